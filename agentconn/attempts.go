@@ -36,15 +36,15 @@ const maxRecentlyReleased = 256
 
 // attemptTracker is what a node knows of the attempts that an agent has. session.mu guards it.
 type attemptTracker struct {
-	state map[attemptKey]attemptState
+	states map[attemptKey]attemptState
 	// unverified are those of state that only the agent has spoken of: they were neither given
 	// to it in this session, nor in its hello.
 	unverified map[attemptKey]struct{}
 	// recentlyReleased are the last ones that the agent no longer has, as many as may be on their way once
 	// more; at is the place of the next one. strange counts claims that are not among them.
-	recentlyReleased []attemptKey
-	releasedNext     int
-	unknownClaims    int
+	recentlyReleased    []attemptKey
+	nextReleasedSlot    int
+	unknownAttemptCount int
 }
 
 // trackAttempts updates what the agent has by what it says. It returns false when that cannot be
@@ -52,10 +52,10 @@ type attemptTracker struct {
 func (s *session) trackAttempts(msgs []wire.Message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.attempts.unknownClaims = 0
+	s.attempts.unknownAttemptCount = 0
 	for i := range msgs {
 		if h := msgs[i].Heartbeat; h != nil {
-			s.heartbeats.lastReceived = h.Seq
+			s.heartbeats.lastReceivedSeq = h.Seq
 			now := time.Now()
 			if now.Sub(s.lastHeartbeatAt) < minHeartbeatInterval {
 				s.penalty++
@@ -64,37 +64,37 @@ func (s *session) trackAttempts(msgs []wire.Message) bool {
 		}
 		s.attempts.track(&msgs[i])
 	}
-	s.penalty += unknownAttemptPenalty * s.attempts.unknownClaims
-	return len(s.attempts.state) <= maxTrackedAttempts
+	s.penalty += unknownAttemptPenalty * s.attempts.unknownAttemptCount
+	return len(s.attempts.states) <= maxTrackedAttempts
 }
 
 func (l *attemptTracker) track(m *wire.Message) {
-	if l.state == nil {
-		l.state = make(map[attemptKey]attemptState)
+	if l.states == nil {
+		l.states = make(map[attemptKey]attemptState)
 	}
 	switch {
 	case m.Ack != nil:
 		a := attemptKey{m.Ack.Job, m.Ack.Fence}
 		l.markUnverified(a)
-		if h := l.state[a]; h == 0 || h == attemptDispatched {
-			l.state[a] = attemptQueued
+		if h := l.states[a]; h == 0 || h == attemptDispatched {
+			l.states[a] = attemptQueued
 		}
 	case m.Result != nil:
 		a := attemptKey{m.Result.Job, m.Result.Fence}
 		l.markUnverified(a)
-		l.state[a] = attemptResultPending
+		l.states[a] = attemptResultPending
 	case m.Start != nil:
 		a := attemptKey{m.Start.Job, m.Start.Fence}
 		l.markUnverified(a)
-		if l.state[a] != attemptResultPending {
-			l.state[a] = attemptRunning
+		if l.states[a] != attemptResultPending {
+			l.states[a] = attemptRunning
 		}
 	case m.Reject != nil:
 		l.release(wire.HeldAttempt{Job: m.Reject.Job, Fence: m.Reject.Fence})
 	case m.Heartbeat != nil:
-		for a, h := range l.state {
+		for a, h := range l.states {
 			if h == attemptQueued || h == attemptRunning {
-				l.state[a] = attemptUnlisted // until the leader has drawn its conclusions
+				l.states[a] = attemptUnlisted // until the leader has drawn its conclusions
 			}
 		}
 		for _, h := range m.Heartbeat.Held {
@@ -114,19 +114,19 @@ func (l *attemptTracker) markResultsPending(list []wire.HeldAttempt) {
 	for _, h := range list {
 		a := attemptKey{h.Job, h.Fence}
 		l.markUnverified(a)
-		l.state[a] = attemptResultPending
+		l.states[a] = attemptResultPending
 	}
 }
 
 // markUnverified marks an attempt as claimed if it is not known yet.
 func (l *attemptTracker) markUnverified(a attemptKey) {
-	if l.state[a] == 0 {
+	if l.states[a] == 0 {
 		if l.unverified == nil {
 			l.unverified = make(map[attemptKey]struct{})
 		}
 		l.unverified[a] = struct{}{}
 		if !slices.Contains(l.recentlyReleased, a) {
-			l.unknownClaims++
+			l.unknownAttemptCount++
 		}
 	}
 }
@@ -134,15 +134,15 @@ func (l *attemptTracker) markUnverified(a attemptKey) {
 // isAssigned reports whether the attempt was given to the agent: in this session, or the leader
 // has not denied it since the agent listed it in its hello.
 func (l *attemptTracker) isAssigned(a attemptKey) bool {
-	_, claimed := l.unverified[a]
-	return l.state[a] != 0 && !claimed
+	_, unverified := l.unverified[a]
+	return l.states[a] != 0 && !unverified
 }
 
 // markDispatched marks an attempt whose dispatch is about to be written to the agent.
 func (l *attemptTracker) markDispatched(a attemptKey) {
 	delete(l.unverified, a)
-	if l.state[a] == 0 {
-		l.state[a] = attemptDispatched
+	if l.states[a] == 0 {
+		l.states[a] = attemptDispatched
 	}
 }
 
@@ -151,11 +151,11 @@ func (l *attemptTracker) markHeld(list []wire.HeldAttempt) {
 	for _, h := range list {
 		a := attemptKey{h.Job, h.Fence}
 		switch {
-		case l.state[a] == attemptResultPending:
+		case l.states[a] == attemptResultPending:
 		case h.Waiting:
-			l.state[a] = attemptQueued
+			l.states[a] = attemptQueued
 		default:
-			l.state[a] = attemptRunning
+			l.states[a] = attemptRunning
 		}
 	}
 }
@@ -164,10 +164,10 @@ func (l *attemptTracker) markHeld(list []wire.HeldAttempt) {
 func (l *attemptTracker) release(list ...wire.HeldAttempt) {
 	for _, h := range list {
 		a := attemptKey{h.Job, h.Fence}
-		if _, claimed := l.unverified[a]; !claimed && l.state[a] == attemptResultPending {
+		if _, unverified := l.unverified[a]; !unverified && l.states[a] == attemptResultPending {
 			l.rememberReleased(a)
 		}
-		delete(l.state, a)
+		delete(l.states, a)
 		delete(l.unverified, a)
 	}
 }
@@ -178,13 +178,13 @@ func (l *attemptTracker) rememberReleased(a attemptKey) {
 		l.recentlyReleased = append(l.recentlyReleased, a)
 		return
 	}
-	l.recentlyReleased[l.releasedNext] = a
-	l.releasedNext = (l.releasedNext + 1) % maxRecentlyReleased
+	l.recentlyReleased[l.nextReleasedSlot] = a
+	l.nextReleasedSlot = (l.nextReleasedSlot + 1) % maxRecentlyReleased
 }
 
 // attemptSnapshot is what the agent has, for a leader that doesn't know.
 type attemptSnapshot struct {
-	held, outbox []wire.HeldAttempt
+	held, pendingResults []wire.HeldAttempt
 	// unackedDispatches are dispatches that are on their way to it, or were and it does not list.
 	unackedDispatches []wire.HeldAttempt
 	// welcomed means that the agent has got its welcome.
@@ -196,26 +196,26 @@ type attemptSnapshot struct {
 func (s *session) snapshotAttempts() (all attemptSnapshot) {
 	s.mu.Lock()
 	all.welcomed, all.dispatchNumber = s.welcomed, s.heartbeats.dispatchNumber
-	for a, h := range s.attempts.state {
+	for a, h := range s.attempts.states {
 		x := wire.HeldAttempt{Job: a.job, Fence: a.fence, Waiting: h == attemptQueued}
 		switch h {
 		case attemptResultPending:
-			all.outbox = append(all.outbox, x)
+			all.pendingResults = append(all.pendingResults, x)
 		case attemptDispatched, attemptUnlisted:
 			all.unackedDispatches = append(all.unackedDispatches, x)
 		default:
 			all.held = append(all.held, x)
 		}
 	}
-	for i := range s.queue.msgs {
-		if d := s.queue.msgs[i].Dispatch; d != nil && s.attempts.state[attemptKey{d.Job, d.Fence}] == 0 {
+	for i := range s.sendQueue.msgs {
+		if d := s.sendQueue.msgs[i].Dispatch; d != nil && s.attempts.states[attemptKey{d.Job, d.Fence}] == 0 {
 			all.unackedDispatches = append(all.unackedDispatches, wire.HeldAttempt{Job: d.Job, Fence: d.Fence})
 		}
 	}
 	s.mu.Unlock()
-	sortHeld(all.held)
-	sortHeld(all.outbox)
-	sortHeld(all.unackedDispatches)
+	sortHeldAttempts(all.held)
+	sortHeldAttempts(all.pendingResults)
+	sortHeldAttempts(all.unackedDispatches)
 	return all
 }
 
@@ -223,29 +223,29 @@ func (s *session) snapshotAttempts() (all attemptSnapshot) {
 func (s *session) usesDispatchNumbers() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.heartbeats.numbersRequired
+	return s.heartbeats.dispatchNumbersRequired
 }
 
 // lastAckedHeartbeat is the last heartbeat that the leader has answered.
 func (s *session) lastAckedHeartbeat() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.heartbeats.lastAcked
+	return s.heartbeats.lastAckedSeq
 }
 
 // deliveredAttempts lists every attempt that the agent may have got and has not handed back,
 // when nothing more is written to it.
 func (s *session) deliveredAttempts() (list []wire.HeldAttempt) {
 	s.mu.Lock()
-	for a := range s.attempts.state {
+	for a := range s.attempts.states {
 		list = append(list, wire.HeldAttempt{Job: a.job, Fence: a.fence})
 	}
 	s.mu.Unlock()
-	sortHeld(list)
+	sortHeldAttempts(list)
 	return list
 }
 
-func sortHeld(list []wire.HeldAttempt) {
+func sortHeldAttempts(list []wire.HeldAttempt) {
 	slices.SortFunc(list, func(a, b wire.HeldAttempt) int {
 		return cmp.Or(cmp.Compare(a.Job, b.Job), cmp.Compare(a.Fence, b.Fence))
 	})

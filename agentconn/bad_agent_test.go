@@ -54,9 +54,9 @@ func TestAgentCannotAnswerOtherAgentsCalls(t *testing.T) {
 	bad.send(t, wire.Message{Chunk: &wire.Chunk{Call: call, Bytes: []byte("forged")}}, wire.Message{Credit: &wire.Credit{Call: call, Bytes: 1 << 60}},
 		wire.Message{Reply: &wire.Reply{Call: call, Outcome: "completed", Result: job.JSON(`"forged"`)}})
 	b.waitUntilRead(t, bad)
-	own, its := b.startCall(t, bad, "bad")
+	own, callID := b.startCall(t, bad, "bad")
 	defer own.Close("")
-	bad.send(t, wire.Message{Reply: &wire.Reply{Call: its, Outcome: "completed"}})
+	bad.send(t, wire.Message{Reply: &wire.Reply{Call: callID, Outcome: "completed"}})
 	if m, err := own.Next(t.Context()); err != nil || m.Reply == nil {
 		t.Fatalf("%s, %v", formatValue(m), err)
 	}
@@ -82,7 +82,7 @@ func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 			good, bad := b.connectWelcomed(t, "good"), b.connectWelcomed(t, "bad")
 			x, call := b.startCall(t, bad, "bad")
 			defer x.Close("")
-			out := b.hub.Output(OutputOptions{Job: 1, Fence: 2}) // who reads nothing
+			out := b.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2}) // who reads nothing
 			defer out.Close()
 			for range 10 {
 				bad.send(t, wire.Message{Chunk: flood(call)})
@@ -93,9 +93,9 @@ func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 			if kept := b.hub.outputs.totalBytes; kept > wire.InitialOutputCredit+2*int64(len(part)) {
 				t.Errorf("%d bytes are kept", kept)
 			}
-			y, its := b.startCall(t, good, "good")
+			y, callID := b.startCall(t, good, "good")
 			defer y.Close("")
-			good.send(t, wire.Message{Reply: &wire.Reply{Call: its, Outcome: "completed"}})
+			good.send(t, wire.Message{Reply: &wire.Reply{Call: callID, Outcome: "completed"}})
 			if m, err := y.Next(t.Context()); err != nil || m.Reply == nil {
 				t.Errorf("the other agent's caller got %s, %v", formatValue(m), err)
 			}
@@ -140,7 +140,7 @@ func TestUnreadOutputIsBounded(t *testing.T) {
 	b.hub.outputs.mu.Unlock()
 
 	read := func(at int64) (first, length int64) {
-		out := b.hub.Output(OutputOptions{Job: 1, Fence: 2, Offset: at, AttemptEnded: true})
+		out := b.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2, Offset: at, AttemptEnded: true})
 		defer out.Close()
 		first = -1
 		for {
@@ -161,7 +161,7 @@ func TestUnreadOutputIsBounded(t *testing.T) {
 		t.Errorf("who comes late gets %d bytes from %d on, of %d", length, first, sent)
 	}
 
-	out := b.hub.Output(OutputOptions{Job: 1, Fence: 2, Offset: sent})
+	out := b.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2, Offset: sent})
 	defer out.Close()
 	lost, at := make(chan int64), sent
 	go func() {
@@ -185,7 +185,7 @@ func TestUnreadOutputIsBounded(t *testing.T) {
 func TestOutputOfFinishedJobsIsLimited(t *testing.T) {
 	t.Parallel()
 	const limit = 1 << 20
-	l := outputRegistry{limit: limit}
+	l := outputRegistry{maxTotalBytes: limit}
 	for id := range job.ID(2 * limit / outputOverhead) {
 		l.getOrCreate(attemptKey{id, 1})
 		l.finish(attemptKey{id, 1})

@@ -115,7 +115,7 @@ func echoAgent(conn *websocket.Conn, f wire.Format) {
 	ctx := context.Background()
 	defer conn.CloseNow()
 	typ := websocket.MessageText
-	if f.Binary() {
+	if f.IsBinary() {
 		typ = websocket.MessageBinary
 	}
 	out := []wire.Message{{Hello: newHello("a1")}}
@@ -188,7 +188,7 @@ func BenchmarkIdleAgent(b *testing.B) {
 	}
 	<-all
 	for _, s := range hub.listSessions() {
-		s.deliver([]wire.Message{{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000}}})
+		s.sendToAgent([]wire.Message{{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000}}})
 	}
 	buf := make([]byte, 200)
 	for _, c := range conns {

@@ -22,20 +22,20 @@ type CallRequest struct {
 type CallInput struct {
 	mu sync.Mutex
 	// chunks are those that not every reader has had; before them there were so many.
-	chunks     []wire.Chunk
-	firstIndex int
-	size       int64
-	// readers are those that have not left, with the number of the next chunk for each.
-	readers     map[*CallInputReader]int
-	readStarted bool // somebody has read, or tried to
-	ended       bool
+	chunks          []wire.Chunk
+	firstChunkIndex int
+	bufferedBytes   int64
+	// readerPositions are those that have not left, with the number of the next chunk for each.
+	readerPositions map[*CallInputReader]int
+	readStarted     bool // somebody has read, or tried to
+	ended           bool
 	// changed is closed and replaced whenever one of the others has changed.
 	changed chan struct{}
 }
 
 // NewCallInput returns an Input that is filled with Put and ended with End.
 func NewCallInput() *CallInput {
-	return &CallInput{readers: make(map[*CallInputReader]int), changed: make(chan struct{})}
+	return &CallInput{readerPositions: make(map[*CallInputReader]int), changed: make(chan struct{})}
 }
 
 // WaitForReader waits until somebody reads. The error is the cause of ctx's end.
@@ -60,10 +60,10 @@ func (in *CallInput) WaitForReader(ctx context.Context) error {
 func (in *CallInput) Put(ctx context.Context, c wire.Chunk) error {
 	for {
 		in.mu.Lock()
-		if in.size < callWindowBytes {
+		if in.bufferedBytes < callWindowBytes {
 			in.chunks = append(in.chunks, c)
-			in.size += c.CreditCost()
-			in.signal()
+			in.bufferedBytes += c.CreditCost()
+			in.wakeWaiters()
 			in.mu.Unlock()
 			return nil
 		}
@@ -82,11 +82,11 @@ func (in *CallInput) End() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.ended = true
-	in.signal()
+	in.wakeWaiters()
 }
 
-// signal wakes all who wait; in.mu is held.
-func (in *CallInput) signal() {
+// wakeWaiters wakes all who wait; in.mu is held.
+func (in *CallInput) wakeWaiters() {
 	close(in.changed)
 	in.changed = make(chan struct{})
 }
@@ -97,7 +97,7 @@ func (in *CallInput) NewReader() *CallInputReader {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	r := &CallInputReader{in: in}
-	in.readers[r] = in.firstIndex
+	in.readerPositions[r] = in.firstChunkIndex
 	return r
 }
 
@@ -112,17 +112,17 @@ func (r *CallInputReader) Next(ctx context.Context) (wire.Chunk, error) {
 		in.mu.Lock()
 		if !in.readStarted {
 			in.readStarted = true
-			in.signal()
+			in.wakeWaiters()
 		}
-		next, open := in.readers[r]
+		next, open := in.readerPositions[r]
 		if !open {
 			in.mu.Unlock()
 			return wire.Chunk{}, job.ErrClosed
 		}
-		if i := next - in.firstIndex; i < len(in.chunks) {
+		if i := next - in.firstChunkIndex; i < len(in.chunks) {
 			c := in.chunks[i]
-			in.readers[r] = next + 1
-			in.trim()
+			in.readerPositions[r] = next + 1
+			in.dropConsumedChunks()
 			in.mu.Unlock()
 			return c, nil
 		}
@@ -143,30 +143,30 @@ func (r *CallInputReader) Next(ctx context.Context) (wire.Chunk, error) {
 func (r *CallInputReader) Close() {
 	r.in.mu.Lock()
 	defer r.in.mu.Unlock()
-	delete(r.in.readers, r)
-	r.in.trim()
+	delete(r.in.readerPositions, r)
+	r.in.dropConsumedChunks()
 }
 
-// trim forgets what every reader has had. While there is none it keeps everything, for one that
+// dropConsumedChunks forgets what every reader has had. While there is none it keeps everything, for one that
 // comes; in.mu is held.
-func (in *CallInput) trim() {
-	least := in.firstIndex + len(in.chunks)
-	for _, next := range in.readers {
-		least = min(least, next)
+func (in *CallInput) dropConsumedChunks() {
+	minIndex := in.firstChunkIndex + len(in.chunks)
+	for _, next := range in.readerPositions {
+		minIndex = min(minIndex, next)
 	}
-	n := least - in.firstIndex
-	if n == 0 || len(in.readers) == 0 {
+	n := minIndex - in.firstChunkIndex
+	if n == 0 || len(in.readerPositions) == 0 {
 		return
 	}
 	for i := range in.chunks[:n] {
-		in.size -= in.chunks[i].CreditCost()
+		in.bufferedBytes -= in.chunks[i].CreditCost()
 	}
 	clear(in.chunks[:n])
 	if in.chunks = in.chunks[n:]; len(in.chunks) == 0 {
 		in.chunks = nil
 	}
-	in.firstIndex = least
-	in.signal()
+	in.firstChunkIndex = minIndex
+	in.wakeWaiters()
 }
 
 // SendInput passes on to the handler what r reads, as fast as the handler takes it, until that was
@@ -181,13 +181,13 @@ func (x *ActiveCall) SendInput(ctx context.Context, r *CallInputReader) {
 		}
 		x.mu.Lock()
 		x.inputCredit -= c.CreditCost()
-		over := x.finished
+		finished := x.finished
 		x.mu.Unlock()
-		if over {
+		if finished {
 			return
 		}
 		c.Call = x.id
-		x.session.deliver([]wire.Message{{Chunk: &c}})
+		x.session.sendToAgent([]wire.Message{{Chunk: &c}})
 		if c.End {
 			return
 		}
@@ -198,10 +198,10 @@ func (x *ActiveCall) SendInput(ctx context.Context, r *CallInputReader) {
 func (x *ActiveCall) waitForInputCredit(ctx context.Context) bool {
 	for {
 		x.mu.Lock()
-		over, credit := x.finished, x.inputCredit > 0
+		finished, credit := x.finished, x.inputCredit > 0
 		x.mu.Unlock()
-		if over || credit {
-			return !over
+		if finished || credit {
+			return !finished
 		}
 		select {
 		case <-x.creditAvailable:

@@ -24,14 +24,14 @@ type ActiveCall struct {
 	id              uint64
 	readable        chan struct{} // capacity 1
 	creditAvailable chan struct{} // capacity 1; there is new credit, or the exchange is over
-	// readSinceCredit is what was read since the agent was given credit.
-	readSinceCredit int64
+	// bytesReadSinceCredit is what was read since the agent was given credit.
+	bytesReadSinceCredit int64
 
-	mu         sync.Mutex
-	parts      []wire.Message
-	chunkBytes int64 // of the chunks among them
+	mu             sync.Mutex
+	unreadMessages []wire.Message
+	chunkBytes     int64 // of the chunks among them
 	// unreadBytes is the size of parts and of the part that Next returned last, which is lent bytes.
-	unreadBytes, lastPartBytes int64
+	unreadBytes, lastReturnedBytes int64
 	// inputCredit is how much of the caller's input the agent still takes, at most callWindowBytes.
 	inputCredit int64
 	// finished means that nothing more comes: there was a reply, or err.
@@ -52,7 +52,7 @@ type callTable struct {
 // of kind job.Unavailable or job.Overloaded, and mean that the agent has not got the call. A large
 // payload may wait for memory until ctx ends.
 func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCall, err error) {
-	cancel, err := h.payloads.reserveCopy(ctx, c.Payload, c.PayloadBytes)
+	cancel, err := h.payloadBudget.reserveCopy(ctx, c.Payload, c.PayloadBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCa
 	}()
 	_, id := agent.Split()
 	h.mu.RLock()
-	s := h.byAgent[string(agent)]
+	s := h.sessionsByAgent[string(agent)]
 	h.mu.RUnlock()
 	if s == nil {
 		return nil, job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
@@ -74,10 +74,10 @@ func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCa
 	case s.closeReason != nil || !s.welcomed:
 		s.mu.Unlock()
 		return nil, job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
-	case len(s.calls.open) >= maxCallsPerAgent, s.queue.bytes > 0 && s.queue.bytes+len(c.Payload)+len(c.PayloadBytes) > h.cfg.QueueBytes:
+	case len(s.calls.open) >= maxCallsPerAgent, s.sendQueue.bytes > 0 && s.sendQueue.bytes+len(c.Payload)+len(c.PayloadBytes) > h.cfg.MaxSendQueueBytes:
 		s.mu.Unlock()
 		return nil, job.Errorf(job.Overloaded, "agent_busy", "agent %q has as many calls as it takes", id)
-	case !h.payloads.acquire(&s.queuedPayloads, c.Payload, c.PayloadBytes, h.cfg.PayloadBytes):
+	case !h.payloadBudget.acquire(&s.queuedPayloads, c.Payload, c.PayloadBytes, h.cfg.MaxQueuedPayloadBytes):
 		s.mu.Unlock()
 		return nil, errPayloadsFull
 	}
@@ -92,7 +92,7 @@ func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCa
 	}
 	s.mu.Unlock()
 	h.metrics.calls.Inc()
-	s.deliver([]wire.Message{{Call: &c}})
+	s.sendToAgent([]wire.Message{{Call: &c}})
 	if c.Forget {
 		return nil, nil //nolint:nilnil // there is nothing to wait for
 	}
@@ -105,13 +105,13 @@ func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCa
 func (x *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 	for {
 		x.mu.Lock()
-		x.setUnreadBytes(x.unreadBytes - x.lastPartBytes)
-		x.lastPartBytes = 0
-		if len(x.parts) > 0 {
-			m := x.parts[0]
-			x.parts[0] = wire.Message{}
-			x.parts = x.parts[1:]
-			x.lastPartBytes = partSize(&m)
+		x.setUnreadBytes(x.unreadBytes - x.lastReturnedBytes)
+		x.lastReturnedBytes = 0
+		if len(x.unreadMessages) > 0 {
+			m := x.unreadMessages[0]
+			x.unreadMessages[0] = wire.Message{}
+			x.unreadMessages = x.unreadMessages[1:]
+			x.lastReturnedBytes = callMessageSize(&m)
 			if m.Chunk != nil {
 				x.chunkBytes -= m.Chunk.CreditCost()
 			}
@@ -119,9 +119,9 @@ func (x *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 			x.grantCredit(&m)
 			return m, nil
 		}
-		over, err := x.finished, x.err
+		finished, err := x.finished, x.err
 		x.mu.Unlock()
-		if over {
+		if finished {
 			return wire.Message{}, err
 		}
 		select {
@@ -137,9 +137,9 @@ func (x *ActiveCall) grantCredit(m *wire.Message) {
 	if m.Chunk == nil {
 		return
 	}
-	if x.readSinceCredit += m.Chunk.CreditCost(); x.readSinceCredit >= callWindowBytes/2 {
-		x.session.deliver([]wire.Message{{Credit: &wire.Credit{Call: x.id, Bytes: x.readSinceCredit}}})
-		x.readSinceCredit = 0
+	if x.bytesReadSinceCredit += m.Chunk.CreditCost(); x.bytesReadSinceCredit >= callWindowBytes/2 {
+		x.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{Call: x.id, Bytes: x.bytesReadSinceCredit}}})
+		x.bytesReadSinceCredit = 0
 	}
 }
 
@@ -149,14 +149,14 @@ func (x *ActiveCall) Close(reason string) {
 	delete(x.session.calls.open, x.id)
 	x.session.mu.Unlock()
 	x.mu.Lock()
-	over := x.finished && !x.chunkDropped
+	finished := x.finished && !x.chunkDropped
 	x.chunkDropped = false
-	x.finished, x.parts, x.lastPartBytes = true, nil, 0
+	x.finished, x.unreadMessages, x.lastReturnedBytes = true, nil, 0
 	x.setUnreadBytes(0)
-	x.signal()
+	x.wakeWaiters()
 	x.mu.Unlock()
-	if !over {
-		x.session.deliver([]wire.Message{{Hangup: &wire.Hangup{Call: x.id, Reason: reason}}})
+	if !finished {
+		x.session.sendToAgent([]wire.Message{{Hangup: &wire.Hangup{Call: x.id, Reason: reason}}})
 	}
 }
 
@@ -198,22 +198,22 @@ func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 		}
 		sanitizeChunk(c)
 	}
-	if !x.setUnreadBytes(x.unreadBytes + partSize(m)) {
+	if !x.setUnreadBytes(x.unreadBytes + callMessageSize(m)) {
 		x.finished, x.err, x.chunkDropped = true, errRepliesFull, m.Chunk != nil
-		x.signal()
+		x.wakeWaiters()
 		return nil
 	}
 	if m.Chunk != nil {
 		x.chunkBytes += m.Chunk.CreditCost()
 	}
-	x.parts = append(x.parts, *m)
+	x.unreadMessages = append(x.unreadMessages, *m)
 	x.finished = m.Reply != nil
-	x.signal()
+	x.wakeWaiters()
 	return nil
 }
 
-// signal wakes who reads and, when it is over, who sends input; x.mu is held.
-func (x *ActiveCall) signal() {
+// wakeWaiters wakes who reads and, when it is over, who sends input; x.mu is held.
+func (x *ActiveCall) wakeWaiters() {
 	select {
 	case x.readable <- struct{}{}:
 	default:
@@ -232,29 +232,29 @@ func (s *session) failOpenCalls() {
 	s.mu.Lock()
 	all := s.calls.open
 	s.calls.open = nil
-	s.hub.payloads.release(&s.queuedPayloads)
-	s.hub.payloads.release(&s.writingPayloads)
+	s.hub.payloadBudget.release(&s.queuedPayloads)
+	s.hub.payloadBudget.release(&s.writingPayloads)
 	s.mu.Unlock()
 	for _, x := range all {
 		x.mu.Lock()
 		if !x.finished {
 			x.finished, x.err = true, job.Errorf(job.Unavailable, "agent_gone", "the agent's connection has ended before it answered")
 		}
-		x.signal()
+		x.wakeWaiters()
 		x.mu.Unlock()
 	}
 }
 
-// nodeErrorKinds are the errors with which a node reports that it could not deliver a call. Most of
+// reservedErrorKinds are the errors with which a node reports that it could not deliver a call. Most of
 // them make the caller retry, so a handler that returned one would run twice.
-var nodeErrorKinds = []string{"agent_busy", "agent_gone", "agent_not_connected", "too_many_streams"}
+var reservedErrorKinds = []string{"agent_busy", "agent_gone", "agent_not_connected", "too_many_streams"}
 
 // sanitizeReply turns an invalid or oversized reply into a failure, and renames reserved error kinds.
 func sanitizeReply(r *wire.Reply) {
-	same := wire.Result{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error}
-	sanitizeResult(&same)
-	r.Outcome, r.Result, r.ResultBytes, r.Error = same.Outcome, same.Result, same.ResultBytes, same.Error
-	if r.Error != nil && slices.Contains(nodeErrorKinds, r.Error.Kind) {
+	result := wire.Result{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error}
+	sanitizeResult(&result)
+	r.Outcome, r.Result, r.ResultBytes, r.Error = result.Outcome, result.Result, result.ResultBytes, result.Error
+	if r.Error != nil && slices.Contains(reservedErrorKinds, r.Error.Kind) {
 		r.Error.Kind = "handler_" + r.Error.Kind
 	}
 }

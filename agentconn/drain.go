@@ -35,13 +35,13 @@ func (h *Hub) disconnectAll(code, reason string) {
 func (h *Hub) NodesChanged() {
 	nodes := h.cfg.NodeURLs()
 	h.mu.Lock()
-	same := slices.Equal(h.announcedNodes, nodes)
-	h.announcedNodes = nodes
+	same := slices.Equal(h.announcedNodeURLs, nodes)
+	h.announcedNodeURLs = nodes
 	h.mu.Unlock()
 	if same {
 		return
 	}
 	for _, s := range h.listSessions() {
-		s.deliver([]wire.Message{{Nodes: &wire.Nodes{Nodes: nodes}}})
+		s.sendToAgent([]wire.Message{{Nodes: &wire.Nodes{Nodes: nodes}}})
 	}
 }

@@ -27,7 +27,7 @@ func TestGoAgent(t *testing.T) {
 	server := httptest.NewServer(hub)
 	defer server.Close()
 
-	next := func(what string, is func(*wire.Envelope) bool) wire.Envelope {
+	next := func(label string, is func(*wire.Envelope) bool) wire.Envelope {
 		t.Helper()
 		for {
 			select {
@@ -36,7 +36,7 @@ func TestGoAgent(t *testing.T) {
 					return e
 				}
 			case <-time.After(30 * time.Second):
-				t.Fatalf("no %s came", what)
+				t.Fatalf("no %s came", label)
 			}
 		}
 	}

@@ -158,7 +158,7 @@ func (p *fakeAgent) send(t testing.TB, msgs ...wire.Message) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.sendRaw(t, p.format.Binary(), b)
+	p.sendRaw(t, p.format.IsBinary(), b)
 }
 
 func (p *fakeAgent) sendRaw(t testing.TB, binary bool, b []byte) {
@@ -187,7 +187,7 @@ func (p *fakeAgent) read(ctx context.Context) ([]wire.Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	if (typ == websocket.MessageBinary) != p.format.Binary() {
+	if (typ == websocket.MessageBinary) != p.format.IsBinary() {
 		return nil, errors.New("a frame of the wrong type")
 	}
 	return wire.DecodeFrame(p.format, b, wire.DecodeLimits{})
@@ -218,10 +218,10 @@ func formatValue(v any) string {
 	return string(b)
 }
 
-func assertEqual(t testing.TB, what string, got, want any) {
+func assertEqual(t testing.TB, label string, got, want any) {
 	t.Helper()
 	if g, w := formatValue(got), formatValue(want); g != w {
-		t.Errorf("%s:\n got %s\nwant %s", what, g, w)
+		t.Errorf("%s:\n got %s\nwant %s", label, g, w)
 	}
 }
 

@@ -13,9 +13,9 @@ import (
 
 // Bounds on what a hello may carry.
 const (
-	maxCapabilities = 1000
-	maxQueues       = 100
-	maxVersionBytes = 100 // bytes
+	maxCapabilities   = 1000
+	maxQueuesPerAgent = 100
+	maxVersionBytes   = 100 // bytes
 	// maxIdentityBytes bounds what is kept of each agent, on every node, in bytes.
 	maxIdentityBytes = 64 << 10
 )
@@ -33,8 +33,8 @@ func validateHello(h *wire.Hello) *closeReason {
 	if len(h.Queues) == 0 {
 		h.Queues = []string{job.DefaultQueue}
 	}
-	if wrong := helloProblem(h); wrong != "" {
-		return protocolViolation("invalid_hello", "hello."+wrong, websocket.StatusPolicyViolation, true)
+	if problem := helloProblem(h); problem != "" {
+		return protocolViolation("invalid_hello", "hello."+problem, websocket.StatusPolicyViolation, true)
 	}
 	return nil
 }
@@ -45,33 +45,33 @@ func helloProblem(h *wire.Hello) string {
 		if n.field == "group" && n.value == "" {
 			continue
 		}
-		if wrong := job.ValidateName(n.value); wrong != "" {
-			return n.field + " " + wrong
+		if problem := job.ValidateName(n.value); problem != "" {
+			return n.field + " " + problem
 		}
 	}
 	if h.Slots < 1 || h.Slots > job.MaxSlots {
 		return fmt.Sprintf("slots is %d; it must be 1 to %d", h.Slots, job.MaxSlots)
 	}
-	if wrong := model.ValidateLabels("labels", job.LabelsOf(h.Labels)); len(wrong) > 0 {
-		return wrong[0].Pointer + " " + wrong[0].Detail
+	if problem := model.ValidateLabels("labels", job.LabelsOf(h.Labels)); len(problem) > 0 {
+		return problem[0].Pointer + " " + problem[0].Detail
 	}
 	if n := len(h.Capabilities); n > maxCapabilities {
 		return fmt.Sprintf("capabilities has %d entries; the limit is %d", n, maxCapabilities)
 	}
 	for i, c := range h.Capabilities {
-		if wrong := job.ValidateName(c.Type); wrong != "" {
-			return fmt.Sprintf("capabilities[%d].type %s", i, wrong)
+		if problem := job.ValidateName(c.Type); problem != "" {
+			return fmt.Sprintf("capabilities[%d].type %s", i, problem)
 		}
 		if !isValidVersion(c.Version) {
 			return fmt.Sprintf("capabilities[%d].version must be at most %d printable bytes", i, maxVersionBytes)
 		}
 	}
-	if n := len(h.Queues); n > maxQueues {
-		return fmt.Sprintf("queues has %d entries; the limit is %d", n, maxQueues)
+	if n := len(h.Queues); n > maxQueuesPerAgent {
+		return fmt.Sprintf("queues has %d entries; the limit is %d", n, maxQueuesPerAgent)
 	}
 	for i, q := range h.Queues {
-		if wrong := job.ValidateName(q); wrong != "" {
-			return fmt.Sprintf("queues[%d] %s", i, wrong)
+		if problem := job.ValidateName(q); problem != "" {
+			return fmt.Sprintf("queues[%d] %s", i, problem)
 		}
 	}
 	if n := identityBytes(h); n > maxIdentityBytes {

@@ -28,7 +28,7 @@ func TestOversizedHelloIsRejected(t *testing.T) {
 	}
 }
 
-func TestLargeFrameBeforeHelloIsCharged(t *testing.T) {
+func TestLargeFrameBeforeHelloReservesMemory(t *testing.T) {
 	t.Parallel()
 	pool := memory.NewPool("in", 8<<20)
 	s := &session{hub: New(Config{InboundMemory: pool})}

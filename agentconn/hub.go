@@ -52,23 +52,23 @@ type Config struct {
 	// say is on its way; agents wait for it, because nothing more is read from them. Nil
 	// means that there is no bound.
 	InboundMemory *memory.Pool
-	// Congested reports whether the leader, or the way to it, has more results than it
+	// LeaderCongested reports whether the leader, or the way to it, has more results than it
 	// can record: then no more large frames are read for a moment. Nil means never.
-	Congested func() bool
-	// QueueBytes bounds the dispatches that wait to be written to one agent; 64 MiB
+	LeaderCongested func() bool
+	// MaxSendQueueBytes bounds the dispatches that wait to be written to one agent; 64 MiB
 	// by default. Further ones are handed back to the leader.
-	QueueBytes int
-	// PayloadBytes limits the large payloads of calls and posts that are queued for all agents
+	MaxSendQueueBytes int
+	// MaxQueuedPayloadBytes limits the large payloads of calls and posts that are queued for all agents
 	// together, 64 MiB by default. Further ones are rejected.
-	PayloadBytes int
-	// ReplyBytes limits the replies to calls that callers have not read yet, 256 MiB by default. One
+	MaxQueuedPayloadBytes int
+	// MaxUnreadReplyBytes limits the replies to calls that callers have not read yet, 256 MiB by default. One
 	// namespace can use half of it. A call whose reply does not fit fails.
-	ReplyBytes int
-	// OutputBytes limits the job output that is kept for late readers, 64 MiB by default.
-	OutputBytes int
-	// QueueMessages bounds the messages that wait, beyond two for each slot; 16,384
+	MaxUnreadReplyBytes int
+	// MaxRetainedOutputBytes limits the job output that is kept for late readers, 64 MiB by default.
+	MaxRetainedOutputBytes int
+	// MaxSendQueueMessages bounds the messages that wait, beyond two for each slot; 16,384
 	// by default. An agent that has more waiting is disconnected as slow.
-	QueueMessages int
+	MaxSendQueueMessages int
 }
 
 func (c Config) withDefaults() Config {
@@ -81,8 +81,8 @@ func (c Config) withDefaults() Config {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	if c.Congested == nil {
-		c.Congested = func() bool { return false }
+	if c.LeaderCongested == nil {
+		c.LeaderCongested = func() bool { return false }
 	}
 	c.MaxFrameSize = cmp.Or(c.MaxFrameSize, wire.MaxFrameSize)
 	c.MaxSessions = cmp.Or(c.MaxSessions, 20_000)
@@ -91,31 +91,31 @@ func (c Config) withDefaults() Config {
 	c.CloseTimeout = cmp.Or(c.CloseTimeout, 2*time.Second)
 	c.StopTimeout = cmp.Or(c.StopTimeout, 500*time.Millisecond)
 	c.MaxMissedHeartbeats = cmp.Or(c.MaxMissedHeartbeats, 3)
-	c.PayloadBytes = cmp.Or(c.PayloadBytes, 64<<20)
-	c.OutputBytes = cmp.Or(c.OutputBytes, 64<<20)
-	c.ReplyBytes = cmp.Or(c.ReplyBytes, 256<<20)
-	c.QueueBytes = cmp.Or(c.QueueBytes, 64<<20)
-	c.QueueMessages = cmp.Or(c.QueueMessages, 16<<10)
+	c.MaxQueuedPayloadBytes = cmp.Or(c.MaxQueuedPayloadBytes, 64<<20)
+	c.MaxRetainedOutputBytes = cmp.Or(c.MaxRetainedOutputBytes, 64<<20)
+	c.MaxUnreadReplyBytes = cmp.Or(c.MaxUnreadReplyBytes, 256<<20)
+	c.MaxSendQueueBytes = cmp.Or(c.MaxSendQueueBytes, 64<<20)
+	c.MaxSendQueueMessages = cmp.Or(c.MaxSendQueueMessages, 16<<10)
 	return c
 }
 
 // Hub holds the agents' sockets of one node. Its methods may be called by any
 // goroutine. It takes connections while Run runs.
 type Hub struct {
-	payloads payloadBudget
-	replies  replyBudget
+	payloadBudget payloadBudget
+	replyBudget   replyBudget
 
-	cfg       Config
-	log       *slog.Logger
-	metrics   *metrics
-	followers followerRegistry
-	outputs   outputRegistry
-	listeners listenerRegistry
-	throttle  abuseThrottle
-	buffers   sync.Pool // *[]byte, shared by all sessions so that an idle one has none
+	cfg              Config
+	log              *slog.Logger
+	metrics          *metrics
+	logSubscribers   logSubscriberRegistry
+	outputs          outputRegistry
+	messageListeners listenerRegistry
+	throttle         abuseThrottle
+	bufferPool       sync.Pool // *[]byte, shared by all sessions so that an idle one has none
 
 	closedSessions closedSessionCache
-	readers        sync.WaitGroup // their readers
+	readLoops      sync.WaitGroup // their readers
 
 	started chan struct{} // closed when Run has begun
 
@@ -124,11 +124,11 @@ type Hub struct {
 	running   bool
 	// draining means that agents are sent to other nodes; announced are the addresses that
 	// NodesChanged has sent them last.
-	draining       bool
-	announcedNodes []string
-	sessions       map[*session]struct{} // also those before their hello
-	byID           map[string]*session
-	byAgent        map[string]*session // the newest of each agent
+	draining          bool
+	announcedNodeURLs []string
+	sessions          map[*session]struct{} // also those before their hello
+	sessionsByID      map[string]*session
+	sessionsByAgent   map[string]*session // the newest of each agent
 }
 
 // New returns a Hub that does nothing yet.
@@ -136,18 +136,18 @@ func New(cfg Config) *Hub {
 	cfg = cfg.withDefaults()
 	m := newMetrics(cfg.Registerer)
 	h := &Hub{
-		cfg:      cfg,
-		log:      cfg.Log,
-		metrics:  m,
-		buffers:  sync.Pool{New: func() any { return new([]byte) }},
-		sessions: make(map[*session]struct{}),
-		byID:     make(map[string]*session),
-		byAgent:  make(map[string]*session),
-		started:  make(chan struct{}),
+		cfg:             cfg,
+		log:             cfg.Log,
+		metrics:         m,
+		bufferPool:      sync.Pool{New: func() any { return new([]byte) }},
+		sessions:        make(map[*session]struct{}),
+		sessionsByID:    make(map[string]*session),
+		sessionsByAgent: make(map[string]*session),
+		started:         make(chan struct{}),
 	}
-	h.followers.dropped = m.followerDropped
-	h.payloads.copies = memory.NewPool("payload_copies", int64(cfg.PayloadBytes))
-	h.outputs.limit = int64(cfg.OutputBytes)
+	h.logSubscribers.droppedLinesMetric = m.subscriberLinesDropped
+	h.payloadBudget.encodedCopyMemory = memory.NewPool("payload_copies", int64(cfg.MaxQueuedPayloadBytes))
+	h.outputs.maxTotalBytes = int64(cfg.MaxRetainedOutputBytes)
 	return h
 }
 
@@ -171,9 +171,9 @@ func (h *Hub) Run(ctx context.Context) error {
 	h.mu.Unlock()
 	h.disconnectAll("shutdown", "the node is shutting down")
 	cut := time.AfterFunc(h.cfg.StopTimeout, h.closeAllSockets)
-	h.readers.Wait()
+	h.readLoops.Wait()
 	cut.Stop()
-	h.followers.closeAll()
+	h.logSubscribers.closeAll()
 	return nil
 }
 
@@ -183,14 +183,14 @@ func (h *Hub) Deliver(envs []wire.Envelope) {
 	for i := range envs {
 		env := &envs[i]
 		h.mu.RLock()
-		s := h.byID[env.Session]
+		s := h.sessionsByID[env.Session]
 		h.mu.RUnlock()
 		if s == nil {
 			h.handleUnknownSession(env)
 			continue
 		}
 		if len(env.Messages) > 0 {
-			s.deliver(env.Messages)
+			s.sendToAgent(env.Messages)
 		}
 		if env.SessionDown != nil {
 			s.beginClose(closeReason{
@@ -208,16 +208,16 @@ func (h *Hub) LeaderChanged() {
 		h.cfg.SendToLeader(downs)
 	}
 	for _, s := range h.listSessions() {
-		s.announce()
+		s.announceToLeader()
 	}
 }
 
-// FollowLog returns what the job's attempts log and report from now on, as far as
-// they run on agents of this node. The caller closes the LogFollower.
-func (h *Hub) FollowLog(id job.ID) *LogFollower { return h.followers.add(id) }
+// SubscribeLog returns what the job's attempts log and report from now on, as far as
+// they run on agents of this node. The caller closes the LogSubscriber.
+func (h *Hub) SubscribeLog(id job.ID) *LogSubscriber { return h.logSubscribers.add(id) }
 
-// FollowerCount returns how many there are.
-func (h *Hub) FollowerCount() int { return int(h.followers.count.Load()) }
+// LogSubscriberCount returns how many there are.
+func (h *Hub) LogSubscriberCount() int { return int(h.logSubscribers.count.Load()) }
 
 // closeAllSockets closes all connections without a message.
 func (h *Hub) closeAllSockets() {
@@ -248,7 +248,7 @@ func (h *Hub) startSession(ctx context.Context, s *session) bool {
 	}
 	h.sessions[s] = struct{}{}
 	h.metrics.sessions.Set(float64(len(h.sessions)))
-	h.readers.Go(func() { s.readLoop(ctx) })
+	h.readLoops.Go(func() { s.readLoop(ctx) })
 	return true
 }
 
@@ -256,17 +256,17 @@ func (h *Hub) startSession(ctx context.Context, s *session) bool {
 func (h *Hub) register(s *session) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.byID[s.id] = s
-	h.byAgent[s.agent] = s
+	h.sessionsByID[s.id] = s
+	h.sessionsByAgent[s.agent] = s
 }
 
 func (h *Hub) unregister(s *session) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.sessions, s)
-	delete(h.byID, s.id)
-	if h.byAgent[s.agent] == s {
-		delete(h.byAgent, s.agent)
+	delete(h.sessionsByID, s.id)
+	if h.sessionsByAgent[s.agent] == s {
+		delete(h.sessionsByAgent, s.agent)
 	}
 	h.metrics.sessions.Set(float64(len(h.sessions)))
 }
@@ -296,12 +296,12 @@ func (h *Hub) suggestOtherNode() string {
 	return "another node"
 }
 
-func (h *Hub) getBuffer() *[]byte { return h.buffers.Get().(*[]byte) }
+func (h *Hub) getBuffer() *[]byte { return h.bufferPool.Get().(*[]byte) }
 
 // putBuffer gives a buffer back. Very large ones are left to the collector.
 func (h *Hub) putBuffer(b *[]byte) {
 	if cap(*b) <= 256<<10 {
 		*b = (*b)[:0]
-		h.buffers.Put(b)
+		h.bufferPool.Put(b)
 	}
 }

@@ -22,7 +22,7 @@ func TestHandshake(t *testing.T) {
 		"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13",
 		"Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==",
 	}
-	ask := func(t *testing.T, url string, header map[string]string) (*http.Response, map[string]any) {
+	request := func(t *testing.T, url string, header map[string]string) (*http.Response, map[string]any) {
 		t.Helper()
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
 		if err != nil {
@@ -67,7 +67,7 @@ func TestHandshake(t *testing.T) {
 		{"with a bad key", with("Sec-WebSocket-Protocol", wire.SubprotocolJSON, "Sec-WebSocket-Key", "x"), http.StatusBadRequest, nil},
 	} {
 		t.Run(strings.ReplaceAll(tt.name, " ", "_"), func(t *testing.T) {
-			resp, problem := ask(t, b.url, tt.header)
+			resp, problem := request(t, b.url, tt.header)
 			if resp.StatusCode != tt.status || tt.code != nil && problem["code"] != tt.code {
 				t.Errorf("got %d %v, want %d %v", resp.StatusCode, problem, tt.status, tt.code)
 			}
@@ -90,7 +90,7 @@ func TestHandshake(t *testing.T) {
 	t.Run("is_refused_when_the_node_is_full", func(t *testing.T) {
 		b := newHubFixture(t, func(c *Config) { c.MaxSessions = 1 })
 		b.connect(t, wire.JSON, "a1")
-		resp, problem := ask(t, b.url, with("Sec-WebSocket-Protocol", wire.SubprotocolJSON))
+		resp, problem := request(t, b.url, with("Sec-WebSocket-Protocol", wire.SubprotocolJSON))
 		if resp.StatusCode != http.StatusServiceUnavailable || problem["code"] != "too_many_agents" || resp.Header.Get("Retry-After") == "" {
 			t.Errorf("got %d %v", resp.StatusCode, problem)
 		}
@@ -99,7 +99,7 @@ func TestHandshake(t *testing.T) {
 	t.Run("is_refused_when_the_hub_does_not_run", func(t *testing.T) {
 		srv := httptest.NewServer(New(Config{NodeID: "n1", SendToLeader: func([]wire.Envelope) {}}))
 		defer srv.Close()
-		resp, problem := ask(t, srv.URL, with("Sec-WebSocket-Protocol", wire.SubprotocolJSON))
+		resp, problem := request(t, srv.URL, with("Sec-WebSocket-Protocol", wire.SubprotocolJSON))
 		if resp.StatusCode != http.StatusServiceUnavailable || problem["code"] != "shutting_down" {
 			t.Errorf("got %d %v", resp.StatusCode, problem)
 		}
@@ -139,7 +139,7 @@ func TestSessionLifecycle(t *testing.T) {
 		assertEqual(t, "frame", p.receive(t), down)
 
 		// What comes in one frame goes on in one envelope.
-		said := []wire.Message{
+		sent := []wire.Message{
 			{Ack: &wire.Ack{Job: 1, Fence: 7}},
 			{Ack: &wire.Ack{Job: 2, Fence: 7}},
 			{Start: &wire.Start{Job: 1, Fence: 7, Running: 1000}},
@@ -148,9 +148,9 @@ func TestSessionLifecycle(t *testing.T) {
 			{Heartbeat: &wire.Heartbeat{Seq: 2, Gauges: map[string]float64{"cpu": 0.5}}},
 			{Drain: &wire.Drain{Reason: "enough"}},
 		}
-		p.send(t, said...)
+		p.send(t, sent...)
 		env := b.leader.next(t)
-		assertEqual(t, "envelope", env, wire.Envelope{Session: up.Session, Node: "n1", Agent: "a1", Messages: said})
+		assertEqual(t, "envelope", env, wire.Envelope{Session: up.Session, Node: "n1", Agent: "a1", Messages: sent})
 
 		p.send(t, wire.Message{Bye: &wire.Bye{Reason: "done"}})
 		assertEqual(t, "bye", b.leader.next(t).Messages, []wire.Message{{Bye: &wire.Bye{Reason: "done"}}})
@@ -250,7 +250,7 @@ func TestShutdown(t *testing.T) {
 		silent.read(context.Background()) //nolint:usetesting // the bye
 		silent.conn.Close(websocket.StatusNormalClosure, "")
 	}()
-	follower := b.hub.FollowLog(1)
+	subscriber := b.hub.SubscribeLog(1)
 	b.stop()
 	for _, p := range peers {
 		assertEqual(t, "last words", p.receive(t), []wire.Message{{Bye: &wire.Bye{Reason: "the node is shutting down", Reconnect: true}}})
@@ -259,7 +259,7 @@ func TestShutdown(t *testing.T) {
 		p.conn.Close(websocket.StatusNormalClosure, "")
 	}
 	<-b.done
-	if _, ok := <-follower.C; ok {
+	if _, ok := <-subscriber.C; ok {
 		t.Error("the follower goes on")
 	}
 	results, downs := 0, 0
@@ -319,7 +319,7 @@ func TestShutdownDoesNotWaitForASlowAgent(t *testing.T) {
 	_, up := b.connect(t, wire.Msgpack, "a1") // and never reads
 	b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{}})
 	for range 40 {
-		b.deliverTo(up, wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayload)}})
+		b.deliverTo(up, wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayloadBytes)}})
 	}
 	b.stop()
 	<-b.done
@@ -335,7 +335,7 @@ func TestLargeFrameExtendsReadDeadline(t *testing.T) {
 	b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{Heartbeat: 400}})
 	p.receive(t)
 	frame, err := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{{Result: &wire.Result{
-		Job: 1, Fence: 2, Outcome: "completed", ResultBytes: make([]byte, job.MaxPayload),
+		Job: 1, Fence: 2, Outcome: "completed", ResultBytes: make([]byte, job.MaxPayloadBytes),
 	}}})
 	if err != nil {
 		t.Fatal(err)
@@ -365,7 +365,7 @@ func TestLargeFrameExtendsReadDeadline(t *testing.T) {
 
 func TestSlowAgentIsDisconnected(t *testing.T) {
 	t.Parallel()
-	big := wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayload)}}
+	big := wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayloadBytes)}}
 	t.Run("that_takes_no_frame_in_time_is_disconnected", func(t *testing.T) {
 		b := newHubFixture(t, func(c *Config) { c.WriteTimeout = 20 * time.Millisecond })
 		_, up := b.connect(t, wire.Msgpack, "a1")
@@ -379,7 +379,7 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 	})
 
 	t.Run("that_has_too_much_waiting_is_disconnected", func(t *testing.T) {
-		b := newHubFixture(t, func(c *Config) { c.QueueMessages = 1000 })
+		b := newHubFixture(t, func(c *Config) { c.MaxSendQueueMessages = 1000 })
 		_, up := b.connect(t, wire.Msgpack, "a1")
 		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{}})
 		for range 40 {
@@ -394,7 +394,7 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 	})
 
 	t.Run("does_not_fill_the_memory_with_dispatches", func(t *testing.T) {
-		b := newHubFixture(t, func(c *Config) { c.QueueBytes = 3 << 20 })
+		b := newHubFixture(t, func(c *Config) { c.MaxSendQueueBytes = 3 << 20 })
 		p, up := b.connect(t, wire.Msgpack, "a1")
 		b.deliverTo(up, wire.Message{Welcome: &wire.Welcome{}})
 		p.receive(t)

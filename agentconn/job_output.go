@@ -14,7 +14,7 @@ import (
 
 const (
 	// outputRetainedBytes is how much of an attempt's output, in bytes, is kept for late and reconnecting readers
-	// after the current ones have read it. Config.OutputBytes limits the total.
+	// after the current ones have read it. Config.MaxRetainedOutputBytes limits the total.
 	outputRetainedBytes = 1 << 20
 	// outputOverhead is the memory that an attempt's output needs apart from its chunks.
 	outputOverhead = 1 << 10
@@ -33,8 +33,8 @@ type outputRegistry struct {
 	mu         sync.Mutex
 	byAttempt  map[attemptKey]*attemptOutput
 	totalBytes int64 // bytes in all of them
-	// limit is Config.OutputBytes. Above it, only unread output is kept.
-	limit int64
+	// maxTotalBytes is Config.MaxRetainedOutputBytes. Above it, only unread output is kept.
+	maxTotalBytes int64
 }
 
 // attemptOutput is that of one attempt. outputs.mu guards it.
@@ -43,12 +43,12 @@ type attemptOutput struct {
 
 	// session is the session that it came from last, nil when that has ended; owed is how much of the agent's credit there was
 	// taken and not given back, at most window.
-	session            *session
-	creditUsed, window int64
+	session                  *session
+	creditUsed, creditWindow int64
 	// chunks are those that are kept; before them there were so many.
-	chunks     []wire.Chunk
-	firstIndex int
-	size       int64
+	chunks          []wire.Chunk
+	firstChunkIndex int
+	bufferedBytes   int64
 	// creditedIndex is the number of the first part that was not given credit for again.
 	creditedIndex int
 	readers       map[*OutputReader]struct{}
@@ -78,12 +78,12 @@ func (l *outputRegistry) getOrCreate(a attemptKey) *attemptOutput {
 func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
 	a := attemptKey{c.Job, c.Fence}
 	s.mu.Lock()
-	given := s.attempts.isAssigned(a)
+	assigned := s.attempts.isAssigned(a)
 	s.mu.Unlock()
 	if c.OutputLength() == 0 {
 		return nil
 	}
-	if !given {
+	if !assigned {
 		s.hub.metrics.unexpectedMessages.WithLabelValues("chunk").Inc()
 		return nil
 	}
@@ -95,9 +95,9 @@ func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
 	defer l.mu.Unlock()
 	o := l.getOrCreate(a)
 	if o.session != s {
-		o.session, o.creditUsed, o.window, o.creditedIndex = s, 0, wire.InitialOutputCredit, o.endIndex()
+		o.session, o.creditUsed, o.creditWindow, o.creditedIndex = s, 0, wire.InitialOutputCredit, o.endIndex()
 	}
-	if o.creditUsed > o.window {
+	if o.creditUsed > o.creditWindow {
 		return protocolViolation("credit_exceeded", "the agent has sent more of a job's output than it had credit for", websocket.StatusPolicyViolation, true)
 	}
 	if n := len(o.chunks); n > 0 {
@@ -107,16 +107,16 @@ func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
 	cost := c.CreditCost()
 	o.creditUsed += cost
 	o.chunks = append(o.chunks, *c)
-	o.size += cost
+	o.bufferedBytes += cost
 	l.totalBytes += cost + chunkOverhead
-	o.signal()
+	o.wakeReaders()
 	l.grantCreditAndTrim(o)
 	return nil
 }
 
-func (o *attemptOutput) endIndex() int { return o.firstIndex + len(o.chunks) }
+func (o *attemptOutput) endIndex() int { return o.firstChunkIndex + len(o.chunks) }
 
-func (o *attemptOutput) signal() {
+func (o *attemptOutput) wakeReaders() {
 	close(o.changed)
 	o.changed = make(chan struct{})
 }
@@ -132,28 +132,28 @@ func (l *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
 		read = min(read, next)
 	}
 	var more int64
-	for i := max(o.creditedIndex, o.firstIndex); i < read; i++ {
-		more += o.chunks[i-o.firstIndex].CreditCost()
+	for i := max(o.creditedIndex, o.firstChunkIndex); i < read; i++ {
+		more += o.chunks[i-o.firstChunkIndex].CreditCost()
 	}
-	if more >= wire.InitialOutputCredit/2 || l.totalBytes > l.limit || o.ended {
+	if more >= wire.InitialOutputCredit/2 || l.totalBytes > l.maxTotalBytes || o.ended {
 		o.creditedIndex = max(o.creditedIndex, read)
 		if o.creditUsed -= more; more > 0 && o.session != nil && !o.ended {
-			if read == o.endIndex() && len(o.readers) > 0 && o.window < maxOutputWindow && l.totalBytes < l.limit/2 {
-				more += o.window
-				o.window *= 2
+			if read == o.endIndex() && len(o.readers) > 0 && o.creditWindow < maxOutputWindow && l.totalBytes < l.maxTotalBytes/2 {
+				more += o.creditWindow
+				o.creditWindow *= 2
 			}
-			o.session.deliver([]wire.Message{{Credit: &wire.Credit{Job: o.job, Fence: o.fence, Bytes: more}}})
+			o.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{Job: o.job, Fence: o.fence, Bytes: more}}})
 		}
 	}
 	n := 0
-	for ; o.firstIndex+n < min(read, o.creditedIndex) && (o.size > outputRetainedBytes || l.totalBytes > l.limit); n++ {
+	for ; o.firstChunkIndex+n < min(read, o.creditedIndex) && (o.bufferedBytes > outputRetainedBytes || l.totalBytes > l.maxTotalBytes); n++ {
 		cost := o.chunks[n].CreditCost()
-		o.size -= cost
+		o.bufferedBytes -= cost
 		l.totalBytes -= cost + chunkOverhead
 	}
 	if n > 0 {
 		clear(o.chunks[:n])
-		if o.chunks, o.firstIndex = o.chunks[n:], o.firstIndex+n; len(o.chunks) == 0 {
+		if o.chunks, o.firstChunkIndex = o.chunks[n:], o.firstChunkIndex+n; len(o.chunks) == 0 {
 			o.chunks = nil // releases the array
 		}
 	}
@@ -171,8 +171,8 @@ func (l *outputRegistry) finish(a attemptKey) {
 		return
 	}
 	o.ended = true
-	o.signal()
-	if l.totalBytes > l.limit && len(o.readers) == 0 {
+	o.wakeReaders()
+	if l.totalBytes > l.maxTotalBytes && len(o.readers) == 0 {
 		l.remove(o)
 		return
 	}
@@ -191,7 +191,7 @@ func (l *outputRegistry) detachSession(s *session) {
 			continue
 		}
 		o.session = nil
-		o.signal()
+		o.wakeReaders()
 		time.AfterFunc(outputLinger, func() { l.expireIfDetached(o) })
 	}
 }
@@ -199,9 +199,9 @@ func (l *outputRegistry) detachSession(s *session) {
 // expireIfDetached forgets an output whose agent has not come back.
 func (l *outputRegistry) expireIfDetached(o *attemptOutput) {
 	l.mu.Lock()
-	back := o.session != nil
+	reattached := o.session != nil
 	l.mu.Unlock()
-	if !back {
+	if !reattached {
 		l.expire(o)
 	}
 }
@@ -211,7 +211,7 @@ func (l *outputRegistry) expire(o *attemptOutput) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	o.ended = true
-	o.signal()
+	o.wakeReaders()
 	l.remove(o)
 }
 
@@ -219,7 +219,7 @@ func (l *outputRegistry) expire(o *attemptOutput) {
 func (l *outputRegistry) remove(o *attemptOutput) {
 	if l.byAttempt[o.attemptKey] == o {
 		delete(l.byAttempt, o.attemptKey)
-		l.totalBytes -= o.size + outputOverhead + chunkOverhead*int64(len(o.chunks))
+		l.totalBytes -= o.bufferedBytes + outputOverhead + chunkOverhead*int64(len(o.chunks))
 		l.count.Add(-1)
 	}
 }
@@ -239,27 +239,27 @@ type OutputOptions struct {
 
 // OutputReader reads what a handler sends for whoever follows its job. It belongs to one goroutine.
 type OutputReader struct {
-	registry     *outputRegistry
-	output       *attemptOutput
-	next         int // the number of the next part
-	offset       int64
-	lossy        bool
-	attemptEnded bool
+	registry       *outputRegistry
+	output         *attemptOutput
+	nextChunkIndex int // the number of the next part
+	offset         int64
+	lossy          bool
+	attemptEnded   bool
 }
 
-// Output returns a reader of what an attempt sends whose agent is connected here, and of what is
+// NewOutputReader returns a reader of what an attempt sends whose agent is connected here, and of what is
 // kept of that. The caller closes it.
-func (h *Hub) Output(opts OutputOptions) *OutputReader {
+func (h *Hub) NewOutputReader(opts OutputOptions) *OutputReader {
 	l := &h.outputs
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	o := l.getOrCreate(attemptKey{opts.Job, opts.Fence})
-	r := &OutputReader{registry: l, output: o, next: o.firstIndex, offset: opts.Offset, lossy: opts.Lossy, attemptEnded: opts.AttemptEnded}
-	for r.next < o.endIndex() { // the one part in which At is, or what follows it
-		if c := &o.chunks[r.next-o.firstIndex]; c.At+c.OutputLength() > opts.Offset {
+	r := &OutputReader{registry: l, output: o, nextChunkIndex: o.firstChunkIndex, offset: opts.Offset, lossy: opts.Lossy, attemptEnded: opts.AttemptEnded}
+	for r.nextChunkIndex < o.endIndex() { // the one part in which At is, or what follows it
+		if c := &o.chunks[r.nextChunkIndex-o.firstChunkIndex]; c.At+c.OutputLength() > opts.Offset {
 			break
 		}
-		r.next++
+		r.nextChunkIndex++
 	}
 	o.readers[r] = struct{}{}
 	r.adjustPositionCount(+1)
@@ -272,10 +272,10 @@ func (r *OutputReader) adjustPositionCount(by int) (last bool) {
 	if r.lossy {
 		return false
 	}
-	if r.output.readerPositions[r.next] += by; r.output.readerPositions[r.next] > 0 {
+	if r.output.readerPositions[r.nextChunkIndex] += by; r.output.readerPositions[r.nextChunkIndex] > 0 {
 		return false
 	}
-	delete(r.output.readerPositions, r.next)
+	delete(r.output.readerPositions, r.nextChunkIndex)
 	return true
 }
 
@@ -285,10 +285,10 @@ func (r *OutputReader) Next(ctx context.Context) (wire.Chunk, error) {
 	l, o := r.registry, r.output
 	for {
 		l.mu.Lock()
-		if r.next = max(r.next, o.firstIndex); r.next < o.endIndex() {
-			c := o.chunks[r.next-o.firstIndex]
+		if r.nextChunkIndex = max(r.nextChunkIndex, o.firstChunkIndex); r.nextChunkIndex < o.endIndex() {
+			c := o.chunks[r.nextChunkIndex-o.firstChunkIndex]
 			last := r.adjustPositionCount(-1)
-			r.next++
+			r.nextChunkIndex++
 			r.adjustPositionCount(+1)
 			if last {
 				l.grantCreditAndTrim(o)

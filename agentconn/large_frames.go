@@ -23,15 +23,15 @@ const (
 
 // frameReservation is the memory that the reader has taken for the present frame.
 type frameReservation struct {
-	reserved int64     // of Config.InboundMemory
-	size     int       // in bytes, once it has been read
-	deadline time.Time // when the rest of the frame must be there
+	reservedBytes int64     // of Config.InboundMemory
+	size          int       // in bytes, once it has been read
+	deadline      time.Time // when the rest of the frame must be there
 }
 
 // reserveLargeFrame takes memory for a frame that turns out to be large. It waits until there is some.
 // The agent can't send meanwhile, so its silence doesn't count.
 func (s *session) reserveLargeFrame(ctx context.Context) error {
-	if s.frame.reserved > 0 || s.hub.cfg.InboundMemory == nil {
+	if s.frame.reservedBytes > 0 || s.hub.cfg.InboundMemory == nil {
 		return nil
 	}
 	n := int64(largeFrameCopies * s.hub.cfg.MaxFrameSize)
@@ -41,7 +41,7 @@ func (s *session) reserveLargeFrame(ctx context.Context) error {
 		cancel()
 		switch {
 		case err == nil:
-			s.frame.reserved, s.frame.deadline = n, time.Now().Add(largeFrameTimeout)
+			s.frame.reservedBytes, s.frame.deadline = n, time.Now().Add(largeFrameTimeout)
 			return nil
 		case ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) || s.isClosing():
 			return err
@@ -55,13 +55,13 @@ func (s *session) reserveLargeFrame(ctx context.Context) error {
 func (s *session) finishFrame(ctx context.Context) {
 	frame := s.frame
 	s.frame = frameReservation{}
-	defer s.hub.cfg.InboundMemory.Release(frame.reserved)
-	if frame.reserved == 0 && frame.size <= smallFrameBytes || !s.hub.cfg.Congested() {
+	defer s.hub.cfg.InboundMemory.Release(frame.reservedBytes)
+	if frame.reservedBytes == 0 && frame.size <= smallFrameBytes || !s.hub.cfg.LeaderCongested() {
 		return
 	}
 	tick := time.NewTicker(congestionPollInterval)
 	defer tick.Stop()
-	for until := time.Now().Add(maxCongestionWait); s.hub.cfg.Congested() && time.Now().Before(until) && !s.isClosing(); {
+	for until := time.Now().Add(maxCongestionWait); s.hub.cfg.LeaderCongested() && time.Now().Before(until) && !s.isClosing(); {
 		select {
 		case <-ctx.Done():
 			return

@@ -18,8 +18,8 @@ const (
 	logBurstBytes       = 1 << 20
 	logBytesPerInterval = 256 << 10
 	logTailBytes        = 64 << 10
-	// lineOverhead is what a line costs beside its text.
-	lineOverhead = 32
+	// logLineOverheadBytes is what a line costs beside its text.
+	logLineOverheadBytes = 32
 	// maxBufferedLogBytes bounds what waits in one session.
 	maxBufferedLogBytes = 1 << 20
 )
@@ -34,10 +34,10 @@ type logBatcher struct {
 
 // logBuffer has the lines and progress of one attempt that wait.
 type logBuffer struct {
-	lines      []wire.LogLine
-	size       int
-	progress   *wire.Progress
-	budgetUsed int // bytes passed on, less logBytesPerInterval for each logFlushInterval since
+	lines          []wire.LogLine
+	size           int
+	progress       *wire.Progress
+	burstBytesUsed int // bytes passed on, less logBytesPerInterval for each logFlushInterval since
 }
 
 // batchLogs keeps the lines and progress of msgs for later, and returns the other messages.
@@ -103,33 +103,33 @@ func (s *session) bufferLog(out []wire.Message, l *wire.Log) []wire.Message {
 		if n := len(g.lines); n > 0 && line.Seq <= g.lines[n-1].Seq {
 			continue // it waits here already, and was sent again
 		}
-		size := len(line.Text) + lineOverhead
-		over := g.budgetUsed+g.size+size > logBurstBytes
-		if !over && g.size+size > logChunkBytes || over && g.budgetUsed+g.size <= logBurstBytes {
+		size := len(line.Text) + logLineOverheadBytes
+		overBudget := g.burstBytesUsed+g.size+size > logBurstBytes
+		if !overBudget && g.size+size > logChunkBytes || overBudget && g.burstBytesUsed+g.size <= logBurstBytes {
 			out = s.flushLogBuffer(out, a, g)
 		}
 		g.lines = append(g.lines, line)
 		g.size += size
 		s.bufferedLogBytes += size
-		if over {
-			s.trimLines(g)
+		if overBudget {
+			s.dropOldestLogLines(g)
 		}
 	}
 	return out
 }
 
-// trimLines leaves out the oldest lines that wait, until the newest are few enough.
-func (s *session) trimLines(g *logBuffer) {
+// dropOldestLogLines leaves out the oldest lines that wait, until the newest are few enough.
+func (s *session) dropOldestLogLines(g *logBuffer) {
 	for g.size > logTailBytes && len(g.lines) > 1 {
 		old, next := &g.lines[0], &g.lines[1]
-		size := len(old.Text) + lineOverhead
+		size := len(old.Text) + logLineOverheadBytes
 		next.Cut += old.Cut + 1
 		next.CutBytes += old.CutBytes + int64(len(old.Text))
 		g.lines = g.lines[1:]
 		g.size -= size
 		s.bufferedLogBytes -= size
 		s.droppedLogBytes += size
-		s.hub.metrics.logDropped.Inc()
+		s.hub.metrics.logLinesDropped.Inc()
 	}
 }
 
@@ -138,7 +138,7 @@ func (s *session) flushLogBuffer(out []wire.Message, a attemptKey, g *logBuffer)
 	if len(g.lines) > 0 {
 		out = append(out, wire.Message{Log: &wire.Log{Job: a.job, Fence: a.fence, Lines: g.lines}})
 		s.bufferedLogBytes -= g.size
-		g.budgetUsed += g.size
+		g.burstBytesUsed += g.size
 		g.lines, g.size = nil, 0
 	}
 	if g.progress != nil {
@@ -176,12 +176,12 @@ func (s *session) onLogTimer() {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
 	s.logTimer = nil
-	if s.downSent {
+	if s.sessionDownSent {
 		return
 	}
 	s.sendBufferedLogs()
 	for a, g := range s.logBuffers {
-		if g.budgetUsed -= logBytesPerInterval; g.budgetUsed <= 0 {
+		if g.burstBytesUsed -= logBytesPerInterval; g.burstBytesUsed <= 0 {
 			delete(s.logBuffers, a)
 		}
 	}

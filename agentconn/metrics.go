@@ -6,24 +6,24 @@ import (
 )
 
 type metrics struct {
-	sessions                 prometheus.Gauge
-	connected                prometheus.Counter
-	upgradesRejected, closed *prometheus.CounterVec
+	sessions                            prometheus.Gauge
+	connectionsOpened                   prometheus.Counter
+	upgradesRejected, connectionsClosed *prometheus.CounterVec
 
 	framesIn, framesOut     prometheus.Counter
 	messagesIn, messagesOut prometheus.Counter
 	bytesIn, bytesOut       prometheus.Counter
 
-	unexpectedMessages  *prometheus.CounterVec
-	dispatchDropped     prometheus.Counter
-	resultsInvalidated  *prometheus.CounterVec
-	logLines            prometheus.Counter
-	logDropped          prometheus.Counter
-	followerDropped     prometheus.Counter
-	calls               prometheus.Counter
-	unknownCallMessages prometheus.Counter
-	throttlePauses      prometheus.Counter
-	postsDropped        prometheus.Counter
+	unexpectedMessages     *prometheus.CounterVec
+	dispatchesRejected     prometheus.Counter
+	resultsInvalidated     *prometheus.CounterVec
+	logLines               prometheus.Counter
+	logLinesDropped        prometheus.Counter
+	subscriberLinesDropped prometheus.Counter
+	calls                  prometheus.Counter
+	unknownCallMessages    prometheus.Counter
+	throttlePauses         prometheus.Counter
+	userMessagesDropped    prometheus.Counter
 }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
@@ -38,24 +38,24 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	messages := vec("messages_total", "Protocol messages from (in) and to (out) agents.", "direction")
 	bytes := vec("bytes_total", "Bytes of frames from (in) and to (out) agents.", "direction")
 	return &metrics{
-		sessions:         f.NewGauge(prometheus.GaugeOpts{Name: "orrery_agentconn_sessions", Help: "Open connections of agents, those before their hello included."}),
-		connected:        counter("connections_total", "Connections that were upgraded."),
-		upgradesRejected: vec("refused_total", "Requests to connect that were not upgraded, by reason.", "reason"),
-		closed:           vec("closed_total", "Connections that ended, by reason.", "reason"),
+		sessions:          f.NewGauge(prometheus.GaugeOpts{Name: "orrery_agentconn_sessions", Help: "Open connections of agents, those before their hello included."}),
+		connectionsOpened: counter("connections_total", "Connections that were upgraded."),
+		upgradesRejected:  vec("refused_total", "Requests to connect that were not upgraded, by reason.", "reason"),
+		connectionsClosed: vec("closed_total", "Connections that ended, by reason.", "reason"),
 
 		framesIn: frames.WithLabelValues("in"), framesOut: frames.WithLabelValues("out"),
 		messagesIn: messages.WithLabelValues("in"), messagesOut: messages.WithLabelValues("out"),
 		bytesIn: bytes.WithLabelValues("in"), bytesOut: bytes.WithLabelValues("out"),
 
-		unexpectedMessages:  vec("unexpected_messages_total", "Messages from agents that were ignored because an agent does not send them, or not at that time, by kind.", "kind"),
-		dispatchDropped:     counter("dispatches_dropped_total", "Dispatches that were handed back to the leader: the agent's queue had no room, or they could not be written."),
-		resultsInvalidated:  vec("results_changed_total", "Results that were turned into a failure because they broke a rule, by rule.", "reason"),
-		logLines:            counter("log_lines_total", "Lines of logs from agents."),
-		logDropped:          counter("log_lines_dropped_total", "Lines that were not recorded because an attempt logged too fast."),
-		calls:               counter("calls_total", "Calls that were given to agents."),
-		unknownCallMessages: counter("unknown_calls_total", "Messages of agents about calls that had ended, or that they were never given; they were ignored."),
-		throttlePauses:      counter("noise_pauses_total", "Pauses in which nothing was read from an agent, because most of what it said was of no use."),
-		postsDropped:        counter("listener_messages_dropped_total", "Messages of agents that a listener missed because it read too slowly."),
-		followerDropped:     counter("follower_lines_dropped_total", "Lines that a follower missed because it read too slowly."),
+		unexpectedMessages:     vec("unexpected_messages_total", "Messages from agents that were ignored because an agent does not send them, or not at that time, by kind.", "kind"),
+		dispatchesRejected:     counter("dispatches_dropped_total", "Dispatches that were handed back to the leader: the agent's queue had no room, or they could not be written."),
+		resultsInvalidated:     vec("results_changed_total", "Results that were turned into a failure because they broke a rule, by rule.", "reason"),
+		logLines:               counter("log_lines_total", "Lines of logs from agents."),
+		logLinesDropped:        counter("log_lines_dropped_total", "Lines that were not recorded because an attempt logged too fast."),
+		calls:                  counter("calls_total", "Calls that were given to agents."),
+		unknownCallMessages:    counter("unknown_calls_total", "Messages of agents about calls that had ended, or that they were never given; they were ignored."),
+		throttlePauses:         counter("noise_pauses_total", "Pauses in which nothing was read from an agent, because most of what it said was of no use."),
+		userMessagesDropped:    counter("listener_messages_dropped_total", "Messages of agents that a listener missed because it read too slowly."),
+		subscriberLinesDropped: counter("follower_lines_dropped_total", "Lines that a follower missed because it read too slowly."),
 	}
 }

@@ -19,11 +19,11 @@ const exemptPayloadBytes = 4 << 10
 // payloadBudget counts the payloads of the calls and posts in the send queues of all agents. A payload
 // that is sent to many agents counts once toward that limit. It is safe for concurrent use.
 type payloadBudget struct {
-	mu    sync.Mutex
-	refs  map[payloadKey]int
-	bytes int
-	// copies limits the frames that contain the payloads, because each agent's writer encodes its own.
-	copies *memory.Pool
+	mu        sync.Mutex
+	refCounts map[payloadKey]int
+	bytes     int
+	// encodedCopyMemory limits the frames that contain the payloads, because each agent's writer encodes its own.
+	encodedCopyMemory *memory.Pool
 }
 
 // reserveCopy waits until the larger of two payloads can be encoded for one more agent, so that a
@@ -34,21 +34,21 @@ func (p *payloadBudget) reserveCopy(ctx context.Context, payload, raw []byte) (c
 	if size <= exemptPayloadBytes {
 		return func() {}, nil
 	}
-	ctx, stop := context.WithTimeout(ctx, maxCopyWait)
+	ctx, stop := context.WithTimeout(ctx, maxPayloadMemoryWait)
 	defer stop()
-	if p.copies.AcquireWait(ctx, size) != nil {
+	if p.encodedCopyMemory.AcquireWait(ctx, size) != nil {
 		return nil, errPayloadsFull
 	}
-	return func() { p.copies.Release(size) }, nil
+	return func() { p.encodedCopyMemory.Release(size) }, nil
 }
 
-// maxCopyWait limits the wait in reserveCopy. It exceeds the default Config.WriteTimeout, which
+// maxPayloadMemoryWait limits the wait in reserveCopy. It exceeds the default Config.WriteTimeout, which
 // disconnects the agents that do not read.
-const maxCopyWait = time.Minute
+const maxPayloadMemoryWait = time.Minute
 
 type payloadKey struct {
-	first *byte
-	size  int
+	dataPointer *byte
+	size        int
 }
 
 // acquire counts the larger of two payloads and appends it to held. It reports false if that would
@@ -63,16 +63,16 @@ func (p *payloadBudget) acquire(held *[]payloadKey, payload, raw []byte, limit i
 	key := payloadKey{&payload[0], len(payload)}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.refs[key] == 0 {
+	if p.refCounts[key] == 0 {
 		if p.bytes > 0 && p.bytes+key.size > limit {
 			return false
 		}
 		p.bytes += key.size
 	}
-	if p.refs == nil {
-		p.refs = make(map[payloadKey]int)
+	if p.refCounts == nil {
+		p.refCounts = make(map[payloadKey]int)
 	}
-	p.refs[key]++
+	p.refCounts[key]++
 	*held = append(*held, key)
 	return true
 }
@@ -85,9 +85,9 @@ func (p *payloadBudget) release(held *[]payloadKey) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, key := range *held {
-		p.copies.Release(int64(key.size))
-		if p.refs[key]--; p.refs[key] == 0 {
-			delete(p.refs, key)
+		p.encodedCopyMemory.Release(int64(key.size))
+		if p.refCounts[key]--; p.refCounts[key] == 0 {
+			delete(p.refCounts, key)
 			p.bytes -= key.size
 		}
 	}

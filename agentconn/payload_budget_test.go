@@ -15,9 +15,9 @@ func TestQueuedPayloadsAreLimitedAcrossAgents(t *testing.T) {
 	a, _ := newDetachedSession(wire.Msgpack)
 	b, _ := newDetachedSession(wire.Msgpack)
 	h := a.hub
-	h.cfg.PayloadBytes = size
+	h.cfg.MaxQueuedPayloadBytes = size
 	b.hub, a.welcomed, b.welcomed = h, true, true
-	h.byAgent["a"], h.byAgent["b"] = a, b
+	h.sessionsByAgent["a"], h.sessionsByAgent["b"] = a, b
 	call := func(agent job.Key, payload []byte, accepted bool) {
 		t.Helper()
 		if _, err := h.Call(t.Context(), agent, wire.Call{Type: "t", PayloadBytes: payload, Forget: true}); (err == nil) != accepted {
@@ -43,9 +43,9 @@ func TestBroadcastWaitsForSlowAgents(t *testing.T) {
 		a, _ := newDetachedSession(wire.Msgpack)
 		b, _ := newDetachedSession(wire.Msgpack)
 		h := a.hub
-		h.payloads.copies = memory.NewPool("copies", int64(len(payload)))
+		h.payloadBudget.encodedCopyMemory = memory.NewPool("copies", int64(len(payload)))
 		b.hub, a.welcomed, b.welcomed = h, true, true
-		h.byAgent["a"], h.byAgent["b"] = a, b
+		h.sessionsByAgent["a"], h.sessionsByAgent["b"] = a, b
 		call := func(agent job.Key) error {
 			_, err := h.Call(t.Context(), agent, wire.Call{Type: "t", PayloadBytes: payload, Forget: true})
 			return err

@@ -13,45 +13,45 @@ const maxRejectsWithReason = 4096
 
 // rejectTracker are guarded by session.up.
 type rejectTracker struct {
-	list []trackedReject
+	unacked []trackedReject
 }
 
 type trackedReject struct {
 	reject *wire.Reject
-	// seq is that of the first heartbeat that came after it; 0 is none yet.
-	seq uint64
+	// heartbeatSeq is that of the first heartbeat that came after it; 0 is none yet.
+	heartbeatSeq uint64
 }
 
 // trackAndResend remembers the rejects of a frame, and returns the frame with older ones added that
 // the leader may not have got. answered is the last heartbeat that the leader has answered.
-func (r *rejectTracker) trackAndResend(msgs []wire.Message, answered uint64) []wire.Message {
+func (r *rejectTracker) trackAndResend(msgs []wire.Message, lastAcked uint64) []wire.Message {
 	done := 0
-	for done < len(r.list) && r.list[done].seq != 0 && r.list[done].seq <= answered {
+	for done < len(r.unacked) && r.unacked[done].heartbeatSeq != 0 && r.unacked[done].heartbeatSeq <= lastAcked {
 		done++
 	}
-	if r.list = r.list[done:]; len(r.list) == 0 {
-		r.list = nil
+	if r.unacked = r.unacked[done:]; len(r.unacked) == 0 {
+		r.unacked = nil
 	}
-	known := len(r.list)
+	known := len(r.unacked)
 	var out []wire.Message
 	for i, m := range msgs {
 		switch {
 		case m.Reject != nil:
 			x := m.Reject
-			if len(r.list) >= maxRejectsWithReason {
+			if len(r.unacked) >= maxRejectsWithReason {
 				x = &wire.Reject{Job: x.Job, Fence: x.Fence}
 			}
-			r.list = append(r.list, trackedReject{reject: x})
-		case m.Heartbeat != nil && len(r.list) > 0:
+			r.unacked = append(r.unacked, trackedReject{reject: x})
+		case m.Heartbeat != nil && len(r.unacked) > 0:
 			if out == nil {
 				out = append(make([]wire.Message, 0, len(msgs)+known), msgs[:i]...)
 			}
-			for k := range r.list {
+			for k := range r.unacked {
 				if k < known {
-					out = append(out, wire.Message{Reject: r.list[k].reject})
+					out = append(out, wire.Message{Reject: r.unacked[k].reject})
 				}
-				if r.list[k].seq == 0 {
-					r.list[k].seq = m.Heartbeat.Seq
+				if r.unacked[k].heartbeatSeq == 0 {
+					r.unacked[k].heartbeatSeq = m.Heartbeat.Seq
 				}
 			}
 			known = 0
@@ -60,8 +60,8 @@ func (r *rejectTracker) trackAndResend(msgs []wire.Message, answered uint64) []w
 			out = append(out, m)
 		}
 	}
-	if over := len(r.list) - maxTrackedAttempts; over > 0 {
-		r.list = r.list[over:]
+	if excess := len(r.unacked) - maxTrackedAttempts; excess > 0 {
+		r.unacked = r.unacked[excess:]
 	}
 	if out == nil {
 		return msgs
@@ -72,7 +72,7 @@ func (r *rejectTracker) trackAndResend(msgs []wire.Message, answered uint64) []w
 // all returns them as messages.
 func (r *rejectTracker) all() []wire.Message {
 	var msgs []wire.Message
-	for _, x := range r.list {
+	for _, x := range r.unacked {
 		msgs = append(msgs, wire.Message{Reject: x.reject})
 	}
 	return msgs

@@ -10,7 +10,7 @@ import (
 var errRepliesFull = job.Errorf(job.Overloaded, "memory_full",
 	"the handler ran, but its reply was discarded because the agent's node holds too many unread replies; read faster, call fewer agents at a time, or raise --memory")
 
-// exemptReplyBytes is how much of each call's reply is exempt from Config.ReplyBytes, so that large
+// exemptReplyBytes is how much of each call's reply is exempt from Config.MaxUnreadReplyBytes, so that large
 // replies cannot block ordinary calls.
 const exemptReplyBytes = 4 << 10
 
@@ -43,15 +43,15 @@ func (b *replyBudget) add(namespace string, n, limit int64) bool {
 // setUnreadBytes sets x.unread, and reports false if the hub's budget does not allow it. x.mu must be held.
 func (x *ActiveCall) setUnreadBytes(unread int64) bool {
 	n, h := max(unread, exemptReplyBytes)-max(x.unreadBytes, exemptReplyBytes), x.session.hub
-	if n != 0 && !h.replies.add(x.session.namespace, n, int64(h.cfg.ReplyBytes)) {
+	if n != 0 && !h.replyBudget.add(x.session.namespace, n, int64(h.cfg.MaxUnreadReplyBytes)) {
 		return false
 	}
 	x.unreadBytes = unread
 	return true
 }
 
-// partSize returns the size in bytes of a chunk or a reply.
-func partSize(m *wire.Message) int64 {
+// callMessageSize returns the size in bytes of a chunk or a reply.
+func callMessageSize(m *wire.Message) int64 {
 	if m.Chunk != nil {
 		return m.Chunk.CreditCost()
 	}

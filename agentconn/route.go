@@ -10,23 +10,23 @@ import (
 // handleMessages passes on what the agent sent to where the table of package wire says. What it
 // returns is how to end the session when not all was right.
 func (s *session) handleMessages(msgs []wire.Message) *closeReason {
-	jobs, followed, e := s.route(msgs)
-	if len(jobs) == 0 {
+	forLeader, forSubscribers, e := s.route(msgs)
+	if len(forLeader) == 0 {
 		return e
 	}
-	if !s.trackAttempts(jobs) {
+	if !s.trackAttempts(forLeader) {
 		return protocolViolation("too_many_attempts", "the agent speaks of more attempts than it can have", websocket.StatusPolicyViolation, true)
 	}
-	if followed {
-		s.publishToFollowers(jobs)
+	if forSubscribers {
+		s.publishToLogSubscribers(forLeader)
 	}
-	s.forwardToLeader(jobs)
+	s.forwardToLeader(forLeader)
 	return e
 }
 
 // route returns what of msgs goes to the leader, checked and in order, and whether some of
 // it is for followers too.
-func (s *session) route(msgs []wire.Message) (jobs []wire.Message, followed bool, e *closeReason) {
+func (s *session) route(msgs []wire.Message) (forLeader []wire.Message, forSubscribers bool, e *closeReason) {
 	n := 0
 	for i := range msgs {
 		m := &msgs[i]
@@ -34,12 +34,12 @@ func (s *session) route(msgs []wire.Message) (jobs []wire.Message, followed bool
 		to := kind.Route()
 		if to&wire.ToCaller != 0 {
 			if e := s.handleCallMessage(m); e != nil {
-				return msgs[:n], followed, e
+				return msgs[:n], forSubscribers, e
 			}
 			continue
 		}
-		if to&wire.ToListeners != 0 {
-			s.handlePost(m.Post)
+		if to&wire.ToMessageSubscribers != 0 {
+			s.handleUserMessage(m.Post)
 			continue
 		}
 		if to&wire.ToLeader == 0 {
@@ -47,9 +47,9 @@ func (s *session) route(msgs []wire.Message) (jobs []wire.Message, followed bool
 			continue
 		}
 		if e := s.validateMessage(kind, m); e != nil {
-			return msgs[:n], followed, e
+			return msgs[:n], forSubscribers, e
 		}
-		followed = followed || to&wire.ToFollowers != 0
+		forSubscribers = forSubscribers || to&wire.ToJobSubscribers != 0
 		if kind == wire.KindResult {
 			s.hub.outputs.finish(attemptKey{m.Result.Job, m.Result.Fence})
 		}
@@ -58,10 +58,10 @@ func (s *session) route(msgs []wire.Message) (jobs []wire.Message, followed bool
 		}
 		n++
 		if kind == wire.KindBye {
-			return msgs[:n], followed, &closeReason{code: "bye", reason: "the agent said goodbye", status: websocket.StatusNormalClosure}
+			return msgs[:n], forSubscribers, &closeReason{code: "bye", reason: "the agent said goodbye", status: websocket.StatusNormalClosure}
 		}
 	}
-	return msgs[:n], followed, nil
+	return msgs[:n], forSubscribers, nil
 }
 
 // ignoreUnexpected counts a message that an agent does not send, or not now, and tells the agent of
@@ -74,7 +74,7 @@ func (s *session) ignoreUnexpected(kind wire.Kind) {
 		return
 	}
 	s.ignoredKinds |= 1 << kind
-	s.deliver([]wire.Message{{Error: &wire.Error{
+	s.sendToAgent([]wire.Message{{Error: &wire.Error{
 		Code: "unexpected_message", Message: "an agent does not send " + name + " here; the node has ignored it", Ignored: name,
 	}}})
 }
@@ -84,8 +84,8 @@ func (s *session) ignoreUnexpected(kind wire.Kind) {
 func (s *session) forwardToLeader(msgs []wire.Message) {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
-	if refusals := s.takeQueuedRejects(); len(refusals) > 0 {
-		msgs = slices.Concat(refusals, msgs)
+	if rejects := s.takeQueuedRejects(); len(rejects) > 0 {
+		msgs = slices.Concat(rejects, msgs)
 	}
 	if out := s.batchLogs(s.unackedRejects.trackAndResend(msgs, s.lastAckedHeartbeat())); len(out) > 0 {
 		s.sendToLeader(wire.Envelope{Messages: out})

@@ -45,8 +45,8 @@ func TestEveryMessageKindIsRouted(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, l := newDetachedSession(wire.Msgpack)
 				s.welcomed = true
-				s.attempts.state = map[attemptKey]attemptState{{1, 2}: attemptRunning}
-				f := s.hub.FollowLog(1)
+				s.attempts.states = map[attemptKey]attemptState{{1, 2}: attemptRunning}
+				f := s.hub.SubscribeLog(1)
 				defer f.Close()
 
 				e := s.handleMessages([]wire.Message{m, m})
@@ -58,12 +58,12 @@ func TestEveryMessageKindIsRouted(t *testing.T) {
 				if e != nil && e.code != "bye" {
 					t.Errorf("the connection ends: %s", e.reason)
 				}
-				told := strings.Contains(strings.Join(l.receivedMessages(), "\n"), kind.String())
-				if want := kind.Route()&wire.ToLeader != 0; told != want {
-					t.Errorf("the leader was told: %t, want %t", told, want)
+				forwarded := strings.Contains(strings.Join(l.receivedMessages(), "\n"), kind.String())
+				if want := kind.Route()&wire.ToLeader != 0; forwarded != want {
+					t.Errorf("the leader was told: %t, want %t", forwarded, want)
 				}
 				shown := len(f.C) > 0
-				if want := kind.Route()&wire.ToFollowers != 0; shown != want {
+				if want := kind.Route()&wire.ToJobSubscribers != 0; shown != want {
 					t.Errorf("a follower was shown it: %t, want %t", shown, want)
 				}
 				if shown { // and so are those at other nodes
@@ -71,16 +71,16 @@ func TestEveryMessageKindIsRouted(t *testing.T) {
 					again := u.Message()
 					assertEqual(t, "update", LogUpdateFromMessage(&again), u)
 				}
-				var answers []wire.Message
+				var responses []wire.Message
 				ignored := 0.0
-				if !told && kind.Route()&(wire.ToCaller|wire.ToListeners) == 0 {
+				if !forwarded && kind.Route()&(wire.ToCaller|wire.ToMessageSubscribers) == 0 {
 					ignored = 2
-					answers = []wire.Message{{Error: &wire.Error{
+					responses = []wire.Message{{Error: &wire.Error{
 						Code: "unexpected_message", Ignored: kind.String(),
 						Message: "an agent does not send " + kind.String() + " here; the node has ignored it",
 					}}}
 				}
-				assertEqual(t, "answers", s.queue.msgs, answers)
+				assertEqual(t, "answers", s.sendQueue.msgs, responses)
 				var counted dto.Metric
 				if err := s.hub.metrics.unexpectedMessages.WithLabelValues(kind.String()).Write(&counted); err != nil {
 					t.Fatal(err)

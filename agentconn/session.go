@@ -39,15 +39,15 @@ type session struct {
 	throttleState                  // of the reader
 
 	// upstreamMu is held while anything is sent to the leader, which keeps the order.
-	upstreamMu sync.Mutex
-	hello      *wire.Hello // as last announced, never changed in place; nil before
-	downSent   bool        // SessionDown was sent; nothing may follow
+	upstreamMu      sync.Mutex
+	hello           *wire.Hello // as last announced, never changed in place; nil before
+	sessionDownSent bool        // SessionDown was sent; nothing may follow
 	logBatcher
 	unackedRejects rejectTracker
 
-	mu       sync.Mutex
-	attempts attemptTracker
-	queue    sendQueue
+	mu        sync.Mutex
+	attempts  attemptTracker
+	sendQueue sendQueue
 	// queuedPayloads and writingPayloads are the session's references in Hub.payloads.
 	queuedPayloads, writingPayloads []payloadKey
 	undeliverable                   undeliverableDispatches
@@ -77,18 +77,18 @@ type sessionIdentity struct {
 
 // sessionOrigin is where a session comes from.
 type sessionOrigin struct {
-	remote string // address
+	remoteAddr string // address
 	// namespace is that of the agent; "" is the default one.
 	namespace string
 }
 
 // heartbeatState is what is known of the agent's heartbeats.
 type heartbeatState struct {
-	lastReceived    uint64        // that the agent has sent
-	lastAcked       uint64        // the last one that the leader has answered
-	timeout         time.Duration // after which the agent is taken for dead
-	dispatchNumber  uint64        // the highest number that was queued for the agent
-	numbersRequired bool          // the welcome had a number, so heartbeats must say what they have seen
+	lastReceivedSeq         uint64        // that the agent has sent
+	lastAckedSeq            uint64        // the last one that the leader has answered
+	timeout                 time.Duration // after which the agent is taken for dead
+	dispatchNumber          uint64        // the highest number that was queued for the agent
+	dispatchNumbersRequired bool          // the welcome had a number, so heartbeats must say what they have seen
 }
 
 // closeReason is why a session ends, and how.
@@ -126,12 +126,12 @@ func (s *session) beginCloseLocked(e closeReason) {
 	}
 	s.closeReason = &e
 	if e.abrupt {
-		s.queue.msgs = nil
+		s.sendQueue.msgs = nil
 		_ = s.socket.SetDeadline(time.Unix(1, 0)) // never blocks, as Close may
 	} else {
 		_ = s.socket.SetWriteDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
 		if e.finalMessage.Kind() != 0 {
-			s.queue.msgs = append(s.queue.msgs, e.finalMessage)
+			s.sendQueue.msgs = append(s.sendQueue.msgs, e.finalMessage)
 		}
 	}
 	s.startWriter()
@@ -140,8 +140,8 @@ func (s *session) beginCloseLocked(e closeReason) {
 // startWriter starts the writer unless it runs, or has ended the session; s.mu is held. An idle agent has
 // none, which saves its stack. The reader waits for the last one.
 func (s *session) startWriter() {
-	if !s.queue.writing {
-		s.queue.writing = true
+	if !s.sendQueue.writing {
+		s.sendQueue.writing = true
 		go s.writeLoop(context.Background())
 	}
 }
@@ -197,23 +197,23 @@ func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason 
 	s.upstreamMu.Lock()
 	s.hello = m.Hello
 	s.upstreamMu.Unlock()
-	s.announce()
+	s.announceToLeader()
 	s.hub.log.LogAttrs(ctx, slog.LevelInfo, "agent connected", s.logAttrs()...)
 	return nil
 }
 
-// announce opens the session at the leader.
-func (s *session) announce() {
+// announceToLeader opens the session at the leader.
+func (s *session) announceToLeader() {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
-	if s.hello == nil || s.downSent {
+	if s.hello == nil || s.sessionDownSent {
 		return
 	}
 	s.collectQueuedRejects()
-	hello, has := *s.hello, s.snapshotAttempts()
-	hello.Held, hello.Outbox = has.held, has.outbox
-	hello.Seen = max(hello.Seen, has.dispatchNumber) // a new leader must continue above it
-	s.sendToLeader(wire.Envelope{SessionUp: &hello, Reannounced: has.welcomed, UnackedDispatches: has.unackedDispatches, Messages: s.unackedRejects.all()})
+	hello, snapshot := *s.hello, s.snapshotAttempts()
+	hello.Held, hello.Outbox = snapshot.held, snapshot.pendingResults
+	hello.Seen = max(hello.Seen, snapshot.dispatchNumber) // a new leader must continue above it
+	s.sendToLeader(wire.Envelope{SessionUp: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.unackedRejects.all()})
 }
 
 // sendToLeader sends an envelope; s.up is held.
@@ -228,9 +228,9 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 	if err != nil {
 		return nil, s.closeReasonForReadError(err)
 	}
-	if binary := typ == websocket.MessageBinary; binary != s.format.Binary() {
+	if binary := typ == websocket.MessageBinary; binary != s.format.IsBinary() {
 		want := "text"
-		if s.format.Binary() {
+		if s.format.IsBinary() {
 			want = "binary"
 		}
 		return nil, protocolViolation("wrong_frame_type", "with "+s.format.Subprotocol()+" frames are "+want+" messages", websocket.StatusUnsupportedData, true)
@@ -277,7 +277,7 @@ func (s *session) readAll(ctx context.Context, r io.Reader, b []byte) ([]byte, e
 			return b, err
 		}
 		if len(b) >= part {
-			if s.hello != nil && (s.frame.reserved == 0 || time.Now().Before(s.frame.deadline)) {
+			if s.hello != nil && (s.frame.reservedBytes == 0 || time.Now().Before(s.frame.deadline)) {
 				s.extendReadDeadline()
 			}
 			if err := s.reserveLargeFrame(ctx); err != nil {
@@ -327,16 +327,16 @@ func (s *session) cleanUp(ctx context.Context) {
 		s.hub.closedSessions.add(last, time.Now())
 		s.sendToLeader(last)
 	}
-	s.downSent = true
+	s.sessionDownSent = true
 	s.stopLogTimer()
 	s.upstreamMu.Unlock()
 	s.failOpenCalls()
 	s.hub.outputs.detachSession(s)
 
 	s.hub.unregister(s)
-	s.hub.metrics.closed.WithLabelValues(e.code).Inc()
+	s.hub.metrics.connectionsClosed.WithLabelValues(e.code).Inc()
 	if e.finalMessage.Error != nil {
-		s.hub.throttle.penalizeProtocolError(s.agent, s.remote, e.finalMessage.Error)
+		s.hub.throttle.penalizeProtocolError(s.agent, s.remoteAddr, e.finalMessage.Error)
 	}
 	level := slog.LevelInfo
 	if e.finalMessage.Error != nil {
@@ -347,5 +347,5 @@ func (s *session) cleanUp(ctx context.Context) {
 
 // logAttrs are the attributes that name a session in the log.
 func (s *session) logAttrs(more ...slog.Attr) []slog.Attr {
-	return slices.Concat([]slog.Attr{obs.Agent(s.agent), obs.Session(s.id), obs.Addr(s.remote)}, more)
+	return slices.Concat([]slog.Attr{obs.Agent(s.agent), obs.Session(s.id), obs.Addr(s.remoteAddr)}, more)
 }

@@ -18,7 +18,7 @@ import (
 func newDetachedSession(f wire.Format) (*session, *fakeLeader) {
 	l := newFakeLeader()
 	h := New(Config{NodeID: "n1", SendToLeader: l.receive, Registerer: prometheus.NewRegistry()})
-	return &session{hub: h, sessionIdentity: sessionIdentity{id: "s1", agent: "a1"}, format: f, hello: newHello("a1"), queue: sendQueue{writing: true}}, l
+	return &session{hub: h, sessionIdentity: sessionIdentity{id: "s1", agent: "a1"}, format: f, hello: newHello("a1"), sendQueue: sendQueue{writing: true}}, l
 }
 
 // receivedMessages returns all that the leader was told, an entry for each message.
@@ -132,7 +132,7 @@ func TestLogBatching(t *testing.T) {
 	t.Run("passes_full_chunks_on_at_once", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s, l := newDetachedSession(wire.Msgpack)
-			line := strings.Repeat("x", 1000-lineOverhead)
+			line := strings.Repeat("x", 1000-logLineOverheadBytes)
 			relay(t, s, logMessage(1, 2, slices.Repeat([]string{line}, 70)...))
 			want(t, "at once", l, "log 1 of 2: 32 lines", "log 1 of 2: 32 lines")
 			relay(t, s, resultMessage(1, 2))
@@ -160,11 +160,11 @@ func TestLogBatching(t *testing.T) {
 							if line.Seq != last+line.Cut+1 {
 								t.Errorf("%s: line %d after %d, cut %d", when, line.Seq, last, line.Cut)
 							}
-							if missing := int64(1024 - lineOverhead); line.CutBytes != missing*line.Cut {
+							if missing := int64(1024 - logLineOverheadBytes); line.CutBytes != missing*line.Cut {
 								t.Errorf("%s: %d lines cut, of %d bytes", when, line.Cut, line.CutBytes)
 							}
 							last = line.Seq
-							size += len(line.Text) + lineOverhead
+							size += len(line.Text) + logLineOverheadBytes
 						}
 					}
 				}
@@ -178,7 +178,7 @@ func TestLogBatching(t *testing.T) {
 				m := &wire.Log{Job: 1, Fence: 2}
 				for range n {
 					seq++
-					m.Lines = append(m.Lines, wire.LogLine{Seq: seq, Level: "info", Text: strings.Repeat("x", 1024-lineOverhead)})
+					m.Lines = append(m.Lines, wire.LogLine{Seq: seq, Level: "info", Text: strings.Repeat("x", 1024-logLineOverheadBytes)})
 				}
 				return wire.Message{Log: m}
 			}
@@ -265,7 +265,7 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 		h.Outbox = []wire.HeldAttempt{{Job: 3, Fence: 2}}
 		p.send(t, wire.Message{Hello: h})
 		up := b.leader.waitSessionUp(t)
-		say := func(msgs ...wire.Message) {
+		send := func(msgs ...wire.Message) {
 			t.Helper()
 			p.send(t, msgs...)
 			b.leader.next(t)
@@ -282,7 +282,7 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 		}
 		expect("hello", h.Held, h.Outbox)
 
-		say(
+		send(
 			wire.Message{Ack: &wire.Ack{Job: 4, Fence: 5}}, wire.Message{Ack: &wire.Ack{Job: 5, Fence: 5}}, wire.Message{Ack: &wire.Ack{Job: 6, Fence: 5}},
 			wire.Message{Start: &wire.Start{Job: 4, Fence: 5}}, wire.Message{Reject: &wire.Reject{Job: 5, Fence: 5}}, resultMessage(1, 2),
 		)
@@ -292,14 +292,14 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 
 		b.deliverTo(up, wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 2, Accepted: true}})
 		p.receive(t)
-		say(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, Held: []wire.HeldAttempt{{Job: 2, Fence: 2}, {Job: 3, Fence: 2}}}})
+		send(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, Held: []wire.HeldAttempt{{Job: 2, Fence: 2}, {Job: 3, Fence: 2}}}})
 		expect("heartbeat and acknowledgement", []wire.HeldAttempt{{Job: 2, Fence: 2}}, []wire.HeldAttempt{{Job: 3, Fence: 2}})
 
 		b.deliverTo(up, wire.Message{Beat: &wire.Beat{Seq: 1, Drop: []wire.HeldAttempt{{Job: 3, Fence: 2}}}}, wire.Message{Cancel: &wire.Cancel{Job: 2, Fence: 2, Drop: true}})
 		p.receive(t)
 		expect("drops", nil, nil)
 
-		say(wire.Message{Drain: &wire.Drain{}})
+		send(wire.Message{Drain: &wire.Drain{}})
 		b.hub.LeaderChanged()
 		if env := b.leader.waitSessionUp(t); !env.SessionUp.Draining {
 			t.Error("the new leader is not told that the agent drains")
@@ -329,7 +329,7 @@ func TestTooManyAttempts(t *testing.T) {
 
 func TestMessageSanitizing(t *testing.T) {
 	t.Parallel()
-	big := `"` + strings.Repeat("x", job.MaxPayload) + `"`
+	big := `"` + strings.Repeat("x", job.MaxPayloadBytes) + `"`
 	code := 3
 	for _, tt := range []struct {
 		name string
@@ -343,8 +343,8 @@ func TestMessageSanitizing(t *testing.T) {
 		},
 		{
 			"the largest stays",
-			wire.Result{Outcome: "completed", ResultBytes: make([]byte, job.MaxPayload)},
-			wire.Result{Outcome: "completed", ResultBytes: make([]byte, job.MaxPayload)},
+			wire.Result{Outcome: "completed", ResultBytes: make([]byte, job.MaxPayloadBytes)},
+			wire.Result{Outcome: "completed", ResultBytes: make([]byte, job.MaxPayloadBytes)},
 		},
 		{
 			"a failure stays",
@@ -454,13 +454,13 @@ func TestMessageSanitizing(t *testing.T) {
 	})
 }
 
-func TestLogFollower(t *testing.T) {
+func TestLogSubscriber(t *testing.T) {
 	t.Parallel()
 	t.Run("sees_lines_and_progress_at_once", func(t *testing.T) {
 		b := newHubFixture(t)
 		p, env := b.connect(t, wire.JSON, "a1")
 		b.assignAttempts(t, p, env, wire.HeldAttempt{Job: 1, Fence: 2}, wire.HeldAttempt{Job: 2, Fence: 2})
-		f, other, same := b.hub.FollowLog(1), b.hub.FollowLog(2), b.hub.FollowLog(1)
+		f, other, same := b.hub.SubscribeLog(1), b.hub.SubscribeLog(2), b.hub.SubscribeLog(1)
 		defer other.Close()
 		defer same.Close()
 		p.send(t, logMessage(1, 2, "a", "b"), progressMessage(1, 2, 50), logMessage(3, 2, "nobody looks"), logMessage(2, 2, "other"))
@@ -488,7 +488,7 @@ func TestLogFollower(t *testing.T) {
 		h.Outbox = []wire.HeldAttempt{{Job: 1, Fence: 8}}
 		p.send(t, wire.Message{Hello: h})
 		env := b.leader.waitSessionUp(t)
-		f := b.hub.FollowLog(1)
+		f := b.hub.SubscribeLog(1)
 		defer f.Close()
 		b.deliverTo(env, wire.Message{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000, Drop: []wire.HeldAttempt{{Job: 1, Fence: 3}}}})
 		p.receive(t)
@@ -503,33 +503,33 @@ func TestLogFollower(t *testing.T) {
 
 	t.Run("that_is_slow_is_told_how_much_it_missed", func(t *testing.T) {
 		s, _ := newDetachedSession(wire.JSON)
-		f := s.hub.FollowLog(1)
-		const sent = followerQueueLen + 10
+		f := s.hub.SubscribeLog(1)
+		const sent = logSubscriberQueueLen + 10
 		for i := range sent {
-			s.hub.followers.publish([]wire.Message{logMessage(1, 2, fmt.Sprint(i), "x")})
+			s.hub.logSubscribers.publish([]wire.Message{logMessage(1, 2, fmt.Sprint(i), "x")})
 		}
 		seen, dropped := 0, 0
-		for range followerQueueLen {
+		for range logSubscriberQueueLen {
 			u := <-f.C
 			seen += len(u.Lines)
 			dropped += u.Dropped
 		}
-		if seen != 2*followerQueueLen || dropped != 20 {
+		if seen != 2*logSubscriberQueueLen || dropped != 20 {
 			t.Errorf("%d seen and %d dropped of %d", seen, dropped, 2*sent)
 		}
-		s.hub.followers.publish([]wire.Message{logMessage(1, 2, "now")})
+		s.hub.logSubscribers.publish([]wire.Message{logMessage(1, 2, "now")})
 		assertEqual(t, "afterwards", (<-f.C).Dropped, 0)
 		f.Close()
-		if s.hub.followers.count.Load() != 0 || len(s.hub.followers.byJob) != 0 {
+		if s.hub.logSubscribers.count.Load() != 0 || len(s.hub.logSubscribers.byJob) != 0 {
 			t.Error("something is left of it")
 		}
 	})
 
 	t.Run("gets_large_logs_in_pieces", func(t *testing.T) {
 		s, _ := newDetachedSession(wire.JSON)
-		f := s.hub.FollowLog(1)
+		f := s.hub.SubscribeLog(1)
 		defer f.Close()
-		s.hub.followers.publish([]wire.Message{logMessage(1, 2, slices.Repeat([]string{strings.Repeat("x", 7<<10)}, 5)...)})
+		s.hub.logSubscribers.publish([]wire.Message{logMessage(1, 2, slices.Repeat([]string{strings.Repeat("x", 7<<10)}, 5)...)})
 		for _, want := range []int{2, 2, 1} {
 			assertEqual(t, "lines", len((<-f.C).Lines), want)
 		}
@@ -539,7 +539,7 @@ func TestLogFollower(t *testing.T) {
 		b := newHubFixture(t)
 		b.stop()
 		<-b.done
-		if _, ok := <-b.hub.FollowLog(1).C; ok {
+		if _, ok := <-b.hub.SubscribeLog(1).C; ok {
 			t.Error("it goes on")
 		}
 	})

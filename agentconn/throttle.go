@@ -41,20 +41,20 @@ type abuseThrottle struct {
 	debtUntil map[string]time.Time
 }
 
-// add counts n messages, and returns for how long nothing more shall be read from the agent.
-func (l *abuseThrottle) add(now time.Time, agent string, n int) time.Duration {
+// addPenalty counts n messages, and returns for how long nothing more shall be read from the agent.
+func (l *abuseThrottle) addPenalty(now time.Time, agent string, n int) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	until, noisy := l.debtUntil[agent]
-	if n == 0 && !noisy {
+	until, hasDebt := l.debtUntil[agent]
+	if n == 0 && !hasDebt {
 		return 0
 	}
 	if until.Before(now) {
 		until = now
 	}
 	until = until.Add(time.Duration(n) * time.Second / penaltyRate)
-	if most := now.Add(maxPenaltyDebt); until.After(most) {
-		until = most
+	if maxUntil := now.Add(maxPenaltyDebt); until.After(maxUntil) {
+		until = maxUntil
 	}
 	if len(l.debtUntil) >= throttleSweepThreshold {
 		for other, at := range l.debtUntil {
@@ -72,7 +72,7 @@ func (l *abuseThrottle) add(now time.Time, agent string, n int) time.Duration {
 
 // throttle counts what was of no use since the last time, and waits when that is too much.
 func (s *session) throttle(ctx context.Context) {
-	pause := s.hub.throttle.add(time.Now(), s.agent, s.penalty)
+	pause := s.hub.throttle.addPenalty(time.Now(), s.agent, s.penalty)
 	s.penalty = 0
 	if pause == 0 {
 		return
@@ -81,7 +81,7 @@ func (s *session) throttle(ctx context.Context) {
 	if !s.throttled {
 		s.throttled = true
 		s.hub.log.LogAttrs(ctx, slog.LevelWarn, "an agent is read slowly, because most of what it says is of no use", s.logAttrs()...)
-		s.deliver([]wire.Message{{Error: &wire.Error{
+		s.sendToAgent([]wire.Message{{Error: &wire.Error{
 			Code: "too_much_noise", Ignored: "result", Message: "the node reads slowly, because most of what this agent says is of no use: results of attempts that it was not given, answers to calls that are over, messages that an agent does not send",
 		}}})
 	}
@@ -101,7 +101,7 @@ func hostThrottleKey(remote string) string {
 
 // delayAbusiveHost waits before a connection is upgraded, when its machine has made much noise.
 func (h *Hub) delayAbusiveHost(remote string) {
-	if h.throttle.add(time.Now(), hostThrottleKey(remote), 0) > 0 {
+	if h.throttle.addPenalty(time.Now(), hostThrottleKey(remote), 0) > 0 {
 		h.metrics.throttlePauses.Inc()
 		time.Sleep(abusiveHostDelay)
 	}
@@ -110,10 +110,10 @@ func (h *Hub) delayAbusiveHost(remote string) {
 // penalizeProtocolError counts a connection that has ended with an error.
 func (l *abuseThrottle) penalizeProtocolError(agent, remote string, e *wire.Error) {
 	if agent != "" {
-		l.add(time.Now(), agent, protocolErrorPenalty)
+		l.addPenalty(time.Now(), agent, protocolErrorPenalty)
 	}
 	if e.Fatal {
-		l.add(time.Now(), hostThrottleKey(remote), protocolErrorPenalty)
+		l.addPenalty(time.Now(), hostThrottleKey(remote), protocolErrorPenalty)
 	}
 }
 

@@ -31,16 +31,16 @@ func TestAbuseThrottle(t *testing.T) {
 		{"it was quiet for long", maxPenaltyDebt, "a", 1, 0},
 	} {
 		now = now.Add(tt.after)
-		if got := l.add(now, tt.agent, tt.n); got != tt.want {
+		if got := l.addPenalty(now, tt.agent, tt.n); got != tt.want {
 			t.Errorf("%s: a pause of %s, want %s", tt.name, got, tt.want)
 		}
 	}
-	if l.add(now, "quiet", 0); len(l.debtUntil) != 2 {
+	if l.addPenalty(now, "quiet", 0); len(l.debtUntil) != 2 {
 		t.Errorf("an agent without a fault is remembered: %v", l.debtUntil)
 	}
 	for i := range 2 * throttleSweepThreshold {
 		now = now.Add(time.Second)
-		l.add(now, string(rune('c'+i)), 1)
+		l.addPenalty(now, string(rune('c'+i)), 1)
 	}
 	if len(l.debtUntil) > throttleSweepThreshold+1 {
 		t.Errorf("%d agents are remembered", len(l.debtUntil))
@@ -72,7 +72,7 @@ func TestFloodingAgentIsThrottled(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newHubFixture(t)
 			bad := b.connectWelcomed(t, "bad")
-			b.hub.throttle.add(time.Now(), "bad", penaltyBurst) // as if it had sent so much before
+			b.hub.throttle.addPenalty(time.Now(), "bad", penaltyBurst) // as if it had sent so much before
 			many := make([]wire.Message, penaltyRate)
 			for i := range many {
 				many[i] = m(i)
@@ -98,7 +98,7 @@ func TestExcessiveLoggingIsThrottled(t *testing.T) {
 	const line, surplus = 32 << 10, droppedLogReadRate / 2
 	b := newHubFixture(t)
 	p := b.connectWelcomed(t, "a1")
-	text, began := strings.Repeat("x", line), time.Now()
+	text, start := strings.Repeat("x", line), time.Now()
 	for seq := range int64((logBurstBytes + logTailBytes + surplus) / line) {
 		p.send(t, wire.Message{Log: &wire.Log{Job: 1, Fence: 7, Lines: []wire.LogLine{{Seq: seq + 1, Level: "info", Text: text}}}})
 	}
@@ -106,8 +106,8 @@ func TestExcessiveLoggingIsThrottled(t *testing.T) {
 	if e := p.receive(t)[0].Error; e == nil || e.Code != "unexpected_message" {
 		t.Fatalf("the answer to what follows the lines is %+v", e)
 	}
-	if took := time.Since(began); took < time.Second/2 { // a slow machine can't make this fail
-		t.Errorf("%d bytes too many were read in %s", surplus, took)
+	if elapsed := time.Since(start); elapsed < time.Second/2 { // a slow machine can't make this fail
+		t.Errorf("%d bytes too many were read in %s", surplus, elapsed)
 	}
 }
 

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	transcriptDir = "testdata/agent-protocol"
-	protocolDoc   = "../docs/agent-protocol.md"
+	transcriptDir   = "testdata/agent-protocol"
+	protocolDocPath = "../docs/agent-protocol.md"
 )
 
 // transcriptStep is one line of a transcript, with the lines that continue it:
@@ -31,9 +31,9 @@ const (
 //	= closed with  the node closes the connection with this status
 //	# comment
 type transcriptStep struct {
-	line int
-	mark string
-	text string
+	line       int
+	linePrefix string
+	text       string
 }
 
 func parseTranscript(t *testing.T, file string) []transcriptStep {
@@ -62,12 +62,12 @@ func parseTranscript(t *testing.T, file string) []transcriptStep {
 // transcriptReplay acts as the agent and as the leader of a transcript.
 type transcriptReplay struct {
 	*hubFixture
-	peer              *fakeAgent
+	agent             *fakeAgent
 	sessionUp         wire.Envelope
 	hubSendsNext      bool           // the hub itself says the next thing to the agent
 	leaderEndsSession bool           // the leader does, ending the session
-	sent              []wire.Message // by the agent, without hello
-	arrived           []wire.Message // at the leader
+	sentByAgent       []wire.Message // by the agent, without hello
+	receivedByLeader  []wire.Message // at the leader
 }
 
 func TestTranscript(t *testing.T) {
@@ -80,21 +80,21 @@ func TestTranscript(t *testing.T) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			forEachFormat(t, func(t *testing.T, f wire.Format) {
 				r := &transcriptReplay{hubFixture: newHubFixture(t, func(c *Config) { c.StopTimeout = time.Minute })}
-				r.peer = r.dial(t, f)
+				r.agent = r.dial(t, f)
 				for _, s := range parseTranscript(t, file) {
-					if !r.step(t, s) {
+					if !r.runStep(t, s) {
 						t.Fatalf("%s:%d", file, s.line)
 					}
 				}
-				r.compare(t)
+				r.checkLeaderMessages(t)
 			})
 		})
 	}
 }
 
-func (r *transcriptReplay) step(t *testing.T, s transcriptStep) bool {
+func (r *transcriptReplay) runStep(t *testing.T, s transcriptStep) bool {
 	t.Helper()
-	switch s.mark {
+	switch s.linePrefix {
 	case ">":
 		r.agentSends(t, parseFrame(t, s.text))
 	case "<":
@@ -104,7 +104,7 @@ func (r *transcriptReplay) step(t *testing.T, s transcriptStep) bool {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := r.peer.read(t.Context()); websocket.CloseStatus(err) != websocket.StatusCode(want) {
+		if _, err := r.agent.read(t.Context()); websocket.CloseStatus(err) != websocket.StatusCode(want) {
 			t.Errorf("got %v", err)
 		}
 	case "--":
@@ -138,7 +138,7 @@ func parseFrame(t *testing.T, text string) []wire.Message {
 
 func (r *transcriptReplay) agentSends(t *testing.T, msgs []wire.Message) {
 	t.Helper()
-	r.peer.send(t, msgs...)
+	r.agent.send(t, msgs...)
 	if h := msgs[0].Hello; h != nil {
 		if h.Protocol != wire.ProtocolVersion {
 			r.hubSendsNext = true
@@ -150,7 +150,7 @@ func (r *transcriptReplay) agentSends(t *testing.T, msgs []wire.Message) {
 		return
 	}
 	msgs = slices.DeleteFunc(msgs, func(m wire.Message) bool { return m.Kind().Route()&wire.ToLeader == 0 })
-	r.sent = append(r.sent, msgs...)
+	r.sentByAgent = append(r.sentByAgent, msgs...)
 	waits := 0 // messages that the hub may keep for a while
 	for _, m := range msgs {
 		switch {
@@ -161,7 +161,7 @@ func (r *transcriptReplay) agentSends(t *testing.T, msgs []wire.Message) {
 		}
 	}
 	if waits < len(msgs) {
-		r.arrived = append(r.arrived, r.leader.next(t).Messages...)
+		r.receivedByLeader = append(r.receivedByLeader, r.leader.next(t).Messages...)
 	}
 }
 
@@ -183,7 +183,7 @@ func (r *transcriptReplay) nodeSends(t *testing.T, want []wire.Message) {
 		}
 		r.deliverTo(r.sessionUp, msgs...)
 	}
-	got := r.peer.receive(t)
+	got := r.agent.receive(t)
 	for i := range got {
 		if w := got[i].Welcome; w != nil && w.Session == r.sessionUp.Session {
 			w.Session = "SESSION"
@@ -192,13 +192,13 @@ func (r *transcriptReplay) nodeSends(t *testing.T, want []wire.Message) {
 	assertEqual(t, "frame", got, want)
 }
 
-// compare checks that the leader was told everything, each attempt's log and
+// checkLeaderMessages checks that the leader was told everything, each attempt's log and
 // progress before its result.
-func (r *transcriptReplay) compare(t *testing.T) {
+func (r *transcriptReplay) checkLeaderMessages(t *testing.T) {
 	t.Helper()
-	r.sent, r.arrived = splitLogLines(r.sent), splitLogLines(r.arrived)
-	for _, m := range r.sent {
-		i := indexOf(r.arrived, m)
+	r.sentByAgent, r.receivedByLeader = splitLogLines(r.sentByAgent), splitLogLines(r.receivedByLeader)
+	for _, m := range r.sentByAgent {
+		i := indexOf(r.receivedByLeader, m)
 		if i < 0 {
 			t.Errorf("the leader was not told %s", formatValue(m))
 			continue
@@ -206,14 +206,14 @@ func (r *transcriptReplay) compare(t *testing.T) {
 		if m.Log == nil && m.Progress == nil {
 			continue
 		}
-		for j, x := range r.arrived {
-			if x.Result != nil && jobOf(m) == any(x.Result.Job) && j < i {
+		for j, x := range r.receivedByLeader {
+			if x.Result != nil && jobIDOfMessage(m) == any(x.Result.Job) && j < i {
 				t.Errorf("the result came before %s", formatValue(m))
 			}
 		}
 	}
-	if len(r.arrived) != len(r.sent) {
-		t.Errorf("%d messages arrived of %d", len(r.arrived), len(r.sent))
+	if len(r.receivedByLeader) != len(r.sentByAgent) {
+		t.Errorf("%d messages arrived of %d", len(r.receivedByLeader), len(r.sentByAgent))
 	}
 }
 
@@ -231,7 +231,7 @@ func splitLogLines(msgs []wire.Message) (all []wire.Message) {
 	return all
 }
 
-func jobOf(m wire.Message) any {
+func jobIDOfMessage(m wire.Message) any {
 	if m.Log != nil {
 		return m.Log.Job
 	}
@@ -250,7 +250,7 @@ func indexOf(all []wire.Message, m wire.Message) int {
 // TestProtocolDoc keeps what the documentation quotes equal to what was tested.
 func TestProtocolDoc(t *testing.T) {
 	t.Parallel()
-	doc, err := os.ReadFile(protocolDoc)
+	doc, err := os.ReadFile(protocolDocPath)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -266,12 +266,12 @@ func TestProtocolDoc(t *testing.T) {
 		}
 		name := filepath.Base(file)
 		if quoted[name] != string(b) {
-			t.Errorf("%s: %s is not quoted as it is", protocolDoc, name)
+			t.Errorf("%s: %s is not quoted as it is", protocolDocPath, name)
 		}
 		delete(quoted, name)
 	}
 	for name := range quoted {
-		t.Errorf("%s quotes %s, which does not exist", protocolDoc, name)
+		t.Errorf("%s quotes %s, which does not exist", protocolDocPath, name)
 	}
 
 	t.Run("shows_the_MessagePack_of_a_frame", func(t *testing.T) {
@@ -295,7 +295,7 @@ func TestProtocolDoc(t *testing.T) {
 	t.Run("names_every_error_code", func(t *testing.T) {
 		for _, code := range errorCodesInSource(t) {
 			if !bytes.Contains(doc, fmt.Appendf(nil, "`%s`", code)) {
-				t.Errorf("%s says nothing of %s", protocolDoc, code)
+				t.Errorf("%s says nothing of %s", protocolDocPath, code)
 			}
 		}
 	})

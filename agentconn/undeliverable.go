@@ -28,25 +28,25 @@ const (
 type undeliverableDispatches struct {
 	// heartbeatSeq is the agent's last heartbeat before each.
 	heartbeatSeq map[attemptKey]uint64
-	// unsent are rejects that the leader has not been sent yet.
-	unsent []wire.Message
+	// unsentRejects are rejects that the leader has not been sent yet.
+	unsentRejects []wire.Message
 	// logged means that it was logged since the writer has last taken the queue.
 	logged bool
 }
 
 // queueReject queues a reject for a dispatch that does not reach the agent; s.mu is held. sendQueuedRejects
 // sends it.
-func (s *session) queueReject(d *wire.Dispatch, why string) {
+func (s *session) queueReject(d *wire.Dispatch, reason string) {
 	a := attemptKey{d.Job, d.Fence}
 	if s.undeliverable.heartbeatSeq == nil {
 		s.undeliverable.heartbeatSeq = make(map[attemptKey]uint64)
 	}
-	s.undeliverable.heartbeatSeq[a] = s.heartbeats.lastReceived
-	s.undeliverable.unsent = append(s.undeliverable.unsent, wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: why}})
-	s.hub.metrics.dispatchDropped.Inc()
+	s.undeliverable.heartbeatSeq[a] = s.heartbeats.lastReceivedSeq
+	s.undeliverable.unsentRejects = append(s.undeliverable.unsentRejects, wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: reason}})
+	s.hub.metrics.dispatchesRejected.Inc()
 	if !s.undeliverable.logged {
 		s.undeliverable.logged = true
-		s.hub.log.Warn("dispatches handed back to the leader", obs.Agent(s.agent), obs.Session(s.id), obs.Reason(why))
+		s.hub.log.Warn("dispatches handed back to the leader", obs.Agent(s.agent), obs.Session(s.id), obs.Reason(reason))
 	}
 }
 
@@ -76,7 +76,7 @@ func (r *undeliverableDispatches) pruneBefore(seq uint64) {
 func (s *session) sendQueuedRejects() {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
-	if out := s.collectQueuedRejects(); len(out) > 0 && !s.downSent {
+	if out := s.collectQueuedRejects(); len(out) > 0 && !s.sessionDownSent {
 		s.sendToLeader(wire.Envelope{Messages: out})
 	}
 }
@@ -95,25 +95,27 @@ func (s *session) collectQueuedRejects() []wire.Message {
 func (s *session) takeQueuedRejects() []wire.Message {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := s.undeliverable.unsent
-	s.undeliverable.unsent = nil
+	out := s.undeliverable.unsentRejects
+	s.undeliverable.unsentRejects = nil
 	return out
 }
 
 // closedSessionCache remembers how sessions have ended. If a SessionDown got lost, the leader would keep a
 // session that no longer exists, and what it sends there would be lost.
 type closedSessionCache struct {
-	mu      sync.Mutex
-	list    []closedSession // in the order of at
-	entries int             // attempts and rejects in them
+	mu              sync.Mutex
+	list            []closedSession // in the order of at
+	totalEntryCount int             // attempts and rejects in them
 }
 
 type closedSession struct {
-	env      wire.Envelope
-	closedAt time.Time
+	finalEnvelope wire.Envelope
+	closedAt      time.Time
 }
 
-func (f *closedSession) entryCount() int { return len(f.env.UnackedDispatches) + len(f.env.Messages) }
+func (f *closedSession) entryCount() int {
+	return len(f.finalEnvelope.UnackedDispatches) + len(f.finalEnvelope.Messages)
+}
 
 // add remembers the last envelope of a session.
 func (e *closedSessionCache) add(env wire.Envelope, now time.Time) {
@@ -121,7 +123,7 @@ func (e *closedSessionCache) add(env wire.Envelope, now time.Time) {
 	defer e.mu.Unlock()
 	f := closedSession{env, now}
 	e.list = append(e.list, f)
-	e.entries += f.entryCount()
+	e.totalEntryCount += f.entryCount()
 	e.trim(now)
 }
 
@@ -129,10 +131,10 @@ func (e *closedSessionCache) add(env wire.Envelope, now time.Time) {
 func (e *closedSessionCache) trim(now time.Time) {
 	n := 0
 	for rest := len(e.list); rest > 0; rest-- {
-		if old := &e.list[n]; now.Sub(old.closedAt) < closedSessionTTL && rest <= maxClosedSessions && (e.entries <= maxClosedSessionEntries || rest == 1) {
+		if old := &e.list[n]; now.Sub(old.closedAt) < closedSessionTTL && rest <= maxClosedSessions && (e.totalEntryCount <= maxClosedSessionEntries || rest == 1) {
 			break
 		}
-		e.entries -= e.list[n].entryCount()
+		e.totalEntryCount -= e.list[n].entryCount()
 		n++
 	}
 	clear(e.list[:n])
@@ -146,7 +148,7 @@ func (e *closedSessionCache) all(now time.Time) []wire.Envelope {
 	e.trim(now)
 	var all []wire.Envelope
 	for i := range e.list {
-		all = append(all, e.list[i].env)
+		all = append(all, e.list[i].finalEnvelope)
 	}
 	return all
 }

@@ -32,19 +32,19 @@ func receivedRejects(l *fakeLeader) (out []string) {
 func TestDispatchIsRejectedWhenQueueIsFull(t *testing.T) {
 	t.Parallel()
 	s, l := newDetachedSession(wire.Msgpack)
-	s.hub.cfg.QueueBytes, s.welcomed = 1000, true
+	s.hub.cfg.MaxSendQueueBytes, s.welcomed = 1000, true
 	s.trackAttempts([]wire.Message{{Hello: s.hello}})
-	s.deliver([]wire.Message{dispatchMessage(1, 5, 600), dispatchMessage(2, 5, 600), dispatchMessage(3, 5, 600)})
+	s.sendToAgent([]wire.Message{dispatchMessage(1, 5, 600), dispatchMessage(2, 5, 600), dispatchMessage(3, 5, 600)})
 	assertEqual(t, "no room", receivedRejects(l), []string{"2 of 5", "3 of 5"})
 
 	// The leader may have sent one twice, when it took the first for lost.
-	s.deliver([]wire.Message{dispatchMessage(1, 5, 600)})
+	s.sendToAgent([]wire.Message{dispatchMessage(1, 5, 600)})
 	assertEqual(t, "one that waits already", receivedRejects(l), nil)
 	if msgs, _ := s.takeQueued(); len(msgs) != 1 {
 		t.Errorf("%d messages are written", len(msgs))
 	}
 	s.takeQueued()
-	s.deliver([]wire.Message{dispatchMessage(2, 5, 10), dispatchMessage(4, 6, 2000), dispatchMessage(1, 5, 600)})
+	s.sendToAgent([]wire.Message{dispatchMessage(2, 5, 10), dispatchMessage(4, 6, 2000), dispatchMessage(1, 5, 600)})
 	assertEqual(t, "one that was written already", receivedRejects(l), nil)
 	if msgs, _ := s.takeQueued(); len(msgs) != 1 || msgs[0].Dispatch.Job != 4 {
 		t.Errorf("written is %s", formatValue(msgs))
@@ -54,7 +54,7 @@ func TestDispatchIsRejectedWhenQueueIsFull(t *testing.T) {
 	beat := func(seq uint64) wire.Message { return wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq}} }
 	s.handleMessages([]wire.Message{beat(1)})
 	assertEqual(t, "repeated", receivedRejects(l), []string{"2 of 5", "3 of 5"})
-	s.deliver([]wire.Message{{Beat: &wire.Beat{Seq: 1}}})
+	s.sendToAgent([]wire.Message{{Beat: &wire.Beat{Seq: 1}}})
 	s.handleMessages([]wire.Message{beat(2)})
 	assertEqual(t, "answered", receivedRejects(l), nil)
 	if len(s.undeliverable.heartbeatSeq) != 0 {
@@ -85,11 +85,11 @@ func TestClosedSessionsAreReannounced(t *testing.T) {
 	p, up := b.connect(t, wire.Msgpack, "a1")
 	b.assignAttempts(t, p, up, wire.HeldAttempt{Job: 1, Fence: 5})
 	p.conn.CloseNow()
-	ended := func(what string) wire.Envelope {
+	ended := func(label string) wire.Envelope {
 		t.Helper()
 		env := b.leader.next(t)
 		if env.Session != up.Session || env.SessionDown == nil {
-			t.Fatalf("%s: the leader was told %s", what, formatValue(env))
+			t.Fatalf("%s: the leader was told %s", label, formatValue(env))
 		}
 		return env
 	}

@@ -41,13 +41,13 @@ func (h *Hub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.delayAbusiveHost(r.RemoteAddr)
 	s := &session{
 		hub:           h,
-		sessionOrigin: sessionOrigin{remote: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader)},
+		sessionOrigin: sessionOrigin{remoteAddr: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader)},
 		writerDone:    make(chan struct{}),
 		readerDone:    make(chan struct{}),
 		heartbeats:    heartbeatState{timeout: welcomeTimeout},
 	}
-	grab := &hijackRecorder{ResponseWriter: w}
-	conn, err := websocket.Accept(grab, r, &websocket.AcceptOptions{
+	recorder := &hijackRecorder{ResponseWriter: w}
+	conn, err := websocket.Accept(recorder, r, &websocket.AcceptOptions{
 		Subprotocols:    wire.Subprotocols(),
 		CompressionMode: websocket.CompressionDisabled,
 		OnPingReceived: func(context.Context, []byte) bool {
@@ -61,11 +61,11 @@ func (h *Hub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	conn.SetReadLimit(-1) // readFrame has the limit, and says so to the agent
-	s.conn, s.socket = conn, grab.conn
+	s.conn, s.socket = conn, recorder.conn
 	s.format, _ = wire.FormatForSubprotocol(conn.Subprotocol())
 	enableTCPKeepAlive(s.socket.Conn)
 	_ = s.socket.SetReadDeadline(time.Now().Add(h.cfg.HelloTimeout))
-	h.metrics.connected.Inc()
+	h.metrics.connectionsOpened.Inc()
 	// The session outlives the request, and its reads are ended by deadlines: a
 	// context that can end would cost the library a timer for each read.
 	if !h.startSession(context.Background(), s) {
@@ -112,8 +112,8 @@ type socket struct {
 
 	// discarding means that the agent has broken a rule. While the library waits for its close it discards
 	// what comes, byte by byte; discarded counts that.
-	discarding atomic.Bool
-	discarded  atomic.Int64
+	discarding     atomic.Bool
+	discardedBytes atomic.Int64
 }
 
 // maxDiscardedBytes is after how many such bytes the agent is cut off.
@@ -125,7 +125,7 @@ func (c *socket) Read(p []byte) (int, error) {
 	if !c.discarding.Load() {
 		return n, err
 	}
-	all := c.discarded.Add(int64(n))
+	all := c.discardedBytes.Add(int64(n))
 	if all > maxDiscardedBytes {
 		return 0, net.ErrClosed
 	}

@@ -21,7 +21,7 @@ const (
 	maxReasonBytes       = 1 << 10
 	maxErrorKindBytes    = 100
 	// maxTwinErrorBytes leaves room for saying how much was cut.
-	maxTwinErrorBytes = job.MaxTwinError - 100
+	maxTwinErrorBytes = job.MaxTwinErrorBytes - 100
 	maxGauges         = 64
 	maxProgressSteps  = 1 << 31
 	maxLogSeq         = 1 << 53
@@ -29,8 +29,8 @@ const (
 
 // Kinds of failure that a node makes of a result that breaks a rule.
 const (
-	resultTooLarge = "result_too_large"
-	resultInvalid  = "result_invalid"
+	errorKindResultTooLarge = "result_too_large"
+	errorKindResultInvalid  = "result_invalid"
 )
 
 // validateMessage makes a message for the leader such that the leader can take it, and returns how
@@ -41,8 +41,8 @@ func (s *session) validateMessage(kind wire.Kind, m *wire.Message) *closeReason 
 	switch kind {
 	case wire.KindResult:
 		id, fence = m.Result.Job, m.Result.Fence
-		if broken := sanitizeResult(m.Result); broken != "" {
-			s.hub.metrics.resultsInvalidated.WithLabelValues(broken).Inc()
+		if violation := sanitizeResult(m.Result); violation != "" {
+			s.hub.metrics.resultsInvalidated.WithLabelValues(violation).Inc()
 		}
 	case wire.KindAck:
 		id, fence = m.Ack.Job, m.Ack.Fence
@@ -60,13 +60,13 @@ func (s *session) validateMessage(kind wire.Kind, m *wire.Message) *closeReason 
 		sanitizeProgress(m.Progress)
 	case wire.KindCheckpoint:
 		id, fence = m.Checkpoint.Job, m.Checkpoint.Fence
-		if n := len(m.Checkpoint.Data); n > job.MaxCheckpoint {
-			return protocolViolation("invalid_message", fmt.Sprintf("checkpoint has %d bytes; the limit is %d", n, job.MaxCheckpoint), websocket.StatusPolicyViolation, true)
+		if n := len(m.Checkpoint.Data); n > job.MaxCheckpointBytes {
+			return protocolViolation("invalid_message", fmt.Sprintf("checkpoint has %d bytes; the limit is %d", n, job.MaxCheckpointBytes), websocket.StatusPolicyViolation, true)
 		}
 	case wire.KindStep:
 		id, fence = m.Step.Job, m.Step.Fence
-		if wrong := validateStep(m.Step); wrong != "" {
-			return protocolViolation("invalid_message", wrong, websocket.StatusPolicyViolation, true)
+		if problem := validateStep(m.Step); problem != "" {
+			return protocolViolation("invalid_message", problem, websocket.StatusPolicyViolation, true)
 		}
 	case wire.KindHeartbeat:
 		return s.validateHeartbeat(m.Heartbeat)
@@ -126,7 +126,7 @@ func validateStep(m *wire.Step) string {
 		return "step.name " + model.ValidateStepName(m.Name)
 	case len(m.Result) > job.MaxStepsSize:
 		return fmt.Sprintf("step.result has %d bytes; the limit is %d", len(m.Result), job.MaxStepsSize)
-	case !m.Result.Valid() || m.Result.Depth() > job.MaxDepth:
+	case !m.Result.Valid() || m.Result.Depth() > job.MaxJSONDepth:
 		return "step.result is not JSON, or nested too deep"
 	}
 	return ""
@@ -135,8 +135,8 @@ func validateStep(m *wire.Step) string {
 // validateTwin looks at what an agent reports of itself.
 func validateTwin(m *wire.Twin) *closeReason {
 	m.Error = sanitizeText(m.Error, maxTwinErrorBytes)
-	if wrong := model.ValidateTwinState(m.Reported); wrong != "" && len(m.Reported) > 0 {
-		return protocolViolation("invalid_message", "twin.reported "+wrong, websocket.StatusPolicyViolation, true)
+	if problem := model.ValidateTwinState(m.Reported); problem != "" && len(m.Reported) > 0 {
+		return protocolViolation("invalid_message", "twin.reported "+problem, websocket.StatusPolicyViolation, true)
 	}
 	return nil
 }
@@ -156,9 +156,9 @@ func (s *session) recordTwinVersion(version uint64) {
 // the rule that it broke, "" for a good one.
 func sanitizeResult(r *wire.Result) string {
 	if w := r.Wait; w != nil && (r.Outcome != job.OutcomeSnoozed.String() || model.ValidateStepName(w.Step) != "" || w.Signal != "" && job.ValidateName(w.Signal) != "") {
-		failResult(r, resultInvalid, "the agent gave a wait without a step, or with an outcome that is not snoozed")
+		failResult(r, errorKindResultInvalid, "the agent gave a wait without a step, or with an outcome that is not snoozed")
 		r.Wait = nil
-		return resultInvalid
+		return errorKindResultInvalid
 	}
 	r.LogSeq, r.Snooze = min(max(r.LogSeq, 0), maxLogSeq), min(max(r.Snooze, 0), int64(job.MaxDuration))
 	r.Sent = min(max(r.Sent, 0), maxLogSeq)
@@ -167,22 +167,22 @@ func sanitizeResult(r *wire.Result) string {
 		r.Error = nil
 	case job.OutcomeFailed.String(), job.OutcomeTimedOut.String(), job.OutcomeCancelled.String(), job.OutcomeSnoozed.String():
 	default:
-		failResult(r, resultInvalid, "the agent reported the outcome %q, which is none of completed, failed, timed_out, cancelled, snoozed", textutil.Prefix(r.Outcome, maxErrorKindBytes))
-		return resultInvalid
+		failResult(r, errorKindResultInvalid, "the agent reported the outcome %q, which is none of completed, failed, timed_out, cancelled, snoozed", textutil.Prefix(r.Outcome, maxErrorKindBytes))
+		return errorKindResultInvalid
 	}
 	switch size := len(r.Result) + len(r.ResultBytes); {
-	case size > job.MaxPayload:
-		failResult(r, resultTooLarge, "the result is %d bytes; the limit is %d", size, job.MaxPayload)
-		return resultTooLarge
+	case size > job.MaxPayloadBytes:
+		failResult(r, errorKindResultTooLarge, "the result is %d bytes; the limit is %d", size, job.MaxPayloadBytes)
+		return errorKindResultTooLarge
 	case len(r.Result) > 0 && len(r.ResultBytes) > 0:
-		failResult(r, resultInvalid, "the agent gave both result and result_bytes")
-		return resultInvalid
+		failResult(r, errorKindResultInvalid, "the agent gave both result and result_bytes")
+		return errorKindResultInvalid
 	case len(r.Result) > 0 && !r.Result.Valid():
-		failResult(r, resultInvalid, "the result is not JSON in UTF-8")
-		return resultInvalid
-	case r.Result.Depth() > job.MaxDepth:
-		failResult(r, resultInvalid, "the result is nested more than %d levels deep", job.MaxDepth)
-		return resultInvalid
+		failResult(r, errorKindResultInvalid, "the result is not JSON in UTF-8")
+		return errorKindResultInvalid
+	case r.Result.Depth() > job.MaxJSONDepth:
+		failResult(r, errorKindResultInvalid, "the result is nested more than %d levels deep", job.MaxJSONDepth)
+		return errorKindResultInvalid
 	}
 	if r.Error == nil && r.Outcome == job.OutcomeFailed.String() {
 		r.Error = &wire.Failure{Kind: "error", Message: "the agent gave no reason"}
@@ -246,15 +246,15 @@ func sanitizeGauges(h *wire.Heartbeat) {
 // sanitizeText returns s as valid UTF-8 of about n bytes at most, and says when it was
 // cut.
 func sanitizeText(s string, n int) string {
-	over := len(s) - n
-	if over > 0 {
+	excess := len(s) - n
+	if excess > 0 {
 		s = s[:n]
 	}
 	if !utf8.ValidString(s) { // many times faster than ToValidUTF8 finds that out
 		s = strings.ToValidUTF8(s, "\uFFFD")
 	}
-	if over > 0 {
-		s += fmt.Sprintf("… [%d bytes cut]", over)
+	if excess > 0 {
+		s += fmt.Sprintf("… [%d bytes cut]", excess)
 	}
 	return s
 }

@@ -17,15 +17,15 @@ func isValidTimestamp(ms int64) bool { return ms >= 0 && ms <= maxTimestampMilli
 
 // validateTicks bounds a report of ticks, and returns how to end the session when it is none.
 func validateTicks(m *wire.Ticks) *closeReason {
-	wrong := ""
+	problem := ""
 	if len(m.Ticks) > wire.MaxTicks || job.ValidateName(m.Schedule) != "" || !isValidTimestamp(m.Next) {
-		wrong = fmt.Sprintf("must name a schedule, and have a time in next_ms and at most %d ticks", wire.MaxTicks)
+		problem = fmt.Sprintf("must name a schedule, and have a time in next_ms and at most %d ticks", wire.MaxTicks)
 	}
-	for i := 0; i < len(m.Ticks) && wrong == ""; i++ {
-		wrong = validateTick(&m.Ticks[i])
+	for i := 0; i < len(m.Ticks) && problem == ""; i++ {
+		problem = validateTick(&m.Ticks[i])
 	}
-	if wrong != "" {
-		return protocolViolation("invalid_message", "ticks "+wrong, websocket.StatusPolicyViolation, true)
+	if problem != "" {
+		return protocolViolation("invalid_message", "ticks "+problem, websocket.StatusPolicyViolation, true)
 	}
 	return nil
 }
@@ -51,7 +51,7 @@ func validateTickJob(j *wire.TickJob) string {
 	spec := job.Spec{Type: j.Type, Payload: j.Payload, PayloadBytes: j.PayloadBytes, MaxAttempts: j.MaxAttempts}
 	model.NormalizeSpec(&spec)
 	j.MaxAttempts = spec.MaxAttempts
-	if len(j.Payload)+len(j.PayloadBytes) > job.MaxLocalSize || len(j.Payload) > 0 && !j.Payload.Valid() || len(model.ValidateSpec(&spec)) > 0 {
+	if len(j.Payload)+len(j.PayloadBytes) > job.MaxLocalScheduleBytes || len(j.Payload) > 0 && !j.Payload.Valid() || len(model.ValidateSpec(&spec)) > 0 {
 		return "has a job that no local schedule makes"
 	}
 	if len(j.Attempts) == 0 || len(j.Attempts) > wire.MaxTickAttempts {

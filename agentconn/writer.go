@@ -33,9 +33,9 @@ func (q *sendQueue) dispatchedAttempts() map[attemptKey]bool {
 	return all
 }
 
-// deliver queues messages of the leader for the agent. It does not block: what
+// sendToAgent queues messages of the leader for the agent. It does not block: what
 // passes the bounds ends the session, or, of dispatches, is handed back.
-func (s *session) deliver(msgs []wire.Message) {
+func (s *session) sendToAgent(msgs []wire.Message) {
 	if s.enqueue(msgs) {
 		s.sendQueuedRejects()
 	}
@@ -52,11 +52,11 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 	for _, m := range msgs {
 		switch {
 		case m.Welcome != nil:
-			s.welcomed, s.heartbeats.numbersRequired = true, m.Welcome.Number != 0
+			s.welcomed, s.heartbeats.dispatchNumbersRequired = true, m.Welcome.Number != 0
 			m.Welcome = s.completeWelcome(*m.Welcome)
 			s.attempts.release(m.Welcome.Drop...)
 		case m.Beat != nil:
-			s.heartbeats.lastAcked = max(s.heartbeats.lastAcked, m.Beat.Seq)
+			s.heartbeats.lastAckedSeq = max(s.heartbeats.lastAckedSeq, m.Beat.Seq)
 			s.undeliverable.pruneBefore(m.Beat.Seq)
 			s.attempts.release(m.Beat.Drop...)
 		case m.ResultAck != nil:
@@ -71,31 +71,31 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 			continue
 		case m.Dispatch != nil:
 			size, a := m.Msgsize(), attemptKey{m.Dispatch.Job, m.Dispatch.Fence}
-			if _, refused := s.undeliverable.heartbeatSeq[a]; refused {
+			if _, rejected := s.undeliverable.heartbeatSeq[a]; rejected {
 				continue
 			}
-			if s.queue.bytes > 0 && s.queue.bytes+size > s.hub.cfg.QueueBytes {
+			if s.sendQueue.bytes > 0 && s.sendQueue.bytes+size > s.hub.cfg.MaxSendQueueBytes {
 				if queued == nil {
-					queued = s.queue.dispatchedAttempts()
+					queued = s.sendQueue.dispatchedAttempts()
 				}
-				if !queued[a] && s.attempts.state[a] == 0 { // else it was sent twice
+				if !queued[a] && s.attempts.states[a] == 0 { // else it was sent twice
 					s.queueReject(m.Dispatch, reasonQueueFull)
 				}
 				continue
 			}
-			s.queue.bytes += size
+			s.sendQueue.bytes += size
 		case m.Call != nil, m.Post != nil:
-			s.queue.bytes += m.Msgsize()
+			s.sendQueue.bytes += m.Msgsize()
 		}
 		s.heartbeats.dispatchNumber = max(s.heartbeats.dispatchNumber, dispatchNumberOf(&m))
-		s.queue.msgs = wire.AppendPooled(s.queue.msgs, &m)
-		s.queue.count++
+		s.sendQueue.msgs = wire.AppendPooled(s.sendQueue.msgs, &m)
+		s.sendQueue.count++
 	}
-	if s.queue.count > s.hub.cfg.QueueMessages+2*s.slots {
+	if s.sendQueue.count > s.hub.cfg.MaxSendQueueMessages+2*s.slots {
 		s.beginCloseLocked(closeReason{code: "slow_agent", reason: "the agent does not read fast enough", abrupt: true})
 	}
 	s.startWriter()
-	return len(s.undeliverable.unsent) > 0
+	return len(s.undeliverable.unsentRejects) > 0
 }
 
 // dispatchNumberOf returns the number of a message, or zero if it has none.
@@ -126,18 +126,18 @@ func (s *session) completeWelcome(w wire.Welcome) *wire.Welcome {
 func (s *session) takeQueued() ([]wire.Message, *closeReason) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	msgs := s.queue.msgs
-	s.queue = sendQueue{count: len(msgs), writing: true}
-	s.hub.payloads.release(&s.writingPayloads)
+	msgs := s.sendQueue.msgs
+	s.sendQueue = sendQueue{count: len(msgs), writing: true}
+	s.hub.payloadBudget.release(&s.writingPayloads)
 	s.writingPayloads, s.queuedPayloads = s.queuedPayloads, nil
 	s.undeliverable.logged = false
 	for i := range msgs {
 		switch m := &msgs[i]; {
 		case m.Dispatch != nil:
-			s.queue.bytes += m.Msgsize()
+			s.sendQueue.bytes += m.Msgsize()
 			s.attempts.markDispatched(attemptKey{m.Dispatch.Job, m.Dispatch.Fence})
 		case m.Call != nil, m.Post != nil:
-			s.queue.bytes += m.Msgsize()
+			s.sendQueue.bytes += m.Msgsize()
 		}
 	}
 	return msgs, s.closeReason
@@ -165,9 +165,9 @@ func (s *session) writeLoop(ctx context.Context) {
 		}
 		wire.ReleaseList(msgs)
 		s.mu.Lock()
-		s.hub.payloads.release(&s.writingPayloads)
-		if more = len(s.queue.msgs) > 0 || s.closeReason != nil; !more {
-			s.queue = sendQueue{} // the next message starts a new writer
+		s.hub.payloadBudget.release(&s.writingPayloads)
+		if more = len(s.sendQueue.msgs) > 0 || s.closeReason != nil; !more {
+			s.sendQueue = sendQueue{} // the next message starts a new writer
 		}
 		s.mu.Unlock()
 	}
@@ -218,7 +218,7 @@ func (s *session) writeAll(ctx context.Context, msgs []wire.Message) error {
 	buf := s.hub.getBuffer()
 	defer s.hub.putBuffer(buf)
 	for len(msgs) > 0 {
-		n := wire.BatchLen(msgs)
+		n := wire.MessagesInNextFrame(msgs)
 		if err := s.writeFrame(ctx, buf, msgs[:n]); err != nil {
 			return err
 		}
@@ -244,7 +244,7 @@ func (s *session) writeFrame(ctx context.Context, buf *[]byte, msgs []wire.Messa
 		return nil
 	}
 	typ := websocket.MessageText
-	if s.format.Binary() {
+	if s.format.IsBinary() {
 		typ = websocket.MessageBinary
 	}
 	s.setWriteDeadline()

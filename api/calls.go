@@ -95,5 +95,5 @@ func (p *CallPart) String() string {
 	return p.Agent + ": " + escapeNewlines(text)
 }
 
-// Expired reports whether the call ended because of its timeout or its stall timeout.
-func (e *CallEnd) Expired() bool { return e.Reason == "timeout" || e.Reason == "stalled" }
+// TimedOut reports whether the call ended because of its timeout or its stall timeout.
+func (e *CallEnd) TimedOut() bool { return e.Reason == "timeout" || e.Reason == "stalled" }

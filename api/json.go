@@ -14,8 +14,8 @@ import (
 // such as "1h30m". Each request type that contains durations therefore implements json.Marshaler
 // with the options below. They also apply to the policies nested in it.
 
-// requestOptions otherwise behave like encoding/json, but do not escape <, > and &.
-var requestOptions = jsonv2.JoinOptions(
+// requestJSONOptions otherwise behave like encoding/json, but do not escape <, > and &.
+var requestJSONOptions = jsonv2.JoinOptions(
 	json.DefaultOptionsV1(), jsontext.EscapeForHTML(false), jsontext.EscapeForJS(false),
 	jsonv2.WithMarshalers(jsonv2.JoinMarshalers(
 		jsonv2.MarshalToFunc(func(enc *jsontext.Encoder, d *time.Duration) error {
@@ -41,79 +41,79 @@ func (s Submission) MarshalJSON() ([]byte, error) {
 	if raw, ok := s.Payload.(stdjson.RawMessage); ok && len(raw) == 0 {
 		s.Payload = nil
 	}
-	return jsonv2.Marshal((*plain)(&s), requestOptions)
+	return jsonv2.Marshal((*plain)(&s), requestJSONOptions)
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (s *Submission) UnmarshalJSON(data []byte) error {
 	type plain Submission
-	return jsonv2.Unmarshal(data, (*plain)(s), requestOptions)
+	return jsonv2.Unmarshal(data, (*plain)(s), requestJSONOptions)
 }
 
 // MarshalJSON implements json.Marshaler.
 func (d ScheduleDefinition) MarshalJSON() ([]byte, error) {
 	type plain ScheduleDefinition
-	return jsonv2.Marshal((*plain)(&d), requestOptions)
+	return jsonv2.Marshal((*plain)(&d), requestJSONOptions)
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (d *ScheduleDefinition) UnmarshalJSON(data []byte) error {
 	type plain ScheduleDefinition
-	return jsonv2.Unmarshal(data, (*plain)(d), requestOptions)
+	return jsonv2.Unmarshal(data, (*plain)(d), requestJSONOptions)
 }
 
 // MarshalJSON implements json.Marshaler.
 func (d TypeDefaults) MarshalJSON() ([]byte, error) {
 	type plain TypeDefaults
-	return jsonv2.Marshal((*plain)(&d), requestOptions)
+	return jsonv2.Marshal((*plain)(&d), requestJSONOptions)
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (d *TypeDefaults) UnmarshalJSON(data []byte) error {
 	type plain TypeDefaults
-	return jsonv2.Unmarshal(data, (*plain)(d), requestOptions)
+	return jsonv2.Unmarshal(data, (*plain)(d), requestJSONOptions)
 }
 
 // MarshalJSON implements json.Marshaler.
 func (r ErrorRule) MarshalJSON() ([]byte, error) {
 	type plain ErrorRule
-	return jsonv2.Marshal((*plain)(&r), requestOptions)
+	return jsonv2.Marshal((*plain)(&r), requestJSONOptions)
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (r *ErrorRule) UnmarshalJSON(data []byte) error {
 	type plain ErrorRule
-	return jsonv2.Unmarshal(data, (*plain)(r), requestOptions)
+	return jsonv2.Unmarshal(data, (*plain)(r), requestJSONOptions)
 }
 
 // MarshalJSON implements json.Marshaler.
 func (p RetentionPolicy) MarshalJSON() ([]byte, error) {
 	type plain RetentionPolicy
-	return jsonv2.Marshal((*plain)(&p), requestOptions)
+	return jsonv2.Marshal((*plain)(&p), requestJSONOptions)
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (p *RetentionPolicy) UnmarshalJSON(data []byte) error {
 	type plain RetentionPolicy
-	return jsonv2.Unmarshal(data, (*plain)(p), requestOptions)
+	return jsonv2.Unmarshal(data, (*plain)(p), requestJSONOptions)
 }
 
 // MarshalJSON implements json.Marshaler.
 func (p JobPatch) MarshalJSON() ([]byte, error) {
 	type plain JobPatch
-	return jsonv2.Marshal((*plain)(&p), requestOptions)
+	return jsonv2.Marshal((*plain)(&p), requestJSONOptions)
 }
 
 // MarshalJSON implements json.Marshaler.
 func (r PauseRequest) MarshalJSON() ([]byte, error) {
 	type plain PauseRequest
-	return jsonv2.Marshal((*plain)(&r), requestOptions)
+	return jsonv2.Marshal((*plain)(&r), requestJSONOptions)
 }
 
 // MarshalJSON implements json.Marshaler.
 func (r AgentStopRequest) MarshalJSON() ([]byte, error) {
 	type plain AgentStopRequest
-	return jsonv2.Marshal((*plain)(&r), requestOptions)
+	return jsonv2.Marshal((*plain)(&r), requestJSONOptions)
 }
 
 // MarshalJSON implements json.Marshaler.
@@ -133,5 +133,5 @@ func (r SchedulePreviewRequest) MarshalJSON() ([]byte, error) {
 		Name string    `json:"name,omitempty"`
 		N    int       `json:"n,omitempty"`
 		From time.Time `json:"from,omitzero"`
-	}{plain(r.ScheduleDefinition), r.Name, r.N, r.From}, requestOptions)
+	}{plain(r.ScheduleDefinition), r.Name, r.N, r.From}, requestJSONOptions)
 }

@@ -201,12 +201,12 @@ func TestRequestDurationsAreStrings(t *testing.T) {
 // Struct tags cannot refer to constants.
 func TestSubmissionTagsMatchConstants(t *testing.T) {
 	want := map[string]any{
-		"type maxLength": job.MaxName, "queue maxLength": job.MaxName, "queue default": job.DefaultQueue,
+		"type maxLength": job.MaxNameBytes, "queue maxLength": job.MaxNameBytes, "queue default": job.DefaultQueue,
 		"priority maximum": job.MaxPriority, "priority default": job.DefaultPriority,
 		"max_attempts maximum": job.MaxAttempts, "max_attempts default": job.DefaultMaxAttempts,
 		"tags maxItems": job.MaxTags, "correlation_id maxLength": job.MaxKeyBytes, "idempotency_key maxLength": job.MaxKeyBytes,
 		"concurrency maxItems": job.MaxLimitKeysPerJob, "rate maxItems": job.MaxLimitKeysPerJob,
-		"fairness_key maxLength": job.MaxLimitKey, "fairness_key_from maxLength": job.MaxKeyFrom, "placement maxLength": job.MaxPlacement,
+		"fairness_key maxLength": job.MaxLimitKeyBytes, "fairness_key_from maxLength": job.MaxKeyExpressionBytes, "placement maxLength": job.MaxPlacementBytes,
 	}
 	tags := map[string]reflect.StructTag{}
 	for _, f := range api.SubmissionFields() {

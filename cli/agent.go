@@ -42,7 +42,7 @@ agent's user: use one that is made for them, or run the agent as root with --exe
 
 func newAgentCmd(a *app) *cobra.Command {
 	var cfg agent.Config
-	var with builtinFlags
+	var builtins builtinHandlerFlags
 	var drain time.Duration
 	var logs logFlags
 	cmd := &cobra.Command{
@@ -61,7 +61,7 @@ func newAgentCmd(a *app) *cobra.Command {
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Log = a.daemonize(cmd.Context(), &logs)
-			ctx, ended, err := a.superviseAgent(cmd.Context(), &with.update, cfg.Log)
+			ctx, ended, err := a.superviseAgent(cmd.Context(), &builtins.selfUpdate, cfg.Log)
 			if ended || err != nil {
 				return err
 			}
@@ -71,7 +71,7 @@ func newAgentCmd(a *app) *cobra.Command {
 			cfg.TokenFile, cfg.CAFile, cfg.Pins, cfg.Insecure = a.tokenPath(), a.caFilePath(), a.keyPins(), a.isInsecure()
 			cfg.Addrs, cfg.Version, cfg.DrainTimeout = a.nodeAddrs(), version(), drain
 			cfg.Name, cfg.Namespace = cmp.Or(cfg.Name, cfg.ID), a.activeNamespace()
-			ag, err := a.newBuiltinAgent(cfg, with)
+			ag, err := a.newBuiltinAgent(cfg, builtins)
 			if err != nil {
 				return err
 			}
@@ -79,15 +79,15 @@ func newAgentCmd(a *app) *cobra.Command {
 			switch {
 			case !errors.Is(err, agent.ErrRestart):
 				return err
-			case with.update.supervised != nil:
-				return with.update.supervised.Restart()
+			case builtins.selfUpdate.supervisor != nil:
+				return builtins.selfUpdate.supervisor.RequestRestart()
 			}
 			a.flushOutput()
 			return reexec()
 		},
 	}
 	flags := cmd.Flags()
-	with.register(cmd)
+	builtins.register(cmd)
 	flags.StringSliceVar(&cfg.Queues, "queues", nil, "`queues` to take jobs from (default \"default\")")
 	flags.IntVar(&cfg.Slots, "slots", 0, "how many jobs to run at once (default one per processor)")
 	flags.StringVar(&cfg.ID, "id", "", "`id` that stays the same over restarts (default: the host's name and a random suffix)")

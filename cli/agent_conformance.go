@@ -33,7 +33,7 @@ case fails.`,
 			if list {
 				return noArgs()(cmd, args)
 			}
-			return argRange(1, -1, "the agent's program after --")(cmd, args)
+			return requireArgCount(1, -1, "the agent's program after --")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cases, err := selectConformanceCases(names)
@@ -44,7 +44,7 @@ case fails.`,
 				return a.listConformanceCases(cases)
 			}
 			failed := 0
-			err = conformance.Run(cmd.Context(), conformance.Config{Command: args, Parallel: parallel, Report: func(r conformance.Result) {
+			err = conformance.Run(cmd.Context(), conformance.Config{Command: args, Parallel: parallel, OnResult: func(r conformance.Result) {
 				if !r.Passed {
 					failed++
 				}
@@ -88,8 +88,8 @@ next:
 			}
 		}
 		e := exit.Usagef("there is no case %q", output.Truncate(name, 40))
-		if e.Hint = "`orrery agent conformance --list` lists them"; textutil.Nearest(name, known) != "" {
-			e.Hint = fmt.Sprintf("did you mean %q? %s", textutil.Nearest(name, known), e.Hint)
+		if e.Hint = "`orrery agent conformance --list` lists them"; textutil.ClosestMatch(name, known) != "" {
+			e.Hint = fmt.Sprintf("did you mean %q? %s", textutil.ClosestMatch(name, known), e.Hint)
 		}
 		return nil, e
 	}

@@ -23,7 +23,7 @@ import (
 type selfUpdateConfig struct {
 	keyFile    string
 	publicKey  ed25519.PublicKey
-	supervised *updater.Client // nil when they may not
+	supervisor *updater.Client // nil when they may not
 }
 
 // superviseAgent makes this process the keeper of an agent that can be updated, until that has ended. In the agent
@@ -42,9 +42,9 @@ func (a *app) superviseAgent(ctx context.Context, u *selfUpdateConfig, log *slog
 	if runtime.GOOS == "windows" {
 		return ctx, false, exit.Usagef("--update-key doesn't work on Windows")
 	}
-	within, cancel := context.WithCancelCause(ctx)
-	if u.supervised = updater.Connect(func() { cancel(exit.ErrInterrupted) }, func() { a.exit(exit.Failure) }); u.supervised != nil {
-		return within, false, nil
+	agentCtx, cancel := context.WithCancelCause(ctx)
+	if u.supervisor = updater.Connect(func() { cancel(exit.ErrInterrupted) }, func() { a.exit(exit.Failure) }); u.supervisor != nil {
+		return agentCtx, false, nil
 	}
 	cancel(nil)
 	path, err := os.Executable()
@@ -59,7 +59,7 @@ func (a *app) superviseAgent(ctx context.Context, u *selfUpdateConfig, log *slog
 		log.Warn("programs of jobs can look into the agent's process", "error", err)
 	}
 	a.markStarted()
-	streams := a.daemon.Load()
+	streams := a.daemonOutput.Load()
 	code, err := updater.Run(ctx, updater.Config{Path: path, Args: os.Args[1:], Log: log, Stdout: streams.stdout, Stderr: streams.stderr})
 	if err == nil && code != 0 {
 		err = &exit.Error{Code: code} // the agent has said why

@@ -24,7 +24,7 @@ const selectorFlagHelp = "agents that fit, as in `env=prod`,group!=web,gpu_utili
 func newAgentsCmd(a *app) *cobra.Command {
 	var selector string
 	ls := func(cmd *cobra.Command, _ []string) error { return a.listAgents(cmd, selector) }
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:   "agents",
 		Short: "List agents and how busy they are",
 		Long: `List agents and how busy they are.
@@ -54,8 +54,8 @@ slots. It is less than its slots while the agent is held back; see "orrery agent
 	cmd.Flags().StringVar(&selector, "select", "", selectorFlagHelp)
 	list.Flags().AddFlagSet(cmd.Flags())
 	cmd.AddCommand(list, newAgentsShowCmd(a), newAgentsLabelCmd(a), newAgentsCordonCmd(a), newAgentsUncordonCmd(a),
-		newAgentsOrderCmd(a, job.OrderShutdown, "Have agents finish and end", ""),
-		newAgentsOrderCmd(a, job.OrderRestart, "Have agents finish and begin anew", `
+		newAgentsStopCmd(a, job.OrderShutdown, "Have agents finish and end", ""),
+		newAgentsStopCmd(a, job.OrderRestart, "Have agents finish and begin anew", `
 
 "orrery agent" begins with the program as it is on disk then, so this is also how agents
 are upgraded.`),
@@ -78,12 +78,12 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 		Header: []string{"ID", "NAME", "GROUP", "STATUS", "BUSY", "CREDIT", "QUEUES", "TYPES", "SINCE"},
 		Row: func(ag api.Agent) []any {
 			return []any{
-				ag.ID, ag.Name, ag.Group, agentStatusText(ag), slotUsageText(ag), creditText(ag), strings.Join(ag.Queues, ","),
+				ag.ID, ag.Name, ag.Group, agentStatusText(ag), slotUsageText(ag), agentCreditText(ag), strings.Join(ag.Queues, ","),
 				strings.Join(capabilityNames(ag), ","), output.FormatAge(agentStatusSince(ag), now),
 			}
 		},
-		Empty: empty,
-	}.Print(a.out, output.Items(agents, err))
+		EmptyMessage: empty,
+	}.Print(a.out, output.SliceSeq(agents, err))
 	if err == nil && !a.out.JSON {
 		a.warnOutdatedHandlers(agents)
 	}
@@ -100,10 +100,10 @@ func (a *app) warnOutdatedHandlers(agents []api.Agent) {
 		}
 	}
 	for _, text := range slices.Sorted(maps.Keys(by)) {
-		const most = 5
+		const maxShown = 5
 		ids, more := by[text], ""
-		if len(ids) > most {
-			ids, more = ids[:most], fmt.Sprintf(" and %d more", len(ids)-most)
+		if len(ids) > maxShown {
+			ids, more = ids[:maxShown], fmt.Sprintf(" and %d more", len(ids)-maxShown)
 		}
 		a.out.Notef("%s others, and older at %s%s\n", text, strings.Join(ids, ", "), more)
 	}
@@ -122,16 +122,16 @@ func newAgentsShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show ID",
 		Short: "Show an agent",
-		Args:  argRange(1, 1, "the id of an agent"),
+		Args:  requireArgCount(1, 1, "the id of an agent"),
 		RunE:  showByName(a, (*client.Client).Agent, a.showAgent),
 	}
 }
 
 func (a *app) showAgent(ag *api.Agent, now time.Time) error {
 	return a.out.PrintFields(
-		"agent", ag.ID, "name", ag.Name, "group", ag.Group, "status", agentStatusText(*ag), "busy", slotUsageText(*ag), "credit", creditText(*ag),
-		"held back", throttleText(*ag, now),
-		"cordoned", cordonText(ag.Cordoned), "order", agentOrderText(ag.Order),
+		"agent", ag.ID, "name", ag.Name, "group", ag.Group, "status", agentStatusText(*ag), "busy", slotUsageText(*ag), "credit", agentCreditText(*ag),
+		"held back", agentThrottleText(*ag, now),
+		"cordoned", cordonText(ag.Cordoned), "order", agentStopRequestText(ag.Order),
 		"labels", labelsText(ag.Labels), "server's labels", labelsText(ag.ServerLabels), "queues", strings.Join(ag.Queues, ", "), "types", strings.Join(capabilityNames(*ag), ", "), "behind", outdatedHandlersText(*ag),
 		"version", ag.Version, "node", ag.Node, "session", ag.Session,
 		"first seen", output.FormatTimestamp(ag.FirstSeenAt, now), "connected", output.FormatTimestamp(ag.ConnectedAt, now),
@@ -173,7 +173,7 @@ func cordonText(p *job.Pause) string {
 	return withActorAndReason("since "+p.At.String()+untilText(p.Until), p.By, p.Reason)
 }
 
-func agentOrderText(o *job.Order) string {
+func agentStopRequestText(o *job.Order) string {
 	if o == nil {
 		return ""
 	}
@@ -190,26 +190,26 @@ func withActorAndReason(text, by, reason string) string {
 	return text
 }
 
-// creditText is how many more jobs the agent would be given now.
-func creditText(ag api.Agent) string {
+// agentCreditText is how many more jobs the agent would be given now.
+func agentCreditText(ag api.Agent) string {
 	if ag.Load == nil {
 		return ""
 	}
 	return strconv.Itoa(ag.Load.Credit)
 }
 
-// throttleText says why an agent gets less than it has slots.
-func throttleText(ag api.Agent, now time.Time) string {
+// agentThrottleText says why an agent gets less than it has slots.
+func agentThrottleText(ag api.Agent, now time.Time) string {
 	if ag.Load == nil || ag.Load.HeldBack == nil {
 		return ""
 	}
 	h := ag.Load.HeldBack
-	what := map[string]string{
+	description := map[string]string{
 		"unacknowledged": "it does not acknowledge what it is given",
 		"rejected":       "it rejects what it is given",
 		"lost":           "it loses what it is given",
 	}[h.Reason]
-	text := fmt.Sprintf("%s: %d jobs in a row; ", cmp.Or(what, h.Reason), h.Failures)
+	text := fmt.Sprintf("%s: %d jobs in a row; ", cmp.Or(description, h.Reason), h.Failures)
 	if h.Until != 0 {
 		return text + fmt.Sprintf("tried again %s", output.FormatTimestamp(h.Until, now))
 	}

@@ -26,7 +26,7 @@ type agentAction struct {
 
 func newAgentActionCmd(a *app, v agentAction) *cobra.Command {
 	var selector string
-	var dry bool
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use: v.use, Short: v.short, Long: v.long, Example: v.example,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -35,7 +35,7 @@ func newAgentActionCmd(a *app, v agentAction) *cobra.Command {
 			}
 			if selector != "" {
 				s := c.AgentsBy(selector)
-				s.DryRun = dry
+				s.DryRun = dryRun
 				return a.applyToSelectedAgents(ctx, s, v.applyToSelected)
 			}
 			for _, id := range args {
@@ -54,15 +54,15 @@ func newAgentActionCmd(a *app, v agentAction) *cobra.Command {
 		}),
 	}
 	cmd.Flags().StringVar(&selector, "select", "", selectorFlagHelp)
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "with --select, only show which agents it would be")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with --select, only show which agents it would be")
 	if v.addFlags != nil {
 		v.addFlags(cmd)
 	}
 	return cmd
 }
 
-func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgents, many func(context.Context, *client.SelectedAgents) (*api.AgentActionResult, error)) error {
-	x, err := many(ctx, s)
+func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgents, apply func(context.Context, *client.SelectedAgents) (*api.AgentActionResult, error)) error {
+	x, err := apply(ctx, s)
 	switch {
 	case err != nil:
 		return err
@@ -127,26 +127,26 @@ func newAgentsUncordonCmd(a *app) *cobra.Command {
 	})
 }
 
-func newAgentsOrderCmd(a *app, to job.OrderAction, short, then string) *cobra.Command {
+func newAgentsStopCmd(a *app, action job.OrderAction, short, extraHelp string) *cobra.Command {
 	var o api.AgentStopRequest
 	return newAgentActionCmd(a, agentAction{
-		use: to.String() + " [ID...]", short: short,
+		use: action.String() + " [ID...]", short: short,
 		long: short + `.
 
 It gets no more jobs, and goes when those that it has have ended, however long that
 takes; with --now they have as long as the agent gives them when it is stopped. An agent
-that is away is told when it comes back, unless its process has ended by then.` + then,
-		example: "  orrery agents " + to.String() + " web-1\n  orrery agents " + to.String() + " --select group=web",
+that is away is told when it comes back, unless its process has ended by then.` + extraHelp,
+		example: "  orrery agents " + action.String() + " web-1\n  orrery agents " + action.String() + " --select group=web",
 		addFlags: func(cmd *cobra.Command) {
 			cmd.Flags().StringVar(&o.Reason, "reason", "", "`why`, for people")
 			cmd.Flags().BoolVar(&o.Now, "now", false, "don't wait until its jobs have ended")
 			cmd.Flags().Var(flagtypes.Duration(&o.Within), "within", "wait no longer than this `duration` for the end of its jobs")
 		},
 		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
-			return c.OrderAgent(ctx, id, to, o)
+			return c.OrderAgent(ctx, id, action, o)
 		},
 		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
-			return s.Order(ctx, to, o)
+			return s.Order(ctx, action, o)
 		},
 		resultText: func(ag *api.Agent) string {
 			switch {
@@ -204,7 +204,7 @@ func newAgentsRmCmd(a *app) *cobra.Command {
 		Short: "Forget agents that are gone",
 		Long: `Forget agents that are gone, with what operators have said of them. Agents of which they
 have said nothing are forgotten by themselves after a while (the setting agent_retention).`,
-		Args: argRange(1, -1, "the ids of agents"),
+		Args: requireArgCount(1, -1, "the ids of agents"),
 		RunE: a.forEachName("agent %s is forgotten\n", (*client.Client).DeleteAgent),
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 func newAgentsDrainCmd(a *app) *cobra.Command {
 	var wait bool
-	cmd := newAgentsOrderCmd(a, job.OrderDrain, "Take agents out of service", `
+	cmd := newAgentsStopCmd(a, job.OrderDrain, "Take agents out of service", `
 
 Drained agents are cordoned as well: a process that comes back gets no jobs until
 "orrery agents uncordon". What an agent has not finished within --within, and not while it
@@ -84,7 +84,7 @@ func newAgentsHistoryCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "history ID",
 		Short: "Show what has happened to an agent",
-		Args:  argRange(1, 1, "the id of an agent"),
+		Args:  requireArgCount(1, 1, "the id of an agent"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			now := time.Now()
 			return output.List[job.AgentChange]{
@@ -92,7 +92,7 @@ func newAgentsHistoryCmd(a *app) *cobra.Command {
 				Row: func(x job.AgentChange) []any {
 					return []any{output.FormatAge(x.At, now), x.Event, x.Detail, x.Node, x.By}
 				},
-			}.Print(a.out, output.Items(c.AgentHistory(ctx, args[0])))
+			}.Print(a.out, output.SliceSeq(c.AgentHistory(ctx, args[0])))
 		}),
 	}
 }

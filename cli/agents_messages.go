@@ -20,9 +20,9 @@ func newAgentsSendCmd(a *app) *cobra.Command {
 		Long: `Send a message to an agent: JSON, @FILE or - for stdin. Nobody answers, and nothing is
 kept: "orrery call" waits for an answer, and a job is done whatever happens.`,
 		Example: `  orrery agents send worker-7 '{"config":7}' --topic reload`,
-		Args:    argRange(2, 2, "the id of an agent, and a message"),
+		Args:    requireArgCount(2, 2, "the id of an agent, and a message"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			b, err := a.readInput(args[1], job.MaxPayload)
+			b, err := a.resolveInputArg(args[1], job.MaxPayloadBytes)
 			if err != nil {
 				return err
 			}
@@ -44,7 +44,7 @@ func newAgentsListenCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "listen ID",
 		Short: "Show the messages that an agent sends",
-		Args:  argRange(1, 1, "the id of an agent"),
+		Args:  requireArgCount(1, 1, "the id of an agent"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			for m, err := range c.Messages(ctx, args[0]) {
 				if err != nil {

@@ -19,14 +19,14 @@ import (
 
 // app holds what all commands share: the standard streams, the environment and the global flags.
 type app struct {
-	in     io.Reader
+	stdin  io.Reader
 	out    *output.Printer
 	getenv func(string) string
 	hangup *HangupHandler
 
 	// Both are nil unless the command has called daemonize.
-	daemon     atomic.Pointer[daemonOutput]
-	endStartup func()
+	daemonOutput atomic.Pointer[daemonOutput]
+	endStartup   func()
 
 	addrs     []string
 	tokenFile string
@@ -37,7 +37,7 @@ type app struct {
 }
 
 func newApp(env Env) *app {
-	a := &app{in: env.In, getenv: env.Getenv, hangup: env.Hangup}
+	a := &app{stdin: env.In, getenv: env.Getenv, hangup: env.Hangup}
 	a.out = &output.Printer{Stdout: env.Out, Stderr: env.Err, RewriteNote: a.rewriteHint}
 	return a
 }
@@ -84,7 +84,7 @@ func (a *app) tokenPath() string { return cmp.Or(a.tokenFile, a.getenv("ORRERY_T
 // token returns the token from the token file, or else from ORRERY_TOKEN. It may be empty.
 func (a *app) token() (string, error) {
 	if file := a.tokenPath(); file != "" {
-		secret, err := token.ReadFirst(file)
+		secret, err := token.ReadFirstSecret(file)
 		if err != nil {
 			const hint = "a node and all who speak with it have the same token; name the file that the node was started with"
 			return "", exit.Failuref(hint, "%s", err)

@@ -10,7 +10,7 @@ import (
 
 // readDefinitions reads the schedules or job types in files and rejects duplicate names. what is
 // "schedule" or "type".
-func (a *app) readDefinitions(files []string, what string) ([]definitions.Definition, error) {
+func (a *app) readDefinitions(files []string, kind string) ([]definitions.Definition, error) {
 	if len(files) == 0 {
 		return nil, exit.Usagef("which file? Give -f FILE, or -f - for stdin")
 	}
@@ -21,11 +21,11 @@ func (a *app) readDefinitions(files []string, what string) ([]definitions.Defini
 		if file != "-" {
 			source = "@" + file
 		}
-		text, err := a.readInput(source, definitions.MaxFileSize)
+		text, err := a.resolveInputArg(source, definitions.MaxFileSize)
 		if err != nil {
 			return nil, err
 		}
-		list, err := definitions.Parse(text, what)
+		list, err := definitions.Parse(text, kind)
 		if err != nil {
 			if len(files) > 1 {
 				return nil, exit.Usagef("%s: %s", file, err)
@@ -34,7 +34,7 @@ func (a *app) readDefinitions(files []string, what string) ([]definitions.Defini
 		}
 		for _, d := range list {
 			if first, ok := definedIn[d.Name]; ok {
-				return nil, exit.Usagef("%s %s is defined in both %s and %s; remove one definition", what, d.Name, first, file)
+				return nil, exit.Usagef("%s %s is defined in both %s and %s; remove one definition", kind, d.Name, first, file)
 			}
 			definedIn[d.Name] = file
 		}
@@ -64,7 +64,7 @@ func applyDefinitions[T any](a *app, kind string, list []definitions.Definition,
 }
 
 // registerFileFlag adds the repeatable -f flag. what describes its value in the help.
-func registerFileFlag(cmd *cobra.Command, files *[]string, what string) {
-	cmd.Flags().StringArrayVarP(files, "file", "f", nil, what+", - for stdin; may be repeated")
+func registerFileFlag(cmd *cobra.Command, files *[]string, usage string) {
+	cmd.Flags().StringArrayVarP(files, "file", "f", nil, usage+", - for stdin; may be repeated")
 	_ = cmd.MarkFlagFilename("file", "yaml", "yml", "json")
 }

@@ -10,16 +10,16 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// argRange accepts from least to most arguments; a negative most is unlimited. usage describes the
+// requireArgCount accepts from least to most arguments; a negative most is unlimited. usage describes the
 // arguments in the error.
-func argRange(least, most int, usage string) cobra.PositionalArgs {
+func requireArgCount(minArgs, maxArgs int, usage string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		if len(args) >= least && (most < 0 || len(args) <= most) {
+		if len(args) >= minArgs && (maxArgs < 0 || len(args) <= maxArgs) {
 			return nil
 		}
 		e := exit.Usagef("`%s` takes %s", cmd.CommandPath(), usage)
-		if len(args) > most && most >= 0 && len(args) > 0 {
-			e.Text += fmt.Sprintf(", not also %q", output.Truncate(args[most], 40))
+		if len(args) > maxArgs && maxArgs >= 0 && len(args) > 0 {
+			e.Text += fmt.Sprintf(", not also %q", output.Truncate(args[maxArgs], 40))
 		}
 		e.Hint = fmt.Sprintf("`%s --help` shows examples", cmd.CommandPath())
 		return e
@@ -27,7 +27,7 @@ func argRange(least, most int, usage string) cobra.PositionalArgs {
 }
 
 // noArgs rejects any arguments.
-func noArgs() cobra.PositionalArgs { return argRange(0, 0, "no arguments") }
+func noArgs() cobra.PositionalArgs { return requireArgCount(0, 0, "no arguments") }
 
 // requireNameArg requires at least one argument before "--".
 func requireNameArg(usage string) cobra.PositionalArgs {
@@ -35,7 +35,7 @@ func requireNameArg(usage string) cobra.PositionalArgs {
 		if dash := cmd.ArgsLenAtDash(); dash >= 0 {
 			args = args[:dash]
 		}
-		return argRange(1, -1, usage)(cmd, args)
+		return requireArgCount(1, -1, usage)(cmd, args)
 	}
 }
 

@@ -28,15 +28,15 @@ Nodes make backups by themselves too, into backups/ below their data folder; kee
 some on another machine.`,
 		Example: `  orrery backup /backups/orrery-$(date +%F).db
   orrery backup - | gzip > orrery.db.gz`,
-		Args: argRange(1, 1, "the name of a file, or -"),
+		Args: requireArgCount(1, 1, "the name of a file, or -"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.backup(ctx, c, args[0])
+			return a.downloadBackup(ctx, c, args[0])
 		}),
 	}
 }
 
-func (a *app) backup(ctx context.Context, c *client.Client, path string) error {
-	began := time.Now()
+func (a *app) downloadBackup(ctx context.Context, c *client.Client, path string) error {
+	start := time.Now()
 	show := a.out.NewTransferProgress("received")
 	if path == "-" {
 		if output.IsTerminal(a.out.Stdout) {
@@ -46,7 +46,7 @@ func (a *app) backup(ctx context.Context, c *client.Client, path string) error {
 		info, err := c.BackupTo(ctx, a.out.Stdout, show.Update)
 		show.Clear()
 		if err == nil {
-			a.warnAnomalies(info.Anomalies)
+			a.warnBackupAnomalies(info.Anomalies)
 		}
 		return err
 	}
@@ -61,13 +61,13 @@ func (a *app) backup(ctx context.Context, c *client.Client, path string) error {
 	case a.out.JSON:
 		return a.out.PrintJSON(map[string]any{"file": path, "bytes": info.Size, "anomalies": info.Anomalies})
 	}
-	a.out.Printf("%s in %s after %s\n", textutil.FormatBytes(info.Size), path, output.FormatElapsed(time.Since(began)))
-	a.warnAnomalies(info.Anomalies)
+	a.out.Printf("%s in %s after %s\n", textutil.FormatBytes(info.Size), path, output.FormatElapsed(time.Since(start)))
+	a.warnBackupAnomalies(info.Anomalies)
 	return nil
 }
 
-// warnAnomalies reports the anomalies of a backup on standard error, if there are any.
-func (a *app) warnAnomalies(n int) {
+// warnBackupAnomalies reports the anomalies of a backup on standard error, if there are any.
+func (a *app) warnBackupAnomalies(n int) {
 	if n > 0 {
 		a.out.Notef("warning: anomalies in the backup: %d (backups and restores still work)\n"+
 			"run `orrery cluster verify` to list those that the cluster has now, with a repair for each\n", n)
@@ -88,9 +88,9 @@ when you know what it may do.
 
 A new cluster is restored in the same way: start it empty, then restore into it.`,
 		Example: `  orrery backup before.db && orrery restore orrery-2027-01-31.db`,
-		Args:    argRange(1, 1, "the name of a file"),
+		Args:    requireArgCount(1, 1, "the name of a file"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.restore(ctx, c, args[0], yes, pause)
+			return a.restoreBackup(ctx, c, args[0], yes, pause)
 		}),
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask")
@@ -98,7 +98,7 @@ A new cluster is restored in the same way: start it empty, then restore into it.
 	return cmd
 }
 
-func (a *app) restore(ctx context.Context, c *client.Client, path string, yes, pause bool) error {
+func (a *app) restoreBackup(ctx context.Context, c *client.Client, path string, yes, pause bool) error {
 	info, err := os.Stat(path)
 	switch {
 	case err != nil:
@@ -119,26 +119,26 @@ func (a *app) restore(ctx context.Context, c *client.Client, path string, yes, p
 			return err
 		}
 	}
-	began := time.Now()
+	start := time.Now()
 	show := a.out.NewTransferProgress("sent")
 	cl, err := c.Restore(ctx, path, client.RestoreOptions{PauseSchedules: pause, Progress: show.Update})
 	show.Clear()
-	const look = "look at it before you try again: `orrery cluster status` and `orrery job ls`"
+	const hint = "look at it before you try again: `orrery cluster status` and `orrery job ls`"
 	e, ok := errors.AsType[*client.Error](err)
 	switch {
 	case ok && (e.Code == client.CodeNoResponse || e.Code == job.ErrOutcomeUnknown.Code):
-		return exit.Failuref(look, "%s; the cluster may be restored, or as it was", e.Message())
+		return exit.Failuref(hint, "%s; the cluster may be restored, or as it was", e.Message())
 	case err != nil && ctx.Err() != nil:
-		return &exit.Error{Code: exit.Interrupted, Text: "interrupted; the cluster may be restored, or as it was", Hint: look}
+		return &exit.Error{Code: exit.Interrupted, Text: "interrupted; the cluster may be restored, or as it was", Hint: hint}
 	case err != nil:
 		return err
 	case a.out.JSON:
 		return a.out.PrintJSON(cl)
 	}
-	a.out.Printf("cluster %s holds what %s holds, after %s\n", cl.ClusterID, path, output.FormatElapsed(time.Since(began)))
+	a.out.Printf("cluster %s holds what %s holds, after %s\n", cl.ClusterID, path, output.FormatElapsed(time.Since(start)))
 	if pause {
 		a.out.Printf("its schedules are paused: `orrery schedule ls` shows them, `orrery schedule resume NAME` lets one go on\n")
 	}
-	a.warnAnomalies(cl.Anomalies)
+	a.warnBackupAnomalies(cl.Anomalies)
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 )
 
 func newBatchCmd(a *app) *cobra.Command {
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:     "batch",
 		Aliases: []string{"batches"},
 		Short:   "Make, fill, follow and cancel batches of jobs",
@@ -67,8 +67,8 @@ func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) erro
 		Row: func(b *api.Batch) []any {
 			return []any{b.ID, b.State, b.Progress.Total, b.Progress.Ended, b.Progress.Ended - b.Jobs[job.Completed], output.FormatAge(b.CreatedAt, now), output.NumberOrEmpty(int(b.Parent)), b.Description}
 		},
-		Empty: "no batches" + filteredSuffix(cmd),
-		Limit: limit,
+		EmptyMessage: "no batches" + emptyListFilterSuffix(cmd),
+		Limit:        limit,
 	}.Print(a.out, c.Batches(cmd.Context(), opts))
 }
 
@@ -76,7 +76,7 @@ func newBatchShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show ID",
 		Short: "Show a batch with its counts, and why it has not ended",
-		Args:  argRange(1, 1, "the id of a batch"),
+		Args:  requireArgCount(1, 1, "the id of a batch"),
 		RunE: a.withID("batch", func(ctx context.Context, c *client.Client, id job.ID) error {
 			b, err := c.Batch(ctx, id)
 			if err != nil {
@@ -85,20 +85,20 @@ func newBatchShowCmd(a *app) *cobra.Command {
 			if a.out.JSON {
 				return a.out.PrintJSON(b)
 			}
-			var why []string
+			var reasons []string
 			if !b.State.Ended() {
 				x, err := c.ExplainBatch(ctx, id)
 				if err != nil {
 					return err
 				}
-				why = x.Reasons
+				reasons = x.Reasons
 			}
-			return a.showBatch(b, why, time.Now())
+			return a.showBatch(b, reasons, time.Now())
 		}),
 	}
 }
 
-func (a *app) showBatch(b *api.Batch, why []string, now time.Time) error {
+func (a *app) showBatch(b *api.Batch, reasons []string, now time.Time) error {
 	return a.out.PrintFields(
 		"batch", b.ID,
 		"description", b.Description,
@@ -106,15 +106,15 @@ func (a *app) showBatch(b *api.Batch, why []string, now time.Time) error {
 		"progress", batchProgressText(b),
 		"jobs", stateCountsText(&b.Jobs),
 		"batches", nestedBatchesText(b.Batches),
-		"waits", strings.Join(why, "; "),
+		"waits", strings.Join(reasons, "; "),
 		"reason", b.CancelReason,
 		"parent", output.NumberOrEmpty(int(b.Parent)),
 		"created", output.FormatTimestamp(b.CreatedAt, now),
 		"closed", output.FormatTimestamp(b.ClosedAt, now),
 		"ended", output.FormatTimestamp(b.EndedAt, now),
-		"on success", callbackText(b.OnSuccess, b.Callbacks.Success),
-		"on failure", callbackText(b.OnFailure, b.Callbacks.Failure),
-		"on complete", callbackText(b.OnComplete, b.Callbacks.Complete),
+		"on success", batchCallbackText(b.OnSuccess, b.Callbacks.Success),
+		"on failure", batchCallbackText(b.OnFailure, b.Callbacks.Failure),
+		"on complete", batchCallbackText(b.OnComplete, b.Callbacks.Complete),
 		"tags", strings.Join(b.Tags, ", "),
 		"metadata", labelsText(b.Metadata),
 	)
@@ -154,15 +154,15 @@ func nestedBatchesText(n job.NestedCounts) string {
 	return fmt.Sprintf("%d have not ended, %d succeeded, %d failed", n.Unfinished, n.Succeeded, n.Failed)
 }
 
-// callbackText says which job a callback is, or will be.
-func callbackText(t *job.Template, made job.ID) string {
+// batchCallbackText says which job a callback is, or will be.
+func batchCallbackText(t *job.Template, jobID job.ID) string {
 	switch {
 	case t == nil:
 		return ""
-	case made == 0:
+	case jobID == 0:
 		return t.Type
 	}
-	return fmt.Sprintf("%s, job %d", t.Type, made)
+	return fmt.Sprintf("%s, job %d", t.Type, jobID)
 }
 
 func newBatchWaitCmd(a *app) *cobra.Command {
@@ -172,12 +172,12 @@ func newBatchWaitCmd(a *app) *cobra.Command {
 		Short: "Wait for the end of a batch",
 		Long: `Wait for the end of a batch, on a terminal with its progress. The exit code is 0 when it
 succeeded, and 3 when it ended in any other way.`,
-		Args: argRange(1, 1, "the id of a batch"),
+		Args: requireArgCount(1, 1, "the id of a batch"),
 		RunE: a.withID("batch", func(ctx context.Context, c *client.Client, id job.ID) error {
 			if timeout > 0 {
-				late := exit.Failuref(fmt.Sprintf("`orrery batch show %d` says why", id), "batch %d has not ended within %s", id, job.DurationOf(timeout))
+				timeoutErr := exit.Failuref(fmt.Sprintf("`orrery batch show %d` says why", id), "batch %d has not ended within %s", id, job.DurationOf(timeout))
 				var cancel context.CancelFunc
-				ctx, cancel = context.WithTimeoutCause(ctx, timeout, late)
+				ctx, cancel = context.WithTimeoutCause(ctx, timeout, timeoutErr)
 				defer cancel()
 			}
 			return a.waitBatch(ctx, c, id)

@@ -19,7 +19,7 @@ import (
 type batchCreateFlags struct {
 	api.BatchDefinition
 	onSuccess, onFailure, onComplete string
-	jobs                             batchInputFlags
+	jobInput                         batchInputFlags
 	wait, quiet                      bool
 }
 
@@ -36,7 +36,7 @@ A callback is a type of job, or a job as JSON. It is made once.`,
 		Example: `  orrery batch create jobs.ndjson --on-success report --wait
   seq 1000 | orrery batch create - --type echo --on-failure '{"type":"page","queue":"urgent"}'
   orrery batch create --open --description "import of May"`,
-		Args: argRange(0, 1, "a file with jobs, or - for stdin"),
+		Args: requireArgCount(0, 1, "a file with jobs, or - for stdin"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && !f.Open {
 				return exit.Usagef("which jobs? Name a file, or - for stdin").
@@ -46,7 +46,7 @@ A callback is a type of job, or a job as JSON. It is made once.`,
 				flag, text string
 				to         **api.ScheduleTemplate
 			}{{"on-success", f.onSuccess, &f.OnSuccess}, {"on-failure", f.onFailure, &f.OnFailure}, {"on-complete", f.onComplete, &f.OnComplete}} {
-				callback, err := parseCallback(x.flag, x.text)
+				callback, err := parseBatchCallback(x.flag, x.text)
 				if err != nil {
 					return err
 				}
@@ -64,14 +64,14 @@ A callback is a type of job, or a job as JSON. It is made once.`,
 	flags.StringVar(&f.onSuccess, "on-success", "", "`job` to make when every job has completed")
 	flags.StringVar(&f.onFailure, "on-failure", "", "`job` to make when not every job has completed")
 	flags.StringVar(&f.onComplete, "on-complete", "", "`job` to make at its end, however that is")
-	f.jobs.register(cmd)
+	f.jobInput.register(cmd)
 	flags.BoolVar(&f.wait, "wait", false, "wait for its end; exit code 3 when that is a bad one")
 	flags.BoolVarP(&f.quiet, "quiet", "q", false, "print only its id")
 	return cmd
 }
 
-// parseCallback reads a job that is given as its type or as JSON; nil for none.
-func parseCallback(flag, text string) (*api.Submission, error) {
+// parseBatchCallback reads a job that is given as its type or as JSON; nil for none.
+func parseBatchCallback(flag, text string) (*api.Submission, error) {
 	if text = strings.TrimSpace(text); text == "" {
 		return nil, nil
 	}
@@ -86,7 +86,7 @@ func parseCallback(flag, text string) (*api.Submission, error) {
 }
 
 func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []string) error {
-	from, err := f.jobs.open(a, args)
+	from, err := f.jobInput.open(a, args)
 	if err != nil {
 		return err
 	}
@@ -101,11 +101,11 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 		return err
 	}
 	d.Open = d.Open || !from.eof
-	b, err := c.CreateBatch(ctx, d, f.jobs.parentAttempt)
+	b, err := c.CreateBatch(ctx, d, f.jobInput.parentAttempt)
 	if err != nil {
 		return err
 	}
-	if err := a.addRemainingJobs(ctx, c, b.ID, from, f.jobs.parentAttempt); err != nil {
+	if err := a.addRemainingJobs(ctx, c, b.ID, from, f.jobInput.parentAttempt); err != nil {
 		return err
 	}
 	last := &b.Batch
@@ -143,17 +143,17 @@ func (a *app) warnStuckBatch(ctx context.Context, c *client.Client, b *api.Batch
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if x, err := c.ExplainBatch(ctx, b.ID); err == nil {
-		a.warnWaiting(x.Stuck, x.Reasons)
+		a.warnBlockingReasons(x.Stuck, x.Reasons)
 	}
 }
 
 // addRemainingJobs adds what is left of the jobs.
-func (a *app) addRemainingJobs(ctx context.Context, c *client.Client, id job.ID, from *submissionReader, by client.Attempt) error {
+func (a *app) addRemainingJobs(ctx context.Context, c *client.Client, id job.ID, from *submissionReader, attempt client.Attempt) error {
 	for !from.eof {
 		before := from.jobsRead
 		jobs, err := from.nextChunk()
 		if err == nil {
-			_, err = c.AddToBatch(ctx, id, jobs, client.AddOptions{Atomic: true, From: by})
+			_, err = c.AddToBatch(ctx, id, jobs, client.AddOptions{Atomic: true, From: attempt})
 		}
 		if err != nil {
 			return partialBatchError(id, before, err)
@@ -178,7 +178,7 @@ A program that "exec" runs as a job of a batch may add to it after it was closed
 		Example: `  orrery batch add 42 more.ndjson
   echo '{"type":"echo"}' | orrery batch add 42 -
   orrery batch add $ORRERY_BATCH more.ndjson --from $ORRERY_JOB_ID --fence $ORRERY_FENCE`,
-		Args: argRange(2, 2, "the id of a batch, and a file with jobs or - for stdin"),
+		Args: requireArgCount(2, 2, "the id of a batch, and a file with jobs or - for stdin"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, c, err := a.idAndClient("batch", args[0])
 			if err != nil {
@@ -217,9 +217,9 @@ func newBatchCloseCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "close ID...",
 		Short: "Have open batches end with the last of their jobs",
-		Args:  argRange(1, -1, "the ids of batches"),
+		Args:  requireArgCount(1, -1, "the ids of batches"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.changeBatches(cmd.Context(), args, (*client.Client).CloseBatch)
+			return a.applyToEachBatch(cmd.Context(), args, (*client.Client).CloseBatch)
 		},
 	}
 }
@@ -230,9 +230,9 @@ func newBatchCancelCmd(a *app) *cobra.Command {
 		Use:     "cancel ID...",
 		Short:   "Cancel what has not ended of batches",
 		Example: `  orrery batch cancel 42 --reason "wrong file"`,
-		Args:    argRange(1, -1, "the ids of batches"),
+		Args:    requireArgCount(1, -1, "the ids of batches"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.changeBatches(cmd.Context(), args, func(c *client.Client, ctx context.Context, id job.ID) (*api.Batch, error) {
+			return a.applyToEachBatch(cmd.Context(), args, func(c *client.Client, ctx context.Context, id job.ID) (*api.Batch, error) {
 				return c.CancelBatch(ctx, id, reason)
 			})
 		},
@@ -246,20 +246,20 @@ func newBatchRmCmd(a *app) *cobra.Command {
 		Use:     "rm ID...",
 		Aliases: []string{"delete"},
 		Short:   "Forget batches that have ended; their jobs stay",
-		Args:    argRange(1, -1, "the ids of batches"),
+		Args:    requireArgCount(1, -1, "the ids of batches"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.deleteByID(cmd.Context(), "batch", args, (*client.Client).DeleteBatch)
 		},
 	}
 }
 
-// changeBatches does something to each batch in turn.
-func (a *app) changeBatches(ctx context.Context, args []string, do func(*client.Client, context.Context, job.ID) (*api.Batch, error)) error {
+// applyToEachBatch does something to each batch in turn.
+func (a *app) applyToEachBatch(ctx context.Context, args []string, do func(*client.Client, context.Context, job.ID) (*api.Batch, error)) error {
 	ids, err := parseIDs("batch", args)
 	if err != nil {
 		return err
 	}
-	return forEach(ctx, a, ids, func(ctx context.Context, c *client.Client, id job.ID) error {
+	return forEachWithClient(ctx, a, ids, func(ctx context.Context, c *client.Client, id job.ID) error {
 		b, err := do(c, ctx, id)
 		if err != nil {
 			return err

@@ -54,7 +54,7 @@ func (f *batchInputFlags) open(a *app, args []string) (*submissionReader, error)
 	switch {
 	case x.eof:
 	case args[0] == "-":
-		x.reader = bufio.NewReader(a.in)
+		x.reader = bufio.NewReader(a.stdin)
 	default:
 		file, err := os.Open(args[0])
 		if err != nil {
@@ -73,13 +73,13 @@ func (x *submissionReader) close() {
 
 // What one request has of many jobs, in jobs and in bytes of their lines.
 const (
-	maxChunkJobs  = 5000
-	maxChunkBytes = 2 << 20
+	maxJobsPerRequest     = 5000
+	maxJobBytesPerRequest = 2 << 20
 )
 
 // nextChunk reads as many jobs as one request has.
 func (x *submissionReader) nextChunk() (jobs []api.Submission, err error) {
-	for size := 0; !x.eof && len(jobs) < maxChunkJobs && size < maxChunkBytes; {
+	for size := 0; !x.eof && len(jobs) < maxJobsPerRequest && size < maxJobBytesPerRequest; {
 		text, err := x.reader.ReadBytes('\n')
 		if x.eof = errors.Is(err, io.EOF); err != nil && !x.eof {
 			return nil, exit.Failuref("", "read the jobs: %s", err)

@@ -21,7 +21,7 @@ import (
 )
 
 func newBenchCmd(a *app) *cobra.Command {
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:   "bench",
 		Short: "Measure a running cluster",
 		Long: `Measure a running cluster: put load on it, and tell what it did, how long that took
@@ -115,7 +115,7 @@ func newBenchModeCmd(a *app, mode bench.Mode, short, long, example string) *cobr
 		Use: string(mode), Short: short, Long: long, Example: example, Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Addrs = a.nodeAddrs()
-			cfg.Payload, cfg.Duration, cfg.Retention = int(f.payload), f.duration, f.retention
+			cfg.PayloadBytes, cfg.Duration, cfg.Retention = int(f.payload), f.duration, f.retention
 			if cfg.Warmup = f.warmup; cfg.Warmup == 0 && cmd.Flags().Changed("warmup") {
 				cfg.Warmup = -1
 			}
@@ -138,12 +138,12 @@ func newBenchModeCmd(a *app, mode bench.Mode, short, long, example string) *cobr
 // not given to the defaults: they depend on what was.
 func validateBenchFlags(cmd *cobra.Command, cfg *bench.Config) error {
 	for name, n := range map[string]*int{
-		"connections": &cfg.Connections, "batch": &cfg.Batch, "agents": &cfg.Agents, "slots": &cfg.Slots, "in-flight": &cfg.InFlight,
+		"connections": &cfg.Connections, "batch": &cfg.BatchSize, "agents": &cfg.Agents, "slots": &cfg.Slots, "in-flight": &cfg.MaxInFlight,
 	} {
-		switch given := cmd.Flags().Changed(name); {
-		case given && *n == 0:
+		switch isSet := cmd.Flags().Changed(name); {
+		case isSet && *n == 0:
 			return exit.Usagef("--%s 0 would do nothing", name)
-		case !given:
+		case !isSet:
 			*n = 0
 		}
 	}
@@ -153,7 +153,7 @@ func validateBenchFlags(cmd *cobra.Command, cfg *bench.Config) error {
 // registerBenchFlags declares the flags that mean something in a mode.
 func registerBenchFlags(cmd *cobra.Command, mode bench.Mode, cfg *bench.Config, f *benchFlags) {
 	flags := cmd.Flags()
-	d := bench.Config{Mode: mode}.Defaults()
+	d := bench.Config{Mode: mode}.WithModeDefaults()
 	idle := mode == bench.IdleAgents
 	connections := "how many connections send requests at the same time"
 	if idle {
@@ -165,15 +165,15 @@ func registerBenchFlags(cmd *cobra.Command, mode bench.Mode, cfg *bench.Config, 
 		flags.Var(flagtypes.Duration(&f.duration), "duration", "for how long to measure")
 	}
 	if mode == bench.Calls {
-		flags.BoolVar(&cfg.AllAgents, "all", false, "call all agents at once")
+		flags.BoolVar(&cfg.CallAllAgents, "all", false, "call all agents at once")
 		flags.IntVar(&cfg.SharedConnections, "shared", 0, "how many connections the callers share (default: each has one)")
-		f.payload = int64(d.Payload)
-		flags.Var(flagtypes.Size(&f.payload, 0), "payload", fmt.Sprintf("`size` of a call's payload (default %dB)", d.Payload))
+		f.payload = int64(d.PayloadBytes)
+		flags.Var(flagtypes.Size(&f.payload, 0), "payload", fmt.Sprintf("`size` of a call's payload (default %dB)", d.PayloadBytes))
 	}
 	if !idle && mode != bench.Calls {
-		flags.IntVar(&cfg.Batch, "batch", d.Batch, "how many jobs one request submits")
-		f.payload = int64(d.Payload)
-		flags.Var(flagtypes.Size(&f.payload, 0), "payload", fmt.Sprintf("`size` of a job's payload (default %dB)", d.Payload))
+		flags.IntVar(&cfg.BatchSize, "batch", d.BatchSize, "how many jobs one request submits")
+		f.payload = int64(d.PayloadBytes)
+		flags.Var(flagtypes.Size(&f.payload, 0), "payload", fmt.Sprintf("`size` of a job's payload (default %dB)", d.PayloadBytes))
 		flags.Int64Var(&cfg.Jobs, "jobs", d.Jobs, "how many to submit in all, instead of a duration")
 		flags.Var(flagtypes.Duration(&f.retention), "retention", "for how long the cluster keeps an ended job (default: until it has been counted)")
 		flags.BoolVar(&cfg.KeepJobs, "keep", false, "leave the jobs in the cluster, as they are")
@@ -188,7 +188,7 @@ func registerBenchFlags(cmd *cobra.Command, mode bench.Mode, cfg *bench.Config, 
 		flags.IntVar(&cfg.Slots, "slots", d.Slots, "how many jobs an agent runs at once")
 	}
 	if mode == bench.EndToEnd {
-		flags.IntVar(&cfg.InFlight, "in-flight", d.InFlight, "most jobs between submission and result in a closed loop; -1 for no bound")
+		flags.IntVar(&cfg.MaxInFlight, "in-flight", d.MaxInFlight, "most jobs between submission and result in a closed loop; -1 for no bound")
 	}
 	flags.StringVar(&f.cpuProfile, "cpuprofile", "", "write a profile of the bench itself to this `file`")
 	_ = flags.MarkHidden("cpuprofile")
@@ -211,7 +211,7 @@ func (a *app) runBench(ctx context.Context, cfg bench.Config, profile string) er
 		defer pprof.StopCPUProfile()
 	}
 	line := bench.NewProgressLine(a.out)
-	cfg.Progress = line.Update
+	cfg.OnProgress = line.Update
 	rep, err := bench.Run(ctx, cfg)
 	line.Clear()
 	if rep != nil {
@@ -223,8 +223,8 @@ func (a *app) runBench(ctx context.Context, cfg bench.Config, profile string) er
 			return err
 		}
 	}
-	if wrong, ok := errors.AsType[*bench.UsageError](err); ok {
-		return exit.Usagef("%s", wrong)
+	if usageErr, ok := errors.AsType[*bench.UsageError](err); ok {
+		return exit.Usagef("%s", usageErr)
 	}
 	return err
 }
@@ -246,7 +246,7 @@ at a time, then as many as the cluster can do.`,
 			}
 			cfg.Client = client.Config{Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), UserAgent: "orrery-bench"}
 			cfg.Agent = agent.Config{Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure()}
-			rep, err := bench.Workflows(cmd.Context(), cfg)
+			rep, err := bench.MeasureWorkflows(cmd.Context(), cfg)
 			if err != nil {
 				return err
 			}
@@ -261,9 +261,9 @@ at a time, then as many as the cluster can do.`,
 	flags := cmd.Flags()
 	flags.IntVar(&cfg.Steps, "steps", 3, "how many steps a run has")
 	flags.IntVar(&cfg.Runs, "runs", 20_000, "how many runs to begin in all")
-	flags.IntVar(&cfg.Batch, "batch", 100, "how many runs one request begins")
+	flags.IntVar(&cfg.BatchSize, "batch", 100, "how many runs one request begins")
 	flags.IntVar(&cfg.Connections, "connections", 16, "how many connections send requests at the same time")
-	flags.IntVar(&cfg.InFlight, "in-flight", 2500, "most runs that have begun and not ended")
+	flags.IntVar(&cfg.MaxInFlight, "in-flight", 2500, "most runs that have begun and not ended")
 	flags.IntVar(&cfg.Agents, "agents", 2, "how many agents connect")
 	flags.IntVar(&cfg.Slots, "slots", 500, "how many jobs an agent runs at once")
 	return cmd

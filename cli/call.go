@@ -20,10 +20,10 @@ import (
 
 // callFlags say who is called.
 type callFlags struct {
-	opts     client.CallOptions
-	all      bool
-	input    string
-	sentinel string
+	opts      client.CallOptions
+	allAgents bool
+	inputPath string
+	sentinel  string
 }
 
 func (f *callFlags) register(cmd *cobra.Command) {
@@ -31,13 +31,13 @@ func (f *callFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.opts.Agent, "on", "", "the `agent` with this id, or all that fit a selector such as env=prod or id=a|b")
 	flags.StringVar(&f.opts.Selector, "select", "", selectorFlagHelp)
 	flags.StringVar(&f.opts.Target, "target", "", "how many of them, taken at random: a `number`, 20% or all (default 1)")
-	flags.BoolVar(&f.all, "all", false, "all of them, as --target all")
+	flags.BoolVar(&f.allAgents, "all", false, "all of them, as --target all")
 	flags.IntVar(&f.opts.Enough, "enough", 0, "end when so `many` have answered")
 	flags.StringVar(&f.sentinel, "sentinel", "", "end when an agent sends or returns this `JSON`")
 	flags.BoolVar(&f.opts.FireAndForget, "forget", false, "return as soon as the agents have the call")
 	flags.DurationVar(&f.opts.Timeout, "timeout", 0, "how `long` they have (default 30s)")
 	flags.DurationVar(&f.opts.IdleTimeout, "stall", 0, "end when nobody has said anything for so `long`")
-	flags.StringVar(&f.input, "input", "", "what the handlers read while they run: a `file`, or - for stdin")
+	flags.StringVar(&f.inputPath, "input", "", "what the handlers read while they run: a `file`, or - for stdin")
 	cmd.MarkFlagsMutuallyExclusive("on", "select")
 	cmd.MarkFlagsMutuallyExclusive("target", "all")
 }
@@ -46,7 +46,7 @@ func (f *callFlags) register(cmd *cobra.Command) {
 func (f *callFlags) options() client.CallOptions {
 	opts := f.opts
 	opts.Sentinel = job.JSON(f.sentinel)
-	if f.all {
+	if f.allAgents {
 		opts.Target = "all"
 	}
 	if opts.Agent != "" && job.ValidateName(opts.Agent) != "" { // what can't be an id is a selector
@@ -74,7 +74,7 @@ and --target or --all say otherwise.`,
 		Example: `  orrery call echo --payload '{"hello":"world"}'
   orrery call cache.clear --select group=web --all
   orrery call metrics.read --on worker-7 --json | jq .answer.result`,
-		Args: argRange(1, 1, "a type of jobs"),
+		Args: requireArgCount(1, 1, "a type of jobs"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			body, err := a.readPayload(cmd, payload)
 			if err != nil {
@@ -107,10 +107,10 @@ The exit code is that of the program, or 1 when it has failed on one of several 
   orrery exec --all -- df -h /
   orrery exec --on group=web --timeout 10m -- systemctl restart nginx
   tar c site | orrery exec --on web-1 -- tar x -C /srv`,
-		Args: argRange(1, -1, "a program after --"),
+		Args: requireArgCount(1, -1, "a program after --"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if f.input == "" && !f.opts.FireAndForget && isPiped(a.in) {
-				f.input = "-"
+			if f.inputPath == "" && !f.opts.FireAndForget && isPiped(a.stdin) {
+				f.inputPath = "-"
 			}
 			payload := map[string]any{"argv": args}
 			if !targetsMultipleAgents(f.options()) && !a.out.JSON {
@@ -136,12 +136,12 @@ func isPiped(in io.Reader) bool {
 // callWithInput makes a call with the input that the flags name.
 func (a *app) callWithInput(ctx context.Context, typ string, payload any, f *callFlags) error {
 	opts := f.options()
-	switch f.input {
+	switch f.inputPath {
 	case "", os.DevNull:
 	case "-":
-		opts.Input = a.in
+		opts.Input = a.stdin
 	default:
-		file, err := os.Open(f.input)
+		file, err := os.Open(f.inputPath)
 		if err != nil {
 			return exit.Failuref("", "%s", err)
 		}
@@ -173,7 +173,7 @@ func (a *app) runCall(ctx context.Context, typ string, payload any, opts client.
 			return err
 		}
 	}
-	return s.finish()
+	return s.reportFailures()
 }
 
 // callPrinter shows a call.
@@ -181,17 +181,17 @@ type callPrinter struct {
 	a              *app
 	multipleAgents bool
 	isExec         bool // its output was shown as it came
-	failed         []*api.CallAnswer
-	succeeded      int
+	failedReplies  []*api.CallAnswer
+	successCount   int
 	callEnd        api.CallEnd
 }
 
 func (s *callPrinter) printPart(p *api.CallPart) {
 	switch {
 	case p.Answer != nil && p.Answer.Outcome != job.Completed.String():
-		s.failed = append(s.failed, p.Answer)
+		s.failedReplies = append(s.failedReplies, p.Answer)
 	case p.Answer != nil:
-		s.succeeded++
+		s.successCount++
 		if !s.isExec {
 			s.printData(p.Agent, p.Answer.Result, p.Answer.ResultBytes)
 			break
@@ -222,50 +222,50 @@ func (s *callPrinter) printData(agent string, text job.JSON, raw []byte) {
 }
 
 // printLines shows lines of an agent; aside means that they are not what was asked for.
-func (s *callPrinter) printLines(agent, text string, aside bool) {
+func (s *callPrinter) printLines(agent, text string, toStderr bool) {
 	if s.a.out.JSON || text == "" {
 		return
 	}
-	say := s.a.out.Printf
-	if aside {
-		say = s.a.out.Notef
+	printf := s.a.out.Printf
+	if toStderr {
+		printf = s.a.out.Notef
 	}
 	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
 		if s.multipleAgents {
-			say("%s  %s\n", agent, output.Sanitize(line))
+			printf("%s  %s\n", agent, output.Sanitize(line))
 		} else {
-			say("%s\n", line)
+			printf("%s\n", line)
 		}
 	}
 }
 
-// finish says what has gone wrong.
-func (s *callPrinter) finish() error {
-	if !s.callEnd.Expired() {
+// reportFailures says what has gone wrong.
+func (s *callPrinter) reportFailures() error {
+	if !s.callEnd.TimedOut() {
 		s.callEnd.Silent = nil // they were not waited for
 	}
-	if len(s.failed) == 0 && len(s.callEnd.Silent) == 0 {
+	if len(s.failedReplies) == 0 && len(s.callEnd.Silent) == 0 {
 		return nil
 	}
-	if !s.multipleAgents && len(s.failed) == 1 {
-		f := s.failed[0]
+	if !s.multipleAgents && len(s.failedReplies) == 1 {
+		f := s.failedReplies[0]
 		if f.Error != nil && f.Error.ExitCode != nil && s.isExec {
 			return &exit.Error{Code: *f.Error.ExitCode} // what it has written says why
 		}
 		return exit.Failuref("", "%s", (&client.CallError{Answer: f}).Error())
 	}
 	if !s.a.out.JSON {
-		for _, f := range s.failed {
+		for _, f := range s.failedReplies {
 			s.a.out.Notef("%s\n", (&client.CallError{Answer: f}).Error())
 		}
 	}
 	if n := len(s.callEnd.Silent); n > 0 {
-		some := s.callEnd.Silent[:min(n, 10)]
+		shown := s.callEnd.Silent[:min(n, 10)]
 		more := ""
-		if n > len(some) {
-			more = " and " + strconv.Itoa(n-len(some)) + " others"
+		if n > len(shown) {
+			more = " and " + strconv.Itoa(n-len(shown)) + " others"
 		}
-		s.a.out.Notef("no answer (%s) of %s%s\n", s.callEnd.Reason, strings.Join(slices.Clone(some), ", "), more)
+		s.a.out.Notef("no answer (%s) of %s%s\n", s.callEnd.Reason, strings.Join(slices.Clone(shown), ", "), more)
 	}
-	return exit.Failuref("", "%d of %d agents have answered well", s.succeeded, s.callEnd.Asked)
+	return exit.Failuref("", "%d of %d agents have answered well", s.successCount, s.callEnd.Asked)
 }

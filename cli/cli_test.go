@@ -23,24 +23,24 @@ import (
 // fixture is a test node with scripted answers, and command lines that speak with
 // it.
 type fixture struct {
-	t   *testing.T
-	mux *http.ServeMux
-	url string
-	env map[string]string
-	in  io.Reader
+	t     *testing.T
+	mux   *http.ServeMux
+	url   string
+	env   map[string]string
+	stdin io.Reader
 
-	mu    sync.Mutex
-	calls []string
-	stop  atomic.Value // func(), of interrupted
+	mu         sync.Mutex
+	requestLog []string
+	interrupt  atomic.Value // func(), of interrupted
 }
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := &fixture{t: t, mux: http.NewServeMux(), env: map[string]string{}, in: strings.NewReader("")}
+	b := &fixture{t: t, mux: http.NewServeMux(), env: map[string]string{}, stdin: strings.NewReader("")}
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		b.mu.Lock()
-		b.calls = append(b.calls, strings.TrimSpace(fmt.Sprintf("%s %s %s", r.Method, r.URL.RequestURI(), body)))
+		b.requestLog = append(b.requestLog, strings.TrimSpace(fmt.Sprintf("%s %s %s", r.Method, r.URL.RequestURI(), body)))
 		b.mu.Unlock()
 		b.mux.ServeHTTP(w, r)
 	}))
@@ -54,17 +54,17 @@ func newFixture(t *testing.T) *fixture {
 func (b *fixture) requests() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.Clone(b.calls)
+	return slices.Clone(b.requestLog)
 }
 
 func (b *fixture) resetRequests() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.calls = nil
+	b.requestLog = nil
 }
 
-// respond makes the node answer a pattern of http.ServeMux.
-func (b *fixture) respond(pattern string, status int, body string) {
+// stubResponse makes the node answer a pattern of http.ServeMux.
+func (b *fixture) stubResponse(pattern string, status int, body string) {
 	b.mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) {
 		kind := "application/json"
 		switch {
@@ -79,11 +79,11 @@ func (b *fixture) respond(pattern string, status int, body string) {
 	})
 }
 
-// run runs a command line.
-func (b *fixture) run(args ...string) (code int, out, errs string) {
+// runCLI runs a command line.
+func (b *fixture) runCLI(args ...string) (code int, out, errs string) {
 	b.t.Helper()
 	var o, e bytes.Buffer
-	code = Run(b.t.Context(), Env{In: b.in, Out: &o, Err: &e, Getenv: func(k string) string { return b.env[k] }}, args)
+	code = Run(b.t.Context(), Env{In: b.stdin, Out: &o, Err: &e, Getenv: func(k string) string { return b.env[k] }}, args)
 	return code, o.String(), e.String()
 }
 
@@ -183,7 +183,7 @@ func TestUsage(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			code, out, errs := newFixture(t).run(tt.args...)
+			code, out, errs := newFixture(t).runCLI(tt.args...)
 			if code != exit.Usage || out != "" || !strings.Contains(errs, tt.want) || !strings.HasPrefix(errs, "orrery: ") {
 				t.Errorf("exit code %d\n%s%s\nwant 2 and %q", code, out, errs, tt.want)
 			}
@@ -194,7 +194,7 @@ func TestUsage(t *testing.T) {
 func TestHelp(t *testing.T) {
 	b := newFixture(t)
 	for _, args := range [][]string{{}, {"job"}, {"job", "submit", "--help"}, {"demo", "--help"}, {"help", "dead"}, {"completion", "bash"}} {
-		code, out, errs := b.run(args...)
+		code, out, errs := b.runCLI(args...)
 		if code != exit.OK || out == "" || errs != "" {
 			t.Errorf("%v: exit code %d\n%s%s", args, code, out, errs)
 		}
@@ -206,21 +206,21 @@ func TestHelp(t *testing.T) {
 
 func TestVersion(t *testing.T) {
 	b := newFixture(t)
-	if code, out, _ := b.run("--version"); code != 0 || out != versionLine() {
+	if code, out, _ := b.runCLI("--version"); code != 0 || out != versionLine() {
 		t.Errorf("--version: code %d, %q", code, out)
 	}
-	if code, out, _ := b.run("version"); code != 0 || !strings.HasPrefix(out, "orrery ") {
+	if code, out, _ := b.runCLI("version"); code != 0 || !strings.HasPrefix(out, "orrery ") {
 		t.Errorf("%d %s", code, out)
 	}
 	var v map[string]any
-	if code, out, _ := b.run("version", "--json"); code != 0 || json.Unmarshal([]byte(out), &v) != nil || v["go"] == "" {
+	if code, out, _ := b.runCLI("version", "--json"); code != 0 || json.Unmarshal([]byte(out), &v) != nil || v["go"] == "" {
 		t.Errorf("%d %s", code, out)
 	}
 }
 
 func TestUnreachableNode(t *testing.T) {
 	b := newFixture(t)
-	code, out, errs := b.run("job", "ls", "--addr", "127.0.0.1:1")
+	code, out, errs := b.runCLI("job", "ls", "--addr", "127.0.0.1:1")
 	want := "orrery: no node listens at http://127.0.0.1:1\nhint: start a node with `orrery dev`, or name a running one with --addr or ORRERY_ADDR\n"
 	if code != exit.Failure || out != "" || errs != want {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
@@ -237,17 +237,17 @@ func TestWrongAddress(t *testing.T) {
 		b := newFixture(t)
 		plain := b.url
 		b.env["ORRERY_ADDR"] = strings.Replace(secure.URL, "https", "http", 1)
-		code, _, errs := b.run(args...)
+		code, _, errs := b.runCLI(args...)
 		if want := "orrery: " + b.env["ORRERY_ADDR"] + " speaks https\nhint: use " + secure.URL + "\n"; code != exit.Failure || errs != want {
 			t.Errorf("%q, http to https: %d %s", args, code, errs)
 		}
 		b.env["ORRERY_ADDR"] = strings.Replace(plain, "http", "https", 1)
-		code, _, errs = b.run(args...)
+		code, _, errs = b.runCLI(args...)
 		if want := "hint: use " + plain; code != exit.Failure || !strings.Contains(errs, want) {
 			t.Errorf("%q, https to http: %d %s", args, code, errs)
 		}
 		b.env["ORRERY_ADDR"] = "http://nosuch.invalid"
-		code, _, errs = b.run(args...)
+		code, _, errs = b.runCLI(args...)
 		if code != exit.Failure || !strings.Contains(errs, "hint: check the address and the network\n") {
 			t.Errorf("%q, an unknown host: %d %s", args, code, errs)
 		}
@@ -280,12 +280,12 @@ func TestToken(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			b.env = map[string]string{"ORRERY_ADDR": b.url}
 			maps.Copy(b.env, tt.env)
-			if code, _, errs := b.run(append([]string{"queue", "ls"}, tt.args...)...); code != 0 || got != tt.want {
+			if code, _, errs := b.runCLI(append([]string{"queue", "ls"}, tt.args...)...); code != 0 || got != tt.want {
 				t.Errorf("exit code %d, sent %q, want %q\n%s", code, got, tt.want, errs)
 			}
 		})
 	}
-	if code, _, errs := b.run("queue", "ls", "--token-file", file+"x"); code != exit.Failure || !strings.Contains(errs, "there is no token file") {
+	if code, _, errs := b.runCLI("queue", "ls", "--token-file", file+"x"); code != exit.Failure || !strings.Contains(errs, "there is no token file") {
 		t.Errorf("a missing file: %d %s", code, errs)
 	}
 }

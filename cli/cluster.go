@@ -19,7 +19,7 @@ import (
 )
 
 func newClusterCmd(a *app) *cobra.Command {
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:   "cluster",
 		Short: "See and change the nodes of the cluster",
 		Long: `See and change the nodes of the cluster. Any node can be asked; what only the
@@ -81,9 +81,9 @@ func (a *app) showCluster(cl *api.ClusterInfo, now time.Time) error {
 			return err
 		}
 	}
-	if wrong := clusterWarnings(cl, members, now); len(wrong) > 0 {
+	if warnings := clusterWarnings(cl, members, now); len(warnings) > 0 {
 		a.out.Printf("\n")
-		for _, text := range wrong {
+		for _, text := range warnings {
 			a.out.Printf("%s\n", output.Sanitize(text))
 		}
 	}
@@ -156,13 +156,13 @@ func snapshotProgressText(in *api.SnapshotProgress) string {
 	return fmt.Sprintf("%d%%", 100*in.Bytes/in.Size)
 }
 
-// lagWarningThreshold is from which lag on a node is worth a sentence, in entries of the log.
-const lagWarningThreshold = 1000
+// lagWarningEntries is from which lag on a node is worth a sentence, in entries of the log.
+const lagWarningEntries = 1000
 
 // clusterWarnings are sentences about what is wrong with the cluster, the worst first.
 func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) []string {
 	var all []string
-	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
+	warnf := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	voters, alive, stale := 0, 0, false
 	versions := map[string]bool{}
 	for _, m := range members {
@@ -180,64 +180,64 @@ func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) [
 	majority := voters/2 + 1
 	switch {
 	case cl.ClusterID == "" && cl.Refetching:
-		say("start the other nodes; if every node has lost its database, keep the data directories: stop all nodes and run `orrery cluster recover` on the one with the most recent data (compare them with --dry-run)")
+		warnf("start the other nodes; if every node has lost its database, keep the data directories: stop all nodes and run `orrery cluster recover` on the one with the most recent data (compare them with --dry-run)")
 	case cl.ClusterID == "":
-		say("%s", cmp.Or(cl.Waiting, "it waits for the other nodes, or for one to let it join; its log says whom it waits for"))
+		warnf("%s", cmp.Or(cl.Waiting, "it waits for the other nodes, or for one to let it join; its log says whom it waits for"))
 	case cl.Leader == "":
-		say("there is no leader: nothing can be recorded until %d of the %s reach each other; start those that are down", majority, textutil.Plural(voters, "voter"))
-		say("when all came back with other addresses, start one again with --join and the address of another")
-		say("when that many are gone for good: `orrery cluster recover --help`")
+		warnf("there is no leader: nothing can be recorded until %d of the %s reach each other; start those that are down", majority, textutil.Plural(voters, "voter"))
+		warnf("when all came back with other addresses, start one again with --join and the address of another")
+		warnf("when that many are gone for good: `orrery cluster recover --help`")
 	case stale:
-		say("the leader could not be asked; this is what node %s knows: %s", cl.Node, cmp.Or(cl.MembersError, "it may be old"))
+		warnf("the leader could not be asked; this is what node %s knows: %s", cl.Node, cmp.Or(cl.MembersError, "it may be old"))
 	case voters == 2:
-		say("a cluster of two stands the loss of neither; add a third node")
+		warnf("a cluster of two stands the loss of neither; add a third node")
 	case voters > 2 && alive-1 < majority:
-		say("one more failure loses the majority: %d of %d voters live, and %d are needed", alive, voters, majority)
+		warnf("one more failure loses the majority: %d of %d voters live, and %d are needed", alive, voters, majority)
 	}
 	for _, m := range members {
 		switch {
 		case m.Installing != nil && m.Installing.Size > 0:
-			say("%s receives a copy of the database: %s of %s", m.ID, textutil.FormatBytes(m.Installing.Bytes), textutil.FormatBytes(m.Installing.Size))
+			warnf("%s receives a copy of the database: %s of %s", m.ID, textutil.FormatBytes(m.Installing.Bytes), textutil.FormatBytes(m.Installing.Size))
 		case m.Installing != nil:
-			say("%s receives a copy of the database: %s so far", m.ID, textutil.FormatBytes(m.Installing.Bytes))
+			warnf("%s receives a copy of the database: %s so far", m.ID, textutil.FormatBytes(m.Installing.Bytes))
 		case m.State == "stopping":
-			say("%s is stopping", m.ID)
+			warnf("%s is stopping", m.ID)
 		case m.State == "stopped":
-			say("%s was stopped %s ago; start it again, or take it out with `orrery cluster remove %s`", m.ID, output.FormatAge(job.TimeOf(m.LastContact), now), m.ID)
+			warnf("%s was stopped %s ago; start it again, or take it out with `orrery cluster remove %s`", m.ID, output.FormatAge(job.TimeOf(m.LastContact), now), m.ID)
 		case m.State == "restoring":
-			say("%s restores a backup", m.ID)
+			warnf("%s restores a backup", m.ID)
 		case m.State == "joining" && !m.Alive:
-			say("%s is joining: it has not answered yet", m.ID)
+			warnf("%s is joining: it has not answered yet", m.ID)
 		case !m.Alive && !m.Stale && !m.LastContact.IsZero():
-			say("%s has been silent for %s; start it again, or take it out with `orrery cluster remove %s`", m.ID, output.FormatAge(job.TimeOf(m.LastContact), now), m.ID)
+			warnf("%s has been silent for %s; start it again, or take it out with `orrery cluster remove %s`", m.ID, output.FormatAge(job.TimeOf(m.LastContact), now), m.ID)
 		case !m.Alive && !m.Stale:
-			say("%s has not been heard of; start it, or take it out with `orrery cluster remove %s`", m.ID, m.ID)
+			warnf("%s has not been heard of; start it, or take it out with `orrery cluster remove %s`", m.ID, m.ID)
 		case !m.Voter && !m.Stale:
-			say("%s is joining: it gets its vote when it has caught up", m.ID)
-		case m.Lag > lagWarningThreshold:
-			say("%s is %d entries behind", m.ID, m.Lag)
+			warnf("%s is joining: it gets its vote when it has caught up", m.ID)
+		case m.Lag > lagWarningEntries:
+			warnf("%s is %d entries behind", m.ID, m.Lag)
 		}
 		if m.DiskProblem != "" {
-			say("%s: %s", m.ID, m.DiskProblem)
+			warnf("%s: %s", m.ID, m.DiskProblem)
 		}
 		if m.Stuck != "" {
-			say("the write path of %s is stuck: %s; see its log, and restart it if it does not recover", m.ID, m.Stuck)
+			warnf("the write path of %s is stuck: %s; see its log, and restart it if it does not recover", m.ID, m.Stuck)
 		}
 		if m.Divergence != "" {
-			say("%s reports diverged replicas without a majority: %s; keep all data directories and start any voters that are down", m.ID, m.Divergence)
+			warnf("%s reports diverged replicas without a majority: %s; keep all data directories and start any voters that are down", m.ID, m.Divergence)
 		}
 		for _, conflict := range m.Conflicts {
-			say("%s reports: %s", m.ID, conflict)
+			warnf("%s reports: %s", m.ID, conflict)
 		}
 		if m.Memory != nil && m.Memory.Full {
-			say("%s is near the end of its memory and takes no new jobs; give it more with --memory, or less to do", m.ID)
+			warnf("%s is near the end of its memory and takes no new jobs; give it more with --memory, or less to do", m.ID)
 		}
 		if m.Draining {
-			say("%s is being drained: it has no agents; `orrery cluster drain %s --off` ends that", m.ID, m.ID)
+			warnf("%s is being drained: it has no agents; `orrery cluster drain %s --off` ends that", m.ID, m.ID)
 		}
 	}
 	if len(versions) > 1 {
-		say("versions differ: finish the upgrade")
+		warnf("versions differ: finish the upgrade")
 	}
 	return all
 }
@@ -275,7 +275,7 @@ it has caught up. Two clusters are never merged.
 A new node can name another one itself, with --join at its start.`,
 		Example: `  orrery cluster join 10.0.0.4:7701
   orrery --addr http://10.0.0.4:7700 cluster join 10.0.0.1:7701`,
-		Args: argRange(1, 1, "the address of a node's cluster port"),
+		Args: requireArgCount(1, 1, "the address of a node's cluster port"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			cl, err := c.Join(ctx, args[0])
 			if err != nil {

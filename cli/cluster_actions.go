@@ -27,7 +27,7 @@ take out a node that is gone for good before the next one fails.
 A beginning of the id is enough when no other has it.`,
 		Example: `  orrery cluster remove n-k3xq7w2abc
   orrery cluster drain n-k3xq7w2abc && orrery cluster remove n-k3xq7w2abc --yes`,
-		Args: argRange(1, 1, "the id of a node"),
+		Args: requireArgCount(1, 1, "the id of a node"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			m, err := a.resolveMember(ctx, c, args[0])
 			if err != nil {
@@ -51,17 +51,17 @@ A beginning of the id is enough when no other has it.`,
 }
 
 func removeMemberPrompt(m api.Member) string {
-	what := m.ID
+	label := m.ID
 	if m.Address != "" {
-		what += " (" + m.Address + ")"
+		label += " (" + m.Address + ")"
 	}
 	switch {
 	case m.Leader:
-		return what + " leads. It will hand that on, stop, and can come back only as a new node. Go on?"
+		return label + " leads. It will hand that on, stop, and can come back only as a new node. Go on?"
 	case m.Alive:
-		return what + " lives. It will stop, and can come back only as a new node. Go on?"
+		return label + " lives. It will stop, and can come back only as a new node. Go on?"
 	}
-	return what + " will be no member any more, and can come back only as a new node. Go on?"
+	return label + " will be no member any more, and can come back only as a new node. Go on?"
 }
 
 func newClusterTransferCmd(a *app) *cobra.Command {
@@ -70,7 +70,7 @@ func newClusterTransferCmd(a *app) *cobra.Command {
 		Short: "Make another node the leader",
 		Long: `Make another node the leader: the one that is named, or the one that is nearest
 to the leader's state. Requests wait for a moment, and none fails.`,
-		Args: argRange(0, 1, "the id of a node, or nothing"),
+		Args: requireArgCount(0, 1, "the id of a node, or nothing"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			to := ""
 			if len(args) > 0 {
@@ -97,7 +97,7 @@ func newClusterDrainCmd(a *app) *cobra.Command {
 		Long: `Let a node give its agents away. They connect to other nodes and keep the jobs
 that they run; the node takes no new ones, and /readyz says that it is not ready. It
 stays a member and keeps its vote. With --off, or a restart, that ends.`,
-		Args: argRange(1, 1, "the id of a node"),
+		Args: requireArgCount(1, 1, "the id of a node"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			m, err := a.resolveMember(ctx, c, args[0])
 			if err != nil {

@@ -34,11 +34,11 @@ log.
   orrery cluster key >> cluster.key        # a further line, to change the key`,
 		Args: noArgs(),
 		RunE: func(*cobra.Command, []string) error {
-			key := keyring.Generate()
+			key := keyring.GenerateKey()
 			if out == "" {
 				return a.out.PrintResult(map[string]string{"key": key}, "%s\n", key)
 			}
-			if err := writeKeyFile(out, key+"\n"); err != nil {
+			if err := createKeyFile(out, key+"\n"); err != nil {
 				return err
 			}
 			return a.out.PrintResult(map[string]string{"file": out}, "%s holds a new cluster key; copy it to every node, and to nobody else\n", out)
@@ -48,8 +48,8 @@ log.
 	return cmd
 }
 
-// writeKeyFile makes a file with a secret in it, and never touches one that is there.
-func writeKeyFile(path, text string) error {
+// createKeyFile makes a file with a secret in it, and never touches one that is there.
+func createKeyFile(path, text string) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return exit.Failuref("a key that is in use must not be lost; choose another name, or add a line to it: `orrery cluster key >> "+path+"`", "%s is there already", path)

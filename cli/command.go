@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// asGroup makes cmd a container for subcommands. Without arguments it prints its help, and for an
+// asCommandGroup makes cmd a container for subcommands. Without arguments it prints its help, and for an
 // unknown subcommand it suggests similar ones.
-func asGroup(cmd *cobra.Command) *cobra.Command {
+func asCommandGroup(cmd *cobra.Command) *cobra.Command {
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
@@ -23,8 +23,8 @@ func asGroup(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// forEach creates a client and calls do for each item of list. It stops at the first error.
-func forEach[T any](ctx context.Context, a *app, list []T, do func(context.Context, *client.Client, T) error) error {
+// forEachWithClient creates a client and calls do for each item of list. It stops at the first error.
+func forEachWithClient[T any](ctx context.Context, a *app, list []T, do func(context.Context, *client.Client, T) error) error {
 	c, err := a.newClient()
 	if err != nil {
 		return err
@@ -37,8 +37,8 @@ func forEach[T any](ctx context.Context, a *app, list []T, do func(context.Conte
 	return nil
 }
 
-// filteredSuffix returns the end of an "empty list" note: " like that" if any flag was given.
-func filteredSuffix(cmd *cobra.Command) string {
+// emptyListFilterSuffix returns the end of an "empty list" note: " like that" if any flag was given.
+func emptyListFilterSuffix(cmd *cobra.Command) string {
 	if cmd.Flags().NFlag() > 0 {
 		return " like that"
 	}
@@ -99,7 +99,7 @@ func showByName[T any](a *app, get func(*client.Client, context.Context, string)
 // in which %s is the argument. It stops at the first error.
 func (a *app) forEachName(doneFormat string, action func(*client.Client, context.Context, string) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {
-		return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
+		return forEachWithClient(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
 			if err := action(c, ctx, name); err != nil {
 				return err
 			}
@@ -115,7 +115,7 @@ func (a *app) deleteByID(ctx context.Context, kind string, args []string, remove
 	if err != nil {
 		return err
 	}
-	return forEach(ctx, a, ids, func(ctx context.Context, c *client.Client, id job.ID) error {
+	return forEachWithClient(ctx, a, ids, func(ctx context.Context, c *client.Client, id job.ID) error {
 		if err := remove(c, ctx, id); err != nil {
 			return err
 		}
@@ -124,8 +124,8 @@ func (a *app) deleteByID(ctx context.Context, kind string, args []string, remove
 	})
 }
 
-// collect reads all items of seq. After an error it returns the items read so far.
-func collect[T any](seq iter.Seq2[T, error]) (items []T, err error) {
+// collectItems reads all items of seq. After an error it returns the items read so far.
+func collectItems[T any](seq iter.Seq2[T, error]) (items []T, err error) {
 	for item, err := range seq {
 		if err != nil {
 			return items, err

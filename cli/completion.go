@@ -23,9 +23,9 @@ type completer func(ctx context.Context, c *client.Client, prefix string) ([]cob
 
 // completionFunc completes arguments with what a node knows, up to most of them on one command
 // line; negative is no bound. When no node answers, nothing is completed.
-func (a *app) completionFunc(most int, list completer) cobra.CompletionFunc {
+func (a *app) completionFunc(maxArgs int, list completer) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if most >= 0 && len(args) >= most {
+		if maxArgs >= 0 && len(args) >= maxArgs {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		ctx := cmd.Context()
@@ -39,13 +39,13 @@ func (a *app) completionFunc(most int, list completer) cobra.CompletionFunc {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		all, _ := list(ctx, c, prefix) // half a list is better than none
-		var fit []cobra.Completion
+		var matches []cobra.Completion
 		for _, name := range all {
 			if strings.HasPrefix(name, prefix) {
-				fit = append(fit, name)
+				matches = append(matches, name)
 			}
 		}
-		return fit, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
+		return matches, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
 	}
 }
 
@@ -130,7 +130,7 @@ const maxCompletions = 200
 func completeJobs(states ...job.State) completer {
 	return func(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
 		opts := client.ListOptions{Filter: client.Filter{States: states}, Limit: maxCompletions, PageSize: maxCompletions}
-		return completions(c.List(ctx, opts), func(j *job.Job) cobra.Completion {
+		return collectCompletions(c.List(ctx, opts), func(j *job.Job) cobra.Completion {
 			return cobra.CompletionWithDesc(j.ID.String(), j.Type+", "+j.State.String())
 		})
 	}
@@ -142,14 +142,14 @@ var completeOpenRuns = completeRuns(job.RunPending, job.RunRunning, job.RunPause
 // completeRuns lists the runs in certain states.
 func completeRuns(states ...job.RunState) completer {
 	return func(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
-		return completions(c.Runs(ctx, client.RunListOptions{States: states, Limit: 50}), func(r *api.Run) cobra.Completion {
+		return collectCompletions(c.Runs(ctx, client.RunListOptions{States: states, Limit: 50}), func(r *api.Run) cobra.Completion {
 			return cobra.CompletionWithDesc(r.ID.String(), r.Workflow+", "+r.State.String())
 		})
 	}
 }
 
 func completeWorkflows(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
-	return completions(c.Workflows(ctx), func(w *api.Workflow) cobra.Completion {
+	return collectCompletions(c.Workflows(ctx), func(w *api.Workflow) cobra.Completion {
 		return cobra.CompletionWithDesc(w.Name, w.Description)
 	})
 }
@@ -158,7 +158,7 @@ func completeWorkflows(ctx context.Context, c *client.Client, _ string) ([]cobra
 func completeBatches(states ...job.BatchState) completer {
 	return func(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
 		opts := client.BatchListOptions{States: states, Limit: maxCompletions, PageSize: maxCompletions}
-		return completions(c.Batches(ctx, opts), func(b *api.Batch) cobra.Completion {
+		return collectCompletions(c.Batches(ctx, opts), func(b *api.Batch) cobra.Completion {
 			return cobra.CompletionWithDesc(b.ID.String(), b.State.String()+" "+b.Description)
 		})
 	}
@@ -230,7 +230,7 @@ func completeNodes(ctx context.Context, c *client.Client, _ string) (list []cobr
 
 func completeSchedules(ctx context.Context, c *client.Client, prefix string) ([]cobra.Completion, error) {
 	opts := client.ScheduleOptions{Prefix: prefix, Limit: maxCompletions, PageSize: maxCompletions}
-	return completions(c.Schedules(ctx, opts), func(s *api.Schedule) cobra.Completion {
+	return collectCompletions(c.Schedules(ctx, opts), func(s *api.Schedule) cobra.Completion {
 		return cobra.CompletionWithDesc(s.Name, s.Summary)
 	})
 }
@@ -259,9 +259,9 @@ func completeTypes(ctx context.Context, c *client.Client, prefix string) (list [
 	return list, err
 }
 
-// completions describes each item of seq. After an error it returns the completions so far.
-func completions[T any](seq iter.Seq2[T, error], describe func(T) cobra.Completion) ([]cobra.Completion, error) {
-	items, err := collect(seq)
+// collectCompletions describes each item of seq. After an error it returns the completions so far.
+func collectCompletions[T any](seq iter.Seq2[T, error], describe func(T) cobra.Completion) ([]cobra.Completion, error) {
+	items, err := collectItems(seq)
 	list := make([]cobra.Completion, len(items))
 	for i, item := range items {
 		list[i] = describe(item)

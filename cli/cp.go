@@ -20,7 +20,7 @@ that both are the same.`,
 		Example: `  orrery cp app.tar.gz web-1:releases/
   orrery cp web-1:logs/today.txt .
   orrery cp --recursive --delete site web-1:www`,
-		Args: argRange(2, -1, "what to copy, and where to"),
+		Args: requireArgCount(2, -1, "what to copy, and where to"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return filecopy.Copy(cmd.Context(), a.newClient, a.out, opts, args[:len(args)-1], args[len(args)-1])
 		},

@@ -35,7 +35,7 @@ func (a *app) daemonize(ctx context.Context, logs *logFlags) *slog.Logger {
 	log, queue := logqueue.Wrap(logs.logger(a.out.Stderr))
 	d := &daemonOutput{stdout: a.out.Stdout, stderr: a.out.Stderr, outQueue: new(logqueue.Queue), errQueue: queue}
 	a.out.Stdout, a.out.Stderr = d.outQueue.Writer(d.stdout), d.errQueue.Writer(d.stderr)
-	a.daemon.Store(d)
+	a.daemonOutput.Store(d)
 
 	starting, started := context.WithCancel(context.WithoutCancel(ctx))
 	a.endStartup = started
@@ -59,7 +59,7 @@ func (a *app) markStarted() {
 
 // flushOutput writes any queued output. It waits at most a second for each stream.
 func (a *app) flushOutput() {
-	if d := a.daemon.Load(); d != nil {
+	if d := a.daemonOutput.Load(); d != nil {
 		d.errQueue.Flush()
 		d.outQueue.Flush()
 	}

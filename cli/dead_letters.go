@@ -15,7 +15,7 @@ import (
 )
 
 func newDeadCmd(a *app) *cobra.Command {
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:   "dead",
 		Short: "See, run again and remove jobs that failed for good",
 	})
@@ -49,7 +49,7 @@ func newDeadLsCmd(a *app) *cobra.Command {
 			case a.out.JSON:
 				return a.out.PrintJSON(d)
 			case len(d.Groups) == 0:
-				a.out.Notef("no dead letters%s\n", filteredSuffix(cmd))
+				a.out.Notef("no dead letters%s\n", emptyListFilterSuffix(cmd))
 				return nil
 			}
 			return a.showDeadLetters(d, time.Now())
@@ -86,11 +86,11 @@ func (a *app) showDeadLetters(d *api.DeadLetters, now time.Time) error {
 
 // deadLetterFlags says which dead letters are meant.
 type deadLetterFlags struct {
-	filter   client.Filter
-	all, yes bool
-	dryRun   bool
-	// payload and queue are for those that run again.
-	payload, queue string
+	filter                client.Filter
+	all, skipConfirmation bool
+	dryRun                bool
+	// newPayload and queue are for those that run again.
+	newPayload, targetQueue string
 	// bulk has the filter in the grammar of lists.
 	bulk   bulkFlags
 	action job.BulkAction
@@ -100,20 +100,20 @@ func (f *deadLetterFlags) register(cmd *cobra.Command) {
 	registerFilterFlags(cmd, &f.filter)
 	cmd.Flags().StringVar(&f.filter.ErrorGroup, "error-group", "", "only those of this `group`, see `orrery dead ls`")
 	cmd.Flags().BoolVar(&f.all, "all", false, "all dead letters")
-	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "don't ask")
+	cmd.Flags().BoolVarP(&f.skipConfirmation, "yes", "y", false, "don't ask")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only count")
 	cmd.Flags().StringArrayVar(&f.bulk.filter, "filter", nil, "all that fit this `filter`, such as type=a&text=refused, or @NAME for a saved search")
 }
 
-// bulkChangeDeadLetters does something to the dead letters that a filter selects.
-func (a *app) bulkChangeDeadLetters(ctx context.Context, f *deadLetterFlags, sel client.DeadLetterSelection, done string) error {
+// runDeadLetterOperation does something to the dead letters that a filter selects.
+func (a *app) runDeadLetterOperation(ctx context.Context, f *deadLetterFlags, sel client.DeadLetterSelection, done string) error {
 	b := client.Bulk{Action: f.action}
 	if f.action == job.BulkRedrive {
 		b.Set = api.JobPatch{Payload: sel.Payload, Queue: sel.Queue}
 	} else {
 		f.bulk.filter = append(f.bulk.filter, "state=failed,timed_out")
 	}
-	f.bulk.yes, f.bulk.dryRun = f.yes, f.dryRun
+	f.bulk.skipConfirmation, f.bulk.dryRun = f.skipConfirmation, f.dryRun
 	return a.runBulkOperation(ctx, &f.bulk, b, done)
 }
 
@@ -129,12 +129,12 @@ func newDeadRedriveCmd(a *app) *cobra.Command {
   orrery dead redrive --filter 'type=email.send&text=old.example'
   orrery dead redrive --all --yes`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.changeDeadLetters(cmd, f, args, "run again", (*client.Client).Redrive)
+			return a.redriveOrPurgeDeadLetters(cmd, f, args, "run again", (*client.Client).Redrive)
 		},
 	}
 	f.register(cmd)
-	registerPayloadFlag(cmd, &f.payload)
-	cmd.Flags().StringVar(&f.queue, "to-queue", "", "another `queue` to wait in")
+	registerPayloadFlag(cmd, &f.newPayload)
+	cmd.Flags().StringVar(&f.targetQueue, "to-queue", "", "another `queue` to wait in")
 	return cmd
 }
 
@@ -147,7 +147,7 @@ func newDeadPurgeCmd(a *app) *cobra.Command {
   orrery dead purge --type import --error-kind panic
   orrery dead purge --all --dry-run`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.changeDeadLetters(cmd, f, args, "removed for good", (*client.Client).Purge)
+			return a.redriveOrPurgeDeadLetters(cmd, f, args, "removed for good", (*client.Client).Purge)
 		},
 	}
 	f.register(cmd)
@@ -156,9 +156,9 @@ func newDeadPurgeCmd(a *app) *cobra.Command {
 
 type deadLetterAction func(*client.Client, context.Context, client.DeadLetterSelection) (api.DeadLetterResult, error)
 
-// changeDeadLetters does something to dead letters: those with the ids given, or those
+// redriveOrPurgeDeadLetters does something to dead letters: those with the ids given, or those
 // that the flags select, after having shown how many they are and asked.
-func (a *app) changeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string, done string, do deadLetterAction) error {
+func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string, done string, do deadLetterAction) error {
 	ids, err := parseIDs("job", args)
 	if err != nil {
 		return err
@@ -167,8 +167,8 @@ func (a *app) changeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []st
 	for _, name := range []string{"queue", "type", "tag", "meta", "error-kind", "error-group", "since"} {
 		filtered = filtered || cmd.Flags().Changed(name)
 	}
-	sel := client.DeadLetterSelection{IDs: ids, Queue: f.queue}
-	if sel.Payload, err = a.readPayload(cmd, f.payload); err != nil {
+	sel := client.DeadLetterSelection{IDs: ids, Queue: f.targetQueue}
+	if sel.Payload, err = a.readPayload(cmd, f.newPayload); err != nil {
 		return err
 	}
 	all := done
@@ -179,7 +179,7 @@ func (a *app) changeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []st
 		if len(ids) > 0 || filtered || f.all {
 			return exit.Usagef("give --filter, or ids, or other flags that select: only one of them")
 		}
-		return a.bulkChangeDeadLetters(cmd.Context(), &f, sel, all)
+		return a.runDeadLetterOperation(cmd.Context(), &f, sel, all)
 	}
 	switch {
 	case len(ids) > 0 && (filtered || f.all), filtered && f.all:
@@ -194,7 +194,7 @@ func (a *app) changeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []st
 	if err != nil {
 		return err
 	}
-	if f.dryRun || sel.Filter != nil && !f.yes {
+	if f.dryRun || sel.Filter != nil && !f.skipConfirmation {
 		sel.DryRun = true
 		n, err := do(c, cmd.Context(), sel)
 		if err != nil {

@@ -40,7 +40,7 @@ The exit code is 0 only when everything agreed.`,
 // withDemoNode implements demo.Config.WithNode.
 func (a *app) withDemoNode(ctx context.Context, dataDir string, log *slog.Logger, body func(context.Context, string) error) error {
 	cfg := server.Config{Data: dataDir, HTTP: "127.0.0.1:0", Version: version(), Log: log}
-	return a.withNode(ctx, cfg, func(ctx context.Context, s *server.Server) error { return body(ctx, localURL(s)) })
+	return a.runWithLocalNode(ctx, cfg, func(ctx context.Context, s *server.Server) error { return body(ctx, loopbackURL(s)) })
 }
 
 // newDemoAgentCmd returns the hidden command that the demo starts as its agent process.
@@ -54,7 +54,7 @@ func newDemoAgentCmd(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Addrs, cfg.Version = a.nodeAddrs(), version()
 			cfg.Log = slog.New(slog.NewTextHandler(a.out.Stderr, nil))
-			return demo.RunAgent(cmd.Context(), cfg, a.in)
+			return demo.RunAgent(cmd.Context(), cfg, a.stdin)
 		},
 	}
 	cmd.Flags().StringVar(&cfg.ID, "id", "demo", "`id` of the agent")

@@ -18,8 +18,8 @@ const devDrainTimeout = 5 * time.Second
 
 // devOptions are the flags of dev that are not about the node.
 type devOptions struct {
-	exec  bool
-	slots int
+	enableExec bool
+	agentSlots int
 }
 
 func newDevCmd(a *app) *cobra.Command {
@@ -44,28 +44,28 @@ shows their payloads). Everything works as it does in a cluster.`,
 			cfg.TokenFile = a.tokenPath()
 			cfg.Version = version()
 			cfg.NotifyAllow = []string{"127.0.0.0/8", "::1"} // one tries things out
-			return a.withNode(cmd.Context(), cfg, func(ctx context.Context, s *server.Server) error {
+			return a.runWithLocalNode(cmd.Context(), cfg, func(ctx context.Context, s *server.Server) error {
 				return a.runDevAgent(ctx, s, cfg, opts)
 			})
 		},
 	}
 	registerNodeFlags(cmd, &cfg)
-	cmd.Flags().BoolVar(&opts.exec, "exec", false, "let jobs run commands on this machine")
-	cmd.Flags().IntVar(&opts.slots, "slots", 0, "how many jobs the agent runs at once (default one per processor)")
+	cmd.Flags().BoolVar(&opts.enableExec, "exec", false, "let jobs run commands on this machine")
+	cmd.Flags().IntVar(&opts.agentSlots, "slots", 0, "how many jobs the agent runs at once (default one per processor)")
 	logs.register(cmd, "warn")
 	return cmd
 }
 
 // runDevAgent runs the agent beside the node until ctx ends.
 func (a *app) runDevAgent(ctx context.Context, s *server.Server, cfg server.Config, opts devOptions) error {
-	url := localURL(s)
+	url := loopbackURL(s)
 	// A call that follows the banner must find the agent connected.
 	printBanner := sync.OnceFunc(func() { a.printDevBanner(url, cfg, opts) })
 	ag, err := a.newBuiltinAgent(agent.Config{
-		Addrs: []string{url}, Token: cfg.Token, ID: "dev", Name: "dev", Slots: opts.slots, Version: version(),
+		Addrs: []string{url}, Token: cfg.Token, ID: "dev", Name: "dev", Slots: opts.agentSlots, Version: version(),
 		DrainTimeout: devDrainTimeout, Log: cfg.Log.With(slog.String("part", "agent")),
 		Hooks: agent.Hooks{Connected: func(string) { printBanner() }},
-	}, builtinFlags{exec: opts.exec})
+	}, builtinHandlerFlags{enableExec: opts.enableExec})
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (a *app) printDevBanner(url string, cfg server.Config, opts devOptions) {
 		data = abs
 	}
 	body := `{"type":"echo","payload":{"hello":"world"}}`
-	if opts.exec {
+	if opts.enableExec {
 		body = `{"type":"exec","payload":{"argv":["uname","-a"]}}`
 	}
 	auth := ""

@@ -87,8 +87,8 @@ func parseEventTypes(names []string) (list []job.EventType, err error) {
 	for _, name := range names {
 		t, err := job.ParseEventType(name)
 		if w, ok := errors.AsType[*job.EnumError](err); ok {
-			near := cmp.Or(textutil.Nearest(name, w.Known), textutil.Nearest("job."+name, w.Known))
-			return nil, exit.Usagef("--type: %s", w.MessageWithSuggestion(near))
+			suggestion := cmp.Or(textutil.ClosestMatch(name, w.Known), textutil.ClosestMatch("job."+name, w.Known))
+			return nil, exit.Usagef("--type: %s", w.MessageWithSuggestion(suggestion))
 		}
 		list = append(list, t)
 	}

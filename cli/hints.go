@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// requestRewrites has the requests that nodes advise in explanations and hints, and the commands that
+// requestToCommandRules has the requests that nodes advise in explanations and hints, and the commands that
 // do the same. The longest come first.
-var requestRewrites = []struct {
+var requestToCommandRules = []struct {
 	request *regexp.Regexp
 	command string
 }{
@@ -38,7 +38,7 @@ func rewriteRequestsAsCommands(text string) string {
 	if !strings.Contains(text, " /v1/") {
 		return text
 	}
-	for _, x := range requestRewrites {
+	for _, x := range requestToCommandRules {
 		text = x.request.ReplaceAllStringFunc(text, func(request string) string {
 			command := x.request.ReplaceAllString(request, x.command)
 			if plain, err := url.PathUnescape(command); err == nil {

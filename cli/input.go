@@ -15,13 +15,13 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// readInput resolves a flag value such as --payload: "-" reads stdin, "@name" reads a file, and
+// resolveInputArg resolves a flag value such as --payload: "-" reads stdin, "@name" reads a file, and
 // anything else is returned as is. It rejects files and stdin longer than most bytes.
-func (a *app) readInput(text string, most int64) ([]byte, error) {
+func (a *app) resolveInputArg(text string, maxBytes int64) ([]byte, error) {
 	var from io.Reader
 	switch {
 	case text == "-":
-		from = a.in
+		from = a.stdin
 	case strings.HasPrefix(text, "@"):
 		f, err := os.Open(text[1:])
 		if err != nil {
@@ -32,12 +32,12 @@ func (a *app) readInput(text string, most int64) ([]byte, error) {
 	default:
 		return []byte(text), nil
 	}
-	b, err := io.ReadAll(io.LimitReader(from, most+1))
+	b, err := io.ReadAll(io.LimitReader(from, maxBytes+1))
 	if err != nil {
 		return nil, exit.Failuref("", "read %s: %s", text, err)
 	}
-	if int64(len(b)) > most {
-		return nil, exit.Failuref("", "%s holds more than %d bytes, the limit", text, most)
+	if int64(len(b)) > maxBytes {
+		return nil, exit.Failuref("", "%s holds more than %d bytes, the limit", text, maxBytes)
 	}
 	return b, nil
 }
@@ -51,7 +51,7 @@ func (a *app) readPayload(cmd *cobra.Command, text string) (any, error) {
 	if !cmd.Flags().Changed("payload") {
 		return nil, nil
 	}
-	b, err := a.readInput(text, job.MaxPayload)
+	b, err := a.resolveInputArg(text, job.MaxPayloadBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -71,14 +71,14 @@ func checkJSON(b []byte) error {
 
 // confirm prompts the user and returns an error unless the answer is yes.
 func (a *app) confirm(ctx context.Context, question string) error {
-	if f, ok := a.in.(interface{ Fd() uintptr }); ok && f != nil && !output.IsTerminal(a.in) {
+	if f, ok := a.stdin.(interface{ Fd() uintptr }); ok && f != nil && !output.IsTerminal(a.stdin) {
 		return exit.Usagef("%s Nobody can answer here", question).
 			WithHint("--yes goes on without asking")
 	}
 	a.out.Notef("%s [y/N] ", question)
 	answer := make(chan string, 1)
 	go func() {
-		text, err := bufio.NewReader(io.LimitReader(a.in, 1024)).ReadString('\n')
+		text, err := bufio.NewReader(io.LimitReader(a.stdin, 1024)).ReadString('\n')
 		if err != nil {
 			a.out.Notef("\n")
 		}

@@ -15,7 +15,7 @@ func (b *fixture) runInterrupted(stdin string, args ...string) (code int, out, e
 	b.t.Helper()
 	ctx, cancel := context.WithCancelCause(b.t.Context())
 	defer cancel(nil)
-	b.stop.Store(func() { cancel(exit.ErrInterrupted) })
+	b.interrupt.Store(func() { cancel(exit.ErrInterrupted) })
 	b.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/logs") || r.URL.Path == "/v1/events" {
 			w.Header().Set("Content-Type", "text/event-stream")
@@ -31,23 +31,23 @@ func (b *fixture) runInterrupted(stdin string, args ...string) (code int, out, e
 	return code, o.String(), e.String()
 }
 
-// TestInterrupted shows that whatever waits ends with the code of an interruption, and
+// TestInterruptedCommands shows that whatever waits ends with the code of an interruption, and
 // that a job that was submitted isn't lost from sight with it.
-func TestInterrupted(t *testing.T) {
+func TestInterruptedCommands(t *testing.T) {
 	const pending = `{"id":7,"type":"echo","queue":"default","state":"pending","priority":4,"max_attempts":5,"created_at":"2027-01-31T08:00:00.000Z"}`
-	const goesOn = "orrery: interrupted; job 7 goes on\nhint: `orrery job wait 7` waits for it, `orrery job cancel 7` stops it\n"
+	const stillRunningText = "orrery: interrupted; job 7 goes on\nhint: `orrery job wait 7` waits for it, `orrery job cancel 7` stops it\n"
 	for _, tt := range []struct {
 		line string
 		want string // of stderr
 	}{
-		{"job submit echo --wait", goesOn},
-		{"job submit echo --follow", goesOn},
-		{"job submit echo --wait --json", goesOn},
-		{"job wait 7", goesOn},
-		{"job wait 7 --timeout 1h", goesOn},
+		{"job submit echo --wait", stillRunningText},
+		{"job submit echo --follow", stillRunningText},
+		{"job submit echo --wait --json", stillRunningText},
+		{"job wait 7", stillRunningText},
+		{"job wait 7 --timeout 1h", stillRunningText},
 		{"job logs 7 --follow", "orrery: interrupted\n"},
 		{"job ls", "orrery: interrupted\n"},
-		{"schedule run s --wait", goesOn},
+		{"schedule run s --wait", stillRunningText},
 		{"events --follow", "orrery: interrupted\n"},
 		{"events", "orrery: interrupted\n"},
 		{"cluster verify", "orrery: interrupted\n"},
@@ -58,14 +58,14 @@ func TestInterrupted(t *testing.T) {
 			b := newFixture(t)
 			b.mux.HandleFunc("POST /v1/jobs", func(w http.ResponseWriter, r *http.Request) {
 				if r.Header.Get("Prefer") != "" {
-					cancel, _ := b.stop.Load().(func())
+					cancel, _ := b.interrupt.Load().(func())
 					cancel()
 					<-r.Context().Done() // as a node does until the job has ended
 				}
 				w.WriteHeader(http.StatusCreated)
 				_, _ = w.Write([]byte(pending))
 			})
-			b.respond("POST /v1/schedules/s/run", 201, pending)
+			b.stubResponse("POST /v1/schedules/s/run", 201, pending)
 			if code, _, errs := b.runInterrupted("", strings.Fields(tt.line)...); code != exit.Interrupted || errs != tt.want {
 				t.Errorf("code %d, %q", code, errs)
 			}

@@ -5,7 +5,7 @@ import (
 )
 
 func newJobCmd(a *app) *cobra.Command {
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:     "job",
 		Aliases: []string{"jobs"},
 		Short:   "Submit, find, follow and change jobs",

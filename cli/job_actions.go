@@ -12,7 +12,7 @@ import (
 
 func newJobCancelCmd(a *app) *cobra.Command {
 	var reason string
-	var many bulkFlags
+	var bulk bulkFlags
 	cmd := &cobra.Command{
 		Use:   "cancel [ID...]",
 		Short: "End waiting jobs, and ask running ones to stop",
@@ -20,23 +20,23 @@ func newJobCancelCmd(a *app) *cobra.Command {
 		Example: `  orrery job cancel 42 43 --reason "wrong input"
   orrery job cancel --filter "queue=import&state=pending" --dry-run`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if byFilter, err := many.usesFilter(cmd, args); byFilter {
-				return a.runBulkOperation(cmd.Context(), &many, client.Bulk{Action: job.BulkCancel, Reason: reason}, "cancelled")
+			if byFilter, err := bulk.usesFilter(cmd, args); byFilter {
+				return a.runBulkOperation(cmd.Context(), &bulk, client.Bulk{Action: job.BulkCancel, Reason: reason}, "cancelled")
 			} else if err != nil {
 				return err
 			}
-			return a.changeJobs(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+			return a.applyToEachJob(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
 				return c.Cancel(ctx, id, reason)
 			})
 		},
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "why; it is kept with the job")
-	many.register(a, cmd)
+	bulk.register(a, cmd)
 	return cmd
 }
 
 func newJobRetryCmd(a *app) *cobra.Command {
-	var many bulkFlags
+	var bulk bulkFlags
 	cmd := &cobra.Command{
 		Use:   "retry [ID...]",
 		Short: "Run jobs again that ended badly, or wait between attempts",
@@ -46,17 +46,17 @@ that failed or timed out are meant.`,
 		Example: `  orrery job retry 42
   orrery job retry --filter "type=email.send&error_kind=smtp" --per-second 50`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if byFilter, err := many.usesFilter(cmd, args); byFilter {
-				return a.runBulkOperation(cmd.Context(), &many, client.Bulk{Action: job.BulkRetry}, "run again")
+			if byFilter, err := bulk.usesFilter(cmd, args); byFilter {
+				return a.runBulkOperation(cmd.Context(), &bulk, client.Bulk{Action: job.BulkRetry}, "run again")
 			} else if err != nil {
 				return err
 			}
-			return a.changeJobs(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+			return a.applyToEachJob(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
 				return c.Retry(ctx, id)
 			})
 		},
 	}
-	many.register(a, cmd)
+	bulk.register(a, cmd)
 	return cmd
 }
 
@@ -64,9 +64,9 @@ func newJobPromoteCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "promote ID...",
 		Short: "Run delayed jobs now",
-		Args:  argRange(1, -1, "the ids of jobs"),
+		Args:  requireArgCount(1, -1, "the ids of jobs"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.changeJobs(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+			return a.applyToEachJob(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
 				return c.Promote(ctx, id)
 			})
 		},
@@ -79,13 +79,13 @@ func newJobPauseCmd(a *app) *cobra.Command {
 		Use:     "pause ID...",
 		Short:   "Keep waiting jobs from being started",
 		Example: `  orrery job pause 42 43 --reason "the customer asked" --for 2h`,
-		Args:    argRange(1, -1, "the ids of jobs"),
+		Args:    requireArgCount(1, -1, "the ids of jobs"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			until, err := f.resumeTime()
 			if err != nil {
 				return err
 			}
-			return a.changeJobs(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+			return a.applyToEachJob(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
 				return c.PauseJob(ctx, id, f.reason, until)
 			})
 		},
@@ -98,18 +98,18 @@ func newJobResumeCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "resume ID...",
 		Short: "Let paused jobs go on",
-		Args:  argRange(1, -1, "the ids of jobs"),
+		Args:  requireArgCount(1, -1, "the ids of jobs"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.changeJobs(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+			return a.applyToEachJob(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
 				return c.ResumeJob(ctx, id)
 			})
 		},
 	}
 }
 
-// changeJobs does something to each job in turn. Those that refuse are reported, and
+// applyToEachJob does something to each job in turn. Those that refuse are reported, and
 // the others done all the same.
-func (a *app) changeJobs(ctx context.Context, args []string, do func(context.Context, *client.Client, job.ID) (*job.Job, error)) error {
+func (a *app) applyToEachJob(ctx context.Context, args []string, do func(context.Context, *client.Client, job.ID) (*job.Job, error)) error {
 	ids, err := parseIDs("job", args)
 	if err != nil {
 		return err
@@ -142,7 +142,7 @@ func (a *app) changeJobs(ctx context.Context, args []string, do func(context.Con
 }
 
 func newJobDeleteCmd(a *app) *cobra.Command {
-	var many bulkFlags
+	var bulk bulkFlags
 	cmd := &cobra.Command{
 		Use:     "delete [ID...]",
 		Aliases: []string{"rm"},
@@ -151,14 +151,14 @@ func newJobDeleteCmd(a *app) *cobra.Command {
 		Example: `  orrery job delete 42 43
   orrery job delete --filter "state=cancelled&created_before=30d"`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if byFilter, err := many.usesFilter(cmd, args); byFilter {
-				return a.runBulkOperation(cmd.Context(), &many, client.Bulk{Action: job.BulkDelete}, "removed for good")
+			if byFilter, err := bulk.usesFilter(cmd, args); byFilter {
+				return a.runBulkOperation(cmd.Context(), &bulk, client.Bulk{Action: job.BulkDelete}, "removed for good")
 			} else if err != nil {
 				return err
 			}
 			return a.deleteByID(cmd.Context(), "job", args, (*client.Client).Delete)
 		},
 	}
-	many.register(a, cmd)
+	bulk.register(a, cmd)
 	return cmd
 }

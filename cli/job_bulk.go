@@ -17,10 +17,10 @@ import (
 
 // bulkFlags say that a command is about all jobs that a filter selects.
 type bulkFlags struct {
-	filter      []string
-	dryRun, yes bool
-	background  bool
-	perSecond   int
+	filter                   []string
+	dryRun, skipConfirmation bool
+	background               bool
+	jobsPerSecond            int
 }
 
 const bulkFilterHelp = `
@@ -33,9 +33,9 @@ func (f *bulkFlags) register(a *app, cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.filter, "filter", nil, "all jobs that fit this `filter`; several add up")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only count them")
-	flags.BoolVarP(&f.yes, "yes", "y", false, "don't ask")
+	flags.BoolVarP(&f.skipConfirmation, "yes", "y", false, "don't ask")
 	flags.BoolVar(&f.background, "background", false, "don't wait for the end")
-	flags.IntVar(&f.perSecond, "per-second", 0, "how many jobs a second at most (default: as many as leave others their latency)")
+	flags.IntVar(&f.jobsPerSecond, "per-second", 0, "how many jobs a second at most (default: as many as leave others their latency)")
 	_ = cmd.RegisterFlagCompletionFunc("filter", a.completeSearches)
 }
 
@@ -66,12 +66,12 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 	if err != nil {
 		return err
 	}
-	b.Filter, b.PerSecond = client.Filter{Query: query}, f.perSecond
+	b.Filter, b.PerSecond = client.Filter{Query: query}, f.jobsPerSecond
 	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
-	if f.dryRun || !f.yes {
+	if f.dryRun || !f.skipConfirmation {
 		p, err := c.PreviewOperation(ctx, b)
 		switch {
 		case err != nil:

@@ -16,7 +16,7 @@ func newJobExplainCmd(a *app) *cobra.Command {
 		Short: "Say why a job is not running, and what can be done",
 		Example: `  orrery job explain 42
   orrery job explain 42 --json | jq .reasons`,
-		Args: argRange(1, 1, "the id of a job"),
+		Args: requireArgCount(1, 1, "the id of a job"),
 		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			x, err := c.Explain(ctx, id)
 			if err != nil {

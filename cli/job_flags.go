@@ -59,9 +59,9 @@ var submissionFlags = map[string]submissionFlag{
 	"fairness_key_from": {},
 }
 
-// flagFor returns the flag for a field. A field that is not in submissionFlags gets a flag with
+// flagForSubmissionField returns the flag for a field. A field that is not in submissionFlags gets a flag with
 // its own name and description.
-func flagFor(field api.SubmissionField) submissionFlag {
+func flagForSubmissionField(field api.SubmissionField) submissionFlag {
 	if flag, ok := submissionFlags[field.Name]; ok {
 		return flag
 	}
@@ -78,7 +78,7 @@ func (f *jobFlags) register(cmd *cobra.Command, s *api.Submission, template bool
 	}
 	flags := cmd.Flags()
 	for _, field := range api.SubmissionFields() {
-		x := flagFor(field)
+		x := flagForSubmissionField(field)
 		if x.name == "" || template && field.NotInTemplate {
 			continue
 		}
@@ -135,7 +135,7 @@ func (f *jobFlags) fillPayload(a *app, cmd *cobra.Command, s *api.Submission, ar
 	if !cmd.Flags().Changed("payload") {
 		return nil
 	}
-	b, err := a.readInput(f.payload, job.MaxPayload)
+	b, err := a.resolveInputArg(f.payload, job.MaxPayloadBytes)
 	if err != nil {
 		return err
 	}

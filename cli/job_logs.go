@@ -23,13 +23,13 @@ until the job has ended.`,
 		Example: `  orrery job logs 42 --tail 100
   orrery job logs 42 --follow
   orrery job logs 42 --attempt 1 --raw > output.txt`,
-		Args: argRange(1, 1, "the id of a job"),
+		Args: requireArgCount(1, 1, "the id of a job"),
 		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			if opts.Attempt < 0 || opts.Tail < 0 {
 				return exit.Usagef("--attempt and --tail count from 1")
 			}
 			if opts.Follow {
-				a.noteNotStarted(ctx, c, id)
+				a.noteJobNotStarted(ctx, c, id)
 			}
 			return a.showLog(ctx, c, id, opts, raw)
 		}),
@@ -94,10 +94,10 @@ func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts cli
 	return nil
 }
 
-// noteNotStarted tells who follows the log of a job that it has not begun. That this can't be
+// noteJobNotStarted tells who follows the log of a job that it has not begun. That this can't be
 // found out is no reason to fail: following it will say why.
-func (a *app) noteNotStarted(ctx context.Context, c *client.Client, id job.ID) {
-	if j, err := c.Get(ctx, id); err == nil && j.Attempt() == 0 && j.State.Waiting() {
+func (a *app) noteJobNotStarted(ctx context.Context, c *client.Client, id job.ID) {
+	if j, err := c.Get(ctx, id); err == nil && j.LatestAttemptNumber() == 0 && j.State.Waiting() {
 		a.out.Notef("job %d is %s and has not begun; `orrery job show %d` says why it waits\n", id, j.State, id)
 	}
 }
@@ -108,16 +108,16 @@ func (a *app) explainEmptyLog(ctx context.Context, c *client.Client, id job.ID, 
 	if err != nil {
 		return err
 	}
-	newest := attempt == 0 || attempt == j.Attempt()
+	newest := attempt == 0 || attempt == j.LatestAttemptNumber()
 	switch {
-	case j.Attempt() == 0 && j.State.Waiting():
+	case j.LatestAttemptNumber() == 0 && j.State.Waiting():
 		a.out.Notef("job %d is %s and has not begun, so it has no log; `orrery job show %d` says why it waits\n", id, j.State, id)
-	case j.Attempt() == 0:
+	case j.LatestAttemptNumber() == 0:
 		a.out.Notef("job %d has never begun, so it has no log; `orrery job show %d` says what became of it\n", id, id)
 	case newest && j.State.Active():
 		a.out.Notef("job %d is %s and has logged nothing yet; --follow shows what comes\n", id, j.State)
-	case attempt == 0 && j.Attempt() > 1:
-		a.out.Notef("attempt %d of job %d has logged nothing; --attempt shows the log of an earlier one\n", j.Attempt(), id)
+	case attempt == 0 && j.LatestAttemptNumber() > 1:
+		a.out.Notef("attempt %d of job %d has logged nothing; --attempt shows the log of an earlier one\n", j.LatestAttemptNumber(), id)
 	default:
 		a.out.Notef("job %d has logged nothing\n", id)
 	}

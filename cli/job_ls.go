@@ -69,7 +69,7 @@ func rejectFilterOverlap(cmd *cobra.Command, query string) (err error) {
 		if name == "since" {
 			name = "created_after"
 		}
-		if _, twice := values[name]; twice && err == nil {
+		if _, duplicate := values[name]; duplicate && err == nil {
 			err = exit.Usagef("%s is in the filter %q already; leave out --%s, or the filter", name, output.Truncate(query, 60), f.Name)
 		}
 	})
@@ -87,15 +87,17 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 	return output.List[*job.Job]{
 		Header: []string{"ID", "TYPE", "QUEUE", "STATE", "PRI", "TRY", "AGE", "TOOK", "AGENT", "NOTE"},
 		Row: func(j *job.Job) []any {
-			return []any{j.ID, j.Type, j.Queue, j.State, j.Priority, attemptCountText(j), output.FormatAge(j.CreatedAt, now), jobDurationText(j, now), j.Agent, jobNote(j, now)}
+			return []any{j.ID, j.Type, j.Queue, j.State, j.Priority, attemptCountText(j), output.FormatAge(j.CreatedAt, now), jobDurationText(j, now), j.Agent, jobNoteColumn(j, now)}
 		},
-		Empty: "no jobs" + filteredSuffix(cmd),
-		Limit: limit,
+		EmptyMessage: "no jobs" + emptyListFilterSuffix(cmd),
+		Limit:        limit,
 	}.Print(a.out, c.List(cmd.Context(), opts))
 }
 
 // attemptCountText is attempts made of those that failing may use up.
-func attemptCountText(j *job.Job) string { return fmt.Sprintf("%d/%d", j.Attempt(), j.MaxAttempts) }
+func attemptCountText(j *job.Job) string {
+	return fmt.Sprintf("%d/%d", j.LatestAttemptNumber(), j.MaxAttempts)
+}
 
 func jobDurationText(j *job.Job, now time.Time) string {
 	if len(j.Attempts) == 0 {
@@ -104,8 +106,8 @@ func jobDurationText(j *job.Job, now time.Time) string {
 	return attemptDurationText(j.Attempts[len(j.Attempts)-1], now)
 }
 
-// jobNote is what one wants to know about a job besides its state.
-func jobNote(j *job.Job, now time.Time) string {
+// jobNoteColumn is what one wants to know about a job besides its state.
+func jobNoteColumn(j *job.Job, now time.Time) string {
 	switch {
 	case j.Paused != nil:
 		return "paused " + pauseText(j.Paused.At, j.Paused.By, j.Paused.Until, j.Paused.Reason, now)
@@ -122,7 +124,7 @@ func jobNote(j *job.Job, now time.Time) string {
 	case j.CancelRequested && j.State.Active():
 		return "asked to stop"
 	case j.State.Active() && j.Progress != nil:
-		return progressText(*j.Progress)
+		return jobProgressText(*j.Progress)
 	case j.State != job.Completed && !j.State.Active() && j.Error != nil:
 		return j.Error.Message
 	case j.Lost > 0:
@@ -139,7 +141,7 @@ func dependencyText(j *job.Job) string {
 	return fmt.Sprintf("waits for %d jobs", len(j.WaitingFor))
 }
 
-func progressText(p job.Progress) string {
+func jobProgressText(p job.Progress) string {
 	text := ""
 	switch {
 	case p.Steps > 0:

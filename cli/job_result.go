@@ -20,7 +20,7 @@ or raw bytes.`,
 		Example: `  orrery job result 42 | jq .
   orrery job result 42 > picture.png
   orrery job result 42 --payload`,
-		Args: argRange(1, 1, "the id of a job"),
+		Args: requireArgCount(1, 1, "the id of a job"),
 		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			part := client.ResultPart
 			switch {

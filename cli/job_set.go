@@ -12,13 +12,13 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// jobChangeFlags say what becomes different about a job.
-type jobChangeFlags struct {
+// jobPatchFlags say what becomes different about a job.
+type jobPatchFlags struct {
 	api.JobPatch
 	payload string
 }
 
-func (f *jobChangeFlags) register(cmd *cobra.Command) {
+func (f *jobPatchFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.Var(flagtypes.OptionalInt(&f.Priority), "priority", "0 to 9, higher first")
 	flags.StringVar(&f.Queue, "queue", "", "`queue` to wait in")
@@ -27,8 +27,8 @@ func (f *jobChangeFlags) register(cmd *cobra.Command) {
 }
 
 func newJobSetCmd(a *app) *cobra.Command {
-	var f jobChangeFlags
-	var many bulkFlags
+	var f jobPatchFlags
+	var bulk bulkFlags
 	var rev uint64
 	cmd := &cobra.Command{
 		Use:   "set [ID...]",
@@ -38,7 +38,7 @@ func newJobSetCmd(a *app) *cobra.Command {
   orrery job set 42 --payload @better.json --if-revision 3
   orrery job set --filter "type=report&state=pending" --queue slow --dry-run`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			byFilter, err := many.usesFilter(cmd, args)
+			byFilter, err := bulk.usesFilter(cmd, args)
 			if err != nil {
 				return err
 			}
@@ -49,19 +49,19 @@ func newJobSetCmd(a *app) *cobra.Command {
 				return exit.Usagef("say what changes: --priority, --queue, --run-at or --payload")
 			}
 			if byFilter {
-				return a.runBulkOperation(cmd.Context(), &many, client.Bulk{Action: job.BulkSet, Set: f.JobPatch}, "changed")
+				return a.runBulkOperation(cmd.Context(), &bulk, client.Bulk{Action: job.BulkSet, Set: f.JobPatch}, "changed")
 			}
 			var opts []client.ActionOption
 			if rev != 0 {
 				opts = append(opts, client.AtRevision(rev))
 			}
-			return a.changeJobs(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+			return a.applyToEachJob(cmd.Context(), args, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
 				return c.Set(ctx, id, f.JobPatch, opts...)
 			})
 		},
 	}
 	f.register(cmd)
-	many.register(a, cmd)
+	bulk.register(a, cmd)
 	cmd.Flags().Uint64Var(&rev, "if-revision", 0, "only while the job has this `revision`, as `orrery job show --json` has it")
 	return cmd
 }

@@ -20,7 +20,7 @@ func newJobShowCmd(a *app) *cobra.Command {
 		Example: `  orrery job show 42
   orrery job show 42 --events
   orrery job show 42 --json | jq .attempts`,
-		Args: argRange(1, 1, "the id of a job"),
+		Args: requireArgCount(1, 1, "the id of a job"),
 		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			if events {
 				return a.showJobEvents(ctx, c, id)
@@ -32,15 +32,15 @@ func newJobShowCmd(a *app) *cobra.Command {
 			if a.out.JSON {
 				return a.out.PrintJSON(j)
 			}
-			var why []string
+			var reasons []string
 			if !j.State.Terminal() && !j.State.Active() {
 				x, err := c.Explain(ctx, j.ID)
 				if err != nil {
 					return err
 				}
-				why = x.Reasons
+				reasons = x.Reasons
 			}
-			return a.showJob(j, time.Now(), why)
+			return a.showJob(j, time.Now(), reasons)
 		}),
 	}
 	cmd.Flags().BoolVar(&events, "events", false, "show what happened to it instead")
@@ -51,26 +51,26 @@ func (a *app) showJobEvents(ctx context.Context, c *client.Client, id job.ID) er
 	return output.List[job.Event]{
 		Header: []string{"ID", "TIME", "EVENT", "STATE", "TRY", "AGENT", "DETAIL"},
 		Row: func(e job.Event) []any {
-			return []any{e.ID, e.Time, e.Type, stateText(e.State), output.NumberOrEmpty(e.Attempt), e.Agent, e.Detail}
+			return []any{e.ID, e.Time, e.Type, stateOrEmpty(e.State), output.NumberOrEmpty(e.Attempt), e.Agent, e.Detail}
 		},
-	}.Print(a.out, output.Items(c.JobEvents(ctx, id)))
+	}.Print(a.out, output.SliceSeq(c.JobEvents(ctx, id)))
 }
 
 // showJob shows a job; why says why it waits.
-func (a *app) showJob(j *job.Job, now time.Time, why []string) error {
+func (a *app) showJob(j *job.Job, now time.Time, reasons []string) error {
 	err := a.out.PrintFields(
 		"job", j.ID,
 		"type", j.Type,
 		"queue", j.Queue,
 		"state", jobStateText(j),
-		"note", jobNote(j, now),
-		"waits", strings.Join(why, "; "),
+		"note", jobNoteColumn(j, now),
+		"waits", strings.Join(reasons, "; "),
 		"schedule", jobScheduleText(j),
 		"step", stepRefText(j.RunStep),
 		"batch", output.NumberOrEmpty(int(j.Batch)),
 		"callback of", output.NumberOrEmpty(int(j.CallbackOf)),
 		"priority", j.Priority,
-		"attempts", attemptsText(j),
+		"attempts", attemptSummaryText(j),
 		"created", output.FormatTimestamp(j.CreatedAt, now),
 		"ready", readyAtText(j, now),
 		"started", output.FormatTimestamp(j.StartedAt, now),
@@ -101,18 +101,18 @@ func (a *app) showJob(j *job.Job, now time.Time, why []string) error {
 			return err
 		}
 	}
-	if err := a.showSteps(j.Steps, now); err != nil {
+	if err := a.showDurableSteps(j.Steps, now); err != nil {
 		return err
 	}
-	a.out.PrintSection("payload", payloadText(j))
-	a.out.PrintSection("result", resultText(j))
+	a.out.PrintSection("payload", jobPayloadText(j))
+	a.out.PrintSection("result", jobResultText(j))
 	if j.Error != nil && j.State != job.Completed && !j.State.Active() {
 		a.out.PrintSection("error", failureText(j.Error)+"\n"+j.Error.Stack)
 	}
 	return nil
 }
 
-func payloadText(j *job.Job) string {
+func jobPayloadText(j *job.Job) string {
 	if len(j.PayloadBytes) > 0 {
 		return fmt.Sprintf("(%d bytes; --json has them in base64)", len(j.PayloadBytes))
 	}
@@ -140,8 +140,8 @@ func jobStateText(j *job.Job) string {
 	return j.State.String()
 }
 
-func attemptsText(j *job.Job) string {
-	text := fmt.Sprintf("%d made, %d of %d failed", j.Attempt(), j.Failures, j.MaxAttempts)
+func attemptSummaryText(j *job.Job) string {
+	text := fmt.Sprintf("%d made, %d of %d failed", j.LatestAttemptNumber(), j.Failures, j.MaxAttempts)
 	if j.Lost > 0 {
 		text += fmt.Sprintf(", %d lost", j.Lost)
 	}
@@ -158,8 +158,8 @@ func readyAtText(j *job.Job, now time.Time) string {
 	return output.FormatTimestamp(j.ReadyAt, now)
 }
 
-// stateText is "" for an event that is about no job.
-func stateText(s job.State) string {
+// stateOrEmpty is "" for an event that is about no job.
+func stateOrEmpty(s job.State) string {
 	if s == 0 {
 		return ""
 	}

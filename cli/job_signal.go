@@ -20,7 +20,7 @@ func newJobSignalCmd(a *app) *cobra.Command {
 		Long: `Send a signal to a job: the first step that waits for one of this name gets it, also when it
 begins to wait later.`,
 		Example: `  orrery job signal 42 approved --payload '{"by":"ann"}'`,
-		Args:    argRange(2, 2, "the id of a job, and the name of a signal"),
+		Args:    requireArgCount(2, 2, "the id of a job, and the name of a signal"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := strconv.ParseInt(args[0], 10, 64)
 			if err != nil || id <= 0 {
@@ -59,8 +59,8 @@ func stepWaitText(s *job.Steps, now time.Time) string {
 	return text
 }
 
-// showSteps lists what a job has done in steps, and the signals that it has not taken yet.
-func (a *app) showSteps(s *job.Steps, now time.Time) error {
+// showDurableSteps lists what a job has done in steps, and the signals that it has not taken yet.
+func (a *app) showDurableSteps(s *job.Steps, now time.Time) error {
 	if s == nil {
 		return nil
 	}

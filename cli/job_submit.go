@@ -62,7 +62,7 @@ docs/policies.md says what each of them promises.`,
 				return exit.Usagef("`%s` takes one type, not also %q", cmd.CommandPath(), output.Truncate(args[1], 40)).
 					WithHint("the parts of --unique stand behind an equals sign: --unique=" + output.Truncate(args[1], 40))
 			}
-			return argRange(1, 1, "the type of the job (a command to execute stands after --)")(cmd, args)
+			return requireArgCount(1, 1, "the type of the job (a command to execute stands after --)")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.Type = args[0]
@@ -99,19 +99,19 @@ func (a *app) submitJob(ctx context.Context, s api.Submission, f submitFlags) er
 	if err != nil {
 		return err
 	}
-	j, how, err := c.SubmitWithOutcome(ctx, s)
+	j, outcome, err := c.SubmitWithOutcome(ctx, s)
 	if err != nil {
 		return submitInterruptedError(ctx, s, err)
 	}
-	if how != 0 && !f.quiet && !a.out.JSON {
-		a.out.Notef("no new job: job %d %s\n", j.ID, deduplicationText(how))
+	if outcome != 0 && !f.quiet && !a.out.JSON {
+		a.out.Notef("no new job: job %d %s\n", j.ID, deduplicationText(outcome))
 	}
-	return a.reportSubmitted(ctx, c, j, f)
+	return a.reportSubmittedJob(ctx, c, j, f)
 }
 
 // deduplicationText says of a job that was there what a submission has made of it.
-func deduplicationText(how job.DedupOutcome) string {
-	switch how {
+func deduplicationText(outcome job.DedupOutcome) string {
+	switch outcome {
 	case job.DedupReplaced:
 		return "is the same, and has got what this one says"
 	case job.DedupDebounced:
@@ -123,11 +123,11 @@ func deduplicationText(how job.DedupOutcome) string {
 	}
 }
 
-// reportSubmitted shows a job that was recorded, and as much of the rest as was asked for.
-func (a *app) reportSubmitted(ctx context.Context, c *client.Client, j *job.Job, f submitFlags) (err error) {
+// reportSubmittedJob shows a job that was recorded, and as much of the rest as was asked for.
+func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.Job, f submitFlags) (err error) {
 	known := f.wait && !f.follow && j.State.Terminal() // by its idempotency key
 	if !a.out.JSON && !f.quiet && !known {
-		a.out.Printf("job %d %s: %s in queue %s%s\n", j.ID, j.State, j.Type, j.Queue, readySuffix(j))
+		a.out.Printf("job %d %s: %s in queue %s%s\n", j.ID, j.State, j.Type, j.Queue, jobReadyAtSuffix(j))
 		if err := a.out.Err(); err != nil {
 			return idNotPrintedError(j.ID, err)
 		}
@@ -172,23 +172,23 @@ func (a *app) warnStuckJob(ctx context.Context, c *client.Client, j *job.Job) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if x, err := c.Explain(ctx, j.ID); err == nil {
-		a.warnWaiting(x.Stuck, x.Reasons)
+		a.warnBlockingReasons(x.Stuck, x.Reasons)
 	}
 }
 
-// warnWaiting tells reasons for which something waits: all when nothing happens to it by itself, or
+// warnBlockingReasons tells reasons for which something waits: all when nothing happens to it by itself, or
 // all agents are cordoned, and pauses also when they have an end.
-func (a *app) warnWaiting(stuck bool, reasons []string) {
-	cordoned := func(why string) bool { return strings.Contains(why, " is cordoned ") }
-	stuck = stuck || len(reasons) > 0 && !slices.ContainsFunc(reasons, func(why string) bool { return !cordoned(why) })
-	for _, why := range reasons {
-		if stuck || strings.Contains(why, " is paused ") {
-			a.out.Notef("warning: %s\n", output.Sanitize(why))
+func (a *app) warnBlockingReasons(stuck bool, reasons []string) {
+	cordoned := func(reason string) bool { return strings.Contains(reason, " is cordoned ") }
+	stuck = stuck || len(reasons) > 0 && !slices.ContainsFunc(reasons, func(reason string) bool { return !cordoned(reason) })
+	for _, reason := range reasons {
+		if stuck || strings.Contains(reason, " is paused ") {
+			a.out.Notef("warning: %s\n", output.Sanitize(reason))
 		}
 	}
 }
 
-func readySuffix(j *job.Job) string {
+func jobReadyAtSuffix(j *job.Job) string {
 	switch {
 	case j.State != job.Scheduled:
 		return ""

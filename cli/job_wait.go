@@ -22,13 +22,13 @@ func newJobWaitCmd(a *app) *cobra.Command {
 completed, and 3 when it ended in any other way.`,
 		Example: `  orrery job wait 42
   orrery job wait 42 --timeout 5m --json | jq .result`,
-		Args: argRange(1, 1, "the id of a job"),
+		Args: requireArgCount(1, 1, "the id of a job"),
 		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			waitCtx := ctx
 			if timeout > 0 {
-				late := exit.Failuref(fmt.Sprintf("`orrery job show %d` says more", id), "job %d has not ended within %s", id, job.DurationOf(timeout))
+				timeoutErr := exit.Failuref(fmt.Sprintf("`orrery job show %d` says more", id), "job %d has not ended within %s", id, job.DurationOf(timeout))
 				var cancel context.CancelFunc
-				waitCtx, cancel = context.WithTimeoutCause(ctx, timeout, late)
+				waitCtx, cancel = context.WithTimeoutCause(ctx, timeout, timeoutErr)
 				defer cancel()
 			}
 			j, err := c.Wait(waitCtx, id)
@@ -51,8 +51,8 @@ completed, and 3 when it ended in any other way.`,
 // the exit code.
 func (a *app) reportJobOutcome(j *job.Job, shown bool) error {
 	if shown {
-		a.out.Printf("job %d %s%s%s\n", j.ID, j.State, elapsedSuffix(j), attemptSuffix(j))
-		if text := resultText(j); text != "" {
+		a.out.Printf("job %d %s%s%s\n", j.ID, j.State, jobElapsedSuffix(j), attemptSuffix(j))
+		if text := jobResultText(j); text != "" {
 			a.out.Printf("%s\n", output.Sanitize(text))
 		}
 	}
@@ -84,8 +84,8 @@ func jobFailureText(j *job.Job) string {
 	return fmt.Sprintf("failed with %s: %s", j.Error.Kind, j.Error.Message)
 }
 
-// elapsedSuffix is how long the job took from submission to end.
-func elapsedSuffix(j *job.Job) string {
+// jobElapsedSuffix is how long the job took from submission to end.
+func jobElapsedSuffix(j *job.Job) string {
 	if j.FinishedAt == 0 {
 		return ""
 	}
@@ -93,14 +93,14 @@ func elapsedSuffix(j *job.Job) string {
 }
 
 func attemptSuffix(j *job.Job) string {
-	if n := j.Attempt(); n > 1 {
+	if n := j.LatestAttemptNumber(); n > 1 {
 		return fmt.Sprintf(", in attempt %d", n)
 	}
 	return ""
 }
 
-// resultText is the result for people; "" when there is none.
-func resultText(j *job.Job) string {
+// jobResultText is the result for people; "" when there is none.
+func jobResultText(j *job.Job) string {
 	switch {
 	case len(j.Result) > 0:
 		return output.IndentJSON(j.Result)

@@ -25,7 +25,7 @@ when the job completed, and 3 when it ended in any other way.`,
 		Example: `  orrery job watch 42
   orrery job watch 42 --raw > dump.sql
   orrery job watch 42 --json | jq -c .progress`,
-		Args: argRange(1, 1, "the id of a job"),
+		Args: requireArgCount(1, 1, "the id of a job"),
 		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			if raw {
 				out, err := c.Output(ctx, id, opts)
@@ -43,7 +43,7 @@ when the job completed, and 3 when it ended in any other way.`,
 				if err != nil {
 					return err
 				}
-				if err := a.showWatchEvent(&p); err != nil {
+				if err := a.showJobWatchEvent(&p); err != nil {
 					return err
 				}
 				last = p
@@ -66,15 +66,15 @@ when the job completed, and 3 when it ended in any other way.`,
 	return cmd
 }
 
-// showWatchEvent shows one thing that comes of a job.
-func (a *app) showWatchEvent(p *api.JobPart) error {
+// showJobWatchEvent shows one thing that comes of a job.
+func (a *app) showJobWatchEvent(p *api.JobPart) error {
 	switch {
 	case a.out.JSON:
 		return a.out.PrintJSONLine(p)
 	case p.Line != nil:
 		a.out.Notef("%s %-6s %s\n", p.Line.Time.Time().Local().Format("15:04:05.000"), p.Line.Level, output.Sanitize(p.Line.Text))
 	case p.Progress != nil:
-		a.out.Notef("%s\n", progressText(*p.Progress))
+		a.out.Notef("%s\n", jobProgressText(*p.Progress))
 	case p.Missing > 0:
 		a.out.Notef("… %d bytes of output are missing here\n", p.Missing)
 	case p.End != nil:

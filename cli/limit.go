@@ -18,7 +18,7 @@ import (
 )
 
 func newLimitCmd(a *app) *cobra.Command {
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:     "limit",
 		Aliases: []string{"limits"},
 		Short:   "See and declare how much runs at once, and how much starts per time",
@@ -35,7 +35,7 @@ func newLimitLsCmd(a *app) *cobra.Command {
 		Use:     "ls [PREFIX]",
 		Aliases: []string{"list"},
 		Short:   "List declared limits, and the keys for which most jobs wait",
-		Args:    argRange(0, 1, "the beginning of keys"),
+		Args:    requireArgCount(0, 1, "the beginning of keys"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			limits, more, err := c.Limits(ctx, strings.Join(args, ""))
 			err = output.List[api.Limit]{
@@ -48,11 +48,11 @@ func newLimitLsCmd(a *app) *cobra.Command {
 					if l.Declared {
 						declared = "yes"
 					}
-					atOnce, rate := effectiveLimits(&l)
-					return []any{l.Key, atOnce, rate, output.NumberOrEmpty(l.Weight), running, waiting, declared, l.Description}
+					concurrency, rate := effectiveLimits(&l)
+					return []any{l.Key, concurrency, rate, output.NumberOrEmpty(l.Weight), running, waiting, declared, l.Description}
 				},
-				Empty: "no limits yet; `orrery limit set KEY --concurrency N` declares one, and jobs may carry their own",
-			}.Print(a.out, output.Items(limits, err))
+				EmptyMessage: "no limits yet; `orrery limit set KEY --concurrency N` declares one, and jobs may carry their own",
+			}.Print(a.out, output.SliceSeq(limits, err))
 			if err == nil && !a.out.JSON && len(limits) > 0 && more > 0 {
 				a.out.Notef("%d more keys are in use; `orrery limit ls PREFIX` finds them\n", more)
 			}
@@ -62,13 +62,13 @@ func newLimitLsCmd(a *app) *cobra.Command {
 }
 
 // effectiveLimits is what counts for a key.
-func effectiveLimits(l *api.Limit) (atOnce, rate string) {
-	n, pace := l.Concurrency, l.Rate
+func effectiveLimits(l *api.Limit) (concurrency, rate string) {
+	n, rateLimit := l.Concurrency, l.Rate
 	if l.Use != nil {
-		n, pace = l.Use.Concurrency, l.Use.Rate
+		n, rateLimit = l.Use.Concurrency, l.Use.Rate
 	}
-	if pace != nil {
-		rate = pace.String()
+	if rateLimit != nil {
+		rate = rateLimit.String()
 	}
 	return output.NumberOrEmpty(n), rate
 }
@@ -108,7 +108,7 @@ pattern: each key that begins so has the limit for itself. Where nothing is decl
   orrery limit set 'tenant:*' --concurrency 5
   orrery limit set tenant:acme --concurrency 20 --weight 3
   orrery limit set stripe-api --rate none`,
-		Args: argRange(1, 1, "the key of a limit"),
+		Args: requireArgCount(1, 1, "the key of a limit"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("description") {
 				x.Description = &description
@@ -116,8 +116,8 @@ pattern: each key that begins so has the limit for itself. Where nothing is decl
 			if x == (client.LimitChange{}) {
 				return exit.Usagef("say what is declared: --concurrency, --rate or --weight; `orrery limit rm` takes a limit back")
 			}
-			if faults := model.ValidateLimit(&job.Limit{Key: args[0]}); len(faults) > 0 {
-				return exit.Usagef("the key of the limit %s", faults[0].Detail)
+			if fieldErrs := model.ValidateLimit(&job.Limit{Key: args[0]}); len(fieldErrs) > 0 {
+				return exit.Usagef("the key of the limit %s", fieldErrs[0].Detail)
 			}
 			c, err := a.newClient()
 			if err != nil {
@@ -131,9 +131,9 @@ pattern: each key that begins so has the limit for itself. Where nothing is decl
 		},
 	}
 	flags := cmd.Flags()
-	flags.Var(flagtypes.Units(&x.Concurrency, job.MaxUnits), "concurrency", "how many units may run at once")
+	flags.Var(flagtypes.PositiveIntOrNone(&x.Concurrency, job.MaxLimitUnits), "concurrency", "how many units may run at once")
 	flags.Var(flagtypes.RateLimit(&x.Rate), "rate", "how many units may start per time, such as 100/1m or 100/1m,burst=10")
-	flags.Var(flagtypes.Units(&x.Weight, job.MaxWeight), "weight", "how many turns the tenant of this name has where others have one")
+	flags.Var(flagtypes.PositiveIntOrNone(&x.Weight, job.MaxFairnessWeight), "weight", "how many turns the tenant of this name has where others have one")
 	flags.StringVar(&description, "description", "", "what it is for")
 	return cmd
 }
@@ -142,7 +142,7 @@ func newLimitShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show KEY",
 		Short: "Show a limit, and what is going on with its key",
-		Args:  argRange(1, 1, "the key of a limit"),
+		Args:  requireArgCount(1, 1, "the key of a limit"),
 		RunE:  showByName(a, (*client.Client).Limit, a.showLimit),
 	}
 }
@@ -152,7 +152,7 @@ func (a *app) showLimit(l *api.Limit, now time.Time) error {
 	if !l.Declared {
 		declared = "nothing for this key; what jobs say counts, or a pattern"
 	}
-	atOnce, rate := effectiveLimits(l)
+	concurrency, rate := effectiveLimits(l)
 	var turns []string
 	if u := l.Use; u != nil {
 		running, waiting, next = limitRunningText(u), limitWaitingText(u), output.DurationOrEmpty(u.StartsIn)
@@ -164,7 +164,7 @@ func (a *app) showLimit(l *api.Limit, now time.Time) error {
 		"limit", l.Key,
 		"what", l.Description,
 		"declared", declared,
-		"at once", atOnce,
+		"at once", concurrency,
 		"rate", rate,
 		"running", running,
 		"waiting", waiting,
@@ -180,7 +180,7 @@ func newLimitPauseCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "pause KEY...",
 		Short: "Start no jobs that name a key; what runs goes on",
-		Args:  argRange(1, -1, "the keys of limits"),
+		Args:  requireArgCount(1, -1, "the keys of limits"),
 		RunE: a.forEachName("limit %s is paused\n", func(c *client.Client, ctx context.Context, name string) error {
 			_, err := c.PauseLimit(ctx, name, reason, time.Time{})
 			return err
@@ -194,7 +194,7 @@ func newLimitResumeCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "resume KEY...",
 		Short: "Start jobs that name a key again",
-		Args:  argRange(1, -1, "the keys of limits"),
+		Args:  requireArgCount(1, -1, "the keys of limits"),
 		RunE: a.forEachName("limit %s is resumed\n", func(c *client.Client, ctx context.Context, name string) error {
 			_, err := c.ResumeLimit(ctx, name)
 			return err
@@ -207,7 +207,7 @@ func newLimitRmCmd(a *app) *cobra.Command {
 		Use:     "rm KEY...",
 		Aliases: []string{"delete"},
 		Short:   "Take back declared limits",
-		Args:    argRange(1, -1, "the keys of limits"),
+		Args:    requireArgCount(1, -1, "the keys of limits"),
 		RunE:    a.forEachName("limit %s is no longer declared\n", (*client.Client).DeleteLimit),
 	}
 }

@@ -14,7 +14,7 @@ import (
 )
 
 func newNamespaceCmd(a *app) *cobra.Command {
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:     "namespace",
 		Aliases: []string{"namespaces"},
 		Short:   "List, make, show and remove namespaces",
@@ -38,7 +38,7 @@ func newNamespaceLsCmd(a *app) *cobra.Command {
 					waiting, active, ended := namespaceJobTotals(&n)
 					return []any{n.Name, waiting, active, ended, n.Schedules, n.Agents, n.Description}
 				},
-			}.Print(a.out, output.Items(c.Namespaces(ctx)))
+			}.Print(a.out, output.SliceSeq(c.Namespaces(ctx)))
 		}),
 	}
 }
@@ -64,10 +64,10 @@ func newNamespaceCreateCmd(a *app) *cobra.Command {
 		Use:     "create NAME",
 		Short:   "Make a namespace, or describe it anew",
 		Example: `  orrery namespace create team-a --description "everything of team A"`,
-		Args:    argRange(1, 1, "the name of a namespace"),
+		Args:    requireArgCount(1, 1, "the name of a namespace"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if wrong := model.ValidateNamespace(args[0]); wrong != "" {
-				return exit.Usagef("the name of the namespace %s", wrong)
+			if problem := model.ValidateNamespace(args[0]); problem != "" {
+				return exit.Usagef("the name of the namespace %s", problem)
 			}
 			c, err := a.newClient()
 			if err != nil {
@@ -92,7 +92,7 @@ func newNamespaceShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show NAME",
 		Short: "Show a namespace and what is in it",
-		Args:  argRange(1, 1, "the name of a namespace"),
+		Args:  requireArgCount(1, 1, "the name of a namespace"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			n, err := c.Namespace(ctx, args[0])
 			if err != nil {
@@ -133,7 +133,7 @@ func newNamespaceRmCmd(a *app) *cobra.Command {
 		Short:   "Remove an empty namespace",
 		Long: `Remove a namespace that holds no jobs, schedules, workflows, types or connected agents. Jobs that
 have ended count until their retention is over.`,
-		Args: argRange(1, -1, "the names of namespaces"),
+		Args: requireArgCount(1, -1, "the names of namespaces"),
 		RunE: a.forEachName("namespace %s is gone\n", (*client.Client).DeleteNamespace),
 	}
 }

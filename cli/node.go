@@ -21,10 +21,10 @@ import (
 // for as long as one likes.
 const nodeWatchdogTimeout = 30 * time.Second
 
-// withNode runs a node, and body once the node answers. The node stops after body
+// runWithLocalNode runs a node, and body once the node answers. The node stops after body
 // has returned; when the node fails first, the context of body ends. Interrupted
 // by ctx, it returns what body does. A node that has to begin anew does so, with body.
-func (a *app) withNode(ctx context.Context, cfg server.Config, body func(context.Context, *server.Server) error) error {
+func (a *app) runWithLocalNode(ctx context.Context, cfg server.Config, body func(context.Context, *server.Server) error) error {
 	tuning, stopTuning := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopTuning()
 	gctune.Start(tuning, memory.New(cfg.Memory))
@@ -33,29 +33,29 @@ func (a *app) withNode(ctx context.Context, cfg server.Config, body func(context
 		_, _ = fmt.Fprintf(a.out.Stderr, "orrery: %s\n", err)
 		a.exit(exit.Failure)
 	}
-	err := a.runWithRestart(ctx, func() error { return a.runNode(ctx, cfg, body) })
-	if failed, ok := errors.AsType[*nodeError](err); ok {
+	err := a.runWithRestartOnResync(ctx, func() error { return a.runNode(ctx, cfg, body) })
+	if failed, ok := errors.AsType[*nodeExitError](err); ok {
 		return exit.Failuref("", "%s", failed)
 	}
 	return err
 }
 
-// nodeError is why a node has ended by itself.
-type nodeError struct{ error }
+// nodeExitError is why a node has ended by itself.
+type nodeExitError struct{ error }
 
-func (e *nodeError) Unwrap() error { return e.error }
+func (e *nodeExitError) Unwrap() error { return e.error }
 
 // minUptimeForRestart is how long a node must have run to be started again by itself: one that
 // fails again and again is somebody's to look at.
 const minUptimeForRestart = time.Minute
 
-// runWithRestart runs a node, and again when it has ended to get the state of the cluster from the
+// runWithRestartOnResync runs a node, and again when it has ended to get the state of the cluster from the
 // leader: at once the first time, then only when it had run for a while.
-func (a *app) runWithRestart(ctx context.Context, run func() error) error {
+func (a *app) runWithRestartOnResync(ctx context.Context, run func() error) error {
 	for first := true; ; first = false {
-		began := time.Now()
+		start := time.Now()
 		err := run()
-		if !errors.Is(err, server.ErrRestartRequired) || ctx.Err() != nil || !first && time.Since(began) < minUptimeForRestart {
+		if !errors.Is(err, server.ErrRestartRequired) || ctx.Err() != nil || !first && time.Since(start) < minUptimeForRestart {
 			return err
 		}
 		a.out.Notef("%s; it does so now\n", err)
@@ -94,7 +94,7 @@ func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.
 	stop()
 	if nodeErr := <-ended; nodeErr != nil {
 		// Whatever body met was a consequence.
-		return &nodeError{nodeErr}
+		return &nodeExitError{nodeErr}
 	}
 	return err
 }
@@ -105,11 +105,11 @@ const peerWaitNoticeDelay = 3 * time.Second
 // waitNodeReady waits until the node answers. A node of a cluster may wait for others,
 // so it tells the person who started it.
 func (a *app) waitNodeReady(ctx context.Context, srv *server.Server, cfg server.Config) error {
-	told := make(<-chan time.Time)
+	notice := make(<-chan time.Time)
 	if cfg.Cluster != "" {
 		timer := time.NewTimer(peerWaitNoticeDelay)
 		defer timer.Stop()
-		told = timer.C
+		notice = timer.C
 	}
 	for {
 		select {
@@ -117,8 +117,8 @@ func (a *app) waitNodeReady(ctx context.Context, srv *server.Server, cfg server.
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-told:
-			a.out.Notef("waiting for the other nodes; `orrery cluster status --addr %s` says how it stands, Ctrl-C ends this node\n", localURL(srv))
+		case <-notice:
+			a.out.Notef("waiting for the other nodes; `orrery cluster status --addr %s` says how it stands, Ctrl-C ends this node\n", loopbackURL(srv))
 		}
 	}
 }
@@ -126,26 +126,26 @@ func (a *app) waitNodeReady(ctx context.Context, srv *server.Server, cfg server.
 // runAgent runs an agent until ctx ends, and tells that ending may take a while.
 func (a *app) runAgent(ctx context.Context, ag *agent.Agent, drain time.Duration) error {
 	a.markStarted()
-	told := make(chan struct{})
+	noticePrinted := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
-		defer close(told)
+		defer close(noticePrinted)
 		a.out.Notef("stopping; running jobs have %s to finish, Ctrl-C again ends at once\n", output.FormatElapsed(drain))
 	})
 	err := ag.Run(ctx)
 	if !stop() {
-		<-told
+		<-noticePrinted
 	}
 	return exit.IgnoreInterrupt(err)
 }
 
-// localURL is the address of a node as a program on this machine reaches it.
-func localURL(s *server.Server) string {
+// loopbackURL is the address of a node as a program on this machine reaches it.
+func loopbackURL(s *server.Server) string {
 	scheme, _, _ := strings.Cut(s.URL(), "://")
-	return scheme + "://" + localAddr(s.Addr())
+	return scheme + "://" + loopbackAddr(s.Addr())
 }
 
-// localAddr turns the address of every interface into that of loopback.
-func localAddr(addr string) string {
+// loopbackAddr turns the address of every interface into that of loopback.
+func loopbackAddr(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return addr

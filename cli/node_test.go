@@ -14,7 +14,7 @@ import (
 
 // TestRunWithRestart runs a node that has to begin anew as often as times says, after so long each.
 func TestRunWithRestart(t *testing.T) {
-	again := fmt.Errorf("consensus: %w", server.ErrRestartRequired)
+	restartErr := fmt.Errorf("consensus: %w", server.ErrRestartRequired)
 	for _, tt := range []struct {
 		name  string
 		after time.Duration
@@ -31,14 +31,14 @@ func TestRunWithRestart(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				a := &app{out: &output.Printer{Stderr: new(bytes.Buffer)}}
 				starts := 0
-				err := a.runWithRestart(t.Context(), func() error {
+				err := a.runWithRestartOnResync(t.Context(), func() error {
 					time.Sleep(tt.after)
 					if starts++; starts <= tt.times {
-						return &nodeError{again}
+						return &nodeExitError{restartErr}
 					}
 					return tt.err
 				})
-				if starts != tt.want || !errors.Is(err, tt.err) && !errors.Is(err, again) {
+				if starts != tt.want || !errors.Is(err, tt.err) && !errors.Is(err, restartErr) {
 					t.Errorf("%d starts, and it ends with %v", starts, err)
 				}
 			})
@@ -54,7 +54,7 @@ func TestLocalURL(t *testing.T) {
 		"[::1]:80":       "http://[::1]:80",
 		":80":            "http://127.0.0.1:80",
 	} {
-		if got := "http://" + localAddr(in); got != want {
+		if got := "http://" + loopbackAddr(in); got != want {
 			t.Errorf("%s: %s, want %s", in, got, want)
 		}
 	}

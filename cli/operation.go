@@ -15,7 +15,7 @@ import (
 )
 
 func newOperationCmd(a *app) *cobra.Command {
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:     "operation",
 		Aliases: []string{"operations", "op"},
 		Short:   "See and stop what is being done to many jobs",
@@ -39,8 +39,8 @@ func newOperationLsCmd(a *app) *cobra.Command {
 				Row: func(o api.Operation) []any {
 					return []any{o.ID, o.Action, operationStateText(&o), o.Done, o.Skipped, o.Failed, operationTotalText(&o), output.FormatAge(o.CreatedAt, now), o.CreatedBy, o.Filter}
 				},
-				Empty: "no operations",
-			}.Print(a.out, output.Items(c.Operations(ctx)))
+				EmptyMessage: "no operations",
+			}.Print(a.out, output.SliceSeq(c.Operations(ctx)))
 		}),
 	}
 }
@@ -48,7 +48,7 @@ func newOperationLsCmd(a *app) *cobra.Command {
 // operationStateText is the state, with how far it is while that changes.
 func operationStateText(o *api.Operation) string {
 	if o.State == job.OperationRunning {
-		return progressText(job.Progress{Percent: max(o.Progress, 0.1)})
+		return jobProgressText(job.Progress{Percent: max(o.Progress, 0.1)})
 	}
 	return o.State.String()
 }
@@ -66,7 +66,7 @@ func newOperationShowCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show ID",
 		Short: "Show an operation and how far it is",
-		Args:  argRange(1, 1, "the id of an operation"),
+		Args:  requireArgCount(1, 1, "the id of an operation"),
 		RunE: a.withOperationID(func(ctx context.Context, c *client.Client, id job.ID) error {
 			o, err := c.Operation(ctx, id, 0)
 			if err != nil {
@@ -103,7 +103,7 @@ func newOperationCancelCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "cancel ID",
 		Short: "Stop an operation; what it has done stays done",
-		Args:  argRange(1, 1, "the id of an operation"),
+		Args:  requireArgCount(1, 1, "the id of an operation"),
 		RunE: a.withOperationID(func(ctx context.Context, c *client.Client, id job.ID) error {
 			o, err := c.CancelOperation(ctx, id)
 			if err != nil {

@@ -20,9 +20,9 @@ func (failingWriter) Write([]byte) (int, error) { return 0, errors.New("no space
 // would go on for ever.
 func TestWriteErrorFailsCommand(t *testing.T) {
 	b := newFixture(t)
-	b.respond("POST /v1/jobs", 201, completedJobJSON)
-	b.respond("GET /v1/jobs/7", 200, completedJobJSON)
-	b.respond("GET /v1/jobs", 200, `{"jobs":[`+completedJobJSON+`]}`)
+	b.stubResponse("POST /v1/jobs", 201, completedJobJSON)
+	b.stubResponse("GET /v1/jobs/7", 200, completedJobJSON)
+	b.stubResponse("GET /v1/jobs", 200, `{"jobs":[`+completedJobJSON+`]}`)
 	b.mux.HandleFunc("GET /v1/jobs/7/logs", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 		_, _ = io.WriteString(w, "event: log\ndata: {\"attempt\":1,\"fence\":9,\"seq\":1,\"text\":\"x\"}\n\n")
@@ -37,16 +37,16 @@ func TestWriteErrorFailsCommand(t *testing.T) {
 	})
 	for _, line := range []string{"--help", "help job", "job", "version", "job wait 7", "job show 7", "job ls", "job ls --json", "job logs 7 --follow", "job logs 7 -f --raw", "events --follow --after oldest", "events --follow --json --after oldest"} {
 		var e bytes.Buffer
-		code := Run(t.Context(), Env{In: b.in, Out: failingWriter{}, Err: &e, Getenv: func(k string) string { return b.env[k] }}, strings.Fields(line))
+		code := Run(t.Context(), Env{In: b.stdin, Out: failingWriter{}, Err: &e, Getenv: func(k string) string { return b.env[k] }}, strings.Fields(line))
 		if code != exit.Failure || e.String() != "orrery: no space left on device\n" {
 			t.Errorf("%s: exit code %d, %q", line, code, e.String())
 		}
 	}
 	// Who doesn't learn that the job was recorded submits it again.
-	b.respond("POST /v1/schedules/s/run", 201, completedJobJSON)
+	b.stubResponse("POST /v1/schedules/s/run", 201, completedJobJSON)
 	for _, line := range []string{"job submit echo", "job submit echo -q", "job submit echo --json", "job submit echo --wait --json", "schedule run s -q"} {
 		var e bytes.Buffer
-		code := Run(t.Context(), Env{In: b.in, Out: failingWriter{}, Err: &e, Getenv: func(k string) string { return b.env[k] }}, strings.Fields(line))
+		code := Run(t.Context(), Env{In: b.stdin, Out: failingWriter{}, Err: &e, Getenv: func(k string) string { return b.env[k] }}, strings.Fields(line))
 		if code != exit.Failure || !strings.HasPrefix(e.String(), "orrery: job 7 was submitted, but its id could not be written: no space left on device\nhint: don't submit it again") {
 			t.Errorf("%s: exit code %d, %q", line, code, e.String())
 		}

@@ -13,23 +13,23 @@ import (
 
 // pauseFlags are the flags of the pause and cordon commands.
 type pauseFlags struct {
-	reason               string
-	until, afterDuration time.Time
+	reason                   string
+	until, untilFromDuration time.Time
 }
 
-func (f *pauseFlags) register(cmd *cobra.Command, with string) {
+func (f *pauseFlags) register(cmd *cobra.Command, noun string) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.reason, "reason", "", "why; it is shown with the "+with)
+	flags.StringVar(&f.reason, "reason", "", "why; it is shown with the "+noun)
 	flags.Var(flagtypes.FutureTime(&f.until), "until", "go on by itself at this `time`")
-	flags.Var(flagtypes.FutureTime(&f.afterDuration), "for", "go on by itself after this `duration`")
+	flags.Var(flagtypes.FutureTime(&f.untilFromDuration), "for", "go on by itself after this `duration`")
 }
 
 // resumeTime returns when the pause ends, or the zero time if it is indefinite.
 func (f *pauseFlags) resumeTime() (time.Time, error) {
-	if !f.until.IsZero() && !f.afterDuration.IsZero() {
+	if !f.until.IsZero() && !f.untilFromDuration.IsZero() {
 		return time.Time{}, exit.Usagef("give --until or --for, not both")
 	}
-	return cmp.Or(f.until, f.afterDuration), nil
+	return cmp.Or(f.until, f.untilFromDuration), nil
 }
 
 // pauseText describes a pause: its age, who requested it, when it ends and why.

@@ -16,7 +16,7 @@ import (
 )
 
 func newQueueCmd(a *app) *cobra.Command {
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:     "queue",
 		Aliases: []string{"queues"},
 		Short:   "See, pause, resume and remove queues",
@@ -47,8 +47,8 @@ func newQueueLsCmd(a *app) *cobra.Command {
 						output.FormatAge(q.OldestWaitingAt, now), q.CompletedLastMinute, paused,
 					}
 				},
-				Empty: "no queues yet; a queue exists from the first job in it",
-			}.Print(a.out, output.Items(c.Queues(ctx)))
+				EmptyMessage: "no queues yet; a queue exists from the first job in it",
+			}.Print(a.out, output.SliceSeq(c.Queues(ctx)))
 		}),
 	}
 }
@@ -60,7 +60,7 @@ func newQueuePauseCmd(a *app) *cobra.Command {
 		Short: "Stop giving out jobs of a queue; what runs goes on",
 		Example: `  orrery queue pause email --reason "provider is down"
   orrery queue pause email --for 2h`,
-		Args: argRange(1, -1, "the names of queues"),
+		Args: requireArgCount(1, -1, "the names of queues"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			until, err := f.resumeTime()
 			if err != nil {
@@ -94,7 +94,7 @@ func newQueueResumeCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "resume NAME...",
 		Short: "Give out jobs of a queue again",
-		Args:  argRange(1, -1, "the names of queues"),
+		Args:  requireArgCount(1, -1, "the names of queues"),
 		RunE: a.forEachName("queue %s is resumed\n", func(c *client.Client, ctx context.Context, name string) error {
 			if err := requireQueue(ctx, c, name); err != nil {
 				return err
@@ -113,9 +113,9 @@ func newQueueRmCmd(a *app) *cobra.Command {
 completed, were cancelled or expired stay as long as they would have. A pause of the
 queue ends, and the next job makes the queue anew.`,
 		Example: `  orrery queue rm import-2024`,
-		Args:    argRange(1, -1, "the names of queues"),
+		Args:    requireArgCount(1, -1, "the names of queues"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return forEach(cmd.Context(), a, args, a.removeQueue)
+			return forEachWithClient(cmd.Context(), a, args, a.removeQueue)
 		},
 	}
 }

@@ -19,7 +19,7 @@ func newQueueShowCmd(a *app) *cobra.Command {
 		Short: "Show a queue with its types of jobs, and whose turn it is",
 		Long: `Show a queue with its types of jobs. When jobs have fairness keys, their tenants are shown
 in the order in which they have their turns.`,
-		Args: argRange(1, 1, "the name of a queue"),
+		Args: requireArgCount(1, 1, "the name of a queue"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := requireQueue(ctx, c, args[0]); err != nil {
 				return err

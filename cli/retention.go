@@ -25,9 +25,9 @@ func newQueueRetentionCmd(a *app) *cobra.Command {
 		Example: `  orrery queue retention mail completed=1h failed=90d
   orrery queue retention mail 7d
   orrery queue retention mail none`,
-		Args: argRange(2, -1, "the name of a queue, and how long"),
+		Args: requireArgCount(2, -1, "the name of a queue, and how long"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keep, err := parseRetention(args[1:])
+			retention, err := parseRetention(args[1:])
 			if err != nil {
 				return err
 			}
@@ -35,7 +35,7 @@ func newQueueRetentionCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			q, err := c.SetQueueRetention(cmd.Context(), args[0], keep)
+			q, err := c.SetQueueRetention(cmd.Context(), args[0], retention)
 			if err != nil {
 				return err
 			}
@@ -50,9 +50,9 @@ func newNamespaceRetentionCmd(a *app) *cobra.Command {
 		Short:   "Say how long jobs of a namespace are kept after they ended",
 		Long:    retentionHelp,
 		Example: `  orrery namespace retention team-a completed=1h failed=90d`,
-		Args:    argRange(2, -1, "the name of a namespace, and how long"),
+		Args:    requireArgCount(2, -1, "the name of a namespace, and how long"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keep, err := parseRetention(args[1:])
+			retention, err := parseRetention(args[1:])
 			if err != nil {
 				return err
 			}
@@ -60,7 +60,7 @@ func newNamespaceRetentionCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			n, err := c.SetNamespaceRetention(cmd.Context(), args[0], keep)
+			n, err := c.SetNamespaceRetention(cmd.Context(), args[0], retention)
 			if err != nil {
 				return err
 			}
@@ -74,7 +74,7 @@ func parseRetention(args []string) (none api.RetentionPolicy, err error) {
 	if len(args) == 1 && args[0] == "none" {
 		return none, nil
 	}
-	var keep job.Retention
+	var retention job.Retention
 	for _, arg := range args {
 		name, text, one := strings.Cut(arg, "=")
 		if !one {
@@ -89,22 +89,22 @@ func parseRetention(args []string) (none api.RetentionPolicy, err error) {
 		case !one && len(args) > 1:
 			return none, exit.Usagef("%q is for all jobs that ended; it can't stand beside others", output.Truncate(arg, 40))
 		case !one:
-			keep = job.Retention{Completed: d, Failed: d, TimedOut: d, Cancelled: d, Expired: d}
+			retention = job.Retention{Completed: d, Failed: d, TimedOut: d, Cancelled: d, Expired: d}
 			continue
 		}
 		s, err := job.ParseState(name)
 		if err != nil {
 			return none, exit.Usagef("%s", err)
 		}
-		at := keep.Field(s)
+		at := retention.FieldForState(s)
 		if at == nil {
 			return none, exit.Usagef("jobs that are %s have not ended", s)
 		}
 		*at = d
 	}
 	return api.RetentionPolicy{
-		Completed: keep.Completed.Duration(), Failed: keep.Failed.Duration(), TimedOut: keep.TimedOut.Duration(),
-		Cancelled: keep.Cancelled.Duration(), Expired: keep.Expired.Duration(),
+		Completed: retention.Completed.Duration(), Failed: retention.Failed.Duration(), TimedOut: retention.TimedOut.Duration(),
+		Cancelled: retention.Cancelled.Duration(), Expired: retention.Expired.Duration(),
 	}, nil
 }
 

@@ -32,8 +32,8 @@ Exit codes:
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
-	asGroup(root)
-	root.SetIn(a.in)
+	asCommandGroup(root)
+	root.SetIn(a.stdin)
 	root.SetOut(a.out)
 	root.SetErr(a.out.Stderr)
 	registerVersionFlag(a, root)
@@ -67,6 +67,6 @@ Exit codes:
 	root.AddCommand(newVersionCmd(a), newDemoAgentCmd(a))
 	registerSuggestions(root)
 	a.registerCompletions(root)
-	flagtypes.RejectRepeats(root)
+	flagtypes.RejectRepeatedFlags(root)
 	return root
 }

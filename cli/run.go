@@ -16,7 +16,7 @@ import (
 )
 
 func newRunCmd(a *app) *cobra.Command {
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:     "run",
 		Aliases: []string{"runs"},
 		Short:   "Follow and steer runs of workflows",
@@ -59,22 +59,22 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 	return output.List[*api.Run]{
 		Header: []string{"ID", "WORKFLOW", "VERSION", "STATE", "STEPS", "AGE", "TOOK", "ERROR"},
 		Row: func(r *api.Run) []any {
-			ended, why, long := 0, "", ""
+			ended, errorText, elapsed := 0, "", ""
 			for i := range r.Steps {
 				if r.Steps[i].State.Ended() {
 					ended++
 				}
 			}
 			if r.Error != nil {
-				why = r.Error.Message
+				errorText = r.Error.Message
 			}
 			if r.EndedAt != 0 {
-				long = output.FormatElapsed(r.EndedAt.Sub(r.CreatedAt).Duration())
+				elapsed = output.FormatElapsed(r.EndedAt.Sub(r.CreatedAt).Duration())
 			}
-			return []any{r.ID, r.Workflow, r.Version, r.State, fmt.Sprintf("%d/%d", ended, len(r.Steps)), output.FormatAge(r.CreatedAt, now), long, why}
+			return []any{r.ID, r.Workflow, r.Version, r.State, fmt.Sprintf("%d/%d", ended, len(r.Steps)), output.FormatAge(r.CreatedAt, now), elapsed, errorText}
 		},
-		Empty: "no runs" + filteredSuffix(cmd),
-		Limit: limit,
+		EmptyMessage: "no runs" + emptyListFilterSuffix(cmd),
+		Limit:        limit,
 	}.Print(a.out, c.Runs(cmd.Context(), opts))
 }
 
@@ -82,7 +82,7 @@ func newRunShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show ID",
 		Short: "Show a run with its steps, and why it has not ended",
-		Args:  argRange(1, 1, "the id of a run"),
+		Args:  requireArgCount(1, 1, "the id of a run"),
 		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
 			r, err := c.Run(ctx, id)
 			switch {
@@ -91,18 +91,18 @@ func newRunShowCmd(a *app) *cobra.Command {
 			case a.out.JSON:
 				return a.out.PrintJSON(r)
 			}
-			var why []string
+			var reasons []string
 			if !r.State.Ended() {
-				if why, err = c.ExplainRun(ctx, id); err != nil {
+				if reasons, err = c.ExplainRun(ctx, id); err != nil {
 					return err
 				}
 			}
-			return a.showRun(r, why, time.Now())
+			return a.showRun(r, reasons, time.Now())
 		}),
 	}
 }
 
-func (a *app) showRun(r *api.Run, why []string, now time.Time) error {
+func (a *app) showRun(r *api.Run, reasons []string, now time.Time) error {
 	cause, reason := "", r.Reason
 	if r.Cause.Kind != "" {
 		cause = strings.TrimSpace(r.Cause.Kind + " " + r.Cause.Name + " " + r.Cause.ID)
@@ -115,7 +115,7 @@ func (a *app) showRun(r *api.Run, why []string, now time.Time) error {
 		"workflow", fmt.Sprintf("%s, version %d", r.Workflow, r.Version),
 		"state", r.State,
 		"why", reason,
-		"waits", strings.Join(why, "\n"),
+		"waits", strings.Join(reasons, "\n"),
 		"begun by", cause,
 		"key", r.Key,
 		"created", output.FormatTimestamp(r.CreatedAt, now),
@@ -126,7 +126,7 @@ func (a *app) showRun(r *api.Run, why []string, now time.Time) error {
 	); err != nil {
 		return err
 	}
-	a.out.PrintSection("steps", strings.TrimSuffix(drawGraph(r.Graph, r, now), "\n"))
+	a.out.PrintSection("steps", strings.TrimSuffix(formatWorkflowGraph(r.Graph, r, now), "\n"))
 	a.out.PrintSection("input", string(r.RunSpec.Input))
 	a.out.PrintSection("output", string(r.Output))
 	return a.out.Err()
@@ -149,7 +149,7 @@ func newRunItemsCmd(a *app) *cobra.Command {
 		Use:     "items ID STEP",
 		Short:   "List the items of a step that does something for many",
 		Example: `  orrery run items 42 install --state failed`,
-		Args:    argRange(2, 2, "the id of a run, and a step"),
+		Args:    requireArgCount(2, 2, "the id of a run, and a step"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, c, err := a.idAndClient("run", args[0])
 			if err != nil {
@@ -158,11 +158,11 @@ func newRunItemsCmd(a *app) *cobra.Command {
 			return output.List[*job.RunItem]{
 				Header: []string{"ITEM", "STATE", "JOB", "RUN", "ERROR"},
 				Row: func(x *job.RunItem) []any {
-					why := ""
+					errorText := ""
 					if x.Error != nil {
-						why = x.Error.Message
+						errorText = x.Error.Message
 					}
-					return []any{x.Item, x.State, output.NumberOrEmpty(int(x.Job)), output.NumberOrEmpty(int(x.Child)), why}
+					return []any{x.Item, x.State, output.NumberOrEmpty(int(x.Job)), output.NumberOrEmpty(int(x.Child)), errorText}
 				},
 			}.Print(a.out, c.RunItems(cmd.Context(), id, args[1], states...))
 		},
@@ -209,7 +209,7 @@ func newRunExplainCmd(a *app) *cobra.Command {
 		Use:     "explain ID",
 		Short:   "Say why a run has not ended, and what can be done",
 		Example: `  orrery run explain 42`,
-		Args:    argRange(1, 1, "the id of a run"),
+		Args:    requireArgCount(1, 1, "the id of a run"),
 		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
 			reasons, err := c.ExplainRun(ctx, id)
 			if err != nil {

@@ -29,8 +29,8 @@ func (a *app) runActionCmds() []*cobra.Command {
 			return c.DeleteRun(ctx, id)
 		}),
 		newRunRetryCmd(a), newRunSignalCmd(a),
-		newRunVoteCmd(a, "approve", "Approve what a run waits for", "has the approval", (*client.Client).Approve),
-		newRunVoteCmd(a, "reject", "Reject what a run waits for", "was rejected", (*client.Client).Reject),
+		newRunApprovalCmd(a, "approve", "Approve what a run waits for", "has the approval", (*client.Client).Approve),
+		newRunApprovalCmd(a, "reject", "Reject what a run waits for", "was rejected", (*client.Client).Reject),
 	}
 }
 
@@ -38,7 +38,7 @@ func (a *app) runActionCmds() []*cobra.Command {
 func (a *app) newRunActionCmd(use, short, done string, do func(ctx context.Context, c *client.Client, id job.ID, reason string) error) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
-		Use: use, Short: short, Args: argRange(1, -1, "ids of runs"),
+		Use: use, Short: short, Args: requireArgCount(1, -1, "ids of runs"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, arg := range args {
 				id, c, err := a.idAndClient("run", arg)
@@ -66,20 +66,20 @@ func newRunRetryCmd(a *app) *cobra.Command {
 		Use:   "retry ID",
 		Short: "Have a run go on where it failed",
 		Long:  "Have a run go on where it failed. What has completed keeps its result; only other steps and items are done again.",
-		Args:  argRange(1, 1, "the id of a run"),
+		Args:  requireArgCount(1, 1, "the id of a run"),
 		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
-			var given any
+			var newInput any
 			if input != "" {
-				raw, err := a.readInput(input, job.MaxPayload)
+				raw, err := a.resolveInputArg(input, job.MaxPayloadBytes)
 				if err != nil {
 					return err
 				}
 				if !job.JSON(raw).Valid() {
 					return exit.Usagef("the input is not JSON")
 				}
-				given = job.JSON(raw)
+				newInput = job.JSON(raw)
 			}
-			if _, err := c.RetryRun(ctx, id, given); err != nil {
+			if _, err := c.RetryRun(ctx, id, newInput); err != nil {
 				return err
 			}
 			if watch {
@@ -101,7 +101,7 @@ func newRunSignalCmd(a *app) *cobra.Command {
 		Short:   "Send a signal to a run",
 		Long:    "Send a signal to a run: the first step that waits for one of this name gets it, also when it begins to wait later.",
 		Example: `  orrery run signal 42 ready --payload '{"by":"ann"}'`,
-		Args:    argRange(2, 2, "the id of a run, and the name of a signal"),
+		Args:    requireArgCount(2, 2, "the id of a run, and the name of a signal"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !job.JSON(payload).Valid() {
 				return exit.Usagef("the payload is not JSON; a text needs quotes, as in '\"yes\"'")
@@ -121,13 +121,13 @@ func newRunSignalCmd(a *app) *cobra.Command {
 	return cmd
 }
 
-func newRunVoteCmd(a *app, word, short, done string, vote func(*client.Client, context.Context, job.ID, string, api.VoteRequest) (*api.Run, error)) *cobra.Command {
+func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.Client, context.Context, job.ID, string, api.VoteRequest) (*api.Run, error)) *cobra.Command {
 	var v api.VoteRequest
 	var step, form string
 	cmd := &cobra.Command{
-		Use: word + " ID", Short: short,
-		Example: `  orrery run ` + word + ` 42 --reason "as discussed"`,
-		Args:    argRange(1, 1, "the id of a run"),
+		Use: verb + " ID", Short: short,
+		Example: `  orrery run ` + verb + ` 42 --reason "as discussed"`,
+		Args:    requireArgCount(1, 1, "the id of a run"),
 		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
 			if form != "" {
 				if !job.JSON(form).Valid() {

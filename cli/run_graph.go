@@ -15,25 +15,25 @@ import (
 // A run is drawn as the list of its steps, in the order of the definition: what is part of a step stands
 // below it, indented, and what a step waits for is said when that isn't the one before it.
 
-// stepSymbols stand before steps; one that has not begun has none of these states.
-var stepSymbols = map[job.RunStepState]string{
+// stepStateSymbols stand before steps; one that has not begun has none of these states.
+var stepStateSymbols = map[job.RunStepState]string{
 	job.StepRunning: "▶", job.StepWaiting: "◷", job.StepCompleted: "✓", job.StepSkipped: "–", job.StepFailed: "✗", job.StepCancelled: "⊘", job.StepTimedOut: "✗",
 }
 
-// drawGraph draws the steps of a definition, with how far a run of it is; nil is none.
-func drawGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) string {
+// formatWorkflowGraph draws the steps of a definition, with how far a run of it is; nil is none.
+func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) string {
 	type line struct{ left, right string }
 	var lines []line
 	depth, last := map[string]int{}, map[string]string{} // by step, and by the step and branch that it is in
-	wide := 0
+	maxWidth := 0
 	branches := map[string]bool{}
 	for _, s := range steps {
-		place := s.Within + "\n" + s.Branch
+		branchKey := s.Within + "\n" + s.Branch
 		d := 0
 		if s.Within != "" {
 			if d = depth[s.Within] + 1; s.Branch != "" {
-				if !branches[place] {
-					branches[place] = true
+				if !branches[branchKey] {
+					branches[branchKey] = true
 					lines = append(lines, line{left: strings.Repeat("  ", d) + "┌ " + s.Branch})
 				}
 			}
@@ -43,27 +43,27 @@ func drawGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) string {
 		var inner *job.Steps
 		if r != nil {
 			if x := r.Step(s.ID); x != nil {
-				mark, text, inner = stepSymbols[x.State], stepStatusText(x, now), x.JobSteps
+				mark, text, inner = stepStateSymbols[x.State], stepStatusText(x, now), x.JobSteps
 			}
 			if x := r.Step(job.CompensationPrefix + s.ID); x != nil {
 				text += "; undone: " + x.State.String()
 			}
 		} else {
-			text = stepKindText(&s, last[place])
+			text = stepKindText(&s, last[branchKey])
 		}
 		left := strings.Repeat("  ", d) + mark + " " + s.ID
-		wide = max(wide, uniseg.StringWidth(left))
+		maxWidth = max(maxWidth, uniseg.StringWidth(left))
 		lines = append(lines, line{left, text})
 		for _, text := range durableStepLines(inner, now) {
 			lines = append(lines, line{left: strings.Repeat("  ", d+1) + text})
 		}
-		last[place] = s.ID
+		last[branchKey] = s.ID
 	}
 	var b strings.Builder
 	for _, l := range lines {
 		b.WriteString(l.left)
 		if l.right != "" {
-			b.WriteString(strings.Repeat(" ", max(0, wide-uniseg.StringWidth(l.left))+output.ColumnGap))
+			b.WriteString(strings.Repeat(" ", max(0, maxWidth-uniseg.StringWidth(l.left))+output.ColumnGap))
 			b.WriteString(l.right)
 		}
 		b.WriteByte('\n')
@@ -77,10 +77,10 @@ func durableStepLines(s *job.Steps, now time.Time) (lines []string) {
 		return nil
 	}
 	for i := range s.Done {
-		lines = append(lines, stepSymbols[job.StepCompleted]+" "+s.Done[i].Name)
+		lines = append(lines, stepStateSymbols[job.StepCompleted]+" "+s.Done[i].Name)
 	}
 	if s.Wait != nil {
-		lines = append(lines, stepSymbols[job.StepWaiting]+" "+stepWaitText(s, now))
+		lines = append(lines, stepStateSymbols[job.StepWaiting]+" "+stepWaitText(s, now))
 	}
 	return lines
 }

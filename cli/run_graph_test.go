@@ -35,7 +35,7 @@ func TestDrawGraphWithDurableSteps(t *testing.T) {
 		t.Fatal(err)
 	}
 	drawn := func(r *api.Run) string {
-		return drawGraph([]api.WorkflowStep{{ID: "buy", Kind: "job"}}, r, time.Now())
+		return formatWorkflowGraph([]api.WorkflowStep{{ID: "buy", Kind: "job"}}, r, time.Now())
 	}
 	for want := "✓ charge\n  ◷ waits for the signal go"; !strings.Contains(drawn(r), want); {
 		if r, err = node.Run(ctx, r.ID); err != nil {

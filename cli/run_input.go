@@ -18,9 +18,9 @@ func (a *app) buildRunInput(ctx context.Context, c *client.Client, workflow, tex
 	if text == "" && len(values) == 0 {
 		return nil, nil //nolint:nilnil // the definition has its defaults
 	}
-	given := map[string]any{}
+	input := map[string]any{}
 	if text != "" {
-		raw, err := a.readInput(text, job.MaxPayload)
+		raw, err := a.resolveInputArg(text, job.MaxPayloadBytes)
 		if err != nil {
 			return nil, err
 		}
@@ -30,7 +30,7 @@ func (a *app) buildRunInput(ctx context.Context, c *client.Client, workflow, tex
 			}
 			return job.JSON(raw), nil
 		}
-		if err := json.Unmarshal(raw, &given); err != nil {
+		if err := json.Unmarshal(raw, &input); err != nil {
 			return nil, exit.Usagef("--set goes with an input that is an object: %s", err)
 		}
 	}
@@ -50,13 +50,13 @@ func (a *app) buildRunInput(ctx context.Context, c *client.Client, workflow, tex
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		value := values[name]
-		given[name] = value
+		input[name] = value
 		if typ := schema.Properties[name].Type; typ != "string" {
 			var x any
 			if json.Unmarshal([]byte(value), &x) == nil {
-				given[name] = json.RawMessage(value)
+				input[name] = json.RawMessage(value)
 			}
 		}
 	}
-	return given, nil
+	return input, nil
 }

@@ -20,7 +20,7 @@ func newRunWatchCmd(a *app) *cobra.Command {
 		Short: "Follow a run until it ends",
 		Long: `Follow a run until it ends: on a terminal as a drawing of its steps, anywhere else as a line for
 each change. The exit code is 0 when the run completed, and 3 when it ended in any other way.`,
-		Args: argRange(1, 1, "the id of a run"),
+		Args: requireArgCount(1, 1, "the id of a run"),
 		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
 			return a.watchRun(ctx, c, id)
 		}),
@@ -85,7 +85,7 @@ func (a *app) newRunRenderer() func(r *api.Run) error {
 		}
 	}
 	if !output.IsTerminal(a.out.Stderr) {
-		told := map[string]string{}
+		lastPrinted := map[string]string{}
 		return func(r *api.Run) error {
 			for i := range r.Steps {
 				s := &r.Steps[i]
@@ -93,28 +93,28 @@ func (a *app) newRunRenderer() func(r *api.Run) error {
 				if l := s.Loop; l != nil && s.State == job.StepRunning {
 					text += fmt.Sprintf(" (%d %%)", 100*(l.Completed+l.Failed)/max(1, l.Total))
 				}
-				if told[s.ID] != text {
-					told[s.ID] = text
+				if lastPrinted[s.ID] != text {
+					lastPrinted[s.ID] = text
 					a.out.Notef("%s %s %s\n", time.Now().Format("15:04:05"), s.ID, text)
 				}
 			}
 			return nil
 		}
 	}
-	high := 0
+	height := 0
 	return func(r *api.Run) error {
-		text := fmt.Sprintf("run %d of %s: %s\n%s", r.ID, r.Workflow, r.State, drawGraph(r.Graph, r, time.Now()))
+		text := fmt.Sprintf("run %d of %s: %s\n%s", r.ID, r.Workflow, r.State, formatWorkflowGraph(r.Graph, r, time.Now()))
 		var b strings.Builder
-		if high > 0 {
-			fmt.Fprintf(&b, "\x1b[%dA", high)
+		if height > 0 {
+			fmt.Fprintf(&b, "\x1b[%dA", height)
 		}
 		width := output.TerminalWidth(a.out.Stderr)
-		high = 0
+		height = 0
 		for line := range strings.Lines(text) {
 			b.WriteString("\x1b[K")
 			b.WriteString(output.TruncateToWidth(strings.TrimSuffix(line, "\n"), width))
 			b.WriteByte('\n')
-			high++
+			height++
 		}
 		b.WriteString("\x1b[J")
 		a.out.Notef("%s", b.String())

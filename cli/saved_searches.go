@@ -27,14 +27,14 @@ import (
 
 // searchesFile is where they are.
 func (a *app) searchesFile() (string, error) {
-	folder := a.getenv("XDG_CONFIG_HOME")
-	if home := a.getenv("HOME"); folder == "" && home != "" {
-		folder = filepath.Join(home, ".config")
+	dir := a.getenv("XDG_CONFIG_HOME")
+	if home := a.getenv("HOME"); dir == "" && home != "" {
+		dir = filepath.Join(home, ".config")
 	}
-	if folder == "" {
+	if dir == "" {
 		return "", exit.Failuref("set HOME or XDG_CONFIG_HOME", "there is no folder for saved searches")
 	}
-	return filepath.Join(folder, "orrery", "searches.yaml"), nil
+	return filepath.Join(dir, "orrery", "searches.yaml"), nil
 }
 
 // loadSearches reads them; none when there is no file.
@@ -99,7 +99,7 @@ func (a *app) resolveFilters(parts []string) (string, error) {
 		}
 		// Together they would select more than each of them.
 		for _, name := range slices.Sorted(maps.Keys(query)) {
-			if other, twice := from[name]; twice {
+			if other, duplicate := from[name]; duplicate {
 				return "", exit.Usagef("%s is in %q and in %q; say it once, alternatives divided by commas", name, output.Truncate(other, 40), output.Truncate(part, 40))
 			}
 			from[name] = part
@@ -119,7 +119,7 @@ func (a *app) completeSearches(*cobra.Command, []string, string) ([]cobra.Comple
 }
 
 func newJobSearchCmd(a *app) *cobra.Command {
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:   "search",
 		Short: "Save filters by name, for `orrery job ls @NAME`",
 	})
@@ -136,7 +136,7 @@ and count from when the search is used.`,
 		Example: `  orrery job search save stuck state=pending created_before=1h
   orrery job ls @stuck
   orrery job cancel --filter @stuck --dry-run`,
-		Args: argRange(2, -1, "a name, and parameters such as state=failed"),
+		Args: requireArgCount(2, -1, "a name, and parameters such as state=failed"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			name := args[0]
 			if detail := job.ValidateName(name); detail != "" {
@@ -187,7 +187,7 @@ func splitFilterParams(args []string) (list []string) {
 
 // checkFilterParam refuses what is no parameter of a filter.
 func checkFilterParam(name string) error {
-	known := model.FilterNames()
+	known := model.FilterParameterNames()
 	if slices.Contains(known, name) || strings.HasPrefix(name, model.MetaPrefix) && name != model.MetaPrefix {
 		return nil
 	}
@@ -231,7 +231,7 @@ func newSearchRmCmd(a *app) *cobra.Command {
 		Use:     "rm NAME...",
 		Aliases: []string{"delete"},
 		Short:   "Remove saved searches",
-		Args:    argRange(1, -1, "the names of saved searches"),
+		Args:    requireArgCount(1, -1, "the names of saved searches"),
 
 		ValidArgsFunction: a.completeSearches,
 		RunE: func(_ *cobra.Command, args []string) error {

@@ -11,7 +11,7 @@ import (
 )
 
 func newScheduleCmd(a *app) *cobra.Command {
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:     "schedule",
 		Aliases: []string{"schedules"},
 		Short:   "Have jobs made by cron, by interval, or at one time",
@@ -23,8 +23,8 @@ func newScheduleCmd(a *app) *cobra.Command {
 	return cmd
 }
 
-// isAlreadyExists reports whether err says that a schedule is there already.
-func isAlreadyExists(err error) bool {
+// isScheduleExistsError reports whether err says that a schedule is there already.
+func isScheduleExistsError(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
 	return ok && e.Code == client.CodePreconditionFailed
 }

@@ -22,13 +22,13 @@ func newScheduleRunCmd(a *app) *cobra.Command {
 		Short: "Make a job of a schedule now, beside the planned ones",
 		Example: `  orrery schedule run nightly --follow
   orrery schedule run nightly --wait --reason 'data came late'`,
-		Args: argRange(1, 1, "the name of a schedule"),
+		Args: requireArgCount(1, 1, "the name of a schedule"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			j, err := c.RunSchedule(ctx, args[0], reason)
 			if err != nil {
 				return err
 			}
-			return a.reportSubmitted(ctx, c, j, f)
+			return a.reportSubmittedJob(ctx, c, j, f)
 		}),
 	}
 	flags := cmd.Flags()
@@ -50,13 +50,13 @@ schedule backfill" makes up for it. Jobs that it has made go on.`,
 		Example: `  orrery schedule pause nightly --reason 'migration of the warehouse'
   orrery schedule pause nightly --for 2h
   orrery schedule pause nightly --until 2027-02-01T00:00:00Z`,
-		Args: argRange(1, -1, "the names of schedules"),
+		Args: requireArgCount(1, -1, "the names of schedules"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			until, err := f.resumeTime()
 			if err != nil {
 				return err
 			}
-			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
+			return forEachWithClient(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
 				s, err := c.PauseSchedule(ctx, name, f.reason, until)
 				if err != nil {
 					return err
@@ -74,9 +74,9 @@ func newScheduleResumeCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "resume NAME...",
 		Short: "Have a schedule fire again",
-		Args:  argRange(1, -1, "the names of schedules"),
+		Args:  requireArgCount(1, -1, "the names of schedules"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
+			return forEachWithClient(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
 				s, err := c.ResumeSchedule(ctx, name)
 				if err != nil {
 					return err
@@ -97,7 +97,7 @@ func newScheduleRmCmd(a *app) *cobra.Command {
 		Use:     "rm NAME...",
 		Aliases: []string{"delete"},
 		Short:   "Remove a schedule with its history; its jobs stay",
-		Args:    argRange(1, -1, "the names of schedules"),
+		Args:    requireArgCount(1, -1, "the names of schedules"),
 		RunE: a.forEachName("schedule %s is gone\n", func(c *client.Client, ctx context.Context, name string) error {
 			return c.DeleteSchedule(ctx, name, client.Precondition{})
 		}),
@@ -115,12 +115,12 @@ not. All of them start as soon as there are agents; the overlap policy does not 
 It shows how many there are, and asks.`,
 		Example: `  orrery schedule backfill nightly --from 2027-01-01T00:00:00Z --to 2027-01-08T00:00:00Z
   orrery schedule backfill hourly --from 24h --dry-run`,
-		Args: argRange(1, 1, "the name of a schedule"),
+		Args: requireArgCount(1, 1, "the name of a schedule"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if b.From.IsZero() {
 				return exit.Usagef("--from is missing: the first planned time that counts, or how long ago that was")
 			}
-			return a.backfill(cmd.Context(), args[0], b, yes)
+			return a.backfillSchedule(cmd.Context(), args[0], b, yes)
 		},
 	}
 	flags := cmd.Flags()
@@ -132,7 +132,7 @@ It shows how many there are, and asks.`,
 	return cmd
 }
 
-func (a *app) backfill(ctx context.Context, name string, b api.BackfillRequest, yes bool) error {
+func (a *app) backfillSchedule(ctx context.Context, name string, b api.BackfillRequest, yes bool) error {
 	c, err := a.newClient()
 	if err != nil {
 		return err
@@ -141,9 +141,9 @@ func (a *app) backfill(ctx context.Context, name string, b api.BackfillRequest, 
 		b.To = time.Now() // the same for the question and for what is done
 	}
 	if b.DryRun || !yes {
-		ask := b
-		ask.DryRun = true
-		res, err := c.BackfillSchedule(ctx, name, ask)
+		dryRunRequest := b
+		dryRunRequest.DryRun = true
+		res, err := c.BackfillSchedule(ctx, name, dryRunRequest)
 		switch {
 		case err != nil:
 			return err

@@ -85,12 +85,12 @@ func (a *app) createSchedule(ctx context.Context, name string, d api.ScheduleDef
 	}
 	s, err := c.PutSchedule(ctx, name, d, client.Precondition{Absent: !replace})
 	switch {
-	case isAlreadyExists(err) && keep:
+	case isScheduleExistsError(err) && keep:
 		if s, err = c.Schedule(ctx, name); err != nil {
 			return err
 		}
 		return a.out.PrintResult(s, "schedule %s is there already and stays as it is: %s\n", name, s.Summary)
-	case isAlreadyExists(err):
+	case isScheduleExistsError(err):
 		return exit.Failuref("--replace gives it this definition, --if-not-exists leaves it as it is; `orrery schedule edit` changes parts of it",
 			"schedule %s is there already", name)
 	case err != nil:
@@ -103,11 +103,11 @@ func (a *app) createSchedule(ctx context.Context, name string, d api.ScheduleDef
 const upcomingTicksShown = 3
 
 // reportScheduleSaved tells what has become of a schedule: when it fires, and what to know.
-func (a *app) reportScheduleSaved(ctx context.Context, c *client.Client, s *api.Schedule, what string) error {
+func (a *app) reportScheduleSaved(ctx context.Context, c *client.Client, s *api.Schedule, outcome string) error {
 	if a.out.JSON {
 		return a.out.PrintJSON(s)
 	}
-	a.out.Printf("schedule %s %s: %s\n", s.Name, what, s.Summary)
+	a.out.Printf("schedule %s %s: %s\n", s.Name, outcome, s.Summary)
 	next, err := c.NextTicks(ctx, s.Name, upcomingTicksShown, time.Time{})
 	if err != nil {
 		return err

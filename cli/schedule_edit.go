@@ -26,7 +26,7 @@ counting from now on.`,
 			if err := f.fillDefinition(a, cmd, &d, args); err != nil {
 				return err
 			}
-			patch, err := f.mergePatch(cmd, &d)
+			patch, err := f.buildMergePatch(cmd, &d)
 			if err != nil {
 				return err
 			}

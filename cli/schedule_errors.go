@@ -22,20 +22,20 @@ func annotateCronError(err error, expressions, exclude []string) error {
 	if !ok {
 		return err
 	}
-	var fields, places []string
+	var fields, annotations []string
 	for _, f := range e.Errors {
 		line := expressionAtPointer(f.Pointer, expressions, exclude)
 		if f.Position == 0 || line == "" {
 			fields = append(fields, strings.TrimLeft(f.Pointer, "/")+": "+f.Detail)
 			continue
 		}
-		_, what, _ := strings.Cut(f.Detail, ": ")
-		places = append(places, output.Sanitize(line), strings.Repeat(" ", f.Position-1)+"^ "+what)
+		_, message, _ := strings.Cut(f.Detail, ": ")
+		annotations = append(annotations, output.Sanitize(line), strings.Repeat(" ", f.Position-1)+"^ "+message)
 	}
-	if len(places) == 0 {
+	if len(annotations) == 0 {
 		return err
 	}
-	all := slices.Concat([]string{"it is not clear when it fires:"}, fields, places)
+	all := slices.Concat([]string{"it is not clear when it fires:"}, fields, annotations)
 	return exit.Failuref("nothing was changed; docs/schedules.md has the language, and --dry-run shows what an expression does", "%s", strings.Join(all, "\n  "))
 }
 

@@ -17,7 +17,7 @@ import (
 // scheduleFlags say what a schedule is.
 type scheduleFlags struct {
 	jobFlags
-	every, at []string
+	intervals, fixedTimes []string
 }
 
 // scheduleFieldsByFlag names the field of a definition, or inside of it, that each flag sets.
@@ -28,7 +28,7 @@ func scheduleFieldsByFlag() map[string]string {
 		"type": "template.type", "agent": "agent",
 	}
 	for _, x := range api.SubmissionFields() {
-		if flag := flagFor(x).name; flag != "" && !x.NotInTemplate {
+		if flag := flagForSubmissionField(x).name; flag != "" && !x.NotInTemplate {
 			fields[flag] = "template." + x.Name
 		}
 	}
@@ -37,8 +37,8 @@ func scheduleFieldsByFlag() map[string]string {
 
 func (f *scheduleFlags) register(cmd *cobra.Command, d *api.ScheduleDefinition) {
 	flags := cmd.Flags()
-	flags.StringArrayVar(&f.every, "every", nil, "fire whenever this `duration` has passed")
-	flags.StringArrayVar(&f.at, "at", nil, "fire once at this `time`, or so long from now")
+	flags.StringArrayVar(&f.intervals, "every", nil, "fire whenever this `duration` has passed")
+	flags.StringArrayVar(&f.fixedTimes, "at", nil, "fire once at this `time`, or so long from now")
 	flags.StringVar(&d.Timezone, "timezone", "", "IANA `name` of the zone that the expressions mean (default \"UTC\")")
 	flags.Var(flagtypes.FutureTime(&d.Start), "start", "plan nothing before this `time`")
 	flags.Var(flagtypes.FutureTime(&d.End), "end", "plan nothing from this `time` on")
@@ -47,7 +47,7 @@ func (f *scheduleFlags) register(cmd *cobra.Command, d *api.ScheduleDefinition) 
 	flags.Var(flagtypes.Text(&d.CatchUp.Policy), "catch-up", "ticks that could not fire in time: `last`, none or all (default \"last\")")
 	flags.Var(flagtypes.Duration(&d.CatchUp.Window), "catch-up-window", "`duration` that a tick may be late and still fire (default 24h)")
 	flags.IntVar(&d.CatchUp.Max, "catch-up-max", 0, "how many fire at once with --catch-up all (default 100)")
-	flagtypes.RestrictRange(cmd, "catch-up-max", &d.CatchUp.Max, 1, job.MaxCatchUp, strconv.Itoa)
+	flagtypes.RestrictRange(cmd, "catch-up-max", &d.CatchUp.Max, 1, job.MaxCatchUpTicks, strconv.Itoa)
 	flags.Var(flagtypes.Text(&d.Overlap), "overlap", "while its jobs have not ended: `allow`, skip, queue_one or cancel_running (default \"allow\")")
 	flags.StringVar(&d.Agent, "agent", "", "`id` of an agent that keeps the schedule on its disk, and executes it also without a connection")
 	flags.StringVar(&d.Description, "description", "", "`text` for people")
@@ -70,25 +70,25 @@ func (f *scheduleFlags) fillDefinition(a *app, cmd *cobra.Command, d *api.Schedu
 		}
 	}
 	d.Expressions = append([]string(nil), words[1:]...)
-	for _, text := range f.every {
+	for _, text := range f.intervals {
 		d.Expressions = append(d.Expressions, "@every "+text)
 	}
-	for _, text := range f.at {
+	for _, text := range f.fixedTimes {
 		if after, err := job.ParseDuration(text); err == nil {
 			text = job.TimeOf(time.Now()).Add(after).Time().Format(time.RFC3339)
 		}
 		d.Expressions = append(d.Expressions, "@at "+text)
 	}
-	if n := len(d.Expressions); n > 1 && looksUnquoted(d.Expressions) {
+	if n := len(d.Expressions); n > 1 && looksLikeUnquotedCron(d.Expressions) {
 		return exit.Usagef("the expression has come in %d parts", n).
 			WithHint(fmt.Sprintf("quote it for the shell: '%s'", strings.Join(d.Expressions, " ")))
 	}
 	return f.jobFlags.fillPayload(a, cmd, (*api.Submission)(&d.Template), args)
 }
 
-// looksUnquoted reports whether the shell has taken one expression for many: none of the
+// looksLikeUnquotedCron reports whether the shell has taken one expression for many: none of the
 // parts has a blank in it.
-func looksUnquoted(parts []string) bool {
+func looksLikeUnquotedCron(parts []string) bool {
 	for _, p := range parts {
 		if strings.ContainsAny(p, " @") {
 			return false
@@ -97,9 +97,9 @@ func looksUnquoted(parts []string) bool {
 	return true
 }
 
-// mergePatch makes a merge patch of those fields of a definition whose flags were given, and
+// buildMergePatch makes a merge patch of those fields of a definition whose flags were given, and
 // of the expressions when there are any. A field that is empty then is taken away.
-func (f *scheduleFlags) mergePatch(cmd *cobra.Command, d *api.ScheduleDefinition) (map[string]any, error) {
+func (f *scheduleFlags) buildMergePatch(cmd *cobra.Command, d *api.ScheduleDefinition) (map[string]any, error) {
 	text, err := json.Marshal(d)
 	if err != nil {
 		return nil, fmt.Errorf("encode the definition: %w", err)
@@ -109,23 +109,23 @@ func (f *scheduleFlags) mergePatch(cmd *cobra.Command, d *api.ScheduleDefinition
 		return nil, fmt.Errorf("encode the definition: %w", err)
 	}
 	patch := map[string]any{}
-	set := func(place string) {
+	set := func(fieldPath string) {
 		from, to := whole, patch
-		outer, inner, nested := strings.Cut(place, ".")
+		outer, inner, nested := strings.Cut(fieldPath, ".")
 		if nested {
 			from, _ = whole[outer].(map[string]any)
-			within, ok := patch[outer].(map[string]any)
+			nestedPatch, ok := patch[outer].(map[string]any)
 			if !ok {
-				within = map[string]any{}
-				patch[outer] = within
+				nestedPatch = map[string]any{}
+				patch[outer] = nestedPatch
 			}
-			to, outer = within, inner
+			to, outer = nestedPatch, inner
 		}
 		to[outer] = from[outer] // nil takes it away
 	}
-	for name, place := range scheduleFieldsByFlag() {
+	for name, fieldPath := range scheduleFieldsByFlag() {
 		if cmd.Flags().Changed(name) {
-			set(place)
+			set(fieldPath)
 		}
 	}
 	if len(d.Expressions) > 0 {

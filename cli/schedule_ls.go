@@ -26,16 +26,16 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 				return err
 			}
 			empty := "no schedules yet; `orrery schedule create` makes one"
-			if suffix := filteredSuffix(cmd); suffix != "" {
+			if suffix := emptyListFilterSuffix(cmd); suffix != "" {
 				empty = "no schedules" + suffix
 			}
 			now := time.Now()
 			return output.List[*api.Schedule]{
 				Header: []string{"NAME", "WHEN", "ZONE", "NEXT", "LAST", "OPEN", "STATE"},
 				Row: func(s *api.Schedule) []any {
-					return []any{s.Name, scheduleSummaryText(s), s.Timezone, output.FormatTimeUntil(s.NextAt, now), output.FormatAge(s.LastTick, now), s.Open, scheduleNote(s, now)}
+					return []any{s.Name, scheduleSummaryText(s), s.Timezone, output.FormatTimeUntil(s.NextAt, now), output.FormatAge(s.LastTick, now), s.Open, scheduleStateColumn(s, now)}
 				},
-				Empty: empty,
+				EmptyMessage: empty,
 			}.Print(a.out, c.Schedules(cmd.Context(), opts))
 		},
 	}
@@ -57,8 +57,8 @@ func scheduleSummaryText(s *api.Schedule) string {
 	return strings.TrimSuffix(s.Summary, ", "+s.Timezone)
 }
 
-// scheduleNote is the state, and why it is that.
-func scheduleNote(s *api.Schedule, now time.Time) string {
+// scheduleStateColumn is the state, and why it is that.
+func scheduleStateColumn(s *api.Schedule, now time.Time) string {
 	text := s.State
 	if s.PausedUntil != 0 {
 		text += ", goes on " + output.FormatTimeUntil(s.PausedUntil, now)

@@ -22,7 +22,7 @@ func newScheduleShowCmd(a *app) *cobra.Command {
 		Use:     "show NAME",
 		Short:   "Show a schedule, when it fires, and what it did",
 		Example: `  orrery schedule show nightly`,
-		Args:    argRange(1, 1, "the name of a schedule"),
+		Args:    requireArgCount(1, 1, "the name of a schedule"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			s, err := c.Schedule(ctx, args[0])
 			switch {
@@ -35,7 +35,7 @@ func newScheduleShowCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			ticks, err := collect(c.Ticks(ctx, s.Name, client.TickOptions{Limit: recentTicksShown, Linearizable: true}))
+			ticks, err := collectItems(c.Ticks(ctx, s.Name, client.TickOptions{Limit: recentTicksShown, Linearizable: true}))
 			if err != nil {
 				return err
 			}
@@ -61,7 +61,7 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 		"catch up", catchUpText(s.CatchUp),
 		"overlap", s.Overlap,
 		"local to", s.Agent,
-		"job", templateText(t),
+		"job", jobTemplateText(t),
 		"workflow", s.Workflow,
 		"input", string(s.Input),
 		"delay", output.DurationOrEmpty(t.Delay),
@@ -80,7 +80,7 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 	if err != nil {
 		return err
 	}
-	a.out.PrintSection("payload", payloadText(&job.Job{Spec: &t.Spec}))
+	a.out.PrintSection("payload", jobPayloadText(&job.Job{Spec: &t.Spec}))
 	if len(s.Warnings) > 0 {
 		a.out.Printf("\n")
 		a.printWarnings(s.Warnings)
@@ -144,9 +144,9 @@ func openJobsText(s *api.Schedule) string {
 	if s.Open == 0 {
 		return ""
 	}
-	const most = 5
+	const maxShown = 5
 	var ids []string
-	for _, id := range s.OpenJobs[max(0, len(s.OpenJobs)-most):] {
+	for _, id := range s.OpenJobs[max(0, len(s.OpenJobs)-maxShown):] {
 		ids = append(ids, id.String())
 	}
 	text := fmt.Sprintf("%s: %s", textutil.Plural(s.Open, "job"), strings.Join(ids, ", "))
@@ -166,8 +166,8 @@ func lastTickText(s *api.Schedule, now time.Time) string {
 	return fmt.Sprintf("%s, newest job %d", output.FormatTimestamp(s.LastTick, now), s.LastJob)
 }
 
-// templateText says what job a tick makes, "" for none.
-func templateText(t *job.Template) string {
+// jobTemplateText says what job a tick makes, "" for none.
+func jobTemplateText(t *job.Template) string {
 	if t.Type == "" {
 		return ""
 	}

@@ -22,7 +22,7 @@ func newScheduleNextCmd(a *app) *cobra.Command {
 		Short: "Show when a schedule fires next",
 		Example: `  orrery schedule next nightly
   orrery schedule next nightly -n 5 --from 2027-03-26T00:00:00Z`,
-		Args: argRange(1, 1, "the name of a schedule"),
+		Args: requireArgCount(1, 1, "the name of a schedule"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if n < 1 {
 				return exit.Usagef("-n is %d; it must be 1 or more", n)
@@ -65,13 +65,13 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 		Short:   "Show what the ticks of a schedule did and why, newest first",
 		Example: `  orrery schedule ticks nightly
   orrery schedule ticks nightly --limit 0 --json | jq 'select(.action=="missed")'`,
-		Args: argRange(1, 1, "the name of a schedule"),
+		Args: requireArgCount(1, 1, "the name of a schedule"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.newListClient(opts.Limit)
 			if err != nil {
 				return err
 			}
-			ticks, err := collect(c.Ticks(cmd.Context(), args[0], opts))
+			ticks, err := collectItems(c.Ticks(cmd.Context(), args[0], opts))
 			if err != nil {
 				return err
 			}
@@ -92,11 +92,11 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 func (a *app) showTicks(ticks []*api.Tick) error {
 	t := a.out.NewTable("PLANNED", "DID", "LATE", "JOB", "WHY")
 	for _, x := range ticks {
-		did, late, id := x.Action.String(), "", ""
+		action, late, id := x.Action.String(), "", ""
 		if x.Count > 1 || x.AtLeast {
-			did += fmt.Sprintf(" ×%d", x.Count)
+			action += fmt.Sprintf(" ×%d", x.Count)
 			if x.AtLeast {
-				did += "+"
+				action += "+"
 			}
 		}
 		if x.Action == job.TickFired || x.Action == job.TickCaughtUp {
@@ -107,11 +107,11 @@ func (a *app) showTicks(ticks []*api.Tick) error {
 		} else if x.Run != 0 {
 			id = "run " + x.Run.String()
 		}
-		why := x.Reason
+		reason := x.Reason
 		if x.Through != 0 {
-			why = strings.TrimSuffix("up to "+x.Through.String()+": "+why, ": ")
+			reason = strings.TrimSuffix("up to "+x.Through.String()+": "+reason, ": ")
 		}
-		t.AddRow(x.Planned, did, late, id, why)
+		t.AddRow(x.Planned, action, late, id, reason)
 	}
 	return t.Flush()
 }

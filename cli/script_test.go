@@ -23,13 +23,13 @@ import (
 
 func TestMain(m *testing.M) {
 	builtin.Main()
-	testscript.Main(parallelM{m}, map[string]func(){"orrery": func() { os.Exit(Main()) }})
+	testscript.Main(parallelTestMain{m}, map[string]func(){"orrery": func() { os.Exit(Main()) }})
 }
 
-// parallelM runs several scripts per CPU, because they mostly wait for other processes.
-type parallelM struct{ m *testing.M }
+// parallelTestMain runs several scripts per CPU, because they mostly wait for other processes.
+type parallelTestMain struct{ m *testing.M }
 
-func (p parallelM) Run() int { return testenv.RunParallel(p.m, 6) }
+func (p parallelTestMain) Run() int { return testenv.RunParallel(p.m, 6) }
 
 // TestScripts runs the command lines in testdata/cli as a person would type them,
 // with real processes. Besides the commands of testscript there are
@@ -55,18 +55,18 @@ func TestScripts(t *testing.T) {
 		signal.Notify(hups, syscall.SIGHUP)
 		t.Cleanup(func() { signal.Stop(hups) })
 	}
-	folder, some := filepath.Join("..", "testdata", "cli"), []string(nil)
+	dir, files := filepath.Join("..", "testdata", "cli"), []string(nil)
 	if testing.Short() { // with the race detector, those in which most happens at the same time
 		for _, name := range []string{"batches", "calls", "cluster", "jobs", "limits", "signals"} {
-			some = append(some, filepath.Join(folder, name+".txtar"))
+			files = append(files, filepath.Join(dir, name+".txtar"))
 		}
-		folder = ""
+		dir = ""
 	}
 	testscript.Run(t, testscript.Params{
-		Dir: folder, Files: some,
+		Dir: dir, Files: files,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"start": cmdStart, "signal": cmdSignal, "halt": cmdHalt, "ends": cmdEnds, "exits": cmdExits, "until": cmdUntil, "let": cmdLet, "freeport": cmdFreeport,
-			"certificate": cmdCertificate,
+			"start": cmdStartProcess, "signal": cmdSignal, "halt": cmdSignalAndWait, "ends": cmdWaitForExit, "exits": cmdExpectExitCode, "until": cmdPollUntilOutput, "let": cmdCaptureVariable, "freeport": cmdFindFreePorts,
+			"certificate": cmdCreateCertificate,
 		},
 		Setup: func(env *testscript.Env) error {
 			env.Values[processesKey{}] = map[string]*process{}
@@ -83,10 +83,10 @@ func TestScripts(t *testing.T) {
 type processesKey struct{}
 
 type process struct {
-	cmd    *exec.Cmd
-	output string // file with everything it printed
-	lines  chan string
-	exited chan struct{}
+	cmd         *exec.Cmd
+	outputFile  string // file with everything it printed
+	outputLines chan string
+	exited      chan struct{}
 }
 
 func scriptProcesses(ts *testscript.TestScript) map[string]*process {
@@ -106,28 +106,28 @@ func scriptCommand(ts *testscript.TestScript, args []string) *exec.Cmd {
 	return cmd
 }
 
-func cmdStart(ts *testscript.TestScript, neg bool, args []string) {
+func cmdStartProcess(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 3 {
 		ts.Fatalf("usage: start NAME LINE PROGRAM [ARGS...]")
 	}
 	name, line := args[0], args[1]
-	p := &process{cmd: scriptCommand(ts, args[2:]), output: ts.MkAbs(name + ".out"), exited: make(chan struct{})}
-	file, err := os.Create(p.output)
+	p := &process{cmd: scriptCommand(ts, args[2:]), outputFile: ts.MkAbs(name + ".out"), exited: make(chan struct{})}
+	file, err := os.Create(p.outputFile)
 	ts.Check(err)
 	r, w, err := os.Pipe()
 	ts.Check(err)
 	p.cmd.Stdout, p.cmd.Stderr = w, w
 	ts.Check(p.cmd.Start())
 	_ = w.Close()
-	p.lines = make(chan string, 1000)
+	p.outputLines = make(chan string, 1000)
 	go func() {
 		defer close(p.exited)
 		defer file.Close()
-		defer close(p.lines)
+		defer close(p.outputLines)
 		s := bufio.NewScanner(io.TeeReader(r, file))
 		for s.Scan() {
 			select {
-			case p.lines <- s.Text():
+			case p.outputLines <- s.Text():
 			default: // nobody reads any more
 			}
 		}
@@ -138,7 +138,7 @@ func cmdStart(ts *testscript.TestScript, neg bool, args []string) {
 		_ = p.cmd.Process.Kill()
 		<-p.exited
 	})
-	text := p.expect(ts, line)
+	text := p.waitForLine(ts, line)
 	for before, name := range map[string]string{"http://": "ORRERY_ADDR", "https://": "ORRERY_ADDR", "cluster port ": "CLUSTER"} {
 		if _, addr, ok := strings.Cut(text, before); ok && !strings.HasPrefix(text, "time=") {
 			addr = addr[:strings.IndexFunc(addr+" ", func(r rune) bool { return r == ',' || r == ' ' })]
@@ -147,16 +147,16 @@ func cmdStart(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// expect waits for a line that begins with text, and returns it.
-func (p *process) expect(ts *testscript.TestScript, text string) string {
+// waitForLine waits for a line that begins with text, and returns it.
+func (p *process) waitForLine(ts *testscript.TestScript, text string) string {
 	limit := time.After(time.Minute)
 	for {
 		select {
 		case <-limit:
-			ts.Fatalf("%q was not printed within a minute:\n%s", text, ts.ReadFile(p.output))
-		case line, ok := <-p.lines:
+			ts.Fatalf("%q was not printed within a minute:\n%s", text, ts.ReadFile(p.outputFile))
+		case line, ok := <-p.outputLines:
 			if !ok {
-				ts.Fatalf("the end came before %q:\n%s", text, ts.ReadFile(p.output))
+				ts.Fatalf("the end came before %q:\n%s", text, ts.ReadFile(p.outputFile))
 			}
 			if strings.HasPrefix(line, text) {
 				return line
@@ -171,7 +171,7 @@ func cmdSignal(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	p, sig := processByName(ts, args[0]), parseSignal(ts, args[1])
 	ts.Check(p.cmd.Process.Signal(sig))
-	p.expect(ts, args[2])
+	p.waitForLine(ts, args[2])
 }
 
 func processByName(ts *testscript.TestScript, name string) *process {
@@ -190,7 +190,7 @@ func parseSignal(ts *testscript.TestScript, name string) syscall.Signal {
 	return sig
 }
 
-func cmdHalt(ts *testscript.TestScript, neg bool, args []string) {
+func cmdSignalAndWait(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 || len(args) > 3 {
 		ts.Fatalf("usage: halt NAME SIGNAL [CODE]")
 	}
@@ -203,10 +203,10 @@ func cmdHalt(ts *testscript.TestScript, neg bool, args []string) {
 		want = args[2]
 	}
 	ts.Check(p.cmd.Process.Signal(sig))
-	cmdEnds(ts, false, []string{args[0], want})
+	cmdWaitForExit(ts, false, []string{args[0], want})
 }
 
-func cmdEnds(ts *testscript.TestScript, neg bool, args []string) {
+func cmdWaitForExit(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: ends NAME CODE")
 	}
@@ -214,14 +214,14 @@ func cmdEnds(ts *testscript.TestScript, neg bool, args []string) {
 	select {
 	case <-p.exited:
 	case <-time.After(time.Minute):
-		ts.Fatalf("%s did not end within a minute:\n%s", args[0], ts.ReadFile(p.output))
+		ts.Fatalf("%s did not end within a minute:\n%s", args[0], ts.ReadFile(p.outputFile))
 	}
 	if got := strconv.Itoa(p.cmd.ProcessState.ExitCode()); got != args[1] {
-		ts.Fatalf("%s ended with code %s, want %s:\n%s", args[0], got, args[1], ts.ReadFile(p.output))
+		ts.Fatalf("%s ended with code %s, want %s:\n%s", args[0], got, args[1], ts.ReadFile(p.outputFile))
 	}
 }
 
-func cmdExits(ts *testscript.TestScript, neg bool, args []string) {
+func cmdExpectExitCode(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: exits CODE PROGRAM [ARGS...]")
 	}
@@ -240,7 +240,7 @@ func cmdExits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-func cmdUntil(ts *testscript.TestScript, neg bool, args []string) {
+func cmdPollUntilOutput(ts *testscript.TestScript, neg bool, args []string) {
 	if len(args) < 2 {
 		ts.Fatalf("usage: [!] until TEXT PROGRAM [ARGS...]")
 	}
@@ -261,7 +261,7 @@ func cmdUntil(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-func cmdLet(ts *testscript.TestScript, neg bool, args []string) {
+func cmdCaptureVariable(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: let NAME REGEXP")
 	}
@@ -274,9 +274,9 @@ func cmdLet(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv(args[0], m[1])
 }
 
-// cmdFreeport finds ports that are free for TCP and UDP. They are released again, so
+// cmdFindFreePorts finds ports that are free for TCP and UDP. They are released again, so
 // somebody else may take one; the range is that of short-lived sockets.
-func cmdFreeport(ts *testscript.TestScript, neg bool, args []string) {
+func cmdFindFreePorts(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) == 0 {
 		ts.Fatalf("usage: freeport NAME...")
 	}

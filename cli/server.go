@@ -76,12 +76,12 @@ the key. A flag goes before the environment, and that before the file.`,
 			if cfg.MetricNames == 0 {
 				cfg.MetricNames = -1 // zero is the default there
 			}
-			return a.withNode(cmd.Context(), cfg, func(ctx context.Context, s *server.Server) error {
+			return a.runWithLocalNode(cmd.Context(), cfg, func(ctx context.Context, s *server.Server) error {
 				port := ""
 				if addr := s.ClusterAddr(); addr != "" {
 					port = ", cluster port " + addr
 				}
-				a.out.Printf("node ready at %s%s, data in %s\n", localURL(s), port, cfg.Data)
+				a.out.Printf("node ready at %s%s, data in %s\n", loopbackURL(s), port, cfg.Data)
 				return exit.WaitForInterrupt(ctx)
 			})
 		},
@@ -129,8 +129,8 @@ func (a *app) loadServerConfig(cmd *cobra.Command, file string) error {
 	if file == "" {
 		file = a.getenv(config.EnvName("config"))
 	}
-	err := config.Fill(cmd.Flags(), config.Source{
-		File: file, Getenv: a.getenv, Nearest: textutil.Nearest,
+	err := config.FillFlags(cmd.Flags(), config.Source{
+		File: file, Getenv: a.getenv, SuggestName: textutil.ClosestMatch,
 		ExcludedFlags: []string{"help", "config", "addr", "json", "ca-file", "pin"},
 	})
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {

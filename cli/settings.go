@@ -25,7 +25,7 @@ belongs to one node is a flag of ` + "`orrery server`" + `.`,
   orrery settings set retention_completed=7d cancel_grace=30s
   orrery settings reset cancel_grace`,
 	}
-	asGroup(cmd)
+	asCommandGroup(cmd)
 	unknown := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
@@ -67,7 +67,7 @@ func newSettingsLimitsCmd(a *app) *cobra.Command {
 				Row: func(x job.SystemLimit) []any {
 					return []any{x.Name, (&model.Setting{Unit: x.Unit}).Format(x.Value), x.Description}
 				},
-			}.Print(a.out, output.Items(c.SystemLimits(ctx)))
+			}.Print(a.out, output.SliceSeq(c.SystemLimits(ctx)))
 		}),
 	}
 }
@@ -77,7 +77,7 @@ func newSettingsSetCmd(a *app) *cobra.Command {
 		Use:     "set NAME=VALUE...",
 		Short:   "Change settings, all of them or none",
 		Example: `  orrery settings set retention_completed=7d event_feed_size=256MiB`,
-		Args:    argRange(1, -1, "settings with their values, such as retention_completed=7d"),
+		Args:    requireArgCount(1, -1, "settings with their values, such as retention_completed=7d"),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			var names []string
 			for _, x := range model.AllSettings() {
@@ -92,7 +92,7 @@ func newSettingsSetCmd(a *app) *cobra.Command {
 				if !ok {
 					return exit.Usagef("%q is not NAME=VALUE", output.Truncate(arg, 40))
 				}
-				if _, twice := change.Values[name]; twice {
+				if _, duplicate := change.Values[name]; duplicate {
 					return exit.Usagef("%s is there twice", output.Truncate(name, 40))
 				}
 				change.Values[name] = value
@@ -107,7 +107,7 @@ func newSettingsResetCmd(a *app) *cobra.Command {
 		Use:     "reset NAME...",
 		Short:   "Return settings to their defaults",
 		Example: `  orrery settings reset retention_completed`,
-		Args:    argRange(1, -1, "the names of settings"),
+		Args:    requireArgCount(1, -1, "the names of settings"),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			return model.SettingNames(), cobra.ShellCompDirectiveNoFileComp
 		},

@@ -15,8 +15,8 @@ import (
 // gone, which is as good as Ctrl-C. Its methods may be called by any goroutine, and a nil
 // Hangup is one that nothing comes to.
 type HangupHandler struct {
-	mu     sync.Mutex
-	reload func()
+	mu         sync.Mutex
+	reloadFunc func()
 }
 
 // OnReload makes SIGHUP call f from now on, until the function that it returns is called.
@@ -31,13 +31,13 @@ func (h *HangupHandler) OnReload(f func()) (end func()) {
 func (h *HangupHandler) setReload(f func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.reload = f
+	h.reloadFunc = f
 }
 
 // tryReload does what SIGHUP means, and reports false when it means the end.
 func (h *HangupHandler) tryReload() bool {
 	h.mu.Lock()
-	f := h.reload
+	f := h.reloadFunc
 	h.mu.Unlock()
 	if f == nil {
 		return false

@@ -31,8 +31,8 @@ func flagError(cmd *cobra.Command, err error) error {
 		return unknownFlagError(cmd, e, unknown)
 	}
 	if missing, ok := errors.AsType[*pflag.ValueRequiredError](err); ok {
-		what, _ := pflag.UnquoteUsage(missing.GetFlag())
-		e.Text = fmt.Sprintf("--%s needs a value: %s", missing.GetFlag().Name, strings.TrimSuffix(what, "s"))
+		valueName, _ := pflag.UnquoteUsage(missing.GetFlag())
+		e.Text = fmt.Sprintf("--%s needs a value: %s", missing.GetFlag().Name, strings.TrimSuffix(valueName, "s"))
 		return e
 	}
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
@@ -50,8 +50,8 @@ func unknownFlagError(cmd *cobra.Command, e *exit.Error, unknown *pflag.NotExist
 		}
 	}
 	e.Text = fmt.Sprintf("there is no flag %s%s", dashes, output.Truncate(name, 40))
-	if near := nearestFlag(cmd, name); near != "" && len(name) > 1 {
-		e.Hint = fmt.Sprintf("did you mean --%s? %s", near, e.Hint)
+	if suggestion := nearestFlag(cmd, name); suggestion != "" && len(name) > 1 {
+		e.Hint = fmt.Sprintf("did you mean --%s? %s", suggestion, e.Hint)
 		return e
 	}
 	if strings.Contains(cmd.Use, "-- ") && dashes == "-" {
@@ -63,17 +63,17 @@ func unknownFlagError(cmd *cobra.Command, e *exit.Error, unknown *pflag.NotExist
 // nearestFlag is the flag of cmd that a name was probably meant to be, "" for none.
 func nearestFlag(cmd *cobra.Command, name string) string {
 	var known []string
-	see := func(f *pflag.Flag) {
+	visit := func(f *pflag.Flag) {
 		if !f.Hidden {
 			known = append(known, f.Name)
 		}
 	}
-	cmd.Flags().VisitAll(see)
-	cmd.InheritedFlags().VisitAll(see)
-	if near := textutil.Nearest(name, known); near != "" {
-		return near
+	cmd.Flags().VisitAll(visit)
+	cmd.InheritedFlags().VisitAll(visit)
+	if suggestion := textutil.ClosestMatch(name, known); suggestion != "" {
+		return suggestion
 	}
-	return textutil.Nearest(flagSynonyms[name], known)
+	return textutil.ClosestMatch(flagSynonyms[name], known)
 }
 
 // invalidValueText says why a flag can't have a value.
@@ -101,15 +101,15 @@ func invalidValueText(invalid *pflag.InvalidValueError) string {
 
 // enumErrorText names the word that was meant, or all that there are.
 func enumErrorText(e *job.EnumError) string {
-	return e.MessageWithSuggestion(textutil.Nearest(e.Value, e.Known))
+	return e.MessageWithSuggestion(textutil.ClosestMatch(e.Value, e.Known))
 }
 
 // unknownCommandError is the error of a word that is no command of cmd.
 func unknownCommandError(cmd *cobra.Command, word string) error {
 	e := exit.Usagef("%q is not a command of `%s`", output.Truncate(word, 40), cmd.CommandPath())
 	e.Hint = fmt.Sprintf("`%s --help` lists them", cmd.CommandPath())
-	if near := nearestCommands(cmd, word); len(near) > 0 {
-		e.Hint = fmt.Sprintf("did you mean `%s`?", strings.Join(near, "` or `"))
+	if suggestion := nearestCommands(cmd, word); len(suggestion) > 0 {
+		e.Hint = fmt.Sprintf("did you mean `%s`?", strings.Join(suggestion, "` or `"))
 	}
 	return e
 }
@@ -125,8 +125,8 @@ func nearestCommands(cmd *cobra.Command, word string) []string {
 			paths[name] = c.CommandPath()
 		}
 	}
-	if near := textutil.Nearest(word, known); near != "" {
-		return []string{paths[near]}
+	if suggestion := textutil.ClosestMatch(word, known); suggestion != "" {
+		return []string{paths[suggestion]}
 	}
 	var found []string
 	walkCommands(cmd.Root(), func(c *cobra.Command) {
@@ -167,7 +167,7 @@ func registerSuggestions(root *cobra.Command) {
 		commandAt(root, path).SuggestFor = names
 	}
 	root.InitDefaultCompletionCmd()
-	asGroup(commandAt(root, "completion"))
+	asCommandGroup(commandAt(root, "completion"))
 	root.InitDefaultHelpCmd()
 	help := commandAt(root, "help")
 	help.Run = nil

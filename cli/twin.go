@@ -19,7 +19,7 @@ import (
 )
 
 func newTwinCmd(a *app) *cobra.Command {
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:     "twin",
 		Aliases: []string{"twins"},
 		Short:   "Say what agents should be, and see what they say they are",
@@ -44,15 +44,15 @@ func newTwinLsCmd(a *app) *cobra.Command {
 					}
 					return []any{x.Agent, as, output.NumberOrEmpty(x.Desired), output.NumberOrEmpty(x.Reported), output.NumberOrEmpty(x.Seen), output.FormatAge(x.Changed, now), x.Error}
 				},
-				Empty: "no twins yet; `orrery twin set AGENT FIELD=VALUE` makes one",
-			}.Print(a.out, output.Items(c.Twins(ctx)))
+				EmptyMessage: "no twins yet; `orrery twin set AGENT FIELD=VALUE` makes one",
+			}.Print(a.out, output.SliceSeq(c.Twins(ctx)))
 		}),
 	}
 }
 
 func newTwinShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "show AGENT", Short: "Show what an agent should be, and what it says it is", Args: argRange(1, 1, "the id of an agent"),
+		Use: "show AGENT", Short: "Show what an agent should be, and what it says it is", Args: requireArgCount(1, 1, "the id of an agent"),
 		RunE: showByName(a, (*client.Client).Twin, a.showTwin),
 	}
 }
@@ -84,7 +84,7 @@ func (a *app) showTwin(t *api.Twin, now time.Time) error {
 }
 
 func newTwinSetCmd(a *app) *cobra.Command {
-	var replace, dry bool
+	var replace, dryRun bool
 	var selector string
 	var when client.Precondition
 	cmd := &cobra.Command{
@@ -97,13 +97,13 @@ object can be given instead of fields, or - to read one from standard input.`,
   orrery twin set pump-7 mode=null
   orrery twin set pump-7 --replace '{"mode":"day"}'
   orrery twin set --select group=pumps fan.speed=3`,
-		Args: argRange(1, -1, "the id of an agent, and what to change"),
+		Args: requireArgCount(1, -1, "the id of an agent, and what to change"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if selector != "" {
 				if replace || when.Revision != 0 {
 					return exit.Usagef("--replace and --if-version are for one agent")
 				}
-				return a.setTwins(cmd.Context(), selector, dry, args)
+				return a.patchSelectedTwins(cmd.Context(), selector, dryRun, args)
 			}
 			if len(args) < 2 {
 				return exit.Usagef("name an agent, or choose some with --select, and say what to change")
@@ -130,12 +130,12 @@ object can be given instead of fields, or - to read one from standard input.`,
 	cmd.Flags().BoolVar(&replace, "replace", false, "what is given is all that is desired")
 	cmd.Flags().Uint64Var(&when.Revision, "if-version", 0, "only when the desired state has this `version`")
 	cmd.Flags().StringVar(&selector, "select", "", selectorFlagHelp)
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "with --select, only show which agents it would be")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with --select, only show which agents it would be")
 	return cmd
 }
 
-// setTwins changes what all agents should be that a selector takes.
-func (a *app) setTwins(ctx context.Context, selector string, dry bool, args []string) error {
+// patchSelectedTwins changes what all agents should be that a selector takes.
+func (a *app) patchSelectedTwins(ctx context.Context, selector string, dryRun bool, args []string) error {
 	patch, err := a.parseTwinPatch(args)
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (a *app) setTwins(ctx context.Context, selector string, dry bool, args []st
 		return err
 	}
 	s := c.AgentsBy(selector)
-	s.DryRun = dry
+	s.DryRun = dryRun
 	return a.applyToSelectedAgents(ctx, s, func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
 		return s.PatchDesired(ctx, patch)
 	})
@@ -156,7 +156,7 @@ func (a *app) parseTwinPatch(args []string) (job.JSON, error) {
 	text := job.JSON(args[0])
 	if len(args) == 1 && args[0] == "-" {
 		var err error
-		if text, err = io.ReadAll(io.LimitReader(a.in, job.MaxTwin+1)); err != nil {
+		if text, err = io.ReadAll(io.LimitReader(a.stdin, job.MaxTwinStateBytes+1)); err != nil {
 			return nil, err
 		}
 	} else if len(args) > 1 || !strings.HasPrefix(args[0], "{") {
@@ -175,8 +175,8 @@ func (a *app) parseTwinPatch(args []string) (job.JSON, error) {
 			return nil, err
 		}
 	}
-	if wrong := model.ValidateTwinState(text); wrong != "" {
-		return nil, exit.Usagef("what is desired %s", wrong)
+	if problem := model.ValidateTwinState(text); problem != "" {
+		return nil, exit.Usagef("what is desired %s", problem)
 	}
 	return text, nil
 }
@@ -195,7 +195,7 @@ func setNestedField(in map[string]any, path []string, value string) error {
 		in = next
 	}
 	last := path[len(path)-1]
-	if _, twice := in[last]; twice || slices.Contains(path, "") {
+	if _, duplicate := in[last]; duplicate || slices.Contains(path, "") {
 		return exit.Usagef("%s is given twice, or is no field", strings.Join(path, "."))
 	}
 	in[last] = value
@@ -207,7 +207,7 @@ func setNestedField(in map[string]any, path []string, value string) error {
 
 func newTwinDiffCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "diff AGENT", Short: "Show where an agent is not as desired", Args: argRange(1, 1, "the id of an agent"),
+		Use: "diff AGENT", Short: "Show where an agent is not as desired", Args: requireArgCount(1, 1, "the id of an agent"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			t, err := c.Twin(ctx, args[0])
 			switch {
@@ -228,26 +228,26 @@ func newTwinDiffCmd(a *app) *cobra.Command {
 
 // addTwinDiffRows has a line for each value that is not reported as it is desired.
 func addTwinDiffRows(t *output.Table, at string, reported, desired job.JSON) {
-	var is, want map[string]job.JSON
+	var got, want map[string]job.JSON
 	if json.Unmarshal(desired, &want) != nil || len(want) == 0 {
 		t.AddRow(at, string(reported), string(desired))
 		return
 	}
-	_ = json.Unmarshal(reported, &is) // what is no object has no fields
+	_ = json.Unmarshal(reported, &got) // what is no object has no fields
 	names := make([]string, 0, len(want))
 	for name := range want {
 		names = append(names, name)
 	}
 	slices.Sort(names)
 	for _, name := range names {
-		addTwinDiffRows(t, strings.TrimPrefix(at+"."+name, "."), is[name], want[name])
+		addTwinDiffRows(t, strings.TrimPrefix(at+"."+name, "."), got[name], want[name])
 	}
 }
 
 func newTwinRmCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "rm AGENT...", Aliases: []string{"delete"}, Short: "Forget what agents should be, and what they said they are",
-		Args: argRange(1, -1, "the ids of agents"),
+		Args: requireArgCount(1, -1, "the ids of agents"),
 		RunE: a.forEachName("agent %s has no twin any more\n", (*client.Client).DeleteTwin),
 	}
 }

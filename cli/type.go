@@ -16,7 +16,7 @@ import (
 )
 
 func newTypeCmd(a *app) *cobra.Command {
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:     "type",
 		Aliases: []string{"types"},
 		Short:   "Say what types of jobs are like; pause and resume them",
@@ -43,10 +43,10 @@ func newTypeLsCmd(a *app) *cobra.Command {
 					if len(x.Schema) > 0 {
 						schema = "yes"
 					}
-					return []any{x.Name, x.Agents, schema, defaultsText(x.Defaults), output.NumberOrEmpty(len(x.Errors)), typePauseText(x, now), x.Description}
+					return []any{x.Name, x.Agents, schema, typeDefaultsText(x.Defaults), output.NumberOrEmpty(len(x.Errors)), typePauseText(x, now), x.Description}
 				},
-				Empty: "nothing is said of any type; `orrery type apply -f FILE` does it",
-			}.Print(a.out, output.Items(collect(c.Types(ctx, client.TypeOptions{}))))
+				EmptyMessage: "nothing is said of any type; `orrery type apply -f FILE` does it",
+			}.Print(a.out, output.SliceSeq(collectItems(c.Types(ctx, client.TypeOptions{}))))
 		}),
 	}
 }
@@ -58,37 +58,37 @@ func typePauseText(t *api.JobType, now time.Time) string {
 	return pauseText(t.PausedAt, t.PausedBy, t.PausedUntil, t.PauseReason, now)
 }
 
-// defaultsText names the fields with their values.
-func defaultsText(d *job.Defaults) string {
+// typeDefaultsText names the fields with their values.
+func typeDefaultsText(d *job.Defaults) string {
 	if d == nil {
 		return ""
 	}
 	var parts []string
-	say := func(name string, is bool, value any) {
-		if is {
+	add := func(name string, isSet bool, value any) {
+		if isSet {
 			parts = append(parts, fmt.Sprintf("%s=%v", name, value))
 		}
 	}
-	say("queue", d.Queue != "", d.Queue)
+	add("queue", d.Queue != "", d.Queue)
 	if d.Priority != nil {
-		say("priority", true, *d.Priority)
+		add("priority", true, *d.Priority)
 	}
-	say("max_attempts", d.MaxAttempts != 0, d.MaxAttempts)
+	add("max_attempts", d.MaxAttempts != 0, d.MaxAttempts)
 	if d.Retry != nil {
-		say("retry", true, d.Retry.Backoff)
+		add("retry", true, d.Retry.Backoff)
 	}
-	say("timeout", d.Timeout != 0, d.Timeout)
-	say("lease", d.Lease != 0, d.Lease)
-	say("tags", len(d.Tags) > 0, strings.Join(d.Tags, ","))
+	add("timeout", d.Timeout != 0, d.Timeout)
+	add("lease", d.Lease != 0, d.Lease)
+	add("tags", len(d.Tags) > 0, strings.Join(d.Tags, ","))
 	for _, c := range d.Concurrency {
-		say("concurrency", true, cmp.Or(c.Key, c.KeyFrom))
+		add("concurrency", true, cmp.Or(c.Key, c.KeyFrom))
 	}
 	for _, r := range d.Rate {
-		say("rate", true, cmp.Or(r.Key, r.KeyFrom))
+		add("rate", true, cmp.Or(r.Key, r.KeyFrom))
 	}
-	say("requires", d.Requires != "", d.Requires)
-	say("placement", d.Placement != "", d.Placement)
-	say("fairness_key", d.FairnessKey != "" || d.FairnessKeyFrom != "", cmp.Or(d.FairnessKey, d.FairnessKeyFrom))
+	add("requires", d.Requires != "", d.Requires)
+	add("placement", d.Placement != "", d.Placement)
+	add("fairness_key", d.FairnessKey != "" || d.FairnessKeyFrom != "", cmp.Or(d.FairnessKey, d.FairnessKeyFrom))
 	return strings.Join(parts, " ")
 }
 
@@ -96,7 +96,7 @@ func newTypeShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show NAME",
 		Short: "Show what is said of a type",
-		Args:  argRange(1, 1, "the name of a type"),
+		Args:  requireArgCount(1, 1, "the name of a type"),
 		RunE:  showByName(a, (*client.Client).Type, a.showType),
 	}
 }
@@ -106,7 +106,7 @@ func (a *app) showType(t *api.JobType, now time.Time) error {
 		"type", t.Name,
 		"what", t.Description,
 		"paused", typePauseText(t, now),
-		"defaults", defaultsText(t.Defaults),
+		"defaults", typeDefaultsText(t.Defaults),
 		"retention", retentionText(t.Retention),
 		"agents", t.Agents,
 		"changed", output.FormatTimestamp(t.UpdatedAt, now),
@@ -164,13 +164,13 @@ func newTypePauseCmd(a *app) *cobra.Command {
 		Use:     "pause NAME...",
 		Short:   "Stop giving out jobs of a type; what runs goes on",
 		Example: `  orrery type pause email.send --reason "wrong template" --for 2h`,
-		Args:    argRange(1, -1, "the names of types"),
+		Args:    requireArgCount(1, -1, "the names of types"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			until, err := f.resumeTime()
 			if err != nil {
 				return err
 			}
-			return forEach(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
+			return forEachWithClient(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
 				t, err := c.PauseType(ctx, name, f.reason, until)
 				if err != nil {
 					return err
@@ -191,7 +191,7 @@ func newTypeResumeCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "resume NAME...",
 		Short: "Give out jobs of a type again",
-		Args:  argRange(1, -1, "the names of types"),
+		Args:  requireArgCount(1, -1, "the names of types"),
 		RunE: a.forEachName("type %s is resumed\n", func(c *client.Client, ctx context.Context, name string) error {
 			_, err := c.ResumeType(ctx, name)
 			return err
@@ -204,7 +204,7 @@ func newTypeRmCmd(a *app) *cobra.Command {
 		Use:     "rm NAME...",
 		Aliases: []string{"delete"},
 		Short:   "Forget what is said of a type; its jobs stay",
-		Args:    argRange(1, -1, "the names of types"),
+		Args:    requireArgCount(1, -1, "the names of types"),
 		RunE: a.forEachName("nothing is said of type %s any more\n", func(c *client.Client, ctx context.Context, name string) error {
 			return c.DeleteType(ctx, name, client.Precondition{})
 		}),

@@ -8,15 +8,15 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// release is the version that a build was given, with
+// releaseVersion is the version that a build was given, with
 // -ldflags "-X github.com/orrery-io/orrery/cli.release=$(git describe --tags)".
-var release string
+var releaseVersion string
 
 // version is the one that the build was given, else that of the module, as the go
 // command recorded it; "devel" when it knows none.
 func version() string {
-	if release != "" {
-		return release
+	if releaseVersion != "" {
+		return releaseVersion
 	}
 	info, ok := debug.ReadBuildInfo()
 	if !ok || info.Main.Version == "" || info.Main.Version == "(devel)" {
@@ -52,10 +52,10 @@ func versionLine() string {
 // type that it has: 4 MB of them.
 func registerVersionFlag(a *app, root *cobra.Command) {
 	show := root.Flags().Bool("version", false, "show the version of this program")
-	otherwise := root.RunE
+	defaultRun := root.RunE
 	root.RunE = func(cmd *cobra.Command, args []string) error {
 		if !*show {
-			return otherwise(cmd, args)
+			return defaultRun(cmd, args)
 		}
 		a.out.Printf("%s", versionLine())
 		return nil

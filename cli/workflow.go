@@ -23,7 +23,7 @@ import (
 )
 
 func newWorkflowCmd(a *app) *cobra.Command {
-	cmd := asGroup(&cobra.Command{
+	cmd := asCommandGroup(&cobra.Command{
 		Use:     "workflow",
 		Aliases: []string{"workflows", "wf"},
 		Short:   "Set, check and run workflows",
@@ -48,12 +48,12 @@ func (a *app) readWorkflows(paths []string) (list []workflowFile, err error) {
 	for _, path := range paths {
 		info, err := os.Stat(path)
 		if path != "-" && err == nil && info.IsDir() {
-			inside, err := filepath.Glob(filepath.Join(path, "*.y*ml"))
-			inside = slices.DeleteFunc(inside, func(name string) bool { return strings.HasSuffix(name, testFileSuffix) })
-			if err != nil || len(inside) == 0 {
+			matches, err := filepath.Glob(filepath.Join(path, "*.y*ml"))
+			matches = slices.DeleteFunc(matches, func(name string) bool { return strings.HasSuffix(name, workflowTestSuffix) })
+			if err != nil || len(matches) == 0 {
 				return nil, exit.Usagef("the folder %s has no .yaml files", path)
 			}
-			more, err := a.readWorkflows(inside)
+			more, err := a.readWorkflows(matches)
 			if err != nil {
 				return nil, err
 			}
@@ -64,7 +64,7 @@ func (a *app) readWorkflows(paths []string) (list []workflowFile, err error) {
 		if path == "-" {
 			from = path
 		}
-		source, err := a.readInput(from, job.MaxDefinition)
+		source, err := a.resolveInputArg(from, job.MaxDefinitionBytes)
 		if err != nil {
 			return nil, err
 		}
@@ -163,7 +163,7 @@ func newWorkflowValidateCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "validate FILE...",
 		Short: "Say what is wrong with definitions, without setting them",
-		Args:  argRange(1, -1, "files with definitions, or - for stdin"),
+		Args:  requireArgCount(1, -1, "files with definitions, or - for stdin"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			list, err := a.readWorkflows(args)
 			if err != nil {
@@ -203,7 +203,7 @@ func newWorkflowLsCmd(a *app) *cobra.Command {
 				Row: func(w *api.Workflow) []any {
 					return []any{w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed] + w.Runs[job.RunTimedOut], output.FormatAge(w.UpdatedAt, now), w.Description}
 				},
-				Empty: "no workflows; `orrery workflow apply -f FILE` sets one",
+				EmptyMessage: "no workflows; `orrery workflow apply -f FILE` sets one",
 			}.Print(a.out, c.Workflows(ctx))
 		}),
 	}
@@ -218,7 +218,7 @@ func newWorkflowShowCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show NAME",
 		Short: "Show the definition of a workflow",
-		Args:  argRange(1, 1, "the name of a workflow"),
+		Args:  requireArgCount(1, 1, "the name of a workflow"),
 	}
 	version := registerWorkflowVersionFlag(cmd)
 	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -239,7 +239,7 @@ func newWorkflowGraphCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "graph NAME|FILE",
 		Short: "Draw the steps of a workflow",
-		Args:  argRange(1, 1, "the name of a workflow, or a file with a definition"),
+		Args:  requireArgCount(1, 1, "the name of a workflow, or a file with a definition"),
 	}
 	version := registerWorkflowVersionFlag(cmd)
 	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -264,7 +264,7 @@ func newWorkflowGraphCmd(a *app) *cobra.Command {
 		if a.out.JSON {
 			return a.out.PrintJSON(steps)
 		}
-		a.out.Printf("%s", drawGraph(steps, nil, time.Now()))
+		a.out.Printf("%s", formatWorkflowGraph(steps, nil, time.Now()))
 		return a.out.Err()
 	})
 	return cmd
@@ -274,7 +274,7 @@ func newWorkflowVersionsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "versions NAME",
 		Short: "List the definitions that a workflow has had",
-		Args:  argRange(1, 1, "the name of a workflow"),
+		Args:  requireArgCount(1, 1, "the name of a workflow"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			list, err := c.WorkflowVersions(ctx, args[0])
 			switch {
@@ -298,7 +298,7 @@ func newWorkflowRmCmd(a *app) *cobra.Command {
 		Use:     "rm NAME...",
 		Aliases: []string{"delete"},
 		Short:   "Remove workflows with all their versions",
-		Args:    argRange(1, -1, "names of workflows"),
+		Args:    requireArgCount(1, -1, "names of workflows"),
 		RunE: a.forEachName("workflow %s is removed\n", func(c *client.Client, ctx context.Context, name string) error {
 			return c.DeleteWorkflow(ctx, name, client.Precondition{})
 		}),
@@ -309,22 +309,22 @@ func newWorkflowRunCmd(a *app) *cobra.Command {
 	var opts client.RunOptions
 	var input string
 	var values map[string]string
-	var wait, watch, quiet, dry bool
+	var wait, watch, quiet, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "run NAME",
 		Short: "Begin a run of a workflow",
 		Example: `  orrery workflow run deploy-app --set version=1.4.2 --watch
   orrery workflow run report --input '{"month":"2026-11"}' --wait`,
-		Args: argRange(1, 1, "the name of a workflow"),
+		Args: requireArgCount(1, 1, "the name of a workflow"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			given, err := a.buildRunInput(ctx, c, args[0], input, values)
+			runInput, err := a.buildRunInput(ctx, c, args[0], input, values)
 			if err != nil {
 				return err
 			}
-			if dry {
-				return a.planRun(ctx, c, args[0], given, opts.Version)
+			if dryRun {
+				return a.showRunPlan(ctx, c, args[0], runInput, opts.Version)
 			}
-			r, err := c.StartRun(ctx, args[0], given, opts)
+			r, err := c.StartRun(ctx, args[0], runInput, opts)
 			if err != nil {
 				return err
 			}
@@ -349,15 +349,15 @@ func newWorkflowRunCmd(a *app) *cobra.Command {
 	flags.IntVar(&opts.Version, "version", 0, "an older `version` of the definition (default the newest)")
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "`tags` to find it by")
 	flags.StringVar(&opts.Key, "key", "", "idempotency `key`: a second run with it is the first one")
-	flags.BoolVar(&dry, "dry-run", false, "only say which steps it would do")
+	flags.BoolVar(&dryRun, "dry-run", false, "only say which steps it would do")
 	flags.BoolVar(&wait, "wait", false, "wait for its end; exit code 3 when that is a bad one")
 	flags.BoolVar(&watch, "watch", false, "follow it in the terminal until it ends")
 	flags.BoolVarP(&quiet, "quiet", "q", false, "print only its id")
 	return cmd
 }
 
-// planRun shows which steps a run would do.
-func (a *app) planRun(ctx context.Context, c *client.Client, name string, input any, version int) error {
+// showRunPlan shows which steps a run would do.
+func (a *app) showRunPlan(ctx context.Context, c *client.Client, name string, input any, version int) error {
 	steps, err := c.PlanRun(ctx, name, input, version)
 	if err != nil {
 		return err

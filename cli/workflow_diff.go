@@ -24,7 +24,7 @@ are named. With -f, show what ` + "`orrery workflow apply`" + ` would change.`,
 		Example: `  orrery workflow diff deploy-app
   orrery workflow diff deploy-app 2 5
   orrery workflow diff -f workflows/`,
-		Args: argRange(0, 3, "the name of a workflow, and versions"),
+		Args: requireArgCount(0, 3, "the name of a workflow, and versions"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.newClient()
 			switch {
@@ -46,7 +46,7 @@ are named. With -f, show what ` + "`orrery workflow apply`" + ` would change.`,
 				return err
 			}
 			if versions[0] == 0 {
-				if versions[0], err = previousVersion(cmd.Context(), c, next); err != nil {
+				if versions[0], err = previousWorkflowVersion(cmd.Context(), c, next); err != nil {
 					return err
 				}
 			}
@@ -90,9 +90,9 @@ func (a *app) printDiff(from, old, to, next string) {
 	a.out.Notef("%s and %s are the same\n", from, to)
 }
 
-// previousVersion returns the version that precedes w's, or w's own if it is the first. The numbers
+// previousWorkflowVersion returns the version that precedes w's, or w's own if it is the first. The numbers
 // skip ahead after a restore.
-func previousVersion(ctx context.Context, c *client.Client, w *api.Workflow) (int, error) {
+func previousWorkflowVersion(ctx context.Context, c *client.Client, w *api.Workflow) (int, error) {
 	const listed = 100 // the server lists only this many, newest first
 	list, err := c.WorkflowVersions(ctx, w.Name)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// testFileSuffix is that of files with cases; they are no definitions.
-const testFileSuffix = ".test.yaml"
+// workflowTestSuffix is that of files with cases; they are no definitions.
+const workflowTestSuffix = ".test.yaml"
 
 // workflowTestResult is what became of a case, for programs.
 type workflowTestResult struct {
@@ -37,10 +37,10 @@ run: deploy.test.yaml tests deploy.yaml. In a folder all such files are run. doc
 what can stand in them.`,
 		Example: `  orrery workflow test deploy.test.yaml
   orrery workflow test workflows/`,
-		Args:              argRange(1, -1, "files with cases, or folders"),
+		Args:              requireArgCount(1, -1, "files with cases, or folders"),
 		ValidArgsFunction: cobra.FixedCompletions([]cobra.Completion{"yaml"}, cobra.ShellCompDirectiveFilterFileExt),
 		RunE: func(_ *cobra.Command, args []string) error {
-			files, err := findTestFiles(args)
+			files, err := findWorkflowTestFiles(args)
 			if err != nil {
 				return err
 			}
@@ -71,8 +71,8 @@ what can stand in them.`,
 	return cmd
 }
 
-// findTestFiles finds the files with cases in folders.
-func findTestFiles(args []string) (files []string, err error) {
+// findWorkflowTestFiles finds the files with cases in folders.
+func findWorkflowTestFiles(args []string) (files []string, err error) {
 	for _, path := range args {
 		info, err := os.Stat(path)
 		switch {
@@ -81,11 +81,11 @@ func findTestFiles(args []string) (files []string, err error) {
 		case !info.IsDir():
 			files = append(files, path)
 		default:
-			inside, err := filepath.Glob(filepath.Join(path, "*"+testFileSuffix))
-			if err != nil || len(inside) == 0 {
-				return nil, exit.Usagef("the folder %s has no files that end in %s", path, testFileSuffix)
+			matches, err := filepath.Glob(filepath.Join(path, "*"+workflowTestSuffix))
+			if err != nil || len(matches) == 0 {
+				return nil, exit.Usagef("the folder %s has no files that end in %s", path, workflowTestSuffix)
 			}
-			files = append(files, inside...)
+			files = append(files, matches...)
 		}
 	}
 	return files, nil

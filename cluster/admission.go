@@ -43,8 +43,8 @@ const (
 	admissionCheckInterval = 250 * time.Millisecond
 	// lagTrendSamples is over how many looks a lag must shrink to be left alone.
 	lagTrendSamples = 4
-	// minLagBytes and minLagEntries are how far behind a server may always be.
-	minLagBytes, minLagEntries = 1 << 20, 256
+	// minLagLimitBytes and minLagLimitEntries are how far behind a server may always be.
+	minLagLimitBytes, minLagLimitEntries = 1 << 20, 256
 	// followerStallTimeout is after how long without any progress a server is left alone that is
 	// behind: it is stuck, and may stay so.
 	followerStallTimeout = membership.LivenessTimeout
@@ -70,24 +70,24 @@ type admissionControl struct {
 	// diskLevels holds the cluster's disk.Level for each level that the leader itself may have, so
 	// that a change of the leader's level takes effect immediately.
 	diskLevels [disk.Full + 1]atomic.Int32
-	// cleanupBytes is the part of cleanupAllowance that has been used at each disk level.
-	cleanupBytes [disk.Full + 1]atomic.Int64
-	writes       unmeasuredWrites
+	// cleanupBytesUsed is the part of cleanupAllowanceBytes that has been used at each disk level.
+	cleanupBytesUsed [disk.Full + 1]atomic.Int64
+	unmeasured       unmeasuredWrites
 
-	samples        []logSample                  // oldest first
-	followers      map[string]*followerProgress // of each server
-	throttleReason string
-	newlyAbandoned []string // who is left behind since the newest look
+	logSamples            []logSample                  // oldest first
+	followers             map[string]*followerProgress // of each server
+	throttleReason        string
+	newlyIgnoredFollowers []string // who is left behind since the newest look
 }
 
 // logSample is the leader's log at one moment.
 type logSample struct {
-	at          time.Time
-	index       uint64 // of the newest entry
-	bytes       int64  // of all entries that were written since the start
-	totalQueued uint64 // commands that ever came into the proposer's queue
+	at                  time.Time
+	lastIndex           uint64 // of the newest entry
+	totalLogBytes       int64  // of all entries that were written since the start
+	totalQueuedCommands uint64 // commands that ever came into the proposer's queue
 
-	finishedBytes int64 // unmeasuredWrites.finished
+	finishedWriteBytes int64 // unmeasuredWrites.finished
 }
 
 // lagRatio is how far a server is behind, as a share of the high watermark.
@@ -96,7 +96,7 @@ type lagRatio float64
 // lagLimits are the high watermarks; low ones are half of them.
 type lagLimits struct {
 	entries, bytes float64
-	grace          time.Duration // in which a server that is catching up must have done so
+	catchUpGrace   time.Duration // in which a server that is catching up must have done so
 }
 
 func newAdmissionControl(deps nodeDeps) *admissionControl {
@@ -106,85 +106,85 @@ func newAdmissionControl(deps nodeDeps) *admissionControl {
 }
 
 // reset discards the state of a term of leadership. Room is that of this node's disk.
-func (a *admissionControl) reset(room disk.Allowance) {
-	a.writes.allowance.Store(&room) // until the followers' reports are known
-	a.writes.measured.Store(a.writes.finished.Load())
+func (a *admissionControl) reset(allowance disk.Allowance) {
+	a.unmeasured.allowance.Store(&allowance) // until the followers' reports are known
+	a.unmeasured.measuredBytes.Store(a.unmeasured.finishedBytes.Load())
 	a.throttling.Store(false)
 	for own := range disk.Full + 1 {
 		a.diskLevels[own].Store(int32(own)) // until the followers' levels are known
-		a.cleanupBytes[own].Store(0)
+		a.cleanupBytesUsed[own].Store(0)
 	}
-	a.samples, a.throttleReason = nil, ""
+	a.logSamples, a.throttleReason = nil, ""
 	clear(a.followers)
 }
 
 // addSample takes note of the leader's log.
 func (a *admissionControl) addSample(s logSample) {
-	if len(a.samples) == maxLogSamples {
-		copy(a.samples, a.samples[1:])
-		a.samples = a.samples[:maxLogSamples-1]
+	if len(a.logSamples) == maxLogSamples {
+		copy(a.logSamples, a.logSamples[1:])
+		a.logSamples = a.logSamples[:maxLogSamples-1]
 	}
-	a.samples = append(a.samples, s)
+	a.logSamples = append(a.logSamples, s)
 }
 
 // sampleAtTime returns the log as it was at a moment.
 func (a *admissionControl) sampleAtTime(t time.Time) logSample {
-	for i := len(a.samples) - 1; i > 0; i-- {
-		if !a.samples[i-1].at.After(t) {
-			return interpolateSample(a.samples[i-1], a.samples[i], float64(t.Sub(a.samples[i-1].at))/float64(a.samples[i].at.Sub(a.samples[i-1].at)))
+	for i := len(a.logSamples) - 1; i > 0; i-- {
+		if !a.logSamples[i-1].at.After(t) {
+			return interpolateSample(a.logSamples[i-1], a.logSamples[i], float64(t.Sub(a.logSamples[i-1].at))/float64(a.logSamples[i].at.Sub(a.logSamples[i-1].at)))
 		}
 	}
-	return a.samples[0]
+	return a.logSamples[0]
 }
 
 // sampleAtIndex returns the log as it was when it ended with an entry.
 func (a *admissionControl) sampleAtIndex(index uint64) logSample {
-	for i := len(a.samples) - 1; i > 0; i-- {
-		if x, y := a.samples[i-1], a.samples[i]; x.index <= index {
-			if y.index <= x.index {
+	for i := len(a.logSamples) - 1; i > 0; i-- {
+		if x, y := a.logSamples[i-1], a.logSamples[i]; x.lastIndex <= index {
+			if y.lastIndex <= x.lastIndex {
 				return y
 			}
-			return interpolateSample(x, y, float64(index-x.index)/float64(y.index-x.index))
+			return interpolateSample(x, y, float64(index-x.lastIndex)/float64(y.lastIndex-x.lastIndex))
 		}
 	}
-	return a.samples[0]
+	return a.logSamples[0]
 }
 
 // interpolateSample is the log after a share of the way from one sample to the next.
 func interpolateSample(x, y logSample, share float64) logSample {
 	share = min(max(share, 0), 1)
 	return logSample{
-		index: x.index + uint64(share*float64(y.index-x.index)),
-		bytes: x.bytes + int64(share*float64(y.bytes-x.bytes)),
+		lastIndex:     x.lastIndex + uint64(share*float64(y.lastIndex-x.lastIndex)),
+		totalLogBytes: x.totalLogBytes + int64(share*float64(y.totalLogBytes-x.totalLogBytes)),
 	}
 }
 
 // followerLag is how far a server was behind when it was heard of.
 func (a *admissionControl) followerLag(f *membership.Follower, l lagLimits) lagRatio {
 	then := a.sampleAtTime(f.LastContact)
-	if f.Report.Applied >= then.index {
+	if f.Report.Applied >= then.lastIndex {
 		return 0
 	}
-	entries, size := float64(then.index-f.Report.Applied), float64(then.bytes-a.sampleAtIndex(f.Report.Applied).bytes)
+	entries, size := float64(then.lastIndex-f.Report.Applied), float64(then.totalLogBytes-a.sampleAtIndex(f.Report.Applied).totalLogBytes)
 	return lagRatio(max(entries/l.entries, size/l.bytes))
 }
 
 // updateThrottle decides anew. now is the newest sample, waits what waits in the queue.
-func (a *admissionControl) updateThrottle(now logSample, waits uint64, others []membership.Follower, l lagLimits) {
+func (a *admissionControl) updateThrottle(now logSample, queued uint64, others []membership.Follower, l lagLimits) {
 	a.addSample(now)
-	a.newlyAbandoned = a.newlyAbandoned[:0]
-	why := a.slowFollowerReason(now.at, others, l)
-	backlog := why == "" && a.queueDelayed(now, waits)
+	a.newlyIgnoredFollowers = a.newlyIgnoredFollowers[:0]
+	reason := a.slowFollowerReason(now.at, others, l)
+	backlog := reason == "" && a.queueDelayed(now, queued)
 	a.queueBacklogged.Store(backlog)
 	if backlog {
-		why = "commands wait too long for the log of this node"
+		reason = "commands wait too long for the log of this node"
 	}
-	a.throttleReason = why
-	a.throttling.Store(why != "")
+	a.throttleReason = reason
+	a.throttling.Store(reason != "")
 }
 
 // slowFollowerReason says which server is too far behind, "" for none.
-func (a *admissionControl) slowFollowerReason(now time.Time, others []membership.Follower, l lagLimits) (why string) {
+func (a *admissionControl) slowFollowerReason(now time.Time, others []membership.Follower, l lagLimits) (reason string) {
 	for id := range a.followers {
 		if !hasFollower(others, id) {
 			delete(a.followers, id)
@@ -203,53 +203,53 @@ func (a *admissionControl) slowFollowerReason(now time.Time, others []membership
 			p = &followerProgress{lastProgress: now}
 			a.followers[f.ID] = p
 		}
-		if p.shouldThrottle(now, f.Report.Applied, a.followerLag(f, l), a.throttling.Load(), l.grace) {
-			why = "node " + f.ID + " can't follow"
-		} else if p.abandoned && !p.abandonLogged {
-			p.abandonLogged = true
-			a.newlyAbandoned = append(a.newlyAbandoned, f.ID)
+		if p.shouldThrottle(now, f.Report.Applied, a.followerLag(f, l), a.throttling.Load(), l.catchUpGrace) {
+			reason = "node " + f.ID + " can't follow"
+		} else if p.ignoredForThrottling && !p.ignoredWarningLogged {
+			p.ignoredWarningLogged = true
+			a.newlyIgnoredFollowers = append(a.newlyIgnoredFollowers, f.ID)
 		}
 	}
-	return why
+	return reason
 }
 
 // followerProgress is how a server follows.
 type followerProgress struct {
-	lags            []lagRatio // the newest last
-	applied         uint64
-	lastProgress    time.Time // when applied changed last, or it had nothing to apply
-	throttlingSince time.Time // since when new jobs are refused for its sake; zero: they are not
-	abandoned       bool      // they were, for long enough; it must catch up by itself
-	abandonLogged   bool      // that it is left behind
+	recentLags           []lagRatio // the newest last
+	appliedIndex         uint64
+	lastProgress         time.Time // when applied changed last, or it had nothing to apply
+	throttlingSince      time.Time // since when new jobs are refused for its sake; zero: they are not
+	ignoredForThrottling bool      // they were, for long enough; it must catch up by itself
+	ignoredWarningLogged bool      // that it is left behind
 }
 
 // shouldThrottle reports whether new jobs are to wait for the server, which is so far behind.
-func (p *followerProgress) shouldThrottle(now time.Time, applied uint64, behind lagRatio, closed bool, grace time.Duration) bool {
-	p.lags = append(p.lags, behind)
-	if len(p.lags) > lagTrendSamples+1 {
-		p.lags = p.lags[1:]
+func (p *followerProgress) shouldThrottle(now time.Time, applied uint64, lag lagRatio, throttling bool, grace time.Duration) bool {
+	p.recentLags = append(p.recentLags, lag)
+	if len(p.recentLags) > lagTrendSamples+1 {
+		p.recentLags = p.recentLags[1:]
 	}
-	if applied != p.applied || behind == 0 {
-		p.applied, p.lastProgress = applied, now
+	if applied != p.appliedIndex || lag == 0 {
+		p.appliedIndex, p.lastProgress = applied, now
 	}
 	high := lagRatio(1)
-	if closed || p.abandoned {
+	if throttling || p.ignoredForThrottling {
 		high = 0.5
 	}
 	switch {
-	case behind <= high:
-		p.throttlingSince, p.abandoned, p.abandonLogged = time.Time{}, false, false
+	case lag <= high:
+		p.throttlingSince, p.ignoredForThrottling, p.ignoredWarningLogged = time.Time{}, false, false
 		return false
-	case p.abandoned:
+	case p.ignoredForThrottling:
 		return false
-	case now.Sub(p.lastProgress) >= followerStallTimeout, !closed && isCatchingUp(p.lags, grace):
+	case now.Sub(p.lastProgress) >= followerStallTimeout, !throttling && isCatchingUp(p.recentLags, grace):
 		p.throttlingSince = time.Time{}
 		return false
 	case p.throttlingSince.IsZero():
 		p.throttlingSince = now
 	}
-	p.abandoned = now.Sub(p.throttlingSince) >= maxThrottleDuration
-	return !p.abandoned
+	p.ignoredForThrottling = now.Sub(p.throttlingSince) >= maxThrottleDuration
+	return !p.ignoredForThrottling
 }
 
 func hasFollower(others []membership.Follower, id string) bool {
@@ -271,27 +271,27 @@ func isCatchingUp(past []lagRatio, grace time.Duration) bool {
 }
 
 // queueDelayed reports whether what came into the queue some time ago still waits.
-func (a *admissionControl) queueDelayed(now logSample, waits uint64) bool {
-	ago := queueDelayHigh
+func (a *admissionControl) queueDelayed(now logSample, queued uint64) bool {
+	maxDelay := queueDelayHigh
 	if a.throttling.Load() {
-		ago = queueDelayLow
+		maxDelay = queueDelayLow
 	}
-	i := len(a.samples) - 1 - int(ago/admissionCheckInterval)
-	return i >= 0 && waits > 0 && now.totalQueued-waits < a.samples[i].totalQueued
+	i := len(a.logSamples) - 1 - int(maxDelay/admissionCheckInterval)
+	return i >= 0 && queued > 0 && now.totalQueuedCommands-queued < a.logSamples[i].totalQueuedCommands
 }
 
-// lagLimits are the watermarks for the log as it is: half of what it keeps for a follower
+// currentLagLimits are the watermarks for the log as it is: half of what it keeps for a follower
 // after a marker.
-func (a *admissionControl) lagLimits(s logSample, first logSample) lagLimits {
+func (a *admissionControl) currentLagLimits(s logSample, first logSample) lagLimits {
 	average := int64(1)
-	if s.index > first.index {
-		average = max((s.bytes-first.bytes)/int64(s.index-first.index), 1) //nolint:gosec // positive
+	if s.lastIndex > first.lastIndex {
+		average = max((s.totalLogBytes-first.totalLogBytes)/int64(s.lastIndex-first.lastIndex), 1) //nolint:gosec // positive
 	}
-	keeps := min(float64(a.cfg.TrailingLogs), float64(a.cfg.SnapshotThreshold/2/average))
+	retainedEntries := min(float64(a.cfg.TrailingLogs), float64(a.cfg.SnapshotThresholdBytes/2/average))
 	return lagLimits{
-		entries: max(keeps/2, minLagEntries),
-		bytes:   max(float64(a.cfg.SnapshotThreshold)/4, minLagBytes),
-		grace:   a.cfg.PinGrace,
+		entries:      max(retainedEntries/2, minLagLimitEntries),
+		bytes:        max(float64(a.cfg.SnapshotThresholdBytes)/4, minLagLimitBytes),
+		catchUpGrace: a.cfg.SnapshotLogRetention,
 	}
 }
 
@@ -300,7 +300,7 @@ func (a *admissionControl) lagLimits(s logSample, first logSample) lagLimits {
 func (a *admissionControl) watchFollowers(ctx context.Context) {
 	tick := time.NewTicker(admissionCheckInterval)
 	defer tick.Stop()
-	a.writes.allowance.Store(new(a.cfg.DiskAllowance()))
+	a.unmeasured.allowance.Store(new(a.cfg.DiskAllowance()))
 	for {
 		select {
 		case <-ctx.Done():
@@ -313,27 +313,27 @@ func (a *admissionControl) watchFollowers(ctx context.Context) {
 			continue
 		}
 		before := a.throttleReason
-		now := logSample{at: time.Now(), index: a.node.applier.LastCommand(), bytes: a.node.logStore.TotalBytesWritten(), finishedBytes: a.writes.finished.Load()}
-		var waits uint64
-		now.totalQueued, waits = a.node.proposer.QueueStats()
+		now := logSample{at: time.Now(), lastIndex: a.node.applier.LastCommandIndex(), totalLogBytes: a.node.logStore.TotalBytesWritten(), finishedWriteBytes: a.unmeasured.finishedBytes.Load()}
+		var queued uint64
+		now.totalQueuedCommands, queued = a.node.proposer.QueueStats()
 		first := now
-		if len(a.samples) > 0 {
-			first = a.samples[0]
+		if len(a.logSamples) > 0 {
+			first = a.logSamples[0]
 		}
-		followers := a.node.members.Followers()
+		followers := a.node.membership.Followers()
 		for own := range disk.Full + 1 {
 			a.diskLevels[own].Store(int32(quorumDiskLevel(own, followers)))
 		}
-		a.writes.allowance.Store(new(quorumDiskAllowance(a.cfg.DiskAllowance(), followers)))
-		if i := len(a.samples) - int(measureDelay/admissionCheckInterval); i >= 0 {
-			a.writes.measured.Store(a.samples[i].finishedBytes)
+		a.unmeasured.allowance.Store(new(quorumDiskAllowance(a.cfg.DiskAllowance(), followers)))
+		if i := len(a.logSamples) - int(diskMeasurementDelay/admissionCheckInterval); i >= 0 {
+			a.unmeasured.measuredBytes.Store(a.logSamples[i].finishedWriteBytes)
 		}
 		for level := a.node.DiskLevel() + 1; level <= disk.Full; level++ {
-			a.cleanupBytes[level].Store(0)
+			a.cleanupBytesUsed[level].Store(0)
 		}
-		a.updateThrottle(now, waits, followers, a.lagLimits(now, first))
-		for _, id := range a.newlyAbandoned {
-			a.log.WarnContext(ctx, "a node is too slow for this cluster and is left behind until it has caught up", obs.Member(id), obs.Took(maxThrottleDuration))
+		a.updateThrottle(now, queued, followers, a.currentLagLimits(now, first))
+		for _, id := range a.newlyIgnoredFollowers {
+			a.log.WarnContext(ctx, "a node is too slow for this cluster and is left behind until it has caught up", obs.Member(id), obs.Elapsed(maxThrottleDuration))
 		}
 		switch {
 		case a.throttleReason != "" && before == "":
@@ -350,38 +350,38 @@ func (a *admissionControl) watchFollowers(ctx context.Context) {
 // refuses none.
 type commandFilter struct {
 	newWorkErr *job.Error // rejects commands that create work; nil if they are accepted
-	// residentChecker knows what adds to the rows that stay in memory, which have taken their
+	// residentMemoryChecker knows what adds to the rows that stay in memory, which have taken their
 	// part of it; nil when there is room.
-	residentChecker Machine
+	residentMemoryChecker Machine
 	// triggerChecker is set if the commands include a workflow with event triggers.
 	triggerChecker Machine
 	// clusterSchema is the version that the cluster has; zero when it is the newest.
 	clusterSchema int
-	// diskFull is set while only allow-listed commands are accepted. It looks up operations.
-	diskFull Machine
-	// cleanupBytes is set while disk space is low; see chargeCleanup.
-	cleanupBytes *atomic.Int64
+	// diskFullChecker is set while only allow-listed commands are accepted. It looks up operations.
+	diskFullChecker Machine
+	// cleanupBytesUsed is set while disk space is low; see chargeCleanup.
+	cleanupBytesUsed *atomic.Int64
 	// diskLow is set while clients may attach only small payloads to existing jobs and runs.
 	diskLow bool
-	// fromService is true for commands that a leader service generated.
-	fromService bool
+	// fromLeaderService is true for commands that a leader service generated.
+	fromLeaderService bool
 }
 
 // currentFilter returns the current restrictions for a call of the given size in bytes. Unmeasured is the
 // size of all admitted commands that the disk level does not include yet, including this call.
 func (a *admissionControl) currentFilter(service bool, size, unmeasured int64) (s commandFilter) {
-	room := a.writes.allowance.Load()
+	allowance := a.unmeasured.allowance.Load()
 	switch level := a.node.DiskLevel(); {
 	case a.node.leaderTerm.Load() == 0:
 		return s // another node decides
-	case level == disk.Full, service && unmeasured > room.Writes:
-		s.newWorkErr, s.diskFull, s.cleanupBytes = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytes[disk.Full]
+	case level == disk.Full, service && unmeasured > allowance.Writes:
+		s.newWorkErr, s.diskFullChecker, s.cleanupBytesUsed = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytesUsed[disk.Full]
 	case level != disk.OK:
-		s.newWorkErr, s.diskLow, s.cleanupBytes = errDiskLow, true, &a.cleanupBytes[level]
-	case size > room.NewWork:
-		s.newWorkErr, s.diskLow = errDiskTooSmall, true
-	case unmeasured > room.NewWork:
-		s.newWorkErr, s.diskLow = errDiskBurst, true
+		s.newWorkErr, s.diskLow, s.cleanupBytesUsed = errDiskLow, true, &a.cleanupBytesUsed[level]
+	case size > allowance.NewWork:
+		s.newWorkErr, s.diskLow = errRequestExceedsDisk, true
+	case unmeasured > allowance.NewWork:
+		s.newWorkErr, s.diskLow = errWriteBurstExceedsDisk, true
 	case a.cfg.MemoryFull():
 		s.newWorkErr = errMemoryFull
 	case a.throttling.Load() && a.queueBacklogged.Load():
@@ -389,8 +389,8 @@ func (a *admissionControl) currentFilter(service bool, size, unmeasured int64) (
 	case a.throttling.Load():
 		s.newWorkErr = errFollowersLagging
 	}
-	if a.cfg.Machine.Cost().ResidentMemoryFull() {
-		s.residentChecker = a.cfg.Machine
+	if a.cfg.Machine.CostEstimator().ResidentMemoryFull() {
+		s.residentMemoryChecker = a.cfg.Machine
 	}
 	if have := a.cfg.Machine.SchemaVersion(); have < a.cfg.newestSchema {
 		s.clusterSchema = have
@@ -404,22 +404,22 @@ func (s commandFilter) check(it *command.Item) *job.Error {
 		return nil // the proposer refuses it
 	}
 	if s.triggerChecker != nil {
-		if err := s.triggerChecker.Cost().CheckTriggers(it); err != nil {
+		if err := s.triggerChecker.CostEstimator().CheckTriggerMemory(it); err != nil {
 			return err
 		}
 	}
 	switch k := it.Command.Kind(); {
-	case s.clusterSchema != 0 && command.Since(it.Command) > s.clusterSchema:
+	case s.clusterSchema != 0 && command.MinSchemaVersion(it.Command) > s.clusterSchema:
 		return command.ErrTooNew(k)
-	case s.residentChecker != nil && s.residentChecker.Cost().GrowsResidentMemory(it):
+	case s.residentMemoryChecker != nil && s.residentMemoryChecker.CostEstimator().GrowsResidentMemory(it):
 		return errResidentMemoryFull
-	case s.cleanupBytes != nil && command.ConfiguresCleanup(it.Command) && (s.diskFull != nil || k.Creates()):
+	case s.cleanupBytesUsed != nil && command.ConfiguresCleanup(it.Command) && (s.diskFullChecker != nil || k.CreatesRows()):
 		return s.chargeCleanup(it.Command)
-	case s.diskFull != nil && !s.allowedWhenFull(it):
+	case s.diskFullChecker != nil && !s.allowedOnFullDisk(it):
 		return s.newWorkErr
-	case s.newWorkErr != nil && k.Creates():
+	case s.newWorkErr != nil && k.CreatesRows():
 		return s.newWorkErr
-	case s.diskLow && attachedPayload(it.Command) > maxPayloadOnLowDisk:
+	case s.diskLow && attachedPayloadSize(it.Command) > maxPayloadOnLowDisk:
 		return s.newWorkErr
 	}
 	return nil
@@ -427,61 +427,61 @@ func (s commandFilter) check(it *command.Item) *job.Error {
 
 func hasEventTriggers(it command.Item) bool {
 	c, ok := it.Command.(*command.SetWorkflow)
-	return ok && c.TriggerBytes > 0
+	return ok && c.TriggerMemoryBytes > 0
 }
 
-// admit returns the items that may be proposed now, and their size in bytes, which the caller must
+// admitCommands returns the items that may be proposed now, and their size in bytes, which the caller must
 // pass to a.writes.finish when the proposal has returned. If admit rejects some of the items, fill
 // inserts the rejections among the results of the others. An error rejects all of them. Service is
 // true if a leader service generated the items.
-func (a *admissionControl) admit(service bool, items []command.Item) (pass []command.Item, size int64, fill func([]command.Result) []command.Result, err error) {
-	size = a.writeSize(items)
-	pass, fill, err = a.applyFilter(a.currentFilter(service, size, a.writes.add(size)), service, items)
-	if len(pass) < len(items) {
-		rejected := size - a.writeSize(pass)
-		a.writes.cancel(rejected)
+func (a *admissionControl) admitCommands(service bool, items []command.Item) (accepted []command.Item, size int64, mergeResults func([]command.Result) []command.Result, err error) {
+	size = a.estimateWriteBytes(items)
+	accepted, mergeResults, err = a.applyFilter(a.currentFilter(service, size, a.unmeasured.add(size)), service, items)
+	if len(accepted) < len(items) {
+		rejected := size - a.estimateWriteBytes(accepted)
+		a.unmeasured.cancel(rejected)
 		size -= rejected
 	}
-	return pass, size, fill, err
+	return accepted, size, mergeResults, err
 }
 
 // applyFilter applies the restrictions s to items. See admit for the results.
-func (a *admissionControl) applyFilter(s commandFilter, service bool, items []command.Item) (pass []command.Item, fill func([]command.Result) []command.Result, err error) {
+func (a *admissionControl) applyFilter(s commandFilter, service bool, items []command.Item) (accepted []command.Item, mergeResults func([]command.Result) []command.Result, err error) {
 	if a.node.leaderTerm.Load() != 0 && slices.ContainsFunc(items, hasEventTriggers) {
 		s.triggerChecker = a.cfg.Machine
 	}
 	if s == (commandFilter{}) {
 		return items, nil, nil
 	}
-	s.fromService = service
-	refusals := make([]*job.Error, len(items))
-	refused, full := 0, 0
+	s.fromLeaderService = service
+	rejections := make([]*job.Error, len(items))
+	rejected, full := 0, 0
 	for i := range items {
-		if refusals[i] = s.check(&items[i]); refusals[i] == nil {
+		if rejections[i] = s.check(&items[i]); rejections[i] == nil {
 			continue
 		}
-		refused++
-		if refusals[i] == s.newWorkErr {
+		rejected++
+		if rejections[i] == s.newWorkErr {
 			full++
 		}
 	}
-	if refused == 0 {
+	if rejected == 0 {
 		return items, nil, nil
 	}
 	a.metrics.countRejected(full)
-	if refused == len(items) {
-		return nil, nil, refusals[0]
+	if rejected == len(items) {
+		return nil, nil, rejections[0]
 	}
 	for i := range items {
-		if refusals[i] == nil {
-			pass = append(pass, items[i])
+		if rejections[i] == nil {
+			accepted = append(accepted, items[i])
 		}
 	}
-	return pass, func(results []command.Result) []command.Result {
+	return accepted, func(results []command.Result) []command.Result {
 		all := make([]command.Result, len(items))
 		for i := range items {
-			if refusals[i] != nil {
-				all[i].Err = refusals[i]
+			if rejections[i] != nil {
+				all[i].Err = rejections[i]
 			} else {
 				all[i], results = results[0], results[1:]
 			}

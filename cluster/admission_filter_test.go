@@ -41,7 +41,7 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 				t.Errorf("node %d says %v", i, err)
 			}
 		}
-		before := c.node(l).applier.LastCommand()
+		before := c.node(l).applier.LastCommandIndex()
 		results, err := c.node(l).Propose(t.Context(), validSubmitItem("1"), settings, validSubmitItem("2"))
 		if err != nil {
 			t.Fatal(err)
@@ -49,7 +49,7 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 		if results[0].Job == 0 || results[2].Job != results[0].Job+1 || results[1].Err == nil || results[1].Err.Code != "schema_too_old" {
 			t.Errorf("it gave %+v", results)
 		}
-		if results[1].Index != 0 || c.node(l).applier.LastCommand() != before+1 {
+		if results[1].Index != 0 || c.node(l).applier.LastCommandIndex() != before+1 {
 			t.Error("the newer command is in the log")
 		}
 		c.verifyEqual(t)

@@ -16,18 +16,18 @@ import (
 // 10 KB each time, and one follower.
 type admissionHarness struct {
 	*admissionControl
-	now      logSample
-	queued   uint64
-	applied  uint64
-	alive    bool
-	stopping bool
-	limits   lagLimits
+	currentSample    logSample
+	queuedCommands   uint64
+	followerApplied  uint64
+	followerAlive    bool
+	followerStopping bool
+	limits           lagLimits
 }
 
 func newAdmissionHarness() *admissionHarness {
 	w := &admissionHarness{
-		admissionControl: newAdmissionControl(nodeDeps{}), alive: true, now: logSample{at: time.Unix(1000, 0)},
-		limits: lagLimits{entries: 1000, bytes: 50 << 20, grace: 30 * time.Second},
+		admissionControl: newAdmissionControl(nodeDeps{}), followerAlive: true, currentSample: logSample{at: time.Unix(1000, 0)},
+		limits: lagLimits{entries: 1000, bytes: 50 << 20, catchUpGrace: 30 * time.Second},
 	}
 	w.tick(0)
 	return w
@@ -35,12 +35,12 @@ func newAdmissionHarness() *admissionHarness {
 
 // tick lets a moment pass in which the follower applies some entries.
 func (w *admissionHarness) tick(applies uint64) {
-	w.now.at = w.now.at.Add(admissionCheckInterval)
-	w.now.index += 100
-	w.now.bytes += 100 * 10_000
-	w.applied = min(w.applied+applies, w.now.index)
-	w.admissionControl.updateThrottle(w.now, w.queued, []membership.Follower{{
-		Server: api.Server{ID: "n2", Voter: true}, Alive: w.alive, LastContact: w.now.at, Report: membership.Report{Applied: w.applied, Stopping: w.stopping},
+	w.currentSample.at = w.currentSample.at.Add(admissionCheckInterval)
+	w.currentSample.lastIndex += 100
+	w.currentSample.totalLogBytes += 100 * 10_000
+	w.followerApplied = min(w.followerApplied+applies, w.currentSample.lastIndex)
+	w.admissionControl.updateThrottle(w.currentSample, w.queuedCommands, []membership.Follower{{
+		Server: api.Server{ID: "n2", Voter: true}, Alive: w.followerAlive, LastContact: w.currentSample.at, Report: membership.StatusReport{Applied: w.followerApplied, Stopping: w.followerStopping},
 	}}, w.limits)
 }
 
@@ -61,7 +61,7 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 				t.Fatal("never closed")
 			}
 		}
-		if behind := w.now.index - w.applied; behind < 1000 || behind > 1200 {
+		if behind := w.currentSample.lastIndex - w.followerApplied; behind < 1000 || behind > 1200 {
 			t.Errorf("closed at %d", behind)
 		}
 		for n := 0; w.throttling.Load(); n++ {
@@ -69,7 +69,7 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 				t.Fatal("never opened")
 			}
 		}
-		if behind := w.now.index - w.applied; behind > 500 {
+		if behind := w.currentSample.lastIndex - w.followerApplied; behind > 500 {
 			t.Errorf("opened at %d", behind)
 		}
 	})
@@ -81,7 +81,7 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 				t.Fatal("never closed")
 			}
 		}
-		if behind := w.now.index - w.applied; behind > 400 {
+		if behind := w.currentSample.lastIndex - w.followerApplied; behind > 400 {
 			t.Errorf("closed at %d", behind)
 		}
 	})
@@ -90,23 +90,23 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 		for range 100 {
 			w.tick(100)
 		}
-		w.alive = false
+		w.followerAlive = false
 		for range 400 {
 			if w.tick(0); w.throttling.Load() {
 				t.Fatal("a dead server closed it")
 			}
 		}
-		w.alive = true
-		for w.applied < w.now.index {
+		w.followerAlive = true
+		for w.followerApplied < w.currentSample.lastIndex {
 			if w.tick(3000); w.throttling.Load() {
 				t.Fatal("closed while it catches up")
 			}
 		}
-		w.alive = false
+		w.followerAlive = false
 		for range 400 {
 			w.tick(0)
 		}
-		w.alive = true
+		w.followerAlive = true
 		for n := 0; !w.throttling.Load(); n++ {
 			if w.tick(110); n > 10 {
 				t.Fatal("never closed")
@@ -115,10 +115,10 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 	})
 	t.Run("who was told to stop holds nobody up", func(t *testing.T) {
 		w := newAdmissionHarness()
-		for w.stopping = false; !w.throttling.Load(); {
+		for w.followerStopping = false; !w.throttling.Load(); {
 			w.tick(50)
 		}
-		w.stopping = true
+		w.followerStopping = true
 		for range 100 {
 			if w.tick(10); w.throttling.Load() {
 				t.Fatal("closed")
@@ -136,8 +136,8 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 				closed++
 			}
 		}
-		if most := int(followerStallTimeout / admissionCheckInterval); closed > most {
-			t.Errorf("closed in %d looks, want at most %d", closed, most)
+		if limit := int(followerStallTimeout / admissionCheckInterval); closed > limit {
+			t.Errorf("closed in %d looks, want at most %d", closed, limit)
 		}
 		for n := 0; !w.throttling.Load(); n++ { // it moves again, and doesn't come nearer
 			if w.tick(50); n > 10 {
@@ -152,12 +152,12 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 			if w.tick(90); w.throttling.Load() {
 				closed++
 			}
-			left += len(w.newlyAbandoned)
+			left += len(w.newlyIgnoredFollowers)
 		}
-		if most := int(maxThrottleDuration/admissionCheckInterval) + 1; closed == 0 || closed > most || left != 1 {
-			t.Errorf("closed in %d looks, want at most %d; left behind %d times", closed, most, left)
+		if limit := int(maxThrottleDuration/admissionCheckInterval) + 1; closed == 0 || closed > limit || left != 1 {
+			t.Errorf("closed in %d looks, want at most %d; left behind %d times", closed, limit, left)
 		}
-		for w.applied < w.now.index {
+		for w.followerApplied < w.currentSample.lastIndex {
 			w.tick(1000)
 		}
 		for n := 0; !w.throttling.Load(); n++ {
@@ -169,22 +169,22 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 	t.Run("a queue that stands closes it until it moves", func(t *testing.T) {
 		w := newAdmissionHarness()
 		for range 20 {
-			w.now.totalQueued += 100
-			w.queued = 100 // of the last moment: that is no long time
+			w.currentSample.totalQueuedCommands += 100
+			w.queuedCommands = 100 // of the last moment: that is no long time
 			if w.tick(100); w.throttling.Load() {
 				t.Fatal("closed")
 			}
 		}
 		for n := 0; !w.throttling.Load(); n++ {
-			w.now.totalQueued += 100
-			w.queued += 100
+			w.currentSample.totalQueuedCommands += 100
+			w.queuedCommands += 100
 			if w.tick(100); n > 20 {
 				t.Fatal("never closed")
 			}
 		}
-		w.queued = 100
+		w.queuedCommands = 100
 		for range 3 {
-			w.now.totalQueued += 100
+			w.currentSample.totalQueuedCommands += 100
 			w.tick(100)
 		}
 		if w.throttling.Load() {
@@ -199,7 +199,7 @@ func TestThrottlingRejectsOnlyNewJobs(t *testing.T) {
 	r.awaitLeadership(t)
 	r.admission.throttling.Store(true)
 	cancel := func() command.Item { return command.Item{Command: &command.Cancel{Job: 1}} }
-	if _, err := r.Propose(t.Context(), submitItem("1")); job.KindOf(err) != job.Overloaded {
+	if _, err := r.Propose(t.Context(), newSubmitItem("1")); job.KindOf(err) != job.Overloaded {
 		t.Errorf("Submit: %v", err)
 	}
 	if _, err := r.Propose(t.Context(), command.Item{Command: &command.SubmitAll{}}); !errors.Is(err, errFollowersLagging) {
@@ -208,7 +208,7 @@ func TestThrottlingRejectsOnlyNewJobs(t *testing.T) {
 	if results, err := r.Propose(t.Context(), cancel()); err != nil || results[0].Err != nil {
 		t.Errorf("Cancel: %+v, %v", results, err)
 	}
-	results, err := r.Propose(t.Context(), cancel(), submitItem("2"), cancel())
+	results, err := r.Propose(t.Context(), cancel(), newSubmitItem("2"), cancel())
 	if err != nil || len(results) != 3 || results[0].Err != nil || results[2].Index == 0 || !errors.Is(results[1].Error(), errFollowersLagging) {
 		t.Errorf("mixed: %+v, %v", results, err)
 	}
@@ -217,7 +217,7 @@ func TestThrottlingRejectsOnlyNewJobs(t *testing.T) {
 		t.Errorf("with a backlog in the leader's queue: %v", s.newWorkErr)
 	}
 	r.admission.throttling.Store(false)
-	r.mustPropose(t, submitItem("3"))
+	r.mustPropose(t, newSubmitItem("3"))
 	if got := fmt.Sprint(r.machine.RecordedJobs()); got != "[3]" {
 		t.Errorf("jobs %s", got)
 	}

@@ -14,13 +14,13 @@ func TestBackgroundProposalsDoNotCrowdOutClients(t *testing.T) {
 	var outcomes []<-chan proposeResult
 	for i := range services {
 		var items []command.Item
-		for _, p := range payloads(1+i*each, (i+1)*each) {
-			items = append(items, submitItem(p))
+		for _, p := range numberedPayloads(1+i*each, (i+1)*each) {
+			items = append(items, newSubmitItem(p))
 		}
 		outcomes = append(outcomes, r.proposeAsync(WithBackgroundPriority(t.Context()), items...))
 	}
 	r.awaitQueued(t, 2*entryItems)
-	client := r.proposeAsync(t.Context(), submitItem("client"))
+	client := r.proposeAsync(t.Context(), newSubmitItem("client"))
 	r.awaitQueued(t, 2*entryItems+1)
 	release()
 	if o := <-client; o.err != nil {

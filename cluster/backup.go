@@ -44,7 +44,7 @@ func (n *Node) Backup(ctx context.Context, path string) (backupfile.Info, error)
 // it like any snapshot. Nothing is put in place by hand, so nobody can miss it, and a
 // node that joins or comes back later gets the same.
 //
-// The index of that entry is the new base of all counters: see fsm.NextBase.
+// The index of that entry is the new base of all counters: see fsm.NextCounterBase.
 //
 // What is true afterwards is true of the restored rows: the leader ends its term
 // before and begins it anew behind, so that nothing it knew of the rows before is
@@ -58,7 +58,7 @@ func (n *Node) Backup(ctx context.Context, path string) (backupfile.Info, error)
 //
 // A *job.Error of kind Invalid means that the file was rejected. After job.ErrOutcomeUnknown,
 // the backup was restored either on every node or on none.
-func (n *Node) Restore(ctx context.Context, path string, how RestoreOptions) (anomalies int, err error) {
+func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (anomalies int, err error) {
 	info, err := backupfile.Check(ctx, path)
 	if err != nil {
 		return 0, err
@@ -66,32 +66,32 @@ func (n *Node) Restore(ctx context.Context, path string, how RestoreOptions) (an
 	if !n.lifecycle.beginCall() {
 		return 0, job.ErrClosed
 	}
-	defer n.lifecycle.inflight.Done()
+	defer n.lifecycle.inflightCalls.Done()
 	consumed := false
-	err = n.retryWithLeader(ctx, n.cfg.LeaderWait, func(leader string) error {
+	err = n.retryWithLeader(ctx, n.cfg.LeaderWaitTimeout, func(leader string) error {
 		if consumed {
 			return job.Errorf(job.Unavailable, "restore_interrupted", "nothing was restored, because the leader changed").WithHint("try again")
 		}
 		if leader != n.cfg.ID {
-			taken, err := n.restorer.sendBackup(ctx, leader, path, info, how)
+			reply, err := n.restorer.sendBackup(ctx, leader, path, info, opts)
 			if err == nil {
-				anomalies = taken.Anomalies
-				n.waitApplied(ctx, taken.Index)
+				anomalies = reply.Anomalies
+				n.waitApplied(ctx, reply.Index)
 			}
 			return err
 		}
-		if how.Consume {
-			if mine, err := n.snapshots.AdoptBackup(path); err == nil {
+		if opts.MayMoveFile {
+			if localPath, err := n.snapshots.AdoptBackup(path); err == nil {
 				consumed = true
-				anomalies, err = n.restorer.restoreOnLeader(ctx, mine, how)
+				anomalies, err = n.restorer.restoreOnLeader(ctx, localPath, opts)
 				return err
 			}
 		}
-		mine, err := n.restorer.copyBackup(ctx, path, info.Size)
+		localPath, err := n.restorer.copyBackup(ctx, path, info.Size)
 		if err != nil {
 			return err
 		}
-		anomalies, err = n.restorer.restoreOnLeader(ctx, mine, how)
+		anomalies, err = n.restorer.restoreOnLeader(ctx, localPath, opts)
 		return err
 	})
 	return anomalies, err
@@ -100,9 +100,9 @@ func (n *Node) Restore(ctx context.Context, path string, how RestoreOptions) (an
 // restorer brings a backup into the cluster.
 type restorer struct {
 	nodeDeps
-	pending chan *restoreRequest // to be restored between two terms
-	running atomic.Bool          // one of them is under way
-	upload  backupUpload
+	requests chan *restoreRequest // to be restored between two terms
+	running  atomic.Bool          // one of them is under way
+	upload   backupUpload
 }
 
 // RestoreOptions says what becomes of what a backup holds.
@@ -110,9 +110,9 @@ type RestoreOptions struct {
 	// PauseSchedules pauses all schedules, so that none fires for what was planned since
 	// the backup was made.
 	PauseSchedules bool `json:"pause_schedules,omitempty"`
-	// Consume allows Restore to move and modify the file, which saves the disk space for one
+	// MayMoveFile allows Restore to move and modify the file, which saves the disk space for one
 	// copy. The caller still removes the file if it exists afterwards.
-	Consume bool `json:"-"`
+	MayMoveFile bool `json:"-"`
 }
 
 // restoreRequest is a backup to be restored between two terms.
@@ -123,12 +123,12 @@ type restoreRequest struct {
 }
 
 // restoreOnLeader restores a file on the leader, deletes it, and returns its number of anomalies.
-func (s *restorer) restoreOnLeader(ctx context.Context, path string, how RestoreOptions) (anomalies int, err error) {
+func (s *restorer) restoreOnLeader(ctx context.Context, path string, opts RestoreOptions) (anomalies int, err error) {
 	info, err := backupfile.Check(ctx, path)
 	if err == nil {
 		err = s.checkDiskSpace(info.Size)
 	}
-	if err == nil && how.PauseSchedules {
+	if err == nil && opts.PauseSchedules {
 		_, err = backupfile.PauseSchedules(ctx, path, "restored from a backup")
 	}
 	if err == nil {
@@ -140,7 +140,7 @@ func (s *restorer) restoreOnLeader(ctx context.Context, path string, how Restore
 	}
 	req := &restoreRequest{path: path, info: info, done: make(chan error, 1)}
 	select {
-	case s.pending <- req:
+	case s.requests <- req:
 	case <-ctx.Done():
 		return 0, errors.Join(context.Cause(ctx), os.Remove(path))
 	case <-s.node.lifecycle.done:
@@ -161,7 +161,7 @@ func (s *restorer) restoreOnLeader(ctx context.Context, path string, how Restore
 func (s *restorer) restore(ctx context.Context, r *raft.Raft, req *restoreRequest) error {
 	var f *os.File
 	err := error(job.ErrNotLeader)
-	if s.node.leaderLoop.barrier(ctx, r) {
+	if s.node.leaderLoop.awaitBarrier(ctx, r) {
 		err = s.cfg.failpoint("restore")
 	}
 	if err == nil {
@@ -196,28 +196,28 @@ func (s *restorer) restore(ctx context.Context, r *raft.Raft, req *restoreReques
 }
 
 func (s *restorer) restoreFile(ctx context.Context, r *raft.Raft, req *restoreRequest, f *os.File) error {
-	before, _ := s.cfg.Machine.Applied()
+	before, _ := s.cfg.Machine.AppliedPosition()
 	base, err := s.cfg.nextBaseIndex(max(r.LastIndex(), req.info.Index, uint64(req.info.LastID))) //nolint:gosec // IDs are positive
 	if err != nil {
 		return err
 	}
 	p := snapshot.NewBackupFile(f, req.path)
 	if s.cfg.Peers != nil {
-		waiting, end := context.WithCancel(ctx)
-		defer end()
-		go s.monitorReplication(waiting, r)
+		monitorCtx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		go s.monitorReplication(monitorCtx, r)
 	}
-	s.log.InfoContext(ctx, "restoring a backup", obs.Index(before))
+	s.log.InfoContext(ctx, "restoring a backup", obs.LogIndex(before))
 	// Raft installs the snapshot at the index after the given one.
 	err = r.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: base - 1, Term: req.info.Term, Size: req.info.Size}, p, 0)
-	applied, _ := s.cfg.Machine.Applied()
+	applied, _ := s.cfg.Machine.AppliedPosition()
 	switch {
 	case err == nil:
 		s.metrics.restores.Inc()
-		s.log.WarnContext(ctx, "a backup was restored: what was recorded since it was made is gone", obs.Index(applied))
+		s.log.WarnContext(ctx, "a backup was restored: what was recorded since it was made is gone", obs.LogIndex(applied))
 		return nil
-	case p.Taken():
-		s.log.ErrorContext(ctx, "a backup was restored here, but the others may not have it", obs.Index(applied), obs.Err(err))
+	case p.MovedToSink():
+		s.log.ErrorContext(ctx, "a backup was restored here, but the others may not have it", obs.LogIndex(applied), obs.Err(err))
 		return job.ErrOutcomeUnknown
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return job.ErrNotLeader

@@ -35,8 +35,8 @@ func makeBackup(t *testing.T, c *dbCluster) (path string, before, after []job.ID
 	return path, before, after
 }
 
-// wantRestored checks what every node that runs has after a restore.
-func (c *dbCluster) wantRestored(t *testing.T, before, after []job.ID) {
+// assertRestored checks what every node that runs has after a restore.
+func (c *dbCluster) assertRestored(t *testing.T, before, after []job.ID) {
 	t.Helper()
 	c.verifyEqual(t)
 	for i := range c.nodes {
@@ -68,9 +68,9 @@ func TestRestore(t *testing.T) {
 			c := newDBCluster(t, 3, 1, withShortLog)
 			path, before, after := makeBackup(t, c)
 			l := c.leader(t)
-			away := (l + 1) % 3
+			offline := (l + 1) % 3
 			if through == "follower" {
-				c.stop(t, away) // one that is away all the time
+				c.stop(t, offline) // one that is away all the time
 			}
 			at := c.node(l)
 			if through == "follower" {
@@ -88,15 +88,15 @@ func TestRestore(t *testing.T) {
 			if last := after[len(after)-1]; next <= last {
 				t.Errorf("job %d got the id of another: %d", last, next)
 			}
-			if c.node(away) == nil {
-				c.start(t, away)
+			if c.node(offline) == nil {
+				c.start(t, offline)
 			}
-			c.wantRestored(t, before, after)
+			c.assertRestored(t, before, after)
 			if got := at.Status().ClusterID; got != id {
 				t.Errorf("the id is %q, was %q", got, id)
 			}
 			c.addVoter(t, 3) // it gets the database
-			c.wantRestored(t, before, after)
+			c.assertRestored(t, before, after)
 			// They also start again.
 			for i := range c.nodes {
 				c.stop(t, i)
@@ -105,7 +105,7 @@ func TestRestore(t *testing.T) {
 				c.start(t, i)
 			}
 			c.submitJob(t, 0, "1001")
-			c.wantRestored(t, before, after)
+			c.assertRestored(t, before, after)
 			for i := range c.nodes {
 				if st := c.node(i).Status(); st.LogFirst > st.Snapshot+1 {
 					t.Errorf("node %d: %+v", i, st)
@@ -120,7 +120,7 @@ func TestRestore(t *testing.T) {
 		for i := range 2 {
 			l := c.leader(t)
 			// The others get a copy of what is restored now, not of before.
-			ctx, cancel := context.WithTimeout(t.Context(), c.node(l).cfg.PinGrace/2)
+			ctx, cancel := context.WithTimeout(t.Context(), c.node(l).cfg.SnapshotLogRetention/2)
 			if _, err := c.node(l).Restore(ctx, path, RestoreOptions{}); err != nil {
 				t.Fatalf("%d: %v", i, err)
 			}
@@ -131,7 +131,7 @@ func TestRestore(t *testing.T) {
 		if _, err := c.node(0).machine.Job(t.Context(), after[len(after)-2]); !errors.Is(err, job.ErrJobNotFound) {
 			t.Errorf("a job from before the second restore: %v", err)
 		}
-		c.wantRestored(t, before, after[:len(after)-1])
+		c.assertRestored(t, before, after[:len(after)-1])
 	})
 
 	run("into a new, empty cluster", func(t *testing.T) {
@@ -145,7 +145,7 @@ func TestRestore(t *testing.T) {
 		if c.node(l).Status().ClusterID == old.node(0).Status().ClusterID {
 			t.Error("two clusters have the same id")
 		}
-		c.wantRestored(t, before, nil)
+		c.assertRestored(t, before, nil)
 		j, err := c.node(l).machine.Job(t.Context(), before[0])
 		if err != nil {
 			t.Fatal(err)
@@ -161,7 +161,7 @@ func TestRestore(t *testing.T) {
 			t.Errorf("the fence was %d and is %d, %v", fence, j.Fence, err)
 		}
 		c.addVoter(t, 3)
-		c.wantRestored(t, before, nil)
+		c.assertRestored(t, before, nil)
 	})
 
 	run("on a node alone", func(t *testing.T) {
@@ -175,15 +175,15 @@ func TestRestore(t *testing.T) {
 		}
 		w.awaitLeadership(t)
 		c.submitJob(t, 0, `"x"`)
-		c.wantRestored(t, before, after)
+		c.assertRestored(t, before, after)
 		if err := w.stop(); err != nil {
 			t.Fatal(err)
 		}
 		w = startDBNode(t, dir, nil)
 		c.nodes[0] = w
 		w.awaitLeadership(t)
-		c.wantRestored(t, before, after)
-		if got := w.machine.entries.Load(); got != 1 { // that of equal
+		c.assertRestored(t, before, after)
+		if got := w.machine.appliedEntries.Load(); got != 1 { // that of equal
 			t.Errorf("%d entries were replayed", got-1)
 		}
 	})
@@ -210,7 +210,7 @@ func TestRestore(t *testing.T) {
 		w = startDBNode(t, dir, nil)
 		c.nodes[0] = w
 		w.awaitLeadership(t)
-		c.wantRestored(t, before, after)
+		c.assertRestored(t, before, after)
 	})
 
 	run("what is no backup changes nothing", func(t *testing.T) {
@@ -350,7 +350,7 @@ func TestRestore(t *testing.T) {
 				t.Fatalf("it says %v", err)
 			}
 			next := c.leader(t, l)
-			marker := c.node(l).snapshots.Marker()
+			marker := c.node(l).snapshots.MarkerIndex()
 			for i := 0; c.node(next).raft.Load().LastIndex() <= marker; i++ {
 				c.submitJob(t, next, fmt.Sprint(i))
 				if i == 5 && by == "a copy" {

@@ -78,15 +78,15 @@ func runOneJob(ctx context.Context, n *Node, spec job.Spec) error {
 		}
 		return res[0], res[0].Error()
 	}
-	made, err := propose(&command.Submit{Spec: spec})
+	submitted, err := propose(&command.Submit{Spec: spec})
 	if err != nil {
 		return err
 	}
-	given, err := propose(&command.Dispatch{Job: made.Job, Assign: command.Assign{Agent: "a", Session: "s", Node: "n1"}})
+	given, err := propose(&command.Dispatch{Job: submitted.Job, Assign: command.Assign{Agent: "a", Session: "s", Node: "n1"}})
 	if err != nil {
 		return err
 	}
-	_, err = propose(&command.Finish{Job: made.Job, Fence: job.Fence(given.Index), Outcome: job.OutcomeCompleted, NextState: job.Completed})
+	_, err = propose(&command.Finish{Job: submitted.Job, Fence: job.Fence(given.Index), Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	return err
 }
 

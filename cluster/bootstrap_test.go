@@ -22,14 +22,14 @@ func TestBootstrap(t *testing.T) {
 	run("one writes the first entry, the cluster gets the id that was agreed upon", func(t *testing.T) {
 		var asked atomic.Int32
 		c := newThreeNodeCluster(t, func(cfg *Config) {
-			founders := cfg.InitialVoters
+			initialVoters := cfg.InitialVoters
 			cfg.InitialVoters = nil
 			first := cfg.ID == "n1"
 			cfg.Bootstrap = func(context.Context) ([]raft.Server, string, error) {
 				asked.Add(1)
 				time.Sleep(time.Minute) // until the others are there
 				if first {
-					return founders, "AGREED", nil
+					return initialVoters, "AGREED", nil
 				}
 				return nil, "", nil
 			}
@@ -61,9 +61,9 @@ func TestBootstrap(t *testing.T) {
 	run("another founder than the first one may lead first", func(t *testing.T) {
 		// The first entry has reached all, and its writer is gone.
 		c := newThreeNodeCluster(t, func(cfg *Config) {
-			founders := cfg.InitialVoters
+			initialVoters := cfg.InitialVoters
 			cfg.InitialVoters = nil
-			cfg.Bootstrap = func(ctx context.Context) ([]raft.Server, string, error) { return founders, "AGREED", nil }
+			cfg.Bootstrap = func(ctx context.Context) ([]raft.Server, string, error) { return initialVoters, "AGREED", nil }
 		})
 		if err := c.nodes[0].stop(); err != nil {
 			t.Fatal(err)
@@ -94,7 +94,7 @@ func TestBootstrap(t *testing.T) {
 	run("what goes wrong ends the node", func(t *testing.T) {
 		_, trans := raft.NewInmemTransport("n1")
 		n, err := New(Config{
-			ID: "n1", Dir: t.TempDir(), Machine: machinetest.New(nil), Transport: trans, Log: testLog(t),
+			ID: "n1", Dir: t.TempDir(), Machine: machinetest.New(nil), Transport: trans, Log: newTestLogger(t),
 			Bootstrap: func(context.Context) ([]raft.Server, string, error) {
 				return nil, "", errors.New("no promise can be kept")
 			},

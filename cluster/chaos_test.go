@@ -27,7 +27,7 @@ func TestRandomFaultsLoseNoAcknowledgedJobs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped with -short: takes too long")
 	}
-	seeds, err := strconv.ParseUint(cmp.Or(os.Getenv("ORRERY_CHAOS_SEEDS"), testenv.Size("1", "4")), 10, 64)
+	seeds, err := strconv.ParseUint(cmp.Or(os.Getenv("ORRERY_CHAOS_SEEDS"), testenv.ShortOrLong("1", "4")), 10, 64)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,8 +43,8 @@ func TestRandomFaultsLoseNoAcknowledgedJobs(t *testing.T) {
 
 func runRandomFaults(t *testing.T, seed uint64) {
 	c := newDBCluster(t, 3, 0, func(_ int, cfg *Config) {
-		cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.SnapshotInterval = 1, 4<<10, 2*time.Second
-		cfg.LeaderWait = time.Second
+		cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotInterval = 1, 4<<10, 2*time.Second
+		cfg.LeaderWaitTimeout = time.Second
 	})
 	r := rand.New(rand.NewPCG(seed, 1)) //nolint:gosec // reproducible
 	acked := map[job.ID]string{}
@@ -94,23 +94,23 @@ func runRandomFaults(t *testing.T, seed uint64) {
 		defer mu.Unlock()
 		return len(acked) >= minAcked
 	}
-	for faults := 0; faults < testenv.Size(30, 60) || !enough() && faults < maxFaults; faults++ {
+	for faults := 0; faults < testenv.ShortOrLong(30, 60) || !enough() && faults < maxFaults; faults++ {
 		i := r.IntN(3)
 		n := c.node(i)
-		switch what := r.IntN(7); {
-		case what == 0 && n != nil:
+		switch action := r.IntN(7); {
+		case action == 0 && n != nil:
 			c.stop(t, i)
-		case what <= 1 && n == nil:
+		case action <= 1 && n == nil:
 			c.start(t, i)
-		case what == 2:
+		case action == 2:
 			c.setPartitioned(i, true)
-		case what == 3:
+		case action == 3:
 			heal()
-		case what == 4 && n != nil && n.raft.Load() != nil:
+		case action == 4 && n != nil && n.raft.Load() != nil:
 			_ = n.takeSnapshot(n.raft.Load()) // it may be ending
-		case what == 5 && n != nil && n.IsLeader():
+		case action == 5 && n != nil && n.IsLeader():
 			n.raft.Load().LeadershipTransfer()
-		case what == 6 && whole():
+		case action == 6 && whole():
 			// One at a time: what two have lost is lost.
 			c.stop(t, i)
 			if _, err := database.Quarantine(filepath.Join(c.dirs[i], "db")); err != nil {

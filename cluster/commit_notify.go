@@ -24,7 +24,7 @@ import (
 // A node that has forwarded calls is told with their answer instead, also while the log goes
 // on: its callers would otherwise wait until the next entry is on two disks.
 
-const methodCommit = "cluster.commit"
+const methodNotifyCommit = "cluster.commit"
 
 // commitNotifyTimeout bounds one notification: raft's own comes anyway.
 const commitNotifyTimeout = time.Second
@@ -37,9 +37,9 @@ type commitNotifier struct {
 
 	mu        sync.Mutex
 	followers map[string]*followerNotifyState
-	// latest is what a follower was told; pending means that its entry is not in the log yet.
-	latest  commitNotification
-	pending bool
+	// latestReceived is what a follower was told; pending means that its entry is not in the log yet.
+	latestReceived   commitNotification
+	awaitingLogEntry bool
 }
 
 // followerNotifyState is what the leader knows of a server.
@@ -61,7 +61,7 @@ func newCommitNotifier(deps nodeDeps) *commitNotifier {
 }
 
 func (s *commitNotifier) commitHandlers() map[string]Handler {
-	return map[string]Handler{methodCommit: s.handleCommit}
+	return map[string]Handler{methodNotifyCommit: s.handleCommit}
 }
 
 // onCommit takes note that an entry of this leader was committed.
@@ -106,8 +106,8 @@ func (s *commitNotifier) commitPosition(r *raft.Raft) commitNotification {
 	return now
 }
 
-// updateFollower changes what is known of a server.
-func (s *commitNotifier) updateFollower(id string, change func(*followerNotifyState)) {
+// updateFollowerState changes what is known of a server.
+func (s *commitNotifier) updateFollowerState(id string, change func(*followerNotifyState)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.followers[id] == nil {
@@ -118,7 +118,7 @@ func (s *commitNotifier) updateFollower(id string, change func(*followerNotifySt
 
 // beginSend reports whether a server needs a notification of its own, which the caller sends then.
 func (s *commitNotifier) beginSend(id string, now commitNotification) (needs bool) {
-	s.updateFollower(id, func(f *followerNotifyState) {
+	s.updateFollowerState(id, func(f *followerNotifyState) {
 		if needs = !f.sending && f.pendingForwards == 0 && f.lastSent.Before(now); needs {
 			f.sending, f.lastSent = true, now
 		}
@@ -130,20 +130,20 @@ func (s *commitNotifier) beginSend(id string, now commitNotification) (needs boo
 func (s *commitNotifier) send(ctx context.Context, r *raft.Raft, id string, now commitNotification) {
 	ctx, cancel := context.WithTimeout(ctx, commitNotifyTimeout)
 	defer cancel()
-	_, err := s.cfg.Peers.Call(ctx, id, methodCommit, appendNotification(nil, now))
-	s.updateFollower(id, func(f *followerNotifyState) { f.sending = false })
+	_, err := s.cfg.Peers.Call(ctx, id, methodNotifyCommit, appendNotification(nil, now))
+	s.updateFollowerState(id, func(f *followerNotifyState) { f.sending = false })
 	if err == nil && now.Before(s.commitPosition(r)) {
 		s.onCommit() // it was left out meanwhile
 	}
 }
 
-// piggyback puts a notification before the answers of h, for callWithPiggyback.
-func (s *commitNotifier) piggyback(h Handler) Handler {
+// withPiggybackedCommit puts a notification before the answers of h, for callWithPiggyback.
+func (s *commitNotifier) withPiggybackedCommit(h Handler) Handler {
 	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
-		s.updateFollower(from, func(f *followerNotifyState) { f.pendingForwards++ })
-		answer, err := h(ctx, from, body)
+		s.updateFollowerState(from, func(f *followerNotifyState) { f.pendingForwards++ })
+		resp, err := h(ctx, from, body)
 		var now commitNotification
-		s.updateFollower(from, func(f *followerNotifyState) {
+		s.updateFollowerState(from, func(f *followerNotifyState) {
 			if f.pendingForwards--; err == nil {
 				now = s.commitPosition(s.node.raft.Load())
 				f.lastSent = now
@@ -153,30 +153,30 @@ func (s *commitNotifier) piggyback(h Handler) Handler {
 			s.onCommit() // it may have been left out meanwhile
 			return nil, err
 		}
-		return append(appendNotification(nil, now), answer...), nil
+		return append(appendNotification(nil, now), resp...), nil
 	}
 }
 
 // callWithPiggyback is Peers.Call for a method whose handler is wrapped by piggyback.
 func (s *commitNotifier) callWithPiggyback(ctx context.Context, leader, method string, body []byte) ([]byte, error) {
-	answer, err := s.cfg.Peers.Call(ctx, leader, method, body)
+	resp, err := s.cfg.Peers.Call(ctx, leader, method, body)
 	if err != nil {
 		return nil, err
 	}
-	if answer, err = s.receive(leader, answer); err != nil {
+	if resp, err = s.receiveNotification(leader, resp); err != nil {
 		return nil, job.ErrOutcomeUnknown
 	}
-	return answer, nil
+	return resp, nil
 }
 
 // handleCommit takes a notification that came alone.
 func (s *commitNotifier) handleCommit(_ context.Context, from string, body []byte) ([]byte, error) {
-	_, err := s.receive(from, body)
+	_, err := s.receiveNotification(from, body)
 	return nil, err
 }
 
-// receive takes the notification of the leader with which b begins, and returns the rest.
-func (s *commitNotifier) receive(from string, b []byte) (rest []byte, err error) {
+// receiveNotification takes the notification of the leader with which b begins, and returns the rest.
+func (s *commitNotifier) receiveNotification(from string, b []byte) (rest []byte, err error) {
 	var got commitNotification
 	if got.Term, b, err = msgp.ReadUint64Bytes(b); err == nil {
 		got.Index, rest, err = msgp.ReadUint64Bytes(b)
@@ -192,8 +192,8 @@ func (s *commitNotifier) receive(from string, b []byte) (rest []byte, err error)
 		return rest, nil
 	}
 	s.mu.Lock()
-	if s.latest.Before(got) {
-		s.latest, s.pending = got, true
+	if s.latestReceived.Before(got) {
+		s.latestReceived, s.awaitingLogEntry = got, true
 	}
 	s.mu.Unlock()
 	s.onLogStored(s.node.logStore.LastPosition().Index) // raft gets it after a write that is under way
@@ -205,16 +205,16 @@ func (s *commitNotifier) receive(from string, b []byte) (rest []byte, err error)
 func (s *commitNotifier) onLogStored(last uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	got := s.latest
-	if !s.pending || got.Index > last {
+	got := s.latestReceived
+	if !s.awaitingLogEntry || got.Index > last {
 		return
 	}
-	s.pending = false
+	s.awaitingLogEntry = false
 	addr, id := s.node.raft.Load().LeaderWithID()
-	if addr == "" || string(id) == s.cfg.ID || s.node.guard == nil {
+	if addr == "" || string(id) == s.cfg.ID || s.node.guardedTransport == nil {
 		return
 	}
-	s.node.guard.inject(&raft.AppendEntriesRequest{
+	s.node.guardedTransport.inject(&raft.AppendEntriesRequest{
 		RPCHeader:    raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(addr)},
 		Term:         got.Term,
 		PrevLogEntry: got.Index, PrevLogTerm: got.Term, LeaderCommitIndex: got.Index,

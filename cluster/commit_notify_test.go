@@ -18,12 +18,12 @@ func TestCommitNotify(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("first")
 		time.Sleep(time.Second)
-		ids, began := w.otherIDs(""), time.Now()
+		ids, start := w.otherIDs(""), time.Now()
 		for round := range 60 {
 			var callers sync.WaitGroup
 			for i := range 1 + round%5 {
 				callers.Go(func() {
-					if _, err := w.node(ids[(round+i)%3]).Propose(t.Context(), submitItem("x")); err != nil {
+					if _, err := w.node(ids[(round+i)%3]).Propose(t.Context(), newSubmitItem("x")); err != nil {
 						t.Error(err)
 					}
 				})
@@ -31,7 +31,7 @@ func TestCommitNotify(t *testing.T) {
 			callers.Wait()
 			w.awaitConvergence(ids...)
 		}
-		if took := time.Since(began); took > 0 {
+		if took := time.Since(start); took > 0 {
 			t.Errorf("somebody has waited for raft's own timer: %s", took)
 		}
 	})
@@ -41,7 +41,7 @@ func TestCommitNotify(t *testing.T) {
 type dropCommitNotifyPeers struct{ Peers }
 
 func (p dropCommitNotifyPeers) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
-	if method == methodCommit {
+	if method == methodNotifyCommit {
 		return nil, job.ErrOutcomeUnknown
 	}
 	return p.Peers.Call(ctx, node, method, body)
@@ -54,12 +54,12 @@ func TestCommitNotificationIsPiggybackedOnReply(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) { cfg.Peers = dropCommitNotifyPeers{cfg.Peers} })
 		w.submitJob("first")
 		time.Sleep(time.Second)
-		follower, began := w.otherIDs(w.leader().cfg.ID)[0], time.Now()
-		if _, err := w.node(follower).Propose(t.Context(), submitItem("x")); err != nil {
+		follower, start := w.otherIDs(w.leader().cfg.ID)[0], time.Now()
+		if _, err := w.node(follower).Propose(t.Context(), newSubmitItem("x")); err != nil {
 			t.Fatal(err)
 		}
 		w.awaitConvergence(follower)
-		if took := time.Since(began); took > 0 {
+		if took := time.Since(start); took > 0 {
 			t.Errorf("it has waited for raft's own timer: %s", took)
 		}
 	})

@@ -27,30 +27,30 @@ import (
 // documents the methods. Apply and Install are called from one goroutine.
 type Machine interface {
 	Apply(entries []fsm.Entry) ([][]command.Result, error)
-	Applied() (index, term uint64)
+	AppliedPosition() (index, term uint64)
 	WaitApplied(ctx context.Context, index uint64) error
-	LastTime() job.Time
+	LastEntryTime() job.Time
 	LastID() job.ID
 	ClusterID() string
 	SchemaVersion() int
 	Settings() *model.SettingsRow
 	Operation(key job.Key) (*job.Operation, error)
 
-	Marker() (fsm.SnapshotMarker, bool)
+	LatestSnapshotMarker() (fsm.SnapshotMarker, bool)
 	MarkSnapshot(ctx context.Context, m fsm.SnapshotMarker) error
 	StoreConfiguration(index uint64, conf []byte)
 	Configuration() (index uint64, conf []byte)
-	CopyTo(ctx context.Context, path string) (size int64, err error)
-	Install(ctx context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error)
+	CopyDatabaseTo(ctx context.Context, path string) (size int64, err error)
+	InstallSnapshot(ctx context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error)
 	Reset(ctx context.Context) (quarantined string, err error)
 	Backup(ctx context.Context, path string, madeAt time.Time, version string) (backupfile.Info, error)
 	SyncedIndex() uint64
 	Flushing() bool
-	Hash(ctx context.Context, index uint64) ([]byte, error)
+	WaitForStateHash(ctx context.Context, index uint64) ([]byte, error)
 	Anomalies(index uint64) job.AnomalyReport
 	Digest(index uint64) fsm.Digest
-	CorruptSnapshot() bool
-	Cost() *cost.Estimator
+	HasCorruptSnapshot() bool
+	CostEstimator() *cost.Estimator
 }
 
 var _ Machine = (*fsm.Machine)(nil)
@@ -66,23 +66,23 @@ type Config struct {
 	Machine Machine
 	// Version of the program is written into every entry.
 	Version string
-	// Prepare is called by the leader for each entry just before it is encoded. It may
+	// PrepareEntry is called by the leader for each entry just before it is encoded. It may
 	// set Submit.Assign; the items must not be changed otherwise, or kept after done
 	// was called. done gets the entry's results or the reason why there are none, in
 	// the order of the log, and must not wait. Nil does nothing.
-	Prepare func(items []command.Item) (done func([]command.Result, error))
+	PrepareEntry func(items []command.Item) (done func([]command.Result, error))
 	// OnLeadership is called for each term of leadership, once everything committed before is
 	// applied. ctx ends with the leadership; the next term waits for OnLeadership to return.
 	// An error before that ends the node. Nil does nothing.
 	OnLeadership func(ctx context.Context, term uint64) error
-	// OnHang is called when the disk holds up a write to the log for longer than
-	// WriteTimeout. Run returns then without waiting for that write, and the process
+	// OnDiskHang is called when the disk holds up a write to the log for longer than
+	// LogWriteTimeout. Run returns then without waiting for that write, and the process
 	// should exit: such a node still answers heartbeats, so no other takes over. Nil
 	// does nothing.
-	OnHang func(error)
-	// Pins receives the files of the log. It is checked after every write to the log, and an error
+	OnDiskHang func(error)
+	// FilePins receives the files of the log. It is checked after every write to the log, and an error
 	// stops the node before the write is acknowledged. It may be nil.
-	Pins *atomicfs.Pins
+	FilePins *atomicfs.Pins
 
 	// Transport connects the nodes. Nil means that this node is alone, and forms a
 	// cluster of itself when its folder is empty.
@@ -104,7 +104,7 @@ type Config struct {
 	Peers Peers
 	// Address is where the other nodes reach this one's Transport, HTTP where its API
 	// is; both as others see them.
-	Address, HTTP string
+	Address, HTTPAddress string
 	// SeedNodes returns the ids of nodes that may know the cluster, while this node is
 	// no member yet; nil means none.
 	SeedNodes func() []string
@@ -119,8 +119,8 @@ type Config struct {
 	// nil means that it wasn't.
 	Stopping         func() bool
 	SnapshotProgress func() (got, size int64)
-	// Memory tells how much memory this node may have and uses; nil means not to tell.
-	Memory func() api.Memory
+	// MemoryUsage tells how much memory this node may have and uses; nil means not to tell.
+	MemoryUsage func() api.Memory
 	// MinVotersAfterCleanup is how many voters stay at least when the leader removes one that has
 	// been silent for long (the setting node_cleanup_after); zero means 3. A silent node
 	// that never became a voter goes after an hour.
@@ -135,31 +135,31 @@ type Config struct {
 	// LeaseTimeout is how long a leader leads without hearing from a majority; zero
 	// means 250ms.
 	LeaseTimeout time.Duration
-	// LeaderWait is how long a call waits for a leader while none can take it; zero
+	// LeaderWaitTimeout is how long a call waits for a leader while none can take it; zero
 	// means 5s. Without Peers nothing waits.
-	LeaderWait time.Duration
-	// WriteTimeout is how long a write to the log may take; zero means 5s.
-	WriteTimeout time.Duration
+	LeaderWaitTimeout time.Duration
+	// LogWriteTimeout is how long a write to the log may take; zero means 5s.
+	LogWriteTimeout time.Duration
 
 	// WatchdogTimeout is after which time without a sign of life, or with a write to the log
 	// that doesn't end, the kernel kills the process (Linux only). It counts while the
 	// process is stopped by a signal, and belongs into a program that does nothing
-	// else, with a multiple of WriteTimeout. Zero means none.
+	// else, with a multiple of LogWriteTimeout. Zero means none.
 	WatchdogTimeout time.Duration
 
 	// SnapshotInterval is the longest time between two markers while there is anything
 	// new; zero means 2m.
 	SnapshotInterval time.Duration
-	// SnapshotThreshold is after how many bytes of log a marker is set; zero means
+	// SnapshotThresholdBytes is after how many bytes of log a marker is set; zero means
 	// 64 MiB.
-	SnapshotThreshold int64
+	SnapshotThresholdBytes int64
 	// TrailingLogs is how many entries before the marker stay in the log for followers
-	// that are a little behind, as far as they fit into half of SnapshotThreshold;
+	// that are a little behind, as far as they fit into half of SnapshotThresholdBytes;
 	// zero means 8192. A node alone keeps few.
 	TrailingLogs uint64
-	// PinGrace is how long the log stays as long as a follower needs it after a
+	// SnapshotLogRetention is how long the log stays as long as a follower needs it after a
 	// snapshot was sent; zero means 30s.
-	PinGrace time.Duration
+	SnapshotLogRetention time.Duration
 
 	// MaxEntryItems and MaxEntryBytes bound an entry; zero means 4000 and 1 MiB. A
 	// single command larger than that gets an entry of its own.
@@ -170,9 +170,9 @@ type Config struct {
 	MaxTouchedBytes int
 	// MaxAppendEntries is how many entries are read from the log at once, to be sent to a
 	// follower or applied; zero means 64. MaxAppendBytes bounds one request to a
-	// follower; zero means 32 MiB. MaxCachedBytes bounds the newest entries that stay in
+	// follower; zero means 32 MiB. MaxLogCacheBytes bounds the newest entries that stay in
 	// memory; zero means 32 MiB.
-	MaxAppendEntries, MaxAppendBytes, MaxCachedBytes int
+	MaxAppendEntries, MaxAppendBytes, MaxLogCacheBytes int
 	// MaxQueuedItems and MaxQueuedBytes bound what waits for the proposer; callers
 	// beyond that wait for room. Zero means 65536 and 64 MiB.
 	MaxQueuedItems, MaxQueuedBytes int
@@ -196,15 +196,15 @@ type Config struct {
 	// Registerer gets the metrics; nil means none.
 	Registerer prometheus.Registerer
 
-	cleanupAfter time.Duration // for tests: in the place of the setting node_cleanup_after
-	newestSchema int           // for tests: the schema that this program knows; zero means schema.Newest
-	recovering   bool          // the node won't run: it is about to be alone
+	deadNodeCleanupAfter time.Duration // for tests: in the place of the setting node_cleanup_after
+	newestSchema         int           // for tests: the schema that this program knows; zero means schema.Newest
+	recovering           bool          // the node won't run: it is about to be alone
 
 	wrapLogBackend func(logstore.Backend) logstore.Backend // for tests: stands between the log and its file
 
 	diskFree  func(folder string) (int64, error)                // for tests: in the place of disk.Free
 	failpoint func(step string) error                           // for tests: called between two steps; an error ends the work there
-	nextBase  func(known uint64, now time.Time) (uint64, error) // for tests: replaces fsm.NextBase
+	nextBase  func(known uint64, now time.Time) (uint64, error) // for tests: replaces fsm.NextCounterBase
 }
 
 func (cfg Config) withDefaults() (Config, error) {
@@ -216,8 +216,8 @@ func (cfg Config) withDefaults() (Config, error) {
 	case cfg.Machine == nil:
 		return cfg, errors.New("cluster: Config.Machine is required")
 	}
-	if cfg.Prepare == nil {
-		cfg.Prepare = func([]command.Item) func([]command.Result, error) { return func([]command.Result, error) {} }
+	if cfg.PrepareEntry == nil {
+		cfg.PrepareEntry = func([]command.Item) func([]command.Result, error) { return func([]command.Result, error) {} }
 	}
 	if cfg.OnLeadership == nil {
 		cfg.OnLeadership = func(ctx context.Context, _ uint64) error { <-ctx.Done(); return nil }
@@ -234,14 +234,14 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.DiskReserve == nil {
 		cfg.DiskReserve = func() int64 { return 0 }
 	}
-	if cfg.OnHang == nil {
-		cfg.OnHang = func(error) {}
+	if cfg.OnDiskHang == nil {
+		cfg.OnDiskHang = func(error) {}
 	}
 	if cfg.diskFree == nil {
 		cfg.diskFree = disk.Free
 	}
 	if cfg.nextBase == nil {
-		cfg.nextBase = fsm.NextBase
+		cfg.nextBase = fsm.NextCounterBase
 	}
 	if cfg.failpoint == nil {
 		cfg.failpoint = func(string) error { return nil }
@@ -252,23 +252,23 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Conflicts == nil {
 		cfg.Conflicts = membership.NewConflicts(cfg.Log)
 	}
-	cfg.newestSchema = cmp.Or(cfg.newestSchema, schema.Newest)
+	cfg.newestSchema = cmp.Or(cfg.newestSchema, schema.NewestVersion)
 	cfg.HeartbeatTimeout = cmp.Or(cfg.HeartbeatTimeout, 500*time.Millisecond)
 	cfg.ElectionTimeout = cmp.Or(cfg.ElectionTimeout, 500*time.Millisecond)
 	cfg.LeaseTimeout = cmp.Or(cfg.LeaseTimeout, 250*time.Millisecond)
 	cfg.MinVotersAfterCleanup = cmp.Or(cfg.MinVotersAfterCleanup, 3)
-	cfg.LeaderWait = cmp.Or(cfg.LeaderWait, 5*time.Second)
-	cfg.WriteTimeout = cmp.Or(cfg.WriteTimeout, 5*time.Second)
+	cfg.LeaderWaitTimeout = cmp.Or(cfg.LeaderWaitTimeout, 5*time.Second)
+	cfg.LogWriteTimeout = cmp.Or(cfg.LogWriteTimeout, 5*time.Second)
 	cfg.SnapshotInterval = cmp.Or(cfg.SnapshotInterval, 2*time.Minute)
-	cfg.SnapshotThreshold = cmp.Or(cfg.SnapshotThreshold, 64<<20)
+	cfg.SnapshotThresholdBytes = cmp.Or(cfg.SnapshotThresholdBytes, 64<<20)
 	cfg.TrailingLogs = cmp.Or(cfg.TrailingLogs, 8192)
-	cfg.PinGrace = cmp.Or(cfg.PinGrace, 30*time.Second)
+	cfg.SnapshotLogRetention = cmp.Or(cfg.SnapshotLogRetention, 30*time.Second)
 	cfg.MaxEntryItems = cmp.Or(cfg.MaxEntryItems, 4000)
 	cfg.MaxEntryBytes = cmp.Or(cfg.MaxEntryBytes, 1<<20)
 	cfg.MaxTouchedBytes = cmp.Or(cfg.MaxTouchedBytes, 32<<20)
 	cfg.MaxAppendEntries = cmp.Or(cfg.MaxAppendEntries, 64)
 	cfg.MaxAppendBytes = cmp.Or(cfg.MaxAppendBytes, 32<<20)
-	cfg.MaxCachedBytes = cmp.Or(cfg.MaxCachedBytes, 32<<20)
+	cfg.MaxLogCacheBytes = cmp.Or(cfg.MaxLogCacheBytes, 32<<20)
 	cfg.MaxQueuedItems = cmp.Or(cfg.MaxQueuedItems, 65536)
 	cfg.MaxQueuedBytes = cmp.Or(cfg.MaxQueuedBytes, 64<<20)
 	return cfg, nil

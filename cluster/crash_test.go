@@ -63,31 +63,31 @@ func TestCrashDuringSnapshotInstall(t *testing.T) {
 				}
 				add(0, 20)
 				l := c.leader(t)
-				away := (l + 1) % 3
-				c.stop(t, away)
+				offline := (l + 1) % 3
+				c.stop(t, offline)
 				add(l, 100)
 				c.compactLogs(t)
 				add(l, 5)
-				armed.Store(int32(away + 1)) //nolint:gosec // small
-				c.start(t, away)
-				n := c.node(away)
+				armed.Store(int32(offline + 1)) //nolint:gosec // small
+				c.start(t, offline)
+				n := c.node(offline)
 				n.expectError = true
 				<-n.done
 				if err := n.stop(); !errors.Is(err, killed) {
 					t.Fatalf("it ended with %v", err)
 				}
-				c.dirs[away] = *left.Load()
+				c.dirs[offline] = *left.Load()
 				add(l, 5)
-				c.start(t, away)
+				c.start(t, offline)
 				c.verifyEqual(t)
 				for _, id := range ids {
-					if _, err := c.node(away).machine.Job(t.Context(), id); err != nil {
+					if _, err := c.node(offline).machine.Job(t.Context(), id); err != nil {
 						t.Fatalf("job %d: %v", id, err)
 					}
 				}
-				c.stop(t, away)
-				c.start(t, away)
-				if n := c.node(away).machine.entries.Load(); n > 10 {
+				c.stop(t, offline)
+				c.start(t, offline)
+				if n := c.node(offline).machine.appliedEntries.Load(); n > 10 {
 					t.Errorf("%d entries were replayed", n)
 				}
 				c.verifyEqual(t)
@@ -223,13 +223,13 @@ func TestLostDatabase(t *testing.T) {
 			c.start(t, lost)
 			n := c.node(lost)
 			_, err := n.machine.Job(t.Context(), id)
-			if !database.IsLost(err) {
+			if !database.IsMissingOrDamaged(err) {
 				t.Fatalf("reading says %v", err)
 			}
 			n.expectError = true
 			n.ReportCorruption(err)
 			n.ReportCorruption(err) // another reader
-			if err := n.stop(); !database.IsLost(err) {
+			if err := n.stop(); !database.IsMissingOrDamaged(err) {
 				t.Errorf("the node ends with %v", err)
 			}
 			c.start(t, lost)
@@ -256,7 +256,7 @@ func TestLostDatabase(t *testing.T) {
 				mustSucceed(t, m.Close())
 				t.Fatal("it was opened")
 			}
-			if !database.IsLost(err) {
+			if !database.IsMissingOrDamaged(err) {
 				t.Errorf("it says %v", err)
 			}
 			if _, err := os.Stat(file); err != nil {

@@ -31,11 +31,11 @@ type dbCluster struct {
 func newDBCluster(t *testing.T, n, others int, change func(i int, cfg *Config)) *dbCluster {
 	t.Helper()
 	t.Cleanup(func() { time.Sleep(time.Minute) }) // until raft's last goroutines have given up
-	return makeDBCluster(t, n, others, change)
+	return newRealTimeDBCluster(t, n, others, change)
 }
 
-// makeDBCluster is newDBCluster outside a bubble of virtual time.
-func makeDBCluster(t *testing.T, n, others int, change func(i int, cfg *Config)) *dbCluster {
+// newRealTimeDBCluster is newDBCluster outside a bubble of virtual time.
+func newRealTimeDBCluster(t *testing.T, n, others int, change func(i int, cfg *Config)) *dbCluster {
 	t.Helper()
 	c := &dbCluster{configure: change, transports: make([]*raft.InmemTransport, n+others), nodes: make([]*dbNode, n+others)}
 	for i := range c.nodes {
@@ -98,7 +98,7 @@ func (c *dbCluster) start(t *testing.T, i int) {
 	c.mu.Unlock()
 	n := startDBNode(t, c.dirs[i], func(cfg *Config) {
 		cfg.ID, cfg.Transport, cfg.Peers = string(dbNodeID(i)), trans, dbPeers{c, i}
-		cfg.PinGrace = time.Second
+		cfg.SnapshotLogRetention = time.Second
 		if i < len(c.initialVoters) {
 			cfg.InitialVoters = c.initialVoters
 		}
@@ -241,4 +241,4 @@ func (c *dbCluster) addVoter(t *testing.T, i int) {
 }
 
 // withShortLog makes logs short, so that a node that was away needs the database.
-func withShortLog(_ int, cfg *Config) { cfg.TrailingLogs, cfg.SnapshotThreshold = 1, 1<<40 }
+func withShortLog(_ int, cfg *Config) { cfg.TrailingLogs, cfg.SnapshotThresholdBytes = 1, 1<<40 }

@@ -24,17 +24,17 @@ import (
 // countingMachine counts what is given to Apply.
 type countingMachine struct {
 	*fsm.Machine
-	entries atomic.Int64
-	copies  atomic.Int64
+	appliedEntries atomic.Int64
+	snapshotCopies atomic.Int64
 }
 
-func (c *countingMachine) CopyTo(ctx context.Context, path string) (int64, error) {
-	c.copies.Add(1)
-	return c.Machine.CopyTo(ctx, path)
+func (c *countingMachine) CopyDatabaseTo(ctx context.Context, path string) (int64, error) {
+	c.snapshotCopies.Add(1)
+	return c.Machine.CopyDatabaseTo(ctx, path)
 }
 
 func (c *countingMachine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
-	c.entries.Add(int64(len(entries)))
+	c.appliedEntries.Add(int64(len(entries)))
 	return c.Machine.Apply(entries)
 }
 
@@ -122,7 +122,7 @@ func TestRestartWithRealDatabase(t *testing.T) {
 	}
 	w = startDBNode(t, dir, nil)
 	w.awaitLeadership(t)
-	if n := w.machine.entries.Load(); n != 0 {
+	if n := w.machine.appliedEntries.Load(); n != 0 {
 		t.Errorf("%d entries were replayed", n)
 	}
 	for i, r := range results {
@@ -145,7 +145,7 @@ func TestKilledProcessChild(t *testing.T) {
 	if dir == "" {
 		t.Skip("runs as a child of TestKill only")
 	}
-	w := startDBNode(t, dir, func(cfg *Config) { cfg.SnapshotThreshold = 32 << 10 })
+	w := startDBNode(t, dir, func(cfg *Config) { cfg.SnapshotThresholdBytes = 32 << 10 })
 	w.awaitLeadership(t)
 	var out sync.Mutex
 	var wg sync.WaitGroup
@@ -174,7 +174,7 @@ func TestKilledProcessKeepsAcknowledgedJobs(t *testing.T) {
 	dir := t.TempDir()
 	acked := map[job.ID]string{}
 	for round := range 4 {
-		killChild(t, dir, acked, 200*(round+1))
+		runAndKillChild(t, dir, acked, 200*(round+1))
 		w := startDBNode(t, dir, nil)
 		w.awaitLeadership(t)
 		for id, payload := range acked {
@@ -189,8 +189,8 @@ func TestKilledProcessKeepsAcknowledgedJobs(t *testing.T) {
 	}
 }
 
-// killChild runs TestKilledProcessChild in dir until n jobs were acknowledged, and kills it.
-func killChild(t *testing.T, dir string, acked map[job.ID]string, n int) {
+// runAndKillChild runs TestKilledProcessChild in dir until n jobs were acknowledged, and kills it.
+func runAndKillChild(t *testing.T, dir string, acked map[job.ID]string, n int) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestKilledProcessChild$")
 	cmd.Env = append(os.Environ(), childDirEnv+"="+dir)
@@ -237,17 +237,17 @@ func (unpipelinedTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddr
 
 func TestSnapshotInstallWithRealDatabase(t *testing.T) {
 	t.Parallel()
-	var founders []raft.Server
+	var initialVoters []raft.Server
 	var transports []*raft.InmemTransport
 	for i := range 3 {
 		id := fmt.Sprintf("n%d", i+1)
-		founders = append(founders, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
+		initialVoters = append(initialVoters, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
 	}
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	nodes := make([]*dbNode, 3)
 	begin := func(i int) {
 		// A snapshot sent to a stopped node blocks for ten times this timeout, which must stay below raftShutdownTimeout.
-		_, trans := raft.NewInmemTransportWithTimeout(founders[i].Address, 300*time.Millisecond)
+		_, trans := raft.NewInmemTransportWithTimeout(initialVoters[i].Address, 300*time.Millisecond)
 		if i < len(transports) {
 			transports[i] = trans
 		} else {
@@ -255,14 +255,14 @@ func TestSnapshotInstallWithRealDatabase(t *testing.T) {
 		}
 		for j, other := range transports {
 			if j != i {
-				other.Disconnect(founders[i].Address)
-				other.Connect(founders[i].Address, trans)
-				trans.Connect(founders[j].Address, other)
+				other.Disconnect(initialVoters[i].Address)
+				other.Connect(initialVoters[i].Address, trans)
+				trans.Connect(initialVoters[j].Address, other)
 			}
 		}
 		nodes[i] = startDBNode(t, dirs[i], func(cfg *Config) {
-			cfg.ID, cfg.Transport, cfg.InitialVoters = string(founders[i].ID), unpipelinedTransport{trans}, founders
-			cfg.TrailingLogs, cfg.SnapshotThreshold = 1, 1<<40
+			cfg.ID, cfg.Transport, cfg.InitialVoters = string(initialVoters[i].ID), unpipelinedTransport{trans}, initialVoters
+			cfg.TrailingLogs, cfg.SnapshotThresholdBytes = 1, 1<<40
 		})
 	}
 	for i := range nodes {
@@ -285,11 +285,11 @@ func TestSnapshotInstallWithRealDatabase(t *testing.T) {
 		}
 	}
 	l := record("0")
-	away := (l + 1) % 3
-	if err := nodes[away].stop(); err != nil {
+	offline := (l + 1) % 3
+	if err := nodes[offline].stop(); err != nil {
 		t.Fatal(err)
 	}
-	nodes[away] = nil
+	nodes[offline] = nil
 	for i := range 150 {
 		l = record(fmt.Sprint(i + 1))
 	}
@@ -297,7 +297,7 @@ func TestSnapshotInstallWithRealDatabase(t *testing.T) {
 		if n == nil {
 			continue
 		}
-		if err := n.machine.WaitApplied(t.Context(), nodes[l].applier.LastCommand()); err != nil {
+		if err := n.machine.WaitApplied(t.Context(), nodes[l].applier.LastCommandIndex()); err != nil {
 			t.Fatal(err)
 		}
 		if err := n.takeSnapshot(n.raft.Load()); err != nil {
@@ -305,9 +305,9 @@ func TestSnapshotInstallWithRealDatabase(t *testing.T) {
 		}
 	}
 	l = record("151")
-	begin(away)
-	want := nodes[l].applier.LastCommand()
-	if err := nodes[away].machine.WaitApplied(t.Context(), want); err != nil {
+	begin(offline)
+	want := nodes[l].applier.LastCommandIndex()
+	if err := nodes[offline].machine.WaitApplied(t.Context(), want); err != nil {
 		t.Fatal(err)
 	}
 	for id := job.ID(1); id <= 152; id++ {
@@ -315,12 +315,12 @@ func TestSnapshotInstallWithRealDatabase(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b, err := nodes[away].machine.Job(t.Context(), id)
+		b, err := nodes[offline].machine.Job(t.Context(), id)
 		if err != nil || string(a.Payload) != string(b.Payload) {
 			t.Fatalf("job %d: %v, %v", id, b, err)
 		}
 	}
-	if m, ok := nodes[away].machine.Marker(); !ok || m.Index < 100 {
+	if m, ok := nodes[offline].machine.LatestSnapshotMarker(); !ok || m.Index < 100 {
 		t.Errorf("marker %+v, %v", m, ok)
 	}
 }

@@ -44,9 +44,9 @@ func (b *faultyLogBackend) SetUint64(k []byte, v uint64) error {
 // startWithFaultyLog runs a node that leads.
 func startWithFaultyLog(t *testing.T, cfg Config) (n *Node, disk *faultyLogBackend, ended <-chan error) {
 	t.Helper()
-	cfg.ID, cfg.Dir, cfg.Machine, cfg.Log = "n1", t.TempDir(), machinetest.New(nil), testLog(t)
-	leads := make(chan struct{}, 1)
-	cfg.OnLeadership = func(ctx context.Context, _ uint64) error { leads <- struct{}{}; <-ctx.Done(); return nil }
+	cfg.ID, cfg.Dir, cfg.Machine, cfg.Log = "n1", t.TempDir(), machinetest.New(nil), newTestLogger(t)
+	isLeader := make(chan struct{}, 1)
+	cfg.OnLeadership = func(ctx context.Context, _ uint64) error { isLeader <- struct{}{}; <-ctx.Done(); return nil }
 	cfg.wrapLogBackend = func(file logstore.Backend) logstore.Backend {
 		disk = &faultyLogBackend{Backend: file}
 		return disk
@@ -57,20 +57,20 @@ func startWithFaultyLog(t *testing.T, cfg Config) (n *Node, disk *faultyLogBacke
 	}
 	ch := make(chan error, 1)
 	go func() { ch <- n.Run(context.WithoutCancel(t.Context())) }()
-	<-leads
+	<-isLeader
 	return n, disk, ch
 }
 
 func TestHungDisk(t *testing.T) {
 	t.Parallel()
-	told := make(chan error, 1)
-	n, disk, ended := startWithFaultyLog(t, Config{WriteTimeout: 50 * time.Millisecond, OnHang: func(err error) { told <- err }})
+	hangErr := make(chan error, 1)
+	n, disk, ended := startWithFaultyLog(t, Config{LogWriteTimeout: 50 * time.Millisecond, OnDiskHang: func(err error) { hangErr <- err }})
 	hold := make(chan struct{})
 	disk.block.Store(&hold)
-	if _, err := n.Propose(t.Context(), submitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) && !errors.Is(err, job.ErrClosed) {
+	if _, err := n.Propose(t.Context(), newSubmitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) && !errors.Is(err, job.ErrClosed) {
 		t.Errorf("Propose: %v", err)
 	}
-	if err := <-told; !strings.Contains(err.Error(), "the disk has held up") {
+	if err := <-hangErr; !strings.Contains(err.Error(), "the disk has held up") {
 		t.Errorf("OnHang: %v", err)
 	}
 	if err := <-ended; err == nil || !strings.Contains(err.Error(), "the disk has held up writing the log") {
@@ -84,7 +84,7 @@ func TestFullDisk(t *testing.T) {
 	n, disk, ended := startWithFaultyLog(t, Config{})
 	full := error(syscall.ENOSPC)
 	disk.err.Store(&full)
-	if _, err := n.Propose(t.Context(), submitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) {
+	if _, err := n.Propose(t.Context(), newSubmitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) {
 		t.Errorf("Propose: %v", err)
 	}
 	if err := <-ended; !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "the disk is full; free some space and start the node again") {

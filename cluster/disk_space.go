@@ -15,32 +15,32 @@ import (
 var errDiskLow = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and is not accepting new work").
 	WithHint("cancel and delete runs, delete finished jobs, shorten retention or add disk space; `orrery cluster status` names the nodes")
 
-// errDiskBurst rejects a write that might not fit on the disk together with those in flight.
-var errDiskBurst = job.Errorf(job.Overloaded, "overloaded", "the cluster is receiving more data at once than its remaining disk space can safely hold").
+// errWriteBurstExceedsDisk rejects a write that might not fit on the disk together with those in flight.
+var errWriteBurstExceedsDisk = job.Errorf(job.Overloaded, "overloaded", "the cluster is receiving more data at once than its remaining disk space can safely hold").
 	WithHint("try again in a second; if this persists, send smaller batches or add disk space")
 
-// errDiskTooSmall rejects new work that would not fit on the disk even without other writes.
-var errDiskTooSmall = job.Errorf(job.Overloaded, "disk_low", "the cluster does not have enough disk space for a request of this size").
+// errRequestExceedsDisk rejects new work that would not fit on the disk even without other writes.
+var errRequestExceedsDisk = job.Errorf(job.Overloaded, "disk_low", "the cluster does not have enough disk space for a request of this size").
 	WithHint("send a smaller batch, delete finished jobs and runs, or add disk space")
 
-// errCleanupLimit rejects a command that would exceed cleanupAllowance.
+// errCleanupLimit rejects a command that would exceed cleanupAllowanceBytes.
 var errCleanupLimit = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and cannot store more settings, retention changes or bulk deletions").
 	WithHint("delete jobs and runs by ID, or add disk space; `orrery cluster status` names the nodes")
 
 const (
-	// cleanupAllowance is the total size, in bytes, of the commands that configure cleanup and are
+	// cleanupAllowanceBytes is the total size, in bytes, of the commands that configure cleanup and are
 	// accepted despite the disk level. Each level has its own, which is renewed when the level
 	// improves or the leader changes.
-	cleanupAllowance = 1 << 20
-	// cleanupOverhead estimates the rows and events that each such command adds, in bytes.
-	cleanupOverhead = 2 << 10
+	cleanupAllowanceBytes = 1 << 20
+	// cleanupOverheadBytes estimates the rows and events that each such command adds, in bytes.
+	cleanupOverheadBytes = 2 << 10
 )
 
-// chargeCleanup counts c toward cleanupAllowance, or returns an error if it does not fit.
+// chargeCleanup counts c toward cleanupAllowanceBytes, or returns an error if it does not fit.
 func (s commandFilter) chargeCleanup(c command.Command) *job.Error {
-	size := int64(c.Msgsize() + cleanupOverhead)
-	if s.cleanupBytes.Add(size) > cleanupAllowance {
-		s.cleanupBytes.Add(-size)
+	size := int64(c.Msgsize() + cleanupOverheadBytes)
+	if s.cleanupBytesUsed.Add(size) > cleanupAllowanceBytes {
+		s.cleanupBytesUsed.Add(-size)
 		return errCleanupLimit
 	}
 	return nil
@@ -50,9 +50,9 @@ func (s commandFilter) chargeCleanup(c command.Command) *job.Error {
 // or run while disk space is low. Small signals and approvals let accepted work finish.
 const maxPayloadOnLowDisk = 1 << 10
 
-// attachedPayload returns the size of the client-supplied payload that c stores in existing jobs
+// attachedPayloadSize returns the size of the client-supplied payload that c stores in existing jobs
 // or runs. Results and logs of running work do not count: the reserve exists for them.
-func attachedPayload(c command.Command) int {
+func attachedPayloadSize(c command.Command) int {
 	switch c := c.(type) {
 	case *command.SetJob:
 		return len(c.Set.Payload) + len(c.Set.PayloadBytes)
@@ -79,20 +79,20 @@ func (n *Node) DiskLevel() disk.Level {
 // quorumDiskLevel returns the best level at which a majority of voters can operate. A minority
 // with full disks therefore does not stop the cluster, just as a minority of failed nodes doesn't.
 func quorumDiskLevel(own disk.Level, followers []membership.Follower) disk.Level {
-	return quorumValue(own, followers, func(r *membership.Report) disk.Level { return r.Disk })
+	return quorumValue(own, followers, func(r *membership.StatusReport) disk.Level { return r.Disk })
 }
 
 // quorumDiskAllowance returns the room that a majority of voters has.
 func quorumDiskAllowance(own disk.Allowance, followers []membership.Follower) disk.Allowance {
 	return disk.Allowance{
-		NewWork: -quorumValue(-own.NewWork, followers, func(r *membership.Report) int64 { return -r.DiskAllowance.NewWork }),
-		Writes:  -quorumValue(-own.Writes, followers, func(r *membership.Report) int64 { return -r.DiskAllowance.Writes }),
+		NewWork: -quorumValue(-own.NewWork, followers, func(r *membership.StatusReport) int64 { return -r.DiskAllowance.NewWork }),
+		Writes:  -quorumValue(-own.Writes, followers, func(r *membership.StatusReport) int64 { return -r.DiskAllowance.Writes }),
 	}
 }
 
 // quorumValue returns the lowest value that a majority of voters does not exceed. If fewer voters
 // are alive, it returns the highest value among them.
-func quorumValue[T cmp.Ordered](own T, followers []membership.Follower, value func(*membership.Report) T) T {
+func quorumValue[T cmp.Ordered](own T, followers []membership.Follower, value func(*membership.StatusReport) T) T {
 	values, voters := []T{own}, 1
 	for i := range followers {
 		if f := &followers[i]; f.Voter {
@@ -106,46 +106,48 @@ func quorumValue[T cmp.Ordered](own T, followers []membership.Follower, value fu
 	return values[min(voters/2, len(values)-1)]
 }
 
-// measureDelay is how long it can take until a committed command affects the disk levels that the
+// diskMeasurementDelay is how long it can take until a committed command affects the disk levels that the
 // leader knows: each node must apply it, measure its disk and report the result.
-const measureDelay = 4 * membership.PollInterval
+const diskMeasurementDelay = 4 * membership.PollInterval
 
 // unmeasuredWrites tracks the size of the admitted commands that the disk levels do not include yet.
 // It is safe for concurrent use.
 type unmeasuredWrites struct {
-	// Running totals in bytes. Measured is the value that finished had measureDelay ago.
-	admitted, finished, measured atomic.Int64
+	// Running totals in bytes. Measured is the value that finished had diskMeasurementDelay ago.
+	admittedBytes, finishedBytes, measuredBytes atomic.Int64
 	// allowance is the limit for admitted minus measured.
 	allowance atomic.Pointer[disk.Allowance]
 }
 
 // add counts commands of the given size, and returns the unmeasured bytes including them.
-func (w *unmeasuredWrites) add(size int64) int64 { return w.admitted.Add(size) - w.measured.Load() }
+func (w *unmeasuredWrites) add(size int64) int64 {
+	return w.admittedBytes.Add(size) - w.measuredBytes.Load()
+}
 
 // cancel reverses add for commands that were rejected.
-func (w *unmeasuredWrites) cancel(size int64) { w.admitted.Add(-size) }
+func (w *unmeasuredWrites) cancel(size int64) { w.admittedBytes.Add(-size) }
 
 // finish reports that the proposal of admitted commands has returned.
-func (w *unmeasuredWrites) finish(size int64) { w.finished.Add(size) }
+func (w *unmeasuredWrites) finish(size int64) { w.finishedBytes.Add(size) }
 
-// writeSize estimates the bytes that items write: their encoded size, plus the templates and
+// estimateWriteBytes estimates the bytes that items write: their encoded size, plus the templates and
 // payloads that applying them copies.
-func (a *admissionControl) writeSize(items []command.Item) (size int64) {
+func (a *admissionControl) estimateWriteBytes(items []command.Item) (size int64) {
 	for i := range items {
 		if items[i].Command != nil {
-			size += int64(items[i].Size() + a.cfg.Machine.Cost().ExpandedBytes(&items[i]))
+			size += int64(items[i].Size() + a.cfg.Machine.CostEstimator().ExpandedBytes(&items[i]))
 		}
 	}
 	return size
 }
 
-// allowedWhenFull reports whether the item is on the allow-list for a full disk.
-func (s commandFilter) allowedWhenFull(it *command.Item) bool {
-	from := command.Origin{Service: s.fromService}
+// allowedOnFullDisk reports whether the item is on the allow-list for a full disk.
+func (s commandFilter) allowedOnFullDisk(it *command.Item) bool {
+	from := command.Origin{FromLeaderService: s.fromLeaderService}
 	if c, ok := it.Command.(*command.StepOperation); ok {
-		if o, err := s.diskFull.Operation(job.OperationKey(it.Namespace, c.Operation)); err == nil {
-			from.Action = o.Action
+		if o, err := s.diskFullChecker.Operation(job.OperationKey(it.Namespace, c.Operation)); err == nil {
+			from.BulkAction = o.Action
 		}
 	}
-	return command.AllowedWhenFull(it.Command, from)
+	return command.AllowedOnFullDisk(it.Command, from)
 }

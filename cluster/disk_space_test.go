@@ -15,7 +15,7 @@ import (
 
 func TestDiskLevelFollowsTheMajority(t *testing.T) {
 	t.Parallel()
-	inBubble(t, "three nodes", func(t *testing.T) {
+	runSynctestCase(t, "three nodes", func(t *testing.T) {
 		var levels sync.Map
 		w := newMemCluster(t, 3, func(cfg *Config) {
 			id := cfg.ID
@@ -30,7 +30,7 @@ func TestDiskLevelFollowsTheMajority(t *testing.T) {
 		expect := func(when string, want disk.Level) {
 			t.Helper()
 			time.Sleep(3 * time.Second)
-			_, err := leader.Propose(t.Context(), submitItem(when))
+			_, err := leader.Propose(t.Context(), newSubmitItem(when))
 			if got := leader.DiskLevel(); got != want || errors.Is(err, errDiskLow) != (want != disk.OK) {
 				t.Errorf("%s: the level is %d and a submission returned %v, want level %d", when, got, err, want)
 			}
@@ -53,7 +53,7 @@ func TestDiskLevelFollowsTheMajority(t *testing.T) {
 
 func TestCleanupCommandsCannotFillTheDisk(t *testing.T) {
 	t.Parallel()
-	inBubble(t, "one node", func(t *testing.T) {
+	runSynctestCase(t, "one node", func(t *testing.T) {
 		var level atomic.Int32
 		w := newMemCluster(t, 1, func(cfg *Config) {
 			cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) }
@@ -78,7 +78,7 @@ func TestCleanupCommandsCannotFillTheDisk(t *testing.T) {
 			setLevel(disk.Critical)
 			setLevel(disk.Full)
 			accepted := 0
-			for accepted <= cleanupAllowance/cleanupOverhead && propose(c) == nil {
+			for accepted <= cleanupAllowanceBytes/cleanupOverheadBytes && propose(c) == nil {
 				accepted++
 			}
 			if err := propose(c); accepted < 100 || !errors.Is(err, errCleanupLimit) {
@@ -94,7 +94,7 @@ func TestCleanupCommandsCannotFillTheDisk(t *testing.T) {
 // The disk level lags behind the writes. A burst must not get past it, whichever node receives it.
 func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 	t.Parallel()
-	inBubble(t, "three nodes", func(t *testing.T) {
+	runSynctestCase(t, "three nodes", func(t *testing.T) {
 		const size, fits = 100 << 10, 4
 		var leaderID atomic.Value
 		w := newMemCluster(t, 3, func(cfg *Config) {
@@ -121,7 +121,7 @@ func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 				clients.Go(func() {
 					if err := submitBytes(w.node(id), size); err == nil {
 						accepted.Add(1)
-					} else if !errors.Is(err, errDiskBurst) {
+					} else if !errors.Is(err, errWriteBurstExceedsDisk) {
 						t.Errorf("a submission to %s returned %v", id, err)
 					}
 				})
@@ -135,7 +135,7 @@ func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 			}
 		}
 		time.Sleep(3 * time.Second)
-		if err := submitBytes(leader, 2*fits*size); !errors.Is(err, errDiskTooSmall) {
+		if err := submitBytes(leader, 2*fits*size); !errors.Is(err, errRequestExceedsDisk) {
 			t.Errorf("a submission that can never fit returned %v", err)
 		}
 	})
@@ -145,12 +145,12 @@ func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 // learn which items were committed.
 func TestForwardedCallReportsRejectedChunks(t *testing.T) {
 	t.Parallel()
-	inBubble(t, "three nodes", func(t *testing.T) {
+	runSynctestCase(t, "three nodes", func(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) {
 			cfg.DiskAllowance = func() disk.Allowance { return disk.Allowance{NewWork: maxForwardBytes, Writes: 10 * maxForwardBytes} }
 		})
 		w.submitJob("1")
-		large := func() command.Item { return submitItem(strings.Repeat("1", maxForwardBytes*3/4)) }
+		large := func() command.Item { return newSubmitItem(strings.Repeat("1", maxForwardBytes*3/4)) }
 		results, err := w.node(w.pickOther(w.leader().cfg.ID)).Propose(t.Context(), large(), large(), large())
 		if err != nil || len(results) != 3 {
 			t.Fatalf("got %d results and the error %v", len(results), err)

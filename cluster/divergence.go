@@ -25,21 +25,21 @@ const (
 	methodDigest = "cluster.digest"
 	// methodVoters returns the IDs of the voters in a node's Raft configuration.
 	methodVoters = "cluster.voters"
-	// methodVerified sends a node the hashes that a verification has collected.
-	methodVerified = "cluster.verified"
+	// methodVerificationResult sends a node the hashes that a verification has collected.
+	methodVerificationResult = "cluster.verified"
 )
 
 const (
-	// compareInterval is how often a node compares its digest while entries are being applied.
-	compareInterval = 250 * time.Millisecond
-	// alarmRounds is how many consecutive comparisons must find no majority before the alarm is
+	// digestCompareInterval is how often a node compares its digest while entries are being applied.
+	digestCompareInterval = 250 * time.Millisecond
+	// noMajorityRoundsBeforeAlarm is how many consecutive comparisons must find no majority before the alarm is
 	// raised. A single one may only have missed a voter that lags.
-	alarmRounds = 8
+	noMajorityRoundsBeforeAlarm = 8
 )
 
-// inconsistentRows stands in for the hash of a node whose rows contradict each other. It is never
+// inconsistentRowsChecksum stands in for the hash of a node whose rows contradict each other. It is never
 // chosen as the majority hash.
-const inconsistentRows = "inconsistent"
+const inconsistentRowsChecksum = "inconsistent"
 
 // checksumComparison holds the checksum of each node's state at one log entry, by node ID.
 type checksumComparison struct {
@@ -47,16 +47,16 @@ type checksumComparison struct {
 	Sums  map[string]string `json:"sums"`
 }
 
-// majority returns the checksum that more than half of all voters have, or "" if there is none. A
+// majorityChecksum returns the checksum that more than half of all voters have, or "" if there is none. A
 // single node never outvotes another, even if it is the only voter.
-func (c checksumComparison) majority(voters []string) string {
+func (c checksumComparison) majorityChecksum(voters []string) string {
 	need := len(voters)/2 + 1
 	if !c.unanimous() {
 		need = max(need, 2)
 	}
 	votes := map[string]int{}
 	for _, id := range voters {
-		if sum := c.Sums[id]; sum != "" && sum != inconsistentRows {
+		if sum := c.Sums[id]; sum != "" && sum != inconsistentRowsChecksum {
 			if votes[sum]++; votes[sum] >= need {
 				return sum
 			}
@@ -65,9 +65,9 @@ func (c checksumComparison) majority(voters []string) string {
 	return ""
 }
 
-// outvoted returns the sorted IDs of the nodes that differ from a majority of the voters.
-func (c checksumComparison) outvoted(voters []string) (ids []string) {
-	majority := c.majority(voters)
+// outvotedNodes returns the sorted IDs of the nodes that differ from a majority of the voters.
+func (c checksumComparison) outvotedNodes(voters []string) (ids []string) {
+	majority := c.majorityChecksum(voters)
 	for _, id := range slices.Sorted(maps.Keys(c.Sums)) {
 		if majority != "" && c.Sums[id] != majority {
 			ids = append(ids, id)
@@ -114,7 +114,7 @@ type digestReply struct {
 func (d *divergenceDetector) handlers() map[string]Handler {
 	return map[string]Handler{
 		methodDigest: peers.JSONHandler(func(_ context.Context, _ string, q digestRequest) (digestReply, error) {
-			if d.cfg.Machine.CorruptSnapshot() {
+			if d.cfg.Machine.HasCorruptSnapshot() {
 				// Otherwise a corrupt node and its copy could outvote the only intact node.
 				return digestReply{}, nil
 			}
@@ -123,16 +123,16 @@ func (d *divergenceDetector) handlers() map[string]Handler {
 		methodVoters: peers.JSONHandler(func(context.Context, string, struct{}) ([]string, error) {
 			return d.localVoters(), nil
 		}),
-		methodVerified: peers.JSONHandler(func(ctx context.Context, _ string, c checksumComparison) (struct{}, error) {
+		methodVerificationResult: peers.JSONHandler(func(ctx context.Context, _ string, c checksumComparison) (struct{}, error) {
 			d.handleVerification(ctx, c)
 			return struct{}{}, nil
 		}),
 	}
 }
 
-// voters returns the IDs of the voters according to the leader, because this node's own list may
+// fetchVoters returns the IDs of the voters according to the leader, because this node's own list may
 // be part of what has diverged. Without a response from the leader it returns the local list.
-func (d *divergenceDetector) voters(ctx context.Context) []string {
+func (d *divergenceDetector) fetchVoters(ctx context.Context) []string {
 	if r := d.node.raft.Load(); r != nil {
 		if _, leader := r.LeaderWithID(); leader != "" && string(leader) != d.cfg.ID {
 			ctx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
@@ -159,7 +159,7 @@ func (d *divergenceDetector) localVoters() (ids []string) {
 
 // run compares digests until ctx ends. It sends no requests while the latest digest is confirmed.
 func (d *divergenceDetector) run(ctx context.Context) {
-	tick := time.NewTicker(compareInterval)
+	tick := time.NewTicker(digestCompareInterval)
 	defer tick.Stop()
 	var confirmed fsm.Digest
 	var disputes int    // consecutive comparisons without a majority
@@ -174,18 +174,18 @@ func (d *divergenceDetector) run(ctx context.Context) {
 		if latest.Index == 0 || latest == confirmed {
 			continue
 		}
-		voters := d.voters(ctx)
+		voters := d.fetchVoters(ctx)
 		c := d.compareDigests(ctx, voters, latest.Index)
-		switch majority := c.majority(voters); {
+		switch majority := c.majorityChecksum(voters); {
 		case c.Sums[d.cfg.ID] == "": // nothing could be compared
 		case majority == "" && !c.unanimous():
 			disputed = c.Index
-			if disputes++; disputes >= alarmRounds {
+			if disputes++; disputes >= noMajorityRoundsBeforeAlarm {
 				d.raiseAlarm(&d.digestAlarm, "apply results differ "+c.String())
 			}
 		case majority == "" || c.Index < disputed && majority == c.Sums[d.cfg.ID]: // inconclusive
 		case majority != c.Sums[d.cfg.ID]:
-			d.resync("apply results differ " + c.String())
+			d.stopForResync("apply results differ " + c.String())
 		default:
 			disputes = 0
 			d.clearAlarm(&d.digestAlarm)
@@ -202,12 +202,12 @@ func (d *divergenceDetector) run(ctx context.Context) {
 func (d *divergenceDetector) compareDigests(ctx context.Context, voters []string, index uint64) checksumComparison {
 	replies := d.fetchDigests(ctx, voters, index)
 	var agreed, differing []uint64
-	for _, theirs := range replies {
-		switch mine := d.cfg.Machine.Digest(theirs.Index); {
-		case mine == theirs:
-			agreed = append(agreed, theirs.Index)
-		case samePosition(mine, theirs):
-			differing = append(differing, theirs.Index)
+	for _, remote := range replies {
+		switch local := d.cfg.Machine.Digest(remote.Index); {
+		case local == remote:
+			agreed = append(agreed, remote.Index)
+		case samePosition(local, remote):
+			differing = append(differing, remote.Index)
 		}
 	}
 	if len(differing) > 0 {
@@ -218,18 +218,18 @@ func (d *divergenceDetector) compareDigests(ctx context.Context, voters []string
 		index = agreed[len(agreed)-need]
 	}
 	// Read this node's digest last, in case a snapshot has replaced its state in the meantime.
-	mine := d.cfg.Machine.Digest(index)
+	local := d.cfg.Machine.Digest(index)
 	c := checksumComparison{Index: index, Sums: map[string]string{}}
-	if mine.Index != index {
+	if local.Index != index {
 		return c
 	}
-	replies[d.cfg.ID] = mine
-	for id, theirs := range replies {
-		if theirs.Index > index && theirs == d.cfg.Machine.Digest(theirs.Index) {
-			theirs = mine // agreement at a later entry implies agreement at this one
+	replies[d.cfg.ID] = local
+	for id, remote := range replies {
+		if remote.Index > index && remote == d.cfg.Machine.Digest(remote.Index) {
+			remote = local // agreement at a later entry implies agreement at this one
 		}
-		if samePosition(mine, theirs) {
-			c.Sums[id] = fmt.Sprintf("%016x", theirs.Sum)
+		if samePosition(local, remote) {
+			c.Sums[id] = fmt.Sprintf("%016x", remote.Sum)
 		}
 	}
 	return c
@@ -273,16 +273,16 @@ func (d *divergenceDetector) fetchDigests(ctx context.Context, voters []string, 
 func (d *divergenceDetector) broadcastVerification(ctx context.Context, v *api.Verification) (outvoted []string) {
 	c := checksumComparison{Index: v.Index, Sums: maps.Clone(v.Hashes)}
 	for id := range v.Inconsistencies {
-		c.Sums[id] = inconsistentRows
+		c.Sums[id] = inconsistentRowsChecksum
 	}
-	outvoted = c.outvoted(d.voters(ctx))
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), membersTimeout)
+	outvoted = c.outvotedNodes(d.fetchVoters(ctx))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), listMembersTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for id := range c.Sums {
 		if id != d.cfg.ID {
 			wg.Go(func() {
-				if _, err := peers.CallJSON[struct{}](ctx, d.cfg.Peers, id, methodVerified, c); err != nil {
+				if _, err := peers.CallJSON[struct{}](ctx, d.cfg.Peers, id, methodVerificationResult, c); err != nil {
 					d.log.WarnContext(ctx, "a node did not acknowledge the result of a verification", obs.Member(id), obs.Err(err))
 				}
 			})
@@ -298,36 +298,36 @@ func (d *divergenceDetector) handleVerification(ctx context.Context, c checksumC
 	// Ignore the result if this node has been resynchronized since it reported its hash.
 	ctx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
 	defer cancel()
-	answer, err := d.node.localHash(ctx, c.Index)
-	mine := answer.Hash
+	resp, err := d.node.localHash(ctx, c.Index)
+	localHash := resp.Hash
 	if isInconsistent(err) {
-		mine = inconsistentRows
+		localHash = inconsistentRowsChecksum
 	}
-	if mine == "" || mine != c.Sums[d.cfg.ID] {
+	if localHash == "" || localHash != c.Sums[d.cfg.ID] {
 		return
 	}
-	switch majority := c.majority(d.voters(ctx)); {
-	case majority == mine:
+	switch majority := c.majorityChecksum(d.fetchVoters(ctx)); {
+	case majority == localHash:
 		d.clearAlarm(&d.verifyAlarm)
 	case majority != "":
-		d.resync("rows differ " + c.String())
+		d.stopForResync("rows differ " + c.String())
 	case !c.unanimous():
 		d.raiseAlarm(&d.verifyAlarm, "rows differ "+c.String())
 	}
 }
 
-// resync stops the node. On its next start it moves the database to a quarantine directory, sets a
+// stopForResync stops the node. On its next start it moves the database to a quarantine directory, sets a
 // vote floor and fetches the state from the leader (see resetForResync). A leader stops without a handover,
 // because it must not make any more decisions.
-func (d *divergenceDetector) resync(reason string) {
+func (d *divergenceDetector) stopForResync(reason string) {
 	d.resyncOnce.Do(func() {
 		d.log.Error("this node has diverged from the majority; it stops, quarantines its database and resynchronizes", obs.Reason(reason))
 		// A failed write to the store stops the node by itself.
-		if d.node.logStore.SetUint64(logstore.KeyDiscard, 1) != nil {
+		if d.node.logStore.SetUint64(logstore.KeyDiscardDatabase, 1) != nil {
 			return
 		}
-		if n, err := d.node.logStore.Uint64OrZero(logstore.KeyResyncs); err == nil {
-			_ = d.node.logStore.SetUint64(logstore.KeyResyncs, n+1)
+		if n, err := d.node.logStore.Uint64OrZero(logstore.KeyResyncCount); err == nil {
+			_ = d.node.logStore.SetUint64(logstore.KeyResyncCount, n+1)
 		}
 		d.node.lifecycle.fail(fmt.Errorf("this node has diverged from the majority (%s); %w", reason, ErrRestartToResync))
 	})
@@ -351,11 +351,11 @@ func (d *divergenceDetector) clearAlarm(alarm *string) {
 	}
 }
 
-// alarm describes a divergence that no majority can resolve. It returns "" if there is none.
-func (d *divergenceDetector) alarm() string {
+// alarmReason describes a divergence that no majority can resolve. It returns "" if there is none.
+func (d *divergenceDetector) alarmReason() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.cfg.Machine.CorruptSnapshot() {
+	if d.cfg.Machine.HasCorruptSnapshot() {
 		return cmp.Or(d.digestAlarm, d.verifyAlarm, "this node received a corrupt database from the leader")
 	}
 	return cmp.Or(d.digestAlarm, d.verifyAlarm)

@@ -69,16 +69,16 @@ func (c *dbCluster) awaitResync(t *testing.T, i int) {
 	if _, err := os.Stat(filepath.Join(c.dirs[i], "db", "quarantine-1", "gen-1", "state.db")); err != nil {
 		t.Error(err)
 	}
-	if count, err := c.node(i).logStore.Uint64OrZero(logstore.KeyResyncs); count != 1 {
+	if count, err := c.node(i).logStore.Uint64OrZero(logstore.KeyResyncCount); count != 1 {
 		t.Errorf("%d resyncs were counted, error %v", count, err)
 	}
-	c.wantAlarm(t, false)
+	c.assertDivergenceAlarm(t, false)
 }
 
-// wantAlarm waits for several comparisons, and checks that no node has stopped and whether each has an alarm.
-func (c *dbCluster) wantAlarm(t *testing.T, want bool) {
+// assertDivergenceAlarm waits for several comparisons, and checks that no node has stopped and whether each has an alarm.
+func (c *dbCluster) assertDivergenceAlarm(t *testing.T, want bool) {
 	t.Helper()
-	time.Sleep(2 * alarmRounds * compareInterval)
+	time.Sleep(2 * noMajorityRoundsBeforeAlarm * digestCompareInterval)
 	for i := range c.nodes {
 		n := c.node(i)
 		if n == nil {
@@ -98,15 +98,15 @@ func TestDivergence(t *testing.T) {
 	run := func(name string, test func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 	}
-	for _, leads := range []bool{false, true} {
-		run(fmt.Sprint("the minority resynchronizes, leader=", leads), func(t *testing.T) {
+	for _, isLeader := range []bool{false, true} {
+		run(fmt.Sprint("the minority resynchronizes, leader=", isLeader), func(t *testing.T) {
 			c := newDBCluster(t, 3, 0, nil)
 			c.submitKeyed(t)
 			bad := (c.leader(t) + 1) % 3
 			c.editDatabase(t, bad, flipKeyBit)
-			c.wantAlarm(t, false)
-			if leads {
-				_, err := c.node(bad).Transfer(t.Context(), string(dbNodeID(bad)))
+			c.assertDivergenceAlarm(t, false)
+			if isLeader {
+				_, err := c.node(bad).TransferLeadership(t.Context(), string(dbNodeID(bad)))
 				mustSucceed(t, err)
 			}
 			c.submitKeyed(t)
@@ -121,7 +121,7 @@ func TestDivergence(t *testing.T) {
 		c.editDatabase(t, bad, flipKeyBit)
 		c.stop(t, down)
 		c.submitKeyed(t)
-		c.wantAlarm(t, true)
+		c.assertDivergenceAlarm(t, true)
 		c.submitJob(t, bad, "3")
 		members, err := c.node(bad).Members(t.Context())
 		mustSucceed(t, err)
@@ -138,7 +138,7 @@ func TestDivergence(t *testing.T) {
 		intact := c.leader(t)
 		bad, replaced := (intact+1)%3, (intact+2)%3
 		c.editDatabase(t, bad, flipKeyBit)
-		_, err := c.node(bad).Transfer(t.Context(), string(dbNodeID(bad)))
+		_, err := c.node(bad).TransferLeadership(t.Context(), string(dbNodeID(bad)))
 		mustSucceed(t, err)
 		c.stop(t, replaced)
 		mustSucceed(t, os.RemoveAll(filepath.Join(c.dirs[replaced], "db")))
@@ -158,14 +158,14 @@ func TestDivergence(t *testing.T) {
 		c.start(t, replaced)
 		time.Sleep(15 * time.Second)
 		c.submitKeyed(t)
-		c.wantAlarm(t, true)
+		c.assertDivergenceAlarm(t, true)
 	})
 	const editCounter = "UPDATE meta SET feed_trimmed = 1" // visible to verify, but not in any result
 	run("a leader that verify names resynchronizes", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		c.submitKeyed(t)
 		c.editDatabase(t, 0, editCounter)
-		_, err := c.node(0).Transfer(t.Context(), "n1")
+		_, err := c.node(0).TransferLeadership(t.Context(), "n1")
 		mustSucceed(t, err)
 		v, err := c.node(0).Verify(t.Context())
 		if err != nil || !slices.Equal(v.Resyncing, []string{"n1"}) {
@@ -207,7 +207,7 @@ func TestDivergence(t *testing.T) {
 			t.Fatalf("Verify returned %+v, %v", v, err)
 		}
 		c.submitJob(t, 0, "3")
-		c.wantAlarm(t, true)
+		c.assertDivergenceAlarm(t, true)
 	})
 	run("no false positive from lag, a foreign backup or a join", func(t *testing.T) {
 		other := newDBCluster(t, 1, 0, nil)
@@ -222,16 +222,16 @@ func TestDivergence(t *testing.T) {
 			}
 			c.submitJob(t, c.leader(t), fmt.Sprint(i))
 		}
-		c.wantAlarm(t, false)
+		c.assertDivergenceAlarm(t, false)
 		if _, err := c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		c.wantAlarm(t, false)
+		c.assertDivergenceAlarm(t, false)
 		c.submitKeyed(t)
 		c.setPartitioned(lagging, false)
 		c.addVoter(t, 3)
 		c.verifyEqual(t)
-		c.wantAlarm(t, false)
+		c.assertDivergenceAlarm(t, false)
 	})
 }
 
@@ -255,10 +255,10 @@ func TestComparisonOutvoted(t *testing.T) {
 		c := checksumComparison{Sums: map[string]string{}}
 		for i, sum := range strings.Split(tt.sums, "") {
 			if sum != "-" {
-				c.Sums["abcde"[i:i+1]] = strings.ReplaceAll(sum, "!", inconsistentRows)
+				c.Sums["abcde"[i:i+1]] = strings.ReplaceAll(sum, "!", inconsistentRowsChecksum)
 			}
 		}
-		if got := strings.Join(c.outvoted(strings.Split(tt.voters, "")), ""); got != tt.want {
+		if got := strings.Join(c.outvotedNodes(strings.Split(tt.voters, "")), ""); got != tt.want {
 			t.Errorf("voters %s with sums %s outvote %q, want %q", tt.voters, tt.sums, got, tt.want)
 		}
 	}

@@ -9,34 +9,34 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// electionWrites is the election timeout as a multiple of one write to the stable store. The
+// electionTimeoutWriteFactor is the election timeout as a multiple of one write to the stable store. The
 // candidate and then each voter store the term and the vote in three transactions, so an
 // election takes up to six writes in sequence. The rest is a margin against split votes.
-const electionWrites = 10
+const electionTimeoutWriteFactor = 10
 
-// electionTuner extends the time that a candidate waits for votes when the disk is slow. With a
+// electionTimeoutTuner extends the time that a candidate waits for votes when the disk is slow. With a
 // fixed timeout, every election on such a disk would expire before its votes are stored. The
 // heartbeat timeout, which detects a failed leader, is not changed.
-type electionTuner struct {
+type electionTimeoutTuner struct {
 	node *Node
 
-	mu     sync.Mutex
-	recent [3]time.Duration // the latest writes; using the fastest ignores a single stall
-	warned bool
+	mu                   sync.Mutex
+	recentWriteDurations [3]time.Duration // the latest writes; using the fastest ignores a single stall
+	warned               bool
 }
 
-// observe records the duration of a write to the stable store and adjusts the timeout.
-func (e *electionTuner) observe(took time.Duration) {
+// observeStableWrite records the duration of a write to the stable store and adjusts the timeout.
+func (e *electionTimeoutTuner) observeStableWrite(took time.Duration) {
 	n := e.node
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.recent = [3]time.Duration{took, e.recent[0], e.recent[1]}
+	e.recentWriteDurations = [3]time.Duration{took, e.recentWriteDurations[0], e.recentWriteDurations[1]}
 	r := n.raft.Load()
 	if r == nil || n.cfg.Transport == nil {
 		return
 	}
-	write := slices.Min(e.recent[:])
-	timeout := max(n.cfg.ElectionTimeout, electionWrites*write)
+	write := slices.Min(e.recentWriteDurations[:])
+	timeout := max(n.cfg.ElectionTimeout, electionTimeoutWriteFactor*write)
 	slow := timeout > n.cfg.ElectionTimeout
 	if slow && !e.warned {
 		n.log.Warn("the disk is too slow for --election-timeout, so this node waits longer for votes; if elections still fail, raise the flag on all nodes or use a faster disk",

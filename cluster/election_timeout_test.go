@@ -32,14 +32,14 @@ func TestElectionOnSlowDisks(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newMemCluster(t, 0, nil)
 				w.rpcTimeout = 3 * time.Second
-				founders := []raft.Server{{ID: "n1", Address: "n1:1"}, {ID: "n2", Address: "n2:1"}, {ID: "n3", Address: "n3:1"}}
-				for _, s := range founders {
+				initialVoters := []raft.Server{{ID: "n1", Address: "n1:1"}, {ID: "n2", Address: "n2:1"}, {ID: "n3", Address: "n3:1"}}
+				for _, s := range initialVoters {
 					w.addNode(string(s.ID), func(cfg *Config) {
-						cfg.InitialVoters = founders
+						cfg.InitialVoters = initialVoters
 						cfg.wrapLogBackend = func(b logstore.Backend) logstore.Backend { return slowStableStore{b, fsync} }
 					})
 				}
-				for _, s := range founders {
+				for _, s := range initialVoters {
 					w.start(string(s.ID))
 				}
 				first := w.leader().cfg.ID
@@ -50,7 +50,7 @@ func TestElectionOnSlowDisks(t *testing.T) {
 					t.Errorf("logged a warning that names the flag: %v, want %v", warned, want)
 				}
 				// Let pending RPCs expire: the in-memory transport cannot interrupt them at shutdown.
-				for _, s := range founders {
+				for _, s := range initialVoters {
 					w.setIsolated(string(s.ID), true)
 				}
 				time.Sleep(w.rpcTimeout)

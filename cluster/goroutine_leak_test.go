@@ -13,12 +13,12 @@ func TestNodeLeaksNoGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startNode(t, Config{})
 		r.awaitLeadership(t)
-		r.mustPropose(t, submitItem("1"))
+		r.mustPropose(t, newSubmitItem("1"))
 		time.Sleep(time.Hour) // markers are set meanwhile
-		if m, ok := r.machine.Marker(); !ok || m.Index == 0 {
+		if m, ok := r.machine.LatestSnapshotMarker(); !ok || m.Index == 0 {
 			t.Errorf("marker %+v, %v", m, ok)
 		}
-		r.mustPropose(t, submitItem("2"))
+		r.mustPropose(t, newSubmitItem("2"))
 		if err := r.stop(); err != nil {
 			t.Error(err)
 		}

@@ -92,7 +92,7 @@ func (g *guardedTransport) rejectUnsafeRPC(rpc raft.RPC) bool {
 			rpc.Respond(nil, errors.New("the content of an entry is missing"))
 			return true
 		}
-		if m := g.node.snapshots.Position(); req.Term >= g.currentTerm() && conflictsWithMarker(req, m) {
+		if m := g.node.snapshots.MarkerPosition(); req.Term >= g.currentTerm() && conflictsWithMarker(req, m) {
 			rpc.Respond(nil, errors.New("this node has another history"))
 			g.node.stopOnLogConflict(m)
 			return true
@@ -106,7 +106,7 @@ func (g *guardedTransport) rejectUnsafeRPC(rpc raft.RPC) bool {
 			// log, go on believing that it ends where it ended, refuse every entry for
 			// that, and be sent the database again and again.
 			rpc.Respond(nil, errors.New("this node has another history"))
-			g.node.scheduleResync(logstore.Position{Index: last})
+			g.node.stopAndResyncOnRestart(logstore.Position{Index: last})
 			return true
 		}
 		g.checkLeaderLog(req.ID, req.Term, req.LastLogIndex)
@@ -120,25 +120,25 @@ func (g *guardedTransport) lastIndex() uint64 {
 	if r := g.node.raft.Load(); r != nil {
 		return r.LastIndex()
 	}
-	return max(g.node.logStore.LastPosition().Index, g.node.snapshots.Marker())
+	return max(g.node.logStore.LastPosition().Index, g.node.snapshots.MarkerIndex())
 }
 
 // checkLeaderLog checks a leader that sends entries up to index, below this node's marker. A leader has every
 // committed entry, so its log must reach the marker and have the same term there. This includes a leader
 // of the marker's own term: nodes that were rolled back can hold a second election for that term.
 func (g *guardedTransport) checkLeaderLog(leader []byte, term, index uint64) {
-	m := g.node.snapshots.Position()
+	m := g.node.snapshots.MarkerPosition()
 	if index >= m.Index || term < m.Term || g.node.cfg.Peers == nil || !g.checkingLeader.CompareAndSwap(false, true) {
 		return
 	}
 	go func() {
-		ctx, cancel := context.WithTimeout(g.node.runCtx(), readRoundTimeout)
+		ctx, cancel := context.WithTimeout(g.node.runCtx(), readIndexRoundTimeout)
 		defer cancel()
-		theirs, last, at, err := g.node.readBatcher.fetchPeerEntryTerm(ctx, string(leader), m.Index)
-		if err == nil && theirs == term && (last < m.Index || at > 0 && at != m.Term) && g.node.snapshots.Position() == m {
+		remote, last, at, err := g.node.readIndexBatcher.fetchPeerEntryTerm(ctx, string(leader), m.Index)
+		if err == nil && remote == term && (last < m.Index || at > 0 && at != m.Term) && g.node.snapshots.MarkerPosition() == m {
 			g.node.stopOnLogConflict(m)
 		}
-		time.AfterFunc(readRoundTimeout, func() { g.checkingLeader.Store(false) })
+		time.AfterFunc(readIndexRoundTimeout, func() { g.checkingLeader.Store(false) })
 	}()
 }
 
@@ -152,7 +152,7 @@ func (g *guardedTransport) belowVoteFloor(from raft.RPCHeader, candidate logstor
 		return false
 	}
 	g.node.log.Warn("no vote for a node that lacks entries which this one had before it lost its database",
-		obs.Node(string(from.ID)), obs.Term(candidate.Term), obs.Index(candidate.Index))
+		obs.Node(string(from.ID)), obs.Term(candidate.Term), obs.LogIndex(candidate.Index))
 	return true
 }
 
@@ -219,17 +219,17 @@ func conflictsWithMarker(req *raft.AppendEntriesRequest, m logstore.Position) bo
 // stopOnLogConflict stops the node because the leader lacks its snapshot at m. That is expected if the
 // snapshot is a restore that never reached a majority. Otherwise the leader has lost committed entries.
 func (n *Node) stopOnLogConflict(m logstore.Position) {
-	if installed, err := n.logStore.Uint64OrZero(logstore.KeyInstalled); err == nil && m.Index > installed {
+	if installed, err := n.logStore.Uint64OrZero(logstore.KeyInstalledIndex); err == nil && m.Index > installed {
 		n.lifecycle.fail(logstore.ErrLostCommits)
 		return
 	}
-	n.scheduleResync(m)
+	n.stopAndResyncOnRestart(m)
 }
 
-// scheduleResync has the next start drop what this node has and get the leader's, and ends
+// stopAndResyncOnRestart has the next start drop what this node has and get the leader's, and ends
 // the node.
-func (n *Node) scheduleResync(m logstore.Position) {
-	if err := n.logStore.SetUint64(logstore.KeyDiscard, 1); err != nil {
+func (n *Node) stopAndResyncOnRestart(m logstore.Position) {
+	if err := n.logStore.SetUint64(logstore.KeyDiscardDatabase, 1); err != nil {
 		return // the node ends for that
 	}
 	n.lifecycle.fail(fmt.Errorf("the state of this node at entry %d was never confirmed by the others: a backup that it began to restore did not reach them; %w", m.Index, ErrRestartToResync))
@@ -241,10 +241,10 @@ func (n *Node) scheduleResync(m logstore.Position) {
 // request afterwards.
 
 // truncateAppend leaves as many entries in a request as fit into most bytes, at least one.
-func truncateAppend(req *raft.AppendEntriesRequest, most int) {
+func truncateAppend(req *raft.AppendEntriesRequest, maxBytes int) {
 	size := 0
 	for i, l := range req.Entries {
-		if size += len(l.Data); size > most && i > 0 {
+		if size += len(l.Data); size > maxBytes && i > 0 {
 			clear(req.Entries[i:])
 			req.Entries = req.Entries[:i]
 			return

@@ -24,9 +24,9 @@ func lowDiskLevel() disk.Level { return disk.Low }
 
 func TestJoin(t *testing.T) {
 	t.Parallel()
-	inBubble(t, "a node gets its vote only when it has caught up", func(t *testing.T) {
+	runSynctestCase(t, "a node gets its vote only when it has caught up", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		for _, p := range payloads(1, 50) {
+		for _, p := range numberedPayloads(1, 50) {
 			w.submitJob(p)
 		}
 		m := machinetest.New(nil)
@@ -46,7 +46,7 @@ func TestJoin(t *testing.T) {
 		w.awaitConvergence("n4")
 	})
 
-	inBubble(t, "a node that receives the database has no vote, and the log says how far it is", func(t *testing.T) {
+	runSynctestCase(t, "a node that receives the database has no vote, and the log says how far it is", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
 		w.submitJob("1")
 		var mu sync.Mutex
@@ -66,7 +66,7 @@ func TestJoin(t *testing.T) {
 		w.awaitVoters("n1", "n2")
 	})
 
-	inBubble(t, "a node whose disk is in trouble gets no vote", func(t *testing.T) {
+	runSynctestCase(t, "a node whose disk is in trouble gets no vote", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
 		w.submitJob("1")
 		var level atomic.Int32
@@ -79,9 +79,9 @@ func TestJoin(t *testing.T) {
 		w.awaitVoters("n1", "n2")
 	})
 
-	inBubble(t, "a node that dies half-way gets no vote, and goes on when it is back", func(t *testing.T) {
+	runSynctestCase(t, "a node that dies half-way gets no vote, and goes on when it is back", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
-		for _, p := range payloads(1, 20) {
+		for _, p := range numberedPayloads(1, 20) {
 			w.submitJob(p)
 		}
 		m := machinetest.New(nil)
@@ -101,7 +101,7 @@ func TestJoin(t *testing.T) {
 		w.awaitConvergence("n4")
 	})
 
-	inBubble(t, "a node that comes and goes gets no vote before it stays", func(t *testing.T) {
+	runSynctestCase(t, "a node that comes and goes gets no vote before it stays", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		w.addNode("n4", nil)
@@ -119,7 +119,7 @@ func TestJoin(t *testing.T) {
 		w.awaitVoters("n1", "n2", "n3", "n4")
 	})
 
-	inBubble(t, "a node that answers, but that raft doesn't reach, gets no vote", func(t *testing.T) {
+	runSynctestCase(t, "a node that answers, but that raft doesn't reach, gets no vote", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		var level atomic.Int32
@@ -127,22 +127,22 @@ func TestJoin(t *testing.T) {
 		w.addNode("n4", func(cfg *Config) { cfg.DiskLevel = func() disk.Level { return disk.Level(level.Load()) } })
 		w.start("n4")
 		w.awaitMember("n4", func(m api.Member) bool { return m.Applied > 0 && m.Lag == 0 })
-		deafen := func(deaf bool) {
+		setBlocked := func(blocked bool) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			w.raftBlocked["n4"] = deaf
+			w.raftBlocked["n4"] = blocked
 			w.applyPartitions()
 		}
-		deafen(true)
+		setBlocked(true)
 		time.Sleep(5 * time.Second)
 		level.Store(int32(disk.OK))
 		time.Sleep(time.Minute)
 		w.awaitMember("n4", func(m api.Member) bool { return !m.Voter && m.Alive && m.Lag == 0 })
-		deafen(false)
+		setBlocked(false)
 		w.awaitVoters("n1", "n2", "n3", "n4")
 	})
 
-	inBubble(t, "the leader changes while a node joins", func(t *testing.T) {
+	runSynctestCase(t, "the leader changes while a node joins", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		m := machinetest.New(nil)
@@ -168,7 +168,7 @@ func TestJoin(t *testing.T) {
 		w.awaitConvergence("n1", "n2", "n3", "n4")
 	})
 
-	inBubble(t, "a node that was added by a leader who lost, and then forgotten, is added again", func(t *testing.T) {
+	runSynctestCase(t, "a node that was added by a leader who lost, and then forgotten, is added again", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		old := w.leader()
@@ -178,7 +178,7 @@ func TestJoin(t *testing.T) {
 		// From now on only the new node hears the old leader.
 		w.setPartitioned(true, old.cfg.ID, withoutID([]string{"n1", "n2", "n3"}, old.cfg.ID)...)
 		w.setPartitioned(false, old.cfg.ID, "n4")
-		_, err := old.Join(t.Context(), membership.JoinRequest{ID: "n4", Address: "n4:1", Fresh: true, Schema: schema.Newest})
+		_, err := old.Join(t.Context(), membership.JoinRequest{ID: "n4", Address: "n4:1", NeverJoined: true, Schema: schema.NewestVersion})
 		if err == nil {
 			t.Fatal("a leader without a majority has admitted a node")
 		}
@@ -193,7 +193,7 @@ func TestJoin(t *testing.T) {
 		w.awaitConvergence("n1", "n2", "n3", "n4")
 	})
 
-	inBubble(t, "a node without others says what it waits for", func(t *testing.T) {
+	runSynctestCase(t, "a node without others says what it waits for", func(t *testing.T) {
 		w := newMemCluster(t, 0, nil)
 		w.addNode("n1", func(cfg *Config) { cfg.SeedNodes = nil })
 		n := w.start("n1")
@@ -205,12 +205,12 @@ func TestJoin(t *testing.T) {
 		if err != nil || len(list) != 1 || !list[0].Stale || list[0].Address != "n1:1" {
 			t.Errorf("members %+v, %v", list, err)
 		}
-		if _, err := n.Join(t.Context(), membership.JoinRequest{ID: "n2", Address: "n2:1", Fresh: true, Schema: 1}); !errors.Is(err, job.ErrNotLeader) {
+		if _, err := n.Join(t.Context(), membership.JoinRequest{ID: "n2", Address: "n2:1", NeverJoined: true, Schema: 1}); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("Join: %v", err)
 		}
 	})
 
-	inBubble(t, "several hundred milliseconds between two new nodes are enough", func(t *testing.T) {
+	runSynctestCase(t, "several hundred milliseconds between two new nodes are enough", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
 		w.submitJob("1")
 		all := []string{"n1"}
@@ -225,12 +225,12 @@ func TestJoin(t *testing.T) {
 	})
 }
 
-func TestJoinRefused(t *testing.T) {
+func TestJoinRejected(t *testing.T) {
 	t.Parallel()
-	inBubble(t, "with a sentence", func(t *testing.T) {
+	runSynctestCase(t, "with a sentence", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
-		good := membership.JoinRequest{ID: "n9", Address: "n9:1", Fresh: true, Version: "v0", Schema: schema.Newest}
+		good := membership.JoinRequest{ID: "n9", Address: "n9:1", NeverJoined: true, Version: "v0", Schema: schema.NewestVersion}
 		for _, c := range []struct {
 			name, code string
 			change     func(*membership.JoinRequest)
@@ -239,7 +239,7 @@ func TestJoinRefused(t *testing.T) {
 			{"no address", "", func(j *membership.JoinRequest) { j.Address = "" }},
 			{"a foreign cluster", "foreign_cluster", func(j *membership.JoinRequest) { j.Cluster = "OTHER" }},
 			{"an older schema", "schema_too_new", func(j *membership.JoinRequest) { j.Schema = 0 }},
-			{"removed before", "node_removed", func(j *membership.JoinRequest) { j.Fresh = false }},
+			{"removed before", "node_removed", func(j *membership.JoinRequest) { j.NeverJoined = false }},
 			{"an address that is in use", "address_taken", func(j *membership.JoinRequest) { j.Address = "n2:1" }},
 		} {
 			j := good
@@ -251,12 +251,12 @@ func TestJoinRefused(t *testing.T) {
 				}
 				continue
 			}
-			wantErrorCode(t, err, c.code)
+			assertErrorCode(t, err, c.code)
 		}
 		w.awaitVoters("n1", "n2", "n3")
 	})
 
-	inBubble(t, "and a node that can never join ends with it", func(t *testing.T) {
+	runSynctestCase(t, "and a node that can never join ends with it", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		w.addNode("n4", func(cfg *Config) { cfg.newestSchema = -1 })
@@ -267,7 +267,7 @@ func TestJoinRefused(t *testing.T) {
 		}
 	})
 
-	inBubble(t, "a node of another cluster stays out, and says why", func(t *testing.T) {
+	runSynctestCase(t, "a node of another cluster stays out, and says why", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		foreign := []raft.Server{{ID: "n7", Address: "n7:1"}, {ID: "n8", Address: "n8:1"}}
@@ -284,7 +284,7 @@ func TestJoinRefused(t *testing.T) {
 		}
 		w.await("n7 is refused", func() bool { return w.logs.count("if this is the cluster that you want to keep") > 0 })
 		w.awaitVoters("n1", "n2", "n3")
-		if w.node("n7").lifecycle.failed.Err() != nil {
+		if w.node("n7").lifecycle.failureCtx.Err() != nil {
 			t.Error("it ended, although its cluster may come back")
 		}
 		w.start("n8")
@@ -319,7 +319,7 @@ func TestAddressChange(t *testing.T) {
 		w.submitJob("moved")
 		w.awaitConvergence("n1", "n2", "n3")
 	}
-	inBubble(t, "one after the other, the leader too", func(t *testing.T) {
+	runSynctestCase(t, "one after the other, the leader too", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		for i := range 3 {
@@ -330,19 +330,19 @@ func TestAddressChange(t *testing.T) {
 			move(t, w, map[string]string{l: "elsewhere:" + strconv.Itoa(i)})
 		}
 	})
-	inBubble(t, "two at once, and all at once", func(t *testing.T) {
+	runSynctestCase(t, "two at once, and all at once", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		move(t, w, map[string]string{"n1": "x:1", "n2": "x:2"})
 		move(t, w, map[string]string{"n1": "y:1", "n2": "y:2", "n3": "y:3"})
 	})
-	inBubble(t, "two take each other's address, or all in a ring", func(t *testing.T) {
+	runSynctestCase(t, "two take each other's address, or all in a ring", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		move(t, w, map[string]string{"n1": "n2:1", "n2": "n1:1"})
 		move(t, w, map[string]string{"n1": "n1:1", "n2": "n3:1", "n3": "n2:1"})
 	})
-	inBubble(t, "a node without a vote gets none by moving", func(t *testing.T) {
+	runSynctestCase(t, "a node without a vote gets none by moving", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		m := machinetest.New(nil)
@@ -356,7 +356,7 @@ func TestAddressChange(t *testing.T) {
 		w.start("n4")
 		w.awaitMember("n4", func(m api.Member) bool { return m.Address == "n4:2" && !m.Voter })
 	})
-	inBubble(t, "a new node at the same address retires the old ID once it can vote", func(t *testing.T) {
+	runSynctestCase(t, "a new node at the same address retires the old ID once it can vote", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		if err := w.stop("n3"); err != nil {
@@ -380,14 +380,14 @@ func TestAddressChange(t *testing.T) {
 			t.Error("a node without a vote has finished joining")
 		}
 		// The next leader must know whom n4 replaces.
-		if _, err := w.node("n1").Transfer(t.Context(), ""); err != nil {
+		if _, err := w.node("n1").TransferLeadership(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}
 		hasSpace.Store(true)
 		w.awaitVoters("n1", "n2", "n4")
 		w.awaitConvergence("n4")
 	})
-	inBubble(t, "a member that moves to a stopped member's address does not retire it", func(t *testing.T) {
+	runSynctestCase(t, "a member that moves to a stopped member's address does not retire it", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		for _, id := range []string{"n2", "n3"} {
@@ -403,14 +403,14 @@ func TestAddressChange(t *testing.T) {
 		w.start("n3")
 		w.awaitMember("n3", func(m api.Member) bool { return m.Address == "n3:2" && m.Voter && m.Alive })
 	})
-	inBubble(t, "a node that was alone becomes a cluster of one, and others join it", func(t *testing.T) {
+	runSynctestCase(t, "a node that was alone becomes a cluster of one, and others join it", func(t *testing.T) {
 		w := newMemCluster(t, 0, nil)
 		h := w.addNode("n1", nil)
 		alone := h.cfg
 		alone.Peers, alone.Address, alone.SeedNodes = nil, "", nil
 		r := startNode(t, alone)
 		r.awaitLeadership(t)
-		r.mustPropose(t, submitItem("1"))
+		r.mustPropose(t, newSubmitItem("1"))
 		id := r.Status().ClusterID
 		if err := r.stop(); err != nil {
 			t.Fatal(err)

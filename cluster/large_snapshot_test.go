@@ -83,31 +83,31 @@ func (c *dbCluster) fillDatabase(t *testing.T, size int64) (jobs int) {
 	}
 }
 
-// TestLargeInstall has a node join, and another one come back after it was away for
+// TestLargeSnapshotInstall has a node join, and another one come back after it was away for
 // longer than the log, while jobs are submitted, over TCP. ORRERY_LARGE_INSTALL overrides
 // the size of the database, in MiB.
-func TestLargeInstall(t *testing.T) {
+func TestLargeSnapshotInstall(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("skipped with -short: moves large files")
 	}
-	mib, err := strconv.ParseInt(cmp.Or(os.Getenv("ORRERY_LARGE_INSTALL"), testenv.Size("4", "16")), 10, 64)
+	mib, err := strconv.ParseInt(cmp.Or(os.Getenv("ORRERY_LARGE_INSTALL"), testenv.ShortOrLong("4", "16")), 10, 64)
 	if err != nil {
 		t.Fatal(err)
 	}
 	network := &tcpNetwork{addrs: map[string]string{}}
-	c := makeDBCluster(t, 3, 1, func(_ int, cfg *Config) {
+	c := newRealTimeDBCluster(t, 3, 1, func(_ int, cfg *Config) {
 		cfg.Transport = network.listen(t, cfg.ID)
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaseTimeout = 3*time.Second, 3*time.Second, 2*time.Second
-		cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 8, 1<<40, time.Minute
+		cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 8, 1<<40, time.Minute
 	})
 	l := c.leader(t)
-	away := (l + 1) % 3
+	offline := (l + 1) % 3
 	c.submitJob(t, l, "0")
-	c.stop(t, away)
-	began := time.Now()
+	c.stop(t, offline)
+	start := time.Now()
 	jobs := c.fillDatabase(t, mib<<20)
-	t.Logf("%d jobs, %d MiB, in %s", jobs, mib, time.Since(began))
+	t.Logf("%d jobs, %d MiB, in %s", jobs, mib, time.Since(start))
 	c.compactLogs(t)
 
 	ctx, stop := context.WithCancel(t.Context())
@@ -126,38 +126,38 @@ func TestLargeInstall(t *testing.T) {
 			}
 		})
 	}
-	began = time.Now()
-	c.start(t, away)
+	start = time.Now()
+	c.start(t, offline)
 	index, err := c.node(l).ReadIndex(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.node(away).machine.WaitApplied(t.Context(), index); err != nil {
+	if err := c.node(offline).machine.WaitApplied(t.Context(), index); err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("back after %s, %d jobs were submitted meanwhile", time.Since(began), submitted.Load())
-	began = time.Now()
+	t.Logf("back after %s, %d jobs were submitted meanwhile", time.Since(start), submitted.Load())
+	start = time.Now()
 	c.addVoter(t, 3)
-	t.Logf("joined after %s, %d jobs were submitted in all", time.Since(began), submitted.Load())
+	t.Logf("joined after %s, %d jobs were submitted in all", time.Since(start), submitted.Load())
 	stop()
 	load.Wait()
 	if now := c.leader(t); now != l {
 		t.Logf("the leader changed from %d to %d: this machine is busy", l, now)
-	} else if n := c.node(l).machine.copies.Load(); n != 1 {
+	} else if n := c.node(l).machine.snapshotCopies.Load(); n != 1 {
 		t.Errorf("%d copies of the database were made", n)
 	}
 	for i := range c.nodes {
-		if n := c.node(i); n.machine.copies.Load() > 0 && i != l && c.leader(t) == l {
+		if n := c.node(i); n.machine.snapshotCopies.Load() > 0 && i != l && c.leader(t) == l {
 			t.Errorf("node %d has made a copy", i)
 		}
 	}
-	began = time.Now()
+	start = time.Now()
 	v := c.verifyEqual(t)
-	t.Logf("verified in %s: %v", time.Since(began), fmt.Sprint(len(v.Hashes)))
-	for _, i := range []int{away, 3} {
+	t.Logf("verified in %s: %v", time.Since(start), fmt.Sprint(len(v.Hashes)))
+	for _, i := range []int{offline, 3} {
 		c.stop(t, i)
 		c.start(t, i)
-		if n := c.node(i).machine.entries.Load(); n > 10 {
+		if n := c.node(i).machine.appliedEntries.Load(); n > 10 {
 			t.Errorf("node %d replayed %d entries", i, n)
 		}
 	}

@@ -20,15 +20,15 @@ type leaderLoop struct{ nodeDeps }
 // run follows the leadership until ctx ends: one term at a time, each over before
 // the next begins.
 func (t *leaderLoop) run(ctx context.Context, r *raft.Raft) {
-	end, leads := func() {}, false
+	end, isLeader := func() {}, false
 	defer func() { end() }()
 	for {
 		var req *restoreRequest
 		select {
 		case <-ctx.Done():
 			return
-		case leads = <-r.LeaderCh():
-		case req = <-t.node.restorer.pending:
+		case isLeader = <-r.LeaderCh():
+		case req = <-t.node.restorer.requests:
 		}
 		// True after true means lost and won again in between.
 		end()
@@ -39,7 +39,7 @@ func (t *leaderLoop) run(ctx context.Context, r *raft.Raft) {
 			t.node.restorer.running.Store(false)
 			req.done <- err
 		}
-		if leads {
+		if isLeader {
 			end = t.startTerm(ctx, r)
 		}
 	}
@@ -57,25 +57,25 @@ func (t *leaderLoop) startTerm(ctx context.Context, r *raft.Raft) (end func()) {
 	}()
 	return func() {
 		cancel(job.ErrNotLeader)
-		t.leaveTerm()
-		t.node.lifecycle.stalls.endingTerm.enter()
+		t.stopAcceptingProposals()
+		t.node.lifecycle.stallDetector.endingTerm.enter()
 		<-done
-		t.node.lifecycle.stalls.endingTerm.leave()
+		t.node.lifecycle.stallDetector.endingTerm.leave()
 	}
 }
 
 func (t *leaderLoop) runTerm(ctx context.Context, r *raft.Raft) error {
-	if !t.node.restorer.confirmRestored(ctx, r) {
+	if !t.node.restorer.awaitRestoreCommitted(ctx, r) {
 		return nil
 	}
 	term := r.CurrentTerm()
-	if err := t.prepareCluster(ctx, r); err != nil {
+	if err := t.initializeCluster(ctx, r); err != nil {
 		return err
 	}
-	t.metrics.terms.Inc()
+	t.metrics.leaderTermsStarted.Inc()
 	t.log.InfoContext(ctx, "this node leads", obs.Term(term))
-	defer t.node.members.StartReconciler(ctx, r)()
-	if t.enterTerm(ctx, term) {
+	defer t.node.membership.StartReconciler(ctx, r)()
+	if t.startAcceptingProposals(ctx, term) {
 		err := t.cfg.OnLeadership(context.WithValue(ctx, termContextKey{}, term), term)
 		if err != nil && ctx.Err() == nil {
 			return fmt.Errorf("lead term %d: %w", term, err)
@@ -86,29 +86,29 @@ func (t *leaderLoop) runTerm(ctx context.Context, r *raft.Raft) error {
 	return nil
 }
 
-// enterTerm opens the proposer, unless the term is over already.
-func (t *leaderLoop) enterTerm(ctx context.Context, term uint64) bool {
+// startAcceptingProposals opens the proposer, unless the term is over already.
+func (t *leaderLoop) startAcceptingProposals(ctx context.Context, term uint64) bool {
 	t.node.leaderTerm.Store(term)
 	t.node.proposer.Open()
 	t.node.leaderTracker.notifyWaiters()
 	if ctx.Err() != nil {
-		t.leaveTerm()
+		t.stopAcceptingProposals()
 		return false
 	}
 	return true
 }
 
-// leaveTerm refuses proposals. Whoever ends a term cancels its context first, so that
-// enterTerm cannot open the proposer behind it.
-func (t *leaderLoop) leaveTerm() {
+// stopAcceptingProposals refuses proposals. Whoever ends a term cancels its context first, so that
+// startAcceptingProposals cannot open the proposer behind it.
+func (t *leaderLoop) stopAcceptingProposals() {
 	t.node.leaderTerm.Store(0)
 	t.node.proposer.Close(job.ErrNotLeader)
 	t.node.leaderTracker.notifyWaiters()
 }
 
-// barrier waits until everything committed in earlier terms is applied. It reports
+// awaitBarrier waits until everything committed in earlier terms is applied. It reports
 // false when the leadership has gone.
-func (t *leaderLoop) barrier(ctx context.Context, r *raft.Raft) bool {
+func (t *leaderLoop) awaitBarrier(ctx context.Context, r *raft.Raft) bool {
 	const pause = 10 * time.Millisecond
 	for ctx.Err() == nil {
 		err := r.Barrier(0).Error()
@@ -127,10 +127,10 @@ func (t *leaderLoop) barrier(ctx context.Context, r *raft.Raft) bool {
 	return false
 }
 
-// prepareCluster gives an empty cluster its schema and its id, before anything else
+// initializeCluster gives an empty cluster its schema and its id, before anything else
 // is recorded. A node alone also brings an older schema to its own version; with
 // others that waits until all of them know it.
-func (t *leaderLoop) prepareCluster(ctx context.Context, r *raft.Raft) error {
+func (t *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error {
 	var items []command.Item
 	empty := t.cfg.Machine.ClusterID() == ""
 	single := len(r.GetConfiguration().Configuration().Servers) == 1
@@ -152,7 +152,7 @@ func (t *leaderLoop) prepareCluster(ctx context.Context, r *raft.Raft) error {
 	if err != nil {
 		return err
 	}
-	results, err := proposer.Await(r.Apply(data, 0))
+	results, err := proposer.AwaitApply(r.Apply(data, 0))
 	if err != nil {
 		// The next term sees what became of it.
 		t.log.DebugContext(ctx, "cluster not prepared in this term", obs.Err(err))

@@ -46,7 +46,7 @@ func (n *Node) awaitLocalView(ctx context.Context, known func(r *raft.Raft) bool
 			return
 		case <-ctx.Done():
 			return
-		case <-n.lifecycle.failed.Done():
+		case <-n.lifecycle.failureCtx.Done():
 			return
 		case <-n.lifecycle.done:
 			return
@@ -54,13 +54,13 @@ func (n *Node) awaitLocalView(ctx context.Context, known func(r *raft.Raft) bool
 	}
 }
 
-// callLeaderJSON is callLeader with values instead of bodies, for up to Config.LeaderWait.
+// callLeaderJSON is callLeader with values instead of bodies, for up to Config.LeaderWaitTimeout.
 func callLeaderJSON[A any](ctx context.Context, n *Node, method string, q any) (a A, err error) {
 	body, err := json.Marshal(q)
 	if err != nil {
 		return a, err
 	}
-	b, err := n.callLeader(ctx, n.cfg.LeaderWait, method, body)
+	b, err := n.callLeader(ctx, n.cfg.LeaderWaitTimeout, method, body)
 	if err != nil {
 		return a, err
 	}
@@ -72,9 +72,9 @@ func callLeaderJSON[A any](ctx context.Context, n *Node, method string, q any) (
 // that there is no leader.
 func (n *Node) Handlers() map[string]Handler {
 	all := map[string]Handler{}
-	maps.Copy(all, n.members.Handlers())
+	maps.Copy(all, n.membership.Handlers())
 	maps.Copy(all, n.proposeHandlers())
-	maps.Copy(all, n.readBatcher.readHandlers())
+	maps.Copy(all, n.readIndexBatcher.readHandlers())
 	maps.Copy(all, n.commitNotifier.commitHandlers())
 	maps.Copy(all, n.restorer.restoreHandlers())
 	maps.Copy(all, n.hashHandlers())

@@ -10,11 +10,11 @@ import (
 
 // leaderTracker is who leads, as far as this node knows, and who wants to hear of it.
 type leaderTracker struct {
-	mu      sync.Mutex
-	id      string        // of the leader; "" while none is known
-	since   time.Time     // when id became that
-	changed chan struct{} // closed at the next change
-	hooks   []func(id string)
+	mu       sync.Mutex
+	leaderID string        // of the leader; "" while none is known
+	since    time.Time     // when id became that
+	changed  chan struct{} // closed at the next change
+	onChange []func(id string)
 }
 
 func newLeaderTracker() *leaderTracker {
@@ -26,24 +26,24 @@ func newLeaderTracker() *leaderTracker {
 func (l *leaderTracker) current() (id string, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.id, l.changed
+	return l.leaderID, l.changed
 }
 
 // leaderlessDuration is for how long no leader has been known; false while one is.
 func (l *leaderTracker) leaderlessDuration() (time.Duration, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Since(l.since), l.id == ""
+	return time.Since(l.since), l.leaderID == ""
 }
 
 // set takes note of the leader. It reports whether it is another one than before.
 func (l *leaderTracker) set(id string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.id == id {
+	if l.leaderID == id {
 		return false
 	}
-	l.id, l.since = id, time.Now()
+	l.leaderID, l.since = id, time.Now()
 	l.wakeLocked()
 	return true
 }
@@ -60,10 +60,10 @@ func (l *leaderTracker) wakeLocked() {
 	l.changed = make(chan struct{})
 }
 
-func (l *leaderTracker) listeners() []func(string) {
+func (l *leaderTracker) changeCallbacks() []func(string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.hooks
+	return l.onChange
 }
 
 // Leader is the id of the node that leads as far as this one knows, "" for none. It
@@ -79,7 +79,7 @@ func (n *Node) Leader() string {
 func (n *Node) OnLeaderChange(f func(id string)) {
 	n.leaderTracker.mu.Lock()
 	defer n.leaderTracker.mu.Unlock()
-	n.leaderTracker.hooks = append(n.leaderTracker.hooks, f)
+	n.leaderTracker.onChange = append(n.leaderTracker.onChange, f)
 }
 
 // watchLeader keeps n.leaderTracker up to date until ctx ends.
@@ -106,7 +106,7 @@ func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) {
 			if string(id) == n.cfg.ID {
 				n.forwarder.SetLocalLeader()
 			}
-			for _, f := range n.leaderTracker.listeners() {
+			for _, f := range n.leaderTracker.changeCallbacks() {
 				f(string(id))
 			}
 		}

@@ -23,17 +23,17 @@ const (
 // lifecycle is how a node's life goes on and ends.
 type lifecycle struct {
 	nodeDeps
-	failed         context.Context //nolint:containedctx // the life of the node itself: ends with fail
+	failureCtx     context.Context //nolint:containedctx // the life of the node itself: ends with fail
 	fail           context.CancelCauseFunc
 	diskHung       chan struct{} // closed by failOnDiskHang
 	hangOnce       sync.Once
 	corruptionOnce sync.Once
 	logLeftOpen    bool // the disk hangs: Run must not touch the log again
 
-	stalls stallDetector
+	stallDetector stallDetector
 
-	phase    atomic.Int32   // of stopping
-	inflight sync.WaitGroup // calls that another node answers
+	phase         atomic.Int32   // of stopping
+	inflightCalls sync.WaitGroup // calls that another node answers
 
 	mu     sync.Mutex
 	stop   context.CancelFunc // of Run; nil while it doesn't run
@@ -42,8 +42,8 @@ type lifecycle struct {
 }
 
 func newLifecycle(deps nodeDeps) *lifecycle {
-	l := &lifecycle{nodeDeps: deps, stalls: stallDetector{nodeDeps: deps}, diskHung: make(chan struct{}), done: make(chan struct{})}
-	l.failed, l.fail = context.WithCancelCause(context.Background())
+	l := &lifecycle{nodeDeps: deps, stallDetector: stallDetector{nodeDeps: deps}, diskHung: make(chan struct{}), done: make(chan struct{})}
+	l.failureCtx, l.fail = context.WithCancelCause(context.Background())
 	return l
 }
 
@@ -52,7 +52,7 @@ func (l *lifecycle) failOnDiskHang(err error) {
 	l.hangOnce.Do(func() {
 		l.fail(err)
 		close(l.diskHung)
-		l.cfg.OnHang(err)
+		l.cfg.OnDiskHang(err)
 	})
 }
 
@@ -74,11 +74,13 @@ func (l *lifecycle) beginCall() bool {
 	if l.isClosed() {
 		return false
 	}
-	l.inflight.Add(1)
+	l.inflightCalls.Add(1)
 	return true
 }
 
-func (l *lifecycle) isClosed() bool { return l.phase.Load() == phaseClosed || l.failed.Err() != nil }
+func (l *lifecycle) isClosed() bool {
+	return l.phase.Load() == phaseClosed || l.failureCtx.Err() != nil
+}
 
 func (l *lifecycle) setPhase(p int32) {
 	l.mu.Lock()
@@ -96,39 +98,39 @@ const (
 	inflightDrainTimeout = 250 * time.Millisecond
 )
 
-// resign leaves the cluster in order when Run ends: a leader finishes what is in
+// resignAndDrain leaves the cluster in order when Run ends: a leader finishes what is in
 // flight and hands over, and calls that were in this node's hands get their answers
 // from the next leader. led is closed when the term is over. Everything is bounded.
-func (n *Node) resign(r *raft.Raft, led <-chan struct{}) {
+func (n *Node) resignAndDrain(r *raft.Raft, termDone <-chan struct{}) {
 	// While a backup is being restored nobody else could lead with it.
-	if n.lifecycle.failed.Err() == nil && n.cfg.Peers != nil && r.State() == raft.Leader && !n.applier.Restoring() {
+	if n.lifecycle.failureCtx.Err() == nil && n.cfg.Peers != nil && r.State() == raft.Leader && !n.applier.Restoring() {
 		n.lifecycle.setPhase(phaseResigning)
-		limit, cancel := context.WithTimeout(n.lifecycle.failed, resignTimeout)
-		n.handOverLeadership(limit, r, led)
+		limit, cancel := context.WithTimeout(n.lifecycle.failureCtx, resignTimeout)
+		n.handOverLeadership(limit, r, termDone)
 		cancel()
 	}
 	n.lifecycle.setPhase(phaseClosed)
 	n.proposer.Close(job.ErrClosed)
-	if n.lifecycle.failed.Err() != nil {
+	if n.lifecycle.failureCtx.Err() != nil {
 		return
 	}
-	gone := make(chan struct{})
-	go func() { n.lifecycle.inflight.Wait(); close(gone) }()
+	drained := make(chan struct{})
+	go func() { n.lifecycle.inflightCalls.Wait(); close(drained) }()
 	limit := time.NewTimer(inflightDrainTimeout)
 	defer limit.Stop()
 	select {
-	case <-gone:
+	case <-drained:
 	case <-limit.C:
-	case <-n.lifecycle.failed.Done():
+	case <-n.lifecycle.failureCtx.Done():
 	}
 }
 
 // handOverLeadership hands the leadership to another voter once everything in flight is answered, and
 // waits until one leads.
-func (n *Node) handOverLeadership(ctx context.Context, r *raft.Raft, led <-chan struct{}) {
-	began := time.Now()
+func (n *Node) handOverLeadership(ctx context.Context, r *raft.Raft, termDone <-chan struct{}) {
+	start := time.Now()
 	select {
-	case <-led: // the term is over, and the proposer is closed
+	case <-termDone: // the term is over, and the proposer is closed
 	case <-ctx.Done():
 		return
 	}
@@ -137,16 +139,16 @@ func (n *Node) handOverLeadership(ctx context.Context, r *raft.Raft, led <-chan 
 	}
 	var err error
 	if r.State() == raft.Leader {
-		err = n.members.Resign(ctx, r)
+		err = n.membership.Resign(ctx, r)
 	}
 	switch {
-	case errors.Is(err, membership.ErrNoTarget):
+	case errors.Is(err, membership.ErrNoTransferTarget):
 		n.log.Warn("there is no other node that could lead")
 	case err != nil:
-		n.log.Warn("the leadership could not be handed over in time", obs.Took(time.Since(began)))
+		n.log.Warn("the leadership could not be handed over in time", obs.Elapsed(time.Since(start)))
 	default:
-		if leader := n.members.AwaitLeader(ctx, r); leader != "" {
-			n.log.Info("the leadership was handed over", obs.Node(leader), obs.Took(time.Since(began)))
+		if leader := n.membership.AwaitLeader(ctx, r); leader != "" {
+			n.log.Info("the leadership was handed over", obs.Node(leader), obs.Elapsed(time.Since(start)))
 		}
 	}
 }

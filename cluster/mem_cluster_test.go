@@ -59,12 +59,12 @@ func (l *logBuffer) count(s string) int {
 }
 
 // newMemCluster founds a cluster of n1 to n<founders>.
-func newMemCluster(t *testing.T, founders int, change func(*Config)) *memCluster {
+func newMemCluster(t *testing.T, initialVoters int, change func(*Config)) *memCluster {
 	t.Helper()
 	w := &memCluster{t: t, nodes: map[string]*memNode{}, partitioned: map[[2]string]bool{}, raftBlocked: map[string]bool{}}
 	t.Cleanup(func() { time.Sleep(10 * time.Second) }) // raft has questions open when it has shut down
 	var list []raft.Server
-	for i := range founders {
+	for i := range initialVoters {
 		id := fmt.Sprintf("n%d", i+1)
 		list = append(list, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id + ":1")})
 	}
@@ -86,7 +86,7 @@ func newMemCluster(t *testing.T, founders int, change func(*Config)) *memCluster
 func (w *memCluster) addNode(id string, change func(*Config)) *memNode {
 	w.t.Helper()
 	h := &memNode{addr: raft.ServerAddress(id + ":1"), cfg: Config{
-		ID: id, Dir: w.t.TempDir(), Machine: machinetest.New(nil), Address: id + ":1", HTTP: "http://" + id, Version: "v1",
+		ID: id, Dir: w.t.TempDir(), Machine: machinetest.New(nil), Address: id + ":1", HTTPAddress: "http://" + id, Version: "v1",
 		Peers: memPeers{w, id}, SeedNodes: func() []string { return w.otherIDs(id) },
 		Log: slog.New(slog.NewTextHandler(io.MultiWriter(&w.logs, w.t.Output()), &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}}
@@ -183,11 +183,11 @@ func (w *memCluster) memNode(id string) *memNode {
 func (w *memCluster) node(id string) *testNode { return w.memNode(id).node }
 
 // await waits until something is true.
-func (w *memCluster) await(what string, is func() bool) {
+func (w *memCluster) await(description string, is func() bool) {
 	w.t.Helper()
 	for limit := time.Now().Add(10 * time.Minute); !is(); {
 		if time.Now().After(limit) {
-			w.t.Fatalf("waited in vain: %s", what)
+			w.t.Fatalf("waited in vain: %s", description)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
@@ -212,7 +212,7 @@ func (w *memCluster) leader(except ...string) *testNode {
 func (w *memCluster) submitJob(payload string) {
 	w.t.Helper()
 	w.await("record "+payload, func() bool {
-		_, err := w.leader().Propose(w.t.Context(), submitItem(payload))
+		_, err := w.leader().Propose(w.t.Context(), newSubmitItem(payload))
 		return err == nil
 	})
 }
@@ -262,7 +262,7 @@ func (w *memCluster) awaitConvergence(ids ...string) {
 	want := l.machine.RecordedJobs()
 	for _, id := range ids {
 		n := w.node(id)
-		if err := n.machine.WaitApplied(w.t.Context(), l.applier.LastCommand()); err != nil {
+		if err := n.machine.WaitApplied(w.t.Context(), l.applier.LastCommandIndex()); err != nil {
 			w.t.Fatal(err)
 		}
 		if got := n.machine.RecordedJobs(); !slices.Equal(got, want) {

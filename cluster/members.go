@@ -24,18 +24,18 @@ type (
 // ErrRemoved is what Run and New return on a node that was removed from its cluster.
 var ErrRemoved = membership.ErrRemoved
 
-// membersTimeout is how long Members waits for the leader's answer before it tells what this
+// listMembersTimeout is how long Members waits for the leader's answer before it tells what this
 // node knows itself.
-const membersTimeout = 2 * time.Second
+const listMembersTimeout = 2 * time.Second
 
 // Members returns all servers of the cluster, as the leader sees them. When there is
 // no leader to ask it returns what this node knows itself, and marks it as stale.
 func (n *Node) Members(ctx context.Context) ([]api.Member, error) {
-	limited, cancel := context.WithTimeoutCause(ctx, membersTimeout, job.ErrNotLeader)
+	timeoutCtx, cancel := context.WithTimeoutCause(ctx, listMembersTimeout, job.ErrNotLeader)
 	defer cancel()
-	b, err := n.callLeader(limited, n.members.LeaderWait(), membership.MethodMembers, nil)
-	if err != nil && ctx.Err() == nil && (limited.Err() != nil || job.KindOf(err) == job.Unavailable) {
-		return n.members.LocalMembers(), nil
+	b, err := n.callLeader(timeoutCtx, n.membership.LeaderWaitTimeout(), membership.MethodMembers, nil)
+	if err != nil && ctx.Err() == nil && (timeoutCtx.Err() != nil || job.KindOf(err) == job.Unavailable) {
+		return n.membership.LocalMembers(), nil
 	}
 	var list []api.Member
 	if err == nil {
@@ -81,12 +81,12 @@ func (n *Node) Remove(ctx context.Context, id string, force bool) error {
 	return nil
 }
 
-// Transfer hands the leadership over to another voter, "" for the one that is most up
+// TransferLeadership hands the leadership over to another voter, "" for the one that is most up
 // to date, and returns who leads then. It may be called on any node.
 //
 // Errors: job.NotFound, job.Conflict for a node that can't lead now, job.Unavailable
 // when it did not succeed.
-func (n *Node) Transfer(ctx context.Context, to string) (leader string, err error) {
+func (n *Node) TransferLeadership(ctx context.Context, to string) (leader string, err error) {
 	if leader, err = callLeaderJSON[string](ctx, n, membership.MethodTransfer, to); err == nil {
 		n.awaitLocalView(ctx, func(*raft.Raft) bool { return n.Leader() == leader })
 	}
@@ -119,16 +119,16 @@ func (h membershipAdapter) UnavailableError() error { return h.lifecycle.unavail
 func (h membershipAdapter) Fail(err error) { h.lifecycle.fail(err) }
 
 // Applied implements membership.Node.
-func (h membershipAdapter) Applied() uint64 { return h.applier.LastCommand() }
+func (h membershipAdapter) Applied() uint64 { return h.applier.LastCommandIndex() }
 
 // LastEntry implements membership.Node.
 func (h membershipAdapter) LastEntry(ctx context.Context, id string) (uint64, error) {
-	_, last, err := h.readBatcher.fetchPeerTerm(ctx, id)
+	_, last, err := h.readIndexBatcher.fetchPeerTerm(ctx, id)
 	return last, err
 }
 
 // Report implements membership.Node.
-func (h membershipAdapter) Report() membership.Report { return h.statusReport() }
+func (h membershipAdapter) Report() membership.StatusReport { return h.statusReport() }
 
 // Migrate implements membership.Node.
 func (h membershipAdapter) Migrate(ctx context.Context, to int) error {
@@ -140,17 +140,17 @@ func (h membershipAdapter) Migrate(ctx context.Context, to int) error {
 }
 
 // statusReport describes this node.
-func (n *Node) statusReport() membership.Report {
+func (n *Node) statusReport() membership.StatusReport {
 	st := n.Status()
-	rep := membership.Report{
+	rep := membership.StatusReport{
 		ID: st.ID, Cluster: st.ClusterID, State: st.State, Applied: st.Applied, LogLast: st.LogLast, Leader: st.Leader,
 		Version: n.cfg.Version, Schema: n.cfg.newestSchema,
-		Address: n.cfg.Address, HTTP: n.cfg.HTTP,
+		Address: n.cfg.Address, HTTP: n.cfg.HTTPAddress,
 	}
 	if !st.LastContact.IsZero() {
 		rep.SinceLeaderContact = time.Since(st.LastContact)
 	}
-	rep.Installing, rep.Stuck, rep.Divergence = st.Installing, st.Stuck, n.divergence.alarm()
+	rep.Installing, rep.StallCause, rep.Divergence = st.Installing, st.Stuck, n.divergence.alarmReason()
 	if r := n.raft.Load(); r != nil {
 		rep.LogLast = max(rep.LogLast, r.LastIndex()) // after an install the log is empty
 	}
@@ -159,8 +159,8 @@ func (n *Node) statusReport() membership.Report {
 	if n.cfg.Draining != nil {
 		rep.Draining = n.cfg.Draining()
 	}
-	if n.cfg.Memory != nil {
-		m := n.cfg.Memory()
+	if n.cfg.MemoryUsage != nil {
+		m := n.cfg.MemoryUsage()
 		rep.Memory = &m
 	}
 	if n.cfg.DiskFree != nil {

@@ -39,7 +39,7 @@ type portNode struct {
 // openPort gives a node a new port.
 func (h *portCluster) openPort(id string) *port.Port {
 	h.t.Helper()
-	p, err := port.Listen(port.Config{Listen: "127.0.0.1:0", Node: id, Ring: h.ring, Log: testLog(h.t)})
+	p, err := port.Listen(port.Config{Listen: "127.0.0.1:0", NodeID: id, Keyring: h.ring, Log: newTestLogger(h.t)})
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func (h *portCluster) otherIDs(id string) (ids []string) {
 }
 
 // startNode starts a node on its port.
-func (h *portCluster) startNode(id, dir string, founders []raft.Server) *portNode {
+func (h *portCluster) startNode(id, dir string, initialVoters []raft.Server) *portNode {
 	h.t.Helper()
 	h.mu.Lock()
 	p := h.ports[id]
@@ -81,7 +81,7 @@ func (h *portCluster) startNode(id, dir string, founders []raft.Server) *portNod
 		}
 	}
 	mesh := link.New(link.Config{
-		Node: id, Dial: dial(port.ProtoLink), Listener: p.Listener(port.ProtoLink), Log: testLog(h.t),
+		NodeID: id, Dial: dial(port.ProtoLink), Listener: p.Listener(port.ProtoLink), Log: newTestLogger(h.t),
 		PeerID: func(c net.Conn) string {
 			if pc, ok := c.(*port.Conn); ok {
 				return pc.Peer().Node
@@ -90,7 +90,7 @@ func (h *portCluster) startNode(id, dir string, founders []raft.Server) *portNod
 		},
 	})
 	trans := transport.New(transport.Config{
-		Listener: p.Listener(port.ProtoRaft), Address: h.address, Log: testLog(h.t),
+		Listener: p.Listener(port.ProtoRaft), LookupAddress: h.address, Log: newTestLogger(h.t),
 		Dial: func(ctx context.Context, node, addr string) (net.Conn, error) {
 			return p.Dial(ctx, port.ProtoRaft, addr, node)
 		},
@@ -104,11 +104,11 @@ func (h *portCluster) startNode(id, dir string, founders []raft.Server) *portNod
 		}
 	})
 	w := startDBNode(h.t, dir, func(cfg *Config) {
-		cfg.ID, cfg.Transport, cfg.InitialVoters, cfg.Peers = id, trans, founders, mesh
-		cfg.Address, cfg.HTTP, cfg.SnapshotProgress = p.Advertise(), "http://"+id, trans.SnapshotProgress
+		cfg.ID, cfg.Transport, cfg.InitialVoters, cfg.Peers = id, trans, initialVoters, mesh
+		cfg.Address, cfg.HTTPAddress, cfg.SnapshotProgress = p.Advertise(), "http://"+id, trans.SnapshotProgress
 		cfg.SeedNodes = func() []string { return h.otherIDs(id) }
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaseTimeout = 2*time.Second, 2*time.Second, 1500*time.Millisecond
-		cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.Log = 1, 1<<40, testLog(h.t)
+		cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.Log = 1, 1<<40, newTestLogger(h.t)
 	})
 	for method, f := range w.Handlers() {
 		mesh.Handle(method, f)
@@ -139,11 +139,11 @@ func (h *portCluster) startNode(id, dir string, founders []raft.Server) *portNod
 	return s
 }
 
-func (h *portCluster) await(what string, is func() bool) {
+func (h *portCluster) await(description string, is func() bool) {
 	h.t.Helper()
 	for limit := time.Now().Add(2 * time.Minute); !is(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(limit) {
-			h.t.Fatalf("waited in vain: %s", what)
+			h.t.Fatalf("waited in vain: %s", description)
 		}
 	}
 }
@@ -182,18 +182,18 @@ func TestMembershipOverRealPorts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped with -short: takes several seconds")
 	}
-	ring, err := keyring.New(keyring.Generate())
+	ring, err := keyring.New(keyring.GenerateKey())
 	if err != nil {
 		t.Fatal(err)
 	}
 	h := &portCluster{t: t, ring: ring, ports: map[string]*port.Port{}, nodes: map[string]*portNode{}}
-	var founders []raft.Server
+	var initialVoters []raft.Server
 	for i := range 3 {
 		id := "n" + strconv.Itoa(i+1)
-		founders = append(founders, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(h.openPort(id).Advertise())})
+		initialVoters = append(initialVoters, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(h.openPort(id).Advertise())})
 	}
-	for _, f := range founders {
-		h.startNode(string(f.ID), t.TempDir(), founders)
+	for _, f := range initialVoters {
+		h.startNode(string(f.ID), t.TempDir(), initialVoters)
 	}
 	n1 := h.nodes["n1"]
 	var last job.ID
@@ -201,7 +201,7 @@ func TestMembershipOverRealPorts(t *testing.T) {
 		last = h.submitJob(n1, strconv.Itoa(i))
 	}
 	for _, s := range h.nodes {
-		if err := s.machine.WaitApplied(t.Context(), n1.applier.LastCommand()); err != nil {
+		if err := s.machine.WaitApplied(t.Context(), n1.applier.LastCommandIndex()); err != nil {
 			t.Fatal(err)
 		}
 		if err := s.takeSnapshot(s.raft.Load()); err != nil {
@@ -220,7 +220,7 @@ func TestMembershipOverRealPorts(t *testing.T) {
 	if b, err := n4.machine.Job(t.Context(), last); err != nil || string(a.Payload) != string(b.Payload) {
 		t.Errorf("job %d: %+v, %v", last, b, err)
 	}
-	if m, ok := n4.machine.Marker(); !ok || m.Index < 50 {
+	if m, ok := n4.machine.LatestSnapshotMarker(); !ok || m.Index < 50 {
 		t.Errorf("it has not received the database: marker %+v, %v", m, ok)
 	}
 
@@ -232,19 +232,19 @@ func TestMembershipOverRealPorts(t *testing.T) {
 		}
 		before := h.address("n2")
 		h.openPort("n2")
-		n2 = h.startNode("n2", n2.dir, founders)
+		n2 = h.startNode("n2", n2.dir, initialVoters)
 		h.awaitMember(n4, "n2", func(m api.Member) bool { return m.Voter && m.Address == h.address("n2") && m.Address != before })
 	}
 
 	// The leader goes, asked at another node.
-	leader, asker := h.nodes[n4.Leader()], n4
+	leader, caller := h.nodes[n4.Leader()], n4
 	if leader == nil {
 		t.Fatalf("no leader: %q", n4.Leader())
 	}
 	if leader == n4 {
-		asker = n2
+		caller = n2
 	}
-	if err := asker.Remove(t.Context(), leader.id, false); err != nil {
+	if err := caller.Remove(t.Context(), leader.id, false); err != nil {
 		t.Fatal(err)
 	}
 	<-leader.done
@@ -253,8 +253,8 @@ func TestMembershipOverRealPorts(t *testing.T) {
 	}
 	leader.stop = func() error { return nil }
 	leader.dbNode.stop = leader.stop
-	h.submitJob(asker, "101")
-	list, err := asker.Members(t.Context())
+	h.submitJob(caller, "101")
+	list, err := caller.Members(t.Context())
 	if err != nil || len(list) != 3 {
 		t.Errorf("members %+v, %v", list, err)
 	}

@@ -23,45 +23,45 @@ const seedsEnv = "ORRERY_TEST_SEEDS"
 // acknowledged.
 func TestRandomMembershipChanges(t *testing.T) {
 	t.Parallel()
-	seeds, first := testenv.Size(1, 4), 1
+	seeds, first := testenv.ShortOrLong(1, 4), 1
 	if s := os.Getenv(seedsEnv); s != "" {
 		if _, err := fmt.Sscanf(s+":1", "%d:%d", &seeds, &first); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for seed := first; seed < first+seeds; seed++ {
-		inBubble(t, fmt.Sprintf("seed %d", seed), func(t *testing.T) { testRandomMembershipChanges(t, uint64(seed)) }) //nolint:gosec // small
+		runSynctestCase(t, fmt.Sprintf("seed %d", seed), func(t *testing.T) { testRandomMembershipChanges(t, uint64(seed)) }) //nolint:gosec // small
 	}
 }
 
 // membershipFuzzer is a cluster whose nodes come, go and move at random.
 type membershipFuzzer struct {
 	*memCluster
-	rnd       *rand.Rand
-	removed   map[string]bool // were removed
-	moves     int
-	acked     []string
-	submitted int
-	configure func(*Config)
+	rnd            *rand.Rand
+	removed        map[string]bool // were removed
+	addressChanges int
+	acked          []string
+	submitted      int
+	configure      func(*Config)
 }
 
 func testRandomMembershipChanges(t *testing.T, seed uint64) {
 	short := func(cfg *Config) {
-		cfg.TrailingLogs, cfg.SnapshotInterval, cfg.PinGrace = 8, 3*time.Second, 2*time.Second
+		cfg.TrailingLogs, cfg.SnapshotInterval, cfg.SnapshotLogRetention = 8, 3*time.Second, 2*time.Second
 	}
 	w := &membershipFuzzer{memCluster: newMemCluster(t, 3, short), rnd: rand.New(rand.NewPCG(seed, 0)), removed: map[string]bool{}, configure: short} //nolint:gosec // a test
 	w.submitJob("start")
 	for range 60 {
 		w.randomAction()
 		for range w.rnd.IntN(4) {
-			w.write()
+			w.submitToRandomNode()
 		}
 		time.Sleep(time.Duration(w.rnd.IntN(4000)) * time.Millisecond)
 	}
 	w.healAndVerify()
 }
 
-func (w *membershipFuzzer) pick(is func(*memNode) bool) string {
+func (w *membershipFuzzer) pickRandomNode(is func(*memNode) bool) string {
 	var ids []string
 	for _, id := range w.otherIDs("") {
 		if is(w.memNode(id)) {
@@ -74,12 +74,12 @@ func (w *membershipFuzzer) pick(is func(*memNode) bool) string {
 	return ids[w.rnd.IntN(len(ids))]
 }
 
-func isRunning(h *memNode) bool { return h.node != nil && h.node.lifecycle.failed.Err() == nil }
+func isRunning(h *memNode) bool { return h.node != nil && h.node.lifecycle.failureCtx.Err() == nil }
 
 // randomAction does one thing.
 func (w *membershipFuzzer) randomAction() {
 	w.t.Helper()
-	id := w.pick(isRunning)
+	id := w.pickRandomNode(isRunning)
 	if id == "" {
 		w.restartRandomNode()
 		return
@@ -100,8 +100,8 @@ func (w *membershipFuzzer) randomAction() {
 		w.restartRandomNode()
 	case 4:
 		w.stopNode(id)
-		if w.moves++; !raceDetector {
-			w.memNode(id).cfg.Address = "moved:" + strconv.Itoa(w.moves)
+		if w.addressChanges++; !raceDetector {
+			w.memNode(id).cfg.Address = "moved:" + strconv.Itoa(w.addressChanges)
 		}
 		w.start(id)
 	case 5:
@@ -109,12 +109,12 @@ func (w *membershipFuzzer) randomAction() {
 	case 6:
 		w.healPartitions()
 	case 7:
-		to := w.pick(isRunning)
-		if _, err := n.Transfer(ctx, to); err != nil {
+		to := w.pickRandomNode(isRunning)
+		if _, err := n.TransferLeadership(ctx, to); err != nil {
 			w.t.Logf("transfer to %s: %v", to, err)
 		}
 	case 8:
-		victim := w.pick(func(h *memNode) bool { return !w.removed[h.cfg.ID] })
+		victim := w.pickRandomNode(func(h *memNode) bool { return !w.removed[h.cfg.ID] })
 		err := n.Remove(ctx, victim, false)
 		w.t.Logf("%s removes %s: %v", id, victim, err)
 		if err == nil {
@@ -134,7 +134,7 @@ func (w *membershipFuzzer) stopNode(id string) {
 // restartRandomNode starts a node that has stopped, if it wasn't removed.
 func (w *membershipFuzzer) restartRandomNode() {
 	w.t.Helper()
-	id := w.pick(func(h *memNode) bool { return h.node == nil && !w.wasRemoved(h) })
+	id := w.pickRandomNode(func(h *memNode) bool { return h.node == nil && !w.wasRemoved(h) })
 	if id != "" {
 		w.start(id)
 	}
@@ -160,9 +160,9 @@ func (w *membershipFuzzer) healPartitions() {
 	}
 }
 
-// write records something at any node.
-func (w *membershipFuzzer) write() {
-	id := w.pick(isRunning)
+// submitToRandomNode records something at any node.
+func (w *membershipFuzzer) submitToRandomNode() {
+	id := w.pickRandomNode(isRunning)
 	if id == "" {
 		return
 	}
@@ -170,7 +170,7 @@ func (w *membershipFuzzer) write() {
 	defer cancel()
 	w.submitted++
 	payload := strconv.Itoa(w.submitted)
-	if _, err := w.node(id).Propose(ctx, submitItem(payload)); err == nil {
+	if _, err := w.node(id).Propose(ctx, newSubmitItem(payload)); err == nil {
 		w.acked = append(w.acked, payload)
 	}
 }

@@ -18,11 +18,11 @@ func TestMembershipLifecycle(t *testing.T) {
 }
 
 func testMembershipLifecycle(t *testing.T) {
-	w := newMemCluster(t, 3, func(cfg *Config) { cfg.cleanupAfter = time.Minute })
+	w := newMemCluster(t, 3, func(cfg *Config) { cfg.deadNodeCleanupAfter = time.Minute })
 	w.submitJob("1")
 
 	// Two join, at the same time.
-	quick := func(cfg *Config) { cfg.cleanupAfter = time.Minute }
+	quick := func(cfg *Config) { cfg.deadNodeCleanupAfter = time.Minute }
 	w.addNode("n4", quick)
 	w.addNode("n5", quick)
 	w.start("n4")
@@ -33,11 +33,11 @@ func testMembershipLifecycle(t *testing.T) {
 
 	// The leader goes.
 	old := w.leader()
-	asker := w.node("n1")
-	if old == asker {
-		asker = w.node("n2")
+	caller := w.node("n1")
+	if old == caller {
+		caller = w.node("n2")
 	}
-	if err := asker.Remove(t.Context(), old.cfg.ID, false); err != nil {
+	if err := caller.Remove(t.Context(), old.cfg.ID, false); err != nil {
 		t.Fatal(err)
 	}
 	<-old.lifecycle.done
@@ -105,14 +105,14 @@ func withoutID(ids []string, id string) (rest []string) {
 	return rest
 }
 
-// inBubble runs a test in a bubble.
-func inBubble(t *testing.T, name string, test func(t *testing.T)) {
+// runSynctestCase runs a test in a bubble.
+func runSynctestCase(t *testing.T, name string, test func(t *testing.T)) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 }
 
-// wantErrorCode checks the code of an error.
-func wantErrorCode(t *testing.T, err error, code string) {
+// assertErrorCode checks the code of an error.
+func assertErrorCode(t *testing.T, err error, code string) {
 	t.Helper()
 	e, ok := errors.AsType[*job.Error](err)
 	if !ok || e.Code != code {
@@ -127,7 +127,7 @@ func wantErrorCode(t *testing.T, err error, code string) {
 
 func TestMembers(t *testing.T) {
 	t.Parallel()
-	inBubble(t, "are the same on every node", func(t *testing.T) {
+	runSynctestCase(t, "are the same on every node", func(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) { cfg.Draining = func() bool { return cfg.ID == "n2" } })
 		w.submitJob("1")
 		l := w.leader().cfg.ID
@@ -144,7 +144,7 @@ func TestMembers(t *testing.T) {
 			}
 		}
 	})
-	inBubble(t, "without a leader are what the node knows itself", func(t *testing.T) {
+	runSynctestCase(t, "without a leader are what the node knows itself", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		for _, id := range []string{"n1", "n2"} {
@@ -153,12 +153,12 @@ func TestMembers(t *testing.T) {
 			}
 		}
 		time.Sleep(5 * time.Second)
-		began := time.Now()
+		start := time.Now()
 		list, err := w.node("n3").Members(t.Context())
 		if err != nil || len(list) != 3 {
 			t.Fatalf("members %+v, %v", list, err)
 		}
-		if took := time.Since(began); took > 0 {
+		if took := time.Since(start); took > 0 {
 			t.Errorf("it waited for %s", took)
 		}
 		for _, m := range list {
@@ -171,7 +171,7 @@ func TestMembers(t *testing.T) {
 
 func TestMembersWithoutLeader(t *testing.T) {
 	t.Parallel()
-	inBubble(t, "an election is waited for, but not for long", func(t *testing.T) {
+	runSynctestCase(t, "an election is waited for, but not for long", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		l := w.leader().cfg.ID
@@ -180,12 +180,12 @@ func TestMembersWithoutLeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		for {
-			began := time.Now()
+			start := time.Now()
 			list, err := other.Members(t.Context())
 			if err != nil || len(list) != 3 {
 				t.Fatalf("members %+v, %v", list, err)
 			}
-			if took := time.Since(began); took > 500*time.Millisecond {
+			if took := time.Since(start); took > 500*time.Millisecond {
 				t.Errorf("it waited for %s", took)
 			}
 			if !list[0].Stale {
@@ -193,17 +193,17 @@ func TestMembersWithoutLeader(t *testing.T) {
 			}
 		}
 	})
-	inBubble(t, "a node that waits for its cluster says so at once", func(t *testing.T) {
+	runSynctestCase(t, "a node that waits for its cluster says so at once", func(t *testing.T) {
 		w := newMemCluster(t, 0, nil)
 		w.addNode("n1", nil)
 		n := w.start("n1")
 		for range 5 {
-			began := time.Now()
+			start := time.Now()
 			list, err := n.Members(t.Context())
 			if err != nil || len(list) != 1 || !list[0].Stale || list[0].ID != "n1" {
 				t.Fatalf("members %+v, %v", list, err)
 			}
-			if took := time.Since(began); took > 0 {
+			if took := time.Since(start); took > 0 {
 				t.Errorf("it waited for %s", took)
 			}
 			time.Sleep(time.Second)
@@ -213,7 +213,7 @@ func TestMembersWithoutLeader(t *testing.T) {
 
 func TestSchemaMigratesWhenAllMembersSupportIt(t *testing.T) {
 	t.Parallel()
-	inBubble(t, "the schema becomes newer when every server knows it", func(t *testing.T) {
+	runSynctestCase(t, "the schema becomes newer when every server knows it", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		upgrade := func(id string) {
@@ -221,7 +221,7 @@ func TestSchemaMigratesWhenAllMembersSupportIt(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Minute)
-			w.memNode(id).cfg.newestSchema = schema.Newest + 1
+			w.memNode(id).cfg.newestSchema = schema.NewestVersion + 1
 			w.start(id)
 			w.submitJob(id)
 			w.awaitConvergence(id)
@@ -230,12 +230,12 @@ func TestSchemaMigratesWhenAllMembersSupportIt(t *testing.T) {
 		upgrade("n2")
 		time.Sleep(time.Minute)
 		for _, id := range []string{"n1", "n2", "n3"} {
-			if v := w.node(id).machine.SchemaVersion(); v != schema.Newest {
+			if v := w.node(id).machine.SchemaVersion(); v != schema.NewestVersion {
 				t.Fatalf("%s has schema %d", id, v)
 			}
 		}
 		upgrade("n3")
-		w.await("the newer schema", func() bool { return w.node("n3").machine.SchemaVersion() == schema.Newest+1 })
+		w.await("the newer schema", func() bool { return w.node("n3").machine.SchemaVersion() == schema.NewestVersion+1 })
 		if c := w.logs.count("every node knows the newer schema"); c != 1 {
 			t.Errorf("the log says so %d times", c)
 		}

@@ -10,21 +10,21 @@ import (
 
 // metrics is everything that this package measures.
 type metrics struct {
-	logWriteSeconds prometheus.Histogram
-	terms           prometheus.Counter
-	restores        prometheus.Counter
+	logWriteSeconds    prometheus.Histogram
+	leaderTermsStarted prometheus.Counter
+	restores           prometheus.Counter
 	// of Verify
 	verifications prometheus.Counter
 	unequalNodes  prometheus.Gauge
 	// of admission
 	throttled             prometheus.Gauge
-	rejected              prometheus.Counter
+	rejectedCommands      prometheus.Counter
 	rejectedSinceThrottle atomic.Int64 // since new jobs were last taken
 }
 
 // countRejected counts refused commands.
 func (m *metrics) countRejected(n int) {
-	m.rejected.Add(float64(n))
+	m.rejectedCommands.Add(float64(n))
 	m.rejectedSinceThrottle.Add(int64(n))
 }
 
@@ -32,32 +32,32 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 	m := &metrics{
 		logWriteSeconds: metric.Histogram(reg, "orrery_cluster_log_write_seconds", "Time for writing entries to the log, with fsync.",
 			prometheus.ExponentialBuckets(0.0001, 2, 16)),
-		terms:         metric.Counter(reg, "orrery_cluster_terms_total", "Terms of leadership that this node began."),
-		verifications: metric.Counter(reg, "orrery_cluster_verifications_total", "Comparisons of the rows of all nodes that were asked of this one."),
+		leaderTermsStarted: metric.Counter(reg, "orrery_cluster_terms_total", "Terms of leadership that this node began."),
+		verifications:      metric.Counter(reg, "orrery_cluster_verifications_total", "Comparisons of the rows of all nodes that were asked of this one."),
 		unequalNodes: metric.Gauge(reg, "orrery_cluster_unequal_nodes",
 			"Nodes whose rows differed from those of most others at the last comparison."),
 		restores: metric.Counter(reg, "orrery_cluster_restores_total", "Backups that this node has restored as the leader."),
 		throttled: metric.Gauge(reg, "orrery_cluster_throttled",
 			"1 while this node leads and rejects new jobs because a follower or its own write queue is behind."),
-		rejected: metric.Counter(reg, "orrery_cluster_refused_submissions_total",
+		rejectedCommands: metric.Counter(reg, "orrery_cluster_refused_submissions_total",
 			"Commands that make new jobs, refused because a node could not follow."),
 	}
 	metric.GaugeFunc(reg, "orrery_cluster_divergence_alarm",
 		"1 while this node's state differs from another node's and no majority agrees on either.",
-		func() float64 { return boolToFloat(n.divergence.alarm() != "") })
+		func() float64 { return boolToFloat(n.divergence.alarmReason() != "") })
 	metric.GaugeFunc(reg, "orrery_cluster_write_path_stuck", "1 while a stage of this node's write path makes no progress.",
-		func() float64 { return boolToFloat(n.lifecycle.stalls.cause() != "") })
+		func() float64 { return boolToFloat(n.lifecycle.stallDetector.cause() != "") })
 	metric.GaugeFunc(reg, "orrery_cluster_conflicts",
 		"Nodes of other clusters with the same key, duplicate node IDs and unknown members seen in the last two minutes.",
 		func() float64 { return float64(len(n.cfg.Conflicts.List())) })
 	metric.CounterFunc(reg, "orrery_cluster_resyncs_total",
 		"Times that this node diverged from the majority and resynchronized. The count survives restarts.",
 		func() float64 {
-			count, _ := n.logStore.Uint64OrZero(logstore.KeyResyncs) // 0 after the store is closed
+			count, _ := n.logStore.Uint64OrZero(logstore.KeyResyncCount) // 0 after the store is closed
 			return float64(count)
 		})
 	metric.GaugeFunc(reg, "orrery_cluster_queued_items", "Commands that wait for the proposer.",
-		func() float64 { return float64(n.proposer.Queued()) })
+		func() float64 { return float64(n.proposer.QueuedItems()) })
 	metric.GaugeFunc(reg, "orrery_cluster_log_file_bytes",
 		"Size of the file with the log. It never shrinks: what is cut is used again.",
 		func() float64 { return float64(logstore.FileSize(n.cfg.Dir)) })
@@ -65,7 +65,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 		func() float64 { return boolToFloat(n.IsLeader()) })
 	metric.GaugeFunc(reg, "orrery_cluster_applied_index", "Index of the newest applied entry.",
 		func() float64 {
-			applied, _ := n.cfg.Machine.Applied()
+			applied, _ := n.cfg.Machine.AppliedPosition()
 			return float64(applied)
 		})
 	return m

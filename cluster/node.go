@@ -22,32 +22,32 @@ import (
 // Node is this process's part in the cluster. Its methods may be called at any time,
 // from any goroutine.
 type Node struct {
-	cfg        Config
-	log        *slog.Logger
-	metrics    *metrics
-	logStore   *logstore.Store
-	logCache   *logstore.Cache // of store, once raft has started
-	snapshots  *snapshot.Store
-	applier    *snapshot.Applier
-	proposer   *proposer.Proposer
-	transport  raft.Transport
-	guard      *guardedTransport // nil when this node is alone
-	startup    *startupChecker
-	members    *membership.Manager
-	restorer   *restorer
-	divergence *divergenceDetector
+	cfg              Config
+	log              *slog.Logger
+	metrics          *metrics
+	logStore         *logstore.Store
+	logCache         *logstore.Cache // of store, once raft has started
+	snapshots        *snapshot.Store
+	applier          *snapshot.Applier
+	proposer         *proposer.Proposer
+	transport        raft.Transport
+	guardedTransport *guardedTransport // nil when this node is alone
+	startup          *startupChecker
+	membership       *membership.Manager
+	restorer         *restorer
+	divergence       *divergenceDetector
 
-	raft           atomic.Pointer[raft.Raft]         // nil until Run has started it
-	leaderTerm     atomic.Uint64                     // the term in which this node leads and takes proposals; zero: none
-	voteFloor      atomic.Pointer[logstore.Position] // below it this node takes no part in elections; nil: none
-	ctx            atomic.Pointer[context.Context]
-	leaderLoop     *leaderLoop
-	leaderTracker  *leaderTracker
-	forwarder      *proposer.Forwarder
-	readBatcher    *readBatcher
-	commitNotifier *commitNotifier
-	admission      *admissionControl
-	lifecycle      *lifecycle
+	raft             atomic.Pointer[raft.Raft]         // nil until Run has started it
+	leaderTerm       atomic.Uint64                     // the term in which this node leads and takes proposals; zero: none
+	voteFloor        atomic.Pointer[logstore.Position] // below it this node takes no part in elections; nil: none
+	ctx              atomic.Pointer[context.Context]
+	leaderLoop       *leaderLoop
+	leaderTracker    *leaderTracker
+	forwarder        *proposer.Forwarder
+	readIndexBatcher *readIndexBatcher
+	commitNotifier   *commitNotifier
+	admission        *admissionControl
+	lifecycle        *lifecycle
 }
 
 // nodeDeps is what the parts of a node have in common.
@@ -73,7 +73,7 @@ func New(cfg Config) (*Node, error) {
 		}
 	}
 	if isUnusableLog(err) {
-		return nil, fmt.Errorf("%w; %s", err, cfg.logRemedy())
+		return nil, fmt.Errorf("%w; %s", err, cfg.unusableLogAdvice())
 	}
 	if err != nil {
 		return nil, err
@@ -88,65 +88,65 @@ func openNode(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.Pins.Set("log", logstore.Paths(cfg.Dir)...)
+	cfg.FilePins.SetGroup("log", logstore.Paths(cfg.Dir)...)
 	n := &Node{cfg: cfg, log: cfg.Log.With(obs.Node(cfg.ID)), transport: cfg.Transport, leaderTracker: newLeaderTracker()}
 	n.metrics = newMetrics(n, cfg.Registerer)
 	deps := nodeDeps{node: n, cfg: &n.cfg, log: n.log, metrics: n.metrics}
 	n.lifecycle = newLifecycle(deps)
 	n.startup = &startupChecker{nodeDeps: deps, checked: make(chan struct{})}
-	n.restorer = &restorer{nodeDeps: deps, pending: make(chan *restoreRequest)}
+	n.restorer = &restorer{nodeDeps: deps, requests: make(chan *restoreRequest)}
 	n.leaderLoop = &leaderLoop{deps}
 	n.divergence = &divergenceDetector{nodeDeps: deps}
-	n.readBatcher, n.commitNotifier, n.admission = newReadBatcher(deps), newCommitNotifier(deps), newAdmissionControl(deps)
+	n.readIndexBatcher, n.commitNotifier, n.admission = newReadIndexBatcher(deps), newCommitNotifier(deps), newAdmissionControl(deps)
 	n.proposer = proposer.New(n.proposerConfig())
 	n.forwarder = proposer.NewForwarder(n.forwarderConfig())
-	if n.logStore, err = logstore.New(n.logConfig(file)); err != nil {
+	if n.logStore, err = logstore.New(n.logStoreConfig(file)); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	n.members = membership.New(membership.Config{
-		ID: cfg.ID, Address: cfg.Address, HTTP: cfg.HTTP, Version: cfg.Version, Schema: cfg.newestSchema,
-		Node: membershipAdapter{n}, Machine: cfg.Machine, Store: n.logStore, Peers: cfg.Peers, SeedNodes: cfg.SeedNodes, Conflicts: cfg.Conflicts, WasMember: cfg.WasMember,
-		MinVotersAfterCleanup: cfg.MinVotersAfterCleanup, CleanupAfter: cfg.cleanupAfter, ElectionTimeout: cfg.ElectionTimeout, Log: n.log,
+	n.membership = membership.New(membership.Config{
+		ID: cfg.ID, Address: cfg.Address, HTTP: cfg.HTTPAddress, Version: cfg.Version, NewestSchema: cfg.newestSchema,
+		Node: membershipAdapter{n}, Machine: cfg.Machine, LogStore: n.logStore, Peers: cfg.Peers, SeedNodes: cfg.SeedNodes, Conflicts: cfg.Conflicts, WasMember: cfg.WasMember,
+		MinVotersAfterCleanup: cfg.MinVotersAfterCleanup, DeadNodeCleanupAfter: cfg.deadNodeCleanupAfter, ElectionTimeout: cfg.ElectionTimeout, Log: n.log,
 	})
 	n.snapshots = snapshot.New(snapshot.Config{
-		Dir: filepath.Join(cfg.Dir, "snapshots"), Machine: monitoredMachine{cfg.Machine, &n.lifecycle.stalls.applying}, Log: cfg.Log, Store: n.logStore, Grace: cfg.PinGrace,
-		Context: n.runCtx, AwaitDemand: n.awaitSnapshotDemand, DiskReserve: cfg.DiskReserve, Registerer: cfg.Registerer,
+		Dir: filepath.Join(cfg.Dir, "snapshots"), Machine: monitoredMachine{cfg.Machine, &n.lifecycle.stallDetector.applying}, Log: cfg.Log, LogStore: n.logStore, CopyRetention: cfg.SnapshotLogRetention,
+		Context: n.runCtx, AwaitSnapshotDemand: n.awaitSnapshotDemand, DiskReserve: cfg.DiskReserve, Registerer: cfg.Registerer,
 		DiskLow: func() bool { return cfg.DiskLevel() != disk.OK },
 	})
 	n.applier = snapshot.NewApplier(n.snapshots, snapshot.ApplierConfig{Fail: n.lifecycle.fail, OnCorruption: func(err error) error {
 		if n.markForResync() {
-			return n.restartError(err)
+			return n.corruptDatabaseError(err)
 		}
 		return err
 	}, Failpoint: cfg.failpoint})
 	if n.transport == nil {
 		n.transport = loopbackTransport(cfg.ID)
 	} else {
-		n.guard = newGuardedTransport(n)
-		n.transport = n.guard
+		n.guardedTransport = newGuardedTransport(n)
+		n.transport = n.guardedTransport
 	}
 	return n, nil
 }
 
-// logConfig describes the log in a file.
-func (n *Node) logConfig(file logstore.Backend) logstore.Config {
+// logStoreConfig describes the log in a file.
+func (n *Node) logStoreConfig(file logstore.Backend) logstore.Config {
 	if n.cfg.wrapLogBackend != nil {
 		file = n.cfg.wrapLogBackend(file)
 	}
 	return logstore.Config{
-		Backend: file, Pins: n.cfg.Pins, WriteTimeout: n.cfg.WriteTimeout, WriteSeconds: n.metrics.logWriteSeconds,
-		Applied:   func() uint64 { i, _ := n.cfg.Machine.Applied(); return i },
-		Trimmable: func() uint64 { return n.snapshots.Trimmable() },
-		Marker:    func() uint64 { return n.snapshots.Marker() },
-		TermAt:    func(index uint64) (uint64, bool) { return n.snapshots.TermAt(index) },
-		OnStored:  n.commitNotifier.onLogStored, Fail: n.lifecycle.fail, OnHang: n.lifecycle.failOnDiskHang,
-		OnStableWrite: (&electionTuner{node: n}).observe,
+		Backend: file, FilePins: n.cfg.FilePins, WriteTimeout: n.cfg.LogWriteTimeout, WriteSeconds: n.metrics.logWriteSeconds,
+		AppliedIndex:      func() uint64 { i, _ := n.cfg.Machine.AppliedPosition(); return i },
+		MaxTrimmableIndex: func() uint64 { return n.snapshots.MaxTrimmableIndex() },
+		MarkerIndex:       func() uint64 { return n.snapshots.MarkerIndex() },
+		SnapshotTermAt:    func(index uint64) (uint64, bool) { return n.snapshots.TermAt(index) },
+		OnStored:          n.commitNotifier.onLogStored, Fail: n.lifecycle.fail, OnDiskHang: n.lifecycle.failOnDiskHang,
+		OnStableWrite: (&electionTimeoutTuner{node: n}).observeStableWrite,
 	}
 }
 
 func (n *Node) proposerConfig() proposer.Config {
 	return proposer.Config{
-		Version: n.cfg.Version, Prepare: n.lifecycle.stalls.prepare, OnCommit: n.commitNotifier.onCommit, Fail: n.lifecycle.fail, EstimateTouchedRows: n.cfg.Machine.Cost().FitEntry,
+		Version: n.cfg.Version, PrepareEntry: n.lifecycle.stallDetector.monitoredPrepare, OnCommit: n.commitNotifier.onCommit, Fail: n.lifecycle.fail, EstimateTouchedRows: n.cfg.Machine.CostEstimator().FitEntry,
 		Apply: func(data []byte) raft.ApplyFuture {
 			return n.raft.Load().ApplyLog(raft.Log{Data: data, Extensions: logstore.Checksum(data)}, 0)
 		},
@@ -178,7 +178,7 @@ func (n *Node) runCtx() context.Context {
 	if ctx := n.ctx.Load(); ctx != nil {
 		return *ctx
 	}
-	return n.lifecycle.failed
+	return n.lifecycle.failureCtx
 }
 
 // IsLeader reports whether this node leads and takes proposals.
@@ -191,14 +191,14 @@ func (n *Node) IsLeader() bool {
 // called more than once.
 func (n *Node) Close() {
 	n.lifecycle.mu.Lock()
-	stop, was := n.lifecycle.stop, n.lifecycle.closed
+	stop, wasClosed := n.lifecycle.stop, n.lifecycle.closed
 	n.lifecycle.closed = true
 	n.lifecycle.mu.Unlock()
 	switch {
 	case stop != nil:
 		stop()
 		<-n.lifecycle.done
-	case !was:
+	case !wasClosed:
 		n.closeLog()
 		close(n.lifecycle.done)
 	default:
@@ -250,8 +250,8 @@ type Status struct {
 // It never waits for apply, which may be stuck.
 func (n *Node) Status() Status {
 	st := Status{ID: n.cfg.ID, ClusterID: n.cfg.Machine.ClusterID(), State: "starting", Synced: n.cfg.Machine.SyncedIndex()}
-	st.Applied, _ = n.cfg.Machine.Applied()
-	st.Snapshot, st.Stuck = n.snapshots.Marker(), n.lifecycle.stalls.cause()
+	st.Applied, _ = n.cfg.Machine.AppliedPosition()
+	st.Snapshot, st.Stuck = n.snapshots.MarkerIndex(), n.lifecycle.stallDetector.cause()
 	st.Refetching = st.ClusterID == "" && n.voteFloor.Load() != nil
 	if n.cfg.SnapshotProgress != nil {
 		if got, size := n.cfg.SnapshotProgress(); size > 0 {
@@ -281,6 +281,6 @@ func (n *Node) Status() Status {
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		st.Servers = append(st.Servers, api.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}
-	st.Joining = n.members.JoinPendingReason(st.Servers)
+	st.Joining = n.membership.JoinPendingReason(st.Servers)
 	return st
 }

@@ -21,12 +21,12 @@ type testNode struct {
 	stop        func() error
 }
 
-func submitItem(payload string) command.Item {
+func newSubmitItem(payload string) command.Item {
 	return command.Item{Command: &command.Submit{Spec: job.Spec{Type: "t", Payload: job.JSON(payload)}}}
 }
 
-// testLog shows what a node logs when the test fails.
-func testLog(t testing.TB) *slog.Logger {
+// newTestLogger shows what a node logs when the test fails.
+func newTestLogger(t testing.TB) *slog.Logger {
 	t.Helper()
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
@@ -46,7 +46,7 @@ func startNode(t testing.TB, cfg Config) *testNode {
 		cfg.Machine = m
 	}
 	if cfg.Log == nil {
-		cfg.Log = testLog(t)
+		cfg.Log = newTestLogger(t)
 	}
 	r := &testNode{machine: m, leaderTerms: make(chan uint64, 16)}
 	lead := cfg.OnLeadership
@@ -108,7 +108,7 @@ func (r *testNode) mustPropose(t testing.TB, items ...command.Item) []command.Re
 	return results
 }
 
-func payloads(from, to int) []string {
+func numberedPayloads(from, to int) []string {
 	var p []string
 	for i := from; i <= to; i++ {
 		p = append(p, strconv.Itoa(i))
@@ -124,7 +124,7 @@ func TestNode(t *testing.T) {
 		if !r.IsLeader() {
 			t.Error("IsLeader is false in Lead")
 		}
-		results := r.mustPropose(t, submitItem("1"), submitItem("2"))
+		results := r.mustPropose(t, newSubmitItem("1"), newSubmitItem("2"))
 		if len(results) != 2 || results[0].Job != 1 || results[1].Job != 2 {
 			t.Errorf("results %+v", results)
 		}
@@ -133,7 +133,7 @@ func TestNode(t *testing.T) {
 			st.Applied != results[0].Index || st.Commit != st.Applied || st.LogLast != st.Applied || len(st.Servers) != 1 || !st.Servers[0].Voter {
 			t.Errorf("status %+v", st)
 		}
-		if r.machine.SchemaVersion() != schema.Newest {
+		if r.machine.SchemaVersion() != schema.NewestVersion {
 			t.Errorf("schema %d", r.machine.SchemaVersion())
 		}
 		index, err := r.ReadIndex(t.Context())
@@ -148,24 +148,24 @@ func TestNode(t *testing.T) {
 		r.awaitLeadership(t)
 		id := r.Status().ClusterID
 		for i := range 50 {
-			r.mustPropose(t, submitItem(strconv.Itoa(i+1)))
+			r.mustPropose(t, newSubmitItem(strconv.Itoa(i+1)))
 		}
 		if err := r.stop(); err != nil {
 			t.Fatal(err)
 		}
 		r.machine.Flush()
-		before, _ := r.machine.Applied()
+		before, _ := r.machine.AppliedPosition()
 
 		r = startNode(t, Config{Dir: dir, Machine: machinetest.New(disk)})
 		r.awaitLeadership(t)
-		if fed := r.machine.AppliedIndexes(); len(fed) != 0 {
-			t.Errorf("%d entries were replayed", len(fed))
+		if appliedIndexes := r.machine.AppliedIndexes(); len(appliedIndexes) != 0 {
+			t.Errorf("%d entries were replayed", len(appliedIndexes))
 		}
-		if m, ok := r.machine.Marker(); !ok || m.Index != before {
+		if m, ok := r.machine.LatestSnapshotMarker(); !ok || m.Index != before {
 			t.Errorf("marker %+v, %v; want %d", m, ok, before)
 		}
-		r.mustPropose(t, submitItem("51"))
-		if got, want := fmt.Sprint(r.machine.RecordedJobs()), fmt.Sprint(payloads(1, 51)); got != want {
+		r.mustPropose(t, newSubmitItem("51"))
+		if got, want := fmt.Sprint(r.machine.RecordedJobs()), fmt.Sprint(numberedPayloads(1, 51)); got != want {
 			t.Errorf("jobs %s, want %s", got, want)
 		}
 		if got := r.Status().ClusterID; got != id {
@@ -177,10 +177,10 @@ func TestNode(t *testing.T) {
 		dir, disk := t.TempDir(), &machinetest.Disk{}
 		r := startNode(t, Config{Dir: dir, Machine: machinetest.New(disk)})
 		r.awaitLeadership(t)
-		r.mustPropose(t, submitItem("1"))
+		r.mustPropose(t, newSubmitItem("1"))
 		r.machine.Flush()
-		r.mustPropose(t, submitItem("2"))
-		r.mustPropose(t, submitItem("3"))
+		r.mustPropose(t, newSubmitItem("2"))
+		r.mustPropose(t, newSubmitItem("3"))
 		if err := r.stop(); err != nil {
 			t.Fatal(err)
 		}
@@ -189,8 +189,8 @@ func TestNode(t *testing.T) {
 		if got := fmt.Sprint(r.machine.RecordedJobs()); got != "[1 2 3]" {
 			t.Errorf("jobs %s", got)
 		}
-		if fed := r.machine.AppliedIndexes(); len(fed) != 2 {
-			t.Errorf("%d entries were replayed, want 2", len(fed))
+		if appliedIndexes := r.machine.AppliedIndexes(); len(appliedIndexes) != 2 {
+			t.Errorf("%d entries were replayed, want 2", len(appliedIndexes))
 		}
 	})
 }

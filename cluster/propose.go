@@ -15,7 +15,7 @@ import (
 )
 
 func (n *Node) proposeHandlers() map[string]Handler {
-	return map[string]Handler{proposer.MethodPropose: n.commitNotifier.piggyback(n.handleForwardedCalls)}
+	return map[string]Handler{proposer.MethodPropose: n.commitNotifier.withPiggybackedCommit(n.handleForwardedCalls)}
 }
 
 // Propose records items, in this order, and returns one result per item. Items of one
@@ -24,7 +24,7 @@ func (n *Node) proposeHandlers() map[string]Handler {
 //
 // It works on every node: one that doesn't lead forwards the call, and has applied
 // what was recorded when Propose returns, unless ctx ends before. While no leader can
-// take the call it waits for up to Config.LeaderWait. But a call with a context of
+// take the call it waits for up to Config.LeaderWaitTimeout. But a call with a context of
 // Config.OnLeadership is recorded in that term or not at all.
 //
 // When nobody can know whether a call was recorded, because its leader has gone, it is made
@@ -37,25 +37,25 @@ func (n *Node) proposeHandlers() map[string]Handler {
 // Propose but of its Result.
 func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	results, err := n.proposeLocal(ctx, items)
-	lost := canRetryUnknownOutcome(items, err)
-	if err == nil || !lost && !isNotRecorded(err) || !n.canRetryElsewhere(ctx) {
+	outcomeUnknown := canRetryUnknownOutcome(items, err)
+	if err == nil || !outcomeUnknown && !isNotRecorded(err) || !n.canRetryElsewhere(ctx) {
 		return results, err
 	}
 	if !n.lifecycle.beginCall() {
 		return nil, job.ErrClosed
 	}
-	defer n.lifecycle.inflight.Done()
+	defer n.lifecycle.inflightCalls.Done()
 	var all []command.Result
-	for piece := range splitBySize(items, maxForwardBytes) {
-		results, err := n.proposeViaLeader(ctx, piece)
+	for chunk := range splitBySize(items, maxForwardBytes) {
+		results, err := n.proposeViaLeader(ctx, chunk)
 		rejection, _ := errors.AsType[*job.Error](err)
 		switch {
 		case err == nil:
 			all = append(all, results...)
-		case !lost && len(all) > 0 && job.KindOf(err) == job.Overloaded:
+		case !outcomeUnknown && len(all) > 0 && job.KindOf(err) == job.Overloaded:
 			// The outcome is known: the earlier pieces were committed, and the rest was not.
 			return append(all, slices.Repeat([]command.Result{{Err: rejection}}, len(items)-len(all))...), nil
-		case lost || len(all) > 0:
+		case outcomeUnknown || len(all) > 0:
 			return nil, fmt.Errorf("%w: %w", job.ErrOutcomeUnknown, err) // a part was recorded, or may have been
 		default:
 			return nil, err
@@ -66,8 +66,8 @@ func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Re
 
 // proposeViaLeader has whoever leads record what one request to the leader can carry.
 func (n *Node) proposeViaLeader(ctx context.Context, items []command.Item) (results []command.Result, err error) {
-	var lost error // of the last try that may have recorded them
-	err = n.retryWithLeader(ctx, n.cfg.LeaderWait, func(leader string) error {
+	var unknownErr error // of the last try that may have recorded them
+	err = n.retryWithLeader(ctx, n.cfg.LeaderWaitTimeout, func(leader string) error {
 		proposer.ClearAssignments(items)
 		if leader == n.cfg.ID {
 			results, err = n.proposeLocal(ctx, items)
@@ -78,13 +78,13 @@ func (n *Node) proposeViaLeader(ctx context.Context, items []command.Item) (resu
 			}
 		}
 		if canRetryUnknownOutcome(items, err) && ctx.Err() == nil {
-			lost = err
+			unknownErr = err
 			return job.ErrNotLeader
 		}
 		return err
 	})
-	if err != nil && lost != nil {
-		err = lost
+	if err != nil && unknownErr != nil {
+		err = unknownErr
 	}
 	return results, err
 }
@@ -102,40 +102,40 @@ const maxForwardBytes = 4 << 20
 
 // splitBySize divides items into runs of at most so many bytes. One item that is larger is
 // a piece of its own.
-func splitBySize(items []command.Item, most int) iter.Seq[[]command.Item] {
+func splitBySize(items []command.Item, maxBytes int) iter.Seq[[]command.Item] {
 	return func(yield func([]command.Item) bool) {
-		begin, size := 0, 0
+		start, size := 0, 0
 		for i := range items {
 			if items[i].Command == nil {
 				continue // refused with its piece
 			}
 			n := items[i].Size()
-			if i > begin && size+n > most {
-				if !yield(items[begin:i]) {
+			if i > start && size+n > maxBytes {
+				if !yield(items[start:i]) {
 					return
 				}
-				begin, size = i, 0
+				start, size = i, 0
 			}
 			size += n
 		}
-		yield(items[begin:])
+		yield(items[start:])
 	}
 }
 
 // proposeLocal records items when this node leads.
 func (n *Node) proposeLocal(ctx context.Context, items []command.Item) ([]command.Result, error) {
-	pass, size, fill, err := n.admission.admit(ctx.Value(termContextKey{}) != nil, items)
+	accepted, size, mergeResults, err := n.admission.admitCommands(ctx.Value(termContextKey{}) != nil, items)
 	if err != nil {
 		return nil, err
 	}
-	defer n.admission.writes.finish(size)
+	defer n.admission.unmeasured.finish(size)
 	propose := n.proposer.Propose
 	if ctx.Value(backgroundContextKey{}) != nil {
 		propose = n.proposer.ProposeBackground
 	}
-	results, err := propose(ctx, pass)
-	if err == nil && fill != nil {
-		results = fill(results)
+	results, err := propose(ctx, accepted)
+	if err == nil && mergeResults != nil {
+		results = mergeResults(results)
 	}
 	return results, err
 }
@@ -178,9 +178,9 @@ const (
 // retryWithLeader calls try with the leader, again and again while it is refused, for up to
 // wait; with zero, once at most. try is given this node's own id while it takes proposals.
 func (n *Node) retryWithLeader(ctx context.Context, wait time.Duration, try func(leader string) error) error {
-	limit := time.NewTimer(wait)
-	defer limit.Stop()
-	pause := minRetryBackoff
+	timeout := time.NewTimer(wait)
+	defer timeout.Stop()
+	backoff := minRetryBackoff
 	for {
 		leader, changed := n.leaderTracker.current()
 		err := error(job.ErrNotLeader)
@@ -192,23 +192,23 @@ func (n *Node) retryWithLeader(ctx context.Context, wait time.Duration, try func
 				return err
 			}
 		}
-		again := time.NewTimer(pause)
+		retryTimer := time.NewTimer(backoff)
 		select {
 		case <-changed:
-			pause = minRetryBackoff
-		case <-again.C:
-			pause = min(2*pause, maxRetryBackoff)
-		case <-limit.C:
-			again.Stop()
+			backoff = minRetryBackoff
+		case <-retryTimer.C:
+			backoff = min(2*backoff, maxRetryBackoff)
+		case <-timeout.C:
+			retryTimer.Stop()
 			return err
 		case <-ctx.Done():
-			again.Stop()
+			retryTimer.Stop()
 			return context.Cause(ctx)
 		case <-n.lifecycle.done:
-			again.Stop()
+			retryTimer.Stop()
 			return job.ErrClosed
 		}
-		again.Stop()
+		retryTimer.Stop()
 		if n.lifecycle.isClosed() {
 			return job.ErrClosed
 		}
@@ -218,14 +218,14 @@ func (n *Node) retryWithLeader(ctx context.Context, wait time.Duration, try func
 // waitApplied waits until index is applied here. What was recorded stays recorded: it only
 // makes the caller see it.
 func (n *Node) waitApplied(ctx context.Context, index uint64) {
-	if applied, _ := n.cfg.Machine.Applied(); applied >= index {
+	if applied, _ := n.cfg.Machine.AppliedPosition(); applied >= index {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.LeaderWait)
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.LeaderWaitTimeout)
 	defer cancel()
-	defer context.AfterFunc(n.lifecycle.failed, cancel)()
+	defer context.AfterFunc(n.lifecycle.failureCtx, cancel)()
 	if err := n.cfg.Machine.WaitApplied(ctx, index); err != nil {
-		n.log.DebugContext(ctx, "this node has not applied yet what the leader has recorded", obs.Index(index), obs.Err(err))
+		n.log.DebugContext(ctx, "this node has not applied yet what the leader has recorded", obs.LogIndex(index), obs.Err(err))
 	}
 }
 
@@ -239,22 +239,22 @@ func (n *Node) handleForwardedCalls(ctx context.Context, _ string, body []byte) 
 		return nil, err
 	}
 	var admitted int64
-	verdicts, err := n.proposer.ProposeForwarded(ctx, calls, func(items []command.Item) ([]command.Item, func([]command.Result) []command.Result, error) {
-		pass, size, fill, err := n.admission.admit(false, items)
+	callResults, err := n.proposer.ProposeForwarded(ctx, calls, func(items []command.Item) ([]command.Item, func([]command.Result) []command.Result, error) {
+		accepted, size, mergeResults, err := n.admission.admitCommands(false, items)
 		admitted += size
-		return pass, fill, err
+		return accepted, mergeResults, err
 	})
-	n.admission.writes.finish(admitted)
+	n.admission.unmeasured.finish(admitted)
 	if err != nil {
 		return nil, err
 	}
-	return proposer.AppendCallResults(nil, n.applier.LastCommand(), verdicts)
+	return proposer.AppendCallResults(nil, n.applier.LastCommandIndex(), callResults)
 }
 
 // awaitLeaderReady waits while this node has been elected but doesn't take proposals yet,
 // so that those who know it already need not come again.
 func (n *Node) awaitLeaderReady(ctx context.Context) error {
-	limit := time.NewTimer(n.cfg.LeaderWait)
+	limit := time.NewTimer(n.cfg.LeaderWaitTimeout)
 	defer limit.Stop()
 	for {
 		leader, changed := n.leaderTracker.current()

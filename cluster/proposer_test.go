@@ -33,9 +33,9 @@ type proposeResult struct {
 // awaitQueued waits until n items wait for the proposer.
 func (r *testNode) awaitQueued(t testing.TB, n int) {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); r.proposer.Queued() != n; {
+	for deadline := time.Now().Add(2 * time.Minute); r.proposer.QueuedItems() != n; {
 		if time.Now().After(deadline) {
-			t.Fatalf("%d items are queued, want %d", r.proposer.Queued(), n)
+			t.Fatalf("%d items are queued, want %d", r.proposer.QueuedItems(), n)
 		}
 		runtime.Gosched()
 	}
@@ -60,7 +60,7 @@ func startWithBlockedApply(t *testing.T, cfg Config) (r *testNode, first <-chan 
 	r.awaitLeadership(t)
 	release = r.machine.BlockApply()
 	t.Cleanup(release)
-	first = r.proposeAsync(t.Context(), submitItem("first"))
+	first = r.proposeAsync(t.Context(), newSubmitItem("first"))
 	<-r.machine.ApplyBlocked
 	return r, first, release
 }
@@ -73,11 +73,11 @@ func TestPropose(t *testing.T) {
 	t.Run("what waits together goes into one entry, in order", func(t *testing.T) {
 		r, first, release := startWithBlockedApply(t, Config{})
 		var outcomes []<-chan proposeResult
-		for i, p := range payloads(1, 100) {
+		for i, p := range numberedPayloads(1, 100) {
 			// Bypass admission control, which rejects new jobs once the queue has stalled for a while.
 			done := make(chan proposeResult, 1)
 			go func() {
-				results, err := r.proposer.Propose(t.Context(), []command.Item{submitItem(p)})
+				results, err := r.proposer.Propose(t.Context(), []command.Item{newSubmitItem(p)})
 				done <- proposeResult{results, err}
 			}()
 			outcomes = append(outcomes, done)
@@ -100,7 +100,7 @@ func TestPropose(t *testing.T) {
 				t.Errorf("call %d is in entry %d, the first in %d", i, o.results[0].Index, index)
 			}
 		}
-		if got := strings.Join(r.machine.RecordedJobs(), " "); got != "first "+strings.Join(payloads(1, 100), " ") {
+		if got := strings.Join(r.machine.RecordedJobs(), " "); got != "first "+strings.Join(numberedPayloads(1, 100), " ") {
 			t.Errorf("jobs %s", got)
 		}
 	})
@@ -108,8 +108,8 @@ func TestPropose(t *testing.T) {
 	t.Run("a second entry follows while the first is in flight when much waits", func(t *testing.T) {
 		r, first, release := startWithBlockedApply(t, Config{})
 		var many []command.Item
-		for _, p := range payloads(1, minItemsToPipeline) {
-			many = append(many, submitItem(p))
+		for _, p := range numberedPayloads(1, minItemsToPipeline) {
+			many = append(many, newSubmitItem(p))
 		}
 		second := r.proposeAsync(t.Context(), many...)
 		r.awaitInFlight(t, 2)
@@ -130,12 +130,12 @@ func TestPropose(t *testing.T) {
 		r := startNode(t, Config{})
 		r.awaitLeadership(t)
 		var many []command.Item
-		for _, p := range payloads(1, 10_000) {
-			many = append(many, submitItem(p))
+		for _, p := range numberedPayloads(1, 10_000) {
+			many = append(many, newSubmitItem(p))
 		}
 		var wg sync.WaitGroup
 		for range 4 {
-			wg.Go(func() { r.mustPropose(t, submitItem("x")) })
+			wg.Go(func() { r.mustPropose(t, newSubmitItem("x")) })
 		}
 		results := r.mustPropose(t, many...)
 		wg.Wait()
@@ -157,7 +157,7 @@ func TestPropose(t *testing.T) {
 		r := startNode(t, Config{MaxEntryBytes: 1 << 10})
 		r.awaitLeadership(t)
 		big := `"` + strings.Repeat("x", 5<<10) + `"`
-		results := r.mustPropose(t, submitItem("1"), submitItem(big), submitItem("2"))
+		results := r.mustPropose(t, newSubmitItem("1"), newSubmitItem(big), newSubmitItem("2"))
 		if results[0].Index == results[1].Index || results[1].Index == results[2].Index {
 			t.Errorf("entries %d %d %d", results[0].Index, results[1].Index, results[2].Index)
 		}
@@ -170,9 +170,9 @@ func TestPropose(t *testing.T) {
 		r, first, release := startWithBlockedApply(t, Config{})
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cause := errors.New("the caller has gone")
-		gone := r.proposeAsync(ctx, submitItem("gone"))
+		gone := r.proposeAsync(ctx, newSubmitItem("gone"))
 		r.awaitQueued(t, 1)
-		stays := r.proposeAsync(t.Context(), submitItem("stays"))
+		stays := r.proposeAsync(t.Context(), newSubmitItem("stays"))
 		r.awaitQueued(t, 2)
 		cancel(cause)
 		if o := <-gone; !errors.Is(o.err, cause) || errors.Is(o.err, job.ErrOutcomeUnknown) {
@@ -186,7 +186,7 @@ func TestPropose(t *testing.T) {
 		if got := fmt.Sprint(r.machine.RecordedJobs()); got != "[first stays]" {
 			t.Errorf("jobs %s", got)
 		}
-		if _, err := r.Propose(ctx, submitItem("late")); !errors.Is(err, cause) {
+		if _, err := r.Propose(ctx, newSubmitItem("late")); !errors.Is(err, cause) {
 			t.Errorf("late: %v", err)
 		}
 	})
@@ -197,7 +197,7 @@ func TestPropose(t *testing.T) {
 		release := r.machine.BlockApply()
 		defer release()
 		ctx, cancel := context.WithCancel(t.Context())
-		o := r.proposeAsync(ctx, submitItem("1"))
+		o := r.proposeAsync(ctx, newSubmitItem("1"))
 		<-r.machine.ApplyBlocked
 		cancel()
 		if got := <-o; !errors.Is(got.err, job.ErrOutcomeUnknown) || !errors.Is(got.err, context.Canceled) || job.KindOf(got.err) != job.Unknown {
@@ -207,15 +207,15 @@ func TestPropose(t *testing.T) {
 
 	t.Run("a full queue lets callers wait", func(t *testing.T) {
 		r, first, release := startWithBlockedApply(t, Config{MaxQueuedItems: 3})
-		a := r.proposeAsync(t.Context(), submitItem("a"), submitItem("b"))
+		a := r.proposeAsync(t.Context(), newSubmitItem("a"), newSubmitItem("b"))
 		r.awaitQueued(t, 2)
 		ctx, cancel := context.WithCancel(t.Context())
-		gone := r.proposeAsync(ctx, submitItem("x"), submitItem("y"))
+		gone := r.proposeAsync(ctx, newSubmitItem("x"), newSubmitItem("y"))
 		cancel()
 		if o := <-gone; !errors.Is(o.err, context.Canceled) {
 			t.Errorf("gone: %v", o.err)
 		}
-		c := r.proposeAsync(t.Context(), submitItem("c"), submitItem("d"))
+		c := r.proposeAsync(t.Context(), newSubmitItem("c"), newSubmitItem("d"))
 		release()
 		for _, ch := range []<-chan proposeResult{first, a, c} {
 			if o := <-ch; o.err != nil {
@@ -233,7 +233,7 @@ func TestPropose(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer n.Close()
-		if _, err := n.Propose(t.Context(), submitItem("1")); !errors.Is(err, job.ErrNotLeader) {
+		if _, err := n.Propose(t.Context(), newSubmitItem("1")); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("Propose: %v", err)
 		}
 		if _, err := n.ReadIndex(t.Context()); !errors.Is(err, job.ErrNotLeader) {
@@ -246,7 +246,7 @@ func TestPropose(t *testing.T) {
 
 	t.Run("at the end what waits is refused, and what is in flight is answered", func(t *testing.T) {
 		r, first, release := startWithBlockedApply(t, Config{})
-		waits := r.proposeAsync(t.Context(), submitItem("waits"))
+		waits := r.proposeAsync(t.Context(), newSubmitItem("waits"))
 		r.awaitQueued(t, 1)
 		stopped := make(chan error, 1)
 		go func() { stopped <- r.stop() }()
@@ -260,7 +260,7 @@ func TestPropose(t *testing.T) {
 		if err := <-stopped; err != nil {
 			t.Error(err)
 		}
-		if _, err := r.Propose(t.Context(), submitItem("late")); !errors.Is(err, job.ErrClosed) {
+		if _, err := r.Propose(t.Context(), newSubmitItem("late")); !errors.Is(err, job.ErrClosed) {
 			t.Errorf("late: %v", err)
 		}
 		if _, err := r.ReadIndex(t.Context()); !errors.Is(err, job.ErrClosed) {
@@ -274,8 +274,8 @@ func TestPropose(t *testing.T) {
 		if _, err := r.Propose(t.Context(), command.Item{}); err == nil {
 			t.Error("an item without a command was taken")
 		}
-		it := submitItem("1")
-		it.Request = command.NewRequest(strings.Repeat("x", command.MaxRequestID+1))
+		it := newSubmitItem("1")
+		it.Request = command.NewRequest(strings.Repeat("x", command.MaxRequestIDBytes+1))
 		if _, err := r.Propose(t.Context(), it); job.KindOf(err) != job.Invalid {
 			t.Errorf("long request id: %v", err)
 		}
@@ -287,7 +287,7 @@ func TestPropose(t *testing.T) {
 	t.Run("Prepare sees each entry, may assign, and hears the results in order", func(t *testing.T) {
 		var mu sync.Mutex
 		var done []job.ID
-		r := startNode(t, Config{Prepare: func(items []command.Item) func([]command.Result, error) {
+		r := startNode(t, Config{PrepareEntry: func(items []command.Item) func([]command.Result, error) {
 			for _, it := range items {
 				it.Command.(*command.Submit).Assign = &command.Assign{Agent: "a"}
 			}
@@ -308,7 +308,7 @@ func TestPropose(t *testing.T) {
 		for range 8 {
 			wg.Go(func() {
 				for range 50 {
-					r.mustPropose(t, submitItem("1"))
+					r.mustPropose(t, newSubmitItem("1"))
 				}
 			})
 		}
@@ -329,25 +329,25 @@ func TestPropose(t *testing.T) {
 func TestMachineFailure(t *testing.T) {
 	t.Parallel()
 	m := machinetest.New(nil)
-	n, err := New(Config{ID: "n1", Dir: t.TempDir(), Machine: m, Log: testLog(t)})
+	n, err := New(Config{ID: "n1", Dir: t.TempDir(), Machine: m, Log: newTestLogger(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	leads := make(chan struct{}, 1)
-	n.cfg.OnLeadership = func(ctx context.Context, _ uint64) error { leads <- struct{}{}; <-ctx.Done(); return nil }
+	isLeader := make(chan struct{}, 1)
+	n.cfg.OnLeadership = func(ctx context.Context, _ uint64) error { isLeader <- struct{}{}; <-ctx.Done(); return nil }
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(context.WithoutCancel(t.Context())) }()
-	<-leads
+	<-isLeader
 	m.Mu.Lock()
 	m.ApplyErr = errors.New("the disk of the database is gone")
 	m.Mu.Unlock()
-	if _, err := n.Propose(t.Context(), submitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) {
+	if _, err := n.Propose(t.Context(), newSubmitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) {
 		t.Errorf("Propose: %v", err)
 	}
 	if err := <-ended; err == nil || !strings.Contains(err.Error(), "the disk of the database is gone") {
 		t.Errorf("Run: %v", err)
 	}
-	if _, err := n.Propose(t.Context(), submitItem("2")); !errors.Is(err, job.ErrClosed) {
+	if _, err := n.Propose(t.Context(), newSubmitItem("2")); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("Propose: %v", err)
 	}
 }
@@ -355,7 +355,7 @@ func TestMachineFailure(t *testing.T) {
 func TestOnLeadershipErrorStopsNode(t *testing.T) {
 	t.Parallel()
 	n, err := New(Config{
-		ID: "n1", Dir: t.TempDir(), Machine: machinetest.New(nil), Log: testLog(t),
+		ID: "n1", Dir: t.TempDir(), Machine: machinetest.New(nil), Log: newTestLogger(t),
 		OnLeadership: func(context.Context, uint64) error { return errors.New("no schedule can be read") },
 	})
 	if err != nil {

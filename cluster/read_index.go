@@ -14,14 +14,14 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// readBatcher are the readers that wait for an index, one question for all of them.
-type readBatcher struct {
+// readIndexBatcher are the readers that wait for an index, one question for all of them.
+type readIndexBatcher struct {
 	nodeDeps
-	requests chan *readRequest
+	requests chan *readIndexRequest
 }
 
-// readRequest is one reader.
-type readRequest struct {
+// readIndexRequest is one reader.
+type readIndexRequest struct {
 	index uint64
 	// term is that in which this node led, by the word of a majority after the question
 	// was put; 0 when another node has answered.
@@ -30,17 +30,17 @@ type readRequest struct {
 	done chan struct{} // closed when index or err is there
 }
 
-func newReadBatcher(deps nodeDeps) *readBatcher {
-	return &readBatcher{nodeDeps: deps, requests: make(chan *readRequest)}
+func newReadIndexBatcher(deps nodeDeps) *readIndexBatcher {
+	return &readIndexBatcher{nodeDeps: deps, requests: make(chan *readIndexRequest)}
 }
 
 // ReadIndex returns an index such that a reader who sees everything up to it sees
 // everything that was acknowledged, on any node, before ReadIndex was called; here it
 // is applied when ReadIndex returns. It works on every node: the leader makes sure
 // that it still leads, and those who ask at the same time share one question. While
-// there is no leader it waits for up to Config.LeaderWait.
+// there is no leader it waits for up to Config.LeaderWaitTimeout.
 func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
-	index, err := n.readBatcher.readIndexViaLeader(ctx)
+	index, err := n.readIndexBatcher.readIndexViaLeader(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -49,19 +49,19 @@ func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 
 // Methods of other nodes that reading uses.
 const (
-	methodRead    = "cluster.read"
-	methodConfirm = "cluster.confirm"
+	methodReadIndex = "cluster.read"
+	methodGetTerm   = "cluster.confirm"
 )
 
-func (q *readBatcher) readHandlers() map[string]Handler {
-	return map[string]Handler{methodRead: q.handleReadIndex, methodConfirm: q.handleConfirm}
+func (q *readIndexBatcher) readHandlers() map[string]Handler {
+	return map[string]Handler{methodReadIndex: q.handleReadIndex, methodGetTerm: q.handleGetTerm}
 }
 
-// readRoundTimeout bounds one question to other nodes: it can be put again.
-const readRoundTimeout = time.Second
+// readIndexRoundTimeout bounds one question to other nodes: it can be put again.
+const readIndexRoundTimeout = time.Second
 
 // readIndexViaLeader returns an index as ReadIndex does, which need not be applied here.
-func (q *readBatcher) readIndexViaLeader(ctx context.Context) (index uint64, err error) {
+func (q *readIndexBatcher) readIndexViaLeader(ctx context.Context) (index uint64, err error) {
 	if q.cfg.Peers == nil {
 		if q.node.leaderTerm.Load() == 0 {
 			return 0, q.node.lifecycle.unavailableError()
@@ -72,8 +72,8 @@ func (q *readBatcher) readIndexViaLeader(ctx context.Context) (index uint64, err
 	if !q.node.lifecycle.beginCall() {
 		return 0, job.ErrClosed
 	}
-	defer q.node.lifecycle.inflight.Done()
-	err = q.node.retryWithLeader(ctx, q.cfg.LeaderWait, func(string) (err error) {
+	defer q.node.lifecycle.inflightCalls.Done()
+	err = q.node.retryWithLeader(ctx, q.cfg.LeaderWaitTimeout, func(string) (err error) {
 		index, _, err = q.joinRound(ctx)
 		return err
 	})
@@ -87,16 +87,16 @@ func (n *Node) ConfirmLeadership(ctx context.Context, term uint64) error {
 	if n.leaderTerm.Load() != term {
 		return n.lifecycle.unavailableError()
 	}
-	_, led, err := n.readBatcher.joinRound(ctx)
-	if err == nil && led != term {
+	_, confirmedTerm, err := n.readIndexBatcher.joinRound(ctx)
+	if err == nil && confirmedTerm != term {
 		err = n.lifecycle.unavailableError()
 	}
 	return err
 }
 
 // joinRound takes part in the next question.
-func (q *readBatcher) joinRound(ctx context.Context) (index, term uint64, err error) {
-	r := &readRequest{done: make(chan struct{})}
+func (q *readIndexBatcher) joinRound(ctx context.Context) (index, term uint64, err error) {
+	r := &readIndexRequest{done: make(chan struct{})}
 	select {
 	case q.requests <- r:
 	case <-ctx.Done():
@@ -113,19 +113,19 @@ func (q *readBatcher) joinRound(ctx context.Context) (index, term uint64, err er
 }
 
 // run puts one question at a time, for all who have joined by then.
-func (q *readBatcher) run(ctx context.Context, r *raft.Raft) {
-	var waiting []*readRequest
+func (q *readIndexBatcher) run(ctx context.Context, r *raft.Raft) {
+	var waiting []*readIndexRequest
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case one := <-q.requests:
-			waiting = append(waiting[:0], one)
+		case req := <-q.requests:
+			waiting = append(waiting[:0], req)
 		}
 		for more := true; more; {
 			select {
-			case one := <-q.requests:
-				waiting = append(waiting, one)
+			case req := <-q.requests:
+				waiting = append(waiting, req)
 			default:
 				more = false
 			}
@@ -134,9 +134,9 @@ func (q *readBatcher) run(ctx context.Context, r *raft.Raft) {
 		if err != nil && ctx.Err() != nil {
 			err = job.ErrClosed
 		}
-		for _, one := range waiting {
-			one.index, one.term, one.err = index, term, err
-			close(one.done)
+		for _, req := range waiting {
+			req.index, req.term, req.err = index, term, err
+			close(req.done)
 		}
 		clear(waiting)
 	}
@@ -145,7 +145,7 @@ func (q *readBatcher) run(ctx context.Context, r *raft.Raft) {
 // runRound finds an index for readers who are waiting already: here when this node
 // leads, else from the leader. Nothing is lost when it goes wrong: every error that
 // another attempt may not meet is job.ErrNotLeader.
-func (q *readBatcher) runRound(ctx context.Context, r *raft.Raft) (index, led uint64, err error) {
+func (q *readIndexBatcher) runRound(ctx context.Context, r *raft.Raft) (index, confirmedTerm uint64, err error) {
 	if term := q.node.leaderTerm.Load(); term != 0 {
 		index, err := q.lastCommittedCommand(r)
 		if err != nil {
@@ -160,14 +160,14 @@ func (q *readBatcher) runRound(ctx context.Context, r *raft.Raft) (index, led ui
 	if leader == "" || leader == q.cfg.ID || q.cfg.Peers == nil {
 		return 0, 0, q.node.lifecycle.unavailableError()
 	}
-	ctx, cancel := context.WithTimeout(ctx, readRoundTimeout)
+	ctx, cancel := context.WithTimeout(ctx, readIndexRoundTimeout)
 	defer cancel()
-	answer, err := q.cfg.Peers.Call(ctx, leader, methodRead, msgp.AppendUint64(nil, r.CurrentTerm()))
+	resp, err := q.cfg.Peers.Call(ctx, leader, methodReadIndex, msgp.AppendUint64(nil, r.CurrentTerm()))
 	if err != nil {
 		q.log.DebugContext(ctx, "the leader gives no read index", obs.Node(leader), obs.Err(err))
 		return 0, 0, job.ErrNotLeader
 	}
-	index, _, err = msgp.ReadUint64Bytes(answer)
+	index, _, err = msgp.ReadUint64Bytes(resp)
 	if err != nil {
 		return 0, 0, fmt.Errorf("read index of node %s: %w", leader, err)
 	}
@@ -179,8 +179,8 @@ func (q *readBatcher) runRound(ctx context.Context, r *raft.Raft) (index, led ui
 // though it is all that was acknowledged: a reader at a node that is quicker, or here
 // while an entry is being applied, has seen more. Everything of earlier terms is behind
 // the barrier with which the term began.
-func (q *readBatcher) lastCommittedCommand(r *raft.Raft) (uint64, error) {
-	for i := r.CommitIndex(); i > q.node.applier.LastCommand(); i-- {
+func (q *readIndexBatcher) lastCommittedCommand(r *raft.Raft) (uint64, error) {
+	for i := r.CommitIndex(); i > q.node.applier.LastCommandIndex(); i-- {
 		// The machine, and so whoever waits for an index, sees commands only.
 		var l raft.Log
 		err := q.node.logCache.GetLog(i, &l)
@@ -194,33 +194,33 @@ func (q *readBatcher) lastCommittedCommand(r *raft.Raft) (uint64, error) {
 			return i, nil
 		}
 	}
-	return q.node.applier.LastCommand(), nil
+	return q.node.applier.LastCommandIndex(), nil
 }
 
 // confirmQuorum makes sure that no other node has led since it was called: a majority of the
 // voters says, after that, that it knows no later term. Raft's own VerifyLeader asks
 // for less: it counts nodes without a vote, and answers to what was sent before.
-func (q *readBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, term uint64) error {
+func (q *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, term uint64) error {
 	if q.cfg.Peers == nil {
 		if err := r.VerifyLeader().Error(); err != nil || q.node.leaderTerm.Load() != term {
 			return q.node.lifecycle.unavailableError()
 		}
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, readRoundTimeout)
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	ctx, cancel := context.WithTimeout(ctx, readIndexRoundTimeout)
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	defer cancel()
 	others, need := q.otherVoters(r)
-	answers := make(chan bool, len(others))
+	confirmations := make(chan bool, len(others))
 	for _, id := range others {
-		asking.Go(func() { answers <- q.peerConfirmsTerm(ctx, id, term) })
+		wg.Go(func() { confirmations <- q.peerConfirmsTerm(ctx, id, term) })
 	}
 	for range others {
 		if need <= 0 {
 			break
 		}
-		if <-answers {
+		if <-confirmations {
 			need--
 		}
 	}
@@ -231,64 +231,64 @@ func (q *readBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, term uint
 }
 
 // otherVoters returns the other voters, and how many of them make a majority with this node.
-func (q *readBatcher) otherVoters(r *raft.Raft) (others []string, need int) {
-	all, mine := 0, 0
+func (q *readIndexBatcher) otherVoters(r *raft.Raft) (others []string, need int) {
+	all, selfVote := 0, 0
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		switch {
 		case s.Suffrage != raft.Voter:
 		case s.ID == raft.ServerID(q.cfg.ID):
-			all, mine = all+1, 1
+			all, selfVote = all+1, 1
 		default:
 			all++
 			others = append(others, string(s.ID))
 		}
 	}
-	return others, all/2 + 1 - mine
+	return others, all/2 + 1 - selfVote
 }
 
-func (q *readBatcher) peerConfirmsTerm(ctx context.Context, id string, term uint64) bool {
-	theirs, _, err := q.fetchPeerTerm(ctx, id)
-	return err == nil && theirs <= term
+func (q *readIndexBatcher) peerConfirmsTerm(ctx context.Context, id string, term uint64) bool {
+	remote, _, err := q.fetchPeerTerm(ctx, id)
+	return err == nil && remote <= term
 }
 
 // fetchPeerTerm asks another node for its term, in a later one of which it has not voted,
 // and the last entry of its log.
-func (q *readBatcher) fetchPeerTerm(ctx context.Context, id string) (term, last uint64, err error) {
+func (q *readIndexBatcher) fetchPeerTerm(ctx context.Context, id string) (term, last uint64, err error) {
 	term, last, _, err = q.fetchPeerEntryTerm(ctx, id, 0)
 	return term, last, err
 }
 
 // fetchPeerEntryTerm asks what fetchPeerTerm asks, and for the term of the entry at index; that is 0 when
 // the other node doesn't know it (any more).
-func (q *readBatcher) fetchPeerEntryTerm(ctx context.Context, id string, index uint64) (term, last, at uint64, err error) {
-	var question []byte
+func (q *readIndexBatcher) fetchPeerEntryTerm(ctx context.Context, id string, index uint64) (term, last, at uint64, err error) {
+	var req []byte
 	if index > 0 {
-		question = msgp.AppendUint64(nil, index)
+		req = msgp.AppendUint64(nil, index)
 	}
-	answer, err := q.cfg.Peers.Call(ctx, id, methodConfirm, question)
+	resp, err := q.cfg.Peers.Call(ctx, id, methodGetTerm, req)
 	if err != nil {
 		return 0, 0, 0, err
 	}
-	if term, answer, err = msgp.ReadUint64Bytes(answer); err != nil {
+	if term, resp, err = msgp.ReadUint64Bytes(resp); err != nil {
 		return 0, 0, 0, err
 	}
-	if last, answer, err = msgp.ReadUint64Bytes(answer); err == nil && len(answer) > 0 {
-		at, _, err = msgp.ReadUint64Bytes(answer)
+	if last, resp, err = msgp.ReadUint64Bytes(resp); err == nil && len(resp) > 0 {
+		at, _, err = msgp.ReadUint64Bytes(resp)
 	}
 	return term, last, at, err
 }
 
-func (q *readBatcher) handleConfirm(_ context.Context, _ string, question []byte) ([]byte, error) {
+func (q *readIndexBatcher) handleGetTerm(_ context.Context, _ string, req []byte) ([]byte, error) {
 	r := q.node.raft.Load()
 	if r == nil || q.node.lifecycle.isClosed() {
 		return nil, q.node.lifecycle.unavailableError()
 	}
 	b := msgp.AppendUint64(nil, r.CurrentTerm())
 	b = msgp.AppendUint64(b, r.LastIndex())
-	if len(question) == 0 {
+	if len(req) == 0 {
 		return b, nil
 	}
-	index, _, err := msgp.ReadUint64Bytes(question)
+	index, _, err := msgp.ReadUint64Bytes(req)
 	if err != nil {
 		return nil, job.Errorf(job.Invalid, "malformed_read", "the question for an entry can't be read")
 	}
@@ -301,8 +301,8 @@ func (q *readBatcher) handleConfirm(_ context.Context, _ string, question []byte
 
 // handleReadIndex gives another node an index for its readers. With that node, which knew no
 // later term after they had begun to wait, three voters have their majority.
-func (q *readBatcher) handleReadIndex(ctx context.Context, from string, body []byte) ([]byte, error) {
-	theirs, _, err := msgp.ReadUint64Bytes(body)
+func (q *readIndexBatcher) handleReadIndex(ctx context.Context, from string, body []byte) ([]byte, error) {
+	remote, _, err := msgp.ReadUint64Bytes(body)
 	if err != nil {
 		return nil, job.Errorf(job.Invalid, "malformed_read", "the request for a read index can't be read")
 	}
@@ -310,7 +310,7 @@ func (q *readBatcher) handleReadIndex(ctx context.Context, from string, body []b
 		return nil, err
 	}
 	r, term := q.node.raft.Load(), q.node.leaderTerm.Load()
-	if others, need := q.otherVoters(r); need <= 1 && slices.Contains(others, from) && theirs <= term {
+	if others, need := q.otherVoters(r); need <= 1 && slices.Contains(others, from) && remote <= term {
 		index, err := q.lastCommittedCommand(r)
 		if err != nil {
 			return nil, err

@@ -22,8 +22,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
-// Recovery describes the result of Recover.
-type Recovery struct {
+// RecoveryResult describes the result of Recover.
+type RecoveryResult struct {
 	// ClusterID is the new id of the cluster, PreviousClusterID the one before.
 	ClusterID, PreviousClusterID string
 	// LastIndex is the last entry of the log that this node had, Time when the newest
@@ -36,8 +36,8 @@ type Recovery struct {
 	MovedAside []string
 }
 
-// Inspection describes the state from which Recover would continue.
-type Inspection struct {
+// RecoveryInspection describes the state from which Recover would continue.
+type RecoveryInspection struct {
 	// Term and Index identify the last usable entry, in the log or the database. Among the nodes of
 	// a cluster, the one with the highest term, and then the highest index, has the most recent data.
 	Term, Index uint64
@@ -48,21 +48,21 @@ type Inspection struct {
 	// Warnings are further reasons to prefer another node.
 	Warnings []string
 
-	canReplay bool // the log continues the database, up to Index
+	canReplayLog bool // the log continues the database, up to Index
 }
 
 // ErrNothingToRecover means that a node has neither a database nor a log that can rebuild it.
 var ErrNothingToRecover = errors.New("this node has no usable database, and its log cannot rebuild one; " +
 	"recover another node of the cluster instead; if no node has an intact database, " + remedy.Restore)
 
-// Inspect reports what Recover would continue from. It takes the same configuration and changes
+// InspectForRecovery reports what Recover would continue from. It takes the same configuration and changes
 // neither the database nor the entries of the log.
-func Inspect(cfg Config) (in Inspection, err error) {
+func InspectForRecovery(cfg Config) (in RecoveryInspection, err error) {
 	cfg.recovering = true
 	if cfg, err = cfg.withDefaults(); err != nil {
 		return in, err
 	}
-	in.Index, in.Term = cfg.Machine.Applied()
+	in.Index, in.Term = cfg.Machine.AppliedPosition()
 	if _, conf := cfg.Machine.Configuration(); conf != nil {
 		in.setOtherServers(raft.DecodeConfiguration(conf).Servers, cfg.ID)
 	}
@@ -80,7 +80,7 @@ func Inspect(cfg Config) (in Inspection, err error) {
 	return in, err
 }
 
-func (in *Inspection) setOtherServers(servers []raft.Server, self string) {
+func (in *RecoveryInspection) setOtherServers(servers []raft.Server, self string) {
 	in.OtherServers = nil
 	for _, s := range servers {
 		if string(s.ID) != self {
@@ -90,13 +90,13 @@ func (in *Inspection) setOtherServers(servers []raft.Server, self string) {
 }
 
 // inspectLog advances in to the last entry that can be replayed onto the database. It returns a
-// logError if a new cluster cannot append to this log.
-func (n *Node) inspectLog(in *Inspection) error {
+// unusableLogError if a new cluster cannot append to this log.
+func (n *Node) inspectLog(in *RecoveryInspection) error {
 	st, err := n.startup.readState()
 	if err != nil {
 		return err
 	}
-	if st.discard > 0 {
+	if st.discardFlag > 0 {
 		in.Warnings = append(in.Warnings, "This node found its database damaged or different from the majority's. Run `orrery cluster verify` after the recovery.")
 	}
 	if st.voteFloor != (logstore.Position{}) {
@@ -106,22 +106,22 @@ func (n *Node) inspectLog(in *Inspection) error {
 	if err != nil {
 		return err
 	}
-	same, err := n.startup.entryHasTerm(st, st.applied, st.appliedTerm)
+	same, err := n.startup.entryHasTerm(st, st.appliedIndex, st.appliedTerm)
 	if err != nil {
 		return err
 	}
-	if st.lastIndex > 0 && (p.wipeLog || !same || st.lastIndex < st.applied) {
-		return logErrorf("the log in %s is older than the database, which came from a snapshot", n.cfg.Dir)
+	if st.lastIndex > 0 && (p.wipeLog || !same || st.lastIndex < st.appliedIndex) {
+		return unusableLogErrorf("the log in %s is older than the database, which came from a snapshot", n.cfg.Dir)
 	}
-	if last := n.logStore.LastIntact(st.applied + 1); last > st.applied {
+	if last := n.logStore.LastIntactIndex(st.appliedIndex + 1); last > st.appliedIndex {
 		term, err := n.logStore.Term(last)
 		if err != nil {
 			return err
 		}
-		in.Index, in.Term, in.canReplay = last, term, true
+		in.Index, in.Term, in.canReplayLog = last, term, true
 	}
-	if last := n.logStore.LastIntact(max(st.firstIndex, 1)); last < st.lastIndex {
-		return logErrorf("entry %d of the log in %s is damaged; the log ends at entry %d", last+1, n.cfg.Dir, st.lastIndex)
+	if last := n.logStore.LastIntactIndex(max(st.firstIndex, 1)); last < st.lastIndex {
+		return unusableLogErrorf("entry %d of the log in %s is damaged; the log ends at entry %d", last+1, n.cfg.Dir, st.lastIndex)
 	}
 	others, err := n.otherServers()
 	if err == nil {
@@ -140,8 +140,8 @@ func (n *Node) inspectLog(in *Inspection) error {
 //
 // The cluster gets a new ID, so that former members cannot connect with their old data. Recover
 // can be repeated after an interruption.
-func Recover(ctx context.Context, cfg Config) (rec Recovery, err error) {
-	in, err := Inspect(cfg)
+func Recover(ctx context.Context, cfg Config) (rec RecoveryResult, err error) {
+	in, err := InspectForRecovery(cfg)
 	if err != nil {
 		return rec, err
 	}
@@ -149,7 +149,7 @@ func Recover(ctx context.Context, cfg Config) (rec Recovery, err error) {
 		return rec, err
 	}
 	former := cfg.Machine.ClusterID() // the log may hold the entries of an interrupted recovery
-	if in.canReplay {
+	if in.canReplayLog {
 		if err := replayLog(ctx, cfg, in); err != nil {
 			return rec, err
 		}
@@ -157,7 +157,7 @@ func Recover(ctx context.Context, cfg Config) (rec Recovery, err error) {
 	rec.PreviousClusterID, rec.ClusterID = cmp.Or(former, cfg.Machine.ClusterID()), newClusterID()
 	rec.LastIndex, rec.RemovedServers = in.Index, in.OtherServers
 	if in.LogProblem != "" {
-		rec.LastIndex, _ = cfg.Machine.Applied() // the new log must continue the database without a gap
+		rec.LastIndex, _ = cfg.Machine.AppliedPosition() // the new log must continue the database without a gap
 		// Until startRecoveredCluster has finished, the node refuses to start with the new, empty log.
 		aside, err := moveLogAside(cfg.Dir)
 		if err != nil {
@@ -175,16 +175,16 @@ func Recover(ctx context.Context, cfg Config) (rec Recovery, err error) {
 		return rec, err
 	}
 	defer n.Close()
-	rec.Time = cfg.Machine.LastTime()
+	rec.Time = cfg.Machine.LastEntryTime()
 	if err := n.startRecoveredCluster(ctx, &rec); err != nil {
 		return rec, err
 	}
 	// These refer to the former cluster.
-	if err := errors.Join(n.logStore.Set(logstore.KeyRemoved, nil), n.logStore.SetUint64(logstore.KeyDiscard, 0), n.logStore.SetVoteFloor(logstore.Position{})); err != nil {
+	if err := errors.Join(n.logStore.Set(logstore.KeyRemoved, nil), n.logStore.SetUint64(logstore.KeyDiscardDatabase, 0), n.logStore.SetVoteFloor(logstore.Position{})); err != nil {
 		return rec, err
 	}
 	n.log.WarnContext(ctx, "this node goes on alone; what the others had recorded after its last entry is lost",
-		obs.Index(rec.LastIndex), slog.Time("recorded", rec.Time.Time()), obs.Count(len(rec.RemovedServers)))
+		obs.LogIndex(rec.LastIndex), slog.Time("recorded", rec.Time.Time()), obs.Count(len(rec.RemovedServers)))
 	return rec, nil
 }
 
@@ -201,14 +201,14 @@ func moveLogAside(dir string) (string, error) {
 
 // replayLog applies the log's entries up to in.Index, committed or not. If the log is about to be
 // moved aside, it also makes them durable in the database.
-func replayLog(ctx context.Context, cfg Config, in Inspection) error {
+func replayLog(ctx context.Context, cfg Config, in RecoveryInspection) error {
 	n, err := openNode(cfg)
 	if err != nil {
 		return err
 	}
 	defer n.Close()
 	m := cfg.Machine
-	applied, _ := m.Applied()
+	applied, _ := m.AppliedPosition()
 	for i := applied + 1; i <= in.Index; i++ {
 		var l raft.Log
 		if err := n.logStore.GetLog(i, &l); err != nil {
@@ -228,19 +228,19 @@ func replayLog(ctx context.Context, cfg Config, in Inspection) error {
 		return nil
 	}
 	index, conf := m.Configuration()
-	applied, term := m.Applied()
+	applied, term := m.AppliedPosition()
 	return m.MarkSnapshot(ctx, fsm.SnapshotMarker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
 }
 
 // startRecoveredCluster starts the new cluster, with a new ID and this node as its only member, at a log index above
 // every number that the lost nodes can have issued. The log cannot have a gap, so this works like
 // the installation of a snapshot: one transaction moves the database, and then the log is dropped.
-func (n *Node) startRecoveredCluster(ctx context.Context, rec *Recovery) error {
+func (n *Node) startRecoveredCluster(ctx context.Context, rec *RecoveryResult) error {
 	term, err := n.logStore.Uint64OrZero(logstore.KeyCurrentTerm)
 	if err != nil {
 		return err
 	}
-	_, appliedTerm := n.cfg.Machine.Applied()
+	_, appliedTerm := n.cfg.Machine.AppliedPosition()
 	term = max(term, appliedTerm, n.logStore.LastPosition().Term) + 1
 	address, err := n.ownAddress()
 	if err != nil {
@@ -248,7 +248,7 @@ func (n *Node) startRecoveredCluster(ctx context.Context, rec *Recovery) error {
 	}
 	conf := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(n.cfg.ID), Address: address}}})
 	e := command.Entry{Time: job.TimeOf(wallclock.Now()), Version: n.cfg.Version, Items: []command.Item{
-		{Command: &command.Init{ClusterID: rec.ClusterID, Replaces: n.cfg.Machine.ClusterID(), Recovered: true}},
+		{Command: &command.Init{ClusterID: rec.ClusterID, PreviousClusterID: n.cfg.Machine.ClusterID(), Recovered: true}},
 	}}
 	data, err := e.Append(nil)
 	if err != nil {
@@ -268,7 +268,7 @@ func (n *Node) startRecoveredCluster(ctx context.Context, rec *Recovery) error {
 		return err
 	}
 	// With this set, a start after a crash drops the old log instead of reporting that it was cut.
-	if err := n.logStore.SetUint64(logstore.KeyInstalled, base); err != nil {
+	if err := n.logStore.SetUint64(logstore.KeyInstalledIndex, base); err != nil {
 		return err
 	}
 	if err := n.cfg.failpoint("announced"); err != nil {
@@ -282,7 +282,7 @@ func (n *Node) startRecoveredCluster(ctx context.Context, rec *Recovery) error {
 		return err
 	}
 	n.cfg.Machine.StoreConfiguration(base, conf)
-	if err := n.snapshots.Mark(ctx, fsm.SnapshotMarker{Index: base, Term: term, ConfigurationIndex: base, Configuration: conf}); err != nil {
+	if err := n.snapshots.SetMarker(ctx, fsm.SnapshotMarker{Index: base, Term: term, ConfigurationIndex: base, Configuration: conf}); err != nil {
 		return err
 	}
 	if err := n.cfg.failpoint("marked"); err != nil {

@@ -16,7 +16,7 @@ import (
 )
 
 // recoverNode recovers what is in dir.
-func recoverNode(t *testing.T, dir, id string, fault func(string) error) (Recovery, error) {
+func recoverNode(t *testing.T, dir, id string, fault func(string) error) (RecoveryResult, error) {
 	t.Helper()
 	m, err := fsm.Open(t.Context(), fsm.Config{Dir: filepath.Join(dir, "db")})
 	if err != nil {
@@ -50,7 +50,7 @@ func TestRecover(t *testing.T) {
 			old := c.node(0).Status().ClusterID
 			c.stop(t, 1)
 			lost := c.submitJob(t, 0, `"lost"`)
-			lostIndex, _ := c.node(0).machine.Applied()
+			lostIndex, _ := c.node(0).machine.AppliedPosition()
 			c.stop(t, 0)
 			c.stop(t, 2)
 			if step != "" {
@@ -82,11 +82,11 @@ func TestRecover(t *testing.T) {
 			if st := c.node(1).Status(); st.ClusterID != rec.ClusterID || len(st.Servers) != 1 {
 				t.Errorf("%+v", st)
 			}
-			if got := c.node(1).machine.entries.Load(); got != 0 {
+			if got := c.node(1).machine.appliedEntries.Load(); got != 0 {
 				t.Errorf("%d entries were replayed", got)
 			}
 			ids = append(ids, c.submitJob(t, 1, "55"))
-			if index, _ := c.node(1).machine.Applied(); ids[55] <= lost || index <= lostIndex+1000 {
+			if index, _ := c.node(1).machine.AppliedPosition(); ids[55] <= lost || index <= lostIndex+1000 {
 				t.Errorf("ID %d at index %d follows the lost ID %d at index %d", ids[55], index, lost, lostIndex)
 			}
 			c.addVoter(t, 0)
@@ -147,7 +147,7 @@ func TestRecover(t *testing.T) {
 			if _, err := database.Quarantine(filepath.Join(dir, "db")); err != nil {
 				t.Fatal(err)
 			}
-			editLog(t, filepath.Join(dir, "raft"), func(s *editedLog) {
+			editLog(t, filepath.Join(dir, "raft"), func(s *offlineLog) {
 				var l raft.Log
 				for i := s.LastPosition().Index; i == s.LastPosition().Index || l.Type != raft.LogCommand; i-- {
 					if err := errors.Join(s.file.GetLog(i, &l), s.file.DeleteRange(i, i)); err != nil {

@@ -14,11 +14,11 @@ import (
 
 func TestRemove(t *testing.T) {
 	t.Parallel()
-	inBubble(t, "refuses what would stop the cluster", func(t *testing.T) {
+	runSynctestCase(t, "refuses what would stop the cluster", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
-		asker := w.node("n1")
-		wantErrorCode(t, asker.Remove(t.Context(), "n9", false), "member_not_found")
+		caller := w.node("n1")
+		assertErrorCode(t, caller.Remove(t.Context(), "n9", false), "member_not_found")
 		l := w.leader().cfg.ID
 		rest := withoutID([]string{"n1", "n2", "n3"}, l)
 		if err := w.stop(rest[0]); err != nil {
@@ -26,8 +26,8 @@ func TestRemove(t *testing.T) {
 		}
 		w.awaitMember(rest[0], func(m api.Member) bool { return !m.Alive })
 		leader := w.leader()
-		wantErrorCode(t, leader.Remove(t.Context(), rest[1], false), "no_majority")
-		wantErrorCode(t, leader.Remove(t.Context(), l, false), "no_majority")
+		assertErrorCode(t, leader.Remove(t.Context(), rest[1], false), "no_majority")
+		assertErrorCode(t, leader.Remove(t.Context(), l, false), "no_majority")
 		w.awaitVoters("n1", "n2", "n3")
 		// The dead one may go.
 		if err := leader.Remove(t.Context(), rest[0], false); err != nil {
@@ -42,12 +42,12 @@ func TestRemove(t *testing.T) {
 			t.Errorf("it ended with %v", err)
 		}
 		w.awaitVoters(rest[1])
-		wantErrorCode(t, w.node(rest[1]).Remove(t.Context(), rest[1], false), "last_voter")
-		wantErrorCode(t, w.node(rest[1]).Remove(t.Context(), rest[1], true), "last_voter")
+		assertErrorCode(t, w.node(rest[1]).Remove(t.Context(), rest[1], false), "last_voter")
+		assertErrorCode(t, w.node(rest[1]).Remove(t.Context(), rest[1], true), "last_voter")
 		w.submitJob("2")
 	})
 
-	inBubble(t, "with force it happens when a majority is back", func(t *testing.T) {
+	runSynctestCase(t, "with force it happens when a majority is back", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		leader := w.leader()
@@ -70,7 +70,7 @@ func TestRemove(t *testing.T) {
 		}
 	})
 
-	inBubble(t, "a node that catches up may go at any time", func(t *testing.T) {
+	runSynctestCase(t, "a node that catches up may go at any time", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
 		w.submitJob("1")
 		w.addNode("n2", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })
@@ -86,10 +86,10 @@ func TestRemove(t *testing.T) {
 		w.awaitVoters("n1")
 	})
 
-	inBubble(t, "nobody believes a stranger who says so", func(t *testing.T) {
+	runSynctestCase(t, "nobody believes a stranger who says so", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
 		w.submitJob("1")
-		_, err := peers.CallJSON[struct{}](t.Context(), memPeers{w, "n9"}, "n1", membership.MethodRemoved, "OTHER")
+		_, err := peers.CallJSON[struct{}](t.Context(), memPeers{w, "n9"}, "n1", membership.MethodNotifyRemoved, "OTHER")
 		if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "foreign_cluster" {
 			t.Errorf("the answer is %v", err)
 		}
@@ -99,33 +99,33 @@ func TestRemove(t *testing.T) {
 
 func TestDeadServerCleanup(t *testing.T) {
 	t.Parallel()
-	minute := func(cfg *Config) { cfg.cleanupAfter = time.Minute }
-	inBubble(t, "three voters stay", func(t *testing.T) {
+	minute := func(cfg *Config) { cfg.deadNodeCleanupAfter = time.Minute }
+	runSynctestCase(t, "three voters stay", func(t *testing.T) {
 		w := newMemCluster(t, 3, minute)
 		w.submitJob("1")
 		dead := withoutID([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
 		if err := w.stop(dead); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(testenv.Size(3*time.Minute, 10*time.Minute))
+		time.Sleep(testenv.ShortOrLong(3*time.Minute, 10*time.Minute))
 		w.awaitVoters("n1", "n2", "n3")
 		w.start(dead)
 		w.submitJob("2")
 		w.awaitConvergence(dead)
 	})
-	inBubble(t, "as many stay as were to begin the cluster", func(t *testing.T) {
-		w := newMemCluster(t, 5, func(cfg *Config) { cfg.cleanupAfter, cfg.MinVotersAfterCleanup = time.Minute, 5 })
+	runSynctestCase(t, "as many stay as were to begin the cluster", func(t *testing.T) {
+		w := newMemCluster(t, 5, func(cfg *Config) { cfg.deadNodeCleanupAfter, cfg.MinVotersAfterCleanup = time.Minute, 5 })
 		w.submitJob("1")
 		dead := withoutID([]string{"n1", "n2", "n3", "n4", "n5"}, w.leader().cfg.ID)[0]
 		if err := w.stop(dead); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(testenv.Size(3*time.Minute, 10*time.Minute))
+		time.Sleep(testenv.ShortOrLong(3*time.Minute, 10*time.Minute))
 		w.awaitVoters("n1", "n2", "n3", "n4", "n5")
 	})
-	inBubble(t, "two of five go one by one, and nobody when it is switched off", func(t *testing.T) {
+	runSynctestCase(t, "two of five go one by one, and nobody when it is switched off", func(t *testing.T) {
 		for _, after := range []time.Duration{time.Minute, -1} {
-			w := newMemCluster(t, 5, func(cfg *Config) { cfg.cleanupAfter = after })
+			w := newMemCluster(t, 5, func(cfg *Config) { cfg.deadNodeCleanupAfter = after })
 			w.submitJob("1")
 			all := []string{"n1", "n2", "n3", "n4", "n5"}
 			dead := withoutID(all, w.leader().cfg.ID)[:2]
@@ -148,7 +148,7 @@ func TestDeadServerCleanup(t *testing.T) {
 			}
 		}
 	})
-	inBubble(t, "a node that never became a voter is forgotten sooner", func(t *testing.T) {
+	runSynctestCase(t, "a node that never became a voter is forgotten sooner", func(t *testing.T) {
 		w := newMemCluster(t, 1, nil)
 		w.submitJob("1")
 		w.addNode("n2", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })
@@ -167,17 +167,17 @@ func TestDeadServerCleanup(t *testing.T) {
 
 func TestMembershipChangeIsVisibleToCaller(t *testing.T) {
 	t.Parallel()
-	inBubble(t, "on the node that was asked", func(t *testing.T) {
+	runSynctestCase(t, "on the node that was asked", func(t *testing.T) {
 		w := newMemCluster(t, 5, nil)
 		w.submitJob("1")
 		for range 3 {
 			old := w.leader().cfg.ID
-			asker := w.node(w.pickOther(old))
-			if err := asker.Remove(t.Context(), old, false); err != nil {
+			caller := w.node(w.pickOther(old))
+			if err := caller.Remove(t.Context(), old, false); err != nil {
 				t.Fatal(err)
 			}
-			if _, ok := membership.FindServer(asker.Status().Servers, old); ok {
-				t.Errorf("%s still has %s", asker.cfg.ID, old)
+			if _, ok := membership.FindServer(caller.Status().Servers, old); ok {
+				t.Errorf("%s still has %s", caller.cfg.ID, old)
 			}
 			<-w.node(old).lifecycle.done
 			if err := w.stop(old); !errors.Is(err, ErrRemoved) {
@@ -185,9 +185,9 @@ func TestMembershipChangeIsVisibleToCaller(t *testing.T) {
 			}
 		}
 		to := w.pickOther(w.leader().cfg.ID)
-		asker := w.leader()
-		if _, err := asker.Transfer(t.Context(), to); err != nil || asker.Status().Leader != to {
-			t.Errorf("Transfer: %v, leader %s", err, asker.Status().Leader)
+		caller := w.leader()
+		if _, err := caller.TransferLeadership(t.Context(), to); err != nil || caller.Status().Leader != to {
+			t.Errorf("Transfer: %v, leader %s", err, caller.Status().Leader)
 		}
 	})
 }
@@ -204,22 +204,22 @@ func (w *memCluster) pickOther(id string) string {
 
 func TestTransfer(t *testing.T) {
 	t.Parallel()
-	inBubble(t, "to a node that was named, or to the best", func(t *testing.T) {
+	runSynctestCase(t, "to a node that was named, or to the best", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		for _, to := range []string{"n1", "n2", "n3", "n3"} {
-			got, err := w.node("n2").Transfer(t.Context(), to)
+			got, err := w.node("n2").TransferLeadership(t.Context(), to)
 			if err != nil || got != to {
 				t.Fatalf("Transfer to %s: %s, %v", to, got, err)
 			}
 			w.submitJob(to)
 		}
-		got, err := w.node("n1").Transfer(t.Context(), "")
+		got, err := w.node("n1").TransferLeadership(t.Context(), "")
 		if err != nil || got == "n3" || got == "" {
 			t.Errorf("Transfer: %s, %v", got, err)
 		}
 	})
-	inBubble(t, "refuses who can't lead", func(t *testing.T) {
+	runSynctestCase(t, "refuses who can't lead", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		leader := w.leader()
@@ -232,22 +232,22 @@ func TestTransfer(t *testing.T) {
 		}
 		w.awaitMember(dead, func(m api.Member) bool { return !m.Alive })
 		for to, code := range map[string]string{"n9": "member_not_found", "n4": "not_a_voter", dead: "member_unreachable"} {
-			_, err := leader.Transfer(t.Context(), to)
-			wantErrorCode(t, err, code)
+			_, err := leader.TransferLeadership(t.Context(), to)
+			assertErrorCode(t, err, code)
 		}
 		if !leader.IsLeader() {
 			t.Error("it leads no longer")
 		}
 	})
-	inBubble(t, "a node alone has nobody", func(t *testing.T) {
+	runSynctestCase(t, "a node alone has nobody", func(t *testing.T) {
 		r := startNode(t, Config{})
 		r.awaitLeadership(t)
-		_, err := r.Transfer(t.Context(), "")
-		wantErrorCode(t, err, "no_successor")
+		_, err := r.TransferLeadership(t.Context(), "")
+		assertErrorCode(t, err, "no_successor")
 		list, err := r.Members(t.Context())
 		if err != nil || len(list) != 1 || !list[0].Leader || !list[0].Alive || list[0].Stale {
 			t.Errorf("members %+v, %v", list, err)
 		}
-		wantErrorCode(t, r.Remove(t.Context(), "n1", false), "last_voter")
+		assertErrorCode(t, r.Remove(t.Context(), "n1", false), "last_voter")
 	})
 }

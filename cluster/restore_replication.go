@@ -33,7 +33,7 @@ func (s *restorer) checkDiskSpace(size int64) error {
 	if free, err := s.cfg.diskFree(s.cfg.Dir); err == nil {
 		check(s.cfg.ID, free, s.cfg.DiskReserve())
 	}
-	for _, f := range s.node.members.Followers() {
+	for _, f := range s.node.membership.Followers() {
 		if f.Alive && f.Report.DiskFree > 0 {
 			check(f.ID, f.Report.DiskFree, f.Report.DiskReserve)
 		}
@@ -55,7 +55,7 @@ const (
 // monitorReplication watches how the others take what this node has restored until ctx ends, which it
 // does when a majority has it or another node leads, and gives it up when they don't.
 func (s *restorer) monitorReplication(ctx context.Context, r *raft.Raft) {
-	most, last := map[string]int64{}, time.Now() // how much each has had at best
+	maxReceived, last := map[string]int64{}, time.Now() // how much each has had at best
 	tick := time.NewTicker(membership.PollInterval)
 	defer tick.Stop()
 	for {
@@ -64,41 +64,41 @@ func (s *restorer) monitorReplication(ctx context.Context, r *raft.Raft) {
 			return
 		case <-tick.C:
 		}
-		marker := s.node.snapshots.Position()
+		marker := s.node.snapshots.MarkerPosition()
 		restored, size := s.node.logStore.PendingRestore()
 		if restored == 0 || restored != marker.Index {
 			last = time.Now() // it is being put in place here
 			continue
 		}
-		voters, _ := s.node.readBatcher.otherVoters(r)
+		voters, _ := s.node.readIndexBatcher.otherVoters(r)
 		for _, id := range voters {
-			limited, cancel := context.WithTimeout(ctx, membership.PollTimeout)
-			rep, err := peers.CallJSON[membership.Report](limited, s.cfg.Peers, id, membership.MethodStatus, struct{}{})
+			timeoutCtx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
+			rep, err := peers.CallJSON[membership.StatusReport](timeoutCtx, s.cfg.Peers, id, membership.MethodStatus, struct{}{})
 			cancel()
-			if err == nil && rep.Installing != nil && rep.Installing.Bytes > most[id] {
-				most[id], last = rep.Installing.Bytes, time.Now()
+			if err == nil && rep.Installing != nil && rep.Installing.Bytes > maxReceived[id] {
+				maxReceived[id], last = rep.Installing.Bytes, time.Now()
 			}
 		}
 		if time.Since(last) < restoreStallTimeout+time.Duration(size/restoreCheckBytesPerSecond)*time.Second || ctx.Err() != nil || r.State() != raft.Leader {
 			continue
 		}
-		s.log.ErrorContext(ctx, "no majority takes the backup that was restored here, it is given up", obs.Index(marker.Index), obs.Took(time.Since(last)))
-		s.node.scheduleResync(marker)
+		s.log.ErrorContext(ctx, "no majority takes the backup that was restored here, it is given up", obs.LogIndex(marker.Index), obs.Elapsed(time.Since(last)))
+		s.node.stopAndResyncOnRestart(marker)
 		return
 	}
 }
 
-// confirmRestored waits for the barrier of a new term. When this node has restored a backup
+// awaitRestoreCommitted waits for the barrier of a new term. When this node has restored a backup
 // that the others may not have, it leads only as long as they take it.
-func (s *restorer) confirmRestored(ctx context.Context, r *raft.Raft) bool {
+func (s *restorer) awaitRestoreCommitted(ctx context.Context, r *raft.Raft) bool {
 	if restored, _ := s.node.logStore.PendingRestore(); restored == 0 || s.cfg.Peers == nil {
-		return s.node.leaderLoop.barrier(ctx, r)
+		return s.node.leaderLoop.awaitBarrier(ctx, r)
 	}
-	waiting, end := context.WithCancel(ctx)
-	defer end()
-	go s.monitorReplication(waiting, r)
-	if !s.node.leaderLoop.barrier(ctx, r) {
+	monitorCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go s.monitorReplication(monitorCtx, r)
+	if !s.node.leaderLoop.awaitBarrier(ctx, r) {
 		return false
 	}
-	return s.node.logStore.SetUint64(logstore.KeyRestored, 0) == nil
+	return s.node.logStore.SetUint64(logstore.KeyPendingRestore, 0) == nil
 }

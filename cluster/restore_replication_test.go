@@ -23,11 +23,11 @@ func TestRestoreWithoutDiskSpace(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var full atomic.Int32 // the node without room, counted from 1
 			c := newDBCluster(t, 3, 0, func(i int, cfg *Config) {
-				cfg.diskFree = func(folder string) (int64, error) {
+				cfg.diskFree = func(dir string) (int64, error) {
 					if int(full.Load()) == i+1 {
 						return 20 << 20, nil
 					}
-					return disk.Free(folder)
+					return disk.Free(dir)
 				}
 				cfg.DiskLevel = func() disk.Level {
 					if int(full.Load()) == i+1 {
@@ -59,7 +59,7 @@ func TestRestoreWithoutDiskSpace(t *testing.T) {
 			if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); err != nil {
 				t.Error(err)
 			}
-			c.wantRestored(t, before, after)
+			c.assertRestored(t, before, after)
 		})
 	})
 
@@ -68,10 +68,10 @@ func TestRestoreWithoutDiskSpace(t *testing.T) {
 			c := newDBCluster(t, 3, 0, nil)
 			path, before, after := makeBackup(t, c)
 			l := c.leader(t)
-			folder := func(i int) string { return filepath.Join(c.dirs[i], "raft", "snapshots") }
+			dir := func(i int) string { return filepath.Join(c.dirs[i], "raft", "snapshots") }
 			for i := range c.nodes {
 				if i != l {
-					mustSucceed(t, os.Remove(folder(i))) // nothing can be received
+					mustSucceed(t, os.Remove(dir(i))) // nothing can be received
 				}
 			}
 			old := c.node(l)
@@ -91,7 +91,7 @@ func TestRestoreWithoutDiskSpace(t *testing.T) {
 			}
 			more := c.submitJob(t, c.leader(t, l), `"more"`)
 			for i := range c.nodes {
-				mustSucceed(t, os.MkdirAll(folder(i), 0o700))
+				mustSucceed(t, os.MkdirAll(dir(i), 0o700))
 			}
 			c.start(t, l)
 			c.verifyEqual(t)

@@ -54,12 +54,12 @@ type uploadReply struct {
 
 // backupUpload is the backup that a leader is receiving. There is one at a time.
 type backupUpload struct {
-	mu     sync.Mutex
-	id     string
-	file   *os.File
-	hasher hash.Hash
-	offset int64
-	timer  *time.Timer
+	mu        sync.Mutex
+	id        string
+	file      *os.File
+	hasher    hash.Hash
+	offset    int64
+	idleTimer *time.Timer
 }
 
 func (s *restorer) restoreHandlers() map[string]Handler {
@@ -68,7 +68,7 @@ func (s *restorer) restoreHandlers() map[string]Handler {
 
 // sendBackup sends a backup to the leader and has it restored. It returns the index
 // behind it.
-func (s *restorer) sendBackup(ctx context.Context, leader, path string, info backupfile.Info, how RestoreOptions) (uploadReply, error) {
+func (s *restorer) sendBackup(ctx context.Context, leader, path string, info backupfile.Info, opts RestoreOptions) (uploadReply, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return uploadReply{}, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%v)", path, err)
@@ -92,7 +92,7 @@ func (s *restorer) sendBackup(ctx context.Context, leader, path string, info bac
 		}
 		p.Offset += int64(k)
 	}
-	p.Options = how
+	p.Options = opts
 	p.Data, p.SHA256 = nil, hex.EncodeToString(sum.Sum(nil))
 	return peers.CallJSON[uploadReply](ctx, s.cfg.Peers, leader, methodRestore, p)
 }
@@ -113,7 +113,7 @@ func (s *restorer) handleUploadChunk(ctx context.Context, _ string, p uploadChun
 	if err != nil {
 		return uploadReply{}, err
 	}
-	applied, _ := s.cfg.Machine.Applied()
+	applied, _ := s.cfg.Machine.AppliedPosition()
 	return uploadReply{Index: applied, Anomalies: anomalies}, nil
 }
 
@@ -127,13 +127,13 @@ func (u *backupUpload) writeChunk(s *snapshot.Store, p *uploadChunk) error {
 			return err
 		}
 		u.id, u.file, u.hasher, u.offset = p.ID, f, sha256.New(), 0
-		u.timer = time.AfterFunc(uploadIdleTimeout, func() { u.expire(p.ID) })
+		u.idleTimer = time.AfterFunc(uploadIdleTimeout, func() { u.expire(p.ID) })
 	case u.id != "" && u.id != p.ID:
 		return job.Errorf(job.Conflict, "restore_running", "another backup is being sent to the leader at the moment").WithHint("try again in a minute")
 	case u.id == "" || p.Offset != u.offset:
 		return job.Errorf(job.Unavailable, "restore_interrupted", "the backup did not reach the leader in one piece").WithHint("try again")
 	}
-	u.timer.Reset(uploadIdleTimeout)
+	u.idleTimer.Reset(uploadIdleTimeout)
 	if u.offset+int64(len(p.Data)) > p.Size {
 		u.discard()
 		return job.Errorf(job.Invalid, "backup_damaged", "more came than was announced")
@@ -160,7 +160,7 @@ func (u *backupUpload) finish(p *uploadChunk) (path string, err error) {
 	path = u.file.Name()
 	err = u.file.Close()
 	u.id, u.file = "", nil
-	u.timer.Stop()
+	u.idleTimer.Stop()
 	return path, err
 }
 
@@ -174,7 +174,7 @@ func (u *backupUpload) expire(id string) {
 }
 
 func (u *backupUpload) discard() {
-	u.timer.Stop()
+	u.idleTimer.Stop()
 	_ = u.file.Close()
 	_ = os.Remove(u.file.Name())
 	u.id, u.file = "", nil

@@ -42,7 +42,7 @@ func TestRestoreSucceedsWhenRetried(t *testing.T) {
 				synctest.Wait()
 				_, err = c.node(follower).Restore(t.Context(), path, RestoreOptions{})
 				mustSucceed(t, err)
-				c.wantRestored(t, before, after)
+				c.assertRestored(t, before, after)
 			})
 		})
 	}

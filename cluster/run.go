@@ -33,9 +33,9 @@ func (n *Node) Run(ctx context.Context) error {
 	n.lifecycle.stop = stop
 	n.lifecycle.mu.Unlock()
 	n.ctx.Store(&ctx)
-	defer context.AfterFunc(n.lifecycle.failed, stop)()
+	defer context.AfterFunc(n.lifecycle.failureCtx, stop)()
 
-	endWatch := n.logStore.StartWatchdog(n.lifecycle.failed, n.cfg.WatchdogTimeout, n.log)
+	stopWatchdog := n.logStore.StartWatchdog(n.lifecycle.failureCtx, n.cfg.WatchdogTimeout, n.log)
 	err := n.run(ctx)
 
 	n.proposer.Shutdown(job.ErrClosed)
@@ -44,12 +44,12 @@ func (n *Node) Run(ctx context.Context) error {
 	} else {
 		n.closeLog()
 	}
-	endWatch()
+	stopWatchdog()
 	n.lifecycle.mu.Lock()
 	n.lifecycle.closed, n.lifecycle.stop = true, nil
 	n.lifecycle.mu.Unlock()
 	close(n.lifecycle.done)
-	if cause := context.Cause(n.lifecycle.failed); cause != nil {
+	if cause := context.Cause(n.lifecycle.failureCtx); cause != nil {
 		return cause
 	}
 	if err != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
@@ -65,43 +65,43 @@ func (n *Node) run(ctx context.Context) error {
 	if err := n.startup.executePlan(ctx, n.startup.plan); err != nil {
 		return err
 	}
-	applied, _ := n.cfg.Machine.Applied()
-	last, err := n.startup.lastCommand(applied)
+	applied, _ := n.cfg.Machine.AppliedPosition()
+	last, err := n.startup.lastCommandIndex(applied)
 	if err != nil {
 		return err
 	}
-	n.applier.SetLastCommand(last)
-	if n.guard != nil {
+	n.applier.SetLastCommandIndex(last)
+	if n.guardedTransport != nil {
 		guarded, stop := context.WithCancel(context.WithoutCancel(ctx))
 		defer stop() // raft may still talk while it shuts down
-		go n.guard.run(guarded)
+		go n.guardedTransport.run(guarded)
 	}
 	r, err := n.startRaft()
 	if err != nil {
 		return err
 	}
 
-	var answers, work sync.WaitGroup
-	answers.Go(n.proposer.Run)
-	led := make(chan struct{})
-	work.Go(func() { defer close(led); n.leaderLoop.run(ctx, r) })
+	var proposerWG, work sync.WaitGroup
+	proposerWG.Go(n.proposer.Run)
+	termDone := make(chan struct{})
+	work.Go(func() { defer close(termDone); n.leaderLoop.run(ctx, r) })
 	work.Go(func() { n.runSnapshotLoop(ctx, r) })
-	work.Go(func() { n.lifecycle.stalls.run(ctx, r) })
-	work.Go(func() { n.members.Announce(ctx, r) })
+	work.Go(func() { n.lifecycle.stallDetector.run(ctx, r) })
+	work.Go(func() { n.membership.RunAnnouncer(ctx, r) })
 	// These go on until the leadership is in other hands.
-	late, endLate := context.WithCancel(context.WithoutCancel(ctx))
-	defer endLate()
-	work.Go(func() { n.readBatcher.run(late, r) })
-	work.Go(func() { n.watchLeader(late, r) })
-	work.Go(func() { n.admission.watchFollowers(late) })
+	lateCtx, cancelLate := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancelLate()
+	work.Go(func() { n.readIndexBatcher.run(lateCtx, r) })
+	work.Go(func() { n.watchLeader(lateCtx, r) })
+	work.Go(func() { n.admission.watchFollowers(lateCtx) })
 	if n.cfg.Peers != nil {
-		work.Go(func() { n.commitNotifier.run(late, r) })
+		work.Go(func() { n.commitNotifier.run(lateCtx, r) })
 		work.Go(func() { n.divergence.run(ctx) })
 	}
 	n.electSoleVoter(r)
 
 	<-ctx.Done()
-	n.resign(r, led)
+	n.resignAndDrain(r, termDone)
 	if t, ok := n.cfg.Transport.(interface{ Interrupt() }); ok {
 		t.Interrupt()
 	}
@@ -109,11 +109,11 @@ func (n *Node) run(ctx context.Context) error {
 	// first: raft answers all of them while it runs.
 	n.proposer.Shutdown(job.ErrClosed)
 	n.forwarder.Shutdown()
-	endLate()
+	cancelLate()
 	stopped := make(chan error, 1)
 	go func() {
 		work.Wait()
-		answers.Wait()
+		proposerWG.Wait()
 		stopped <- r.Shutdown().Error()
 	}()
 	limit := time.NewTimer(raftShutdownTimeout)
@@ -133,7 +133,7 @@ func (n *Node) run(ctx context.Context) error {
 
 // startRaft starts raft on what the log and the marker say.
 func (n *Node) startRaft() (*raft.Raft, error) {
-	n.logCache = logstore.NewCache(n.logStore, n.cfg.MaxCachedBytes)
+	n.logCache = logstore.NewCache(n.logStore, n.cfg.MaxLogCacheBytes)
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(n.cfg.ID)
 	conf.HeartbeatTimeout = n.cfg.HeartbeatTimeout
@@ -160,14 +160,14 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 // electSoleVoter makes the only voter the leader without waiting for a heartbeat that
 // nobody could send: it tells itself what a leader that resigns tells its successor.
 func (n *Node) electSoleVoter(r *raft.Raft) {
-	voters, mine := 0, false
+	voters, isVoter := 0, false
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		if s.Suffrage == raft.Voter {
 			voters++
-			mine = s.ID == raft.ServerID(n.cfg.ID)
+			isVoter = s.ID == raft.ServerID(n.cfg.ID)
 		}
 	}
-	if voters != 1 || !mine || n.cfg.Transport != nil {
+	if voters != 1 || !isVoter || n.cfg.Transport != nil {
 		return
 	}
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.cfg.ID), Addr: []byte(n.transport.LocalAddr())}
@@ -196,7 +196,7 @@ func (n *Node) runSnapshotLoop(ctx context.Context, r *raft.Raft) {
 		case <-tick.C:
 		}
 		n.tryLiftVoteFloor()
-		if n.logStore.BytesSinceMarker() < n.cfg.SnapshotThreshold && time.Since(last) < n.cfg.SnapshotInterval {
+		if n.logStore.BytesSinceMarker() < n.cfg.SnapshotThresholdBytes && time.Since(last) < n.cfg.SnapshotInterval {
 			continue
 		}
 		last = time.Now()
@@ -217,7 +217,7 @@ func (n *Node) Snapshot(context.Context) (index uint64, err error) {
 	if err := n.takeSnapshot(r); err != nil {
 		return 0, fmt.Errorf("set the marker: %w", err)
 	}
-	m, _ := n.cfg.Machine.Marker()
+	m, _ := n.cfg.Machine.LatestSnapshotMarker()
 	return m.Index, nil
 }
 
@@ -230,7 +230,7 @@ func (n *Node) takeSnapshot(r *raft.Raft) error {
 		conf.TrailingLogs = n.cfg.TrailingLogs
 	}
 	average := max(size/max(entries, 1), 1)
-	conf.TrailingLogs = min(conf.TrailingLogs, max(minTrailingLogs, uint64(n.cfg.SnapshotThreshold/2/average))) //nolint:gosec // positive
+	conf.TrailingLogs = min(conf.TrailingLogs, max(minTrailingLogs, uint64(n.cfg.SnapshotThresholdBytes/2/average))) //nolint:gosec // positive
 	if err := r.ReloadConfig(conf); err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func (n *Node) awaitSnapshotDemand(ctx context.Context) error {
 	if n.cfg.Peers == nil {
 		return nil
 	}
-	begun, _ := n.cfg.Machine.Applied()
+	startIndex, _ := n.cfg.Machine.AppliedPosition()
 	limit := time.NewTimer(snapshotDemandTimeout)
 	defer limit.Stop()
 	for {
@@ -43,9 +43,9 @@ func (n *Node) awaitSnapshotDemand(ctx context.Context) error {
 			return err
 		}
 		if first == 0 {
-			first = n.snapshots.Marker() // an install emptied the log
+			first = n.snapshots.MarkerIndex() // an install emptied the log
 		}
-		list := n.members.PollAll(ctx, r)
+		list := n.membership.PollAll(ctx, r)
 		behind := anyFollowerNeedsSnapshot(list, first)
 		if behind && n.snapshots.DiskShortage() == "" {
 			return nil
@@ -53,7 +53,7 @@ func (n *Node) awaitSnapshotDemand(ctx context.Context) error {
 		select {
 		case <-time.After(membership.PollInterval):
 		case <-limit.C:
-			if behind || anyFollowerStuck(list, begun) {
+			if behind || anyFollowerStuck(list, startIndex) {
 				return nil
 			}
 			return errNoSnapshotDemand
@@ -74,7 +74,7 @@ func anyFollowerNeedsSnapshot(list []membership.Follower, first uint64) bool {
 // anyFollowerStuck reports whether one of those that can be reached has not got as far as the
 // leader was at the beginning of the wait, or all can be reached, so that raft means one
 // of them.
-func anyFollowerStuck(list []membership.Follower, begun uint64) bool {
-	return slices.ContainsFunc(list, func(f membership.Follower) bool { return f.Alive && f.Report.Applied < begun }) ||
+func anyFollowerStuck(list []membership.Follower, startIndex uint64) bool {
+	return slices.ContainsFunc(list, func(f membership.Follower) bool { return f.Alive && f.Report.Applied < startIndex }) ||
 		!slices.ContainsFunc(list, func(f membership.Follower) bool { return !f.Alive })
 }

@@ -9,17 +9,19 @@ import (
 
 func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 	t.Parallel()
-	inBubble(t, "no copy is made for a node that is away, one when it is back", func(t *testing.T) {
-		w := newMemCluster(t, 3, func(cfg *Config) { cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour })
+	runSynctestCase(t, "no copy is made for a node that is away, one when it is back", func(t *testing.T) {
+		w := newMemCluster(t, 3, func(cfg *Config) {
+			cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 1, 1<<40, time.Hour
+		})
 		w.submitJob("0")
-		away := withoutID([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
-		if err := w.stop(away); err != nil {
+		offline := withoutID([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
+		if err := w.stop(offline); err != nil {
 			t.Fatal(err)
 		}
-		for _, p := range payloads(1, 200) {
+		for _, p := range numberedPayloads(1, 200) {
 			w.submitJob(p)
 		}
-		here := withoutID([]string{"n1", "n2", "n3"}, away)
+		here := withoutID([]string{"n1", "n2", "n3"}, offline)
 		w.awaitConvergence(here...)
 		for _, id := range here {
 			n := w.node(id)
@@ -32,26 +34,26 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 			}
 		}
 		for i := range 60 {
-			w.submitJob(payloads(300+i, 300+i)[0])
+			w.submitJob(numberedPayloads(300+i, 300+i)[0])
 			time.Sleep(time.Second)
 		}
 		if c := w.snapshotCopies(here...); c != 0 {
 			t.Errorf("%d copies were made for nobody", c)
 		}
-		w.start(away)
-		w.awaitConvergence(away)
+		w.start(offline)
+		w.awaitConvergence(offline)
 		if c := w.snapshotCopies(here...); c != 1 {
 			t.Errorf("%d copies were made", c)
 		}
 		// And it joins in again for good.
 		w.submitJob("400")
-		w.awaitConvergence(away)
+		w.awaitConvergence(offline)
 	})
 
-	inBubble(t, "a node gets on that has installed one and ended before it could say so", func(t *testing.T) {
+	runSynctestCase(t, "a node gets on that has installed one and ended before it could say so", func(t *testing.T) {
 		var armed atomic.Pointer[string]
 		w := newMemCluster(t, 3, func(cfg *Config) {
-			cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour
+			cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 1, 1<<40, time.Hour
 			id := cfg.ID
 			cfg.failpoint = func(step string) error {
 				if p := armed.Load(); step != "noted" || p == nil || *p != id {
@@ -62,14 +64,14 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 			}
 		})
 		w.submitJob("0")
-		away := withoutID([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
-		if err := w.stop(away); err != nil {
+		offline := withoutID([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
+		if err := w.stop(offline); err != nil {
 			t.Fatal(err)
 		}
-		for _, p := range payloads(1, 200) {
+		for _, p := range numberedPayloads(1, 200) {
 			w.submitJob(p)
 		}
-		here := withoutID([]string{"n1", "n2", "n3"}, away)
+		here := withoutID([]string{"n1", "n2", "n3"}, offline)
 		w.awaitConvergence(here...)
 		for _, id := range here {
 			n := w.node(id)
@@ -78,20 +80,22 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		armed.Store(&away)
-		w.start(away)
+		armed.Store(&offline)
+		w.start(offline)
 		w.await("the end of the node", func() bool { return armed.Load() == nil })
-		if err := w.stop(away); err == nil {
+		if err := w.stop(offline); err == nil {
 			t.Fatal("the node was not killed")
 		}
 		w.submitJob("300")
-		w.start(away)
-		w.awaitConvergence(away)
+		w.start(offline)
+		w.awaitConvergence(offline)
 	})
 
-	inBubble(t, "a new node gets one", func(t *testing.T) {
-		w := newMemCluster(t, 1, func(cfg *Config) { cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour })
-		for _, p := range payloads(1, 200) {
+	runSynctestCase(t, "a new node gets one", func(t *testing.T) {
+		w := newMemCluster(t, 1, func(cfg *Config) {
+			cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 1, 1<<40, time.Hour
+		})
+		for _, p := range numberedPayloads(1, 200) {
 			w.submitJob(p)
 		}
 		n := w.node("n1")

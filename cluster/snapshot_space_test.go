@@ -13,17 +13,17 @@ import (
 
 func TestSnapshotWithoutDiskSpace(t *testing.T) {
 	t.Parallel()
-	inBubble(t, "the leader backs off and both nodes report the cause", func(t *testing.T) {
+	runSynctestCase(t, "the leader backs off and both nodes report the cause", func(t *testing.T) {
 		var reserve atomic.Int64
 		w := newMemCluster(t, 3, func(cfg *Config) {
-			cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour
+			cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 1, 1<<40, time.Hour
 			cfg.DiskReserve = reserve.Load
 		})
 		w.submitJob("0")
 		all := []string{"n1", "n2", "n3"}
-		away := withoutID([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
-		mustSucceed(t, w.stop(away))
-		for _, p := range payloads(1, 200) {
+		offline := withoutID([]string{"n1", "n2", "n3"}, w.leader().cfg.ID)[0]
+		mustSucceed(t, w.stop(offline))
+		for _, p := range numberedPayloads(1, 200) {
 			w.submitJob(p)
 		}
 		leader := w.leader()
@@ -35,8 +35,8 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 			defer leader.machine.Mu.Unlock()
 			leader.machine.CopyErr = err
 		}
-		failCopies(&disk.SpaceError{Free: 30 << 20, Size: 100 << 20, Keep: 16 << 20})
-		w.start(away)
+		failCopies(&disk.SpaceError{Free: 30 << 20, Size: 100 << 20, MinFree: 16 << 20})
+		w.start(offline)
 		time.Sleep(20 * time.Second)
 		if n := w.snapshotCopies(leader.cfg.ID); n < 2 || n > 5 {
 			t.Errorf("the leader tried to copy the database %d times in 20 seconds", n)
@@ -48,13 +48,13 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 		reserve.Store(1 << 60)
 		failCopies(nil)
 		time.Sleep(10 * time.Second)
-		if got := w.node(away).statusReport().DiskProblem; !strings.Contains(got, "this node cannot catch up") {
+		if got := w.node(offline).statusReport().DiskProblem; !strings.Contains(got, "this node cannot catch up") {
 			t.Errorf("the follower reports %q", got)
 		}
 
 		reserve.Store(0)
 		time.Sleep(15 * time.Second)
-		w.awaitConvergence(away)
+		w.awaitConvergence(offline)
 		for _, id := range all {
 			if got := w.node(id).statusReport().DiskProblem; got != "" {
 				t.Errorf("%s still reports %q", id, got)
@@ -68,12 +68,12 @@ func TestRestoreMovesConsumedFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		path, before, after := makeBackup(t, c)
-		if _, err := c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{Consume: true}); err != nil {
+		if _, err := c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{MayMoveFile: true}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := os.Stat(path); err == nil {
 			t.Error("the backup was copied instead of moved")
 		}
-		c.wantRestored(t, before, after)
+		c.assertRestored(t, before, after)
 	})
 }

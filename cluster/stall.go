@@ -18,12 +18,12 @@ import (
 // Stalls are measured in checks, not in elapsed time, so that a pause of the whole process
 // (SIGSTOP, a suspended virtual machine) counts as one check.
 const (
-	stallInterval = time.Second
-	// stallChecks is how many checks without progress make a stage stuck. Checks during a database
+	stallCheckInterval = time.Second
+	// maxStalledChecks is how many checks without progress make a stage stuck. Checks during a database
 	// flush do not count, because every stage may have to wait for a flush.
-	stallChecks = 10
-	// stallChecksFlushing is the limit that includes checks during a flush.
-	stallChecksFlushing = 120
+	maxStalledChecks = 10
+	// maxStalledChecksWithFlush is the limit that includes checks during a flush.
+	maxStalledChecksWithFlush = 120
 )
 
 // stageActivity records when one goroutine enters and leaves a stage. The count is odd inside the stage.
@@ -39,27 +39,27 @@ func (a *stageActivity) sample() (progress uint64, busy bool) {
 
 // writeStage is a part of the write path as the stallDetector observes it.
 type writeStage struct {
-	// cause is reported when the stage is stuck.
-	cause string
+	// stallMessage is reported when the stage is stuck.
+	stallMessage string
 	// sample returns a number that changes when the stage makes progress, and whether it has work.
 	sample func() (progress uint64, busy bool)
 
-	progress         uint64
-	checks, flushing int // without progress: outside and during a flush
+	lastProgress                      uint64
+	stalledChecks, stalledFlushChecks int // without progress: outside and during a flush
 }
 
-// stuck takes a sample and reports whether the stage has exceeded a limit.
-func (s *writeStage) stuck(flushing bool) bool {
+// checkStuck takes a sample and reports whether the stage has exceeded a limit.
+func (s *writeStage) checkStuck(flushing bool) bool {
 	progress, busy := s.sample()
 	switch {
-	case !busy || progress != s.progress:
-		s.progress, s.checks, s.flushing = progress, 0, 0
+	case !busy || progress != s.lastProgress:
+		s.lastProgress, s.stalledChecks, s.stalledFlushChecks = progress, 0, 0
 	case flushing:
-		s.flushing++
+		s.stalledFlushChecks++
 	default:
-		s.checks++
+		s.stalledChecks++
 	}
-	return s.checks >= stallChecks || s.checks+s.flushing >= stallChecksFlushing
+	return s.stalledChecks >= maxStalledChecks || s.stalledChecks+s.stalledFlushChecks >= maxStalledChecksWithFlush
 }
 
 // stallDetector finds out when this node's write path is stuck. Raft cannot: heartbeats continue,
@@ -71,12 +71,12 @@ type stallDetector struct {
 	nodeDeps
 	applying, preparing, completing, endingTerm stageActivity
 
-	stuck atomic.Pointer[string] // the cause, or nil
+	stallCause atomic.Pointer[string] // the cause, or nil
 }
 
 // cause describes why the write path is stuck. It returns "" if it is not.
 func (d *stallDetector) cause() string {
-	if cause := d.stuck.Load(); cause != nil {
+	if cause := d.stallCause.Load(); cause != nil {
 		return *cause
 	}
 	return ""
@@ -85,17 +85,17 @@ func (d *stallDetector) cause() string {
 // stages lists the stages. Those that others may wait for come first, so that the cause is reported.
 func (d *stallDetector) stages() []writeStage {
 	return []writeStage{
-		{cause: "applying a log entry does not finish", sample: func() (uint64, bool) {
+		{stallMessage: "applying a log entry does not finish", sample: func() (uint64, bool) {
 			batches, busy := d.applying.sample()
-			applied, _ := d.cfg.Machine.Applied() // advances within a batch
+			applied, _ := d.cfg.Machine.AppliedPosition() // advances within a batch
 			return batches + applied, busy
 		}},
-		{cause: "preparing a log entry does not finish", sample: d.preparing.sample},
-		{cause: "processing the results of a log entry does not finish", sample: d.completing.sample},
-		{cause: "the leader services of the previous term do not stop", sample: d.endingTerm.sample},
-		{cause: "the proposer does not take queued commands", sample: func() (uint64, bool) {
+		{stallMessage: "preparing a log entry does not finish", sample: d.preparing.sample},
+		{stallMessage: "processing the results of a log entry does not finish", sample: d.completing.sample},
+		{stallMessage: "the leader services of the previous term do not stop", sample: d.endingTerm.sample},
+		{stallMessage: "the proposer does not take queued commands", sample: func() (uint64, bool) {
 			entries, _ := d.preparing.sample()
-			return entries, d.node.proposer.Queued() > 0 && d.node.proposer.InFlight() == 0
+			return entries, d.node.proposer.QueuedItems() > 0 && d.node.proposer.InFlight() == 0
 		}},
 	}
 }
@@ -103,7 +103,7 @@ func (d *stallDetector) stages() []writeStage {
 // run checks the stages until ctx ends. While one is stuck, the node gives up leadership whenever
 // it has it.
 func (d *stallDetector) run(ctx context.Context, r *raft.Raft) {
-	tick := time.NewTicker(stallInterval)
+	tick := time.NewTicker(stallCheckInterval)
 	defer tick.Stop()
 	stages := d.stages()
 	for {
@@ -114,8 +114,8 @@ func (d *stallDetector) run(ctx context.Context, r *raft.Raft) {
 		}
 		cause, flushing := "", d.cfg.Machine.Flushing()
 		for i := range stages {
-			if stages[i].stuck(flushing) && cause == "" {
-				cause = stages[i].cause
+			if stages[i].checkStuck(flushing) && cause == "" {
+				cause = stages[i].stallMessage
 			}
 		}
 		d.setCause(ctx, cause)
@@ -126,13 +126,13 @@ func (d *stallDetector) run(ctx context.Context, r *raft.Raft) {
 }
 
 func (d *stallDetector) setCause(ctx context.Context, cause string) {
-	switch was := d.cause(); cause {
-	case was:
+	switch previous := d.cause(); cause {
+	case previous:
 	case "":
-		d.stuck.Store(nil)
-		d.log.InfoContext(ctx, "the write path has recovered", obs.Previous(was))
+		d.stallCause.Store(nil)
+		d.log.InfoContext(ctx, "the write path has recovered", obs.Previous(previous))
 	default:
-		d.stuck.Store(&cause)
+		d.stallCause.Store(&cause)
 		d.log.ErrorContext(ctx, "the write path is stuck; this node is not ready and gives up leadership", obs.Reason(cause), obs.Stacks(goroutineStacks()))
 	}
 }
@@ -141,15 +141,15 @@ func (d *stallDetector) setCause(ctx context.Context, cause string) {
 func (d *stallDetector) stepDown(ctx context.Context, r *raft.Raft) {
 	ctx, cancel := context.WithTimeout(ctx, resignTimeout)
 	defer cancel()
-	if err := d.node.members.Resign(ctx, r); err != nil && !errors.Is(err, membership.ErrNoTarget) {
+	if err := d.node.membership.Resign(ctx, r); err != nil && !errors.Is(err, membership.ErrNoTransferTarget) {
 		d.log.WarnContext(ctx, "the stuck leader could not transfer leadership and will retry", obs.Err(err))
 	}
 }
 
-// prepare calls Config.BeforeRun and records its activity.
-func (d *stallDetector) prepare(items []command.Item) func([]command.Result, error) {
+// monitoredPrepare calls Config.PrepareEntry and records its activity.
+func (d *stallDetector) monitoredPrepare(items []command.Item) func([]command.Result, error) {
 	d.preparing.enter()
-	done := d.cfg.Prepare(items)
+	done := d.cfg.PrepareEntry(items)
 	d.preparing.leave()
 	return func(results []command.Result, err error) {
 		d.completing.enter()

@@ -17,35 +17,35 @@ import (
 	"github.com/orrery-io/orrery/fsm/cost"
 )
 
-// blocker blocks the first goroutine that passes it after arm, until release.
-type blocker struct {
+// oneShotBlocker blocks the first goroutine that passes it after arm, until release.
+type oneShotBlocker struct {
 	armed   atomic.Bool
 	gate    chan struct{}
 	release func()
 }
 
-func newBlocker() *blocker {
-	b := &blocker{gate: make(chan struct{})}
+func newOneShotBlocker() *oneShotBlocker {
+	b := &oneShotBlocker{gate: make(chan struct{})}
 	b.release = sync.OnceFunc(func() { close(b.gate) })
 	return b
 }
 
-func (b *blocker) blockIfArmed() {
+func (b *oneShotBlocker) blockIfArmed() {
 	if b.armed.CompareAndSwap(true, false) {
 		<-b.gate
 	}
 }
 
-const stallLimit = (stallChecks + 3) * stallInterval
+const stallLimit = (maxStalledChecks + 3) * stallCheckInterval
 
 func TestStuckLeaderStepsDown(t *testing.T) {
 	t.Parallel()
 	for _, stage := range []string{"preparing", "applying", "processing the results"} {
 		t.Run(stage, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				prepare, done := newBlocker(), newBlocker()
+				prepare, done := newOneShotBlocker(), newOneShotBlocker()
 				w := newMemCluster(t, 3, func(cfg *Config) {
-					cfg.Prepare = func([]command.Item) func([]command.Result, error) {
+					cfg.PrepareEntry = func([]command.Item) func([]command.Result, error) {
 						prepare.blockIfArmed()
 						return func([]command.Result, error) { done.blockIfArmed() }
 					}
@@ -64,7 +64,7 @@ func TestStuckLeaderStepsDown(t *testing.T) {
 					release = done.release
 				}
 				defer release()
-				go stuck.Propose(t.Context(), submitItem("2"))
+				go stuck.Propose(t.Context(), newSubmitItem("2"))
 				time.Sleep(stallLimit)
 				if st := stuck.Status(); st.State != "follower" || !strings.HasPrefix(st.Stuck, stage) {
 					t.Fatalf("the status is %+v", st)
@@ -75,8 +75,8 @@ func TestStuckLeaderStepsDown(t *testing.T) {
 				w.submitJob("3")
 
 				// If it becomes leader again, it steps down again.
-				_, _ = w.leader().Transfer(t.Context(), stuck.cfg.ID)
-				time.Sleep(3 * stallInterval)
+				_, _ = w.leader().TransferLeadership(t.Context(), stuck.cfg.ID)
+				time.Sleep(3 * stallCheckInterval)
 				if st := stuck.Status(); st.State != "follower" {
 					t.Fatalf("the status after a transfer is %+v", st)
 				}
@@ -85,7 +85,7 @@ func TestStuckLeaderStepsDown(t *testing.T) {
 				}
 
 				release()
-				time.Sleep(2 * stallInterval)
+				time.Sleep(2 * stallCheckInterval)
 				if cause := stuck.Status().Stuck; cause != "" {
 					t.Errorf("it is still stuck: %s", cause)
 				}
@@ -99,7 +99,7 @@ func TestStuckLeaderStepsDown(t *testing.T) {
 func TestLeaderStepsDownIfPreviousTermIsStuck(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		lead := newBlocker()
+		lead := newOneShotBlocker()
 		defer lead.release()
 		w := newMemCluster(t, 3, func(cfg *Config) {
 			cfg.OnLeadership = func(ctx context.Context, _ uint64) error { <-ctx.Done(); lead.blockIfArmed(); return nil }
@@ -107,9 +107,9 @@ func TestLeaderStepsDownIfPreviousTermIsStuck(t *testing.T) {
 		w.submitJob("1")
 		stuck := w.leader()
 		lead.armed.Store(true)
-		_, err := stuck.Transfer(t.Context(), "")
+		_, err := stuck.TransferLeadership(t.Context(), "")
 		mustSucceed(t, err)
-		_, err = w.leader().Transfer(t.Context(), stuck.cfg.ID)
+		_, err = w.leader().TransferLeadership(t.Context(), stuck.cfg.ID)
 		mustSucceed(t, err)
 		time.Sleep(stallLimit)
 		if st := stuck.Status(); st.State != "follower" || !strings.Contains(st.Stuck, "previous term") {
@@ -125,9 +125,9 @@ func TestSlowLeaderKeepsLeading(t *testing.T) {
 		var slow atomic.Bool
 		w := newMemCluster(t, 3, func(cfg *Config) {
 			cfg.MaxEntryItems = 1
-			cfg.Prepare = func([]command.Item) func([]command.Result, error) {
+			cfg.PrepareEntry = func([]command.Item) func([]command.Result, error) {
 				if slow.Load() {
-					time.Sleep((stallChecks - 2) * stallInterval)
+					time.Sleep((maxStalledChecks - 2) * stallCheckInterval)
 				}
 				return func([]command.Result, error) {}
 			}
@@ -138,14 +138,14 @@ func TestSlowLeaderKeepsLeading(t *testing.T) {
 
 		// The queue is never empty for much longer than the limit, but entries complete.
 		slow.Store(true)
-		_, err := leader.Propose(t.Context(), submitItem("2"), submitItem("3"), submitItem("4"))
+		_, err := leader.Propose(t.Context(), newSubmitItem("2"), newSubmitItem("3"), newSubmitItem("4"))
 		mustSucceed(t, err)
 		slow.Store(false)
 
 		// Apply waits for a long flush.
 		leader.machine.InFlush.Store(true)
 		time.AfterFunc(3*stallLimit, leader.machine.BlockApply())
-		_, err = leader.Propose(t.Context(), submitItem("5"))
+		_, err = leader.Propose(t.Context(), newSubmitItem("5"))
 		mustSucceed(t, err)
 
 		if st := leader.Status(); st.Term != term || w.logs.count("the write path is stuck") > 0 {
@@ -161,7 +161,7 @@ func (f blockedFuture) Error() error { <-f; return raft.ErrNotLeader }
 func (blockedFuture) Index() uint64  { return 0 }
 func (blockedFuture) Response() any  { return nil }
 
-func TestProposerThatTakesNoCommandsIsStuck(t *testing.T) {
+func TestIdleProposerWithQueuedCommandsIsStuck(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		cfg, err := Config{ID: "n1", Dir: t.TempDir(), Machine: machinetest.New(nil)}.withDefaults()
@@ -169,7 +169,7 @@ func TestProposerThatTakesNoCommandsIsStuck(t *testing.T) {
 		n, commit := &Node{}, make(blockedFuture)
 		d := &stallDetector{nodeDeps: nodeDeps{node: n, cfg: &cfg, log: cfg.Log}}
 		n.proposer = proposer.New(proposer.Config{
-			Prepare: d.prepare, Apply: func([]byte) raft.ApplyFuture { return commit }, EstimateTouchedRows: (*cost.Estimator)(nil).FitEntry,
+			PrepareEntry: d.monitoredPrepare, Apply: func([]byte) raft.ApplyFuture { return commit }, EstimateTouchedRows: (*cost.Estimator)(nil).FitEntry,
 			MaxEntryItems: 1, MaxEntryBytes: 1 << 20, MaxTouchedBytes: 1 << 20, MaxQueuedItems: 10, MaxQueuedBytes: 1 << 20,
 		})
 		n.proposer.Open()
@@ -185,26 +185,26 @@ func TestProposerThatTakesNoCommandsIsStuck(t *testing.T) {
 		}
 		expect("with an empty queue", "")
 
-		go n.proposer.Propose(t.Context(), []command.Item{submitItem("1"), submitItem("2")})
+		go n.proposer.Propose(t.Context(), []command.Item{newSubmitItem("1"), newSubmitItem("2")})
 		expect("before the proposer runs", "the proposer does not take queued commands")
 
 		// The second command stays queued behind an entry that waits for followers.
 		go n.proposer.Run()
 		expect("with an entry in flight", "")
-		if queued := n.proposer.Queued(); queued != 1 {
+		if queued := n.proposer.QueuedItems(); queued != 1 {
 			t.Errorf("%d commands are queued, want 1", queued)
 		}
 	})
 }
 
-func TestStageLimits(t *testing.T) {
+func TestStallDetectionThresholds(t *testing.T) {
 	t.Parallel()
-	for flushing, want := range map[bool]int{false: stallChecks, true: stallChecksFlushing} {
+	for flushing, want := range map[bool]int{false: maxStalledChecks, true: maxStalledChecksWithFlush} {
 		var a stageActivity
 		a.enter()
 		s := writeStage{sample: a.sample}
 		checks := 0
-		for !s.stuck(flushing) && checks <= want {
+		for !s.checkStuck(flushing) && checks <= want {
 			checks++
 		}
 		if checks != want {

@@ -20,12 +20,12 @@ import (
 type persistedState struct {
 	firstIndex, lastIndex         uint64 // the log; zero when it is empty
 	term, lastVoteTerm            uint64 // raft's
-	applied, appliedTerm          uint64 // the database
+	appliedIndex, appliedTerm     uint64 // the database
 	marker                        fsm.SnapshotMarker
 	hasMarker                     bool
-	highestMarker, installedIndex uint64 // logstore.KeyMarker, logstore.KeyInstalled
+	highestMarker, installedIndex uint64 // logstore.KeyHighestMarker, logstore.KeyInstalledIndex
 	highestMarkerTerm             uint64 // logstore.KeyMarkerTerm
-	discard                       uint64 // logstore.KeyDiscard
+	discardFlag                   uint64 // logstore.KeyDiscardDatabase
 	voteFloor                     logstore.Position
 }
 
@@ -60,38 +60,40 @@ func (s *startupChecker) readState() (st persistedState, err error) {
 	read(&st.lastIndex, s.node.logStore.LastIndex)
 	read(&st.term, number(logstore.KeyCurrentTerm))
 	read(&st.lastVoteTerm, number(logstore.KeyLastVoteTerm))
-	read(&st.highestMarker, number(logstore.KeyMarker))
-	read(&st.installedIndex, number(logstore.KeyInstalled))
+	read(&st.highestMarker, number(logstore.KeyHighestMarker))
+	read(&st.installedIndex, number(logstore.KeyInstalledIndex))
 	read(&st.highestMarkerTerm, number(logstore.KeyMarkerTerm))
-	read(&st.discard, number(logstore.KeyDiscard))
+	read(&st.discardFlag, number(logstore.KeyDiscardDatabase))
 	if err == nil {
 		st.voteFloor, err = s.node.logStore.VoteFloor()
 	}
-	st.applied, st.appliedTerm = s.cfg.Machine.Applied()
-	st.marker, st.hasMarker = s.cfg.Machine.Marker()
+	st.appliedIndex, st.appliedTerm = s.cfg.Machine.AppliedPosition()
+	st.marker, st.hasMarker = s.cfg.Machine.LatestSnapshotMarker()
 	if err != nil {
 		err = fmt.Errorf("read the log: %w", err)
 	}
 	return st, err
 }
 
-// logError reports that the log is missing, incomplete or unrelated to the database. New adds the
+// unusableLogError reports that the log is missing, incomplete or unrelated to the database. New adds the
 // advice, and Recover continues without that log.
-type logError struct{ error }
+type unusableLogError struct{ error }
 
-func logErrorf(format string, args ...any) error { return &logError{fmt.Errorf(format, args...)} }
+func unusableLogErrorf(format string, args ...any) error {
+	return &unusableLogError{fmt.Errorf(format, args...)}
+}
 
 // isUnusableLog reports whether err is a fault of the log's content rather than of the database or
 // the operating system.
 func isUnusableLog(err error) bool {
-	_, mismatch := errors.AsType[*logError](err)
+	_, mismatch := errors.AsType[*unusableLogError](err)
 	_, damaged := errors.AsType[*logstore.CorruptionError](err)
 	return mismatch || damaged
 }
 
-// logRemedy returns the advice for a node whose log is unusable.
-func (c *Config) logRemedy() string {
-	applied, _ := c.Machine.Applied()
+// unusableLogAdvice returns the advice for a node whose log is unusable.
+func (c *Config) unusableLogAdvice() string {
+	applied, _ := c.Machine.AppliedPosition()
 	_, conf := c.Machine.Configuration()
 	switch {
 	case applied == 0:
@@ -99,7 +101,7 @@ func (c *Config) logRemedy() string {
 	case c.Transport != nil, conf != nil && len(raft.DecodeConfiguration(conf).Servers) > 1:
 		return remedy.RejoinOrRecover(c.dataDir())
 	}
-	return remedy.RecoverAlone(c.dataDir())
+	return remedy.RecoverStandalone(c.dataDir())
 }
 
 // dataDir returns the node's data directory, for messages.
@@ -108,10 +110,10 @@ func (c *Config) dataDir() string { return filepath.Dir(c.Dir) }
 // makePlan compares the log with the database and changes nothing. Every acknowledged entry must be
 // in one of the two, so a node that has lost data never starts as if nothing had happened.
 func (s *startupChecker) makePlan() (startupPlan, error) {
-	if err := s.checkOwner(); err != nil {
+	if err := s.checkLogOwner(); err != nil {
 		return startupPlan{}, err
 	}
-	if err := s.node.members.CheckRemoved(); err != nil && !s.cfg.recovering {
+	if err := s.node.membership.CheckRemoved(); err != nil && !s.cfg.recovering {
 		return startupPlan{}, err
 	}
 	st, err := s.readState()
@@ -120,14 +122,14 @@ func (s *startupChecker) makePlan() (startupPlan, error) {
 	}
 	p, err := s.compareLogAndDatabase(st)
 	if err == nil && s.cfg.Transport == nil && !s.cfg.recovering {
-		err = s.checkSingleNode()
+		err = s.rejectIfClusterMember()
 	}
 	return p, err
 }
 
-// checkSingleNode refuses to start a node without its cluster: it would wait for the others
+// rejectIfClusterMember refuses to start a node without its cluster: it would wait for the others
 // for ever.
-func (s *startupChecker) checkSingleNode() error {
+func (s *startupChecker) rejectIfClusterMember() error {
 	others, err := s.node.otherServers()
 	if err != nil || len(others) == 0 {
 		return err
@@ -142,31 +144,31 @@ func (s *startupChecker) checkSingleNode() error {
 
 func (s *startupChecker) compareLogAndDatabase(st persistedState) (startupPlan, error) {
 	// The database came from another node, and the log doesn't reach it yet.
-	fromAfar := st.hasMarker && st.applied <= st.installedIndex
+	fromSnapshot := st.hasMarker && st.appliedIndex <= st.installedIndex
 	switch {
-	case st.marker.Index < st.highestMarker, st.lastIndex > 0 && st.firstIndex > st.applied+1 && !fromAfar, st.discard > 0:
+	case st.marker.Index < st.highestMarker, st.lastIndex > 0 && st.firstIndex > st.appliedIndex+1 && !fromSnapshot, st.discardFlag > 0:
 		return s.planForLostDatabase(st)
-	case st.applied < st.marker.Index:
-		return startupPlan{}, fmt.Errorf("the database contradicts itself: it has applied entry %d, but its marker is at %d; %s", st.applied, st.marker.Index, remedy.LostDatabase)
-	case st.lastIndex == 0 && st.applied == 0 && !st.hasMarker:
+	case st.appliedIndex < st.marker.Index:
+		return startupPlan{}, fmt.Errorf("the database contradicts itself: it has applied entry %d, but its marker is at %d; %s", st.appliedIndex, st.marker.Index, remedy.LostDatabase)
+	case st.lastIndex == 0 && st.appliedIndex == 0 && !st.hasMarker:
 		if st.voteFloor == (logstore.Position{}) && s.cfg.JoinedBefore {
 			return startupPlan{}, s.lostLogError(st)
 		}
 		// A founder that died at once may have written the term, but no entry.
 		return startupPlan{bootstrap: st.term <= 1 && st.lastVoteTerm == 0 && st.voteFloor == logstore.Position{}}, nil
-	case st.lastIndex == 0 && fromAfar && st.highestMarker > 0:
+	case st.lastIndex == 0 && fromSnapshot && st.highestMarker > 0:
 		return startupPlan{}, nil // an install emptied the log
-	case st.lastIndex == 0 && st.highestMarker == 0 && st.applied < st.installedIndex && st.installedIndex != math.MaxUint64:
+	case st.lastIndex == 0 && st.highestMarker == 0 && st.appliedIndex < st.installedIndex && st.installedIndex != math.MaxUint64:
 		return startupPlan{}, s.lostLogError(st) // a recovery moved the log aside and was interrupted
-	case st.lastIndex < st.applied && !fromAfar:
+	case st.lastIndex < st.appliedIndex && !fromSnapshot:
 		return startupPlan{}, s.lostLogError(st)
 	}
-	return s.compareTerms(st, fromAfar)
+	return s.compareTerms(st, fromSnapshot)
 }
 
 // compareTerms looks at the terms of the entries where log and database meet.
-func (s *startupChecker) compareTerms(st persistedState, fromAfar bool) (startupPlan, error) {
-	if fromAfar {
+func (s *startupChecker) compareTerms(st persistedState, fromSnapshot bool) (startupPlan, error) {
+	if fromSnapshot {
 		same, err := s.entryHasTerm(st, st.marker.Index, st.marker.Term)
 		if err != nil {
 			return startupPlan{}, err
@@ -175,16 +177,16 @@ func (s *startupChecker) compareTerms(st persistedState, fromAfar bool) (startup
 			return startupPlan{wipeLog: true}, nil
 		}
 	}
-	same, err := s.entryHasTerm(st, st.applied, st.appliedTerm)
+	same, err := s.entryHasTerm(st, st.appliedIndex, st.appliedTerm)
 	switch {
 	case err != nil:
 		return startupPlan{}, err
-	case fromAfar && (!same || st.lastIndex < st.applied):
+	case fromSnapshot && (!same || st.lastIndex < st.appliedIndex):
 		return startupPlan{}, nil // the marker stays where it is; entries up to applied come again and are passed over
 	case !same:
-		return startupPlan{}, logErrorf("the log in %s and the database don't belong together: they have different terms for entry %d", s.cfg.Dir, st.applied)
+		return startupPlan{}, unusableLogErrorf("the log in %s and the database don't belong together: they have different terms for entry %d", s.cfg.Dir, st.appliedIndex)
 	}
-	return startupPlan{advanceMarker: st.applied > st.marker.Index}, nil
+	return startupPlan{advanceMarker: st.appliedIndex > st.marker.Index}, nil
 }
 
 // entryHasTerm reports whether the entry at index is of that term, as far as the log still
@@ -200,13 +202,13 @@ func (s *startupChecker) entryHasTerm(st persistedState, index, term uint64) (bo
 // planForLostDatabase handles a database that is missing, outdated or marked as damaged. A node of a
 // cluster fetches it from the leader, and a single node refuses to start.
 func (s *startupChecker) planForLostDatabase(st persistedState) (startupPlan, error) {
-	replayable := st.lastIndex > 0 && st.firstIndex <= st.applied+1 && st.lastIndex >= st.applied
+	replayable := st.lastIndex > 0 && st.firstIndex <= st.appliedIndex+1 && st.lastIndex >= st.appliedIndex
 	switch {
 	case s.cfg.recovering && replayable:
 		return s.compareTerms(st, false)
 	case s.cfg.recovering:
-		return startupPlan{}, logErrorf("the log in %s does not continue from entry %d, where the database ends; this node once had entry %d",
-			s.cfg.Dir, st.applied, max(st.highestMarker, st.lastIndex, st.applied))
+		return startupPlan{}, unusableLogErrorf("the log in %s does not continue from entry %d, where the database ends; this node once had entry %d",
+			s.cfg.Dir, st.appliedIndex, max(st.highestMarker, st.lastIndex, st.appliedIndex))
 	}
 	others, err := s.node.otherServers()
 	switch {
@@ -215,17 +217,17 @@ func (s *startupChecker) planForLostDatabase(st persistedState) (startupPlan, er
 	case len(others) > 0 && s.cfg.Transport != nil:
 		return startupPlan{resync: true, state: st}, nil
 	case len(others) > 0:
-		return startupPlan{}, s.checkSingleNode()
+		return startupPlan{}, s.rejectIfClusterMember()
 	}
-	problem := fmt.Sprintf("the database is older than the log in %s: it ends at entry %d, but it once had entry %d", s.cfg.Dir, st.applied, max(st.highestMarker+1, st.firstIndex)-1)
-	if st.applied == 0 {
+	problem := fmt.Sprintf("the database is older than the log in %s: it ends at entry %d, but it once had entry %d", s.cfg.Dir, st.appliedIndex, max(st.highestMarker+1, st.firstIndex)-1)
+	if st.appliedIndex == 0 {
 		problem = fmt.Sprintf("the database that belongs to the log in %s is missing", s.cfg.Dir)
 	}
 	command := remedy.RecoverCommand(s.cfg.dataDir())
 	switch {
 	case replayable:
 		return startupPlan{}, fmt.Errorf("%s; the log still has the missing entries: run %s to replay them", problem, command)
-	case st.applied == 0:
+	case st.appliedIndex == 0:
 		return startupPlan{}, fmt.Errorf("%s; if you cannot put the db directory back, %s", problem, remedy.Restore)
 	}
 	return startupPlan{}, fmt.Errorf("%s; if you have neither the current db directory nor a newer backup, run %s to continue without the later entries", problem, command)
@@ -233,31 +235,31 @@ func (s *startupChecker) planForLostDatabase(st persistedState) (startupPlan, er
 
 func (s *startupChecker) lostLogError(st persistedState) error {
 	if st.lastIndex == 0 {
-		return logErrorf("the log of this node is missing from %s", s.cfg.Dir)
+		return unusableLogErrorf("the log of this node is missing from %s", s.cfg.Dir)
 	}
-	return logErrorf("the log %s was cut: it ends at entry %d, but the database has applied %d",
-		filepath.Join(s.cfg.Dir, logstore.FileName), st.lastIndex, st.applied)
+	return unusableLogErrorf("the log %s was cut: it ends at entry %d, but the database has applied %d",
+		filepath.Join(s.cfg.Dir, logstore.FileName), st.lastIndex, st.appliedIndex)
 }
 
-// checkOwner rejects the log of another node.
-func (s *startupChecker) checkOwner() error {
-	owner, err := s.node.logStore.StringOrEmpty(logstore.KeyNode)
+// checkLogOwner rejects the log of another node.
+func (s *startupChecker) checkLogOwner() error {
+	owner, err := s.node.logStore.StringOrEmpty(logstore.KeyNodeID)
 	if err != nil {
 		return err
 	}
 	if owner != "" && owner != s.cfg.ID {
-		return logErrorf("the log in %s belongs to node %s, but the rest of the data directory belongs to node %s", s.cfg.Dir, owner, s.cfg.ID)
+		return unusableLogErrorf("the log in %s belongs to node %s, but the rest of the data directory belongs to node %s", s.cfg.Dir, owner, s.cfg.ID)
 	}
 	return nil
 }
 
 // claimLog marks a new log as this node's.
 func (s *startupChecker) claimLog() error {
-	owner, err := s.node.logStore.StringOrEmpty(logstore.KeyNode)
+	owner, err := s.node.logStore.StringOrEmpty(logstore.KeyNodeID)
 	if err != nil || owner != "" {
 		return err
 	}
-	return s.node.logStore.Set(logstore.KeyNode, []byte(s.cfg.ID))
+	return s.node.logStore.Set(logstore.KeyNodeID, []byte(s.cfg.ID))
 }
 
 // executePlan does what makePlan found to be necessary.
@@ -291,18 +293,18 @@ func (s *startupChecker) executePlan(ctx context.Context, p startupPlan) error {
 		return nil
 	}
 	// The database has everything up to applied: nothing is replayed.
-	applied, term := s.cfg.Machine.Applied()
+	applied, term := s.cfg.Machine.AppliedPosition()
 	index, conf := s.cfg.Machine.Configuration()
 	if conf == nil {
 		return nil
 	}
-	return s.node.snapshots.Mark(ctx, fsm.SnapshotMarker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
+	return s.node.snapshots.SetMarker(ctx, fsm.SnapshotMarker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
 }
 
-// lastCommand finds the newest command up to index, because markers are also set at
+// lastCommandIndex finds the newest command up to index, because markers are also set at
 // entries that the machine never sees. When the log doesn't have it, index serves: it
 // is a bound.
-func (s *startupChecker) lastCommand(index uint64) (uint64, error) {
+func (s *startupChecker) lastCommandIndex(index uint64) (uint64, error) {
 	first, err := s.node.logStore.FirstIndex()
 	if err != nil {
 		return 0, err
@@ -324,20 +326,20 @@ func (s *startupChecker) lastCommand(index uint64) (uint64, error) {
 // bootstrapCluster writes the first entry of a new cluster, if this node is the one who begins
 // it. It waits until that is decided.
 func (s *startupChecker) bootstrapCluster(ctx context.Context) error {
-	founders, id := s.cfg.InitialVoters, ""
+	initialVoters, id := s.cfg.InitialVoters, ""
 	switch {
 	case s.cfg.Transport == nil:
-		founders = []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(s.cfg.ID), Address: s.node.transport.LocalAddr()}}
-	case len(founders) == 0 && s.cfg.Bootstrap != nil:
+		initialVoters = []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(s.cfg.ID), Address: s.node.transport.LocalAddr()}}
+	case len(initialVoters) == 0 && s.cfg.Bootstrap != nil:
 		var err error
-		if founders, id, err = s.cfg.Bootstrap(ctx); err != nil {
+		if initialVoters, id, err = s.cfg.Bootstrap(ctx); err != nil {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
 			return fmt.Errorf("begin a cluster: %w", err)
 		}
 	}
-	if len(founders) == 0 {
+	if len(initialVoters) == 0 {
 		return nil
 	}
 	if err := s.node.logStore.SetUint64(logstore.KeyCurrentTerm, 1); err != nil {
@@ -346,7 +348,7 @@ func (s *startupChecker) bootstrapCluster(ctx context.Context) error {
 	// The id travels with the entry: another founder may win the first election.
 	return s.node.logStore.StoreLog(&raft.Log{
 		Index: 1, Term: 1, Type: raft.LogConfiguration, Extensions: []byte(id),
-		Data: raft.EncodeConfiguration(raft.Configuration{Servers: founders}),
+		Data: raft.EncodeConfiguration(raft.Configuration{Servers: initialVoters}),
 	})
 }
 

@@ -20,15 +20,15 @@ func populatedDataDir(t *testing.T) (dir string, disk *machinetest.Disk) {
 	dir, disk = t.TempDir(), &machinetest.Disk{}
 	r := startNode(t, Config{Dir: dir, Machine: machinetest.New(disk)})
 	r.awaitLeadership(t)
-	for _, p := range payloads(1, 20) {
-		r.mustPropose(t, submitItem(p))
+	for _, p := range numberedPayloads(1, 20) {
+		r.mustPropose(t, newSubmitItem(p))
 	}
 	r.machine.Flush()
 	if err := r.takeSnapshot(r.raft.Load()); err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range payloads(21, 25) {
-		r.mustPropose(t, submitItem(p))
+	for _, p := range numberedPayloads(21, 25) {
+		r.mustPropose(t, newSubmitItem(p))
 	}
 	if err := r.stop(); err != nil {
 		t.Fatal(err)
@@ -37,14 +37,14 @@ func populatedDataDir(t *testing.T) (dir string, disk *machinetest.Disk) {
 	return dir, disk
 }
 
-// editedLog is a log that no node uses, and its file, which checks nothing.
-type editedLog struct {
+// offlineLog is a log that no node uses, and its file, which checks nothing.
+type offlineLog struct {
 	*logstore.Store
 	file logstore.Backend
 }
 
 // editLog changes the closed log in dir.
-func editLog(t *testing.T, dir string, f func(s *editedLog)) {
+func editLog(t *testing.T, dir string, f func(s *offlineLog)) {
 	t.Helper()
 	file, err := logstore.Open(dir)
 	if err != nil {
@@ -54,7 +54,7 @@ func editLog(t *testing.T, dir string, f func(s *editedLog)) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f(&editedLog{s, file})
+	f(&offlineLog{s, file})
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestStartupChecks(t *testing.T) {
 		{
 			name: "log cut at the end",
 			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
-				editLog(t, dir, func(s *editedLog) {
+				editLog(t, dir, func(s *offlineLog) {
 					last, _ := s.file.LastIndex()
 					if err := s.file.DeleteRange(last, last); err != nil {
 						t.Fatal(err)
@@ -97,7 +97,7 @@ func TestStartupChecks(t *testing.T) {
 		{
 			name: "all entries lost",
 			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
-				editLog(t, dir, func(s *editedLog) {
+				editLog(t, dir, func(s *offlineLog) {
 					if err := s.file.DeleteRange(0, 1<<40); err != nil {
 						t.Fatal(err)
 					}
@@ -114,11 +114,11 @@ func TestStartupChecks(t *testing.T) {
 			name: "database lost and log cut at the start",
 			change: func(t *testing.T, dir string, disk *machinetest.Disk) {
 				disk.State = machinetest.State{}
-				editLog(t, dir, func(s *editedLog) {
+				editLog(t, dir, func(s *offlineLog) {
 					if err := s.file.DeleteRange(1, 3); err != nil {
 						t.Fatal(err)
 					}
-					if err := s.file.SetUint64(logstore.KeyMarker, 0); err != nil {
+					if err := s.file.SetUint64(logstore.KeyHighestMarker, 0); err != nil {
 						t.Fatal(err)
 					}
 				})
@@ -146,8 +146,8 @@ func TestStartupChecks(t *testing.T) {
 		{
 			name: "log of another node put in place",
 			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
-				editLog(t, dir, func(s *editedLog) {
-					if err := s.file.Set(logstore.KeyNode, []byte("n2")); err != nil {
+				editLog(t, dir, func(s *offlineLog) {
+					if err := s.file.Set(logstore.KeyNodeID, []byte("n2")); err != nil {
 						t.Fatal(err)
 					}
 				})
@@ -169,8 +169,8 @@ func TestStartupChecks(t *testing.T) {
 			change: func(t *testing.T, dir string, disk *machinetest.Disk) {
 				disk.State.Applied, disk.State.Term = 1000, 7
 				disk.State.Marker = &fsm.SnapshotMarker{Index: 990, Term: 7, Configuration: disk.State.Conf, ConfigurationIndex: 1}
-				editLog(t, dir, func(s *editedLog) {
-					if err := s.file.SetUint64(logstore.KeyInstalled, 1<<63); err != nil {
+				editLog(t, dir, func(s *offlineLog) {
+					if err := s.file.SetUint64(logstore.KeyInstalledIndex, 1<<63); err != nil {
 						t.Fatal(err)
 					}
 				})
@@ -201,8 +201,8 @@ func TestStartupChecks(t *testing.T) {
 
 	t.Run("a log is its node's from the beginning", func(t *testing.T) {
 		dir, _ := populatedDataDir(t)
-		editLog(t, dir, func(s *editedLog) {
-			if owner, err := s.StringOrEmpty(logstore.KeyNode); owner != "n1" || err != nil {
+		editLog(t, dir, func(s *offlineLog) {
+			if owner, err := s.StringOrEmpty(logstore.KeyNodeID); owner != "n1" || err != nil {
 				t.Errorf("the owner is %q, %v", owner, err)
 			}
 		})
@@ -212,8 +212,8 @@ func TestStartupChecks(t *testing.T) {
 		dir, disk := populatedDataDir(t)
 		disk.State.Applied, disk.State.Term = 1000, 7
 		disk.State.Marker = &fsm.SnapshotMarker{Index: 990, Term: 7, Configuration: disk.State.Conf, ConfigurationIndex: 1}
-		editLog(t, dir, func(s *editedLog) {
-			if err := s.file.SetUint64(logstore.KeyInstalled, 1<<63); err != nil {
+		editLog(t, dir, func(s *offlineLog) {
+			if err := s.file.SetUint64(logstore.KeyInstalledIndex, 1<<63); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -226,7 +226,7 @@ func TestStartupChecks(t *testing.T) {
 
 	t.Run("a founder that died before its first entry founds again", func(t *testing.T) {
 		dir := t.TempDir()
-		editLog(t, dir, func(s *editedLog) {
+		editLog(t, dir, func(s *offlineLog) {
 			if err := s.file.SetUint64(logstore.KeyCurrentTerm, 1); err != nil {
 				t.Fatal(err)
 			}
@@ -289,7 +289,7 @@ func TestStartupChecks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		refused := 0
+		rejected := 0
 		for at := 0; at < len(whole); at += os.Getpagesize() {
 			for _, n := range []int{16, 256} { // the page's header; and what it points to
 				damaged := slices.Clone(whole)
@@ -304,13 +304,13 @@ func TestStartupChecks(t *testing.T) {
 					n.Close()
 					continue
 				}
-				refused++
+				rejected++
 				if !strings.Contains(err.Error(), "orrery cluster recover") {
 					t.Errorf("page %d: error %q doesn't say what to do", at/os.Getpagesize(), err)
 				}
 			}
 		}
-		if refused == 0 {
+		if rejected == 0 {
 			t.Error("no damage was found")
 		}
 	})

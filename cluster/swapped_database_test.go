@@ -25,7 +25,7 @@ func TestSwappedDatabase(t *testing.T) {
 				if nodes == 1 && swap == "a copy of another node" {
 					continue
 				}
-				if nodes == 3 && log == "without a log" && !testenv.Long() {
+				if nodes == 3 && log == "without a log" && !testenv.IsLongRun() {
 					continue
 				}
 				t.Run(fmt.Sprintf("%d nodes/%s/%s", nodes, swap, log), func(t *testing.T) {

@@ -27,14 +27,14 @@ func newThreeNodeCluster(t *testing.T, change func(*Config)) *threeNodeCluster {
 	t.Helper()
 	t.Cleanup(func() { time.Sleep(time.Minute) }) // until raft's last goroutines have given up
 	c := &threeNodeCluster{}
-	var founders []raft.Server
+	var initialVoters []raft.Server
 	for i := range c.nodes {
 		id := "n" + strconv.Itoa(i+1)
-		founders = append(founders, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
+		initialVoters = append(initialVoters, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
 	}
 	for i := range c.nodes {
 		c.cfg[i] = Config{
-			ID: string(founders[i].ID), Dir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: founders,
+			ID: string(initialVoters[i].ID), Dir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: initialVoters,
 		}
 		if change != nil {
 			change(&c.cfg[i])
@@ -99,7 +99,7 @@ func (c *threeNodeCluster) submitJob(t *testing.T, payload string, except ...int
 	t.Helper()
 	for {
 		l := c.leader(t, except...)
-		_, err := c.nodes[l].Propose(t.Context(), submitItem(payload))
+		_, err := c.nodes[l].Propose(t.Context(), newSubmitItem(payload))
 		if err == nil {
 			return l
 		}
@@ -113,7 +113,7 @@ func (c *threeNodeCluster) submitJob(t *testing.T, payload string, except ...int
 func (c *threeNodeCluster) awaitConvergence(t *testing.T, i, j int) {
 	t.Helper()
 	want := c.nodes[j].machine.RecordedJobs()
-	if err := c.nodes[i].machine.WaitApplied(t.Context(), c.nodes[j].applier.LastCommand()); err != nil {
+	if err := c.nodes[i].machine.WaitApplied(t.Context(), c.nodes[j].applier.LastCommandIndex()); err != nil {
 		t.Fatal(err)
 	}
 	if got := c.nodes[i].machine.RecordedJobs(); !slices.Equal(got, want) {
@@ -129,7 +129,7 @@ func TestThreeNodes(t *testing.T) {
 	run("what the leader records is everywhere", func(t *testing.T) {
 		c := newThreeNodeCluster(t, nil)
 		var l int
-		for _, p := range payloads(1, 20) {
+		for _, p := range numberedPayloads(1, 20) {
 			l = c.submitJob(t, p)
 		}
 		index, err := c.nodes[l].ReadIndex(t.Context())
@@ -147,7 +147,7 @@ func TestThreeNodes(t *testing.T) {
 			if i == l {
 				continue
 			}
-			if _, err := n.Propose(t.Context(), submitItem("x")); !errors.Is(err, job.ErrNotLeader) {
+			if _, err := n.Propose(t.Context(), newSubmitItem("x")); !errors.Is(err, job.ErrNotLeader) {
 				t.Errorf("a follower took a proposal: %v", err)
 			}
 			if _, err := n.ReadIndex(t.Context()); !errors.Is(err, job.ErrNotLeader) {
@@ -163,17 +163,17 @@ func TestThreeNodes(t *testing.T) {
 		c := newThreeNodeCluster(t, nil)
 		l := c.submitJob(t, "before")
 		release := c.nodes[l].machine.BlockApply()
-		o := c.nodes[l].proposeAsync(t.Context(), submitItem("early"))
+		o := c.nodes[l].proposeAsync(t.Context(), newSubmitItem("early"))
 		var seen uint64
 		for i, n := range c.nodes {
 			for i != l && !slices.Contains(n.machine.RecordedJobs(), "early") {
 				time.Sleep(time.Millisecond)
 			}
 			if i != l {
-				seen, _ = n.machine.Applied()
+				seen, _ = n.machine.AppliedPosition()
 			}
 		}
-		index, err := c.nodes[l].readBatcher.readIndexViaLeader(t.Context())
+		index, err := c.nodes[l].readIndexBatcher.readIndexViaLeader(t.Context())
 		if err != nil || index < seen {
 			t.Errorf("the index is %d (%v), a follower has shown %d", index, err, seen)
 		}
@@ -188,7 +188,7 @@ func TestThreeNodes(t *testing.T) {
 		old := c.submitJob(t, "before")
 		led := c.nodes[old].leaderTerm.Load()
 		heal := c.isolate(old)
-		o := c.nodes[old].proposeAsync(t.Context(), submitItem("unknown"))
+		o := c.nodes[old].proposeAsync(t.Context(), newSubmitItem("unknown"))
 		if got := <-o; !errors.Is(got.err, job.ErrOutcomeUnknown) {
 			t.Errorf("the outcome is %+v", got)
 		}
@@ -210,15 +210,17 @@ func TestThreeNodes(t *testing.T) {
 	})
 
 	run("a follower that was away longer than the log gets the database", func(t *testing.T) {
-		c := newThreeNodeCluster(t, func(cfg *Config) { cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour })
+		c := newThreeNodeCluster(t, func(cfg *Config) {
+			cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 1, 1<<40, time.Hour
+		})
 		l := c.submitJob(t, "0")
-		away := (l + 1) % 3
-		c.awaitConvergence(t, away, l)
-		if err := c.nodes[away].stop(); err != nil {
+		offline := (l + 1) % 3
+		c.awaitConvergence(t, offline, l)
+		if err := c.nodes[offline].stop(); err != nil {
 			t.Fatal(err)
 		}
-		c.nodes[away] = nil
-		for _, p := range payloads(1, 200) {
+		c.nodes[offline] = nil
+		for _, p := range numberedPayloads(1, 200) {
 			l = c.submitJob(t, p)
 		}
 		for i, n := range c.nodes {
@@ -234,11 +236,11 @@ func TestThreeNodes(t *testing.T) {
 				t.Fatalf("the log of %s still starts at %d", st.ID, st.LogFirst)
 			}
 		}
-		for _, p := range payloads(201, 210) {
+		for _, p := range numberedPayloads(201, 210) {
 			l = c.submitJob(t, p)
 		}
-		c.start(t, away)
-		c.awaitConvergence(t, away, l)
+		c.start(t, offline)
+		c.awaitConvergence(t, offline, l)
 		l = c.leader(t)
 		copies := 0
 		for _, n := range c.nodes {
@@ -249,25 +251,25 @@ func TestThreeNodes(t *testing.T) {
 		if copies != 1 {
 			t.Errorf("%d copies were made", copies)
 		}
-		marker, ok := c.nodes[away].machine.Marker()
+		marker, ok := c.nodes[offline].machine.LatestSnapshotMarker()
 		if !ok || marker.Index < 200 {
 			t.Errorf("marker %+v, %v", marker, ok)
 		}
 		// The log goes on behind the marker, and stays long enough at the leader.
-		if st := c.nodes[away].Status(); st.LogFirst > marker.Index+1 || st.LogFirst == 0 && st.LogLast != 0 {
+		if st := c.nodes[offline].Status(); st.LogFirst > marker.Index+1 || st.LogFirst == 0 && st.LogLast != 0 {
 			t.Errorf("status %+v, marker %d", st, marker.Index)
 		}
-		if limit := c.nodes[l].snapshots.Trimmable(); limit >= marker.Index {
+		if limit := c.nodes[l].snapshots.MaxTrimmableIndex(); limit >= marker.Index {
 			t.Errorf("the leader would drop entry %d, marker %d", limit, marker.Index)
 		}
 		// It also starts again from there.
-		if err := c.nodes[away].stop(); err != nil {
+		if err := c.nodes[offline].stop(); err != nil {
 			t.Fatal(err)
 		}
-		c.nodes[away] = nil
+		c.nodes[offline] = nil
 		l = c.submitJob(t, "211")
-		c.start(t, away)
-		c.awaitConvergence(t, away, l)
+		c.start(t, offline)
+		c.awaitConvergence(t, offline, l)
 	})
 }
 

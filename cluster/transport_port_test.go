@@ -21,8 +21,8 @@ import (
 	"github.com/orrery-io/orrery/cluster/transport/transporttest"
 )
 
-// threePortCluster is three nodes that speak over real cluster ports on loopback.
-type threePortCluster struct {
+// threeNodeTCPCluster is three nodes that speak over real cluster ports on loopback.
+type threeNodeTCPCluster struct {
 	cfg   [3]Config
 	files [3]string // of the keys
 	rings [3]*keyring.Ring
@@ -33,10 +33,10 @@ type threePortCluster struct {
 	ports [3]*port.Port // the present ones
 }
 
-func newThreePortCluster(t *testing.T, key string, change func(*Config)) *threePortCluster {
+func newThreeNodeTCPCluster(t *testing.T, key string, change func(*Config)) *threeNodeTCPCluster {
 	t.Helper()
-	c := &threePortCluster{}
-	var founders []raft.Server
+	c := &threeNodeTCPCluster{}
+	var initialVoters []raft.Server
 	for i := range c.nodes {
 		c.files[i] = filepath.Join(t.TempDir(), "cluster.key")
 		c.writeKeyFile(t, i, key)
@@ -45,12 +45,12 @@ func newThreePortCluster(t *testing.T, key string, change func(*Config)) *threeP
 			t.Fatal(err)
 		}
 		c.listen(t, i)
-		founders = append(founders, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(c.id(i)), Address: raft.ServerAddress(c.ports[i].Advertise())})
+		initialVoters = append(initialVoters, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(c.id(i)), Address: raft.ServerAddress(c.ports[i].Advertise())})
 	}
 	for i := range c.nodes {
 		// Nothing but the test makes leaders: this machine may be slow.
 		c.cfg[i] = Config{
-			ID: c.id(i), Dir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: founders,
+			ID: c.id(i), Dir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: initialVoters,
 			HeartbeatTimeout: 6 * time.Second, ElectionTimeout: 6 * time.Second, LeaseTimeout: 4 * time.Second,
 		}
 		if change != nil {
@@ -61,9 +61,9 @@ func newThreePortCluster(t *testing.T, key string, change func(*Config)) *threeP
 	return c
 }
 
-func (c *threePortCluster) id(i int) string { return "n" + strconv.Itoa(i+1) }
+func (c *threeNodeTCPCluster) id(i int) string { return "n" + strconv.Itoa(i+1) }
 
-func (c *threePortCluster) writeKeyFile(t *testing.T, i int, keys ...string) {
+func (c *threeNodeTCPCluster) writeKeyFile(t *testing.T, i int, keys ...string) {
 	t.Helper()
 	if err := os.WriteFile(c.files[i], []byte(strings.Join(keys, "\n")+"\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -71,7 +71,7 @@ func (c *threePortCluster) writeKeyFile(t *testing.T, i int, keys ...string) {
 }
 
 // setKeys changes the key file of node i, and has it read.
-func (c *threePortCluster) setKeys(t *testing.T, i int, keys ...string) {
+func (c *threeNodeTCPCluster) setKeys(t *testing.T, i int, keys ...string) {
 	t.Helper()
 	c.writeKeyFile(t, i, keys...)
 	if changed, err := c.rings[i].Reload(); err != nil || !changed {
@@ -80,11 +80,11 @@ func (c *threePortCluster) setKeys(t *testing.T, i int, keys ...string) {
 }
 
 // listen opens a port for node i, always a new one.
-func (c *threePortCluster) listen(t *testing.T, i int) {
+func (c *threeNodeTCPCluster) listen(t *testing.T, i int) {
 	t.Helper()
 	p, err := port.Listen(port.Config{
-		Listen: "127.0.0.1:0", Node: c.id(i), Ring: c.rings[i], Log: testLog(t),
-		Cluster: func() string { return "c1" },
+		Listen: "127.0.0.1:0", NodeID: c.id(i), Keyring: c.rings[i], Log: newTestLogger(t),
+		ClusterID: func() string { return "c1" },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -105,19 +105,19 @@ func (c *threePortCluster) listen(t *testing.T, i int) {
 }
 
 // address is where a node is now.
-func (c *threePortCluster) address(node string) string {
+func (c *threeNodeTCPCluster) address(node string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.ports[node[1]-'1'].Advertise()
 }
 
-func (c *threePortCluster) start(t *testing.T, i int) {
+func (c *threeNodeTCPCluster) start(t *testing.T, i int) {
 	t.Helper()
 	c.mu.Lock()
 	p := c.ports[i]
 	c.mu.Unlock()
 	c.cfg[i].Transport = transport.New(transport.Config{
-		Listener: p.Listener(port.ProtoRaft), Address: c.address, Log: testLog(t),
+		Listener: p.Listener(port.ProtoRaft), LookupAddress: c.address, Log: newTestLogger(t),
 		Dial: func(ctx context.Context, node, addr string) (net.Conn, error) {
 			return p.Dial(ctx, port.ProtoRaft, addr, node)
 		},
@@ -127,10 +127,10 @@ func (c *threePortCluster) start(t *testing.T, i int) {
 
 // elect makes node i the leader, as one that resigns would. A node that lacks the newest
 // entry loses the election, and is asked again.
-func (c *threePortCluster) elect(t *testing.T, i int) {
+func (c *threeNodeTCPCluster) elect(t *testing.T, i int) {
 	t.Helper()
 	from := c.cfg[(i+1)%3].Transport
-	req := &raft.TimeoutNowRequest{RPCHeader: transporttest.Header(c.id((i + 1) % 3))}
+	req := &raft.TimeoutNowRequest{RPCHeader: transporttest.RPCHeader(c.id((i + 1) % 3))}
 	limit := time.After(2 * time.Minute)
 	for {
 		pause := 10 * time.Millisecond
@@ -149,11 +149,11 @@ func (c *threePortCluster) elect(t *testing.T, i int) {
 }
 
 // awaitConvergence waits until node i has applied what node j has.
-func (c *threePortCluster) awaitConvergence(t *testing.T, i, j int) {
+func (c *threeNodeTCPCluster) awaitConvergence(t *testing.T, i, j int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := c.nodes[i].machine.WaitApplied(ctx, c.nodes[j].applier.LastCommand()); err != nil {
+	if err := c.nodes[i].machine.WaitApplied(ctx, c.nodes[j].applier.LastCommandIndex()); err != nil {
 		t.Fatalf("%s has not caught up with %s: %v", c.id(i), c.id(j), err)
 	}
 }
@@ -161,13 +161,13 @@ func (c *threePortCluster) awaitConvergence(t *testing.T, i, j int) {
 // TestClusterOverRealPorts lets three nodes elect, agree, fall behind and move over real ports.
 func TestClusterOverRealPorts(t *testing.T) {
 	t.Parallel()
-	c := newThreePortCluster(t, keyring.Generate(), func(cfg *Config) {
-		cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.PinGrace = 1, 1<<40, time.Hour
+	c := newThreeNodeTCPCluster(t, keyring.GenerateKey(), func(cfg *Config) {
+		cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 1, 1<<40, time.Hour
 	})
 	record := func(l, from, to int) {
 		t.Helper()
-		for _, p := range payloads(from, to) {
-			if _, err := c.nodes[l].Propose(t.Context(), submitItem(p)); err != nil {
+		for _, p := range numberedPayloads(from, to) {
+			if _, err := c.nodes[l].Propose(t.Context(), newSubmitItem(p)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -200,7 +200,7 @@ func TestClusterOverRealPorts(t *testing.T) {
 	}
 	c.start(t, 2)
 	c.awaitConvergence(t, 2, 1)
-	if marker, ok := c.nodes[2].machine.Marker(); !ok || marker.Index < 200 {
+	if marker, ok := c.nodes[2].machine.LatestSnapshotMarker(); !ok || marker.Index < 200 {
 		t.Errorf("it did not get the database: marker %+v, %v", marker, ok)
 	}
 	record(1, 201, 220)
@@ -216,8 +216,8 @@ func TestClusterOverRealPorts(t *testing.T) {
 // the leader stays.
 func TestKeyRotationUnderLoad(t *testing.T) {
 	t.Parallel()
-	keys := []string{keyring.Generate(), keyring.Generate(), keyring.Generate()}
-	c := newThreePortCluster(t, keys[0], nil)
+	keys := []string{keyring.GenerateKey(), keyring.GenerateKey(), keyring.GenerateKey()}
+	c := newThreeNodeTCPCluster(t, keys[0], nil)
 	c.elect(t, 0)
 	term := c.nodes[0].Status().Term
 
@@ -232,7 +232,7 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 					return
 				default:
 				}
-				if _, err := c.nodes[0].Propose(t.Context(), submitItem(strconv.Itoa(client*1e6+i))); err != nil {
+				if _, err := c.nodes[0].Propose(t.Context(), newSubmitItem(strconv.Itoa(client*1e6+i))); err != nil {
 					t.Errorf("a commit failed: %v", err)
 					return
 				}
@@ -296,12 +296,12 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stranger, err := port.Listen(port.Config{Listen: "127.0.0.1:0", Node: "n4", Ring: outside})
+	outsider, err := port.Listen(port.Config{Listen: "127.0.0.1:0", NodeID: "n4", Keyring: outside})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer stranger.Close()
-	if _, err := stranger.Dial(t.Context(), port.ProtoRaft, c.address("n1"), "n1"); !errors.Is(err, port.ErrWrongKey) {
+	defer outsider.Close()
+	if _, err := outsider.Dial(t.Context(), port.ProtoRaft, c.address("n1"), "n1"); !errors.Is(err, port.ErrWrongKey) {
 		t.Errorf("with the first key: %v", err)
 	}
 }
@@ -310,12 +310,12 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 // the receiver gives up, and votes for another node.
 func TestStalledSnapshotSenderIsAbandoned(t *testing.T) {
 	t.Parallel()
-	ring, err := keyring.New(keyring.Generate())
+	ring, err := keyring.New(keyring.GenerateKey())
 	if err != nil {
 		t.Fatal(err)
 	}
 	open := func(id string) (*port.Port, *transport.Transport) {
-		p, err := port.Listen(port.Config{Listen: "127.0.0.1:0", Node: id, Ring: ring})
+		p, err := port.Listen(port.Config{Listen: "127.0.0.1:0", NodeID: id, Keyring: ring})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -324,7 +324,7 @@ func TestStalledSnapshotSenderIsAbandoned(t *testing.T) {
 		go func() { done <- p.Run(ctx) }()
 		t.Cleanup(func() { cancel(); <-done })
 		tr := transport.New(transport.Config{
-			Listener: p.Listener(port.ProtoRaft), ReceiveStallTimeout: 100 * time.Millisecond, Log: testLog(t),
+			Listener: p.Listener(port.ProtoRaft), ReceiveStallTimeout: 100 * time.Millisecond, Log: newTestLogger(t),
 			Dial: func(ctx context.Context, node, addr string) (net.Conn, error) {
 				return p.Dial(ctx, port.ProtoRaft, addr, node)
 			},
@@ -339,20 +339,20 @@ func TestStalledSnapshotSenderIsAbandoned(t *testing.T) {
 	startNode(t, Config{ID: "n1", Dir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
 		{Suffrage: raft.Voter, ID: "n1", Address: addr}, {Suffrage: raft.Voter, ID: "n2", Address: "n2"}, {Suffrage: raft.Voter, ID: "n3", Address: "n3"},
 	}})
-	thaw, sent := make(chan struct{}), make(chan error, 1)
+	unblock, sent := make(chan struct{}), make(chan error, 1)
 	go func() {
-		data := &transporttest.SlowReader{N: 10, Piece: make([]byte, 1<<20), Freeze: thaw}
-		sent <- leader.InstallSnapshot("n1", addr, transporttest.InstallRequest("n2", 5, 20<<20), &raft.InstallSnapshotResponse{}, data)
+		data := &transporttest.SlowReader{ChunkCount: 10, Chunk: make([]byte, 1<<20), BlockEOFUntil: unblock}
+		sent <- leader.InstallSnapshot("n1", addr, transporttest.InstallSnapshotRequest("n2", 5, 20<<20), &raft.InstallSnapshotResponse{}, data)
 	}()
 	for _, size := receiver.SnapshotProgress(); size == 0; _, size = receiver.SnapshotProgress() {
 		time.Sleep(time.Millisecond)
 	}
 	vote := &raft.RequestVoteResponse{}
-	err = candidate.RequestVote("n1", addr, &raft.RequestVoteRequest{RPCHeader: transporttest.Header("n3"), Term: 6, LastLogIndex: 100, LastLogTerm: 5, LeadershipTransfer: true}, vote)
+	err = candidate.RequestVote("n1", addr, &raft.RequestVoteRequest{RPCHeader: transporttest.RPCHeader("n3"), Term: 6, LastLogIndex: 100, LastLogTerm: 5, LeadershipTransfer: true}, vote)
 	if err != nil || !vote.Granted {
 		t.Errorf("vote %+v, %v", vote, err)
 	}
-	close(thaw)
+	close(unblock)
 	if err := <-sent; err == nil {
 		t.Error("the leader believes that all has arrived")
 	}

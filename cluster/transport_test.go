@@ -12,17 +12,17 @@ import (
 	"github.com/orrery-io/orrery/cluster/transport/transporttest"
 )
 
-// transportAt makes a transport at an address of a network in memory, closed with the
+// newTestTransport makes a transport at an address of a network in memory, closed with the
 // test.
-func transportAt(t *testing.T, net *transporttest.Network, addr string) *transport.Transport {
+func newTestTransport(t *testing.T, net *transporttest.Network, addr string) *transport.Transport {
 	t.Helper()
-	tr := transport.New(transport.Config{Listener: net.Listen(addr), Dial: net.Dial, Log: testLog(t)})
+	tr := transport.New(transport.Config{Listener: net.Listen(addr), Dial: net.Dial, Log: newTestLogger(t)})
 	t.Cleanup(func() { tr.Close() })
 	return tr
 }
 
-// bubble runs a test in virtual time.
-func bubble(t *testing.T, name string, test func(t *testing.T)) {
+// runSynctest runs a test in virtual time.
+func runSynctest(t *testing.T, name string, test func(t *testing.T)) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 }
@@ -30,52 +30,52 @@ func bubble(t *testing.T, name string, test func(t *testing.T)) {
 // TestTransport lets whole nodes speak over the transport.
 func TestTransport(t *testing.T) {
 	t.Parallel()
-	bubble(t, "a node whose leader freezes while it sends its database votes again", func(t *testing.T) {
+	runSynctest(t, "a node whose leader freezes while it sends its database votes again", func(t *testing.T) {
 		var net transporttest.Network
-		receiver := transportAt(t, &net, "n1")
-		leader, candidate := transportAt(t, &net, "n2"), transportAt(t, &net, "n3")
+		receiver := newTestTransport(t, &net, "n1")
+		leader, candidate := newTestTransport(t, &net, "n2"), newTestTransport(t, &net, "n3")
 		// It has met the cluster, but will not campaign itself.
 		startNode(t, Config{ID: "n1", Dir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
 			{Suffrage: raft.Voter, ID: "n1", Address: "n1"}, {Suffrage: raft.Voter, ID: "n2", Address: "n2"}, {Suffrage: raft.Voter, ID: "n3", Address: "n3"},
 		}})
-		thaw := make(chan struct{})
+		unblock := make(chan struct{})
 		sent := make(chan error, 1)
 		go func() {
-			data := &transporttest.SlowReader{N: 10, Piece: make([]byte, 100_000), Freeze: thaw}
-			sent <- leader.InstallSnapshot("n1", "n1", transporttest.InstallRequest("n2", 5, 2_000_000), &raft.InstallSnapshotResponse{}, data)
+			data := &transporttest.SlowReader{ChunkCount: 10, Chunk: make([]byte, 100_000), BlockEOFUntil: unblock}
+			sent <- leader.InstallSnapshot("n1", "n1", transporttest.InstallSnapshotRequest("n2", 5, 2_000_000), &raft.InstallSnapshotResponse{}, data)
 		}()
 		synctest.Wait()
 		if got, size := receiver.SnapshotProgress(); size != 2_000_000 || got == 0 || got >= size {
 			t.Errorf("receiving %d of %d", got, size)
 		}
-		began := time.Now()
+		start := time.Now()
 		vote := &raft.RequestVoteResponse{}
-		err := candidate.RequestVote("n1", "n1", &raft.RequestVoteRequest{RPCHeader: transporttest.Header("n3"), Term: 6, LastLogIndex: 100, LastLogTerm: 5, LeadershipTransfer: true}, vote)
+		err := candidate.RequestVote("n1", "n1", &raft.RequestVoteRequest{RPCHeader: transporttest.RPCHeader("n3"), Term: 6, LastLogIndex: 100, LastLogTerm: 5, LeadershipTransfer: true}, vote)
 		if err != nil || !vote.Granted || vote.Term != 6 {
 			t.Errorf("vote %+v, %v", vote, err)
 		}
-		if took := time.Since(began); took > 6*time.Second {
+		if took := time.Since(start); took > 6*time.Second {
 			t.Errorf("the vote took %s", took)
 		}
 		if got, size := receiver.SnapshotProgress(); size != 0 {
 			t.Errorf("still receiving %d of %d", got, size)
 		}
-		close(thaw)
+		close(unblock)
 		if err := <-sent; err == nil {
 			t.Error("the leader believes that all has arrived")
 		}
 	})
 
-	bubble(t, "a node that is back catches up at once", func(t *testing.T) {
+	runSynctest(t, "a node that is back catches up at once", func(t *testing.T) {
 		var net transporttest.Network
-		var founders []raft.Server
+		var initialVoters []raft.Server
 		ids := []string{"n1", "n2", "n3"}
 		for _, id := range ids {
-			founders = append(founders, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
+			initialVoters = append(initialVoters, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
 		}
 		nodes := map[string]*testNode{}
 		for _, id := range ids {
-			nodes[id] = startNode(t, Config{ID: id, Dir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: founders, Transport: transportAt(t, &net, id)})
+			nodes[id] = startNode(t, Config{ID: id, Dir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: initialVoters, Transport: newTestTransport(t, &net, id)})
 		}
 		leader := ""
 		for leader == "" {
@@ -86,22 +86,22 @@ func TestTransport(t *testing.T) {
 				}
 			}
 		}
-		away := ids[(slices.Index(ids, leader)+1)%3]
-		if err := nodes[away].stop(); err != nil {
+		offline := ids[(slices.Index(ids, leader)+1)%3]
+		if err := nodes[offline].stop(); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := nodes[leader].Propose(t.Context(), submitItem("1")); err != nil {
+		if _, err := nodes[leader].Propose(t.Context(), newSubmitItem("1")); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(3 * time.Minute)
-		cfg := nodes[away].cfg
-		cfg.Transport = transportAt(t, &net, away)
+		cfg := nodes[offline].cfg
+		cfg.Transport = newTestTransport(t, &net, offline)
 		back := startNode(t, cfg)
-		began := time.Now()
-		if err := back.machine.WaitApplied(t.Context(), nodes[leader].applier.LastCommand()); err != nil {
+		start := time.Now()
+		if err := back.machine.WaitApplied(t.Context(), nodes[leader].applier.LastCommandIndex()); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(began); took > time.Second {
+		if took := time.Since(start); took > time.Second {
 			t.Errorf("it took %s of virtual time", took)
 		}
 	})

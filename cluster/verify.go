@@ -55,7 +55,7 @@ func (n *Node) localHash(ctx context.Context, index uint64) (hashReply, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, hashTimeout)
 	defer cancel()
-	sum, err := n.cfg.Machine.Hash(ctx, index)
+	sum, err := n.cfg.Machine.WaitForStateHash(ctx, index)
 	if err != nil {
 		return hashReply{}, err
 	}
@@ -101,12 +101,12 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 			mu.Lock()
 			defer mu.Unlock()
 			if isInconsistent(err) {
-				n.log.ErrorContext(ctx, "the rows of a node contradict each other", obs.Node(id), obs.Index(v.Index), obs.Err(err))
+				n.log.ErrorContext(ctx, "the rows of a node contradict each other", obs.Node(id), obs.LogIndex(v.Index), obs.Err(err))
 				v.Inconsistencies[id] = err.Error()
 				return
 			}
 			if err != nil {
-				n.log.WarnContext(ctx, "a node could not be verified", obs.Node(id), obs.Index(v.Index), obs.Err(err))
+				n.log.WarnContext(ctx, "a node could not be verified", obs.Node(id), obs.LogIndex(v.Index), obs.Err(err))
 				v.Missing = append(v.Missing, id)
 				return
 			}
@@ -141,14 +141,14 @@ func (n *Node) compareHashes(ctx context.Context, v *api.Verification) {
 		n.metrics.unequalNodes.Set(float64(len(v.Inconsistencies)))
 		return
 	}
-	most := 0
+	maxCount := 0
 	for _, c := range counts {
-		most = max(most, c)
+		maxCount = max(maxCount, c)
 	}
-	n.metrics.unequalNodes.Set(float64(len(v.Inconsistencies) + len(v.Hashes) - most))
+	n.metrics.unequalNodes.Set(float64(len(v.Inconsistencies) + len(v.Hashes) - maxCount))
 	for id, h := range v.Hashes {
 		n.log.ErrorContext(ctx, "the nodes have different rows at the same entry of the log",
-			obs.Node(id), obs.Index(v.Index), obs.Reason(h))
+			obs.Node(id), obs.LogIndex(v.Index), obs.Reason(h))
 	}
 }
 

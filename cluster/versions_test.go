@@ -38,9 +38,9 @@ func (c futureCommand) MarshalMsg(b []byte) ([]byte, error) {
 	return msgp.AppendBool(b, true), nil
 }
 
-// TestNewerFollower lets a follower of a newer version forward what the leader may not
+// TestFollowerWithNewerVersion lets a follower of a newer version forward what the leader may not
 // know.
-func TestNewerFollower(t *testing.T) {
+func TestFollowerWithNewerVersion(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name    string

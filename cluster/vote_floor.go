@@ -56,7 +56,7 @@ func (s *startupChecker) resetForResync(ctx context.Context, st persistedState) 
 	if err := s.cfg.failpoint("log"); err != nil {
 		return err
 	}
-	for _, key := range [][]byte{logstore.KeyInstalled, logstore.KeyRestored, logstore.KeyMarker, logstore.KeyDiscard} {
+	for _, key := range [][]byte{logstore.KeyInstalledIndex, logstore.KeyPendingRestore, logstore.KeyHighestMarker, logstore.KeyDiscardDatabase} {
 		if err := s.node.logStore.SetUint64(key, 0); err != nil {
 			return err
 		}
@@ -65,7 +65,7 @@ func (s *startupChecker) resetForResync(ctx context.Context, st persistedState) 
 		}
 	}
 	s.log.WarnContext(ctx, "the database was lost, damaged or older than the log; this node gets it from the leader and gives no vote to a node that lacks what it had",
-		obs.Term(floor.Term), obs.Index(floor.Index), obs.Path(quarantined))
+		obs.Term(floor.Term), obs.LogIndex(floor.Index), obs.Path(quarantined))
 	return nil
 }
 
@@ -77,19 +77,19 @@ var ErrRestartToResync = errors.New("started again, it gets the state from the l
 // ends, and gets the database from the leader at its next start; a node alone goes on
 // with what can be read. It doesn't wait.
 func (n *Node) ReportCorruption(err error) {
-	if others, e := n.otherServers(); e != nil || len(others) == 0 || n.guard == nil {
+	if others, e := n.otherServers(); e != nil || len(others) == 0 || n.guardedTransport == nil {
 		n.log.Error("a row of the database is damaged, and no other node has it; restore a backup", obs.Err(err))
 		return
 	}
 	n.lifecycle.corruptionOnce.Do(func() {
 		n.markForResync()
-		n.lifecycle.fail(n.restartError(err))
+		n.lifecycle.fail(n.corruptDatabaseError(err))
 	})
 }
 
-// restartError is the error with which a node ends whose next start gets another database. It
+// corruptDatabaseError is the error with which a node ends whose next start gets another database. It
 // does not begin anew by itself: somebody should look at the disk.
-func (n *Node) restartError(err error) error {
+func (n *Node) corruptDatabaseError(err error) error {
 	return fmt.Errorf("the database of this node is damaged; start it again, and it gets another from the leader: %w", err)
 }
 
@@ -99,10 +99,10 @@ func (n *Node) restartError(err error) error {
 func (n *Node) markForResync() bool {
 	others, err := n.otherServers()
 	// Reads of a file that was swapped under the node are no evidence of damage.
-	if err != nil || len(others) == 0 || n.guard == nil || n.cfg.Pins.Check() != nil {
+	if err != nil || len(others) == 0 || n.guardedTransport == nil || n.cfg.FilePins.Check() != nil {
 		return false
 	}
-	return n.logStore.SetUint64(logstore.KeyDiscard, 1) == nil
+	return n.logStore.SetUint64(logstore.KeyDiscardDatabase, 1) == nil
 }
 
 // tryLiftVoteFloor reports whether there is no vote floor (any more).
@@ -111,11 +111,11 @@ func (n *Node) tryLiftVoteFloor() bool {
 	if floor == nil {
 		return true
 	}
-	if logstore.MaxPosition(n.logStore.LastPosition(), n.snapshots.Position()).Before(*floor) {
+	if logstore.MaxPosition(n.logStore.LastPosition(), n.snapshots.MarkerPosition()).Before(*floor) {
 		return false
 	}
 	if n.voteFloor.CompareAndSwap(floor, nil) {
-		n.log.Info("this node has again what it had, and votes as usual", obs.Term(floor.Term), obs.Index(floor.Index))
+		n.log.Info("this node has again what it had, and votes as usual", obs.Term(floor.Term), obs.LogIndex(floor.Index))
 		if err := n.logStore.SetVoteFloor(logstore.Position{}); err != nil {
 			n.log.Error("forget the vote floor", obs.Err(err))
 		}
@@ -152,10 +152,10 @@ func (n *Node) otherServers() ([]raft.Server, error) {
 // has no way to the others: then nothing is quarantined.
 func OpenMachine(ctx context.Context, cfg fsm.Config, raftDir, id string, alone bool) (*fsm.Machine, error) {
 	m, err := fsm.Open(ctx, cfg)
-	if err == nil || alone || !database.IsLost(err) {
+	if err == nil || alone || !database.IsMissingOrDamaged(err) {
 		return m, err
 	}
-	conf, failed := loggedConfiguration(raftDir)
+	conf, failed := readLogConfiguration(raftDir)
 	if failed != nil {
 		return nil, errors.Join(err, failed)
 	}
@@ -175,8 +175,8 @@ func OpenMachine(ctx context.Context, cfg fsm.Config, raftDir, id string, alone 
 	return fsm.Open(ctx, cfg)
 }
 
-// loggedConfiguration returns the newest configuration that the log in dir knows.
-func loggedConfiguration(dir string) ([]byte, error) {
+// readLogConfiguration returns the newest configuration that the log in dir knows.
+func readLogConfiguration(dir string) ([]byte, error) {
 	file, err := logstore.Open(dir)
 	if err != nil {
 		return nil, err

@@ -27,27 +27,27 @@ func (c *threeNodeCluster) stopNode(t *testing.T, i int) {
 
 // startWithLaggingFollower makes three nodes of which the first two leaders' entries are on a and c
 // only: b was cut off before they were recorded. All are stopped then.
-func startWithLaggingFollower(t *testing.T, change func(*Config)) (c *threeNodeCluster, a, b, away int) {
+func startWithLaggingFollower(t *testing.T, change func(*Config)) (c *threeNodeCluster, a, b, offline int) {
 	t.Helper()
 	c = newThreeNodeCluster(t, change)
-	away = c.submitJob(t, "first")
-	a, b = (away+1)%3, (away+2)%3
-	c.awaitConvergence(t, b, away)
+	offline = c.submitJob(t, "first")
+	a, b = (offline+1)%3, (offline+2)%3
+	c.awaitConvergence(t, b, offline)
 	c.isolate(b)
-	for _, p := range payloads(1, 20) {
-		if got := c.submitJob(t, p, b); got != away {
-			t.Fatalf("the leader changed from %d to %d", away, got)
+	for _, p := range numberedPayloads(1, 20) {
+		if got := c.submitJob(t, p, b); got != offline {
+			t.Fatalf("the leader changed from %d to %d", offline, got)
 		}
 	}
-	c.awaitConvergence(t, a, away)
+	c.awaitConvergence(t, a, offline)
 	for i := range c.nodes {
 		c.stopNode(t, i)
 	}
-	return c, a, b, away
+	return c, a, b, offline
 }
 
-// wantNoLeader lets time pass in which nobody may lead.
-func (c *threeNodeCluster) wantNoLeader(t *testing.T, d time.Duration) {
+// assertNoLeader lets time pass in which nobody may lead.
+func (c *threeNodeCluster) assertNoLeader(t *testing.T, d time.Duration) {
 	t.Helper()
 	for range d / (10 * time.Millisecond) {
 		time.Sleep(10 * time.Millisecond)
@@ -66,28 +66,28 @@ func TestVoteFloor(t *testing.T) {
 	}
 
 	run("two of three, one with its database lost, elect nobody who lacks what was acknowledged", func(t *testing.T) {
-		c, a, b, away := startWithLaggingFollower(t, nil)
+		c, a, b, offline := startWithLaggingFollower(t, nil)
 		c.cfg[a].Machine = machinetest.New(nil) // the database is lost
-		editLog(t, c.cfg[a].Dir, func(s *editedLog) {
-			if err := s.file.SetUint64(logstore.KeyMarker, 5); err != nil { // there was one
+		editLog(t, c.cfg[a].Dir, func(s *offlineLog) {
+			if err := s.file.SetUint64(logstore.KeyHighestMarker, 5); err != nil { // there was one
 				t.Fatal(err)
 			}
 		})
 		c.start(t, a)
 		c.start(t, b)
-		c.wantNoLeader(t, time.Minute)
+		c.assertNoLeader(t, time.Minute)
 		if c.nodes[a].tryLiftVoteFloor() {
 			t.Error("the floor is gone, although nothing came")
 		}
 		if st := c.nodes[a].Status(); !st.Refetching {
 			t.Errorf("its status does not say so: %+v", st)
 		}
-		c.start(t, away)
+		c.start(t, offline)
 		l := c.submitJob(t, "last")
 		c.awaitConvergence(t, a, l)
 		c.awaitConvergence(t, b, l)
 		for i, n := range c.nodes {
-			if got := n.machine.RecordedJobs(); !slices.Equal(got, append(append([]string{"first"}, payloads(1, 20)...), "last")) {
+			if got := n.machine.RecordedJobs(); !slices.Equal(got, append(append([]string{"first"}, numberedPayloads(1, 20)...), "last")) {
 				t.Errorf("node %d has %s", i, got)
 			}
 		}
@@ -95,16 +95,16 @@ func TestVoteFloor(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		// It counts again as any other.
-		c.stopNode(t, away)
+		c.stopNode(t, offline)
 		c.submitJob(t, "more")
 	})
 
 	run("it is not elected itself before it has what it had", func(t *testing.T) {
 		// The others know of a as much as b does: only a and c had the entries.
-		c, a, b, away := startWithLaggingFollower(t, nil)
+		c, a, b, offline := startWithLaggingFollower(t, nil)
 		c.cfg[a].Machine = machinetest.New(nil)
-		editLog(t, c.cfg[a].Dir, func(s *editedLog) {
-			if err := s.file.SetUint64(logstore.KeyMarker, 5); err != nil {
+		editLog(t, c.cfg[a].Dir, func(s *offlineLog) {
+			if err := s.file.SetUint64(logstore.KeyHighestMarker, 5); err != nil {
 				t.Fatal(err)
 			}
 			never := binary.BigEndian.AppendUint64(nil, 1<<20)
@@ -114,7 +114,7 @@ func TestVoteFloor(t *testing.T) {
 		})
 		c.start(t, a)
 		c.start(t, b)
-		c.start(t, away)
+		c.start(t, offline)
 		l := c.submitJob(t, "x")
 		for i := range c.nodes {
 			c.awaitConvergence(t, i, l)
@@ -128,20 +128,20 @@ func TestVoteFloor(t *testing.T) {
 		other := 3 - a - l
 		c.stopNode(t, l)
 		c.stopNode(t, other)
-		c.wantNoLeader(t, time.Minute)
+		c.assertNoLeader(t, time.Minute)
 		c.start(t, l)
-		c.wantNoLeader(t, time.Minute) // no vote from a, and none for it
+		c.assertNoLeader(t, time.Minute) // no vote from a, and none for it
 		c.start(t, other)
 		c.submitJob(t, "y")
 	})
 
 	run("killed at every step of giving up its database", func(t *testing.T) {
-		steps := []string{"floor", "quarantine", "log", string(logstore.KeyInstalled), string(logstore.KeyMarker), string(logstore.KeyDiscard)}
-		c, a, b, away := startWithLaggingFollower(t, nil)
+		steps := []string{"floor", "quarantine", "log", string(logstore.KeyInstalledIndex), string(logstore.KeyHighestMarker), string(logstore.KeyDiscardDatabase)}
+		c, a, b, offline := startWithLaggingFollower(t, nil)
 		var want logstore.Position
-		editLog(t, c.cfg[a].Dir, func(s *editedLog) {
+		editLog(t, c.cfg[a].Dir, func(s *offlineLog) {
 			want = s.LastPosition()
-			if err := s.file.SetUint64(logstore.KeyMarker, 5); err != nil {
+			if err := s.file.SetUint64(logstore.KeyHighestMarker, 5); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -151,7 +151,7 @@ func TestVoteFloor(t *testing.T) {
 		killed := errors.New("killed")
 		for _, at := range steps {
 			cfg := c.cfg[a]
-			cfg.Machine, cfg.Log = machinetest.New(disk), testLog(t)
+			cfg.Machine, cfg.Log = machinetest.New(disk), newTestLogger(t)
 			cfg.failpoint = func(step string) error {
 				if step == at {
 					return killed
@@ -162,23 +162,23 @@ func TestVoteFloor(t *testing.T) {
 			if err != nil {
 				t.Fatalf("before %q: %v", at, err)
 			}
-			if err := n.Run(t.Context()); !errors.Is(err, killed) && at != string(logstore.KeyDiscard) {
+			if err := n.Run(t.Context()); !errors.Is(err, killed) && at != string(logstore.KeyDiscardDatabase) {
 				t.Fatalf("at %q: %v", at, err)
 			}
-			editLog(t, c.cfg[a].Dir, func(s *editedLog) {
+			editLog(t, c.cfg[a].Dir, func(s *offlineLog) {
 				if floor, err := s.VoteFloor(); err != nil || floor != want {
 					t.Errorf("after %q the floor is %v, %v; want %v", at, floor, err, want)
 				}
 			})
-			if at == string(logstore.KeyMarker) {
+			if at == string(logstore.KeyHighestMarker) {
 				break // what follows is an ordinary start
 			}
 		}
 		c.cfg[a].Machine = machinetest.New(disk)
 		c.start(t, a)
 		c.start(t, b)
-		c.wantNoLeader(t, 10*time.Second)
-		c.start(t, away)
+		c.assertNoLeader(t, 10*time.Second)
+		c.start(t, offline)
 		l := c.submitJob(t, "last")
 		c.awaitConvergence(t, a, l)
 		if got := c.nodes[a].machine.RecordedJobs(); len(got) != 22 || slices.Contains(got, "wrong") {

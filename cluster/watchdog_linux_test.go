@@ -20,23 +20,23 @@ const (
 // TestWatchdogChild is no test of its own: it is the process of TestWatchdog. It says
 // that it is there, and then something happens to it.
 func TestWatchdogChild(t *testing.T) {
-	fate := os.Getenv(childModeEnv)
-	if fate == "" {
+	mode := os.Getenv(childModeEnv)
+	if mode == "" {
 		t.Skip("runs as a child of TestWatchdog only")
 	}
-	n, disk, ended := startWithFaultyLog(t, Config{WatchdogTimeout: childWatchdogTimeout, WriteTimeout: time.Hour})
-	if _, err := n.Propose(t.Context(), submitItem("1")); err != nil {
+	n, disk, ended := startWithFaultyLog(t, Config{WatchdogTimeout: childWatchdogTimeout, LogWriteTimeout: time.Hour})
+	if _, err := n.Propose(t.Context(), newSubmitItem("1")); err != nil {
 		t.Fatal(err)
 	}
-	say := func() { _, _ = os.Stdout.WriteString("here\n") }
-	switch fate {
+	signalReady := func() { _, _ = os.Stdout.WriteString("here\n") }
+	switch mode {
 	case "frozen":
 		var pipe [2]int
 		if err := syscall.Pipe(pipe[:]); err != nil {
 			t.Fatal(err)
 		}
 		runtime.GOMAXPROCS(1)
-		say()
+		signalReady()
 		// The runtime isn't told of this call, so it keeps its only processor.
 		var b [1]byte
 		for {
@@ -45,20 +45,20 @@ func TestWatchdogChild(t *testing.T) {
 	case "hung":
 		hold := make(chan struct{})
 		disk.block.Store(&hold)
-		go func() { _, _ = n.Propose(t.Context(), submitItem("2")) }()
-		say()
+		go func() { _, _ = n.Propose(t.Context(), newSubmitItem("2")) }()
+		signalReady()
 		<-ended // never
 	case "well":
 		// Longer than the watchdog's time, and as long again when the node has ended.
 		for end := time.Now().Add(3 * childWatchdogTimeout / 2); time.Now().Before(end); {
-			if _, err := n.Propose(t.Context(), submitItem("3")); err != nil {
+			if _, err := n.Propose(t.Context(), newSubmitItem("3")); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(childWatchdogTimeout / 50)
 		}
 		n.Close()
 		time.Sleep(3 * childWatchdogTimeout / 2)
-		say()
+		signalReady()
 		os.Exit(0)
 	}
 }
@@ -68,11 +68,11 @@ func TestWatchdog(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped with -short: starts processes")
 	}
-	for _, fate := range []string{"frozen", "hung", "well"} {
-		t.Run(fate, func(t *testing.T) {
+	for _, mode := range []string{"frozen", "hung", "well"} {
+		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
 			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestWatchdogChild$")
-			cmd.Env = append(os.Environ(), childModeEnv+"="+fate)
+			cmd.Env = append(os.Environ(), childModeEnv+"="+mode)
 			out, err := cmd.StdoutPipe()
 			if err != nil {
 				t.Fatal(err)
@@ -90,7 +90,7 @@ func TestWatchdog(t *testing.T) {
 			}
 			exit, _ := errors.AsType[*exec.ExitError](err)
 			switch {
-			case fate == "well":
+			case mode == "well":
 				if err != nil {
 					t.Errorf("a process that is well ended with %v", err)
 				}

@@ -11,7 +11,7 @@ import (
 
 func TestAgentHistory(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	here := func(session, node, version string, status job.AgentStatus) {
 		b.mustApply(&command.SetAgent{Agent: job.Agent{ID: "a", Session: session, Node: node, Version: version, Status: status}})
 	}

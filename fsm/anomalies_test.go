@@ -39,26 +39,26 @@ func strictDryRunRestore(ctx context.Context, path string, info backupfile.Info)
 // restoreIntoNew restores a backup into a new machine and returns it with the anomalies that were reported.
 func restoreIntoNew(t *testing.T, path string) (*harness, job.AnomalyReport) {
 	t.Helper()
-	info, err := tryBackup(t, path)
+	info, err := validateBackup(t, path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := setup(t, Config{})
-	if _, err := b.m.Install(t.Context(), path, SnapshotMarker{Index: info.Index + 1, Term: 1}); err != nil {
+	b := newHarness(t, Config{})
+	if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: info.Index + 1, Term: 1}); err != nil {
 		t.Fatal(err)
 	}
-	b.index, b.now = info.Index+1, b.m.LastTime()
+	b.index, b.now = info.Index+1, b.m.LastEntryTime()
 	return b, info.Anomalies
 }
 
 // Rows that fail today's validation are reported by verify, backup and restore, and can be removed.
 func TestCommittedRowsNeverBlockBackups(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	b.allowAnomalies = true
 	typeless := b.mustApply(&command.Submit{}).Job
-	tagged := b.mustApply(submission(func(s *job.Spec) { s.Tags = []string{" b"} })).Job
-	ancient := b.mustApply(submission(func(s *job.Spec) { s.RunAt = -5 })).Job
+	tagged := b.mustApply(submitCommand(func(s *job.Spec) { s.Tags = []string{" b"} })).Job
+	ancient := b.mustApply(submitCommand(func(s *job.Spec) { s.RunAt = -5 })).Job
 	b.mustApply(&command.SetSchedule{Name: "s", Spec: job.ScheduleSpec{Template: job.Template{Spec: job.Spec{Type: "x"}}}})
 	b.mustApply(&command.SetType{Name: "t", Spec: job.TypeSpec{Defaults: &job.Defaults{Tags: []string{" b"}}}})
 	batch := b.mustApply(&command.CreateBatch{Spec: job.BatchSpec{Tags: []string{" b"}}}).Job
@@ -87,7 +87,7 @@ func TestCommittedRowsNeverBlockBackups(t *testing.T) {
 	c.mustApply(&command.DeleteSchedule{Name: "s"})
 	c.mustApply(&command.DeleteType{Name: "t"})
 	c.mustApply(&command.DeleteBatches{Batches: []job.ID{batch}})
-	c.mustApply(submission(nil))
+	c.mustApply(submitCommand(nil))
 	c.reopen()
 	c.verify()
 }
@@ -100,8 +100,8 @@ func TestRestoreRecomputesCounters(t *testing.T) {
 	b.mustApply(&command.SetSchedule{Name: "s", Rev: b.scheduleRow("s").Rev, Spec: spec})
 	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
 	b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1}})
-	b.mustApply(b.nextTick("s", 10, job.TickFired))
-	id := b.mustApply(submission(nil)).Job
+	b.mustApply(b.tickCommand("s", 10, job.TickFired))
+	id := b.mustApply(submitCommand(nil)).Job
 	b.mustApply(&command.Finish{Job: id, Fence: b.dispatch(id), Outcome: job.OutcomeFailed, NextState: job.Failed})
 	content, err := os.ReadFile(b.backup())
 	if err != nil {
@@ -116,7 +116,7 @@ func TestRestoreRecomputesCounters(t *testing.T) {
 		t.Errorf("report %+v", found)
 	}
 	c.verify()
-	c.mustApply(c.nextTick("s", 10, job.TickFired)) // the job that blocked this tick no longer exists
+	c.mustApply(c.tickCommand("s", 10, job.TickFired)) // the job that blocked this tick no longer exists
 }
 
 func TestPauseSchedulesInNamespaces(t *testing.T) {

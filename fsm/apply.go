@@ -29,8 +29,8 @@ type entryApplier struct {
 	dedup   dedupKeys
 	logs    jobLogs
 
-	followUps
-	idleSchedules []job.Key // schedules with a queued tick whose last open job has finished
+	pendingSideEffects
+	schedulesReadyToFire []job.Key // schedules with a queued tick whose last open job has finished
 
 	fatalErr          error // a row could not be read, so the node must stop
 	verifyRequested   bool  // the entry contains a Verify command
@@ -57,7 +57,7 @@ type rejection struct{ cause *job.Error }
 // Error implements error.
 func (r rejection) Error() string { return r.cause.Message }
 
-func reject(why *job.Error) error { return rejection{why} }
+func reject(cause *job.Error) error { return rejection{cause} }
 
 // applyItems applies all items, in order.
 func (a *entryApplier) applyItems(items []command.Item) ([]command.Result, error) {
@@ -74,15 +74,15 @@ func (a *entryApplier) applyItems(items []command.Item) ([]command.Result, error
 // applyItem applies one command, or gives the first answer to a request again.
 func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 	if it.Request != nil {
-		if known, err := a.requests.Replay(it, r, a.index, a.now); known || err != nil {
+		if known, err := a.requestLog.Replay(it, r, a.index, a.now); known || err != nil {
 			return err
 		}
 	}
 	r.Index = a.index
 	a.actor, a.namespace = it.Actor, it.Namespace
 	err := a.applyCommand(it, r)
-	if fault := a.applySideEffects(); fault != nil {
-		return fault
+	if sideEffectErr := a.applySideEffects(); sideEffectErr != nil {
+		return sideEffectErr
 	}
 	if err != nil {
 		no, ok := errors.AsType[rejection](err)
@@ -92,7 +92,7 @@ func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 		*r = command.Result{Index: a.index, Err: no.cause}
 	}
 	if it.Request != nil {
-		a.requests.Add(it, r, a.now)
+		a.requestLog.Add(it, r, a.now)
 	}
 	return nil
 }
@@ -100,7 +100,7 @@ func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 // applySideEffects does what follows from a command: the end of a job may be what others wait for, a
 // queued tick of its schedule, and the end of its batch, in this order.
 func (a *entryApplier) applySideEffects() error {
-	if err := a.drainFollowUps(); err != nil {
+	if err := a.drainSideEffects(); err != nil {
 		return err
 	}
 	if err := a.fireQueuedTicks(); err != nil {
@@ -139,11 +139,11 @@ func (a *entryApplier) requireAttempt(id job.ID, fence job.Fence) (*job.Job, err
 // storeJob makes next the newest version of the job that was old.
 func (a *entryApplier) storeJob(old, next *job.Job) {
 	next.Rev = a.nextRev(old.ID, old.Rev)
-	next.EventIndexes = appendTrail(old.EventIndexes, a.index)
+	next.EventIndexes = appendEventIndex(old.EventIndexes, a.index)
 	if next.State != job.Scheduled {
 		next.Paused = nil
 	}
-	if old.Queue != next.Queue && a.schema >= schema.Policies {
+	if old.Queue != next.Queue && a.schemaVersion >= schema.VersionPolicies {
 		next.QueueChanged = true
 	}
 	if old.Spec != next.Spec {
@@ -175,9 +175,9 @@ func (s *state) nextRev(id job.ID, rev uint64) uint64 {
 	return rev + 1
 }
 
-// appendTrail appends a log index. Versions of a row share the array behind it: each
+// appendEventIndex appends a log index. Versions of a row share the array behind it: each
 // grows from the newest only, into room that older ones do not look at.
-func appendTrail(t []uint64, index uint64) []uint64 {
+func appendEventIndex(t []uint64, index uint64) []uint64 {
 	if n := len(t); n > 0 && t[n-1] == index {
 		return t
 	}

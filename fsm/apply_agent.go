@@ -24,14 +24,14 @@ func (a *entryApplier) setAgent(c *command.SetAgent) error {
 	}
 	next := c.Agent
 	next.SessionIndex = a.index
-	model.CopyOperatorSettings(&next, new(job.Agent)) // that is not the leader's to say
+	model.CopyAgentOperatorSettings(&next, new(job.Agent)) // that is not the leader's to say
 	t := job.AgentConnected
 	if old != nil {
 		if old.Session == next.Session {
 			next.SessionIndex = old.SessionIndex
 		}
 		next.FirstSeenAt = old.FirstSeenAt
-		model.CopyOperatorSettings(&next, old)
+		model.CopyAgentOperatorSettings(&next, old)
 		next.History = old.History
 		if old.Session == next.Session && !old.Status.Offline() {
 			t = job.AgentChanged
@@ -69,9 +69,9 @@ func (a *entryApplier) recordConnection(old, next *job.Agent) {
 }
 
 // appendAgentHistory adds to the history of an agent. Nodes of a version before that schema don't know it.
-func (a *entryApplier) appendAgentHistory(next *job.Agent, what, why string) {
-	if a.schema >= schema.Placement {
-		next.History = model.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: what, Detail: record.TruncateDetail(why), Node: next.Node, By: a.actor})
+func (a *entryApplier) appendAgentHistory(next *job.Agent, event, detail string) {
+	if a.schemaVersion >= schema.VersionPlacement {
+		next.History = model.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: event, Detail: record.TruncateDetail(detail), Node: next.Node, By: a.actor})
 	}
 }
 
@@ -82,8 +82,8 @@ var disconnectReasons = map[job.AgentStatus]string{
 	job.AgentLeft:         "it said goodbye",
 }
 
-// agentGone records that a session ended, unless there is a newer one.
-func (a *entryApplier) agentGone(c *command.AgentGone) error {
+// recordAgentDisconnect records that a session ended, unless there is a newer one.
+func (a *entryApplier) recordAgentDisconnect(c *command.AgentGone) error {
 	old, err := a.tables.Agents.Get(context.Background(), job.Key(c.ID))
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func (a *entryApplier) deleteAgents(c *command.ForgetAgents, r *command.Result) 
 		}
 		a.tables.Agents.Remove(key)
 		a.deleteUnconfiguredTwin(key)
-		r.Count++
+		r.AffectedCount++
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func (a *entryApplier) updateAgents(ids []string, r *command.Result, e job.Event
 		}
 		a.appendAgentHistory(&next, agentHistoryVerbs[e], detail)
 		a.tables.Agents.Put(next.Key(), &next)
-		r.Count++
+		r.AffectedCount++
 		a.events.emit(e, next.Key(), detail)
 	}
 	return nil
@@ -64,18 +64,18 @@ func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) er
 			return reject(job.Errorf(job.Invalid, "too_many_labels", "agent %s would have more than %d labels of the server", old.ID, job.MaxLabels))
 		}
 	}
-	var said []string
+	var changes []string
 	for _, l := range c.Set {
-		said = append(said, l.Key+"="+l.Value)
+		changes = append(changes, l.Key+"="+l.Value)
 	}
 	for _, key := range c.Reset {
-		said = append(said, "!"+key)
+		changes = append(changes, "!"+key)
 	}
-	told := record.TruncateDetail("labels " + strings.Join(said, ", "))
+	detail := record.TruncateDetail("labels " + strings.Join(changes, ", "))
 	return a.updateAgents(c.IDs, r, job.AgentChanged, func(next *job.Agent) (string, bool) {
 		was := next.ServerLabels
 		next.ServerLabels = labels(next)
-		return told, !slices.Equal(was, next.ServerLabels)
+		return detail, !slices.Equal(was, next.ServerLabels)
 	})
 }
 
@@ -112,25 +112,25 @@ func (a *entryApplier) orderAgents(c *command.OrderAgents, r *command.Result) er
 			if next.Order == nil || next.Order.Index != c.CompletedIndex {
 				return "", false
 			}
-			told := "has carried out: " + next.Order.Action.String()
+			detail := "has carried out: " + next.Order.Action.String()
 			next.Order = nil
-			return told, true
+			return detail, true
 		})
 	}
-	told := c.Action.String()
+	detail := c.Action.String()
 	if c.Reason != "" {
-		told += ": " + c.Reason
+		detail += ": " + c.Reason
 	}
-	told = record.TruncateDetail(told)
+	detail = record.TruncateDetail(detail)
 	return a.updateAgents(c.IDs, r, job.AgentOrdered, func(next *job.Agent) (string, bool) {
 		changed := c.Action == job.OrderDrain && next.Cordoned == nil
 		if changed {
 			next.Cordoned = &job.Pause{At: a.now, By: a.actor, Reason: cmp.Or(c.Reason, "drained")}
 		}
 		if next.Status == job.AgentLeft {
-			return told, changed // there is no process
+			return detail, changed // there is no process
 		}
 		next.Order = &job.Order{Action: c.Action, Immediate: c.Immediate, Deadline: c.Until, At: a.now, By: a.actor, Reason: c.Reason, Index: a.index}
-		return told, true
+		return detail, true
 	})
 }

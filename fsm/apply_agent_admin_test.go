@@ -12,8 +12,8 @@ import (
 // What operators say of an agent stays whatever the agent and the leader say of it.
 func TestOperatorSettingsSurviveReconnect(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
-	b.mustApply(&command.Migrate{To: schema.Newest})
+	b := newHarness(t, Config{})
+	b.mustApply(&command.Migrate{To: schema.NewestVersion})
 	here := func(session string, status job.AgentStatus) *command.SetAgent {
 		return &command.SetAgent{Agent: job.Agent{
 			ID: "a", Slots: 1, Session: session, Status: status,
@@ -33,8 +33,8 @@ func TestOperatorSettingsSurviveReconnect(t *testing.T) {
 	if x := row(); x.HasOperatorSettings() {
 		t.Fatalf("an agent gives itself labels of the server: %+v", x)
 	}
-	if r := b.mustApply(&command.LabelAgents{IDs: []string{"a", "nobody"}, Set: job.LabelsOf(map[string]string{"env": "prod", "m": "1"})}); r.Count != 1 {
-		t.Errorf("%d agents have changed", r.Count)
+	if r := b.mustApply(&command.LabelAgents{IDs: []string{"a", "nobody"}, Set: job.LabelsOf(map[string]string{"env": "prod", "m": "1"})}); r.AffectedCount != 1 {
+		t.Errorf("%d agents have changed", r.AffectedCount)
 	}
 	b.mustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "disk", Until: 5})
 	b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderRestart})
@@ -60,7 +60,7 @@ func TestOperatorSettingsSurviveReconnect(t *testing.T) {
 		t.Errorf("after its end it is cordoned: %+v, and told %+v", x.Cordoned, x.Order)
 	}
 	b.mustApply(&command.AgentGone{ID: "a", Session: "2", Status: job.AgentLeft})
-	if r := b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderShutdown}); r.Count != 0 || row().Order != nil {
+	if r := b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderShutdown}); r.AffectedCount != 0 || row().Order != nil {
 		t.Error("an agent that has left is told to go")
 	}
 	b.mustApply(&command.LabelAgents{IDs: []string{"a"}, Reset: []string{"env", "m"}})

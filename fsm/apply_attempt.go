@@ -18,8 +18,8 @@ func (a *entryApplier) dispatchJob(c *command.Dispatch, r *command.Result) error
 	if !model.TransitionAllowed(old.State, model.ActDispatch, job.Dispatched) {
 		return reject(model.WrongStateError(c.Job, old.State, model.ActDispatch))
 	}
-	if why := a.checkNotPaused(old); why != nil {
-		return reject(why)
+	if cause := a.checkNotPaused(old); cause != nil {
+		return reject(cause)
 	}
 	if movedToOtherQueue(old, c) {
 		return reject(job.Errorf(job.Conflict, "job_moved", "job %d is in queue %s now", old.ID, old.Queue))
@@ -37,31 +37,31 @@ func (a *entryApplier) dispatchJob(c *command.Dispatch, r *command.Result) error
 	return nil
 }
 
-// CodeHeld is the code with which a dispatch is refused because of a pause: the job goes on waiting.
-const CodeHeld = "held"
+// CodeDispatchPaused is the code with which a dispatch is refused because of a pause: the job goes on waiting.
+const CodeDispatchPaused = "held"
 
 // checkNotPaused says which pause keeps a job from its dispatch, nil for none.
 func (a *entryApplier) checkNotPaused(j *job.Job) *job.Error {
-	what := ""
+	resource := ""
 	if l := a.pausedLimitFor(j); l != nil {
-		what = "limit " + l.Key
+		resource = "limit " + l.Key
 	}
 	if a.tables.TypePaused(j) {
-		what = "type " + j.Type
+		resource = "type " + j.Type
 	}
 	if a.tables.Queues.IsPaused(j.QueueKey()) {
-		what = "queue " + j.Queue
+		resource = "queue " + j.Queue
 	}
-	if what == "" {
+	if resource == "" {
 		return nil
 	}
-	return job.Errorf(job.Conflict, CodeHeld, "%s is paused", what)
+	return job.Errorf(job.Conflict, CodeDispatchPaused, "%s is paused", resource)
 }
 
 // openAttempt opens an attempt on a row that is not stored yet. The log index is its
 // fence.
 func (a *entryApplier) openAttempt(j *job.Job, to *command.Assign) {
-	number := j.Attempt() + 1
+	number := j.LatestAttemptNumber() + 1
 	kept := j.Attempts
 	if len(kept) >= job.MaxAttemptsKept {
 		kept = kept[1:]
@@ -148,7 +148,7 @@ var outcomeActions = [...]model.Action{
 	job.OutcomeCompleted: model.ActComplete,
 	job.OutcomeFailed:    model.ActFail,
 	job.OutcomeTimedOut:  model.ActTimeOut,
-	job.OutcomeLost:      model.ActLose,
+	job.OutcomeLost:      model.ActMarkLost,
 	job.OutcomeRevoked:   model.ActRevoke,
 	job.OutcomeCancelled: model.ActConfirmCancel,
 	job.OutcomeSnoozed:   model.ActSnooze,
@@ -174,8 +174,8 @@ func (a *entryApplier) finishAttempt(c *command.Finish, r *command.Result) error
 	j := new(*old)
 	j.Attempts = slices.Clone(old.Attempts)
 	a.closeAttempt(j, c)
-	if c.LogSeq > 0 {
-		if err := a.logs.markMissingTail(j, c.LogSeq, a.now); err != nil {
+	if c.LastLogLineSeq > 0 {
+		if err := a.logs.markMissingTail(j, c.LastLogLineSeq, a.now); err != nil {
 			return err
 		}
 	}
@@ -215,9 +215,9 @@ func (a *entryApplier) closeAttempt(j *job.Job, c *command.Finish) {
 	}
 }
 
-// maxFullErrors is the number of attempts that keep their complete error. With 200 stack traces, one job
+// maxAttemptsWithFullError is the number of attempts that keep their complete error. With 200 stack traces, one job
 // could take hundreds of megabytes to read.
-const maxFullErrors = 5
+const maxAttemptsWithFullError = 5
 
 // shortenOldErrors removes the stack trace and shortens the message of all but the latest errors.
 // The caller must own the slice, but not the errors.
@@ -228,7 +228,7 @@ func shortenOldErrors(attempts []job.Attempt) {
 		if e == nil {
 			continue
 		}
-		if newer++; newer > maxFullErrors && (e.Stack != "" || len(e.Message) > record.MaxDetailBytes+len("…")) {
+		if newer++; newer > maxAttemptsWithFullError && (e.Stack != "" || len(e.Message) > record.MaxDetailBytes+len("…")) {
 			short := *e
 			short.Message, short.Stack = record.TruncateDetail(e.Message), ""
 			attempts[i].Error = &short

@@ -21,7 +21,7 @@ func (b *harness) finish(id job.ID, o job.Outcome, next job.State, change func(*
 
 func (b *harness) dispatch(id job.ID) job.Fence {
 	b.t.Helper()
-	b.mustApply(&command.Dispatch{Job: id, Assign: assign()})
+	b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
 	return b.job(id).Fence
 }
 
@@ -37,8 +37,8 @@ func (b *harness) lastEvent(id job.ID) job.Event {
 
 func TestStaleFenceIsRejected(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
-	id := b.mustApply(submission(nil)).Job
+	b := newHarnessWithLatestSchema(t)
+	id := b.mustApply(submitCommand(nil)).Job
 	old := b.dispatch(id)
 	b.finish(id, job.OutcomeLost, job.Pending, nil)
 	if j := b.job(id); j.Fence != old {
@@ -70,8 +70,8 @@ func TestStaleFenceIsRejected(t *testing.T) {
 
 func TestSaveCheckpoint(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
-	id := b.mustApply(submission(nil)).Job
+	b := newHarnessWithLatestSchema(t)
+	id := b.mustApply(submitCommand(nil)).Job
 	save := func(seq int64, data string) {
 		t.Helper()
 		b.mustApply(&command.SaveCheckpoint{Job: id, Fence: b.job(id).Fence, Seq: seq, Data: []byte(data)})
@@ -106,8 +106,8 @@ func TestFinish(t *testing.T) {
 	t.Parallel()
 	failure := &job.Failure{Kind: "error", Message: "no route to host"}
 	t.Run("a failure is counted and retried later", func(t *testing.T) {
-		b := setup(t, Config{})
-		id := b.mustApply(submission(nil)).Job
+		b := newHarness(t, Config{})
+		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
 		at := b.now.Add(job.Minute)
 		b.finish(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt, c.Error = at, failure })
@@ -124,8 +124,8 @@ func TestFinish(t *testing.T) {
 		}
 	})
 	t.Run("lost is counted apart and keeps the place in the queue", func(t *testing.T) {
-		b := setup(t, Config{})
-		id := b.mustApply(submission(nil)).Job
+		b := newHarness(t, Config{})
+		id := b.mustApply(submitCommand(nil)).Job
 		ready := b.job(id).ReadyAt
 		b.dispatch(id)
 		b.finish(id, job.OutcomeLost, job.Pending, nil)
@@ -137,8 +137,8 @@ func TestFinish(t *testing.T) {
 		}
 	})
 	t.Run("revoked counts for nothing", func(t *testing.T) {
-		b := setup(t, Config{})
-		id := b.mustApply(submission(nil)).Job
+		b := newHarness(t, Config{})
+		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
 		b.finish(id, job.OutcomeRevoked, job.Pending, nil)
 		if j := b.job(id); j.Lost != 0 || j.Failures != 0 || j.EverStarted() {
@@ -149,8 +149,8 @@ func TestFinish(t *testing.T) {
 		}
 	})
 	t.Run("a result after failures clears the error", func(t *testing.T) {
-		b := setup(t, Config{})
-		id := b.mustApply(submission(nil)).Job
+		b := newHarness(t, Config{})
+		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
 		b.mustApply(&command.Progress{Job: id, Fence: b.job(id).Fence, Progress: job.Progress{Percent: 10}})
 		b.finish(id, job.OutcomeFailed, job.Pending, func(c *command.Finish) { c.Error = failure })
@@ -159,13 +159,13 @@ func TestFinish(t *testing.T) {
 			t.Error("the progress of the attempt before was kept")
 		}
 		b.finish(id, job.OutcomeCompleted, job.Completed, func(c *command.Finish) { c.ResultBytes = []byte{1} })
-		if j := b.job(id); j.Error != nil || len(j.ResultBytes) != 1 || j.Failures != 1 || j.Attempt() != 2 {
+		if j := b.job(id); j.Error != nil || len(j.ResultBytes) != 1 || j.Failures != 1 || j.LatestAttemptNumber() != 2 {
 			t.Errorf("got %+v", j)
 		}
 	})
 	t.Run("a cancel that came after the leader's decision wins", func(t *testing.T) {
-		b := setup(t, Config{})
-		id := b.mustApply(submission(nil)).Job
+		b := newHarness(t, Config{})
+		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
 		b.mustApply(&command.Cancel{Job: id, Reason: "not needed"})
 		b.finish(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = b.now + 1000 })
@@ -178,8 +178,8 @@ func TestFinish(t *testing.T) {
 		}
 	})
 	t.Run("a result wins over a cancel", func(t *testing.T) {
-		b := setup(t, Config{})
-		id := b.mustApply(submission(nil)).Job
+		b := newHarness(t, Config{})
+		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
 		b.mustApply(&command.Cancel{Job: id, Reason: "late"})
 		b.finish(id, job.OutcomeCompleted, job.Completed, nil)
@@ -188,16 +188,16 @@ func TestFinish(t *testing.T) {
 		}
 	})
 	t.Run("an unknown outcome is refused", func(t *testing.T) {
-		b := setup(t, Config{})
-		id := b.mustApply(submission(nil)).Job
+		b := newHarness(t, Config{})
+		id := b.mustApply(submitCommand(nil)).Job
 		f := b.dispatch(id)
 		for _, o := range []job.Outcome{0, 8, 255} {
 			b.mustReject(&command.Finish{Job: id, Fence: f, Outcome: o, NextState: job.Completed}, "unknown_outcome")
 		}
 	})
 	t.Run("a long message is shortened in the event only", func(t *testing.T) {
-		b := setup(t, Config{})
-		id := b.mustApply(submission(nil)).Job
+		b := newHarness(t, Config{})
+		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
 		long := strings.Repeat("é", 400)
 		b.finish(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) { c.Error = &job.Failure{Kind: "error", Message: long} })
@@ -212,8 +212,8 @@ func TestFinish(t *testing.T) {
 
 func TestAttemptsAreBounded(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
-	id := b.mustApply(submission(nil)).Job
+	b := newHarness(t, Config{})
+	id := b.mustApply(submitCommand(nil)).Job
 	const more = 5
 	for i := range job.MaxAttemptsKept + more {
 		f := b.dispatch(id)
@@ -223,26 +223,26 @@ func TestAttemptsAreBounded(t *testing.T) {
 		b.finish(id, job.OutcomeRevoked, job.Pending, nil)
 	}
 	j := b.job(id)
-	if len(j.Attempts) != job.MaxAttemptsKept || j.AttemptsDropped != more || j.Attempt() != job.MaxAttemptsKept+more || j.Attempts[0].Number != more+1 {
-		t.Errorf("kept %d, dropped %d, newest %d", len(j.Attempts), j.AttemptsDropped, j.Attempt())
+	if len(j.Attempts) != job.MaxAttemptsKept || j.AttemptsDropped != more || j.LatestAttemptNumber() != job.MaxAttemptsKept+more || j.Attempts[0].Number != more+1 {
+		t.Errorf("kept %d, dropped %d, newest %d", len(j.Attempts), j.AttemptsDropped, j.LatestAttemptNumber())
 	}
 	if len(j.EventIndexes) != job.MaxEventIndexes {
 		t.Errorf("trail of %d", len(j.EventIndexes))
 	}
 	b.flush()
 	var n int
-	if err := b.m.live.DB.ListPool.QueryRowContext(t.Context(), "SELECT (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks)").Scan(&n); err != nil || n != 0 {
+	if err := b.m.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks)").Scan(&n); err != nil || n != 0 {
 		t.Errorf("the log of a dropped attempt was kept: %d rows, %v", n, err)
 	}
 }
 
 func TestOnlyTheLatestErrorsAreKeptInFull(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
-	id := b.mustApply(submission(nil)).Job
+	b := newHarness(t, Config{})
+	id := b.mustApply(submitCommand(nil)).Job
 	full := job.Failure{Kind: "panic", Message: strings.Repeat("m", 8000), Stack: strings.Repeat("s", 32000)}
 	const shortened = 3
-	for range maxFullErrors + shortened {
+	for range maxAttemptsWithFullError + shortened {
 		b.mustApply(&command.Finish{Job: id, Fence: b.dispatch(id), Outcome: job.OutcomeFailed, NextState: job.Pending, Error: new(full)})
 	}
 	for i, at := range b.job(id).Attempts {

@@ -45,21 +45,21 @@ func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) er
 			return err
 		}
 	}
-	r.Job, r.Count = b.ID, len(r.Jobs)
+	r.Job, r.AffectedCount = b.ID, len(r.Jobs)
 	return nil
 }
 
 // checkBatchJobs puts jobs into a batch that is not there yet. It refuses those whose idempotency
 // keys stand for other jobs: the batch would not wait for them.
 func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) error {
-	seen := make(map[string]bool) // keys; only looked up
-	var same map[string]int       // claims; only looked up
+	seen := make(map[string]bool)   // keys; only looked up
+	var dedupIndexes map[string]int // claims; only looked up
 	for i := range jobs {
 		s := &jobs[i]
 		s.Spec.Batch = batch
 		err := a.checkRelations(s, i)
 		if err == nil {
-			same, err = checkDuplicateInBatch(same, i, &s.Spec)
+			dedupIndexes, err = checkDuplicateInBatch(dedupIndexes, i, &s.Spec)
 		}
 		if err != nil {
 			return wrapBatchItemError(i, err)
@@ -71,7 +71,7 @@ func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) error
 			return wrapBatchItemError(i, err)
 		}
 		if seen[s.Spec.IdempotencyKey] {
-			return wrapBatchItemError(i, reject(errKeyReused(s.Spec.IdempotencyKey)))
+			return wrapBatchItemError(i, reject(errIdempotencyKeyReused(s.Spec.IdempotencyKey)))
 		}
 		seen[s.Spec.IdempotencyKey] = true
 	}
@@ -81,10 +81,10 @@ func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) error
 // insertBatch stores a batch that was not there, and has its parent wait for it.
 func (a *entryApplier) insertBatch(b *job.Batch) error {
 	a.batches.store()
-	a.batches.open = b
+	a.batches.current = b
 	a.tables.Batches.AddToTotals(b, 1)
 	a.events.emitBatch(job.BatchSubmitted, b, b.Description)
-	a.batches.scheduleCheck(b)
+	a.batches.queueEndCheck(b)
 	if b.Parent == 0 {
 		return nil
 	}
@@ -141,7 +141,7 @@ func (a *entryApplier) checkBatchAccepts(c *command.Submit) error {
 	switch {
 	case c.Spec.Batch == 0:
 		return nil
-	case a.schema < schema.Policies:
+	case a.schemaVersion < schema.VersionPolicies:
 		return reject(command.ErrTooNew(c.Kind()))
 	}
 	_, err := a.requireAcceptingBatch(c.Spec.Batch, c.Caller)
@@ -185,7 +185,7 @@ func (a *entryApplier) closeBatch(c *command.CloseBatch) error {
 	b.ClosedAt = a.now
 	a.batches.setState(b, job.BatchRunning)
 	a.events.emitBatch(job.BatchClosed, b, "")
-	a.batches.scheduleCheck(b)
+	a.batches.queueEndCheck(b)
 	return nil
 }
 
@@ -210,7 +210,7 @@ func (a *entryApplier) cancelBatch(c *command.CancelBatch) error {
 	b.CancelReason = c.Reason
 	a.batches.setState(b, job.BatchCancelling)
 	a.events.emitBatch(job.BatchCancelRequested, b, c.Reason)
-	a.batches.scheduleCheck(b)
+	a.batches.queueEndCheck(b)
 	return nil
 }
 
@@ -231,7 +231,7 @@ func (a *entryApplier) deleteBatches(c *command.DeleteBatches, r *command.Result
 		a.tables.Batches.Remove(id)
 		a.tables.Batches.AddToTotals(b, -1)
 		a.events.emitBatch(job.BatchDeleted, b, "")
-		r.Count++
+		r.AffectedCount++
 	}
 	r.Jobs = slices.Clone(c.Batches) // of use to a request that is repeated
 	return nil

@@ -25,17 +25,17 @@ func (a *entryApplier) countJobInBatch(old, next *job.Job) {
 	}
 	b.Jobs[next.State]++
 	if next.State.Terminal() {
-		a.batches.scheduleCheck(b)
+		a.batches.queueEndCheck(b)
 	}
 }
 
 // endBatches ends the batches of which everything has ended with a command. The end of one
 // may be that of its parent, at most job.MaxBatchDepth of them in a row.
 func (a *entryApplier) endBatches() error {
-	for i := 0; i < len(a.batches.toCheck) && a.fatalErr == nil; i++ {
-		a.fatalErr = a.endBatch(a.batches.toCheck[i])
+	for i := 0; i < len(a.batches.possiblyEnded) && a.fatalErr == nil; i++ {
+		a.fatalErr = a.endBatch(a.batches.possiblyEnded[i])
 	}
-	a.batches.toCheck = a.batches.toCheck[:0]
+	a.batches.possiblyEnded = a.batches.possiblyEnded[:0]
 	return a.fatalErr
 }
 
@@ -78,14 +78,14 @@ func (a *entryApplier) endBatch(id job.ID) error {
 // dueCallbacks returns the callbacks that the end of a batch makes, and notes in it which jobs they
 // will be: the next ones.
 func (a *entryApplier) dueCallbacks(b *job.Batch, first bool) (list []*job.Template) {
-	well := b.State == job.BatchSucceeded
+	succeeded := b.State == job.BatchSucceeded
 	for _, x := range [...]struct {
 		now  bool
 		what *job.Template
 		id   *job.ID
 	}{
-		{well, b.OnSuccess, &b.Callbacks.Success},
-		{first && !well, b.OnFailure, &b.Callbacks.Failure},
+		{succeeded, b.OnSuccess, &b.Callbacks.Success},
+		{first && !succeeded, b.OnFailure, &b.Callbacks.Failure},
 		{first, b.OnComplete, &b.Callbacks.Complete},
 	} {
 		if x.now && x.what != nil {

@@ -11,16 +11,16 @@ import (
 // batchEditor changes batches during one log entry. Consecutive commands mostly affect the same
 // batch, so it keeps one batch open and stores a single new version of it.
 type batchEditor struct {
-	table   *tables.BatchTable
-	open    *job.Batch // not stored yet
-	toCheck []job.ID   // batches that may have ended with the current command
-	cost    int        // of the edited batches; it counts toward maxNotifiedPerEntry
+	table         *tables.BatchTable
+	current       *job.Batch // not stored yet
+	possiblyEnded []job.ID   // batches that may have ended with the current command
+	notifyCost    int        // of the edited batches; it counts toward maxNotifiedPerEntry
 }
 
 // find returns a batch for reading, or nil if it does not exist.
 func (e *batchEditor) find(id job.ID) (*job.Batch, error) {
-	if e.open != nil && e.open.ID == id {
-		return e.open, nil
+	if e.current != nil && e.current.ID == id {
+		return e.current, nil
 	}
 	return e.table.Get(context.Background(), id)
 }
@@ -28,24 +28,24 @@ func (e *batchEditor) find(id job.ID) (*job.Batch, error) {
 // edit returns a batch for changing, or nil if it does not exist. The result is valid until edit is
 // called for another batch.
 func (e *batchEditor) edit(id job.ID) (*job.Batch, error) {
-	if e.open != nil && e.open.ID == id {
-		return e.open, nil
+	if e.current != nil && e.current.ID == id {
+		return e.current, nil
 	}
 	old, err := e.table.Get(context.Background(), id)
 	if err != nil || old == nil {
 		return nil, err
 	}
 	e.store()
-	e.open = new(*old)
-	e.cost += 2 * record.BatchSize(old) / notifyUnitBytes // the row and its callbacks
-	return e.open, nil
+	e.current = new(*old)
+	e.notifyCost += 2 * record.BatchSize(old) / bytesPerNotifyCost // the row and its callbacks
+	return e.current, nil
 }
 
 // store stores the open batch.
 func (e *batchEditor) store() {
-	if e.open != nil {
-		e.table.Put(e.open.ID, e.open)
-		e.open = nil
+	if e.current != nil {
+		e.table.Put(e.current.ID, e.current)
+		e.current = nil
 	}
 }
 
@@ -56,10 +56,10 @@ func (e *batchEditor) setState(b *job.Batch, next job.BatchState) {
 	e.table.AddToTotals(b, 1)
 }
 
-// scheduleCheck queues a batch that may have ended, to be checked after the current command.
-func (e *batchEditor) scheduleCheck(b *job.Batch) {
+// queueEndCheck queues a batch that may have ended, to be checked after the current command.
+func (e *batchEditor) queueEndCheck(b *job.Batch) {
 	if b.State != job.BatchOpen && b.Unfinished() == 0 {
-		e.toCheck = append(e.toCheck, b.ID)
+		e.possiblyEnded = append(e.possiblyEnded, b.ID)
 	}
 }
 
@@ -82,6 +82,6 @@ func (e *batchEditor) countInParent(b *job.Batch, first bool) error {
 	} else {
 		p.Batches.Failed++
 	}
-	e.scheduleCheck(p)
+	e.queueEndCheck(p)
 	return nil
 }

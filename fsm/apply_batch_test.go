@@ -22,7 +22,7 @@ func callbackTemplate(typ string) *job.Template {
 func createBatchCommand(n int) *command.CreateBatch {
 	c := &command.CreateBatch{Spec: job.BatchSpec{OnSuccess: callbackTemplate("on-success"), OnFailure: callbackTemplate("on-failure"), OnComplete: callbackTemplate("on-complete")}}
 	for range n {
-		c.Jobs = append(c.Jobs, *submission(nil))
+		c.Jobs = append(c.Jobs, *submitCommand(nil))
 	}
 	return c
 }
@@ -43,8 +43,8 @@ func (b *harness) failJob(id job.ID) {
 	b.mustApply(&command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: job.OutcomeFailed, NextState: job.Failed})
 }
 
-// callbacks returns the types of the jobs that batches have made at their end, in order.
-func (b *harness) callbacks(of job.ID) (types []string) {
+// callbackJobTypes returns the types of the jobs that batches have made at their end, in order.
+func (b *harness) callbackJobTypes(of job.ID) (types []string) {
 	b.t.Helper()
 	for id := job.ID(1); id <= b.m.state.lastID; id++ {
 		if j, err := b.m.Job(b.t.Context(), id); err == nil && j.CallbackOf == of {
@@ -58,7 +58,7 @@ func (b *harness) callbacks(of job.ID) (types []string) {
 func (b *harness) wantBatch(id job.ID, state job.BatchState, callbacks ...string) {
 	b.t.Helper()
 	x := b.batch(id)
-	if got := b.callbacks(id); x.State != state || !slices.Equal(got, callbacks) {
+	if got := b.callbackJobTypes(id); x.State != state || !slices.Equal(got, callbacks) {
 		b.t.Errorf("batch %d is %s with %+v and has made %q, want %s and %q", id, x.State, x.Jobs, got, state, callbacks)
 	}
 	if x.State.Ended() != (x.EndedAt != 0) {
@@ -69,9 +69,9 @@ func (b *harness) wantBatch(id job.ID, state job.BatchState, callbacks ...string
 func TestBatch(t *testing.T) {
 	t.Parallel()
 	t.Run("ends with the last of its jobs, and makes its callbacks once", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		r := b.mustApply(createBatchCommand(3))
-		if len(r.Jobs) != 3 || r.Count != 3 || r.Jobs[0] != r.Job+1 {
+		if len(r.Jobs) != 3 || r.AffectedCount != 3 || r.Jobs[0] != r.Job+1 {
 			t.Fatalf("result %+v", r)
 		}
 		b.completeJob(r.Jobs[0])
@@ -93,7 +93,7 @@ func TestBatch(t *testing.T) {
 		b.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
 	})
 	t.Run("without jobs ends at once, unless it is open", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		b.wantBatch(b.mustApply(createBatchCommand(0)).Job, job.BatchSucceeded, "on-success", "on-complete")
 		c := createBatchCommand(0)
 		c.Open = true
@@ -105,20 +105,20 @@ func TestBatch(t *testing.T) {
 		b.wantBatch(id, job.BatchSucceeded, "on-success", "on-complete")
 	})
 	t.Run("that is open does not end before it is closed", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		c := createBatchCommand(1)
 		c.Open = true
 		r := b.mustApply(c)
 		b.completeJob(r.Jobs[0])
 		b.wantBatch(r.Job, job.BatchOpen)
-		more := b.mustApply(submission(func(s *job.Spec) { s.Batch = r.Job })).Job
+		more := b.mustApply(submitCommand(func(s *job.Spec) { s.Batch = r.Job })).Job
 		b.mustApply(&command.CloseBatch{Batch: r.Job})
 		b.wantBatch(r.Job, job.BatchRunning)
 		b.completeJob(more)
 		b.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
 	})
 	t.Run("ends however its jobs do", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		c := createBatchCommand(5)
 		c.Jobs[4].Spec.ExpiresAt = b.now + 20
 		r := b.mustApply(c)
@@ -138,7 +138,7 @@ func TestBatch(t *testing.T) {
 		}
 	})
 	t.Run("waits for an attempt that is made again", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		r := b.mustApply(createBatchCommand(1))
 		for _, end := range []command.Finish{
 			{Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: b.now + 50}, {Outcome: job.OutcomeLost, NextState: job.Pending}, {Outcome: job.OutcomeRevoked, NextState: job.Pending},
@@ -159,7 +159,7 @@ func TestBatch(t *testing.T) {
 func TestBatchEndsAgainAfterRetry(t *testing.T) {
 	t.Parallel()
 	t.Run("what had failed is retried, and the batch succeeds", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		r := b.mustApply(createBatchCommand(3))
 		b.completeJob(r.Jobs[0])
 		b.failJob(r.Jobs[1])
@@ -182,7 +182,7 @@ func TestBatchEndsAgainAfterRetry(t *testing.T) {
 		}
 	})
 	t.Run("a job that was deleted stays counted", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		r := b.mustApply(createBatchCommand(3))
 		b.completeJob(r.Jobs[0])
 		b.failJob(r.Jobs[1])
@@ -196,26 +196,26 @@ func TestBatchEndsAgainAfterRetry(t *testing.T) {
 		}
 	})
 	t.Run("a batch that was deleted troubles no job", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		r := b.mustApply(createBatchCommand(2))
 		b.completeJob(r.Jobs[0])
-		if n := b.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job}}).Count; n != 0 {
+		if n := b.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job}}).AffectedCount; n != 0 {
 			t.Error("a batch was deleted that has not ended")
 		}
 		b.failJob(r.Jobs[1])
 		b.mustApply(&command.Retry{Job: r.Jobs[1]})
-		if n := b.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job}}).Count; n != 0 {
+		if n := b.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job}}).AffectedCount; n != 0 {
 			t.Error("a batch was deleted of which a job runs again")
 		}
 		b.failJob(r.Jobs[1])
-		if n := b.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job, 99}}).Count; n != 1 {
+		if n := b.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job, 99}}).AffectedCount; n != 1 {
 			t.Errorf("%d batches were deleted", n)
 		}
 		_, err := b.m.Batch(t.Context(), r.Job)
 		wantCode(t, err, "batch_not_found")
 		b.mustApply(&command.Retry{Job: r.Jobs[1]})
 		b.completeJob(r.Jobs[1])
-		b.mustReject(submission(func(s *job.Spec) { s.Batch = r.Job }), "batch_not_found")
+		b.mustReject(submitCommand(func(s *job.Spec) { s.Batch = r.Job }), "batch_not_found")
 	})
 }
 
@@ -223,21 +223,21 @@ func TestBatchEndsAgainAfterRetry(t *testing.T) {
 func TestAddJobsToBatch(t *testing.T) {
 	t.Parallel()
 	in := func(id job.ID, from *command.Attempt) *command.Submit {
-		c := submission(func(s *job.Spec) { s.Batch = id })
+		c := submitCommand(func(s *job.Spec) { s.Batch = id })
 		c.Caller = from
 		return c
 	}
 	t.Run("a running job adds to its closed batch", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		r := b.mustApply(createBatchCommand(2))
-		stranger := b.mustApply(submission(nil)).Job
-		b.dispatch(stranger)
+		unrelated := b.mustApply(submitCommand(nil)).Job
+		b.dispatch(unrelated)
 		fence := b.dispatch(r.Jobs[0])
 		b.mustReject(in(r.Job, nil), "batch_closed")
-		b.mustReject(in(r.Job, &command.Attempt{Job: stranger}), "batch_closed")
+		b.mustReject(in(r.Job, &command.Attempt{Job: unrelated}), "batch_closed")
 		b.mustReject(in(r.Job, &command.Attempt{Job: r.Jobs[1]}), "stale_fence") // it waits
 		b.mustReject(in(r.Job, &command.Attempt{Job: r.Jobs[0], Fence: fence - 1}), "stale_fence")
-		b.mustReject(&command.SubmitAll{Jobs: []command.Submit{*submission(nil), *in(r.Job, nil)}}, "batch_closed")
+		b.mustReject(&command.SubmitAll{Jobs: []command.Submit{*submitCommand(nil), *in(r.Job, nil)}}, "batch_closed")
 		b.mustApply(in(r.Job, &command.Attempt{Job: r.Jobs[0], Fence: fence}))
 		more := b.mustApply(&command.SubmitAll{Jobs: []command.Submit{*in(r.Job, &command.Attempt{Job: r.Jobs[0]})}}).Jobs
 		if got := b.batch(r.Job).Jobs; got.Total() != 4 {
@@ -252,7 +252,7 @@ func TestAddJobsToBatch(t *testing.T) {
 	})
 	t.Run("in the entry in which the last job ends, before or after", func(t *testing.T) {
 		for _, before := range []bool{true, false} {
-			b := setupNewest(t)
+			b := newHarnessWithLatestSchema(t)
 			r := b.mustApply(createBatchCommand(1))
 			fence := b.dispatch(r.Jobs[0])
 			add := in(r.Job, &command.Attempt{Job: r.Jobs[0], Fence: fence})
@@ -271,9 +271,9 @@ func TestAddJobsToBatch(t *testing.T) {
 		}
 	})
 	t.Run("a job with an idempotency key is in the batch, or refused", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		keyed := func(batch job.ID) *command.Submit {
-			return submission(func(s *job.Spec) { s.IdempotencyKey, s.Batch = "once", batch })
+			return submitCommand(func(s *job.Spec) { s.IdempotencyKey, s.Batch = "once", batch })
 		}
 		c := createBatchCommand(0)
 		c.Open, c.Jobs = true, []command.Submit{*keyed(0)}
@@ -290,24 +290,24 @@ func TestAddJobsToBatch(t *testing.T) {
 		other.Open = true
 		b.mustReject(keyed(b.mustApply(other).Job), "idempotency_key_reused")
 		c = createBatchCommand(0)
-		c.Jobs = []command.Submit{*submission(func(s *job.Spec) { s.IdempotencyKey = "x" }), *submission(func(s *job.Spec) { s.IdempotencyKey = "x" })}
+		c.Jobs = []command.Submit{*submitCommand(func(s *job.Spec) { s.IdempotencyKey = "x" }), *submitCommand(func(s *job.Spec) { s.IdempotencyKey = "x" })}
 		b.mustReject(c, "idempotency_key_reused")
 	})
 	t.Run("only in its namespace", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		b.mustApply(&command.SetNamespace{Name: "a"})
 		c := createBatchCommand(0)
 		c.Open = true
-		id := b.inNamespace("a", c).Job
+		id := b.applyInNamespace("a", c).Job
 		b.mustReject(in(id, nil), "batch_not_found")
 		b.mustReject(&command.CloseBatch{Batch: id}, "batch_not_found")
 		b.mustReject(&command.CancelBatch{Batch: id}, "batch_not_found")
 		b.mustReject(&command.CreateBatch{Spec: job.BatchSpec{Parent: id}}, "batch_not_found")
-		j := b.inNamespace("a", in(id, nil)).Job
-		b.inNamespace("a", &command.Cancel{Job: j})
-		b.inNamespace("a", &command.CloseBatch{Batch: id})
-		if made := b.job(b.batch(id).Callbacks.Failure); made.Namespace != "a" {
-			t.Errorf("the callback is %+v", made)
+		j := b.applyInNamespace("a", in(id, nil)).Job
+		b.applyInNamespace("a", &command.Cancel{Job: j})
+		b.applyInNamespace("a", &command.CloseBatch{Batch: id})
+		if created := b.job(b.batch(id).Callbacks.Failure); created.Namespace != "a" {
+			t.Errorf("the callback is %+v", created)
 		}
 	})
 }
@@ -319,7 +319,7 @@ func TestBatch_nested(t *testing.T) {
 		return c
 	}
 	t.Run("a batch waits for those in it, and for their callbacks", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		outer := createBatchCommand(0)
 		outer.Open = true
 		o := b.mustApply(outer).Job
@@ -330,19 +330,19 @@ func TestBatch_nested(t *testing.T) {
 		b.wantBatch(first.Job, job.BatchSucceeded, "on-success", "on-complete")
 		b.wantBatch(o, job.BatchRunning)
 		// The callback of the first step makes the second one.
-		made := b.batch(first.Job).Callbacks
-		fence := b.dispatch(made.Success)
+		created := b.batch(first.Job).Callbacks
+		fence := b.dispatch(created.Success)
 		next := inside(createBatchCommand(1), o)
-		next.Caller = &command.Attempt{Job: made.Success, Fence: fence}
+		next.Caller = &command.Attempt{Job: created.Success, Fence: fence}
 		second := b.mustApply(next)
-		b.mustApply(&command.Finish{Job: made.Success, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
-		b.completeJob(made.Complete)
+		b.mustApply(&command.Finish{Job: created.Success, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+		b.completeJob(created.Complete)
 		b.wantBatch(o, job.BatchRunning)
 		b.failJob(second.Jobs[0])
-		made = b.batch(second.Job).Callbacks
-		b.completeJob(made.Failure)
+		created = b.batch(second.Job).Callbacks
+		b.completeJob(created.Failure)
 		b.wantBatch(o, job.BatchRunning)
-		b.completeJob(made.Complete)
+		b.completeJob(created.Complete)
 		b.wantBatch(o, job.BatchFailed, "on-failure", "on-complete")
 		if got := b.batch(o).Batches; got != (job.NestedCounts{Succeeded: 1, Failed: 1}) {
 			t.Errorf("it counts %+v", got)
@@ -355,7 +355,7 @@ func TestBatch_nested(t *testing.T) {
 		b.wantBatch(o, job.BatchSucceeded, "on-failure", "on-complete", "on-success")
 	})
 	t.Run("no deeper than it may be", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		parent := job.ID(0)
 		for range job.MaxBatchDepth {
 			parent = b.mustApply(&command.CreateBatch{Open: true, Spec: job.BatchSpec{Parent: parent}}).Job
@@ -373,7 +373,7 @@ func TestBatch_nested(t *testing.T) {
 
 func TestCancelBatch(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	c := createBatchCommand(2)
 	c.Open = true
 	r := b.mustApply(c)
@@ -381,7 +381,7 @@ func TestCancelBatch(t *testing.T) {
 	b.mustApply(&command.CancelBatch{Batch: r.Job, Reason: "again"})
 	b.wantBatch(r.Job, job.BatchCancelling)
 	fence := b.dispatch(r.Jobs[0])
-	add := submission(func(s *job.Spec) { s.Batch = r.Job })
+	add := submitCommand(func(s *job.Spec) { s.Batch = r.Job })
 	add.Caller = &command.Attempt{Job: r.Jobs[0], Fence: fence}
 	b.mustReject(add, "batch_cancelled")
 	b.mustApply(&command.Finish{Job: r.Jobs[0], Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
@@ -406,7 +406,7 @@ func TestCancelBatch(t *testing.T) {
 // TestBatch_events: what happened is told in its order.
 func TestBatch_events(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	from := b.m.Feed().LastEvent()
 	c := createBatchCommand(1)
 	c.Spec.Description, c.Open = "import", true
@@ -415,7 +415,7 @@ func TestBatch_events(t *testing.T) {
 	b.failJob(r.Jobs[0])
 	b.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job}})
 	var got []string
-	for _, e := range feedOf(t, b.m) {
+	for _, e := range allFeedEvents(t, b.m) {
 		if from.Less(e.ID) {
 			got = append(got, e.Type.String()+" "+e.Detail)
 			if e.Subject.Kind == job.KindBatch && (e.Subject.ID != r.Job || e.Subject.Namespace != job.DefaultNamespace || e.Job != 0) {
@@ -436,7 +436,7 @@ func TestBatch_events(t *testing.T) {
 // what it has missed.
 func TestBatch_restart(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	r := b.mustApply(createBatchCommand(4))
 	for _, id := range r.Jobs[:3] {
 		b.completeJob(id)
@@ -446,7 +446,7 @@ func TestBatch_restart(t *testing.T) {
 	b.completeJob(r.Jobs[3])
 	want, log := b.batch(r.Job), b.log
 	for n := 2; n < len(log); n++ {
-		replica := setup(t, Config{})
+		replica := newHarness(t, Config{})
 		replica.stop()
 		replica.kill()
 		replica.reopenAndReplay()
@@ -464,11 +464,11 @@ func TestBatch_restart(t *testing.T) {
 	}
 }
 
-func TestBatches_lists(t *testing.T) {
+func TestListBatches(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	b.mustApply(&command.SetNamespace{Name: "a"})
-	b.inNamespace("a", createBatchCommand(1))
+	b.applyInNamespace("a", createBatchCommand(1))
 	var open, all []job.ID
 	for i := range 25 {
 		c := createBatchCommand(i % 2)
@@ -531,11 +531,11 @@ func TestBatches_lists(t *testing.T) {
 	}
 }
 
-// TestBatches_memory: many batches leave memory.
-func TestBatches_memory(t *testing.T) {
+// TestBatchesAreEvictedFromCache: many batches leave memory.
+func TestBatchesAreEvictedFromCache(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	const n = 2 * tables.MaxCachedBatches / 500 * 500
 	for range n / 500 {
 		commands := make([]command.Command, 500)

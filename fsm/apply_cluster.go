@@ -9,12 +9,12 @@ import (
 
 // initCluster sets the ID of a new or recovered cluster.
 func (a *entryApplier) initCluster(c *command.Init) error {
-	if a.clusterID != c.Replaces {
+	if a.clusterID != c.PreviousClusterID {
 		return reject(job.Errorf(job.Conflict, "already_initialized", "this cluster has the id %s already", a.clusterID))
 	}
 	a.clusterID = c.ClusterID
 	if c.Recovered {
-		a.startRecovered()
+		a.rebaseAfterRecovery()
 	}
 	return nil
 }
@@ -23,22 +23,22 @@ func (a *entryApplier) initCluster(c *command.Init) error {
 // entry. Older versions are passed over; one that this program does not know
 // stops it.
 func (a *entryApplier) migrateSchema(c *command.Migrate) error {
-	if c.To <= a.schema {
+	if c.To <= a.schemaVersion {
 		return nil
 	}
-	if c.To > a.newestSchema {
-		return schema.ErrTooNew(c.To, a.newestSchema)
+	if c.To > a.maxSchemaVersion {
+		return schema.ErrTooNew(c.To, a.maxSchemaVersion)
 	}
-	if c.To >= schema.Policies && a.schema < schema.Policies {
+	if c.To >= schema.VersionPolicies && a.schemaVersion < schema.VersionPolicies {
 		a.tables.TypeCounts.StartCounting(a.lastID)
 	}
-	a.schema, a.pendingMigration = c.To, c.To
+	a.schemaVersion, a.pendingMigration = c.To, c.To
 	return nil
 }
 
 // trimFeed drops stored events.
 func (a *entryApplier) trimFeed(c *command.TrimFeed) error {
-	a.feedTrimmed = max(a.feedTrimmed, min(c.Through, a.index-1))
+	a.feedTrimmedIndex = max(a.feedTrimmedIndex, min(c.Through, a.index-1))
 	return nil
 }
 
@@ -48,12 +48,12 @@ func (a *entryApplier) requestVerification(*command.Verify) error {
 	return nil
 }
 
-// startRecovered makes this entry's index the base. It does for a recovery what backupToSnapshot does
+// rebaseAfterRecovery makes this entry's index the base. It does for a recovery what backupToSnapshot does
 // for a restore.
-func (a *entryApplier) startRecovered() {
+func (a *entryApplier) rebaseAfterRecovery() {
 	a.lastID = max(a.lastID, job.ID(a.index)) //nolint:gosec // see maxRestorableID
-	a.feedTrimmed = a.index
-	if a.schema < schema.Settings {
+	a.feedTrimmedIndex = a.index
+	if a.schemaVersion < schema.VersionSettings {
 		return
 	}
 	next := new(*a.tables.SettingsRow())
@@ -61,5 +61,5 @@ func (a *entryApplier) startRecovered() {
 	// Agents may still run attempts that only the lost nodes knew about.
 	next.RestoredAt, next.RestoreHold = a.leaderClock, max(a.activeSettings.LongestLease, next.RestoreHoldRemaining(a.leaderClock))
 	a.tables.Settings.Put(record.SettingsKey, next)
-	a.activeSettings = next.Settings()
+	a.activeSettings = next.EffectiveSettings()
 }

@@ -28,7 +28,7 @@ var commandHandlers = [...]commandHandler{
 	command.KindDelete:           withResult((*entryApplier).deleteJobs),
 	command.KindSetQueue:         withoutResult((*entryApplier).setQueue),
 	command.KindSetAgent:         withoutResult((*entryApplier).setAgent),
-	command.KindAgentGone:        withoutResult((*entryApplier).agentGone),
+	command.KindAgentGone:        withoutResult((*entryApplier).recordAgentDisconnect),
 	command.KindForgetAgents:     withResult((*entryApplier).deleteAgents),
 	command.KindInit:             withoutResult((*entryApplier).initCluster),
 	command.KindMigrate:          withoutResult((*entryApplier).migrateSchema),
@@ -38,9 +38,9 @@ var commandHandlers = [...]commandHandler{
 	command.KindDeleteSchedule:   withoutResult((*entryApplier).deleteSchedule),
 	command.KindTick:             withResult((*entryApplier).recordTick),
 	command.KindReportTicks:      withoutResult((*entryApplier).reportTicks),
-	command.KindRunSchedule:      withResult((*entryApplier).runSchedule),
+	command.KindRunSchedule:      withResult((*entryApplier).triggerScheduleManually),
 	command.KindSetSettings:      withoutResult((*entryApplier).setSettings),
-	command.KindNarrowLease:      withoutResult((*entryApplier).narrowLease),
+	command.KindNarrowLease:      withoutResult((*entryApplier).resetLongestLease),
 	command.KindDeleteQueue:      withoutResult((*entryApplier).deleteQueue),
 	command.KindSetNamespace:     withResult((*entryApplier).setNamespace),
 	command.KindDeleteNamespace:  withoutResult((*entryApplier).deleteNamespace),
@@ -108,7 +108,7 @@ func (a *entryApplier) applyCommand(it *command.Item, r *command.Result) error {
 	if int(k) >= len(commandHandlers) || commandHandlers[k] == nil {
 		return errUnknownCommand(c)
 	}
-	if a.schema < a.newestSchema && a.schema < command.Since(c) {
+	if a.schemaVersion < a.maxSchemaVersion && a.schemaVersion < command.MinSchemaVersion(c) {
 		return reject(command.ErrTooNew(k))
 	}
 	return commandHandlers[k](a, c, r)

@@ -18,7 +18,7 @@ func TestEveryCommandHasHandler(t *testing.T) {
 		t.Errorf("%d appliers, want %d", len(commandHandlers), n)
 	}
 	for _, k := range command.Kinds() {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.setSetting("lease", 20_000) // the newest schema
 		b.apply(command.New(k))
 	}
@@ -27,20 +27,20 @@ func TestEveryCommandHasHandler(t *testing.T) {
 // TestCommandsRequireTheirSchema lets a database of each schema meet what came with later ones.
 func TestCommandsRequireTheirSchema(t *testing.T) {
 	t.Parallel()
-	for version := 1; version <= schema.Newest; version++ {
-		b := setup(t, Config{})
+	for version := 1; version <= schema.NewestVersion; version++ {
+		b := newHarness(t, Config{})
 		if version > 1 {
 			b.mustApply(&command.Migrate{To: version})
 		}
 		for _, k := range command.Kinds() {
-			if k == command.KindMigrate || k.Since() <= version {
+			if k == command.KindMigrate || k.MinSchemaVersion() <= version {
 				continue
 			}
 			b.mustReject(command.New(k), "schema_too_old")
 		}
 	}
 	for _, k := range command.Kinds() {
-		if k.Since() > schema.Newest {
+		if k.MinSchemaVersion() > schema.NewestVersion {
 			t.Errorf("no schema knows %s", k)
 		}
 	}
@@ -48,7 +48,7 @@ func TestCommandsRequireTheirSchema(t *testing.T) {
 
 func TestCommandNamespaceAndActor(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	b.setSetting("lease", 20_000)
 	one := func(it command.Item) command.Result { return b.applyItems(it)[0] }
 

@@ -11,7 +11,7 @@ func (a *entryApplier) assignErrorGroup(j *job.Job, pattern string) {
 	switch {
 	case !j.State.DeadLetter():
 		j.ErrorGroup = ""
-	case j.ErrorGroup == "" && a.schema >= schema.Policies:
+	case j.ErrorGroup == "" && a.schemaVersion >= schema.VersionPolicies:
 		a.tables.ErrorGroups.Assign(j, pattern)
 	}
 }
@@ -19,7 +19,7 @@ func (a *entryApplier) assignErrorGroup(j *job.Job, pattern string) {
 // updateCounters keeps the counters: a job was old and is next; either may be nil.
 func (a *entryApplier) updateCounters(old, next *job.Job) {
 	a.tables.Queues.Update(old, next)
-	if a.schema < schema.Policies {
+	if a.schemaVersion < schema.VersionPolicies {
 		return
 	}
 	a.tables.TypeCounts.Update(old, next, a.now)

@@ -71,7 +71,7 @@ func (a *entryApplier) findDuplicate(s *job.Spec) (m duplicateMatch, err error) 
 
 // mergeIntoDuplicate makes a submission that was not refused a part of the job that it meets. When r has
 // none afterwards it gets a job of its own, which begins after the end of behind.
-func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) (behind job.ID, err error) {
+func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) (predecessor job.ID, err error) {
 	m, err := a.findDuplicate(&c.Spec)
 	if err != nil || m.id == 0 {
 		return 0, err
@@ -90,7 +90,7 @@ func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) 
 		a.tables.Jobs.Put(j.ID, j)
 		return j.ID, nil
 	}
-	r.Job, r.Existing, r.Joined = m.id, true, m.mergeKind
+	r.Job, r.Existing, r.DedupOutcome = m.id, true, m.mergeKind
 	return 0, nil
 }
 
@@ -111,8 +111,8 @@ func (a *entryApplier) replaceJob(old *job.Job, c *command.Submit) {
 	switch {
 	case j.Debounce != nil:
 		j.ReadyAt = a.leaderClock.Add(j.Debounce.Wait)
-		if most := j.Debounce.MaxWait; most != 0 {
-			j.ReadyAt = min(j.ReadyAt, j.CreatedAt.Add(most))
+		if maxWait := j.Debounce.MaxWait; maxWait != 0 {
+			j.ReadyAt = min(j.ReadyAt, j.CreatedAt.Add(maxWait))
 		}
 	case len(j.WaitingFor) > 0: // as before
 	case j.RunAt > a.leaderClock:
@@ -162,7 +162,7 @@ func (a *entryApplier) collectPayload(old *job.Job, payload job.JSON) bool {
 // may be as many.
 func collectedSize(j *job.Job, payload job.JSON) (size int, fits bool) {
 	size = j.Collected.Bytes + 1 + len(record.JSONOrNull(payload))
-	return size, size <= job.MaxPayload
+	return size, size <= job.MaxPayloadBytes
 }
 
 // startCollecting has a new job wait for more payloads besides its own.

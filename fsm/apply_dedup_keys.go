@@ -20,22 +20,22 @@ type dedupKeys struct {
 
 // acquire gives a job that is not stored yet its deduplication key.
 func (d dedupKeys) acquire(j *job.Job) {
-	ties := model.CopyRelations(j)
-	ties.DedupKey = record.DedupKey(j.Spec)
-	model.SetRelations(j, ties)
+	relations := model.CopyRelations(j)
+	relations.DedupKey = record.DedupKey(j.Spec)
+	model.SetRelations(j, relations)
 	row := &record.KeyRow{Job: j.ID}
 	if until := record.DedupKeyExpiry(j); until != 0 {
 		row.Hash = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
 	}
-	d.table.Put(job.KeyOf(j.Namespace, ties.DedupKey), row)
+	d.table.Put(job.KeyOf(j.Namespace, relations.DedupKey), row)
 }
 
 // release takes the key from a job that is not stored yet.
 func (d dedupKeys) release(j *job.Job) {
-	ties := model.CopyRelations(j)
-	d.table.Remove(job.KeyOf(j.Namespace, ties.DedupKey))
-	ties.DedupKey = ""
-	model.SetRelations(j, ties)
+	relations := model.CopyRelations(j)
+	d.table.Remove(job.KeyOf(j.Namespace, relations.DedupKey))
+	relations.DedupKey = ""
+	model.SetRelations(j, relations)
 }
 
 // delete frees the key of a deleted job, unless it has expired and another job holds it.
@@ -53,19 +53,19 @@ func (d dedupKeys) delete(j *job.Job) error {
 
 // holder returns the job that holds the key of a submission, or 0.
 func (d dedupKeys) holder(namespace string, s *job.Spec) (job.ID, error) {
-	claim := record.DedupKey(s)
-	if claim == "" {
+	dedupKey := record.DedupKey(s)
+	if dedupKey == "" {
 		return 0, nil
 	}
-	row, err := d.table.Get(context.Background(), job.KeyOf(namespace, claim))
+	row, err := d.table.Get(context.Background(), job.KeyOf(namespace, dedupKey))
 	if err != nil || row == nil || row.ExpiresAt() != 0 && row.ExpiresAt() <= d.now {
 		return 0, err
 	}
 	return row.Job, nil
 }
 
-// successor returns the unique job that prevents a finished job from running again, or 0.
-func (d dedupKeys) successor(j *job.Job) (job.ID, error) {
+// conflictingJob returns the unique job that prevents a finished job from running again, or 0.
+func (d dedupKeys) conflictingJob(j *job.Job) (job.ID, error) {
 	if j.Unique == nil || j.Unique.Period > 0 || hasDedupKey(j) || !j.State.Terminal() {
 		return 0, nil
 	}

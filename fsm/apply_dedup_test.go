@@ -15,7 +15,7 @@ import (
 
 // uniqueSubmit is a submission that is the same as others with its digest.
 func uniqueSubmit(digest string, change func(*job.Unique)) *command.Submit {
-	return submission(func(s *job.Spec) {
+	return submitCommand(func(s *job.Spec) {
 		s.Unique = &job.Unique{Digest: digest}
 		if change != nil {
 			change(s.Unique)
@@ -39,10 +39,10 @@ func (b *harness) checkConsistency() {
 func TestUnique(t *testing.T) {
 	t.Parallel()
 	t.Run("there is one until it has ended", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		first := b.mustApply(uniqueSubmit("a", nil)).Job
 		for range 2 {
-			if r := b.mustApply(uniqueSubmit("a", nil)); r.Job != first || !r.Existing || r.Joined != job.DedupReturned {
+			if r := b.mustApply(uniqueSubmit("a", nil)); r.Job != first || !r.Existing || r.DedupOutcome != job.DedupReturned {
 				t.Errorf("a second one gave %+v", r)
 			}
 			b.reopen()
@@ -60,29 +60,29 @@ func TestUnique(t *testing.T) {
 		}
 		b.mustApply(&command.Cancel{Job: first})
 		second := b.mustApply(uniqueSubmit("a", nil))
-		if second.Existing || second.Joined != 0 {
+		if second.Existing || second.DedupOutcome != 0 {
 			t.Errorf("after its end: %+v", second)
 		}
 		b.checkConsistency()
 	})
 	t.Run("namespaces are apart", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		b.mustApply(&command.SetNamespace{Name: "team-a"})
-		here, there := b.inNamespace("", uniqueSubmit("a", nil)).Job, b.inNamespace("team-a", uniqueSubmit("a", nil)).Job
-		if here == there || b.inNamespace("team-a", uniqueSubmit("a", nil)).Job != there {
+		here, there := b.applyInNamespace("", uniqueSubmit("a", nil)).Job, b.applyInNamespace("team-a", uniqueSubmit("a", nil)).Job
+		if here == there || b.applyInNamespace("team-a", uniqueSubmit("a", nil)).Job != there {
 			t.Errorf("jobs %d and %d", here, there)
 		}
 		b.checkConsistency()
 	})
 	t.Run("a refusal names the one in the way", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		first := b.mustApply(uniqueSubmit("a", nil)).Job
 		if err := b.mustReject(uniqueSubmit("a", onConflict(job.ConflictReject)), "not_unique"); err.Job != first || err.Kind != job.Conflict {
 			t.Errorf("refused with %+v", err)
 		}
 	})
 	t.Run("in chosen states", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		waiting := func(u *job.Unique) { u.States = job.StatesOf(job.Scheduled, job.Pending) }
 		first := b.mustApply(uniqueSubmit("a", waiting)).Job
 		b.dispatch(first)
@@ -104,11 +104,11 @@ func TestUnique(t *testing.T) {
 		b.checkConsistency()
 	})
 	t.Run("finished ones count when they are named, until they are deleted", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		forever := func(u *job.Unique) { u.States = job.StatesOf(job.States...) }
 		first := b.mustApply(uniqueSubmit("a", forever)).Job
-		b.endAs(first, job.OutcomeCompleted, job.Completed)
-		b.completeJobs(segment.MinJobs)
+		b.finishJobAs(first, job.OutcomeCompleted, job.Completed)
+		b.completeJobs(segment.MinJobsPerSegment)
 		b.reopen()
 		if r := b.mustApply(uniqueSubmit("a", forever)); r.Job != first {
 			t.Errorf("got %+v", r)
@@ -124,10 +124,10 @@ func TestUnique(t *testing.T) {
 		b.checkConsistency()
 	})
 	t.Run("for a period", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		hour := func(u *job.Unique) { u.Period = job.Hour }
 		first := b.mustApply(uniqueSubmit("a", hour)).Job
-		b.endAs(first, job.OutcomeCompleted, job.Completed)
+		b.finishJobAs(first, job.OutcomeCompleted, job.Completed)
 		b.now += job.Time(job.Hour) - 100
 		if r := b.mustApply(uniqueSubmit("a", hour)); r.Job != first {
 			t.Errorf("within the hour: %+v", r)
@@ -150,15 +150,15 @@ func TestUnique(t *testing.T) {
 		b.checkConsistency()
 	})
 	t.Run("one that has ended comes back only while nobody has its place", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		first := b.mustApply(uniqueSubmit("a", nil)).Job
-		b.endAs(first, job.OutcomeFailed, job.Failed)
+		b.finishJobAs(first, job.OutcomeFailed, job.Failed)
 		second := b.mustApply(uniqueSubmit("a", nil)).Job
 		if err := b.mustReject(&command.Retry{Job: first}, "not_unique"); err.Job != second {
 			t.Errorf("refused with %+v", err)
 		}
-		b.endAs(second, job.OutcomeFailed, job.Failed)
-		if r := b.mustApply(&command.Redrive{Jobs: []job.ID{first, second}}); r.Count != 1 || b.job(first).State != job.Pending || b.job(second).State != job.Failed {
+		b.finishJobAs(second, job.OutcomeFailed, job.Failed)
+		if r := b.mustApply(&command.Redrive{Jobs: []job.ID{first, second}}); r.AffectedCount != 1 || b.job(first).State != job.Pending || b.job(second).State != job.Failed {
 			t.Errorf("both are redriven: %+v, %s and %s", r, b.job(first).State, b.job(second).State)
 		}
 		if r := b.mustApply(uniqueSubmit("a", nil)); r.Job != first {
@@ -167,21 +167,21 @@ func TestUnique(t *testing.T) {
 		b.checkConsistency()
 	})
 	t.Run("a tick is skipped while the same job is there", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		c := &command.SetSchedule{Name: "s", Anchor: 1000, Cursor: b.now, Next: b.now + 100, Spec: job.ScheduleSpec{
 			Expressions: []string{"@daily"}, Template: job.Template{Spec: uniqueSubmit("a", nil).Spec},
 		}}
 		model.NormalizeScheduleSpec(&c.Spec)
 		b.mustApply(c)
 		by := b.mustApply(uniqueSubmit("a", nil)).Job
-		if r := b.mustApply(b.nextTick("s", 100, job.TickFired)); r.Job != 0 {
+		if r := b.mustApply(b.tickCommand("s", 100, job.TickFired)); r.Job != 0 {
 			t.Errorf("the tick made job %d", r.Job)
 		}
 		b.mustReject(&command.RunSchedule{Schedule: "s"}, "not_unique")
 		b.mustApply(&command.Cancel{Job: by})
-		made := b.mustApply(b.nextTick("s", 200, job.TickFired)).Job
-		if made == 0 || b.mustApply(uniqueSubmit("a", nil)).Job != made {
-			t.Errorf("the tick made job %d, which nobody meets", made)
+		created := b.mustApply(b.tickCommand("s", 200, job.TickFired)).Job
+		if created == 0 || b.mustApply(uniqueSubmit("a", nil)).Job != created {
+			t.Errorf("the tick made job %d, which nobody meets", created)
 		}
 		if got := b.tickActions("s"); !slices.Equal(got, []job.TickAction{job.TickSkipped, job.TickFired}) {
 			t.Errorf("the history is %v", got)
@@ -201,12 +201,12 @@ func TestUnique_replace(t *testing.T) {
 		return c
 	}
 	t.Run("a waiting one in its place", func(t *testing.T) {
-		b := setupNewest(t)
-		first := b.mustApply(keyedUnique("k")).Job
+		b := newHarnessWithLatestSchema(t)
+		first := b.mustApply(uniqueSubmitWithIdempotencyKey("k")).Job
 		was := b.job(first)
 		r := b.mustApply(replace(`2`, func(s *job.Spec) { s.IdempotencyKey, s.Tags = "other", []string{"new"} }))
 		j := b.job(first)
-		if r.Job != first || r.Joined != job.DedupReplaced || string(j.Payload) != "2" || len(j.Tags) != 1 || j.IdempotencyKey != "k" || j.ReadyAt != was.ReadyAt || j.Rev != was.Rev+1 {
+		if r.Job != first || r.DedupOutcome != job.DedupReplaced || string(j.Payload) != "2" || len(j.Tags) != 1 || j.IdempotencyKey != "k" || j.ReadyAt != was.ReadyAt || j.Rev != was.Rev+1 {
 			t.Errorf("got %+v, %+v", r, j)
 		}
 		if e := b.lastEvent(first); e.Type != job.JobMerged || e.Detail == "" {
@@ -229,7 +229,7 @@ func TestUnique_replace(t *testing.T) {
 		b.checkConsistency()
 	})
 	t.Run("behind one that runs", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		first := b.mustApply(uniqueSubmit("a", nil)).Job
 		b.dispatch(first)
 		second := b.mustApply(replace(`2`, nil))
@@ -237,7 +237,7 @@ func TestUnique_replace(t *testing.T) {
 			t.Fatalf("got %+v, %+v", second, j)
 		}
 		third := b.mustApply(replace(`3`, nil))
-		if j := b.job(second.Job); third.Job != second.Job || third.Joined != job.DedupReplaced || j.State != job.Scheduled || string(j.Payload) != "3" {
+		if j := b.job(second.Job); third.Job != second.Job || third.DedupOutcome != job.DedupReplaced || j.State != job.Scheduled || string(j.Payload) != "3" {
 			t.Errorf("the newest does not take the place of the one that waits: %+v, %+v", third, j)
 		}
 		b.checkConsistency()
@@ -245,7 +245,7 @@ func TestUnique_replace(t *testing.T) {
 		if b.job(second.Job).State != job.Scheduled {
 			t.Error("both may run at once")
 		}
-		b.endAs(first, job.OutcomeFailed, job.Failed)
+		b.finishJobAs(first, job.OutcomeFailed, job.Failed)
 		if j := b.job(second.Job); j.State != job.Pending || j.WaitingFor != nil {
 			t.Errorf("after the end of the first the second is %+v", j)
 		}
@@ -253,14 +253,14 @@ func TestUnique_replace(t *testing.T) {
 	})
 }
 
-func TestUnique_successorGivesUp(t *testing.T) {
+func TestUniqueKeyReturnsToRunningJobWhenSuccessorEnds(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(b *harness, id job.ID){
 		"cancelled": func(b *harness, id job.ID) { b.mustApply(&command.Cancel{Job: id}) },
 		"expired":   func(b *harness, id job.ID) { b.mustApply(&command.Expire{Job: id}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := setupNewest(t)
+			b := newHarnessWithLatestSchema(t)
 			first := b.mustApply(uniqueSubmit("d", nil)).Job
 			b.dispatch(first)
 			c := uniqueSubmit("d", onConflict(job.ConflictReplace))
@@ -286,15 +286,15 @@ func TestUnique_successorGivesUp(t *testing.T) {
 	}
 }
 
-func keyedUnique(key string) *command.Submit {
+func uniqueSubmitWithIdempotencyKey(key string) *command.Submit {
 	c := uniqueSubmit("a", nil)
 	c.Spec.IdempotencyKey = key
 	return c
 }
 
-func TestUnique_inABatch(t *testing.T) {
+func TestUniqueInAtomicSubmit(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	all := func(jobs ...*command.Submit) *command.SubmitAll {
 		c := &command.SubmitAll{}
 		for _, s := range jobs {
@@ -303,12 +303,12 @@ func TestUnique_inABatch(t *testing.T) {
 		return c
 	}
 	r := b.mustApply(all(uniqueSubmit("a", nil), uniqueSubmit("b", nil), uniqueSubmit("a", nil)))
-	if r.Jobs[0] != r.Jobs[2] || r.Jobs[0] == r.Jobs[1] || r.Count != 2 {
+	if r.Jobs[0] != r.Jobs[2] || r.Jobs[0] == r.Jobs[1] || r.AffectedCount != 2 {
 		t.Errorf("got %+v", r)
 	}
 	before := b.m.Stats().Jobs[job.Pending]
-	b.mustReject(all(submission(nil), uniqueSubmit("c", nil), uniqueSubmit("c", onConflict(job.ConflictReject))), "not_unique")
-	b.mustReject(all(submission(nil), uniqueSubmit("a", onConflict(job.ConflictReject))), "not_unique")
+	b.mustReject(all(submitCommand(nil), uniqueSubmit("c", nil), uniqueSubmit("c", onConflict(job.ConflictReject))), "not_unique")
+	b.mustReject(all(submitCommand(nil), uniqueSubmit("a", onConflict(job.ConflictReject))), "not_unique")
 	if n := b.m.Stats().Jobs[job.Pending]; n != before {
 		t.Errorf("refused batches have left %d jobs", n-before)
 	}
@@ -316,29 +316,29 @@ func TestUnique_inABatch(t *testing.T) {
 }
 
 func debouncedSubmit(payload string) *command.Submit {
-	return submission(func(s *job.Spec) {
+	return submitCommand(func(s *job.Spec) {
 		s.Payload, s.Debounce = job.JSON(payload), &job.Debounce{Key: "k", Wait: 1000, MaxWait: 2500}
 	})
 }
 
 func TestDebounce(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	first := b.mustApply(debouncedSubmit(`1`)).Job
-	began := b.now
-	if j := b.job(first); j.State != job.Scheduled || j.ReadyAt != began+1000 {
-		t.Fatalf("it is %s, ready at %d", j.State, j.ReadyAt-began)
+	start := b.now
+	if j := b.job(first); j.State != job.Scheduled || j.ReadyAt != start+1000 {
+		t.Fatalf("it is %s, ready at %d", j.State, j.ReadyAt-start)
 	}
 	for i, want := range []job.Time{1900, 2500, 2500} { // never later than max_wait after the first
-		b.now = began + job.Time(i+1)*900 - 1
+		b.now = start + job.Time(i+1)*900 - 1
 		r := b.mustApply(debouncedSubmit(fmt.Sprint(i)))
-		if j := b.job(first); r.Job != first || r.Joined != job.DedupDebounced || j.ReadyAt != began+want || string(j.Payload) != fmt.Sprint(i) {
-			t.Errorf("submission %d: %+v, ready at %d, payload %s", i, r, j.ReadyAt-began, j.Payload)
+		if j := b.job(first); r.Job != first || r.DedupOutcome != job.DedupDebounced || j.ReadyAt != start+want || string(j.Payload) != fmt.Sprint(i) {
+			t.Errorf("submission %d: %+v, ready at %d, payload %s", i, r, j.ReadyAt-start, j.Payload)
 		}
 		b.reopen()
 	}
 	b.checkConsistency()
-	b.now = began + 2500
+	b.now = start + 2500
 	b.mustApply(&command.Ready{Jobs: []job.ID{first}})
 	if r := b.mustApply(debouncedSubmit(`9`)); r.Existing {
 		t.Errorf("one that is ready is put off: %+v", r)
@@ -352,21 +352,21 @@ func TestDebounce(t *testing.T) {
 	b.checkConsistency()
 }
 
-func collectingSubmit(payload string, most int) *command.Submit {
-	return submission(func(s *job.Spec) {
-		s.Payload, s.Collect = job.JSON(payload), &job.Collect{Key: "k", Max: most, Wait: 1000}
+func collectingSubmit(payload string, maxPayloads int) *command.Submit {
+	return submitCommand(func(s *job.Spec) {
+		s.Payload, s.Collect = job.JSON(payload), &job.Collect{Key: "k", Max: maxPayloads, Wait: 1000}
 	})
 }
 
 func TestCollect(t *testing.T) {
 	t.Parallel()
 	t.Run("ready with the last payload that it takes", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		first := b.mustApply(collectingSubmit(`{"n":1}`, 3)).Job
 		if j := b.job(first); j.State != job.Scheduled || j.ReadyAt != b.now+1000 || len(j.Payload) != 0 {
 			t.Fatalf("got %+v", j)
 		}
-		if r := b.mustApply(collectingSubmit(``, 3)); r.Job != first || r.Joined != job.DedupCollected {
+		if r := b.mustApply(collectingSubmit(``, 3)); r.Job != first || r.DedupOutcome != job.DedupCollected {
 			t.Errorf("got %+v", r)
 		}
 		b.checkConsistency()
@@ -381,7 +381,7 @@ func TestCollect(t *testing.T) {
 		b.checkConsistency()
 	})
 	t.Run("ready when its time has come", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		first := b.mustApply(collectingSubmit(`1`, 3)).Job
 		b.now += 1000
 		b.mustApply(&command.Ready{Jobs: []job.ID{first}})
@@ -390,8 +390,8 @@ func TestCollect(t *testing.T) {
 		}
 	})
 	t.Run("what does not fit begins the next one", func(t *testing.T) {
-		b := setupNewest(t)
-		half := `"` + strings.Repeat("x", job.MaxPayload/2) + `"`
+		b := newHarnessWithLatestSchema(t)
+		half := `"` + strings.Repeat("x", job.MaxPayloadBytes/2) + `"`
 		first := b.mustApply(collectingSubmit(half, 9)).Job
 		second := b.mustApply(collectingSubmit(half, 9))
 		if second.Existing || b.job(first).State != job.Pending || len(b.job(first).Payload) != len(half)+2 {
@@ -403,7 +403,7 @@ func TestCollect(t *testing.T) {
 		b.checkConsistency()
 	})
 	t.Run("a cancelled one keeps what it has", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		first := b.mustApply(collectingSubmit(`1`, 3)).Job
 		b.mustApply(&command.Cancel{Job: first})
 		b.mustApply(&command.Retry{Job: first})
@@ -418,7 +418,7 @@ func TestCollect(t *testing.T) {
 // it.
 func TestRelationsRequireTheirSchema(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	for _, c := range []command.Command{
 		uniqueSubmit("a", nil), debouncedSubmit(`1`), collectingSubmit(`1`, 3), dependentSubmit(1), &command.Release{Job: 1}, &command.SubmitAll{Jobs: []command.Submit{*uniqueSubmit("a", nil)}},
 	} {

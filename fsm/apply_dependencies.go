@@ -18,29 +18,29 @@ import (
 
 // maxNotifiedPerEntry is how many jobs hear in one entry of the log that one which they wait for has
 // ended, when they are small: what an entry brings into memory is bounded, so a larger one
-// counts for one more with each notifyUnitBytes. When there are more, the leader has the rest told
+// counts for one more with each bytesPerNotifyCost. When there are more, the leader has the rest told
 // (command.Release).
 const (
 	maxNotifiedPerEntry = 500
-	notifyUnitBytes     = 16 << 10
+	bytesPerNotifyCost  = 16 << 10
 )
 
-// maxUnlinkedBytes limits followUps.parted. It exceeds the dependencies of any one request, including
+// maxUnlinkedBytes limits pendingSideEffects.parted. It exceeds the dependencies of any one request, including
 // their in-memory overhead, so that dependents which share them can fail in the same entry.
 const maxUnlinkedBytes = cost.MaxRelatedBytes + 1<<20
 
-// followUps are what a command has left to do for jobs that are tied to others.
-type followUps struct {
-	finishedJobs      []job.ID // others wait for them
-	pendingUnlinks    []pendingUnlink
-	reclaimCandidates []job.ID // may claim their keys again
-	notifyCost        int      // jobs that heard of an end in this entry, see maxNotifiedPerEntry
-	notifyingJob      job.ID   // the one that they hear of
+// pendingSideEffects are what a command has left to do for jobs that are tied to others.
+type pendingSideEffects struct {
+	finishedJobs       []job.ID // others wait for them
+	pendingUnlinks     []pendingUnlink
+	dedupKeyCandidates []job.ID // may claim their keys again
+	notifyCost         int      // jobs that heard of an end in this entry, see maxNotifiedPerEntry
+	notifyingJob       job.ID   // the one that they hear of
 
-	// unlinked holds the dependencies that this entry rewrites because a dependent failed, and
+	// unlinkedDependencies holds the dependencies that this entry rewrites because a dependent failed, and
 	// unlinkedBytes is their size.
-	unlinked      map[job.ID]bool
-	unlinkedBytes int
+	unlinkedDependencies map[job.ID]bool
+	unlinkedBytes        int
 	// dependencyCache holds the dependencies that this entry has loaded, and dependencyCacheBytes is their size.
 	dependencyCache      map[job.ID]*job.Job
 	dependencyCacheBytes int
@@ -48,9 +48,9 @@ type followUps struct {
 
 // pendingUnlink is a job that no longer waits for others; it is off the list of except already.
 type pendingUnlink struct {
-	job          job.ID
-	dependencies []job.ID
-	except       job.ID
+	job             job.ID
+	dependencies    []job.ID
+	alreadyUnlinked job.ID
 }
 
 // updateRelations keeps what binds a job to others when its state changes. next is not stored yet.
@@ -62,7 +62,7 @@ func (a *entryApplier) updateRelations(old, next *job.Job) {
 	case hasDedupKey(next) && !retainsDedupKey(next):
 		a.dedup.release(next)
 	case next.Unique != nil && next.Unique.Period == 0 && !hasDedupKey(next) && retainsDedupKey(next):
-		a.reclaimCandidates = append(a.reclaimCandidates, next.ID)
+		a.dedupKeyCandidates = append(a.dedupKeyCandidates, next.ID)
 	}
 	if len(old.WaitingFor) > 0 && old.State == job.Scheduled && next.State != job.Scheduled {
 		a.pendingUnlinks = append(a.pendingUnlinks, pendingUnlink{next.ID, old.WaitingFor, a.notifyingJob})
@@ -74,24 +74,24 @@ func (a *entryApplier) updateRelations(old, next *job.Job) {
 		if next.State.Terminal() {
 			a.finishedJobs = append(a.finishedJobs, next.ID)
 		} else { // those that know of its failure hear of the next end, too
-			ties := model.CopyRelations(next)
-			ties.Dependents, ties.AwaitingRetry = slices.Concat(ties.AwaitingRetry, ties.Dependents), nil
-			model.SetRelations(next, ties)
+			relations := model.CopyRelations(next)
+			relations.Dependents, relations.AwaitingRetry = slices.Concat(relations.AwaitingRetry, relations.Dependents), nil
+			model.SetRelations(next, relations)
 		}
 	}
 }
 
-// drainFollowUps does what a command has left to do.
-func (a *entryApplier) drainFollowUps() (err error) {
+// drainSideEffects does what a command has left to do.
+func (a *entryApplier) drainSideEffects() (err error) {
 	for err == nil {
 		switch {
 		case len(a.pendingUnlinks) > 0:
 			x := a.pendingUnlinks[0]
 			a.pendingUnlinks = a.pendingUnlinks[1:]
 			err = a.unlinkDependent(x)
-		case len(a.reclaimCandidates) > 0:
-			id := a.reclaimCandidates[0]
-			a.reclaimCandidates = a.reclaimCandidates[1:]
+		case len(a.dedupKeyCandidates) > 0:
+			id := a.dedupKeyCandidates[0]
+			a.dedupKeyCandidates = a.dedupKeyCandidates[1:]
 			err = a.reacquireDedupKey(id)
 		case len(a.finishedJobs) > 0:
 			id := a.finishedJobs[0]
@@ -107,7 +107,7 @@ func (a *entryApplier) drainFollowUps() (err error) {
 // unlinkDependent takes a job off the lists of those that it has waited for.
 func (a *entryApplier) unlinkDependent(x pendingUnlink) error {
 	for _, id := range x.dependencies {
-		if id == x.except {
+		if id == x.alreadyUnlinked {
 			continue
 		}
 		old, err := a.findJob(id)
@@ -117,20 +117,20 @@ func (a *entryApplier) unlinkDependent(x pendingUnlink) error {
 		if old == nil || !old.HasDependents() {
 			continue
 		}
-		ties := model.CopyRelations(old)
-		ties.Dependents, ties.AwaitingRetry = withoutID(ties.Dependents, x.job), withoutID(ties.AwaitingRetry, x.job)
-		a.storeRelations(old, ties)
+		relations := model.CopyRelations(old)
+		relations.Dependents, relations.AwaitingRetry = withoutID(relations.Dependents, x.job), withoutID(relations.AwaitingRetry, x.job)
+		a.storeRelations(old, relations)
 		if old.Unique != nil {
-			a.reclaimCandidates = append(a.reclaimCandidates, id) // x was its successor, and had its key
+			a.dedupKeyCandidates = append(a.dedupKeyCandidates, id) // x was its successor, and had its key
 		}
 	}
 	return nil
 }
 
 // storeRelations stores the ties of a job, of which nothing else has changed.
-func (a *entryApplier) storeRelations(old *job.Job, ties job.Relations) {
+func (a *entryApplier) storeRelations(old *job.Job, relations job.Relations) {
 	j := new(*old)
-	model.SetRelations(j, ties)
+	model.SetRelations(j, relations)
 	a.tables.Jobs.Put(j.ID, j)
 }
 
@@ -155,11 +155,11 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 	if err != nil || done == nil || !done.NotifyingDependents() {
 		return err
 	}
-	ties := model.CopyRelations(done)
+	relations := model.CopyRelations(done)
 	a.notifyingJob = id
-	for len(ties.Dependents) > 0 && a.notifyCost+a.batches.cost < maxNotifiedPerEntry && a.unlinkedBytes <= maxUnlinkedBytes {
-		next := ties.Dependents[0]
-		ties.Dependents = ties.Dependents[1:]
+	for len(relations.Dependents) > 0 && a.notifyCost+a.batches.notifyCost < maxNotifiedPerEntry && a.unlinkedBytes <= maxUnlinkedBytes {
+		next := relations.Dependents[0]
+		relations.Dependents = relations.Dependents[1:]
 		waits, err := a.notifyDependent(next, done)
 		if err == nil {
 			err = a.endBatches() // now, so that the batches and their parents count toward maxNotifiedPerEntry
@@ -168,14 +168,14 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 			return err
 		}
 		if waits {
-			ties.AwaitingRetry = append(ties.AwaitingRetry, next)
+			relations.AwaitingRetry = append(relations.AwaitingRetry, next)
 		}
 	}
 	a.notifyingJob = 0
 	j := new(*done)
-	model.SetRelations(j, ties)
-	if rest := len(ties.Dependents); rest > 0 {
-		j.EventIndexes = appendTrail(j.EventIndexes, a.index)
+	model.SetRelations(j, relations)
+	if rest := len(relations.Dependents); rest > 0 {
+		j.EventIndexes = appendEventIndex(j.EventIndexes, a.index)
 		a.events.emitJob(job.JobReleasingDependents, j).Detail = fmt.Sprintf("%d more jobs wait to hear of its end", rest)
 	}
 	a.tables.Jobs.Put(id, j)
@@ -186,10 +186,10 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 // waiting for the same one.
 func (a *entryApplier) notifyDependent(id job.ID, done *job.Job) (waits bool, err error) {
 	old, err := a.findJob(id)
-	if err != nil || old == nil || !model.TransitionAllowed(old.State, model.ActReady, job.Pending) || !slices.Contains(old.WaitingFor, done.ID) {
+	if err != nil || old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) || !slices.Contains(old.WaitingFor, done.ID) {
 		return false, err
 	}
-	a.notifyCost += 1 + record.JobSize(old)/notifyUnitBytes
+	a.notifyCost += 1 + record.JobSize(old)/bytesPerNotifyCost
 	j := new(*old)
 	event := job.JobWaiting
 	text := fmt.Sprintf("job %d has ended as %s", done.ID, done.State)
@@ -200,7 +200,7 @@ func (a *entryApplier) notifyDependent(id job.ID, done *job.Job) (waits bool, er
 	case dependencyFailed:
 		a.failByDependency(j, done)
 		event = job.JobFailed
-		if err := a.chargeDependencies(old, done.ID); err != nil {
+		if err := a.countUnlinkedBytes(old, done.ID); err != nil {
 			return false, err
 		}
 	case dependencySatisfied:
@@ -220,17 +220,17 @@ func (a *entryApplier) notifyDependent(id job.ID, done *job.Job) (waits bool, er
 	return waits, nil
 }
 
-// chargeDependencies counts the other jobs that j waits for toward maxUnlinkedBytes, because they
+// countUnlinkedBytes counts the other jobs that j waits for toward maxUnlinkedBytes, because they
 // are rewritten when j fails.
-func (a *entryApplier) chargeDependencies(j *job.Job, except job.ID) error {
+func (a *entryApplier) countUnlinkedBytes(j *job.Job, except job.ID) error {
 	for _, id := range j.WaitingFor {
-		if id == except || a.unlinked[id] {
+		if id == except || a.unlinkedDependencies[id] {
 			continue
 		}
-		if a.unlinked == nil {
-			a.unlinked = map[job.ID]bool{}
+		if a.unlinkedDependencies == nil {
+			a.unlinkedDependencies = map[job.ID]bool{}
 		}
-		a.unlinked[id] = true
+		a.unlinkedDependencies[id] = true
 		other, err := a.findJob(id)
 		if err != nil {
 			return err
@@ -302,7 +302,7 @@ func (a *entryApplier) loadDependency(id job.ID) (*job.Job, error) {
 
 // pendingDependencies returns those of some jobs for whose end another one has to wait. lost is the first
 // of them that has ended and must have completed.
-func (a *entryApplier) pendingDependencies(s *job.Spec, on []job.ID) (waits []*job.Job, lost *job.Job, err error) {
+func (a *entryApplier) pendingDependencies(s *job.Spec, on []job.ID) (waits []*job.Job, failed *job.Job, err error) {
 	for _, id := range on {
 		x, err := a.loadDependency(id)
 		if err != nil {
@@ -312,40 +312,40 @@ func (a *entryApplier) pendingDependencies(s *job.Spec, on []job.ID) (waits []*j
 		case dependencySatisfied:
 			continue
 		case dependencyFailed:
-			lost = cmp.Or(lost, x)
+			failed = cmp.Or(failed, x)
 		case dependencyPending:
 		}
 		waits = append(waits, x)
 	}
-	return waits, lost, nil
+	return waits, failed, nil
 }
 
 // linkDependencies has a job that is not stored yet wait for others. One that runs again waits for
 // those that have failed, too: somebody is about to run them again, or can.
 func (a *entryApplier) linkDependencies(j *job.Job, on []job.ID, again bool) error {
-	waits, lost, err := a.pendingDependencies(j.Spec, on)
+	waits, failed, err := a.pendingDependencies(j.Spec, on)
 	if err != nil {
 		return err
 	}
 	if again {
-		lost = nil
+		failed = nil
 	}
 	j.WaitingFor = jobIDs(waits)
 	switch {
-	case lost != nil:
-		a.failByDependency(j, lost)
+	case failed != nil:
+		a.failByDependency(j, failed)
 		return nil
 	case len(waits) == 0:
 		return nil
 	}
 	for _, x := range waits {
-		ties := model.CopyRelations(x)
+		relations := model.CopyRelations(x)
 		if x.State.Terminal() {
-			ties.AwaitingRetry = append(ties.AwaitingRetry, j.ID)
+			relations.AwaitingRetry = append(relations.AwaitingRetry, j.ID)
 		} else {
-			ties.Dependents = append(ties.Dependents, j.ID)
+			relations.Dependents = append(relations.Dependents, j.ID)
 		}
-		a.storeRelations(x, ties)
+		a.storeRelations(x, relations)
 	}
 	j.State, j.ReadyAt = job.Scheduled, 0
 	return nil
@@ -360,8 +360,8 @@ func jobIDs(jobs []*job.Job) (ids []job.ID) {
 
 // linkNewJob binds a new job, which is not stored yet, to others: it may wait for the end of behind
 // and of those that it depends on but for done, hold a key, and collect.
-func (a *entryApplier) linkNewJob(j *job.Job, behind job.ID, done []job.ID) error {
-	if err := a.linkDependencies(j, record.Prerequisites(j.Spec, behind, done), false); err != nil {
+func (a *entryApplier) linkNewJob(j *job.Job, predecessor job.ID, done []job.ID) error {
+	if err := a.linkDependencies(j, record.JobsToWaitFor(j.Spec, predecessor, done), false); err != nil {
 		return err
 	}
 	a.startMergeWindow(j)
@@ -383,13 +383,13 @@ func (a *entryApplier) startMergeWindow(j *job.Job) {
 
 // checkDependencies refuses a submission that depends on what is not there. place is where it stands
 // in its batch, of which it may depend on earlier ones.
-func (a *entryApplier) checkDependencies(c *command.Submit, place int) error {
+func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) error {
 	d := c.Spec.DependsOn
 	if d == nil {
 		return nil
 	}
 	for _, i := range d.Items {
-		if i < 0 || i >= place {
+		if i < 0 || i >= itemIndex {
 			return reject(job.Errorf(job.Invalid, "unknown_dependency", "depends_on.items names place %d, which is not before its own in an atomic batch", i))
 		}
 	}

@@ -15,7 +15,7 @@ func dependentSubmit(on ...job.ID) *command.Submit {
 }
 
 func dependentSubmitWithPolicy(f job.DependencyFailurePolicy, on ...job.ID) *command.Submit {
-	return submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: on, OnFailure: f} })
+	return submitCommand(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: on, OnFailure: f} })
 }
 
 // wantJobState checks the state of a job, and for whom it waits.
@@ -29,19 +29,19 @@ func (b *harness) wantJobState(id job.ID, want job.State, on ...job.ID) {
 func TestDependsOn(t *testing.T) {
 	t.Parallel()
 	t.Run("the last end makes it ready in the same entry", func(t *testing.T) {
-		b := setupNewest(t)
-		x, y := b.mustApply(submission(nil)).Job, b.mustApply(submission(nil)).Job
+		b := newHarnessWithLatestSchema(t)
+		x, y := b.mustApply(submitCommand(nil)).Job, b.mustApply(submitCommand(nil)).Job
 		id := b.mustApply(dependentSubmit(x, y)).Job
 		b.wantJobState(id, job.Scheduled, x, y)
 		b.checkConsistency()
 		b.mustApply(&command.Ready{Jobs: []job.ID{id}})
-		b.endAs(x, job.OutcomeCompleted, job.Completed)
+		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(id, job.Scheduled, y)
 		if e := b.lastEvent(id); e.Type != job.JobWaiting || !strings.Contains(e.Detail, "completed") {
 			t.Errorf("the last event is %+v", e)
 		}
 		b.reopen()
-		b.endAs(y, job.OutcomeCompleted, job.Completed)
+		b.finishJobAs(y, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(id, job.Pending)
 		if j := b.job(id); j.ReadyAt != b.now || b.lastEvent(id).Type != job.JobReady {
 			t.Errorf("it is ready at %d, and the last event is %+v", j.ReadyAt-b.now, b.lastEvent(id))
@@ -49,46 +49,46 @@ func TestDependsOn(t *testing.T) {
 		b.checkConsistency()
 	})
 	t.Run("what has completed is not waited for", func(t *testing.T) {
-		b := setupNewest(t)
-		x := b.mustApply(submission(nil)).Job
-		b.endAs(x, job.OutcomeCompleted, job.Completed)
+		b := newHarnessWithLatestSchema(t)
+		x := b.mustApply(submitCommand(nil)).Job
+		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(b.mustApply(dependentSubmit(x)).Job, job.Pending)
 		c := dependentSubmit(x, 99) // the node that took it had found 99
 		c.CompletedDeps = []job.ID{99}
 		b.wantJobState(b.mustApply(c).Job, job.Pending)
 	})
 	t.Run("unknown ones are refused", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		b.mustApply(&command.SetNamespace{Name: "a"})
 		b.mustReject(dependentSubmit(7), "unknown_dependency")
-		b.mustReject(dependentSubmit(b.inNamespace("a", submission(nil)).Job), "unknown_dependency")
+		b.mustReject(dependentSubmit(b.applyInNamespace("a", submitCommand(nil)).Job), "unknown_dependency")
 	})
 	t.Run("its own time counts as well", func(t *testing.T) {
-		b := setupNewest(t)
-		x := b.mustApply(submission(nil)).Job
+		b := newHarnessWithLatestSchema(t)
+		x := b.mustApply(submitCommand(nil)).Job
 		c := dependentSubmit(x)
 		c.Delay = 1000
 		id := b.mustApply(c).Job
 		at := b.now + 1000
-		b.endAs(x, job.OutcomeCompleted, job.Completed)
+		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(id, job.Scheduled)
 		if j := b.job(id); j.ReadyAt != at {
 			t.Errorf("ready at %d, want %d", j.ReadyAt, at)
 		}
 	})
 	t.Run("promote runs it without waiting", func(t *testing.T) {
-		b := setupNewest(t)
-		x := b.mustApply(submission(nil)).Job
+		b := newHarnessWithLatestSchema(t)
+		x := b.mustApply(submitCommand(nil)).Job
 		id := b.mustApply(dependentSubmit(x)).Job
 		b.mustApply(&command.Promote{Job: id})
 		b.wantJobState(id, job.Pending)
 		b.checkConsistency()
-		b.endAs(x, job.OutcomeCompleted, job.Completed)
+		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(id, job.Pending)
 	})
 	t.Run("a cancelled one leaves no trace, and waits again when it is retried", func(t *testing.T) {
-		b := setupNewest(t)
-		x := b.mustApply(submission(nil)).Job
+		b := newHarnessWithLatestSchema(t)
+		x := b.mustApply(submitCommand(nil)).Job
 		id := b.mustApply(dependentSubmit(x)).Job
 		b.mustApply(&command.Cancel{Job: id})
 		b.wantJobState(id, job.Cancelled, x)
@@ -98,16 +98,16 @@ func TestDependsOn(t *testing.T) {
 		b.mustApply(&command.Retry{Job: id})
 		b.wantJobState(id, job.Scheduled, x)
 		b.checkConsistency()
-		b.endAs(x, job.OutcomeCompleted, job.Completed)
+		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(id, job.Pending)
 	})
 	t.Run("the due jobs are not held up by those that wait for others", func(t *testing.T) {
-		b := setupNewest(t)
-		x := b.mustApply(submission(nil)).Job
+		b := newHarnessWithLatestSchema(t)
+		x := b.mustApply(submitCommand(nil)).Job
 		for range 3 {
 			b.mustApply(dependentSubmit(x))
 		}
-		late := b.mustApply(submission(func(s *job.Spec) { s.RunAt = b.now + 1000 })).Job
+		late := b.mustApply(submitCommand(func(s *job.Spec) { s.RunAt = b.now + 1000 })).Job
 		for range 2 {
 			b.flush()
 			if due, next, err := b.m.Query().DueJobs(t.Context(), b.now, 10); err != nil || len(due) != 0 || next != b.job(late).ReadyAt {
@@ -124,8 +124,8 @@ func TestDependsOn(t *testing.T) {
 func TestDependsOn_failures(t *testing.T) {
 	t.Parallel()
 	t.Run("fail", func(t *testing.T) {
-		b := setupNewest(t)
-		x, y := b.mustApply(submission(nil)).Job, b.mustApply(submission(nil)).Job
+		b := newHarnessWithLatestSchema(t)
+		x, y := b.mustApply(submitCommand(nil)).Job, b.mustApply(submitCommand(nil)).Job
 		id := b.mustApply(dependentSubmit(x, y)).Job
 		next := b.mustApply(dependentSubmit(id)).Job
 		b.mustApply(&command.Cancel{Job: x})
@@ -148,39 +148,39 @@ func TestDependsOn_failures(t *testing.T) {
 		b.wantJobState(id, job.Scheduled, x, y)
 		b.checkConsistency()
 		b.mustApply(&command.Retry{Job: x})
-		b.endAs(x, job.OutcomeCompleted, job.Completed)
-		b.endAs(y, job.OutcomeCompleted, job.Completed)
+		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
+		b.finishJobAs(y, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(id, job.Pending)
-		b.endAs(id, job.OutcomeCompleted, job.Completed)
+		b.finishJobAs(id, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(next, job.Pending)
 		b.checkConsistency()
 	})
 	t.Run("go on", func(t *testing.T) {
-		b := setupNewest(t)
-		x := b.mustApply(submission(nil)).Job
+		b := newHarnessWithLatestSchema(t)
+		x := b.mustApply(submitCommand(nil)).Job
 		id := b.mustApply(dependentSubmitWithPolicy(job.DependencyFailureContinue, x)).Job
-		b.endAs(x, job.OutcomeFailed, job.Failed)
+		b.finishJobAs(x, job.OutcomeFailed, job.Failed)
 		b.wantJobState(id, job.Pending)
 		b.wantJobState(b.mustApply(dependentSubmitWithPolicy(job.DependencyFailureContinue, x)).Job, job.Pending)
 		b.checkConsistency()
 	})
 	t.Run("wait", func(t *testing.T) {
-		b := setupNewest(t)
-		x := b.mustApply(submission(nil)).Job
+		b := newHarnessWithLatestSchema(t)
+		x := b.mustApply(submitCommand(nil)).Job
 		id := b.mustApply(dependentSubmitWithPolicy(job.DependencyFailureWait, x)).Job
 		for range 2 {
-			b.endAs(x, job.OutcomeFailed, job.Failed)
+			b.finishJobAs(x, job.OutcomeFailed, job.Failed)
 			b.wantJobState(id, job.Scheduled, x)
 			late := b.mustApply(dependentSubmitWithPolicy(job.DependencyFailureWait, x)).Job
 			b.wantJobState(late, job.Scheduled, x)
 			b.reopen()
-			if r := b.mustApply(&command.Delete{Jobs: []job.ID{x}}); r.Count != 0 {
+			if r := b.mustApply(&command.Delete{Jobs: []job.ID{x}}); r.AffectedCount != 0 {
 				t.Error("a job was deleted that others wait for")
 			}
 			b.checkConsistency()
 			b.mustApply(&command.Redrive{Jobs: []job.ID{x}})
 		}
-		b.endAs(x, job.OutcomeCompleted, job.Completed)
+		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
 		b.wantJobState(id, job.Pending)
 		if b.job(x).Relations != nil {
 			t.Errorf("left are %+v", b.job(x).Relations)
@@ -189,25 +189,25 @@ func TestDependsOn_failures(t *testing.T) {
 	})
 }
 
-func TestDependsOn_inABatch(t *testing.T) {
+func TestDependsOnInAtomicSubmit(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	on := func(places ...int) command.Submit {
-		return *submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Items: places} })
+		return *submitCommand(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Items: places} })
 	}
-	r := b.mustApply(&command.SubmitAll{Jobs: []command.Submit{*submission(nil), on(0), on(0, 1)}})
+	r := b.mustApply(&command.SubmitAll{Jobs: []command.Submit{*submitCommand(nil), on(0), on(0, 1)}})
 	b.wantJobState(r.Jobs[1], job.Scheduled, r.Jobs[0])
 	b.wantJobState(r.Jobs[2], job.Scheduled, r.Jobs[0], r.Jobs[1])
 	b.mustReject(&command.SubmitAll{Jobs: []command.Submit{on(0)}}, "unknown_dependency")
-	b.mustReject(&command.SubmitAll{Jobs: []command.Submit{*submission(nil), on(2), on(0)}}, "unknown_dependency")
+	b.mustReject(&command.SubmitAll{Jobs: []command.Submit{*submitCommand(nil), on(2), on(0)}}, "unknown_dependency")
 	alone := on(0)
 	b.mustReject(&alone, "unknown_dependency")
 	b.checkConsistency()
 }
 
-// TestDependsOn_many has more jobs wait for one than an entry may tell, and a chain that is
+// TestManyDependentsAreNotifiedInSteps has more jobs wait for one than an entry may tell, and a chain that is
 // longer: the leader is asked for the rest again and again.
-func TestDependsOn_many(t *testing.T) {
+func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 	t.Parallel()
 	const n = 2*maxNotifiedPerEntry + 7
 	rest := func(b *harness) (steps int) {
@@ -221,8 +221,8 @@ func TestDependsOn_many(t *testing.T) {
 			if len(ids) == 0 {
 				return steps
 			}
-			if !b.job(ids[0]).NotifyingDependents() || b.lastReleasing() != ids[0] {
-				b.t.Fatalf("the leader is to look at job %d, and the feed tells of %d", ids[0], b.lastReleasing())
+			if !b.job(ids[0]).NotifyingDependents() || b.lastReleasingDependentsJob() != ids[0] {
+				b.t.Fatalf("the leader is to look at job %d, and the feed tells of %d", ids[0], b.lastReleasingDependentsJob())
 			}
 			b.reopen()
 			b.mustApply(&command.Release{Job: ids[0]})
@@ -230,18 +230,18 @@ func TestDependsOn_many(t *testing.T) {
 		}
 	}
 	t.Run("for one", func(t *testing.T) {
-		b := setupNewest(t)
-		x := b.mustApply(submission(nil)).Job
+		b := newHarnessWithLatestSchema(t)
+		x := b.mustApply(submitCommand(nil)).Job
 		all := &command.SubmitAll{Jobs: make([]command.Submit, n)}
 		for i := range all.Jobs {
 			all.Jobs[i] = *dependentSubmit(x)
 		}
 		b.mustApply(all)
-		b.endAs(x, job.OutcomeCompleted, job.Completed)
+		b.finishJobAs(x, job.OutcomeCompleted, job.Completed)
 		if got := b.m.Stats().Jobs[job.Pending]; got != maxNotifiedPerEntry {
 			t.Errorf("one entry made %d jobs ready", got)
 		}
-		if r := b.mustApply(&command.Delete{Jobs: []job.ID{x}}); r.Count != 0 {
+		if r := b.mustApply(&command.Delete{Jobs: []job.ID{x}}); r.AffectedCount != 0 {
 			t.Error("it was deleted before all had heard of its end")
 		}
 		if steps := rest(b); steps != 2 {
@@ -253,10 +253,10 @@ func TestDependsOn_many(t *testing.T) {
 		b.checkConsistency()
 	})
 	t.Run("in a chain", func(t *testing.T) {
-		b := setupNewest(t)
-		all := &command.SubmitAll{Jobs: []command.Submit{*submission(nil)}}
+		b := newHarnessWithLatestSchema(t)
+		all := &command.SubmitAll{Jobs: []command.Submit{*submitCommand(nil)}}
 		for i := range n {
-			all.Jobs = append(all.Jobs, *submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Items: []int{i}} }))
+			all.Jobs = append(all.Jobs, *submitCommand(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Items: []int{i}} }))
 		}
 		first := b.mustApply(all).Jobs[0]
 		b.mustApply(&command.Cancel{Job: first})
@@ -271,10 +271,10 @@ func TestDependsOn_many(t *testing.T) {
 	})
 }
 
-// lastReleasing is the job of the newest event of that type.
-func (b *harness) lastReleasing() (id job.ID) {
+// lastReleasingDependentsJob is the job of the newest event of that type.
+func (b *harness) lastReleasingDependentsJob() (id job.ID) {
 	b.t.Helper()
-	for _, e := range feedOf(b.t, b.m) {
+	for _, e := range allFeedEvents(b.t, b.m) {
 		if e.Type == job.JobReleasingDependents {
 			id = e.Job
 		}
@@ -282,10 +282,10 @@ func (b *harness) lastReleasing() (id job.ID) {
 	return id
 }
 
-func TestDependsOn_tooMany(t *testing.T) {
+func TestDependentCountIsLimited(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
-	x := b.mustApply(submission(nil)).Job
+	b := newHarnessWithLatestSchema(t)
+	x := b.mustApply(submitCommand(nil)).Job
 	all := &command.SubmitAll{Jobs: make([]command.Submit, job.MaxDependents)}
 	for i := range all.Jobs {
 		all.Jobs[i] = *dependentSubmit(x)

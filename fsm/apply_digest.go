@@ -18,8 +18,8 @@ func (a *entryApplier) extendDigest(term uint64, results []command.Result) {
 	sum := digestSum(a.digest.Sum).add(a.index).add(uint64(a.lastID)).add(uint64(a.lastChunkID))
 	for i := range results {
 		r := &results[i]
-		sum = sum.add(r.Index).add(uint64(r.Job)).add(uint64(r.Run)).add(uint64(r.Count)).add(uint64(r.LogSeq))
-		sum = sum.add(uint64(r.Joined)<<4 | boolBit(r.Existing)<<3 | boolBit(r.Dispatched)<<2 | boolBit(r.Transitioned)<<1 | boolBit(r.Replayed))
+		sum = sum.add(r.Index).add(uint64(r.Job)).add(uint64(r.Run)).add(uint64(r.AffectedCount)).add(uint64(r.LastLogLineSeq))
+		sum = sum.add(uint64(r.DedupOutcome)<<4 | boolBit(r.Existing)<<3 | boolBit(r.Dispatched)<<2 | boolBit(r.Transitioned)<<1 | boolBit(r.Replayed))
 		for _, id := range r.Jobs {
 			sum = sum.add(uint64(id))
 		}

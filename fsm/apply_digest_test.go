@@ -11,22 +11,22 @@ import (
 
 func (b *harness) digest() Digest { return b.m.Digest(math.MaxUint64) }
 
-// See TestReplicas for equal digests across flushes, restarts and snapshots.
+// See TestReplicasConverge for equal digests across flushes, restarts and snapshots.
 func TestDigest(t *testing.T) {
 	t.Parallel()
-	keyed := submission(func(s *job.Spec) { s.IdempotencyKey = "key" })
+	keyed := submitCommand(func(s *job.Spec) { s.IdempotencyKey = "key" })
 	t.Run("a damaged idempotency key changes it permanently", func(t *testing.T) {
-		sound, damaged := setupNewest(t), setupNewest(t)
+		intact, damaged := newHarnessWithLatestSchema(t), newHarnessWithLatestSchema(t)
 		both := func(c command.Command) (equal bool) {
-			sound.mustApply(c)
+			intact.mustApply(c)
 			damaged.mustApply(c)
-			return sound.digest() == damaged.digest()
+			return intact.digest() == damaged.digest()
 		}
 		both(keyed)
 		damaged.close()
 		execFile(t, statePath(damaged.cfg.Dir), "UPDATE keys SET key = 'kex'")
 		damaged.open()
-		if !both(submission(nil)) {
+		if !both(submitCommand(nil)) {
 			t.Error("the digests differ before the key was used")
 		}
 		if both(keyed) || both(&command.TrimFeed{}) {
@@ -34,20 +34,20 @@ func TestDigest(t *testing.T) {
 		}
 	})
 	t.Run("it starts at the migration", func(t *testing.T) {
-		b := setup(t, Config{})
-		b.mustApply(&command.Migrate{To: schema.Digest - 1})
+		b := newHarness(t, Config{})
+		b.mustApply(&command.Migrate{To: schema.VersionDigest - 1})
 		b.mustApply(keyed)
 		b.reopen()
 		if got := b.digest(); got != (Digest{}) {
 			t.Errorf("the digest before the migration is %+v", got)
 		}
-		b.mustApply(&command.Migrate{To: schema.Digest})
+		b.mustApply(&command.Migrate{To: schema.VersionDigest})
 		if got := b.digest(); got.Index != b.index || got.Term != 1 {
 			t.Errorf("the digest after the migration at %d is %+v", b.index, got)
 		}
 	})
 	t.Run("a marker does not move it", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		want := b.digest()
 		b.markSnapshot(b.index + 5)
 		b.reopen()
@@ -56,9 +56,9 @@ func TestDigest(t *testing.T) {
 		}
 	})
 	t.Run("a restore clears it", func(t *testing.T) {
-		source, target := setupNewest(t), setupNewest(t)
+		source, target := newHarnessWithLatestSchema(t), newHarnessWithLatestSchema(t)
 		source.mustApply(keyed)
-		if _, err := target.m.Install(t.Context(), source.backup(), SnapshotMarker{Index: 10, Term: 1}); err != nil {
+		if _, err := target.m.InstallSnapshot(t.Context(), source.backup(), SnapshotMarker{Index: 10, Term: 1}); err != nil {
 			t.Fatal(err)
 		}
 		if got := target.digest(); got != (Digest{}) {
@@ -70,11 +70,11 @@ func TestDigest(t *testing.T) {
 func TestDigestHistory(t *testing.T) {
 	t.Parallel()
 	var m Machine
-	const last = 2 * (2*minDigests + 1)
+	const last = 2 * (2*minDigestsKept + 1)
 	for index := uint64(2); index <= last; index += 2 {
 		m.digests.add(Digest{Index: index})
 	}
-	const oldest = last - 2*minDigests
+	const oldest = last - 2*minDigestsKept
 	for index, want := range map[uint64]uint64{last + 7: last, last - 1: last - 2, oldest: oldest, oldest - 1: 0} {
 		if got := m.Digest(index).Index; got != want {
 			t.Errorf("Digest(%d) has index %d, want %d", index, got, want)

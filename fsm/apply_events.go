@@ -46,7 +46,7 @@ func (buf *eventBuffer) emitJob(t job.EventType, j *job.Job) *job.Event {
 // emitAttempt appends an event about the newest attempt of a job.
 func (buf *eventBuffer) emitAttempt(t job.EventType, j *job.Job) *job.Event {
 	e := buf.emitJob(t, j)
-	e.Fence, e.Attempt, e.Agent = j.Fence, j.Attempt(), j.Agent
+	e.Fence, e.Attempt, e.Agent = j.Fence, j.LatestAttemptNumber(), j.Agent
 	return e
 }
 

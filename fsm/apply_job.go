@@ -15,19 +15,19 @@ func (a *entryApplier) markJobsReady(c *command.Ready, r *command.Result) error 
 			return err
 		}
 		// A job may have been scheduled anew, for later, since the leader looked.
-		if old == nil || !model.TransitionAllowed(old.State, model.ActReady, job.Pending) || record.IndexedReadyAt(old) > a.now {
+		if old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) || record.IndexedReadyAt(old) > a.now {
 			continue
 		}
 		if old.Paused != nil {
 			a.resumeJob(old, "its pause is over")
-			r.Count++
+			r.AffectedCount++
 			continue
 		}
 		j := new(*old)
 		j.State = job.Pending
 		a.storeJob(old, j)
 		a.events.emitJob(job.JobReady, j)
-		r.Count++
+		r.AffectedCount++
 	}
 	return nil
 }
@@ -106,12 +106,12 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
 		return err
 	}
 	if old.RunStep != nil && old.State.Terminal() {
-		return errStepOfRun(old)
+		return errCannotRetryStepJob(old)
 	}
-	if old.Unadmitted {
-		return errUnadmitted(old)
+	if old.UnvalidatedInput {
+		return errUnvalidatedInput(old)
 	}
-	other, err := a.dedup.successor(old)
+	other, err := a.dedup.conflictingJob(old)
 	if err == nil && other != 0 {
 		err = errNotUnique(other, "has taken the place of job %d", old.ID)
 	}
@@ -169,8 +169,8 @@ func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) error {
 	return nil
 }
 
-// redriveJobs takes jobs out of the dead letters. It passes over steps of runs: see errStepOfRun.
-// It also skips unadmitted jobs: see errUnadmitted.
+// redriveJobs takes jobs out of the dead letters. It passes over steps of runs: see errCannotRetryStepJob.
+// It also skips unadmitted jobs: see errUnvalidatedInput.
 func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error {
 	r.Jobs = c.Jobs // of use to a request that is repeated
 	for _, id := range c.Jobs {
@@ -178,10 +178,10 @@ func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error 
 		if err != nil {
 			return err
 		}
-		if old == nil || old.Namespace != a.namespace || old.RunStep != nil || old.Unadmitted || !model.TransitionAllowed(old.State, model.ActRedrive, job.Pending) {
+		if old == nil || old.Namespace != a.namespace || old.RunStep != nil || old.UnvalidatedInput || !model.TransitionAllowed(old.State, model.ActRedrive, job.Pending) {
 			continue
 		}
-		if other, err := a.dedup.successor(old); err != nil || other != 0 {
+		if other, err := a.dedup.conflictingJob(old); err != nil || other != 0 {
 			if err != nil {
 				return err
 			}
@@ -200,8 +200,8 @@ func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error 
 		}
 		a.storeJob(old, j)
 		a.events.emitJob(job.JobRedriven, j)
-		r.Count++
-		if err := a.drainFollowUps(); err != nil { // the next one may be the same
+		r.AffectedCount++
+		if err := a.drainSideEffects(); err != nil { // the next one may be the same
 			return err
 		}
 	}
@@ -216,7 +216,7 @@ func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) error {
 		if err != nil {
 			return err
 		}
-		if old == nil || !model.TransitionAllowed(old.State, model.ActDelete, 0) || c.OnlyDead && (old.Namespace != a.namespace || !old.State.DeadLetter()) {
+		if old == nil || !model.TransitionAllowed(old.State, model.ActDelete, 0) || c.OnlyDeadLetters && (old.Namespace != a.namespace || !old.State.DeadLetter()) {
 			continue
 		}
 		if old.HasDependents() {
@@ -237,7 +237,7 @@ func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) error {
 		a.tables.Jobs.Remove(id)
 		e := a.events.emitJob(job.JobDeleted, old)
 		e.State, e.Row = 0, nil
-		r.Count++
+		r.AffectedCount++
 	}
 	return nil
 }

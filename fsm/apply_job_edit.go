@@ -26,8 +26,8 @@ func (a *entryApplier) setJob(c *command.SetJob, r *command.Result) error {
 	}
 	r.Job = old.ID
 	j := new(*old)
-	what := a.editJob(j, &c.Set)
-	if len(what) == 0 {
+	changes := a.editJob(j, &c.Set)
+	if len(changes) == 0 {
 		return nil
 	}
 	if d := record.StartDeadline(j); d != 0 && j.ReadyAt >= d {
@@ -36,27 +36,27 @@ func (a *entryApplier) setJob(c *command.SetJob, r *command.Result) error {
 	}
 	a.storeJob(old, j)
 	e := a.events.emitJob(job.JobChanged, j)
-	e.Detail = record.TruncateDetail(strings.Join(what, ", "))
+	e.Detail = record.TruncateDetail(strings.Join(changes, ", "))
 	if j.Queue != old.Queue {
 		e.FromQueue = old.Queue
 	}
-	r.Count = 1
+	r.AffectedCount = 1
 	return nil
 }
 
 // editJob makes the changes in a new version of a waiting job, and says what is different.
-func (a *entryApplier) editJob(j *job.Job, c *job.Change) (what []string) {
-	say := func(format string, args ...any) { what = append(what, fmt.Sprintf(format, args...)) }
+func (a *entryApplier) editJob(j *job.Job, c *job.Change) (changes []string) {
+	addChange := func(format string, args ...any) { changes = append(changes, fmt.Sprintf(format, args...)) }
 	if c.Priority != nil && *c.Priority != j.Priority {
-		say("priority %d, was %d", *c.Priority, j.Priority)
+		addChange("priority %d, was %d", *c.Priority, j.Priority)
 		j.MutableSpec().Priority = *c.Priority
 	}
 	if c.Queue != "" && c.Queue != j.Queue {
-		say("queue %s, was %s", c.Queue, j.Queue)
+		addChange("queue %s, was %s", c.Queue, j.Queue)
 		j.MutableSpec().Queue = c.Queue
 	}
 	if c.SetsPayload() {
-		say("another payload")
+		addChange("another payload")
 		own := j.MutableSpec()
 		own.Payload, own.PayloadBytes = c.Payload, c.PayloadBytes
 	}
@@ -68,18 +68,18 @@ func (a *entryApplier) editJob(j *job.Job, c *job.Change) (what []string) {
 	case at == 0:
 	case len(j.WaitingFor) > 0: // it has no time before that is over
 		if at != j.RunAt {
-			say("runs at %s at the earliest", at)
+			addChange("runs at %s at the earliest", at)
 			j.MutableSpec().RunAt = at
 		}
 	case at > a.leaderClock && at != j.ReadyAt:
-		say("runs at %s", at)
+		addChange("runs at %s", at)
 		j.State, j.MutableSpec().RunAt, j.ReadyAt = job.Scheduled, at, at
 	case at <= a.leaderClock && j.State == job.Scheduled && (j.Paused == nil || j.ReadyAt > a.now):
-		say("runs now")
+		addChange("runs now")
 		j.MutableSpec().RunAt = at
 		a.makeReady(j)
 	}
-	return what
+	return changes
 }
 
 // movedToOtherQueue reports whether a job has been put into another queue than the one for which

@@ -8,11 +8,11 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// setupNewest is a machine with the newest schema.
+// newHarnessWithLatestSchema is a machine with the newest schema.
 func TestSetJob(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
-	submit := func(change func(*job.Spec)) job.ID { return b.mustApply(submission(change)).Job }
+	b := newHarnessWithLatestSchema(t)
+	submit := func(change func(*job.Spec)) job.ID { return b.mustApply(submitCommand(change)).Job }
 	set := func(id job.ID, c job.Change) *job.Job {
 		t.Helper()
 		b.mustApply(&command.SetJob{Job: id, Set: c})
@@ -53,8 +53,8 @@ func TestSetJob(t *testing.T) {
 	})
 	t.Run("nothing new is no change", func(t *testing.T) {
 		id := submit(nil)
-		if r := b.mustApply(&command.SetJob{Job: id, Set: job.Change{Priority: new(job.DefaultPriority), Queue: "default"}}); r.Count != 0 || b.job(id).Rev != 1 {
-			t.Errorf("counted %d, revision %d", r.Count, b.job(id).Rev)
+		if r := b.mustApply(&command.SetJob{Job: id, Set: job.Change{Priority: new(job.DefaultPriority), Queue: "default"}}); r.AffectedCount != 0 || b.job(id).Rev != 1 {
+			t.Errorf("counted %d, revision %d", r.AffectedCount, b.job(id).Rev)
 		}
 	})
 	t.Run("refused", func(t *testing.T) {
@@ -74,11 +74,11 @@ func TestSetJob(t *testing.T) {
 	t.Run("an agent that was chosen for the queue before does not get it", func(t *testing.T) {
 		id := submit(nil)
 		b.mustApply(&command.SetJob{Job: id, Set: job.Change{Queue: "mail"}})
-		b.mustReject(&command.Dispatch{Job: id, Assign: assign()}, "job_moved")
-		b.mustReject(&command.Dispatch{Job: id, Assign: assign(), Queue: "other"}, "job_moved")
-		b.mustApply(&command.Dispatch{Job: id, Assign: assign(), Queue: "mail"})
+		b.mustReject(&command.Dispatch{Job: id, Assign: testAssignment()}, "job_moved")
+		b.mustReject(&command.Dispatch{Job: id, Assign: testAssignment(), Queue: "other"}, "job_moved")
+		b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment(), Queue: "mail"})
 		// From then on it is a job like any other.
 		b.finish(id, job.OutcomeRevoked, job.Pending, nil)
-		b.mustApply(&command.Dispatch{Job: id, Assign: assign()})
+		b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
 	})
 }

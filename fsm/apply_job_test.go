@@ -8,16 +8,16 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func TestReady(t *testing.T) {
+func TestMarkJobsReady(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	at := b.now.Add(job.Second)
-	due := b.mustApply(submission(func(x *job.Spec) { x.RunAt = at })).Job
-	later := b.mustApply(submission(func(x *job.Spec) { x.RunAt = at.Add(job.Hour) })).Job
-	pending := b.mustApply(submission(nil)).Job
+	due := b.mustApply(submitCommand(func(x *job.Spec) { x.RunAt = at })).Job
+	later := b.mustApply(submitCommand(func(x *job.Spec) { x.RunAt = at.Add(job.Hour) })).Job
+	pending := b.mustApply(submitCommand(nil)).Job
 	b.now = at
-	if r := b.mustApply(&command.Ready{Jobs: []job.ID{due, later, pending, 99}}); r.Count != 1 {
-		t.Errorf("counted %d", r.Count)
+	if r := b.mustApply(&command.Ready{Jobs: []job.ID{due, later, pending, 99}}); r.AffectedCount != 1 {
+		t.Errorf("counted %d", r.AffectedCount)
 	}
 	if j := b.job(due); j.State != job.Pending || j.ReadyAt != at {
 		t.Errorf("got %s at %s; it shall queue up by when it was due", j.State, j.ReadyAt)
@@ -30,8 +30,8 @@ func TestReady(t *testing.T) {
 func TestCancel(t *testing.T) {
 	t.Parallel()
 	t.Run("a running job is asked once", func(t *testing.T) {
-		b := setup(t, Config{})
-		id := b.mustApply(submission(nil)).Job
+		b := newHarness(t, Config{})
+		id := b.mustApply(submitCommand(nil)).Job
 		f := b.dispatch(id)
 		b.mustApply(&command.Cancel{Job: id, Reason: "a"})
 		b.mustApply(&command.Cancel{Job: id, Reason: "b"})
@@ -48,7 +48,7 @@ func TestCancel(t *testing.T) {
 		}
 	})
 	t.Run("an unknown job is not found", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.mustReject(&command.Cancel{Job: 5}, "job_not_found")
 	})
 }
@@ -56,8 +56,8 @@ func TestCancel(t *testing.T) {
 // TestJobRevision: what is done to a job may be for one revision only.
 func TestJobRevision(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
-	id := b.mustApply(submission(func(x *job.Spec) { x.RunAt = b.now.Add(job.Hour) })).Job
+	b := newHarness(t, Config{})
+	id := b.mustApply(submitCommand(func(x *job.Spec) { x.RunAt = b.now.Add(job.Hour) })).Job
 	rev := b.job(id).Rev
 	b.mustReject(&command.Promote{Job: id, Rev: rev + 1}, "revision_conflict")
 	b.mustApply(&command.Promote{Job: id, Rev: rev})
@@ -73,16 +73,16 @@ func TestJobRevision(t *testing.T) {
 
 func TestExpire(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
-	none := b.mustApply(submission(nil)).Job
+	b := newHarness(t, Config{})
+	none := b.mustApply(submitCommand(nil)).Job
 	b.mustReject(&command.Expire{Job: none}, "not_expired")
-	soon := b.mustApply(submission(func(x *job.Spec) { x.ExpiresAt = b.now.Add(job.Hour) })).Job
+	soon := b.mustApply(submitCommand(func(x *job.Spec) { x.ExpiresAt = b.now.Add(job.Hour) })).Job
 	b.mustReject(&command.Expire{Job: soon}, "not_expired")
-	begun := b.mustApply(submission(func(x *job.Spec) { x.ExpiresAt = b.now + 5 })).Job
-	b.dispatch(begun)
-	b.finish(begun, job.OutcomeFailed, job.Pending, nil)
+	started := b.mustApply(submitCommand(func(x *job.Spec) { x.ExpiresAt = b.now + 5 })).Job
+	b.dispatch(started)
+	b.finish(started, job.OutcomeFailed, job.Pending, nil)
 	b.now += 10
-	b.mustReject(&command.Expire{Job: begun}, "not_expired") // it was started in time
+	b.mustReject(&command.Expire{Job: started}, "not_expired") // it was started in time
 	b.now = b.now.Add(job.Hour)
 	b.mustApply(&command.Expire{Job: soon})
 	b.mustApply(&command.Retry{Job: soon})
@@ -94,8 +94,8 @@ func TestExpire(t *testing.T) {
 func TestRetry(t *testing.T) {
 	t.Parallel()
 	t.Run("an ended job gets a full set of attempts and keeps its history", func(t *testing.T) {
-		b := setup(t, Config{})
-		id := b.mustApply(submission(nil)).Job
+		b := newHarness(t, Config{})
+		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
 		b.finish(id, job.OutcomeLost, job.Pending, nil)
 		b.dispatch(id)
@@ -106,13 +106,13 @@ func TestRetry(t *testing.T) {
 			t.Errorf("got %+v", j)
 		}
 		b.dispatch(id)
-		if n := b.job(id).Attempt(); n != 3 {
+		if n := b.job(id).LatestAttemptNumber(); n != 3 {
 			t.Errorf("the next attempt is number %d", n)
 		}
 	})
 	t.Run("one between attempts runs now, its failures still count", func(t *testing.T) {
-		b := setup(t, Config{})
-		id := b.mustApply(submission(nil)).Job
+		b := newHarness(t, Config{})
+		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
 		b.finish(id, job.OutcomeFailed, job.Scheduled, func(c *command.Finish) { c.RunAt = b.now.Add(job.Hour) })
 		b.mustApply(&command.Retry{Job: id})
@@ -124,13 +124,13 @@ func TestRetry(t *testing.T) {
 
 func TestRedrive(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	dead := b.jobInState(job.Failed).ID
 	timed := b.jobInState(job.TimedOut).ID
 	cancelled := b.jobInState(job.Cancelled).ID
 	r := b.mustApply(&command.Redrive{Jobs: []job.ID{dead, timed, cancelled, 99, dead}, Payload: job.JSON(`2`), Queue: "repaired"})
-	if r.Count != 2 {
-		t.Errorf("counted %d", r.Count)
+	if r.AffectedCount != 2 {
+		t.Errorf("counted %d", r.AffectedCount)
 	}
 	j := b.job(dead)
 	if j.State != job.Pending || string(j.Payload) != "2" || j.Queue != "repaired" || j.Failures != 0 {
@@ -145,21 +145,21 @@ func TestRedrive(t *testing.T) {
 
 func TestDelete(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	done := b.jobInState(job.Completed).ID
 	dead := b.jobInState(job.Failed).ID
 	waiting := b.jobInState(job.Pending).ID
 	f := b.dispatch(waiting)
 	b.mustApply(&command.AppendLog{Job: waiting, Fence: f, Lines: []job.LogLine{{Seq: 1, Text: "x"}}})
 	all := []job.ID{done, dead, waiting, 99}
-	if r := b.mustApply(&command.Delete{Jobs: all, OnlyDead: true}); r.Count != 1 {
-		t.Errorf("counted %d dead letters", r.Count)
+	if r := b.mustApply(&command.Delete{Jobs: all, OnlyDeadLetters: true}); r.AffectedCount != 1 {
+		t.Errorf("counted %d dead letters", r.AffectedCount)
 	}
 	b.finish(waiting, job.OutcomeCompleted, job.Completed, nil)
 	b.flush()
 	feed := b.m.Feed().Subscribe(b.m.Feed().LastEvent())
-	if r := b.mustApply(&command.Delete{Jobs: all}); r.Count != 2 {
-		t.Errorf("counted %d", r.Count)
+	if r := b.mustApply(&command.Delete{Jobs: all}); r.AffectedCount != 2 {
+		t.Errorf("counted %d", r.AffectedCount)
 	}
 	events, err := feed.Next(t.Context())
 	if err != nil || !slices.Equal(eventTypes(events), []job.EventType{job.JobDeleted, job.JobDeleted}) || events[0].Job != done || events[0].Row != nil {
@@ -173,7 +173,7 @@ func TestDelete(t *testing.T) {
 		}
 		b.reopen()
 		var n int
-		err := b.m.live.DB.ListPool.QueryRowContext(t.Context(),
+		err := b.m.live.DB.ScanPool.QueryRowContext(t.Context(),
 			"SELECT (SELECT count(*) FROM jobs) + (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks) + (SELECT count(*) FROM keys)").Scan(&n)
 		if err != nil || n != 0 {
 			t.Errorf("%d rows left, %v", n, err)
@@ -186,7 +186,7 @@ func TestDelete(t *testing.T) {
 
 func TestSetQueue(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	feed := b.m.Feed().Subscribe(job.EventID{})
 	b.mustApply(&command.SetQueue{Queue: "q", Paused: true, Reason: "maintenance"})
 	at := b.now
@@ -198,8 +198,8 @@ func TestSetQueue(t *testing.T) {
 		}
 		b.reopen()
 	}
-	id := b.mustApply(submission(func(x *job.Spec) { x.Queue = "q" })).Job
-	b.mustReject(&command.Dispatch{Job: id, Assign: assign()}, CodeHeld)
+	id := b.mustApply(submitCommand(func(x *job.Spec) { x.Queue = "q" })).Job
+	b.mustReject(&command.Dispatch{Job: id, Assign: testAssignment()}, CodeDispatchPaused)
 	b.mustApply(&command.SetQueue{Queue: "q"})
 	b.dispatch(id)
 	if q, _ := b.m.Queue("q"); q.Paused || q.Reason != "" || q.PausedAt != 0 {
@@ -224,7 +224,7 @@ func TestSetQueue(t *testing.T) {
 
 func TestAgents(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	row := job.Agent{ID: "a", Name: "A", Slots: 2, Status: job.AgentReady, Session: "s1", ConnectedAt: b.now}
 	b.mustApply(&command.SetAgent{Agent: row})
 	seen := b.now
@@ -235,8 +235,8 @@ func TestAgents(t *testing.T) {
 	b.mustApply(&command.SetAgent{Agent: row})
 	b.mustApply(&command.AgentGone{ID: "a", Session: "s1", Status: job.AgentDisconnected}) // an old session
 	b.mustApply(&command.AgentGone{ID: "x", Session: "s1", Status: job.AgentDisconnected}) // nobody
-	if r := b.mustApply(&command.ForgetAgents{IDs: []string{"a", "x"}}); r.Count != 0 {
-		t.Errorf("forgot %d connected agents", r.Count)
+	if r := b.mustApply(&command.ForgetAgents{IDs: []string{"a", "x"}}); r.AffectedCount != 0 {
+		t.Errorf("forgot %d connected agents", r.AffectedCount)
 	}
 	b.mustApply(&command.AgentGone{ID: "a", Session: "s2", Status: job.AgentDisconnected})
 	gone := b.now
@@ -255,8 +255,8 @@ func TestAgents(t *testing.T) {
 	if err != nil || !slices.Equal(eventTypes(events), []job.EventType{job.AgentConnected, job.AgentConnected, job.AgentChanged, job.AgentGone, job.AgentGone}) {
 		t.Errorf("events %v, %v", events, err)
 	}
-	if r := b.mustApply(&command.ForgetAgents{IDs: []string{"a"}}); r.Count != 1 {
-		t.Errorf("forgot %d", r.Count)
+	if r := b.mustApply(&command.ForgetAgents{IDs: []string{"a"}}); r.AffectedCount != 1 {
+		t.Errorf("forgot %d", r.AffectedCount)
 	}
 	b.reopen()
 	if _, err := b.m.Agent("a"); err == nil || len(b.m.Agents()) != 0 {
@@ -266,7 +266,7 @@ func TestAgents(t *testing.T) {
 
 func TestInit(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	b.mustApply(&command.Init{ClusterID: "c1"})
 	b.mustReject(&command.Init{ClusterID: "c2"}, "already_initialized")
 	b.reopen()

@@ -16,18 +16,18 @@ const maxLimits = 10_000
 // chargeRate notes that something has started that names the key of a rate. Nodes of a version
 // before that schema pass over it.
 func (a *entryApplier) chargeRate(m command.RateCharge) {
-	if a.schema < schema.Policies {
+	if a.schemaVersion < schema.VersionPolicies {
 		return
 	}
-	next := int64(a.now)*1000 + m.After
-	if old, _ := a.tables.Rates.Peek(m.Key); old == nil || old.Next < next {
-		a.tables.Rates.Put(m.Key, &record.RateRow{Next: next})
+	next := int64(a.now)*1000 + m.DelayMicros
+	if old, _ := a.tables.Rates.Peek(m.Key); old == nil || old.NextStartMicros < next {
+		a.tables.Rates.Put(m.Key, &record.RateRow{NextStartMicros: next})
 	}
 }
 
 // pruneRates removes rows that bound nothing any more.
 func (a *entryApplier) pruneRates(c *command.ForgetRates) error {
-	tables.RemoveWhere(a.tables.Rates, func(r *record.RateRow) bool { return r.Next < c.Before })
+	tables.RemoveWhere(a.tables.Rates, func(r *record.RateRow) bool { return r.NextStartMicros < c.Before })
 	return nil
 }
 
@@ -35,8 +35,8 @@ func (a *entryApplier) pruneRates(c *command.ForgetRates) error {
 func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) error {
 	next := c.Limit
 	next.Namespace = a.namespace
-	if faults := model.ValidateLimit(&next); len(faults) > 0 {
-		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
+	if fieldErrs := model.ValidateLimit(&next); len(fieldErrs) > 0 {
+		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error()))
 	}
 	old, _ := a.tables.Limits.Peek(next.ID())
 	if err := checkLimitRevision(old, c.Rev, next.Key); err != nil {
@@ -83,8 +83,8 @@ func (a *entryApplier) putLimit(l *job.Limit) {
 // pauseLimit has nothing start that names a key, or ends that.
 func (a *entryApplier) pauseLimit(c *command.PauseLimit) error {
 	probe := job.Limit{Namespace: a.namespace, Key: c.Key}
-	if faults := model.ValidateLimit(&probe); len(faults) > 0 {
-		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", faults[0].Error()))
+	if fieldErrs := model.ValidateLimit(&probe); len(fieldErrs) > 0 {
+		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error()))
 	}
 	old, _ := a.tables.Limits.Peek(probe.ID())
 	if err := checkLimitRevision(old, c.Rev, c.Key); err != nil {

@@ -11,9 +11,9 @@ import (
 // paused key.
 func TestPauseLimit(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	named := func(change func(*job.Spec)) *command.Submit {
-		c := submission(nil)
+		c := submitCommand(nil)
 		change(&c.Spec)
 		c.Assign = &command.Assign{Agent: "a"}
 		return c
@@ -31,7 +31,7 @@ func TestPauseLimit(t *testing.T) {
 			if r.Dispatched {
 				t.Errorf("%s: job %d was dispatched with its submission", key, r.Job)
 			}
-			b.mustReject(&command.Dispatch{Job: r.Job, Assign: *c.Assign}, CodeHeld)
+			b.mustReject(&command.Dispatch{Job: r.Job, Assign: *c.Assign}, CodeDispatchPaused)
 		}
 		if r := b.mustApply(named(func(s *job.Spec) { s.FairnessKey = "b" })); !r.Dispatched {
 			t.Errorf("%s holds up others", key)

@@ -49,7 +49,7 @@ func (a *entryApplier) reportTicks(c *command.ReportTicks) error {
 			return err
 		}
 	}
-	if c.Rev == s.Rev && (c.Next == 0 || c.Next > s.Cursor) {
+	if c.Rev == s.Rev && (c.Next == 0 || c.Next > s.TickCursor) {
 		s.Next = c.Next
 	}
 	a.tables.Schedules.Put(s.Key(), s)
@@ -58,16 +58,16 @@ func (a *entryApplier) reportTicks(c *command.ReportTicks) error {
 
 func (a *entryApplier) recordLocalTick(s *job.Schedule, c *command.LocalTick) error {
 	t := c.Tick
-	if t.Planned <= s.Cursor {
+	if t.Planned <= s.TickCursor {
 		return nil
 	}
-	if c.After > s.Cursor {
+	if c.After > s.TickCursor {
 		a.recordUnfiredTicks(s, job.Tick{
 			Planned: c.After, Count: 1, AtLeast: true, Action: job.TickUnknown,
 			Reason: "the agent has decided ticks up to this one whose reports are lost",
 		})
 	}
-	s.Cursor = max(t.Planned, t.Through)
+	s.TickCursor = max(t.Planned, t.Through)
 	if len(c.Attempts) == 0 {
 		a.recordUnfiredTicks(s, t)
 		return nil
@@ -93,12 +93,12 @@ func (a *entryApplier) recordLocalTick(s *job.Schedule, c *command.LocalTick) er
 
 // insertLocalJob stores the job of a tick, which has ended already.
 func (a *entryApplier) insertLocalJob(s *job.Schedule, c *command.LocalTick) (*job.Job, error) {
-	born := a.newScheduledJob(s, c.Tick.Planned)
-	born.Unadmitted = c.Type != born.Type || !samePayload(c.Payload, born.Payload) || !bytes.Equal(c.PayloadBytes, born.PayloadBytes)
-	born.Type, born.Payload, born.PayloadBytes, born.MaxAttempts = c.Type, c.Payload, c.PayloadBytes, c.MaxAttempts
-	a.updateCounters(nil, born)
+	created := a.newScheduledJob(s, c.Tick.Planned)
+	created.UnvalidatedInput = c.Type != created.Type || !samePayload(c.Payload, created.Payload) || !bytes.Equal(c.PayloadBytes, created.PayloadBytes)
+	created.Type, created.Payload, created.PayloadBytes, created.MaxAttempts = c.Type, c.Payload, c.PayloadBytes, c.MaxAttempts
+	a.updateCounters(nil, created)
 
-	j := new(*born)
+	j := new(*created)
 	j.Attempts, j.AttemptsDropped = slices.Clone(c.Attempts), c.Attempts[len(c.Attempts)-1].Number-len(c.Attempts)
 	j.State, j.Agent, j.Fence, j.StartedAt, j.FinishedAt = c.State, s.Agent, job.Fence(a.index), a.now, a.now
 	// The last attempt has this entry's index as its fence, those before it the numbers below.
@@ -120,7 +120,7 @@ func (a *entryApplier) insertLocalJob(s *job.Schedule, c *command.LocalTick) (*j
 	}
 	last.HasLog = w.save(j.ID)
 	a.assignErrorGroup(j, c.ErrorPattern)
-	a.updateCounters(born, j)
+	a.updateCounters(created, j)
 	a.tables.Jobs.Insert(j.ID, j)
 	return j, nil
 }
@@ -132,8 +132,8 @@ func samePayload(a, b job.JSON) bool {
 	return bytes.Equal(a, b) || json.Compact(&x, a) == nil && json.Compact(&y, b) == nil && bytes.Equal(x.Bytes(), y.Bytes())
 }
 
-// errUnadmitted rejects a retry of a job whose input came from an agent. See job.Job.Unadmitted.
-func errUnadmitted(j *job.Job) error {
+// errUnvalidatedInput rejects a retry of a job whose input came from an agent. See job.Job.Unadmitted.
+func errUnvalidatedInput(j *job.Job) error {
 	return reject(job.Errorf(job.Conflict, "schedule_mismatch", "job %d cannot be retried: its agent reported a type or payload that differs from schedule %s", j.ID, j.Schedule).
 		WithHint("run the current definition with `orrery schedule run %s`, or submit a new job", j.Schedule))
 }

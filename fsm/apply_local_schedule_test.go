@@ -24,7 +24,7 @@ func executedTick(after, planned job.Time, end job.State) command.LocalTick {
 
 func TestLocalSchedule(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	set := func(name, agent string, rev uint64, cursor job.Time) *command.SetSchedule {
 		c := &command.SetSchedule{Name: name, Rev: rev, Cursor: cursor, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Agent: agent}}
 		c.Spec.Template.Type = "other"
@@ -64,7 +64,7 @@ func TestLocalSchedule(t *testing.T) {
 
 func TestReportedJobMustMatchScheduleToRunAgain(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	set := &command.SetSchedule{Name: "s", Cursor: 10, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Agent: "edge"}}
 	set.Spec.Template.Type, set.Spec.Template.Payload = "measure", job.JSON(`{"a": 1}`)
 	model.NormalizeScheduleSpec(&set.Spec)
@@ -80,7 +80,7 @@ func TestReportedJobMustMatchScheduleToRunAgain(t *testing.T) {
 	} {
 		report := func() job.ID {
 			s, _ := b.m.Schedule("s")
-			tick := executedTick(s.Cursor, s.Cursor+10, job.Failed)
+			tick := executedTick(s.TickCursor, s.TickCursor+10, job.Failed)
 			tick.Payload = job.JSON(`{"a":1}`)
 			tt.edit(&tick)
 			b.mustApply(&command.ReportTicks{Schedule: "s", ID: s.ID, Agent: "edge", Rev: s.Rev, Ticks: []command.LocalTick{tick}})

@@ -28,7 +28,7 @@ func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) error 
 			return err
 		}
 	}
-	r.Job, r.LogSeq = c.Job, head.LastSeq
+	r.Job, r.LastLogLineSeq = c.Job, head.LastSeq
 	if !w.save(c.Job) || at.HasLog {
 		return nil // all of them came again, or the row says already that there is a log
 	}

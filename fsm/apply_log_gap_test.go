@@ -26,8 +26,8 @@ func formatLogGaps(rows []query.LogRow) string {
 func TestLogGaps(t *testing.T) {
 	t.Parallel()
 	begin := func(t *testing.T) (b *harness, id job.ID, f job.Fence) {
-		b = setup(t, Config{})
-		id = b.mustApply(submission(nil)).Job
+		b = newHarness(t, Config{})
+		id = b.mustApply(submitCommand(nil)).Job
 		return b, id, b.dispatch(id)
 	}
 	cut := func(l []job.LogLine, n int64) []job.LogLine {
@@ -36,7 +36,7 @@ func TestLogGaps(t *testing.T) {
 	}
 	want := func(t *testing.T, b *harness, id job.ID, want string) {
 		t.Helper()
-		if got := formatLogGaps(b.logOf(id, query.LogQuery{})); got != want {
+		if got := formatLogGaps(b.readJobLog(id, query.LogQuery{})); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -52,8 +52,8 @@ func TestLogGaps(t *testing.T) {
 			{logLines(3, 1, 10), 3},
 			{logLines(3, 3, 10), 5},
 		} {
-			if r := b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: step.lines}); r.LogSeq != step.last {
-				t.Errorf("after lines from %d the last one is %d, want %d", step.lines[0].Seq, r.LogSeq, step.last)
+			if r := b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: step.lines}); r.LastLogLineSeq != step.last {
+				t.Errorf("after lines from %d the last one is %d, want %d", step.lines[0].Seq, r.LastLogLineSeq, step.last)
 			}
 		}
 		want(t, b, id, "1 2 3 4 5 ")
@@ -63,24 +63,24 @@ func TestLogGaps(t *testing.T) {
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(3, 2, 10), 2)})
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(10, 1, 10), 8)})
 		want(t, b, id, "+2 3 4 +5 10 ")
-		if rows := b.logOf(id, query.LogQuery{Before: 10, Tail: 1}); len(rows) != 1 || rows[0].Seq != 4 {
+		if rows := b.readJobLog(id, query.LogQuery{Before: 10, Tail: 1}); len(rows) != 1 || rows[0].Seq != 4 {
 			t.Errorf("before the last line: %v", rows)
 		}
-		if rows := b.logOf(id, query.LogQuery{After: 4}); rows[0].DroppedBytes != 50 {
+		if rows := b.readJobLog(id, query.LogQuery{After: 4}); rows[0].DroppedBytes != 50 {
 			t.Errorf("%d bytes are said to be missing", rows[0].DroppedBytes)
 		}
 	})
 	t.Run("gaps in what is left out of the middle are counted", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.setSetting("attempt_log_size", 100<<10)
-		id := b.mustApply(submission(nil)).Job
+		id := b.mustApply(submitCommand(nil)).Job
 		f := b.dispatch(id)
 		const total = 3000
 		for seq := 1; seq <= total; seq += 10 {
 			b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: cut(logLines(seq+4, 6, 100), 4)})
 		}
 		last := int64(0)
-		for _, r := range b.logOf(id, query.LogQuery{}) {
+		for _, r := range b.readJobLog(id, query.LogQuery{}) {
 			if r.Seq != last+r.DroppedLines+1 {
 				t.Fatalf("line %d after %d, cut %d", r.Seq, last, r.DroppedLines)
 			}
@@ -93,10 +93,10 @@ func TestLogGaps(t *testing.T) {
 	t.Run("an end that did not come is stated", func(t *testing.T) {
 		b, id, f := begin(t)
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 2, 10)})
-		b.finish(id, job.OutcomeFailed, job.Pending, func(c *command.Finish) { c.LogSeq = 5 })
+		b.finish(id, job.OutcomeFailed, job.Pending, func(c *command.Finish) { c.LastLogLineSeq = 5 })
 		want(t, b, id, "1 2 +3 6 ")
 		b.dispatch(id)
-		b.finish(id, job.OutcomeCompleted, job.Completed, func(c *command.Finish) { c.LogSeq = 2 })
+		b.finish(id, job.OutcomeCompleted, job.Completed, func(c *command.Finish) { c.LastLogLineSeq = 2 })
 		b.reopen()
 		want(t, b, id, "+2 3 ")
 		if b.job(id).Attempts[1].HasLog != true {
@@ -118,7 +118,7 @@ func TestLogGaps(t *testing.T) {
 		b.mustApply(late("agent-1", 2))
 		b.now += 10
 		b.mustReject(late("agent-1", 3), job.ErrStaleFence.Code)
-		if got := formatLogGaps(b.logOf(id, query.LogQuery{Attempt: 1})); got != "1 2 " {
+		if got := formatLogGaps(b.readJobLog(id, query.LogQuery{Attempt: 1})); got != "1 2 " {
 			t.Errorf("the first attempt has %q", got)
 		}
 		want(t, b, id, "1 2 ")

@@ -21,7 +21,7 @@ func logLines(from, n int, size int) []job.LogLine {
 	return list
 }
 
-func (b *harness) logOf(id job.ID, q query.LogQuery) []query.LogRow {
+func (b *harness) readJobLog(id job.ID, q query.LogQuery) []query.LogRow {
 	b.t.Helper()
 	rows, err := b.m.Query().JobLog(b.t.Context(), id, q)
 	if err != nil {
@@ -41,10 +41,10 @@ func lineSeqs(rows []query.LogRow) []int64 {
 func TestLog(t *testing.T) {
 	t.Parallel()
 	t.Run("lines are kept in order, and read before and after a flush", func(t *testing.T) {
-		b := setup(t, Config{})
-		id := b.mustApply(submission(nil)).Job
+		b := newHarness(t, Config{})
+		id := b.mustApply(submitCommand(nil)).Job
 		f := b.dispatch(id)
-		if rows := b.logOf(id, query.LogQuery{}); len(rows) != 0 {
+		if rows := b.readJobLog(id, query.LogQuery{}); len(rows) != 0 {
 			t.Errorf("a log before the first line: %v", rows)
 		}
 		rev := b.job(id).Rev
@@ -58,7 +58,7 @@ func TestLog(t *testing.T) {
 			t.Errorf("log lines changed the revision from %d to %d", rev, got)
 		}
 		for range 2 {
-			rows := b.logOf(id, query.LogQuery{})
+			rows := b.readJobLog(id, query.LogQuery{})
 			if len(rows) != 100 {
 				t.Fatalf("%d lines", len(rows))
 			}
@@ -74,22 +74,22 @@ func TestLog(t *testing.T) {
 		}
 	})
 	t.Run("lines that come again are dropped", func(t *testing.T) {
-		b := setup(t, Config{})
-		id := b.mustApply(submission(nil)).Job
+		b := newHarness(t, Config{})
+		id := b.mustApply(submitCommand(nil)).Job
 		f := b.dispatch(id)
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 5, 10)})
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 5, 10)})
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(3, 5, 10)})
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: []job.LogLine{{Text: "without a number"}}})
-		if got := fmt.Sprint(lineSeqs(b.logOf(id, query.LogQuery{}))); got != "[1 2 3 4 5 6 7 8]" {
+		if got := fmt.Sprint(lineSeqs(b.readJobLog(id, query.LogQuery{}))); got != "[1 2 3 4 5 6 7 8]" {
 			t.Errorf("got %v", got)
 		}
 	})
 	t.Run("over the cap the middle is cut, and the cut is stated", func(t *testing.T) {
 		const limit = 200 << 10
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.setSetting("attempt_log_size", limit)
-		id := b.mustApply(submission(nil)).Job
+		id := b.mustApply(submitCommand(nil)).Job
 		f := b.dispatch(id)
 		const total = 5000
 		for i := 0; i < total; i += 100 {
@@ -98,7 +98,7 @@ func TestLog(t *testing.T) {
 				b.reopen()
 			}
 		}
-		rows := b.logOf(id, query.LogQuery{})
+		rows := b.readJobLog(id, query.LogQuery{})
 		kept, gaps := int64(0), 0
 		for i, r := range rows {
 			kept += int64(len(r.Text)) + record.LogLineOverhead
@@ -121,24 +121,24 @@ func TestLog(t *testing.T) {
 		}
 		b.flush()
 		var n int
-		if err := b.m.live.DB.ListPool.QueryRowContext(t.Context(), "SELECT count(*) FROM log_chunks").Scan(&n); err != nil || n != len(b.logHead(id, f).Chunks) {
+		if err := b.m.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM log_chunks").Scan(&n); err != nil || n != len(b.logHead(id, f).Chunks) {
 			t.Errorf("%d chunks are stored, %v; the head knows %d", n, err, len(b.logHead(id, f).Chunks))
 		}
 	})
 	t.Run("a line larger than half the cap", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.setSetting("attempt_log_size", 10<<10)
-		id := b.mustApply(submission(nil)).Job
+		id := b.mustApply(submitCommand(nil)).Job
 		f := b.dispatch(id)
 		b.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(1, 3, 6<<10)})
-		rows := b.logOf(id, query.LogQuery{})
+		rows := b.readJobLog(id, query.LogQuery{})
 		if len(rows) != 1 || rows[0].Seq != 3 || rows[0].DroppedLines != 2 {
 			t.Errorf("got lines %v, cut %d", lineSeqs(rows), rows[0].DroppedLines)
 		}
 	})
 	t.Run("each attempt has its own", func(t *testing.T) {
-		b := setup(t, Config{})
-		id := b.mustApply(submission(nil)).Job
+		b := newHarness(t, Config{})
+		id := b.mustApply(submitCommand(nil)).Job
 		for i := range 3 {
 			f := b.dispatch(id)
 			if i != 1 {
@@ -161,7 +161,7 @@ func TestLog(t *testing.T) {
 			{"limit", query.LogQuery{Limit: 2}, "[1 2]"},
 			{"tail and limit", query.LogQuery{Tail: 2, Limit: 1}, "[2]"},
 		} {
-			if got := fmt.Sprint(lineSeqs(b.logOf(id, tt.q))); got != tt.want {
+			if got := fmt.Sprint(lineSeqs(b.readJobLog(id, tt.q))); got != tt.want {
 				t.Errorf("%s: got %v, want %s", tt.name, got, tt.want)
 			}
 		}

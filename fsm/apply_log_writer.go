@@ -119,14 +119,14 @@ func (w *logWriter) addLine(line job.LogLine) error {
 	w.openChunk.Lines = append(w.openChunk.Lines, line)
 	w.openRef.Lines++
 	w.openRef.Bytes += int(size)
-	w.openRef.Cut += line.DroppedLines
-	w.openRef.CutBytes += line.DroppedBytes
+	w.openRef.DroppedLines += line.DroppedLines
+	w.openRef.DroppedBytes += line.DroppedBytes
 	if !h.HeadFull {
 		h.HeadBytes += size
 		return nil
 	}
 	h.TailBytes += size
-	for h.TailBytes > half && len(h.Chunks) > h.Head+1 {
+	for h.TailBytes > half && len(h.Chunks) > h.HeadChunkCount+1 {
 		w.dropOldestTailChunk()
 	}
 	return nil
@@ -141,7 +141,7 @@ func (w *logWriter) ensureChunk(size int) error {
 		w.closeChunk()
 	}
 	h := w.head
-	if n := len(h.Chunks); n > 0 && n > w.frozenChunks() && h.Chunks[n-1].Bytes+size <= maxChunkBytes {
+	if n := len(h.Chunks); n > 0 && n > w.frozenChunkCount() && h.Chunks[n-1].Bytes+size <= maxChunkBytes {
 		old, err := w.state.tables.LogChunks.Get(context.Background(), h.Chunks[n-1].ID)
 		if err != nil {
 			return err
@@ -156,18 +156,18 @@ func (w *logWriter) ensureChunk(size int) error {
 	w.state.lastChunkID++
 	h.Chunks = append(h.Chunks, record.ChunkRef{ID: w.state.lastChunkID})
 	if !h.HeadFull {
-		h.Head++
+		h.HeadChunkCount++
 	}
 	w.openChunk = &model.LogChunk{Fence: w.fence}
 	w.openRef = &h.Chunks[len(h.Chunks)-1]
 	return nil
 }
 
-// frozenChunks is how many chunks take no more lines: those of the head, once the tail
+// frozenChunkCount is how many chunks take no more lines: those of the head, once the tail
 // has begun.
-func (w *logWriter) frozenChunks() int {
+func (w *logWriter) frozenChunkCount() int {
 	if w.head.HeadFull {
-		return w.head.Head
+		return w.head.HeadChunkCount
 	}
 	return 0
 }
@@ -183,11 +183,11 @@ func (w *logWriter) closeChunk() {
 // dropOldestTailChunk drops the oldest chunk of the tail.
 func (w *logWriter) dropOldestTailChunk() {
 	h := w.head
-	old := h.Chunks[h.Head]
-	h.CutLines += int64(old.Lines) + old.Cut
-	h.CutBytes += int64(old.Bytes) - record.LogLineOverhead*int64(old.Lines) + old.CutBytes
+	old := h.Chunks[h.HeadChunkCount]
+	h.DroppedLines += int64(old.Lines) + old.DroppedLines
+	h.DroppedBytes += int64(old.Bytes) - record.LogLineOverhead*int64(old.Lines) + old.DroppedBytes
 	h.TailBytes -= int64(old.Bytes)
-	h.Chunks = slices.Delete(h.Chunks, h.Head, h.Head+1)
+	h.Chunks = slices.Delete(h.Chunks, h.HeadChunkCount, h.HeadChunkCount+1)
 	w.state.tables.LogChunks.Remove(old.ID)
 	if w.openRef != nil {
 		w.openRef = &h.Chunks[len(h.Chunks)-1]

@@ -18,8 +18,8 @@ func ErrNoNamespace(name string) *job.Error {
 		WithHint("make it with PUT /v1/namespaces/%s, or leave it out for the default one", name)
 }
 
-// countContents counts what namespaces hold.
-func countContents(s *tables.Set, list []NamespaceInfo) {
+// countNamespaceResources counts what namespaces hold.
+func countNamespaceResources(s *tables.Set, list []NamespaceInfo) {
 	byName := make(map[string]*NamespaceInfo, len(list))
 	for i := range list {
 		byName[list[i].Name] = &list[i]
@@ -91,7 +91,7 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 		return reject(ErrNoNamespace(c.Name))
 	}
 	has := []NamespaceInfo{{Namespace: *row}}
-	countContents(a.tables, has)
+	countNamespaceResources(a.tables, has)
 	if err := has[0].checkEmpty(); err != nil {
 		return reject(err)
 	}
@@ -113,17 +113,17 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 // checkEmpty says what keeps a namespace from being removed, nil when nothing does.
 func (n *NamespaceInfo) checkEmpty() *job.Error {
 	var has []string
-	say := func(count int64, what string) {
+	addCount := func(count int64, label string) {
 		if count > 0 {
-			has = append(has, fmt.Sprintf("%d %s", count, what))
+			has = append(has, fmt.Sprintf("%d %s", count, label))
 		}
 	}
-	say(int64(n.Schedules), "schedules")
-	say(int64(n.Workflows), "workflows")
-	say(int64(n.Types), "types")
-	say(int64(n.Agents), "connected agents")
+	addCount(int64(n.Schedules), "schedules")
+	addCount(int64(n.Workflows), "workflows")
+	addCount(int64(n.Types), "types")
+	addCount(int64(n.Agents), "connected agents")
 	for _, s := range job.States {
-		say(n.Jobs[s], s.String()+" jobs")
+		addCount(n.Jobs[s], s.String()+" jobs")
 	}
 	if len(has) == 0 {
 		return nil

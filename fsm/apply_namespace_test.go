@@ -12,12 +12,12 @@ import (
 
 func nightlySchedule() *command.SetSchedule {
 	return &command.SetSchedule{Name: "nightly", Anchor: 1000, Spec: job.ScheduleSpec{
-		Expressions: []string{"@daily"}, Timezone: "UTC", CatchUp: job.CatchUp{Window: job.Day, Max: 1}, Template: job.Template{Spec: submission(nil).Spec},
+		Expressions: []string{"@daily"}, Timezone: "UTC", CatchUp: job.CatchUp{Window: job.Day, Max: 1}, Template: job.Template{Spec: submitCommand(nil).Spec},
 	}}
 }
 
-// inNamespace does something in a namespace.
-func (b *harness) inNamespace(namespace string, c command.Command) command.Result {
+// applyInNamespace does something in a namespace.
+func (b *harness) applyInNamespace(namespace string, c command.Command) command.Result {
 	b.t.Helper()
 	r := b.applyItems(command.Item{Namespace: namespace, Command: c})[0]
 	if r.Err != nil {
@@ -28,23 +28,23 @@ func (b *harness) inNamespace(namespace string, c command.Command) command.Resul
 
 func TestNamespaces(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	b.mustApply(&command.SetNamespace{Name: "team-a", Description: "of team A"})
-	keyed := func() *command.Submit { return submission(func(s *job.Spec) { s.IdempotencyKey = "once" }) }
-	here, there := b.inNamespace("", keyed()).Job, b.inNamespace("team-a", keyed()).Job
-	if here == there || b.inNamespace("team-a", keyed()).Job != there {
+	keyed := func() *command.Submit { return submitCommand(func(s *job.Spec) { s.IdempotencyKey = "once" }) }
+	here, there := b.applyInNamespace("", keyed()).Job, b.applyInNamespace("team-a", keyed()).Job
+	if here == there || b.applyInNamespace("team-a", keyed()).Job != there {
 		t.Errorf("jobs %d and %d for one key in two namespaces", here, there)
 	}
-	b.inNamespace("team-a", &command.SetQueue{Queue: "default", Paused: true})
+	b.applyInNamespace("team-a", &command.SetQueue{Queue: "default", Paused: true})
 	for key, paused := range map[job.Key]bool{"default": false, job.KeyOf("team-a", "default"): true} {
 		q, err := b.m.Queue(key)
 		if err != nil || q.Paused != paused || q.Counts[job.Pending] != 1 || q.Name != "default" {
 			t.Errorf("queue %s: %+v, %v", key, q, err)
 		}
 	}
-	b.inNamespace("", nightlySchedule())
-	b.inNamespace("team-a", nightlySchedule())
-	b.inNamespace("", &command.DeleteSchedule{Name: "nightly"})
+	b.applyInNamespace("", nightlySchedule())
+	b.applyInNamespace("team-a", nightlySchedule())
+	b.applyInNamespace("", &command.DeleteSchedule{Name: "nightly"})
 	if _, err := b.m.Schedule(job.KeyOf("team-a", "nightly")); err != nil {
 		t.Errorf("with the schedule of one namespace that of the other is gone: %v", err)
 	}
@@ -55,7 +55,7 @@ func TestNamespaces(t *testing.T) {
 	b.mustReject(&command.DeleteNamespace{Name: "nowhere"}, "namespace_not_found")
 	b.mustReject(&command.DeleteNamespace{Name: job.DefaultNamespace}, "default_namespace")
 	b.mustReject(&command.SetNamespace{Name: job.DefaultNamespace}, "default_namespace")
-	if r := b.applyItems(command.Item{Namespace: "nowhere", Command: submission(nil)})[0]; r.Err == nil || r.Err.Code != "namespace_not_found" {
+	if r := b.applyItems(command.Item{Namespace: "nowhere", Command: submitCommand(nil)})[0]; r.Err == nil || r.Err.Code != "namespace_not_found" {
 		t.Errorf("a job in a namespace that isn't there: %+v", r)
 	}
 
@@ -88,11 +88,11 @@ func TestNamespaces(t *testing.T) {
 
 func TestDeleteNamespace(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	b.mustApply(&command.SetNamespace{Name: "a"})
-	id := b.inNamespace("a", submission(nil)).Job
-	b.inNamespace("a", nightlySchedule())
-	b.inNamespace("a", &command.SetLimit{Limit: job.Limit{Key: "k", Concurrency: 1}})
+	id := b.applyInNamespace("a", submitCommand(nil)).Job
+	b.applyInNamespace("a", nightlySchedule())
+	b.applyInNamespace("a", &command.SetLimit{Limit: job.Limit{Key: "k", Concurrency: 1}})
 	b.mustApply(&command.SetAgent{Agent: job.Agent{Namespace: "a", ID: "x", Status: job.AgentReady, Session: "s"}})
 	e := b.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
 	for _, want := range []string{"1 schedules", "1 connected agents", "1 pending jobs"} {
@@ -100,9 +100,9 @@ func TestDeleteNamespace(t *testing.T) {
 			t.Errorf("refused with %q, want %q", e.Message, want)
 		}
 	}
-	b.inNamespace("a", &command.DeleteSchedule{Name: "nightly"})
+	b.applyInNamespace("a", &command.DeleteSchedule{Name: "nightly"})
 	b.mustApply(&command.AgentGone{ID: string(job.KeyOf("a", "x")), Session: "s", Status: job.AgentLeft})
-	b.inNamespace("a", &command.Cancel{Job: id})
+	b.applyInNamespace("a", &command.Cancel{Job: id})
 	b.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
 	b.mustApply(&command.Delete{Jobs: []job.ID{id}})
 	b.mustApply(&command.DeleteNamespace{Name: "a"})
@@ -114,7 +114,7 @@ func TestDeleteNamespace(t *testing.T) {
 	}
 	// An agent that was about to connect.
 	b.mustReject(&command.SetAgent{Agent: job.Agent{Namespace: "a", ID: "x", Status: job.AgentReady}}, "namespace_not_found")
-	events := feedOf(t, b.m)
+	events := allFeedEvents(t, b.m)
 	if last := events[len(events)-1]; last.Type != job.NamespaceDeleted || last.Subject != (job.Subject{Kind: "namespace", Name: "a"}) {
 		t.Errorf("the last event is %+v", last)
 	}
@@ -123,7 +123,7 @@ func TestDeleteNamespace(t *testing.T) {
 // TestDeleteNamespace_workflow: its runs could not go on, and its triggers would.
 func TestDeleteNamespace_workflow(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	b.mustApply(&command.SetNamespace{Name: "a"})
 	b.applyItems(command.Item{Namespace: "a", Command: &command.SetWorkflow{Name: "w", Source: []byte("workflow: w")}})
 	b.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")

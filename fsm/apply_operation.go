@@ -23,14 +23,14 @@ func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Resu
 			running++
 		}
 	})
-	if running >= job.MaxOperations {
+	if running >= job.MaxRunningOperations {
 		return reject(job.Errorf(job.Overloaded, "too_many_operations", "%d operations are under way, and there can't be more", running).
 			WithHint("wait until one has ended, or cancel one"))
 	}
 	a.lastID++
 	o := &job.Operation{
 		ID: a.lastID, Namespace: a.namespace, Action: c.Action, Filter: c.Filter, Set: c.Set, Reason: c.Reason, PerSecond: c.PerSecond,
-		State: job.OperationRunning, Rev: 1, CreatedAt: a.now, CreatedBy: a.actor, MaxJobID: a.lastID - 1, Total: c.Total, TotalIsLowerBound: c.AtLeast,
+		State: job.OperationRunning, Rev: 1, CreatedAt: a.now, CreatedBy: a.actor, MaxJobID: a.lastID - 1, Total: c.Total, TotalIsLowerBound: c.TotalIsLowerBound,
 	}
 	a.tables.Operations.Put(o.Key(), o)
 	a.events.emitOperation(job.OperationStarted, o, fmt.Sprintf("%s %s", o.Action, o.Filter))
@@ -61,7 +61,7 @@ func (a *entryApplier) stepOperation(c *command.StepOperation, r *command.Result
 	}
 	o := new(*old)
 	o.Rev = a.nextRev(o.ID, o.Rev)
-	o.Position, o.Revisit = min(max(old.Position, c.Position), old.MaxJobID), nil
+	o.Position, o.JobsToRevisit = min(max(old.Position, c.Position), old.MaxJobID), nil
 	for _, x := range c.Rejected {
 		recordOperationFailure(o, x.Job, x.Message)
 	}
@@ -71,18 +71,18 @@ func (a *entryApplier) stepOperation(c *command.StepOperation, r *command.Result
 			return err
 		}
 		if j != nil && j.Rev != c.Revs[i] {
-			o.Revisit = append(o.Revisit, id)
+			o.JobsToRevisit = append(o.JobsToRevisit, id)
 			continue
 		}
 		if err := a.applyOperationToJob(o, id); err != nil {
 			return err
 		}
-		if err := a.drainFollowUps(); err != nil { // the next one may be the same, or wait for it
+		if err := a.drainSideEffects(); err != nil { // the next one may be the same, or wait for it
 			return err
 		}
 	}
-	r.Job, r.Count = o.ID, int(o.Done-old.Done)
-	if c.Last && len(o.Revisit) == 0 {
+	r.Job, r.AffectedCount = o.ID, int(o.Done-old.Done)
+	if c.IsLastStep && len(o.JobsToRevisit) == 0 {
 		a.finishOperation(o, job.OperationCompleted)
 	}
 	a.tables.Operations.Put(o.Key(), o)
@@ -92,32 +92,32 @@ func (a *entryApplier) stepOperation(c *command.StepOperation, r *command.Result
 // applyOperationToJob does it to one job, by the command that does it to a single one, and counts what
 // became of it.
 func (a *entryApplier) applyOperationToJob(o *job.Operation, id job.ID) error {
-	r := command.Result{Count: 1} // of those that change one job or refuse
+	r := command.Result{AffectedCount: 1} // of those that change one job or refuse
 	var err error
 	switch o.Action {
 	case job.BulkCancel:
 		before := len(a.events.list)
 		err = a.cancelJob(&command.Cancel{Job: id, Reason: model.TruncateReason(o.Reason)}, &r)
-		r.Count = len(a.events.list) - before // it may have been asked to stop already
+		r.AffectedCount = len(a.events.list) - before // it may have been asked to stop already
 	case job.BulkRetry:
 		err = a.retryJob(&command.Retry{Job: id}, &r)
 	case job.BulkRedrive:
-		r.Count = 0
+		r.AffectedCount = 0
 		err = a.redriveJobs(&command.Redrive{Jobs: []job.ID{id}, Payload: o.Set.Payload, Queue: o.Set.Queue}, &r)
 	case job.BulkDelete:
-		r.Count = 0
+		r.AffectedCount = 0
 		err = a.deleteJobs(&command.Delete{Jobs: []job.ID{id}}, &r)
 	case job.BulkSet:
-		r.Count = 0
+		r.AffectedCount = 0
 		err = a.setJob(&command.SetJob{Job: id, Set: o.Set}, &r)
 	}
-	no, refused := errors.AsType[rejection](err)
+	no, rejected := errors.AsType[rejection](err)
 	switch {
-	case err != nil && !refused:
+	case err != nil && !rejected:
 		return err
-	case refused && (no.cause.Code == "wrong_state" || no.cause.Kind == job.NotFound), !refused && r.Count == 0:
+	case rejected && (no.cause.Code == "wrong_state" || no.cause.Kind == job.NotFound), !rejected && r.AffectedCount == 0:
 		o.Skipped++
-	case refused:
+	case rejected:
 		recordOperationFailure(o, id, no.cause.Message)
 	default:
 		o.Done++
@@ -133,14 +133,14 @@ func recordOperationFailure(o *job.Operation, id job.ID, message string) {
 	}
 }
 
-// maxEndedPayload is the largest payload, in bytes, that an operation keeps after it has ended.
-const maxEndedPayload = 1 << 10
+// maxEndedOperationPayloadBytes is the largest payload, in bytes, that an operation keeps after it has ended.
+const maxEndedOperationPayloadBytes = 1 << 10
 
 // finishOperation ends an operation in a row that is not stored yet. The row stays in memory for a week, so it
 // keeps only a small payload.
 func (a *entryApplier) finishOperation(o *job.Operation, s job.OperationState) {
-	o.State, o.FinishedAt, o.Revisit = s, a.now, nil
-	if len(o.Set.Payload)+len(o.Set.PayloadBytes) > maxEndedPayload {
+	o.State, o.FinishedAt, o.JobsToRevisit = s, a.now, nil
+	if len(o.Set.Payload)+len(o.Set.PayloadBytes) > maxEndedOperationPayloadBytes {
 		o.Set.Payload, o.Set.PayloadBytes = nil, nil
 	}
 	text := fmt.Sprintf("%s: %d done, %d skipped, %d failed", s, o.Done, o.Skipped, o.Failed)
@@ -173,7 +173,7 @@ func (a *entryApplier) deleteOperations(c *command.ForgetOperations, r *command.
 	for _, key := range c.Keys {
 		if o, _ := a.tables.Operations.Peek(job.Key(key)); o != nil && o.State != job.OperationRunning {
 			a.tables.Operations.Remove(job.Key(key))
-			r.Count++
+			r.AffectedCount++
 		}
 	}
 	return nil

@@ -17,8 +17,8 @@ func (b *harness) operation(id job.ID) *job.Operation {
 	return o
 }
 
-// stepAll is a step with jobs as they are now.
-func (b *harness) stepAll(id job.ID, jobs ...job.ID) *command.StepOperation {
+// stepOperationCommand is a step with jobs as they are now.
+func (b *harness) stepOperationCommand(id job.ID, jobs ...job.ID) *command.StepOperation {
 	b.t.Helper()
 	o := b.operation(id)
 	c := &command.StepOperation{Operation: id, Rev: o.Rev, Jobs: jobs, Position: o.Position}
@@ -30,10 +30,10 @@ func (b *harness) stepAll(id job.ID, jobs ...job.ID) *command.StepOperation {
 
 func TestOperation(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	var ids []job.ID
 	for range 6 {
-		ids = append(ids, b.mustApply(submission(nil)).Job)
+		ids = append(ids, b.mustApply(submitCommand(nil)).Job)
 	}
 	r := b.applyItems(command.Item{Actor: "ops", Command: &command.StartOperation{Action: job.BulkCancel, Filter: "state=pending", Reason: "why", Total: 6}})[0]
 	id := r.Job
@@ -43,13 +43,13 @@ func TestOperation(t *testing.T) {
 	}
 
 	// One job was changed between the look and the step, and another one ended by itself.
-	step := b.stepAll(id, ids[0], ids[1], ids[2])
+	step := b.stepOperationCommand(id, ids[0], ids[1], ids[2])
 	b.mustApply(&command.SetJob{Job: ids[1], Set: job.Change{Priority: new(9)}})
-	if r := b.mustApply(step); r.Count != 2 {
-		t.Errorf("the step has changed %d jobs", r.Count)
+	if r := b.mustApply(step); r.AffectedCount != 2 {
+		t.Errorf("the step has changed %d jobs", r.AffectedCount)
 	}
 	o = b.operation(id)
-	if o.Done != 2 || !slices.Equal(o.Revisit, []job.ID{ids[1]}) || o.Position != ids[2] || o.Rev != 2 {
+	if o.Done != 2 || !slices.Equal(o.JobsToRevisit, []job.ID{ids[1]}) || o.Position != ids[2] || o.Rev != 2 {
 		t.Errorf("it is %+v", o)
 	}
 	if j := b.job(ids[0]); j.State != job.Cancelled || j.CancelReason != "why" {
@@ -62,15 +62,15 @@ func TestOperation(t *testing.T) {
 		}
 	})
 
-	last := b.stepAll(id, ids[1], ids[3], ids[4], ids[5])
-	last.Last = true
+	last := b.stepOperationCommand(id, ids[1], ids[3], ids[4], ids[5])
+	last.IsLastStep = true
 	b.mustApply(&command.Cancel{Job: ids[5]})
 	b.mustApply(last)
 	o = b.operation(id)
-	if o.State != job.OperationRunning || o.Done != 5 || len(o.Revisit) != 1 {
+	if o.State != job.OperationRunning || o.Done != 5 || len(o.JobsToRevisit) != 1 {
 		t.Errorf("with a job to be looked at again it is %+v", o)
 	}
-	b.mustApply(&command.StepOperation{Operation: id, Rev: o.Rev, Position: ids[5], Last: true})
+	b.mustApply(&command.StepOperation{Operation: id, Rev: o.Rev, Position: ids[5], IsLastStep: true})
 	o = b.operation(id)
 	if o.State != job.OperationCompleted || o.FinishedAt != b.now || o.Done != 5 || o.Skipped != 0 {
 		t.Errorf("it is %+v", o)
@@ -81,8 +81,8 @@ func TestOperation(t *testing.T) {
 	if again := b.operation(id); again.Done != 5 || again.State != job.OperationCompleted {
 		t.Errorf("after a restart it is %+v", again)
 	}
-	if r := b.mustApply(&command.ForgetOperations{Keys: []string{string(o.Key())}}); r.Count != 1 || len(b.m.Operations()) != 0 {
-		t.Errorf("%d were forgotten, there are %+v", r.Count, b.m.Operations())
+	if r := b.mustApply(&command.ForgetOperations{Keys: []string{string(o.Key())}}); r.AffectedCount != 1 || len(b.m.Operations()) != 0 {
+		t.Errorf("%d were forgotten, there are %+v", r.AffectedCount, b.m.Operations())
 	}
 }
 
@@ -111,13 +111,13 @@ func TestOperation_actions(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := setupNewest(t)
+			b := newHarnessWithLatestSchema(t)
 			j := b.jobInState(tt.in)
 			if tt.counts[2] > 0 {
-				j = b.job(b.mustApply(submission(func(s *job.Spec) { s.ExpiresAt = b.now.Add(job.Hour) })).Job)
+				j = b.job(b.mustApply(submitCommand(func(s *job.Spec) { s.ExpiresAt = b.now.Add(job.Hour) })).Job)
 			}
 			id := b.mustApply(&command.StartOperation{Action: tt.action, Set: tt.set}).Job
-			b.mustApply(b.stepAll(id, j.ID))
+			b.mustApply(b.stepOperationCommand(id, j.ID))
 			o := b.operation(id)
 			if got := [3]int64{o.Done, o.Skipped, o.Failed}; got != tt.counts || len(o.Errors) != int(o.Failed) {
 				t.Errorf("counted %v, %v", got, o.Errors)
@@ -135,18 +135,18 @@ func TestOperation_actions(t *testing.T) {
 
 func TestOperationRejections(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	b.mustReject(&command.StartOperation{Action: 99}, "unknown_action")
 	b.mustReject(&command.EndOperation{Operation: 99}, "operation_not_found")
 	b.mustApply(&command.SetNamespace{Name: "team-a"})
-	id := b.inNamespace("team-a", &command.StartOperation{Action: job.BulkCancel}).Job
+	id := b.applyInNamespace("team-a", &command.StartOperation{Action: job.BulkCancel}).Job
 	b.mustReject(&command.EndOperation{Operation: id}, "operation_not_found") // it is another namespace's
-	b.inNamespace("team-a", &command.EndOperation{Operation: id, Error: "no way"})
+	b.applyInNamespace("team-a", &command.EndOperation{Operation: id, Error: "no way"})
 	o, err := b.m.Operation(job.OperationKey("team-a", id))
 	if err != nil || o.State != job.OperationFailed || o.Error != "no way" {
 		t.Errorf("it is %+v, %v", o, err)
 	}
-	for range job.MaxOperations {
+	for range job.MaxRunningOperations {
 		b.mustApply(&command.StartOperation{Action: job.BulkCancel})
 	}
 	b.mustReject(&command.StartOperation{Action: job.BulkCancel}, "too_many_operations")

@@ -25,11 +25,11 @@ func (a *entryApplier) pauseJob(c *command.PauseJob, r *command.Result) error {
 		action = model.ActPause
 	}
 	if !model.ActionAllowed(old.State, action) {
-		why := model.WrongStateError(c.Job, old.State, action)
+		cause := model.WrongStateError(c.Job, old.State, action)
 		if old.State.Active() {
-			why = why.WithHint("cancel it, or pause its queue or its type: then it waits before a next attempt")
+			cause = cause.WithHint("cancel it, or pause its queue or its type: then it waits before a next attempt")
 		}
-		return reject(why)
+		return reject(cause)
 	}
 	if !c.Paused {
 		a.resumeJob(old, "")
@@ -47,14 +47,14 @@ func (a *entryApplier) pauseJob(c *command.PauseJob, r *command.Result) error {
 }
 
 // resumeJob ends the pause of a job, which waits for its time or for others then, or is ready.
-func (a *entryApplier) resumeJob(old *job.Job, why string) {
+func (a *entryApplier) resumeJob(old *job.Job, detail string) {
 	j := new(*old)
 	j.Paused = nil
 	if j.ReadyAt != 0 && j.ReadyAt <= a.now {
 		j.State = job.Pending
 	}
 	a.storeJob(old, j)
-	a.events.emitJob(job.JobResumed, j).Detail = why
+	a.events.emitJob(job.JobResumed, j).Detail = detail
 }
 
 // makeReady makes a job that is not stored yet ready. One that is paused stays so, and is

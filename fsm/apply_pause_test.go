@@ -37,9 +37,9 @@ func TestPauseJob(t *testing.T) {
 	pause := func(id job.ID) *command.PauseJob { return &command.PauseJob{Job: id, Paused: true, Reason: "wait"} }
 	begin := func(t *testing.T) (b *harness, first, second job.ID) {
 		t.Helper()
-		b = setup(t, Config{})
-		b.mustApply(&command.Migrate{To: schema.Newest})
-		return b, b.mustApply(submission(nil)).Job, b.mustApply(submission(nil)).Job
+		b = newHarness(t, Config{})
+		b.mustApply(&command.Migrate{To: schema.NewestVersion})
+		return b, b.mustApply(submitCommand(nil)).Job, b.mustApply(submitCommand(nil)).Job
 	}
 
 	t.Run("it leaves those that are ready, and gets its place back", func(t *testing.T) {
@@ -58,7 +58,7 @@ func TestPauseJob(t *testing.T) {
 		if due, next := b.dueJobs(); len(due) != 0 || next != 0 {
 			t.Errorf("after a restart due are %v, next at %s", due, next)
 		}
-		if r := b.mustApply(&command.Ready{Jobs: []job.ID{first}}); r.Count != 0 {
+		if r := b.mustApply(&command.Ready{Jobs: []job.ID{first}}); r.AffectedCount != 0 {
 			t.Error("it was made ready")
 		}
 		b.mustApply(&command.PauseJob{Job: first})
@@ -92,7 +92,7 @@ func TestPauseJob(t *testing.T) {
 	t.Run("a delayed one waits for its time as well", func(t *testing.T) {
 		b, _, _ := begin(t)
 		at := b.now + 5000
-		id := b.mustApply(submission(func(x *job.Spec) { x.RunAt = at })).Job
+		id := b.mustApply(submitCommand(func(x *job.Spec) { x.RunAt = at })).Job
 		b.mustApply(pause(id))
 		b.mustReject(&command.Promote{Job: id}, "job_paused")
 		b.mustReject(&command.Retry{Job: id}, "job_paused")
@@ -123,8 +123,8 @@ func TestPauseJob(t *testing.T) {
 
 func TestSnoozedJob(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
-	id := b.mustApply(submission(nil)).Job
+	b := newHarnessWithLatestSchema(t)
+	id := b.mustApply(submitCommand(nil)).Job
 	f := b.dispatch(id)
 	at := b.now + 60_000
 	c := &command.Finish{Job: id, Fence: f, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, RunAt: at, Error: &job.Failure{Kind: "snoozed", Message: "not yet"}}

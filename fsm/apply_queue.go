@@ -15,7 +15,7 @@ import (
 func (a *entryApplier) setQueue(c *command.SetQueue) error {
 	key := a.namespacedKey(c.Queue)
 	// Before that schema a node may have a version that makes the queue.
-	if !c.Paused && a.schema >= schema.Settings {
+	if !c.Paused && a.schemaVersion >= schema.VersionSettings {
 		if _, ok := a.tables.Queues.Get(key); !ok {
 			return reject(errNoQueue(c.Queue))
 		}
@@ -73,15 +73,15 @@ func checkQueueEmpty(q *record.QueueInfo) *job.Error {
 	if len(has) == 0 {
 		return nil
 	}
-	var then []string
+	var hints []string
 	if open {
-		then = append(then, "let its jobs end or cancel them")
+		hints = append(hints, "let its jobs end or cancel them")
 	}
 	if dead {
-		then = append(then, "redrive or purge its dead letters")
+		hints = append(hints, "redrive or purge its dead letters")
 	}
 	return job.Errorf(job.Conflict, "queue_not_empty", "queue %q is not empty: it has jobs that are %s", q.Name, strings.Join(has, ", ")).
-		WithHint("%s, then remove it", strings.Join(then, ", "))
+		WithHint("%s, then remove it", strings.Join(hints, ", "))
 }
 
 func errNoQueue(name string) *job.Error {

@@ -14,7 +14,7 @@ import (
 // submitToMailQueue submits a job to the queue of the tests.
 func (b *harness) submitToMailQueue(change func(*job.Spec)) job.ID {
 	b.t.Helper()
-	return b.mustApply(submission(func(x *job.Spec) {
+	return b.mustApply(submitCommand(func(x *job.Spec) {
 		x.Queue = "mail"
 		if change != nil {
 			change(x)
@@ -22,17 +22,17 @@ func (b *harness) submitToMailQueue(change func(*job.Spec)) job.ID {
 	})).Job
 }
 
-// endAs ends a job.
-func (b *harness) endAs(id job.ID, outcome job.Outcome, next job.State) {
+// finishJobAs ends a job.
+func (b *harness) finishJobAs(id job.ID, outcome job.Outcome, next job.State) {
 	b.t.Helper()
 	b.mustApply(&command.Finish{Job: id, Fence: b.dispatch(id), Outcome: outcome, NextState: next})
 }
 
-// queueRows is what SQLite has of queues.
-func (b *harness) queueRows() (n int) {
+// queueRowCount is what SQLite has of queues.
+func (b *harness) queueRowCount() (n int) {
 	b.t.Helper()
 	b.flush()
-	if err := b.m.live.DB.ListPool.QueryRowContext(b.t.Context(), "SELECT count(*) FROM queues").Scan(&n); err != nil {
+	if err := b.m.live.DB.ScanPool.QueryRowContext(b.t.Context(), "SELECT count(*) FROM queues").Scan(&n); err != nil {
 		b.t.Fatal(err)
 	}
 	return n
@@ -58,7 +58,7 @@ func TestDeleteQueue(t *testing.T) {
 		hint string
 	}{
 		{"only paused", func(b *harness) { b.mustApply(&command.SetQueue{Queue: "mail", Paused: true}) }, "", ""},
-		{"a completed job", func(b *harness) { b.endAs(b.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed) }, "", ""},
+		{"a completed job", func(b *harness) { b.finishJobAs(b.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed) }, "", ""},
 		{"a cancelled job", func(b *harness) { b.mustApply(&command.Cancel{Job: b.submitToMailQueue(nil)}) }, "", ""},
 		{"a pending job", func(b *harness) { b.submitToMailQueue(nil) }, "1 pending", "let its jobs end or cancel them, then remove it"},
 		{"a delayed job", func(b *harness) { b.submitToMailQueue(func(x *job.Spec) { x.RunAt = b.now + 1000 }) }, "1 scheduled", "let its jobs end"},
@@ -66,16 +66,16 @@ func TestDeleteQueue(t *testing.T) {
 			id := b.submitToMailQueue(nil)
 			b.mustApply(&command.Start{Job: id, Fence: b.dispatch(id)})
 		}, "1 running", "let its jobs end"},
-		{"a dead letter", func(b *harness) { b.endAs(b.submitToMailQueue(nil), job.OutcomeFailed, job.Failed) }, "1 failed", "redrive or purge its dead letters, then remove it"},
+		{"a dead letter", func(b *harness) { b.finishJobAs(b.submitToMailQueue(nil), job.OutcomeFailed, job.Failed) }, "1 failed", "redrive or purge its dead letters, then remove it"},
 		{"all of it", func(b *harness) {
-			b.endAs(b.submitToMailQueue(nil), job.OutcomeTimedOut, job.TimedOut)
+			b.finishJobAs(b.submitToMailQueue(nil), job.OutcomeTimedOut, job.TimedOut)
 			b.submitToMailQueue(nil)
 			b.dispatch(b.submitToMailQueue(nil))
 		}, `queue "mail" is not empty: it has jobs that are 1 pending, 1 dispatched, 1 timed_out`, "let its jobs end or cancel them, redrive or purge its dead letters, then remove it"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := setupNewest(t)
+			b := newHarnessWithLatestSchema(t)
 			tt.fill(b)
 			if tt.want != "" {
 				e := b.mustReject(&command.DeleteQueue{Queue: "mail"}, "queue_not_empty")
@@ -97,21 +97,21 @@ func TestDeleteQueue(t *testing.T) {
 		})
 	}
 	t.Run("of an old schema", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.submitToMailQueue(nil)
 		b.mustReject(&command.DeleteQueue{Queue: "mail"}, "schema_too_old")
 	})
 	t.Run("is told by the feed", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		b.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
 		b.mustApply(&command.DeleteQueue{Queue: "mail"})
-		events := feedOf(t, b.m)
+		events := allFeedEvents(t, b.m)
 		if e := events[len(events)-1]; e.Type != job.QueueDeleted || e.Subject != (job.Subject{Kind: job.KindQueue, Namespace: job.DefaultNamespace, Name: "mail"}) || e.Time != b.now {
 			t.Errorf("got %+v", events)
 		}
 	})
 	t.Run("a repeated request gets the first answer", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		b.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
 		item := command.Item{Request: command.NewRequest("r", []byte("remove")), Command: &command.DeleteQueue{Queue: "mail"}}
 		for range 2 {
@@ -125,10 +125,10 @@ func TestDeleteQueue(t *testing.T) {
 func TestRemovedQueue(t *testing.T) {
 	t.Parallel()
 	t.Run("counts the jobs that ended until they are gone", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		kept, other := b.submitToMailQueue(nil), b.submitToMailQueue(nil)
-		b.endAs(kept, job.OutcomeCompleted, job.Completed)
-		b.endAs(other, job.OutcomeCompleted, job.Completed)
+		b.finishJobAs(kept, job.OutcomeCompleted, job.Completed)
+		b.finishJobAs(other, job.OutcomeCompleted, job.Completed)
 		b.mustApply(&command.DeleteQueue{Queue: "mail"})
 		b.mustApply(&command.Delete{Jobs: []job.ID{other}})
 		for range 2 {
@@ -136,7 +136,7 @@ func TestRemovedQueue(t *testing.T) {
 			if n, err := b.m.Query().CountJobs(t.Context(), model.Filter{Queues: []string{"mail"}}); n != 1 || err != nil || b.m.Stats().Jobs[job.Completed] != 1 {
 				t.Errorf("%d jobs are counted, %v, and %v", n, err, b.m.Stats().Jobs)
 			}
-			if n := b.queueRows(); n != 1 {
+			if n := b.queueRowCount(); n != 1 {
 				t.Errorf("SQLite has %d rows", n)
 			}
 			b.reopen()
@@ -144,7 +144,7 @@ func TestRemovedQueue(t *testing.T) {
 		b.mustApply(&command.Delete{Jobs: []job.ID{kept}})
 		for range 2 {
 			b.wantNoQueue()
-			if n := b.queueRows(); n != 0 || b.m.Stats().Jobs != [10]int64{} {
+			if n := b.queueRowCount(); n != 0 || b.m.Stats().Jobs != [10]int64{} {
 				t.Errorf("SQLite has %d rows, counted are %v", n, b.m.Stats().Jobs)
 			}
 			b.reopen()
@@ -154,14 +154,14 @@ func TestRemovedQueue(t *testing.T) {
 		"a submission": func(b *harness, _ job.ID) { b.submitToMailQueue(nil) },
 		"a retry":      func(b *harness, ended job.ID) { b.mustApply(&command.Retry{Job: ended}) },
 		"a redrive": func(b *harness, _ job.ID) {
-			id := b.mustApply(submission(nil)).Job
-			b.endAs(id, job.OutcomeFailed, job.Failed)
+			id := b.mustApply(submitCommand(nil)).Job
+			b.finishJobAs(id, job.OutcomeFailed, job.Failed)
 			b.mustApply(&command.Redrive{Jobs: []job.ID{id}, Queue: "mail"})
 		},
 	}
 	for name, do := range revive {
 		t.Run(name+" makes it anew", func(t *testing.T) {
-			b := setupNewest(t)
+			b := newHarnessWithLatestSchema(t)
 			id := b.submitToMailQueue(nil)
 			b.mustApply(&command.Cancel{Job: id})
 			b.mustApply(&command.SetQueue{Queue: "mail", Paused: true, Reason: "maintenance"})
@@ -177,7 +177,7 @@ func TestRemovedQueue(t *testing.T) {
 		})
 	}
 	t.Run("a pause makes it anew", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		b.mustApply(&command.Cancel{Job: b.submitToMailQueue(nil)})
 		b.mustApply(&command.DeleteQueue{Queue: "mail"})
 		b.mustApply(&command.SetQueue{Queue: "mail", Paused: true})
@@ -186,25 +186,25 @@ func TestRemovedQueue(t *testing.T) {
 		}
 	})
 	t.Run("within one entry", func(t *testing.T) {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		pause, remove := &command.SetQueue{Queue: "mail", Paused: true}, &command.DeleteQueue{Queue: "mail"}
 		b.apply(pause, remove, pause, remove)
-		if n := b.queueRows(); n != 0 {
+		if n := b.queueRowCount(); n != 0 {
 			t.Errorf("SQLite has %d rows", n)
 		}
 		b.apply(pause, remove, pause)
-		if n := b.queueRows(); n != 1 {
+		if n := b.queueRowCount(); n != 1 {
 			t.Errorf("SQLite has %d rows", n)
 		}
-		b.apply(remove, submission(func(x *job.Spec) { x.Queue = "mail" }))
+		b.apply(remove, submitCommand(func(x *job.Spec) { x.Queue = "mail" }))
 		b.reopen()
 		if q, err := b.m.Queue("mail"); err != nil || q.Paused || q.Counts[job.Pending] != 1 {
 			t.Errorf("got %+v, %v", q, err)
 		}
 	})
 	t.Run("stays so after a kill", func(t *testing.T) {
-		b := setupNewest(t)
-		b.endAs(b.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed)
+		b := newHarnessWithLatestSchema(t)
+		b.finishJobAs(b.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed)
 		b.mustApply(&command.SetQueue{Queue: "other", Paused: true})
 		b.flush()
 		b.mustApply(&command.DeleteQueue{Queue: "mail"})
@@ -212,7 +212,7 @@ func TestRemovedQueue(t *testing.T) {
 		want := b.verify()
 		log := b.log
 		for _, flushed := range []bool{false, true} {
-			other := setup(t, Config{})
+			other := newHarness(t, Config{})
 			other.stop()
 			other.kill()
 			other.reopenAndReplay()
@@ -223,7 +223,7 @@ func TestRemovedQueue(t *testing.T) {
 			other.kill()
 			other.reopenAndReplay()
 			other.replay(log[other.index:])
-			if got := other.hash(log[len(log)-1].Index); !bytes.Equal(got, want) {
+			if got := other.stateHashAt(log[len(log)-1].Index); !bytes.Equal(got, want) {
 				t.Errorf("flushed %v: the hash is %x, want %x", flushed, got, want)
 			}
 			other.wantNoQueue()
@@ -231,14 +231,14 @@ func TestRemovedQueue(t *testing.T) {
 	})
 }
 
-func TestResumeOfNoQueue(t *testing.T) {
+func TestResumeUnknownQueue(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	e := b.mustReject(&command.SetQueue{Queue: "mail"}, "queue_not_found")
 	if e.Message != `there is no queue "mail"` {
 		t.Errorf("refused with %q", e.Message)
 	}
-	if len(b.m.Queues()) != 0 || slices.Contains(eventTypes(feedOf(t, b.m)), job.QueueResumed) {
+	if len(b.m.Queues()) != 0 || slices.Contains(eventTypes(allFeedEvents(t, b.m)), job.QueueResumed) {
 		t.Errorf("there are %+v", b.m.Queues())
 	}
 }

@@ -18,28 +18,28 @@ import (
 // What a run is told is put into its inbox, and wakes the leader. What becomes of it is decided there,
 // and comes as a turn, which is refused when the run has had another one since.
 
-// maxInbox bounds what people and programs tell a run between two turns. What ends its steps is bounded by
+// maxInboxMessages bounds what people and programs tell a run between two turns. What ends its steps is bounded by
 // how many of them it has begun.
-const maxInbox = 1000
+const maxInboxMessages = 1000
 
-// The output of a step is spilled (see model.SpillRef) if it is larger than maxInlineOutput bytes and
-// the inbox already has inlineMessages messages, or larger than maxBacklogOutput bytes and the inbox
-// already has backlogMessages messages.
+// The output of a step is spilled (see model.SpillRef) if it is larger than maxInlineOutputBytes bytes and
+// the inbox already has spillThresholdMessages messages, or larger than maxBacklogOutputBytes bytes and the inbox
+// already has backlogThresholdMessages messages.
 const (
-	inlineMessages   = 8
-	maxInlineOutput  = 1 << 10
-	backlogMessages  = 2048
-	maxBacklogOutput = 128
+	spillThresholdMessages   = 8
+	maxInlineOutputBytes     = 1 << 10
+	backlogThresholdMessages = 2048
+	maxBacklogOutputBytes    = 128
 )
 
-func shouldSpill(output, messages int) bool {
-	return output > maxInlineOutput && messages >= inlineMessages || output > maxBacklogOutput && messages >= backlogMessages
+func shouldSpillOutput(output, messages int) bool {
+	return output > maxInlineOutputBytes && messages >= spillThresholdMessages || output > maxBacklogOutputBytes && messages >= backlogThresholdMessages
 }
 
-// longInboxMessages is the number of messages from which further step results are shortened. A run can have
+// shortenThresholdMessages is the number of messages from which further step results are shortened. A run can have
 // thousands of steps and items in flight, and each result can have 4 KiB of error text and 4 KiB of
 // durable steps.
-const longInboxMessages = 256
+const shortenThresholdMessages = 256
 
 // ErrNoRun says that there is no such run.
 func ErrNoRun(id job.ID) *job.Error {
@@ -65,7 +65,7 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 		}
 		if row != nil {
 			if !bytes.Equal(row.Hash, c.BodyHash) {
-				return reject(errKeyReused(c.IdempotencyKey))
+				return reject(errIdempotencyKeyReused(c.IdempotencyKey))
 			}
 			r.Job, r.Existing = row.Job, true
 			return nil
@@ -96,12 +96,12 @@ func (a *entryApplier) applyInlineTransition(c *command.AdvanceRun, id job.ID, r
 		return nil
 	}
 	run, err := a.tables.Runs.Get(context.Background(), id)
-	if err != nil || run == nil || run.TransitionCount != c.ExpectedTransition || len(run.Inbox) != c.Change.Consumed || a.reopensOrphan(run, c) {
+	if err != nil || run == nil || run.TransitionCount != c.ExpectedTransition || len(run.Inbox) != c.Transition.ConsumedMessages || a.reopensOrphan(run, c) {
 		return err
 	}
 	c.Run = id
-	for i := range c.Change.Items {
-		c.Change.Items[i].Run = id
+	for i := range c.Transition.EndedItems {
+		c.Transition.EndedItems[i].Run = id
 	}
 	for i := range c.Jobs {
 		c.Jobs[i].Step.Run = id
@@ -146,16 +146,16 @@ func (a *entryApplier) storeRun(old, next *job.Run) {
 		if w := a.workflowOf(run); w != nil {
 			w = new(*w)
 			if old != nil {
-				model.CountRun(w, old, -1)
+				model.AdjustRunCount(w, old, -1)
 			}
 			if next != nil {
-				model.CountRun(w, next, 1)
+				model.AdjustRunCount(w, next, 1)
 			}
 			a.tables.Workflows.Put(w.Key(), w)
 		}
 	}
 	if run.Cause.Kind == record.CauseSchedule && old != nil && next != nil && old.State.Ended() != next.State.Ended() {
-		a.updateOpenCount(job.KeyOf(run.Namespace, run.Cause.Name), run.ID, next.State.Ended())
+		a.updateScheduleOpenJobs(job.KeyOf(run.Namespace, run.Cause.Name), run.ID, next.State.Ended())
 	}
 	a.countOpenInChain(old, next)
 	switch {
@@ -179,7 +179,7 @@ func (a *entryApplier) workflowOf(r *job.Run) *job.Workflow {
 // reopensOrphan reports whether c would reopen a finished run whose workflow was deleted after the
 // leader computed c.
 func (a *entryApplier) reopensOrphan(r *job.Run, c *command.AdvanceRun) bool {
-	return r.State.Ended() && !c.Change.Status.State.Ended() && a.workflowOf(r) == nil
+	return r.State.Ended() && !c.Transition.Status.State.Ended() && a.workflowOf(r) == nil
 }
 
 // checkAncestors returns a rejection if an ancestor of r was deleted. Descendants are deleted in the
@@ -215,10 +215,10 @@ func (a *entryApplier) appendToInbox(id job.ID, m *job.RunMessage, text string) 
 	}
 	next := new(*old)
 	m.At = a.now
-	if m.Kind == job.RunStepEnded && shouldSpill(len(m.Payload), len(old.Inbox)) {
+	if m.Kind == job.RunStepEnded && shouldSpillOutput(len(m.Payload), len(old.Inbox)) {
 		m = a.spillOutput(old, *m)
 	}
-	if m.Kind == job.RunStepEnded && len(old.Inbox) >= longInboxMessages {
+	if m.Kind == job.RunStepEnded && len(old.Inbox) >= shortenThresholdMessages {
 		m = shortenMessage(*m)
 	}
 	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, of which each sees its own part
@@ -239,13 +239,13 @@ func shortenMessage(m job.RunMessage) *job.RunMessage {
 
 // isRedundantMessage reports whether word is a cancellation or pause that is already in the inbox, with no
 // later message that could resume the run.
-func isRedundantMessage(inbox []job.RunMessage, word job.RunMessageKind) bool {
-	if word != job.RunCancel && word != job.RunPause {
+func isRedundantMessage(inbox []job.RunMessage, kind job.RunMessageKind) bool {
+	if kind != job.RunCancel && kind != job.RunPause {
 		return false
 	}
 	for i := range slices.Backward(inbox) {
 		switch inbox[i].Kind {
-		case word:
+		case kind:
 			return true
 		case job.RunResume, job.RunRetry, job.RunCompensate, job.RunAdmit:
 			return false
@@ -255,10 +255,10 @@ func isRedundantMessage(inbox []job.RunMessage, word job.RunMessageKind) bool {
 	return false
 }
 
-// countsTowardInboxLimit reports whether a message counts toward maxInbox. The others have bounds of their own:
+// countsTowardInboxLimit reports whether a message counts toward maxInboxMessages. The others have bounds of their own:
 // a step ends once, a run is admitted once, and redundant cancellations and pauses are dropped.
-func countsTowardInboxLimit(word job.RunMessageKind) bool {
-	return word == job.RunSignal || word == job.RunVote || word == job.RunResume || word == job.RunRetry || word == job.RunCompensate
+func countsTowardInboxLimit(kind job.RunMessageKind) bool {
+	return kind == job.RunSignal || kind == job.RunVote || kind == job.RunResume || kind == job.RunRetry || kind == job.RunCompensate
 }
 
 // inboxFull reports whether the inbox has no room for another client message with a payload of the
@@ -270,16 +270,16 @@ func inboxFull(inbox []job.RunMessage, size int) bool {
 			n, size = n+1, size+len(inbox[i].Payload)
 		}
 	}
-	return n >= maxInbox || n > 0 && size > job.MaxRunSignalBytes
+	return n >= maxInboxMessages || n > 0 && size > job.MaxRunSignalBytes
 }
 
 // spillOutput stores the payload of m in a row of its own and returns a message that refers to it.
 func (a *entryApplier) spillOutput(run *job.Run, m job.RunMessage) *job.RunMessage {
-	m.Spilled = 1
-	for i := len(run.Inbox) - 1; i >= 0 && m.Spilled == 1; i-- {
-		m.Spilled = run.Inbox[i].Spilled + 1
+	m.SpillNumber = 1
+	for i := len(run.Inbox) - 1; i >= 0 && m.SpillNumber == 1; i-- {
+		m.SpillNumber = run.Inbox[i].SpillNumber + 1
 	}
-	ref := model.SpillRef(run.ID, m.Spilled)
+	ref := model.SpillRef(run.ID, m.SpillNumber)
 	a.tables.RunItems.Put(ref, &job.RunItem{StepRef: ref, State: job.StepCompleted, Output: m.Payload})
 	m.Payload = nil
 	return &m
@@ -318,7 +318,7 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	if a.reopensOrphan(old, c) {
 		return reject(ErrNoWorkflow(old.Workflow))
 	}
-	if old.State.Ended() && !c.Change.Status.State.Ended() {
+	if old.State.Ended() && !c.Transition.Status.State.Ended() {
 		if err := a.checkAncestors(old); err != nil {
 			return err
 		}
@@ -326,9 +326,9 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	if err := a.resolveOutputs(old, c); err != nil {
 		return err
 	}
-	next := model.ApplyTransition(old, &c.Change)
+	next := model.ApplyTransition(old, &c.Transition)
 	for i := range len(old.Inbox) - len(next.Inbox) {
-		if n := old.Inbox[i].Spilled; n != 0 {
+		if n := old.Inbox[i].SpillNumber; n != 0 {
 			a.tables.RunItems.Remove(model.SpillRef(old.ID, n))
 		}
 	}
@@ -337,11 +337,11 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 			s.WaitIndex = a.index
 		}
 	}
-	for i := range c.Change.Items {
-		a.tables.RunItems.Put(c.Change.Items[i].StepRef, &c.Change.Items[i])
+	for i := range c.Transition.EndedItems {
+		a.tables.RunItems.Put(c.Transition.EndedItems[i].StepRef, &c.Transition.EndedItems[i])
 	}
-	for _, list := range c.Change.Lists {
-		ref := job.StepRef{Run: next.ID, Step: list.Step, Item: model.ListItem}
+	for _, list := range c.Transition.ItemLists {
+		ref := job.StepRef{Run: next.ID, Step: list.Step, Item: model.ItemListNumber}
 		a.tables.RunItems.Put(ref, &job.RunItem{StepRef: ref, Output: list.Items})
 	}
 	r.Job, r.Dispatched = next.ID, len(c.Jobs) > 0
@@ -374,15 +374,15 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	}
 	a.saveChain(chain)
 	for i := range ended {
-		if err := a.appendToInbox(next.ID, &ended[i], stepDetail(&ended[i])); err != nil {
+		if err := a.appendToInbox(next.ID, &ended[i], stepEventDetail(&ended[i])); err != nil {
 			return err
 		}
 	}
 	if err := a.stopSteps(c); err != nil {
 		return err
 	}
-	if !c.Change.Ended {
-		a.events.emitRun(job.RunAdvanced, next, transitionDetail(c.Change.Steps, next))
+	if !c.Transition.Ended {
+		a.events.emitRun(job.RunAdvanced, next, transitionEventDetail(c.Transition.Steps, next))
 		return nil
 	}
 	text := next.State.String()
@@ -399,17 +399,17 @@ func (a *entryApplier) resolveOutputs(run *job.Run, c *command.AdvanceRun) error
 		var output *job.JSON
 		switch {
 		case ref.Index < 0:
-		case ref.Item && ref.Index < len(c.Change.Items):
-			output = &c.Change.Items[ref.Index].Output
-		case !ref.Item && ref.Index < len(c.Change.Steps):
-			output = &c.Change.Steps[ref.Index].Output
+		case ref.Item && ref.Index < len(c.Transition.EndedItems):
+			output = &c.Transition.EndedItems[ref.Index].Output
+		case !ref.Item && ref.Index < len(c.Transition.Steps):
+			output = &c.Transition.Steps[ref.Index].Output
 		}
 		if output == nil || ref.Message < 0 || ref.Message >= len(run.Inbox) {
 			return reject(job.Errorf(job.Invalid, "invalid_transition", "a transition of run %d has an invalid output reference: %+v", run.ID, ref))
 		}
 		m := &run.Inbox[ref.Message]
-		if *output = m.Payload; m.Spilled != 0 {
-			row, err := a.tables.RunItems.Get(context.Background(), model.SpillRef(run.ID, m.Spilled))
+		if *output = m.Payload; m.SpillNumber != 0 {
+			row, err := a.tables.RunItems.Get(context.Background(), model.SpillRef(run.ID, m.SpillNumber))
 			if err != nil {
 				return err
 			}
@@ -440,7 +440,7 @@ func (a *entryApplier) linkStep(find func(string) *job.RunStep, ref *job.StepRef
 func (a *entryApplier) stopSteps(c *command.AdvanceRun) error {
 	for _, id := range c.StopJobs {
 		err := a.cancelJob(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d stops", c.Run)}, new(command.Result))
-		if _, refused := errors.AsType[rejection](err); err != nil && !refused {
+		if _, rejected := errors.AsType[rejection](err); err != nil && !rejected {
 			return err
 		}
 	}
@@ -487,11 +487,11 @@ func (a *entryApplier) notifyParentRun(r *job.Run) error {
 	default:
 		m.State = job.StepFailed
 	}
-	return a.appendToInbox(r.Parent.Run, m, stepDetail(m))
+	return a.appendToInbox(r.Parent.Run, m, stepEventDetail(m))
 }
 
-// transitionDetail names the steps that a turn has changed.
-func transitionDetail(steps []job.RunStep, r *job.Run) string {
+// transitionEventDetail names the steps that a turn has changed.
+func transitionEventDetail(steps []job.RunStep, r *job.Run) string {
 	if len(steps) == 0 {
 		return r.State.String()
 	}
@@ -520,7 +520,7 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 		if run == nil || !c.AllNamespaces && run.Namespace != a.namespace {
 			continue
 		}
-		if orphan := c.AllNamespaces && !a.tables.HasNamespace(run.Namespace); !orphan && (!run.State.Ended() || run.ChainTotals != nil && run.ChainTotals.Open > 0) {
+		if orphan := c.AllNamespaces && !a.tables.HasNamespace(run.Namespace); !orphan && (!run.State.Ended() || run.ChainTotals != nil && run.ChainTotals.OpenRuns > 0) {
 			continue
 		}
 		if run.Parent != nil {
@@ -541,13 +541,13 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 			}
 		}
 		for i := range run.Inbox {
-			if n := run.Inbox[i].Spilled; n != 0 {
+			if n := run.Inbox[i].SpillNumber; n != 0 {
 				a.tables.RunItems.Remove(model.SpillRef(id, n))
 			}
 		}
 		a.storeRun(run, nil)
 		a.events.emitRun(job.RunDeleted, run, "")
-		r.Count++
+		r.AffectedCount++
 	}
 	r.Jobs = c.Runs // of use to a request that is repeated
 	return nil

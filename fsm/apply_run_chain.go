@@ -12,9 +12,9 @@ import (
 // in the root's row, so they survive leader changes and restores.
 type runChain struct {
 	origin *job.Run
-	// link is the position of the runs that origin causes.
-	link   *job.RunChain
-	totals job.ChainTotals
+	// childPosition is the position of the runs that origin causes.
+	childPosition *job.RunChain
+	totals        job.ChainTotals
 }
 
 // chainOf returns the chain of origin. If the root was deleted, origin takes its place.
@@ -33,10 +33,10 @@ func (a *entryApplier) chainOf(origin *job.Run) (*runChain, error) {
 		}
 	}
 	link.Root, link.Depth = root.ID, link.Depth+1
-	if !slices.Contains(link.Workflows, origin.Workflow) {
-		link.Workflows = append(slices.Clip(link.Workflows), origin.Workflow)
+	if !slices.Contains(link.AncestorWorkflows, origin.Workflow) {
+		link.AncestorWorkflows = append(slices.Clip(link.AncestorWorkflows), origin.Workflow)
 	}
-	c := &runChain{origin: origin, link: link}
+	c := &runChain{origin: origin, childPosition: link}
 	if root.ChainTotals != nil {
 		c.totals = *root.ChainTotals
 	}
@@ -48,40 +48,40 @@ const cycleAdvice = "check for a cycle of steps and triggers; if the repetition 
 
 // admit counts a new run and returns its position, or the limit that it would exceed.
 func (c *runChain) admit(spec *job.RunSpec, now job.Time) (*job.RunChain, *job.Error) {
-	if c.restarts(spec, now) {
-		c.totals.Recursive++ // only one successor
+	if c.startsNewChain(spec, now) {
+		c.totals.RecursiveRuns++ // only one successor
 		return c.origin.Chain, nil
 	}
-	exceeds := func(limit int, what string) *job.Error {
+	exceeds := func(limit int, description string) *job.Error {
 		return job.Errorf(job.Conflict, job.CodeChainLimit, "workflow %s was not started: the chain caused by run %d reached its limit of %d %s",
-			spec.Workflow, c.link.Root, limit, what)
+			spec.Workflow, c.childPosition.Root, limit, description)
 	}
-	recursive := spec.LoopStep == "" && slices.Contains(c.link.Workflows, spec.Workflow)
+	recursive := spec.LoopStep == "" && slices.Contains(c.childPosition.AncestorWorkflows, spec.Workflow)
 	switch {
-	case c.link.Depth > job.MaxChainDepth:
+	case c.childPosition.Depth > job.MaxChainDepth:
 		return nil, exceeds(job.MaxChainDepth, "runs in sequence; "+cycleAdvice)
-	case recursive && c.totals.Recursive >= job.MaxChainRecursion:
+	case recursive && c.totals.RecursiveRuns >= job.MaxChainRecursion:
 		return nil, exceeds(job.MaxChainRecursion, "recursive runs; "+cycleAdvice)
 	case c.totals.Runs >= job.MaxChainRuns:
 		return nil, exceeds(job.MaxChainRuns, "runs; divide the work among several runs")
-	case c.totals.Open >= job.MaxChainOpen:
-		return nil, exceeds(job.MaxChainOpen, "open runs; lower the `limit` of its loops")
+	case c.totals.OpenRuns >= job.MaxChainOpenRuns:
+		return nil, exceeds(job.MaxChainOpenRuns, "open runs; lower the `limit` of its loops")
 	case c.totals.OpenSteps+spec.StepCount > job.MaxChainOpenSteps:
 		return nil, exceeds(job.MaxChainOpenSteps, "steps in open runs; lower the `limit` of its loops, or use fewer steps in them")
 	}
 	c.totals.Runs++
-	c.totals.Open++ // only for the next call: storing the run updates the root's row
+	c.totals.OpenRuns++ // only for the next call: storing the run updates the root's row
 	c.totals.OpenSteps += spec.StepCount
 	if recursive {
-		c.totals.Recursive++
+		c.totals.RecursiveRuns++
 	}
-	return c.link, nil
+	return c.childPosition, nil
 }
 
-// restarts reports whether spec succeeds a root run as the root of a new chain: see
+// startsNewChain reports whether spec succeeds a root run as the root of a new chain: see
 // job.ChainRestartAfter.
-func (c *runChain) restarts(spec *job.RunSpec, now job.Time) bool {
-	return c.link.Depth == 1 && c.totals.Recursive == 0 && spec.Cause.Kind == causeRun && spec.Workflow == c.origin.Workflow &&
+func (c *runChain) startsNewChain(spec *job.RunSpec, now job.Time) bool {
+	return c.childPosition.Depth == 1 && c.totals.RecursiveRuns == 0 && spec.Cause.Kind == causeRun && spec.Workflow == c.origin.Workflow &&
 		now.Sub(c.origin.StartedAt) >= job.ChainRestartAfter
 }
 
@@ -91,7 +91,7 @@ const causeRun = "run"
 // saveChain stores what admit has counted. A nil chain has counted nothing.
 func (a *entryApplier) saveChain(c *runChain) {
 	if c != nil {
-		a.updateChainTotals(c.link.Root, func(t *job.ChainTotals) { t.Runs, t.Recursive = c.totals.Runs, c.totals.Recursive })
+		a.updateChainTotals(c.childPosition.Root, func(t *job.ChainTotals) { t.Runs, t.RecursiveRuns = c.totals.Runs, c.totals.RecursiveRuns })
 	}
 }
 
@@ -102,9 +102,9 @@ func (a *entryApplier) countOpenInChain(old, next *job.Run) {
 	}
 	switch was, is := open(old), open(next); {
 	case is && !was:
-		a.updateChainTotals(next.Chain.Root, func(t *job.ChainTotals) { t.Open, t.OpenSteps = t.Open+1, t.OpenSteps+next.StepCount })
+		a.updateChainTotals(next.Chain.Root, func(t *job.ChainTotals) { t.OpenRuns, t.OpenSteps = t.OpenRuns+1, t.OpenSteps+next.StepCount })
 	case was && !is:
-		a.updateChainTotals(old.Chain.Root, func(t *job.ChainTotals) { t.Open, t.OpenSteps = t.Open-1, t.OpenSteps-old.StepCount })
+		a.updateChainTotals(old.Chain.Root, func(t *job.ChainTotals) { t.OpenRuns, t.OpenSteps = t.OpenRuns-1, t.OpenSteps-old.StepCount })
 	}
 }
 
@@ -130,8 +130,8 @@ func (a *entryApplier) updateChainTotals(root job.ID, change func(*job.ChainTota
 // a refusal if the chain is at its limit.
 func (a *entryApplier) joinChain(c *command.StartRun) (link *job.RunChain, err error) {
 	var origin *job.Run
-	if c.Origin != 0 {
-		if origin, err = a.tables.Runs.Get(context.Background(), c.Origin); err != nil {
+	if c.OriginRun != 0 {
+		if origin, err = a.tables.Runs.Get(context.Background(), c.OriginRun); err != nil {
 			return nil, err
 		}
 	}
@@ -167,12 +167,12 @@ func (a *entryApplier) newChildRuns(parent *job.Run, c *command.AdvanceRun) (ch 
 	for i := range c.Runs {
 		spec := &c.Runs[i]
 		if missing := a.checkWorkflowExists(parent.Namespace, spec); missing != nil {
-			ended = failStart(ended, spec, "run", missing.Message)
+			ended = appendStartFailure(ended, spec, "run", missing.Message)
 			continue
 		}
 		link, limit := ch.admit(spec, a.leaderClock)
 		if limit != nil {
-			ended = failStart(ended, spec, limit.Code, limit.Message)
+			ended = appendStartFailure(ended, spec, limit.Code, limit.Message)
 			continue
 		}
 		child := a.newRun(spec, "")
@@ -183,8 +183,8 @@ func (a *entryApplier) newChildRuns(parent *job.Run, c *command.AdvanceRun) (ch 
 	return ch, children, ended, nil
 }
 
-// failStart adds the failure of the step that tried to start spec to ended.
-func failStart(ended []job.RunMessage, spec *job.RunSpec, kind, message string) []job.RunMessage {
+// appendStartFailure adds the failure of the step that tried to start spec to ended.
+func appendStartFailure(ended []job.RunMessage, spec *job.RunSpec, kind, message string) []job.RunMessage {
 	ref := job.StepRef{Step: spec.Cause.Name}
 	if spec.Parent != nil {
 		ref = *spec.Parent

@@ -13,7 +13,7 @@ import (
 // notifyStepEnded tells a run that a job has ended which does a step of it.
 func (a *entryApplier) notifyStepEnded(j *job.Job) {
 	m := StepEndedMessage(j)
-	if err := a.appendToInbox(j.RunStep.Run, m, stepDetail(m)); err != nil {
+	if err := a.appendToInbox(j.RunStep.Run, m, stepEventDetail(m)); err != nil {
 		a.fatalErr = err
 	}
 }
@@ -24,9 +24,9 @@ func StepEndedMessage(j *job.Job) *job.RunMessage {
 	switch j.State { //nolint:exhaustive // those that are ends
 	case job.Completed:
 		m.State, m.Payload = job.StepCompleted, stepOutput(j)
-		if len(m.Payload) > job.MaxOutput {
+		if len(m.Payload) > job.MaxStepOutputBytes {
 			m.State, m.Error = job.StepFailed, &job.RunError{Kind: "output_too_large", Message: fmt.Sprintf(
-				"job %d returned %d bytes, but the output of a step is limited to %d; store large data elsewhere and return a reference", j.ID, len(m.Payload), job.MaxOutput)}
+				"job %d returned %d bytes, but the output of a step is limited to %d; store large data elsewhere and return a reference", j.ID, len(m.Payload), job.MaxStepOutputBytes)}
 			m.Payload = nil
 		}
 	case job.Cancelled:
@@ -60,16 +60,16 @@ func stepOutput(j *job.Job) job.JSON {
 	return text
 }
 
-func stepDetail(m *job.RunMessage) string {
+func stepEventDetail(m *job.RunMessage) string {
 	if m.Item > 0 {
 		return fmt.Sprintf("item %d of %s %s", m.Item, m.Step, m.State)
 	}
 	return m.Step + " " + m.State.String()
 }
 
-// errStepOfRun refuses to run a job again whose run has recorded its end. The run would neither see the
+// errCannotRetryStepJob refuses to run a job again whose run has recorded its end. The run would neither see the
 // new result nor undo it, and would do the step once more when it is retried itself.
-func errStepOfRun(j *job.Job) error {
+func errCannotRetryStepJob(j *job.Job) error {
 	return reject(job.Errorf(job.Conflict, "step_of_run", "job %d did step %s of run %d, which has recorded its end", j.ID, j.RunStep.Step, j.RunStep.Run).
 		WithHint("`orrery run retry %d` does the step again", j.RunStep.Run))
 }

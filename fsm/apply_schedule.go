@@ -49,7 +49,7 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 		if c.Rev != old.Rev {
 			return reject(errScheduleRevision(old))
 		}
-		if c.Cursor != 0 && c.Cursor < old.Cursor {
+		if c.Cursor != 0 && c.Cursor < old.TickCursor {
 			// A tick came between: the next time was reckoned from before it, and what is
 			// due from now on would be told by nobody.
 			return reject(errScheduleRevision(old))
@@ -70,17 +70,17 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 	case old != nil && old.Agent != "":
 		next.Next = c.Next // the cursor stays: the agent may have ticks of the old times to report
 	default:
-		if old != nil && old.Next > old.Cursor && old.Next <= c.Cursor {
+		if old != nil && old.Next > old.TickCursor && old.Next <= c.Cursor {
 			a.recordSupersededTicks(old, next)
 		}
-		next.Cursor, next.Next = max(next.Cursor, c.Cursor), c.Next
+		next.TickCursor, next.Next = max(next.TickCursor, c.Cursor), c.Next
 	}
 	a.tables.Schedules.Put(next.Key(), next)
-	what := "changed"
+	detail := "changed"
 	if old == nil {
-		what = "created"
+		detail = "created"
 	}
-	a.events.emit(job.ScheduleSet, next.Key(), what)
+	a.events.emit(job.ScheduleSet, next.Key(), detail)
 	r.Existing = old != nil
 	return nil
 }
@@ -138,7 +138,7 @@ func (a *entryApplier) deleteSchedule(c *command.DeleteSchedule) error {
 	if err != nil {
 		return err
 	}
-	for seq := max(1, old.Seq-job.MaxTicksKept+1); seq <= old.Seq; seq++ {
+	for seq := max(1, old.LastHistorySeq-job.MaxTicksKept+1); seq <= old.LastHistorySeq; seq++ {
 		a.tables.Ticks.Remove(record.TickKey{Schedule: old.Key(), Seq: seq})
 	}
 	a.tables.Schedules.Remove(old.Key())
@@ -149,10 +149,10 @@ func (a *entryApplier) deleteSchedule(c *command.DeleteSchedule) error {
 // appendTickHistory appends to the history of a schedule that is not stored yet, and forgets
 // the oldest entry.
 func (a *entryApplier) appendTickHistory(s *job.Schedule, t job.Tick) {
-	s.Seq++
-	t.Seq, t.At = s.Seq, a.now
-	a.tables.Ticks.Put(record.TickKey{Schedule: s.Key(), Seq: s.Seq}, &t)
-	if gone := s.Seq - job.MaxTicksKept; gone > 0 {
+	s.LastHistorySeq++
+	t.Seq, t.At = s.LastHistorySeq, a.now
+	a.tables.Ticks.Put(record.TickKey{Schedule: s.Key(), Seq: s.LastHistorySeq}, &t)
+	if gone := s.LastHistorySeq - job.MaxTicksKept; gone > 0 {
 		a.tables.Ticks.Remove(record.TickKey{Schedule: s.Key(), Seq: gone})
 	}
 }
@@ -163,11 +163,11 @@ func (a *entryApplier) trackScheduleJob(old, next *job.Job) {
 	if next.Schedule == "" || old.State.Terminal() == next.State.Terminal() {
 		return
 	}
-	a.updateOpenCount(next.ScheduleKey(), next.ID, next.State.Terminal())
+	a.updateScheduleOpenJobs(next.ScheduleKey(), next.ID, next.State.Terminal())
 }
 
-// updateOpenCount keeps the count of what a schedule has made and has not ended: one has, or is open again.
-func (a *entryApplier) updateOpenCount(key job.Key, id job.ID, ended bool) {
+// updateScheduleOpenJobs keeps the count of what a schedule has made and has not ended: one has, or is open again.
+func (a *entryApplier) updateScheduleOpenJobs(key job.Key, id job.ID, ended bool) {
 	row, _ := a.tables.Schedules.Peek(key)
 	if row == nil || id < row.ID {
 		return // the schedule was deleted, and perhaps made anew
@@ -177,7 +177,7 @@ func (a *entryApplier) updateOpenCount(key job.Key, id job.ID, ended bool) {
 		s.Open--
 		s.OpenJobs = withoutID(s.OpenJobs, id)
 		if s.Open == 0 && s.Queued != 0 {
-			a.idleSchedules = append(a.idleSchedules, s.Key())
+			a.schedulesReadyToFire = append(a.schedulesReadyToFire, s.Key())
 		}
 	} else { // retried or redriven
 		addOpenJob(s, id)

@@ -13,7 +13,7 @@ import (
 // harnessWithSchedule makes a machine whose schema knows schedules, with one named "s".
 func harnessWithSchedule(t *testing.T, overlap job.OverlapPolicy) *harness {
 	t.Helper()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	b.setSchedule("s", overlap)
 	return b
 }
@@ -22,7 +22,7 @@ func harnessWithSchedule(t *testing.T, overlap job.OverlapPolicy) *harness {
 func (b *harness) setSchedule(name string, overlap job.OverlapPolicy) *job.Schedule {
 	b.t.Helper()
 	c := &command.SetSchedule{Name: name, Anchor: 1000, Spec: job.ScheduleSpec{
-		Expressions: []string{"@daily"}, Overlap: overlap, Template: job.Template{Spec: submission(nil).Spec},
+		Expressions: []string{"@daily"}, Overlap: overlap, Template: job.Template{Spec: submitCommand(nil).Spec},
 	}}
 	if old, err := b.m.Schedule(job.Key(name)); err == nil {
 		c.Rev = old.Rev
@@ -42,12 +42,12 @@ func (b *harness) scheduleRow(name string) *job.Schedule {
 	return s
 }
 
-// nextTick is a decision about the planned time that comes n milliseconds behind the
+// tickCommand is a decision about the planned time that comes n milliseconds behind the
 // cursor.
-func (b *harness) nextTick(name string, n job.Time, action job.TickAction) *command.Tick {
+func (b *harness) tickCommand(name string, n job.Time, action job.TickAction) *command.Tick {
 	b.t.Helper()
 	s := b.scheduleRow(name)
-	return &command.Tick{Schedule: name, Rev: s.Rev, Planned: s.Cursor + n, Count: 1, Action: action, Next: s.Cursor + n + 50}
+	return &command.Tick{Schedule: name, Rev: s.Rev, Planned: s.TickCursor + n, Count: 1, Action: action, Next: s.TickCursor + n + 50}
 }
 
 // completeJob ends a job well.
@@ -75,10 +75,10 @@ func TestTick(t *testing.T) {
 	t.Parallel()
 	t.Run("makes its job once", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapAllow)
-		c := b.nextTick("s", 10, job.TickFired)
+		c := b.tickCommand("s", 10, job.TickFired)
 		r := b.mustApply(c)
 		s := b.scheduleRow("s")
-		if r.Job == 0 || s.LastJob != r.Job || s.Cursor != c.Planned || s.Next != c.Next || s.Open != 1 || s.Ticks.Fired != 1 {
+		if r.Job == 0 || s.LastJob != r.Job || s.TickCursor != c.Planned || s.Next != c.Next || s.Open != 1 || s.Ticks.Fired != 1 {
 			t.Fatalf("result %+v, row %+v", r, s)
 		}
 		if j := b.job(r.Job); j.Schedule != "s" || j.Tick != c.Planned || j.Type != "email.send" || j.State != job.Pending {
@@ -95,41 +95,41 @@ func TestTick(t *testing.T) {
 	})
 	t.Run("that was decided for another definition is refused", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapAllow)
-		c := b.nextTick("s", 10, job.TickFired)
+		c := b.tickCommand("s", 10, job.TickFired)
 		b.mustApply(&command.PauseSchedule{Name: "s", Paused: true})
 		b.mustReject(c, "revision_conflict")
 		b.mustApply(&command.PauseSchedule{Name: "s"})
 		b.mustReject(c, "revision_conflict")
 		b.setSchedule("s", job.OverlapSkip)
 		b.mustReject(c, "revision_conflict")
-		b.mustApply(b.nextTick("s", 10, job.TickFired))
+		b.mustApply(b.tickCommand("s", 10, job.TickFired))
 		b.mustApply(&command.DeleteSchedule{Name: "s"})
 		b.mustReject(c, "schedule_not_found")
 	})
 	t.Run("may not fire over open jobs", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapSkip)
-		id := b.mustApply(b.nextTick("s", 10, job.TickFired)).Job
-		b.mustReject(b.nextTick("s", 10, job.TickFired), "jobs_open")
-		b.mustReject(b.nextTick("s", 10, job.TickCaughtUp), "jobs_open")
-		b.mustApply(b.nextTick("s", 10, job.TickSkipped))
+		id := b.mustApply(b.tickCommand("s", 10, job.TickFired)).Job
+		b.mustReject(b.tickCommand("s", 10, job.TickFired), "jobs_open")
+		b.mustReject(b.tickCommand("s", 10, job.TickCaughtUp), "jobs_open")
+		b.mustApply(b.tickCommand("s", 10, job.TickSkipped))
 		b.completeJob(id)
-		b.mustApply(b.nextTick("s", 10, job.TickFired))
+		b.mustApply(b.tickCommand("s", 10, job.TickFired))
 		if got, want := b.tickActions("s"), []job.TickAction{job.TickFired, job.TickSkipped, job.TickFired}; !slices.Equal(got, want) {
 			t.Errorf("history %v, want %v", got, want)
 		}
 	})
 	t.Run("that waits fires in the entry that ends the last open job", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapQueueOne)
-		first := b.mustApply(b.nextTick("s", 10, job.TickFired)).Job
+		first := b.mustApply(b.tickCommand("s", 10, job.TickFired)).Job
 		second := b.mustApply(&command.RunSchedule{Schedule: "s"}).Job
-		queued := b.nextTick("s", 10, job.TickQueued)
+		queued := b.tickCommand("s", 10, job.TickQueued)
 		b.mustApply(queued)
 		b.completeJob(first)
 		if s := b.scheduleRow("s"); s.Open != 1 || s.Queued != queued.Planned {
 			t.Fatalf("row %+v", s)
 		}
 		b.reopen()
-		r := b.apply(&command.Cancel{Job: second}, b.nextTick("s", 10, job.TickSkipped))
+		r := b.apply(&command.Cancel{Job: second}, b.tickCommand("s", 10, job.TickSkipped))
 		s := b.scheduleRow("s")
 		if r[1].Err != nil || s.Queued != 0 || s.Open != 1 || s.LastJob <= second {
 			t.Fatalf("results %+v, row %+v", r, s)
@@ -144,17 +144,17 @@ func TestTick(t *testing.T) {
 	})
 	t.Run("that is queued when nothing is open any more fires at once", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapQueueOne)
-		b.mustApply(b.nextTick("s", 10, job.TickQueued))
+		b.mustApply(b.tickCommand("s", 10, job.TickQueued))
 		if s := b.scheduleRow("s"); s.Queued != 0 || s.Open != 1 {
 			t.Errorf("row %+v", s)
 		}
 	})
 	t.Run("replaces one that waits", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapCancelRunning)
-		b.mustApply(b.nextTick("s", 10, job.TickFired))
-		b.mustApply(b.nextTick("s", 10, job.TickQueued))
-		b.mustApply(b.nextTick("s", 10, job.TickQueued))
-		if s := b.scheduleRow("s"); s.Queued != s.Cursor || s.Ticks.Skipped != 1 {
+		b.mustApply(b.tickCommand("s", 10, job.TickFired))
+		b.mustApply(b.tickCommand("s", 10, job.TickQueued))
+		b.mustApply(b.tickCommand("s", 10, job.TickQueued))
+		if s := b.scheduleRow("s"); s.Queued != s.TickCursor || s.Ticks.Skipped != 1 {
 			t.Errorf("row %+v", s)
 		}
 		if got, want := b.tickActions("s"), []job.TickAction{job.TickFired, job.TickQueued, job.TickSkipped, job.TickQueued}; !slices.Equal(got, want) {
@@ -164,18 +164,18 @@ func TestTick(t *testing.T) {
 	t.Run("with an action that no decision has is refused", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapAllow)
 		for _, action := range []job.TickAction{0, job.TickManual, job.TickBackfilled, job.TickChanged, 99} {
-			b.mustReject(b.nextTick("s", 10, action), "unknown_action")
+			b.mustReject(b.tickCommand("s", 10, action), "unknown_action")
 		}
-		if s := b.scheduleRow("s"); s.Seq != 0 || s.Next == 0 {
+		if s := b.scheduleRow("s"); s.LastHistorySeq != 0 || s.Next == 0 {
 			t.Errorf("row %+v", s)
 		}
 	})
 	t.Run("tells the feed", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapAllow)
 		from := b.m.Feed().LastEvent()
-		fired := b.nextTick("s", 10, job.TickFired)
+		fired := b.tickCommand("s", 10, job.TickFired)
 		id := b.mustApply(fired).Job
-		b.mustApply(b.nextTick("s", 10, job.TickMissed))
+		b.mustApply(b.tickCommand("s", 10, job.TickMissed))
 		b.flush()
 		for _, sub := range []*feed.Subscription{b.m.Feed().Subscribe(from), b.m.Feed().Subscribe(from)} {
 			var got []job.Event
@@ -207,20 +207,20 @@ func TestTicksEmitEvents(t *testing.T) {
 		do      func(b *harness) (want []string)
 	}{
 		{"several that were missed", job.OverlapAllow, func(b *harness) []string {
-			c := b.nextTick("s", 10, job.TickMissed)
+			c := b.tickCommand("s", 10, job.TickMissed)
 			c.Through, c.Count, c.Reason = c.Planned+20, 3, "late"
 			b.mustApply(c)
 			return []string{"missed " + planned(c.Planned) + " to " + planned(c.Through) + ", 3 ticks: late"}
 		}},
 		{"more than were counted", job.OverlapAllow, func(b *harness) []string {
-			c := b.nextTick("s", 10, job.TickPaused)
+			c := b.tickCommand("s", 10, job.TickPaused)
 			c.Through, c.Count, c.AtLeast = c.Planned+20, 2, true
 			b.mustApply(c)
 			return []string{"paused " + planned(c.Planned) + " to " + planned(c.Through) + ", at least 2 ticks"}
 		}},
 		{"one that waits makes way for a newer one", job.OverlapCancelRunning, func(b *harness) []string {
-			b.mustApply(b.nextTick("s", 10, job.TickFired))
-			first, second := b.nextTick("s", 10, job.TickQueued), b.nextTick("s", 20, job.TickQueued)
+			b.mustApply(b.tickCommand("s", 10, job.TickFired))
+			first, second := b.tickCommand("s", 10, job.TickQueued), b.tickCommand("s", 20, job.TickQueued)
 			b.mustApply(first)
 			b.mustApply(second)
 			return []string{
@@ -230,8 +230,8 @@ func TestTicksEmitEvents(t *testing.T) {
 			}
 		}},
 		{"one that waits when the schedule is paused", job.OverlapQueueOne, func(b *harness) []string {
-			b.mustApply(b.nextTick("s", 10, job.TickFired))
-			c := b.nextTick("s", 10, job.TickQueued)
+			b.mustApply(b.tickCommand("s", 10, job.TickFired))
+			c := b.tickCommand("s", 10, job.TickQueued)
 			b.mustApply(c)
 			b.mustApply(&command.PauseSchedule{Name: "s", Paused: true})
 			return []string{"queued " + planned(c.Planned), "paused " + planned(c.Planned) + ": the schedule was paused while the tick waited"}
@@ -276,13 +276,13 @@ func TestTicksEmitEvents(t *testing.T) {
 	}
 }
 
-func TestOpenJobs(t *testing.T) {
+func TestScheduleTracksOpenJobs(t *testing.T) {
 	t.Parallel()
 	t.Run("a job that runs again is open again", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapSkip)
-		id := b.mustApply(b.nextTick("s", 10, job.TickFired)).Job
+		id := b.mustApply(b.tickCommand("s", 10, job.TickFired)).Job
 		b.completeJob(id)
-		b.mustApply(b.nextTick("s", 10, job.TickFired))
+		b.mustApply(b.tickCommand("s", 10, job.TickFired))
 		id = b.scheduleRow("s").LastJob
 		b.mustApply(&command.Cancel{Job: id})
 		if s := b.scheduleRow("s"); s.Open != 0 || len(s.OpenJobs) != 0 {
@@ -300,10 +300,10 @@ func TestOpenJobs(t *testing.T) {
 	})
 	t.Run("jobs of a schedule that was deleted don't count for one of the same name", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapSkip)
-		old := b.mustApply(b.nextTick("s", 10, job.TickFired)).Job
+		old := b.mustApply(b.tickCommand("s", 10, job.TickFired)).Job
 		b.mustApply(&command.DeleteSchedule{Name: "s"})
 		b.setSchedule("s", job.OverlapSkip)
-		b.mustApply(b.nextTick("s", 10, job.TickFired))
+		b.mustApply(b.tickCommand("s", 10, job.TickFired))
 		b.completeJob(old)
 		if s := b.scheduleRow("s"); s.Open != 1 {
 			t.Errorf("row %+v", s)
@@ -327,7 +327,7 @@ func TestOpenJobs(t *testing.T) {
 func TestSetSchedule(t *testing.T) {
 	t.Parallel()
 	t.Run("before the schema has them they are refused", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.mustReject(&command.SetSchedule{Name: "s"}, "schema_too_old")
 		b.reopen()
 	})
@@ -344,10 +344,10 @@ func TestSetSchedule(t *testing.T) {
 	})
 	t.Run("keeps what the ticks have done", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapAllow)
-		b.mustApply(b.nextTick("s", 10, job.TickFired))
+		b.mustApply(b.tickCommand("s", 10, job.TickFired))
 		old := b.scheduleRow("s")
 		s := b.setSchedule("s", job.OverlapSkip)
-		if s.ID != old.ID || s.Cursor != old.Cursor || s.Next != old.Next || s.Open != 1 || s.CreatedAt != old.CreatedAt || s.IntervalAnchor != old.IntervalAnchor || s.Rev <= old.Rev {
+		if s.ID != old.ID || s.TickCursor != old.TickCursor || s.Next != old.Next || s.Open != 1 || s.CreatedAt != old.CreatedAt || s.IntervalAnchor != old.IntervalAnchor || s.Rev <= old.Rev {
 			t.Errorf("row %+v, before %+v", s, old)
 		}
 	})
@@ -362,12 +362,12 @@ func TestSetSchedule(t *testing.T) {
 	t.Run("other times that were reckoned before a tick are refused", func(t *testing.T) {
 		b := harnessWithSchedule(t, job.OverlapAllow)
 		old := b.scheduleRow("s")
-		tick := b.nextTick("s", 10, job.TickFired)
+		tick := b.tickCommand("s", 10, job.TickFired)
 		late := &command.SetSchedule{Name: "s", Rev: old.Rev, Spec: old.ScheduleSpec, Cursor: tick.Planned - 1, Next: tick.Planned}
 		b.mustApply(tick)
 		b.mustReject(late, "revision_conflict")
-		if s := b.scheduleRow("s"); s.Next <= s.Cursor {
-			t.Errorf("the next tick is %s, and all are decided up to %s", s.Next, s.Cursor)
+		if s := b.scheduleRow("s"); s.Next <= s.TickCursor {
+			t.Errorf("the next tick is %s, and all are decided up to %s", s.Next, s.TickCursor)
 		}
 	})
 	t.Run("a deleted one leaves nothing but its jobs", func(t *testing.T) {
@@ -398,7 +398,7 @@ func TestTickHistory(t *testing.T) {
 	b := harnessWithSchedule(t, job.OverlapAllow)
 	const extra = 30
 	for range job.MaxTicksKept + extra {
-		b.mustApply(b.nextTick("s", 1, job.TickMissed))
+		b.mustApply(b.tickCommand("s", 1, job.TickMissed))
 	}
 	b.flush()
 	first, err := b.m.Query().Ticks(t.Context(), "s", 0, 50)
@@ -415,8 +415,8 @@ func TestTickHistory(t *testing.T) {
 func TestScheduleChangedToWorkflow(t *testing.T) {
 	t.Parallel()
 	b := harnessWithSchedule(t, job.OverlapQueueOne)
-	open := b.mustApply(b.nextTick("s", 10, job.TickFired)).Job
-	b.mustApply(b.nextTick("s", 10, job.TickQueued))
+	open := b.mustApply(b.tickCommand("s", 10, job.TickFired)).Job
+	b.mustApply(b.tickCommand("s", 10, job.TickQueued))
 	before := b.scheduleRow("s").Rev
 	b.mustApply(&command.SetSchedule{Name: "s", Rev: before, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
 
@@ -434,14 +434,14 @@ func TestScheduleChangedToWorkflow(t *testing.T) {
 // The leader decides a tick before it is applied, and a queued tick long before.
 func TestScheduleDoesNotStartDeletedWorkflow(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
 	b.mustApply(&command.SetSchedule{Name: "s", Cursor: b.now, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
 	b.mustApply(&command.DeleteWorkflow{Name: "w"})
 	run := &job.RunSpec{Workflow: "w", Version: 1}
 
 	for _, action := range []job.TickAction{job.TickFired, job.TickCaughtUp, job.TickQueued} {
-		c := b.nextTick("s", 10, action)
+		c := b.tickCommand("s", 10, action)
 		c.Run = run
 		b.mustApply(c)
 	}

@@ -29,17 +29,17 @@ func (a *entryApplier) setSettings(c *command.SetSettings) error {
 	if slices.Equal(old.Values, next.Values) {
 		return nil
 	}
-	if next.Settings().Lease != a.activeSettings.Lease {
-		next.LongestLease = max(a.activeSettings.LongestLease, next.Settings().Lease)
+	if next.EffectiveSettings().Lease != a.activeSettings.Lease {
+		next.LongestLease = max(a.activeSettings.LongestLease, next.EffectiveSettings().Lease)
 	}
 	a.tables.Settings.Put(record.SettingsKey, next)
-	a.activeSettings = next.Settings()
+	a.activeSettings = next.EffectiveSettings()
 	a.events.emit(job.SettingsChanged, "", describeSettingsChange(old, next)).Subject.Namespace = "" // they are the cluster's
 	return nil
 }
 
-// narrowLease forgets that agents may hold a longer lease than the one in force.
-func (a *entryApplier) narrowLease(c *command.NarrowLease) error {
+// resetLongestLease forgets that agents may hold a longer lease than the one in force.
+func (a *entryApplier) resetLongestLease(c *command.NarrowLease) error {
 	old := a.tables.SettingsRow()
 	if old.Rev != c.Rev || a.activeSettings.LongestLease == a.activeSettings.Lease {
 		return nil
@@ -47,7 +47,7 @@ func (a *entryApplier) narrowLease(c *command.NarrowLease) error {
 	next := new(*old)
 	next.LongestLease = 0
 	a.tables.Settings.Put(record.SettingsKey, next)
-	a.activeSettings = next.Settings()
+	a.activeSettings = next.EffectiveSettings()
 	return nil
 }
 

@@ -14,62 +14,62 @@ func TestSettings(t *testing.T) {
 		return &command.SetSettings{Set: []model.SettingValue{{Name: name, Value: v}}}
 	}
 	t.Run("defaults count until something is set", func(t *testing.T) {
-		b := setup(t, Config{})
-		if row := b.m.Settings(); row.Rev != 0 || len(row.Values) != 0 || row.Settings().MaxLost != 5 {
+		b := newHarness(t, Config{})
+		if row := b.m.Settings(); row.Rev != 0 || len(row.Values) != 0 || row.EffectiveSettings().MaxLostAttempts != 5 {
 			t.Errorf("got %+v", row)
 		}
 	})
 	t.Run("what was set is there after a restart, and the event says what changed", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.setSetting("max_lost", 2)
 		b.mustApply(set("attempt_log_size", 1<<15))
 		rev := b.index
 		b.reopen()
 		row := b.m.Settings()
-		if s := row.Settings(); row.Rev != rev || row.UpdatedAt != b.now || s.MaxLost != 2 || s.LogSize != 1<<15 || s.FeedSize != 64<<20 {
+		if s := row.EffectiveSettings(); row.Rev != rev || row.UpdatedAt != b.now || s.MaxLostAttempts != 2 || s.LogSize != 1<<15 || s.FeedSize != 64<<20 {
 			t.Errorf("got %+v", row)
 		}
 		if b.m.state.activeSettings.LogSize != 1<<15 {
 			t.Error("apply does not work by what was loaded")
 		}
-		events := feedOf(t, b.m)
+		events := allFeedEvents(t, b.m)
 		if e := events[len(events)-1]; e.Type != job.SettingsChanged || e.Detail != "attempt_log_size 1MiB (default) → 32KiB" || e.Job != 0 {
 			t.Errorf("got %+v", e)
 		}
 	})
 	t.Run("a reset returns to the default", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.setSetting("max_lost", 2)
 		b.mustApply(&command.SetSettings{Reset: []string{"max_lost"}})
 		row := b.m.Settings()
-		if _, is := row.Value("max_lost"); is || row.Rev != b.index || row.Settings().MaxLost != 5 {
+		if _, is := row.Value("max_lost"); is || row.Rev != b.index || row.EffectiveSettings().MaxLostAttempts != 5 {
 			t.Errorf("got %+v", row)
 		}
 	})
 	t.Run("what changes nothing leaves the revision and the feed alone", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.setSetting("max_lost", 2)
-		rev, events := b.m.Settings().Rev, len(feedOf(t, b.m))
+		rev, events := b.m.Settings().Rev, len(allFeedEvents(t, b.m))
 		b.mustApply(set("max_lost", 2))
 		b.mustApply(&command.SetSettings{Reset: []string{"ack_timeout"}})
-		if b.m.Settings().Rev != rev || len(feedOf(t, b.m)) != events {
+		if b.m.Settings().Rev != rev || len(allFeedEvents(t, b.m)) != events {
 			t.Errorf("got %+v", b.m.Settings())
 		}
 	})
 	t.Run("another revision than the one that is meant is refused", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.setSetting("max_lost", 2)
 		c := set("max_lost", 3)
 		c.CheckRev, c.Rev = true, b.index-1
 		b.mustReject(c, "revision_conflict")
 		c.Rev = b.m.Settings().Rev
 		b.mustApply(c)
-		if b.m.Settings().Settings().MaxLost != 3 {
+		if b.m.Settings().EffectiveSettings().MaxLostAttempts != 3 {
 			t.Errorf("got %+v", b.m.Settings())
 		}
 	})
 	t.Run("a setting of a newer version is kept", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.setSetting("from_the_future", 7)
 		b.mustApply(set("max_lost", 3))
 		b.reopen()
@@ -78,15 +78,15 @@ func TestSettings(t *testing.T) {
 		}
 	})
 	t.Run("a cluster whose nodes do not all know settings refuses", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.mustReject(set("max_lost", 2), "schema_too_old")
 	})
 }
 
 func TestLongestLease(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
-	longest := func() job.Duration { return b.m.Settings().Settings().LongestLease }
+	b := newHarness(t, Config{})
+	longest := func() job.Duration { return b.m.Settings().EffectiveSettings().LongestLease }
 	b.setSetting("lease", int64(6*job.Second))
 	first := b.m.Settings().Rev
 	b.setSetting("lease", int64(3*job.Second))
@@ -99,10 +99,10 @@ func TestLongestLease(t *testing.T) {
 	if longest() != 15*job.Second {
 		t.Errorf("narrowed to %s for a revision that is out of date", longest())
 	}
-	rev, events := b.m.Settings().Rev, len(feedOf(t, b.m))
+	rev, events := b.m.Settings().Rev, len(allFeedEvents(t, b.m))
 	b.mustApply(&command.NarrowLease{Rev: rev})
 	b.reopen()
-	if longest() != 3*job.Second || b.m.Settings().Rev != rev || len(feedOf(t, b.m)) != events {
+	if longest() != 3*job.Second || b.m.Settings().Rev != rev || len(allFeedEvents(t, b.m)) != events {
 		t.Errorf("narrowed to %s, %+v", longest(), b.m.Settings())
 	}
 	b.setSetting("lease", int64(job.Minute))

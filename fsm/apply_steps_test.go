@@ -10,8 +10,8 @@ import (
 
 func TestSteps(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
-	id := b.mustApply(submission(nil)).Job
+	b := newHarnessWithLatestSchema(t)
+	id := b.mustApply(submitCommand(nil)).Job
 	suspend := func(w job.StepWait) {
 		t.Helper()
 		b.mustApply(&command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, Wait: &w})
@@ -19,9 +19,9 @@ func TestSteps(t *testing.T) {
 	again := func() {
 		t.Helper()
 		b.mustApply(&command.Ready{Jobs: []job.ID{id}})
-		b.mustApply(&command.Dispatch{Job: id, Assign: assign()})
+		b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
 	}
-	b.mustApply(&command.Dispatch{Job: id, Assign: assign()})
+	b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
 	first := b.job(id).Fence
 	save := func(result string) {
 		t.Helper()
@@ -70,7 +70,7 @@ func TestSteps(t *testing.T) {
 
 func TestTwins(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	patch := func(side job.TwinSide, text string, when command.Condition) *command.ChangeTwin {
 		return &command.ChangeTwin{Agents: []job.Key{"a"}, Side: side, Patch: job.JSON(text), Precondition: when}
 	}

@@ -21,14 +21,14 @@ func (a *entryApplier) recordStickyAgent(j *job.Job) {
 	if p.Strategy != model.Sticky {
 		return
 	}
-	key := job.KeyOf(j.Namespace, p.By)
-	if old, _ := a.tables.Sticky.Peek(key); old == nil || old.Agent != j.Agent || a.now.Sub(old.UsedAt) >= stickyRefreshInterval {
-		a.tables.Sticky.Put(key, &record.StickyRow{Agent: j.Agent, UsedAt: a.now})
+	key := job.KeyOf(j.Namespace, p.Argument)
+	if old, _ := a.tables.StickyKeys.Peek(key); old == nil || old.Agent != j.Agent || a.now.Sub(old.UsedAt) >= stickyRefreshInterval {
+		a.tables.StickyKeys.Put(key, &record.StickyRow{Agent: j.Agent, UsedAt: a.now})
 	}
 }
 
 // pruneStickyKeys removes keys that were not used for long.
 func (a *entryApplier) pruneStickyKeys(c *command.ForgetSticky) error {
-	tables.RemoveWhere(a.tables.Sticky, func(r *record.StickyRow) bool { return r.UsedAt < c.Before })
+	tables.RemoveWhere(a.tables.StickyKeys, func(r *record.StickyRow) bool { return r.UsedAt < c.Before })
 	return nil
 }

@@ -39,8 +39,8 @@ func (a *entryApplier) checkSubmission(c *command.Submit) (first job.ID, err err
 
 // checkRelations refuses a submission for what it says of other jobs. place is where it stands in
 // its batch.
-func (a *entryApplier) checkRelations(c *command.Submit, place int) error {
-	if !c.Spec.Deduplicates() && !c.Spec.Deferred() {
+func (a *entryApplier) checkRelations(c *command.Submit, itemIndex int) error {
+	if !c.Spec.Deduplicates() && !c.Spec.WaitsBeforeDispatch() {
 		return nil
 	}
 	if s := &c.Spec; s.Batch != 0 && s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict != job.ConflictReject) {
@@ -50,19 +50,19 @@ func (a *entryApplier) checkRelations(c *command.Submit, place int) error {
 	if err := a.checkUniqueConflict(&c.Spec); err != nil {
 		return err
 	}
-	return a.checkDependencies(c, place)
+	return a.checkDependencies(c, itemIndex)
 }
 
 // recordSubmission makes a job of a submission that was not refused, or a part of the one that it
 // meets.
 func (a *entryApplier) recordSubmission(c *command.Submit, r *command.Result) (err error) {
-	var behind job.ID
+	var predecessor job.ID
 	if c.Spec.Deduplicates() {
-		if behind, err = a.mergeIntoDuplicate(c, r); err != nil || r.Existing {
+		if predecessor, err = a.mergeIntoDuplicate(c, r); err != nil || r.Existing {
 			return err
 		}
 	}
-	r.Job, r.Dispatched, err = a.insertJob(c, behind)
+	r.Job, r.Dispatched, err = a.insertJob(c, predecessor)
 	return err
 }
 
@@ -72,8 +72,8 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 		return nil // an empty list would become none when it is read back
 	}
 	ids := make([]job.ID, len(c.Jobs))
-	var keys map[string]int // first job of this command with the key; only looked up
-	var same map[string]int // first job of this command with the claim; only looked up
+	var keys map[string]int         // first job of this command with the key; only looked up
+	var dedupIndexes map[string]int // first job of this command with the claim; only looked up
 	for i := range c.Jobs {
 		s := &c.Jobs[i]
 		first, err := a.findByIdempotencyKey(s)
@@ -82,7 +82,7 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 				err = a.checkRelations(s, i)
 			}
 			if err == nil {
-				same, err = checkDuplicateInBatch(same, i, &s.Spec)
+				dedupIndexes, err = checkDuplicateInBatch(dedupIndexes, i, &s.Spec)
 			}
 		}
 		if err != nil {
@@ -99,7 +99,7 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 		if !again {
 			keys[s.Spec.IdempotencyKey] = i
 		} else if !bytes.Equal(c.Jobs[k].BodyHash, s.BodyHash) || c.Jobs[k].Spec.Batch != s.Spec.Batch {
-			return wrapBatchItemError(i, reject(errKeyReused(s.Spec.IdempotencyKey)))
+			return wrapBatchItemError(i, reject(errIdempotencyKeyReused(s.Spec.IdempotencyKey)))
 		}
 	}
 	found := 0
@@ -123,28 +123,28 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 			found++
 		}
 	}
-	r.Jobs, r.Existing, r.Count = ids, found == len(ids) && found > 0, len(ids)-found
+	r.Jobs, r.Existing, r.AffectedCount = ids, found == len(ids) && found > 0, len(ids)-found
 	return nil
 }
 
 // checkDuplicateInBatch remembers the claim of a job of a batch, and refuses one that another job of it
 // would be in the way of.
-func checkDuplicateInBatch(same map[string]int, i int, s *job.Spec) (map[string]int, error) {
-	claim := record.DedupKey(s)
-	if claim == "" {
-		return same, nil
+func checkDuplicateInBatch(dedupIndexes map[string]int, i int, s *job.Spec) (map[string]int, error) {
+	dedupKey := record.DedupKey(s)
+	if dedupKey == "" {
+		return dedupIndexes, nil
 	}
-	k, again := same[claim]
+	k, again := dedupIndexes[dedupKey]
 	switch {
 	case again && s.Unique != nil && s.Unique.OnConflict == job.ConflictReject:
-		return same, reject(job.Errorf(job.Conflict, "not_unique", "job %d of the batch is the same", k))
+		return dedupIndexes, reject(job.Errorf(job.Conflict, "not_unique", "job %d of the batch is the same", k))
 	case again:
-		return same, nil
-	case same == nil:
-		same = make(map[string]int)
+		return dedupIndexes, nil
+	case dedupIndexes == nil:
+		dedupIndexes = make(map[string]int)
 	}
-	same[claim] = i
-	return same, nil
+	dedupIndexes[dedupKey] = i
+	return dedupIndexes, nil
 }
 
 // resolveItemDependencies turns the places in a batch that a job depends on into the ids of their jobs.
@@ -153,8 +153,8 @@ func resolveItemDependencies(c *command.Submit, ids []job.ID) {
 		return
 	}
 	d := *c.Spec.DependsOn
-	for _, place := range d.Items {
-		if id := ids[place]; !slices.Contains(d.Jobs, id) {
+	for _, itemIndex := range d.Items {
+		if id := ids[itemIndex]; !slices.Contains(d.Jobs, id) {
 			d.Jobs = append(d.Jobs, id)
 		}
 	}
@@ -168,9 +168,9 @@ func wrapBatchItemError(i int, err error) error {
 	if !ok {
 		return err
 	}
-	why := *no.cause
-	why.Message = fmt.Sprintf("job %d of the batch: %s", i, why.Message)
-	return reject(&why)
+	cause := *no.cause
+	cause.Message = fmt.Sprintf("job %d of the batch: %s", i, cause.Message)
+	return reject(&cause)
 }
 
 // findByIdempotencyKey returns the job that a submission's idempotency key already stands
@@ -185,12 +185,12 @@ func (a *entryApplier) findByIdempotencyKey(c *command.Submit) (job.ID, error) {
 		return 0, err
 	}
 	if !bytes.Equal(row.Hash, c.BodyHash) {
-		return 0, reject(errKeyReused(key))
+		return 0, reject(errIdempotencyKeyReused(key))
 	}
 	return row.Job, a.checkSameBatch(c, row.Job)
 }
 
-func errKeyReused(key string) *job.Error {
+func errIdempotencyKeyReused(key string) *job.Error {
 	return job.Errorf(job.IdempotencyMismatch, "idempotency_key_reused",
 		"the idempotency key %q was used before with a different body", key).
 		WithHint("use a new key for a new job, or send exactly the same body again")
@@ -204,11 +204,11 @@ func (a *entryApplier) resolveDelays(c *command.Submit) {
 // insertJob makes the row of a new job. With an assignment it is dispatched at once,
 // unless it has to wait, or its queue, its type or a limit is paused. It begins after the end of
 // behind, if that is not zero.
-func (a *entryApplier) insertJob(c *command.Submit, behind job.ID) (id job.ID, dispatched bool, err error) {
+func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID) (id job.ID, dispatched bool, err error) {
 	a.resolveDelays(c)
 	j := a.newJob(a.namespace, &c.Spec)
-	if c.Spec.Deduplicates() || c.Spec.Deferred() {
-		if err := a.linkNewJob(j, behind, c.CompletedDeps); err != nil {
+	if c.Spec.Deduplicates() || c.Spec.WaitsBeforeDispatch() {
+		if err := a.linkNewJob(j, predecessor, c.CompletedDeps); err != nil {
 			return 0, false, err
 		}
 	}
@@ -240,13 +240,13 @@ func (a *entryApplier) insertJob(c *command.Submit, behind job.ID) (id job.ID, d
 // newJob makes a row that is not stored yet, with a copy of a spec.
 func (a *entryApplier) newJob(namespace string, spec *job.Spec) *job.Job {
 	a.lastID++
-	j := a.draftJob(namespace, spec)
-	j.ID, j.EventIndexes = a.lastID, appendTrail(nil, a.index)
+	j := a.newJobWithoutID(namespace, spec)
+	j.ID, j.EventIndexes = a.lastID, appendEventIndex(nil, a.index)
 	return j
 }
 
-// draftJob is a new row that has no id.
-func (a *entryApplier) draftJob(namespace string, spec *job.Spec) *job.Job {
+// newJobWithoutID is a new row that has no id.
+func (a *entryApplier) newJobWithoutID(namespace string, spec *job.Spec) *job.Job {
 	j := &job.Job{
 		Namespace: namespace,
 		Spec:      new(*spec),

@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func keyedSubmit(key, hash string) *command.Submit {
-	s := submission(func(x *job.Spec) { x.IdempotencyKey = key })
+func idempotentSubmit(key, hash string) *command.Submit {
+	s := submitCommand(func(x *job.Spec) { x.IdempotencyKey = key })
 	s.BodyHash = []byte(hash)
 	return s
 }
@@ -26,34 +26,34 @@ func eventTypes(events []job.Event) []job.EventType {
 func TestSubmit(t *testing.T) {
 	t.Parallel()
 	t.Run("ids come from one sequence", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		for want := job.ID(1); want < 4; want++ {
-			if r := b.mustApply(submission(nil)); r.Job != want {
+			if r := b.mustApply(submitCommand(nil)); r.Job != want {
 				t.Errorf("got id %d, want %d", r.Job, want)
 			}
 			b.reopen()
 		}
 	})
 	t.Run("a time in the future makes it scheduled", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		at := b.now.Add(job.Minute)
-		j := b.job(b.mustApply(submission(func(x *job.Spec) { x.RunAt = at })).Job)
+		j := b.job(b.mustApply(submitCommand(func(x *job.Spec) { x.RunAt = at })).Job)
 		if j.State != job.Scheduled || j.ReadyAt != at {
 			t.Errorf("got %s at %s", j.State, j.ReadyAt)
 		}
 	})
 	t.Run("a time in the past doesn't jump the queue", func(t *testing.T) {
-		b := setup(t, Config{})
-		j := b.job(b.mustApply(submission(func(x *job.Spec) { x.RunAt = 5 })).Job)
+		b := newHarness(t, Config{})
+		j := b.job(b.mustApply(submitCommand(func(x *job.Spec) { x.RunAt = 5 })).Job)
 		if j.State != job.Pending || j.ReadyAt != b.now {
 			t.Errorf("got %s at %s", j.State, j.ReadyAt)
 		}
 	})
 	t.Run("an assignment dispatches in the same entry", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		feed := b.m.Feed().Subscribe(job.EventID{})
-		s := submission(nil)
-		a := assign()
+		s := submitCommand(nil)
+		a := testAssignment()
 		s.Assign = &a
 		r := b.mustApply(s)
 		j := b.job(r.Job)
@@ -72,15 +72,15 @@ func TestSubmit(t *testing.T) {
 		}
 	})
 	t.Run("an assignment is left out for a delayed job and a paused queue", func(t *testing.T) {
-		b := setup(t, Config{})
-		a := assign()
-		s := submission(func(x *job.Spec) { x.RunAt = b.now.Add(job.Hour) })
+		b := newHarness(t, Config{})
+		a := testAssignment()
+		s := submitCommand(func(x *job.Spec) { x.RunAt = b.now.Add(job.Hour) })
 		s.Assign = &a
 		if r := b.mustApply(s); r.Dispatched {
 			t.Error("a delayed job was dispatched")
 		}
 		b.mustApply(&command.SetQueue{Queue: "default", Paused: true})
-		s = submission(nil)
+		s = submitCommand(nil)
 		s.Assign = &a
 		if r := b.mustApply(s); r.Dispatched || b.job(r.Job).State != job.Pending {
 			t.Error("a job of a paused queue was dispatched")
@@ -92,18 +92,18 @@ func TestIdempotencyKey(t *testing.T) {
 	t.Parallel()
 	for _, flushed := range []bool{false, true} {
 		t.Run(fmt.Sprintf("flushed %v", flushed), func(t *testing.T) {
-			b := setup(t, Config{})
-			first := b.mustApply(keyedSubmit("k", "h")).Job
+			b := newHarness(t, Config{})
+			first := b.mustApply(idempotentSubmit("k", "h")).Job
 			if flushed {
 				b.reopen()
 			}
-			if r := b.mustApply(keyedSubmit("k", "h")); r.Job != first || !r.Existing {
+			if r := b.mustApply(idempotentSubmit("k", "h")); r.Job != first || !r.Existing {
 				t.Errorf("the same key and body gave %+v", r)
 			}
-			if err := b.mustReject(keyedSubmit("k", "other"), "idempotency_key_reused"); err.Kind != job.IdempotencyMismatch {
+			if err := b.mustReject(idempotentSubmit("k", "other"), "idempotency_key_reused"); err.Kind != job.IdempotencyMismatch {
 				t.Errorf("kind %v", err.Kind)
 			}
-			if r := b.mustApply(keyedSubmit("k2", "h")); r.Job == first {
+			if r := b.mustApply(idempotentSubmit("k2", "h")); r.Job == first {
 				t.Error("another key gave the same job")
 			}
 			b.mustApply(&command.Cancel{Job: first})
@@ -111,7 +111,7 @@ func TestIdempotencyKey(t *testing.T) {
 			if flushed {
 				b.reopen()
 			}
-			if r := b.mustApply(keyedSubmit("k", "other")); r.Existing {
+			if r := b.mustApply(idempotentSubmit("k", "other")); r.Existing {
 				t.Error("the key outlived its job")
 			}
 		})
@@ -128,69 +128,69 @@ func TestSubmitAll(t *testing.T) {
 		return c
 	}
 	t.Run("records all jobs", func(t *testing.T) {
-		b := setup(t, Config{})
-		r := b.mustApply(all(submission(nil), submission(nil)))
-		if !slices.Equal(r.Jobs, []job.ID{1, 2}) || r.Count != 2 || r.Existing {
+		b := newHarness(t, Config{})
+		r := b.mustApply(all(submitCommand(nil), submitCommand(nil)))
+		if !slices.Equal(r.Jobs, []job.ID{1, 2}) || r.AffectedCount != 2 || r.Existing {
 			t.Errorf("got %+v", r)
 		}
 	})
 	t.Run("records none when one is refused", func(t *testing.T) {
-		b := setup(t, Config{})
-		b.mustApply(keyedSubmit("k", "h"))
-		err := b.mustReject(all(submission(nil), keyedSubmit("new", "x"), keyedSubmit("k", "other")), "idempotency_key_reused")
+		b := newHarness(t, Config{})
+		b.mustApply(idempotentSubmit("k", "h"))
+		err := b.mustReject(all(submitCommand(nil), idempotentSubmit("new", "x"), idempotentSubmit("k", "other")), "idempotency_key_reused")
 		if want := "job 2 of the batch: "; len(err.Message) < len(want) || err.Message[:len(want)] != want {
 			t.Errorf("message %q", err.Message)
 		}
 		if n := b.m.Stats().Jobs[job.Pending]; n != 1 {
 			t.Errorf("%d jobs, want 1", n)
 		}
-		if r := b.mustApply(keyedSubmit("new", "y")); r.Existing || r.Job != 2 {
+		if r := b.mustApply(idempotentSubmit("new", "y")); r.Existing || r.Job != 2 {
 			t.Errorf("the refused batch left something: %+v", r)
 		}
 	})
 	t.Run("finds the jobs of keys that it has seen", func(t *testing.T) {
-		b := setup(t, Config{})
-		first := b.mustApply(keyedSubmit("k", "h")).Job
-		r := b.mustApply(all(keyedSubmit("k", "h"), submission(nil), keyedSubmit("two", "h"), keyedSubmit("two", "h")))
-		if !slices.Equal(r.Jobs, []job.ID{first, 2, 3, 3}) || r.Count != 2 || r.Existing {
+		b := newHarness(t, Config{})
+		first := b.mustApply(idempotentSubmit("k", "h")).Job
+		r := b.mustApply(all(idempotentSubmit("k", "h"), submitCommand(nil), idempotentSubmit("two", "h"), idempotentSubmit("two", "h")))
+		if !slices.Equal(r.Jobs, []job.ID{first, 2, 3, 3}) || r.AffectedCount != 2 || r.Existing {
 			t.Errorf("got %+v", r)
 		}
-		r = b.mustApply(all(keyedSubmit("k", "h"), keyedSubmit("two", "h")))
+		r = b.mustApply(all(idempotentSubmit("k", "h"), idempotentSubmit("two", "h")))
 		if !slices.Equal(r.Jobs, []job.ID{first, 3}) || !r.Existing {
 			t.Errorf("again: %+v", r)
 		}
 	})
 	t.Run("refuses one key with two bodies in the same batch", func(t *testing.T) {
-		b := setup(t, Config{})
-		b.mustReject(all(keyedSubmit("k", "1"), keyedSubmit("k", "2")), "idempotency_key_reused")
+		b := newHarness(t, Config{})
+		b.mustReject(all(idempotentSubmit("k", "1"), idempotentSubmit("k", "2")), "idempotency_key_reused")
 		if n := b.m.Stats().Queues; n != 0 {
 			t.Errorf("%d queues, want none", n)
 		}
 	})
 	t.Run("nothing gives nothing", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		if r := b.mustApply(all()); len(r.Jobs) != 0 || r.Existing {
 			t.Errorf("got %+v", r)
 		}
 	})
 }
 
-// TestDelay_with_a_log_ahead_of_the_clock has a clock that was set forward and back: what
+// TestDelayUsesLeaderClockWhenLogTimeIsAhead has a clock that was set forward and back: what
 // is to come due is compared with the clock, not with the time of the log.
-func TestDelay_with_a_log_ahead_of_the_clock(t *testing.T) {
+func TestDelayUsesLeaderClockWhenLogTimeIsAhead(t *testing.T) {
 	t.Parallel()
 	const day, hour = 24 * 3600 * 1000, 3600 * 1000
 	b := harnessWithSchedule(t, job.OverlapSkip)
 	right := b.now
 	b.now += day
-	b.mustApply(submission(nil))
+	b.mustApply(submitCommand(nil))
 	b.now = right
-	id := b.mustApply(submission(func(s *job.Spec) { s.RunAt = right + hour })).Job
+	id := b.mustApply(submitCommand(func(s *job.Spec) { s.RunAt = right + hour })).Job
 	if j := b.job(id); j.State != job.Scheduled || j.ReadyAt != right+hour || j.CreatedAt < right+day {
 		t.Errorf("the job is %s, ready at %d, made at %d", j.State, j.ReadyAt-right, j.CreatedAt-right)
 	}
 	// A delay counts from the clock of the leader, not from that of who was asked.
-	delayed := submission(nil)
+	delayed := submitCommand(nil)
 	delayed.Delay, delayed.ExpiresIn = hour, 2*hour
 	if j := b.job(b.mustApply(delayed).Job); j.State != job.Scheduled || j.RunAt != b.now+hour || j.ReadyAt != j.RunAt || j.ExpiresAt != b.now+2*hour {
 		t.Errorf("the delayed job is %s, to run at %d, by %d", j.State, j.RunAt-right, j.ExpiresAt-right)
@@ -206,8 +206,8 @@ func TestDelay_with_a_log_ahead_of_the_clock(t *testing.T) {
 	s = new(*s)
 	s.Template.Delay, s.Template.ExpiresIn = hour, 2*hour
 	b.mustApply(&command.SetSchedule{Name: "s", Rev: s.Rev, Spec: s.ScheduleSpec})
-	made := b.job(b.mustApply(&command.RunSchedule{Schedule: "s"}).Job)
-	if made.State != job.Scheduled || made.RunAt > b.now+hour || made.ExpiresAt > b.now+2*hour {
-		t.Errorf("it made a job that is %s, to run at %d, by %d", made.State, made.RunAt-right, made.ExpiresAt-right)
+	created := b.job(b.mustApply(&command.RunSchedule{Schedule: "s"}).Job)
+	if created.State != job.Scheduled || created.RunAt > b.now+hour || created.ExpiresAt > b.now+2*hour {
+		t.Errorf("it made a job that is %s, to run at %d, by %d", created.State, created.RunAt-right, created.ExpiresAt-right)
 	}
 }

@@ -16,10 +16,10 @@ func (a *entryApplier) recordTick(c *command.Tick, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if c.Planned <= old.Cursor {
-		return reject(job.Errorf(job.Conflict, "tick_decided", "schedule %s has decided its ticks up to %s", c.Schedule, old.Cursor))
+	if c.Planned <= old.TickCursor {
+		return reject(job.Errorf(job.Conflict, "tick_decided", "schedule %s has decided its ticks up to %s", c.Schedule, old.TickCursor))
 	}
-	if c.After > old.Cursor {
+	if c.After > old.TickCursor {
 		return reject(job.Errorf(job.Conflict, "tick_out_of_order", "schedule %s has undecided ticks before %s", c.Schedule, c.Planned))
 	}
 	fires := c.Action.Fires()
@@ -27,7 +27,7 @@ func (a *entryApplier) recordTick(c *command.Tick, r *command.Result) error {
 		return reject(job.Errorf(job.Conflict, "jobs_open", "schedule %s has %d open jobs", c.Schedule, old.Open))
 	}
 	if fires {
-		reason, err := a.skipReason(old, c.Run)
+		reason, err := a.tickSkipReason(old, c.Run)
 		if err != nil {
 			return err
 		}
@@ -37,7 +37,7 @@ func (a *entryApplier) recordTick(c *command.Tick, r *command.Result) error {
 		}
 	}
 	s := new(*old)
-	s.Cursor, s.Next = max(c.Planned, c.Through), c.Next
+	s.TickCursor, s.Next = max(c.Planned, c.Through), c.Next
 	c.Keys.StoreIn(&s.Template)
 	t := job.Tick{Planned: c.Planned, Through: c.Through, Count: max(1, c.Count), AtLeast: c.AtLeast, Action: c.Action, Reason: c.Reason}
 	switch c.Action {
@@ -76,10 +76,10 @@ func (a *entryApplier) recordUnfiredTicks(s *job.Schedule, t job.Tick) {
 	a.appendTickHistory(s, t)
 }
 
-// skipReason returns why a tick of s cannot create its job or start run, or "" if it can. The
+// tickSkipReason returns why a tick of s cannot create its job or start run, or "" if it can. The
 // leader's decision may be out of date, in particular for a tick that was queued.
-func (a *entryApplier) skipReason(s *job.Schedule, run *job.RunSpec) (string, error) {
-	if !matchesTarget(s, run) {
+func (a *entryApplier) tickSkipReason(s *job.Schedule, run *job.RunSpec) (string, error) {
+	if !matchesScheduleTarget(s, run) {
 		return "the schedule's target changed while the tick was queued", nil
 	}
 	if run != nil {
@@ -105,19 +105,19 @@ func (a *entryApplier) queueTick(s *job.Schedule, planned job.Time) {
 	}
 	s.Queued = planned
 	if s.Open == 0 {
-		a.idleSchedules = append(a.idleSchedules, s.Key())
+		a.schedulesReadyToFire = append(a.schedulesReadyToFire, s.Key())
 	}
 }
 
 // fireQueuedTicks fires the ticks whose schedules have no open job any more since the last
 // command. That was decided when they were queued.
 func (a *entryApplier) fireQueuedTicks() error {
-	for _, key := range a.idleSchedules {
+	for _, key := range a.schedulesReadyToFire {
 		old, _ := a.tables.Schedules.Peek(key)
 		if old == nil || old.Queued == 0 || old.Open > 0 || old.Paused {
 			continue
 		}
-		reason, err := a.skipReason(old, old.QueuedRun)
+		reason, err := a.tickSkipReason(old, old.QueuedRun)
 		if err != nil {
 			return err
 		}
@@ -134,13 +134,13 @@ func (a *entryApplier) fireQueuedTicks() error {
 		}
 		a.tables.Schedules.Put(s.Key(), s)
 	}
-	a.idleSchedules = a.idleSchedules[:0]
+	a.schedulesReadyToFire = a.schedulesReadyToFire[:0]
 	return nil
 }
 
-// matchesTarget reports whether run is what the schedule's current definition starts: a run of its
+// matchesScheduleTarget reports whether run is what the schedule's current definition starts: a run of its
 // workflow, or nil if it creates jobs. A schedule that names a workflow has an empty template.
-func matchesTarget(s *job.Schedule, run *job.RunSpec) bool {
+func matchesScheduleTarget(s *job.Schedule, run *job.RunSpec) bool {
 	if run == nil {
 		return s.Workflow == ""
 	}
@@ -209,13 +209,13 @@ func (a *entryApplier) newJobFromTemplate(namespace string, t *job.Template) *jo
 	return a.newJob(namespace, &spec)
 }
 
-// runSchedule makes jobs of a schedule by hand.
-func (a *entryApplier) runSchedule(c *command.RunSchedule, r *command.Result) error {
+// triggerScheduleManually makes jobs of a schedule by hand.
+func (a *entryApplier) triggerScheduleManually(c *command.RunSchedule, r *command.Result) error {
 	old, err := a.requireSchedule(c.Schedule, c.Rev)
 	if err != nil {
 		return err
 	}
-	if !matchesTarget(old, c.Run) {
+	if !matchesScheduleTarget(old, c.Run) {
 		return reject(errScheduleRevision(old))
 	}
 	if c.Run != nil {
@@ -241,22 +241,22 @@ func (a *entryApplier) runSchedule(c *command.RunSchedule, r *command.Result) er
 		}
 		return a.insertScheduledJob(s, planned)
 	}
-	addHistory := func(t job.Tick, made job.ID) {
+	addHistory := func(t job.Tick, created job.ID) {
 		if c.Run != nil {
-			t.Run = made
+			t.Run = created
 		} else {
-			t.Job = made
+			t.Job = created
 		}
 		a.appendTickHistory(s, t)
 	}
 	if len(c.Times) == 0 {
 		r.Job = make(0)
 		addHistory(job.Tick{Planned: a.now, Count: 1, Action: job.TickManual, Reason: c.Reason}, r.Job)
-		r.Jobs, r.Count = []job.ID{r.Job}, 1
+		r.Jobs, r.AffectedCount = []job.ID{r.Job}, 1
 	}
 	for _, planned := range c.Times {
 		r.Jobs = append(r.Jobs, make(planned))
-		r.Count++
+		r.AffectedCount++
 	}
 	if n := len(c.Times); n > 0 {
 		// One entry: thousands would take the place of everything else.

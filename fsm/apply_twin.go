@@ -11,8 +11,8 @@ import (
 
 // changeTwin changes one document of some twins. All are computed before one is stored.
 func (a *entryApplier) changeTwin(c *command.ChangeTwin, r *command.Result) error {
-	if wrong := model.ValidateTwinState(c.Patch); wrong != "" {
-		return reject(job.Errorf(job.Invalid, "invalid_twin", "the state %s", wrong))
+	if problem := model.ValidateTwinState(c.Patch); problem != "" {
+		return reject(job.Errorf(job.Invalid, "invalid_twin", "the state %s", problem))
 	}
 	changed := make([]*job.Twin, 0, len(c.Agents))
 	for _, key := range c.Agents {
@@ -34,7 +34,7 @@ func (a *entryApplier) changeTwin(c *command.ChangeTwin, r *command.Result) erro
 			a.events.emit(event, next.Key(), fmt.Sprintf("version %d", side.Version))
 		}
 	}
-	r.Count = len(changed)
+	r.AffectedCount = len(changed)
 	return nil
 }
 
@@ -61,8 +61,8 @@ func (a *entryApplier) patchedTwin(key job.Key, c *command.ChangeTwin) (*job.Twi
 		before = nil
 	}
 	state := before.MergePatch(c.Patch)
-	if len(state) > job.MaxTwin {
-		return nil, reject(job.Errorf(job.TooLarge, "twin_too_large", "the %s state of agent %s would have %d bytes; the limit is %d", c.Side, id, len(state), job.MaxTwin))
+	if len(state) > job.MaxTwinStateBytes {
+		return nil, reject(job.Errorf(job.TooLarge, "twin_too_large", "the %s state of agent %s would have %d bytes; the limit is %d", c.Side, id, len(state), job.MaxTwinStateBytes))
 	}
 	same := side.Version != 0 && bytes.Equal(side.State, state) || side.Version == 0 && !c.Replace && len(state) == len("{}")
 	if !same {

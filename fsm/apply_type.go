@@ -10,14 +10,14 @@ import (
 
 // typeIfMatch reads a type for a command that changes it, nil when nothing is said of it; the
 // error is a refusal when the condition does not hold.
-func (a *entryApplier) typeIfMatch(name string, when command.Condition) (*job.Type, error) {
+func (a *entryApplier) typeIfMatch(name string, cond command.Condition) (*job.Type, error) {
 	t := a.tables.TypeOf(a.namespacedKey(name))
 	rev := uint64(0)
 	if t != nil {
 		rev = t.Rev
 	}
 	switch {
-	case when.Holds(rev):
+	case cond.Holds(rev):
 		return t, nil
 	case t == nil:
 		return nil, reject(ErrNoType(name))
@@ -40,16 +40,16 @@ func (a *entryApplier) setType(c *command.SetType, r *command.Result) error {
 	if err != nil {
 		return err
 	}
-	next, what := a.newTypeVersion(c.Name, old), "changed"
+	next, detail := a.newTypeVersion(c.Name, old), "changed"
 	r.Existing = old != nil
 	if old == nil {
-		what = "created"
+		detail = "created"
 	} else if model.TypeSpecsEqual(&old.TypeSpec, &c.Spec) {
 		return nil
 	}
 	next.TypeSpec, next.UpdatedBy = c.Spec, a.actor
 	a.tables.Types.Put(next.Key(), next)
-	a.events.emit(job.TypeSet, next.Key(), what)
+	a.events.emit(job.TypeSet, next.Key(), detail)
 	return nil
 }
 
@@ -65,9 +65,9 @@ func (a *entryApplier) newTypeVersion(name string, old *job.Type) *job.Type {
 
 // deleteType forgets what was said of a type.
 func (a *entryApplier) deleteType(c *command.DeleteType) error {
-	when := c.Precondition
-	when.Exists = true
-	old, err := a.typeIfMatch(c.Name, when)
+	cond := c.Precondition
+	cond.Exists = true
+	old, err := a.typeIfMatch(c.Name, cond)
 	if err != nil {
 		return err
 	}
@@ -78,9 +78,9 @@ func (a *entryApplier) deleteType(c *command.DeleteType) error {
 
 // pauseType pauses or resumes a type.
 func (a *entryApplier) pauseType(c *command.PauseType) error {
-	when := c.Precondition
-	when.Exists = when.Exists || !c.Paused
-	old, err := a.typeIfMatch(c.Name, when)
+	cond := c.Precondition
+	cond.Exists = cond.Exists || !c.Paused
+	old, err := a.typeIfMatch(c.Name, cond)
 	if err != nil {
 		return err
 	}

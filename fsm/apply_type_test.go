@@ -10,7 +10,7 @@ import (
 
 func TestTypes(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	set := &command.SetType{Name: "email.send", Spec: job.TypeSpec{Description: "mail", Schema: job.JSON(`{"type":"object"}`)}}
 	if r := b.mustApply(set); r.Existing {
 		t.Error("it was there")
@@ -46,7 +46,7 @@ func TestTypes(t *testing.T) {
 	}
 
 	b.mustApply(&command.SetNamespace{Name: "team-a"})
-	b.inNamespace("team-a", &command.SetType{Name: "email.send"})
+	b.applyInNamespace("team-a", &command.SetType{Name: "email.send"})
 	if b.m.Type("email.send").Description != "letters" {
 		t.Error("a type of another namespace was changed")
 	}
@@ -55,12 +55,12 @@ func TestTypes(t *testing.T) {
 
 func TestAPausedTypeIsNotDispatched(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
-	id := b.mustApply(submission(nil)).Job
+	b := newHarnessWithLatestSchema(t)
+	id := b.mustApply(submitCommand(nil)).Job
 	b.mustApply(&command.PauseType{Name: "email.send", Paused: true})
 	to := command.Assign{Agent: "a", Session: "s", Node: "n"}
-	b.mustReject(&command.Dispatch{Job: id, Assign: to}, CodeHeld)
-	c := submission(nil)
+	b.mustReject(&command.Dispatch{Job: id, Assign: to}, CodeDispatchPaused)
+	c := submitCommand(nil)
 	c.Assign = &to
 	if r := b.mustApply(c); r.Dispatched {
 		t.Error("a submission was dispatched")
@@ -69,12 +69,12 @@ func TestAPausedTypeIsNotDispatched(t *testing.T) {
 	b.mustApply(&command.Dispatch{Job: id, Assign: to})
 }
 
-// TestDefaultsOfAType gives a schedule's jobs what their type says, if the schedule doesn't.
-func TestDefaultsOfAType(t *testing.T) {
+// TestScheduledJobsUseTypeDefaults gives a schedule's jobs what their type says, if the schedule doesn't.
+func TestScheduledJobsUseTypeDefaults(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	s := nightlySchedule()
-	s.Spec.Template.Priority, s.Spec.Template.Omitted = 2, job.FieldQueue|job.FieldTimeout
+	s.Spec.Template.Priority, s.Spec.Template.OmittedFields = 2, job.FieldQueue|job.FieldTimeout
 	b.mustApply(s)
 	run := func() *job.Job { return b.job(b.mustApply(&command.RunSchedule{Schedule: "nightly"}).Job) }
 	if j := run(); j.Queue != "default" || j.Timeout != 0 {
@@ -88,9 +88,9 @@ func TestDefaultsOfAType(t *testing.T) {
 
 func TestQueuePausedUntil(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	b.mustReject(&command.SetQueue{Queue: "mail", Paused: true, Until: 5}, "schema_too_old")
-	b.mustApply(&command.Migrate{To: schema.Newest})
+	b.mustApply(&command.Migrate{To: schema.NewestVersion})
 	until := b.now + 1000
 	b.mustApply(&command.SetRetention{Queue: "mail", Retention: &job.Retention{Completed: job.Hour}})
 	b.mustApply(&command.SetQueue{Queue: "mail", Paused: true, Until: until})
@@ -107,18 +107,18 @@ func TestQueuePausedUntil(t *testing.T) {
 
 func TestSetRetention(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	keep := &job.Retention{Failed: job.Day}
 	b.mustReject(&command.SetRetention{Queue: "mail"}, "queue_not_found")
 	b.mustReject(&command.SetRetention{Retention: keep}, "default_namespace")
 	b.mustApply(&command.SetNamespace{Name: "team-a"})
-	b.inNamespace("team-a", &command.SetRetention{Retention: keep})
+	b.applyInNamespace("team-a", &command.SetRetention{Retention: keep})
 	b.mustApply(&command.SetNamespace{Name: "team-a", Description: "of team A"})
 	b.reopen()
 	if n := b.m.Namespaces()[1]; n.Retention.ForState(job.Failed) != job.Day || n.Description != "of team A" {
 		t.Errorf("%+v", n)
 	}
-	b.inNamespace("team-a", &command.SetRetention{Retention: &job.Retention{}})
+	b.applyInNamespace("team-a", &command.SetRetention{Retention: &job.Retention{}})
 	if n := b.m.Namespaces()[1]; n.Retention != nil {
 		t.Errorf("it still says %+v", n.Retention)
 	}

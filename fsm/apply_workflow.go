@@ -24,14 +24,14 @@ func ErrNoVersion(w *job.Workflow, version int) *job.Error {
 
 // workflowIfMatch reads a workflow for a command that changes it, nil when there is none; the error is a
 // refusal when the condition does not hold.
-func (a *entryApplier) workflowIfMatch(name string, when command.Condition) (*job.Workflow, error) {
+func (a *entryApplier) workflowIfMatch(name string, cond command.Condition) (*job.Workflow, error) {
 	w, _ := a.tables.Workflows.Peek(a.namespacedKey(name))
 	rev := uint64(0)
 	if w != nil {
 		rev = w.Rev
 	}
 	switch {
-	case when.Holds(rev):
+	case cond.Holds(rev):
 		return w, nil
 	case w == nil:
 		return nil, reject(ErrNoWorkflow(name))
@@ -63,9 +63,9 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 	}
 	model.AddWorkflowVersion(next, int(a.activeSettings.RestoreIndex)) //nolint:gosec // see maxRestorableID
 	if !next.HasTriggers {
-		next.TriggerIndex = a.index // what happened before it listened doesn't count
+		next.TriggerCursor = a.index // what happened before it listened doesn't count
 	}
-	next.Description, next.HasTriggers, next.TriggerBytes = c.Description, c.Triggered, c.TriggerBytes
+	next.Description, next.HasTriggers, next.TriggerMemoryBytes = c.Description, c.HasTriggers, c.TriggerMemoryBytes
 	next.Rev, next.UpdatedAt, next.UpdatedBy = a.index, a.now, a.actor
 	a.tables.Workflows.Put(next.Key(), next)
 	v := &job.WorkflowVersion{Namespace: a.namespace, Name: c.Name, Version: next.Version, Source: c.Source, CreatedAt: a.now, CreatedBy: a.actor}
@@ -81,9 +81,9 @@ func (a *entryApplier) countWorkflows() (n int) {
 
 // deleteWorkflow removes a workflow with all versions.
 func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
-	when := c.Precondition
-	when.Exists = true
-	old, err := a.workflowIfMatch(c.Name, when)
+	cond := c.Precondition
+	cond.Exists = true
+	old, err := a.workflowIfMatch(c.Name, cond)
 	if err != nil {
 		return err
 	}
@@ -103,13 +103,13 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 func (a *entryApplier) advanceTriggerCursors(c *command.SeenEvents) error {
 	var behind []*job.Workflow
 	a.tables.Workflows.Each(func(_ job.Key, w *job.Workflow) {
-		if w.HasTriggers && w.TriggerIndex < c.Through {
+		if w.HasTriggers && w.TriggerCursor < c.Through {
 			behind = append(behind, w)
 		}
 	})
 	for _, w := range behind {
 		next := new(*w)
-		next.TriggerIndex = c.Through
+		next.TriggerCursor = c.Through
 		a.tables.Workflows.Put(next.Key(), next)
 	}
 	for _, x := range c.Errors {
@@ -120,7 +120,7 @@ func (a *entryApplier) advanceTriggerCursors(c *command.SeenEvents) error {
 		next := new(*w)
 		next.TriggerError, next.TriggerErrorAt = record.TruncateDetail(x.Text), a.now
 		a.tables.Workflows.Put(next.Key(), next)
-		if !x.Quiet {
+		if !x.SuppressEvent {
 			a.events.emit(job.WorkflowTriggerFailed, next.Key(), x.Text)
 		}
 	}

@@ -10,15 +10,15 @@ import (
 func TestTriggerMemoryIsLimitedAcrossWorkflows(t *testing.T) {
 	t.Parallel()
 	const half = 1 << 20
-	b := setup(t, Config{TriggerBytes: 2 * half})
-	b.mustApply(&command.Migrate{To: schema.Newest})
+	b := newHarness(t, Config{MaxTriggerBytes: 2 * half})
+	b.mustApply(&command.Migrate{To: schema.NewestVersion})
 	set := func(name, source string, bytes int) *command.SetWorkflow {
-		return &command.SetWorkflow{Name: name, Source: []byte(source), Triggered: bytes > 0, TriggerBytes: bytes}
+		return &command.SetWorkflow{Name: name, Source: []byte(source), HasTriggers: bytes > 0, TriggerMemoryBytes: bytes}
 	}
 	want := func(fits bool, c *command.SetWorkflow) {
 		t.Helper()
-		if err := b.m.Cost().CheckTriggers(&command.Item{Command: c}); (err == nil) != fits {
-			t.Errorf("%s with %d bytes: got %v, want accepted=%v", c.Name, c.TriggerBytes, err, fits)
+		if err := b.m.CostEstimator().CheckTriggerMemory(&command.Item{Command: c}); (err == nil) != fits {
+			t.Errorf("%s with %d bytes: got %v, want accepted=%v", c.Name, c.TriggerMemoryBytes, err, fits)
 		}
 	}
 	want(false, set("a", "1", 2*half+1))

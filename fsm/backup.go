@@ -17,20 +17,20 @@ import (
 // of which Config.OnDamage is told. A file of that name is replaced once the backup is
 // whole; after an error nothing is left behind. Apply goes on meanwhile. madeAt and
 // version are kept in it.
-func (m *Machine) Backup(ctx context.Context, path string, madeAt time.Time, version string) (backupfile.Info, error) {
+func (m *Machine) Backup(ctx context.Context, path string, createdAt time.Time, version string) (backupfile.Info, error) {
 	if err := m.checkBackupSpace(path); err != nil {
 		return backupfile.Info{}, err
 	}
-	return m.writeBackup(ctx, path, madeAt, version, func(part string) error {
-		_, err := m.CopyTo(ctx, part)
+	return m.writeBackup(ctx, path, createdAt, version, func(part string) error {
+		_, err := m.CopyDatabaseTo(ctx, part)
 		return err
 	})
 }
 
-// RescueBackup is like Backup, but reads through the writer's open connection, so it works after the
+// BackupFromWriter is like Backup, but reads through the writer's open connection, so it works after the
 // database files have been deleted. It blocks flushes. Call it after Run and before Close.
-func (m *Machine) RescueBackup(ctx context.Context, path string, madeAt time.Time, version string) error {
-	_, err := m.writeBackup(ctx, path, madeAt, version, func(part string) error {
+func (m *Machine) BackupFromWriter(ctx context.Context, path string, createdAt time.Time, version string) error {
+	_, err := m.writeBackup(ctx, path, createdAt, version, func(part string) error {
 		m.flusher.mu.Lock()
 		defer m.flusher.mu.Unlock()
 		if err := m.flushLocked(flushOptions{}); err != nil {
@@ -42,16 +42,16 @@ func (m *Machine) RescueBackup(ctx context.Context, path string, madeAt time.Tim
 }
 
 // writeBackup creates a backup from the copy of the database that copyTo writes, and logs it.
-func (m *Machine) writeBackup(ctx context.Context, path string, madeAt time.Time, version string, copyTo func(string) error) (backupfile.Info, error) {
+func (m *Machine) writeBackup(ctx context.Context, path string, createdAt time.Time, version string, copyTo func(string) error) (backupfile.Info, error) {
 	start := time.Now()
-	info, err := backupfile.Create(ctx, path, madeAt, version, copyTo, func(err error) error {
-		return m.live.ReadError(database.Explain(m.live.DB.Path, err)) // the original is corrupt too
+	info, err := backupfile.Create(ctx, path, createdAt, version, copyTo, func(err error) error {
+		return m.live.HandleReadError(database.ExplainError(m.live.DB.Path, err)) // the original is corrupt too
 	})
 	if err != nil {
 		return info, err
 	}
 	integrity.LogAnomalies(ctx, m.log, info.Anomalies)
-	m.log.InfoContext(ctx, "backup made", obs.Path(path), obs.Index(info.Index), obs.Took(time.Since(start)))
+	m.log.InfoContext(ctx, "backup made", obs.Path(path), obs.LogIndex(info.Index), obs.Elapsed(time.Since(start)))
 	return info, nil
 }
 
@@ -68,7 +68,7 @@ func (m *Machine) checkBackupSpace(path string) error {
 }
 
 // backupToSnapshot turns a backup into a snapshot at the given log index, which becomes the base of all
-// counters (see NextBase).
+// counters (see NextCounterBase).
 func (m *Machine) backupToSnapshot(ctx context.Context, path string, at SnapshotMarker) error {
 	now := job.TimeOf(time.Now())
 	hold, err := m.longestActiveLease(ctx)
@@ -78,10 +78,10 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 	hold = max(hold, m.Settings().RestoreHoldRemaining(now))
 	m.live.ApplyMu.Lock()
 	s := m.state
-	target := backupfile.Target{
+	target := backupfile.RestoreTarget{
 		Index: at.Index, Term: at.Term, ConfigurationIndex: at.ConfigurationIndex, Configuration: at.Configuration,
-		ClusterID: s.clusterID, SchemaVersion: s.schema, LastID: s.lastID, LastChunkID: s.lastChunkID, LastTime: s.lastTime,
-		Now: now, LongestLease: s.activeSettings.LongestLease, Hold: hold,
+		ClusterID: s.clusterID, SchemaVersion: s.schemaVersion, LastID: s.lastID, LastChunkID: s.lastChunkID, LastTime: s.lastTime,
+		Now: now, LongestLease: s.activeSettings.LongestLease, RestoreHold: hold,
 	}
 	m.live.ApplyMu.Unlock()
 	return backupfile.ToSnapshot(ctx, path, target)
@@ -90,7 +90,7 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 // longestActiveLease returns for how long an agent that nobody hears may go on executing what it has
 // now; 0 when no agent has anything.
 func (m *Machine) longestActiveLease(ctx context.Context) (longest job.Duration, err error) {
-	lease := m.Settings().Settings().LongestLease
+	lease := m.Settings().EffectiveSettings().LongestLease
 	m.live.Tables.Jobs.Each(func(_ job.ID, j *job.Job) { // SQLite may not know yet that an agent has them
 		if j.State.Active() {
 			longest = max(longest, j.Lease, lease)

@@ -25,15 +25,15 @@ import (
 // populatedHarness is a machine with something in every table.
 func populatedHarness(t *testing.T, seed uint64) *harness {
 	t.Helper()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	b.mustApply(&command.Init{ClusterID: "c"})
 	b.setSetting("attempt_log_size", 16<<10)
 	a := newLogGenerator(seed, b)
 	a.generate(25)
 	b.flush()
-	b.completeJobs(segment.MinJobs)
+	b.completeJobs(segment.MinJobsPerSegment)
 	for i := range 3 {
-		id := b.mustApply(keyedSubmit(fmt.Sprint("k", i), "h")).Job
+		id := b.mustApply(idempotentSubmit(fmt.Sprint("k", i), "h")).Job
 		b.mustApply(&command.SetQueue{Queue: b.job(id).Queue})
 		fence := b.dispatch(id)
 		for range i + 1 {
@@ -58,11 +58,11 @@ func (b *harness) completeJobs(n int) (ids []job.ID) {
 	b.t.Helper()
 	submits, dispatches, ends := make([]command.Command, n), make([]command.Command, n), make([]command.Command, n)
 	for i := range submits {
-		submits[i] = submission(nil)
+		submits[i] = submitCommand(nil)
 	}
 	for i, r := range b.apply(submits...) {
 		ids = append(ids, r.Job)
-		dispatches[i] = &command.Dispatch{Job: r.Job, Assign: assign()}
+		dispatches[i] = &command.Dispatch{Job: r.Job, Assign: testAssignment()}
 	}
 	fence := job.Fence(b.apply(dispatches...)[0].Index)
 	for i, id := range ids {
@@ -75,7 +75,7 @@ func (b *harness) completeJobs(n int) (ids []job.ID) {
 
 func (b *harness) logSeq(id job.ID, fence job.Fence) int64 {
 	b.t.Helper()
-	n, err := b.m.LogSeq(b.t.Context(), id, fence)
+	n, err := b.m.LastLogLineSeq(b.t.Context(), id, fence)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -108,8 +108,8 @@ func execMutation(t *testing.T, db *sql.DB, query string, args ...any) {
 	}
 }
 
-// tryBackup does what a restore does before anything is touched.
-func tryBackup(t *testing.T, path string) (backupfile.Info, error) {
+// validateBackup does what a restore does before anything is touched.
+func validateBackup(t *testing.T, path string) (backupfile.Info, error) {
 	t.Helper()
 	info, err := backupfile.Check(t.Context(), path)
 	if err == nil {
@@ -121,20 +121,20 @@ func tryBackup(t *testing.T, path string) (backupfile.Info, error) {
 	return info, err
 }
 
-// useAltered restores a file, and goes on from it: everything that agents have is worked
+// restoreAndUseAlteredBackup restores a file, and goes on from it: everything that agents have is worked
 // on and ended, everything that has ended is deleted, the schedules are run, and the rows
 // can be verified and opened again. Nothing of that may stop the machine.
-func useAltered(t *testing.T, path string, info backupfile.Info) {
+func restoreAndUseAlteredBackup(t *testing.T, path string, info backupfile.Info) {
 	t.Helper()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	b.allowAnomalies = info.Anomalies.Count > 0
-	if _, err := b.m.Install(t.Context(), path, SnapshotMarker{Index: info.Index + 1, Term: 1}); err != nil {
+	if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: info.Index + 1, Term: 1}); err != nil {
 		t.Fatal(err)
 	}
-	b.index, b.now = info.Index+1, b.m.LastTime()
+	b.index, b.now = info.Index+1, b.m.LastEntryTime()
 	b.mustApply(&command.SetQueue{Queue: "new", Paused: true}) // it may be, may not be, or may not be there
 	b.mustApply(&command.SetQueue{Queue: "new"})
-	id := b.mustApply(submission(func(s *job.Spec) { s.Queue = "new" })).Job
+	id := b.mustApply(submitCommand(func(s *job.Spec) { s.Queue = "new" })).Job
 	fence := b.dispatch(id)
 	b.mustApply(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	for i := range min(id, 1000) + 1 { // ids may go on from far away
@@ -144,13 +144,13 @@ func useAltered(t *testing.T, path string, info backupfile.Info) {
 		}
 		if j.State.Active() {
 			b.apply(&command.AppendLog{Job: i, Fence: j.Fence, Lines: logLines(int(b.logSeq(i, j.Fence))+1, 30, 400)})
-			b.apply(&command.Finish{Job: i, Fence: j.Fence, Outcome: job.OutcomeFailed, NextState: job.Failed, LogSeq: b.logSeq(i, j.Fence) + 2})
+			b.apply(&command.Finish{Job: i, Fence: j.Fence, Outcome: job.OutcomeFailed, NextState: job.Failed, LastLogLineSeq: b.logSeq(i, j.Fence) + 2})
 		}
 		if _, err := b.m.Query().JobLog(t.Context(), i, query.LogQuery{Attempt: -1}); err != nil {
 			t.Fatal(err)
 		}
 		if j.IdempotencyKey != "" {
-			b.apply(keyedSubmit(j.IdempotencyKey, "h"))
+			b.apply(idempotentSubmit(j.IdempotencyKey, "h"))
 		}
 	}
 	for i := range min(id, 1000) + 1 {
@@ -176,7 +176,7 @@ func TestAlteredBackups(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const refused, reported, harmless = "refused", "reported", "harmless"
+	const rejected, reported, harmless = "refused", "reported", "harmless"
 	for _, tt := range []struct {
 		name string
 		want string
@@ -186,40 +186,40 @@ func TestAlteredBackups(t *testing.T) {
 		job          func(*job.Job)
 	}{
 		{name: "nothing", want: harmless},
-		{name: "a chunk of a log is gone", want: refused, query: "DELETE FROM log_chunks WHERE id = (SELECT max(id) FROM log_chunks)"},
-		{name: "all logs are gone", want: refused, query: "DELETE FROM log_chunks; DELETE FROM log_heads"},
-		{name: "a log is gone", want: refused, query: "DELETE FROM log_heads WHERE rowid_is_not_there"},
-		{name: "a key is gone", want: refused, query: "DELETE FROM keys WHERE key = 'k1'"},
-		{name: "a key is another job's", want: refused, query: "UPDATE keys SET job = 1 WHERE key = 'k1'"},
-		{name: "a key is no text", want: refused, query: "UPDATE keys SET key = CAST(key AS BLOB) WHERE key = 'k1'"},
-		{name: "a key too many", want: refused, query: "INSERT INTO keys (key, job) VALUES ('more', 1)"},
+		{name: "a chunk of a log is gone", want: rejected, query: "DELETE FROM log_chunks WHERE id = (SELECT max(id) FROM log_chunks)"},
+		{name: "all logs are gone", want: rejected, query: "DELETE FROM log_chunks; DELETE FROM log_heads"},
+		{name: "a log is gone", want: rejected, query: "DELETE FROM log_heads WHERE rowid_is_not_there"},
+		{name: "a key is gone", want: rejected, query: "DELETE FROM keys WHERE key = 'k1'"},
+		{name: "a key is another job's", want: rejected, query: "UPDATE keys SET job = 1 WHERE key = 'k1'"},
+		{name: "a key is no text", want: rejected, query: "UPDATE keys SET key = CAST(key AS BLOB) WHERE key = 'k1'"},
+		{name: "a key too many", want: rejected, query: "INSERT INTO keys (key, job) VALUES ('more', 1)"},
 		{name: "the first row of the type counts is gone", want: harmless, query: "DELETE FROM type_counts WHERE queue = ''"},
 		{name: "a job is gone", want: reported, query: "DELETE FROM jobs WHERE id = (SELECT max(id) FROM jobs)"},
 		{name: "a segment is gone", want: reported, query: "DELETE FROM segments"},
-		{name: "a segment twice", want: refused, query: "INSERT INTO segments SELECT id + 1, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, words FROM segments"},
-		{name: "a segment of other jobs", want: refused, query: "UPDATE segments SET id = id + 1"},
-		{name: "a segment of another block", want: refused, query: "UPDATE segments SET id = id + 1024"},
-		{name: "a segment ends elsewhere", want: refused, query: "UPDATE segments SET last = last - 1"},
-		{name: "a segment ends far away", want: refused, query: "UPDATE segments SET last = 1 << 40"},
-		{name: "a segment of other types", want: refused, query: "UPDATE segments SET types = '|x|'"},
-		{name: "a segment with other words", want: refused, query: "UPDATE segments SET words = x'01020304'"},
-		{name: "a segment that is due earlier", want: refused, query: "UPDATE segments SET due = 1"},
-		{name: "a packed job has a row, too", want: refused, query: "INSERT INTO jobs SELECT (SELECT id FROM segments), state, place, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc, schedule, keyed, batch, error_group, claims FROM jobs ORDER BY state = 5 DESC LIMIT 1"},
-		{name: "a job is young", want: refused, query: "INSERT INTO young (id, doc) VALUES (1, x'0102')"},
+		{name: "a segment twice", want: rejected, query: "INSERT INTO segments SELECT id + 1, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, words FROM segments"},
+		{name: "a segment of other jobs", want: rejected, query: "UPDATE segments SET id = id + 1"},
+		{name: "a segment of another block", want: rejected, query: "UPDATE segments SET id = id + 1024"},
+		{name: "a segment ends elsewhere", want: rejected, query: "UPDATE segments SET last = last - 1"},
+		{name: "a segment ends far away", want: rejected, query: "UPDATE segments SET last = 1 << 40"},
+		{name: "a segment of other types", want: rejected, query: "UPDATE segments SET types = '|x|'"},
+		{name: "a segment with other words", want: rejected, query: "UPDATE segments SET words = x'01020304'"},
+		{name: "a segment that is due earlier", want: rejected, query: "UPDATE segments SET due = 1"},
+		{name: "a packed job has a row, too", want: rejected, query: "INSERT INTO jobs SELECT (SELECT id FROM segments), state, place, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc, schedule, keyed, batch, error_group, claims FROM jobs ORDER BY state = 5 DESC LIMIT 1"},
+		{name: "a job is young", want: rejected, query: "INSERT INTO young (id, doc) VALUES (1, x'0102')"},
 		{name: "a queue is gone", want: reported, query: "DELETE FROM queues WHERE name = 'queue-1'"},
-		{name: "request ids of a later entry", want: refused, query: "UPDATE requests SET idx = 1 << 40 WHERE idx = (SELECT max(idx) FROM requests)"},
-		{name: "request ids of no entry", want: refused, query: "UPDATE requests SET idx = -1 WHERE idx = (SELECT min(idx) FROM requests)"},
-		{name: "the log index of the backup is none", want: refused, query: "UPDATE backup SET applied_index = -1"},
-		{name: "the log index of the backup is the last there is", want: refused, query: "UPDATE backup SET applied_index = 9223372036854775807"},
-		{name: "the log index of the backup is before its jobs", want: refused, query: "UPDATE backup SET applied_index = 1"},
-		{name: "two backups", want: refused, query: "INSERT INTO backup SELECT * FROM backup"},
+		{name: "request ids of a later entry", want: rejected, query: "UPDATE requests SET idx = 1 << 40 WHERE idx = (SELECT max(idx) FROM requests)"},
+		{name: "request ids of no entry", want: rejected, query: "UPDATE requests SET idx = -1 WHERE idx = (SELECT min(idx) FROM requests)"},
+		{name: "the log index of the backup is none", want: rejected, query: "UPDATE backup SET applied_index = -1"},
+		{name: "the log index of the backup is the last there is", want: rejected, query: "UPDATE backup SET applied_index = 9223372036854775807"},
+		{name: "the log index of the backup is before its jobs", want: rejected, query: "UPDATE backup SET applied_index = 1"},
+		{name: "two backups", want: rejected, query: "INSERT INTO backup SELECT * FROM backup"},
 		{name: "a history is gone", want: reported, query: "DELETE FROM ticks WHERE schedule = 'every'"},
 		{name: "a history without a schedule", want: reported, query: "UPDATE ticks SET schedule = 'none' WHERE schedule = 'every'"},
 		{name: "a schedule is gone", want: reported, query: "DELETE FROM schedules WHERE name = 'every'"},
-		{name: "an agent has another id", want: refused, query: "UPDATE agents SET id = 'other' WHERE id = 'agent-1'"},
-		{name: "settings of another name", want: refused, query: "UPDATE settings SET name = 'other'"},
-		{name: "a batch has another id", want: refused, query: "UPDATE batches SET id = 1 << 40 WHERE id = (SELECT max(id) FROM batches)"},
-		{name: "a batch is in another state", want: refused, query: "UPDATE batches SET state = 4 WHERE id = (SELECT max(id) FROM batches)"},
+		{name: "an agent has another id", want: rejected, query: "UPDATE agents SET id = 'other' WHERE id = 'agent-1'"},
+		{name: "settings of another name", want: rejected, query: "UPDATE settings SET name = 'other'"},
+		{name: "a batch has another id", want: rejected, query: "UPDATE batches SET id = 1 << 40 WHERE id = (SELECT max(id) FROM batches)"},
+		{name: "a batch is in another state", want: rejected, query: "UPDATE batches SET state = 4 WHERE id = (SELECT max(id) FROM batches)"},
 		{name: "a batch is gone", want: harmless, query: "DELETE FROM batches WHERE id = (SELECT max(id) FROM batches)"},
 		{name: "a batch counts too few", want: reported, table: "batches", change: func(b map[string]any) { b["j"].([]any)[2] = int64(1) }},
 		{name: "a batch counts too many", want: reported, table: "batches", change: func(b map[string]any) { b["j"].([]any)[3] = int64(1) }},
@@ -232,20 +232,20 @@ func TestAlteredBackups(t *testing.T) {
 		{name: "ids go on from far away", want: harmless, query: "UPDATE meta SET last_id = 1 << 47"},
 		{name: "a type counts too many", want: reported, table: "type_counts", change: func(x map[string]any) { x["c"].([]any)[2] = int64(99) }},
 		{name: "a type is not counted", want: reported, query: "DELETE FROM type_counts WHERE queue <> ''"},
-		{name: "an operation of another id", want: refused, query: "UPDATE operations SET name = 'x' WHERE name = (SELECT max(name) FROM operations)"},
+		{name: "an operation of another id", want: rejected, query: "UPDATE operations SET name = 'x' WHERE name = (SELECT max(name) FROM operations)"},
 		{name: "no settings", want: harmless, query: "DELETE FROM settings"},
 		{name: "no request ids", want: harmless, query: "DELETE FROM requests"},
 		{name: "an agent is gone", want: harmless, query: "DELETE FROM agents"},
 		{name: "a queue counts too many", want: reported, table: "queues", change: func(q map[string]any) { q["c"].([]any)[2] = int64(99) }},
-		{name: "a queue has another name", want: refused, table: "queues", change: func(q map[string]any) { q["q"].(map[string]any)["n"] = "other" }},
+		{name: "a queue has another name", want: rejected, table: "queues", change: func(q map[string]any) { q["q"].(map[string]any)["n"] = "other" }},
 		{name: "a setting out of its range", want: reported, table: "settings", change: func(s map[string]any) {
 			s["v"].([]any)[0].(map[string]any)["v"] = int64(1) << 60
 		}},
 		{name: "a setting of nobody", want: harmless, table: "settings", change: func(s map[string]any) {
 			s["v"].([]any)[0].(map[string]any)["n"] = "zzz"
 		}},
-		{name: "a log counts other lines", want: refused, table: "log_heads", change: func(h map[string]any) { h["s"] = int64(1) << 30 }},
-		{name: "a chunk lacks a line", want: refused, table: "log_chunks", change: func(c map[string]any) { c["l"] = c["l"].([]any)[1:] }},
+		{name: "a log counts other lines", want: rejected, table: "log_heads", change: func(h map[string]any) { h["s"] = int64(1) << 30 }},
+		{name: "a chunk lacks a line", want: rejected, table: "log_chunks", change: func(c map[string]any) { c["l"] = c["l"].([]any)[1:] }},
 		{name: "a schedule counts open jobs", want: reported, table: "schedules", change: func(s map[string]any) { s["op"] = int64(50) }},
 		{name: "a schedule catches up without end", want: reported, table: "schedules", change: func(s map[string]any) {
 			s["s"].(map[string]any)["cu"].(map[string]any)["m"] = int64(1) << 40
@@ -256,29 +256,29 @@ func TestAlteredBackups(t *testing.T) {
 		{name: "a schedule is in no zone", want: harmless, table: "schedules", change: func(s map[string]any) {
 			s["s"].(map[string]any)["tz"] = "Nowhere/City"
 		}},
-		{name: "an agent has endless slots", want: refused, table: "agents", change: func(a map[string]any) { a["s"] = int64(1) << 50 }},
-		{name: "an agent's status is none", want: refused, table: "agents", change: func(a map[string]any) { a["st"] = int64(99) }},
-		{name: "a job is in no state", want: refused, job: func(j *job.Job) { j.State = 77 }},
+		{name: "an agent has endless slots", want: rejected, table: "agents", change: func(a map[string]any) { a["s"] = int64(1) << 50 }},
+		{name: "an agent's status is none", want: rejected, table: "agents", change: func(a map[string]any) { a["st"] = int64(99) }},
+		{name: "a job is in no state", want: rejected, job: func(j *job.Job) { j.State = 77 }},
 		{name: "a job is in another state", want: reported, job: func(j *job.Job) { j.State = job.Pending }},
-		{name: "a job has lost its attempts", want: refused, job: func(j *job.Job) { j.Attempts = nil }},
+		{name: "a job has lost its attempts", want: rejected, job: func(j *job.Job) { j.Attempts = nil }},
 		{name: "a job's attempt has ended", want: reported, job: func(j *job.Job) { j.Attempts[len(j.Attempts)-1].Outcome = job.OutcomeLost }},
-		{name: "a job's attempt ended in no way", want: refused, job: func(j *job.Job) {
+		{name: "a job's attempt ended in no way", want: rejected, job: func(j *job.Job) {
 			j.Attempts = append([]job.Attempt{{Outcome: 99}}, j.Attempts...)
 		}},
 		{name: "a job is with another agent", want: reported, job: func(j *job.Job) { j.Agent = "other" }},
-		{name: "a job's fence is of the future", want: refused, job: func(j *job.Job) {
+		{name: "a job's fence is of the future", want: rejected, job: func(j *job.Job) {
 			j.Fence = 1 << 40
 			j.Attempts[len(j.Attempts)-1].Fence = 1 << 40
 		}},
-		{name: "a job changed in the future", want: refused, job: func(j *job.Job) { j.EventIndexes = []uint64{1 << 40} }},
-		{name: "a job has another id", want: refused, job: func(j *job.Job) { j.ID = 1 << 40 }},
-		{name: "a job has a log that is not there", want: refused, job: func(j *job.Job) {
+		{name: "a job changed in the future", want: rejected, job: func(j *job.Job) { j.EventIndexes = []uint64{1 << 40} }},
+		{name: "a job has another id", want: rejected, job: func(j *job.Job) { j.ID = 1 << 40 }},
+		{name: "a job has a log that is not there", want: rejected, job: func(j *job.Job) {
 			at := &j.Attempts[len(j.Attempts)-1]
 			at.HasLog = !at.HasLog
 		}},
 		{name: "a job is in another queue", want: reported, job: func(j *job.Job) { j.Queue = "other" }},
-		{name: "a job's priority is none", want: refused, job: func(j *job.Job) { j.Priority = 1 << 40 }},
-		{name: "a job's payload is no JSON", want: refused, job: func(j *job.Job) { j.Payload = job.JSON("{") }},
+		{name: "a job's priority is none", want: rejected, job: func(j *job.Job) { j.Priority = 1 << 40 }},
+		{name: "a job's payload is no JSON", want: rejected, job: func(j *job.Job) { j.Payload = job.JSON("{") }},
 		{name: "a job's time is in no year", want: reported, job: func(j *job.Job) { j.CreatedAt = 1 << 62 }},
 		{name: "a job has another payload", want: harmless, job: func(j *job.Job) { j.Payload = job.JSON("7") }},
 	} {
@@ -294,10 +294,10 @@ func TestAlteredBackups(t *testing.T) {
 					alterJob(t, db, tt.job)
 				}
 			})
-			info, err := tryBackup(t, path)
+			info, err := validateBackup(t, path)
 			got := harmless
 			if err != nil {
-				got = refused
+				got = rejected
 			} else if info.Anomalies.Count > 0 {
 				got = reported
 			}
@@ -305,15 +305,15 @@ func TestAlteredBackups(t *testing.T) {
 				t.Fatalf("%s (%v, %+v), want %s", got, err, info.Anomalies, tt.want)
 			}
 			if err == nil {
-				useAltered(t, path, info)
+				restoreAndUseAlteredBackup(t, path, info)
 			}
 		})
 	}
 }
 
-// TestAlteredBackups_keys proves it of each table that is kept by names, also of one that is
+// TestBackupWithNonTextKeysIsRejected proves it of each table that is kept by names, also of one that is
 // new: a name that is no text is refused.
-func TestAlteredBackups_keys(t *testing.T) {
+func TestBackupWithNonTextKeysIsRejected(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
 	b := populatedHarness(t, 1)
@@ -335,7 +335,7 @@ func TestAlteredBackups_keys(t *testing.T) {
 						t.Fatal(err)
 					}
 				})
-				if _, err := tryBackup(t, path); (err == nil) != (changed == 0) {
+				if _, err := validateBackup(t, path); (err == nil) != (changed == 0) {
 					t.Errorf("%d keys were changed, and the error is %v", changed, err)
 				}
 			})
@@ -361,7 +361,7 @@ func alterDocument(t *testing.T, db *sql.DB, table string, change func(map[strin
 	if err := db.QueryRowContext(t.Context(), query).Scan(&id, &sealed); err != nil {
 		t.Fatal(err)
 	}
-	doc := fieldsOf(t, sealed)
+	doc := decodeDocumentFields(t, sealed)
 	change(doc)
 	b, err := msgp.AppendIntf(nil, doc)
 	if err != nil {
@@ -370,7 +370,7 @@ func alterDocument(t *testing.T, db *sql.DB, table string, change func(map[strin
 	execMutation(t, db, fmt.Sprintf("UPDATE %s SET doc = ? WHERE %s = ?", table, key), record.AppendChecksum(b), id)
 }
 
-func fieldsOf(t *testing.T, sealed []byte) map[string]any {
+func decodeDocumentFields(t *testing.T, sealed []byte) map[string]any {
 	t.Helper()
 	plain, err := record.VerifyChecksum(sealed)
 	if err != nil {
@@ -410,7 +410,7 @@ func putJob(t *testing.T, db *sql.DB, id int64, j *job.Job) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	columns := record.JobColumns(schema.Newest)
+	columns := record.JobColumns(schema.NewestVersion)
 	bound := make([]driver.NamedValue, strings.Count(columns, ",")+1)
 	record.BindJob(bound, j, record.AppendChecksum(doc))
 	args := make([]any, len(bound))
@@ -424,9 +424,9 @@ func putJob(t *testing.T, db *sql.DB, id int64, j *job.Job) {
 // A queue of a user must not stand in the way of the trial's job.
 func TestRestoreCheckWithPausedQueue(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	b.mustApply(&command.SetQueue{Queue: "trial", Paused: true})
-	if _, err := tryBackup(t, b.backup()); err != nil {
+	if _, err := validateBackup(t, b.backup()); err != nil {
 		t.Error(err)
 	}
 }

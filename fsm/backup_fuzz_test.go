@@ -48,8 +48,8 @@ var mutableTables = []struct {
 	{"backup", []string{"made_at", "cluster_id", "applied_index", "applied_term", "version"}},
 }
 
-// number is one that is likely to be at a bound.
-func (a *rowMutator) number() int64 {
+// boundaryNumber is one that is likely to be at a bound.
+func (a *rowMutator) boundaryNumber() int64 {
 	list := []int64{0, 1, -1, 2, 5, 9, 10, 200, 255, 1 << 31, 1<<32 - 1, 1 << 47, 1 << 62, 1<<63 - 1, -1 << 63}
 	if a.r.IntN(3) == 0 {
 		return a.r.Int64N(1000)
@@ -57,8 +57,8 @@ func (a *rowMutator) number() int64 {
 	return list[a.r.IntN(len(list))]
 }
 
-// value is what may stand in a column.
-func (a *rowMutator) value() any {
+// randomColumnValue is what may stand in a column.
+func (a *rowMutator) randomColumnValue() any {
 	switch a.r.IntN(6) {
 	case 0:
 		return nil
@@ -67,13 +67,13 @@ func (a *rowMutator) value() any {
 	case 2:
 		return []string{"", "queue-1", "agent-1", "every", "k1", "x/../y", "\xff"}[a.r.IntN(7)]
 	default:
-		return a.number()
+		return a.boundaryNumber()
 	}
 }
 
-// alter changes one row of one table, and says how. What SQLite doesn't allow (NULL, two
+// mutateRandomRow changes one row of one table, and says how. What SQLite doesn't allow (NULL, two
 // rows of one key) is left as it was.
-func (a *rowMutator) alter() string {
+func (a *rowMutator) mutateRandomRow() string {
 	x := mutableTables[a.r.IntN(len(mutableTables))]
 	column := x.columns[a.r.IntN(len(x.columns))]
 	key := x.columns[0]
@@ -93,23 +93,23 @@ func (a *rowMutator) alter() string {
 		if err := a.db.QueryRowContext(a.t.Context(), fmt.Sprintf("SELECT %s, doc FROM %s ORDER BY random() LIMIT 1", key, x.table)).Scan(&id, &sealed); err != nil {
 			return err.Error()
 		}
-		doc := a.document(sealed[:len(sealed)-record.ChecksumSize])
+		doc := a.mutateDocument(sealed[:len(sealed)-record.ChecksumSize])
 		run(fmt.Sprintf("UPDATE %s SET doc = ? WHERE %s = ?", x.table, key), record.AppendChecksum(doc), id)
 		return fmt.Sprintf("%s of %v becomes %s", x.table, id, hex.EncodeToString(doc))
 	default:
-		return run(fmt.Sprintf("UPDATE %s SET %s = ? WHERE %s", x.table, column, where), a.value())
+		return run(fmt.Sprintf("UPDATE %s SET %s = ? WHERE %s", x.table, column, where), a.randomColumnValue())
 	}
 }
 
-// document changes a document: a value of it, or some bytes.
-func (a *rowMutator) document(doc []byte) []byte {
+// mutateDocument changes a document: a value of it, or some bytes.
+func (a *rowMutator) mutateDocument(doc []byte) []byte {
 	if tree, rest, err := msgp.ReadIntfBytes(doc); err == nil && len(rest) == 0 && a.r.IntN(4) > 0 {
 		leaves := 0
 		a.visit(tree, func(any) any { leaves++; return nil })
 		chosen := a.r.IntN(max(1, leaves))
 		tree = a.visit(tree, func(any) any {
 			if chosen--; chosen == -1 {
-				return a.value()
+				return a.randomColumnValue()
 			}
 			return nil
 		})
@@ -158,7 +158,7 @@ func mutationAttempts(t *testing.T, n int) int {
 func TestRandomlyAlteredBackups(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	n := mutationAttempts(t, testenv.Size(15, 60))
+	n := mutationAttempts(t, testenv.ShortOrLong(15, 60))
 	s := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", s)
 	b := populatedHarness(t, s)
@@ -167,13 +167,13 @@ func TestRandomlyAlteredBackups(t *testing.T) {
 		t.Fatal(err)
 	}
 	random := rand.New(rand.NewPCG(s, 0))
-	refused, restored := 0, 0
+	rejected, restored := 0, 0
 	for i := range n {
-		var did []string
+		var mutations []string
 		path := alteredBackup(t, content, func(db *sql.DB) {
 			a := &rowMutator{t: t, r: random, db: db}
 			for range 1 + random.IntN(2) {
-				did = append(did, a.alter())
+				mutations = append(mutations, a.mutateRandomRow())
 			}
 		})
 		// A panic of a goroutine would not say which.
@@ -183,15 +183,15 @@ func TestRandomlyAlteredBackups(t *testing.T) {
 					t.Errorf("panic: %v", r)
 				}
 				if t.Failed() {
-					t.Logf("with %q", did)
+					t.Logf("with %q", mutations)
 				}
 			}()
-			info, err := tryBackup(t, path)
+			info, err := validateBackup(t, path)
 			if err != nil {
-				refused++
+				rejected++
 				return
 			}
-			useAltered(t, path, info)
+			restoreAndUseAlteredBackup(t, path, info)
 			restored++
 		})
 		if !ok {
@@ -199,5 +199,5 @@ func TestRandomlyAlteredBackups(t *testing.T) {
 		}
 		_ = os.Remove(path)
 	}
-	t.Logf("%d refused, %d restored", refused, restored)
+	t.Logf("%d refused, %d restored", rejected, restored)
 }

@@ -8,7 +8,7 @@ import (
 // TestBackupReleasesPreallocatedSpace checks that a backup takes no more of the disk than its size.
 func TestBackupReleasesPreallocatedSpace(t *testing.T) {
 	t.Parallel()
-	room := func(path string) (size, given int64) {
+	allocation := func(path string) (size, given int64) {
 		t.Helper()
 		var s syscall.Stat_t
 		if err := syscall.Stat(path, &s); err != nil {
@@ -17,11 +17,11 @@ func TestBackupReleasesPreallocatedSpace(t *testing.T) {
 		return s.Size, s.Blocks * 512
 	}
 
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	for range 100 {
-		b.mustApply(submission(nil))
+		b.mustApply(submitCommand(nil))
 	}
-	if size, given := room(b.backup()); given > size+1<<20 {
+	if size, given := allocation(b.backup()); given > size+1<<20 {
 		t.Errorf("a backup of %d bytes keeps %d of the disk", size, given)
 	}
 }

@@ -56,32 +56,32 @@ func (b *harness) logicalRows() (all []string) {
 
 func TestBackup(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	b.mustApply(&command.Init{ClusterID: "old"})
 	for range 20 {
-		id := b.mustApply(submission(nil)).Job
+		id := b.mustApply(submitCommand(nil)).Job
 		b.dispatch(id)
 	}
-	b.mustApply(keyedSubmit("k", "h"))
+	b.mustApply(idempotentSubmit("k", "h"))
 	b.markSnapshot(b.index)
 	want, index := b.logicalRows(), b.index
 	path := b.backup()
 	info, err := backupfile.Check(t.Context(), path)
-	if err != nil || info.Index != index || info.Term != 1 || info.ClusterID != "old" || info.Version != "v9" || info.CreatedAt != b.now {
+	if err != nil || info.Index != index || info.Term != 1 || info.ClusterID != "old" || info.ProgramVersion != "v9" || info.CreatedAt != b.now {
 		t.Fatalf("%+v, %v", info, err)
 	}
 	if left, err := filepath.Glob(path + "*"); err != nil || len(left) != 1 {
 		t.Errorf("there are %q, %v", left, err)
 	}
-	if _, err := b.m.Install(t.Context(), path, SnapshotMarker{}); err == nil {
+	if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err == nil {
 		t.Error("a backup was taken for a snapshot")
 	}
 
 	restore := func(t *testing.T, c *harness, at SnapshotMarker) {
 		t.Helper()
-		before := c.m.LastTime()
+		before := c.m.LastEntryTime()
 		feed := c.m.Feed().Subscribe(c.m.Feed().LastEvent())
-		got, err := c.m.Install(t.Context(), copyFile(t, path), at)
+		got, err := c.m.InstallSnapshot(t.Context(), copyFile(t, path), at)
 		if err != nil || got.Index != at.Index || got.Term != at.Term || string(got.Configuration) != string(at.Configuration) {
 			t.Fatalf("%+v, %v", got, err)
 		}
@@ -89,16 +89,16 @@ func TestBackup(t *testing.T) {
 		if got := c.logicalRows(); !slices.Equal(got, want) {
 			t.Errorf("%d rows, want %d", len(got), len(want))
 		}
-		if index, term := c.m.Applied(); index != at.Index || term != at.Term {
+		if index, term := c.m.AppliedPosition(); index != at.Index || term != at.Term {
 			t.Errorf("applied %d of term %d", index, term)
 		}
-		if m, ok := c.m.Marker(); !ok || m.Index != at.Index {
+		if m, ok := c.m.LatestSnapshotMarker(); !ok || m.Index != at.Index {
 			t.Errorf("the marker is %+v", m)
 		}
 		if i, conf := c.m.Configuration(); i != at.ConfigurationIndex || string(conf) != string(at.Configuration) {
 			t.Errorf("configuration %d %q", i, conf)
 		}
-		if c.m.LastTime() < before || c.m.LastTime() < info.CreatedAt {
+		if c.m.LastEntryTime() < before || c.m.LastEntryTime() < info.CreatedAt {
 			t.Error("time went back")
 		}
 		_, err = feed.Next(t.Context())
@@ -106,8 +106,8 @@ func TestBackup(t *testing.T) {
 	}
 
 	t.Run("into the cluster where it was made", func(t *testing.T) {
-		b.mustApply(submission(nil))
-		lost := b.mustApply(submission(nil)).Job
+		b.mustApply(submitCommand(nil))
+		lost := b.mustApply(submitCommand(nil)).Job
 		b.now += 1000
 		b.mustApply(&command.SetQueue{Queue: "gone"})
 		restore(t, b, SnapshotMarker{Index: b.index + 1, Term: 1, ConfigurationIndex: 3, Configuration: []byte("conf")})
@@ -115,7 +115,7 @@ func TestBackup(t *testing.T) {
 			t.Errorf("job %d is still there", lost)
 		}
 		sub := b.m.Feed().Subscribe(b.m.Feed().LastEvent())
-		next := b.mustApply(submission(nil)).Job
+		next := b.mustApply(submitCommand(nil)).Job
 		if next <= lost {
 			t.Errorf("job %d got the id of another: %d", next, lost)
 		}
@@ -126,11 +126,11 @@ func TestBackup(t *testing.T) {
 		if b.m.ClusterID() != "old" {
 			t.Error("the cluster has another id")
 		}
-		b.mustApply(submission(nil))
+		b.mustApply(submitCommand(nil))
 	})
 
 	t.Run("into a new cluster", func(t *testing.T) {
-		c := setup(t, Config{})
+		c := newHarness(t, Config{})
 		c.mustApply(&command.Init{ClusterID: "new"})
 		restore(t, c, SnapshotMarker{Index: info.Index + 1, Term: 2, ConfigurationIndex: 1, Configuration: []byte("conf")})
 		if c.m.ClusterID() != "new" {
@@ -157,11 +157,11 @@ func copyFile(t *testing.T, path string) string {
 
 func TestBackupRejectsBadInput(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	for range 300 {
-		b.mustApply(submission(nil))
+		b.mustApply(submitCommand(nil))
 	}
-	b.applyItems(command.Item{Request: command.NewRequest("r"), Command: submission(nil)})
+	b.applyItems(command.Item{Request: command.NewRequest("r"), Command: submitCommand(nil)})
 	b.markSnapshot(b.index)
 	good := b.backup()
 	content, err := os.ReadFile(good)
@@ -235,14 +235,14 @@ func TestBackupRejectsBadInput(t *testing.T) {
 	t.Run("no backup is made of a damaged row", func(t *testing.T) {
 		dir := databaseWithJob(t)
 		flipBit(t, statePath(dir), "jobs")
-		var told []error
-		b := setup(t, Config{Dir: dir, OnDamage: func(err error) { told = append(told, err) }})
+		var damageErrs []error
+		b := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
 		to := t.TempDir()
-		if _, err := b.m.Backup(t.Context(), filepath.Join(to, "b"), time.Now(), ""); !database.IsLost(err) {
+		if _, err := b.m.Backup(t.Context(), filepath.Join(to, "b"), time.Now(), ""); !database.IsMissingOrDamaged(err) {
 			t.Errorf("it says %v", err)
 		}
-		if len(told) != 1 {
-			t.Errorf("told of %v", told)
+		if len(damageErrs) != 1 {
+			t.Errorf("told of %v", damageErrs)
 		}
 		if left, err := os.ReadDir(to); err != nil || len(left) != 0 {
 			t.Errorf("left behind: %v, %v", left, err)
@@ -286,16 +286,16 @@ func editBackupFile(t *testing.T, path string, change func()) {
 // was made of. Where somebody has made the digest fit, the cluster at least goes on.
 func TestDamagedBackups(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	b.mustApply(&command.Init{ClusterID: "c"})
 	for i := range 60 {
-		id := b.mustApply(submission(nil)).Job
+		id := b.mustApply(submitCommand(nil)).Job
 		if i%3 == 0 {
 			b.dispatch(id)
 		}
 	}
-	b.mustApply(keyedSubmit("k", "h"))
-	b.applyItems(command.Item{Request: command.NewRequest("r"), Command: submission(nil)})
+	b.mustApply(idempotentSubmit("k", "h"))
+	b.applyItems(command.Item{Request: command.NewRequest("r"), Command: submitCommand(nil)})
 	b.mustApply(&command.SetQueue{Queue: "q", Paused: true})
 	b.markSnapshot(b.index)
 	want := b.logicalRows()
@@ -306,7 +306,7 @@ func TestDamagedBackups(t *testing.T) {
 	s := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", s)
 	random := rand.New(rand.NewPCG(s, 0))
-	refused, same := 0, 0
+	rejected, same := 0, 0
 	for range mutationAttempts(t, 60) {
 		damaged := slices.Clone(content)
 		switch random.IntN(4) {
@@ -331,28 +331,28 @@ func TestDamagedBackups(t *testing.T) {
 			if job.KindOf(err) != job.Invalid && job.KindOf(err) != job.Unavailable {
 				t.Fatalf("%v", err)
 			}
-			refused++
+			rejected++
 			continue
 		}
-		c := setup(t, Config{})
+		c := newHarness(t, Config{})
 		c.mustApply(&command.Init{ClusterID: "c"})
-		if _, err := c.m.Install(t.Context(), path, SnapshotMarker{Index: info.Index + 1, Term: 1}); err != nil {
+		if _, err := c.m.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: info.Index + 1, Term: 1}); err != nil {
 			t.Fatal(err)
 		}
 		c.index = info.Index + 1
 		if got := c.logicalRows(); !slices.Equal(got, want) && !fits {
 			t.Fatal("it has other rows")
 		}
-		c.mustApply(submission(nil))
+		c.mustApply(submitCommand(nil))
 		c.close()
 		same++
 	}
-	t.Logf("%d refused, %d restored to the same rows", refused, same)
+	t.Logf("%d refused, %d restored to the same rows", rejected, same)
 }
 
 func TestPauseSchedules(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	for _, name := range []string{"active", "paused"} {
 		spec := job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: job.Spec{Type: "echo"}}}
 		model.NormalizeScheduleSpec(&spec)
@@ -371,7 +371,7 @@ func TestPauseSchedules(t *testing.T) {
 	if err := strictDryRunRestore(t.Context(), path, info); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.m.Install(t.Context(), path, SnapshotMarker{Index: b.index + 1, Term: 1}); err != nil {
+	if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: b.index + 1, Term: 1}); err != nil {
 		t.Fatal(err)
 	}
 	for name, reason := range map[string]string{"active": "restored", "paused": "by hand"} {
@@ -385,17 +385,17 @@ func TestPauseSchedules(t *testing.T) {
 // TestRestoreResetsTime brings the time of the log back to the clock.
 func TestRestoreResetsTime(t *testing.T) {
 	t.Parallel()
-	from := setup(t, Config{})
+	from := newHarness(t, Config{})
 	from.now = job.TimeOf(time.Now().Add(24 * time.Hour))
-	from.mustApply(submission(nil))
+	from.mustApply(submitCommand(nil))
 	path := from.backup()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	b.now = from.now
 	b.mustApply(&command.Init{ClusterID: "new"})
-	if _, err := b.m.Install(t.Context(), path, SnapshotMarker{Index: 1000, Term: 2, Configuration: []byte("conf")}); err != nil {
+	if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: 1000, Term: 2, Configuration: []byte("conf")}); err != nil {
 		t.Fatal(err)
 	}
-	if got := b.m.LastTime(); got > job.TimeOf(time.Now()) {
+	if got := b.m.LastEntryTime(); got > job.TimeOf(time.Now()) {
 		t.Errorf("the log is still %d ms ahead", got-job.TimeOf(time.Now()))
 	}
 }
@@ -404,25 +404,25 @@ func TestRestoreResetsTime(t *testing.T) {
 // were granted since.
 func TestRestoreKeepsLongestLease(t *testing.T) {
 	t.Parallel()
-	for name, version := range map[string]int{"a backup with settings": schema.Newest, "one from before there were any": schema.Settings - 1} {
+	for name, version := range map[string]int{"a backup with settings": schema.NewestVersion, "one from before there were any": schema.VersionSettings - 1} {
 		t.Run(name, func(t *testing.T) {
-			from := setup(t, Config{})
+			from := newHarness(t, Config{})
 			from.mustApply(&command.Migrate{To: version})
-			if version >= schema.Settings {
+			if version >= schema.VersionSettings {
 				from.setSetting("lease", int64(3*job.Second))
 				from.mustApply(&command.NarrowLease{Rev: from.m.Settings().Rev})
 			}
-			from.mustApply(submission(nil))
+			from.mustApply(submitCommand(nil))
 			path := from.backup()
-			b := setup(t, Config{})
-			b.mustApply(&command.Migrate{To: schema.Newest})
+			b := newHarness(t, Config{})
+			b.mustApply(&command.Migrate{To: schema.NewestVersion})
 			b.setSetting("lease", int64(40*job.Second))
 			b.setSetting("lease", int64(20*job.Second))
-			if _, err := b.m.Install(t.Context(), path, SnapshotMarker{Index: 1000, Term: 1, Configuration: []byte("conf")}); err != nil {
+			if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: 1000, Term: 1, Configuration: []byte("conf")}); err != nil {
 				t.Fatal(err)
 			}
 			b.index = 1000
-			before := b.m.Settings().Settings()
+			before := b.m.Settings().EffectiveSettings()
 			if before.LongestLease != 40*job.Second || before.Lease > 15*job.Second {
 				t.Errorf("the lease is %s, and an agent may hold one of %s", before.Lease, before.LongestLease)
 			}
@@ -435,22 +435,22 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 				t.Error(err)
 			}
 			b.mustApply(&command.NarrowLease{Rev: before.Rev})
-			if s := b.m.Settings().Settings(); s.LongestLease != s.Lease {
+			if s := b.m.Settings().EffectiveSettings(); s.LongestLease != s.Lease {
 				t.Errorf("the longest lease stays at %s", s.LongestLease)
 			}
 		})
 	}
 }
 
-// TestRestoreRemembersLeases restores while an agent executes what the backup knows nothing of.
-func TestRestoreRemembersLeases(t *testing.T) {
+// TestRestoreWaitsForActiveLeases restores while an agent executes what the backup knows nothing of.
+func TestRestoreWaitsForActiveLeases(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	path := b.backup()
 	silent := func() job.Duration {
 		t.Helper()
 		b.index += 1000
-		if _, err := b.m.Install(t.Context(), path, SnapshotMarker{Index: b.index, Term: 1, Configuration: []byte("conf")}); err != nil {
+		if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: b.index, Term: 1, Configuration: []byte("conf")}); err != nil {
 			t.Fatal(err)
 		}
 		return b.m.Settings().RestoreHold
@@ -459,8 +459,8 @@ func TestRestoreRemembersLeases(t *testing.T) {
 		t.Errorf("nobody had anything, and agents may be silent for %s", got)
 	}
 	path = b.backup() // a copy is used up
-	id := b.mustApply(submission(func(s *job.Spec) { s.Lease = job.Minute })).Job
-	b.mustApply(&command.Dispatch{Job: id, Assign: assign()}) // a moment before
+	id := b.mustApply(submitCommand(func(s *job.Spec) { s.Lease = job.Minute })).Job
+	b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()}) // a moment before
 	if got := silent(); got != job.Minute {
 		t.Errorf("an agent has a job for a minute, and may be silent for %s", got)
 	}
@@ -478,17 +478,17 @@ func TestCopiesRespectDiskReserve(t *testing.T) {
 		t.Fatal(err)
 	}
 	reserve := 2 * free
-	b := setup(t, Config{DiskReserve: func() int64 { return reserve }})
+	b := newHarness(t, Config{DiskReserve: func() int64 { return reserve }})
 	if _, err := b.m.Backup(t.Context(), filepath.Join(dir, "backup"), time.Now(), ""); err != nil {
 		t.Errorf("backup with half of the reserve free: %v", err)
 	}
-	if _, err := b.m.CopyTo(t.Context(), filepath.Join(dir, "snapshot")); err != nil {
+	if _, err := b.m.CopyDatabaseTo(t.Context(), filepath.Join(dir, "snapshot")); err != nil {
 		t.Errorf("snapshot with half of the reserve free: %v", err)
 	}
 	reserve = 8 * free
 	_, err = b.m.Backup(t.Context(), filepath.Join(dir, "backup"), time.Now(), "")
 	wantCode(t, err, "disk_full")
-	if _, err := b.m.CopyTo(t.Context(), filepath.Join(dir, "snapshot")); err == nil {
+	if _, err := b.m.CopyDatabaseTo(t.Context(), filepath.Join(dir, "snapshot")); err == nil {
 		t.Error("a snapshot may use the space of the Raft log")
 	}
 }

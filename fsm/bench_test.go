@@ -44,11 +44,11 @@ func (c *lifecycleGenerator) entry(b testing.TB, items []command.Item) Entry {
 }
 
 func (c *lifecycleGenerator) next(b testing.TB) []Entry {
-	return c.nextWith(b, func() job.JSON { return payload200 })
+	return c.nextWithPayload(b, func() job.JSON { return payload200 })
 }
 
-// nextWith is next for jobs with payloads of their own.
-func (c *lifecycleGenerator) nextWith(b testing.TB, payload func() job.JSON) []Entry {
+// nextWithPayload is next for jobs with payloads of their own.
+func (c *lifecycleGenerator) nextWithPayload(b testing.TB, payload func() job.JSON) []Entry {
 	submit := make([]command.Item, jobsPerEntry)
 	dispatch := make([]command.Item, jobsPerEntry)
 	finish := make([]command.Item, jobsPerEntry)
@@ -69,7 +69,7 @@ func benchMachine(b *testing.B) *Machine {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { m.Close() })
-	e := command.Entry{Time: 1, Items: []command.Item{{Command: &command.Migrate{To: schema.Newest}}}}
+	e := command.Entry{Time: 1, Items: []command.Item{{Command: &command.Migrate{To: schema.NewestVersion}}}}
 	data, err := e.Append(nil)
 	if err != nil {
 		b.Fatal(err)
@@ -82,20 +82,20 @@ func benchMachine(b *testing.B) *Machine {
 
 // benchTimer counts the time between start and stop, on the wall and on the cores.
 type benchTimer struct {
-	b    *testing.B
-	cpu  time.Duration
-	from time.Duration
-	jobs int
+	b          *testing.B
+	cpu        time.Duration
+	cpuAtStart time.Duration
+	jobs       int
 }
 
 func (m *benchTimer) start() {
-	m.from = cpuTime()
+	m.cpuAtStart = cpuTime()
 	m.b.StartTimer()
 }
 
 func (m *benchTimer) stop() {
 	m.b.StopTimer()
-	m.cpu += cpuTime() - m.from
+	m.cpu += cpuTime() - m.cpuAtStart
 }
 
 func (m *benchTimer) report() {
@@ -245,11 +245,11 @@ func BenchmarkJob(b *testing.B) {
 // BenchmarkLatency is one command until its events are read, as an idle system
 // sees it.
 func BenchmarkLatency(b *testing.B) {
-	bb := setup(b, Config{FlushEvery: 20 * time.Millisecond})
+	bb := newHarness(b, Config{MinFlushInterval: 20 * time.Millisecond})
 	s := bb.m.Feed().Subscribe(bb.m.Feed().LastEvent())
 	b.ReportAllocs()
 	for b.Loop() {
-		bb.mustApply(submission(nil))
+		bb.mustApply(submitCommand(nil))
 		if _, err := s.Next(b.Context()); err != nil {
 			b.Fatal(err)
 		}
@@ -279,7 +279,7 @@ func BenchmarkDelete(b *testing.B) {
 		entry := c.entry(b, []command.Item{{Command: del}})
 		t.start()
 		results, err := m.Apply([]Entry{entry})
-		if err != nil || results[0][0].Count != jobsPerEntry {
+		if err != nil || results[0][0].AffectedCount != jobsPerEntry {
 			b.Fatal(results, err)
 		}
 		if err := m.Flush(b.Context()); err != nil {
@@ -311,7 +311,7 @@ func BenchmarkVerify(b *testing.B) {
 		if err := m.startVerification(index); err != nil { // apply waits for this only
 			b.Fatal(err)
 		}
-		if _, err := m.Hash(b.Context(), index); err != nil {
+		if _, err := m.WaitForStateHash(b.Context(), index); err != nil {
 			b.Fatal(err)
 		}
 		t.stop()

@@ -38,68 +38,68 @@ func TestRowChecksums(t *testing.T) {
 	t.Run("a bit that was turned in a job is noticed when it is read", func(t *testing.T) {
 		dir := databaseWithJob(t)
 		flipBit(t, statePath(dir), "jobs")
-		var told []error
-		b := setup(t, Config{Dir: dir, OnDamage: func(err error) { told = append(told, err) }})
-		if _, err := b.m.Job(t.Context(), 1); !database.IsLost(err) {
+		var damageErrs []error
+		b := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
+		if _, err := b.m.Job(t.Context(), 1); !database.IsMissingOrDamaged(err) {
 			t.Errorf("reading the job says %v", err)
 		}
-		if _, _, err := b.m.Query().Jobs(t.Context(), model.Filter{}, 0, 10); !database.IsLost(err) {
+		if _, _, err := b.m.Query().Jobs(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
 			t.Errorf("listing jobs says %v", err)
 		}
-		if len(told) != 2 || !database.IsLost(told[0]) {
-			t.Errorf("told of %v", told)
+		if len(damageErrs) != 2 || !database.IsMissingOrDamaged(damageErrs[0]) {
+			t.Errorf("told of %v", damageErrs)
 		}
 	})
 	t.Run("an index that differs from its rows is noticed when the rows of all nodes are compared", func(t *testing.T) {
-		var told []error
-		b := setup(t, Config{OnDamage: func(err error) { told = append(told, err) }})
-		b.mustApply(submission(nil))
+		var damageErrs []error
+		b := newHarness(t, Config{OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
+		b.mustApply(submitCommand(nil))
 		b.flush()
 		// Whoever opens the database now looks for jobs that are pending in an index without them.
 		execFile(t, statePath(b.m.cfg.Dir), `PRAGMA writable_schema = on; UPDATE sqlite_schema SET sql = 'CREATE INDEX jobs_due ON jobs (ready_at) WHERE state = 2' WHERE name = 'jobs_due'`)
-		if _, err := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsLost(err) {
+		if _, err := b.m.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("the hash says %v", err)
 		}
-		if len(told) != 1 || !database.IsLost(told[0]) {
-			t.Errorf("told of %v", told)
+		if len(damageErrs) != 1 || !database.IsMissingOrDamaged(damageErrs[0]) {
+			t.Errorf("told of %v", damageErrs)
 		}
 	})
 	t.Run("and when the rows of all nodes are compared", func(t *testing.T) {
 		dir := databaseWithJob(t)
 		flipBit(t, statePath(dir), "jobs")
-		var told []error
-		b := setup(t, Config{Dir: dir, OnDamage: func(err error) { told = append(told, err) }})
-		b.index, _ = b.m.Applied()
-		if _, err := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsLost(err) {
+		var damageErrs []error
+		b := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
+		b.index, _ = b.m.AppliedPosition()
+		if _, err := b.m.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("the hash says %v", err)
 		}
-		if len(told) != 1 || !database.IsLost(told[0]) {
-			t.Errorf("told of %v", told)
+		if len(damageErrs) != 1 || !database.IsMissingOrDamaged(damageErrs[0]) {
+			t.Errorf("told of %v", damageErrs)
 		}
 	})
 	t.Run("and one in a segment", func(t *testing.T) {
-		b := setup(t, Config{})
-		b.mustApply(&command.Migrate{To: schema.Newest})
-		id := b.completeJobs(segment.MinJobs)[3]
+		b := newHarness(t, Config{})
+		b.mustApply(&command.Migrate{To: schema.NewestVersion})
+		id := b.completeJobs(segment.MinJobsPerSegment)[3]
 		b.close()
 		flipBit(t, statePath(b.cfg.Dir), "segments")
 		b.open()
-		if _, err := b.m.Job(t.Context(), id); !database.IsLost(err) {
+		if _, err := b.m.Job(t.Context(), id); !database.IsMissingOrDamaged(err) {
 			t.Errorf("reading the job says %v", err)
 		}
-		if _, _, err := b.m.Query().Jobs(t.Context(), model.Filter{}, 0, 10); !database.IsLost(err) {
+		if _, _, err := b.m.Query().Jobs(t.Context(), model.Filter{}, 0, 10); !database.IsMissingOrDamaged(err) {
 			t.Errorf("listing jobs says %v", err)
 		}
-		if _, err := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsLost(err) {
+		if _, err := b.m.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("the hash says %v", err)
 		}
 	})
 	t.Run("and one in an event", func(t *testing.T) {
 		dir := databaseWithJob(t)
 		flipBit(t, statePath(dir), "feed")
-		b := setup(t, Config{Dir: dir})
+		b := newHarness(t, Config{Dir: dir})
 		s := b.m.Feed().Subscribe(job.EventID{})
-		if _, err := s.Next(t.Context()); !database.IsLost(err) {
+		if _, err := s.Next(t.Context()); !database.IsMissingOrDamaged(err) {
 			t.Errorf("the feed says %v", err)
 		}
 	})
@@ -110,7 +110,7 @@ func TestRowChecksums(t *testing.T) {
 		if err == nil {
 			_ = m.Close()
 		}
-		if !database.IsLost(err) {
+		if !database.IsMissingOrDamaged(err) {
 			t.Errorf("opening says %v", err)
 		}
 	})
@@ -122,15 +122,15 @@ func TestRaftConfigurationChecksum(t *testing.T) {
 	t.Parallel()
 	for _, column := range []string{"conf", "marker_conf"} {
 		t.Run(column, func(t *testing.T) {
-			b := setup(t, Config{Dir: t.TempDir()})
-			b.mustApply(submission(nil))
+			b := newHarness(t, Config{Dir: t.TempDir()})
+			b.mustApply(submitCommand(nil))
 			b.m.StoreConfiguration(1, []byte("servers"))
 			b.markSnapshot(b.index)
 			b.close()
 			execFile(t, statePath(b.cfg.Dir), "UPDATE meta SET "+column+" = x'736572766572730a0a0a0a'")
 			_, err := Open(t.Context(), b.cfg)
 			wantCode(t, err, "database_damaged")
-			if !database.IsLost(err) {
+			if !database.IsMissingOrDamaged(err) {
 				t.Error("it is not taken for lost")
 			}
 		})
@@ -150,14 +150,14 @@ func TestGenerationsAreKeptUntilOneOpens(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFile(t, statePath(dir), "this is no database, and too short for one")
-	if _, err := Open(t.Context(), Config{Dir: dir}); !database.IsLost(err) {
+	if _, err := Open(t.Context(), Config{Dir: dir}); !database.IsMissingOrDamaged(err) {
 		t.Fatalf("it says %v", err)
 	}
 	if _, err := os.Stat(other); err != nil {
 		t.Error("the other generation is gone although this one can't be opened")
 	}
 	writeFile(t, statePath(dir), string(good))
-	setup(t, Config{Dir: dir})
+	newHarness(t, Config{Dir: dir})
 	if _, err := os.Stat(other); err == nil {
 		t.Error("the other generation was left")
 	}

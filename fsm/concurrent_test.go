@@ -19,10 +19,10 @@ import (
 // detector and the answers are the judges.
 func TestConcurrentReaders(t *testing.T) {
 	t.Parallel()
-	reference := setup(t, Config{})
+	reference := newHarness(t, Config{})
 	work := func(b *harness, n int) {
 		for range n {
-			id := b.mustApply(submission(nil)).Job
+			id := b.mustApply(submitCommand(nil)).Job
 			b.dispatch(id)
 			b.finish(id, job.OutcomeCompleted, job.Completed, nil)
 		}
@@ -31,14 +31,14 @@ func TestConcurrentReaders(t *testing.T) {
 	reference.markSnapshot(reference.index)
 	snapshot := reference.copyDatabase()
 
-	b := setup(t, Config{FlushEvery: 1, CachedJobs: 64, DirtyRows: 20})
+	b := newHarness(t, Config{MinFlushInterval: 1, MaxCachedJobs: 64, MaxDirtyJobs: 20})
 	b.replay(reference.log[:30])
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
-	ask := func(question func() error) {
+	runQuery := func(queryFn func() error) {
 		wg.Go(func() {
 			for ctx.Err() == nil {
-				if err := question(); err != nil && ctx.Err() == nil && !errors.Is(err, job.ErrJobNotFound) {
+				if err := queryFn(); err != nil && ctx.Err() == nil && !errors.Is(err, job.ErrJobNotFound) {
 					t.Error(err)
 					return
 				}
@@ -46,7 +46,7 @@ func TestConcurrentReaders(t *testing.T) {
 		})
 	}
 	last := job.ID(0)
-	ask(func() error {
+	runQuery(func() error {
 		last = last%150 + 1
 		j, err := b.m.Job(ctx, last)
 		if err == nil && j.ID != last {
@@ -54,7 +54,7 @@ func TestConcurrentReaders(t *testing.T) {
 		}
 		return err
 	})
-	ask(func() error {
+	runQuery(func() error {
 		jobs, _, err := b.m.Query().Jobs(ctx, model.Filter{States: []job.State{job.Pending, job.Completed}}, 0, 20)
 		for i := 1; i < len(jobs); i++ {
 			if jobs[i].ID >= jobs[i-1].ID {
@@ -63,32 +63,32 @@ func TestConcurrentReaders(t *testing.T) {
 		}
 		return err
 	})
-	ask(func() error {
+	runQuery(func() error {
 		_, err := b.m.Query().ReadyJobs(ctx, query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 20)
 		return err
 	})
-	ask(func() error {
+	runQuery(func() error {
 		_, err := b.m.reader.ActiveJobs(ctx, 0, 20)
 		return err
 	})
-	ask(func() error {
-		index, _ := b.m.Applied()
+	runQuery(func() error {
+		index, _ := b.m.AppliedPosition()
 		if err := b.m.Flush(ctx); err != nil {
 			return err
 		}
-		if s := b.m.Stats(); s.Flushed < index || s.Applied < s.Flushed {
+		if s := b.m.Stats(); s.FlushedIndex < index || s.AppliedIndex < s.FlushedIndex {
 			return errors.New("indexes out of order")
 		}
 		b.m.Queues()
 		b.m.Agents()
 		b.m.SyncedIndex()
-		b.m.Marker()
+		b.m.LatestSnapshotMarker()
 		b.m.FeedTrimIndex(math.MaxUint64)
 		return b.m.WaitApplied(ctx, index)
 	})
 	feed := b.m.Feed().Subscribe(job.EventID{})
 	seen := job.EventID{}
-	ask(func() error {
+	runQuery(func() error {
 		events, err := feed.Next(ctx)
 		for _, e := range events {
 			// Every entry of this log has one event.
@@ -100,7 +100,7 @@ func TestConcurrentReaders(t *testing.T) {
 		return err
 	})
 	b.replay(reference.log[30:60])
-	if _, err := b.m.Install(t.Context(), snapshot, SnapshotMarker{}); err != nil {
+	if _, err := b.m.InstallSnapshot(t.Context(), snapshot, SnapshotMarker{}); err != nil {
 		t.Fatal(err)
 	}
 	b.index = reference.index
@@ -108,7 +108,7 @@ func TestConcurrentReaders(t *testing.T) {
 	for range 3 {
 		work(b, 30)
 		b.markSnapshot(b.index)
-		if _, err := b.m.CopyTo(t.Context(), filepath.Join(t.TempDir(), "copy")); err != nil {
+		if _, err := b.m.CopyDatabaseTo(t.Context(), filepath.Join(t.TempDir(), "copy")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -120,7 +120,7 @@ func TestConcurrentReaders(t *testing.T) {
 // is the judge. Whoever sees that entry applied sees the id.
 func TestClusterIDDuringInit(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for b.m.ClusterID() == "" && t.Context().Err() == nil {

@@ -20,39 +20,39 @@ type Config struct {
 	Log *slog.Logger
 	// Registerer gets the metrics; nil means nobody.
 	Registerer prometheus.Registerer
-	// FlushEvery is the shortest time between two flushes, 20 ms by default, and half a
+	// MinFlushInterval is the shortest time between two flushes, 20 ms by default, and half a
 	// second while very much changes. When idle, a change is flushed at once.
-	FlushEvery time.Duration
-	// DirtyRows bounds the jobs that SQLite does not have yet, 65,536 by default;
+	MinFlushInterval time.Duration
+	// MaxDirtyJobs bounds the jobs that SQLite does not have yet, 65,536 by default;
 	// apply waits for the flusher beyond it.
-	DirtyRows int
-	// DirtyBytes bounds the same, and everything else that is not flushed, in bytes,
+	MaxDirtyJobs int
+	// MaxDirtyBytes bounds the same, and everything else that is not flushed, in bytes,
 	// 64 MiB by default. As much again may be on its way to SQLite.
-	DirtyBytes int
-	// CachedJobs bounds the jobs that have not ended and are kept in memory although
+	MaxDirtyBytes int
+	// MaxCachedJobs bounds the jobs that have not ended and are kept in memory although
 	// SQLite has them, 32,768 by default.
-	CachedJobs int
-	// CachedBytes bounds the jobs in memory by their size, those included that are not
-	// flushed, 256 MiB by default. ChunkBytes bounds the lines of logs likewise, 32 MiB
-	// by default, and RingBytes the newest events with the rows that they refer to, 32
+	MaxCachedJobs int
+	// MaxJobCacheBytes bounds the jobs in memory by their size, those included that are not
+	// flushed, 256 MiB by default. MaxLogCacheBytes bounds the lines of logs likewise, 32 MiB
+	// by default, and MaxEventRingBytes the newest events with the rows that they refer to, 32
 	// MiB by default.
-	CachedBytes, ChunkBytes, RingBytes int
-	// ResidentBytes is from when on ResidentMemoryFull reports that the rows which always stay in
+	MaxJobCacheBytes, MaxLogCacheBytes, MaxEventRingBytes int
+	// MaxResidentBytes is from when on ResidentMemoryFull reports that the rows which always stay in
 	// memory take too much of it, 1 GiB by default.
-	ResidentBytes int
-	// TriggerBytes is the limit that CheckTriggers enforces, 64 MiB by default. Apply ignores it.
-	TriggerBytes int
+	MaxResidentBytes int
+	// MaxTriggerBytes is the limit that CheckTriggerMemory enforces, 64 MiB by default. Apply ignores it.
+	MaxTriggerBytes int
 
 	// OnDamage is told when a read meets a row that is damaged, each time; the reader
 	// gets the error. It must not wait or ask the machine. Nil does nothing.
 	OnDamage func(error)
-	// Pins receives the files of the database that is in use. It may be nil.
-	Pins *atomicfs.Pins
+	// PinnedFiles receives the files of the database that is in use. It may be nil.
+	PinnedFiles *atomicfs.Pins
 	// DiskReserve returns the disk reserve in bytes; see SpaceNeeded. Nil means none.
 	DiskReserve func() int64
 
-	migrations   []schema.Migration // for tests; nil means those of this program
-	requestBytes int64              // for tests; how much room remembered requests may take
+	migrations         []schema.Migration // for tests; nil means those of this program
+	maxRequestLogBytes int64              // for tests; how much room remembered requests may take
 }
 
 func (c *Config) normalize() {
@@ -65,16 +65,16 @@ func (c *Config) normalize() {
 	if c.DiskReserve == nil {
 		c.DiskReserve = func() int64 { return 0 }
 	}
-	c.FlushEvery = cmp.Or(c.FlushEvery, 20*time.Millisecond)
-	c.DirtyRows = cmp.Or(c.DirtyRows, 1<<16)
-	c.DirtyBytes = cmp.Or(c.DirtyBytes, 64<<20)
-	c.CachedJobs = cmp.Or(c.CachedJobs, 1<<15)
-	c.CachedBytes = cmp.Or(c.CachedBytes, 256<<20)
-	c.ChunkBytes = cmp.Or(c.ChunkBytes, 32<<20)
-	c.RingBytes = cmp.Or(c.RingBytes, 32<<20)
-	c.ResidentBytes = cmp.Or(c.ResidentBytes, 1<<30)
-	c.TriggerBytes = cmp.Or(c.TriggerBytes, 64<<20)
-	c.requestBytes = cmp.Or(c.requestBytes, requestlog.MaxBytes)
+	c.MinFlushInterval = cmp.Or(c.MinFlushInterval, 20*time.Millisecond)
+	c.MaxDirtyJobs = cmp.Or(c.MaxDirtyJobs, 1<<16)
+	c.MaxDirtyBytes = cmp.Or(c.MaxDirtyBytes, 64<<20)
+	c.MaxCachedJobs = cmp.Or(c.MaxCachedJobs, 1<<15)
+	c.MaxJobCacheBytes = cmp.Or(c.MaxJobCacheBytes, 256<<20)
+	c.MaxLogCacheBytes = cmp.Or(c.MaxLogCacheBytes, 32<<20)
+	c.MaxEventRingBytes = cmp.Or(c.MaxEventRingBytes, 32<<20)
+	c.MaxResidentBytes = cmp.Or(c.MaxResidentBytes, 1<<30)
+	c.MaxTriggerBytes = cmp.Or(c.MaxTriggerBytes, 64<<20)
+	c.maxRequestLogBytes = cmp.Or(c.maxRequestLogBytes, requestlog.MaxBytes)
 	if c.migrations == nil {
 		c.migrations = schema.Migrations()
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func TestNextBase(t *testing.T) {
+func TestNextCounterBase(t *testing.T) {
 	next := func(known uint64, now time.Time) uint64 {
 		t.Helper()
-		base, err := NextBase(known, now)
+		base, err := NextCounterBase(known, now)
 		if err != nil || base <= known || job.ID(base).RaftGroup() != 0 {
 			t.Fatalf("NextBase(%d, %s) = %d, %v", known, now, base, err)
 		}
@@ -21,7 +21,7 @@ func TestNextBase(t *testing.T) {
 	for _, year := range []int{1970, 2000, 2027, 2051, 2060, 9999} {
 		now := time.Date(year, 6, 1, 0, 0, 0, 0, time.UTC)
 		first := next(1000, now)
-		if first < 1000+baseGap {
+		if first < 1000+minCounterBaseGap {
 			t.Errorf("%d: base %d leaves no room for the lost history", year, first)
 		}
 		if second := next(1000, now.Add(time.Second)); second <= first+perSecond {
@@ -36,34 +36,34 @@ func TestNextBase(t *testing.T) {
 	if old := next(1000, now.Add(2*time.Second)); old <= repeated+perSecond {
 		t.Errorf("an old backup starts at %d after a repeated recovery reached %d", old, repeated)
 	}
-	if behind := next(first, now.Add(-time.Hour)); behind < first+baseGap {
+	if behind := next(first, now.Add(-time.Hour)); behind < first+minCounterBaseGap {
 		t.Errorf("a clock that is behind gives %d after %d", behind, first)
 	}
-	_, err := NextBase(maxRestorableID+1, now)
+	_, err := NextCounterBase(maxRestorableID+1, now)
 	wantCode(t, err, "ids_exhausted")
 }
 
 func TestRecoveredInit(t *testing.T) {
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	b.mustApply(&command.Init{ClusterID: "old"})
-	id := b.mustApply(submission(nil)).Job
+	id := b.mustApply(submitCommand(nil)).Job
 	cursor := b.m.Feed().LastEvent()
 
 	const base = 1 << 42
 	b.index = base - 1
-	b.mustApply(&command.Init{ClusterID: "new", Replaces: "old", Recovered: true})
+	b.mustApply(&command.Init{ClusterID: "new", PreviousClusterID: "old", Recovered: true})
 	b.reopen()
 
 	_, err := b.m.Feed().Subscribe(cursor).Next(t.Context())
 	wantCode(t, err, "events_trimmed")
-	events, err := b.m.Feed().SubscribeStored(job.EventID{}, job.JobSubmitted).Poll(t.Context())
+	events, err := b.m.Feed().SubscribeIncludingTrimmed(job.EventID{}, job.JobSubmitted).Poll(t.Context())
 	if err != nil || len(events) != 1 || events[0].Job != id {
 		t.Errorf("triggers get %v, %v; want the submission of job %d", events, err, id)
 	}
-	if row := b.m.Settings(); row.RestoreHold != row.Settings().Lease {
+	if row := b.m.Settings(); row.RestoreHold != row.EffectiveSettings().Lease {
 		t.Errorf("dispatch is on hold for %s, want one lease", row.RestoreHold)
 	}
-	fresh := b.mustApply(submission(nil)).Job
+	fresh := b.mustApply(submitCommand(nil)).Job
 	if fresh <= base {
 		t.Errorf("new ID %d is not above the base", fresh)
 	}

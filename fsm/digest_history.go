@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// minDigests is how many recent digests are kept for comparisons with nodes that lag. The history
+// minDigestsKept is how many recent digests are kept for comparisons with nodes that lag. The history
 // holds at most twice as many, which is 384 KiB.
-const minDigests = 8192
+const minDigestsKept = 8192
 
 // digestHistory holds the digests of the most recent entries, oldest first. It has its own lock so
 // that readers never wait for apply.
@@ -20,8 +20,8 @@ type digestHistory struct {
 func (h *digestHistory) add(d Digest) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(h.digests) == 2*minDigests {
-		h.digests = slices.Delete(h.digests, 0, minDigests)
+	if len(h.digests) == 2*minDigestsKept {
+		h.digests = slices.Delete(h.digests, 0, minDigestsKept)
 	}
 	h.digests = append(h.digests, d)
 }

@@ -11,7 +11,7 @@ import (
 func (m *Machine) DiskUsage(ctx context.Context) (disk.DatabaseUsage, error) {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
-	d := disk.DatabaseUsage{Promised: m.live.Tables.Batches.CallbackBytes.Load()}
+	d := disk.DatabaseUsage{Projected: m.live.Tables.Batches.CallbackBytes.Load()}
 	var err error
 	d.Used, d.Reusable, err = m.live.DB.PageUsage(ctx)
 	m.live.ApplyMu.Lock()
@@ -21,10 +21,10 @@ func (m *Machine) DiskUsage(ctx context.Context) (disk.DatabaseUsage, error) {
 	return d, err
 }
 
-// Shrink returns some free pages of the database, and its write-ahead log, to the file system. It
+// ShrinkDatabase returns some free pages of the database, and its write-ahead log, to the file system. It
 // delays flushes only briefly, so call it repeatedly. A database that was created without
 // auto_vacuum keeps its free pages.
-func (m *Machine) Shrink() error {
+func (m *Machine) ShrinkDatabase() error {
 	m.flusher.mu.Lock()
 	defer m.flusher.mu.Unlock()
 	if err := m.fatalError(); err != nil {

@@ -20,12 +20,12 @@ func (b *harness) diskUsage() disk.DatabaseUsage {
 
 func TestShrinkReturnsFreePages(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	var ids []job.ID
 	for range 50 {
-		ids = append(ids, b.mustApply(submission(func(s *job.Spec) { s.PayloadBytes = make([]byte, 128<<10) })).Job)
+		ids = append(ids, b.mustApply(submitCommand(func(s *job.Spec) { s.PayloadBytes = make([]byte, 128<<10) })).Job)
 	}
-	kept := b.mustApply(submission(nil)).Job
+	kept := b.mustApply(submitCommand(nil)).Job
 	b.flush()
 	for _, id := range ids {
 		b.mustApply(&command.Cancel{Job: id})
@@ -36,7 +36,7 @@ func TestShrinkReturnsFreePages(t *testing.T) {
 		t.Fatalf("before shrinking: %+v", d)
 	}
 	for range 2 {
-		if err := b.m.Shrink(); err != nil {
+		if err := b.m.ShrinkDatabase(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -51,8 +51,8 @@ func TestShrinkReturnsFreePages(t *testing.T) {
 	b.verify()
 }
 
-// largeCallbacks creates n batches whose only job depends on gate.
-func (b *harness) largeCallbacks(n int, gate job.ID) (jobs []job.ID) {
+// createBatchesWithLargeCallbacks creates n batches whose only job depends on gate.
+func (b *harness) createBatchesWithLargeCallbacks(n int, gate job.ID) (jobs []job.ID) {
 	large := callbackTemplate("large")
 	large.PayloadBytes = make([]byte, 512<<10)
 	for range n {
@@ -65,29 +65,29 @@ func (b *harness) largeCallbacks(n int, gate job.ID) (jobs []job.ID) {
 func TestCallbacksCountBeforeTheyAreCreated(t *testing.T) {
 	t.Parallel()
 	const n = 20
-	b := setupNewest(t)
-	gate := b.mustApply(submission(nil)).Job
-	jobs := b.largeCallbacks(n, gate)
-	promised := b.diskUsage().Promised
+	b := newHarnessWithLatestSchema(t)
+	gate := b.mustApply(submitCommand(nil)).Job
+	jobs := b.createBatchesWithLargeCallbacks(n, gate)
+	promised := b.diskUsage().Projected
 	if promised < n*512<<10 {
 		t.Errorf("%d bytes are promised", promised)
 	}
-	if got := b.m.Cost().JobCost(jobs[n-1]); got < 1<<20 {
+	if got := b.m.CostEstimator().JobCost(jobs[n-1]); got < 1<<20 {
 		t.Errorf("the last job of a batch weighs %d bytes", got)
 	}
 	b.reopen()
-	if got := b.diskUsage().Promised; got != promised {
+	if got := b.diskUsage().Projected; got != promised {
 		t.Errorf("%d bytes are promised after a restart, want %d", got, promised)
 	}
 
 	b.mustApply(&command.Cancel{Job: gate})
-	if got := b.diskUsage().Promised; got < promised/2 || got == promised {
+	if got := b.diskUsage().Projected; got < promised/2 || got == promised {
 		t.Errorf("one entry left %d of %d bytes; it should create some callbacks but not most", got, promised)
 	}
 	for range n {
 		b.mustApply(&command.Release{Job: gate})
 	}
-	if got := b.diskUsage().Promised; got != 0 {
+	if got := b.diskUsage().Projected; got != 0 {
 		t.Errorf("%d bytes are promised after all batches ended", got)
 	}
 }

@@ -11,11 +11,11 @@ import (
 
 // DryRunResult is what apply would make of a submission.
 type DryRunResult struct {
-	// Existing is the job that the submission would be answered with instead of a new one; zero
+	// ExistingJob is the job that the submission would be answered with instead of a new one; zero
 	// when there would be a new one. Joined says how it becomes a part of it, and is zero when
 	// its idempotency key stands for it.
-	Existing job.ID
-	Joined   job.DedupOutcome
+	ExistingJob  job.ID
+	DedupOutcome job.DedupOutcome
 	// Job is the new one as it would be recorded, without an id; nil when there is none.
 	Job *job.Job
 }
@@ -38,7 +38,7 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command
 		return nil, no.cause
 	}
 	if err != nil {
-		return nil, m.live.ReadError(err)
+		return nil, m.live.HandleReadError(err)
 	}
 	return p, nil
 }
@@ -47,32 +47,32 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command
 func (a *entryApplier) dryRunSubmit(c *command.Submit) (*DryRunResult, error) {
 	first, err := a.checkSubmission(c)
 	if err != nil || first != 0 {
-		return &DryRunResult{Existing: first}, err
+		return &DryRunResult{ExistingJob: first}, err
 	}
-	behind := job.ID(0)
+	predecessor := job.ID(0)
 	if c.Spec.Deduplicates() {
 		switch m, err := a.findDuplicate(&c.Spec); {
 		case err != nil:
 			return nil, err
 		case m.mergeKind == job.DedupCollected:
 			if _, fits := collectedSize(m.existing, c.Spec.Payload); fits {
-				return &DryRunResult{Existing: m.id, Joined: m.mergeKind}, nil
+				return &DryRunResult{ExistingJob: m.id, DedupOutcome: m.mergeKind}, nil
 			}
 		case m.mergeKind != 0:
-			return &DryRunResult{Existing: m.id, Joined: m.mergeKind}, nil
+			return &DryRunResult{ExistingJob: m.id, DedupOutcome: m.mergeKind}, nil
 		default:
-			behind = m.id
+			predecessor = m.id
 		}
 	}
 	a.resolveDelays(c)
-	j := a.draftJob(a.namespace, &c.Spec)
-	waits, lost, err := a.pendingDependencies(j.Spec, record.Prerequisites(j.Spec, behind, c.CompletedDeps))
+	j := a.newJobWithoutID(a.namespace, &c.Spec)
+	waits, failed, err := a.pendingDependencies(j.Spec, record.JobsToWaitFor(j.Spec, predecessor, c.CompletedDeps))
 	if err != nil {
 		return nil, err
 	}
 	switch j.WaitingFor = jobIDs(waits); {
-	case lost != nil:
-		a.failByDependency(j, lost)
+	case failed != nil:
+		a.failByDependency(j, failed)
 	case len(waits) > 0:
 		j.State, j.ReadyAt = job.Scheduled, 0
 	}

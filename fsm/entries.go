@@ -36,8 +36,8 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	if err := m.fatalError(); err != nil {
 		return nil, err
 	}
-	if e.Index <= m.applied.Load() {
-		m.metrics.skipped.Inc()
+	if e.Index <= m.appliedIndex.Load() {
+		m.metrics.skippedEntries.Inc()
 		return nil, nil
 	}
 	decoded, err := command.Decode(e.Data)
@@ -52,15 +52,15 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.metrics.commands.Add(float64(len(decoded.Items)))
+	m.metrics.appliedCommands.Add(float64(len(decoded.Items)))
 	decoded.Release()
-	m.feed.Publish(events, a.feedTrimmed, m.flusher.flushed.Load())
+	m.feed.Publish(events, a.feedTrimmedIndex, m.flusher.flushedIndex.Load())
 	m.appliedSignal.Broadcast()
 	clear(a.events.list)
 	m.eventBuf = a.events.list[:0]
-	m.metrics.entries.Inc()
+	m.metrics.appliedEntries.Inc()
 	m.wakeFlusher(jobs)
-	if a.verifyRequested || m.state.schema != int(m.live.Schema.Load()) {
+	if a.verifyRequested || m.state.schemaVersion != int(m.live.CurrentSchemaVersion.Load()) {
 		if err := m.flushAndVerify(&a); err != nil {
 			return nil, err
 		}
@@ -80,11 +80,11 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 	if err != nil {
 		return nil, nil, 0, err
 	}
-	if err := m.state.requests.FinishEntry(e.Index, a.now); err != nil {
+	if err := m.state.requestLog.FinishEntry(e.Index, a.now); err != nil {
 		return nil, nil, 0, err
 	}
 	m.state.lastTime = a.now
-	if a.schema >= schema.Digest {
+	if a.schemaVersion >= schema.VersionDigest {
 		a.extendDigest(e.Term, results)
 		m.digests.add(a.digest)
 	}
@@ -98,8 +98,8 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 		m.state.unflushedFeedBytes += events.ExclusiveBytes
 	}
 	jobs, bytes := m.state.dirtyTotals()
-	if bytes > m.cfg.DirtyBytes/2 {
-		jobs = m.cfg.DirtyRows
+	if bytes > m.cfg.MaxDirtyBytes/2 {
+		jobs = m.cfg.MaxDirtyJobs
 	}
 	return results, events, jobs, nil
 }
@@ -110,7 +110,7 @@ func (m *Machine) wakeFlusher(jobs int) {
 	case m.flusher.wake <- struct{}{}:
 	default:
 	}
-	if jobs < m.cfg.DirtyRows/2 {
+	if jobs < m.cfg.MaxDirtyJobs/2 {
 		return
 	}
 	select {
@@ -124,7 +124,7 @@ func (m *Machine) flushIfOverBudget() error {
 	m.live.ApplyMu.Lock()
 	jobs, bytes := m.state.dirtyTotals()
 	m.live.ApplyMu.Unlock()
-	if jobs < m.cfg.DirtyRows && bytes < m.cfg.DirtyBytes {
+	if jobs < m.cfg.MaxDirtyJobs && bytes < m.cfg.MaxDirtyBytes {
 		return nil
 	}
 	m.metrics.applyWaits.Inc()

@@ -16,24 +16,24 @@ import (
 // how large they are.
 func TestFitEntry(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
-	id := b.mustApply(submission(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", 2*wantLargeRowBytes) + `"`) })).Job
+	b := newHarness(t, Config{})
+	id := b.mustApply(submitCommand(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", 2*copyOfLargeRowBytes) + `"`) })).Job
 	for _, k := range command.Kinds() {
 		c := command.New(k)
 		v := reflect.ValueOf(c).Elem()
 		want := 0
 		if f := v.FieldByName("Job"); f.IsValid() && f.Type() == reflect.TypeFor[job.ID]() {
 			f.Set(reflect.ValueOf(id))
-			want = wantLargeRowBytes
+			want = copyOfLargeRowBytes
 		}
 		if f := v.FieldByName("Jobs"); f.IsValid() && f.Type() == reflect.TypeFor[[]job.ID]() {
 			f.Set(reflect.ValueOf([]job.ID{id, id}))
-			want = 2 * wantLargeRowBytes
+			want = 2 * copyOfLargeRowBytes
 		}
 		if k == command.KindAppendLog || k == command.KindDelete {
 			want = 0 // they leave no row of a job in memory
 		}
-		if _, got := b.m.Cost().FitEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < want || want == 0 && got != 0 {
+		if _, got := b.m.CostEstimator().FitEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < want || want == 0 && got != 0 {
 			t.Errorf("%s touches %d bytes, want %d or more", k, got, want)
 		}
 	}
@@ -41,22 +41,22 @@ func TestFitEntry(t *testing.T) {
 
 func TestFitEntryCountsRelatedJobs(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
-	const size = 2 * wantLargeRowBytes
+	b := newHarnessWithLatestSchema(t)
+	const size = 2 * copyOfLargeRowBytes
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	debounce := &job.Debounce{Key: "k", Wait: job.Hour}
-	large := b.mustApply(submission(func(s *job.Spec) { s.Payload, s.Debounce = payload, debounce })).Job
+	large := b.mustApply(submitCommand(func(s *job.Spec) { s.Payload, s.Debounce = payload, debounce })).Job
 	dependent := func() *command.Submit {
-		return submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{large}} })
+		return submitCommand(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{large}} })
 	}
 	for name, c := range map[string]command.Command{
 		"dependent":    dependent(),
-		"debounced":    submission(func(s *job.Spec) { s.Debounce = debounce }),
+		"debounced":    submitCommand(func(s *job.Spec) { s.Debounce = debounce }),
 		"atomic batch": &command.SubmitAll{Jobs: []command.Submit{*dependent(), *dependent()}},
 		"new batch":    &command.CreateBatch{Jobs: []command.Submit{*dependent(), *dependent()}},
 		"cancellation": &command.Cancel{Job: b.mustApply(dependent()).Job},
 	} {
-		if _, got := b.m.Cost().FitEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < size || got >= 2*size {
+		if _, got := b.m.CostEstimator().FitEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < size || got >= 2*size {
 			t.Errorf("%s touches %d bytes, want one row of about %d", name, got, size)
 		}
 	}
@@ -64,21 +64,21 @@ func TestFitEntryCountsRelatedJobs(t *testing.T) {
 
 func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	const size = 1_000_000
 	const fit = cost.MaxRelatedBytes / size
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	var submits, cancels []command.Item
 	for range fit + 1 {
-		large := b.mustApply(submission(func(s *job.Spec) { s.Payload = payload })).Job
-		c := submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{large}} })
+		large := b.mustApply(submitCommand(func(s *job.Spec) { s.Payload = payload })).Job
+		c := submitCommand(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{large}} })
 		submits = append(submits, command.Item{Command: c})
 		cancels = append(cancels, command.Item{Command: &command.Cancel{Job: b.mustApply(c).Job}})
 	}
 	for name, items := range map[string][]command.Item{"submissions": submits, "cancellations": cancels} {
 		const limit, rounds = 2 << 20, 20
 		items = append(slices.Repeat(items[:fit], rounds), items[fit])
-		if got, _ := b.m.Cost().FitEntry(items, limit); got != fit*rounds {
+		if got, _ := b.m.CostEstimator().FitEntry(items, limit); got != fit*rounds {
 			t.Errorf("%d %s share an entry, want %d", got, name, fit*rounds)
 		}
 	}
@@ -86,15 +86,15 @@ func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 
 func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	const size, sharing = 1_000_000, 3
 	const perEntry = maxUnlinkedBytes / size // the first dependent of the next job exceeds the limit
-	root := b.mustApply(submission(nil)).Job
+	root := b.mustApply(submitCommand(nil)).Job
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	for range perEntry + 1 {
-		large := b.mustApply(submission(func(s *job.Spec) { s.Payload = payload })).Job
+		large := b.mustApply(submitCommand(func(s *job.Spec) { s.Payload = payload })).Job
 		for range sharing {
-			b.mustApply(submission(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{root, large}} }))
+			b.mustApply(submitCommand(func(s *job.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{root, large}} }))
 		}
 	}
 	b.mustApply(&command.Cancel{Job: root})
@@ -109,11 +109,11 @@ func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 
 func TestEntryLoadsDependencyOnce(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{CachedBytes: 1 << 20})
+	b := newHarness(t, Config{MaxJobCacheBytes: 1 << 20})
 	payload := job.JSON(`"` + strings.Repeat("x", 100_000) + `"`)
 	var ids []job.ID
 	for range 40 {
-		ids = append(ids, b.mustApply(submission(func(s *job.Spec) { s.Payload = payload })).Job)
+		ids = append(ids, b.mustApply(submitCommand(func(s *job.Spec) { s.Payload = payload })).Job)
 	}
 	b.reopen()
 	a := newEntryApplier(b.m.state, 0, 0, nil)

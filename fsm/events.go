@@ -23,32 +23,32 @@ const triggerBacklogFactor = 4
 
 // FeedTrimIndex tells the leader that the stored feed is over its bound, and up to
 // which entry it should be dropped (TrimFeed). Events that triggers have not processed, and
-// those after the log index waitsIndex, are kept within triggerBacklogFactor.
-func (m *Machine) FeedTrimIndex(waitsSeen uint64) (through uint64, ok bool) {
+// those after the log index eventWaitIndex, are kept within triggerBacklogFactor.
+func (m *Machine) FeedTrimIndex(waitCursor uint64) (through uint64, ok bool) {
 	trimPoint := func(limit int64) uint64 {
-		index, err := m.feed.TrimPoint(limit)
+		index, err := m.feed.TrimIndexForSize(limit)
 		if err != nil {
 			m.log.Error("cannot read the size of the feed", obs.Err(err))
 		}
 		return index
 	}
-	limit := m.Settings().Settings().FeedSize
+	limit := m.Settings().EffectiveSettings().FeedSize
 	through = trimPoint(limit)
-	if seen := min(m.TriggerCursor(), waitsSeen); seen < through {
+	if seen := min(m.MinTriggerCursor(), waitCursor); seen < through {
 		through = max(seen, trimPoint(triggerBacklogFactor*limit))
 	}
-	return through, through > m.feed.Trimmed()
+	return through, through > m.feed.TrimmedIndex()
 }
 
-// TriggerCursor returns the log index up to which the triggers of all workflows have processed the
+// MinTriggerCursor returns the log index up to which the triggers of all workflows have processed the
 // feed, or math.MaxUint64 if no workflow has triggers.
-func (m *Machine) TriggerCursor() uint64 {
+func (m *Machine) MinTriggerCursor() uint64 {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	seen := uint64(math.MaxUint64)
 	m.live.Tables.Workflows.Each(func(_ job.Key, w *job.Workflow) {
 		if w.HasTriggers {
-			seen = min(seen, w.TriggerIndex)
+			seen = min(seen, w.TriggerCursor)
 		}
 	})
 	return seen

@@ -12,10 +12,10 @@ import (
 
 func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	const size = 30 << 10
 	text := job.JSON(`{"a":"` + strings.Repeat("x", size) + `"}`)
-	spec := job.ScheduleSpec{Expressions: []string{"* * * * *"}, Template: job.Template{Spec: submission(func(s *job.Spec) { s.Payload = text }).Spec}}
+	spec := job.ScheduleSpec{Expressions: []string{"* * * * *"}, Template: job.Template{Spec: submitCommand(func(s *job.Spec) { s.Payload = text }).Spec}}
 	model.NormalizeScheduleSpec(&spec)
 	b.mustApply(&command.SetSchedule{Name: "s", Spec: spec})
 	b.mustApply(&command.ChangeTwin{Agents: []job.Key{"a", "b"}, Side: job.TwinDesired, Patch: text})
@@ -34,7 +34,7 @@ func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 		"twins":            {&command.ChangeTwin{Agents: []job.Key{"a", "b"}, Patch: job.JSON("{}")}, 2},
 		"redrive":          {&command.Redrive{Jobs: make([]job.ID, 4), Payload: text}, 3},
 	} {
-		if _, got := b.m.Cost().FitEntry([]command.Item{{Command: c.command}}, cost.MaxRelatedBytes); got/size != c.copies {
+		if _, got := b.m.CostEstimator().FitEntry([]command.Item{{Command: c.command}}, cost.MaxRelatedBytes); got/size != c.copies {
 			t.Errorf("%s touches %d bytes, want %d copies of %d", name, got, c.copies, size)
 		}
 	}

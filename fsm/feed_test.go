@@ -47,11 +47,11 @@ func TestFeed(t *testing.T) {
 	// fill makes entries of several events each.
 	fill := func(b *harness, entries int) {
 		for range entries {
-			b.apply(submission(nil), submission(nil), submission(nil))
+			b.apply(submitCommand(nil), submitCommand(nil), submitCommand(nil))
 		}
 	}
 	t.Run("the ring, SQLite and a restart tell the same", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		fill(b, 50)
 		live := withoutRows(readEvents(t, b.m.Feed().Subscribe(job.EventID{}), 150))
 		for i := 1; i < len(live); i++ {
@@ -65,7 +65,7 @@ func TestFeed(t *testing.T) {
 		}
 	})
 	t.Run("a listener resumes anywhere without a gap or a repeat", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		fill(b, 5)
 		all := withoutRows(readEvents(t, b.m.Feed().Subscribe(job.EventID{}), 15))
 		for range 2 {
@@ -78,7 +78,7 @@ func TestFeed(t *testing.T) {
 		}
 	})
 	t.Run("between ring and SQLite there is no seam", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		fill(b, 30)
 		b.reopen()
 		fill(b, 30) // these are in the ring
@@ -90,13 +90,13 @@ func TestFeed(t *testing.T) {
 		}
 	})
 	t.Run("the ring is bounded by count and reads on from SQLite", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		batch := make([]command.Command, 1000)
 		for i := range batch {
-			batch[i] = submission(nil)
+			batch[i] = submitCommand(nil)
 		}
 		slow := b.m.Feed().Subscribe(job.EventID{})
-		const entries = wantMaxRingEvents/1000 + 20
+		const entries = copyOfMaxRingEvents/1000 + 20
 		for range entries {
 			b.apply(batch...)
 			b.flush()
@@ -109,23 +109,23 @@ func TestFeed(t *testing.T) {
 		}
 	})
 	t.Run("events that exceed the ring are read from SQLite", func(t *testing.T) {
-		b := setup(t, Config{})
-		big := job.JSON(`"` + string(make([]byte, job.MaxPayload-2)) + `"`)
-		for range 2 * b.m.cfg.RingBytes / job.MaxPayload {
-			b.mustApply(submission(func(x *job.Spec) { x.Payload = big }))
+		b := newHarness(t, Config{})
+		big := job.JSON(`"` + string(make([]byte, job.MaxPayloadBytes-2)) + `"`)
+		for range 2 * b.m.cfg.MaxEventRingBytes / job.MaxPayloadBytes {
+			b.mustApply(submitCommand(func(x *job.Spec) { x.Payload = big }))
 			b.flush()
 		}
-		readEvents(t, b.m.Feed().Subscribe(job.EventID{}), 2*b.m.cfg.RingBytes/job.MaxPayload)
+		readEvents(t, b.m.Feed().Subscribe(job.EventID{}), 2*b.m.cfg.MaxEventRingBytes/job.MaxPayloadBytes)
 	})
 	t.Run("waits for the next event and for its context", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		s := b.m.Feed().Subscribe(b.m.Feed().LastEvent())
 		got := make(chan []job.Event)
 		go func() {
 			events, _ := s.Next(t.Context())
 			got <- events
 		}()
-		b.mustApply(submission(nil))
+		b.mustApply(submitCommand(nil))
 		if events := <-got; len(events) != 1 || events[0].Row == nil {
 			t.Errorf("got %+v", events)
 		}
@@ -137,7 +137,7 @@ func TestFeed(t *testing.T) {
 		}
 	})
 	t.Run("what is trimmed is refused, what is kept is not", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		fill(b, 10)
 		b.mustApply(&command.TrimFeed{Through: 4})
 		for range 2 {
@@ -145,7 +145,7 @@ func TestFeed(t *testing.T) {
 				_, err := b.m.Feed().Subscribe(after).Next(t.Context())
 				wantCode(t, err, "events_trimmed")
 			}
-			if first := b.m.Feed().FirstEvent(); first != afterEntry(4) {
+			if first := b.m.Feed().FirstEvent(); first != lastEventIDOfEntry(4) {
 				t.Errorf("first event %s", first)
 			}
 			events := readEvents(t, b.m.Feed().Subscribe(b.m.Feed().FirstEvent()), 18)
@@ -160,7 +160,7 @@ func TestFeed(t *testing.T) {
 		b.mustApply(&command.TrimFeed{Through: 2}) // backwards: nothing happens
 		b.mustApply(&command.TrimFeed{Through: math.MaxUint64})
 		b.flush()
-		if got := b.m.Feed().FirstEvent(); got != afterEntry(b.index-1) {
+		if got := b.m.Feed().FirstEvent(); got != lastEventIDOfEntry(b.index-1) {
 			t.Errorf("first event %s, a trim reaches up to the entry before its own", got)
 		}
 		if n := b.m.Stats().FeedBytes; n != 0 {
@@ -168,7 +168,7 @@ func TestFeed(t *testing.T) {
 		}
 	})
 	t.Run("the leader is asked to trim when it is over its size", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.setSetting("event_feed_size", 2000)
 		if _, ok := b.m.FeedTrimIndex(math.MaxUint64); ok {
 			t.Error("an empty feed is to be trimmed")
@@ -186,7 +186,7 @@ func TestFeed(t *testing.T) {
 			t.Errorf("%d bytes are left", n)
 		}
 		var sum int64
-		if err := b.m.live.DB.ListPool.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != b.m.Stats().FeedBytes {
+		if err := b.m.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != b.m.Stats().FeedBytes {
 			t.Errorf("the size is kept as %d, and is %d, %v", b.m.Stats().FeedBytes, sum, err)
 		}
 		if _, ok := b.m.FeedTrimIndex(math.MaxUint64); ok {
@@ -195,9 +195,9 @@ func TestFeed(t *testing.T) {
 	})
 }
 
-func TestFeed_ofSomeTypes(t *testing.T) {
+func TestFeedFilteredByEventType(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	changed := func() {
 		b.mustApply(&command.SetQueue{Queue: "q", Paused: true})
 		b.mustApply(&command.SetQueue{Queue: "q"})
@@ -205,7 +205,7 @@ func TestFeed_ofSomeTypes(t *testing.T) {
 	types := []job.EventType{job.QueuePaused, job.QueueResumed}
 	live := b.m.Feed().SubscribeTypes(b.m.Feed().LastEvent(), types...)
 	for range 3 {
-		b.apply(submission(nil), submission(nil))
+		b.apply(submitCommand(nil), submitCommand(nil))
 		changed()
 	}
 	got := readEvents(t, live, 6)
@@ -221,7 +221,7 @@ func TestFeed_ofSomeTypes(t *testing.T) {
 	if again := readEvents(t, late, 6); !reflect.DeepEqual(withoutRows(got), withoutRows(again)) {
 		t.Errorf("got %v, want %v", again, got)
 	}
-	b.apply(submission(nil))
+	b.apply(submitCommand(nil))
 	changed()
 	readEvents(t, late, 2)
 }

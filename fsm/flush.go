@@ -18,20 +18,20 @@ import (
 // flushBatch is everything that one transaction writes: the state between two entries,
 // as far as it changed since the flush before.
 type flushBatch struct {
-	index, term uint64
-	lastTime    job.Time
-	lastID      job.ID
-	lastChunk   int64
-	clusterID   string
-	feedTrimmed uint64
-	base        uint64
-	digest      Digest
-	conf        raftConfiguration
-	marker      *SnapshotMarker
-	migrateTo   int
+	index, term      uint64
+	lastTime         job.Time
+	lastID           job.ID
+	lastChunkID      int64
+	clusterID        string
+	feedTrimmedIndex uint64
+	restoreIndex     uint64
+	digest           Digest
+	raftConfig       raftConfiguration
+	marker           *SnapshotMarker
+	migrateTo        int
 
-	rows int // how many are written
-	feed []*feed.Entry
+	rowCount    int // how many are written
+	feedEntries []*feed.Entry
 }
 
 // maxRowsForCompaction is the size from which a flush has no time to compact segments.
@@ -70,7 +70,7 @@ func (m *Machine) Run(ctx context.Context) error {
 		if err := m.flushNow(flushOptions{}); err != nil {
 			return err
 		}
-		every := m.cfg.FlushEvery
+		every := m.cfg.MinFlushInterval
 		if m.flusher.busy.Load() {
 			every = max(every, busyFlushInterval)
 		}
@@ -86,13 +86,13 @@ func (m *Machine) Run(ctx context.Context) error {
 
 // Flush makes everything that was applied before the call readable in SQLite.
 func (m *Machine) Flush(context.Context) error {
-	index := m.applied.Load()
-	if m.flusher.flushed.Load() >= index {
+	index := m.appliedIndex.Load()
+	if m.flusher.flushedIndex.Load() >= index {
 		return m.fatalError()
 	}
 	m.flusher.mu.Lock()
 	defer m.flusher.mu.Unlock()
-	if m.flusher.flushed.Load() >= index {
+	if m.flusher.flushedIndex.Load() >= index {
 		return m.fatalError() // the flush that was under way had it
 	}
 	return m.flushLocked(flushOptions{})
@@ -102,10 +102,10 @@ func (m *Machine) Flush(context.Context) error {
 // it does not force a flush, so frequent callers do not reduce throughput. It takes up to a second
 // under load.
 func (m *Machine) WaitFlushed(ctx context.Context) error {
-	index := m.applied.Load()
+	index := m.appliedIndex.Load()
 	for {
 		flushed := m.flusher.flushDone.Wait()
-		if m.flusher.flushed.Load() >= index {
+		if m.flusher.flushedIndex.Load() >= index {
 			return nil
 		}
 		select {
@@ -122,37 +122,37 @@ func (m *Machine) WaitFlushed(ctx context.Context) error {
 func (m *Machine) Flushing() bool { return m.flusher.writing.Load() }
 
 // flushNow writes what is dirty now. It waits for a flush under way.
-func (m *Machine) flushNow(why flushOptions) error {
+func (m *Machine) flushNow(opts flushOptions) error {
 	m.flusher.mu.Lock()
 	defer m.flusher.mu.Unlock()
-	return m.flushLocked(why)
+	return m.flushLocked(opts)
 }
 
-func (m *Machine) flushLocked(why flushOptions) error {
+func (m *Machine) flushLocked(opts flushOptions) error {
 	if err := m.fatalError(); err != nil {
 		return err
 	}
 	start := time.Now()
 	f := &m.flusher.batch
-	if !m.collectDirty(f, why) {
+	if !m.collectDirty(f, opts) {
 		return nil
 	}
-	m.flusher.busy.Store(float64(f.rows) > busyRowsPerSecond*start.Sub(m.flusher.lastFlush).Seconds())
-	m.flusher.lastFlush = start
+	m.flusher.busy.Store(float64(f.rowCount) > busyRowsPerSecond*start.Sub(m.flusher.lastFlushAt).Seconds())
+	m.flusher.lastFlushAt = start
 	m.flusher.writing.Store(true)
 	if f.migrateTo != 0 { // readers ask for the columns that there are
 		m.live.SwapMu.Lock()
 		defer m.live.SwapMu.Unlock()
 	}
-	err := m.live.DB.Write(database.WriteOptions{Sync: why.sync, Busy: m.flusher.busy.Load(), MigrateTo: f.migrateTo}, func(tx *database.Tx) error {
-		if err := m.live.Tables.Write(tx, f.rows < maxRowsForCompaction); err != nil {
+	err := m.live.DB.Write(database.WriteOptions{Sync: opts.sync, HighLoad: m.flusher.busy.Load(), MigrateTo: f.migrateTo}, func(tx *database.Tx) error {
+		if err := m.live.Tables.Write(tx, f.rowCount < maxRowsForCompaction); err != nil {
 			return err
 		}
-		feedBytes, err := m.feed.Write(tx, f.feed, f.feedTrimmed, f.base)
+		feedBytes, err := m.feed.Write(tx, f.feedEntries, f.feedTrimmedIndex, f.restoreIndex)
 		if err != nil {
 			return err
 		}
-		if err := m.state.requests.Write(tx); err != nil {
+		if err := m.state.requestLog.Write(tx); err != nil {
 			return err
 		}
 		return f.writeMeta(tx, feedBytes)
@@ -165,29 +165,29 @@ func (m *Machine) flushLocked(why flushOptions) error {
 		return err
 	}
 	if f.migrateTo != 0 {
-		m.live.Schema.Store(int64(f.migrateTo))
+		m.live.CurrentSchemaVersion.Store(int64(f.migrateTo))
 	}
-	m.finishFlush(f, why)
-	m.metrics.observeFlush(f.rows, time.Since(start))
-	clear(f.feed)
+	m.finishFlush(f, opts)
+	m.metrics.observeFlush(f.rowCount, time.Since(start))
+	clear(f.feedEntries)
 	return nil
 }
 
 // collectDirty collects what is dirty, between two entries. It reports whether there is
 // anything to write.
-func (m *Machine) collectDirty(f *flushBatch, why flushOptions) bool {
+func (m *Machine) collectDirty(f *flushBatch, opts flushOptions) bool {
 	m.live.ApplyMu.Lock()
 	defer m.live.ApplyMu.Unlock()
 	s := m.state
-	if why.marker != nil {
-		m.marker = *why.marker
-		if why.marker.Index > s.index {
+	if opts.marker != nil {
+		m.snapshotMarker = *opts.marker
+		if opts.marker.Index > s.index {
 			// Entries that never reach apply, such as a barrier, move the log too.
-			m.setPosition(why.marker.Index, max(s.term, why.marker.Term))
+			m.setPosition(opts.marker.Index, max(s.term, opts.marker.Term))
 		}
-		m.adoptConfiguration(m.marker)
+		m.adoptConfiguration(m.snapshotMarker)
 	}
-	if s.index == m.flusher.flushed.Load() && s.pendingMigration == 0 && !why.force {
+	if s.index == m.flusher.flushedIndex.Load() && s.pendingMigration == 0 && !opts.force {
 		return false
 	}
 	select {
@@ -195,25 +195,25 @@ func (m *Machine) collectDirty(f *flushBatch, why flushOptions) bool {
 	default:
 	}
 	f.index, f.term, f.lastTime = s.index, s.term, s.lastTime
-	f.lastID, f.lastChunk, f.clusterID, f.feedTrimmed = s.lastID, s.lastChunkID, s.clusterID, s.feedTrimmed
-	f.conf, f.digest, f.base = s.raftConfig, s.digest, s.activeSettings.RestoreIndex
-	f.marker, f.migrateTo = why.marker, s.pendingMigration
+	f.lastID, f.lastChunkID, f.clusterID, f.feedTrimmedIndex = s.lastID, s.lastChunkID, s.clusterID, s.feedTrimmedIndex
+	f.raftConfig, f.digest, f.restoreIndex = s.raftConfig, s.digest, s.activeSettings.RestoreIndex
+	f.marker, f.migrateTo = opts.marker, s.pendingMigration
 	s.pendingMigration = 0
-	f.feed, s.unflushedFeed, s.unflushedFeedBytes = s.unflushedFeed, f.feed[:0], 0
-	f.rows = len(f.feed) + s.requests.TakeDirty() + s.tables.TakeDirty(tables.Flush{PreviousIndex: m.flusher.flushed.Load(), LastID: s.lastID})
+	f.feedEntries, s.unflushedFeed, s.unflushedFeedBytes = s.unflushedFeed, f.feedEntries[:0], 0
+	f.rowCount = len(f.feedEntries) + s.requestLog.TakeDirty() + s.tables.TakeDirty(tables.FlushInfo{PreviousIndex: m.flusher.flushedIndex.Load(), LastID: s.lastID})
 	return true
 }
 
 // finishFlush tells everybody that SQLite has what the flush held.
-func (m *Machine) finishFlush(f *flushBatch, why flushOptions) {
-	m.feed.Committed()
-	m.flusher.flushed.Store(f.index)
-	if why.sync {
-		m.flusher.synced.Store(f.index)
+func (m *Machine) finishFlush(f *flushBatch, opts flushOptions) {
+	m.feed.AfterCommit()
+	m.flusher.flushedIndex.Store(f.index)
+	if opts.sync {
+		m.flusher.syncedIndex.Store(f.index)
 	}
 	m.live.Tables.MarkFlushed()
 	m.live.ApplyMu.Lock()
-	m.state.requests.MarkFlushed(f.index)
+	m.state.requestLog.MarkFlushed(f.index)
 	m.live.ApplyMu.Unlock()
 	m.flusher.flushDone.Broadcast()
 }
@@ -221,15 +221,15 @@ func (m *Machine) finishFlush(f *flushBatch, why flushOptions) {
 // flushState is the progress of the flusher.
 type flushState struct {
 	// mu is held during a flush. Acquire it before the locks of tables.Live.
-	mu        sync.Mutex
-	batch     flushBatch  // reused for each flush
-	lastFlush time.Time   // when the last flush started
-	busy      atomic.Bool // so many rows change that flushes should be less frequent
-	writing   atomic.Bool // see Machine.Flushing
+	mu          sync.Mutex
+	batch       flushBatch  // reused for each flush
+	lastFlushAt time.Time   // when the last flush started
+	busy        atomic.Bool // so many rows change that flushes should be less frequent
+	writing     atomic.Bool // see Machine.Flushing
 
 	// Log indexes.
-	flushed atomic.Uint64 // entries up to this one are in SQLite
-	synced  atomic.Uint64 // entries up to this one have been fsynced
+	flushedIndex atomic.Uint64 // entries up to this one are in SQLite
+	syncedIndex  atomic.Uint64 // entries up to this one have been fsynced
 
 	flushDone  notify.Broadcaster // flushed has advanced
 	wake       chan struct{}      // there are dirty rows

@@ -8,16 +8,16 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// TestFlushPace: while very much changes there is more time between two flushes.
-func TestFlushPace(t *testing.T) {
+// TestFlushIntervalGrowsUnderLoad: while very much changes there is more time between two flushes.
+func TestFlushIntervalGrowsUnderLoad(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		submit := func(n int) {
 			t.Helper()
 			list := make([]command.Command, n)
 			for i := range list {
-				list[i] = submission(nil)
+				list[i] = submitCommand(nil)
 			}
 			b.apply(list...)
 			synctest.Wait()
@@ -26,7 +26,7 @@ func TestFlushPace(t *testing.T) {
 			t.Helper()
 			time.Sleep(d)
 			synctest.Wait()
-			if got := b.m.flusher.flushed.Load() == b.index; got != flushed {
+			if got := b.m.flusher.flushedIndex.Load() == b.index; got != flushed {
 				t.Errorf("after %s, flushed is %t", d, got)
 			}
 		}

@@ -15,42 +15,42 @@ import (
 
 // harness is a machine with a running flusher and the log that it was fed.
 type harness struct {
-	t        testing.TB
-	cfg      Config
-	m        *Machine
-	now      job.Time
-	index    uint64
-	log      []Entry
-	results  [][]command.Result // what each entry of log gave
-	seenRows []seenRow
-	stop     func()
+	t            testing.TB
+	cfg          Config
+	m            *Machine
+	now          job.Time
+	index        uint64
+	log          []Entry
+	results      [][]command.Result // what each entry of log gave
+	rowSnapshots []rowSnapshot
+	stop         func()
 	// allowAnomalies keeps verify from failing the test when it finds anomalies.
 	allowAnomalies bool
 }
 
-// seenRow is a version of a job as it was when it was made.
-type seenRow struct {
-	row *job.Job
-	was []byte
+// rowSnapshot is a version of a job as it was when it was made.
+type rowSnapshot struct {
+	row     *job.Job
+	encoded []byte
 }
 
-// maxSeenRows is how many rows a test remembers at most.
-const maxSeenRows = 2000
+// maxRowSnapshots is how many rows a test remembers at most.
+const maxRowSnapshots = 2000
 
-// recordRows keeps the rows that the newest entry has made.
-func (b *harness) recordRows() {
-	events, err := b.m.feed.SubscribeStored(afterEntry(b.index - 1)).Poll(context.Background())
+// snapshotRows keeps the rows that the newest entry has made.
+func (b *harness) snapshotRows() {
+	events, err := b.m.feed.SubscribeIncludingTrimmed(lastEventIDOfEntry(b.index - 1)).Poll(context.Background())
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	for i := 0; i < len(events) && len(b.seenRows) < maxSeenRows; i++ {
+	for i := 0; i < len(events) && len(b.rowSnapshots) < maxRowSnapshots; i++ {
 		if row := events[i].Row; row != nil {
-			b.seenRows = append(b.seenRows, seenRow{row, b.encoded(row)})
+			b.rowSnapshots = append(b.rowSnapshots, rowSnapshot{row, b.encodeJob(row)})
 		}
 	}
 }
 
-func (b *harness) encoded(row *job.Job) []byte {
+func (b *harness) encodeJob(row *job.Job) []byte {
 	doc, err := row.MarshalMsg(nil)
 	if err != nil {
 		b.t.Error(err)
@@ -60,15 +60,15 @@ func (b *harness) encoded(row *job.Job) []byte {
 
 // checkRowsImmutable proves that rows are immutable: whoever reads one does so without a lock.
 func (b *harness) checkRowsImmutable() {
-	for _, x := range b.seenRows {
-		if !bytes.Equal(x.was, b.encoded(x.row)) {
+	for _, x := range b.rowSnapshots {
+		if !bytes.Equal(x.encoded, b.encodeJob(x.row)) {
 			b.t.Errorf("job %d was changed after revision %d had been stored", x.row.ID, x.row.Rev)
 		}
 	}
-	b.seenRows = nil
+	b.rowSnapshots = nil
 }
 
-func setup(t testing.TB, cfg Config) *harness {
+func newHarness(t testing.TB, cfg Config) *harness {
 	t.Helper()
 	if cfg.Dir == "" {
 		cfg.Dir = t.TempDir()
@@ -87,11 +87,11 @@ func skipIfShort(t *testing.T) {
 	}
 }
 
-// setupNewest is a machine whose schema has everything.
-func setupNewest(t testing.TB) *harness {
+// newHarnessWithLatestSchema is a machine whose schema has everything.
+func newHarnessWithLatestSchema(t testing.TB) *harness {
 	t.Helper()
-	b := setup(t, Config{})
-	b.mustApply(&command.Migrate{To: schema.Newest})
+	b := newHarness(t, Config{})
+	b.mustApply(&command.Migrate{To: schema.NewestVersion})
 	return b
 }
 
@@ -158,7 +158,7 @@ func (b *harness) applyItems(items ...command.Item) []command.Result {
 		b.t.Fatal(err)
 	}
 	b.results = append(b.results, all[0])
-	b.recordRows()
+	b.snapshotRows()
 	b.checkRowsRoundTrip()
 	return all[0]
 }
@@ -176,7 +176,7 @@ func (b *harness) mustApply(c command.Command) command.Result {
 // setSetting sets a setting of the cluster.
 func (b *harness) setSetting(name string, value int64) {
 	b.t.Helper()
-	b.mustApply(&command.Migrate{To: schema.Newest})
+	b.mustApply(&command.Migrate{To: schema.NewestVersion})
 	b.mustApply(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: value}}})
 }
 
@@ -209,8 +209,8 @@ func (b *harness) flush() {
 	}
 }
 
-// submission is a job as the API would submit it.
-func submission(change func(*job.Spec)) *command.Submit {
+// submitCommand is a job as the API would submit it.
+func submitCommand(change func(*job.Spec)) *command.Submit {
 	s := job.Spec{Type: "email.send", Payload: job.JSON(`{"to":"a@example.com"}`), Priority: job.DefaultPriority}
 	if change != nil {
 		change(&s)
@@ -219,7 +219,7 @@ func submission(change func(*job.Spec)) *command.Submit {
 	return &command.Submit{Spec: s}
 }
 
-func assign() command.Assign {
+func testAssignment() command.Assign {
 	return command.Assign{Agent: "agent-1", Session: "s1", Node: "n1"}
 }
 
@@ -232,14 +232,16 @@ func wantCode(t testing.TB, err error, code string) {
 
 // Limits of the subpackages that the tests rely on.
 const (
-	wantMaxPageBytes       = 1 << 20
-	wantMaxActivePageBytes = 4 << 20
-	wantDeadlineCheckBytes = 1 << 20
-	wantMaxSeeks           = 400
-	wantLargeRowBytes      = 64 << 10
-	wantMaxRingEvents      = 16_384
-	wantMaxVerifications   = 8
+	copyOfMaxPageBytes       = 1 << 20
+	copyOfMaxActivePageBytes = 4 << 20
+	copyOfDeadlineCheckBytes = 1 << 20
+	copyOfMaxIndexSeeks      = 400
+	copyOfLargeRowBytes      = 64 << 10
+	copyOfMaxRingEvents      = 16_384
+	copyOfMaxVerifications   = 8
 )
 
-// afterEntry returns the position after all events of a log entry.
-func afterEntry(index uint64) job.EventID { return job.EventID{Index: index, N: math.MaxUint32} }
+// lastEventIDOfEntry returns the position after all events of a log entry.
+func lastEventIDOfEntry(index uint64) job.EventID {
+	return job.EventID{Index: index, N: math.MaxUint32}
+}

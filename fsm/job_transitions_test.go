@@ -14,7 +14,7 @@ import (
 // jobInState takes a new job to a state, through commands only.
 func (b *harness) jobInState(s job.State) *job.Job {
 	b.t.Helper()
-	spec := submission(func(x *job.Spec) {
+	spec := submitCommand(func(x *job.Spec) {
 		switch s {
 		case job.Scheduled:
 			x.RunAt = b.now.Add(job.Hour)
@@ -25,15 +25,15 @@ func (b *harness) jobInState(s job.State) *job.Job {
 	})
 	id := b.mustApply(spec).Job
 	end := func(o job.Outcome) {
-		b.mustApply(&command.Dispatch{Job: id, Assign: assign()})
+		b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
 		b.mustApply(&command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: o, NextState: s})
 	}
 	switch s {
 	case job.Scheduled, job.Pending:
 	case job.Dispatched:
-		b.mustApply(&command.Dispatch{Job: id, Assign: assign()})
+		b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
 	case job.Running:
-		b.mustApply(&command.Dispatch{Job: id, Assign: assign()})
+		b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
 		b.mustApply(&command.Start{Job: id, Fence: b.job(id).Fence})
 	case job.Completed:
 		end(job.OutcomeCompleted)
@@ -56,11 +56,11 @@ func (b *harness) jobInState(s job.State) *job.Job {
 
 // attemptNot is what an action that needs the current attempt is refused with when
 // there is none: the fence is looked at before the state.
-var attemptActions = map[model.Action]job.Outcome{
+var outcomeByAction = map[model.Action]job.Outcome{
 	model.ActComplete:      job.OutcomeCompleted,
 	model.ActFail:          job.OutcomeFailed,
 	model.ActTimeOut:       job.OutcomeTimedOut,
-	model.ActLose:          job.OutcomeLost,
+	model.ActMarkLost:      job.OutcomeLost,
 	model.ActRevoke:        job.OutcomeRevoked,
 	model.ActConfirmCancel: job.OutcomeCancelled,
 	model.ActSnooze:        job.OutcomeSnoozed,
@@ -68,15 +68,15 @@ var attemptActions = map[model.Action]job.Outcome{
 
 // commandForAction makes the command for an action that shall end in next.
 func commandForAction(b *harness, a model.Action, j *job.Job, next job.State) command.Command {
-	if o, ok := attemptActions[a]; ok {
+	if o, ok := outcomeByAction[a]; ok {
 		return &command.Finish{Job: j.ID, Fence: j.Fence, Outcome: o, NextState: next, RunAt: b.now}
 	}
 	switch a {
-	case model.ActReady:
+	case model.ActMakeReady:
 		b.now = max(b.now, j.ReadyAt) // it is passed over before its time
 		return &command.Ready{Jobs: []job.ID{j.ID}}
 	case model.ActDispatch:
-		return &command.Dispatch{Job: j.ID, Assign: assign()}
+		return &command.Dispatch{Job: j.ID, Assign: testAssignment()}
 	case model.ActStart:
 		return &command.Start{Job: j.ID, Fence: j.Fence}
 	case model.ActReport:
@@ -107,12 +107,12 @@ func commandForAction(b *harness, a model.Action, j *job.Job, next job.State) co
 // TestUnique and TestDependsOn have them.
 var indirectActions = []model.Action{model.ActReplace, model.ActAbandon}
 
-// TestStateTable walks every pair of state and action, with every next state that
+// TestJobStateTransitions walks every pair of state and action, with every next state that
 // a command can name, and compares what the state machine does with the table.
-func TestStateTable(t *testing.T) {
+func TestJobStateTransitions(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	walked := 0
 	for _, s := range job.States {
 		for _, a := range model.Actions {
@@ -120,7 +120,7 @@ func TestStateTable(t *testing.T) {
 				continue
 			}
 			nexts := []job.State{0}
-			if _, ok := attemptActions[a]; ok {
+			if _, ok := outcomeByAction[a]; ok {
 				nexts = job.States
 			}
 			for _, next := range nexts {
@@ -137,7 +137,7 @@ func TestStateTable(t *testing.T) {
 		}
 	}
 	b.t = t
-	if want := len(job.States) * (len(model.Actions) - len(indirectActions) - len(attemptActions) + len(attemptActions)*len(job.States)); walked != want {
+	if want := len(job.States) * (len(model.Actions) - len(indirectActions) - len(outcomeByAction) + len(outcomeByAction)*len(job.States)); walked != want {
 		t.Errorf("walked %d pairs, want %d", walked, want)
 	}
 }
@@ -146,7 +146,7 @@ func (b *harness) checkTransition(s job.State, a model.Action, next job.State) {
 	b.t.Helper()
 	j := b.jobInState(s)
 	if a == model.ActExpire && s.Waiting() {
-		j = b.waitingWithDeadline(s)
+		j = b.jobPastStartDeadline(s)
 	}
 	if a == model.ActResume && s == job.Scheduled {
 		b.mustApply(&command.PauseJob{Job: j.ID, Paused: true})
@@ -162,10 +162,10 @@ func (b *harness) checkTransition(s job.State, a model.Action, next job.State) {
 		if errors.Is(err, job.ErrJobNotFound) || after.State != s || after.Rev != j.Rev {
 			b.t.Errorf("a refused action changed the job: %+v, %v", after, err)
 		}
-		many := a == model.ActReady || a == model.ActRedrive || a == model.ActDelete || a == model.ActResume && s == job.Pending
+		many := a == model.ActMakeReady || a == model.ActRedrive || a == model.ActDelete || a == model.ActResume && s == job.Pending
 		switch {
-		case many && r.Count != 0:
-			b.t.Errorf("counted %d jobs", r.Count)
+		case many && r.AffectedCount != 0:
+			b.t.Errorf("counted %d jobs", r.AffectedCount)
 		case !many && r.Err == nil:
 			b.t.Error("was not refused")
 		case !many && r.Err.Kind != job.Conflict:
@@ -193,10 +193,10 @@ func (b *harness) checkTransition(s job.State, a model.Action, next job.State) {
 	}
 }
 
-// waitingWithDeadline is a waiting job whose deadline for the first start has
+// jobPastStartDeadline is a waiting job whose deadline for the first start has
 // passed.
-func (b *harness) waitingWithDeadline(s job.State) *job.Job {
-	id := b.mustApply(submission(func(x *job.Spec) {
+func (b *harness) jobPastStartDeadline(s job.State) *job.Job {
+	id := b.mustApply(submitCommand(func(x *job.Spec) {
 		x.ExpiresAt = b.now + 2
 		if s == job.Scheduled {
 			x.RunAt = b.now.Add(job.Hour)

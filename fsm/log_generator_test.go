@@ -16,17 +16,17 @@ import (
 // commands that come again. It looks at a model machine to find what fits. What it says is
 // what a node would let pass: everything else is refused before it gets into a log.
 type logGenerator struct {
-	r    *rand.Rand
-	b    *harness
-	last job.ID
+	r         *rand.Rand
+	b         *harness
+	lastJobID job.ID
 	// batches are those that were made.
 	batches []job.ID
-	// rejected counts the refusals by their codes.
-	rejected map[string]int
+	// rejectionsByCode counts the refusals by their codes.
+	rejectionsByCode map[string]int
 }
 
 func newLogGenerator(seed uint64, b *harness) *logGenerator {
-	return &logGenerator{r: rand.New(rand.NewPCG(seed, 42)), b: b, rejected: make(map[string]int)}
+	return &logGenerator{r: rand.New(rand.NewPCG(seed, 42)), b: b, rejectionsByCode: make(map[string]int)}
 }
 
 // oneIn reports whether something happens that does so once in n times.
@@ -35,31 +35,31 @@ func (a *logGenerator) oneIn(n int) bool { return a.r.IntN(n) == 0 }
 // pick returns one of some values.
 func pick[T any](a *logGenerator, values ...T) T { return values[a.r.IntN(len(values))] }
 
-func (a *logGenerator) randomJobs() job.ID {
-	if a.last == 0 {
+func (a *logGenerator) randomJobID() job.ID {
+	if a.lastJobID == 0 {
 		return 1
 	}
 	// Mostly new ones, now and then an old one or one that never was.
 	switch a.r.IntN(20) {
 	case 0:
-		return job.ID(a.r.Int64N(int64(a.last))) + 1
+		return job.ID(a.r.Int64N(int64(a.lastJobID))) + 1
 	case 1:
-		return a.last + 100
+		return a.lastJobID + 100
 	default:
-		return max(1, a.last-job.ID(a.r.Int64N(30)))
+		return max(1, a.lastJobID-job.ID(a.r.Int64N(30)))
 	}
 }
 
 // jobInState is a job in one of some states, if one of a few has it.
 func (a *logGenerator) jobInState(states ...job.State) job.ID {
 	for range 8 {
-		id := a.randomJobs()
+		id := a.randomJobID()
 		j, err := a.b.m.Job(context.Background(), id)
 		if err == nil && (len(states) == 0 || slices.Contains(states, j.State)) {
 			return id
 		}
 	}
-	return a.randomJobs()
+	return a.randomJobID()
 }
 
 func (a *logGenerator) fence(id job.ID) job.Fence {
@@ -70,17 +70,17 @@ func (a *logGenerator) fence(id job.ID) job.Fence {
 	return j.Fence
 }
 
-func (a *logGenerator) nearFuture() job.Time      { return a.b.now + job.Time(a.r.IntN(30)) }
-func (a *logGenerator) randomTimes() job.Duration { return job.Duration(1 + a.r.IntN(20)) }
-func (a *logGenerator) queue() string             { return fmt.Sprint("queue-", a.r.IntN(3)) }
-func (a *logGenerator) typ() string               { return fmt.Sprint("type-", a.r.IntN(2)) }
-func (a *logGenerator) key() string               { return fmt.Sprint("key-", a.r.IntN(2)) }
+func (a *logGenerator) nearFuture() job.Time         { return a.b.now + job.Time(a.r.IntN(30)) }
+func (a *logGenerator) randomDuration() job.Duration { return job.Duration(1 + a.r.IntN(20)) }
+func (a *logGenerator) queue() string                { return fmt.Sprint("queue-", a.r.IntN(3)) }
+func (a *logGenerator) typ() string                  { return fmt.Sprint("type-", a.r.IntN(2)) }
+func (a *logGenerator) key() string                  { return fmt.Sprint("key-", a.r.IntN(2)) }
 func (a *logGenerator) failure() *job.Failure {
 	return &job.Failure{Kind: pick(a, "exit", "smtp"), Message: a.key()}
 }
 
-// quietQueue is a queue that has few jobs or none.
-func (a *logGenerator) quietQueue() string { return fmt.Sprint("quiet-", a.r.IntN(10)) }
+// rarelyUsedQueue is a queue that has few jobs or none.
+func (a *logGenerator) rarelyUsedQueue() string { return fmt.Sprint("quiet-", a.r.IntN(10)) }
 
 func (a *logGenerator) payload() job.JSON {
 	return job.JSON(fmt.Sprintf(`{"n":%d,"pad":"%0*d"}`, a.r.IntN(1000), a.r.IntN(300), 0))
@@ -89,10 +89,10 @@ func (a *logGenerator) payload() job.JSON {
 // spec is all that a submission may say, in any combination that is allowed.
 func (a *logGenerator) spec() job.Spec {
 	for {
-		s := submission(nil).Spec
+		s := submitCommand(nil).Spec
 		s.Type, s.Queue, s.Priority, s.Payload = a.typ(), a.queue(), a.r.IntN(10), a.payload()
 		if a.oneIn(20) {
-			s.Queue = a.quietQueue()
+			s.Queue = a.rarelyUsedQueue()
 		}
 		if a.oneIn(20) {
 			s.Payload, s.PayloadBytes = nil, []byte{1, 2, 3}
@@ -110,7 +110,7 @@ func (a *logGenerator) spec() job.Spec {
 			s.Tags, s.CorrelationID, s.Traceparent = []string{"a", "b"}, a.key(), "00-1-2-3"
 			s.Metadata = job.Labels{{Key: "k", Value: fmt.Sprint(a.r.IntN(5))}}
 			s.Retry = job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{1, 2}}
-			s.Timeout, s.Lease, s.Retention = a.randomTimes(), job.Minute, a.randomTimes()
+			s.Timeout, s.Lease, s.Retention = a.randomDuration(), job.Minute, a.randomDuration()
 		}
 		if a.oneIn(4) {
 			a.addLimitKeys(&s)
@@ -119,8 +119,8 @@ func (a *logGenerator) spec() job.Spec {
 			a.addDedup(&s)
 		}
 		if a.oneIn(4) {
-			s.DependsOn = &job.DependsOn{Jobs: []job.ID{a.randomJobs()}, OnFailure: job.DependencyFailurePolicy(a.r.IntN(3))}
-			if other := a.randomJobs(); other != s.DependsOn.Jobs[0] {
+			s.DependsOn = &job.DependsOn{Jobs: []job.ID{a.randomJobID()}, OnFailure: job.DependencyFailurePolicy(a.r.IntN(3))}
+			if other := a.randomJobID(); other != s.DependsOn.Jobs[0] {
 				s.DependsOn.Jobs = append(s.DependsOn.Jobs, other)
 			}
 		}
@@ -139,7 +139,7 @@ func (a *logGenerator) addLimitKeys(s *job.Spec) {
 		s.Concurrency = []job.Concurrency{{Key: a.key(), Limit: a.r.IntN(3), WhenFull: job.WhenFull(a.r.IntN(4))}}
 	}
 	if a.oneIn(2) {
-		s.Rate = []job.Rate{{Key: a.key(), N: 1 + a.r.IntN(3), Per: a.randomTimes()}}
+		s.Rate = []job.Rate{{Key: a.key(), N: 1 + a.r.IntN(3), Per: a.randomDuration()}}
 	}
 	if a.oneIn(2) {
 		s.FairnessKey = a.key()
@@ -163,15 +163,15 @@ func (a *logGenerator) addDedup(s *job.Spec) {
 			s.Unique.States = job.StatesOf(job.States...)
 		}
 	case 1:
-		s.Debounce = &job.Debounce{Key: a.key(), Wait: a.randomTimes(), MaxWait: 30}
+		s.Debounce = &job.Debounce{Key: a.key(), Wait: a.randomDuration(), MaxWait: 30}
 	case 2:
-		s.Collect = &job.Collect{Key: a.key(), Max: 2 + a.r.IntN(4), Wait: a.randomTimes()}
+		s.Collect = &job.Collect{Key: a.key(), Max: 2 + a.r.IntN(4), Wait: a.randomDuration()}
 	}
 }
 
 // template is a job that is made later.
 func (a *logGenerator) template() job.Template {
-	t := job.Template{Spec: a.spec(), Delay: job.Duration(a.r.IntN(2)), ExpiresIn: job.Duration(a.r.IntN(2) * 20), Omitted: job.FieldSet(a.r.UintN(128))}
+	t := job.Template{Spec: a.spec(), Delay: job.Duration(a.r.IntN(2)), ExpiresIn: job.Duration(a.r.IntN(2) * 20), OmittedFields: job.FieldSet(a.r.UintN(128))}
 	t.RunAt, t.ExpiresAt, t.IdempotencyKey, t.Batch, t.Debounce, t.Collect, t.DependsOn = 0, 0, "", 0, nil, nil, nil
 	return t
 }
@@ -182,10 +182,10 @@ func (a *logGenerator) submit() *command.Submit {
 		c.Caller = &command.Attempt{Job: a.jobInState(job.Dispatched, job.Running)}
 	}
 	if c.Spec.RunAt == 0 && c.Spec.Debounce == nil && c.Spec.Collect == nil && a.oneIn(6) {
-		c.Delay = a.randomTimes()
+		c.Delay = a.randomDuration()
 	}
 	if c.Spec.ExpiresAt == 0 && a.oneIn(6) {
-		c.ExpiresIn = c.Delay + a.randomTimes()
+		c.ExpiresIn = c.Delay + a.randomDuration()
 	}
 	if d := c.Spec.DependsOn; d != nil {
 		for _, id := range d.Jobs {
@@ -217,9 +217,9 @@ func (a *logGenerator) submitGroup() (list []command.Submit) {
 }
 
 func (a *logGenerator) assign() command.Assign {
-	to := assign()
+	to := testAssignment()
 	if a.oneIn(4) {
-		to.Rates = []command.RateCharge{{Key: job.Key(a.key()), After: a.r.Int64N(1e9)}}
+		to.Rates = []command.RateCharge{{Key: job.Key(a.key()), DelayMicros: a.r.Int64N(1e9)}}
 	}
 	return to
 }
@@ -237,7 +237,7 @@ func (a *logGenerator) command() command.Command {
 	case 10, 11, 12, 13:
 		return a.submit()
 	}
-	id := a.randomJobs()
+	id := a.randomJobID()
 	switch a.r.IntN(27) {
 	case 0, 1, 2, 3:
 		return a.submit()
@@ -278,13 +278,13 @@ func (a *logGenerator) command() command.Command {
 	case 22:
 		return &command.Promote{Job: a.jobInState(job.Scheduled)}
 	case 23:
-		c := &command.Redrive{Jobs: []job.ID{a.jobInState(job.Failed, job.TimedOut), a.jobInState(job.Failed, job.TimedOut), a.randomJobs()}}
+		c := &command.Redrive{Jobs: []job.ID{a.jobInState(job.Failed, job.TimedOut), a.jobInState(job.Failed, job.TimedOut), a.randomJobID()}}
 		if a.oneIn(2) {
 			c.Queue, c.Payload = a.queue(), a.payload()
 		}
 		return c
 	case 24:
-		return &command.Delete{Jobs: []job.ID{id, a.randomJobs(), a.randomJobs()}, OnlyDead: a.oneIn(2)}
+		return &command.Delete{Jobs: []job.ID{id, a.randomJobID(), a.randomJobID()}, OnlyDeadLetters: a.oneIn(2)}
 	case 25:
 		c := &command.PauseJob{Job: a.jobInState(job.Scheduled, job.Pending), Reason: "why", Paused: a.oneIn(2)}
 		if a.oneIn(2) {
@@ -386,14 +386,14 @@ func (a *logGenerator) scheduleCommand() command.Command {
 	case n < 20 && len(s.OpenJobs) > 0:
 		return &command.Cancel{Job: pick(a, s.OpenJobs...), Reason: "make way"}
 	case s.Agent != "":
-		after := s.Cursor + job.Time(a.r.IntN(3)) - 1
+		after := s.TickCursor + job.Time(a.r.IntN(3)) - 1
 		return &command.ReportTicks{
 			Schedule: name, ID: s.ID, Agent: s.Agent, Rev: s.Rev, Next: a.nearFuture(),
 			Ticks: []command.LocalTick{executedTick(after, after+1, pick(a, job.Completed, job.Failed))},
 		}
 	default:
 		return &command.Tick{
-			Schedule: name, Rev: s.Rev, Planned: max(s.Cursor, a.b.now-5) + job.Time(a.r.IntN(4)), Count: 1 + a.r.IntN(3),
+			Schedule: name, Rev: s.Rev, Planned: max(s.TickCursor, a.b.now-5) + job.Time(a.r.IntN(4)), Count: 1 + a.r.IntN(3),
 			Action: job.TickAction(1 + a.r.IntN(7)), Reason: "so", Next: a.nearFuture(),
 		}
 	}
@@ -405,7 +405,7 @@ func (a *logGenerator) change() (c job.Change) {
 	case 0:
 		c.Priority = new(a.r.IntN(10))
 	case 1:
-		c.Delay = a.randomTimes()
+		c.Delay = a.randomDuration()
 	case 2:
 		c.RunAt = a.b.now + job.Time(a.r.IntN(30)) - 15
 	case 3:
@@ -443,9 +443,9 @@ func (a *logGenerator) operationCommand() command.Command {
 		return &command.ForgetOperations{Keys: []string{string(all[0].Key()), string(all[len(all)-1].Key())}}
 	}
 	o := all[0]
-	c := &command.StepOperation{Operation: o.ID, Rev: o.Rev, Position: o.Position + job.ID(a.r.IntN(50)), Last: a.oneIn(10)}
+	c := &command.StepOperation{Operation: o.ID, Rev: o.Rev, Position: o.Position + job.ID(a.r.IntN(50)), IsLastStep: a.oneIn(10)}
 	for range a.r.IntN(6) {
-		id := a.randomJobs()
+		id := a.randomJobID()
 		rev := a.r.Uint64N(5)
 		if j, err := a.b.m.Job(context.Background(), id); err == nil && !a.oneIn(8) {
 			rev = j.Rev
@@ -461,7 +461,7 @@ func (a *logGenerator) declarationCommand() command.Command {
 	switch a.r.IntN(21) {
 	case 0, 1, 2:
 		return &command.SetType{Name: a.typ(), Spec: job.TypeSpec{
-			Defaults:  &job.Defaults{Queue: a.queue(), Priority: new(a.r.IntN(10)), Timeout: a.randomTimes(), Tags: []string{a.key()}},
+			Defaults:  &job.Defaults{Queue: a.queue(), Priority: new(a.r.IntN(10)), Timeout: a.randomDuration(), Tags: []string{a.key()}},
 			Errors:    []job.ErrorPolicy{{Match: "smtp", Action: job.ErrorSnooze}},
 			Retention: keep,
 		}}
@@ -470,7 +470,7 @@ func (a *logGenerator) declarationCommand() command.Command {
 	case 4, 5:
 		return &command.PauseType{Name: a.typ(), Paused: a.oneIn(3), Reason: "why", Until: a.nearFuture()}
 	case 6:
-		return &command.SetRetention{Queue: pick(a, "", a.queue(), a.quietQueue()), Retention: keep}
+		return &command.SetRetention{Queue: pick(a, "", a.queue(), a.rarelyUsedQueue()), Retention: keep}
 	case 7, 8, 9:
 		return &command.SetLimit{Limit: job.Limit{Key: pick(a, a.key(), "key-*"), Concurrency: a.r.IntN(4), Weight: a.r.IntN(3)}}
 	case 10:
@@ -518,11 +518,11 @@ func (a *logGenerator) rareCommand() command.Command {
 		size := model.SettingValue{Name: "attempt_log_size", Value: int64(16+a.r.IntN(24)) << 10}
 		return &command.SetSettings{Set: []model.SettingValue{size}, CheckRev: a.oneIn(4), Rev: a.b.m.Settings().Rev}
 	case 18, 19, 20, 21, 22:
-		return &command.DeleteQueue{Queue: a.quietQueue()}
+		return &command.DeleteQueue{Queue: a.rarelyUsedQueue()}
 	case 23, 24:
-		return &command.SetQueue{Queue: a.quietQueue(), Paused: true}
+		return &command.SetQueue{Queue: a.rarelyUsedQueue(), Paused: true}
 	case 25, 26:
-		return &command.Release{Job: a.randomJobs()}
+		return &command.Release{Job: a.randomJobID()}
 	case 27:
 		return &command.NarrowLease{Rev: a.b.m.Settings().Rev}
 	case 28:
@@ -563,16 +563,16 @@ func (a *logGenerator) generate(entries int) {
 			if a.oneIn(6) {
 				items[i].Request = command.NewRequest(fmt.Sprint("request-", a.r.IntN(400)), []byte{byte(a.r.IntN(2))})
 				items[i].Request.TTL = job.Duration(a.r.IntN(60))
-				items[i].Part = uint32(a.r.IntN(4)) //nolint:gosec // small
+				items[i].RequestPart = uint32(a.r.IntN(4)) //nolint:gosec // small
 			}
 		}
 		for i, r := range a.b.applyItems(items...) {
 			if r.Err != nil {
-				a.rejected[r.Err.Code]++
+				a.rejectionsByCode[r.Err.Code]++
 			} else if _, made := items[i].Command.(*command.CreateBatch); made && !r.Replayed {
 				a.batches = append(a.batches, r.Job)
 			}
 		}
-		a.last = a.b.m.state.lastID
+		a.lastJobID = a.b.m.state.lastID
 	}
 }

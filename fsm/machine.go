@@ -28,22 +28,22 @@ import (
 // Machine itself returns single rows and resident tables. Use Query for lists and searches, Feed
 // for events, and Cost to estimate what a command will cost.
 type Machine struct {
-	cfg     Config
-	log     *slog.Logger
-	metrics *metrics
-	dir     database.Generation
+	cfg        Config
+	log        *slog.Logger
+	metrics    *metrics
+	generation database.Generation
 
-	live   tables.Live
-	state  *state         // replaced together with live.Tables; changed under live.ApplyMu
-	marker SnapshotMarker // under live.ApplyMu
+	live           tables.Live
+	state          *state         // replaced together with live.Tables; changed under live.ApplyMu
+	snapshotMarker SnapshotMarker // under live.ApplyMu
 
 	// Copies of parts of state, for readers that must not wait for apply.
-	applied       atomic.Uint64 // position's index
-	position      atomic.Pointer[logPosition]
-	clusterID     atomic.Pointer[string]
-	loadCount     atomic.Uint64
-	digests       digestHistory
-	appliedSignal notify.Broadcaster // applied has advanced
+	appliedIndex   atomic.Uint64 // position's index
+	position       atomic.Pointer[logPosition]
+	clusterID      atomic.Pointer[string]
+	stateLoadCount atomic.Uint64
+	digests        digestHistory
+	appliedSignal  notify.Broadcaster // applied has advanced
 
 	eventBuf []job.Event // reused by apply for each entry
 
@@ -67,8 +67,8 @@ func (m *Machine) Query() *query.Reader { return m.reader }
 // Feed returns the event feed.
 func (m *Machine) Feed() *feed.Feed { return m.feed }
 
-// Cost returns the estimator of the memory and disk space that commands use.
-func (m *Machine) Cost() *cost.Estimator { return m.estimator }
+// CostEstimator returns the estimator of the memory and disk space that commands use.
+func (m *Machine) CostEstimator() *cost.Estimator { return m.estimator }
 
 // Open opens the database in cfg.Dir, makes one when there is none, and checks
 // that it can be worked with: not damaged as far as a quick look shows, ours, and
@@ -83,30 +83,30 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 		stopped: make(chan struct{}),
 	}
 	m.live.Err, m.live.OnDamage = m.fatalError, func(err error) { m.cfg.OnDamage(err) }
-	m.feed = feed.New(&m.live, cfg.RingBytes)
+	m.feed = feed.New(&m.live, cfg.MaxEventRingBytes)
 	m.reader = query.NewReader(&m.live, m.Flush)
-	m.estimator = cost.NewEstimator(&m.live, cfg.ResidentBytes, cfg.TriggerBytes)
+	m.estimator = cost.NewEstimator(&m.live, cfg.MaxResidentBytes, cfg.MaxTriggerBytes)
 	var err error
-	if m.dir, err = database.CurrentGeneration(cfg.Dir); err != nil {
+	if m.generation, err = database.CurrentGeneration(cfg.Dir); err != nil {
 		return nil, err
 	}
 	if err := m.openGeneration(ctx); err != nil {
 		return nil, err
 	}
-	if err := m.dir.Activate(m.applied.Load() == 0); err != nil {
+	if err := m.generation.Activate(m.appliedIndex.Load() == 0); err != nil {
 		m.live.DB.Close()
 		return nil, err
 	}
 	m.pinFiles()
 	m.metrics = newMetrics(m, cfg.Registerer)
-	m.log.InfoContext(ctx, "database opened", obs.Path(m.live.DB.Path), obs.Index(m.applied.Load()), obs.Took(time.Since(start)))
+	m.log.InfoContext(ctx, "database opened", obs.Path(m.live.DB.Path), obs.LogIndex(m.appliedIndex.Load()), obs.Elapsed(time.Since(start)))
 	return m, nil
 }
 
 // openGeneration opens the current generation and loads what is resident. The caller has
 // exclusive use of the machine.
 func (m *Machine) openGeneration(ctx context.Context) error {
-	st, err := database.Open(ctx, m.dir.Path(), m.cfg.migrations)
+	st, err := database.Open(ctx, m.generation.Path(), m.cfg.migrations)
 	if err != nil {
 		return err
 	}
@@ -119,20 +119,20 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 		return err
 	}
 	m.live.ApplyMu.Lock()
-	m.live.DB, m.live.Tables, m.state, m.marker = st, s.tables, s, marker
+	m.live.DB, m.live.Tables, m.state, m.snapshotMarker = st, s.tables, s, marker
 	m.adoptConfiguration(marker)
 	m.digests.reset(s.digest)
 	m.setPosition(s.index, s.term)
 	m.live.ApplyMu.Unlock()
-	m.corruptSnapshot.Store(m.dir.IsMarkedCorrupt())
+	m.corruptSnapshot.Store(m.generation.IsMarkedCorrupt())
 	m.flusher.batch = flushBatch{}
-	m.flusher.flushed.Store(s.index)
-	m.flusher.synced.Store(s.index)
-	m.live.Schema.Store(int64(s.schema))
+	m.flusher.flushedIndex.Store(s.index)
+	m.flusher.syncedIndex.Store(s.index)
+	m.live.CurrentSchemaVersion.Store(int64(s.schemaVersion))
 	id := s.clusterID // apply writes to the state
 	m.clusterID.Store(&id)
-	m.loadCount.Add(1)
-	m.feed.Reset(s.index, s.feedTrimmed, feedBytes)
+	m.stateLoadCount.Add(1)
+	m.feed.Reset(s.index, s.feedTrimmedIndex, feedBytes)
 	m.flusher.flushDone.Broadcast()
 	return nil
 }
@@ -162,7 +162,7 @@ func (m *Machine) fail(err error) {
 		m.fatalErr.Store(&err)
 		close(m.stopped)
 		m.appliedSignal.Broadcast()
-		m.feed.Wake()
+		m.feed.WakeSubscribers()
 	}
 }
 
@@ -180,29 +180,29 @@ type logPosition struct {
 	time        job.Time
 }
 
-// Applied returns the newest log entry that was applied, in memory. It never
+// AppliedPosition returns the newest log entry that was applied, in memory. It never
 // waits.
-func (m *Machine) Applied() (index, term uint64) {
+func (m *Machine) AppliedPosition() (index, term uint64) {
 	p := m.position.Load()
 	return p.index, p.term
 }
 
-// LoadCount returns how many times the whole state was loaded. It increases with every restore, snapshot
+// StateLoadCount returns how many times the whole state was loaded. It increases with every restore, snapshot
 // installation and reset, so a cache of query results must be dropped when it changes.
-func (m *Machine) LoadCount() uint64 { return m.loadCount.Load() }
+func (m *Machine) StateLoadCount() uint64 { return m.stateLoadCount.Load() }
 
 // setPosition says which entry was applied. The caller holds live.ApplyMu.
 func (m *Machine) setPosition(index, term uint64) {
 	m.state.index, m.state.term = index, term
 	m.position.Store(&logPosition{index, term, m.state.lastTime})
-	m.applied.Store(index)
+	m.appliedIndex.Store(index)
 }
 
 // WaitApplied blocks until entry index was applied here.
 func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 	for {
 		moved := m.appliedSignal.Wait()
-		if m.applied.Load() >= index {
+		if m.appliedIndex.Load() >= index {
 			return nil
 		}
 		select {
@@ -218,22 +218,22 @@ func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 // ClusterID is what Init gave; "" before.
 func (m *Machine) ClusterID() string { return *m.clusterID.Load() }
 
-// LastTime is the time of the newest applied entry, zero when there was none. The
+// LastEntryTime is the time of the newest applied entry, zero when there was none. The
 // leader's clock never goes behind it. It never waits.
-func (m *Machine) LastTime() job.Time { return m.position.Load().time }
+func (m *Machine) LastEntryTime() job.Time { return m.position.Load().time }
 
 // SchemaVersion is the version that the newest Migrate brought the schema to.
 func (m *Machine) SchemaVersion() int { return m.live.SchemaVersion() }
 
 // SyncedIndex is the index up to which everything is in SQLite and fsynced: the log
 // may be truncated up to it.
-func (m *Machine) SyncedIndex() uint64 { return m.flusher.synced.Load() }
+func (m *Machine) SyncedIndex() uint64 { return m.flusher.syncedIndex.Load() }
 
-// Marker returns the newest snapshot marker; false when there never was one.
-func (m *Machine) Marker() (SnapshotMarker, bool) {
+// LatestSnapshotMarker returns the newest snapshot marker; false when there never was one.
+func (m *Machine) LatestSnapshotMarker() (SnapshotMarker, bool) {
 	m.live.ApplyMu.Lock()
 	defer m.live.ApplyMu.Unlock()
-	return m.marker, m.marker.Index > 0
+	return m.snapshotMarker, m.snapshotMarker.Index > 0
 }
 
 // StoreConfiguration remembers the cluster's configuration as of a log index; it
@@ -263,16 +263,16 @@ func (m *Machine) Configuration() (index uint64, conf []byte) {
 }
 
 // pinFiles reports the files of the generation in use to Config.Pins.
-func (m *Machine) pinFiles() { m.cfg.Pins.Set("database", m.dir.Files()...) }
+func (m *Machine) pinFiles() { m.cfg.PinnedFiles.SetGroup("database", m.generation.Files()...) }
 
 // unpinFiles must be called before the generation in use changes.
-func (m *Machine) unpinFiles() { m.cfg.Pins.Set("database") }
+func (m *Machine) unpinFiles() { m.cfg.PinnedFiles.SetGroup("database") }
 
 // RequestStats says what is remembered of requests.
 func (m *Machine) RequestStats() requestlog.Stats {
 	m.live.ApplyMu.Lock()
 	defer m.live.ApplyMu.Unlock()
-	return m.state.requests.Stats(m.state.lastTime)
+	return m.state.requestLog.Stats(m.state.lastTime)
 }
 
 // RecordedResult returns the result of a part of a request that was recorded before, as far as
@@ -283,9 +283,9 @@ func (m *Machine) RecordedResult(r *command.Request, part uint32) (command.Resul
 	defer m.live.SwapMu.RUnlock()
 	m.live.ApplyMu.Lock()
 	defer m.live.ApplyMu.Unlock()
-	result, ok, err := m.state.requests.Result(r, part, m.state.lastTime)
+	result, ok, err := m.state.requestLog.Result(r, part, m.state.lastTime)
 	if err != nil {
-		err = m.live.ReadError(err)
+		err = m.live.HandleReadError(err)
 	}
 	return result, ok, err
 }

@@ -14,12 +14,12 @@ import (
 func TestMachine(t *testing.T) {
 	t.Parallel()
 	t.Run("a job goes from submission to its result, and survives a restart", func(t *testing.T) {
-		b := setup(t, Config{})
-		id := b.mustApply(submission(nil)).Job
+		b := newHarness(t, Config{})
+		id := b.mustApply(submitCommand(nil)).Job
 		if got := b.job(id).State; got != job.Pending {
 			t.Fatalf("after submit: %s", got)
 		}
-		a := assign()
+		a := testAssignment()
 		b.mustApply(&command.Dispatch{Job: id, Assign: a})
 		fence := b.job(id).Fence
 		if fence != job.Fence(b.index) {
@@ -48,28 +48,28 @@ func TestMachine(t *testing.T) {
 func TestBackPressure(t *testing.T) {
 	t.Parallel()
 	t.Run("apply flushes by itself when too many jobs are dirty", func(t *testing.T) {
-		m, err := Open(t.Context(), Config{Dir: t.TempDir(), DirtyRows: 10})
+		m, err := Open(t.Context(), Config{Dir: t.TempDir(), MaxDirtyJobs: 10})
 		if err != nil {
 			t.Fatal(err)
 		}
 		b := &harness{t: t, m: m, now: 1, stop: func() {}}
 		t.Cleanup(b.close)
 		for range 50 {
-			b.apply(submission(nil), submission(nil), submission(nil))
+			b.apply(submitCommand(nil), submitCommand(nil), submitCommand(nil))
 			if n := m.Stats().DirtyJobs; n > 12 {
 				t.Fatalf("%d jobs are dirty", n)
 			}
 		}
 	})
 	t.Run("or too many bytes, of newest versions", func(t *testing.T) {
-		m, err := Open(t.Context(), Config{Dir: t.TempDir(), DirtyBytes: 100_000})
+		m, err := Open(t.Context(), Config{Dir: t.TempDir(), MaxDirtyBytes: 100_000})
 		if err != nil {
 			t.Fatal(err)
 		}
 		b := &harness{t: t, m: m, now: 1, stop: func() {}}
 		t.Cleanup(b.close)
-		b.mustApply(&command.Migrate{To: schema.Newest})
-		big := submission(func(x *job.Spec) { x.Payload = make([]byte, 10_000) })
+		b.mustApply(&command.Migrate{To: schema.NewestVersion})
+		big := submitCommand(func(x *job.Spec) { x.Payload = make([]byte, 10_000) })
 		for range 50 {
 			b.mustApply(big)
 			if n := m.Stats().DirtyBytes; n > 130_000 {
@@ -79,12 +79,12 @@ func TestBackPressure(t *testing.T) {
 		id := b.mustApply(big).Job
 		for i := range 50 {
 			b.mustApply(&command.SetJob{Job: id, Set: job.Change{Payload: job.JSON(fmt.Sprintf("%10000d", i))}})
-			if x := m.Stats(); x.Applied-x.Flushed > 12 { // each event keeps the payload of its time
-				t.Fatalf("%d payloads of one job are in memory", x.Applied-x.Flushed)
+			if x := m.Stats(); x.AppliedIndex-x.FlushedIndex > 12 { // each event keeps the payload of its time
+				t.Fatalf("%d payloads of one job are in memory", x.AppliedIndex-x.FlushedIndex)
 			}
 		}
 		b.flush()
-		id = b.mustApply(submission(nil)).Job
+		id = b.mustApply(submitCommand(nil)).Job
 		before := dirtyJobBytes(m)
 		b.dispatch(id)
 		b.finish(id, job.OutcomeCompleted, job.Completed, nil)
@@ -97,8 +97,8 @@ func TestBackPressure(t *testing.T) {
 func TestMetrics(t *testing.T) {
 	t.Parallel()
 	r := prometheus.NewPedanticRegistry()
-	b := setup(t, Config{Registerer: r})
-	b.mustApply(submission(nil))
+	b := newHarness(t, Config{Registerer: r})
+	b.mustApply(submitCommand(nil))
 	b.flush()
 	families, err := r.Gather()
 	if err != nil {

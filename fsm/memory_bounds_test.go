@@ -12,17 +12,17 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// largeSubmit is a payload of the largest size.
-var largeSubmit = job.JSON(`"` + strings.Repeat("x", job.MaxPayload-2) + `"`)
+// maxSizePayload is a payload of the largest size.
+var maxSizePayload = job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`)
 
 func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
 	const count = 40
-	b := setup(t, Config{CachedBytes: 8 << 20, DirtyBytes: 4 << 20, RingBytes: 4 << 20})
+	b := newHarness(t, Config{MaxJobCacheBytes: 8 << 20, MaxDirtyBytes: 4 << 20, MaxEventRingBytes: 4 << 20})
 	var all []job.ID
 	for range count {
-		all = append(all, b.mustApply(submission(func(s *job.Spec) { s.Payload = largeSubmit })).Job)
+		all = append(all, b.mustApply(submitCommand(func(s *job.Spec) { s.Payload = maxSizePayload })).Job)
 	}
 	b.flush()
 	slices.Reverse(all)
@@ -41,7 +41,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 	within(t, "submitted")
 	t.Run("read one by one", func(t *testing.T) {
 		for _, id := range all {
-			if j := b.job(id); len(j.Payload) != job.MaxPayload {
+			if j := b.job(id); len(j.Payload) != job.MaxPayloadBytes {
 				t.Fatalf("job %d has %d bytes", id, len(j.Payload))
 			}
 		}
@@ -59,7 +59,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 				for _, j := range page {
 					got, size = append(got, j.ID), size+record.JobSize(j)
 				}
-				if size > 2*wantMaxPageBytes+job.MaxPayload {
+				if size > 2*copyOfMaxPageBytes+job.MaxPayloadBytes {
 					t.Fatalf("a page has %d bytes", size)
 				}
 				if after = next; next == 0 {
@@ -73,7 +73,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 	}
 	t.Run("ready", func(t *testing.T) {
 		ready, err := b.m.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 1000)
-		if err != nil || len(ready) != count || ready[0].Bytes < job.MaxPayload {
+		if err != nil || len(ready) != count || ready[0].Bytes < job.MaxPayloadBytes {
 			t.Fatalf("got %d, %v", len(ready), err)
 		}
 		within(t, "listed as ready")
@@ -99,7 +99,7 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 			for _, j := range page {
 				after, got, size = j.ID, append(got, j.ID), size+record.JobSize(j)
 			}
-			if size > wantMaxActivePageBytes+2*job.MaxPayload {
+			if size > copyOfMaxActivePageBytes+2*job.MaxPayloadBytes {
 				t.Fatalf("a page has %d bytes", size)
 			}
 		}

@@ -22,22 +22,22 @@ const (
 
 // loadState reads the row of meta and everything that stays in memory.
 func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, marker SnapshotMarker, feedBytes int64, err error) {
-	s = &state{schema: db.Version(), newestSchema: schema.LastVersion(cfg.migrations)}
+	s = &state{schemaVersion: db.SchemaVersion(), maxSchemaVersion: schema.LastVersion(cfg.migrations)}
 	if marker, feedBytes, err = s.loadMeta(ctx, db); err != nil {
-		return nil, marker, 0, fmt.Errorf("load state: %w", database.Explain(db.Path, err))
+		return nil, marker, 0, fmt.Errorf("load state: %w", database.ExplainError(db.Path, err))
 	}
 	if s.index < marker.Index {
 		return nil, marker, 0, database.DamagedError(db.Path, fmt.Sprintf("it ends at log index %d, before its own snapshot marker %d", s.index, marker.Index))
 	}
 	if s.digest, err = loadDigest(ctx, db); err != nil {
-		return nil, marker, 0, fmt.Errorf("load digest: %w", database.Explain(db.Path, err))
+		return nil, marker, 0, fmt.Errorf("load digest: %w", database.ExplainError(db.Path, err))
 	}
-	limits := tables.Config{CachedJobs: cfg.CachedJobs, CachedBytes: cfg.CachedBytes, ChunkBytes: cfg.ChunkBytes}
+	limits := tables.Config{MaxCachedJobs: cfg.MaxCachedJobs, MaxJobCacheBytes: cfg.MaxJobCacheBytes, MaxLogCacheBytes: cfg.MaxLogCacheBytes}
 	if s.tables, err = tables.Load(ctx, db, limits); err != nil {
 		return nil, marker, 0, err
 	}
-	s.activeSettings = s.tables.SettingsRow().Settings()
-	if s.requests, err = requestlog.Load(ctx, db, cfg.requestBytes); err != nil {
+	s.activeSettings = s.tables.SettingsRow().EffectiveSettings()
+	if s.requestLog, err = requestlog.Load(ctx, db, cfg.maxRequestLogBytes); err != nil {
 		return nil, marker, 0, err
 	}
 	return s, marker, feedBytes, nil
@@ -52,8 +52,8 @@ func (s *state) loadMeta(ctx context.Context, db *database.DB) (marker SnapshotM
 	if err != nil {
 		return marker, 0, err
 	}
-	s.index, s.term, s.lastID, s.feedTrimmed, s.raftConfig.index = uint64(index), uint64(term), job.ID(id), uint64(trimmed), uint64(conf) //nolint:gosec // log indexes
-	marker.Index, marker.Term, marker.ConfigurationIndex = uint64(markerIndex), uint64(markerTerm), uint64(markerConf)                    //nolint:gosec // log indexes
+	s.index, s.term, s.lastID, s.feedTrimmedIndex, s.raftConfig.index = uint64(index), uint64(term), job.ID(id), uint64(trimmed), uint64(conf) //nolint:gosec // log indexes
+	marker.Index, marker.Term, marker.ConfigurationIndex = uint64(markerIndex), uint64(markerTerm), uint64(markerConf)                         //nolint:gosec // log indexes
 	if s.raftConfig.data, err = record.VerifyChecksum(s.raftConfig.data); err == nil {
 		marker.Configuration, err = record.VerifyChecksum(marker.Configuration)
 	}
@@ -70,8 +70,8 @@ func (f *flushBatch) writeMeta(tx *database.Tx, feedBytes int64) error {
 	if err := writeDigest(tx, f.digest); err != nil {
 		return err
 	}
-	return tx.Exec(sqlPutMeta, int64(f.index), int64(f.term), int64(f.lastTime), int64(f.lastID), f.lastChunk, f.clusterID, //nolint:gosec // log indexes
-		int64(f.feedTrimmed), feedBytes, int64(f.conf.index), record.CopyWithChecksum(f.conf.data)) //nolint:gosec // log indexes
+	return tx.Exec(sqlPutMeta, int64(f.index), int64(f.term), int64(f.lastTime), int64(f.lastID), f.lastChunkID, f.clusterID, //nolint:gosec // log indexes
+		int64(f.feedTrimmedIndex), feedBytes, int64(f.raftConfig.index), record.CopyWithChecksum(f.raftConfig.data)) //nolint:gosec // log indexes
 }
 
 // writeDigest stores the digest in the transaction of the rows that it describes.
@@ -87,7 +87,7 @@ func writeDigest(tx *database.Tx, d Digest) error {
 }
 
 func loadDigest(ctx context.Context, db *database.DB) (d Digest, err error) {
-	if db.Version() < schema.Digest {
+	if db.SchemaVersion() < schema.VersionDigest {
 		return d, nil
 	}
 	var doc []byte

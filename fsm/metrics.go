@@ -9,12 +9,12 @@ import (
 
 // metrics are all that this package measures.
 type metrics struct {
-	entries       prometheus.Counter
-	skipped       prometheus.Counter
-	commands      prometheus.Counter
-	applyWaits    prometheus.Counter
-	flushDuration prometheus.Histogram
-	flushRows     prometheus.Counter
+	appliedEntries  prometheus.Counter
+	skippedEntries  prometheus.Counter
+	appliedCommands prometheus.Counter
+	applyWaits      prometheus.Counter
+	flushDuration   prometheus.Histogram
+	flushRows       prometheus.Counter
 
 	collectors []prometheus.Collector
 }
@@ -30,10 +30,10 @@ func newMetrics(m *Machine, r prometheus.Registerer) *metrics {
 		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, f)
 	}
 	x := &metrics{
-		entries:    counter("orrery_fsm_applied_entries_total", "Log entries applied."),
-		skipped:    counter("orrery_fsm_skipped_entries_total", "Log entries that came again and were passed over."),
-		commands:   counter("orrery_fsm_applied_commands_total", "Commands applied."),
-		applyWaits: counter("orrery_fsm_apply_waits_total", "Times that apply waited for the flusher, because too much was dirty."),
+		appliedEntries:  counter("orrery_fsm_applied_entries_total", "Log entries applied."),
+		skippedEntries:  counter("orrery_fsm_skipped_entries_total", "Log entries that came again and were passed over."),
+		appliedCommands: counter("orrery_fsm_applied_commands_total", "Commands applied."),
+		applyWaits:      counter("orrery_fsm_apply_waits_total", "Times that apply waited for the flusher, because too much was dirty."),
 		flushDuration: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "orrery_fsm_flush_duration_seconds",
 			Help:    "How long it took to write what had changed to SQLite.",
@@ -42,9 +42,9 @@ func newMetrics(m *Machine, r prometheus.Registerer) *metrics {
 		flushRows: counter("orrery_fsm_flushed_rows_total", "Rows written to SQLite."),
 	}
 	x.collectors = []prometheus.Collector{
-		x.entries, x.skipped, x.commands, x.applyWaits, x.flushDuration, x.flushRows,
-		gauge("orrery_fsm_applied_index", "Log index of the newest entry applied.", func() float64 { return float64(m.applied.Load()) }),
-		gauge("orrery_fsm_flushed_index", "Log index up to which SQLite has everything.", func() float64 { return float64(m.flusher.flushed.Load()) }),
+		x.appliedEntries, x.skippedEntries, x.appliedCommands, x.applyWaits, x.flushDuration, x.flushRows,
+		gauge("orrery_fsm_applied_index", "Log index of the newest entry applied.", func() float64 { return float64(m.appliedIndex.Load()) }),
+		gauge("orrery_fsm_flushed_index", "Log index up to which SQLite has everything.", func() float64 { return float64(m.flusher.flushedIndex.Load()) }),
 		gauge("orrery_fsm_feed_bytes", "Size of the stored event feed.", func() float64 { return float64(m.feed.Size()) }),
 		gauge("orrery_fsm_database_bytes", "Size of the database with its write-ahead log.", func() float64 { main, wal := m.fileSizes(); return float64(main + wal) }),
 		gauge("orrery_fsm_wal_bytes", "Size of the write-ahead log of the database alone.", func() float64 { _, wal := m.fileSizes(); return float64(wal) }),
@@ -67,8 +67,8 @@ func newMetrics(m *Machine, r prometheus.Registerer) *metrics {
 	return x
 }
 
-func (x *metrics) observeFlush(rows int, took time.Duration) {
-	x.flushDuration.Observe(took.Seconds())
+func (x *metrics) observeFlush(rows int, elapsed time.Duration) {
+	x.flushDuration.Observe(elapsed.Seconds())
 	x.flushRows.Add(float64(rows))
 }
 

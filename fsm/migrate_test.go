@@ -17,38 +17,38 @@ import (
 func futureMigrations() []schema.Migration {
 	return append(
 		schema.Migrations(),
-		schema.Migration{Version: schema.Newest + 1, SQL: "CREATE TABLE two (id INTEGER PRIMARY KEY); INSERT INTO two VALUES (7);"},
-		schema.Migration{Version: schema.Newest + 2, SQL: "ALTER TABLE two ADD COLUMN name TEXT; UPDATE two SET name = 'seven'"},
+		schema.Migration{Version: schema.NewestVersion + 1, SQL: "CREATE TABLE two (id INTEGER PRIMARY KEY); INSERT INTO two VALUES (7);"},
+		schema.Migration{Version: schema.NewestVersion + 2, SQL: "ALTER TABLE two ADD COLUMN name TEXT; UPDATE two SET name = 'seven'"},
 	)
 }
 
 func TestMigrate(t *testing.T) {
 	t.Parallel()
 	version := func(b *harness) (v int) {
-		if err := b.m.live.DB.ListPool.QueryRowContext(b.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
+		if err := b.m.live.DB.ScanPool.QueryRowContext(b.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
 			b.t.Fatal(err)
 		}
 		return v
 	}
 	t.Run("an empty database begins with version 1", func(t *testing.T) {
-		b := setup(t, Config{migrations: futureMigrations()})
+		b := newHarness(t, Config{migrations: futureMigrations()})
 		if b.m.SchemaVersion() != 1 || version(b) != 1 {
 			t.Errorf("version %d, stored %d", b.m.SchemaVersion(), version(b))
 		}
 	})
 	t.Run("the command migrates with the rows of its entry, in one transaction", func(t *testing.T) {
-		b := setup(t, Config{migrations: futureMigrations()})
-		first := b.mustApply(submission(nil)).Job
-		r := b.apply(submission(nil), &command.Migrate{To: schema.Newest + 2}, submission(nil))
-		if r[1].Err != nil || b.m.SchemaVersion() != schema.Newest+2 {
+		b := newHarness(t, Config{migrations: futureMigrations()})
+		first := b.mustApply(submitCommand(nil)).Job
+		r := b.apply(submitCommand(nil), &command.Migrate{To: schema.NewestVersion + 2}, submitCommand(nil))
+		if r[1].Err != nil || b.m.SchemaVersion() != schema.NewestVersion+2 {
 			t.Fatalf("%+v, version %d", r, b.m.SchemaVersion())
 		}
 		for range 2 {
 			var name string
-			if err := b.m.live.DB.ListPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
+			if err := b.m.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
 				t.Errorf("got %q, %v", name, err)
 			}
-			if version(b) != schema.Newest+2 || b.m.SchemaVersion() != schema.Newest+2 {
+			if version(b) != schema.NewestVersion+2 || b.m.SchemaVersion() != schema.NewestVersion+2 {
 				t.Errorf("version %d, stored %d", b.m.SchemaVersion(), version(b))
 			}
 			for id := first; id < first+3; id++ {
@@ -56,49 +56,49 @@ func TestMigrate(t *testing.T) {
 			}
 			b.reopen()
 		}
-		b.mustApply(&command.Migrate{To: schema.Newest + 1}) // backwards: nothing happens
-		if b.m.SchemaVersion() != schema.Newest+2 {
+		b.mustApply(&command.Migrate{To: schema.NewestVersion + 1}) // backwards: nothing happens
+		if b.m.SchemaVersion() != schema.NewestVersion+2 {
 			t.Errorf("version %d", b.m.SchemaVersion())
 		}
 		b.dispatch(first) // the statements still work
 		b.reopen()
 	})
 	t.Run("step by step", func(t *testing.T) {
-		b := setup(t, Config{migrations: futureMigrations()})
-		b.mustApply(&command.Migrate{To: schema.Newest + 1})
+		b := newHarness(t, Config{migrations: futureMigrations()})
+		b.mustApply(&command.Migrate{To: schema.NewestVersion + 1})
 		b.reopen()
-		b.mustApply(&command.Migrate{To: schema.Newest + 2})
+		b.mustApply(&command.Migrate{To: schema.NewestVersion + 2})
 		b.reopen()
-		if b.m.SchemaVersion() != schema.Newest+2 {
+		if b.m.SchemaVersion() != schema.NewestVersion+2 {
 			t.Errorf("version %d", b.m.SchemaVersion())
 		}
 	})
 	t.Run("a program that doesn't know the version refuses the database", func(t *testing.T) {
-		b := setup(t, Config{migrations: futureMigrations()})
-		b.mustApply(&command.Migrate{To: schema.Newest + 2})
+		b := newHarness(t, Config{migrations: futureMigrations()})
+		b.mustApply(&command.Migrate{To: schema.NewestVersion + 2})
 		b.close()
 		_, err := Open(t.Context(), Config{Dir: b.cfg.Dir})
 		wantCode(t, err, "schema_too_new")
-		if !strings.Contains(err.Error(), fmt.Sprint("version ", schema.Newest+2)) || !strings.Contains(err.Error(), fmt.Sprint("up to ", schema.Newest)) {
+		if !strings.Contains(err.Error(), fmt.Sprint("version ", schema.NewestVersion+2)) || !strings.Contains(err.Error(), fmt.Sprint("up to ", schema.NewestVersion)) {
 			t.Errorf("got %q", err)
 		}
 	})
 	t.Run("a migration that fails leaves the database as it was", func(t *testing.T) {
-		list := append(schema.Migrations(), schema.Migration{Version: schema.Newest + 1, SQL: "CREATE TABLE two (id INTEGER); CREATE TABLE jobs (id INTEGER)"})
+		list := append(schema.Migrations(), schema.Migration{Version: schema.NewestVersion + 1, SQL: "CREATE TABLE two (id INTEGER); CREATE TABLE jobs (id INTEGER)"})
 		dir := t.TempDir()
 		m, err := Open(t.Context(), Config{Dir: dir, migrations: list})
 		if err != nil {
 			t.Fatal(err)
 		}
 		b := &harness{t: t, m: m, now: 1}
-		b.mustApply(submission(nil))
+		b.mustApply(submitCommand(nil))
 		b.flush()
-		e := command.Entry{Time: 5, Items: []command.Item{{Command: submission(nil)}, {Command: &command.Migrate{To: schema.Newest + 1}}}}
+		e := command.Entry{Time: 5, Items: []command.Item{{Command: submitCommand(nil)}, {Command: &command.Migrate{To: schema.NewestVersion + 1}}}}
 		data, err := e.Append(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m.Apply([]Entry{{Index: 2, Term: 1, Data: data}}); err == nil || !strings.Contains(err.Error(), fmt.Sprint("version ", schema.Newest+1)) {
+		if _, err := m.Apply([]Entry{{Index: 2, Term: 1, Data: data}}); err == nil || !strings.Contains(err.Error(), fmt.Sprint("version ", schema.NewestVersion+1)) {
 			t.Errorf("apply: %v", err)
 		}
 		if err := m.Run(t.Context()); err == nil {
@@ -107,20 +107,20 @@ func TestMigrate(t *testing.T) {
 		if err := m.Close(); err != nil {
 			t.Error(err)
 		}
-		b = setup(t, Config{Dir: dir, migrations: list})
-		if index, _ := b.m.Applied(); index != 1 || version(b) != 1 || b.m.Stats().Jobs[job.Pending] != 1 {
+		b = newHarness(t, Config{Dir: dir, migrations: list})
+		if index, _ := b.m.AppliedPosition(); index != 1 || version(b) != 1 || b.m.Stats().Jobs[job.Pending] != 1 {
 			t.Errorf("applied %d, version %d, %v", index, version(b), b.m.Stats().Jobs)
 		}
 	})
 }
 
-// TestMigrate_while_reading reads all the time: a query must never be for another schema than
+// TestMigrateWithConcurrentReaders reads all the time: a query must never be for another schema than
 // the one that it finds.
-func TestMigrate_while_reading(t *testing.T) {
+func TestMigrateWithConcurrentReaders(t *testing.T) {
 	t.Parallel()
 	for range 10 {
-		b := setup(t, Config{})
-		group := query.ReadyGroupOf(b.job(b.mustApply(submission(nil)).Job))
+		b := newHarness(t, Config{})
+		group := query.ReadyGroupOf(b.job(b.mustApply(submitCommand(nil)).Job))
 		b.flush()
 		done, failed := make(chan struct{}), make(chan error, 1)
 		go func() {
@@ -129,7 +129,7 @@ func TestMigrate_while_reading(t *testing.T) {
 				_, _, jobs := b.m.Query().Jobs(t.Context(), model.Filter{Queues: []string{"default"}}, 0, 10)
 				_, ready := b.m.Query().ReadyJobs(t.Context(), group, query.ReadyPos{}, 10)
 				_, groups := readyGroups(t.Context(), b.m)
-				_, _, ended := b.m.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, WithNames: true})
+				_, _, ended := b.m.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, WithQueueAndType: true})
 				if err := errors.Join(jobs, ready, groups, ended); err != nil {
 					failed <- err
 					return
@@ -141,7 +141,7 @@ func TestMigrate_while_reading(t *testing.T) {
 				}
 			}
 		}()
-		b.mustApply(&command.Migrate{To: schema.Newest})
+		b.mustApply(&command.Migrate{To: schema.NewestVersion})
 		close(done)
 		if err := <-failed; err != nil {
 			t.Fatal(err)

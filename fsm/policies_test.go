@@ -9,11 +9,11 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// Where policies meet. TestReplicas has all of them in any combination.
+// Where policies meet. TestReplicasConverge has all of them in any combination.
 
 func TestOperationOnDuplicateJobs(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	var ids []job.ID
 	for range 2 {
 		id := b.mustApply(uniqueSubmit("a", nil)).Job
@@ -22,10 +22,10 @@ func TestOperationOnDuplicateJobs(t *testing.T) {
 	}
 	for _, action := range []job.BulkAction{job.BulkRetry, job.BulkRedrive} {
 		if action == job.BulkRedrive {
-			b.endAs(ids[0], job.OutcomeFailed, job.Failed)
+			b.finishJobAs(ids[0], job.OutcomeFailed, job.Failed)
 		}
 		id := b.mustApply(&command.StartOperation{Action: action}).Job
-		b.mustApply(b.stepAll(id, ids...))
+		b.mustApply(b.stepOperationCommand(id, ids...))
 		if one, two := b.job(ids[0]).State, b.job(ids[1]).State; one != job.Pending || two != job.Cancelled {
 			t.Errorf("after a %s of two that are the same they are %s and %s", action, one, two)
 		}
@@ -35,9 +35,9 @@ func TestOperationOnDuplicateJobs(t *testing.T) {
 
 func TestReplaceKeepsJobIdentity(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
-	on := b.mustApply(submission(nil)).Job
-	first := b.mustApply(submission(func(s *job.Spec) {
+	b := newHarnessWithLatestSchema(t)
+	on := b.mustApply(submitCommand(nil)).Job
+	first := b.mustApply(submitCommand(func(s *job.Spec) {
 		s.Unique = &job.Unique{Digest: "a", Period: job.Hour}
 		s.DependsOn = &job.DependsOn{Jobs: []job.ID{on}}
 	})).Job
@@ -48,12 +48,12 @@ func TestReplaceKeepsJobIdentity(t *testing.T) {
 		t.Errorf("replaced it is %+v, unique %+v", j, j.Unique)
 	}
 	b.checkConsistency()
-	b.endAs(on, job.OutcomeCompleted, job.Completed)
+	b.finishJobAs(on, job.OutcomeCompleted, job.Completed)
 	if j := b.job(first); j.State != job.Scheduled || j.ReadyAt == 0 || len(j.WaitingFor) > 0 {
 		t.Errorf("it is paused, and waits for nobody: %+v", j)
 	}
 	b.mustApply(&command.PauseJob{Job: first})
-	b.endAs(first, job.OutcomeCompleted, job.Completed)
+	b.finishJobAs(first, job.OutcomeCompleted, job.Completed)
 	if r := b.mustApply(uniqueSubmit("a", nil)); r.Job != first {
 		t.Errorf("within the hour job %d was made", r.Job)
 	}
@@ -63,8 +63,8 @@ func TestReplaceKeepsJobIdentity(t *testing.T) {
 // TestEditCollectingJob gives a job that has collected its payload another one.
 func TestEditCollectingJob(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
-	c := submission(func(s *job.Spec) { s.Collect = &job.Collect{Max: 2, Wait: job.Hour} })
+	b := newHarnessWithLatestSchema(t)
+	c := submitCommand(func(s *job.Spec) { s.Collect = &job.Collect{Max: 2, Wait: job.Hour} })
 	id := b.mustApply(c).Job
 	b.mustReject(&command.SetJob{Job: id, Set: job.Change{PayloadBytes: []byte{1}}}, "collecting")
 	b.mustApply(&command.SetJob{Job: id, Set: job.Change{Queue: "other"}})
@@ -81,9 +81,9 @@ func TestEditCollectingJob(t *testing.T) {
 // TestCallbackUsesTypeDefaults gives a callback what is said of its type when it is made.
 func TestCallbackUsesTypeDefaults(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	c := &command.CreateBatch{Open: true, Spec: job.BatchSpec{OnComplete: callbackTemplate("report")}}
-	c.Spec.OnComplete.Omitted = job.FieldQueue
+	c.Spec.OnComplete.OmittedFields = job.FieldQueue
 	id := b.mustApply(c).Job
 	b.mustApply(&command.SetType{Name: "report", Spec: job.TypeSpec{Defaults: &job.Defaults{Queue: "reports", Priority: new(9)}}})
 	b.mustApply(&command.CloseBatch{Batch: id})
@@ -96,38 +96,38 @@ func TestCallbackUsesTypeDefaults(t *testing.T) {
 // TestNotifyLargeDependents bounds what the end of one job brings into memory.
 func TestNotifyLargeDependents(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
-	on := b.mustApply(submission(nil)).Job
+	b := newHarnessWithLatestSchema(t)
+	on := b.mustApply(submitCommand(nil)).Job
 	const size, n = 512 << 10, 40
 	for range n {
-		b.mustApply(submission(func(s *job.Spec) {
+		b.mustApply(submitCommand(func(s *job.Spec) {
 			s.Payload = job.JSON(`"` + strings.Repeat("x", size) + `"`)
 			s.DependsOn = &job.DependsOn{Jobs: []job.ID{on}}
 		}))
 	}
-	b.endAs(on, job.OutcomeCompleted, job.Completed)
-	told := 0
+	b.finishJobAs(on, job.OutcomeCompleted, job.Completed)
+	notified := 0
 	for b.job(on).NotifyingDependents() {
-		if now := b.m.Stats().Jobs[job.Pending]; now-int64(told) < 1 || (now-int64(told))*size > 2*maxNotifiedPerEntry*notifyUnitBytes {
-			t.Fatalf("%d jobs have heard of it in one entry", now-int64(told))
+		if now := b.m.Stats().Jobs[job.Pending]; now-int64(notified) < 1 || (now-int64(notified))*size > 2*maxNotifiedPerEntry*bytesPerNotifyCost {
+			t.Fatalf("%d jobs have heard of it in one entry", now-int64(notified))
 		} else {
-			told = int(now)
+			notified = int(now)
 		}
 		b.mustApply(&command.Release{Job: on})
 	}
-	if got := b.m.Stats().Jobs[job.Pending]; told == 0 || got != n {
+	if got := b.m.Stats().Jobs[job.Pending]; notified == 0 || got != n {
 		t.Errorf("%d are ready", got)
 	}
 	b.checkConsistency()
 }
 
-// TestRatesBeforeTheirSchema is an entry that a leader of this version writes before the upgrade.
-func TestRatesBeforeTheirSchema(t *testing.T) {
+// TestRateChargesOnOldSchema is an entry that a leader of this version writes before the upgrade.
+func TestRateChargesOnOldSchema(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
-	id := b.mustApply(submission(nil)).Job
-	to := assign()
-	to.Rates = []command.RateCharge{{Key: "k", After: 5}}
+	b := newHarness(t, Config{})
+	id := b.mustApply(submitCommand(nil)).Job
+	to := testAssignment()
+	to.Rates = []command.RateCharge{{Key: "k", DelayMicros: 5}}
 	b.mustApply(&command.Dispatch{Job: id, Assign: to})
 	b.flush()
 	if b.m.NextRateStart("k") != 0 {

@@ -18,7 +18,7 @@ func TestQuarantine(t *testing.T) {
 		file := filepath.Join(dir, "gen-1", database.FileName)
 		writeFile(t, file, strings.Repeat("damaged ", 1000))
 		_, err := Open(t.Context(), Config{Dir: dir})
-		if !database.IsLost(err) {
+		if !database.IsMissingOrDamaged(err) {
 			t.Fatalf("Open says %v", err)
 		}
 		path, err := database.Quarantine(dir)
@@ -28,11 +28,11 @@ func TestQuarantine(t *testing.T) {
 		if b, err := os.ReadFile(filepath.Join(path, "gen-1", database.FileName)); err != nil || !strings.HasPrefix(string(b), "damaged") {
 			t.Errorf("it was not kept: %.20q, %v", b, err)
 		}
-		b := setup(t, Config{Dir: dir})
-		if index, _ := b.m.Applied(); index != 0 {
+		b := newHarness(t, Config{Dir: dir})
+		if index, _ := b.m.AppliedPosition(); index != 0 {
 			t.Errorf("applied %d", index)
 		}
-		b.mustApply(submission(nil))
+		b.mustApply(submitCommand(nil))
 		b.reopen()
 		b.job(1)
 	})
@@ -55,20 +55,20 @@ func TestQuarantine(t *testing.T) {
 				}
 			}
 			if m, err := Open(t.Context(), Config{Dir: dir}); err == nil {
-				if index, _ := m.Applied(); index == 0 && len(moved) == 1 {
+				if index, _ := m.AppliedPosition(); index == 0 && len(moved) == 1 {
 					t.Error("a database without its CURRENT was taken for an empty one")
 				}
 				if err := m.Close(); err != nil {
 					t.Error(err)
 				}
-			} else if !database.IsLost(err) {
+			} else if !database.IsMissingOrDamaged(err) {
 				t.Errorf("after %q: %v", moved, err)
 			}
 			if _, err := database.Quarantine(dir); err != nil {
 				t.Fatal(err)
 			}
-			b := setup(t, Config{Dir: dir})
-			if index, _ := b.m.Applied(); index != 0 {
+			b := newHarness(t, Config{Dir: dir})
+			if index, _ := b.m.AppliedPosition(); index != 0 {
 				t.Errorf("after %q: applied %d", moved, index)
 			}
 		}
@@ -77,8 +77,8 @@ func TestQuarantine(t *testing.T) {
 
 func TestReset(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
-	b.mustApply(submission(nil))
+	b := newHarness(t, Config{})
+	b.mustApply(submitCommand(nil))
 	b.markSnapshot(1)
 	quarantined, err := b.m.Reset(t.Context())
 	if err != nil {
@@ -90,18 +90,18 @@ func TestReset(t *testing.T) {
 	if _, err := b.m.Job(t.Context(), 1); err == nil {
 		t.Error("the job is still there")
 	}
-	if _, ok := b.m.Marker(); ok {
+	if _, ok := b.m.LatestSnapshotMarker(); ok {
 		t.Error("the marker is still there")
 	}
 	for range 2 {
 		b.index, b.log = 0, nil
 		b.replay(nil)
-		if index, _ := b.m.Applied(); index != 0 {
+		if index, _ := b.m.AppliedPosition(); index != 0 {
 			t.Errorf("applied %d", index)
 		}
 		b.reopen()
 	}
-	b.mustApply(submission(nil))
+	b.mustApply(submitCommand(nil))
 	b.flush()
 	b.reopen()
 	b.job(1)
@@ -109,17 +109,17 @@ func TestReset(t *testing.T) {
 
 func TestTimeNeverGoesBack(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	first := b.now + 1
-	id := b.mustApply(submission(nil)).Job
+	id := b.mustApply(submitCommand(nil)).Job
 	b.now -= 1000 // another leader's clock
-	again := b.mustApply(submission(nil)).Job
-	if got := b.job(again).CreatedAt; got != first || b.m.LastTime() != first {
+	again := b.mustApply(submitCommand(nil)).Job
+	if got := b.job(again).CreatedAt; got != first || b.m.LastEntryTime() != first {
 		t.Errorf("job %d was made at %d, job %d before it at %d", again, got, id, first)
 	}
 	b.now += 5000
 	b.mustApply(&command.SetQueue{Queue: "q"})
-	if got := b.m.LastTime(); got != b.now || got <= first {
+	if got := b.m.LastEntryTime(); got != b.now || got <= first {
 		t.Errorf("the time is %v", got)
 	}
 }
@@ -127,13 +127,13 @@ func TestTimeNeverGoesBack(t *testing.T) {
 func TestResetKeepsEveryQuarantine(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	b := setup(t, Config{Dir: dir})
+	b := newHarness(t, Config{Dir: dir})
 	for _, name := range []string{"quarantine-2", "quarantine-9"} {
 		if err := os.Mkdir(filepath.Join(dir, name), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
-	b.mustApply(submission(nil))
+	b.mustApply(submitCommand(nil))
 	for range 2 { // the second time, the database is empty
 		if _, err := b.m.Reset(t.Context()); err != nil {
 			t.Fatal(err)

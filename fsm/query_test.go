@@ -28,9 +28,9 @@ func listIDs(jobs []*job.Job) []job.ID {
 	return list
 }
 
-// mixedJobs is a database with jobs of all kinds, among them many of each state.
-func mixedJobs(t *testing.T) *harness {
-	b := setup(t, Config{})
+// harnessWithMixedJobs is a database with jobs of all kinds, among them many of each state.
+func harnessWithMixedJobs(t *testing.T) *harness {
+	b := newHarness(t, Config{})
 	for i := range 3 {
 		for _, s := range job.States {
 			b.now += 1000
@@ -39,7 +39,7 @@ func mixedJobs(t *testing.T) *harness {
 			_ = i
 		}
 	}
-	id := b.mustApply(submission(func(x *job.Spec) {
+	id := b.mustApply(submitCommand(func(x *job.Spec) {
 		x.Type, x.Queue, x.Tags, x.CorrelationID = "report.make", "reports", []string{"big", "q3"}, "order-7"
 		x.Metadata = job.Labels{{Key: "env", Value: "prod"}, {Key: "team", Value: "Blue"}}
 		x.Payload = job.JSON(`{"title":"Quarterly Figures"}`)
@@ -52,9 +52,9 @@ func mixedJobs(t *testing.T) *harness {
 	return b
 }
 
-func TestJobs(t *testing.T) {
+func TestListJobs(t *testing.T) {
 	t.Parallel()
-	b := mixedJobs(t)
+	b := harnessWithMixedJobs(t)
 	const last = 28
 	all := make(map[job.ID]*job.Job)
 	for id := job.ID(1); id <= last; id++ {
@@ -137,7 +137,7 @@ func TestJobs(t *testing.T) {
 
 func TestDeadLetterGroups(t *testing.T) {
 	t.Parallel()
-	b := mixedJobs(t)
+	b := harnessWithMixedJobs(t)
 	for range 2 { // more of the same kind; the newest one's message is shown
 		j := b.jobInState(job.Pending)
 		b.dispatch(j.ID)
@@ -147,7 +147,7 @@ func TestDeadLetterGroups(t *testing.T) {
 	}
 	b.flush()
 	all, err := b.m.Query().DeadLetterGroups(t.Context(), model.Filter{}, 0)
-	if err != nil || len(all.Groups) != 3 || all.Total != 9 || all.AtLeast || all.Scanned != 9 {
+	if err != nil || len(all.Groups) != 3 || all.Total != 9 || all.TotalIsLowerBound || all.Scanned != 9 {
 		t.Fatalf("%+v, %v", all, err)
 	}
 	groups := all.Groups
@@ -180,9 +180,9 @@ func TestDeadLetterGroups(t *testing.T) {
 
 func TestReadyJobs(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	for i := range 60 {
-		b.mustApply(submission(func(x *job.Spec) {
+		b.mustApply(submitCommand(func(x *job.Spec) {
 			x.Priority = i % 4
 			x.Type = []string{"a", "b"}[i%3%2]
 			if i%5 == 0 {
@@ -190,7 +190,7 @@ func TestReadyJobs(t *testing.T) {
 			}
 		}))
 	}
-	b.mustApply(submission(func(x *job.Spec) { x.RunAt = b.now.Add(job.Hour); x.Type = "delayed" }))
+	b.mustApply(submitCommand(func(x *job.Spec) { x.RunAt = b.now.Add(job.Hour); x.Type = "delayed" }))
 	b.flush()
 	want := func(queue, typ string) []job.ID {
 		var list []*job.Job
@@ -245,9 +245,9 @@ func TestReadyJobs(t *testing.T) {
 		check(t)
 	})
 	t.Run("the rows that were read are in memory for apply", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		for range 100 {
-			b.mustApply(submission(nil))
+			b.mustApply(submitCommand(nil))
 		}
 		b.reopen()
 		if _, err := b.m.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 100); err != nil {
@@ -265,10 +265,10 @@ func TestReadyJobs(t *testing.T) {
 
 func TestDueJobs(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	base := b.now.Add(job.Hour)
 	for i := range 10 {
-		b.mustApply(submission(func(x *job.Spec) { x.RunAt = base + job.Time(10*((i*7)%10)) }))
+		b.mustApply(submitCommand(func(x *job.Spec) { x.RunAt = base + job.Time(10*((i*7)%10)) }))
 	}
 	b.flush()
 	due, next, err := b.m.Query().DueJobs(t.Context(), base+35, 100)
@@ -295,15 +295,15 @@ func TestDueJobs(t *testing.T) {
 
 func TestExpiringJobs(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	at := b.now.Add(job.Hour)
 	submit := func(when job.Time) job.ID {
-		return b.mustApply(submission(func(x *job.Spec) { x.ExpiresAt = when })).Job
+		return b.mustApply(submitCommand(func(x *job.Spec) { x.ExpiresAt = when })).Job
 	}
-	first, second, begun, revoked, later := submit(at), submit(at+1), submit(at+2), submit(at+3), submit(at+100)
+	first, second, started, revoked, later := submit(at), submit(at+1), submit(at+2), submit(at+3), submit(at+100)
 	submit(0)
-	b.dispatch(begun)
-	b.finish(begun, job.OutcomeFailed, job.Pending, nil)
+	b.dispatch(started)
+	b.finish(started, job.OutcomeFailed, job.Pending, nil)
 	b.dispatch(revoked)
 	b.finish(revoked, job.OutcomeRevoked, job.Pending, nil)
 	b.flush()
@@ -316,7 +316,7 @@ func TestExpiringJobs(t *testing.T) {
 
 func TestActiveAndEndedJobs(t *testing.T) {
 	t.Parallel()
-	b := mixedJobs(t)
+	b := harnessWithMixedJobs(t)
 	var active, ended []job.ID
 	for id := job.ID(1); id <= 28; id++ {
 		switch s := b.job(id).State; {
@@ -370,12 +370,12 @@ func TestActiveAndEndedJobs(t *testing.T) {
 // TestCounters compares the maintained counters with a count of the rows.
 func TestCounters(t *testing.T) {
 	t.Parallel()
-	b := mixedJobs(t)
+	b := harnessWithMixedJobs(t)
 	for range 2 {
 		for _, q := range b.m.Queues() {
 			for _, s := range job.States {
 				var n int64
-				err := b.m.live.DB.ListPool.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE queue = ? AND state = ?", q.Name, s).Scan(&n)
+				err := b.m.live.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE queue = ? AND state = ?", q.Name, s).Scan(&n)
 				if err != nil || n != q.Counts[s] {
 					t.Errorf("queue %s: %d jobs are %s, counted %d, %v", q.Name, n, s, q.Counts[s], err)
 				}
@@ -384,7 +384,7 @@ func TestCounters(t *testing.T) {
 		b.reopen()
 	}
 	s := b.m.Stats()
-	if s.Queues != 2 || s.Jobs[job.Failed] != 4 || s.Applied != b.index || s.Flushed != b.index || s.DatabaseBytes == 0 || s.SchemaVersion != 1 {
+	if s.Queues != 2 || s.Jobs[job.Failed] != 4 || s.AppliedIndex != b.index || s.FlushedIndex != b.index || s.DatabaseBytes == 0 || s.SchemaVersion != 1 {
 		t.Errorf("stats %+v", s)
 	}
 }
@@ -392,22 +392,22 @@ func TestCounters(t *testing.T) {
 // TestColumnsMatchDocuments compares the columns of every job with what its document says.
 func TestColumnsMatchDocuments(t *testing.T) {
 	t.Parallel()
-	for _, version := range []int{1, schema.Schedules, schema.Newest} {
+	for _, version := range []int{1, schema.VersionSchedules, schema.NewestVersion} {
 		t.Run(fmt.Sprint("schema ", version), func(t *testing.T) {
-			b := mixedJobs(t)
+			b := harnessWithMixedJobs(t)
 			b.mustApply(&command.Migrate{To: version})
-			if version >= schema.Schedules {
-				b.mustApply(&command.SetSchedule{Name: "nightly", Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submission(nil).Spec}}})
+			if version >= schema.VersionSchedules {
+				b.mustApply(&command.SetSchedule{Name: "nightly", Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submitCommand(nil).Spec}}})
 				b.mustApply(&command.RunSchedule{Schedule: "nightly", Times: []job.Time{5, 6}})
 				b.mustApply(&command.RunSchedule{Schedule: "nightly"})
 			}
 			b.flush()
-			compareProjection(t, b, 28+3*min(version-1, 1))
+			checkColumnsMatchDocuments(t, b, 28+3*min(version-1, 1))
 		})
 	}
 }
 
-func compareProjection(t *testing.T, b *harness, rows int) {
+func checkColumnsMatchDocuments(t *testing.T, b *harness, rows int) {
 	t.Helper()
 	n, jobColumns := 0, strings.Count(record.JobColumns(b.m.SchemaVersion()), ",")+1
 	err := b.m.live.DB.EachRow(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r database.Row) error {
@@ -439,9 +439,9 @@ func compareProjection(t *testing.T, b *harness, rows int) {
 	}
 }
 
-func TestJobs_of_schedules(t *testing.T) {
+func TestListJobsBySchedule(t *testing.T) {
 	t.Parallel()
-	b := mixedJobs(t)
+	b := harnessWithMixedJobs(t)
 	list := func(f model.Filter, after job.ID, limit int) ([]job.ID, job.ID) {
 		t.Helper()
 		b.flush()
@@ -457,31 +457,31 @@ func TestJobs_of_schedules(t *testing.T) {
 	if n, err := b.m.Query().CountJobs(t.Context(), model.Filter{Schedules: []string{"a"}}); n != 0 || err != nil {
 		t.Errorf("before there were schedules: %d, %v", n, err)
 	}
-	b.mustApply(&command.Migrate{To: schema.Newest})
-	made := map[string][]job.ID{}
+	b.mustApply(&command.Migrate{To: schema.NewestVersion})
+	created := map[string][]job.ID{}
 	for _, name := range []string{"a", "b", "c"} {
-		b.mustApply(&command.SetSchedule{Name: name, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submission(nil).Spec}}})
+		b.mustApply(&command.SetSchedule{Name: name, Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submitCommand(nil).Spec}}})
 	}
 	for range 3 {
 		for _, name := range []string{"a", "b", "c"} {
-			made[name] = append(made[name], b.mustApply(&command.RunSchedule{Schedule: name, Times: []job.Time{5, 6}}).Jobs...)
+			created[name] = append(created[name], b.mustApply(&command.RunSchedule{Schedule: name, Times: []job.Time{5, 6}}).Jobs...)
 		}
-		b.mustApply(submission(nil))
+		b.mustApply(submitCommand(nil))
 	}
-	for _, x := range made {
+	for _, x := range created {
 		slices.Reverse(x)
 	}
-	both := slices.Concat(made["a"], made["c"])
+	both := slices.Concat(created["a"], created["c"])
 	slices.SortFunc(both, func(x, y job.ID) int { return cmp.Compare(y, x) })
-	b.mustApply(&command.Cancel{Job: made["a"][2]})
+	b.mustApply(&command.Cancel{Job: created["a"][2]})
 	tests := []struct {
 		name   string
 		filter model.Filter
 		want   []job.ID
 	}{
-		{"one", model.Filter{Schedules: []string{"a"}}, made["a"]},
+		{"one", model.Filter{Schedules: []string{"a"}}, created["a"]},
 		{"two, one of them twice", model.Filter{Schedules: []string{"c", "a", "c"}}, both},
-		{"with a state", model.Filter{Schedules: []string{"a"}, States: []job.State{job.Cancelled, job.Running}}, made["a"][2:3]},
+		{"with a state", model.Filter{Schedules: []string{"a"}, States: []job.State{job.Cancelled, job.Running}}, created["a"][2:3]},
 		{"with a queue in which there are none", model.Filter{Schedules: []string{"a"}, Queues: []string{"nowhere"}}, nil},
 		{"one that made none", model.Filter{Schedules: []string{"d"}}, nil},
 	}

@@ -52,12 +52,12 @@ func (m *Machine) TypeTotals() []record.QueueInfo {
 	return m.live.Tables.TypeCounts.Totals()
 }
 
-// LastHour returns the last sixty minutes of a namespace, oldest first, the one that goes on last, as far as this node
+// LastHourStats returns the last sixty minutes of a namespace, oldest first, the one that goes on last, as far as this node
 // has seen them: those in which nothing happened have zeros.
-func (m *Machine) LastHour(namespace string, now job.Time) []record.MinuteStats {
+func (m *Machine) LastHourStats(namespace string, now job.Time) []record.MinuteStats {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
-	return m.live.Tables.TypeCounts.Minutes.LastHour(namespace, now)
+	return m.live.Tables.TypeCounts.MinuteHistory.LastHour(namespace, now)
 }
 
 // Job returns the newest version of a job, or job.ErrJobNotFound.
@@ -77,20 +77,20 @@ func (m *Machine) HasIdempotencyKey(ctx context.Context, key job.Key) (bool, err
 	defer m.live.SwapMu.RUnlock()
 	row, err := m.live.Tables.Keys.Get(ctx, key)
 	if err != nil {
-		return false, m.live.ReadError(err)
+		return false, m.live.HandleReadError(err)
 	}
 	return row != nil, nil
 }
 
-// LogSeq returns the number of the last line that is stored of an attempt's log, 0
+// LastLogLineSeq returns the number of the last line that is stored of an attempt's log, 0
 // when there is none.
-func (m *Machine) LogSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error) {
+func (m *Machine) LastLogLineSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error) {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	head, err := m.live.Tables.LogHeads.Get(ctx, record.AttemptKey{Job: id, Fence: fence})
 	switch {
 	case err != nil:
-		return 0, m.live.ReadError(err)
+		return 0, m.live.HandleReadError(err)
 	case head == nil:
 		return 0, nil
 	default:
@@ -146,17 +146,17 @@ func (m *Machine) Twins() []*job.Twin {
 func (m *Machine) StickyAgent(key job.Key) string {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
-	if r, _ := m.live.Tables.Sticky.Peek(key); r != nil {
+	if r, _ := m.live.Tables.StickyKeys.Peek(key); r != nil {
 		return r.Agent
 	}
 	return ""
 }
 
-// HasStickyBefore reports whether command.ForgetSticky would find something.
-func (m *Machine) HasStickyBefore(at job.Time) (found bool) {
+// HasStickyKeysBefore reports whether command.ForgetSticky would find something.
+func (m *Machine) HasStickyKeysBefore(at job.Time) (found bool) {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
-	m.live.Tables.Sticky.Each(func(_ job.Key, r *record.StickyRow) { found = found || r.UsedAt < at })
+	m.live.Tables.StickyKeys.Each(func(_ job.Key, r *record.StickyRow) { found = found || r.UsedAt < at })
 	return found
 }
 
@@ -199,7 +199,7 @@ func (m *Machine) NextRateStart(key job.Key) int64 {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	if r, _ := m.live.Tables.Rates.Peek(key); r != nil {
-		return r.Next
+		return r.NextStartMicros
 	}
 	return 0
 }
@@ -208,7 +208,7 @@ func (m *Machine) NextRateStart(key job.Key) int64 {
 func (m *Machine) HasRatesBefore(next int64) (found bool) {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
-	m.live.Tables.Rates.Each(func(_ job.Key, r *record.RateRow) { found = found || r.Next < next })
+	m.live.Tables.Rates.Each(func(_ job.Key, r *record.RateRow) { found = found || r.NextStartMicros < next })
 	return found
 }
 
@@ -235,20 +235,20 @@ func (m *Machine) Namespaces() []NamespaceInfo {
 	list := []NamespaceInfo{{Namespace: job.Namespace{Name: job.DefaultNamespace}}}
 	m.live.Tables.Namespaces.Each(func(_ job.Key, row *job.Namespace) { list = append(list, NamespaceInfo{Namespace: *row}) })
 	slices.SortFunc(list[1:], func(a, b NamespaceInfo) int { return strings.Compare(a.Name, b.Name) })
-	countContents(m.live.Tables, list)
+	countNamespaceResources(m.live.Tables, list)
 	return list
 }
 
 // Batch returns the newest version of a batch, or job.ErrBatchNotFound.
 func (m *Machine) Batch(ctx context.Context, id job.ID) (*job.Batch, error) {
-	if m.SchemaVersion() < schema.Policies {
+	if m.SchemaVersion() < schema.VersionPolicies {
 		return nil, job.ErrBatchNotFound
 	}
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	b, err := m.live.Tables.Batches.Get(ctx, id)
 	if err != nil {
-		return nil, m.live.ReadError(err)
+		return nil, m.live.HandleReadError(err)
 	}
 	if b == nil {
 		return nil, job.ErrBatchNotFound
@@ -339,20 +339,20 @@ func (m *Machine) Workflows() []*job.Workflow {
 	return list
 }
 
-// Definition returns one version of a workflow, nil when there is none.
-func (m *Machine) Definition(ctx context.Context, workflow job.Key, version int) (*job.WorkflowVersion, error) {
-	if m.SchemaVersion() < schema.Runs {
+// WorkflowVersion returns one version of a workflow, nil when there is none.
+func (m *Machine) WorkflowVersion(ctx context.Context, workflow job.Key, version int) (*job.WorkflowVersion, error) {
+	if m.SchemaVersion() < schema.VersionRuns {
 		return nil, nil //nolint:nilnil // there is none
 	}
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	v, err := m.live.Tables.WorkflowVersions.Get(ctx, job.VersionKey(workflow, version))
-	return v, m.live.ReadError(err)
+	return v, m.live.HandleReadError(err)
 }
 
-// DefinitionInMemory is like Definition but never reads from disk. It returns nil if the version
+// WorkflowVersionInMemory is like Definition but never reads from disk. It returns nil if the version
 // is not in memory.
-func (m *Machine) DefinitionInMemory(workflow job.Key, version int) *job.WorkflowVersion {
+func (m *Machine) WorkflowVersionInMemory(workflow job.Key, version int) *job.WorkflowVersion {
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	v, _ := m.live.Tables.WorkflowVersions.Peek(job.VersionKey(workflow, version))
@@ -361,14 +361,14 @@ func (m *Machine) DefinitionInMemory(workflow job.Key, version int) *job.Workflo
 
 // WorkflowRun returns the newest version of a run, or an error of kind job.NotFound.
 func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*job.Run, error) {
-	if m.SchemaVersion() < schema.Runs {
+	if m.SchemaVersion() < schema.VersionRuns {
 		return nil, ErrNoRun(id)
 	}
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	r, err := m.live.Tables.Runs.Get(ctx, id)
 	if err != nil {
-		return nil, m.live.ReadError(err)
+		return nil, m.live.HandleReadError(err)
 	}
 	if r == nil {
 		return nil, ErrNoRun(id)
@@ -389,7 +389,7 @@ func (m *Machine) RunItem(ctx context.Context, ref job.StepRef) (*job.RunItem, e
 	m.live.SwapMu.RLock()
 	defer m.live.SwapMu.RUnlock()
 	x, err := m.live.Tables.RunItems.Get(ctx, ref)
-	return x, m.live.ReadError(err)
+	return x, m.live.HandleReadError(err)
 }
 
 // LastID returns the highest ID that has been issued or skipped.

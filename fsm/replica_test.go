@@ -51,11 +51,11 @@ func (b *harness) reopenAndReplay() {
 			b.t.Errorf("run: %v", err)
 		}
 	}
-	b.index, _ = m.Applied()
+	b.index, _ = m.AppliedPosition()
 }
 
 // everything that is in a feed.
-func feedOf(t testing.TB, m *Machine) []job.Event {
+func allFeedEvents(t testing.TB, m *Machine) []job.Event {
 	t.Helper()
 	s := m.Feed().Subscribe(m.Feed().FirstEvent())
 	var all []job.Event
@@ -73,38 +73,38 @@ func feedOf(t testing.TB, m *Machine) []job.Event {
 	return all
 }
 
-// With -seeds 100 TestReplicas replays as many logs, which takes minutes.
+// With -seeds 100 TestReplicasConverge replays as many logs, which takes minutes.
 var (
 	firstSeed = flag.Uint64("seed", 0, "the first seed of random logs")
-	seeds     = flag.Uint64("seeds", testenv.Size[uint64](1, 4), "how many random logs are replayed")
+	seedCount = flag.Uint64("seeds", testenv.ShortOrLong[uint64](1, 4), "how many random logs are replayed")
 )
 
-// TestReplicas replays a random log on machines that flush, restart, die and
+// TestReplicasConverge replays a random log on machines that flush, restart, die and
 // install snapshots at different moments, and compares everything that must be the
 // same: results, hashes, rows, feeds.
-func TestReplicas(t *testing.T) {
+func TestReplicasConverge(t *testing.T) {
 	t.Parallel()
-	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+	for seed := *firstSeed; seed < *firstSeed+*seedCount; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			cfg := func(flush int) Config {
-				return Config{CachedJobs: 64, requestBytes: 4000, DirtyRows: flush, FlushEvery: 1}
+				return Config{MaxCachedJobs: 64, maxRequestLogBytes: 4000, MaxDirtyJobs: flush, MinFlushInterval: 1}
 			}
-			model := setup(t, cfg(1000))
-			replica := setup(t, cfg(40))
+			model := newHarness(t, cfg(1000))
+			replica := newHarness(t, cfg(40))
 			replica.stop()
 			replica.kill()
 			replica.reopenAndReplay()
-			third := setup(t, cfg(10))
+			third := newHarness(t, cfg(10))
 			a := newLogGenerator(seed, model)
 			if seed%4 == 3 { // an upgrade in the middle
-				model.mustApply(&command.Migrate{To: schema.Policies - 1})
+				model.mustApply(&command.Migrate{To: schema.VersionPolicies - 1})
 			} else {
 				model.setSetting("attempt_log_size", 20<<10)
 			}
 			for round := range 8 {
 				if round == 2 {
-					model.mustApply(&command.Migrate{To: schema.Newest})
+					model.mustApply(&command.Migrate{To: schema.NewestVersion})
 				}
 				a.generate(50)
 				// The replica gets the entries in pieces, dies in between, and gets what it
@@ -126,7 +126,7 @@ func TestReplicas(t *testing.T) {
 						replica.kill()
 						replica.reopenAndReplay()
 					} else {
-						replica.index, _ = replica.m.Applied()
+						replica.index, _ = replica.m.AppliedPosition()
 					}
 				}
 				replica.replay(model.log[replica.index:])
@@ -135,10 +135,10 @@ func TestReplicas(t *testing.T) {
 					model.m.StoreConfiguration(model.index, []byte("conf"))
 					model.markSnapshot(model.index)
 					path := filepath.Join(t.TempDir(), "snapshot")
-					if _, err := model.m.CopyTo(t.Context(), path); err != nil {
+					if _, err := model.m.CopyDatabaseTo(t.Context(), path); err != nil {
 						t.Fatal(err)
 					}
-					if _, err := third.m.Install(t.Context(), path, SnapshotMarker{}); err != nil {
+					if _, err := third.m.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err != nil {
 						t.Fatal(err)
 					}
 					third.index = model.index
@@ -153,25 +153,25 @@ func TestReplicas(t *testing.T) {
 					t.Fatalf("a backup of this would be refused: %v", err)
 				}
 			}
-			t.Logf("refused were %v", a.rejected)
+			t.Logf("refused were %v", a.rejectionsByCode)
 		})
 	}
 }
 
 // compareReplicas applies a Verify to all machines, and looks at what they answer.
-func compareReplicas(t *testing.T, bundles ...*harness) {
+func compareReplicas(t *testing.T, harnesses ...*harness) {
 	t.Helper()
-	first := bundles[0]
+	first := harnesses[0]
 	want := first.verify()
 	entry := first.log[len(first.log)-1]
-	feed := feedOf(t, first.m)
-	for i, b := range bundles[1:] {
+	feed := allFeedEvents(t, first.m)
+	for i, b := range harnesses[1:] {
 		b.now = first.now
 		if _, err := b.m.Apply([]Entry{entry}); err != nil {
 			t.Fatal(err)
 		}
 		b.index = entry.Index
-		if got := b.hash(entry.Index); !bytes.Equal(got, want) {
+		if got := b.stateHashAt(entry.Index); !bytes.Equal(got, want) {
 			t.Errorf("machine %d: hash %x, want %x", i+1, got, want)
 			diffTables(t, first, b)
 			t.FailNow()
@@ -191,7 +191,7 @@ func compareReplicas(t *testing.T, bundles ...*harness) {
 		if got, want := b.m.CountBatches(), first.m.CountBatches(); got != want {
 			t.Errorf("machine %d: counts batches as %v, want %v", i+1, got, want)
 		}
-		if got := feedOf(t, b.m); !reflect.DeepEqual(got, feed) {
+		if got := allFeedEvents(t, b.m); !reflect.DeepEqual(got, feed) {
 			t.Errorf("machine %d: %d events, want %d", i+1, len(got), len(feed))
 		}
 		for id := job.ID(1); id <= first.m.state.lastID; id += 7 {

@@ -14,7 +14,7 @@ import (
 
 // requestItem is a submission as a request with an id.
 func requestItem(id string) command.Item {
-	return command.Item{Request: command.NewRequest(id, []byte("submit")), Command: submission(nil)}
+	return command.Item{Request: command.NewRequest(id, []byte("submit")), Command: submitCommand(nil)}
 }
 
 // requestBatch are the jobs of one request.
@@ -22,16 +22,16 @@ func requestBatch(id string, n int) []command.Item {
 	items := make([]command.Item, n)
 	r := command.NewRequest(id, []byte("batch"))
 	for i := range items {
-		items[i] = command.Item{Request: r, Part: uint32(i), Command: submission(nil)} //nolint:gosec // small
+		items[i] = command.Item{Request: r, RequestPart: uint32(i), Command: submitCommand(nil)} //nolint:gosec // small
 	}
 	return items
 }
 
-// requestRows is how many rows SQLite has.
-func (b *harness) requestRows() (n int) {
+// requestRowCount is how many rows SQLite has.
+func (b *harness) requestRowCount() (n int) {
 	b.t.Helper()
 	b.flush()
-	if err := b.m.live.DB.ListPool.QueryRowContext(b.t.Context(), "SELECT count(*) FROM requests").Scan(&n); err != nil {
+	if err := b.m.live.DB.ScanPool.QueryRowContext(b.t.Context(), "SELECT count(*) FROM requests").Scan(&n); err != nil {
 		b.t.Fatal(err)
 	}
 	return n
@@ -47,10 +47,10 @@ func (b *harness) advanceRequestClock(d job.Duration) {
 	}
 }
 
-func TestRequest(t *testing.T) {
+func TestRequestReplay(t *testing.T) {
 	t.Parallel()
 	t.Run("a repeated request gets the first answer", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		first := b.applyItems(requestItem("a"))[0]
 		for range 2 {
 			again := b.applyItems(requestItem("a"), requestItem("a"))
@@ -64,15 +64,15 @@ func TestRequest(t *testing.T) {
 		}
 	})
 	t.Run("twice in one entry as well", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		r := b.applyItems(requestItem("a"), requestItem("b"), requestItem("a"))
 		if r[2].Job != r[0].Job || !r[2].Replayed || r[0].Replayed || r[1].Replayed {
 			t.Errorf("got %+v", r)
 		}
 	})
 	t.Run("what is repeated says so, and not that it was dispatched", func(t *testing.T) {
-		b := setup(t, Config{})
-		s, a := submission(nil), assign()
+		b := newHarness(t, Config{})
+		s, a := submitCommand(nil), testAssignment()
 		s.Assign = &a
 		it := command.Item{Request: command.NewRequest("a"), Command: s}
 		first := b.applyItems(it)[0]
@@ -82,17 +82,17 @@ func TestRequest(t *testing.T) {
 		}
 	})
 	t.Run("also when it was refused", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		cancel := command.Item{Request: command.NewRequest("c"), Command: &command.Cancel{Job: 1}}
 		b.applyItems(cancel)
-		b.mustApply(submission(nil))
+		b.mustApply(submitCommand(nil))
 		b.reopen()
 		if r := b.applyItems(cancel)[0]; r.Err == nil || r.Err.Code != "job_not_found" || !r.Replayed {
 			t.Errorf("got %+v", r)
 		}
 	})
 	t.Run("another request with its id is refused and does nothing", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.applyItems(requestItem("a"))
 		other := command.Item{Request: command.NewRequest("a", []byte("cancel")), Command: &command.Cancel{Job: 1}}
 		for range 2 {
@@ -116,7 +116,7 @@ func TestRequest(t *testing.T) {
 func TestRequestParts(t *testing.T) {
 	t.Parallel()
 	t.Run("a batch is remembered as one, and each of its jobs is found", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		first := b.applyItems(requestBatch("a", 500)...)
 		if s := b.m.RequestStats(); s.Results != 1 || s.Bytes > 100 {
 			t.Errorf("it takes %+v", s)
@@ -130,7 +130,7 @@ func TestRequestParts(t *testing.T) {
 		}
 	})
 	t.Run("what of it was not recorded is recorded by the repeat", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		first := b.applyItems(requestBatch("a", 10)[:4]...)
 		again := b.applyItems(requestBatch("a", 10)...)
 		for i := range again {
@@ -143,11 +143,11 @@ func TestRequestParts(t *testing.T) {
 		}
 	})
 	t.Run("refusals and jobs that were there keep their places", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		make := func() []command.Item {
 			items := requestBatch("a", 6)
 			for i, key := range map[int]string{1: "k", 2: "k", 4: "k"} {
-				s := submission(func(s *job.Spec) { s.IdempotencyKey = key })
+				s := submitCommand(func(s *job.Spec) { s.IdempotencyKey = key })
 				s.BodyHash = []byte{byte(i / 4)} // the last one is another
 				items[i].Command = s
 			}
@@ -167,21 +167,21 @@ func TestRequestParts(t *testing.T) {
 		}
 	})
 	t.Run("an id is not that of a part of another one", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.applyItems(requestBatch("a", 3)...)
 		if r := b.applyItems(requestItem("a/1"))[0]; r.Replayed || r.Job != 4 {
 			t.Errorf("got %+v", r)
 		}
 	})
 	t.Run("all or none are remembered as one", func(t *testing.T) {
-		b := setup(t, Config{})
-		it := command.Item{Request: command.NewRequest("a"), Command: &command.SubmitAll{Jobs: slices.Repeat([]command.Submit{*submission(nil)}, 500)}}
+		b := newHarness(t, Config{})
+		it := command.Item{Request: command.NewRequest("a"), Command: &command.SubmitAll{Jobs: slices.Repeat([]command.Submit{*submitCommand(nil)}, 500)}}
 		first := b.applyItems(it)[0]
 		if s := b.m.RequestStats(); s.Bytes > 120 {
 			t.Errorf("it takes %+v", s)
 		}
 		b.reopen()
-		if again := b.applyItems(it)[0]; !slices.Equal(again.Jobs, first.Jobs) || len(again.Jobs) != 500 || again.Count != 500 {
+		if again := b.applyItems(it)[0]; !slices.Equal(again.Jobs, first.Jobs) || len(again.Jobs) != 500 || again.AffectedCount != 500 {
 			t.Errorf("got %+v", again)
 		}
 	})
@@ -190,7 +190,7 @@ func TestRequestParts(t *testing.T) {
 func TestRequestsExpire(t *testing.T) {
 	t.Parallel()
 	t.Run("after a time, however many there are, the same after a restart", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		for i := range 2000 {
 			b.applyItems(requestItem(fmt.Sprint("a", i)))
 			if i == 1000 {
@@ -204,7 +204,7 @@ func TestRequestsExpire(t *testing.T) {
 		b.advanceRequestClock(1000)
 		for range 2 {
 			b.apply(&command.Verify{})
-			if n, s := b.requestRows(), b.m.RequestStats(); n != int(s.Results) || n < 1480 || n > 1550 {
+			if n, s := b.requestRowCount(), b.m.RequestStats(); n != int(s.Results) || n < 1480 || n > 1550 {
 				t.Errorf("%d rows, %+v", n, s)
 			}
 			b.reopen()
@@ -213,12 +213,12 @@ func TestRequestsExpire(t *testing.T) {
 			t.Errorf("afterwards: %+v", r)
 		}
 		b.advanceRequestClock(2 * command.RequestTTL)
-		if n, s := b.requestRows(), b.m.RequestStats(); n > 25 || s.Results > 25 || s.IndexGenerations > 8 {
+		if n, s := b.requestRowCount(), b.m.RequestStats(); n > 25 || s.Results > 25 || s.IndexGenerations > 8 {
 			t.Errorf("%d rows, %+v, %d generations", n, s, s.IndexGenerations)
 		}
 	})
 	t.Run("not because a clock jumps", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		b.applyItems(requestItem("a"))
 		b.now += job.Time(job.Day)
 		b.applyItems(requestItem("b"))
@@ -229,7 +229,7 @@ func TestRequestsExpire(t *testing.T) {
 		}
 	})
 	t.Run("each when it says, whatever the others do", func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		long, short := requestItem("long"), requestItem("short")
 		short.Request.TTL = 10
 		b.applyItems(long)
@@ -241,7 +241,7 @@ func TestRequestsExpire(t *testing.T) {
 		}
 	})
 	t.Run("what is promised is never forgotten early: new ones are refused", func(t *testing.T) {
-		b := setup(t, Config{requestBytes: 1000})
+		b := newHarness(t, Config{maxRequestLogBytes: 1000})
 		var last command.Result
 		n := 0
 		for ; last.Err == nil; n++ {
@@ -251,18 +251,18 @@ func TestRequestsExpire(t *testing.T) {
 			t.Fatalf("number %d: %+v", n, last)
 		}
 		b.reopen()
-		r := b.applyItems(requestItem("a0"), requestItem(fmt.Sprint("a", n-1)), command.Item{Command: submission(nil)})
+		r := b.applyItems(requestItem("a0"), requestItem(fmt.Sprint("a", n-1)), command.Item{Command: submitCommand(nil)})
 		if !r[0].Replayed || r[1].Err == nil || r[2].Err != nil {
 			t.Errorf("got %+v", r)
 		}
 		if s := b.m.RequestStats(); s.Rejected != 1 || s.Bytes < 1000 || s.Bytes > 1100 {
 			t.Errorf("%+v", s)
 		}
-		for took := job.Duration(0); b.applyItems(requestItem(fmt.Sprint("a", n-1)))[0].Err != nil; took += 10 * job.Second {
-			if b.now += 10_000; took > command.RequestTTL {
+		for elapsed := job.Duration(0); b.applyItems(requestItem(fmt.Sprint("a", n-1)))[0].Err != nil; elapsed += 10 * job.Second {
+			if b.now += 10_000; elapsed > command.RequestTTL {
 				t.Fatal("it is refused for ever")
 			}
-			if took == command.RequestTTL/2 {
+			if elapsed == command.RequestTTL/2 {
 				b.reopen()
 			}
 		}
@@ -271,7 +271,7 @@ func TestRequestsExpire(t *testing.T) {
 
 func TestRecordedResult(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	b.applyItems(requestBatch("a", 3)...)
 	r := requestBatch("a", 1)[0].Request
 	if got, ok, err := b.m.RecordedResult(r, 2); err != nil || !ok || got.Job != 3 || !got.Replayed {
@@ -309,7 +309,7 @@ func BenchmarkRequests(b *testing.B) {
 						items[i].Request = command.NewRequest(fmt.Sprintf("single-request-of-%d", n))
 						n++
 					case "batch":
-						items[i].Request, items[i].Part = r, uint32(i) //nolint:gosec // small
+						items[i].Request, items[i].RequestPart = r, uint32(i) //nolint:gosec // small
 					}
 				}
 				entries := []Entry{c.entry(b, items)}

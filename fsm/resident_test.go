@@ -12,17 +12,17 @@ import (
 
 func TestResidentMemoryFull(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{ResidentBytes: 20_000})
+	b := newHarness(t, Config{MaxResidentBytes: 20_000})
 	agent := func(id string, bytes int) *command.SetAgent {
 		return &command.SetAgent{Agent: job.Agent{ID: id, Session: "s", Status: job.AgentLost, Labels: job.Labels{{Key: "k", Value: strings.Repeat("x", bytes)}}}}
 	}
 	b.mustApply(agent("a", 9_000))
 	b.mustApply(&command.SetQueue{Queue: "q", Paused: true})
-	if b.m.Cost().ResidentMemoryFull() {
+	if b.m.CostEstimator().ResidentMemoryFull() {
 		t.Error("half of the room is too much")
 	}
 	b.mustApply(agent("b", 17_000))
-	if !b.m.Cost().ResidentMemoryFull() {
+	if !b.m.CostEstimator().ResidentMemoryFull() {
 		t.Error("more than the room is not too much")
 	}
 	for c, want := range map[command.Command]bool{
@@ -39,31 +39,31 @@ func TestResidentMemoryFull(t *testing.T) {
 		&command.Submit{Spec: job.Spec{Queue: job.DefaultQueue}}:                                                 false,
 		&command.CreateBatch{Jobs: []command.Submit{{Spec: job.Spec{Queue: "new"}}}}:                             true,
 	} {
-		if got := b.m.Cost().GrowsResidentMemory(&command.Item{Command: c}); got != want {
+		if got := b.m.CostEstimator().GrowsResidentMemory(&command.Item{Command: c}); got != want {
 			t.Errorf("%s: stays %v, want %v", c.Kind(), got, want)
 		}
 	}
 	b.mustApply(&command.ForgetAgents{IDs: []string{"a", "b"}})
 	b.flush()
-	if b.m.Cost().ResidentMemoryFull() {
+	if b.m.CostEstimator().ResidentMemoryFull() {
 		t.Error("what was forgotten counts")
 	}
-	b.mustApply(&command.Migrate{To: schema.Newest})
+	b.mustApply(&command.Migrate{To: schema.NewestVersion})
 	for i := range 60 {
 		b.mustApply(&command.SetNamespace{Name: fmt.Sprint("n", i), Description: strings.Repeat("x", 200)})
 	}
-	if !b.m.Cost().ResidentMemoryFull() {
+	if !b.m.CostEstimator().ResidentMemoryFull() {
 		t.Error("namespaces do not count")
 	}
 }
 
 func TestOtherRowsCannotLockOutAgents(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{ResidentBytes: 20 << 10})
-	for i := 0; !b.m.Cost().ResidentMemoryFull(); i++ {
+	b := newHarness(t, Config{MaxResidentBytes: 20 << 10})
+	for i := 0; !b.m.CostEstimator().ResidentMemoryFull(); i++ {
 		b.mustApply(&command.SetQueue{Queue: fmt.Sprint("q", i), Paused: true})
 	}
-	if b.m.Cost().GrowsResidentMemory(&command.Item{Command: &command.SetAgent{Agent: job.Agent{ID: "first"}}}) {
+	if b.m.CostEstimator().GrowsResidentMemory(&command.Item{Command: &command.SetAgent{Agent: job.Agent{ID: "first"}}}) {
 		t.Error("the first agent is rejected")
 	}
 }

@@ -25,22 +25,22 @@ import (
 // Anomalies do not fail the trial. Trial returns them and corrects wrong counters in the file, so
 // the caller must own the file.
 func DryRunRestore(ctx context.Context, path string, info backupfile.Info) (anomalies job.AnomalyReport, err error) {
-	folder := path + ".trial"
-	if err := os.RemoveAll(folder); err != nil {
+	workDir := path + ".trial"
+	if err := os.RemoveAll(workDir); err != nil {
 		return anomalies, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(folder)) }()
-	dir, err := database.NewGeneration(folder)
+	defer func() { err = errors.Join(err, os.RemoveAll(workDir)) }()
+	dir, err := database.NewGeneration(workDir)
 	if err != nil {
 		return anomalies, err
 	}
 	if err := backupfile.CopyContents(ctx, path, dir.Path()); err != nil {
 		return anomalies, err
 	}
-	found, err := restoreAndExercise(ctx, folder, &dir, info)
+	found, err := restoreAndExercise(ctx, workDir, &dir, info)
 	switch {
 	case err == nil && found.HasCorrections():
-		return found.AnomalyReport, backupfile.Edit(ctx, path, func(tx *sql.Tx) error { return found.Correct(ctx, tx) })
+		return found.AnomalyReport, backupfile.Edit(ctx, path, func(tx *sql.Tx) error { return found.ApplyCorrections(ctx, tx) })
 	case err == nil:
 		return found.AnomalyReport, nil
 	case ctx.Err() != nil:
@@ -50,15 +50,15 @@ func DryRunRestore(ctx context.Context, path string, info backupfile.Info) (anom
 }
 
 // restoreAndExercise does it, in a folder that has the file as its first generation.
-func restoreAndExercise(ctx context.Context, folder string, dir *database.Generation, info backupfile.Info) (found *integrity.Findings, err error) {
+func restoreAndExercise(ctx context.Context, workDir string, dir *database.Generation, info backupfile.Info) (found *integrity.Findings, err error) {
 	at := info.Index + 1
-	if err := backupfile.Detach(ctx, dir.Path(), at, info.Term); err != nil {
+	if err := backupfile.ConvertToStandalone(ctx, dir.Path(), at, info.Term); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(database.AssignNewStamp(ctx, dir.Path()), dir.Commit()); err != nil {
 		return nil, err
 	}
-	m, err := Open(ctx, Config{Dir: folder, Log: slog.New(slog.DiscardHandler)})
+	m, err := Open(ctx, Config{Dir: workDir, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ const smokeTestQueue = "trial of a backup"
 
 // runSmokeTest takes a job through its life, and reads it from the disk.
 func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
-	now := m.LastTime()
+	now := m.LastEntryTime()
 	apply := func(c command.Command) (command.Result, error) {
 		index++
 		now++
@@ -101,26 +101,26 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 	}
 	spec := job.Spec{Type: "trial", Queue: smokeTestQueue, IdempotencyKey: fmt.Sprint("trial-", index)}
 	model.NormalizeSpec(&spec)
-	made, err := apply(&command.Submit{Spec: spec, Assign: &command.Assign{Agent: "trial"}})
+	created, err := apply(&command.Submit{Spec: spec, Assign: &command.Assign{Agent: "trial"}})
 	if err != nil {
 		return err
 	}
 	fence := job.Fence(index)
 	for _, c := range []command.Command{
-		&command.Start{Job: made.Job, Fence: fence},
-		&command.AppendLog{Job: made.Job, Fence: fence, Lines: []job.LogLine{{Seq: 1, Time: now, Text: "trial"}}},
-		&command.Finish{Job: made.Job, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed},
+		&command.Start{Job: created.Job, Fence: fence},
+		&command.AppendLog{Job: created.Job, Fence: fence, Lines: []job.LogLine{{Seq: 1, Time: now, Text: "trial"}}},
+		&command.Finish{Job: created.Job, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed},
 	} {
 		if _, err := apply(c); err != nil {
 			return fmt.Errorf("%T: %w", c, err)
 		}
 	}
-	row, err := m.live.Tables.Jobs.ReadStored(ctx, made.Job)
+	row, err := m.live.Tables.Jobs.ReadStored(ctx, created.Job)
 	if err != nil {
 		return err
 	}
 	if row == nil || row.State != job.Completed {
-		return fmt.Errorf("job %d was completed, and is not on the disk as such", made.Job)
+		return fmt.Errorf("job %d was completed, and is not on the disk as such", created.Job)
 	}
 	return nil
 }

@@ -135,7 +135,7 @@ func TestEncodingRoundTrip(t *testing.T) {
 	}
 	for _, typ := range types {
 		t.Run(typ.String(), func(t *testing.T) {
-			for seed := range testenv.Size[uint64](100, 5000) {
+			for seed := range testenv.ShortOrLong[uint64](100, 5000) {
 				checkRoundTrip(t, typ, seed)
 			}
 		})
@@ -171,8 +171,8 @@ func checkRoundTrip(t *testing.T, typ reflect.Type, seed uint64) {
 func TestEmptyValuesHashEquallyAfterRestart(t *testing.T) {
 	t.Parallel()
 	hash := func(restart bool) []byte {
-		b := setupNewest(t)
-		running, failed := b.mustApply(submission(nil)).Job, b.mustApply(submission(nil)).Job
+		b := newHarnessWithLatestSchema(t)
+		running, failed := b.mustApply(submitCommand(nil)).Job, b.mustApply(submitCommand(nil)).Job
 		b.dispatch(running)
 		b.dispatch(failed)
 		b.mustApply(&command.SaveCheckpoint{Job: running, Fence: b.job(running).Fence, Seq: 1, Data: []byte{}})

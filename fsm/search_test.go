@@ -17,15 +17,15 @@ import (
 // searchFixture is a machine with jobs of many kinds, in rows and in segments, in two namespaces.
 func searchFixture(t *testing.T, n int) (b *harness, all []*job.Job) {
 	t.Helper()
-	b = setupNewest(t)
+	b = newHarnessWithLatestSchema(t)
 	r := rand.New(rand.NewPCG(3, 4))
 	b.mustApply(&command.SetNamespace{Name: "team"})
-	b.mustApply(&command.SetSchedule{Name: "nightly", Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submission(nil).Spec}}})
+	b.mustApply(&command.SetSchedule{Name: "nightly", Spec: job.ScheduleSpec{Expressions: []string{"@daily"}, Template: job.Template{Spec: submitCommand(nil).Spec}}})
 	var ids []job.ID
 	for len(ids) < n {
 		items := make([]command.Item, 500)
 		for i := range items {
-			items[i] = command.Item{Namespace: []string{"", "", "team"}[r.IntN(3)], Command: submission(func(s *job.Spec) {
+			items[i] = command.Item{Namespace: []string{"", "", "team"}[r.IntN(3)], Command: submitCommand(func(s *job.Spec) {
 				s.Type = fmt.Sprint("type", r.IntN(4))
 				s.Queue = fmt.Sprint("q", r.IntN(5))
 				s.MaxAttempts = 1
@@ -80,7 +80,7 @@ func searchFixture(t *testing.T, n int) (b *harness, all []*job.Job) {
 func TestSearch(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	b, all := searchFixture(t, testenv.Size(1000, 6000))
+	b, all := searchFixture(t, testenv.ShortOrLong(1000, 6000))
 	mid := all[len(all)/2]
 	group := all[slices.IndexFunc(all, func(j *job.Job) bool { return j.ErrorGroup != "" && j.Namespace == "" })].ErrorGroup
 	var found int
@@ -122,9 +122,9 @@ func TestSearch(t *testing.T) {
 			}
 		}
 		found += len(want)
-		for _, most := range []time.Duration{0, 1, time.Minute} {
-			if got := b.listAllPages(f, most); !slices.Equal(got, want) {
-				t.Errorf("%q of %q in %s: %d jobs, want %d", f.String(), f.Namespace, most, len(got), len(want))
+		for _, timeout := range []time.Duration{0, 1, time.Minute} {
+			if got := b.listAllPages(f, timeout); !slices.Equal(got, want) {
+				t.Errorf("%q of %q in %s: %d jobs, want %d", f.String(), f.Namespace, timeout, len(got), len(want))
 			}
 		}
 		if n, err := b.m.Query().CountJobs(t.Context(), f); err != nil || n != int64(len(want)) {
@@ -141,10 +141,10 @@ func TestSearch(t *testing.T) {
 }
 
 // listAllPages lists jobs page by page.
-func (b *harness) listAllPages(f model.Filter, most time.Duration) (ids []job.ID) {
+func (b *harness) listAllPages(f model.Filter, timeout time.Duration) (ids []job.ID) {
 	b.t.Helper()
 	for after, pages := job.ID(0), 0; ; pages++ {
-		page, err := b.m.Query().ListJobs(b.t.Context(), f, after, 97, most)
+		page, err := b.m.Query().ListJobs(b.t.Context(), f, after, 97, timeout)
 		if err != nil || len(page.Jobs) > 97 || pages > 10_000 {
 			b.t.Fatalf("page %d has %d jobs, %v", pages, len(page.Jobs), err)
 		}
@@ -181,12 +181,12 @@ func (b *harness) selectAll(f model.Filter) (ids []job.ID) {
 	return ids
 }
 
-// TestSearch_newest selects jobs that were changed since the last flush.
-func TestSearch_newest(t *testing.T) {
+// TestSearchSeesUnflushedChanges selects jobs that were changed since the last flush.
+func TestSearchSeesUnflushedChanges(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	for range 10 {
-		b.mustApply(submission(nil))
+		b.mustApply(submitCommand(nil))
 	}
 	b.flush()
 	b.stop() // nothing is flushed from here on
@@ -199,8 +199,8 @@ func TestSearch_newest(t *testing.T) {
 	}
 }
 
-// TestSearch_scanned says how many jobs were looked at one by one.
-func TestSearch_scanned(t *testing.T) {
+// TestSearchReportsScannedCount says how many jobs were looked at one by one.
+func TestSearchReportsScannedCount(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
 	b, all := searchFixture(t, 4000)
@@ -222,14 +222,14 @@ func TestSearch_scanned(t *testing.T) {
 	}
 }
 
-// TestSearch_manyPlaces has more queues than a list walks one by one.
-func TestSearch_manyPlaces(t *testing.T) {
+// TestSearchAcrossManyQueues has more queues than a list walks one by one.
+func TestSearchAcrossManyQueues(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	var want []job.ID
-	for i := range 3 * wantMaxSeeks {
-		id := b.mustApply(submission(func(s *job.Spec) { s.Queue, s.Type = fmt.Sprint("q", i), fmt.Sprint("t", i%2) })).Job
+	for i := range 3 * copyOfMaxIndexSeeks {
+		id := b.mustApply(submitCommand(func(s *job.Spec) { s.Queue, s.Type = fmt.Sprint("q", i), fmt.Sprint("t", i%2) })).Job
 		if i%2 == 0 {
 			want = append([]job.ID{id}, want...)
 		}
@@ -247,7 +247,7 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 		jobs, size int
 		complete   bool
 	}{"rows": {8, 500_000, false}, "segments": {1000, 3000, true}} {
-		b := setupNewest(t)
+		b := newHarnessWithLatestSchema(t)
 		f := model.Filter{Text: strings.Repeat("a", 199) + "b"}
 		var submits, dispatches, ends []command.Command
 		for i := range tt.jobs {
@@ -255,7 +255,7 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 			if i == 0 {
 				text += "B"
 			}
-			submits = append(submits, submission(func(s *job.Spec) { s.Payload = job.JSON(`"` + text + `"`) }))
+			submits = append(submits, submitCommand(func(s *job.Spec) { s.Payload = job.JSON(`"` + text + `"`) }))
 			dispatches = append(dispatches, &command.Dispatch{Job: job.ID(i + 1), Assign: command.Assign{Agent: "a"}})
 		}
 		b.apply(submits...)
@@ -272,7 +272,7 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if page.Next == 0 || page.Scanned*int64(tt.size) > 2*wantDeadlineCheckBytes {
+		if page.Next == 0 || page.Scanned*int64(tt.size) > 2*copyOfDeadlineCheckBytes {
 			t.Errorf("%s: scanned %d jobs after the deadline, next is %d", name, page.Scanned, page.Next)
 		}
 		for _, got := range [][]job.ID{b.listAllPages(f, time.Nanosecond), b.listAllPages(f, 0), b.selectAll(f)} {

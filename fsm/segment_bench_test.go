@@ -23,7 +23,7 @@ func BenchmarkPacked(b *testing.B) {
 	r := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // a benchmark
 	c := &lifecycleGenerator{index: 1, now: 1_700_000_000_000}
 	for done := 0; done < n; done += jobsPerEntry {
-		applyAll(b, m, c.nextWith(b, func() job.JSON {
+		applyAll(b, m, c.nextWithPayload(b, func() job.JSON {
 			bytes := make([]byte, 148)
 			for i := range bytes {
 				bytes[i] = byte(r.Uint32())

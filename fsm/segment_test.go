@@ -23,26 +23,26 @@ import (
 // segmentComparison are two machines that apply the same: one has every job in a row of its own, the
 // other has completed ones in segments.
 type segmentComparison struct {
-	t       *testing.T
-	r       *rand.Rand
-	rows    *harness
-	packed  *harness
-	open    map[job.ID]job.Fence // with an agent
-	lastID  job.ID
-	waiting []job.ID
+	t              *testing.T
+	r              *rand.Rand
+	unpacked       *harness
+	packed         *harness
+	activeAttempts map[job.ID]job.Fence // with an agent
+	lastID         job.ID
+	waiting        []job.ID
 }
 
 func newSegmentComparison(t *testing.T) *segmentComparison {
 	t.Helper()
-	x := &segmentComparison{t: t, r: rand.New(rand.NewPCG(1, 2)), rows: setup(t, Config{}), packed: setup(t, Config{}), open: map[job.ID]job.Fence{}}
-	x.rows.mustApply(&command.Migrate{To: schema.Segments - 1})
-	x.packed.mustApply(&command.Migrate{To: schema.Segments})
+	x := &segmentComparison{t: t, r: rand.New(rand.NewPCG(1, 2)), unpacked: newHarness(t, Config{}), packed: newHarness(t, Config{}), activeAttempts: map[job.ID]job.Fence{}}
+	x.unpacked.mustApply(&command.Migrate{To: schema.VersionSegments - 1})
+	x.packed.mustApply(&command.Migrate{To: schema.VersionSegments})
 	return x
 }
 
 func (x *segmentComparison) apply(commands ...command.Command) []command.Result {
 	x.t.Helper()
-	a, b := x.rows.apply(commands...), x.packed.apply(commands...)
+	a, b := x.unpacked.apply(commands...), x.packed.apply(commands...)
 	if !reflect.DeepEqual(a, b) {
 		x.t.Fatalf("%+v\n%+v", a, b)
 	}
@@ -54,7 +54,7 @@ func (x *segmentComparison) runWorkload(n int) {
 	x.t.Helper()
 	var submits []command.Command
 	for range n {
-		submits = append(submits, submission(func(s *job.Spec) {
+		submits = append(submits, submitCommand(func(s *job.Spec) {
 			s.Type = fmt.Sprint("type", x.r.IntN(3))
 			s.Queue = []string{"default", "mail", "reports"}[x.r.IntN(3)]
 			s.MaxAttempts = 1
@@ -82,7 +82,7 @@ func (x *segmentComparison) runWorkload(n int) {
 	keep := len(x.waiting) / 10
 	var dispatches, ends []command.Command
 	for _, id := range x.waiting[keep:] {
-		dispatches = append(dispatches, &command.Dispatch{Job: id, Assign: assign()})
+		dispatches = append(dispatches, &command.Dispatch{Job: id, Assign: testAssignment()})
 	}
 	fence := job.Fence(x.apply(dispatches...)[0].Index)
 	for _, id := range x.waiting[keep:] {
@@ -102,16 +102,16 @@ func (x *segmentComparison) runWorkload(n int) {
 	// Lines may come when a job has ended, and be the first of its log.
 	for range 5 {
 		id := x.waiting[keep+x.r.IntN(len(x.waiting)-keep)]
-		x.apply(&command.AppendLog{Job: id, Fence: fence, Agent: assign().Agent, Lines: []job.LogLine{{Seq: 1, Text: "late"}}})
+		x.apply(&command.AppendLog{Job: id, Fence: fence, Agent: testAssignment().Agent, Lines: []job.LogLine{{Seq: 1, Text: "late"}}})
 	}
 	x.waiting = x.waiting[:keep]
 }
 
-// segments counts those of the twin that has them, and the completed jobs outside.
-func (x *segmentComparison) segments() (segments, loose int) {
+// countSegments counts those of the twin that has them, and the completed jobs outside.
+func (x *segmentComparison) countSegments() (segments, loose int) {
 	x.t.Helper()
 	x.packed.flush()
-	err := x.packed.m.live.DB.ListPool.QueryRowContext(x.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
+	err := x.packed.m.live.DB.ScanPool.QueryRowContext(x.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
 	if err != nil {
 		x.t.Fatal(err)
 	}
@@ -121,13 +121,13 @@ func (x *segmentComparison) segments() (segments, loose int) {
 // compare asks both twins everything that can be asked about many jobs.
 func (x *segmentComparison) compare() {
 	x.t.Helper()
-	x.rows.flush()
+	x.unpacked.flush()
 	x.packed.flush()
 	index := x.apply(&command.Verify{})[0].Index
-	if !bytes.Equal(x.rows.hash(index), x.packed.hash(index)) {
+	if !bytes.Equal(x.unpacked.stateHashAt(index), x.packed.stateHashAt(index)) {
 		x.t.Error("their rows have different hashes")
 	}
-	mid := x.rows.now - 5
+	mid := x.unpacked.now - 5
 	for _, f := range []model.Filter{
 		{},
 		{States: []job.State{job.Completed}},
@@ -152,13 +152,13 @@ func (x *segmentComparison) compare() {
 		{Text: "LONGLONG"},
 		{Text: "type0", States: []job.State{job.Completed}},
 	} {
-		a, err := x.rows.m.Query().CountJobs(x.t.Context(), f)
+		a, err := x.unpacked.m.Query().CountJobs(x.t.Context(), f)
 		b, err2 := x.packed.m.Query().CountJobs(x.t.Context(), f)
 		if a != b || err != nil || err2 != nil {
 			x.t.Errorf("%+v: %d and %d jobs, %v, %v", f, a, b, err, err2)
 		}
 		for after, page := job.ID(0), 0; page < 4; page++ {
-			a, nextA, err := x.rows.m.Query().Jobs(x.t.Context(), f, after, 300)
+			a, nextA, err := x.unpacked.m.Query().Jobs(x.t.Context(), f, after, 300)
 			b, nextB, err2 := x.packed.m.Query().Jobs(x.t.Context(), f, after, 300)
 			if err != nil || err2 != nil || !reflect.DeepEqual(a, b) || nextA != nextB {
 				x.t.Errorf("%+v after %d: %d and %d jobs, then %d and %d, %v, %v", f, after, len(a), len(b), nextA, nextB, err, err2)
@@ -170,24 +170,24 @@ func (x *segmentComparison) compare() {
 	}
 	for range 20 {
 		after, through := job.ID(x.r.Int64N(int64(x.lastID))), 1+job.ID(x.r.Int64N(int64(x.lastID)))
-		f := model.Filter{CreatedAfter: 1 + job.Time(x.r.Int64N(int64(x.rows.now))), CreatedBefore: 1 + job.Time(x.r.Int64N(int64(x.rows.now)))}
+		f := model.Filter{CreatedAfter: 1 + job.Time(x.r.Int64N(int64(x.unpacked.now))), CreatedBefore: 1 + job.Time(x.r.Int64N(int64(x.unpacked.now)))}
 		if x.r.IntN(2) == 0 {
 			f.CreatedBefore = 0
 		}
-		a, _, err := x.rows.m.Query().SelectJobs(x.t.Context(), f, after, through, 300, time.Minute)
+		a, _, err := x.unpacked.m.Query().SelectJobs(x.t.Context(), f, after, through, 300, time.Minute)
 		b, _, err2 := x.packed.m.Query().SelectJobs(x.t.Context(), f, after, through, 300, time.Minute)
 		if err != nil || err2 != nil || !slices.Equal(a, b) {
 			x.t.Errorf("%+v after %d through %d: %d and %d jobs, %v, %v", f, after, through, len(a), len(b), err, err2)
 		}
 	}
 	for _, keep := range []job.Duration{0, 10, 1e9} {
-		if a, b := expiredJobs(x.rows, keep), expiredJobs(x.packed, keep); !slices.Equal(a, b) {
+		if a, b := expiredJobs(x.unpacked, keep), expiredJobs(x.packed, keep); !slices.Equal(a, b) {
 			x.t.Errorf("kept for %d: %d and %d jobs are to be forgotten", keep, len(a), len(b))
 		}
 	}
 	for range 300 {
 		id := 1 + job.ID(x.r.Int64N(int64(x.lastID)))
-		a, err := x.rows.m.Job(x.t.Context(), id)
+		a, err := x.unpacked.m.Job(x.t.Context(), id)
 		b, err2 := x.packed.m.Job(x.t.Context(), id)
 		if !reflect.DeepEqual(a, b) || (err == nil) != (err2 == nil) {
 			x.t.Errorf("job %d: %+v, %v\n%+v, %v", id, a, err, b, err2)
@@ -222,18 +222,18 @@ func TestSegments(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
 	x := newSegmentComparison(t)
-	for range testenv.Size(2, 12) {
+	for range testenv.ShortOrLong(2, 12) {
 		x.runWorkload(1000)
 	}
 	x.compare()
-	if n, loose := x.segments(); n == 0 || loose > 2000 {
+	if n, loose := x.countSegments(); n == 0 || loose > 2000 {
 		t.Fatalf("%d segments, and %d completed jobs outside", n, loose)
 	}
 
 	// Jobs are forgotten: some here and there, then all of one block.
 	var all []job.ID
 	for id := job.ID(1); id <= x.lastID; id++ {
-		if id < testenv.Size[job.ID](1100, 5000) || x.r.IntN(50) == 0 {
+		if id < testenv.ShortOrLong[job.ID](1100, 5000) || x.r.IntN(50) == 0 {
 			all = append(all, id)
 		}
 	}
@@ -244,24 +244,24 @@ func TestSegments(t *testing.T) {
 			x.packed.flush()
 		}
 	}
-	if testenv.Long() {
+	if testenv.IsLongRun() {
 		x.compare()
 	}
 	x.packed.reopen()
 	x.compare()
 
 	// Completed one by one they are rows at first, and packed when there are many.
-	before, _ := x.segments()
-	for i := range testenv.Size(2000, 6000) {
-		id := x.apply(submission(nil))[0].Job
-		fence := x.apply(&command.Dispatch{Job: id, Assign: assign()})[0].Index
+	before, _ := x.countSegments()
+	for i := range testenv.ShortOrLong(2000, 6000) {
+		id := x.apply(submitCommand(nil))[0].Job
+		fence := x.apply(&command.Dispatch{Job: id, Assign: testAssignment()})[0].Index
 		x.apply(&command.Finish{Job: id, Fence: job.Fence(fence), Outcome: job.OutcomeCompleted, NextState: job.Completed})
 		x.lastID = id
 		if i%20 == 0 {
 			x.packed.flush()
 		}
 	}
-	if n, loose := x.segments(); n <= before || loose > testenv.Size(1700, 5000) {
+	if n, loose := x.countSegments(); n <= before || loose > testenv.ShortOrLong(1700, 5000) {
 		t.Errorf("%d segments after %d, and %d completed jobs outside", n, before, loose)
 	}
 	x.compare()

@@ -18,7 +18,7 @@ import (
 // at least the marker's index afterwards, because a barrier or the like moves the
 // log without reaching apply.
 func (m *Machine) MarkSnapshot(ctx context.Context, marker SnapshotMarker) error {
-	if old, ok := m.Marker(); ok && marker.Index < old.Index {
+	if old, ok := m.LatestSnapshotMarker(); ok && marker.Index < old.Index {
 		return fmt.Errorf("marker %d is older than %d", marker.Index, old.Index)
 	}
 	start := time.Now()
@@ -26,20 +26,20 @@ func (m *Machine) MarkSnapshot(ctx context.Context, marker SnapshotMarker) error
 		return fmt.Errorf("mark snapshot %d: %w", marker.Index, err)
 	}
 	m.appliedSignal.Broadcast()
-	m.log.DebugContext(ctx, "snapshot marked", obs.Index(marker.Index), obs.Term(marker.Term), obs.Took(time.Since(start)))
+	m.log.DebugContext(ctx, "snapshot marked", obs.LogIndex(marker.Index), obs.Term(marker.Term), obs.Elapsed(time.Since(start)))
 	return nil
 }
 
-// CopyTo writes a consistent copy of the live database to a new file and returns
+// CopyDatabaseTo writes a consistent copy of the live database to a new file and returns
 // its size. The copy holds the marker, and rows that may be newer than it. The
 // writer goes on meanwhile.
-func (m *Machine) CopyTo(ctx context.Context, path string) (size int64, err error) {
+func (m *Machine) CopyDatabaseTo(ctx context.Context, path string) (size int64, err error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return 0, err
 	}
 	snapshot, err := m.beginReadSnapshot(ctx)
 	if err != nil {
-		return 0, m.live.ReadError(err)
+		return 0, m.live.HandleReadError(err)
 	}
 	defer m.live.SwapMu.RUnlock()
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
@@ -63,7 +63,7 @@ func (m *Machine) beginReadSnapshot(ctx context.Context) (*database.ReadSnapshot
 	return snapshot, err
 }
 
-// Install replaces the database by a received file: it is checked, becomes the
+// InstallSnapshot replaces the database by a received file: it is checked, becomes the
 // next generation, and is opened. The file is moved away. Nobody calls Apply
 // meanwhile; readers wait.
 //
@@ -71,7 +71,7 @@ func (m *Machine) beginReadSnapshot(ctx context.Context) (*database.ReadSnapshot
 // cluster keeps its ID. New IDs are above at.Index, and earlier events count as trimmed.
 //
 // A file that is refused leaves everything as it was.
-func (m *Machine) Install(ctx context.Context, path string, at SnapshotMarker) (SnapshotMarker, error) {
+func (m *Machine) InstallSnapshot(ctx context.Context, path string, at SnapshotMarker) (SnapshotMarker, error) {
 	m.flusher.mu.Lock()
 	defer m.flusher.mu.Unlock()
 	if err := m.fatalError(); err != nil {
@@ -93,9 +93,9 @@ func (m *Machine) Install(ctx context.Context, path string, at SnapshotMarker) (
 	}
 	// It is another file than the one that it is a copy of.
 	if err := database.AssignNewStamp(ctx, path); err != nil {
-		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, database.Explain(path, err))
+		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, database.ExplainError(path, err))
 	}
-	next, err := m.dir.Adopt(path)
+	next, err := m.generation.MoveIntoNextGeneration(path)
 	if err == nil && !restoring { // a backup has been checked already
 		err = m.markIfCorrupt(ctx, next)
 	}
@@ -109,7 +109,7 @@ func (m *Machine) Install(ctx context.Context, path string, at SnapshotMarker) (
 		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, err)
 	}
 	m.appliedSignal.Broadcast()
-	m.log.InfoContext(ctx, "snapshot installed", obs.Index(m.applied.Load()), obs.Path(m.live.DB.Path), obs.Took(time.Since(start)))
+	m.log.InfoContext(ctx, "snapshot installed", obs.LogIndex(m.appliedIndex.Load()), obs.Path(m.live.DB.Path), obs.Elapsed(time.Since(start)))
 	return marker, nil
 }
 
@@ -119,14 +119,14 @@ func (m *Machine) Install(ctx context.Context, path string, at SnapshotMarker) (
 func (m *Machine) switchGeneration(ctx context.Context, next database.Generation) error {
 	m.unpinFiles()
 	defer m.pinFiles()
-	old, before := m.dir, m.live.DB
-	m.dir = next
+	old, before := m.generation, m.live.DB
+	m.generation = next
 	if err := m.openGeneration(ctx); err != nil {
-		m.dir = old
+		m.generation = old
 		return errors.Join(err, next.Remove())
 	}
 	before.Close()
-	if err := m.dir.Commit(); err != nil {
+	if err := m.generation.Commit(); err != nil {
 		m.fail(fmt.Errorf("take the received database into use: %w", err))
 		return err
 	}
@@ -137,19 +137,19 @@ func (m *Machine) switchGeneration(ctx context.Context, next database.Generation
 // this node's state. It returns the file's marker.
 func (m *Machine) checkSnapshotFile(ctx context.Context, path string) (marker SnapshotMarker, err error) {
 	var applied, index, term, confIndex int64
-	err = database.CheckReceived(ctx, path, m.cfg.migrations, m.log, func(q database.Queryer) error {
+	err = database.CheckReceivedFile(ctx, path, m.cfg.migrations, m.log, func(q database.Queryer) error {
 		err := q.QueryRowContext(ctx, "SELECT applied_index, marker_index, marker_term, marker_conf_index, marker_conf FROM meta").
 			Scan(&applied, &index, &term, &confIndex, &marker.Configuration)
 		if err == nil {
 			marker.Configuration, err = record.VerifyChecksum(marker.Configuration)
 		}
-		return database.Explain(path, err)
+		return database.ExplainError(path, err)
 	})
 	if err != nil {
 		return marker, err
 	}
 	marker.Index, marker.Term, marker.ConfigurationIndex = uint64(index), uint64(term), uint64(confIndex) //nolint:gosec // log indexes
-	switch have := m.applied.Load(); {
+	switch have := m.appliedIndex.Load(); {
 	case index == 0:
 		return marker, job.Errorf(job.Invalid, "snapshot_unmarked", "%s holds no snapshot marker; it is a copy of a database that never was a snapshot", path)
 	case applied < index:
@@ -192,17 +192,17 @@ func (m *Machine) replaceWithEmpty(ctx context.Context) (quarantined string, err
 	}
 	// A node resets the empty database that replaced a damaged one. That must not displace the
 	// damaged one as the latest.
-	if m.applied.Load() == 0 && m.ClusterID() == "" {
+	if m.appliedIndex.Load() == 0 && m.ClusterID() == "" {
 		if err := os.RemoveAll(quarantined); err != nil {
 			return "", err
 		}
 		quarantined = ""
 	}
-	if m.dir, err = database.CurrentGeneration(m.cfg.Dir); err != nil {
+	if m.generation, err = database.CurrentGeneration(m.cfg.Dir); err != nil {
 		return "", err
 	}
 	if err := m.openGeneration(ctx); err != nil {
 		return "", err
 	}
-	return quarantined, m.dir.Activate(m.applied.Load() == 0)
+	return quarantined, m.generation.Activate(m.appliedIndex.Load() == 0)
 }

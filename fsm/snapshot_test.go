@@ -29,7 +29,7 @@ func (b *harness) markSnapshot(index uint64) SnapshotMarker {
 func (b *harness) copyDatabase() (path string) {
 	b.t.Helper()
 	path = filepath.Join(b.t.TempDir(), "copy.db")
-	size, err := b.m.CopyTo(b.t.Context(), path)
+	size, err := b.m.CopyDatabaseTo(b.t.Context(), path)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -42,12 +42,12 @@ func (b *harness) copyDatabase() (path string) {
 
 func (b *harness) verify() []byte {
 	b.t.Helper()
-	return b.hash(b.mustApply(&command.Verify{}).Index)
+	return b.stateHashAt(b.mustApply(&command.Verify{}).Index)
 }
 
-func (b *harness) hash(index uint64) []byte {
+func (b *harness) stateHashAt(index uint64) []byte {
 	b.t.Helper()
-	sum, err := b.m.Hash(b.t.Context(), index)
+	sum, err := b.m.WaitForStateHash(b.t.Context(), index)
 	if err != nil || len(sum) == 0 {
 		b.t.Fatalf("hash %x, %v", sum, err)
 	}
@@ -70,13 +70,13 @@ func (b *harness) replay(log []Entry) {
 
 func TestMarkSnapshot(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
-	if _, ok := b.m.Marker(); ok {
+	b := newHarness(t, Config{})
+	if _, ok := b.m.LatestSnapshotMarker(); ok {
 		t.Error("an empty database has a marker")
 	}
-	b.mustApply(submission(nil))
+	b.mustApply(submitCommand(nil))
 	synced := b.m.SyncedIndex()
-	b.mustApply(submission(nil))
+	b.mustApply(submitCommand(nil))
 	b.flush()
 	if b.m.SyncedIndex() != synced {
 		t.Error("a plain flush says that it synced")
@@ -85,11 +85,11 @@ func TestMarkSnapshot(t *testing.T) {
 	b.markSnapshot(5) // with a barrier before it
 	b.index = 5
 	for range 2 {
-		m, ok := b.m.Marker()
+		m, ok := b.m.LatestSnapshotMarker()
 		if !ok || m.Index != 5 || m.Term != 1 || m.ConfigurationIndex != 1 || string(m.Configuration) != "conf" {
 			t.Errorf("marker %+v, %v", m, ok)
 		}
-		if index, term := b.m.Applied(); index != 5 || term != 1 {
+		if index, term := b.m.AppliedPosition(); index != 5 || term != 1 {
 			t.Errorf("applied %d, %d", index, term)
 		}
 		if b.m.SyncedIndex() != 5 {
@@ -106,7 +106,7 @@ func TestMarkSnapshot(t *testing.T) {
 	if err := b.m.WaitApplied(t.Context(), 5); err != nil {
 		t.Error(err)
 	}
-	b.mustApply(submission(nil))
+	b.mustApply(submitCommand(nil))
 	b.m.StoreConfiguration(1, []byte("old")) // passed over
 	if i, _ := b.m.Configuration(); i != 2 {
 		t.Errorf("configuration went back to %d", i)
@@ -115,10 +115,10 @@ func TestMarkSnapshot(t *testing.T) {
 
 func TestCopyAndInstall(t *testing.T) {
 	t.Parallel()
-	leader := setup(t, Config{})
+	leader := newHarness(t, Config{})
 	work := func(n int) {
 		for range n {
-			id := leader.mustApply(submission(nil)).Job
+			id := leader.mustApply(submitCommand(nil)).Job
 			leader.dispatch(id)
 			leader.finish(id, job.OutcomeCompleted, job.Completed, nil)
 		}
@@ -126,18 +126,18 @@ func TestCopyAndInstall(t *testing.T) {
 	work(20)
 	marker := leader.markSnapshot(leader.index)
 	work(20) // the copy may be newer than its marker
-	leader.mustApply(keyedSubmit("k", "h"))
-	leader.applyItems(command.Item{Request: command.NewRequest("r"), Command: submission(nil)})
+	leader.mustApply(idempotentSubmit("k", "h"))
+	leader.applyItems(command.Item{Request: command.NewRequest("r"), Command: submitCommand(nil)})
 	leader.flush()
 	path := leader.copyDatabase()
 	work(5)
 	want := leader.verify()
 
-	follower := setup(t, Config{})
+	follower := newHarness(t, Config{})
 	follower.replay(leader.log[:3]) // it was there before, and fell behind
 	old := follower.job(1)
 	feed := follower.m.Feed().Subscribe(follower.m.Feed().LastEvent())
-	got, err := follower.m.Install(t.Context(), path, SnapshotMarker{})
+	got, err := follower.m.InstallSnapshot(t.Context(), path, SnapshotMarker{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +147,7 @@ func TestCopyAndInstall(t *testing.T) {
 	if j := follower.job(1); old.State != job.Completed || j.State != job.Completed {
 		t.Errorf("job 1 is %s, was %s", j.State, old.State)
 	}
-	applied, _ := follower.m.Applied()
+	applied, _ := follower.m.AppliedPosition()
 	if applied <= marker.Index {
 		t.Errorf("applied %d, the marker is %d", applied, marker.Index)
 	}
@@ -159,7 +159,7 @@ func TestCopyAndInstall(t *testing.T) {
 	if _, err := follower.m.Apply(leader.log[len(leader.log)-1:]); err != nil {
 		t.Fatal(err)
 	}
-	if got := follower.hash(leader.index); !bytes.Equal(got, want) {
+	if got := follower.stateHashAt(leader.index); !bytes.Equal(got, want) {
 		t.Errorf("the hash is %x, want %x", got, want)
 	}
 	// A subscription from before goes on without a gap.
@@ -187,7 +187,7 @@ func TestCopyAndInstall(t *testing.T) {
 		}
 	}
 	follower.reopen()
-	if index, _ := follower.m.Applied(); index != leader.index {
+	if index, _ := follower.m.AppliedPosition(); index != leader.index {
 		t.Errorf("applied %d after a restart", index)
 	}
 	entries, err := os.ReadDir(follower.cfg.Dir)
@@ -205,13 +205,13 @@ func TestCopyAndInstall(t *testing.T) {
 
 func TestInstallRejectsBadFiles(t *testing.T) {
 	t.Parallel()
-	leader := setup(t, Config{})
-	leader.mustApply(submission(nil))
+	leader := newHarness(t, Config{})
+	leader.mustApply(submitCommand(nil))
 	unmarked := leader.copyDatabase()
 	leader.markSnapshot(1)
 	old := leader.copyDatabase()
-	leader.mustApply(submission(nil))
-	leader.mustApply(submission(nil))
+	leader.mustApply(submitCommand(nil))
+	leader.mustApply(submitCommand(nil))
 	leader.markSnapshot(3)
 	good := leader.copyDatabase()
 	variant := func(t *testing.T, change string) string {
@@ -254,13 +254,13 @@ func TestInstallRejectsBadFiles(t *testing.T) {
 			return path
 		}, "database_foreign"},
 	}
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	b.replay(leader.log[:2])
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			_, err := b.m.Install(t.Context(), tt.path(t), SnapshotMarker{})
+			_, err := b.m.InstallSnapshot(t.Context(), tt.path(t), SnapshotMarker{})
 			wantCode(t, err, tt.code)
-			if index, _ := b.m.Applied(); index != 2 {
+			if index, _ := b.m.AppliedPosition(); index != 2 {
 				t.Errorf("applied %d", index)
 			}
 			if _, err := b.m.Job(t.Context(), 2); err != nil {
@@ -269,22 +269,22 @@ func TestInstallRejectsBadFiles(t *testing.T) {
 		})
 	}
 	b.reopen()
-	if _, err := b.m.Install(t.Context(), filepath.Join(t.TempDir(), "none"), SnapshotMarker{}); err == nil {
+	if _, err := b.m.InstallSnapshot(t.Context(), filepath.Join(t.TempDir(), "none"), SnapshotMarker{}); err == nil {
 		t.Error("a missing file was installed")
 	}
-	if _, err := b.m.Install(t.Context(), good, SnapshotMarker{}); err != nil {
+	if _, err := b.m.InstallSnapshot(t.Context(), good, SnapshotMarker{}); err != nil {
 		t.Error(err)
 	}
-	if index, _ := b.m.Applied(); index != 3 {
+	if index, _ := b.m.AppliedPosition(); index != 3 {
 		t.Errorf("applied %d", index)
 	}
 }
 
-// TestInstall_index sends a database in which an index lacks the rows that it is for.
-func TestInstall_index(t *testing.T) {
+// TestInstallSnapshotWithDamagedIndex sends a database in which an index lacks the rows that it is for.
+func TestInstallSnapshotWithDamagedIndex(t *testing.T) {
 	t.Parallel()
-	leader := setup(t, Config{})
-	leader.mustApply(submission(nil))
+	leader := newHarness(t, Config{})
+	leader.mustApply(submitCommand(nil))
 	leader.markSnapshot(1)
 	path := leader.copyDatabase()
 	for _, change := range []string{
@@ -294,8 +294,8 @@ func TestInstall_index(t *testing.T) {
 	} {
 		execFile(t, path, change)
 	}
-	b := setup(t, Config{})
-	if _, err := b.m.Install(t.Context(), path, SnapshotMarker{}); err != nil {
+	b := newHarness(t, Config{})
+	if _, err := b.m.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err != nil {
 		t.Fatal(err)
 	}
 	if jobs, err := b.m.Query().ReadyJobs(t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 10); err != nil || len(jobs) != 1 {
@@ -312,7 +312,7 @@ func TestInstallInterrupted(t *testing.T) {
 		}
 		writeFile(t, filepath.Join(dir, "gen-2", database.FileName), "half a file")
 		writeFile(t, filepath.Join(dir, "CURRENT.new"), "gen-")
-		b := setup(t, Config{Dir: dir})
+		b := newHarness(t, Config{Dir: dir})
 		b.job(1)
 		if _, err := os.Stat(filepath.Join(dir, "gen-2")); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("gen-2 was left: %v", err)
@@ -323,8 +323,8 @@ func TestInstallInterrupted(t *testing.T) {
 		if err := os.CopyFS(filepath.Join(dir, "gen-2"), os.DirFS(filepath.Join(dir, "gen-1"))); err != nil {
 			t.Fatal(err)
 		}
-		writeFile(t, filepath.Join(dir, database.CurrentFile), "gen-2\n")
-		b := setup(t, Config{Dir: dir})
+		writeFile(t, filepath.Join(dir, database.CurrentFileName), "gen-2\n")
+		b := newHarness(t, Config{Dir: dir})
 		b.job(1)
 		if _, err := os.Stat(filepath.Join(dir, "gen-1")); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("gen-1 was left: %v", err)
@@ -336,7 +336,7 @@ func TestInstallInterrupted(t *testing.T) {
 // one moment.
 func TestCopyWhileWriting(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{FlushEvery: 1})
+	b := newHarness(t, Config{MinFlushInterval: 1})
 	b.markSnapshot(1)
 	b.index = 1
 	stop := make(chan struct{})
@@ -348,17 +348,17 @@ func TestCopyWhileWriting(t *testing.T) {
 			case <-stop:
 				return
 			default:
-				b.apply(submission(nil), submission(nil))
+				b.apply(submitCommand(nil), submitCommand(nil))
 			}
 		}
 	}()
-	for range testenv.Size(2, 5) { // each copy is larger than the last
+	for range testenv.ShortOrLong(2, 5) { // each copy is larger than the last
 		path := b.copyDatabase()
-		f := setup(t, Config{})
-		if _, err := f.m.Install(t.Context(), path, SnapshotMarker{}); err != nil {
+		f := newHarness(t, Config{})
+		if _, err := f.m.InstallSnapshot(t.Context(), path, SnapshotMarker{}); err != nil {
 			t.Fatal(err)
 		}
-		applied, _ := f.m.Applied()
+		applied, _ := f.m.AppliedPosition()
 		if n, err := f.m.Query().CountJobs(t.Context(), model.Filter{Types: []string{"email.send"}}); err != nil || uint64(n) != 2*(applied-1) {
 			t.Errorf("the copy is at index %d and holds %d jobs, %v", applied, n, err)
 		}
@@ -372,7 +372,7 @@ func TestCopyWhileWriting(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	path := filepath.Join(t.TempDir(), "cancelled")
-	if _, err := b.m.CopyTo(ctx, path); !errors.Is(err, context.Canceled) {
+	if _, err := b.m.CopyDatabaseTo(ctx, path); !errors.Is(err, context.Canceled) {
 		t.Errorf("a cancelled copy: %v", err)
 	}
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
@@ -382,8 +382,8 @@ func TestCopyWhileWriting(t *testing.T) {
 
 func TestClose(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
-	b.mustApply(submission(nil))
+	b := newHarness(t, Config{})
+	b.mustApply(submitCommand(nil))
 	m := b.m
 	b.close()
 	if err := m.Close(); err != nil {
@@ -407,10 +407,10 @@ func TestClose(t *testing.T) {
 	if err := m.Flush(t.Context()); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("flush: %v", err)
 	}
-	if _, err := m.Install(t.Context(), "x", SnapshotMarker{}); !errors.Is(err, job.ErrClosed) {
+	if _, err := m.InstallSnapshot(t.Context(), "x", SnapshotMarker{}); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("install: %v", err)
 	}
-	if _, err := m.CopyTo(t.Context(), filepath.Join(t.TempDir(), "x")); !errors.Is(err, job.ErrClosed) {
+	if _, err := m.CopyDatabaseTo(t.Context(), filepath.Join(t.TempDir(), "x")); !errors.Is(err, job.ErrClosed) {
 		t.Errorf("copy: %v", err)
 	}
 }
@@ -418,23 +418,23 @@ func TestClose(t *testing.T) {
 // What a machine has stays in use until the new database was opened.
 func TestInstallThatCannotBeOpenedChangesNothing(t *testing.T) {
 	t.Parallel()
-	leader := setup(t, Config{})
+	leader := newHarness(t, Config{})
 	leader.mustApply(&command.SetAgent{Agent: job.Agent{ID: "a", Session: "s"}})
-	leader.mustApply(submission(nil))
+	leader.mustApply(submitCommand(nil))
 	leader.markSnapshot(leader.index)
 	received := leader.copyDatabase()
 	flipBit(t, received, "agents")
 
-	b := setup(t, Config{})
-	first := b.mustApply(submission(nil)).Job
+	b := newHarness(t, Config{})
+	first := b.mustApply(submitCommand(nil)).Job
 	want := b.logicalRows()
-	if _, err := b.m.Install(t.Context(), received, SnapshotMarker{}); !database.IsLost(err) {
+	if _, err := b.m.InstallSnapshot(t.Context(), received, SnapshotMarker{}); !database.IsMissingOrDamaged(err) {
 		t.Fatalf("it says %v", err)
 	}
 	if got := b.logicalRows(); !slices.Equal(got, want) {
 		t.Error("the rows are others")
 	}
-	if next := b.mustApply(submission(nil)).Job; next != first+1 {
+	if next := b.mustApply(submitCommand(nil)).Job; next != first+1 {
 		t.Errorf("the next job is %d", next)
 	}
 	b.reopen()

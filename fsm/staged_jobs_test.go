@@ -12,10 +12,10 @@ import (
 // TestOpenPromotesStagedJobs opens a database in which an earlier build has left jobs in the table young.
 func TestOpenPromotesStagedJobs(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	var doc []byte
 	for i := range 5 {
-		j := b.job(b.mustApply(submission(nil)).Job)
+		j := b.job(b.mustApply(submitCommand(nil)).Job)
 		if i >= 2 {
 			doc, _ = j.MarshalMsg(doc)
 		}

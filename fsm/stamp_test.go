@@ -10,23 +10,23 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 )
 
-// crashImage is a folder as it is when the process is killed now, with everything flushed.
-func (b *harness) crashImage() (dir string) {
+// copyDirAsAfterCrash is a folder as it is when the process is killed now, with everything flushed.
+func (b *harness) copyDirAsAfterCrash() (dir string) {
 	b.t.Helper()
 	b.flush()
 	dir = b.t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS(b.cfg.Dir)); err != nil {
 		b.t.Fatal(err)
 	}
-	if info, err := os.Stat(b.path(dir) + "-wal"); err != nil || info.Size() == 0 {
+	if info, err := os.Stat(b.databasePathIn(dir) + "-wal"); err != nil || info.Size() == 0 {
 		b.t.Fatalf("no write-ahead log was left: %v", err)
 	}
 	return dir
 }
 
-// path is the database of b in a copy of its folder.
-func (b *harness) path(dir string) string {
-	return filepath.Join(dir, b.m.dir.Name(), database.FileName)
+// databasePathIn is the database of b in a copy of its folder.
+func (b *harness) databasePathIn(dir string) string {
+	return filepath.Join(dir, b.m.generation.Name(), database.FileName)
 }
 
 func fileContent(t *testing.T, path string) string {
@@ -42,13 +42,13 @@ func fileContent(t *testing.T, path string) string {
 // that was killed.
 func TestSwappedDatabase(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{Dir: t.TempDir()})
+	b := newHarness(t, Config{Dir: t.TempDir()})
 	for range 60 {
-		b.mustApply(submission(nil))
+		b.mustApply(submitCommand(nil))
 	}
 	b.markSnapshot(60)
 	received := b.copyDatabase()
-	early := b.crashImage()
+	early := b.copyDirAsAfterCrash()
 	b.close()
 	older := fileContent(t, statePath(b.cfg.Dir))
 	// In place, so that the pages look alike.
@@ -61,15 +61,15 @@ func TestSwappedDatabase(t *testing.T) {
 	b.mustApply(&command.SetQueue{Queue: "q", Paused: true})
 	want := b.verify()
 	index := b.index
-	dir := b.crashImage()
+	dir := b.copyDirAsAfterCrash()
 	log := fileContent(t, statePath(dir)+"-wal")
 	copied := fileContent(t, b.copyDatabase())
 	backup := filepath.Join(t.TempDir(), "backup.db")
 	if _, err := b.m.Backup(t.Context(), backup, b.now.Time(), "test"); err != nil {
 		t.Fatal(err)
 	}
-	other := setup(t, Config{})
-	if _, err := other.m.Install(t.Context(), received, SnapshotMarker{}); err != nil {
+	other := newHarness(t, Config{})
+	if _, err := other.m.InstallSnapshot(t.Context(), received, SnapshotMarker{}); err != nil {
 		t.Fatal(err)
 	}
 	other.replay(b.log[60:])
@@ -109,14 +109,14 @@ func TestSwappedDatabase(t *testing.T) {
 				}
 				return
 			}
-			c := setup(t, Config{Dir: dir})
-			at, _ := c.m.Applied()
+			c := newHarness(t, Config{Dir: dir})
+			at, _ := c.m.AppliedPosition()
 			c.replay(b.log[at:])
-			if at, _ := c.m.Applied(); at != index {
+			if at, _ := c.m.AppliedPosition(); at != index {
 				t.Fatalf("applied %d, want %d", at, index)
 			}
 			if at < index {
-				if got := c.hash(index); string(got) != string(want) {
+				if got := c.stateHashAt(index); string(got) != string(want) {
 					t.Errorf("it has other rows: %x, want %x", got, want)
 				}
 			}
@@ -132,31 +132,31 @@ func TestSwappedDatabase(t *testing.T) {
 // foreignWAL is the write-ahead log of a database that is not new.
 func foreignWAL(t *testing.T) string {
 	t.Helper()
-	b := setup(t, Config{})
-	b.mustApply(submission(nil))
+	b := newHarness(t, Config{})
+	b.mustApply(submitCommand(nil))
 	b.reopen()
-	b.mustApply(submission(nil))
-	return fileContent(t, statePath(b.crashImage())+"-wal")
+	b.mustApply(submitCommand(nil))
+	return fileContent(t, statePath(b.copyDirAsAfterCrash())+"-wal")
 }
 
 // TestGenerationsHaveDistinctStamps looks for the write-ahead log of one generation in the next
 // one, also after a kill between the steps of changing over.
 func TestGenerationsHaveDistinctStamps(t *testing.T) {
 	t.Parallel()
-	source := setup(t, Config{})
+	source := newHarness(t, Config{})
 	for range 20 {
-		source.mustApply(submission(nil))
+		source.mustApply(submitCommand(nil))
 	}
 	source.markSnapshot(20)
 	fresh := func(t *testing.T) (b *harness, received string) {
-		b = setup(t, Config{Dir: t.TempDir()})
+		b = newHarness(t, Config{Dir: t.TempDir()})
 		b.replay(source.log[:10])
 		return b, source.copyDatabase()
 	}
 	whole := func(t *testing.T, dir string, jobs uint64) {
 		t.Helper()
-		b := setup(t, Config{Dir: dir})
-		if at, _ := b.m.Applied(); at != jobs {
+		b := newHarness(t, Config{Dir: dir})
+		if at, _ := b.m.AppliedPosition(); at != jobs {
 			t.Fatalf("applied %d, want %d", at, jobs)
 		}
 		b.replay(source.log[jobs:])
@@ -166,8 +166,8 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 	}
 	t.Run("an install that was killed before its commit", func(t *testing.T) {
 		b, received := fresh(t)
-		dir := b.crashImage()
-		if _, err := (database.Generation{Dir: dir, Number: 1}).Adopt(received); err != nil {
+		dir := b.copyDirAsAfterCrash()
+		if _, err := (database.Generation{Dir: dir, Number: 1}).MoveIntoNextGeneration(received); err != nil {
 			t.Fatal(err)
 		}
 		writeFile(t, filepath.Join(dir, "gen-2", database.FileName+"-wal"), fileContent(t, statePath(dir)+"-wal"))
@@ -178,20 +178,20 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 	})
 	t.Run("an install after one that was killed", func(t *testing.T) {
 		b, received := fresh(t)
-		log := fileContent(t, statePath(b.crashImage())+"-wal")
+		log := fileContent(t, statePath(b.copyDirAsAfterCrash())+"-wal")
 		if err := os.Mkdir(filepath.Join(b.cfg.Dir, "gen-2"), 0o700); err != nil {
 			t.Fatal(err)
 		}
 		writeFile(t, filepath.Join(b.cfg.Dir, "gen-2", database.FileName+"-wal"), log)
-		if _, err := b.m.Install(t.Context(), received, SnapshotMarker{}); err != nil {
+		if _, err := b.m.InstallSnapshot(t.Context(), received, SnapshotMarker{}); err != nil {
 			t.Fatal(err)
 		}
-		whole(t, b.crashImage(), 20)
+		whole(t, b.copyDirAsAfterCrash(), 20)
 	})
 	t.Run("an install that was killed after its commit", func(t *testing.T) {
 		b, received := fresh(t)
-		dir := b.crashImage()
-		next, err := (database.Generation{Dir: dir, Number: 1}).Adopt(received)
+		dir := b.copyDirAsAfterCrash()
+		next, err := (database.Generation{Dir: dir, Number: 1}).MoveIntoNextGeneration(received)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -203,12 +203,12 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 	t.Run("a received file beside a log", func(t *testing.T) {
 		b, received := fresh(t)
 		writeFile(t, received+"-wal", foreignWAL(t))
-		_, err := b.m.Install(t.Context(), received, SnapshotMarker{})
+		_, err := b.m.InstallSnapshot(t.Context(), received, SnapshotMarker{})
 		wantCode(t, err, "database_damaged")
 	})
 	t.Run("quarantined with its log", func(t *testing.T) {
 		b, _ := fresh(t)
-		dir := b.crashImage()
+		dir := b.copyDirAsAfterCrash()
 		quarantined, err := database.Quarantine(dir)
 		if err != nil {
 			t.Fatal(err)
@@ -223,6 +223,6 @@ func TestGenerationsHaveDistinctStamps(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.replay(source.log[:5])
-		whole(t, b.crashImage(), 5)
+		whole(t, b.copyDirAsAfterCrash(), 5)
 	})
 }

@@ -21,21 +21,21 @@ type SnapshotMarker struct {
 
 // state is everything that apply reads and changes. Only apply changes it, while holding ApplyMu.
 type state struct {
-	index, term uint64   // of the last applied entry
-	lastTime    job.Time // of the last applied entry
-	lastID      job.ID
-	lastChunkID int64
-	clusterID   string
-	feedTrimmed uint64 // the events up to this log index have been trimmed
-	digest      Digest // of the results of all applied entries
-	raftConfig  raftConfiguration
+	index, term      uint64   // of the last applied entry
+	lastTime         job.Time // of the last applied entry
+	lastID           job.ID
+	lastChunkID      int64
+	clusterID        string
+	feedTrimmedIndex uint64 // the events up to this log index have been trimmed
+	digest           Digest // of the results of all applied entries
+	raftConfig       raftConfiguration
 
-	schema           int // the schema version in effect
+	schemaVersion    int // the schema version in effect
 	pendingMigration int // the version that the next flush migrates to, or 0
-	newestSchema     int // the highest version that this build supports
+	maxSchemaVersion int // the highest version that this build supports
 
-	tables   *tables.Set
-	requests *requestlog.Log
+	tables     *tables.Set
+	requestLog *requestlog.Log
 
 	activeSettings *model.Settings   // derived from the settings row
 	pausedKeys     *model.PausedKeys // derived from the limits on demand; nil after a limit changes

@@ -8,8 +8,8 @@ type Stats struct {
 	Jobs [10]int64
 	// Queues and Agents count rows.
 	Queues, Agents int
-	// Applied, Flushed and Synced are log indexes.
-	Applied, Flushed, Synced uint64
+	// AppliedIndex, Flushed and Synced are log indexes.
+	AppliedIndex, FlushedIndex, SyncedIndex uint64
 	// DirtyJobs and DirtyBytes are not in SQLite yet.
 	DirtyJobs, DirtyBytes int
 	// DatabaseBytes is the size of the file with its write-ahead log; FeedBytes
@@ -26,9 +26,9 @@ func (m *Machine) Stats() Stats {
 	defer m.live.SwapMu.RUnlock()
 	main, wal := m.live.DB.FileSizes()
 	s := Stats{
-		Applied:       m.applied.Load(),
-		Flushed:       m.flusher.flushed.Load(),
-		Synced:        m.flusher.synced.Load(),
+		AppliedIndex:  m.appliedIndex.Load(),
+		FlushedIndex:  m.flusher.flushedIndex.Load(),
+		SyncedIndex:   m.flusher.syncedIndex.Load(),
 		DatabaseBytes: main + wal,
 		FeedBytes:     m.feed.Size(),
 		FirstEvent:    m.Feed().FirstEvent(),

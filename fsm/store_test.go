@@ -18,8 +18,8 @@ import (
 func databaseWithJob(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	b := setup(t, Config{Dir: dir})
-	b.mustApply(submission(nil))
+	b := newHarness(t, Config{Dir: dir})
+	b.mustApply(submitCommand(nil))
 	b.close()
 	return dir
 }
@@ -85,20 +85,20 @@ func TestOpenRejectsBadDatabases(t *testing.T) {
 			}
 		}, "database_missing"},
 		{"a missing CURRENT", func(t *testing.T, dir string) {
-			if err := os.Remove(filepath.Join(dir, database.CurrentFile)); err != nil {
+			if err := os.Remove(filepath.Join(dir, database.CurrentFileName)); err != nil {
 				t.Fatal(err)
 			}
 		}, "current_missing"},
 		{"a missing CURRENT of a later generation", func(t *testing.T, dir string) {
-			if err := errors.Join(os.Remove(filepath.Join(dir, database.CurrentFile)), os.Rename(filepath.Join(dir, "gen-1"), filepath.Join(dir, "gen-4"))); err != nil {
+			if err := errors.Join(os.Remove(filepath.Join(dir, database.CurrentFileName)), os.Rename(filepath.Join(dir, "gen-1"), filepath.Join(dir, "gen-4"))); err != nil {
 				t.Fatal(err)
 			}
 		}, "current_missing"},
 		{"a CURRENT with something else in it", func(t *testing.T, dir string) {
-			writeFile(t, filepath.Join(dir, database.CurrentFile), "../../etc")
+			writeFile(t, filepath.Join(dir, database.CurrentFileName), "../../etc")
 		}, "current_damaged"},
 		{"an empty CURRENT", func(t *testing.T, dir string) {
-			writeFile(t, filepath.Join(dir, database.CurrentFile), "")
+			writeFile(t, filepath.Join(dir, database.CurrentFileName), "")
 		}, "current_damaged"},
 		{"a folder in the place of the database", func(t *testing.T, dir string) {
 			if err := errors.Join(os.Remove(statePath(dir)), os.Mkdir(statePath(dir), 0o700)); err != nil {
@@ -158,13 +158,13 @@ func TestOpenUnreadable(t *testing.T) {
 func TestOpenContinuesAnInterruptedFirstStart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	b := setup(t, Config{Dir: dir})
+	b := newHarness(t, Config{Dir: dir})
 	b.close()
-	if err := os.Remove(filepath.Join(dir, database.CurrentFile)); err != nil {
+	if err := os.Remove(filepath.Join(dir, database.CurrentFileName)); err != nil {
 		t.Fatal(err)
 	}
 	b.open()
-	if _, err := os.Stat(filepath.Join(dir, database.CurrentFile)); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, database.CurrentFileName)); err != nil {
 		t.Error(err)
 	}
 }
@@ -179,10 +179,10 @@ func TestFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := &harness{t: t, m: m, now: 1}
-	b.mustApply(submission(nil))
+	b.mustApply(submitCommand(nil))
 	b.flush()
 	var pages int
-	if err := m.live.DB.ListPool.QueryRowContext(t.Context(), "PRAGMA page_count").Scan(&pages); err != nil {
+	if err := m.live.DB.ScanPool.QueryRowContext(t.Context(), "PRAGMA page_count").Scan(&pages); err != nil {
 		t.Fatal(err)
 	}
 	limit := func(tx *database.Tx) error { return tx.Exec(fmt.Sprintf("PRAGMA max_page_count = %d", pages+2)) }
@@ -191,7 +191,7 @@ func TestFullDisk(t *testing.T) {
 	}
 	done := make(chan error, 1)
 	go func() { done <- m.Run(t.Context()) }()
-	big := submission(func(x *job.Spec) { x.Payload = job.JSON(`"` + strings.Repeat("x", 100_000) + `"`) })
+	big := submitCommand(func(x *job.Spec) { x.Payload = job.JSON(`"` + strings.Repeat("x", 100_000) + `"`) })
 	e := command.Entry{Time: 5, Items: []command.Item{{Command: big}}}
 	data, err := e.Append(nil)
 	if err != nil {
@@ -214,11 +214,11 @@ func TestFullDisk(t *testing.T) {
 	if err := m.Close(); err != nil {
 		t.Error(err)
 	}
-	b = setup(t, Config{Dir: dir})
-	if index, _ := b.m.Applied(); index != 1 {
+	b = newHarness(t, Config{Dir: dir})
+	if index, _ := b.m.AppliedPosition(); index != 1 {
 		t.Errorf("applied %d after the restart, want 1: what was not written comes again", index)
 	}
-	if err := database.IntegrityCheck(t.Context(), b.m.live.DB.ListPool, dir); err != nil {
+	if err := database.IntegrityCheck(t.Context(), b.m.live.DB.ScanPool, dir); err != nil {
 		t.Error(err)
 	}
 }
@@ -226,8 +226,8 @@ func TestFullDisk(t *testing.T) {
 func TestPathsWithOddCharacters(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "a b?c#d%20'e")
-	b := setup(t, Config{Dir: dir})
-	id := b.mustApply(submission(nil)).Job
+	b := newHarness(t, Config{Dir: dir})
+	id := b.mustApply(submitCommand(nil)).Job
 	b.reopen()
 	b.job(id)
 	if _, err := os.Stat(statePath(dir)); err != nil {
@@ -276,10 +276,10 @@ func TestApplyRefusesToDiverge(t *testing.T) {
 	})
 	t.Run("a term that goes back", func(t *testing.T) {
 		m := open(t)
-		if _, err := m.Apply([]Entry{entry(t, 1, 5, submission(nil))}); err != nil {
+		if _, err := m.Apply([]Entry{entry(t, 1, 5, submitCommand(nil))}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m.Apply([]Entry{entry(t, 2, 4, submission(nil))}); err == nil {
+		if _, err := m.Apply([]Entry{entry(t, 2, 4, submitCommand(nil))}); err == nil {
 			t.Error("it was applied")
 		}
 	})
@@ -290,7 +290,7 @@ func TestApplyRefusesToDiverge(t *testing.T) {
 	})
 	t.Run("an entry that was applied is passed over", func(t *testing.T) {
 		m := open(t)
-		e := entry(t, 3, 1, submission(nil))
+		e := entry(t, 3, 1, submitCommand(nil))
 		for i := range 2 {
 			results, err := m.Apply([]Entry{e})
 			if err != nil || len(results) != 1 || (len(results[0]) == 0) != (i == 1) {

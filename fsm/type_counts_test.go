@@ -60,16 +60,16 @@ func (b *harness) compareCounters() {
 			b.t.Errorf("group %s counts %d dead letters, there are %d", key, g.Count, groups[key])
 		}
 	})
-	if n != len(groups) || n != b.m.live.Tables.ErrorGroups.Count {
-		b.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, b.m.live.Tables.ErrorGroups.Count, len(groups))
+	if n != len(groups) || n != b.m.live.Tables.ErrorGroups.GroupCount {
+		b.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, b.m.live.Tables.ErrorGroups.GroupCount, len(groups))
 	}
 }
 
 func TestTypeCounts(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	b.mustApply(&command.SetNamespace{Name: "team-a"})
-	b.inNamespace("team-a", submission(nil))
+	b.applyInNamespace("team-a", submitCommand(nil))
 	var all []job.ID
 	for range 2 {
 		for _, s := range job.States {
@@ -100,10 +100,10 @@ func TestTypeCounts(t *testing.T) {
 // TestTypeCountsAfterMigration begins to count when there are jobs.
 func TestTypeCountsAfterMigration(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{})
+	b := newHarness(t, Config{})
 	old := b.jobInState(job.Pending)
 	dead := b.jobInState(job.Failed)
-	b.mustApply(&command.Migrate{To: schema.Newest})
+	b.mustApply(&command.Migrate{To: schema.NewestVersion})
 	fresh := b.jobInState(job.Pending)
 	b.flush()
 	for range 2 {
@@ -137,11 +137,11 @@ func TestTypeCountsAfterMigration(t *testing.T) {
 
 func TestRecentCounts(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	b.now = 1_700_000_000_000
 	end := func(n int, outcome job.Outcome, next job.State) {
 		for range n {
-			id := b.mustApply(submission(nil)).Job
+			id := b.mustApply(submitCommand(nil)).Job
 			b.dispatch(id)
 			b.finish(id, outcome, next, nil)
 		}
@@ -149,7 +149,7 @@ func TestRecentCounts(t *testing.T) {
 	is := func(completed, failed int64) {
 		t.Helper()
 		x := b.m.TypeCounts("")[0]
-		if c, f := record.RecentCounts(x.Completed).LastMinute(b.now), record.RecentCounts(x.Failed).LastMinute(b.now); c != completed || f != failed {
+		if c, f := record.RecentCounts(x.RecentCompleted).LastMinute(b.now), record.RecentCounts(x.RecentFailed).LastMinute(b.now); c != completed || f != failed {
 			t.Errorf("%d completed and %d failed, want %d and %d", c, f, completed, failed)
 		}
 	}
@@ -173,9 +173,9 @@ func TestRecentCounts(t *testing.T) {
 
 func TestErrorGroups(t *testing.T) {
 	t.Parallel()
-	b := setupNewest(t)
+	b := newHarnessWithLatestSchema(t)
 	die := func(queue, kind, message string) job.ID {
-		id := b.mustApply(submission(func(s *job.Spec) { s.Queue = queue })).Job
+		id := b.mustApply(submitCommand(func(s *job.Spec) { s.Queue = queue })).Job
 		b.dispatch(id)
 		b.finish(id, job.OutcomeFailed, job.Failed, func(c *command.Finish) {
 			c.Error = &job.Failure{Kind: kind, Message: message}
@@ -220,12 +220,12 @@ func TestErrorGroups(t *testing.T) {
 	b.compareCounters()
 
 	t.Run("there are only so many", func(t *testing.T) {
-		b.m.live.Tables.ErrorGroups.Count = tables.MaxErrorPatterns
+		b.m.live.Tables.ErrorGroups.GroupCount = tables.MaxErrorPatterns
 		a, c := b.job(die("mail", "smtp", "no route")), b.job(die("mail", "smtp", "no disk"))
 		if a.ErrorGroup != c.ErrorGroup || a.ErrorGroup == "" {
 			t.Errorf("their groups are %q and %q", a.ErrorGroup, c.ErrorGroup)
 		}
-		b.m.live.Tables.ErrorGroups.Count = tables.MaxErrorGroups
+		b.m.live.Tables.ErrorGroups.GroupCount = tables.MaxErrorGroups
 		if x := b.job(die("mail", "other", "x")); x.ErrorGroup != "" {
 			t.Errorf("its group is %q", x.ErrorGroup)
 		}

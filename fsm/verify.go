@@ -13,15 +13,15 @@ import (
 // errNoHash is for a verification that this machine has not seen, or has forgotten.
 var errNoHash = job.Errorf(job.NotFound, "hash_not_found", "this node has no hash of its rows at that entry; verify again")
 
-// Hash returns the SHA-256 of all logical rows as they were after the entry of a
+// WaitForStateHash returns the SHA-256 of all logical rows as they were after the entry of a
 // Verify command, which must be one of the newest eight. It waits until the entry is
 // applied here and the rows are read, which takes several seconds for a million
 // jobs. Nothing waits for it meanwhile, but a received snapshot ends it. A row or an index
 // that is damaged is an error of which Config.OnDamage is told; see also CodeInconsistent.
-func (m *Machine) Hash(ctx context.Context, index uint64) ([]byte, error) {
+func (m *Machine) WaitForStateHash(ctx context.Context, index uint64) ([]byte, error) {
 	for {
-		more := m.verifier.Added()
-		applied := m.applied.Load() // before the look at the list
+		more := m.verifier.NextStarted()
+		applied := m.appliedIndex.Load() // before the look at the list
 		if x := m.verifier.Find(index); x != nil {
 			select {
 			case <-x.Done:
@@ -59,22 +59,22 @@ func (m *Machine) Anomalies(index uint64) job.AnomalyReport {
 func (m *Machine) startVerification(index uint64) error {
 	return m.verifier.Start(m.live.DB, index, func(ctx context.Context, anomalies job.AnomalyReport, err error) error {
 		if err != nil {
-			return m.live.ReadError(err)
+			return m.live.HandleReadError(err)
 		}
 		integrity.LogAnomalies(ctx, m.log, anomalies)
-		if m.dir.ClearCorruptMark() {
+		if m.generation.ClearCorruptMark() {
 			m.corruptSnapshot.Store(false)
 		}
 		return nil
 	})
 }
 
-// CorruptSnapshot reports whether the database came from a snapshot whose rows contradict each
+// HasCorruptSnapshot reports whether the database came from a snapshot whose rows contradict each
 // other, and no verification has succeeded since. The result survives restarts.
 //
 // Such a snapshot is installed anyway. If a bug had corrupted every node, rejecting it would make
 // it impossible to replace any of them.
-func (m *Machine) CorruptSnapshot() bool { return m.corruptSnapshot.Load() }
+func (m *Machine) HasCorruptSnapshot() bool { return m.corruptSnapshot.Load() }
 
 // markIfCorrupt checks the rows of a generation that is not in use yet.
 func (m *Machine) markIfCorrupt(ctx context.Context, g database.Generation) error {

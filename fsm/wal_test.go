@@ -10,17 +10,17 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 )
 
-// TestPaceCheckpoints: little waits to be synced at a quiet node, and more at a busy one.
-func TestPaceCheckpoints(t *testing.T) {
+// TestWALCheckpointThresholdFollowsLoad: little waits to be synced at a quiet node, and more at a busy one.
+func TestWALCheckpointThresholdFollowsLoad(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := setup(t, Config{})
+		b := newHarness(t, Config{})
 		longest := func(flushes, jobs int) (pages int64) {
 			t.Helper()
 			for range flushes {
 				list := make([]command.Command, jobs)
 				for i := range list {
-					list[i] = submission(nil)
+					list[i] = submitCommand(nil)
 				}
 				b.apply(list...)
 				time.Sleep(busyFlushInterval)

@@ -54,28 +54,28 @@ func TestAdmission(t *testing.T) {
 		{"POST", "/v1/call/echo", `$P`, nil},
 		{"POST", "/v1/calls", `{"id":1,"agent":"a2","type":"echo","payload":$P}`, []string{"Content-Type", rest.MediaNDJSON}},
 	} {
-		dead := b.deadLetter()
+		dead := b.createDeadLetter()
 		for i, payload := range payloads {
 			expand := strings.NewReplacer("$P", payload, "$S", fmt.Sprint("old", i), "$W", waiting.String(), "$D", dead.String()).Replace
-			before := b.node.proposed()
+			before := b.node.proposedCount()
 			r := b.send(tt.method, expand(tt.target), expand(tt.body), tt.headers...)
-			refused := strings.Contains(string(r.body), "invalid_payload")
-			if payload == validArgv && (refused || r.status >= 300) || payload != validArgv && (!refused || b.node.proposed() != before) {
+			rejected := strings.Contains(string(r.body), "invalid_payload")
+			if payload == validArgv && (rejected || r.status >= 300) || payload != validArgv && (!rejected || b.node.proposedCount() != before) {
 				t.Errorf("%s %s %s: %d %s", tt.method, expand(tt.target), expand(tt.body), r.status, r.body)
 			}
 		}
 	}
 
-	b.send(http.MethodPatch, "/v1/jobs/"+waiting.String(), `{"payload_bytes":"AA=="}`).problem(400, "invalid_payload")
-	b.post("/v1/agents/a2/call/echo", invalidArgv, "Content-Type", rest.MediaBinary).problem(400, "invalid_payload")
-	b.post("/v1/agents/a2/call/echo?input=true", "", callapi.PayloadHeader, invalidArgv).problem(400, "invalid_payload")
+	b.send(http.MethodPatch, "/v1/jobs/"+waiting.String(), `{"payload_bytes":"AA=="}`).wantProblem(400, "invalid_payload")
+	b.post("/v1/agents/a2/call/echo", invalidArgv, "Content-Type", rest.MediaBinary).wantProblem(400, "invalid_payload")
+	b.post("/v1/agents/a2/call/echo?input=true", "", callapi.PayloadHeader, invalidArgv).wantProblem(400, "invalid_payload")
 }
 
 func TestAdmissionOfWorkflowCall(t *testing.T) {
 	t.Parallel()
 	b := newCallTestAPI(t)
 	b.send(http.MethodPut, "/v1/types/echo", argvType).wantStatus(201)
-	_, err := b.CallForRun(t.Context(), "", &workflow.Call{Type: "echo", Payload: job.JSON(invalidArgv), Timeout: job.Minute})
+	_, err := b.ExecuteCallStep(t.Context(), "", &workflow.Call{Type: "echo", Payload: job.JSON(invalidArgv), Timeout: job.Minute})
 	if err == nil || err.Kind != "invalid_payload" {
 		t.Errorf("got %+v", err)
 	}
@@ -90,7 +90,7 @@ func TestAdmissionOfBulkEdit(t *testing.T) {
 	for _, tt := range []struct {
 		action string
 		create func(...func(*job.Spec)) job.ID
-	}{{"set", b.submit}, {"redrive", b.deadLetter}} {
+	}{{"set", b.submit}, {"redrive", b.createDeadLetter}} {
 		checked, free := tt.create(), tt.create(untyped)
 		var o api.Operation
 		b.post("/v1/operations", `{"action":"`+tt.action+`","filter":{},"set":{"payload":`+invalidArgv+`}}`).wantStatus(202).decode(&o)
@@ -112,13 +112,13 @@ func TestRejectedRedriveChangesNothing(t *testing.T) {
 	b.send(http.MethodPut, "/v1/types/echo", argvType).wantStatus(201)
 	// These jobs fill a chunk, so the rejected job is in a later one.
 	var ids []string
-	for size := 0; size < rest.MaxPageBytes; size += job.MaxPayload {
-		ids = append(ids, b.deadLetter(func(s *job.Spec) { s.Type, s.PayloadBytes = "other", make([]byte, job.MaxPayload) }).String())
+	for size := 0; size < rest.MaxPageBytes; size += job.MaxPayloadBytes {
+		ids = append(ids, b.createDeadLetter(func(s *job.Spec) { s.Type, s.PayloadBytes = "other", make([]byte, job.MaxPayloadBytes) }).String())
 	}
-	ids = append(ids, b.deadLetter().String())
-	before := b.node.proposed()
-	b.post("/v1/dead-letters/redrive", `{"ids":[`+strings.Join(ids, ",")+`],"payload":`+invalidArgv+`}`).problem(400, "invalid_payload")
-	if b.node.proposed() != before {
+	ids = append(ids, b.createDeadLetter().String())
+	before := b.node.proposedCount()
+	b.post("/v1/dead-letters/redrive", `{"ids":[`+strings.Join(ids, ",")+`],"payload":`+invalidArgv+`}`).wantProblem(400, "invalid_payload")
+	if b.node.proposedCount() != before {
 		t.Error("some jobs were redriven")
 	}
 }
@@ -129,7 +129,7 @@ func TestNoEditChangesComputedKey(t *testing.T) {
 	b.startBulkRunner()
 	id := b.post("/v1/jobs", `{"type":"keyed","delay":"1h","payload":{"tenant":"a"},"concurrency":[{"key_from":"queue + payload.tenant","limit":1}]}`).job().ID
 	path := "/v1/jobs/" + id.String()
-	b.send(http.MethodPatch, path, `{"payload":{"tenant":"b"}}`).problem(400, "key_changed")
+	b.send(http.MethodPatch, path, `{"payload":{"tenant":"b"}}`).wantProblem(400, "key_changed")
 	b.send(http.MethodPatch, path, `{"payload":{"tenant":"a","n":1}}`).wantStatus(200)
 
 	var o api.Operation
@@ -139,6 +139,6 @@ func TestNoEditChangesComputedKey(t *testing.T) {
 		t.Errorf("bulk edit: %+v", o)
 	}
 
-	dead := b.deadLetter(func(s *job.Spec) { s.KeyExpressions = []string{"queue"} })
-	b.post("/v1/dead-letters/redrive", `{"ids":[`+dead.String()+`],"queue":"other"}`).problem(400, "key_changed")
+	dead := b.createDeadLetter(func(s *job.Spec) { s.KeyExpressions = []string{"queue"} })
+	b.post("/v1/dead-letters/redrive", `{"ids":[`+dead.String()+`],"queue":"other"}`).wantProblem(400, "key_changed")
 }

@@ -56,7 +56,7 @@ func TestAgentActions(t *testing.T) {
 	if a = agent(b.post("/v1/agents/a3/uncordon", "")); a.Cordoned != nil || a.Order != nil {
 		t.Errorf("%+v, %+v", a.Cordoned, a.Order)
 	}
-	b.post("/v1/agents/nobody/cordon", "").problem(http.StatusNotFound, "agent_not_found")
+	b.post("/v1/agents/nobody/cordon", "").wantProblem(http.StatusNotFound, "agent_not_found")
 
 	for _, tt := range []struct {
 		path, agents string
@@ -77,7 +77,7 @@ func TestAgentActions(t *testing.T) {
 			t.Errorf("%s: %+v", tt.path, x)
 		}
 	}
-	b.post("/v1/agents/cordon", "").problem(http.StatusBadRequest, "missing_parameter")
+	b.post("/v1/agents/cordon", "").wantProblem(http.StatusBadRequest, "missing_parameter")
 
 	if a = agent(b.post("/v1/agents/a3/drain", `{"reason":"old","within":"1h"}`)); a.State != "draining" || a.Order == nil || a.Order.Deadline == 0 || a.Cordoned == nil {
 		t.Errorf("%s, %+v, %+v", a.State, a.Order, a.Cordoned)
@@ -106,6 +106,6 @@ func TestAgentActions(t *testing.T) {
 		t.Errorf("the second page is %+v", page)
 	}
 
-	b.send("DELETE", "/v1/agents/a1", "").problem(http.StatusConflict, "agent_connected")
-	b.send("DELETE", "/v1/agents/nobody", "").problem(http.StatusNotFound, "agent_not_found")
+	b.send("DELETE", "/v1/agents/a1", "").wantProblem(http.StatusConflict, "agent_connected")
+	b.send("DELETE", "/v1/agents/nobody", "").wantProblem(http.StatusNotFound, "agent_not_found")
 }

@@ -29,8 +29,8 @@ func TestLargeFleet(t *testing.T) {
 		}})
 	}
 	b.propose(fleet...)
-	b.loads["a0010"] = api.AgentLoad{Held: 1}
-	b.loads["a1099"] = api.AgentLoad{Held: 3, Gauges: map[string]float64{"cpu": 7}}
+	b.agentLoads["a0010"] = api.AgentLoad{Held: 1}
+	b.agentLoads["a1099"] = api.AgentLoad{Held: 3, Gauges: map[string]float64{"cpu": 7}}
 	groups := func(query string) (sum api.AgentGroups) {
 		b.get("/v1/agent-groups" + query).wantStatus(200).decode(&sum)
 		return sum
@@ -77,9 +77,9 @@ func TestLargeLabels(t *testing.T) {
 	for i := range 50 {
 		labels = append(labels, fmt.Sprintf(`"k%d":"%s"`, i, strings.Repeat("<", 1000)))
 	}
-	before := b.node.proposed()
+	before := b.node.proposedCount()
 	b.send(http.MethodPatch, "/v1/agents?selector=id=*", `{"server_labels":{`+strings.Join(labels, ",")+`}}`, "Content-Type", rest.MediaJSON).wantStatus(200)
-	if n := b.node.proposed() - before; n < 3 {
+	if n := b.node.proposedCount() - before; n < 3 {
 		t.Errorf("3 MB of labels were proposed in %d commands, so memory was not checked in between", n)
 	}
 

@@ -9,17 +9,17 @@ import (
 	"github.com/orrery-io/orrery/internal/connlimit"
 )
 
-// errAnonymousBudget rejects a request when unauthenticated requests have used up their shared budget.
-var errAnonymousBudget = job.Errorf(job.Overloaded, "memory_full", "this node has too many unauthenticated requests in flight").
+// errTooManyAnonymousRequests rejects a request when unauthenticated requests have used up their shared budget.
+var errTooManyAnonymousRequests = job.Errorf(job.Overloaded, "memory_full", "this node has too many unauthenticated requests in flight").
 	WithHint("retry in a second, or send a token")
 
 // errTooManyConnections rejects a request on a connection above the node's limit.
 var errTooManyConnections = job.Errorf(job.Unavailable, "too_many_connections", "this node has reached its connection limit").
 	WithHint("retry in a second, or use another node; --max-connections and the node's limit on open files set the limit")
 
-// serveOverLimit serves an authenticated request for whose connection there is no slot. It answers
+// serveOverConnLimit serves an authenticated request for whose connection there is no slot. It answers
 // health checks and metrics, rejects everything else, and closes the connection.
-func (a *API) serveOverLimit(w *rest.Response, r *http.Request) {
+func (a *API) serveOverConnLimit(w *rest.Response, r *http.Request) {
 	w.Header().Set("Connection", "close")
 	switch r.URL.Path {
 	case "/healthz", "/readyz", "/metrics":
@@ -35,9 +35,9 @@ func (a *API) serveOverLimit(w *rest.Response, r *http.Request) {
 // serveAnonymous serves a request without valid credentials, within the budget that all such
 // requests share and with deadlines in both directions.
 func (a *API) serveAnonymous(w *rest.Response, r *http.Request, handler http.Handler) {
-	share, ok := connlimit.Begin(r)
-	defer share.End()
-	w.Anonymous = share
+	share, ok := connlimit.ReserveRequest(r)
+	defer share.Release()
+	w.AnonymousBudget = share
 	rc := http.NewResponseController(w.ResponseWriter)
 	if r.ProtoMajor == 1 {
 		_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
@@ -51,7 +51,7 @@ func (a *API) serveAnonymous(w *rest.Response, r *http.Request, handler http.Han
 	}
 	if !ok {
 		w.BodyRead = true // do not drain the body, since that would hold memory outside the budget
-		w.WriteError(r, errAnonymousBudget)
+		w.WriteError(r, errTooManyAnonymousRequests)
 		return
 	}
 	handler.ServeHTTP(w, r)

@@ -30,9 +30,9 @@ func (p pipeListener) Close() error { close(p); return nil }
 func (pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
 
 // servePipes serves an API that requires a token and returns a function that sends it raw input.
-func servePipes(t *testing.T, room MemoryBudget) (send func(input string) net.Conn) {
+func servePipes(t *testing.T, budget MemoryBudget) (send func(input string) net.Conn) {
 	t.Helper()
-	api := New(Config{Tokens: token.NewSet(), Memory: room})
+	api := New(Config{Tokens: token.NewSet(), Memory: budget})
 	api.mux.HandleFunc("POST /webhook", func(rw http.ResponseWriter, r *http.Request) {
 		if _, err := responseOf(rw).ReadBody(r, rest.MaxSubmissionBody); err != nil {
 			responseOf(rw).WriteError(r, err)
@@ -58,7 +58,7 @@ func TestAnonymousRequestsHaveDeadlines(t *testing.T) {
 		for _, line := range []string{"GET /healthz", "GET /", "GET //redirected", "OPTIONS *", "PUT /dashboard/session", "POST /webhook", "POST /v1/jobs"} {
 			for _, body := range []string{"Content-Length: 1", "Transfer-Encoding: chunked", "Content-Length: 1\r\nExpect: 100-continue"} {
 				conn := send(line + " HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n" + body + "\r\n\r\n")
-				conn.SetDeadline(time.Now().Add(rest.AnonymousBodyTimeout + rest.DefaultDrainTimeout + time.Second))
+				conn.SetDeadline(time.Now().Add(rest.AnonymousBodyTimeout + rest.DefaultBodyDrainTimeout + time.Second))
 				if _, err := io.Copy(io.Discard, conn); err != nil {
 					t.Errorf("%s with %q and no body: the connection stayed open: %v", line, body, err)
 				}

@@ -67,8 +67,8 @@ type Config struct {
 	// BootstrapStatus describes what the node is waiting for while it has no cluster. It is nil for a
 	// standalone node.
 	BootstrapStatus func() string
-	// ReadOnly returns the error for writes while this node must not accept any. Nil means never.
-	ReadOnly func() error
+	// CheckWritable returns the error for writes while this node must not accept any. Nil means never.
+	CheckWritable func() error
 	// CertificateExpiry returns when the node's TLS certificate expires. It is nil without TLS.
 	CertificateExpiry func() time.Time
 	// TempDir holds request bodies that are too large for memory. It should be on the same disk as the
@@ -112,9 +112,9 @@ type API struct {
 	openAPIDocument func() ([]byte, error)
 
 	// The handlers that are used outside their own routes.
-	health *nodeapi.Handler
-	agents *agentapi.Handler
-	calls  *callapi.Handler
+	nodeHandler  *nodeapi.Handler
+	agentHandler *agentapi.Handler
+	callHandler  *callapi.Handler
 }
 
 // New returns an API. It starts no goroutines. Call Close to end open streams.
@@ -128,7 +128,7 @@ func New(cfg Config) *API {
 		log:     cfg.Log,
 		mux:     http.NewServeMux(),
 	}
-	a.metrics = newMetrics(cfg.Registerer, func() float64 { return float64(a.server.OpenRequests()) })
+	a.metrics = newMetrics(cfg.Registerer, func() float64 { return float64(a.server.LongRequestCount()) })
 
 	var resources []rest.Resource
 	a.openAPIDocument = sync.OnceValues(func() ([]byte, error) { return openapi.Build(cfg.Version, resources) })
@@ -140,7 +140,7 @@ func New(cfg Config) *API {
 		a.routes = append(a.routes, r.Routes...)
 	}
 	a.registerRoutes(a.routes)
-	a.registerDashboard(&auth.Sessions{Auth: a.auth, Version: cfg.Version})
+	a.registerDashboard(&auth.SessionHandler{Auth: a.auth, Version: cfg.Version})
 	a.mux.HandleFunc("/", func(rw http.ResponseWriter, r *http.Request) {
 		w := responseOf(rw)
 		w.WriteError(r, a.unmatchedRouteError(w, r))
@@ -153,7 +153,7 @@ func (cfg *Config) setDefaults() {
 	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
 	cfg.Definitions = cmp.Or(cfg.Definitions, runs.NewDefinitions(cfg.Machine, workflow.Options{ParseSubmission: submission.DecodeStepTemplate}, 0))
 	if cfg.WebhookSecret == nil {
-		cfg.WebhookSecret = func(string) ([]byte, error) { return nil, errNoSecret }
+		cfg.WebhookSecret = func(string) ([]byte, error) { return nil, errNoWebhookSecrets }
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -176,15 +176,15 @@ func (a *API) Close() {
 	a.backend.Close()
 }
 
-// SelectAgents returns the sorted IDs of the ready agents that match a selector. Workflow runs use it.
-func (a *API) SelectAgents(namespace, selector string) []string {
-	return a.agents.ReadyAgentIDs(namespace, selector)
+// ReadyAgentIDs returns the sorted IDs of the ready agents that match a selector. Workflow runs use it.
+func (a *API) ReadyAgentIDs(namespace, selector string) []string {
+	return a.agentHandler.ReadyAgentIDs(namespace, selector)
 }
 
-// CallForRun executes the call step of a workflow run, in the same way as a call made over HTTP.
-func (a *API) CallForRun(ctx context.Context, namespace string, call *workflow.Call) (job.JSON, *job.RunError) {
-	return a.calls.CallForRun(ctx, namespace, call)
+// ExecuteCallStep executes the call step of a workflow run, in the same way as a call made over HTTP.
+func (a *API) ExecuteCallStep(ctx context.Context, namespace string, call *workflow.Call) (job.JSON, *job.RunError) {
+	return a.callHandler.ExecuteCallStep(ctx, namespace, call)
 }
 
-// errNoSecret is the result of every secret lookup if Config.WebhookSecret is nil.
-var errNoSecret = errors.New("this node has no secrets")
+// errNoWebhookSecrets is the result of every secret lookup if Config.WebhookSecret is nil.
+var errNoWebhookSecrets = errors.New("this node has no secrets")

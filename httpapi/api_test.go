@@ -29,25 +29,25 @@ import (
 type testNode struct {
 	machine *fsm.Machine
 
-	mu    sync.Mutex
-	index uint64
-	count int // items proposed
-	// actors are how many of them were proposed on whose behalf.
-	actors map[string]int
-	err    error
+	mu            sync.Mutex
+	index         uint64
+	proposedItems int // items proposed
+	// proposalsByActor are how many of them were proposed on whose behalf.
+	proposalsByActor map[string]int
+	proposeErr       error
 	// failCountdown is how many calls of Propose go well before err is given.
-	failCountdown int
-	status        cluster.Status
-	reads         int
-	// onRead is called by ReadIndex; nil does nothing.
-	onRead func(ctx context.Context) error
+	failCountdown  int
+	status         cluster.Status
+	readIndexCalls int
+	// onReadIndex is called by ReadIndex; nil does nothing.
+	onReadIndex func(ctx context.Context) error
 }
 
 func (n *testNode) Propose(_ context.Context, items ...command.Item) ([]command.Result, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.failCountdown--; n.err != nil && n.failCountdown < 0 {
-		return nil, n.err
+	if n.failCountdown--; n.proposeErr != nil && n.failCountdown < 0 {
+		return nil, n.proposeErr
 	}
 	e := command.Entry{Time: job.TimeOf(time.Now()), Version: "test", Items: items}
 	data, err := e.Append(nil)
@@ -55,12 +55,12 @@ func (n *testNode) Propose(_ context.Context, items ...command.Item) ([]command.
 		return nil, err
 	}
 	n.index++
-	n.count += len(items)
+	n.proposedItems += len(items)
 	for i := range items {
-		if n.actors == nil {
-			n.actors = map[string]int{}
+		if n.proposalsByActor == nil {
+			n.proposalsByActor = map[string]int{}
 		}
-		n.actors[items[i].Actor]++
+		n.proposalsByActor[items[i].Actor]++
 	}
 	results, err := n.machine.Apply([]fsm.Entry{{Index: n.index, Term: 1, Data: data}})
 	if err != nil {
@@ -70,18 +70,18 @@ func (n *testNode) Propose(_ context.Context, items ...command.Item) ([]command.
 }
 
 func (n *testNode) ReadIndex(ctx context.Context) (uint64, error) {
-	if n.onRead != nil {
-		if err := n.onRead(ctx); err != nil {
+	if n.onReadIndex != nil {
+		if err := n.onReadIndex(ctx); err != nil {
 			return 0, err
 		}
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.reads++
+	n.readIndexCalls++
 	if n.failCountdown > 0 {
 		return n.index, nil
 	}
-	return n.index, n.err
+	return n.index, n.proposeErr
 }
 
 func (n *testNode) Status() cluster.Status {
@@ -90,19 +90,19 @@ func (n *testNode) Status() cluster.Status {
 	return n.status
 }
 
-func (n *testNode) fail(err error) { n.failAfter(0, err) }
+func (n *testNode) failProposals(err error) { n.failAfter(0, err) }
 
 // failAfter lets so many calls of Propose go well before.
 func (n *testNode) failAfter(calls int, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.failCountdown, n.err = calls, err
+	n.failCountdown, n.proposeErr = calls, err
 }
 
-func (n *testNode) proposed() int {
+func (n *testNode) proposedCount() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.count
+	return n.proposedItems
 }
 
 type fakeAgentLoads map[string]api.AgentLoad
@@ -124,47 +124,47 @@ func (m fakeExplainer) Explain(_ context.Context, id job.ID) ([]scheduler.Reason
 }
 
 // DryRun gives the reasons of job 0. Without any, agent a1 is free.
-func (m fakeExplainer) DryRun(context.Context, string, *job.Spec) (scheduler.Outlook, error) {
+func (m fakeExplainer) DryRun(context.Context, string, *job.Spec) (scheduler.DryRunResult, error) {
 	reasons, ok := m[0]
 	switch {
 	case !ok:
-		return scheduler.Outlook{}, job.ErrNotLeader
+		return scheduler.DryRunResult{}, job.ErrNotLeader
 	case len(reasons) == 0:
-		return scheduler.Outlook{Agent: "a1"}, nil
+		return scheduler.DryRunResult{Agent: "a1"}, nil
 	}
-	return scheduler.Outlook{Reasons: reasons}, nil
+	return scheduler.DryRunResult{Reasons: reasons}, nil
 }
 
 // fakeKeyUsage are the keys that jobs name, in every namespace, and the tenants of every queue.
 type fakeKeyUsage struct {
-	uses  []api.KeyUse
-	turns []api.Turn
+	uses    []api.KeyUse
+	tenants []api.Turn
 }
 
-func (k *fakeKeyUsage) Tenants(_ context.Context, _ job.Key, most int) (turns []api.Turn, all int, err error) {
-	return k.turns[:min(len(k.turns), most)], len(k.turns), nil
+func (k *fakeKeyUsage) Tenants(_ context.Context, _ job.Key, limit int) (tenants []api.Turn, all int, err error) {
+	return k.tenants[:min(len(k.tenants), limit)], len(k.tenants), nil
 }
 
-func (k *fakeKeyUsage) KeyUsage(_ context.Context, _, prefix string, most int) (uses []api.KeyUse, all int, err error) {
+func (k *fakeKeyUsage) KeyUsage(_ context.Context, _, prefix string, limit int) (uses []api.KeyUse, all int, err error) {
 	for _, u := range k.uses {
 		if strings.HasPrefix(u.Key, prefix) {
 			uses = append(uses, u)
 		}
 	}
-	return uses[:min(len(uses), most)], len(uses), nil
+	return uses[:min(len(uses), limit)], len(uses), nil
 }
 
 // testAPI is an API over a real machine.
 type testAPI struct {
 	*API
-	cfg       Config
-	t         testing.TB
-	node      *testNode
-	hub       *agentconn.Hub
-	loads     fakeAgentLoads
-	explainer fakeExplainer
-	keys      *fakeKeyUsage
-	reg       *prometheus.Registry
+	cfg        Config
+	t          testing.TB
+	node       *testNode
+	hub        *agentconn.Hub
+	agentLoads fakeAgentLoads
+	explainer  fakeExplainer
+	keyUsage   *fakeKeyUsage
+	registry   *prometheus.Registry
 }
 
 func newTestAPI(t testing.TB, change ...func(*Config)) *testAPI {
@@ -192,23 +192,23 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 			t.Error(err)
 		}
 	})
-	b := &testAPI{t: t, node: &testNode{machine: m}, loads: fakeAgentLoads{}, explainer: fakeExplainer{}, keys: new(fakeKeyUsage), reg: prometheus.NewRegistry()}
+	b := &testAPI{t: t, node: &testNode{machine: m}, agentLoads: fakeAgentLoads{}, explainer: fakeExplainer{}, keyUsage: new(fakeKeyUsage), registry: prometheus.NewRegistry()}
 	b.node.status = cluster.Status{ID: "n1", ClusterID: "c1", Leader: "n1", State: "leader", Servers: []api.Server{{ID: "n1", Voter: true}}}
 	b.hub = agentconn.New(agentconn.Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {}})
 	sched := struct {
 		fakeAgentLoads
 		fakeExplainer
 		*fakeKeyUsage
-	}{b.loads, b.explainer, b.keys}
-	cfg := Config{Machine: m, Node: b.node, Scheduler: sched, Hub: localHub{b.hub}, Version: "1.2.3", Gatherer: b.reg, Registerer: b.reg}
+	}{b.agentLoads, b.explainer, b.keyUsage}
+	cfg := Config{Machine: m, Node: b.node, Scheduler: sched, Hub: localHub{b.hub}, Version: "1.2.3", Gatherer: b.registry, Registerer: b.registry}
 	for _, c := range change {
 		c(&cfg)
 	}
 	cfg.setDefaults()
 	b.API, b.cfg = New(cfg), cfg
 	t.Cleanup(func() { b.Close() })
-	b.propose(&command.Migrate{To: schema.Newest}, &command.Init{ClusterID: "c1"})
-	b.node.count = 0
+	b.propose(&command.Migrate{To: schema.NewestVersion}, &command.Init{ClusterID: "c1"})
+	b.node.proposedItems = 0
 	return b
 }
 
@@ -270,8 +270,8 @@ func (b *testAPI) dispatch(id job.ID) job.Fence {
 	return job.Fence(b.propose(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a1", Session: "s1", Node: "n1"}})[0].Index)
 }
 
-// finish ends a job.
-func (b *testAPI) finish(id job.ID, fence job.Fence, state job.State) {
+// finishJob ends a job.
+func (b *testAPI) finishJob(id job.ID, fence job.Fence, state job.State) {
 	b.t.Helper()
 	c := &command.Finish{Job: id, Fence: fence, NextState: state}
 	switch state {
@@ -285,11 +285,11 @@ func (b *testAPI) finish(id job.ID, fence job.Fence, state job.State) {
 	b.propose(c)
 }
 
-// deadLetter makes a dead letter.
-func (b *testAPI) deadLetter(change ...func(*job.Spec)) job.ID {
+// createDeadLetter makes a dead letter.
+func (b *testAPI) createDeadLetter(change ...func(*job.Spec)) job.ID {
 	b.t.Helper()
 	id := b.submit(change...)
-	b.finish(id, b.dispatch(id), job.Failed)
+	b.finishJob(id, b.dispatch(id), job.Failed)
 	return id
 }
 
@@ -364,8 +364,8 @@ func (r *testResponse) job() *job.Job {
 	return j
 }
 
-// problem checks that the answer is a problem and returns it.
-func (r *testResponse) problem(status int, code string) *api.Problem {
+// wantProblem checks that the answer is a problem and returns it.
+func (r *testResponse) wantProblem(status int, code string) *api.Problem {
 	r.t.Helper()
 	if r.status != status {
 		r.t.Fatalf("status %d, want %d: %s", r.status, status, r.body)

@@ -36,7 +36,7 @@ func TestAuthChecksHost(t *testing.T) {
 				t.Errorf("%q gets %s: %d", host, path, r.status)
 				continue
 			}
-			r.problem(403, "foreign_host")
+			r.wantProblem(403, "foreign_host")
 		}
 	}
 	// With a token, whoever knows it may come from anywhere.
@@ -49,7 +49,7 @@ func TestCommandsRecordTokenName(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
 	with := []string{"Authorization", "Bearer secret"}
-	clear(b.node.actors) // of what prepared the machine
+	clear(b.node.proposalsByActor) // of what prepared the machine
 	b.post("/v1/jobs", `{"type":"echo"}`, with...).wantStatus(201)
 	for _, query := range []string{"", "?atomic=true"} {
 		b.post("/v1/jobs/batch"+query, `[{"type":"echo"},{"type":"echo"}]`, with...)
@@ -66,8 +66,8 @@ func TestCommandsRecordTokenName(t *testing.T) {
 	}
 	b.node.mu.Lock()
 	defer b.node.mu.Unlock()
-	if len(b.node.actors) != 1 || b.node.actors["ci"] < 6 {
-		t.Errorf("commands by actor: %v", b.node.actors)
+	if len(b.node.proposalsByActor) != 1 || b.node.proposalsByActor["ci"] < 6 {
+		t.Errorf("commands by actor: %v", b.node.proposalsByActor)
 	}
 	if q, err := b.node.machine.Queue("q"); err != nil || q.PausedBy != "ci" {
 		t.Errorf("queue %+v, %v", q, err)
@@ -96,34 +96,34 @@ func TestEveryRouteHasPermission(t *testing.T) {
 	}
 	// Were it forgotten nevertheless:
 	b.registerRoutes([]rest.Route{{Method: "GET", Path: "/forgotten", Handle: func(*rest.Response, *http.Request, *rest.Query) error { return nil }}})
-	b.get("/forgotten").problem(403, "not_permitted")
+	b.get("/forgotten").wantProblem(403, "not_permitted")
 }
 
 func TestAuthRejectsCrossOrigin(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	const good = `{"type":"echo"}`
-	refused := [][]string{
+	rejected := [][]string{
 		{"Sec-Fetch-Site", "cross-site"},
 		{"Sec-Fetch-Site", "same-site"},
 		{"Origin", "https://evil.example"},
 		{"Origin", "http://127.0.0.1:9999"},
 		{"Origin", "null"},
 	}
-	for _, headers := range refused {
-		b.post("/v1/jobs", good, headers...).problem(403, "cross_origin")
-		b.post("/v1/queues/default/pause", "", headers...).problem(403, "cross_origin")
+	for _, headers := range rejected {
+		b.post("/v1/jobs", good, headers...).wantProblem(403, "cross_origin")
+		b.post("/v1/queues/default/pause", "", headers...).wantProblem(403, "cross_origin")
 		// An upgrade is a GET that does things.
-		b.get(wire.ConnectPath, headers...).problem(403, "cross_origin")
+		b.get(wire.ConnectPath, headers...).wantProblem(403, "cross_origin")
 		// So do lists, waits and streams, which cost something; a link is no danger.
-		b.get("/v1/jobs", headers...).problem(403, "cross_origin")
-		b.get("/v1/events", headers...).problem(403, "cross_origin")
+		b.get("/v1/jobs", headers...).wantProblem(403, "cross_origin")
+		b.get("/v1/events", headers...).wantProblem(403, "cross_origin")
 		b.get("/v1/queues", append([]string{"Sec-Fetch-Mode", "navigate"}, headers...)...).wantStatus(200)
 		b.get("/healthz", headers...).wantStatus(200)
 		// A body that needs no preflight does not help.
-		b.post("/v1/jobs", good, append([]string{"Content-Type", "text/plain"}, headers...)...).problem(403, "cross_origin")
+		b.post("/v1/jobs", good, append([]string{"Content-Type", "text/plain"}, headers...)...).wantProblem(403, "cross_origin")
 	}
-	if n := b.node.proposed(); n != 0 {
+	if n := b.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 	for _, headers := range [][]string{{"Sec-Fetch-Site", "same-origin"}, {"Sec-Fetch-Site", "none"}, {"Origin", "http://127.0.0.1:7700"}, {}} {
@@ -147,7 +147,7 @@ func TestAuthChecksToken(t *testing.T) {
 			for _, path := range []string{"/v1/jobs", "/v1/cluster", "/metrics", "/nowhere", wire.ConnectPath} {
 				r := b.get(path, "Authorization", tt.header)
 				r.t = t
-				r.problem(401, tt.code)
+				r.wantProblem(401, tt.code)
 				if got := r.header.Get("WWW-Authenticate"); !strings.HasPrefix(got, "Bearer") {
 					t.Errorf("WWW-Authenticate %q", got)
 				}
@@ -160,22 +160,22 @@ func TestAuthChecksToken(t *testing.T) {
 	for _, header := range []string{"Bearer secret", "bearer secret", "Bearer  secret"} {
 		b.get("/v1/jobs", "Authorization", header).wantStatus(200)
 	}
-	b.post("/v1/jobs", `{"type":"echo"}`, "Sec-Fetch-Site", "cross-site", "Authorization", "Bearer secret").problem(403, "cross_origin")
+	b.post("/v1/jobs", `{"type":"echo"}`, "Sec-Fetch-Site", "cross-site", "Authorization", "Bearer secret").wantProblem(403, "cross_origin")
 }
 
-func TestInternalErrorsAreConcealed(t *testing.T) {
+func TestInternalErrorsAreHidden(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
-	b := newTestAPI(t, func(c *Config) { c.Log = textLog(&log) })
+	b := newTestAPI(t, func(c *Config) { c.Log = newTextLogger(&log) })
 	for _, err := range []error{
 		errors.New("disk /var/secret is full"),
 		fmt.Errorf("wrapped: %w", errors.New("/var/secret")),
 		&job.Error{Kind: job.Internal, Code: "x", Message: "/var/secret"},
 	} {
 		log.Reset()
-		b.node.fail(err)
+		b.node.failProposals(err)
 		r := b.post("/v1/jobs", `{"type":"echo"}`)
-		p := r.problem(500, "internal")
+		p := r.wantProblem(500, "internal")
 		if strings.Contains(string(r.body), "secret") {
 			t.Errorf("the client reads %s", r.body)
 		}
@@ -188,10 +188,10 @@ func TestInternalErrorsAreConcealed(t *testing.T) {
 func TestPanicReturns500(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
-	b := newTestAPI(t, func(c *Config) { c.Log = textLog(&log) })
+	b := newTestAPI(t, func(c *Config) { c.Log = newTextLogger(&log) })
 	b.registerRoutes([]rest.Route{{Method: "GET", Path: "/boom", Permission: access.Public, Handle: func(*rest.Response, *http.Request, *rest.Query) error { panic("secret") }}})
 	r := b.get("/boom")
-	r.problem(500, "internal")
+	r.wantProblem(500, "internal")
 	if strings.Contains(string(r.body), "secret") || !strings.Contains(log.String(), "secret") {
 		t.Errorf("client: %s; log: %s", r.body, log.String())
 	}
@@ -240,14 +240,14 @@ func TestHealth(t *testing.T) {
 	b.get("/readyz").wantStatus(200)
 	b.node.status.Leader = ""
 	r := b.get("/readyz")
-	r.problem(503, "no_leader")
+	r.wantProblem(503, "no_leader")
 	if r.header.Get("Retry-After") == "" {
 		t.Error("no Retry-After")
 	}
 	b.get("/healthz").wantStatus(200)
 	b.node.status.Leader = "n1"
 	b.Close()
-	b.get("/readyz").problem(503, "shutting_down")
+	b.get("/readyz").wantProblem(503, "shutting_down")
 	var c api.ClusterInfo
 	b.get("/v1/cluster").wantStatus(200).decode(&c)
 	if c.Node != "n1" || c.Leader != "n1" || len(c.Servers) != 1 || c.Version != "1.2.3" {

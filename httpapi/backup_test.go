@@ -32,43 +32,43 @@ func digestHeader(b []byte) string {
 
 func TestBackup(t *testing.T) {
 	t.Parallel()
-	b, c := withCluster(t)
-	c.content = bytes.Repeat([]byte("0123456789"), 300_000)
+	b, c := newClusterTestAPI(t)
+	c.backupContent = bytes.Repeat([]byte("0123456789"), 300_000)
 	r := b.post("/v1/cluster/backup", "").wantStatus(200)
-	if !bytes.Equal(r.body, c.content) {
-		t.Errorf("%d bytes, want %d", len(r.body), len(c.content))
+	if !bytes.Equal(r.body, c.backupContent) {
+		t.Errorf("%d bytes, want %d", len(r.body), len(c.backupContent))
 	}
 	h := r.header
-	if h.Get("Content-Type") != rest.MediaBinary || h.Get("Orrery-Index") == "" || h.Get("Orrery-Anomalies") != "2" || h.Get("Content-Length") != strconv.Itoa(len(c.content)) || h.Get("Repr-Digest") != digestHeader(c.content) ||
+	if h.Get("Content-Type") != rest.MediaBinary || h.Get("Orrery-Index") == "" || h.Get("Orrery-Anomalies") != "2" || h.Get("Content-Length") != strconv.Itoa(len(c.backupContent)) || h.Get("Repr-Digest") != digestHeader(c.backupContent) ||
 		!strings.HasPrefix(h.Get("Content-Disposition"), `attachment; filename="orrery-2`) {
 		t.Errorf("%v", h)
 	}
-	b.post("/v1/cluster/backup", "", "Accept", "application/json").problem(406, "not_acceptable")
-	b.post("/v1/cluster/backup?x=1", "").problem(400, "unknown_parameter")
-	b.get("/v1/cluster/backup").problem(405, "method_not_allowed")
+	b.post("/v1/cluster/backup", "", "Accept", "application/json").wantProblem(406, "not_acceptable")
+	b.post("/v1/cluster/backup?x=1", "").wantProblem(400, "unknown_parameter")
+	b.get("/v1/cluster/backup").wantProblem(405, "method_not_allowed")
 }
 
 // TestBackupRejectsConcurrentBackup: each is a whole copy on the disk for as long as a client
 // reads.
 func TestBackupRejectsConcurrentBackup(t *testing.T) {
 	t.Parallel()
-	b, c := withCluster(t)
+	b, c := newClusterTestAPI(t)
 	file, err := os.Create(filepath.Join(t.TempDir(), "b"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.backup = func() (*os.File, error) {
-		b.post("/v1/cluster/backup", "").problem(409, "backup_runs")
+	c.backupFunc = func() (*os.File, error) {
+		b.post("/v1/cluster/backup", "").wantProblem(409, "backup_runs")
 		return file, nil
 	}
 	b.post("/v1/cluster/backup", "").wantStatus(200)
-	c.backup = nil
+	c.backupFunc = nil
 	b.post("/v1/cluster/backup", "").wantStatus(200)
 }
 
 func TestChunkDeadline(t *testing.T) {
 	t.Parallel()
-	begun := time.Now()
+	start := time.Now()
 	for _, tt := range []struct {
 		since time.Duration
 		done  int64
@@ -79,7 +79,7 @@ func TestChunkDeadline(t *testing.T) {
 		{time.Hour, 1 << 20, clusterapi.ChunkTimeout + time.Second},     // it is over
 		{time.Second, 100 << 20, time.Second + clusterapi.ChunkTimeout}, // what is fast may rest as long
 	} {
-		got := clusterapi.ChunkDeadline(begun.Add(-tt.since), tt.done).Sub(begun.Add(-tt.since))
+		got := clusterapi.ChunkDeadline(start.Add(-tt.since), tt.done).Sub(start.Add(-tt.since))
 		if got < tt.want-time.Millisecond || got > tt.want+10*time.Second {
 			t.Errorf("%s after the beginning, %d bytes done: %s, want %s", tt.since, tt.done, got, tt.want)
 		}
@@ -89,9 +89,9 @@ func TestChunkDeadline(t *testing.T) {
 // TestBackupInterrupted is seen by the client as an answer that broke off.
 func TestBackupInterrupted(t *testing.T) {
 	t.Parallel()
-	b, c := withCluster(t)
+	b, c := newClusterTestAPI(t)
 	path := filepath.Join(t.TempDir(), "b")
-	c.backup = func() (*os.File, error) {
+	c.backupFunc = func() (*os.File, error) {
 		if err := os.WriteFile(path, make([]byte, 64<<20), 0o600); err != nil {
 			return nil, err
 		}
@@ -113,14 +113,14 @@ func TestBackupInterrupted(t *testing.T) {
 	}
 	// What the kernel holds between the two is far less than the file: when the head
 	// is here, the most of it is still to be read.
-	piece := make([]byte, 1000)
-	if _, err := io.ReadFull(conn, piece); err != nil {
+	chunk := make([]byte, 1000)
+	if _, err := io.ReadFull(conn, chunk); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Truncate(path, 0); err != nil {
 		t.Fatal(err)
 	}
-	resp, err := http.ReadResponse(bufio.NewReader(io.MultiReader(bytes.NewReader(piece), conn)), req)
+	resp, err := http.ReadResponse(bufio.NewReader(io.MultiReader(bytes.NewReader(chunk), conn)), req)
 	if err != nil || resp.StatusCode != 200 || resp.ContentLength != 64<<20 {
 		t.Fatalf("%v %v", resp, err)
 	}
@@ -133,7 +133,7 @@ func TestBackupInterrupted(t *testing.T) {
 
 func TestRestore(t *testing.T) {
 	t.Parallel()
-	b, c := withCluster(t)
+	b, c := newClusterTestAPI(t)
 	file := bytes.Repeat([]byte("abcdefghij"), 200_000)
 	const target = "/v1/cluster/restore?confirm=true"
 	post := func(target string, headers ...string) *testResponse {
@@ -142,8 +142,8 @@ func TestRestore(t *testing.T) {
 	if r := post(target).wantStatus(200); !bytes.Contains(r.body, []byte(`"anomalies":3`)) {
 		t.Errorf("no anomalies in %s", r.body)
 	}
-	if !bytes.Equal(c.restored, file) || filepath.Dir(c.path) != b.cfg.TempDir {
-		t.Errorf("%d bytes in %s", len(c.restored), c.path)
+	if !bytes.Equal(c.restoredContent, file) || filepath.Dir(c.restorePath) != b.cfg.TempDir {
+		t.Errorf("%d bytes in %s", len(c.restoredContent), c.restorePath)
 	}
 	checkDirEmpty(t, b.cfg.TempDir)
 	post(target, "Repr-Digest", digestHeader(file)).wantStatus(200)
@@ -159,13 +159,13 @@ func TestRestore(t *testing.T) {
 	}
 	c.calls = nil
 
-	post("/v1/cluster/restore").problem(400, "not_confirmed")
-	post("/v1/cluster/restore?confirm=no").problem(400, "invalid_value")
-	post(target, "Repr-Digest", digestHeader([]byte("x"))).problem(400, "digest_mismatch")
-	post(target, "Repr-Digest", "sha-256=:x:").problem(400, "invalid_header")
-	post(target, "Content-Digest", "sha-256=:AAAA:").problem(400, "invalid_header")
-	b.post(target, "{}").problem(415, "unsupported_media_type")
-	b.post(target, "", "Content-Type", rest.MediaBinary).problem(400, "no_body")
+	post("/v1/cluster/restore").wantProblem(400, "not_confirmed")
+	post("/v1/cluster/restore?confirm=no").wantProblem(400, "invalid_value")
+	post(target, "Repr-Digest", digestHeader([]byte("x"))).wantProblem(400, "digest_mismatch")
+	post(target, "Repr-Digest", "sha-256=:x:").wantProblem(400, "invalid_header")
+	post(target, "Content-Digest", "sha-256=:AAAA:").wantProblem(400, "invalid_header")
+	b.post(target, "{}").wantProblem(415, "unsupported_media_type")
+	b.post(target, "", "Content-Type", rest.MediaBinary).wantProblem(400, "no_body")
 	if c.recordedCalls() != "" {
 		t.Errorf("asked %s", c.recordedCalls())
 	}
@@ -175,11 +175,11 @@ func TestRestore(t *testing.T) {
 // TestRestoreRejectsConcurrentRestore and goes on when the client leaves.
 func TestRestoreRejectsConcurrentRestore(t *testing.T) {
 	t.Parallel()
-	b, c := withCluster(t)
-	entered, leave := make(chan struct{}), make(chan struct{})
-	c.restoring = func(ctx context.Context) {
+	b, c := newClusterTestAPI(t)
+	entered, release := make(chan struct{}), make(chan struct{})
+	c.onRestore = func(ctx context.Context) {
 		close(entered)
-		<-leave
+		<-release
 		if ctx.Err() != nil {
 			t.Error("the restore ended with the client")
 		}
@@ -193,9 +193,9 @@ func TestRestoreRejectsConcurrentRestore(t *testing.T) {
 		b.ServeHTTP(httptest.NewRecorder(), r)
 	}()
 	<-entered
-	b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).problem(409, "restore_runs")
+	b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).wantProblem(409, "restore_runs")
 	cancel()
-	close(leave)
+	close(release)
 	<-done
 	if c.recordedCalls() != "restore" {
 		t.Errorf("asked %s", c.recordedCalls())
@@ -205,7 +205,7 @@ func TestRestoreRejectsConcurrentRestore(t *testing.T) {
 
 func TestRestoreRejectsTruncatedBody(t *testing.T) {
 	t.Parallel()
-	b, c := withCluster(t)
+	b, c := newClusterTestAPI(t)
 	done := make(chan struct{})
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer close(done)
@@ -235,16 +235,16 @@ func TestRestoreRejectsTruncatedBody(t *testing.T) {
 
 func TestRestoreChecksDiskSpace(t *testing.T) {
 	t.Parallel()
-	b, c := withCluster(t)
+	b, c := newClusterTestAPI(t)
 	r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/restore?confirm=true", strings.NewReader("x"))
 	r.Host, r.ContentLength = "localhost", 1<<40 // more than the disk has
 	w := httptest.NewRecorder()
 	b.ServeHTTP(w, r)
-	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).problem(507, "disk_full")
+	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(507, "disk_full")
 	r.ContentLength++
 	w = httptest.NewRecorder()
 	b.ServeHTTP(w, r)
-	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).problem(413, "too_large")
+	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(413, "too_large")
 	if c.recordedCalls() != "" {
 		t.Errorf("asked %s", c.recordedCalls())
 	}
@@ -262,11 +262,11 @@ func TestFormatBytes(t *testing.T) {
 
 func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
 	t.Parallel()
-	b, c := withCluster(t)
+	b, c := newClusterTestAPI(t)
 	b.reconfigure(func(c *Config) {
 		c.DiskReserve = func() int64 { return 1 << 60 }
 	})
-	b.post("/v1/cluster/backup", "").problem(507, "disk_full")
+	b.post("/v1/cluster/backup", "").wantProblem(507, "disk_full")
 
 	// The reserve is reached during an upload of unknown length.
 	var reserve int64
@@ -280,7 +280,7 @@ func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
 	r.Host, r.ContentLength = "localhost", -1
 	w := httptest.NewRecorder()
 	b.ServeHTTP(w, r)
-	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).problem(507, "disk_full")
+	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(507, "disk_full")
 	if c.recordedCalls() != "" {
 		t.Errorf("the cluster received %s", c.recordedCalls())
 	}
@@ -309,8 +309,8 @@ func (w stalledWriter) SetWriteDeadline(at time.Time) error {
 
 func TestStalledBackupIsAbortedWhenDiskFills(t *testing.T) {
 	t.Parallel()
-	b, c := withCluster(t)
-	c.content = []byte("backup")
+	b, c := newClusterTestAPI(t)
+	c.backupContent = []byte("backup")
 	var reserve atomic.Int64
 	b.reconfigure(func(c *Config) {
 		c.DiskReserve = reserve.Load

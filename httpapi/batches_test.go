@@ -34,11 +34,11 @@ func TestBatches(t *testing.T) {
 	if len(jobs.Jobs) != 2 || jobs.Jobs[0].Batch != x.ID || jobs.Jobs[1].ID != x.JobIDs[0] {
 		t.Errorf("its jobs are %+v", jobs)
 	}
-	b.finish(x.JobIDs[0], b.dispatch(x.JobIDs[0]), job.Completed)
+	b.finishJob(x.JobIDs[0], b.dispatch(x.JobIDs[0]), job.Completed)
 	if x = b.get(at).wantStatus(200).batch(); x.Progress != (api.BatchProgress{Total: 2, Ended: 1, Percent: 50}) {
 		t.Errorf("half of it is %+v", x.Progress)
 	}
-	b.finish(x.ID+2, b.dispatch(x.ID+2), job.Completed)
+	b.finishJob(x.ID+2, b.dispatch(x.ID+2), job.Completed)
 	x = b.get(at).wantStatus(200).batch()
 	if x.State != job.BatchSucceeded || x.Callbacks.Success == 0 || x.Callbacks.Complete == 0 || x.OnSuccess.Delay != job.Hour {
 		t.Errorf("ended it is %+v", x)
@@ -47,10 +47,10 @@ func TestBatches(t *testing.T) {
 		t.Errorf("the callback is %+v", j)
 	}
 	b.post(at+"/close", "").wantStatus(200)
-	b.post(at+"/cancel", `{"reason":"too late"}`).problem(409, "batch_ended")
+	b.post(at+"/cancel", `{"reason":"too late"}`).wantProblem(409, "batch_ended")
 	b.send("DELETE", at, "").wantStatus(204)
-	b.get(at).problem(404, "batch_not_found")
-	b.get("/v1/batches/x").problem(400, "invalid_id")
+	b.get(at).wantProblem(404, "batch_not_found")
+	b.get("/v1/batches/x").wantProblem(400, "invalid_id")
 }
 
 func TestCreateBatchRejectsBadInput(t *testing.T) {
@@ -63,19 +63,19 @@ func TestCreateBatchRejectsBadInput(t *testing.T) {
 		{"a callback for a moment", `{"on_success":{"type":"x","run_at":"2100-01-01T00:00:00Z"}}`, "/on_success/run_at", "invalid_value"},
 		{"a callback without a type", `{"on_failure":{}}`, "/on_failure/type", "invalid_value"},
 		{"a callback in a batch", `{"on_complete":{"type":"x","batch":7}}`, "/on_complete/batch", "invalid_value"},
-		{"a large callback", `{"on_complete":{"type":"x","payload":"` + strings.Repeat("x", job.MaxBatchSpec) + `"}}`, "", "invalid_value"},
+		{"a large callback", `{"on_complete":{"type":"x","payload":"` + strings.Repeat("x", job.MaxBatchSpecBytes) + `"}}`, "", "invalid_value"},
 		{"a parent that is none", `{"parent":0}`, "/parent", "out_of_range"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			p := b.post("/v1/batches", tc.body).problem(400, tc.code)
+			p := b.post("/v1/batches", tc.body).wantProblem(400, tc.code)
 			if len(p.Errors) != 1 || p.Errors[0].Pointer != tc.pointer {
 				t.Errorf("%+v", p.Errors)
 			}
 		})
 	}
-	b.post("/v1/batches", `{"parent":99}`).problem(404, "batch_not_found")
-	b.post("/v1/batches", `{}`, "Idempotency-Key", "k").problem(400, "invalid_header")
-	b.post("/v1/batches?fence=3", `{}`).problem(400, "invalid_value")
+	b.post("/v1/batches", `{"parent":99}`).wantProblem(404, "batch_not_found")
+	b.post("/v1/batches", `{}`, "Idempotency-Key", "k").wantProblem(400, "invalid_header")
+	b.post("/v1/batches?fence=3", `{}`).wantProblem(400, "invalid_value")
 	if n := b.machine.Stats().Jobs[job.Pending]; n != 0 {
 		t.Errorf("%d jobs were made", n)
 	}
@@ -89,15 +89,15 @@ func TestAddJobsToBatch(t *testing.T) {
 		t.Errorf("the same request again made batch %d", again.ID)
 	}
 	at := fmt.Sprintf("/v1/batches/%d", x.ID)
-	var answer api.BatchResult
-	b.post(at+"/jobs", `[{"type":"echo"},{"typ":"echo"},{"type":"echo","batch":7}]`).wantStatus(200).decode(&answer)
-	if answer.Accepted != 1 || answer.Refused != 2 || answer.Items[2].Problem.Errors[0].Pointer != "/batch" {
-		t.Errorf("%+v", answer)
+	var result api.BatchResult
+	b.post(at+"/jobs", `[{"type":"echo"},{"typ":"echo"},{"type":"echo","batch":7}]`).wantStatus(200).decode(&result)
+	if result.Accepted != 1 || result.Refused != 2 || result.Items[2].Problem.Errors[0].Pointer != "/batch" {
+		t.Errorf("%+v", result)
 	}
-	b.post(at+"/jobs?atomic=true", `[{"type":"echo"},{"typ":"echo"}]`).problem(400, "unknown_field")
+	b.post(at+"/jobs?atomic=true", `[{"type":"echo"},{"typ":"echo"}]`).wantProblem(400, "unknown_field")
 	b.post("/v1/jobs", fmt.Sprintf(`{"type":"echo","batch":%d}`, x.ID)).wantStatus(201)
-	b.post(at+"/jobs", `{"type":"echo"}`+"\n"+`{"type":"echo"}`, "Content-Type", "application/x-ndjson").wantStatus(200).decode(&answer)
-	first := answer.Items[0].ID
+	b.post(at+"/jobs", `{"type":"echo"}`+"\n"+`{"type":"echo"}`, "Content-Type", "application/x-ndjson").wantStatus(200).decode(&result)
+	first := result.Items[0].ID
 	if x = b.post(at+"/close", "").wantStatus(200).batch(); x.Jobs[job.Pending] != 4 || x.State != job.BatchRunning {
 		t.Errorf("closed it is %+v", x)
 	}
@@ -107,14 +107,14 @@ func TestAddJobsToBatch(t *testing.T) {
 			t.Errorf("%q: %d %s", query, r.status, r.body)
 		}
 	}
-	b.post("/v1/batches/99999/jobs", `[{"type":"echo"}]`).problem(404, "batch_not_found")
+	b.post("/v1/batches/99999/jobs", `[{"type":"echo"}]`).wantProblem(404, "batch_not_found")
 	fence := b.dispatch(first)
-	b.post(fmt.Sprintf("%s/jobs?from=%d&fence=%d", at, first, fence-1), `[{"type":"echo"}]`).problem(409, "stale_fence")
-	b.post(fmt.Sprintf("%s/jobs?from=%d&fence=%d", at, first, fence), `[{"type":"echo"}]`).wantStatus(200).decode(&answer)
-	if answer.Accepted != 1 {
-		t.Errorf("%+v", answer)
+	b.post(fmt.Sprintf("%s/jobs?from=%d&fence=%d", at, first, fence-1), `[{"type":"echo"}]`).wantProblem(409, "stale_fence")
+	b.post(fmt.Sprintf("%s/jobs?from=%d&fence=%d", at, first, fence), `[{"type":"echo"}]`).wantStatus(200).decode(&result)
+	if result.Accepted != 1 {
+		t.Errorf("%+v", result)
 	}
-	b.send("DELETE", at, "").problem(409, "batch_not_ended")
+	b.send("DELETE", at, "").wantProblem(409, "batch_not_ended")
 }
 
 func TestWaitForBatch(t *testing.T) {
@@ -123,7 +123,7 @@ func TestWaitForBatch(t *testing.T) {
 	x := b.post("/v1/batches", `{"jobs":[{"type":"echo"}]}`).wantStatus(201).batch()
 	done := make(chan *testResponse)
 	go func() { done <- b.get(fmt.Sprintf("/v1/batches/%d?wait=1m", x.ID)) }()
-	b.finish(x.JobIDs[0], b.dispatch(x.JobIDs[0]), job.Failed)
+	b.finishJob(x.JobIDs[0], b.dispatch(x.JobIDs[0]), job.Failed)
 	if got := (<-done).wantStatus(200).batch(); got.State != job.BatchFailed {
 		t.Errorf("waited for, it is %s", got.State)
 	}
@@ -150,7 +150,7 @@ func TestListBatches(t *testing.T) {
 	if b.get("/v1/batches?text=number+3").wantStatus(200).decode(&list); len(list.Batches) != 1 {
 		t.Errorf("%+v", list)
 	}
-	b.get("/v1/batches?state=opn").problem(400, "invalid_value")
+	b.get("/v1/batches?state=opn").wantProblem(400, "invalid_value")
 }
 
 // TestExplainBatch: every reason names what to change, and after the change it is gone.
@@ -185,36 +185,36 @@ func TestExplainBatch(t *testing.T) {
 	b := newTestAPI(t)
 	x := b.post("/v1/batches", `{"open":true}`).wantStatus(201).batch()
 	at := fmt.Sprintf("/v1/batches/%d", x.ID)
-	why := func() (e api.BatchExplanation) {
+	explain := func() (e api.BatchExplanation) {
 		t.Helper()
 		b.machine.Flush(t.Context())
 		b.get(at + "/explain").wantStatus(200).decode(&e)
 		return e
 	}
-	if e := why(); !e.Stuck || len(e.Reasons) != 1 || !strings.Contains(e.Next[0], at+"/close") {
+	if e := explain(); !e.Stuck || len(e.Reasons) != 1 || !strings.Contains(e.Next[0], at+"/close") {
 		t.Errorf("open: %+v", e)
 	}
-	var answer api.BatchResult
-	b.post(at+"/jobs", `[{"type":"echo"}]`).wantStatus(200).decode(&answer)
+	var result api.BatchResult
+	b.post(at+"/jobs", `[{"type":"echo"}]`).wantStatus(200).decode(&result)
 	nested := b.post("/v1/batches", fmt.Sprintf(`{"parent":%d,"open":true}`, x.ID)).wantStatus(201).batch()
 	b.post(at+"/close", "").wantStatus(200)
-	id := answer.Items[0].ID
+	id := result.Items[0].ID
 	b.explainer[id] = []scheduler.Reason{{Kind: scheduler.NoAgent, Text: "no agent handles echo"}}
-	e := why()
+	e := explain()
 	text := strings.Join(append(e.Reasons, e.Next...), "\n")
 	for _, want := range []string{"1 of its jobs are pending", "no agent handles echo", "start an agent", "1 batches in it", fmt.Sprintf("parent=%d", x.ID)} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is missing in %s", want, text)
 		}
 	}
-	b.finish(id, b.dispatch(id), job.Failed)
+	b.finishJob(id, b.dispatch(id), job.Failed)
 	b.post(fmt.Sprintf("/v1/batches/%d/close", nested.ID), "").wantStatus(200)
-	if e := why(); e.State != job.BatchFailed || !strings.Contains(e.Next[0], "state=failed,timed_out") {
+	if e := explain(); e.State != job.BatchFailed || !strings.Contains(e.Next[0], "state=failed,timed_out") {
 		t.Errorf("ended: %+v", e)
 	}
 	b.propose(&command.Retry{Job: id})
-	b.finish(id, b.dispatch(id), job.Completed)
-	if e := why(); e.State != job.BatchSucceeded || len(e.Next) != 0 {
+	b.finishJob(id, b.dispatch(id), job.Completed)
+	if e := explain(); e.State != job.BatchSucceeded || len(e.Next) != 0 {
 		t.Errorf("after the retry: %+v", e)
 	}
 }

@@ -28,7 +28,7 @@ func BenchmarkSubmit(b *testing.B) {
 		b.Run(bb.name, func(b *testing.B) {
 			t := newTestAPI(b)
 			id := t.submit()
-			t.setNode(fixedNode{id, t.node.index})
+			t.setNode(fixedResultNode{id, t.node.index})
 			w := &discardWriter{header: http.Header{}}
 			b.ReportAllocs()
 			for b.Loop() {
@@ -47,7 +47,7 @@ func BenchmarkBatch(b *testing.B) {
 	t := newTestAPI(b)
 	raw := []byte("[" + strings.Repeat(`{"type":"email.send","queue":"mail","payload":{"to":"ada@example.org","subject":"hello"}},`, 999) + `{"type":"x"}]`)
 	id := t.submit()
-	t.setNode(fixedNode{id, t.node.index})
+	t.setNode(fixedResultNode{id, t.node.index})
 	w := &discardWriter{header: http.Header{}}
 	b.ReportAllocs()
 	for b.Loop() {
@@ -85,7 +85,7 @@ func BenchmarkEncodeJob(b *testing.B) {
 func BenchmarkSubmitHTTP(b *testing.B) {
 	t := newTestAPI(b)
 	id := t.submit()
-	t.setNode(fixedNode{id, t.node.index})
+	t.setNode(fixedResultNode{id, t.node.index})
 	srv := httptest.NewServer(t)
 	defer srv.Close()
 	const text = `{"type":"email.send","queue":"mail","payload":{"to":"ada@example.org","subject":"hello"}}`

@@ -91,17 +91,17 @@ func TestBulkSubmitAtomic(t *testing.T) {
 	if a.Accepted != 2 || a.Items[1].ID != a.Items[0].ID+1 {
 		t.Errorf("%+v", a)
 	}
-	before := b.node.proposed()
-	p := b.post("/v1/jobs/batch?atomic=true", `[{"type":"a"},{"type":"b","priority":-1},{"queue":"x"}]`).problem(400, "out_of_range")
+	before := b.node.proposedCount()
+	p := b.post("/v1/jobs/batch?atomic=true", `[{"type":"a"},{"type":"b","priority":-1},{"queue":"x"}]`).wantProblem(400, "out_of_range")
 	if len(p.Errors) != 2 || p.Errors[0].Pointer != "/1/priority" || p.Errors[1].Pointer != "/2/type" {
 		t.Errorf("%+v", p.Errors)
 	}
-	if n := b.node.proposed() - before; n != 0 {
+	if n := b.node.proposedCount() - before; n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 	// Refused by the state machine: nothing of it is stored either.
 	b.post("/v1/jobs", `{"type":"a","idempotency_key":"k"}`).wantStatus(201)
-	b.post("/v1/jobs/batch?atomic=true", `[{"type":"a"},{"type":"other","idempotency_key":"k"}]`).problem(422, "idempotency_key_reused")
+	b.post("/v1/jobs/batch?atomic=true", `[{"type":"a"},{"type":"other","idempotency_key":"k"}]`).wantProblem(422, "idempotency_key_reused")
 	if n, err := b.machine.Query().CountJobs(t.Context(), fsmFilter{}); err != nil || n != 3 {
 		t.Errorf("%d jobs, %v", n, err)
 	}
@@ -128,13 +128,13 @@ func TestBulkSubmitNDJSON(t *testing.T) {
 	if p := a.Items[1].Problem; p == nil || !strings.HasPrefix(p.Detail, "the job is not valid JSON") {
 		t.Errorf("%+v", p)
 	}
-	b.post("/v1/jobs/batch?atomic=true", body, "Content-Type", "application/x-ndjson").problem(400, "invalid_json")
+	b.post("/v1/jobs/batch?atomic=true", body, "Content-Type", "application/x-ndjson").wantProblem(400, "invalid_json")
 }
 
 func TestBulkSubmitRejectsBadInput(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	many := "[" + strings.Repeat(`{"type":"a"},`, job.MaxBatch) + `{"type":"a"}]`
+	many := "[" + strings.Repeat(`{"type":"a"},`, job.MaxBatchJobs) + `{"type":"a"}]`
 	tests := []struct {
 		name, target, body string
 		status             int
@@ -152,12 +152,12 @@ func TestBulkSubmitRejectsBadInput(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r := b.post(tt.target, tt.body)
 			r.t = t
-			r.problem(tt.status, tt.code)
+			r.wantProblem(tt.status, tt.code)
 		})
 	}
-	b.post("/v1/jobs/batch", `[{"type":"a"}]`, "Idempotency-Key", "k").problem(400, "invalid_header")
-	b.post("/v1/jobs/batch", `[{"type":"a"}]`, "Content-Type", "text/plain").problem(415, "unsupported_media_type")
-	if n := b.node.proposed(); n != 0 {
+	b.post("/v1/jobs/batch", `[{"type":"a"}]`, "Idempotency-Key", "k").wantProblem(400, "invalid_header")
+	b.post("/v1/jobs/batch", `[{"type":"a"}]`, "Content-Type", "text/plain").wantProblem(415, "unsupported_media_type")
+	if n := b.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 	var a api.BatchResult

@@ -69,14 +69,14 @@ func TestMultiplexedCalls(t *testing.T) {
 	if r := b.send("POST", "/v1/calls", "{", "Content-Type", rest.MediaNDJSON).wantStatus(200); !strings.Contains(string(r.body), `{"id":0,"agent":"","outcome":"failed","error":{"kind":"invalid_json"`) {
 		t.Errorf("after no JSON: %s", r.body)
 	}
-	b.send("POST", "/v1/calls", `{}`).problem(http.StatusUnsupportedMediaType, "unsupported_media_type")
+	b.send("POST", "/v1/calls", `{}`).wantProblem(http.StatusUnsupportedMediaType, "unsupported_media_type")
 }
 
 // TestMultiplexedCallsShareConnection asks again after each answer, and hangs up.
 func TestMultiplexedCallsShareConnection(t *testing.T) {
 	t.Parallel()
 	b := newCallTestAPI(t)
-	url := b.serve()
+	url := b.startServer()
 	in, out := io.Pipe()
 	defer out.Close()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url+"/v1/calls", in)
@@ -89,19 +89,19 @@ func TestMultiplexedCallsShareConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	answers := bufio.NewScanner(resp.Body)
+	replies := bufio.NewScanner(resp.Body)
 	for i := range 3 {
 		// Nobody waits for the first of two, which would never answer.
 		fmt.Fprintf(out, `{"id":%d,"agent":"a2","type":"silent"}`+"\n"+`{"id":%d,"hangup":true}`+"\n"+`{"id":%d,"agent":"a1","type":"echo","payload":%d}`+"\n", i+1, i+1, 100+i, i)
-		if want := fmt.Sprintf(`{"id":%d,"agent":"a1","outcome":"completed","result":%d,`, 100+i, i); !answers.Scan() || !strings.HasPrefix(answers.Text(), want) {
-			t.Fatalf("got %q, want %s", answers.Text(), want)
+		if want := fmt.Sprintf(`{"id":%d,"agent":"a1","outcome":"completed","result":%d,`, 100+i, i); !replies.Scan() || !strings.HasPrefix(replies.Text(), want) {
+			t.Fatalf("got %q, want %s", replies.Text(), want)
 		}
 	}
 	if err := out.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if answers.Scan() {
-		t.Errorf("another answer: %s", answers.Text())
+	if replies.Scan() {
+		t.Errorf("another answer: %s", replies.Text())
 	}
 	b.waitForClosedStreams()
 }

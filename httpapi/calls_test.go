@@ -22,10 +22,10 @@ import (
 )
 
 // testCaller answers as agents would: by what the type says.
-type testCaller struct{ asked atomic.Int64 }
+type testCaller struct{ callCount atomic.Int64 }
 
-func (c *testCaller) CallAgents(ctx context.Context, req *agentconn.CallRequest, tell func(job.Key, *wire.Message) error) error {
-	c.asked.Add(1)
+func (c *testCaller) CallAgents(ctx context.Context, req *agentconn.CallRequest, onMessage func(job.Key, *wire.Message) error) error {
+	c.callCount.Add(1)
 	call := &req.Call
 	for _, a := range req.Agents {
 		r := &wire.Reply{Outcome: "completed", Result: call.Payload, ResultBytes: call.PayloadBytes}
@@ -50,11 +50,11 @@ func (c *testCaller) CallAgents(ctx context.Context, req *agentconn.CallRequest,
 			}
 		}
 		for _, c := range chunks {
-			if err := tell(a.Key(), &wire.Message{Chunk: c}); err != nil {
+			if err := onMessage(a.Key(), &wire.Message{Chunk: c}); err != nil {
 				return err
 			}
 		}
-		if err := tell(a.Key(), &wire.Message{Reply: r}); err != nil {
+		if err := onMessage(a.Key(), &wire.Message{Reply: r}); err != nil {
 			return err
 		}
 	}
@@ -66,16 +66,16 @@ func (c *testCaller) CallAgents(ctx context.Context, req *agentconn.CallRequest,
 
 func newCallTestAPI(t *testing.T) *testAPI { return newCallTestAPIWithMemory(t, MemoryBudget{}) }
 
-func newCallTestAPIWithMemory(t *testing.T, room MemoryBudget) *testAPI {
+func newCallTestAPIWithMemory(t *testing.T, budget MemoryBudget) *testAPI {
 	t.Helper()
-	b := newTestAPI(t, func(c *Config) { c.Caller, c.Memory = new(testCaller), room })
+	b := newTestAPI(t, func(c *Config) { c.Caller, c.Memory = new(testCaller), budget })
 	for id, env := range map[string]string{"a1": "prod", "a2": "prod", "a3": "test"} {
-		var can []job.Capability
+		var capabilities []job.Capability
 		for _, typ := range []string{"echo", "fail", "late", "parts", "away", "gone", "silent"} {
-			can = append(can, job.Capability{Type: typ})
+			capabilities = append(capabilities, job.Capability{Type: typ})
 		}
 		b.propose(&command.SetAgent{Agent: job.Agent{
-			ID: id, Name: id, Slots: 1, Queues: []string{"default"}, Capabilities: can, Labels: job.LabelsOf(map[string]string{"env": env}),
+			ID: id, Name: id, Slots: 1, Queues: []string{"default"}, Capabilities: capabilities, Labels: job.LabelsOf(map[string]string{"env": env}),
 			Status: job.AgentReady, Session: id, Node: "n1",
 		}})
 	}
@@ -98,30 +98,30 @@ func TestCallAgent(t *testing.T) {
 	if r := b.send("POST", at+"parts?sentinel=2", `3`).wantStatus(200); string(r.body) != "1\n2\n" {
 		t.Errorf("up to the sentinel: %q", r.body)
 	}
-	b.send("POST", at+"echo?sentinel=done", `1`).problem(http.StatusBadRequest, "invalid_value")
-	b.send("POST", at+"fail", `{}`).problem(http.StatusBadGateway, "handler_failed")
-	b.send("POST", at+"late", `{}`).problem(http.StatusGatewayTimeout, "call_timed_out")
-	b.send("POST", at+"away", `{}`).problem(http.StatusServiceUnavailable, "agent_not_connected")
-	b.send("POST", at+"echo", `{`).problem(http.StatusBadRequest, "invalid_json")
-	b.send("POST", at+"echo?timeout=2d", `1`).problem(http.StatusBadRequest, "invalid_value")
-	b.send("POST", "/v1/agents/nobody/call/echo", `1`).problem(http.StatusNotFound, "agent_not_found")
+	b.send("POST", at+"echo?sentinel=done", `1`).wantProblem(http.StatusBadRequest, "invalid_value")
+	b.send("POST", at+"fail", `{}`).wantProblem(http.StatusBadGateway, "handler_failed")
+	b.send("POST", at+"late", `{}`).wantProblem(http.StatusGatewayTimeout, "call_timed_out")
+	b.send("POST", at+"away", `{}`).wantProblem(http.StatusServiceUnavailable, "agent_not_connected")
+	b.send("POST", at+"echo", `{`).wantProblem(http.StatusBadRequest, "invalid_json")
+	b.send("POST", at+"echo?timeout=2d", `1`).wantProblem(http.StatusBadRequest, "invalid_value")
+	b.send("POST", "/v1/agents/nobody/call/echo", `1`).wantProblem(http.StatusNotFound, "agent_not_found")
 	b.send("POST", at+"silent?timeout=1ms", `1`).wantStatus(200)
-	b.send("POST", "/v1/agents/a2/call/silent?timeout=1ms", `1`).problem(http.StatusGatewayTimeout, "call_timed_out")
+	b.send("POST", "/v1/agents/a2/call/silent?timeout=1ms", `1`).wantProblem(http.StatusGatewayTimeout, "call_timed_out")
 }
 
 func TestCallAgents(t *testing.T) {
 	t.Parallel()
 	b := newCallTestAPI(t)
-	ask := func(query string) (res api.CallResult, who []string) {
+	call := func(query string) (res api.CallResult, agentIDs []string) {
 		t.Helper()
 		if err := json.Unmarshal(b.send("POST", "/v1/call/"+query, `1`).wantStatus(200).body, &res); err != nil {
 			t.Fatal(err)
 		}
 		for _, x := range res.Answers {
-			who = append(who, x.Agent)
+			agentIDs = append(agentIDs, x.Agent)
 		}
-		slices.Sort(who)
-		return res, who
+		slices.Sort(agentIDs)
+		return res, agentIDs
 	}
 	for _, tt := range []struct {
 		query, who, reason string
@@ -140,16 +140,16 @@ func TestCallAgents(t *testing.T) {
 		{"echo?target=all&selector=id=a1&mode=wait&sentinel=7", "a1", "answered"},
 		{"echo?target=one&selector=id=a1&sentinel=1", "a1", "sentinel"},
 	} {
-		res, who := ask(tt.query)
-		if strings.Join(who, " ") != tt.who || res.Reason != tt.reason || len(res.Silent) != res.Asked-len(who) {
+		res, agentIDs := call(tt.query)
+		if strings.Join(agentIDs, " ") != tt.who || res.Reason != tt.reason || len(res.Silent) != res.Asked-len(agentIDs) {
 			t.Errorf("%s: %+v", tt.query, res)
 		}
 	}
-	before := b.cfg.Caller.(*testCaller).asked.Load()
-	if res, _ := ask("gone"); len(res.Answers) != 1 || res.Answers[0].Error == nil || b.cfg.Caller.(*testCaller).asked.Load() != before+1 {
+	before := b.cfg.Caller.(*testCaller).callCount.Load()
+	if res, _ := call("gone"); len(res.Answers) != 1 || res.Answers[0].Error == nil || b.cfg.Caller.(*testCaller).callCount.Load() != before+1 {
 		t.Errorf("an agent has gone in the middle, and perhaps done it: %+v", res)
 	}
-	if res, who := ask("echo?target=50%25"); res.Asked != 2 || len(who) != 2 {
+	if res, agentIDs := call("echo?target=50%25"); res.Asked != 2 || len(agentIDs) != 2 {
 		t.Errorf("half of three: %+v", res)
 	}
 	r := b.send("POST", "/v1/call/parts?selector=id=a1", `3`, "Accept", "application/x-ndjson").wantStatus(200)
@@ -182,38 +182,38 @@ func TestCallAgents(t *testing.T) {
 
 func TestCollectedRepliesUseStreamMemory(t *testing.T) {
 	t.Parallel()
-	b := newCallTestAPIWithMemory(t, MemoryBudget{Streams: memory.NewPool("streams", 5*callapi.CallBaseBytes)})
-	payload := `"` + strings.Repeat("x", 2*callapi.CallBaseBytes) + `"`
-	b.post("/v1/call/echo?target=all", payload).problem(413, "too_large")
+	b := newCallTestAPIWithMemory(t, MemoryBudget{Streams: memory.NewPool("streams", 5*callapi.BaseMemoryPerCall)})
+	payload := `"` + strings.Repeat("x", 2*callapi.BaseMemoryPerCall) + `"`
+	b.post("/v1/call/echo?target=all", payload).wantProblem(413, "too_large")
 	b.post("/v1/call/echo?target=2", payload).wantStatus(200)
 }
 
 // busyCaller rejects the first calls as a node without capacity does.
 type busyCaller struct {
 	Caller
-	rejections int
+	remainingRejections int
 }
 
-func (c *busyCaller) CallAgents(ctx context.Context, req *agentconn.CallRequest, tell func(job.Key, *wire.Message) error) error {
-	if c.rejections == 0 {
-		return c.Caller.CallAgents(ctx, req, tell)
+func (c *busyCaller) CallAgents(ctx context.Context, req *agentconn.CallRequest, onMessage func(job.Key, *wire.Message) error) error {
+	if c.remainingRejections == 0 {
+		return c.Caller.CallAgents(ctx, req, onMessage)
 	}
-	c.rejections--
-	return tell(req.Agents[0].Key(), &wire.Message{Reply: &wire.Reply{Outcome: "failed", Error: &wire.Failure{Kind: "too_many_streams"}}})
+	c.remainingRejections--
+	return onMessage(req.Agents[0].Key(), &wire.Message{Reply: &wire.Reply{Outcome: "failed", Error: &wire.Failure{Kind: "too_many_streams"}}})
 }
 
 func TestCallStepWaitsForCapacity(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newCallTestAPI(t)
-		busy := &busyCaller{Caller: b.cfg.Caller, rejections: 10}
+		busy := &busyCaller{Caller: b.cfg.Caller, remainingRejections: 10}
 		b.reconfigure(func(c *Config) { c.Caller = busy })
 		call := &workflow.Call{Type: "echo", Agents: "id=a1", Payload: job.JSON("7"), Timeout: job.Minute}
-		if output, err := b.CallForRun(t.Context(), "", call); err != nil || string(output) != "7" {
+		if output, err := b.ExecuteCallStep(t.Context(), "", call); err != nil || string(output) != "7" {
 			t.Errorf("got %s, %+v", output, err)
 		}
-		busy.rejections = 1000
-		if _, err := b.CallForRun(t.Context(), "", call); err == nil || err.Kind != "too_many_streams" {
+		busy.remainingRejections = 1000
+		if _, err := b.ExecuteCallStep(t.Context(), "", call); err == nil || err.Kind != "too_many_streams" {
 			t.Errorf("after the timeout: got %+v", err)
 		}
 	})

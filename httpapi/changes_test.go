@@ -29,12 +29,12 @@ func openChangesStream(b *testAPI, target string) func() api.Changes {
 		b.t.Fatal(err)
 	}
 	r.Header.Set("Accept", rest.MediaNDJSON)
-	answer, err := server.Client().Do(r)
+	resp, err := server.Client().Do(r)
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	b.t.Cleanup(func() { _ = answer.Body.Close() })
-	lines := bufio.NewScanner(answer.Body)
+	b.t.Cleanup(func() { _ = resp.Body.Close() })
+	lines := bufio.NewScanner(resp.Body)
 	return func() (c api.Changes) {
 		b.t.Helper()
 		if !lines.Scan() {
@@ -70,7 +70,7 @@ func TestChanges(t *testing.T) {
 	next := openChangesStream(b, "/v1/changes?every=100ms&namespace=default")
 	id := b.submit()
 	b.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).wantStatus(201)
-	b.finish(id, b.dispatch(id), job.Completed)
+	b.finishJob(id, b.dispatch(id), job.Completed)
 	sum := collectChanges(next, func(sum *api.Changes) bool { return sum.Events["job.completed"] > 0 })
 	if sum.Events["job.submitted"] != 1 || sum.Leader != "n1" || sum.Index == 0 {
 		t.Errorf("the changes are %+v", sum)
@@ -84,7 +84,7 @@ func TestChanges(t *testing.T) {
 // message, so a message that came before the flush left the list out of date indefinitely.
 func TestChangesAreReportedOnlyWhenListsShowThem(t *testing.T) {
 	t.Parallel()
-	b := newTestAPIWithMachine(t, fsm.Config{FlushEvery: 400 * time.Millisecond})
+	b := newTestAPIWithMachine(t, fsm.Config{MinFlushInterval: 400 * time.Millisecond})
 	expectListed := func(when string, id job.ID) {
 		t.Helper()
 		jobs, _, err := b.node.machine.Query().Jobs(t.Context(), model.Filter{}, 0, 1)
@@ -104,7 +104,7 @@ func TestChangesAreReportedOnlyWhenListsShowThem(t *testing.T) {
 func TestChangesRejectsBadParameters(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.get("/v1/changes", "Accept", "text/csv").problem(406, "not_acceptable")
+	b.get("/v1/changes", "Accept", "text/csv").wantProblem(406, "not_acceptable")
 	b.get("/v1/changes").wantStatus(200)
-	b.get("/v1/changes?every=1ms", "Accept", rest.MediaSSE).problem(400, "invalid_value")
+	b.get("/v1/changes?every=1ms", "Accept", rest.MediaSSE).wantProblem(400, "invalid_value")
 }

@@ -24,18 +24,18 @@ type testCluster struct {
 	mu    sync.Mutex
 	calls []string
 	err   error
-	// content is what Backup gives; restored what Restore got.
-	content        []byte
-	restored       []byte
-	restoreOptions cluster.RestoreOptions
-	path           string
-	// restoring is called by Restore; nil does nothing.
-	restoring func(ctx context.Context)
-	// backup replaces Backup; nil gives content.
-	backup func() (*os.File, error)
+	// backupContent is what Backup gives; restored what Restore got.
+	backupContent   []byte
+	restoredContent []byte
+	restoreOptions  cluster.RestoreOptions
+	restorePath     string
+	// onRestore is called by Restore; nil does nothing.
+	onRestore func(ctx context.Context)
+	// backupFunc replaces Backup; nil gives content.
+	backupFunc func() (*os.File, error)
 }
 
-func newTestCluster() *testCluster { return &testCluster{content: []byte("a database")} }
+func newTestCluster() *testCluster { return &testCluster{backupContent: []byte("a database")} }
 
 func (c *testCluster) record(format string, args ...any) error {
 	c.mu.Lock()
@@ -61,7 +61,7 @@ func (c *testCluster) Remove(_ context.Context, id string, force bool) error {
 	return c.record("remove %s %t", id, force)
 }
 
-func (c *testCluster) Transfer(_ context.Context, to string) (string, error) {
+func (c *testCluster) TransferLeadership(_ context.Context, to string) (string, error) {
 	return "n2", c.record("transfer %q", to)
 }
 
@@ -74,32 +74,32 @@ func (c *testCluster) Verify(context.Context) (api.Verification, error) {
 }
 func (c *testCluster) Snapshot(context.Context) (uint64, error) { return 7, c.record("snapshot") }
 func (c *testCluster) Backup(context.Context) (*os.File, int, error) {
-	if c.backup != nil {
-		f, err := c.backup()
+	if c.backupFunc != nil {
+		f, err := c.backupFunc()
 		return f, 0, err
 	}
 	f, err := os.CreateTemp("", "test-backup") //nolint:usetesting // it is removed below
 	if err != nil {
 		return nil, 0, err
 	}
-	_, err = f.Write(c.content)
+	_, err = f.Write(c.backupContent)
 	_, err2 := f.Seek(0, 0)
 	return f, 2, errors.Join(err, err2, os.Remove(f.Name()), c.record("backup"))
 }
 
-func (c *testCluster) Restore(ctx context.Context, path string, how cluster.RestoreOptions) (int, error) {
-	if c.restoring != nil {
-		c.restoring(ctx)
+func (c *testCluster) Restore(ctx context.Context, path string, opts cluster.RestoreOptions) (int, error) {
+	if c.onRestore != nil {
+		c.onRestore(ctx)
 	}
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return 0, err
 	}
-	c.restored, c.path, c.restoreOptions = b, path, how
+	c.restoredContent, c.restorePath, c.restoreOptions = b, path, opts
 	return 3, c.record("restore")
 }
 
-func withCluster(t *testing.T) (*testAPI, *testCluster) {
+func newClusterTestAPI(t *testing.T) (*testAPI, *testCluster) {
 	t.Helper()
 	c := newTestCluster()
 	dir := t.TempDir()
@@ -108,7 +108,7 @@ func withCluster(t *testing.T) (*testAPI, *testCluster) {
 
 func TestClusterRoutesCallCluster(t *testing.T) {
 	t.Parallel()
-	b, c := withCluster(t)
+	b, c := newClusterTestAPI(t)
 	for _, tt := range []struct{ path, body, want, answer string }{
 		{"join", `{"address":"10.0.0.2:7701"}`, "join 10.0.0.2:7701", `"members":[`},
 		{"remove", `{"id":"n2"}`, "remove n2 false", `"members":[`},
@@ -136,7 +136,7 @@ func TestClusterRoutesCallCluster(t *testing.T) {
 
 func TestClusterRoutesRejectBadInput(t *testing.T) {
 	t.Parallel()
-	b, c := withCluster(t)
+	b, c := newClusterTestAPI(t)
 	for _, tt := range []struct{ path, body, code, pointer string }{
 		{"join", `{"address":"here"}`, "invalid_value", "/address"},
 		{"join", `{"address":":7701"}`, "invalid_value", "/address"},
@@ -151,7 +151,7 @@ func TestClusterRoutesRejectBadInput(t *testing.T) {
 		{"transfer", `{"to":""}`, "invalid_value", "/to"},
 		{"verify", `{"all":true}`, "unknown_field", "/all"},
 	} {
-		p := b.post("/v1/cluster/"+tt.path, tt.body).problem(400, tt.code)
+		p := b.post("/v1/cluster/"+tt.path, tt.body).wantProblem(400, tt.code)
 		if len(p.Errors) != 1 || p.Errors[0].Pointer != tt.pointer {
 			t.Errorf("%s %s: %+v", tt.path, tt.body, p)
 		}
@@ -159,19 +159,19 @@ func TestClusterRoutesRejectBadInput(t *testing.T) {
 	if c.recordedCalls() != "" {
 		t.Errorf("asked %s", c.recordedCalls())
 	}
-	b.post("/v1/cluster/remove", "").problem(415, "unsupported_media_type")
+	b.post("/v1/cluster/remove", "").wantProblem(415, "unsupported_media_type")
 }
 
 func TestClusterRoutesReportErrors(t *testing.T) {
 	t.Parallel()
-	b, c := withCluster(t)
+	b, c := newClusterTestAPI(t)
 	c.err = job.Errorf(job.Conflict, "last_voter", "this is the only voter")
 	for _, path := range []string{"join", "remove", "transfer", "drain", "verify", "snapshot"} {
 		body := map[string]string{"join": `{"address":"a:1"}`, "remove": `{"id":"n2"}`, "drain": `{"id":"n2"}`}[path]
-		b.post("/v1/cluster/"+path, body).problem(409, "last_voter")
+		b.post("/v1/cluster/"+path, body).wantProblem(409, "last_voter")
 	}
-	b.post("/v1/cluster/backup", "").problem(409, "last_voter")
-	b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).problem(409, "last_voter")
+	b.post("/v1/cluster/backup", "").wantProblem(409, "last_voter")
+	b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).wantProblem(409, "last_voter")
 
 	// How the cluster looks can be seen all the same.
 	var info api.ClusterInfo
@@ -180,11 +180,11 @@ func TestClusterRoutesReportErrors(t *testing.T) {
 		t.Errorf("%+v", info)
 	}
 	c.err = fmt.Errorf("%w: an election", job.ErrOutcomeUnknown)
-	if p := b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).problem(504, "outcome_unknown"); !strings.Contains(p.Hint, "does no harm") {
+	if p := b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).wantProblem(504, "outcome_unknown"); !strings.Contains(p.Hint, "does no harm") {
 		t.Error(p.Hint)
 	}
 	c.err = errors.New("a secret")
-	b.post("/v1/cluster/verify", "").problem(500, "internal")
+	b.post("/v1/cluster/verify", "").wantProblem(500, "internal")
 	r := b.get("/v1/cluster").wantStatus(200)
 	if strings.Contains(string(r.body), "secret") {
 		t.Errorf("%s", r.body)
@@ -195,15 +195,15 @@ func TestClusterRoutesOnStandaloneNode(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	for _, path := range []string{"join", "remove", "transfer", "drain", "verify", "snapshot", "restore"} {
-		b.post("/v1/cluster/"+path, "").problem(409, "node_alone")
+		b.post("/v1/cluster/"+path, "").wantProblem(409, "node_alone")
 	}
-	b.post("/v1/cluster/backup", "").problem(409, "node_alone")
+	b.post("/v1/cluster/backup", "").wantProblem(409, "node_alone")
 	b.get("/v1/cluster").wantStatus(200)
 }
 
-// TestNoCluster asks a node for everything that belongs to no cluster yet: it has
+// TestRoutesBeforeJoiningCluster asks a node for everything that belongs to no cluster yet: it has
 // nothing, and must not say that there is nothing.
-func TestNoCluster(t *testing.T) {
+func TestRoutesBeforeJoiningCluster(t *testing.T) {
 	t.Parallel()
 	empty, err := fsm.Open(t.Context(), fsm.Config{Dir: t.TempDir()})
 	if err != nil {
@@ -214,17 +214,17 @@ func TestNoCluster(t *testing.T) {
 		c.Machine, c.BootstrapStatus = empty, func() string { return "waiting for 2 more nodes" }
 	})
 	b.node.status = cluster.Status{ID: "n1", State: "starting"}
-	answers := []string{"/healthz", "/readyz", "/metrics", "/openapi.json", "/docs", "/v1/cluster", "/v1/cluster/join", "/v1/agents/connect"}
+	servedPaths := []string{"/healthz", "/readyz", "/metrics", "/openapi.json", "/docs", "/v1/cluster", "/v1/cluster/join", "/v1/agents/connect"}
 	for i := range b.routes {
 		rt := &b.routes[i]
-		if slices.Contains(answers, rt.Path) {
+		if slices.Contains(servedPaths, rt.Path) {
 			if rt.OperationID != "readiness" && !rt.ServedWithoutCluster {
 				t.Errorf("%s is refused", rt.Pattern())
 			}
 			continue
 		}
 		path := strings.NewReplacer("{id}", "1", "{name}", "x").Replace(rt.Path)
-		p := b.send(rt.Method, path, "{}").problem(503, "no_cluster")
+		p := b.send(rt.Method, path, "{}").wantProblem(503, "no_cluster")
 		if !strings.Contains(p.Detail, "waiting for 2 more nodes") || p.Hint == "" {
 			t.Errorf("%s: %+v", rt.Pattern(), p)
 		}
@@ -233,12 +233,12 @@ func TestNoCluster(t *testing.T) {
 		b.get(path).wantStatus(200)
 	}
 	b.node.status.Refetching = true
-	b.get("/v1/jobs").problem(503, "database_lost")
+	b.get("/v1/jobs").wantProblem(503, "database_lost")
 	b.node.status.Installing = &api.SnapshotProgress{Bytes: 1, Size: 2}
-	b.get("/v1/jobs").problem(503, "receiving_database")
+	b.get("/v1/jobs").wantProblem(503, "receiving_database")
 }
 
-func TestReady(t *testing.T) {
+func TestReadiness(t *testing.T) {
 	t.Parallel()
 	draining := false
 	b := newTestAPI(t, func(c *Config) {
@@ -249,11 +249,11 @@ func TestReady(t *testing.T) {
 	healthy := b.node.status
 
 	b.node.status.Installing = &api.SnapshotProgress{Bytes: 500_000_000, Size: 2_000_000_000}
-	if p := b.get("/readyz").problem(503, "receiving_database"); !strings.Contains(p.Detail, "500 MB of 2.0 GB (25 %)") {
+	if p := b.get("/readyz").wantProblem(503, "receiving_database"); !strings.Contains(p.Detail, "500 MB of 2.0 GB (25 %)") {
 		t.Error(p.Detail)
 	}
 	b.node.status = cluster.Status{ID: "n1", State: "starting"}
-	if p := b.get("/readyz").problem(503, "no_cluster"); !strings.Contains(p.Detail, "waiting for 2 more nodes") {
+	if p := b.get("/readyz").wantProblem(503, "no_cluster"); !strings.Contains(p.Detail, "waiting for 2 more nodes") {
 		t.Error(p.Detail)
 	}
 	var info api.ClusterInfo
@@ -261,43 +261,43 @@ func TestReady(t *testing.T) {
 		t.Errorf("%+v", info)
 	}
 	b.node.status.Refetching = true
-	b.get("/readyz").problem(503, "database_lost")
+	b.get("/readyz").wantProblem(503, "database_lost")
 	var lost api.ClusterInfo
 	if b.get("/v1/cluster").wantStatus(200).decode(&lost); !lost.Refetching || lost.Waiting != "" {
 		t.Errorf("%+v", lost)
 	}
 	b.node.status = healthy
 	b.node.status.Leader = ""
-	b.get("/readyz").problem(503, "no_leader")
+	b.get("/readyz").wantProblem(503, "no_leader")
 	b.node.status = healthy
 
 	b.node.status.Stuck = "applying a log entry does not finish"
-	b.get("/readyz").problem(503, "write_path_stuck")
+	b.get("/readyz").wantProblem(503, "write_path_stuck")
 	b.node.status = healthy
 	draining = true
-	b.get("/readyz").problem(503, "draining")
+	b.get("/readyz").wantProblem(503, "draining")
 	draining = false
 
 	// A follower that doesn't get abreast of the leader in time, and one that the
 	// leader doesn't answer.
-	b.node.onRead = func(ctx context.Context) error { return context.DeadlineExceeded }
+	b.node.onReadIndex = func(ctx context.Context) error { return context.DeadlineExceeded }
 	r := b.get("/readyz")
-	r.problem(503, "behind")
+	r.wantProblem(503, "behind")
 	if r.header.Get("Retry-After") != "1" {
 		t.Errorf("%v", r.header)
 	}
-	b.node.onRead = func(ctx context.Context) error {
+	b.node.onReadIndex = func(ctx context.Context) error {
 		return job.Errorf(job.Unavailable, "node_unreachable", "n2 is not reached")
 	}
-	b.get("/readyz").problem(503, "node_unreachable")
+	b.get("/readyz").wantProblem(503, "node_unreachable")
 }
 
 func TestOverloadedSetsRetryAfter(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.node.fail(job.Errorf(job.Overloaded, "overloaded", "a follower is far behind"))
+	b.node.failProposals(job.Errorf(job.Overloaded, "overloaded", "a follower is far behind"))
 	r := b.post("/v1/jobs", `{"type":"echo"}`)
-	r.problem(429, "overloaded")
+	r.wantProblem(429, "overloaded")
 	if r.header.Get("Retry-After") != "1" {
 		t.Errorf("%v", r.header)
 	}
@@ -309,7 +309,7 @@ func TestReadsOnFollower(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	late := job.ID(0)
-	b.node.onRead = func(context.Context) error {
+	b.node.onReadIndex = func(context.Context) error {
 		if late == 0 {
 			late = b.submit() // arrives while the leader is asked how far the log is
 		}
@@ -319,35 +319,35 @@ func TestReadsOnFollower(t *testing.T) {
 	if j := b.get(fmt.Sprintf("/v1/jobs/%d", id)).wantStatus(200).job(); j.ID != id || late != id {
 		t.Errorf("job %d, late %d", j.ID, late)
 	}
-	reads := b.node.reads
+	reads := b.node.readIndexCalls
 	b.get(fmt.Sprintf("/v1/jobs/%d", id)).wantStatus(200)
-	if b.node.reads != reads {
+	if b.node.readIndexCalls != reads {
 		t.Error("the leader was asked about a job that is known")
 	}
-	b.get("/v1/jobs/99").problem(404, "job_not_found")
-	b.get("/v1/jobs/99/logs").problem(404, "job_not_found")
-	b.get("/v1/jobs/99/events").problem(404, "job_not_found")
+	b.get("/v1/jobs/99").wantProblem(404, "job_not_found")
+	b.get("/v1/jobs/99/logs").wantProblem(404, "job_not_found")
+	b.get("/v1/jobs/99/events").wantProblem(404, "job_not_found")
 
 	// Whether there is such a job is not known without a leader.
-	b.node.fail(job.ErrNotLeader)
-	b.get("/v1/jobs/99").problem(503, "no_leader")
+	b.node.failProposals(job.ErrNotLeader)
+	b.get("/v1/jobs/99").wantProblem(503, "no_leader")
 	b.get(fmt.Sprintf("/v1/jobs/%d", id)).wantStatus(200)
-	b.post("/v1/dead-letters/purge", `{"filter":{}}`).problem(503, "no_leader")
-	b.node.fail(nil)
+	b.post("/v1/dead-letters/purge", `{"filter":{}}`).wantProblem(503, "no_leader")
+	b.node.failProposals(nil)
 
 	for _, target := range []string{
 		"/v1/jobs", fmt.Sprintf("/v1/jobs/%d", id), fmt.Sprintf("/v1/jobs/%d/logs", id), fmt.Sprintf("/v1/jobs/%d/events", id),
 		"/v1/queues", "/v1/queues/default", "/v1/dead-letters", "/v1/agents", "/v1/events",
 	} {
-		before := b.node.reads
+		before := b.node.readIndexCalls
 		r := b.get(target + "?consistency=linearizable").wantStatus(200)
-		if b.node.reads != before+1 || r.header.Get("Orrery-Index") == "" {
-			t.Errorf("%s: %d reads, %v", target, b.node.reads-before, r.header)
+		if b.node.readIndexCalls != before+1 || r.header.Get("Orrery-Index") == "" {
+			t.Errorf("%s: %d reads, %v", target, b.node.readIndexCalls-before, r.header)
 		}
 		if b.get(target+"?min_index=1").wantStatus(200).header.Get("Orrery-Index") == "" {
 			t.Errorf("%s: no Orrery-Index", target)
 		}
-		b.get(target+"?consistency=fast").problem(400, "invalid_value")
+		b.get(target+"?consistency=fast").wantProblem(400, "invalid_value")
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 // registerDashboard registers the dashboard's page, assets and session routes. They contain no cluster
 // data and are public; the page asks for a token if the API requires one. Clients that request /
 // without accepting HTML are redirected to /docs.
-func (a *API) registerDashboard(sessions *auth.Sessions) {
+func (a *API) registerDashboard(sessions *auth.SessionHandler) {
 	site := dashboard.Load()
 	public := func(serve func(w *rest.Response, r *http.Request) error) http.HandlerFunc {
 		return func(rw http.ResponseWriter, r *http.Request) {

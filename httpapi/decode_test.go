@@ -89,8 +89,8 @@ func TestSubmitRejectsBadInput(t *testing.T) {
 		{"payload_bytes not base64", `{"type":"echo","payload_bytes":"%%%"}`, 400, "invalid_value", "/payload_bytes", "base64"},
 		{"payload too deep", `{"type":"echo","payload":` + repeat("[", 100) + repeat("]", 100) + `}`, 400, "invalid_value", "/payload", "nested 100 levels"},
 		{"payload absurdly deep", `{"type":"echo","payload":` + repeat("[", 20_000) + repeat("]", 20_000) + `}`, 400, "invalid_json", "-", "depth"},
-		{"payload over 1 MiB", `{"type":"echo","payload":"` + repeat("x", job.MaxPayload) + `"}`, 413, "too_large", "/payload", "the limit is 1048576"},
-		{"payload_bytes over 1 MiB", `{"type":"echo","payload_bytes":"` + repeat("AAAA", job.MaxPayload/3+1) + `"}`, 413, "too_large", "/payload", "the limit is 1048576"},
+		{"payload over 1 MiB", `{"type":"echo","payload":"` + repeat("x", job.MaxPayloadBytes) + `"}`, 413, "too_large", "/payload", "the limit is 1048576"},
+		{"payload_bytes over 1 MiB", `{"type":"echo","payload_bytes":"` + repeat("AAAA", job.MaxPayloadBytes/3+1) + `"}`, 413, "too_large", "/payload", "the limit is 1048576"},
 		{"body over the limit", `{"type":"echo","payload":"` + repeat("x", 2<<20) + `"}`, 413, "too_large", "", "the limit is"},
 		{"key too long", `{"type":"echo","idempotency_key":"` + repeat("x", 300) + `"}`, 400, "invalid_value", "/idempotency_key", "256"},
 		{"key with a control character", `{"type":"echo","idempotency_key":"a\u0000b"}`, 400, "invalid_value", "/idempotency_key", "printable"},
@@ -101,7 +101,7 @@ func TestSubmitRejectsBadInput(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r := b.post("/v1/jobs", tt.body, "Content-Type", "application/json")
 			r.t = t
-			p := r.problem(tt.status, tt.code)
+			p := r.wantProblem(tt.status, tt.code)
 			text := p.Detail
 			if tt.pointer != "-" {
 				if len(p.Errors) == 0 {
@@ -120,7 +120,7 @@ func TestSubmitRejectsBadInput(t *testing.T) {
 			}
 		})
 	}
-	if n := b.node.proposed(); n != 0 {
+	if n := b.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 }
@@ -128,7 +128,7 @@ func TestSubmitRejectsBadInput(t *testing.T) {
 func TestSubmitReportsAllFieldErrors(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	p := b.post("/v1/jobs", `{"typ":"echo","priority":-1,"tags":7}`).problem(400, "invalid_request")
+	p := b.post("/v1/jobs", `{"typ":"echo","priority":-1,"tags":7}`).wantProblem(400, "invalid_request")
 	var got []string
 	for _, e := range p.Errors {
 		got = append(got, e.Pointer)
@@ -160,12 +160,12 @@ func TestSubmitRejectsBadHeaders(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r := b.post("/v1/jobs", good, tt.header, tt.value)
 			r.t = t
-			if p := r.problem(tt.status, tt.code); p.Hint == "" && len(p.Errors) == 0 {
+			if p := r.wantProblem(tt.status, tt.code); p.Hint == "" && len(p.Errors) == 0 {
 				t.Errorf("nothing says what to do: %s", r.body)
 			}
 		})
 	}
-	if n := b.node.proposed(); n != 0 {
+	if n := b.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 	for _, ok := range []string{"application/json", "application/json; charset=utf-8", "application/json;charset=UTF-8"} {
@@ -176,7 +176,7 @@ func TestSubmitRejectsBadHeaders(t *testing.T) {
 	}
 }
 
-func FuzzScan(f *testing.F) {
+func FuzzJSONScan(f *testing.F) {
 	for _, s := range []string{`{"a":1,"b":[1,2,"x\"y"],"c":{"d":null}}`, `[]`, `[1, {"a":"]"} , "}" ]`, `{`, `"`, `{"a"`, `[,`, `{"a":}`} {
 		f.Add([]byte(s))
 	}
@@ -240,7 +240,7 @@ func TestUnknownRoutes(t *testing.T) {
 		t.Run(tt.method+tt.path, func(t *testing.T) {
 			r := b.send(tt.method, tt.path, "")
 			r.t = t
-			p := r.problem(tt.status, tt.code)
+			p := r.wantProblem(tt.status, tt.code)
 			if !strings.Contains(p.Hint, tt.hint) {
 				t.Errorf("hint %q does not say %q", p.Hint, tt.hint)
 			}
@@ -279,15 +279,15 @@ func TestUnknownParameters(t *testing.T) {
 		t.Run(tt.target, func(t *testing.T) {
 			r := b.get(tt.target)
 			r.t = t
-			p := r.problem(400, tt.code)
+			p := r.wantProblem(400, tt.code)
 			if len(p.Errors) == 0 || p.Errors[0].Pointer != tt.pointer || !strings.Contains(p.Errors[0].Detail, tt.detail) {
 				t.Errorf("got %s", r.body)
 			}
 		})
 	}
-	b.get("/v1/jobs?state=%zz").problem(400, "invalid_query")
-	b.send(http.MethodPost, "/v1/jobs?wiat=3s", `{"type":"echo"}`).problem(400, "unknown_parameter")
-	if n := b.node.proposed(); n != 0 {
+	b.get("/v1/jobs?state=%zz").wantProblem(400, "invalid_query")
+	b.send(http.MethodPost, "/v1/jobs?wiat=3s", `{"type":"echo"}`).wantProblem(400, "unknown_parameter")
+	if n := b.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/orrery-io/orrery/internal/memory"
 )
 
-// postBeforeReading sends a request and all of its body, and only then reads the answer, as simple
+// postFullBodyThenRead sends a request and all of its body, and only then reads the answer, as simple
 // clients do.
-func postBeforeReading(t *testing.T, addr, path string, body int) (*http.Response, api.Problem, error) {
+func postFullBodyThenRead(t *testing.T, addr, path string, body int) (*http.Response, api.Problem, error) {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -59,7 +59,7 @@ func TestErrorReachesClientWithUnreadBody(t *testing.T) {
 		{"/v1/nothing", rest.MaxBatchBody, 404, "not_found"},      // whatever it is
 		{"/v1/nothing", 100, 404, "not_found"},
 	} {
-		resp, p, err := postBeforeReading(t, addr, test.path, test.body)
+		resp, p, err := postFullBodyThenRead(t, addr, test.path, test.body)
 		if err != nil {
 			t.Errorf("%s with %d bytes: %v", test.path, test.body, err)
 			continue
@@ -72,10 +72,10 @@ func TestErrorReachesClientWithUnreadBody(t *testing.T) {
 
 // A client that announces a body and does not send it is answered, and does not hold its
 // connection for long.
-func TestDrainTimesOut(t *testing.T) {
+func TestBodyDrainTimesOut(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.server.DrainTimeout = 50 * time.Millisecond
+	b.server.BodyDrainTimeout = 50 * time.Millisecond
 	srv := httptest.NewServer(b.API)
 	defer srv.Close()
 	for _, size := range []int{1000, rest.MaxBatchBody} {
@@ -96,28 +96,28 @@ func TestDrainTimesOut(t *testing.T) {
 }
 
 // endlessBody is a body without an end.
-type endlessBody struct{ read int64 }
+type endlessBody struct{ bytesRead int64 }
 
 func (e *endlessBody) Read(p []byte) (int, error) {
-	e.read += int64(len(p))
+	e.bytesRead += int64(len(p))
 	return len(p), nil
 }
 
 func (*endlessBody) Close() error { return nil }
 
-func TestDrainIsBounded(t *testing.T) {
+func TestBodyDrainIsBounded(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	body := new(endlessBody)
 	r := httptest.NewRequest(http.MethodPost, "http://127.0.0.1/v1/nothing", body)
 	b.API.ServeHTTP(httptest.NewRecorder(), r)
-	if body.read < rest.MaxBatchBody || body.read > rest.MaxBatchBody+2<<20 {
-		t.Errorf("%d bytes were read", body.read)
+	if body.bytesRead < rest.MaxBatchBody || body.bytesRead > rest.MaxBatchBody+2<<20 {
+		t.Errorf("%d bytes were read", body.bytesRead)
 	}
 	waits := new(endlessBody)
 	r = httptest.NewRequest(http.MethodPost, "http://127.0.0.1/v1/nothing", waits)
 	r.Header.Set("Expect", "100-continue")
-	if b.API.ServeHTTP(httptest.NewRecorder(), r); waits.read != 0 {
-		t.Errorf("%d bytes were read of a client that waits to be told to send them", waits.read)
+	if b.API.ServeHTTP(httptest.NewRecorder(), r); waits.bytesRead != 0 {
+		t.Errorf("%d bytes were read of a client that waits to be told to send them", waits.bytesRead)
 	}
 }

@@ -17,7 +17,7 @@ func TestSubmissionDryRun(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	b.explainer[0] = nil // an agent is free
-	dead, open := b.deadLetter(), b.submit()
+	dead, open := b.createDeadLetter(), b.submit()
 	for _, before := range []string{
 		`{"type":"u","payload":1,"unique":true}`, `{"type":"r","payload":1,"unique":{"on_conflict":"reject"}}`,
 		`{"type":"d","debounce":{"wait":"1h"}}`, `{"type":"c","payload":1,"collect":{"wait":"1h"}}`, `{"type":"k","idempotency_key":"k"}`,
@@ -45,10 +45,10 @@ func TestSubmissionDryRun(t *testing.T) {
 		{"no JSON", `{"type":`, "refused", "", 400},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			proposed := b.node.proposed()
+			proposed := b.node.proposedCount()
 			var x api.SubmissionDryRun
 			b.post("/v1/explain", tt.body).wantStatus(http.StatusOK).decode(&x)
-			if b.node.proposed() != proposed {
+			if b.node.proposedCount() != proposed {
 				t.Error("something was recorded")
 			}
 			if x.Outcome != tt.outcome || !strings.Contains(strings.Join(x.Reasons, "; "), tt.says) {
@@ -65,7 +65,7 @@ func TestSubmissionDryRun(t *testing.T) {
 			r := b.post("/v1/jobs", tt.body).wantStatus(tt.status)
 			switch {
 			case x.Problem != nil:
-				if p := r.problem(tt.status, x.Problem.Code); p.Detail != x.Problem.Detail {
+				if p := r.wantProblem(tt.status, x.Problem.Code); p.Detail != x.Problem.Detail {
 					t.Errorf("%q, and foreseen was %q", p.Detail, x.Problem.Detail)
 				}
 			case x.Job != 0:
@@ -77,30 +77,30 @@ func TestSubmissionDryRun(t *testing.T) {
 			}
 		})
 	}
-	b.post("/v1/explain", `x`, "Content-Type", "text/plain").problem(http.StatusUnsupportedMediaType, "unsupported_media_type")
+	b.post("/v1/explain", `x`, "Content-Type", "text/plain").wantProblem(http.StatusUnsupportedMediaType, "unsupported_media_type")
 }
 
 func TestSubmissionDryRunUsesScheduler(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	ask := func(body string) (x api.SubmissionDryRun) {
+	dryRun := func(body string) (x api.SubmissionDryRun) {
 		t.Helper()
 		b.post("/v1/explain", body).wantStatus(http.StatusOK).decode(&x)
 		return x
 	}
-	if x := ask(`{"type":"x"}`); x.Outcome != "waits" || x.Reasons[0] != "there is no leader to ask, and without one no job is dispatched" {
+	if x := dryRun(`{"type":"x"}`); x.Outcome != "waits" || x.Reasons[0] != "there is no leader to ask, and without one no job is dispatched" {
 		t.Errorf("%+v", x)
 	}
 	b.explainer[0] = []scheduler.Reason{{Kind: scheduler.NoAgent, Text: "no agent handles x"}}
-	if x := ask(`{"type":"x"}`); x.Outcome != "waits" || !x.Stuck || x.Reasons[0] != "no agent handles x" || !strings.HasPrefix(x.Next[0], "start an agent") {
+	if x := dryRun(`{"type":"x"}`); x.Outcome != "waits" || !x.Stuck || x.Reasons[0] != "no agent handles x" || !strings.HasPrefix(x.Next[0], "start an agent") {
 		t.Errorf("%+v", x)
 	}
-	if x := ask(`{"type":"x","delay":"1h"}`); len(x.Reasons) != 2 || !strings.HasSuffix(x.Reasons[1], "it would not begin then either: no agent handles x") {
+	if x := dryRun(`{"type":"x","delay":"1h"}`); len(x.Reasons) != 2 || !strings.HasSuffix(x.Reasons[1], "it would not begin then either: no agent handles x") {
 		t.Errorf("%+v", x)
 	}
 	// What the type adds is shown.
 	b.put("/v1/types/x", `{"defaults":{"queue":"slow","timeout":"1m"}}`).wantStatus(http.StatusCreated)
-	if x := ask(`{"type":"x","payload":"large"}`); x.Submission.Queue != "slow" || x.Submission.Timeout != job.Minute || x.Submission.Payload != nil {
+	if x := dryRun(`{"type":"x","payload":"large"}`); x.Submission.Queue != "slow" || x.Submission.Timeout != job.Minute || x.Submission.Payload != nil {
 		t.Errorf("%+v", x.Submission)
 	}
 }

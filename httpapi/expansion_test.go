@@ -29,12 +29,12 @@ func putLargeDefault(b *testAPI) {
 
 func wantExpansionError(b *testAPI, target, body, limit string) *api.Problem {
 	b.t.Helper()
-	before := b.node.proposed()
-	p := b.post(target, body).problem(413, "too_large")
+	before := b.node.proposedCount()
+	p := b.post(target, body).wantProblem(413, "too_large")
 	if !strings.Contains(p.Detail, limit) || !strings.Contains(p.Hint, "send at most") {
 		b.t.Errorf("%s: %+v", target, p)
 	}
-	if b.node.proposed() != before {
+	if b.node.proposedCount() != before {
 		b.t.Errorf("%s: a rejected request was proposed", target)
 	}
 	return p
@@ -59,20 +59,20 @@ func TestRunBatchChargesDefaultsToRequestMemory(t *testing.T) {
 	t.Parallel()
 	b, _ := newMemoryTestAPI(t)
 	putLargeDefault(b)
-	b.post("/v1/workflows/w/runs/batch", arrayOf("{}", 20)).problem(429, "memory_full")
+	b.post("/v1/workflows/w/runs/batch", arrayOf("{}", 20)).wantProblem(429, "memory_full")
 }
 
 func TestRunBatchStopsWhenTheClientDisconnects(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	putLargeDefault(b)
-	before := b.node.proposed()
+	before := b.node.proposedCount()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r := httptest.NewRequestWithContext(ctx, http.MethodPost, "http://127.0.0.1:7700/v1/workflows/w/runs/batch", strings.NewReader("[{}]"))
 	r.Header.Set("Content-Type", rest.MediaJSON)
 	b.ServeHTTP(httptest.NewRecorder(), r)
-	if b.node.proposed() != before {
+	if b.node.proposedCount() != before {
 		t.Error("the runs were proposed")
 	}
 }
@@ -82,10 +82,10 @@ func TestJobBatchesLimitExpandedSize(t *testing.T) {
 	b := newTestAPI(t)
 	tags := make([]string, job.MaxTags)
 	for i := range tags {
-		tags[i] = fmt.Sprintf(`"%0*d"`, job.MaxTag, i)
+		tags[i] = fmt.Sprintf(`"%0*d"`, job.MaxTagBytes, i)
 	}
 	b.put("/v1/types/x", `{"defaults":{"tags":[`+strings.Join(tags, ",")+`],"requires":"a=`+strings.Repeat("b", 100)+`"}}`).wantStatus(201)
-	jobs := arrayOf(`{"type":"x"}`, job.MaxBatch)
+	jobs := arrayOf(`{"type":"x"}`, job.MaxBatchJobs)
 	wantExpansionError(b, "/v1/jobs/batch", jobs, "32 MiB")
 	wantExpansionError(b, "/v1/jobs/batch?atomic=true", jobs, "8 MiB")
 	wantExpansionError(b, "/v1/batches", `{"jobs":`+jobs+`}`, "8 MiB")
@@ -96,25 +96,25 @@ func TestBackfillCountsWorkflowInput(t *testing.T) {
 	b := newTestAPI(t)
 	putLargeDefault(b)
 	b.put("/v1/schedules/s", `{"expressions":"@daily","workflow":"w"}`).wantStatus(201)
-	b.post("/v1/schedules/s/backfill", `{"from":"2020-01-01T00:00:00Z","to":"2021-01-01T00:00:00Z","dry_run":true}`).problem(422, "too_many_ticks")
+	b.post("/v1/schedules/s/backfill", `{"from":"2020-01-01T00:00:00Z","to":"2021-01-01T00:00:00Z","dry_run":true}`).wantProblem(422, "too_many_ticks")
 }
 
 func TestRedriveSplitsCopiesOfALargePayload(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	const n = rest.MaxPageBytes/job.MaxPayload + 1
+	const n = rest.MaxPageBytes/job.MaxPayloadBytes + 1
 	for range n {
-		b.deadLetter()
+		b.createDeadLetter()
 	}
-	before := b.node.proposed()
+	before := b.node.proposedCount()
 	var got api.DeadLetterResult
-	b.post("/v1/dead-letters/redrive", `{"filter":{},"payload":"`+strings.Repeat("x", job.MaxPayload-2)+`"}`).wantStatus(200).decode(&got)
-	if commands := b.node.proposed() - before; got.Changed != n || commands != 2 {
+	b.post("/v1/dead-letters/redrive", `{"filter":{},"payload":"`+strings.Repeat("x", job.MaxPayloadBytes-2)+`"}`).wantStatus(200).decode(&got)
+	if commands := b.node.proposedCount() - before; got.Changed != n || commands != 2 {
 		t.Errorf("changed %d jobs in %d commands, want %d in 2", got.Changed, commands, n)
 	}
 }
 
-func TestBatchesLimitWork(t *testing.T) {
+func TestBulkRequestsHaveWorkBudget(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	// Each check uses up its own limit without taking the time, because patterns are charged in advance.
@@ -157,10 +157,10 @@ func TestTwinPatchIsSplit(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	addAgents(b, agentapi.TwinsPerCommand+1)
-	before := b.node.proposed()
+	before := b.node.proposedCount()
 	var got api.AgentActionResult
 	b.send("PATCH", "/v1/twins?selector=id=*", `{"fan":3}`).wantStatus(200).decode(&got)
-	if commands := b.node.proposed() - before; got.Changed != agentapi.TwinsPerCommand+1 || commands != 2 {
+	if commands := b.node.proposedCount() - before; got.Changed != agentapi.TwinsPerCommand+1 || commands != 2 {
 		t.Errorf("changed %d twins in %d commands", got.Changed, commands)
 	}
 }
@@ -168,17 +168,17 @@ func TestTwinPatchIsSplit(t *testing.T) {
 func TestSubmissionLimitsRelatedJobs(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	large := `{"type":"a","payload":"` + strings.Repeat("x", job.MaxPayload-2) + `"}`
+	large := `{"type":"a","payload":"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"}`
 	var ids, dependents []string
-	for range cost.MaxRelatedBytes/job.MaxPayload + 1 {
+	for range cost.MaxRelatedBytes/job.MaxPayloadBytes + 1 {
 		id := b.post("/v1/jobs", large).wantStatus(201).job().ID.String()
 		ids, dependents = append(ids, id), append(dependents, `{"type":"b","depends_on":[`+id+`]}`)
 	}
 	batch := "[" + strings.Join(dependents, ",") + "]"
-	b.post("/v1/jobs", `{"type":"b","depends_on":[`+strings.Join(ids, ",")+`]}`).problem(413, "too_large")
-	b.post("/v1/jobs/batch?atomic=true", batch).problem(413, "too_large")
-	b.post("/v1/batches", `{"jobs":`+batch+`}`).problem(413, "too_large")
-	b.post("/v1/jobs/batch", batch).problem(413, "too_large")
+	b.post("/v1/jobs", `{"type":"b","depends_on":[`+strings.Join(ids, ",")+`]}`).wantProblem(413, "too_large")
+	b.post("/v1/jobs/batch?atomic=true", batch).wantProblem(413, "too_large")
+	b.post("/v1/batches", `{"jobs":`+batch+`}`).wantProblem(413, "too_large")
+	b.post("/v1/jobs/batch", batch).wantProblem(413, "too_large")
 	shared := "[" + strings.Repeat(dependents[0]+",", len(ids)) + dependents[0] + "]"
 	b.post("/v1/jobs/batch", shared).wantStatus(200)
 
@@ -197,16 +197,16 @@ func TestNewBatchLimitsDependencies(t *testing.T) {
 		ids = append(ids, b.post("/v1/jobs", `{"type":"a"}`).wantStatus(201).job().ID.String())
 	}
 	dependent := `{"type":"b","depends_on":[` + strings.Join(ids, ",") + `]}`
-	b.post("/v1/batches", `{"jobs":[`+strings.Repeat(dependent+",", job.MaxBatch/len(ids))+dependent+`]}`).wantStatus(413)
+	b.post("/v1/batches", `{"jobs":[`+strings.Repeat(dependent+",", job.MaxBatchJobs/len(ids))+dependent+`]}`).wantStatus(413)
 }
 
 func TestBackfillIsChargedAtExpandedSize(t *testing.T) {
 	t.Parallel()
-	b, room := newMemoryTestAPI(t)
-	room.Bodies.Acquire(1) // an empty pool admits a request of any size
-	defer room.Bodies.Release(1)
+	b, budget := newMemoryTestAPI(t)
+	budget.Bodies.Acquire(1) // an empty pool admits a request of any size
+	defer budget.Bodies.Release(1)
 	putLargeDefault(b)
 	b.put("/v1/schedules/s", `{"expressions":"0 0 * * *","workflow":"w"}`).wantStatus(201)
-	b.post("/v1/schedules/s/backfill", `{"from":"1999-01-01T00:00:00Z","to":"1999-01-21T00:00:00Z"}`).problem(429, "memory_full")
+	b.post("/v1/schedules/s/backfill", `{"from":"1999-01-01T00:00:00Z","to":"1999-01-21T00:00:00Z"}`).wantProblem(429, "memory_full")
 	b.post("/v1/schedules/s/backfill", `{"from":"1999-01-01T00:00:00Z","to":"1999-01-02T00:00:00Z"}`).wantStatus(200)
 }

@@ -21,7 +21,7 @@ func TestExplain(t *testing.T) {
 		b.get("/v1/jobs/" + id.String() + "/explain").wantStatus(http.StatusOK).decode(&x)
 		return x
 	}
-	says := func(x api.Explanation, stuck bool, want string) {
+	check := func(x api.Explanation, stuck bool, want string) {
 		t.Helper()
 		if got := strings.Join(x.Reasons, "; "); got != want || x.Stuck != stuck {
 			t.Errorf("stuck %v: %q, want %q", x.Stuck, got, want)
@@ -29,7 +29,7 @@ func TestExplain(t *testing.T) {
 	}
 	email := func(s *job.Spec) { s.Type = "email.send" }
 	id := b.submit(email)
-	says(explain(id), false, "there is no leader to ask, and without one no job is dispatched")
+	check(explain(id), false, "there is no leader to ask, and without one no job is dispatched")
 
 	const busy, drains, free = "agent a1 is busy", "agent a2 takes nothing new", "an agent is free: it is about to be dispatched"
 	for _, tt := range []struct {
@@ -47,7 +47,7 @@ func TestExplain(t *testing.T) {
 	} {
 		b.explainer[id] = tt.reasons
 		x := explain(id)
-		says(x, tt.stuck, tt.want)
+		check(x, tt.stuck, tt.want)
 		if next := strings.Join(x.Next, "; "); !strings.HasPrefix(next, tt.next) || tt.next == "" && next != "" {
 			t.Errorf("%s: next is %q, want %q", tt.want, next, tt.next)
 		}
@@ -62,9 +62,9 @@ func TestExplain(t *testing.T) {
 	if x := explain(far); !regexp.MustCompile(`it is ready at 2500-01-01T00:00:00.000Z, in 1[0-9]{5}d$`).MatchString(x.Reasons[0]) {
 		t.Errorf("%+v", x)
 	}
-	dead := b.deadLetter()
+	dead := b.createDeadLetter()
 	if x := explain(dead); x.Stuck || x.Reasons[0] != "it has ended as failed" || len(x.Next) != 1 {
 		t.Errorf("%+v", x)
 	}
-	b.get("/v1/jobs/999/explain").problem(http.StatusNotFound, "job_not_found")
+	b.get("/v1/jobs/999/explain").wantProblem(http.StatusNotFound, "job_not_found")
 }

@@ -23,8 +23,8 @@ type fsmFilter = model.Filter
 // localHub is that of a node alone.
 type localHub struct{ *agentconn.Hub }
 
-func (h localHub) Output(ctx context.Context, _ string, opts agentconn.OutputOptions, each func(*wire.Chunk) error) error {
-	out := h.Hub.Output(opts)
+func (h localHub) StreamOutput(ctx context.Context, _ string, opts agentconn.OutputOptions, each func(*wire.Chunk) error) error {
+	out := h.Hub.NewOutputReader(opts)
 	defer out.Close()
 	for {
 		c, err := out.Next(ctx)
@@ -40,18 +40,18 @@ func (h localHub) Output(ctx context.Context, _ string, opts agentconn.OutputOpt
 	}
 }
 
-func (h localHub) Post(ctx context.Context, to *job.Agent, p *wire.Post) error {
-	return h.Hub.Post(ctx, to.Key(), p)
+func (h localHub) SendUserMessage(ctx context.Context, to *job.Agent, p *wire.Post) error {
+	return h.Hub.SendUserMessage(ctx, to.Key(), p)
 }
 
-func (h localHub) Listen(ctx context.Context, _ string, agent job.Key, each func([]*wire.Post, int) error) error {
-	l := h.Hub.Listen(agent)
+func (h localHub) ListenForUserMessages(ctx context.Context, _ string, agent job.Key, each func([]*wire.Post, int) error) error {
+	l := h.Hub.ListenForUserMessages(agent)
 	defer h.StopListening(l)
 	for {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-l.Wake():
+		case <-l.Ready():
 			if posts, dropped := l.Take(); len(posts) > 0 {
 				if err := each(posts, dropped); err != nil {
 					return err
@@ -61,13 +61,13 @@ func (h localHub) Listen(ctx context.Context, _ string, agent job.Key, each func
 	}
 }
 
-// fixedNode answers every command with the same job.
-type fixedNode struct {
+// fixedResultNode answers every command with the same job.
+type fixedResultNode struct {
 	id    job.ID
 	index uint64
 }
 
-func (n fixedNode) Propose(_ context.Context, items ...command.Item) ([]command.Result, error) {
+func (n fixedResultNode) Propose(_ context.Context, items ...command.Item) ([]command.Result, error) {
 	results := make([]command.Result, len(items))
 	for i := range results {
 		results[i] = command.Result{Index: n.index, Job: n.id}
@@ -75,9 +75,9 @@ func (n fixedNode) Propose(_ context.Context, items ...command.Item) ([]command.
 	return results, nil
 }
 
-func (n fixedNode) ReadIndex(context.Context) (uint64, error) { return n.index, nil }
+func (n fixedResultNode) ReadIndex(context.Context) (uint64, error) { return n.index, nil }
 
-func (n fixedNode) Status() cluster.Status { return cluster.Status{Leader: "n1"} }
+func (n fixedResultNode) Status() cluster.Status { return cluster.Status{Leader: "n1"} }
 
 // discardWriter is a ResponseWriter for benchmarks.
 type discardWriter struct {
@@ -103,7 +103,7 @@ func benchRequest(text string) *http.Request {
 	}
 }
 
-func textLog(w *strings.Builder) *slog.Logger {
+func newTextLogger(w *strings.Builder) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
@@ -112,7 +112,7 @@ func textLog(w *strings.Builder) *slog.Logger {
 func (b *testAPI) waitForOpenStreams(n int) {
 	b.t.Helper()
 	for {
-		if b.server.OpenRequests() >= n {
+		if b.server.LongRequestCount() >= n {
 			return
 		}
 		if err := b.t.Context().Err(); err != nil {
@@ -126,7 +126,7 @@ func (b *testAPI) waitForOpenStreams(n int) {
 func (b *testAPI) waitForClosedStreams() {
 	b.t.Helper()
 	for {
-		if b.server.OpenRequests() == 0 {
+		if b.server.LongRequestCount() == 0 {
 			return
 		}
 		if err := b.t.Context().Err(); err != nil {

@@ -57,13 +57,13 @@ func TestListJobs(t *testing.T) {
 	if len(seen) != 12 {
 		t.Errorf("%d jobs", len(seen))
 	}
-	if b.node.reads == 0 {
+	if b.node.readIndexCalls == 0 {
 		t.Error("a linearizable list did not ask for the index")
 	}
 	// A cursor goes with its parameters.
 	b.get("/v1/jobs?queue=q0&limit=5&consistency=linearizable").wantStatus(200).decode(&list)
-	b.get("/v1/jobs?queue=q1&cursor="+list.NextCursor).problem(400, "invalid_cursor")
-	b.get("/v1/dead-letters?queue=q0&cursor="+list.NextCursor).problem(400, "invalid_cursor")
+	b.get("/v1/jobs?queue=q1&cursor="+list.NextCursor).wantProblem(400, "invalid_cursor")
+	b.get("/v1/dead-letters?queue=q0&cursor="+list.NextCursor).wantProblem(400, "invalid_cursor")
 	b.get("/v1/jobs?meta.n=7&consistency=linearizable").wantStatus(200).decode(&list)
 	if len(list.Jobs) != 1 {
 		t.Errorf("%d jobs have the metadata", len(list.Jobs))

@@ -49,8 +49,8 @@ func (a *API) newResources(cfg *Config) []rest.Resource {
 		Backend: b, Machine: m, Admitter: cfg.Admitter, Definitions: cfg.Definitions, Submissions: submissions, Runs: runs,
 	}
 
-	a.agents = &agentapi.Handler{Backend: b, Machine: m, Scheduler: cfg.Scheduler, Hub: cfg.Hub}
-	a.calls = &callapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, Agents: a.agents, Hub: cfg.Hub, Caller: cfg.Caller}
+	a.agentHandler = &agentapi.Handler{Backend: b, Machine: m, Scheduler: cfg.Scheduler, Hub: cfg.Hub}
+	a.callHandler = &callapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, Agents: a.agentHandler, Hub: cfg.Hub, Caller: cfg.Caller}
 
 	events := &eventapi.Handler{Backend: b, Machine: m, Node: cfg.Node}
 	overview := &overviewapi.Handler{Backend: b, Machine: m, Definitions: cfg.Definitions, CertificateExpiry: cfg.CertificateExpiry}
@@ -60,9 +60,9 @@ func (a *API) newResources(cfg *Config) []rest.Resource {
 		Machine: m, Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version, Log: cfg.Log,
 		BootstrapStatus: cfg.BootstrapStatus, TempDir: cfg.TempDir, DiskReserve: cfg.DiskReserve,
 	}
-	a.health = &nodeapi.Handler{
+	a.nodeHandler = &nodeapi.Handler{
 		Server: a.server, Machine: m, Node: cfg.Node, Version: cfg.Version, Gatherer: cfg.Gatherer,
-		OpenAPIDocument: a.openAPIDocument, BootstrapStatus: cfg.BootstrapStatus, Draining: cfg.Draining, ReadOnly: cfg.ReadOnly,
+		OpenAPIDocument: a.openAPIDocument, BootstrapStatus: cfg.BootstrapStatus, Draining: cfg.Draining, CheckWritable: cfg.CheckWritable,
 	}
 
 	// These two resources combine the routes of several handlers.
@@ -75,7 +75,7 @@ func (a *API) newResources(cfg *Config) []rest.Resource {
 		jobResource, batches.Resource(), workflows.Resource(), runs.Resource(),
 		queues.Resource(), limits.Resource(), types.Resource(), statsResource,
 		schedules.Resource(), operations.DeadLetterResource(), operations.Resource(),
-		a.agents.Resource(), a.agents.TwinResource(), a.calls.Resource(), events.Resource(),
-		namespaces.Resource(), settings.Resource(), cluster.Resource(), a.health.Resource(),
+		a.agentHandler.Resource(), a.agentHandler.TwinResource(), a.callHandler.Resource(), events.Resource(),
+		namespaces.Resource(), settings.Resource(), cluster.Resource(), a.nodeHandler.Resource(),
 	}
 }

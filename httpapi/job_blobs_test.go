@@ -28,14 +28,14 @@ func TestJobBlobs(t *testing.T) {
 	if r := b.get(at+"/checkpoint", "Range", "bytes=10-"); r.header.Get("Content-Range") != "bytes */10" {
 		t.Errorf("%v", r.header)
 	} else {
-		r.problem(416, "range_not_satisfiable")
+		r.wantProblem(416, "range_not_satisfiable")
 	}
-	b.get(at+"/checkpoint", "Accept", "application/json").problem(406, "not_acceptable")
+	b.get(at+"/checkpoint", "Accept", "application/json").wantProblem(406, "not_acceptable")
 	if r := b.get(at + "/payload").wantStatus(200); !job.JSON(r.body).Valid() || r.header.Get("Content-Type") != "application/json" {
 		t.Errorf("%q, %v", r.body, r.header)
 	}
-	b.get(at+"/result").problem(404, "no_result")
-	b.get("/v1/jobs/99/result").problem(404, "job_not_found")
-	b.finish(id, f, job.Completed)
-	b.get(at+"/checkpoint").problem(404, "no_checkpoint")
+	b.get(at+"/result").wantProblem(404, "no_result")
+	b.get("/v1/jobs/99/result").wantProblem(404, "job_not_found")
+	b.finishJob(id, f, job.Completed)
+	b.get(at+"/checkpoint").wantProblem(404, "no_checkpoint")
 }

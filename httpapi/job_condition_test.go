@@ -20,23 +20,23 @@ func TestJobActionsIfMatch(t *testing.T) {
 	other := fmt.Sprintf(`"%d"`, rev+1)
 
 	p := b.post(path+"/cancel", "", "If-Match", other)
-	said := p.problem(412, "precondition_failed")
-	if got, ok := rest.ParseETag(p.header.Get("ETag")); !ok || got != rev || !strings.Contains(said.Detail, fmt.Sprint(rev)) {
-		t.Errorf("ETag %s, %+v", p.header.Get("ETag"), said)
+	problem := p.wantProblem(412, "precondition_failed")
+	if got, ok := rest.ParseETag(p.header.Get("ETag")); !ok || got != rev || !strings.Contains(problem.Detail, fmt.Sprint(rev)) {
+		t.Errorf("ETag %s, %+v", p.header.Get("ETag"), problem)
 	}
 	if j := b.get(path).wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("it is %s", j.State)
 	}
-	b.post(path+"/promote", "", "If-Match", other).problem(412, "precondition_failed")
-	b.post(path+"/promote", "", "If-Match", tag).problem(409, "wrong_state")
-	b.post(path+"/cancel", "", "If-Match", "7").problem(400, "invalid_header")
-	b.post(path+"/cancel", "", "If-Match", `"0"`).problem(400, "invalid_header")
-	b.post(path+"/cancel", "", "If-None-Match", "*").problem(400, "invalid_header")
-	b.post("/v1/jobs/999/cancel", "", "If-Match", "*").problem(404, "job_not_found")
+	b.post(path+"/promote", "", "If-Match", other).wantProblem(412, "precondition_failed")
+	b.post(path+"/promote", "", "If-Match", tag).wantProblem(409, "wrong_state")
+	b.post(path+"/cancel", "", "If-Match", "7").wantProblem(400, "invalid_header")
+	b.post(path+"/cancel", "", "If-Match", `"0"`).wantProblem(400, "invalid_header")
+	b.post(path+"/cancel", "", "If-None-Match", "*").wantProblem(400, "invalid_header")
+	b.post("/v1/jobs/999/cancel", "", "If-Match", "*").wantProblem(404, "job_not_found")
 
 	r := b.post(path+"/cancel", `{"reason":"no"}`, "If-Match", tag, "Orrery-Request-Id", "a").wantStatus(200)
 	b.post(path+"/cancel", `{"reason":"no"}`, "If-Match", tag, "Orrery-Request-Id", "a").wantStatus(200)
-	b.post(path+"/retry", "", "If-Match", tag).problem(412, "precondition_failed")
+	b.post(path+"/retry", "", "If-Match", tag).wantProblem(412, "precondition_failed")
 	if again := b.post(path+"/retry", "", "If-Match", r.header.Get("ETag")).wantStatus(200).job(); again.State != job.Pending {
 		t.Errorf("it is %s", again.State)
 	}

@@ -33,15 +33,15 @@ func TestTypeResource(t *testing.T) {
 	}
 	tag := r.header.Get("ETag")
 	b.get("/v1/types/email.send", "If-None-Match", tag).wantStatus(http.StatusNotModified)
-	b.send("PUT", "/v1/types/email.send", body, "If-None-Match", "*").problem(http.StatusPreconditionFailed, "precondition_failed")
+	b.send("PUT", "/v1/types/email.send", body, "If-None-Match", "*").wantProblem(http.StatusPreconditionFailed, "precondition_failed")
 	b.send("PUT", "/v1/types/email.send", `{}`, "If-Match", tag).wantStatus(http.StatusOK)
-	p := b.send("PUT", "/v1/types/email.send", body, "If-Match", tag).problem(http.StatusPreconditionFailed, "precondition_failed")
+	p := b.send("PUT", "/v1/types/email.send", body, "If-Match", tag).wantProblem(http.StatusPreconditionFailed, "precondition_failed")
 	if !strings.Contains(p.Detail, "was changed meanwhile") {
 		t.Errorf("%+v", p)
 	}
-	b.send("PUT", "/v1/types/other", body, "If-Match", "*").problem(http.StatusPreconditionFailed, "precondition_failed")
-	b.get("/v1/types/other").problem(http.StatusNotFound, "type_not_found")
-	b.send("DELETE", "/v1/types/other", "").problem(http.StatusNotFound, "type_not_found")
+	b.send("PUT", "/v1/types/other", body, "If-Match", "*").wantProblem(http.StatusPreconditionFailed, "precondition_failed")
+	b.get("/v1/types/other").wantProblem(http.StatusNotFound, "type_not_found")
+	b.send("DELETE", "/v1/types/other", "").wantProblem(http.StatusNotFound, "type_not_found")
 
 	b.post("/v1/types/other/pause", `{"reason":"wrong","for":"1h"}`).wantStatus(http.StatusOK).decode(&row)
 	if !row.Paused || row.PauseReason != "wrong" || row.PausedUntil == 0 {
@@ -62,23 +62,23 @@ func TestTypeResource(t *testing.T) {
 		t.Errorf("%+v", row)
 	}
 	b.send("DELETE", "/v1/types/other", "").wantStatus(http.StatusNoContent)
-	b.get("/v1/types/other").problem(http.StatusNotFound, "type_not_found")
+	b.get("/v1/types/other").wantProblem(http.StatusNotFound, "type_not_found")
 }
 
 func TestTypeResourceRejectsBadInput(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	for body, want := range map[string]string{
-		`{"schema":{"type":"strin"}}`:                             "/schema/type",
-		`{"schema":{"$ref":"https://example.com"}}`:               "/schema",
-		`{"defaults":{"run_at":"2027-01-31T08:00:00Z"}}`:          "/defaults/run_at",
-		`{"defaults":{"priority":10}}`:                            "/defaults/priority",
-		`{"errors":[{"match":"a","do":"giveup"}]}`:                "/errors/0/do",
-		`{"errors":[{"do":"fail"}]}`:                              "/errors/0/match",
-		`{"retention":{"pending":"1h"}}`:                          "/retention/pending",
-		`{"revision":7}`:                                          "/revision",
-		`{"schema":"` + strings.Repeat("x", job.MaxSchema) + `"}`: "/schema",
-		`{"schema":7}`:                                            "/schema",
+		`{"schema":{"type":"strin"}}`:                                  "/schema/type",
+		`{"schema":{"$ref":"https://example.com"}}`:                    "/schema",
+		`{"defaults":{"run_at":"2027-01-31T08:00:00Z"}}`:               "/defaults/run_at",
+		`{"defaults":{"priority":10}}`:                                 "/defaults/priority",
+		`{"errors":[{"match":"a","do":"giveup"}]}`:                     "/errors/0/do",
+		`{"errors":[{"do":"fail"}]}`:                                   "/errors/0/match",
+		`{"retention":{"pending":"1h"}}`:                               "/retention/pending",
+		`{"revision":7}`:                                               "/revision",
+		`{"schema":"` + strings.Repeat("x", job.MaxSchemaBytes) + `"}`: "/schema",
+		`{"schema":7}`:                                                 "/schema",
 	} {
 		if p := b.send("PUT", "/v1/types/a", body).wantStatus(http.StatusBadRequest); true {
 			var got api.Problem
@@ -99,21 +99,21 @@ func TestTypeAppliesToSubmissions(t *testing.T) {
 	if j.Queue != "mail" || j.MaxAttempts != 5 || j.Retry.Initial != 5*job.Second || j.Priority != job.DefaultPriority {
 		t.Errorf("%+v", j.Spec)
 	}
-	p := b.post("/v1/jobs", `{"type":"email.send","payload":{"to":7}}`).problem(http.StatusBadRequest, "invalid_payload")
+	p := b.post("/v1/jobs", `{"type":"email.send","payload":{"to":7}}`).wantProblem(http.StatusBadRequest, "invalid_payload")
 	if len(p.Errors) != 1 || p.Errors[0].Pointer != "/payload/to" || p.Errors[0].Detail != "must be a string, not a number" {
 		t.Errorf("%+v", p.Errors)
 	}
-	if p := b.post("/v1/jobs", `{"type":"email.send"}`).problem(http.StatusBadRequest, "invalid_payload"); p.Errors[0].Pointer != "/payload" {
+	if p := b.post("/v1/jobs", `{"type":"email.send"}`).wantProblem(http.StatusBadRequest, "invalid_payload"); p.Errors[0].Pointer != "/payload" {
 		t.Errorf("%+v", p.Errors)
 	}
-	b.post("/v1/jobs", `{"type":"email.send","payload_bytes":"AAEC"}`).problem(http.StatusBadRequest, "invalid_payload")
+	b.post("/v1/jobs", `{"type":"email.send","payload_bytes":"AAEC"}`).wantProblem(http.StatusBadRequest, "invalid_payload")
 
 	var batch api.BatchResult
 	b.post("/v1/jobs/batch", `[{"type":"email.send","payload":{}},{"type":"email.send","payload":{"to":"b"}}]`).wantStatus(http.StatusOK).decode(&batch)
 	if batch.Accepted != 1 || batch.Items[0].Problem == nil || batch.Items[0].Problem.Errors[0].Pointer != "/payload/to" {
 		t.Errorf("%+v", batch)
 	}
-	p = b.post("/v1/jobs/batch?atomic=true", `[{"type":"email.send","payload":{"to":"b"}},{"type":"email.send","payload":{}}]`).problem(http.StatusBadRequest, "invalid_payload")
+	p = b.post("/v1/jobs/batch?atomic=true", `[{"type":"email.send","payload":{"to":"b"}},{"type":"email.send","payload":{}}]`).wantProblem(http.StatusBadRequest, "invalid_payload")
 	if p.Errors[0].Pointer != "/1/payload/to" {
 		t.Errorf("%+v", p.Errors)
 	}
@@ -124,7 +124,7 @@ func TestTypeAppliesToSubmissions(t *testing.T) {
 	if again.ID != j.ID {
 		t.Errorf("it is job %d, not %d", again.ID, j.ID)
 	}
-	b.post("/v1/jobs", `{"type":"email.send","payload":{"to":"a"}}`).problem(http.StatusBadRequest, "invalid_payload")
+	b.post("/v1/jobs", `{"type":"email.send","payload":{"to":"a"}}`).wantProblem(http.StatusBadRequest, "invalid_payload")
 }
 
 // TestTypeAppliesToSchedules compares the job of a schedule with its type.
@@ -133,11 +133,11 @@ func TestTypeAppliesToSchedules(t *testing.T) {
 	b := newTestAPI(t)
 	b.send("PUT", "/v1/types/report", `{"schema":{"required":["day"]},"defaults":{"queue":"slow","priority":8}}`).wantStatus(http.StatusCreated)
 	const bad = `{"expressions":"@daily","template":{"type":"report","payload":{}}}`
-	p := b.send("PUT", "/v1/schedules/nightly", bad).problem(http.StatusBadRequest, "invalid_payload")
+	p := b.send("PUT", "/v1/schedules/nightly", bad).wantProblem(http.StatusBadRequest, "invalid_payload")
 	if p.Errors[0].Pointer != "/template/payload/day" {
 		t.Errorf("%+v", p.Errors)
 	}
-	b.post("/v1/schedules/preview", bad).problem(http.StatusBadRequest, "invalid_payload")
+	b.post("/v1/schedules/preview", bad).wantProblem(http.StatusBadRequest, "invalid_payload")
 	var s api.Schedule
 	b.send("PUT", "/v1/schedules/nightly", `{"expressions":"@daily","template":{"type":"report","priority":1,"payload":{"day":1}}}`).wantStatus(http.StatusCreated).decode(&s)
 	if s.Template.Queue != "slow" || s.Template.Priority != 1 {
@@ -188,16 +188,16 @@ func TestPauseJobs(t *testing.T) {
 	if !x.Stuck || x.Reasons[0] != "it is paused since "+j.Paused.At.String()+": the customer asked" || x.Next[0] != "POST "+path+"/resume lets it go on" {
 		t.Errorf("%+v", x)
 	}
-	b.post(path+"/promote", "").problem(http.StatusConflict, "job_paused")
-	b.post(path+"/resume", "", "If-Match", `"99"`).problem(http.StatusPreconditionFailed, "precondition_failed")
+	b.post(path+"/promote", "").wantProblem(http.StatusConflict, "job_paused")
+	b.post(path+"/resume", "", "If-Match", `"99"`).wantProblem(http.StatusPreconditionFailed, "precondition_failed")
 	if j := b.post(path+"/resume", "").wantStatus(http.StatusOK).job(); j.State != job.Pending || j.Paused != nil {
 		t.Errorf("%+v", j)
 	}
 	b.dispatch(id)
-	if p := b.post(path+"/pause", "").problem(http.StatusConflict, "wrong_state"); !strings.Contains(p.Hint, "pause its queue") {
+	if p := b.post(path+"/pause", "").wantProblem(http.StatusConflict, "wrong_state"); !strings.Contains(p.Hint, "pause its queue") {
 		t.Errorf("%+v", p)
 	}
-	b.post(path+"/pause", `{"until":"2000-01-01T00:00:00Z"}`).problem(http.StatusBadRequest, "invalid_value")
+	b.post(path+"/pause", `{"until":"2000-01-01T00:00:00Z"}`).wantProblem(http.StatusBadRequest, "invalid_value")
 }
 
 func TestRetentionRoutes(t *testing.T) {
@@ -216,10 +216,10 @@ func TestRetentionRoutes(t *testing.T) {
 	if b.send("PUT", "/v1/queues/mail/retention", `{}`).wantStatus(http.StatusOK).decode(&q); q.Retention != nil {
 		t.Errorf("%+v", q)
 	}
-	b.send("PUT", "/v1/queues/nowhere/retention", `{}`).problem(http.StatusNotFound, "queue_not_found")
-	b.send("PUT", "/v1/queues/mail/retention", `{"running":"1h"}`).problem(http.StatusBadRequest, "unknown_field")
-	b.send("PUT", "/v1/namespaces/default/retention", `"7d"`).problem(http.StatusConflict, "default_namespace")
-	b.send("PUT", "/v1/namespaces/team-a/retention", `"7d"`).problem(http.StatusNotFound, "namespace_not_found")
+	b.send("PUT", "/v1/queues/nowhere/retention", `{}`).wantProblem(http.StatusNotFound, "queue_not_found")
+	b.send("PUT", "/v1/queues/mail/retention", `{"running":"1h"}`).wantProblem(http.StatusBadRequest, "unknown_field")
+	b.send("PUT", "/v1/namespaces/default/retention", `"7d"`).wantProblem(http.StatusConflict, "default_namespace")
+	b.send("PUT", "/v1/namespaces/team-a/retention", `"7d"`).wantProblem(http.StatusNotFound, "namespace_not_found")
 	b.propose(&command.SetNamespace{Name: "team-a"})
 	var n api.Namespace
 	if b.send("PUT", "/v1/namespaces/team-a/retention", `"7d"`).wantStatus(http.StatusOK).decode(&n); n.Retention.Completed != 7*job.Day {
@@ -234,12 +234,12 @@ func TestSystemLimits(t *testing.T) {
 	b.get("/v1/limits/system").wantStatus(http.StatusOK).decode(&all)
 	have := map[string]int64{}
 	for _, x := range all.Limits {
-		if _, twice := have[x.Name]; twice {
+		if _, duplicate := have[x.Name]; duplicate {
 			t.Errorf("%s is there twice", x.Name)
 		}
 		have[x.Name] = x.Value
 	}
-	if have["payload"] != job.MaxPayload || have["page"] != rest.MaxPageSize || have["agent_queues"] == 0 {
+	if have["payload"] != job.MaxPayloadBytes || have["page"] != rest.MaxPageItems || have["agent_queues"] == 0 {
 		t.Errorf("%v", have)
 	}
 }

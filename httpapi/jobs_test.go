@@ -23,12 +23,12 @@ func TestGetJob(t *testing.T) {
 	if r.header.Get("Orrery-Index") == "" {
 		t.Error("no Orrery-Index")
 	}
-	p := b.get("/v1/jobs/99").problem(404, "job_not_found")
+	p := b.get("/v1/jobs/99").wantProblem(404, "job_not_found")
 	if p.Hint == "" || !strings.Contains(p.Detail, "99") {
 		t.Errorf("%+v", p)
 	}
 	for _, bad := range []string{"x", "0", "-1", "+1", "1.5", "99999999999999999999", "%20"} {
-		b.get("/v1/jobs/"+bad).problem(400, "invalid_id")
+		b.get("/v1/jobs/"+bad).wantProblem(400, "invalid_id")
 	}
 }
 
@@ -38,7 +38,7 @@ func TestGetJobWaits(t *testing.T) {
 	id := b.submit()
 	got := make(chan *testResponse, 1)
 	go func() { got <- b.get(fmt.Sprintf("/v1/jobs/%d?wait=1m", id)) }()
-	b.finish(id, b.dispatch(id), job.Completed)
+	b.finishJob(id, b.dispatch(id), job.Completed)
 	if j := (<-got).wantStatus(200).job(); j.State != job.Completed {
 		t.Errorf("state %v", j.State)
 	}
@@ -46,15 +46,15 @@ func TestGetJobWaits(t *testing.T) {
 	if j := b.get(fmt.Sprintf("/v1/jobs/%d?wait=10m", id)).wantStatus(200).job(); j.State != job.Completed {
 		t.Errorf("state %v", j.State)
 	}
-	b.get("/v1/jobs/99?wait=1m").problem(404, "job_not_found")
+	b.get("/v1/jobs/99?wait=1m").wantProblem(404, "job_not_found")
 	if j := b.get(fmt.Sprintf("/v1/jobs/%d?wait=1ms", b.submit())).wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("state %v", j.State)
 	}
 }
 
-// TestIndexCoversTheBody reads on at the index of an answer that showed a newer row
+// TestIndexHeaderCoversResponseBody reads on at the index of an answer that showed a newer row
 // than its own command had made: the next read may not show an older one.
-func TestIndexCoversTheBody(t *testing.T) {
+func TestIndexHeaderCoversResponseBody(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	id := b.submit()
@@ -96,18 +96,18 @@ func TestGetJobWaitsForChange(t *testing.T) {
 		t.Errorf("Orrery-Index %d after %d", next, index)
 	}
 	// An index that the node has not applied yet.
-	applied, _ := b.machine.Applied()
+	applied, _ := b.machine.AppliedPosition()
 	go func() {
 		for range 3 {
 			b.submit()
 		}
 	}()
 	b.get(fmt.Sprintf("/v1/jobs/%d?min_index=%d", id, applied+3)).wantStatus(200)
-	if p := b.get(fmt.Sprintf("/v1/jobs/%d?min_index=-1", id)).problem(400, "out_of_range"); len(p.Errors) != 1 {
+	if p := b.get(fmt.Sprintf("/v1/jobs/%d?min_index=-1", id)).wantProblem(400, "out_of_range"); len(p.Errors) != 1 {
 		t.Errorf("one mistake is said as %+v", p.Errors)
 	}
 	many := `{"type":"echo"` + strings.Repeat(`,"no":1`, 50) + "}"
-	if p := b.post("/v1/jobs", many).problem(400, "unknown_field"); !strings.HasSuffix(p.Detail, "(and at least 19 more faults)") {
+	if p := b.post("/v1/jobs", many).wantProblem(400, "unknown_field"); !strings.HasSuffix(p.Detail, "(and at least 19 more faults)") {
 		t.Error(p.Detail)
 	}
 	b.get(fmt.Sprintf("/v1/queues?min_index=%d", applied+3)).wantStatus(200)
@@ -145,24 +145,24 @@ func TestJobActions(t *testing.T) {
 		t.Errorf("cancelled while active: %v, %v", j.State, j.CancelRequested)
 	}
 	done := b.submit()
-	b.finish(done, b.dispatch(done), job.Completed)
+	b.finishJob(done, b.dispatch(done), job.Completed)
 	for _, tt := range []struct{ action, detail string }{
 		{"cancel", "is completed and cannot be cancelled"}, {"retry", "is completed and cannot be retried"}, {"promote", "is completed and cannot be promoted"},
 	} {
-		p := b.post(fmt.Sprintf("/v1/jobs/%d/%s", done, tt.action), "").problem(409, "wrong_state")
+		p := b.post(fmt.Sprintf("/v1/jobs/%d/%s", done, tt.action), "").wantProblem(409, "wrong_state")
 		if !strings.Contains(p.Detail, tt.detail) || p.Hint == "" {
 			t.Errorf("%+v", p)
 		}
-		b.post("/v1/jobs/99/"+tt.action, "").problem(404, "job_not_found")
-		b.post("/v1/jobs/x/"+tt.action, "").problem(400, "invalid_id")
+		b.post("/v1/jobs/99/"+tt.action, "").wantProblem(404, "job_not_found")
+		b.post("/v1/jobs/x/"+tt.action, "").wantProblem(400, "invalid_id")
 	}
-	before := b.node.proposed()
-	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"why":"x"}`).problem(400, "unknown_field")
-	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"reason":7}`).problem(400, "wrong_type")
-	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"reason":"`+strings.Repeat("x", 501)+`"}`).problem(400, "out_of_range")
-	b.post(fmt.Sprintf("/v1/jobs/%d/retry", id), `{"reason":"x"}`).problem(400, "unknown_field")
-	b.post(fmt.Sprintf("/v1/jobs/%d/retry", id), `reason=x`, "Content-Type", "application/x-www-form-urlencoded").problem(415, "unsupported_media_type")
-	if n := b.node.proposed() - before; n != 0 {
+	before := b.node.proposedCount()
+	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"why":"x"}`).wantProblem(400, "unknown_field")
+	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"reason":7}`).wantProblem(400, "wrong_type")
+	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), `{"reason":"`+strings.Repeat("x", 501)+`"}`).wantProblem(400, "out_of_range")
+	b.post(fmt.Sprintf("/v1/jobs/%d/retry", id), `{"reason":"x"}`).wantProblem(400, "unknown_field")
+	b.post(fmt.Sprintf("/v1/jobs/%d/retry", id), `reason=x`, "Content-Type", "application/x-www-form-urlencoded").wantProblem(415, "unsupported_media_type")
+	if n := b.node.proposedCount() - before; n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 }
@@ -189,11 +189,11 @@ func TestQueues(t *testing.T) {
 		t.Errorf("%+v", q)
 	}
 	b.post("/v1/queues/later/pause", "").wantStatus(200) // it need not exist yet
-	if p := b.get("/v1/queues/nowhere").problem(404, "queue_not_found"); p.Hint == "" {
+	if p := b.get("/v1/queues/nowhere").wantProblem(404, "queue_not_found"); p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
-	b.get("/v1/queues/a%20b").problem(400, "invalid_name")
-	b.post("/v1/queues/"+strings.Repeat("x", 201)+"/pause", "").problem(400, "invalid_name")
+	b.get("/v1/queues/a%20b").wantProblem(400, "invalid_name")
+	b.post("/v1/queues/"+strings.Repeat("x", 201)+"/pause", "").wantProblem(400, "invalid_name")
 }
 
 func TestAgents(t *testing.T) {
@@ -207,7 +207,7 @@ func TestAgents(t *testing.T) {
 		&command.SetAgent{Agent: job.Agent{ID: "a1", Name: "one", Slots: 4, Status: job.AgentReady, Session: "s"}},
 		&command.SetAgent{Agent: job.Agent{ID: "a2", Name: "two", Slots: 4, Status: job.AgentReady, Session: "t"}},
 	)
-	b.loads["a1"] = api.AgentLoad{Held: 3}
+	b.agentLoads["a1"] = api.AgentLoad{Held: 3}
 	b.get("/v1/agents").wantStatus(200).decode(&list)
 	if len(list.Agents) != 2 || list.Agents[0].Load == nil || list.Agents[0].Load.Held != 3 || list.Agents[1].Load != nil {
 		t.Errorf("%+v", list)
@@ -216,7 +216,7 @@ func TestAgents(t *testing.T) {
 	if b.get("/v1/agents/a2").wantStatus(200).decode(&a); a.Name != "two" {
 		t.Errorf("%+v", a)
 	}
-	if p := b.get("/v1/agents/zz").problem(404, "agent_not_found"); p.Hint == "" {
+	if p := b.get("/v1/agents/zz").wantProblem(404, "agent_not_found"); p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
 	// The hub, which does not run here, answers for itself.
@@ -231,9 +231,9 @@ func TestDeadLetters(t *testing.T) {
 	mail := func(s *job.Spec) { s.Type, s.Queue = "mail", "out" }
 	var ids []job.ID
 	for range 3 {
-		ids = append(ids, b.deadLetter(mail))
+		ids = append(ids, b.createDeadLetter(mail))
 	}
-	other := b.deadLetter()
+	other := b.createDeadLetter()
 	alive := b.submit()
 	var dead api.DeadLetters
 	b.get("/v1/dead-letters?consistency=linearizable&limit=2").wantStatus(200).decode(&dead)
@@ -250,9 +250,9 @@ func TestDeadLetters(t *testing.T) {
 	if !a.DryRun || a.Matched != 3 || a.Changed != 0 || len(a.IDs) != 3 {
 		t.Errorf("%+v", a)
 	}
-	before := b.node.proposed()
+	before := b.node.proposedCount()
 	b.post("/v1/dead-letters/purge", `{"filter":{},"dry_run":true}`).wantStatus(200).decode(&a)
-	if a.Matched != 4 || b.node.proposed() != before {
+	if a.Matched != 4 || b.node.proposedCount() != before {
 		t.Errorf("%+v", a)
 	}
 	b.post("/v1/dead-letters/redrive", fmt.Sprintf(`{"ids":[%d,%d,%d,%d,99],"queue":"again","payload":{"a":1}}`, ids[0], ids[1], ids[1], alive)).wantStatus(200).decode(&a)
@@ -267,7 +267,7 @@ func TestDeadLetters(t *testing.T) {
 	if a.Matched != 1 || a.Changed != 1 {
 		t.Errorf("%+v", a)
 	}
-	b.get(fmt.Sprintf("/v1/jobs/%d", ids[2])).problem(404, "job_not_found")
+	b.get(fmt.Sprintf("/v1/jobs/%d", ids[2])).wantProblem(404, "job_not_found")
 	b.get(fmt.Sprintf("/v1/jobs/%d", other)).wantStatus(200)
 }
 
@@ -280,7 +280,7 @@ func TestDeadLettersInChunks(t *testing.T) {
 	for range n {
 		id := b.submit()
 		fence := job.Fence(b.propose(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a1", Session: "s1", Node: "n1"}})[0].Index)
-		b.finish(id, fence, job.Failed)
+		b.finishJob(id, fence, job.Failed)
 	}
 	var a api.DeadLetterResult
 	b.post("/v1/dead-letters/redrive", `{"filter":{}}`, "Orrery-Request-Id", "r").wantStatus(200).decode(&a)
@@ -321,14 +321,14 @@ func TestDeadLettersBadInput(t *testing.T) {
 			if tt.code == "unsupported_media_type" {
 				status = 415
 			}
-			p := r.problem(status, tt.code)
+			p := r.wantProblem(status, tt.code)
 			if tt.pointer != "-" && (len(p.Errors) == 0 || p.Errors[0].Pointer != tt.pointer) {
 				t.Errorf("%s", r.body)
 			}
 		})
 	}
-	b.post("/v1/dead-letters/redrive", `{"ids":[1],"payload":"`+strings.Repeat("x", job.MaxPayload)+`"}`).problem(413, "too_large")
-	if n := b.node.proposed(); n != 0 {
+	b.post("/v1/dead-letters/redrive", `{"ids":[1],"payload":"`+strings.Repeat("x", job.MaxPayloadBytes)+`"}`).wantProblem(413, "too_large")
+	if n := b.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 }
@@ -337,7 +337,7 @@ func TestListJobsBrief(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	id := b.submit(func(s *job.Spec) { s.Payload = job.JSON(`{"a":1}`) })
-	b.finish(id, b.dispatch(id), job.Completed)
+	b.finishJob(id, b.dispatch(id), job.Completed)
 	var full, brief api.JobList
 	b.get("/v1/jobs?consistency=linearizable").wantStatus(200).decode(&full)
 	b.get("/v1/jobs?brief=true&consistency=linearizable").wantStatus(200).decode(&brief)

@@ -18,7 +18,7 @@ func TestLimits(t *testing.T) {
 		r.decode(&l)
 		return l
 	}
-	b.get("/v1/limits/k").problem(http.StatusNotFound, "limit_not_found")
+	b.get("/v1/limits/k").wantProblem(http.StatusNotFound, "limit_not_found")
 	l := limit(b.put("/v1/limits/k", `{"concurrency":2,"weight":3}`).wantStatus(http.StatusCreated))
 	if !l.Declared || l.Concurrency != 2 || l.Weight != 3 {
 		t.Errorf("%+v", l)
@@ -26,16 +26,16 @@ func TestLimits(t *testing.T) {
 	if l = limit(b.patch("/v1/limits/k", `{"concurrency":null,"rate":{"n":5,"per":"1s"}}`).wantStatus(http.StatusOK)); l.Concurrency != 0 || l.Rate.N != 5 || l.Weight != 3 {
 		t.Errorf("%+v", l)
 	}
-	b.keys.uses = []api.KeyUse{{Key: "k", Running: 1}, {Key: "named", Waiting: 2}}
+	b.keyUsage.uses = []api.KeyUse{{Key: "k", Running: 1}, {Key: "named", Waiting: 2}}
 	var list api.LimitList
 	b.get("/v1/limits").wantStatus(http.StatusOK).decode(&list)
 	if len(list.Limits) != 2 || list.Limits[0].Use.Running != 1 || list.Limits[1].Key != "named" || list.Limits[1].Declared {
 		t.Errorf("%+v", list)
 	}
-	b.send("DELETE", "/v1/limits/k", "", "If-Match", `"1"`).problem(http.StatusPreconditionFailed, "revision_conflict")
+	b.send("DELETE", "/v1/limits/k", "", "If-Match", `"1"`).wantProblem(http.StatusPreconditionFailed, "revision_conflict")
 	b.send("DELETE", "/v1/limits/k", "").wantStatus(http.StatusNoContent)
-	b.send("DELETE", "/v1/limits/k", "").problem(http.StatusNotFound, "limit_not_found")
-	b.put("/v1/limits/system", `{"weight":1}`).problem(http.StatusBadRequest, "invalid_name")
+	b.send("DELETE", "/v1/limits/k", "").wantProblem(http.StatusNotFound, "limit_not_found")
+	b.put("/v1/limits/system", `{"weight":1}`).wantProblem(http.StatusBadRequest, "invalid_name")
 }
 
 func TestPauseLimit(t *testing.T) {
@@ -67,5 +67,5 @@ func TestPauseLimit(t *testing.T) {
 	if l := limit("/v1/limits/tenant:*/resume", ""); l.Paused != nil {
 		t.Errorf("%+v", l)
 	}
-	b.get("/v1/limits/tenant:*").problem(http.StatusNotFound, "limit_not_found")
+	b.get("/v1/limits/tenant:*").wantProblem(http.StatusNotFound, "limit_not_found")
 }

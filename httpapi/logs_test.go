@@ -76,12 +76,12 @@ func TestLogs(t *testing.T) {
 			t.Errorf("%s: %q", query, got)
 		}
 	}
-	b.get(target+"?attempt=2").problem(404, "attempt_not_found")
-	b.get("/v1/jobs/99/logs").problem(404, "job_not_found")
-	b.get("/v1/jobs/99/logs", "Accept", "text/event-stream").problem(404, "job_not_found")
-	b.get(target, "Last-Event-ID", "x", "Accept", "text/event-stream").problem(400, "invalid_header")
-	b.get(target+"?limit=3", "Accept", "text/event-stream").problem(400, "invalid_value")
-	b.get(target+"?before=3", "Accept", "text/event-stream").problem(400, "invalid_value")
+	b.get(target+"?attempt=2").wantProblem(404, "attempt_not_found")
+	b.get("/v1/jobs/99/logs").wantProblem(404, "job_not_found")
+	b.get("/v1/jobs/99/logs", "Accept", "text/event-stream").wantProblem(404, "job_not_found")
+	b.get(target, "Last-Event-ID", "x", "Accept", "text/event-stream").wantProblem(400, "invalid_header")
+	b.get(target+"?limit=3", "Accept", "text/event-stream").wantProblem(400, "invalid_value")
+	b.get(target+"?before=3", "Accept", "text/event-stream").wantProblem(400, "invalid_value")
 }
 
 func TestLogsReportGaps(t *testing.T) {
@@ -108,7 +108,7 @@ func TestLogsReportGaps(t *testing.T) {
 	if s := string(r.body); !strings.Contains(s, "text …\n… 3 lines of 30 bytes are missing here\n2027-") || strings.Count(s, "missing") != 2 {
 		t.Errorf("plain: %q", s)
 	}
-	b.finish(id, fence, job.Completed)
+	b.finishJob(id, fence, job.Completed)
 	r = b.get(target, "Accept", "text/event-stream").wantStatus(200)
 	if s := string(r.body); !strings.Contains(s, "event: cut\ndata: {\"attempt\":1,\"lines\":3,\"bytes\":30,\"after\":1}\n\nid: 1.5\nevent: log\n") || strings.Count(s, "event: cut") != 2 {
 		t.Errorf("stream: %q", s)
@@ -181,7 +181,7 @@ func TestLogsFollow(t *testing.T) {
 		}
 	}})
 	b.reconfigure(func(c *Config) { c.Hub = localHub{b.hub} })
-	url := b.serve()
+	url := b.startServer()
 	c := b.connectTestAgent(url)
 	id := b.submit()
 	fence := b.dispatch(id)
@@ -197,28 +197,28 @@ func TestLogsFollow(t *testing.T) {
 		}
 		return line.Text
 	}
-	if ev := l.want("log"); text(ev) != "kept" || ev.id != "1.1" {
+	if ev := l.wantEvent("log"); text(ev) != "kept" || ev.id != "1.1" {
 		t.Errorf("%+v", ev)
 	}
 	logged := func(fence job.Fence, seq int64, text string) {
 		b.sendAgentMessage(c, wire.Message{Log: &wire.Log{Job: id, Fence: fence, Lines: []wire.LogLine{{Seq: seq, Time: 1, Level: "info", Text: text}}}})
 	}
 	logged(fence, 2, "live")
-	ev := l.want("log")
+	ev := l.wantEvent("log")
 	if text(ev) != "live" || ev.id != "1.2" {
 		t.Errorf("%+v", ev)
 	}
 	b.sendAgentMessage(c, wire.Message{Progress: &wire.Progress{Job: id, Fence: fence, Percent: 50}})
-	if ev := l.want("progress"); !strings.Contains(ev.data, `"percent":50`) {
+	if ev := l.wantEvent("progress"); !strings.Contains(ev.data, `"percent":50`) {
 		t.Errorf("%+v", ev)
 	}
 	// Line 3 was dropped on the way: what follows waits until it is kept.
 	logged(fence, 4, "four")
 	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(2, "live", "three")})
-	if ev := l.want("log"); text(ev) != "three" {
+	if ev := l.wantEvent("log"); text(ev) != "three" {
 		t.Errorf("%+v", ev)
 	}
-	if ev := l.want("log"); text(ev) != "four" {
+	if ev := l.wantEvent("log"); text(ev) != "four" {
 		t.Errorf("%+v", ev)
 	}
 	// The next attempt is followed too.
@@ -226,15 +226,15 @@ func TestLogsFollow(t *testing.T) {
 	second := b.dispatch(id)
 	b.dispatchToAgent(c, session, id, second)
 	logged(second, 1, "again")
-	if ev := l.want("log"); text(ev) != "again" || ev.id != "2.1" {
+	if ev := l.wantEvent("log"); text(ev) != "again" || ev.id != "2.1" {
 		t.Errorf("%+v", ev)
 	}
 	b.propose(&command.AppendLog{Job: id, Fence: second, Lines: logLines(1, "again", "last")})
-	b.finish(id, second, job.Completed)
-	if ev := l.want("log"); text(ev) != "last" {
+	b.finishJob(id, second, job.Completed)
+	if ev := l.wantEvent("log"); text(ev) != "last" {
 		t.Errorf("%+v", ev)
 	}
-	if ev := l.want("end"); !strings.Contains(ev.data, `"state":"completed"`) {
+	if ev := l.wantEvent("end"); !strings.Contains(ev.data, `"state":"completed"`) {
 		t.Errorf("%+v", ev)
 	}
 	if _, ok := l.next(); ok {

@@ -20,7 +20,7 @@ import (
 
 // newMemoryTestAPI is an API with room for little.
 func newMemoryTestAPI(t *testing.T) (*testAPI, *MemoryBudget) {
-	r := &MemoryBudget{Bodies: memory.NewPool("bodies", 4<<20), Responses: memory.NewPool("answers", 8<<20), Streams: memory.NewPool("streams", 4*rest.WaitMemory)}
+	r := &MemoryBudget{Bodies: memory.NewPool("bodies", 4<<20), Responses: memory.NewPool("answers", 8<<20), Streams: memory.NewPool("streams", 4*rest.WaitMemoryBytes)}
 	full := false
 	r.Exhausted = func() bool { return full }
 	b := newTestAPI(t, func(c *Config) { c.Memory = *r })
@@ -32,10 +32,10 @@ func newMemoryTestAPI(t *testing.T) (*testAPI, *MemoryBudget) {
 	return b, r
 }
 
-const largest = `{"type":"echo","payload":"`
+const largeBodyPrefix = `{"type":"echo","payload":"`
 
 func largeBody() string {
-	return largest + strings.Repeat("x", job.MaxPayload-2) + `"}`
+	return largeBodyPrefix + strings.Repeat("x", job.MaxPayloadBytes-2) + `"}`
 }
 
 func TestBodyMemoryLimit(t *testing.T) {
@@ -44,11 +44,11 @@ func TestBodyMemoryLimit(t *testing.T) {
 	b.post("/v1/jobs", largeBody()).wantStatus(201)
 	r.Bodies.Acquire(3 << 20)
 	p := b.post("/v1/jobs", largeBody())
-	p.problem(429, "memory_full")
+	p.wantProblem(429, "memory_full")
 	if p.header.Get("Retry-After") == "" {
 		t.Error("no Retry-After")
 	}
-	b.post("/v1/jobs/batch", "["+largeBody()+"]").problem(429, "memory_full")
+	b.post("/v1/jobs/batch", "["+largeBody()+"]").wantProblem(429, "memory_full")
 	b.post("/v1/jobs", `{"type":"echo"}`).wantStatus(201) // what is small goes through
 	r.Bodies.Release(3 << 20)
 	b.post("/v1/jobs/batch", "["+largeBody()+"]").wantStatus(200)
@@ -58,14 +58,14 @@ func TestExhaustedMemoryRejectsRequests(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t, func(c *Config) { c.Memory.Exhausted = func() bool { return true } })
 	id := b.submit()
-	b.post("/v1/jobs", `{"type":"echo"}`).problem(429, "memory_full")
-	b.post("/v1/jobs/batch", `[{"type":"echo"}]`).problem(429, "memory_full")
-	b.put("/v1/schedules/s", nightlySchedule).problem(429, "memory_full")
+	b.post("/v1/jobs", `{"type":"echo"}`).wantProblem(429, "memory_full")
+	b.post("/v1/jobs/batch", `[{"type":"echo"}]`).wantProblem(429, "memory_full")
+	b.put("/v1/schedules/s", nightlySchedule).wantProblem(429, "memory_full")
 	b.get("/v1/jobs/" + id.String()).wantStatus(200)
 	b.post("/v1/jobs/"+id.String()+"/cancel", "").wantStatus(200)
 	b.post("/v1/operations", `{"action":"cancel","filter":{}}`).wantStatus(202)
 	b.post("/v1/operations", `{"action":"delete","filter":{}}`).wantStatus(202)
-	b.post("/v1/operations", `{"action":"retry","filter":{}}`).problem(429, "memory_full")
+	b.post("/v1/operations", `{"action":"retry","filter":{}}`).wantProblem(429, "memory_full")
 }
 
 func TestResponseMemoryLimit(t *testing.T) {
@@ -97,12 +97,12 @@ func TestStreamMemoryLimit(t *testing.T) {
 	t.Parallel()
 	b, r := newMemoryTestAPI(t)
 	id := b.submit()
-	r.Streams.Acquire(4 * rest.WaitMemory)
-	b.get("/v1/jobs/"+id.String()+"?wait=10s").problem(503, "too_many_streams")
-	b.send(http.MethodGet, "/v1/events", "", "Accept", rest.MediaSSE).problem(503, "too_many_streams")
-	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/logs", "", "Accept", rest.MediaSSE).problem(503, "too_many_streams")
-	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/events", "", "Accept", rest.MediaSSE).problem(503, "too_many_streams")
-	r.Streams.Release(4 * rest.WaitMemory)
+	r.Streams.Acquire(4 * rest.WaitMemoryBytes)
+	b.get("/v1/jobs/"+id.String()+"?wait=10s").wantProblem(503, "too_many_streams")
+	b.send(http.MethodGet, "/v1/events", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
+	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/logs", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
+	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/events", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
+	r.Streams.Release(4 * rest.WaitMemoryBytes)
 	b.get("/v1/jobs/" + id.String() + "?wait=1ms").wantStatus(200)
 }
 
@@ -118,11 +118,11 @@ func TestWaitingRequestRetainsNoRow(t *testing.T) {
 
 func checkWaiterRetainsNoRow(t *testing.T, query string) {
 	const count = 32
-	answers := memory.NewPool("answers", 8<<20)
-	b := newTestAPIWithMachine(t, fsm.Config{CachedBytes: 1 << 20, DirtyBytes: 1 << 20, RingBytes: 1 << 20}, func(c *Config) { c.Memory.Responses = answers })
+	responsePool := memory.NewPool("answers", 8<<20)
+	b := newTestAPIWithMachine(t, fsm.Config{MaxJobCacheBytes: 1 << 20, MaxDirtyBytes: 1 << 20, MaxEventRingBytes: 1 << 20}, func(c *Config) { c.Memory.Responses = responsePool })
 	var ids []job.ID
 	for range count {
-		ids = append(ids, b.submit(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", job.MaxPayload-2) + `"`) }))
+		ids = append(ids, b.submit(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`) }))
 	}
 	if err := b.machine.Flush(t.Context()); err != nil {
 		t.Fatal(err)
@@ -135,24 +135,24 @@ func checkWaiterRetainsNoRow(t *testing.T, query string) {
 		return int64(m.HeapAlloc) //nolint:gosec // far below
 	}
 	before := live()
-	answers.Acquire(8 << 20)
+	responsePool.Acquire(8 << 20)
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
-	var answered atomic.Int64
+	var responded atomic.Int64
 	for _, id := range ids {
 		all.Go(func() {
 			r := httptest.NewRequestWithContext(ctx, http.MethodGet, "/v1/jobs/"+id.String()+query, http.NoBody)
 			r.Host = "localhost"
 			b.ServeHTTP(httptest.NewRecorder(), r)
-			answered.Add(1)
+			responded.Add(1)
 		})
 	}
-	if held := live() - before; held > count<<20/4 || answered.Load() > 0 {
-		t.Errorf("%d requests that wait hold %d MiB, %d were answered", count, held>>20, answered.Load())
+	if held := live() - before; held > count<<20/4 || responded.Load() > 0 {
+		t.Errorf("%d requests that wait hold %d MiB, %d were answered", count, held>>20, responded.Load())
 	}
 	cancel()
 	all.Wait()
-	answers.Release(8 << 20)
+	responsePool.Release(8 << 20)
 }
 
 func TestHTTP2RequestsAreLimitedByMemory(t *testing.T) {
@@ -183,7 +183,7 @@ func TestUnpagedListsReserveMemory(t *testing.T) {
 		r.Responses.Acquire(8 << 20)
 		defer r.Responses.Release(8 << 20)
 		for _, path := range []string{"/v1/queues", "/v1/limits", "/v1/operations", "/v1/namespaces", "/v1/overview", "/v1/workflows/w/versions"} {
-			b.get(path).problem(429, "memory_full")
+			b.get(path).wantProblem(429, "memory_full")
 		}
 		b.get("/healthz").wantStatus(200)
 		b.get("/v1/jobs/" + b.submit().String()).wantStatus(200)

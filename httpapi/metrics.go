@@ -11,10 +11,10 @@ import (
 // metrics holds the API's Prometheus metrics. The route label is the mux pattern, not the path, which
 // bounds the number of series.
 type metrics struct {
-	requests  *prometheus.CounterVec
-	durations *prometheus.HistogramVec
-	inFlight  prometheus.Gauge
-	streams   prometheus.GaugeFunc
+	requests    *prometheus.CounterVec
+	durations   *prometheus.HistogramVec
+	inFlight    prometheus.Gauge
+	openStreams prometheus.GaugeFunc
 }
 
 func newMetrics(reg prometheus.Registerer, streams func() float64) *metrics {
@@ -32,13 +32,13 @@ func newMetrics(reg prometheus.Registerer, streams func() float64) *metrics {
 			Name: "orrery_httpapi_requests_in_flight",
 			Help: "Requests being answered, streams included.",
 		}),
-		streams: prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		openStreams: prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "orrery_httpapi_streams_open",
 			Help: "Streams and waiting requests that are open.",
 		}, streams),
 	}
 	if reg != nil {
-		reg.MustRegister(m.requests, m.durations, m.inFlight, m.streams)
+		reg.MustRegister(m.requests, m.durations, m.inFlight, m.openStreams)
 	}
 	return m
 }

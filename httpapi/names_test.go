@@ -18,9 +18,9 @@ func TestValidNamesAreRoutable(t *testing.T) {
 	b := newTestAPI(t)
 	for name, good := range map[string]bool{
 		"plain": true, "a.b": true, "...": true, ".hidden": true, "team/app": true, "a/b/c": true, "x@y:z": true, "-": true,
-		"preview": true, "a..b": true, strings.Repeat("n", job.MaxName): true,
+		"preview": true, "a..b": true, strings.Repeat("n", job.MaxNameBytes): true,
 		"": false, ".": false, "..": false, "a/..": false, "./a": false, "a/./b": false, "/": false, "/a": false, "a/": false, "a//b": false,
-		"a b": false, "a%2Fb": false, "ä": false, "a\x00": false, strings.Repeat("n", job.MaxName+1): false,
+		"a b": false, "a%2Fb": false, "ä": false, "a\x00": false, strings.Repeat("n", job.MaxNameBytes+1): false,
 	} {
 		t.Run(name, func(t *testing.T) {
 			if detail := job.ValidateName(name); (detail == "") != good {

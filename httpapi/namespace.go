@@ -33,8 +33,8 @@ func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *rest.Que
 	if !given || name == job.DefaultNamespace {
 		return "", nil
 	}
-	if wrong := model.ValidateNamespace(name); wrong != "" {
-		return "", rest.Invalid("invalid_name", "%q is not the name of a namespace: it %s", textutil.Excerpt(name), wrong)
+	if problem := model.ValidateNamespace(name); problem != "" {
+		return "", rest.Invalid("invalid_name", "%q is not the name of a namespace: it %s", textutil.Excerpt(name), problem)
 	}
 	if a.machine.HasNamespace(name) {
 		return name, nil

@@ -21,9 +21,9 @@ func TestEveryRouteIsNamespaced(t *testing.T) {
 			}
 			continue
 		}
-		b.send(rt.Method, target+"?namespace=elsewhere", "").problem(404, "namespace_not_found")
-		b.send(rt.Method, target, "", job.NamespaceHeader, "elsewhere").problem(404, "namespace_not_found")
-		b.send(rt.Method, target+"?namespace=No", "").problem(400, "invalid_name")
+		b.send(rt.Method, target+"?namespace=elsewhere", "").wantProblem(404, "namespace_not_found")
+		b.send(rt.Method, target, "", job.NamespaceHeader, "elsewhere").wantProblem(404, "namespace_not_found")
+		b.send(rt.Method, target+"?namespace=No", "").wantProblem(400, "invalid_name")
 	}
 }
 

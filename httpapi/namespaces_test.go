@@ -20,9 +20,9 @@ func TestNamespaceResource(t *testing.T) {
 	if b.send("PUT", "/v1/namespaces/team-a", "").wantStatus(200).decode(&n); n.Description != "of team A" {
 		t.Errorf("made again it has the description %q", n.Description)
 	}
-	b.send("PUT", "/v1/namespaces/Team", "").problem(400, "invalid_name")
-	b.send("PUT", "/v1/namespaces/default", "").problem(409, "default_namespace")
-	b.get("/v1/namespaces/nowhere").problem(404, "namespace_not_found")
+	b.send("PUT", "/v1/namespaces/Team", "").wantProblem(400, "invalid_name")
+	b.send("PUT", "/v1/namespaces/default", "").wantProblem(409, "default_namespace")
+	b.get("/v1/namespaces/nowhere").wantProblem(404, "namespace_not_found")
 
 	b.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).wantStatus(201)
 	var list api.NamespaceList
@@ -30,12 +30,12 @@ func TestNamespaceResource(t *testing.T) {
 	if len(list.Namespaces) != 2 || list.Namespaces[0].Name != "default" || list.Namespaces[1].Jobs[job.Pending] != 1 {
 		t.Errorf("%+v", list)
 	}
-	b.send("DELETE", "/v1/namespaces/team-a", "").problem(409, "namespace_not_empty")
+	b.send("DELETE", "/v1/namespaces/team-a", "").wantProblem(409, "namespace_not_empty")
 	b.propose(&command.Delete{Jobs: []job.ID{1}}) // waits: it stays
 	b.post("/v1/jobs/1/cancel?namespace=team-a", "").wantStatus(200)
 	b.propose(&command.Delete{Jobs: []job.ID{1}})
 	b.send("DELETE", "/v1/namespaces/team-a", "").wantStatus(204)
-	b.get("/v1/jobs?namespace=team-a").problem(404, "namespace_not_found")
+	b.get("/v1/jobs?namespace=team-a").wantProblem(404, "namespace_not_found")
 }
 
 // TestNamespacesAreIsolated looks from one namespace for what is in another.
@@ -43,21 +43,21 @@ func TestNamespacesAreIsolated(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	b.send("PUT", "/v1/namespaces/team-a", "").wantStatus(201)
-	const here, there = "", "?namespace=team-a"
+	const defaultNS, otherNS = "", "?namespace=team-a"
 	schedule := `{"expressions":"@daily","template":{"type":"echo"}}`
-	for _, in := range []string{here, there} {
+	for _, in := range []string{defaultNS, otherNS} {
 		b.post("/v1/jobs"+in, `{"type":"echo","idempotency_key":"k"}`).wantStatus(201)
 		b.send("PUT", "/v1/schedules/nightly"+in, schedule).wantStatus(201)
 	}
-	for id, other := range map[string]string{"1": there, "2": here} {
+	for id, other := range map[string]string{"1": otherNS, "2": defaultNS} {
 		for _, path := range []string{"", "/logs", "/events", "/explain"} {
-			b.get("/v1/jobs/"+id+path+other).problem(404, "job_not_found")
+			b.get("/v1/jobs/"+id+path+other).wantProblem(404, "job_not_found")
 		}
 		for _, verb := range []string{"/cancel", "/retry", "/promote"} {
-			b.post("/v1/jobs/"+id+verb+other, "").problem(404, "job_not_found")
+			b.post("/v1/jobs/"+id+verb+other, "").wantProblem(404, "job_not_found")
 		}
 	}
-	for _, in := range []string{here, there} {
+	for _, in := range []string{defaultNS, otherNS} {
 		var jobs api.JobList
 		var queues api.QueueList
 		var schedules api.ScheduleList
@@ -81,20 +81,20 @@ func TestNamespacesAreIsolated(t *testing.T) {
 	if b.get(next).wantStatus(200).decode(&page); len(page.Jobs) != 1 || page.Jobs[0].Namespace != "team-a" {
 		t.Errorf("%s leads to %+v", next, page)
 	}
-	b.send("GET", "/v1/jobs"+there, "", job.NamespaceHeader, "default").problem(400, "invalid_header")
+	b.send("GET", "/v1/jobs"+otherNS, "", job.NamespaceHeader, "default").wantProblem(400, "invalid_header")
 	b.send("DELETE", "/v1/schedules/nightly", "").wantStatus(204)
-	b.get("/v1/schedules/nightly" + there).wantStatus(200)
+	b.get("/v1/schedules/nightly" + otherNS).wantStatus(200)
 
 	// The same id of a request is another request there, however the namespace is named.
 	first := b.send("POST", "/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201).job().ID
 	second := b.send("POST", "/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r", job.NamespaceHeader, "team-a").wantStatus(201).job().ID
-	if r := b.send("POST", "/v1/jobs"+there, `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201); first == second || r.job().ID != second {
+	if r := b.send("POST", "/v1/jobs"+otherNS, `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201); first == second || r.job().ID != second {
 		t.Errorf("jobs %d, %d, and again %s", first, second, r.body)
 	}
 	if r := b.send("POST", "/v1/jobs?namespace=default", `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201); r.job().ID != first {
 		t.Errorf("job %d, and again %s", first, r.body)
 	}
-	p := b.send("POST", "/v1/jobs"+there, `{"type":"sleep"}`, "Orrery-Request-Id", "r").problem(422, "request_id_reused")
+	p := b.send("POST", "/v1/jobs"+otherNS, `{"type":"sleep"}`, "Orrery-Request-Id", "r").wantProblem(422, "request_id_reused")
 	if p.Detail != `the request id "r" was used before for a different request` {
 		t.Errorf("%+v", p)
 	}

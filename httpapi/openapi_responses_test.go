@@ -20,45 +20,45 @@ func (b *testAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		b.API.ServeHTTP(w, r)
 		return
 	}
-	rec := &responseCopy{ResponseWriter: w}
+	rec := &recordingWriter{ResponseWriter: w}
 	b.API.ServeHTTP(rec, r)
-	if rec.status == 0 || rec.failed || r.Method == http.MethodHead {
+	if rec.status == 0 || rec.writeFailed || r.Method == http.MethodHead {
 		return
 	}
-	if err := sharedContract.check(b.API, r.Pattern, rec.status, rec.media, rec.body.Bytes()); err != nil {
+	if err := sharedValidator.check(b.API, r.Pattern, rec.status, rec.mediaType, rec.body.Bytes()); err != nil {
 		b.t.Errorf("%s %.100s: the response violates the OpenAPI document: %v\n%.500s", r.Method, r.URL, err, rec.body.Bytes())
 	}
 }
 
-// responseCopy records the status and media type of a response, and its body if that is JSON.
-type responseCopy struct {
+// recordingWriter records the status and media type of a response, and its body if that is JSON.
+type recordingWriter struct {
 	http.ResponseWriter
-	status int
-	media  string
-	body   bytes.Buffer
-	failed bool // a write failed, so the body is incomplete
+	status      int
+	mediaType   string
+	body        bytes.Buffer
+	writeFailed bool // a write failed, so the body is incomplete
 }
 
-func (c *responseCopy) Unwrap() http.ResponseWriter { return c.ResponseWriter }
+func (c *recordingWriter) Unwrap() http.ResponseWriter { return c.ResponseWriter }
 
-func (c *responseCopy) record(status int) {
+func (c *recordingWriter) record(status int) {
 	if c.status == 0 && status >= http.StatusOK {
 		c.status = status
-		c.media, _, _ = mime.ParseMediaType(c.Header().Get("Content-Type"))
+		c.mediaType, _, _ = mime.ParseMediaType(c.Header().Get("Content-Type"))
 	}
 }
 
-func (c *responseCopy) WriteHeader(status int) {
+func (c *recordingWriter) WriteHeader(status int) {
 	c.record(status)
 	c.ResponseWriter.WriteHeader(status)
 }
 
-func (c *responseCopy) Write(p []byte) (int, error) {
-	if c.record(http.StatusOK); isJSONMedia(c.media) {
+func (c *recordingWriter) Write(p []byte) (int, error) {
+	if c.record(http.StatusOK); isJSONMedia(c.mediaType) {
 		c.body.Write(p)
 	}
 	n, err := c.ResponseWriter.Write(p)
-	c.failed = c.failed || err != nil
+	c.writeFailed = c.writeFailed || err != nil
 	return n, err
 }
 
@@ -66,17 +66,17 @@ func isJSONMedia(media string) bool {
 	return media == rest.MediaJSON || strings.HasSuffix(media, "+json")
 }
 
-// contract validates responses. It loads the document once and compiles each schema on first use.
-type contract struct {
+// responseValidator validates responses. It loads the document once and compiles each schema on first use.
+type responseValidator struct {
 	mu       sync.Mutex
 	document any
 	compiler *jsonschema.Compiler
 }
 
-var sharedContract contract
+var sharedValidator responseValidator
 
-// lookup returns the object at a path of keys, or nil.
-func lookup(v any, keys ...string) map[string]any {
+// lookupJSONPath returns the object at a path of keys, or nil.
+func lookupJSONPath(v any, keys ...string) map[string]any {
 	object, _ := v.(map[string]any)
 	for _, key := range keys {
 		object, _ = object[key].(map[string]any)
@@ -84,7 +84,7 @@ func lookup(v any, keys ...string) map[string]any {
 	return object
 }
 
-func (c *contract) load(a *API) error {
+func (c *responseValidator) load(a *API) error {
 	text, err := a.openAPIDocument()
 	if err != nil {
 		return err
@@ -93,8 +93,8 @@ func (c *contract) load(a *API) error {
 		return err
 	}
 	// Clients must tolerate new fields, but the server must document every field that it sends.
-	for _, s := range lookup(c.document, "components", "schemas") {
-		if s := lookup(s); s["properties"] != nil && s["additionalProperties"] == nil {
+	for _, s := range lookupJSONPath(c.document, "components", "schemas") {
+		if s := lookupJSONPath(s); s["properties"] != nil && s["additionalProperties"] == nil {
 			s["additionalProperties"] = false
 		}
 	}
@@ -104,7 +104,7 @@ func (c *contract) load(a *API) error {
 }
 
 // schema returns the schema of a response, or nil if its body is not JSON or is not described.
-func (c *contract) schema(a *API, pattern string, status int, media string) (*jsonschema.Schema, error) {
+func (c *responseValidator) schema(a *API, pattern string, status int, media string) (*jsonschema.Schema, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.compiler == nil {
@@ -114,7 +114,7 @@ func (c *contract) schema(a *API, pattern string, status int, media string) (*js
 	}
 	method, route, _ := strings.Cut(pattern, " ")
 	method = strings.ToLower(method)
-	responses := lookup(c.document, "paths", route, method, "responses")
+	responses := lookupJSONPath(c.document, "paths", route, method, "responses")
 	if responses == nil { // the dashboard, or an unknown route
 		if media == "application/problem+json" {
 			return c.compiler.Compile("urn:openapi#/components/schemas/Problem")
@@ -125,7 +125,7 @@ func (c *contract) schema(a *API, pattern string, status int, media string) (*js
 	if responses[key] == nil && status >= http.StatusBadRequest {
 		key = "default"
 	}
-	switch content := lookup(responses, key, "content"); {
+	switch content := lookupJSONPath(responses, key, "content"); {
 	case responses[key] == nil:
 		return nil, fmt.Errorf("status %d is not documented", status)
 	case content == nil && media == "":
@@ -135,14 +135,14 @@ func (c *contract) schema(a *API, pattern string, status int, media string) (*js
 	case !isJSONMedia(media):
 		return nil, nil
 	}
-	if ref, ok := lookup(responses, key, "content", media, "schema")["$ref"].(string); ok {
+	if ref, ok := lookupJSONPath(responses, key, "content", media, "schema")["$ref"].(string); ok {
 		return c.compiler.Compile("urn:openapi" + ref)
 	}
 	escape := strings.NewReplacer("/", "~1", "{", "%7B", "}", "%7D").Replace
 	return c.compiler.Compile(fmt.Sprintf("urn:openapi#/paths/%s/%s/responses/%s/content/%s/schema", escape(route), method, key, escape(media)))
 }
 
-func (c *contract) check(a *API, pattern string, status int, media string, body []byte) error {
+func (c *responseValidator) check(a *API, pattern string, status int, media string, body []byte) error {
 	s, err := c.schema(a, pattern, status, media)
 	if s == nil || err != nil {
 		return err
@@ -170,7 +170,7 @@ func TestContractRejectsWrongResponses(t *testing.T) {
 		{201, rest.MediaJSON, `{"operations":[]}`, false},
 		{500, "application/problem+json", `{}`, false},
 	} {
-		if err := sharedContract.check(b.API, "GET /v1/operations", tt.status, tt.media, []byte(tt.body)); (err == nil) != tt.valid {
+		if err := sharedValidator.check(b.API, "GET /v1/operations", tt.status, tt.media, []byte(tt.body)); (err == nil) != tt.valid {
 			t.Errorf("%d %s %s: %v", tt.status, tt.media, tt.body, err)
 		}
 	}

@@ -188,7 +188,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t, func(c *Config) { c.Cluster = newTestCluster() })
 	doc, _ := loadOpenAPI(t, b)
-	id := b.deadLetter(func(s *job.Spec) {
+	id := b.createDeadLetter(func(s *job.Spec) {
 		s.Payload, s.Tags, s.Metadata, s.Timeout = job.JSON(`{}`), []string{"a"}, job.Labels{{Key: "k", Value: "v"}}, job.Second
 		s.Retry = job.Retry{Backoff: job.BackoffFixed, Initial: job.Second}
 	})
@@ -226,12 +226,12 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	check("Failure", j["error"])
 	check("QueueList", get("/v1/queues"))
 	b.explainer[0] = nil
-	var foreseen map[string]any
-	b.post("/v1/explain", `{"type":"x","concurrency":[{"key":"k","limit":1}]}`).wantStatus(200).decode(&foreseen)
-	check("SubmissionDryRun", foreseen)
-	check("Spec", foreseen["submission"])
+	var dryRun map[string]any
+	b.post("/v1/explain", `{"type":"x","concurrency":[{"key":"k","limit":1}]}`).wantStatus(200).decode(&dryRun)
+	check("SubmissionDryRun", dryRun)
+	check("Spec", dryRun["submission"])
 	b.put("/v1/limits/k", `{"description":"d","concurrency":1,"rate":{"n":1,"per":"1s"},"weight":2}`).wantStatus(201)
-	b.keys.uses = []api.KeyUse{{Key: "k", Running: 1, Waiting: 2, Turns: []api.TenantUse{{Queue: "q", Weight: 2}}}}
+	b.keyUsage.uses = []api.KeyUse{{Key: "k", Running: 1, Waiting: 2, Turns: []api.TenantUse{{Queue: "q", Weight: 2}}}}
 	limit := get("/v1/limits/k")
 	check("Limit", limit)
 	check("KeyUse", limit["use"])
@@ -240,14 +240,14 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	typ := get("/v1/types/t")
 	check("JobType", typ)
 	check("Defaults", typ["defaults"])
-	var made map[string]any
-	b.post("/v1/batches", `{"description":"d","tags":["a"],"metadata":{"k":"v"},"on_complete":{"type":"x"}}`).wantStatus(201).decode(&made)
-	check("CreatedBatch", made)
-	check("Callbacks", made["callbacks"])
+	var created map[string]any
+	b.post("/v1/batches", `{"description":"d","tags":["a"],"metadata":{"k":"v"},"on_complete":{"type":"x"}}`).wantStatus(201).decode(&created)
+	check("CreatedBatch", created)
+	check("Callbacks", created["callbacks"])
 	batches := get("/v1/batches?consistency=linearizable")
 	check("BatchList", batches)
 	check("Batch", batches["batches"].([]any)[0])
-	check("BatchExplanation", get(fmt.Sprintf("/v1/batches/%v/explain", made["id"])))
+	check("BatchExplanation", get(fmt.Sprintf("/v1/batches/%v/explain", created["id"])))
 	check("DeadLetters", get("/v1/dead-letters?consistency=linearizable"))
 	check("Stats", get("/v1/stats"))
 	check("Overview", get("/v1/overview"))
@@ -265,7 +265,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	list := get("/v1/twins")
 	check("TwinList", list)
 	check("TwinSummary", list["twins"].([]any)[0])
-	checkSchedules(b, get, check)
+	checkScheduleResponses(b, get, check)
 	info := get("/v1/cluster")
 	check("ClusterInfo", info)
 	check("Server", info["servers"].([]any)[0])
@@ -306,8 +306,8 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	}
 }
 
-// checkSchedules holds what is answered about schedules against the schemas.
-func checkSchedules(b *testAPI, get func(string) map[string]any, check func(string, any)) {
+// checkScheduleResponses holds what is answered about schedules against the schemas.
+func checkScheduleResponses(b *testAPI, get func(string) map[string]any, check func(string, any)) {
 	b.put("/v1/schedules/s", `{"description":"d","expressions":["@hourly"],"start":"2020-01-01T00:00:00Z","end":"2100-01-01T00:00:00Z","exclude":["12-24"],"jitter":"1m",`+
 		`"template":{"type":"x","delay":"1s","expires_in":"1h","payload_bytes":"AA==","tags":["a"],"metadata":{"k":"v"},"retry":{"initial":"1s"}}}`).wantStatus(201)
 	b.post("/v1/schedules/s/run", `{"reason":"r"}`).wantStatus(201)

@@ -44,8 +44,8 @@ func TestOperations(t *testing.T) {
 
 	var p api.OperationPreview
 	b.post("/v1/operations?dry_run=true", body).wantStatus(200).decode(&p)
-	if !p.DryRun || p.Matched != 3 || p.AtLeast || p.Filter != "state=scheduled,pending,dispatched,running&type=mail" || b.node.proposed() != 4 {
-		t.Errorf("%+v, and %d commands were proposed", p, b.node.proposed())
+	if !p.DryRun || p.Matched != 3 || p.AtLeast || p.Filter != "state=scheduled,pending,dispatched,running&type=mail" || b.node.proposedCount() != 4 {
+		t.Errorf("%+v, and %d commands were proposed", p, b.node.proposedCount())
 	}
 
 	var o api.Operation
@@ -74,7 +74,7 @@ func TestOperations(t *testing.T) {
 	}
 	stop()
 
-	b.post("/v1/operations/"+o.ID.String()+"/cancel", "").problem(409, "operation_ended")
+	b.post("/v1/operations/"+o.ID.String()+"/cancel", "").wantProblem(409, "operation_ended")
 	b.post("/v1/operations", `{"action":"set","filter":"queue=default","set":{"priority":9}}`).wantStatus(202).decode(&o)
 	b.post("/v1/operations/"+o.ID.String()+"/cancel", "").wantStatus(200).decode(&o)
 	if o.State != job.OperationCancelled {
@@ -85,8 +85,8 @@ func TestOperations(t *testing.T) {
 	if len(list.Operations) != 2 || list.Operations[0].ID != o.ID {
 		t.Errorf("%+v", list)
 	}
-	b.get("/v1/operations/1").problem(404, "operation_not_found")
-	b.get("/v1/operations/x").problem(400, "invalid_id")
+	b.get("/v1/operations/1").wantProblem(404, "operation_not_found")
+	b.get("/v1/operations/x").wantProblem(400, "invalid_id")
 }
 
 func TestOperationsBadInput(t *testing.T) {
@@ -107,13 +107,13 @@ func TestOperationsBadInput(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r := b.post("/v1/operations", tt.body)
 			r.t = t
-			p := r.problem(400, tt.code)
+			p := r.wantProblem(400, tt.code)
 			if len(p.Errors) == 0 || p.Errors[0].Pointer != tt.pointer || !strings.Contains(p.Errors[0].Detail, tt.detail) {
 				t.Errorf("%s", r.body)
 			}
 		})
 	}
-	if n := b.node.proposed(); n != 0 {
+	if n := b.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 }
@@ -123,7 +123,7 @@ func TestDeadLettersBackground(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	for range operationapi.MaxInlineDeadLetters + 1 {
-		b.deadLetter()
+		b.createDeadLetter()
 	}
 	b.startBulkRunner()
 	const body = `{"filter":{"type":"echo"},"queue":"again"}`
@@ -170,7 +170,7 @@ func TestPatchJob(t *testing.T) {
 		t.Errorf("%+v", j)
 	}
 	rev, _ := rest.ParseETag(b.get(path).header.Get("ETag"))
-	patch(`{"priority":7}`, "If-Match", fmt.Sprintf(`"%d"`, rev-1)).problem(412, "precondition_failed")
+	patch(`{"priority":7}`, "If-Match", fmt.Sprintf(`"%d"`, rev-1)).wantProblem(412, "precondition_failed")
 	patch(`{"priority":7}`, "If-Match", fmt.Sprintf(`"%d"`, rev)).wantStatus(200)
 
 	for _, tt := range []struct{ body, code, pointer string }{
@@ -181,27 +181,27 @@ func TestPatchJob(t *testing.T) {
 		{`{"run_at":"2027-01-31T08:00:00Z","delay":"1h"}`, "invalid_value", "/delay"},
 		{`[]`, "wrong_type", ""},
 	} {
-		if p := patch(tt.body).problem(400, tt.code); p.Errors[0].Pointer != tt.pointer {
+		if p := patch(tt.body).wantProblem(400, tt.code); p.Errors[0].Pointer != tt.pointer {
 			t.Errorf("%s: %+v", tt.body, p)
 		}
 	}
 	fence := job.Fence(b.propose(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a1"}, Queue: "mail"})[0].Index)
-	if p := patch(`{"priority":1}`).problem(409, "wrong_state"); !strings.Contains(p.Detail, "is dispatched and cannot be changed") || p.Hint == "" {
+	if p := patch(`{"priority":1}`).wantProblem(409, "wrong_state"); !strings.Contains(p.Detail, "is dispatched and cannot be changed") || p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
 
-	b.send(http.MethodDelete, path, "").problem(409, "wrong_state")
-	b.finish(id, fence, job.Failed)
+	b.send(http.MethodDelete, path, "").wantProblem(409, "wrong_state")
+	b.finishJob(id, fence, job.Failed)
 	b.send(http.MethodDelete, path, "", "Orrery-Request-Id", "d").wantStatus(204)
 	b.send(http.MethodDelete, path, "", "Orrery-Request-Id", "d").wantStatus(204)
-	b.send(http.MethodDelete, path, "").problem(404, "job_not_found")
+	b.send(http.MethodDelete, path, "").wantProblem(404, "job_not_found")
 }
 
 func TestStats(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	for range 2 {
-		b.deadLetter(func(s *job.Spec) { s.Type, s.Queue = "mail", "out" })
+		b.createDeadLetter(func(s *job.Spec) { s.Type, s.Queue = "mail", "out" })
 	}
 	b.submit()
 	waiting := b.submit(func(s *job.Spec) { s.Type = "mail" })

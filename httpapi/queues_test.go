@@ -15,7 +15,7 @@ func TestDeleteQueue(t *testing.T) {
 	b := newTestAPI(t)
 	mail := func(s *job.Spec) { s.Queue = "mail/eu" }
 	id := b.submit(mail)
-	p := b.send("DELETE", "/v1/queues/mail%2Feu", "").problem(409, "queue_not_empty")
+	p := b.send("DELETE", "/v1/queues/mail%2Feu", "").wantProblem(409, "queue_not_empty")
 	if p.Detail != `queue "mail/eu" is not empty: it has jobs that are 1 pending` || p.Hint != "let its jobs end or cancel them, then remove it" {
 		t.Errorf("%+v", p)
 	}
@@ -31,15 +31,15 @@ func TestDeleteQueue(t *testing.T) {
 	if b.get("/v1/queues").wantStatus(200).decode(&list); len(list.Queues) != 0 {
 		t.Errorf("%+v", list)
 	}
-	b.get("/v1/queues/mail%2Feu").problem(404, "queue_not_found")
-	if p := b.send("DELETE", "/v1/queues/mail%2Feu", "").problem(404, "queue_not_found"); p.Detail != `there is no queue "mail/eu"` || p.Hint == "" {
+	b.get("/v1/queues/mail%2Feu").wantProblem(404, "queue_not_found")
+	if p := b.send("DELETE", "/v1/queues/mail%2Feu", "").wantProblem(404, "queue_not_found"); p.Detail != `there is no queue "mail/eu"` || p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
 	b.get("/v1/jobs?queue=mail/eu").wantStatus(200)
 	b.submit(mail)
 	b.get("/v1/queues/mail%2Feu").wantStatus(200)
-	b.send("DELETE", "/v1/queues/a%20b", "").problem(400, "invalid_name")
-	b.send("DELETE", "/v1/queues/mail%2Feu", `{"force":true}`).problem(400, "unknown_field")
+	b.send("DELETE", "/v1/queues/a%20b", "").wantProblem(400, "invalid_name")
+	b.send("DELETE", "/v1/queues/mail%2Feu", `{"force":true}`).wantProblem(400, "unknown_field")
 }
 
 // TestStatsCountJobsOfDeletedQueues checks that the totals agree with the counts by type, which
@@ -59,17 +59,17 @@ func TestStatsCountJobsOfDeletedQueues(t *testing.T) {
 func TestResumeQueueUnknown(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	p := b.post("/v1/queues/nowhere/resume", "").problem(404, "queue_not_found")
+	p := b.post("/v1/queues/nowhere/resume", "").wantProblem(404, "queue_not_found")
 	if p.Detail != `there is no queue "nowhere"` {
 		t.Errorf("%+v", p)
 	}
-	b.get("/v1/queues/nowhere").problem(404, "queue_not_found")
+	b.get("/v1/queues/nowhere").wantProblem(404, "queue_not_found")
 }
 
-// removingNode removes a queue as soon as it was paused or resumed.
-type removingNode struct{ *testNode }
+// queueRemovingNode removes a queue as soon as it was paused or resumed.
+type queueRemovingNode struct{ *testNode }
 
-func (n removingNode) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+func (n queueRemovingNode) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	results, err := n.testNode.Propose(ctx, items...)
 	if c, ok := items[0].Command.(*command.SetQueue); ok && err == nil {
 		_, err = n.testNode.Propose(ctx, command.Item{Command: &command.DeleteQueue{Queue: c.Queue}})
@@ -77,10 +77,10 @@ func (n removingNode) Propose(ctx context.Context, items ...command.Item) ([]com
 	return results, err
 }
 
-func TestPauseQueueRemovedMeanwhile(t *testing.T) {
+func TestPauseQueueRemovedConcurrently(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t, func(c *Config) { c.Node = removingNode{c.Node.(*testNode)} })
-	p := b.post("/v1/queues/mail/pause", "").problem(404, "queue_not_found")
+	b := newTestAPI(t, func(c *Config) { c.Node = queueRemovingNode{c.Node.(*testNode)} })
+	p := b.post("/v1/queues/mail/pause", "").wantProblem(404, "queue_not_found")
 	if !strings.Contains(p.Detail, "was paused, and has been removed since") {
 		t.Errorf("%+v", p)
 	}

@@ -68,7 +68,7 @@ func TestRequestIDReuseIsRejected(t *testing.T) {
 				t.Errorf("%s after %s: %d %s", second.name, first.name, p.status, p.body)
 				continue
 			}
-			if got := p.problem(422, "request_id_reused"); got.Hint == "" {
+			if got := p.wantProblem(422, "request_id_reused"); got.Hint == "" {
 				t.Errorf("%s after %s: no hint", second.name, first.name)
 			}
 			if after := b.machine.Feed().LastEvent(); after != before {
@@ -112,7 +112,7 @@ func TestRepeatedRequestReturnsFirstResult(t *testing.T) {
 		if first.Items[1].ID != again.Items[1].ID {
 			t.Errorf("%+v, first %+v", again, first)
 		}
-		b.send("POST", "/v1/jobs/batch", lines+lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").problem(422, "request_id_reused")
+		b.send("POST", "/v1/jobs/batch", lines+lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").wantProblem(422, "request_id_reused")
 	})
 	t.Run("an id that looks like that of a part is another one", func(t *testing.T) {
 		b := newTestAPI(t)
@@ -132,7 +132,7 @@ func TestRepeatedRequestReturnsFirstResult(t *testing.T) {
 		match := r.header.Get("ETag")
 		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", match, "Orrery-Request-Id", "b").wantStatus(200)
 		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", match, "Orrery-Request-Id", "b").wantStatus(200)
-		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", match).problem(412, "precondition_failed")
+		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", match).wantProblem(412, "precondition_failed")
 	})
 	t.Run("what changed nothing is bound, too", func(t *testing.T) {
 		b := newTestAPI(t)
@@ -182,10 +182,10 @@ func TestRepeatedRequestAfterDeadline(t *testing.T) {
 		b.post("/v1/schedules/s/pause", `{"until":"`+soon+`"}`, "Orrery-Request-Id", "d").wantStatus(200)
 
 		// What was not asked for before is too late, and says so.
-		b.post("/v1/jobs", body, "Orrery-Request-Id", "e").problem(400, "invalid_value")
-		b.post("/v1/jobs", body).problem(400, "invalid_value")
-		b.post("/v1/jobs", body, "Orrery-Request-Id", "d").problem(422, "request_id_reused")
-		b.post("/v1/schedules/s/pause", `{"until":"`+soon+`"}`, "Orrery-Request-Id", "f").problem(400, "invalid_value")
+		b.post("/v1/jobs", body, "Orrery-Request-Id", "e").wantProblem(400, "invalid_value")
+		b.post("/v1/jobs", body).wantProblem(400, "invalid_value")
+		b.post("/v1/jobs", body, "Orrery-Request-Id", "d").wantProblem(422, "request_id_reused")
+		b.post("/v1/schedules/s/pause", `{"until":"`+soon+`"}`, "Orrery-Request-Id", "f").wantProblem(400, "invalid_value")
 	})
 }
 
@@ -195,7 +195,7 @@ func TestRepeatedRequestAfterJobDeletion(t *testing.T) {
 	j := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "a").wantStatus(201).job()
 	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", j.ID), "").wantStatus(200)
 	b.propose(&command.Delete{Jobs: []job.ID{j.ID}})
-	if p := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "a").problem(404, "job_not_found"); !strings.Contains(p.Detail, "as job 1, which was deleted") {
+	if p := b.post("/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "a").wantProblem(404, "job_not_found"); !strings.Contains(p.Detail, "as job 1, which was deleted") {
 		t.Errorf("%+v", p)
 	}
 }
@@ -208,7 +208,7 @@ func TestRepeatedDeadLetterRequest(t *testing.T) {
 			b := newTestAPI(t)
 			var ids []string
 			for range 2*operationapi.DeadLettersPerCommand + 10 {
-				ids = append(ids, fmt.Sprint(b.deadLetter()))
+				ids = append(ids, fmt.Sprint(b.createDeadLetter()))
 			}
 			body := `{"filter":{}}`
 			if by == "ids" {
@@ -218,14 +218,14 @@ func TestRepeatedDeadLetterRequest(t *testing.T) {
 				return b.post("/v1/dead-letters/redrive", body, "Orrery-Request-Id", "r")
 			}
 			b.node.failAfter(1, job.ErrOutcomeUnknown)
-			send().problem(504, "outcome_unknown")
-			b.node.fail(nil)
+			send().wantProblem(504, "outcome_unknown")
+			b.node.failProposals(nil)
 			var first, again api.DeadLetterResult
 			send().wantStatus(200).decode(&first)
 			if first.Matched != 2*operationapi.DeadLettersPerCommand+10 || first.Changed != first.Matched || len(first.IDs) != operationapi.MaxReportedIDs {
 				t.Errorf("matched %d, changed %d", first.Matched, first.Changed)
 			}
-			b.deadLetter()
+			b.createDeadLetter()
 			r := send().wantStatus(200)
 			r.decode(&again)
 			if again.Matched != first.Matched || again.Changed != first.Changed || !slices.Equal(again.IDs, first.IDs) || r.header.Get("Orrery-Repeated") != "true" {

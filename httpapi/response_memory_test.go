@@ -38,10 +38,10 @@ func TestLogPagesAreLimitedInBytes(t *testing.T) {
 
 func TestStreamedCallsReserveTheirPayload(t *testing.T) {
 	t.Parallel()
-	pool := memory.NewPool("streams", 3*callapi.CallBaseBytes)
+	pool := memory.NewPool("streams", 3*callapi.BaseMemoryPerCall)
 	pool.Acquire(1) // an empty pool accepts any size
 	b := newCallTestAPIWithMemory(t, MemoryBudget{Streams: pool})
-	b.post("/v1/call/echo", `"`+strings.Repeat("x", 2*callapi.CallBaseBytes)+`"`, "Accept", rest.MediaNDJSON).problem(503, "too_many_streams")
+	b.post("/v1/call/echo", `"`+strings.Repeat("x", 2*callapi.BaseMemoryPerCall)+`"`, "Accept", rest.MediaNDJSON).wantProblem(503, "too_many_streams")
 	b.post("/v1/call/echo", `"x"`, "Accept", rest.MediaNDJSON).wantStatus(200)
 }
 

@@ -17,7 +17,7 @@ import (
 
 // ServeHTTP implements http.Handler.
 func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
-	began := time.Now()
+	start := time.Now()
 	w := a.server.NewResponse(rw)
 	defer w.ReleaseAll()
 	a.metrics.inFlight.Inc()
@@ -26,10 +26,10 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		if v := recover(); v != nil {
 			a.handlePanic(w, r, v)
 		}
-		took := time.Since(began)
+		took := time.Since(start)
 		a.metrics.observe(r.Pattern, w, took)
 		if ctx := r.Context(); a.log.Enabled(ctx, slog.LevelDebug) {
-			a.log.DebugContext(ctx, "request answered", rest.MethodAttr(r.Method), rest.URLPathAttr(r.URL.Path), statusAttr(w.Status), obs.Took(took), tokenAttr(w.Principal))
+			a.log.DebugContext(ctx, "request answered", rest.MethodAttr(r.Method), rest.URLPathAttr(r.URL.Path), statusAttr(w.Status), obs.Elapsed(took), tokenNameAttr(w.Principal))
 		}
 	}()
 	w.Header().Set("X-Content-Type-Options", "nosniff")
@@ -37,8 +37,8 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		a.serveAnonymous(w, r, a.mux)
 		return
 	}
-	if !connlimit.Authenticated(r) {
-		a.serveOverLimit(w, r)
+	if !connlimit.MarkAuthenticated(r) {
+		a.serveOverConnLimit(w, r)
 		return
 	}
 	if r.ProtoMajor > 1 {
@@ -83,14 +83,14 @@ func (a *API) registerRoutes(routes []rest.Route) {
 	for i := range routes {
 		rt := &routes[i]
 		names := rt.QueryNames()
-		reserves := rt.ReservesMemory()
+		reserves := rt.ReservesListMemory()
 		a.mux.HandleFunc(rt.Pattern(), func(rw http.ResponseWriter, r *http.Request) {
 			w := responseOf(rw)
 			if err := a.auth.Authorize(w, r, rt.Permission); err != nil {
 				w.WriteError(r, err)
 				return
 			}
-			if err := a.health.CheckAvailable(rt); err != nil {
+			if err := a.nodeHandler.CheckRouteAvailable(rt); err != nil {
 				w.WriteError(r, err)
 				return
 			}
@@ -103,7 +103,7 @@ func (a *API) registerRoutes(routes []rest.Route) {
 				q.Namespace = w.Namespace
 			}
 			if err == nil && reserves {
-				err = w.WaitForResponseMemory(r.Context(), rest.ListMemory)
+				err = w.WaitForResponseMemory(r.Context(), rest.ListMemoryBytes)
 			}
 			if err == nil {
 				err = rt.Handle(w, r, q)
@@ -133,28 +133,28 @@ func (a *API) unmatchedRouteError(w *rest.Response, r *http.Request) error {
 	if len(allow) > 0 {
 		return rest.MethodNotAllowed(r.Method, r.URL.Path, strings.Join(allow, ", "))
 	}
-	return rest.NoRoute(textutil.Excerpt(r.Method), r.URL.Path, a.nearestRoute(r.URL.Path))
+	return rest.NoRoute(textutil.Excerpt(r.Method), r.URL.Path, a.suggestRoute(r.URL.Path))
 }
 
-// nearestRoute returns the route that a mistyped path probably meant, or "".
-func (a *API) nearestRoute(path string) string {
+// suggestRoute returns the route that a mistyped path probably meant, or "".
+func (a *API) suggestRoute(path string) string {
 	path = "/" + strings.Trim(path, "/")
-	var known, alike []string // alike have as many parts
+	var known, sameDepth []string // alike have as many parts
 	for i := range a.routes {
-		like := rest.FillPathParams(a.routes[i].Path, path)
-		known = append(known, like)
-		if strings.Count(like, "/") == strings.Count(path, "/") {
-			alike = append(alike, like)
+		candidate := rest.FillPathParams(a.routes[i].Path, path)
+		known = append(known, candidate)
+		if strings.Count(candidate, "/") == strings.Count(path, "/") {
+			sameDepth = append(sameDepth, candidate)
 		}
 	}
-	for _, some := range [][]string{alike, known} {
-		if near := textutil.Nearest(path, some); near != "" {
-			return near
+	for _, candidates := range [][]string{sameDepth, known} {
+		if suggestion := textutil.ClosestMatch(path, candidates); suggestion != "" {
+			return suggestion
 		}
 	}
 	// The prefix of the version is what people forget.
-	if near := textutil.Nearest("/v1"+path, known); near != "" {
-		return near
+	if suggestion := textutil.ClosestMatch("/v1"+path, known); suggestion != "" {
+		return suggestion
 	}
 	return ""
 }
@@ -165,13 +165,13 @@ func responseOf(rw http.ResponseWriter) *rest.Response {
 	return w
 }
 
-// tokenAttr returns the log attribute with the name of the request's token. The token itself is never
+// tokenNameAttr returns the log attribute with the name of the request's token. The token itself is never
 // logged.
-func tokenAttr(who access.Principal) slog.Attr {
-	if who.Kind != access.Token {
+func tokenNameAttr(principal access.Principal) slog.Attr {
+	if principal.Kind != access.Token {
 		return slog.Attr{}
 	}
-	return obs.Token(who.Name)
+	return obs.TokenName(principal.Name)
 }
 
 func statusAttr(s int) slog.Attr { return slog.Int("status", s) }

@@ -27,7 +27,7 @@ func TestRunViewShowsRetryInput(t *testing.T) {
 
 func TestListedRunWithoutStepsHasAnEmptyArray(t *testing.T) {
 	t.Parallel()
-	if text, err := json.Marshal(runapi.BriefSteps(nil)); err != nil || string(text) != "[]" {
+	if text, err := json.Marshal(runapi.StepsWithoutOutputs(nil)); err != nil || string(text) != "[]" {
 		t.Errorf("steps = %s, %v; want []", text, err)
 	}
 }
@@ -35,9 +35,9 @@ func TestListedRunWithoutStepsHasAnEmptyArray(t *testing.T) {
 func TestDeeplyNestedValuesCannotEnterARun(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	deep := strings.Repeat("[", job.MaxDepth+1) + strings.Repeat("]", job.MaxDepth+1)
-	b.post("/v1/runs/1/steps/s/approve", `{"form":`+deep+`}`).problem(400, "too_deep")
-	b.post("/v1/runs/1/steps/s/reject", `{"form":`+deep+`}`).problem(400, "too_deep")
-	b.post("/v1/runs/1/retry", `{"input":`+deep+`}`).problem(400, "too_deep")
-	b.post("/v1/runs/1/signals/s", deep).problem(400, "too_deep")
+	deep := strings.Repeat("[", job.MaxJSONDepth+1) + strings.Repeat("]", job.MaxJSONDepth+1)
+	b.post("/v1/runs/1/steps/s/approve", `{"form":`+deep+`}`).wantProblem(400, "too_deep")
+	b.post("/v1/runs/1/steps/s/reject", `{"form":`+deep+`}`).wantProblem(400, "too_deep")
+	b.post("/v1/runs/1/retry", `{"input":`+deep+`}`).wantProblem(400, "too_deep")
+	b.post("/v1/runs/1/signals/s", deep).wantProblem(400, "too_deep")
 }

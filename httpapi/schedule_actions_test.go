@@ -39,10 +39,10 @@ func TestRunSchedule(t *testing.T) {
 	if s := b.get("/v1/schedules/s").wantStatus(200).schedule(); s.Open != 2 || len(s.OpenJobs) != 2 || s.LastJob == 0 || s.LastTick != 0 {
 		t.Errorf("%+v", s)
 	}
-	b.post("/v1/schedules/none/run", "").problem(404, "schedule_not_found")
-	b.post("/v1/schedules/s/run", `{"reason":"`+strings.Repeat("x", 501)+`"}`).problem(400, "out_of_range")
-	b.post("/v1/schedules/s/run", `{"payload":1}`).problem(400, "unknown_field")
-	b.send("GET", "/v1/schedules/s/run", "").problem(405, "method_not_allowed")
+	b.post("/v1/schedules/none/run", "").wantProblem(404, "schedule_not_found")
+	b.post("/v1/schedules/s/run", `{"reason":"`+strings.Repeat("x", 501)+`"}`).wantProblem(400, "out_of_range")
+	b.post("/v1/schedules/s/run", `{"payload":1}`).wantProblem(400, "unknown_field")
+	b.send("GET", "/v1/schedules/s/run", "").wantProblem(405, "method_not_allowed")
 }
 
 func TestRunScheduleWaits(t *testing.T) {
@@ -53,7 +53,7 @@ func TestRunScheduleWaits(t *testing.T) {
 	go func() { got <- b.post("/v1/schedules/s/run", "", "Prefer", "wait=60") }()
 	b.waitForOpenStreams(1)
 	id := b.storedSchedule("s").LastJob
-	b.finish(id, b.dispatch(id), job.Completed)
+	b.finishJob(id, b.dispatch(id), job.Completed)
 	r := (<-got).wantStatus(201)
 	if j := r.job(); j.ID != id || j.State != job.Completed || r.header.Get("Preference-Applied") != "wait=60" {
 		t.Errorf("%v %s", r.header, r.body)
@@ -78,7 +78,7 @@ func TestPauseSchedule(t *testing.T) {
 	if s = r.schedule(); s.PausedUntil < before.Add(job.Hour) || s.PausedUntil > now().Add(job.Hour) {
 		t.Errorf("until %s", s.PausedUntil)
 	}
-	b.post("/v1/schedules/s/resume", "", "If-Match", `"3"`).problem(412, "precondition_failed")
+	b.post("/v1/schedules/s/resume", "", "If-Match", `"3"`).wantProblem(412, "precondition_failed")
 	s = b.post("/v1/schedules/s/resume", "", "If-Match", r.header.Get("ETag")).wantStatus(200).schedule()
 	if s.Paused || s.State != "active" || s.NextAt == 0 || s.PausedUntil != 0 {
 		t.Errorf("%+v", s)
@@ -93,11 +93,11 @@ func TestPauseSchedule(t *testing.T) {
 		`{"reson":""}`:                                  "unknown_field",
 		`{"reason":"` + strings.Repeat("x", 501) + `"}`: "out_of_range",
 	} {
-		b.post("/v1/schedules/s/pause", body).problem(400, code)
+		b.post("/v1/schedules/s/pause", body).wantProblem(400, code)
 	}
-	b.post("/v1/schedules/s/resume", `{"reason":"x"}`).problem(400, "unknown_field")
-	b.post("/v1/schedules/none/pause", "").problem(404, "schedule_not_found")
-	b.post("/v1/schedules/none/resume", "").problem(404, "schedule_not_found")
+	b.post("/v1/schedules/s/resume", `{"reason":"x"}`).wantProblem(400, "unknown_field")
+	b.post("/v1/schedules/none/pause", "").wantProblem(404, "schedule_not_found")
+	b.post("/v1/schedules/none/resume", "").wantProblem(404, "schedule_not_found")
 	if b.storedSchedule("s").Paused {
 		t.Error("it is paused")
 	}

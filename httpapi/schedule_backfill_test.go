@@ -15,17 +15,17 @@ import (
 
 func (r *testResponse) backfill() *api.BackfillResult {
 	r.t.Helper()
-	ans := new(api.BackfillResult)
-	r.decode(ans)
-	return ans
+	result := new(api.BackfillResult)
+	r.decode(result)
+	return result
 }
 
-const everyHour = `{"expressions":"@every 1h from 2020-01-01T00:00:00Z","overlap":"skip","template":{"type":"echo","payload":"x"}}`
+const hourlySchedule = `{"expressions":"@every 1h from 2020-01-01T00:00:00Z","overlap":"skip","template":{"type":"echo","payload":"x"}}`
 
 func TestBackfill(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.put("/v1/schedules/s", everyHour).wantStatus(201)
+	b.put("/v1/schedules/s", hourlySchedule).wantStatus(201)
 	at := func(hour int) job.Time { return job.TimeOf(time.Date(2020, 1, 1, hour, 0, 0, 0, time.UTC)) }
 	body := func(from, to job.Time, more string) string {
 		return fmt.Sprintf(`{"from":%q,"to":%q%s}`, from, to, more)
@@ -42,10 +42,10 @@ func TestBackfill(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b.inNamespace(t)
-			before := b.node.proposed()
+			b.useSubtest(t)
+			before := b.node.proposedCount()
 			dry := b.post("/v1/schedules/s/backfill", body(tt.from, tt.to, `,"dry_run":true`)).wantStatus(200).backfill()
-			if dry.Count != tt.want || !dry.DryRun || len(dry.Jobs) != 0 || b.node.proposed() != before {
+			if dry.Count != tt.want || !dry.DryRun || len(dry.Jobs) != 0 || b.node.proposedCount() != before {
 				t.Fatalf("%+v", dry)
 			}
 			got := b.post("/v1/schedules/s/backfill", body(tt.from, tt.to, `,"reason":"again"`)).wantStatus(200).backfill()
@@ -86,32 +86,32 @@ func TestBackfill(t *testing.T) {
 		"an unknown field":   {`{"from":"2020-01-01T00:00:00Z","until":"x"}`, "unknown_field", "/until"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b.inNamespace(t)
-			if p := b.post("/v1/schedules/s/backfill", x.body).problem(400, x.code); p.Errors[0].Pointer != x.pointer {
+			b.useSubtest(t)
+			if p := b.post("/v1/schedules/s/backfill", x.body).wantProblem(400, x.code); p.Errors[0].Pointer != x.pointer {
 				t.Errorf("%+v", p)
 			}
 		})
 	}
-	b.post("/v1/schedules/none/backfill", body(at(3), at(5), "")).problem(404, "schedule_not_found")
+	b.post("/v1/schedules/none/backfill", body(at(3), at(5), "")).wantProblem(404, "schedule_not_found")
 }
 
 func TestBackfillLimits(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.put("/v1/schedules/s", strings.Replace(everyHour, "1h", "1s", 1)).wantStatus(201)
+	b.put("/v1/schedules/s", strings.Replace(hourlySchedule, "1h", "1s", 1)).wantStatus(201)
 	from := job.TimeOf(time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC))
 	body := func(n int, more string) string {
 		return fmt.Sprintf(`{"from":%q,"to":%q%s}`, from, from.Add(job.Duration(n)*job.Second), more)
 	}
-	p := b.post("/v1/schedules/s/backfill", body(25_000, "")).problem(422, "too_many_ticks")
+	p := b.post("/v1/schedules/s/backfill", body(25_000, "")).wantProblem(422, "too_many_ticks")
 	if !strings.Contains(p.Detail, "25000 planned times") || !strings.Contains(p.Detail, "at most 10000") || !strings.Contains(p.Hint, `"2020-01-01T02:46:40.000Z" it has 10000`) {
 		t.Errorf("%+v", p)
 	}
-	if p := b.post("/v1/schedules/s/backfill", body(2_000_000, "")).problem(422, "too_many_ticks"); !strings.Contains(p.Detail, "more than 100000 planned times") {
+	if p := b.post("/v1/schedules/s/backfill", body(2_000_000, "")).wantProblem(422, "too_many_ticks"); !strings.Contains(p.Detail, "more than 100000 planned times") {
 		t.Errorf("%+v", p)
 	}
-	got := b.post("/v1/schedules/s/backfill", body(job.MaxBackfill, "")).wantStatus(200).backfill()
-	if got.Count != job.MaxBackfill || len(got.Jobs) != job.MaxBackfill || b.storedSchedule("s").Open != job.MaxBackfill {
+	got := b.post("/v1/schedules/s/backfill", body(job.MaxBackfillJobs, "")).wantStatus(200).backfill()
+	if got.Count != job.MaxBackfillJobs || len(got.Jobs) != job.MaxBackfillJobs || b.storedSchedule("s").Open != job.MaxBackfillJobs {
 		t.Errorf("count %d, %d jobs, %d open", got.Count, len(got.Jobs), b.storedSchedule("s").Open)
 	}
 	// Large payloads are copied into each job: fewer fit.
@@ -120,7 +120,7 @@ func TestBackfillLimits(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.put("/v1/schedules/s", fmt.Sprintf(`{"expressions":"@every 1s from 2020-01-01T00:00:00Z","template":{"type":"echo","payload":%s}}`, payload)).wantStatus(200)
-	if p := b.post("/v1/schedules/s/backfill", body(65, `,"dry_run":true`)).problem(422, "too_many_ticks"); !strings.Contains(p.Detail, "at most 15 jobs of this schedule") {
+	if p := b.post("/v1/schedules/s/backfill", body(65, `,"dry_run":true`)).wantProblem(422, "too_many_ticks"); !strings.Contains(p.Detail, "at most 15 jobs of this schedule") {
 		t.Errorf("%+v", p)
 	}
 }
@@ -129,11 +129,11 @@ func TestBackfillLimits(t *testing.T) {
 // a follower can hand to the leader at once.
 func TestBackfillFitsOneRequest(t *testing.T) {
 	t.Parallel()
-	times, ids := make([]job.Time, job.MaxBackfill), make([]job.ID, job.MaxBackfill)
+	times, ids := make([]job.Time, job.MaxBackfillJobs), make([]job.ID, job.MaxBackfillJobs)
 	for i := range times {
 		times[i], ids[i] = 253402300799999, 1<<62
 	}
-	item := command.Item{Command: &command.RunSchedule{Schedule: strings.Repeat("x", job.MaxName), Times: times, Reason: strings.Repeat("x", rest.MaxReasonBytes)}}
+	item := command.Item{Command: &command.RunSchedule{Schedule: strings.Repeat("x", job.MaxNameBytes), Times: times, Reason: strings.Repeat("x", rest.MaxReasonBytes)}}
 	res := command.Result{Jobs: ids}
 	if n, m := item.Size(), res.Msgsize(); n > 512<<10 || m > 512<<10 {
 		t.Errorf("the command has %d bytes, its result %d", n, m)

@@ -33,7 +33,7 @@ func TestPatchSchedule(t *testing.T) {
 		{"inside", `{"catch_up":{"max":8},"template":{"queue":null,"priority":9,"metadata":{"k":null,"l":"w"},"retry":{"initial":null}}}`, func(s *job.ScheduleSpec) {
 			s.CatchUp.Max = 8
 			s.Template.Queue, s.Template.Priority, s.Template.Metadata, s.Template.Retry.Initial = "default", 9, job.Labels{{Key: "l", Value: "w"}}, 0
-			s.Template.Omitted |= job.FieldQueue
+			s.Template.OmittedFields |= job.FieldQueue
 		}},
 		{"inside the payload", `{"template":{"payload":{"a":{"x":null,"y":2},"b":null}}}`, func(s *job.ScheduleSpec) {
 			s.Template.Payload = job.JSON(`{"a":{"y":2},"html":"<&>"}`)
@@ -45,7 +45,7 @@ func TestPatchSchedule(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b.inNamespace(t)
+			b.useSubtest(t)
 			b.put("/v1/schedules/s", full)
 			want := spec()
 			tt.want(&want)
@@ -80,15 +80,15 @@ func TestPatchScheduleRejectsBadInput(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b.inNamespace(t)
-			if p := b.patch("/v1/schedules/s", tt.patch).problem(400, tt.code); p.Errors[0].Pointer != tt.pointer {
+			b.useSubtest(t)
+			if p := b.patch("/v1/schedules/s", tt.patch).wantProblem(400, tt.code); p.Errors[0].Pointer != tt.pointer {
 				t.Errorf("%+v", p.Errors)
 			}
 		})
 	}
-	b.patch("/v1/schedules/none", `{"overlap":"skip"}`).problem(404, "schedule_not_found")
-	b.patch("/v1/schedules/s", `{`, "Content-Type", rest.MediaMergePatch).problem(400, "invalid_json")
-	b.patch("/v1/schedules/s", `{}`, "Content-Type", "application/json-patch+json").problem(415, "unsupported_media_type")
+	b.patch("/v1/schedules/none", `{"overlap":"skip"}`).wantProblem(404, "schedule_not_found")
+	b.patch("/v1/schedules/s", `{`, "Content-Type", rest.MediaMergePatch).wantProblem(400, "invalid_json")
+	b.patch("/v1/schedules/s", `{}`, "Content-Type", "application/json-patch+json").wantProblem(415, "unsupported_media_type")
 	if got := b.storedSchedule("s").Rev; got != rev {
 		t.Errorf("revision %d, was %d", got, rev)
 	}

@@ -17,9 +17,9 @@ func TestPreviewSchedule(t *testing.T) {
 	b := newTestAPI(t)
 	preview := func(body string) *api.SchedulePreview {
 		t.Helper()
-		ans := new(api.SchedulePreview)
-		b.post("/v1/schedules/preview", body).wantStatus(200).decode(ans)
-		return ans
+		result := new(api.SchedulePreview)
+		b.post("/v1/schedules/preview", body).wantStatus(200).decode(result)
+		return result
 	}
 	got := preview(`{"expressions":["30 2 * * *"],"timezone":"Europe/Berlin","template":{"type":"x"},"n":2,"from":"2027-03-27T01:30:00Z"}`)
 	want := []api.PlannedTime{
@@ -60,9 +60,9 @@ func TestPreviewSchedule(t *testing.T) {
 		`{"expressions":"@daily","template":{"type":"x"},"form":"x"}`:   "unknown_field",
 		`{"expressions":"@daily"}`:                                      "missing_field",
 	} {
-		b.post("/v1/schedules/preview", body).problem(400, code)
+		b.post("/v1/schedules/preview", body).wantProblem(400, code)
 	}
-	if n := b.node.proposed(); n != 2 {
+	if n := b.node.proposedCount(); n != 2 {
 		t.Errorf("%d commands were proposed, want the two of PUT and this test", n)
 	}
 }
@@ -70,7 +70,7 @@ func TestPreviewSchedule(t *testing.T) {
 func TestNextTicks(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.put("/v1/schedules/s", strings.Replace(everyHour, `"overlap"`, `"jitter":"10m","overlap"`, 1)).wantStatus(201)
+	b.put("/v1/schedules/s", strings.Replace(hourlySchedule, `"overlap"`, `"jitter":"10m","overlap"`, 1)).wantStatus(201)
 	next := func(query string) *api.NextTicks {
 		t.Helper()
 		list := new(api.NextTicks)
@@ -108,8 +108,8 @@ func TestNextTicks(t *testing.T) {
 	if list = next("?n=1"); !list.Paused || len(list.Next) != 1 || list.PausedUntil != 0 {
 		t.Errorf("%+v", list)
 	}
-	b.get("/v1/schedules/s/next?n=0").problem(400, "out_of_range")
-	b.get("/v1/schedules/s/next?n=1001").problem(400, "out_of_range")
-	b.get("/v1/schedules/s/next?from=soon").problem(400, "invalid_value")
-	b.get("/v1/schedules/none/next").problem(404, "schedule_not_found")
+	b.get("/v1/schedules/s/next?n=0").wantProblem(400, "out_of_range")
+	b.get("/v1/schedules/s/next?n=1001").wantProblem(400, "out_of_range")
+	b.get("/v1/schedules/s/next?from=soon").wantProblem(400, "invalid_value")
+	b.get("/v1/schedules/none/next").wantProblem(404, "schedule_not_found")
 }

@@ -14,7 +14,7 @@ import (
 func TestTicks(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.put("/v1/schedules/s", everyHour).wantStatus(201)
+	b.put("/v1/schedules/s", hourlySchedule).wantStatus(201)
 	row := b.storedSchedule("s")
 	planned := row.Next
 	tick := func(c command.Tick) {
@@ -60,16 +60,16 @@ func TestTicks(t *testing.T) {
 	if fmt.Sprint(seqs) != "[4 3 2 1]" {
 		t.Errorf("in pages %v", seqs)
 	}
-	b.put("/v1/schedules/other", everyHour).wantStatus(201)
+	b.put("/v1/schedules/other", hourlySchedule).wantStatus(201)
 	cursor := b.get("/v1/schedules/s/ticks?limit=1").wantStatus(200).ticks().NextCursor
-	b.get("/v1/schedules/other/ticks?limit=1&cursor="+cursor).problem(400, "invalid_cursor")
-	b.get("/v1/schedules/none/ticks").problem(404, "schedule_not_found")
+	b.get("/v1/schedules/other/ticks?limit=1&cursor="+cursor).wantProblem(400, "invalid_cursor")
+	b.get("/v1/schedules/none/ticks").wantProblem(404, "schedule_not_found")
 }
 
 func TestTickLateness(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.put("/v1/schedules/s", everyHour).wantStatus(201)
+	b.put("/v1/schedules/s", hourlySchedule).wantStatus(201)
 	row := *b.storedSchedule("s")
 	// A schedule that has counted for an hour.
 	b.propose(&command.DeleteSchedule{Name: "s"}, &command.SetSchedule{Name: "s", Spec: row.ScheduleSpec, Cursor: 1})
@@ -139,10 +139,10 @@ func TestListSchedules(t *testing.T) {
 	}
 	var list api.ScheduleList
 	b.get("/v1/schedules?limit=1").wantStatus(200).decode(&list)
-	b.get("/v1/schedules?limit=1&state=active&cursor="+list.NextCursor).problem(400, "invalid_cursor")
-	b.get("/v1/schedules?cursor=x").problem(400, "invalid_cursor")
-	b.get("/v1/schedules?state=pause").problem(400, "invalid_value")
-	b.get("/v1/schedules?paused=true").problem(400, "unknown_parameter")
+	b.get("/v1/schedules?limit=1&state=active&cursor="+list.NextCursor).wantProblem(400, "invalid_cursor")
+	b.get("/v1/schedules?cursor=x").wantProblem(400, "invalid_cursor")
+	b.get("/v1/schedules?state=pause").wantProblem(400, "invalid_value")
+	b.get("/v1/schedules?paused=true").wantProblem(400, "unknown_parameter")
 }
 
 // TestListSchedulesEndsPageEarly: large payloads don't add up.
@@ -178,7 +178,7 @@ func TestSchedulesInOtherLists(t *testing.T) {
 	if len(events.Events) != 2 || events.Events[0].Type != job.ScheduleSet || events.Events[1].Type != job.ScheduleFired || events.Events[1].Job != id {
 		t.Errorf("%+v", events.Events)
 	}
-	b.get("/v1/jobs?schedule=a%20b").problem(400, "invalid_value")
+	b.get("/v1/jobs?schedule=a%20b").wantProblem(400, "invalid_value")
 }
 
 func TestSchedulesRejectOtherMethods(t *testing.T) {

@@ -64,10 +64,10 @@ func TestPutSchedule(t *testing.T) {
 	}
 
 	// The same again changes nothing, whatever it looks like.
-	before := b.node.proposed()
+	before := b.node.proposedCount()
 	same := `{ "timezone":"Europe/Berlin", "template":{"payload":{"a":1},"type":"echo"},"overlap":"allow","catch_up":"last","expressions":["0 3 * * *"]}`
-	if got := b.put("/v1/schedules/nightly", same).wantStatus(200).schedule(); got.Rev != s.Rev || b.node.proposed() != before {
-		t.Errorf("revision %d, was %d; %d commands", got.Rev, s.Rev, b.node.proposed()-before)
+	if got := b.put("/v1/schedules/nightly", same).wantStatus(200).schedule(); got.Rev != s.Rev || b.node.proposedCount() != before {
+		t.Errorf("revision %d, was %d; %d commands", got.Rev, s.Rev, b.node.proposedCount()-before)
 	}
 	other := b.put("/v1/schedules/nightly", strings.Replace(nightlySchedule, "0 3", "0 4", 1)).wantStatus(200).schedule()
 	if other.Rev <= s.Rev || other.Summary != "at 04:00 every day, Europe/Berlin" || other.CreatedAt != s.CreatedAt || other.ID != s.ID {
@@ -77,11 +77,11 @@ func TestPutSchedule(t *testing.T) {
 	if got := b.get("/v1/schedules/a%2Fb:c").wantStatus(200).schedule(); got.Name != "a/b:c" {
 		t.Errorf("name %q", got.Name)
 	}
-	b.put("/v1/schedules/a%20b", nightlySchedule).problem(400, "invalid_name")
-	b.put("/v1/schedules/x", nightlySchedule, "Content-Type", "text/plain").problem(415, "unsupported_media_type")
-	b.put("/v1/schedules/x", "").problem(415, "unsupported_media_type")
-	b.put("/v1/schedules/x", "{").problem(400, "invalid_json")
-	if p := b.get("/v1/schedules/x").problem(404, "schedule_not_found"); !strings.Contains(p.Detail, `"x"`) || p.Hint == "" {
+	b.put("/v1/schedules/a%20b", nightlySchedule).wantProblem(400, "invalid_name")
+	b.put("/v1/schedules/x", nightlySchedule, "Content-Type", "text/plain").wantProblem(415, "unsupported_media_type")
+	b.put("/v1/schedules/x", "").wantProblem(415, "unsupported_media_type")
+	b.put("/v1/schedules/x", "{").wantProblem(400, "invalid_json")
+	if p := b.get("/v1/schedules/x").wantProblem(404, "schedule_not_found"); !strings.Contains(p.Detail, `"x"`) || p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
 }
@@ -90,14 +90,14 @@ func TestPutScheduleConditions(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	changed := func(n int) string { return strings.Replace(nightlySchedule, `"a":1`, fmt.Sprintf(`"a":%d`, n), 1) }
-	b.put("/v1/schedules/s", nightlySchedule, "If-Match", "*").problem(412, "precondition_failed")
-	b.put("/v1/schedules/s", nightlySchedule, "If-Match", `"7"`).problem(412, "precondition_failed")
+	b.put("/v1/schedules/s", nightlySchedule, "If-Match", "*").wantProblem(412, "precondition_failed")
+	b.put("/v1/schedules/s", nightlySchedule, "If-Match", `"7"`).wantProblem(412, "precondition_failed")
 	first := b.put("/v1/schedules/s", nightlySchedule, "If-None-Match", "*").wantStatus(201).header.Get("ETag")
-	if p := b.put("/v1/schedules/s", changed(2), "If-None-Match", "*").problem(412, "precondition_failed"); !strings.Contains(p.Detail, "is there already") {
+	if p := b.put("/v1/schedules/s", changed(2), "If-None-Match", "*").wantProblem(412, "precondition_failed"); !strings.Contains(p.Detail, "is there already") {
 		t.Errorf("%+v", p)
 	}
 	second := b.put("/v1/schedules/s", changed(2), "If-Match", first).wantStatus(200).header.Get("ETag")
-	if p := b.put("/v1/schedules/s", changed(3), "If-Match", first).problem(412, "precondition_failed"); !strings.Contains(p.Detail, strings.Split(strings.Trim(second, `"`), "-")[0]) {
+	if p := b.put("/v1/schedules/s", changed(3), "If-Match", first).wantProblem(412, "precondition_failed"); !strings.Contains(p.Detail, strings.Split(strings.Trim(second, `"`), "-")[0]) {
 		t.Errorf("%+v", p)
 	}
 	b.put("/v1/schedules/s", changed(3), "If-Match", "*").wantStatus(200)
@@ -112,7 +112,7 @@ func TestPutScheduleConditions(t *testing.T) {
 		"one and the other":    {"If-Match", "*", "If-None-Match", "*"},
 		"no printable request": {"Orrery-Request-Id", "a b"},
 	} {
-		if p := b.put("/v1/schedules/s", nightlySchedule, headers...).problem(400, "invalid_header"); p.Errors[0].Pointer == "" {
+		if p := b.put("/v1/schedules/s", nightlySchedule, headers...).wantProblem(400, "invalid_header"); p.Errors[0].Pointer == "" {
 			t.Errorf("%s: %+v", name, p)
 		}
 	}
@@ -121,25 +121,25 @@ func TestPutScheduleConditions(t *testing.T) {
 	}
 }
 
-// TestPutScheduleCountsFromNow: only other times begin anew.
-func TestPutScheduleCountsFromNow(t *testing.T) {
+// TestPutScheduleStartsTicksFromNow: only other times begin anew.
+func TestPutScheduleStartsTicksFromNow(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	before := now()
 	b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
-	made := b.storedSchedule("s")
-	if made.Cursor < before || made.Next <= made.Cursor || made.IntervalAnchor%1000 != 0 || made.IntervalAnchor > made.Cursor {
-		t.Fatalf("cursor %s, next %s, anchor %s", made.Cursor, made.Next, made.IntervalAnchor)
+	created := b.storedSchedule("s")
+	if created.TickCursor < before || created.Next <= created.TickCursor || created.IntervalAnchor%1000 != 0 || created.IntervalAnchor > created.TickCursor {
+		t.Fatalf("cursor %s, next %s, anchor %s", created.TickCursor, created.Next, created.IntervalAnchor)
 	}
 	b.patch("/v1/schedules/s", `{"jitter":"1m","overlap":"skip","description":"x","template":{"type":"other"}}`).wantStatus(200)
-	if row := b.storedSchedule("s"); row.Cursor != made.Cursor || row.Next != made.Next || row.Jitter != job.Minute || row.Template.Type != "other" {
-		t.Errorf("cursor %s, next %s", row.Cursor, row.Next)
+	if row := b.storedSchedule("s"); row.TickCursor != created.TickCursor || row.Next != created.Next || row.Jitter != job.Minute || row.Template.Type != "other" {
+		t.Errorf("cursor %s, next %s", row.TickCursor, row.Next)
 	}
 	for _, patch := range []string{`{"expressions":"@every 1h"}`, `{"timezone":"UTC"}`, `{"exclude":["12-24"]}`, `{"start":"2020-01-01T00:00:00Z"}`} {
-		was := b.storedSchedule("s")
+		previous := b.storedSchedule("s")
 		b.patch("/v1/schedules/s", patch).wantStatus(200)
-		if row := b.storedSchedule("s"); row.Cursor < was.Cursor || row.Rev <= was.Rev || row.Next <= row.Cursor || row.IntervalAnchor != made.IntervalAnchor {
-			t.Errorf("%s: cursor %s, next %s, anchor %s", patch, row.Cursor, row.Next, row.IntervalAnchor)
+		if row := b.storedSchedule("s"); row.TickCursor < previous.TickCursor || row.Rev <= previous.Rev || row.Next <= row.TickCursor || row.IntervalAnchor != created.IntervalAnchor {
+			t.Errorf("%s: cursor %s, next %s, anchor %s", patch, row.TickCursor, row.Next, row.IntervalAnchor)
 		}
 	}
 	// Without a time left it ends, and says so.
@@ -155,18 +155,18 @@ func now() job.Time { return job.TimeOf(time.Now()) }
 // definition it proposes what race says.
 type racingNode struct {
 	*testNode
-	race func(try int) command.Command
-	try  int
+	competingCommand func(try int) command.Command
+	attempt          int
 }
 
 func (n *racingNode) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	if _, ok := items[0].Command.(*command.SetSchedule); ok {
-		if c := n.race(n.try); c != nil {
+		if c := n.competingCommand(n.attempt); c != nil {
 			if _, err := n.testNode.Propose(ctx, command.Item{Command: c}); err != nil {
 				return nil, err
 			}
 		}
-		n.try++
+		n.attempt++
 	}
 	return n.testNode.Propose(ctx, items...)
 }
@@ -174,7 +174,7 @@ func (n *racingNode) Propose(ctx context.Context, items ...command.Item) ([]comm
 func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	race := func(f func(try int) command.Command) { b.setNode(&racingNode{testNode: b.node, race: f}) }
+	race := func(f func(try int) command.Command) { b.setNode(&racingNode{testNode: b.node, competingCommand: f}) }
 	set := func(change func(*job.ScheduleSpec)) command.Command {
 		c := &command.SetSchedule{Name: "s", Spec: b.storedSchedule("s").ScheduleSpec, Rev: b.storedSchedule("s").Rev}
 		change(&c.Spec)
@@ -217,7 +217,7 @@ func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 			}
 			return &command.DeleteSchedule{Name: "s"}
 		})
-		b.patch("/v1/schedules/s", `{"overlap":"allow"}`).problem(404, "schedule_not_found")
+		b.patch("/v1/schedules/s", `{"overlap":"allow"}`).wantProblem(404, "schedule_not_found")
 	})
 	t.Run("a revision is meant", func(t *testing.T) {
 		b.setNode(b.node)
@@ -225,13 +225,13 @@ func TestSetScheduleWithConcurrentChanges(t *testing.T) {
 		race(func(int) command.Command {
 			return set(func(s *job.ScheduleSpec) { s.Description += "x" })
 		})
-		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", tag).problem(412, "precondition_failed")
+		b.patch("/v1/schedules/s", `{"overlap":"skip"}`, "If-Match", tag).wantProblem(412, "precondition_failed")
 	})
 	t.Run("they never stop", func(t *testing.T) {
 		race(func(int) command.Command {
 			return set(func(s *job.ScheduleSpec) { s.Description += "x" })
 		})
-		b.patch("/v1/schedules/s", `{"overlap":"skip"}`).problem(409, "revision_conflict")
+		b.patch("/v1/schedules/s", `{"overlap":"skip"}`).wantProblem(409, "revision_conflict")
 	})
 }
 
@@ -243,8 +243,8 @@ func TestSetScheduleOnLaggingNode(t *testing.T) {
 	model.NormalizeScheduleSpec(&spec)
 	// What comes with the next question to the leader.
 	behind := func(c command.Command) {
-		b.node.onRead = func(context.Context) error {
-			b.node.onRead = nil
+		b.node.onReadIndex = func(context.Context) error {
+			b.node.onReadIndex = nil
 			b.propose(c)
 			return nil
 		}
@@ -260,7 +260,7 @@ func TestSetScheduleOnLaggingNode(t *testing.T) {
 	other.Description = "changed meanwhile"
 	behind(&command.SetSchedule{Name: "s", Spec: other, Rev: b.storedSchedule("s").Rev})
 	b.put("/v1/schedules/s", nightlySchedule).wantStatus(200)
-	if row := b.storedSchedule("s"); row.Description != "" || b.node.onRead != nil {
+	if row := b.storedSchedule("s"); row.Description != "" || b.node.onReadIndex != nil {
 		t.Errorf("description %q", row.Description)
 	}
 }
@@ -314,7 +314,7 @@ func TestPutScheduleReportsAllFieldErrors(t *testing.T) {
 				if method == http.MethodPost && strings.Contains(body, `"name"`) {
 					continue // is a field of a preview
 				}
-				p := b.send(method, path, body).problem(400, tt.code)
+				p := b.send(method, path, body).wantProblem(400, tt.code)
 				if len(p.Errors) != len(tt.want) {
 					t.Errorf("%s: got %+v", target, p.Errors)
 					continue
@@ -328,11 +328,11 @@ func TestPutScheduleReportsAllFieldErrors(t *testing.T) {
 			}
 		})
 	}
-	huge := fmt.Sprintf(`{"expressions":"@daily","template":{"type":"a","payload":"%s"}}`, strings.Repeat("x", job.MaxPayload))
-	if p := b.put("/v1/schedules/s", huge).problem(413, "too_large"); p.Errors[0].Pointer != "/template/payload" {
+	huge := fmt.Sprintf(`{"expressions":"@daily","template":{"type":"a","payload":"%s"}}`, strings.Repeat("x", job.MaxPayloadBytes))
+	if p := b.put("/v1/schedules/s", huge).wantProblem(413, "too_large"); p.Errors[0].Pointer != "/template/payload" {
 		t.Errorf("%+v", p)
 	}
-	if n := b.node.proposed(); n != 0 {
+	if n := b.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 }
@@ -342,14 +342,14 @@ func TestDeleteSchedule(t *testing.T) {
 	b := newTestAPI(t)
 	tag := b.put("/v1/schedules/s", nightlySchedule).wantStatus(201).header.Get("ETag")
 	b.post("/v1/schedules/s/run", "").wantStatus(201)
-	b.send("DELETE", "/v1/schedules/s", "", "If-Match", `"999"`).problem(412, "precondition_failed")
-	b.send("DELETE", "/v1/schedules/s", "", "If-None-Match", "*").problem(400, "invalid_header")
+	b.send("DELETE", "/v1/schedules/s", "", "If-Match", `"999"`).wantProblem(412, "precondition_failed")
+	b.send("DELETE", "/v1/schedules/s", "", "If-None-Match", "*").wantProblem(400, "invalid_header")
 	if r := b.send("DELETE", "/v1/schedules/s", "", "If-Match", tag).wantStatus(204); len(r.body) != 0 {
 		t.Errorf("body %s", r.body)
 	}
-	b.send("DELETE", "/v1/schedules/s", "").problem(404, "schedule_not_found")
-	b.send("DELETE", "/v1/schedules/s", "", "If-Match", tag).problem(404, "schedule_not_found")
-	b.get("/v1/schedules/s/ticks").problem(404, "schedule_not_found")
+	b.send("DELETE", "/v1/schedules/s", "").wantProblem(404, "schedule_not_found")
+	b.send("DELETE", "/v1/schedules/s", "", "If-Match", tag).wantProblem(404, "schedule_not_found")
+	b.get("/v1/schedules/s/ticks").wantProblem(404, "schedule_not_found")
 	var jobs api.JobList
 	b.get("/v1/jobs?schedule=s&consistency=linearizable").wantStatus(200).decode(&jobs)
 	if len(jobs.Jobs) != 1 {
@@ -386,8 +386,8 @@ func TestScheduleWarnsWithoutAgent(t *testing.T) {
 	}
 }
 
-// inNamespace makes requests belong to a subtest until it ends.
-func (b *testAPI) inNamespace(t *testing.T) {
+// useSubtest makes requests belong to a subtest until it ends.
+func (b *testAPI) useSubtest(t *testing.T) {
 	outer := b.t
 	b.t = t
 	t.Cleanup(func() { b.t = outer })

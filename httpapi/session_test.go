@@ -11,23 +11,23 @@ import (
 	"github.com/orrery-io/orrery/internal/token"
 )
 
-const browserAccept = "text/html,application/xhtml+xml,*/*;q=0.8"
+const browserAcceptHeader = "text/html,application/xhtml+xml,*/*;q=0.8"
 
 func TestHomeIsDashboardForBrowsers(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t, func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
-	r := b.get("/", "Accept", browserAccept).wantStatus(200)
+	r := b.get("/", "Accept", browserAcceptHeader).wantStatus(200)
 	if !strings.HasPrefix(r.header.Get("Content-Type"), "text/html") || !strings.Contains(string(r.body), "app.js") {
 		t.Errorf("%s: %.200s", r.header.Get("Content-Type"), r.body)
 	}
 	_, after, _ := strings.Cut(string(r.body), `src="`)
 	script, _, _ := strings.Cut(after, `"`)
 	b.get("/" + script).wantStatus(200)
-	b.get("/dashboard/x/nothing.js").problem(404, "no_such_route")
+	b.get("/dashboard/x/nothing.js").wantProblem(404, "no_such_route")
 }
 
-// cookieOf signs in and returns what a browser sends from then on.
-func cookieOf(b *testAPI, secret, origin string) string {
+// signInCookie signs in and returns what a browser sends from then on.
+func signInCookie(b *testAPI, secret, origin string) string {
 	b.t.Helper()
 	body, err := json.Marshal(map[string]string{"token": secret})
 	if err != nil {
@@ -51,39 +51,39 @@ func TestSession(t *testing.T) {
 		c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: secret})
 		c.AllowedHosts = []string{"example.org"}
 	})
-	who := func(headers ...string) (s auth.Session) {
+	getSession := func(headers ...string) (s auth.Session) {
 		if err := json.Unmarshal(b.get(auth.SessionPath, headers...).wantStatus(200).body, &s); err != nil {
 			t.Fatal(err)
 		}
 		return s
 	}
-	if s := who(); s.SignedIn || !slices.Equal(s.Permissions, []string{"public"}) {
+	if s := getSession(); s.SignedIn || !slices.Equal(s.Permissions, []string{"public"}) {
 		t.Errorf("a stranger is %+v", s)
 	}
-	b.put(auth.SessionPath, `{"token":"wrong"}`).problem(401, "wrong_token")
+	b.put(auth.SessionPath, `{"token":"wrong"}`).wantProblem(401, "wrong_token")
 
-	const here = "http://127.0.0.1:7700"
-	cookie := cookieOf(b, secret, here)
-	if !strings.HasPrefix(cookie, auth.SecureCookie+"=") {
+	const origin = "http://127.0.0.1:7700"
+	cookie := signInCookie(b, secret, origin)
+	if !strings.HasPrefix(cookie, auth.SecureCookieName+"=") {
 		t.Errorf("on the machine itself the cookie is %s", cookie)
 	}
-	if s := who("Cookie", cookie); !s.SignedIn || s.Name != "ci" || !slices.Contains(s.Permissions, "admin") {
+	if s := getSession("Cookie", cookie); !s.SignedIn || s.Name != "ci" || !slices.Contains(s.Permissions, "admin") {
 		t.Errorf("who is signed in is %+v", s)
 	}
 	b.get("/v1/jobs", "Cookie", cookie).wantStatus(200)
-	b.get("/v1/jobs", "Cookie", cookie+"x").problem(401, "wrong_token")
-	b.get("/v1/jobs", "Cookie", auth.SecureCookie+"=~").problem(401, "no_token")
+	b.get("/v1/jobs", "Cookie", cookie+"x").wantProblem(401, "wrong_token")
+	b.get("/v1/jobs", "Cookie", auth.SecureCookieName+"=~").wantProblem(401, "no_token")
 
 	// What changes something must come from a page of this node, and say so.
 	const work = `{"type":"echo"}`
-	b.post("/v1/jobs", work, "Cookie", cookie, "Origin", here).wantStatus(201)
+	b.post("/v1/jobs", work, "Cookie", cookie, "Origin", origin).wantStatus(201)
 	b.post("/v1/jobs", work, "Cookie", cookie, "Sec-Fetch-Site", "same-origin").wantStatus(201)
-	b.post("/v1/jobs", work, "Cookie", cookie).problem(401, "no_token")
-	b.post("/v1/jobs", work, "Cookie", cookie, "Origin", "http://127.0.0.1:8080").problem(403, "cross_origin")
-	b.post("/v1/jobs", work, "Cookie", cookie, "Sec-Fetch-Site", "same-site").problem(403, "cross_origin")
-	b.get("/v1/jobs", "Cookie", cookie, "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "no-cors").problem(403, "cross_origin")
+	b.post("/v1/jobs", work, "Cookie", cookie).wantProblem(401, "no_token")
+	b.post("/v1/jobs", work, "Cookie", cookie, "Origin", "http://127.0.0.1:8080").wantProblem(403, "cross_origin")
+	b.post("/v1/jobs", work, "Cookie", cookie, "Sec-Fetch-Site", "same-site").wantProblem(403, "cross_origin")
+	b.get("/v1/jobs", "Cookie", cookie, "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "no-cors").wantProblem(403, "cross_origin")
 
-	out := b.send("DELETE", auth.SessionPath, "", "Cookie", cookie, "Origin", here).wantStatus(204)
+	out := b.send("DELETE", auth.SessionPath, "", "Cookie", cookie, "Origin", origin).wantStatus(204)
 	for _, line := range out.header.Values("Set-Cookie") {
 		if !strings.Contains(line, "Max-Age=0") {
 			t.Errorf("signing out leaves %s", line)

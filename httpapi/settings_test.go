@@ -40,7 +40,7 @@ func TestSettings(t *testing.T) {
 	if _, x = r.setting("event_feed_size"); x.Value != "128MiB" {
 		t.Errorf("got %+v", x)
 	}
-	b.patch("/v1/settings", `{"retention_failed":"8d"}`, "If-Match", `"0"`).problem(412, "precondition_failed")
+	b.patch("/v1/settings", `{"retention_failed":"8d"}`, "If-Match", `"0"`).wantProblem(412, "precondition_failed")
 	r = b.patch("/v1/settings", `{"retention_failed":null,"ack_timeout":null}`, "If-Match", fmt.Sprintf(`"%d"`, all.Revision)).wantStatus(200)
 	if _, x = r.setting("retention_failed"); x.Value != "30d" || x.Set {
 		t.Errorf("after a null: %+v", x)
@@ -72,7 +72,7 @@ func TestSettingsRejectBadInput(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b.inNamespace(t)
+			b.useSubtest(t)
 			r := b.patch("/v1/settings", tt.body)
 			if r.status != 400 {
 				t.Fatalf("status %d: %s", r.status, r.body)
@@ -85,7 +85,7 @@ func TestSettingsRejectBadInput(t *testing.T) {
 			}
 		})
 	}
-	b.patch("/v1/settings", `{}`, "If-Match", `5`).problem(400, "invalid_header")
+	b.patch("/v1/settings", `{}`, "If-Match", `5`).wantProblem(400, "invalid_header")
 }
 
 // TestSettingsUnknown names the nearest setting, or all of them.

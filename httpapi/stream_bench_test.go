@@ -16,18 +16,18 @@ import (
 
 // countingWriter counts the events of a stream that nobody reads.
 type countingWriter struct {
-	header http.Header
-	begun  *sync.WaitGroup
-	left   *atomic.Int64
-	done   chan<- struct{}
+	header          http.Header
+	streamsStarted  *sync.WaitGroup
+	eventsRemaining *atomic.Int64
+	done            chan<- struct{}
 }
 
 func (w *countingWriter) Header() http.Header { return w.header }
-func (w *countingWriter) WriteHeader(int)     { w.begun.Done() }
+func (w *countingWriter) WriteHeader(int)     { w.streamsStarted.Done() }
 func (w *countingWriter) Flush()              {}
 
 func (w *countingWriter) Write(b []byte) (int, error) {
-	if n := int64(bytes.Count(b, []byte("\nevent: job."))); n > 0 && w.left.Add(-n) == 0 {
+	if n := int64(bytes.Count(b, []byte("\nevent: job."))); n > 0 && w.eventsRemaining.Add(-n) == 0 {
 		w.done <- struct{}{}
 	}
 	return len(b), nil
@@ -43,18 +43,18 @@ func BenchmarkFanOut(b *testing.B) {
 			ctx, stop := context.WithCancel(b.Context())
 			var left atomic.Int64
 			done := make(chan struct{})
-			var streams, begun sync.WaitGroup
-			begun.Add(listeners)
+			var streams, started sync.WaitGroup
+			started.Add(listeners)
 			for range listeners {
 				r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://127.0.0.1:7700/v1/events?after=latest", nil)
 				if err != nil {
 					b.Fatal(err)
 				}
 				r.Header.Set("Accept", rest.MediaSSE)
-				w := &countingWriter{header: http.Header{}, begun: &begun, left: &left, done: done}
+				w := &countingWriter{header: http.Header{}, streamsStarted: &started, eventsRemaining: &left, done: done}
 				streams.Go(func() { t.ServeHTTP(w, r) })
 			}
-			begun.Wait()
+			started.Wait()
 			items := make([]command.Command, batch)
 			for i := range items {
 				items[i] = &command.Submit{Spec: job.Spec{Type: "email.send", Queue: "default", Payload: job.JSON(`{"to":"ada@example.org"}`), MaxAttempts: 1}}

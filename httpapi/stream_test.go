@@ -18,8 +18,8 @@ import (
 	"github.com/orrery-io/orrery/internal/token"
 )
 
-// serve puts the API behind a real server.
-func (b *testAPI) serve() string {
+// startServer puts the API behind a real server.
+func (b *testAPI) startServer() string {
 	b.t.Helper()
 	srv := httptest.NewServer(b)
 	b.t.Cleanup(func() {
@@ -85,7 +85,7 @@ func (l *streamClient) next() (ev sseEvent, ok bool) {
 	}
 }
 
-func (l *streamClient) want(name string) sseEvent {
+func (l *streamClient) wantEvent(name string) sseEvent {
 	l.t.Helper()
 	ev, ok := l.next()
 	if !ok || ev.name != name {
@@ -99,7 +99,7 @@ func TestEventsPage(t *testing.T) {
 	b := newTestAPI(t)
 	id := b.submit()
 	other := b.submit(func(s *job.Spec) { s.Queue, s.Type = "other", "mail" })
-	b.finish(id, b.dispatch(id), job.Completed)
+	b.finishJob(id, b.dispatch(id), job.Completed)
 	types := func(target string) (got []string, next string) {
 		t.Helper()
 		var list api.EventList
@@ -116,8 +116,8 @@ func TestEventsPage(t *testing.T) {
 	if got, again := types("/v1/events?after=" + next); len(got) != 0 || again != next {
 		t.Errorf("after the last: %q, %q", got, again)
 	}
-	first, place := types("/v1/events?limit=2")
-	rest, _ := types("/v1/events?after=" + place)
+	first, position := types("/v1/events?limit=2")
+	rest, _ := types("/v1/events?after=" + position)
 	if len(first) != 2 || len(rest) != 3 {
 		t.Errorf("pages of %d and %d", len(first), len(rest))
 	}
@@ -131,7 +131,7 @@ func TestEventsPage(t *testing.T) {
 			t.Errorf("%s: %q", target, got)
 		}
 	}
-	if p := b.get("/v1/events?kind=jbo").problem(400, "invalid_value"); !strings.Contains(p.Detail, `did you mean "job"`) {
+	if p := b.get("/v1/events?kind=jbo").wantProblem(400, "invalid_value"); !strings.Contains(p.Detail, `did you mean "job"`) {
 		t.Errorf("got %+v", p)
 	}
 	// NDJSON and server-sent events, without following.
@@ -146,7 +146,7 @@ func TestEventsPage(t *testing.T) {
 	if r := b.send(http.MethodHead, "/v1/events", "", "Accept", "text/event-stream").wantStatus(200); len(r.body) != 0 {
 		t.Errorf("HEAD answered with %s", r.body)
 	}
-	b.get("/v1/events", "Accept", "application/xml").problem(406, "not_acceptable")
+	b.get("/v1/events", "Accept", "application/xml").wantProblem(406, "not_acceptable")
 }
 
 func TestEventsTrimmed(t *testing.T) {
@@ -155,7 +155,7 @@ func TestEventsTrimmed(t *testing.T) {
 	b.submit()
 	index := uint64(b.dispatch(b.submit()))
 	b.propose(&command.TrimFeed{Through: index - 1})
-	p := b.get("/v1/events?after=1.0").problem(404, "events_trimmed")
+	p := b.get("/v1/events?after=1.0").wantProblem(404, "events_trimmed")
 	if p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
@@ -164,8 +164,8 @@ func TestEventsTrimmed(t *testing.T) {
 	if len(list.Events) != 1 {
 		t.Errorf("%+v", list)
 	}
-	l := openStreamClient(t, b.serve()+"/v1/events?after=1.0", "Accept", "text/event-stream")
-	if ev := l.want("error"); !strings.Contains(ev.data, "events_trimmed") {
+	l := openStreamClient(t, b.startServer()+"/v1/events?after=1.0", "Accept", "text/event-stream")
+	if ev := l.wantEvent("error"); !strings.Contains(ev.data, "events_trimmed") {
 		t.Errorf("%+v", ev)
 	}
 }
@@ -174,14 +174,14 @@ func TestEventsFollowAndResume(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	b.submit() // before the stream: not shown
-	url := b.serve()
+	url := b.startServer()
 	l := openStreamClient(t, url+"/v1/events", "Accept", "text/event-stream")
 	if got := l.resp.Header.Get("Content-Type"); got != "text/event-stream" {
 		t.Errorf("Content-Type %q", got)
 	}
 	b.waitForOpenStreams(1)
 	id := b.submit()
-	ev := l.want("job.submitted")
+	ev := l.wantEvent("job.submitted")
 	var e job.Event
 	if err := json.Unmarshal([]byte(ev.data), &e); err != nil || e.Job != id || e.ID.String() != ev.id {
 		t.Errorf("%+v, %v", ev, err)
@@ -189,12 +189,12 @@ func TestEventsFollowAndResume(t *testing.T) {
 	l.resp.Body.Close()
 	// While nobody listens, things happen.
 	fence := b.dispatch(id)
-	b.finish(id, fence, job.Completed)
+	b.finishJob(id, fence, job.Completed)
 	l = openStreamClient(t, url+"/v1/events?after=latest&types=job.*", "Accept", "text/event-stream", "Last-Event-ID", ev.id)
-	l.want("job.dispatched")
-	l.want("job.completed")
+	l.wantEvent("job.dispatched")
+	l.wantEvent("job.completed")
 	b.submit()
-	l.want("job.submitted")
+	l.wantEvent("job.submitted")
 	// Closing the API ends the stream.
 	b.Close()
 	if ev, ok := l.next(); ok {
@@ -205,7 +205,7 @@ func TestEventsFollowAndResume(t *testing.T) {
 func TestEventsFollowNDJSON(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	l := openStreamClient(t, b.serve()+"/v1/events?follow=true&after=oldest", "Accept", "application/x-ndjson")
+	l := openStreamClient(t, b.startServer()+"/v1/events?follow=true&after=oldest", "Accept", "application/x-ndjson")
 	b.submit()
 	line, err := l.r.ReadString('\n')
 	if err != nil || !strings.Contains(line, `"type":"job.submitted"`) {
@@ -218,14 +218,14 @@ func TestJobEvents(t *testing.T) {
 	b := newTestAPI(t)
 	id := b.submit()
 	b.submit()
-	url := b.serve()
+	url := b.startServer()
 	l := openStreamClient(t, fmt.Sprintf("%s/v1/jobs/%d/events", url, id), "Accept", "text/event-stream")
-	first := l.want("job.submitted")
+	first := l.wantEvent("job.submitted")
 	fence := b.dispatch(id)
-	l.want("job.dispatched")
-	b.finish(id, fence, job.Completed)
-	l.want("job.completed")
-	if ev := l.want("end"); ev.data != fmt.Sprintf(`{"job":%d,"state":"completed"}`, id) {
+	l.wantEvent("job.dispatched")
+	b.finishJob(id, fence, job.Completed)
+	l.wantEvent("job.completed")
+	if ev := l.wantEvent("end"); ev.data != fmt.Sprintf(`{"job":%d,"state":"completed"}`, id) {
 		t.Errorf("%+v", ev)
 	}
 	if _, ok := l.next(); ok {
@@ -237,18 +237,18 @@ func TestJobEvents(t *testing.T) {
 		t.Errorf("%+v", list)
 	}
 	l = openStreamClient(t, fmt.Sprintf("%s/v1/jobs/%d/events", url, id), "Accept", "text/event-stream", "Last-Event-ID", first.id)
-	l.want("job.dispatched")
-	b.get("/v1/jobs/99/events").problem(404, "job_not_found")
-	b.get("/v1/jobs/99/events", "Accept", "text/event-stream").problem(404, "job_not_found")
-	b.get(fmt.Sprintf("/v1/jobs/%d/events", id), "Last-Event-ID", "x").problem(400, "invalid_header")
-	b.get("/v1/events", "Last-Event-ID", "x").problem(400, "invalid_header")
+	l.wantEvent("job.dispatched")
+	b.get("/v1/jobs/99/events").wantProblem(404, "job_not_found")
+	b.get("/v1/jobs/99/events", "Accept", "text/event-stream").wantProblem(404, "job_not_found")
+	b.get(fmt.Sprintf("/v1/jobs/%d/events", id), "Last-Event-ID", "x").wantProblem(400, "invalid_header")
+	b.get("/v1/events", "Last-Event-ID", "x").wantProblem(400, "invalid_header")
 }
 
 // TestStreamsEndWithClient leaves nothing behind.
 func TestStreamsEndWithClient(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	url := b.serve()
+	url := b.startServer()
 	id := b.submit()
 	for _, target := range []string{"/v1/events", fmt.Sprintf("/v1/jobs/%d/events", id), fmt.Sprintf("/v1/jobs/%d/logs", id)} {
 		l := openStreamClient(t, url+target, "Accept", "text/event-stream")
@@ -256,7 +256,7 @@ func TestStreamsEndWithClient(t *testing.T) {
 		l.resp.Body.Close()
 		b.waitForClosedStreams()
 	}
-	if n := b.backend.WatchedIDs(); n != 0 {
+	if n := b.backend.WatchedIDCount(); n != 0 {
 		t.Errorf("%d jobs are still watched", n)
 	}
 }
@@ -277,7 +277,7 @@ func TestStreamsEndWhenTokenIsRevoked(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := newTestAPI(t, func(c *Config) { c.Tokens = tokens })
-	url := b.serve()
+	url := b.startServer()
 	l := openStreamClient(t, url+"/v1/events", "Accept", "text/event-stream", "Authorization", "Bearer "+secret)
 	b.waitForOpenStreams(1)
 	l.resp.Body.Close()

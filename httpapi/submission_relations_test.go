@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 )
 
-func TestUnique(t *testing.T) {
+func TestUniqueJobs(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	first := b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]},"unique":true}`).wantStatus(http.StatusCreated).job()
@@ -20,7 +20,7 @@ func TestUnique(t *testing.T) {
 	if j := r.job(); j.ID != first.ID || j.Priority != 4 || r.header.Get(submitapi.JoinedHeader) != "returned" || r.header.Get("Content-Location") != "/v1/jobs/"+first.ID.String() {
 		t.Errorf("got %+v, %v", j, r.header)
 	}
-	p := b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]},"unique":{"on_conflict":"reject"}}`).problem(http.StatusConflict, "not_unique")
+	p := b.post("/v1/jobs", `{"type":"echo","payload":{"a":1,"b":[2]},"unique":{"on_conflict":"reject"}}`).wantProblem(http.StatusConflict, "not_unique")
 	if p.Job != first.ID || p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
@@ -61,7 +61,7 @@ func TestJobRelationsRejectBadInput(t *testing.T) {
 		{`"debounce":{"wait":"10s"},"idempotency_key":"k"`, "/idempotency_key", "Orrery-Request-Id"},
 		{`"collect":{"wait":"10s","max":1}`, "/collect/max", "it must be 2 to 1000"},
 		{`"collect":{"wait":"10s"},"payload_bytes":"AA=="`, "/payload_bytes", "can't be collected"},
-		{`"collect":{"wait":"10s"},"payload":` + strings.Repeat("[", job.MaxDepth) + strings.Repeat("]", job.MaxDepth), "/payload", "the limit of one that is collected"},
+		{`"collect":{"wait":"10s"},"payload":` + strings.Repeat("[", job.MaxJSONDepth) + strings.Repeat("]", job.MaxJSONDepth), "/payload", "the limit of one that is collected"},
 		{`"depends_on":[]`, "/depends_on/jobs", "is required"},
 		{`"depends_on":[7]`, "/depends_on/jobs/0", "there is no such job"},
 		{`"depends_on":{"jobs":[0]}`, "/depends_on/jobs/0", "it must be 1 to"},
@@ -75,27 +75,27 @@ func TestJobRelationsRejectBadInput(t *testing.T) {
 	for _, x := range []string{`"debounce":{"wait":"1s"}`, `"collect":{"wait":"1s"}`, `"depends_on":[1]`} {
 		b.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"echo",`+x+`}}`).wantStatus(http.StatusBadRequest)
 	}
-	if n := b.node.proposed(); n != 0 {
+	if n := b.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}
 }
 
-// TestCollect has everybody who waits hear of the end of the job that they share.
-func TestCollect(t *testing.T) {
+// TestCollectPolicy has everybody who waits hear of the end of the job that they share.
+func TestCollectPolicy(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	answers := make(chan *testResponse, 3)
-	for i := range cap(answers) {
+	responses := make(chan *testResponse, 3)
+	for i := range cap(responses) {
 		go func() {
-			answers <- b.post("/v1/jobs?wait=30s", fmt.Sprintf(`{"type":"echo","payload":%d,"collect":{"key":"k","max":3,"wait":"1h"}}`, i))
+			responses <- b.post("/v1/jobs?wait=30s", fmt.Sprintf(`{"type":"echo","payload":%d,"collect":{"key":"k","max":3,"wait":"1h"}}`, i))
 		}()
 	}
-	b.waitForOpenStreams(cap(answers))
+	b.waitForOpenStreams(cap(responses))
 	id := job.ID(1)
-	b.finish(id, b.dispatch(id), job.Completed)
+	b.finishJob(id, b.dispatch(id), job.Completed)
 	var codes []int
-	for range cap(answers) {
-		r := <-answers
+	for range cap(responses) {
+		r := <-responses
 		codes = append(codes, r.status)
 		if j := r.job(); j.ID != id || j.State != job.Completed || j.Payload.Depth() != 1 || strings.Count(string(j.Payload), ",") != 2 {
 			t.Errorf("got %+v", j)
@@ -124,7 +124,7 @@ func TestDependsOn(t *testing.T) {
 	if a.Refused != 1 || a.Items[1].Problem == nil {
 		t.Errorf("places in a batch that is not atomic: %+v", a.Items)
 	}
-	many := make([]string, job.MaxBatch/job.MaxDependencies+1)
+	many := make([]string, job.MaxBatchJobs/job.MaxDependencies+1)
 	ids := make([]string, job.MaxDependencies)
 	for i := range ids {
 		ids[i] = b.submit().String()
@@ -132,7 +132,7 @@ func TestDependsOn(t *testing.T) {
 	for i := range many {
 		many[i] = `{"type":"a","depends_on":[` + strings.Join(ids, ",") + `]}`
 	}
-	b.post("/v1/jobs/batch", "["+strings.Join(many, ",")+"]").problem(http.StatusRequestEntityTooLarge, "too_large")
+	b.post("/v1/jobs/batch", "["+strings.Join(many, ",")+"]").wantProblem(http.StatusRequestEntityTooLarge, "too_large")
 }
 
 func TestExplainJobRelations(t *testing.T) {
@@ -144,25 +144,25 @@ func TestExplainJobRelations(t *testing.T) {
 		b.get("/v1/jobs/" + j.ID.String() + "/explain").wantStatus(http.StatusOK).decode(&x)
 		return x
 	}
-	says := func(x api.Explanation, stuck bool, reason, next string) {
+	check := func(x api.Explanation, stuck bool, reason, next string) {
 		t.Helper()
 		if x.Stuck != stuck || !strings.Contains(strings.Join(x.Reasons, "; "), reason) || !strings.Contains(strings.Join(x.Next, "; "), next) {
 			t.Errorf("got %+v, want %q and %q", x, reason, next)
 		}
 	}
-	first, dead := b.submit(), b.deadLetter()
-	says(explain(fmt.Sprintf(`{"type":"echo","depends_on":[%d]}`, first)), false, "it waits for the end of job 1, which is pending", "/v1/jobs/1/explain")
+	first, dead := b.submit(), b.createDeadLetter()
+	check(explain(fmt.Sprintf(`{"type":"echo","depends_on":[%d]}`, first)), false, "it waits for the end of job 1, which is pending", "/v1/jobs/1/explain")
 	x := explain(fmt.Sprintf(`{"type":"echo","depends_on":{"jobs":[%d],"on_failure":"wait"}}`, dead))
-	says(x, true, "it waits for job 2, which has ended as failed and must complete", "POST /v1/jobs/2/retry")
+	check(x, true, "it waits for job 2, which has ended as failed and must complete", "POST /v1/jobs/2/retry")
 	// What it says helps.
 	b.post("/v1/jobs/2/retry", "").wantStatus(http.StatusOK)
-	b.finish(dead, b.dispatch(dead), job.Completed)
+	b.finishJob(dead, b.dispatch(dead), job.Completed)
 	if j := b.get("/v1/jobs/" + x.Job.String()).job(); j.State != job.Pending {
 		t.Errorf("afterwards it is %s", j.State)
 	}
 	x = explain(`{"type":"echo","debounce":{"key":"k","wait":"1h","max_wait":"2h"}}`)
-	says(x, false, `no job with the key "k" was submitted for 1h`, fmt.Sprintf("POST /v1/jobs/%d/promote", x.Job))
+	check(x, false, `no job with the key "k" was submitted for 1h`, fmt.Sprintf("POST /v1/jobs/%d/promote", x.Job))
 	b.post(fmt.Sprintf("/v1/jobs/%d/promote", x.Job), "").wantStatus(http.StatusOK)
 	explain(`{"type":"echo","collect":{"wait":"1h"}}`)
-	says(explain(`{"type":"echo","collect":{"wait":"1h"}}`), false, "has 2 of 100", "runs it now")
+	check(explain(`{"type":"echo","collect":{"wait":"1h"}}`), false, "has 2 of 100", "runs it now")
 }

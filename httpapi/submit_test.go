@@ -99,14 +99,14 @@ func TestSubmitIdempotency(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r := b.post("/v1/jobs", tt.body, "Idempotency-Key", "k1")
 			r.t = t
-			r.problem(422, "idempotency_key_reused")
+			r.wantProblem(422, "idempotency_key_reused")
 		})
 	}
-	p := b.post("/v1/jobs", `{"idempotency_key":"k2",`+body[1:], "Idempotency-Key", "k1").problem(400, "idempotency_key_differs")
+	p := b.post("/v1/jobs", `{"idempotency_key":"k2",`+body[1:], "Idempotency-Key", "k1").wantProblem(400, "idempotency_key_differs")
 	if p.Errors[0].Pointer != "/idempotency_key" {
 		t.Errorf("pointer %q", p.Errors[0].Pointer)
 	}
-	b.post("/v1/jobs", body, "Idempotency-Key", "a", "Idempotency-Key", "b").problem(400, "invalid_header")
+	b.post("/v1/jobs", body, "Idempotency-Key", "a", "Idempotency-Key", "b").wantProblem(400, "invalid_header")
 	if n, err := b.machine.Query().CountJobs(t.Context(), fsmFilter{}); err != nil || n != 1 {
 		t.Errorf("%d jobs, %v", n, err)
 	}
@@ -138,9 +138,9 @@ func TestSubmitReportsClusterErrors(t *testing.T) {
 	}
 	b := newTestAPI(t)
 	for _, tt := range tests {
-		b.node.fail(tt.err)
+		b.node.failProposals(tt.err)
 		r := b.post("/v1/jobs", `{"type":"echo"}`)
-		r.problem(tt.status, tt.code)
+		r.wantProblem(tt.status, tt.code)
 		if got := r.header.Get("Retry-After"); got != tt.retry {
 			t.Errorf("%s: Retry-After %q, want %q", tt.code, got, tt.retry)
 		}
@@ -152,20 +152,20 @@ func TestSubmitReportsClusterErrors(t *testing.T) {
 
 func TestSubmitWaits(t *testing.T) {
 	t.Parallel()
-	for _, how := range []struct{ name, target, header string }{
+	for _, tc := range []struct{ name, target, header string }{
 		{"prefer", "/v1/jobs", "wait=30"},
 		{"prefer among others", "/v1/jobs", "respond-async, Wait=30; foo=bar"},
 		{"query", "/v1/jobs?wait=30s", ""},
 	} {
-		t.Run(how.name, func(t *testing.T) {
+		t.Run(tc.name, func(t *testing.T) {
 			b := newTestAPI(t)
 			got := make(chan *testResponse)
 			go func() {
 				headers := []string{}
-				if how.header != "" {
-					headers = []string{"Prefer", how.header}
+				if tc.header != "" {
+					headers = []string{"Prefer", tc.header}
 				}
-				got <- b.post(how.target, `{"type":"echo"}`, headers...)
+				got <- b.post(tc.target, `{"type":"echo"}`, headers...)
 			}()
 			// The job is there as soon as its submission is in the feed.
 			sub := b.machine.Feed().Subscribe(b.machine.Feed().FirstEvent())
@@ -181,7 +181,7 @@ func TestSubmitWaits(t *testing.T) {
 					}
 				}
 			}
-			b.finish(id, b.dispatch(id), job.Completed)
+			b.finishJob(id, b.dispatch(id), job.Completed)
 			r := <-got
 			r.t = t
 			j := r.wantStatus(201).job()
@@ -189,7 +189,7 @@ func TestSubmitWaits(t *testing.T) {
 				t.Errorf("got %s", r.body)
 			}
 			applied := ""
-			if how.header != "" {
+			if tc.header != "" {
 				applied = "wait=30"
 			}
 			if got := r.header.Get("Preference-Applied"); got != applied {
@@ -208,7 +208,7 @@ func TestSubmitWaitTimesOut(t *testing.T) {
 	}
 }
 
-func TestCanonical(t *testing.T) {
+func TestCanonicalJSON(t *testing.T) {
 	t.Parallel()
 	same := [][2]string{
 		{`{"a":1,"b":2}`, ` { "b" : 2 , "a" : 1 } `},

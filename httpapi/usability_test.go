@@ -48,7 +48,7 @@ func decodeProblem(t *testing.T, r *testResponse) *api.Problem {
 func TestGetNotModified(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.deadLetter()
+	id := b.createDeadLetter()
 	b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
 	for _, target := range []string{fmt.Sprintf("/v1/jobs/%d", id), "/v1/schedules/s", "/v1/settings", "/openapi.json", "/docs"} {
 		tag := b.get(target).wantStatus(200).header.Get("ETag")
@@ -71,7 +71,7 @@ func TestGetNotModified(t *testing.T) {
 	b.post("/v1/schedules/s/resume", "", "If-Match", after).wantStatus(412)
 	b.post("/v1/jobs", `{"type":"x"}`, "If-None-Match", "*").wantStatus(201)
 	// A condition that nobody looks at must not seem to hold.
-	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), "", "If-None-Match", `"1"`).problem(400, "invalid_header")
+	b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), "", "If-None-Match", `"1"`).wantProblem(400, "invalid_header")
 }
 
 func TestRootRedirectsToDocs(t *testing.T) {
@@ -109,7 +109,7 @@ func TestUnknownRouteSuggestsNearest(t *testing.T) {
 func TestHeadRequests(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.deadLetter()
+	id := b.createDeadLetter()
 	b.put("/v1/schedules/s", nightlySchedule).wantStatus(201)
 	for i := range b.routes {
 		rt := &b.routes[i]
@@ -155,9 +155,9 @@ var schemaKeywords = []string{
 	"minimum", "maximum", "minLength", "maxLength", "minItems", "maxItems", "pattern", "contentEncoding", "readOnly",
 }
 
-// TestOpenAPISuitsCodeGenerators holds the document against what linters and generators of
+// TestOpenAPIWorksWithCodeGenerators holds the document against what linters and generators of
 // clients want.
-func TestOpenAPISuitsCodeGenerators(t *testing.T) {
+func TestOpenAPIWorksWithCodeGenerators(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	doc, raw := loadOpenAPI(t, b)

@@ -32,9 +32,9 @@ func TestWebhook(t *testing.T) {
 	post := func(headers ...string) *testResponse {
 		return b.send(http.MethodPost, "/v1/hooks/hook", body, append([]string{"Content-Type", "application/json"}, headers...)...)
 	}
-	post().problem(http.StatusUnauthorized, "bad_signature")
-	post("X-Hub-Signature-256", "sha256=00").problem(http.StatusUnauthorized, "bad_signature")
-	hub := "sha256=" + hex.EncodeToString(sign([]byte("hush"), []byte(body)))
+	post().wantProblem(http.StatusUnauthorized, "bad_signature")
+	post("X-Hub-Signature-256", "sha256=00").wantProblem(http.StatusUnauthorized, "bad_signature")
+	hub := "sha256=" + hex.EncodeToString(hmacSHA256([]byte("hush"), []byte(body)))
 	var first, again api.WebhookResult
 	post("X-Hub-Signature-256", hub, "X-GitHub-Delivery", "1").wantStatus(http.StatusAccepted).decode(&first)
 	post("X-Hub-Signature-256", hub, "X-GitHub-Delivery", "1").wantStatus(http.StatusAccepted).decode(&again)
@@ -46,13 +46,13 @@ func TestWebhook(t *testing.T) {
 		t.Errorf("a replay with another id has begun run %d", again.Run)
 	}
 	b.send(http.MethodPut, "/v1/workflows/a", "{workflow: a, triggers: [{webhook: {name: hook}}], steps: [{job: one}]}", "Content-Type", "application/yaml").
-		problem(http.StatusConflict, "webhook_taken")
+		wantProblem(http.StatusConflict, "webhook_taken")
 	sign := func(at time.Time) []string {
 		seconds := strconv.FormatInt(at.Unix(), 10)
-		sum := sign([]byte("hush"), []byte("2."+seconds+"."), []byte(body))
+		sum := hmacSHA256([]byte("hush"), []byte("2."+seconds+"."), []byte(body))
 		return []string{"Webhook-Id", "2", "Webhook-Timestamp", seconds, "Webhook-Signature", "v1," + base64.StdEncoding.EncodeToString(sum)}
 	}
-	post(sign(time.Now().Add(-time.Hour))...).problem(http.StatusUnauthorized, "bad_signature")
+	post(sign(time.Now().Add(-time.Hour))...).wantProblem(http.StatusUnauthorized, "bad_signature")
 	again = api.WebhookResult{}
 	post(sign(time.Now())...).wantStatus(http.StatusAccepted).decode(&again)
 	if again.Run == first.Run || again.Existing {
@@ -63,11 +63,11 @@ func TestWebhook(t *testing.T) {
 	if run.Cause != (job.RunCause{Kind: "webhook", Name: "hook", ID: "1"}) || string(run.RunSpec.Input) != body {
 		t.Errorf("run %+v", run)
 	}
-	b.send(http.MethodPost, "/v1/hooks/other", body, "Content-Type", "application/json").problem(http.StatusNotFound, "webhook_not_found")
+	b.send(http.MethodPost, "/v1/hooks/other", body, "Content-Type", "application/json").wantProblem(http.StatusNotFound, "webhook_not_found")
 }
 
-// sign returns the HMAC-SHA256 of the concatenated parts.
-func sign(secret []byte, parts ...[]byte) []byte {
+// hmacSHA256 returns the HMAC-SHA256 of the concatenated parts.
+func hmacSHA256(secret []byte, parts ...[]byte) []byte {
 	mac := hmac.New(sha256.New, secret)
 	mac.Write(bytes.Join(parts, nil))
 	return mac.Sum(nil)

@@ -20,12 +20,12 @@ func TestPlanRun(t *testing.T) {
 		Steps []api.PlannedStep
 	}
 	b.post("/v1/workflows/deploy/plan", "").wantStatus(200).decode(&plan)
-	var will []string
+	var outcomes []string
 	for _, s := range plan.Steps {
-		will = append(will, s.ID+" "+s.Will)
+		outcomes = append(outcomes, s.ID+" "+s.Will)
 	}
-	if len(will) != 3 || will[0] != "a run" || will[1] != "b skip" || will[2] != "c maybe" || plan.Input["n"] != 2 {
-		t.Errorf("%q, %v", will, plan.Input)
+	if len(outcomes) != 3 || outcomes[0] != "a run" || outcomes[1] != "b skip" || outcomes[2] != "c maybe" || plan.Input["n"] != 2 {
+		t.Errorf("%q, %v", outcomes, plan.Input)
 	}
 	b.post("/v1/workflows/deploy/plan", `{"input":{"n":"two"}}`).wantStatus(400)
 	b.post("/v1/workflows/none/plan", "").wantStatus(404)
@@ -65,23 +65,23 @@ func TestDiffWorkflow(t *testing.T) {
 			t.Errorf("%q: %+v", query, got)
 		}
 	}
-	b.get("/v1/workflows/w/diff?to=4").problem(404, "version_not_found")
+	b.get("/v1/workflows/w/diff?to=4").wantProblem(404, "version_not_found")
 }
 
 // TestWorkflowSchema has the schema know every field that a job step may have of a submission.
 func TestWorkflowSchema(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	s, faults := schema.New(b.get("/v1/schemas/workflow.json").wantStatus(200).body)
-	if len(faults) > 0 {
-		t.Fatal(faults)
+	s, fieldErrs := schema.New(b.get("/v1/schemas/workflow.json").wantStatus(200).body)
+	if len(fieldErrs) > 0 {
+		t.Fatal(fieldErrs)
 	}
 	for _, f := range api.SubmissionFields() {
 		if f.NotInTemplate || f.Name == "type" || f.Name == "payload" {
 			continue
 		}
-		for _, fault := range s.Check([]byte(`{"workflow":"w","steps":[{"job":"x","` + f.Name + `":null}]}`)) {
-			if fault.Detail == "is not a field here" {
+		for _, fieldErr := range s.Check([]byte(`{"workflow":"w","steps":[{"job":"x","` + f.Name + `":null}]}`)) {
+			if fieldErr.Detail == "is not a field here" {
 				t.Errorf("the schema of workflows doesn't know %s", f.Name)
 			}
 		}

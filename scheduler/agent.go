@@ -27,26 +27,26 @@ type agent struct {
 	// precedes any dispatch.
 	connected bool
 	welcomed  bool
-	// unrecorded is set if the row of the latest session was rejected.
-	unrecorded bool
+	// registrationRejected is set if the row of the latest session was rejected.
+	registrationRejected bool
 	// leaseExpired is set once the expiry has been handled. left is set after a goodbye.
-	leaseExpired, left bool
-	// sentOrder is the index of the stop or restart order that the session was sent.
-	sentOrder uint64
+	leaseExpired, byeReceived bool
+	// sentOrderIndex is the index of the stop or restart order that the session was sent.
+	sentOrderIndex uint64
 	// drainTimer expires when the order is executed even if jobs are still running.
 	drainTimer timerq.Timer
 
 	// class is nil while the agent is disabled. classEntry is its entry in that class, pools has its
-	// entries in pools, and facts its keys in placement.agentsByFact.
-	class      *agentClass
-	classEntry agentEntry
-	pools      []*agentEntry
-	facts      []selector.IndexKey
-	// profile is an immutable copy of row from when the agent was last enabled, for use without the
+	// entries in pools, and facts its keys in placement.agentsByIndexKey.
+	class       *agentClass
+	classEntry  agentHeapEntry
+	poolEntries []*agentHeapEntry
+	indexKeys   []selector.IndexKey
+	// rowSnapshot is an immutable copy of row from when the agent was last enabled, for use without the
 	// mutex.
-	profile *job.Agent
-	// lastDispatch orders equally loaded agents: the one that has waited longest goes first.
-	lastDispatch uint64
+	rowSnapshot *job.Agent
+	// lastDispatchSeq orders equally loaded agents: the one that has waited longest goes first.
+	lastDispatchSeq uint64
 
 	agentWorkload
 	breaker circuitBreaker
@@ -54,32 +54,32 @@ type agent struct {
 	seq     sequenceState
 	// lastListID identifies the agent's latest list of attempts; see attemptTable.
 	lastListID uint64
-	replacementStats
-	twin   twinSync
-	local  localScheduleSync
-	gauges map[string]float64
+	sessionReplacementStats
+	twin         twinSync
+	scheduleSync localScheduleSync
+	gauges       map[string]float64
 }
 
 // agentWorkload counts an agent's attempts and reservations.
 type agentWorkload struct {
 	attempts []*attempt
-	// finishing counts the attempts whose end is being committed. Their slots are already free.
-	finishing int
-	// reserved counts the dispatches that the feed has not reported yet, and proposing those of them
+	// finishingCount counts the attempts whose end is being committed. Their slots are already free.
+	finishingCount int
+	// reservedCount counts the dispatches that the feed has not reported yet, and proposing those of them
 	// that are not committed yet. lastDispatchIndex is the entry of the latest committed one.
-	reserved, proposing int
-	lastDispatchIndex   uint64
-	// running counts the attempts whose handler is known to have started.
-	running int
+	reservedCount, proposingCount int
+	lastDispatchIndex             uint64
+	// runningCount counts the attempts whose handler is known to have started.
+	runningCount int
 	// reservedKiB is the size of the reserved dispatches, and unackedKiB the size of those that were
 	// sent but not acknowledged.
 	reservedKiB, unackedKiB int
-	// avgDuration is the moving average of how long a job occupies a slot, or zero if unknown.
-	avgDuration time.Duration
+	// avgJobDuration is the moving average of how long a job occupies a slot, or zero if unknown.
+	avgJobDuration time.Duration
 }
 
-// replacementStats detects two processes that use the same agent ID.
-type replacementStats struct {
+// sessionReplacementStats detects two processes that use the same agent ID.
+type sessionReplacementStats struct {
 	// replacements counts how often an open session was replaced in quick succession, most recently at
 	// replacedAt.
 	replacements int
@@ -97,17 +97,17 @@ const (
 )
 
 // noteLongJob notes that a job is not short: nothing more shall wait behind it.
-func (a *agent) noteLongJob() { a.avgDuration = max(a.avgDuration, shortJobDuration) }
+func (a *agent) noteLongJob() { a.avgJobDuration = max(a.avgJobDuration, shortJobDuration) }
 
 // inflight is how many jobs the agent has, or is being given.
-func (a *agent) inflight() int { return len(a.attempts) - a.finishing + a.reserved }
+func (a *agent) inflight() int { return len(a.attempts) - a.finishingCount + a.reservedCount }
 
 // maxInflight is how many jobs the agent may have at once.
 func (a *agent) maxInflight(maxPrefetch int) int {
-	if a.avgDuration <= 0 || a.avgDuration >= shortJobDuration {
+	if a.avgJobDuration <= 0 || a.avgJobDuration >= shortJobDuration {
 		return a.row.Slots
 	}
-	slots, depth := a.row.Slots, max(1, int(prefetchDuration/a.avgDuration))
+	slots, depth := a.row.Slots, max(1, int(prefetchDuration/a.avgJobDuration))
 	if maxPrefetch == 0 {
 		maxPrefetch = max(64, 4*slots)
 	}
@@ -117,11 +117,11 @@ func (a *agent) maxInflight(maxPrefetch int) int {
 // lessLoaded orders agents for placement: least loaded for its size first.
 func (a *agent) lessLoaded(b *agent) bool {
 	x, y := a.inflight()*b.row.Slots, b.inflight()*a.row.Slots
-	return x < y || x == y && a.lastDispatch < b.lastDispatch
+	return x < y || x == y && a.lastDispatchSeq < b.lastDispatchSeq
 }
 
-// envelope addresses the newest session.
-func (a *agent) envelope() wire.Envelope {
+// newEnvelope addresses the newest session.
+func (a *agent) newEnvelope() wire.Envelope {
 	return wire.Envelope{Session: a.session, Node: a.node, Agent: string(a.key)}
 }
 
@@ -140,11 +140,11 @@ func (p typeDurations) observe(typ string, took time.Duration) {
 }
 
 // set stores the pace of a type, within maxTrackedTypes.
-func (p typeDurations) set(typ string, pace time.Duration) {
+func (p typeDurations) set(typ string, duration time.Duration) {
 	if _, known := p[typ]; !known && len(p) >= maxTrackedTypes {
 		clear(p)
 	}
-	p[typ] = pace
+	p[typ] = duration
 }
 
 // isShort reports whether jobs of a type may wait at an agent.
@@ -163,12 +163,12 @@ func movingAverage(old, took time.Duration) time.Duration {
 
 // observeDuration takes into account how long a job took that had come when the agent had this
 // many in all: with more than it has slots, part of the time was waiting. It returns the rest.
-func (a *agent) observeDuration(sojourn time.Duration, inflight int) time.Duration {
-	took := sojourn
+func (a *agent) observeDuration(elapsed time.Duration, inflight int) time.Duration {
+	took := elapsed
 	if inflight > a.row.Slots {
-		took = sojourn * time.Duration(a.row.Slots) / time.Duration(inflight)
+		took = elapsed * time.Duration(a.row.Slots) / time.Duration(inflight)
 	}
 	took = min(max(took, time.Microsecond), maxDurationSample)
-	a.avgDuration = movingAverage(a.avgDuration, took)
+	a.avgJobDuration = movingAverage(a.avgJobDuration, took)
 	return took
 }

@@ -15,17 +15,17 @@ type agentClass struct {
 	signature string
 	queues    map[job.Key]struct{}
 	types     map[string]struct{}
-	// size counts the enabled agents. available has those with credit, and ready the groups with work.
-	size      int
-	available agentHeap
-	ready     groupHeap
+	// agentCount counts the enabled agents. available has those with credit, and ready the groups with work.
+	agentCount      int
+	availableAgents agentHeap
+	readyLinks      groupHeap
 	// fairQueues has, for each queue with fair queuing, the one link that represents it in ready.
 	fairQueues map[job.Key]*groupLink
-	// pool is the requirement of a pool, and nil for other classes. zones is set for spread placement.
+	// poolRequirement is the requirement of a pool, and nil for other classes. zones is set for spread placement.
 	// fact holds for every agent in the pool. No agent matches if invalidSelector is set.
-	pool            *requirement
+	poolRequirement *agentRequirement
 	zones           *spreadZones
-	fact            selector.IndexKey
+	indexKey        selector.IndexKey
 	invalidSelector bool
 	poolMembership
 	// active is set while the class is in readyGroups.activeClasses.
@@ -52,18 +52,18 @@ func classSignature(a *job.Agent) string {
 	return a.Namespace + "\n" + strings.Join(slices.Compact(queues), " ") + "\n" + strings.Join(slices.Compact(types), " ")
 }
 
-// addFair puts a group among those whose tenants take turns.
-func (c *agentClass) addFair(m *groupLink, first window.Job) {
-	all := c.fairQueues[m.group.key.queue]
-	if all == nil {
-		all = &groupLink{class: c, fairQueue: new(fairQueue)}
+// addToFairQueue puts a group among those whose tenants take turns.
+func (c *agentClass) addToFairQueue(m *groupLink, first window.Job) {
+	queueLink := c.fairQueues[m.group.key.queue]
+	if queueLink == nil {
+		queueLink = &groupLink{class: c, fairQueue: new(fairQueue)}
 		if c.fairQueues == nil {
 			c.fairQueues = make(map[job.Key]*groupLink)
 		}
-		c.fairQueues[m.group.key.queue] = all
+		c.fairQueues[m.group.key.queue] = queueLink
 	}
-	all.fairQueue.push(m, first)
-	c.ready.push(all, first)
+	queueLink.fairQueue.push(m, first)
+	c.readyLinks.push(queueLink, first)
 }
 
 // removeLink takes a group out of the class's work.
@@ -71,6 +71,6 @@ func (c *agentClass) removeLink(m *groupLink) {
 	if m.lane != nil {
 		m.lane.owner.remove(m)
 	} else {
-		c.ready.remove(m)
+		c.readyLinks.remove(m)
 	}
 }

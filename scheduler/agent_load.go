@@ -51,9 +51,9 @@ func (s *Scheduler) AgentLoads() (map[job.Key]api.AgentLoad, bool) {
 func (t *term) agentLoad(a *agent) api.AgentLoad {
 	l := api.AgentLoad{
 		Connected: a.connected, Session: a.session, Node: a.node, Since: job.TimeOf(a.connectedAt),
-		Held: len(a.attempts) - a.finishing, LastHeartbeat: job.TimeOf(a.lease.renewedAtWall), Gauges: maps.Clone(a.gauges),
+		Held: len(a.attempts) - a.finishingCount, LastHeartbeat: job.TimeOf(a.lease.renewedAtWall), Gauges: maps.Clone(a.gauges),
 	}
-	l.Credit, l.HeldBack = t.credits.available(a), t.credits.heldBackStatus(a)
+	l.Credit, l.HeldBack = t.credits.availableCredit(a), t.credits.heldBackStatus(a)
 	for _, att := range a.attempts {
 		if att.phase == phaseQueued {
 			l.Waiting++

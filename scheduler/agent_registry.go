@@ -5,15 +5,15 @@ import "github.com/orrery-io/orrery/api/job"
 // agentRegistry holds the agents that are connected, have a running lease or still own attempts.
 type agentRegistry struct {
 	byKey map[job.Key]*agent
-	// stored has the rows of agents whose sessions have not been announced in this term yet.
-	stored map[job.Key]*job.Agent
-	// idleWithOrder lists the agents that were ordered to stop or restart and have just finished
+	// unannouncedRows has the rows of agents whose sessions have not been announced in this term yet.
+	unannouncedRows map[job.Key]*job.Agent
+	// idleWithStopOrder lists the agents that were ordered to stop or restart and have just finished
 	// their last attempt.
-	idleWithOrder []*agent
+	idleWithStopOrder []*agent
 }
 
 func newAgentRegistry() *agentRegistry {
-	return &agentRegistry{byKey: make(map[job.Key]*agent), stored: make(map[job.Key]*job.Agent)}
+	return &agentRegistry{byKey: make(map[job.Key]*agent), unannouncedRows: make(map[job.Key]*job.Agent)}
 }
 
 // add registers a new agent without a session.

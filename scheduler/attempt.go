@@ -68,10 +68,10 @@ type attempt struct {
 type heartbeatState struct {
 	// lastListID is the list that named it last.
 	lastListID uint64
-	// omittedUntil is when its lease ends at the latest, since a hello did not list it; 0 while none has left it out.
-	omittedUntil time.Duration
-	// outboxUntil is how long the result that the agent has announced is awaited.
-	outboxUntil time.Duration
+	// omittedDeadline is when its lease ends at the latest, since a hello did not list it; 0 while none has left it out.
+	omittedDeadline time.Duration
+	// resultDeadline is how long the result that the agent has announced is awaited.
+	resultDeadline time.Duration
 }
 
 // stopState is why an attempt is to end before its handler has done its work.
@@ -88,8 +88,8 @@ type stopState struct {
 type retryPolicy struct {
 	maxAttempts int
 	failures    int
-	lost        int
-	snoozed     int
+	lostCount   int
+	snoozeCount int
 	retry       job.Retry
 	timeout     time.Duration
 	lease       time.Duration
@@ -98,13 +98,13 @@ type retryPolicy struct {
 // reportState is what the agent has told of its work.
 type reportState struct {
 	// logSeq is the newest line of its log that was taken, committedLogSeq the newest known to
-	// be recorded. resendAt is from when on the agent may be asked again for lines that
+	// be recorded. nextLogResendAt is from when on the agent may be asked again for lines that
 	// are missing, resends how often in a row a result had to wait for them.
 	logSeq, committedLogSeq int64
 	// savingCheckpoint is set while a checkpoint is on its way into the log.
 	savingCheckpoint bool
-	resendAt         time.Duration
-	resends          int
+	nextLogResendAt  time.Duration
+	logResendCount   int
 	// pendingProgress is the newest that is not recorded, progressed when one was recorded.
 	pendingProgress    *job.Progress
 	progressRecordedAt time.Duration
@@ -113,10 +113,10 @@ type reportState struct {
 // deadlines are by the term's clock; 0 is none. They are looked at together, with one
 // timer for the earliest.
 type deadlines struct {
-	ackBy      time.Duration
-	timeoutAt  time.Duration
-	stopBy     time.Duration
-	progressAt time.Duration
+	ackBy            time.Duration
+	timeoutAt        time.Duration
+	stopBy           time.Duration
+	recordProgressAt time.Duration
 }
 
 // hasStarted reports whether the agent has ever said what only a handler can cause.
@@ -134,7 +134,7 @@ func (t *term) removeAttempt(att *attempt) {
 	case a.leaseExpired:
 		t.removeAgentIfGone(a)
 	case a.row.Order != nil:
-		t.agents.idleWithOrder = append(t.agents.idleWithOrder, a)
+		t.agents.idleWithStopOrder = append(t.agents.idleWithStopOrder, a)
 	}
 	t.attempts.releaseConstraints(att) // last, so that waiting jobs find the agent free
 }
@@ -157,7 +157,7 @@ func (t *term) sendDispatch(att *attempt, row *job.Job, now time.Duration, fx *e
 	att.transition(onSend)
 	decided := cmp.Or(att.sentAt, max(now, 1)) // also of one that is sent again
 	att.unsentJob, att.session, att.sentAt, att.inflightAtSend = nil, a.session, max(now, 1), a.inflight()
-	att.seq, att.omittedUntil = t.sequence.nextForMessage(a, now), 0
+	att.seq, att.omittedDeadline = t.sequence.nextForMessage(a, now), 0
 	if att.unackedKiB == 0 {
 		t.credits.chargeDispatch(att, row)
 	}
@@ -165,12 +165,12 @@ func (t *term) sendDispatch(att *attempt, row *job.Job, now time.Duration, fx *e
 	t.attempts.armTimer(att)
 	fx.send(a, wire.Message{Dispatch: &wire.Dispatch{
 		Job: row.ID, Fence: row.Fence, Type: row.Type, Queue: row.Queue,
-		Attempt: row.Attempt(), MaxAttempts: row.MaxAttempts, Priority: row.Priority,
+		Attempt: row.LatestAttemptNumber(), MaxAttempts: row.MaxAttempts, Priority: row.Priority,
 		Payload: row.Payload, PayloadBytes: row.PayloadBytes, CreatedAt: int64(row.CreatedAt),
 		Timeout: int64(row.Timeout), Lease: int64(row.Lease), Metadata: row.Metadata.Map(), Tags: row.Tags,
 		CorrelationID: row.CorrelationID, Traceparent: row.Traceparent, Schedule: row.Schedule, Tick: int64(row.Tick),
 		Batch: row.Batch, CallbackOf: row.CallbackOf,
-		Snoozed: row.Snoozed, Checkpoint: row.CheckpointData(), Steps: completedSteps(row), Number: att.seq, StartWithin: startWithin(att, row, decided),
+		Snoozed: row.Snoozed, Checkpoint: row.CheckpointData(), Steps: completedSteps(row), Number: att.seq, StartWithin: startWindowMillis(att, row, decided),
 	}})
 	if att.cancelled {
 		t.sendCancel(att, now, fx)
@@ -180,15 +180,15 @@ func (t *term) sendDispatch(att *attempt, row *job.Job, now time.Duration, fx *e
 // maxRateLimitedStartDelay is how long after the decision a job with a rate may begin.
 const maxRateLimitedStartDelay = 2 * time.Second
 
-// startWithin returns wire.Dispatch.StartWithin. A node or an agent that was frozen would have
+// startWindowMillis returns wire.Dispatch.StartWithin. A node or an agent that was frozen would have
 // all begin at once that was decided meanwhile. A job that was handed back already is not asked
 // for it again: where everything takes long it would never run.
-func startWithin(att *attempt, row *job.Job, decided time.Duration) int64 {
+func startWindowMillis(att *attempt, row *job.Job, decided time.Duration) int64 {
 	n := len(row.Attempts)
-	if att.agent.lease.lastBeatAck == 0 || att.constraints == nil || len(att.constraints.rates) == 0 || n > 1 && row.Attempts[n-2].Outcome == job.OutcomeRevoked {
+	if att.agent.lease.lastHeartbeatAckAt == 0 || att.constraints == nil || len(att.constraints.rates) == 0 || n > 1 && row.Attempts[n-2].Outcome == job.OutcomeRevoked {
 		return 0
 	}
-	return max(1, (decided - att.agent.lease.lastBeatAck + maxRateLimitedStartDelay).Milliseconds())
+	return max(1, (decided - att.agent.lease.lastHeartbeatAckAt + maxRateLimitedStartDelay).Milliseconds())
 }
 
 // resendDispatch sends a dispatch that was lost between this node and the agent's. The agent
@@ -196,7 +196,7 @@ func startWithin(att *attempt, row *job.Job, decided time.Duration) int64 {
 func (t *term) resendDispatch(att *attempt, fx *effects) {
 	session := att.session
 	fx.afterUnlock = append(fx.afterUnlock, func(ctx context.Context) {
-		row, err := t.s.machine.Job(ctx, att.id)
+		row, err := t.scheduler.machine.Job(ctx, att.id)
 		if err != nil {
 			t.log.WarnContext(ctx, "job of a lost dispatch not read", obs.JobID(att.id), obs.Err(err))
 			return // it is tried again when it is not acknowledged in time
@@ -216,12 +216,12 @@ func (t *term) markStarted(att *attempt, since, now time.Duration) {
 	att.transition(onDequeued)
 	if att.startedAt == 0 {
 		att.startedAt = max(since, 1)
-		att.agent.running++
+		att.agent.runningCount++
 		t.credits.noteSuccess(att.agent)
 		if now-att.startedAt >= shortJobDuration {
 			att.agent.noteLongJob()
 			t.credits.durations.set(att.jobType, max(t.credits.durations[att.jobType], shortJobDuration))
-			t.credits.update(att.agent)
+			t.credits.updateAvailability(att.agent)
 		}
 		if att.timeout > 0 {
 			att.timeoutAt = max(att.startedAt+att.timeout, now) + t.settings.CancelGrace.Duration()
@@ -236,10 +236,10 @@ func (t *term) handleAttemptDeadline(att *attempt, now time.Duration, fx *effect
 		return
 	}
 	reached := func(at time.Duration) bool { return at != 0 && at <= now }
-	if reached(att.progressAt) {
+	if reached(att.recordProgressAt) {
 		t.recordProgress(att, now, fx)
 	}
-	if att.agent.connected && att.outboxUntil <= now {
+	if att.agent.connected && att.resultDeadline <= now {
 		switch {
 		case reached(att.stopBy):
 			t.markOverdue(att, "the attempt did not end within its grace after it was cancelled", fx)
@@ -269,7 +269,7 @@ func (t *term) sendDrop(att *attempt, reason string, fx *effects) {
 
 // proposeFinish has the attempt's end recorded. answer, which may be nil, is told whether
 // it was; it is not called when that will never be known.
-func (t *term) proposeFinish(att *attempt, fin *command.Finish, fx *effects, answer func(accepted bool, reason string, fx *effects)) {
+func (t *term) proposeFinish(att *attempt, fin *command.Finish, fx *effects, onDone func(accepted bool, reason string, fx *effects)) {
 	before := att.phase
 	att.transition(onFinishProposed)
 	if fin.NextState.DeadLetter() && fin.Error != nil {
@@ -281,7 +281,7 @@ func (t *term) proposeFinish(att *attempt, fin *command.Finish, fx *effects, ans
 	}
 	t.attempts.armTimer(att)
 	t.attempts.freeSlot(att)
-	size := finishBytes(fin)
+	size := finishCommandBytes(fin)
 	t.resultBytes.Add(size)
 	fx.propose(fin, func(r command.Result, err error, fx *effects) {
 		t.resultBytes.Add(-size)
@@ -291,12 +291,12 @@ func (t *term) proposeFinish(att *attempt, fin *command.Finish, fx *effects, ans
 			// still has the result sends it again.
 			if att.phase == phaseFinishing {
 				att.phase = before
-				if leader.NoDiskSpace(err) {
+				if leader.IsDiskFull(err) {
 					t.withholdResult(att, fx)
 				}
 			}
 		case r.Err == nil:
-			t.s.metrics.observeOutcome(att.jobType, fin, took)
+			t.scheduler.metrics.observeOutcome(att.jobType, fin, took)
 			if fin.Outcome != job.OutcomeRevoked && fin.Outcome != job.OutcomeLost {
 				t.backoffs.remove(att.id)
 			}
@@ -304,16 +304,16 @@ func (t *term) proposeFinish(att *attempt, fin *command.Finish, fx *effects, ans
 		default:
 			t.removeAttempt(att)
 		}
-		for _, again := range att.duplicateResults {
-			t.ackFromStoredJob(again, fx)
+		for _, duplicate := range att.duplicateResults {
+			t.ackFromStoredJob(duplicate, fx)
 		}
 		att.duplicateResults = nil
 		switch {
-		case answer == nil || err != nil:
+		case onDone == nil || err != nil:
 		case r.Err != nil:
-			answer(false, r.Err.Message, fx)
+			onDone(false, r.Err.Message, fx)
 		default:
-			answer(true, "", fx)
+			onDone(true, "", fx)
 		}
 	})
 }
@@ -321,18 +321,18 @@ func (t *term) proposeFinish(att *attempt, fin *command.Finish, fx *effects, ans
 // revoke takes back an attempt that the agent has not begun, as far as one knows.
 // When it was sent, nobody can know: a job that may be executed only once has ended
 // then.
-func (t *term) revoke(att *attempt, why string, fx *effects) {
+func (t *term) revoke(att *attempt, reason string, fx *effects) {
 	if att.phase.finishing() || t.finishIfOverdue(att, fx) {
 		return
 	}
 	if att.phase.mayHaveReachedAgent() && att.maxAttempts == 1 {
-		t.markLost(att, why+"; it may have begun, and with max_attempts 1 it is not executed again", fx)
+		t.markLost(att, reason+"; it may have begun, and with max_attempts 1 it is not executed again", fx)
 		return
 	}
-	t.sendDrop(att, why, fx)
+	t.sendDrop(att, reason, fx)
 	fin := &command.Finish{
 		Job: att.id, Fence: att.fence, Outcome: job.OutcomeRevoked, NextState: job.Pending,
-		Error: &job.Failure{Kind: "revoked", Message: why},
+		Error: &job.Failure{Kind: "revoked", Message: reason},
 	}
 	if att.cancelled {
 		fin.NextState = job.Cancelled
@@ -342,19 +342,19 @@ func (t *term) revoke(att *attempt, why string, fx *effects) {
 
 // markLost ends an attempt whose agent no longer has it, or can no longer be asked. A
 // lost attempt is not counted as a failure, until there are too many of them.
-func (t *term) markLost(att *attempt, why string, fx *effects) {
+func (t *term) markLost(att *attempt, reason string, fx *effects) {
 	if att.phase.finishing() || t.finishIfOverdue(att, fx) {
 		return
 	}
-	t.sendDrop(att, why, fx)
+	t.sendDrop(att, reason, fx)
 	fin := &command.Finish{
 		Job: att.id, Fence: att.fence, Outcome: job.OutcomeLost, NextState: job.Pending,
-		Error: &job.Failure{Kind: "lost", Message: why},
+		Error: &job.Failure{Kind: "lost", Message: reason},
 	}
 	switch {
 	case att.cancelled:
 		fin.NextState = job.Cancelled
-	case att.maxAttempts == 1, int64(att.lost) >= t.settings.MaxLost:
+	case att.maxAttempts == 1, int64(att.lostCount) >= t.settings.MaxLostAttempts:
 		fin.NextState = job.Failed
 	}
 	t.proposeFinish(att, fin, fx, nil)

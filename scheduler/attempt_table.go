@@ -32,7 +32,7 @@ func (tb *attemptTable) add(a *agent, row *job.Job) *attempt {
 	att := &attempt{
 		id: row.ID, fence: row.Fence, jobType: row.Type, agent: a, agentIndex: len(a.attempts),
 		retryPolicy: retryPolicy{
-			maxAttempts: row.MaxAttempts, failures: row.Failures, lost: row.Lost, snoozed: row.Snoozed, retry: row.Retry,
+			maxAttempts: row.MaxAttempts, failures: row.Failures, lostCount: row.Lost, snoozeCount: row.Snoozed, retry: row.Retry,
 			timeout: row.Timeout.Duration(), lease: row.Lease.Duration(),
 		},
 		phase: phaseSent, stopState: stopState{cancelled: row.CancelRequested, cancelReason: row.CancelReason},
@@ -50,14 +50,14 @@ func (tb *attemptTable) add(a *agent, row *job.Job) *attempt {
 // acquireConstraints counts the attempt against its job's limits, tenant and placement.
 func (tb *attemptTable) acquireConstraints(att *attempt, a *agent, row *job.Job) {
 	d := groupKeyOf(row)
-	if d.claims == "" && len(tb.limiters.virtualTime) == 0 {
+	if d.constraintKey == "" && len(tb.limiters.virtualTime) == 0 {
 		return
 	}
 	if g := tb.ready.groups[d]; g != nil && g.constraints != nil {
 		att.constraints = g.constraints
 		att.constraints.refs++
 	} else {
-		att.constraints = tb.limiters.retain(d)
+		att.constraints = tb.limiters.retainConstraints(d)
 	}
 	if att.constraints != nil {
 		att.zone = tb.limiters.acquire(att.constraints, a)
@@ -82,12 +82,12 @@ func (tb *attemptTable) remove(att *attempt) bool {
 	a.attempts[last] = nil
 	a.attempts = a.attempts[:last]
 	if att.startedAt != 0 {
-		a.running--
+		a.runningCount--
 	}
 	if att.slotFreed {
-		a.finishing--
+		a.finishingCount--
 	} else {
-		tb.credits.update(a)
+		tb.credits.updateAvailability(a)
 	}
 	return true
 }
@@ -99,9 +99,9 @@ func (tb *attemptTable) releaseConstraints(att *attempt) {
 	}
 }
 
-// owned returns the attempt that an agent refers to, or nil if the fence is stale or the attempt
+// findOwned returns the attempt that an agent refers to, or nil if the fence is stale or the attempt
 // belongs to another agent.
-func (tb *attemptTable) owned(a *agent, id job.ID, fence job.Fence) *attempt {
+func (tb *attemptTable) findOwned(a *agent, id job.ID, fence job.Fence) *attempt {
 	att := tb.byID[id]
 	if att == nil || att.fence != fence || att.agent != a {
 		return nil
@@ -125,16 +125,16 @@ func (tb *attemptTable) freeSlot(att *attempt) {
 		return
 	}
 	att.slotFreed = true
-	att.agent.finishing++
+	att.agent.finishingCount++
 	if att.constraints != nil {
 		att.constraints.addInflight(-1)
 	}
-	tb.credits.update(att.agent)
+	tb.credits.updateAvailability(att.agent)
 }
 
 // armTimer sets the attempt's timer to its earliest deadline.
 func (tb *attemptTable) armTimer(att *attempt) {
-	earliest := att.progressAt
+	earliest := att.recordProgressAt
 	if att.agent.connected {
 		// Without a connection nothing may be concluded but from the lease.
 		for _, at := range [...]time.Duration{att.ackBy, att.timeoutAt, att.stopBy} {
@@ -150,15 +150,15 @@ func (tb *attemptTable) armTimer(att *attempt) {
 	tb.timers.Set(&att.timer, earliest)
 }
 
-// startList starts handling a list of attempts that the agent has sent.
-func (tb *attemptTable) startList(a *agent) {
+// beginHeldList starts handling a list of attempts that the agent has sent.
+func (tb *attemptTable) beginHeldList(a *agent) {
 	tb.lastListID++
 	a.lastListID = tb.lastListID
 }
 
 // markListed records that the current list contains the attempt.
 func (tb *attemptTable) markListed(a *agent, att *attempt) {
-	att.lastListID, att.session, att.omittedUntil = tb.lastListID, a.session, 0
+	att.lastListID, att.session, att.omittedDeadline = tb.lastListID, a.session, 0
 	tb.acknowledge(att)
 }
 
@@ -171,11 +171,11 @@ func (tb *attemptTable) provenMissing(att *attempt, seen uint64) bool {
 	return att.seq != 0 && att.seq <= seen
 }
 
-// partitionHeld splits a list into the agent's own attempts and the others.
-func (tb *attemptTable) partitionHeld(a *agent, list []wire.HeldAttempt) (own map[*attempt]bool, foreign []wire.HeldAttempt) {
+// splitByOwnership splits a list into the agent's own attempts and the others.
+func (tb *attemptTable) splitByOwnership(a *agent, list []wire.HeldAttempt) (own map[*attempt]bool, foreign []wire.HeldAttempt) {
 	own = make(map[*attempt]bool, len(list))
 	for _, x := range list {
-		if att := tb.owned(a, x.Job, x.Fence); att != nil {
+		if att := tb.findOwned(a, x.Job, x.Fence); att != nil {
 			own[att] = true
 		} else {
 			foreign = append(foreign, x)

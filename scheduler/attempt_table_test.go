@@ -10,13 +10,13 @@ import (
 func TestAttemptFreesItsSlotBeforeItsLimit(t *testing.T) {
 	t.Parallel()
 	m := newTestMatcher()
-	tb, a := newAttemptTable(timerq.New(), m), addWorker(m, "a", 1)
+	tb, a := newAttemptTable(timerq.New(), m), addDefaultAgent(m, "a", 1)
 	spec := job.Spec{Concurrency: []job.Concurrency{{Key: "db", Limit: 1}}}
 	att := tb.add(a, testJob(1, spec))
-	m.credits.update(a)
+	m.credits.updateAvailability(a)
 	m.ready.addJob(testJob(2, spec))
 
-	if tb.freeSlot(att); m.credits.available(a) != 1 {
+	if tb.freeSlot(att); m.credits.availableCredit(a) != 1 {
 		t.Error("the slot is not free")
 	}
 	wantMatches(t, m)
@@ -30,9 +30,9 @@ func TestAttemptFreesItsSlotBeforeItsLimit(t *testing.T) {
 func TestAttemptIsOwnedByAgentAndFence(t *testing.T) {
 	t.Parallel()
 	m := newTestMatcher()
-	tb, a, b := newAttemptTable(timerq.New(), m), addWorker(m, "a", 1), addWorker(m, "b", 1)
+	tb, a, b := newAttemptTable(timerq.New(), m), addDefaultAgent(m, "a", 1), addDefaultAgent(m, "b", 1)
 	att := tb.add(a, testJob(1, job.Spec{}))
-	if tb.owned(a, 1, att.fence) != att || tb.owned(a, 1, att.fence+1) != nil || tb.owned(b, 1, att.fence) != nil {
+	if tb.findOwned(a, 1, att.fence) != att || tb.findOwned(a, 1, att.fence+1) != nil || tb.findOwned(b, 1, att.fence) != nil {
 		t.Error("wrong owner")
 	}
 }
@@ -40,9 +40,9 @@ func TestAttemptIsOwnedByAgentAndFence(t *testing.T) {
 func TestAttemptIsMissingOnlyIfItsDispatchWasSeen(t *testing.T) {
 	t.Parallel()
 	m := newTestMatcher()
-	tb, a := newAttemptTable(timerq.New(), m), addWorker(m, "a", 1)
+	tb, a := newAttemptTable(timerq.New(), m), addDefaultAgent(m, "a", 1)
 	att := tb.add(a, testJob(1, job.Spec{}))
-	if tb.startList(a); tb.provenMissing(att, 100) {
+	if tb.beginHeldList(a); tb.provenMissing(att, 100) {
 		t.Error("missing although its number is unknown")
 	}
 	if att.seq = 5; tb.provenMissing(att, 4) || !tb.provenMissing(att, 5) {

@@ -13,7 +13,7 @@ import (
 // What the leader counts for an agent is soft: nothing would notice a mistake, and a slot
 // that is counted as taken for ever is lost until the leader changes. So it is compared
 // with what it stands for: the counters with each heartbeat, what agents hold with what
-// is recorded every Config.AuditEvery. A difference is repaired, logged and counted. There
+// is recorded every Config.AuditInterval. A difference is repaired, logged and counted. There
 // is none unless this package has a mistake, so tests fail when there is one.
 
 // auditAgent compares the agent's counters with what they count.
@@ -28,32 +28,32 @@ func (t *term) auditAgent(a *agent) {
 		}
 	}
 	// The feed has told of everything that was decided, or nothing is being decided.
-	told := a.proposing == 0 && a.lastDispatchIndex <= t.feed.index
+	feedCaughtUp := a.proposingCount == 0 && a.lastDispatchIndex <= t.feed.index
 	switch {
-	case told && a.reserved != 0:
-		t.reportRepair(a, "reserved", a.reserved, 0)
-		for a.reserved > 0 {
+	case feedCaughtUp && a.reservedCount != 0:
+		t.reportRepair(a, "reserved", a.reservedCount, 0)
+		for a.reservedCount > 0 {
 			t.credits.unreserve(a)
 		}
-	case a.finishing != freed:
-		t.reportRepair(a, "freed", a.finishing, freed)
-		a.finishing = freed
-	case a.running != running:
-		t.reportRepair(a, "running", a.running, running)
-		a.running = running
+	case a.finishingCount != freed:
+		t.reportRepair(a, "freed", a.finishingCount, freed)
+		a.finishingCount = freed
+	case a.runningCount != running:
+		t.reportRepair(a, "running", a.runningCount, running)
+		a.runningCount = running
 	default:
 		return
 	}
-	t.credits.update(a)
+	t.credits.updateAvailability(a)
 }
 
 // reportRepair tells of a difference in one of the counters, or in whether the agent
 // holds an attempt.
-func (t *term) reportRepair(a *agent, what string, counted, is int) {
-	t.s.metrics.repairs.WithLabelValues(what).Inc()
-	detail := fmt.Sprintf("%s was %d and is %d", what, counted, is)
+func (t *term) reportRepair(a *agent, counter string, counted, is int) {
+	t.scheduler.metrics.auditRepairs.WithLabelValues(counter).Inc()
+	detail := fmt.Sprintf("%s was %d and is %d", counter, counted, is)
 	t.log.Error("an agent was counted wrong; repaired", obs.Agent(a.id), obs.Session(a.session), obs.Reason(detail))
-	if f := t.s.cfg.OnRepair; f != nil {
+	if f := t.scheduler.cfg.OnRepair; f != nil {
 		f("agent " + a.id + ": " + detail)
 	}
 }
@@ -62,21 +62,21 @@ func (t *term) reportRepair(a *agent, what string, counted, is int) {
 type auditMismatch struct {
 	job   job.ID
 	fence job.Fence
-	// recorded means that the log knows it, and this term does not.
-	recorded bool
+	// onlyInStore means that the log knows it, and this term does not.
+	onlyInStore bool
 }
 
 // auditLoop compares what agents hold, and what leases they may have, with what is
 // recorded.
 func (t *term) auditLoop(ctx context.Context) error {
 	var before map[auditMismatch]bool
-	for ctxutil.Sleep(ctx, t.s.cfg.AuditEvery) {
+	for ctxutil.Sleep(ctx, t.scheduler.cfg.AuditInterval) {
 		now, err := t.auditAttempts(ctx, before)
 		if err != nil && ctx.Err() == nil {
 			t.log.WarnContext(ctx, "attempts not compared with what is recorded", obs.Err(err))
 		}
 		before = now
-		if err := t.narrowLease(ctx); err != nil && ctx.Err() == nil {
+		if err := t.lowerLongestLease(ctx); err != nil && ctx.Err() == nil {
 			t.log.ErrorContext(ctx, "lease not narrowed", obs.Err(err))
 		}
 	}
@@ -110,7 +110,7 @@ func (t *term) auditAttempts(ctx context.Context, before map[auditMismatch]bool)
 			if att := t.attempts.byID[id]; att != nil && att.fence == row.Fence {
 				continue
 			}
-			d := auditMismatch{job: id, fence: row.Fence, recorded: true}
+			d := auditMismatch{job: id, fence: row.Fence, onlyInStore: true}
 			if !before[d] {
 				found[d] = true
 				continue
@@ -121,7 +121,7 @@ func (t *term) auditAttempts(ctx context.Context, before map[auditMismatch]bool)
 			att.session, att.seq = a.session, t.sequence.next(a)
 			t.startAckTimeout(att, t.clock.now())
 			t.attempts.armTimer(att)
-			t.credits.update(a)
+			t.credits.updateAvailability(a)
 		}
 	})
 	return found, nil
@@ -130,14 +130,14 @@ func (t *term) auditAttempts(ctx context.Context, before map[auditMismatch]bool)
 // loadActiveJobs reads all attempts that are recorded.
 func (t *term) loadActiveJobs(ctx context.Context) (map[job.ID]*job.Job, error) {
 	all := make(map[job.ID]*job.Job)
-	if err := t.s.machine.Flush(ctx); err != nil {
+	if err := t.scheduler.machine.Flush(ctx); err != nil {
 		return nil, err
 	}
-	err := t.s.machine.EachActive(ctx, func(row *job.Job) error {
-		lean := *row
-		own := lean.MutableSpec()
-		own.Payload, own.PayloadBytes = nil, nil // all of them together may be large
-		all[row.ID] = &lean
+	err := t.scheduler.machine.EachActive(ctx, func(row *job.Job) error {
+		stripped := *row
+		spec := stripped.MutableSpec()
+		spec.Payload, spec.PayloadBytes = nil, nil // all of them together may be large
+		all[row.ID] = &stripped
 		return nil
 	})
 	if err != nil {
@@ -146,5 +146,5 @@ func (t *term) loadActiveJobs(ctx context.Context) (map[job.ID]*job.Job, error) 
 	return all, nil
 }
 
-// defaultAuditInterval is the default of Config.AuditEvery.
+// defaultAuditInterval is the default of Config.AuditInterval.
 const defaultAuditInterval = time.Minute

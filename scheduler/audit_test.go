@@ -11,10 +11,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// corruptAgent puts a mistake into what the leader counts.
-func (b *harness) corruptAgent(f func(t *term)) {
-	b.mayRepair = true
-	tm := b.s.term.Load()
+// corruptTermState puts a mistake into what the leader counts.
+func (b *harness) corruptTermState(f func(t *term)) {
+	b.allowRepairs = true
+	tm := b.scheduler.term.Load()
 	tm.withLock(context.Background(), func(*effects) { f(tm) })
 }
 
@@ -36,17 +36,17 @@ func TestAudit(t *testing.T) {
 		wrong func(a *agent)
 		want  string
 	}{
-		{"a reservation that nobody gave back", func(a *agent) { a.reserved++ }, "reserved was 1 and is 0"},
-		{"a slot that was never taken again", func(a *agent) { a.finishing-- }, "freed was -1 and is 0"},
-		{"a handler that does not run", func(a *agent) { a.running = 3 }, "running was 3 and is 0"},
+		{"a reservation that nobody gave back", func(a *agent) { a.reservedCount++ }, "reserved was 1 and is 0"},
+		{"a slot that was never taken again", func(a *agent) { a.finishingCount-- }, "freed was -1 and is 0"},
+		{"a handler that does not run", func(a *agent) { a.runningCount = 3 }, "running was 3 and is 0"},
 	} {
 		t.Run(tt.name+" is found with the next heartbeat, and the agent gets work", func(t *testing.T) {
 			reg := prometheus.NewRegistry()
 			runTest(t, Config{Registerer: reg}, func(b *harness) {
-				x := b.agent("x", 1)
-				b.corruptAgent(func(tm *term) {
+				x := b.connectAgent("x", 1)
+				b.corruptTermState(func(tm *term) {
 					tt.wrong(tm.agents.byKey["x"])
-					tm.credits.update(tm.agents.byKey["x"])
+					tm.credits.updateAvailability(tm.agents.byKey["x"])
 				})
 				id := b.submit(job.Spec{})
 				x.sendHeartbeat()
@@ -69,13 +69,13 @@ func TestAudit(t *testing.T) {
 
 	t.Run("a slot is not given back while its dispatch is being recorded", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
-			tm := b.s.term.Load()
+			x := b.connectAgent("x", 1)
+			tm := b.scheduler.term.Load()
 			tm.withLock(t.Context(), func(*effects) { tm.credits.reserve(tm.agents.byKey["x"], 1) })
 			x.sendHeartbeat()
-			tm.withLock(t.Context(), func(*effects) { tm.credits.settle(tm.agents.byKey["x"], tm.feed.index+1) })
+			tm.withLock(t.Context(), func(*effects) { tm.credits.settleReservation(tm.agents.byKey["x"], tm.feed.index+1) })
 			x.sendHeartbeat()
-			if l, _ := b.s.AgentLoad("x"); l.Credit != 0 {
+			if l, _ := b.scheduler.AgentLoad("x"); l.Credit != 0 {
 				t.Errorf("got %+v", l)
 			}
 			tm.withLock(t.Context(), func(*effects) { tm.credits.release(tm.agents.byKey["x"]) })
@@ -83,12 +83,12 @@ func TestAudit(t *testing.T) {
 	})
 
 	t.Run("an attempt that only the leader knows is let go", func(t *testing.T) {
-		runTest(t, Config{AuditEvery: 10 * time.Second}, func(b *harness) {
-			x := b.agent("x", 1)
+		runTest(t, Config{AuditInterval: 10 * time.Second}, func(b *harness) {
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.complete(x.acceptOne())
 			b.advance(11 * time.Second)
-			b.corruptAgent(func(tm *term) { tm.attempts.acknowledge(tm.attempts.add(tm.agents.byKey["x"], b.job(id))) })
+			b.corruptTermState(func(tm *term) { tm.attempts.acknowledge(tm.attempts.add(tm.agents.byKey["x"], b.job(id))) })
 			b.advance(10 * time.Second)
 			if len(b.repairs) != 0 {
 				t.Errorf("found %q at once", b.repairs)
@@ -99,8 +99,8 @@ func TestAudit(t *testing.T) {
 	})
 
 	t.Run("all that is recorded is read, however large", func(t *testing.T) {
-		runTest(t, Config{AuditEvery: 10 * time.Second}, func(b *harness) {
-			x := b.agent("x", 10)
+		runTest(t, Config{AuditInterval: 10 * time.Second}, func(b *harness) {
+			x := b.connectAgent("x", 10)
 			for range 10 {
 				b.submit(job.Spec{Payload: job.JSON(`"` + strings.Repeat("x", 900_000) + `"`)})
 				x.acceptOne()
@@ -109,18 +109,18 @@ func TestAudit(t *testing.T) {
 				b.advance(2 * time.Second)
 				x.sendHeartbeat()
 			}
-			if l, _ := b.s.AgentLoad("x"); l.Held != 10 {
+			if l, _ := b.scheduler.AgentLoad("x"); l.Held != 10 {
 				t.Errorf("got %+v", l)
 			}
 		})
 	})
 
 	t.Run("an attempt that only the log knows is found", func(t *testing.T) {
-		runTest(t, Config{AuditEvery: 10 * time.Second}, func(b *harness) {
-			x := b.agent("x", 1)
+		runTest(t, Config{AuditInterval: 10 * time.Second}, func(b *harness) {
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
-			x.dispatches()
-			b.corruptAgent(func(tm *term) { tm.removeAttempt(tm.attempts.byID[id]) })
+			x.takeDispatches()
+			b.corruptTermState(func(tm *term) { tm.removeAttempt(tm.attempts.byID[id]) })
 			b.advance(21 * time.Second)
 			b.wantRepairs(t, "held was 0 and is 1")
 			b.advance(20 * time.Second)

@@ -15,39 +15,39 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// proposer is a log of one node that gathers what comes while it is busy into one
+// benchProposer is a log of one node that gathers what comes while it is busy into one
 // entry, as package cluster does, without Raft and without a disk.
-type proposer struct {
-	tb      testing.TB
-	machine *fsm.Machine
-	s       *Scheduler
-	queue   chan proposal
-	index   uint64
+type benchProposer struct {
+	tb        testing.TB
+	machine   *fsm.Machine
+	scheduler *Scheduler
+	queue     chan benchProposal
+	index     uint64
 }
 
-type proposal struct {
-	items  []command.Item
-	answer chan []command.Result
+type benchProposal struct {
+	items   []command.Item
+	results chan []command.Result
 }
 
-func (p *proposer) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-	x := proposal{items, make(chan []command.Result, 1)}
+func (p *benchProposer) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	x := benchProposal{items, make(chan []command.Result, 1)}
 	select {
 	case p.queue <- x:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	select {
-	case results := <-x.answer:
+	case results := <-x.results:
 		return results, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-func (p *proposer) run(ctx context.Context) {
+func (p *benchProposer) run(ctx context.Context) {
 	var items []command.Item
-	var batch []proposal
+	var batch []benchProposal
 	var buf []byte
 	for {
 		items, batch = items[:0], batch[:0]
@@ -71,7 +71,7 @@ func (p *proposer) run(ctx context.Context) {
 		for _, x := range batch {
 			items = append(items, x.items...)
 		}
-		done := p.s.Prepare(items)
+		done := p.scheduler.Prepare(items)
 		p.index++
 		e := command.Entry{Time: job.TimeOf(time.Now()), Version: "bench", Items: items}
 		var err error
@@ -87,7 +87,7 @@ func (p *proposer) run(ctx context.Context) {
 		done(results[0], nil)
 		rest := results[0]
 		for _, x := range batch {
-			x.answer <- rest[:len(x.items):len(x.items)]
+			x.results <- rest[:len(x.items):len(x.items)]
 			rest = rest[len(x.items):]
 		}
 	}
@@ -114,7 +114,7 @@ func BenchmarkJobs(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			p := &proposer{tb: b, machine: m, queue: make(chan proposal, 4096)}
+			p := &benchProposer{tb: b, machine: m, queue: make(chan benchProposal, 4096)}
 			var wg sync.WaitGroup
 			wg.Go(func() {
 				if err := m.Run(ctx); err != nil {
@@ -123,24 +123,24 @@ func BenchmarkJobs(b *testing.B) {
 			})
 			finished := make(chan int, 1<<16)
 			results := make(chan []wire.Envelope, 1<<12)
-			p.s = New(Config{Machine: m, Propose: p.propose, Send: func(envs []wire.Envelope) {
+			p.scheduler = New(Config{Machine: m, Propose: p.propose, Send: func(envs []wire.Envelope) {
 				var out []wire.Envelope
 				acks := 0
 				for _, env := range envs {
-					answer := wire.Envelope{Session: env.Session, Node: env.Node, Agent: env.Agent}
+					reply := wire.Envelope{Session: env.Session, Node: env.Node, Agent: env.Agent}
 					for _, msg := range env.Messages {
 						switch {
 						case msg.Dispatch != nil:
 							d := msg.Dispatch
-							answer.Messages = append(answer.Messages,
+							reply.Messages = append(reply.Messages,
 								wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}},
 								wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}})
 						case msg.ResultAck != nil:
 							acks++
 						}
 					}
-					if len(answer.Messages) > 0 {
-						out = append(out, answer)
+					if len(reply.Messages) > 0 {
+						out = append(out, reply)
 					}
 				}
 				if len(out) > 0 {
@@ -155,26 +155,26 @@ func BenchmarkJobs(b *testing.B) {
 				for {
 					select {
 					case out := <-results:
-						p.s.Deliver(out)
+						p.scheduler.Deliver(out)
 					case <-ctx.Done():
 						return
 					}
 				}
 			})
-			if _, err := p.propose(ctx, command.Item{Command: &command.Migrate{To: schema.Newest}}); err != nil {
+			if _, err := p.propose(ctx, command.Item{Command: &command.Migrate{To: schema.NewestVersion}}); err != nil {
 				b.Fatal(err)
 			}
-			leads := make(chan struct{})
+			leaderDone := make(chan struct{})
 			go func() {
-				defer close(leads)
-				if err := p.s.Lead(ctx, 1); err != nil {
+				defer close(leaderDone)
+				if err := p.scheduler.Lead(ctx, 1); err != nil {
 					b.Error(err)
 				}
 			}()
 			submit := func(n int) {
 				items := make([]command.Item, n)
 				for i := range items {
-					items[i] = submission(job.Spec{Payload: payload})
+					items[i] = submitItem(job.Spec{Payload: benchPayload})
 				}
 				if _, err := p.propose(ctx, items...); err != nil && ctx.Err() == nil {
 					b.Error(err)
@@ -188,7 +188,7 @@ func BenchmarkJobs(b *testing.B) {
 			b.ResetTimer()
 			for i := range bb.agents {
 				id := fmt.Sprint("agent-", i)
-				p.s.Deliver([]wire.Envelope{{Session: id, Node: "n", Agent: id, SessionUp: &wire.Hello{
+				p.scheduler.Deliver([]wire.Envelope{{Session: id, Node: "n", Agent: id, SessionUp: &wire.Hello{
 					ID: id, Slots: bb.slots, Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "work"}},
 				}}})
 			}
@@ -215,7 +215,7 @@ func BenchmarkJobs(b *testing.B) {
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "jobs/s")
 			cancel()
 			wg.Wait()
-			<-leads
+			<-leaderDone
 			if err := m.Close(); err != nil {
 				b.Error(err)
 			}
@@ -223,7 +223,7 @@ func BenchmarkJobs(b *testing.B) {
 	}
 }
 
-var payload = job.JSON(`{"text":"` + string(payloadOf200Bytes()) + `"}`)
+var benchPayload = job.JSON(`{"text":"` + string(payloadOf200Bytes()) + `"}`)
 
 func payloadOf200Bytes() []byte {
 	b := make([]byte, 190)

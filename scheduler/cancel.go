@@ -18,7 +18,7 @@ func (t *term) handleCancelRequest(id job.ID, fence job.Fence, reason string, no
 	att.cancelled, att.cancelReason = true, reason
 	switch {
 	case att.phase.finishing(): // the flag still matters if the result is withheld
-	case att.withheld.result:
+	case att.withheld.resultRejected:
 		t.discardResult(att, fx)
 	case att.phase == phaseUnsent:
 		t.revoke(att, "the job was cancelled before it could be sent", fx)
@@ -44,10 +44,10 @@ func (t *term) sendCancel(att *attempt, now time.Duration, fx *effects) {
 // agent is connected doesn't prove that it hears: it may be stopped, and what it has
 // started may go on. So the attempt ends only when the agent no longer lists it, or
 // with its lease; until then nobody else may have the job.
-func (t *term) markOverdue(att *attempt, why string, fx *effects) {
-	att.overdueReason = why
+func (t *term) markOverdue(att *attempt, reason string, fx *effects) {
+	att.overdueReason = reason
 	att.ackBy, att.timeoutAt, att.stopBy = 0, 0, 0
-	t.sendDrop(att, why, fx)
+	t.sendDrop(att, reason, fx)
 }
 
 // finishIfOverdue has the end of an attempt recorded that was taken back and that its agent
@@ -62,7 +62,7 @@ func (t *term) finishIfOverdue(att *attempt, fx *effects) bool {
 			Error: &job.Failure{Kind: "cancelled", Message: att.overdueReason},
 		}, fx, nil)
 	default:
-		t.proposeFinish(att, t.outcomes.finishAfterFailure(att, job.OutcomeTimedOut, &job.Failure{Kind: "timeout", Message: att.overdueReason}, 0), fx, nil)
+		t.proposeFinish(att, t.outcomePolicy.finishAfterFailure(att, job.OutcomeTimedOut, &job.Failure{Kind: "timeout", Message: att.overdueReason}, 0), fx, nil)
 	}
 	return true
 }

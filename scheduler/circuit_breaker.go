@@ -19,9 +19,9 @@ import (
 const (
 	// maxConsecutiveFailures is how many failures in a row are taken for accidents.
 	maxConsecutiveFailures = 2
-	// initialWindow is the window of an agent that has not begun anything yet. It costs a
+	// initialBreakerWindow is the window of an agent that has not begun anything yet. It costs a
 	// good one with more slots the time until its first jobs have begun.
-	initialWindow = 64
+	initialBreakerWindow = 64
 	// An agent is held back for minBreakerPause, doubled each time up to maxBreakerPause.
 	minBreakerPause = time.Second
 	maxBreakerPause = time.Minute
@@ -42,86 +42,86 @@ type circuitBreaker struct {
 	// failures counts those in a row, last is what the newest one was.
 	failures    int
 	lastFailure deliveryFailure
-	// window is how much it may have beside what runs, 0 is no bound; it gets nothing
+	// maxUnstartedJobs is how much it may have beside what runs, 0 is no bound; it gets nothing
 	// before until. rounds is how often it was held back in a row.
-	window int
-	until  time.Duration
-	trips  int
-	timer  timerq.Timer
+	maxUnstartedJobs int
+	pausedUntil      time.Duration
+	trips            int
+	timer            timerq.Timer
 }
 
 // tripped reports whether the agent is held back because of failures.
 func (x *circuitBreaker) tripped() bool { return x.trips > 0 }
 
-// fail records a failure. It returns the pause if the breaker trips, and zero otherwise.
-func (x *circuitBreaker) fail(how deliveryFailure, now time.Duration) (pause time.Duration) {
+// recordFailure records a failure. It returns the pause if the breaker trips, and zero otherwise.
+func (x *circuitBreaker) recordFailure(failure deliveryFailure, now time.Duration) (pause time.Duration) {
 	x.failures++
-	x.lastFailure = how
-	if x.failures <= maxConsecutiveFailures || now < x.until {
+	x.lastFailure = failure
+	if x.failures <= maxConsecutiveFailures || now < x.pausedUntil {
 		return 0
 	}
 	pause = min(minBreakerPause<<min(x.trips, 10), maxBreakerPause)
 	x.trips++
-	x.window, x.until = 1, now+pause
+	x.maxUnstartedJobs, x.pausedUntil = 1, now+pause
 	return pause
 }
 
-// succeed records a success, and removes the window once it covers all slots.
-func (x *circuitBreaker) succeed(slots int) {
+// recordSuccess records a success, and removes the window once it covers all slots.
+func (x *circuitBreaker) recordSuccess(slots int) {
 	x.failures = 0
-	if x.window *= 2; x.window >= slots {
-		x.window, x.trips, x.until = 0, 0, 0
+	if x.maxUnstartedJobs *= 2; x.maxUnstartedJobs >= slots {
+		x.maxUnstartedJobs, x.trips, x.pausedUntil = 0, 0, 0
 	}
 }
 
 // noteDeliveryFailure records that an agent did not take an attempt, so that the job is offered to
 // other agents first. Only the current session counts: a restarted process cannot know the attempt.
-func (t *term) noteDeliveryFailure(att *attempt, how deliveryFailure, now time.Duration) {
+func (t *term) noteDeliveryFailure(att *attempt, failure deliveryFailure, now time.Duration) {
 	if !att.phase.finishing() && att.session == att.agent.session {
 		t.backoffs.add(att, now)
-		t.credits.noteFailure(att, how, now)
+		t.credits.noteFailure(att, failure, now)
 	}
 }
 
 // noteFailure counts a failure against the agent's breaker, and holds the agent back if it trips.
-func (cr *creditTracker) noteFailure(att *attempt, how deliveryFailure, now time.Duration) {
+func (cr *creditTracker) noteFailure(att *attempt, failure deliveryFailure, now time.Duration) {
 	a := att.agent
 	if att.session != a.session || a.row.Status != job.AgentReady {
 		return
 	}
 	x := &a.breaker
-	pause := x.fail(how, now)
+	pause := x.recordFailure(failure, now)
 	if pause == 0 {
 		return
 	}
-	cr.timers.Set(&x.timer, x.until)
-	cr.heldBack[how].Inc()
+	cr.timers.Set(&x.timer, x.pausedUntil)
+	cr.breakerTripCounters[failure].Inc()
 	cr.log.Warn("agent held back: it does not take what it is given",
-		obs.Agent(a.id), obs.Session(a.session), obs.Reason(string(how)), obs.Count(x.failures), obs.Took(pause))
-	cr.update(a)
+		obs.Agent(a.id), obs.Session(a.session), obs.Reason(string(failure)), obs.Count(x.failures), obs.Elapsed(pause))
+	cr.updateAvailability(a)
 }
 
 // noteSuccess records that an agent has started or finished a job.
 func (cr *creditTracker) noteSuccess(a *agent) {
 	x := &a.breaker
-	limited, tripped := x.window > 0, x.tripped()
-	x.succeed(a.row.Slots)
+	limited, tripped := x.maxUnstartedJobs > 0, x.tripped()
+	x.recordSuccess(a.row.Slots)
 	if !limited {
 		return
 	}
-	if x.window == 0 {
+	if x.maxUnstartedJobs == 0 {
 		if tripped {
 			cr.log.Info("agent is no longer held back", obs.Agent(a.id), obs.Session(a.session))
 		}
 		cr.timers.Stop(&x.timer)
 	}
-	cr.update(a)
+	cr.updateAvailability(a)
 }
 
 // breakerAllows reports whether the agent's breaker permits another job.
 func (cr *creditTracker) breakerAllows(a *agent) bool {
 	x := &a.breaker
-	return x.window == 0 || cr.clock.now() >= x.until && a.inflight() < a.running+x.window
+	return x.maxUnstartedJobs == 0 || cr.clock.now() >= x.pausedUntil && a.inflight() < a.runningCount+x.maxUnstartedJobs
 }
 
 // heldBackStatus describes a tripped breaker, and returns nil for any other.
@@ -130,8 +130,8 @@ func (cr *creditTracker) heldBackStatus(a *agent) *api.HeldBack {
 	if !x.tripped() {
 		return nil
 	}
-	h := &api.HeldBack{Reason: string(x.lastFailure), Failures: x.failures, Window: x.window}
-	if wait := x.until - cr.clock.now(); wait > 0 {
+	h := &api.HeldBack{Reason: string(x.lastFailure), Failures: x.failures, Window: x.maxUnstartedJobs}
+	if wait := x.pausedUntil - cr.clock.now(); wait > 0 {
 		h.Until = job.TimeOf(time.Now().Add(wait))
 	}
 	return h

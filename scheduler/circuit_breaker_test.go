@@ -11,7 +11,7 @@ import (
 
 // completeAll completes what the agent is given, until there is nothing.
 func (p *fakeAgent) completeAll() {
-	for ds := p.dispatches(); len(ds) > 0; ds = p.dispatches() {
+	for ds := p.takeDispatches(); len(ds) > 0; ds = p.takeDispatches() {
 		for _, d := range ds {
 			p.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}})
 		}
@@ -30,12 +30,12 @@ func TestCircuitBreaker(t *testing.T) {
 	}{
 		{"acknowledges", func(_ *harness, x *fakeAgent) { x.takeInbox() }, "unacknowledged"},
 		{"rejects", func(_ *harness, x *fakeAgent) {
-			for _, d := range x.dispatches() {
+			for _, d := range x.takeDispatches() {
 				x.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
 			}
 		}, "rejected"},
 		{"loses", func(_ *harness, x *fakeAgent) {
-			for _, d := range x.dispatches() {
+			for _, d := range x.takeDispatches() {
 				x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 			}
 		}, "lost"},
@@ -47,12 +47,12 @@ func TestCircuitBreaker(t *testing.T) {
 		}[tt.name]
 		t.Run(name, func(t *testing.T) {
 			runTest(t, Config{}, func(b *harness) {
-				bad := b.agent("bad", slots)
+				bad := b.connectAgent("bad", slots)
 				ids := make([]job.ID, jobs)
 				for i := range ids {
 					ids[i] = b.submit(job.Spec{})
 				}
-				good := b.agent("good", 10)
+				good := b.connectAgent("good", 10)
 				for range 60 {
 					tt.live(b, bad)
 					good.completeAll()
@@ -61,18 +61,18 @@ func TestCircuitBreaker(t *testing.T) {
 				for _, id := range ids {
 					b.wantState(id, job.Completed)
 				}
-				h, _ := b.s.AgentLoad("bad")
+				h, _ := b.scheduler.AgentLoad("bad")
 				if h.HeldBack == nil || h.HeldBack.Reason != tt.reason || h.Credit > 1 {
 					t.Errorf("it is shown as %+v of %+v", h.HeldBack, h)
 				}
-				before := b.s.term.Load().agents.byKey["bad"].breaker.failures
+				before := b.scheduler.term.Load().agents.byKey["bad"].breaker.failures
 				for range 3 * 60 {
 					b.submit(job.Spec{})
 					tt.live(b, bad)
 					good.completeAll()
 					b.advance(time.Second)
 				}
-				if n := b.s.term.Load().agents.byKey["bad"].breaker.failures - before; n > 12 {
+				if n := b.scheduler.term.Load().agents.byKey["bad"].breaker.failures - before; n > 12 {
 					t.Errorf("in three minutes it failed %d times more", n)
 				}
 			})
@@ -81,14 +81,14 @@ func TestCircuitBreaker(t *testing.T) {
 
 	t.Run("one that has come to its senses gets all its slots again", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 8)
+			x := b.connectAgent("x", 8)
 			var ids []job.ID
 			for range 30 {
 				ids = append(ids, b.submit(job.Spec{}))
 			}
 			x.takeInbox()
 			b.advance(12 * time.Second)
-			if l, _ := b.s.AgentLoad("x"); l.HeldBack == nil {
+			if l, _ := b.scheduler.AgentLoad("x"); l.HeldBack == nil {
 				t.Fatalf("got %+v", l)
 			}
 			for range 120 {
@@ -98,7 +98,7 @@ func TestCircuitBreaker(t *testing.T) {
 			for _, id := range ids {
 				b.wantState(id, job.Completed)
 			}
-			if l, _ := b.s.AgentLoad("x"); l.HeldBack != nil || l.Credit < 8 {
+			if l, _ := b.scheduler.AgentLoad("x"); l.HeldBack != nil || l.Credit < 8 {
 				t.Errorf("got %+v", l)
 			}
 		})
@@ -106,14 +106,14 @@ func TestCircuitBreaker(t *testing.T) {
 
 	t.Run("one that nobody knows does not end all jobs that may be executed only once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			bad := b.agent("bad", 10_000)
+			bad := b.connectAgent("bad", 10_000)
 			var ids []job.ID
 			for range 2000 {
 				ids = append(ids, b.submit(job.Spec{MaxAttempts: 1}))
 			}
 			bad.takeInbox()
 			b.advance(12 * time.Second)
-			good := b.agent("good", 100)
+			good := b.connectAgent("good", 100)
 			for range 60 {
 				bad.takeInbox()
 				good.completeAll()
@@ -133,27 +133,27 @@ func TestCircuitBreaker(t *testing.T) {
 
 	t.Run("one that nobody knows gets all its slots with its first jobs", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1000)
+			x := b.connectAgent("x", 1000)
 			for range 2000 {
 				b.submit(job.Spec{})
 			}
-			begun := 0
+			startedCount := 0
 			for range 5 {
-				for _, d := range x.dispatches() {
+				for _, d := range x.takeDispatches() {
 					x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}, wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
-					begun++
+					startedCount++
 				}
 				synctest.Wait()
 			}
-			if begun < 1000 {
-				t.Errorf("%d have begun", begun)
+			if startedCount < 1000 {
+				t.Errorf("%d have begun", startedCount)
 			}
 		})
 	})
 
 	t.Run("one that is busy and hands back what waits is not blamed", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 4)
+			x := b.connectAgent("x", 4)
 			b.submit(job.Spec{})
 			x.acceptOne()
 			b.advance(6 * time.Second) // it runs, as a heartbeat tells
@@ -161,12 +161,12 @@ func TestCircuitBreaker(t *testing.T) {
 				b.submit(job.Spec{})
 			}
 			for range 5 {
-				for _, d := range x.dispatches() {
+				for _, d := range x.takeDispatches() {
 					x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}, wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
 				}
 				b.advance(time.Second)
 			}
-			if l, _ := b.s.AgentLoad("x"); l.HeldBack != nil {
+			if l, _ := b.scheduler.AgentLoad("x"); l.HeldBack != nil {
 				t.Errorf("got %+v", l.HeldBack)
 			}
 		})
@@ -174,10 +174,10 @@ func TestCircuitBreaker(t *testing.T) {
 
 	t.Run("a job that one agent failed to take goes to another first", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			bad := b.agent("bad", 10)
+			bad := b.connectAgent("bad", 10)
 			id := b.submit(job.Spec{})
 			bad.takeInbox()
-			good := b.agent("good", 1)
+			good := b.connectAgent("good", 1)
 			b.advance(11 * time.Second)
 			if d := good.acceptOne(); d.Job != id {
 				t.Errorf("got job %d", d.Job)

@@ -10,10 +10,10 @@ import (
 
 func TestDistinctSetsOfQueuesAndTypesAreLimited(t *testing.T) {
 	t.Parallel()
-	const types = 2 * uncountedLinks
-	runTest(t, Config{GroupBytes: 2 * types * linkBytes}, func(b *harness) {
+	const types = 2 * maxUncountedLinks
+	runTest(t, Config{MaxGroupBytes: 2 * types * groupLinkBytes}, func(b *harness) {
 		broad := func(id, queue string) *fakeAgent {
-			p := &fakeAgent{b: b, id: id, hello: wire.Hello{Protocol: wire.ProtocolVersion, ID: id, Slots: 1, Queues: []string{queue}}}
+			p := &fakeAgent{harness: b, id: id, hello: wire.Hello{Protocol: wire.ProtocolVersion, ID: id, Slots: 1, Queues: []string{queue}}}
 			for i := range types {
 				p.hello.Capabilities = append(p.hello.Capabilities, job.Capability{Type: fmt.Sprint("t", i)})
 			}
@@ -24,9 +24,9 @@ func TestDistinctSetsOfQueuesAndTypesAreLimited(t *testing.T) {
 		second := broad("b", "q2")
 		second.connect()
 		third := broad("c", "q3")
-		third.connectRejected("memory_full")
+		third.connectExpectingRejection("memory_full")
 		broad("like-a", "q1").connect()
-		b.agent("narrow", 1)
+		b.connectAgent("narrow", 1)
 
 		second.hello.Queues = []string{"q4"} // its old set no longer counts
 		second.connect()

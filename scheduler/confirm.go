@@ -8,7 +8,7 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// confirmQueue holds the responses that may be sent only if this node is still the leader.
+// leaderConfirmQueue holds the responses that may be sent only if this node is still the leader.
 //
 // A leader can be deposed without knowing it, after a partition or a pause of its process. So lease
 // renewals, welcomes, orders to drop attempts and rejections of results wait until a majority has
@@ -16,31 +16,31 @@ import (
 // sent and the leases expire. A command that was committed in this term needs no confirmation.
 //
 // The queue is limited by what agents can send before a leader without a majority steps down.
-type confirmQueue struct {
-	waiting []func(now time.Duration, fx *effects)
-	kick    chan struct{}
+type leaderConfirmQueue struct {
+	callbacks []func(now time.Duration, fx *effects)
+	kick      chan struct{}
 }
 
-func newConfirmQueue() *confirmQueue { return &confirmQueue{kick: newKick()} }
+func newConfirmQueue() *leaderConfirmQueue { return &leaderConfirmQueue{kick: newWakeChannel()} }
 
 // add arranges for f to be called under the mutex after the next confirmation.
-func (cq *confirmQueue) add(f func(now time.Duration, fx *effects)) {
-	cq.waiting = append(cq.waiting, f)
+func (cq *leaderConfirmQueue) add(f func(now time.Duration, fx *effects)) {
+	cq.callbacks = append(cq.callbacks, f)
 	kick(cq.kick)
 }
 
 // take removes and returns the waiting functions.
-func (cq *confirmQueue) take() []func(now time.Duration, fx *effects) {
-	waiting := cq.waiting
-	cq.waiting = nil
+func (cq *leaderConfirmQueue) take() []func(now time.Duration, fx *effects) {
+	waiting := cq.callbacks
+	cq.callbacks = nil
 	return waiting
 }
 
-// confirmInterval is the least time between two rounds, which gathers what comes meanwhile.
-const confirmInterval = 10 * time.Millisecond
+// leaderConfirmInterval is the least time between two rounds, which gathers what comes meanwhile.
+const leaderConfirmInterval = 10 * time.Millisecond
 
-// confirmLoop requests one confirmation for each batch of waiting responses.
-func (t *term) confirmLoop(ctx context.Context) error {
+// confirmLeadershipLoop requests one confirmation for each batch of waiting responses.
+func (t *term) confirmLeadershipLoop(ctx context.Context) error {
 	refused := false
 	for {
 		select {
@@ -51,8 +51,8 @@ func (t *term) confirmLoop(ctx context.Context) error {
 		t.mu.Lock()
 		waiting := t.confirms.take()
 		t.mu.Unlock()
-		for len(waiting) > 0 && t.s.cfg.Confirm != nil {
-			err := t.s.cfg.Confirm(ctx, t.raftTerm)
+		for len(waiting) > 0 && t.scheduler.cfg.ConfirmLeadership != nil {
+			err := t.scheduler.cfg.ConfirmLeadership(ctx, t.raftTerm)
 			if ctx.Err() != nil {
 				return nil //nolint:nilerr // the term is over
 			}
@@ -74,7 +74,7 @@ func (t *term) confirmLoop(ctx context.Context) error {
 				f(now, fx)
 			}
 		})
-		if t.s.cfg.Confirm != nil && !ctxutil.Sleep(ctx, confirmInterval) {
+		if t.scheduler.cfg.ConfirmLeadership != nil && !ctxutil.Sleep(ctx, leaderConfirmInterval) {
 			return nil
 		}
 	}

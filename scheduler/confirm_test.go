@@ -12,13 +12,13 @@ import (
 
 // fakeQuorum are the other nodes: while they are deaf, nobody confirms the leader.
 type fakeQuorum struct {
-	deaf   atomic.Bool
-	rounds atomic.Int64
+	unreachable atomic.Bool
+	rounds      atomic.Int64
 }
 
 func (v *fakeQuorum) confirm(context.Context, uint64) error {
 	v.rounds.Add(1)
-	if v.deaf.Load() {
+	if v.unreachable.Load() {
 		return job.ErrNotLeader
 	}
 	return nil
@@ -30,15 +30,15 @@ func TestConfirm(t *testing.T) {
 	on := func(t *testing.T, f func(b *harness, v *fakeQuorum)) {
 		t.Helper()
 		v := new(fakeQuorum)
-		runTest(t, Config{Confirm: v.confirm}, func(b *harness) { f(b, v) })
+		runTest(t, Config{ConfirmLeadership: v.confirm}, func(b *harness) { f(b, v) })
 	}
 
 	t.Run("a heartbeat renews nothing without a majority, and the lease ends", func(t *testing.T) {
 		on(t, func(b *harness, v *fakeQuorum) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
-			v.deaf.Store(true)
+			v.unreachable.Store(true)
 			x.takeInbox()
 			for range 3 {
 				time.Sleep(4 * time.Second)
@@ -47,22 +47,22 @@ func TestConfirm(t *testing.T) {
 				}
 			}
 			b.wantState(id, job.Running)
-			x.silent = true
+			x.skipHeartbeats = true
 			b.advance(4 * time.Second)
 			b.wantState(id, job.Pending)
-			if x.closed == nil || x.closed.Code != "lease_expired" {
-				t.Errorf("closed with %+v", x.closed)
+			if x.closeErr == nil || x.closeErr.Code != "lease_expired" {
+				t.Errorf("closed with %+v", x.closeErr)
 			}
 		})
 	})
 
 	t.Run("it is answered as soon as there is one", func(t *testing.T) {
 		on(t, func(b *harness, v *fakeQuorum) {
-			x := b.agent("x", 1)
-			v.deaf.Store(true)
+			x := b.connectAgent("x", 1)
+			v.unreachable.Store(true)
 			x.takeInbox()
 			x.sendHeartbeat()
-			v.deaf.Store(false)
+			v.unreachable.Store(false)
 			time.Sleep(time.Second)
 			beats := 0
 			for _, m := range x.takeInbox() {
@@ -78,10 +78,10 @@ func TestConfirm(t *testing.T) {
 
 	t.Run("a session that is announced again is not welcomed by a leader without a majority", func(t *testing.T) {
 		on(t, func(b *harness, v *fakeQuorum) {
-			x := b.agent("x", 1)
-			v.deaf.Store(true)
+			x := b.connectAgent("x", 1)
+			v.unreachable.Store(true)
 			x.takeInbox()
-			x.deliver(wire.Envelope{SessionUp: &x.hello, Reannounced: true})
+			x.sendEnvelope(wire.Envelope{SessionUp: &x.hello, Reannounced: true})
 			time.Sleep(time.Second)
 			if msgs := x.takeInbox(); len(msgs) != 0 {
 				t.Errorf("it is told %+v", msgs)
@@ -91,15 +91,15 @@ func TestConfirm(t *testing.T) {
 
 	t.Run("nor is a result refused, whose attempt another leader may know", func(t *testing.T) {
 		on(t, func(b *harness, v *fakeQuorum) {
-			x := b.agent("x", 1)
-			v.deaf.Store(true)
+			x := b.connectAgent("x", 1)
+			v.unreachable.Store(true)
 			x.takeInbox()
 			x.sendMessages(wire.Message{Result: &wire.Result{Job: 77, Fence: 99, Outcome: "completed"}})
 			time.Sleep(time.Second)
 			if msgs := x.takeInbox(); len(msgs) != 0 {
 				t.Errorf("it is told %+v", msgs)
 			}
-			v.deaf.Store(false)
+			v.unreachable.Store(false)
 			time.Sleep(time.Second)
 			if msgs := x.takeInbox(); len(msgs) != 1 || msgs[0].ResultAck == nil || msgs[0].ResultAck.Accepted {
 				t.Errorf("it is told %+v", msgs)
@@ -111,11 +111,11 @@ func TestConfirm(t *testing.T) {
 		on(t, func(b *harness, v *fakeQuorum) {
 			var all []wire.Envelope
 			for i := range 100 {
-				x := b.agent(string(rune('a'+i%26))+string(rune('a'+i/26)), 1)
-				all = append(all, wire.Envelope{Session: x.session, Node: "n1", Agent: x.id, Messages: []wire.Message{{Heartbeat: &wire.Heartbeat{Seq: 1, Seen: x.seen}}}})
+				x := b.connectAgent(string(rune('a'+i%26))+string(rune('a'+i/26)), 1)
+				all = append(all, wire.Envelope{Session: x.session, Node: "n1", Agent: x.id, Messages: []wire.Message{{Heartbeat: &wire.Heartbeat{Seq: 1, Seen: x.seenSeq}}}})
 			}
 			before := v.rounds.Load()
-			b.s.Deliver(all)
+			b.scheduler.Deliver(all)
 			time.Sleep(time.Second)
 			if n := v.rounds.Load() - before; n < 1 || n > 2 {
 				t.Errorf("%d questions", n)

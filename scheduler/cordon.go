@@ -25,15 +25,15 @@ func (t *term) handleAgentChange(key job.Key, fx *effects) {
 	case !a.row.AcceptsJobs():
 		t.placement.disableAgent(a)
 		t.placement.recheckSticky(a)
-		t.executeOrder(a, fx)
+		t.sendStopOrderIfDue(a, fx)
 	case a.row.Status == job.AgentReady && (a.class == nil || !slices.Equal(was, a.row.ServerLabels)):
 		t.placement.enableAgent(a)
 	}
 }
 
 func (t *term) loadOperatorState(a *agent) {
-	if row, err := t.s.machine.Agent(a.key); err == nil {
-		model.CopyOperatorSettings(&a.row, row)
+	if row, err := t.scheduler.machine.Agent(a.key); err == nil {
+		model.CopyAgentOperatorSettings(&a.row, row)
 	}
 }
 
@@ -47,34 +47,34 @@ func (t *term) applyOperatorState(a *agent, env *wire.Envelope, fx *effects) {
 	}
 }
 
-// executeOrder has an agent do what it was told to do, once its jobs have ended or should not be
+// sendStopOrderIfDue has an agent do what it was told to do, once its jobs have ended or should not be
 // waited for.
-func (t *term) executeOrder(a *agent, fx *effects) {
+func (t *term) sendStopOrderIfDue(a *agent, fx *effects) {
 	o := a.row.Order
-	if o == nil || !a.welcomed || a.sentOrder == o.Index {
+	if o == nil || !a.welcomed || a.sentOrderIndex == o.Index {
 		return
 	}
-	if !o.Immediate && a.inflight()+a.finishing > 0 {
+	if !o.Immediate && a.inflight()+a.finishingCount > 0 {
 		left := o.Deadline.Sub(wallNow()).Duration()
 		if o.Deadline == 0 || left > 0 {
 			if o.Deadline != 0 {
-				a.drainTimer.Owner = (*drainDeadline)(a)
+				a.drainTimer.Owner = (*drainTimerOwner)(a)
 				t.timers.Set(&a.drainTimer, t.clock.now()+left)
 			}
 			return
 		}
 	}
-	a.sentOrder = o.Index
+	a.sentOrderIndex = o.Index
 	fx.send(a, wire.Message{Drain: &wire.Drain{Reason: o.Reason, Restart: o.Action == job.OrderRestart}})
 }
 
-// drainDeadline is an agent that is not waited for much longer.
-type drainDeadline agent
+// drainTimerOwner is an agent that is not waited for much longer.
+type drainTimerOwner agent
 
-// executeIdleOrders does so for agents of which the last job has just ended.
-func (t *term) executeIdleOrders(fx *effects) {
-	for _, a := range t.agents.idleWithOrder {
-		t.executeOrder(a, fx)
+// sendStopOrdersToIdleAgents does so for agents of which the last job has just ended.
+func (t *term) sendStopOrdersToIdleAgents(fx *effects) {
+	for _, a := range t.agents.idleWithStopOrder {
+		t.sendStopOrderIfDue(a, fx)
 	}
-	t.agents.idleWithOrder = slices.Delete(t.agents.idleWithOrder, 0, len(t.agents.idleWithOrder))
+	t.agents.idleWithStopOrder = slices.Delete(t.agents.idleWithStopOrder, 0, len(t.agents.idleWithStopOrder))
 }

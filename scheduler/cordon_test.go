@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// drainMessages returns the newest order that an agent was sent, nil when there was none.
-func (p *fakeAgent) drainMessages() (d *wire.Drain) {
+// lastDrainOrder returns the newest order that an agent was sent, nil when there was none.
+func (p *fakeAgent) lastDrainOrder() (d *wire.Drain) {
 	for _, m := range p.takeInbox() {
 		if m.Drain != nil {
 			d = m.Drain
@@ -25,17 +25,17 @@ func TestCordon(t *testing.T) {
 	cordon := &command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "new disk"}
 	t.Run("what runs goes on, and nothing new comes until it is uncordoned", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 5)
+			a := b.connectAgent("a", 5)
 			b.submit(job.Spec{})
 			d := a.acceptOne()
-			b.record(cordon)
+			b.mustApply(cordon)
 			id := b.submit(job.Spec{})
 			a.complete(d)
 			b.wantState(id, job.Pending)
-			if why, err := b.s.Explain(t.Context(), id); err != nil || len(why) != 1 || why[0].Kind != AgentCordoned || !strings.HasSuffix(why[0].Text, "Z: new disk") {
-				t.Errorf("%+v, %v", why, err)
+			if reasons, err := b.scheduler.Explain(t.Context(), id); err != nil || len(reasons) != 1 || reasons[0].Kind != AgentCordoned || !strings.HasSuffix(reasons[0].Text, "Z: new disk") {
+				t.Errorf("%+v, %v", reasons, err)
 			}
-			b.record(&command.CordonAgents{IDs: []string{"a"}})
+			b.mustApply(&command.CordonAgents{IDs: []string{"a"}})
 			if d := a.acceptOne(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
@@ -43,9 +43,9 @@ func TestCordon(t *testing.T) {
 	})
 	t.Run("it holds for one that was away, and under the next leader", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 5)
+			a := b.connectAgent("a", 5)
 			a.disconnect()
-			b.record(cordon)
+			b.mustApply(cordon)
 			a.connect()
 			b.wantState(b.submit(job.Spec{}), job.Pending)
 			b.restartTerm()
@@ -60,12 +60,12 @@ func TestCordon(t *testing.T) {
 	})
 	t.Run("a job that was being given to it goes to another one", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 5)
-			id := b.record(cordon, &command.Submit{Spec: normalizedSpec(job.Spec{MaxAttempts: 1})})[1].Job
-			if ds := a.dispatches(); len(ds) > 0 {
+			a := b.connectAgent("a", 5)
+			id := b.mustApply(cordon, &command.Submit{Spec: normalizedSpec(job.Spec{MaxAttempts: 1})})[1].Job
+			if ds := a.takeDispatches(); len(ds) > 0 {
 				t.Errorf("it got %+v", ds)
 			}
-			if d := b.agent("b", 1).acceptOne(); d.Job != id {
+			if d := b.connectAgent("b", 1).acceptOne(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
 		})
@@ -77,24 +77,24 @@ func TestStopAndRestartOrders(t *testing.T) {
 	restart := &command.OrderAgents{IDs: []string{"a"}, Action: job.OrderRestart, Reason: "upgrade"}
 	t.Run("an agent restarts when its jobs have ended", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 5)
+			a := b.connectAgent("a", 5)
 			b.submit(job.Spec{})
 			d := a.acceptOne()
-			b.record(restart)
+			b.mustApply(restart)
 			id := b.submit(job.Spec{})
 			b.advance(time.Minute)
 			b.wantState(id, job.Pending)
-			if got := a.drainMessages(); got != nil {
+			if got := a.lastDrainOrder(); got != nil {
 				t.Fatalf("told %+v before", got)
 			}
 			a.complete(d)
-			if got := a.drainMessages(); got == nil || !got.Restart || got.Reason != "upgrade" {
+			if got := a.lastDrainOrder(); got == nil || !got.Restart || got.Reason != "upgrade" {
 				t.Fatalf("told %+v", got)
 			}
 			a.sendMessages(wire.Message{Drain: &wire.Drain{}})
 			a.sendMessages(wire.Message{Bye: &wire.Bye{}})
 			a.disconnect()
-			a.seen = 0 // another process
+			a.seenSeq = 0 // another process
 			a.connect()
 			if d := a.acceptOne(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
@@ -103,61 +103,61 @@ func TestStopAndRestartOrders(t *testing.T) {
 	})
 	t.Run("one that is to go now is told at once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 5)
+			a := b.connectAgent("a", 5)
 			b.submit(job.Spec{})
 			a.acceptOne()
-			b.record(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderShutdown, Immediate: true})
-			if got := a.drainMessages(); got == nil || got.Restart {
+			b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderShutdown, Immediate: true})
+			if got := a.lastDrainOrder(); got == nil || got.Restart {
 				t.Fatalf("told %+v", got)
 			}
 		})
 	})
 	t.Run("one that drains is waited for no longer than was said", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 5)
+			a := b.connectAgent("a", 5)
 			first := b.submit(job.Spec{})
 			a.acceptOne()
-			b.record(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderDrain, Until: job.TimeOf(time.Now().Add(time.Minute))})
+			b.mustApply(&command.OrderAgents{IDs: []string{"a"}, Action: job.OrderDrain, Until: job.TimeOf(time.Now().Add(time.Minute))})
 			b.advance(50 * time.Second)
-			if a.drainMessages() != nil {
+			if a.lastDrainOrder() != nil {
 				t.Fatal("it is to go before the time is over")
 			}
 			b.wantState(b.submit(job.Spec{}), job.Pending)
 			b.advance(20 * time.Second)
-			if a.drainMessages() == nil {
+			if a.lastDrainOrder() == nil {
 				t.Fatal("it was not told to go")
 			}
 			b.wantState(first, job.Running)
-			a.seen = 0 // another process, and the agent is still cordoned
+			a.seenSeq = 0 // another process, and the agent is still cordoned
 			a.connect()
 			b.wantState(b.submit(job.Spec{}), job.Pending)
 		})
 	})
 	t.Run("one that was away is told when it comes back", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 5)
+			a := b.connectAgent("a", 5)
 			a.disconnect()
-			b.record(restart)
+			b.mustApply(restart)
 			a.connect()
-			if a.drainMessages() == nil {
+			if a.lastDrainOrder() == nil {
 				t.Error("it was not told")
 			}
 			// So does the next leader, who can't know whether it was.
 			b.restartTerm()
 			a.announce()
-			if a.drainMessages() == nil {
+			if a.lastDrainOrder() == nil {
 				t.Error("it was not told by the next leader")
 			}
 		})
 	})
 	t.Run("a new process has nothing to do with the order for the one before", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 5)
+			a := b.connectAgent("a", 5)
 			a.disconnect()
-			b.record(restart)
-			a.seen = 0
+			b.mustApply(restart)
+			a.seenSeq = 0
 			a.connect()
-			if got := a.drainMessages(); got != nil {
+			if got := a.lastDrainOrder(); got != nil {
 				t.Errorf("told %+v", got)
 			}
 			b.submit(job.Spec{})
@@ -169,13 +169,13 @@ func TestStopAndRestartOrders(t *testing.T) {
 	})
 	t.Run("it can be called off", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 5)
+			a := b.connectAgent("a", 5)
 			b.submit(job.Spec{})
 			d := a.acceptOne()
-			b.record(restart)
-			b.record(&command.CordonAgents{IDs: []string{"a"}})
+			b.mustApply(restart)
+			b.mustApply(&command.CordonAgents{IDs: []string{"a"}})
 			a.complete(d)
-			if got := a.drainMessages(); got != nil {
+			if got := a.lastDrainOrder(); got != nil {
 				t.Errorf("told %+v", got)
 			}
 			b.submit(job.Spec{})

@@ -16,38 +16,38 @@ import (
 // A dispatch is in flight from its decision until the agent acknowledges it or disconnects. One
 // agent may use a quarter of the limit.
 type creditTracker struct {
-	// dispatchKiB is the size of all dispatches in flight.
-	dispatchKiB int
-	// dispatchCount is the logical clock for agent.lastDispatch.
-	dispatchCount uint64
-	durations     typeDurations
+	// inflightKiB is the size of all dispatches in flight.
+	inflightKiB int
+	// dispatchSeq is the logical clock for agent.lastDispatchSeq.
+	dispatchSeq uint64
+	durations   typeDurations
 
-	// outBytes and maxPrefetch are as in Config.
-	outBytes, maxPrefetch int
+	// maxInflightBytes and maxPrefetch are as in Config.
+	maxInflightBytes, maxPrefetch int
 
-	clock        termClock
-	timers       *timerq.Queue
-	ready        *readyGroups
-	log          *slog.Logger
-	heldBack     map[deliveryFailure]prometheus.Counter
-	dispatchKick chan struct{}
+	clock               termClock
+	timers              *timerq.Queue
+	ready               *readyGroups
+	log                 *slog.Logger
+	breakerTripCounters map[deliveryFailure]prometheus.Counter
+	dispatchKick        chan struct{}
 }
 
 // initAgent prepares a new agent. It comes last among equally loaded agents, and starts with a
 // limited window.
 func (cr *creditTracker) initAgent(a *agent) {
-	cr.dispatchCount++
-	a.lastDispatch = cr.dispatchCount
-	a.breaker.agent, a.breaker.window, a.breaker.timer.Owner = a, initialWindow, &a.breaker
+	cr.dispatchSeq++
+	a.lastDispatchSeq = cr.dispatchSeq
+	a.breaker.agent, a.breaker.maxUnstartedJobs, a.breaker.timer.Owner = a, initialBreakerWindow, &a.breaker
 }
 
-// available returns how many more jobs the agent may receive now.
-func (cr *creditTracker) available(a *agent) int {
+// availableCredit returns how many more jobs the agent may receive now.
+func (cr *creditTracker) availableCredit(a *agent) int {
 	switch {
 	case a.class == nil || !cr.breakerAllows(a):
 		return 0
-	case a.breaker.window > 0:
-		return min(a.running+a.breaker.window, a.maxInflight(cr.maxPrefetch)) - a.inflight()
+	case a.breaker.maxUnstartedJobs > 0:
+		return min(a.runningCount+a.breaker.maxUnstartedJobs, a.maxInflight(cr.maxPrefetch)) - a.inflight()
 	}
 	return max(0, a.maxInflight(cr.maxPrefetch)-a.inflight())
 }
@@ -58,23 +58,23 @@ func (cr *creditTracker) acceptsType(a *agent, typ string) bool {
 	return a.inflight() < a.row.Slots || cr.durations.isShort(typ)
 }
 
-// update repositions an agent after its load or state has changed, and wakes its classes if it has
+// updateAvailability repositions an agent after its load or state has changed, and wakes its classes if it has
 // credit.
-func (cr *creditTracker) update(a *agent) {
+func (cr *creditTracker) updateAvailability(a *agent) {
 	c := a.class
 	if c == nil {
 		return
 	}
 	if a.inflight() >= a.maxInflight(cr.maxPrefetch) || !cr.breakerAllows(a) || cr.agentSendLimitReached(a) {
-		c.available.remove(&a.classEntry)
-		for _, p := range a.pools {
+		c.availableAgents.remove(&a.classEntry)
+		for _, p := range a.poolEntries {
 			p.class.markUnavailable(p)
 		}
 		return
 	}
-	c.available.fix(&a.classEntry)
+	c.availableAgents.fix(&a.classEntry)
 	cr.ready.wakeClass(c)
-	for _, p := range a.pools {
+	for _, p := range a.poolEntries {
 		p.class.markAvailable(p)
 		cr.ready.wakeClass(p.class)
 	}
@@ -82,19 +82,19 @@ func (cr *creditTracker) update(a *agent) {
 
 // reserve takes one credit for a dispatch of the given size. The caller must call settle once.
 func (cr *creditTracker) reserve(a *agent, kib int) {
-	a.reserved++
-	a.proposing++
+	a.reservedCount++
+	a.proposingCount++
 	a.reservedKiB += kib
-	cr.dispatchKiB += kib
-	cr.dispatchCount++
-	a.lastDispatch = cr.dispatchCount
-	cr.update(a)
+	cr.inflightKiB += kib
+	cr.dispatchSeq++
+	a.lastDispatchSeq = cr.dispatchSeq
+	cr.updateAvailability(a)
 }
 
-// settle records the outcome of a proposed dispatch. index is the entry that committed it, and the
+// settleReservation records the outcome of a proposed dispatch. index is the entry that committed it, and the
 // reservation then lasts until the feed reports that entry. Zero releases the reservation.
-func (cr *creditTracker) settle(a *agent, index uint64) {
-	a.proposing--
+func (cr *creditTracker) settleReservation(a *agent, index uint64) {
+	a.proposingCount--
 	if index == 0 {
 		cr.release(a)
 		return
@@ -104,30 +104,30 @@ func (cr *creditTracker) settle(a *agent, index uint64) {
 
 // release returns one reserved credit to the agent.
 func (cr *creditTracker) release(a *agent) {
-	if a.reserved > 0 {
+	if a.reservedCount > 0 {
 		cr.unreserve(a)
-		cr.update(a)
+		cr.updateAvailability(a)
 	}
 }
 
 // unreserve removes one reservation and an equal share of the reserved bytes, without updating the
 // agent's position.
 func (cr *creditTracker) unreserve(a *agent) {
-	if a.reserved == 0 {
+	if a.reservedCount == 0 {
 		return
 	}
-	kib := a.reservedKiB / a.reserved
-	a.reserved--
+	kib := a.reservedKiB / a.reservedCount
+	a.reservedCount--
 	a.reservedKiB -= kib
 	cr.releaseDispatchKiB(kib)
 }
 
 // sendLimitReached reports whether the bytes in flight stop all dispatching.
-func (cr *creditTracker) sendLimitReached() bool { return cr.dispatchKiB >= cr.outBytes>>10 }
+func (cr *creditTracker) sendLimitReached() bool { return cr.inflightKiB >= cr.maxInflightBytes>>10 }
 
 // agentSendLimitReached reports whether the bytes in flight to one agent stop dispatching to it.
 func (cr *creditTracker) agentSendLimitReached(a *agent) bool {
-	return a.reservedKiB+a.unackedKiB >= cr.outBytes>>12
+	return a.reservedKiB+a.unackedKiB >= cr.maxInflightBytes>>12
 }
 
 // dispatchKiB returns the memory that a job's dispatch needs, at least 1 KiB.
@@ -137,7 +137,7 @@ func dispatchKiB(row *job.Job) int { return max(1, query.ReadyJobOf(row).Bytes>>
 func (cr *creditTracker) chargeDispatch(att *attempt, row *job.Job) {
 	att.unackedKiB = dispatchKiB(row)
 	att.agent.unackedKiB += att.unackedKiB
-	cr.dispatchKiB += att.unackedKiB
+	cr.inflightKiB += att.unackedKiB
 }
 
 // releaseDispatch reverses chargeDispatch. It may be called more than once.
@@ -150,14 +150,14 @@ func (cr *creditTracker) releaseDispatch(att *attempt) {
 	cr.releaseDispatchKiB(att.unackedKiB)
 	att.unackedKiB = 0
 	if was {
-		cr.update(att.agent)
+		cr.updateAvailability(att.agent)
 	}
 }
 
 // releaseDispatchKiB reduces the bytes in flight, and wakes the dispatch loop if they had stopped it.
 func (cr *creditTracker) releaseDispatchKiB(kib int) {
 	was := cr.sendLimitReached()
-	cr.dispatchKiB -= kib
+	cr.inflightKiB -= kib
 	if was {
 		kick(cr.dispatchKick)
 	}

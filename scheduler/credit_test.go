@@ -10,15 +10,15 @@ import (
 func TestCreditIsReturnedOnlyForRejectedDispatches(t *testing.T) {
 	t.Parallel()
 	m := newTestMatcher()
-	a := addWorker(m, "a", 2)
+	a := addDefaultAgent(m, "a", 2)
 	m.credits.reserve(a, 1)
 	m.credits.reserve(a, 1)
-	if n := m.credits.available(a); n != 0 || a.class.available.first() != nil {
+	if n := m.credits.availableCredit(a); n != 0 || a.class.availableAgents.first() != nil {
 		t.Fatalf("a fully reserved agent has %d credits or is still offered", n)
 	}
-	m.credits.settle(a, 5)
-	m.credits.settle(a, 0)
-	if n := m.credits.available(a); n != 1 || a.class.available.first() == nil {
+	m.credits.settleReservation(a, 5)
+	m.credits.settleReservation(a, 0)
+	if n := m.credits.availableCredit(a); n != 1 || a.class.availableAgents.first() == nil {
 		t.Errorf("the agent has %d credits or is not offered", n)
 	}
 }
@@ -26,21 +26,21 @@ func TestCreditIsReturnedOnlyForRejectedDispatches(t *testing.T) {
 func TestBytesInFlightLimitOneAgentThenAll(t *testing.T) {
 	t.Parallel()
 	m := newTestMatcher()
-	m.credits.outBytes = 400 << 10
+	m.credits.maxInflightBytes = 400 << 10
 	var last *agent
 	for i := range 4 {
 		if m.credits.sendLimitReached() {
 			t.Fatalf("the limit is reached after %d agents", i)
 		}
-		last = addWorker(m, fmt.Sprint(i), 10)
-		if m.credits.reserve(last, 100); last.class.available.first() != nil {
+		last = addDefaultAgent(m, fmt.Sprint(i), 10)
+		if m.credits.reserve(last, 100); last.class.availableAgents.first() != nil {
 			t.Fatal("an agent with a quarter of the limit is still offered")
 		}
 	}
 	if !m.credits.sendLimitReached() {
 		t.Fatal("the limit is not reached")
 	}
-	if m.credits.settle(last, 0); m.credits.sendLimitReached() || len(m.dispatchKick) == 0 {
+	if m.credits.settleReservation(last, 0); m.credits.sendLimitReached() || len(m.dispatchKick) == 0 {
 		t.Error("releasing bytes did not resume dispatching")
 	}
 }
@@ -50,14 +50,14 @@ func TestBreakerPauseAndWindowDouble(t *testing.T) {
 	var x circuitBreaker
 	var pauses []time.Duration
 	for _, now := range []time.Duration{0, 0, 0, time.Second - 1, time.Second} {
-		pauses = append(pauses, x.fail(failureLost, now))
+		pauses = append(pauses, x.recordFailure(failureLost, now))
 	}
 	if want := []time.Duration{0, 0, time.Second, 0, 2 * time.Second}; !slices.Equal(pauses, want) {
 		t.Errorf("pauses = %v, want %v", pauses, want)
 	}
 	for _, want := range []int{2, 4, 0} {
-		if x.succeed(8); x.window != want || x.tripped() != (want > 0) {
-			t.Fatalf("window = %d, tripped = %t; want a window of %d", x.window, x.tripped(), want)
+		if x.recordSuccess(8); x.maxUnstartedJobs != want || x.tripped() != (want > 0) {
+			t.Fatalf("window = %d, tripped = %t; want a window of %d", x.maxUnstartedJobs, x.tripped(), want)
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
-// maxDecisions bounds one proposal of the dispatch loop.
-const maxDecisions = 1000
+// maxDispatchesPerProposal bounds one proposal of the dispatch loop.
+const maxDispatchesPerProposal = 1000
 
 // dispatchLoop decides all that can be decided and proposes it at once, again as
 // soon as the proposal before has returned. Two of them run: while one waits for its
@@ -20,18 +20,18 @@ const maxDecisions = 1000
 // that the proposer gathers meanwhile.
 func (t *term) dispatchLoop(ctx context.Context) error {
 	var (
-		decisions []decision
-		items     = make([]command.Item, 0, maxDecisions)
+		decisions []dispatchDecision
+		items     = make([]command.Item, 0, maxDispatchesPerProposal)
 	)
 	for {
 		t.mu.Lock()
 		clear(decisions)
-		decisions = t.matcher.match(decisions[:0], maxDecisions, wallNow())
+		decisions = t.matcher.match(decisions[:0], maxDispatchesPerProposal, wallNow())
 		items = items[:0]
 		commands := make([]command.Dispatch, len(decisions))
 		for i, d := range decisions {
-			commands[i] = command.Dispatch{Job: d.entry.ID, Assign: d.agent.assignment(), Queue: d.group.key.dispatchQueueName()}
-			commands[i].Assign.Rates = d.rateMarks
+			commands[i] = command.Dispatch{Job: d.job.ID, Assign: d.agent.assignment(), Queue: d.group.key.dispatchQueueName()}
+			commands[i].Assign.Rates = d.rateCharges
 			items = append(items, command.Item{Command: &commands[i]})
 		}
 		t.mu.Unlock()
@@ -43,7 +43,7 @@ func (t *term) dispatchLoop(ctx context.Context) error {
 				continue
 			}
 		}
-		results, err := t.s.cfg.Propose(ctx, items...)
+		results, err := t.scheduler.cfg.Propose(ctx, items...)
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the term is over
 		}
@@ -72,27 +72,27 @@ func (a *agent) assignment() command.Assign {
 
 // settleDispatches gives back the credit of the decisions that were not carried
 // out. Those that were hold theirs until the feed tells of them.
-func (t *term) settleDispatches(ctx context.Context, decisions []decision, results []command.Result, err error) {
+func (t *term) settleDispatches(ctx context.Context, decisions []dispatchDecision, results []command.Result, err error) {
 	t.withLock(ctx, func(*effects) {
 		for i, d := range decisions {
 			recorded := uint64(0)
 			if err == nil && results[i].Err == nil {
 				recorded = results[i].Index
 			}
-			t.limiters.settle(d.reservation, recorded)
+			t.limiters.settleReservation(d.reservation, recorded)
 			switch {
 			case err != nil:
-				t.credits.settle(d.agent, 0)
-				t.ready.enqueue(d.group, d.entry)
+				t.credits.settleReservation(d.agent, 0)
+				t.ready.enqueue(d.group, d.job)
 			case results[i].Err == nil:
-				t.credits.settle(d.agent, results[i].Index)
-			case results[i].Err.Code == fsm.CodeHeld:
-				t.credits.settle(d.agent, 0)
-				t.ready.enqueue(d.group, d.entry)
+				t.credits.settleReservation(d.agent, results[i].Index)
+			case results[i].Err.Code == fsm.CodeDispatchPaused:
+				t.credits.settleReservation(d.agent, 0)
+				t.ready.enqueue(d.group, d.job)
 			default:
 				// It is no longer pending, or not there: the window was behind.
-				t.s.metrics.refusedDispatches.Inc()
-				t.credits.settle(d.agent, 0)
+				t.scheduler.metrics.rejectedDispatches.Inc()
+				t.credits.settleReservation(d.agent, 0)
 			}
 		}
 	})

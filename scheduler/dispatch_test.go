@@ -13,7 +13,7 @@ func TestDispatch(t *testing.T) {
 	t.Parallel()
 	t.Run("a job goes to a free agent and ends", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 1)
+			a := b.connectAgent("a", 1)
 			id := b.submit(job.Spec{Payload: job.JSON(`{"x":1}`), Metadata: job.LabelsOf(map[string]string{"k": "v"}), Tags: []string{"t"}})
 			d := a.acceptOne()
 			if d.Job != id || d.Attempt != 1 || string(d.Payload) != `{"x":1}` || d.Metadata["k"] != "v" || d.Fence == 0 {
@@ -29,7 +29,7 @@ func TestDispatch(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			id := b.submit(job.Spec{})
 			b.wantState(id, job.Pending)
-			if d := b.agent("a", 1).acceptOne(); d.Job != id {
+			if d := b.connectAgent("a", 1).acceptOne(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
 		})
@@ -37,7 +37,7 @@ func TestDispatch(t *testing.T) {
 
 	t.Run("waiting jobs come by priority, then in the order of their submission", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 1)
+			a := b.connectAgent("a", 1)
 			b.submit(job.Spec{})
 			d := a.acceptOne()
 			var want []job.ID
@@ -55,7 +55,7 @@ func TestDispatch(t *testing.T) {
 
 	t.Run("the slot of a result is free for the next job before the result is recorded", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 1)
+			a := b.connectAgent("a", 1)
 			b.submit(job.Spec{})
 			d := a.acceptOne()
 			next := b.submit(job.Spec{})
@@ -68,7 +68,7 @@ func TestDispatch(t *testing.T) {
 
 	t.Run("an agent with short jobs gets some ahead", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 1)
+			a := b.connectAgent("a", 1)
 			b.submit(job.Spec{})
 			d := a.acceptOne()
 			time.Sleep(2 * time.Millisecond)
@@ -76,7 +76,7 @@ func TestDispatch(t *testing.T) {
 				b.submit(job.Spec{})
 			}
 			a.complete(d)
-			if n := len(a.dispatches()); n != 5 {
+			if n := len(a.takeDispatches()); n != 5 {
 				t.Errorf("got %d at once", n)
 			}
 		})
@@ -84,11 +84,11 @@ func TestDispatch(t *testing.T) {
 
 	t.Run("a paused queue waits until it is resumed", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 5)
-			b.record(&command.SetQueue{Queue: "default", Paused: true})
+			a := b.connectAgent("a", 5)
+			b.mustApply(&command.SetQueue{Queue: "default", Paused: true})
 			id := b.submit(job.Spec{})
 			b.wantState(id, job.Pending)
-			b.record(&command.SetQueue{Queue: "default"})
+			b.mustApply(&command.SetQueue{Queue: "default"})
 			if d := a.acceptOne(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
 			}
@@ -97,9 +97,9 @@ func TestDispatch(t *testing.T) {
 
 	t.Run("a paused queue that was removed and made again is not paused", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 5)
-			b.record(&command.SetQueue{Queue: "default", Paused: true})
-			b.record(&command.DeleteQueue{Queue: "default"})
+			a := b.connectAgent("a", 5)
+			b.mustApply(&command.SetQueue{Queue: "default", Paused: true})
+			b.mustApply(&command.DeleteQueue{Queue: "default"})
 			id := b.submit(job.Spec{})
 			if d := a.acceptOne(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
@@ -109,7 +109,7 @@ func TestDispatch(t *testing.T) {
 
 	t.Run("a draining agent gets nothing new and ends what it has", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 5)
+			a := b.connectAgent("a", 5)
 			b.submit(job.Spec{})
 			d := a.acceptOne()
 			a.sendMessages(wire.Message{Drain: &wire.Drain{}})
@@ -125,7 +125,7 @@ func TestDispatch(t *testing.T) {
 
 	t.Run("an agent that drains does so under the next leader too", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 5)
+			a := b.connectAgent("a", 5)
 			a.sendMessages(wire.Message{Drain: &wire.Drain{}})
 			b.restartTerm()
 			a.announce()
@@ -135,7 +135,7 @@ func TestDispatch(t *testing.T) {
 
 	t.Run("an agent that comes draining gets nothing", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 5)
+			a := b.connectAgent("a", 5)
 			a.hello.Draining = true
 			a.connect()
 			b.wantState(b.submit(job.Spec{}), job.Pending)
@@ -145,9 +145,9 @@ func TestDispatch(t *testing.T) {
 	t.Run("a cancelled job that waited is not dispatched", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			id := b.submit(job.Spec{})
-			b.record(&command.Cancel{Job: id})
-			a := b.agent("a", 5)
-			if ds := a.dispatches(); len(ds) > 0 {
+			b.mustApply(&command.Cancel{Job: id})
+			a := b.connectAgent("a", 5)
+			if ds := a.takeDispatches(); len(ds) > 0 {
 				t.Errorf("got %+v", ds)
 			}
 			b.wantState(id, job.Cancelled)
@@ -157,18 +157,18 @@ func TestDispatch(t *testing.T) {
 	t.Run("a refused proposal is made again", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			id := b.submit(job.Spec{})
-			refusals := 0
+			rejections := 0
 			b.setProposeHook(func(items []command.Item) error {
-				if _, ok := items[0].Command.(*command.Dispatch); ok && refusals < 3 {
-					refusals++
+				if _, ok := items[0].Command.(*command.Dispatch); ok && rejections < 3 {
+					rejections++
 					return &job.Error{Kind: job.Overloaded, Code: "overloaded", Message: "later"}
 				}
 				return nil
 			})
-			a := b.agent("a", 5)
+			a := b.connectAgent("a", 5)
 			b.advance(time.Second)
-			if d := a.acceptOne(); d.Job != id || refusals != 3 {
-				t.Errorf("got job %d after %d refusals", d.Job, refusals)
+			if d := a.acceptOne(); d.Job != id || rejections != 3 {
+				t.Errorf("got job %d after %d refusals", d.Job, rejections)
 			}
 		})
 	})
@@ -178,10 +178,10 @@ func TestReject(t *testing.T) {
 	t.Parallel()
 	t.Run("another agent gets the job at once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 5)
+			x := b.connectAgent("x", 5)
 			id := b.submit(job.Spec{MaxAttempts: 1})
-			d := x.dispatches()[0]
-			y := b.agent("y", 1)
+			d := x.takeDispatches()[0]
+			y := b.connectAgent("y", 1)
 			x.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: "no"}})
 			if d := y.acceptOne(); d.Job != id {
 				t.Errorf("got job %d", d.Job)
@@ -194,10 +194,10 @@ func TestReject(t *testing.T) {
 
 	t.Run("the same agent gets it again after a while that grows", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			for _, backOff := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second} {
-				ds := x.dispatches()
+				ds := x.takeDispatches()
 				if len(ds) != 1 || ds[0].Job != id {
 					t.Fatalf("before the back-off of %s: got %v", backOff, ds)
 				}
@@ -212,9 +212,9 @@ func TestReject(t *testing.T) {
 
 	t.Run("other jobs still go to the agent", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			b.submit(job.Spec{})
-			d := x.dispatches()[0]
+			d := x.takeDispatches()[0]
 			x.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
 			id := b.submit(job.Spec{})
 			if d := x.acceptOne(); d.Job != id {
@@ -228,9 +228,9 @@ func TestAckTimeout(t *testing.T) {
 	t.Parallel()
 	t.Run("a dispatch that a live agent neither acknowledges nor lists is taken back", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 1)
+			a := b.connectAgent("a", 1)
 			id := b.submit(job.Spec{})
-			d := a.dispatches()[0]
+			d := a.takeDispatches()[0]
 			b.advance(4 * time.Second)
 			b.wantState(id, job.Dispatched)
 			b.advance(8 * time.Second)
@@ -250,9 +250,9 @@ func TestAckTimeout(t *testing.T) {
 
 	t.Run("an agent that lists the dispatch keeps it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 1)
+			a := b.connectAgent("a", 1)
 			id := b.submit(job.Spec{})
-			a.hold(a.dispatches()[0])
+			a.hold(a.takeDispatches()[0])
 			b.advance(time.Minute)
 			if j := b.job(id); len(j.Attempts) != 1 || !j.State.Active() {
 				t.Errorf("got %s with %d attempts", j.State, len(j.Attempts))
@@ -262,8 +262,8 @@ func TestAckTimeout(t *testing.T) {
 
 	t.Run("from a silent agent it is taken by the lease only", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 1)
-			a.silent = true
+			a := b.connectAgent("a", 1)
+			a.skipHeartbeats = true
 			id := b.submit(job.Spec{})
 			b.advance(14 * time.Second)
 			b.wantState(id, job.Dispatched)
@@ -276,7 +276,7 @@ func TestAckTimeout(t *testing.T) {
 
 	t.Run("a job that may be executed only once has failed, because it may have begun", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 1)
+			a := b.connectAgent("a", 1)
 			id := b.submit(job.Spec{MaxAttempts: 1})
 			a.takeInbox()
 			b.advance(12 * time.Second)

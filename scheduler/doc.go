@@ -36,7 +36,7 @@
 //     committed.
 //   - outcomePolicy (retry.go) and whenFullPolicy (when_full.go) decide on retries and on
 //     cancellations for full limits.
-//   - dueJobs (due.go) makes delayed jobs ready and expires jobs.
+//   - dueJobProcessor (due.go) makes delayed jobs ready and expires jobs.
 //   - explainer (explain.go, dry_run.go) reports why a job waits.
 //
 // The term itself handles feed events (feed.go), timers (timers.go) and agent messages (inbox.go,

@@ -7,56 +7,56 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-// Outlook is what would become of a job that is not there.
-type Outlook struct {
+// DryRunResult is what would become of a job that is not there.
+type DryRunResult struct {
 	// Reasons are why it would wait, as Explain gives them; none when an agent would get it at
 	// once, and Agent is that one.
 	Reasons []Reason `json:"reasons,omitempty"`
 	Agent   string   `json:"agent,omitempty"`
-	// Placed says in a clause why its placement takes that agent; "" for the least loaded.
-	Placed string `json:"placed,omitempty"`
+	// PlacementReason says in a clause why its placement takes that agent; "" for the least loaded.
+	PlacementReason string `json:"placed,omitempty"`
 }
 
 // DryRun says what would become of a job of a namespace if it was ready now. Nothing is
 // changed by it.
 //
 // Errors: job.ErrNotLeader on a node that does not lead.
-func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *job.Spec) (Outlook, error) {
+func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *job.Spec) (DryRunResult, error) {
 	t := s.currentTerm()
 	if t == nil {
-		return Outlook{}, job.ErrNotLeader
+		return DryRunResult{}, job.ErrNotLeader
 	}
 	row := &job.Job{Namespace: namespace, Spec: spec}
 	matches, err := t.matchSelector(ctx, row)
 	if err != nil {
-		return Outlook{}, err
+		return DryRunResult{}, err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.explainer.dryRun(row, matches), nil
 }
 
-func (ex *explainer) dryRun(row *job.Job, matches selectorMatches) (x Outlook) {
+func (ex *explainer) dryRun(row *job.Job, matches selectorMatches) (x DryRunResult) {
 	d := groupKeyOf(row)
 	// It would be behind all that waits: that is where a group without any jobs stands.
-	g := &readyGroup{key: d, window: window.Window{Complete: true}, constraints: ex.limiters.retain(d)}
+	g := &readyGroup{key: d, window: window.Window{Complete: true}, constraints: ex.limiters.retainConstraints(d)}
 	if g.constraints != nil {
-		defer ex.limiters.unref(g.constraints)
+		defer ex.limiters.unrefConstraints(g.constraints)
 	}
 	x.Reasons = ex.explainGates(g)
 	for _, c := range ex.ready.classes {
-		all := c.fairQueues[d.queue]
-		if all == nil || !c.serves(d) {
+		queueLink := c.fairQueues[d.queue]
+		if queueLink == nil || !c.serves(d) {
 			continue
 		}
-		if why := explainFairness(g, all.fairQueue); len(why) > 0 {
-			x.Reasons = append(x.Reasons, why...)
+		if fairnessReasons := explainFairness(g, queueLink.fairQueue); len(fairnessReasons) > 0 {
+			x.Reasons = append(x.Reasons, fairnessReasons...)
 			break
 		}
 	}
-	about, free := ex.explainAgents(row, matches)
-	if x.Reasons = append(x.Reasons, about...); len(x.Reasons) == 0 && free != nil {
-		x.Agent, x.Placed = free.id, ex.explainPlacement(row, free)
+	agentReasons, free := ex.explainAgents(row, matches)
+	if x.Reasons = append(x.Reasons, agentReasons...); len(x.Reasons) == 0 && free != nil {
+		x.Agent, x.PlacementReason = free.id, ex.explainPlacement(row, free)
 	}
 	return x
 }

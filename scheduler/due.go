@@ -14,10 +14,10 @@ import (
 
 // How much is read, and made ready by one command, when much has come due at once.
 const (
-	duePageSize  = 5000
-	maxReadyJobs = 500
-	// maxReadyBytes bounds the rows that one command brings into memory.
-	maxReadyBytes = 2 << 20
+	duePageSize            = 5000
+	maxJobsPerReadyCommand = 500
+	// maxBytesPerReadyCommand bounds the rows that one command brings into memory.
+	maxBytesPerReadyCommand = 2 << 20
 )
 
 // maxDueSleep bounds how long a due loop sleeps: the wall clock may be set.
@@ -60,37 +60,37 @@ func (a *wallAlarm) peek() job.Time {
 	return a.at
 }
 
-// dueJobs is what happens to waiting jobs at a certain moment: they become ready, or
+// dueJobProcessor is what happens to waiting jobs at a certain moment: they become ready, or
 // expire. The database has the moments, and the feed tells of new ones.
-type dueJobs struct {
+type dueJobProcessor struct {
 	machine machine
 	propose leader.Propose
 	log     *slog.Logger
 
-	due, expiry wallAlarm
+	dueAlarm, expiryAlarm wallAlarm
 }
 
 // dueLoop makes jobs ready when their time has come.
-func (g *dueJobs) dueLoop(ctx context.Context) error {
-	return g.runWhenDue(ctx, &g.due, g.readyDueJobs)
+func (g *dueJobProcessor) dueLoop(ctx context.Context) error {
+	return g.runWhenDue(ctx, &g.dueAlarm, g.markDueJobsReady)
 }
 
 // expiryLoop ends jobs that were not started by their deadline.
-func (g *dueJobs) expiryLoop(ctx context.Context) error {
-	return g.runWhenDue(ctx, &g.expiry, g.expireJobs)
+func (g *dueJobProcessor) expiryLoop(ctx context.Context) error {
+	return g.runWhenDue(ctx, &g.expiryAlarm, g.expireJobs)
 }
 
 // watchExpiry remembers the deadline of a job that waits for its first start.
-func (g *dueJobs) watchExpiry(row *job.Job) {
+func (g *dueJobProcessor) watchExpiry(row *job.Job) {
 	if row.ExpiresAt != 0 && !row.EverStarted() {
-		g.expiry.wakeBy(row.ExpiresAt)
+		g.expiryAlarm.wakeBy(row.ExpiresAt)
 	}
 }
 
 // runWhenDue calls act at the start, and then whenever the next moment has come that
 // the database knew of or that the feed has told of since. act returns the
 // database's next moment, 0 when there is none.
-func (g *dueJobs) runWhenDue(ctx context.Context, a *wallAlarm, act func(context.Context) (next job.Time, err error)) error {
+func (g *dueJobProcessor) runWhenDue(ctx context.Context, a *wallAlarm, act func(context.Context) (next job.Time, err error)) error {
 	tm := time.NewTimer(0)
 	defer tm.Stop()
 	<-tm.C
@@ -125,21 +125,21 @@ func (g *dueJobs) runWhenDue(ctx context.Context, a *wallAlarm, act func(context
 	}
 }
 
-func (g *dueJobs) flushThen(ctx context.Context, act func(context.Context) (job.Time, error)) (job.Time, error) {
+func (g *dueJobProcessor) flushThen(ctx context.Context, act func(context.Context) (job.Time, error)) (job.Time, error) {
 	if err := g.machine.Flush(ctx); err != nil {
 		return 0, err
 	}
 	return act(ctx)
 }
 
-// readyDueJobs proposes to make everything ready that is due.
-func (g *dueJobs) readyDueJobs(ctx context.Context) (job.Time, error) {
+// markDueJobsReady proposes to make everything ready that is due.
+func (g *dueJobProcessor) markDueJobsReady(ctx context.Context) (job.Time, error) {
 	for {
 		ids, next, err := g.machine.DueJobs(ctx, wallNow(), duePageSize)
 		if err != nil || len(ids) == 0 {
 			return next, err
 		}
-		items := make([]command.Item, 0, len(ids)/maxReadyJobs+1)
+		items := make([]command.Item, 0, len(ids)/maxJobsPerReadyCommand+1)
 		for rest := ids; len(rest) > 0; {
 			n := g.readyBatchSize(rest)
 			items = append(items, command.Item{Command: &command.Ready{Jobs: rest[:n:n]}})
@@ -155,19 +155,19 @@ func (g *dueJobs) readyDueJobs(ctx context.Context) (job.Time, error) {
 }
 
 // readyBatchSize is how many of the jobs one command makes ready.
-func (g *dueJobs) readyBatchSize(ids []job.ID) int {
+func (g *dueJobProcessor) readyBatchSize(ids []job.ID) int {
 	size := 0
-	for i, id := range ids[:min(len(ids), maxReadyJobs)] {
-		if size += g.machine.JobCost(id); size > maxReadyBytes && i > 0 {
+	for i, id := range ids[:min(len(ids), maxJobsPerReadyCommand)] {
+		if size += g.machine.JobCost(id); size > maxBytesPerReadyCommand && i > 0 {
 			return i
 		}
 	}
-	return min(len(ids), maxReadyJobs)
+	return min(len(ids), maxJobsPerReadyCommand)
 }
 
 // expireJobs proposes to end everything whose deadline has passed, and to go on telling the
 // jobs that wait for one which has ended.
-func (g *dueJobs) expireJobs(ctx context.Context) (job.Time, error) {
+func (g *dueJobProcessor) expireJobs(ctx context.Context) (job.Time, error) {
 	for {
 		now := wallNow()
 		ids, next, err := g.machine.ExpiringJobs(ctx, now, duePageSize)
@@ -202,7 +202,7 @@ func (g *dueJobs) expireJobs(ctx context.Context) (job.Time, error) {
 }
 
 // proposeAndFlush makes what was recorded visible to the next list.
-func (g *dueJobs) proposeAndFlush(ctx context.Context, items []command.Item) error {
+func (g *dueJobProcessor) proposeAndFlush(ctx context.Context, items []command.Item) error {
 	for rest := items; len(rest) > 0; {
 		n := min(len(rest), maxProposalItems)
 		if _, err := g.propose(ctx, rest[:n]...); err != nil {

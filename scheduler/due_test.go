@@ -12,7 +12,7 @@ func TestDueAndExpiringJobs(t *testing.T) {
 	t.Parallel()
 	t.Run("a delayed job starts when its time has come", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			b.agent("x", 10)
+			b.connectAgent("x", 10)
 			later := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(10 * time.Second))})
 			sooner := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(5 * time.Second))})
 			b.advance(5*time.Second - time.Millisecond)
@@ -33,7 +33,7 @@ func TestDueAndExpiringJobs(t *testing.T) {
 				for i := range batch {
 					batch[i] = &command.Submit{Spec: normalizedSpec(job.Spec{RunAt: at})}
 				}
-				b.record(batch...)
+				b.mustApply(batch...)
 			}
 			b.advance(2 * time.Second)
 			if q, err := b.machine.Queue("default"); err != nil || q.Counts[job.Pending] != 12_000 {
@@ -54,7 +54,7 @@ func TestDueAndExpiringJobs(t *testing.T) {
 
 	t.Run("a delayed job expires too", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			b.record(&command.SetQueue{Queue: "default", Paused: true})
+			b.mustApply(&command.SetQueue{Queue: "default", Paused: true})
 			id := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(5 * time.Second)), ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second))})
 			b.advance(10 * time.Second)
 			b.wantState(id, job.Expired)
@@ -63,11 +63,11 @@ func TestDueAndExpiringJobs(t *testing.T) {
 
 	t.Run("one that was started once does not expire between two attempts", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{
 				ExpiresAt: job.TimeOf(time.Now().Add(10 * time.Second)), Retry: job.Retry{Initial: job.Minute, NoJitter: true},
 			})
-			x.result(x.acceptOne(), "failed", nil)
+			x.sendResult(x.acceptOne(), "failed", nil)
 			b.advance(30 * time.Second)
 			b.wantState(id, job.Scheduled)
 			b.advance(31 * time.Second)

@@ -12,26 +12,26 @@ import (
 // out after the mutex was released.
 type effects struct {
 	envelopes []wire.Envelope
-	// envelopeBySession has the newest envelope with messages of each session.
-	envelopeBySession map[string]int
-	proposals         []pendingProposal
-	// scheduleBytes counts the local schedules that were encoded; see maxScheduleBytes.
+	// envelopeIndexBySession has the newest envelope with messages of each session.
+	envelopeIndexBySession map[string]int
+	proposals              []pendingProposal
+	// scheduleBytes counts the local schedules that were encoded; see maxScheduleBytesPerRound.
 	scheduleBytes int
 	// afterUnlock is run without the mutex: what needs the database.
 	afterUnlock []func(ctx context.Context)
 }
 
-// outbox holds the envelopes to send, in the order in which they were decided. Only one goroutine
+// envelopeOutbox holds the envelopes to send, in the order in which they were decided. Only one goroutine
 // sends at a time, also on behalf of others. Otherwise an order to drop an attempt could overtake
 // the acknowledgement of its result.
-type outbox struct {
+type envelopeOutbox struct {
 	envelopes []wire.Envelope
 	sending   bool
 }
 
 // push appends envelopes, and reports whether the caller has become the sender. The sender must
 // call take until it returns nothing.
-func (o *outbox) push(envelopes []wire.Envelope) (sender bool) {
+func (o *envelopeOutbox) push(envelopes []wire.Envelope) (sender bool) {
 	o.envelopes = append(o.envelopes, envelopes...)
 	sender = !o.sending && len(o.envelopes) > 0
 	o.sending = o.sending || sender
@@ -39,7 +39,7 @@ func (o *outbox) push(envelopes []wire.Envelope) (sender bool) {
 }
 
 // take removes and returns all envelopes. If there are none, the caller is no longer the sender.
-func (o *outbox) take() []wire.Envelope {
+func (o *envelopeOutbox) take() []wire.Envelope {
 	envelopes := o.envelopes
 	o.envelopes, o.sending = nil, len(envelopes) > 0
 	return envelopes
@@ -70,7 +70,7 @@ func (t *term) flushOutbox() {
 		if len(envelopes) == 0 {
 			return
 		}
-		t.s.cfg.Send(envelopes)
+		t.scheduler.cfg.Send(envelopes)
 		for i := range envelopes {
 			wire.ReleaseList(envelopes[i].Messages)
 		}
@@ -90,23 +90,23 @@ func (fx *effects) sendTo(to wire.Envelope, m wire.Message) {
 		fx.envelopes[n-1].Messages = wire.AppendPooled(fx.envelopes[n-1].Messages, &m)
 		return
 	}
-	if i, ok := fx.envelopeBySession[to.Session]; ok {
+	if i, ok := fx.envelopeIndexBySession[to.Session]; ok {
 		fx.envelopes[i].Messages = wire.AppendPooled(fx.envelopes[i].Messages, &m)
 		return
 	}
-	if fx.envelopeBySession == nil {
-		fx.envelopeBySession = make(map[string]int)
+	if fx.envelopeIndexBySession == nil {
+		fx.envelopeIndexBySession = make(map[string]int)
 	}
-	fx.envelopeBySession[to.Session] = len(fx.envelopes)
+	fx.envelopeIndexBySession[to.Session] = len(fx.envelopes)
 	fx.envelopes = append(fx.envelopes, wire.Envelope{
 		Session: to.Session, Node: to.Node, Agent: to.Agent, Messages: wire.AppendPooled(nil, &m),
 	})
 }
 
 // closeSession has the node close a session, telling the agent why.
-func (fx *effects) closeSession(to wire.Envelope, why *wire.Error) {
-	delete(fx.envelopeBySession, to.Session)
-	fx.envelopes = append(fx.envelopes, wire.Envelope{Session: to.Session, Node: to.Node, Agent: to.Agent, SessionDown: why})
+func (fx *effects) closeSession(to wire.Envelope, cause *wire.Error) {
+	delete(fx.envelopeIndexBySession, to.Session)
+	fx.envelopes = append(fx.envelopes, wire.Envelope{Session: to.Session, Node: to.Node, Agent: to.Agent, SessionDown: cause})
 }
 
 // propose has c recorded. done, which may be nil, is told the outcome under the

@@ -25,14 +25,14 @@ const (
 	TypePaused ReasonKind = "type_paused"
 	// KeyPaused lasts until somebody resumes a limit that the job names.
 	KeyPaused ReasonKind = "key_paused"
-	// Restored lasts for as long as the leases of agents before a restore.
-	Restored ReasonKind = "restored"
+	// RestoreHold lasts for as long as the leases of agents before a restore.
+	RestoreHold ReasonKind = "restored"
 	// DiskCritical lasts until the cluster has enough disk space to record results.
 	DiskCritical ReasonKind = "disk_critical"
-	// LimitFull lasts until a job ends that has its part of the limit, RateFull until the next
+	// LimitFull lasts until a job ends that has its part of the limit, RateLimited until the next
 	// may start.
-	LimitFull ReasonKind = "limit_full"
-	RateFull  ReasonKind = "rate_full"
+	LimitFull   ReasonKind = "limit_full"
+	RateLimited ReasonKind = "rate_full"
 	// FairnessWait lasts until the tenants have had their turns that have less.
 	FairnessWait ReasonKind = "others_turn"
 	// NoAgent lasts until an agent comes that offers the type and serves the queue.
@@ -122,8 +122,8 @@ func (ex *explainer) explain(row *job.Job, matches selectorMatches) []Reason {
 	if ex.ready.groups[d] == nil && ex.ready.budget.mayBeSpilled(d) {
 		g := ex.ready.getOrAddGroup(d) // only to ask the gates
 		reasons = ex.explainGates(g)
-		if d.claims != "" {
-			reasons = append(reasons, Reason{Kind: FairnessWait, Text: "queue " + nameOf(d.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs take turns"})
+		if d.constraintKey != "" {
+			reasons = append(reasons, Reason{Kind: FairnessWait, Text: "queue " + nameWithoutNamespace(d.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs take turns"})
 		}
 		if !g.refilling {
 			ex.ready.removeGroup(g)
@@ -134,14 +134,14 @@ func (ex *explainer) explain(row *job.Job, matches selectorMatches) []Reason {
 			if m.lane == nil {
 				continue
 			}
-			if why := explainFairness(g, m.lane.owner); len(why) > 0 {
-				reasons = append(reasons, why...)
+			if fairnessReasons := explainFairness(g, m.lane.owner); len(fairnessReasons) > 0 {
+				reasons = append(reasons, fairnessReasons...)
 				break
 			}
 		}
 	}
-	about, _ := ex.explainAgents(row, matches)
-	return append(reasons, about...)
+	agentReasons, _ := ex.explainAgents(row, matches)
+	return append(reasons, agentReasons...)
 }
 
 // explainGates returns a reason for each gate that blocks a group.
@@ -175,9 +175,9 @@ func (ex *explainer) explainSemaphore(c *semaphore) Reason {
 	}
 	slices.Sort(holders)
 	_, name := c.key.Split()
-	text := fmt.Sprintf("limit %s is full: %d in use", name, c.running+c.reserved)
-	if c.declared > 0 {
-		text += fmt.Sprintf(" of %d", c.declared)
+	text := fmt.Sprintf("limit %s is full: %d in use", name, c.runningUnits+c.reservedUnits)
+	if c.declaredLimit > 0 {
+		text += fmt.Sprintf(" of %d", c.declaredLimit)
 	}
 	if len(holders) > 0 {
 		text += ", by " + formatJobIDs(holders)
@@ -186,38 +186,38 @@ func (ex *explainer) explainSemaphore(c *semaphore) Reason {
 }
 
 func formatJobIDs(ids []job.ID) string {
-	const most = 3
-	words := make([]string, 0, most+1)
-	for _, id := range ids[:min(len(ids), most)] {
-		words = append(words, id.String())
+	const limit = 3
+	parts := make([]string, 0, limit+1)
+	for _, id := range ids[:min(len(ids), limit)] {
+		parts = append(parts, id.String())
 	}
-	if more := len(ids) - most; more > 0 {
-		words = append(words, fmt.Sprintf("%d more", more))
+	if more := len(ids) - limit; more > 0 {
+		parts = append(parts, fmt.Sprintf("%d more", more))
 	}
 	if len(ids) == 1 {
-		return "job " + words[0]
+		return "job " + parts[0]
 	}
-	return "jobs " + strings.Join(words[:len(words)-1], ", ") + " and " + words[len(words)-1]
+	return "jobs " + strings.Join(parts[:len(parts)-1], ", ") + " and " + parts[len(parts)-1]
 }
 
 // explainRate describes when a rate limiter lets the next job start.
 func (ex *explainer) explainRate(m *rateLimiter) Reason {
 	_, name := m.key.Split()
 	text := "rate " + name + " is used up"
-	if m.declared != nil {
-		text += ", " + m.declared.String()
+	if m.declaredRate != nil {
+		text += ", " + m.declaredRate.String()
 	}
 	if first := m.waiters.first(); first != nil {
 		in := time.Duration(max(0, m.claimOf(first.group.constraints).nextStart()-ex.limiters.rateClock())) * time.Microsecond
 		text += fmt.Sprintf("; the next job starts in %s", job.DurationOf(in))
 	}
-	return Reason{Kind: RateFull, Text: text, Key: name}
+	return Reason{Kind: RateLimited, Text: text, Key: name}
 }
 
 // explainFairness describes the tenant that is ahead of the group's tenant in r, if there is one.
 func explainFairness(g *readyGroup, r *fairQueue) []Reason {
 	own := g.tenant()
-	if own == nil || !r.hasEarlier(g) {
+	if own == nil || !r.hasGroupBefore(g) {
 		return nil
 	}
 	first := r.first().group.tenant()
@@ -225,10 +225,10 @@ func explainFairness(g *readyGroup, r *fairQueue) []Reason {
 		return nil
 	}
 	return []Reason{{Kind: FairnessWait, Text: fmt.Sprintf("it is the turn of others in queue %s: %s has %d jobs with agents, %s has %d",
-		nameOf(g.key.queue), tenantName(own), own.inflight, tenantName(first), first.inflight)}}
+		nameWithoutNamespace(g.key.queue), describeTenant(own), own.inflight, describeTenant(first), first.inflight)}}
 }
 
-func tenantName(x *tenant) string {
+func describeTenant(x *tenant) string {
 	if x.name == "" {
 		return "what has no fairness key"
 	}
@@ -245,13 +245,13 @@ func (ex *explainer) explainPlacement(row *job.Job, a *agent) string {
 	case model.Pack:
 		return "it is the fullest with a free slot (pack)"
 	case model.Lowest, model.Highest:
-		if v, ok := a.gauges[p.By]; ok {
-			return fmt.Sprintf("its %s is %g (%s)", p.By, v, p)
+		if v, ok := a.gauges[p.Argument]; ok {
+			return fmt.Sprintf("its %s is %g (%s)", p.Argument, v, p)
 		}
-		return fmt.Sprintf("no free agent reports %s (%s)", p.By, p)
+		return fmt.Sprintf("no free agent reports %s (%s)", p.Argument, p)
 	case model.Spread:
-		v, _ := a.row.Label(p.By)
-		return fmt.Sprintf("the fewest such jobs run where %s is %q (%s)", p.By, v, p)
+		v, _ := a.row.Label(p.Argument)
+		return fmt.Sprintf("the fewest such jobs run where %s is %q (%s)", p.Argument, v, p)
 	case model.Sticky:
 		if ex.placement.stickyHolder(row) == a.id {
 			return "it has " + describeStickyKey(row.Placement)
@@ -265,43 +265,43 @@ func (ex *explainer) explainPlacement(row *job.Job, a *agent) string {
 // describeStickyKey names a sticky key.
 func describeStickyKey(placement string) string {
 	p, _ := model.ParsePlacement(placement)
-	return fmt.Sprintf("the sticky key %q", p.By)
+	return fmt.Sprintf("the sticky key %q", p.Argument)
 }
 
 // explainAgents returns the agent that would receive a job, or the reasons why none does.
-func (ex *explainer) explainAgents(row *job.Job, matches selectorMatches) (about []Reason, free *agent) {
-	if matches.invalid != nil {
-		return []Reason{{Kind: InvalidSelector, Text: "its selector is no longer valid, so no agent can run it: requires " + matches.invalid.Error()}}, nil
+func (ex *explainer) explainAgents(row *job.Job, matches selectorMatches) (agentReasons []Reason, free *agent) {
+	if matches.parseErr != nil {
+		return []Reason{{Kind: InvalidSelector, Text: "its selector is no longer valid, so no agent can run it: requires " + matches.parseErr.Error()}}, nil
 	}
-	var able []*agent
+	var candidates []*agent
 	for _, a := range ex.agents.byKey {
 		if a.connected && a.row.Namespace == row.Namespace && handlesJob(&a.row, row.Spec) {
-			able = append(able, a)
+			candidates = append(candidates, a)
 		}
 	}
 	holder := ex.placement.stickyHolder(row)
-	if len(able) > 0 && row.Requires != "" {
+	if len(candidates) > 0 && row.Requires != "" {
 		if fits, evaluated := matches.matched[holder]; evaluated && !fits {
 			holder = ""
 		}
-		able = slices.DeleteFunc(able, func(a *agent) bool { return !matches.matched[a.id] })
-		if len(able) == 0 && holder == "" && matches.mismatch != "" {
-			return []Reason{{Kind: NoAgent, Text: matches.mismatch}}, nil
+		candidates = slices.DeleteFunc(candidates, func(a *agent) bool { return !matches.matched[a.id] })
+		if len(candidates) == 0 && holder == "" && matches.mismatchText != "" {
+			return []Reason{{Kind: NoAgent, Text: matches.mismatchText}}, nil
 		}
 	}
-	if len(able) == 0 && holder == "" {
-		text := ExplainUnhandled(ex.store.Agents(), row.Namespace, row.Spec)
+	if len(candidates) == 0 && holder == "" {
+		text := ExplainMissingHandler(ex.store.Agents(), row.Namespace, row.Spec)
 		if text == "" {
 			text = "no agent is connected"
 		}
 		return []Reason{{Kind: NoAgent, Text: text}}, nil
 	}
-	slices.SortFunc(able, func(a, b *agent) int {
+	slices.SortFunc(candidates, func(a, b *agent) int {
 		// Those that drain last: they matter when there is no other.
 		return cmp.Or(cmp.Compare(a.row.Status, b.row.Status), strings.Compare(a.id, b.id))
 	})
 	var ready []*agent
-	for _, a := range able {
+	for _, a := range candidates {
 		if holder != "" && a.id != holder {
 			continue
 		}
@@ -309,20 +309,20 @@ func (ex *explainer) explainAgents(row *job.Job, matches selectorMatches) (about
 		switch {
 		case ok:
 			ready = append(ready, a)
-		case len(about) < maxReasons:
+		case len(agentReasons) < maxReasons:
 			if holder != "" {
 				r.Text += ", and the job waits for it: it has " + describeStickyKey(row.Placement)
 			}
-			about = append(about, r)
+			agentReasons = append(agentReasons, r)
 		}
 	}
 	if len(ready) > 0 {
 		return nil, ex.placement.preferredAgent(row, ready)
 	}
-	if holder != "" && len(about) == 0 {
-		about = append(about, Reason{Kind: AgentBusy, Agent: holder, Text: fmt.Sprintf("agent %s is away for a moment, and the job waits for it: it has %s", holder, describeStickyKey(row.Placement))})
+	if holder != "" && len(agentReasons) == 0 {
+		agentReasons = append(agentReasons, Reason{Kind: AgentBusy, Agent: holder, Text: fmt.Sprintf("agent %s is away for a moment, and the job waits for it: it has %s", holder, describeStickyKey(row.Placement))})
 	}
-	return about, nil
+	return agentReasons, nil
 }
 
 // explainAgent returns why an agent that serves a job does not receive it, or true if it would.
@@ -332,13 +332,13 @@ func (ex *explainer) explainAgent(a *agent, row *job.Job) (r Reason, ok bool) {
 	case a.row.Order != nil:
 		return Reason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s takes nothing new before its %s", a.id, a.row.Order.Action)}, false
 	case a.row.Cordoned != nil:
-		return Reason{Kind: AgentCordoned, Agent: a.id, Text: "agent " + a.id + " is cordoned" + pauseText(a.row.Cordoned), Until: a.row.Cordoned.Until}, false
+		return Reason{Kind: AgentCordoned, Agent: a.id, Text: "agent " + a.id + " is cordoned" + describePause(a.row.Cordoned), Until: a.row.Cordoned.Until}, false
 	case a.row.Status == job.AgentDraining:
 		return Reason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s takes nothing new: it is draining", a.id)}, false
-	case av != nil && av.until[a.id] > now:
-		again := job.DurationOf(av.until[a.id] - now).Duration().Round(time.Second)
-		return Reason{Kind: AgentRejected, Text: fmt.Sprintf("agent %s did not take it%s; it may be offered to it again in %s", a.id, withReason(lastFailureOn(row, a.id)), max(again, time.Second))}, false
-	case ex.credits.available(a) > 0 && ex.credits.acceptsType(a, row.Type):
+	case av != nil && av.untilByAgent[a.id] > now:
+		retryIn := job.DurationOf(av.untilByAgent[a.id] - now).Duration().Round(time.Second)
+		return Reason{Kind: AgentRejected, Text: fmt.Sprintf("agent %s did not take it%s; it may be offered to it again in %s", a.id, reasonSuffix(lastErrorOnAgent(row, a.id)), max(retryIn, time.Second))}, false
+	case ex.credits.availableCredit(a) > 0 && ex.credits.acceptsType(a, row.Type):
 		return Reason{}, true
 	case ex.credits.heldBackStatus(a) != nil:
 		return Reason{Kind: AgentHeldBack, Text: fmt.Sprintf("agent %s is held back, because it did not take what it was given", a.id)}, false
@@ -346,8 +346,8 @@ func (ex *explainer) explainAgent(a *agent, row *job.Job) (r Reason, ok bool) {
 	return Reason{Kind: AgentBusy, Text: fmt.Sprintf("agent %s is busy: it has %d jobs and %d slots", a.id, a.inflight(), a.row.Slots)}, false
 }
 
-// lastFailureOn returns how the job's last attempt at an agent failed.
-func lastFailureOn(row *job.Job, agent string) string {
+// lastErrorOnAgent returns how the job's last attempt at an agent failed.
+func lastErrorOnAgent(row *job.Job, agent string) string {
 	for _, x := range slices.Backward(row.Attempts) {
 		if x.Agent == agent && x.Error != nil {
 			return x.Error.Message
@@ -356,16 +356,16 @@ func lastFailureOn(row *job.Job, agent string) string {
 	return ""
 }
 
-// pauseText says since when, by whom, until when and why something is held up.
-func pauseText(p *job.Pause) string {
+// describePause says since when, by whom, until when and why something is held up.
+func describePause(p *job.Pause) string {
 	text := " since " + p.At.String()
 	if p.By != "" {
 		text += " by " + p.By
 	}
-	return text + untilText(p.Until) + withReason(p.Reason)
+	return text + untilSuffix(p.Until) + reasonSuffix(p.Reason)
 }
 
-func withReason(text string) string {
+func reasonSuffix(text string) string {
 	if text == "" {
 		return ""
 	}
@@ -377,9 +377,9 @@ func handlesJob(a *job.Agent, s *job.Spec) bool {
 	return slices.Contains(a.Queues, s.Queue) && slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.Type == s.Type })
 }
 
-// ExplainUnhandled says that none of agents would take a job in a namespace, and what may be meant
+// ExplainMissingHandler says that none of agents would take a job in a namespace, and what may be meant
 // by its type; "" when one would, and when none is connected.
-func ExplainUnhandled(agents []*job.Agent, namespace string, s *job.Spec) string {
+func ExplainMissingHandler(agents []*job.Agent, namespace string, s *job.Spec) string {
 	var types []string
 	handled, connected := false, 0
 	for _, a := range agents {
@@ -407,10 +407,10 @@ func ExplainUnhandled(agents []*job.Agent, namespace string, s *job.Spec) string
 // selectorMatches is the result of a job's selector for the agents that offer its type and queue.
 type selectorMatches struct {
 	matched map[string]bool // by agent ID
-	// mismatch is the explanation if there are such agents and none matches.
-	mismatch string
-	// invalid is set if the selector does not compile.
-	invalid error
+	// mismatchText is the explanation if there are such agents and none matches.
+	mismatchText string
+	// parseErr is set if the selector does not compile.
+	parseErr error
 }
 
 // matchSelector evaluates a job's selector. It holds the mutex only to copy the agents.
@@ -418,40 +418,40 @@ func (t *term) matchSelector(ctx context.Context, row *job.Job) (selectorMatches
 	if row.Requires == "" {
 		return selectorMatches{}, nil
 	}
-	s, invalid := t.placement.cache.Parse(row.Requires)
+	s, invalid := t.placement.selectorCache.Parse(row.Requires)
 	if invalid != nil {
-		return selectorMatches{invalid: invalid}, nil //nolint:nilerr // it is the explanation
+		return selectorMatches{parseErr: invalid}, nil //nolint:nilerr // it is the explanation
 	}
-	var able []selector.Agent
+	var candidates []selector.Agent
 	t.mu.Lock()
 	for _, a := range t.agents.byKey {
 		if a.connected && a.row.Namespace == row.Namespace && handlesJob(&a.row, row.Spec) {
-			able = append(able, selector.Agent{Agent: new(a.row), Gauges: a.gauges})
+			candidates = append(candidates, selector.Agent{Agent: new(a.row), Gauges: a.gauges})
 		}
 	}
 	t.mu.Unlock()
-	selected, err := s.Select(ctx, able)
+	selected, err := s.Select(ctx, candidates)
 	if err != nil {
 		return selectorMatches{}, err
 	}
-	m := selectorMatches{matched: make(map[string]bool, len(able))}
-	for _, a := range able {
+	m := selectorMatches{matched: make(map[string]bool, len(candidates))}
+	for _, a := range candidates {
 		m.matched[a.ID] = false
 	}
 	for _, a := range selected {
 		m.matched[a.ID] = true
 	}
-	if len(selected) == 0 && len(able) > 0 {
-		m.mismatch = ExplainSelectorMismatch(s, able)
+	if len(selected) == 0 && len(candidates) > 0 {
+		m.mismatchText = ExplainSelectorMismatch(s, candidates)
 	}
 	return m, nil
 }
 
 // ExplainSelectorMismatch says that a selector takes none of the agents that are able to execute a job, and why.
-func ExplainSelectorMismatch(s *selector.Selector, able []selector.Agent) string {
-	text := fmt.Sprintf("none of the %d connected agents that could have it is what it requires (%s)", len(able), s)
-	if why := s.DescribeUnknownNames(able); why != "" {
-		return text + ": " + why
+func ExplainSelectorMismatch(s *selector.Selector, candidates []selector.Agent) string {
+	text := fmt.Sprintf("none of the %d connected agents that could have it is what it requires (%s)", len(candidates), s)
+	if detail := s.DescribeUnknownNames(candidates); detail != "" {
+		return text + ": " + detail
 	}
-	return text + withReason(s.DescribeMismatches(able))
+	return text + reasonSuffix(s.DescribeMismatches(candidates))
 }

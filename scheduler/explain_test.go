@@ -15,9 +15,9 @@ import (
 func TestExplain(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		says := func(id job.ID, want ...string) {
+		wantExplanation := func(id job.ID, want ...string) {
 			t.Helper()
-			reasons, err := b.s.Explain(t.Context(), id)
+			reasons, err := b.scheduler.Explain(t.Context(), id)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -30,35 +30,35 @@ func TestExplain(t *testing.T) {
 			}
 		}
 		id := b.submit(job.Spec{})
-		says(id, "no_agent: no agent is connected")
+		wantExplanation(id, "no_agent: no agent is connected")
 
-		x := b.agent("x", 1)
+		x := b.connectAgent("x", 1)
 		d := x.acceptOne()
-		says(id) // an agent has it
-		says(b.submit(job.Spec{Type: "walk"}), "no_agent: no connected agent handles jobs of type walk")
-		says(b.submit(job.Spec{Type: "wrok"}), `no_agent: no connected agent handles jobs of type wrok; did you mean "work"?`)
-		says(b.submit(job.Spec{Queue: "mail"}), "no_agent: no connected agent that handles work takes jobs of queue mail")
+		wantExplanation(id) // an agent has it
+		wantExplanation(b.submit(job.Spec{Type: "walk"}), "no_agent: no connected agent handles jobs of type walk")
+		wantExplanation(b.submit(job.Spec{Type: "wrok"}), `no_agent: no connected agent handles jobs of type wrok; did you mean "work"?`)
+		wantExplanation(b.submit(job.Spec{Queue: "mail"}), "no_agent: no connected agent that handles work takes jobs of queue mail")
 
 		id = b.submit(job.Spec{})
-		says(id, "agent_busy: agent x is busy: it has 1 jobs and 1 slots")
+		wantExplanation(id, "agent_busy: agent x is busy: it has 1 jobs and 1 slots")
 
 		b.propose(t.Context(), command.Item{Actor: "ci", Command: &command.SetQueue{Queue: "default", Paused: true, Reason: "moving"}})
 		b.advance(time.Second)
 		since := b.queue("default").PausedAt.String()
-		says(id, "queue_paused: queue default is paused since "+since+" by ci: moving", "agent_busy: agent x is busy: it has 1 jobs and 1 slots")
+		wantExplanation(id, "queue_paused: queue default is paused since "+since+" by ci: moving", "agent_busy: agent x is busy: it has 1 jobs and 1 slots")
 		x.complete(d)
-		says(id, "queue_paused: queue default is paused since "+since+" by ci: moving")
+		wantExplanation(id, "queue_paused: queue default is paused since "+since+" by ci: moving")
 
-		b.record(&command.SetQueue{Queue: "default"})
-		d = x.dispatches()[0]
+		b.mustApply(&command.SetQueue{Queue: "default"})
+		d = x.takeDispatches()[0]
 		x.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: "no disk"}})
-		says(id, "agent_rejected: agent x did not take it: no disk; it may be offered to it again in 1s")
+		wantExplanation(id, "agent_rejected: agent x did not take it: no disk; it may be offered to it again in 1s")
 
 		x.sendMessages(wire.Message{Drain: &wire.Drain{}})
-		says(id, "agent_draining: agent x takes nothing new: it is draining")
+		wantExplanation(id, "agent_draining: agent x takes nothing new: it is draining")
 
 		b.stop()
-		if _, err := b.s.Explain(t.Context(), id); !errors.Is(err, job.ErrNotLeader) {
+		if _, err := b.scheduler.Explain(t.Context(), id); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("without a leader: %v", err)
 		}
 	})

@@ -33,8 +33,8 @@ func (x *tenant) before(o *tenant) bool {
 	return x.virtualTime < o.virtualTime
 }
 
-// reorder repositions the tenant in its fair queues after its counts or weight have changed.
-func (x *tenant) reorder() {
+// fixHeapPositions repositions the tenant in its fair queues after its counts or weight have changed.
+func (x *tenant) fixHeapPositions() {
 	for _, p := range x.lanes {
 		minheap.Put(&p.owner.lanes, p, laneBefore)
 	}
@@ -68,14 +68,14 @@ type tenantLane struct {
 func (r *fairQueue) push(m *groupLink, first window.Job) {
 	if m.lane == nil {
 		x := m.group.tenant()
-		if m.lane = r.find(x); m.lane == nil {
+		if m.lane = r.findLane(x); m.lane == nil {
 			m.lane = r.addLane(x)
 		}
 	}
 	m.lane.groups.push(m, first)
 }
 
-func (r *fairQueue) find(x *tenant) *tenantLane {
+func (r *fairQueue) findLane(x *tenant) *tenantLane {
 	if r.byTenant != nil {
 		return r.byTenant[x]
 	}
@@ -92,11 +92,11 @@ func (r *fairQueue) find(x *tenant) *tenantLane {
 func (r *fairQueue) addLane(x *tenant) *tenantLane {
 	p := &tenantLane{owner: r, tenant: x}
 	if len(r.lanes) == 1 {
-		r.lanes[0].register()
+		r.lanes[0].addToTenant()
 	}
 	minheap.Put(&r.lanes, p, laneBefore)
 	if len(r.lanes) > 1 {
-		p.register()
+		p.addToTenant()
 	}
 	if r.byTenant != nil {
 		r.byTenant[x] = p
@@ -113,20 +113,20 @@ func (r *fairQueue) addLane(x *tenant) *tenantLane {
 func (r *fairQueue) removeLane(p *tenantLane) {
 	minheap.Remove(&r.lanes, p, laneBefore)
 	delete(r.byTenant, p.tenant)
-	p.unregister()
+	p.removeFromTenant()
 	if len(r.lanes) == 1 {
-		r.lanes[0].unregister()
+		r.lanes[0].removeFromTenant()
 	}
 }
 
-func (p *tenantLane) register() {
+func (p *tenantLane) addToTenant() {
 	if x := p.tenant; x != nil {
 		x.lanes = append(x.lanes, p)
 		p.tenantIndex = len(x.lanes)
 	}
 }
 
-func (p *tenantLane) unregister() {
+func (p *tenantLane) removeFromTenant() {
 	if p.tenantIndex == 0 {
 		return
 	}
@@ -172,9 +172,9 @@ func (r *fairQueue) drain() (groups []*readyGroup) {
 	return groups
 }
 
-// hasEarlier reports whether another group in the queue strictly precedes g. In a tie neither
+// hasGroupBefore reports whether another group in the queue strictly precedes g. In a tie neither
 // does, or each would wait for the other.
-func (r *fairQueue) hasEarlier(g *readyGroup) bool {
+func (r *fairQueue) hasGroupBefore(g *readyGroup) bool {
 	m := r.first()
 	if m == nil || m.group == g {
 		return false

@@ -17,44 +17,44 @@ import (
 // faultyMachine is a state machine that cannot be read at times.
 type faultyMachine struct {
 	machine
-	unreadable string // a type whose jobs cannot be listed
-	broken     atomic.Bool
-	unread     atomic.Bool // no job can be read by its id
-	trimmed    chan struct{}
+	unreadableType string // a type whose jobs cannot be listed
+	failScans      atomic.Bool
+	failJobReads   atomic.Bool // no job can be read by its id
+	feedTrimmed    chan struct{}
 }
 
 var errDisk = errors.New("the disk is on fire")
 
 func (m *faultyMachine) ReadyJobs(ctx context.Context, group query.ReadyGroup, after query.ReadyPos, limit int) ([]query.ReadyJob, error) {
-	if group.Type == m.unreadable {
+	if group.Type == m.unreadableType {
 		return nil, errDisk
 	}
 	return m.machine.ReadyJobs(ctx, group, after, limit)
 }
 
 func (m *faultyMachine) Job(ctx context.Context, id job.ID) (*job.Job, error) {
-	if m.unread.Load() {
+	if m.failJobReads.Load() {
 		return nil, errDisk
 	}
 	return m.machine.Job(ctx, id)
 }
 
 func (m *faultyMachine) DueJobs(ctx context.Context, until job.Time, limit int) ([]job.ID, job.Time, error) {
-	if m.broken.Load() {
+	if m.failScans.Load() {
 		return nil, 0, errDisk
 	}
 	return m.machine.DueJobs(ctx, until, limit)
 }
 
 func (m *faultyMachine) NextReadyGroup(ctx context.Context, g *query.ReadyGroup) (bool, error) {
-	if m.broken.Load() {
+	if m.failScans.Load() {
 		return false, errDisk
 	}
 	return m.machine.NextReadyGroup(ctx, g)
 }
 
 func (m *faultyMachine) Subscribe(after job.EventID) subscription {
-	return &faultySubscription{m.machine.Subscribe(after), m.trimmed}
+	return &faultySubscription{m.machine.Subscribe(after), m.feedTrimmed}
 }
 
 type faultySubscription struct {
@@ -79,8 +79,8 @@ func TestFaults(t *testing.T) {
 	t.Parallel()
 	on := func(t *testing.T, f func(b *harness, m *faultyMachine)) {
 		t.Helper()
-		m := &faultyMachine{trimmed: make(chan struct{})}
-		runTestOn(t, Config{}, func(real machine) machine {
+		m := &faultyMachine{feedTrimmed: make(chan struct{})}
+		runTestWithMachine(t, Config{}, func(real machine) machine {
 			m.machine = real
 			return m
 		}, func(b *harness) { f(b, m) })
@@ -91,9 +91,9 @@ func TestFaults(t *testing.T) {
 			b.submit(job.Spec{Type: "bad"})
 			id := b.submit(job.Spec{})
 			b.stop()
-			m.unreadable = "bad"
-			b.lead()
-			a := b.agent("a", 5)
+			m.unreadableType = "bad"
+			b.startTerm()
+			a := b.connectAgent("a", 5)
 			a.hello.Capabilities = append(a.hello.Capabilities, job.Capability{Type: "bad"})
 			a.connect()
 			b.advance(time.Second)
@@ -104,11 +104,11 @@ func TestFaults(t *testing.T) {
 
 	t.Run("due jobs that cannot be read are read later", func(t *testing.T) {
 		on(t, func(b *harness, m *faultyMachine) {
-			m.broken.Store(true)
+			m.failScans.Store(true)
 			id := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Second))})
 			b.advance(5 * time.Second)
 			b.wantState(id, job.Scheduled)
-			m.broken.Store(false)
+			m.failScans.Store(false)
 			b.advance(2 * time.Second)
 			b.wantState(id, job.Pending)
 		})
@@ -116,7 +116,7 @@ func TestFaults(t *testing.T) {
 
 	t.Run("events without rows are completed from the state machine", func(t *testing.T) {
 		on(t, func(b *harness, _ *faultyMachine) {
-			a := b.agent("a", 1)
+			a := b.connectAgent("a", 1)
 			first, second := b.submit(job.Spec{}), b.submit(job.Spec{})
 			a.complete(a.acceptOne())
 			a.complete(a.acceptOne())
@@ -128,13 +128,13 @@ func TestFaults(t *testing.T) {
 	t.Run("a term that cannot be loaded says so", func(t *testing.T) {
 		on(t, func(b *harness, m *faultyMachine) {
 			b.stop()
-			m.broken.Store(true)
-			b.mayFail = true
-			b.lead()
+			m.failScans.Store(true)
+			b.allowLeadError = true
+			b.startTerm()
 			if !errors.Is(b.leadErr, errDisk) || !strings.Contains(b.leadErr.Error(), "load: ") {
 				t.Errorf("got %v", b.leadErr)
 			}
-			if b.s.term.Load() != nil {
+			if b.scheduler.term.Load() != nil {
 				t.Error("it still leads")
 			}
 		})
@@ -142,8 +142,8 @@ func TestFaults(t *testing.T) {
 
 	t.Run("a term that has lost its place in the feed ends with an error", func(t *testing.T) {
 		on(t, func(b *harness, m *faultyMachine) {
-			b.mayFail = true
-			close(m.trimmed)
+			b.allowLeadError = true
+			close(m.feedTrimmed)
 			b.submit(job.Spec{})
 			if job.KindOf(b.leadErr) != job.NotFound {
 				t.Errorf("got %v", b.leadErr)
@@ -156,13 +156,13 @@ func TestMetricsCountEvents(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
 	runTest(t, Config{Registerer: reg}, func(b *harness) {
-		a := b.agent("a", 1)
+		a := b.connectAgent("a", 1)
 		b.submit(job.Spec{})
 		b.submit(job.Spec{})
 		a.complete(a.acceptOne())
-		a.result(a.acceptOne(), "failed", nil)
+		a.sendResult(a.acceptOne(), "failed", nil)
 		b.submit(job.Spec{Queue: "other"})
-		b.record(&command.SetQueue{Queue: "other", Paused: true})
+		b.mustApply(&command.SetQueue{Queue: "other", Paused: true})
 
 		families, err := reg.Gather()
 		if err != nil {

@@ -34,7 +34,7 @@ func (t *term) feedLoop(ctx context.Context, sub subscription) error {
 				for i := range chunk {
 					t.handleEvent(chunk, i, now, fx)
 				}
-				t.executeIdleOrders(fx)
+				t.sendStopOrdersToIdleAgents(fx)
 				if len(rest) == 0 {
 					t.advanceFeed(chunk[len(chunk)-1].ID.Index)
 				}
@@ -47,7 +47,7 @@ func (t *term) feedLoop(ctx context.Context, sub subscription) error {
 func (t *term) advanceFeed(index uint64) {
 	t.feed.index = index
 	t.limiters.releaseCommitted()
-	t.ready.removeDeferred()
+	t.ready.retryDeferredRemovals()
 }
 
 // loadEventRows gives events their rows that were read back from the store without. A
@@ -67,7 +67,7 @@ func (t *term) loadEventRows(ctx context.Context, events []job.Event) []job.Even
 		if !missing(events[i]) {
 			continue
 		}
-		row, err := t.s.machine.Job(ctx, events[i].Job)
+		row, err := t.scheduler.machine.Job(ctx, events[i].Job)
 		if errors.Is(err, job.ErrJobNotFound) {
 			continue // deleted since
 		}
@@ -102,7 +102,7 @@ func (t *term) handleEvent(events []job.Event, i int, now time.Duration, fx *eff
 		t.loadLimits()
 		return
 	case job.NamespaceDeleted:
-		t.namespaceDeleted(e.Subject.Name)
+		t.handleNamespaceDeleted(e.Subject.Name)
 		return
 	case job.AgentCordoned, job.AgentUncordoned, job.AgentOrdered, job.AgentChanged:
 		t.handleAgentChange(e.Subject.Key(), fx)
@@ -117,10 +117,10 @@ func (t *term) handleEvent(events []job.Event, i int, now time.Duration, fx *eff
 		}
 		return
 	case job.ScheduleSet, job.ScheduleDeleted, job.SchedulePaused, job.ScheduleResumed:
-		t.local.reload(e.Subject.Key())
+		t.localSchedules.reload(e.Subject.Key())
 		return
 	case job.JobReleasingDependents:
-		t.due.expiry.wakeBy(e.Time) // it is in the same index
+		t.dueJobs.expiryAlarm.wakeBy(e.Time) // it is in the same index
 		return
 	default:
 	}
@@ -142,15 +142,15 @@ func (t *term) handleEvent(events []job.Event, i int, now time.Duration, fx *eff
 			t.addPendingJob(e.Row)
 		}
 	case e.State.Active():
-		t.handleActiveEvent(e, now, fx)
+		t.handleActiveJobEvent(e, now, fx)
 	case e.State == job.Scheduled:
 		t.removeAttemptOf(e.Job)
 		if e.Type == job.JobPaused {
 			t.ready.removeJob(groupKeyOfEvent(e), e.Job)
 		}
 		if e.Row != nil {
-			t.due.due.wakeBy(e.Row.WakesAt())
-			t.due.watchExpiry(e.Row)
+			t.dueJobs.dueAlarm.wakeBy(e.Row.WakesAt())
+			t.dueJobs.watchExpiry(e.Row)
 		}
 	case e.Type == job.JobCancelled, e.Type == job.JobExpired:
 		t.removeAttemptOf(e.Job)
@@ -162,31 +162,31 @@ func (t *term) handleEvent(events []job.Event, i int, now time.Duration, fx *eff
 
 // loadLimits reads the declared and paused limits.
 func (t *term) loadLimits() {
-	limits := t.s.machine.Limits()
+	limits := t.scheduler.machine.Limits()
 	t.limiters.setDeclared(limits)
 	t.gates.setPausedKeys(limits)
 }
 
-// namespaceDeleted drops the state that mirrors the rows of a deleted namespace. Those rows are
+// handleNamespaceDeleted drops the state that mirrors the rows of a deleted namespace. Those rows are
 // removed without events of their own, and a new namespace with the same name must not inherit them.
-func (t *term) namespaceDeleted(name string) {
+func (t *term) handleNamespaceDeleted(name string) {
 	t.loadLimits()
 	t.gates.resumeQueues(name)
 }
 
-// handleActiveEvent handles an event about a job that an agent has.
-func (t *term) handleActiveEvent(e *job.Event, now time.Duration, fx *effects) {
+// handleActiveJobEvent handles an event about a job that an agent has.
+func (t *term) handleActiveJobEvent(e *job.Event, now time.Duration, fx *effects) {
 	switch e.Type {
 	case job.JobDispatched:
 		t.ready.removeJob(groupKeyOfEvent(e), e.Job)
 		a := t.agents.byKey[e.Subject.KeyFor(e.Agent)]
-		if a != nil && a.reserved > 0 {
+		if a != nil && a.reservedCount > 0 {
 			t.credits.unreserve(a)
 		}
 		if e.Row != nil && e.Row.Fence == e.Fence {
 			t.handleDispatched(e.Row, now, fx)
 		} else if a != nil {
-			t.credits.update(a) // the row has gone on since
+			t.credits.updateAvailability(a) // the row has gone on since
 		}
 	case job.JobStarted:
 		if att := t.attempts.byID[e.Job]; att != nil && att.fence == e.Fence {
@@ -207,7 +207,7 @@ func (t *term) handleActiveEvent(e *job.Event, now time.Duration, fx *effects) {
 
 // addPendingJob makes a pending job available for dispatch, and watches its deadline.
 func (t *term) addPendingJob(row *job.Job) {
-	t.due.watchExpiry(row)
+	t.dueJobs.watchExpiry(row)
 	t.ready.addJob(row)
 }
 
@@ -238,7 +238,7 @@ func (t *term) handleDispatched(row *job.Job, now time.Duration, fx *effects) {
 	a := t.getOrAddAgent(row.AgentKey())
 	att := t.attempts.add(a, row)
 	att.phase, att.unsentJob = phaseUnsent, row
-	t.s.metrics.observeDispatch(row)
+	t.scheduler.metrics.observeDispatch(row)
 	switch {
 	case !a.connected:
 		t.revoke(att, "the agent disconnected before it could be sent", fx)
@@ -248,5 +248,5 @@ func (t *term) handleDispatched(row *job.Job, now time.Duration, fx *effects) {
 		t.sendDispatch(att, row, now, fx)
 	default: // its welcome sends it
 	}
-	t.credits.update(a)
+	t.credits.updateAvailability(a)
 }

@@ -18,7 +18,7 @@ type fakeStore struct {
 func (s *fakeStore) NextRateStart(key job.Key) int64 { return s.rates[key] }
 func (s *fakeStore) StickyAgent(key job.Key) string  { return s.sticky[key] }
 func (*fakeStore) Type(job.Key) *job.Type            { return nil }
-func (*fakeStore) LastTime() job.Time                { return 0 }
+func (*fakeStore) LastEntryTime() job.Time           { return 0 }
 func (*fakeStore) SchemaVersion() int                { return snoozeSchemaVersion }
 
 func (*fakeStore) Queue(job.Key) (record.QueueInfo, error) { return record.QueueInfo{}, nil }
@@ -35,8 +35,8 @@ func testJob(id job.ID, spec job.Spec) *job.Job {
 	return &job.Job{ID: id, Fence: 1, ReadyAt: job.Time(id), State: job.Pending, Spec: new(normalizedSpec(spec))}
 }
 
-// addWorker adds an agent that serves the jobs of testJob.
-func addWorker(m *matcher, id string, slots int) *agent {
+// addDefaultAgent adds an agent that serves the jobs of testJob.
+func addDefaultAgent(m *matcher, id string, slots int) *agent {
 	return addTestAgent(m, id, slots, []string{"default"}, []string{"work"})
 }
 

@@ -27,7 +27,7 @@ type blocker struct {
 	recheckQueued bool
 }
 
-func newBlocker(why func() Reason) *blocker { return &blocker{explain: why} }
+func newBlocker(explain func() Reason) *blocker { return &blocker{explain: explain} }
 
 // passesGates reports whether the group's next job may be dispatched. A blocked group is not checked
 // again until it is unblocked.
@@ -121,7 +121,7 @@ func (dg *dispatchGates) explainQueuePause(queue job.Key) Reason {
 		if q.PausedBy != "" {
 			text += " by " + q.PausedBy
 		}
-		text += untilText(q.PausedUntil) + withReason(q.Reason)
+		text += untilSuffix(q.PausedUntil) + reasonSuffix(q.Reason)
 		return Reason{Kind: QueuePaused, Text: text, Until: q.PausedUntil}
 	}
 	return Reason{Kind: QueuePaused, Text: text}
@@ -139,9 +139,9 @@ func (t *term) holdAfterRestore(row *model.SettingsRow) {
 	if left <= 0 {
 		return
 	}
-	t.log.Info("dispatch is on hold until the leases from before the restore or recovery have expired", obs.Took(left.Duration()))
+	t.log.Info("dispatch is on hold until the leases from before the restore or recovery have expired", obs.Elapsed(left.Duration()))
 	t.gates.restore.blocker = newBlocker(func() Reason {
-		return Reason{Kind: Restored, Text: "the cluster was restored or recovered, and agents may still run earlier attempts for " + row.RestoreHold.String() + " after that"}
+		return Reason{Kind: RestoreHold, Text: "the cluster was restored or recovered, and agents may still run earlier attempts for " + row.RestoreHold.String() + " after that"}
 	})
 	t.timers.Set(&timerq.Timer{Owner: &t.gates.restore}, t.clock.now()+left.Duration())
 }

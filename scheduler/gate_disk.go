@@ -14,46 +14,46 @@ const diskPollInterval = 100 * time.Millisecond
 // diskGate stops all dispatching while disk space is critically low, so that the remaining space
 // is left for the results and logs of jobs that are already running.
 type diskGate struct {
-	blocked *blocker // nil while there is enough space
-	poll    timerq.Timer
+	blocker   *blocker // nil while there is enough space
+	pollTimer timerq.Timer
 }
 
-func (d *diskGate) check(*readyGroup) *blocker { return d.blocked }
+func (d *diskGate) check(*readyGroup) *blocker { return d.blocker }
 
 // installDiskGate makes the disk gate the first gate.
 func (dg *dispatchGates) installDiskGate() {
-	dg.disk.poll.Owner = &dg.disk
+	dg.disk.pollTimer.Owner = &dg.disk
 	dg.ready.gates = append([]gate{&dg.disk}, dg.ready.gates...)
 }
 
 // setDiskCritical closes or opens the disk gate.
 func (dg *dispatchGates) setDiskCritical(critical bool) {
 	switch d := &dg.disk; {
-	case critical && d.blocked == nil:
-		d.blocked = newBlocker(func() Reason {
+	case critical && d.blocker == nil:
+		d.blocker = newBlocker(func() Reason {
 			return Reason{Kind: DiskCritical, Text: "no jobs are dispatched while the cluster is critically low on disk space; cancel and delete runs, delete jobs or add space"}
 		})
-	case !critical && d.blocked != nil:
-		was := d.blocked
-		d.blocked = nil
+	case !critical && d.blocker != nil:
+		was := d.blocker
+		d.blocker = nil
 		dg.ready.unblock(was)
 	}
 }
 
 // pollDisk updates the disk gate and schedules the next poll.
 func (t *term) pollDisk(now time.Duration) {
-	t.gates.setDiskCritical(t.s.cfg.DiskCritical())
-	t.timers.Set(&t.gates.disk.poll, now+diskPollInterval)
+	t.gates.setDiskCritical(t.scheduler.cfg.DiskCritical())
+	t.timers.Set(&t.gates.disk.pollTimer, now+diskPollInterval)
 }
 
 // withheldReports records which reports of an attempt the log rejected because the disk is full. The agent
 // keeps them and sends them again.
-type withheldReports struct{ result, log bool }
+type withheldReports struct{ resultRejected, logRejected bool }
 
 // withholdResult keeps an attempt open after its result was rejected for lack of disk space. The handler
 // has returned, so the attempt can no longer time out. Heartbeats keep its lease valid.
 func (t *term) withholdResult(att *attempt, fx *effects) {
-	att.withheld.result = true
+	att.withheld.resultRejected = true
 	t.attempts.acknowledge(att)
 	t.markStarted(att, t.clock.now(), t.clock.now())
 	att.timeoutAt = 0
@@ -78,7 +78,7 @@ func (t *term) discardResult(att *attempt, fx *effects) {
 func (t *term) explainWithheld(id job.ID) []Reason {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if att := t.attempts.byID[id]; att == nil || !att.withheld.result {
+	if att := t.attempts.byID[id]; att == nil || !att.withheld.resultRejected {
 		return nil
 	}
 	return []Reason{{Kind: DiskCritical, Text: "its agent keeps the result until the cluster has disk space for it; delete finished jobs and runs or add space"}}

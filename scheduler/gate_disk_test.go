@@ -14,7 +14,7 @@ func TestCriticalDiskStopsDispatchButNotResults(t *testing.T) {
 	t.Parallel()
 	var critical atomic.Bool
 	runTest(t, Config{DiskCritical: critical.Load}, func(b *harness) {
-		x := b.agent("x", 2)
+		x := b.connectAgent("x", 2)
 		first := b.submit(job.Spec{})
 		running := x.acceptOne()
 
@@ -25,8 +25,8 @@ func TestCriticalDiskStopsDispatchButNotResults(t *testing.T) {
 		b.wantState(first, job.Completed)
 		b.advance(time.Second)
 		b.wantState(second, job.Pending)
-		if why, err := b.s.Explain(t.Context(), second); err != nil || len(why) != 1 || why[0].Kind != DiskCritical {
-			t.Errorf("Explain returned %v, %v", why, err)
+		if reasons, err := b.scheduler.Explain(t.Context(), second); err != nil || len(reasons) != 1 || reasons[0].Kind != DiskCritical {
+			t.Errorf("Explain returned %v, %v", reasons, err)
 		}
 
 		critical.Store(false)
@@ -52,15 +52,15 @@ func (b *harness) rejectAgentRows(err error) *atomic.Int64 {
 	return &accepted
 }
 
-// connectRejected opens a new session and expects the leader to close it with the given code.
-func (p *fakeAgent) connectRejected(code string) {
-	p.b.t.Helper()
+// connectExpectingRejection opens a new session and expects the leader to close it with the given code.
+func (p *fakeAgent) connectExpectingRejection(code string) {
+	p.harness.t.Helper()
 	p.newSession()
 	hello := p.hello
 	hello.Held = p.held
-	p.deliver(wire.Envelope{SessionUp: &hello})
-	if !p.sessionClosed() || p.closed.Code != code {
-		p.b.t.Fatalf("the session was closed with %v, want %s", p.closed, code)
+	p.sendEnvelope(wire.Envelope{SessionUp: &hello})
+	if !p.sessionClosed() || p.closeErr.Code != code {
+		p.harness.t.Fatalf("the session was closed with %v, want %s", p.closeErr, code)
 	}
 	p.disconnect()
 }
@@ -68,10 +68,10 @@ func (p *fakeAgent) connectRejected(code string) {
 func TestReconnectingOnAFullDiskWritesNothing(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		busy := b.agent("busy", 2)
+		busy := b.connectAgent("busy", 2)
 		first := b.submit(job.Spec{})
 		running := busy.acceptOne()
-		idle := b.agent("idle", 1)
+		idle := b.connectAgent("idle", 1)
 		idle.disconnect()
 
 		accepted := b.rejectAgentRows(command.ErrDiskFull)
@@ -83,7 +83,7 @@ func TestReconnectingOnAFullDiskWritesNothing(t *testing.T) {
 		for range 20 {
 			busy.disconnect()
 			busy.connect()
-			idle.connectRejected("disk_low")
+			idle.connectExpectingRejection("disk_low")
 		}
 		if n := accepted.Load(); n != 0 {
 			t.Errorf("reconnections wrote %d commands", n)
@@ -110,13 +110,13 @@ func TestReconnectingOnAFullDiskWritesNothing(t *testing.T) {
 func TestRejectedConnectionDoesNotRenewTheLease(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		x := b.agent("x", 1)
+		x := b.connectAgent("x", 1)
 		id := b.submit(job.Spec{})
 		x.acceptOne()
 		x.disconnect()
 		b.rejectAgentRows(job.Errorf(job.TooLarge, "resident_memory_full", "no memory"))
 		for range 120 {
-			x.connectRejected("resident_memory_full")
+			x.connectExpectingRejection("resident_memory_full")
 			b.advance(time.Second)
 		}
 		if j := b.job(id); j.State.Active() {

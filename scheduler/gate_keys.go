@@ -72,7 +72,7 @@ func (dg *dispatchGates) explainKeyPause(id job.Key) Reason {
 		if l.Paused.By != "" {
 			x.Text += " by " + l.Paused.By
 		}
-		x.Text += untilText(l.Paused.Until) + withReason(l.Paused.Reason)
+		x.Text += untilSuffix(l.Paused.Until) + reasonSuffix(l.Paused.Reason)
 		x.Until = l.Paused.Until
 	}
 	return x

@@ -8,7 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func TestAPausedKey(t *testing.T) {
+func TestPausedKey(t *testing.T) {
 	t.Parallel()
 	for name, spec := range map[string]job.Spec{
 		"concurrency": limitedSpec("tenant:a", 5),
@@ -18,7 +18,7 @@ func TestAPausedKey(t *testing.T) {
 		for _, key := range []string{"tenant:a", "tenant:*"} {
 			t.Run(name+" by "+key, func(t *testing.T) {
 				runTest(t, Config{}, func(b *harness) {
-					x := b.agent("x", 9)
+					x := b.connectAgent("x", 9)
 					b.wantState(b.submit(spec), job.Dispatched)
 					b.propose(t.Context(), command.Item{Actor: "ci", Command: &command.PauseLimit{Key: key, Paused: true, Reason: "moving"}})
 					b.advance(time.Second)
@@ -27,7 +27,7 @@ func TestAPausedKey(t *testing.T) {
 					b.wantState(id, job.Pending)
 					row, _ := b.machine.Limit(job.Key(key))
 					want := "limit " + key + " is paused since " + row.Paused.At.String() + " by ci: moving"
-					reasons, err := b.s.Explain(t.Context(), id)
+					reasons, err := b.scheduler.Explain(t.Context(), id)
 					if err != nil || len(reasons) != 1 || reasons[0].Kind != KeyPaused || reasons[0].Text != want {
 						t.Errorf("%+v, %v, want %s", reasons, err, want)
 					}
@@ -35,7 +35,7 @@ func TestAPausedKey(t *testing.T) {
 					x.announce()
 					b.advance(time.Second)
 					b.wantState(id, job.Pending)
-					b.record(&command.PauseLimit{Key: key})
+					b.mustApply(&command.PauseLimit{Key: key})
 					b.wantState(id, job.Dispatched)
 				})
 			})
@@ -43,9 +43,9 @@ func TestAPausedKey(t *testing.T) {
 	}
 }
 
-// TestAPauseOvertakesADispatch has a pause recorded between a decision and its entry: the job
+// TestPauseBetweenDecisionAndCommit has a pause recorded between a decision and its entry: the job
 // goes on waiting, and is dispatched when the pause is over.
-func TestAPauseOvertakesADispatch(t *testing.T) {
+func TestPauseBetweenDecisionAndCommit(t *testing.T) {
 	t.Parallel()
 	for name, pause := range map[string]func(on bool) command.Command{
 		"queue": func(on bool) command.Command { return &command.SetQueue{Queue: "default", Paused: on} },
@@ -66,12 +66,12 @@ func TestAPauseOvertakesADispatch(t *testing.T) {
 					_, err := b.propose(t.Context(), command.Item{Command: pause(true)})
 					return err
 				})
-				b.agent("x", 1)
+				b.connectAgent("x", 1)
 				b.advance(time.Second)
 				if b.wantState(id, job.Pending); !overtaken {
 					t.Fatal("nothing was to be dispatched")
 				}
-				b.record(pause(false))
+				b.mustApply(pause(false))
 				b.wantState(id, job.Dispatched)
 			})
 		})

@@ -39,13 +39,13 @@ func (dg *dispatchGates) explainTypePause(key job.Key) Reason {
 		if row.PausedBy != "" {
 			x.Text += " by " + row.PausedBy
 		}
-		x.Text += untilText(row.PausedUntil) + withReason(row.PauseReason)
+		x.Text += untilSuffix(row.PausedUntil) + reasonSuffix(row.PauseReason)
 		x.Until = row.PausedUntil
 	}
 	return x
 }
 
-func untilText(t job.Time) string {
+func untilSuffix(t job.Time) string {
 	if t == 0 {
 		return ""
 	}

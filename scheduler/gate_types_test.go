@@ -8,10 +8,10 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func TestAPausedType(t *testing.T) {
+func TestPausedType(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		x := b.agent("x", 4)
+		x := b.connectAgent("x", 4)
 		x.hello.Capabilities = append(x.hello.Capabilities, job.Capability{Type: "walk"})
 		x.disconnect()
 		x.connect()
@@ -20,7 +20,7 @@ func TestAPausedType(t *testing.T) {
 		id := b.submit(job.Spec{})
 		b.wantState(b.submit(job.Spec{Type: "walk"}), job.Dispatched) // nobody else is held up
 		b.wantState(id, job.Pending)
-		reasons, err := b.s.Explain(t.Context(), id)
+		reasons, err := b.scheduler.Explain(t.Context(), id)
 		want := "type work is paused since " + b.machine.Type("work").PausedAt.String() + " by ci: moving"
 		if err != nil || len(reasons) != 1 || reasons[0].Kind != TypePaused || reasons[0].Text != want {
 			t.Errorf("%+v, %v", reasons, err)
@@ -29,23 +29,23 @@ func TestAPausedType(t *testing.T) {
 		x.announce()
 		b.advance(time.Second)
 		b.wantState(id, job.Pending)
-		b.record(&command.PauseType{Name: "work"})
+		b.mustApply(&command.PauseType{Name: "work"})
 		b.wantState(id, job.Dispatched)
 
-		b.record(&command.PauseType{Name: "work", Paused: true})
+		b.mustApply(&command.PauseType{Name: "work", Paused: true})
 		id = b.submit(job.Spec{})
 		b.wantState(id, job.Pending)
-		b.record(&command.DeleteType{Name: "work"})
+		b.mustApply(&command.DeleteType{Name: "work"})
 		b.wantState(id, job.Dispatched)
 	})
 }
 
-func TestAPausedJob(t *testing.T) {
+func TestPausedJob(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
 		first, second := b.submit(job.Spec{}), b.submit(job.Spec{})
-		b.record(&command.PauseJob{Job: first, Paused: true, Until: job.TimeOf(time.Now().Add(time.Hour))})
-		x := b.agent("x", 1)
+		b.mustApply(&command.PauseJob{Job: first, Paused: true, Until: job.TimeOf(time.Now().Add(time.Hour))})
+		x := b.connectAgent("x", 1)
 		d := x.acceptOne()
 		if d.Job != second {
 			t.Errorf("job %d was dispatched", d.Job)

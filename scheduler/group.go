@@ -10,9 +10,9 @@ import (
 // groupKey identifies the jobs that have the same agents and limits. They form one group, and a
 // blocked group never delays another.
 type groupKey struct {
-	queue  job.Key
-	typ    string
-	claims model.ConstraintKey
+	queue         job.Key
+	typ           string
+	constraintKey model.ConstraintKey
 }
 
 func groupKeyOf(j *job.Job) groupKey {
@@ -32,24 +32,24 @@ type readyGroup struct {
 	links []*groupLink
 	// requirementIndex is the group's index in readyGroups.byRequirement[requirement].
 	requirementIndex int
-	requirement      requirement
+	requirement      agentRequirement
 
 	// refilling is set while a refill is queued or reading. lateArrivals has the jobs that became
 	// ready beyond the window in the meantime, which the read may have missed.
 	refilling    bool
 	lateArrivals []window.Job
 
-	// proposing counts the proposed entries that submit jobs to this group without assigning them, and
+	// unassignedProposals counts the proposed entries that submit jobs to this group without assigning them, and
 	// skippedBy is the latest of those. Prepare assigns nothing until they are committed and the feed
 	// has reached waitForIndex, so a new job never overtakes one that the window has not received yet.
-	proposing    int
-	waitForIndex uint64
-	skippedBy    *preparation
+	unassignedProposals int
+	waitForIndex        uint64
+	skippedBy           *entryAssignments
 
-	// bytes is the group's charge to the groupBudget. arrivals counts the jobs that were offered to
+	// chargedBytes is the group's charge to the groupBudget. arrivals counts the jobs that were offered to
 	// its window.
-	bytes, evictionsSurvived int
-	arrivals                 uint64
+	chargedBytes, evictionsSurvived int
+	arrivalCount                    uint64
 }
 
 // tenant is the one whose turns the group takes, nil when it has none.
@@ -66,23 +66,25 @@ func (g *readyGroup) head() window.Job {
 		return first
 	}
 	if !g.window.Complete {
-		return window.Start
+		return window.BeforeFirst
 	}
 	return window.Job{Priority: -1}
 }
 
-// requirement is what a group needs from an agent: a queue and a type, and optionally a selector
+// agentRequirement is what a group needs from an agent: a queue and a type, and optionally a selector
 // and a placement strategy.
-type requirement struct {
+type agentRequirement struct {
 	queue               job.Key
 	typ                 string
 	requires, placement string
-	// agent, if set, is the ID of the only eligible agent.
-	agent string
+	// onlyAgentID, if set, is the ID of the only eligible agent.
+	onlyAgentID string
 }
 
 // needsPool reports whether the agents for it are a pool.
-func (o *requirement) needsPool() bool { return o.requires != "" || o.placement != "" || o.agent != "" }
+func (o *agentRequirement) needsPool() bool {
+	return o.requires != "" || o.placement != "" || o.onlyAgentID != ""
+}
 
 // groupLink connects a group to a class. It is in the class's heap or fair queue while the group
 // has work and is not blocked.
@@ -99,13 +101,13 @@ type groupLink struct {
 	head window.Job
 }
 
-// served reports whether a connected agent serves the group.
-func (g *readyGroup) served() bool { return len(g.links) > 0 }
+// hasAgents reports whether a connected agent serves the group.
+func (g *readyGroup) hasAgents() bool { return len(g.links) > 0 }
 
 // shrinkIfUnserved gives up a large window that nobody can take anything from. So memory is
 // bounded by the groups that are served, however many others there are.
 func (g *readyGroup) shrinkIfUnserved() {
-	if !g.served() && (g.window.Len() > unservedWindowSize || g.window.Len() > 0 && g.window.OverBudget()) {
+	if !g.hasAgents() && (g.window.Len() > unservedWindowSize || g.window.Len() > 0 && g.window.OverBudget()) {
 		g.window.Clear()
 	}
 }

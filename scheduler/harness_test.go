@@ -21,26 +21,26 @@ import (
 // harness is a state machine with a log of one node, a scheduler that leads, and
 // agents that are played by the test. It lives in a bubble of virtual time.
 type harness struct {
-	t       *testing.T
-	machine *fsm.Machine
-	s       *Scheduler
-	stop    func()
+	t         *testing.T
+	machine   *fsm.Machine
+	scheduler *Scheduler
+	stop      func()
 
 	logMu       chanMutex // the log
 	entries     fsmtest.Sequencer
 	proposeHook func(items []command.Item) error
 
-	mayFail bool // Lead may return an error
-	repairs []string
-	// mayRepair has differences that the leader finds in its own counts recorded in
+	allowLeadError bool // Lead may return an error
+	repairs        []string
+	// allowRepairs has differences that the leader finds in its own counts recorded in
 	// repairs; otherwise they fail the test.
-	mayRepair bool
-	leadErr   error // what it returned
+	allowRepairs bool
+	leadErr      error // what it returned
 
-	mu       sync.Mutex
-	sessions map[string]*fakeAgent
-	next     int
-	agents   []*fakeAgent
+	mu           sync.Mutex
+	sessions     map[string]*fakeAgent
+	sessionCount int
+	agents       []*fakeAgent
 }
 
 // chanMutex lets the time of a bubble pass while somebody waits for it; with sync.Mutex it stands.
@@ -52,48 +52,48 @@ func (m chanMutex) Unlock() { <-m }
 // runTest runs a test in a bubble, with a scheduler that leads.
 func runTest(t *testing.T, cfg Config, f func(b *harness)) {
 	t.Helper()
-	runTestOn(t, cfg, func(m machine) machine { return m }, f)
+	runTestWithMachine(t, cfg, func(m machine) machine { return m }, f)
 }
 
-// runTestOn does the same on a state machine with faults.
-func runTestOn(t *testing.T, cfg Config, wrap func(machine) machine, f func(b *harness)) {
+// runTestWithMachine does the same on a state machine with faults.
+func runTestWithMachine(t *testing.T, cfg Config, wrap func(machine) machine, f func(b *harness)) {
 	t.Helper()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		b := &harness{t: t, logMu: make(chanMutex, 1), sessions: make(map[string]*fakeAgent)}
 		m, stopMachine := fsmtest.StartMachine(t, dir)
 		b.machine = m
-		cfg.Machine, cfg.Propose, cfg.Send = m, b.propose, b.send
-		cfg.OnRepair = b.repaired
-		b.s = newScheduler(cfg, wrap(newStateMachine(m)))
+		cfg.Machine, cfg.Propose, cfg.Send = m, b.propose, b.deliverToAgents
+		cfg.OnRepair = b.recordRepair
+		b.scheduler = newScheduler(cfg, wrap(newMachineAdapter(m)))
 		defer func() { // also when f ends the test
 			b.stop()
 			stopMachine()
 		}()
 		b.stop = func() {}
-		b.record(&command.Migrate{To: schema.Newest}, &command.Init{ClusterID: "test"})
-		b.lead()
+		b.mustApply(&command.Migrate{To: schema.NewestVersion}, &command.Init{ClusterID: "test"})
+		b.startTerm()
 		f(b)
 	})
 }
 
-func (b *harness) repaired(what string) {
+func (b *harness) recordRepair(detail string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.repairs = append(b.repairs, what)
-	if !b.mayRepair {
-		b.t.Errorf("the leader had counted wrong: %s", what)
+	b.repairs = append(b.repairs, detail)
+	if !b.allowRepairs {
+		b.t.Errorf("the leader had counted wrong: %s", detail)
 	}
 }
 
-// configure sets a setting of the cluster.
-func (b *harness) configure(name string, value int64) {
+// setSetting sets a setting of the cluster.
+func (b *harness) setSetting(name string, value int64) {
 	b.t.Helper()
-	b.record(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: value}}})
+	b.mustApply(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: value}}})
 }
 
-// lead begins a term.
-func (b *harness) lead() {
+// startTerm begins a term.
+func (b *harness) startTerm() {
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // stopped before the machine
 	done := make(chan struct{})
 	b.logMu.Lock()
@@ -102,7 +102,7 @@ func (b *harness) lead() {
 	b.logMu.Unlock()
 	go func() {
 		defer close(done)
-		if b.leadErr = b.s.Lead(ctx, term); b.leadErr != nil && !b.mayFail {
+		if b.leadErr = b.scheduler.Lead(ctx, term); b.leadErr != nil && !b.allowLeadError {
 			b.t.Errorf("lead: %v", b.leadErr)
 		}
 	}()
@@ -116,7 +116,7 @@ func (b *harness) lead() {
 // lead again ends the term and begins the next, on the same node.
 func (b *harness) restartTerm() {
 	b.stop()
-	b.lead()
+	b.startTerm()
 }
 
 // setProposeHook has f asked before anything is recorded; nil ends that.
@@ -137,11 +137,11 @@ func (b *harness) propose(ctx context.Context, items ...command.Item) ([]command
 			return nil, err
 		}
 	}
-	return b.entries.Apply(b.t, b.machine, b.s.Prepare, items)
+	return b.entries.Apply(b.t, b.machine, b.scheduler.Prepare, items)
 }
 
-// record has commands recorded, as one of the node's other parts would.
-func (b *harness) record(commands ...command.Command) []command.Result {
+// mustApply has commands recorded, as one of the node's other parts would.
+func (b *harness) mustApply(commands ...command.Command) []command.Result {
 	b.t.Helper()
 	results := fsmtest.MustPropose(b.t, b.propose, commands...)
 	synctest.Wait()
@@ -151,7 +151,7 @@ func (b *harness) record(commands ...command.Command) []command.Result {
 // submit records a job; spec may leave out what does not matter.
 func (b *harness) submit(spec job.Spec) job.ID {
 	b.t.Helper()
-	return b.record(&command.Submit{Spec: normalizedSpec(spec)})[0].Job
+	return b.mustApply(&command.Submit{Spec: normalizedSpec(spec)})[0].Job
 }
 
 func normalizedSpec(spec job.Spec) job.Spec {
@@ -185,7 +185,7 @@ func (b *harness) wantState(id job.ID, want job.State) *job.Job {
 	return j
 }
 
-func (b *harness) send(envelopes []wire.Envelope) {
+func (b *harness) deliverToAgents(envelopes []wire.Envelope) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, env := range envelopes {
@@ -201,7 +201,7 @@ func (b *harness) send(envelopes []wire.Envelope) {
 		}
 		if env.SessionDown != nil {
 			if p.session == env.Session {
-				p.closed = env.SessionDown
+				p.closeErr = env.SessionDown
 			}
 			delete(b.sessions, env.Session)
 		}
@@ -210,37 +210,37 @@ func (b *harness) send(envelopes []wire.Envelope) {
 
 // fakeAgent is an agent in the hands of the test.
 type fakeAgent struct {
-	b       *harness
+	harness *harness
 	id      string
 	session string
 	hello   wire.Hello
-	// silent agents send no heartbeats while time passes.
-	silent bool
+	// skipHeartbeats agents send no heartbeats while time passes.
+	skipHeartbeats bool
 	// ignoresInput agents don't take in what comes.
 	ignoresInput bool
-	// heartbeat is what it was told last, in milliseconds.
-	heartbeat int64
+	// heartbeatMillis is what it was told last, in milliseconds.
+	heartbeatMillis int64
 
 	// Guarded by the bundle's mutex.
 	inbox []wire.Message
 	held  []wire.HeldAttempt
 	// outbox are results without an answer.
 	outbox []wire.HeldAttempt
-	// reached are the attempts that its node has given to it in this session, and that
+	// deliveredAttempts are the attempts that its node has given to it in this session, and that
 	// neither side has ended.
-	reached  []wire.HeldAttempt
-	welcomed bool
-	closed   *wire.Error
-	seq      uint64
-	// seen is the greatest number of what it has taken in: a dispatch that lies in the
+	deliveredAttempts []wire.HeldAttempt
+	welcomed          bool
+	closeErr          *wire.Error
+	heartbeatSeq      uint64
+	// seenSeq is the greatest number of what it has taken in: a dispatch that lies in the
 	// inbox is not, and nothing that came after it.
-	seen uint64
+	seenSeq uint64
 }
 
-// agent connects one that handles "work" in the default queue, and is welcomed.
-func (b *harness) agent(id string, slots int) *fakeAgent {
+// connectAgent connects one that handles "work" in the default queue, and is welcomed.
+func (b *harness) connectAgent(id string, slots int) *fakeAgent {
 	b.t.Helper()
-	p := &fakeAgent{b: b, id: id, hello: wire.Hello{
+	p := &fakeAgent{harness: b, id: id, hello: wire.Hello{
 		Protocol: wire.ProtocolVersion, ID: id, Slots: slots, Queues: []string{"default"},
 		Capabilities: []job.Capability{{Type: "work"}},
 	}}
@@ -251,56 +251,56 @@ func (b *harness) agent(id string, slots int) *fakeAgent {
 
 // connect opens a new session, and returns the welcome.
 func (p *fakeAgent) connect() *wire.Welcome {
-	p.b.t.Helper()
+	p.harness.t.Helper()
 	p.newSession()
 	return p.announce()
 }
 
 // newSession switches to a new session without announcing it.
 func (p *fakeAgent) newSession() {
-	p.b.mu.Lock()
-	p.b.next++
-	p.session = fmt.Sprint("session-", p.b.next)
-	p.b.sessions[p.session] = p
-	p.inbox, p.closed, p.silent = nil, nil, false
-	p.reached, p.welcomed = nil, false
-	p.b.mu.Unlock()
+	p.harness.mu.Lock()
+	p.harness.sessionCount++
+	p.session = fmt.Sprint("session-", p.harness.sessionCount)
+	p.harness.sessions[p.session] = p
+	p.inbox, p.closeErr, p.skipHeartbeats = nil, nil, false
+	p.deliveredAttempts, p.welcomed = nil, false
+	p.harness.mu.Unlock()
 }
 
 // announce announces the session to the leader, as a node does.
 func (p *fakeAgent) announce() *wire.Welcome {
-	p.b.t.Helper()
-	p.b.mu.Lock()
+	p.harness.t.Helper()
+	p.harness.mu.Lock()
 	h := p.hello
-	h.Held, h.Seen = slices.Clone(p.held), p.seen
+	h.Held, h.Seen = slices.Clone(p.held), p.seenSeq
 	again := p.welcomed
 	var sent []wire.HeldAttempt
-	for _, x := range p.reached {
+	for _, x := range p.deliveredAttempts {
 		if !slices.Contains(p.held, x) {
 			sent = append(sent, x)
 		}
 	}
-	p.b.mu.Unlock()
-	p.deliver(wire.Envelope{SessionUp: &h, Reannounced: again, UnackedDispatches: sent})
-	for _, m := range p.peek() {
+	p.harness.mu.Unlock()
+	p.sendEnvelope(wire.Envelope{SessionUp: &h, Reannounced: again, UnackedDispatches: sent})
+	for _, m := range p.peekInbox() {
 		if m.Welcome != nil {
 			return m.Welcome
 		}
 	}
-	p.b.t.Fatalf("agent %s is not welcomed: %+v, closed %v", p.id, p.peek(), p.closed)
+	p.harness.t.Fatalf("agent %s is not welcomed: %+v, closed %v", p.id, p.peekInbox(), p.closeErr)
 	return nil
 }
 
 // partition takes the agent off the network, of which nobody is told.
 func (p *fakeAgent) partition() {
-	p.b.mu.Lock()
-	defer p.b.mu.Unlock()
-	delete(p.b.sessions, p.session)
-	p.silent = true
+	p.harness.mu.Lock()
+	defer p.harness.mu.Unlock()
+	delete(p.harness.sessions, p.session)
+	p.skipHeartbeats = true
 }
 
-// welcome returns the newest that came, nil when there was none.
-func (p *fakeAgent) welcome() (w *wire.Welcome) {
+// takeWelcome returns the newest that came, nil when there was none.
+func (p *fakeAgent) takeWelcome() (w *wire.Welcome) {
 	for _, m := range p.takeInbox() {
 		if m.Welcome != nil {
 			w = m.Welcome
@@ -311,37 +311,37 @@ func (p *fakeAgent) welcome() (w *wire.Welcome) {
 
 // heartbeatSeconds is the time between its heartbeats, in seconds.
 func (p *fakeAgent) heartbeatSeconds() int64 {
-	p.b.mu.Lock()
-	defer p.b.mu.Unlock()
-	return max(1, p.heartbeat/1000)
+	p.harness.mu.Lock()
+	defer p.harness.mu.Unlock()
+	return max(1, p.heartbeatMillis/1000)
 }
 
 // disconnect is the connection going away.
 func (p *fakeAgent) disconnect() {
-	p.b.mu.Lock()
-	delete(p.b.sessions, p.session)
-	p.silent = true
-	sent := slices.Concat(p.reached, p.held)
-	p.b.mu.Unlock()
-	p.deliver(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}, UnackedDispatches: sent})
+	p.harness.mu.Lock()
+	delete(p.harness.sessions, p.session)
+	p.skipHeartbeats = true
+	sent := slices.Concat(p.deliveredAttempts, p.held)
+	p.harness.mu.Unlock()
+	p.sendEnvelope(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}, UnackedDispatches: sent})
 }
 
-func (p *fakeAgent) deliver(env wire.Envelope) {
+func (p *fakeAgent) sendEnvelope(env wire.Envelope) {
 	env.Session, env.Node, env.Agent = p.session, "n1", p.id
-	p.b.s.Deliver([]wire.Envelope{env})
+	p.harness.scheduler.Deliver([]wire.Envelope{env})
 	synctest.Wait()
 }
 
 // sendMessages sends messages.
 func (p *fakeAgent) sendMessages(messages ...wire.Message) {
-	p.b.mu.Lock()
+	p.harness.mu.Lock()
 	for _, m := range messages {
 		if m.Reject != nil {
-			p.reached = slices.DeleteFunc(p.reached, func(h wire.HeldAttempt) bool { return h.Job == m.Reject.Job && h.Fence == m.Reject.Fence })
+			p.deliveredAttempts = slices.DeleteFunc(p.deliveredAttempts, func(h wire.HeldAttempt) bool { return h.Job == m.Reject.Job && h.Fence == m.Reject.Fence })
 		}
 	}
-	p.b.mu.Unlock()
-	p.deliver(wire.Envelope{Messages: messages})
+	p.harness.mu.Unlock()
+	p.sendEnvelope(wire.Envelope{Messages: messages})
 }
 
 func (p *fakeAgent) receive(m wire.Message) {
@@ -352,11 +352,11 @@ func (p *fakeAgent) receive(m wire.Message) {
 	drop := func(x wire.HeldAttempt) {
 		is := func(h wire.HeldAttempt) bool { return h.Job == x.Job && h.Fence == x.Fence }
 		p.held = slices.DeleteFunc(p.held, is)
-		p.reached = slices.DeleteFunc(p.reached, is)
+		p.deliveredAttempts = slices.DeleteFunc(p.deliveredAttempts, is)
 	}
 	switch {
 	case m.Dispatch != nil:
-		p.reached = append(p.reached, wire.HeldAttempt{Job: m.Dispatch.Job, Fence: m.Dispatch.Fence})
+		p.deliveredAttempts = append(p.deliveredAttempts, wire.HeldAttempt{Job: m.Dispatch.Job, Fence: m.Dispatch.Fence})
 	case m.ResultAck != nil:
 		drop(wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
 	case m.Cancel != nil && m.Cancel.Drop:
@@ -368,7 +368,7 @@ func (p *fakeAgent) receive(m wire.Message) {
 	case m.Welcome != nil:
 		p.welcomed = true
 		if !p.ignoresInput {
-			p.heartbeat = m.Welcome.Heartbeat
+			p.heartbeatMillis = m.Welcome.Heartbeat
 		}
 		for _, x := range m.Welcome.Drop {
 			drop(x)
@@ -381,24 +381,24 @@ func (p *fakeAgent) observeSeq(m wire.Message) {
 	switch {
 	case p.ignoresInput:
 	case m.Dispatch != nil:
-		p.seen = max(p.seen, m.Dispatch.Number)
+		p.seenSeq = max(p.seenSeq, m.Dispatch.Number)
 	case m.Welcome != nil:
-		p.seen = max(p.seen, m.Welcome.Number)
+		p.seenSeq = max(p.seenSeq, m.Welcome.Number)
 	case m.Beat != nil:
-		p.seen = max(p.seen, m.Beat.Number)
+		p.seenSeq = max(p.seenSeq, m.Beat.Number)
 	}
 }
 
-func (p *fakeAgent) peek() []wire.Message {
-	p.b.mu.Lock()
-	defer p.b.mu.Unlock()
+func (p *fakeAgent) peekInbox() []wire.Message {
+	p.harness.mu.Lock()
+	defer p.harness.mu.Unlock()
 	return slices.Clone(p.inbox)
 }
 
 // takeInbox returns what came since it was called last.
 func (p *fakeAgent) takeInbox() []wire.Message {
-	p.b.mu.Lock()
-	defer p.b.mu.Unlock()
+	p.harness.mu.Lock()
+	defer p.harness.mu.Unlock()
 	inbox := p.inbox
 	p.inbox = nil
 	for _, m := range inbox {
@@ -407,8 +407,8 @@ func (p *fakeAgent) takeInbox() []wire.Message {
 	return inbox
 }
 
-// dispatches returns the dispatches that came since, and leaves them unacknowledged.
-func (p *fakeAgent) dispatches() (ds []*wire.Dispatch) {
+// takeDispatches returns the dispatches that came since, and leaves them unacknowledged.
+func (p *fakeAgent) takeDispatches() (ds []*wire.Dispatch) {
 	for _, m := range p.takeInbox() {
 		if m.Dispatch != nil {
 			ds = append(ds, m.Dispatch)
@@ -420,10 +420,10 @@ func (p *fakeAgent) dispatches() (ds []*wire.Dispatch) {
 // acceptOne returns the only new dispatch, acknowledged and from now on in the agent's
 // heartbeats.
 func (p *fakeAgent) acceptOne() *wire.Dispatch {
-	p.b.t.Helper()
-	ds := p.dispatches()
+	p.harness.t.Helper()
+	ds := p.takeDispatches()
 	if len(ds) != 1 {
-		p.b.t.Fatalf("agent %s got %d dispatches, want 1", p.id, len(ds))
+		p.harness.t.Fatalf("agent %s got %d dispatches, want 1", p.id, len(ds))
 	}
 	p.hold(ds[0])
 	p.sendMessages(wire.Message{Ack: &wire.Ack{Job: ds[0].Job, Fence: ds[0].Fence}})
@@ -432,52 +432,52 @@ func (p *fakeAgent) acceptOne() *wire.Dispatch {
 
 // holdAll takes in everything that has come, without a word.
 func (p *fakeAgent) holdAll() {
-	for _, d := range p.dispatches() {
+	for _, d := range p.takeDispatches() {
 		p.hold(d)
 	}
 }
 
 func (p *fakeAgent) hold(d *wire.Dispatch) {
-	p.b.mu.Lock()
-	defer p.b.mu.Unlock()
+	p.harness.mu.Lock()
+	defer p.harness.mu.Unlock()
 	p.held = append(p.held, wire.HeldAttempt{Job: d.Job, Fence: d.Fence})
 }
 
-// has reports whether the agent has a job, by a fence or, when that is 0, any.
-func (p *fakeAgent) has(id job.ID, fence job.Fence) bool {
-	p.b.mu.Lock()
-	defer p.b.mu.Unlock()
+// holdsJob reports whether the agent has a job, by a fence or, when that is 0, any.
+func (p *fakeAgent) holdsJob(id job.ID, fence job.Fence) bool {
+	p.harness.mu.Lock()
+	defer p.harness.mu.Unlock()
 	return slices.ContainsFunc(p.held, func(h wire.HeldAttempt) bool { return h.Job == id && (fence == 0 || h.Fence == fence) })
 }
 
-// stop makes the agent give up all that it has, without a word.
-func (p *fakeAgent) stop() {
-	p.b.mu.Lock()
-	defer p.b.mu.Unlock()
+// dropAllAttempts makes the agent give up all that it has, without a word.
+func (p *fakeAgent) dropAllAttempts() {
+	p.harness.mu.Lock()
+	defer p.harness.mu.Unlock()
 	p.held = nil
 }
 
 // sessionClosed reports whether the leader has closed the session.
 func (p *fakeAgent) sessionClosed() bool {
-	p.b.mu.Lock()
-	defer p.b.mu.Unlock()
-	return p.closed != nil
+	p.harness.mu.Lock()
+	defer p.harness.mu.Unlock()
+	return p.closeErr != nil
 }
 
 func (p *fakeAgent) release(id job.ID) {
-	p.b.mu.Lock()
-	defer p.b.mu.Unlock()
+	p.harness.mu.Lock()
+	defer p.harness.mu.Unlock()
 	p.held = slices.DeleteFunc(p.held, func(h wire.HeldAttempt) bool { return h.Job == id })
 }
 
-// result sends the end of an attempt, and returns the answer, nil when there is
+// sendResult sends the end of an attempt, and returns the answer, nil when there is
 // none.
-func (p *fakeAgent) result(d *wire.Dispatch, outcome string, failure *wire.Failure) *wire.ResultAck {
-	p.b.t.Helper()
+func (p *fakeAgent) sendResult(d *wire.Dispatch, outcome string, failure *wire.Failure) *wire.ResultAck {
+	p.harness.t.Helper()
 	p.release(d.Job)
 	p.takeInbox()
 	p.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: outcome, Error: failure}})
-	for _, m := range p.peek() {
+	for _, m := range p.peekInbox() {
 		if m.ResultAck != nil && m.ResultAck.Job == d.Job && m.ResultAck.Fence == d.Fence {
 			return m.ResultAck
 		}
@@ -487,20 +487,20 @@ func (p *fakeAgent) result(d *wire.Dispatch, outcome string, failure *wire.Failu
 
 // complete ends an attempt well.
 func (p *fakeAgent) complete(d *wire.Dispatch) {
-	p.b.t.Helper()
-	if a := p.result(d, "completed", nil); a == nil || !a.Accepted {
-		p.b.t.Fatalf("result of job %d was answered with %+v", d.Job, a)
+	p.harness.t.Helper()
+	if a := p.sendResult(d, "completed", nil); a == nil || !a.Accepted {
+		p.harness.t.Fatalf("result of job %d was answered with %+v", d.Job, a)
 	}
 }
 
 func (p *fakeAgent) sendHeartbeat() *wire.Beat {
-	p.b.mu.Lock()
-	p.seq++
-	hb := &wire.Heartbeat{Seq: p.seq, Held: slices.Clone(p.held), Outbox: slices.Clone(p.outbox), Seen: p.seen}
-	p.b.mu.Unlock()
+	p.harness.mu.Lock()
+	p.heartbeatSeq++
+	hb := &wire.Heartbeat{Seq: p.heartbeatSeq, Held: slices.Clone(p.held), Outbox: slices.Clone(p.outbox), Seen: p.seenSeq}
+	p.harness.mu.Unlock()
 	p.sendMessages(wire.Message{Heartbeat: hb})
-	p.b.mu.Lock()
-	defer p.b.mu.Unlock()
+	p.harness.mu.Lock()
+	defer p.harness.mu.Unlock()
 	for _, m := range slices.Backward(p.inbox) { // which may hold those of hours
 		if m.Beat != nil && m.Beat.Seq == hb.Seq {
 			return m.Beat
@@ -517,7 +517,7 @@ func (b *harness) advance(d time.Duration) {
 		synctest.Wait()
 		d -= step
 		for _, p := range b.agents {
-			if !p.silent && !p.sessionClosed() && time.Now().Unix()%p.heartbeatSeconds() == 0 {
+			if !p.skipHeartbeats && !p.sessionClosed() && time.Now().Unix()%p.heartbeatSeconds() == 0 {
 				p.sendHeartbeat()
 			}
 		}

@@ -7,12 +7,12 @@ import (
 
 // agentHeap has the places of the agents with credit, the one that gets the next job first.
 type agentHeap struct {
-	entries []*agentEntry
+	entries []*agentHeapEntry
 	order   *placementOrder // nil is the least loaded first
 }
 
 // first returns the place in front, nil when there is none.
-func (h *agentHeap) first() *agentEntry {
+func (h *agentHeap) first() *agentHeapEntry {
 	if len(h.entries) == 0 {
 		return nil
 	}
@@ -20,9 +20,9 @@ func (h *agentHeap) first() *agentEntry {
 }
 
 // fix inserts p, or moves it to its correct position.
-func (h *agentHeap) fix(p *agentEntry) { minheap.Put(&h.entries, p, h.order.before) }
+func (h *agentHeap) fix(p *agentHeapEntry) { minheap.Put(&h.entries, p, h.order.before) }
 
-func (h *agentHeap) remove(p *agentEntry) { minheap.Remove(&h.entries, p, h.order.before) }
+func (h *agentHeap) remove(p *agentHeapEntry) { minheap.Remove(&h.entries, p, h.order.before) }
 
 // groupHeap has the groups with work, the one whose head comes first in front.
 // Places are exact when a head has become earlier (offer) and lag when it has

@@ -15,7 +15,7 @@ import (
 func (t *term) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now time.Duration, fx *effects) {
 	a := t.agents.byKey[job.Key(env.Agent)]
 	if a == nil || !a.connected || a.session != env.Session {
-		if row := t.agents.stored[job.Key(env.Agent)]; row != nil && row.Session == env.Session && !row.Status.Offline() {
+		if row := t.agents.unannouncedRows[job.Key(env.Agent)]; row != nil && row.Session == env.Session && !row.Status.Offline() {
 			return // it has overtaken the announcement of its session to this new leader
 		}
 		fx.closeSession(env, &wire.Error{Code: "unknown_session", Message: "the leader does not know this session; connect again"})
@@ -28,17 +28,17 @@ func (t *term) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now time.D
 		return
 	}
 	t.auditAgent(a)
-	t.retryRecording(a, fx)
+	t.retryRegistration(a, fx)
 	a.gauges = hb.Gauges
-	t.placement.gaugesChanged(a)
-	t.executeOrder(a, fx)
+	t.placement.handleGaugeChange(a)
+	t.sendStopOrderIfDue(a, fx)
 	t.resendTwin(a, fx)
-	drop := t.reconcileHeld(a, hb.Held, hb.Outbox, now, fx)
-	a.seq.seen = hb.Seen
+	drop := t.reconcileHeldAttempts(a, hb.Held, hb.Outbox, now, fx)
+	a.seq.seenSeq = hb.Seen
 	for _, att := range a.attempts {
-		att.omittedUntil = 0 // the answer renews the lease also of what is on its way
+		att.omittedDeadline = 0 // the answer renews the lease also of what is on its way
 		switch {
-		case att.outboxUntil > now, !t.attempts.provenMissing(att, hb.Seen):
+		case att.resultDeadline > now, !t.attempts.provenMissing(att, hb.Seen):
 		case t.finishIfOverdue(att, fx):
 		case att.phase.acknowledged():
 			t.noteDeliveryFailure(att, failureLost, now)
@@ -50,7 +50,7 @@ func (t *term) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now time.D
 			t.revoke(att, "the agent did not acknowledge the dispatch and does not have it", fx)
 		}
 	}
-	if hb.Seen < a.seq.welcome {
+	if hb.Seen < a.seq.welcomeSeq {
 		return // it cannot be by an agent that was welcomed to this session
 	}
 	session, seq, seen := env.Session, hb.Seq, hb.Seen
@@ -58,18 +58,18 @@ func (t *term) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now time.D
 		if a.connected && a.session == session {
 			a.lease.acceptOffer(seen)
 			t.leases.renew(a, now)
-			a.lease.lastBeatAck = max(now, 1)
+			a.lease.lastHeartbeatAckAt = max(now, 1)
 			fx.send(a, wire.Message{Beat: &wire.Beat{Seq: seq, Drop: drop, Number: t.sequence.nextForMessage(a, now)}})
 		}
 	})
 }
 
-// reconcileHeld acknowledges the attempts that the agent lists, and returns those that it must
+// reconcileHeldAttempts acknowledges the attempts that the agent lists, and returns those that it must
 // drop. Results in its outbox are never dropped, because each is answered when it arrives.
-func (t *term) reconcileHeld(a *agent, held, outbox []wire.HeldAttempt, now time.Duration, fx *effects) (drop []wire.HeldAttempt) {
-	t.attempts.startList(a)
+func (t *term) reconcileHeldAttempts(a *agent, held, outbox []wire.HeldAttempt, now time.Duration, fx *effects) (drop []wire.HeldAttempt) {
+	t.attempts.beginHeldList(a)
 	for _, x := range held {
-		att := t.attempts.owned(a, x.Job, x.Fence)
+		att := t.attempts.findOwned(a, x.Job, x.Fence)
 		if att == nil {
 			drop = append(drop, x)
 			continue
@@ -86,12 +86,12 @@ func (t *term) reconcileHeld(a *agent, held, outbox []wire.HeldAttempt, now time
 			continue
 		}
 		t.markStarted(att, now, now)
-		if att.phase != phaseRunning && now-att.startedAt >= t.s.cfg.StartAfter {
+		if att.phase != phaseRunning && now-att.startedAt >= t.scheduler.cfg.RecordStartAfter {
 			t.recordStart(att, fx)
 		}
 	}
 	for _, x := range outbox {
-		if att := t.attempts.owned(a, x.Job, x.Fence); att != nil {
+		if att := t.attempts.findOwned(a, x.Job, x.Fence); att != nil {
 			t.attempts.markListed(a, att)
 			att.transition(onDequeued)
 		}
@@ -103,13 +103,13 @@ func (t *term) reconcileHeld(a *agent, held, outbox []wire.HeldAttempt, now time
 // has not kept. For the rest its first heartbeat over the session tells: this hello may
 // be older than a session that has ended already.
 func (t *term) rebindAttempts(a *agent, env wire.Envelope, now time.Duration, fx *effects) (drop []wire.HeldAttempt) {
-	drop = t.reconcileHeld(a, env.SessionUp.Held, env.SessionUp.Outbox, now, fx)
+	drop = t.reconcileHeldAttempts(a, env.SessionUp.Held, env.SessionUp.Outbox, now, fx)
 	for _, x := range env.SessionUp.Outbox {
-		if att := t.attempts.owned(a, x.Job, x.Fence); att != nil {
-			att.outboxUntil = now + t.settings.Lease.Duration()
+		if att := t.attempts.findOwned(a, x.Job, x.Fence); att != nil {
+			att.resultDeadline = now + t.settings.Lease.Duration()
 		}
 	}
-	reached, foreign := t.attempts.partitionHeld(a, env.UnackedDispatches)
+	reached, foreign := t.attempts.splitByOwnership(a, env.UnackedDispatches)
 	drop = append(drop, foreign...)
 	for _, att := range a.attempts {
 		switch {
@@ -148,10 +148,10 @@ func (t *term) rebindAttempts(a *agent, env wire.Envelope, now time.Duration, fx
 // renew only what they list. Else a process that dies before its first heartbeat, again and again, would keep what was
 // given to those before it for ever. It reports whether the attempt was ended.
 func (t *term) expireIfOmitted(att *attempt, now time.Duration, fx *effects) bool {
-	if att.omittedUntil == 0 {
-		att.omittedUntil = max(att.agent.lease.end, now+att.lease)
+	if att.omittedDeadline == 0 {
+		att.omittedDeadline = max(att.agent.lease.expiresAt, now+att.lease)
 	}
-	if now < att.omittedUntil {
+	if now < att.omittedDeadline {
 		return false
 	}
 	att.session = att.agent.session // it counts against whichever process is there
@@ -170,7 +170,7 @@ func (t *term) startAckTimeout(att *attempt, now time.Duration) {
 // revokeUndelivered takes back what a session that has ended did not bring to the agent any
 // more: its node knows.
 func (t *term) revokeUndelivered(a *agent, env *wire.Envelope, fx *effects) {
-	reached, _ := t.attempts.partitionHeld(a, env.UnackedDispatches)
+	reached, _ := t.attempts.splitByOwnership(a, env.UnackedDispatches)
 	for _, att := range a.attempts {
 		if att.session == env.Session && !reached[att] && att.transition(onUndelivered) {
 			t.revoke(att, "the agent disconnected before the dispatch reached it", fx)
@@ -181,7 +181,7 @@ func (t *term) revokeUndelivered(a *agent, env *wire.Envelope, fx *effects) {
 // revokeAfterBye takes back what an agent that has left had not been given when it said goodbye:
 // it begins nothing any more.
 func (t *term) revokeAfterBye(a *agent, env *wire.Envelope, fx *effects) {
-	if !a.left || a.session != env.Session {
+	if !a.byeReceived || a.session != env.Session {
 		return
 	}
 	for _, att := range a.attempts {

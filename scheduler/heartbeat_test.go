@@ -13,11 +13,11 @@ func TestLease(t *testing.T) {
 	t.Parallel()
 	t.Run("expiry requeues exactly once, and another agent finishes", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
-			y := b.agent("y", 1)
-			x.silent = true
+			y := b.connectAgent("y", 1)
+			x.skipHeartbeats = true
 			b.advance(14 * time.Second)
 			b.wantState(id, job.Dispatched)
 			b.advance(2 * time.Second)
@@ -25,8 +25,8 @@ func TestLease(t *testing.T) {
 			if again.Job != id || again.Fence <= d.Fence || again.Attempt != 2 {
 				t.Fatalf("got %+v after %+v", again, d)
 			}
-			if x.closed == nil || x.closed.Code != "lease_expired" {
-				t.Errorf("the lost agent's session: %+v", x.closed)
+			if x.closeErr == nil || x.closeErr.Code != "lease_expired" {
+				t.Errorf("the lost agent's session: %+v", x.closeErr)
 			}
 			y.complete(again)
 			j := b.wantState(id, job.Completed)
@@ -41,14 +41,14 @@ func TestLease(t *testing.T) {
 
 	t.Run("a late result of a lost attempt is refused with a reason", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
-			x.silent = true
+			x.skipHeartbeats = true
 			b.advance(16 * time.Second)
 			b.wantState(id, job.Pending)
 			x.connect()
-			if a := x.result(d, "completed", nil); a == nil || a.Accepted || a.Reason == "" {
+			if a := x.sendResult(d, "completed", nil); a == nil || a.Accepted || a.Reason == "" {
 				t.Errorf("answered with %+v", a)
 			}
 		})
@@ -56,13 +56,13 @@ func TestLease(t *testing.T) {
 
 	t.Run("a hello renews it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
-			x.silent = true
+			x.skipHeartbeats = true
 			b.advance(14 * time.Second)
 			x.connect()
-			x.silent = true
+			x.skipHeartbeats = true
 			b.advance(14 * time.Second)
 			b.wantState(id, job.Dispatched)
 			b.advance(2 * time.Second)
@@ -72,7 +72,7 @@ func TestLease(t *testing.T) {
 
 	t.Run("heartbeats renew it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
 			b.advance(5 * time.Minute)
@@ -82,26 +82,26 @@ func TestLease(t *testing.T) {
 
 	t.Run("a job may ask for a longer one than its agent has", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 2)
-			dark, plain := b.submit(job.Spec{Lease: job.Minute}), b.submit(job.Spec{})
-			for _, d := range x.dispatches() {
+			x := b.connectAgent("x", 2)
+			longLease, plain := b.submit(job.Spec{Lease: job.Minute}), b.submit(job.Spec{})
+			for _, d := range x.takeDispatches() {
 				x.hold(d)
 				x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 			}
-			x.silent = true
+			x.skipHeartbeats = true
 			b.advance(16 * time.Second)
-			b.wantState(dark, job.Dispatched)
+			b.wantState(longLease, job.Dispatched)
 			b.wantState(plain, job.Pending)
 			b.advance(40 * time.Second)
-			b.wantState(dark, job.Dispatched)
+			b.wantState(longLease, job.Dispatched)
 			b.advance(10 * time.Second)
-			b.wantState(dark, job.Pending)
+			b.wantState(longLease, job.Pending)
 		})
 	})
 
 	t.Run("an agent that went dark keeps such a job when it comes back", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{Lease: 10 * job.Minute})
 			d := x.acceptOne()
 			x.disconnect()
@@ -118,17 +118,17 @@ func TestLease(t *testing.T) {
 	t.Run("a job that loses its agents again and again is poison", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			const maxLost = 5 // the default
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{MaxAttempts: 2})
 			for range maxLost {
 				x.acceptOne()
-				x.silent = true
+				x.skipHeartbeats = true
 				b.advance(20 * time.Second)
 				b.wantState(id, job.Pending)
 				x.held = nil
 				x.connect()
 			}
-			x.silent = true
+			x.skipHeartbeats = true
 			b.advance(20 * time.Second)
 			j := b.wantState(id, job.Failed)
 			if j.Error.Kind != "lost" || j.Lost != maxLost+1 || j.Failures != 0 {
@@ -139,10 +139,10 @@ func TestLease(t *testing.T) {
 
 	t.Run("a lost attempt ends a job that may be executed only once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{MaxAttempts: 1})
 			x.acceptOne()
-			x.silent = true
+			x.skipHeartbeats = true
 			b.advance(20 * time.Second)
 			if j := b.wantState(id, job.Failed); j.Error.Kind != "lost" {
 				t.Errorf("got %+v", j.Error)
@@ -152,11 +152,11 @@ func TestLease(t *testing.T) {
 
 	t.Run("a lost attempt of a job that shall be cancelled cancels it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
 			x.disconnect()
-			b.record(&command.Cancel{Job: id})
+			b.mustApply(&command.Cancel{Job: id})
 			b.wantState(id, job.Dispatched)
 			b.advance(20 * time.Second)
 			b.wantState(id, job.Cancelled)
@@ -168,7 +168,7 @@ func TestHeartbeat(t *testing.T) {
 	t.Parallel()
 	t.Run("an attempt that the agent no longer has is lost", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			b.advance(3 * time.Second)
@@ -183,8 +183,8 @@ func TestHeartbeat(t *testing.T) {
 
 	t.Run("an attempt that the agent does not own is dropped", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
-			y := b.agent("y", 1)
+			x := b.connectAgent("x", 1)
+			y := b.connectAgent("y", 1)
 			b.submit(job.Spec{})
 			d := x.acceptOne()
 			foreign := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
@@ -198,21 +198,21 @@ func TestHeartbeat(t *testing.T) {
 
 	t.Run("a session that the leader does not know is closed so that it comes again", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
-			x.deliver(wire.Envelope{SessionDown: &wire.Error{}})
+			x := b.connectAgent("x", 1)
+			x.sendEnvelope(wire.Envelope{SessionDown: &wire.Error{}})
 			x.sendHeartbeat()
-			if x.closed == nil || x.closed.Code != "unknown_session" || x.closed.Fatal {
-				t.Errorf("got %+v", x.closed)
+			if x.closeErr == nil || x.closeErr.Code != "unknown_session" || x.closeErr.Fatal {
+				t.Errorf("got %+v", x.closeErr)
 			}
 		})
 	})
 
 	t.Run("a heartbeat that overtakes the announcement to a new leader costs no connection", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			b.restartTerm()
-			if beat := x.sendHeartbeat(); beat != nil || x.closed != nil {
-				t.Fatalf("before the announcement: answered %+v, closed %+v", beat, x.closed)
+			if beat := x.sendHeartbeat(); beat != nil || x.closeErr != nil {
+				t.Fatalf("before the announcement: answered %+v, closed %+v", beat, x.closeErr)
 			}
 			if x.announce() == nil || x.sendHeartbeat() == nil {
 				t.Error("no answer after the announcement")
@@ -222,7 +222,7 @@ func TestHeartbeat(t *testing.T) {
 
 	t.Run("a long attempt is recorded as running even if its start is never told", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
 			b.advance(12 * time.Second)
@@ -232,13 +232,13 @@ func TestHeartbeat(t *testing.T) {
 
 	t.Run("one that waits in the agent's queue is not", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
 			x.held[0].Waiting = true
 			b.advance(30 * time.Second)
 			b.wantState(id, job.Dispatched)
-			if l, ok := b.s.AgentLoad("x"); !ok || l.Waiting != 1 || l.Held != 1 || l.Credit != 0 || !l.Connected || l.LastHeartbeat == 0 {
+			if l, ok := b.scheduler.AgentLoad("x"); !ok || l.Waiting != 1 || l.Held != 1 || l.Credit != 0 || !l.Connected || l.LastHeartbeat == 0 {
 				t.Errorf("got %+v", l)
 			}
 		})

@@ -94,10 +94,10 @@ func (t *term) handleMessage(env *wire.Envelope, m *wire.Message, now time.Durat
 	case m.Twin != nil && newest:
 		t.reports.handleTwinReport(a, m.Twin, fx)
 	case m.TwinAck != nil && newest:
-		a.twin.acked, a.twin.ackOverdue = m.TwinAck.Version, false
+		a.twin.ackedVersion, a.twin.ackOverdue = m.TwinAck.Version, false
 	case m.Schedules != nil && newest:
-		a.local.subscribed, a.local.version = true, m.Schedules.Version
-		t.local.send(a)
+		a.scheduleSync.subscribed, a.scheduleSync.version = true, m.Schedules.Version
+		t.localSchedules.send(a)
 	case m.Ticks != nil && newest:
 		t.reports.handleTicks(a, m.Ticks, fx)
 	case m.Drain != nil && newest:

@@ -10,16 +10,16 @@ import (
 
 func TestChangedJob(t *testing.T) {
 	t.Parallel()
-	set := func(b *harness, id job.ID, c job.Change) { b.record(&command.SetJob{Job: id, Set: c}) }
+	set := func(b *harness, id job.ID, c job.Change) { b.mustApply(&command.SetJob{Job: id, Set: c}) }
 
 	t.Run("in another queue it goes to the agents of that one", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			id := b.submit(job.Spec{})
 			set(b, id, job.Change{Queue: "other"})
-			if ds := b.agent("a", 5).dispatches(); len(ds) > 0 {
+			if ds := b.connectAgent("a", 5).takeDispatches(); len(ds) > 0 {
 				t.Errorf("the agent of its old queue got %+v", ds[0])
 			}
-			x := b.agent("x", 5)
+			x := b.connectAgent("x", 5)
 			x.hello.Queues = []string{"other"}
 			x.connect()
 			if d := x.acceptOne(); d.Job != id {
@@ -33,7 +33,7 @@ func TestChangedJob(t *testing.T) {
 			first, second, third := b.submit(job.Spec{}), b.submit(job.Spec{}), b.submit(job.Spec{})
 			set(b, third, job.Change{Priority: new(9)})
 			set(b, first, job.Change{Priority: new(1)})
-			a := b.agent("a", 1)
+			a := b.connectAgent("a", 1)
 			for _, id := range []job.ID{third, second, first} {
 				d := a.acceptOne()
 				if d.Job != id {
@@ -50,7 +50,7 @@ func TestChangedJob(t *testing.T) {
 			later, now := b.submit(job.Spec{}), b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Hour))})
 			set(b, later, job.Change{Delay: job.Duration(time.Minute / time.Millisecond)})
 			set(b, now, job.Change{RunAt: 1})
-			a := b.agent("a", 5)
+			a := b.connectAgent("a", 5)
 			if d := a.acceptOne(); d.Job != now {
 				t.Errorf("got job %d", d.Job)
 			}
@@ -79,12 +79,12 @@ func TestChangedJob(t *testing.T) {
 				_, err := b.propose(t.Context(), command.Item{Command: &command.SetJob{Job: id, Set: job.Change{Queue: "other"}}})
 				return err
 			})
-			a := b.agent("a", 5)
-			if ds := a.dispatches(); len(ds) > 0 || !moved {
+			a := b.connectAgent("a", 5)
+			if ds := a.takeDispatches(); len(ds) > 0 || !moved {
 				t.Errorf("got %d jobs, moved %v", len(ds), moved)
 			}
 			b.wantState(id, job.Pending)
-			x := b.agent("x", 5)
+			x := b.connectAgent("x", 5)
 			x.hello.Queues = []string{"other"}
 			x.connect()
 			if d := x.acceptOne(); d.Job != id {

@@ -13,7 +13,7 @@ import (
 // KeyUsage returns the keys of a namespace that begin with prefix and that jobs name which
 // run or wait: up to most of them, those first for which most jobs wait and run. all is how
 // many there are. It returns job.ErrNotLeader on a node that does not lead.
-func (s *Scheduler) KeyUsage(namespace, prefix string, most int) (uses []api.KeyUse, all int, err error) {
+func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.KeyUse, all int, err error) {
 	t := s.currentTerm()
 	if t == nil {
 		return nil, 0, job.ErrNotLeader
@@ -38,7 +38,7 @@ func (s *Scheduler) KeyUsage(namespace, prefix string, most int) (uses []api.Key
 		}
 		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.Running, a.Running), strings.Compare(a.Key, b.Key))
 	})
-	return uses[:min(len(uses), most)], len(uses), nil
+	return uses[:min(len(uses), limit)], len(uses), nil
 }
 
 func (x *limiters) collectUsage(namespace, prefix string, use func(name string) *api.KeyUse) {
@@ -50,17 +50,17 @@ func (x *limiters) collectUsage(namespace, prefix string, use func(name string) 
 	}
 	for key, c := range x.semaphores {
 		if u := find(key); u != nil {
-			u.Concurrency = cmp.Or(c.declared, c.requested)
-			u.Running += c.running + c.reserved
-			addWaiting(u, &c.waiters)
+			u.Concurrency = cmp.Or(c.declaredLimit, c.requestedLimit)
+			u.Running += c.runningUnits + c.reservedUnits
+			addWaitingJobs(u, &c.waiters)
 		}
 	}
 	for key, m := range x.rates {
 		if u := find(key); u != nil {
-			if u.Rate = m.declared; u.Rate == nil && m.requested.N > 0 {
-				u.Rate = new(m.requested)
+			if u.Rate = m.declaredRate; u.Rate == nil && m.requestedRate.N > 0 {
+				u.Rate = new(m.requestedRate)
 			}
-			addWaiting(u, &m.waiters)
+			addWaitingJobs(u, &m.waiters)
 			if first := m.waiters.first(); first != nil {
 				u.StartsIn = job.DurationOf(time.Duration(max(0, m.claimOf(first.group.constraints).nextStart()-x.rateClock())) * time.Microsecond)
 			}
@@ -71,13 +71,13 @@ func (x *limiters) collectUsage(namespace, prefix string, use func(name string) 
 			continue
 		}
 		if u := find(job.KeyOf(namespace, key.name)); u != nil {
-			u.Turns = append(u.Turns, api.TenantUse{Queue: nameOf(key.queue), Weight: a.weight, Jobs: a.inflight})
+			u.Turns = append(u.Turns, api.TenantUse{Queue: nameWithoutNamespace(key.queue), Weight: a.weight, Jobs: a.inflight})
 		}
 	}
 }
 
-// addWaiting adds the jobs of a line.
-func addWaiting(u *api.KeyUse, r *fairQueue) {
+// addWaitingJobs adds the jobs of a line.
+func addWaitingJobs(u *api.KeyUse, r *fairQueue) {
 	for _, p := range r.lanes {
 		for _, m := range p.groups {
 			u.Waiting += m.group.window.Len()

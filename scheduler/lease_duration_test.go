@@ -12,11 +12,11 @@ func TestLeaseSetting(t *testing.T) {
 	const short = int64(3 * job.Second)
 	t.Run("a shorter one does not end what was granted", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
 			x.partition() // it never hears of the change
-			b.configure("lease", short)
+			b.setSetting("lease", short)
 			b.advance(13 * time.Second)
 			b.wantState(id, job.Dispatched)
 			b.advance(3 * time.Second)
@@ -25,11 +25,11 @@ func TestLeaseSetting(t *testing.T) {
 	})
 	t.Run("nor does a leader that comes right after the change", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
 			x.partition()
-			b.configure("lease", short)
+			b.setSetting("lease", short)
 			b.restartTerm()
 			b.advance(13 * time.Second)
 			b.wantState(id, job.Dispatched)
@@ -39,10 +39,10 @@ func TestLeaseSetting(t *testing.T) {
 	})
 	t.Run("nor one that comes when the agent has the new one, and may be within the old", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
-			b.configure("lease", short)
+			b.setSetting("lease", short)
 			b.advance(2 * time.Second)
 			x.partition()
 			b.restartTerm()
@@ -54,29 +54,29 @@ func TestLeaseSetting(t *testing.T) {
 	})
 	t.Run("the shorter one counts once the agent is known to have it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
-			b.configure("lease", short)
-			if w := x.welcome(); w == nil || w.Lease != 3000 || w.Margin != 600 || w.Heartbeat != 1000 {
+			b.setSetting("lease", short)
+			if w := x.takeWelcome(); w == nil || w.Lease != 3000 || w.Margin != 600 || w.Heartbeat != 1000 {
 				t.Fatalf("the agent is told %+v", w)
 			}
 			b.advance(20 * time.Second)
 			b.wantState(id, job.Running)
-			x.silent = true
+			x.skipHeartbeats = true
 			b.advance(4 * time.Second)
 			b.wantState(id, job.Pending)
 		})
 	})
 	t.Run("an agent that does not say that it has seen it keeps the longer", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
 			x.ignoresInput = true
-			b.configure("lease", short)
+			b.setSetting("lease", short)
 			b.advance(20 * time.Second)
-			x.silent = true
+			x.skipHeartbeats = true
 			b.advance(9 * time.Second)
 			b.wantState(id, job.Running)
 			b.advance(7 * time.Second)
@@ -85,13 +85,13 @@ func TestLeaseSetting(t *testing.T) {
 	})
 	t.Run("what may have reached the agent of a longer one counts at once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			b.configure("lease", short)
-			x := b.agent("x", 1)
+			b.setSetting("lease", short)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
 			b.advance(20 * time.Second)
-			x.silent, x.ignoresInput = true, true
-			b.configure("lease", int64(15*job.Second))
+			x.skipHeartbeats, x.ignoresInput = true, true
+			b.setSetting("lease", int64(15*job.Second))
 			b.advance(13 * time.Second)
 			b.wantState(id, job.Running)
 			b.advance(3 * time.Second)
@@ -100,15 +100,15 @@ func TestLeaseSetting(t *testing.T) {
 	})
 	t.Run("a later leader need not wait longer than any agent may have", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
-			b.configure("lease", short)
-			if s := b.machine.Settings().Settings(); s.LongestLease != 15*job.Second {
+			b.setSetting("lease", short)
+			if s := b.machine.Settings().EffectiveSettings(); s.LongestLease != 15*job.Second {
 				t.Errorf("the longest lease is %s", s.LongestLease)
 			}
 			b.advance(3 * time.Minute)
-			if s := b.machine.Settings().Settings(); s.LongestLease != 3*job.Second || s.Rev != b.machine.Settings().Rev {
+			if s := b.machine.Settings().EffectiveSettings(); s.LongestLease != 3*job.Second || s.Rev != b.machine.Settings().Rev {
 				t.Errorf("the longest lease is %s when all agents have had the new one for minutes", s.LongestLease)
 			}
 			x.partition()
@@ -118,14 +118,14 @@ func TestLeaseSetting(t *testing.T) {
 		})
 	})
 	t.Run("while an agent may have a longer one, the next leader is told", func(t *testing.T) {
-		runTest(t, Config{AuditEvery: time.Second}, func(b *harness) {
-			x := b.agent("x", 1)
+		runTest(t, Config{AuditInterval: time.Second}, func(b *harness) {
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
 			x.ignoresInput = true
-			b.configure("lease", short)
+			b.setSetting("lease", short)
 			b.advance(14 * time.Second)
-			if s := b.machine.Settings().Settings(); s.LongestLease != 15*job.Second {
+			if s := b.machine.Settings().EffectiveSettings(); s.LongestLease != 15*job.Second {
 				t.Errorf("the longest lease is %s", s.LongestLease)
 			}
 			x.partition()

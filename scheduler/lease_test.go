@@ -9,7 +9,7 @@ import (
 
 func TestShorterLeaseAppliesOnlyAfterTheAgentHasSeenIt(t *testing.T) {
 	t.Parallel()
-	ls, a := leases{timerq.New()}, new(agent)
+	ls, a := leaseManager{timerq.New()}, new(agent)
 	ls.start(a, 30, 0)
 	a.lease.offer(10, 5)
 	for _, beat := range []struct {
@@ -17,8 +17,8 @@ func TestShorterLeaseAppliesOnlyAfterTheAgentHasSeenIt(t *testing.T) {
 		now, end time.Duration
 	}{{4, 1, 31}, {5, 2, 31}, {5, 25, 35}} {
 		a.lease.acceptOffer(beat.seen)
-		if ls.renew(a, beat.now); a.lease.end != beat.end {
-			t.Fatalf("at %d the lease ends at %d, want %d", beat.now, a.lease.end, beat.end)
+		if ls.renew(a, beat.now); a.lease.expiresAt != beat.end {
+			t.Fatalf("at %d the lease ends at %d, want %d", beat.now, a.lease.expiresAt, beat.end)
 		}
 		if got, want := a.lease.exceeds(10, beat.now), beat.now < 25; got != want {
 			t.Errorf("at %d exceeds = %t", beat.now, got)
@@ -28,16 +28,16 @@ func TestShorterLeaseAppliesOnlyAfterTheAgentHasSeenIt(t *testing.T) {
 
 func TestLongerLeaseAppliesWhenOffered(t *testing.T) {
 	t.Parallel()
-	ls, a := leases{timerq.New()}, new(agent)
+	ls, a := leaseManager{timerq.New()}, new(agent)
 	ls.start(a, 10, 2)
-	if a.lease.offer(30, 1); a.lease.end != 32 {
-		t.Errorf("the lease ends at %d, want 32", a.lease.end)
+	if a.lease.offer(30, 1); a.lease.expiresAt != 32 {
+		t.Errorf("the lease ends at %d, want 32", a.lease.expiresAt)
 	}
 }
 
 func TestRolledBackLeaseExpiresAtItsOldEnd(t *testing.T) {
 	t.Parallel()
-	ls, a := leases{timerq.New()}, new(agent)
+	ls, a := leaseManager{timerq.New()}, new(agent)
 	ls.start(a, 10, 0)
 	if ls.renew(a, 5); ls.timers.PopDue(10) != nil {
 		t.Fatal("a renewed lease expired")

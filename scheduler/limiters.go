@@ -17,22 +17,22 @@ import (
 type limiters struct {
 	semaphores map[job.Key]*semaphore
 	rates      map[job.Key]*rateLimiter
-	// idleRates holds rateLimiter.next for keys that no job refers to, until that time has passed. The
+	// idleRateNextStarts holds rateLimiter.next for keys that no job refers to, until that time has passed. The
 	// log has it too, but on a clock that can jump. Keys beyond maxIdleRates rely on the log.
-	idleRates map[job.Key]int64
-	tenants   map[tenantKey]*tenant
+	idleRateNextStarts map[job.Key]int64
+	tenants            map[tenantKey]*tenant
 	// virtualTime has the queues that use fair queuing, with the highest virtual time of their tenants.
-	virtualTime map[job.Key]float64
-	declared    declaredLimits
+	virtualTime    map[job.Key]float64
+	declaredLimits declaredLimits
 	// clockOffset is the log's time at the start of the term, in microseconds; see rateClock.
-	clockOffset int64
-	logSkew     int64 // see updateLogSkew
-	// recheck lists the limits that may have capacity for their waiters.
-	recheck []*blocker
-	// committed holds the reservations of committed dispatches until the feed reports them.
-	committed []committedReservation
-	// overflowing lists the blocked groups whose when_full policy must be applied.
-	overflowing []*readyGroup
+	clockOffset  int64
+	logClockSkew int64 // see updateLogClockSkew
+	// recheckQueue lists the limits that may have capacity for their waiters.
+	recheckQueue []*blocker
+	// committedReservations holds the reservations of committed dispatches until the feed reports them.
+	committedReservations []committedReservation
+	// overflowingGroups lists the blocked groups whose when_full policy must be applied.
+	overflowingGroups []*readyGroup
 
 	store                      rateStore
 	placement                  placementRefs
@@ -45,7 +45,7 @@ type limiters struct {
 // rateStore is the part of the state machine that carries rate limits from one leader to the next.
 type rateStore interface {
 	NextRateStart(key job.Key) int64
-	LastTime() job.Time
+	LastEntryTime() job.Time
 }
 
 // placementRefs manages the sticky key or spread zones of constraints, which share their lifetime.
@@ -56,9 +56,9 @@ type placementRefs interface {
 
 func newLimiters(cfg *matcherConfig, dispatchKick chan struct{}) *limiters {
 	return &limiters{
-		semaphores: make(map[job.Key]*semaphore), rates: make(map[job.Key]*rateLimiter), idleRates: make(map[job.Key]int64),
+		semaphores: make(map[job.Key]*semaphore), rates: make(map[job.Key]*rateLimiter), idleRateNextStarts: make(map[job.Key]int64),
 		tenants: make(map[tenantKey]*tenant), virtualTime: make(map[job.Key]float64),
-		store: cfg.store, clock: cfg.clock, feed: cfg.feed, timers: cfg.timers, dispatchKick: dispatchKick, overflowKick: newKick(),
+		store: cfg.store, clock: cfg.clock, feed: cfg.feed, timers: cfg.timers, dispatchKick: dispatchKick, overflowKick: newWakeChannel(),
 	}
 }
 
@@ -88,36 +88,36 @@ type semaphoreClaim struct {
 type rateClaim struct {
 	*rateLimiter
 	units    int64
-	pace     job.RateLimit
+	rate     job.RateLimit
 	whenFull job.WhenFull
 }
 
 // semaphore counts the units held by the jobs that share a concurrency key.
 type semaphore struct {
 	key job.Key
-	// declared is the limit that an operator set for the key, or zero. requested is the limit in the
+	// declaredLimit is the limit that an operator set for the key, or zero. requested is the limit in the
 	// jobs of the newest group.
-	declared  int
-	requested int
-	// running counts the units of attempts, and reserved those of dispatches that the feed has not
+	declaredLimit  int
+	requestedLimit int
+	// runningUnits counts the units of attempts, and reserved those of dispatches that the feed has not
 	// reported yet.
-	running, reserved int
-	refs              int
+	runningUnits, reservedUnits int
+	refs                        int
 	blocker
 }
 
 // rateLimiter tracks the earliest time at which the next job with a rate key may start.
 type rateLimiter struct {
 	key job.Key
-	// declared is the rate that an operator set for the key, or nil. requested is the rate in the jobs
+	// declaredRate is the rate that an operator set for the key, or nil. requested is the rate in the jobs
 	// of the newest group.
-	declared  *job.RateLimit
-	requested job.RateLimit
-	// next is a time on limiters.rateClock.
-	next  int64
-	owner *limiters
-	refs  int
-	timer timerq.Timer
+	declaredRate  *job.RateLimit
+	requestedRate job.RateLimit
+	// nextStartMicros is a time on limiters.rateClock.
+	nextStartMicros int64
+	owner           *limiters
+	refs            int
+	timer           timerq.Timer
 	blocker
 }
 
@@ -141,27 +141,27 @@ type reservation struct {
 // the term began and is monotonic, so setting the wall clock cannot start a job early.
 func (x *limiters) rateClock() int64 { return x.clockOffset + x.clock.now().Microseconds() }
 
-// startClock initializes rateClock. It may be behind the wall clock if the log was idle, but never
+// initRateClock initializes rateClock. It may be behind the wall clock if the log was idle, but never
 // ahead of the log.
-func (x *limiters) startClock(log job.Time) {
+func (x *limiters) initRateClock(log job.Time) {
 	x.clockOffset = int64(log)*1000 - x.clock.now().Microseconds()
 }
 
-// updateLogSkew returns the microseconds by which the log's clock is ahead of rateClock. That happens when
+// updateLogClockSkew returns the microseconds by which the log's clock is ahead of rateClock. That happens when
 // the term starts after an idle period or an outage, and when the wall clock is set forward. The
 // log's clock advances only with entries, so the result is the largest difference seen.
-func (x *limiters) updateLogSkew() int64 {
-	x.logSkew = max(x.logSkew, int64(x.store.LastTime())*1000-x.rateClock())
-	return x.logSkew
+func (x *limiters) updateLogClockSkew() int64 {
+	x.logClockSkew = max(x.logClockSkew, int64(x.store.LastEntryTime())*1000-x.rateClock())
+	return x.logClockSkew
 }
 
-// retain returns the constraints for a group key, or nil if it has none. The caller must call unref.
-func (x *limiters) retain(d groupKey) *constraints {
+// retainConstraints returns the constraints for a group key, or nil if it has none. The caller must call unref.
+func (x *limiters) retainConstraints(d groupKey) *constraints {
 	_, fair := x.virtualTime[d.queue]
-	if d.claims == "" && !fair {
+	if d.constraintKey == "" && !fair {
 		return nil
 	}
-	c, err := d.claims.Constraints()
+	c, err := d.constraintKey.Constraints()
 	if err != nil {
 		return nil // it was made by ConstraintKey
 	}
@@ -172,7 +172,7 @@ func (x *limiters) retain(d groupKey) *constraints {
 	}
 	for _, a := range c.Concurrency {
 		c := semaphoreClaim{x.retainSemaphore(job.KeyOf(namespace, a.Key)), max(1, a.Units), a.Limit, a.WhenFull}
-		c.requested = a.Limit
+		c.requestedLimit = a.Limit
 		s.semaphores = append(s.semaphores, c)
 		s.hasOverflowPolicy = s.hasOverflowPolicy || a.WhenFull != job.QueueWhenFull
 	}
@@ -185,7 +185,7 @@ func (x *limiters) retain(d groupKey) *constraints {
 	}
 	for _, r := range c.Rate {
 		c := rateClaim{x.retainRate(job.KeyOf(namespace, r.Key)), int64(max(1, r.Units)), r.Limit(), r.WhenFull}
-		c.requested = c.pace
+		c.requestedRate = c.rate
 		if c.refs == 1 {
 			c.setRate(c.effectiveRate()) // it may have changed since the key was used last
 		}
@@ -200,8 +200,8 @@ func (x *limiters) retainSemaphore(key job.Key) *semaphore {
 	if c == nil {
 		c = &semaphore{key: key}
 		c.limiter = c
-		if l := x.declared.find(key); l != nil {
-			c.declared = l.Concurrency
+		if l := x.declaredLimits.find(key); l != nil {
+			c.declaredLimit = l.Concurrency
 		}
 		x.semaphores[key] = c
 	}
@@ -212,16 +212,16 @@ func (x *limiters) retainSemaphore(key job.Key) *semaphore {
 func (x *limiters) retainRate(key job.Key) *rateLimiter {
 	m := x.rates[key]
 	if m == nil {
-		next, ok := x.idleRates[key]
+		next, ok := x.idleRateNextStarts[key]
 		if !ok {
-			next = x.store.NextRateStart(key) - x.updateLogSkew()
+			next = x.store.NextRateStart(key) - x.updateLogClockSkew()
 		}
-		delete(x.idleRates, key)
-		m = &rateLimiter{key: key, owner: x, next: next}
+		delete(x.idleRateNextStarts, key)
+		m = &rateLimiter{key: key, owner: x, nextStartMicros: next}
 		m.limiter = m
 		m.timer.Owner = m
-		if l := x.declared.find(key); l != nil {
-			m.declared = l.Rate
+		if l := x.declaredLimits.find(key); l != nil {
+			m.declaredRate = l.Rate
 		}
 		x.rates[key] = m
 	}
@@ -231,9 +231,9 @@ func (x *limiters) retainRate(key job.Key) *rateLimiter {
 
 // setRate has a meter keep another pace from now on: nothing waits for longer than that gives
 // cause to.
-func (m *rateLimiter) setRate(p job.RateLimit) {
-	if interval := p.Interval(); interval > 0 {
-		m.next = min(m.next, m.owner.rateClock()+p.EffectiveBurst()*interval)
+func (m *rateLimiter) setRate(rate job.RateLimit) {
+	if interval := rate.IntervalMicros(); interval > 0 {
+		m.nextStartMicros = min(m.nextStartMicros, m.owner.rateClock()+rate.EffectiveBurst()*interval)
 	}
 }
 
@@ -250,17 +250,17 @@ func (x *limiters) retainTenant(key tenantKey) *tenant {
 
 func (x *limiters) tenantWeight(key tenantKey) int {
 	namespace, _ := key.queue.Split()
-	if l := x.declared.find(job.KeyOf(namespace, key.name)); l != nil && key.name != "" {
+	if l := x.declaredLimits.find(job.KeyOf(namespace, key.name)); l != nil && key.name != "" {
 		return max(1, l.Weight)
 	}
 	return 1
 }
 
-// maxIdleRates limits limiters.idleRates to a few MiB.
+// maxIdleRates limits limiters.idleRateNextStarts to a few MiB.
 const maxIdleRates = 10_000
 
-// unref releases one reference to s, and deletes the limiters that are no longer used.
-func (x *limiters) unref(s *constraints) {
+// unrefConstraints releases one reference to s, and deletes the limiters that are no longer used.
+func (x *limiters) unrefConstraints(s *constraints) {
 	if s.refs--; s.refs > 0 {
 		return
 	}
@@ -273,9 +273,9 @@ func (x *limiters) unref(s *constraints) {
 		if c.refs--; c.refs == 0 {
 			x.timers.Stop(&c.timer)
 			delete(x.rates, c.rateLimiter.key)
-			x.updateLogSkew() // an entry has just been applied, so the log's clock is current
-			if c.next > x.rateClock() && len(x.idleRates) < maxIdleRates {
-				x.idleRates[c.rateLimiter.key] = c.next
+			x.updateLogClockSkew() // an entry has just been applied, so the log's clock is current
+			if c.nextStartMicros > x.rateClock() && len(x.idleRateNextStarts) < maxIdleRates {
+				x.idleRateNextStarts[c.rateLimiter.key] = c.nextStartMicros
 			}
 		}
 	}
@@ -291,19 +291,19 @@ func (x *limiters) unref(s *constraints) {
 
 // reserve counts a proposed dispatch to an agent, and returns the rate charges for the log. The
 // caller must call settle once.
-func (x *limiters) reserve(s *constraints, to *agent) (counted reservation, marks []command.RateCharge) {
+func (x *limiters) reserve(s *constraints, to *agent) (res reservation, charges []command.RateCharge) {
 	if s == nil {
-		return counted, nil
+		return res, nil
 	}
-	counted = reservation{s, s.zones.addJob(to)}
+	res = reservation{s, s.zones.addJob(to)}
 	s.refs++
 	for _, c := range s.semaphores {
-		c.reserved += c.units
+		c.reservedUnits += c.units
 	}
 	for _, c := range s.rates {
 		if interval := c.interval(); interval > 0 {
-			c.next = max(c.next, x.rateClock()) + c.units*interval
-			marks = append(marks, command.RateCharge{Key: c.rateLimiter.key, After: c.next - x.rateClock()})
+			c.nextStartMicros = max(c.nextStartMicros, x.rateClock()) + c.units*interval
+			charges = append(charges, command.RateCharge{Key: c.rateLimiter.key, DelayMicros: c.nextStartMicros - x.rateClock()})
 		}
 	}
 	if a := s.tenant; a != nil {
@@ -312,18 +312,18 @@ func (x *limiters) reserve(s *constraints, to *agent) (counted reservation, mark
 		if _, fair := x.virtualTime[a.queue]; fair {
 			x.virtualTime[a.queue] = max(x.virtualTime[a.queue], a.virtualTime)
 		}
-		a.reorder()
+		a.fixHeapPositions()
 	}
-	return counted, marks
+	return res, charges
 }
 
-// settle records the outcome of a proposed dispatch. index is the entry that committed it, and the
+// settleReservation records the outcome of a proposed dispatch. index is the entry that committed it, and the
 // reservation then lasts until the feed reports that entry. Zero releases the reservation.
-func (x *limiters) settle(s reservation, index uint64) {
+func (x *limiters) settleReservation(s reservation, index uint64) {
 	switch {
 	case s.constraints == nil:
 	case index > x.feed.index:
-		x.committed = append(x.committed, committedReservation{index, s})
+		x.committedReservations = append(x.committedReservations, committedReservation{index, s})
 	default:
 		x.releaseReservation(s)
 	}
@@ -331,45 +331,45 @@ func (x *limiters) settle(s reservation, index uint64) {
 
 // releaseCommitted releases the reservations whose entries the feed has reported.
 func (x *limiters) releaseCommitted() {
-	kept := x.committed[:0]
-	for _, d := range x.committed {
+	kept := x.committedReservations[:0]
+	for _, d := range x.committedReservations {
 		if d.index > x.feed.index {
 			kept = append(kept, d)
 		} else {
 			x.releaseReservation(d.reservation)
 		}
 	}
-	clear(x.committed[len(kept):])
-	x.committed = kept
+	clear(x.committedReservations[len(kept):])
+	x.committedReservations = kept
 }
 
 func (x *limiters) releaseReservation(of reservation) {
 	s := of.constraints
 	of.zone.addJobs(-1)
 	for _, c := range s.semaphores {
-		c.reserved -= c.units
+		c.reservedUnits -= c.units
 		x.queueRecheck(&c.blocker)
 		x.recheckOverflow(&c)
 	}
 	s.addInflight(-1)
-	x.unref(s)
+	x.unrefConstraints(s)
 }
 
 // addInflight counts jobs of the tenant that agents have.
 func (s *constraints) addInflight(n int) {
 	if s.tenant != nil {
 		s.tenant.inflight += n
-		s.tenant.reorder()
+		s.tenant.fixHeapPositions()
 	}
 }
 
 // acquire counts an attempt on an agent, until release.
 func (x *limiters) acquire(s *constraints, a *agent) *spreadZone {
-	if s.sticky != nil && s.sticky.holder == "" {
-		s.sticky.holder = a.id
+	if s.sticky != nil && s.sticky.agentID == "" {
+		s.sticky.agentID = a.id
 	}
 	for _, c := range s.semaphores {
-		c.running += c.units
+		c.runningUnits += c.units
 	}
 	s.addInflight(1)
 	return s.zones.addJob(a)
@@ -377,23 +377,23 @@ func (x *limiters) acquire(s *constraints, a *agent) *spreadZone {
 
 // release reverses acquire. If freed is set, the tenant's count was already lowered when the
 // attempt's slot was freed.
-func (x *limiters) release(s *constraints, freed bool, where *spreadZone) {
-	where.addJobs(-1)
+func (x *limiters) release(s *constraints, freed bool, zone *spreadZone) {
+	zone.addJobs(-1)
 	for _, c := range s.semaphores {
-		c.running -= c.units
+		c.runningUnits -= c.units
 		x.queueRecheck(&c.blocker)
 	}
 	if !freed {
 		s.addInflight(-1)
 	}
-	x.unref(s)
+	x.unrefConstraints(s)
 }
 
 // queueRecheck makes the dispatch loop check whether a limit has capacity for its waiters.
 func (x *limiters) queueRecheck(r *blocker) {
 	if !r.recheckQueued && len(r.waiters.lanes) > 0 {
 		r.recheckQueued = true
-		x.recheck = append(x.recheck, r)
+		x.recheckQueue = append(x.recheckQueue, r)
 		kick(x.dispatchKick)
 	}
 }

@@ -11,13 +11,13 @@ import (
 
 // newTestLimiters returns limiters without groups, agents or placement.
 func newTestLimiters(store *fakeStore) *limiters {
-	return newLimiters(&matcherConfig{store: store, clock: termClock{time.Now()}, feed: new(feedCursor), timers: timerq.New()}, newKick())
+	return newLimiters(&matcherConfig{store: store, clock: termClock{time.Now()}, feed: new(feedCursor), timers: timerq.New()}, newWakeChannel())
 }
 
 // limitedGroup returns a group that holds a reference to the limits of spec.
 func limitedGroup(x *limiters, spec job.Spec) *readyGroup {
 	key := groupKeyOf(testJob(1, spec))
-	return &readyGroup{key: key, constraints: x.retain(key)}
+	return &readyGroup{key: key, constraints: x.retainConstraints(key)}
 }
 
 func TestSemaphoreIsHeldFromReservationToRelease(t *testing.T) {
@@ -32,16 +32,16 @@ func TestSemaphoreIsHeldFromReservationToRelease(t *testing.T) {
 	}
 	r, _ := x.reserve(g.constraints, nil)
 	wantBlocked("after reserve", true)
-	x.settle(r, 0)
+	x.settleReservation(r, 0)
 	wantBlocked("after a rejected dispatch", false)
 
 	r, _ = x.reserve(g.constraints, nil)
-	x.settle(r, 7)
+	x.settleReservation(r, 7)
 	x.feed.index = 6
 	x.releaseCommitted()
 	wantBlocked("before the feed reports the dispatch", true)
 
-	held := x.retain(g.key)
+	held := x.retainConstraints(g.key)
 	x.acquire(held, nil)
 	x.feed.index = 7
 	x.releaseCommitted()
@@ -49,7 +49,7 @@ func TestSemaphoreIsHeldFromReservationToRelease(t *testing.T) {
 	x.release(held, false, nil)
 	wantBlocked("after the attempt", false)
 
-	if x.unref(g.constraints); len(x.semaphores)+len(x.tenants) != 0 {
+	if x.unrefConstraints(g.constraints); len(x.semaphores)+len(x.tenants) != 0 {
 		t.Errorf("%d semaphores and %d tenants are left", len(x.semaphores), len(x.tenants))
 	}
 }
@@ -61,11 +61,11 @@ func TestRateLimiterOutlivesItsLastGroup(t *testing.T) {
 		spec := job.Spec{Rate: []job.Rate{{Key: "api", N: 1, Per: job.Second}}}
 		g := limitedGroup(x, spec)
 		r, charges := x.reserve(g.constraints, nil)
-		if len(charges) != 1 || charges[0].After != time.Second.Microseconds() {
+		if len(charges) != 1 || charges[0].DelayMicros != time.Second.Microseconds() {
 			t.Fatalf("charges = %+v", charges)
 		}
-		x.settle(r, 0)
-		x.unref(g.constraints)
+		x.settleReservation(r, 0)
+		x.unrefConstraints(g.constraints)
 
 		g = limitedGroup(x, spec)
 		if x.check(g) == nil {

@@ -26,8 +26,8 @@ type limiter interface {
 // clock, in microseconds.
 func (x *limiters) pruneIdleRates() int64 {
 	now := x.rateClock()
-	maps.DeleteFunc(x.idleRates, func(_ job.Key, next int64) bool { return next <= now })
-	return now + x.updateLogSkew()
+	maps.DeleteFunc(x.idleRateNextStarts, func(_ job.Key, next int64) bool { return next <= now })
+	return now + x.updateLogClockSkew()
 }
 
 // pruneRatesInterval is how often rates that no longer limit anything are deleted.
@@ -39,10 +39,10 @@ func (t *term) pruneRatesLoop(ctx context.Context) error {
 		t.mu.Lock()
 		before := t.limiters.pruneIdleRates() - pruneRatesInterval.Microseconds()
 		t.mu.Unlock()
-		if !t.s.machine.HasRatesBefore(before) {
+		if !t.scheduler.machine.HasRatesBefore(before) {
 			continue
 		}
-		if _, err := t.s.propose(ctx, command.Item{Command: &command.ForgetRates{Before: before}}); err != nil && ctx.Err() == nil {
+		if _, err := t.scheduler.propose(ctx, command.Item{Command: &command.ForgetRates{Before: before}}); err != nil && ctx.Err() == nil {
 			t.log.WarnContext(ctx, "old rates not forgotten", obs.Err(err))
 		}
 	}
@@ -50,13 +50,13 @@ func (t *term) pruneRatesLoop(ctx context.Context) error {
 }
 
 // effectiveLimit is the limit in force for the claim, 0 for none.
-func (c *semaphoreClaim) effectiveLimit() int { return cmp.Or(c.declared, c.limit) }
+func (c *semaphoreClaim) effectiveLimit() int { return cmp.Or(c.declaredLimit, c.limit) }
 
 // hasCapacity reports whether there is room. A job that wants more than there is at all takes
 // everything.
 func (c *semaphoreClaim) hasCapacity() bool {
 	b := c.effectiveLimit()
-	return b == 0 || c.running+c.reserved+min(c.units, b) <= b
+	return b == 0 || c.runningUnits+c.reservedUnits+min(c.units, b) <= b
 }
 
 func (c *semaphore) hasCapacity(s *constraints) bool {
@@ -68,21 +68,21 @@ func (c *semaphore) armWakeup(*constraints) {}
 
 // effectiveRate is the pace in force for the charge; one without an interval is none.
 func (c *rateClaim) effectiveRate() job.RateLimit {
-	if c.declared != nil {
-		return *c.declared
+	if c.declaredRate != nil {
+		return *c.declaredRate
 	}
-	return c.pace
+	return c.rate
 }
 
-func (c *rateClaim) interval() int64 { return c.effectiveRate().Interval() }
+func (c *rateClaim) interval() int64 { return c.effectiveRate().IntervalMicros() }
 
 // nextStart is when the next job may start.
 func (c *rateClaim) nextStart() int64 {
 	p := c.effectiveRate()
-	if p.Interval() == 0 {
+	if p.IntervalMicros() == 0 {
 		return 0
 	}
-	return c.next + (c.units-p.EffectiveBurst())*p.Interval()
+	return c.nextStartMicros + (c.units-p.EffectiveBurst())*p.IntervalMicros()
 }
 
 func (m *rateLimiter) claimOf(s *constraints) *rateClaim {
@@ -113,12 +113,12 @@ func (x *limiters) check(g *readyGroup) *blocker {
 		return nil
 	}
 	for i := range s.semaphores {
-		if c := &s.semaphores[i]; !c.hasCapacity() || c.waiters.hasEarlier(g) {
+		if c := &s.semaphores[i]; !c.hasCapacity() || c.waiters.hasGroupBefore(g) {
 			return &c.blocker
 		}
 	}
 	for i := range s.rates {
-		if c := &s.rates[i]; c.nextStart() > x.rateClock() || c.waiters.hasEarlier(g) {
+		if c := &s.rates[i]; c.nextStart() > x.rateClock() || c.waiters.hasGroupBefore(g) {
 			return &c.blocker
 		}
 	}
@@ -129,12 +129,12 @@ func (x *limiters) check(g *readyGroup) *blocker {
 // class becomes active. It returns false if none does.
 func (rg *readyGroups) unblockLimited() bool {
 	x := rg.limiters
-	for len(x.recheck) > 0 {
-		r := x.recheck[len(x.recheck)-1]
+	for len(x.recheckQueue) > 0 {
+		r := x.recheckQueue[len(x.recheckQueue)-1]
 		m := r.waiters.first()
 		if m == nil || !r.limiter.hasCapacity(m.group.constraints) {
 			r.recheckQueued = false
-			x.recheck = x.recheck[:len(x.recheck)-1]
+			x.recheckQueue = x.recheckQueue[:len(x.recheckQueue)-1]
 			if m != nil {
 				r.limiter.armWakeup(m.group.constraints)
 			}
@@ -162,7 +162,7 @@ func indexLimits(list []*job.Limit) declaredLimits {
 		if !l.Declared() {
 			continue
 		}
-		if _, pattern := l.Pattern(); pattern {
+		if _, pattern := l.PatternPrefix(); pattern {
 			d.patterns[l.Namespace] = append(d.patterns[l.Namespace], l)
 		} else {
 			d.exact[l.ID()] = l
@@ -181,7 +181,7 @@ func (d *declaredLimits) find(key job.Key) *job.Limit {
 	}
 	namespace, name := key.Split()
 	for _, l := range d.patterns[namespace] {
-		if prefix, _ := l.Pattern(); strings.HasPrefix(name, prefix) {
+		if prefix, _ := l.PatternPrefix(); strings.HasPrefix(name, prefix) {
 			return l
 		}
 	}
@@ -190,30 +190,30 @@ func (d *declaredLimits) find(key job.Key) *job.Limit {
 
 // setDeclared takes over what is declared now, also for what waits already.
 func (x *limiters) setDeclared(list []*job.Limit) {
-	x.declared = indexLimits(list)
+	x.declaredLimits = indexLimits(list)
 	for key, c := range x.semaphores {
-		c.declared = 0
-		if l := x.declared.find(key); l != nil {
-			c.declared = l.Concurrency
+		c.declaredLimit = 0
+		if l := x.declaredLimits.find(key); l != nil {
+			c.declaredLimit = l.Concurrency
 		}
 		x.queueRecheck(&c.blocker)
 	}
 	for key, m := range x.rates {
-		m.declared = nil
-		if l := x.declared.find(key); l != nil {
-			m.declared = l.Rate
+		m.declaredRate = nil
+		if l := x.declaredLimits.find(key); l != nil {
+			m.declaredRate = l.Rate
 		}
-		if m.declared != nil {
-			m.setRate(*m.declared)
+		if m.declaredRate != nil {
+			m.setRate(*m.declaredRate)
 		} else {
-			m.setRate(m.requested)
+			m.setRate(m.requestedRate)
 		}
 		x.queueRecheck(&m.blocker)
 	}
 	for key, a := range x.tenants {
 		if w := x.tenantWeight(key); w != a.weight {
 			a.weight = w
-			a.reorder()
+			a.fixHeapPositions()
 		}
 	}
 }

@@ -17,8 +17,8 @@ func limitedSpec(key string, limit int) job.Spec {
 	return job.Spec{Concurrency: []job.Concurrency{{Key: key, Limit: limit}}}
 }
 
-// running returns the jobs that agents have, by id.
-func (b *harness) running(ids ...job.ID) (list []job.ID) {
+// activeJobs returns the jobs that agents have, by id.
+func (b *harness) activeJobs(ids ...job.ID) (list []job.ID) {
 	b.t.Helper()
 	for _, id := range ids {
 		if b.job(id).State.Active() {
@@ -30,35 +30,35 @@ func (b *harness) running(ids ...job.ID) (list []job.ID) {
 
 // acceptAll acknowledges all that has come.
 func (p *fakeAgent) acceptAll() {
-	for _, d := range p.dispatches() {
+	for _, d := range p.takeDispatches() {
 		p.hold(d)
 		p.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 	}
 }
 
-func (p *fakeAgent) holding() []wire.HeldAttempt {
-	p.b.mu.Lock()
-	defer p.b.mu.Unlock()
+func (p *fakeAgent) heldAttempts() []wire.HeldAttempt {
+	p.harness.mu.Lock()
+	defer p.harness.mu.Unlock()
 	return slices.Clone(p.held)
 }
 
-// finish has the agent complete a job that it has taken.
-func (p *fakeAgent) finish(id job.ID) {
-	p.b.t.Helper()
-	for _, x := range p.holding() {
+// completeByID has the agent complete a job that it has taken.
+func (p *fakeAgent) completeByID(id job.ID) {
+	p.harness.t.Helper()
+	for _, x := range p.heldAttempts() {
 		if x.Job == id {
 			p.complete(&wire.Dispatch{Job: x.Job, Fence: x.Fence})
 			return
 		}
 	}
-	p.b.t.Fatalf("agent %s does not have job %d", p.id, id)
+	p.harness.t.Fatalf("agent %s does not have job %d", p.id, id)
 }
 
 func TestConcurrency(t *testing.T) {
 	t.Parallel()
 	t.Run("no more run at once than the limit says, in order", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 10)
+			a := b.connectAgent("a", 10)
 			var ids []job.ID
 			for range 5 {
 				ids = append(ids, b.submit(limitedSpec("k", 2)))
@@ -66,12 +66,12 @@ func TestConcurrency(t *testing.T) {
 			other := b.submit(job.Spec{})
 			b.wantState(other, job.Dispatched) // nobody waits for the limit of others
 			a.acceptAll()
-			if got := b.running(ids...); !slices.Equal(got, ids[:2]) {
+			if got := b.activeJobs(ids...); !slices.Equal(got, ids[:2]) {
 				t.Fatalf("%v run", got)
 			}
-			a.finish(ids[0])
+			a.completeByID(ids[0])
 			a.acceptAll()
-			if got := b.running(ids...); !slices.Equal(got, ids[1:3]) {
+			if got := b.activeJobs(ids...); !slices.Equal(got, ids[1:3]) {
 				t.Fatalf("%v run after the first has ended", got)
 			}
 		})
@@ -83,9 +83,9 @@ func TestConcurrency(t *testing.T) {
 			for range 5 {
 				ids = append(ids, b.submit(limitedSpec("k", 2)))
 			}
-			b.agent("a", 10)
-			b.agent("b", 10)
-			if got := b.running(ids...); len(got) != 2 {
+			b.connectAgent("a", 10)
+			b.connectAgent("b", 10)
+			if got := b.activeJobs(ids...); len(got) != 2 {
 				t.Fatalf("%v run", got)
 			}
 		})
@@ -93,18 +93,18 @@ func TestConcurrency(t *testing.T) {
 
 	t.Run("the next leader counts what runs", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 10)
+			a := b.connectAgent("a", 10)
 			ids := []job.ID{b.submit(limitedSpec("k", 2)), b.submit(limitedSpec("k", 2)), b.submit(limitedSpec("k", 2))}
 			a.acceptAll()
 			b.restartTerm()
 			a.announce()
 			ids = append(ids, b.submit(limitedSpec("k", 2)))
-			if got := b.running(ids...); !slices.Equal(got, ids[:2]) {
+			if got := b.activeJobs(ids...); !slices.Equal(got, ids[:2]) {
 				t.Fatalf("%v run", got)
 			}
-			a.finish(ids[1])
+			a.completeByID(ids[1])
 			a.acceptAll()
-			if got := b.running(ids...); !slices.Equal(got, []job.ID{ids[0], ids[2]}) {
+			if got := b.activeJobs(ids...); !slices.Equal(got, []job.ID{ids[0], ids[2]}) {
 				t.Fatalf("%v run after one has ended", got)
 			}
 		})
@@ -112,23 +112,23 @@ func TestConcurrency(t *testing.T) {
 
 	t.Run("what is declared wins, and counts at once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			b.agent("a", 10)
-			set := func(key string, n int) { b.record(&command.SetLimit{Limit: job.Limit{Key: key, Concurrency: n}}) }
+			b.connectAgent("a", 10)
+			set := func(key string, n int) { b.mustApply(&command.SetLimit{Limit: job.Limit{Key: key, Concurrency: n}}) }
 			set("tenant:*", 1)
 			var ids, others []job.ID
 			for range 6 {
 				ids = append(ids, b.submit(limitedSpec("tenant:a", 5)))
 				others = append(others, b.submit(limitedSpec("tenant:b", 5)))
 			}
-			if x, y := b.running(ids...), b.running(others...); len(x) != 1 || len(y) != 1 {
+			if x, y := b.activeJobs(ids...), b.activeJobs(others...); len(x) != 1 || len(y) != 1 {
 				t.Fatalf("%v and %v run", x, y)
 			}
 			set("tenant:a", 3)
-			if x, y := b.running(ids...), b.running(others...); len(x) != 3 || len(y) != 1 {
+			if x, y := b.activeJobs(ids...), b.activeJobs(others...); len(x) != 3 || len(y) != 1 {
 				t.Errorf("%v and %v run after more was declared", x, y)
 			}
-			b.record(&command.DeleteLimit{Key: "tenant:a"}, &command.DeleteLimit{Key: "tenant:*"})
-			if x, y := b.running(ids...), b.running(others...); len(x) != 5 || len(y) != 5 {
+			b.mustApply(&command.DeleteLimit{Key: "tenant:a"}, &command.DeleteLimit{Key: "tenant:*"})
+			if x, y := b.activeJobs(ids...), b.activeJobs(others...); len(x) != 5 || len(y) != 5 {
 				t.Errorf("%v and %v run with what they carry", x, y)
 			}
 		})
@@ -136,26 +136,26 @@ func TestConcurrency(t *testing.T) {
 
 	t.Run("a job that takes several units waits for them, and none passes it by", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 10)
+			a := b.connectAgent("a", 10)
 			one, two := b.submit(limitedSpec("k", 3)), b.submit(limitedSpec("k", 3))
 			big := limitedSpec("k", 3)
 			big.Concurrency[0].Units = 2
 			large := b.submit(big)
 			small := b.submit(limitedSpec("k", 3))
 			a.acceptAll()
-			if got := b.running(one, two, large, small); !slices.Equal(got, []job.ID{one, two}) {
+			if got := b.activeJobs(one, two, large, small); !slices.Equal(got, []job.ID{one, two}) {
 				t.Fatalf("%v run", got)
 			}
-			a.finish(one)
+			a.completeByID(one)
 			a.acceptAll()
-			if got := b.running(two, large, small); !slices.Equal(got, []job.ID{two, large}) {
+			if got := b.activeJobs(two, large, small); !slices.Equal(got, []job.ID{two, large}) {
 				t.Fatalf("%v run after one has ended", got)
 			}
 			big.Concurrency[0].Units = 100
 			huge := b.submit(big)
 			for _, id := range []job.ID{two, large, small} {
 				b.wantState(huge, job.Pending)
-				a.finish(id)
+				a.completeByID(id)
 				a.acceptAll()
 			}
 			b.wantState(huge, job.Dispatched) // with more units than there are it takes all
@@ -164,26 +164,26 @@ func TestConcurrency(t *testing.T) {
 
 	t.Run("a lost agent gives back what its jobs held, once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 10)
+			a := b.connectAgent("a", 10)
 			ids := []job.ID{b.submit(limitedSpec("k", 1)), b.submit(limitedSpec("k", 1)), b.submit(limitedSpec("k", 1))}
 			a.acceptAll()
 			a.partition()
-			c := b.agent("c", 10)
+			c := b.connectAgent("c", 10)
 			for range 60 {
 				b.advance(time.Second)
 				c.acceptAll()
 			}
-			if got := b.running(ids...); len(got) != 1 {
+			if got := b.activeJobs(ids...); len(got) != 1 {
 				t.Fatalf("%v run", got)
 			}
 			for range ids {
 				c.acceptAll()
-				c.finish(b.running(ids...)[0])
+				c.completeByID(b.activeJobs(ids...)[0])
 			}
-			if got := b.running(ids...); len(got) != 0 {
+			if got := b.activeJobs(ids...); len(got) != 0 {
 				t.Errorf("%v run still", got)
 			}
-			if uses, _, _ := b.s.KeyUsage("", "", 10); len(uses) != 0 {
+			if uses, _, _ := b.scheduler.KeyUsage("", "", 10); len(uses) != 0 {
 				t.Errorf("nobody names a key any more, and these are known: %+v", uses)
 			}
 		})
@@ -191,18 +191,18 @@ func TestConcurrency(t *testing.T) {
 
 	t.Run("two limits", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 100)
+			a := b.connectAgent("a", 100)
 			var ids []job.ID
 			for i := range 12 {
 				ids = append(ids, b.submit(job.Spec{Concurrency: []job.Concurrency{{Key: fmt.Sprint("own", i%3), Limit: 2}, {Key: "all", Limit: 3}}}))
 			}
 			for len(ids) > 0 {
 				a.acceptAll()
-				got := b.running(ids...)
+				got := b.activeJobs(ids...)
 				if len(got) != min(3, len(ids)) {
 					t.Fatalf("%v run of %v", got, ids)
 				}
-				a.finish(got[0])
+				a.completeByID(got[0])
 				ids = slices.DeleteFunc(ids, func(id job.ID) bool { return id == got[0] })
 			}
 		})
@@ -218,40 +218,40 @@ func TestWhenFull(t *testing.T) {
 	}
 	t.Run("drop", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 10)
+			a := b.connectAgent("a", 10)
 			first, second := b.submit(spec(job.DropWhenFull)), b.submit(spec(job.DropWhenFull))
 			a.acceptAll()
 			b.wantState(first, job.Dispatched)
 			if j := b.wantState(second, job.Cancelled); !strings.Contains(j.CancelReason, "limit k was full") {
 				t.Errorf("it says %q", j.CancelReason)
 			}
-			a.finish(first)
+			a.completeByID(first)
 			b.wantState(b.submit(spec(job.DropWhenFull)), job.Dispatched)
 		})
 	})
 	t.Run("keep the newest", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 10)
+			a := b.connectAgent("a", 10)
 			ids := []job.ID{b.submit(spec(job.KeepNewest)), b.submit(spec(job.KeepNewest)), b.submit(spec(job.KeepNewest)), b.submit(spec(job.KeepNewest))}
 			a.acceptAll()
 			b.wantState(ids[0], job.Dispatched)
 			b.wantState(ids[1], job.Cancelled)
 			b.wantState(ids[2], job.Cancelled)
 			b.wantState(ids[3], job.Pending)
-			a.finish(ids[0])
+			a.completeByID(ids[0])
 			b.wantState(ids[3], job.Dispatched)
 		})
 	})
 	t.Run("cancel the oldest", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 10)
+			a := b.connectAgent("a", 10)
 			old, next := b.submit(spec(job.CancelOldest)), b.submit(spec(job.CancelOldest))
 			a.acceptAll()
 			if j := b.job(old); !j.CancelRequested {
 				t.Fatalf("the oldest goes on: %+v", j)
 			}
 			b.wantState(next, job.Pending) // until the agent has stopped the other one
-			a.finish(old)
+			a.completeByID(old)
 			b.wantState(next, job.Dispatched)
 		})
 	})
@@ -273,7 +273,7 @@ func TestRate(t *testing.T) {
 	}
 	t.Run("starts are spread evenly", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			b.agent("a", 100)
+			b.connectAgent("a", 100)
 			var ids []job.ID
 			for range 10 {
 				ids = append(ids, b.submit(rate(2, job.Second, 0)))
@@ -288,7 +288,7 @@ func TestRate(t *testing.T) {
 	})
 	t.Run("a burst after a pause, and through a change of leaders", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 100)
+			a := b.connectAgent("a", 100)
 			var ids []job.ID
 			for range 10 {
 				ids = append(ids, b.submit(rate(1, job.Second, 3)))
@@ -309,12 +309,12 @@ func TestRate(t *testing.T) {
 	})
 	t.Run("a faster one counts at once for what waits, also with the next leader", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 100)
+			a := b.connectAgent("a", 100)
 			var ids []job.ID
 			for range 3 {
 				ids = append(ids, b.submit(rate(1, job.Hour, 0)))
 			}
-			b.record(&command.SetLimit{Limit: job.Limit{Key: "r", Rate: &job.RateLimit{N: 1, Per: job.Second}}})
+			b.mustApply(&command.SetLimit{Limit: job.Limit{Key: "r", Rate: &job.RateLimit{N: 1, Per: job.Second}}})
 			b.advance(1100 * time.Millisecond)
 			if got := started(b, ids); got != 2 {
 				t.Errorf("%d have started after a second", got)
@@ -329,7 +329,7 @@ func TestRate(t *testing.T) {
 	})
 	t.Run("no new burst with a leader that comes after a quiet time", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 100)
+			a := b.connectAgent("a", 100)
 			b.submit(job.Spec{})
 			b.advance(time.Hour) // the log's clock stands
 			b.restartTerm()
@@ -348,7 +348,7 @@ func TestRate(t *testing.T) {
 	})
 	t.Run("an idle period before a leader change does not delay later jobs", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 100)
+			a := b.connectAgent("a", 100)
 			b.advance(time.Hour)
 			b.restartTerm()
 			a.announce()
@@ -364,14 +364,14 @@ func TestRate(t *testing.T) {
 	})
 	t.Run("an agent is told by when to begin, from its heartbeat on, and once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 100)
+			a := b.connectAgent("a", 100)
 			b.advance(time.Second)
 			a.sendHeartbeat()
 			b.advance(time.Second)
 			plain, paced := b.submit(job.Spec{}), b.submit(rate(100, job.Second, 0))
 			within := func(id job.ID) int64 {
 				t.Helper()
-				for _, d := range a.dispatches() {
+				for _, d := range a.takeDispatches() {
 					if d.Job == id {
 						a.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
 						return d.StartWithin
@@ -394,7 +394,7 @@ func TestRate(t *testing.T) {
 	})
 	t.Run("what bounds nothing any more is forgotten", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			b.agent("a", 100)
+			b.connectAgent("a", 100)
 			b.submit(rate(1, job.Second, 0))
 			if b.machine.NextRateStart("r") == 0 {
 				t.Error("the log does not know of the rate")
@@ -412,53 +412,53 @@ func TestFairQueuing(t *testing.T) {
 	tenant := func(name string) job.Spec { return job.Spec{FairnessKey: name} }
 	t.Run("a tenant with many jobs delays another one by a turn", func(t *testing.T) {
 		runTest(t, Config{MaxPrefetch: -1}, func(b *harness) {
-			a := b.agent("a", 2)
+			a := b.connectAgent("a", 2)
 			var many []job.ID
 			for range 100 {
 				many = append(many, b.submit(tenant("big")))
 			}
 			a.acceptAll()
 			few := []job.ID{b.submit(tenant("small")), b.submit(tenant("small")), b.submit(tenant("small"))}
-			a.finish(b.running(many...)[0])
+			a.completeByID(b.activeJobs(many...)[0])
 			b.wantState(few[0], job.Dispatched)
 			a.acceptAll()
-			a.finish(few[0])
+			a.completeByID(few[0])
 			b.wantState(few[1], job.Dispatched)
-			if got := b.running(many...); len(got) != 1 {
+			if got := b.activeJobs(many...); len(got) != 1 {
 				t.Errorf("%d of the larger one run", len(got))
 			}
 		})
 	})
 	t.Run("by weight, which may change while they wait", func(t *testing.T) {
 		runTest(t, Config{MaxPrefetch: -1}, func(b *harness) {
-			a := b.agent("a", 8)
-			b.record(&command.SetLimit{Limit: job.Limit{Key: "x", Weight: 3}})
+			a := b.connectAgent("a", 8)
+			b.mustApply(&command.SetLimit{Limit: job.Limit{Key: "x", Weight: 3}})
 			own := map[string][]job.ID{}
 			for range 100 {
 				for _, name := range []string{"x", "y"} {
 					own[name] = append(own[name], b.submit(tenant(name)))
 				}
 			}
-			turnOver := func() {
+			finishRunning := func() {
 				for range 40 {
 					a.acceptAll()
-					a.finish(a.holding()[0].Job)
+					a.completeByID(a.heldAttempts()[0].Job)
 				}
 			}
-			turnOver()
-			if x, y := len(b.running(own["x"]...)), len(b.running(own["y"]...)); x != 6 || y != 2 {
+			finishRunning()
+			if x, y := len(b.activeJobs(own["x"]...)), len(b.activeJobs(own["y"]...)); x != 6 || y != 2 {
 				t.Errorf("%d and %d run, want 6 and 2", x, y)
 			}
-			b.record(&command.SetLimit{Limit: job.Limit{Key: "x", Weight: 1}})
-			turnOver()
-			if x, y := len(b.running(own["x"]...)), len(b.running(own["y"]...)); x != 4 || y != 4 {
+			b.mustApply(&command.SetLimit{Limit: job.Limit{Key: "x", Weight: 1}})
+			finishRunning()
+			if x, y := len(b.activeJobs(own["x"]...)), len(b.activeJobs(own["y"]...)); x != 4 || y != 4 {
 				t.Errorf("%d and %d run, want 4 each", x, y)
 			}
 		})
 	})
 	t.Run("short jobs are not held up by long ones of others", func(t *testing.T) {
 		runTest(t, Config{MaxPrefetch: -1}, func(b *harness) {
-			a := b.agent("a", 2)
+			a := b.connectAgent("a", 2)
 			slow, fast := []job.ID{b.submit(tenant("slow"))}, []job.ID{b.submit(tenant("fast"))}
 			for range 10 {
 				slow, fast = append(slow, b.submit(tenant("slow"))), append(fast, b.submit(tenant("fast")))
@@ -468,12 +468,12 @@ func TestFairQueuing(t *testing.T) {
 			for i := range 10 {
 				b.advance(10 * time.Millisecond)
 				a.acceptAll()
-				if x, y := b.running(slow...), b.running(fast...); len(x) != 1 || len(y) != 1 {
+				if x, y := b.activeJobs(slow...), b.activeJobs(fast...); len(x) != 1 || len(y) != 1 {
 					t.Fatalf("%d and %d run after %d of the fast ones have ended", len(x), len(y), i)
 				}
-				h := a.holding()
+				h := a.heldAttempts()
 				h = h[slices.IndexFunc(h, func(h wire.HeldAttempt) bool { return h.Job == fast[i] }):]
-				a.result(&wire.Dispatch{Job: h[0].Job, Fence: h[0].Fence}, "completed", nil) // answered later
+				a.sendResult(&wire.Dispatch{Job: h[0].Job, Fence: h[0].Fence}, "completed", nil) // answered later
 			}
 		})
 	})
@@ -481,7 +481,7 @@ func TestFairQueuing(t *testing.T) {
 		for seed := range uint64(6) {
 			runTest(t, Config{}, func(b *harness) {
 				r := rand.New(rand.NewPCG(seed, 1))
-				a := b.agent("a", 8)
+				a := b.connectAgent("a", 8)
 				var all []job.ID
 				for range 16 {
 					s := tenant([]string{"x", "y"}[r.IntN(2)])
@@ -497,22 +497,22 @@ func TestFairQueuing(t *testing.T) {
 					}
 					all = append(all, b.submit(s))
 				}
-				for len(b.running(all...)) > 0 {
+				for len(b.activeJobs(all...)) > 0 {
 					a.acceptAll()
-					for _, h := range a.holding() {
+					for _, h := range a.heldAttempts() {
 						if r.IntN(2) == 0 {
-							a.finish(h.Job)
+							a.completeByID(h.Job)
 						}
 					}
 					b.advance(time.Duration(r.IntN(50)) * time.Millisecond)
 				}
 				b.advance(time.Second)
 				a.acceptAll()
-				for _, h := range a.holding() {
-					a.finish(h.Job)
+				for _, h := range a.heldAttempts() {
+					a.completeByID(h.Job)
 				}
 				for _, id := range all {
-					if j := b.job(id); !j.State.Terminal() && len(b.running(all...)) == 0 {
+					if j := b.job(id); !j.State.Terminal() && len(b.activeJobs(all...)) == 0 {
 						t.Errorf("seed %d: job %d is %s, and nothing runs", seed, id, j.State)
 					}
 				}
@@ -521,14 +521,14 @@ func TestFairQueuing(t *testing.T) {
 	})
 	t.Run("priority counts within a tenant", func(t *testing.T) {
 		runTest(t, Config{MaxPrefetch: -1}, func(b *harness) {
-			a := b.agent("a", 1)
+			a := b.connectAgent("a", 1)
 			urgent := tenant("x")
 			urgent.Priority = 9
 			b.submit(tenant("x"))
 			a.acceptAll()
 			late, first, other := b.submit(tenant("x")), b.submit(urgent), b.submit(tenant("y"))
 			for _, want := range []job.ID{other, first, late} {
-				a.finish(a.holding()[0].Job)
+				a.completeByID(a.heldAttempts()[0].Job)
 				b.wantState(want, job.Dispatched)
 				a.acceptAll()
 			}
@@ -539,21 +539,21 @@ func TestFairQueuing(t *testing.T) {
 func TestExplainLimits(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		b.agent("a", 100)
-		say := func(id job.ID) string {
-			reasons, err := b.s.Explain(t.Context(), id)
+		b.connectAgent("a", 100)
+		explain := func(id job.ID) string {
+			reasons, err := b.scheduler.Explain(t.Context(), id)
 			if err != nil || len(reasons) == 0 {
 				t.Fatalf("got %v, %v", reasons, err)
 			}
 			return fmt.Sprint(reasons[0].Kind, " ", reasons[0].Key, ": ", reasons[0].Text)
 		}
 		one := b.submit(limitedSpec("k", 1))
-		if got := say(b.submit(limitedSpec("k", 1))); got != fmt.Sprintf("limit_full k: limit k is full: 1 in use, by job %d", one) {
+		if got := explain(b.submit(limitedSpec("k", 1))); got != fmt.Sprintf("limit_full k: limit k is full: 1 in use, by job %d", one) {
 			t.Error(got)
 		}
 		paced := job.Spec{Rate: []job.Rate{{Key: "r", N: 1, Per: job.Minute}}}
 		b.submit(paced)
-		if got := say(b.submit(paced)); !strings.HasPrefix(got, "rate_full r: rate r is used up") {
+		if got := explain(b.submit(paced)); !strings.HasPrefix(got, "rate_full r: rate r is used up") {
 			t.Error(got)
 		}
 	})

@@ -19,12 +19,12 @@ import (
 
 // localSchedules indexes the schedules that agents run themselves, and sends them to those agents.
 type localSchedules struct {
-	ofAgent map[job.Key][]job.Key // sorted
-	agentOf map[job.Key]job.Key
+	keysByAgent     map[job.Key][]job.Key // sorted
+	agentBySchedule map[job.Key]job.Key
 
 	store    scheduleStore
 	agents   *agentRegistry
-	confirms *confirmQueue
+	confirms *leaderConfirmQueue
 	log      *slog.Logger
 }
 
@@ -35,24 +35,24 @@ type scheduleStore interface {
 }
 
 func (l *localSchedules) add(row *job.Schedule) {
-	if l.ofAgent == nil {
-		l.ofAgent, l.agentOf = make(map[job.Key][]job.Key), make(map[job.Key]job.Key)
+	if l.keysByAgent == nil {
+		l.keysByAgent, l.agentBySchedule = make(map[job.Key][]job.Key), make(map[job.Key]job.Key)
 	}
 	agent := job.KeyOf(row.Namespace, row.Agent)
-	l.agentOf[row.Key()] = agent
-	l.ofAgent[agent] = append(l.ofAgent[agent], row.Key())
-	slices.Sort(l.ofAgent[agent])
+	l.agentBySchedule[row.Key()] = agent
+	l.keysByAgent[agent] = append(l.keysByAgent[agent], row.Key())
+	slices.Sort(l.keysByAgent[agent])
 }
 
 func (l *localSchedules) remove(key job.Key) {
-	agent, ok := l.agentOf[key]
+	agent, ok := l.agentBySchedule[key]
 	if !ok {
 		return
 	}
-	delete(l.agentOf, key)
-	l.ofAgent[agent] = slices.DeleteFunc(l.ofAgent[agent], func(k job.Key) bool { return k == key })
-	if len(l.ofAgent[agent]) == 0 {
-		delete(l.ofAgent, agent)
+	delete(l.agentBySchedule, key)
+	l.keysByAgent[agent] = slices.DeleteFunc(l.keysByAgent[agent], func(k job.Key) bool { return k == key })
+	if len(l.keysByAgent[agent]) == 0 {
+		delete(l.keysByAgent, agent)
 	}
 }
 
@@ -62,33 +62,33 @@ type localScheduleSync struct {
 	version string
 	// subscribed means that its session has asked for them. sending is set while an answer waits for
 	// the confirmation of a majority, saving while a report is on its way into the log.
-	subscribed, sending, saving bool
+	subscribed, sending, savingTicks bool
 }
 
 // reload handles a changed schedule, and notifies its previous and its current agent.
 func (l *localSchedules) reload(key job.Key) {
-	l.send(l.agents.byKey[l.agentOf[key]])
+	l.send(l.agents.byKey[l.agentBySchedule[key]])
 	l.remove(key)
 	if row, err := l.store.Schedule(key); err == nil && row.Agent != "" {
 		l.add(row)
-		l.send(l.agents.byKey[l.agentOf[key]])
+		l.send(l.agents.byKey[l.agentBySchedule[key]])
 	}
 }
 
-// maxScheduleBytes limits the definitions that are encoded in one round of confirmations. Each
+// maxScheduleBytesPerRound limits the definitions that are encoded in one round of confirmations. Each
 // has its own copy of its job type's defaults, and all agents may ask at the same time.
-const maxScheduleBytes = 4 << 20
+const maxScheduleBytesPerRound = 4 << 20
 
 // send sends an agent its local schedules, unless it already has them. The agent deletes
 // schedules that are not in the list, so only a leader that a majority has confirmed sends one.
 func (l *localSchedules) send(a *agent) {
-	if a == nil || !a.local.subscribed || a.local.sending {
+	if a == nil || !a.scheduleSync.subscribed || a.scheduleSync.sending {
 		return
 	}
-	a.local.sending = true
+	a.scheduleSync.sending = true
 	l.confirms.add(func(_ time.Duration, fx *effects) {
-		a.local.sending = false
-		if fx.scheduleBytes >= maxScheduleBytes {
+		a.scheduleSync.sending = false
+		if fx.scheduleBytes >= maxScheduleBytesPerRound {
 			l.send(a) // in the next round
 			return
 		}
@@ -100,8 +100,8 @@ func (l *localSchedules) send(a *agent) {
 		for i := range m.List {
 			fx.scheduleBytes += len(m.List[i].Schedule)
 		}
-		if a.local.subscribed && m.Version != a.local.version {
-			a.local.version = m.Version
+		if a.scheduleSync.subscribed && m.Version != a.scheduleSync.version {
+			a.scheduleSync.version = m.Version
 			fx.send(a, wire.Message{Schedules: m})
 		}
 	})
@@ -111,7 +111,7 @@ func (l *localSchedules) send(a *agent) {
 // types. The version is a checksum of them.
 func (l *localSchedules) encode(a *agent) (*wire.Schedules, error) {
 	m, sum := &wire.Schedules{Now: int64(wallNow())}, fnv.New64a()
-	for _, key := range l.ofAgent[a.key] {
+	for _, key := range l.keysByAgent[a.key] {
 		row, err := l.store.Schedule(key)
 		if err != nil || row.Agent != a.id {
 			continue // it was deleted, as the feed is about to tell
@@ -130,7 +130,7 @@ func (l *localSchedules) encode(a *agent) (*wire.Schedules, error) {
 			return nil, fmt.Errorf("encode schedule %s: %w", key, err)
 		}
 		sum.Write(text.Bytes())
-		m.List = append(m.List, wire.LocalSchedule{Schedule: bytes.TrimSpace(text.Bytes()), Cursor: int64(row.Cursor)})
+		m.List = append(m.List, wire.LocalSchedule{Schedule: bytes.TrimSpace(text.Bytes()), Cursor: int64(row.TickCursor)})
 	}
 	m.Version = strconv.FormatUint(sum.Sum64(), 16)
 	return m, nil
@@ -140,22 +140,22 @@ func (l *localSchedules) encode(a *agent) (*wire.Schedules, error) {
 // and reports share the budget for log lines at the size of the jobs that they create. A report that
 // does not fit is dropped, and the agent sends it again.
 func (buf *reportBuffer) handleTicks(a *agent, m *wire.Ticks, fx *effects) {
-	if a.local.saving || buf.used > 0 && !buf.fits(m.Msgsize()) {
+	if a.scheduleSync.savingTicks || buf.usedBytes > 0 && !buf.fits(m.Msgsize()) {
 		return
 	}
 	c := &command.ReportTicks{Schedule: m.Schedule, ID: m.ID, Agent: a.id, Rev: m.Revision, Next: job.Time(m.Next)}
 	namespace, _ := a.key.Split()
 	item := command.Item{Namespace: namespace, Command: c}
 	for i := range m.Ticks {
-		c.Ticks = append(c.Ticks, localTick(&m.Ticks[i]))
+		c.Ticks = append(c.Ticks, localTickFromWire(&m.Ticks[i]))
 	}
 	size := m.Msgsize() + buf.store.ExpandedBytes(&item)
-	a.local.saving = true
-	buf.used += size
+	a.scheduleSync.savingTicks = true
+	buf.usedBytes += size
 	session := a.session
 	done := func(r command.Result, err error, fx *effects) {
-		buf.used -= size
-		a.local.saving = false
+		buf.usedBytes -= size
+		a.scheduleSync.savingTicks = false
 		ack := wire.TicksAck{Seq: m.Seq}
 		switch {
 		case a.session != session, err != nil, r.Err != nil && r.Err.Kind != job.NotFound:
@@ -168,8 +168,8 @@ func (buf *reportBuffer) handleTicks(a *agent, m *wire.Ticks, fx *effects) {
 	fx.proposals = append(fx.proposals, pendingProposal{item, done})
 }
 
-// localTick converts a tick that the agent's node has checked.
-func localTick(m *wire.Tick) command.LocalTick {
+// localTickFromWire converts a tick that the agent's node has checked.
+func localTickFromWire(m *wire.Tick) command.LocalTick {
 	c := command.LocalTick{
 		After: job.Time(m.After),
 		Tick:  job.Tick{Planned: job.Time(m.Planned), Through: job.Time(m.Through), Count: m.Count, AtLeast: m.AtLeast, Reason: m.Reason},
@@ -185,7 +185,7 @@ func localTick(m *wire.Tick) command.LocalTick {
 	for _, at := range j.Attempts {
 		last = job.Attempt{Number: at.Number, DispatchedAt: job.Time(at.Started), FinishedAt: job.Time(max(at.Started, at.Finished, 1))}
 		_ = last.Outcome.UnmarshalText([]byte(at.Outcome))
-		last.Error, _ = failureOf(at.Error)
+		last.Error, _ = failureFromWire(at.Error)
 		c.Attempts = append(c.Attempts, last)
 	}
 	switch last.Outcome {
@@ -202,7 +202,7 @@ func localTick(m *wire.Tick) command.LocalTick {
 		c.ErrorPattern = model.ErrorPattern(last.Error.Message)
 	}
 	for i := range j.Lines {
-		c.Lines = append(c.Lines, logLineOf(&j.Lines[i]))
+		c.Lines = append(c.Lines, logLineFromWire(&j.Lines[i]))
 	}
 	return c
 }

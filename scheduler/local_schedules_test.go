@@ -15,30 +15,30 @@ import (
 )
 
 func TestLocalSchedulesAreSentInRounds(t *testing.T) {
-	runTest(t, Config{Confirm: func(context.Context, uint64) error { return nil }}, func(b *harness) {
+	runTest(t, Config{ConfirmLeadership: func(context.Context, uint64) error { return nil }}, func(b *harness) {
 		var agents []*fakeAgent
 		for i := range 4 {
 			id := fmt.Sprint("a", i)
 			// One large schedule stands in for many of the largest valid size.
-			template := normalizedSpec(job.Spec{Payload: job.JSON(`"` + strings.Repeat("x", maxScheduleBytes/2) + `"`)})
+			template := normalizedSpec(job.Spec{Payload: job.JSON(`"` + strings.Repeat("x", maxScheduleBytesPerRound/2) + `"`)})
 			spec := job.ScheduleSpec{Expressions: []string{"* * * * *"}, Agent: id, Template: job.Template{Spec: template}}
 			model.NormalizeScheduleSpec(&spec)
-			b.record(&command.SetSchedule{Name: id, Spec: spec})
-			b.advance(confirmInterval)
-			agents = append(agents, b.agent(id, 1))
+			b.mustApply(&command.SetSchedule{Name: id, Spec: spec})
+			b.advance(leaderConfirmInterval)
+			agents = append(agents, b.connectAgent(id, 1))
 		}
 		for _, p := range agents { // during the pause after the last welcome
 			p.sendMessages(wire.Message{Schedules: &wire.Schedules{}})
 		}
 		served := func() (n int) {
 			for _, p := range agents {
-				if slices.ContainsFunc(p.peek(), func(m wire.Message) bool { return m.Schedules != nil }) {
+				if slices.ContainsFunc(p.peekInbox(), func(m wire.Message) bool { return m.Schedules != nil }) {
 					n++
 				}
 			}
 			return n
 		}
-		b.advance(confirmInterval)
+		b.advance(leaderConfirmInterval)
 		if n := served(); n != 2 {
 			t.Errorf("%d agents received their schedules in the first round, want 2", n)
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-// Config.LogBytes bounds the log lines that wait to be recorded. What comes beyond is
+// Config.MaxPendingLogBytes bounds the log lines that wait to be recorded. What comes beyond is
 // counted and passed over: the agents keep it and send it again.
 const (
 	// logResendInterval is the least time between two requests to send an attempt's lines
@@ -28,7 +28,7 @@ const (
 
 // handleLog handles log lines from an agent.
 func (t *term) handleLog(a *agent, m *wire.Log, now time.Duration, fx *effects) {
-	if att := t.attempts.owned(a, m.Job, m.Fence); att != nil {
+	if att := t.attempts.findOwned(a, m.Job, m.Fence); att != nil {
 		t.reports.addLines(att, m, now, fx)
 	} else {
 		t.handleLateLog(a, m, fx)
@@ -41,9 +41,9 @@ func (buf *reportBuffer) addLines(att *attempt, m *wire.Log, now time.Duration, 
 	if att.phase.finishing() {
 		return // they came before the result, or come again for its answer
 	}
-	lines, size, gap := followingLines(m.Lines, att.logSeq)
-	if gap && now >= att.resendAt {
-		att.resendAt = now + logResendInterval
+	lines, size, gap := logLinesAfter(m.Lines, att.logSeq)
+	if gap && now >= att.nextLogResendAt {
+		att.nextLogResendAt = now + logResendInterval
 		fx.send(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.id, Fence: att.fence, Seq: att.logSeq, Resend: true}})
 	}
 	if len(lines) == 0 {
@@ -54,7 +54,7 @@ func (buf *reportBuffer) addLines(att *attempt, m *wire.Log, now time.Duration, 
 		return
 	}
 	last := lines[len(lines)-1].Seq
-	att.logSeq, att.resends = last, 0
+	att.logSeq, att.logResendCount = last, 0
 	buf.appendLog(&command.AppendLog{Job: att.id, Fence: att.fence, Lines: lines}, size, fx, func(recorded int64, known bool, fx *effects) {
 		switch {
 		case !known, recorded < last:
@@ -76,38 +76,38 @@ func (t *term) handleLateLog(a *agent, m *wire.Log, fx *effects) {
 		return
 	}
 	fx.afterUnlock = append(fx.afterUnlock, func(ctx context.Context) {
-		row, err := t.s.machine.Job(ctx, m.Job)
+		row, err := t.scheduler.machine.Job(ctx, m.Job)
 		if err != nil && !errors.Is(err, job.ErrJobNotFound) {
 			t.log.WarnContext(ctx, "lines of a log not taken", obs.JobID(m.Job), obs.Fence(m.Fence), obs.Err(err))
 			return // the agent sends them again, if it still can
 		}
-		was := false
+		recent := false
 		if err == nil {
 			i := slices.IndexFunc(row.Attempts, func(x job.Attempt) bool { return x.Fence == m.Fence && x.Agent == a.id })
 			if i >= 0 && row.Attempts[i].FinishedAt == 0 {
 				return // it has not ended, and the agent sends them again
 			}
-			was = i >= 0 && row.Attempts[i].FinishedAt.Add(lateLogWindow) >= job.TimeOf(time.Now())
+			recent = i >= 0 && row.Attempts[i].FinishedAt.Add(lateLogWindow) >= job.TimeOf(time.Now())
 		}
-		t.withLock(ctx, func(fx *effects) { t.reports.recordLateLog(a, m, was, fx) })
+		t.withLock(ctx, func(fx *effects) { t.reports.recordLateLog(a, m, recent, fx) })
 	})
 }
 
 // recordLateLog proposes the lines of an attempt that ended recently, or only acknowledges them if
 // recent is false. Apply decides whether to store them.
 func (buf *reportBuffer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *effects) {
-	forget := func(fx *effects) {
+	ackLines := func(fx *effects) {
 		fx.send(a, wire.Message{LogAck: &wire.LogAck{Job: m.Job, Fence: m.Fence, Seq: m.Lines[len(m.Lines)-1].Seq}})
 	}
 	if !recent {
-		forget(fx)
+		ackLines(fx)
 		return
 	}
 	c := &command.AppendLog{Job: m.Job, Fence: m.Fence, Agent: a.id, Lines: make([]job.LogLine, len(m.Lines))}
 	size := 0
 	for i := range m.Lines {
-		c.Lines[i] = logLineOf(&m.Lines[i])
-		size += lineCost(&m.Lines[i])
+		c.Lines[i] = logLineFromWire(&m.Lines[i])
+		size += logLineBytes(&m.Lines[i])
 	}
 	if !buf.fits(size) {
 		buf.droppedLines.Add(float64(len(m.Lines)))
@@ -115,7 +115,7 @@ func (buf *reportBuffer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *e
 	}
 	buf.appendLog(c, size, fx, func(_ int64, known bool, fx *effects) {
 		if known { // stored, or never to be
-			forget(fx)
+			ackLines(fx)
 		}
 	})
 }
@@ -123,12 +123,12 @@ func (buf *reportBuffer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *e
 // appendLog proposes lines, and calls done with the last committed line. known is false if the
 // outcome is unknown.
 func (buf *reportBuffer) appendLog(c *command.AppendLog, size int, fx *effects, done func(recorded int64, known bool, fx *effects)) {
-	buf.used += size
+	buf.usedBytes += size
 	last := c.Lines[len(c.Lines)-1].Seq
 	fx.propose(c, func(r command.Result, err error, fx *effects) {
-		buf.used -= size
+		buf.usedBytes -= size
 		if att := buf.attempts.byID[c.Job]; att != nil && att.fence == c.Fence {
-			att.withheld.log = leader.NoDiskSpace(err)
+			att.withheld.logRejected = leader.IsDiskFull(err)
 		}
 		switch {
 		case err != nil:
@@ -136,17 +136,17 @@ func (buf *reportBuffer) appendLog(c *command.AppendLog, size int, fx *effects, 
 		case r.Err != nil:
 			done(last, true, fx) // never to be recorded, so nothing to be kept for
 		default:
-			done(r.LogSeq, true, fx)
+			done(r.LastLogLineSeq, true, fx)
 		}
 	})
 }
 
 // waitForLogLines reports whether a result must wait for earlier log lines, and requests them.
 func (buf *reportBuffer) waitForLogLines(att *attempt, from wire.Envelope, res *wire.Result, fx *effects) bool {
-	if res.LogSeq <= att.logSeq || att.withheld.log {
+	if res.LogSeq <= att.logSeq || att.withheld.logRejected {
 		return false
 	}
-	if att.resends++; att.resends > maxLogResends {
+	if att.logResendCount++; att.logResendCount > maxLogResends {
 		buf.log.Warn("lines of a log did not come", obs.JobID(att.id), obs.Fence(att.fence), obs.Count(int(res.LogSeq-att.logSeq)))
 		return false
 	}
@@ -154,9 +154,9 @@ func (buf *reportBuffer) waitForLogLines(att *attempt, from wire.Envelope, res *
 	return true
 }
 
-// followingLines returns the lines that follow the one with the number last, and how
+// logLinesAfter returns the lines that follow the one with the number last, and how
 // many bytes they count. gap means that lines are missing in front of the rest.
-func followingLines(all []wire.LogLine, last int64) (lines []job.LogLine, size int, gap bool) {
+func logLinesAfter(all []wire.LogLine, last int64) (lines []job.LogLine, size int, gap bool) {
 	for i := range all {
 		l := &all[i]
 		switch missing := l.Seq - last - 1; {
@@ -169,17 +169,17 @@ func followingLines(all []wire.LogLine, last int64) (lines []job.LogLine, size i
 			lines = make([]job.LogLine, 0, len(all)-i)
 		}
 		last = l.Seq
-		lines = append(lines, logLineOf(l))
-		size += lineCost(l)
+		lines = append(lines, logLineFromWire(l))
+		size += logLineBytes(l)
 	}
 	return lines, size, false
 }
 
-func logLineOf(l *wire.LogLine) job.LogLine {
+func logLineFromWire(l *wire.LogLine) job.LogLine {
 	return job.LogLine{
 		Seq: l.Seq, Time: job.Time(l.Time), Level: l.Level, Text: l.Text, Continued: l.More, DroppedLines: l.Cut, DroppedBytes: l.CutBytes,
 	}
 }
 
-// lineCost is what a line counts in the backlog.
-func lineCost(l *wire.LogLine) int { return len(l.Text) + 32 }
+// logLineBytes is what a line counts in the backlog.
+func logLineBytes(l *wire.LogLine) int { return len(l.Text) + 32 }

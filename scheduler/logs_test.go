@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// logged returns the numbers of the kept lines.
-func (b *harness) logged(id job.ID) (seqs []int64) {
+// storedLogSeqs returns the numbers of the kept lines.
+func (b *harness) storedLogSeqs(id job.ID) (seqs []int64) {
 	b.t.Helper()
 	rows, err := b.machine.Query().JobLog(b.t.Context(), id, query.LogQuery{})
 	if err != nil {
@@ -23,7 +23,7 @@ func (b *harness) logged(id job.ID) (seqs []int64) {
 	return seqs
 }
 
-func logLines(d *wire.Dispatch, from, to int64) wire.Message {
+func logMessage(d *wire.Dispatch, from, to int64) wire.Message {
 	m := &wire.Log{Job: d.Job, Fence: d.Fence}
 	for seq := from; seq <= to; seq++ {
 		m.Lines = append(m.Lines, wire.LogLine{Seq: seq, Time: 1, Level: "info", Text: "text"})
@@ -31,8 +31,8 @@ func logLines(d *wire.Dispatch, from, to int64) wire.Message {
 	return wire.Message{Log: m}
 }
 
-// logAcks returns the acknowledgements of lines that came since.
-func (p *fakeAgent) logAcks() (acks []wire.LogAck) {
+// takeLogAcks returns the acknowledgements of lines that came since.
+func (p *fakeAgent) takeLogAcks() (acks []wire.LogAck) {
 	for _, m := range p.takeInbox() {
 		if m.LogAck != nil {
 			acks = append(acks, *m.LogAck)
@@ -41,16 +41,16 @@ func (p *fakeAgent) logAcks() (acks []wire.LogAck) {
 	return acks
 }
 
-func (p *fakeAgent) wantAcks(what string, want ...wire.LogAck) {
-	p.b.t.Helper()
-	got := p.logAcks()
+func (p *fakeAgent) wantLogAcks(description string, want ...wire.LogAck) {
+	p.harness.t.Helper()
+	got := p.takeLogAcks()
 	if len(got) != len(want) {
-		p.b.t.Errorf("%s: %+v, want %+v", what, got, want)
+		p.harness.t.Errorf("%s: %+v, want %+v", description, got, want)
 		return
 	}
 	for i := range want {
 		if got[i] != want[i] {
-			p.b.t.Errorf("%s: %+v, want %+v", what, got[i], want[i])
+			p.harness.t.Errorf("%s: %+v, want %+v", description, got[i], want[i])
 		}
 	}
 }
@@ -59,17 +59,17 @@ func TestLogs(t *testing.T) {
 	t.Parallel()
 	t.Run("lines are acknowledged when they are recorded", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			x.takeInbox()
 			b.setProposeHook(func([]command.Item) error { return job.ErrNotLeader })
-			x.sendMessages(logLines(d, 1, 3))
-			x.wantAcks("not recorded yet")
+			x.sendMessages(logMessage(d, 1, 3))
+			x.wantLogAcks("not recorded yet")
 			b.setProposeHook(nil)
 			b.advance(time.Second)
-			x.wantAcks("recorded", wire.LogAck{Job: id, Fence: d.Fence, Seq: 3})
-			if got := b.logged(id); len(got) != 3 {
+			x.wantLogAcks("recorded", wire.LogAck{Job: id, Fence: d.Fence, Seq: 3})
+			if got := b.storedLogSeqs(id); len(got) != 3 {
 				t.Errorf("lines %v", got)
 			}
 		})
@@ -77,16 +77,16 @@ func TestLogs(t *testing.T) {
 
 	t.Run("lines behind a gap are asked for again, at a pace", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			x.takeInbox()
-			x.sendMessages(logLines(d, 3, 4))
-			x.sendMessages(logLines(d, 5, 6))
-			x.wantAcks("a gap", wire.LogAck{Job: id, Fence: d.Fence, Resend: true})
-			x.sendMessages(logLines(d, 1, 6))
-			x.wantAcks("all of them", wire.LogAck{Job: id, Fence: d.Fence, Seq: 6})
-			if got := b.logged(id); len(got) != 6 {
+			x.sendMessages(logMessage(d, 3, 4))
+			x.sendMessages(logMessage(d, 5, 6))
+			x.wantLogAcks("a gap", wire.LogAck{Job: id, Fence: d.Fence, Resend: true})
+			x.sendMessages(logMessage(d, 1, 6))
+			x.wantLogAcks("all of them", wire.LogAck{Job: id, Fence: d.Fence, Seq: 6})
+			if got := b.storedLogSeqs(id); len(got) != 6 {
 				t.Errorf("lines %v", got)
 			}
 		})
@@ -94,18 +94,18 @@ func TestLogs(t *testing.T) {
 
 	t.Run("a result waits for the lines before it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			x.takeInbox()
 			result := wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 2}}
 			x.sendMessages(result)
-			x.wantAcks("without the lines", wire.LogAck{Job: id, Fence: d.Fence, Resend: true})
+			x.wantLogAcks("without the lines", wire.LogAck{Job: id, Fence: d.Fence, Resend: true})
 			b.wantState(id, job.Dispatched)
-			x.sendMessages(logLines(d, 1, 2), result)
+			x.sendMessages(logMessage(d, 1, 2), result)
 			b.wantState(id, job.Completed)
-			x.wantAcks("the result's answer is enough")
-			if got := b.logged(id); len(got) != 2 {
+			x.wantLogAcks("the result's answer is enough")
+			if got := b.storedLogSeqs(id); len(got) != 2 {
 				t.Errorf("lines %v", got)
 			}
 		})
@@ -113,7 +113,7 @@ func TestLogs(t *testing.T) {
 
 	t.Run("a result does not wait for ever", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			for range maxLogResends {
@@ -131,16 +131,16 @@ func TestLogs(t *testing.T) {
 
 	t.Run("a new leader knows what is recorded", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
-			x.sendMessages(logLines(d, 1, 2))
+			x.sendMessages(logMessage(d, 1, 2))
 			b.restartTerm()
 			x.announce()
 			x.takeInbox()
-			x.sendMessages(logLines(d, 3, 4), wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 4}})
+			x.sendMessages(logMessage(d, 3, 4), wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", LogSeq: 4}})
 			b.wantState(id, job.Completed)
-			if got := b.logged(id); len(got) != 4 {
+			if got := b.storedLogSeqs(id); len(got) != 4 {
 				t.Errorf("lines %v", got)
 			}
 		})
@@ -148,21 +148,21 @@ func TestLogs(t *testing.T) {
 
 	t.Run("lines come late, and only of the agent's own", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x, y := b.agent("x", 1), b.agent("y", 0)
+			x, y := b.connectAgent("x", 1), b.connectAgent("y", 0)
 			id := b.submit(job.Spec{MaxAttempts: 1})
 			d := x.acceptOne()
-			x.sendMessages(logLines(d, 1, 1))
+			x.sendMessages(logMessage(d, 1, 1))
 			x.complete(d)
 			y.takeInbox()
 			x.takeInbox()
-			y.sendMessages(logLines(d, 2, 2))
-			y.wantAcks("never recorded, so forgotten", wire.LogAck{Job: id, Fence: d.Fence, Seq: 2})
-			if got := b.logged(id); len(got) != 1 {
+			y.sendMessages(logMessage(d, 2, 2))
+			y.wantLogAcks("never recorded, so forgotten", wire.LogAck{Job: id, Fence: d.Fence, Seq: 2})
+			if got := b.storedLogSeqs(id); len(got) != 1 {
 				t.Errorf("lines of another agent: %v", got)
 			}
-			x.sendMessages(logLines(d, 2, 3))
-			x.wantAcks("late", wire.LogAck{Job: id, Fence: d.Fence, Seq: 3})
-			if got := b.logged(id); len(got) != 3 {
+			x.sendMessages(logMessage(d, 2, 3))
+			x.wantLogAcks("late", wire.LogAck{Job: id, Fence: d.Fence, Seq: 3})
+			if got := b.storedLogSeqs(id); len(got) != 3 {
 				t.Errorf("lines %v", got)
 			}
 		})

@@ -25,7 +25,7 @@ type machineState interface {
 	pendingJobStore
 	Job(ctx context.Context, id job.ID) (*job.Job, error)
 	EachActive(ctx context.Context, f func(*job.Job) error) error
-	LogSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error)
+	LastLogLineSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error)
 	Queues() []record.QueueInfo
 	Queue(key job.Key) (record.QueueInfo, error)
 	TypeTotals() []record.QueueInfo
@@ -36,7 +36,7 @@ type machineState interface {
 	NextRateStart(key job.Key) int64
 	HasRatesBefore(next int64) bool
 	StickyAgent(key job.Key) string
-	LastTime() job.Time
+	LastEntryTime() job.Time
 	Types() []*job.Type
 	Type(key job.Key) *job.Type
 	Twin(agent job.Key) *job.Twin
@@ -57,26 +57,26 @@ type pendingJobStore interface {
 	JobCost(id job.ID) int
 	NextReadyGroup(ctx context.Context, g *query.ReadyGroup) (found bool, err error)
 	ReadyJobs(ctx context.Context, group query.ReadyGroup, after query.ReadyPos, limit int) ([]query.ReadyJob, error)
-	OldestReady(ctx context.Context, queue job.Key, seeks int) (job.Time, error)
+	OldestReadyTime(ctx context.Context, queue job.Key, seeks int) (job.Time, error)
 	DueJobs(ctx context.Context, until job.Time, limit int) (due []job.ID, next job.Time, err error)
 	ExpiringJobs(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error)
 }
 
-// stateMachine adapts *fsm.Machine, whose Subscribe returns a concrete type, to machine.
-type stateMachine struct {
+// machineAdapter adapts *fsm.Machine, whose Subscribe returns a concrete type, to machine.
+type machineAdapter struct {
 	machineState
 	subscribe func(after job.EventID) subscription
 }
 
-func newStateMachine(m *fsm.Machine) stateMachine {
+func newMachineAdapter(m *fsm.Machine) machineAdapter {
 	parts := struct {
 		*fsm.Machine
 		*query.Reader
 		*cost.Estimator
 		*feed.Feed
-	}{m, m.Query(), m.Cost(), m.Feed()}
-	return stateMachine{parts, func(after job.EventID) subscription { return parts.Subscribe(after) }}
+	}{m, m.Query(), m.CostEstimator(), m.Feed()}
+	return machineAdapter{parts, func(after job.EventID) subscription { return parts.Subscribe(after) }}
 }
 
 // Subscribe implements machine.
-func (m stateMachine) Subscribe(after job.EventID) subscription { return m.subscribe(after) }
+func (m machineAdapter) Subscribe(after job.EventID) subscription { return m.subscribe(after) }

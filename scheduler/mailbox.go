@@ -11,7 +11,7 @@ type mailbox[T any] struct {
 	kick chan struct{}
 }
 
-func newMailbox[T any]() *mailbox[T] { return &mailbox[T]{kick: newKick()} }
+func newMailbox[T any]() *mailbox[T] { return &mailbox[T]{kick: newWakeChannel()} }
 
 func (m *mailbox[T]) push(items []T) {
 	if len(items) == 0 {
@@ -33,8 +33,8 @@ func (m *mailbox[T]) take(spare []T) []T {
 	return taken
 }
 
-// newKick returns a channel for kick.
-func newKick() chan struct{} { return make(chan struct{}, 1) }
+// newWakeChannel returns a channel for kick.
+func newWakeChannel() chan struct{} { return make(chan struct{}, 1) }
 
 // kick wakes the receiver of c without blocking. Kicks before it wakes up are merged into one.
 func kick(c chan struct{}) {

@@ -27,15 +27,15 @@ type matcher struct {
 
 // matcherConfig holds what the matcher's components need from the rest of the scheduler.
 type matcherConfig struct {
-	store    matcherStore
-	clock    termClock
-	feed     *feedCursor
-	timers   *timerq.Queue
-	agents   *agentRegistry
-	log      *slog.Logger
-	heldBack map[deliveryFailure]prometheus.Counter
+	store               matcherStore
+	clock               termClock
+	feed                *feedCursor
+	timers              *timerq.Queue
+	agents              *agentRegistry
+	log                 *slog.Logger
+	breakerTripCounters map[deliveryFailure]prometheus.Counter
 	// These limits are as in Config.
-	groupBytes, outBytes, maxPrefetch int
+	maxGroupBytes, maxInflightBytes, maxPrefetch int
 }
 
 // matcherStore is the part of the state machine that the matcher's components read.
@@ -47,13 +47,13 @@ type matcherStore interface {
 
 // newMatcher creates a matcher and its components.
 func newMatcher(cfg matcherConfig) *matcher {
-	mt := &matcher{clock: cfg.clock, dispatchKick: newKick()}
+	mt := &matcher{clock: cfg.clock, dispatchKick: newWakeChannel()}
 	mt.limiters = newLimiters(&cfg, mt.dispatchKick)
 	mt.ready = newReadyGroups(&cfg, mt.limiters, mt.dispatchKick)
 	mt.gates = newDispatchGates(mt.ready, cfg.store)
 	mt.credits = &creditTracker{
-		durations: make(typeDurations), outBytes: cfg.outBytes, maxPrefetch: cfg.maxPrefetch,
-		clock: cfg.clock, timers: cfg.timers, ready: mt.ready, log: cfg.log, heldBack: cfg.heldBack, dispatchKick: mt.dispatchKick,
+		durations: make(typeDurations), maxInflightBytes: cfg.maxInflightBytes, maxPrefetch: cfg.maxPrefetch,
+		clock: cfg.clock, timers: cfg.timers, ready: mt.ready, log: cfg.log, breakerTripCounters: cfg.breakerTripCounters, dispatchKick: mt.dispatchKick,
 	}
 	mt.backoffs = &rejectBackoffs{byJob: make(map[job.ID]*rejectBackoff), clock: cfg.clock, timers: cfg.timers, ready: mt.ready}
 	mt.placement = newPlacement(&cfg, mt.ready, mt.credits)
@@ -62,24 +62,24 @@ func newMatcher(cfg matcherConfig) *matcher {
 	return mt
 }
 
-// decision assigns a job to an agent. The agent's credit and the job's limits are reserved.
-type decision struct {
-	entry       window.Job
+// dispatchDecision assigns a job to an agent. The agent's credit and the job's limits are reserved.
+type dispatchDecision struct {
+	job         window.Job
 	group       *readyGroup
 	agent       *agent
 	reservation reservation
-	rateMarks   []command.RateCharge
+	rateCharges []command.RateCharge
 }
 
 // match appends decisions until there are limit of them or no more are possible.
-func (mt *matcher) match(decisions []decision, limit int, now job.Time) []decision {
+func (mt *matcher) match(decisions []dispatchDecision, limit int, now job.Time) []dispatchDecision {
 	for len(decisions) < limit && !mt.credits.sendLimitReached() && (len(mt.ready.activeClasses) > 0 || mt.ready.unblockLimited()) {
 		c := mt.ready.activeClasses[len(mt.ready.activeClasses)-1]
 		g := mt.ready.nextGroup(c)
-		if g != nil && len(c.available.entries) > 0 {
+		if g != nil && len(c.availableAgents.entries) > 0 {
 			g = mt.preferEarlierGroup(g, c)
 		}
-		if g == nil || len(c.available.entries) == 0 || !mt.credits.acceptsType(c.available.entries[0].agent, g.key.typ) {
+		if g == nil || len(c.availableAgents.entries) == 0 || !mt.credits.acceptsType(c.availableAgents.entries[0].agent, g.key.typ) {
 			c.active = false
 			mt.ready.activeClasses = mt.ready.activeClasses[:len(mt.ready.activeClasses)-1]
 			continue
@@ -97,8 +97,8 @@ func (mt *matcher) match(decisions []decision, limit int, now job.Time) []decisi
 			continue
 		}
 		mt.credits.reserve(a, e.KiB())
-		s, marks := mt.limiters.reserve(g.constraints, a)
-		decisions = append(decisions, decision{e, g, a, s, marks})
+		s, charges := mt.limiters.reserve(g.constraints, a)
+		decisions = append(decisions, dispatchDecision{e, g, a, s, charges})
 		mt.placement.assignSticky(g, a)
 	}
 	return decisions
@@ -107,13 +107,13 @@ func (mt *matcher) match(decisions []decision, limit int, now job.Time) []decisi
 // preferEarlierGroup returns the group with the earliest job that the next agent of c may run: g, or
 // a group from the agent's own class or one of its pools.
 func (mt *matcher) preferEarlierGroup(g *readyGroup, c *agentClass) *readyGroup {
-	a := c.available.entries[0].agent
-	if len(a.pools) == 0 {
+	a := c.availableAgents.entries[0].agent
+	if len(a.poolEntries) == 0 {
 		return g
 	}
 	first, _ := g.window.Head()
-	look := func(o *agentClass) {
-		if o == c || len(o.ready) == 0 {
+	consider := func(o *agentClass) {
+		if o == c || len(o.readyLinks) == 0 {
 			return
 		}
 		if other := mt.ready.nextGroup(o); other != nil {
@@ -122,9 +122,9 @@ func (mt *matcher) preferEarlierGroup(g *readyGroup, c *agentClass) *readyGroup 
 			}
 		}
 	}
-	look(a.class)
-	for _, p := range a.pools {
-		look(p.class)
+	consider(a.class)
+	for _, p := range a.poolEntries {
+		consider(p.class)
 	}
 	return g
 }
@@ -134,7 +134,7 @@ func (mt *matcher) preferEarlierGroup(g *readyGroup, c *agentClass) *readyGroup 
 func (mt *matcher) chooseAgent(g *readyGroup, id job.ID) *agent {
 	if av := mt.backoffs.byJob[id]; av != nil {
 		now := mt.clock.now()
-		return g.bestAgentWhere(func(a *agent) bool { return av.until[a.id] <= now && mt.credits.acceptsType(a, g.key.typ) })
+		return g.bestAgentWhere(func(a *agent) bool { return av.untilByAgent[a.id] <= now && mt.credits.acceptsType(a, g.key.typ) })
 	}
 	if a := g.bestAgent(); a != nil && mt.credits.acceptsType(a, g.key.typ) {
 		return a

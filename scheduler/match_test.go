@@ -17,7 +17,7 @@ func newTestMatcher() *matcher {
 	cfg.setDefaults()
 	return newMatcher(matcherConfig{
 		store: new(fakeStore), clock: termClock{time.Now()}, feed: new(feedCursor), timers: timerq.New(), agents: newAgentRegistry(), log: cfg.Log,
-		groupBytes: cfg.GroupBytes, outBytes: cfg.OutBytes,
+		maxGroupBytes: cfg.MaxGroupBytes, maxInflightBytes: cfg.MaxInflightBytes,
 	})
 }
 
@@ -48,7 +48,7 @@ func addPendingJobs(t *matcher, queue, typ string, ids ...job.ID) {
 
 func matchAll(t *matcher) (pairs []string) {
 	for _, d := range t.match(nil, 1000, 1) {
-		pairs = append(pairs, fmt.Sprintf("%d→%s", d.entry.ID, d.agent.id))
+		pairs = append(pairs, fmt.Sprintf("%d→%s", d.job.ID, d.agent.id))
 	}
 	return pairs
 }
@@ -62,7 +62,7 @@ func TestMatch(t *testing.T) {
 		want []string
 	}{
 		{"the agent with the least load for its slots gets the job", func(t *matcher) {
-			addTestAgent(t, "busy", 4, q, []string{"a"}).reserved = 2
+			addTestAgent(t, "busy", 4, q, []string{"a"}).reservedCount = 2
 			addTestAgent(t, "idle", 1, q, []string{"a"})
 			addPendingJobs(t, "default", "a", 1)
 		}, []string{"1→idle"}},
@@ -167,10 +167,10 @@ func TestMatchRemovesUnusedGroups(t *testing.T) {
 func TestManyUnservedGroupsAreNotCached(t *testing.T) {
 	t.Parallel()
 	m := newTestMatcher()
-	for id := range job.ID(window.TotalSize + 1000) {
+	for id := range job.ID(window.MaxTotalJobs + 1000) {
 		addPendingJobs(m, "default", fmt.Sprint("type-", id%1000), id+1)
 	}
-	if m.ready.windowUsage.Jobs > window.TotalSize {
+	if m.ready.windowUsage.Jobs > window.MaxTotalJobs {
 		t.Errorf("%d jobs are in memory", m.ready.windowUsage.Jobs)
 	}
 }
@@ -186,7 +186,7 @@ func TestUnservedGroupHasSmallWindow(t *testing.T) {
 		t.Errorf("%d jobs in memory, complete %v", g.window.Len(), g.window.Complete)
 	}
 	addTestAgent(m, "x", 1, []string{"default"}, []string{"a"})
-	if !slices.Contains(m.ready.refills, g) {
+	if !slices.Contains(m.ready.refillQueue, g) {
 		t.Error("the window is not filled for the agent that has come")
 	}
 }
@@ -219,9 +219,9 @@ func TestPrefetch(t *testing.T) {
 	}
 }
 
-func TestPrefetch_canBeBoundedOrSwitchedOff(t *testing.T) {
+func TestPrefetchCanBeLimitedOrDisabled(t *testing.T) {
 	t.Parallel()
-	a := &agent{row: job.Agent{Slots: 10}, agentWorkload: agentWorkload{avgDuration: time.Microsecond}}
+	a := &agent{row: job.Agent{Slots: 10}, agentWorkload: agentWorkload{avgJobDuration: time.Microsecond}}
 	if got := a.maxInflight(5); got != 15 {
 		t.Errorf("bounded: got %d", got)
 	}
@@ -239,7 +239,7 @@ func BenchmarkMatch(b *testing.B) {
 				addTestAgent(t, fmt.Sprint("agent-", i), 100, []string{"default"}, types)
 			}
 			id := job.ID(0)
-			var decisions []decision
+			var decisions []dispatchDecision
 			b.ReportAllocs()
 			for b.Loop() {
 				id++
@@ -260,18 +260,18 @@ func BenchmarkMatch_keys(b *testing.B) {
 		spec := job.Spec{Type: "a", Queue: "default", Concurrency: []job.Concurrency{{Key: fmt.Sprint("key-", i), Limit: 1}}}
 		groups[i] = t.ready.getOrAddGroup(groupKeyOf(&job.Job{Spec: &spec}))
 		if i%2 == 0 {
-			groups[i].constraints.semaphores[0].running = 1
+			groups[i].constraints.semaphores[0].runningUnits = 1
 			t.ready.enqueue(groups[i], window.Job{ID: job.ID(i + 1), ReadyAt: 1})
 		}
 	}
 	id := job.ID(len(groups))
-	var decisions []decision
+	var decisions []dispatchDecision
 	b.ReportAllocs()
 	for b.Loop() {
 		id++
 		t.ready.enqueue(groups[int(id)%len(groups)|1], window.Job{ID: id, ReadyAt: job.Time(id)})
 		decisions = t.match(decisions[:0], 10, 1)
 		t.credits.release(decisions[0].agent)
-		t.limiters.settle(decisions[0].reservation, 0)
+		t.limiters.settleReservation(decisions[0].reservation, 0)
 	}
 }

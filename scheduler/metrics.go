@@ -12,18 +12,18 @@ import (
 // metrics are all of this package. Its counters count what this node did while it led.
 // On a node that does not lead the gauges are 0 and the queues are missing.
 type metrics struct {
-	dispatches        prometheus.Counter
-	refusedDispatches prometheus.Counter
-	latency           prometheus.Histogram
-	outcomes          [job.OutcomeSnoozed + 1]prometheus.Counter
-	retries           prometheus.Counter
-	poison            prometheus.Counter
-	refusedResults    prometheus.Counter
-	droppedLogLines   prometheus.Counter
-	refills           prometheus.Counter
-	repairs           *prometheus.CounterVec
-	heldBack          map[deliveryFailure]prometheus.Counter
-	types             *typeMetrics
+	dispatches         prometheus.Counter
+	rejectedDispatches prometheus.Counter
+	dispatchLatency    prometheus.Histogram
+	outcomes           [job.OutcomeSnoozed + 1]prometheus.Counter
+	retries            prometheus.Counter
+	poisonedJobs       prometheus.Counter
+	rejectedResults    prometheus.Counter
+	droppedLogLines    prometheus.Counter
+	windowRefills      prometheus.Counter
+	auditRepairs       *prometheus.CounterVec
+	breakerTrips       map[deliveryFailure]prometheus.Counter
+	types              *typeMetrics
 }
 
 func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
@@ -43,25 +43,25 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		})
 	}
 	m := &metrics{
-		dispatches:        counter("dispatches_total", "Attempts given to an agent."),
-		refusedDispatches: counter("refused_dispatches_total", "Decisions that the state machine refused because the job was no longer waiting."),
-		latency: f.NewHistogram(prometheus.HistogramOpts{
+		dispatches:         counter("dispatches_total", "Attempts given to an agent."),
+		rejectedDispatches: counter("refused_dispatches_total", "Decisions that the state machine refused because the job was no longer waiting."),
+		dispatchLatency: f.NewHistogram(prometheus.HistogramOpts{
 			Name: "orrery_scheduler_dispatch_latency_seconds", Help: "From a job being ready to its dispatch.",
 			Buckets: []float64{.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 30, 60, 300, 1800},
 		}),
 		retries:         counter("retries_total", "Attempts that failed or timed out with another to come."),
-		poison:          counter("poison_total", "Jobs that failed because their attempts were lost."),
-		refusedResults:  counter("refused_results_total", "Results that came too late to count."),
+		poisonedJobs:    counter("poison_total", "Jobs that failed because their attempts were lost."),
+		rejectedResults: counter("refused_results_total", "Results that came too late to count."),
 		droppedLogLines: counter("dropped_log_lines_total", "Log lines passed over because too many waited to be recorded; agents send them again."),
-		refills:         counter("window_refills_total", "Reads of waiting jobs from the database."),
+		windowRefills:   counter("window_refills_total", "Reads of waiting jobs from the database."),
 	}
-	m.repairs = f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_scheduler_repairs_total", Help: "Differences between what the leader had counted for an agent and what there was; each is a fault of Orrery, and was repaired."}, []string{"what"})
+	m.auditRepairs = f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_scheduler_repairs_total", Help: "Differences between what the leader had counted for an agent and what there was; each is a fault of Orrery, and was repaired."}, []string{"what"})
 	held := f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_scheduler_held_back_total", Help: "How often an agent was held back because it did not take what it was given, by what it did last."}, []string{"reason"})
-	m.heldBack = map[deliveryFailure]prometheus.Counter{}
-	for _, how := range []deliveryFailure{failureUnacked, failureRejected, failureLost} {
-		m.heldBack[how] = held.WithLabelValues(string(how))
+	m.breakerTrips = map[deliveryFailure]prometheus.Counter{}
+	for _, failure := range []deliveryFailure{failureUnacked, failureRejected, failureLost} {
+		m.breakerTrips[failure] = held.WithLabelValues(string(failure))
 	}
-	m.types = newTypeMetrics(f, s.cfg.MetricNames)
+	m.types = newTypeMetrics(f, s.cfg.MaxMetricLabels)
 	outcomes := f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_scheduler_attempts_total", Help: "Attempts that have ended, by outcome."}, []string{"outcome"})
 	for o := job.OutcomeCompleted; o <= job.OutcomeSnoozed; o++ {
 		m.outcomes[o] = outcomes.WithLabelValues(o.String())
@@ -76,12 +76,14 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 	gauge("credit", "How many more jobs all agents together would be given now; with jobs that are short, more than they have free slots, because some wait at the agents.", func(t *term) int {
 		n := 0
 		for _, a := range t.agents.byKey {
-			n += t.credits.available(a)
+			n += t.credits.availableCredit(a)
 		}
 		return n
 	})
 	gauge("idle_agents_without_credit", "Agents that are ready, have nothing, and would be given nothing; more than a moment above agents_held_back is a fault.", func(t *term) int {
-		return t.agents.count(func(a *agent) bool { return a.class != nil && len(a.attempts) == 0 && t.credits.available(a) == 0 })
+		return t.agents.count(func(a *agent) bool {
+			return a.class != nil && len(a.attempts) == 0 && t.credits.availableCredit(a) == 0
+		})
 	})
 	gauge("active_attempts", "Jobs that agents have.", func(t *term) int { return len(t.attempts.byID) })
 	gauge("window_jobs", "Waiting jobs in memory.", func(t *term) int {
@@ -92,7 +94,7 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		return n
 	})
 	if reg != nil {
-		reg.MustRegister(newQueueMetrics(s), newDepthMetrics(s))
+		reg.MustRegister(newQueueMetrics(s), newTypeDepthCollector(s))
 	}
 	return m
 }
@@ -100,14 +102,14 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 // observeDispatch counts a dispatch.
 func (m *metrics) observeDispatch(row *job.Job) {
 	m.dispatches.Inc()
-	m.latency.Observe((time.Duration(max(0, row.StartedAt.Sub(row.ReadyAt))) * time.Millisecond).Seconds())
+	m.dispatchLatency.Observe((time.Duration(max(0, row.StartedAt.Sub(row.ReadyAt))) * time.Millisecond).Seconds())
 }
 
 // observeOutcome counts the end of an attempt of a type, which took so long from when it was
 // sent; less than zero is not known.
 func (m *metrics) observeOutcome(typ string, fin *command.Finish, took time.Duration) {
 	m.outcomes[fin.Outcome].Inc()
-	m.types.observeEnd(typ, fin, took)
+	m.types.observeAttempt(typ, fin, took)
 	switch fin.Outcome {
 	case job.OutcomeFailed, job.OutcomeTimedOut:
 		if fin.NextState.Waiting() {
@@ -115,7 +117,7 @@ func (m *metrics) observeOutcome(typ string, fin *command.Finish, took time.Dura
 		}
 	case job.OutcomeLost:
 		if fin.NextState == job.Failed {
-			m.poison.Inc()
+			m.poisonedJobs.Inc()
 		}
 	default:
 	}

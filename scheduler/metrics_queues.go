@@ -11,55 +11,55 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// The age of what waits is read from the database, with at most maxAgeSeeks seeks in the
+// The age of what waits is read from the database, with at most maxSeeksPerAgeQuery seeks in the
 // index for a queue, and at most every ageRefreshInterval.
 const (
-	ageRefreshInterval = 10 * time.Second
-	maxAgeSeeks        = 64
-	ageQueryTimeout    = 2 * time.Second
+	ageRefreshInterval  = 10 * time.Second
+	maxSeeksPerAgeQuery = 64
+	ageQueryTimeout     = 2 * time.Second
 )
 
 // queueMetrics collects how many jobs the queues have that have not ended, and how long
-// the oldest waits. MetricNames queues have series of their own: those with the most
+// the oldest waits. MaxMetricLabels queues have series of their own: those with the most
 // jobs, where one that had them at the last scrape counts double, so that two of about
 // the same length don't take turns. The jobs of the others are summed.
 type queueMetrics struct {
-	s                     *Scheduler
-	jobs, oldest, unnamed *prometheus.Desc
+	scheduler                               *Scheduler
+	jobsDesc, oldestAgeDesc, otherCountDesc *prometheus.Desc
 
-	mu    sync.Mutex
-	names namedSeries
-	// ages are since when the oldest job of a named queue waits, as read at agesAt.
-	ages   map[job.Key]job.Time
-	agesAt time.Time
+	mu            sync.Mutex
+	labeledQueues labeledKeySet
+	// oldestReadyAt are since when the oldest job of a named queue waits, as read at agesRefreshedAt.
+	oldestReadyAt   map[job.Key]job.Time
+	agesRefreshedAt time.Time
 }
 
 func newQueueMetrics(s *Scheduler) *queueMetrics {
 	return &queueMetrics{
-		s:       s,
-		jobs:    prometheus.NewDesc("orrery_scheduler_queue_jobs", "Jobs that have not ended, by queue and state. The queues with the most are named, as many as --metric-names says; the others are summed as _other.", []string{"queue", "state"}, nil),
-		oldest:  prometheus.NewDesc("orrery_scheduler_queue_oldest_waiting_seconds", "How long the pending job waits that has waited longest, by queue, for the named queues; 0 when none waits. Read every 10 seconds at most. When more than about 20 types and priorities wait in a queue only the first of them are looked at.", []string{"queue"}, nil),
-		unnamed: prometheus.NewDesc("orrery_scheduler_queues_unnamed", "Queues without series of their own, which are summed as _other.", nil, nil),
+		scheduler:      s,
+		jobsDesc:       prometheus.NewDesc("orrery_scheduler_queue_jobs", "Jobs that have not ended, by queue and state. The queues with the most are named, as many as --metric-names says; the others are summed as _other.", []string{"queue", "state"}, nil),
+		oldestAgeDesc:  prometheus.NewDesc("orrery_scheduler_queue_oldest_waiting_seconds", "How long the pending job waits that has waited longest, by queue, for the named queues; 0 when none waits. Read every 10 seconds at most. When more than about 20 types and priorities wait in a queue only the first of them are looked at.", []string{"queue"}, nil),
+		otherCountDesc: prometheus.NewDesc("orrery_scheduler_queues_unnamed", "Queues without series of their own, which are summed as _other.", nil, nil),
 	}
 }
 
 // Describe implements prometheus.Collector.
 func (q *queueMetrics) Describe(c chan<- *prometheus.Desc) {
-	c <- q.jobs
-	c <- q.oldest
-	c <- q.unnamed
+	c <- q.jobsDesc
+	c <- q.oldestAgeDesc
+	c <- q.otherCountDesc
 }
 
 // Collect implements prometheus.Collector.
 func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
-	if q.s.currentTerm() == nil {
+	if q.scheduler.currentTerm() == nil {
 		return
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	named, others := q.names.choose(q.s.machine.Queues(), q.s.cfg.MetricNames)
+	named, others := q.labeledQueues.selectBusiest(q.scheduler.machine.Queues(), q.scheduler.cfg.MaxMetricLabels)
 	now := time.Now()
-	if q.agesAt.IsZero() || now.Sub(q.agesAt) >= ageRefreshInterval {
+	if q.agesRefreshedAt.IsZero() || now.Sub(q.agesRefreshedAt) >= ageRefreshInterval {
 		q.refreshAges(named, now)
 	}
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
@@ -71,7 +71,7 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 			rest.Counts[s] += others[i].Counts[s]
 		}
 	}
-	gauge(q.unnamed, float64(len(others)))
+	gauge(q.otherCountDesc, float64(len(others)))
 	rest.Name = otherLabel
 	if len(others) > 0 {
 		named = append(named, rest)
@@ -79,14 +79,14 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 	for i := range named {
 		info := &named[i]
 		for s := job.Scheduled; s <= job.Running; s++ {
-			gauge(q.jobs, float64(info.Counts[s]), string(info.Key()), s.String())
+			gauge(q.jobsDesc, float64(info.Counts[s]), string(info.Key()), s.String())
 		}
-		if since, ok := q.ages[info.Key()]; ok {
+		if since, ok := q.oldestReadyAt[info.Key()]; ok {
 			age := 0.0
 			if since > 0 && info.Counts[job.Pending] > 0 {
 				age = max(0, job.TimeOf(now).Sub(since).Duration().Seconds())
 			}
-			gauge(q.oldest, age, string(info.Key()))
+			gauge(q.oldestAgeDesc, age, string(info.Key()))
 		}
 	}
 }
@@ -96,16 +96,16 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 func (q *queueMetrics) refreshAges(named []record.QueueInfo, now time.Time) {
 	ctx, cancel := context.WithTimeout(context.Background(), ageQueryTimeout)
 	defer cancel()
-	q.ages, q.agesAt = make(map[job.Key]job.Time, len(named)), now
+	q.oldestReadyAt, q.agesRefreshedAt = make(map[job.Key]job.Time, len(named)), now
 	for i := range named {
 		var since job.Time
 		if named[i].Counts[job.Pending] > 0 {
 			var err error
-			if since, err = q.s.machine.OldestReady(ctx, named[i].Key(), maxAgeSeeks); err != nil {
-				q.s.cfg.Log.WarnContext(ctx, "age of waiting jobs not read", obs.Err(err))
+			if since, err = q.scheduler.machine.OldestReadyTime(ctx, named[i].Key(), maxSeeksPerAgeQuery); err != nil {
+				q.scheduler.cfg.Log.WarnContext(ctx, "age of waiting jobs not read", obs.Err(err))
 				return
 			}
 		}
-		q.ages[named[i].Key()] = since
+		q.oldestReadyAt[named[i].Key()] = since
 	}
 }

@@ -44,8 +44,8 @@ func scrape(t *testing.T, reg *prometheus.Registry) metricValues {
 	return values
 }
 
-// is checks values; -1 is that there is none.
-func (s metricValues) is(t *testing.T, want metricValues) {
+// assertValues checks values; -1 is that there is none.
+func (s metricValues) assertValues(t *testing.T, want metricValues) {
 	t.Helper()
 	for key, v := range want {
 		got, ok := s[key]
@@ -61,7 +61,7 @@ func (s metricValues) is(t *testing.T, want metricValues) {
 func TestMetrics_queues(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	runTest(t, Config{Registerer: reg, MetricNames: 2}, func(b *harness) {
+	runTest(t, Config{Registerer: reg, MaxMetricLabels: 2}, func(b *harness) {
 		submit := func(queue string, n, priority int) {
 			for range n {
 				b.submit(job.Spec{Type: fmt.Sprintf("t%d", n), Queue: queue, Priority: priority})
@@ -70,7 +70,7 @@ func TestMetrics_queues(t *testing.T) {
 		submit("a", 1, 5)
 		submit("b", 2, 5)
 		b.advance(30 * time.Second)
-		scrape(t, reg).is(t, metricValues{
+		scrape(t, reg).assertValues(t, metricValues{
 			"queue_jobs a pending": 1, "queue_jobs b pending": 2, "queues_unnamed": 0, "queue_jobs _other pending": -1,
 			"queue_oldest_waiting_seconds a": 30,
 			"type_jobs pending t1":           1, "type_jobs pending t2": 2, "types_unnamed": 0, "type_jobs pending _other": -1,
@@ -80,52 +80,52 @@ func TestMetrics_queues(t *testing.T) {
 		submit("_other", 9, 5)
 		b.advance(30 * time.Second)
 		// c has more than twice as many as a, and not more than twice as many as b.
-		scrape(t, reg).is(t, metricValues{
+		scrape(t, reg).assertValues(t, metricValues{
 			"queue_jobs a pending": -1, "queue_jobs b pending": 2, "queue_jobs c pending": 3, "queue_jobs _other pending": 11, "queues_unnamed": 3,
 			"queue_oldest_waiting_seconds b": 60, "queue_oldest_waiting_seconds c": 30, "queue_oldest_waiting_seconds a": -1, "queue_oldest_waiting_seconds _other": -1,
 			"type_jobs pending t1": 2, "type_jobs pending t9": 9, "type_jobs pending _other": 5, "types_unnamed": 2,
 		})
 		submit("b", 1, 9) // comes first, and is not the oldest
 		b.advance(30 * time.Second)
-		scrape(t, reg).is(t, metricValues{"queue_oldest_waiting_seconds b": 90, "queue_jobs b pending": 3})
+		scrape(t, reg).assertValues(t, metricValues{"queue_oldest_waiting_seconds b": 90, "queue_jobs b pending": 3})
 		b.stop()
-		scrape(t, reg).is(t, metricValues{"queue_jobs b pending": -1, "queue_oldest_waiting_seconds b": -1, "queues_unnamed": -1, "type_jobs pending t1": -1, "leading_terms": 0})
+		scrape(t, reg).assertValues(t, metricValues{"queue_jobs b pending": -1, "queue_oldest_waiting_seconds b": -1, "queues_unnamed": -1, "type_jobs pending t1": -1, "leading_terms": 0})
 	})
 }
 
-func TestMetrics_queue_ages_are_bounded(t *testing.T) {
+func TestQueueAgeQueriesAreLimited(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	counting := &seekCounter{}
-	runTestOn(t, Config{Registerer: reg}, func(m machine) machine {
+	counting := &oldestReadyCounter{}
+	runTestWithMachine(t, Config{Registerer: reg}, func(m machine) machine {
 		counting.machine = m
 		return counting
 	}, func(b *harness) {
-		for i := range 3 * maxAgeSeeks {
+		for i := range 3 * maxSeeksPerAgeQuery {
 			b.submit(job.Spec{Type: fmt.Sprintf("t%d", i), Queue: "q"})
 		}
 		b.advance(30 * time.Second)
 		for range 3 {
-			scrape(t, reg).is(t, metricValues{"queue_oldest_waiting_seconds q": 30})
+			scrape(t, reg).assertValues(t, metricValues{"queue_oldest_waiting_seconds q": 30})
 		}
-		if counting.asked != 1 {
-			t.Errorf("the database was asked %d times by three scrapes", counting.asked)
+		if counting.calls != 1 {
+			t.Errorf("the database was asked %d times by three scrapes", counting.calls)
 		}
 	})
 }
 
-func TestMetrics_many_queues(t *testing.T) {
+func TestMetricsWithManyQueues(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	crowd := &manyQueuesMachine{}
+	manyQueues := &manyQueuesMachine{}
 	for i := range 5000 {
 		info := record.QueueInfo{Queue: job.Queue{Name: fmt.Sprintf("q%04d", i)}}
 		info.Counts[job.Running] = int64(i)
-		crowd.queues = append(crowd.queues, info)
+		manyQueues.queues = append(manyQueues.queues, info)
 	}
-	runTestOn(t, Config{Registerer: reg}, func(m machine) machine {
-		crowd.machine = m
-		return crowd
+	runTestWithMachine(t, Config{Registerer: reg}, func(m machine) machine {
+		manyQueues.machine = m
+		return manyQueues
 	}, func(*harness) {
 		series := 0
 		values := scrape(t, reg)
@@ -137,9 +137,9 @@ func TestMetrics_many_queues(t *testing.T) {
 		if want := 100*5 + 4 + 1; series != want {
 			t.Errorf("5,000 queues are %d series, want %d", series, want)
 		}
-		values.is(t, metricValues{"queue_jobs q4900 running": 4900, "queue_jobs q4899 running": -1, "queue_jobs _other running": 4899 * 4900 / 2, "queues_unnamed": 4900})
-		crowd.queues = crowd.queues[:4950] // removed are those with the most
-		scrape(t, reg).is(t, metricValues{"queue_jobs q4999 running": -1, "queue_oldest_waiting_seconds q4999": -1, "queue_jobs q4850 running": 4850, "queues_unnamed": 4850})
+		values.assertValues(t, metricValues{"queue_jobs q4900 running": 4900, "queue_jobs q4899 running": -1, "queue_jobs _other running": 4899 * 4900 / 2, "queues_unnamed": 4900})
+		manyQueues.queues = manyQueues.queues[:4950] // removed are those with the most
+		scrape(t, reg).assertValues(t, metricValues{"queue_jobs q4999 running": -1, "queue_oldest_waiting_seconds q4999": -1, "queue_jobs q4850 running": 4850, "queues_unnamed": 4850})
 	})
 }
 
@@ -154,8 +154,8 @@ func (m *manyQueuesMachine) Queues() []record.QueueInfo { return slices.Clone(m.
 func TestMetrics_types(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	runTest(t, Config{Registerer: reg, MetricNames: 2}, func(b *harness) {
-		m := b.s.metrics
+	runTest(t, Config{Registerer: reg, MaxMetricLabels: 2}, func(b *harness) {
+		m := b.scheduler.metrics
 		end := func(typ string, outcome job.Outcome, kind string) {
 			fin := &command.Finish{Outcome: outcome, NextState: job.Completed}
 			if kind != "" {
@@ -170,7 +170,7 @@ func TestMetrics_types(t *testing.T) {
 		for i := range 20 {
 			end("a", job.OutcomeFailed, fmt.Sprintf("kind%d", i))
 		}
-		scrape(t, reg).is(t, metricValues{
+		scrape(t, reg).assertValues(t, metricValues{
 			"type_attempts_total completed a": 1, "type_attempts_total failed a": 20, "type_attempts_total failed b": 1, "type_attempts_total failed _other": 1,
 			"type_attempts_total failed c": -1, "type_failures_total disk b": 1, "type_failures_total disk _other": 1, "type_failures_total kind9 a": 1,
 			"type_failures_total kind10 a": -1, "type_failures_total _other a": 10, "types_named": 2,
@@ -181,39 +181,39 @@ func TestMetrics_types(t *testing.T) {
 		scrape(t, reg)
 		b.advance(typeIdleTimeout / 2)
 		scrape(t, reg) // the series may have been gathered before the place was taken
-		scrape(t, reg).is(t, metricValues{"types_named": 1, "type_attempts_total failed b": -1, "type_failures_total disk b": -1, "attempt_duration_seconds b": -1})
+		scrape(t, reg).assertValues(t, metricValues{"types_named": 1, "type_attempts_total failed b": -1, "type_failures_total disk b": -1, "attempt_duration_seconds b": -1})
 		end("c", job.OutcomeFailed, "disk")
 		b.advance(typeIdleTimeout)
-		scrape(t, reg).is(t, metricValues{"types_named": 2, "type_attempts_total failed c": 1, "type_attempts_total completed a": 2})
+		scrape(t, reg).assertValues(t, metricValues{"types_named": 2, "type_attempts_total failed c": 1, "type_attempts_total completed a": 2})
 	})
 }
 
-func TestMetrics_types_of_real_attempts(t *testing.T) {
+func TestTypeMetricsCountAttempts(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
 	runTest(t, Config{Registerer: reg}, func(b *harness) {
-		p := b.agent("a1", 1)
+		p := b.connectAgent("a1", 1)
 		b.submit(job.Spec{})
 		d := p.acceptOne()
 		b.advance(2 * time.Second)
 		p.complete(d)
 		b.submit(job.Spec{MaxAttempts: 1})
-		p.result(p.acceptOne(), "failed", &wire.Failure{Kind: "disk", Message: "full"})
-		scrape(t, reg).is(t, metricValues{
+		p.sendResult(p.acceptOne(), "failed", &wire.Failure{Kind: "disk", Message: "full"})
+		scrape(t, reg).assertValues(t, metricValues{
 			"type_attempts_total completed work": 1, "type_attempts_total failed work": 1, "type_failures_total disk work": 1, "attempt_duration_seconds work": 2,
 		})
 	})
 }
 
-// seekCounter counts the questions for the oldest job.
-type seekCounter struct {
+// oldestReadyCounter counts the questions for the oldest job.
+type oldestReadyCounter struct {
 	machine
-	asked int
+	calls int
 }
 
-func (m *seekCounter) OldestReady(ctx context.Context, queue job.Key, seeks int) (job.Time, error) {
-	m.asked++
-	return m.machine.OldestReady(ctx, queue, seeks)
+func (m *oldestReadyCounter) OldestReadyTime(ctx context.Context, queue job.Key, seeks int) (job.Time, error) {
+	m.calls++
+	return m.machine.OldestReadyTime(ctx, queue, seeks)
 }
 
 // BenchmarkMetrics_ended is what counting by type costs each attempt.
@@ -229,7 +229,7 @@ func BenchmarkMetrics_ended(b *testing.B) {
 			i := 0
 			b.ReportAllocs()
 			for b.Loop() {
-				m.observeEnd(names[i%types], fin, time.Millisecond)
+				m.observeAttempt(names[i%types], fin, time.Millisecond)
 				i++
 			}
 		})

@@ -14,8 +14,8 @@ import (
 // and a type or a kind that is called so is counted with the others.
 const otherLabel = "_other"
 
-// maxKindsPerType is how many kinds of failures a type names; the agents make them up.
-const maxKindsPerType = 10
+// maxErrorKindsPerType is how many kinds of failures a type names; the agents make them up.
+const maxErrorKindsPerType = 10
 
 // typeIdleTimeout is after how long without an attempt a type gives up its place to another.
 const typeIdleTimeout = time.Hour
@@ -30,25 +30,25 @@ type typeMetrics struct {
 
 	mu         sync.Mutex
 	byName     map[string]*typeCounts
-	last       *typeCounts // most attempts are of the same type as the one before
-	other      *typeCounts
+	lastUsed   *typeCounts // most attempts are of the same type as the one before
+	otherTypes *typeCounts
 	overflowed bool // an attempt was counted for other
 }
 
 // typeCounts are the series of one type.
 type typeCounts struct {
-	name     string
-	outcomes [job.OutcomeSnoozed + 1]prometheus.Counter // nil until there is one
-	duration prometheus.Observer
-	kinds    map[string]prometheus.Counter
+	name           string
+	outcomes       [job.OutcomeSnoozed + 1]prometheus.Counter // nil until there is one
+	duration       prometheus.Observer
+	failuresByKind map[string]prometheus.Counter
 
-	// ended counts the attempts, seen as many of them as the last look saw, and quiet is
+	// attemptCount counts the attempts, seen as many of them as the last look saw, and quiet is
 	// since when there have been no more.
-	ended, endedAtLastScrape uint64
-	idleSince                time.Time
+	attemptCount, attemptCountAtLastScrape uint64
+	idleSince                              time.Time
 }
 
-func newTypeMetrics(f promauto.Factory, most int) *typeMetrics {
+func newTypeMetrics(f promauto.Factory, limit int) *typeMetrics {
 	m := &typeMetrics{
 		attempts: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "orrery_scheduler_type_attempts_total", Help: "Attempts that have ended, by the type of their job and outcome.",
@@ -60,10 +60,10 @@ func newTypeMetrics(f promauto.Factory, most int) *typeMetrics {
 			Name: "orrery_scheduler_attempt_duration_seconds", Help: "From sending an attempt to its agent to its end, by the type of its job; those that were lost or taken back are left out.",
 			Buckets: []float64{.001, .01, .1, .5, 1, 5, 30, 120, 600, 3600},
 		}, []string{"type"}),
-		maxTypes: most,
+		maxTypes: limit,
 		byName:   make(map[string]*typeCounts),
 	}
-	m.other = m.newCounts(otherLabel)
+	m.otherTypes = m.newCounts(otherLabel)
 	f.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "orrery_scheduler_types_named", Help: "Types of jobs that have series of their own; the others are summed as _other once --metric-names are taken.",
 	}, func() float64 { return float64(m.evictIdle(time.Now())) })
@@ -71,36 +71,36 @@ func newTypeMetrics(f promauto.Factory, most int) *typeMetrics {
 }
 
 func (m *typeMetrics) newCounts(name string) *typeCounts {
-	return &typeCounts{name: name, duration: m.durations.WithLabelValues(name), kinds: make(map[string]prometheus.Counter)}
+	return &typeCounts{name: name, duration: m.durations.WithLabelValues(name), failuresByKind: make(map[string]prometheus.Counter)}
 }
 
 // countsFor returns the counts for a type. The caller holds the mutex.
 func (m *typeMetrics) countsFor(name string) *typeCounts {
-	if m.last != nil && m.last.name == name {
-		return m.last
+	if m.lastUsed != nil && m.lastUsed.name == name {
+		return m.lastUsed
 	}
 	c := m.byName[name]
 	switch {
 	case c != nil:
 	case name == otherLabel:
-		return m.other
+		return m.otherTypes
 	case len(m.byName) >= m.maxTypes:
 		m.overflowed = true
-		return m.other
+		return m.otherTypes
 	default:
 		c = m.newCounts(name)
 		m.byName[name] = c
 	}
-	m.last = c
+	m.lastUsed = c
 	return c
 }
 
-// observeEnd counts the end of an attempt.
-func (m *typeMetrics) observeEnd(typ string, fin *command.Finish, took time.Duration) {
+// observeAttempt counts the end of an attempt.
+func (m *typeMetrics) observeAttempt(typ string, fin *command.Finish, took time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := m.countsFor(typ)
-	c.ended++
+	c.attemptCount++
 	n := c.outcomes[fin.Outcome]
 	if n == nil {
 		n = m.attempts.WithLabelValues(c.name, fin.Outcome.String())
@@ -117,17 +117,17 @@ func (m *typeMetrics) observeEnd(typ string, fin *command.Finish, took time.Dura
 
 // failureCounter returns the counter of a kind of failures. The caller holds the mutex.
 func (m *typeMetrics) failureCounter(c *typeCounts, kind string) prometheus.Counter {
-	if n := c.kinds[kind]; n != nil {
+	if n := c.failuresByKind[kind]; n != nil {
 		return n
 	}
-	if len(c.kinds) >= maxKindsPerType {
+	if len(c.failuresByKind) >= maxErrorKindsPerType {
 		kind = otherLabel
-		if n := c.kinds[kind]; n != nil {
+		if n := c.failuresByKind[kind]; n != nil {
 			return n
 		}
 	}
 	n := m.failures.WithLabelValues(c.name, kind)
-	c.kinds[kind] = n
+	c.failuresByKind[kind] = n
 	return n
 }
 
@@ -137,8 +137,8 @@ func (m *typeMetrics) evictIdle(now time.Time) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, c := range m.byName {
-		if c.idleSince.IsZero() || c.ended != c.endedAtLastScrape {
-			c.endedAtLastScrape, c.idleSince = c.ended, now
+		if c.idleSince.IsZero() || c.attemptCount != c.attemptCountAtLastScrape {
+			c.attemptCountAtLastScrape, c.idleSince = c.attemptCount, now
 			continue
 		}
 		if m.overflowed && now.Sub(c.idleSince) >= typeIdleTimeout {
@@ -147,7 +147,7 @@ func (m *typeMetrics) evictIdle(now time.Time) int {
 			m.attempts.DeletePartialMatch(labels)
 			m.failures.DeletePartialMatch(labels)
 			m.durations.DeletePartialMatch(labels)
-			m.last = nil
+			m.lastUsed = nil
 		}
 	}
 	m.overflowed = m.overflowed && len(m.byName) >= m.maxTypes

@@ -12,7 +12,7 @@ import (
 func TestNamespaces(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		b.record(&command.SetNamespace{Name: "team-a"})
+		b.mustApply(&command.SetNamespace{Name: "team-a"})
 		within := func(namespace string, c command.Command) job.ID {
 			t.Helper()
 			results, err := b.propose(t.Context(), command.Item{Namespace: namespace, Command: c})
@@ -22,14 +22,14 @@ func TestNamespaces(t *testing.T) {
 			synctest.Wait()
 			return results[0].Job
 		}
-		here, there := b.agent("x", 2), b.agent(string(job.KeyOf("team-a", "x")), 2)
+		defaultAgent, teamAgent := b.connectAgent("x", 2), b.connectAgent(string(job.KeyOf("team-a", "x")), 2)
 		for range 2 {
 			for _, tt := range []struct {
 				namespace   string
 				gets, other *fakeAgent
-			}{{"", here, there}, {"team-a", there, here}} {
+			}{{"", defaultAgent, teamAgent}, {"team-a", teamAgent, defaultAgent}} {
 				id := within(tt.namespace, &command.Submit{Spec: normalizedSpec(job.Spec{})})
-				if n := len(tt.other.dispatches()); n != 0 {
+				if n := len(tt.other.takeDispatches()); n != 0 {
 					t.Errorf("a job of %q went into another namespace", tt.namespace)
 				}
 				d := tt.gets.acceptOne()
@@ -43,13 +43,13 @@ func TestNamespaces(t *testing.T) {
 				}
 			}
 			b.restartTerm()
-			here.announce()
-			there.announce()
+			defaultAgent.announce()
+			teamAgent.announce()
 		}
 		within("team-a", &command.SetQueue{Queue: job.DefaultQueue, Paused: true})
 		waits := within("team-a", &command.Submit{Spec: normalizedSpec(job.Spec{})})
 		within("", &command.Submit{Spec: normalizedSpec(job.Spec{})})
-		here.complete(here.acceptOne())
+		defaultAgent.complete(defaultAgent.acceptOne())
 		b.wantState(waits, job.Pending)
 	})
 }
@@ -70,11 +70,11 @@ func TestRecreatedNamespaceInheritsNoPauses(t *testing.T) {
 					synctest.Wait()
 					return results[0].Job
 				}
-				b.record(&command.SetNamespace{Name: "team"})
+				b.mustApply(&command.SetNamespace{Name: "team"})
 				within(pause)
-				b.record(&command.DeleteNamespace{Name: "team"})
-				b.record(&command.SetNamespace{Name: "team"})
-				b.agent(string(job.KeyOf("team", "a")), 1)
+				b.mustApply(&command.DeleteNamespace{Name: "team"})
+				b.mustApply(&command.SetNamespace{Name: "team"})
+				b.connectAgent(string(job.KeyOf("team", "a")), 1)
 				b.wantState(within(&command.Submit{Spec: normalizedSpec(limitedSpec("k", 1))}), job.Dispatched)
 			})
 		})

@@ -15,22 +15,22 @@ import (
 // or another strategy get a pool: an additional class whose heap is ordered by that strategy
 // (pool.go, selection.go, spread.go). Jobs with a sticky key get a pool of one agent (sticky.go).
 type placement struct {
-	pools map[requirement]*agentClass
-	// byFact indexes each pool by a fact that holds for all of its agents, or by the zero fact.
-	// agentsByFact indexes the agents by all of their facts.
-	byFact       map[selector.IndexKey]map[*agentClass]struct{}
-	agentsByFact map[selector.IndexKey]map[*agent]struct{}
-	// usingGauges has the pools whose members or order depend on heartbeats.
-	usingGauges map[*agentClass]struct{}
-	// cache holds the compiled selectors. Pools do not keep them, because one can take over 100 KB.
+	pools map[agentRequirement]*agentClass
+	// poolsByIndexKey indexes each pool by a fact that holds for all of its agents, or by the zero fact.
+	// agentsByIndexKey indexes the agents by all of their facts.
+	poolsByIndexKey  map[selector.IndexKey]map[*agentClass]struct{}
+	agentsByIndexKey map[selector.IndexKey]map[*agent]struct{}
+	// gaugePools has the pools whose members or order depend on heartbeats.
+	gaugePools map[*agentClass]struct{}
+	// selectorCache holds the compiled selectors. Pools do not keep them, because one can take over 100 KB.
 	// It is also used without the mutex.
-	cache selector.Cache
-	// waiting has the pools that wait for selectionLoop, by namespace.
-	waiting map[string][]*agentClass
-	kick    chan struct{}
-	// sweepAt is the number of pools at which sweepPools looks for idle ones.
-	sweepAt    int
-	stickyKeys map[job.Key]*stickyKey
+	selectorCache selector.Cache
+	// pendingPools has the pools that wait for selectionLoop, by namespace.
+	pendingPools map[string][]*agentClass
+	kick         chan struct{}
+	// sweepThreshold is the number of pools at which sweepPools looks for idle ones.
+	sweepThreshold int
+	stickyKeys     map[job.Key]*stickyKey
 
 	store   stickyStore
 	agents  *agentRegistry
@@ -40,9 +40,9 @@ type placement struct {
 
 func newPlacement(cfg *matcherConfig, ready *readyGroups, credits *creditTracker) *placement {
 	return &placement{
-		pools: make(map[requirement]*agentClass), usingGauges: make(map[*agentClass]struct{}),
-		byFact: make(map[selector.IndexKey]map[*agentClass]struct{}), agentsByFact: make(map[selector.IndexKey]map[*agent]struct{}),
-		waiting: make(map[string][]*agentClass), kick: newKick(), stickyKeys: make(map[job.Key]*stickyKey),
+		pools: make(map[agentRequirement]*agentClass), gaugePools: make(map[*agentClass]struct{}),
+		poolsByIndexKey: make(map[selector.IndexKey]map[*agentClass]struct{}), agentsByIndexKey: make(map[selector.IndexKey]map[*agent]struct{}),
+		pendingPools: make(map[string][]*agentClass), kick: newWakeChannel(), stickyKeys: make(map[job.Key]*stickyKey),
 		store: cfg.store, agents: cfg.agents, ready: ready, credits: credits,
 	}
 }
@@ -54,7 +54,7 @@ func (pl *placement) enableAgent(a *agent) {
 	pl.ready.addClassMember(a.class)
 	pl.joinPools(a)
 	pl.recheckSticky(a) // it may offer something else than before
-	pl.credits.update(a)
+	pl.credits.updateAvailability(a)
 }
 
 // disableAgent stops offering jobs to an agent.
@@ -62,7 +62,7 @@ func (pl *placement) disableAgent(a *agent) {
 	if a.class == nil {
 		return
 	}
-	a.class.available.remove(&a.classEntry)
+	a.class.availableAgents.remove(&a.classEntry)
 	pl.leavePools(a)
 	c := a.class
 	a.class = nil
@@ -73,7 +73,7 @@ func (pl *placement) disableAgent(a *agent) {
 func (pl *placement) retain(s *constraints, d groupKey, p model.Placement) {
 	if p.Strategy == model.Sticky {
 		namespace, _ := d.queue.Split()
-		s.sticky = pl.retainSticky(job.KeyOf(namespace, p.By))
+		s.sticky = pl.retainSticky(job.KeyOf(namespace, p.Argument))
 		return
 	}
 	s.zones = pl.getOrAddPool(requirementOf(d)).zones
@@ -94,15 +94,15 @@ func (pl *placement) unref(s *constraints) {
 
 // placementOrder is how agents stand in line; nil is the least loaded first.
 type placementOrder struct {
-	strategy model.PlacementStrategy
-	by       string
+	strategy     model.PlacementStrategy
+	labelOrGauge string
 }
 
 func placementOrderOf(p model.Placement) *placementOrder {
 	if p.Strategy == "" || p.Strategy == model.Sticky {
 		return nil
 	}
-	return &placementOrder{p.Strategy, p.By}
+	return &placementOrder{p.Strategy, p.Argument}
 }
 
 // usesGauges reports whether the order changes with what heartbeats say.
@@ -112,7 +112,7 @@ func (o *placementOrder) usesGauges() bool {
 
 // before reports whether p's agent gets a job rather than q's. Whatever the order, one with a free
 // slot comes before one where the job would wait.
-func (o *placementOrder) before(p, q *agentEntry) bool {
+func (o *placementOrder) before(p, q *agentHeapEntry) bool {
 	a, b := p.agent, q.agent
 	if o == nil {
 		return a.lessLoaded(b)
@@ -124,7 +124,7 @@ func (o *placementOrder) before(p, q *agentEntry) bool {
 	}
 	switch o.strategy {
 	case model.RoundRobin:
-		return a.lastDispatch < b.lastDispatch
+		return a.lastDispatchSeq < b.lastDispatchSeq
 	case model.Pack:
 		if x, y := a.inflight()*b.row.Slots, b.inflight()*a.row.Slots; x != y {
 			return x > y
@@ -135,8 +135,8 @@ func (o *placementOrder) before(p, q *agentEntry) bool {
 			return x < y
 		}
 	case model.Spread:
-		if p.zone.jobs != q.zone.jobs {
-			return p.zone.jobs < q.zone.jobs
+		if p.zone.jobCount != q.zone.jobCount {
+			return p.zone.jobCount < q.zone.jobCount
 		}
 	default:
 	}
@@ -149,7 +149,7 @@ func (a *agent) hasFreeSlot() bool { return a.inflight() < a.row.Slots }
 // gaugeRank is what the agent reports of what an order goes by: less is better, and who says nothing
 // is the last.
 func (a *agent) gaugeRank(o *placementOrder) float64 {
-	v, ok := a.gauges[o.by]
+	v, ok := a.gauges[o.labelOrGauge]
 	switch {
 	case !ok || math.IsNaN(v):
 		return math.Inf(1)
@@ -161,9 +161,9 @@ func (a *agent) gaugeRank(o *placementOrder) float64 {
 
 // bestAgent returns the agent that is first in line for g, nil when there is none.
 func (g *readyGroup) bestAgent() *agent {
-	var best *agentEntry
+	var best *agentHeapEntry
 	for _, m := range g.links {
-		if p := m.class.available.first(); p != nil && (best == nil || m.class.available.order.before(p, best)) {
+		if p := m.class.availableAgents.first(); p != nil && (best == nil || m.class.availableAgents.order.before(p, best)) {
 			best = p
 		}
 	}
@@ -175,10 +175,10 @@ func (g *readyGroup) bestAgent() *agent {
 
 // bestAgentWhere is next among those agents that are allowed. It looks at each.
 func (g *readyGroup) bestAgentWhere(allowed func(*agent) bool) *agent {
-	var best *agentEntry
+	var best *agentHeapEntry
 	for _, m := range g.links {
-		m.class.forEachAvailable(func(p *agentEntry) {
-			if allowed(p.agent) && (best == nil || m.class.available.order.before(p, best)) {
+		m.class.forEachAvailable(func(p *agentHeapEntry) {
+			if allowed(p.agent) && (best == nil || m.class.availableAgents.order.before(p, best)) {
 				best = p
 			}
 		})
@@ -201,9 +201,9 @@ func (pl *placement) preferredAgent(row *job.Job, free []*agent) *agent {
 		})
 	}
 	c := pl.getOrAddPool(o)
-	var best *agentEntry
-	c.forEachAvailable(func(p *agentEntry) {
-		if slices.Contains(free, p.agent) && (best == nil || c.available.order.before(p, best)) {
+	var best *agentHeapEntry
+	c.forEachAvailable(func(p *agentHeapEntry) {
+		if slices.Contains(free, p.agent) && (best == nil || c.availableAgents.order.before(p, best)) {
 			best = p
 		}
 	})

@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// placedSpec gives n jobs with a placement to the agents of a matcher, and returns who got them.
-func placedSpec(t *matcher, placement string, n int) (ids []string) {
+// placeJobs gives n jobs with a placement to the agents of a matcher, and returns who got them.
+func placeJobs(t *matcher, placement string, n int) (ids []string) {
 	for i := range n {
 		t.ready.addJob(&job.Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1), State: job.Pending, Spec: &job.Spec{Queue: "default", Type: "work", Placement: placement}})
 	}
@@ -55,13 +55,13 @@ func TestPlacement(t *testing.T) {
 				if s, ok := tt.agents[id]; ok {
 					a := newTestAgent(m, job.Key(id))
 					a.row.Labels = job.LabelsOf(map[string]string{"zone": s.zone})
-					a.gauges, a.reserved = map[string]float64{"gpu": s.gpu}, s.load
+					a.gauges, a.reservedCount = map[string]float64{"gpu": s.gpu}, s.load
 					a.row.Slots, a.row.Queues, a.row.Capabilities = s.slots, []string{"default"}, []job.Capability{{Type: "work"}}
 					a.connected, a.welcomed = true, true
 					m.placement.enableAgent(a)
 				}
 			}
-			if got := strings.Join(placedSpec(m, tt.placement, tt.jobs), " "); got != tt.want {
+			if got := strings.Join(placeJobs(m, tt.placement, tt.jobs), " "); got != tt.want {
 				t.Errorf("the jobs went to %s, want %s", got, tt.want)
 			}
 		})
@@ -71,13 +71,13 @@ func TestPlacement(t *testing.T) {
 func TestSpreadCountsRunningJobs(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		east := b.labeledAgent("east", 10, map[string]string{"zone": "east"})
+		east := b.connectLabeledAgent("east", 10, map[string]string{"zone": "east"})
 		var had []*wire.Dispatch
 		for range 3 {
 			b.submit(job.Spec{Placement: "spread zone"})
 			had = append(had, east.acceptOne())
 		}
-		west := b.labeledAgent("west", 10, map[string]string{"zone": "west"})
+		west := b.connectLabeledAgent("west", 10, map[string]string{"zone": "west"})
 		for range 3 { // until there are as many
 			b.submit(job.Spec{Placement: "spread zone"})
 			west.acceptOne()
@@ -106,15 +106,15 @@ func TestSticky(t *testing.T) {
 	one := job.Spec{Placement: "sticky user-1"}
 	t.Run("jobs with one key go to one agent, and wait for it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 1)
+			a := b.connectAgent("a", 1)
 			b.submit(one)
 			d := a.acceptOne()
-			other := b.agent("b", 5)
+			other := b.connectAgent("b", 5)
 			second := b.submit(one)
 			b.wantState(second, job.Pending)
-			why, err := b.s.Explain(t.Context(), second)
-			if err != nil || len(why) != 1 || !strings.Contains(why[0].Text, "agent a is busy") || !strings.Contains(why[0].Text, `"user-1"`) {
-				t.Errorf("explained as %+v, %v", why, err)
+			reasons, err := b.scheduler.Explain(t.Context(), second)
+			if err != nil || len(reasons) != 1 || !strings.Contains(reasons[0].Text, "agent a is busy") || !strings.Contains(reasons[0].Text, `"user-1"`) {
+				t.Errorf("explained as %+v, %v", reasons, err)
 			}
 			b.submit(job.Spec{Placement: "sticky user-2"})
 			other.acceptOne()
@@ -127,10 +127,10 @@ func TestSticky(t *testing.T) {
 	})
 	t.Run("a new leader knows who has a key", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 2)
+			a := b.connectAgent("a", 2)
 			b.submit(one)
 			a.complete(a.acceptOne())
-			other := b.agent("b", 50)
+			other := b.connectAgent("b", 50)
 			b.restartTerm()
 			other.announce()
 			first := b.submit(one)
@@ -141,30 +141,30 @@ func TestSticky(t *testing.T) {
 				b.submit(one)
 				a.complete(a.acceptOne())
 			}
-			if len(other.dispatches()) > 0 {
+			if len(other.takeDispatches()) > 0 {
 				t.Error("b got one")
 			}
 		})
 	})
 	t.Run("another agent takes the key over when the first is cordoned, drains or is gone", func(t *testing.T) {
-		for what, away := range map[string]func(b *harness, a *fakeAgent){
-			"cordoned": func(b *harness, _ *fakeAgent) { b.record(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true}) },
+		for name, removeAgent := range map[string]func(b *harness, a *fakeAgent){
+			"cordoned": func(b *harness, _ *fakeAgent) { b.mustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true}) },
 			"lost":     func(b *harness, a *fakeAgent) { a.partition(); b.advance(time.Minute) },
 			"label": func(b *harness, _ *fakeAgent) {
-				b.record(&command.LabelAgents{IDs: []string{"a"}, Set: job.LabelsOf(map[string]string{"env": "test"})})
+				b.mustApply(&command.LabelAgents{IDs: []string{"a"}, Set: job.LabelsOf(map[string]string{"env": "test"})})
 			},
 		} {
-			t.Run(what, func(t *testing.T) {
+			t.Run(name, func(t *testing.T) {
 				runTest(t, Config{}, func(b *harness) {
 					spec := job.Spec{Placement: "sticky user-1", Requires: "env!=test"}
-					a := b.agent("a", 1)
+					a := b.connectAgent("a", 1)
 					b.submit(spec)
 					a.acceptOne()
-					other := b.agent("b", 2) // the job of a lost agent comes back, and may be first
+					other := b.connectAgent("b", 2) // the job of a lost agent comes back, and may be first
 					second := b.submit(spec)
 					b.wantState(second, job.Pending)
-					away(b, a)
-					got := other.dispatches()
+					removeAgent(b, a)
+					got := other.takeDispatches()
 					if !slices.ContainsFunc(got, func(d *wire.Dispatch) bool { return d.Job == second }) {
 						t.Errorf("b got %v", got)
 					}
@@ -182,8 +182,8 @@ func BenchmarkPlacement(b *testing.B) {
 				t := matcherWithAgents(agents)
 				for i := range agents {
 					a := t.placement.agents.byKey[job.Key(fmt.Sprint("agent-", i))]
-					a.row.Slots, a.gauges, a.breaker.window = 1000, map[string]float64{"gpu": float64(i)}, 0
-					t.credits.update(a)
+					a.row.Slots, a.gauges, a.breaker.maxUnstartedJobs = 1000, map[string]float64{"gpu": float64(i)}, 0
+					t.credits.updateAvailability(a)
 				}
 				g := t.ready.getOrAddGroup(groupKeyOf(&job.Job{Spec: &job.Spec{Type: "work", Queue: "default", Placement: placement}}))
 				b.ReportAllocs()
@@ -191,8 +191,8 @@ func BenchmarkPlacement(b *testing.B) {
 					a := t.chooseAgent(g, 0)
 					t.credits.reserve(a, 1)
 					s, _ := t.limiters.reserve(g.constraints, a)
-					t.limiters.settle(s, 0)
-					t.credits.settle(a, 0)
+					t.limiters.settleReservation(s, 0)
+					t.credits.settleReservation(a, 0)
 				}
 			})
 		}
@@ -203,13 +203,13 @@ func TestStoredStickyKeyMovesWhenItsAgentLeaves(t *testing.T) {
 	t.Parallel()
 	m := newTestMatcher()
 	m.placement.store = &fakeStore{sticky: map[job.Key]string{"k": "b"}}
-	addWorker(m, "a", 5)
-	b := addWorker(m, "b", 1)
+	addDefaultAgent(m, "a", 5)
+	b := addDefaultAgent(m, "b", 1)
 	m.ready.addJob(testJob(1, job.Spec{Placement: "sticky k"}))
 	m.ready.addJob(testJob(2, job.Spec{Placement: "sticky k"}))
 	wantMatches(t, m, "1→b")
 
-	b.left = true
+	b.byeReceived = true
 	m.placement.recheckSticky(b)
 	wantMatches(t, m, "2→a")
 }

@@ -15,8 +15,8 @@ import (
 // such jobs are pending. Pools and agents find each other through facts (selector.IndexKey), so a
 // job for one of ten thousand agents examines only that agent.
 
-// agentEntry is an agent's position in the heap of a class or pool.
-type agentEntry struct {
+// agentHeapEntry is an agent's position in the heap of a class or pool.
+type agentHeapEntry struct {
 	minheap.Position
 
 	agent *agent
@@ -25,10 +25,10 @@ type agentEntry struct {
 }
 
 // requirementOf returns what a group needs from an agent, apart from its sticky key.
-func requirementOf(d groupKey) requirement {
-	o := requirement{queue: d.queue, typ: d.typ}
-	if d.claims != "" {
-		c, _ := d.claims.Constraints() // it was made by ConstraintKey
+func requirementOf(d groupKey) agentRequirement {
+	o := agentRequirement{queue: d.queue, typ: d.typ}
+	if d.constraintKey != "" {
+		c, _ := d.constraintKey.Constraints() // it was made by ConstraintKey
 		o.requires = c.Requires
 		if p, _ := model.ParsePlacement(c.Placement); placementOrderOf(p) != nil {
 			o.placement = c.Placement
@@ -38,7 +38,7 @@ func requirementOf(d groupKey) requirement {
 }
 
 // findPool returns the pool for a requirement, or nil.
-func (pl *placement) findPool(o requirement) *agentClass { return pl.pools[o] }
+func (pl *placement) findPool(o agentRequirement) *agentClass { return pl.pools[o] }
 
 func (pl *placement) poolCount() int { return len(pl.pools) }
 
@@ -56,69 +56,69 @@ func removeFromSet[K, V comparable](from map[K]map[V]struct{}, key K, v V) {
 }
 
 // getOrAddPool returns the pool for an offer. A new pool may be empty until selectionLoop has filled it.
-func (pl *placement) getOrAddPool(o requirement) *agentClass {
+func (pl *placement) getOrAddPool(o agentRequirement) *agentClass {
 	if c := pl.pools[o]; c != nil {
 		return c
 	}
 	pl.sweepPools()
-	c := &agentClass{pool: &o, queues: map[job.Key]struct{}{o.queue: {}}, types: map[string]struct{}{o.typ: {}}}
-	way, _ := model.ParsePlacement(o.placement)
-	c.available.order, c.zones = placementOrderOf(way), zonesFor(c, way)
+	c := &agentClass{poolRequirement: &o, queues: map[job.Key]struct{}{o.queue: {}}, types: map[string]struct{}{o.typ: {}}}
+	strategy, _ := model.ParsePlacement(o.placement)
+	c.availableAgents.order, c.zones = placementOrderOf(strategy), zonesFor(c, strategy)
 	pl.pools[o] = c
-	if c.simple = selector.IsSimple(o.requires); c.simple {
-		s, err := pl.cache.Parse(o.requires)
-		pl.openPool(c, s, err)
+	if c.simpleSelector = selector.IsSimple(o.requires); c.simpleSelector {
+		s, err := pl.selectorCache.Parse(o.requires)
+		pl.initPool(c, s, err)
 	} else {
-		pl.enqueue(c)
+		pl.enqueueSelection(c)
 	}
-	pl.chargeMembers(c)
+	pl.updatePoolBudget(c)
 	return c
 }
 
-// memberBytes is the estimated memory for one agent in one pool.
-const memberBytes = 100
+// poolMemberBytes is the estimated memory for one agent in one pool.
+const poolMemberBytes = 100
 
-// chargeMembers updates the share of the group budget that a pool's members use. Until its selector
+// updatePoolBudget updates the share of the group budget that a pool's members use. Until its selector
 // has been evaluated, a pool is assumed to contain every agent.
-func (pl *placement) chargeMembers(c *agentClass) {
+func (pl *placement) updatePoolBudget(c *agentClass) {
 	members := len(c.members)
 	if c.closed {
 		members = 0
 	} else if c.queued && !c.evaluated {
-		members = len(pl.agentsByFact[c.fact])
+		members = len(pl.agentsByIndexKey[c.indexKey])
 	}
-	pl.ready.budget.charge(c.pool.queue, memberBytes*members-c.charged)
-	if c.charged = memberBytes * members; pl.ready.budget.used > pl.ready.budget.limit {
+	pl.ready.budget.charge(c.poolRequirement.queue, poolMemberBytes*members-c.chargedBytes)
+	if c.chargedBytes = poolMemberBytes * members; pl.ready.budget.usedBytes > pl.ready.budget.maxBytes {
 		kick(pl.ready.budget.kick)
 	}
 }
 
-// openPool indexes a pool whose selector has been parsed, and finds its members.
-func (pl *placement) openPool(c *agentClass, s *selector.Selector, err error) {
-	o := c.pool
+// initPool indexes a pool whose selector has been parsed, and finds its members.
+func (pl *placement) initPool(c *agentClass, s *selector.Selector, err error) {
+	o := c.poolRequirement
 	// A stored selector may exceed limits that were introduced later. Explain reports that.
 	c.invalidSelector, c.compiled = err != nil, true
-	if s.NeedsGauges() || c.available.order.usesGauges() {
-		pl.usingGauges[c] = struct{}{}
+	if s.NeedsGauges() || c.availableAgents.order.usesGauges() {
+		pl.gaugePools[c] = struct{}{}
 	}
-	some := pl.agentsByFact[selector.IndexKey{}]
+	candidates := pl.agentsByIndexKey[selector.IndexKey{}]
 	facts := s.IndexKeys()
-	if o.agent != "" {
-		facts = []selector.IndexKey{agentIDFact(o.agent)}
+	if o.onlyAgentID != "" {
+		facts = []selector.IndexKey{agentIDIndexKey(o.onlyAgentID)}
 	}
 	for _, f := range facts {
-		if of := pl.agentsByFact[f]; len(of) <= len(some) {
-			c.fact, some = f, of
+		if of := pl.agentsByIndexKey[f]; len(of) <= len(candidates) {
+			c.indexKey, candidates = f, of
 		}
 	}
-	addToSet(pl.byFact, c.fact, c)
+	addToSet(pl.poolsByIndexKey, c.indexKey, c)
 	var members []*agent
-	b := budget.WithLimit(inlineSteps)
-	for a := range some {
-		member, decided := c.matchInline(a, &pl.cache, b)
+	b := budget.WithLimit(inlineSelectorSteps)
+	for a := range candidates {
+		member, decided := c.matchInline(a, &pl.selectorCache, b)
 		if !decided {
 			c.allPending = true
-			pl.enqueue(c)
+			pl.enqueueSelection(c)
 			return
 		}
 		if member {
@@ -130,23 +130,23 @@ func (pl *placement) openPool(c *agentClass, s *selector.Selector, err error) {
 	}
 }
 
-// indexAgent adds an agent to agentsByFact.
+// indexAgent adds an agent to agentsByIndexKey.
 func (pl *placement) indexAgent(a *agent) {
-	a.profile = new(a.row)
-	a.facts = append(a.facts[:0], selector.IndexKey{})
-	selector.EachIndexKey(&a.row, func(f selector.IndexKey) { a.facts = append(a.facts, f) })
-	for _, f := range a.facts {
-		addToSet(pl.agentsByFact, f, a)
+	a.rowSnapshot = new(a.row)
+	a.indexKeys = append(a.indexKeys[:0], selector.IndexKey{})
+	selector.EachIndexKey(&a.row, func(f selector.IndexKey) { a.indexKeys = append(a.indexKeys, f) })
+	for _, f := range a.indexKeys {
+		addToSet(pl.agentsByIndexKey, f, a)
 	}
 }
 
 // joinPools adds a newly enabled agent to the pools that it matches.
 func (pl *placement) joinPools(a *agent) {
 	pl.indexAgent(a)
-	b := budget.WithLimit(inlineSteps)
-	for _, f := range a.facts {
-		for c := range pl.byFact[f] {
-			c.rejected = c.invalidSelector
+	b := budget.WithLimit(inlineSelectorSteps)
+	for _, f := range a.indexKeys {
+		for c := range pl.poolsByIndexKey[f] {
+			c.agentMismatched = c.invalidSelector
 			pl.updateMembership(a, c, b)
 		}
 	}
@@ -154,13 +154,13 @@ func (pl *placement) joinPools(a *agent) {
 
 // isCandidate reports whether an agent belongs to a pool, apart from the selector.
 func (c *agentClass) isCandidate(a *agent) bool {
-	_, queue := a.class.queues[c.pool.queue]
-	_, typ := a.class.types[c.pool.typ]
-	return queue && typ && !c.invalidSelector && (c.pool.agent == "" || c.pool.agent == a.id)
+	_, queue := a.class.queues[c.poolRequirement.queue]
+	_, typ := a.class.types[c.poolRequirement.typ]
+	return queue && typ && !c.invalidSelector && (c.poolRequirement.onlyAgentID == "" || c.poolRequirement.onlyAgentID == a.id)
 }
 
-// agentIDFact is the fact that only one agent has.
-func agentIDFact(id string) selector.IndexKey { return selector.IndexKey{Field: "id", Value: id} }
+// agentIDIndexKey is the fact that only one agent has.
+func agentIDIndexKey(id string) selector.IndexKey { return selector.IndexKey{Field: "id", Value: id} }
 
 // selectorInput is what selectors look at.
 func (a *agent) selectorInput() selector.Agent {
@@ -173,21 +173,21 @@ func (pl *placement) setMember(a *agent, c *agentClass, member bool) {
 	case member && p == nil:
 		pl.joinPool(a, c)
 	case !member && p != nil:
-		pl.leavePool(a, slices.Index(a.pools, p))
+		pl.leavePool(a, slices.Index(a.poolEntries, p))
 	}
 }
 
 func (pl *placement) joinPool(a *agent, c *agentClass) {
-	p := &agentEntry{agent: a, class: c}
+	p := &agentHeapEntry{agent: a, class: c}
 	if c.members == nil {
-		c.members = make(map[*agent]*agentEntry)
+		c.members = make(map[*agent]*agentHeapEntry)
 	}
 	c.members[a] = p
-	pl.chargeMembers(c)
+	pl.updatePoolBudget(c)
 	if c.zones != nil {
 		p.zone = c.zones.zoneOf(a)
 	}
-	a.pools = append(a.pools, p)
+	a.poolEntries = append(a.poolEntries, p)
 	if a.classEntry.InHeap() { // it has credit
 		c.markAvailable(p)
 	}
@@ -195,43 +195,43 @@ func (pl *placement) joinPool(a *agent, c *agentClass) {
 }
 
 func (pl *placement) leavePool(a *agent, i int) {
-	p := a.pools[i]
+	p := a.poolEntries[i]
 	p.class.markUnavailable(p)
 	delete(p.class.members, a)
-	pl.chargeMembers(p.class)
-	a.pools = slices.Delete(a.pools, i, i+1)
+	pl.updatePoolBudget(p.class)
+	a.poolEntries = slices.Delete(a.poolEntries, i, i+1)
 	pl.ready.removeClassMember(p.class)
 }
 
 // leavePools removes an agent from all pools and from the index.
 func (pl *placement) leavePools(a *agent) {
-	for len(a.pools) > 0 {
-		pl.leavePool(a, len(a.pools)-1)
+	for len(a.poolEntries) > 0 {
+		pl.leavePool(a, len(a.poolEntries)-1)
 	}
-	for _, f := range a.facts {
-		removeFromSet(pl.agentsByFact, f, a)
+	for _, f := range a.indexKeys {
+		removeFromSet(pl.agentsByIndexKey, f, a)
 	}
-	a.facts = nil
+	a.indexKeys = nil
 }
 
-// gaugesChanged reevaluates the pools that depend on the agent's gauges.
-func (pl *placement) gaugesChanged(a *agent) {
-	if a.class == nil || len(pl.usingGauges) == 0 {
+// handleGaugeChange reevaluates the pools that depend on the agent's gauges.
+func (pl *placement) handleGaugeChange(a *agent) {
+	if a.class == nil || len(pl.gaugePools) == 0 {
 		return
 	}
-	b := budget.WithLimit(inlineSteps)
-	for c := range pl.usingGauges {
+	b := budget.WithLimit(inlineSelectorSteps)
+	for c := range pl.gaugePools {
 		pl.updateMembership(a, c, b)
 	}
-	pl.credits.update(a)
+	pl.credits.updateAvailability(a)
 }
 
 // maxIdlePools is how many pools without jobs may stay, so that the next job finds its own.
 const maxIdlePools = 64
 
-// sweepPools closes the pools without jobs if there are many, or if sweepAt is negative.
+// sweepPools closes the pools without jobs if there are many, or if sweepThreshold is negative.
 func (pl *placement) sweepPools() {
-	if pl.sweepAt >= 0 && len(pl.pools) < max(maxIdlePools, pl.sweepAt) {
+	if pl.sweepThreshold >= 0 && len(pl.pools) < max(maxIdlePools, pl.sweepThreshold) {
 		return
 	}
 	members := make(map[*agent]struct{})
@@ -240,16 +240,16 @@ func (pl *placement) sweepPools() {
 			continue
 		}
 		c.closed = true
-		pl.chargeMembers(c)
+		pl.updatePoolBudget(c)
 		delete(pl.pools, o)
-		delete(pl.usingGauges, c)
-		removeFromSet(pl.byFact, c.fact, c)
+		delete(pl.gaugePools, c)
+		removeFromSet(pl.poolsByIndexKey, c.indexKey, c)
 		for a := range c.members {
 			members[a] = struct{}{}
 		}
 	}
 	for a := range members {
-		a.pools = slices.DeleteFunc(a.pools, func(x *agentEntry) bool { return x.class.closed })
+		a.poolEntries = slices.DeleteFunc(a.poolEntries, func(x *agentHeapEntry) bool { return x.class.closed })
 	}
-	pl.sweepAt = 2 * len(pl.pools)
+	pl.sweepThreshold = 2 * len(pl.pools)
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// labeledAgent connects an agent with labels.
-func (b *harness) labeledAgent(id string, slots int, labels map[string]string) *fakeAgent {
+// connectLabeledAgent connects an agent with labels.
+func (b *harness) connectLabeledAgent(id string, slots int, labels map[string]string) *fakeAgent {
 	b.t.Helper()
-	p := &fakeAgent{b: b, id: id, hello: wire.Hello{
+	p := &fakeAgent{harness: b, id: id, hello: wire.Hello{
 		Protocol: wire.ProtocolVersion, ID: id, Slots: slots, Queues: []string{"default"}, Labels: labels,
 		Capabilities: []job.Capability{{Type: "work"}},
 	}}
@@ -31,12 +31,12 @@ func TestRequires(t *testing.T) {
 	t.Run("a job goes to an agent that fits, whoever comes first", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
 			early := b.submit(job.Spec{Requires: "env=prod"})
-			dev := b.labeledAgent("dev", 5, map[string]string{"env": "dev"})
+			dev := b.connectLabeledAgent("dev", 5, map[string]string{"env": "dev"})
 			other := b.submit(job.Spec{})
 			if d := dev.acceptOne(); d.Job != other {
 				t.Errorf("dev got job %d", d.Job)
 			}
-			prod := b.labeledAgent("prod", 5, map[string]string{"env": "prod"})
+			prod := b.connectLabeledAgent("prod", 5, map[string]string{"env": "prod"})
 			if d := prod.acceptOne(); d.Job != early {
 				t.Errorf("prod got job %d", d.Job)
 			}
@@ -48,7 +48,7 @@ func TestRequires(t *testing.T) {
 	})
 	t.Run("an agent gets what comes first of all that it may have", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 1)
+			a := b.connectAgent("a", 1)
 			b.submit(job.Spec{})
 			d := a.acceptOne()
 			low := b.submit(job.Spec{Priority: 2, Requires: "id=a"})
@@ -65,35 +65,35 @@ func TestRequires(t *testing.T) {
 	})
 	t.Run("labels of the server count at once, and gauges with the next heartbeat", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			a := b.agent("a", 5)
+			a := b.connectAgent("a", 5)
 			first := b.submit(job.Spec{Requires: "env=prod"})
 			b.wantState(first, job.Pending)
-			b.record(&command.LabelAgents{IDs: []string{"a"}, Set: job.LabelsOf(map[string]string{"env": "prod"})})
+			b.mustApply(&command.LabelAgents{IDs: []string{"a"}, Set: job.LabelsOf(map[string]string{"env": "prod"})})
 			if d := a.acceptOne(); d.Job != first {
 				t.Errorf("got job %d", d.Job)
 			}
 			second := b.submit(job.Spec{Requires: "gpu<50"})
 			b.wantState(second, job.Pending)
-			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, Held: a.held, Seen: a.seen, Gauges: map[string]float64{"gpu": 40}}})
+			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, Held: a.held, Seen: a.seenSeq, Gauges: map[string]float64{"gpu": 40}}})
 			if d := a.acceptOne(); d.Job != second {
 				t.Errorf("got job %d", d.Job)
 			}
-			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, Held: a.held, Seen: a.seen, Gauges: map[string]float64{"gpu": 60}}})
+			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, Held: a.held, Seen: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
 			b.wantState(b.submit(job.Spec{Requires: "gpu<50"}), job.Pending)
 		})
 	})
 	t.Run("explain says why nobody fits", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			b.labeledAgent("a", 5, map[string]string{"env": "dev"})
-			b.labeledAgent("b", 5, map[string]string{"env": "dev"})
+			b.connectLabeledAgent("a", 5, map[string]string{"env": "dev"})
+			b.connectLabeledAgent("b", 5, map[string]string{"env": "dev"})
 			for requires, want := range map[string]string{
 				"env=prod":             `none of the 2 connected agents that could have it is what it requires (env=prod): env is "dev" (a, b)`,
 				"evn=dev":              `(evn=dev): no agent has the label "evn"; did you mean "env"?`,
 				`labels.env == "prod"`: `is what it requires (labels.env == "prod"): env is "dev" (a, b)`,
 			} {
-				why, err := b.s.Explain(t.Context(), b.submit(job.Spec{Requires: requires}))
-				if err != nil || len(why) != 1 || why[0].Kind != NoAgent || !strings.Contains(why[0].Text, want) {
-					t.Errorf("%s: %+v, %v", requires, why, err)
+				reasons, err := b.scheduler.Explain(t.Context(), b.submit(job.Spec{Requires: requires}))
+				if err != nil || len(reasons) != 1 || reasons[0].Kind != NoAgent || !strings.Contains(reasons[0].Text, want) {
+					t.Errorf("%s: %+v, %v", requires, reasons, err)
 				}
 			}
 		})
@@ -123,7 +123,7 @@ func TestRequiresMatchesReferenceModel(t *testing.T) {
 					}
 				}
 				if p == nil {
-					b.labeledAgent(n, 1, map[string]string{"x": label(), "y": label()})
+					b.connectLabeledAgent(n, 1, map[string]string{"x": label(), "y": label()})
 				} else {
 					p.hello.Labels, p.hello.Group = map[string]string{"x": label()}, label()
 					p.connect()
@@ -131,27 +131,27 @@ func TestRequiresMatchesReferenceModel(t *testing.T) {
 			case 1:
 				for _, x := range b.agents {
 					if x.id == n && x.welcomed {
-						for _, d := range x.dispatches() {
+						for _, d := range x.takeDispatches() {
 							x.complete(d)
 						}
 					}
 				}
 			case 2:
-				b.record(&command.LabelAgents{IDs: []string{n}, Set: job.LabelsOf(map[string]string{"y": label()})})
+				b.mustApply(&command.LabelAgents{IDs: []string{n}, Set: job.LabelsOf(map[string]string{"y": label()})})
 			default:
 				b.submit(job.Spec{Requires: requires(), Placement: placement(), Priority: 1 + r.IntN(8)})
 			}
-			b.checkPoolEntries()
+			b.checkSelectorInvariants()
 		}
 	})
 }
 
-// checkPoolEntries fails the test when a job waits that a free agent may have, or when an agent has
+// checkSelectorInvariants fails the test when a job waits that a free agent may have, or when an agent has
 // one that it may not have.
-func (b *harness) checkPoolEntries() {
+func (b *harness) checkSelectorInvariants() {
 	b.t.Helper()
 	synctest.Wait()
-	t := b.s.term.Load()
+	t := b.scheduler.term.Load()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, g := range t.ready.groups {
@@ -163,7 +163,7 @@ func (b *harness) checkPoolEntries() {
 			b.t.Fatal(err)
 		}
 		for _, a := range t.agents.byKey {
-			if a.class != nil && (g.requirement.agent == "" || g.requirement.agent == a.id) && s.Matches(a.selectorInput()) && t.credits.available(a) > 0 && t.credits.acceptsType(a, g.key.typ) {
+			if a.class != nil && (g.requirement.onlyAgentID == "" || g.requirement.onlyAgentID == a.id) && s.Matches(a.selectorInput()) && t.credits.availableCredit(a) > 0 && t.credits.acceptsType(a, g.key.typ) {
 				b.t.Fatalf("a job that requires %q waits, and agent %s is free: %+v", s, a.id, a.row.Labels)
 			}
 		}
@@ -173,7 +173,7 @@ func (b *harness) checkPoolEntries() {
 		n := 0
 		for _, a := range t.agents.byKey {
 			in := false
-			for _, p := range a.pools {
+			for _, p := range a.poolEntries {
 				in = in || p.class == c
 			}
 			if should := a.class != nil && c.isCandidate(a) && s.Matches(a.selectorInput()); in != should {
@@ -183,8 +183,8 @@ func (b *harness) checkPoolEntries() {
 				n++
 			}
 		}
-		if n != c.size {
-			b.t.Fatalf("pool %q counts %d agents and has %d", o.requires, c.size, n)
+		if n != c.agentCount {
+			b.t.Fatalf("pool %q counts %d agents and has %d", o.requires, c.agentCount, n)
 		}
 	}
 }

@@ -11,18 +11,18 @@ import (
 // noopDone is what Prepare returns when it has not changed anything.
 func noopDone([]command.Result, error) {}
 
-// preparation is what Prepare did to one entry.
-type preparation struct {
-	t *term
+// entryAssignments is what Prepare did to one entry.
+type entryAssignments struct {
+	term *term
 	// appliedIndex is an index that was applied before the entry was made.
 	appliedIndex uint64
 	assigned     []assignment
-	// skipped are the groups of which a submission was not assigned.
-	skipped []*readyGroup
+	// skippedGroups are the groups of which a submission was not assigned.
+	skippedGroups []*readyGroup
 }
 
 type assignment struct {
-	item        int
+	itemIndex   int
 	agent       *agent
 	reservation reservation
 }
@@ -38,7 +38,7 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 	if t == nil || !t.loaded.Load() {
 		return noopDone
 	}
-	var p *preparation
+	var p *entryAssignments
 	locked := false
 	defer func() {
 		if locked {
@@ -46,9 +46,9 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 		}
 	}()
 	now := job.Time(0)
-	look := func(i int, sub *command.Submit) {
+	prepareSubmit := func(i int, sub *command.Submit) {
 		sub.Assign = nil
-		if sub.Delay > 0 || sub.Spec.Deferred() {
+		if sub.Delay > 0 || sub.Spec.WaitsBeforeDispatch() {
 			return
 		}
 		if sub.Spec.RunAt != 0 {
@@ -62,38 +62,38 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 		if !locked {
 			locked = true
 			t.mu.Lock()
-			p = &preparation{t: t, appliedIndex: t.feed.index}
+			p = &entryAssignments{term: t, appliedIndex: t.feed.index}
 		}
 		p.tryAssign(i, items[i].Namespace, sub)
 	}
-	begins := func(i int, c *command.AdvanceRun) {
+	prepareTransition := func(i int, c *command.AdvanceRun) {
 		if c != nil {
 			for k := range c.Jobs {
-				look(i, &c.Jobs[k])
+				prepareSubmit(i, &c.Jobs[k])
 			}
 		}
 	}
 	for i := range items {
 		switch c := items[i].Command.(type) {
 		case *command.Submit:
-			look(i, c)
+			prepareSubmit(i, c)
 		case *command.AdvanceRun:
-			begins(i, c)
+			prepareTransition(i, c)
 		case *command.StartRun:
-			begins(i, c.FirstTransition)
+			prepareTransition(i, c.FirstTransition)
 		case *command.Finish:
-			begins(i, c.NextTransition)
+			prepareTransition(i, c.NextTransition)
 		}
 	}
-	if p == nil || len(p.assigned) == 0 && len(p.skipped) == 0 {
+	if p == nil || len(p.assigned) == 0 && len(p.skippedGroups) == 0 {
 		return noopDone
 	}
-	return p.done
+	return p.settle
 }
 
 // tryAssign assigns an agent to a submission if it may have one now.
-func (p *preparation) tryAssign(item int, namespace string, sub *command.Submit) {
-	t := p.t
+func (p *entryAssignments) tryAssign(item int, namespace string, sub *command.Submit) {
+	t := p.term
 	d := groupKey{job.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, model.ConstraintKeyOf(&sub.Spec)}
 	g := t.ready.groups[d]
 	if g == nil {
@@ -101,16 +101,16 @@ func (p *preparation) tryAssign(item int, namespace string, sub *command.Submit)
 			return
 		}
 	}
-	if !g.served() {
+	if !g.hasAgents() {
 		return
 	}
-	if t.ready.passesGates(g) && g.proposing == 0 && g.waitForIndex <= t.feed.index && !g.window.HasJobAhead(sub.Spec.Priority) && !t.credits.sendLimitReached() && !g.tenantsWaiting() {
+	if t.ready.passesGates(g) && g.unassignedProposals == 0 && g.waitForIndex <= t.feed.index && !g.window.HasJobAhead(sub.Spec.Priority) && !t.credits.sendLimitReached() && !g.tenantsWaiting() {
 		if a := t.matcher.chooseAgent(g, 0); a != nil {
 			kib := 1 + (len(sub.Spec.Payload)+len(sub.Spec.PayloadBytes))>>10
 			t.credits.reserve(a, kib)
 			assign := a.assignment()
-			s, marks := t.limiters.reserve(g.constraints, a)
-			assign.Rates = marks
+			s, charges := t.limiters.reserve(g.constraints, a)
+			assign.Rates = charges
 			sub.Assign = &assign
 			p.assigned = append(p.assigned, assignment{item, a, s})
 			t.placement.assignSticky(g, a)
@@ -119,8 +119,8 @@ func (p *preparation) tryAssign(item int, namespace string, sub *command.Submit)
 	}
 	if g.skippedBy != p {
 		g.skippedBy = p
-		g.proposing++
-		p.skipped = append(p.skipped, g)
+		g.unassignedProposals++
+		p.skippedGroups = append(p.skippedGroups, g)
 	}
 }
 
@@ -130,33 +130,33 @@ func (g *readyGroup) tenantsWaiting() bool {
 		return false
 	}
 	return slices.ContainsFunc(g.links, func(m *groupLink) bool {
-		all := m.class.fairQueues[g.key.queue]
-		return all != nil && all.fairQueue.first() != nil
+		queueLink := m.class.fairQueues[g.key.queue]
+		return queueLink != nil && queueLink.fairQueue.first() != nil
 	})
 }
 
-// done settles the reservations.
-func (p *preparation) done(results []command.Result, err error) {
-	t := p.t
+// settle settles the reservations.
+func (p *entryAssignments) settle(results []command.Result, err error) {
+	t := p.term
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	// A repeated request is given its first answer again, which tells of an entry of
 	// then: only what this entry has done counts.
-	own := uint64(0)
+	entryIndex := uint64(0)
 	for i := range results {
-		own = max(own, results[i].Index)
+		entryIndex = max(entryIndex, results[i].Index)
 	}
 	for _, x := range p.assigned {
-		if err == nil && x.item < len(results) && dispatchedByEntry(&results[x.item], own, p.appliedIndex) {
-			t.credits.settle(x.agent, own)
-			t.limiters.settle(x.reservation, own)
+		if err == nil && x.itemIndex < len(results) && dispatchedByEntry(&results[x.itemIndex], entryIndex, p.appliedIndex) {
+			t.credits.settleReservation(x.agent, entryIndex)
+			t.limiters.settleReservation(x.reservation, entryIndex)
 		} else {
-			t.credits.settle(x.agent, 0)
-			t.limiters.settle(x.reservation, 0)
+			t.credits.settleReservation(x.agent, 0)
+			t.limiters.settleReservation(x.reservation, 0)
 		}
 	}
-	for _, g := range p.skipped {
-		g.proposing--
+	for _, g := range p.skippedGroups {
+		g.unassignedProposals--
 		if g.skippedBy == p {
 			g.skippedBy = nil
 		}
@@ -169,6 +169,6 @@ func (p *preparation) done(results []command.Result, err error) {
 
 // dispatchedByEntry reports whether the entry of index own, which was made after another one,
 // has dispatched what it submitted.
-func dispatchedByEntry(r *command.Result, own, after uint64) bool {
-	return r.Dispatched && !r.Replayed && r.Index == own && own > after
+func dispatchedByEntry(r *command.Result, entryIndex, after uint64) bool {
+	return r.Dispatched && !r.Replayed && r.Index == entryIndex && entryIndex > after
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// submission is an item as the proposer sees it.
-func submission(spec job.Spec) command.Item {
+// submitItem is an item as the proposer sees it.
+func submitItem(spec job.Spec) command.Item {
 	return command.Item{Command: &command.Submit{Spec: normalizedSpec(spec)}}
 }
 
 func assignOf(item command.Item) *command.Assign { return item.Command.(*command.Submit).Assign }
 
-// prepared is a scheduler whose term is loaded, without loops.
-func prepared(tb testing.TB) (*Scheduler, *term) {
+// newLoadedScheduler is a scheduler whose term is loaded, without loops.
+func newLoadedScheduler(tb testing.TB) (*Scheduler, *term) {
 	tb.Helper()
 	s := newScheduler(Config{}, nil)
 	t := newTerm(s, 1)
@@ -33,7 +33,7 @@ func TestPrepare(t *testing.T) {
 
 	t.Run("one log entry carries a submission and its dispatch when an agent is free", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			index := b.entries.Index
 			id := b.submit(job.Spec{})
 			if d := x.acceptOne(); d.Job != id || uint64(d.Fence) != index+1 {
@@ -43,16 +43,16 @@ func TestPrepare(t *testing.T) {
 	})
 
 	t.Run("what cannot run now is left alone", func(t *testing.T) {
-		s, m := prepared(t)
+		s, m := newLoadedScheduler(t)
 		addTestAgent(m.matcher, "x", 10, queues, types)
 		m.gates.setQueuePaused("paused", true)
 		items := []command.Item{
-			submission(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Hour))}),
-			submission(job.Spec{Type: "other"}),
-			submission(job.Spec{Queue: "other"}),
-			submission(job.Spec{Queue: "paused"}),
+			submitItem(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Hour))}),
+			submitItem(job.Spec{Type: "other"}),
+			submitItem(job.Spec{Queue: "other"}),
+			submitItem(job.Spec{Queue: "paused"}),
 			{Command: &command.Cancel{Job: 1}},
-			submission(job.Spec{RunAt: 1}),
+			submitItem(job.Spec{RunAt: 1}),
 		}
 		done := s.Prepare(items)
 		for i, item := range items {
@@ -64,9 +64,9 @@ func TestPrepare(t *testing.T) {
 	})
 
 	t.Run("credit is not spent twice, and comes back when an assignment was not carried out", func(t *testing.T) {
-		s, m := prepared(t)
+		s, m := newLoadedScheduler(t)
 		a := addTestAgent(m.matcher, "x", 2, queues, types)
-		items := []command.Item{submission(job.Spec{}), submission(job.Spec{}), submission(job.Spec{})}
+		items := []command.Item{submitItem(job.Spec{}), submitItem(job.Spec{}), submitItem(job.Spec{})}
 		done := s.Prepare(items)
 		if assignOf(items[0]) == nil || assignOf(items[1]) == nil || assignOf(items[2]) != nil || a.inflight() != 2 {
 			t.Fatalf("%d in flight", a.inflight())
@@ -83,15 +83,15 @@ func TestPrepare(t *testing.T) {
 	})
 
 	t.Run("the answer of a request that was recorded before spends nothing", func(t *testing.T) {
-		s, m := prepared(t)
+		s, m := newLoadedScheduler(t)
 		a := addTestAgent(m.matcher, "x", 2, queues, types)
 		m.feed.index = 8
-		done := s.Prepare([]command.Item{submission(job.Spec{}), submission(job.Spec{})})
+		done := s.Prepare([]command.Item{submitItem(job.Spec{}), submitItem(job.Spec{})})
 		done([]command.Result{{Index: 7, Job: 1, Dispatched: true}, {Index: 9, Job: 2, Dispatched: true}}, nil)
 		if a.inflight() != 1 {
 			t.Errorf("%d in flight after one that was dispatched and one that had been before", a.inflight())
 		}
-		s.Prepare([]command.Item{submission(job.Spec{})})([]command.Result{{Index: 7, Job: 1, Dispatched: true}}, nil)
+		s.Prepare([]command.Item{submitItem(job.Spec{})})([]command.Result{{Index: 7, Job: 1, Dispatched: true}}, nil)
 		if a.inflight() != 1 {
 			t.Errorf("%d in flight after an entry that has done nothing", a.inflight())
 		}
@@ -99,8 +99,8 @@ func TestPrepare(t *testing.T) {
 
 	t.Run("a request that is repeated again and again leaves its agent the slot", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
-			item := submission(job.Spec{})
+			x := b.connectAgent("x", 1)
+			item := submitItem(job.Spec{})
 			item.Request = command.NewRequest("once")
 			for range 5 {
 				if _, err := b.propose(t.Context(), item); err != nil {
@@ -115,7 +115,7 @@ func TestPrepare(t *testing.T) {
 				}
 			}
 			b.advance(6 * time.Second)
-			if l, ok := b.s.AgentLoad("x"); !ok || l.Held != 0 || l.Credit < 1 {
+			if l, ok := b.scheduler.AgentLoad("x"); !ok || l.Held != 0 || l.Credit < 1 {
 				t.Errorf("got %+v", l)
 			}
 			b.submit(job.Spec{})
@@ -124,10 +124,10 @@ func TestPrepare(t *testing.T) {
 	})
 
 	t.Run("it does not overtake what waits", func(t *testing.T) {
-		s, m := prepared(t)
+		s, m := newLoadedScheduler(t)
 		addPendingJobs(m.matcher, "default", "work", 1)
 		addTestAgent(m.matcher, "x", 2, queues, types)
-		items := []command.Item{submission(job.Spec{Priority: 9}), submission(job.Spec{})}
+		items := []command.Item{submitItem(job.Spec{Priority: 9}), submitItem(job.Spec{})}
 		s.Prepare(items)
 		if assignOf(items[0]) == nil || assignOf(items[1]) != nil {
 			t.Error("only the one of higher priority may go first")
@@ -135,13 +135,13 @@ func TestPrepare(t *testing.T) {
 	})
 
 	t.Run("it does not overtake a submission that the feed has not told of yet", func(t *testing.T) {
-		s, m := prepared(t)
+		s, m := newLoadedScheduler(t)
 		a := addTestAgent(m.matcher, "x", 1, queues, types)
-		first := s.Prepare([]command.Item{submission(job.Spec{}), submission(job.Spec{})})
+		first := s.Prepare([]command.Item{submitItem(job.Spec{}), submitItem(job.Spec{})})
 		m.removeAttempt(m.attempts.add(a, &job.Job{ID: 1, Spec: new(job.Spec)}))
 		m.credits.release(a) // the agent is free again
 		try := func() bool {
-			items := []command.Item{submission(job.Spec{})}
+			items := []command.Item{submitItem(job.Spec{})}
 			s.Prepare(items)(nil, errors.New("no"))
 			return assignOf(items[0]) != nil
 		}
@@ -159,8 +159,8 @@ func TestPrepare(t *testing.T) {
 	})
 
 	t.Run("an old assignment is never encoded", func(t *testing.T) {
-		s, _ := prepared(t)
-		item := submission(job.Spec{})
+		s, _ := newLoadedScheduler(t)
+		item := submitItem(job.Spec{})
 		item.Command.(*command.Submit).Assign = &command.Assign{Agent: "gone"}
 		s.Prepare([]command.Item{item})
 		if assignOf(item) != nil {
@@ -177,8 +177,8 @@ func BenchmarkPrepare(b *testing.B) {
 	}{
 		{"nobody serves it", func(*term) {}},
 		{"all are busy", func(t *term) {
-			addTestAgent(t.matcher, "x", 1, queues, types).reserved = 1
-			t.credits.update(t.agents.byKey["x"])
+			addTestAgent(t.matcher, "x", 1, queues, types).reservedCount = 1
+			t.credits.updateAvailability(t.agents.byKey["x"])
 		}},
 		{"assigned", func(t *term) {
 			for i := range 100 {
@@ -187,11 +187,11 @@ func BenchmarkPrepare(b *testing.B) {
 		}},
 	} {
 		b.Run(bb.name, func(b *testing.B) {
-			s, t := prepared(b)
+			s, t := newLoadedScheduler(b)
 			bb.set(t)
 			items := make([]command.Item, 100)
 			for i := range items {
-				items[i] = submission(job.Spec{})
+				items[i] = submitItem(job.Spec{})
 			}
 			results := make([]command.Result, len(items))
 			b.ReportAllocs()

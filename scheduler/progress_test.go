@@ -13,7 +13,7 @@ func TestProgressReports(t *testing.T) {
 	t.Parallel()
 	t.Run("a start is recorded once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence, Running: 1000}})
@@ -27,7 +27,7 @@ func TestProgressReports(t *testing.T) {
 
 	t.Run("progress is recorded at once, then once a second with the newest", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			for i := range 10 {
@@ -46,7 +46,7 @@ func TestProgressReports(t *testing.T) {
 
 	t.Run("the last progress is recorded before the end", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			for _, percent := range []float64{1, 100} {
@@ -61,7 +61,7 @@ func TestProgressReports(t *testing.T) {
 
 	t.Run("a checkpoint is answered for when it is recorded, and goes to the next attempt", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{Retry: job.Retry{NoJitter: true, Initial: job.Second}})
 			d := x.acceptOne()
 			x.takeInbox()
@@ -76,7 +76,7 @@ func TestProgressReports(t *testing.T) {
 			if acks == 0 || string(b.job(id).CheckpointData()) != "here" {
 				t.Errorf("%d answers, %+v", acks, b.job(id).Checkpoint)
 			}
-			x.result(d, "failed", &wire.Failure{Kind: "error", Message: "no"})
+			x.sendResult(d, "failed", &wire.Failure{Kind: "error", Message: "no"})
 			b.advance(time.Second)
 			if d = x.acceptOne(); string(d.Checkpoint) != "here" {
 				t.Errorf("the next attempt gets %q", d.Checkpoint)
@@ -86,7 +86,7 @@ func TestProgressReports(t *testing.T) {
 
 	t.Run("log lines are recorded before the end, each once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			lines := []wire.LogLine{{Seq: 1, Level: "info", Text: "one"}, {Seq: 2, Level: "info", Text: "two"}, {Seq: 3, Level: "info", Text: "three"}}
@@ -109,7 +109,7 @@ func TestTimeout(t *testing.T) {
 	t.Parallel()
 	t.Run("an attempt that its agent does not end is ended by the leader after a grace", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{Timeout: 20 * job.Second, MaxAttempts: 1})
 			d := x.acceptOne()
 			if d.Timeout != 20_000 {
@@ -131,7 +131,7 @@ func TestTimeout(t *testing.T) {
 
 	t.Run("time in the agent's own queue does not count", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{Timeout: 20 * job.Second})
 			x.acceptOne()
 			x.held[0].Waiting = true
@@ -149,7 +149,7 @@ func TestTimeout(t *testing.T) {
 
 	t.Run("without a connection the lease decides instead", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{Timeout: job.Second, Lease: 5 * job.Minute})
 			d := x.acceptOne()
 			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})

@@ -9,7 +9,7 @@ import (
 )
 
 // pendingProposal is a command that waits for proposeLoop, which keeps their order. Their number is
-// limited indirectly: results by Scheduler.Backlog, reports by Config.LogBytes, and the rest by the
+// limited indirectly: results by Scheduler.Backlog, reports by Config.MaxPendingLogBytes, and the rest by the
 // number of agents.
 type pendingProposal struct {
 	item command.Item
@@ -28,7 +28,7 @@ const retryDelay = 50 * time.Millisecond
 func (t *term) proposeLoop(ctx context.Context) error {
 	var batch []pendingProposal
 	// Waiting for disk space would also hold up small results and agent registrations.
-	propose := leader.RetryingExceptDisk(t.s.cfg.Propose, t.s.cfg.Log)
+	propose := leader.WithRetryExceptDiskFull(t.scheduler.cfg.Propose, t.scheduler.cfg.Log)
 	items := make([]command.Item, 0, maxProposalItems)
 	for {
 		batch = t.proposals.take(batch)
@@ -65,7 +65,7 @@ func (t *term) completeProposals(ctx context.Context, part []pendingProposal, re
 				r = results[i]
 			}
 			err := err
-			if leader.NoDiskSpace(r.Error()) {
+			if leader.IsDiskFull(r.Error()) {
 				r, err = command.Result{}, r.Err // the agent sends the report again
 			}
 			if part[i].done != nil {

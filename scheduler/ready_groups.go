@@ -13,13 +13,13 @@ import (
 type readyGroups struct {
 	groups map[groupKey]*readyGroup
 	// byRequirement indexes the groups by what they need from an agent.
-	byRequirement map[requirement][]*readyGroup
+	byRequirement map[agentRequirement][]*readyGroup
 	// classes has the classes of agents by signature. Pools belong to placement.
 	classes map[string]*agentClass
 	// activeClasses may have both work and credit.
 	activeClasses []*agentClass
-	// refills lists the groups that wait for groupLoader.
-	refills []*readyGroup
+	// refillQueue lists the groups that wait for groupLoader.
+	refillQueue []*readyGroup
 	// removeAfterFeed lists empty groups that may still receive a job from the feed.
 	removeAfterFeed []*readyGroup
 	windowUsage     *window.Usage
@@ -35,24 +35,24 @@ type readyGroups struct {
 
 // poolFinder is what readyGroups needs from placement, for groups that only some agents may run.
 type poolFinder interface {
-	requirementFor(g *readyGroup) requirement
-	findPool(o requirement) *agentClass
-	getOrAddPool(o requirement) *agentClass
+	requirementFor(g *readyGroup) agentRequirement
+	findPool(o agentRequirement) *agentClass
+	getOrAddPool(o agentRequirement) *agentClass
 	poolCount() int
 }
 
 func newReadyGroups(cfg *matcherConfig, lim *limiters, dispatchKick chan struct{}) *readyGroups {
 	return &readyGroups{
-		groups: make(map[groupKey]*readyGroup), byRequirement: make(map[requirement][]*readyGroup), classes: make(map[string]*agentClass),
-		windowUsage: new(window.Usage), budget: newGroupBudget(cfg.groupBytes), gates: []gate{lim},
-		limiters: lim, feed: cfg.feed, dispatchKick: dispatchKick, refillKick: newKick(),
+		groups: make(map[groupKey]*readyGroup), byRequirement: make(map[agentRequirement][]*readyGroup), classes: make(map[string]*agentClass),
+		windowUsage: new(window.Usage), budget: newGroupBudget(cfg.maxGroupBytes), gates: []gate{lim},
+		limiters: lim, feed: cfg.feed, dispatchKick: dispatchKick, refillKick: newWakeChannel(),
 	}
 }
 
 // addJob adds a pending job to its group, unless the group is spilled.
 func (rg *readyGroups) addJob(row *job.Job) {
 	if g := rg.groupOrSpill(groupKeyOf(row)); g != nil {
-		rg.enqueue(g, pendingJobOf(query.ReadyJobOf(row)))
+		rg.enqueue(g, windowJobOf(query.ReadyJobOf(row)))
 	}
 }
 
@@ -61,7 +61,7 @@ func (rg *readyGroups) enqueue(g *readyGroup, e window.Job) {
 	if g = rg.groupOrSpill(g.key); g == nil {
 		return
 	}
-	g.arrivals++
+	g.arrivalCount++
 	if !g.window.Add(e) && g.refilling {
 		g.lateArrivals = append(g.lateArrivals, e)
 	}
@@ -85,7 +85,7 @@ func (rg *readyGroups) getOrAddGroup(k groupKey) *readyGroup {
 	}
 	g := &readyGroup{key: k, window: window.Window{Complete: true}}
 	if rg.budget.mayBeSpilled(k) {
-		g.window = window.Window{Through: window.Start}
+		g.window = window.Window{CoveredThrough: window.BeforeFirst}
 	}
 	rg.addGroup(g)
 	return g
@@ -93,12 +93,12 @@ func (rg *readyGroups) getOrAddGroup(k groupKey) *readyGroup {
 
 // addGroupIfServed creates the group for a key if an agent serves it, and returns nil otherwise.
 func (rg *readyGroups) addGroupIfServed(k groupKey) *readyGroup {
-	if k.claims != "" {
+	if k.constraintKey != "" {
 		if rg.budget.mayBeSpilled(k) || !rg.budget.fits(k) {
 			return nil
 		}
 		g := rg.getOrAddGroup(k)
-		if !g.served() {
+		if !g.hasAgents() {
 			rg.removeIfUnused(g)
 			return nil
 		}
@@ -112,7 +112,7 @@ func (rg *readyGroups) addGroupIfServed(k groupKey) *readyGroup {
 
 func (rg *readyGroups) addGroup(g *readyGroup) {
 	rg.groups[g.key] = g
-	g.waitLink.group, g.constraints = g, rg.limiters.retain(g.key)
+	g.waitLink.group, g.constraints = g, rg.limiters.retainConstraints(g.key)
 	if g.constraints != nil && g.constraints.sticky != nil {
 		g.constraints.sticky.groups = append(g.constraints.sticky.groups, g)
 	}
@@ -123,18 +123,18 @@ func (rg *readyGroups) addGroup(g *readyGroup) {
 	}
 	g.window.Usage = rg.windowUsage
 	rg.indexGroup(g, rg.placement.requirementFor(g))
-	g.bytes = g.estimateBytes()
-	rg.budget.charge(g.budgetAccount(), g.bytes)
+	g.chargedBytes = g.estimateBytes()
+	rg.budget.charge(g.budgetAccount(), g.chargedBytes)
 }
 
 // indexGroup links a group to the classes or the pool that meet a requirement.
-func (rg *readyGroups) indexGroup(g *readyGroup, o requirement) {
+func (rg *readyGroups) indexGroup(g *readyGroup, o agentRequirement) {
 	g.requirement, g.requirementIndex = o, len(rg.byRequirement[o])
 	rg.byRequirement[o] = append(rg.byRequirement[o], g)
 	if o.needsPool() {
 		if c := rg.placement.findPool(o); c == nil {
 			rg.placement.getOrAddPool(o) // which links it
-		} else if c.size > 0 {
+		} else if c.agentCount > 0 {
 			rg.link(g, c)
 		}
 		return
@@ -167,12 +167,12 @@ func (rg *readyGroups) link(g *readyGroup, c *agentClass) {
 // group without constraints stays while an agent serves it.
 func (rg *readyGroups) removeIfUnused(g *readyGroup) {
 	served := len(g.links) > 0
-	if served && g.key.claims == "" || g.window.Len() > 0 || g.refilling || g.proposing > 0 || rg.groups[g.key] != g {
+	if served && g.key.constraintKey == "" || g.window.Len() > 0 || g.refilling || g.unassignedProposals > 0 || rg.groups[g.key] != g {
 		return
 	}
 	if !g.window.Complete {
-		if g.blocked() {
-			rg.budget.unverified[g] = struct{}{}
+		if g.isBlocked() {
+			rg.budget.possiblyEmptyGroups[g] = struct{}{}
 			kick(rg.budget.kick)
 		}
 		return
@@ -186,8 +186,8 @@ func (rg *readyGroups) removeIfUnused(g *readyGroup) {
 	rg.removeGroup(g)
 }
 
-// removeDeferred retries the removals that were waiting for the feed.
-func (rg *readyGroups) removeDeferred() {
+// retryDeferredRemovals retries the removals that were waiting for the feed.
+func (rg *readyGroups) retryDeferredRemovals() {
 	groups := rg.removeAfterFeed
 	rg.removeAfterFeed = nil
 	for _, g := range groups {
@@ -202,8 +202,8 @@ func (rg *readyGroups) removeGroup(g *readyGroup) {
 	}
 	g.links = nil
 	delete(rg.groups, g.key)
-	delete(rg.budget.unverified, g)
-	rg.budget.charge(g.budgetAccount(), -g.bytes)
+	delete(rg.budget.possiblyEmptyGroups, g)
+	rg.budget.charge(g.budgetAccount(), -g.chargedBytes)
 	if rg.placement.poolCount() >= maxIdlePools {
 		kick(rg.budget.kick) // its pool may be idle now
 	}
@@ -215,7 +215,7 @@ func (rg *readyGroups) removeGroup(g *readyGroup) {
 		if x := g.constraints.sticky; x != nil {
 			x.groups = slices.DeleteFunc(x.groups, func(o *readyGroup) bool { return o == g })
 		}
-		rg.limiters.unref(g.constraints)
+		rg.limiters.unrefConstraints(g.constraints)
 	}
 }
 
@@ -235,7 +235,7 @@ func (rg *readyGroups) getOrAddClass(a *job.Agent) *agentClass {
 	rg.classes[sig] = c
 	if rg.budget.unservedSpilled {
 		for q := range c.queues {
-			rg.budget.spill(q) // the scan loads the groups that now have an agent
+			rg.budget.markQueueSpilled(q) // the scan loads the groups that now have an agent
 		}
 	}
 	rg.forEachGroup(c, func(g *readyGroup) { rg.link(g, c) })
@@ -244,9 +244,9 @@ func (rg *readyGroups) getOrAddClass(a *job.Agent) *agentClass {
 
 // addClassMember counts an agent that joins a class or pool.
 func (rg *readyGroups) addClassMember(c *agentClass) {
-	switch c.size++; {
-	case c.size > 1:
-	case c.pool != nil:
+	switch c.agentCount++; {
+	case c.agentCount > 1:
+	case c.poolRequirement != nil:
 		rg.forEachGroup(c, func(g *readyGroup) { rg.link(g, c) })
 	default:
 		rg.forEachGroup(c, rg.activateGroup)
@@ -255,10 +255,10 @@ func (rg *readyGroups) addClassMember(c *agentClass) {
 
 // removeClassMember counts an agent that leaves, and unlinks the class if it was the last.
 func (rg *readyGroups) removeClassMember(c *agentClass) {
-	if c.size--; c.size > 0 {
+	if c.agentCount--; c.agentCount > 0 {
 		return
 	}
-	if c.pool == nil {
+	if c.poolRequirement == nil {
 		delete(rg.classes, c.signature)
 	}
 	rg.forEachGroup(c, func(g *readyGroup) {
@@ -272,15 +272,15 @@ func (rg *readyGroups) removeClassMember(c *agentClass) {
 
 // forEachGroup calls f for each group that a class serves. f may add and remove groups.
 func (rg *readyGroups) forEachGroup(c *agentClass, f func(*readyGroup)) {
-	if c.pool != nil {
-		for _, g := range slices.Clone(rg.byRequirement[*c.pool]) {
+	if c.poolRequirement != nil {
+		for _, g := range slices.Clone(rg.byRequirement[*c.poolRequirement]) {
 			f(g)
 		}
 		return
 	}
 	for q := range c.queues {
 		for typ := range c.types {
-			for _, g := range slices.Clone(rg.byRequirement[requirement{queue: q, typ: typ}]) {
+			for _, g := range slices.Clone(rg.byRequirement[agentRequirement{queue: q, typ: typ}]) {
 				f(g)
 			}
 		}
@@ -304,9 +304,9 @@ func (rg *readyGroups) activateGroup(g *readyGroup) {
 	_, fair := rg.limiters.virtualTime[g.key.queue]
 	for _, m := range g.links {
 		if fair {
-			m.class.addFair(m, first)
+			m.class.addToFairQueue(m, first)
 		} else {
-			m.class.ready.push(m, first)
+			m.class.readyLinks.push(m, first)
 		}
 		rg.wakeClass(m.class)
 	}
@@ -314,7 +314,7 @@ func (rg *readyGroups) activateGroup(g *readyGroup) {
 
 // wakeClass queues a class for matching if it has both work and credit.
 func (rg *readyGroups) wakeClass(c *agentClass) {
-	if c.active || len(c.ready) == 0 || len(c.available.entries) == 0 {
+	if c.active || len(c.readyLinks) == 0 || len(c.availableAgents.entries) == 0 {
 		return
 	}
 	c.active = true
@@ -333,7 +333,7 @@ func (rg *readyGroups) enableFairness(queue job.Key) {
 			m.class.removeLink(m)
 		}
 		if g.constraints == nil {
-			g.constraints = rg.limiters.retain(g.key)
+			g.constraints = rg.limiters.retainConstraints(g.key)
 		}
 		rg.activateGroup(g)
 	}
@@ -341,8 +341,8 @@ func (rg *readyGroups) enableFairness(queue job.Key) {
 
 // nextGroup returns the class's group with the earliest job that passes the gates, or nil.
 func (rg *readyGroups) nextGroup(c *agentClass) *readyGroup {
-	for len(c.ready) > 0 {
-		m := c.ready[0]
+	for len(c.readyLinks) > 0 {
+		m := c.readyLinks[0]
 		g := m.group
 		if m.fairQueue != nil {
 			g = rg.nextFairGroup(m.fairQueue)
@@ -350,14 +350,14 @@ func (rg *readyGroups) nextGroup(c *agentClass) *readyGroup {
 			g = nil
 		}
 		if g == nil {
-			c.ready.remove(m)
+			c.readyLinks.remove(m)
 			continue
 		}
 		first, _ := g.window.Head()
 		if first == m.head {
 			return g
 		}
-		c.ready.setHead(m, first)
+		c.readyLinks.setHead(m, first)
 	}
 	return nil
 }

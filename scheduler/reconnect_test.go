@@ -16,7 +16,7 @@ func TestReconnect(t *testing.T) {
 	t.Parallel()
 	t.Run("an agent resumes what it runs, over a new session", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			x.disconnect()
@@ -37,7 +37,7 @@ func TestReconnect(t *testing.T) {
 
 	t.Run("a result in the outbox is waited for", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			x.disconnect()
@@ -53,7 +53,7 @@ func TestReconnect(t *testing.T) {
 
 	t.Run("what it no longer has is lost at once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
 			x.disconnect()
@@ -67,9 +67,9 @@ func TestReconnect(t *testing.T) {
 
 	t.Run("a dispatch that never reached it is taken back at once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
-			x.dispatches()
+			x.takeDispatches()
 			x.disconnect()
 			x.connect()
 			if at := b.job(id).Attempts[0]; at.Outcome != job.OutcomeRevoked {
@@ -80,7 +80,7 @@ func TestReconnect(t *testing.T) {
 
 	t.Run("what another agent has by now it has to drop", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			x.disconnect()
@@ -95,12 +95,12 @@ func TestReconnect(t *testing.T) {
 
 	t.Run("a second live connection replaces the first", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
-			twin := &fakeAgent{b: b, id: "x", hello: x.hello}
+			x := b.connectAgent("x", 1)
+			twin := &fakeAgent{harness: b, id: "x", hello: x.hello}
 			b.agents = append(b.agents, twin)
 			twin.connect()
-			if x.closed == nil || x.closed.Code != "replaced" {
-				t.Errorf("the first: %+v", x.closed)
+			if x.closeErr == nil || x.closeErr.Code != "replaced" {
+				t.Errorf("the first: %+v", x.closeErr)
 			}
 			b.submit(job.Spec{})
 			twin.complete(twin.acceptOne())
@@ -113,9 +113,9 @@ func TestReconnect(t *testing.T) {
 
 	t.Run("one that leaves in order gives back at once what it does not have", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 2)
+			x := b.connectAgent("x", 2)
 			kept, aborted := b.submit(job.Spec{}), b.submit(job.Spec{})
-			for _, d := range x.dispatches() {
+			for _, d := range x.takeDispatches() {
 				x.hold(d)
 				x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 			}
@@ -138,7 +138,7 @@ func TestReconnect(t *testing.T) {
 func TestOverdueAttempt(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		x := b.agent("x", 1)
+		x := b.connectAgent("x", 1)
 		b.restartTerm()
 		b.setProposeHook(func(items []command.Item) error {
 			if items[0].Command.Kind() == command.KindFinish {
@@ -148,9 +148,9 @@ func TestOverdueAttempt(t *testing.T) {
 		})
 		// The leader before has decided this, and the agent has not come yet.
 		id := b.submit(job.Spec{MaxAttempts: 1})
-		b.record(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: x.session, Node: "n1"}})
+		b.mustApply(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: x.session, Node: "n1"}})
 		x.announce()
-		if ds := x.dispatches(); len(ds) != 0 {
+		if ds := x.takeDispatches(); len(ds) != 0 {
 			t.Errorf("it was sent: %+v", ds[0])
 		}
 		b.setProposeHook(nil)
@@ -163,19 +163,19 @@ func TestOverdueAttempt(t *testing.T) {
 // TestDuplicateAgentID is about two processes with one id.
 func TestDuplicateAgentID(t *testing.T) {
 	t.Parallel()
-	var said logBuffer
-	runTest(t, Config{Log: slog.New(slog.NewTextHandler(&said, nil))}, func(b *harness) {
-		one := b.agent("x", 1)
-		two := &fakeAgent{b: b, id: "x", hello: one.hello}
+	var logs logBuffer
+	runTest(t, Config{Log: slog.New(slog.NewTextHandler(&logs, nil))}, func(b *harness) {
+		one := b.connectAgent("x", 1)
+		two := &fakeAgent{harness: b, id: "x", hello: one.hello}
 		b.agents = append(b.agents, two)
 		two.connect() // a connection that broke on one side looks the same
-		if said.has("two processes") {
+		if logs.contains("two processes") {
 			t.Error("the first time may be an accident")
 		}
 		b.advance(10 * time.Second)
 		one.connect()
-		if !said.has("two processes") || two.closed == nil || two.closed.Code != "replaced" {
-			t.Errorf("closed with %+v; the log: %s", two.closed, said.b)
+		if !logs.contains("two processes") || two.closeErr == nil || two.closeErr.Code != "replaced" {
+			t.Errorf("closed with %+v; the log: %s", two.closeErr, logs.b)
 		}
 	})
 }
@@ -193,7 +193,7 @@ func (l *logBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (l *logBuffer) has(text string) bool {
+func (l *logBuffer) contains(text string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return strings.Contains(string(l.b), text)

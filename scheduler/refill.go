@@ -18,23 +18,23 @@ import (
 // hold it while reading. The exceptions are evict, whose caller holds it, and loadGroups, which runs
 // before the term's goroutines start.
 type groupLoader struct {
-	mu        *sync.Mutex
-	store     pendingJobStore
-	clock     termClock
-	log       *slog.Logger
-	refills   prometheus.Counter
-	ready     *readyGroups
-	placement *placement
-	attempts  *attemptTable
+	mu            *sync.Mutex
+	store         pendingJobStore
+	clock         termClock
+	log           *slog.Logger
+	refillCounter prometheus.Counter
+	ready         *readyGroups
+	placement     *placement
+	attempts      *attemptTable
 }
 
 // requestRefill queues a group for groupLoader.refillLoop.
 func (rg *readyGroups) requestRefill(g *readyGroup) {
-	if g.refilling || !g.served() || g.blockedBy != nil && !g.hasOverflow() {
+	if g.refilling || !g.hasAgents() || g.blockedBy != nil && !g.hasOverflow() {
 		return
 	}
 	g.refilling = true
-	rg.refills = append(rg.refills, g)
+	rg.refillQueue = append(rg.refillQueue, g)
 	kick(rg.refillKick)
 }
 
@@ -42,8 +42,8 @@ func (rg *readyGroups) requestRefill(g *readyGroup) {
 func (gl *groupLoader) refillLoop(ctx context.Context) error {
 	for {
 		gl.mu.Lock()
-		groups := gl.ready.refills
-		gl.ready.refills = nil
+		groups := gl.ready.refillQueue
+		gl.ready.refillQueue = nil
 		gl.mu.Unlock()
 		if len(groups) == 0 {
 			select {
@@ -80,7 +80,7 @@ func (gl *groupLoader) refillLoop(ctx context.Context) error {
 //     of each row. It also caches the rows for when their dispatch is applied.
 func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed error) error {
 	gl.mu.Lock()
-	after, limit := g.window.Through, min(refillPageSize, max(1, g.window.Capacity()-g.window.Len()))
+	after, limit := g.window.CoveredThrough, min(refillPageSize, max(1, g.window.Capacity()-g.window.Len()))
 	gl.mu.Unlock()
 
 	var (
@@ -92,7 +92,7 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 	if err == nil {
 		entries, reached, all, err = gl.readPending(ctx, g.key, after, limit)
 	}
-	gl.refills.Inc()
+	gl.refillCounter.Inc()
 
 	gl.mu.Lock()
 	defer gl.mu.Unlock()
@@ -102,7 +102,7 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 		// Another event, or the next agent, asks again.
 		return err
 	}
-	if g.window.Through != after || g.window.Complete {
+	if g.window.CoveredThrough != after || g.window.Complete {
 		// The window was cut meanwhile: what was read lies behind it.
 		gl.ready.activateGroup(g)
 		return nil
@@ -117,21 +117,21 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 	return nil
 }
 
-func (d groupKey) readyGroup() query.ReadyGroup {
-	return query.ReadyGroup{Queue: d.queue, Type: d.typ, Claims: d.claims}
+func (d groupKey) toQueryGroup() query.ReadyGroup {
+	return query.ReadyGroup{Queue: d.queue, Type: d.typ, ConstraintKey: d.constraintKey}
 }
 
 // readPending returns up to limit pending jobs that follow after, the last position read, and whether
 // the group has no more.
 func (gl *groupLoader) readPending(ctx context.Context, k groupKey, after window.Job, limit int) (entries []window.Job, reached window.Job, all bool, err error) {
 	pos := query.ReadyPos{Priority: int(after.Priority), ReadyAt: after.ReadyAt, ID: after.ID}
-	rows, err := gl.store.ReadyJobs(ctx, k.readyGroup(), pos, limit)
+	rows, err := gl.store.ReadyJobs(ctx, k.toQueryGroup(), pos, limit)
 	if err != nil {
 		return nil, window.Job{}, false, err
 	}
 	entries = make([]window.Job, len(rows))
 	for i, row := range rows {
-		entries[i] = pendingJobOf(row)
+		entries[i] = windowJobOf(row)
 		reached = entries[i]
 	}
 	return entries, reached, len(rows) < limit, nil
@@ -140,7 +140,7 @@ func (gl *groupLoader) readPending(ctx context.Context, k groupKey, after window
 // refillPageSize is the most jobs that one refill reads, so that the first ones are dispatched soon.
 const refillPageSize = 4 << 10
 
-// pendingJobOf converts a stored job to its entry in a window.
-func pendingJobOf(r query.ReadyJob) window.Job {
+// windowJobOf converts a stored job to its entry in a window.
+func windowJobOf(r query.ReadyJob) window.Job {
 	return window.Job{ID: r.ID, ReadyAt: r.ReadyAt, Expires: r.Expires, Priority: int8(r.Priority), SizeKiB: uint32(r.Bytes >> 10)} //nolint:gosec // 0 to 9; megabytes
 }

@@ -16,7 +16,7 @@ import (
 // not begun, so this is safe for jobs that may be executed only once. When the agent has
 // said before that it has, only a result ends the attempt, or the end of its lease.
 func (t *term) handleReject(a *agent, m *wire.Reject, now time.Duration, fx *effects) {
-	att := t.attempts.owned(a, m.Job, m.Fence)
+	att := t.attempts.findOwned(a, m.Job, m.Fence)
 	if att == nil || att.phase.finishing() {
 		return
 	}
@@ -26,10 +26,10 @@ func (t *term) handleReject(a *agent, m *wire.Reject, now time.Duration, fx *eff
 		return
 	}
 	t.backoffs.add(att, now)
-	if !att.phase.acknowledged() || a.running == 0 {
+	if !att.phase.acknowledged() || a.runningCount == 0 {
 		t.credits.noteFailure(att, failureRejected, now) // else it is busy, and another may be idle
 	}
-	reason := textutil.Prefix(m.Reason, maxFailureMessage)
+	reason := textutil.Prefix(m.Reason, maxFailureMessageBytes)
 	if reason == "" {
 		reason = "the agent rejected the job"
 	}
@@ -52,14 +52,14 @@ const (
 
 // rejectBackoff lists the agents that recently rejected, ignored or lost one job.
 type rejectBackoff struct {
-	id         job.ID
-	until      map[string]time.Duration
-	rejections int
-	// group and entry are set while the job is parked: every agent that has credit for
+	jobID        job.ID
+	untilByAgent map[string]time.Duration
+	rejections   int
+	// parkedGroup and entry are set while the job is parked: every agent that has credit for
 	// it has failed to take it.
-	group *readyGroup
-	entry window.Job
-	timer timerq.Timer
+	parkedGroup *readyGroup
+	parkedJob   window.Job
+	timer       timerq.Timer
 }
 
 // rejectBackoffs keeps jobs away from the agents that recently failed to take them.
@@ -75,13 +75,13 @@ type rejectBackoffs struct {
 func (rb *rejectBackoffs) add(att *attempt, now time.Duration) {
 	av := rb.byJob[att.id]
 	if av == nil {
-		av = &rejectBackoff{id: att.id, until: make(map[string]time.Duration)}
+		av = &rejectBackoff{jobID: att.id, untilByAgent: make(map[string]time.Duration)}
 		av.timer.Owner = av
 		rb.byJob[att.id] = av
 	}
 	backOff := min(minRejectBackoff<<min(av.rejections, 10), maxRejectBackoff)
 	av.rejections++
-	av.until[att.agent.id] = now + backOff
+	av.untilByAgent[att.agent.id] = now + backOff
 	// Kept for longer than it is heeded, so that the back-off grows.
 	rb.timers.Set(&av.timer, now+2*maxRejectBackoff)
 }
@@ -92,24 +92,24 @@ func (rb *rejectBackoffs) park(g *readyGroup, e window.Job) {
 	av := rb.byJob[e.ID]
 	now := rb.clock.now()
 	earliest := now + minRejectBackoff
-	for _, at := range av.until {
+	for _, at := range av.untilByAgent {
 		if at > now {
 			earliest = min(earliest, at)
 		}
 	}
-	av.group, av.entry = g, e
+	av.parkedGroup, av.parkedJob = g, e
 	rb.timers.Set(&av.timer, earliest)
 }
 
 // expire returns a parked job to its group, or deletes an entry that is no longer needed.
 func (rb *rejectBackoffs) expire(av *rejectBackoff, now time.Duration) {
-	if g := av.group; g != nil {
-		av.group = nil
+	if g := av.parkedGroup; g != nil {
+		av.parkedGroup = nil
 		rb.timers.Set(&av.timer, now+2*maxRejectBackoff)
-		rb.ready.enqueue(g, av.entry)
+		rb.ready.enqueue(g, av.parkedJob)
 		return
 	}
-	delete(rb.byJob, av.id)
+	delete(rb.byJob, av.jobID)
 }
 
 // remove deletes the backoffs of a job that an agent has executed.

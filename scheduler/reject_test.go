@@ -12,7 +12,7 @@ func TestRejectedJobIsParkedUntilItsBackoffEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newTestMatcher()
-		m.backoffs.add(&attempt{id: 1, agent: addWorker(m, "a", 2)}, m.clock.now())
+		m.backoffs.add(&attempt{id: 1, agent: addDefaultAgent(m, "a", 2)}, m.clock.now())
 		m.ready.addJob(testJob(1, job.Spec{}))
 		m.ready.addJob(testJob(2, job.Spec{}))
 		wantMatches(t, m, "2→a")

@@ -11,9 +11,9 @@ import (
 func TestDebounce(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		x := b.agent("x", 10)
+		x := b.connectAgent("x", 10)
 		submit := func(payload string) command.Result {
-			return b.record(&command.Submit{Spec: normalizedSpec(job.Spec{Payload: job.JSON(payload), Debounce: &job.Debounce{Wait: 10 * job.Second}})})[0]
+			return b.mustApply(&command.Submit{Spec: normalizedSpec(job.Spec{Payload: job.JSON(payload), Debounce: &job.Debounce{Wait: 10 * job.Second}})})[0]
 		}
 		id := submit(`1`).Job
 		for _, payload := range []string{`2`, `3`} {
@@ -31,15 +31,15 @@ func TestDebounce(t *testing.T) {
 	})
 }
 
-// TestUnique_assigned has submissions for which an agent was reserved meet a job that is
+// TestDeduplicatedSubmitReleasesReservation has submissions for which an agent was reserved meet a job that is
 // there: the leader must get the reservation back, or the bundle says that it has counted
 // wrong.
-func TestUnique_assigned(t *testing.T) {
+func TestDeduplicatedSubmitReleasesReservation(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		x := b.agent("x", 3)
+		x := b.connectAgent("x", 3)
 		submit := func(x job.OnConflict) command.Result {
-			return b.record(&command.Submit{Spec: normalizedSpec(job.Spec{Unique: &job.Unique{Digest: "d", OnConflict: x}})})[0]
+			return b.mustApply(&command.Submit{Spec: normalizedSpec(job.Spec{Unique: &job.Unique{Digest: "d", OnConflict: x}})})[0]
 		}
 		first := submit(job.ConflictReturn).Job
 		for range 20 {
@@ -55,14 +55,14 @@ func TestUnique_assigned(t *testing.T) {
 		for range 3 {
 			b.submit(job.Spec{})
 		}
-		if n := len(x.dispatches()); n != 3 {
+		if n := len(x.takeDispatches()); n != 3 {
 			t.Errorf("the agent has 3 slots, and got %d jobs", n)
 		}
 	})
 }
 
-// TestUnique_replaced has a job that waits in the leader's window get another priority.
-func TestUnique_replaced(t *testing.T) {
+// TestUniqueReplaceUpdatesPriority has a job that waits in the leader's window get another priority.
+func TestUniqueReplaceUpdatesPriority(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
 		submit := func(priority int, payload string) job.ID {
@@ -74,7 +74,7 @@ func TestUnique_replaced(t *testing.T) {
 		if submit(9, `2`) != id {
 			t.Error("it was not replaced")
 		}
-		x := b.agent("x", 1)
+		x := b.connectAgent("x", 1)
 		d := x.acceptOne()
 		if d.Job != id || string(d.Payload) != `2` {
 			t.Errorf("the first one is %d with %s", d.Job, d.Payload)
@@ -90,7 +90,7 @@ func TestDependsOn(t *testing.T) {
 	t.Parallel()
 	t.Run("a job begins when the one before has ended", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 10)
+			x := b.connectAgent("x", 10)
 			first := b.submit(job.Spec{})
 			second := b.submit(job.Spec{DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
 			d := x.acceptOne()
@@ -107,8 +107,8 @@ func TestDependsOn(t *testing.T) {
 			for i := range all.Jobs {
 				all.Jobs[i].Spec = normalizedSpec(job.Spec{Type: "nobody's", DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
 			}
-			b.record(all)
-			x := b.agent("x", 1)
+			b.mustApply(all)
+			x := b.connectAgent("x", 1)
 			x.complete(x.acceptOne())
 			b.advance(time.Second)
 			if q, err := b.machine.Queue("default"); err != nil || q.Counts[job.Pending] != 3000 {
@@ -123,10 +123,10 @@ func TestDependsOn(t *testing.T) {
 			for i := range all.Jobs {
 				all.Jobs[i].Spec = normalizedSpec(job.Spec{DependsOn: &job.DependsOn{Jobs: []job.ID{first}}})
 			}
-			b.record(all)
+			b.mustApply(all)
 			b.stop()
-			b.record(&command.Cancel{Job: first})
-			b.lead()
+			b.mustApply(&command.Cancel{Job: first})
+			b.startTerm()
 			b.advance(time.Second)
 			if q, err := b.machine.Queue("default"); err != nil || q.Counts[job.Failed] != 3000 {
 				t.Errorf("got %v, %v", q.Counts, err)

@@ -12,7 +12,7 @@ import (
 // committed. It handles log lines (logs.go), checkpoints, steps, twins (twins.go) and ticks
 // (local_schedules.go). A report that does not fit is dropped, and the agent sends it again.
 type reportBuffer struct {
-	used, limit int
+	usedBytes, maxBytes int
 
 	attempts     *attemptTable
 	store        interface{ ExpandedBytes(it *command.Item) int }
@@ -21,19 +21,19 @@ type reportBuffer struct {
 }
 
 // fits reports whether the buffer has space for size more bytes.
-func (buf *reportBuffer) fits(size int) bool { return buf.used+size <= buf.limit }
+func (buf *reportBuffer) fits(size int) bool { return buf.usedBytes+size <= buf.maxBytes }
 
 // handleCheckpoint proposes a checkpoint and acknowledges it. Each attempt has at most one in flight.
 func (buf *reportBuffer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *effects) {
-	att, size := buf.attempts.owned(a, m.Job, m.Fence), len(m.Data)
+	att, size := buf.attempts.findOwned(a, m.Job, m.Fence), len(m.Data)
 	if att == nil || att.phase.finishing() || att.savingCheckpoint || !buf.fits(size) {
 		return
 	}
 	att.savingCheckpoint = true
-	buf.used += size
+	buf.usedBytes += size
 	fx.propose(&command.SaveCheckpoint{Job: m.Job, Fence: m.Fence, Seq: m.Seq, Data: m.Data}, func(r command.Result, err error, fx *effects) {
 		att.savingCheckpoint = false
-		buf.used -= size
+		buf.usedBytes -= size
 		if err != nil {
 			return
 		}
@@ -47,13 +47,13 @@ func (buf *reportBuffer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *effe
 
 // handleStep proposes a completed step and acknowledges it. A duplicate has no effect.
 func (buf *reportBuffer) handleStep(a *agent, m *wire.Step, fx *effects) {
-	att, size := buf.attempts.owned(a, m.Job, m.Fence), len(m.Result)
+	att, size := buf.attempts.findOwned(a, m.Job, m.Fence), len(m.Result)
 	if att == nil || att.phase.finishing() || !buf.fits(size) {
 		return
 	}
-	buf.used += size
+	buf.usedBytes += size
 	fx.propose(&command.SaveStep{Job: m.Job, Fence: m.Fence, Name: m.Name, Result: m.Result}, func(r command.Result, err error, fx *effects) {
-		buf.used -= size
+		buf.usedBytes -= size
 		if err != nil {
 			return
 		}

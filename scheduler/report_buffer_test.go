@@ -12,9 +12,9 @@ import (
 func TestReportBufferDropsReportsUntilSpaceIsCommitted(t *testing.T) {
 	t.Parallel()
 	m := newTestMatcher()
-	tb, a := newAttemptTable(timerq.New(), m), addWorker(m, "a", 1)
+	tb, a := newAttemptTable(timerq.New(), m), addDefaultAgent(m, "a", 1)
 	att := tb.add(a, testJob(1, job.Spec{}))
-	buf := &reportBuffer{limit: 10, attempts: tb}
+	buf := &reportBuffer{maxBytes: 10, attempts: tb}
 	step := &wire.Step{Job: att.id, Fence: att.fence, Name: "s", Result: job.JSON(`"1234"`)}
 
 	var fx effects
@@ -24,14 +24,14 @@ func TestReportBufferDropsReportsUntilSpaceIsCommitted(t *testing.T) {
 		t.Fatalf("%d proposals and %d responses, want 1 and 0", len(fx.proposals), len(fx.envelopes))
 	}
 	fx.proposals[0].done(command.Result{}, nil, &fx)
-	if buf.used != 0 || len(fx.envelopes) != 1 || fx.envelopes[0].Messages[0].StepAck == nil {
-		t.Errorf("after the commit, %d bytes are used and the responses are %+v", buf.used, fx.envelopes)
+	if buf.usedBytes != 0 || len(fx.envelopes) != 1 || fx.envelopes[0].Messages[0].StepAck == nil {
+		t.Errorf("after the commit, %d bytes are used and the responses are %+v", buf.usedBytes, fx.envelopes)
 	}
 }
 
 func TestReportBufferRequestsMissingLogLines(t *testing.T) {
 	t.Parallel()
-	buf, att := &reportBuffer{limit: 1000}, testAttempt()
+	buf, att := &reportBuffer{maxBytes: 1000}, testAttempt()
 	att.agent.connected = true
 	var fx effects
 	buf.addLines(att, &wire.Log{Lines: []wire.LogLine{{Seq: 1}, {Seq: 3}}}, 0, &fx)

@@ -11,9 +11,9 @@ import (
 
 // loseDispatches makes the agent's node forget a dispatch: it was lost on its way there.
 func (p *fakeAgent) loseDispatches() {
-	p.b.mu.Lock()
-	defer p.b.mu.Unlock()
-	p.reached = nil
+	p.harness.mu.Lock()
+	defer p.harness.mu.Unlock()
+	p.deliveredAttempts = nil
 }
 
 // TestDispatchLostInTransit is about what is lost between the leader and the agent's node.
@@ -21,9 +21,9 @@ func TestDispatchLostInTransit(t *testing.T) {
 	t.Parallel()
 	t.Run("a dispatch that did not reach the node is sent again", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{MaxAttempts: 1})
-			first := x.dispatches()[0]
+			first := x.takeDispatches()[0]
 			x.loseDispatches()
 			b.advance(2 * time.Second)
 			x.announce()
@@ -45,20 +45,20 @@ func TestDispatchLostInTransit(t *testing.T) {
 			m.machine = real
 			return m
 		}
-		runTestOn(t, Config{}, wrap, func(b *harness) {
-			x := b.agent("x", 1)
+		runTestWithMachine(t, Config{}, wrap, func(b *harness) {
+			x := b.connectAgent("x", 1)
 			b.advance(time.Second)
 			x.sendHeartbeat()
 			b.submit(job.Spec{Rate: []job.Rate{{Key: "k", N: 100, Per: job.Second}}})
-			if d := x.dispatches()[0]; d.StartWithin < maxRateLimitedStartDelay.Milliseconds() {
+			if d := x.takeDispatches()[0]; d.StartWithin < maxRateLimitedStartDelay.Milliseconds() {
 				t.Errorf("at first it may begin within %d ms", d.StartWithin)
 			}
 			x.loseDispatches()
-			m.unread.Store(true)
+			m.failJobReads.Store(true)
 			x.announce()
 			x.takeInbox()
 			b.advance(8 * time.Second)
-			m.unread.Store(false)
+			m.failJobReads.Store(false)
 			b.advance(8 * time.Second)
 			// Heartbeats were answered since; the time counts from the decision all the same.
 			if d := x.acceptOne(); d.StartWithin != 1 {
@@ -73,16 +73,16 @@ func TestDispatchLostInTransit(t *testing.T) {
 			m.machine = real
 			return m
 		}
-		runTestOn(t, Config{}, wrap, func(b *harness) {
-			x := b.agent("x", 1)
+		runTestWithMachine(t, Config{}, wrap, func(b *harness) {
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{MaxAttempts: 1})
 			x.takeInbox()
 			x.loseDispatches()
-			m.unread.Store(true)
+			m.failJobReads.Store(true)
 			x.announce()
 			x.takeInbox()
 			b.advance(8 * time.Second)
-			m.unread.Store(false)
+			m.failJobReads.Store(false)
 			b.advance(8 * time.Second)
 			x.complete(x.acceptOne())
 			if j := b.wantState(id, job.Completed); len(j.Attempts) != 1 {
@@ -93,7 +93,7 @@ func TestDispatchLostInTransit(t *testing.T) {
 
 	t.Run("also by a new leader, who never sent it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{MaxAttempts: 1})
 			x.takeInbox()
 			x.loseDispatches()
@@ -108,11 +108,11 @@ func TestDispatchLostInTransit(t *testing.T) {
 
 	t.Run("one that reached it is not sent again", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
-			d := x.dispatches()[0]
+			d := x.takeDispatches()[0]
 			x.announce()
-			if again := x.dispatches(); len(again) != 0 {
+			if again := x.takeDispatches(); len(again) != 0 {
 				t.Errorf("got %+v", again)
 			}
 			x.hold(d)
@@ -124,13 +124,13 @@ func TestDispatchLostInTransit(t *testing.T) {
 
 	t.Run("one that is not the agent's any more is dropped", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			b.submit(job.Spec{})
-			d := x.dispatches()[0]
+			d := x.takeDispatches()[0]
 			b.advance(20 * time.Second) // taken back
-			x.b.mu.Lock()
-			x.reached = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}} // the cancel got lost
-			x.b.mu.Unlock()
+			x.harness.mu.Lock()
+			x.deliveredAttempts = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}} // the cancel got lost
+			x.harness.mu.Unlock()
 			if w := x.announce(); !slices.Contains(w.Drop, wire.HeldAttempt{Job: d.Job, Fence: d.Fence}) {
 				t.Errorf("got %+v", w)
 			}
@@ -139,7 +139,7 @@ func TestDispatchLostInTransit(t *testing.T) {
 
 	t.Run("one that never reached the agent costs nothing when its session ends", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{MaxAttempts: 1})
 			x.loseDispatches()
 			x.disconnect()
@@ -154,12 +154,12 @@ func TestDispatchLostInTransit(t *testing.T) {
 
 	t.Run("also when the agent has connected elsewhere before that is known", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{MaxAttempts: 1})
 			old := x.session
 			x.connect()
 			b.wantState(id, job.Dispatched)
-			b.s.Deliver([]wire.Envelope{{Session: old, Node: "n1", Agent: "x", SessionDown: &wire.Error{Code: "drain"}}})
+			b.scheduler.Deliver([]wire.Envelope{{Session: old, Node: "n1", Agent: "x", SessionDown: &wire.Error{Code: "drain"}}})
 			b.advance(time.Second)
 			x.complete(x.acceptOne())
 			if j := b.wantState(id, job.Completed); j.Lost != 0 {
@@ -170,14 +170,14 @@ func TestDispatchLostInTransit(t *testing.T) {
 
 	t.Run("a node that tells of an older connection ends that one", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
-			ghost := &fakeAgent{b: b, id: "x", hello: x.hello, session: "ghost", welcomed: true}
+			ghost := &fakeAgent{harness: b, id: "x", hello: x.hello, session: "ghost", welcomed: true}
 			b.sessions["ghost"] = ghost
-			ghost.deliver(wire.Envelope{SessionUp: &ghost.hello, Reannounced: true})
-			if ghost.closed == nil || ghost.closed.Code != "replaced" || x.closed != nil {
-				t.Errorf("the older: %+v, the newer: %+v", ghost.closed, x.closed)
+			ghost.sendEnvelope(wire.Envelope{SessionUp: &ghost.hello, Reannounced: true})
+			if ghost.closeErr == nil || ghost.closeErr.Code != "replaced" || x.closeErr != nil {
+				t.Errorf("the older: %+v, the newer: %+v", ghost.closeErr, x.closeErr)
 			}
 			b.advance(time.Minute)
 			x.complete(d)
@@ -187,10 +187,10 @@ func TestDispatchLostInTransit(t *testing.T) {
 
 	t.Run("what is not listed while two connections seem open is not lost before a heartbeat", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
-			late := &fakeAgent{b: b, id: "x", hello: x.hello, silent: true} // it said so long ago
+			late := &fakeAgent{harness: b, id: "x", hello: x.hello, skipHeartbeats: true} // it said so long ago
 			b.agents = append(b.agents, late)
 			late.connect()
 			b.advance(2 * time.Second)

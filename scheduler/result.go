@@ -15,16 +15,16 @@ import (
 
 // Bounds on what is recorded of a failure, in bytes.
 const (
-	maxFailureKind    = 100
-	maxFailureMessage = 8 << 10
-	maxFailureStack   = 64 << 10
+	maxFailureKindBytes    = 100
+	maxFailureMessageBytes = 8 << 10
+	maxFailureStackBytes   = 64 << 10
 )
 
 // duplicateResult is a result that cannot be recorded, or not yet, and the session that
 // sent it.
 type duplicateResult struct {
-	from wire.Envelope
-	res  *wire.Result
+	from   wire.Envelope
+	result *wire.Result
 }
 
 // handleResult takes the end of an attempt from its agent, decides what becomes of the
@@ -34,15 +34,15 @@ func (t *term) handleResult(env wire.Envelope, res *wire.Result, now time.Durati
 	a := t.agents.byKey[job.Key(env.Agent)]
 	var att *attempt
 	if a != nil {
-		att = t.attempts.owned(a, res.Job, res.Fence)
+		att = t.attempts.findOwned(a, res.Job, res.Fence)
 	}
 	defer t.resultBytes.Add(-resultBytes(res)) // finish counts what it proposes
 	switch {
 	case att == nil:
-		t.ackFromStoredJob(duplicateResult{from, withoutValue(res)}, fx)
+		t.ackFromStoredJob(duplicateResult{from, resultWithoutValue(res)}, fx)
 		return
 	case att.phase.finishing():
-		att.duplicateResults = append(att.duplicateResults, duplicateResult{from, withoutValue(res)})
+		att.duplicateResults = append(att.duplicateResults, duplicateResult{from, resultWithoutValue(res)})
 		return
 	case t.reports.waitForLogLines(att, from, res, fx):
 		return // it comes again
@@ -54,79 +54,79 @@ func (t *term) handleResult(env wire.Envelope, res *wire.Result, now time.Durati
 	if att.pendingProgress != nil {
 		t.recordProgress(att, now, fx)
 	}
-	fin := t.outcomes.finishFromResult(att, res)
-	fin.LogSeq, fin.OutputBytes = res.LogSeq, res.Sent
+	fin := t.outcomePolicy.finishFromResult(att, res)
+	fin.LastLogLineSeq, fin.OutputBytes = res.LogSeq, res.Sent
 	t.proposeFinish(att, fin, fx, func(accepted bool, reason string, fx *effects) {
 		if !accepted {
-			t.s.metrics.refusedResults.Inc()
+			t.scheduler.metrics.rejectedResults.Inc()
 		}
 		fx.sendTo(from, wire.Message{ResultAck: &wire.ResultAck{Job: res.Job, Fence: res.Fence, Accepted: accepted, Reason: reason}})
 	})
 }
 
-// failureOf converts and bounds what the agent says of a failure.
-func failureOf(f *wire.Failure) (*job.Failure, job.Duration) {
+// failureFromWire converts and bounds what the agent says of a failure.
+func failureFromWire(f *wire.Failure) (*job.Failure, job.Duration) {
 	if f == nil {
 		return nil, 0
 	}
-	kind := textutil.Prefix(f.Kind, maxFailureKind)
+	kind := textutil.Prefix(f.Kind, maxFailureKindBytes)
 	if kind == "" {
 		kind = "error"
 	}
 	return &job.Failure{
-		Kind: kind, Message: textutil.Prefix(f.Message, maxFailureMessage), Stack: textutil.Prefix(f.Stack, maxFailureStack),
+		Kind: kind, Message: textutil.Prefix(f.Message, maxFailureMessageBytes), Stack: textutil.Prefix(f.Stack, maxFailureStackBytes),
 		ExitCode: f.ExitCode, Permanent: f.Permanent,
 	}, min(max(0, job.Duration(f.RetryAfter)), job.MaxDuration)
 }
 
 // ackFromStoredJob answers a result of an attempt that has ended, by what is
 // recorded: it is accepted when it is just this that was recorded before.
-func (t *term) ackFromStoredJob(again duplicateResult, fx *effects) {
+func (t *term) ackFromStoredJob(duplicate duplicateResult, fx *effects) {
 	fx.afterUnlock = append(fx.afterUnlock, func(ctx context.Context) {
-		accepted, reason, err := t.checkStoredResult(ctx, again)
+		accepted, reason, err := t.checkStoredResult(ctx, duplicate)
 		if err != nil {
-			t.log.WarnContext(ctx, "result not answered", obs.JobID(again.res.Job), obs.Fence(again.res.Fence), obs.Err(err))
+			t.log.WarnContext(ctx, "result not answered", obs.JobID(duplicate.result.Job), obs.Fence(duplicate.result.Fence), obs.Err(err))
 			return
 		}
-		answer := wire.Message{ResultAck: &wire.ResultAck{
-			Job: again.res.Job, Fence: again.res.Fence, Accepted: accepted, Reason: reason,
+		ack := wire.Message{ResultAck: &wire.ResultAck{
+			Job: duplicate.result.Job, Fence: duplicate.result.Fence, Accepted: accepted, Reason: reason,
 		}}
 		t.withLock(ctx, func(fx *effects) {
 			if accepted {
-				fx.sendTo(again.from, answer)
+				fx.sendTo(duplicate.from, ack)
 				return
 			}
 			// A leader since may know an attempt that this one does not.
 			t.confirms.add(func(_ time.Duration, fx *effects) {
-				t.s.metrics.refusedResults.Inc()
-				fx.sendTo(again.from, answer)
+				t.scheduler.metrics.rejectedResults.Inc()
+				fx.sendTo(duplicate.from, ack)
 			})
 		})
 	})
 }
 
-// errAttemptOpen means that an attempt has not ended, so there is nothing to answer yet.
-var errAttemptOpen = errors.New("the attempt has not ended")
+// errAttemptActive means that an attempt has not ended, so there is nothing to answer yet.
+var errAttemptActive = errors.New("the attempt has not ended")
 
-func (t *term) checkStoredResult(ctx context.Context, again duplicateResult) (accepted bool, reason string, err error) {
-	row, err := t.s.machine.Job(ctx, again.res.Job)
+func (t *term) checkStoredResult(ctx context.Context, duplicate duplicateResult) (accepted bool, reason string, err error) {
+	row, err := t.scheduler.machine.Job(ctx, duplicate.result.Job)
 	switch {
 	case errors.Is(err, job.ErrJobNotFound):
 		return false, job.ErrJobNotFound.Message, nil
 	case err != nil:
 		return false, "", err
 	}
-	i := slices.IndexFunc(row.Attempts, func(x job.Attempt) bool { return x.Fence == again.res.Fence })
-	if i < 0 || job.KeyOf(row.Namespace, row.Attempts[i].Agent) != job.Key(again.from.Agent) {
+	i := slices.IndexFunc(row.Attempts, func(x job.Attempt) bool { return x.Fence == duplicate.result.Fence })
+	if i < 0 || job.KeyOf(row.Namespace, row.Attempts[i].Agent) != job.Key(duplicate.from.Agent) {
 		return false, job.ErrStaleFence.Message, nil
 	}
-	said := again.res.Outcome
+	reported := duplicate.result.Outcome
 	switch was := row.Attempts[i].Outcome; {
 	case was == 0:
-		return false, "", errAttemptOpen
-	case was.String() == said,
-		(was == job.OutcomeCancelled || was == job.OutcomeSnoozed) && said != job.OutcomeCompleted.String(),
-		was == job.OutcomeFailed && (said == job.OutcomeCancelled.String() || said == job.OutcomeSnoozed.String()):
+		return false, "", errAttemptActive
+	case was.String() == reported,
+		(was == job.OutcomeCancelled || was == job.OutcomeSnoozed) && reported != job.OutcomeCompleted.String(),
+		was == job.OutcomeFailed && (reported == job.OutcomeCancelled.String() || reported == job.OutcomeSnoozed.String()):
 		return true, "", nil
 	default:
 		return false, fmt.Sprintf("%s: it is recorded as %s", job.ErrStaleFence.Message, was), nil

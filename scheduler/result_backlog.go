@@ -8,8 +8,8 @@ import (
 // Results count toward the backlog from their arrival until they are committed. Nodes slow down
 // their agents while it is large.
 
-// Backlog returns the bytes of results that wait to be committed on this node.
-func (s *Scheduler) Backlog() int64 {
+// ResultBacklogBytes returns the bytes of results that wait to be committed on this node.
+func (s *Scheduler) ResultBacklogBytes() int64 {
 	if t := s.term.Load(); t != nil {
 		return t.resultBytes.Load()
 	}
@@ -25,8 +25,8 @@ func resultBytes(res *wire.Result) int64 {
 	return int64(n)
 }
 
-// finishBytes is like resultBytes for the command that records a result.
-func finishBytes(fin *command.Finish) int64 {
+// finishCommandBytes is like resultBytes for the command that records a result.
+func finishCommandBytes(fin *command.Finish) int64 {
 	n := len(fin.Result) + len(fin.ResultBytes)
 	if fin.Error != nil {
 		n += len(fin.Error.Message) + len(fin.Error.Stack)
@@ -55,8 +55,8 @@ func (t *term) countResultBytes(envelopes []wire.Envelope) {
 	}
 }
 
-// withoutValue returns a copy of a result without its value, for when only its outcome matters.
-func withoutValue(res *wire.Result) *wire.Result {
+// resultWithoutValue returns a copy of a result without its value, for when only its outcome matters.
+func resultWithoutValue(res *wire.Result) *wire.Result {
 	c := *res
 	c.Result, c.ResultBytes = nil, nil
 	return &c

@@ -15,12 +15,12 @@ func TestRetry(t *testing.T) {
 
 	t.Run("a failed attempt is followed by another after the policy's delay, give or take a quarter", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{Retry: job.Retry{Initial: 8 * job.Second}})
-			began := job.TimeOf(time.Now())
-			x.result(x.acceptOne(), "failed", boom)
+			start := job.TimeOf(time.Now())
+			x.sendResult(x.acceptOne(), "failed", boom)
 			j := b.wantState(id, job.Scheduled)
-			if d := j.ReadyAt.Sub(began); d < 6*job.Second || d > 10*job.Second {
+			if d := j.ReadyAt.Sub(start); d < 6*job.Second || d > 10*job.Second {
 				t.Errorf("the delay is %s", d)
 			}
 			b.advance(5 * time.Second)
@@ -35,11 +35,11 @@ func TestRetry(t *testing.T) {
 
 	t.Run("without jitter the delay is exact", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{Retry: job.Retry{Initial: 8 * job.Second, NoJitter: true}})
-			began := job.TimeOf(time.Now())
-			x.result(x.acceptOne(), "failed", boom)
-			if d := b.wantState(id, job.Scheduled).ReadyAt.Sub(began); d != 8*job.Second {
+			start := job.TimeOf(time.Now())
+			x.sendResult(x.acceptOne(), "failed", boom)
+			if d := b.wantState(id, job.Scheduled).ReadyAt.Sub(start); d != 8*job.Second {
 				t.Errorf("the delay is %s", d)
 			}
 			b.advance(8*time.Second - time.Millisecond)
@@ -51,9 +51,9 @@ func TestRetry(t *testing.T) {
 
 	t.Run("a delay of zero is no delay", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{Retry: job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{0}}})
-			x.result(x.acceptOne(), "failed", boom)
+			x.sendResult(x.acceptOne(), "failed", boom)
 			if j := b.wantState(id, job.Dispatched); len(j.Attempts) != 2 {
 				t.Errorf("got %d attempts", len(j.Attempts))
 			}
@@ -62,11 +62,11 @@ func TestRetry(t *testing.T) {
 
 	t.Run("the handler's own delay wins", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
-			began := job.TimeOf(time.Now())
-			x.result(x.acceptOne(), "failed", &wire.Failure{Kind: "busy", RetryAfter: 60_000})
-			if d := b.wantState(id, job.Scheduled).ReadyAt.Sub(began); d != job.Minute {
+			start := job.TimeOf(time.Now())
+			x.sendResult(x.acceptOne(), "failed", &wire.Failure{Kind: "busy", RetryAfter: 60_000})
+			if d := b.wantState(id, job.Scheduled).ReadyAt.Sub(start); d != job.Minute {
 				t.Errorf("the delay is %s", d)
 			}
 		})
@@ -74,12 +74,12 @@ func TestRetry(t *testing.T) {
 
 	t.Run("after the last attempt the job is dead", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{MaxAttempts: 3, Retry: job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{0}}})
 			for range 2 {
-				x.result(x.acceptOne(), "failed", boom)
+				x.sendResult(x.acceptOne(), "failed", boom)
 			}
-			x.result(x.acceptOne(), "failed", boom)
+			x.sendResult(x.acceptOne(), "failed", boom)
 			if j := b.wantState(id, job.Failed); j.Failures != 3 || j.Error.Message != "boom" {
 				t.Errorf("got %d failures, %+v", j.Failures, j.Error)
 			}
@@ -88,22 +88,22 @@ func TestRetry(t *testing.T) {
 
 	t.Run("a permanent failure is the last", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
-			x.result(x.acceptOne(), "failed", &wire.Failure{Kind: "error", Message: "no such user", Permanent: true})
+			x.sendResult(x.acceptOne(), "failed", &wire.Failure{Kind: "error", Message: "no such user", Permanent: true})
 			b.wantState(id, job.Failed)
 		})
 	})
 
 	t.Run("an attempt that timed out is retried, and the last one is told apart", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{MaxAttempts: 2, Retry: job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{0}}})
-			x.result(x.acceptOne(), "timed_out", nil)
+			x.sendResult(x.acceptOne(), "timed_out", nil)
 			if at := b.wantState(id, job.Dispatched).Attempts[0]; at.Outcome != job.OutcomeTimedOut || at.Error.Kind != "timeout" {
 				t.Errorf("got %+v", at)
 			}
-			x.result(x.acceptOne(), "timed_out", nil)
+			x.sendResult(x.acceptOne(), "timed_out", nil)
 			b.wantState(id, job.TimedOut)
 		})
 	})
@@ -111,13 +111,13 @@ func TestRetry(t *testing.T) {
 	t.Run("an attempt that its agent does not end in time is dropped, and retried once it is", func(t *testing.T) {
 		for _, silent := range []bool{false, true} {
 			runTest(t, Config{}, func(b *harness) {
-				x := b.agent("x", 1)
+				x := b.connectAgent("x", 1)
 				id := b.submit(job.Spec{MaxAttempts: 2, Timeout: 3 * job.Second, Retry: job.Retry{Backoff: job.BackoffList, Delays: []job.Duration{0}}})
 				d := x.acceptOne()
 				x.sendHeartbeat()
-				x.silent = silent
+				x.skipHeartbeats = silent
 				b.advance(13 * time.Second) // timeout and grace, less than the lease
-				y := b.agent("y", 1)
+				y := b.connectAgent("y", 1)
 				if silent {
 					b.advance(time.Second)
 					if j := b.job(id); j.Fence != d.Fence {
@@ -138,9 +138,9 @@ func TestRetry(t *testing.T) {
 	t.Run("an attempt that stopped unasked, or says nonsense, has failed", func(t *testing.T) {
 		for _, outcome := range []string{"cancelled", "lost", "", "nonsense"} {
 			runTest(t, Config{}, func(b *harness) {
-				x := b.agent("x", 1)
+				x := b.connectAgent("x", 1)
 				id := b.submit(job.Spec{MaxAttempts: 1})
-				x.result(x.acceptOne(), outcome, nil)
+				x.sendResult(x.acceptOne(), outcome, nil)
 				if j := b.wantState(id, job.Failed); j.Error == nil || j.Error.Kind == "" {
 					t.Errorf("%q: got %+v", outcome, j.Error)
 				}
@@ -153,7 +153,7 @@ func TestResult(t *testing.T) {
 	t.Parallel()
 	t.Run("a repeated result is accepted again and changes nothing", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			x.complete(d)
@@ -167,11 +167,11 @@ func TestResult(t *testing.T) {
 
 	t.Run("another outcome for the same attempt is refused", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			b.submit(job.Spec{})
 			d := x.acceptOne()
 			x.complete(d)
-			if a := x.result(d, "failed", nil); a == nil || a.Accepted || a.Reason == "" {
+			if a := x.sendResult(d, "failed", nil); a == nil || a.Accepted || a.Reason == "" {
 				t.Errorf("answered with %+v", a)
 			}
 		})
@@ -179,8 +179,8 @@ func TestResult(t *testing.T) {
 
 	t.Run("one for a job that is not there is refused", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
-			if a := x.result(&wire.Dispatch{Job: 999, Fence: 1}, "completed", nil); a == nil || a.Accepted {
+			x := b.connectAgent("x", 1)
+			if a := x.sendResult(&wire.Dispatch{Job: 999, Fence: 1}, "completed", nil); a == nil || a.Accepted {
 				t.Errorf("answered with %+v", a)
 			}
 		})
@@ -188,11 +188,11 @@ func TestResult(t *testing.T) {
 
 	t.Run("one from an agent that does not have the job is refused", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
-			y := b.agent("y", 1)
-			if a := y.result(d, "completed", nil); a == nil || a.Accepted {
+			y := b.connectAgent("y", 1)
+			if a := y.sendResult(d, "completed", nil); a == nil || a.Accepted {
 				t.Errorf("answered with %+v", a)
 			}
 			b.wantState(id, job.Dispatched)
@@ -201,11 +201,11 @@ func TestResult(t *testing.T) {
 
 	t.Run("when it is not known whether it was recorded it is not answered, and taken when it comes again", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			b.setProposeHook(func([]command.Item) error { return job.ErrOutcomeUnknown })
-			if a := x.result(d, "completed", nil); a != nil {
+			if a := x.sendResult(d, "completed", nil); a != nil {
 				t.Errorf("answered with %+v", a)
 			}
 			b.setProposeHook(nil)
@@ -216,11 +216,11 @@ func TestResult(t *testing.T) {
 
 	t.Run("while the log refuses for the moment it waits", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			b.setProposeHook(func([]command.Item) error { return job.ErrNotLeader })
-			if a := x.result(d, "completed", nil); a != nil {
+			if a := x.sendResult(d, "completed", nil); a != nil {
 				t.Errorf("answered with %+v", a)
 			}
 			b.setProposeHook(nil)
@@ -231,7 +231,7 @@ func TestResult(t *testing.T) {
 
 	t.Run("one in the outbox is answered by the next leader", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			x.complete(d)
@@ -248,7 +248,7 @@ func TestResult(t *testing.T) {
 func TestOutbox(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		x := b.agent("x", 1)
+		x := b.connectAgent("x", 1)
 		id := b.submit(job.Spec{})
 		d := x.acceptOne()
 		res := wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}}

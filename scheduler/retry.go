@@ -29,7 +29,7 @@ type outcomeStore interface {
 
 // finishFromResult converts an agent's result to the command that ends the attempt.
 func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *command.Finish {
-	failure, retryAfter := failureOf(res.Error)
+	failure, retryAfter := failureFromWire(res.Error)
 	switch res.Outcome {
 	case job.OutcomeCompleted.String():
 		return &command.Finish{
@@ -47,7 +47,7 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 		}
 	case job.OutcomeSnoozed.String():
 		if res.Wait != nil && !op.atStepLimit(att) {
-			return finishSuspended(att, res)
+			return finishForSuspendedStep(att, res)
 		}
 		if res.Wait != nil {
 			failure = &job.Failure{Kind: "too_many_steps", Message: fmt.Sprintf("a job has at most %d steps, its waits included", job.MaxSteps), Permanent: true}
@@ -62,7 +62,7 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 			failure = &job.Failure{Kind: "error", Message: "the attempt failed without saying why"}
 		}
 	default:
-		failure = &job.Failure{Kind: "protocol", Message: fmt.Sprintf("the agent reported the outcome %q, which does not exist", textutil.Prefix(res.Outcome, maxFailureKind))}
+		failure = &job.Failure{Kind: "protocol", Message: fmt.Sprintf("the agent reported the outcome %q, which does not exist", textutil.Prefix(res.Outcome, maxFailureKindBytes))}
 	}
 	// An agent that stopped without having been asked to has failed.
 	return op.finishAfterFailure(att, job.OutcomeFailed, failure, retryAfter)
@@ -134,10 +134,10 @@ const snoozeSchemaVersion = 6
 // snooze counts as a failure, so that no job is delayed forever unnoticed.
 func (op *outcomePolicy) snooze(att *attempt, outcome job.Outcome, failure *job.Failure, wait job.Duration) *command.Finish {
 	wait = min(max(wait, job.MinSnooze), job.MaxDuration)
-	if int64(att.snoozed) >= op.maxSnoozes {
-		tired := *failure
-		tired.Message = textutil.Prefix(fmt.Sprintf("it was put off %d times before, and the setting max_snoozes is %d: %s", att.snoozed, op.maxSnoozes, failure.Message), maxFailureMessage)
-		return op.retryOrFail(att, outcome, &tired, false, wait)
+	if int64(att.snoozeCount) >= op.maxSnoozes {
+		limitFailure := *failure
+		limitFailure.Message = textutil.Prefix(fmt.Sprintf("it was put off %d times before, and the setting max_snoozes is %d: %s", att.snoozeCount, op.maxSnoozes, failure.Message), maxFailureMessageBytes)
+		return op.retryOrFail(att, outcome, &limitFailure, false, wait)
 	}
 	if op.store.SchemaVersion() < snoozeSchemaVersion {
 		return op.retryOrFail(att, outcome, failure, false, wait)
@@ -158,9 +158,9 @@ func (op *outcomePolicy) atStepLimit(att *attempt) bool {
 	return err == nil && row.Steps != nil && len(row.Steps.Done) >= job.MaxSteps
 }
 
-// finishSuspended ends an attempt whose step sleeps or waits for a signal. That is not a failure,
+// finishForSuspendedStep ends an attempt whose step sleeps or waits for a signal. That is not a failure,
 // and does not count toward max_snoozes.
-func finishSuspended(att *attempt, res *wire.Result) *command.Finish {
+func finishForSuspendedStep(att *attempt, res *wire.Result) *command.Finish {
 	fin := &command.Finish{
 		Job: att.id, Fence: att.fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled,
 		Wait: &job.StepWait{Step: res.Wait.Step, Signal: res.Wait.Signal},

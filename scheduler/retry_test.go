@@ -26,7 +26,7 @@ func TestOutcomePolicy(t *testing.T) {
 		{"permanent error", permanent, retryPolicy{maxAttempts: 2}, false, job.OutcomeFailed, job.Failed},
 		{"canceled job", failed, retryPolicy{maxAttempts: 2}, true, job.OutcomeCancelled, job.Cancelled},
 		{"snooze", snoozed, retryPolicy{maxAttempts: 1}, false, job.OutcomeSnoozed, job.Scheduled},
-		{"too many snoozes", snoozed, retryPolicy{maxAttempts: 1, snoozed: 3}, false, job.OutcomeFailed, job.Failed},
+		{"too many snoozes", snoozed, retryPolicy{maxAttempts: 1, snoozeCount: 3}, false, job.OutcomeFailed, job.Failed},
 	} {
 		op, att := outcomePolicy{store: new(fakeStore), maxSnoozes: 3}, testAttempt()
 		att.retryPolicy, att.cancelled = tt.policy, tt.cancelled

@@ -22,9 +22,9 @@ type Config struct {
 	Machine *fsm.Machine
 	// Propose hands decisions to the log.
 	Propose leader.Propose
-	// Confirm returns nil when this node led in the given term at a moment after it was
+	// ConfirmLeadership returns nil when this node led in the given term at a moment after it was
 	// called, by the word of a majority; nil is a node that leads alone.
-	Confirm func(ctx context.Context, term uint64) error
+	ConfirmLeadership func(ctx context.Context, term uint64) error
 	// Send brings envelopes to the nodes that hold the sessions. It must not
 	// block, and keeps the order within a session. Several goroutines call it. The lists of
 	// messages are used again when it has returned; what they point to is not.
@@ -37,24 +37,24 @@ type Config struct {
 	// Registerer is where the metrics go; nil is nowhere.
 	Registerer prometheus.Registerer
 
-	// StartAfter is how long an attempt that only heartbeats tell of has been
+	// RecordStartAfter is how long an attempt that only heartbeats tell of has been
 	// running when that is recorded. Zero means 1s.
-	StartAfter time.Duration
-	// AuditEvery is the pause between two comparisons of what agents hold, and of the
+	RecordStartAfter time.Duration
+	// AuditInterval is the pause between two comparisons of what agents hold, and of the
 	// leases that they may have, with what is recorded. Zero means 1m.
-	AuditEvery time.Duration
+	AuditInterval time.Duration
 	// OnRepair is told of each difference that was found and repaired; nil is nobody.
 	// It is called under a lock, and must not call the Scheduler.
 	OnRepair func(what string)
-	// OutBytes bounds the jobs that are on their way to agents, and LogBytes the lines
+	// MaxInflightBytes bounds the jobs that are on their way to agents, and MaxPendingLogBytes the lines
 	// of logs that wait to be recorded; zero means 64 MiB.
-	OutBytes, LogBytes int
-	// GroupBytes limits the memory for distinct combinations of selectors, placements and keys
+	MaxInflightBytes, MaxPendingLogBytes int
+	// MaxGroupBytes limits the memory for distinct combinations of selectors, placements and keys
 	// among pending jobs. Zero means 1 GiB.
-	GroupBytes int
-	// MetricNames is how many queues, and how many types of jobs, the metrics name; the
+	MaxGroupBytes int
+	// MaxMetricLabels is how many queues, and how many types of jobs, the metrics name; the
 	// others are summed. Zero means 100, less than zero none.
-	MetricNames int
+	MaxMetricLabels int
 	// MaxPrefetch bounds what an agent with short jobs is given beyond its slots.
 	// Zero means 64, or four times its slots when that is more; less than zero
 	// means none.
@@ -63,12 +63,12 @@ type Config struct {
 
 func (cfg *Config) setDefaults() {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	cfg.OutBytes = cmp.Or(cfg.OutBytes, 64<<20)
-	cfg.LogBytes = cmp.Or(cfg.LogBytes, 64<<20)
-	cfg.GroupBytes = cmp.Or(cfg.GroupBytes, 1<<30)
-	cfg.MetricNames = max(0, cmp.Or(cfg.MetricNames, 100))
-	cfg.StartAfter = cmp.Or(cfg.StartAfter, time.Second)
-	cfg.AuditEvery = cmp.Or(cfg.AuditEvery, defaultAuditInterval)
+	cfg.MaxInflightBytes = cmp.Or(cfg.MaxInflightBytes, 64<<20)
+	cfg.MaxPendingLogBytes = cmp.Or(cfg.MaxPendingLogBytes, 64<<20)
+	cfg.MaxGroupBytes = cmp.Or(cfg.MaxGroupBytes, 1<<30)
+	cfg.MaxMetricLabels = max(0, cmp.Or(cfg.MaxMetricLabels, 100))
+	cfg.RecordStartAfter = cmp.Or(cfg.RecordStartAfter, time.Second)
+	cfg.AuditInterval = cmp.Or(cfg.AuditInterval, defaultAuditInterval)
 }
 
 // Scheduler takes the leader's decisions. Its methods may be called by several
@@ -87,14 +87,14 @@ type Scheduler struct {
 
 	// early has what agents said while there was no term: a session's Up may come
 	// before Lead is called.
-	earlyMu sync.Mutex
-	early   []earlyEnvelope
+	earlyMu        sync.Mutex
+	earlyEnvelopes []earlyEnvelope
 }
 
 // earlyEnvelope is an envelope that came before the term.
 type earlyEnvelope struct {
-	at  time.Time
-	env wire.Envelope
+	receivedAt time.Time
+	env        wire.Envelope
 }
 
 // Early envelopes are kept for a moment, and not more than a bound: a node that is
@@ -107,11 +107,11 @@ const (
 )
 
 // New returns a Scheduler. It starts nothing.
-func New(cfg Config) *Scheduler { return newScheduler(cfg, newStateMachine(cfg.Machine)) }
+func New(cfg Config) *Scheduler { return newScheduler(cfg, newMachineAdapter(cfg.Machine)) }
 
 func newScheduler(cfg Config, m machine) *Scheduler {
 	cfg.setDefaults()
-	s := &Scheduler{cfg: cfg, machine: m, propose: leader.Retrying(cfg.Propose, cfg.Log)}
+	s := &Scheduler{cfg: cfg, machine: m, propose: leader.WithRetry(cfg.Propose, cfg.Log)}
 	s.metrics = newMetrics(s, cfg.Registerer)
 	return s
 }
@@ -124,12 +124,12 @@ func (s *Scheduler) Lead(ctx context.Context, number uint64) error {
 	t.sequence.last = max(t.sequence.last, s.lastSeq)
 	defer func() { s.lastSeq = t.sequence.last }()
 	s.earlyMu.Lock()
-	for _, a := range s.early {
-		if time.Since(a.at) < earlyEnvelopeTTL {
+	for _, a := range s.earlyEnvelopes {
+		if time.Since(a.receivedAt) < earlyEnvelopeTTL {
 			t.deliver([]wire.Envelope{a.env})
 		}
 	}
-	s.early = nil
+	s.earlyEnvelopes = nil
 	s.term.Store(t)
 	s.earlyMu.Unlock()
 	defer s.term.CompareAndSwap(t, nil)
@@ -161,14 +161,14 @@ func (s *Scheduler) Deliver(envelopes []wire.Envelope) {
 		return
 	}
 	now := time.Now()
-	s.early = slices.DeleteFunc(s.early, func(a earlyEnvelope) bool { return now.Sub(a.at) >= earlyEnvelopeTTL })
+	s.earlyEnvelopes = slices.DeleteFunc(s.earlyEnvelopes, func(a earlyEnvelope) bool { return now.Sub(a.receivedAt) >= earlyEnvelopeTTL })
 	size := int64(0)
-	for i := range s.early {
-		size += envelopeResultBytes(&s.early[i].env)
+	for i := range s.earlyEnvelopes {
+		size += envelopeResultBytes(&s.earlyEnvelopes[i].env)
 	}
 	for _, env := range envelopes {
-		if size += envelopeResultBytes(&env); len(s.early) < maxEarlyEnvelopes && size <= maxEarlyResultBytes {
-			s.early = append(s.early, earlyEnvelope{now, env})
+		if size += envelopeResultBytes(&env); len(s.earlyEnvelopes) < maxEarlyEnvelopes && size <= maxEarlyResultBytes {
+			s.earlyEnvelopes = append(s.earlyEnvelopes, earlyEnvelope{now, env})
 		}
 	}
 }

@@ -12,12 +12,12 @@ type sequencer struct{ last uint64 }
 
 // sequenceState tracks which sequence numbers an agent has seen.
 type sequenceState struct {
-	// welcome is the number of the session's first welcome, or zero if another leader sent it.
-	welcome uint64
-	// seen is the number that the latest heartbeat reported.
-	seen uint64
-	// own is the highest number issued to an agent that is ahead of the sequencer; see skipPast.
-	own uint64
+	// welcomeSeq is the number of the session's first welcome, or zero if another leader sent it.
+	welcomeSeq uint64
+	// seenSeq is the number that the latest heartbeat reported.
+	seenSeq uint64
+	// perAgentSeq is the highest number issued to an agent that is ahead of the sequencer; see skipPast.
+	perAgentSeq uint64
 	// firstUnseen is the session's first number that no heartbeat has reported, or zero. It was
 	// issued at unseenSince.
 	firstUnseen uint64
@@ -27,11 +27,11 @@ type sequenceState struct {
 // next returns a number greater than any that the agent was sent.
 func (sq *sequencer) next(a *agent) uint64 {
 	sq.last++
-	if a.seq.own < sq.last {
+	if a.seq.perAgentSeq < sq.last {
 		return sq.last
 	}
-	a.seq.own++
-	return a.seq.own
+	a.seq.perAgentSeq++
+	return a.seq.perAgentSeq
 }
 
 // nextForMessage is like next, for a message that the agent must report as seen.
@@ -44,7 +44,7 @@ func (sq *sequencer) nextForMessage(a *agent, now time.Duration) uint64 {
 }
 
 // highest returns a number at least as high as any that the agent was sent.
-func (sq *sequencer) highest(a *agent) uint64 { return max(sq.last, a.seq.own) }
+func (sq *sequencer) highest(a *agent) uint64 { return max(sq.last, a.seq.perAgentSeq) }
 
 // skipPast handles an agent that has seen a number that this leader has not issued. Numbers derive
 // from the Raft term, which can be lower after a recovery or a restore into a new cluster. Such a
@@ -53,7 +53,7 @@ func (sq *sequencer) skipPast(a *agent, seen uint64) {
 	if seen <= sq.highest(a) {
 		return
 	}
-	a.seq.own = seen
+	a.seq.perAgentSeq = seen
 	n := sq.next(a)
 	for _, att := range a.attempts {
 		if att.seq != 0 {
@@ -69,5 +69,5 @@ func (a *agent) isStalled(seen uint64, now time.Duration) bool {
 	if seen >= a.seq.firstUnseen {
 		a.seq.firstUnseen = 0
 	}
-	return a.seq.firstUnseen != 0 && a.seq.unseenSince+a.lease.granted < now
+	return a.seq.firstUnseen != 0 && a.seq.unseenSince+a.lease.grantedDuration < now
 }

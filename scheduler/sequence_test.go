@@ -13,8 +13,8 @@ func TestSequenceNumbers(t *testing.T) {
 	t.Parallel()
 	// stale is a heartbeat that the agent makes now, and that is on its way for long.
 	stale := func(p *fakeAgent) wire.Message {
-		p.seq++
-		return wire.Message{Heartbeat: &wire.Heartbeat{Seq: p.seq, Held: p.held, Seen: p.seen}}
+		p.heartbeatSeq++
+		return wire.Message{Heartbeat: &wire.Heartbeat{Seq: p.heartbeatSeq, Held: p.held, Seen: p.seenSeq}}
 	}
 	single := func(t *testing.T, b *harness, id job.ID, fence job.Fence) {
 		t.Helper()
@@ -25,11 +25,11 @@ func TestSequenceNumbers(t *testing.T) {
 
 	t.Run("a heartbeat from before a dispatch says nothing about it, however late it comes", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
-			x.silent = true
+			x := b.connectAgent("x", 1)
+			x.skipHeartbeats = true
 			late := stale(x)
 			id := b.submit(job.Spec{})
-			d := x.dispatches()[0]
+			d := x.takeDispatches()[0]
 			x.hold(d) // and it runs; the acknowledgement comes behind the heartbeat
 			b.advance(7 * time.Second)
 			x.sendMessages(late)
@@ -42,8 +42,8 @@ func TestSequenceNumbers(t *testing.T) {
 
 	t.Run("nor when the dispatch was acknowledged over another way before", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
-			x.silent = true
+			x := b.connectAgent("x", 1)
+			x.skipHeartbeats = true
 			late := stale(x)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
@@ -55,17 +55,17 @@ func TestSequenceNumbers(t *testing.T) {
 
 	t.Run("a hello from before a dispatch over another connection says nothing about it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
-			x.silent = true
+			x := b.connectAgent("x", 1)
+			x.skipHeartbeats = true
 			early := x.hello // on its way over a connection that the agent gave up
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			x.disconnect()
 			b.advance(2 * time.Second)
-			ghost := &fakeAgent{b: b, id: "x", session: "ghost"}
-			ghost.deliver(wire.Envelope{SessionUp: &early})
+			ghost := &fakeAgent{harness: b, id: "x", session: "ghost"}
+			ghost.sendEnvelope(wire.Envelope{SessionUp: &early})
 			single(t, b, id, d.Fence)
-			ghost.deliver(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}})
+			ghost.sendEnvelope(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}})
 			x.connect()
 			x.complete(d)
 			b.wantState(id, job.Completed)
@@ -74,7 +74,7 @@ func TestSequenceNumbers(t *testing.T) {
 
 	t.Run("a number that was never given proves nothing", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			for _, seen := range []uint64{0, 1 << 60} {
@@ -86,8 +86,8 @@ func TestSequenceNumbers(t *testing.T) {
 
 	t.Run("a missing attempt is detected when the agent has seen a higher term of a lost cluster", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
-			x.seen = 100 << seqBits
+			x := b.connectAgent("x", 1)
+			x.seenSeq = 100 << seqBits
 			x.disconnect()
 			x.connect()
 			late := stale(x)
@@ -105,10 +105,10 @@ func TestSequenceNumbers(t *testing.T) {
 
 	t.Run("a number of the leader before says nothing of what this one has given", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 2)
+			x := b.connectAgent("x", 2)
 			b.submit(job.Spec{})
 			x.acceptOne()
-			x.silent = true
+			x.skipHeartbeats = true
 			late := stale(x)
 			b.restartTerm()
 			x.announce()
@@ -122,7 +122,7 @@ func TestSequenceNumbers(t *testing.T) {
 
 	t.Run("what a list should have and does not is lost at once", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			x.release(d.Job)
@@ -135,16 +135,16 @@ func TestSequenceNumbers(t *testing.T) {
 
 	t.Run("an agent whose heartbeats never see what it is given loses its connection, and its lease ends", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			b.advance(27 * time.Second) // it reads nothing
 			b.wantState(id, job.Dispatched)
-			if x.closed == nil || x.closed.Code != "stalled" {
-				t.Errorf("closed with %+v", x.closed)
+			if x.closeErr == nil || x.closeErr.Code != "stalled" {
+				t.Errorf("closed with %+v", x.closeErr)
 			}
-			x.stop()
+			x.dropAllAttempts()
 			x.connect()
-			x.seen = 1
+			x.seenSeq = 1
 			if beat := x.sendHeartbeat(); beat != nil {
 				t.Errorf("a heartbeat that has not seen the welcome is answered with %+v", beat)
 			}
@@ -156,21 +156,21 @@ func TestSequenceNumbers(t *testing.T) {
 	})
 
 	t.Run("also one that takes and does what it is given, and never says how far it has seen", func(t *testing.T) {
-		for _, does := range []string{"runs", "waits"} {
+		for _, state := range []string{"runs", "waits"} {
 			runTest(t, Config{}, func(b *harness) {
-				x := b.agent("x", 1)
+				x := b.connectAgent("x", 1)
 				x.ignoresInput = true
-				if does == "runs" {
+				if state == "runs" {
 					b.submit(job.Spec{})
 					x.acceptOne()
 				}
 				b.advance(14 * time.Second)
-				if x.closed != nil {
-					t.Errorf("%s: closed already with %+v", does, x.closed)
+				if x.closeErr != nil {
+					t.Errorf("%s: closed already with %+v", state, x.closeErr)
 				}
 				b.advance(13 * time.Second)
-				if x.closed == nil || x.closed.Code != "stalled" {
-					t.Errorf("%s: closed with %+v", does, x.closed)
+				if x.closeErr == nil || x.closeErr.Code != "stalled" {
+					t.Errorf("%s: closed with %+v", state, x.closeErr)
 				}
 			})
 		}
@@ -178,7 +178,7 @@ func TestSequenceNumbers(t *testing.T) {
 
 	t.Run("a dispatch that nobody has got is taken back, although no other follows it", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			b.mu.Lock()
 			x.inbox = nil // it was lost between its node and the agent
@@ -195,8 +195,8 @@ func TestSequenceNumbers(t *testing.T) {
 func TestHelloRenewsOnlyListedAttempts(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		x := b.agent("x", 2)
-		x.silent = true
+		x := b.connectAgent("x", 2)
+		x.skipHeartbeats = true
 		b.submit(job.Spec{})
 		omitted := x.acceptOne()
 		b.submit(job.Spec{})
@@ -205,9 +205,9 @@ func TestHelloRenewsOnlyListedAttempts(t *testing.T) {
 		hello := x.hello
 		hello.Seen, hello.Held = 0, []wire.HeldAttempt{{Job: listed.Job, Fence: listed.Fence}}
 		for since := time.Duration(0); since < 20*time.Second; since += 2 * time.Second {
-			ghost := &fakeAgent{b: b, id: "x", session: since.String()}
-			ghost.deliver(wire.Envelope{SessionUp: &hello})
-			ghost.deliver(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}})
+			ghost := &fakeAgent{harness: b, id: "x", session: since.String()}
+			ghost.sendEnvelope(wire.Envelope{SessionUp: &hello})
+			ghost.sendEnvelope(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}})
 			if lost := b.job(omitted.Job).Attempts[0].Outcome == job.OutcomeLost; lost != (since > 15*time.Second) {
 				t.Errorf("after %s of a lease of 15s the attempt that is left out is lost: %t", since, lost)
 			}

@@ -39,7 +39,7 @@ func (t *term) removeAgentIfGone(a *agent) {
 // isNewAgent reports whether no agent of this id was ever here, so that none can count by a lease
 // that was longer than it is now.
 func (t *term) isNewAgent(key job.Key) bool {
-	_, err := t.s.machine.Agent(key)
+	_, err := t.scheduler.machine.Agent(key)
 	return errors.Is(err, job.ErrAgentNotFound)
 }
 
@@ -48,13 +48,13 @@ func (t *term) isNewAgent(key job.Key) bool {
 func (t *term) openSession(env wire.Envelope, now time.Duration, fx *effects) {
 	row := agentRowFromHello(env)
 	cost := classCostOf(&row)
-	if err := t.agents.checkClassCost(job.Key(env.Agent), cost, t.s.cfg.GroupBytes); err != nil {
+	if err := t.agents.checkClassCost(job.Key(env.Agent), cost, t.scheduler.cfg.MaxGroupBytes); err != nil {
 		fx.closeSession(env, err)
 		return
 	}
-	_, met := t.agents.byKey[job.Key(env.Agent)]
+	_, alreadyKnown := t.agents.byKey[job.Key(env.Agent)]
 	a := t.getOrAddAgent(job.Key(env.Agent))
-	if !met && !env.Reannounced && env.SessionUp.Seen == 0 && t.isNewAgent(a.key) {
+	if !alreadyKnown && !env.Reannounced && env.SessionUp.Seen == 0 && t.isNewAgent(a.key) {
 		a.lease.shorten(t.settings.Lease.Duration(), now)
 	}
 	if env.Reannounced && a.session != "" && a.session != env.Session {
@@ -67,17 +67,17 @@ func (t *term) openSession(env wire.Envelope, now time.Duration, fx *effects) {
 		t.replaceSession(a, &env, now, fx)
 	}
 	t.placement.disableAgent(a)
-	known := a.welcomed && !a.unrecorded && a.session == env.Session
+	known := a.welcomed && !a.registrationRejected && a.session == env.Session
 	was := a.row
 	if a.session != env.Session {
 		a.connectedAt = time.Now()
 	}
-	a.session, a.node, a.connected, a.welcomed, a.leaseExpired, a.left = env.Session, env.Node, true, false, false, false
-	a.seq.welcome, a.seq.firstUnseen, a.lease.lastBeatAck, a.sentOrder = 0, 0, 0, 0
+	a.session, a.node, a.connected, a.welcomed, a.leaseExpired, a.byeReceived = env.Session, env.Node, true, false, false, false
+	a.seq.welcomeSeq, a.seq.firstUnseen, a.lease.lastHeartbeatAckAt, a.sentOrderIndex = 0, 0, 0, 0
 	t.sequence.skipPast(a, env.SessionUp.Seen)
 	a.twin = newTwinSync(env.SessionUp)
-	a.local.subscribed = false // it asks after each welcome
-	renewedAt, leaseEnd := a.lease.renewedAt, a.lease.end
+	a.scheduleSync.subscribed = false // it asks after each welcome
+	renewedAt, leaseEnd := a.lease.renewedAt, a.lease.expiresAt
 	t.leases.renew(a, now)
 	first := a.row.FirstSeenAt
 	draining := a.row.Session == env.Session && a.row.Status == job.AgentDraining
@@ -90,46 +90,46 @@ func (t *term) openSession(env wire.Envelope, now time.Duration, fx *effects) {
 
 	drop := t.rebindAttempts(a, env, now, fx)
 	session := env.Session
-	if stored := t.agents.stored[a.key]; known && sameRegistration(&was, &a.row) || stored != nil && sameRegistration(stored, &a.row) {
+	if stored := t.agents.unannouncedRows[a.key]; known && sameRegistration(&was, &a.row) || stored != nil && sameRegistration(stored, &a.row) {
 		// The leader has changed, or a link was lost, but the agent is as it was: its
 		// row stands.
-		delete(t.agents.stored, a.key)
+		delete(t.agents.unannouncedRows, a.key)
 		t.confirms.add(func(_ time.Duration, fx *effects) {
 			if a.connected && a.session == session {
-				t.welcome(a, env.Reannounced, drop, fx)
+				t.sendWelcome(a, env.Reannounced, drop, fx)
 			}
 		})
 		return
 	}
-	delete(t.agents.stored, a.key)
-	t.recordSession(a, fx, func(err error, fx *effects) {
-		if err == nil || leader.NoDiskSpace(err) && len(a.attempts) > 0 {
+	delete(t.agents.unannouncedRows, a.key)
+	t.proposeRegistration(a, fx, func(err error, fx *effects) {
+		if err == nil || leader.IsDiskFull(err) && len(a.attempts) > 0 {
 			// On a full disk the agent may deliver its results and learn of cancellations, but
 			// nothing is written: an agent can reconnect any number of times.
-			t.welcome(a, env.Reannounced, drop, fx)
+			t.sendWelcome(a, env.Reannounced, drop, fx)
 			return
 		}
 		if a.lease.renewedAt == now {
 			// The agent was not welcomed, so it must not keep its attempts by trying again.
 			t.leases.rollBack(a, renewedAt, leaseEnd)
 		}
-		fx.closeSession(a.envelope(), registrationError(err))
+		fx.closeSession(a.newEnvelope(), registrationError(err))
 	})
 }
 
-// recordSession proposes the agent's row. It calls done with the outcome, unless the session has
+// proposeRegistration proposes the agent's row. It calls done with the outcome, unless the session has
 // ended by then.
-func (t *term) recordSession(a *agent, fx *effects, done func(error, *effects)) {
+func (t *term) proposeRegistration(a *agent, fx *effects, done func(error, *effects)) {
 	session := a.session
-	a.unrecorded = false
+	a.registrationRejected = false
 	fx.propose(&command.SetAgent{Agent: a.row}, func(r command.Result, err error, fx *effects) {
 		if err == nil && r.Err != nil {
 			err = r.Err
 		}
 		if e, ok := errors.AsType[*job.Error](err); ok && e.Kind != job.Unknown && a.session == session {
-			a.unrecorded = true
+			a.registrationRejected = true
 			// The stored row describes an earlier session, whose end nothing else would record.
-			if row, err := t.s.machine.Agent(a.key); err == nil && !row.Status.Offline() {
+			if row, err := t.scheduler.machine.Agent(a.key); err == nil && !row.Status.Offline() {
 				fx.propose(&command.AgentGone{ID: string(a.key), Session: row.Session, Status: job.AgentDisconnected}, nil)
 			}
 		}
@@ -139,25 +139,25 @@ func (t *term) recordSession(a *agent, fx *effects, done func(error, *effects)) 
 	})
 }
 
-// retryRecording records a session that was welcomed on a full disk. The agent gets new jobs
+// retryRegistration records a session that was welcomed on a full disk. The agent gets new jobs
 // only after that has succeeded.
-func (t *term) retryRecording(a *agent, fx *effects) {
-	if !a.unrecorded || !a.welcomed {
+func (t *term) retryRegistration(a *agent, fx *effects) {
+	if !a.registrationRejected || !a.welcomed {
 		return
 	}
-	t.recordSession(a, fx, func(err error, fx *effects) {
+	t.proposeRegistration(a, fx, func(err error, fx *effects) {
 		switch {
 		case err == nil:
-			t.welcome(a, true, nil, fx)
-		case !leader.NoDiskSpace(err):
-			fx.closeSession(a.envelope(), registrationError(err))
+			t.sendWelcome(a, true, nil, fx)
+		case !leader.IsDiskFull(err):
+			fx.closeSession(a.newEnvelope(), registrationError(err))
 		}
 	})
 }
 
-// recordGone records the end of the agent's newest session.
-func (a *agent) recordGone(status job.AgentStatus, fx *effects) {
-	if !a.unrecorded {
+// proposeOffline records the end of the agent's newest session.
+func (a *agent) proposeOffline(status job.AgentStatus, fx *effects) {
+	if !a.registrationRejected {
 		fx.propose(&command.AgentGone{ID: string(a.key), Session: a.session, Status: status}, nil)
 	}
 }
@@ -179,7 +179,7 @@ const duplicateIDWindow = 2 * time.Minute
 
 // replaceSession ends the session of an agent that has opened another one.
 func (t *term) replaceSession(a *agent, env *wire.Envelope, now time.Duration, fx *effects) {
-	fx.closeSession(a.envelope(), sessionReplacedError())
+	fx.closeSession(a.newEnvelope(), sessionReplacedError())
 	if a.replacements++; a.replacements == 1 || now-a.replacedAt > duplicateIDWindow {
 		a.replacements = 1
 		t.log.Info("session replaced", obs.Agent(a.id), obs.Session(a.session), obs.Node(a.node))
@@ -221,12 +221,12 @@ func sameRegistration(a, b *job.Agent) bool {
 		slices.Equal(a.Queues, b.Queues) && slices.Equal(a.Capabilities, b.Capabilities)
 }
 
-// welcome tells the agent that it is registered, and lets work go to it.
-func (t *term) welcome(a *agent, again bool, drop []wire.HeldAttempt, fx *effects) {
+// sendWelcome tells the agent that it is registered, and lets work go to it.
+func (t *term) sendWelcome(a *agent, reannounced bool, drop []wire.HeldAttempt, fx *effects) {
 	a.welcomed = true
 	number := t.grantLease(a, drop, fx)
-	if !again {
-		a.seq.welcome = number
+	if !reannounced {
+		a.seq.welcomeSeq = number
 	}
 	now := t.clock.now()
 	for _, att := range a.attempts {
@@ -243,8 +243,8 @@ func (t *term) welcome(a *agent, again bool, drop []wire.HeldAttempt, fx *effect
 		}
 	}
 	t.sendTwin(a, fx)
-	if a.unrecorded || a.row.Status != job.AgentReady || !a.row.AcceptsJobs() {
-		t.executeOrder(a, fx)
+	if a.registrationRejected || a.row.Status != job.AgentReady || !a.row.AcceptsJobs() {
+		t.sendStopOrderIfDue(a, fx)
 		return
 	}
 	// Not before the welcome is on its way: the other loops send for themselves.
@@ -260,7 +260,7 @@ func (t *term) welcome(a *agent, again bool, drop []wire.HeldAttempt, fx *effect
 // closeSession notes that a session has ended. The lease goes on.
 func (t *term) closeSession(a *agent, status job.AgentStatus, fx *effects) {
 	t.disconnect(a, fx)
-	a.recordGone(status, fx)
+	a.proposeOffline(status, fx)
 }
 
 // handleBye notes that an agent has left in order. Right before it has listed what it
@@ -270,14 +270,14 @@ func (t *term) handleBye(a *agent, fx *effects) {
 	for _, att := range a.attempts {
 		switch {
 		case att.lastListID == a.lastListID && att.lastListID != 0, att.phase.finishing(), att.phase == phaseUnsent:
-		case att.seq == 0, att.seq > a.seq.seen:
+		case att.seq == 0, att.seq > a.seq.seenSeq:
 		case att.phase.acknowledged():
 			t.markLost(att, "the agent left without finishing it", fx)
 		default:
 			t.revoke(att, "the agent left before it received the dispatch", fx)
 		}
 	}
-	a.left = true
+	a.byeReceived = true
 	t.placement.recheckSticky(a)
 	t.closeSession(a, job.AgentLeft, fx)
 }

@@ -19,19 +19,19 @@ func TestSessionEnd(t *testing.T) {
 
 	t.Run("of which the node knows nothing gives back what has just come too late, and no more", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 2)
+			x := b.connectAgent("x", 2)
 			first := b.submit(job.Spec{MaxAttempts: 1})
-			given := x.dispatches()[0]
+			dispatch := x.takeDispatches()[0]
 			second := b.submit(job.Spec{MaxAttempts: 1})
-			late := x.dispatches()[0]
-			y := b.agent("y", 2)
-			x.deliver(end(true, rejectOf(late)))
-			if j := b.wantState(first, job.Dispatched); j.Fence != given.Fence {
+			late := x.takeDispatches()[0]
+			y := b.connectAgent("y", 2)
+			x.sendEnvelope(end(true, rejectOf(late)))
+			if j := b.wantState(first, job.Dispatched); j.Fence != dispatch.Fence {
 				t.Errorf("the first was given to another agent: %+v", j.Attempts)
 			}
 			y.complete(y.acceptOne())
 			b.wantState(second, job.Completed)
-			if load, _ := b.s.AgentLoad("x"); load.Connected {
+			if load, _ := b.scheduler.AgentLoad("x"); load.Connected {
 				t.Error("it still counts as connected")
 			}
 		})
@@ -39,17 +39,17 @@ func TestSessionEnd(t *testing.T) {
 
 	t.Run("says nothing of a dispatch that was sent twice", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{MaxAttempts: 1})
-			x.dispatches()
+			x.takeDispatches()
 			x.loseDispatches()
 			x.announce() // again: the node has not seen the dispatch
-			again := x.dispatches()
+			again := x.takeDispatches()
 			if len(again) != 1 {
 				t.Fatalf("sent %d times more", len(again))
 			}
-			b.agent("y", 1)
-			x.deliver(end(true, rejectOf(again[0])))
+			b.connectAgent("y", 1)
+			x.sendEnvelope(end(true, rejectOf(again[0])))
 			if j := b.wantState(id, job.Dispatched); len(j.Attempts) != 1 {
 				t.Errorf("got %+v", j.Attempts)
 			}
@@ -61,7 +61,7 @@ func TestSessionEnd(t *testing.T) {
 // done its work.
 func TestRejectAfterStartIsIgnored(t *testing.T) {
 	t.Parallel()
-	for name, say := range map[string]func(x *fakeAgent, d *wire.Dispatch){
+	for name, reportStart := range map[string]func(x *fakeAgent, d *wire.Dispatch){
 		"start": func(x *fakeAgent, d *wire.Dispatch) {
 			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
 		},
@@ -74,17 +74,17 @@ func TestRejectAfterStartIsIgnored(t *testing.T) {
 		"a heartbeat": func(x *fakeAgent, d *wire.Dispatch) { x.hold(d); x.sendHeartbeat() },
 		"what a leader before has recorded": func(x *fakeAgent, d *wire.Dispatch) {
 			x.sendMessages(wire.Message{Start: &wire.Start{Job: d.Job, Fence: d.Fence}})
-			x.b.restartTerm()
+			x.harness.restartTerm()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runTest(t, Config{}, func(b *harness) {
-				x := b.agent("x", 1)
+				x := b.connectAgent("x", 1)
 				id := b.submit(job.Spec{MaxAttempts: 1})
-				d := x.dispatches()[0]
+				d := x.takeDispatches()[0]
 				x.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
-				say(x, d)
-				b.agent("y", 1)
+				reportStart(x, d)
+				b.connectAgent("y", 1)
 				x.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
 				if j := b.job(id); len(j.Attempts) != 1 || !j.State.Active() {
 					t.Errorf("got %s, %+v", j.State, j.Attempts)

@@ -12,11 +12,11 @@ import (
 
 // snooze has an agent put a job off.
 func (p *fakeAgent) snooze(d *wire.Dispatch, wait job.Duration) *wire.ResultAck {
-	p.b.t.Helper()
+	p.harness.t.Helper()
 	p.release(d.Job)
 	p.takeInbox()
 	p.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", Snooze: int64(wait)}})
-	for _, m := range p.peek() {
+	for _, m := range p.peekInbox() {
 		if m.ResultAck != nil {
 			return m.ResultAck
 		}
@@ -28,7 +28,7 @@ func TestSnooze(t *testing.T) {
 	t.Parallel()
 	t.Run("it counts no failure, and the job waits as long as the handler says", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{MaxAttempts: 1})
 			d := x.acceptOne()
 			if a := x.snooze(d, job.Minute); a == nil || !a.Accepted {
@@ -54,8 +54,8 @@ func TestSnooze(t *testing.T) {
 
 	t.Run("as often as max_snoozes says, then each time is a failure", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			b.configure("max_snoozes", 2)
-			x := b.agent("x", 1)
+			b.setSetting("max_snoozes", 2)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{MaxAttempts: 2})
 			for range 3 {
 				x.snooze(x.acceptOne(), job.Second)
@@ -72,10 +72,10 @@ func TestSnooze(t *testing.T) {
 
 	t.Run("one that was to be cancelled is", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 1)
+			x := b.connectAgent("x", 1)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
-			b.record(&command.Cancel{Job: id})
+			b.mustApply(&command.Cancel{Job: id})
 			x.snooze(d, job.Minute)
 			b.wantState(id, job.Cancelled)
 		})
@@ -85,17 +85,17 @@ func TestSnooze(t *testing.T) {
 func TestErrorPolicies(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		b.record(&command.SetType{Name: "work", Spec: job.TypeSpec{Errors: []job.ErrorPolicy{
+		b.mustApply(&command.SetType{Name: "work", Spec: job.TypeSpec{Errors: []job.ErrorPolicy{
 			{Match: "smtp: 4*", Action: job.ErrorSnooze, Delay: job.Hour},
 			{Match: "smtp", Action: job.ErrorFail},
 			{Match: "timeout", Action: job.ErrorRetry, Delay: 2 * job.Hour},
 		}}})
-		x := b.agent("x", 1)
+		x := b.connectAgent("x", 1)
 		exact := job.Spec{MaxAttempts: 2, Retry: job.Retry{NoJitter: true, Initial: 5 * job.Second}}
 		after := func(outcome string, f *wire.Failure, want job.State, delay job.Duration, failures int) {
 			t.Helper()
 			id := b.submit(exact)
-			x.result(x.acceptOne(), outcome, f)
+			x.sendResult(x.acceptOne(), outcome, f)
 			j := b.wantState(id, want)
 			if j.Failures != failures {
 				t.Errorf("%+v: %d failures", f, j.Failures)
@@ -114,8 +114,8 @@ func TestErrorPolicies(t *testing.T) {
 
 		// A change counts for a job that is there already.
 		id := b.submit(exact)
-		b.record(&command.SetType{Name: "work"})
-		x.result(x.acceptOne(), "failed", &wire.Failure{Kind: "smtp", Message: "550 no such user"})
+		b.mustApply(&command.SetType{Name: "work"})
+		x.sendResult(x.acceptOne(), "failed", &wire.Failure{Kind: "smtp", Message: "550 no such user"})
 		b.wantState(id, job.Scheduled)
 	})
 }

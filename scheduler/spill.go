@@ -24,44 +24,44 @@ import (
 const (
 	// Estimated bytes of a group with its tenant, of a concurrency or rate key, and of a pool.
 	// Strings are counted separately.
-	groupBytes, keyBytes, poolBytes = 1000, 400, 1500
+	groupOverheadBytes, limitKeyOverheadBytes, poolOverheadBytes = 1000, 400, 1500
 
-	// scanInterval is the interval between scans while a queue is spilled, and scanPageSize the number of
+	// spillScanInterval is the interval between scans while a queue is spilled, and spillScanPageSize the number of
 	// groups that are read from a queue before the next queue has its turn.
-	scanInterval = 50 * time.Millisecond
-	scanPageSize = 128
-	// cleanupInterval is the minimum interval between evictions and between searches for unused groups
+	spillScanInterval = 50 * time.Millisecond
+	spillScanPageSize = 128
+	// groupCleanupInterval is the minimum interval between evictions and between searches for unused groups
 	// and pools.
-	cleanupInterval = time.Second
+	groupCleanupInterval = time.Second
 	// A group survives blockedGraceEvictions evictions if it has no agent or a gate rejects it, and
 	// runnableGraceEvictions if it only waits for a busy agent.
 	blockedGraceEvictions, runnableGraceEvictions = 1, 10
 )
 
-// unservedAccount is the key in groupBudget.byQueue for groups without claims that had no agent
+// unservedAccount is the key in groupBudget.bytesByQueue for groups without claims that had no agent
 // when they were created.
 const unservedAccount job.Key = ""
 
 // groupBudget accounts for the memory of groups, except those that have an agent and no claims.
 type groupBudget struct {
-	limit, used int
-	byQueue     map[job.Key]int
-	// spilled has the queues that may have pending jobs without a group.
-	spilled map[job.Key]*spillScan
+	maxBytes, usedBytes int
+	bytesByQueue        map[job.Key]int
+	// spilledQueues has the queues that may have pending jobs without a group.
+	spilledQueues map[job.Key]*spillScan
 	// unservedSpilled is set for the rest of the term once a group without claims has been spilled.
 	unservedSpilled bool
-	// unverified has groups that may have no jobs left, but that no refill will read.
-	unverified map[*readyGroup]struct{}
-	kick       chan struct{}
+	// possiblyEmptyGroups has groups that may have no jobs left, but that no refill will read.
+	possiblyEmptyGroups map[*readyGroup]struct{}
+	kick                chan struct{}
 }
 
 // spillScan is a pass over the groups of a spilled queue. Only missed is shared; the other fields belong
 // to spillLoop.
 type spillScan struct {
-	// missed is set if a group was spilled since the pass started.
-	missed bool
-	// after is the last group that was handled. It is zero between passes.
-	after query.ReadyGroup
+	// needsRescan is set if a group was spilled since the pass started.
+	needsRescan bool
+	// cursor is the last group that was handled. It is zero between passes.
+	cursor query.ReadyGroup
 	// stalledAt is when the pass first had to wait for an eviction, or zero.
 	stalledAt time.Duration
 	stalled   bool
@@ -70,59 +70,59 @@ type spillScan struct {
 
 func newGroupBudget(limit int) groupBudget {
 	return groupBudget{
-		limit: limit, byQueue: make(map[job.Key]int), spilled: make(map[job.Key]*spillScan),
-		unverified: make(map[*readyGroup]struct{}), kick: make(chan struct{}, 1),
+		maxBytes: limit, bytesByQueue: make(map[job.Key]int), spilledQueues: make(map[job.Key]*spillScan),
+		possiblyEmptyGroups: make(map[*readyGroup]struct{}), kick: make(chan struct{}, 1),
 	}
 }
 
-// below reports whether a queue uses less than 1/parts of the free bytes. A queue grows only while
+// usesLessThanShare reports whether a queue uses less than 1/parts of the free bytes. A queue grows only while
 // it uses less than is free, which leaves space for other queues.
-func (b *groupBudget) below(queue job.Key, parts int) bool {
-	return parts*b.byQueue[queue] < b.limit-b.used
+func (b *groupBudget) usesLessThanShare(queue job.Key, parts int) bool {
+	return parts*b.bytesByQueue[queue] < b.maxBytes-b.usedBytes
 }
 
 func (b *groupBudget) charge(queue job.Key, bytes int) {
 	if bytes == 0 {
 		return
 	}
-	b.used += bytes
-	if b.byQueue[queue] += bytes; b.byQueue[queue] == 0 {
-		delete(b.byQueue, queue)
+	b.usedBytes += bytes
+	if b.bytesByQueue[queue] += bytes; b.bytesByQueue[queue] == 0 {
+		delete(b.bytesByQueue, queue)
 	}
 }
 
 // fits reports whether a new group may be created outside a scan. In a spilled queue, part of the
 // space is reserved for the scan, so that new jobs cannot starve old ones.
 func (b *groupBudget) fits(d groupKey) bool {
-	if d.claims == "" {
-		return b.below(unservedAccount, 3)
+	if d.constraintKey == "" {
+		return b.usesLessThanShare(unservedAccount, 3)
 	}
-	if b.spilled[d.queue] != nil {
-		return b.below(d.queue, 2)
+	if b.spilledQueues[d.queue] != nil {
+		return b.usesLessThanShare(d.queue, 2)
 	}
-	return b.below(d.queue, 1)
+	return b.usesLessThanShare(d.queue, 1)
 }
 
 // mayBeSpilled reports whether the database may have jobs for d although there is no group.
 func (b *groupBudget) mayBeSpilled(d groupKey) bool {
-	if d.claims == "" {
+	if d.constraintKey == "" {
 		return b.unservedSpilled
 	}
-	return b.spilled[d.queue] != nil
+	return b.spilledQueues[d.queue] != nil
 }
 
-// spillGroup records that d has pending jobs without a group.
-func (b *groupBudget) spillGroup(d groupKey) {
-	if d.claims == "" {
+// markGroupSpilled records that d has pending jobs without a group.
+func (b *groupBudget) markGroupSpilled(d groupKey) {
+	if d.constraintKey == "" {
 		b.unservedSpilled = true
 	} else {
-		b.spill(d.queue)
+		b.markQueueSpilled(d.queue)
 	}
 }
 
 // exemptFromBudget reports whether d has no claims and an agent, so that its group is created in any case.
 func (rg *readyGroups) exemptFromBudget(d groupKey) bool {
-	if d.claims != "" {
+	if d.constraintKey != "" {
 		return false
 	}
 	for _, c := range rg.classes {
@@ -133,35 +133,35 @@ func (rg *readyGroups) exemptFromBudget(d groupKey) bool {
 	return false
 }
 
-// budgetAccount returns the key in groupBudget.byQueue that the group is charged to.
+// budgetAccount returns the key in groupBudget.bytesByQueue that the group is charged to.
 func (g *readyGroup) budgetAccount() job.Key {
-	if g.key.claims == "" {
+	if g.key.constraintKey == "" {
 		return unservedAccount
 	}
 	return g.key.queue
 }
 
-// spill records that a queue has pending jobs without a group.
-func (b *groupBudget) spill(queue job.Key) {
-	if b.spilled[queue] == nil {
-		b.spilled[queue] = new(spillScan)
+// markQueueSpilled records that a queue has pending jobs without a group.
+func (b *groupBudget) markQueueSpilled(queue job.Key) {
+	if b.spilledQueues[queue] == nil {
+		b.spilledQueues[queue] = new(spillScan)
 		kick(b.kick)
 	}
-	b.spilled[queue].missed = true
+	b.spilledQueues[queue].needsRescan = true
 }
 
 // estimateBytes returns the memory that a listed group keeps alive, apart from its window.
 func (g *readyGroup) estimateBytes() int {
-	if g.key.claims == "" || g.constraints == nil {
-		if g.served() {
+	if g.key.constraintKey == "" || g.constraints == nil {
+		if g.hasAgents() {
 			return 0
 		}
-		return groupBytes + 3*(len(g.key.queue)+len(g.key.typ))
+		return groupOverheadBytes + 3*(len(g.key.queue)+len(g.key.typ))
 	}
 	// The claims are held encoded, decoded, and as keys of limiters or of a pool.
-	n := groupBytes + 3*(len(g.key.claims)+len(g.key.queue)+len(g.key.typ)) + keyBytes*(len(g.constraints.semaphores)+len(g.constraints.rates))
+	n := groupOverheadBytes + 3*(len(g.key.constraintKey)+len(g.key.queue)+len(g.key.typ)) + limitKeyOverheadBytes*(len(g.constraints.semaphores)+len(g.constraints.rates))
 	if g.requirement.needsPool() || g.constraints.sticky != nil {
-		n += poolBytes
+		n += poolOverheadBytes
 	}
 	return n
 }
@@ -172,8 +172,8 @@ func (rg *readyGroups) groupOrSpill(d groupKey) *readyGroup {
 		return g
 	}
 	// A when_full policy must be applied now, so such a group may exceed its queue's share.
-	if b := &rg.budget; !b.fits(d) && !rg.exemptFromBudget(d) && (b.used >= b.limit || !hasOverflowPolicy(d)) {
-		b.spillGroup(d)
+	if b := &rg.budget; !b.fits(d) && !rg.exemptFromBudget(d) && (b.usedBytes >= b.maxBytes || !hasOverflowPolicy(d)) {
+		b.markGroupSpilled(d)
 		return nil
 	}
 	return rg.getOrAddGroup(d)
@@ -181,7 +181,7 @@ func (rg *readyGroups) groupOrSpill(d groupKey) *readyGroup {
 
 // hasOverflowPolicy reports whether any limit of d has a when_full policy other than waiting.
 func hasOverflowPolicy(d groupKey) bool {
-	c, err := d.claims.Constraints()
+	c, err := d.constraintKey.Constraints()
 	return err == nil &&
 		(slices.ContainsFunc(c.Concurrency, func(x job.Concurrency) bool { return x.WhenFull != job.QueueWhenFull }) ||
 			slices.ContainsFunc(c.Rate, func(x job.Rate) bool { return x.WhenFull != job.QueueWhenFull }))
@@ -194,10 +194,10 @@ func (gl *groupLoader) loadGroups(ctx context.Context) error {
 		if found, err := gl.store.NextReadyGroup(ctx, &at); err != nil || !found {
 			return err
 		}
-		if d := (groupKey{at.Queue, at.Type, at.Claims}); gl.ready.budget.fits(d) || gl.ready.exemptFromBudget(d) {
-			gl.ready.addGroup(&readyGroup{key: d, window: window.Window{Through: window.Start}})
+		if d := (groupKey{at.Queue, at.Type, at.ConstraintKey}); gl.ready.budget.fits(d) || gl.ready.exemptFromBudget(d) {
+			gl.ready.addGroup(&readyGroup{key: d, window: window.Window{CoveredThrough: window.BeforeFirst}})
 		} else {
-			gl.ready.budget.spillGroup(d)
+			gl.ready.budget.markGroupSpilled(d)
 		}
 	}
 }
@@ -211,28 +211,28 @@ func (gl *groupLoader) spillLoop(ctx context.Context) error {
 		case <-gl.ready.budget.kick:
 		}
 		var err error
-		for until := gl.clock.now() + cleanupInterval; gl.clock.now() < until; {
+		for until := gl.clock.now() + groupCleanupInterval; gl.clock.now() < until; {
 			more := false
 			if err == nil {
 				more, err = gl.scanQueues(ctx)
 			}
-			if !more && !ctxutil.Sleep(ctx, scanInterval) {
+			if !more && !ctxutil.Sleep(ctx, spillScanInterval) {
 				return nil
 			}
 		}
 		if err == nil {
-			err = gl.releaseEmpty(ctx)
+			err = gl.removeEmptyGroups(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
 			gl.log.ErrorContext(ctx, "failed to read groups of pending jobs", obs.Err(err))
 		}
 		gl.mu.Lock()
 		gl.evict()
-		if gl.placement.sweepAt = 0; len(gl.ready.budget.spilled) > 0 {
-			gl.placement.sweepAt = -1 // the members of idle pools use the space that the scans need
+		if gl.placement.sweepThreshold = 0; len(gl.ready.budget.spilledQueues) > 0 {
+			gl.placement.sweepThreshold = -1 // the members of idle pools use the space that the scans need
 		}
 		gl.placement.sweepPools()
-		if len(gl.ready.budget.spilled)+len(gl.ready.budget.unverified) > 0 {
+		if len(gl.ready.budget.spilledQueues)+len(gl.ready.budget.possiblyEmptyGroups) > 0 {
 			kick(gl.ready.budget.kick)
 		}
 		gl.mu.Unlock()
@@ -244,15 +244,15 @@ func (gl *groupLoader) spillLoop(ctx context.Context) error {
 func (gl *groupLoader) scanQueues(ctx context.Context) (more bool, err error) {
 	due, flush := make(map[job.Key]*spillScan), false
 	gl.mu.Lock()
-	for queue, s := range gl.ready.budget.spilled {
+	for queue, s := range gl.ready.budget.spilledQueues {
 		if s.notBefore > gl.clock.now() {
 			continue
 		}
-		if s.stalled = !gl.ready.budget.below(queue, 1); s.stalled {
+		if s.stalled = !gl.ready.budget.usesLessThanShare(queue, 1); s.stalled {
 			continue
 		}
-		if due[queue] = s; s.after.Queue == "" {
-			s.missed, flush = false, true
+		if due[queue] = s; s.cursor.Queue == "" {
+			s.needsRescan, flush = false, true
 		}
 	}
 	gl.mu.Unlock()
@@ -274,8 +274,8 @@ func (gl *groupLoader) scanQueues(ctx context.Context) (more bool, err error) {
 
 // scanQueue loads up to a page of groups, and reports whether the scan can continue immediately.
 func (gl *groupLoader) scanQueue(ctx context.Context, queue job.Key, s *spillScan) (bool, error) {
-	for range scanPageSize {
-		next := s.after
+	for range spillScanPageSize {
+		next := s.cursor
 		next.Queue = queue
 		found, err := gl.store.NextReadyGroup(ctx, &next)
 		if err != nil {
@@ -285,10 +285,10 @@ func (gl *groupLoader) scanQueue(ctx context.Context, queue job.Key, s *spillSca
 			gl.finishScan(queue, s)
 			return false, nil
 		}
-		if !gl.loadSpilled(groupKey{queue, next.Type, next.Claims}) {
+		if !gl.loadSpilled(groupKey{queue, next.Type, next.ConstraintKey}) {
 			return false, nil
 		}
-		s.after = next
+		s.cursor = next
 	}
 	return true, nil
 }
@@ -297,10 +297,10 @@ func (gl *groupLoader) scanQueue(ctx context.Context, queue job.Key, s *spillSca
 func (gl *groupLoader) loadSpilled(d groupKey) bool {
 	gl.mu.Lock()
 	defer gl.mu.Unlock()
-	if gl.ready.groups[d] != nil || d.claims == "" && !gl.ready.exemptFromBudget(d) {
+	if gl.ready.groups[d] != nil || d.constraintKey == "" && !gl.ready.exemptFromBudget(d) {
 		return true
 	}
-	if d.claims != "" && !gl.ready.budget.below(d.queue, 1) {
+	if d.constraintKey != "" && !gl.ready.budget.usesLessThanShare(d.queue, 1) {
 		return false
 	}
 	gl.ready.removeIfUnused(gl.ready.getOrAddGroup(d)) // its jobs may have been canceled since they were read
@@ -312,61 +312,61 @@ func (gl *groupLoader) loadSpilled(d groupKey) bool {
 func (gl *groupLoader) finishScan(queue job.Key, s *spillScan) {
 	gl.mu.Lock()
 	defer gl.mu.Unlock()
-	if !s.missed {
-		delete(gl.ready.budget.spilled, queue)
+	if !s.needsRescan {
+		delete(gl.ready.budget.spilledQueues, queue)
 		return
 	}
 	if s.stalledAt != 0 {
 		s.notBefore = 2*gl.clock.now() - s.stalledAt
 	}
-	s.after, s.stalledAt = query.ReadyGroup{}, 0
+	s.cursor, s.stalledAt = query.ReadyGroup{}, 0
 }
 
 // evict makes space for stalled scans. It spills groups that have had their turn, from the queues
 // that use a large part of the budget. While the budget is exceeded, groups do not get their turn.
 func (gl *groupLoader) evict() {
 	stalled := false
-	for _, s := range gl.ready.budget.spilled {
+	for _, s := range gl.ready.budget.spilledQueues {
 		if stalled = stalled || s.stalled; s.stalled && s.stalledAt == 0 {
 			s.stalledAt = gl.clock.now()
 		}
 	}
 	// Pools grow after their groups were admitted, when more agents connect.
-	excess := gl.ready.budget.used - gl.ready.budget.limit
+	excess := gl.ready.budget.usedBytes - gl.ready.budget.maxBytes
 	if !stalled && excess <= 0 {
 		return
 	}
 	var victims []*readyGroup
 	for _, g := range gl.ready.groups {
-		if g.key.claims == "" || gl.ready.budget.below(g.key.queue, 2) || g.refilling || g.proposing > 0 {
+		if g.key.constraintKey == "" || gl.ready.budget.usesLessThanShare(g.key.queue, 2) || g.refilling || g.unassignedProposals > 0 {
 			continue
 		}
 		if c := gl.placement.pools[g.requirement]; c != nil && c.queued && !c.evaluated {
 			continue // its agents are not known yet
 		}
-		if g.evictionsSurvived++; excess > 0 || g.evictionsSurvived > runnableGraceEvictions || g.evictionsSurvived > blockedGraceEvictions && g.blocked() {
-			victims, excess = append(victims, g), excess-g.bytes
+		if g.evictionsSurvived++; excess > 0 || g.evictionsSurvived > runnableGraceEvictions || g.evictionsSurvived > blockedGraceEvictions && g.isBlocked() {
+			victims, excess = append(victims, g), excess-g.chargedBytes
 			if c := gl.placement.pools[g.requirement]; c != nil && len(gl.ready.byRequirement[g.requirement]) == 1 {
-				excess -= c.charged
+				excess -= c.chargedBytes
 			}
 		}
 	}
 	for _, g := range victims {
 		g.window.Clear()
 		gl.ready.removeGroup(g)
-		gl.ready.budget.spill(g.key.queue)
+		gl.ready.budget.markQueueSpilled(g.key.queue)
 	}
 }
 
-// blocked reports whether the group has no agent or is rejected by a gate.
-func (g *readyGroup) blocked() bool { return !g.served() || g.blockedBy != nil }
+// isBlocked reports whether the group has no agent or is rejected by a gate.
+func (g *readyGroup) isBlocked() bool { return !g.hasAgents() || g.blockedBy != nil }
 
-// releaseEmpty removes the unverified groups that have no pending jobs in the database.
-func (gl *groupLoader) releaseEmpty(ctx context.Context) error {
+// removeEmptyGroups removes the unverified groups that have no pending jobs in the database.
+func (gl *groupLoader) removeEmptyGroups(ctx context.Context) error {
 	arrivals := make(map[*readyGroup]uint64)
 	gl.mu.Lock()
-	for g := range gl.ready.budget.unverified {
-		arrivals[g] = g.arrivals
+	for g := range gl.ready.budget.possiblyEmptyGroups {
+		arrivals[g] = g.arrivalCount
 	}
 	gl.mu.Unlock()
 	if len(arrivals) == 0 {
@@ -377,18 +377,18 @@ func (gl *groupLoader) releaseEmpty(ctx context.Context) error {
 	}
 	for g, before := range arrivals {
 		gl.mu.Lock()
-		if g.arrivals != before {
+		if g.arrivalCount != before {
 			gl.mu.Unlock()
 			continue // the flush may have missed a job, so check again next time
 		}
-		delete(gl.ready.budget.unverified, g)
+		delete(gl.ready.budget.possiblyEmptyGroups, g)
 		gl.mu.Unlock()
-		entries, _, _, err := gl.readPending(ctx, g.key, window.Start, 1)
+		entries, _, _, err := gl.readPending(ctx, g.key, window.BeforeFirst, 1)
 		if err != nil {
 			return err
 		}
 		gl.mu.Lock()
-		if len(entries) == 0 && g.arrivals == before && !g.refilling {
+		if len(entries) == 0 && g.arrivalCount == before && !g.refilling {
 			g.window.Complete = true
 			gl.ready.removeIfUnused(g)
 		}

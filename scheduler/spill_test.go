@@ -15,22 +15,22 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-// smallBudget holds about ten groups per queue.
-const smallBudget = 50_000
+// smallGroupBudget holds about ten groups per queue.
+const smallGroupBudget = 50_000
 
 // groupUsage returns the charged bytes and the numbers of pools and spilled queues.
 func (b *harness) groupUsage() (bytes, pools, spilled int) {
 	synctest.Wait()
-	t := b.s.term.Load()
+	t := b.scheduler.term.Load()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.ready.budget.used, len(t.placement.pools), len(t.ready.budget.spilled)
+	return t.ready.budget.usedBytes, len(t.placement.pools), len(t.ready.budget.spilledQueues)
 }
 
 func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 	t.Parallel()
 	for _, restart := range []bool{false, true} {
-		runTest(t, Config{GroupBytes: smallBudget}, func(b *harness) {
+		runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
 			runnable := make(map[job.ID]bool)
 			for i := range 30 {
 				b.submit(job.Spec{Requires: fmt.Sprintf(`(labels.env == "%d")`, i)})
@@ -41,10 +41,10 @@ func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 			if restart {
 				b.restartTerm()
 			}
-			a := b.labeledAgent("a", 5, map[string]string{"env": "prod"})
+			a := b.connectLabeledAgent("a", 5, map[string]string{"env": "prod"})
 			plain := b.submit(job.Spec{})
 			for second := 0; len(runnable) > 0; second++ {
-				for ds := a.dispatches(); len(ds) > 0; ds = a.dispatches() {
+				for ds := a.takeDispatches(); len(ds) > 0; ds = a.takeDispatches() {
 					for _, d := range ds {
 						if !runnable[d.Job] && d.Job != plain {
 							t.Fatalf("unexpected dispatch of job %d", d.Job)
@@ -54,7 +54,7 @@ func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 					}
 				}
 				b.wantState(plain, job.Completed)
-				if bytes, _, _ := b.groupUsage(); bytes > smallBudget || second > 120 {
+				if bytes, _, _ := b.groupUsage(); bytes > smallGroupBudget || second > 120 {
 					t.Fatalf("after %d s, groups use %d bytes and %d jobs wait", second, bytes, len(runnable))
 				}
 				b.advance(time.Second)
@@ -66,7 +66,7 @@ func TestSpilledJobsAreDispatchedPastBlockedOnes(t *testing.T) {
 func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 	t.Parallel()
 	for _, restart := range []bool{false, true} {
-		runTest(t, Config{GroupBytes: smallBudget}, func(b *harness) {
+		runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
 			for i := range 60 {
 				b.submit(job.Spec{Queue: fmt.Sprint("q", i), Type: fmt.Sprint("t", i)})
 			}
@@ -75,17 +75,17 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 				b.restartTerm()
 			}
 			b.advance(time.Second)
-			x := b.s.term.Load()
+			x := b.scheduler.term.Load()
 			x.mu.Lock()
 			groups := len(x.ready.groups)
 			x.mu.Unlock()
 			if _, _, spilled := b.groupUsage(); groups > 15 || spilled != 0 {
 				t.Fatalf("%d groups and %d spilled queues are in memory", groups, spilled)
 			}
-			if why, err := b.s.Explain(t.Context(), first); err != nil || len(why) == 0 || why[0].Kind == FairnessWait {
-				t.Errorf("explanation of a job without an agent: %+v, %v", why, err)
+			if reasons, err := b.scheduler.Explain(t.Context(), first); err != nil || len(reasons) == 0 || reasons[0].Kind == FairnessWait {
+				t.Errorf("explanation of a job without an agent: %+v, %v", reasons, err)
 			}
-			other := b.agent("other", 5)
+			other := b.connectAgent("other", 5)
 			for _, spec := range []job.Spec{{}, {FairnessKey: "k"}} {
 				id := b.submit(spec)
 				b.advance(time.Second)
@@ -93,7 +93,7 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 					t.Errorf("job %d was not dispatched", id)
 				}
 			}
-			a := &fakeAgent{b: b, id: "a", hello: wire.Hello{
+			a := &fakeAgent{harness: b, id: "a", hello: wire.Hello{
 				Protocol: wire.ProtocolVersion, ID: "a", Slots: 5, Queues: []string{"z"}, Capabilities: []job.Capability{{Type: "work"}},
 			}}
 			b.agents = append(b.agents, a)
@@ -108,15 +108,15 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 
 func TestSpilledQueueLeavesSpaceForOtherQueues(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{GroupBytes: smallBudget}, func(b *harness) {
+	runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
 		var last job.ID
 		for i := range 30 {
 			last = b.submit(job.Spec{Queue: "crowded", Requires: fmt.Sprint("env=", i)})
 		}
-		if why, err := b.s.Explain(t.Context(), last); err != nil || len(why) == 0 || why[0].Kind != FairnessWait {
-			t.Errorf("explanation of a spilled job: %+v, %v", why, err)
+		if reasons, err := b.scheduler.Explain(t.Context(), last); err != nil || len(reasons) == 0 || reasons[0].Kind != FairnessWait {
+			t.Errorf("explanation of a spilled job: %+v, %v", reasons, err)
 		}
-		a := b.agent("a", 5)
+		a := b.connectAgent("a", 5)
 		if id := b.submit(job.Spec{FairnessKey: "k"}); a.acceptOne().Job != id {
 			t.Error("the job in the other queue was not dispatched")
 		}
@@ -128,8 +128,8 @@ func TestCanceledJobsReleaseTheirGroupsAndPools(t *testing.T) {
 	for _, c := range []struct {
 		limit   int
 		restart bool
-	}{{0, false}, {0, true}, {smallBudget, false}} {
-		runTest(t, Config{GroupBytes: c.limit}, func(b *harness) {
+	}{{0, false}, {0, true}, {smallGroupBudget, false}} {
+		runTest(t, Config{MaxGroupBytes: c.limit}, func(b *harness) {
 			var cancels []command.Command
 			for i := range 2 * maxIdlePools {
 				cancels = append(cancels, &command.Cancel{Job: b.submit(job.Spec{Requires: fmt.Sprint("env=", i)})})
@@ -138,7 +138,7 @@ func TestCanceledJobsReleaseTheirGroupsAndPools(t *testing.T) {
 				b.restartTerm()
 			}
 			b.advance(5 * time.Second)
-			b.record(cancels...)
+			b.mustApply(cancels...)
 			b.advance(time.Minute)
 			if bytes, pools, spilled := b.groupUsage(); bytes != 0 || pools >= maxIdlePools || spilled != 0 {
 				t.Errorf("%+v: %d bytes, %d pools and %d spilled queues remain", c, bytes, pools, spilled)
@@ -156,7 +156,7 @@ func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest /
 		runtime.ReadMemStats(&m)
 		return int(m.HeapAlloc)
 	}
-	long := func(i int) string { return fmt.Sprintf("%0*d", job.MaxLimitKey-1, i) }
+	long := func(i int) string { return fmt.Sprintf("%0*d", job.MaxLimitKeyBytes-1, i) }
 	for _, c := range []struct {
 		name string
 		n    int
@@ -178,20 +178,20 @@ func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest /
 		}},
 	} {
 		runTest(t, Config{}, func(b *harness) {
-			x := newTerm(b.s, 1).matcher
+			x := newTerm(b.scheduler, 1).matcher
 			before := heap()
 			for i := range c.n {
 				spec := &job.Spec{Type: "work", Queue: "default"}
 				c.set(spec, i)
 				x.ready.enqueue(x.ready.getOrAddGroup(groupKeyOf(&job.Job{Spec: spec})), window.Job{ID: job.ID(i + 1)})
 			}
-			x.runRounds()
-			x.placement.cache = selector.Cache{}
+			x.runSelectionRounds()
+			x.placement.selectorCache = selector.Cache{}
 			retained := heap() - before
-			t.Logf("%s: %d bytes per group, estimated %d", c.name, retained/c.n, x.ready.budget.used/c.n)
+			t.Logf("%s: %d bytes per group, estimated %d", c.name, retained/c.n, x.ready.budget.usedBytes/c.n)
 			const noise = 1 << 20 // includes the CEL environment
-			if retained > x.ready.budget.used+noise {
-				t.Errorf("%s: groups retain %d bytes but are charged %d", c.name, retained, x.ready.budget.used)
+			if retained > x.ready.budget.usedBytes+noise {
+				t.Errorf("%s: groups retain %d bytes but are charged %d", c.name, retained, x.ready.budget.usedBytes)
 			}
 		})
 	}
@@ -199,17 +199,17 @@ func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest /
 
 func TestPoolMembersCountTowardTheBudget(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{GroupBytes: smallBudget}, func(b *harness) {
+	runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
 		const agents = 60
 		for i := range agents {
-			b.labeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAll()
+			b.connectLabeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAll()
 			b.submit(job.Spec{}) // occupies the agent
 		}
 		for i := range 40 {
 			b.submit(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i)})
 		}
 		b.advance(time.Second / 2)
-		if _, pools, _ := b.groupUsage(); pools == 0 || pools*agents*memberBytes > smallBudget/2 {
+		if _, pools, _ := b.groupUsage(); pools == 0 || pools*agents*poolMemberBytes > smallGroupBudget/2 {
 			t.Errorf("there are %d pools of %d agents", pools, agents)
 		}
 	})
@@ -218,16 +218,16 @@ func TestPoolMembersCountTowardTheBudget(t *testing.T) {
 func TestErrorsCountTowardTheBacklogOfResults(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		a := b.agent("a", 1)
+		a := b.connectAgent("a", 1)
 		b.submit(job.Spec{})
 		d := a.acceptOne()
 		var during int64
 		b.setProposeHook(func([]command.Item) error {
-			during = max(during, b.s.Backlog())
+			during = max(during, b.scheduler.ResultBacklogBytes())
 			return nil
 		})
-		a.result(d, "failed", &wire.Failure{Kind: "panic", Stack: strings.Repeat("s", 30_000)})
-		if after := b.s.Backlog(); during < 30_000 || after != 0 {
+		a.sendResult(d, "failed", &wire.Failure{Kind: "panic", Stack: strings.Repeat("s", 30_000)})
+		if after := b.scheduler.ResultBacklogBytes(); during < 30_000 || after != 0 {
 			t.Errorf("the backlog was %d bytes while the result was proposed, and is %d now", during, after)
 		}
 	})
@@ -235,7 +235,7 @@ func TestErrorsCountTowardTheBacklogOfResults(t *testing.T) {
 
 func TestGroupsAreEvictedWhenTheirPoolsGrow(t *testing.T) {
 	t.Parallel()
-	runTest(t, Config{GroupBytes: smallBudget}, func(b *harness) {
+	runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
 		const agents = 120
 		for range agents {
 			b.submit(job.Spec{Priority: 9}) // these occupy the agents
@@ -244,10 +244,10 @@ func TestGroupsAreEvictedWhenTheirPoolsGrow(t *testing.T) {
 			b.submit(job.Spec{Requires: fmt.Sprintf(`(labels.env != "%d")`, i)})
 		}
 		for i := range agents {
-			b.labeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAll()
+			b.connectLabeledAgent(fmt.Sprint("a", i), 1, map[string]string{"env": "prod"}).holdAll()
 		}
-		b.advance(2 * cleanupInterval)
-		if bytes, _, _ := b.groupUsage(); bytes > smallBudget {
+		b.advance(2 * groupCleanupInterval)
+		if bytes, _, _ := b.groupUsage(); bytes > smallGroupBudget {
 			t.Errorf("groups and pools use %d bytes", bytes)
 		}
 	})

@@ -20,10 +20,10 @@ type spreadZones struct {
 type spreadZone struct {
 	owner *spreadZones
 	// poolEntry is its place in the line of the pool, with the agent that is first in line here.
-	poolEntry agentEntry
-	available agentHeap
-	// jobs are those that the agents have, or are being given, of what the pool is for.
-	jobs int
+	poolEntry       agentHeapEntry
+	availableAgents agentHeap
+	// jobCount are those that the agents have, or are being given, of what the pool is for.
+	jobCount int
 }
 
 // zoneOf returns the zone of an agent.
@@ -53,51 +53,51 @@ func (z *spreadZone) addJobs(n int) {
 	if z == nil {
 		return
 	}
-	z.jobs += n
+	z.jobCount += n
 	if z.poolEntry.InHeap() {
-		z.owner.class.available.fix(&z.poolEntry)
+		z.owner.class.availableAgents.fix(&z.poolEntry)
 	}
 }
 
 // markAvailable puts the place of an agent with credit into line, or where it belongs there.
-func (c *agentClass) markAvailable(p *agentEntry) {
+func (c *agentClass) markAvailable(p *agentHeapEntry) {
 	if p.zone != nil {
-		p.zone.available.fix(p)
+		p.zone.availableAgents.fix(p)
 		p.zone.updatePoolEntry()
 		return
 	}
-	c.available.fix(p)
+	c.availableAgents.fix(p)
 }
 
 // markUnavailable takes it out.
-func (c *agentClass) markUnavailable(p *agentEntry) {
+func (c *agentClass) markUnavailable(p *agentHeapEntry) {
 	if p.zone != nil {
-		p.zone.available.remove(p)
+		p.zone.availableAgents.remove(p)
 		p.zone.updatePoolEntry()
 		return
 	}
-	c.available.remove(p)
+	c.availableAgents.remove(p)
 }
 
 // updatePoolEntry has the zone stand in line for its first agent.
 func (z *spreadZone) updatePoolEntry() {
-	line := &z.owner.class.available
-	if first := z.available.first(); first != nil {
+	poolHeap := &z.owner.class.availableAgents
+	if first := z.availableAgents.first(); first != nil {
 		z.poolEntry.agent = first.agent
-		line.fix(&z.poolEntry)
+		poolHeap.fix(&z.poolEntry)
 	} else {
-		line.remove(&z.poolEntry)
+		poolHeap.remove(&z.poolEntry)
 	}
 }
 
 // forEachAvailable calls f with the places of all agents that have credit.
-func (c *agentClass) forEachAvailable(f func(*agentEntry)) {
-	for _, p := range c.available.entries {
+func (c *agentClass) forEachAvailable(f func(*agentHeapEntry)) {
+	for _, p := range c.availableAgents.entries {
 		if p.zone == nil {
 			f(p)
 			continue
 		}
-		for _, q := range p.zone.available.entries {
+		for _, q := range p.zone.availableAgents.entries {
 			f(q)
 		}
 	}
@@ -108,5 +108,5 @@ func zonesFor(c *agentClass, p model.Placement) *spreadZones {
 	if p.Strategy != model.Spread {
 		return nil
 	}
-	return &spreadZones{class: c, label: p.By, byValue: make(map[string]*spreadZone)}
+	return &spreadZones{class: c, label: p.Argument, byValue: make(map[string]*spreadZone)}
 }

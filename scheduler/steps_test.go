@@ -14,11 +14,11 @@ import (
 func TestWaitBeyondStepLimitFails(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {
-		x := b.agent("x", 1)
+		x := b.connectAgent("x", 1)
 		id := b.submit(job.Spec{MaxAttempts: 5})
 		d := x.acceptOne()
 		for i := range job.MaxSteps {
-			b.record(&command.SaveStep{Job: id, Fence: d.Fence, Name: fmt.Sprint("step ", i), Result: job.JSON("1")})
+			b.mustApply(&command.SaveStep{Job: id, Fence: d.Fence, Name: fmt.Sprint("step ", i), Result: job.JSON("1")})
 		}
 		x.release(d.Job)
 		x.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", Snooze: 60_000, Wait: &wire.StepWait{Step: "sleep 1"}}})

@@ -15,10 +15,10 @@ import (
 // stickyKey is a sticky key that pending or active jobs use.
 type stickyKey struct {
 	key job.Key
-	// holder is the id of the agent that has it, "" before the first job.
-	holder string
-	groups []*readyGroup
-	refs   int
+	// agentID is the id of the agent that has it, "" before the first job.
+	agentID string
+	groups  []*readyGroup
+	refs    int
 }
 
 // stickyStore is the part of the state machine that stores the holders of sticky keys.
@@ -30,7 +30,7 @@ type stickyStore interface {
 func (pl *placement) retainSticky(key job.Key) *stickyKey {
 	s := pl.stickyKeys[key]
 	if s == nil {
-		s = &stickyKey{key: key, holder: pl.store.StickyAgent(key)}
+		s = &stickyKey{key: key, agentID: pl.store.StickyAgent(key)}
 		pl.stickyKeys[key] = s
 	}
 	s.refs++
@@ -38,10 +38,10 @@ func (pl *placement) retainSticky(key job.Key) *stickyKey {
 }
 
 // stickyAgentEligible reports whether the holder of a sticky key may run jobs with a requirement.
-func (pl *placement) stickyAgentEligible(s *stickyKey, o requirement) bool {
+func (pl *placement) stickyAgentEligible(s *stickyKey, o agentRequirement) bool {
 	namespace, _ := s.key.Split()
-	a := pl.agents.byKey[job.KeyOf(namespace, s.holder)]
-	if s.holder == "" || a == nil || a.leaseExpired || a.left || !a.row.AcceptsJobs() || a.row.Status == job.AgentDraining {
+	a := pl.agents.byKey[job.KeyOf(namespace, s.agentID)]
+	if s.agentID == "" || a == nil || a.leaseExpired || a.byeReceived || !a.row.AcceptsJobs() || a.row.Status == job.AgentDraining {
 		return false
 	}
 	_, queue := o.queue.Split()
@@ -49,33 +49,33 @@ func (pl *placement) stickyAgentEligible(s *stickyKey, o requirement) bool {
 		return false
 	}
 	if selector.IsSimple(o.requires) {
-		b := budget.WithLimit(inlineSteps)
-		fits, err := pl.cache.Parse(o.requires)
+		b := budget.WithLimit(inlineSelectorSteps)
+		fits, err := pl.selectorCache.Parse(o.requires)
 		if matches := err == nil && fits.MatchesWithin(a.selectorInput(), b); b.Err() == nil {
 			return matches
 		}
 	}
 	// The jobs wait for the agent until selectionLoop finds that it does not match.
-	o.agent = s.holder
+	o.onlyAgentID = s.agentID
 	c := pl.pools[o]
-	return c == nil || !c.rejected
+	return c == nil || !c.agentMismatched
 }
 
 // requirementFor returns what a group needs from an agent, including the holder of its sticky key.
-func (pl *placement) requirementFor(g *readyGroup) requirement {
+func (pl *placement) requirementFor(g *readyGroup) agentRequirement {
 	o := requirementOf(g.key)
 	if g.constraints != nil && g.constraints.sticky != nil && pl.stickyAgentEligible(g.constraints.sticky, o) {
-		o.agent = g.constraints.sticky.holder
+		o.onlyAgentID = g.constraints.sticky.agentID
 	}
 	return o
 }
 
 // assignSticky gives the group's sticky key, if it has one, to the agent that receives its job.
 func (pl *placement) assignSticky(g *readyGroup, a *agent) {
-	if g.constraints == nil || g.constraints.sticky == nil || g.constraints.sticky.holder == a.id {
+	if g.constraints == nil || g.constraints.sticky == nil || g.constraints.sticky.agentID == a.id {
 		return
 	}
-	g.constraints.sticky.holder = a.id
+	g.constraints.sticky.agentID = a.id
 	for _, o := range slices.Clone(g.constraints.sticky.groups) {
 		pl.reindexGroup(o)
 	}
@@ -84,9 +84,9 @@ func (pl *placement) assignSticky(g *readyGroup, a *agent) {
 // recheckSticky reindexes the groups that wait for this particular agent, after it has changed.
 func (pl *placement) recheckSticky(a *agent) {
 	var groups []*readyGroup
-	for c := range pl.byFact[agentIDFact(a.id)] {
-		if c.pool.agent == a.id {
-			groups = append(groups, pl.ready.byRequirement[*c.pool]...)
+	for c := range pl.poolsByIndexKey[agentIDIndexKey(a.id)] {
+		if c.poolRequirement.onlyAgentID == a.id {
+			groups = append(groups, pl.ready.byRequirement[*c.poolRequirement]...)
 		}
 	}
 	for _, g := range groups {
@@ -114,10 +114,10 @@ func (pl *placement) stickyHolder(row *job.Job) string {
 	if row.Placement == "" {
 		return ""
 	}
-	shares := pl.ready.limiters.retain(d)
-	defer pl.ready.limiters.unref(shares)
-	if s := shares.sticky; s != nil && pl.stickyAgentEligible(s, requirementOf(d)) {
-		return s.holder
+	limits := pl.ready.limiters.retainConstraints(d)
+	defer pl.ready.limiters.unrefConstraints(limits)
+	if s := limits.sticky; s != nil && pl.stickyAgentEligible(s, requirementOf(d)) {
+		return s.agentID
 	}
 	return ""
 }

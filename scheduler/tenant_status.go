@@ -13,7 +13,7 @@ import (
 // them, in the order in which they have their turns, and those for which nothing waits last.
 // all is how many there are; it is 0 for a queue whose jobs name no tenants. It returns
 // job.ErrNotLeader on a node that does not lead.
-func (s *Scheduler) Tenants(queue job.Key, most int) (turns []api.Turn, all int, err error) {
+func (s *Scheduler) Tenants(queue job.Key, limit int) (turns []api.Turn, all int, err error) {
 	t := s.currentTerm()
 	if t == nil {
 		return nil, 0, job.ErrNotLeader
@@ -48,7 +48,7 @@ func (s *Scheduler) Tenants(queue job.Key, most int) (turns []api.Turn, all int,
 	if len(list) == 1 && list[0].name == "" {
 		return nil, 0, nil
 	}
-	for _, x := range list[:min(len(list), most)] {
+	for _, x := range list[:min(len(list), limit)] {
 		turns = append(turns, *by[x])
 	}
 	return turns, len(list), nil

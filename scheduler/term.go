@@ -21,17 +21,17 @@ import (
 // One mutex guards all components. It is held while a batch of events or messages is handled, and
 // never while proposing, sending or reading the database. Components do not refer to the term.
 type term struct {
-	s        *Scheduler
-	log      *slog.Logger
-	raftTerm uint64
-	clock    termClock
+	scheduler *Scheduler
+	log       *slog.Logger
+	raftTerm  uint64
+	clock     termClock
 	// loaded is set once load has finished. Until then only load may use the guarded fields.
 	loaded atomic.Bool
 
 	// These fields are safe for concurrent use.
 	inbox     *mailbox[wire.Envelope]
 	proposals *mailbox[pendingProposal]
-	due       dueJobs
+	dueJobs   dueJobProcessor
 	loader    *groupLoader // takes mu itself
 	// resultBytes is the size of the results that wait to be committed.
 	resultBytes atomic.Int64
@@ -53,19 +53,19 @@ type term struct {
 	backoffs  *rejectBackoffs
 
 	// Agents and their attempts.
-	agents   *agentRegistry
-	leases   leases
-	attempts *attemptTable
-	sequence sequencer
-	confirms *confirmQueue
-	outbox   outbox
-	reports  *reportBuffer
-	local    *localSchedules
+	agents         *agentRegistry
+	leases         leaseManager
+	attempts       *attemptTable
+	sequence       sequencer
+	confirms       *leaderConfirmQueue
+	outbox         envelopeOutbox
+	reports        *reportBuffer
+	localSchedules *localSchedules
 
 	// Decisions that read the components above.
-	outcomes  outcomePolicy
-	whenFull  whenFullPolicy
-	explainer explainer
+	outcomePolicy  outcomePolicy
+	whenFullPolicy whenFullPolicy
+	explainer      explainer
 }
 
 // termClock is a monotonic clock that starts with the term. Deadlines are durations on this clock.
@@ -79,32 +79,32 @@ type feedCursor struct{ index uint64 }
 func newTerm(s *Scheduler, number uint64) *term {
 	cfg, store := &s.cfg, s.machine
 	t := &term{
-		s: s, raftTerm: number, log: cfg.Log.With(obs.Term(number)), clock: termClock{time.Now()},
+		scheduler: s, raftTerm: number, log: cfg.Log.With(obs.Term(number)), clock: termClock{time.Now()},
 		inbox: newMailbox[wire.Envelope](), proposals: newMailbox[pendingProposal](),
 		feed: new(feedCursor), timers: timerq.New(),
 		agents: newAgentRegistry(), sequence: sequencer{last: number << seqBits}, confirms: newConfirmQueue(),
-		outcomes: outcomePolicy{store: store},
+		outcomePolicy: outcomePolicy{store: store},
 	}
 	t.setSettings(nil) // the defaults, until load
-	t.due = dueJobs{
+	t.dueJobs = dueJobProcessor{
 		machine: store, propose: s.propose, log: t.log,
-		due: wallAlarm{kick: newKick()}, expiry: wallAlarm{kick: newKick()},
+		dueAlarm: wallAlarm{kick: newWakeChannel()}, expiryAlarm: wallAlarm{kick: newWakeChannel()},
 	}
 
 	m := newMatcher(matcherConfig{
-		store: store, clock: t.clock, feed: t.feed, timers: t.timers, agents: t.agents, log: t.log, heldBack: s.metrics.heldBack,
-		groupBytes: cfg.GroupBytes, outBytes: cfg.OutBytes, maxPrefetch: cfg.MaxPrefetch,
+		store: store, clock: t.clock, feed: t.feed, timers: t.timers, agents: t.agents, log: t.log, breakerTripCounters: s.metrics.breakerTrips,
+		maxGroupBytes: cfg.MaxGroupBytes, maxInflightBytes: cfg.MaxInflightBytes, maxPrefetch: cfg.MaxPrefetch,
 	})
 	t.matcher, t.ready, t.gates, t.limiters = m, m.ready, m.gates, m.limiters
 	t.placement, t.credits, t.backoffs = m.placement, m.credits, m.backoffs
 
-	t.leases = leases{timers: t.timers}
+	t.leases = leaseManager{timers: t.timers}
 	t.attempts = newAttemptTable(t.timers, m)
-	t.reports = &reportBuffer{limit: cfg.LogBytes, attempts: t.attempts, store: store, log: t.log, droppedLines: s.metrics.droppedLogLines}
-	t.local = &localSchedules{store: store, agents: t.agents, confirms: t.confirms, log: t.log}
-	t.whenFull = whenFullPolicy{attempts: t.attempts, log: t.log}
+	t.reports = &reportBuffer{maxBytes: cfg.MaxPendingLogBytes, attempts: t.attempts, store: store, log: t.log, droppedLines: s.metrics.droppedLogLines}
+	t.localSchedules = &localSchedules{store: store, agents: t.agents, confirms: t.confirms, log: t.log}
+	t.whenFullPolicy = whenFullPolicy{attempts: t.attempts, log: t.log}
 	t.loader = &groupLoader{
-		mu: &t.mu, store: store, clock: t.clock, log: t.log, refills: s.metrics.refills,
+		mu: &t.mu, store: store, clock: t.clock, log: t.log, refillCounter: s.metrics.windowRefills,
 		ready: m.ready, placement: m.placement, attempts: t.attempts,
 	}
 	t.explainer = explainer{
@@ -116,13 +116,13 @@ func newTerm(s *Scheduler, number uint64) *term {
 
 // setSettings applies the cluster's settings. A nil row selects the defaults.
 func (t *term) setSettings(row *model.SettingsRow) {
-	t.settings = row.Settings()
-	t.outcomes.maxSnoozes = t.settings.MaxSnoozes
+	t.settings = row.EffectiveSettings()
+	t.outcomePolicy.maxSnoozes = t.settings.MaxSnoozes
 }
 
 // run loads the term and runs its loops until ctx ends or one of them fails.
 func (t *term) run(ctx context.Context) error {
-	began := time.Now()
+	start := time.Now()
 	sub, err := t.load(ctx)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -130,7 +130,7 @@ func (t *term) run(ctx context.Context) error {
 		}
 		return fmt.Errorf("load: %w", err)
 	}
-	t.log.InfoContext(ctx, "term loaded", obs.Count(len(t.attempts.byID)), obs.Took(time.Since(began)))
+	t.log.InfoContext(ctx, "term loaded", obs.Count(len(t.attempts.byID)), obs.Elapsed(time.Since(start)))
 	defer t.log.InfoContext(ctx, "term ended")
 
 	parent := ctx
@@ -139,10 +139,10 @@ func (t *term) run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for _, loop := range []func(context.Context) error{
 		func(ctx context.Context) error { return t.feedLoop(ctx, sub) },
-		t.inboxLoop, t.confirmLoop, t.proposeLoop,
+		t.inboxLoop, t.confirmLeadershipLoop, t.proposeLoop,
 		// Two, so that decisions need not wait for the entry before theirs.
 		t.dispatchLoop, t.dispatchLoop,
-		t.timerLoop, t.loader.refillLoop, t.overflowLoop, t.pruneRatesLoop, t.due.dueLoop, t.due.expiryLoop, t.auditLoop,
+		t.timerLoop, t.loader.refillLoop, t.overflowLoop, t.pruneRatesLoop, t.dueJobs.dueLoop, t.dueJobs.expiryLoop, t.auditLoop,
 		func(ctx context.Context) error { return t.placement.selectionLoop(ctx, &t.mu) },
 		t.loader.spillLoop,
 	} {
@@ -164,7 +164,7 @@ func (t *term) run(ctx context.Context) error {
 // are paused, and which groups of jobs wait. Leases start anew. It returns the place in
 // the feed from which events follow.
 func (t *term) load(ctx context.Context) (subscription, error) {
-	m := t.s.machine
+	m := t.scheduler.machine
 	// In this order, so that nothing falls between the lists and the feed: what
 	// was applied before the Flush is in the lists, what comes after last is in
 	// the feed, and handling a change twice does no harm.
@@ -176,11 +176,11 @@ func (t *term) load(ctx context.Context) (subscription, error) {
 	t.feed.index = last.Index
 	t.setSettings(m.Settings())
 	t.holdAfterRestore(m.Settings())
-	if t.s.cfg.DiskCritical != nil {
+	if t.scheduler.cfg.DiskCritical != nil {
 		t.gates.installDiskGate()
 		t.pollDisk(t.clock.now())
 	}
-	t.limiters.startClock(m.LastTime())
+	t.limiters.initRateClock(m.LastEntryTime())
 	t.loadLimits()
 	for _, q := range m.Queues() {
 		if q.Paused {
@@ -191,7 +191,7 @@ func (t *term) load(ctx context.Context) (subscription, error) {
 		t.gates.setTypePaused(row.Key(), row.Paused)
 	}
 	for _, row := range m.LocalSchedules() {
-		t.local.add(row)
+		t.localSchedules.add(row)
 	}
 	for _, row := range m.Agents() {
 		if row.Status == job.AgentLost {
@@ -200,8 +200,8 @@ func (t *term) load(ctx context.Context) (subscription, error) {
 		a := t.getOrAddAgent(row.Key())
 		a.row, a.session, a.node = *row, row.Session, row.Node
 		a.row.Slots, a.row.History = max(1, row.Slots), nil // that is for the log to keep
-		a.connectedAt, a.left = row.ConnectedAt.Time(), row.Status == job.AgentLeft
-		t.agents.stored[row.Key()] = row
+		a.connectedAt, a.byeReceived = row.ConnectedAt.Time(), row.Status == job.AgentLeft
+		t.agents.unannouncedRows[row.Key()] = row
 	}
 	if err := m.EachActive(ctx, func(row *job.Job) error { return t.resumeAttempt(ctx, row) }); err != nil {
 		return nil, fmt.Errorf("active jobs: %w", err)
@@ -218,7 +218,7 @@ func (t *term) resumeAttempt(ctx context.Context, row *job.Job) (err error) {
 	a := t.getOrAddAgent(row.AgentKey())
 	att := t.attempts.add(a, row)
 	if row.Attempts[len(row.Attempts)-1].HasLog {
-		if att.logSeq, err = t.s.machine.LogSeq(ctx, row.ID, row.Fence); err != nil {
+		if att.logSeq, err = t.scheduler.machine.LastLogLineSeq(ctx, row.ID, row.Fence); err != nil {
 			return fmt.Errorf("log of job %d: %w", row.ID, err)
 		}
 		att.committedLogSeq = att.logSeq

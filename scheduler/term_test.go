@@ -15,7 +15,7 @@ func TestTerm(t *testing.T) {
 	t.Parallel()
 	t.Run("a new leader lets agents go on with what they run", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 2)
+			x := b.connectAgent("x", 2)
 			id := b.submit(job.Spec{})
 			d := x.acceptOne()
 			b.restartTerm()
@@ -30,34 +30,34 @@ func TestTerm(t *testing.T) {
 
 	t.Run("an Up that comes before Lead counts", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 2)
+			x := b.connectAgent("x", 2)
 			b.stop()
 			x.takeInbox()
 			h := x.hello
-			x.deliver(wire.Envelope{SessionUp: &h})
-			b.lead()
+			x.sendEnvelope(wire.Envelope{SessionUp: &h})
+			b.startTerm()
 			b.wantState(b.submit(job.Spec{}), job.Dispatched)
 		})
 	})
 
 	t.Run("an Up that came long before Lead does not", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 2)
+			x := b.connectAgent("x", 2)
 			b.stop()
 			h := x.hello
-			x.deliver(wire.Envelope{SessionUp: &h})
+			x.sendEnvelope(wire.Envelope{SessionUp: &h})
 			time.Sleep(time.Minute)
-			b.lead()
+			b.startTerm()
 			b.wantState(b.submit(job.Spec{}), job.Pending)
 		})
 	})
 
 	t.Run("an agent that does not come to the new leader loses its work after a lease", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 2)
+			x := b.connectAgent("x", 2)
 			id := b.submit(job.Spec{})
 			x.acceptOne()
-			x.silent = true
+			x.skipHeartbeats = true
 			b.restartTerm()
 			b.advance(14 * time.Second)
 			b.wantState(id, job.Dispatched)
@@ -71,11 +71,11 @@ func TestTerm(t *testing.T) {
 
 	t.Run("a new leader finds the waiting jobs, the delayed ones and the paused queues", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			b.record(&command.SetQueue{Queue: "paused", Paused: true})
+			b.mustApply(&command.SetQueue{Queue: "paused", Paused: true})
 			first, second := b.submit(job.Spec{}), b.submit(job.Spec{})
 			later := b.submit(job.Spec{RunAt: job.TimeOf(time.Now().Add(time.Minute))})
 			b.restartTerm()
-			x := b.agent("x", 10)
+			x := b.connectAgent("x", 10)
 			x.hello.Queues = []string{"default", "paused"}
 			x.connect()
 			b.wantState(first, job.Dispatched)
@@ -90,10 +90,10 @@ func TestTerm(t *testing.T) {
 
 	t.Run("without a term nothing is decided and nothing blocks", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			x := b.agent("x", 2)
+			x := b.connectAgent("x", 2)
 			b.stop()
 			b.wantState(b.submit(job.Spec{}), job.Pending)
-			if _, ok := b.s.AgentLoad(job.Key(x.id)); ok {
+			if _, ok := b.scheduler.AgentLoad(job.Key(x.id)); ok {
 				t.Error("knows an agent's load without leading")
 			}
 		})
@@ -101,19 +101,19 @@ func TestTerm(t *testing.T) {
 
 	t.Run("more than a window waits and all of it is done in order", func(t *testing.T) {
 		runTest(t, Config{}, func(b *harness) {
-			n := testenv.Size(window.MaxSize+1000, 2*window.MaxSize+3000)
+			n := testenv.ShortOrLong(window.MaxCapacity+1000, 2*window.MaxCapacity+3000)
 			batch := make([]command.Command, 500)
 			for id := 0; id < n; id += len(batch) {
 				for i := range batch {
 					batch[i] = &command.Submit{Spec: normalizedSpec(job.Spec{})}
 				}
-				b.record(batch...)
+				b.mustApply(batch...)
 			}
 			b.restartTerm()
-			x := b.agent("x", 200)
+			x := b.connectAgent("x", 200)
 			var expect job.ID
 			for done := 0; done < n; {
-				ds := x.dispatches()
+				ds := x.takeDispatches()
 				if len(ds) == 0 {
 					t.Fatalf("nothing comes after %d", done)
 				}

@@ -36,10 +36,10 @@ func (t *term) handleTimer(owner any, now time.Duration, fx *effects) {
 		t.handleAttemptDeadline(o, now, fx)
 	case *agent:
 		t.handleLeaseExpiry(o, now, fx)
-	case *drainDeadline:
-		t.executeOrder((*agent)(o), fx)
+	case *drainTimerOwner:
+		t.sendStopOrderIfDue((*agent)(o), fx)
 	case *circuitBreaker:
-		t.credits.update(o.agent)
+		t.credits.updateAvailability(o.agent)
 	case *rateLimiter:
 		t.limiters.queueRecheck(&o.blocker)
 	case *rejectBackoff:

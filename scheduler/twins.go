@@ -10,19 +10,19 @@ import (
 type twinSync struct {
 	// subscribed means that it asks for its desired state. has is the version that it has
 	// acknowledged, sent the newest that is on its way or there.
-	subscribed  bool
-	acked, sent uint64
+	subscribed                bool
+	ackedVersion, sentVersion uint64
 	// ackOverdue means that a heartbeat has come since sent was, without an acknowledgement.
 	ackOverdue bool
-	// saving is set while a report is on its way into the log.
-	saving bool
+	// savingReport is set while a report is on its way into the log.
+	savingReport bool
 }
 
 func newTwinSync(h *wire.Hello) twinSync {
 	if h.Twin == nil {
 		return twinSync{}
 	}
-	return twinSync{subscribed: true, acked: h.Twin.Version, sent: h.Twin.Version}
+	return twinSync{subscribed: true, ackedVersion: h.Twin.Version, sentVersion: h.Twin.Version}
 }
 
 // sendTwin sends an agent its desired state, unless it has that version or is being sent it.
@@ -31,11 +31,11 @@ func (t *term) sendTwin(a *agent, fx *effects) {
 		return
 	}
 	m := wire.Twin{}
-	if row := t.s.machine.Twin(a.key); row != nil {
+	if row := t.scheduler.machine.Twin(a.key); row != nil {
 		m.Version, m.Desired, m.Difference = row.Desired.Version, row.Desired.State, row.Difference()
 	}
-	if m.Version != a.twin.sent {
-		a.twin.sent, a.twin.ackOverdue = m.Version, false
+	if m.Version != a.twin.sentVersion {
+		a.twin.sentVersion, a.twin.ackOverdue = m.Version, false
 		fx.send(a, wire.Message{Twin: &m})
 	}
 }
@@ -44,11 +44,11 @@ func (t *term) sendTwin(a *agent, fx *effects) {
 // acknowledgement can be behind the first one.
 func (t *term) resendTwin(a *agent, fx *effects) {
 	switch {
-	case a.twin.sent == a.twin.acked:
+	case a.twin.sentVersion == a.twin.ackedVersion:
 	case !a.twin.ackOverdue:
 		a.twin.ackOverdue = true
 	default:
-		a.twin.sent = a.twin.acked
+		a.twin.sentVersion = a.twin.ackedVersion
 		t.sendTwin(a, fx)
 	}
 }
@@ -57,22 +57,22 @@ func (t *term) resendTwin(a *agent, fx *effects) {
 // report in flight.
 func (buf *reportBuffer) handleTwinReport(a *agent, m *wire.Twin, fx *effects) {
 	size := len(m.Reported)
-	if a.twin.saving || !buf.fits(size) {
+	if a.twin.savingReport || !buf.fits(size) {
 		return
 	}
-	a.twin.saving = true
-	buf.used += size
+	a.twin.savingReport = true
+	buf.usedBytes += size
 	session := a.session
 	if size == 0 {
 		m.Reported = job.JSON("{}") // only how it went with the desired state
 	}
 	c := &command.ChangeTwin{Agents: []job.Key{a.key}, Side: job.TwinReported, Patch: m.Reported, Replace: m.Replace, SeenVersion: m.Version, Error: m.Error}
 	fx.propose(c, func(r command.Result, err error, fx *effects) {
-		buf.used -= size
+		buf.usedBytes -= size
 		if a.session != session {
 			return // the agent says it again over its new one
 		}
-		a.twin.saving = false
+		a.twin.savingReport = false
 		ack := wire.TwinAck{Seq: m.Seq}
 		switch {
 		case err != nil, r.Err != nil && (r.Err.Kind == job.Overloaded || r.Err.Kind == job.Unavailable):

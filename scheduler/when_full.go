@@ -21,7 +21,7 @@ type whenFullPolicy struct {
 // queueOverflow has a group looked at that waits for a limit, if its jobs are not to wait.
 func (x *limiters) queueOverflow(g *readyGroup) {
 	if g.constraints.hasOverflowPolicy {
-		x.overflowing = append(x.overflowing, g)
+		x.overflowingGroups = append(x.overflowingGroups, g)
 		kick(x.overflowKick)
 	}
 }
@@ -41,11 +41,11 @@ func (t *term) overflowLoop(ctx context.Context) error {
 		case <-t.limiters.overflowKick:
 		}
 		t.withLock(ctx, func(fx *effects) {
-			groups := t.limiters.overflowing
-			t.limiters.overflowing = nil
+			groups := t.limiters.overflowingGroups
+			t.limiters.overflowingGroups = nil
 			for _, g := range groups {
 				if g.hasOverflow() {
-					t.whenFull.apply(g, g.blockedBy.limiter, fx)
+					t.whenFullPolicy.apply(g, g.blockedBy.limiter, fx)
 					if g.window.NeedsRefill() {
 						t.ready.requestRefill(g)
 					}
@@ -64,14 +64,14 @@ func (wf *whenFullPolicy) apply(g *readyGroup, l limiter, fx *effects) {
 	switch l := l.(type) {
 	case *rateLimiter:
 		if l.claimOf(g.constraints).whenFull == job.DropWhenFull {
-			wf.cancelWaiting(g, waiting, "rate "+nameOf(l.key)+" was used up", fx)
+			wf.cancelWaiting(g, waiting, "rate "+nameWithoutNamespace(l.key)+" was used up", fx)
 		}
 	case *semaphore:
 		i := slices.IndexFunc(g.constraints.semaphores, func(c semaphoreClaim) bool { return c.semaphore == l })
 		c := &g.constraints.semaphores[i]
 		switch c.whenFull {
 		case job.DropWhenFull:
-			wf.cancelWaiting(g, waiting, "limit "+nameOf(l.key)+" was full", fx)
+			wf.cancelWaiting(g, waiting, "limit "+nameWithoutNamespace(l.key)+" was full", fx)
 		case job.KeepNewest:
 			wf.keepNewest(g, c, waiting, fx)
 		case job.CancelOldest:
@@ -81,24 +81,24 @@ func (wf *whenFullPolicy) apply(g *readyGroup, l limiter, fx *effects) {
 	}
 }
 
-func nameOf(key job.Key) string {
+func nameWithoutNamespace(key job.Key) string {
 	_, name := key.Split()
 	return name
 }
 
 // cancelWaiting cancels pending jobs. They leave the window immediately, so they cannot be dispatched
 // in the meantime.
-func (wf *whenFullPolicy) cancelWaiting(g *readyGroup, ids []job.ID, why string, fx *effects) {
+func (wf *whenFullPolicy) cancelWaiting(g *readyGroup, ids []job.ID, reason string, fx *effects) {
 	for _, id := range ids {
 		g.window.Remove(id)
-		wf.proposeCancel(g, id, why, fx)
+		wf.proposeCancel(g, id, reason, fx)
 	}
 }
 
-func (wf *whenFullPolicy) proposeCancel(g *readyGroup, id job.ID, why string, fx *effects) {
+func (wf *whenFullPolicy) proposeCancel(g *readyGroup, id job.ID, reason string, fx *effects) {
 	namespace, _ := g.key.queue.Split()
 	fx.proposals = append(fx.proposals, pendingProposal{
-		item: command.Item{Namespace: namespace, Command: &command.Cancel{Job: id, Reason: why}},
+		item: command.Item{Namespace: namespace, Command: &command.Cancel{Job: id, Reason: reason}},
 		done: func(_ command.Result, err error, _ *effects) {
 			if err != nil {
 				wf.log.Warn("job not cancelled for a limit", obs.JobID(id), obs.Err(err))
@@ -121,7 +121,7 @@ func (wf *whenFullPolicy) keepNewest(g *readyGroup, c *semaphoreClaim, waiting [
 		newest = max(newest, h.id)
 	}
 	older := slices.DeleteFunc(waiting, func(id job.ID) bool { return id == newest })
-	wf.cancelWaiting(g, older, fmt.Sprintf("job %d came after it, and of those that wait for limit %s only the newest is kept", newest, nameOf(c.key)), fx)
+	wf.cancelWaiting(g, older, fmt.Sprintf("job %d came after it, and of those that wait for limit %s only the newest is kept", newest, nameWithoutNamespace(c.key)), fx)
 }
 
 // cancelOldest gives the limit to the newest jobs, running or waiting, and cancels the others.
@@ -133,7 +133,7 @@ func (wf *whenFullPolicy) cancelOldest(g *readyGroup, c *semaphoreClaim, waiting
 		all = append(all, limitContender{id: id, units: c.units})
 	}
 	slices.SortFunc(all, func(a, b limitContender) int { return cmp.Compare(b.id, a.id) })
-	why := "a newer job took its place in limit " + nameOf(c.key)
+	reason := "a newer job took its place in limit " + nameWithoutNamespace(c.key)
 	bound := c.effectiveLimit()
 	free, displacing := bound, false
 	for _, x := range all {
@@ -142,12 +142,12 @@ func (wf *whenFullPolicy) cancelOldest(g *readyGroup, c *semaphoreClaim, waiting
 			free -= units
 			displacing = displacing || x.attempt == nil
 		case x.attempt == nil:
-			wf.cancelWaiting(g, []job.ID{x.id}, why, fx)
+			wf.cancelWaiting(g, []job.ID{x.id}, reason, fx)
 		default:
 			free = 0 // older jobs do not outlive this one
 			if displacing {
 				x.attempt.displaced = true
-				wf.proposeCancel(g, x.id, why, fx)
+				wf.proposeCancel(g, x.id, reason, fx)
 			}
 		}
 	}

@@ -29,19 +29,19 @@ func TestRequeuedJobNeverDisplacesANewerOne(t *testing.T) {
 				runTest(t, Config{}, func(b *harness) {
 					spec := limitedSpec("k", 1)
 					spec.Concurrency[0].WhenFull = policy
-					a := b.agent("a", 10)
+					a := b.connectAgent("a", 10)
 					old := b.submit(spec)
 					end := &command.Finish{Job: old, Fence: a.acceptOne().Fence, Outcome: tt.outcome, NextState: tt.next}
 					if tt.next == job.Scheduled {
 						end.RunAt = job.TimeOf(time.Now().Add(time.Second))
 					}
 					a.release(old)
-					b.record(end)
+					b.mustApply(end)
 
 					newer := b.submit(spec)
 					a.acceptOne()
 					if tt.requeue != nil {
-						b.record(tt.requeue(old))
+						b.mustApply(tt.requeue(old))
 					}
 					b.advance(2 * time.Second)
 					if j := b.job(newer); !j.State.Active() || j.CancelRequested {
@@ -59,10 +59,10 @@ func TestWhenFullAppliesToJobsThatAreNotInMemory(t *testing.T) {
 	for _, policy := range []job.WhenFull{job.DropWhenFull, job.KeepNewest, job.CancelOldest} {
 		for _, cause := range []string{"spilled queue", "leader change"} {
 			t.Run(policy.String()+"/"+cause, func(t *testing.T) {
-				runTest(t, Config{GroupBytes: smallBudget}, func(b *harness) {
+				runTest(t, Config{MaxGroupBytes: smallGroupBudget}, func(b *harness) {
 					spec := limitedSpec("k", 1)
 					spec.Concurrency[0].WhenFull = policy
-					a := b.agent("a", 10)
+					a := b.connectAgent("a", 10)
 					first := limitedSpec("k", 1) // in a group of its own
 					running := b.submit(first)
 					a.acceptOne()
@@ -71,13 +71,13 @@ func TestWhenFullAppliesToJobsThatAreNotInMemory(t *testing.T) {
 							b.submit(job.Spec{Requires: fmt.Sprint("env=", i)})
 						}
 					} else {
-						b.record(&command.SetQueue{Queue: job.DefaultQueue, Paused: true})
+						b.mustApply(&command.SetQueue{Queue: job.DefaultQueue, Paused: true})
 					}
 					older, newer := b.submit(spec), b.submit(spec)
 					if cause == "leader change" {
 						b.restartTerm()
 						a.announce()
-						b.record(&command.SetQueue{Queue: job.DefaultQueue})
+						b.mustApply(&command.SetQueue{Queue: job.DefaultQueue})
 					}
 					b.advance(time.Second)
 					b.wantState(older, job.Cancelled)

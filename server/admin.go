@@ -26,37 +26,37 @@ func (a clusterAdmin) Members(ctx context.Context) ([]api.Member, error) {
 
 // Join implements httpapi.Cluster: this node looks for a cluster at addr.
 func (a clusterAdmin) Join(ctx context.Context, addr string) error {
-	if a.net == nil {
+	if a.peerNetwork == nil {
 		return httpapi.ErrStandalone
 	}
-	return a.net.Join(ctx, addr)
+	return a.peerNetwork.Join(ctx, addr)
 }
 
 // Remove implements httpapi.Cluster.
 func (a clusterAdmin) Remove(ctx context.Context, id string, force bool) error {
-	if a.net == nil {
+	if a.peerNetwork == nil {
 		return httpapi.ErrStandalone
 	}
 	return a.node.Remove(ctx, id, force)
 }
 
-// Transfer implements httpapi.Cluster.
-func (a clusterAdmin) Transfer(ctx context.Context, to string) (string, error) {
-	if a.net == nil {
+// TransferLeadership implements httpapi.Cluster.
+func (a clusterAdmin) TransferLeadership(ctx context.Context, to string) (string, error) {
+	if a.peerNetwork == nil {
 		return "", httpapi.ErrStandalone
 	}
-	return a.node.Transfer(ctx, to)
+	return a.node.TransferLeadership(ctx, to)
 }
 
 // Drain implements httpapi.Cluster.
 func (a clusterAdmin) Drain(ctx context.Context, id string, on bool) error {
-	if a.net == nil {
+	if a.peerNetwork == nil {
 		return httpapi.ErrStandalone
 	}
-	if id == a.data.NodeID() {
+	if id == a.dataDir.NodeID() {
 		return a.drain(ctx, on)
 	}
-	return a.net.DrainPeer(ctx, id, on)
+	return a.peerNetwork.DrainPeer(ctx, id, on)
 }
 
 // drain gives the agents and the leadership of this node away, and takes no agents
@@ -65,13 +65,13 @@ func (s *Server) drain(ctx context.Context, on bool) error {
 	if s.draining.Swap(on) == on {
 		return nil
 	}
-	s.hub.Drain(on)
-	s.net.UpdateMeta()
-	s.log.InfoContext(ctx, "draining changed", obs.Node(s.data.NodeID()), obs.Draining(on))
+	s.agentHub.Drain(on)
+	s.peerNetwork.UpdateMeta()
+	s.log.InfoContext(ctx, "draining changed", obs.Node(s.dataDir.NodeID()), obs.Draining(on))
 	if !on || !s.node.IsLeader() {
 		return nil
 	}
-	if _, err := s.node.Transfer(ctx, ""); err != nil {
+	if _, err := s.node.TransferLeadership(ctx, ""); err != nil {
 		return fmt.Errorf("the agents leave this node, but it still leads: %w", err)
 	}
 	return nil
@@ -87,7 +87,7 @@ func (a clusterAdmin) Snapshot(ctx context.Context) (uint64, error) { return a.n
 
 // Backup implements httpapi.Cluster.
 func (a clusterAdmin) Backup(ctx context.Context) (file *os.File, anomalies int, err error) {
-	path := a.data.Join(datadir.ScratchDir) + "/backup-" + time.Now().UTC().Format("20060102T150405.000000000") + ".db"
+	path := a.dataDir.Join(datadir.ScratchDir) + "/backup-" + time.Now().UTC().Format("20060102T150405.000000000") + ".db"
 	info, err := a.node.Backup(ctx, path)
 	if err != nil {
 		return nil, 0, err
@@ -100,6 +100,6 @@ func (a clusterAdmin) Backup(ctx context.Context) (file *os.File, anomalies int,
 }
 
 // Restore implements httpapi.Cluster.
-func (a clusterAdmin) Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error) {
-	return a.node.Restore(ctx, path, how)
+func (a clusterAdmin) Restore(ctx context.Context, path string, opts cluster.RestoreOptions) (anomalies int, err error) {
+	return a.node.Restore(ctx, path, opts)
 }

@@ -23,7 +23,7 @@ func TestBatchCallbacksFireOnceAcrossFailovers(t *testing.T) {
 	nodes := f.bootstrap(3)
 	var urls []string
 	for _, v := range nodes {
-		urls = append(urls, "http://"+v.http)
+		urls = append(urls, "http://"+v.httpAddr)
 	}
 	c, err := client.New(client.Config{Addrs: urls})
 	if err != nil {
@@ -81,7 +81,7 @@ func TestBatchCallbacksFireOnceAcrossFailovers(t *testing.T) {
 		for _, v := range nodes {
 			if v.id() == leader {
 				v.kill()
-				v.spawn(joinSetting(nodes...), expectSetting(3))
+				v.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3))
 				mustBeReady(t, v)
 				break
 			}
@@ -94,20 +94,20 @@ func TestBatchCallbacksFireOnceAcrossFailovers(t *testing.T) {
 	if last.State != job.BatchSucceeded || last.Jobs[job.Completed] != first+more || last.Progress.Total != first+more {
 		t.Errorf("it is %s with %v of %d jobs", last.State, last.Jobs, first+more)
 	}
-	made := map[string]job.ID{}
+	callbacks := map[string]job.ID{}
 	for j, err := range c.List(ctx, client.ListOptions{Filter: client.Filter{Types: []string{"callback"}}, Linearizable: true}) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if made[string(j.Payload)] != 0 || j.CallbackOf != b.ID {
+		if callbacks[string(j.Payload)] != 0 || j.CallbackOf != b.ID {
 			t.Errorf("callback %s was made twice, or of batch %d", j.Payload, j.CallbackOf)
 		}
-		made[string(j.Payload)] = j.ID
+		callbacks[string(j.Payload)] = j.ID
 	}
-	if len(made) != 2 || made[`"success"`] != last.Callbacks.Success || made[`"complete"`] != last.Callbacks.Complete {
-		t.Errorf("there are the callbacks %v, and the batch says %+v", made, last.Callbacks)
+	if len(callbacks) != 2 || callbacks[`"success"`] != last.Callbacks.Success || callbacks[`"complete"`] != last.Callbacks.Complete {
+		t.Errorf("there are the callbacks %v, and the batch says %+v", callbacks, last.Callbacks)
 	}
-	for _, id := range made {
+	for _, id := range callbacks {
 		if j, err := c.Wait(ctx, id); err != nil || j.State != job.Completed {
 			t.Errorf("callback %d: %+v, %v", id, j, err)
 		}

@@ -57,7 +57,7 @@ func BenchmarkIdleLatency(b *testing.B) {
 	ctx := b.Context()
 	payload := job.JSON(`"` + string(slices.Repeat([]byte("x"), 198)) + `"`)
 	one := func() time.Duration {
-		begin := time.Now()
+		start := time.Now()
 		j, err := c.Submit(ctx, api.Submission{Type: "noop", Payload: payload})
 		if err != nil {
 			b.Fatal(err)
@@ -66,7 +66,7 @@ func BenchmarkIdleLatency(b *testing.B) {
 		if _, err := c.Wait(ctx, j.ID); err != nil {
 			b.Fatal(err)
 		}
-		return at.Sub(begin)
+		return at.Sub(start)
 	}
 	for range 100 {
 		one() // connections, caches
@@ -98,7 +98,7 @@ func BenchmarkEndToEnd(b *testing.B) {
 	for i := range jobs {
 		jobs[i] = api.Submission{Type: "noop", Payload: job.JSON(`"` + string(slices.Repeat([]byte("x"), 198)) + `"`)}
 	}
-	begin := time.Now()
+	start := time.Now()
 	var senders sync.WaitGroup
 	turns := make(chan struct{})
 	for range 4 {
@@ -123,7 +123,7 @@ func BenchmarkEndToEnd(b *testing.B) {
 	for arrived.Load() < int64(n) {
 		<-tick.C
 	}
-	b.ReportMetric(float64(n)/time.Since(begin).Seconds(), "jobs/s")
+	b.ReportMetric(float64(n)/time.Since(start).Seconds(), "jobs/s")
 	b.ReportMetric(0, "ns/op")
 }
 
@@ -141,7 +141,7 @@ func BenchmarkLogLines(b *testing.B) {
 		}
 	})
 	jobs := slices.Repeat([]api.Submission{{Type: "noop"}}, batch)
-	begin := time.Now()
+	start := time.Now()
 	n := 0
 	for b.Loop() {
 		res, err := c.SubmitBatch(b.Context(), jobs, client.BatchOptions{})
@@ -155,6 +155,6 @@ func BenchmarkLogLines(b *testing.B) {
 		}
 		n += count * batch
 	}
-	b.ReportMetric(float64(n)/time.Since(begin).Seconds(), "lines/s")
+	b.ReportMetric(float64(n)/time.Since(start).Seconds(), "lines/s")
 	b.ReportMetric(0, "ns/op")
 }

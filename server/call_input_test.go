@@ -93,14 +93,14 @@ func TestCallInput(t *testing.T) {
 	t.Run("a caller that breaks off", func(t *testing.T) {
 		in, out := io.Pipe()
 		defer out.Close()
-		ctx, leave := context.WithCancel(t.Context())
-		defer leave()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
 		go func() { _, _ = out.Write([]byte("x")) }()
 		for p, err := range c.Call(ctx, "copy", "", client.CallOptions{Agent: "a", Input: in}) {
 			if err == nil && string(p.DataBytes) != "x" {
 				t.Errorf("%+v", p)
 			}
-			leave()
+			cancel()
 		}
 		if err := <-ended; !errors.Is(err, agent.ErrCancelled) {
 			t.Errorf("the handler was told %v", err)

@@ -20,23 +20,23 @@ func TestCallsWorkWithoutQuorum(t *testing.T) {
 	f := newTestCluster(t)
 	nodes := f.bootstrap(3)
 	c := nodes[0].client
-	a, err := agent.New(agent.Config{Addrs: []string{"http://" + nodes[0].http}, ID: "stays", Log: slog.New(slog.DiscardHandler)})
+	a, err := agent.New(agent.Config{Addrs: []string{"http://" + nodes[0].httpAddr}, ID: "stays", Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	agent.Handle(a, "ping", func(context.Context, *agent.Job[any]) (any, error) { return "pong", nil })
 	go a.Run(t.Context())
 	defer a.Close()
-	answers := func() (bool, string) {
+	respondsToCall := func() (bool, string) {
 		got, err := client.Ask[string](timeoutContext(t), c, "ping", nil, client.CallOptions{Agent: "stays"})
 		return got == "pong", fmt.Sprint(err)
 	}
-	f.eventually("the agent answers", answers)
+	f.eventually("the agent answers", respondsToCall)
 	nodes[1].kill()
 	nodes[2].kill()
 	time.Sleep(12 * time.Second) // more than two heartbeats
-	if ok, why := answers(); !ok {
-		t.Fatalf("without a majority: %s", why)
+	if ok, reason := respondsToCall(); !ok {
+		t.Fatalf("without a majority: %s", reason)
 	}
 	nodes[1].spawn()
 	f.eventually("the agent executes a job", func() (bool, string) {

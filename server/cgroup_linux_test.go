@@ -78,16 +78,16 @@ func (c *childProcess) watchMemory() (peak func() int64) {
 	go func() {
 		tick := time.NewTicker(20 * time.Millisecond)
 		defer tick.Stop()
-		most := int64(0)
+		peakBytes := int64(0)
 		for {
-			most = max(most, c.anonymousMemory())
+			peakBytes = max(peakBytes, c.anonymousMemory())
 			select {
 			case <-stop:
-				done <- most
+				done <- peakBytes
 				return
 			case <-c.exited:
 				<-stop
-				done <- most
+				done <- peakBytes
 				return
 			case <-tick.C:
 			}

@@ -29,9 +29,9 @@ func TestClusterBootstrap(t *testing.T) {
 			f := newTestCluster(t)
 			list := f.addNodes(n)
 			for i, v := range list {
-				env := []string{expectSetting(n)}
+				env := []string{bootstrapExpectEnvFor(n)}
 				if i > 0 {
-					env = append(env, joinSetting(list[0])) // one address is enough
+					env = append(env, joinEnvFor(list[0])) // one address is enough
 				}
 				v.spawn(env...)
 			}
@@ -56,14 +56,14 @@ func TestClusterBootstrap(t *testing.T) {
 // all are one cluster, and nobody has founded another.
 func TestNodesKilledDuringBootstrap(t *testing.T) {
 	t.Parallel()
-	for round := range testenv.Size(1, 4) {
+	for round := range testenv.ShortOrLong(1, 4) {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			seed := rand.Uint64()
 			t.Logf("seed %d", seed)
 			rng := rand.New(rand.NewPCG(seed, 0))
 			f := newTestCluster(t)
 			list := f.addNodes(3)
-			start := func(v *testNode) { v.spawn(joinSetting(list...), expectSetting(3)) }
+			start := func(v *testNode) { v.spawn(joinEnvFor(list...), bootstrapExpectEnvFor(3)) }
 			for _, v := range list {
 				start(v)
 			}
@@ -87,7 +87,7 @@ func TestKilledNodeRejoinsAtNewAddress(t *testing.T) {
 	submitToEach(t, list...)
 	for _, v := range list { // the leader too
 		v.kill()
-		v.http, v.cluster = freeAddr(t), freeAddr(t)
+		v.httpAddr, v.clusterAddr = freeAddr(t), freeAddr(t)
 		v.spawn()
 		mustBeReady(t, v)
 		f.waitForAgreement(3, list...)
@@ -101,7 +101,7 @@ func TestFourthNodeJoins(t *testing.T) {
 	list := f.bootstrap(3)
 	submitToEach(t, list...)
 	fourth := f.addNodes(1)[0]
-	fourth.spawn(joinSetting(list[1]))
+	fourth.spawn(joinEnvFor(list[1]))
 	mustBeReady(t, fourth)
 	list = append(list, fourth)
 	f.waitForAgreement(4, list...)
@@ -132,14 +132,14 @@ func TestNodeIsRemovedAndReplaced(t *testing.T) {
 	})
 	f.waitForAgreement(2, list[:2]...)
 	fresh := f.addNodes(1)[0]
-	fresh.spawn(joinSetting(list[:2]...))
+	fresh.spawn(joinEnvFor(list[:2]...))
 	mustBeReady(t, fresh)
 	now := []*testNode{list[0], list[1], fresh}
 	f.waitForAgreement(3, now...)
 	submitToEach(t, now...)
 
 	// The one that was removed doesn't come back.
-	gone.spawn(joinSetting(list[:2]...))
+	gone.spawn(joinEnvFor(list[:2]...))
 	select {
 	case <-gone.exited:
 	case <-time.After(testTimeout):
@@ -158,7 +158,7 @@ func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 	f := newTestCluster(t)
 	list := f.bootstrap(3)
 	submitToEach(t, list...)
-	stale, db := list[2], filepath.Join(list[2].data, "db")
+	stale, db := list[2], filepath.Join(list[2].dataDir, "db")
 	stale.stop()
 	old := filepath.Join(t.TempDir(), "db")
 	if err := os.CopyFS(old, os.DirFS(db)); err != nil {
@@ -172,7 +172,7 @@ func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 		t.Fatal(err)
 	}
 	stale.spawn()
-	least := uint64(0)
+	minIndex := uint64(0)
 	f.eventually("it has a database again", func() (bool, string) {
 		// Much more often than eventually looks.
 		for end := time.Now().Add(time.Second); time.Now().Before(end); {
@@ -180,10 +180,10 @@ func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 			if err != nil {
 				continue
 			}
-			if c.Applied < least {
-				t.Errorf("it had applied %d and then %d", least, c.Applied)
+			if c.Applied < minIndex {
+				t.Errorf("it had applied %d and then %d", minIndex, c.Applied)
 			}
-			least = c.Applied
+			minIndex = c.Applied
 		}
 		return strings.Contains(stale.stderr.String(), "has again what it had"), ""
 	})
@@ -195,7 +195,7 @@ func TestOutdatedDatabaseIsNeverServed(t *testing.T) {
 // clusterStatus is what a node says of the cluster at this moment.
 func clusterStatus(t *testing.T, v *testNode) (*api.ClusterInfo, error) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+v.http+"/v1/cluster", http.NoBody)
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+v.httpAddr+"/v1/cluster", http.NoBody)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -213,17 +213,17 @@ func TestStandaloneNodeGrowsIntoCluster(t *testing.T) {
 	f := newTestCluster(t)
 	first := f.addNodes(1)[0]
 	// It has worked alone, without a cluster port.
-	first.spawn(clusterEnv+"=", keyEnv+"=")
+	first.spawn(clusterEnv+"=", clusterKeyEnv+"=")
 	mustBeReady(t, first)
 	j, err := first.client.Submit(timeoutContext(t), api.Submission{Type: "none", Payload: "alone"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	first.stop()
-	first.spawn(expectSetting(1))
+	first.spawn(bootstrapExpectEnvFor(1))
 	mustBeReady(t, first)
 	second := f.addNodes(1)[0]
-	second.spawn(joinSetting(first))
+	second.spawn(joinEnvFor(first))
 	mustBeReady(t, second)
 	f.waitForAgreement(2, first, second)
 	second.waitForJob(j.ID)
@@ -231,7 +231,7 @@ func TestStandaloneNodeGrowsIntoCluster(t *testing.T) {
 
 	// And alone again it can't be: the other half of the votes is elsewhere.
 	first.stop()
-	if text := startupError(timeoutContext(t), t, dataEnv+"="+first.data, httpEnv+"="+first.http); !strings.Contains(text, "--cluster") {
+	if text := runUntilStartupError(timeoutContext(t), t, dataEnv+"="+first.dataDir, httpEnv+"="+first.httpAddr); !strings.Contains(text, "--cluster") {
 		t.Errorf("a member without its cluster port says:\n%s", text)
 	}
 }
@@ -243,14 +243,14 @@ func TestForeignNodesAreRejected(t *testing.T) {
 	t.Run("with another key", func(t *testing.T) {
 		g := &testCluster{t: t, keyFile: newKeyFile(t)}
 		v := g.addNodes(1)[0]
-		v.spawn(joinSetting(list[0]))
+		v.spawn(joinEnvFor(list[0]))
 		v.waitForOutput("cluster key")
 	})
 	t.Run("of another cluster", func(t *testing.T) {
 		g := &testCluster{t: t, keyFile: f.keyFile}
 		v := g.bootstrap(1)[0]
 		v.stop()
-		v.spawn(joinSetting(list[0]))
+		v.spawn(joinEnvFor(list[0]))
 		mustBeReady(t, v)
 		v.waitForOutput("belongs to another cluster")
 		g.waitForAgreement(1, v)
@@ -265,7 +265,7 @@ func TestSplitGroupsDoNotBootstrap(t *testing.T) {
 	f := newTestCluster(t)
 	four := f.addNodes(4)
 	for i := range four {
-		four[i].spawn(joinSetting(four[i^1]), expectSetting(3)) // two that know each other, and two
+		four[i].spawn(joinEnvFor(four[i^1]), bootstrapExpectEnvFor(3)) // two that know each other, and two
 	}
 	for _, v := range four {
 		v.waitForOutput("waiting for 3 nodes to begin the cluster, 2 seen")
@@ -277,7 +277,7 @@ func TestSplitGroupsDoNotBootstrap(t *testing.T) {
 	}
 	// One of them is told of one of the others: now all see all.
 	four[0].kill()
-	four[0].spawn(joinSetting(four[1], four[2]), expectSetting(3))
+	four[0].spawn(joinEnvFor(four[1], four[2]), bootstrapExpectEnvFor(3))
 	mustBeReady(t, four...)
 	f.waitForAgreement(4, four...)
 	submitToEach(t, four...)

@@ -94,7 +94,7 @@ func TestNodeKilled(t *testing.T) {
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 1))
 	var restarts []time.Duration
-	for i := range testenv.Size(5, 30) {
+	for i := range testenv.ShortOrLong(5, 30) {
 		if i%5 == 4 {
 			// Not only while the agent looks for the node: in the middle of work too.
 			select {
@@ -168,9 +168,9 @@ func checkDatabase(t *testing.T, data string) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	var verdict string
-	if err := db.QueryRowContext(t.Context(), "PRAGMA integrity_check").Scan(&verdict); err != nil || verdict != "ok" {
-		t.Fatalf("integrity_check: %s, %v", verdict, err)
+	var result string
+	if err := db.QueryRowContext(t.Context(), "PRAGMA integrity_check").Scan(&result); err != nil || result != "ok" {
+		t.Fatalf("integrity_check: %s, %v", result, err)
 	}
 }
 
@@ -183,14 +183,14 @@ func TestAgentKilled(t *testing.T) {
 	c := newClient(t, addr)
 	file := filepath.Join(t.TempDir(), "go-on")
 
-	first := startChild(t, "agent", httpEnv+"="+addr, idEnv+"=first")
-	j, err := c.Submit(ctx, api.Submission{Type: "hold", Payload: heldJob{file}})
+	first := startChild(t, "agent", httpEnv+"="+addr, agentIDEnv+"=first")
+	j, err := c.Submit(ctx, api.Submission{Type: "hold", Payload: holdPayload{file}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	waitForEvent(ctx, t, c, j.ID, job.JobStarted)
 	first.kill()
-	startChild(t, "agent", httpEnv+"="+addr, idEnv+"=second")
+	startChild(t, "agent", httpEnv+"="+addr, agentIDEnv+"=second")
 	waitForEvent(ctx, t, c, j.ID, job.JobLost)
 	writeFile(t, file, "")
 	if j, err = c.Wait(ctx, j.ID); err != nil {
@@ -211,14 +211,14 @@ func TestAgentPaused(t *testing.T) {
 	c := newClient(t, addr)
 	file := filepath.Join(t.TempDir(), "go-on")
 
-	paused := startChild(t, "agent", httpEnv+"="+addr, idEnv+"=paused")
-	j, err := c.Submit(ctx, api.Submission{Type: "hold", Payload: heldJob{file}})
+	paused := startChild(t, "agent", httpEnv+"="+addr, agentIDEnv+"=paused")
+	j, err := c.Submit(ctx, api.Submission{Type: "hold", Payload: holdPayload{file}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	waitForEvent(ctx, t, c, j.ID, job.JobStarted)
 	paused.signal(sigstop)
-	startChild(t, "agent", httpEnv+"="+addr, idEnv+"=healthy")
+	startChild(t, "agent", httpEnv+"="+addr, agentIDEnv+"=healthy")
 	waitForEvent(ctx, t, c, j.ID, job.JobLost)
 	writeFile(t, file, "")
 	ended, err := c.Wait(ctx, j.ID)
@@ -293,8 +293,8 @@ func TestFullDisk(t *testing.T) {
 	var acked []job.ID
 	payload := make([]byte, 256<<10)
 	for range 1000 {
-		short, cancel := context.WithTimeout(ctx, 20*time.Second)
-		j, err := c.Submit(short, api.Submission{Type: "big", PayloadBytes: payload})
+		shortCtx, cancel := context.WithTimeout(ctx, 20*time.Second)
+		j, err := c.Submit(shortCtx, api.Submission{Type: "big", PayloadBytes: payload})
 		cancel()
 		if err != nil {
 			break
@@ -309,7 +309,7 @@ func TestFullDisk(t *testing.T) {
 	if node.err == nil || !containsAll(node.stderr.String(), "full", "space") {
 		t.Fatalf("ended with %v; it does not say that the disk is full:\n%s", node.err, node.stderr)
 	}
-	if testenv.Long() {
+	if testenv.IsLongRun() {
 		acked = append(acked, startOnFullDisk(ctx, t, disk, addr, env, payload)...)
 	}
 	if err := growMount(ctx, disk, "512m"); err != nil {
@@ -336,8 +336,8 @@ func startOnFullDisk(ctx context.Context, t *testing.T, disk, addr string, env [
 		t.Fatal("the disk is not full")
 	}
 	empty := []string{dataEnv + "=" + filepath.Join(disk, "new"), httpEnv + "=" + addr}
-	if says := startupError(ctx, t, empty...); !containsAll(says, "full", "space") {
-		t.Errorf("started in an empty folder of a full disk it says:\n%s", says)
+	if output := runUntilStartupError(ctx, t, empty...); !containsAll(output, "full", "space") {
+		t.Errorf("started in an empty folder of a full disk it says:\n%s", output)
 	}
 	// Its own files may have room left for a start. Then it says so at the first
 	// write that needs more.
@@ -351,11 +351,11 @@ func startOnFullDisk(ctx context.Context, t *testing.T, disk, addr string, env [
 			}
 		}
 	})
-	says := startupError(ctx, t, env...)
+	output := runUntilStartupError(ctx, t, env...)
 	stopWriting()
 	writer.Wait()
-	if !containsAll(says, "full", "space") {
-		t.Errorf("started on a full disk it says:\n%s", says)
+	if !containsAll(output, "full", "space") {
+		t.Errorf("started on a full disk it says:\n%s", output)
 	}
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 
 func TestOpenFileLimitTooLow(t *testing.T) {
 	t.Parallel()
-	out := startupError(timeoutContext(t), t, dataEnv+"="+newDataDir(t), httpEnv+"="+freeAddr(t), openFilesEnv+"=100")
+	out := runUntilStartupError(timeoutContext(t), t, dataEnv+"="+newDataDir(t), httpEnv+"="+freeAddr(t), openFilesEnv+"=100")
 	if !strings.Contains(out, "the limit on open files is 100") || !strings.Contains(out, "ulimit -n") {
 		t.Error(out)
 	}
@@ -111,7 +111,7 @@ func TestFollowerRejoinsWhileClientsHoldEveryConnection(t *testing.T) {
 	const limit = 256
 	f := newTestCluster(t)
 	list := f.addNodes(3)
-	env := []string{joinSetting(list...), expectSetting(3), fmt.Sprint(openFilesEnv, "=", limit), maxConnectionsEnv + "=5000"}
+	env := []string{joinEnvFor(list...), bootstrapExpectEnvFor(3), fmt.Sprint(openFilesEnv, "=", limit), maxConnectionsEnv + "=5000"}
 	for _, v := range list {
 		v.spawn(env...)
 	}
@@ -124,18 +124,18 @@ func TestFollowerRejoinsWhileClientsHoldEveryConnection(t *testing.T) {
 	restarted.kill()
 	for _, v := range list {
 		for i := 0; v != restarted && i < limit; i++ {
-			roundTrip(t, dialIdle(t, v.http), "GET", "/healthz", "", 0)
+			roundTrip(t, dialIdle(t, v.httpAddr), "GET", "/healthz", "", 0)
 		}
 		for i := 0; v != restarted && i < limit; i++ {
-			dialIdle(t, v.http)
-			dialIdle(t, v.cluster)
+			dialIdle(t, v.httpAddr)
+			dialIdle(t, v.clusterAddr)
 		}
 	}
 	restarted.spawn(env...)
 	mustBeReady(t, restarted)
 	for _, v := range list {
 		f.eventually("the node is ready", func() (bool, string) {
-			resp, body := roundTrip(t, dialIdle(t, v.http), "GET", "/readyz", "", 0)
+			resp, body := roundTrip(t, dialIdle(t, v.httpAddr), "GET", "/readyz", "", 0)
 			return resp.StatusCode == http.StatusOK, body
 		})
 		if log := v.stderr.String(); strings.Contains(log, "too many open files") {

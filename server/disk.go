@@ -10,11 +10,11 @@ import (
 // openDisk creates the disk budget. Its callbacks run only after New has built the whole node.
 func (s *Server) openDisk(context.Context) (err error) {
 	s.disk, err = disk.New(disk.Config{
-		Dir:        s.data.Path(),
-		Scratch:    s.data.Join(datadir.ScratchDir),
+		Dir:        s.dataDir.Path(),
+		ScratchDir: s.dataDir.Join(datadir.ScratchDir),
 		Reserve:    s.cfg.DiskReserve,
 		Database:   func(ctx context.Context) (disk.DatabaseUsage, error) { return s.machine.DiskUsage(ctx) },
-		Shrink:     func() error { return s.machine.Shrink() },
+		Shrink:     func() error { return s.machine.ShrinkDatabase() },
 		Reclaim:    func(ctx context.Context, target int64) { s.backups.Prune(ctx, target) },
 		Log:        s.log,
 		Registerer: s.metrics,
@@ -25,9 +25,9 @@ func (s *Server) openDisk(context.Context) (err error) {
 // diskLow reports whether the cluster is low on disk space.
 func (s *Server) diskLow() bool { return s.node.DiskLevel() != disk.OK }
 
-// diskCritical returns a function that reports whether disk space is critically low, or nil if the
+// diskCriticalFunc returns a function that reports whether disk space is critically low, or nil if the
 // disk budget is disabled.
-func (s *Server) diskCritical() func() bool {
+func (s *Server) diskCriticalFunc() func() bool {
 	if s.cfg.DiskReserve < 0 {
 		return nil
 	}

@@ -35,13 +35,13 @@ func smallDiskCluster(t *testing.T, n, size int) (*testCluster, []*testNode) {
 		if err := mountSmallDisk(t.Context(), t, mount, fmt.Sprint(size, "m")); err != nil {
 			t.Skipf("cannot mount a small file system: %v", err)
 		}
-		v.data = filepath.Join(mount, "data")
+		v.dataDir = filepath.Join(mount, "data")
 	}
 	for _, v := range nodes {
 		if n == 1 {
-			v.spawn(clusterEnv+"=", keyEnv+"=")
+			v.spawn(clusterEnv+"=", clusterKeyEnv+"=")
 		} else {
-			v.spawn(joinSetting(nodes...), expectSetting(n))
+			v.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(n))
 		}
 	}
 	mustBeReady(t, nodes...)
@@ -56,7 +56,7 @@ func fillUntilLow(t *testing.T, v *testNode) (last job.ID) {
 	for {
 		_, _ = random.Read(payload)
 		body, _ := json.Marshal(map[string]any{"type": "unhandled", "payload": payload})
-		res, err := http.Post("http://"+v.http+"/v1/jobs", "application/json", bytes.NewReader(body))
+		res, err := http.Post("http://"+v.httpAddr+"/v1/jobs", "application/json", bytes.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -81,7 +81,7 @@ func fillUntilLow(t *testing.T, v *testNode) (last job.ID) {
 
 func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
 	t.Parallel()
-	size := testenv.Size(96, 256)
+	size := testenv.ShortOrLong(96, 256)
 	_, source := smallDiskCluster(t, 1, size)
 	last := fillUntilLow(t, source[0])
 	path := filepath.Join(t.TempDir(), "backup.db")
@@ -127,11 +127,11 @@ func TestStatusExplainsSnapshotThatDoesNotFit(t *testing.T) {
 
 	// occupy leaves too little space for a snapshot, but enough for the Raft log.
 	occupy := func(v *testNode) (release func()) {
-		free, err := disk.Free(v.data)
+		free, err := disk.Free(v.dataDir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		path := filepath.Join(filepath.Dir(v.data), "filler")
+		path := filepath.Join(filepath.Dir(v.dataDir), "filler")
 		if err := os.WriteFile(path, make([]byte, free-20<<20), 0o600); err != nil {
 			t.Fatal(err)
 		}

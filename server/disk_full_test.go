@@ -28,17 +28,17 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 		t.Skip("needs root to mount a small file system")
 	}
 	ctx := timeoutContext(t)
-	mount, jobs := t.TempDir(), testenv.Size(40, 150)
+	mount, jobs := t.TempDir(), testenv.ShortOrLong(40, 150)
 	if err := mountSmallDisk(ctx, t, mount, "256m"); err != nil {
 		t.Skipf("cannot mount a small file system: %v", err)
 	}
 	f := newTestCluster(t)
 	v := f.addNodes(1)[0]
-	v.data = filepath.Join(mount, "data")
-	v.spawn(clusterEnv+"=", keyEnv+"=")
+	v.dataDir = filepath.Join(mount, "data")
+	v.spawn(clusterEnv+"=", clusterKeyEnv+"=")
 	mustBeReady(t, v)
 
-	a, err := agent.New(agent.Config{Addrs: []string{"http://" + v.http}, ID: "worker", Slots: jobs})
+	a, err := agent.New(agent.Config{Addrs: []string{"http://" + v.httpAddr}, ID: "worker", Slots: jobs})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +81,7 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 		return strings.Contains(v.stderr.String(), "the disk is almost full"), v.stderr.String()
 	})
 	v.stop()
-	v.spawn(clusterEnv+"=", keyEnv+"=")
+	v.spawn(clusterEnv+"=", clusterKeyEnv+"=")
 	mustBeReady(t, v)
 
 	var withheld []job.ID
@@ -131,5 +131,5 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	}
 	stopAgent()
 	v.stop()
-	checkDatabase(t, v.data)
+	checkDatabase(t, v.dataDir)
 }

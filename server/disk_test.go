@@ -26,20 +26,20 @@ func TestDiskBudget(t *testing.T) {
 		t.Skip("needs root to mount a small file system")
 	}
 	ctx := timeoutContext(t)
-	mount, size := t.TempDir(), testenv.Size(128, 512)
+	mount, size := t.TempDir(), testenv.ShortOrLong(128, 512)
 	if err := mountSmallDisk(ctx, t, mount, fmt.Sprint(size, "m")); err != nil {
 		t.Skipf("cannot mount a small file system: %v", err)
 	}
 	f := newTestCluster(t)
 	v := f.addNodes(1)[0]
-	v.data = filepath.Join(mount, "data")
-	v.spawn(clusterEnv+"=", keyEnv+"=")
+	v.dataDir = filepath.Join(mount, "data")
+	v.spawn(clusterEnv+"=", clusterKeyEnv+"=")
 	mustBeReady(t, v)
 	requested := filepath.Join(t.TempDir(), "backup.db")
 	if _, err := v.client.Backup(ctx, requested, nil); err != nil {
 		t.Errorf("backup on a small, empty disk: %v", err)
 	}
-	backup := filepath.Join(v.data, "backups", "orrery-20260101T000000Z.db")
+	backup := filepath.Join(v.dataDir, "backups", "orrery-20260101T000000Z.db")
 	if err := os.MkdirAll(filepath.Dir(backup), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -48,8 +48,8 @@ func TestDiskBudget(t *testing.T) {
 	}
 
 	release := filepath.Join(t.TempDir(), "release")
-	startChild(t, "agent", httpEnv+"="+v.http, idEnv+"=worker")
-	running, err := v.client.Submit(ctx, api.Submission{Type: "hold", Payload: heldJob{release}})
+	startChild(t, "agent", httpEnv+"="+v.httpAddr, agentIDEnv+"=worker")
+	running, err := v.client.Submit(ctx, api.Submission{Type: "hold", Payload: holdPayload{release}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func TestDiskBudget(t *testing.T) {
 	submit := func() (id job.ID, code string) {
 		_, _ = random.Read(payload)
 		body, _ := json.Marshal(map[string]any{"type": "unhandled", "payload": payload})
-		res, err := http.Post("http://"+v.http+"/v1/jobs", "application/json", bytes.NewReader(body))
+		res, err := http.Post("http://"+v.httpAddr+"/v1/jobs", "application/json", bytes.NewReader(body))
 		if err != nil {
 			t.Fatalf("%v\n%s", err, v.stderr)
 		}
@@ -90,7 +90,7 @@ func TestDiskBudget(t *testing.T) {
 	const untriggered = "steps: [{log: x}]"
 	apply := func(name, source string, want int) {
 		t.Helper()
-		req, _ := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+v.http+"/v1/workflows/"+name, bytes.NewBufferString("{workflow: "+name+", "+source+"}"))
+		req, _ := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+v.httpAddr+"/v1/workflows/"+name, bytes.NewBufferString("{workflow: "+name+", "+source+"}"))
 		req.Header.Set("Content-Type", "application/yaml")
 		res, err := http.DefaultClient.Do(req)
 		if err != nil {
@@ -127,11 +127,11 @@ func TestDiskBudget(t *testing.T) {
 		return code == "", code
 	})
 	t.Logf("%d jobs fit on a disk of %d MiB", len(ids), size)
-	if testenv.Long() {
+	if testenv.IsLongRun() {
 		if again := fill(); len(again) < len(ids)/2 {
 			t.Errorf("only %d jobs fit after %d were deleted", len(again), len(ids))
 		}
 	}
 	v.stop()
-	checkDatabase(t, v.data)
+	checkDatabase(t, v.dataDir)
 }

@@ -25,10 +25,10 @@ type testCluster struct {
 // testNode is one of them, over all its starts.
 type testNode struct {
 	*childProcess
-	parent        *testCluster
-	data          string
-	http, cluster string // addresses
-	client        *client.Client
+	testCluster           *testCluster
+	dataDir               string
+	httpAddr, clusterAddr string // addresses
+	client                *client.Client
 }
 
 func newTestCluster(t *testing.T) *testCluster {
@@ -39,7 +39,7 @@ func newTestCluster(t *testing.T) *testCluster {
 func newKeyFile(t *testing.T) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "key")
-	if err := os.WriteFile(file, []byte(keyring.Generate()+"\n"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(keyring.GenerateKey()+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return file
@@ -49,7 +49,7 @@ func newKeyFile(t *testing.T) string {
 func (f *testCluster) addNodes(n int) []*testNode {
 	f.t.Helper()
 	for range n {
-		f.nodes = append(f.nodes, &testNode{parent: f, data: newDataDir(f.t), http: freeAddr(f.t), cluster: freeAddr(f.t)})
+		f.nodes = append(f.nodes, &testNode{testCluster: f, dataDir: newDataDir(f.t), httpAddr: freeAddr(f.t), clusterAddr: freeAddr(f.t)})
 	}
 	return f.nodes[len(f.nodes)-n:]
 }
@@ -57,10 +57,10 @@ func (f *testCluster) addNodes(n int) []*testNode {
 // spawn starts a node with what it is told in the environment, on the addresses it has
 // now.
 func (v *testNode) spawn(env ...string) {
-	v.parent.t.Helper()
-	v.client = newClient(v.parent.t, "http://"+v.http)
-	v.childProcess = spawnChild(v.parent.t, "node", slices.Concat([]string{
-		dataEnv + "=" + v.data, httpEnv + "=" + v.http, clusterEnv + "=" + v.cluster, keyEnv + "=" + v.parent.keyFile, levelEnv + "=info",
+	v.testCluster.t.Helper()
+	v.client = newClient(v.testCluster.t, "http://"+v.httpAddr)
+	v.childProcess = spawnChild(v.testCluster.t, "node", slices.Concat([]string{
+		dataEnv + "=" + v.dataDir, httpEnv + "=" + v.httpAddr, clusterEnv + "=" + v.clusterAddr, clusterKeyEnv + "=" + v.testCluster.keyFile, logLevelEnv + "=info",
 	}, env)...)
 }
 
@@ -74,15 +74,15 @@ func mustBeReady(t *testing.T, list ...*testNode) {
 	}
 }
 
-func joinSetting(list ...*testNode) string {
+func joinEnvFor(list ...*testNode) string {
 	var addrs []string
 	for _, v := range list {
-		addrs = append(addrs, v.cluster)
+		addrs = append(addrs, v.clusterAddr)
 	}
 	return joinEnv + "=" + strings.Join(addrs, ",")
 }
 
-func expectSetting(n int) string { return fmt.Sprintf("%s=%d", expectEnv, n) }
+func bootstrapExpectEnvFor(n int) string { return fmt.Sprintf("%s=%d", bootstrapExpectEnv, n) }
 
 // bootstrap starts n nodes, each with the same command, and waits until they are a cluster.
 func (f *testCluster) bootstrap(n int) []*testNode {
@@ -90,9 +90,9 @@ func (f *testCluster) bootstrap(n int) []*testNode {
 	list := f.addNodes(n)
 	for _, v := range list {
 		if n == 1 {
-			v.spawn(expectSetting(n))
+			v.spawn(bootstrapExpectEnvFor(n))
 		} else {
-			v.spawn(joinSetting(list...), expectSetting(n))
+			v.spawn(joinEnvFor(list...), bootstrapExpectEnvFor(n))
 		}
 	}
 	mustBeReady(f.t, list...)
@@ -101,7 +101,7 @@ func (f *testCluster) bootstrap(n int) []*testNode {
 }
 
 // eventually waits until ok, which is asked again and again.
-func (f *testCluster) eventually(what string, ok func() (bool, string)) {
+func (f *testCluster) eventually(description string, ok func() (bool, string)) {
 	f.t.Helper()
 	limit := time.After(testTimeout)
 	for {
@@ -114,25 +114,25 @@ func (f *testCluster) eventually(what string, ok func() (bool, string)) {
 		case <-limit:
 			for _, v := range f.nodes {
 				if v.childProcess != nil {
-					f.t.Logf("node at %s:\n%s", v.http, v.stderr)
+					f.t.Logf("node at %s:\n%s", v.httpAddr, v.stderr)
 				}
 			}
-			f.t.Fatalf("still not: %s; %s", what, state)
+			f.t.Fatalf("still not: %s; %s", description, state)
 		}
 	}
 }
 
 // status is how a node sees the cluster.
 func (v *testNode) status() (*api.ClusterInfo, error) {
-	return v.client.Cluster(timeoutContext(v.parent.t))
+	return v.client.Cluster(timeoutContext(v.testCluster.t))
 }
 
 // id of the node, which must answer.
 func (v *testNode) id() string {
-	v.parent.t.Helper()
+	v.testCluster.t.Helper()
 	c, err := v.status()
 	if err != nil {
-		v.parent.t.Fatal(err)
+		v.testCluster.t.Fatal(err)
 	}
 	return c.Node
 }
@@ -149,7 +149,7 @@ func (f *testCluster) waitForAgreement(voters int, list ...*testNode) *api.Clust
 			if err != nil {
 				return false, err.Error()
 			}
-			state := fmt.Sprintf("%s sees %+v, members %+v", v.http, *c, c.Members)
+			state := fmt.Sprintf("%s sees %+v, members %+v", v.httpAddr, *c, c.Members)
 			if len(c.Members) != voters || c.Leader == "" || seen != nil && (c.ClusterID != seen.ClusterID || c.Leader != seen.Leader) {
 				return false, state
 			}
@@ -159,7 +159,7 @@ func (f *testCluster) waitForAgreement(voters int, list ...*testNode) *api.Clust
 				}
 			}
 			if !slices.ContainsFunc(c.Members, func(m api.Member) bool {
-				return m.ID == c.Node && m.Address == v.cluster && m.HTTP == "http://"+v.http
+				return m.ID == c.Node && m.Address == v.clusterAddr && m.HTTP == "http://"+v.httpAddr
 			}) {
 				return false, state
 			}
@@ -176,7 +176,7 @@ func submitToEach(t *testing.T, list ...*testNode) {
 	for i, v := range list {
 		j, err := v.client.Submit(timeoutContext(t), api.Submission{Type: "none", Payload: i})
 		if err != nil {
-			t.Fatalf("submit to %s: %v", v.http, err)
+			t.Fatalf("submit to %s: %v", v.httpAddr, err)
 		}
 		for _, other := range list {
 			other.waitForJob(j.ID)
@@ -186,17 +186,17 @@ func submitToEach(t *testing.T, list ...*testNode) {
 
 // waitForJob waits until the node shows the job.
 func (v *testNode) waitForJob(id job.ID) {
-	v.parent.t.Helper()
-	v.parent.eventually(fmt.Sprintf("job %d on %s", id, v.http), func() (bool, string) {
-		_, err := v.client.Get(timeoutContext(v.parent.t), id)
+	v.testCluster.t.Helper()
+	v.testCluster.eventually(fmt.Sprintf("job %d on %s", id, v.httpAddr), func() (bool, string) {
+		_, err := v.client.Get(timeoutContext(v.testCluster.t), id)
 		return err == nil, fmt.Sprint(err)
 	})
 }
 
 // waitForOutput waits until the process has said the text.
 func (v *testNode) waitForOutput(text string) {
-	v.parent.t.Helper()
-	v.parent.eventually(v.http+" says "+text, func() (bool, string) { return strings.Contains(v.stderr.String(), text), "" })
+	v.testCluster.t.Helper()
+	v.testCluster.eventually(v.httpAddr+" says "+text, func() (bool, string) { return strings.Contains(v.stderr.String(), text), "" })
 }
 
 // leader is the one of these nodes that leads now.

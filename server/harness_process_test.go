@@ -31,18 +31,18 @@ import (
 // The tests of this package kill real processes: the test binary starts itself
 // again as a node or as an agent. What a child is told comes by environment.
 const (
-	roleEnv = "ORRERY_TEST_ROLE" // node, agent or worker
-	dataEnv = "ORRERY_TEST_DATA"
-	httpEnv = "ORRERY_TEST_HTTP"
-	idEnv   = "ORRERY_TEST_AGENT"
+	roleEnv    = "ORRERY_TEST_ROLE" // node, agent or worker
+	dataEnv    = "ORRERY_TEST_DATA"
+	httpEnv    = "ORRERY_TEST_HTTP"
+	agentIDEnv = "ORRERY_TEST_AGENT"
 	// leaseEnv is the node's lease; testLease when it is not set.
 	leaseEnv = "ORRERY_TEST_LEASE"
 	// These make the node one of several: its cluster port, how many begin, whom to
 	// join, and the key.
-	clusterEnv = "ORRERY_TEST_CLUSTER"
-	expectEnv  = "ORRERY_TEST_EXPECT"
-	joinEnv    = "ORRERY_TEST_JOIN"
-	keyEnv     = "ORRERY_TEST_KEY"
+	clusterEnv         = "ORRERY_TEST_CLUSTER"
+	bootstrapExpectEnv = "ORRERY_TEST_EXPECT"
+	joinEnv            = "ORRERY_TEST_JOIN"
+	clusterKeyEnv      = "ORRERY_TEST_KEY"
 	// memoryEnv is Config.Memory.
 	memoryEnv = "ORRERY_TEST_MEMORY"
 	// noReserveEnv disables the disk reserve, so that a test can fill the disk completely.
@@ -56,8 +56,8 @@ const (
 	userEnv = "ORRERY_TEST_USER"
 	// programEnv is the path of another build of the test binary, which the child runs instead.
 	programEnv = "ORRERY_TEST_PROGRAM"
-	// levelEnv is from where on the node logs; warnings when it is not set.
-	levelEnv = "ORRERY_TEST_LEVEL"
+	// logLevelEnv is from where on the node logs; warnings when it is not set.
+	logLevelEnv = "ORRERY_TEST_LEVEL"
 )
 
 // testTimeout bounds every wait for another process. It is far longer than anything
@@ -95,7 +95,7 @@ func runChildNode(ctx context.Context) error {
 		}
 	}
 	level := slog.LevelWarn
-	if text := os.Getenv(levelEnv); text != "" {
+	if text := os.Getenv(logLevelEnv); text != "" {
 		if err := level.UnmarshalText([]byte(text)); err != nil {
 			return err
 		}
@@ -104,10 +104,10 @@ func runChildNode(ctx context.Context) error {
 		Data:    os.Getenv(dataEnv),
 		HTTP:    os.Getenv(httpEnv),
 		Cluster: os.Getenv(clusterEnv),
-		KeyFile: os.Getenv(keyEnv),
+		KeyFile: os.Getenv(clusterKeyEnv),
 		Version: "test",
 		// No test is about it, so the process ends with it.
-		OnRepair: func(what string) { panic("the leader had counted wrong: " + what) },
+		OnRepair: func(description string) { panic("the leader had counted wrong: " + description) },
 		Log:      slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})),
 	}
 	cfg.OnHang = func(err error) { // as cli does
@@ -133,7 +133,7 @@ func runChildNode(ctx context.Context) error {
 		}
 		debug.SetMemoryLimit(memory.New(cfg.Memory).HeapLimit()) // as cli does
 	}
-	if text := os.Getenv(expectEnv); text != "" {
+	if text := os.Getenv(bootstrapExpectEnv); text != "" {
 		var err error
 		if cfg.BootstrapExpect, err = strconv.Atoi(text); err != nil {
 			return err
@@ -172,18 +172,18 @@ func setLease(ctx context.Context, cfg client.Config, lease time.Duration) error
 	return err
 }
 
-// heldJob is the payload of the handler "hold": it ends once the file exists.
-type heldJob struct {
+// holdPayload is the payload of the handler "hold": it ends once the file exists.
+type holdPayload struct {
 	File string `json:"file"`
 }
 
 func runChildAgent(ctx context.Context) error {
-	id := os.Getenv(idEnv)
+	id := os.Getenv(agentIDEnv)
 	a, err := agent.New(agent.Config{Addrs: []string{"http://" + os.Getenv(httpEnv)}, ID: id, Slots: 1})
 	if err != nil {
 		return err
 	}
-	agent.Handle(a, "hold", func(ctx context.Context, j *agent.Job[heldJob]) (string, error) {
+	agent.Handle(a, "hold", func(ctx context.Context, j *agent.Job[holdPayload]) (string, error) {
 		j.Logf("held by %s", id)
 		return id, waitForFile(ctx, j.Args.File)
 	})
@@ -193,7 +193,7 @@ func runChildAgent(ctx context.Context) error {
 
 // runChildExecAgent is an agent that runs programs.
 func runChildExecAgent(ctx context.Context) error {
-	a, err := agent.New(agent.Config{Addrs: []string{"http://" + os.Getenv(httpEnv)}, ID: os.Getenv(idEnv), Slots: 1})
+	a, err := agent.New(agent.Config{Addrs: []string{"http://" + os.Getenv(httpEnv)}, ID: os.Getenv(agentIDEnv), Slots: 1})
 	if err != nil {
 		return err
 	}
@@ -317,9 +317,9 @@ func (c *childProcess) waitReady() bool {
 	return false
 }
 
-// startupError runs a node that is expected to refuse to start, and returns what it
+// runUntilStartupError runs a node that is expected to refuse to start, and returns what it
 // says.
-func startupError(ctx context.Context, t *testing.T, env ...string) string {
+func runUntilStartupError(ctx context.Context, t *testing.T, env ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(ctx, os.Args[0])
 	cmd.Env = append(os.Environ(), append(env, roleEnv+"=node")...)
@@ -370,7 +370,7 @@ func freeAddr(t *testing.T) string {
 			continue
 		}
 		_ = l.Close()
-		if _, given := allocatedPorts.LoadOrStore(port, true); !given {
+		if _, allocated := allocatedPorts.LoadOrStore(port, true); !allocated {
 			return l.Addr().String()
 		}
 	}

@@ -38,7 +38,7 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 		}).Lead},
 		{Name: "pauses", Lead: pauses.New(pauses.Config{Machine: s.machine, Propose: s.proposeBackground, Log: s.cfg.Log}).Lead},
 		{Name: "retention", Lead: retention.New(retention.Config{
-			Machine: s.machine, Propose: s.proposeBackground, FeedIndex: s.sched.FeedIndex, WaitsIndex: workflows.WaitsIndex, Log: s.cfg.Log, Registerer: s.metrics,
+			Machine: s.machine, Propose: s.proposeBackground, SchedulerFeedIndex: s.sched.FeedIndex, EventWaitIndex: workflows.EventWaitIndex, Log: s.cfg.Log, Registerer: s.metrics,
 		}).Lead},
 		{Name: "runs", Lead: workflows.Lead},
 		{Name: "operations", Lead: operations.New(operations.Config{
@@ -50,7 +50,7 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 // runLeaderTerm runs one leadership term. A service that fails ends that, not the node: another
 // node leads then, or this one loads everything anew.
 func (s *Server) runLeaderTerm(ctx context.Context, term uint64) error {
-	if err := s.data.SetClusterID(s.machine.ClusterID()); err != nil {
+	if err := s.dataDir.SetClusterID(s.machine.ClusterID()); err != nil {
 		return err
 	}
 	for {
@@ -59,9 +59,9 @@ func (s *Server) runLeaderTerm(ctx context.Context, term uint64) error {
 			return nil //nolint:nilerr // the term is over
 		}
 		s.log.ErrorContext(ctx, "a service of the leader failed; all of them begin anew", obs.Term(term), obs.Err(err))
-		if s.net != nil {
+		if s.peerNetwork != nil {
 			// Another node may be able to do what this one can't.
-			if _, err := s.node.Transfer(ctx, ""); err != nil && ctx.Err() == nil {
+			if _, err := s.node.TransferLeadership(ctx, ""); err != nil && ctx.Err() == nil {
 				s.log.WarnContext(ctx, "leadership not handed over", obs.Term(term), obs.Err(err))
 			}
 		}
@@ -94,26 +94,26 @@ func (s *Server) proposeBackground(ctx context.Context, items ...command.Item) (
 	return s.node.Propose(cluster.WithBackgroundPriority(ctx), items...)
 }
 
-// confirmLead makes sure that this node led in a term at a moment after the call.
-func (s *Server) confirmLead(ctx context.Context, term uint64) error {
+// confirmLeadership makes sure that this node led in a term at a moment after the call.
+func (s *Server) confirmLeadership(ctx context.Context, term uint64) error {
 	return s.node.ConfirmLeadership(ctx, term)
 }
 
 // newRunService creates the service that executes workflow runs. Its calls to agents go through the
 // HTTP API's code, which is created later.
 func (s *Server) newRunService() (*runs.Service, error) {
-	sender, err := notify.NewSender(s.cfg.NotifyAllow, s.sockets.Notify)
+	sender, err := notify.NewSender(s.cfg.NotifyAllow, s.socketLimits.Notify)
 	if err != nil {
 		return nil, fmt.Errorf("%w: notify-allow: %w", ErrConfig, err)
 	}
-	return runs.New(runsMemory(s.memory, runs.Config{
+	return runs.New(withRunsMemoryLimits(s.memory, runs.Config{
 		Machine: s.machine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metrics,
-		Definitions: s.definitions,
-		Admitter:    s.admitter,
-		DiskLevel:   func() disk.Level { return s.node.DiskLevel() },
-		Agents:      func(namespace, selector string) []string { return s.api.SelectAgents(namespace, selector) },
+		Definitions:  s.definitions,
+		Admitter:     s.admitter,
+		DiskLevel:    func() disk.Level { return s.node.DiskLevel() },
+		SelectAgents: func(namespace, selector string) []string { return s.api.ReadyAgentIDs(namespace, selector) },
 		Call: func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError) {
-			return s.api.CallForRun(ctx, namespace, c)
+			return s.api.ExecuteCallStep(ctx, namespace, c)
 		},
 		Notify: sender.Send,
 	})), nil

@@ -31,13 +31,13 @@ func TestGrantedLeaseSurvivesShorterSettingAndRestart(t *testing.T) {
 	f := newTestCluster(t)
 	list := f.addNodes(3)
 	for _, v := range list {
-		v.spawn(joinSetting(list...), expectSetting(3), leaseEnv+"=7s")
+		v.spawn(joinEnvFor(list...), bootstrapExpectEnvFor(3), leaseEnv+"=7s")
 	}
 	mustBeReady(t, list...)
 	f.waitForAgreement(3, list...)
 
 	dir := t.TempDir()
-	begun := func(n int) func() (bool, string) {
+	attemptsStarted := func(n int) func() (bool, string) {
 		return func() (bool, string) {
 			files, err := filepath.Glob(filepath.Join(dir, "attempt-*[0-9]"))
 			if err != nil {
@@ -46,16 +46,16 @@ func TestGrantedLeaseSurvivesShorterSettingAndRestart(t *testing.T) {
 			return len(files) == n, ""
 		}
 	}
-	first := startChild(t, "worker", httpEnv+"="+list[0].http, idEnv+"=first")
+	first := startChild(t, "worker", httpEnv+"="+list[0].httpAddr, agentIDEnv+"=first")
 	j, err := list[0].client.Submit(ctx, api.Submission{
 		Type: "exec", Payload: map[string]any{"argv": []string{"sh", "-c", overlapDetectorScript, "sh", dir}},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.eventually("the program runs", begun(1))
+	f.eventually("the program runs", attemptsStarted(1))
 	first.signal(sigstop)
-	if err := setLease(ctx, client.Config{Addr: "http://" + list[1].http}, testLease); err != nil {
+	if err := setLease(ctx, client.Config{Addr: "http://" + list[1].httpAddr}, testLease); err != nil {
 		t.Fatal(err)
 	}
 	for _, v := range list {
@@ -64,7 +64,7 @@ func TestGrantedLeaseSurvivesShorterSettingAndRestart(t *testing.T) {
 	for _, v := range list {
 		v.spawn()
 	}
-	startChild(t, "worker", httpEnv+"="+list[1].http, idEnv+"=second")
+	startChild(t, "worker", httpEnv+"="+list[1].httpAddr, agentIDEnv+"=second")
 	f.eventually("the program has ended with its agent's lease", func() (bool, string) {
 		files, err := filepath.Glob(filepath.Join(dir, "attempt-*[0-9]"))
 		if err != nil || len(files) != 1 {
@@ -77,7 +77,7 @@ func TestGrantedLeaseSurvivesShorterSettingAndRestart(t *testing.T) {
 		return exec.CommandContext(ctx, "sh", "-c", "kill -0 "+strings.TrimSpace(string(pid))).Run() != nil, ""
 	})
 	first.signal(sigcont) // it says that it does not have the job any more
-	f.eventually("the program runs again", begun(2))
+	f.eventually("the program runs again", attemptsStarted(2))
 	if _, err := os.Stat(filepath.Join(dir, "overlap")); err == nil {
 		t.Error("two agents executed the job at the same time")
 	}

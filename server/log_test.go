@@ -36,7 +36,7 @@ func TestEmbeddedNodeWithBlockedHandler(t *testing.T) {
 		if _, err := backupfile.Check(ctx, path); err != nil {
 			t.Error(err)
 		}
-		if left, _ := os.ReadDir(s.data.Join(datadir.ScratchDir)); len(left) > 0 {
+		if left, _ := os.ReadDir(s.dataDir.Join(datadir.ScratchDir)); len(left) > 0 {
 			t.Errorf("left on the data disk: %v", left)
 		}
 	})

@@ -35,9 +35,9 @@ func newLowMemoryCluster(t *testing.T) *lowMemoryCluster {
 	c := &lowMemoryCluster{testCluster: newTestCluster(t)}
 	list := c.addNodes(3)
 	for _, v := range list {
-		v.client = newClient(t, "http://"+v.http)
+		v.client = newClient(t, "http://"+v.httpAddr)
 		n := &lowMemoryNode{testNode: v, rejections: map[string]int{}, env: []string{
-			clusterEnv + "=" + v.cluster, keyEnv + "=" + c.keyFile, joinSetting(list...), expectSetting(len(list)),
+			clusterEnv + "=" + v.clusterAddr, clusterKeyEnv + "=" + c.keyFile, joinEnvFor(list...), bootstrapExpectEnvFor(len(list)),
 		}}
 		c.all = append(c.all, n)
 		n.launch()
@@ -57,17 +57,17 @@ func newLowMemoryCluster(t *testing.T) *lowMemoryCluster {
 	return c
 }
 
-// ids are all jobs that were acknowledged.
-func (c *lowMemoryCluster) ids() (ids []job.ID) {
+// ackedJobIDs are all jobs that were acknowledged.
+func (c *lowMemoryCluster) ackedJobIDs() (ids []job.ID) {
 	for _, n := range c.all {
-		ids = append(ids, n.ids...)
+		ids = append(ids, n.ackedJobIDs...)
 	}
 	return ids
 }
 
 // readSlowly sends a request and reads the answer as slowly as a client may, until ctx ends.
 func (n *lowMemoryNode) readSlowly(ctx context.Context, request string) {
-	c, err := (&net.Dialer{}).DialContext(ctx, "tcp", n.http)
+	c, err := (&net.Dialer{}).DialContext(ctx, "tcp", n.httpAddr)
 	if err != nil {
 		return
 	}
@@ -110,13 +110,13 @@ func (c *lowMemoryCluster) startAgents(ctx context.Context, t *testing.T, all *s
 	t.Helper()
 	labels := make(map[string]string, job.MaxLabels)
 	for i := range job.MaxLabels {
-		labels[fmt.Sprintf("%02d%s", i, strings.Repeat("k", job.MaxLabelKey-2))] = strings.Repeat("v", job.MaxLabelValue)
+		labels[fmt.Sprintf("%02d%s", i, strings.Repeat("k", job.MaxLabelKeyBytes-2))] = strings.Repeat("v", job.MaxLabelValueBytes)
 	}
 	for i := range largeJobCount / 4 {
-		name := fmt.Sprintf("%04d%s", i, strings.Repeat("n", job.MaxName-4))
+		name := fmt.Sprintf("%04d%s", i, strings.Repeat("n", job.MaxNameBytes-4))
 		cfg := agent.Config{ID: name, Name: name, Group: name, Labels: labels, Slots: 10_000, Log: slog.New(slog.DiscardHandler)}
 		for j := range c.all {
-			cfg.Addrs = append(cfg.Addrs, "http://"+c.all[(i+j)%len(c.all)].http)
+			cfg.Addrs = append(cfg.Addrs, "http://"+c.all[(i+j)%len(c.all)].httpAddr)
 		}
 		a, err := agent.New(cfg)
 		if err != nil {
@@ -138,7 +138,7 @@ func (c *lowMemoryCluster) startAgents(ctx context.Context, t *testing.T, all *s
 
 // submitLargeJobs submits jobs of the largest size to some of the nodes.
 func (c *lowMemoryCluster) submitLargeJobs(ctx context.Context, count int, nodes ...*lowMemoryNode) {
-	one := []string{submissionJSON("echo", job.MaxPayload), submissionJSON("none", job.MaxPayload)}
+	one := []string{submissionJSON("echo", job.MaxPayloadBytes), submissionJSON("none", job.MaxPayloadBytes)}
 	batch := "[" + strings.Repeat(one[1]+",", 14) + one[0] + "]"
 	runConcurrently(count, 16, func(i int) {
 		n := nodes[i%len(nodes)]
@@ -151,10 +151,10 @@ func (c *lowMemoryCluster) submitLargeJobs(ctx context.Context, count int, nodes
 }
 
 // requireAlive ends the test when a node has died.
-func (c *lowMemoryCluster) requireAlive(when string) {
+func (c *lowMemoryCluster) requireAlive(phase string) {
 	c.t.Helper()
 	for _, n := range c.all {
-		n.requireAlive(when)
+		n.requireAlive(phase)
 	}
 }
 
@@ -176,7 +176,7 @@ func TestLowMemoryCluster(t *testing.T) {
 	var all sync.WaitGroup
 	c.submitLargeJobs(t.Context(), largeJobCount/8, c.all...)
 	c.startAgents(ctx, t, &all)
-	c.startSlowReaders(ctx, &all, c.ids())
+	c.startSlowReaders(ctx, &all, c.ackedJobIDs())
 	c.submitLargeJobs(t.Context(), largeJobCount/2, c.all...)
 
 	c.requireAlive("filled")
@@ -191,10 +191,10 @@ func TestLowMemoryCluster(t *testing.T) {
 	c.requireAlive("as the log is cut")
 	c.laggingFollower.signal(sigcont)
 	c.submitLargeJobs(t.Context(), largeJobCount/4, c.leaderNode, c.follower)
-	goal := max(c.leaderNode.clusterView().Applied, c.follower.clusterView().Applied)
+	targetIndex := max(c.leaderNode.clusterView().Applied, c.follower.clusterView().Applied)
 	c.eventually("the node that was stopped has caught up", func() (bool, string) {
 		at := c.laggingFollower.clusterView()
-		return at.Applied >= goal, fmt.Sprintf("it is at %d of %d, %+v", at.Applied, goal, at)
+		return at.Applied >= targetIndex, fmt.Sprintf("it is at %d of %d, %+v", at.Applied, targetIndex, at)
 	})
 	c.requireAlive("caught up")
 	cancel()
@@ -219,7 +219,7 @@ func (c *lowMemoryCluster) checkSurvived() {
 	for _, n := range c.all {
 		mustBeReady(c.t, n.testNode)
 	}
-	ids := c.ids()
+	ids := c.ackedJobIDs()
 	if len(ids) < largeJobCount/2 {
 		c.t.Errorf("only %d were taken", len(ids))
 	}

@@ -30,17 +30,17 @@ const smallMemoryBytes = 256 << 20
 
 // largeJobCount is how many jobs of the maximum size a node with little memory receives. Even the
 // smaller number would kill a node that kept them all in memory.
-var largeJobCount = testenv.Size(96, 800)
+var largeJobCount = testenv.ShortOrLong(96, 800)
 
 // lowMemoryNode is a node with little memory, and what it has acknowledged.
 type lowMemoryNode struct {
 	*testNode
-	env  []string // beyond that of a node alone
-	peak func() int64
+	env        []string // beyond that of a node alone
+	peakMemory func() int64
 
-	mu         sync.Mutex
-	ids        []job.ID
-	rejections map[string]int
+	mu          sync.Mutex
+	ackedJobIDs []job.ID
+	rejections  map[string]int
 }
 
 func newLowMemoryNode(t *testing.T) *lowMemoryNode {
@@ -49,7 +49,7 @@ func newLowMemoryNode(t *testing.T) *lowMemoryNode {
 		t.Skip("the race detector multiplies what a node needs")
 	}
 	v := newTestCluster(t).addNodes(1)[0]
-	v.client = newClient(t, "http://"+v.http)
+	v.client = newClient(t, "http://"+v.httpAddr)
 	n := &lowMemoryNode{testNode: v, rejections: map[string]int{}}
 	n.start()
 	return n
@@ -57,90 +57,90 @@ func newLowMemoryNode(t *testing.T) *lowMemoryNode {
 
 // launch starts the node with its limit, and does not wait for it.
 func (n *lowMemoryNode) launch() {
-	n.childProcess = spawnChild(n.parent.t, "node", append([]string{
-		dataEnv + "=" + n.data, httpEnv + "=" + n.http, memoryEnv + "=" + strconv.Itoa(smallMemoryBytes), leaseEnv + "=15s", levelEnv + "=error",
+	n.childProcess = spawnChild(n.testCluster.t, "node", append([]string{
+		dataEnv + "=" + n.dataDir, httpEnv + "=" + n.httpAddr, memoryEnv + "=" + strconv.Itoa(smallMemoryBytes), leaseEnv + "=15s", logLevelEnv + "=error",
 	}, n.env...)...)
 	n.limitMemory(smallMemoryBytes)
-	n.peak = n.watchMemory()
+	n.peakMemory = n.watchMemory()
 }
 
 func (n *lowMemoryNode) start() {
 	n.launch()
-	mustBeReady(n.parent.t, n.testNode)
+	mustBeReady(n.testCluster.t, n.testNode)
 }
 
 // checkSurvived reports that the node is there, within its memory, and has what it has
 // acknowledged, also after a start.
 func (n *lowMemoryNode) checkSurvived() {
-	n.parent.t.Helper()
+	n.testCluster.t.Helper()
 	n.checkWithinMemory("at the end")
 	n.stop()
 	n.start()
-	n.checkHasJobs(n.ids)
+	n.checkHasJobs(n.ackedJobIDs)
 	n.checkWithinMemory("after a start")
 	n.checkRejectionCodes()
 }
 
 // checkWithinMemory reports that the node is there, and within its memory.
-func (n *lowMemoryNode) checkWithinMemory(when string) {
-	t := n.parent.t
+func (n *lowMemoryNode) checkWithinMemory(phase string) {
+	t := n.testCluster.t
 	t.Helper()
-	n.requireAlive(when)
-	if peak := n.peak(); peak > smallMemoryBytes {
-		t.Errorf("%s: the node has used %d MiB", when, peak>>20)
+	n.requireAlive(phase)
+	if peak := n.peakMemory(); peak > smallMemoryBytes {
+		t.Errorf("%s: the node has used %d MiB", phase, peak>>20)
 	} else {
-		t.Logf("%s: the node has used %d MiB; %d jobs taken, refusals %v", when, peak>>20, len(n.ids), n.rejections)
+		t.Logf("%s: the node has used %d MiB; %d jobs taken, refusals %v", phase, peak>>20, len(n.ackedJobIDs), n.rejections)
 	}
 }
 
 // requireAlive ends the test when the node has died.
-func (n *lowMemoryNode) requireAlive(when string) {
-	n.parent.t.Helper()
+func (n *lowMemoryNode) requireAlive(phase string) {
+	n.testCluster.t.Helper()
 	select {
 	case <-n.exited:
-		n.parent.t.Fatalf("%s: the node has died, having used %d MiB: %v\n%s", when, n.peak()>>20, n.err, n.stderr)
+		n.testCluster.t.Fatalf("%s: the node has died, having used %d MiB: %v\n%s", phase, n.peakMemory()>>20, n.err, n.stderr)
 	default:
 	}
 }
 
 // checkHasJobs reports that the node has these jobs.
 func (n *lowMemoryNode) checkHasJobs(ids []job.ID) {
-	n.parent.t.Helper()
+	n.testCluster.t.Helper()
 	for _, id := range ids {
-		if _, err := n.client.Get(timeoutContext(n.parent.t), id); err != nil {
-			n.parent.t.Errorf("job %d was acknowledged: %v", id, err)
+		if _, err := n.client.Get(timeoutContext(n.testCluster.t), id); err != nil {
+			n.testCluster.t.Errorf("job %d was acknowledged: %v", id, err)
 		}
 	}
 }
 
 // checkRejectionCodes reports that all that was refused was refused for want of room, or one of
 // these.
-func (n *lowMemoryNode) checkRejectionCodes(also ...string) {
-	n.parent.t.Helper()
+func (n *lowMemoryNode) checkRejectionCodes(extraCodes ...string) {
+	n.testCluster.t.Helper()
 	for code := range n.rejections {
-		if !slices.Contains(append(also, "memory_full", "too_many_streams", "overloaded", "too_many_connections"), code) {
-			n.parent.t.Errorf("refused with %q", code)
+		if !slices.Contains(append(extraCodes, "memory_full", "too_many_streams", "overloaded", "too_many_connections"), code) {
+			n.testCluster.t.Errorf("refused with %q", code)
 		}
 	}
 }
 
 // post sends a body and notes what became of it.
 func (n *lowMemoryNode) post(ctx context.Context, path, body string) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+n.http+path, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+n.httpAddr+path, strings.NewReader(body))
 	if err != nil {
-		n.parent.t.Error(err)
+		n.testCluster.t.Error(err)
 		return
 	}
 	req.Header.Set("Content-Type", "application/json")
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
 		if ctx.Err() == nil {
-			n.parent.t.Errorf("POST %s: %v", path, err)
+			n.testCluster.t.Errorf("POST %s: %v", path, err)
 		}
 		return
 	}
 	defer res.Body.Close()
-	var answer struct {
+	var response struct {
 		ID    job.ID
 		Code  string
 		Items []struct {
@@ -148,34 +148,34 @@ func (n *lowMemoryNode) post(ctx context.Context, path, body string) {
 			Problem struct{ Code string }
 		}
 	}
-	if err := json.NewDecoder(res.Body).Decode(&answer); err != nil && ctx.Err() == nil {
-		n.parent.t.Errorf("POST %s: %d, %v", path, res.StatusCode, err)
+	if err := json.NewDecoder(res.Body).Decode(&response); err != nil && ctx.Err() == nil {
+		n.testCluster.t.Errorf("POST %s: %d, %v", path, res.StatusCode, err)
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, x := range answer.Items {
+	for _, x := range response.Items {
 		if x.ID != 0 {
-			n.ids = append(n.ids, x.ID)
+			n.ackedJobIDs = append(n.ackedJobIDs, x.ID)
 		} else {
 			n.rejections[x.Problem.Code]++
 		}
 	}
 	switch {
 	case res.StatusCode >= 400:
-		n.rejections[answer.Code]++
+		n.rejections[response.Code]++
 		if res.Header.Get("Retry-After") == "" && res.StatusCode != http.StatusGatewayTimeout { // an unknown outcome is no refusal
-			n.parent.t.Errorf("%d %s without Retry-After", res.StatusCode, answer.Code)
+			n.testCluster.t.Errorf("%d %s without Retry-After", res.StatusCode, response.Code)
 		}
-	case answer.ID != 0:
-		n.ids = append(n.ids, answer.ID)
+	case response.ID != 0:
+		n.ackedJobIDs = append(n.ackedJobIDs, response.ID)
 	}
 }
 
 // runConcurrently calls f so many times, a number of them at once.
-func runConcurrently(times, atOnce int, f func(i int)) {
+func runConcurrently(times, concurrency int, f func(i int)) {
 	var next atomic.Int64
 	var all sync.WaitGroup
-	for range atOnce {
+	for range concurrency {
 		all.Go(func() {
 			for i := int(next.Add(1)); i <= times; i = int(next.Add(1)) {
 				f(i)
@@ -200,12 +200,12 @@ func submissionJSON(typ string, n int) string {
 func TestLowMemoryLargeSubmissions(t *testing.T) {
 	t.Parallel()
 	n := newLowMemoryNode(t)
-	one := submissionJSON("none", job.MaxPayload)
+	one := submissionJSON("none", job.MaxPayloadBytes)
 	runConcurrently(largeJobCount, 16, func(int) { n.post(t.Context(), "/v1/jobs", one) })
 	batch := "[" + strings.Repeat(one+",", 14) + one + "]"
 	runConcurrently(largeJobCount/25, 8, func(int) { n.post(t.Context(), "/v1/jobs/batch", batch) })
-	if len(n.ids) < largeJobCount/4 {
-		t.Errorf("only %d were taken", len(n.ids))
+	if len(n.ackedJobIDs) < largeJobCount/4 {
+		t.Errorf("only %d were taken", len(n.ackedJobIDs))
 	}
 	n.checkSurvived()
 }
@@ -213,14 +213,14 @@ func TestLowMemoryLargeSubmissions(t *testing.T) {
 func TestLowMemorySlowReaders(t *testing.T) {
 	t.Parallel()
 	n := newLowMemoryNode(t)
-	one := submissionJSON("none", job.MaxPayload)
+	one := submissionJSON("none", job.MaxPayloadBytes)
 	runConcurrently(largeJobCount/8, 4, func(int) { n.post(t.Context(), "/v1/jobs", one) })
 	ctx, cancel := context.WithCancel(t.Context())
 	var slow sync.WaitGroup
 	// Those who ask and do not read, who announce and do not send, and who do nothing.
 	for i := range 2 * largeJobCount {
 		slow.Go(func() {
-			c, err := (&net.Dialer{}).DialContext(ctx, "tcp", n.http)
+			c, err := (&net.Dialer{}).DialContext(ctx, "tcp", n.httpAddr)
 			if err != nil {
 				return
 			}
@@ -229,7 +229,7 @@ func TestLowMemorySlowReaders(t *testing.T) {
 			case 0:
 				fmt.Fprintf(c, "GET /v1/jobs?limit=500 HTTP/1.1\r\nHost: localhost\r\n\r\n")
 			case 1:
-				fmt.Fprintf(c, "GET /v1/jobs/%d HTTP/1.1\r\nHost: localhost\r\n\r\n", n.ids[i%len(n.ids)])
+				fmt.Fprintf(c, "GET /v1/jobs/%d HTTP/1.1\r\nHost: localhost\r\n\r\n", n.ackedJobIDs[i%len(n.ackedJobIDs)])
 			case 2:
 				fmt.Fprintf(c, "POST /v1/jobs HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 1048576\r\n\r\n{")
 			case 3:
@@ -247,13 +247,13 @@ func TestLowMemorySlowReaders(t *testing.T) {
 func TestLowMemoryManyAgents(t *testing.T) {
 	t.Parallel()
 	n := newLowMemoryNode(t)
-	one := submissionJSON("echo", job.MaxPayload)
+	one := submissionJSON("echo", job.MaxPayloadBytes)
 	runConcurrently(largeJobCount/4, 8, func(int) { n.post(t.Context(), "/v1/jobs", one) })
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var all sync.WaitGroup
 	for i := range 4 {
-		a, err := agent.New(agent.Config{Addrs: []string{"http://" + n.http}, ID: fmt.Sprintf("a%d", i), Slots: 10_000})
+		a, err := agent.New(agent.Config{Addrs: []string{"http://" + n.httpAddr}, ID: fmt.Sprintf("a%d", i), Slots: 10_000})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -266,15 +266,15 @@ func TestLowMemoryManyAgents(t *testing.T) {
 		all.Go(func() { _ = a.Run(ctx) })
 	}
 	runConcurrently(largeJobCount/8, 8, func(int) { n.post(t.Context(), "/v1/jobs", one) })
-	open := slices.Clone(n.ids)
-	n.parent.eventually("all jobs have ended", func() (bool, string) {
+	open := slices.Clone(n.ackedJobIDs)
+	n.testCluster.eventually("all jobs have ended", func() (bool, string) {
 		for len(open) > 0 {
 			n.requireAlive("as agents work")
 			j, err := n.client.Get(timeoutContext(t), open[0])
 			if err != nil || !j.State.Terminal() {
 				break
 			}
-			if j.State != job.Completed || len(j.Result) != job.MaxPayload {
+			if j.State != job.Completed || len(j.Result) != job.MaxPayloadBytes {
 				t.Errorf("job %d is %s, with a result of %d bytes", j.ID, j.State, len(j.Result))
 			}
 			open = open[1:]
@@ -295,20 +295,20 @@ func TestLowMemoryResidentRows(t *testing.T) {
 		e, ok := errors.AsType[*client.Error](err)
 		return ok && e.Code == "resident_memory_full"
 	}
-	taken := 0
+	accepted := 0
 	for i := range 60 {
 		_, err := n.client.PutSchedule(timeoutContext(t), fmt.Sprintf("s%d", i), api.ScheduleDefinition{
-			Expressions: []string{"@daily"}, Template: api.ScheduleTemplate{Type: "none", Payload: json.RawMessage(randomPayload(job.MaxPayload))},
+			Expressions: []string{"@daily"}, Template: api.ScheduleTemplate{Type: "none", Payload: json.RawMessage(randomPayload(job.MaxPayloadBytes))},
 		}, client.Precondition{})
 		switch {
 		case err == nil:
-			taken++
+			accepted++
 		case !full(err):
 			t.Fatal(err)
 		}
 	}
-	if taken < 10 || taken == 60 {
-		t.Errorf("%d schedules of a MiB were taken", taken)
+	if accepted < 10 || accepted == 60 {
+		t.Errorf("%d schedules of a MiB were taken", accepted)
 	}
 	for i := range 4 {
 		if err := n.client.DeleteSchedule(timeoutContext(t), fmt.Sprintf("s%d", i), client.Precondition{}); err != nil {
@@ -318,16 +318,16 @@ func TestLowMemoryResidentRows(t *testing.T) {
 
 	labels := map[string]string{}
 	for i := range 55 {
-		labels[fmt.Sprint("label-", i)] = strings.Repeat("x", job.MaxLabelValue)
+		labels[fmt.Sprint("label-", i)] = strings.Repeat("x", job.MaxLabelValueBytes)
 	}
 	var rejected atomic.Int64
 	runConcurrently(260, 8, func(i int) {
 		// A rejected agent keeps trying, so stop it when it logs the rejection.
 		ctx, cancel := context.WithCancel(timeoutContext(t))
 		defer cancel()
-		log := rejectionLog(func() { rejected.Add(1); cancel() })
+		log := rejectionDetector(func() { rejected.Add(1); cancel() })
 		a, err := agent.New(agent.Config{
-			Addrs: []string{"http://" + n.http}, ID: fmt.Sprint("once-", i), Labels: labels,
+			Addrs: []string{"http://" + n.httpAddr}, ID: fmt.Sprint("once-", i), Labels: labels,
 			Hooks: agent.Hooks{Connected: func(string) { cancel() }}, Log: slog.New(slog.NewTextHandler(log, nil)),
 		})
 		if err != nil {
@@ -348,11 +348,11 @@ func TestLowMemoryResidentRows(t *testing.T) {
 	n.checkWithinMemory("after a start")
 }
 
-// rejectionLog is an agent's log. It is called when the agent reports that the cluster has no
+// rejectionDetector is an agent's log. It is called when the agent reports that the cluster has no
 // memory for another agent.
-type rejectionLog func()
+type rejectionDetector func()
 
-func (rejected rejectionLog) Write(line []byte) (int, error) {
+func (rejected rejectionDetector) Write(line []byte) (int, error) {
 	if bytes.Contains(line, []byte("used their share")) {
 		rejected()
 	}

@@ -29,25 +29,25 @@ func TestAgentMessagesReachListeners(t *testing.T) {
 	runAgent(t, c, s.URL(), "deaf", func(*agent.Agent) {})
 
 	// Somebody listens once the first message comes through.
-	heard := make(chan api.AgentMessage)
+	received := make(chan api.AgentMessage)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	go func() {
-		defer close(heard)
+		defer close(received)
 		for m, err := range c.Messages(ctx, "a") {
 			if err != nil {
 				return
 			}
-			heard <- m
+			received <- m
 		}
 	}()
-	for begun := false; !begun; {
+	for started := false; !started; {
 		if err := c.SendMessage(ctx, "a", "", "begin"); err != nil {
 			t.Fatal(err)
 		}
 		select {
-		case <-heard:
-			begun = true
+		case <-received:
+			started = true
 		default:
 		}
 	}
@@ -55,9 +55,9 @@ func TestAgentMessagesReachListeners(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{`one "RAW"`, `two "{\"N\":1}"`} {
-		m := <-heard
+		m := <-received
 		for m.Topic == "" {
-			m = <-heard
+			m = <-received
 		}
 		if got := m.Topic + " " + string(m.Data); got != want {
 			t.Errorf("got %s, want %s", got, want)

@@ -16,9 +16,9 @@ import (
 	"github.com/orrery-io/orrery/server/recovery"
 )
 
-// TestCountersSurviveDisasters loses history in every supported way while one agent keeps running.
+// TestCountersIncreaseAfterRestoreAndRecovery loses history in every supported way while one agent keeps running.
 // Each time, the cluster must issue higher numbers than ever before and reject the earlier ones.
-func TestCountersSurviveDisasters(t *testing.T) {
+func TestCountersIncreaseAfterRestoreAndRecovery(t *testing.T) {
 	testenv.RequireLong(t, "dispatch waits for a lease after each disaster")
 	t.Parallel()
 	ctx, f := t.Context(), newTestCluster(t)
@@ -30,18 +30,18 @@ func TestCountersSurviveDisasters(t *testing.T) {
 	}
 	nodes := f.bootstrap(3)
 	lagging, node := nodes[0], nodes[1]
-	held, err := lagging.client.Submit(ctx, api.Submission{Type: "hold", Payload: heldJob{File: filepath.Join(t.TempDir(), "never")}})
+	held, err := lagging.client.Submit(ctx, api.Submission{Type: "hold", Payload: holdPayload{File: filepath.Join(t.TempDir(), "never")}})
 	must(held, err)
 	definition := func(name string) []byte { return fmt.Appendf(nil, "{workflow: w, steps: [{job: %s}]}", name) }
 	must(lagging.client.PutWorkflow(ctx, "w", definition("first"), client.Precondition{}))
 	backup := filepath.Join(t.TempDir(), "backup.db")
 	must(lagging.client.Backup(ctx, backup, nil))
 	lagging.stop()
-	startChild(t, "agent", httpEnv+"="+node.http, idEnv+"=survivor")
+	startChild(t, "agent", httpEnv+"="+node.httpAddr, agentIDEnv+"=survivor")
 
 	get := func(path, lastEventID string) string {
 		t.Helper()
-		r, err := http.NewRequestWithContext(timeoutContext(t), http.MethodGet, "http://"+node.http+path, nil)
+		r, err := http.NewRequestWithContext(timeoutContext(t), http.MethodGet, "http://"+node.httpAddr+path, nil)
 		must(r, err)
 		if lastEventID != "" {
 			r.Header.Set("Last-Event-ID", lastEventID)
@@ -109,14 +109,14 @@ func TestCountersSurviveDisasters(t *testing.T) {
 	replace := func(next *testNode, env ...string) {
 		t.Helper()
 		node.kill()
-		next.http, node = node.http, next
+		next.httpAddr, node = node.httpAddr, next
 		node.spawn(env...)
 		mustBeReady(t, node)
 	}
 	check("original")
 
 	nodes[2].kill()
-	r, err := recovery.Open(ctx, recovery.Config{Data: lagging.data})
+	r, err := recovery.Open(ctx, recovery.Config{Data: lagging.dataDir})
 	must(r, err)
 	must(r.Run(ctx))
 	must(nil, r.Close())
@@ -124,7 +124,7 @@ func TestCountersSurviveDisasters(t *testing.T) {
 	check("recovered")
 
 	for _, stage := range []string{"new_cluster", "second_new_cluster"} {
-		replace(f.addNodes(1)[0], expectSetting(1))
+		replace(f.addNodes(1)[0], bootstrapExpectEnvFor(1))
 		must(node.client.Restore(ctx, backup, client.RestoreOptions{}))
 		check(stage)
 	}

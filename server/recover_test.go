@@ -15,7 +15,7 @@ import (
 // runStandalone runs a standalone node in dir until the test ends or stop is called.
 func runStandalone(t *testing.T, dir string) (c *client.Client, stop func()) {
 	t.Helper()
-	s := newNode(t, Config{Data: dir, OnRepair: func(what string) { t.Errorf("the leader repaired its accounting: %s", what) }})
+	s := newNode(t, Config{Data: dir, OnRepair: func(description string) { t.Errorf("the leader repaired its accounting: %s", description) }})
 	stop = runNode(t, s)
 	return newClient(t, s.URL()), stop
 }

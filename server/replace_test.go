@@ -23,9 +23,9 @@ import (
 
 // readyz returns the node's response to GET /readyz, and whether it is ready.
 func (v *testNode) readyz() (bool, string) {
-	req, err := http.NewRequestWithContext(timeoutContext(v.parent.t), http.MethodGet, "http://"+v.http+"/readyz", nil)
+	req, err := http.NewRequestWithContext(timeoutContext(v.testCluster.t), http.MethodGet, "http://"+v.httpAddr+"/readyz", nil)
 	if err != nil {
-		v.parent.t.Fatal(err)
+		v.testCluster.t.Fatal(err)
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
@@ -38,8 +38,8 @@ func (v *testNode) readyz() (bool, string) {
 
 // waitUntilUnready waits until /readyz fails with text.
 func (v *testNode) waitUntilUnready(text string) {
-	v.parent.t.Helper()
-	v.parent.eventually("/readyz reports "+text, func() (bool, string) {
+	v.testCluster.t.Helper()
+	v.testCluster.eventually("/readyz reports "+text, func() (bool, string) {
 		ready, body := v.readyz()
 		return !ready && strings.Contains(body, text), body
 	})
@@ -47,8 +47,8 @@ func (v *testNode) waitUntilUnready(text string) {
 
 // waitForConflict waits until the node's cluster status has a conflict that contains text.
 func (v *testNode) waitForConflict(text string) {
-	v.parent.t.Helper()
-	v.parent.eventually("the status reports "+text, func() (bool, string) {
+	v.testCluster.t.Helper()
+	v.testCluster.eventually("the status reports "+text, func() (bool, string) {
 		c, err := v.status()
 		if err != nil {
 			return false, err.Error()
@@ -62,7 +62,7 @@ func (v *testNode) waitForConflict(text string) {
 // wipe kills the node and gives it an empty data directory.
 func (v *testNode) wipe() {
 	v.kill()
-	v.data = newDataDir(v.parent.t)
+	v.dataDir = newDataDir(v.testCluster.t)
 }
 
 // submitContinuously submits jobs to any of the nodes. stop returns the payload of each acknowledged job.
@@ -73,7 +73,7 @@ func submitContinuously(t *testing.T, nodes []*testNode) (stop func() map[job.ID
 	var submitters sync.WaitGroup
 	acked := map[job.ID]int{}
 	for i, v := range nodes {
-		c := newClient(t, "http://"+v.http)
+		c := newClient(t, "http://"+v.httpAddr)
 		submitters.Go(func() {
 			for n := i; ctx.Err() == nil; n += len(nodes) {
 				if j, err := c.Submit(ctx, api.Submission{Type: "none", Payload: n}); err == nil {
@@ -107,18 +107,20 @@ func TestRollingReplacement(t *testing.T) {
 		// flags returns the configuration of node i. It may prepare the node's first start.
 		flags func(nodes []*testNode, i int) []string
 	}{
-		{"bootstrap three", true, func(nodes []*testNode, _ int) []string { return []string{expectSetting(3), joinSetting(nodes...)} }},
+		{"bootstrap three", true, func(nodes []*testNode, _ int) []string {
+			return []string{bootstrapExpectEnvFor(3), joinEnvFor(nodes...)}
+		}},
 		{"grow a single node", true, func(nodes []*testNode, i int) []string {
 			if i == 0 {
-				startChild(nodes[0].parent.t, "node", dataEnv+"="+nodes[0].data, httpEnv+"="+nodes[0].http).stop()
+				startChild(nodes[0].testCluster.t, "node", dataEnv+"="+nodes[0].dataDir, httpEnv+"="+nodes[0].httpAddr).stop()
 			}
-			return []string{joinSetting(nodes...)}
+			return []string{joinEnvFor(nodes...)}
 		}},
 		{"bootstrap one", false, func(nodes []*testNode, i int) []string {
 			if i == 0 {
-				return []string{expectSetting(1)}
+				return []string{bootstrapExpectEnvFor(1)}
 			}
-			return []string{joinSetting(nodes[0])}
+			return []string{joinEnvFor(nodes[0])}
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -166,8 +168,8 @@ func TestReplacementAtNewAddressWaitsForRemoval(t *testing.T) {
 	nodes := f.bootstrap(3)
 	v, old := nodes[2], nodes[2].id()
 	v.wipe()
-	v.cluster = freeAddr(t)
-	v.spawn(joinSetting(nodes[0]))
+	v.clusterAddr = freeAddr(t)
+	v.spawn(joinEnvFor(nodes[0]))
 	v.waitUntilUnready("orrery cluster remove " + old)
 	if _, err := v.client.RemoveMember(timeoutContext(t), old, false); err != nil {
 		t.Fatal(err)
@@ -185,15 +187,15 @@ func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
 	for _, v := range nodes[1:] {
 		v.kill()
 	}
-	founder := nodes[0]
-	founder.wipe()
-	founder.spawn(expectSetting(1))
-	mustBeReady(t, founder)
+	bootstrapNode := nodes[0]
+	bootstrapNode.wipe()
+	bootstrapNode.spawn(bootstrapExpectEnvFor(1))
+	mustBeReady(t, bootstrapNode)
 	for _, v := range nodes[1:] {
 		v.spawn()
 	}
-	founder.waitUntilUnready("second_cluster")
-	req, err := http.NewRequestWithContext(timeoutContext(t), http.MethodPost, "http://"+founder.http+"/v1/jobs", strings.NewReader(`{"type":"none"}`))
+	bootstrapNode.waitUntilUnready("second_cluster")
+	req, err := http.NewRequestWithContext(timeoutContext(t), http.MethodPost, "http://"+bootstrapNode.httpAddr+"/v1/jobs", strings.NewReader(`{"type":"none"}`))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -210,11 +212,11 @@ func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
 	}
 
 	// Follow the hint.
-	founder.wipe()
-	founder.spawn(joinSetting(nodes[1]))
-	f.eventually("ready", founder.readyz)
+	bootstrapNode.wipe()
+	bootstrapNode.spawn(joinEnvFor(nodes[1]))
+	f.eventually("ready", bootstrapNode.readyz)
 	f.waitForAgreement(3, nodes...)
-	founder.waitForJob(1)
+	bootstrapNode.waitForJob(1)
 }
 
 func TestClonedDataDirectory(t *testing.T) {
@@ -224,7 +226,7 @@ func TestClonedDataDirectory(t *testing.T) {
 	original, clone := nodes[0], f.addNodes(1)[0]
 	id := original.id()
 	original.stop()
-	if err := os.CopyFS(clone.data, os.DirFS(original.data)); err != nil {
+	if err := os.CopyFS(clone.dataDir, os.DirFS(original.dataDir)); err != nil {
 		t.Fatal(err)
 	}
 	original.spawn()
@@ -247,7 +249,7 @@ func TestClonedDataDirectory(t *testing.T) {
 
 	// Follow the hint.
 	clone.wipe()
-	clone.spawn(joinSetting(nodes...))
+	clone.spawn(joinEnvFor(nodes...))
 	f.waitForAgreement(4, f.nodes...)
 }
 
@@ -257,20 +259,20 @@ func TestCloneOfSingleNode(t *testing.T) {
 	f := newTestCluster(t)
 	nodes := f.addNodes(2)
 	original, clone := nodes[0], nodes[1]
-	startChild(t, "node", dataEnv+"="+original.data, httpEnv+"="+original.http).stop()
-	if err := os.CopyFS(clone.data, os.DirFS(original.data)); err != nil {
+	startChild(t, "node", dataEnv+"="+original.dataDir, httpEnv+"="+original.httpAddr).stop()
+	if err := os.CopyFS(clone.dataDir, os.DirFS(original.dataDir)); err != nil {
 		t.Fatal(err)
 	}
-	original.spawn(joinSetting(nodes...))
+	original.spawn(joinEnvFor(nodes...))
 	f.eventually("ready", original.readyz)
-	clone.spawn(joinSetting(nodes...))
+	clone.spawn(joinEnvFor(nodes...))
 	clone.waitForOutput("this data directory is a copy")
 	<-clone.exited
 	original.waitForConflict("duplicate node ID")
 
 	// Follow the hint.
 	clone.wipe()
-	clone.spawn(joinSetting(nodes...))
+	clone.spawn(joinEnvFor(nodes...))
 	f.waitForAgreement(2, nodes...)
 }
 
@@ -283,7 +285,7 @@ func TestRolledBackMajority(t *testing.T) {
 	rolledBack, lagging, intact := nodes[0], nodes[1], nodes[2]
 	rolledBack.stop()
 	old := newDataDir(t)
-	if err := os.CopyFS(old, os.DirFS(rolledBack.data)); err != nil {
+	if err := os.CopyFS(old, os.DirFS(rolledBack.dataDir)); err != nil {
 		t.Fatal(err)
 	}
 	lagging.stop()
@@ -300,7 +302,7 @@ func TestRolledBackMajority(t *testing.T) {
 	intact.waitForJob(last)
 	rolledBack.kill()
 	intact.stop()
-	rolledBack.data = old
+	rolledBack.dataDir = old
 	rolledBack.spawn()
 	lagging.spawn()
 	mustBeReady(t, rolledBack, lagging)
@@ -318,7 +320,7 @@ func TestRolledBackMajority(t *testing.T) {
 	// Follow the hint.
 	rolledBack.stop()
 	lagging.stop()
-	r, err := recovery.Open(t.Context(), recovery.Config{Data: intact.data})
+	r, err := recovery.Open(t.Context(), recovery.Config{Data: intact.dataDir})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -336,16 +338,16 @@ func TestNewMemberThatLosesItsDirectoryIsToldToRejoin(t *testing.T) {
 	f := newTestCluster(t)
 	nodes := f.addNodes(3)
 	for _, v := range nodes {
-		v.spawn(joinSetting(nodes...), expectSetting(3))
+		v.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3))
 	}
 	mustBeReady(t, nodes...)
 	v := nodes[2]
-	if err := os.Rename(v.data, v.data+".moved"); err != nil {
+	if err := os.Rename(v.dataDir, v.dataDir+".moved"); err != nil {
 		t.Fatal(err)
 	}
 	v.waitForOutput("provided that a majority of the nodes still have their data")
 	<-v.exited
-	v.spawn(joinSetting(nodes...), expectSetting(3))
+	v.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3))
 	f.waitForAgreement(3, nodes...)
 }
 
@@ -403,7 +405,7 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	first, removed, old := pair[0], pair[1], newDataDir(t)
 	removedID := removed.id()
 	f.eventually("the member is recorded", func() (bool, string) {
-		b, err := os.ReadFile(filepath.Join(first.data, "node.json"))
+		b, err := os.ReadFile(filepath.Join(first.dataDir, "node.json"))
 		return strings.Contains(string(b), removedID), fmt.Sprint(string(b), err)
 	})
 	if _, err := first.client.RemoveMember(timeoutContext(t), removedID, false); err != nil {
@@ -412,29 +414,29 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 	removed.waitForOutput("removed from its cluster")
 	first.stop()
 	nodes := append([]*testNode{first}, f.addNodes(2)...)
-	if err := os.CopyFS(old, os.DirFS(first.data)); err != nil {
+	if err := os.CopyFS(old, os.DirFS(first.dataDir)); err != nil {
 		t.Fatal(err)
 	}
 	for _, v := range nodes {
-		v.spawn(joinSetting(nodes...))
+		v.spawn(joinEnvFor(nodes...))
 	}
 	f.waitForAgreement(3, nodes...)
 	submitToEach(t, nodes...)
 	for _, v := range nodes {
 		v.kill()
 	}
-	first.data = old
-	first.spawn(joinSetting(nodes...))
+	first.dataDir = old
+	first.spawn(joinEnvFor(nodes...))
 	f.eventually("ready", first.readyz) // it cannot know while the others are down
 	for _, v := range nodes[1:] {
-		v.spawn(joinSetting(nodes...))
+		v.spawn(joinEnvFor(nodes...))
 	}
 	first.waitForOutput("this data directory is a copy from before node")
 	<-first.exited
 
 	// Follow the hint.
 	first.wipe()
-	first.spawn(joinSetting(nodes...))
+	first.spawn(joinEnvFor(nodes...))
 	f.eventually("ready", first.readyz)
 	f.waitForAgreement(3, nodes...)
 	first.waitForJob(3)
@@ -447,19 +449,19 @@ func TestOldCopyDoesNotEvictUnknownMembers(t *testing.T) {
 	f := newTestCluster(t)
 	nodes := f.addNodes(3)
 	first, member, late, old := nodes[0], nodes[1], nodes[2], newDataDir(t)
-	startChild(t, "node", dataEnv+"="+first.data, httpEnv+"="+first.http).stop()
-	if err := os.CopyFS(old, os.DirFS(first.data)); err != nil {
+	startChild(t, "node", dataEnv+"="+first.dataDir, httpEnv+"="+first.httpAddr).stop()
+	if err := os.CopyFS(old, os.DirFS(first.dataDir)); err != nil {
 		t.Fatal(err)
 	}
-	first.spawn(joinSetting(nodes...))
-	member.spawn(joinSetting(nodes...))
+	first.spawn(joinEnvFor(nodes...))
+	member.spawn(joinEnvFor(nodes...))
 	f.waitForAgreement(2, first, member)
 	member.waitForOutput("this node is a member of the cluster")
 	first.kill()
 	member.kill()
-	first.data = old
-	first.spawn(joinSetting(nodes...))
-	late.spawn(joinSetting(nodes...))
+	first.dataDir = old
+	first.spawn(joinEnvFor(nodes...))
+	late.spawn(joinEnvFor(nodes...))
 	f.waitForAgreement(2, first, late)
 	member.spawn()
 	first.waitForConflict("the leader has no record of it")

@@ -66,7 +66,7 @@ func (s *Server) Run(ctx context.Context) error {
 
 	// Components start in dependency order and stop in reverse, so that work in flight can still be
 	// finished and reported to the other nodes.
-	components := []*component{startComponent("memory", s.memory.Watch, fail), startComponent("database", s.machine.Run, fail), startComponent("caches", s.pruneCaches, fail)}
+	components := []*component{startComponent("memory", s.memory.WatchHeap, fail), startComponent("database", s.machine.Run, fail), startComponent("caches", s.pruneCaches, fail)}
 	start := func(name string, run func(context.Context) error) {
 		components = append(components, startComponent(name, run, fail))
 	}
@@ -75,16 +75,16 @@ func (s *Server) Run(ctx context.Context) error {
 		components[len(components)-1].stopEarly = true
 	}
 	start("disk", s.disk.Run)
-	start("data directory", s.data.Pins().Watch)
-	if s.net != nil {
-		s.net.Start(start)
+	start("data directory", s.dataDir.Pins().Watch)
+	if s.peerNetwork != nil {
+		s.peerNetwork.StartComponents(start)
 	}
 	start("consensus", s.node.Run)
 	start("readiness", s.awaitReady)
 	start("relay", s.relay.Run)
-	startFrontend("agents", s.hub.Run)
-	if s.net != nil {
-		start("members", s.net.SyncMembers)
+	startFrontend("agents", s.agentHub.Run)
+	if s.peerNetwork != nil {
+		start("members", s.peerNetwork.SyncMembers)
 	}
 	startFrontend("backups", s.backups.Run)
 	if s.profileListener != nil {
@@ -94,16 +94,16 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	start("files", s.reloader.Run)
 	startFrontend("http", s.serveHTTP)
-	s.log.InfoContext(ctx, "node started", obs.Node(s.data.NodeID()), obs.Addr(s.Addr()), obs.Path(s.data.Path()))
+	s.log.InfoContext(ctx, "node started", obs.Node(s.dataDir.NodeID()), obs.Addr(s.Addr()), obs.Path(s.dataDir.Path()))
 
 	<-ctx.Done()
 	cause := context.Cause(ctx)
 	err := s.stop(context.WithoutCancel(ctx), components)
-	if lost := s.data.Pins().Check(); lost != nil {
+	if lost := s.dataDir.Pins().Check(); lost != nil {
 		ctx := context.WithoutCancel(ctx)
 		s.log.ErrorContext(ctx, "the data directory has lost a file; saving a backup of the open database", obs.Err(lost))
-		return s.data.ExplainLostFiles(lost, s.standalone(), func(path string) error {
-			return s.machine.RescueBackup(ctx, path, time.Now(), s.cfg.Version)
+		return s.dataDir.ExplainLostFiles(lost, s.standalone(), func(path string) error {
+			return s.machine.BackupFromWriter(ctx, path, time.Now(), s.cfg.Version)
 		})
 	}
 	if errors.Is(cause, context.Canceled) && err == nil {
@@ -117,7 +117,7 @@ func (s *Server) Run(ctx context.Context) error {
 
 // stop stops the components in reverse order and returns their errors.
 func (s *Server) stop(ctx context.Context, components []*component) (err error) {
-	began := time.Now()
+	start := time.Now()
 	s.stopping.Store(true)
 	s.api.Close()
 	for _, p := range components {
@@ -129,10 +129,10 @@ func (s *Server) stop(ctx context.Context, components []*component) (err error) 
 		since := time.Now()
 		err = errors.Join(err, p.stopAndWait())
 		if took := time.Since(since); took > slowStopThreshold {
-			s.log.WarnContext(ctx, "a part of this node took long to stop", obs.Component(p.name), obs.Took(took))
+			s.log.WarnContext(ctx, "a part of this node took long to stop", obs.Component(p.name), obs.Elapsed(took))
 		}
 	}
-	s.log.InfoContext(ctx, "node stopped", obs.Node(s.data.NodeID()), obs.Took(time.Since(began)))
+	s.log.InfoContext(ctx, "node stopped", obs.Node(s.dataDir.NodeID()), obs.Elapsed(time.Since(start)))
 	return err
 }
 
@@ -170,12 +170,12 @@ func (s *Server) awaitReady(ctx context.Context) error {
 		_, err := s.node.ReadIndex(ctx)
 		switch {
 		case err == nil:
-			if s.net != nil {
-				s.net.SaveMembers(ctx)
+			if s.peerNetwork != nil {
+				s.peerNetwork.SaveMembers(ctx)
 			}
 			s.readyOnce.Do(func() { close(s.ready) })
-			if s.net != nil && len(s.net.PeerIDs()) > 0 {
-				database.PruneQuarantine(ctx, s.data.Join(datadir.DatabaseDir), s.log)
+			if s.peerNetwork != nil && len(s.peerNetwork.PeerIDs()) > 0 {
+				database.PruneQuarantine(ctx, s.dataDir.Join(datadir.DatabaseDir), s.log)
 			}
 			<-ctx.Done()
 			return nil

@@ -62,8 +62,8 @@ func TestTLS(t *testing.T) {
 	tokens := filepath.Join(dir, "tokens")
 	writeFile(t, tokens, "a: "+tokenA+"\n")
 	s := startNode(t, Config{TLSCert: certFile, TLSKey: keyFile, TokenFile: tokens})
-	if !strings.HasPrefix(s.URL(), "https://") || s.url != s.URL() {
-		t.Fatalf("it is at %s and advertises %s", s.URL(), s.url)
+	if !strings.HasPrefix(s.URL(), "https://") || s.advertisedURL != s.URL() {
+		t.Fatalf("it is at %s and advertises %s", s.URL(), s.advertisedURL)
 	}
 	insecure := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12} // what is served is what is looked at
 	web := &http.Client{Transport: &http.Transport{TLSClientConfig: insecure, ForceAttemptHTTP2: true, DisableKeepAlives: true}}

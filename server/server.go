@@ -35,34 +35,34 @@ type Server struct {
 	cfg             Config
 	log             *slog.Logger
 	logQueue        *logqueue.Queue
-	data            *datadir.Dir
+	dataDir         *datadir.Dir
 	listener        net.Listener
 	secrets         *secrets.Secrets
 	profileListener net.Listener // nil unless Config.Profile is set
 	machine         *fsm.Machine
 	admitter        *admission.Admitter
 	// definitions caches parsed workflows for the API and the runs service.
-	definitions *runs.Definitions
-	net         *peers.Network // nil on a standalone node
-	node        seam.Node
-	sched       *scheduler.Scheduler
-	services    []leader.Service
-	hub         *agentconn.Hub
-	relay       *relay.Relay
-	backups     *localbackup.Service
-	api         *httpapi.API
-	url         string // the advertised URL of the API
-	memory      *memory.Budget
-	apiMemory   httpapi.MemoryBudget
-	disk        *disk.Budget
-	sockets     fdbudget.Limits
-	metrics     *prometheus.Registry
-	draining    atomic.Bool
-	stopping    atomic.Bool // set when shutdown starts
-	ready       chan struct{}
-	reloader    *reload.Registry
-	readyOnce   sync.Once
-	closeOnce   sync.Once
+	definitions   *runs.Definitions
+	peerNetwork   *peers.Network // nil on a standalone node
+	node          seam.Node
+	sched         *scheduler.Scheduler
+	services      []leader.Service
+	agentHub      *agentconn.Hub
+	relay         *relay.Relay
+	backups       *localbackup.Service
+	api           *httpapi.API
+	advertisedURL string // the advertised URL of the API
+	memory        *memory.Budget
+	apiMemory     httpapi.MemoryBudget
+	disk          *disk.Budget
+	socketLimits  fdbudget.Limits
+	metrics       *prometheus.Registry
+	draining      atomic.Bool
+	stopping      atomic.Bool // set when shutdown starts
+	ready         chan struct{}
+	reloader      *reload.Registry
+	readyOnce     sync.Once
+	closeOnce     sync.Once
 }
 
 // New validates cfg, opens the data directory and the listeners, and builds the node. It starts
@@ -75,7 +75,7 @@ func New(cfg Config) (_ *Server, err error) {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	s := &Server{cfg: cfg, memory: memory.New(cfg.Memory), ready: make(chan struct{}), metrics: prometheus.NewRegistry()}
-	s.apiMemory = requestMemory(s.memory)
+	s.apiMemory = newAPIMemoryBudget(s.memory)
 	s.installLogQueue()
 	s.reloader = reload.NewRegistry(s.log)
 	defer func() {
@@ -84,13 +84,13 @@ func New(cfg Config) (_ *Server, err error) {
 		}
 	}()
 	ctx := context.Background()
-	for _, open := range []func(context.Context) error{s.limitSockets, s.loadSecrets, s.openHTTP, s.openData, s.openDisk, s.openMachine, s.openNode, s.openAgentHub, s.openBackups} {
+	for _, open := range []func(context.Context) error{s.computeSocketLimits, s.loadSecrets, s.openHTTP, s.openDataDir, s.openDisk, s.openStateMachine, s.openNode, s.openAgentHub, s.openBackups} {
 		if err = open(ctx); err != nil {
 			return nil, err
 		}
 	}
 	s.api = s.newAPI()
-	s.memory.Register(s.metrics)
+	s.memory.RegisterMetrics(s.metrics)
 	return s, nil
 }
 
@@ -109,14 +109,14 @@ func (s *Server) URL() string {
 }
 
 // ID returns the ID of this node.
-func (s *Server) ID() string { return s.data.NodeID() }
+func (s *Server) ID() string { return s.dataDir.NodeID() }
 
 // ClusterAddr returns the address at which other nodes reach this one, or "" on a standalone node.
 func (s *Server) ClusterAddr() string {
-	if s.net == nil {
+	if s.peerNetwork == nil {
 		return ""
 	}
-	return s.net.Addr()
+	return s.peerNetwork.Addr()
 }
 
 // Ready returns a channel that is closed once the node has a leader, which may be itself, and has
@@ -140,16 +140,16 @@ func (s *Server) Close() {
 		if s.node != nil {
 			s.node.Close()
 		}
-		if s.net != nil {
-			s.net.Close()
+		if s.peerNetwork != nil {
+			s.peerNetwork.Close()
 		}
 		if s.machine != nil {
 			if err := s.machine.Close(); err != nil {
 				s.log.Error("close database", obs.Err(err))
 			}
 		}
-		if s.data != nil {
-			_ = s.data.Close()
+		if s.dataDir != nil {
+			_ = s.dataDir.Close()
 		}
 	})
 }

@@ -23,7 +23,7 @@ const testStepCount = 30
 // runChildStepAgent is an agent whose handler writes down when it begins a step, and when the step
 // has returned.
 func runChildStepAgent(ctx context.Context) error {
-	a, err := agent.New(agent.Config{Addrs: strings.Split(os.Getenv(httpEnv), ","), ID: os.Getenv(idEnv), Slots: 1})
+	a, err := agent.New(agent.Config{Addrs: strings.Split(os.Getenv(httpEnv), ","), ID: os.Getenv(agentIDEnv), Slots: 1})
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func TestCompletedStepsAreNotRepeated(t *testing.T) {
 	nodes := f.bootstrap(3)
 	var urls []string
 	for _, v := range nodes {
-		urls = append(urls, "http://"+v.http)
+		urls = append(urls, "http://"+v.httpAddr)
 	}
 	c, err := client.New(client.Config{Addrs: urls})
 	if err != nil {
@@ -91,8 +91,8 @@ func TestCompletedStepsAreNotRepeated(t *testing.T) {
 		b, _ := os.ReadFile(file)
 		return strings.Split(strings.TrimSpace(string(b)), "\n")
 	}
-	for kills := range testenv.Size(2, 3) {
-		worker := startChild(t, "stepper", httpEnv+"="+strings.Join(urls, ","), idEnv+"="+fmt.Sprint("w", kills))
+	for kills := range testenv.ShortOrLong(2, 3) {
+		worker := startChild(t, "stepper", httpEnv+"="+strings.Join(urls, ","), agentIDEnv+"="+fmt.Sprint("w", kills))
 		// Dead after some more steps, wherever it is then.
 		until := len(lines()) + 2 + rand.IntN(16)
 		f.eventually("more steps", func() (bool, string) {
@@ -104,7 +104,7 @@ func TestCompletedStepsAreNotRepeated(t *testing.T) {
 			f.leader(nodes...).kill()
 		}
 	}
-	startChild(t, "stepper", httpEnv+"="+strings.Join(urls, ","), idEnv+"=last")
+	startChild(t, "stepper", httpEnv+"="+strings.Join(urls, ","), agentIDEnv+"=last")
 	f.eventually("the job ends", func() (bool, string) {
 		j, err = c.Get(ctx, j.ID)
 		return err == nil && j.State.Terminal(), fmt.Sprint(err)
@@ -114,11 +114,11 @@ func TestCompletedStepsAreNotRepeated(t *testing.T) {
 	}
 	ended := map[string]bool{}
 	for _, line := range lines() {
-		what, step, _ := strings.Cut(line, " ")
-		if what == "begun" && ended[step] {
+		event, step, _ := strings.Cut(line, " ")
+		if event == "begun" && ended[step] {
 			t.Errorf("step %s was done again after it had returned", step)
 		}
-		ended[step] = ended[step] || what == "ended"
+		ended[step] = ended[step] || event == "ended"
 	}
 	if len(ended) != testStepCount {
 		t.Errorf("%d steps were done", len(ended))

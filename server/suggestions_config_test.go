@@ -22,30 +22,30 @@ import (
 func TestSuggestionsForConfiguration(t *testing.T) {
 	t.Parallel()
 	otherAddress := suggestion{`choose another with --http HOST:PORT`, func(in *incident, _ []string) {
-		in.nodes[0].http = freeAddr(in.t)
+		in.nodes[0].httpAddr = freeAddr(in.t)
 		in.start(in.nodes[0])
 	}}
 	busyAddress := func(in *incident) string {
 		in.stop(in.nodes[0])
-		l, err := (&net.ListenConfig{}).Listen(in.t.Context(), "tcp", in.nodes[0].http)
+		l, err := (&net.ListenConfig{}).Listen(in.t.Context(), "tcp", in.nodes[0].httpAddr)
 		in.must(err)
 		in.undo = func() { _ = l.Close() }
 		in.t.Cleanup(in.undo)
-		return in.refusal(in.nodes[0])
+		return in.startupError(in.nodes[0])
 	}
 	const token = "0123456789abcdef0123456789abcdef"
 	onAllAddresses := func(in *incident) string {
-		return httpEnv + "=" + strings.Replace(in.nodes[0].http, "127.0.0.1", "", 1)
+		return httpEnv + "=" + strings.Replace(in.nodes[0].httpAddr, "127.0.0.1", "", 1)
 	}
 	public := func(config string) func(*incident) string {
-		return func(in *incident) string { return withFlags(onAllAddresses(in), configEnv+"="+config)(in) }
+		return func(in *incident) string { return startWithBadFlags(onAllAddresses(in), configEnv+"="+config)(in) }
 	}
 	withToken := func(pattern string, useTLS bool) suggestion {
 		return suggestion{pattern, func(in *incident, _ []string) {
 			config := map[string]any{"Token": token, "Insecure": !useTLS}
 			if useTLS {
 				cert, key := writeCertificate(in.t, in.t.TempDir(), 1, time.Hour)
-				in.ca, config["TLSCert"], config["TLSKey"] = cert, cert, key
+				in.caFile, config["TLSCert"], config["TLSKey"] = cert, cert, key
 			}
 			b, err := json.Marshal(config)
 			in.must(err)
@@ -61,12 +61,12 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			in.requireRoot("create a network namespace")
 			v := in.nodes[0]
 			in.stop(v)
-			in.env = []string{clusterEnv + "=" + strings.Replace(v.cluster, "127.0.0.1", "", 1)}
+			in.env = []string{clusterEnv + "=" + strings.Replace(v.clusterAddr, "127.0.0.1", "", 1)}
 			if out, err := exec.CommandContext(timeoutContext(in.t), "unshare", "-n", "ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
 				in.t.Skipf("cannot create a network namespace: %v: %s", err, out)
 			}
 			cmd := exec.CommandContext(timeoutContext(in.t), "unshare", "-n", "sh", "-c", `ip link set lo up && exec "$0"`, os.Args[0])
-			cmd.Env = slices.Concat(os.Environ(), in.flags(v), []string{roleEnv + "=node"})
+			cmd.Env = slices.Concat(os.Environ(), in.nodeEnv(v), []string{roleEnv + "=node"})
 			out, _ := cmd.CombinedOutput()
 			return string(out)
 		}, "has no private one", suggestion{`with --advertise HOST:PORT`, func(in *incident, _ []string) {
@@ -74,102 +74,102 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			in.start(in.nodes[0])
 			in.env = nil // the other nodes keep their own ports
 		}}},
-		{"no data directory", 1, true, withFlags(dataEnv + "="), "no data folder", restartWith(`name one with --data DIR`)},
+		{"no data directory", 1, true, startWithBadFlags(dataEnv + "="), "no data folder", restartWith(`name one with --data DIR`)},
 		{"data directory is a file", 1, true, func(in *incident) string {
-			return withFlags(dataEnv + "=" + filepath.Join(in.nodes[0].data, "node.json"))(in)
+			return startWithBadFlags(dataEnv + "=" + filepath.Join(in.nodes[0].dataDir, "node.json"))(in)
 		}, "is not a folder", restartWith(`name one with --data DIR`)},
 		{"parent of the data directory", 1, true, func(in *incident) string {
-			return withFlags(dataEnv + "=" + filepath.Dir(in.nodes[0].data))(in)
+			return startWithBadFlags(dataEnv + "=" + filepath.Dir(in.nodes[0].dataDir))(in)
 		}, "not empty", restartWith(`name the node's data directory with --data DIR`)},
 		{"new node in a directory that is not empty", 3, true, func(in *incident) string {
-			return withFlags(dataEnv + "=" + filepath.Dir(in.nodes[0].data))(in)
-		}, "not empty", suggestion{`or an empty directory for a new node`, inEmptyDirectory}},
+			return startWithBadFlags(dataEnv + "=" + filepath.Dir(in.nodes[0].dataDir))(in)
+		}, "not empty", suggestion{`or an empty directory for a new node`, restartInEmptyDirectory}},
 		{"data directory of another running node", 3, true, func(in *incident) string {
-			return withFlags(dataEnv + "=" + in.nodes[1].data)(in)
-		}, "in use by another node", suggestion{`give this one another folder with --data DIR`, inEmptyDirectory}},
+			return startWithBadFlags(dataEnv + "=" + in.nodes[1].dataDir)(in)
+		}, "in use by another node", suggestion{`give this one another folder with --data DIR`, restartInEmptyDirectory}},
 		{
-			"open file limit too low", 1, true, withFlags(openFilesEnv + "=100"), "limit on open files is 100",
+			"open file limit too low", 1, true, startWithBadFlags(openFilesEnv + "=100"), "limit on open files is 100",
 			suggestion{"needs at least (\\d+); raise it with `ulimit -n \\d+`", func(in *incident, m []string) {
 				in.env = []string{openFilesEnv + "=" + m[1]} // the hard limit may not allow the recommended value
 				in.start(in.nodes[0])
 			}},
 		},
 
-		{"malformed HTTP address", 1, true, withFlags(httpEnv + "=7700"), "is not an address", restartWith(`give one with --http`)},
-		{"public address without a token", 1, true, withFlags(httpEnv + "=192.0.2.1:7700"), "no token is set", restartWith(`listen on 127.0.0.1 only`)},
+		{"malformed HTTP address", 1, true, startWithBadFlags(httpEnv + "=7700"), "is not an address", restartWith(`give one with --http`)},
+		{"public address without a token", 1, true, startWithBadFlags(httpEnv + "=192.0.2.1:7700"), "no token is set", restartWith(`listen on 127.0.0.1 only`)},
 		{
-			"public address without TLS", 1, true, withFlags(httpEnv+"=192.0.2.1:7700", configEnv+`={"Token":"0123456789abcdef0123456789abcdef"}`),
+			"public address without TLS", 1, true, startWithBadFlags(httpEnv+"=192.0.2.1:7700", configEnv+`={"Token":"0123456789abcdef0123456789abcdef"}`),
 			"without TLS", restartWith(`listen on 127.0.0.1 behind a proxy`),
 		},
 		{
-			"address of another machine", 1, true, withFlags(httpEnv+"=192.0.2.1:7700", configEnv+`={"Token":"0123456789abcdef0123456789abcdef","Insecure":true}`),
+			"address of another machine", 1, true, startWithBadFlags(httpEnv+"=192.0.2.1:7700", configEnv+`={"Token":"0123456789abcdef0123456789abcdef","Insecure":true}`),
 			"has no address", otherAddress,
 		},
 		{"address in use, another chosen", 1, true, busyAddress, "is in use", otherAddress},
 		{"address in use, the program stopped", 1, true, busyAddress, "is in use", undoAndRestart(`stop the program that has it`)},
 		{
-			"public profiling address", 1, true, withFlags(configEnv + `={"Profile":"192.0.2.1:6060"}`), "--profile",
+			"public profiling address", 1, true, startWithBadFlags(configEnv + `={"Profile":"192.0.2.1:6060"}`), "--profile",
 			restartWith(`loopback address such as 127.0.0.1`, configEnv+`={"Profile":"127.0.0.1:0"}`),
 		},
 		{
-			"malformed advertised URL", 1, true, withFlags(configEnv + `={"HTTPAdvertise":"node1"}`), "is no URL",
+			"malformed advertised URL", 1, true, startWithBadFlags(configEnv + `={"HTTPAdvertise":"node1"}`), "is no URL",
 			restartWith(`give one with --http-advertise`, configEnv+`={"HTTPAdvertise":"http://127.0.0.1:7700"}`),
 		},
 		{
-			"certificate without its key", 1, true, withFlags(configEnv + `={"TLSCert":"cert.pem"}`), "needs its key",
+			"certificate without its key", 1, true, startWithBadFlags(configEnv + `={"TLSCert":"cert.pem"}`), "needs its key",
 			suggestion{`give both --tls-cert FILE and --tls-key FILE`, func(in *incident, _ []string) {
 				in.useTLS("")
 				in.start(in.nodes[0])
 			}},
 		},
 		{"HTTP advertised with TLS", 1, true, func(in *incident) string {
-			in.useTLS("http://" + in.nodes[0].http)
-			return withFlags()(in)
+			in.useTLS("http://" + in.nodes[0].httpAddr)
+			return startWithBadFlags()(in)
 		}, "speaks https", suggestion{`advertise (https://\S+)`, func(in *incident, m []string) {
 			in.useTLS(m[1])
 			in.start(in.nodes[0])
 		}}},
 
 		{
-			"--bootstrap-expect 1 with --join", 3, true, withFlags(expectSetting(1)), "use only one",
-			restartWith(`--join, if the cluster already exists`, expectEnv+"="),
+			"--bootstrap-expect 1 with --join", 3, true, startWithBadFlags(bootstrapExpectEnvFor(1)), "use only one",
+			restartWith(`--join, if the cluster already exists`, bootstrapExpectEnv+"="),
 		},
-		{"negative --bootstrap-expect", 3, true, withFlags(expectSetting(-1)), "no number of nodes", restartWith(`such as 3`, expectSetting(3))},
-		{"--join without a port", 3, true, withFlags(joinEnv + "=127.0.0.1"), "no address of a cluster port", restartWith(`such as 10.0.0.1:7701`)},
+		{"negative --bootstrap-expect", 3, true, startWithBadFlags(bootstrapExpectEnvFor(-1)), "no number of nodes", restartWith(`such as 3`, bootstrapExpectEnvFor(3))},
+		{"--join without a port", 3, true, startWithBadFlags(joinEnv + "=127.0.0.1"), "no address of a cluster port", restartWith(`such as 10.0.0.1:7701`)},
 		{
-			"unspecified advertised address", 3, true, withFlags(configEnv + `={"Advertise":"0.0.0.0:7701"}`), "can't be advertised",
+			"unspecified advertised address", 3, true, startWithBadFlags(configEnv + `={"Advertise":"0.0.0.0:7701"}`), "can't be advertised",
 			restartWith(`need an address of this machine that they can reach`, configEnv+`={"Advertise":"127.0.0.1"}`),
 		},
-		{"key file missing on one node", 3, true, withKeyFile(nil), "does not exist", undoAndRestart(`copy it from another node`)},
-		{"key file empty on one node", 3, true, withKeyFile([]byte("\n")), "there is no key", undoAndRestart(`copy the file from another node`)},
+		{"key file missing on one node", 3, true, startWithKeyFile(nil), "does not exist", undoAndRestart(`copy it from another node`)},
+		{"key file empty on one node", 3, true, startWithKeyFile([]byte("\n")), "there is no key", undoAndRestart(`copy the file from another node`)},
 		{"key file missing on every node", 3, true, func(in *incident) string {
 			in.stop(in.nodes...)
-			in.must(os.Remove(in.nodes[0].parent.keyFile))
-			return in.refusal(in.nodes[0])
+			in.must(os.Remove(in.nodes[0].testCluster.keyFile))
+			return in.startupError(in.nodes[0])
 		}, "does not exist", suggestion{"if no node has one, create it with `orrery cluster key --out (\\S+)` and copy it to every node", func(in *incident, m []string) {
-			writeFile(in.t, m[1], keyring.Generate())
+			writeFile(in.t, m[1], keyring.GenerateKey())
 			in.start(in.nodes...)
 		}}},
 		{"key file empty on every node", 3, true, func(in *incident) string {
 			in.stop(in.nodes...)
-			writeFile(in.t, in.nodes[0].parent.keyFile, "")
-			return in.refusal(in.nodes[0])
+			writeFile(in.t, in.nodes[0].testCluster.keyFile, "")
+			return in.startupError(in.nodes[0])
 		}, "there is no key", suggestion{"if no node has a key, create one with `orrery cluster key` and copy it to every node", func(in *incident, _ []string) {
-			writeFile(in.t, in.nodes[0].parent.keyFile, keyring.Generate())
+			writeFile(in.t, in.nodes[0].testCluster.keyFile, keyring.GenerateKey())
 			in.start(in.nodes...)
 		}}},
 		{"wrong key", 3, true, func(in *incident) string {
 			v := in.nodes[0]
 			in.stop(v)
-			v.spawn(keyEnv+"="+newKeyFile(in.t), joinSetting(in.nodes...))
+			v.spawn(clusterKeyEnv+"="+newKeyFile(in.t), joinEnvFor(in.nodes...))
 			v.waitForOutput("another cluster key")
 			in.stop(v)
 			return v.stderr.String()
 		}, "another cluster key", restartWith(`all nodes need the same key file`)},
 		{"member of another cluster", 3, true, func(in *incident) string {
-			v := in.nodes[0].parent.bootstrap(1)[0]
+			v := in.nodes[0].testCluster.bootstrap(1)[0]
 			in.stop(v)
-			v.spawn(joinSetting(in.nodes...))
+			v.spawn(joinEnvFor(in.nodes...))
 			in.nodes = append(in.nodes, v)
 			v.waitForOutput("another cluster")
 			in.stop(v)
@@ -180,24 +180,24 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 	})
 }
 
-// withFlags restarts the first node with wrong flags and returns its startup error.
-func withFlags(env ...string) func(*incident) string {
+// startWithBadFlags restarts the first node with wrong flags and returns its startup error.
+func startWithBadFlags(env ...string) func(*incident) string {
 	return func(in *incident) string {
 		in.stop(in.nodes[0])
-		return in.refusal(in.nodes[0], env...)
+		return in.startupError(in.nodes[0], env...)
 	}
 }
 
-// withKeyFile restarts the first node with a key file of its own, which is missing if content is nil.
-func withKeyFile(content []byte) func(*incident) string {
+// startWithKeyFile restarts the first node with a key file of its own, which is missing if content is nil.
+func startWithKeyFile(content []byte) func(*incident) string {
 	return func(in *incident) string {
 		file := filepath.Join(in.t.TempDir(), "key")
 		if content != nil {
 			writeFile(in.t, file, string(content))
 		}
-		in.env = []string{keyEnv + "=" + file}
-		in.undo = func() { in.run("cp", in.nodes[0].parent.keyFile, file) }
-		return withFlags()(in)
+		in.env = []string{clusterKeyEnv + "=" + file}
+		in.undo = func() { in.runCommand("cp", in.nodes[0].testCluster.keyFile, file) }
+		return startWithBadFlags()(in)
 	}
 }
 
@@ -217,8 +217,8 @@ func undoAndRestart(pattern string) suggestion {
 	}}
 }
 
-func inEmptyDirectory(in *incident, _ []string) {
-	in.nodes[0].data = newDataDir(in.t)
+func restartInEmptyDirectory(in *incident, _ []string) {
+	in.nodes[0].dataDir = newDataDir(in.t)
 	in.start(in.nodes[0])
 	in.awaitVoters(in.nodes[0])
 }
@@ -227,59 +227,59 @@ func (in *incident) useTLS(advertise string) {
 	cert, key := writeCertificate(in.t, in.t.TempDir(), 1, time.Hour)
 	b, err := json.Marshal(map[string]string{"TLSCert": cert, "TLSKey": key, "HTTPAdvertise": advertise})
 	in.must(err)
-	in.ca, in.env = cert, []string{configEnv + "=" + string(b)}
+	in.caFile, in.env = cert, []string{configEnv + "=" + string(b)}
 }
 
 // TestSuggestionsForBootstrap follows the advice of nodes that cannot form their first cluster.
 func TestSuggestionsForBootstrap(t *testing.T) {
 	t.Parallel()
 	testenv.RequireLong(t, "starts many processes, and waits 30 s for a lost founder")
-	withFounding := func(in *incident, content string) *testNode {
+	withBootstrapFile := func(in *incident, content string) *testNode {
 		v := in.nodes[0]
-		d, err := datadir.Open(v.data, "test")
+		d, err := datadir.Open(v.dataDir, "test")
 		in.must(err)
 		in.must(d.Close())
-		writeFile(in.t, filepath.Join(v.data, datadir.BootstrapFile), strings.ReplaceAll(content, "SELF", d.NodeID()))
+		writeFile(in.t, filepath.Join(v.dataDir, datadir.BootstrapFile), strings.ReplaceAll(content, "SELF", d.NodeID()))
 		return v
 	}
 	// Each function provokes the message and follows it until the nodes only need to be started.
 	for name, follow := range map[string]func(in *incident){
 		"no --bootstrap-expect": func(in *incident) {
 			v := in.nodes[0]
-			v.spawn(joinSetting(in.nodes...))
+			v.spawn(joinEnvFor(in.nodes...))
 			v.waitUntilUnready("start every one of its nodes with --bootstrap-expect N")
 			in.stop(v)
 		},
 		"too few nodes": func(in *incident) {
 			v := in.nodes[0]
-			v.spawn(expectSetting(3))
-			v.waitUntilUnready("start the others with --bootstrap-expect 3 --join " + v.cluster)
+			v.spawn(bootstrapExpectEnvFor(3))
+			v.waitUntilUnready("start the others with --bootstrap-expect 3 --join " + v.clusterAddr)
 			for _, other := range in.nodes[1:] {
-				other.spawn(expectSetting(3), joinSetting(v))
+				other.spawn(bootstrapExpectEnvFor(3), joinEnvFor(v))
 			}
 			mustBeReady(in.t, in.nodes...)
 			in.stop(in.nodes...)
 		},
 		"different numbers": func(in *incident) {
 			in.spawn(in.nodes[:2]...)
-			in.nodes[2].spawn(joinSetting(in.nodes...), expectSetting(5))
+			in.nodes[2].spawn(joinEnvFor(in.nodes...), bootstrapExpectEnvFor(5))
 			in.nodes[0].waitUntilUnready("start all of them with the same number")
 			in.stop(in.nodes...)
 		},
 		"founding.json damaged": func(in *incident) {
-			v := withFounding(in, "garbage")
-			if got := in.refusal(v); !strings.Contains(got, "if the cluster has never started, stop all its nodes, move their data directories aside") {
+			v := withBootstrapFile(in, "garbage")
+			if got := in.startupError(v); !strings.Contains(got, "if the cluster has never started, stop all its nodes, move their data directories aside") {
 				in.t.Fatalf("unexpected error: %s", got)
 			}
-			in.moveAside(v.data)
+			in.moveAside(v.dataDir)
 		},
 		"founder lost": func(in *incident) {
-			v := withFounding(in, fmt.Sprintf(`{"layout":1,"promised":{"proposer":"n-lost","number":1,"cluster":"LOST","servers":[`+
-				`{"id":"n-lost","address":%q},{"id":"SELF","address":%q},{"id":"n-third","address":%q}]}}`, in.nodes[1].cluster, in.nodes[0].cluster, in.nodes[2].cluster))
+			v := withBootstrapFile(in, fmt.Sprintf(`{"layout":1,"promised":{"proposer":"n-lost","number":1,"cluster":"LOST","servers":[`+
+				`{"id":"n-lost","address":%q},{"id":"SELF","address":%q},{"id":"n-third","address":%q}]}}`, in.nodes[1].clusterAddr, in.nodes[0].clusterAddr, in.nodes[2].clusterAddr))
 			in.spawn(v)
 			v.waitUntilUnready("if it is gone for good and the cluster has never started, stop this node, move its data directory aside and start it again")
 			in.stop(v)
-			in.moveAside(v.data)
+			in.moveAside(v.dataDir)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -287,7 +287,7 @@ func TestSuggestionsForBootstrap(t *testing.T) {
 			in := &incident{t: t, nodes: newTestCluster(t).addNodes(3), jobs: map[job.ID]string{}}
 			follow(in)
 			in.start(in.nodes...)
-			in.check()
+			in.checkRecovered()
 		})
 	}
 }

@@ -25,7 +25,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const stateFile = "db/gen-1/state.db"
+const stateDatabasePath = "db/gen-1/state.db"
 
 // TestSuggestionsForStorage covers errors from the file system, data from other programs or
 // versions, damage found at run time, and wrong arguments to recover and restore.
@@ -35,7 +35,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 	goodBackup := func(pattern string) suggestion {
 		return suggestion{pattern, func(in *incident, _ []string) {
 			in.checkJobs() // the rejected restore changed nothing
-			in.must(in.restoreFile(filepath.Join(in.nodes[0].data, incidentBackup)))
+			in.must(in.restoreFile(filepath.Join(in.nodes[0].dataDir, incidentBackupPath)))
 		}}
 	}
 	recoverRight := func(pattern string) suggestion {
@@ -45,21 +45,21 @@ func TestSuggestionsForStorage(t *testing.T) {
 		}}
 	}
 	followSuggestions(t, []suggestionCase{
-		{"no permission for the directory", 1, true, ownedByRoot("."), "no permission", undoAndRestart(owner)},
-		{"no permission for node.json", 1, true, ownedByRoot("node.json"), "no permission", undoAndRestart(owner)},
-		{"no permission for db", 1, true, ownedByRoot("db"), "permission denied", undoAndRestart(forUser)},
-		{"no permission for CURRENT", 1, true, ownedByRoot("db/CURRENT"), "permission denied", undoAndRestart(forUser)},
-		{"no permission for the database", 1, true, ownedByRoot(stateFile), "permission denied", undoAndRestart(forUser)},
-		{"no permission for the log", 1, true, ownedByRoot("raft/raft.db"), "permission denied", undoAndRestart(`let the user that runs Orrery own the data directory`)},
-		{"no permission for the journal", 1, true, ownedByRoot("raft/journal-0"), "permission denied", undoAndRestart(`let the user that runs Orrery own the data directory`)},
-		{"no permission for the write-ahead log", 1, true, afterCrash(ownedByRoot(stateFile + "-wal")), "permission denied", undoAndRestart(forUser)},
+		{"no permission for the directory", 1, true, provokeRootOwnedFile("."), "no permission", undoAndRestart(owner)},
+		{"no permission for node.json", 1, true, provokeRootOwnedFile("node.json"), "no permission", undoAndRestart(owner)},
+		{"no permission for db", 1, true, provokeRootOwnedFile("db"), "permission denied", undoAndRestart(forUser)},
+		{"no permission for CURRENT", 1, true, provokeRootOwnedFile("db/CURRENT"), "permission denied", undoAndRestart(forUser)},
+		{"no permission for the database", 1, true, provokeRootOwnedFile(stateDatabasePath), "permission denied", undoAndRestart(forUser)},
+		{"no permission for the log", 1, true, provokeRootOwnedFile("raft/raft.db"), "permission denied", undoAndRestart(`let the user that runs Orrery own the data directory`)},
+		{"no permission for the journal", 1, true, provokeRootOwnedFile("raft/journal-0"), "permission denied", undoAndRestart(`let the user that runs Orrery own the data directory`)},
+		{"no permission for the write-ahead log", 1, true, afterCrash(provokeRootOwnedFile(stateDatabasePath + "-wal")), "permission denied", undoAndRestart(forUser)},
 		{"database not writable", 1, true, func(in *incident) string {
-			ownedByRoot(stateFile)(in)
-			in.run("chmod", "644", filepath.Join(in.nodes[0].data, stateFile))
-			return in.refusal(in.nodes[0])
+			provokeRootOwnedFile(stateDatabasePath)(in)
+			in.runCommand("chmod", "644", filepath.Join(in.nodes[0].dataDir, stateDatabasePath))
+			return in.startupError(in.nodes[0])
 		}, "permission denied", undoAndRestart(forUser)},
 		{"database locked", 1, true, damageAllNodes(func(in *incident, dir string) {
-			db, err := sql.Open("sqlite", "file:"+filepath.Join(dir, stateFile)+"?_pragma=locking_mode(exclusive)&_txlock=exclusive")
+			db, err := sql.Open("sqlite", "file:"+filepath.Join(dir, stateDatabasePath)+"?_pragma=locking_mode(exclusive)&_txlock=exclusive")
 			in.must(err)
 			tx, err := db.BeginTx(in.t.Context(), nil)
 			in.must(err)
@@ -70,31 +70,31 @@ func TestSuggestionsForStorage(t *testing.T) {
 			overwriteFiles("db")(in, dir)
 			in.undo = func() { in.moveAside(filepath.Join(dir, "db")) }
 		}), "cannot be created", undoAndRestart(`move aside any file of that name`)},
-		{"journal lost after a crash", 3, true, afterCrash(damageFirstNode(removeFiles("raft/journal-0"))), "is missing or truncated", rejoinCluster},
+		{"journal lost after a crash", 3, true, afterCrash(damageFirstNode(removeFiles("raft/journal-0"))), "is missing or truncated", suggestRejoin},
 		{"privileged port", 1, true, func(in *incident) string {
 			if first, _ := os.ReadFile("/proc/sys/net/ipv4/ip_unprivileged_port_start"); string(first) != "1024\n" {
 				in.t.Skip("low ports need no privileges on this system")
 			}
-			ownedByRoot(".")(in)
+			provokeRootOwnedFile(".")(in)
 			in.undo()
-			return in.refusal(in.nodes[0], httpEnv+"=127.0.0.1:1")
+			return in.startupError(in.nodes[0], httpEnv+"=127.0.0.1:1")
 		}, "no permission to listen", restartWith(`choose another with --http`)},
-		{"read-only disk, remounted", 1, true, readOnlyDisk, "is read-only", undoAndRestart(`remount it read-write`)},
+		{"read-only disk, remounted", 1, true, provokeReadOnlyDisk, "is read-only", undoAndRestart(`remount it read-write`)},
 		{
-			"read-only disk, copied", 1, true, readOnlyDisk, "is read-only",
+			"read-only disk, copied", 1, true, provokeReadOnlyDisk, "is read-only",
 			suggestion{`copy the data directory to a writable file system and name the copy with --data DIR`, func(in *incident, _ []string) {
 				in.copyData(newDataDir(in.t))
 				in.start(in.nodes[0])
 			}},
 		},
-		{"full disk", 1, true, fullDisk, "is full", undoAndRestart(`free some space and start`)},
-		{"hung disk", 1, true, hungDisk, "the disk has held up", undoAndRestart(`check the disk`)},
-		{"I/O errors at run time", 1, true, failedDisk, "input/output error", undoAndRestart(`check the disk|mount the volume`)},
+		{"full disk", 1, true, provokeFullDisk, "is full", undoAndRestart(`free some space and start`)},
+		{"hung disk", 1, true, provokeHungDisk, "the disk has held up", undoAndRestart(`check the disk`)},
+		{"I/O errors at run time", 1, true, provokeFailedDisk, "input/output error", undoAndRestart(`check the disk|mount the volume`)},
 		{"I/O errors at startup", 1, true, func(in *incident) string {
-			failedDisk(in)
-			return in.refusal(in.nodes[0])
+			provokeFailedDisk(in)
+			return in.startupError(in.nodes[0])
 		}, "input/output error", undoAndRestart(`check the disk`)},
-		{"volume not mounted", 1, true, unmountedVolume, "is not mounted", undoAndRestart(`mount it and start the node again`)},
+		{"volume not mounted", 1, true, provokeUnmountedVolume, "is not mounted", undoAndRestart(`mount it and start the node again`)},
 		{"log in use", 1, true, damageAllNodes(func(in *incident, dir string) {
 			log, err := logstore.Open(filepath.Join(dir, "raft"))
 			in.must(err)
@@ -106,16 +106,16 @@ func TestSuggestionsForStorage(t *testing.T) {
 		{"newer layout", 1, true, damageAllNodes(replaceText("node.json", `"layout": 1`, `"layout": 2`)), "layout 2", undoAndRestart(`start it with that version or a newer one`)},
 		{"newer founding.json", 3, true, damageFirstNode(replaceText(datadir.BootstrapFile, `"layout": 1`, `"layout": 2`)), "newer version", undoAndRestart(`start this node with that version`)},
 
-		{"database of another program, original put back", 1, true, damageAllNodes(foreignDatabase), "another program", undoAndRestart(`put the original file back`)},
-		{"database of another program, original lost", 1, true, damageAllNodes(foreignDatabase), "another program", restoreBackup},
-		{"backup copied over the database, original put back", 1, true, damageAllNodes(withSavedCopy(stateFile, backupInPlace)), "is a backup", undoAndRestart(`put the original file back`)},
+		{"database of another program, original put back", 1, true, damageAllNodes(installForeignDatabase), "another program", undoAndRestart(`put the original file back`)},
+		{"database of another program, original lost", 1, true, damageAllNodes(installForeignDatabase), "another program", suggestRestoreBackup},
+		{"backup copied over the database, original put back", 1, true, damageAllNodes(withSavedCopy(stateDatabasePath, replaceDatabaseWithBackup)), "is a backup", undoAndRestart(`put the original file back`)},
 		{
 			"write-ahead log of another database, original put back", 1, true,
 			func(in *incident) string {
 				in.stop(in.nodes...) // the first write-ahead log holds the whole database
 				in.start(in.nodes...)
 				in.snapshot()
-				return afterCrash(damageAllNodes(withSavedCopy(stateFile, backupInPlace)))(in)
+				return afterCrash(damageAllNodes(withSavedCopy(stateDatabasePath, replaceDatabaseWithBackup)))(in)
 			},
 			"belongs to another database", undoAndRestart(`put the original back if you have it`),
 		},
@@ -123,35 +123,35 @@ func TestSuggestionsForStorage(t *testing.T) {
 			other := newIncident(in.t, 1)
 			other.stop(other.nodes...)
 			removeFiles("db")(in, dir)
-			in.run("cp", "-a", filepath.Join(other.nodes[0].data, "db"), dir)
+			in.runCommand("cp", "-a", filepath.Join(other.nodes[0].dataDir, "db"), dir)
 		})), "two clusters were mixed", undoAndRestart(`put the original db directory back`)},
 		{"database missing, put back", 1, true, afterCompaction(damageAllNodes(withSavedCopy("db", removeFiles("db")))), "is missing", undoAndRestart(`put the db directory back`)},
-		{"log moved at run time, put back", 1, true, movedAtRunTime, "can no longer keep its data", undoAndRestart(`put them back or mount the volume, and start the node again`)},
+		{"log moved at run time, put back", 1, true, provokeMovedLogDir, "can no longer keep its data", undoAndRestart(`put them back or mount the volume, and start the node again`)},
 		{
-			"log moved at run time on one node", 3, true, movedAtRunTime, "can no longer keep its data",
-			suggestion{`move the rest of the directory aside and let the node join again`, rejoinCluster.follow},
+			"log moved at run time on one node", 3, true, provokeMovedLogDir, "can no longer keep its data",
+			suggestion{`move the rest of the directory aside and let the node join again`, suggestRejoin.apply},
 		},
 		{
-			"log moved at run time, the other nodes lost", 3, true, movedAtRunTime, "can no longer keep its data",
+			"log moved at run time, the other nodes lost", 3, true, provokeMovedLogDir, "can no longer keep its data",
 			suggestion{"If none does, start a new cluster and use the newest rescued database; this node's was saved to (\\S+) for `orrery restore`", func(in *incident, m []string) {
 				in.stop(in.nodes...)
 				for _, v := range in.nodes {
-					in.moveAside(v.data)
+					in.moveAside(v.dataDir)
 				}
 				in.start(in.nodes...)
 				in.must(in.restoreFile(m[1]))
 			}},
 		},
 		{
-			"log moved at run time, one other node left", 3, true, movedAtRunTime, "can no longer keep its data",
+			"log moved at run time, one other node left", 3, true, provokeMovedLogDir, "can no longer keep its data",
 			suggestion{"If only a minority do, run `orrery cluster recover` on one of those", func(in *incident, _ []string) {
 				in.stop(in.nodes...)
 				in.recoverNode(in.nodes[1])
 			}},
 		},
-		{"row damaged at run time", 3, true, damagedRow, "database of this node is damaged", restartWith(`start it again, and it gets another from the leader`)},
-		{"single node, row damaged at run time", 1, true, damagedRow, "no other node has it", suggestion{`restore a backup`, func(in *incident, _ []string) {
-			in.must(in.restoreFile(filepath.Join(in.nodes[0].data, incidentBackup)))
+		{"row damaged at run time", 3, true, provokeDamagedRow, "database of this node is damaged", restartWith(`start it again, and it gets another from the leader`)},
+		{"single node, row damaged at run time", 1, true, provokeDamagedRow, "no other node has it", suggestion{`restore a backup`, func(in *incident, _ []string) {
+			in.must(in.restoreFile(filepath.Join(in.nodes[0].dataDir, incidentBackupPath)))
 		}}},
 
 		{
@@ -159,7 +159,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 			"no data folder", recoverRight(`name that of the node with --data DIR`),
 		},
 		{
-			"recover in the wrong directory", 1, true, func(in *incident) string { return in.recoveryError(&testNode{data: in.t.TempDir()}) },
+			"recover in the wrong directory", 1, true, func(in *incident) string { return in.recoveryError(&testNode{dataDir: in.t.TempDir()}) },
 			"has no node.json", recoverRight(`name the right one with --data DIR`),
 		},
 		{
@@ -173,21 +173,21 @@ func TestSuggestionsForStorage(t *testing.T) {
 			in.stop(in.nodes...)
 			in.recoverNode(in.nodes[1])
 		}}},
-		{"restore another file", 1, true, badBackup(func(b []byte) []byte { return b[100:] }), "backup", goodBackup("give one that `orrery backup` has made")},
+		{"restore another file", 1, true, provokeBadBackup(func(b []byte) []byte { return b[100:] }), "backup", goodBackup("give one that `orrery backup` has made")},
 		{"restore onto a small disk", 1, true, func(in *incident) string {
-			backup := filepath.Join(in.nodes[0].data, incidentBackup) // not on the volume, where it would be pruned
-			mount := in.onVolume()
+			backup := filepath.Join(in.nodes[0].dataDir, incidentBackupPath) // not on the volume, where it would be pruned
+			mount := in.moveToOwnVolume()
 			in.start(in.nodes[0])
-			in.run("fallocate", "-l", "240M", filepath.Join(mount, "filler"))
+			in.runCommand("fallocate", "-l", "240M", filepath.Join(mount, "filler"))
 			in.undo = func() {
-				in.run("mount", "-o", "remount,size=1g", mount)
+				in.runCommand("mount", "-o", "remount,size=1g", mount)
 				in.must(in.restoreFile(backup))
 			}
 			return fmt.Sprint(in.restoreFile(backup))
 		}, "disk", suggestion{`add (disk )?space`, func(in *incident, _ []string) { in.undo() }}},
-		{"restore a backup that contradicts itself", 1, true, contradictoryBackup, "no state that a cluster can go on from", goodBackup(`give another backup`)},
-		{"restore a truncated backup", 1, true, badBackup(func(b []byte) []byte { return b[:len(b)/2] }), "cut off", goodBackup("give one that `orrery backup` has made")},
-		{"restore a damaged backup", 1, true, badBackup(func(b []byte) []byte {
+		{"restore a backup that contradicts itself", 1, true, provokeInconsistentBackup, "no state that a cluster can go on from", goodBackup(`give another backup`)},
+		{"restore a truncated backup", 1, true, provokeBadBackup(func(b []byte) []byte { return b[:len(b)/2] }), "cut off", goodBackup("give one that `orrery backup` has made")},
+		{"restore a damaged backup", 1, true, provokeBadBackup(func(b []byte) []byte {
 			b[len(b)/2] ^= 0xff
 			return b
 		}), "damaged", goodBackup(`give another backup`)},
@@ -201,7 +201,7 @@ func TestQuarantinesArePrunedOnlyAfterCatchingUp(t *testing.T) {
 	in := newIncident(t, 3)
 	v := in.nodes[0]
 	kept := func() []string {
-		paths, err := filepath.Glob(filepath.Join(v.data, "db/quarantine-*"))
+		paths, err := filepath.Glob(filepath.Join(v.dataDir, "db/quarantine-*"))
 		in.must(err)
 		for i, path := range paths {
 			paths[i] = strings.TrimPrefix(filepath.Base(path), "quarantine-")
@@ -210,9 +210,9 @@ func TestQuarantinesArePrunedOnlyAfterCatchingUp(t *testing.T) {
 	}
 	in.stop(in.nodes...)
 	for _, name := range []string{"db/quarantine-2", "db/quarantine-9"} {
-		in.must(os.Mkdir(filepath.Join(v.data, name), 0o700))
+		in.must(os.Mkdir(filepath.Join(v.dataDir, name), 0o700))
 	}
-	overwriteFiles(stateFile)(in, v.data)
+	overwriteFiles(stateDatabasePath)(in, v.dataDir)
 	in.spawn(v)
 	v.waitUntilUnready("database_lost")
 	if got, want := kept(), []string{"10", "2", "9"}; !slices.Equal(got, want) {
@@ -220,14 +220,14 @@ func TestQuarantinesArePrunedOnlyAfterCatchingUp(t *testing.T) {
 	}
 	in.start(in.nodes[1:]...)
 	mustBeReady(t, v)
-	v.parent.eventually("only the first and the latest are kept", func() (bool, string) {
+	v.testCluster.eventually("only the first and the latest are kept", func() (bool, string) {
 		got := kept()
 		return slices.Equal(got, []string{"10", "2"}), strings.Join(got, " ")
 	})
 	in.checkJobs()
 }
 
-func (in *incident) run(name string, args ...string) {
+func (in *incident) runCommand(name string, args ...string) {
 	in.t.Helper()
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil { //nolint:noctx // also runs during cleanup
 		in.t.Fatalf("%s %v: %v: %s", name, args, err, out)
@@ -249,27 +249,27 @@ func afterCrash(provoke func(*incident) string) func(*incident) string {
 	}
 }
 
-// ownedByRoot runs the node as a user who owns everything in the data directory except name.
-func ownedByRoot(name string) func(*incident) string {
+// provokeRootOwnedFile runs the node as a user who owns everything in the data directory except name.
+func provokeRootOwnedFile(name string) func(*incident) string {
 	return damageAllNodes(func(in *incident, dir string) {
 		in.requireRoot("run the node as another user")
 		in.env = []string{userEnv + "=65534"}
-		in.undo = func() { in.run("chown", "-R", "65534", dir) }
+		in.undo = func() { in.runCommand("chown", "-R", "65534", dir) }
 		in.undo()
-		in.run("chmod", "755", filepath.Dir(dir), filepath.Dir(filepath.Dir(dir)))
-		in.run("chown", "0", filepath.Join(dir, name))
-		in.run("chmod", "go=", filepath.Join(dir, name))
+		in.runCommand("chmod", "755", filepath.Dir(dir), filepath.Dir(filepath.Dir(dir)))
+		in.runCommand("chown", "0", filepath.Join(dir, name))
+		in.runCommand("chmod", "go=", filepath.Join(dir, name))
 	})
 }
 
 // copyData makes the stopped first node use a copy of its data directory.
 func (in *incident) copyData(to string) {
-	in.run("cp", "-a", in.nodes[0].data, to)
-	in.nodes[0].data = to
+	in.runCommand("cp", "-a", in.nodes[0].dataDir, to)
+	in.nodes[0].dataDir = to
 }
 
-// onVolume stops the first node, moves it to a file system of its own and returns the mount point.
-func (in *incident) onVolume() string {
+// moveToOwnVolume stops the first node, moves it to a file system of its own and returns the mount point.
+func (in *incident) moveToOwnVolume() string {
 	in.requireRoot("mount a file system")
 	in.stop(in.nodes[0])
 	mount := in.t.TempDir()
@@ -280,19 +280,19 @@ func (in *incident) onVolume() string {
 	return mount
 }
 
-// onExt4 restarts the first node on an ext4 file system in an image file. It returns the image and
+// moveToExt4 restarts the first node on an ext4 file system in an image file. It returns the image and
 // the mount point.
-func (in *incident) onExt4() (image, mount string) {
+func (in *incident) moveToExt4() (image, mount string) {
 	in.requireRoot("mount a file system")
 	image, mount = filepath.Join(in.t.TempDir(), "image"), in.t.TempDir()
 	const create = `truncate -s 1G "$0" && mkfs.ext4 -q "$0" && mount -o loop "$0" "$1"`
 	if out, err := exec.CommandContext(timeoutContext(in.t), "sh", "-c", create, image, mount).CombinedOutput(); err != nil {
 		in.t.Skipf("cannot mount an ext4 image: %v: %s", err, out)
 	}
-	in.t.Cleanup(func() { in.run("umount", mount) })
+	in.t.Cleanup(func() { in.runCommand("umount", mount) })
 	in.stop(in.nodes[0])
 	in.copyData(filepath.Join(mount, "data"))
-	in.run("sync", "-f", mount)
+	in.runCommand("sync", "-f", mount)
 	in.start(in.nodes[0])
 	in.submit(in.nodes[0])
 	return image, mount
@@ -307,43 +307,43 @@ func (in *incident) submitToBrokenDisk() {
 	}
 }
 
-// hungDisk freezes the first node's file system until the node gives up.
-func hungDisk(in *incident) string {
-	_, mount := in.onExt4()
+// provokeHungDisk freezes the first node's file system until the node gives up.
+func provokeHungDisk(in *incident) string {
+	_, mount := in.moveToExt4()
 	v := in.nodes[0]
-	in.run("fsfreeze", "--freeze", mount)
-	defer in.run("fsfreeze", "--unfreeze", mount)
+	in.runCommand("fsfreeze", "--freeze", mount)
+	defer in.runCommand("fsfreeze", "--unfreeze", mount)
 	in.submitToBrokenDisk()
 	v.waitForOutput("the disk has held up")
 	in.undo = func() { <-v.exited } // the kernel keeps the process until its writes return
 	return v.stderr.String()
 }
 
-// failedDisk shuts down the first node's file system, as ext4 does when its device fails.
-func failedDisk(in *incident) string {
+// provokeFailedDisk shuts down the first node's file system, as ext4 does when its device fails.
+func provokeFailedDisk(in *incident) string {
 	const ext4Shutdown, withoutFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN and EXT4_GOING_FLAGS_NOLOGFLUSH in linux/ext4.h
-	image, mount := in.onExt4()
+	image, mount := in.moveToExt4()
 	root, err := os.Open(mount)
 	in.must(err)
 	in.must(errors.Join(unix.IoctlSetPointerInt(int(root.Fd()), ext4Shutdown, withoutFlush), root.Close()))
 	in.submitToBrokenDisk()
 	<-in.nodes[0].exited
 	in.undo = func() {
-		in.run("umount", mount)
-		in.run("mount", "-o", "loop", image, mount) // replays the file system's journal
+		in.runCommand("umount", mount)
+		in.runCommand("mount", "-o", "loop", image, mount) // replays the file system's journal
 	}
 	return in.nodes[0].stderr.String()
 }
 
-func readOnlyDisk(in *incident) string {
-	mount := in.onVolume()
-	in.run("mount", "-o", "remount,ro", mount)
-	in.undo = func() { in.run("mount", "-o", "remount,rw", mount) }
-	return in.refusal(in.nodes[0])
+func provokeReadOnlyDisk(in *incident) string {
+	mount := in.moveToOwnVolume()
+	in.runCommand("mount", "-o", "remount,ro", mount)
+	in.undo = func() { in.runCommand("mount", "-o", "remount,rw", mount) }
+	return in.startupError(in.nodes[0])
 }
 
-func fullDisk(in *incident) string {
-	f, err := os.Create(filepath.Join(in.onVolume(), "filler"))
+func provokeFullDisk(in *incident) string {
+	f, err := os.Create(filepath.Join(in.moveToOwnVolume(), "filler"))
 	in.must(err)
 	for block := make([]byte, 1<<20); err == nil; {
 		_, err = f.Write(block)
@@ -353,24 +353,24 @@ func fullDisk(in *incident) string {
 		in.t.Fatal(err)
 	}
 	in.undo = func() { in.must(os.Remove(f.Name())) }
-	return in.refusal(in.nodes[0])
+	return in.startupError(in.nodes[0])
 }
 
-// unmountedVolume starts the node on an empty mount point, in a mount namespace with its own /etc/fstab.
-func unmountedVolume(in *incident) string {
-	volume, point, fstab := in.onVolume(), in.t.TempDir(), filepath.Join(in.t.TempDir(), "fstab")
+// provokeUnmountedVolume starts the node on an empty mount point, in a mount namespace with its own /etc/fstab.
+func provokeUnmountedVolume(in *incident) string {
+	volume, point, fstab := in.moveToOwnVolume(), in.t.TempDir(), filepath.Join(in.t.TempDir(), "fstab")
 	writeFile(in.t, fstab, volume+" "+point+" none bind\n")
 	const bind = `mount --bind "$0" /etc/fstab && exec "$1"`
 	if out, err := exec.CommandContext(timeoutContext(in.t), "unshare", "-m", "sh", "-c", bind, fstab, "true").CombinedOutput(); err != nil {
 		in.t.Skipf("cannot replace /etc/fstab in a mount namespace: %v: %s", err, out)
 	}
-	in.nodes[0].data = filepath.Join(point, "data")
+	in.nodes[0].dataDir = filepath.Join(point, "data")
 	in.undo = func() {
-		in.run("mount", "--bind", volume, point)
-		in.t.Cleanup(func() { in.run("umount", point) })
+		in.runCommand("mount", "--bind", volume, point)
+		in.t.Cleanup(func() { in.runCommand("umount", point) })
 	}
 	cmd := exec.CommandContext(timeoutContext(in.t), "unshare", "-m", "sh", "-c", bind, fstab, os.Args[0])
-	cmd.Env = slices.Concat(os.Environ(), in.flags(in.nodes[0]), []string{roleEnv + "=node"})
+	cmd.Env = slices.Concat(os.Environ(), in.nodeEnv(in.nodes[0]), []string{roleEnv + "=node"})
 	out, _ := cmd.CombinedOutput()
 	return string(out)
 }
@@ -379,10 +379,10 @@ func unmountedVolume(in *incident) string {
 func withSavedCopy(name string, d damageFunc) damageFunc {
 	return func(in *incident, dir string) {
 		path, saved := filepath.Join(dir, name), filepath.Join(in.t.TempDir(), "saved")
-		in.run("cp", "-a", path, saved)
+		in.runCommand("cp", "-a", path, saved)
 		in.undo = func() {
 			in.must(os.RemoveAll(path))
-			in.run("cp", "-a", saved, path)
+			in.runCommand("cp", "-a", saved, path)
 		}
 		d(in, dir)
 	}
@@ -403,7 +403,7 @@ func replaceText(name, from, to string) damageFunc {
 // query runs a statement on the database of a stopped node and returns the first value, if any.
 func (in *incident) query(dir, statement string) (value string) {
 	in.t.Helper()
-	db, err := sql.Open("sqlite", filepath.Join(dir, stateFile))
+	db, err := sql.Open("sqlite", filepath.Join(dir, stateDatabasePath))
 	in.must(err)
 	if err := db.QueryRowContext(in.t.Context(), statement).Scan(&value); !errors.Is(err, sql.ErrNoRows) {
 		in.must(err)
@@ -412,17 +412,17 @@ func (in *incident) query(dir, statement string) (value string) {
 	return value
 }
 
-func foreignDatabase(in *incident, dir string) {
-	withSavedCopy(stateFile, func(in *incident, dir string) {
-		removeFiles(stateFile)(in, dir)
+func installForeignDatabase(in *incident, dir string) {
+	withSavedCopy(stateDatabasePath, func(in *incident, dir string) {
+		removeFiles(stateDatabasePath)(in, dir)
 		in.query(dir, "CREATE TABLE other (id INTEGER)")
 	})(in, dir)
 }
 
-// movedAtRunTime renames the log directory of the running first node and returns its last output.
-func movedAtRunTime(in *incident) string {
+// provokeMovedLogDir renames the log directory of the running first node and returns its last output.
+func provokeMovedLogDir(in *incident) string {
 	v := in.nodes[0]
-	path := filepath.Join(v.data, "raft")
+	path := filepath.Join(v.dataDir, "raft")
 	in.moveAside(path)
 	in.undo = func() { in.must(os.Rename(path+".old", path)) }
 	v.waitForOutput("can no longer keep its data")
@@ -430,15 +430,15 @@ func movedAtRunTime(in *incident) string {
 	return v.stderr.String()
 }
 
-// damagedRow damages a finished job, which the first node does not read at startup, and then reads it.
-func damagedRow(in *incident) string {
+// provokeDamagedRow damages a finished job, which the first node does not read at startup, and then reads it.
+func provokeDamagedRow(in *incident) string {
 	v := in.nodes[0]
 	j, err := v.client.Submit(timeoutContext(in.t), api.Submission{Type: "damaged"})
 	in.must(err)
 	_, err = v.client.Cancel(timeoutContext(in.t), j.ID, "")
 	in.must(err)
 	in.stop(v)
-	if in.query(v.data, "UPDATE jobs SET doc = zeroblob(length(doc)) WHERE id = (SELECT max(id) FROM jobs) RETURNING id") != fmt.Sprint(j.ID) {
+	if in.query(v.dataDir, "UPDATE jobs SET doc = zeroblob(length(doc)) WHERE id = (SELECT max(id) FROM jobs) RETURNING id") != fmt.Sprint(j.ID) {
 		in.t.Fatalf("job %d is not the last row", j.ID)
 	}
 	in.start(v)
@@ -462,10 +462,10 @@ func (in *incident) restoreFile(path string) error {
 	return err
 }
 
-// badBackup restores a changed copy of the backup and returns the error.
-func badBackup(change func([]byte) []byte) func(*incident) string {
+// provokeBadBackup restores a changed copy of the backup and returns the error.
+func provokeBadBackup(change func([]byte) []byte) func(*incident) string {
 	return func(in *incident) string {
-		b, err := os.ReadFile(filepath.Join(in.nodes[0].data, incidentBackup))
+		b, err := os.ReadFile(filepath.Join(in.nodes[0].dataDir, incidentBackupPath))
 		in.must(err)
 		path := filepath.Join(in.t.TempDir(), "backup.db")
 		writeFile(in.t, path, string(change(b)))
@@ -473,12 +473,12 @@ func badBackup(change func([]byte) []byte) func(*incident) string {
 	}
 }
 
-// contradictoryBackup restores a backup with a valid checksum whose columns disagree with its jobs.
-func contradictoryBackup(in *incident) string {
-	return badBackup(func(b []byte) []byte {
+// provokeInconsistentBackup restores a backup with a valid checksum whose columns disagree with its jobs.
+func provokeInconsistentBackup(in *incident) string {
+	return provokeBadBackup(func(b []byte) []byte {
 		size := len(b) / 4096 * 4096 // the pages, without the trailer
 		dir, oldSum := in.t.TempDir(), sha256.Sum256(b[:size])
-		path := filepath.Join(dir, stateFile)
+		path := filepath.Join(dir, stateDatabasePath)
 		in.must(os.MkdirAll(filepath.Dir(path), 0o700))
 		writeFile(in.t, path, string(b[:size]))
 		in.query(dir, "UPDATE jobs SET state = 5")

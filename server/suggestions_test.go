@@ -27,22 +27,22 @@ import (
 // The function receives the submatches of the pattern.
 type suggestion struct {
 	pattern string
-	follow  func(in *incident, match []string)
+	apply   func(in *incident, match []string)
 }
 
 var (
-	recoverAlone = suggestion{"run `orrery cluster recover --data (\\S+)` to (?:continue from the database|replay them)", (*incident).recoverNamed}
-	recoverAny   = suggestion{"otherwise keep the directory, which may be the last copy: stop all nodes and run `orrery cluster recover --data \\S+` " +
+	suggestRecoverStandalone = suggestion{"run `orrery cluster recover --data (\\S+)` to (?:continue from the database|replay them)", (*incident).recoverNamed}
+	suggestRecoverAnyNode    = suggestion{"otherwise keep the directory, which may be the last copy: stop all nodes and run `orrery cluster recover --data \\S+` " +
 		`on the one with the most recent data \(compare them with --dry-run\)`, (*incident).recoverMostRecent}
-	recoverQuarantined = suggestion{"if every node has lost its database, keep the data directories: stop all nodes and run `orrery cluster recover` " +
+	suggestRecoverQuarantined = suggestion{"if every node has lost its database, keep the data directories: stop all nodes and run `orrery cluster recover` " +
 		`on the one with the most recent data \(compare them with --dry-run\)`, (*incident).recoverMostRecent}
-	rejoinCluster = suggestion{
+	suggestRejoin = suggestion{
 		`if the other nodes are healthy and have a leader, move this node's data directory aside and start it again with --join`,
 		func(in *incident, _ []string) { in.rejoin(in.nodes[0], in.nodes[1]) },
 	}
-	restoreBackup = suggestion{"move the data directory of every node aside, start the nodes again and run `orrery restore` with the latest backup " +
+	suggestRestoreBackup = suggestion{"move the data directory of every node aside, start the nodes again and run `orrery restore` with the latest backup " +
 		`\(automatic backups are in backups/ in the old directories\)`, (*incident).restore}
-	writeCurrent = suggestion{`write (gen-\d+) into (\S+) and try again`, func(in *incident, m []string) {
+	suggestWriteCurrentFile = suggestion{`write (gen-\d+) into (\S+) and try again`, func(in *incident, m []string) {
 		writeFile(in.t, m[2], m[1])
 		in.start(in.nodes...)
 	}}
@@ -53,9 +53,9 @@ type suggestionCase struct {
 	nodes int  // 1 is a node without --cluster
 	long  bool // only with the long tests
 	// provoke damages the running cluster and returns the message that the operator sees.
-	provoke func(in *incident) string
-	problem string
-	fix     suggestion
+	provoke     func(in *incident) string
+	wantProblem string
+	fix         suggestion
 }
 
 // TestSuggestions provokes each startup or recovery error that suggests a fix, follows the
@@ -63,45 +63,45 @@ type suggestionCase struct {
 func TestSuggestions(t *testing.T) {
 	t.Parallel()
 	followSuggestions(t, []suggestionCase{
-		{"single node, log missing", 1, false, damageAllNodes(removeFiles("raft")), "log of this node is missing", recoverAlone},
-		{"single node, log damaged", 1, false, damageAllNodes(truncateFile("raft/raft.db")), "raft.db is damaged", recoverAlone},
-		{"single node, log cut", 1, false, damageAllNodes(cutLog), "was cut", recoverAlone},
-		{"single node, log of another node", 1, false, damageAllNodes(changeLogOwner), "belongs to node n-other", recoverAlone},
-		{"single node, log file missing beside its journal", 1, true, damageAllNodes(removeFiles("raft/raft.db")), "log of this node is missing", recoverAlone},
-		{"single node, database missing", 1, false, damageAllNodes(removeFiles("db")), "the log still has the missing entries", recoverAlone},
-		{"single node, database missing and log compacted", 1, true, afterCompaction(damageAllNodes(removeFiles("db"))), "is missing", restoreBackup},
-		{"single node, database outdated", 1, true, outdatedDatabase(false), "older than the log", recoverAlone},
+		{"single node, log missing", 1, false, damageAllNodes(removeFiles("raft")), "log of this node is missing", suggestRecoverStandalone},
+		{"single node, log damaged", 1, false, damageAllNodes(truncateFile("raft/raft.db")), "raft.db is damaged", suggestRecoverStandalone},
+		{"single node, log cut", 1, false, damageAllNodes(truncateLog), "was cut", suggestRecoverStandalone},
+		{"single node, log of another node", 1, false, damageAllNodes(changeLogOwner), "belongs to node n-other", suggestRecoverStandalone},
+		{"single node, log file missing beside its journal", 1, true, damageAllNodes(removeFiles("raft/raft.db")), "log of this node is missing", suggestRecoverStandalone},
+		{"single node, database missing", 1, false, damageAllNodes(removeFiles("db")), "the log still has the missing entries", suggestRecoverStandalone},
+		{"single node, database missing and log compacted", 1, true, afterCompaction(damageAllNodes(removeFiles("db"))), "is missing", suggestRestoreBackup},
+		{"single node, database outdated", 1, true, provokeOutdatedDatabase(false), "older than the log", suggestRecoverStandalone},
 		{
-			"single node, database outdated and log compacted", 1, true, outdatedDatabase(true), "older than the log",
+			"single node, database outdated and log compacted", 1, true, provokeOutdatedDatabase(true), "older than the log",
 			suggestion{"if you have neither the current db directory nor a newer backup, run `orrery cluster recover --data (\\S+)`", (*incident).recoverNamed},
 		},
-		{"single node, database damaged", 1, false, damageAllNodes(truncateFile("db/gen-1/state.db")), "is damaged", restoreBackup},
-		{"single node, database file missing", 1, true, damageAllNodes(removeFiles("db/gen-1")), "state.db is missing", restoreBackup},
-		{"single node, database overwritten", 1, true, damageAllNodes(overwriteFiles("db/gen-1/state.db")), "not a SQLite database", restoreBackup},
-		{"single node, backup copied over the database", 1, true, damageAllNodes(backupInPlace), "is a backup", restoreBackup},
+		{"single node, database damaged", 1, false, damageAllNodes(truncateFile("db/gen-1/state.db")), "is damaged", suggestRestoreBackup},
+		{"single node, database file missing", 1, true, damageAllNodes(removeFiles("db/gen-1")), "state.db is missing", suggestRestoreBackup},
+		{"single node, database overwritten", 1, true, damageAllNodes(overwriteFiles("db/gen-1/state.db")), "not a SQLite database", suggestRestoreBackup},
+		{"single node, backup copied over the database", 1, true, damageAllNodes(replaceDatabaseWithBackup), "is a backup", suggestRestoreBackup},
 		{"single node, write-ahead log of another database", 1, true, func(in *incident) string {
 			in.stop(in.nodes...) // the first write-ahead log holds the whole database
 			in.start(in.nodes...)
 			in.snapshot()
 			in.nodes[0].kill()
-			return damageAllNodes(backupInPlace)(in)
-		}, "belongs to another database", restoreBackup},
+			return damageAllNodes(replaceDatabaseWithBackup)(in)
+		}, "belongs to another database", suggestRestoreBackup},
 		{"single node, entry damaged", 1, true, func(in *incident) string {
 			in.snapshot()
 			return damageAllNodes(appendDamagedEntry)(in)
-		}, "the disk has changed it", recoverAny},
-		{"single node, log and database missing", 1, true, damageAllNodes(removeFiles("raft", "db")), "log of this node is missing", restoreBackup},
-		{"single node, CURRENT missing", 1, false, damageAllNodes(removeFiles("db/CURRENT")), "CURRENT is missing", writeCurrent},
-		{"single node, CURRENT damaged", 1, true, afterCompaction(damageAllNodes(overwriteFiles("db/CURRENT"))), "instead of the name", writeCurrent},
-		{"single node, node.json missing", 1, false, damageAllNodes(removeFiles("node.json")), "no node.json", recoverAny},
-		{"single node, node.json damaged", 1, true, damageAllNodes(overwriteFiles("node.json")), "node.json is damaged", recoverAny},
-		{"single node, database of another cluster", 1, true, damageAllNodes(changeCluster), "two clusters were mixed", recoverAny},
+		}, "the disk has changed it", suggestRecoverAnyNode},
+		{"single node, log and database missing", 1, true, damageAllNodes(removeFiles("raft", "db")), "log of this node is missing", suggestRestoreBackup},
+		{"single node, CURRENT missing", 1, false, damageAllNodes(removeFiles("db/CURRENT")), "CURRENT is missing", suggestWriteCurrentFile},
+		{"single node, CURRENT damaged", 1, true, afterCompaction(damageAllNodes(overwriteFiles("db/CURRENT"))), "instead of the name", suggestWriteCurrentFile},
+		{"single node, node.json missing", 1, false, damageAllNodes(removeFiles("node.json")), "no node.json", suggestRecoverAnyNode},
+		{"single node, node.json damaged", 1, true, damageAllNodes(overwriteFiles("node.json")), "node.json is damaged", suggestRecoverAnyNode},
+		{"single node, database of another cluster", 1, true, damageAllNodes(changeClusterID), "two clusters were mixed", suggestRecoverAnyNode},
 		{"single node, nothing to recover", 1, true, func(in *incident) string {
 			damageAllNodes(removeFiles("raft", "db"))(in)
 			return in.recoveryError(in.nodes[0])
-		}, "no usable database", restoreBackup},
+		}, "no usable database", suggestRestoreBackup},
 		{"single node, data directory in use", 1, true, func(in *incident) string {
-			return startupError(timeoutContext(in.t), in.t, dataEnv+"="+in.nodes[0].data, httpEnv+"=127.0.0.1:0")
+			return runUntilStartupError(timeoutContext(in.t), in.t, dataEnv+"="+in.nodes[0].dataDir, httpEnv+"=127.0.0.1:0")
 		}, "in use by another node", suggestion{`\(process (\d+)\); stop that one`, func(in *incident, m []string) {
 			if pid := strconv.Itoa(in.nodes[0].cmd.Process.Pid); m[1] != pid {
 				in.t.Fatalf("the error names process %s, want %s", m[1], pid)
@@ -110,31 +110,31 @@ func TestSuggestions(t *testing.T) {
 			in.start(in.nodes...)
 		}}},
 
-		{"every log missing", 3, false, damageAllNodes(removeFiles("raft")), "log of this node is missing", recoverAny},
-		{"every log damaged", 3, true, damageAllNodes(truncateFile("raft/raft.db")), "raft.db is damaged", recoverAny},
+		{"every log missing", 3, false, damageAllNodes(removeFiles("raft")), "log of this node is missing", suggestRecoverAnyNode},
+		{"every log damaged", 3, true, damageAllNodes(truncateFile("raft/raft.db")), "raft.db is damaged", suggestRecoverAnyNode},
 		{"every log missing, and the first node lags", 3, true, func(in *incident) string {
 			in.stop(in.nodes[0])
 			in.submit(in.nodes[1])
 			return damageAllNodes(removeFiles("raft"))(in)
-		}, "log of this node is missing", recoverAny},
-		{"every database missing", 3, true, damageUntilAllWait(removeFiles("db")), "database_lost", recoverQuarantined},
-		{"every database damaged", 3, true, damageUntilAllWait(overwriteFiles("db/gen-1/state.db", "db/gen-1/state.db-wal")), "database_lost", recoverQuarantined},
-		{"every database quarantined and the logs compacted", 3, true, afterCompaction(damageUntilAllWait(markDiscarded)), "database_lost", recoverQuarantined},
+		}, "log of this node is missing", suggestRecoverAnyNode},
+		{"every database missing", 3, true, damageAllDatabasesAndReadReadyz(removeFiles("db")), "database_lost", suggestRecoverQuarantined},
+		{"every database damaged", 3, true, damageAllDatabasesAndReadReadyz(overwriteFiles("db/gen-1/state.db", "db/gen-1/state.db-wal")), "database_lost", suggestRecoverQuarantined},
+		{"every database quarantined and the logs compacted", 3, true, afterCompaction(damageAllDatabasesAndReadReadyz(markDiscarded)), "database_lost", suggestRecoverQuarantined},
 		{"every CURRENT missing and the logs compacted", 3, true, func(in *incident) string {
-			afterCompaction(damageUntilAllWait(removeFiles("db/CURRENT")))(in)
+			afterCompaction(damageAllDatabasesAndReadReadyz(removeFiles("db/CURRENT")))(in)
 			in.stop(in.nodes...)
 			return in.recoveryError(in.nodes[0])
-		}, "CURRENT is missing", suggestion{writeCurrent.pattern, func(in *incident, m []string) {
+		}, "CURRENT is missing", suggestion{suggestWriteCurrentFile.pattern, func(in *incident, m []string) {
 			writeFile(in.t, m[2], m[1])
 			in.recoverNode(in.nodes[0])
 		}}},
-		{"one log missing", 3, true, damageFirstNode(removeFiles("raft")), "log of this node is missing", rejoinCluster},
-		{"one log damaged", 3, true, damageFirstNode(truncateFile("raft/raft.db")), "raft.db is damaged", rejoinCluster},
-		{"one log cut", 3, true, damageFirstNode(cutLog), "was cut", rejoinCluster},
-		{"one log of another node", 3, true, damageFirstNode(changeLogOwner), "belongs to node n-other", rejoinCluster},
-		{"one node without log and database file", 3, true, damageFirstNode(removeFiles("raft", "db/gen-1")), "state.db is missing", rejoinCluster},
-		{"one node.json damaged", 3, true, damageFirstNode(overwriteFiles("node.json")), "node.json is damaged", rejoinCluster},
-		{"one database of another cluster", 3, true, damageFirstNode(changeCluster), "two clusters were mixed", rejoinCluster},
+		{"one log missing", 3, true, damageFirstNode(removeFiles("raft")), "log of this node is missing", suggestRejoin},
+		{"one log damaged", 3, true, damageFirstNode(truncateFile("raft/raft.db")), "raft.db is damaged", suggestRejoin},
+		{"one log cut", 3, true, damageFirstNode(truncateLog), "was cut", suggestRejoin},
+		{"one log of another node", 3, true, damageFirstNode(changeLogOwner), "belongs to node n-other", suggestRejoin},
+		{"one node without log and database file", 3, true, damageFirstNode(removeFiles("raft", "db/gen-1")), "state.db is missing", suggestRejoin},
+		{"one node.json damaged", 3, true, damageFirstNode(overwriteFiles("node.json")), "node.json is damaged", suggestRejoin},
+		{"one database of another cluster", 3, true, damageFirstNode(changeClusterID), "two clusters were mixed", suggestRejoin},
 		{
 			"one founding.json damaged", 3, true, damageFirstNode(overwriteFiles(datadir.BootstrapFile)), "founding.json is damaged",
 			suggestion{`(\S+) is damaged; if this node has already joined its cluster, move the file aside and start the node again`, func(in *incident, m []string) {
@@ -147,29 +147,29 @@ func TestSuggestions(t *testing.T) {
 			_, err := in.nodes[1].client.RemoveMember(timeoutContext(in.t), v.id(), false)
 			in.must(err)
 			<-v.exited
-			return in.refusal(v)
-		}, "removed from its cluster", rejoinCluster},
+			return in.startupError(v)
+		}, "removed from its cluster", suggestRejoin},
 		{"member started without the key", 3, true, func(in *incident) string {
 			in.stop(in.nodes[0])
-			return in.refusal(in.nodes[0], keyEnv+"=")
+			return in.startupError(in.nodes[0], clusterKeyEnv+"=")
 		}, "needs the cluster key", suggestion{
 			`give the same file to every node, and name it with --cluster-key-file`,
 			func(in *incident, _ []string) { in.start(in.nodes[0]) },
 		}},
 		{"new disk without --join", 3, true, func(in *incident) string {
 			in.stop(in.nodes[0])
-			in.moveAside(in.nodes[0].data)
-			return in.refusal(in.nodes[0], joinEnv+"=", expectEnv+"=")
+			in.moveAside(in.nodes[0].dataDir)
+			return in.startupError(in.nodes[0], joinEnv+"=", bootstrapExpectEnv+"=")
 		}, "knows no other", suggestion{`name one with --join HOST:PORT`, func(in *incident, _ []string) {
-			in.nodes[0].spawn(joinSetting(in.nodes[1]))
+			in.nodes[0].spawn(joinEnvFor(in.nodes[1]))
 			mustBeReady(in.t, in.nodes[0])
 		}}},
 		{
-			"member started without --cluster", 3, true, withoutCluster, "belongs to a cluster with",
+			"member started without --cluster", 3, true, startWithoutClusterFlag, "belongs to a cluster with",
 			suggestion{`start it with --cluster`, func(in *incident, _ []string) { in.start(in.nodes...) }},
 		},
 		{
-			"member started without --cluster, the others lost", 3, true, withoutCluster, "belongs to a cluster with",
+			"member started without --cluster, the others lost", 3, true, startWithoutClusterFlag, "belongs to a cluster with",
 			suggestion{"if those nodes are permanently lost, run `orrery cluster recover --data (\\S+)`", func(in *incident, m []string) {
 				in.nodes = in.nodes[:1]
 				in.recoverNamed(m)
@@ -189,27 +189,27 @@ func followSuggestions(t *testing.T, tests []suggestionCase) {
 			in := newIncident(t, tt.nodes)
 			message := tt.provoke(in)
 			match := regexp.MustCompile(tt.fix.pattern).FindStringSubmatch(message)
-			if match == nil || !strings.Contains(message, tt.problem) {
-				t.Fatalf("want the problem %q and the suggestion %q, got:\n%s", tt.problem, tt.fix.pattern, message)
+			if match == nil || !strings.Contains(message, tt.wantProblem) {
+				t.Fatalf("want the problem %q and the suggestion %q, got:\n%s", tt.wantProblem, tt.fix.pattern, message)
 			}
-			tt.fix.follow(in, match)
-			in.check()
+			tt.fix.apply(in, match)
+			in.checkRecovered()
 		})
 	}
 }
 
 // incident is a cluster of processes with acknowledged jobs and a backup of them.
 type incident struct {
-	t     *testing.T
-	nodes []*testNode
-	jobs  map[job.ID]string // the type of each acknowledged job
-	env   []string          // overrides the flags of every node
-	ca    string            // the certificate of the nodes, if they use TLS
-	token string            // the API token, if the nodes require one
-	undo  func()            // removes the cause of the error, if provoke has set it
+	t      *testing.T
+	nodes  []*testNode
+	jobs   map[job.ID]string // the type of each acknowledged job
+	env    []string          // overrides the flags of every node
+	caFile string            // the certificate of the nodes, if they use TLS
+	token  string            // the API token, if the nodes require one
+	undo   func()            // removes the cause of the error, if provoke has set it
 }
 
-const incidentBackup = "backups/orrery-20200101T000000Z.db"
+const incidentBackupPath = "backups/orrery-20200101T000000Z.db"
 
 func newIncident(t *testing.T, nodes int) *incident {
 	t.Helper()
@@ -219,8 +219,8 @@ func newIncident(t *testing.T, nodes int) *incident {
 	in.submit(first)
 	in.snapshot()
 	in.submit(first)
-	in.must(os.MkdirAll(filepath.Join(first.data, "backups"), 0o700))
-	_, err := first.client.Backup(timeoutContext(t), filepath.Join(first.data, incidentBackup), nil)
+	in.must(os.MkdirAll(filepath.Join(first.dataDir, "backups"), 0o700))
+	_, err := first.client.Backup(timeoutContext(t), filepath.Join(first.dataDir, incidentBackupPath), nil)
 	in.must(err)
 	return in
 }
@@ -250,14 +250,14 @@ func (in *incident) snapshot() {
 	}
 }
 
-// check verifies that every node has every job and accepts a new one, also after a restart.
-func (in *incident) check() {
+// checkRecovered verifies that every node has every job and accepts a new one, also after a restart.
+func (in *incident) checkRecovered() {
 	in.t.Helper()
 	in.checkJobs()
 	for _, v := range in.nodes {
 		in.submit(v)
 	}
-	if testenv.Long() {
+	if testenv.IsLongRun() {
 		in.stop(in.nodes...)
 		in.start(in.nodes...)
 	}
@@ -269,31 +269,31 @@ func (in *incident) checkJobs() {
 	for _, v := range in.nodes {
 		for id, kind := range in.jobs {
 			if j, err := v.client.Get(timeoutContext(in.t), id); err != nil || j.Type != kind {
-				in.t.Fatalf("job %d on %s: got %+v, %v; want type %s", id, v.http, j, err, kind)
+				in.t.Fatalf("job %d on %s: got %+v, %v; want type %s", id, v.httpAddr, j, err, kind)
 			}
 		}
 	}
 }
 
-// flags returns the configuration with which a node is started.
-func (in *incident) flags(v *testNode) []string {
-	env := []string{dataEnv + "=" + v.data, httpEnv + "=" + v.http}
+// nodeEnv returns the configuration with which a node is started.
+func (in *incident) nodeEnv(v *testNode) []string {
+	env := []string{dataEnv + "=" + v.dataDir, httpEnv + "=" + v.httpAddr}
 	if len(in.nodes) > 1 {
-		env = append(env, clusterEnv+"="+v.cluster, keyEnv+"="+v.parent.keyFile, joinSetting(in.nodes...), expectSetting(len(in.nodes)))
+		env = append(env, clusterEnv+"="+v.clusterAddr, clusterKeyEnv+"="+v.testCluster.keyFile, joinEnvFor(in.nodes...), bootstrapExpectEnvFor(len(in.nodes)))
 	}
 	return append(env, in.env...)
 }
 
 func (in *incident) spawn(nodes ...*testNode) {
 	for _, v := range nodes {
-		cfg := client.Config{Addr: "http://" + v.http}
-		if in.ca != "" {
-			cfg = client.Config{Addr: "https://" + v.http, CAFile: in.ca}
+		cfg := client.Config{Addr: "http://" + v.httpAddr}
+		if in.caFile != "" {
+			cfg = client.Config{Addr: "https://" + v.httpAddr, CAFile: in.caFile}
 		}
 		cfg.Token = in.token
 		c, err := client.New(cfg)
 		in.must(err)
-		v.client, v.childProcess = c, spawnChild(in.t, "node", in.flags(v)...)
+		v.client, v.childProcess = c, spawnChild(in.t, "node", in.nodeEnv(v)...)
 	}
 }
 
@@ -310,9 +310,9 @@ func (in *incident) start(nodes ...*testNode) {
 func (in *incident) awaitVoters(nodes ...*testNode) {
 	in.t.Helper()
 	for _, v := range nodes {
-		v.parent.eventually("a voter", func() (bool, string) {
+		v.testCluster.eventually("a voter", func() (bool, string) {
 			c, err := v.status()
-			return err == nil && slices.ContainsFunc(c.Servers, func(m api.Server) bool { return m.ID == c.Node && m.Voter }), v.http
+			return err == nil && slices.ContainsFunc(c.Servers, func(m api.Server) bool { return m.ID == c.Node && m.Voter }), v.httpAddr
 		})
 	}
 }
@@ -329,15 +329,15 @@ func (in *incident) stop(nodes ...*testNode) {
 	}
 }
 
-// refusal starts a node with env added to its flags, and returns its startup error.
-func (in *incident) refusal(v *testNode, env ...string) string {
+// startupError starts a node with env added to its flags, and returns its startup error.
+func (in *incident) startupError(v *testNode, env ...string) string {
 	in.t.Helper()
-	return startupError(timeoutContext(in.t), in.t, append(in.flags(v), env...)...)
+	return runUntilStartupError(timeoutContext(in.t), in.t, append(in.nodeEnv(v), env...)...)
 }
 
 func (in *incident) recoveryError(v *testNode) string {
 	in.t.Helper()
-	r, err := recovery.Open(in.t.Context(), recovery.Config{Data: v.data})
+	r, err := recovery.Open(in.t.Context(), recovery.Config{Data: v.dataDir})
 	if err == nil {
 		in.t.Fatalf("the recovery was accepted: %+v (%v)", r, r.Close())
 	}
@@ -351,8 +351,8 @@ func (in *incident) moveAside(path string) {
 
 func (in *incident) rejoin(v, healthy *testNode) {
 	in.t.Helper()
-	in.moveAside(v.data)
-	v.spawn(joinSetting(healthy))
+	in.moveAside(v.dataDir)
+	v.spawn(joinEnvFor(healthy))
 	mustBeReady(in.t, v)
 	in.awaitVoters(v)
 }
@@ -360,18 +360,18 @@ func (in *incident) rejoin(v, healthy *testNode) {
 func (in *incident) restore([]string) {
 	in.t.Helper()
 	for _, v := range in.nodes {
-		in.moveAside(v.data)
+		in.moveAside(v.dataDir)
 	}
 	in.start(in.nodes...)
-	_, err := in.nodes[0].client.Restore(timeoutContext(in.t), filepath.Join(in.nodes[0].data+".old", incidentBackup), client.RestoreOptions{})
+	_, err := in.nodes[0].client.Restore(timeoutContext(in.t), filepath.Join(in.nodes[0].dataDir+".old", incidentBackupPath), client.RestoreOptions{})
 	in.must(err)
 }
 
 // recoverNamed recovers the data directory that the suggestion names.
 func (in *incident) recoverNamed(match []string) {
 	in.t.Helper()
-	if match[1] != in.nodes[0].data {
-		in.t.Fatalf("the suggestion names %s, want %s", match[1], in.nodes[0].data)
+	if match[1] != in.nodes[0].dataDir {
+		in.t.Fatalf("the suggestion names %s, want %s", match[1], in.nodes[0].dataDir)
 	}
 	in.recoverNode(in.nodes[0])
 }
@@ -383,7 +383,7 @@ func (in *incident) recoverMostRecent([]string) {
 	var best *testNode
 	var latest logstore.Position
 	for _, v := range in.nodes {
-		r, err := recovery.Open(in.t.Context(), recovery.Config{Data: v.data})
+		r, err := recovery.Open(in.t.Context(), recovery.Config{Data: v.dataDir})
 		in.must(err)
 		if pos := (logstore.Position{Term: r.Term, Index: r.Index}); latest.Before(pos) {
 			best, latest = v, pos
@@ -396,7 +396,7 @@ func (in *incident) recoverMostRecent([]string) {
 // recoverNode runs the recovery and then the steps that `orrery cluster recover` prints.
 func (in *incident) recoverNode(v *testNode) {
 	in.t.Helper()
-	r, err := recovery.Open(in.t.Context(), recovery.Config{Data: v.data})
+	r, err := recovery.Open(in.t.Context(), recovery.Config{Data: v.dataDir})
 	in.must(err)
 	done, err := r.Run(in.t.Context())
 	in.must(errors.Join(err, r.Close()))
@@ -423,9 +423,9 @@ func damageAllNodes(d damageFunc) func(*incident) string {
 	return func(in *incident) string {
 		in.stop(in.nodes...)
 		for _, v := range in.nodes {
-			d(in, v.data)
+			d(in, v.dataDir)
 		}
-		return in.refusal(in.nodes[0])
+		return in.startupError(in.nodes[0])
 	}
 }
 
@@ -433,14 +433,14 @@ func damageAllNodes(d damageFunc) func(*incident) string {
 func damageFirstNode(d damageFunc) func(*incident) string {
 	return func(in *incident) string {
 		in.stop(in.nodes[0])
-		d(in, in.nodes[0].data)
-		return in.refusal(in.nodes[0])
+		d(in, in.nodes[0].dataDir)
+		return in.startupError(in.nodes[0])
 	}
 }
 
-// damageUntilAllWait damages every database so that each node drops its state and waits for a leader. It
+// damageAllDatabasesAndReadReadyz damages every database so that each node drops its state and waits for a leader. It
 // returns the response of /readyz.
-func damageUntilAllWait(d damageFunc) func(*incident) string {
+func damageAllDatabasesAndReadReadyz(d damageFunc) func(*incident) string {
 	return func(in *incident) (body string) {
 		// These jobs are in the logs but probably not yet in the databases.
 		in.submit(in.nodes[0])
@@ -449,12 +449,12 @@ func damageUntilAllWait(d damageFunc) func(*incident) string {
 			v.kill()
 		}
 		for _, v := range in.nodes {
-			d(in, v.data)
+			d(in, v.dataDir)
 		}
 		in.spawn(in.nodes...)
 		for _, v := range in.nodes {
-			v.parent.eventually("waiting for a database", func() (bool, string) {
-				req, err := http.NewRequestWithContext(timeoutContext(in.t), http.MethodGet, "http://"+v.http+"/readyz", nil)
+			v.testCluster.eventually("waiting for a database", func() (bool, string) {
+				req, err := http.NewRequestWithContext(timeoutContext(in.t), http.MethodGet, "http://"+v.httpAddr+"/readyz", nil)
 				in.must(err)
 				resp, err := http.DefaultClient.Do(req)
 				if err != nil {
@@ -481,11 +481,11 @@ func afterCompaction(provoke func(*incident) string) func(*incident) string {
 func (in *incident) compact() {
 	in.t.Helper()
 	first := in.nodes[0]
-	_, err := first.client.Restore(timeoutContext(in.t), filepath.Join(first.data, incidentBackup), client.RestoreOptions{})
+	_, err := first.client.Restore(timeoutContext(in.t), filepath.Join(first.dataDir, incidentBackupPath), client.RestoreOptions{})
 	in.must(err)
 	for _, v := range in.nodes {
-		v.parent.eventually("the restored database", func() (bool, string) {
-			current, err := os.ReadFile(filepath.Join(v.data, "db/CURRENT"))
+		v.testCluster.eventually("the restored database", func() (bool, string) {
+			current, err := os.ReadFile(filepath.Join(v.dataDir, "db/CURRENT"))
 			return err == nil && !bytes.HasPrefix(current, []byte("gen-1\n")), string(current)
 		})
 		_, err := v.client.Backup(timeoutContext(in.t), filepath.Join(in.t.TempDir(), "b"), nil) // waits until the node has caught up
@@ -493,12 +493,12 @@ func (in *incident) compact() {
 	}
 }
 
-// outdatedDatabase puts an earlier copy of the database back.
-func outdatedDatabase(compact bool) func(*incident) string {
+// provokeOutdatedDatabase puts an earlier copy of the database back.
+func provokeOutdatedDatabase(compact bool) func(*incident) string {
 	return func(in *incident) string {
 		v, old := in.nodes[0], in.t.TempDir()
 		in.stop(v)
-		in.must(os.CopyFS(old, os.DirFS(filepath.Join(v.data, "db"))))
+		in.must(os.CopyFS(old, os.DirFS(filepath.Join(v.dataDir, "db"))))
 		in.start(v)
 		if compact {
 			in.compact()
@@ -513,9 +513,9 @@ func outdatedDatabase(compact bool) func(*incident) string {
 	}
 }
 
-func withoutCluster(in *incident) string {
+func startWithoutClusterFlag(in *incident) string {
 	in.stop(in.nodes...)
-	return startupError(timeoutContext(in.t), in.t, dataEnv+"="+in.nodes[0].data, httpEnv+"="+in.nodes[0].http)
+	return runUntilStartupError(timeoutContext(in.t), in.t, dataEnv+"="+in.nodes[0].dataDir, httpEnv+"="+in.nodes[0].httpAddr)
 }
 
 func removeFiles(names ...string) damageFunc {
@@ -538,14 +538,14 @@ func overwriteFiles(names ...string) damageFunc {
 	}
 }
 
-func backupInPlace(in *incident, dir string) {
-	b, err := os.ReadFile(filepath.Join(dir, incidentBackup))
+func replaceDatabaseWithBackup(in *incident, dir string) {
+	b, err := os.ReadFile(filepath.Join(dir, incidentBackupPath))
 	in.must(err)
 	writeFile(in.t, filepath.Join(dir, "db/gen-1/state.db"), string(b))
 }
 
-// changeCluster makes node.json name another cluster than the database does.
-func changeCluster(in *incident, dir string) {
+// changeClusterID makes node.json name another cluster than the database does.
+func changeClusterID(in *incident, dir string) {
 	d, err := datadir.Open(dir, "test")
 	in.must(err)
 	id := d.ClusterID()
@@ -562,8 +562,8 @@ func editLog(edit func(logstore.Backend) error) damageFunc {
 }
 
 var (
-	cutLog         = editLog(func(log logstore.Backend) error { return log.DeleteRange(3, 1<<40) })
-	changeLogOwner = editLog(func(log logstore.Backend) error { return log.Set(logstore.KeyNode, []byte("n-other")) })
+	truncateLog    = editLog(func(log logstore.Backend) error { return log.DeleteRange(3, 1<<40) })
+	changeLogOwner = editLog(func(log logstore.Backend) error { return log.Set(logstore.KeyNodeID, []byte("n-other")) })
 	// appendDamagedEntry adds an entry that does not match its checksum.
 	appendDamagedEntry = editLog(func(log logstore.Backend) error {
 		var l raft.Log
@@ -574,5 +574,5 @@ var (
 		return log.StoreLog(&raft.Log{Index: last + 1, Term: l.Term, Type: raft.LogCommand, Data: []byte("damaged"), Extensions: logstore.Checksum(nil)})
 	})
 	// markDiscarded has the effect of reading a damaged row.
-	markDiscarded = editLog(func(log logstore.Backend) error { return log.SetUint64(logstore.KeyDiscard, 1) })
+	markDiscarded = editLog(func(log logstore.Backend) error { return log.SetUint64(logstore.KeyDiscardDatabase, 1) })
 )

@@ -21,13 +21,13 @@ import (
 func TestSuggestionsForOtherSchema(t *testing.T) {
 	t.Parallel()
 	testenv.RequireLong(t, "builds a second binary")
-	migration := fmt.Sprintf("../fsm/schema/migrations/%04d.sql", schema.Newest+1)
+	migration := fmt.Sprintf("../fsm/schema/migrations/%04d.sql", schema.NewestVersion+1)
 	newer := programEnv + "=" + buildVariant(t, migration, "CREATE TABLE added (id INTEGER PRIMARY KEY) STRICT;")
 	upgrade := func(in *incident) {
 		in.stop(in.nodes...)
-		in.env = []string{newer, levelEnv + "=info"}
+		in.env = []string{newer, logLevelEnv + "=info"}
 		in.start(in.nodes...)
-		in.nodes[0].parent.eventually("the schema is migrated", func() (bool, string) {
+		in.nodes[0].testCluster.eventually("the schema is migrated", func() (bool, string) {
 			// A single node migrates before it is ready.
 			return len(in.nodes) == 1 || slices.ContainsFunc(in.nodes, func(v *testNode) bool {
 				return strings.Contains(v.stderr.String(), "every node knows the newer schema")
@@ -39,14 +39,14 @@ func TestSuggestionsForOtherSchema(t *testing.T) {
 	followSuggestions(t, []suggestionCase{
 		{"database of a newer version", 1, true, func(in *incident) string {
 			upgrade(in)
-			return withFlags(programEnv + "=")(in)
+			return startWithBadFlags(programEnv + "=")(in)
 		}, "schema version", restartWith(`with the version of Orrery that wrote it`)},
 		{"joining a newer cluster", 3, true, func(in *incident) string {
 			upgrade(in)
 			v := in.nodes[0]
 			in.stop(v)
-			in.moveAside(v.data)
-			return in.refusal(v, programEnv+"=")
+			in.moveAside(v.dataDir)
+			return in.startupError(v, programEnv+"=")
 		}, "schema version", restartWith(`start it with the version of Orrery that the cluster runs`)},
 		{"backup of a newer version", 1, true, func(in *incident) string {
 			upgrade(in)
@@ -55,7 +55,7 @@ func TestSuggestionsForOtherSchema(t *testing.T) {
 			_, err := v.client.Backup(timeoutContext(in.t), backup, nil)
 			in.must(err)
 			in.stop(v)
-			in.moveAside(v.data)
+			in.moveAside(v.dataDir)
 			in.env = nil
 			in.start(v)
 			return fmt.Sprint(in.restoreFile(backup))
@@ -119,21 +119,21 @@ func TestSuggestionForLegacyJournal(t *testing.T) {
 	}
 	in := &incident{t: t, nodes: newTestCluster(t).addNodes(1), jobs: map[job.ID]string{}}
 	source, v := t.TempDir(), in.nodes[0]
-	in.run("sh", "-c", `git -C .. archive "$0" | tar -x -C "$1" && go -C "$1" build -o orrery .`, commit, source)
+	in.runCommand("sh", "-c", `git -C .. archive "$0" | tar -x -C "$1" && go -C "$1" build -o orrery .`, commit, source)
 	runOld := func(stop syscall.Signal) {
-		cmd := exec.CommandContext(t.Context(), filepath.Join(source, "orrery"), "server", "--data", v.data, "--http", v.http)
+		cmd := exec.CommandContext(t.Context(), filepath.Join(source, "orrery"), "server", "--data", v.dataDir, "--http", v.httpAddr)
 		in.must(cmd.Start())
-		v.client = newClient(t, "http://"+v.http)
-		v.parent.eventually("the old version is ready", v.readyz)
+		v.client = newClient(t, "http://"+v.httpAddr)
+		v.testCluster.eventually("the old version is ready", v.readyz)
 		in.submit(v)
 		in.must(cmd.Process.Signal(stop))
 		_ = cmd.Wait()
 	}
 	runOld(syscall.SIGKILL)
-	if got := in.refusal(v); !strings.Contains(got, "start that version once, stop it with SIGTERM, then start this version again") {
+	if got := in.startupError(v); !strings.Contains(got, "start that version once, stop it with SIGTERM, then start this version again") {
 		t.Fatalf("unexpected error: %s", got)
 	}
 	runOld(syscall.SIGTERM)
 	in.start(v)
-	in.check()
+	in.checkRecovered()
 }

@@ -18,8 +18,8 @@ import (
 // twinState is the state of the agent in TestConcurrentTwinUpdatesSurviveFailover: a counter that all writers share, and a field for
 // each of them.
 type twinState struct {
-	Count int            `json:"count"`
-	Own   map[string]int `json:"own"`
+	Count     int            `json:"count"`
+	PerWriter map[string]int `json:"own"`
 }
 
 // TestConcurrentTwinUpdatesSurviveFailover has 64 writers change the desired state of one agent at three nodes while the leader
@@ -34,7 +34,7 @@ func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 	nodes := f.bootstrap(3)
 	var urls []string
 	for _, v := range nodes {
-		urls = append(urls, "http://"+v.http)
+		urls = append(urls, "http://"+v.httpAddr)
 	}
 
 	a, err := agent.New(agent.Config{Addrs: urls, ID: "pump"})
@@ -52,7 +52,7 @@ func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 	defer running.Wait()
 	defer stop()
 
-	var doubtful atomic.Int64 // changes of the counter of which nobody knows whether they were recorded
+	var unknownOutcomes atomic.Int64 // changes of the counter of which nobody knows whether they were recorded
 	half := make(chan struct{}, writers)
 	for i := range writers {
 		// Each begins at another node, and goes to the next one when that is gone.
@@ -68,7 +68,7 @@ func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 					_, err = c.PatchDesired(ctx, "pump", own, client.Precondition{})
 				}
 				if err == nil {
-					err = incrementCounter(ctx, c, &doubtful)
+					err = incrementCounter(ctx, c, &unknownOutcomes)
 				}
 				if err != nil {
 					t.Error(err)
@@ -86,9 +86,9 @@ func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 	leader.kill()
 	writing.Wait()
 
-	want := twinState{Count: writers * rounds, Own: map[string]int{}}
+	want := twinState{Count: writers * rounds, PerWriter: map[string]int{}}
 	for i := range writers {
-		want.Own[fmt.Sprint(i)] = rounds
+		want.PerWriter[fmt.Sprint(i)] = rounds
 	}
 	c, err := client.New(client.Config{Addrs: urls})
 	if err != nil {
@@ -103,7 +103,7 @@ func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 		if err := errors.Join(json.Unmarshal(twin.Desired.State, &desired), json.Unmarshal(twin.Reported.State, &reported)); err != nil {
 			return false, err.Error()
 		}
-		if desired.Count < want.Count || desired.Count > want.Count+int(doubtful.Load()) || !maps.Equal(desired.Own, want.Own) {
+		if desired.Count < want.Count || desired.Count > want.Count+int(unknownOutcomes.Load()) || !maps.Equal(desired.PerWriter, want.PerWriter) {
 			t.Fatalf("updates were lost: %s", twin.Desired.State)
 		}
 		return twin.Difference == nil && twin.SeenVersion == twin.Desired.Version && reported.Count == desired.Count, string(twin.Difference)
@@ -117,7 +117,7 @@ func isTransient(err error) bool {
 }
 
 // incrementCounter adds one to the counter that all writers share.
-func incrementCounter(ctx context.Context, c *client.Client, doubtful *atomic.Int64) error {
+func incrementCounter(ctx context.Context, c *client.Client, unknownOutcomes *atomic.Int64) error {
 	for {
 		twin, err := c.Twin(ctx, "pump")
 		if isTransient(err) {
@@ -132,7 +132,7 @@ func incrementCounter(ctx context.Context, c *client.Client, doubtful *atomic.In
 		}
 		_, err = c.PatchDesired(ctx, "pump", map[string]int{"count": now.Count + 1}, client.Precondition{Revision: twin.Desired.Version})
 		if isTransient(err) {
-			doubtful.Add(1)
+			unknownOutcomes.Add(1)
 			continue
 		}
 		if refused, ok := errors.AsType[*client.Error](err); !ok || refused.Code != client.CodePreconditionFailed {

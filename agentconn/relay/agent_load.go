@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// loadCacheTTL is how long agent loads are cached. Listing agents looks up the load of each one.
-	loadCacheTTL = 250 * time.Millisecond
+	// agentLoadCacheTTL is how long agent loads are cached. Listing agents looks up the load of each one.
+	agentLoadCacheTTL = 250 * time.Millisecond
 	// leaderQueryTimeout limits a query to the leader.
 	leaderQueryTimeout = 2 * time.Second
 )
 
-// loadCache holds the agent loads that the leader last returned.
-type loadCache struct {
+// agentLoadCache holds the agent loads that the leader last returned.
+type agentLoadCache struct {
 	mu        sync.Mutex
 	fetchedAt time.Time
 	leader    string
@@ -30,21 +30,21 @@ type loadCache struct {
 // AgentLoad returns the leader's view of an agent's load, or false if it is unknown.
 func (r *Relay) AgentLoad(key job.Key) (api.AgentLoad, bool) {
 	leader := r.leadership.Load().leader
-	if leader == r.node || leader == "" || r.mesh == nil {
+	if leader == r.nodeID || leader == "" || r.mesh == nil {
 		return r.sched.AgentLoad(key)
 	}
-	r.loads.mu.Lock()
-	defer r.loads.mu.Unlock()
-	if r.loads.leader != leader || time.Since(r.loads.fetchedAt) > loadCacheTTL {
-		r.loads.byAgent, r.loads.leader = r.fetchLoads(leader), leader
-		r.loads.fetchedAt = time.Now()
+	r.agentLoads.mu.Lock()
+	defer r.agentLoads.mu.Unlock()
+	if r.agentLoads.leader != leader || time.Since(r.agentLoads.fetchedAt) > agentLoadCacheTTL {
+		r.agentLoads.byAgent, r.agentLoads.leader = r.fetchAgentLoads(leader), leader
+		r.agentLoads.fetchedAt = time.Now()
 	}
-	load, ok := r.loads.byAgent[key]
+	load, ok := r.agentLoads.byAgent[key]
 	return load, ok
 }
 
-// fetchLoads queries the leader. It returns nil if the query fails.
-func (r *Relay) fetchLoads(leader string) map[job.Key]api.AgentLoad {
+// fetchAgentLoads queries the leader. It returns nil if the query fails.
+func (r *Relay) fetchAgentLoads(leader string) map[job.Key]api.AgentLoad {
 	ctx, cancel := context.WithTimeout(context.Background(), leaderQueryTimeout)
 	defer cancel()
 	b, err := r.mesh.Call(ctx, leader, methodAgentLoad, nil)
@@ -59,8 +59,8 @@ func (r *Relay) fetchLoads(leader string) map[job.Key]api.AgentLoad {
 	return all
 }
 
-// serveLoad returns the load of all agents as a gob, because JSON is too slow for 10,000 agents.
-func (r *Relay) serveLoad(context.Context, string, []byte) ([]byte, error) {
+// serveAgentLoads returns the load of all agents as a gob, because JSON is too slow for 10,000 agents.
+func (r *Relay) serveAgentLoads(context.Context, string, []byte) ([]byte, error) {
 	all, ok := r.sched.AgentLoads()
 	if !ok {
 		return nil, job.ErrNotLeader

@@ -12,7 +12,7 @@ import (
 )
 
 // callMemoryBytes is the memory, in bytes, that a call from another node counts as, and callInputMemoryBytes what it
-// adds if it streams input. Unread replies are limited separately, by agentconn.Config.ReplyBytes.
+// adds if it streams input. Unread replies are limited separately, by agentconn.Config.MaxUnreadReplyBytes.
 const callMemoryBytes, callInputMemoryBytes = 64 << 10, 512 << 10
 
 // CallAgents sends a call to each of the request's agents, through the node that the agent is connected
@@ -39,7 +39,7 @@ func (r *Relay) CallAgents(ctx context.Context, req *agentconn.CallRequest, onMe
 		byNode[node].agents = append(byNode[node].agents, a.Key())
 	}
 	for node, x := range byNode { // all readers of the input are there before one reads
-		x.attachInput(req.Input, node != r.node)
+		x.attachInput(req.Input, node != r.nodeID)
 		defer x.close()
 	}
 	if len(byNode) == 1 {
@@ -48,18 +48,18 @@ func (r *Relay) CallAgents(ctx context.Context, req *agentconn.CallRequest, onMe
 		}
 		return context.Cause(ctx)
 	}
-	var asking sync.WaitGroup
+	var calls sync.WaitGroup
 	for node, x := range byNode {
-		asking.Go(func() { r.callNode(ctx, node, x, &sink) })
+		calls.Go(func() { r.callNode(ctx, node, x, &sink) })
 	}
-	asking.Wait()
+	calls.Wait()
 	return context.Cause(ctx)
 }
 
 // nodeOf returns the node that an agent is recorded to be connected to.
 func (r *Relay) nodeOf(a *job.Agent) string {
 	if a.Node == "" || r.mesh == nil {
-		return r.node
+		return r.nodeID
 	}
 	return a.Node
 }
@@ -127,19 +127,19 @@ func failureReply(err error) *wire.Message {
 
 // callNode calls the agents of one node.
 func (r *Relay) callNode(ctx context.Context, node string, x *nodeCall, sink *replySink) {
-	if node == r.node {
+	if node == r.nodeID {
 		r.callLocalAgents(ctx, x, sink)
 		return
 	}
-	silent := make(map[job.Key]bool, len(x.agents))
+	unanswered := make(map[job.Key]bool, len(x.agents))
 	envs := make([]wire.Envelope, len(x.agents))
 	for i, a := range x.agents {
-		silent[a], envs[i].Agent = true, string(a)
+		unanswered[a], envs[i].Agent = true, string(a)
 	}
 	envs[0].Messages = []wire.Message{{Call: x.call}}
 	if len(x.inputReaders) > 0 {
-		id := r.inputs.add(x.inputReaders[0])
-		defer r.inputs.take(id)
+		id := r.callInputs.add(x.inputReaders[0])
+		defer r.callInputs.take(id)
 		envs[0].Session = id
 	}
 	err := func() error {
@@ -159,7 +159,7 @@ func (r *Relay) callNode(ctx context.Context, node string, x *nodeCall, sink *re
 				for j := range envs[i].Messages {
 					m := &envs[i].Messages[j]
 					if m.Reply != nil {
-						delete(silent, job.Key(envs[i].Agent))
+						delete(unanswered, job.Key(envs[i].Agent))
 					}
 					if !sink.deliver(ctx, job.Key(envs[i].Agent), m) {
 						return errCallerGone
@@ -169,10 +169,10 @@ func (r *Relay) callNode(ctx context.Context, node string, x *nodeCall, sink *re
 		}
 		return job.Errorf(job.Unavailable, "agent_gone", "node %s has ended the call", node)
 	}()
-	if ctx.Err() == nil && len(silent) > 0 {
+	if ctx.Err() == nil && len(unanswered) > 0 {
 		r.log.DebugContext(ctx, "agents of a node have not answered a call", obs.Node(node), obs.Err(err))
 	}
-	for a := range silent {
+	for a := range unanswered {
 		sink.deliver(ctx, a, failureReply(err))
 	}
 }
@@ -208,10 +208,10 @@ func (r *Relay) callAgent(ctx context.Context, agent job.Key, call *wire.Call, i
 	}
 	if input != nil {
 		feed, stop := context.WithCancel(ctx)
-		var feeding sync.WaitGroup
-		defer feeding.Wait()
+		var inputWG sync.WaitGroup
+		defer inputWG.Wait()
 		defer stop()
-		feeding.Go(func() { x.SendInput(feed, input) })
+		inputWG.Go(func() { x.SendInput(feed, input) })
 	}
 	defer x.Close("nobody waits for the answer any more")
 	for {
@@ -236,7 +236,7 @@ func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send fu
 		size += callInputMemoryBytes
 	}
 	if !r.streamMemory.Acquire(size) {
-		return job.Errorf(job.Overloaded, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.node)
+		return job.Errorf(job.Overloaded, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.nodeID)
 	}
 	defer r.streamMemory.Release(size)
 	x := nodeCall{agents: make([]job.Key, len(envs)), call: envs[0].Messages[0].Call}
@@ -249,10 +249,10 @@ func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send fu
 		in := agentconn.NewCallInput()
 		x.attachInput(in, false)
 		defer x.close()
-		var fetching sync.WaitGroup
-		defer fetching.Wait()
+		var fetchWG sync.WaitGroup
+		defer fetchWG.Wait()
 		defer cancel(nil)
-		fetching.Go(func() { r.fetchInput(ctx, from, envs[0].Session, in, cancel) })
+		fetchWG.Go(func() { r.fetchCallInput(ctx, from, envs[0].Session, in, cancel) })
 	}
 	r.callLocalAgents(ctx, &x, &replySink{cancel: cancel, onMessage: func(agent job.Key, m *wire.Message) error {
 		b, err := wire.AppendEnvelopes(nil, []wire.Envelope{{Agent: string(agent), Messages: []wire.Message{*m}}})

@@ -11,14 +11,14 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// inputRegistry holds the input streams of this node's callers until another node fetches them.
-type inputRegistry struct {
+// callInputRegistry holds the input streams of this node's callers until another node fetches them.
+type callInputRegistry struct {
 	mu   sync.Mutex
 	byID map[string]*agentconn.CallInputReader
 }
 
 // add registers r and returns the ID under which another node can fetch it.
-func (l *inputRegistry) add(r *agentconn.CallInputReader) string {
+func (l *callInputRegistry) add(r *agentconn.CallInputReader) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byID == nil {
@@ -30,7 +30,7 @@ func (l *inputRegistry) add(r *agentconn.CallInputReader) string {
 }
 
 // take removes and returns the reader with the given ID, or nil if there is none.
-func (l *inputRegistry) take(id string) *agentconn.CallInputReader {
+func (l *callInputRegistry) take(id string) *agentconn.CallInputReader {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r := l.byID[id]
@@ -38,9 +38,9 @@ func (l *inputRegistry) take(id string) *agentconn.CallInputReader {
 	return r
 }
 
-// serveInput streams a local caller's input to the node whose agents handle the call.
-func (r *Relay) serveInput(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
-	in := r.inputs.take(string(body))
+// serveCallInput streams a local caller's input to the node whose agents handle the call.
+func (r *Relay) serveCallInput(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
+	in := r.callInputs.take(string(body))
 	if in == nil {
 		return job.Errorf(job.NotFound, "call_not_found", "the call has ended")
 	}
@@ -62,9 +62,9 @@ func (r *Relay) serveInput(ctx context.Context, _ string, body []byte, send func
 	}
 }
 
-// fetchInput copies a remote caller's input to in, once an agent starts reading. It cancels the
+// fetchCallInput copies a remote caller's input to in, once an agent starts reading. It cancels the
 // call if the stream breaks.
-func (r *Relay) fetchInput(ctx context.Context, node, id string, in *agentconn.CallInput, end context.CancelCauseFunc) {
+func (r *Relay) fetchCallInput(ctx context.Context, node, id string, in *agentconn.CallInput, end context.CancelCauseFunc) {
 	if in.WaitForReader(ctx) != nil {
 		return
 	}

@@ -42,18 +42,18 @@ func TestCallsReachAgentsOnEveryNode(t *testing.T) {
 		}
 		w.setLeader(nil) // nobody leads
 		for _, x := range w.nodes {
-			said := map[string]int{}
+			chunkCounts := map[string]int{}
 			err := x.relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(`"hello"`), Timeout: 1000}}, func(by job.Key, m *wire.Message) error {
 				switch {
 				case m.Chunk != nil && m.Chunk.Line != nil:
-					said[m.Chunk.Line.Text]++
+					chunkCounts[m.Chunk.Line.Text]++
 				case m.Reply != nil:
-					said[string(by)+" answers "+m.Reply.Outcome+" "+m.Reply.Error.Message]++
+					chunkCounts[string(by)+" answers "+m.Reply.Outcome+" "+m.Reply.Error.Message]++
 				}
 				return nil
 			})
-			if err != nil || len(said) != 6 || said[`"hello" at a1`] != 1 || said["a2 answers failed a2"] != 1 {
-				t.Errorf("asked by %s: %v, %v", x.id, said, err)
+			if err != nil || len(chunkCounts) != 6 || chunkCounts[`"hello" at a1`] != 1 || chunkCounts["a2 answers failed a2"] != 1 {
+				t.Errorf("asked by %s: %v, %v", x.id, chunkCounts, err)
 			}
 		}
 		// One that is not where the record says it is has an answer, too.
@@ -91,19 +91,19 @@ func TestRemoteCallAppliesBackpressure(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		enough, read := errors.New("enough"), 0
+		cancel, read := errors.New("enough"), 0
 		err = w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: []*job.Agent{row}, Call: wire.Call{Type: "work"}}, func(_ job.Key, m *wire.Message) error {
 			synctest.Wait()
 			if ahead := int(sent.Load()) - read; ahead > 2<<20 {
 				t.Errorf("%d bytes were sent before they were read", ahead)
-				return enough
+				return cancel
 			}
 			if read += len(m.Chunk.Bytes); read > 8<<20 {
-				return enough
+				return cancel
 			}
 			return nil
 		})
-		if !errors.Is(err, enough) {
+		if !errors.Is(err, cancel) {
 			t.Errorf("ended with %v", err)
 		}
 		select {
@@ -171,16 +171,16 @@ func TestCallInputReachesAllNodes(t *testing.T) {
 				step <- struct{}{}
 			}
 		}()
-		answers := 0
+		replies := 0
 		err := w.nodes[0].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Input: true}, Input: in}, func(by job.Key, m *wire.Message) error {
 			if m.Reply == nil || m.Reply.Error == nil || m.Reply.Error.Message != fmt.Sprint(parts, " parts: EOF") {
 				t.Errorf("%s: %+v", by, m.Reply)
 			}
-			answers++
+			replies++
 			return nil
 		})
-		if err != nil || answers != 3 {
-			t.Errorf("%d answers, %v", answers, err)
+		if err != nil || replies != 3 {
+			t.Errorf("%d answers, %v", replies, err)
 		}
 	})
 }

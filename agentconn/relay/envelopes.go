@@ -21,16 +21,16 @@ func (r *Relay) SendToLeader(envs []wire.Envelope) {
 // forwardToLeader sends envelopes to the leader without batching heartbeats.
 func (r *Relay) forwardToLeader(envs []wire.Envelope) {
 	switch l := r.leadership.Load(); {
-	case l.leader == r.node:
+	case l.leader == r.nodeID:
 		r.sched.Deliver(envs)
 	case l.leader == "" || !r.sendEnvelopes(l.leader, methodToLeader, 0, envs):
-		r.markStale()
+		r.markNeedsResync()
 	}
 }
 
 // Deliver forwards envelopes from the scheduler to the nodes that hold the agents' sockets.
 func (r *Relay) Deliver(envs []wire.Envelope) {
-	elsewhere := func(e wire.Envelope) bool { return e.Node != r.node }
+	elsewhere := func(e wire.Envelope) bool { return e.Node != r.nodeID }
 	if !slices.ContainsFunc(envs, elsewhere) {
 		r.hub.Deliver(envs)
 		return
@@ -42,10 +42,10 @@ func (r *Relay) Deliver(envs []wire.Envelope) {
 	term := r.leadership.Load().term
 	for node, envs := range byNode {
 		switch {
-		case node == r.node:
+		case node == r.nodeID:
 			r.hub.Deliver(envs)
 		case r.mesh == nil || !r.sendEnvelopes(node, methodFromLeader, term, envs):
-			r.markNodeStale(node)
+			r.markNodeNeedsResync(node)
 		}
 	}
 }
@@ -56,12 +56,12 @@ func (r *Relay) sendEnvelopes(node, method string, term uint64, envs []wire.Enve
 		return false
 	}
 	all := true
-	for piece, size := range splitEnvelopes(envs) {
+	for batch, size := range splitEnvelopes(envs) {
 		body := make([]byte, 0, size+binary.MaxVarintLen64)
 		if method == methodFromLeader {
 			body = binary.AppendUvarint(body, term)
 		}
-		body, err := wire.AppendEnvelopes(body, piece)
+		body, err := wire.AppendEnvelopes(body, batch)
 		if err != nil {
 			r.log.Error("message to a node left out", obs.Node(node), obs.Err(err))
 			continue
@@ -75,12 +75,12 @@ func (r *Relay) sendEnvelopes(node, method string, term uint64, envs []wire.Enve
 // each batch with an upper bound on its encoded size.
 func splitEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 	return func(yield func([]wire.Envelope, int) bool) {
-		piece := make([]wire.Envelope, 0, len(envs))
+		batch := make([]wire.Envelope, 0, len(envs))
 		size := 0
 		for _, e := range envs {
 			for first := true; first || len(e.Messages) > 0; first = false {
 				part := e
-				n := wire.BatchLen(e.Messages)
+				n := wire.MessagesInNextFrame(e.Messages)
 				part.Messages, e.Messages = e.Messages[:n:n], e.Messages[n:]
 				if !first {
 					part.SessionUp, part.Reannounced = nil, false
@@ -89,24 +89,24 @@ func splitEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 					part.SessionDown = nil // it comes after the messages
 				}
 				if s := part.Msgsize(); size > 0 && size+s > wire.TargetFrameSize {
-					if !yield(piece, size) {
+					if !yield(batch, size) {
 						return
 					}
-					piece, size = nil, 0
+					batch, size = nil, 0
 				}
-				piece = append(piece, part)
+				batch = append(batch, part)
 				size += part.Msgsize()
 			}
 		}
-		if len(piece) > 0 {
-			yield(piece, size)
+		if len(batch) > 0 {
+			yield(batch, size)
 		}
 	}
 }
 
 // handleFromNode receives envelopes from another node's agents.
 func (r *Relay) handleFromNode(from string, body []byte) {
-	if l := r.leadership.Load(); l.leader != r.node && l.leader != "" {
+	if l := r.leadership.Load(); l.leader != r.nodeID && l.leader != "" {
 		return // the other node will learn who leads, and announce its sessions there
 	}
 	envs, err := wire.DecodeEnvelopes(body, peerDecodeLimits())

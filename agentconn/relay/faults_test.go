@@ -55,24 +55,24 @@ func TestCallsUnderConnectionFaults(t *testing.T) {
 		for i := range 12 {
 			all.Go(func() {
 				for n := i; ctx.Err() == nil; n += 12 {
-					question := strconv.Itoa(n)
-					heard := map[job.Key]int{}
-					err := w.nodes[i%3].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(question), Timeout: 5000}}, func(by job.Key, m *wire.Message) error {
-						heard[by]++
+					payload := strconv.Itoa(n)
+					replyCounts := map[job.Key]int{}
+					err := w.nodes[i%3].relay.CallAgents(w.t.Context(), &agentconn.CallRequest{Agents: agents, Call: wire.Call{Type: "work", Payload: job.JSON(payload), Timeout: 5000}}, func(by job.Key, m *wire.Message) error {
+						replyCounts[by]++
 						mu.Lock()
 						defer mu.Unlock()
 						switch e := m.Reply.Error; {
-						case e.Kind == "error" && e.Message == string(by)+question:
+						case e.Kind == "error" && e.Message == string(by)+payload:
 							good++
 						case e.Kind == "error":
-							t.Errorf("%s was asked %s and answers %q", by, question, e.Message)
+							t.Errorf("%s was asked %s and answers %q", by, payload, e.Message)
 						default: // agent_gone, agent_not_connected, node_unreachable …
 							bad++
 						}
 						return nil
 					})
-					if err != nil || len(heard) != 3 || heard["a0"]+heard["a1"]+heard["a2"] != 3 {
-						t.Errorf("question %s: %v, %v", question, heard, err)
+					if err != nil || len(replyCounts) != 3 || replyCounts["a0"]+replyCounts["a1"]+replyCounts["a2"] != 3 {
+						t.Errorf("question %s: %v, %v", payload, replyCounts, err)
 					}
 					time.Sleep(10 * time.Millisecond) // a refusal takes no time here
 				}
@@ -102,7 +102,7 @@ func TestOutputUnderConnectionFaults(t *testing.T) {
 		})
 		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
 		id := w.submit(job.Spec{MaxAttempts: 1})
-		w.waitUntil("the job runs", func() bool { return w.job(id).Attempt() == 1 })
+		w.waitUntil("the job runs", func() bool { return w.job(id).LatestAttemptNumber() == 1 })
 		ctx, stop := context.WithCancel(w.t.Context())
 		var breaking sync.WaitGroup
 		breaking.Go(func() { w.injectFaults(ctx, rand.New(rand.NewPCG(5, 6))) })
@@ -112,8 +112,8 @@ func TestOutputUnderConnectionFaults(t *testing.T) {
 		for {
 			over := w.job(id).State.Terminal()
 			opts.AttemptEnded = over
-			look, enough := context.WithTimeout(ctx, time.Second)
-			err := w.nodes[0].relay.Output(look, w.agentNodeOr("a", w.nodes[0].id), opts, func(c *wire.Chunk) error {
+			readCtx, cancel := context.WithTimeout(ctx, time.Second)
+			err := w.nodes[0].relay.StreamOutput(readCtx, w.agentNodeOr("a", w.nodes[0].id), opts, func(c *wire.Chunk) error {
 				if c.At < opts.Offset {
 					t.Errorf("byte %d comes after %d", c.At, opts.Offset)
 				}
@@ -128,7 +128,7 @@ func TestOutputUnderConnectionFaults(t *testing.T) {
 				opts.Offset = c.At + c.OutputLength()
 				return nil
 			})
-			enough()
+			cancel()
 			if over && err == nil {
 				break
 			}

@@ -42,9 +42,9 @@ type simCluster struct {
 	entries fsmtest.Sequencer
 	leader  *simNode // guarded by logMu; nil is nobody
 
-	drainMu sync.Mutex
-	drained map[string]bool
-	endTerm func()
+	drainMu       sync.Mutex
+	drainingNodes map[string]bool
+	endTerm       func()
 }
 
 type simNode struct {
@@ -58,8 +58,8 @@ type simNode struct {
 	stop  func()
 	// stopHub ends the hub, as a node does first that shuts down.
 	stopHub func()
-	// lossy is of how many messages that this node sends next one in three is dropped.
-	lossy atomic.Int64
+	// lossyMessagesLeft is of how many messages that this node sends next one in three is dropped.
+	lossyMessagesLeft atomic.Int64
 }
 
 // runSimCluster runs f in a bubble with n nodes, of which the first leads.
@@ -82,7 +82,7 @@ func runSimCluster(t *testing.T, n int, f func(w *simCluster)) {
 			time.Sleep(2 * time.Minute) // attempts to connect that nobody waits for any more
 			stopMachine()
 		}()
-		w.commit(&command.Migrate{To: schema.Newest}, &command.Init{ClusterID: "sim"})
+		w.commit(&command.Migrate{To: schema.NewestVersion}, &command.Init{ClusterID: "sim"})
 		for _, x := range w.nodes {
 			x.run()
 		}
@@ -98,7 +98,7 @@ func (w *simCluster) addNode(id string) {
 		log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("on", id)
 	}
 	x.mesh = link.New(link.Config{
-		Node: id, Listener: w.network.listen(id + ":link"), Log: log,
+		NodeID: id, Listener: w.network.listen(id + ":link"), Log: log,
 		Dial: func(ctx context.Context, node string) (net.Conn, error) {
 			return w.network.dial(ctx, id, node+":link")
 		},
@@ -113,8 +113,8 @@ func (w *simCluster) addNode(id string) {
 		return ids
 	}
 	x.relay = New(Config{NodeID: id, Mesh: lossyMesh{x.mesh, x}, PeerIDs: others, Log: log})
-	x.sched = scheduler.New(scheduler.Config{Machine: w.machine, Propose: x.propose, Send: x.relay.Deliver, Log: log, OnRepair: func(what string) {
-		w.t.Errorf("the leader repaired its accounting: %s", what)
+	x.sched = scheduler.New(scheduler.Config{Machine: w.machine, Propose: x.propose, Send: x.relay.Deliver, Log: log, OnRepair: func(description string) {
+		w.t.Errorf("the leader repaired its accounting: %s", description)
 	}})
 	x.hub = agentconn.New(agentconn.Config{
 		NodeID: id, ClusterID: w.machine.ClusterID, SendToLeader: x.relay.SendToLeader, Log: log,
@@ -129,7 +129,7 @@ func (w *simCluster) urls() (urls []string) {
 	w.drainMu.Lock()
 	defer w.drainMu.Unlock()
 	for _, x := range w.nodes {
-		if !w.drained[x.id] {
+		if !w.drainingNodes[x.id] {
 			urls = append(urls, x.url)
 		}
 	}
@@ -139,10 +139,10 @@ func (w *simCluster) urls() (urls []string) {
 func (w *simCluster) setDraining(id string, on bool) {
 	w.drainMu.Lock()
 	defer w.drainMu.Unlock()
-	if w.drained == nil {
-		w.drained = make(map[string]bool)
+	if w.drainingNodes == nil {
+		w.drainingNodes = make(map[string]bool)
 	}
-	w.drained[id] = on
+	w.drainingNodes[id] = on
 }
 
 // lossyMesh drops what simNode.lossy tells it to.
@@ -153,7 +153,7 @@ type lossyMesh struct {
 }
 
 func (m lossyMesh) Send(node, method string, body []byte) bool {
-	if left := m.node.lossy.Add(-1); left >= 0 && left%3 == 1 {
+	if left := m.node.lossyMessagesLeft.Add(-1); left >= 0 && left%3 == 1 {
 		return false
 	}
 	return m.Mesh.Send(node, method, body)
@@ -228,14 +228,14 @@ func (w *simCluster) setLeader(x *simNode) {
 			<-done
 		}
 	}
-	var told sync.WaitGroup
+	var notified sync.WaitGroup
 	for _, y := range w.nodes {
-		told.Go(func() {
+		notified.Go(func() {
 			time.Sleep(rand.N(20 * time.Millisecond))
 			y.relay.LeaderChanged(id)
 		})
 	}
-	told.Wait()
+	notified.Wait()
 	synctest.Wait()
 }
 
@@ -284,7 +284,7 @@ func (w *simCluster) job(id job.ID) *job.Job {
 }
 
 // waitUntil lets time pass until something is so, at most an hour.
-func (w *simCluster) waitUntil(what string, is func() bool) {
+func (w *simCluster) waitUntil(description string, is func() bool) {
 	w.t.Helper()
 	for range 36_000 {
 		synctest.Wait()
@@ -293,7 +293,7 @@ func (w *simCluster) waitUntil(what string, is func() bool) {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	w.t.Fatalf("it never came to it that %s", what)
+	w.t.Fatalf("it never came to it that %s", description)
 }
 
 // nodeOf returns the node that an agent is connected to, by the record.
@@ -342,7 +342,7 @@ func (w *simCluster) startAgent(id string, slots int, addrs []string, do func(ct
 type simNetwork struct {
 	mu        sync.Mutex
 	listeners map[string]*simListener
-	open      []*simConn
+	openConns []*simConn
 	// isolated are those that nobody reaches, and that reach nobody.
 	isolated map[string]bool
 }
@@ -370,7 +370,7 @@ type simConn struct {
 	net.Conn
 
 	from, to string
-	all      *simNetwork
+	network  *simNetwork
 	closed   chan struct{}
 	once     sync.Once
 }
@@ -401,7 +401,7 @@ func (r *simNetwork) dial(ctx context.Context, from, to string) (net.Conn, error
 		return nil, errors.New("nobody listens")
 	}
 	a, b := net.Pipe()
-	x, y := &simConn{Conn: a, from: from, to: node, all: r, closed: make(chan struct{})}, &simConn{Conn: b, from: from, to: node, all: r, closed: make(chan struct{})}
+	x, y := &simConn{Conn: a, from: from, to: node, network: r, closed: make(chan struct{})}, &simConn{Conn: b, from: from, to: node, network: r, closed: make(chan struct{})}
 	select {
 	case l.conns <- y:
 	case <-l.done:
@@ -411,7 +411,7 @@ func (r *simNetwork) dial(ctx context.Context, from, to string) (net.Conn, error
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.open = append(slices.DeleteFunc(r.open, func(c *simConn) bool {
+	r.openConns = append(slices.DeleteFunc(r.openConns, func(c *simConn) bool {
 		select {
 		case <-c.closed:
 			return true
@@ -425,13 +425,13 @@ func (r *simNetwork) dial(ctx context.Context, from, to string) (net.Conn, error
 // Close implements net.Conn. The other side does not hear of it when one is isolated.
 func (c *simConn) Close() error {
 	c.once.Do(func() { close(c.closed) })
-	if c.all.isCut(c) {
+	if c.network.isPartitioned(c) {
 		return c.SetDeadline(time.Unix(1, 0))
 	}
 	return c.Conn.Close()
 }
 
-func (r *simNetwork) isCut(c *simConn) bool {
+func (r *simNetwork) isPartitioned(c *simConn) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.isolated[c.from] || r.isolated[c.to]
@@ -440,22 +440,22 @@ func (r *simNetwork) isCut(c *simConn) bool {
 // Read implements net.Conn.
 func (c *simConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if c.all.isCut(c) && !errors.Is(err, os.ErrDeadlineExceeded) {
-		return 0, c.wait()
+	if c.network.isPartitioned(c) && !errors.Is(err, os.ErrDeadlineExceeded) {
+		return 0, c.waitUntilClosed()
 	}
 	return n, err
 }
 
 // Write implements net.Conn.
 func (c *simConn) Write(p []byte) (int, error) {
-	if c.all.isCut(c) {
+	if c.network.isPartitioned(c) {
 		return len(p), nil // into the void
 	}
 	return c.Conn.Write(p)
 }
 
-// wait waits until this end is closed.
-func (c *simConn) wait() error {
+// waitUntilClosed waits until this end is closed.
+func (c *simConn) waitUntilClosed() error {
 	<-c.closed
 	return net.ErrClosed
 }
@@ -463,7 +463,7 @@ func (c *simConn) wait() error {
 // sever breaks the connections between two, for which which returns true.
 func (r *simNetwork) sever(which func(from, to string) bool) {
 	r.mu.Lock()
-	open := slices.Clone(r.open)
+	open := slices.Clone(r.openConns)
 	r.mu.Unlock()
 	for _, c := range open {
 		if which(c.from, c.to) {

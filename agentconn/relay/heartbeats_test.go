@@ -13,15 +13,15 @@ import (
 // recordingScheduler is a leader that notes how much came at a time.
 type recordingScheduler struct {
 	Scheduler
-	sizes chan int
+	batchSizes chan int
 }
 
-func (i *recordingScheduler) Deliver(envs []wire.Envelope) { i.sizes <- len(envs) }
+func (i *recordingScheduler) Deliver(envs []wire.Envelope) { i.batchSizes <- len(envs) }
 
 // takeBatchSizes returns the sizes since the last call.
 func (i *recordingScheduler) takeBatchSizes() (sizes []int) {
-	for len(i.sizes) > 0 {
-		sizes = append(sizes, <-i.sizes)
+	for len(i.batchSizes) > 0 {
+		sizes = append(sizes, <-i.batchSizes)
 	}
 	return sizes
 }
@@ -30,21 +30,21 @@ func (i *recordingScheduler) takeBatchSizes() (sizes []int) {
 func TestIdleHeartbeatsAreBatched(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		leader := &recordingScheduler{sizes: make(chan int, 200)}
+		leader := &recordingScheduler{batchSizes: make(chan int, 200)}
 		r := New(Config{NodeID: "n1", Log: slog.New(slog.DiscardHandler)})
 		r.Bind(nil, leader)
 		r.leadership.Store(&leadership{leader: "n1", isLocal: true})
-		say := func(h *wire.Heartbeat) { r.SendToLeader([]wire.Envelope{{Messages: []wire.Message{{Heartbeat: h}}}}) }
+		send := func(h *wire.Heartbeat) { r.SendToLeader([]wire.Envelope{{Messages: []wire.Message{{Heartbeat: h}}}}) }
 		for range 100 {
-			say(&wire.Heartbeat{Seq: 1})
+			send(&wire.Heartbeat{Seq: 1})
 		}
-		say(&wire.Heartbeat{Seq: 1, Held: []wire.HeldAttempt{{Job: 1, Fence: 2}}}) // a lease hangs on it
+		send(&wire.Heartbeat{Seq: 1, Held: []wire.HeldAttempt{{Job: 1, Fence: 2}}}) // a lease hangs on it
 		if got, want := leader.takeBatchSizes(), []int{1, 1}; !slices.Equal(got, want) {
 			t.Errorf("at once came %v, want %v", got, want)
 		}
 		time.Sleep(10 * heartbeatBatchInterval)
 		synctest.Wait()
-		say(&wire.Heartbeat{Seq: 2})
+		send(&wire.Heartbeat{Seq: 2})
 		if got, want := leader.takeBatchSizes(), []int{99, 1}; !slices.Equal(got, want) {
 			t.Errorf("later came %v, want %v", got, want)
 		}

@@ -77,13 +77,13 @@ func TestLogsSurviveNodeAndMessageLoss(t *testing.T) {
 		{"the lead moves", func(w *simCluster, _ *rand.Rand) { w.setLeader(w.nodes[1]) }},
 		{"messages and links are lost", func(w *simCluster, random *rand.Rand) {
 			for range 10 {
-				w.nodes[random.IntN(3)].lossy.Store(20)
+				w.nodes[random.IntN(3)].lossyMessagesLeft.Store(20)
 				time.Sleep(100 * time.Millisecond)
 				w.network.sever(func(f, t string) bool { return f[0] == 'n' && t[0] == 'n' })
 				time.Sleep(time.Duration(random.IntN(400)) * time.Millisecond)
 			}
 			for _, x := range w.nodes {
-				x.lossy.Store(0)
+				x.lossyMessagesLeft.Store(0)
 			}
 		}},
 	} {

@@ -51,8 +51,8 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 			w.setDraining("n2", true)
 			w.nodes[1].hub.Drain(true)
 			w.waitUntil("the agent has moved", func() bool { return !slices.Contains([]string{"", "n2"}, w.nodeOf("a")) })
-			if took := time.Since(w.job(id).Attempts[0].DispatchedAt.Time()); took > 5*time.Second {
-				t.Errorf("moving took %s", took)
+			if elapsed := time.Since(w.job(id).Attempts[0].DispatchedAt.Time()); elapsed > 5*time.Second {
+				t.Errorf("moving took %s", elapsed)
 			}
 			// Who comes all the same is sent to another node.
 			rec := httptest.NewRecorder()

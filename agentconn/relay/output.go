@@ -10,17 +10,17 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// Output calls each for every output chunk of an attempt whose agent is connected to node, until
+// StreamOutput calls each for every output chunk of an attempt whose agent is connected to node, until
 // the attempt ends.
-func (r *Relay) Output(ctx context.Context, node string, opts agentconn.OutputOptions, each func(c *wire.Chunk) error) error {
-	if node == r.node || node == "" || r.mesh == nil {
-		return r.streamLocalOutput(ctx, opts, each)
+func (r *Relay) StreamOutput(ctx context.Context, node string, opts agentconn.OutputOptions, onItem func(c *wire.Chunk) error) error {
+	if node == r.nodeID || node == "" || r.mesh == nil {
+		return r.streamLocalOutput(ctx, opts, onItem)
 	}
 	body, err := json.Marshal(opts)
 	if err != nil {
 		return err
 	}
-	for b, err := range r.mesh.Stream(ctx, node, methodOutput, body) {
+	for b, err := range r.mesh.Stream(ctx, node, methodOutputStream, body) {
 		if err != nil {
 			return err
 		}
@@ -30,7 +30,7 @@ func (r *Relay) Output(ctx context.Context, node string, opts agentconn.OutputOp
 		}
 		for i := range msgs {
 			if c := msgs[i].Chunk; c != nil {
-				if err := each(c); err != nil {
+				if err := onItem(c); err != nil {
 					return err
 				}
 			}
@@ -39,8 +39,8 @@ func (r *Relay) Output(ctx context.Context, node string, opts agentconn.OutputOp
 	return nil
 }
 
-func (r *Relay) streamLocalOutput(ctx context.Context, opts agentconn.OutputOptions, each func(c *wire.Chunk) error) error {
-	out := r.hub.Output(opts)
+func (r *Relay) streamLocalOutput(ctx context.Context, opts agentconn.OutputOptions, onItem func(c *wire.Chunk) error) error {
+	out := r.hub.NewOutputReader(opts)
 	defer out.Close()
 	for {
 		c, err := out.Next(ctx)
@@ -50,20 +50,20 @@ func (r *Relay) streamLocalOutput(ctx context.Context, opts agentconn.OutputOpti
 		if err != nil {
 			return err
 		}
-		if err := each(&c); err != nil {
+		if err := onItem(&c); err != nil {
 			return err
 		}
 	}
 }
 
-// serveOutput streams the output of a local attempt to another node.
-func (r *Relay) serveOutput(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
+// serveOutputStream streams the output of a local attempt to another node.
+func (r *Relay) serveOutputStream(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
 	var opts agentconn.OutputOptions
 	if err := json.Unmarshal(body, &opts); err != nil {
 		return job.Errorf(job.Invalid, "invalid_request", "the request names no attempt")
 	}
 	if !r.streamMemory.Acquire(streamMemoryBytes) {
-		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.node)
+		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.nodeID)
 	}
 	defer r.streamMemory.Release(streamMemoryBytes)
 	return r.streamLocalOutput(ctx, opts, func(c *wire.Chunk) error {

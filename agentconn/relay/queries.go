@@ -55,10 +55,10 @@ func (r *Relay) tenantsLocal(_ context.Context, q tenantsRequest) (a tenantsResp
 
 // queryLeader sends a query to the leader. It calls answer directly if this node leads or no leader
 // is known.
-func queryLeader[Q, A any](ctx context.Context, r *Relay, method string, q Q, answer func(context.Context, Q) (A, error)) (a A, err error) {
+func queryLeader[Q, A any](ctx context.Context, r *Relay, method string, q Q, handler func(context.Context, Q) (A, error)) (a A, err error) {
 	leader := r.leadership.Load().leader
-	if leader == r.node || leader == "" || r.mesh == nil {
-		return answer(ctx, q)
+	if leader == r.nodeID || leader == "" || r.mesh == nil {
+		return handler(ctx, q)
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderQueryTimeout)
 	defer cancel()
@@ -73,13 +73,13 @@ func queryLeader[Q, A any](ctx context.Context, r *Relay, method string, q Q, an
 }
 
 // jsonHandler adapts a query function to a mesh handler with JSON bodies.
-func jsonHandler[Q, A any](answer func(context.Context, Q) (A, error)) func(context.Context, string, []byte) ([]byte, error) {
+func jsonHandler[Q, A any](handler func(context.Context, Q) (A, error)) func(context.Context, string, []byte) ([]byte, error) {
 	return func(ctx context.Context, _ string, body []byte) ([]byte, error) {
 		var q Q
 		if err := json.Unmarshal(body, &q); err != nil {
 			return nil, err
 		}
-		a, err := answer(ctx, q)
+		a, err := handler(ctx, q)
 		if err != nil {
 			return nil, err
 		}
@@ -104,12 +104,12 @@ type dryRunRequest struct {
 
 // DryRun returns the result of a scheduling dry run for s. It queries the leader, without sending
 // the payload.
-func (r *Relay) DryRun(ctx context.Context, namespace string, s *job.Spec) (scheduler.Outlook, error) {
+func (r *Relay) DryRun(ctx context.Context, namespace string, s *job.Spec) (scheduler.DryRunResult, error) {
 	q := dryRunRequest{namespace, *s}
 	q.Spec.Payload, q.Spec.PayloadBytes = nil, nil
 	return queryLeader(ctx, r, methodDryRun, q, r.dryRunLocal)
 }
 
-func (r *Relay) dryRunLocal(ctx context.Context, q dryRunRequest) (scheduler.Outlook, error) {
+func (r *Relay) dryRunLocal(ctx context.Context, q dryRunRequest) (scheduler.DryRunResult, error) {
 	return r.sched.DryRun(ctx, q.Namespace, &q.Spec)
 }

@@ -18,20 +18,20 @@ import (
 
 // The RPC methods between nodes. Their names are part of the node protocol.
 const (
-	methodToLeader   = "agents.up"       // to the leader: envelopes from agents
-	methodFromLeader = "agents.down"     // from the leader: its term and envelopes for agents
-	methodAnnounce   = "agents.announce" // from the leader: a request to announce all sessions
-	methodFollowLog  = "agents.follow"   // stream: a job's live log
-	methodOutput     = "agents.output"   // stream: an attempt's output
-	methodPost       = "agents.post"     // to an agent's node: a message for the agent
-	methodListen     = "agents.listen"   // stream: the messages that an agent posts
-	methodAgentLoad  = "agents.load"     // to the leader: the load of all agents
-	methodExplain    = "jobs.explain"    // to the leader: why a job is waiting
-	methodDryRun     = "jobs.foresee"    // to the leader: a dry run of a submission
-	methodKeyUsage   = "keys.use"        // to the leader: the usage of limit keys
-	methodTenants    = "queues.turns"    // to the leader: a queue's tenants
-	methodCall       = "agents.call"     // stream: agents' replies to a call
-	methodCallInput  = "agents.input"    // stream: a caller's input
+	methodToLeader          = "agents.up"       // to the leader: envelopes from agents
+	methodFromLeader        = "agents.down"     // from the leader: its term and envelopes for agents
+	methodAnnounce          = "agents.announce" // from the leader: a request to announce all sessions
+	methodLogStream         = "agents.follow"   // stream: a job's live log
+	methodOutputStream      = "agents.output"   // stream: an attempt's output
+	methodSendUserMessage   = "agents.post"     // to an agent's node: a message for the agent
+	methodUserMessageStream = "agents.listen"   // stream: the messages that an agent posts
+	methodAgentLoad         = "agents.load"     // to the leader: the load of all agents
+	methodExplain           = "jobs.explain"    // to the leader: why a job is waiting
+	methodDryRun            = "jobs.foresee"    // to the leader: a dry run of a submission
+	methodKeyUsage          = "keys.use"        // to the leader: the usage of limit keys
+	methodTenants           = "queues.turns"    // to the leader: a queue's tenants
+	methodCall              = "agents.call"     // stream: agents' replies to a call
+	methodCallInput         = "agents.input"    // stream: a caller's input
 )
 
 // peerDecodeLimits returns the limits for messages from other nodes, which have already validated
@@ -45,11 +45,11 @@ type Hub interface {
 	http.Handler
 	Deliver(envelopes []wire.Envelope)
 	LeaderChanged()
-	FollowLog(id job.ID) *agentconn.LogFollower
-	Output(opts agentconn.OutputOptions) *agentconn.OutputReader
-	Post(ctx context.Context, agent job.Key, p *wire.Post) error
-	Listen(agent job.Key) *agentconn.PostListener
-	StopListening(l *agentconn.PostListener)
+	SubscribeLog(id job.ID) *agentconn.LogSubscriber
+	NewOutputReader(opts agentconn.OutputOptions) *agentconn.OutputReader
+	SendUserMessage(ctx context.Context, agent job.Key, p *wire.Post) error
+	ListenForUserMessages(agent job.Key) *agentconn.UserMessageListener
+	StopListening(l *agentconn.UserMessageListener)
 	Call(ctx context.Context, agent job.Key, c wire.Call) (*agentconn.ActiveCall, error)
 }
 
@@ -59,7 +59,7 @@ type Scheduler interface {
 	AgentLoad(key job.Key) (api.AgentLoad, bool)
 	AgentLoads() (map[job.Key]api.AgentLoad, bool)
 	Explain(ctx context.Context, id job.ID) ([]scheduler.Reason, error)
-	DryRun(ctx context.Context, namespace string, s *job.Spec) (scheduler.Outlook, error)
+	DryRun(ctx context.Context, namespace string, s *job.Spec) (scheduler.DryRunResult, error)
 	KeyUsage(namespace, prefix string, most int) (uses []api.KeyUse, all int, err error)
 	Tenants(queue job.Key, most int) (turns []api.Turn, all int, err error)
 }
@@ -67,7 +67,7 @@ type Scheduler interface {
 // Relay carries messages between agents and the leader, whichever node the agent is connected to.
 // It is safe for concurrent use.
 type Relay struct {
-	node    string
+	nodeID  string
 	mesh    Mesh
 	peerIDs func() []string
 	log     *slog.Logger
@@ -80,21 +80,21 @@ type Relay struct {
 	streamMemory *memory.Pool
 
 	leadership atomic.Pointer[leadership]
-	loads      loadCache
-	inputs     inputRegistry
+	agentLoads agentLoadCache
+	callInputs callInputRegistry
 	heartbeats heartbeatBatch
 
 	// resyncSoon makes Run resynchronize after resyncRetryInterval, and resyncNow immediately.
 	resyncSoon, resyncNow chan struct{}
 
-	mu      sync.Mutex
-	leader  string // as reported by Raft or by the leader itself
-	term    uint64 // the highest term seen
-	leading bool   // this node leads
-	// stale is set when a message for the leader was dropped. staleNodes holds the nodes for which
+	mu       sync.Mutex
+	leader   string // as reported by Raft or by the leader itself
+	term     uint64 // the highest term seen
+	isLeader bool   // this node leads
+	// needsResync is set when a message for the leader was dropped. nodesNeedingResync holds the nodes for which
 	// a message from this leader was dropped.
-	stale      bool
-	staleNodes map[string]bool
+	needsResync        bool
+	nodesNeedingResync map[string]bool
 }
 
 // Mesh is the part of *link.Mesh that the relay uses.
@@ -102,7 +102,7 @@ type Mesh interface {
 	Handle(method string, h func(ctx context.Context, from string, body []byte) ([]byte, error))
 	HandleSend(method string, h func(from string, body []byte))
 	HandleStream(method string, h func(ctx context.Context, from string, body []byte, send func([]byte) error) error)
-	OnUp(func(node string))
+	OnPeerConnected(func(node string))
 	Connected(node string) bool
 	Send(node, method string, body []byte) bool
 	Call(ctx context.Context, node, method string, body []byte) ([]byte, error)
@@ -128,9 +128,9 @@ type Config struct {
 // New returns a relay and registers its handlers with the mesh. Call Bind before the mesh runs.
 func New(cfg Config) *Relay {
 	r := &Relay{
-		node: cfg.NodeID, mesh: cfg.Mesh, peerIDs: cfg.PeerIDs, log: cfg.Log,
+		nodeID: cfg.NodeID, mesh: cfg.Mesh, peerIDs: cfg.PeerIDs, log: cfg.Log,
 		congested: cfg.Congested, streamMemory: cfg.StreamMemory,
-		resyncSoon: make(chan struct{}, 1), resyncNow: make(chan struct{}, 1), staleNodes: make(map[string]bool),
+		resyncSoon: make(chan struct{}, 1), resyncNow: make(chan struct{}, 1), nodesNeedingResync: make(map[string]bool),
 	}
 	r.leadership.Store(new(leadership))
 	if r.peerIDs == nil {
@@ -140,18 +140,18 @@ func New(cfg Config) *Relay {
 		mesh.HandleSend(methodToLeader, r.handleFromNode)
 		mesh.HandleSend(methodFromLeader, r.handleFromLeader)
 		mesh.HandleSend(methodAnnounce, r.handleAnnounceRequest)
-		mesh.HandleStream(methodFollowLog, r.serveFollow)
-		mesh.HandleStream(methodOutput, r.serveOutput)
+		mesh.HandleStream(methodLogStream, r.serveLogStream)
+		mesh.HandleStream(methodOutputStream, r.serveOutputStream)
 		mesh.HandleStream(methodCall, r.serveCall)
-		mesh.HandleStream(methodListen, r.serveListen)
-		mesh.Handle(methodPost, r.servePost)
-		mesh.HandleStream(methodCallInput, r.serveInput)
-		mesh.Handle(methodAgentLoad, r.serveLoad)
+		mesh.HandleStream(methodUserMessageStream, r.serveUserMessageStream)
+		mesh.Handle(methodSendUserMessage, r.serveSendUserMessage)
+		mesh.HandleStream(methodCallInput, r.serveCallInput)
+		mesh.Handle(methodAgentLoad, r.serveAgentLoads)
 		mesh.Handle(methodExplain, jsonHandler(r.explainLocal))
 		mesh.Handle(methodDryRun, jsonHandler(r.dryRunLocal))
 		mesh.Handle(methodKeyUsage, jsonHandler(r.keyUsageLocal))
 		mesh.Handle(methodTenants, jsonHandler(r.tenantsLocal))
-		mesh.OnUp(r.onLinkUp)
+		mesh.OnPeerConnected(r.onLinkUp)
 	}
 	return r
 }

@@ -33,7 +33,7 @@ func newExecutionTracker(t *testing.T) *executionTracker {
 }
 
 // handler is a handler that takes a while, and writes down what else runs at that time.
-func (d *executionTracker) handler(id string, least, most time.Duration) func(context.Context, *agent.Job[job.JSON]) error {
+func (d *executionTracker) handler(id string, minDuration, maxDuration time.Duration) func(context.Context, *agent.Job[job.JSON]) error {
 	return func(ctx context.Context, j *agent.Job[job.JSON]) error {
 		d.mu.Lock()
 		if other := d.running[j.ID]; other != "" {
@@ -49,7 +49,7 @@ func (d *executionTracker) handler(id string, least, most time.Duration) func(co
 			delete(d.running, j.ID)
 		}()
 		select {
-		case <-time.After(least + rand.N(most-least+1)):
+		case <-time.After(minDuration + rand.N(maxDuration-minDuration+1)):
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -113,16 +113,16 @@ func TestJobsRunOnAgentsOfEveryNode(t *testing.T) {
 			if err != nil || len(reasons) != 1 || reasons[0].Kind != scheduler.NoAgent {
 				t.Errorf("%s says of the job: %v, %v", x.id, reasons, err)
 			}
-			outlook, err := x.relay.DryRun(w.t.Context(), "", w.job(id).Spec)
-			if err != nil || len(outlook.Reasons) != 1 || outlook.Reasons[0] != reasons[0] {
-				t.Errorf("%s says of another one like it: %+v, %v", x.id, outlook, err)
+			dryRun, err := x.relay.DryRun(w.t.Context(), "", w.job(id).Spec)
+			if err != nil || len(dryRun.Reasons) != 1 || dryRun.Reasons[0] != reasons[0] {
+				t.Errorf("%s says of another one like it: %+v, %v", x.id, dryRun, err)
 			}
 		}
 	})
 }
 
-// TestFollowLogFromEveryNode follows a job from every node; its agent is on one of them.
-func TestFollowLogFromEveryNode(t *testing.T) {
+// TestSubscribeLogFromEveryNode follows a job from every node; its agent is on one of them.
+func TestSubscribeLogFromEveryNode(t *testing.T) {
 	t.Parallel()
 	runSimCluster(t, 3, func(w *simCluster) {
 		begin, end := make(chan struct{}), make(chan struct{})
@@ -135,10 +135,10 @@ func TestFollowLogFromEveryNode(t *testing.T) {
 		})
 		w.waitUntil("the agent is connected", func() bool { return w.nodeOf("a") != "" })
 		id := w.submit(job.Spec{})
-		var followers sync.WaitGroup
+		var subscribers sync.WaitGroup
 		for _, x := range w.nodes {
-			f := x.relay.FollowLog(id)
-			followers.Go(func() {
+			f := x.relay.SubscribeLog(id)
+			subscribers.Go(func() {
 				defer f.Close()
 				lines, progress := 0, 0
 				for lines == 0 || progress == 0 {
@@ -159,10 +159,10 @@ func TestFollowLogFromEveryNode(t *testing.T) {
 		}
 		synctest.Wait()
 		close(begin)
-		followers.Wait()
+		subscribers.Wait()
 		synctest.Wait()
 		for _, x := range w.nodes {
-			if n := x.hub.FollowerCount(); n != 0 {
+			if n := x.hub.LogSubscriberCount(); n != 0 {
 				t.Errorf("%s still has %d followers", x.id, n)
 			}
 		}
@@ -171,28 +171,28 @@ func TestFollowLogFromEveryNode(t *testing.T) {
 	})
 }
 
-// TestRemoteFollowersAreLimited follows from elsewhere more often than a node has memory for.
-func TestRemoteFollowersAreLimited(t *testing.T) {
+// TestRemoteLogSubscribersAreLimited follows from elsewhere more often than a node has memory for.
+func TestRemoteLogSubscribersAreLimited(t *testing.T) {
 	t.Parallel()
 	runSimCluster(t, 2, func(w *simCluster) {
 		at, from := w.nodes[1], w.nodes[0]
 		at.relay.streamMemory = memory.NewPool("streams", 2*streamMemoryBytes)
-		var all []*agentconn.LogFollower
+		var all []*agentconn.LogSubscriber
 		for range 5 {
-			all = append(all, from.relay.FollowLog(1))
+			all = append(all, from.relay.SubscribeLog(1))
 		}
-		time.Sleep(10 * followRetryInterval)
-		if n := at.hub.FollowerCount(); n != 2 {
+		time.Sleep(10 * logSubscribeRetryInterval)
+		if n := at.hub.LogSubscriberCount(); n != 2 {
 			t.Errorf("%d followers at the other node", n)
 		}
 		for _, f := range all[:3] {
 			f.Close()
 		}
-		w.waitUntil("the others follow", func() bool { return at.hub.FollowerCount() == 2 })
+		w.waitUntil("the others follow", func() bool { return at.hub.LogSubscriberCount() == 2 })
 		for _, f := range all[3:] {
 			f.Close()
 		}
-		w.waitUntil("nobody follows", func() bool { return at.hub.FollowerCount() == 0 })
+		w.waitUntil("nobody follows", func() bool { return at.hub.LogSubscriberCount() == 0 })
 		if used := at.relay.streamMemory.Used(); used != 0 {
 			t.Errorf("%d bytes are taken in the end", used)
 		}
@@ -205,7 +205,7 @@ func TestRemoteFollowersAreLimited(t *testing.T) {
 // once only, and none is executed twice at a time.
 func TestLossyLinksLoseNoAttempts(t *testing.T) {
 	t.Parallel()
-	for seed := range testenv.Size[uint64](2, 8) {
+	for seed := range testenv.ShortOrLong[uint64](2, 8) {
 		t.Run(fmt.Sprintf("seed_%d", seed), func(t *testing.T) {
 			runSimCluster(t, 3, func(w *simCluster) { runLossyScenario(w, rand.New(rand.NewPCG(seed, 1))) })
 		})
@@ -230,7 +230,7 @@ func runLossyScenario(w *simCluster, random *rand.Rand) {
 			from, to := x.id, w.nodes[random.IntN(3)].id
 			w.network.sever(func(f, t string) bool { return f == from && t == to })
 		case 1:
-			x.lossy.Store(30)
+			x.lossyMessagesLeft.Store(30)
 		case 2:
 			w.network.sever(func(f, t string) bool { return f[0] == 'n' && t[0] == 'n' })
 		case 3:
@@ -239,7 +239,7 @@ func runLossyScenario(w *simCluster, random *rand.Rand) {
 		time.Sleep(time.Duration(random.IntN(1500)) * time.Millisecond)
 	}
 	for _, x := range w.nodes {
-		x.lossy.Store(0)
+		x.lossyMessagesLeft.Store(0)
 	}
 	w.waitUntil("all jobs have ended", func() bool { return w.allFinished(ids) })
 	for _, id := range ids {
@@ -256,8 +256,8 @@ func runLossyScenario(w *simCluster, random *rand.Rand) {
 	}
 }
 
-// TestPostsCrossNodes sends messages from node to node, both ways.
-func TestPostsCrossNodes(t *testing.T) {
+// TestUserMessagesCrossNodes sends messages from node to node, both ways.
+func TestUserMessagesCrossNodes(t *testing.T) {
 	t.Parallel()
 	runSimCluster(t, 2, func(w *simCluster) {
 		w.startAgent("a", 1, []string{w.nodes[1].url}, func(context.Context, *agent.Job[job.JSON]) error { return nil })
@@ -266,7 +266,7 @@ func TestPostsCrossNodes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = w.nodes[0].relay.Post(w.t.Context(), row, &wire.Post{Topic: "x"})
+		err = w.nodes[0].relay.SendUserMessage(w.t.Context(), row, &wire.Post{Topic: "x"})
 		if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "takes_no_messages" {
 			t.Errorf("an agent without OnMessage: %v", err)
 		}

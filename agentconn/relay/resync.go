@@ -20,11 +20,11 @@ type leadership struct {
 func (r *Relay) handleAnnounceRequest(from string, body []byte) {
 	term, n := binary.Uvarint(body)
 	r.mu.Lock()
-	if n <= 0 || term < r.term || r.leading {
+	if n <= 0 || term < r.term || r.isLeader {
 		r.mu.Unlock()
 		return
 	}
-	r.leader, r.term, r.stale = from, term, true
+	r.leader, r.term, r.needsResync = from, term, true
 	r.publishLeadership()
 	r.mu.Unlock()
 	notifyNonBlocking(r.resyncNow)
@@ -32,9 +32,9 @@ func (r *Relay) handleAnnounceRequest(from string, body []byte) {
 
 // publishLeadership updates r.leadership. r.mu must be held.
 func (r *Relay) publishLeadership() {
-	l := &leadership{leader: r.leader, term: r.term, isLocal: r.leading}
-	if r.leading {
-		l.leader = r.node
+	l := &leadership{leader: r.leader, term: r.term, isLocal: r.isLeader}
+	if r.isLeader {
+		l.leader = r.nodeID
 	}
 	r.leadership.Store(l)
 }
@@ -43,7 +43,7 @@ func (r *Relay) publishLeadership() {
 func (r *Relay) LeaderChanged(id string) {
 	r.mu.Lock()
 	r.leader = id
-	r.stale = r.stale || id != "" && id != r.node
+	r.needsResync = r.needsResync || id != "" && id != r.nodeID
 	r.publishLeadership()
 	r.mu.Unlock()
 	notifyNonBlocking(r.resyncNow)
@@ -53,21 +53,21 @@ func (r *Relay) LeaderChanged(id string) {
 // The caller must call end when the term is over.
 func (r *Relay) BeginTerm(term uint64) (end func()) {
 	r.mu.Lock()
-	r.leading, r.term, r.stale = true, max(term, r.term), false
+	r.isLeader, r.term, r.needsResync = true, max(term, r.term), false
 	r.publishLeadership()
 	r.mu.Unlock()
 	r.hub.LeaderChanged()
 	for _, node := range r.peerIDs() {
-		if node != r.node {
+		if node != r.nodeID {
 			r.requestAnnounce(node)
 		}
 	}
 	return func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.leading = false
-		clear(r.staleNodes)
-		r.stale = r.stale || r.leader != "" && r.leader != r.node
+		r.isLeader = false
+		clear(r.nodesNeedingResync)
+		r.needsResync = r.needsResync || r.leader != "" && r.leader != r.nodeID
 		r.publishLeadership()
 		notifyNonBlocking(r.resyncSoon)
 	}
@@ -77,7 +77,7 @@ func (r *Relay) BeginTerm(term uint64) (end func()) {
 func (r *Relay) requestAnnounce(node string) {
 	l := r.leadership.Load()
 	if l.isLocal && !r.mesh.Send(node, methodAnnounce, binary.AppendUvarint(nil, l.term)) {
-		r.markNodeStale(node)
+		r.markNodeNeedsResync(node)
 	}
 }
 
@@ -85,31 +85,31 @@ func (r *Relay) requestAnnounce(node string) {
 func (r *Relay) onLinkUp(node string) {
 	r.mu.Lock()
 	switch {
-	case r.leading:
-		r.staleNodes[node] = true
+	case r.isLeader:
+		r.nodesNeedingResync[node] = true
 	case node == r.leader:
-		r.stale = true
+		r.needsResync = true
 	}
 	r.mu.Unlock()
 	notifyNonBlocking(r.resyncNow)
 }
 
-// markStale schedules an announcement of this node's sessions to the leader.
-func (r *Relay) markStale() {
+// markNeedsResync schedules an announcement of this node's sessions to the leader.
+func (r *Relay) markNeedsResync() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.stale {
-		r.stale = true
+	if !r.needsResync {
+		r.needsResync = true
 		notifyNonBlocking(r.resyncSoon)
 	}
 }
 
-// markNodeStale schedules a request for a node to announce its sessions.
-func (r *Relay) markNodeStale(node string) {
+// markNodeNeedsResync schedules a request for a node to announce its sessions.
+func (r *Relay) markNodeNeedsResync(node string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.leading && !r.staleNodes[node] {
-		r.staleNodes[node] = true
+	if r.isLeader && !r.nodesNeedingResync[node] {
+		r.nodesNeedingResync[node] = true
 		notifyNonBlocking(r.resyncSoon)
 	}
 }
@@ -139,15 +139,15 @@ func (r *Relay) Run(ctx context.Context) error {
 func (r *Relay) resync() bool {
 	r.mu.Lock()
 	l := *r.leadership.Load()
-	announce := r.stale && l.leader != "" && (l.leader == r.node || r.mesh != nil && r.mesh.Connected(l.leader))
+	announce := r.needsResync && l.leader != "" && (l.leader == r.nodeID || r.mesh != nil && r.mesh.Connected(l.leader))
 	if announce {
-		r.stale = false
+		r.needsResync = false
 	}
 	var nodes []string
-	for node := range r.staleNodes {
+	for node := range r.nodesNeedingResync {
 		if !l.isLocal || r.mesh.Connected(node) {
 			nodes = append(nodes, node)
-			delete(r.staleNodes, node)
+			delete(r.nodesNeedingResync, node)
 		}
 	}
 	r.mu.Unlock()
@@ -161,7 +161,7 @@ func (r *Relay) resync() bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.stale && l.leader != "" || len(r.staleNodes) > 0
+	return r.needsResync && l.leader != "" || len(r.nodesNeedingResync) > 0
 }
 
 // notifyNonBlocking signals c unless a signal is already pending.

@@ -7,11 +7,11 @@ import (
 )
 
 // Thousands of goroutines that become runnable together delay Raft's goroutines for longer than the
-// leader's lease. Agents are therefore called in waves of waveSize. A wave starts when the previous
+// leader's lease. Agents are therefore called in waves of callsPerWave. A wave starts when the previous
 // one has finished, or after waveTimeout.
 const (
-	waveSize    = 128
-	waveTimeout = 20 * time.Millisecond
+	callsPerWave = 128
+	waveTimeout  = 20 * time.Millisecond
 )
 
 // runInWaves calls f for 0 to n-1, each in a goroutine, and returns when all have returned. No wave begins after
@@ -19,9 +19,9 @@ const (
 func runInWaves(ctx context.Context, n int, f func(i int)) {
 	var all sync.WaitGroup
 	defer all.Wait()
-	for first := 0; first < n && ctx.Err() == nil; first += waveSize {
+	for first := 0; first < n && ctx.Err() == nil; first += callsPerWave {
 		var wave sync.WaitGroup
-		for i := first; i < min(n, first+waveSize); i++ {
+		for i := first; i < min(n, first+callsPerWave); i++ {
 			wave.Go(func() { f(i) })
 		}
 		next, done := context.WithTimeout(ctx, waveTimeout)

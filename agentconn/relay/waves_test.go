@@ -10,7 +10,7 @@ import (
 
 func TestRunInWaves(t *testing.T) {
 	t.Parallel()
-	const agents = 2*waveSize + 1
+	const agents = 2*callsPerWave + 1
 	for _, tt := range []struct {
 		name            string
 		answer, timeout time.Duration
@@ -19,20 +19,20 @@ func TestRunInWaves(t *testing.T) {
 	}{
 		{"a wave follows the answers of the one before", time.Millisecond, time.Hour, agents, 3 * time.Millisecond},
 		{"slow agents answer side by side", time.Minute, time.Hour, agents, time.Minute + 2*waveTimeout},
-		{"nobody is called after the end", time.Minute, waveTimeout / 2, waveSize, time.Minute},
+		{"nobody is called after the end", time.Minute, waveTimeout / 2, callsPerWave, time.Minute},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), tt.timeout)
 				defer cancel()
 				var called atomic.Int64
-				began := time.Now()
+				start := time.Now()
 				runInWaves(ctx, agents, func(int) {
 					<-time.After(tt.answer)
 					called.Add(1)
 				})
-				if took := time.Since(began); called.Load() != tt.called || took != tt.took {
-					t.Errorf("%d were called in %s, want %d in %s", called.Load(), took, tt.called, tt.took)
+				if elapsed := time.Since(start); called.Load() != tt.called || elapsed != tt.took {
+					t.Errorf("%d were called in %s, want %d in %s", called.Load(), elapsed, tt.called, tt.took)
 				}
 			})
 		})

@@ -16,9 +16,9 @@ const (
 	// MaxBatchDepth bounds how deep batches are nested; one without a parent has depth 1.
 	// The end of a job may end as many batches at once.
 	MaxBatchDepth = 8
-	// MaxBatchSpec bounds a BatchSpec with its callbacks, in bytes: it is written again with
+	// MaxBatchSpecBytes bounds a BatchSpec with its callbacks, in bytes: it is written again with
 	// the counts, as long as jobs end.
-	MaxBatchSpec = 64 << 10
+	MaxBatchSpecBytes = 64 << 10
 )
 
 // BatchState is where a batch stands.

@@ -93,8 +93,8 @@ const (
 
 // Bounds of Collect, and its default.
 const (
-	MaxCollect     = 1000
-	DefaultCollect = 100
+	MaxCollectedPayloads     = 1000
+	DefaultCollectedPayloads = 100
 )
 
 var (
@@ -138,11 +138,13 @@ func (u *Unique) BlocksDuplicatesIn(s State) bool {
 // Deduplicates reports whether a submission may become a part of a job that is there.
 func (s *Spec) Deduplicates() bool { return s.Unique != nil || s.Debounce != nil || s.Collect != nil }
 
-// Deferred reports whether the job can't be dispatched with its submission, whatever its time.
-func (s *Spec) Deferred() bool { return s.Debounce != nil || s.Collect != nil || s.DependsOn != nil }
+// WaitsBeforeDispatch reports whether the job can't be dispatched with its submission, whatever its time.
+func (s *Spec) WaitsBeforeDispatch() bool {
+	return s.Debounce != nil || s.Collect != nil || s.DependsOn != nil
+}
 
-// MaxUniqueBy bounds Unique.By, and MaxPointer each of its JSON pointers, in bytes.
+// MaxUniqueByFields bounds Unique.By, and MaxJSONPointerBytes each of its JSON pointers, in bytes.
 const (
-	MaxUniqueBy = 16
-	MaxPointer  = 256
+	MaxUniqueByFields   = 16
+	MaxJSONPointerBytes = 256
 )

@@ -22,10 +22,10 @@ type EnumError struct {
 func (e *EnumError) Error() string { return e.MessageWithSuggestion("") }
 
 // MessageWithSuggestion names only the word that was probably meant; all when near is empty.
-func (e *EnumError) MessageWithSuggestion(near string) string {
+func (e *EnumError) MessageWithSuggestion(suggestion string) string {
 	text := fmt.Sprintf("%q is not %s; ", truncateForError([]byte(e.Value)), e.Description)
-	if near != "" {
-		return text + fmt.Sprintf("did you mean %q?", near)
+	if suggestion != "" {
+		return text + fmt.Sprintf("did you mean %q?", suggestion)
 	}
 	last := len(e.Known) - 1
 	if last < 1 {
@@ -35,7 +35,7 @@ func (e *EnumError) MessageWithSuggestion(near string) string {
 }
 
 // parseEnum finds a word among names, of which an empty one is no word.
-func parseEnum[T ~uint8](names []string, what string, b []byte, to *T) error {
+func parseEnum[T ~uint8](names []string, description string, b []byte, to *T) error {
 	for i, n := range names {
 		if n != "" && n == string(b) {
 			*to = T(i)
@@ -43,5 +43,5 @@ func parseEnum[T ~uint8](names []string, what string, b []byte, to *T) error {
 		}
 	}
 	known := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == "" })
-	return &EnumError{Value: string(b), Description: what, Known: known}
+	return &EnumError{Value: string(b), Description: description, Known: known}
 }

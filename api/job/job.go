@@ -197,9 +197,9 @@ type Job struct {
 	// too many types.
 	ExcludedFromTypeCounts bool `json:"-" msg:"uc,omitempty"`
 
-	// Unadmitted means that an agent reported the job for a local schedule with a type or payload
+	// UnvalidatedInput means that an agent reported the job for a local schedule with a type or payload
 	// other than the schedule's. That input was not validated, so the job cannot run again.
-	Unadmitted bool `json:"-" msg:"ua,omitempty"`
+	UnvalidatedInput bool `json:"-" msg:"ua,omitempty"`
 
 	// EventIndexes holds the log indexes at which the job changed, the newest
 	// MaxEventIndexes of them, oldest first: where its events are in the feed.
@@ -220,9 +220,9 @@ func (j *Job) MutableSpec() *Spec {
 	return j.Spec
 }
 
-// Attempt returns the number of the newest attempt, counted from 1; zero when the
+// LatestAttemptNumber returns the number of the newest attempt, counted from 1; zero when the
 // job was never dispatched.
-func (j *Job) Attempt() int {
+func (j *Job) LatestAttemptNumber() int {
 	if n := len(j.Attempts); n > 0 {
 		return j.Attempts[n-1].Number
 	}

@@ -576,7 +576,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if z.Unadmitted == false {
+	if z.UnvalidatedInput == false {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
 	}
@@ -839,7 +839,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "ua"
 			o = append(o, 0xa2, 0x75, 0x61)
-			o = msgp.AppendBool(o, z.Unadmitted)
+			o = msgp.AppendBool(o, z.UnvalidatedInput)
 		}
 		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "tr"
@@ -1251,7 +1251,7 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "ua":
-			z.Unadmitted, bts, err = msgp.ReadBoolBytes(bts)
+			z.UnvalidatedInput, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Unadmitted")
 				return

@@ -112,8 +112,8 @@ type ErrorPolicy struct {
 
 // Limits on what may be said of a type.
 const (
-	// MaxSchema bounds the JSON Schema of a type, in bytes; MaxDepth bounds its nesting.
-	MaxSchema = 64 << 10
+	// MaxSchemaBytes bounds the JSON Schema of a type, in bytes; MaxJSONDepth bounds its nesting.
+	MaxSchemaBytes = 64 << 10
 	// MaxErrorPolicies bounds the list of a type, MaxErrorMatchBytes each of its patterns, in bytes.
 	MaxErrorPolicies   = 50
 	MaxErrorMatchBytes = 200

@@ -9,8 +9,8 @@ import (
 // that belong to it carry no name of a namespace.
 const DefaultNamespace = "default"
 
-// MaxNamespace is how long the name of a namespace may be, in bytes.
-const MaxNamespace = 63
+// MaxNamespaceBytes is how long the name of a namespace may be, in bytes.
+const MaxNamespaceBytes = 63
 
 // Key names a thing that a user has made among all others of its kind: it is the name of a
 // namespace and the name in it as one text, by which rows are kept and found. In the

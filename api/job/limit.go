@@ -83,9 +83,9 @@ type Rate struct {
 // Limit is that of the rate.
 func (r *Rate) Limit() RateLimit { return RateLimit{r.N, r.Per, r.Burst} }
 
-// Interval is how long one unit takes of the pace, in microseconds, rounded up; zero is no
+// IntervalMicros is how long one unit takes of the pace, in microseconds, rounded up; zero is no
 // bound.
-func (p RateLimit) Interval() int64 {
+func (p RateLimit) IntervalMicros() int64 {
 	if p.N <= 0 || p.Per <= 0 {
 		return 0
 	}
@@ -101,22 +101,22 @@ func (p RateLimit) EffectiveBurst() int64 {
 	if p.Burst > 0 {
 		return int64(p.Burst)
 	}
-	return max(1, defaultBurstMicros/max(1, p.Interval()))
+	return max(1, defaultBurstMicros/max(1, p.IntervalMicros()))
 }
 
 // Limits on limits.
 const (
 	// MaxLimitKeysPerJob bounds how many keys of one kind a job names.
 	MaxLimitKeysPerJob = 8
-	// MaxLimitKey is in bytes, and so is MaxKeyFrom, of an expression for one.
-	MaxLimitKey = 200
-	MaxKeyFrom  = 500
-	// MaxUnits bounds a limit, and what a job takes of it.
-	MaxUnits = 1_000_000_000
+	// MaxLimitKeyBytes is in bytes, and so is MaxKeyExpressionBytes, of an expression for one.
+	MaxLimitKeyBytes      = 200
+	MaxKeyExpressionBytes = 500
+	// MaxLimitUnits bounds a limit, and what a job takes of it.
+	MaxLimitUnits = 1_000_000_000
 	// MaxRatePerSecond bounds a pace: it is counted in microseconds.
 	MaxRatePerSecond = 1_000_000
-	// MaxWeight bounds how many turns a tenant has where another has one.
-	MaxWeight = 1000
+	// MaxFairnessWeight bounds how many turns a tenant has where another has one.
+	MaxFairnessWeight = 1000
 )
 
 // Limit is what is declared for a key, or for all keys that fit a pattern. It wins over what
@@ -152,8 +152,8 @@ func (l *Limit) ID() Key { return KeyOf(l.Namespace, l.Key) }
 // that is only paused leaves that to patterns, and to the jobs.
 func (l *Limit) Declared() bool { return l.UpdatedAt != 0 }
 
-// Pattern reports whether it is for all keys that begin with prefix.
-func (l *Limit) Pattern() (prefix string, ok bool) { return strings.CutSuffix(l.Key, "*") }
+// PatternPrefix reports whether it is for all keys that begin with prefix.
+func (l *Limit) PatternPrefix() (prefix string, ok bool) { return strings.CutSuffix(l.Key, "*") }
 
 // Summary says the limit in a few words.
 func (l *Limit) Summary() string {

@@ -20,7 +20,7 @@ func (j JSON) MergePatch(patch JSON) JSON {
 
 func appendPatched(to JSON, target, patch *jsonNode) JSON {
 	if !patch.isObject {
-		return append(to, patch.text...)
+		return append(to, patch.raw...)
 	}
 	if target == nil || !target.isObject {
 		target = &jsonNode{}
@@ -28,7 +28,7 @@ func appendPatched(to JSON, target, patch *jsonNode) JSON {
 	used := make(map[string]bool, len(patch.children))
 	to = append(to, '{')
 	empty := len(to)
-	begin := func(key JSON) {
+	appendKey := func(key JSON) {
 		if len(to) > empty {
 			to = append(to, ',')
 		}
@@ -38,19 +38,19 @@ func appendPatched(to JSON, target, patch *jsonNode) JSON {
 		change := patch.field(f.name)
 		switch {
 		case change == nil:
-			begin(f.key)
-			to = append(to, f.text...)
+			appendKey(f.quotedName)
+			to = append(to, f.raw...)
 			continue
-		case !used[f.name] && !change.text.isNull():
-			begin(f.key)
+		case !used[f.name] && !change.raw.isNull():
+			appendKey(f.quotedName)
 			to = appendPatched(to, f, change)
 		}
 		used[f.name] = true
 	}
 	for _, f := range patch.children {
-		if change := patch.field(f.name); !used[f.name] && !change.text.isNull() {
+		if change := patch.field(f.name); !used[f.name] && !change.raw.isNull() {
 			used[f.name] = true
-			begin(f.key)
+			appendKey(f.quotedName)
 			to = appendPatched(to, nil, change)
 		}
 	}
@@ -65,17 +65,17 @@ func (j JSON) Difference(want JSON) JSON {
 
 func difference(have, want *jsonNode) JSON {
 	if !want.isObject || !have.isObject {
-		if len(want.text) == 0 || equalJSON(have, want) {
+		if len(want.raw) == 0 || equalJSON(have, want) {
 			return nil
 		}
-		return want.text
+		return want.raw
 	}
 	var to JSON
 	for _, f := range want.children {
 		if want.field(f.name) != f {
 			continue // the last one counts
 		}
-		part := f.text
+		part := f.raw
 		if value := have.field(f.name); value != nil {
 			part = difference(value, f)
 		}
@@ -87,7 +87,7 @@ func difference(have, want *jsonNode) JSON {
 		} else {
 			to = append(to, ',')
 		}
-		to = append(append(append(to, f.key...), ':'), part...)
+		to = append(append(append(to, f.quotedName...), ':'), part...)
 	}
 	if to != nil {
 		to = append(to, '}')
@@ -100,20 +100,20 @@ func difference(have, want *jsonNode) JSON {
 // about 100,000 values are equal only if they are identical byte for byte.
 func (j JSON) Equal(other JSON) bool {
 	const maxValues = 100_000
-	if identical := bytes.Equal(j, other); identical || max(j.maxValues(), other.maxValues()) > maxValues {
+	if identical := bytes.Equal(j, other); identical || max(j.valueCountUpperBound(), other.valueCountUpperBound()) > maxValues {
 		return identical
 	}
 	return equalJSON(parseJSONTree(j, true), parseJSONTree(other, true))
 }
 
-// maxValues returns an upper bound of the number of values in j.
-func (j JSON) maxValues() int {
+// valueCountUpperBound returns an upper bound of the number of values in j.
+func (j JSON) valueCountUpperBound() int {
 	return 1 + bytes.Count(j, []byte(",")) + bytes.Count(j, []byte("[")) + bytes.Count(j, []byte("{"))
 }
 
 // equalJSON reports whether two texts are the same value.
 func equalJSON(first, second *jsonNode) bool {
-	a, b := first.text, second.text
+	a, b := first.raw, second.raw
 	if bytes.Equal(a, b) {
 		return true
 	}
@@ -121,9 +121,9 @@ func equalJSON(first, second *jsonNode) bool {
 		return false
 	}
 	if x, ok := a.number(); ok {
-		y, too := b.number()
+		y, isNumber := b.number()
 		// Whole numbers may have more digits than a float64 keeps.
-		return too && x == y && !(a.isInteger() && b.isInteger())
+		return isNumber && x == y && !(a.isInteger() && b.isInteger())
 	}
 	if a[0] != b[0] {
 		return false
@@ -171,10 +171,10 @@ func (j JSON) number() (float64, bool) {
 // jsonNode is a JSON value that is parsed in one pass. Patches are applied and compared on serial paths,
 // so the time must not grow with the depth of a value.
 type jsonNode struct {
-	text JSON
+	raw JSON
 	// name and key are the name of a field and its text, with quotes.
-	name string
-	key  JSON
+	name       string
+	quotedName JSON
 	// isObject or list is set if children has the value's fields or elements.
 	isObject, isArray bool
 	children          []*jsonNode
@@ -195,7 +195,7 @@ func parseJSONTree(j JSON, lists bool) *jsonNode {
 	parse = func(depth int) *jsonNode {
 		kind := d.PeekKind()
 		if depth > maxMergeDepth || kind != '{' && (kind != '[' || !lists) {
-			return &jsonNode{text: value()}
+			return &jsonNode{raw: value()}
 		}
 		t := &jsonNode{isObject: kind == '{', isArray: kind == '['}
 		_, err = d.ReadToken()
@@ -208,13 +208,13 @@ func parseJSONTree(j JSON, lists bool) *jsonNode {
 			child := parse(depth + 1)
 			if t.isObject {
 				name, _ := jsontext.AppendUnquote(nil, key)
-				child.name, child.key = string(name), key
+				child.name, child.quotedName = string(name), key
 			}
 			t.children = append(t.children, child)
 		}
 		_, err = d.ReadToken()
 		end := d.InputOffset()
-		t.text = j[start:end:end]
+		t.raw = j[start:end:end]
 		return t
 	}
 	return parse(0)

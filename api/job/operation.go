@@ -101,8 +101,8 @@ func (s *OperationState) UnmarshalText(b []byte) error {
 
 // Limits on operations.
 const (
-	// MaxOperations is how many may run at a time, in all namespaces together.
-	MaxOperations = 100
+	// MaxRunningOperations is how many may run at a time, in all namespaces together.
+	MaxRunningOperations = 100
 	// MaxOperationErrors is how many jobs an operation names that could not be changed.
 	MaxOperationErrors = 10
 	// MaxOperationStepJobs is how many jobs one step of an operation changes.
@@ -143,9 +143,9 @@ type Operation struct {
 	MaxJobID ID `json:"through" msg:"t"`
 	// Position is up to where all jobs were looked at.
 	Position ID `json:"position" msg:"p,omitempty"`
-	// Revisit are jobs before Position that were changed by somebody else between the look
+	// JobsToRevisit are jobs before Position that were changed by somebody else between the look
 	// and the step: they are looked at again.
-	Revisit []ID `json:"-" msg:"ag,omitempty"`
+	JobsToRevisit []ID `json:"-" msg:"ag,omitempty"`
 
 	// Total is how many jobs fitted at the start; with TotalIsLowerBound there were more than could
 	// be counted in time.
@@ -176,5 +176,5 @@ func OperationKey(namespace string, id ID) Key { return KeyOf(namespace, id.Stri
 // ErrOperationNotFound is returned for an operation that does not exist (any more).
 var ErrOperationNotFound = &Error{Kind: NotFound, Code: "operation_not_found", Message: "there is no such operation"}
 
-// MaxShortReason is the most bytes of a reason that a bulk or batch cancellation stores in each job.
-const MaxShortReason = 64
+// MaxShortReasonBytes is the most bytes of a reason that a bulk or batch cancellation stores in each job.
+const MaxShortReasonBytes = 64

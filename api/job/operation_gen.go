@@ -307,7 +307,7 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if len(z.Revisit) == 0 {
+	if len(z.JobsToRevisit) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
@@ -407,9 +407,9 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "ag"
 			o = append(o, 0xa2, 0x61, 0x67)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Revisit)))
-			for za0001 := range z.Revisit {
-				o = msgp.AppendInt64(o, int64(z.Revisit[za0001]))
+			o = msgp.AppendArrayHeader(o, uint32(len(z.JobsToRevisit)))
+			for za0001 := range z.JobsToRevisit {
+				o = msgp.AppendInt64(o, int64(z.JobsToRevisit[za0001]))
 			}
 		}
 		if (zb0001Mask & 0x8000) == 0 { // if not omitted
@@ -597,12 +597,12 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Revisit")
 				return
 			}
-			if cap(z.Revisit) >= int(zb0009) {
-				z.Revisit = (z.Revisit)[:zb0009]
+			if cap(z.JobsToRevisit) >= int(zb0009) {
+				z.JobsToRevisit = (z.JobsToRevisit)[:zb0009]
 			} else {
-				z.Revisit = make([]ID, zb0009)
+				z.JobsToRevisit = make([]ID, zb0009)
 			}
-			for za0001 := range z.Revisit {
+			for za0001 := range z.JobsToRevisit {
 				{
 					var zb0010 int64
 					zb0010, bts, err = msgp.ReadInt64Bytes(bts)
@@ -610,7 +610,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						err = msgp.WrapError(err, "Revisit", za0001)
 						return
 					}
-					z.Revisit[za0001] = ID(zb0010)
+					z.JobsToRevisit[za0001] = ID(zb0010)
 				}
 			}
 		case "n":
@@ -715,7 +715,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Operation) Msgsize() (s int) {
-	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + z.Set.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 3 + msgp.Uint8Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.Revisit) * (msgp.Int64Size)) + 2 + msgp.Int64Size + 3 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + z.Set.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 3 + msgp.Uint8Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.JobsToRevisit) * (msgp.Int64Size)) + 2 + msgp.Int64Size + 3 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Errors {
 		s += 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Errors[za0002].Message)
 	}

@@ -16,8 +16,8 @@ type Retention struct {
 	Expired   Duration `json:"expired,omitempty" msg:"ex,omitempty"`
 }
 
-// Field returns where the duration for an end state is, nil for another state.
-func (r *Retention) Field(s State) *Duration {
+// FieldForState returns where the duration for an end state is, nil for another state.
+func (r *Retention) FieldForState(s State) *Duration {
 	switch s {
 	case Completed:
 		return &r.Completed
@@ -40,7 +40,7 @@ func (r *Retention) ForState(s State) Duration {
 	if r == nil {
 		return 0
 	}
-	if d := r.Field(s); d != nil {
+	if d := r.FieldForState(s); d != nil {
 		return *d
 	}
 	return 0

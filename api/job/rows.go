@@ -13,7 +13,7 @@ const RowsMediaType = "application/vnd.orrery.jobs+msgpack"
 
 // AppendRows appends jobs as RowsMediaType.
 func AppendRows(b []byte, jobs []*Job) (_ []byte, err error) {
-	b = msgp.AppendArrayHeader(b, uint32(len(jobs))) //nolint:gosec // at most MaxBatch
+	b = msgp.AppendArrayHeader(b, uint32(len(jobs))) //nolint:gosec // at most MaxBatchJobs
 	for _, j := range jobs {
 		public := j.withoutInternalFields()
 		if b, err = public.MarshalMsg(b); err != nil {
@@ -26,7 +26,7 @@ func AppendRows(b []byte, jobs []*Job) (_ []byte, err error) {
 // withoutInternalFields returns the job without the fields that JSON leaves out.
 func (j *Job) withoutInternalFields() Job {
 	p := *j
-	p.Relations, p.QueueChanged, p.ExcludedFromTypeCounts, p.Unadmitted, p.EventIndexes = nil, false, false, false, nil
+	p.Relations, p.QueueChanged, p.ExcludedFromTypeCounts, p.UnvalidatedInput, p.EventIndexes = nil, false, false, false, nil
 	if p.Checkpoint != nil {
 		p.Checkpoint = new(*p.Checkpoint)
 		p.Checkpoint.Seq, p.Checkpoint.Data = 0, nil

@@ -12,9 +12,9 @@ package job
 
 // Limits of runs.
 const (
-	// MaxOutput bounds what a step, or a run, hands on, in bytes. What is larger belongs elsewhere,
+	// MaxStepOutputBytes bounds what a step, or a run, hands on, in bytes. What is larger belongs elsewhere,
 	// with a reference to it as the output.
-	MaxOutput = 256 << 10
+	MaxStepOutputBytes = 256 << 10
 	// MaxRunSize bounds a run with all that its steps have handed on, in bytes: it is written again
 	// while it goes on.
 	MaxRunSize = 4 << 20
@@ -36,9 +36,9 @@ const (
 	MaxChainRecursion = 1000
 	// MaxChainRuns is the number of runs of any kind.
 	MaxChainRuns = 1_000_000
-	// MaxChainOpen is the number of runs that have not ended. It keeps nested loops from starting
+	// MaxChainOpenRuns is the number of runs that have not ended. It keeps nested loops from starting
 	// more runs than a node can cancel within its disk reserve.
-	MaxChainOpen = 50_000
+	MaxChainOpenRuns = 50_000
 	// MaxChainOpenSteps is the sum of RunSpec.StepCount over the runs that have not ended. It bounds
 	// the product of a loop's parallelism and the size of its body, and so the work of a cancellation.
 	MaxChainOpenSteps = 1_000_000
@@ -55,8 +55,8 @@ type RunChain struct {
 	// Root is the first run of the chain, and Depth the distance to it. Both are zero for a root.
 	Root  ID  `msg:"r,omitempty"`
 	Depth int `msg:"d,omitempty"`
-	// Workflows are the distinct workflows of the runs that caused this one.
-	Workflows []string `msg:"w,omitempty"`
+	// AncestorWorkflows are the distinct workflows of the runs that caused this one.
+	AncestorWorkflows []string `msg:"w,omitempty"`
 	// AfterTriggerError is set if a workflow.untriggered event started the chain. Trigger errors in such a
 	// chain emit no further event, because that event would start another chain.
 	AfterTriggerError bool `msg:"f,omitempty"`
@@ -65,11 +65,11 @@ type RunChain struct {
 // ChainTotals counts the runs of a chain, except its root.
 type ChainTotals struct {
 	// Runs and Recursive are compared with MaxChainRuns and MaxChainRecursion.
-	Runs      int64 `msg:"n,omitempty"`
-	Recursive int64 `msg:"r,omitempty"`
-	// Open counts the runs that have not ended, and is compared with MaxChainOpen. The root is not
+	Runs          int64 `msg:"n,omitempty"`
+	RecursiveRuns int64 `msg:"r,omitempty"`
+	// OpenRuns counts the runs that have not ended, and is compared with MaxChainOpenRuns. The root is not
 	// deleted while there are any, because that would reset the totals.
-	Open int64 `msg:"o,omitempty"`
+	OpenRuns int64 `msg:"o,omitempty"`
 	// OpenSteps is compared with MaxChainOpenSteps.
 	OpenSteps int64 `msg:"s,omitempty"`
 }
@@ -379,6 +379,6 @@ type RunMessage struct {
 	Error   *RunError `msg:"e,omitempty"`
 	// JobSteps are the steps in code of the job that has ended; nil for none.
 	JobSteps *Steps `msg:"in,omitempty"`
-	// Spilled is nonzero if Payload is stored in a row of its own: see [SpillRef].
-	Spilled int64 `msg:"sl,omitempty"`
+	// SpillNumber is nonzero if Payload is stored in a row of its own: see [SpillRef].
+	SpillNumber int64 `msg:"sl,omitempty"`
 }

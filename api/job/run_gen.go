@@ -15,11 +15,11 @@ func (z *ChainTotals) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Recursive == 0 {
+	if z.RecursiveRuns == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Open == 0 {
+	if z.OpenRuns == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -40,12 +40,12 @@ func (z *ChainTotals) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendInt64(o, z.Recursive)
+			o = msgp.AppendInt64(o, z.RecursiveRuns)
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
-			o = msgp.AppendInt64(o, z.Open)
+			o = msgp.AppendInt64(o, z.OpenRuns)
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "s"
@@ -81,13 +81,13 @@ func (z *ChainTotals) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "r":
-			z.Recursive, bts, err = msgp.ReadInt64Bytes(bts)
+			z.RecursiveRuns, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Recursive")
 				return
 			}
 		case "o":
-			z.Open, bts, err = msgp.ReadInt64Bytes(bts)
+			z.OpenRuns, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Open")
 				return
@@ -705,7 +705,7 @@ func (z *RunChain) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if len(z.Workflows) == 0 {
+	if len(z.AncestorWorkflows) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -731,9 +731,9 @@ func (z *RunChain) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "w"
 			o = append(o, 0xa1, 0x77)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Workflows)))
-			for za0001 := range z.Workflows {
-				o = msgp.AppendString(o, z.Workflows[za0001])
+			o = msgp.AppendArrayHeader(o, uint32(len(z.AncestorWorkflows)))
+			for za0001 := range z.AncestorWorkflows {
+				o = msgp.AppendString(o, z.AncestorWorkflows[za0001])
 			}
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
@@ -786,13 +786,13 @@ func (z *RunChain) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Workflows")
 				return
 			}
-			if cap(z.Workflows) >= int(zb0003) {
-				z.Workflows = (z.Workflows)[:zb0003]
+			if cap(z.AncestorWorkflows) >= int(zb0003) {
+				z.AncestorWorkflows = (z.AncestorWorkflows)[:zb0003]
 			} else {
-				z.Workflows = make([]string, zb0003)
+				z.AncestorWorkflows = make([]string, zb0003)
 			}
-			for za0001 := range z.Workflows {
-				z.Workflows[za0001], bts, err = msgp.ReadStringBytes(bts)
+			for za0001 := range z.AncestorWorkflows {
+				z.AncestorWorkflows[za0001], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Workflows", za0001)
 					return
@@ -819,8 +819,8 @@ func (z *RunChain) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunChain) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.Workflows {
-		s += msgp.StringPrefixSize + len(z.Workflows[za0001])
+	for za0001 := range z.AncestorWorkflows {
+		s += msgp.StringPrefixSize + len(z.AncestorWorkflows[za0001])
 	}
 	s += 2 + msgp.BoolSize
 	return
@@ -1179,7 +1179,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Spilled == 0 {
+	if z.SpillNumber == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
@@ -1278,7 +1278,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "sl"
 			o = append(o, 0xa2, 0x73, 0x6c)
-			o = msgp.AppendInt64(o, z.Spilled)
+			o = msgp.AppendInt64(o, z.SpillNumber)
 		}
 	}
 	return
@@ -1439,7 +1439,7 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "sl":
-			z.Spilled, bts, err = msgp.ReadInt64Bytes(bts)
+			z.SpillNumber, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Spilled")
 				return

@@ -41,8 +41,8 @@ func (s *RunStepState) UnmarshalText(text []byte) error {
 func (w RunMessageKind) String() string { return enumName(runMessageKindNames[:], w) }
 
 // HasMessage reports whether the run was told something that it has not heard yet.
-func (r *Run) HasMessage(word RunMessageKind) bool {
-	return slices.ContainsFunc(r.Inbox, func(m RunMessage) bool { return m.Kind == word })
+func (r *Run) HasMessage(kind RunMessageKind) bool {
+	return slices.ContainsFunc(r.Inbox, func(m RunMessage) bool { return m.Kind == kind })
 }
 
 // Step returns a step of the run, nil when it has not begun.

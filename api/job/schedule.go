@@ -60,10 +60,10 @@ type Template struct {
 	ExpiresIn Duration `json:"expires_in,omitempty" msg:"x,omitempty"`
 	// FairnessKeyFrom is an expression for the fairness key, as Concurrency.KeyFrom.
 	FairnessKeyFrom string `json:"fairness_key_from,omitempty" msg:"ff,omitempty"`
-	// Omitted are the fields that are left to the defaults of the job's type, as they are
+	// OmittedFields are the fields that are left to the defaults of the job's type, as they are
 	// when the job is made. Of limits among them the template only has the keys that
 	// expressions of the type gave when it was set.
-	Omitted FieldSet `json:"-" msg:"u,omitempty"`
+	OmittedFields FieldSet `json:"-" msg:"u,omitempty"`
 }
 
 // ScheduleSpec is what a user says of a schedule, checked and with defaults filled in.
@@ -126,8 +126,8 @@ type Schedule struct {
 	// fire.
 	PausedThrough Time `json:"-" msg:"pt,omitempty"`
 
-	// Cursor is the planned time up to which every tick has been decided.
-	Cursor Time `json:"-" msg:"cu"`
+	// TickCursor is the planned time up to which every tick has been decided.
+	TickCursor Time `json:"-" msg:"cu"`
 	// Next is the planned time of the first tick after Cursor, as whoever moved the
 	// cursor computed it; zero means that there is none.
 	Next Time `json:"next_at,omitempty,omitzero" msg:"nx,omitempty"`
@@ -147,8 +147,8 @@ type Schedule struct {
 	// job.
 	LastTick Time `json:"last_tick,omitempty,omitzero" msg:"lt,omitempty"`
 	LastJob  ID   `json:"last_job,omitempty" msg:"lj,omitempty"`
-	// Seq is the number of the newest entry of the history.
-	Seq int64 `json:"-" msg:"sq,omitempty"`
+	// LastHistorySeq is the number of the newest entry of the history.
+	LastHistorySeq int64 `json:"-" msg:"sq,omitempty"`
 }
 
 // TickCounts counts what the ticks of a schedule did since it was made.
@@ -221,23 +221,23 @@ type Tick struct {
 
 // Limits and defaults of schedules.
 const (
-	// MaxExpressions and MaxExclusions bound the lists of a schedule, MaxExpression
+	// MaxExpressions and MaxExclusions bound the lists of a schedule, MaxExpressionBytes
 	// each of their strings, in bytes.
-	MaxExpressions = 20
-	MaxExclusions  = 200
-	MaxExpression  = 200
-	// MaxDescription is in bytes.
-	MaxDescription = 1000
+	MaxExpressions     = 20
+	MaxExclusions      = 200
+	MaxExpressionBytes = 200
+	// MaxDescriptionBytes is in bytes.
+	MaxDescriptionBytes = 1000
 	// MaxOpenJobs bounds Schedule.OpenJobs.
 	MaxOpenJobs = 100
 	// MaxTicksKept bounds the history of one schedule, in entries.
 	MaxTicksKept = 200
-	// MaxBackfill bounds the jobs of one backfill.
-	MaxBackfill = MaxBatch
-	// MaxLocalSchedules bounds the local schedules of one agent, MaxLocalSize the definition of
+	// MaxBackfillJobs bounds the jobs of one backfill.
+	MaxBackfillJobs = MaxBatchJobs
+	// MaxLocalSchedules bounds the local schedules of one agent, MaxLocalScheduleBytes the definition of
 	// each as JSON, in bytes: all of them fit into one frame.
-	MaxLocalSchedules = 32
-	MaxLocalSize      = 32 << 10
+	MaxLocalSchedules     = 32
+	MaxLocalScheduleBytes = 32 << 10
 
 	// TickGracePeriod is how late the newest tick may be and still fire whatever the catch-up
 	// policy is: a change of leaders is no miss.
@@ -245,6 +245,6 @@ const (
 
 	DefaultCatchUpWindow = Day
 	DefaultCatchUpMax    = 100
-	// MaxCatchUp bounds catch_up.max.
-	MaxCatchUp = 1000
+	// MaxCatchUpTicks bounds catch_up.max.
+	MaxCatchUpTicks = 1000
 )

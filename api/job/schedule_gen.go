@@ -232,7 +232,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.Seq == 0 {
+	if z.LastHistorySeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
@@ -308,7 +308,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "cu"
 		o = append(o, 0xa2, 0x63, 0x75)
-		o = msgp.AppendInt64(o, int64(z.Cursor))
+		o = msgp.AppendInt64(o, int64(z.TickCursor))
 		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "nx"
 			o = append(o, 0xa2, 0x6e, 0x78)
@@ -365,7 +365,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "sq"
 			o = append(o, 0xa2, 0x73, 0x71)
-			o = msgp.AppendInt64(o, z.Seq)
+			o = msgp.AppendInt64(o, z.LastHistorySeq)
 		}
 	}
 	return
@@ -515,7 +515,7 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Cursor")
 					return
 				}
-				z.Cursor = Time(zb0009)
+				z.TickCursor = Time(zb0009)
 			}
 		case "nx":
 			{
@@ -610,7 +610,7 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.LastJob = ID(zb0015)
 			}
 		case "sq":
-			z.Seq, bts, err = msgp.ReadInt64Bytes(bts)
+			z.LastHistorySeq, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Seq")
 				return
@@ -949,7 +949,7 @@ func (z *Template) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Omitted == 0 {
+	if z.OmittedFields == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -983,7 +983,7 @@ func (z *Template) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
-			o = msgp.AppendUint16(o, uint16(z.Omitted))
+			o = msgp.AppendUint16(o, uint16(z.OmittedFields))
 		}
 	}
 	return
@@ -1047,7 +1047,7 @@ func (z *Template) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Omitted")
 					return
 				}
-				z.Omitted = FieldSet(zb0004)
+				z.OmittedFields = FieldSet(zb0004)
 			}
 		default:
 			bts, err = msgp.Skip(bts)

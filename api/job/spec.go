@@ -10,22 +10,22 @@ import (
 // Limits on what a submission may carry. They are checked before anything is
 // proposed, so the log never holds more.
 const (
-	// MaxPayload bounds payload and result, in bytes.
-	MaxPayload = 1 << 20
-	// MaxCheckpoint bounds what an attempt stores for the next one, in bytes: it comes with the
+	// MaxPayloadBytes bounds payload and result, in bytes.
+	MaxPayloadBytes = 1 << 20
+	// MaxCheckpointBytes bounds what an attempt stores for the next one, in bytes: it comes with the
 	// payload in one message.
-	MaxCheckpoint = 256 << 10
-	// MaxName bounds type, queue, agent id and name, in bytes.
-	MaxName = 200
+	MaxCheckpointBytes = 256 << 10
+	// MaxNameBytes bounds type, queue, agent id and name, in bytes.
+	MaxNameBytes = 200
 	// MaxKeyBytes bounds the idempotency key and the correlation id, in bytes.
 	MaxKeyBytes = 256
-	// MaxTags, MaxTag and MaxLabels bound tags and metadata.
-	MaxTags   = 32
-	MaxTag    = 100
-	MaxLabels = 64
-	// MaxLabelKey and MaxLabelValue are in bytes.
-	MaxLabelKey   = 100
-	MaxLabelValue = 1024
+	// MaxTags, MaxTagBytes and MaxLabels bound tags and metadata.
+	MaxTags     = 32
+	MaxTagBytes = 100
+	MaxLabels   = 64
+	// MaxLabelKeyBytes and MaxLabelValueBytes are in bytes.
+	MaxLabelKeyBytes   = 100
+	MaxLabelValueBytes = 1024
 	// MaxAttempts bounds max_attempts.
 	MaxAttempts = 100
 	// MaxAttemptsKept bounds the attempts in a row: retries by hand, lost and
@@ -35,10 +35,10 @@ const (
 	MaxSlots = 10_000
 	// MaxEventIndexes bounds Job.EventIndexes.
 	MaxEventIndexes = 256
-	// MaxBatch bounds the jobs of one batch submission.
-	MaxBatch = 10_000
-	// MaxDepth bounds the nesting of a JSON payload.
-	MaxDepth = 64
+	// MaxBatchJobs bounds the jobs of one batch submission.
+	MaxBatchJobs = 10_000
+	// MaxJSONDepth bounds the nesting of a JSON payload.
+	MaxJSONDepth = 64
 )
 
 // MinSnooze is the least time for which a job is put off: one that always is must not keep
@@ -80,8 +80,8 @@ func ValidateName(s string) string {
 	if s == "" {
 		return "is required"
 	}
-	if len(s) > MaxName {
-		return fmt.Sprintf("is %d bytes long; the limit is %d", len(s), MaxName)
+	if len(s) > MaxNameBytes {
+		return fmt.Sprintf("is %d bytes long; the limit is %d", len(s), MaxNameBytes)
 	}
 	for _, c := range s {
 		switch {
@@ -103,19 +103,19 @@ func ValidateName(s string) string {
 
 // Depth returns how deep valid JSON is nested; zero for a scalar or nothing.
 func (j JSON) Depth() int {
-	most, now := 0, 0
+	maxDepth, depth := 0, 0
 	for i := 0; i < len(j); i++ {
 		switch j[i] {
 		case '"':
 			i = j.StringEnd(i) - 1
 		case '{', '[':
-			now++
-			most = max(most, now)
+			depth++
+			maxDepth = max(maxDepth, depth)
 		case '}', ']':
-			now--
+			depth--
 		}
 	}
-	return most
+	return maxDepth
 }
 
 // StringEnd returns the index after the string whose opening quote is at start, len(j) when
@@ -141,12 +141,12 @@ func (j JSON) StringEnd(start int) int {
 // Delay returns how long to wait before the attempt that follows the nth failure
 // (n counts from 1), without jitter.
 func (r Retry) Delay(n int) Duration {
-	initial, most, factor := r.Initial, r.Max, r.Multiplier
+	initial, maxDelay, factor := r.Initial, r.Max, r.Multiplier
 	if initial == 0 {
 		initial = DefaultRetry.Initial
 	}
-	if most == 0 {
-		most = max(DefaultRetry.Max, initial)
+	if maxDelay == 0 {
+		maxDelay = max(DefaultRetry.Max, initial)
 	}
 	if factor == 0 {
 		factor = DefaultRetry.Multiplier
@@ -161,15 +161,15 @@ func (r Retry) Delay(n int) Duration {
 	case BackoffFixed:
 		return initial
 	case BackoffLinear:
-		return min(initial*Duration(n), most)
+		return min(initial*Duration(n), maxDelay)
 	case BackoffExponential:
 	}
 	d := float64(initial) * math.Pow(factor, float64(n-1))
-	if d >= float64(most) {
-		return most
+	if d >= float64(maxDelay) {
+		return maxDelay
 	}
 	return Duration(d)
 }
 
-// MaxPlacement bounds the text of a placement, in bytes.
-const MaxPlacement = 200
+// MaxPlacementBytes bounds the text of a placement, in bytes.
+const MaxPlacementBytes = 200

@@ -8,10 +8,10 @@ package job
 
 // Limits on twins.
 const (
-	// MaxTwin bounds each of the two documents, in bytes.
-	MaxTwin = 32 << 10
-	// MaxTwinError is in bytes.
-	MaxTwinError = 1 << 10
+	// MaxTwinStateBytes bounds each of the two documents, in bytes.
+	MaxTwinStateBytes = 32 << 10
+	// MaxTwinErrorBytes is in bytes.
+	MaxTwinErrorBytes = 1 << 10
 )
 
 // Twin is what an agent should be, and what it says it is. It is there before the agent comes

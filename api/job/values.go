@@ -51,8 +51,8 @@ func (t Time) Sub(u Time) Duration { return Duration(t - u) }
 // IsZero reports whether t is unset; encoding/json's omitzero uses it.
 func (t Time) IsZero() bool { return t == 0 }
 
-// lastFormattedTime is the end of the year 9999, the latest time that RFC 3339 can express.
-const lastFormattedTime Time = 253_402_300_799_999
+// maxRFC3339Time is the end of the year 9999, the latest time that RFC 3339 can express.
+const maxRFC3339Time Time = 253_402_300_799_999
 
 // String returns RFC 3339 with milliseconds in UTC, or "" when unset. A time after the year 9999
 // is formatted as the end of that year, so that clients can always parse it.
@@ -71,7 +71,7 @@ func (t Time) append(b []byte) []byte {
 		return b
 	}
 	const digits = "0123456789"
-	at := min(t, lastFormattedTime).Time()
+	at := min(t, maxRFC3339Time).Time()
 	ms := at.Nanosecond() / int(time.Millisecond)
 	b = at.AppendFormat(b, time.RFC3339)
 	return append(b[:len(b)-len("Z")], '.', digits[ms/100], digits[ms/10%10], digits[ms%10], 'Z')
@@ -120,8 +120,8 @@ func DurationOf(d time.Duration) Duration {
 // Duration converts to a time.Duration. One that is longer than that can be, 292
 // years, becomes the longest there is.
 func (d Duration) Duration() time.Duration {
-	const most = Duration(math.MaxInt64 / time.Millisecond)
-	return time.Duration(min(max(d, -most), most)) * time.Millisecond
+	const maxDuration = Duration(math.MaxInt64 / time.Millisecond)
+	return time.Duration(min(max(d, -maxDuration), maxDuration)) * time.Millisecond
 }
 
 // String returns Go's notation without empty parts: "1h30m", "250ms", "0s".
@@ -291,9 +291,9 @@ func (l *Labels) UnmarshalJSON(b []byte) error {
 
 // truncateForError shortens what a user sent so that it can stand in a message.
 func truncateForError(b []byte) string {
-	const most = 64
-	if len(b) <= most {
+	const maxBytes = 64
+	if len(b) <= maxBytes {
 		return string(b)
 	}
-	return strings.ToValidUTF8(string(b[:most]), "") + "…"
+	return strings.ToValidUTF8(string(b[:maxBytes]), "") + "…"
 }

@@ -223,7 +223,7 @@ func TestJSON_StringEnd(t *testing.T) {
 
 func TestTimeAfterYear9999IsReadable(t *testing.T) {
 	t.Parallel()
-	if got, want := lastFormattedTime.Add(Hour).String(), "9999-12-31T23:59:59.999Z"; got != want {
+	if got, want := maxRFC3339Time.Add(Hour).String(), "9999-12-31T23:59:59.999Z"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -247,7 +247,7 @@ func TestJSONEqual(t *testing.T) {
 
 func TestTime_String(t *testing.T) {
 	t.Parallel()
-	for _, at := range []Time{-1, 1, 1_700_000_000_000, 1_700_000_000_120, 1_700_000_000_999, lastFormattedTime} {
+	for _, at := range []Time{-1, 1, 1_700_000_000_000, 1_700_000_000_120, 1_700_000_000_999, maxRFC3339Time} {
 		if want := at.Time().Format("2006-01-02T15:04:05.000Z07:00"); at.String() != want {
 			t.Errorf("got %s, want %s", at, want)
 		}

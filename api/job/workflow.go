@@ -13,8 +13,8 @@ import (
 
 // Limits of workflows.
 const (
-	// MaxDefinition bounds the text of a definition, in bytes.
-	MaxDefinition = 512 << 10
+	// MaxDefinitionBytes bounds the text of a definition, in bytes.
+	MaxDefinitionBytes = 512 << 10
 	// MaxWorkflows bounds how many there are: their rows stay in memory.
 	MaxWorkflows = 10_000
 )
@@ -28,8 +28,8 @@ type Workflow struct {
 	Description string `json:"description,omitempty" msg:"d,omitempty"`
 	// Version is the newest version. All are kept. They count from 1, except for Gaps.
 	Version int `json:"version" msg:"v"`
-	// Gaps lists the numbers that were skipped because of a restore or recovery, in ascending order.
-	Gaps []VersionGap `json:"-" msg:"g,omitempty"`
+	// VersionGaps lists the numbers that were skipped because of a restore or recovery, in ascending order.
+	VersionGaps []VersionGap `json:"-" msg:"g,omitempty"`
 	// Rev is the log index of the last change of the definition, or of the pause.
 	Rev uint64 `json:"revision" msg:"rv"`
 	// CreatedAt and UpdatedAt are the leader's clock. UpdatedBy is the name of the token with which the
@@ -39,11 +39,11 @@ type Workflow struct {
 	UpdatedBy string `json:"updated_by,omitempty" msg:"ub,omitempty"`
 	// HasTriggers means that something begins runs of it by itself: the newest definition says what.
 	HasTriggers bool `json:"triggered,omitempty" msg:"tr,omitempty"`
-	// TriggerBytes estimates the memory of the parsed newest definition if it has event triggers,
+	// TriggerMemoryBytes estimates the memory of the parsed newest definition if it has event triggers,
 	// and is zero otherwise. The leader keeps such definitions in memory.
-	TriggerBytes int `json:"-" msg:"tb,omitempty"`
-	// TriggerIndex is the log index up to which all events have been looked at for its triggers.
-	TriggerIndex uint64 `json:"-" msg:"se,omitempty"`
+	TriggerMemoryBytes int `json:"-" msg:"tb,omitempty"`
+	// TriggerCursor is the log index up to which all events have been looked at for its triggers.
+	TriggerCursor uint64 `json:"-" msg:"se,omitempty"`
 	// TriggerError is why a trigger could not begin a run, the last time that one could not; TriggerErrorAt is when.
 	TriggerError   string `json:"trigger_error,omitempty" msg:"f,omitempty"`
 	TriggerErrorAt Time   `json:"trigger_error_at,omitempty,omitzero" msg:"fa,omitempty"`
@@ -56,8 +56,8 @@ type Workflow struct {
 	OpenChildren int64 `json:"-" msg:"oc,omitempty"`
 }
 
-// HighestVersion is the highest workflow version that a request may name.
-const HighestVersion = min(math.MaxInt, 1<<53-1)
+// MaxWorkflowVersion is the highest workflow version that a request may name.
+const MaxWorkflowVersion = min(math.MaxInt, 1<<53-1)
 
 // VersionGap is a range of unused version numbers: those between After and Next, exclusive.
 type VersionGap struct {
@@ -68,12 +68,12 @@ type VersionGap struct {
 // HasVersion reports whether the workflow has the given version.
 func (w *Workflow) HasVersion(version int) bool {
 	return version >= 1 && version <= w.Version &&
-		!slices.ContainsFunc(w.Gaps, func(g VersionGap) bool { return g.After < version && version < g.Next })
+		!slices.ContainsFunc(w.VersionGaps, func(g VersionGap) bool { return g.After < version && version < g.Next })
 }
 
 // VersionBefore returns the version that precedes the given one, or zero for the first.
 func (w *Workflow) VersionBefore(version int) int {
-	for _, g := range w.Gaps {
+	for _, g := range w.VersionGaps {
 		if g.After < version && version <= g.Next {
 			return g.After
 		}

@@ -119,7 +119,7 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if len(z.Gaps) == 0 {
+	if len(z.VersionGaps) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -131,11 +131,11 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.TriggerBytes == 0 {
+	if z.TriggerMemoryBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.TriggerIndex == 0 {
+	if z.TriggerCursor == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
@@ -179,15 +179,15 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "g"
 			o = append(o, 0xa1, 0x67)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Gaps)))
-			for za0001 := range z.Gaps {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.VersionGaps)))
+			for za0001 := range z.VersionGaps {
 				// map header, size 2
 				// string "a"
 				o = append(o, 0x82, 0xa1, 0x61)
-				o = msgp.AppendInt(o, z.Gaps[za0001].After)
+				o = msgp.AppendInt(o, z.VersionGaps[za0001].After)
 				// string "n"
 				o = append(o, 0xa1, 0x6e)
-				o = msgp.AppendInt(o, z.Gaps[za0001].Next)
+				o = msgp.AppendInt(o, z.VersionGaps[za0001].Next)
 			}
 		}
 		// string "rv"
@@ -212,12 +212,12 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "tb"
 			o = append(o, 0xa2, 0x74, 0x62)
-			o = msgp.AppendInt(o, z.TriggerBytes)
+			o = msgp.AppendInt(o, z.TriggerMemoryBytes)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "se"
 			o = append(o, 0xa2, 0x73, 0x65)
-			o = msgp.AppendUint64(o, z.TriggerIndex)
+			o = msgp.AppendUint64(o, z.TriggerCursor)
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "f"
@@ -298,12 +298,12 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Gaps")
 				return
 			}
-			if cap(z.Gaps) >= int(zb0002) {
-				z.Gaps = (z.Gaps)[:zb0002]
+			if cap(z.VersionGaps) >= int(zb0002) {
+				z.VersionGaps = (z.VersionGaps)[:zb0002]
 			} else {
-				z.Gaps = make([]VersionGap, zb0002)
+				z.VersionGaps = make([]VersionGap, zb0002)
 			}
-			for za0001 := range z.Gaps {
+			for za0001 := range z.VersionGaps {
 				var zb0003 uint32
 				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -319,13 +319,13 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "a":
-						z.Gaps[za0001].After, bts, err = msgp.ReadIntBytes(bts)
+						z.VersionGaps[za0001].After, bts, err = msgp.ReadIntBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Gaps", za0001, "After")
 							return
 						}
 					case "n":
-						z.Gaps[za0001].Next, bts, err = msgp.ReadIntBytes(bts)
+						z.VersionGaps[za0001].Next, bts, err = msgp.ReadIntBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Gaps", za0001, "Next")
 							return
@@ -378,13 +378,13 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "tb":
-			z.TriggerBytes, bts, err = msgp.ReadIntBytes(bts)
+			z.TriggerMemoryBytes, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "TriggerBytes")
 				return
 			}
 		case "se":
-			z.TriggerIndex, bts, err = msgp.ReadUint64Bytes(bts)
+			z.TriggerCursor, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "TriggerIndex")
 				return
@@ -453,7 +453,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Workflow) Msgsize() (s int) {
-	s = 3 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize + (len(z.Gaps) * (5 + msgp.IntSize + msgp.IntSize)) + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.TriggerError) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize + (11 * (msgp.Int64Size)) + 3 + msgp.Int64Size
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize + (len(z.VersionGaps) * (5 + msgp.IntSize + msgp.IntSize)) + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.TriggerError) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize + (11 * (msgp.Int64Size)) + 3 + msgp.Int64Size
 	return
 }
 

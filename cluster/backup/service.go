@@ -24,12 +24,12 @@ import (
 type Config struct {
 	// Dir is the folder of the backups. It is created when it is missing. Required.
 	Dir string
-	// Write writes a backup to a file, as fsm.Machine.Backup does. Required.
-	Write func(ctx context.Context, path string, madeAt time.Time) (backupfile.Info, error)
+	// WriteBackup writes a backup to a file, as fsm.Machine.Backup does. Required.
+	WriteBackup func(ctx context.Context, path string, madeAt time.Time) (backupfile.Info, error)
 	// Interval is the time between two backups; zero means 24h, less than zero never.
 	Interval time.Duration
-	// Keep is how many are kept; zero means 3.
-	Keep int
+	// KeepCount is how many are kept; zero means 3.
+	KeepCount int
 	// RequiredSpace returns the free space in bytes that a backup needs, including what must remain free
 	// afterwards. A backup is skipped if there is less. Nil means no check.
 	RequiredSpace func() int64
@@ -52,11 +52,11 @@ type Service struct {
 
 // New starts nothing.
 func New(cfg Config) (*Service, error) {
-	if cfg.Dir == "" || cfg.Write == nil {
-		return nil, errors.New("backups: Config.Dir and Make are required")
+	if cfg.Dir == "" || cfg.WriteBackup == nil {
+		return nil, errors.New("backups: Config.Dir and WriteBackup are required")
 	}
 	cfg.Interval = cmp.Or(cfg.Interval, 24*time.Hour)
-	cfg.Keep = cmp.Or(cfg.Keep, 3)
+	cfg.KeepCount = cmp.Or(cfg.KeepCount, 3)
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
@@ -86,13 +86,13 @@ func (b *Service) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	least := min(b.cfg.Interval, startupDelay)
+	minWait := min(b.cfg.Interval, startupDelay)
 	for {
-		wait := least
-		least = 0
+		wait := minWait
+		minWait = 0
 		if found, err := b.listBackups(); err == nil && len(found) > 0 {
 			// A clock that was ahead doesn't put it off for long.
-			wait = max(wait, min(b.cfg.Interval-time.Since(found[len(found)-1].at), b.cfg.Interval))
+			wait = max(wait, min(b.cfg.Interval-time.Since(found[len(found)-1].createdAt), b.cfg.Interval))
 		}
 		for {
 			select {
@@ -129,8 +129,8 @@ const (
 
 // backupFile is one backup in the folder.
 type backupFile struct {
-	path string
-	at   time.Time
+	path      string
+	createdAt time.Time
 }
 
 // listBackups returns the backups in the folder, oldest first.
@@ -150,7 +150,7 @@ func (b *Service) listBackups() ([]backupFile, error) {
 			found = append(found, backupFile{filepath.Join(b.cfg.Dir, e.Name()), at})
 		}
 	}
-	slices.SortFunc(found, func(x, y backupFile) int { return x.at.Compare(y.at) })
+	slices.SortFunc(found, func(x, y backupFile) int { return x.createdAt.Compare(y.createdAt) })
 	return found, nil
 }
 
@@ -162,11 +162,11 @@ func (b *Service) createBackup(ctx context.Context) error {
 	if err := b.removeTempFiles(); err != nil {
 		return err
 	}
-	if err := b.freeSpace(ctx); err != nil {
+	if err := b.ensureFreeSpace(ctx); err != nil {
 		return err
 	}
 	now := time.Now().UTC()
-	if _, err := b.cfg.Write(ctx, filepath.Join(b.cfg.Dir, filePrefix+now.Format(fileTimeLayout)+fileSuffix), now); err != nil {
+	if _, err := b.cfg.WriteBackup(ctx, filepath.Join(b.cfg.Dir, filePrefix+now.Format(fileTimeLayout)+fileSuffix), now); err != nil {
 		return err
 	}
 	b.created.Inc()
@@ -174,7 +174,7 @@ func (b *Service) createBackup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for len(found) > max(b.cfg.Keep, 1) {
+	for len(found) > max(b.cfg.KeepCount, 1) {
 		if err := os.Remove(found[0].path); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("remove an old backup: %w", err)
 		}

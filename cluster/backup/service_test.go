@@ -20,7 +20,7 @@ func TestScheduleAndRetention(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var broken error
 				dir := filepath.Join(t.TempDir(), "backups")
-				b, err := New(Config{Dir: dir, Write: func(_ context.Context, path string, _ time.Time) (backupfile.Info, error) {
+				b, err := New(Config{Dir: dir, WriteBackup: func(_ context.Context, path string, _ time.Time) (backupfile.Info, error) {
 					if broken != nil {
 						return backupfile.Info{}, broken
 					}
@@ -90,14 +90,14 @@ func TestScheduleAndRetention(t *testing.T) {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		mine := []string{"notes.txt", "orrery-before-upgrade.db"}
-		for _, name := range mine {
+		userFiles := []string{"notes.txt", "orrery-before-upgrade.db"}
+		for _, name := range userFiles {
 			if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
 		pass(t, b, 200*time.Hour+time.Minute)
-		if got := files(t, dir); len(got) != 5 || !slices.Contains(got, mine[0]) || !slices.Contains(got, mine[1]) {
+		if got := files(t, dir); len(got) != 5 || !slices.Contains(got, userFiles[0]) || !slices.Contains(got, userFiles[1]) {
 			t.Errorf("there are %q", got)
 		}
 	})

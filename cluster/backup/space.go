@@ -32,9 +32,9 @@ func (b *Service) prune(ctx context.Context, candidates []backupFile, target int
 	}
 }
 
-// freeSpace deletes old backups if that makes enough space for a new one, and returns errNoSpace
+// ensureFreeSpace deletes old backups if that makes enough space for a new one, and returns errNoSpace
 // otherwise. It keeps the latest backup, because the new one may fail.
-func (b *Service) freeSpace(ctx context.Context) error {
+func (b *Service) ensureFreeSpace(ctx context.Context) error {
 	if b.cfg.RequiredSpace == nil {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-func TestBackupsYieldDiskSpace(t *testing.T) {
+func TestBackupsArePrunedToFreeDiskSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		const size = 10
@@ -23,7 +23,7 @@ func TestBackupsYieldDiskSpace(t *testing.T) {
 		days := func() (list []int) {
 			found, _ := b.listBackups()
 			for _, x := range found {
-				list = append(list, x.at.Day())
+				list = append(list, x.createdAt.Day())
 			}
 			return list
 		}
@@ -31,7 +31,7 @@ func TestBackupsYieldDiskSpace(t *testing.T) {
 			Dir:           dir,
 			RequiredSpace: func() int64 { return size + 20 },
 			diskFree:      func(string) (int64, error) { return capacity - size*int64(len(days())), nil },
-			Write: func(_ context.Context, path string, _ time.Time) (backupfile.Info, error) {
+			WriteBackup: func(_ context.Context, path string, _ time.Time) (backupfile.Info, error) {
 				return backupfile.Info{}, os.WriteFile(path, make([]byte, size), 0o600)
 			},
 		})

@@ -20,20 +20,20 @@ import (
 
 // Config describes this node's part.
 type Config struct {
-	// Node is its id, Address its cluster port as others reach it. Required.
-	Node, Address string
-	// File is where promises are kept. Required.
-	File string
-	// Expect is how many new nodes begin a cluster together; zero means that this node
+	// NodeID is its id, Address its cluster port as others reach it. Required.
+	NodeID, Address string
+	// StateFile is where promises are kept. Required.
+	StateFile string
+	// ExpectedNodes is how many new nodes begin a cluster together; zero means that this node
 	// waits for a cluster that is there.
-	Expect int
-	// Cluster returns the cluster that this node is a member of, "" while it is none;
+	ExpectedNodes int
+	// ClusterID returns the cluster that this node is a member of, "" while it is none;
 	// nil means that it is none.
-	Cluster func() string
+	ClusterID func() string
 	// Peers returns the other nodes, OnChange calls back when they have changed; see
 	// gossip. Peers is required.
-	Peers    func() []gossip.Peer
-	OnChange func(func())
+	Peers         func() []gossip.Peer
+	OnPeersChange func(func())
 	// Call reaches another node; see Handlers. Required.
 	Call func(ctx context.Context, node, method string, body []byte) ([]byte, error)
 	// HoldReason returns why this node may not bootstrap a cluster yet, or "" if it may. waited is the time
@@ -49,24 +49,24 @@ type Config struct {
 // took that long, twice as long, up to maxRPCTimeout: a promise is written to disk first, and a
 // try that is always too short would be repeated for ever.
 const (
-	minRPCTimeout          = 3 * time.Second
-	maxRPCTimeout          = 30 * time.Second
-	waitLogInterval        = 10 * time.Second
-	proposerSilenceWarning = 30 * time.Second
+	minRPCTimeout                 = 3 * time.Second
+	maxRPCTimeout                 = 30 * time.Second
+	waitLogInterval               = 10 * time.Second
+	proposerUnresponsiveWarnAfter = 30 * time.Second
 )
 
 // Bootstrapper is this node's part in the founding of a cluster. Its methods may be called
 // at any time, from any goroutine.
 type Bootstrapper struct {
-	cfg     Config
-	log     *slog.Logger
-	store   recordStore
-	created time.Time
-	changed chan struct{} // capacity 1: look again
-	state   atomic.Pointer[publicState]
+	cfg       Config
+	log       *slog.Logger
+	store     stateStore
+	createdAt time.Time
+	changed   chan struct{} // capacity 1: look again
+	published atomic.Pointer[publicState]
 
 	mu       sync.Mutex
-	rec      durableState
+	durable  durableState
 	active   bool  // Found runs and is undecided
 	storeErr error // nobody knows what is on disk
 	onChange []func()
@@ -81,7 +81,7 @@ type Bootstrapper struct {
 // publicState is what others may read without waiting for a disk.
 type publicState struct {
 	undecided  bool
-	cluster    string
+	clusterID  string
 	proposer   string // who began it, "" for nodes that are no founders
 	waitReason string
 }
@@ -89,15 +89,15 @@ type publicState struct {
 // New reads what this node has promised before; it starts nothing. Its errors are
 // sentences for the person who starts the node.
 func New(cfg Config) (*Bootstrapper, error) {
-	return newBootstrapper(cfg, fileStore{path: cfg.File})
+	return newBootstrapper(cfg, fileStore{path: cfg.StateFile})
 }
 
-func newBootstrapper(cfg Config, s recordStore) (*Bootstrapper, error) {
-	if cfg.Node == "" || cfg.Address == "" || cfg.Peers == nil || cfg.Call == nil || cfg.Expect < 0 {
-		return nil, errors.New("founding: Config.Node, Address, Peers and Call are required")
+func newBootstrapper(cfg Config, s stateStore) (*Bootstrapper, error) {
+	if cfg.NodeID == "" || cfg.Address == "" || cfg.Peers == nil || cfg.Call == nil || cfg.ExpectedNodes < 0 {
+		return nil, errors.New("founding: Config.NodeID, Address, Peers and Call are required")
 	}
-	if cfg.Cluster == nil {
-		cfg.Cluster = func() string { return "" }
+	if cfg.ClusterID == nil {
+		cfg.ClusterID = func() string { return "" }
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -106,14 +106,14 @@ func newBootstrapper(cfg Config, s recordStore) (*Bootstrapper, error) {
 		cfg.HoldReason = func(time.Duration) string { return "" }
 	}
 	cfg.RetryInterval = cmp.Or(cfg.RetryInterval, 500*time.Millisecond)
-	f := &Bootstrapper{cfg: cfg, log: cfg.Log, store: s, created: time.Now(), changed: make(chan struct{}, 1), rpcTimeout: minRPCTimeout}
+	f := &Bootstrapper{cfg: cfg, log: cfg.Log, store: s, createdAt: time.Now(), changed: make(chan struct{}, 1), rpcTimeout: minRPCTimeout}
 	var err error
-	if f.rec, err = s.load(); err != nil {
+	if f.durable, err = s.load(); err != nil {
 		return nil, err
 	}
-	f.state.Store(f.rec.publicState())
-	if cfg.OnChange != nil {
-		cfg.OnChange(f.wake)
+	f.published.Store(f.durable.publicState())
+	if cfg.OnPeersChange != nil {
+		cfg.OnPeersChange(f.wake)
 	}
 	return f, nil
 }
@@ -121,7 +121,7 @@ func newBootstrapper(cfg Config, s recordStore) (*Bootstrapper, error) {
 // publicState is what the record says to others.
 func (r durableState) publicState() *publicState {
 	if p := r.Promised; p != nil && (r.Committed || r.JoinedCluster == p.Cluster) {
-		return &publicState{cluster: p.Cluster, proposer: p.Proposer}
+		return &publicState{clusterID: p.Cluster, proposer: p.Proposer}
 	}
 	return &publicState{}
 }
@@ -142,30 +142,30 @@ func (f *Bootstrapper) OnChange(g func()) {
 
 // Undecided reports whether this node waits to learn whether it begins a cluster or joins
 // one.
-func (f *Bootstrapper) Undecided() bool { return f.state.Load().undecided }
+func (f *Bootstrapper) Undecided() bool { return f.published.Load().undecided }
 
 // ClusterID is the id of the cluster whose founder this node is, as soon as that has
 // begun; "" before, and for nodes that joined later.
-func (f *Bootstrapper) ClusterID() string { return f.state.Load().cluster }
+func (f *Bootstrapper) ClusterID() string { return f.published.Load().clusterID }
 
 // WaitReason is a sentence on what this node waits for, "" when it doesn't.
-func (f *Bootstrapper) WaitReason() string { return f.state.Load().waitReason }
+func (f *Bootstrapper) WaitReason() string { return f.published.Load().waitReason }
 
 // publish brings the state up to date. The caller holds mu.
-func (f *Bootstrapper) publish(waiting string) {
-	old := *f.state.Load()
-	s := f.rec.publicState()
-	s.undecided, s.waitReason = f.active, waiting
-	f.state.Store(s)
-	if old.undecided != s.undecided || old.cluster != s.cluster {
+func (f *Bootstrapper) publish(waitReason string) {
+	old := *f.published.Load()
+	s := f.durable.publicState()
+	s.undecided, s.waitReason = f.active, waitReason
+	f.published.Store(s)
+	if old.undecided != s.undecided || old.clusterID != s.clusterID {
 		for _, g := range f.onChange {
 			g()
 		}
 	}
 }
 
-// saveRecord writes a record down and makes it count. The caller holds mu.
-func (f *Bootstrapper) saveRecord(r durableState, err error) error {
+// saveState writes a record down and makes it count. The caller holds mu.
+func (f *Bootstrapper) saveState(r durableState, err error) error {
 	if err == nil {
 		err = f.storeErr
 	}
@@ -177,7 +177,7 @@ func (f *Bootstrapper) saveRecord(r durableState, err error) error {
 		f.wake()
 		return err
 	}
-	f.rec = r
+	f.durable = r
 	return nil
 }
 
@@ -185,8 +185,8 @@ func (f *Bootstrapper) saveRecord(r durableState, err error) error {
 // it first if this node is one of its founders.
 func (f *Bootstrapper) SeedNodes() []string {
 	var list []string
-	first := f.state.Load().proposer
-	if first != "" && first != f.cfg.Node {
+	first := f.published.Load().proposer
+	if first != "" && first != f.cfg.NodeID {
 		list = append(list, first)
 	}
 	for _, p := range f.cfg.Peers() {
@@ -203,20 +203,20 @@ func (f *Bootstrapper) SeedNodes() []string {
 // same answer. It may run once at a time.
 //
 // Errors: the context's, or that the disk failed.
-func (f *Bootstrapper) Run(ctx context.Context) (founders []raft.Server, clusterID string, err error) {
+func (f *Bootstrapper) Run(ctx context.Context) (initialVoters []raft.Server, clusterID string, err error) {
 	f.mu.Lock()
-	if _, pending := f.rec.openProposal(f.cfg.Node); pending {
+	if _, pending := f.durable.openProposal(f.cfg.NodeID); pending {
 		// This process died in the middle. Whoever has promised will ask.
-		err = f.saveRecord(f.rec.abort(f.cfg.Node))
+		err = f.saveState(f.durable.abort(f.cfg.NodeID))
 	}
-	f.active = err == nil && !f.rec.decided()
+	f.active = err == nil && !f.durable.decided()
 	f.publish("")
 	f.mu.Unlock()
 	f.proposerLastSeen = time.Now()
 	defer f.finishRun()
 	for err == nil {
 		var rec durableState
-		if rec, err = f.currentRecord(); err != nil {
+		if rec, err = f.currentState(); err != nil {
 			break
 		}
 		if rec.Committed {
@@ -231,9 +231,9 @@ func (f *Bootstrapper) Run(ctx context.Context) (founders []raft.Server, cluster
 			f.log.InfoContext(ctx, text, obs.Cluster(rec.JoinedCluster)) //nolint:sloglint // one of two sentences
 			return nil, rec.JoinedCluster, nil
 		}
-		var waiting string
-		if waiting, err = f.step(ctx, rec); waiting != "" && err == nil {
-			f.logWaitReason(ctx, waiting)
+		var waitReason string
+		if waitReason, err = f.step(ctx, rec); waitReason != "" && err == nil {
+			f.logWaitReason(ctx, waitReason)
 			err = f.waitForChange(ctx)
 		}
 	}
@@ -251,23 +251,23 @@ func (f *Bootstrapper) finishRun() {
 	f.publish("")
 }
 
-// currentRecord returns what counts now, or why nobody knows.
-func (f *Bootstrapper) currentRecord() (durableState, error) {
+// currentState returns what counts now, or why nobody knows.
+func (f *Bootstrapper) currentState() (durableState, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.rec, f.storeErr
+	return f.durable, f.storeErr
 }
 
 // logWaitReason tells people what this node waits for, at once when that is new.
-func (f *Bootstrapper) logWaitReason(ctx context.Context, waiting string) {
+func (f *Bootstrapper) logWaitReason(ctx context.Context, waitReason string) {
 	f.mu.Lock()
-	f.publish(waiting)
+	f.publish(waitReason)
 	f.mu.Unlock()
-	if waiting == f.lastLogged && time.Since(f.lastLoggedAt) < waitLogInterval {
+	if waitReason == f.lastLogged && time.Since(f.lastLoggedAt) < waitLogInterval {
 		return
 	}
-	f.lastLogged, f.lastLoggedAt = waiting, time.Now()
-	f.log.InfoContext(ctx, "waiting for a cluster", obs.Reason(waiting))
+	f.lastLogged, f.lastLoggedAt = waitReason, time.Now()
+	f.log.InfoContext(ctx, "waiting for a cluster", obs.Reason(waitReason))
 }
 
 // waitForChange waits until something may have changed.
@@ -288,10 +288,10 @@ func (f *Bootstrapper) waitForChange(ctx context.Context) error {
 
 // step does what can be done now. It returns what this node waits for, "" when it
 // should look again at once.
-func (f *Bootstrapper) step(ctx context.Context, rec durableState) (waiting string, err error) {
+func (f *Bootstrapper) step(ctx context.Context, rec durableState) (waitReason string, err error) {
 	hold := f.holdReason() // before the view, which then includes whatever the search has found
 	view := newPeerView(f.cfg, f.cfg.Peers())
-	for _, cluster := range view.clusters {
+	for _, cluster := range view.existingClusters {
 		if rec.Promised == nil || rec.Promised.Cluster == cluster {
 			return "", f.joinExisting(cluster)
 		}
@@ -299,98 +299,98 @@ func (f *Bootstrapper) step(ctx context.Context, rec durableState) (waiting stri
 	if rec.Promised != nil {
 		return f.pollProposer(ctx, *rec.Promised)
 	}
-	if waiting := cmp.Or(view.waitReason(f.cfg), hold); waiting != "" {
-		return waiting, nil
+	if waitReason := cmp.Or(view.waitReason(f.cfg), hold); waitReason != "" {
+		return waitReason, nil
 	}
 	return f.tryPropose(ctx, view.initialVoters)
 }
 
-func (f *Bootstrapper) holdReason() string { return f.cfg.HoldReason(time.Since(f.created)) }
+func (f *Bootstrapper) holdReason() string { return f.cfg.HoldReason(time.Since(f.createdAt)) }
 
 // joinExisting ends the founding: the cluster is there. A promise that was given meanwhile
 // goes first.
 func (f *Bootstrapper) joinExisting(cluster string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	r, err := f.rec.join(cluster)
+	r, err := f.durable.join(cluster)
 	if err != nil {
 		return f.storeErr
 	}
-	if r.Promised == nil && f.cfg.Expect == 0 {
-		f.rec = r // it never founds, so there is nothing to remember
+	if r.Promised == nil && f.cfg.ExpectedNodes == 0 {
+		f.durable = r // it never founds, so there is nothing to remember
 		return f.storeErr
 	}
-	return f.saveRecord(r, nil)
+	return f.saveState(r, nil)
 }
 
 // pollProposer asks what became of the proposal that this node has promised.
-func (f *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waiting string, err error) {
-	answer, err := callPeer[statusReply](ctx, f, minRPCTimeout, p.Proposer, methodStatus, statusRequest{Number: p.Number, Cluster: p.Cluster})
+func (f *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waitReason string, err error) {
+	resp, err := callPeer[statusReply](ctx, f, minRPCTimeout, p.Proposer, methodStatus, statusRequest{Number: p.Number, Cluster: p.Cluster})
 	if err == nil {
 		f.proposerLastSeen = time.Now()
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		switch held := f.rec.Promised; {
-		case held == nil || held.Proposer != p.Proposer || held.Number != p.Number:
+		switch promised := f.durable.Promised; {
+		case promised == nil || promised.Proposer != p.Proposer || promised.Number != p.Number:
 			return "", nil // it has proposed again meanwhile
-		case answer.Status == statusCommitted:
-			return "", f.saveRecord(f.rec.join(p.Cluster))
-		case answer.Status == statusAborted:
-			return "", f.saveRecord(f.rec.releasePromise(p), nil)
+		case resp.Status == statusCommitted:
+			return "", f.saveState(f.durable.join(p.Cluster))
+		case resp.Status == statusAborted:
+			return "", f.saveState(f.durable.releasePromise(p), nil)
 		}
 	}
 	if ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}
-	waiting = "this node has promised to begin a cluster with " + p.String() + ", and waits for " + p.Proposer + " to begin it"
-	if silent := time.Since(f.proposerLastSeen); silent > proposerSilenceWarning {
-		waiting += ", which has not answered for " + silent.Truncate(10*time.Second).String() +
+	waitReason = "this node has promised to begin a cluster with " + p.String() + ", and waits for " + p.Proposer + " to begin it"
+	if unresponsiveFor := time.Since(f.proposerLastSeen); unresponsiveFor > proposerUnresponsiveWarnAfter {
+		waitReason += ", which has not answered for " + unresponsiveFor.Truncate(10*time.Second).String() +
 			": start it again; if it is gone for good and the cluster has never started, stop this node, move its data directory aside and start it again"
 	}
-	return waiting, nil
+	return waitReason, nil
 }
 
 // tryPropose proposes the list to its nodes. It is one try: either all promise, or the
 // proposal is given up.
-func (f *Bootstrapper) tryPropose(ctx context.Context, list []Server) (waiting string, err error) {
-	others := slices.DeleteFunc(slices.Clone(list), func(s Server) bool { return s.ID == f.cfg.Node })
-	waiting = f.callAll(ctx, others, methodReady, readyRequest{Servers: list, Expect: f.cfg.Expect})
-	if waiting != "" || ctx.Err() != nil {
-		return waiting, context.Cause(ctx)
+func (f *Bootstrapper) tryPropose(ctx context.Context, list []Server) (waitReason string, err error) {
+	others := slices.DeleteFunc(slices.Clone(list), func(s Server) bool { return s.ID == f.cfg.NodeID })
+	waitReason = f.requestVotes(ctx, others, methodReady, readyRequest{Servers: list, Expect: f.cfg.ExpectedNodes})
+	if waitReason != "" || ctx.Err() != nil {
+		return waitReason, context.Cause(ctx)
 	}
 	f.mu.Lock()
-	if f.rec.decided() || f.rec.Promised != nil {
+	if f.durable.decided() || f.durable.Promised != nil {
 		f.mu.Unlock()
 		return "", nil // somebody else was faster
 	}
-	err = f.saveRecord(f.rec.propose(f.cfg.Node, newClusterID(), list))
-	rec := f.rec
+	err = f.saveState(f.durable.propose(f.cfg.NodeID, newClusterID(), list))
+	rec := f.durable
 	f.mu.Unlock()
 	if err != nil {
 		return "", err
 	}
 	p := *rec.Promised
-	waiting = f.callAll(ctx, others, methodPromise, p)
+	waitReason = f.requestVotes(ctx, others, methodPromise, p)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if waiting != "" || ctx.Err() != nil {
-		return waiting, errors.Join(f.saveRecord(f.rec.abort(f.cfg.Node)), context.Cause(ctx))
+	if waitReason != "" || ctx.Err() != nil {
+		return waitReason, errors.Join(f.saveState(f.durable.abort(f.cfg.NodeID)), context.Cause(ctx))
 	}
-	return "", f.saveRecord(f.rec.commit(f.cfg.Node, p.Number))
+	return "", f.saveState(f.durable.commit(f.cfg.NodeID, p.Number))
 }
 
 // newClusterID returns a random name of 26 letters and digits.
 func newClusterID() string { return rand.Text() }
 
-// callAll puts a question to all nodes at once. It returns "" when all agree, and else
+// requestVotes puts a question to all nodes at once. It returns "" when all agree, and else
 // what to wait for.
-func (f *Bootstrapper) callAll(ctx context.Context, nodes []Server, method string, question any) (waiting string) {
+func (f *Bootstrapper) requestVotes(ctx context.Context, nodes []Server, method string, req any) (waitReason string) {
 	reasons := make([]string, len(nodes))
-	began, limit := time.Now(), f.rpcTimeout
-	var asking sync.WaitGroup
+	start, limit := time.Now(), f.rpcTimeout
+	var wg sync.WaitGroup
 	for i, node := range nodes {
-		asking.Go(func() {
-			a, err := callPeer[voteReply](ctx, f, limit, node.ID, method, question)
+		wg.Go(func() {
+			a, err := callPeer[voteReply](ctx, f, limit, node.ID, method, req)
 			switch {
 			case err != nil:
 				reasons[i] = node.ID + " at " + node.Address + " cannot be asked: " + err.Error()
@@ -399,8 +399,8 @@ func (f *Bootstrapper) callAll(ctx context.Context, nodes []Server, method strin
 			}
 		})
 	}
-	asking.Wait()
-	if time.Since(began) >= limit {
+	wg.Wait()
+	if time.Since(start) >= limit {
 		f.rpcTimeout = min(2*limit, maxRPCTimeout)
 	}
 	reasons = slices.DeleteFunc(reasons, func(s string) bool { return s == "" })

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// onlyCluster returns the one cluster that has begun.
-func (w *simulation) onlyCluster() (cluster string, founders []string) {
+// assertSingleCluster returns the one cluster that has begun.
+func (w *simulation) assertSingleCluster() (cluster string, initialVoters []string) {
 	w.t.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -35,7 +35,7 @@ func (w *simulation) logOf(id string) string {
 }
 
 func TestThreeNodesAgree(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	runSynctest(t, func(t *testing.T) {
 		w := newSimulation(t, 1)
 		w.start("n-b", 3)
 		w.start("n-c", 3)
@@ -46,11 +46,11 @@ func TestThreeNodesAgree(t *testing.T) {
 		}
 		w.start("n-a", 3)
 		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c") })
-		cluster, founders := w.onlyCluster()
-		if !slices.Equal(founders, []string{"n-a", "n-b", "n-c"}) {
-			t.Errorf("founders %v", founders)
+		cluster, initialVoters := w.assertSingleCluster()
+		if !slices.Equal(initialVoters, []string{"n-a", "n-b", "n-c"}) {
+			t.Errorf("founders %v", initialVoters)
 		}
-		for _, id := range founders {
+		for _, id := range initialVoters {
 			want := "joins " + cluster
 			if id == "n-a" {
 				want = "begins " + cluster
@@ -69,7 +69,7 @@ func TestThreeNodesAgree(t *testing.T) {
 // A promise is on disk before it is given. Where that takes longer than a question may
 // take at first, the founding takes longer, and not for ever.
 func TestSlowDisks(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	runSynctest(t, func(t *testing.T) {
 		w := newSimulation(t, 1)
 		w.onRequest = func(_, _, method string) {
 			if method == methodPromise {
@@ -79,31 +79,31 @@ func TestSlowDisks(t *testing.T) {
 		for _, id := range []string{"n-a", "n-b", "n-c"} {
 			w.start(id, 3)
 		}
-		began := time.Now()
+		start := time.Now()
 		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c") })
-		if took := time.Since(began); took > time.Minute {
+		if took := time.Since(start); took > time.Minute {
 			t.Errorf("it took %s", took)
 		}
-		w.onlyCluster()
+		w.assertSingleCluster()
 	})
 }
 
 func TestExtraNodeJoinsAfterBootstrap(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	runSynctest(t, func(t *testing.T) {
 		w := newSimulation(t, 1)
 		for i := range 4 {
 			w.start(nodeID(i), 3)
 		}
 		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c", "n-d") })
-		cluster, founders := w.onlyCluster()
-		if slices.Contains(founders, "n-d") || w.result("n-d") != "joins "+cluster || w.nodes["n-d"].bootstrapper.ClusterID() != "" {
-			t.Errorf("founders %v, n-d %s", founders, w.result("n-d"))
+		cluster, initialVoters := w.assertSingleCluster()
+		if slices.Contains(initialVoters, "n-d") || w.result("n-d") != "joins "+cluster || w.nodes["n-d"].bootstrapper.ClusterID() != "" {
+			t.Errorf("founders %v, n-d %s", initialVoters, w.result("n-d"))
 		}
 	})
 }
 
 func TestOverlappingViewsFormOneCluster(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	runSynctest(t, func(t *testing.T) {
 		w := newSimulation(t, 1)
 		w.partitioned[[2]string{"n-a", "n-d"}] = true // {a,b,c} or {b,c,d}
 		for i := range 4 {
@@ -114,7 +114,7 @@ func TestOverlappingViewsFormOneCluster(t *testing.T) {
 		clear(w.partitioned)
 		w.mu.Unlock()
 		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c", "n-d") })
-		w.onlyCluster()
+		w.assertSingleCluster()
 	})
 }
 
@@ -130,7 +130,7 @@ func TestPartitionedNodesDoNotBootstrap(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			runSynctest(t, func(t *testing.T) {
 				w := newSimulation(t, 1)
 				for _, a := range tt.groups[0] {
 					for _, b := range tt.groups[1] {
@@ -149,25 +149,25 @@ func TestPartitionedNodesDoNotBootstrap(t *testing.T) {
 				clear(w.partitioned)
 				w.mu.Unlock()
 				w.runUntil("decided", func() bool { return w.decided(all...) })
-				w.onlyCluster()
+				w.assertSingleCluster()
 			})
 		})
 	}
 }
 
 func TestSingleNodeBootstraps(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	runSynctest(t, func(t *testing.T) {
 		w := newSimulation(t, 1)
 		w.start("n-a", 1)
 		w.runUntil("decided", func() bool { return w.decided("n-a") })
-		if _, founders := w.onlyCluster(); !slices.Equal(founders, []string{"n-a"}) {
-			t.Errorf("founders %v", founders)
+		if _, initialVoters := w.assertSingleCluster(); !slices.Equal(initialVoters, []string{"n-a"}) {
+			t.Errorf("founders %v", initialVoters)
 		}
 	})
 }
 
 func TestMismatchedExpectIsLogged(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	runSynctest(t, func(t *testing.T) {
 		w := newSimulation(t, 1)
 		w.start("n-a", 3)
 		w.start("n-b", 3)
@@ -184,20 +184,20 @@ func TestMismatchedExpectIsLogged(t *testing.T) {
 		w.kill("n-c")
 		w.start("n-c", 3)
 		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c", "n-d") })
-		if _, founders := w.onlyCluster(); slices.Contains(founders, "n-d") {
-			t.Errorf("founders %v", founders)
+		if _, initialVoters := w.assertSingleCluster(); slices.Contains(initialVoters, "n-d") {
+			t.Errorf("founders %v", initialVoters)
 		}
 	})
 }
 
 func TestNodeJoinsExistingCluster(t *testing.T) {
 	for _, expect := range []int{0, 1, 3} {
-		bubble(t, func(t *testing.T) {
+		runSynctest(t, func(t *testing.T) {
 			w := newSimulation(t, 1)
 			w.start("n-z", 1)
 			w.runUntil("decided", func() bool { return w.decided("n-z") })
 			w.markMember("n-z")
-			cluster, _ := w.onlyCluster()
+			cluster, _ := w.assertSingleCluster()
 			w.start("n-a", expect)
 			w.runUntil("decided", func() bool { return w.decided("n-a") })
 			if got := w.result("n-a"); got != "joins "+cluster {
@@ -209,7 +209,7 @@ func TestNodeJoinsExistingCluster(t *testing.T) {
 			if expect > 0 {
 				w.start("n-a", expect)
 				w.runUntil("decided", func() bool { return w.decided("n-a") })
-				w.onlyCluster()
+				w.assertSingleCluster()
 			}
 		})
 	}
@@ -219,7 +219,7 @@ func TestNodeJoinsExistingCluster(t *testing.T) {
 func TestProposerCrash(t *testing.T) {
 	for _, method := range []string{methodReady, methodPromise} {
 		t.Run("at "+method, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			runSynctest(t, func(t *testing.T) {
 				w := newSimulation(t, 1)
 				died := make(chan struct{}, 1)
 				killed := false
@@ -242,21 +242,21 @@ func TestProposerCrash(t *testing.T) {
 				if len(w.bootstrapped) != 0 {
 					t.Errorf("begun: %v", w.bootstrapped)
 				}
-				bound := w.nodes["n-b"].disk.rec.Promised != nil || w.nodes["n-c"].disk.rec.Promised != nil
+				bound := w.nodes["n-b"].disk.state.Promised != nil || w.nodes["n-c"].disk.state.Promised != nil
 				w.mu.Unlock()
 				if text := w.logOf("n-b") + w.logOf("n-c"); bound && !(strings.Contains(text, "waits for n-a to begin it, which has not answered for 9m") && strings.Contains(text, "start it again; if it is gone for good and the cluster has never started, stop this node, move its data directory aside")) {
 					t.Errorf("who waits for the dead says:\n%s", text)
 				}
 				w.start("n-a", 3)
 				w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c") })
-				w.onlyCluster()
+				w.assertSingleCluster()
 			})
 		})
 	}
 }
 
 func TestProposerCrashAfterCommit(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	runSynctest(t, func(t *testing.T) {
 		w := newSimulation(t, 1)
 		for i := range 3 {
 			w.start(nodeID(i), 3)
@@ -265,7 +265,7 @@ func TestProposerCrashAfterCommit(t *testing.T) {
 			time.Sleep(time.Microsecond)
 		}
 		w.kill("n-a")
-		cluster, _ := w.onlyCluster()
+		cluster, _ := w.assertSingleCluster()
 		time.Sleep(10 * time.Minute)
 		w.start("n-a", 3)
 		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c") })
@@ -276,7 +276,7 @@ func TestProposerCrashAfterCommit(t *testing.T) {
 }
 
 func TestReplacedDataDirDoesNotReleasePromises(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	runSynctest(t, func(t *testing.T) {
 		w := newSimulation(t, 1)
 		w.onRequest = func(from, _, m string) {
 			if m == methodPromise {
@@ -286,7 +286,9 @@ func TestReplacedDataDirDoesNotReleasePromises(t *testing.T) {
 		for i := range 3 {
 			w.start(nodeID(i), 3)
 		}
-		w.runUntil("promised", func() bool { return w.nodes["n-b"].disk.rec.Promised != nil || w.nodes["n-c"].disk.rec.Promised != nil })
+		w.runUntil("promised", func() bool {
+			return w.nodes["n-b"].disk.state.Promised != nil || w.nodes["n-c"].disk.state.Promised != nil
+		})
 		w.mu.Lock()
 		w.onRequest = nil
 		w.mu.Unlock()
@@ -302,18 +304,18 @@ func TestReplacedDataDirDoesNotReleasePromises(t *testing.T) {
 			w.start(id, 3)
 		}
 		w.runUntil("decided", func() bool { return w.decided("n-e", "n-f", "n-g") })
-		w.onlyCluster()
+		w.assertSingleCluster()
 	})
 }
 
 func TestRunIsRepeatableAfterRestart(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	runSynctest(t, func(t *testing.T) {
 		w := newSimulation(t, 1)
 		for i := range 3 {
 			w.start(nodeID(i), 3)
 		}
 		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c") })
-		cluster, _ := w.onlyCluster()
+		cluster, _ := w.assertSingleCluster()
 		for i := range 3 {
 			w.kill(nodeID(i))
 		}
@@ -331,14 +333,14 @@ func TestRunIsRepeatableAfterRestart(t *testing.T) {
 }
 
 func TestDiskErrorEndsRun(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	runSynctest(t, func(t *testing.T) {
 		w := newSimulation(t, 1)
 		full := errors.New("no space left on device")
 		for i := range 3 {
 			p := w.start(nodeID(i), 3)
 			if i == 1 {
 				p.disk.mu.Lock()
-				p.disk.fail = full
+				p.disk.saveErr = full
 				p.disk.mu.Unlock()
 			}
 		}

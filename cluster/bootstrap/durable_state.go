@@ -66,8 +66,8 @@ func (p Proposal) raftServers() []raft.Server {
 type durableState struct {
 	// Version of the file.
 	Version int `json:"layout"`
-	// Number is the highest that this node has given a proposal of its own.
-	Number uint64 `json:"number,omitempty"`
+	// LastProposalNumber is the highest that this node has given a proposal of its own.
+	LastProposalNumber uint64 `json:"number,omitempty"`
 	// Promised is the only proposal that may begin with this node; nil while it is free.
 	Promised *Proposal `json:"promised,omitempty"`
 	// Committed is true once this node has decided to begin Promised, its own.
@@ -92,8 +92,8 @@ func (r durableState) propose(self, cluster string, servers []Server) (durableSt
 	if r.decided() || r.Promised != nil {
 		return r, errors.New("this node is not free to propose")
 	}
-	r.Number++
-	r.Promised = &Proposal{Proposer: self, Number: r.Number, Cluster: cluster, Servers: servers}
+	r.LastProposalNumber++
+	r.Promised = &Proposal{Proposer: self, Number: r.LastProposalNumber, Cluster: cluster, Servers: servers}
 	return r, nil
 }
 
@@ -117,13 +117,13 @@ func (r durableState) commit(self string, number uint64) (durableState, error) {
 
 // promise binds this node to a proposal of another node.
 func (r durableState) promise(p Proposal) (durableState, error) {
-	switch held := r.Promised; {
+	switch promised := r.Promised; {
 	case r.decided():
 		return r, errors.New("it belongs to a cluster already")
-	case held == nil:
-	case held.Proposer != p.Proposer:
-		return r, fmt.Errorf("it has promised to begin a cluster with %s, which %s proposes", held, held.Proposer)
-	case held.Number > p.Number:
+	case promised == nil:
+	case promised.Proposer != p.Proposer:
+		return r, fmt.Errorf("it has promised to begin a cluster with %s, which %s proposes", promised, promised.Proposer)
+	case promised.Number > p.Number:
 		return r, errors.New("it has a later proposal of the same node")
 	}
 	r.Promised = &p
@@ -132,7 +132,7 @@ func (r durableState) promise(p Proposal) (durableState, error) {
 
 // releasePromise takes this node's promise back, because the proposer has given it up.
 func (r durableState) releasePromise(p Proposal) durableState {
-	if held := r.Promised; held != nil && !r.decided() && held.Proposer == p.Proposer && held.Number == p.Number {
+	if promised := r.Promised; promised != nil && !r.decided() && promised.Proposer == p.Proposer && promised.Number == p.Number {
 		r.Promised = nil
 	}
 	return r

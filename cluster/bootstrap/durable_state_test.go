@@ -79,8 +79,8 @@ func FuzzHandlers(f *testing.F) {
 	f.Add(methodReady, []byte(`{"expect":2,"servers":null}`))
 	f.Add(methodStatus, []byte(`[]`))
 	f.Fuzz(func(t *testing.T, method string, body []byte) {
-		d := &fakeStore{tear: func() (bool, bool) { return false, false }}
-		fo, err := newBootstrapper(Config{Node: "n-a", Address: "a:1", Expect: 2, Peers: func() []gossip.Peer { return nil }, Call: failingCall}, d)
+		d := &fakeStore{tornWrite: func() (bool, bool) { return false, false }}
+		fo, err := newBootstrapper(Config{NodeID: "n-a", Address: "a:1", ExpectedNodes: 2, Peers: func() []gossip.Peer { return nil }, Call: failingCall}, d)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +90,7 @@ func FuzzHandlers(f *testing.F) {
 			return
 		}
 		_, _ = h(t.Context(), "n-b", body)
-		if p := d.rec.Promised; p != nil && (p.validate("n-b", "n-a", 2) != nil) {
+		if p := d.state.Promised; p != nil && (p.validate("n-b", "n-a", 2) != nil) {
 			t.Errorf("promised %+v", p)
 		}
 	})

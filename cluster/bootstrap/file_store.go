@@ -14,9 +14,9 @@ import (
 // fileVersion is the version of the file.
 const fileVersion = 1
 
-// recordStore keeps a record. After save has returned nil the record survives a crash; after
+// stateStore keeps a record. After save has returned nil the record survives a crash; after
 // an error or a crash it is the old one or the new one.
-type recordStore interface {
+type stateStore interface {
 	load() (durableState, error)
 	save(r durableState) error
 }

@@ -25,7 +25,7 @@ func TestFileStoreSaveIsAtomic(t *testing.T) {
 		t.Fatal(err)
 	}
 	first.Version = fileVersion
-	second := durableState{Version: fileVersion, Number: 7}
+	second := durableState{Version: fileVersion, LastProposalNumber: 7}
 	died := errors.New("died")
 	steps := []struct {
 		name string
@@ -41,13 +41,13 @@ func TestFileStoreSaveIsAtomic(t *testing.T) {
 			if err := f.save(first); err != nil {
 				t.Fatal(err)
 			}
-			dying := fileStore{path: path, failpoint: func(name string) error {
+			crashingStore := fileStore{path: path, failpoint: func(name string) error {
 				if name == s.name {
 					return died
 				}
 				return nil
 			}}
-			if err := dying.save(second); s.name != "" && !errors.Is(err, died) || s.name == "" && err != nil {
+			if err := crashingStore.save(second); s.name != "" && !errors.Is(err, died) || s.name == "" && err != nil {
 				t.Errorf("save = %v", err)
 			}
 			// What a process that died has left behind must not be in the way.
@@ -73,7 +73,7 @@ func TestFileStoreRejectsInvalidFiles(t *testing.T) {
 			if err := os.WriteFile(path, []byte(tt.content), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			_, err := New(Config{Node: "n-a", Address: "a:1", File: path, Peers: func() []gossip.Peer { return nil }, Call: failingCall})
+			_, err := New(Config{NodeID: "n-a", Address: "a:1", StateFile: path, Peers: func() []gossip.Peer { return nil }, Call: failingCall})
 			if err == nil || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), path) {
 				t.Errorf("New = %v", err)
 			}

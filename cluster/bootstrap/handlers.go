@@ -38,18 +38,18 @@ type statusReply struct {
 }
 
 // callPeer asks a node, for at most limit.
-func callPeer[A any](ctx context.Context, f *Bootstrapper, limit time.Duration, node, method string, question any) (answer A, err error) {
+func callPeer[A any](ctx context.Context, f *Bootstrapper, limit time.Duration, node, method string, req any) (resp A, err error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	body, err := json.Marshal(question)
+	body, err := json.Marshal(req)
 	if err != nil {
-		return answer, err
+		return resp, err
 	}
 	b, err := f.cfg.Call(ctx, node, method, body)
 	if err == nil {
-		err = json.Unmarshal(b, &answer)
+		err = json.Unmarshal(b, &resp)
 	}
-	return answer, err
+	return resp, err
 }
 
 // Handlers returns what answers the calls of other nodes, by method. They answer as
@@ -62,13 +62,13 @@ func (f *Bootstrapper) Handlers() map[string]func(ctx context.Context, from stri
 	}
 }
 
-func jsonHandler[Q, A any](answer func(from string, q Q) (A, error)) func(context.Context, string, []byte) ([]byte, error) {
+func jsonHandler[Q, A any](handle func(from string, q Q) (A, error)) func(context.Context, string, []byte) ([]byte, error) {
 	return func(_ context.Context, from string, body []byte) ([]byte, error) {
 		var q Q
 		if err := json.Unmarshal(body, &q); err != nil {
 			return nil, fmt.Errorf("founding: decode a question: %w", err)
 		}
-		a, err := answer(from, q)
+		a, err := handle(from, q)
 		if err != nil {
 			return nil, err
 		}
@@ -76,12 +76,12 @@ func jsonHandler[Q, A any](answer func(from string, q Q) (A, error)) func(contex
 	}
 }
 
-func reject(why string) voteReply { return voteReply{Reason: why} }
+func rejectVote(reason string) voteReply { return voteReply{Reason: reason} }
 
 // inactiveReason says why this node takes no part now, "" when it does. The caller holds mu.
 func (f *Bootstrapper) inactiveReason() string {
 	switch {
-	case f.cfg.Cluster() != "" || f.rec.decided():
+	case f.cfg.ClusterID() != "" || f.durable.decided():
 		return "it belongs to a cluster already"
 	case f.storeErr != nil:
 		return "its disk failed"
@@ -97,41 +97,41 @@ func (f *Bootstrapper) handleReady(from string, q readyRequest) (voteReply, erro
 	v := newPeerView(f.cfg, f.cfg.Peers())
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if why := f.inactiveReason(); why != "" {
-		return reject(why), nil
+	if reason := f.inactiveReason(); reason != "" {
+		return rejectVote(reason), nil
 	}
-	if held := f.rec.Promised; held != nil && held.Proposer != from {
+	if promised := f.durable.Promised; promised != nil && promised.Proposer != from {
 		f.wake() // to ask whether that is still so
-		return reject("it has promised to begin a cluster with " + held.String()), nil
+		return rejectVote("it has promised to begin a cluster with " + promised.String()), nil
 	}
 	switch {
-	case f.cfg.Expect != q.Expect:
-		return reject(fmt.Sprintf("it was started with --bootstrap-expect %d, and %s with %d: start all of them with the same number", f.cfg.Expect, from, q.Expect)), nil
-	case len(v.clusters) > 0:
-		return reject("it sees a cluster that is there already"), nil
+	case f.cfg.ExpectedNodes != q.Expect:
+		return rejectVote(fmt.Sprintf("it was started with --bootstrap-expect %d, and %s with %d: start all of them with the same number", f.cfg.ExpectedNodes, from, q.Expect)), nil
+	case len(v.existingClusters) > 0:
+		return rejectVote("it sees a cluster that is there already"), nil
 	case hold != "":
-		return reject(hold), nil
+		return rejectVote(hold), nil
 	case !slices.Equal(serverIDs(v.initialVoters), serverIDs(q.Servers)):
-		return reject("it sees " + v.describeNewNodes(f.cfg.Node)), nil
+		return rejectVote("it sees " + v.describeNewNodes(f.cfg.NodeID)), nil
 	}
 	return voteReply{OK: true}, nil
 }
 
 // handlePromise binds this node.
 func (f *Bootstrapper) handlePromise(from string, p Proposal) (voteReply, error) {
-	if err := p.validate(from, f.cfg.Node, f.cfg.Expect); err != nil {
-		return reject(err.Error()), nil //nolint:nilerr // the answer says it
+	if err := p.validate(from, f.cfg.NodeID, f.cfg.ExpectedNodes); err != nil {
+		return rejectVote(err.Error()), nil //nolint:nilerr // the answer says it
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if why := f.inactiveReason(); why != "" {
-		return reject(why), nil
+	if reason := f.inactiveReason(); reason != "" {
+		return rejectVote(reason), nil
 	}
-	r, err := f.rec.promise(p)
+	r, err := f.durable.promise(p)
 	if err != nil {
-		return reject(err.Error()), nil //nolint:nilerr // the answer says it
+		return rejectVote(err.Error()), nil //nolint:nilerr // the answer says it
 	}
-	if err := f.saveRecord(r, nil); err != nil {
+	if err := f.saveState(r, nil); err != nil {
 		return voteReply{}, err
 	}
 	f.wake()
@@ -145,8 +145,8 @@ func (f *Bootstrapper) handleStatus(_ string, q statusRequest) (statusReply, err
 	if f.storeErr != nil {
 		return statusReply{}, f.storeErr
 	}
-	if q.Cluster != "" && f.cfg.Cluster() == q.Cluster {
+	if q.Cluster != "" && f.cfg.ClusterID() == q.Cluster {
 		return statusReply{Status: statusCommitted}, nil
 	}
-	return statusReply{Status: f.rec.proposalStatus(f.cfg.Node, q.Number)}, nil
+	return statusReply{Status: f.durable.proposalStatus(f.cfg.NodeID, q.Number)}, nil
 }

@@ -12,8 +12,8 @@ import (
 // with fewer nodes than two lists need there is at most one. In the end everything is
 // well again, and all must agree.
 func TestRandomFaultsNeverBootstrapTwice(t *testing.T) {
-	for seed := range testenv.Size[uint64](50, 400) {
-		bubble(t, func(t *testing.T) { runRandomFaults(t, seed) })
+	for seed := range testenv.ShortOrLong[uint64](50, 400) {
+		runSynctest(t, func(t *testing.T) { runRandomFaults(t, seed) })
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}

@@ -10,31 +10,31 @@ import (
 
 // peerView is what a node that founds sees of the others.
 type peerView struct {
-	clusters      []string // that live nodes belong to
-	newNodes      []Server // this node and the new ones that expect the same number, by id
-	initialVoters []Server // the lowest of them; none while there are too few
-	misconfigured []string // new nodes that were told something else, as words
+	existingClusters []string // that live nodes belong to
+	newNodes         []Server // this node and the new ones that expect the same number, by id
+	initialVoters    []Server // the lowest of them; none while there are too few
+	misconfigured    []string // new nodes that were told something else, as words
 }
 
 func newPeerView(cfg Config, peers []gossip.Peer) peerView {
-	v := peerView{newNodes: []Server{{ID: cfg.Node, Address: cfg.Address}}}
+	v := peerView{newNodes: []Server{{ID: cfg.NodeID, Address: cfg.Address}}}
 	for _, p := range peers {
 		switch {
 		case !p.Alive:
 		case !p.Fresh && p.Cluster != "":
-			if !slices.Contains(v.clusters, p.Cluster) {
-				v.clusters = append(v.clusters, p.Cluster)
+			if !slices.Contains(v.existingClusters, p.Cluster) {
+				v.existingClusters = append(v.existingClusters, p.Cluster)
 			}
 		case !p.Fresh:
-		case p.Expect == cfg.Expect:
+		case p.Expect == cfg.ExpectedNodes:
 			v.newNodes = append(v.newNodes, Server{ID: p.Node, Address: p.Address})
-		case p.Expect > 0 && cfg.Expect > 0:
+		case p.Expect > 0 && cfg.ExpectedNodes > 0:
 			v.misconfigured = append(v.misconfigured, fmt.Sprintf("%s at %s was started with --bootstrap-expect %d", p.Node, p.Address, p.Expect))
 		}
 	}
 	slices.SortFunc(v.newNodes, func(a, b Server) int { return strings.Compare(a.ID, b.ID) })
-	if cfg.Expect > 0 && len(v.newNodes) >= cfg.Expect {
-		v.initialVoters = v.newNodes[:cfg.Expect]
+	if cfg.ExpectedNodes > 0 && len(v.newNodes) >= cfg.ExpectedNodes {
+		v.initialVoters = v.newNodes[:cfg.ExpectedNodes]
 	}
 	return v
 }
@@ -42,17 +42,17 @@ func newPeerView(cfg Config, peers []gossip.Peer) peerView {
 // waitReason says why this node cannot propose yet, "" when it should.
 func (v peerView) waitReason(cfg Config) string {
 	switch {
-	case cfg.Expect == 0:
+	case cfg.ExpectedNodes == 0:
 		return "no member of a cluster answers yet at the addresses of --join; to begin a new cluster, start every one of its nodes with --bootstrap-expect N"
 	case v.initialVoters == nil:
 		text := fmt.Sprintf("waiting for %d nodes to begin the cluster, %d seen: %s; start the others with --bootstrap-expect %d --join %s",
-			cfg.Expect, len(v.newNodes), v.describeNewNodes(cfg.Node), cfg.Expect, cfg.Address)
+			cfg.ExpectedNodes, len(v.newNodes), v.describeNewNodes(cfg.NodeID), cfg.ExpectedNodes, cfg.Address)
 		if len(v.misconfigured) > 0 {
-			text += fmt.Sprintf("; %s, and this node with %d: start all of them with the same number", strings.Join(v.misconfigured, ", "), cfg.Expect)
+			text += fmt.Sprintf("; %s, and this node with %d: start all of them with the same number", strings.Join(v.misconfigured, ", "), cfg.ExpectedNodes)
 		}
 		return text
-	case v.initialVoters[0].ID != cfg.Node:
-		return fmt.Sprintf("%d nodes are there to begin the cluster; waiting for %s at %s to propose it", cfg.Expect, v.initialVoters[0].ID, v.initialVoters[0].Address)
+	case v.initialVoters[0].ID != cfg.NodeID:
+		return fmt.Sprintf("%d nodes are there to begin the cluster; waiting for %s at %s to propose it", cfg.ExpectedNodes, v.initialVoters[0].ID, v.initialVoters[0].Address)
 	}
 	return ""
 }

@@ -58,11 +58,11 @@ type simNode struct {
 
 // fakeStore keeps a record over crashes.
 type fakeStore struct {
-	mu  sync.Mutex
-	rec durableState
-	// tear is asked before a save: crash in the middle of it?
-	tear func() (crash, written bool)
-	fail error
+	mu    sync.Mutex
+	state durableState
+	// tornWrite is asked before a save: crash in the middle of it?
+	tornWrite func() (crash, written bool)
+	saveErr   error
 }
 
 var errCrashed = errors.New("the process died")
@@ -70,18 +70,18 @@ var errCrashed = errors.New("the process died")
 func (d *fakeStore) load() (durableState, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.rec, nil
+	return d.state, nil
 }
 
 func (d *fakeStore) save(r durableState) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.fail != nil {
-		return d.fail
+	if d.saveErr != nil {
+		return d.saveErr
 	}
-	crash, written := d.tear()
+	crash, written := d.tornWrite()
 	if !crash || written {
-		d.rec = r
+		d.state = r
 	}
 	if crash {
 		return errCrashed
@@ -132,19 +132,19 @@ func (w *simulation) start(id string, expect int) *simNode {
 		w.nodes[id] = p
 	}
 	p.generation++
-	life := p.generation
+	generation := p.generation
 	p.expect, p.result, p.err, p.logs = expect, "", nil, &logBuffer{}
 	w.mu.Unlock()
 	p.disk.mu.Lock()
-	p.disk.tear = w.drawTornWrite
+	p.disk.tornWrite = w.drawTornWrite
 	p.disk.mu.Unlock()
 
 	f, err := newBootstrapper(Config{
-		Node: id, Address: id + ":7701", File: "unused", Expect: expect,
-		Cluster: func() string { w.mu.Lock(); defer w.mu.Unlock(); return p.cluster },
-		Peers:   func() []gossip.Peer { return w.view(id) },
+		NodeID: id, Address: id + ":7701", StateFile: "unused", ExpectedNodes: expect,
+		ClusterID: func() string { w.mu.Lock(); defer w.mu.Unlock(); return p.cluster },
+		Peers:     func() []gossip.Peer { return w.view(id) },
 		Call: func(ctx context.Context, node, method string, body []byte) ([]byte, error) {
-			return w.call(ctx, id, life, node, method, body)
+			return w.call(ctx, id, generation, node, method, body)
 		},
 		Log: slog.New(slog.NewTextHandler(p.logs, nil)),
 	}, p.disk)
@@ -160,19 +160,19 @@ func (w *simulation) start(id string, expect int) *simNode {
 		return p
 	}
 	w.running.Go(func() {
-		founders, cluster, err := f.Run(ctx)
+		initialVoters, cluster, err := f.Run(ctx)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if p.generation != life {
+		if p.generation != generation {
 			return // it died before it could do anything with the answer
 		}
 		if p.err = err; err != nil {
 			return
 		}
 		p.result = "joins " + cluster
-		if founders != nil {
+		if initialVoters != nil {
 			p.result = "begins " + cluster
-			w.recordBootstrap(cluster, founders)
+			w.recordBootstrap(cluster, initialVoters)
 		}
 	})
 	return p
@@ -180,9 +180,9 @@ func (w *simulation) start(id string, expect int) *simNode {
 
 // recordBootstrap checks the invariant: nobody is in two lists that have begun. The caller holds
 // mu.
-func (w *simulation) recordBootstrap(cluster string, founders []raft.Server) {
+func (w *simulation) recordBootstrap(cluster string, initialVoters []raft.Server) {
 	var list []string
-	for _, s := range founders {
+	for _, s := range initialVoters {
 		list = append(list, string(s.ID))
 		if string(s.Address) != string(s.ID)+":7701" || s.Suffrage != raft.Voter {
 			w.t.Errorf("founder %+v", s)
@@ -261,11 +261,11 @@ type cachedPeer struct {
 var errMessageLost = errors.New("no answer")
 
 // call carries a question and its answer; either may get lost.
-func (w *simulation) call(ctx context.Context, from string, life int, to, method string, body []byte) ([]byte, error) {
-	travel := func() error {
+func (w *simulation) call(ctx context.Context, from string, generation int, to, method string, body []byte) ([]byte, error) {
+	simulateNetwork := func() error {
 		time.Sleep(w.randomDelay())
 		w.mu.Lock()
-		lost := !w.connected(from, to) || w.rng.Float64() < w.lossRate || w.nodes[from] == nil || w.nodes[from].generation != life
+		lost := !w.connected(from, to) || w.rng.Float64() < w.lossRate || w.nodes[from] == nil || w.nodes[from].generation != generation
 		w.mu.Unlock()
 		if lost {
 			<-ctx.Done()
@@ -273,17 +273,17 @@ func (w *simulation) call(ctx context.Context, from string, life int, to, method
 		}
 		return nil
 	}
-	if err := travel(); err != nil {
+	if err := simulateNetwork(); err != nil {
 		return nil, err
 	}
 	w.mu.Lock()
-	meddle := w.onRequest
+	onRequest := w.onRequest
 	w.mu.Unlock()
-	if meddle != nil {
-		meddle(from, to, method)
+	if onRequest != nil {
+		onRequest(from, to, method)
 	}
 	w.mu.Lock()
-	p, eager := w.nodes[to], w.alwaysReady
+	p, alwaysReady := w.nodes[to], w.alwaysReady
 	var h func(context.Context, string, []byte) ([]byte, error)
 	if p != nil {
 		h = p.handlers[method]
@@ -292,21 +292,21 @@ func (w *simulation) call(ctx context.Context, from string, life int, to, method
 	if h == nil {
 		return nil, errMessageLost
 	}
-	answer, err := h(ctx, from, body)
-	if eager && method == methodReady {
-		answer, err = []byte(`{"ok":true}`), nil
+	resp, err := h(ctx, from, body)
+	if alwaysReady && method == methodReady {
+		resp, err = []byte(`{"ok":true}`), nil
 	}
-	if lost := travel(); lost != nil {
+	if lost := simulateNetwork(); lost != nil {
 		return nil, lost
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	return answer, err
+	return resp, err
 }
 
 // runUntil lets time pass until ok, or for at most an hour.
-func (w *simulation) runUntil(what string, ok func() bool) {
+func (w *simulation) runUntil(description string, ok func() bool) {
 	w.t.Helper()
 	for range 36000 {
 		w.mu.Lock()
@@ -321,10 +321,10 @@ func (w *simulation) runUntil(what string, ok func() bool) {
 	defer w.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(w.nodes)) {
 		p := w.nodes[id]
-		said := strings.Split(strings.TrimSpace(p.logs.String()), "\n")
-		w.t.Logf("%s: %q, %v, %+v; it says:\n%s", id, p.result, p.err, p.disk.rec, said[len(said)-1])
+		logLines := strings.Split(strings.TrimSpace(p.logs.String()), "\n")
+		w.t.Logf("%s: %q, %v, %+v; it says:\n%s", id, p.result, p.err, p.disk.state, logLines[len(logLines)-1])
 	}
-	w.t.Fatalf("after an hour: not %s; begun: %v", what, w.bootstrapped)
+	w.t.Fatalf("after an hour: not %s; begun: %v", description, w.bootstrapped)
 }
 
 // decided reports whether all these nodes know what to do. The caller holds mu.
@@ -355,8 +355,8 @@ func (l *logBuffer) String() string {
 	return l.b.String()
 }
 
-// bubble runs a test in virtual time.
-func bubble(t *testing.T, f func(t *testing.T)) {
+// runSynctest runs a test in virtual time.
+func runSynctest(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, f)
 }

@@ -20,7 +20,7 @@ func BenchmarkPropose(b *testing.B) {
 				if on == "follower" {
 					n = c.Followers()[0]
 				}
-				if _, err := n.Propose(b.Context(), Submit("0", "")); err != nil {
+				if _, err := n.Propose(b.Context(), NewSubmitItem("0", "")); err != nil {
 					b.Fatal(err)
 				}
 				var left atomic.Int64
@@ -31,7 +31,7 @@ func BenchmarkPropose(b *testing.B) {
 				for range callers {
 					all.Go(func() {
 						for i := left.Add(-1); i >= 0; i = left.Add(-1) {
-							if _, err := n.Propose(b.Context(), Submit(strconv.FormatInt(i, 10), "")); err != nil {
+							if _, err := n.Propose(b.Context(), NewSubmitItem(strconv.FormatInt(i, 10), "")); err != nil {
 								b.Error(err)
 								return
 							}
@@ -63,7 +63,7 @@ func BenchmarkReadIndex(b *testing.B) {
 	})
 	b.Run("after a write on the leader", func(b *testing.B) {
 		for b.Loop() {
-			c.Propose(l, Submit("1", ""))
+			c.Propose(l, NewSubmitItem("1", ""))
 			if _, err := f.ReadIndex(b.Context()); err != nil {
 				b.Fatal(err)
 			}

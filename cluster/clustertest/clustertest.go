@@ -54,21 +54,21 @@ type Cluster struct {
 type Node struct {
 	*cluster.Node
 	ID string
-	// Memory is its machine unless Config.RealFSM is set, Disk when it is.
-	Memory *machinetest.Machine
-	Disk   *fsm.Machine
+	// FakeMachine is its machine unless Config.RealFSM is set, Disk when it is.
+	FakeMachine *machinetest.Machine
+	RealMachine *fsm.Machine
 
-	c             *Cluster
-	running       atomic.Pointer[cluster.Node]
-	memoryMachine atomic.Pointer[machinetest.Machine] // Memory
-	dir           string
-	disk          *machinetest.Disk
-	done          chan struct{} // Run of the node has returned
-	err           error         // of Run
-	stop          context.CancelFunc
-	kill          context.CancelFunc
-	stopping      atomic.Bool // it was told to stop
-	cleanup       func() error
+	c           *Cluster
+	running     atomic.Pointer[cluster.Node]
+	fakeMachine atomic.Pointer[machinetest.Machine] // Memory
+	dir         string
+	fakeDisk    *machinetest.Disk
+	done        chan struct{} // Run of the node has returned
+	err         error         // of Run
+	stop        context.CancelFunc
+	kill        context.CancelFunc
+	stopping    atomic.Bool // it was told to stop
+	cleanup     func() error
 }
 
 // Start founds a cluster. It is stopped when the test ends; a node that has ended with
@@ -83,7 +83,7 @@ func Start(t testing.TB, cfg Config) *Cluster {
 	}
 	c := &Cluster{t: t, cfg: cfg, Net: NewNetwork(cfg.Seed)}
 	for i := range cfg.Nodes {
-		n := &Node{ID: "n" + strconv.Itoa(i+1), c: c, dir: t.TempDir(), disk: &machinetest.Disk{}}
+		n := &Node{ID: "n" + strconv.Itoa(i+1), c: c, dir: t.TempDir(), fakeDisk: &machinetest.Disk{}}
 		c.Nodes = append(c.Nodes, n)
 		c.initialVoters = append(c.initialVoters, raft.Server{ID: raft.ServerID(n.ID), Address: raft.ServerAddress(n.ID)})
 	}
@@ -111,21 +111,21 @@ func Start(t testing.TB, cfg Config) *Cluster {
 func (c *Cluster) Start(i int) {
 	c.t.Helper()
 	n := c.Nodes[i]
-	life, kill := context.WithCancel(context.WithoutCancel(c.t.Context()))
-	p := &endpoint{alive: life}
-	p.transport = &transport{net: c.Net, id: n.ID, incoming: make(chan raft.RPC, 16), ctx: life}
+	nodeCtx, kill := context.WithCancel(context.WithoutCancel(c.t.Context()))
+	p := &endpoint{alive: nodeCtx}
+	p.transport = &transport{net: c.Net, id: n.ID, incoming: make(chan raft.RPC, 16), ctx: nodeCtx}
 	cfg := cluster.Config{
 		ID: n.ID, Dir: filepath.Join(n.dir, "raft"), Version: "test", Log: c.cfg.Log,
 		Transport: p.transport, InitialVoters: c.initialVoters, Address: n.ID,
-		Peers: &peerClient{net: c.Net, id: n.ID, alive: life},
+		Peers: &peerClient{net: c.Net, id: n.ID, alive: nodeCtx},
 	}
 	n.cleanup = func() error { return nil }
 	if c.cfg.RealFSM {
-		n.openRealFSM(life, &cfg)
+		n.openRealFSM(nodeCtx, &cfg)
 	} else {
-		n.Memory = machinetest.New(n.disk)
-		n.memoryMachine.Store(n.Memory)
-		cfg.Machine = n.Memory
+		n.FakeMachine = machinetest.New(n.fakeDisk)
+		n.fakeMachine.Store(n.FakeMachine)
+		cfg.Machine = n.FakeMachine
 	}
 	if c.cfg.Configure != nil {
 		c.cfg.Configure(i, &cfg)
@@ -139,7 +139,7 @@ func (c *Cluster) Start(i int) {
 	c.Net.mu.Lock()
 	c.Net.endpoints[n.ID] = p
 	c.Net.mu.Unlock()
-	run, stop := context.WithCancel(life)
+	run, stop := context.WithCancel(nodeCtx)
 	n.Node, n.done, n.stop, n.kill = node, make(chan struct{}), stop, kill
 	if c.cfg.BeforeRun != nil {
 		c.cfg.BeforeRun(n)
@@ -154,15 +154,15 @@ func (c *Cluster) Start(i int) {
 }
 
 // openRealFSM opens a machine of package fsm.
-func (n *Node) openRealFSM(life context.Context, cfg *cluster.Config) {
-	m, err := fsm.Open(life, fsm.Config{Dir: filepath.Join(n.dir, "db"), Log: cfg.Log})
+func (n *Node) openRealFSM(nodeCtx context.Context, cfg *cluster.Config) {
+	m, err := fsm.Open(nodeCtx, fsm.Config{Dir: filepath.Join(n.dir, "db"), Log: cfg.Log})
 	if err != nil {
 		n.c.t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(life))
+	ctx, cancel := context.WithCancel(context.WithoutCancel(nodeCtx))
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx) }()
-	n.Disk, cfg.Machine = m, m
+	n.RealMachine, cfg.Machine = m, m
 	n.cleanup = func() error {
 		cancel()
 		return errors.Join(<-done, m.Close())
@@ -199,8 +199,8 @@ func (n *Node) Crash() {
 // Running is the node while it is up, nil while it isn't.
 func (n *Node) Running() *cluster.Node { return n.running.Load() }
 
-// memory is Memory for goroutines that don't start and stop nodes.
-func (n *Node) memory() *machinetest.Machine { return n.memoryMachine.Load() }
+// loadFakeMachine is Memory for goroutines that don't start and stop nodes.
+func (n *Node) loadFakeMachine() *machinetest.Machine { return n.fakeMachine.Load() }
 
 // currentLeader returns a node that leads now, nil when none does.
 func (c *Cluster) currentLeader() *Node {
@@ -212,15 +212,15 @@ func (c *Cluster) currentLeader() *Node {
 	return nil
 }
 
-// Index is the place of a node in Cluster.Nodes.
-func (c *Cluster) Index(n *Node) int { return slices.Index(c.Nodes, n) }
+// NodeIndex is the place of a node in Cluster.Nodes.
+func (c *Cluster) NodeIndex(n *Node) int { return slices.Index(c.Nodes, n) }
 
 // await calls f until it is true.
-func (c *Cluster) await(what string, f func() bool) {
+func (c *Cluster) await(description string, f func() bool) {
 	c.t.Helper()
 	for !f() {
 		if c.t.Context().Err() != nil {
-			c.t.Fatalf("the test ended before %s", what)
+			c.t.Fatalf("the test ended before %s", description)
 		}
 		time.Sleep(2 * time.Millisecond)
 	}
@@ -267,8 +267,8 @@ func (c *Cluster) CallCount(method string) int {
 	return c.Net.callCounts[method]
 }
 
-// Submit is a command that makes a job with a payload. The request id may be empty.
-func Submit(payload, requestID string) command.Item {
+// NewSubmitItem is a command that makes a job with a payload. The request id may be empty.
+func NewSubmitItem(payload, requestID string) command.Item {
 	it := command.Item{Command: &command.Submit{
 		Spec: job.Spec{Type: "noop", Queue: "default", Payload: job.JSON(payload), Priority: 4, MaxAttempts: 5},
 	}}
@@ -309,15 +309,15 @@ func (c *Cluster) AwaitConvergence() {
 		if err := m.WaitApplied(c.t.Context(), index); err != nil {
 			c.t.Fatalf("node %s doesn't come to entry %d: %v", n.ID, index, err)
 		}
-		if n.Memory != nil {
-			hashes[n.Memory.JobsChecksum()] += " " + n.ID
+		if n.FakeMachine != nil {
+			hashes[n.FakeMachine.JobsChecksum()] += " " + n.ID
 			continue
 		}
-		hash, err := n.Disk.Hash(c.t.Context(), index)
+		hash, err := n.RealMachine.WaitForStateHash(c.t.Context(), index)
 		if err != nil {
 			c.t.Fatalf("hash of node %s: %v", n.ID, err)
 		}
-		if found := n.Disk.Anomalies(index); found.Count > 0 {
+		if found := n.RealMachine.Anomalies(index); found.Count > 0 {
 			c.t.Errorf("node %s has anomalies: %+v", n.ID, found)
 		}
 		hashes[hex.EncodeToString(hash)] += " " + n.ID
@@ -328,8 +328,8 @@ func (c *Cluster) AwaitConvergence() {
 }
 
 func (n *Node) machine() cluster.Machine {
-	if n.Memory != nil {
-		return n.Memory
+	if n.FakeMachine != nil {
+		return n.FakeMachine
 	}
-	return n.Disk
+	return n.RealMachine
 }

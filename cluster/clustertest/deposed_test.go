@@ -21,7 +21,7 @@ func TestDeposedLeader(t *testing.T) {
 // leader has acknowledged.
 func testDeposedLeader(t *testing.T) {
 	h := newHistory(t)
-	h.start(Config{Log: slog.New(slog.DiscardHandler), Configure: func(_ int, cfg *cluster.Config) {
+	h.startCluster(Config{Log: slog.New(slog.DiscardHandler), Configure: func(_ int, cfg *cluster.Config) {
 		cfg.LeaseTimeout = 500 * time.Millisecond
 	}})
 	both := 0
@@ -31,13 +31,13 @@ func testDeposedLeader(t *testing.T) {
 			l := h.c.Leader()
 			others := h.c.Followers()
 			for _, f := range others {
-				h.c.Net.Set(f.ID, l.ID, LinkFaults{Delay: 300 * time.Millisecond})
+				h.c.Net.SetLinkFaults(f.ID, l.ID, LinkFaults{Delay: 300 * time.Millisecond})
 			}
 			time.Sleep(2 * time.Second)
 			for _, f := range others {
-				h.c.Net.Block(l.ID, f.ID)
+				h.c.Net.CutOneWay(l.ID, f.ID)
 			}
-			for began := time.Now(); time.Since(began) < 2*time.Second; time.Sleep(time.Millisecond) {
+			for start := time.Now(); time.Since(start) < 2*time.Second; time.Sleep(time.Millisecond) {
 				for _, f := range others {
 					if l.IsLeader() && f.IsLeader() {
 						both++

@@ -32,11 +32,11 @@ func TestForward(t *testing.T) {
 		for i, f := range c.Followers() {
 			for j := range 10 {
 				payload := fmt.Sprint(i*10 + j)
-				results, err := f.Propose(t.Context(), Submit(payload, ""))
+				results, err := f.Propose(t.Context(), NewSubmitItem(payload, ""))
 				if err != nil {
 					t.Fatal(err)
 				}
-				if jobs := f.Memory.RecordedJobs(); !slices.Contains(jobs, payload) || jobs[results[0].Job-1] != payload {
+				if jobs := f.FakeMachine.RecordedJobs(); !slices.Contains(jobs, payload) || jobs[results[0].Job-1] != payload {
 					t.Fatalf("%s has %v after it was told job %d", f.ID, jobs, results[0].Job)
 				}
 			}
@@ -49,13 +49,13 @@ func TestForward(t *testing.T) {
 		f := c.Followers()[0]
 		var items []command.Item
 		for i := range 2000 {
-			items = append(items, Submit(fmt.Sprintf("%q", strconv.Itoa(i)+strings.Repeat(" ", 10_000)), ""))
+			items = append(items, NewSubmitItem(fmt.Sprintf("%q", strconv.Itoa(i)+strings.Repeat(" ", 10_000)), ""))
 		}
 		results, err := f.Propose(t.Context(), items...)
 		if err != nil || len(results) != len(items) {
 			t.Fatalf("%d results, %v", len(results), err)
 		}
-		jobs := f.Memory.RecordedJobs()
+		jobs := f.FakeMachine.RecordedJobs()
 		for i, r := range results {
 			if want := fmt.Sprintf("%q", strconv.Itoa(i)+strings.Repeat(" ", 10_000)); jobs[r.Job-1] != want {
 				t.Fatalf("item %d became %.20s", i, jobs[r.Job-1])
@@ -66,19 +66,19 @@ func TestForward(t *testing.T) {
 
 	run("nobody waits for raft to tell what is committed", func(t *testing.T) {
 		c := Start(t, Config{})
-		c.Net.SetAll(LinkFaults{Delay: time.Millisecond})
-		l, began := c.Leader(), time.Now()
+		c.Net.SetAllLinkFaults(LinkFaults{Delay: time.Millisecond})
+		l, start := c.Leader(), time.Now()
 		for _, f := range c.Followers() {
 			for range 10 {
-				c.Propose(f, Submit("1", ""))
-				c.Propose(l, Submit("2", ""))
+				c.Propose(f, NewSubmitItem("1", ""))
+				c.Propose(l, NewSubmitItem("2", ""))
 				index, err := f.ReadIndex(t.Context())
-				if applied, _ := l.Memory.Applied(); err != nil || index != applied {
+				if applied, _ := l.FakeMachine.AppliedPosition(); err != nil || index != applied {
 					t.Errorf("ReadIndex = %d, %v; the leader has applied %d", index, err, applied)
 				}
 			}
 		}
-		if took := time.Since(began); took > 400*time.Millisecond { // virtual; raft alone takes 100 ms each time
+		if took := time.Since(start); took > 400*time.Millisecond { // virtual; raft alone takes 100 ms each time
 			t.Errorf("20 writes and reads took %s", took)
 		}
 	})
@@ -86,17 +86,17 @@ func TestForward(t *testing.T) {
 	run("many callers share few requests, and each gets its own results", func(t *testing.T) {
 		c := Start(t, Config{})
 		f := c.Followers()[0]
-		c.Net.SetAll(LinkFaults{Delay: 5 * time.Millisecond})
+		c.Net.SetAllLinkFaults(LinkFaults{Delay: 5 * time.Millisecond})
 		var all sync.WaitGroup
 		for i := range 500 {
 			all.Go(func() {
-				items := []command.Item{Submit(fmt.Sprintf("%d-a", i), ""), Submit(fmt.Sprintf("%d-b", i), "")}
+				items := []command.Item{NewSubmitItem(fmt.Sprintf("%d-a", i), ""), NewSubmitItem(fmt.Sprintf("%d-b", i), "")}
 				results, err := f.Propose(t.Context(), items...)
 				if err != nil {
 					t.Error(err)
 					return
 				}
-				jobs := f.Memory.RecordedJobs()
+				jobs := f.FakeMachine.RecordedJobs()
 				if len(results) != 2 || jobs[results[0].Job-1] != fmt.Sprintf("%d-a", i) || jobs[results[1].Job-1] != fmt.Sprintf("%d-b", i) {
 					t.Errorf("call %d: %+v", i, results)
 				}
@@ -113,13 +113,13 @@ func TestForward(t *testing.T) {
 		f := c.Followers()[0]
 		var items []command.Item
 		for i := range 5000 {
-			items = append(items, Submit(strconv.Itoa(i), ""))
+			items = append(items, NewSubmitItem(strconv.Itoa(i), ""))
 		}
 		results, err := f.Propose(t.Context(), items...)
 		if err != nil || len(results) != 5000 {
 			t.Fatal(len(results), err)
 		}
-		for i, p := range f.Memory.RecordedJobs() {
+		for i, p := range f.FakeMachine.RecordedJobs() {
 			if p != strconv.Itoa(i) {
 				t.Fatalf("job %d is %s", i, p)
 			}
@@ -129,7 +129,7 @@ func TestForward(t *testing.T) {
 	run("a bad item is refused alone", func(t *testing.T) {
 		c := Start(t, Config{})
 		f := c.Followers()[0]
-		if _, err := f.Propose(t.Context(), Submit("1", string(make([]byte, command.MaxRequestID+1)))); job.KindOf(err) != job.Invalid {
+		if _, err := f.Propose(t.Context(), NewSubmitItem("1", string(make([]byte, command.MaxRequestIDBytes+1)))); job.KindOf(err) != job.Invalid {
 			t.Errorf("long request id: %v", err)
 		}
 		if results, err := f.Propose(t.Context()); results != nil || err != nil {
@@ -142,9 +142,9 @@ func TestForward(t *testing.T) {
 		l := c.Leader()
 		f := c.Followers()[0]
 		l.Crash()
-		began := time.Now()
-		if _, err := f.Propose(t.Context(), Submit("1", "")); err != nil {
-			t.Fatalf("after %s: %v", time.Since(began), err)
+		start := time.Now()
+		if _, err := f.Propose(t.Context(), NewSubmitItem("1", "")); err != nil {
+			t.Fatalf("after %s: %v", time.Since(start), err)
 		}
 		for _, n := range c.Nodes {
 			if n != f && n.Node != nil {
@@ -152,19 +152,19 @@ func TestForward(t *testing.T) {
 			}
 		}
 		c.await("no leader was known", func() bool { return f.Leader() == "" })
-		began = time.Now()
-		if _, err := f.Propose(t.Context(), Submit("2", "")); !errors.Is(err, job.ErrNotLeader) {
+		start = time.Now()
+		if _, err := f.Propose(t.Context(), NewSubmitItem("2", "")); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("Propose without a majority: %v", err)
 		}
 		if _, err := f.ReadIndex(t.Context()); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("ReadIndex without a majority: %v", err)
 		}
-		if took := time.Since(began); took < 9*time.Second || took > 11*time.Second { // virtual
+		if took := time.Since(start); took < 9*time.Second || took > 11*time.Second { // virtual
 			t.Errorf("waited %s", took)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := f.Propose(ctx, Submit("3", "")); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := f.Propose(ctx, NewSubmitItem("3", "")); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("Propose with a deadline: %v", err)
 		}
 	})
@@ -173,10 +173,10 @@ func TestForward(t *testing.T) {
 		c := Start(t, Config{})
 		l := c.Leader()
 		f := c.Followers()[0]
-		release := l.Memory.BlockApply()
+		release := l.FakeMachine.BlockApply()
 		got := make(chan error, 1)
 		go func() {
-			_, err := f.Propose(t.Context(), Submit("in flight", ""))
+			_, err := f.Propose(t.Context(), NewSubmitItem("in flight", ""))
 			got <- err
 		}()
 		synctest.Wait()
@@ -187,7 +187,7 @@ func TestForward(t *testing.T) {
 		}
 		// What goes to the old leader before its successor is known is in flight, too.
 		c.await("another node led", func() bool { return f.Leader() != "" && f.Leader() != l.ID })
-		if _, err := f.Propose(t.Context(), Submit("after", "")); err != nil {
+		if _, err := f.Propose(t.Context(), NewSubmitItem("after", "")); err != nil {
 			t.Error(err)
 		}
 		c.Net.Heal()
@@ -197,10 +197,10 @@ func TestForward(t *testing.T) {
 	// once submits with an id on a node whose leader then goes.
 	once := func(t *testing.T, c *Cluster, on, leader *Node) {
 		t.Helper()
-		release := leader.Memory.BlockApply()
+		release := leader.FakeMachine.BlockApply()
 		got := make(chan error, 1)
 		go func() {
-			_, err := on.Propose(t.Context(), Submit("in flight", "once"))
+			_, err := on.Propose(t.Context(), NewSubmitItem("in flight", "once"))
 			got <- err
 		}()
 		synctest.Wait()
@@ -213,7 +213,7 @@ func TestForward(t *testing.T) {
 			t.Error(err)
 		}
 		c.AwaitConvergence()
-		if jobs := on.Memory.RecordedJobs(); !slices.Equal(jobs, []string{"in flight"}) {
+		if jobs := on.FakeMachine.RecordedJobs(); !slices.Equal(jobs, []string{"in flight"}) {
 			t.Errorf("recorded %v", jobs)
 		}
 	}
@@ -233,10 +233,10 @@ func TestForward(t *testing.T) {
 		c := Start(t, Config{})
 		l := c.Leader()
 		f := c.Followers()[0]
-		defer l.Memory.BlockApply()()
+		defer l.FakeMachine.BlockApply()()
 		got := make(chan error, 1)
 		go func() {
-			_, err := f.Propose(t.Context(), Submit("in flight", "once"))
+			_, err := f.Propose(t.Context(), NewSubmitItem("in flight", "once"))
 			got <- err
 		}()
 		synctest.Wait()
@@ -255,23 +255,23 @@ func TestForward(t *testing.T) {
 		c := Start(t, Config{})
 		l := c.Leader()
 		f := c.Followers()[0]
-		defer l.Memory.BlockApply()()
+		defer l.FakeMachine.BlockApply()()
 		var all sync.WaitGroup
 		for i := range 8 {
 			all.Go(func() {
-				if _, err := f.Propose(t.Context(), Submit(fmt.Sprint(i), "")); err != nil && !errors.Is(err, job.ErrOutcomeUnknown) {
+				if _, err := f.Propose(t.Context(), NewSubmitItem(fmt.Sprint(i), "")); err != nil && !errors.Is(err, job.ErrOutcomeUnknown) {
 					t.Errorf("error %v", err)
 				}
 			})
 		}
 		synctest.Wait()
 		// Raft's messages are cut, the requests on their way wait for an answer.
-		c.Net.CutRaft(l.ID, true)
+		c.Net.SetRaftBlocked(l.ID, true)
 		all.Wait()
-		if _, err := f.Propose(t.Context(), Submit("after", "")); err != nil {
+		if _, err := f.Propose(t.Context(), NewSubmitItem("after", "")); err != nil {
 			t.Error(err)
 		}
-		c.Net.CutRaft(l.ID, false)
+		c.Net.SetRaftBlocked(l.ID, false)
 	})
 
 	run("commands of a term are recorded in it or not at all", func(t *testing.T) {
@@ -281,18 +281,18 @@ func TestForward(t *testing.T) {
 		}})
 		l := c.Leader()
 		ctx := <-terms
-		c.Propose(l, Submit("1", ""))
-		if _, err := l.Propose(ctx, Submit("2", "")); err != nil {
+		c.Propose(l, NewSubmitItem("1", ""))
+		if _, err := l.Propose(ctx, NewSubmitItem("2", "")); err != nil {
 			t.Error(err)
 		}
 		f := c.Followers()[0]
-		if _, err := f.Propose(ctx, Submit("3", "")); !errors.Is(err, job.ErrNotLeader) {
+		if _, err := f.Propose(ctx, NewSubmitItem("3", "")); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("a follower forwarded a leader's decision: %v", err)
 		}
 		c.Net.Isolate(l.ID)
 		c.Leader(l)
 		<-ctx.Done()
-		if _, err := l.Propose(ctx, Submit("4", "")); err == nil {
+		if _, err := l.Propose(ctx, NewSubmitItem("4", "")); err == nil {
 			t.Error("a deposed leader's decision was recorded")
 		}
 		c.Net.Heal()
@@ -301,12 +301,12 @@ func TestForward(t *testing.T) {
 
 	run("everybody hears of the leader", func(t *testing.T) {
 		var mu sync.Mutex
-		heard := map[string][]string{}
+		leaderChanges := map[string][]string{}
 		c := Start(t, Config{BeforeRun: func(n *Node) {
 			n.OnLeaderChange(func(id string) {
 				mu.Lock()
 				defer mu.Unlock()
-				heard[n.ID] = append(heard[n.ID], id)
+				leaderChanges[n.ID] = append(leaderChanges[n.ID], id)
 			})
 		}})
 		first := c.Leader()
@@ -325,7 +325,7 @@ func TestForward(t *testing.T) {
 		synctest.Wait()
 		mu.Lock()
 		defer mu.Unlock()
-		for id, list := range heard {
+		for id, list := range leaderChanges {
 			if !slices.Contains(list, first.ID) || list[len(list)-1] != second.ID {
 				t.Errorf("%s heard of %v, the leaders were %s and %s", id, list, first.ID, second.ID)
 			}

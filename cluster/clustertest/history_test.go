@@ -17,13 +17,13 @@ type history struct {
 	t *testing.T
 	c *Cluster
 
-	mu      sync.Mutex
-	acked   []string          // request ids, in the order of their acknowledgements
-	jobs    map[string]job.ID // by request id
-	leaders map[uint64]string // by term
-	unknown int
-	reads   int
-	refused int
+	mu              sync.Mutex
+	acked           []string          // request ids, in the order of their acknowledgements
+	jobs            map[string]job.ID // by request id
+	leaders         map[uint64]string // by term
+	unknownOutcomes int
+	readCount       int
+	rejectedCount   int
 }
 
 func newHistory(t *testing.T) *history {
@@ -67,16 +67,16 @@ func (h *history) submit(id string, r *rand.Rand) bool {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	results, err := n.Propose(ctx, Submit(id, id))
+	results, err := n.Propose(ctx, NewSubmitItem(id, id))
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
 	case err == nil:
 	case job.KindOf(err) == job.Unknown:
-		h.unknown++
+		h.unknownOutcomes++
 		return false
 	case job.KindOf(err) == job.Unavailable, ctx.Err() != nil:
-		h.refused++
+		h.rejectedCount++
 		return false
 	default:
 		h.t.Errorf("submit %s: %v", id, err)
@@ -96,7 +96,7 @@ func (h *history) submit(id string, r *rand.Rand) bool {
 func (h *history) readLoop(ctx context.Context, r *rand.Rand) {
 	for ctx.Err() == nil {
 		i := r.IntN(len(h.c.Nodes))
-		n, m := h.c.Nodes[i].Running(), h.c.Nodes[i].memory()
+		n, m := h.c.Nodes[i].Running(), h.c.Nodes[i].loadFakeMachine()
 		if n == nil {
 			time.Sleep(20 * time.Millisecond)
 			continue
@@ -109,7 +109,7 @@ func (h *history) readLoop(ctx context.Context, r *rand.Rand) {
 		cancel()
 		h.mu.Lock()
 		if err == nil {
-			h.reads++
+			h.readCount++
 			for _, id := range h.acked[:before] {
 				if !m.HasRequestID(id) {
 					h.t.Errorf("a linearizable read on %s misses %s, which was acknowledged before", h.c.Nodes[i].ID, id)
@@ -128,7 +128,7 @@ func (h *history) check() {
 	h.c.AwaitConvergence()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	jobs := h.c.Leader().Memory.RecordedJobs()
+	jobs := h.c.Leader().FakeMachine.RecordedJobs()
 	times := map[string]int{}
 	for _, p := range jobs {
 		times[p]++
@@ -143,7 +143,7 @@ func (h *history) check() {
 			h.t.Errorf("%s was acknowledged as job %d and is not there", id, got)
 		}
 	}
-	h.t.Logf("%d acknowledged, %d unknown, %d refused, %d reads, %d terms", len(h.acked), h.unknown, h.refused, h.reads, len(h.leaders))
+	h.t.Logf("%d acknowledged, %d unknown, %d refused, %d reads, %d terms", len(h.acked), h.unknownOutcomes, h.rejectedCount, h.readCount, len(h.leaders))
 }
 
 // runWithClients runs clients while f does something to the cluster.
@@ -161,8 +161,8 @@ func (h *history) runWithClients(seed uint64, writers, readers int, f func(r *ra
 	all.Wait()
 }
 
-// start starts a cluster whose history is h.
-func (h *history) start(cfg Config) {
+// startCluster starts a cluster whose history is h.
+func (h *history) startCluster(cfg Config) {
 	change := cfg.Configure
 	cfg.Configure = func(i int, c *cluster.Config) {
 		c.OnLeadership = h.onLeadership(c.ID)

@@ -63,14 +63,14 @@ func runOneJob(ctx context.Context, n *cluster.Node, spec job.Spec) error {
 		}
 		return res[0], res[0].Error()
 	}
-	made, err := propose(&command.Submit{Spec: spec})
+	created, err := propose(&command.Submit{Spec: spec})
 	if err != nil {
 		return err
 	}
-	given, err := propose(&command.Dispatch{Job: made.Job, Assign: command.Assign{Agent: "a", Session: "s", Node: "n1"}})
+	given, err := propose(&command.Dispatch{Job: created.Job, Assign: command.Assign{Agent: "a", Session: "s", Node: "n1"}})
 	if err != nil {
 		return err
 	}
-	_, err = propose(&command.Finish{Job: made.Job, Fence: job.Fence(given.Index), Outcome: job.OutcomeCompleted, NextState: job.Completed})
+	_, err = propose(&command.Finish{Job: created.Job, Fence: job.Fence(given.Index), Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	return err
 }

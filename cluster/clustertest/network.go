@@ -17,14 +17,14 @@ type Network struct {
 	mu            sync.Mutex
 	rand          *rand.Rand
 	endpoints     map[string]*endpoint
-	faults        map[route]LinkFaults
+	faults        map[directedLink]LinkFaults
 	defaultFaults LinkFaults
 	raftBlocked   map[string]bool // nodes whose messages of Raft are lost
 	callCounts    map[string]int  // delivered, by method
 }
 
-// route is one direction between two nodes.
-type route struct{ from, to string }
+// directedLink is one direction between two nodes.
+type directedLink struct{ from, to string }
 
 // LinkFaults is what happens to messages in one direction. The zero LinkFaults delivers each of them
 // once, at once.
@@ -51,20 +51,20 @@ type endpoint struct {
 func NewNetwork(seed uint64) *Network {
 	return &Network{
 		rand:      rand.New(rand.NewPCG(seed, 1)), //nolint:gosec // reproducible on purpose
-		endpoints: map[string]*endpoint{}, faults: map[route]LinkFaults{},
+		endpoints: map[string]*endpoint{}, faults: map[directedLink]LinkFaults{},
 		raftBlocked: map[string]bool{}, callCounts: map[string]int{},
 	}
 }
 
-// Set tells what happens to messages from one node to another.
-func (n *Network) Set(from, to string, w LinkFaults) {
+// SetLinkFaults tells what happens to messages from one node to another.
+func (n *Network) SetLinkFaults(from, to string, w LinkFaults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.faults[route{from, to}] = w
+	n.faults[directedLink{from, to}] = w
 }
 
-// SetAll forgets what was set and tells what happens to all messages.
-func (n *Network) SetAll(w LinkFaults) {
+// SetAllLinkFaults forgets what was set and tells what happens to all messages.
+func (n *Network) SetAllLinkFaults(w LinkFaults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.faults)
@@ -72,17 +72,17 @@ func (n *Network) SetAll(w LinkFaults) {
 }
 
 // Heal delivers every message again, once and at once.
-func (n *Network) Heal() { n.SetAll(LinkFaults{}) }
+func (n *Network) Heal() { n.SetAllLinkFaults(LinkFaults{}) }
 
-// Block cuts one direction.
-func (n *Network) Block(from, to string) {
+// CutOneWay cuts one direction.
+func (n *Network) CutOneWay(from, to string) {
 	n.updateFaults(from, to, func(w *LinkFaults) { w.Cut = true })
 }
 
 // Cut cuts both directions between two nodes, Reconnect joins them again.
 func (n *Network) Cut(a, b string) {
-	n.Block(a, b)
-	n.Block(b, a)
+	n.CutOneWay(a, b)
+	n.CutOneWay(b, a)
 }
 
 // Reconnect takes back what Cut or Block has done.
@@ -109,8 +109,8 @@ func (n *Network) Rejoin(id string) {
 	}
 }
 
-// CutRaft loses all messages of Raft from and to a node; its requests go on.
-func (n *Network) CutRaft(id string, on bool) {
+// SetRaftBlocked loses all messages of Raft from and to a node; its requests go on.
+func (n *Network) SetRaftBlocked(id string, on bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.raftBlocked[id] = on
@@ -137,12 +137,12 @@ func (n *Network) Partition(groups ...[]string) {
 func (n *Network) updateFaults(from, to string, f func(*LinkFaults)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w, ok := n.faults[route{from, to}]
+	w, ok := n.faults[directedLink{from, to}]
 	if !ok {
 		w = n.defaultFaults
 	}
 	f(&w)
-	n.faults[route{from, to}] = w
+	n.faults[directedLink{from, to}] = w
 }
 
 func (n *Network) ids() []string {
@@ -174,7 +174,7 @@ type delivery struct {
 func (n *Network) planDelivery(from, to string) delivery {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w, ok := n.faults[route{from, to}]
+	w, ok := n.faults[directedLink{from, to}]
 	if !ok {
 		w = n.defaultFaults
 	}
@@ -204,7 +204,7 @@ func (n *Network) planRaftDelivery(from, to string) delivery {
 func (n *Network) isCut(from, to string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w, ok := n.faults[route{from, to}]
+	w, ok := n.faults[directedLink{from, to}]
 	if !ok {
 		w = n.defaultFaults
 	}

@@ -39,23 +39,23 @@ func TestBulkOperationSurvivesFailovers(t *testing.T) {
 	const n = 10_050
 	ids := createDeadLetters(t, x, n)
 	f := model.Filter{}
-	if err := model.RestrictFilter(job.BulkRedrive, &f); err != nil {
+	if err := model.RestrictFilterStates(job.BulkRedrive, &f); err != nil {
 		t.Fatal(err)
 	}
 	id := x.Propose(x.Leader(), command.Item{Command: &command.StartOperation{Action: job.BulkRedrive, Filter: f.String(), Total: n}})[0].Job
 	for _, done := range []int64{2000, 6000} {
 		l := x.Leader()
-		for o := operationOn(t, l, id); o.Done < done; o = operationOn(t, l, id) {
+		for o := operationOnNode(t, l, id); o.Done < done; o = operationOnNode(t, l, id) {
 			time.Sleep(time.Millisecond)
 		}
-		i := x.Index(l)
+		i := x.NodeIndex(l)
 		l.Crash()
 		x.Leader()
 		x.Start(i)
 	}
 	l := x.Leader()
-	o := operationOn(t, l, id)
-	for ; o.State == job.OperationRunning; o = operationOn(t, l, id) {
+	o := operationOnNode(t, l, id)
+	for ; o.State == job.OperationRunning; o = operationOnNode(t, l, id) {
 		time.Sleep(5 * time.Millisecond)
 		l = x.Leader()
 	}
@@ -63,18 +63,18 @@ func TestBulkOperationSurvivesFailovers(t *testing.T) {
 		t.Errorf("it is %+v", o)
 	}
 	for _, id := range ids {
-		if j, err := l.Disk.Job(t.Context(), id); err != nil || j.State != job.Pending || j.Rev != 4 {
+		if j, err := l.RealMachine.Job(t.Context(), id); err != nil || j.State != job.Pending || j.Rev != 4 {
 			t.Fatalf("job %d is %+v, %v", id, j, err)
 		}
 	}
 	x.AwaitConvergence()
 }
 
-// operationOn is the operation as a node knows it, which must have applied its start.
-func operationOn(t *testing.T, n *Node, id job.ID) *job.Operation {
+// operationOnNode is the operation as a node knows it, which must have applied its start.
+func operationOnNode(t *testing.T, n *Node, id job.ID) *job.Operation {
 	t.Helper()
 	for {
-		o, err := n.Disk.Operation(job.OperationKey("", id))
+		o, err := n.RealMachine.Operation(job.OperationKey("", id))
 		if err == nil {
 			return o
 		}
@@ -99,7 +99,7 @@ func createDeadLetters(t *testing.T, x *Cluster, n int) (ids []job.ID) {
 	}
 	var items []command.Item
 	for range n {
-		items = append(items, Submit("1", ""))
+		items = append(items, NewSubmitItem("1", ""))
 	}
 	for part := range slices.Chunk(items, 1000) {
 		var dispatches, ends []command.Item

@@ -53,19 +53,19 @@ func TestOverload(t *testing.T) {
 	defer cancel()
 	c := Start(t, Config{RealFSM: true, Configure: func(i int, cfg *cluster.Config) {
 		registries[i] = prometheus.NewRegistry()
-		cfg.Registerer, cfg.SnapshotThreshold = registries[i], keeps
-		cfg.TrailingLogs = testenv.Size[uint64](1024, 8192) // admission control starts at half of this
+		cfg.Registerer, cfg.SnapshotThresholdBytes = registries[i], keeps
+		cfg.TrailingLogs = testenv.ShortOrLong[uint64](1024, 8192) // admission control starts at half of this
 		if i == 2 {
 			cfg.Machine = slowMachine{cfg.Machine, ctx.Done()}
 		}
 	}})
-	tired := c.Nodes[2]
+	slowNode := c.Nodes[2]
 	l := c.Leader()
-	if l == tired { // let one lead that isn't tired
-		if _, err := l.Transfer(t.Context(), c.Nodes[0].ID); err != nil {
+	if l == slowNode { // let one lead that isn't tired
+		if _, err := l.TransferLeadership(t.Context(), c.Nodes[0].ID); err != nil {
 			t.Fatal(err)
 		}
-		l = c.Leader(tired)
+		l = c.Leader(slowNode)
 	}
 	payload := `"` + strings.Repeat("x", 1000) + `"`
 	var mu sync.Mutex
@@ -76,7 +76,7 @@ func TestOverload(t *testing.T) {
 		all.Go(func() {
 			on := c.Nodes[i%2].Running()
 			for ctx.Err() == nil {
-				results, err := on.Propose(ctx, Submit(payload, ""), Submit(payload, ""), Submit(payload, ""), Submit(payload, ""))
+				results, err := on.Propose(ctx, NewSubmitItem(payload, ""), NewSubmitItem(payload, ""), NewSubmitItem(payload, ""), NewSubmitItem(payload, ""))
 				mu.Lock()
 				switch job.KindOf(err) {
 				case job.Overloaded:
@@ -101,9 +101,9 @@ func TestOverload(t *testing.T) {
 	}
 	all.Go(func() {
 		for ctx.Err() == nil {
-			mine, _ := l.Disk.Applied()
-			theirs, _ := tired.Disk.Applied()
-			furthest = max(furthest, mine-min(mine, theirs))
+			leaderApplied, _ := l.RealMachine.AppliedPosition()
+			followerApplied, _ := slowNode.RealMachine.AppliedPosition()
+			furthest = max(furthest, leaderApplied-min(leaderApplied, followerApplied))
 			time.Sleep(10 * time.Millisecond)
 		}
 	})
@@ -114,11 +114,11 @@ func TestOverload(t *testing.T) {
 		t.Errorf("%d accepted, %d refused", len(accepted), refused)
 	}
 	for _, id := range accepted {
-		if _, err := tired.Disk.Job(t.Context(), id); err != nil {
-			if err := tired.Disk.WaitApplied(t.Context(), l.Status().Applied); err != nil {
+		if _, err := slowNode.RealMachine.Job(t.Context(), id); err != nil {
+			if err := slowNode.RealMachine.WaitApplied(t.Context(), l.Status().Applied); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := tired.Disk.Job(t.Context(), id); err != nil {
+			if _, err := slowNode.RealMachine.Job(t.Context(), id); err != nil {
 				t.Fatalf("job %d was accepted: %v", id, err)
 			}
 		}
@@ -131,7 +131,7 @@ func TestOverload(t *testing.T) {
 			}
 		}
 	}
-	if v := metricValue(t, registries[c.Index(l)], "orrery_cluster_refused_submissions_total"); v < float64(refused) {
+	if v := metricValue(t, registries[c.NodeIndex(l)], "orrery_cluster_refused_submissions_total"); v < float64(refused) {
 		t.Errorf("%v refusals counted, %d seen", v, refused)
 	}
 	t.Logf("%d accepted, %d calls refused, at most %d entries behind, %s", len(accepted), refused, furthest, fmt.Sprint(l.Status().LogFirst))

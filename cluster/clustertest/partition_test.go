@@ -25,7 +25,7 @@ func TestPartitions(t *testing.T) {
 		seeds = n
 	}
 	for seed := range seeds {
-		for _, nodes := range testenv.Size([]int{3}, []int{3, 5}) {
+		for _, nodes := range testenv.ShortOrLong([]int{3}, []int{3, 5}) {
 			t.Run(fmt.Sprintf("nodes=%d/seed=%d", nodes, seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { runPartitions(t, nodes, seed) })
 			})
@@ -35,17 +35,17 @@ func TestPartitions(t *testing.T) {
 
 func runPartitions(t *testing.T, nodes int, seed uint64) {
 	h := newHistory(t)
-	h.start(Config{Nodes: nodes, Seed: seed, Log: slog.New(slog.DiscardHandler)})
+	h.startCluster(Config{Nodes: nodes, Seed: seed, Log: slog.New(slog.DiscardHandler)})
 	h.c.Leader()
 	h.runWithClients(seed, 4, 4, func(r *rand.Rand) {
-		for end := time.Now().Add(testenv.Size(10*time.Second, 30*time.Second)); time.Now().Before(end); {
+		for end := time.Now().Add(testenv.ShortOrLong(10*time.Second, 30*time.Second)); time.Now().Before(end); {
 			injectRandomFault(h.c, r)
 			time.Sleep(time.Duration(r.IntN(1500)) * time.Millisecond)
 		}
 		h.c.Net.Heal()
-		began := time.Now()
-		h.c.Propose(h.c.Leader(), Submit("healed", ""))
-		if took := time.Since(began); took > 5*time.Second { // virtual
+		start := time.Now()
+		h.c.Propose(h.c.Leader(), NewSubmitItem("healed", ""))
+		if took := time.Since(start); took > 5*time.Second { // virtual
 			t.Errorf("the first commit after healing took %s", took)
 		}
 	})
@@ -58,7 +58,7 @@ func injectRandomFault(c *Cluster, r *rand.Rand) {
 	if l := c.currentLeader(); l != nil && r.IntN(2) == 0 {
 		n = l
 	}
-	other := c.Nodes[(c.Index(n)+1+r.IntN(len(c.Nodes)-1))%len(c.Nodes)]
+	other := c.Nodes[(c.NodeIndex(n)+1+r.IntN(len(c.Nodes)-1))%len(c.Nodes)]
 	wait := func() { time.Sleep(time.Duration(100+r.IntN(3000)) * time.Millisecond) }
 	defer c.Net.Heal()
 	switch r.IntN(9) {
@@ -70,12 +70,12 @@ func injectRandomFault(c *Cluster, r *rand.Rand) {
 		wait()
 	case 2:
 		for _, to := range c.Nodes {
-			c.Net.Block(n.ID, to.ID)
+			c.Net.CutOneWay(n.ID, to.ID)
 		}
 		wait()
 	case 3:
 		for _, from := range c.Nodes {
-			c.Net.Block(from.ID, n.ID)
+			c.Net.CutOneWay(from.ID, n.ID)
 		}
 		wait()
 	case 4:
@@ -87,7 +87,7 @@ func injectRandomFault(c *Cluster, r *rand.Rand) {
 		c.Net.Partition(halves[0], halves[1])
 		wait()
 	case 5:
-		c.Net.SetAll(LinkFaults{Delay: time.Millisecond, Jitter: time.Duration(1+r.IntN(400)) * time.Millisecond, LossRate: r.Float64() / 3, DuplicateRate: r.Float64()})
+		c.Net.SetAllLinkFaults(LinkFaults{Delay: time.Millisecond, Jitter: time.Duration(1+r.IntN(400)) * time.Millisecond, LossRate: r.Float64() / 3, DuplicateRate: r.Float64()})
 		wait()
 	case 6:
 		for range 2 + r.IntN(8) {
@@ -99,13 +99,13 @@ func injectRandomFault(c *Cluster, r *rand.Rand) {
 	case 7:
 		n.Crash()
 		wait()
-		c.Start(c.Index(n))
+		c.Start(c.NodeIndex(n))
 	case 8:
 		if err := n.Stop(); err != nil {
 			c.t.Errorf("stop %s: %v", n.ID, err)
 		}
 		wait()
-		c.Start(c.Index(n))
+		c.Start(c.NodeIndex(n))
 	}
 }
 
@@ -119,7 +119,7 @@ func TestRollingRestart(t *testing.T) {
 func testRollingRestart(t *testing.T) {
 	c := Start(t, Config{Log: slog.New(slog.DiscardHandler)})
 	c.Followers()
-	c.Net.SetAll(LinkFaults{Delay: time.Millisecond, Jitter: time.Millisecond})
+	c.Net.SetAllLinkFaults(LinkFaults{Delay: time.Millisecond, Jitter: time.Millisecond})
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	var mu sync.Mutex
@@ -153,11 +153,11 @@ func testRollingRestart(t *testing.T) {
 	}
 	for round := range 1 {
 		for i, n := range c.Nodes {
-			began := time.Now()
+			start := time.Now()
 			if err := n.Stop(); err != nil {
 				t.Errorf("stop %s: %v", n.ID, err)
 			}
-			if took := time.Since(began); took > 2*time.Second { // virtual
+			if took := time.Since(start); took > 2*time.Second { // virtual
 				t.Errorf("round %d: %s took %s to stop", round, n.ID, took)
 			}
 			time.Sleep(500 * time.Millisecond)
@@ -170,7 +170,7 @@ func testRollingRestart(t *testing.T) {
 	all.Wait()
 	c.AwaitConvergence()
 	times := map[string]int{}
-	for _, p := range c.Leader().Memory.RecordedJobs() {
+	for _, p := range c.Leader().FakeMachine.RecordedJobs() {
 		times[p]++
 	}
 	for p, n := range times {
@@ -184,13 +184,13 @@ func testRollingRestart(t *testing.T) {
 // submitAndRead submits on node i, and reads what it has submitted there.
 func (c *Cluster) submitAndRead(i int, id string) error {
 	n := c.Nodes[i]
-	up, m := n.Running(), n.memory()
+	up, m := n.Running(), n.loadFakeMachine()
 	if up == nil {
 		return job.Errorf(job.Unavailable, "connection_refused", "connection refused")
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	if _, err := up.Propose(ctx, Submit(id, id)); err != nil {
+	if _, err := up.Propose(ctx, NewSubmitItem(id, id)); err != nil {
 		return err
 	}
 	if !m.HasRequestID(id) && up == n.Running() {

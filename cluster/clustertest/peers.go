@@ -11,8 +11,8 @@ import (
 // deadConnDelay is how long it takes until a node notices that a connection is dead.
 const deadConnDelay = time.Second
 
-// maxMessage bounds a request, in bytes: as cluster/link does.
-const maxMessage = 8 << 20
+// maxMessageBytes bounds a request, in bytes: as cluster/link does.
+const maxMessageBytes = 8 << 20
 
 // peerClient is a node's way to the handlers of the others. It implements cluster.Peers.
 type peerClient struct {
@@ -21,30 +21,30 @@ type peerClient struct {
 	alive context.Context //nolint:containedctx // the life of the process that the node stands for
 }
 
-func unreachable(node string) error {
+func unreachableError(node string) error {
 	return job.Errorf(job.Unavailable, "node_unreachable", "node %s can't be reached", node)
 }
 
 // Call implements cluster.Peers.
 func (p *peerClient) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
-	if len(body) > maxMessage {
-		return nil, job.Errorf(job.TooLarge, "message_too_large", "a message between nodes would have %d bytes; the limit is %d", len(body), maxMessage)
+	if len(body) > maxMessageBytes {
+		return nil, job.Errorf(job.TooLarge, "message_too_large", "a message between nodes would have %d bytes; the limit is %d", len(body), maxMessageBytes)
 	}
-	there := p.net.planDelivery(p.id, node)
+	delivery := p.net.planDelivery(p.id, node)
 	switch {
 	case p.net.isCut(p.id, node):
 		if !sleep(ctx, deadConnDelay) {
 			return nil, context.Cause(ctx)
 		}
-		return nil, unreachable(node)
-	case !sleep(ctx, there.delay):
+		return nil, unreachableError(node)
+	case !sleep(ctx, delivery.delay):
 		return nil, context.Cause(ctx)
 	}
-	point := p.net.endpoint(node)
-	if point == nil || p.alive.Err() != nil {
-		return nil, unreachable(node)
+	target := p.net.endpoint(node)
+	if target == nil || p.alive.Err() != nil {
+		return nil, unreachableError(node)
 	}
-	h := point.handlers[method]
+	h := target.handlers[method]
 	if h == nil {
 		return nil, job.Errorf(job.Invalid, "unknown_method", "node %s does not know %s", node, method)
 	}
@@ -71,11 +71,11 @@ func (p *peerClient) Call(ctx context.Context, node, method string, body []byte)
 			sleep(ctx, deadConnDelay)
 			return nil, job.ErrOutcomeUnknown
 		}
-		if !sleep(ctx, p.net.planDelivery(node, p.id).delay) || point.alive.Err() != nil || p.alive.Err() != nil {
+		if !sleep(ctx, p.net.planDelivery(node, p.id).delay) || target.alive.Err() != nil || p.alive.Err() != nil {
 			return nil, job.ErrOutcomeUnknown
 		}
 		return a.body, a.err
-	case <-point.alive.Done():
+	case <-target.alive.Done():
 	case <-p.alive.Done():
 	case <-ctx.Done():
 	}

@@ -85,7 +85,7 @@ type timedResponse struct {
 
 // send takes one message to another node, which was sent a while ago. Nil means that it
 // was lost on the way.
-func (t *transport) send(ctx context.Context, sent time.Time, to string, command any, r io.Reader, repeatable bool) (answer <-chan timedResponse, err error) {
+func (t *transport) send(ctx context.Context, sent time.Time, to string, command any, r io.Reader, idempotent bool) (response <-chan timedResponse, err error) {
 	f := t.net.planRaftDelivery(t.id, to)
 	if f.lost {
 		return nil, nil
@@ -101,7 +101,7 @@ func (t *transport) send(ctx context.Context, sent time.Time, to string, command
 	if !p.transport.deliver(ctx, raft.RPC{Command: command, Reader: r, RespChan: ch}) {
 		return nil, nil
 	}
-	if f.duplicated && repeatable {
+	if f.duplicated && idempotent {
 		p.transport.deliver(ctx, raft.RPC{Command: command, RespChan: make(chan raft.RPCResponse, 1)})
 	}
 	replies := make(chan timedResponse, 1)
@@ -117,13 +117,13 @@ func (t *transport) send(ctx context.Context, sent time.Time, to string, command
 }
 
 // awaitResponse waits for the answer to a message, and takes it back.
-func (t *transport) awaitResponse(ctx context.Context, from string, answer <-chan timedResponse) (any, error) {
-	if answer == nil {
+func (t *transport) awaitResponse(ctx context.Context, from string, response <-chan timedResponse) (any, error) {
+	if response == nil {
 		<-ctx.Done()
 		return nil, errTimeout
 	}
 	select {
-	case got := <-answer:
+	case got := <-response:
 		f := t.net.planRaftDelivery(from, t.id)
 		if f.lost || !sleep(ctx, f.delay-time.Since(got.at)) {
 			<-ctx.Done()
@@ -136,14 +136,14 @@ func (t *transport) awaitResponse(ctx context.Context, from string, answer <-cha
 }
 
 // roundTrip sends a message and waits for the answer.
-func roundTrip[A any](t *transport, to raft.ServerAddress, timeout time.Duration, command any, r io.Reader, repeatable bool, into *A) error {
+func roundTrip[A any](t *transport, to raft.ServerAddress, timeout time.Duration, command any, r io.Reader, idempotent bool, into *A) error {
 	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
-	answer, err := t.send(ctx, time.Now(), string(to), command, r, repeatable)
+	response, err := t.send(ctx, time.Now(), string(to), command, r, idempotent)
 	if err != nil {
 		return err
 	}
-	got, err := t.awaitResponse(ctx, string(to), answer)
+	got, err := t.awaitResponse(ctx, string(to), response)
 	if err != nil {
 		return err
 	}

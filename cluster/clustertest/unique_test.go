@@ -17,13 +17,13 @@ func TestConcurrentUniqueSubmissions(t *testing.T) {
 	t.Parallel()
 	const clients, digests = 64, 5
 	c := Start(t, Config{RealFSM: true})
-	c.Propose(c.Leader(), command.Item{Command: &command.Migrate{To: schema.Newest}})
-	made := make([]map[job.ID]int, digests) // by digest, how many clients were told that it is theirs
-	for i := range made {
-		made[i] = map[job.ID]int{}
+	c.Propose(c.Leader(), command.Item{Command: &command.Migrate{To: schema.NewestVersion}})
+	created := make([]map[job.ID]int, digests) // by digest, how many clients were told that it is theirs
+	for i := range created {
+		created[i] = map[job.ID]int{}
 	}
 	var mu sync.Mutex
-	for round := range testenv.Size(5, 12) {
+	for round := range testenv.ShortOrLong(5, 12) {
 		var all sync.WaitGroup
 		for client := range clients {
 			all.Go(func() {
@@ -40,14 +40,14 @@ func TestConcurrentUniqueSubmissions(t *testing.T) {
 				defer mu.Unlock()
 				switch {
 				case r.Err == nil && !r.Existing:
-					made[digest][r.Job]++
+					created[digest][r.Job]++
 				case r.Err != nil && (r.Err.Code != "not_unique" || r.Err.Job == 0):
 					t.Errorf("refused with %+v", r.Err)
 				}
 			})
 		}
 		all.Wait()
-		for digest, ids := range made {
+		for digest, ids := range created {
 			if len(ids) != round+1 {
 				t.Fatalf("in round %d the jobs of digest %d are %v", round, digest, ids)
 			}

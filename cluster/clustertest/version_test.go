@@ -46,7 +46,7 @@ func (c *submitWithFutureField) MarshalMsg(b []byte) ([]byte, error) {
 func (c *Cluster) makeLeader(n *Node) {
 	c.t.Helper()
 	for c.Leader() != n {
-		if _, err := c.Leader().Transfer(context.WithoutCancel(c.t.Context()), n.ID); err != nil && job.KindOf(err) != job.Unavailable {
+		if _, err := c.Leader().TransferLeadership(context.WithoutCancel(c.t.Context()), n.ID); err != nil && job.KindOf(err) != job.Unavailable {
 			c.t.Fatal(err)
 		}
 		c.Followers()
@@ -66,16 +66,16 @@ func TestMixedVersions(t *testing.T) {
 		c := Start(t, Config{Configure: versions})
 		c.makeLeader(c.Nodes[0])
 		old := c.Nodes[2]
-		old.Memory.RejectCommands(func(cmd command.Command) bool { return cmd.Kind() == command.KindTrimFeed })
-		c.Propose(c.Nodes[1], Submit("before", ""))
+		old.FakeMachine.RejectCommands(func(cmd command.Command) bool { return cmd.Kind() == command.KindTrimFeed })
+		c.Propose(c.Nodes[1], NewSubmitItem("before", ""))
 		c.Propose(c.Nodes[1], command.Item{Command: &command.TrimFeed{}})
 		err := old.Wait()
 		if err == nil || !strings.Contains(err.Error(), `a command of kind 21, written by version "2.0.0", that this version does not know; start this node with that version or a newer one`) {
 			t.Errorf("the old node ended with %v", err)
 		}
-		c.Propose(c.Nodes[1], Submit("after", ""))
+		c.Propose(c.Nodes[1], NewSubmitItem("after", ""))
 		c.AwaitConvergence()
-		if old.Memory.HasRequestID("after") {
+		if old.FakeMachine.HasRequestID("after") {
 			t.Error("the old node went on")
 		}
 		// With the new version it comes back.
@@ -90,7 +90,7 @@ func TestMixedVersions(t *testing.T) {
 		if job.KindOf(err) != job.Unavailable || !strings.Contains(err.Error(), `kind 250, which version "2.0.0" has written`) {
 			t.Errorf("error %v", err)
 		}
-		c.Propose(c.Nodes[0], Submit("after", ""))
+		c.Propose(c.Nodes[0], NewSubmitItem("after", ""))
 		c.AwaitConvergence()
 	})
 
@@ -98,11 +98,11 @@ func TestMixedVersions(t *testing.T) {
 		c := Start(t, Config{Configure: versions})
 		c.makeLeader(c.Nodes[0])
 		later := &submitWithFutureField{}
-		later.Spec = Submit("later", "").Command.(*command.Submit).Spec
+		later.Spec = NewSubmitItem("later", "").Command.(*command.Submit).Spec
 		c.Propose(c.Nodes[0], command.Item{Command: later})
-		c.Propose(c.Nodes[0], Submit("after", ""))
+		c.Propose(c.Nodes[0], NewSubmitItem("after", ""))
 		c.AwaitConvergence()
-		if got := strings.Join(c.Nodes[2].Memory.RecordedJobs(), " "); got != "later after" {
+		if got := strings.Join(c.Nodes[2].FakeMachine.RecordedJobs(), " "); got != "later after" {
 			t.Errorf("jobs %s", got)
 		}
 	})
@@ -117,22 +117,22 @@ func TestRequestIDs(t *testing.T) {
 			l := c.Leader()
 			f := c.Followers()[round%2]
 			// The leader records, and can't tell anybody any more.
-			c.Net.Block(l.ID, f.ID)
+			c.Net.CutOneWay(l.ID, f.ID)
 			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 			id := "request " + l.ID + string(rune('0'+round))
-			if _, err := f.Propose(ctx, Submit(id, id)); err == nil {
+			if _, err := f.Propose(ctx, NewSubmitItem(id, id)); err == nil {
 				t.Error("an answer came although it was lost")
 			}
 			cancel()
 			c.Net.Isolate(l.ID)
-			second := c.Propose(c.Leader(l), Submit(id, id))
-			third := c.Propose(f, Submit(id, id))
+			second := c.Propose(c.Leader(l), NewSubmitItem(id, id))
+			third := c.Propose(f, NewSubmitItem(id, id))
 			if second[0].Job != third[0].Job || second[0].Index != third[0].Index {
 				t.Errorf("%s was answered with %+v and with %+v", id, second, third)
 			}
 			c.Net.Heal()
 			c.AwaitConvergence()
-			if jobs := l.Memory.RecordedJobs(); len(jobs) != round+1 {
+			if jobs := l.FakeMachine.RecordedJobs(); len(jobs) != round+1 {
 				t.Fatalf("%d jobs after %d requests", len(jobs), round+1)
 			}
 		}

@@ -16,8 +16,8 @@ import (
 
 // Config describes one node's part in the gossip.
 type Config struct {
-	// Node is the id of this node. Required.
-	Node string
+	// NodeID is the id of this node. Required.
+	NodeID string
 	// Advertise is the cluster port as other nodes reach it, host:port. Required. A
 	// host name is resolved when Run begins.
 	Advertise string
@@ -34,14 +34,14 @@ type Config struct {
 	// Meta returns what this node tells about itself; see Gossip.UpdateMeta. Required.
 	Meta func() Meta
 
-	// Join are addresses of other nodes, host:port.
-	Join []string
+	// SeedAddresses are addresses of other nodes, host:port.
+	SeedAddresses []string
 	// KnownAddresses returns more of them, such as those of the members as they were last known.
 	// It is asked at every try; nil means none.
 	KnownAddresses func() []string
-	// OnDuplicate is called once per probe interval while two processes use the same node ID. It must
+	// OnDuplicateID is called once per probe interval while two processes use the same node ID. It must
 	// not block. Nil does nothing.
-	OnDuplicate func(node, address, otherAddress string)
+	OnDuplicateID func(node, address, otherAddress string)
 
 	// ProbeInterval is how often another node is asked whether it lives; zero means 1s.
 	// One that is gone is noticed after about five of them.
@@ -61,8 +61,8 @@ type Config struct {
 
 func (cfg Config) withDefaults() (Config, error) {
 	switch {
-	case cfg.Node == "" || strings.Contains(cfg.Node, nameSeparator):
-		return cfg, fmt.Errorf("gossip: Config.Node %q is no id of a node", cfg.Node)
+	case cfg.NodeID == "" || strings.Contains(cfg.NodeID, nameSeparator):
+		return cfg, fmt.Errorf("gossip: Config.NodeID %q is no id of a node", cfg.NodeID)
 	case cfg.PacketConn == nil, cfg.Listener == nil, cfg.Dial == nil, cfg.Keys == nil, cfg.Meta == nil:
 		return cfg, errors.New("gossip: Config.PacketConn, Listener, Dial, Keys and Meta are required")
 	}
@@ -76,8 +76,8 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	if cfg.OnDuplicate == nil {
-		cfg.OnDuplicate = func(_, _, _ string) {}
+	if cfg.OnDuplicateID == nil {
+		cfg.OnDuplicateID = func(_, _, _ string) {}
 	}
 	if cfg.KnownAddresses == nil {
 		cfg.KnownAddresses = func() []string { return nil }

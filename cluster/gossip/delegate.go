@@ -48,16 +48,16 @@ func (d delegate) NotifyLeave(n *memberlist.Node) { d.g.onPeerEvent(n, false) }
 
 // NotifyAlive implements memberlist.AliveDelegate: it keeps strangers out.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
-	if n.Name == d.g.name {
+	if n.Name == d.g.incarnationName {
 		return nil
 	}
 	c, err := decodeWireMeta(n.Meta)
 	if err != nil {
 		return err
 	}
-	if mine := d.g.clusterID(); isForeignCluster(mine, c.Meta.Cluster) {
+	if localCluster := d.g.clusterID(); isForeignCluster(localCluster, c.Meta.Cluster) {
 		d.g.rejectForeignNode(n, c.Meta.Cluster)
-		return foreignClusterError(mine, c.Meta.Cluster)
+		return foreignClusterError(localCluster, c.Meta.Cluster)
 	}
 	return nil
 }
@@ -65,30 +65,30 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 // NotifyMerge implements memberlist.MergeDelegate: joining fails when all whom the
 // other side knows are strangers.
 func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
-	mine, strange, friends := d.g.clusterID(), "", false
+	localCluster, foreignCluster, hasLocalPeer := d.g.clusterID(), "", false
 	for _, n := range nodes {
-		if n.Name == d.g.name || n.State != memberlist.StateAlive {
+		if n.Name == d.g.incarnationName || n.State != memberlist.StateAlive {
 			continue
 		}
 		c, err := decodeWireMeta(n.Meta)
 		if err != nil {
 			continue
 		}
-		if !isForeignCluster(mine, c.Meta.Cluster) {
-			friends = true
+		if !isForeignCluster(localCluster, c.Meta.Cluster) {
+			hasLocalPeer = true
 			continue
 		}
-		strange = c.Meta.Cluster
-		d.g.rejectForeignNode(n, strange)
+		foreignCluster = c.Meta.Cluster
+		d.g.rejectForeignNode(n, foreignCluster)
 	}
-	if friends || strange == "" {
+	if hasLocalPeer || foreignCluster == "" {
 		return nil
 	}
-	return foreignClusterError(mine, strange)
+	return foreignClusterError(localCluster, foreignCluster)
 }
 
-func foreignClusterError(mine, theirs string) error {
-	return fmt.Errorf("that node belongs to cluster %s, this one to cluster %s; look at --join, and give each cluster a key of its own", theirs, mine)
+func foreignClusterError(localCluster, remoteCluster string) error {
+	return fmt.Errorf("that node belongs to cluster %s, this one to cluster %s; look at --join, and give each cluster a key of its own", remoteCluster, localCluster)
 }
 
 // memberlistLogger brings the words of memberlist to slog, as debug: it tells each step of an

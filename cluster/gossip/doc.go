@@ -11,7 +11,7 @@
 // (peers.go). A node that restarts at another address is therefore accepted immediately. With a
 // fixed name, memberlist would report a conflict unless DeadNodeReclaimTime were set and had
 // passed. Callers see the latest live incarnation of each ID. Two incarnations that both stay alive
-// mean that a data directory was cloned; see Config.OnDuplicate.
+// mean that a data directory was cloned; see Config.OnDuplicateID.
 //
 // # Joining
 //

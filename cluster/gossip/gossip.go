@@ -21,16 +21,16 @@ import (
 // Gossip is this node's part in the gossip. Its methods may be called at any time,
 // from any goroutine.
 type Gossip struct {
-	cfg         Config
-	log         *slog.Logger
-	metrics     *metrics
-	name        string // of this start
-	encodedMeta atomic.Pointer[[]byte]
-	ownMeta     atomic.Pointer[Meta]
-	knownPeers  *peerRegistry
-	changed     chan struct{} // capacity 1: somebody came, went or changed
-	metaUpdated chan struct{} // capacity 1: UpdateMeta was called
-	session     atomic.Pointer[session]
+	cfg             Config
+	log             *slog.Logger
+	metrics         *metrics
+	incarnationName string // of this start
+	encodedMeta     atomic.Pointer[[]byte]
+	ownMeta         atomic.Pointer[Meta]
+	knownPeers      *peerRegistry
+	changed         chan struct{} // capacity 1: somebody came, went or changed
+	metaUpdated     chan struct{} // capacity 1: UpdateMeta was called
+	session         atomic.Pointer[session]
 
 	discovered    chan string // capacity 1: an address from Discover
 	triedAllSeeds atomic.Bool // every configured address has been tried once
@@ -38,13 +38,13 @@ type Gossip struct {
 	mu         sync.Mutex
 	onChange   []func()
 	extraSeeds []string             // addresses given to Join
-	logged     map[string]logRecord // what was logged about an address
+	logRecords map[string]logRecord // what was logged about an address
 }
 
 // session is what Run has while it runs.
 type session struct {
-	list *memberlist.Memberlist
-	net  *transport
+	memberlist *memberlist.Memberlist
+	transport  *transport
 }
 
 // errNotRunning is returned while Run doesn't run.
@@ -58,18 +58,18 @@ func New(cfg Config) (*Gossip, error) {
 		return nil, err
 	}
 	g := &Gossip{
-		cfg: cfg, log: cfg.Log, name: incarnationName(cfg.Node, time.Now()),
+		cfg: cfg, log: cfg.Log, incarnationName: incarnationName(cfg.NodeID, time.Now()),
 		knownPeers: &peerRegistry{incarnations: make(map[string]*incarnation)},
 		changed:    make(chan struct{}, 1), metaUpdated: make(chan struct{}, 1),
-		discovered: make(chan string, 1), logged: make(map[string]logRecord),
+		discovered: make(chan string, 1), logRecords: make(map[string]logRecord),
 	}
 	g.metrics = newMetrics(g, cfg.Registerer)
 	if _, err := g.refreshMeta(); err != nil {
 		return nil, err
 	}
-	widest := *g.ownMeta.Load()
-	widest.Cluster, widest.Version = longestClusterID, ""
-	if _, err := (wireMeta{Meta: widest, Address: g.hostname()}).encode(); err != nil {
+	largest := *g.ownMeta.Load()
+	largest.Cluster, largest.Version = longestClusterID, ""
+	if _, err := (wireMeta{Meta: largest, Address: g.hostname()}).encode(); err != nil {
 		return nil, err
 	}
 	return g, nil
@@ -117,10 +117,10 @@ func (g *Gossip) Run(ctx context.Context) error {
 		}
 		return errors.Join(err, ignoreClosed(g.cfg.PacketConn.Close()), ignoreClosed(g.cfg.Listener.Close()))
 	}
-	s := &session{net: newTransport(g.cfg, g.metrics, self)}
-	s.net.start()
-	if s.list, err = memberlist.Create(g.memberlistConfig(s.net)); err != nil {
-		return errors.Join(fmt.Errorf("start gossip: %w", err), s.net.Shutdown())
+	s := &session{transport: newTransport(g.cfg, g.metrics, self)}
+	s.transport.start()
+	if s.memberlist, err = memberlist.Create(g.memberlistConfig(s.transport)); err != nil {
+		return errors.Join(fmt.Errorf("start gossip: %w", err), s.transport.Shutdown())
 	}
 	g.session.Store(s)
 	var work sync.WaitGroup
@@ -128,19 +128,19 @@ func (g *Gossip) Run(ctx context.Context) error {
 	work.Go(func() { g.joinDiscovered(ctx, s) })
 	work.Go(func() { g.eventLoop(ctx, s) })
 	<-ctx.Done()
-	s.net.cancelDials() // the farewell needs no connections
+	s.transport.cancelDials() // the farewell needs no connections
 	work.Wait()
 	g.session.Store(nil)
-	if err := s.list.Leave(g.cfg.LeaveTimeout); err != nil {
+	if err := s.memberlist.Leave(g.cfg.LeaveTimeout); err != nil {
 		g.log.DebugContext(context.WithoutCancel(ctx), "nobody was told that this node stops", obs.Err(err))
 	}
-	return s.list.Shutdown()
+	return s.memberlist.Shutdown()
 }
 
 func (g *Gossip) memberlistConfig(t *transport) *memberlist.Config {
 	d := delegate{g}
 	conf := memberlist.DefaultLANConfig()
-	conf.Name = g.name
+	conf.Name = g.incarnationName
 	conf.Transport = t
 	conf.Delegate, conf.Events, conf.Alive, conf.Merge = d, d, d, d
 	conf.Logger = log.New(&memberlistLogger{log: g.log}, "", 0)
@@ -193,7 +193,7 @@ func (g *Gossip) eventLoop(ctx context.Context, s *session) {
 			g.broadcastMeta(ctx, s)
 			g.knownPeers.pruneDead()
 			for _, c := range g.knownPeers.duplicates(duplicateAfterProbes * g.cfg.ProbeInterval) {
-				g.cfg.OnDuplicate(c.node, c.a, c.b)
+				g.cfg.OnDuplicateID(c.node, c.oldestAddr, c.newestAddr)
 			}
 		}
 	}
@@ -201,15 +201,15 @@ func (g *Gossip) eventLoop(ctx context.Context, s *session) {
 
 // broadcastMeta tells the others what is new about this node.
 func (g *Gossip) broadcastMeta(ctx context.Context, s *session) {
-	fresh, err := g.refreshMeta()
+	changed, err := g.refreshMeta()
 	if err != nil {
 		g.log.ErrorContext(ctx, "the others cannot be told about this node", obs.Err(err))
 		return
 	}
-	if !fresh {
+	if !changed {
 		return
 	}
-	if err := s.list.UpdateNode(g.cfg.ProbeInterval); err != nil {
+	if err := s.memberlist.UpdateNode(g.cfg.ProbeInterval); err != nil {
 		g.log.DebugContext(ctx, "nobody was told about this node yet", obs.Err(err)) // it goes on in the background
 	}
 	g.signalChange() // who is a stranger may have changed
@@ -223,7 +223,7 @@ const duplicateAfterProbes = 30
 func (g *Gossip) onPeerEvent(n *memberlist.Node, alive bool) {
 	g.knownPeers.put(n, alive)
 	node, _ := parseIncarnationName(n.Name)
-	if node == g.cfg.Node {
+	if node == g.cfg.NodeID {
 		return
 	}
 	g.signalChange()
@@ -237,10 +237,10 @@ func (g *Gossip) rejectForeignNode(n *memberlist.Node, cluster string) {
 		g.signalChange()
 	}
 	node, _ := parseIncarnationName(n.Name)
-	if !g.shouldLog("foreign "+n.Name, cluster, 0, partialLogInterval) {
+	if !g.shouldLog("foreign "+n.Name, cluster, 0, partiallyJoinedLogInterval) {
 		return
 	}
-	g.metrics.foreign.Inc()
+	g.metrics.foreignNodes.Inc()
 	g.log.Warn("a node of another cluster was refused; look at --join, and give each cluster a key of its own",
 		obs.Node(node), obs.Addr(net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))), slog.String("its_cluster", cluster))
 }
@@ -280,7 +280,7 @@ func (g *Gossip) UpdateMeta() {
 
 // Peers returns the other nodes of this cluster, and those that belong to none yet, in
 // the order of their ids. Those that have gone are among them for a day.
-func (g *Gossip) Peers() []Peer { return g.knownPeers.peers(g.cfg.Node, g.clusterID()) }
+func (g *Gossip) Peers() []Peer { return g.knownPeers.peers(g.cfg.NodeID, g.clusterID()) }
 
 // Peer returns one of Peers.
 func (g *Gossip) Peer(node string) (Peer, bool) {

@@ -14,9 +14,9 @@ import (
 func TestNodesFindEachOther(t *testing.T) {
 	t.Parallel()
 	t.Run("by one address", func(t *testing.T) {
-		a := start(t, "n-a", nodeOptions{meta: Meta{Cluster: "c", HTTP: "http://a:7700", Version: "1", Expect: 3, Draining: true}})
-		b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
-		c := start(t, "n-c", nodeOptions{join: []string{b.addr()}})
+		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{Cluster: "c", HTTP: "http://a:7700", Version: "1", Expect: 3, Draining: true}})
+		b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
+		c := startTestNode(t, "n-c", nodeOptions{join: []string{b.addr()}})
 		a.awaitAlive("n-b", "n-c")
 		b.awaitAlive("n-a", "n-c")
 		c.awaitAlive("n-a", "n-b")
@@ -29,28 +29,28 @@ func TestNodesFindEachOther(t *testing.T) {
 		}
 	})
 	t.Run("in any order of starts", func(t *testing.T) {
-		p, l := listenBoth(t, "127.0.0.1:0")
+		p, l := listenTCPAndUDP(t, "127.0.0.1:0")
 		addr := l.Addr().String()
 		_, _ = p.Close(), l.Close()
-		a := start(t, "n-a", nodeOptions{join: []string{addr}})
+		a := startTestNode(t, "n-a", nodeOptions{join: []string{addr}})
 		a.awaitLog("another node cannot be reached yet")
-		start(t, "n-b", nodeOptions{listen: addr})
+		startTestNode(t, "n-b", nodeOptions{listen: addr})
 		a.awaitAlive("n-b")
 	})
 	t.Run("by the addresses of last time", func(t *testing.T) {
-		a := start(t, "n-a", nodeOptions{})
-		b := start(t, "n-b", nodeOptions{change: func(cfg *Config) { cfg.KnownAddresses = func() []string { return []string{a.addr()} } }})
+		a := startTestNode(t, "n-a", nodeOptions{})
+		b := startTestNode(t, "n-b", nodeOptions{configure: func(cfg *Config) { cfg.KnownAddresses = func() []string { return []string{a.addr()} } }})
 		b.awaitAlive("n-a")
 	})
 	t.Run("by a name", func(t *testing.T) {
-		a := start(t, "n-a", nodeOptions{change: func(cfg *Config) {
+		a := startTestNode(t, "n-a", nodeOptions{configure: func(cfg *Config) {
 			cfg.Advertise = strings.Replace(cfg.Advertise, "127.0.0.1", "localhost", 1)
 		}})
 		_, port, err := net.SplitHostPort(a.addr())
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := start(t, "n-b", nodeOptions{join: []string{net.JoinHostPort("localhost", port)}})
+		b := startTestNode(t, "n-b", nodeOptions{join: []string{net.JoinHostPort("localhost", port)}})
 		b.awaitAddress("n-a", a.addr())
 		if !strings.HasPrefix(a.addr(), "localhost:") {
 			t.Errorf("n-a is told of as %s", a.addr())
@@ -62,14 +62,14 @@ func TestNodesFindEachOther(t *testing.T) {
 			t.Skip("this machine has no IPv6:", err)
 		}
 		_ = l.Close()
-		a := start(t, "n-a", nodeOptions{listen: "[::1]:0"})
-		b := start(t, "n-b", nodeOptions{listen: "[::1]:0", join: []string{a.addr()}})
+		a := startTestNode(t, "n-a", nodeOptions{listen: "[::1]:0"})
+		b := startTestNode(t, "n-b", nodeOptions{listen: "[::1]:0", join: []string{a.addr()}})
 		a.awaitAddress("n-b", b.addr())
 		b.awaitAddress("n-a", a.addr())
 	})
 	t.Run("told by hand", func(t *testing.T) {
-		a := start(t, "n-a", nodeOptions{})
-		b := start(t, "n-b", nodeOptions{})
+		a := startTestNode(t, "n-a", nodeOptions{})
+		b := startTestNode(t, "n-b", nodeOptions{})
 		for err := errNotRunning; errors.Is(err, errNotRunning); {
 			err = a.Join(t.Context(), b.addr())
 			if err != nil && !errors.Is(err, errNotRunning) {
@@ -87,33 +87,33 @@ func TestNodesFindEachOther(t *testing.T) {
 func TestPeerChangesPropagate(t *testing.T) {
 	t.Parallel()
 	t.Run("of what a node tells spread at once", func(t *testing.T) {
-		a := start(t, "n-a", nodeOptions{meta: Meta{Fresh: true}})
-		b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{Fresh: true}})
+		b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
 		b.awaitAlive("n-a")
 		a.meta.Store(&Meta{Cluster: "c"})
 		a.UpdateMeta()
 		b.await("seeing the cluster", func([]Peer) bool { p, _ := b.Peer("n-a"); return p.Cluster == "c" && !p.Fresh })
 	})
 	t.Run("and without being told to", func(t *testing.T) {
-		a := start(t, "n-a", nodeOptions{})
-		b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+		a := startTestNode(t, "n-a", nodeOptions{})
+		b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
 		b.awaitAlive("n-a")
 		a.meta.Store(&Meta{Draining: true})
 		b.await("seeing it drain", func([]Peer) bool { p, _ := b.Peer("n-a"); return p.Draining })
 	})
 	t.Run("a node that stops says goodbye", func(t *testing.T) {
-		a := start(t, "n-a", nodeOptions{})
-		b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+		a := startTestNode(t, "n-a", nodeOptions{})
+		b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
 		a.awaitAlive("n-b")
 		b.stop()
 		a.awaitAlive()
-		if p, ok := a.Peer("n-b"); !ok || p.Alive || p.Address != b.addr() || p.Since.IsZero() {
+		if p, ok := a.Peer("n-b"); !ok || p.Alive || p.Address != b.addr() || p.StateChangedAt.IsZero() {
 			t.Errorf("n-b is %+v", p)
 		}
 	})
 	t.Run("a node that dies is noticed", func(t *testing.T) {
-		a := start(t, "n-a", nodeOptions{})
-		b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+		a := startTestNode(t, "n-a", nodeOptions{})
+		b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
 		a.awaitAlive("n-b")
 		b.kill()
 		a.awaitAlive()
@@ -122,14 +122,14 @@ func TestPeerChangesPropagate(t *testing.T) {
 
 func TestAddressMayChange(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", nodeOptions{})
-	c := start(t, "n-c", nodeOptions{join: []string{a.addr()}})
-	b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	a := startTestNode(t, "n-a", nodeOptions{})
+	c := startTestNode(t, "n-c", nodeOptions{join: []string{a.addr()}})
+	b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
 	a.awaitAddress("n-b", b.addr())
 	c.awaitAddress("n-b", b.addr())
 	b.kill()
 	// Long before anybody has given up the old address.
-	again := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	again := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
 	a.awaitAddress("n-b", again.addr())
 	c.awaitAddress("n-b", again.addr())
 	again.awaitAlive("n-a", "n-c")
@@ -137,24 +137,24 @@ func TestAddressMayChange(t *testing.T) {
 
 func TestSameAddressAfterRestart(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", nodeOptions{})
-	b := start(t, "n-b", nodeOptions{join: []string{a.addr()}, meta: Meta{Version: "1"}})
+	a := startTestNode(t, "n-a", nodeOptions{})
+	b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}, meta: Meta{Version: "1"}})
 	a.awaitAlive("n-b")
 	b.kill()
-	again := start(t, "n-b", nodeOptions{listen: b.addr(), meta: Meta{Version: "2"}, join: []string{a.addr()}})
+	again := startTestNode(t, "n-b", nodeOptions{listen: b.addr(), meta: Meta{Version: "2"}, join: []string{a.addr()}})
 	a.await("seeing the new start", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Alive && p.Version == "2" })
 	again.awaitAlive("n-a")
 }
 
 func TestDuplicateIDIsReported(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", nodeOptions{change: func(cfg *Config) {
-		cfg.OnDuplicate = func(node, _, _ string) { cfg.Log.Error("duplicate", "id", node) }
+	a := startTestNode(t, "n-a", nodeOptions{configure: func(cfg *Config) {
+		cfg.OnDuplicateID = func(node, _, _ string) { cfg.Log.Error("duplicate", "id", node) }
 	}})
-	start(t, "n-b", nodeOptions{join: []string{a.addr()}})
-	start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
 	a.awaitLog("duplicate id=n-b")
-	if p, _ := a.Peer("n-b"); !p.Ambiguous {
+	if p, _ := a.Peer("n-b"); !p.AliveAtOtherAddress {
 		t.Errorf("got %+v, want an ambiguous address", p)
 	}
 }
@@ -162,17 +162,17 @@ func TestDuplicateIDIsReported(t *testing.T) {
 func TestForeignCluster(t *testing.T) {
 	t.Parallel()
 	t.Run("is not joined", func(t *testing.T) {
-		a := start(t, "n-a", nodeOptions{meta: Meta{Cluster: "one"}})
-		b := start(t, "n-b", nodeOptions{meta: Meta{Cluster: "two"}, join: []string{a.addr()}})
+		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{Cluster: "one"}})
+		b := startTestNode(t, "n-b", nodeOptions{meta: Meta{Cluster: "two"}, join: []string{a.addr()}})
 		a.awaitLog("a node of another cluster was refused")
 		b.awaitLog("belongs to cluster one, this one to cluster two")
 		a.awaitAlive()
 		b.awaitAlive()
 	})
 	t.Run("is not let in by a new node that knows both", func(t *testing.T) {
-		a := start(t, "n-a", nodeOptions{meta: Meta{Cluster: "one"}})
-		b := start(t, "n-b", nodeOptions{meta: Meta{Cluster: "two"}})
-		c := start(t, "n-c", nodeOptions{join: []string{a.addr(), b.addr()}})
+		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{Cluster: "one"}})
+		b := startTestNode(t, "n-b", nodeOptions{meta: Meta{Cluster: "two"}})
+		c := startTestNode(t, "n-c", nodeOptions{join: []string{a.addr(), b.addr()}})
 		c.awaitAlive("n-a", "n-b")
 		a.awaitLog("its_cluster=two")
 		b.awaitLog("its_cluster=one")
@@ -187,8 +187,8 @@ func TestForeignCluster(t *testing.T) {
 
 func TestPacketsLost(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", nodeOptions{})
-	b := start(t, "n-b", nodeOptions{})
+	a := startTestNode(t, "n-a", nodeOptions{})
+	b := startTestNode(t, "n-b", nodeOptions{})
 	a.udp.cut.Store(true)
 	b.udp.cut.Store(true)
 	for a.Join(t.Context(), b.addr()) != nil {
@@ -207,8 +207,8 @@ func TestPacketsLost(t *testing.T) {
 
 func TestLongPartitionHeals(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", nodeOptions{})
-	b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	a := startTestNode(t, "n-a", nodeOptions{})
+	b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
 	a.awaitAlive("n-b")
 	gb := b.cfg.Listener.(*keyCheckingListener)
 	ga := a.cfg.Listener.(*keyCheckingListener)
@@ -228,8 +228,8 @@ func TestLongPartitionHeals(t *testing.T) {
 
 func TestWrongKey(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", nodeOptions{})
-	b := start(t, "n-b", nodeOptions{keys: [][]byte{testKey('b')}, join: []string{a.addr()}})
+	a := startTestNode(t, "n-a", nodeOptions{})
+	b := startTestNode(t, "n-b", nodeOptions{keys: [][]byte{testKey('b')}, join: []string{a.addr()}})
 	b.awaitLog(errWrongKey.Error())
 	a.awaitAlive()
 	b.awaitAlive()
@@ -237,8 +237,8 @@ func TestWrongKey(t *testing.T) {
 
 func TestKeyChangesWhileNodesRun(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", nodeOptions{})
-	b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	a := startTestNode(t, "n-a", nodeOptions{})
+	b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
 	a.awaitAlive("n-b")
 	b.awaitAlive("n-a")
 	both := []*testNode{a, b}
@@ -259,14 +259,14 @@ func TestKeyChangesWhileNodesRun(t *testing.T) {
 		// Both changed at the same time but for the last packets under way.
 		t.Logf("%v and %v packets were refused", a.rejectedPackets(), b.rejectedPackets())
 	}
-	late := start(t, "n-c", nodeOptions{keys: [][]byte{testKey('a')}, join: []string{a.addr()}})
+	late := startTestNode(t, "n-c", nodeOptions{keys: [][]byte{testKey('a')}, join: []string{a.addr()}})
 	late.awaitLog(errWrongKey.Error())
 }
 
 func TestGarbagePacketsAreCounted(t *testing.T) {
 	t.Parallel()
-	a := start(t, "n-a", nodeOptions{})
-	b := start(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	a := startTestNode(t, "n-a", nodeOptions{})
+	b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
 	a.awaitAlive("n-b")
 	conn, err := (&net.Dialer{}).DialContext(t.Context(), "udp", a.addr())
 	if err != nil {
@@ -277,11 +277,11 @@ func TestGarbagePacketsAreCounted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	nonsense, err := encryptPacket([][]byte{testKey('a')}, []byte{244, 1, 2, 3})
+	garbage, err := encryptPacket([][]byte{testKey('a')}, []byte{244, 1, 2, 3})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, packet := range [][]byte{{}, {1}, []byte("GET / HTTP/1.1\r\n\r\n"), make([]byte, 9000), foreign, nonsense, foreign[:20]} {
+	for _, packet := range [][]byte{{}, {1}, []byte("GET / HTTP/1.1\r\n\r\n"), make([]byte, 9000), foreign, garbage, foreign[:20]} {
 		if _, err := conn.Write(packet); err != nil {
 			t.Fatal(err)
 		}
@@ -294,27 +294,27 @@ func TestGarbagePacketsAreCounted(t *testing.T) {
 
 func TestStopWhileOwnNameIsUnresolved(t *testing.T) {
 	t.Parallel()
-	n := start(t, "n-a", nodeOptions{change: func(cfg *Config) { cfg.Advertise = "no-such-host.invalid:7701" }})
+	n := startTestNode(t, "n-a", nodeOptions{configure: func(cfg *Config) { cfg.Advertise = "no-such-host.invalid:7701" }})
 	n.awaitLog("the name to advertise has no address yet")
 	n.stop()
 }
 
 func TestNewRejectsInvalidConfig(t *testing.T) {
 	t.Parallel()
-	p, l := listenBoth(t, "127.0.0.1:0")
+	p, l := listenTCPAndUDP(t, "127.0.0.1:0")
 	t.Cleanup(func() { _, _ = p.Close(), l.Close() })
 	base := Config{
-		Node: "n-a", Advertise: "127.0.0.1:7701", PacketConn: p, Listener: l, Dial: nil,
+		NodeID: "n-a", Advertise: "127.0.0.1:7701", PacketConn: p, Listener: l, Dial: nil,
 		Keys: func() [][]byte { return nil }, Meta: func() Meta { return Meta{} },
 	}
-	base.Dial = (&testNode{}).dialNowhere
+	base.Dial = (&testNode{}).failDial
 	tests := []struct {
 		name   string
 		change func(*Config)
 		want   string
 	}{
-		{"no id", func(c *Config) { c.Node = "" }, "no id of a node"},
-		{"an id that looks like a start", func(c *Config) { c.Node = "n@1" }, "no id of a node"},
+		{"no id", func(c *Config) { c.NodeID = "" }, "no id of a node"},
+		{"an id that looks like a start", func(c *Config) { c.NodeID = "n@1" }, "no id of a node"},
 		{"no port", func(c *Config) { c.Advertise = "10.0.0.1" }, "must be host:port"},
 		{"an address that nobody reaches", func(c *Config) { c.Advertise = "0.0.0.0:7701" }, "--advertise"},
 		{"no keys", func(c *Config) { c.Keys = nil }, "required"},
@@ -359,13 +359,13 @@ func TestStopWhileJoining(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"connecting", "connected"} {
 		t.Run(name, func(t *testing.T) {
-			asked, why := make(chan struct{}, 10), make(chan error, 10)
-			n := start(t, "n1", nodeOptions{join: []string{"127.0.0.1:1"}, change: func(cfg *Config) {
+			asked, cause := make(chan struct{}, 10), make(chan error, 10)
+			n := startTestNode(t, "n1", nodeOptions{join: []string{"127.0.0.1:1"}, configure: func(cfg *Config) {
 				cfg.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
 					if name == "connecting" {
 						asked <- struct{}{}
 						<-ctx.Done()
-						why <- context.Cause(ctx)
+						cause <- context.Cause(ctx)
 						return nil, ctx.Err()
 					}
 					mine, other := net.Pipe()
@@ -373,15 +373,15 @@ func TestStopWhileJoining(t *testing.T) {
 						_, _ = other.Read(make([]byte, 1))
 						asked <- struct{}{}
 						_, err := io.Copy(io.Discard, other) // ends when mine is closed
-						why <- err
+						cause <- err
 					}()
 					return mine, nil
 				}
 			}})
 			<-asked
-			began := time.Now()
+			startTime := time.Now()
 			n.stop()
-			if err := <-why; errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) >= streamTimeout {
+			if err := <-cause; errors.Is(err, os.ErrDeadlineExceeded) || time.Since(startTime) >= streamTimeout {
 				t.Errorf("it waited until its time was up: %v", err)
 			}
 		})

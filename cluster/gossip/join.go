@@ -17,14 +17,14 @@ import (
 
 // How the pauses between tries relate to Config.JoinRetryInterval.
 const (
-	maxRetryFactor     = 10 // while nobody answers
-	partialRetryFactor = 60 // while some answer
+	maxRetryFactor             = 10 // while nobody answers
+	partiallyJoinedRetryFactor = 60 // while some answer
 )
 
 // How often the same line is logged, while nobody answers and while some do.
 const (
-	isolatedLogInterval = time.Minute
-	partialLogInterval  = 10 * time.Minute
+	isolatedLogInterval        = time.Minute
+	partiallyJoinedLogInterval = 10 * time.Minute
 )
 
 // joinLoop tries to reach everybody who is not alive, until ctx ends.
@@ -37,7 +37,7 @@ func (g *Gossip) joinLoop(ctx context.Context, s *session) {
 				return
 			}
 			if err := g.join(s, at.addr); err != nil && ctx.Err() == nil && !at.fromDeadPeer {
-				g.logJoinFailure(ctx, at.configured, err)
+				g.logJoinFailure(ctx, at.configuredAddr, err)
 			}
 		}
 		g.triedAllSeeds.Store(true)
@@ -49,7 +49,7 @@ func (g *Gossip) joinLoop(ctx context.Context, s *session) {
 			// New nodes must find each other before they can do anything.
 			pause, wait = g.cfg.JoinRetryInterval, maxRetryFactor/2*g.cfg.JoinRetryInterval
 		default:
-			pause, wait = g.cfg.JoinRetryInterval, partialRetryFactor*g.cfg.JoinRetryInterval
+			pause, wait = g.cfg.JoinRetryInterval, partiallyJoinedRetryFactor*g.cfg.JoinRetryInterval
 		}
 		if !g.waitForRetry(ctx, jitter(wait)) {
 			return
@@ -60,9 +60,9 @@ func (g *Gossip) joinLoop(ctx context.Context, s *session) {
 // TriedAllSeeds reports whether every address in Config.Join and Config.KnownAddresses has been tried at least once.
 func (g *Gossip) TriedAllSeeds() bool { return g.triedAllSeeds.Load() }
 
-// Discover makes one attempt in the background to join the node at addr. It does not block, and does
+// JoinInBackground makes one attempt in the background to join the node at addr. It does not block, and does
 // nothing if another address is already waiting.
-func (g *Gossip) Discover(addr string) {
+func (g *Gossip) JoinInBackground(addr string) {
 	select {
 	case g.discovered <- addr:
 	default:
@@ -91,11 +91,11 @@ func (g *Gossip) joinDiscovered(ctx context.Context, s *session) {
 
 // waitForRetry waits, less long when the last peer goes. It reports false when ctx has ended.
 func (g *Gossip) waitForRetry(ctx context.Context, wait time.Duration) bool {
-	some := g.aliveCount() > 0
+	hadPeers := g.aliveCount() > 0
 	end := time.Now().Add(wait)
 	for {
 		left := min(time.Until(end), maxRetryFactor*g.cfg.JoinRetryInterval)
-		if left <= 0 || some && g.aliveCount() == 0 {
+		if left <= 0 || hadPeers && g.aliveCount() == 0 {
 			return ctx.Err() == nil
 		}
 		select {
@@ -108,59 +108,59 @@ func (g *Gossip) waitForRetry(ctx context.Context, wait time.Duration) bool {
 
 // joinTarget is an address to try, and how it was given.
 type joinTarget struct {
-	configured   string
-	addr         netip.AddrPort
-	fromDeadPeer bool // known only from a node that has gone; it may have been removed
+	configuredAddr string
+	addr           netip.AddrPort
+	fromDeadPeer   bool // known only from a node that has gone; it may have been removed
 }
 
 // unreachedTargets returns the addresses at which nobody is known to live, resolved anew.
 func (g *Gossip) unreachedTargets(ctx context.Context) []joinTarget {
 	g.mu.Lock()
-	given := slices.Concat(g.cfg.Join, g.extraSeeds)
+	candidates := slices.Concat(g.cfg.SeedAddresses, g.extraSeeds)
 	g.mu.Unlock()
-	given = append(given, g.cfg.KnownAddresses()...)
-	named := len(given)
-	var living []string
+	candidates = append(candidates, g.cfg.KnownAddresses()...)
+	configuredCount := len(candidates)
+	var alive []string
 	for _, p := range g.Peers() {
 		if p.Alive {
-			living = append(living, p.Address)
+			alive = append(alive, p.Address)
 		} else {
-			given = append(given, p.Address)
+			candidates = append(candidates, p.Address)
 		}
 	}
 	skip := make(map[netip.AddrPort]bool)
-	for _, addr := range append(living, g.cfg.Advertise) {
+	for _, addr := range append(alive, g.cfg.Advertise) {
 		addrs, _ := resolve(ctx, addr) // a name that is unknown now is joined twice
 		for _, a := range addrs {
 			skip[a] = true
 		}
 	}
-	var places []joinTarget
-	for i, addr := range given {
-		gone := i >= named
-		if addr == g.cfg.Advertise || slices.Contains(living, addr) {
+	var targets []joinTarget
+	for i, addr := range candidates {
+		fromDeadPeer := i >= configuredCount
+		if addr == g.cfg.Advertise || slices.Contains(alive, addr) {
 			continue
 		}
 		addrs, err := resolve(ctx, addr)
-		if err != nil && ctx.Err() == nil && !gone {
+		if err != nil && ctx.Err() == nil && !fromDeadPeer {
 			g.logJoinFailure(ctx, addr, err)
 		}
 		for _, a := range addrs {
 			if !skip[a] {
 				skip[a] = true
-				places = append(places, joinTarget{configured: addr, addr: a, fromDeadPeer: gone})
+				targets = append(targets, joinTarget{configuredAddr: addr, addr: a, fromDeadPeer: fromDeadPeer})
 			}
 		}
 	}
-	return places
+	return targets
 }
 
 // join exchanges everything with the node at addr.
 func (g *Gossip) join(s *session, addr netip.AddrPort) error {
-	s.net.trackDialErrors(addr.String())
-	_, err := s.list.Join([]string{addr.String()})
-	if why := s.net.takeDialError(addr.String()); err != nil && why != nil {
-		err = why // memberlist has only kept its text
+	s.transport.trackDialErrors(addr.String())
+	_, err := s.memberlist.Join([]string{addr.String()})
+	if cause := s.transport.takeDialError(addr.String()); err != nil && cause != nil {
+		err = cause // memberlist has only kept its text
 	}
 	if err != nil {
 		g.metrics.joins.WithLabelValues(joinFailed).Inc()
@@ -209,7 +209,7 @@ const maxExtraSeeds = 64
 func (g *Gossip) addSeed(addr string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if slices.Contains(g.extraSeeds, addr) || slices.Contains(g.cfg.Join, addr) {
+	if slices.Contains(g.extraSeeds, addr) || slices.Contains(g.cfg.SeedAddresses, addr) {
 		return
 	}
 	g.extraSeeds = append(g.extraSeeds, addr)
@@ -260,32 +260,32 @@ type logRecord struct {
 
 // shouldLog reports whether text about something is worth a line: it has been true for at
 // least as long as after, and was not logged within the last interval.
-func (g *Gossip) shouldLog(about, text string, after, interval time.Duration) bool {
+func (g *Gossip) shouldLog(key, text string, after, interval time.Duration) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	last := g.logged[about]
+	last := g.logRecords[key]
 	if last.text != text {
-		if len(g.logged) > maxDeadPeers {
-			clear(g.logged)
+		if len(g.logRecords) > maxDeadPeers {
+			clear(g.logRecords)
 		}
 		last = logRecord{text: text, since: time.Now()}
 	}
-	say := time.Since(last.since) >= after && (last.loggedAt.IsZero() || time.Since(last.loggedAt) >= interval)
-	if say {
+	due := time.Since(last.since) >= after && (last.loggedAt.IsZero() || time.Since(last.loggedAt) >= interval)
+	if due {
 		last.loggedAt = time.Now()
 	}
-	g.logged[about] = last
-	return say
+	g.logRecords[key] = last
+	return due
 }
 
 // logJoinFailure logs why an address was not joined: at once, but when nobody answers there
 // only after a while, because nodes that start together miss each other for a moment.
 func (g *Gossip) logJoinFailure(ctx context.Context, addr string, err error) {
-	after, interval := time.Duration(0), partialLogInterval
+	after, interval := time.Duration(0), partiallyJoinedLogInterval
 	if g.aliveCount() == 0 {
 		interval = isolatedLogInterval
 	}
-	if _, silent := errors.AsType[net.Error](err); silent || errors.Is(err, port.ErrUnreachable) {
+	if _, isNetErr := errors.AsType[net.Error](err); isNetErr || errors.Is(err, port.ErrUnreachable) {
 		after = maxRetryFactor * g.cfg.JoinRetryInterval
 	}
 	if g.shouldLog(addr, err.Error(), after, interval) {

@@ -7,18 +7,18 @@ import (
 
 // metrics is everything that this package measures.
 type metrics struct {
-	refused prometheus.Counter
-	dropped prometheus.Counter
-	joins   *prometheus.CounterVec
-	foreign prometheus.Counter
+	undecryptablePackets prometheus.Counter
+	droppedPackets       prometheus.Counter
+	joins                *prometheus.CounterVec
+	foreignNodes         prometheus.Counter
 }
 
 func newMetrics(g *Gossip, reg prometheus.Registerer) *metrics {
 	m := &metrics{
-		refused: metric.Counter(reg, "orrery_gossip_packets_refused_total", "Packets that no cluster key of this node opens."),
-		dropped: metric.Counter(reg, "orrery_gossip_packets_dropped_total", "Packets dropped because this node was too busy for them."),
-		joins:   metric.CounterVec(reg, "orrery_gossip_joins_total", "Tries to reach a node that was not known to live, by outcome.", []string{"outcome"}),
-		foreign: metric.Counter(reg, "orrery_gossip_foreign_total", "Nodes of other clusters that were refused."),
+		undecryptablePackets: metric.Counter(reg, "orrery_gossip_packets_refused_total", "Packets that no cluster key of this node opens."),
+		droppedPackets:       metric.Counter(reg, "orrery_gossip_packets_dropped_total", "Packets dropped because this node was too busy for them."),
+		joins:                metric.CounterVec(reg, "orrery_gossip_joins_total", "Tries to reach a node that was not known to live, by outcome.", []string{"outcome"}),
+		foreignNodes:         metric.Counter(reg, "orrery_gossip_foreign_total", "Nodes of other clusters that were refused."),
 	}
 	m.joins.WithLabelValues(joinOK)
 	m.joins.WithLabelValues(joinFailed)

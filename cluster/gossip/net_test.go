@@ -41,15 +41,15 @@ func testKey(letter byte) []byte { return bytes.Repeat([]byte{letter}, 32) }
 
 // nodeOptions is what differs between the nodes of a test.
 type nodeOptions struct {
-	listen string // "127.0.0.1:0" by default
-	meta   Meta
-	keys   [][]byte
-	join   []string
-	change func(*Config)
+	listen    string // "127.0.0.1:0" by default
+	meta      Meta
+	keys      [][]byte
+	join      []string
+	configure func(*Config)
 }
 
-// listenBoth takes the same port for packets and streams.
-func listenBoth(t *testing.T, addr string) (net.PacketConn, net.Listener) {
+// listenTCPAndUDP takes the same port for packets and streams.
+func listenTCPAndUDP(t *testing.T, addr string) (net.PacketConn, net.Listener) {
 	t.Helper()
 	for range 20 {
 		l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", addr)
@@ -66,8 +66,8 @@ func listenBoth(t *testing.T, addr string) (net.PacketConn, net.Listener) {
 	return nil, nil
 }
 
-// start runs a node until the test ends.
-func start(t *testing.T, id string, s nodeOptions) *testNode {
+// startTestNode runs a node until the test ends.
+func startTestNode(t *testing.T, id string, s nodeOptions) *testNode {
 	t.Helper()
 	if s.listen == "" {
 		s.listen = "127.0.0.1:0"
@@ -75,21 +75,21 @@ func start(t *testing.T, id string, s nodeOptions) *testNode {
 	if s.keys == nil {
 		s.keys = [][]byte{testKey('a')}
 	}
-	p, l := listenBoth(t, s.listen)
+	p, l := listenTCPAndUDP(t, s.listen)
 	n := &testNode{t: t, registry: prometheus.NewRegistry(), log: &logBuffer{}, udp: &lossyPacketConn{PacketConn: p}, changed: make(chan struct{})}
 	n.meta.Store(&s.meta)
 	n.keys.Store(&s.keys)
 	keys := func() [][]byte { return *n.keys.Load() }
 	cfg := Config{
-		Node: id, Advertise: l.Addr().String(), PacketConn: n.udp, Listener: &keyCheckingListener{Listener: l, keys: keys},
-		Dial: func(ctx context.Context, addr, _ string) (net.Conn, error) { return dial(ctx, addr, keys()[0]) },
-		Keys: keys, Meta: func() Meta { return *n.meta.Load() }, Join: s.join,
+		NodeID: id, Advertise: l.Addr().String(), PacketConn: n.udp, Listener: &keyCheckingListener{Listener: l, keys: keys},
+		Dial: func(ctx context.Context, addr, _ string) (net.Conn, error) { return dialWithKey(ctx, addr, keys()[0]) },
+		Keys: keys, Meta: func() Meta { return *n.meta.Load() }, SeedAddresses: s.join,
 		ProbeInterval: 50 * time.Millisecond, JoinRetryInterval: 20 * time.Millisecond, LeaveTimeout: waitTimeout,
 		Log:        slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
 		Registerer: n.registry,
 	}
-	if s.change != nil {
-		s.change(&cfg)
+	if s.configure != nil {
+		s.configure(&cfg)
 	}
 	g, err := New(cfg)
 	if err != nil {
@@ -128,7 +128,7 @@ func (n *testNode) kill() {
 func (n *testNode) addr() string { return n.cfg.Advertise }
 
 // await waits until what the node knows of others satisfies ok.
-func (n *testNode) await(what string, ok func([]Peer) bool) {
+func (n *testNode) await(description string, ok func([]Peer) bool) {
 	n.t.Helper()
 	limit := time.After(waitTimeout)
 	for {
@@ -142,7 +142,7 @@ func (n *testNode) await(what string, ok func([]Peer) bool) {
 		case <-changed:
 		case <-time.After(50 * time.Millisecond): // who is alone is no change
 		case <-limit:
-			n.t.Fatalf("%s: still not %s; it knows %+v\n%s", n.cfg.Node, what, n.Peers(), n.log)
+			n.t.Fatalf("%s: still not %s; it knows %+v\n%s", n.cfg.NodeID, description, n.Peers(), n.log)
 		}
 	}
 }
@@ -259,7 +259,7 @@ func (g *keyCheckingListener) Accept() (net.Conn, error) {
 
 var errWrongKey = errors.New("it has another cluster key")
 
-func dial(ctx context.Context, addr string, key []byte) (net.Conn, error) {
+func dialWithKey(ctx context.Context, addr string, key []byte) (net.Conn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err

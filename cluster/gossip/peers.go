@@ -20,11 +20,11 @@ type Peer struct {
 	Meta
 	// Alive is false when it has left or doesn't answer any longer; Since is when that
 	// was seen to change. Both are hints.
-	Alive bool
-	Since time.Time
-	// Ambiguous is true if the node also appears to be alive at another address. Either it has just
+	Alive          bool
+	StateChangedAt time.Time
+	// AliveAtOtherAddress is true if the node also appears to be alive at another address. Either it has just
 	// been restarted there, or its data directory was cloned.
-	Ambiguous bool
+	AliveAtOtherAddress bool
 }
 
 // nameSeparator stands between a node's id and the time of its start.
@@ -75,8 +75,8 @@ func (r *peerRegistry) put(n *memberlist.Node, alive bool) {
 		s.peer.Node, s.startedAt = parseIncarnationName(n.Name)
 		r.incarnations[n.Name] = s
 	}
-	if s.peer.Alive != alive || s.peer.Since.IsZero() {
-		s.peer.Alive, s.peer.Since = alive, time.Now()
+	if s.peer.Alive != alive || s.peer.StateChangedAt.IsZero() {
+		s.peer.Alive, s.peer.StateChangedAt = alive, time.Now()
 	}
 	s.peer.Address, s.peer.Meta = address, c.Meta
 }
@@ -95,11 +95,11 @@ func (r *peerRegistry) pruneDead() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	gone := slices.SortedFunc(maps.Keys(r.incarnations), func(a, b string) int {
-		return r.incarnations[b].peer.Since.Compare(r.incarnations[a].peer.Since)
+		return r.incarnations[b].peer.StateChangedAt.Compare(r.incarnations[a].peer.StateChangedAt)
 	})
 	gone = slices.DeleteFunc(gone, func(name string) bool { return r.incarnations[name].peer.Alive })
 	for i, name := range gone {
-		if i >= maxDeadPeers || time.Since(r.incarnations[name].peer.Since) > deadPeerRetention {
+		if i >= maxDeadPeers || time.Since(r.incarnations[name].peer.StateChangedAt) > deadPeerRetention {
 			delete(r.incarnations, name)
 		}
 	}
@@ -124,7 +124,7 @@ func (r *peerRegistry) peers(self, cluster string) []Peer {
 	for _, s := range best {
 		peer := s.peer
 		for _, t := range r.incarnations {
-			peer.Ambiguous = peer.Ambiguous || t.peer.Alive && t.peer.Node == peer.Node && t.peer.Address != peer.Address
+			peer.AliveAtOtherAddress = peer.AliveAtOtherAddress || t.peer.Alive && t.peer.Node == peer.Node && t.peer.Address != peer.Address
 		}
 		list = append(list, peer)
 	}
@@ -141,25 +141,25 @@ func (s *incarnation) supersedes(t *incarnation) bool {
 }
 
 // duplicateNode is a node id that two processes use.
-type duplicateNode struct{ node, a, b string }
+type duplicateNode struct{ node, oldestAddr, newestAddr string }
 
 // duplicates returns the nodes that have had two live starts for longer than patience.
-func (r *peerRegistry) duplicates(patience time.Duration) []duplicateNode {
+func (r *peerRegistry) duplicates(minAge time.Duration) []duplicateNode {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	living := make(map[string][]*incarnation)
+	alive := make(map[string][]*incarnation)
 	for _, s := range r.incarnations {
-		if s.peer.Alive && time.Since(s.peer.Since) > patience {
-			living[s.peer.Node] = append(living[s.peer.Node], s)
+		if s.peer.Alive && time.Since(s.peer.StateChangedAt) > minAge {
+			alive[s.peer.Node] = append(alive[s.peer.Node], s)
 		}
 	}
 	var found []duplicateNode
-	for node, starts := range living {
-		if len(starts) < 2 {
+	for node, incarnations := range alive {
+		if len(incarnations) < 2 {
 			continue
 		}
-		slices.SortFunc(starts, func(a, b *incarnation) int { return cmp.Compare(a.startedAt, b.startedAt) })
-		found = append(found, duplicateNode{node: node, a: starts[0].peer.Address, b: starts[len(starts)-1].peer.Address})
+		slices.SortFunc(incarnations, func(a, b *incarnation) int { return cmp.Compare(a.startedAt, b.startedAt) })
+		found = append(found, duplicateNode{node: node, oldestAddr: incarnations[0].peer.Address, newestAddr: incarnations[len(incarnations)-1].peer.Address})
 	}
 	return found
 }

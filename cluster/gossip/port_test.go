@@ -14,8 +14,8 @@ import (
 func startOnPort(t *testing.T, id string, ring *keyring.Ring, s nodeOptions) *testNode {
 	t.Helper()
 	p, err := port.Listen(port.Config{
-		Listen: "127.0.0.1:0", Node: id, Version: "test", Ring: ring,
-		Cluster: func() string { return s.meta.Cluster },
+		Listen: "127.0.0.1:0", NodeID: id, Version: "test", Keyring: ring,
+		ClusterID: func() string { return s.meta.Cluster },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +28,7 @@ func startOnPort(t *testing.T, id string, ring *keyring.Ring, s nodeOptions) *te
 		}
 	})
 	t.Cleanup(func() { cancel(); running.Wait() })
-	s.change = func(cfg *Config) {
+	s.configure = func(cfg *Config) {
 		_, _ = cfg.PacketConn.Close(), cfg.Listener.Close()
 		cfg.Advertise, cfg.PacketConn, cfg.Listener, cfg.Keys = p.Advertise(), p.PacketConn(), p.Listener(port.ProtoGossip), ring.GossipKeys
 		cfg.Dial = func(ctx context.Context, addr, node string) (net.Conn, error) {
@@ -39,7 +39,7 @@ func startOnPort(t *testing.T, id string, ring *keyring.Ring, s nodeOptions) *te
 			return conn, nil
 		}
 	}
-	return start(t, id, s)
+	return startTestNode(t, id, s)
 }
 
 func newRing(t *testing.T, keys ...string) *keyring.Ring {
@@ -53,7 +53,7 @@ func newRing(t *testing.T, keys ...string) *keyring.Ring {
 
 func TestOverTheClusterPort(t *testing.T) {
 	t.Parallel()
-	one, two := keyring.Generate(), keyring.Generate()
+	one, two := keyring.GenerateKey(), keyring.GenerateKey()
 	rings := []*keyring.Ring{newRing(t, one), newRing(t, one), newRing(t, two)}
 	a := startOnPort(t, "n-a", rings[0], nodeOptions{meta: Meta{Cluster: "c"}})
 	b := startOnPort(t, "n-b", rings[1], nodeOptions{join: []string{a.addr()}})
@@ -72,7 +72,7 @@ func TestOverTheClusterPort(t *testing.T) {
 	t.Run("the key changes while they run", func(t *testing.T) {
 		for i, keys := range [][]string{{one, two}, {two, one}, {two}} {
 			for _, ring := range rings[:2] {
-				if _, err := ring.Set(keys...); err != nil {
+				if _, err := ring.SetKeys(keys...); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	maxPacket        = 64 << 10
+	maxPacketBytes   = 64 << 10
 	packetQueueSize  = 256                    // packets that wait for memberlist
 	acceptRetryDelay = 100 * time.Millisecond // after an error that may pass
 )
@@ -57,7 +57,7 @@ func (t *transport) start() {
 
 // receiveLoop reads packets until Shutdown. What memberlist has no time for is dropped.
 func (t *transport) receiveLoop() {
-	buf := make([]byte, maxPacket)
+	buf := make([]byte, maxPacketBytes)
 	for {
 		n, from, err := t.cfg.PacketConn.ReadFrom(buf)
 		at := time.Now()
@@ -70,13 +70,13 @@ func (t *transport) receiveLoop() {
 		}
 		plain, err := decryptPacket(t.cfg.Keys(), buf[:n])
 		if err != nil {
-			t.metrics.refused.Inc()
+			t.metrics.undecryptablePackets.Inc()
 			continue
 		}
 		select {
 		case t.packets <- &memberlist.Packet{Buf: plain, From: from, Timestamp: at}:
 		default:
-			t.metrics.dropped.Inc()
+			t.metrics.droppedPackets.Inc()
 		}
 	}
 }

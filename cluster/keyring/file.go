@@ -105,7 +105,7 @@ func (r *Ring) Watch(ctx context.Context, log *slog.Logger) {
 	}
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	complaint := ""
+	lastErr := ""
 	for {
 		select {
 		case <-ctx.Done():
@@ -116,15 +116,15 @@ func (r *Ring) Watch(ctx context.Context, log *slog.Logger) {
 		switch {
 		case ctx.Err() != nil:
 			return
-		case err != nil && err.Error() != complaint:
+		case err != nil && err.Error() != lastErr:
 			log.ErrorContext(ctx, "the cluster key file is wrong, the keys stay as they were", obs.Err(err))
 		case changed:
 			keys := r.KeyIDs()
 			log.InfoContext(ctx, "cluster keys changed", slog.String("used", keys[0]), slog.Any("accepted", keys))
 		}
-		complaint = ""
+		lastErr = ""
 		if err != nil {
-			complaint = err.Error()
+			lastErr = err.Error()
 		}
 	}
 }

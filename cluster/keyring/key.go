@@ -25,8 +25,8 @@ var (
 	certNotAfter  = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 )
 
-// Generate makes a new key: 32 random bytes as base64, without a newline.
-func Generate() string {
+// GenerateKey makes a new key: 32 random bytes as base64, without a newline.
+func GenerateKey() string {
 	secret := make([]byte, keySize)
 	_, _ = rand.Read(secret) // never fails
 	return base64.StdEncoding.EncodeToString(secret)

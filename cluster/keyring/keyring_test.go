@@ -46,7 +46,7 @@ func TestDerivation(t *testing.T) {
 }
 
 func TestGenerate(t *testing.T) {
-	a, b := Generate(), Generate()
+	a, b := GenerateKey(), GenerateKey()
 	if a == b {
 		t.Error("the same key twice")
 	}
@@ -99,7 +99,7 @@ func handshake(t *testing.T, server, client *tls.Config) (atServer, atClient tls
 }
 
 func TestHandshake(t *testing.T) {
-	k1, k2, k3 := Generate(), Generate(), Generate()
+	k1, k2, k3 := GenerateKey(), GenerateKey(), GenerateKey()
 	tests := []struct {
 		name   string
 		server []string
@@ -127,10 +127,10 @@ func TestHandshake(t *testing.T) {
 				}
 				return
 			}
-			if p, err := server.Peer(atServer); err != nil || p.Node != "n2" || p.Key != client.KeyIDs()[0] {
+			if p, err := server.AuthenticatePeer(atServer); err != nil || p.Node != "n2" || p.KeyID != client.KeyIDs()[0] {
 				t.Errorf("the server met %+v, %v", p, err)
 			}
-			if p, err := client.Peer(atClient); err != nil || p.Node != "n1" || p.Key != server.KeyIDs()[0] {
+			if p, err := client.AuthenticatePeer(atClient); err != nil || p.Node != "n1" || p.KeyID != server.KeyIDs()[0] {
 				t.Errorf("the client met %+v, %v", p, err)
 			}
 			if atServer.Version != tls.VersionTLS13 || atServer.NegotiatedProtocol != "raft" || atServer.DidResume {
@@ -141,11 +141,11 @@ func TestHandshake(t *testing.T) {
 }
 
 func TestHandshakeRejections(t *testing.T) {
-	r := mustNewRing(t, Generate())
+	r := mustNewRing(t, GenerateKey())
 	pair := r.state.Load().keys[0]
-	selfMade := func() *tls.Certificate {
+	selfSigned := func() *tls.Certificate {
 		// Says that it comes from the right authority, but is signed by another one.
-		other := mustNewRing(t, Generate()).state.Load().keys[0]
+		other := mustNewRing(t, GenerateKey()).state.Load().keys[0]
 		forged := *pair
 		forged.signingKey = other.signingKey
 		forged.ca = &x509.Certificate{Subject: pair.ca.Subject, SubjectKeyId: pair.ca.SubjectKeyId, RawSubject: pair.ca.RawSubject, PublicKey: other.signingKey.Public()}
@@ -163,7 +163,7 @@ func TestHandshakeRejections(t *testing.T) {
 		{"no certificate", func(c *tls.Config) { c.GetClientCertificate = nil }},
 		{"a forged certificate", func(c *tls.Config) {
 			c.GetClientCertificate = nil
-			c.Certificates = []tls.Certificate{*selfMade()}
+			c.Certificates = []tls.Certificate{*selfSigned()}
 		}},
 		{"the authority's own certificate", func(c *tls.Config) {
 			c.GetClientCertificate = nil
@@ -181,15 +181,15 @@ func TestHandshakeRejections(t *testing.T) {
 			}
 		})
 	}
-	if _, err := r.Peer(tls.ConnectionState{}); !errors.Is(err, ErrNoCertificate) {
+	if _, err := r.AuthenticatePeer(tls.ConnectionState{}); !errors.Is(err, ErrNoCertificate) {
 		t.Errorf("a connection without a certificate: %v", err)
 	}
 }
 
-// TestNoResumption shows that a handshake is always a whole one, even for a client that
+// TestNoTLSSessionResumption shows that a handshake is always a whole one, even for a client that
 // would like to save it.
-func TestNoResumption(t *testing.T) {
-	r := mustNewRing(t, Generate())
+func TestNoTLSSessionResumption(t *testing.T) {
+	r := mustNewRing(t, GenerateKey())
 	client := r.ClientConfig("n2", "raft")
 	client.ClientSessionCache = tls.NewLRUClientSessionCache(8)
 	client.ServerName = "cluster"
@@ -204,7 +204,7 @@ func TestNoResumption(t *testing.T) {
 
 // TestCertificatesIgnoreClock shows that what a clock says doesn't matter.
 func TestCertificatesIgnoreClock(t *testing.T) {
-	r := mustNewRing(t, Generate())
+	r := mustNewRing(t, GenerateKey())
 	for _, now := range []time.Time{{}, time.Unix(0, 0).AddDate(-1, 0, 0), time.Date(9998, 1, 1, 0, 0, 0, 0, time.UTC)} {
 		server, client := r.ServerConfig("n1", "raft"), r.ClientConfig("n2", "raft")
 		server.Time, client.Time = func() time.Time { return now }, func() time.Time { return now }
@@ -214,14 +214,14 @@ func TestCertificatesIgnoreClock(t *testing.T) {
 	}
 }
 
-func TestConfigsFollowTheRing(t *testing.T) {
-	old, fresh := Generate(), Generate()
+func TestTLSConfigsUseCurrentKeys(t *testing.T) {
+	old, fresh := GenerateKey(), GenerateKey()
 	a, b := mustNewRing(t, old), mustNewRing(t, old)
 	server, client := a.ServerConfig("n1", "raft"), b.ClientConfig("n2", "raft")
 	set := func(r *Ring, keys ...string) {
 		t.Helper()
 		changed := r.Changed()
-		if did, err := r.Set(keys...); err != nil || !did {
+		if did, err := r.SetKeys(keys...); err != nil || !did {
 			t.Fatalf("changed %v, %v", did, err)
 		}
 		select {
@@ -229,7 +229,7 @@ func TestConfigsFollowTheRing(t *testing.T) {
 		default:
 			t.Error("nobody was told of the change")
 		}
-		if did, err := r.Set(keys...); err != nil || did {
+		if did, err := r.SetKeys(keys...); err != nil || did {
 			t.Errorf("the same again: changed %v, %v", did, err)
 		}
 	}
@@ -239,7 +239,7 @@ func TestConfigsFollowTheRing(t *testing.T) {
 		if serverErr != nil || clientErr != nil {
 			t.Fatalf("server %v, client %v", serverErr, clientErr)
 		}
-		if p, err := a.Peer(at); err != nil || p.Key != want {
+		if p, err := a.AuthenticatePeer(at); err != nil || p.KeyID != want {
 			t.Errorf("peer %+v, %v; want key %s", p, err, want)
 		}
 	}
@@ -255,20 +255,20 @@ func TestConfigsFollowTheRing(t *testing.T) {
 	works(freshName)
 	set(b, fresh)
 	works(freshName)
-	if a.Has(oldName) || !a.Has(freshName) {
+	if a.HasKeyID(oldName) || !a.HasKeyID(freshName) {
 		t.Errorf("keys %q", a.KeyIDs())
 	}
 	set(b, old)
 	if _, _, serverErr, clientErr := handshake(t, server, client); serverErr == nil && clientErr == nil {
 		t.Error("a dropped key is accepted")
 	}
-	if _, err := a.Set("garbage"); err == nil || a.KeyIDs()[0] != freshName {
+	if _, err := a.SetKeys("garbage"); err == nil || a.KeyIDs()[0] != freshName {
 		t.Errorf("after a bad change: %v, keys %q", err, a.KeyIDs())
 	}
 }
 
 func TestLoad(t *testing.T) {
-	k1, k2 := Generate(), Generate()
+	k1, k2 := GenerateKey(), GenerateKey()
 	n1, n2 := mustNewRing(t, k1).KeyIDs()[0], mustNewRing(t, k2).KeyIDs()[0]
 	tests := []struct {
 		name, content string
@@ -332,7 +332,7 @@ func replaceFile(t *testing.T, path, content string) {
 }
 
 func TestWatch(t *testing.T) {
-	k1, k2 := Generate(), Generate()
+	k1, k2 := GenerateKey(), GenerateKey()
 	path := filepath.Join(t.TempDir(), "cluster.key")
 	replaceFile(t, path, k1+"\n")
 	if err := os.Chmod(path, 0o644); err != nil {
@@ -390,7 +390,7 @@ func TestWatch(t *testing.T) {
 
 // TestWatch_withoutFile waits, and changes nothing.
 func TestWatch_withoutFile(t *testing.T) {
-	r := mustNewRing(t, Generate())
+	r := mustNewRing(t, GenerateKey())
 	if changed, err := r.Reload(); changed || err != nil {
 		t.Errorf("changed %v, %v", changed, err)
 	}
@@ -401,7 +401,7 @@ func TestWatch_withoutFile(t *testing.T) {
 
 // FuzzKeyFile reads any file as a key file.
 func FuzzKeyFile(f *testing.F) {
-	f.Add([]byte(Generate() + "\n# comment\n" + Generate()))
+	f.Add([]byte(GenerateKey() + "\n# comment\n" + GenerateKey()))
 	f.Add([]byte("\xef\xbb\xbf\n#"))
 	f.Add([]byte("AAAA"))
 	f.Fuzz(func(t *testing.T, data []byte) {

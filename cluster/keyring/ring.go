@@ -31,15 +31,15 @@ type keySet struct {
 // there twice counts once.
 func New(keys ...string) (*Ring, error) {
 	r := &Ring{}
-	if _, err := r.Set(keys...); err != nil {
+	if _, err := r.SetKeys(keys...); err != nil {
 		return nil, err
 	}
 	return r, nil
 }
 
-// Set replaces the keys, and reports whether they differ from those before. After an
+// SetKeys replaces the keys, and reports whether they differ from those before. After an
 // error they are what they were.
-func (r *Ring) Set(keys ...string) (changed bool, err error) {
+func (r *Ring) SetKeys(keys ...string) (changed bool, err error) {
 	var parsed []*clusterKey
 	for i, text := range keys {
 		k, err := parseKey(text)
@@ -88,8 +88,8 @@ func (r *Ring) KeyIDs() []string {
 	return ids
 }
 
-// Has reports whether the key of that name is accepted now.
-func (r *Ring) Has(name string) bool {
+// HasKeyID reports whether the key of that name is accepted now.
+func (r *Ring) HasKeyID(name string) bool {
 	return slices.ContainsFunc(r.state.Load().keys, func(k *clusterKey) bool { return k.id == name })
 }
 

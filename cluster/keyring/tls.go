@@ -18,8 +18,8 @@ var (
 type Peer struct {
 	// Node is its id.
 	Node string
-	// Key is the name of the key it has shown to have; see Ring.Has.
-	Key string
+	// KeyID is the name of the key it has shown to have; see Ring.Has.
+	KeyID string
 }
 
 // ServerConfig is for accepting connections as that node, over the protocols in alpn.
@@ -66,13 +66,13 @@ func (r *Ring) nodeCert(node string) (*tls.Certificate, error) {
 }
 
 func (r *Ring) verifyPeer(cs tls.ConnectionState) error {
-	_, err := r.Peer(cs)
+	_, err := r.AuthenticatePeer(cs)
 	return err
 }
 
-// Peer tells who is on the other side, by the keys that are accepted now: the same
+// AuthenticatePeer tells who is on the other side, by the keys that are accepted now: the same
 // connection may be refused after a change. Errors: ErrNoCertificate, ErrWrongKey.
-func (r *Ring) Peer(cs tls.ConnectionState) (Peer, error) {
+func (r *Ring) AuthenticatePeer(cs tls.ConnectionState) (Peer, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return Peer{}, ErrNoCertificate
 	}
@@ -84,7 +84,7 @@ func (r *Ring) Peer(cs tls.ConnectionState) (Peer, error) {
 		// The handshake has shown that the other side has the private key of leaf.
 		// A node's certificate never signs others.
 		if leaf.CheckSignatureFrom(k.ca) == nil && !leaf.IsCA && leaf.Subject.CommonName != "" {
-			return Peer{Node: leaf.Subject.CommonName, Key: k.id}, nil
+			return Peer{Node: leaf.Subject.CommonName, KeyID: k.id}, nil
 		}
 	}
 	return Peer{}, ErrWrongKey

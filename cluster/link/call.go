@@ -36,10 +36,10 @@ func (q *pendingCall) complete(body []byte, err error) { q.reply <- callResult{b
 // when it may have been handled, also when ctx ended meanwhile (it wraps the cause
 // then); job.TooLarge.
 func (m *Mesh) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
-	if err := m.checkSize(body); err != nil {
+	if err := m.checkMessageSize(body); err != nil {
 		return nil, err
 	}
-	if node == m.cfg.Node {
+	if node == m.cfg.NodeID {
 		return m.callLocal(ctx, method, body)
 	}
 	c, err := m.awaitConn(ctx, node)
@@ -73,14 +73,14 @@ func (m *Mesh) callLocal(ctx context.Context, method string, body []byte) (res [
 		return nil, m.unknownMethod(method)
 	}
 	err = m.recoverPanic(method, func() (err error) {
-		res, err = h(ctx, m.cfg.Node, body)
+		res, err = h(ctx, m.cfg.NodeID, body)
 		return err
 	})
 	return res, err
 }
 
 func (m *Mesh) unknownMethod(method string) error {
-	return job.Errorf(job.Invalid, "unknown_method", "node %s does not know the request %s; it may run another version", m.cfg.Node, method)
+	return job.Errorf(job.Invalid, "unknown_method", "node %s does not know the request %s; it may run another version", m.cfg.NodeID, method)
 }
 
 // call sends a request and waits for its answer.
@@ -88,7 +88,7 @@ func (c *conn) call(ctx context.Context, method string, body []byte) ([]byte, er
 	q := &pendingCall{reply: make(chan callResult, 1)}
 	id, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindRequest, Method: method, Body: body}, call: q})
 	if err != nil {
-		return nil, unreachableError(c.node, err)
+		return nil, unreachableError(c.peerID, err)
 	}
 	select {
 	case a := <-q.reply:
@@ -110,10 +110,10 @@ func (c *conn) cancelCall(ctx context.Context, id uint64, q *pendingCall) ([]byt
 	delete(c.pendingCalls, id)
 	if !q.sent {
 		q.canceled = true
-		return nil, unreachableError(c.node, context.Cause(ctx))
+		return nil, unreachableError(c.peerID, context.Cause(ctx))
 	}
 	c.appendToQueue(queuedMessage{message: message{Kind: kindCancel, ID: id}})
-	return nil, outcomeUnknownError(c.node, context.Cause(ctx))
+	return nil, outcomeUnknownError(c.peerID, context.Cause(ctx))
 }
 
 // handleResponse takes a message at the side that asks.
@@ -151,7 +151,7 @@ func (c *conn) handleResponse(msg *message) error {
 // only that it is queued. What is sent by one goroutine arrives in order. body must not
 // be changed afterwards. A message to this node itself is handled before Send returns.
 func (m *Mesh) Send(node, method string, body []byte) bool {
-	if node == m.cfg.Node {
+	if node == m.cfg.NodeID {
 		m.handleSend(node, method, body)
 		return true
 	}
@@ -159,11 +159,11 @@ func (m *Mesh) Send(node, method string, body []byte) bool {
 	c := p.conn()
 	if c == nil {
 		p.skipBackoff()
-		m.metrics.dropped.Inc()
+		m.metrics.droppedSends.Inc()
 		return false
 	}
-	if m.checkSize(body) != nil || !c.tryEnqueue(message{Kind: kindSend, Method: method, Body: body}) {
-		m.metrics.dropped.Inc()
+	if m.checkMessageSize(body) != nil || !c.tryEnqueue(message{Kind: kindSend, Method: method, Body: body}) {
+		m.metrics.droppedSends.Inc()
 		return false
 	}
 	return true

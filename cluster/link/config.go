@@ -13,8 +13,8 @@ import (
 // Config is what a Mesh is made of. Node, and at least one of Dial and Listener, are
 // needed; zero sizes and durations mean the defaults.
 type Config struct {
-	// Node is this node's id.
-	Node string
+	// NodeID is this node's id.
+	NodeID string
 	// Dial connects to the mesh of another node, and has made sure that it is that
 	// node. Nil means that no node can be reached.
 	Dial func(ctx context.Context, node string) (net.Conn, error)
@@ -28,11 +28,11 @@ type Config struct {
 	// Registerer gets the metrics; nil means none.
 	Registerer prometheus.Registerer
 
-	// MaxMessage bounds the body of one message in bytes; 8 MiB by default. It must be
+	// MaxMessageBytes bounds the body of one message in bytes; 8 MiB by default. It must be
 	// the same on all nodes.
-	MaxMessage int
-	// QueueBytes bounds what waits to be written to one node; 64 MiB by default.
-	QueueBytes int
+	MaxMessageBytes int
+	// MaxQueueBytes bounds what waits to be written to one node; 64 MiB by default.
+	MaxQueueBytes int
 	// MaxRequests bounds the requests and streams of one other node that are under way
 	// here, MaxRequestBytes the bytes of their bodies; 16,384 and 128 MiB by default.
 	MaxRequests, MaxRequestBytes int
@@ -62,8 +62,8 @@ func (c Config) withDefaults() Config {
 	if c.PeerID == nil {
 		c.PeerID = func(net.Conn) string { return "" }
 	}
-	c.MaxMessage = cmp.Or(c.MaxMessage, 8<<20)
-	c.QueueBytes = cmp.Or(c.QueueBytes, 64<<20)
+	c.MaxMessageBytes = cmp.Or(c.MaxMessageBytes, 8<<20)
+	c.MaxQueueBytes = cmp.Or(c.MaxQueueBytes, 64<<20)
 	c.MaxRequests = cmp.Or(c.MaxRequests, 16<<10)
 	c.MaxRequestBytes = cmp.Or(c.MaxRequestBytes, 128<<20)
 	c.StreamWindow = cmp.Or(c.StreamWindow, 256<<10)

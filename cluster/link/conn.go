@@ -18,12 +18,12 @@ import (
 // conn is one connection, on either side. It has a reader and a writer.
 type conn struct {
 	mesh *Mesh
-	// node is at the other end.
-	node string
+	// peerID is at the other end.
+	peerID string
 	// outbound means that this node made the connection: it asks, the other answers.
 	outbound  bool
 	ws        *websocket.Conn
-	net       net.Conn            // under ws; for its deadlines, and to close it hard
+	netConn   net.Conn            // under ws; for its deadlines, and to close it hard
 	coalescer *coalesce.Transport // under ws, too; nil unless dialed
 	// keepOpen reports whether the connection shall stay although nothing happens on it.
 	keepOpen func() bool
@@ -59,7 +59,7 @@ type queuedMessage struct {
 
 func newConn(m *Mesh, node string, ws *websocket.Conn, nc net.Conn, dialed bool) *conn {
 	return &conn{
-		mesh: m, node: node, outbound: dialed, ws: ws, net: nc,
+		mesh: m, peerID: node, outbound: dialed, ws: ws, netConn: nc,
 		keepOpen: func() bool { return true },
 		wake:     make(chan struct{}, 1), closed: make(chan struct{}), readerDone: make(chan struct{}),
 		pendingCalls: make(map[uint64]*pendingCall), streams: make(map[uint64]*streamReader), activeRequests: make(map[uint64]*activeRequest),
@@ -70,25 +70,25 @@ func newConn(m *Mesh, node string, ws *websocket.Conn, nc net.Conn, dialed bool)
 // run speaks with the other node until the connection ends, and returns why. When ctx
 // ends it writes what is queued and closes. Handlers may go on for a while.
 func (c *conn) run(ctx context.Context) error {
-	life, over := context.WithCancelCause(context.WithoutCancel(ctx))
+	connCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { c.close(errStopped) })
 	defer stop()
 	var writing sync.WaitGroup
 	writing.Go(c.writeLoop)
-	c.fail(c.readLoop(life))
+	c.fail(c.readLoop(connCtx))
 	close(c.readerDone)
-	over(c.closeErr)
+	cancel(c.closeErr)
 	writing.Wait()
 	_ = c.ws.CloseNow()
-	_ = c.net.Close()
+	_ = c.netConn.Close()
 	return c.closeErr
 }
 
 // fail ends the connection at once. The first reason counts.
-func (c *conn) fail(why error) {
-	c.close(why)
-	_ = c.net.SetDeadline(time.Unix(1, 0)) // closing a TLS connection may wait for a write
-	_ = c.net.Close()
+func (c *conn) fail(cause error) {
+	c.close(cause)
+	_ = c.netConn.SetDeadline(time.Unix(1, 0)) // closing a TLS connection may wait for a write
+	_ = c.netConn.Close()
 }
 
 // closeTimeout is how long the writer may take for what is queued when the connection
@@ -97,27 +97,27 @@ const closeTimeout = time.Second
 
 // close takes nothing more, and ends the connection when what is queued is written.
 // Everything that waits for an answer learns that there will be none.
-func (c *conn) close(why error) {
+func (c *conn) close(cause error) {
 	c.mu.Lock()
 	if c.closeErr != nil {
 		c.mu.Unlock()
 		return
 	}
-	c.closeErr = why
-	asked, streams := c.pendingCalls, c.streams
+	c.closeErr = cause
+	pending, streams := c.pendingCalls, c.streams
 	c.pendingCalls, c.streams = nil, nil
-	_ = c.net.SetWriteDeadline(time.Now().Add(closeTimeout))
+	_ = c.netConn.SetWriteDeadline(time.Now().Add(closeTimeout))
 	close(c.closed)
-	for _, q := range asked {
+	for _, q := range pending {
 		if q.sent {
-			q.complete(nil, outcomeUnknownError(c.node, why))
+			q.complete(nil, outcomeUnknownError(c.peerID, cause))
 		} else {
-			q.complete(nil, unreachableError(c.node, why))
+			q.complete(nil, unreachableError(c.peerID, cause))
 		}
 	}
 	c.mu.Unlock()
 	for _, r := range streams {
-		r.close(brokenStreamError(c.node, why))
+		r.close(brokenStreamError(c.peerID, cause))
 	}
 	c.wakeWriter()
 }
@@ -134,12 +134,12 @@ func (c *conn) wakeWriter() {
 // with it is registered under the id that is returned.
 func (c *conn) enqueue(ctx context.Context, e queuedMessage) (id uint64, err error) {
 	for {
-		room, id, err := c.enqueueOrWaitChan(e)
-		if room == nil {
+		spaceAvailable, id, err := c.enqueueOrWaitChan(e)
+		if spaceAvailable == nil {
 			return id, err
 		}
 		select {
-		case <-room:
+		case <-spaceAvailable:
 		case <-c.closed:
 		case <-ctx.Done():
 			return 0, context.Cause(ctx)
@@ -149,7 +149,7 @@ func (c *conn) enqueue(ctx context.Context, e queuedMessage) (id uint64, err err
 
 // enqueueOrWaitChan queues a message if there is room. Otherwise it returns a channel that is
 // closed when there may be.
-func (c *conn) enqueueOrWaitChan(e queuedMessage) (room <-chan struct{}, id uint64, err error) {
+func (c *conn) enqueueOrWaitChan(e queuedMessage) (spaceAvailable <-chan struct{}, id uint64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closeErr != nil {
@@ -191,25 +191,25 @@ func (c *conn) tryEnqueue(m message) bool {
 // there are few. A node that does not read while they become many is cut off.
 func (c *conn) enqueueUrgent(m message) {
 	c.mu.Lock()
-	deaf := c.closeErr == nil && c.urgentBytes+m.size() > max(c.mesh.cfg.QueueBytes, minUrgentBytes)
-	if c.closeErr == nil && !deaf {
+	overflow := c.closeErr == nil && c.urgentBytes+m.size() > max(c.mesh.cfg.MaxQueueBytes, minUrgentQueueLimit)
+	if c.closeErr == nil && !overflow {
 		c.urgentBytes += m.size()
 		c.appendToQueue(queuedMessage{message: m, urgent: true})
 	}
 	c.mu.Unlock()
-	if deaf {
+	if overflow {
 		c.fail(errPeerNotReading)
 	}
 }
 
-// minUrgentBytes is how much may be queued by urge in any case, in bytes: as much may queue
+// minUrgentQueueLimit is how much may be queued by urge in any case, in bytes: as much may queue
 // as may wait for room, but a short queue does not end a connection.
-const minUrgentBytes = 1 << 20
+const minUrgentQueueLimit = 1 << 20
 
 // queueFull reports whether m has to wait for room; c.mu is held. A message larger than the
 // bound goes alone.
 func (c *conn) queueFull(m *message) bool {
-	return c.queuedBytes > 0 && c.queuedBytes+m.size() > c.mesh.cfg.QueueBytes
+	return c.queuedBytes > 0 && c.queuedBytes+m.size() > c.mesh.cfg.MaxQueueBytes
 }
 
 // appendToQueue queues a message; c.mu is held.
@@ -251,7 +251,7 @@ func (c *conn) dequeueBatch(batch []message) (_ []message, closing bool) {
 		c.queue = nil
 	}
 	c.queuedBytes -= taken
-	if c.spaceAvailable != nil && c.queuedBytes <= c.mesh.cfg.QueueBytes/2 {
+	if c.spaceAvailable != nil && c.queuedBytes <= c.mesh.cfg.MaxQueueBytes/2 {
 		close(c.spaceAvailable)
 		c.spaceAvailable = nil
 	}
@@ -282,7 +282,7 @@ func (c *conn) writeLoop() {
 				}
 			}
 			if closing {
-				_ = c.net.SetDeadline(time.Unix(1, 0))
+				_ = c.netConn.SetDeadline(time.Unix(1, 0))
 				return
 			}
 			if len(w.batch) == 0 {
@@ -382,7 +382,7 @@ func (c *conn) readFrame(b []byte) ([]byte, error) {
 	if typ != websocket.MessageBinary {
 		return b, errors.Join(errProtocolViolation, errors.New("a text message came"))
 	}
-	limit := c.mesh.cfg.MaxMessage + targetFrameBytes
+	limit := c.mesh.cfg.MaxMessageBytes + targetFrameBytes
 	for {
 		if len(b) == cap(b) {
 			b = append(b, 0)[:len(b)]
@@ -406,7 +406,7 @@ func (c *conn) readFrame(b []byte) ([]byte, error) {
 
 // extendReadDeadline gives the other side its time anew.
 func (c *conn) extendReadDeadline() {
-	_ = c.net.SetReadDeadline(time.Now().Add(c.mesh.cfg.HeartbeatTimeout))
+	_ = c.netConn.SetReadDeadline(time.Now().Add(c.mesh.cfg.HeartbeatTimeout))
 }
 
 // readError explains an error of reading.
@@ -418,19 +418,19 @@ func (c *conn) readError(err error) error {
 }
 
 // closeReasonLabel names why a connection ended, for the metrics.
-func closeReasonLabel(why error) string {
+func closeReasonLabel(cause error) string {
 	switch {
-	case errors.Is(why, errStopped):
+	case errors.Is(cause, errStopped):
 		return "stopped"
-	case errors.Is(why, errSuperseded):
+	case errors.Is(cause, errSuperseded):
 		return "superseded"
-	case errors.Is(why, errIdle):
+	case errors.Is(cause, errIdle):
 		return "unwanted"
-	case errors.Is(why, errHeartbeatTimeout):
+	case errors.Is(cause, errHeartbeatTimeout):
 		return "silent"
-	case errors.Is(why, errPeerNotReading):
+	case errors.Is(cause, errPeerNotReading):
 		return "deaf"
-	case errors.Is(why, errProtocolViolation):
+	case errors.Is(cause, errProtocolViolation):
 		return "violation"
 	default:
 		return "lost"
@@ -438,16 +438,16 @@ func closeReasonLabel(why error) string {
 }
 
 // logDisconnect tells that a connection has ended, loudly when the other side is to blame.
-func (m *Mesh) logDisconnect(ctx context.Context, c *conn, why error) {
-	word := closeReasonLabel(why)
-	m.metrics.ended.WithLabelValues(word).Inc()
+func (m *Mesh) logDisconnect(ctx context.Context, c *conn, cause error) {
+	label := closeReasonLabel(cause)
+	m.metrics.closedConns.WithLabelValues(label).Inc()
 	level := slog.LevelInfo
-	if word == "violation" || word == "silent" || word == "deaf" {
+	if label == "violation" || label == "silent" || label == "deaf" {
 		level = slog.LevelWarn
 	}
 	direction := "in"
 	if c.outbound {
 		direction = "out"
 	}
-	m.log.LogAttrs(ctx, level, "link ended", obs.Node(c.node), slog.String("direction", direction), obs.Err(why))
+	m.log.LogAttrs(ctx, level, "link ended", obs.Node(c.peerID), slog.String("direction", direction), obs.Err(cause))
 }

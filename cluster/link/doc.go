@@ -14,7 +14,7 @@
 // Call returns the handler's reply or its *job.Error. If the request never left this node, the
 // error has the kind job.Unavailable and the code "node_unreachable". If the connection broke after
 // the request was sent, the error is job.ErrOutcomeUnknown. Send reports only whether the message
-// was queued. A queued message can be lost with its connection; OnDown and OnUp report
+// was queued. A queued message can be lost with its connection; OnPeerDisconnected and OnPeerConnected report
 // reconnections.
 //
 // # Limits

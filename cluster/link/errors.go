@@ -22,8 +22,8 @@ var (
 func unreachableError(node string, cause error) error {
 	e := job.Errorf(job.Unavailable, "node_unreachable", "node %s cannot be reached at the moment", node).
 		WithHint("try again in a second")
-	if why, ok := errors.AsType[*job.Error](cause); ok {
-		e.Message = fmt.Sprintf("node %s cannot be reached: %s", node, why.Message)
+	if reason, ok := errors.AsType[*job.Error](cause); ok {
+		e.Message = fmt.Sprintf("node %s cannot be reached: %s", node, reason.Message)
 	}
 	if cause == nil {
 		return e

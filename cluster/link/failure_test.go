@@ -52,13 +52,13 @@ func TestConnectionBreaksAtEveryByte(t *testing.T) {
 	for _, direction := range []string{"out", "back"} {
 		for bytes := int64(0); bytes < 1200; bytes += 7 {
 			t.Run(fmt.Sprintf("%s after %d bytes", direction, bytes), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { breakAfter(t, direction == "out", bytes) })
+				synctest.Test(t, func(t *testing.T) { testConnectionBreakAfter(t, direction == "out", bytes) })
 			})
 		}
 	}
 }
 
-func breakAfter(t *testing.T, out bool, bytes int64) {
+func testConnectionBreakAfter(t *testing.T, out bool, bytes int64) {
 	n, a, b := newMeshPair(t, func(c *Config) { c.HeartbeatInterval = 100 * time.Millisecond })
 	left := new(atomic.Int64)
 	left.Store(bytes)
@@ -94,16 +94,16 @@ func breakAfter(t *testing.T, out bool, bytes int64) {
 	})
 	var states []string
 	next := 0
-	a.OnUp(func(string) {
+	a.OnPeerConnected(func(string) {
 		states = append(states, "up")
 		for range 5 {
 			a.Send("b", "note", fmt.Append(nil, next))
 			next++
 		}
 	})
-	a.OnDown(func(string) { states = append(states, "down") })
-	run(t, a)
-	run(t, b)
+	a.OnPeerDisconnected(func(string) { states = append(states, "down") })
+	runMesh(t, a)
+	runMesh(t, b)
 	a.Connect("b")
 	var wg sync.WaitGroup
 	for i := range 12 {
@@ -120,7 +120,7 @@ func breakAfter(t *testing.T, out bool, bytes int64) {
 				t.Errorf("%s was answered %q and executed %d times", want, got, times)
 			case err == nil, errors.Is(err, job.ErrOutcomeUnknown):
 			case times == 0:
-				wantCode(t, err, job.Unavailable, "node_unreachable")
+				assertErrorCode(t, err, job.Unavailable, "node_unreachable")
 			default:
 				t.Errorf("%s was executed, and the caller told %v", want, err)
 			}
@@ -168,8 +168,8 @@ func TestHeartbeatTimeout(t *testing.T) {
 		n, a, b := newMeshPair(t)
 		gone := &writeBlocker{}
 		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return x, gone.wrap(y) }
-		run(t, a)
-		run(t, b)
+		runMesh(t, a)
+		runMesh(t, b)
 		a.Connect("b")
 		synctest.Wait()
 		time.Sleep(time.Hour) // an idle connection stays
@@ -177,12 +177,12 @@ func TestHeartbeatTimeout(t *testing.T) {
 			t.Fatalf("%d connections were made in an idle hour", n.dials)
 		}
 		gone.block()
-		began := time.Now()
+		start := time.Now()
 		_, err := a.Call(t.Context(), "b", "echo", nil)
 		if !errors.Is(err, job.ErrOutcomeUnknown) {
 			t.Fatalf("got %v", err)
 		}
-		if took := time.Since(began); took > 4*time.Second {
+		if took := time.Since(start); took > 4*time.Second {
 			t.Errorf("it took %s to notice", took)
 		}
 		gone.unblock()
@@ -206,8 +206,8 @@ func TestCallCancellation(t *testing.T) {
 		})
 		ran := false
 		b.Handle("never", func(context.Context, string, []byte) ([]byte, error) { ran = true; return nil, nil })
-		run(t, a)
-		stop := run(t, b)
+		runMesh(t, a)
+		stop := runMesh(t, b)
 		short := func() context.Context {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			t.Cleanup(cancel)
@@ -229,7 +229,7 @@ func TestCallCancellation(t *testing.T) {
 		go func() { _, _ = a.Call(t.Context(), "b", "echo", nil) }() // the writer holds this one
 		synctest.Wait()
 		_, err = a.Call(short(), "b", "never", nil)
-		wantCode(t, err, job.Unavailable, "node_unreachable")
+		assertErrorCode(t, err, job.Unavailable, "node_unreachable")
 		held.unblock()
 		synctest.Wait()
 		if _, err := a.Call(t.Context(), "b", "echo", nil); err != nil || ran {
@@ -248,7 +248,7 @@ func TestCallCancellation(t *testing.T) {
 			t.Error("the handler was not told that its node stops")
 		}
 		_, err = a.Call(short(), "b", "wait", nil)
-		wantCode(t, err, job.Unavailable, "node_unreachable")
+		assertErrorCode(t, err, job.Unavailable, "node_unreachable")
 	})
 }
 
@@ -256,17 +256,17 @@ func TestCallCancellation(t *testing.T) {
 func TestReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, a, b := newMeshPair(t)
-		n.cut = map[string]bool{"b": true}
+		n.unreachable = map[string]bool{"b": true}
 		ups, downs := 0, 0
-		a.OnUp(func(node string) {
+		a.OnPeerConnected(func(node string) {
 			if !a.Connected(node) {
 				t.Error("a link is up and not connected")
 			}
 			ups++
 		})
-		a.OnDown(func(string) { downs++ })
-		run(t, a)
-		run(t, b)
+		a.OnPeerDisconnected(func(string) { downs++ })
+		runMesh(t, a)
+		runMesh(t, b)
 		a.Connect("b")
 		time.Sleep(time.Minute)
 		synctest.Wait()
@@ -274,9 +274,9 @@ func TestReconnect(t *testing.T) {
 			t.Errorf("%d attempts in a minute", n.dials)
 		}
 		_, err := a.Call(t.Context(), "b", "echo", nil)
-		wantCode(t, err, job.Unavailable, "node_unreachable")
+		assertErrorCode(t, err, job.Unavailable, "node_unreachable")
 		n.mu.Lock()
-		n.cut = nil
+		n.unreachable = nil
 		n.mu.Unlock()
 		// A node that connects is there: a does not wait for its next attempt.
 		if _, err := b.Call(t.Context(), "a", "nothing", nil); job.KindOf(err) != job.Invalid {
@@ -321,12 +321,12 @@ func TestNewConnectionSupersedesOld(t *testing.T) {
 			got = append(got, string(body))
 		})
 		b.Handle("echo", func(_ context.Context, _ string, body []byte) ([]byte, error) { return body, nil })
-		run(t, b)
+		runMesh(t, b)
 		// Two meshes that say they are the same node: an old process and a new one.
 		quiet := func(c *Config) { c.HeartbeatTimeout = time.Hour }
 		older, newer := n.mesh("a", quiet), n.mesh("a", quiet)
-		run(t, older)
-		run(t, newer)
+		runMesh(t, older)
+		runMesh(t, newer)
 		older.Connect("b")
 		synctest.Wait()
 		for i := range 100 {

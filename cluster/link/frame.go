@@ -29,7 +29,7 @@ func endFrame(b []byte, count int) []byte {
 // decodeFrame gives each message of a frame to take, until it returns an error. The
 // messages' bodies refer to b. It is safe on hostile input: it makes nothing in
 // proportion to what the sender only claims.
-func decodeFrame(b []byte, take func(*message) error) error {
+func decodeFrame(b []byte, handle func(*message) error) error {
 	n, b, err := msgp.ReadArrayHeaderBytes(b)
 	if err != nil {
 		return fmt.Errorf("%w: it is no array", errMalformed)
@@ -39,7 +39,7 @@ func decodeFrame(b []byte, take func(*message) error) error {
 		if b, err = m.UnmarshalMsg(b); err != nil {
 			return fmt.Errorf("%w: message %d of %d: %w", errMalformed, i, n, err)
 		}
-		if err := take(&m); err != nil {
+		if err := handle(&m); err != nil {
 			return err
 		}
 	}

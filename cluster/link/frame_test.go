@@ -117,8 +117,8 @@ func TestProtocolViolationClosesConnection(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n, a, b := newMeshPair(t)
 				b.Handle("wait", func(ctx context.Context, _ string, _ []byte) ([]byte, error) { <-ctx.Done(); return nil, ctx.Err() })
-				run(t, a)
-				run(t, b)
+				runMesh(t, a)
+				runMesh(t, b)
 				ws, nc := rawDial(t, n, "x", newEpochCounter().next().String())
 				defer nc.Close()
 				go func() { _ = ws.Write(t.Context(), tt.typ, tt.data) }()
@@ -129,7 +129,7 @@ func TestProtocolViolationClosesConnection(t *testing.T) {
 				}
 				synctest.Wait()
 				_ = nc.Close()
-				if got := metricValue(t, b.metrics.ended.WithLabelValues("violation")); got != 1 {
+				if got := metricValue(t, b.metrics.closedConns.WithLabelValues("violation")); got != 1 {
 					t.Errorf("%v violations were counted", got)
 				}
 				if _, err := a.Call(t.Context(), "b", "echo", nil); err != nil {
@@ -144,7 +144,7 @@ func TestProtocolViolationClosesConnection(t *testing.T) {
 func TestUnknownMessagesAreTolerated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, b := newMeshPair(t)
-		run(t, b)
+		runMesh(t, b)
 		ws, nc := rawDial(t, n, "x", newEpochCounter().next().String())
 		defer nc.Close()
 		odd := frameOf(t,
@@ -174,7 +174,7 @@ func TestUnknownMessagesAreTolerated(t *testing.T) {
 func TestRejectedHandshakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, b := newMeshPair(t)
-		run(t, b)
+		runMesh(t, b)
 		for name, tt := range map[string]struct {
 			from, epoch, path string
 			status            int

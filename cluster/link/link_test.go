@@ -20,9 +20,9 @@ type network struct {
 	nodes map[string]*pipeListener
 	// wrap, when set, is given each new connection's two ends.
 	wrap func(from, to string, dialing, accepting net.Conn) (net.Conn, net.Conn)
-	// cut lists the nodes that nobody reaches.
-	cut   map[string]bool
-	dials int
+	// unreachable lists the nodes that nobody reaches.
+	unreachable map[string]bool
+	dials       int
 }
 
 // peerConn is a connection that knows who is at the other end.
@@ -77,7 +77,7 @@ func (n *network) dial(from string) func(context.Context, string) (net.Conn, err
 	return func(ctx context.Context, to string) (net.Conn, error) {
 		n.mu.Lock()
 		n.dials++
-		l, cut, wrap := n.nodes[to], n.cut[to], n.wrap
+		l, cut, wrap := n.nodes[to], n.unreachable[to], n.wrap
 		n.mu.Unlock()
 		if l == nil || cut {
 			return nil, errors.New("nobody there")
@@ -99,15 +99,15 @@ func (n *network) dial(from string) func(context.Context, string) (net.Conn, err
 
 // mesh makes a mesh in the network; setup may change its configuration.
 func (n *network) mesh(node string, setup ...func(*Config)) *Mesh {
-	cfg := Config{Node: node, Dial: n.dial(node), Listener: n.listen(node), PeerID: peerOf}
+	cfg := Config{NodeID: node, Dial: n.dial(node), Listener: n.listen(node), PeerID: peerOf}
 	for _, f := range setup {
 		f(&cfg)
 	}
 	return New(cfg)
 }
 
-// run runs a mesh until the test, or the bubble, ends. stop ends it before.
-func run(t *testing.T, m *Mesh) (stop func()) {
+// runMesh runs a mesh until the test, or the bubble, ends. stop ends it before.
+func runMesh(t *testing.T, m *Mesh) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	done := make(chan error, 1)
@@ -115,7 +115,7 @@ func run(t *testing.T, m *Mesh) (stop func()) {
 	stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-done; err != nil {
-			t.Errorf("Run of %s: %v", m.cfg.Node, err)
+			t.Errorf("Run of %s: %v", m.cfg.NodeID, err)
 		}
 	})
 	t.Cleanup(stop)
@@ -133,7 +133,7 @@ func newMeshPair(t *testing.T, setup ...func(*Config)) (n *network, a, b *Mesh) 
 	return n, a, b
 }
 
-func wantCode(t *testing.T, err error, kind job.ErrorKind, code string) {
+func assertErrorCode(t *testing.T, err error, kind job.ErrorKind, code string) {
 	t.Helper()
 	e, ok := errors.AsType[*job.Error](err)
 	if !ok || e.Kind != kind || e.Code != code {
@@ -152,8 +152,8 @@ func TestCall(t *testing.T) {
 		b.Handle("panic", func(context.Context, string, []byte) ([]byte, error) { panic("oh") })
 		b.Handle("large", func(context.Context, string, []byte) ([]byte, error) { return make([]byte, 9<<20), nil })
 		a.Handle("self", func(_ context.Context, from string, body []byte) ([]byte, error) { return append(body, from...), nil })
-		run(t, a)
-		run(t, b)
+		runMesh(t, a)
+		runMesh(t, b)
 		ctx := t.Context()
 
 		for range 3 {
@@ -169,26 +169,26 @@ func TestCall(t *testing.T) {
 			t.Fatalf("got %#v, want the handler's own error", err)
 		}
 		_, err = a.Call(ctx, "b", "fail", nil)
-		wantCode(t, err, job.Internal, "internal")
+		assertErrorCode(t, err, job.Internal, "internal")
 		_, err = a.Call(ctx, "b", "panic", nil)
-		wantCode(t, err, job.Internal, "panic")
+		assertErrorCode(t, err, job.Internal, "panic")
 		_, err = a.Call(ctx, "b", "large", nil)
-		wantCode(t, err, job.TooLarge, "message_too_large")
+		assertErrorCode(t, err, job.TooLarge, "message_too_large")
 		_, err = a.Call(ctx, "b", "what", nil)
-		wantCode(t, err, job.Invalid, "unknown_method")
+		assertErrorCode(t, err, job.Invalid, "unknown_method")
 		_, err = a.Call(ctx, "b", "echo", make([]byte, 9<<20))
-		wantCode(t, err, job.TooLarge, "message_too_large")
+		assertErrorCode(t, err, job.TooLarge, "message_too_large")
 		if got, err := a.Call(ctx, "b", "echo", make([]byte, 8<<20-2)); err != nil || len(got) != 8<<20 {
 			t.Fatalf("got %d bytes, %v for the largest message", len(got), err)
 		}
 		_, err = a.Call(ctx, "nobody", "echo", nil)
-		wantCode(t, err, job.Unavailable, "node_unreachable")
+		assertErrorCode(t, err, job.Unavailable, "node_unreachable")
 
 		if got, err := a.Call(ctx, "a", "self", []byte("by ")); err != nil || string(got) != "by a" {
 			t.Fatalf("got %q, %v from itself", got, err)
 		}
 		_, err = a.Call(ctx, "a", "what", nil)
-		wantCode(t, err, job.Invalid, "unknown_method")
+		assertErrorCode(t, err, job.Invalid, "unknown_method")
 	})
 }
 
@@ -197,8 +197,8 @@ func TestConcurrentCalls(t *testing.T) {
 	t.Parallel()
 	a, b := tcpPair(t, nil)
 	b.Handle("echo", func(_ context.Context, _ string, body []byte) ([]byte, error) { return body, nil })
-	run(t, a)
-	run(t, b)
+	runMesh(t, a)
+	runMesh(t, b)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -227,8 +227,8 @@ func tcpPair(tb testing.TB, setup func(*Config)) (a, b *Mesh) {
 	dial := func(ctx context.Context, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", l.Addr().String())
 	}
-	ca := Config{Node: "a", Dial: dial, HeartbeatInterval: 10 * time.Second}
-	cb := Config{Node: "b", Listener: l, PeerID: func(net.Conn) string { return "a" }, HeartbeatInterval: 10 * time.Second}
+	ca := Config{NodeID: "a", Dial: dial, HeartbeatInterval: 10 * time.Second}
+	cb := Config{NodeID: "b", Listener: l, PeerID: func(net.Conn) string { return "a" }, HeartbeatInterval: 10 * time.Second}
 	if setup != nil {
 		setup(&ca)
 		setup(&cb)
@@ -250,8 +250,8 @@ func TestSend(t *testing.T) {
 		if a.Send("b", "note", []byte("early")) {
 			t.Error("a message was queued before there was a connection")
 		}
-		run(t, a)
-		run(t, b)
+		runMesh(t, a)
+		runMesh(t, b)
 		synctest.Wait()
 		if a.Connected("b") {
 			t.Error("a Send alone keeps a connection")
@@ -301,8 +301,8 @@ func TestQueuedMessagesAreBatched(t *testing.T) {
 		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return held.wrap(x), y }
 		count := 0
 		b.HandleSend("note", func(string, []byte) { count++ })
-		run(t, a)
-		run(t, b)
+		runMesh(t, a)
+		runMesh(t, b)
 		a.Connect("b")
 		synctest.Wait()
 		held.block()
@@ -327,13 +327,13 @@ func TestQueuedMessagesAreBatched(t *testing.T) {
 // TestQueueFull fills the queue to a node that does not read.
 func TestQueueFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, a, b := newMeshPair(t, func(c *Config) { c.QueueBytes = 10_000; c.HeartbeatInterval = time.Hour })
+		n, a, b := newMeshPair(t, func(c *Config) { c.MaxQueueBytes = 10_000; c.HeartbeatInterval = time.Hour })
 		held := &writeBlocker{}
 		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return held.wrap(x), y }
 		count := 0
 		b.HandleSend("note", func(string, []byte) { count++ })
-		run(t, a)
-		run(t, b)
+		runMesh(t, a)
+		runMesh(t, b)
 		a.Connect("b")
 		synctest.Wait()
 		held.block()
@@ -348,7 +348,7 @@ func TestQueueFull(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := a.Call(ctx, "b", "echo", nil)
-		wantCode(t, err, job.Unavailable, "node_unreachable")
+		assertErrorCode(t, err, job.Unavailable, "node_unreachable")
 		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%v does not say why", err)
 		}

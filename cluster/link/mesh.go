@@ -22,17 +22,17 @@ type (
 )
 
 // Mesh is this node's side of the links to all others. Handlers and the functions of
-// OnUp and OnDown are given before Run; all other methods may be called by any
+// OnPeerConnected and OnPeerDisconnected are given before Run; all other methods may be called by any
 // goroutine at any time, and reach other nodes while Run runs.
 type Mesh struct {
 	cfg     Config
 	log     *slog.Logger
 	metrics *metrics
 
-	callHandlers   map[string]callHandler
-	sendHandlers   map[string]sendHandler
-	streamHandlers map[string]streamHandler
-	onUp, onDown   []func(node string)
+	callHandlers                map[string]callHandler
+	sendHandlers                map[string]sendHandler
+	streamHandlers              map[string]streamHandler
+	onConnected, onDisconnected []func(node string)
 
 	// activeHandlers are those of requests and streams under way.
 	activeHandlers sync.WaitGroup
@@ -41,10 +41,10 @@ type Mesh struct {
 	peers map[string]*peer
 	// startPeer runs the connections to a peer; nil while Run does not.
 	startPeer func(*peer)
-	// incoming are the connections that other nodes made, the newest of each.
-	incoming map[string]*inboundConn
-	stopped  chan struct{} // closed when Run ends
-	ran      bool
+	// inboundConns are the connections that other nodes made, the newest of each.
+	inboundConns map[string]*inboundConn
+	stopped      chan struct{} // closed when Run ends
+	runCalled    bool
 
 	// extraWindowBytes is how much the windows of all streams have beyond the first, in bytes.
 	extraWindowBytes atomic.Int64
@@ -56,7 +56,7 @@ func New(cfg Config) *Mesh {
 	m := &Mesh{
 		cfg: cfg, log: cfg.Log,
 		callHandlers: make(map[string]callHandler), sendHandlers: make(map[string]sendHandler), streamHandlers: make(map[string]streamHandler),
-		peers: make(map[string]*peer), incoming: make(map[string]*inboundConn), stopped: make(chan struct{}),
+		peers: make(map[string]*peer), inboundConns: make(map[string]*inboundConn), stopped: make(chan struct{}),
 	}
 	m.metrics = newMetrics(cfg.Registerer, m)
 	return m
@@ -83,13 +83,15 @@ func (m *Mesh) HandleStream(method string, h func(ctx context.Context, from stri
 	m.streamHandlers[method] = h
 }
 
-// OnUp has f called when this node has connected to another one, OnDown when that
+// OnPeerConnected has f called when this node has connected to another one, OnPeerDisconnected when that
 // connection has ended: in turn, for each node. They must not block. What is sent in f
 // goes over the new connection.
-func (m *Mesh) OnUp(f func(node string)) { m.onUp = append(m.onUp, f) }
+func (m *Mesh) OnPeerConnected(f func(node string)) { m.onConnected = append(m.onConnected, f) }
 
-// OnDown is described at OnUp.
-func (m *Mesh) OnDown(f func(node string)) { m.onDown = append(m.onDown, f) }
+// OnPeerDisconnected is described at OnPeerConnected.
+func (m *Mesh) OnPeerDisconnected(f func(node string)) {
+	m.onDisconnected = append(m.onDisconnected, f)
+}
 
 // handlerDrainTimeout is how long Run waits, when it ends, for handlers to return.
 const handlerDrainTimeout = 250 * time.Millisecond
@@ -101,11 +103,11 @@ func (m *Mesh) Run(ctx context.Context) error {
 	defer cancel(nil)
 	var wg sync.WaitGroup
 	m.mu.Lock()
-	if m.ran {
+	if m.runCalled {
 		m.mu.Unlock()
 		return errors.New("link: Run was called twice")
 	}
-	m.ran = true
+	m.runCalled = true
 	m.startPeer = func(p *peer) { wg.Go(func() { m.reconnectLoop(ctx, p) }) }
 	for _, p := range m.peers {
 		m.startPeer(p)
@@ -151,7 +153,7 @@ func (m *Mesh) recoverPanic(method string, f func() error) (err error) {
 		if v := recover(); v != nil {
 			m.metrics.panics.Inc()
 			m.log.Error("handler panicked", slog.String("method", method), slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
-			err = job.Errorf(job.Internal, "panic", "the request %s failed at node %s because of a fault of the program; its log has the details", method, m.cfg.Node)
+			err = job.Errorf(job.Internal, "panic", "the request %s failed at node %s because of a fault of the program; its log has the details", method, m.cfg.NodeID)
 		}
 	}()
 	return f()
@@ -161,7 +163,7 @@ func (m *Mesh) recoverPanic(method string, f func() error) (err error) {
 type inboundConn struct {
 	*conn
 
-	epoch epoch
+	epoch connEpoch
 }
 
 // registerInbound makes c the connection of its node, and waits until the one before has ended,
@@ -169,7 +171,7 @@ type inboundConn struct {
 // or that the node stops.
 func (m *Mesh) registerInbound(ctx context.Context, c *inboundConn) error {
 	m.mu.Lock()
-	old := m.incoming[c.node]
+	old := m.inboundConns[c.peerID]
 	switch {
 	case ctx.Err() != nil:
 		m.mu.Unlock()
@@ -178,9 +180,9 @@ func (m *Mesh) registerInbound(ctx context.Context, c *inboundConn) error {
 		m.mu.Unlock()
 		return errSuperseded
 	}
-	m.incoming[c.node] = c
+	m.inboundConns[c.peerID] = c
 	// It is there: no need to wait any longer before connecting to it.
-	p := m.peers[c.node]
+	p := m.peers[c.peerID]
 	m.mu.Unlock()
 	if p != nil {
 		p.skipBackoff()
@@ -196,8 +198,8 @@ func (m *Mesh) registerInbound(ctx context.Context, c *inboundConn) error {
 func (m *Mesh) unregisterInbound(c *inboundConn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.incoming[c.node] == c {
-		delete(m.incoming, c.node)
+	if m.inboundConns[c.peerID] == c {
+		delete(m.inboundConns, c.peerID)
 	}
 }
 
@@ -212,7 +214,7 @@ func (m *Mesh) serve(ctx context.Context, c *inboundConn) {
 	defer m.unregisterInbound(c)
 	m.metrics.connsIn.Inc()
 	defer m.metrics.connsIn.Dec()
-	m.log.InfoContext(ctx, "link accepted", obs.Node(c.node), obs.Addr(addrOf(c.net)))
+	m.log.InfoContext(ctx, "link accepted", obs.Node(c.peerID), obs.Addr(addrOf(c.netConn)))
 	m.logDisconnect(ctx, c.conn, c.run(ctx))
 }
 
@@ -223,10 +225,10 @@ func addrOf(c net.Conn) string {
 	return ""
 }
 
-// checkSize refuses a body that the other side would not take.
-func (m *Mesh) checkSize(body []byte) error {
-	if len(body) > m.cfg.MaxMessage {
-		return fmt.Errorf("link: %w", tooLargeError(len(body), m.cfg.MaxMessage))
+// checkMessageSize refuses a body that the other side would not take.
+func (m *Mesh) checkMessageSize(body []byte) error {
+	if len(body) > m.cfg.MaxMessageBytes {
+		return fmt.Errorf("link: %w", tooLargeError(len(body), m.cfg.MaxMessageBytes))
 	}
 	return nil
 }
@@ -240,7 +242,7 @@ func (m *Mesh) sumOverConns(of func(*conn) int) int {
 			all = append(all, c)
 		}
 	}
-	for _, c := range m.incoming {
+	for _, c := range m.inboundConns {
 		all = append(all, c.conn)
 	}
 	m.mu.RUnlock()

@@ -13,8 +13,8 @@ import (
 // peer is another node as far as this one connects to it.
 type peer struct {
 	node string
-	// current is the connection; nil, or one that has ended, means that there is none.
-	current atomic.Pointer[conn]
+	// currentConn is the connection; nil, or one that has ended, means that there is none.
+	currentConn atomic.Pointer[conn]
 	// retryNow has room for one token; it ends a pause.
 	retryNow chan struct{}
 
@@ -26,7 +26,7 @@ type peer struct {
 	waiters int
 	// attemptDone is closed and replaced when an attempt has ended; err is how the last did.
 	attemptDone chan struct{}
-	err         error
+	lastDialErr error
 }
 
 // skipBackoff ends the pause before the next attempt, if there is one.
@@ -37,8 +37,8 @@ func (p *peer) skipBackoff() {
 	}
 }
 
-// needed reports whether there should be a connection.
-func (p *peer) needed() bool {
+// connNeeded reports whether there should be a connection.
+func (p *peer) connNeeded() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return !p.removed && (p.persistent || p.waiters > 0)
@@ -48,14 +48,14 @@ func (p *peer) needed() bool {
 func (p *peer) finishAttempt(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.err = err
+	p.lastDialErr = err
 	close(p.attemptDone)
 	p.attemptDone = make(chan struct{})
 }
 
 // conn returns the connection if it is open.
 func (p *peer) conn() *conn {
-	c := p.current.Load()
+	c := p.currentConn.Load()
 	if c == nil {
 		return nil
 	}
@@ -95,7 +95,7 @@ func (m *Mesh) getOrCreatePeer(node string) *peer {
 // Connect keeps a connection to a node from now on: it is made, and made again
 // whenever it has ended, until Disconnect. To itself a node needs none.
 func (m *Mesh) Connect(node string) {
-	if node == m.cfg.Node {
+	if node == m.cfg.NodeID {
 		return
 	}
 	p := m.getOrCreatePeer(node)
@@ -119,7 +119,7 @@ func (m *Mesh) Disconnect(node string) {
 	p.persistent, p.removed = false, true
 	p.mu.Unlock()
 	p.skipBackoff()
-	if c := p.current.Load(); c != nil {
+	if c := p.currentConn.Load(); c != nil {
 		c.fail(errIdle)
 	}
 }
@@ -127,7 +127,7 @@ func (m *Mesh) Disconnect(node string) {
 // Connected reports whether there is a connection to a node at the moment that this
 // one made. To itself a node always has one.
 func (m *Mesh) Connected(node string) bool {
-	if node == m.cfg.Node {
+	if node == m.cfg.NodeID {
 		return true
 	}
 	p := m.findPeer(node)
@@ -162,7 +162,7 @@ func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 		return nil, unreachableError(node, errIdle)
 	}
 	p.waiters++
-	tried := p.attemptDone
+	attemptDone := p.attemptDone
 	p.mu.Unlock()
 	defer func() {
 		p.mu.Lock()
@@ -176,15 +176,15 @@ func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 		}
 		p.skipBackoff()
 		select {
-		case <-tried:
+		case <-attemptDone:
 		case <-m.stopped:
 			return nil, unreachableError(node, errStopped)
 		case <-ctx.Done():
 			return nil, unreachableError(node, context.Cause(ctx))
 		}
 		p.mu.Lock()
-		err := p.err
-		tried = p.attemptDone
+		err := p.lastDialErr
+		attemptDone = p.attemptDone
 		p.mu.Unlock()
 		if err != nil {
 			return nil, unreachableError(node, err)
@@ -198,7 +198,7 @@ func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 	b := backoff{min: m.cfg.MinBackoff, max: m.cfg.MaxBackoff}
 	epochs := newEpochCounter()
 	for {
-		for !p.needed() {
+		for !p.connNeeded() {
 			if p.isRemoved() {
 				p.finishAttempt(errIdle)
 				return
@@ -209,12 +209,12 @@ func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 			case <-p.retryNow:
 			}
 		}
-		began := time.Now()
+		start := time.Now()
 		m.connect(ctx, p, epochs.next())
 		if ctx.Err() != nil {
 			return
 		}
-		if time.Since(began) > m.cfg.HeartbeatTimeout+m.cfg.DialTimeout {
+		if time.Since(start) > m.cfg.HeartbeatTimeout+m.cfg.DialTimeout {
 			b.reset() // it was good for a while: at once again
 			continue
 		}
@@ -225,7 +225,7 @@ func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 }
 
 // connect makes one attempt, and stays with the connection until it has ended.
-func (m *Mesh) connect(ctx context.Context, p *peer, e epoch) {
+func (m *Mesh) connect(ctx context.Context, p *peer, e connEpoch) {
 	c, err := m.dial(ctx, p.node, e)
 	if err != nil {
 		m.metrics.dials.WithLabelValues("failed").Inc()
@@ -236,22 +236,22 @@ func (m *Mesh) connect(ctx context.Context, p *peer, e epoch) {
 	m.metrics.dials.WithLabelValues("connected").Inc()
 	m.metrics.connsOut.Inc()
 	defer m.metrics.connsOut.Dec()
-	c.keepOpen = p.needed
-	p.current.Store(c)
+	c.keepOpen = p.connNeeded
+	p.currentConn.Store(c)
 	if p.isRemoved() {
 		c.fail(errIdle)
 	}
 	p.finishAttempt(nil)
-	m.log.InfoContext(ctx, "link made", obs.Node(p.node), obs.Addr(addrOf(c.net)))
-	for _, f := range m.onUp {
+	m.log.InfoContext(ctx, "link made", obs.Node(p.node), obs.Addr(addrOf(c.netConn)))
+	for _, f := range m.onConnected {
 		_ = m.recoverPanic("OnUp", func() error { f(p.node); return nil })
 	}
-	why := c.run(ctx)
-	p.current.Store(nil)
-	for _, f := range m.onDown {
+	cause := c.run(ctx)
+	p.currentConn.Store(nil)
+	for _, f := range m.onDisconnected {
 		_ = m.recoverPanic("OnDown", func() error { f(p.node); return nil })
 	}
-	m.logDisconnect(ctx, c, why)
+	m.logDisconnect(ctx, c, cause)
 }
 
 // isRemoved reports whether Disconnect was called.
@@ -272,12 +272,12 @@ func (b *backoff) reset() { b.last = 0 }
 // reports false when ctx has ended.
 func (b *backoff) wait(ctx context.Context, p *peer) bool {
 	b.last = min(b.max, b.min+rand.N(max(3*b.last, b.min)))
-	least := time.NewTimer(b.min)
-	defer least.Stop()
+	minTimer := time.NewTimer(b.min)
+	defer minTimer.Stop()
 	select {
 	case <-ctx.Done():
 		return false
-	case <-least.C:
+	case <-minTimer.C:
 	}
 	rest := time.NewTimer(b.last - b.min)
 	defer rest.Stop()

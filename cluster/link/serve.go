@@ -22,7 +22,7 @@ type activeRequest struct {
 func (c *conn) handleRequest(ctx context.Context, msg *message) error {
 	switch msg.Kind {
 	case kindSend:
-		c.mesh.handleSend(c.node, msg.Method, msg.Body)
+		c.mesh.handleSend(c.peerID, msg.Method, msg.Body)
 	case kindRequest, kindStreamOpen:
 		return c.startHandler(ctx, msg)
 	case kindCancel:
@@ -61,14 +61,14 @@ func (c *conn) startHandler(ctx context.Context, msg *message) error {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	s := &activeRequest{cancel: cancel, size: msg.size(), credit: min(msg.Credit, maxCredit)}
-	switch taken, err := c.trackRequest(msg.ID, s); {
+	switch accepted, err := c.trackRequest(msg.ID, s); {
 	case err != nil:
 		cancel(nil)
 		return err
-	case !taken:
+	case !accepted:
 		cancel(nil)
 		m.metrics.refused.WithLabelValues("overloaded").Inc()
-		c.rejectRequest(msg, job.Errorf(job.Overloaded, "node_overloaded", "node %s has too many requests of node %s under way", m.cfg.Node, c.node).WithHint("try again in a second"))
+		c.rejectRequest(msg, job.Errorf(job.Overloaded, "node_overloaded", "node %s has too many requests of node %s under way", m.cfg.NodeID, c.peerID).WithHint("try again in a second"))
 		return nil
 	}
 	id, method, body := msg.ID, msg.Method, msg.Body
@@ -81,7 +81,7 @@ func (c *conn) startHandler(ctx context.Context, msg *message) error {
 }
 
 // trackRequest notes what is under way. taken is false when there is too much of it.
-func (c *conn) trackRequest(id uint64, s *activeRequest) (taken bool, err error) {
+func (c *conn) trackRequest(id uint64, s *activeRequest) (accepted bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.activeRequests[id] != nil {
@@ -106,23 +106,23 @@ func (c *conn) untrackRequest(id uint64, s *activeRequest) {
 }
 
 // rejectRequest answers what is not handled.
-func (c *conn) rejectRequest(msg *message, why error) {
+func (c *conn) rejectRequest(msg *message, cause error) {
 	k := kindReply
 	if msg.Kind == kindStreamOpen {
 		k = kindStreamEnd
 	}
-	c.enqueueUrgent(message{Kind: k, ID: msg.ID, Err: toWireError(why)})
+	c.enqueueUrgent(message{Kind: k, ID: msg.ID, Err: toWireError(cause)})
 }
 
 // serveCall handles a request.
 func (c *conn) serveCall(ctx context.Context, s *activeRequest, id uint64, method string, body []byte, h callHandler) {
 	var res []byte
 	err := c.mesh.recoverPanic(method, func() (err error) {
-		res, err = h(ctx, c.node, body)
+		res, err = h(ctx, c.peerID, body)
 		return err
 	})
 	if err == nil {
-		if err = c.mesh.checkSize(res); err != nil {
+		if err = c.mesh.checkMessageSize(res); err != nil {
 			res = nil
 		}
 	}
@@ -135,8 +135,8 @@ func (c *conn) serveCall(ctx context.Context, s *activeRequest, id uint64, metho
 // serveStream handles a stream.
 func (c *conn) serveStream(ctx context.Context, s *activeRequest, id uint64, method string, body []byte, h streamHandler) {
 	err := c.mesh.recoverPanic(method, func() error {
-		return h(ctx, c.node, body, func(b []byte) error {
-			if err := c.mesh.checkSize(b); err != nil {
+		return h(ctx, c.peerID, body, func(b []byte) error {
+			if err := c.mesh.checkMessageSize(b); err != nil {
 				return err
 			}
 			if err := c.acquireCredit(ctx, s, int64(len(b)+messageOverhead)); err != nil {

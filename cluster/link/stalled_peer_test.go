@@ -14,7 +14,7 @@ func TestPeerThatDoesNotReadIsDisconnected(t *testing.T) {
 	near, far := net.Pipe()
 	defer func() { _ = far.Close() }()
 	c := newConn(a, "b", nil, near, false)
-	bound := max(a.cfg.QueueBytes, minUrgentBytes)
+	bound := max(a.cfg.MaxQueueBytes, minUrgentQueueLimit)
 	for n := 0; n <= bound/messageOverhead && c.closeErr == nil; n++ {
 		c.rejectRequest(&message{Kind: kindRequest, ID: 1}, job.ErrClosed)
 	}

@@ -13,22 +13,22 @@ type streamReader struct {
 	window int
 	wake   chan struct{} // capacity 1
 
-	mu     sync.Mutex
-	items  [][]byte
-	size   int
-	closed bool
-	err    error
+	mu            sync.Mutex
+	items         [][]byte
+	bufferedBytes int
+	closed        bool
+	err           error
 }
 
 // push keeps an item. An error means that the other side has not heeded its credit.
 func (r *streamReader) push(b []byte) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.size > r.window {
+	if r.bufferedBytes > r.window {
 		return fmt.Errorf("%w: a stream has more than its credit", errProtocolViolation)
 	}
 	r.items = append(r.items, b)
-	r.size += len(b) + messageOverhead
+	r.bufferedBytes += len(b) + messageOverhead
 	r.signal()
 	return nil
 }
@@ -68,7 +68,7 @@ func (r *streamReader) growWindow(n int) {
 func (r *streamReader) release(n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.size -= n
+	r.bufferedBytes -= n
 }
 
 // Stream asks a node for a stream and yields its items as they come, each the caller's
@@ -79,11 +79,11 @@ func (r *streamReader) release(n int) {
 // itself is filled in the reader's goroutine.
 func (m *Mesh) Stream(ctx context.Context, node, method string, body []byte) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
-		if err := m.checkSize(body); err != nil {
+		if err := m.checkMessageSize(body); err != nil {
 			yield(nil, err)
 			return
 		}
-		if node == m.cfg.Node {
+		if node == m.cfg.NodeID {
 			m.streamLocal(ctx, method, body, yield)
 			return
 		}
@@ -104,38 +104,38 @@ func (m *Mesh) streamLocal(ctx context.Context, method string, body []byte, yiel
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	left := false
+	stopped := false
 	err := m.recoverPanic(method, func() error {
-		return h(ctx, m.cfg.Node, body, func(b []byte) error {
-			if left || ctx.Err() != nil {
+		return h(ctx, m.cfg.NodeID, body, func(b []byte) error {
+			if stopped || ctx.Err() != nil {
 				return context.Canceled
 			}
-			if left = !yield(b, nil); left {
+			if stopped = !yield(b, nil); stopped {
 				cancel()
 				return context.Canceled
 			}
 			return nil
 		})
 	})
-	if err != nil && !left {
+	if err != nil && !stopped {
 		yield(nil, err)
 	}
 }
 
 func (c *conn) stream(ctx context.Context, method string, body []byte, yield func([]byte, error) bool) {
-	first := c.mesh.cfg.StreamWindow
-	window := first
+	initialWindow := c.mesh.cfg.StreamWindow
+	window := initialWindow
 	r := &streamReader{window: window, wake: make(chan struct{}, 1)}
-	defer func() { c.mesh.extraWindowBytes.Add(int64(first - window)) }()
+	defer func() { c.mesh.extraWindowBytes.Add(int64(initialWindow - window)) }()
 	id, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindStreamOpen, Method: method, Body: body, Credit: int64(window)}, stream: r})
 	if err != nil {
-		yield(nil, unreachableError(c.node, err))
+		yield(nil, unreachableError(c.peerID, err))
 		return
 	}
 	defer c.cancelStream(id)
 	var items [][]byte
 	// waited means that the reader has read all that came, and waited for more.
-	read, begun, waited := 0, false, false
+	read, received, waited := 0, false, false
 	for {
 		var done bool
 		if items, done, err = r.next(items); done {
@@ -154,11 +154,11 @@ func (c *conn) stream(ctx context.Context, method string, body []byte, yield fun
 			}
 			n := len(b) + messageOverhead
 			r.release(n)
-			begun = true
-			if read += n; read < first/2 {
+			received = true
+			if read += n; read < initialWindow/2 {
 				continue
 			}
-			if more := window; waited && window < 8*first && c.mesh.reserveExtraWindow(more) {
+			if more := window; waited && window < 8*initialWindow && c.mesh.reserveExtraWindow(more) {
 				window += more
 				r.growWindow(more)
 				read += more
@@ -169,7 +169,7 @@ func (c *conn) stream(ctx context.Context, method string, body []byte, yield fun
 		if len(items) > 0 {
 			continue
 		}
-		waited = begun
+		waited = received
 		select {
 		case <-r.wake:
 		case <-ctx.Done():

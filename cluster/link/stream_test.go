@@ -31,8 +31,8 @@ func TestStream(t *testing.T) {
 		})
 		b.HandleStream("panic", func(context.Context, string, []byte, func([]byte) error) error { panic("oh") })
 		a.HandleStream("count", b.streamHandlers["count"])
-		run(t, a)
-		run(t, b)
+		runMesh(t, a)
+		runMesh(t, b)
 		for _, node := range []string{"b", "a"} {
 			i := 0
 			for item, err := range a.Stream(t.Context(), node, "count", []byte("x")) {
@@ -50,7 +50,7 @@ func TestStream(t *testing.T) {
 			if i++; i == 1 && string(item) == "a" && err == nil {
 				continue
 			}
-			wantCode(t, err, job.Conflict, "enough")
+			assertErrorCode(t, err, job.Conflict, "enough")
 		}
 		if i != 2 {
 			t.Errorf("%d items of a stream that fails", i)
@@ -65,7 +65,7 @@ func TestStream(t *testing.T) {
 			{"nobody", "count", "node_unreachable", job.Unavailable},
 		} {
 			for _, err := range a.Stream(t.Context(), bad.node, bad.method, nil) {
-				wantCode(t, err, bad.kind, bad.code)
+				assertErrorCode(t, err, bad.kind, bad.code)
 			}
 		}
 	})
@@ -85,8 +85,8 @@ func TestSlowReaderBlocksOnlyItsStream(t *testing.T) {
 				sent++
 			}
 		})
-		run(t, a)
-		run(t, b)
+		runMesh(t, a)
+		runMesh(t, b)
 		read := 0
 		for _, err := range a.Stream(t.Context(), "b", "flood", nil) {
 			if err != nil {
@@ -124,19 +124,19 @@ func TestStreamWindowGrows(t *testing.T) {
 				ahead.Add(1)
 			}
 		})
-		run(t, a)
-		run(t, b)
-		read, widest := 0, int64(0)
+		runMesh(t, a)
+		runMesh(t, b)
+		read, maxWindow := 0, int64(0)
 		for _, err := range a.Stream(t.Context(), "b", "flood", nil) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			widest = max(widest, a.extraWindowBytes.Load())
+			maxWindow = max(maxWindow, a.extraWindowBytes.Load())
 			if read++; read == 5000 {
 				break
 			}
 		}
-		if widest == 0 {
+		if maxWindow == 0 {
 			t.Error("the window has never grown")
 		}
 		if n := a.extraWindowBytes.Load(); n != 0 {
@@ -159,8 +159,8 @@ func TestStreamCancellation(t *testing.T) {
 			open--
 			return ctx.Err()
 		})
-		run(t, a)
-		stop := run(t, b)
+		runMesh(t, a)
+		stop := runMesh(t, b)
 		ctx, cancel := context.WithTimeoutCause(t.Context(), time.Minute, errors.New("no more"))
 		defer cancel()
 		for _, err := range a.Stream(ctx, "b", "silence", nil) {
@@ -180,7 +180,7 @@ func TestStreamCancellation(t *testing.T) {
 		}()
 		synctest.Wait()
 		stop()
-		wantCode(t, <-got, job.Unavailable, "link_broken")
+		assertErrorCode(t, <-got, job.Unavailable, "link_broken")
 		if open != 0 {
 			t.Error("the handler goes on")
 		}
@@ -193,17 +193,17 @@ func TestOverload(t *testing.T) {
 		_, a, b := newMeshPair(t, func(c *Config) { c.MaxRequests = 10; c.MaxRequestBytes = 10_000 })
 		free := make(chan struct{})
 		b.Handle("wait", func(context.Context, string, []byte) ([]byte, error) { <-free; return nil, nil })
-		run(t, a)
-		run(t, b)
+		runMesh(t, a)
+		runMesh(t, b)
 		results := make(chan error, 20)
 		for range 12 {
 			go func() { _, err := a.Call(t.Context(), "b", "wait", nil); results <- err }()
 		}
 		for range 2 {
-			wantCode(t, <-results, job.Overloaded, "node_overloaded")
+			assertErrorCode(t, <-results, job.Overloaded, "node_overloaded")
 		}
 		for _, err := range a.Stream(t.Context(), "b", "echo", nil) {
-			wantCode(t, err, job.Invalid, "unknown_method")
+			assertErrorCode(t, err, job.Invalid, "unknown_method")
 		}
 		close(free)
 		for range 10 {
@@ -215,7 +215,7 @@ func TestOverload(t *testing.T) {
 		for range 2 {
 			go func() { _, err := a.Call(t.Context(), "b", "wait", make([]byte, 6000)); results <- err }()
 		}
-		wantCode(t, <-results, job.Overloaded, "node_overloaded")
+		assertErrorCode(t, <-results, job.Overloaded, "node_overloaded")
 		close(free)
 		if err := <-results; err != nil {
 			t.Error(err)

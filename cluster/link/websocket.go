@@ -29,11 +29,11 @@ const (
 	epochHeader = "Orrery-Link"
 )
 
-// epoch tells which of two connections of a node is newer: of one process, the one
+// connEpoch tells which of two connections of a node is newer: of one process, the one
 // with the higher count.
-type epoch struct {
-	process string
-	count   uint64
+type connEpoch struct {
+	processID string
+	seq       uint64
 }
 
 // epochCounter counts the connections that this process makes.
@@ -44,25 +44,25 @@ type epochCounter struct {
 
 func newEpochCounter() *epochCounter { return &epochCounter{process: rand.Text()} }
 
-func (e *epochCounter) next() epoch { return epoch{e.process, e.count.Add(1)} }
+func (e *epochCounter) next() connEpoch { return connEpoch{e.process, e.count.Add(1)} }
 
-func (e epoch) String() string { return e.process + "-" + strconv.FormatUint(e.count, 10) }
+func (e connEpoch) String() string { return e.processID + "-" + strconv.FormatUint(e.seq, 10) }
 
-func parseEpoch(s string) (epoch, error) {
+func parseEpoch(s string) (connEpoch, error) {
 	process, count, ok := strings.Cut(s, "-")
 	n, err := strconv.ParseUint(count, 10, 64)
 	if !ok || err != nil || process == "" || len(process) > 64 {
-		return epoch{}, errors.New("the header " + epochHeader + " is missing or malformed")
+		return connEpoch{}, errors.New("the header " + epochHeader + " is missing or malformed")
 	}
-	return epoch{process, n}, nil
+	return connEpoch{process, n}, nil
 }
 
 // before reports whether e is older than o. Of two processes nobody can tell; the one
 // that comes later is the newer then.
-func (e epoch) before(o epoch) bool { return e.process == o.process && e.count < o.count }
+func (e connEpoch) before(o connEpoch) bool { return e.processID == o.processID && e.seq < o.seq }
 
 // dial connects to a node.
-func (m *Mesh) dial(ctx context.Context, node string, e epoch) (*conn, error) {
+func (m *Mesh) dial(ctx context.Context, node string, e connEpoch) (*conn, error) {
 	if m.cfg.Dial == nil {
 		return nil, errors.New("this node does not connect to others")
 	}
@@ -72,9 +72,9 @@ func (m *Mesh) dial(ctx context.Context, node string, e epoch) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	corked := coalesce.NewTransport(singleConnTransport{nc})
+	coalescer := coalesce.NewTransport(singleConnTransport{nc})
 	ws, resp, err := websocket.Dial(ctx, "http://node"+upgradePath, &websocket.DialOptions{
-		HTTPClient:      &http.Client{Transport: corked},
+		HTTPClient:      &http.Client{Transport: coalescer},
 		HTTPHeader:      http.Header{epochHeader: {e.String()}},
 		Subprotocols:    []string{subprotocol},
 		CompressionMode: websocket.CompressionDisabled,
@@ -90,7 +90,7 @@ func (m *Mesh) dial(ctx context.Context, node string, e epoch) (*conn, error) {
 	}
 	ws.SetReadLimit(-1) // readFrame has the limit
 	c := newConn(m, node, ws, nc, true)
-	c.coalescer = corked
+	c.coalescer = coalescer
 	return c, nil
 }
 
@@ -99,8 +99,8 @@ func handshakeError(resp *http.Response, err error) error {
 	if resp == nil || resp.Body == nil || resp.StatusCode == http.StatusSwitchingProtocols {
 		return err
 	}
-	said, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
-	return fmt.Errorf("the node refused the connection: %s: %s", resp.Status, strings.TrimSpace(string(said)))
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
+	return fmt.Errorf("the node refused the connection: %s: %s", resp.Status, strings.TrimSpace(string(body)))
 }
 
 // singleConnTransport is an http.RoundTripper for one request over a connection that is there
@@ -185,21 +185,21 @@ func (m *Mesh) acceptLoop(ctx context.Context) error {
 
 // upgrade makes a WebSocket of a request; nil when it was refused.
 func (m *Mesh) upgrade(w http.ResponseWriter, r *http.Request, nc net.Conn) *inboundConn {
-	refuse := func(status int, word, sentence string) *inboundConn {
-		m.metrics.refused.WithLabelValues(word).Inc()
-		http.Error(w, sentence, status)
+	reject := func(status int, label, msg string) *inboundConn {
+		m.metrics.refused.WithLabelValues(label).Inc()
+		http.Error(w, msg, status)
 		return nil
 	}
 	if r.URL.Path != upgradePath {
-		return refuse(http.StatusNotFound, "path", "there is nothing here but "+upgradePath)
+		return reject(http.StatusNotFound, "path", "there is nothing here but "+upgradePath)
 	}
 	e, err := parseEpoch(r.Header.Get(epochHeader))
 	if err != nil {
-		return refuse(http.StatusBadRequest, "handshake", err.Error())
+		return reject(http.StatusBadRequest, "handshake", err.Error())
 	}
 	node := m.cfg.PeerID(nc)
 	if node == "" {
-		return refuse(http.StatusForbidden, "stranger", "it is not known which node this is")
+		return reject(http.StatusForbidden, "stranger", "it is not known which node this is")
 	}
 	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{
 		Subprotocols:    []string{subprotocol},

@@ -17,10 +17,10 @@ type Cache struct {
 	*Store
 	maxBytes int // bytes
 
-	mu      sync.RWMutex
-	entries [maxCachedEntries]*raft.Log // by index
-	oldest  uint64
-	bytes   int
+	mu          sync.RWMutex
+	entries     [maxCachedEntries]*raft.Log // by index
+	oldestIndex uint64
+	bytes       int
 }
 
 var (
@@ -29,7 +29,7 @@ var (
 )
 
 // NewCache returns a cache of at most so many bytes.
-func NewCache(s *Store, most int) *Cache { return &Cache{Store: s, maxBytes: most} }
+func NewCache(s *Store, maxBytes int) *Cache { return &Cache{Store: s, maxBytes: maxBytes} }
 
 // GetLog implements raft.LogStore.
 func (c *Cache) GetLog(index uint64, l *raft.Log) error {
@@ -57,8 +57,8 @@ func (c *Cache) StoreLogs(logs []*raft.Log) error {
 		c.evict(l.Index)
 		c.entries[l.Index%maxCachedEntries] = l
 		c.bytes += len(l.Data)
-		for c.oldest = max(c.oldest, l.Index-min(l.Index, maxCachedEntries-1)); c.bytes > c.maxBytes && c.oldest < l.Index; c.oldest++ {
-			c.evict(c.oldest)
+		for c.oldestIndex = max(c.oldestIndex, l.Index-min(l.Index, maxCachedEntries-1)); c.bytes > c.maxBytes && c.oldestIndex < l.Index; c.oldestIndex++ {
+			c.evict(c.oldestIndex)
 		}
 	}
 	return nil
@@ -76,7 +76,7 @@ func (c *Cache) evict(index uint64) {
 func (c *Cache) DeleteRange(low, high uint64) error {
 	c.mu.Lock()
 	clear(c.entries[:])
-	c.bytes, c.oldest = 0, 0
+	c.bytes, c.oldestIndex = 0, 0
 	c.mu.Unlock()
 	return c.Store.DeleteRange(low, high)
 }

@@ -48,11 +48,11 @@ func Open(dir string) (Backend, error) {
 			err = errors.Join(err, db.Close())
 		}
 	}
-	_, fromSystem := errors.AsType[syscall.Errno](err)
+	_, isErrno := errors.AsType[syscall.Errno](err)
 	switch {
 	case errors.Is(err, bbolterrors.ErrTimeout):
 		return nil, fmt.Errorf("another process uses the log %s; stop that process first", path)
-	case err != nil && !fromSystem && !errors.Is(err, errLegacyJournal):
+	case err != nil && !isErrno && !errors.Is(err, errLegacyJournal):
 		return nil, &CorruptionError{fmt.Errorf("the log %s is damaged (%w)", path, err)}
 	case err != nil:
 		return nil, withDiskFullHint(fmt.Errorf("open the log %s: %w", path, err))

@@ -27,13 +27,13 @@ import (
 // acknowledged.
 
 const (
-	// journalPage is how records are aligned, in bytes, and journalSize how long a file may
+	// journalPageBytes is how records are aligned, in bytes, and maxJournalFileBytes how long a file may
 	// become. One that is larger goes to bolt directly.
-	journalPage = 4096
-	journalSize = 8 << 20
-	// Entries are moved to bolt after flushInterval, or when there are flushBytes of them.
-	flushInterval = 50 * time.Millisecond
-	flushBytes    = 1 << 20
+	journalPageBytes    = 4096
+	maxJournalFileBytes = 8 << 20
+	// Entries are moved to bolt after flushInterval, or when there are flushThresholdBytes of them.
+	flushInterval       = 50 * time.Millisecond
+	flushThresholdBytes = 1 << 20
 )
 
 // journalFiles are the names of the files, beside FileName.
@@ -58,16 +58,16 @@ type journal struct {
 	pendingBytes int         // of those
 	flushErr     error       // why they could not be moved
 
-	wake, full chan struct{} // capacity 1
-	stop, done chan struct{}
+	wake, flushNow chan struct{} // capacity 1
+	stop, done     chan struct{}
 }
 
 // openJournal opens the journal in dir and replays into log the entries that log lacks.
 func openJournal(dir string, log Backend) (_ *journal, err error) {
 	signal := func() chan struct{} { return make(chan struct{}, 1) }
 	j := &journal{
-		Backend: log, offset: journalPage,
-		wake: signal(), full: signal(), stop: make(chan struct{}), done: make(chan struct{}),
+		Backend: log, offset: journalPageBytes,
+		wake: signal(), flushNow: signal(), stop: make(chan struct{}), done: make(chan struct{}),
 	}
 	defer func() {
 		if err != nil {
@@ -126,7 +126,7 @@ func checkJournalExists(dir string, log Backend) error {
 	}
 	for _, name := range journalFiles {
 		info, err := os.Stat(filepath.Join(dir, name))
-		if errors.Is(err, os.ErrNotExist) || err == nil && info.Size() < 2*journalPage { // see reset
+		if errors.Is(err, os.ErrNotExist) || err == nil && info.Size() < 2*journalPageBytes { // see reset
 			return fmt.Errorf("%s is missing or truncated, and the node was not shut down cleanly", name)
 		}
 		if err != nil {
@@ -159,7 +159,7 @@ func (j *journal) flushLoop() {
 		select {
 		case <-j.stop:
 			return
-		case <-j.full:
+		case <-j.flushNow:
 		case <-time.After(flushInterval):
 		}
 		if j.rotateAndFlush() != nil {
@@ -173,9 +173,9 @@ func (j *journal) rotateAndFlush() error {
 	j.flushMu.Lock()
 	defer j.flushMu.Unlock()
 	j.writeMu.Lock()
-	if j.offset > journalPage {
+	if j.offset > journalPageBytes {
 		// What the other file has was moved the last time.
-		j.activeFile, j.offset = 1-j.activeFile, journalPage
+		j.activeFile, j.offset = 1-j.activeFile, journalPageBytes
 	}
 	j.writeMu.Unlock()
 	return j.flushPending()
@@ -211,16 +211,16 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()
 	// The buffer starts with a header page, which is written with the first record of a generation.
-	j.buffer = appendRecord(append(j.buffer[:0], make([]byte, journalPage)...), logs)
-	header, record := j.buffer[:journalPage], j.buffer[journalPage:]
+	j.buffer = appendRecord(append(j.buffer[:0], make([]byte, journalPageBytes)...), logs)
+	header, record := j.buffer[:journalPageBytes], j.buffer[journalPageBytes:]
 	size := int64(len(record))
-	if cap(j.buffer) > journalSize {
+	if cap(j.buffer) > maxJournalFileBytes {
 		defer func() { j.buffer = nil }()
 	}
-	for j.offset+size > journalSize {
+	for j.offset+size > maxJournalFileBytes {
 		j.writeMu.Unlock()
 		err := j.rotateAndFlush()
-		if err == nil && journalPage+size > journalSize {
+		if err == nil && journalPageBytes+size > maxJournalFileBytes {
 			err = j.Backend.StoreLogs(logs)
 			j.writeMu.Lock()
 			return err
@@ -231,12 +231,12 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 		}
 	}
 	data, offset := record, j.offset
-	if j.offset == journalPage {
+	if j.offset == journalPageBytes {
 		j.salt = newSalt()
 		copy(header, j.salt.prefix)
 		data, offset = j.buffer, 0
 	}
-	j.salt.seal(record, j.offset)
+	j.salt.sealRecord(record, j.offset)
 	if err := writeSync(j.files[j.activeFile], data, offset); err != nil {
 		return err
 	}
@@ -260,8 +260,8 @@ func (j *journal) addPending(logs []*raft.Log) error {
 		j.pendingBytes += len(l.Data)
 	}
 	trySignal(j.wake)
-	if j.pendingBytes >= flushBytes {
-		trySignal(j.full)
+	if j.pendingBytes >= flushThresholdBytes {
+		trySignal(j.flushNow)
 	}
 	return j.flushErr
 }
@@ -336,16 +336,16 @@ func (j *journal) DeleteRange(low, high uint64) error {
 // reset invalidates all records by overwriting both copies of each file's salt. The caller
 // ensures that no entries are pending and no write is in progress.
 func (j *journal) reset() error {
-	pages, prefix := make([]byte, 2*journalPage), newSalt().prefix
+	pages, prefix := make([]byte, 2*journalPageBytes), newSalt().prefix
 	copy(pages, prefix)
-	copy(pages[journalPage:], prefix)
+	copy(pages[journalPageBytes:], prefix)
 	// The first file goes last: in the legacy format, its header invalidates records in both.
 	for _, f := range slices.Backward(j.files[:]) {
 		if err := writeSync(f, pages, 0); err != nil {
 			return err
 		}
 	}
-	j.activeFile, j.offset = 0, journalPage
+	j.activeFile, j.offset = 0, journalPageBytes
 	return nil
 }
 

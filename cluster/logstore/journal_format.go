@@ -67,16 +67,16 @@ func (s salt) checksum(data []byte, offset int64) []byte {
 	return s.gmac.Seal(nil, nonce, nil, data)
 }
 
-// seal writes the salt and the checksum into a record that will be stored at offset.
-func (s salt) seal(record []byte, offset int64) {
+// sealRecord writes the salt and the checksum into a record that will be stored at offset.
+func (s salt) sealRecord(record []byte, offset int64) {
 	copy(record, s.prefix)
 	end := recordHeaderBytes + int(byteOrder.Uint32(record[prefixBytes:]))
 	copy(record[end:], s.checksum(record[:end], offset))
 }
 
-// open returns the body and entry count of the record at offset in file. It reports false
+// verifyRecord returns the body and entry count of the record at offset in file. It reports false
 // unless a complete record of this generation starts there.
-func (s salt) open(file []byte, offset int) (body []byte, entries int, ok bool) {
+func (s salt) verifyRecord(file []byte, offset int) (body []byte, entries int, ok bool) {
 	b := file[offset:]
 	if len(b) < recordHeaderBytes+checksumBytes || !bytes.HasPrefix(b, s.prefix) {
 		return nil, 0, false
@@ -90,7 +90,7 @@ func (s salt) open(file []byte, offset int) (body []byte, entries int, ok bool) 
 	return b[recordHeaderBytes:end], int(byteOrder.Uint32(b[prefixBytes+4:])), ok
 }
 
-// appendRecord appends an unsealed record to b, whose length is a multiple of journalPage.
+// appendRecord appends an unsealed record to b, whose length is a multiple of journalPageBytes.
 func appendRecord(b []byte, logs []*raft.Log) []byte {
 	start := len(b)
 	b = append(b, make([]byte, recordHeaderBytes)...)
@@ -110,7 +110,7 @@ func appendRecord(b []byte, logs []*raft.Log) []byte {
 	}
 	byteOrder.PutUint32(b[start+prefixBytes:], uint32(len(b)-start-recordHeaderBytes)) //nolint:gosec // larger records bypass the journal
 	byteOrder.PutUint32(b[start+prefixBytes+4:], uint32(len(logs)))                    //nolint:gosec // a length
-	padded := (len(b) + checksumBytes + journalPage - 1) / journalPage * journalPage
+	padded := (len(b) + checksumBytes + journalPageBytes - 1) / journalPageBytes * journalPageBytes
 	return append(b, make([]byte, padded-len(b))...)
 }
 
@@ -144,15 +144,15 @@ func scanFile(file []byte) ([]*raft.Log, error) {
 	// Only the header and the start of the first record never hold payload bytes. Reading the
 	// salt from both means that damage to one of them cannot hide the other records.
 	var salts []salt
-	for _, offset := range []int{0, journalPage} {
+	for _, offset := range []int{0, journalPageBytes} {
 		if len(file) >= offset+prefixBytes && bytes.HasPrefix(file[offset:], []byte(journalMagic)) {
 			salts = append(salts, saltFromPrefix(file[offset:]))
 		}
 	}
 	var all []*raft.Log
-	for offset := journalPage; offset < len(file); offset += journalPage {
+	for offset := journalPageBytes; offset < len(file); offset += journalPageBytes {
 		for _, s := range salts {
-			body, entries, ok := s.open(file, offset)
+			body, entries, ok := s.verifyRecord(file, offset)
 			if !ok {
 				continue
 			}

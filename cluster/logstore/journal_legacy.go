@@ -27,15 +27,15 @@ func checkLegacyJournal(files [2][]byte, last uint64) error {
 	floor, _, _ := readLegacyRecord(files[0], legacyFloorMagic)
 	for _, file := range files {
 		// The current records are consecutive from the start of the file. The rest is stale.
-		for offset, next := journalPage, uint64(0); offset < len(file); {
+		for offset, next := journalPageBytes, uint64(0); offset < len(file); {
 			seq, body, ok := readLegacyRecord(file[offset:], legacyRecordMagic)
-			if !ok || offset > journalPage && seq != next {
+			if !ok || offset > journalPageBytes && seq != next {
 				break
 			}
 			if index, _ := binary.Uvarint(body); seq >= floor && index > last {
 				return errLegacyJournal
 			}
-			offset += (legacyHeaderBytes + len(body) + journalPage - 1) / journalPage * journalPage
+			offset += (legacyHeaderBytes + len(body) + journalPageBytes - 1) / journalPageBytes * journalPageBytes
 			next = seq + 1
 		}
 	}

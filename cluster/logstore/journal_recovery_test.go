@@ -21,7 +21,7 @@ func legacyRecord(magic string, seq uint64, logs []*raft.Log) []byte {
 	b = byteOrder.AppendUint32(byteOrder.AppendUint64(b, uint64(len(body))), uint32(len(logs)))
 	b = append(b, body...)
 	byteOrder.PutUint32(b[4:], crc32.Checksum(b[8:], crc32.MakeTable(crc32.Castagnoli)))
-	return append(b, make([]byte, journalPage-len(b)%journalPage)...)
+	return append(b, make([]byte, journalPageBytes-len(b)%journalPageBytes)...)
 }
 
 func readJournal(t *testing.T, dir string) (files [2][]byte) {
@@ -44,25 +44,25 @@ func writeJournal(t *testing.T, dir string, files [2][]byte) {
 	}
 }
 
-// hostileEntry returns an entry whose payload puts a forged record on each of the next pages of
+// entryWithForgedRecords returns an entry whose payload puts a forged record on each of the next pages of
 // the journal. The forgeries are well formed, carry later log indexes, and use the legacy
 // format, a guessed salt, or the salt of an earlier generation.
-func hostileEntry(r *rand.Rand, j *journal, index, term uint64, staleSalts []salt, filler []byte) *raft.Log {
-	l := &raft.Log{Index: index, Term: term, Data: bytes.Repeat([]byte{0xff}, (2+r.IntN(4))*journalPage)}
+func entryWithForgedRecords(r *rand.Rand, j *journal, index, term uint64, staleSalts []salt, filler []byte) *raft.Log {
+	l := &raft.Log{Index: index, Term: term, Data: bytes.Repeat([]byte{0xff}, (2+r.IntN(4))*journalPageBytes)}
 	start := bytes.Index(appendRecord(nil, []*raft.Log{l}), l.Data)
 	for i := range l.Data {
 		l.Data[i] = filler[i%len(filler)]
 	}
-	for page := journalPage; page-start < len(l.Data); page += journalPage {
+	for page := journalPageBytes; page-start < len(l.Data); page += journalPageBytes {
 		forged := makeEntries(99, index+uint64(r.IntN(8)), index+8, 1)[:1]
 		record := appendRecord(nil, forged)
 		switch kind := r.IntN(3); {
 		case kind == 0:
 			record = legacyRecord(legacyRecordMagic, r.Uint64(), forged)
 		case kind == 1 && len(staleSalts) > 0:
-			staleSalts[r.IntN(len(staleSalts))].seal(record, j.offset+int64(page))
+			staleSalts[r.IntN(len(staleSalts))].sealRecord(record, j.offset+int64(page))
 		default:
-			saltFromPrefix(append([]byte(journalMagic), make([]byte, 16)...)).seal(record, j.offset+int64(page))
+			saltFromPrefix(append([]byte(journalMagic), make([]byte, 16)...)).sealRecord(record, j.offset+int64(page))
 		}
 		copy(l.Data[page-start:], record)
 	}
@@ -117,9 +117,9 @@ func FuzzJournalRecovery(f *testing.F) {
 			l := makeEntries(term, index, index, r.IntN(200))[0]
 			if hostile {
 				// The two newest salts may still be current, and a client cannot know those.
-				l = hostileEntry(r, j, index, term, salts[:max(len(salts)-2, 0)], filler)
+				l = entryWithForgedRecords(r, j, index, term, salts[:max(len(salts)-2, 0)], filler)
 			}
-			first := j.offset == journalPage
+			first := j.offset == journalPageBytes
 			mustStore(t, j, []*raft.Log{l})
 			if first {
 				salts = append(salts, j.salt)
@@ -162,7 +162,7 @@ func FuzzJournalRecovery(f *testing.F) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			j.wantEntries(t, want)
+			j.assertEntries(t, want)
 		}
 	})
 }
@@ -175,12 +175,12 @@ func (memoryLog) Close() error { return nil }
 // FuzzJournalDecode checks that neither arbitrary files nor arbitrary record bodies cause a panic.
 func FuzzJournalDecode(f *testing.F) {
 	record := appendRecord(nil, makeEntries(1, 1, 2, 10))
-	newSalt().seal(record, journalPage)
+	newSalt().sealRecord(record, journalPageBytes)
 	f.Add(record[:200], 2)
 	f.Add(record[recordHeaderBytes:200], 1<<30)
 	f.Add(legacyRecord(legacyRecordMagic, 1, makeEntries(1, 1, 1, 10))[:200], 1)
 	f.Fuzz(func(_ *testing.T, data []byte, count int) {
-		_, _ = recoverEntries([2][]byte{data, append(make([]byte, journalPage), data...)}, 0)
+		_, _ = recoverEntries([2][]byte{data, append(make([]byte, journalPageBytes), data...)}, 0)
 		_, _ = decodeEntries(data, count)
 	})
 }
@@ -210,10 +210,10 @@ func TestJournalSurvivesDamagedHeader(t *testing.T) {
 	mustStore(t, j, makeEntries(1, 1, 2, 10))
 	mustStore(t, j, makeEntries(1, 3, 4, 10))
 	j.crash(t)
-	zeroRange(t, j.files[j.activeFile].Name(), 0, journalPage)
+	zeroRange(t, j.files[j.activeFile].Name(), 0, journalPageBytes)
 	j = openLog(t, dir)
 	defer j.crash(t)
-	j.wantEntries(t, makeEntries(1, 1, 4, 10))
+	j.assertEntries(t, makeEntries(1, 1, 4, 10))
 }
 
 func TestLegacyJournal(t *testing.T) {
@@ -238,7 +238,7 @@ func TestLegacyJournal(t *testing.T) {
 			if err := j.Close(); err != nil {
 				t.Fatal(err)
 			}
-			files := [2][]byte{legacyRecord(legacyFloorMagic, tt.floor, nil), append(make([]byte, journalPage), slices.Concat(tt.records...)...)}
+			files := [2][]byte{legacyRecord(legacyFloorMagic, tt.floor, nil), append(make([]byte, journalPageBytes), slices.Concat(tt.records...)...)}
 			writeJournal(t, dir, files)
 			log, err := Open(dir)
 			if !errors.Is(err, tt.want) {
@@ -246,7 +246,7 @@ func TestLegacyJournal(t *testing.T) {
 			}
 			if err == nil {
 				defer log.Close()
-				log.(*journal).wantEntries(t, makeEntries(1, 1, 2, 10))
+				log.(*journal).assertEntries(t, makeEntries(1, 1, 2, 10))
 			} else if got := readJournal(t, dir); !bytes.Equal(got[0], files[0]) || !bytes.Equal(got[1], files[1]) {
 				t.Error("the rejected journal was modified")
 			}
@@ -268,7 +268,7 @@ func TestLostJournalIsDetectedAfterCrash(t *testing.T) {
 				t.Fatal(err)
 			}
 			j = openLog(t, dir) // after a clean shutdown, the journal holds nothing of its own
-			j.wantEntries(t, makeEntries(1, 1, 3, 10))
+			j.assertEntries(t, makeEntries(1, 1, 3, 10))
 			j.crash(t)
 			if err := lose(filepath.Join(dir, file)); err != nil {
 				t.Fatal(err)

@@ -42,8 +42,8 @@ func (j *journal) crash(t *testing.T) {
 	}
 }
 
-// wantEntries compares the log with the entries that it should have, from to to.
-func (j *journal) wantEntries(t *testing.T, want []*raft.Log) {
+// assertEntries compares the log with the entries that it should have, from to to.
+func (j *journal) assertEntries(t *testing.T, want []*raft.Log) {
 	t.Helper()
 	first, err1 := j.FirstIndex()
 	last, err2 := j.LastIndex()
@@ -83,23 +83,23 @@ func TestJournal(t *testing.T) {
 		all := makeEntries(1, 1, 400, 10_000) // 4 MB: some of it is moved meanwhile
 		for round := range 4 {
 			j := openLog(t, dir)
-			j.wantEntries(t, all[:round*100])
+			j.assertEntries(t, all[:round*100])
 			for i := range 100 {
 				at := round*100 + i
 				mustStore(t, j, all[at:at+1])
 				if i%33 == 0 {
-					j.wantEntries(t, all[:at+1])
+					j.assertEntries(t, all[:at+1])
 				}
 			}
 			j.crash(t)
 		}
 		j := openLog(t, dir)
-		j.wantEntries(t, all)
+		j.assertEntries(t, all)
 		if err := j.Close(); err != nil {
 			t.Fatal(err)
 		}
 		j = openLog(t, dir)
-		j.wantEntries(t, all)
+		j.assertEntries(t, all)
 		j.crash(t)
 	})
 
@@ -112,27 +112,27 @@ func TestJournal(t *testing.T) {
 		}
 		j.crash(t)
 		j = openLog(t, dir)
-		j.wantEntries(t, makeEntries(1, 1, 10, 100))
+		j.assertEntries(t, makeEntries(1, 1, 10, 100))
 		next := makeEntries(2, 11, 15, 50)
 		mustStore(t, j, next)
 		j.crash(t)
 		j = openLog(t, dir)
-		j.wantEntries(t, append(makeEntries(1, 1, 10, 100), next...))
+		j.assertEntries(t, append(makeEntries(1, 1, 10, 100), next...))
 		if err := j.DeleteRange(1, 15); err != nil {
 			t.Fatal(err)
 		}
 		j.crash(t)
 		j = openLog(t, dir)
-		j.wantEntries(t, nil)
+		j.assertEntries(t, nil)
 		far := makeEntries(3, 1000, 1010, 10) // behind an installed snapshot
 		mustStore(t, j, far)
 		j.crash(t)
 		j = openLog(t, dir)
-		j.wantEntries(t, far)
+		j.assertEntries(t, far)
 		if err := j.DeleteRange(1000, 1004); err != nil { // a prefix
 			t.Fatal(err)
 		}
-		j.wantEntries(t, far[5:])
+		j.assertEntries(t, far[5:])
 		j.crash(t)
 	})
 
@@ -140,15 +140,15 @@ func TestJournal(t *testing.T) {
 		dir := t.TempDir()
 		j := openLog(t, dir)
 		all := makeEntries(1, 1, 5, 100)
-		all = append(all, makeEntries(1, 6, 6, journalSize+1)...)
+		all = append(all, makeEntries(1, 6, 6, maxJournalFileBytes+1)...)
 		all = append(all, makeEntries(1, 7, 9, 3<<20)...)
 		for i := range all {
 			mustStore(t, j, all[i:i+1])
 		}
-		j.wantEntries(t, all)
+		j.assertEntries(t, all)
 		j.crash(t)
 		j = openLog(t, dir)
-		j.wantEntries(t, all)
+		j.assertEntries(t, all)
 		j.crash(t)
 	})
 
@@ -160,9 +160,9 @@ func TestJournal(t *testing.T) {
 		at, file := j.offset, j.files[j.activeFile].Name()
 		mustStore(t, j, makeEntries(1, 4, 6, 5000))
 		j.crash(t)
-		zeroRange(t, file, at+journalPage, journalPage)
+		zeroRange(t, file, at+journalPageBytes, journalPageBytes)
 		j = openLog(t, dir)
-		j.wantEntries(t, makeEntries(1, 1, 3, 5000))
+		j.assertEntries(t, makeEntries(1, 1, 3, 5000))
 		j.crash(t)
 	})
 
@@ -191,7 +191,7 @@ func TestJournal(t *testing.T) {
 		}
 		for range 2 {
 			j = openLog(t, dir)
-			j.wantEntries(t, nil)
+			j.assertEntries(t, nil)
 			j.crash(t)
 		}
 	})

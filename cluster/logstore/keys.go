@@ -17,39 +17,39 @@ var (
 
 // What a node remembers beside its log, in the same store.
 var (
-	// KeyNode is the id of the node whose log it is. Terms and indexes of two young
+	// KeyNodeID is the id of the node whose log it is. Terms and indexes of two young
 	// clusters are alike: without it, a log that was put into another node's folder
 	// would be applied there.
-	KeyNode = []byte("OrreryNode")
-	// KeyMember is set as soon as this node has seen itself among the members.
-	KeyMember = []byte("OrreryMember")
+	KeyNodeID = []byte("OrreryNode")
+	// KeyWasMember is set as soon as this node has seen itself among the members.
+	KeyWasMember = []byte("OrreryMember")
 	// KeyRemoved holds the id of the cluster that has removed this node.
 	KeyRemoved = []byte("OrreryRemoved")
-	// KeyMarker is the highest marker that the database of this folder has had. A
+	// KeyHighestMarker is the highest marker that the database of this folder has had. A
 	// database whose marker is below it was lost or put back.
-	KeyMarker = []byte("OrreryMarker")
-	// KeyMarkerTerm is the term of KeyMarker, or of a later marker.
+	KeyHighestMarker = []byte("OrreryMarker")
+	// KeyMarkerTerm is the term of KeyHighestMarker, or of a later marker.
 	KeyMarkerTerm = []byte("OrreryMarkerTerm")
-	// KeyInstalled is the applied index of the database that was installed last: up
+	// KeyInstalledIndex is the applied index of the database that was installed last: up
 	// to there the log may be shorter than the database. While an install is under
 	// way it is the largest number.
-	KeyInstalled = []byte("OrreryInstalled")
+	KeyInstalledIndex = []byte("OrreryInstalled")
 	// KeyVoteFloor is the vote floor: term and index.
 	KeyVoteFloor = []byte("OrreryVoteFloor")
-	// KeyServers is the newest configuration of the cluster that a marker had.
-	KeyServers = []byte("OrreryServers")
-	// KeyRestored has the marker and the size of the backup that this node has restored as
+	// KeyConfiguration is the newest configuration of the cluster that a marker had.
+	KeyConfiguration = []byte("OrreryServers")
+	// KeyPendingRestore has the marker and the size of the backup that this node has restored as
 	// the leader and that no majority is known to have; nothing of that length means none.
-	KeyRestored = []byte("OrreryRestored")
-	// KeyDiscard is 1 when the database is not what the cluster has agreed on.
-	KeyDiscard = []byte("OrreryDiscard")
-	// KeyResyncs counts how often this node has diverged from the majority.
-	KeyResyncs = []byte("OrreryResyncs")
+	KeyPendingRestore = []byte("OrreryRestored")
+	// KeyDiscardDatabase is 1 when the database is not what the cluster has agreed on.
+	KeyDiscardDatabase = []byte("OrreryDiscard")
+	// KeyResyncCount counts how often this node has diverged from the majority.
+	KeyResyncCount = []byte("OrreryResyncs")
 )
 
 // Uint64OrZero reads a value that may be missing, which is zero.
 func (s *Store) Uint64OrZero(key []byte) (uint64, error) {
-	v, err := s.bolt.GetUint64(key)
+	v, err := s.backend.GetUint64(key)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return 0, nil
 	}
@@ -61,7 +61,7 @@ func (s *Store) Uint64OrZero(key []byte) (uint64, error) {
 
 // StringOrEmpty returns what the stable store has under key, "" for nothing.
 func (s *Store) StringOrEmpty(key []byte) (string, error) {
-	b, err := s.bolt.Get(key)
+	b, err := s.backend.Get(key)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return "", nil
 	}
@@ -73,7 +73,7 @@ func (s *Store) StringOrEmpty(key []byte) (string, error) {
 
 // VoteFloor returns the vote floor, zero when there is none.
 func (s *Store) VoteFloor() (Position, error) {
-	b, err := s.bolt.Get(KeyVoteFloor)
+	b, err := s.backend.Get(KeyVoteFloor)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) || err == nil && len(b) == 0 {
 		return Position{}, nil
 	}
@@ -95,42 +95,42 @@ func (s *Store) SetVoteFloor(p Position) error {
 // Configuration returns the newest configuration of the cluster that the log knows,
 // nil when it knows none.
 func (s *Store) Configuration() ([]byte, error) {
-	first, err := s.bolt.FirstIndex()
+	first, err := s.backend.FirstIndex()
 	if err != nil {
 		return nil, fmt.Errorf("read the log: %w", err)
 	}
-	last, err := s.bolt.LastIndex()
+	last, err := s.backend.LastIndex()
 	if err != nil {
 		return nil, fmt.Errorf("read the log: %w", err)
 	}
 	for i := last; i >= first && i > 0; i-- {
 		var l raft.Log
-		if err := s.bolt.GetLog(i, &l); err != nil {
+		if err := s.backend.GetLog(i, &l); err != nil {
 			return nil, &CorruptionError{fmt.Errorf("read entry %d of the log: %w", i, err)}
 		}
 		if l.Type == raft.LogConfiguration {
 			return l.Data, nil
 		}
 	}
-	b, err := s.bolt.Get(KeyServers)
+	b, err := s.backend.Get(KeyConfiguration)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the log's key %s: %w", KeyServers, err)
+		return nil, fmt.Errorf("read the log's key %s: %w", KeyConfiguration, err)
 	}
 	return b, nil
 }
 
-// SetPendingRestore notes down a backup under KeyRestored.
+// SetPendingRestore notes down a backup under KeyPendingRestore.
 func (s *Store) SetPendingRestore(marker uint64, size int64) error {
 	b := binary.BigEndian.AppendUint64(nil, marker)
-	return s.Set(KeyRestored, binary.BigEndian.AppendUint64(b, uint64(size))) //nolint:gosec // not negative
+	return s.Set(KeyPendingRestore, binary.BigEndian.AppendUint64(b, uint64(size))) //nolint:gosec // not negative
 }
 
 // PendingRestore returns what SetPendingRestore has noted down, zero when it was confirmed since.
 func (s *Store) PendingRestore() (marker uint64, size int64) {
-	b, err := s.bolt.Get(KeyRestored)
+	b, err := s.backend.Get(KeyPendingRestore)
 	if err != nil || len(b) != 16 {
 		return 0, 0
 	}

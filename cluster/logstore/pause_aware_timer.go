@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// deadlineSteps is in how many steps a pauseAwareTimer waits.
-const deadlineSteps = 10
+// timerSteps is in how many steps a pauseAwareTimer waits.
+const timerSteps = 10
 
 // pauseAwareTimer calls onExpire when it isn't stopped within a time in which this process ran. A
 // process that was paused, with its machine or by a signal, has not waited for the
@@ -19,8 +19,8 @@ type pauseAwareTimer struct {
 	onExpire  func()
 }
 
-func newPauseAwareTimer(limit time.Duration, late func()) *pauseAwareTimer {
-	o := &pauseAwareTimer{step: limit / deadlineSteps, stepsLeft: deadlineSteps, onExpire: late}
+func newPauseAwareTimer(limit time.Duration, onExpire func()) *pauseAwareTimer {
+	o := &pauseAwareTimer{step: limit / timerSteps, stepsLeft: timerSteps, onExpire: onExpire}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.timer = time.AfterFunc(o.step, o.tick)

@@ -13,12 +13,12 @@ import (
 func TestPauseAwareTimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var late atomic.Int32
-		began := time.Now()
+		start := time.Now()
 		o := newPauseAwareTimer(5*time.Second, func() { late.Add(1) })
 		time.Sleep(5*time.Second - time.Nanosecond)
 		synctest.Wait()
 		if late.Load() != 0 {
-			t.Errorf("late after %s", time.Since(began))
+			t.Errorf("late after %s", time.Since(start))
 		}
 		time.Sleep(time.Nanosecond)
 		synctest.Wait()

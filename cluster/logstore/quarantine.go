@@ -43,7 +43,7 @@ func (s *Store) Quarantine(dir string) error {
 // copyEntries writes the entries up to last to a new log file.
 func (s *Store) copyEntries(path string, last uint64) (err error) {
 	const batchBytes, entryOverhead = 4 << 20, 100
-	first, err := s.bolt.FirstIndex()
+	first, err := s.backend.FirstIndex()
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (s *Store) copyEntries(path string, last uint64) (err error) {
 	size := 0
 	for i := first; i <= last; i++ {
 		l := new(raft.Log)
-		if s.bolt.GetLog(i, l) != nil {
+		if s.backend.GetLog(i, l) != nil {
 			continue // an unreadable entry must not keep the node from repairing itself
 		}
 		batch, size = append(batch, l), size+len(l.Data)+entryOverhead
@@ -84,8 +84,8 @@ func lastPositionOf(dir string) Position {
 	return s.LastPosition()
 }
 
-// Owner returns the ID of the node that wrote the closed log in dir, or "" if it cannot be read.
-func Owner(dir string) string {
+// OwnerNodeID returns the ID of the node that wrote the closed log in dir, or "" if it cannot be read.
+func OwnerNodeID(dir string) string {
 	if FileSize(dir) == 0 {
 		return ""
 	}
@@ -94,6 +94,6 @@ func Owner(dir string) string {
 		return ""
 	}
 	defer db.Close()
-	id, _ := db.Get(KeyNode)
+	id, _ := db.Get(KeyNodeID)
 	return string(id)
 }

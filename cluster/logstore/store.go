@@ -33,23 +33,23 @@ type Backend interface {
 type Config struct {
 	// Backend holds the log. Required.
 	Backend Backend
-	// Pins is checked after each write of entries, a term or a vote. It may be nil.
-	Pins *atomicfs.Pins
+	// FilePins is checked after each write of entries, a term or a vote. It may be nil.
+	FilePins *atomicfs.Pins
 	// WriteTimeout is how long a write may take.
 	WriteTimeout time.Duration
-	// Trimmable is the highest index that may be deleted because it is in the database,
+	// MaxTrimmableIndex is the highest index that may be deleted because it is in the database,
 	// on disk, and nobody needs it. Applied and Marker are the machine's.
-	Trimmable, Applied, Marker func() uint64
-	// TermAt returns the term of a snapshot's entry, for GetLog.
-	TermAt func(index uint64) (term uint64, ok bool)
+	MaxTrimmableIndex, AppliedIndex, MarkerIndex func() uint64
+	// SnapshotTermAt returns the term of a snapshot's entry, for GetLog.
+	SnapshotTermAt func(index uint64) (term uint64, ok bool)
 	// OnStored is called after each write, on the goroutine of raft that wrote; nil does
 	// nothing.
 	OnStored func(last uint64)
 	// OnStableWrite is called with the duration of each write to the stable store, which holds
 	// the term and the vote. It may be nil.
 	OnStableWrite func(time.Duration)
-	// Fail ends the node, OnHang ends it without waiting for the disk.
-	Fail, OnHang func(error)
+	// Fail ends the node, OnDiskHang ends it without waiting for the disk.
+	Fail, OnDiskHang func(error)
 	// WriteSeconds gets how long each write of entries took; nil means nowhere.
 	WriteSeconds prometheus.Observer
 }
@@ -57,14 +57,14 @@ type Config struct {
 // Store is the log as raft sees it. Raft writes from its main goroutine; the snapshot
 // goroutine deletes at the same time.
 type Store struct {
-	cfg  Config
-	bolt Backend
+	cfg     Config
+	backend Backend
 
 	raftStarted        atomic.Bool    // raft runs: its goroutines may be ended
 	bytesSinceMarker   atomic.Int64   // bytes and
 	entriesSinceMarker atomic.Int64   // entries since the last marker
 	totalBytes         atomic.Int64   // bytes since the start
-	writes             inflightWrites // under way
+	inflightWrites     inflightWrites // under way
 
 	mu                  sync.Mutex
 	lastIndex, lastTerm uint64
@@ -82,12 +82,12 @@ func New(cfg Config) (*Store, error) {
 	if cfg.WriteSeconds == nil {
 		cfg.WriteSeconds = prometheus.ObserverFunc(func(float64) {})
 	}
-	s := &Store{cfg: cfg, bolt: cfg.Backend}
+	s := &Store{cfg: cfg, backend: cfg.Backend}
 	return s, s.loadLastPosition()
 }
 
 // Close closes the log.
-func (s *Store) Close() error { return s.bolt.Close() }
+func (s *Store) Close() error { return s.backend.Close() }
 
 // MarkRaftStarted says that raft uses the log from now on: its goroutines end when the disk
 // refuses a write.
@@ -113,7 +113,7 @@ func (s *Store) IsMonotonic() bool { return true }
 func (s *Store) loadLastPosition() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	last, err := s.bolt.LastIndex()
+	last, err := s.backend.LastIndex()
 	if err != nil {
 		return fmt.Errorf("read the log: %w", err)
 	}
@@ -129,26 +129,26 @@ func (s *Store) loadLastPosition() error {
 // Term returns the term of an entry that is in the log.
 func (s *Store) Term(index uint64) (uint64, error) {
 	var l raft.Log
-	if err := s.bolt.GetLog(index, &l); err != nil {
+	if err := s.backend.GetLog(index, &l); err != nil {
 		return 0, &CorruptionError{fmt.Errorf("read entry %d of the log: %w", index, err)}
 	}
 	return l.Term, nil
 }
 
-// watchWrite watches one write; the caller calls what it returns when the write is over.
-func (s *Store) watchWrite(what string) func() {
-	end := s.writes.begin()
-	late := newPauseAwareTimer(s.cfg.WriteTimeout, func() {
-		s.cfg.OnHang(fmt.Errorf("the disk has held up %s for more than %s; this process ends so that the work can go on elsewhere: check the disk", what, s.cfg.WriteTimeout))
+// startWriteTimeout watches one write; the caller calls what it returns when the write is over.
+func (s *Store) startWriteTimeout(op string) func() {
+	end := s.inflightWrites.begin()
+	timer := newPauseAwareTimer(s.cfg.WriteTimeout, func() {
+		s.cfg.OnDiskHang(fmt.Errorf("the disk has held up %s for more than %s; this process ends so that the work can go on elsewhere: check the disk", op, s.cfg.WriteTimeout))
 	})
-	return func() { late.stop(); end() }
+	return func() { timer.stop(); end() }
 }
 
 // failOnWriteError ends the node because the disk refused a write, and with it the goroutine of
 // raft that asked for it: raft would go on as a follower, or panic, and nothing that
 // it could still do would be true on disk.
-func (s *Store) failOnWriteError(what string, err error) error {
-	err = withDiskFullHint(fmt.Errorf("%s: %w", what, err))
+func (s *Store) failOnWriteError(op string, err error) error {
+	err = withDiskFullHint(fmt.Errorf("%s: %w", op, err))
 	s.cfg.Fail(err)
 	if s.raftStarted.Load() {
 		runtime.Goexit()
@@ -175,17 +175,17 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if err := s.checkContiguous(logs); err != nil {
 		return s.failOnWriteError("write the log", err)
 	}
-	began := time.Now()
-	stop := s.watchWrite("writing the log")
-	err := s.bolt.StoreLogs(logs)
+	start := time.Now()
+	stop := s.startWriteTimeout("writing the log")
+	err := s.backend.StoreLogs(logs)
 	if err == nil {
-		err = s.cfg.Pins.Check()
+		err = s.cfg.FilePins.Check()
 	}
 	stop()
 	if err != nil {
 		return s.failOnWriteError("write the log", err)
 	}
-	s.cfg.WriteSeconds.Observe(time.Since(began).Seconds())
+	s.cfg.WriteSeconds.Observe(time.Since(start).Seconds())
 	size := int64(0)
 	for _, l := range logs {
 		size += int64(len(l.Data))
@@ -213,11 +213,11 @@ func (s *Store) checkContiguous(logs []*raft.Log) error {
 	return nil
 }
 
-// termOnlyMarker marks an entry of which only the term is known.
-var termOnlyMarker = []byte("orrery: the content of this entry is not known")
+// termOnlyExtension marks an entry of which only the term is known.
+var termOnlyExtension = []byte("orrery: the content of this entry is not known")
 
 // IsTermOnly reports whether only the term of an entry is known.
-func IsTermOnly(l *raft.Log) bool { return bytes.Equal(l.Extensions, termOnlyMarker) }
+func IsTermOnly(l *raft.Log) bool { return bytes.Equal(l.Extensions, termOnlyExtension) }
 
 // GetLog implements raft.LogStore. After an install the log begins behind the marker,
 // and raft asks for the entry at the marker: a follower when a new leader has others
@@ -225,10 +225,10 @@ func IsTermOnly(l *raft.Log) bool { return bytes.Equal(l.Extensions, termOnlyMar
 // Its term is known, and that is all that raft looks at. No node takes such an entry
 // from another (IsTermOnly).
 func (s *Store) GetLog(index uint64, l *raft.Log) error {
-	err := s.bolt.GetLog(index, l)
+	err := s.backend.GetLog(index, l)
 	if errors.Is(err, raft.ErrLogNotFound) && index > 1 {
-		if term, ok := s.cfg.TermAt(index); ok {
-			*l = raft.Log{Index: index, Term: term, Type: raft.LogNoop, Extensions: termOnlyMarker}
+		if term, ok := s.cfg.SnapshotTermAt(index); ok {
+			*l = raft.Log{Index: index, Term: term, Type: raft.LogNoop, Extensions: termOnlyExtension}
 			return nil
 		}
 	}
@@ -243,12 +243,12 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 
 var errCorruptEntry = errors.New("it is not what was written: the disk has changed it; check the disk; " + remedy.RejoinOrRecover("DIR"))
 
-// LastIntact returns the index up to which the entries from index from on are present and intact.
+// LastIntactIndex returns the index up to which the entries from index from on are present and intact.
 // It returns from-1 if the first one is not.
-func (s *Store) LastIntact(from uint64) uint64 {
+func (s *Store) LastIntactIndex(from uint64) uint64 {
 	for i := from; ; i++ {
 		var l raft.Log
-		if s.bolt.GetLog(i, &l) != nil || l.Index != i || !checksumMatches(&l) {
+		if s.backend.GetLog(i, &l) != nil || l.Index != i || !checksumMatches(&l) {
 			return i - 1
 		}
 	}
@@ -266,27 +266,27 @@ func checksumMatches(l *raft.Log) bool {
 }
 
 // FirstIndex implements raft.LogStore.
-func (s *Store) FirstIndex() (uint64, error) { return s.bolt.FirstIndex() }
+func (s *Store) FirstIndex() (uint64, error) { return s.backend.FirstIndex() }
 
 // LastIndex implements raft.LogStore.
-func (s *Store) LastIndex() (uint64, error) { return s.bolt.LastIndex() }
+func (s *Store) LastIndex() (uint64, error) { return s.backend.LastIndex() }
 
 // DeleteRange implements raft.LogStore. Raft deletes for three reasons: the start of
 // the log because of a snapshot, its end because a new leader has other entries
 // there, and all of it after an installed snapshot. Of the first as much is deleted
 // as may be; raft comes back for the rest after the next snapshot.
 func (s *Store) DeleteRange(low, high uint64) error {
-	marker := s.cfg.Marker()
-	first, err := s.bolt.FirstIndex()
+	marker := s.cfg.MarkerIndex()
+	first, err := s.backend.FirstIndex()
 	if err != nil {
 		return s.failOnWriteError("cut the log", err)
 	}
 	switch {
-	case s.takeWipe(high):
+	case s.consumeWipeFlag(high):
 		return s.DeleteAll()
 	case high <= marker && low <= first:
-		return s.deletePrefix(low, min(high, s.cfg.Trimmable()))
-	case low > marker && low > s.cfg.Applied():
+		return s.deletePrefix(low, min(high, s.cfg.MaxTrimmableIndex()))
+	case low > marker && low > s.cfg.AppliedIndex():
 		return s.deleteSuffix(low, high)
 	default:
 		return s.failOnWriteError(fmt.Sprintf("replace entries %d to %d of the log", low, high), ErrLostCommits)
@@ -306,7 +306,7 @@ func (s *Store) MarkSnapshotInstalled() {
 	s.wipeOnNextDelete = s.lastIndex > 0
 }
 
-func (s *Store) takeWipe(high uint64) bool {
+func (s *Store) consumeWipeFlag(high uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	wipe := s.wipeOnNextDelete && high == s.lastIndex
@@ -322,8 +322,8 @@ func (s *Store) deletePrefix(low, high uint64) error {
 	}
 	for low <= high {
 		end := min(low+deleteBatchSize-1, high)
-		stop := s.watchWrite("cutting the log")
-		err := s.bolt.DeleteRange(low, end)
+		stop := s.startWriteTimeout("cutting the log")
+		err := s.backend.DeleteRange(low, end)
 		stop()
 		if err != nil {
 			return s.failOnWriteError("cut the log", err)
@@ -348,8 +348,8 @@ func (s *Store) deleteBackwards(low, high uint64) error {
 		if high-low >= deleteBatchSize {
 			start = high - deleteBatchSize + 1
 		}
-		stop := s.watchWrite("cutting the log")
-		err := s.bolt.DeleteRange(start, high)
+		stop := s.startWriteTimeout("cutting the log")
+		err := s.backend.DeleteRange(start, high)
 		stop()
 		if err != nil {
 			return s.failOnWriteError("cut the log", err)
@@ -361,11 +361,11 @@ func (s *Store) deleteBackwards(low, high uint64) error {
 
 // DeleteAll empties the log. The database holds all that counts.
 func (s *Store) DeleteAll() error {
-	first, err := s.bolt.FirstIndex()
+	first, err := s.backend.FirstIndex()
 	if err != nil {
 		return s.failOnWriteError("read the log", err)
 	}
-	last, err := s.bolt.LastIndex()
+	last, err := s.backend.LastIndex()
 	if err != nil {
 		return s.failOnWriteError("read the log", err)
 	}
@@ -379,33 +379,33 @@ func (s *Store) DeleteAll() error {
 
 // Set implements raft.StableStore. The value is on disk when it returns.
 func (s *Store) Set(key, val []byte) error {
-	return s.writeStable(func() error { return s.bolt.Set(key, val) })
+	return s.writeStable(func() error { return s.backend.Set(key, val) })
 }
 
 func (s *Store) writeStable(write func() error) error {
-	began := time.Now()
-	stop := s.watchWrite("writing the vote")
+	start := time.Now()
+	stop := s.startWriteTimeout("writing the vote")
 	err := write()
 	if err == nil {
-		err = s.cfg.Pins.Check()
+		err = s.cfg.FilePins.Check()
 	}
 	stop()
 	if err != nil {
 		return s.failOnWriteError("write the vote", err)
 	}
 	if s.cfg.OnStableWrite != nil {
-		s.cfg.OnStableWrite(time.Since(began))
+		s.cfg.OnStableWrite(time.Since(start))
 	}
 	return nil
 }
 
 // Get implements raft.StableStore.
-func (s *Store) Get(key []byte) ([]byte, error) { return s.bolt.Get(key) }
+func (s *Store) Get(key []byte) ([]byte, error) { return s.backend.Get(key) }
 
 // SetUint64 implements raft.StableStore. The value is on disk when it returns.
 func (s *Store) SetUint64(key []byte, val uint64) error {
-	return s.writeStable(func() error { return s.bolt.SetUint64(key, val) })
+	return s.writeStable(func() error { return s.backend.SetUint64(key, val) })
 }
 
 // GetUint64 implements raft.StableStore.
-func (s *Store) GetUint64(key []byte) (uint64, error) { return s.bolt.GetUint64(key) }
+func (s *Store) GetUint64(key []byte) (uint64, error) { return s.backend.GetUint64(key) }

@@ -20,8 +20,8 @@ func testStore(t *testing.T, n int) *Store {
 	t.Cleanup(func() { _ = file.Close() })
 	s, err := New(Config{
 		Backend: file, WriteTimeout: time.Minute,
-		Trimmable: func() uint64 { return math.MaxUint64 }, Applied: func() uint64 { return 0 }, Marker: func() uint64 { return 0 },
-		TermAt: func(uint64) (uint64, bool) { return 0, false }, Fail: func(error) {}, OnHang: func(error) {},
+		MaxTrimmableIndex: func() uint64 { return math.MaxUint64 }, AppliedIndex: func() uint64 { return 0 }, MarkerIndex: func() uint64 { return 0 },
+		SnapshotTermAt: func(uint64) (uint64, bool) { return 0, false }, Fail: func(error) {}, OnDiskHang: func(error) {},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -78,9 +78,9 @@ func TestDeleteRange(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			s := testStore(t, 2000)
-			s.cfg.Trimmable = func() uint64 { return tt.trimmable }
-			s.cfg.Applied = func() uint64 { return tt.applied }
-			s.cfg.Marker = func() uint64 { return tt.marker }
+			s.cfg.MaxTrimmableIndex = func() uint64 { return tt.trimmable }
+			s.cfg.AppliedIndex = func() uint64 { return tt.applied }
+			s.cfg.MarkerIndex = func() uint64 { return tt.marker }
 			var failed error
 			s.cfg.Fail = func(err error) { failed = err }
 			if tt.installed {
@@ -108,7 +108,7 @@ func TestStoreLogs(t *testing.T) {
 		}
 	}
 	s := testStore(t, 10)
-	s.cfg.Applied = func() uint64 { return 5 }
+	s.cfg.AppliedIndex = func() uint64 { return 5 }
 	if err := s.DeleteRange(8, 10); err != nil {
 		t.Fatal(err)
 	}

@@ -34,12 +34,12 @@ type announcer struct {
 	raft           *raft.Raft
 	lastLeaderSeen time.Time // when there was a leader
 	nextAnnounce   time.Time // when to announce again at the earliest
-	joinedBefore   bool      // logstore.KeyMember is set
-	lastLog        lastLog
+	joinedBefore   bool      // logstore.KeyWasMember is set
+	lastLogged     loggedMessage
 }
 
-// Announce makes sure that the cluster knows this node and its address, until ctx ends.
-func (m *Manager) Announce(ctx context.Context, r *raft.Raft) {
+// RunAnnouncer makes sure that the cluster knows this node and its address, until ctx ends.
+func (m *Manager) RunAnnouncer(ctx context.Context, r *raft.Raft) {
 	if m.cfg.Peers == nil || m.cfg.Address == "" {
 		return
 	}
@@ -65,22 +65,22 @@ func (b *announcer) announceIfNeeded(ctx context.Context) error {
 	if err := b.recordMembership(); err != nil {
 		return err
 	}
-	// With other members, the leader decides which process is the copy: see checkDuplicate.
+	// With other members, the leader decides which process is the copy: see checkDuplicateID.
 	if b.m.cfg.Conflicts.HasOlderClone() && len(Servers(b.raft)) == 1 {
-		return cmp.Or(b.m.stopPermanently(duplicateMark), ErrDuplicate)
+		return cmp.Or(b.m.stopPermanently(removedAsDuplicate), ErrDuplicateID)
 	}
-	why := b.announceReason()
-	if why == "" {
-		if b.lastLog.message != "" {
+	reason := b.announceReason()
+	if reason == "" {
+		if b.lastLogged.message != "" {
 			b.m.log.InfoContext(ctx, "this node is a member of the cluster", obs.Addr(b.m.cfg.Address))
-			b.lastLog = lastLog{}
+			b.lastLogged = loggedMessage{}
 		}
 		return nil
 	}
 	if time.Now().Before(b.nextAnnounce) {
 		return nil
 	}
-	return b.announce(ctx, why)
+	return b.announce(ctx, reason)
 }
 
 // recordMembership notes, once and for all, that this node is a member: from then on it can't
@@ -95,10 +95,10 @@ func (b *announcer) recordMembership() error {
 		return nil
 	}
 	b.joinedBefore = true
-	if id, err := n.cfg.Store.StringOrEmpty(logstore.KeyMember); err != nil || id != "" {
+	if id, err := n.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember); err != nil || id != "" {
 		return err
 	}
-	return n.cfg.Store.Set(logstore.KeyMember, []byte(n.cfg.ID))
+	return n.cfg.LogStore.Set(logstore.KeyWasMember, []byte(n.cfg.ID))
 }
 
 // announceReason says why this node must speak with the cluster, "" when it need not.
@@ -127,7 +127,7 @@ func (b *announcer) announceReason() string {
 }
 
 // announce tells the first node that listens who and where this one is.
-func (b *announcer) announce(ctx context.Context, why string) error {
+func (b *announcer) announce(ctx context.Context, announceReason string) error {
 	n := b.m
 	j, err := b.joinRequest()
 	if err != nil {
@@ -135,8 +135,8 @@ func (b *announcer) announce(ctx context.Context, why string) error {
 	}
 	reason := "no other node is known: name one with --join"
 	for _, id := range b.nodesToAsk() {
-		limited, cancel := context.WithTimeout(ctx, announceTimeout)
-		a, err := peers.CallJSON[JoinReply](limited, n.cfg.Peers, id, MethodJoin, j)
+		timeoutCtx, cancel := context.WithTimeout(ctx, announceTimeout)
+		a, err := peers.CallJSON[JoinReply](timeoutCtx, n.cfg.Peers, id, MethodJoin, j)
 		cancel()
 		switch {
 		case err == nil:
@@ -150,8 +150,8 @@ func (b *announcer) announce(ctx context.Context, why string) error {
 		}
 		reason = fmt.Sprintf("node %s answers: %s", id, errorWithHint(err))
 	}
-	if b.shouldLog(why + reason) {
-		n.log.InfoContext(ctx, "this node is not in touch with its cluster: "+why, obs.Reason(reason)) //nolint:sloglint // one of a few sentences
+	if b.shouldLog(announceReason + reason) {
+		n.log.InfoContext(ctx, "this node is not in touch with its cluster: "+announceReason, obs.Reason(reason)) //nolint:sloglint // one of a few sentences
 	}
 	return nil
 }
@@ -165,12 +165,12 @@ func (b *announcer) handleJoinReply(ctx context.Context, reply JoinReply) {
 		if b.shouldLog("admitted by " + reply.Leader) {
 			n.log.InfoContext(ctx, "the cluster knows this node, which waits for entries", obs.Leader(reply.Leader), obs.Cluster(reply.Cluster))
 		}
-	case reply.Pending == "":
+	case reply.PendingReason == "":
 		n.joinPending.Store(nil)
 	default:
-		n.joinPending.Store(&reply.Pending)
-		if b.shouldLog(reply.Pending) {
-			n.log.InfoContext(ctx, "this node is joining the cluster", obs.Leader(reply.Leader), obs.Cluster(reply.Cluster), obs.Reason(reply.Pending))
+		n.joinPending.Store(&reply.PendingReason)
+		if b.shouldLog(reply.PendingReason) {
+			n.log.InfoContext(ctx, "this node is joining the cluster", obs.Leader(reply.Leader), obs.Cluster(reply.Cluster), obs.Reason(reply.PendingReason))
 		}
 	}
 }
@@ -178,10 +178,10 @@ func (b *announcer) handleJoinReply(ctx context.Context, reply JoinReply) {
 // joinRequest describes this node to the cluster.
 func (b *announcer) joinRequest() (JoinRequest, error) {
 	n := b.m
-	was, err := n.cfg.Store.StringOrEmpty(logstore.KeyMember)
+	memberID, err := n.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember)
 	return JoinRequest{
-		ID: n.cfg.ID, Instance: n.instance, Address: n.cfg.Address, HTTP: n.cfg.HTTP, Cluster: n.cfg.Machine.ClusterID(), Fresh: was == "",
-		Version: n.cfg.Version, Schema: n.cfg.Schema,
+		ID: n.cfg.ID, Instance: n.instanceID, Address: n.cfg.Address, HTTP: n.cfg.HTTP, Cluster: n.cfg.Machine.ClusterID(), NeverJoined: memberID == "",
+		Version: n.cfg.Version, Schema: n.cfg.NewestSchema,
 	}, err
 }
 
@@ -222,9 +222,9 @@ func (b *announcer) fatalJoinError(j JoinRequest, err error) error {
 		return ErrRemoved
 	case codeDuplicate:
 		// Permanent, or a restarted copy would take over with its stale log when the original is down.
-		return cmp.Or(b.m.stopPermanently(duplicateMark), ErrDuplicate)
+		return cmp.Or(b.m.stopPermanently(removedAsDuplicate), ErrDuplicateID)
 	case codeSchemaTooNew:
-		if j.Fresh {
+		if j.NeverJoined {
 			return errors.New(errorWithHint(err))
 		}
 	}
@@ -240,11 +240,11 @@ func errorWithHint(err error) string {
 }
 
 // shouldLog reports whether it is time to log something.
-func (b *announcer) shouldLog(what string) bool {
-	const again = 30 * time.Second
-	if b.lastLog.message == what && time.Since(b.lastLog.at) < again {
+func (b *announcer) shouldLog(msg string) bool {
+	const repeatInterval = 30 * time.Second
+	if b.lastLogged.message == msg && time.Since(b.lastLogged.at) < repeatInterval {
 		return false
 	}
-	b.lastLog = lastLog{message: what, at: time.Now()}
+	b.lastLogged = loggedMessage{message: msg, at: time.Now()}
 	return true
 }

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// conflictLifetime is how long a conflict is reported after it was last seen. It is longer than
+	// conflictTTL is how long a conflict is reported after it was last seen. It is longer than
 	// the interval at which gossip retries an address.
-	conflictLifetime = 2 * time.Minute
+	conflictTTL = 2 * time.Minute
 	// maxConflicts limits the conflicts that a node reports at a time.
 	maxConflicts = 16
 )
@@ -23,59 +23,59 @@ const (
 // Conflicts holds recent evidence of a misconfigured node: one that has the cluster key but belongs to
 // another cluster, one that uses a member's ID, or a member unknown to the leader. It is safe for concurrent use.
 type Conflicts struct {
-	log        *slog.Logger
-	olderClone atomic.Bool
+	log           *slog.Logger
+	sawOlderClone atomic.Bool
 
-	mu   sync.Mutex
-	seen map[string]time.Time // by description
+	mu       sync.Mutex
+	lastSeen map[string]time.Time // by description
 }
 
 // NewConflicts returns an empty set that logs each new conflict.
 func NewConflicts(log *slog.Logger) *Conflicts {
-	return &Conflicts{log: log, seen: map[string]time.Time{}}
+	return &Conflicts{log: log, lastSeen: map[string]time.Time{}}
 }
 
-// ForeignNode records contact with a node of another cluster.
-func (c *Conflicts) ForeignNode(node, address, cluster string) {
+// RecordForeignNode records contact with a node of another cluster.
+func (c *Conflicts) RecordForeignNode(node, address, cluster string) {
 	c.add("node " + node + " at " + address + " has the same cluster key but belongs to another cluster (" + cluster + "), with different jobs; " +
 		"if they should be one cluster, stop the nodes of the unwanted one, move their data directories aside and start them with --join and without --bootstrap-expect; " +
 		"otherwise correct --join and give each cluster its own key")
 }
 
-// DuplicateID records that the processes at two addresses use the same node ID.
-func (c *Conflicts) DuplicateID(node, address, other string) {
+// RecordDuplicateID records that the processes at two addresses use the same node ID.
+func (c *Conflicts) RecordDuplicateID(node, address, other string) {
 	c.add("duplicate node ID " + node + " at " + min(address, other) + " and " + max(address, other) + ": one data directory is a copy of the other; " +
 		"the process that started later exits; if both keep running, stop the copy, and check it for jobs that only it has accepted (`orrery job ls`) before you move its data directory aside")
 }
 
-// UnknownMember records that a node claims to be a member although the leader has never seen it as one.
+// RecordUnknownMember records that a node claims to be a member although the leader has never seen it as one.
 // It returns the description.
-func (c *Conflicts) UnknownMember(node, address string) string {
+func (c *Conflicts) RecordUnknownMember(node, address string) string {
 	description := "node " + node + " at " + address + " has data of this cluster, but the leader has no record of it: " +
 		"if it was removed or replaced, stop it; otherwise the leader's side was started from an old copy of a data directory, so stop that side and keep this node's data"
 	c.add(description)
 	return description
 }
 
-// Clone records direct contact with another process that has this node's ID. older is true if that
+// RecordClone records direct contact with another process that has this node's ID. older is true if that
 // process started first.
-func (c *Conflicts) Clone(node, address, other string, older bool) {
-	c.DuplicateID(node, address, other)
+func (c *Conflicts) RecordClone(node, address, other string, older bool) {
+	c.RecordDuplicateID(node, address, other)
 	if older {
-		c.olderClone.Store(true)
+		c.sawOlderClone.Store(true)
 	}
 }
 
 // HasOlderClone reports whether this node has had contact with an older process that has its ID.
-func (c *Conflicts) HasOlderClone() bool { return c.olderClone.Load() }
+func (c *Conflicts) HasOlderClone() bool { return c.sawOlderClone.Load() }
 
 func (c *Conflicts) add(description string) {
 	c.mu.Lock()
 	c.expire()
-	_, known := c.seen[description]
-	fits := known || len(c.seen) < maxConflicts
+	_, known := c.lastSeen[description]
+	fits := known || len(c.lastSeen) < maxConflicts
 	if fits {
-		c.seen[description] = time.Now()
+		c.lastSeen[description] = time.Now()
 	}
 	c.mu.Unlock()
 	if fits && !known {
@@ -88,13 +88,13 @@ func (c *Conflicts) List() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.expire()
-	list := slices.Sorted(maps.Keys(c.seen))
+	list := slices.Sorted(maps.Keys(c.lastSeen))
 	for i, description := range list {
-		list[i] = fmt.Sprintf("%s (last seen %s ago; this report expires after %s)", description, time.Since(c.seen[description]).Round(time.Second), conflictLifetime)
+		list[i] = fmt.Sprintf("%s (last seen %s ago; this report expires after %s)", description, time.Since(c.lastSeen[description]).Round(time.Second), conflictTTL)
 	}
 	return list
 }
 
 func (c *Conflicts) expire() {
-	maps.DeleteFunc(c.seen, func(_ string, at time.Time) bool { return time.Since(at) > conflictLifetime })
+	maps.DeleteFunc(c.lastSeen, func(_ string, at time.Time) bool { return time.Since(at) > conflictTTL })
 }

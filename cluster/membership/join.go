@@ -23,10 +23,10 @@ type JoinRequest struct {
 	Instance string `json:"instance,omitempty"`
 	// Cluster is the cluster that its data belongs to, "" for none.
 	Cluster string `json:"cluster,omitempty"`
-	// Fresh is true for a node that was never a member.
-	Fresh   bool   `json:"fresh,omitempty"`
-	HTTP    string `json:"http,omitempty"`
-	Version string `json:"version,omitempty"`
+	// NeverJoined is true for a node that was never a member.
+	NeverJoined bool   `json:"fresh,omitempty"`
+	HTTP        string `json:"http,omitempty"`
+	Version     string `json:"version,omitempty"`
 	// Schema is the newest cluster version that the node supports.
 	Schema int `json:"schema"`
 }
@@ -38,8 +38,8 @@ type JoinReply struct {
 	Cluster string `json:"cluster"`
 	// Voter is false while it has to catch up.
 	Voter bool `json:"voter"`
-	// Pending is why the node has not finished joining; see Manager.JoinPendingReason.
-	Pending string `json:"pending,omitempty"`
+	// PendingReason is why the node has not finished joining; see Manager.JoinPendingReason.
+	PendingReason string `json:"pending,omitempty"`
 }
 
 // The codes of refusals after which a node need not ask again.
@@ -57,8 +57,8 @@ const reasonNotVoter = "it is not a voter yet"
 // taken its address. It includes that address so that any leader can tell which node replaces it.
 func displacedAddress(id, address string) string { return id + "@" + address }
 
-// admit is Join on the leader.
-func (m *Manager) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
+// handleJoin is Join on the leader.
+func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, error) {
 	r, c, err := m.leaderState()
 	if err != nil {
 		return JoinReply{}, err
@@ -66,7 +66,7 @@ func (m *Manager) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
 	if err := m.validateJoin(j); err != nil {
 		return JoinReply{}, err
 	}
-	if err := m.checkDuplicate(ctx, r, j); err != nil {
+	if err := m.checkDuplicateID(ctx, r, j); err != nil {
 		return JoinReply{}, err
 	}
 	release, err := m.lockChanges(ctx)
@@ -80,7 +80,7 @@ func (m *Manager) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
 	s, member := FindServer(Servers(r), j.ID)
 	switch {
 	case member && s.Address == j.Address:
-	case !member && !j.Fresh:
+	case !member && !j.NeverJoined:
 		return JoinReply{}, m.rejectFormerMember(ctx, r, j.ID, j.Address)
 	default:
 		if err := m.addOrMoveServer(ctx, r, c, api.Server{ID: j.ID, Address: j.Address, Voter: s.Voter}); err != nil {
@@ -92,28 +92,28 @@ func (m *Manager) admit(ctx context.Context, j JoinRequest) (JoinReply, error) {
 			m.log.InfoContext(ctx, "a node joins; it gets a vote when it has caught up", obs.Member(j.ID), obs.Addr(j.Address))
 		}
 	}
-	return JoinReply{Leader: m.cfg.ID, Cluster: m.cfg.Machine.ClusterID(), Voter: s.Voter, Pending: m.joinPendingReason(r, c, s)}, nil
+	return JoinReply{Leader: m.cfg.ID, Cluster: m.cfg.Machine.ClusterID(), Voter: s.Voter, PendingReason: m.joinPendingReason(r, c, s)}, nil
 }
 
-// checkDuplicate rejects a request from a second process that uses the ID of a running member. Two
+// checkDuplicateID rejects a request from a second process that uses the ID of a running member. Two
 // voters with one ID could vote twice, and each would lack entries that the other has acknowledged.
-func (m *Manager) checkDuplicate(ctx context.Context, r *raft.Raft, j JoinRequest) error {
+func (m *Manager) checkDuplicateID(ctx context.Context, r *raft.Raft, j JoinRequest) error {
 	if _, member := FindServer(Servers(r), j.ID); !member || j.Instance == "" {
 		return nil
 	}
-	running := Report{Instance: m.instance, Address: m.cfg.Address}
+	running := StatusReport{Instance: m.instanceID, Address: m.cfg.Address}
 	if j.ID != m.cfg.ID {
-		limited, cancel := context.WithTimeout(ctx, PollTimeout)
+		timeoutCtx, cancel := context.WithTimeout(ctx, PollTimeout)
 		defer cancel()
 		var err error
-		if running, err = peers.CallJSON[Report](limited, m.cfg.Peers, j.ID, MethodStatus, struct{}{}); err != nil {
+		if running, err = peers.CallJSON[StatusReport](timeoutCtx, m.cfg.Peers, j.ID, MethodStatus, struct{}{}); err != nil {
 			return context.Cause(ctx) // the member is down, so the sender is its successor
 		}
 	}
 	if running.Instance == j.Instance {
 		return nil
 	}
-	m.cfg.Conflicts.DuplicateID(j.ID, running.Address, j.Address)
+	m.cfg.Conflicts.RecordDuplicateID(j.ID, running.Address, j.Address)
 	return job.Errorf(job.Conflict, codeDuplicate, "node %s is already running at %s", j.ID, running.Address)
 }
 
@@ -152,12 +152,12 @@ func (m *Manager) joinPendingReason(r *raft.Raft, c *peerHealth, s api.Server) s
 
 // validateJoin refuses what can be refused without looking at the members.
 func (m *Manager) validateJoin(j JoinRequest) error {
-	mine, schema := m.cfg.Machine.ClusterID(), m.cfg.Machine.SchemaVersion()
+	clusterID, schema := m.cfg.Machine.ClusterID(), m.cfg.Machine.SchemaVersion()
 	switch {
 	case j.ID == "" || j.Address == "":
 		return job.Errorf(job.Invalid, "bad_request", "a node that joins must name its id and its address")
-	case j.Cluster != "" && j.Cluster != mine:
-		return job.Errorf(job.Conflict, codeForeignCluster, "node %s belongs to cluster %s, this is cluster %s", j.ID, j.Cluster, mine).
+	case j.Cluster != "" && j.Cluster != clusterID:
+		return job.Errorf(job.Conflict, codeForeignCluster, "node %s belongs to cluster %s, this is cluster %s", j.ID, j.Cluster, clusterID).
 			WithHint("check --join; if this is the cluster that you want to keep, move that node's data directory aside and start it again")
 	case j.Schema < schema:
 		return job.Errorf(job.Conflict, codeSchemaTooNew, "the database of this cluster has schema version %d, and node %s (version %s) knows only up to %d", schema, j.ID, j.Version, j.Schema).
@@ -187,7 +187,7 @@ func (m *Manager) rejectFormerMember(ctx context.Context, r *raft.Raft, id, addr
 	}
 	if m.cfg.WasMember != nil && !m.cfg.WasMember(id) {
 		// codeRemoved stops the node permanently, and it may have the newer data.
-		return job.Errorf(job.Conflict, "unknown_member", "%s", m.cfg.Conflicts.UnknownMember(id, address))
+		return job.Errorf(job.Conflict, "unknown_member", "%s", m.cfg.Conflicts.RecordUnknownMember(id, address))
 	}
 	return job.Errorf(job.Conflict, codeRemoved, "node %s is no member of this cluster any more: it was removed, or its data folder is from before", id).
 		WithHint("if the other nodes are healthy and have a leader, move its data directory aside and start it again with --join")

@@ -45,7 +45,7 @@ type Node interface {
 	// LastEntry asks another node for the last entry of its log.
 	LastEntry(ctx context.Context, id string) (uint64, error)
 	// Report describes the node to others.
-	Report() Report
+	Report() StatusReport
 	// Join and Remove have whoever leads do it.
 	Join(ctx context.Context, j JoinRequest) (JoinReply, error)
 	Remove(ctx context.Context, id string, force bool) error
@@ -61,15 +61,15 @@ type Machine interface {
 	Settings() *model.SettingsRow
 }
 
-// Config configures a Manager. All fields except Peers, SeedNodes and CleanupAfter are required.
+// Config configures a Manager. All fields except Peers, SeedNodes and DeadNodeCleanupAfter are required.
 type Config struct {
 	ID, Address, HTTP, Version string
-	// Schema is the newest schema that the program knows.
-	Schema    int
-	Node      Node
-	Machine   Machine
-	Store     *logstore.Store
-	Conflicts *Conflicts
+	// NewestSchema is the newest schema that the program knows.
+	NewestSchema int
+	Node         Node
+	Machine      Machine
+	LogStore     *logstore.Store
+	Conflicts    *Conflicts
 	// Peers is nil for a node that has no others, and SeedNodes names who else may know the
 	// cluster.
 	Peers     peers.Peers
@@ -79,7 +79,7 @@ type Config struct {
 	// MinVotersAfterCleanup is how many voters stay at least when a silent one is removed. Cleanup is
 	// for tests, in the place of the setting node_cleanup_after.
 	MinVotersAfterCleanup int
-	CleanupAfter          time.Duration
+	DeadNodeCleanupAfter  time.Duration
 	ElectionTimeout       time.Duration
 	Log                   *slog.Logger
 }
@@ -92,27 +92,27 @@ type Manager struct {
 	log         *slog.Logger
 	changeLock  chan struct{}              // capacity 1: held while the members are changed
 	health      atomic.Pointer[peerHealth] // nil while this node doesn't lead
-	instance    string                     // random; see Report.Instance
+	instanceID  string                     // random; see Report.Instance
 	joinPending atomic.Pointer[string]     // see JoinPendingReason; nil once this node has joined
 }
 
 // New returns a Manager. It starts nothing.
 func New(cfg Config) *Manager {
-	return &Manager{cfg: cfg, node: cfg.Node, log: cfg.Log, changeLock: make(chan struct{}, 1), instance: rand.Text()}
+	return &Manager{cfg: cfg, node: cfg.Node, log: cfg.Log, changeLock: make(chan struct{}, 1), instanceID: rand.Text()}
 }
 
 // report describes this node.
-func (m *Manager) report() Report {
+func (m *Manager) report() StatusReport {
 	rep := m.node.Report()
-	rep.Instance, rep.Conflicts = m.instance, m.cfg.Conflicts.List()
+	rep.Instance, rep.Conflicts = m.instanceID, m.cfg.Conflicts.List()
 	return rep
 }
 
 // JoinPendingReason returns why this node has not finished joining the cluster, or "" if it has. servers is the
 // current configuration. A new node has finished when it is a voter and it is safe to replace the next node.
 func (m *Manager) JoinPendingReason(servers []api.Server) string {
-	if why := m.joinPending.Load(); why != nil {
-		return *why
+	if reason := m.joinPending.Load(); reason != nil {
+		return *reason
 	}
 	if s, _ := FindServer(servers, m.cfg.ID); !s.Voter {
 		return reasonNotVoter
@@ -123,21 +123,21 @@ func (m *Manager) JoinPendingReason(servers []api.Server) string {
 // Handlers answers other nodes.
 func (m *Manager) Handlers() map[string]peers.Handler {
 	return map[string]peers.Handler{
-		MethodStatus:  peers.JSONHandler(func(context.Context, string, struct{}) (Report, error) { return m.report(), nil }),
+		MethodStatus:  peers.JSONHandler(func(context.Context, string, struct{}) (StatusReport, error) { return m.report(), nil }),
 		MethodMembers: peers.JSONHandler(func(ctx context.Context, _ string, _ struct{}) ([]api.Member, error) { return m.listMembers(ctx) }),
 		MethodJoin:    peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.node.Join(ctx, j) }),
-		MethodAdmit:   peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.admit(ctx, j) }),
+		MethodAdmit:   peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.handleJoin(ctx, j) }),
 		MethodRemove: peers.JSONHandler(func(ctx context.Context, _ string, q RemoveRequest) (struct{}, error) {
 			return struct{}{}, m.remove(ctx, q)
 		}),
-		MethodTransfer: peers.JSONHandler(func(ctx context.Context, _, to string) (string, error) { return m.transfer(ctx, to) }),
-		MethodRemoved:  peers.JSONHandler(func(_ context.Context, _ string, id string) (struct{}, error) { return struct{}{}, m.handleRemoved(id) }),
+		MethodTransfer:      peers.JSONHandler(func(ctx context.Context, _, to string) (string, error) { return m.transfer(ctx, to) }),
+		MethodNotifyRemoved: peers.JSONHandler(func(_ context.Context, _ string, id string) (struct{}, error) { return struct{}{}, m.handleRemoved(id) }),
 	}
 }
 
-// LeaderWait is how long it is worth to wait for a leader: not at all when none has been
+// LeaderWaitTimeout is how long it is worth to wait for a leader: not at all when none has been
 // known for longer than an election takes, or while this node is in no cluster.
-func (m *Manager) LeaderWait() time.Duration {
+func (m *Manager) LeaderWaitTimeout() time.Duration {
 	r := m.node.Raft()
 	if r == nil || len(Servers(r)) == 0 {
 		return 0
@@ -174,10 +174,10 @@ func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
 			continue
 		}
 		added := Follower{Server: s, FirstPolled: time.Now()}
-		m := added.member() // the answers are a moment old
+		m := added.toMember() // the answers are a moment old
 		for _, f := range others {
 			if f.ID == s.ID {
-				m = f.member()
+				m = f.toMember()
 			}
 		}
 		list = append(list, m)
@@ -186,18 +186,18 @@ func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
 }
 
 // selfMember is this node as a member.
-func (m *Manager) selfMember(s api.Server, leads bool) api.Member {
+func (m *Manager) selfMember(s api.Server, isLeader bool) api.Member {
 	f := Follower{Server: s, Report: m.report(), LastContact: time.Now(), Alive: true}
-	member := f.member()
-	member.Leader = leads
+	member := f.toMember()
+	member.Leader = isLeader
 	return member
 }
 
-func (f *Follower) member() api.Member {
+func (f *Follower) toMember() api.Member {
 	m := api.Member{
 		Server: f.Server, HTTP: f.Report.HTTP, Version: f.Report.Version, Alive: f.Alive, LastContact: f.LastContact,
 		Applied: f.Report.Applied, Lag: f.Lag, Installing: f.Report.Installing, Draining: f.Report.Draining, DiskProblem: f.Report.DiskProblem,
-		Divergence: f.Report.Divergence, Stuck: f.Report.Stuck, Conflicts: f.Report.Conflicts, Memory: f.Report.Memory, State: f.state(),
+		Divergence: f.Report.Divergence, Stuck: f.Report.StallCause, Conflicts: f.Report.Conflicts, Memory: f.Report.Memory, State: f.state(),
 	}
 	m.Address = KnownAddress(m.Server)
 	return m
@@ -222,7 +222,7 @@ func (f *Follower) state() api.MemberState {
 		return api.MemberInstalling
 	case f.Report.Restoring:
 		return api.MemberRestoring
-	case f.Report.DiskProblem != "", f.Report.Divergence != "", f.Report.Stuck != "", len(f.Report.Conflicts) > 0:
+	case f.Report.DiskProblem != "", f.Report.Divergence != "", f.Report.StallCause != "", len(f.Report.Conflicts) > 0:
 		return api.MemberTroubled
 	case f.Report.Draining:
 		return api.MemberDraining
@@ -235,18 +235,18 @@ func (f *Follower) state() api.MemberState {
 // LocalMembers is what this node knows without a leader.
 func (m *Manager) LocalMembers() []api.Member {
 	var list []api.Member
-	mine := api.Server{ID: m.cfg.ID, Address: m.cfg.Address}
+	self := api.Server{ID: m.cfg.ID, Address: m.cfg.Address}
 	if r := m.node.Raft(); r != nil {
 		for _, s := range Servers(r) {
 			if s.ID == m.cfg.ID {
-				mine = s
+				self = s
 				continue
 			}
 			unknown := Follower{Server: s}
-			list = append(list, unknown.member())
+			list = append(list, unknown.toMember())
 		}
 	}
-	list = append([]api.Member{m.selfMember(mine, false)}, list...)
+	list = append([]api.Member{m.selfMember(self, false)}, list...)
 	for i := range list {
 		list[i].Stale = true
 		if !list[i].Alive {

@@ -31,7 +31,7 @@ const (
 type Follower struct {
 	api.Server
 	// Report is its newest answer and LastContact when that came; zero: not in this term.
-	Report      Report
+	Report      StatusReport
 	LastContact time.Time
 	// FirstPolled is when the leader began to ask it.
 	FirstPolled time.Time
@@ -47,13 +47,13 @@ type Follower struct {
 type peerHealth struct {
 	termStart     time.Time
 	firstPollDone chan struct{} // closed when everybody was asked once
-	slots         chan struct{} // capacity maxConcurrentPolls, one for each question under way
+	pollSemaphore chan struct{} // capacity maxConcurrentPolls, one for each question under way
 	pollers       sync.WaitGroup
 
 	mu             sync.Mutex
 	servers        map[string]*peerState
 	appliedHistory [appliedHistoryLen]uint64 // by the leader, one per poll, oldest first
-	polls          int
+	pollCount      int
 }
 
 // peerState is one server, under the lock of peerHealth.
@@ -64,13 +64,13 @@ type peerState struct {
 	lastContact time.Time
 	stableSince time.Time // since when it has answered every time; zero when it has not
 	missedPolls int       // questions since its last answer
-	report      Report
+	report      StatusReport
 	applyRate   float64
 }
 
 func newPeerHealth() *peerHealth {
 	return &peerHealth{
-		termStart: time.Now(), firstPollDone: make(chan struct{}), slots: make(chan struct{}, maxConcurrentPolls), servers: map[string]*peerState{},
+		termStart: time.Now(), firstPollDone: make(chan struct{}), pollSemaphore: make(chan struct{}, maxConcurrentPolls), servers: map[string]*peerState{},
 	}
 }
 
@@ -115,15 +115,15 @@ func (c *peerHealth) alive(id string) bool {
 	return w != nil && w.alive()
 }
 
-// silentFor returns for how long a server has said nothing, counted from the beginning of
+// unresponsiveFor returns for how long a server has said nothing, counted from the beginning of
 // the term at the earliest. Zero as long as it was asked only a few times: this node
 // may have been stopped itself.
-func (c *peerHealth) silentFor(id string) time.Duration {
-	const fewTimes = 20
+func (c *peerHealth) unresponsiveFor(id string) time.Duration {
+	const minMissedPolls = 20
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w := c.servers[id]
-	if w == nil || w.missedPolls < fewTimes {
+	if w == nil || w.missedPolls < minMissedPolls {
 		return 0
 	}
 	since := w.firstPolled
@@ -187,7 +187,7 @@ func (c *peerHealth) beginPoll(conf []api.Server, self string, applied uint64) (
 	defer c.mu.Unlock()
 	copy(c.appliedHistory[:], c.appliedHistory[1:])
 	c.appliedHistory[appliedHistoryLen-1] = applied
-	c.polls++
+	c.pollCount++
 	for id := range c.servers {
 		if !slices.ContainsFunc(conf, func(s api.Server) bool { return s.ID == id }) {
 			delete(c.servers, id)
@@ -212,21 +212,21 @@ func (c *peerHealth) beginPoll(conf []api.Server, self string, applied uint64) (
 }
 
 func (m *Manager) pollPeer(ctx context.Context, c *peerHealth, id string) {
-	rep, err := Report{}, error(job.ErrNotLeader)
+	rep, err := StatusReport{}, error(job.ErrNotLeader)
 	select {
-	case c.slots <- struct{}{}:
-		limited, cancel := context.WithTimeout(ctx, PollTimeout)
-		rep, err = peers.CallJSON[Report](limited, m.cfg.Peers, id, MethodStatus, struct{}{})
+	case c.pollSemaphore <- struct{}{}:
+		timeoutCtx, cancel := context.WithTimeout(ctx, PollTimeout)
+		rep, err = peers.CallJSON[StatusReport](timeoutCtx, m.cfg.Peers, id, MethodStatus, struct{}{})
 		cancel()
-		<-c.slots
+		<-c.pollSemaphore
 	case <-ctx.Done():
 	}
-	mine := m.cfg.Machine.ClusterID()
-	c.recordReport(id, rep, err == nil && rep.ID == id && (rep.Cluster == "" || rep.Cluster == mine))
+	clusterID := m.cfg.Machine.ClusterID()
+	c.recordReport(id, rep, err == nil && rep.ID == id && (rep.Cluster == "" || rep.Cluster == clusterID))
 }
 
 // recordReport takes note of an answer.
-func (c *peerHealth) recordReport(id string, rep Report, ok bool) {
+func (c *peerHealth) recordReport(id string, rep StatusReport, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w := c.servers[id]

@@ -19,7 +19,7 @@ const (
 	nonVoterCleanupAfter = time.Hour
 	// tellEvery is how often the leader logs how far a new node is, or what it waits
 	// for.
-	logInterval = 5 * time.Second
+	reconcilerLogInterval = 5 * time.Second
 )
 
 // StartReconciler looks after the members for as long as this node leads, and returns what
@@ -35,7 +35,7 @@ func (m *Manager) StartReconciler(ctx context.Context, r *raft.Raft) (end func()
 	go func() {
 		defer close(done)
 		if m.cfg.Peers == nil {
-			t := reconciler{m: m, raft: r, health: c, logged: map[string]lastLog{}}
+			t := reconciler{m: m, raft: r, health: c, logged: map[string]loggedMessage{}}
 			t.updateOwnAddress(ctx)
 			return
 		}
@@ -60,18 +60,18 @@ type reconciler struct {
 	m      *Manager
 	raft   *raft.Raft
 	health *peerHealth
-	logged map[string]lastLog // what was logged of whom
+	logged map[string]loggedMessage // what was logged of whom
 }
 
-// lastLog is the last line about a node, so that the log does not repeat itself.
-type lastLog struct {
+// loggedMessage is the last line about a node, so that the log does not repeat itself.
+type loggedMessage struct {
 	message string
 	at      time.Time
 }
 
 // reconcile promotes, cleans up and migrates until ctx ends.
 func (m *Manager) reconcile(ctx context.Context, r *raft.Raft, c *peerHealth) {
-	t := reconciler{m: m, raft: r, health: c, logged: map[string]lastLog{}}
+	t := reconciler{m: m, raft: r, health: c, logged: map[string]loggedMessage{}}
 	if c.awaitFirstPoll(ctx) != nil {
 		return
 	}
@@ -105,19 +105,19 @@ func (t *reconciler) withChangeLock(ctx context.Context, do func() error) error 
 }
 
 // warn logs what has gone wrong, unless it is only that the term is over.
-func (t *reconciler) warn(ctx context.Context, what, id string, err error) {
-	if ctx.Err() == nil && t.shouldLog(id, what+err.Error()) {
-		t.m.log.WarnContext(ctx, what, obs.Member(id), obs.Err(err)) //nolint:sloglint // constant at every caller
+func (t *reconciler) warn(ctx context.Context, msg, id string, err error) {
+	if ctx.Err() == nil && t.shouldLog(id, msg+err.Error()) {
+		t.m.log.WarnContext(ctx, msg, obs.Member(id), obs.Err(err)) //nolint:sloglint // constant at every caller
 	}
 }
 
 // shouldLog reports whether it is time to log something of a node.
-func (t *reconciler) shouldLog(id, what string) bool {
+func (t *reconciler) shouldLog(id, msg string) bool {
 	last := t.logged[id]
-	if since := time.Since(last.at); since < logInterval || last.message == what && since < time.Minute {
+	if since := time.Since(last.at); since < reconcilerLogInterval || last.message == msg && since < time.Minute {
 		return false
 	}
-	t.logged[id] = lastLog{message: what, at: time.Now()}
+	t.logged[id] = loggedMessage{message: msg, at: time.Now()}
 	return true
 }
 
@@ -129,12 +129,12 @@ func (t *reconciler) updateOwnAddress(ctx context.Context) {
 		return
 	}
 	err := t.withChangeLock(ctx, func() error {
-		was := s.Address
+		oldAddress := s.Address
 		s.Address = n.cfg.Address
 		if err := n.addOrMoveServer(ctx, t.raft, t.health, s); err != nil {
 			return err
 		}
-		n.log.InfoContext(ctx, "the address of a node has changed", obs.Member(s.ID), obs.Addr(s.Address), obs.Previous(was))
+		n.log.InfoContext(ctx, "the address of a node has changed", obs.Member(s.ID), obs.Addr(s.Address), obs.Previous(oldAddress))
 		return nil
 	})
 	if err != nil {
@@ -149,25 +149,25 @@ func (t *reconciler) promote(ctx context.Context) {
 		if s.Voter {
 			continue
 		}
-		why := t.health.promotionBlocker(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion())
-		if why != "" {
+		reason := t.health.promotionBlocker(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion())
+		if reason != "" {
 			if _, known := t.logged[s.ID]; !known {
-				t.logged[s.ID] = lastLog{at: time.Now()} // most need only a moment
-			} else if t.shouldLog(s.ID, why) {
-				n.log.InfoContext(ctx, "a node catches up and has no vote yet", obs.Member(s.ID), obs.Reason(why))
+				t.logged[s.ID] = loggedMessage{at: time.Now()} // most need only a moment
+			} else if t.shouldLog(s.ID, reason) {
+				n.log.InfoContext(ctx, "a node catches up and has no vote yet", obs.Member(s.ID), obs.Reason(reason))
 			}
 			continue
 		}
 		err := t.withChangeLock(ctx, func() error {
-			now, ok := FindServer(Servers(t.raft), s.ID)
-			if !ok || now.Voter || t.health.promotionBlocker(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion()) != "" {
+			current, ok := FindServer(Servers(t.raft), s.ID)
+			if !ok || current.Voter || t.health.promotionBlocker(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion()) != "" {
 				return nil // removed, or gone, while this waited
 			}
-			if err := t.retireDisplaced(ctx, now.Address); err != nil {
+			if err := t.removeDisplacedServers(ctx, current.Address); err != nil {
 				return err
 			}
-			now.Voter = true
-			if err := n.writeServerConfig(t.raft, now); err != nil {
+			current.Voter = true
+			if err := n.writeServerConfig(t.raft, current); err != nil {
 				return err
 			}
 			n.log.InfoContext(ctx, "a node has caught up and is a voter now", obs.Member(s.ID))
@@ -180,9 +180,9 @@ func (t *reconciler) promote(ctx context.Context) {
 	}
 }
 
-// retireDisplaced removes the unresponsive servers that used to be at address, which now belongs to a
+// removeDisplacedServers removes the unresponsive servers that used to be at address, which now belongs to a
 // new node that has caught up. Removing them before the promotion keeps the quorum from growing.
-func (t *reconciler) retireDisplaced(ctx context.Context, address string) error {
+func (t *reconciler) removeDisplacedServers(ctx context.Context, address string) error {
 	for _, old := range Servers(t.raft) {
 		if old.Address != displacedAddress(old.ID, address) || t.health.alive(old.ID) {
 			continue
@@ -218,7 +218,7 @@ func (c *peerHealth) promotionBlocker(id, self string, schema int) string {
 		return "its disk: " + w.report.DiskProblem
 	case w.report.Schema < schema:
 		return fmt.Sprintf("its version %s knows the schema only up to %d", w.report.Version, w.report.Schema)
-	case w.report.Cluster == "" || c.polls < appliedHistoryLen || w.report.Applied < goal:
+	case w.report.Cluster == "" || c.pollCount < appliedHistoryLen || w.report.Applied < goal:
 		return fmt.Sprintf("applied %d %%", w.report.Applied*100/max(now, w.report.Applied, 1))
 	case w.report.Leader != self || w.report.SinceLeaderContact > LivenessTimeout:
 		return "it hears nothing of the leader"
@@ -232,7 +232,7 @@ func (c *peerHealth) promotionBlocker(id, self string, schema int) string {
 // others are at work, and only as far as enough voters stay.
 func (t *reconciler) removeDeadServer(ctx context.Context) {
 	n := t.m
-	if t.cleanupAfter() < 0 {
+	if t.deadNodeCleanupAfter() < 0 {
 		return
 	}
 	for _, s := range Servers(t.raft) {
@@ -241,14 +241,14 @@ func (t *reconciler) removeDeadServer(ctx context.Context) {
 		}
 		err := t.withChangeLock(ctx, func() error {
 			conf := Servers(t.raft)
-			now, ok := FindServer(conf, s.ID)
-			if !ok || !t.isDead(now) {
+			current, ok := FindServer(conf, s.ID)
+			if !ok || !t.isDead(current) {
 				return nil
 			}
-			if rest, alive, _ := n.votersWithout(t.health, conf, s.ID); now.Voter && (rest < n.cfg.MinVotersAfterCleanup || alive < quorumSize(rest)) {
+			if remaining, alive, _ := n.countVotersExcluding(t.health, conf, s.ID); current.Voter && (remaining < n.cfg.MinVotersAfterCleanup || alive < quorumSize(remaining)) {
 				return nil
 			}
-			n.log.WarnContext(ctx, "a node has been silent for so long that it is removed", obs.Member(s.ID), obs.Took(t.health.silentFor(s.ID)))
+			n.log.WarnContext(ctx, "a node has been silent for so long that it is removed", obs.Member(s.ID), obs.Elapsed(t.health.unresponsiveFor(s.ID)))
 			return n.removeServer(ctx, t.raft, t.health, s.ID)
 		})
 		if err != nil {
@@ -258,27 +258,27 @@ func (t *reconciler) removeDeadServer(ctx context.Context) {
 	}
 }
 
-// cleanupAfter is how long a voter must have been silent to be removed, less than zero
+// deadNodeCleanupAfter is how long a voter must have been silent to be removed, less than zero
 // for never.
-func (t *reconciler) cleanupAfter() time.Duration {
+func (t *reconciler) deadNodeCleanupAfter() time.Duration {
 	cfg := &t.m.cfg
-	return cmp.Or(cfg.CleanupAfter, cfg.Machine.Settings().Settings().CleanupAfter.Duration())
+	return cmp.Or(cfg.DeadNodeCleanupAfter, cfg.Machine.Settings().EffectiveSettings().RemoveDeadNodeAfter.Duration())
 }
 
 // isDead reports whether a server has been silent for long enough to be removed.
 func (t *reconciler) isDead(s api.Server) bool {
-	limit := t.cleanupAfter()
+	limit := t.deadNodeCleanupAfter()
 	if !s.Voter {
 		limit = min(limit, nonVoterCleanupAfter)
 	}
-	return t.health.silentFor(s.ID) >= limit
+	return t.health.unresponsiveFor(s.ID) >= limit
 }
 
 // migrateSchema brings the schema to the newest version that every server knows.
 func (t *reconciler) migrateSchema(ctx context.Context) {
 	n := t.m
 	have := n.cfg.Machine.SchemaVersion()
-	to := n.cfg.Schema
+	to := n.cfg.NewestSchema
 	if have >= to {
 		return
 	}
@@ -301,5 +301,5 @@ func (t *reconciler) migrateSchema(ctx context.Context) {
 		t.warn(ctx, "the schema could not be brought to a newer version", n.cfg.ID, err)
 		return
 	}
-	n.log.InfoContext(ctx, "every node knows the newer schema, the database has it now", obs.Schema(to))
+	n.log.InfoContext(ctx, "every node knows the newer schema, the database has it now", obs.SchemaVersion(to))
 }

@@ -25,13 +25,13 @@ const (
 // ErrRemoved is what Run and New return on a node that was removed from its cluster.
 var ErrRemoved = errors.New("this node was removed from its cluster; if the other nodes are healthy and have a leader, move this node's data directory aside and start it again with --join")
 
-// ErrDuplicate is returned by a node that was started while another process was running with its ID.
-var ErrDuplicate = errors.New("this data directory is a copy: another process was running with the same node ID; " +
+// ErrDuplicateID is returned by a node that was started while another process was running with its ID.
+var ErrDuplicateID = errors.New("this data directory is a copy: another process was running with the same node ID; " +
 	"if the other process is the original and its cluster is healthy (`orrery cluster status`), move this directory aside and start the node again with --join to add it as a new node; " +
 	"if this directory has accepted jobs of its own, `orrery cluster recover` turns it into a separate cluster")
 
-// duplicateMark is the value of logstore.KeyRemoved for a copy. Otherwise the value is a cluster ID.
-const duplicateMark = "duplicate"
+// removedAsDuplicate is the value of logstore.KeyRemoved for a copy. Otherwise the value is a cluster ID.
+const removedAsDuplicate = "duplicate"
 
 // RemoveRequest is the request for one.
 type RemoveRequest struct {
@@ -87,21 +87,21 @@ func (m *Manager) checkRemovable(c *peerHealth, conf []api.Server, q RemoveReque
 	if s, _ := FindServer(conf, q.ID); !s.Voter {
 		return nil
 	}
-	rest, alive, silent := m.votersWithout(c, conf, q.ID)
+	remaining, alive, unresponsive := m.countVotersExcluding(c, conf, q.ID)
 	switch {
-	case rest == 0:
+	case remaining == 0:
 		return job.Errorf(job.Conflict, "last_voter", "node %s is the only voter; without it there is no cluster", q.ID).
 			WithHint("let another node join first, and wait until it is a voter")
-	case alive < quorumSize(rest) && !q.Force:
-		return job.Errorf(job.Conflict, "no_majority", "without node %s only %d of the %d remaining voters would be at work, which is no majority: the cluster would stand still", q.ID, alive, rest).
-			WithHint("first bring %s back or let other nodes join, or use force", strings.Join(silent, ", "))
+	case alive < quorumSize(remaining) && !q.Force:
+		return job.Errorf(job.Conflict, "no_majority", "without node %s only %d of the %d remaining voters would be at work, which is no majority: the cluster would stand still", q.ID, alive, remaining).
+			WithHint("first bring %s back or let other nodes join, or use force", strings.Join(unresponsive, ", "))
 	}
 	return nil
 }
 
-// votersWithout counts the voters other than id, those of them that answer, and names those
+// countVotersExcluding counts the voters other than id, those of them that answer, and names those
 // that don't.
-func (m *Manager) votersWithout(c *peerHealth, conf []api.Server, id string) (rest, alive int, silent []string) {
+func (m *Manager) countVotersExcluding(c *peerHealth, conf []api.Server, id string) (remaining, alive int, unresponsive []string) {
 	for _, s := range conf {
 		switch {
 		case !s.Voter || s.ID == id:
@@ -109,11 +109,11 @@ func (m *Manager) votersWithout(c *peerHealth, conf []api.Server, id string) (re
 		case s.ID == m.cfg.ID || c.alive(s.ID):
 			alive++
 		default:
-			silent = append(silent, s.ID)
+			unresponsive = append(unresponsive, s.ID)
 		}
-		rest++
+		remaining++
 	}
-	return rest, alive, silent
+	return remaining, alive, unresponsive
 }
 
 func quorumSize(voters int) int { return voters/2 + 1 }
@@ -121,15 +121,15 @@ func quorumSize(voters int) int { return voters/2 + 1 }
 // removeServer takes another server out of the configuration, and tells it. The caller
 // holds the right to change the members.
 func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, c *peerHealth, id string) error {
-	there := c.alive(id)
+	alive := c.alive(id)
 	if err := configChangeError(r.RemoveServer(raft.ServerID(id), 0, changeLockTimeout).Error()); err != nil {
 		return err
 	}
 	m.log.InfoContext(ctx, "a node was removed", obs.Member(id))
-	if there {
-		limited, cancel := context.WithTimeout(ctx, removalNotifyTimeout)
+	if alive {
+		timeoutCtx, cancel := context.WithTimeout(ctx, removalNotifyTimeout)
 		defer cancel()
-		if _, err := peers.CallJSON[struct{}](limited, m.cfg.Peers, id, MethodRemoved, m.cfg.Machine.ClusterID()); err != nil {
+		if _, err := peers.CallJSON[struct{}](timeoutCtx, m.cfg.Peers, id, MethodNotifyRemoved, m.cfg.Machine.ClusterID()); err != nil {
 			// It asks itself when it hears nothing any more.
 			m.log.DebugContext(ctx, "the removed node does not know it yet", obs.Member(id), obs.Err(err))
 		}
@@ -139,15 +139,15 @@ func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, c *peerHealth,
 
 // handleRemoved is what a removed node does when the leader of its cluster tells it.
 func (m *Manager) handleRemoved(clusterID string) error {
-	if mine := m.cfg.Machine.ClusterID(); mine != "" && mine != clusterID {
-		return job.Errorf(job.Conflict, codeForeignCluster, "node %s belongs to cluster %s", m.cfg.ID, mine)
+	if localCluster := m.cfg.Machine.ClusterID(); localCluster != "" && localCluster != clusterID {
+		return job.Errorf(job.Conflict, codeForeignCluster, "node %s belongs to cluster %s", m.cfg.ID, localCluster)
 	}
 	return m.stopPermanently(clusterID)
 }
 
-// stopPermanently stops this node permanently. mark is the ID of the cluster that removed it, or duplicateMark.
+// stopPermanently stops this node permanently. mark is the ID of the cluster that removed it, or removedAsDuplicate.
 func (m *Manager) stopPermanently(mark string) error {
-	if err := m.cfg.Store.Set(logstore.KeyRemoved, []byte(mark)); err != nil {
+	if err := m.cfg.LogStore.Set(logstore.KeyRemoved, []byte(mark)); err != nil {
 		return fmt.Errorf("record that this node was removed: %w", err)
 	}
 	m.node.Fail(removalError(mark))
@@ -155,15 +155,15 @@ func (m *Manager) stopPermanently(mark string) error {
 }
 
 func removalError(mark string) error {
-	if mark == duplicateMark {
-		return ErrDuplicate
+	if mark == removedAsDuplicate {
+		return ErrDuplicateID
 	}
 	return ErrRemoved
 }
 
 // CheckRemoved refuses to start a node that knows that it was removed.
 func (m *Manager) CheckRemoved() error {
-	id, err := m.cfg.Store.StringOrEmpty(logstore.KeyRemoved)
+	id, err := m.cfg.LogStore.StringOrEmpty(logstore.KeyRemoved)
 	if err == nil && id != "" {
 		return removalError(id)
 	}

@@ -10,17 +10,17 @@ import (
 // The methods with which nodes ask each other about membership. Bodies are JSON, so
 // that versions that know more or less understand each other.
 const (
-	MethodStatus   = "cluster.status"   // to any node: how do you stand
-	MethodJoin     = "cluster.join"     // to any member: I want to be one, or have moved
-	MethodAdmit    = "cluster.admit"    // to the leader: the same
-	MethodMembers  = "cluster.members"  // to the leader
-	MethodRemove   = "cluster.remove"   // to the leader
-	MethodTransfer = "cluster.transfer" // to the leader
-	MethodRemoved  = "cluster.removed"  // from the leader: you are no member any more
+	MethodStatus        = "cluster.status"   // to any node: how do you stand
+	MethodJoin          = "cluster.join"     // to any member: I want to be one, or have moved
+	MethodAdmit         = "cluster.admit"    // to the leader: the same
+	MethodMembers       = "cluster.members"  // to the leader
+	MethodRemove        = "cluster.remove"   // to the leader
+	MethodTransfer      = "cluster.transfer" // to the leader
+	MethodNotifyRemoved = "cluster.removed"  // from the leader: you are no member any more
 )
 
-// Report is what a node says of itself when the leader asks.
-type Report struct {
+// StatusReport is what a node says of itself when the leader asks.
+type StatusReport struct {
 	ID string `json:"id"`
 	// Instance distinguishes processes that use the same ID.
 	Instance string `json:"instance,omitempty"`
@@ -47,8 +47,8 @@ type Report struct {
 	DiskProblem string `json:"trouble,omitempty"`
 	// Divergence describes a difference between replicas that no majority can resolve.
 	Divergence string `json:"divergence,omitempty"`
-	// Stuck is the cause while the node's write path is stuck.
-	Stuck string `json:"stuck,omitempty"`
+	// StallCause is the cause while the node's write path is stuck.
+	StallCause string `json:"stuck,omitempty"`
 	// Conflicts is the node's Conflicts.List.
 	Conflicts []string `json:"conflicts,omitempty"`
 	// DiskFree is how much room its disk has, in bytes; zero when it doesn't say.

@@ -29,8 +29,8 @@ const (
 	maxRetryBackoff = 250 * time.Millisecond
 )
 
-// ErrNoTarget says that there is nobody to hand the leadership to.
-var ErrNoTarget = job.Errorf(job.Conflict, "no_successor", "no other voter answers that could lead").
+// ErrNoTransferTarget says that there is nobody to hand the leadership to.
+var ErrNoTransferTarget = job.Errorf(job.Conflict, "no_successor", "no other voter answers that could lead").
 	WithHint("let another node join first, or bring one back")
 
 // transfer is Transfer on the leader.
@@ -58,7 +58,7 @@ func (m *Manager) transfer(ctx context.Context, to string) (string, error) {
 func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, to string) (string, error) {
 	limit, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	target, err := m.handOver(limit, r, func() (api.Server, error) {
+	target, err := m.transferWithRetry(limit, r, func() (api.Server, error) {
 		if to != "" {
 			return validateTransferTarget(Servers(r), c, to)
 		}
@@ -70,9 +70,9 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, t
 	if err != nil {
 		m.log.WarnContext(ctx, "the leadership was not handed over", obs.Member(target.ID), obs.Err(err))
 	}
-	learn, cancel := context.WithTimeout(ctx, newLeaderTimeout)
+	awaitCtx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
 	defer cancel()
-	leader := m.AwaitLeader(learn, r)
+	leader := m.AwaitLeader(awaitCtx, r)
 	switch {
 	case leader != "":
 		return leader, nil
@@ -86,14 +86,14 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, t
 
 // Resign gives the leadership to whoever can have it, because this node stops or is stuck.
 func (m *Manager) Resign(ctx context.Context, r *raft.Raft) error {
-	_, err := m.handOver(ctx, r, func() (api.Server, error) { return m.chooseTransferTarget(ctx, r, targetProbeTimeout, true) })
+	_, err := m.transferWithRetry(ctx, r, func() (api.Server, error) { return m.chooseTransferTarget(ctx, r, targetProbeTimeout, true) })
 	return err
 }
 
-// handOver asks another voter to lead, again when raft could not: its replication to that
+// transferWithRetry asks another voter to lead, again when raft could not: its replication to that
 // one may just begin anew. It returns whom it asked last, and nil when this node leads no
 // longer.
-func (m *Manager) handOver(ctx context.Context, r *raft.Raft, choose func() (api.Server, error)) (target api.Server, _ error) {
+func (m *Manager) transferWithRetry(ctx context.Context, r *raft.Raft, choose func() (api.Server, error)) (target api.Server, _ error) {
 	for pause := minRetryBackoff; ; pause = min(2*pause, maxRetryBackoff) {
 		next, err := choose()
 		if err != nil {
@@ -161,9 +161,9 @@ func validateTransferTarget(conf []api.Server, c *peerHealth, id string) (api.Se
 // limit, and rather not one that is being drained. One that stops itself or has trouble with
 // its disk is chosen only when anyone will do, because this node stops, and there is no
 // other. (Raft itself would also choose one that is dead.)
-func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit time.Duration, anyone bool) (api.Server, error) {
+func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit time.Duration, allowUnfit bool) (api.Server, error) {
 	if m.cfg.Peers == nil {
-		return api.Server{}, ErrNoTarget
+		return api.Server{}, ErrNoTransferTarget
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -174,34 +174,34 @@ func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit 
 		rank int    // zero, or one of these
 		err  error
 	}
-	answers := make(chan candidate)
-	asked := 0
+	results := make(chan candidate)
+	pending := 0
 	for _, s := range Servers(r) {
 		if !s.Voter || s.ID == m.cfg.ID {
 			continue
 		}
-		asked++
+		pending++
 		go func() {
 			a := candidate{Server: s}
-			var rep Report
+			var rep StatusReport
 			if a.last, a.err = m.node.LastEntry(ctx, s.ID); a.err == nil {
-				rep, a.err = peers.CallJSON[Report](ctx, m.cfg.Peers, s.ID, MethodStatus, struct{}{})
+				rep, a.err = peers.CallJSON[StatusReport](ctx, m.cfg.Peers, s.ID, MethodStatus, struct{}{})
 			}
 			switch {
-			case rep.Stuck != "":
-				a.err = ErrNoTarget // it would step down immediately
+			case rep.StallCause != "":
+				a.err = ErrNoTransferTarget // it would step down immediately
 			case rep.Stopping, rep.DiskProblem != "":
 				a.rank = unfit
 			case rep.Draining:
 				a.rank = draining
 			}
-			answers <- a
+			results <- a
 		}()
 	}
 	var best candidate
-	for range asked {
-		a := <-answers
-		if a.err != nil || a.rank == unfit && !anyone {
+	for range pending {
+		a := <-results
+		if a.err != nil || a.rank == unfit && !allowUnfit {
 			continue
 		}
 		if best.ID == "" || a.rank > best.rank || a.rank == best.rank && a.last > best.last {
@@ -209,7 +209,7 @@ func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit 
 		}
 	}
 	if best.ID == "" {
-		return api.Server{}, ErrNoTarget
+		return api.Server{}, ErrNoTransferTarget
 	}
 	return best.Server, nil
 }

@@ -35,9 +35,9 @@ func (p *Port) acceptConn(c *net.TCPConn) {
 // serverHandshake takes a connection from its first byte to its listener. It waits for the
 // other side at most until the deadline of the connection.
 func (p *Port) serverHandshake(s *pendingHandshake) {
-	limiter := &handshakeLimiter{Conn: s.tcp}
+	limiter := &handshakeSizeLimiter{Conn: s.tcp}
 	conn := tls.Server(limiter, p.tls)
-	refuse := func(reason string, err error) {
+	reject := func(reason string, err error) {
 		if p.gate.release(s) {
 			reason, err = reasonEvicted, nil
 		}
@@ -47,75 +47,75 @@ func (p *Port) serverHandshake(s *pendingHandshake) {
 	// The end of the port closes the connection.
 	if err := conn.HandshakeContext(context.Background()); err != nil {
 		p.sendHandshakeError(s.tcp, err)
-		refuse(handshakeReason(err), err)
+		reject(handshakeFailureReason(err), err)
 		return
 	}
 	limiter.done = true
-	who, err := p.cfg.Ring.Peer(conn.ConnectionState())
+	identity, err := p.cfg.Keyring.AuthenticatePeer(conn.ConnectionState())
 	if err != nil { // dropped at this very moment
-		refuse(reasonWrongKey, err)
+		reject(reasonWrongKey, err)
 		return
 	}
 	// From here on it is somebody who has the key.
 	if !p.gate.markAuthenticated(s) {
-		refuse(reasonEvicted, nil)
+		reject(reasonEvicted, nil)
 		return
 	}
 	l := p.listeners[conn.ConnectionState().NegotiatedProtocol]
 	if l == nil {
-		refuse(reasonProtocol, errors.New("it named no protocol"))
+		reject(reasonProtocol, errors.New("it named no protocol"))
 		return
 	}
 	h, err := readHello(conn)
 	switch {
 	case err != nil:
-		refuse(helloReason(err), err)
+		reject(helloFailureReason(err), err)
 		return
-	case h.Node != who.Node:
-		refuse(reasonHello, errors.New("it says to be another node than its certificate"))
+	case h.Node != identity.Node:
+		reject(reasonBadHello, errors.New("it says to be another node than its certificate"))
 		return
 	}
-	p.replyToHello(s.tcp, conn, l, h, who)
+	p.replyToHello(s.tcp, conn, l, h, identity)
 }
 
 // replyToHello says hello to a node, and hands the connection out if it may be.
-func (p *Port) replyToHello(w *tcpConn, conn *tls.Conn, l *protocolListener, h hello, who keyring.Peer) {
-	mine := p.localHello()
-	if problem := incompatibility(mine, h); problem != "" {
-		mine.Refused = incompatibleRefusal(mine)
+func (p *Port) replyToHello(w *tcpConn, conn *tls.Conn, l *protocolListener, h hello, identity keyring.Peer) {
+	local := p.localHello()
+	if problem := incompatibilityReason(local, h); problem != "" {
+		local.RejectReason = incompatibleRejectReason(local)
 		p.recordRejection(reasonIncompatible, errors.New(problem), w.RemoteAddr())
-		_ = writeHello(conn, mine) // the connection is closed either way
+		_ = writeHello(conn, local) // the connection is closed either way
 		linger(w)
 		_ = w.Close()
 		return
 	}
 	p.checkClone(h)
-	var why error
-	peer := Mismatch{Node: h.Node, Address: h.Address, Cluster: h.Cluster}
-	if h.Want != mine.Node {
-		peer.Expected = h.Want
+	var cause error
+	peer := PeerMismatch{Node: h.Node, Address: h.Address, Cluster: h.Cluster}
+	if h.WantNodeID != local.Node {
+		peer.ExpectedNodeID = h.WantNodeID
 	}
 	switch {
-	case isForeignCluster(mine.Cluster, h.Cluster):
-		mine.Refused = refusedForeign
-		why = fmt.Errorf("node %s belongs to cluster %s, this one to %s", h.Node, h.Cluster, mine.Cluster)
+	case isForeignCluster(local.Cluster, h.Cluster):
+		local.RejectReason = rejectForeignCluster
+		cause = fmt.Errorf("node %s belongs to cluster %s, this one to %s", h.Node, h.Cluster, local.Cluster)
 		p.cfg.OnMismatch(peer)
-	case peer.Expected != "":
-		mine.Refused = refusedWrongNode
+	case peer.ExpectedNodeID != "":
+		local.RejectReason = rejectWrongNode
 		p.cfg.OnMismatch(peer)
-	case !p.admits(mine, h):
-		mine.Refused = refusedStopping
+	case !p.allowsPeer(local, h):
+		local.RejectReason = rejectStopping
 	default:
-		mine.Refused = l.reserve()
+		local.RejectReason = l.reserve()
 	}
-	err := writeHello(conn, mine)
-	if mine.Refused != "" {
-		p.recordRejection(mine.Refused, why, w.RemoteAddr())
+	err := writeHello(conn, local)
+	if local.RejectReason != "" {
+		p.recordRejection(local.RejectReason, cause, w.RemoteAddr())
 		linger(w)
 		_ = w.Close()
 		return
 	}
-	c := &Conn{Conn: conn, tcp: w, port: p, keyID: who.Key, peer: Peer{Node: who.Node, Cluster: h.Cluster, Version: h.Version}}
+	c := &Conn{Conn: conn, tcp: w, port: p, keyID: identity.KeyID, peer: Peer{Node: identity.Node, Cluster: h.Cluster, Version: h.Version}}
 	if err != nil || w.SetDeadline(time.Time{}) != nil || !p.trackConn(c) {
 		l.release()
 		p.recordRejection(reasonClosed, err, w.RemoteAddr())
@@ -127,18 +127,18 @@ func (p *Port) replyToHello(w *tcpConn, conn *tls.Conn, l *protocolListener, h h
 }
 
 func (p *Port) localHello() hello {
-	return hello{Node: p.cfg.Node, Cluster: p.cfg.Cluster(), Version: p.cfg.Version, Protocol: NodeProtocol, Address: p.advertise, Started: p.started}
+	return hello{Node: p.cfg.NodeID, Cluster: p.cfg.ClusterID(), Version: p.cfg.Version, Protocol: NodeProtocol, Address: p.advertise, Started: p.startedUnixNano}
 }
 
-// admits applies Config.Admit.
-func (p *Port) admits(mine, peer hello) bool {
-	return mine.Cluster == "" || peer.Cluster != mine.Cluster || peer.Node == mine.Node || p.cfg.Admit(peer.Node, peer.Address)
+// allowsPeer applies Config.Admit.
+func (p *Port) allowsPeer(local, peer hello) bool {
+	return local.Cluster == "" || peer.Cluster != local.Cluster || peer.Node == local.Node || p.cfg.AllowPeer(peer.Node, peer.Address)
 }
 
 // checkClone reports a peer that is another process with this node's ID.
 func (p *Port) checkClone(peer hello) {
-	if peer.Node == p.cfg.Node && peer.Started != p.started {
-		p.cfg.OnClone(peer.Address, peer.Started < p.started)
+	if peer.Node == p.cfg.NodeID && peer.Started != p.startedUnixNano {
+		p.cfg.OnClone(peer.Address, peer.Started < p.startedUnixNano)
 	}
 }
 
@@ -146,22 +146,22 @@ func (p *Port) checkClone(peer hello) {
 // yet may speak with all.
 func isForeignCluster(a, b string) bool { return a != b && a != "" && b != "" }
 
-// handshakeReason says why a handshake has failed, on the side that accepts.
-func handshakeReason(err error) string {
+// handshakeFailureReason says why a handshake has failed, on the side that accepts.
+func handshakeFailureReason(err error) string {
 	switch {
 	case errors.Is(err, keyring.ErrWrongKey):
 		return reasonWrongKey
-	case errors.Is(err, keyring.ErrNoCertificate), isAlert(err, "didn't provide a certificate"):
+	case errors.Is(err, keyring.ErrNoCertificate), tlsErrorContains(err, "didn't provide a certificate"):
 		return reasonNoCertificate
-	case isAlert(err, "unsupported application protocols"):
+	case tlsErrorContains(err, "unsupported application protocols"):
 		return reasonProtocol
-	case isAlert(err, "remote error: tls: bad certificate"):
+	case tlsErrorContains(err, "remote error: tls: bad certificate"):
 		return reasonWrongKey // the other side has refused ours
 	}
 	return classifyConnError(err, reasonNoTLS)
 }
 
-func helloReason(err error) string { return classifyConnError(err, reasonHello) }
+func helloFailureReason(err error) string { return classifyConnError(err, reasonBadHello) }
 
 // classifyConnError tells connections that have ended from those that say something wrong.
 func classifyConnError(err error, other string) string {
@@ -221,7 +221,7 @@ func (w *warningLimiter) allow(reason string) (skipped int, ok bool) {
 	if w.last == nil {
 		w.last, w.suppressed = map[string]time.Time{}, map[string]int{}
 	}
-	if at, told := w.last[reason]; told && time.Since(at) < warnInterval {
+	if at, warned := w.last[reason]; warned && time.Since(at) < warnInterval {
 		w.suppressed[reason]++
 		return 0, false
 	}
@@ -236,7 +236,7 @@ func (p *Port) recordRejection(reason string, err error, from net.Addr) {
 	p.metrics.refused.WithLabelValues(reason).Inc()
 	level := slog.LevelDebug
 	switch reason {
-	case reasonWrongKey, reasonIncompatible, reasonForeign, reasonEvicted, reasonBusy:
+	case reasonWrongKey, reasonIncompatible, reasonForeignCluster, reasonEvicted, reasonBusy:
 		level = slog.LevelWarn
 	}
 	if !p.log.Enabled(context.Background(), level) {

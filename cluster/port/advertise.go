@@ -34,7 +34,7 @@ func completeAddress(advertise, port string) (string, error) {
 		host, p = advertise, ""
 		if ip := net.ParseIP(trimBrackets(host)); ip != nil {
 			host = ip.String()
-		} else if h, _, again := net.SplitHostPort(host + ":0"); again != nil || h == "" {
+		} else if h, _, splitErr := net.SplitHostPort(host + ":0"); splitErr != nil || h == "" {
 			return "", fmt.Errorf("%s can't be advertised, because it is not HOST:PORT: %w", advertise, err)
 		}
 	}
@@ -70,16 +70,16 @@ func privateAddress() string {
 	if err != nil {
 		return ""
 	}
-	six := ""
+	ipv6 := ""
 	for _, a := range addrs {
 		n, ok := a.(*net.IPNet)
 		switch {
 		case !ok || !n.IP.IsPrivate():
 		case n.IP.To4() != nil:
 			return n.IP.String()
-		case six == "":
-			six = n.IP.String()
+		case ipv6 == "":
+			ipv6 = n.IP.String()
 		}
 	}
-	return six
+	return ipv6
 }

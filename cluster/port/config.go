@@ -26,21 +26,21 @@ type Config struct {
 	// port it is that of Listen. Empty means the host of Listen or, when that means all
 	// addresses, the private address of the machine.
 	Advertise string
-	// Node is the id of this node. Required.
-	Node string
+	// NodeID is the id of this node. Required.
+	NodeID string
 	// Version of the program; the other side may see it.
 	Version string
-	// Cluster returns the id of the cluster, "" while this node belongs to none. It is
+	// ClusterID returns the id of the cluster, "" while this node belongs to none. It is
 	// asked for each connection. Nil means none.
-	Cluster func() string
-	// Ring has the cluster keys. Required.
-	Ring *keyring.Ring
+	ClusterID func() string
+	// Keyring has the cluster keys. Required.
+	Keyring *keyring.Ring
 	// OnMismatch is called when a peer has the key but belongs to another cluster, or wants to reach
 	// another node. It must not block. Nil does nothing.
-	OnMismatch func(Mismatch)
-	// Admit decides whether to keep a connection, in either direction, to another node that belongs to
+	OnMismatch func(PeerMismatch)
+	// AllowPeer decides whether to keep a connection, in either direction, to another node that belongs to
 	// this node's cluster. It must not block. Nil admits all.
-	Admit func(node, address string) bool
+	AllowPeer func(node, address string) bool
 	// OnClone is called on contact with another process that has this node's ID. older is true if that
 	// process started first. It must not block. Nil does nothing.
 	OnClone func(address string, older bool)
@@ -63,34 +63,34 @@ type Config struct {
 	Registerer prometheus.Registerer
 }
 
-// Mismatch describes a peer whose connection was rejected although it has the cluster key.
-type Mismatch struct {
+// PeerMismatch describes a peer whose connection was rejected although it has the cluster key.
+type PeerMismatch struct {
 	// Node, Address and Cluster identify the peer. Cluster is empty if it belongs to none.
 	Node, Address, Cluster string
-	// Expected is set if the peer dialed this node's address to reach another node.
-	Expected string
+	// ExpectedNodeID is set if the peer dialed this node's address to reach another node.
+	ExpectedNodeID string
 }
 
 func (cfg Config) withDefaults() (Config, error) {
 	switch {
 	case cfg.Listen == "":
 		return cfg, errors.New("port: Config.Listen is required")
-	case cfg.Node == "":
-		return cfg, errors.New("port: Config.Node is required")
-	case cfg.Ring == nil:
-		return cfg, errors.New("port: Config.Ring is required")
+	case cfg.NodeID == "":
+		return cfg, errors.New("port: Config.NodeID is required")
+	case cfg.Keyring == nil:
+		return cfg, errors.New("port: Config.Keyring is required")
 	}
-	if cfg.Cluster == nil {
-		cfg.Cluster = func() string { return "" }
+	if cfg.ClusterID == nil {
+		cfg.ClusterID = func() string { return "" }
 	}
-	if cfg.Admit == nil {
-		cfg.Admit = func(_, _ string) bool { return true }
+	if cfg.AllowPeer == nil {
+		cfg.AllowPeer = func(_, _ string) bool { return true }
 	}
 	if cfg.OnClone == nil {
 		cfg.OnClone = func(string, bool) {}
 	}
 	if cfg.OnMismatch == nil {
-		cfg.OnMismatch = func(Mismatch) {}
+		cfg.OnMismatch = func(PeerMismatch) {}
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)

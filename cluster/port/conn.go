@@ -61,30 +61,30 @@ const maxHandshakeBytes = 16 << 10
 
 var errHandshakeTooLarge = errors.New("the TLS handshake is larger than 16 KiB")
 
-// handshakeLimiter applies maxHandshakeBytes to an inbound connection.
-type handshakeLimiter struct {
+// handshakeSizeLimiter applies maxHandshakeBytes to an inbound connection.
+type handshakeSizeLimiter struct {
 	net.Conn
-	read int
-	done bool // set after the handshake, before the connection is shared
+	bytesRead int
+	done      bool // set after the handshake, before the connection is shared
 }
 
-func (h *handshakeLimiter) Read(b []byte) (int, error) {
+func (h *handshakeSizeLimiter) Read(b []byte) (int, error) {
 	if h.done {
 		return h.Conn.Read(b)
 	}
-	if h.read >= maxHandshakeBytes {
+	if h.bytesRead >= maxHandshakeBytes {
 		return 0, errHandshakeTooLarge
 	}
-	n, err := h.Conn.Read(b[:min(len(b), maxHandshakeBytes-h.read)])
-	h.read += n
+	n, err := h.Conn.Read(b[:min(len(b), maxHandshakeBytes-h.bytesRead)])
+	h.bytesRead += n
 	return n, err
 }
 
 const closeNotifyTimeout = 200 * time.Millisecond
 
 func (w *tcpConn) SetWriteDeadline(t time.Time) error {
-	if soon := time.Now().Add(closeNotifyTimeout); w.closing.Load() && t.After(soon) {
-		t = soon
+	if deadline := time.Now().Add(closeNotifyTimeout); w.closing.Load() && t.After(deadline) {
+		t = deadline
 	}
 	return w.TCPConn.SetWriteDeadline(t)
 }
@@ -94,7 +94,7 @@ const (
 	keepAliveIdle     = 10 * time.Second // without traffic: a question
 	keepAliveInterval = 5 * time.Second  // without an answer: the next
 	keepAliveCount    = 3
-	userTimeout       = 5 * time.Second // what was sent isn't confirmed, or nothing more taken
+	tcpUserTimeout    = 5 * time.Second // what was sent isn't confirmed, or nothing more taken
 )
 
 // newTCPConn prepares a TCP connection: what was sent to a machine that has vanished, or
@@ -102,6 +102,6 @@ const (
 // it for minutes, with longer and longer pauses that last on when the network is back.
 func newTCPConn(c *net.TCPConn) *tcpConn {
 	_ = c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAliveIdle, Interval: keepAliveInterval, Count: keepAliveCount})
-	setUserTimeout(c, userTimeout)
+	setUserTimeout(c, tcpUserTimeout)
 	return &tcpConn{TCPConn: c}
 }

@@ -66,7 +66,7 @@ func (p *Port) Dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 	c, err := p.dial(ctx, proto, addr, wantNode)
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		if err = cause; errors.Is(cause, context.DeadlineExceeded) {
-			err = dialError(addr, ErrUnreachable, cause, "%s can't be reached at %s: it took too long", nodeName(wantNode), addr)
+			err = dialError(addr, ErrUnreachable, cause, "%s can't be reached at %s: it took too long", describeNode(wantNode), addr)
 		}
 	}
 	p.metrics.dials.WithLabelValues(outcomeLabel(err)).Inc()
@@ -83,7 +83,7 @@ func outcomeLabel(err error) string {
 	case errors.Is(err, ErrWrongKey):
 		return reasonWrongKey
 	case errors.Is(err, ErrForeignCluster):
-		return reasonForeign
+		return reasonForeignCluster
 	case errors.Is(err, ErrIncompatible):
 		return reasonIncompatible
 	case errors.Is(err, ErrWrongNode):
@@ -104,7 +104,7 @@ func (p *Port) dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 	d := net.Dialer{Timeout: p.cfg.DialTimeout}
 	raw, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
-		return nil, dialError(addr, ErrUnreachable, err, "%s can't be reached at %s: %s", nodeName(wantNode), addr, netErrorText(err))
+		return nil, dialError(addr, ErrUnreachable, err, "%s can't be reached at %s: %s", describeNode(wantNode), addr, netErrorText(err))
 	}
 	w := newTCPConn(raw.(*net.TCPConn))
 	_ = w.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
@@ -135,67 +135,67 @@ func (p *Port) isClosed() bool {
 
 // clientHandshake shakes hands and says hello.
 func (p *Port) clientHandshake(ctx context.Context, w *tcpConn, proto, addr, wantNode string) (*Conn, error) {
-	conn := tls.Client(w, p.cfg.Ring.ClientConfig(p.cfg.Node, proto))
+	conn := tls.Client(w, p.cfg.Keyring.ClientConfig(p.cfg.NodeID, proto))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, p.handshakeError(addr, wantNode, err)
 	}
 	state := conn.ConnectionState()
-	who, err := p.cfg.Ring.Peer(state)
+	identity, err := p.cfg.Keyring.AuthenticatePeer(state)
 	switch {
 	case err != nil:
 		return nil, p.handshakeError(addr, wantNode, err)
 	case state.NegotiatedProtocol != proto:
-		return nil, dialError(addr, ErrProtocol, nil, "node %s at %s doesn't speak %s; is its version older?", who.Node, addr, proto)
+		return nil, dialError(addr, ErrProtocol, nil, "node %s at %s doesn't speak %s; is its version older?", identity.Node, addr, proto)
 	}
 	// The wrong node gets a hello too: if its disk was replaced, that is how it finds its cluster.
-	mine := p.localHello()
-	mine.Want = wantNode
-	if err := writeHello(conn, mine); err != nil {
-		return nil, p.handshakeError(addr, who.Node, err)
+	local := p.localHello()
+	local.WantNodeID = wantNode
+	if err := writeHello(conn, local); err != nil {
+		return nil, p.handshakeError(addr, identity.Node, err)
 	}
 	// TLS 1.3: only this tells whether the other side has accepted our certificate.
 	h, err := readHello(conn)
 	p.checkClone(h)
-	if err == nil && isForeignCluster(mine.Cluster, h.Cluster) {
-		p.cfg.OnMismatch(Mismatch{Node: who.Node, Address: addr, Cluster: h.Cluster})
+	if err == nil && isForeignCluster(local.Cluster, h.Cluster) {
+		p.cfg.OnMismatch(PeerMismatch{Node: identity.Node, Address: addr, Cluster: h.Cluster})
 	}
 	switch {
-	case wantNode != "" && who.Node != wantNode:
-		return nil, dialError(addr, ErrWrongNode, nil, "at %s is node %s, not %s", addr, who.Node, wantNode)
-	case errors.Is(err, errMalformedHello), err == nil && h.Node != who.Node:
-		return nil, dialError(addr, ErrProtocol, err, "node %s at %s doesn't introduce itself as it should; is its version older?", who.Node, addr)
+	case wantNode != "" && identity.Node != wantNode:
+		return nil, dialError(addr, ErrWrongNode, nil, "at %s is node %s, not %s", addr, identity.Node, wantNode)
+	case errors.Is(err, errMalformedHello), err == nil && h.Node != identity.Node:
+		return nil, dialError(addr, ErrProtocol, err, "node %s at %s doesn't introduce itself as it should; is its version older?", identity.Node, addr)
 	case err != nil:
-		return nil, p.handshakeError(addr, who.Node, err)
-	case incompatibility(mine, h) != "":
-		return nil, dialError(addr, ErrIncompatible, nil, "incompatible version at %s: %s", addr, incompatibility(mine, h))
-	case h.Refused == refusedForeign, isForeignCluster(mine.Cluster, h.Cluster):
+		return nil, p.handshakeError(addr, identity.Node, err)
+	case incompatibilityReason(local, h) != "":
+		return nil, dialError(addr, ErrIncompatible, nil, "incompatible version at %s: %s", addr, incompatibilityReason(local, h))
+	case h.RejectReason == rejectForeignCluster, isForeignCluster(local.Cluster, h.Cluster):
 		return nil, dialError(addr, ErrForeignCluster, nil, "node %s at %s belongs to another cluster (%s) than this one (%s); check --join; if the cluster that you want to keep is healthy, move the data directory of the node that should join it aside",
-			who.Node, addr, h.Cluster, mine.Cluster)
-	case !p.admits(mine, h):
-		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is not a member that this node knows", who.Node, addr)
-	case h.Refused == refusedStopping:
-		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is stopping", who.Node, addr)
-	case h.Refused != "":
-		return nil, dialError(addr, ErrBusy, nil, "node %s at %s takes no more connections now (%s)", who.Node, addr, h.Refused)
+			identity.Node, addr, h.Cluster, local.Cluster)
+	case !p.allowsPeer(local, h):
+		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is not a member that this node knows", identity.Node, addr)
+	case h.RejectReason == rejectStopping:
+		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is stopping", identity.Node, addr)
+	case h.RejectReason != "":
+		return nil, dialError(addr, ErrBusy, nil, "node %s at %s takes no more connections now (%s)", identity.Node, addr, h.RejectReason)
 	}
-	return &Conn{Conn: conn, tcp: w, port: p, keyID: who.Key, peer: Peer{Node: who.Node, Cluster: h.Cluster, Version: h.Version}}, nil
+	return &Conn{Conn: conn, tcp: w, port: p, keyID: identity.KeyID, peer: Peer{Node: identity.Node, Cluster: h.Cluster, Version: h.Version}}, nil
 }
 
 // handshakeError says what an error before the connection is there means.
 func (p *Port) handshakeError(addr, node string, err error) error {
 	_, noTLS := errors.AsType[tls.RecordHeaderError](err)
 	switch {
-	case errors.Is(err, keyring.ErrWrongKey), errors.Is(err, keyring.ErrNoCertificate), isAlert(err, "bad certificate"):
-		return dialError(addr, ErrWrongKey, err, "%s at %s has another cluster key: all nodes need the same key file", nodeName(node), addr)
-	case noTLS, isAlert(err, "first record does not look like"):
+	case errors.Is(err, keyring.ErrWrongKey), errors.Is(err, keyring.ErrNoCertificate), tlsErrorContains(err, "bad certificate"):
+		return dialError(addr, ErrWrongKey, err, "%s at %s has another cluster key: all nodes need the same key file", describeNode(node), addr)
+	case noTLS, tlsErrorContains(err, "first record does not look like"):
 		return dialError(addr, ErrProtocol, err, "what answers at %s is not the cluster port of a node", addr)
-	case isAlert(err, "no application protocol"), isAlert(err, "protocol version not supported"):
-		return dialError(addr, ErrProtocol, err, "%s at %s has no protocol in common with this one; is its version older?", nodeName(node), addr)
+	case tlsErrorContains(err, "no application protocol"), tlsErrorContains(err, "protocol version not supported"):
+		return dialError(addr, ErrProtocol, err, "%s at %s has no protocol in common with this one; is its version older?", describeNode(node), addr)
 	}
-	return dialError(addr, ErrUnreachable, err, "%s at %s doesn't answer as a node would: %s", nodeName(node), addr, netErrorText(err))
+	return dialError(addr, ErrUnreachable, err, "%s at %s doesn't answer as a node would: %s", describeNode(node), addr, netErrorText(err))
 }
 
-func nodeName(id string) string {
+func describeNode(id string) string {
 	if id == "" {
 		return "the node"
 	}
@@ -223,6 +223,6 @@ func isReset(err error) bool {
 	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
-// isAlert reports whether an error of crypto/tls has that text: it has no types or
+// tlsErrorContains reports whether an error of crypto/tls has that text: it has no types or
 // values for what goes wrong.
-func isAlert(err error, text string) bool { return strings.Contains(err.Error(), text) }
+func tlsErrorContains(err error, text string) bool { return strings.Contains(err.Error(), text) }

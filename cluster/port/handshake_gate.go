@@ -10,7 +10,7 @@ import (
 // for each that comes: the oldest of the host that has the most. An honest handshake
 // takes milliseconds and passes; one that only waits is pushed out.
 type handshakeGate struct {
-	max int
+	maxPending int
 
 	mu              sync.Mutex
 	unauthenticated *list.List // of *stranger, the oldest first
@@ -27,8 +27,8 @@ type pendingHandshake struct {
 	evicted bool
 }
 
-func newHandshakeGate(most int) *handshakeGate {
-	return &handshakeGate{max: most, unauthenticated: list.New(), authenticated: map[*pendingHandshake]struct{}{}, countByHost: map[string]int{}}
+func newHandshakeGate(maxPending int) *handshakeGate {
+	return &handshakeGate{maxPending: maxPending, unauthenticated: list.New(), authenticated: map[*pendingHandshake]struct{}{}, countByHost: map[string]int{}}
 }
 
 // add takes a connection in, or returns nil when the gate is closed.
@@ -45,7 +45,7 @@ func (g *handshakeGate) add(w *tcpConn) *pendingHandshake {
 	s := &pendingHandshake{tcp: w, host: host}
 	s.element = g.unauthenticated.PushBack(s)
 	g.countByHost[host]++
-	if g.unauthenticated.Len() > g.max {
+	if g.unauthenticated.Len() > g.maxPending {
 		g.evict()
 	}
 	return s
@@ -53,12 +53,12 @@ func (g *handshakeGate) add(w *tcpConn) *pendingHandshake {
 
 // evict closes one connection. The caller holds mu.
 func (g *handshakeGate) evict() {
-	most := 0
+	maxCount := 0
 	for _, n := range g.countByHost {
-		most = max(most, n)
+		maxCount = max(maxCount, n)
 	}
 	for e := g.unauthenticated.Front(); e != nil; e = e.Next() {
-		if s := e.Value.(*pendingHandshake); g.countByHost[s.host] == most {
+		if s := e.Value.(*pendingHandshake); g.countByHost[s.host] == maxCount {
 			s.evicted = true
 			_ = s.tcp.Close()
 			g.remove(s)

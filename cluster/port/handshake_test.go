@@ -54,7 +54,7 @@ func oversizedHandshake() []byte {
 
 // TestInvalidHandshakesAreRejected sends what doesn't belong to the real port.
 func TestInvalidHandshakesAreRejected(t *testing.T) {
-	key := keyring.Generate()
+	key := keyring.GenerateKey()
 	ring, wrong := newRing(t, key), newRing(t)
 	// recorded is the first message of an honest handshake.
 	recorded := captureClientHello(t, ring)
@@ -76,7 +76,7 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 			return c
 		}
 	}
-	shake := func(ring *keyring.Ring, change func(*tls.Config)) func(side) net.Conn {
+	handshake := func(ring *keyring.Ring, change func(*tls.Config)) func(side) net.Conn {
 		return func(s side) net.Conn { return dialTLS(s.t, s.addr, ring, change) }
 	}
 	tests := []struct {
@@ -93,19 +93,19 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 		{"a TLS record that is too long", send([]byte{22, 3, 1, 0xff, 0xff, 1}), reasonNoTLS, ""},
 		{"an oversized handshake message", send(oversizedHandshake()), reasonNoTLS, ""},
 		{"a broken client hello", send(append(recorded[:len(recorded)/2:len(recorded)/2], bytes.Repeat([]byte{0xff}, len(recorded)-len(recorded)/2)...)), reasonNoTLS, ""},
-		{"wrong key", shake(wrong, func(c *tls.Config) { c.VerifyConnection = nil }), reasonWrongKey, ""},
-		{"wrong key, and it refuses ours", shake(wrong, nil), reasonWrongKey, ""},
-		{"no client certificate", shake(ring, func(c *tls.Config) { c.GetClientCertificate = nil }), reasonNoCertificate, ""},
-		{"unknown protocol", shake(ring, func(c *tls.Config) { c.NextProtos = []string{"h2", "http/1.1"} }), reasonProtocol, ""},
-		{"no protocol", shake(ring, func(c *tls.Config) { c.NextProtos = nil }), reasonProtocol, ""},
-		{"TLS 1.2", shake(ring, func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }), reasonNoTLS, ""},
-		{"an oversized hello", greet(append([]byte{0xff, 0xff}, make([]byte, 1<<16)...)), reasonHello, ""},
-		{"a hello that is no JSON", greet(lengthPrefixed("hello")), reasonHello, ""},
-		{"a hello without a node", greet(lengthPrefixed("{}")), reasonHello, ""},
-		{"a hello with a long name", greet(lengthPrefixed(`{"node":"n9","version":"` + strings.Repeat("x", 300) + `"}`)), reasonHello, ""},
-		{"a hello with control characters", greet(lengthPrefixed(`{"node":"n9","version":"\u001b[2J"}`)), reasonHello, ""},
-		{"a hello of somebody else", greet(lengthPrefixed(`{"node":"n1"}`)), reasonHello, ""},
-		{"a foreign cluster", greet(lengthPrefixed(fmt.Sprintf(`{"node":"n9","cluster":"c2","protocol":%d}`, NodeProtocol))), reasonForeign, `"refused":"foreign_cluster"`},
+		{"wrong key", handshake(wrong, func(c *tls.Config) { c.VerifyConnection = nil }), reasonWrongKey, ""},
+		{"wrong key, and it refuses ours", handshake(wrong, nil), reasonWrongKey, ""},
+		{"no client certificate", handshake(ring, func(c *tls.Config) { c.GetClientCertificate = nil }), reasonNoCertificate, ""},
+		{"unknown protocol", handshake(ring, func(c *tls.Config) { c.NextProtos = []string{"h2", "http/1.1"} }), reasonProtocol, ""},
+		{"no protocol", handshake(ring, func(c *tls.Config) { c.NextProtos = nil }), reasonProtocol, ""},
+		{"TLS 1.2", handshake(ring, func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }), reasonNoTLS, ""},
+		{"an oversized hello", greet(append([]byte{0xff, 0xff}, make([]byte, 1<<16)...)), reasonBadHello, ""},
+		{"a hello that is no JSON", greet(lengthPrefixed("hello")), reasonBadHello, ""},
+		{"a hello without a node", greet(lengthPrefixed("{}")), reasonBadHello, ""},
+		{"a hello with a long name", greet(lengthPrefixed(`{"node":"n9","version":"` + strings.Repeat("x", 300) + `"}`)), reasonBadHello, ""},
+		{"a hello with control characters", greet(lengthPrefixed(`{"node":"n9","version":"\u001b[2J"}`)), reasonBadHello, ""},
+		{"a hello of somebody else", greet(lengthPrefixed(`{"node":"n1"}`)), reasonBadHello, ""},
+		{"a foreign cluster", greet(lengthPrefixed(fmt.Sprintf(`{"node":"n9","cluster":"c2","protocol":%d}`, NodeProtocol))), reasonForeignCluster, `"refused":"foreign_cluster"`},
 		{"gone at once", func(s side) net.Conn { c := dialRaw(s.t, s.addr); c.Close(); return c }, reasonClosed, ""},
 		{"gone in the middle of the handshake", func(s side) net.Conn {
 			c := send(recorded[:len(recorded)-5])(s)
@@ -127,14 +127,14 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := start(t, "n2", ring, func(cfg *Config) {
-				cfg.Cluster = func() string { return "c1" }
+			b := startTestPort(t, "n2", ring, func(cfg *Config) {
+				cfg.ClusterID = func() string { return "c1" }
 				cfg.HandshakeTimeout = testTimeout
 			})
 			c := tt.do(side{t, b.Addr()})
-			heard, _ := io.ReadAll(c)
-			if !strings.Contains(string(heard), tt.hears) {
-				t.Errorf("heard %q, want %q", heard, tt.hears)
+			received, _ := io.ReadAll(c)
+			if !strings.Contains(string(received), tt.hears) {
+				t.Errorf("heard %q, want %q", received, tt.hears)
 			}
 			c.Close()
 			b.awaitMetric(t, "orrery_port_refused_total", tt.reason, 1)
@@ -152,12 +152,12 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 			}
 			// The port is as good as before.
 			b.serveEcho(ProtoRaft)
-			a := start(t, "n1", ring, nil)
-			honest, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
+			a := startTestPort(t, "n1", ring, nil)
+			validConn, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := checkEcho(honest, "still here"); err != nil {
+			if err := checkEcho(validConn, "still here"); err != nil {
 				t.Error(err)
 			}
 		})
@@ -195,7 +195,7 @@ func TestHandshakeTimeout(t *testing.T) {
 		"says no hello": func(t *testing.T, addr string) net.Conn { return dialTLS(t, addr, ring, nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := start(t, "n2", ring, func(cfg *Config) { cfg.HandshakeTimeout = 100 * time.Millisecond })
+			b := startTestPort(t, "n2", ring, func(cfg *Config) { cfg.HandshakeTimeout = 100 * time.Millisecond })
 			c := do(t, b.Addr())
 			_, _ = io.ReadAll(c) // until the port closes it
 			c.Close()
@@ -207,15 +207,15 @@ func TestHandshakeTimeout(t *testing.T) {
 // TestValidNodesConnectDuringFlood opens thousands of connections that say nothing, and keeps them as long as
 // it can. Honest nodes come through meanwhile.
 func TestValidNodesConnectDuringFlood(t *testing.T) {
-	const flood, most = 4000, 64
+	const flood, limit = 4000, 64
 	ring := newRing(t)
 	log := &logBuffer{}
-	b := start(t, "n2", ring, func(cfg *Config) {
-		cfg.MaxHandshakes, cfg.HandshakeTimeout = most, testTimeout
+	b := startTestPort(t, "n2", ring, func(cfg *Config) {
+		cfg.MaxHandshakes, cfg.HandshakeTimeout = limit, testTimeout
 		cfg.Log = slog.New(slog.NewTextHandler(log, nil))
 	})
 	b.serveEcho(ProtoRaft)
-	a := start(t, "n1", ring, nil)
+	a := startTestPort(t, "n1", ring, nil)
 	before, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
 	if err != nil {
 		t.Fatal(err)
@@ -246,7 +246,7 @@ func TestValidNodesConnectDuringFlood(t *testing.T) {
 					close(half)
 				}
 				// What the port has closed isn't ours to hold.
-				if len(mine) > most {
+				if len(mine) > limit {
 					mine[0].Close()
 					mine = mine[1:]
 				}
@@ -270,8 +270,8 @@ func TestValidNodesConnectDuringFlood(t *testing.T) {
 	}
 	attackers.Wait()
 	b.awaitMetric(t, "orrery_port_refused_total", reasonEvicted, 1)
-	if n := b.gate.pendingCount(); n > most {
-		t.Errorf("%d handshakes are under way, at most %d are allowed", n, most)
+	if n := b.gate.pendingCount(); n > limit {
+		t.Errorf("%d handshakes are under way, at most %d are allowed", n, limit)
 	}
 	if err := checkEcho(before, "still here"); err != nil {
 		t.Errorf("a connection from before: %v", err)
@@ -292,25 +292,25 @@ func TestValidNodesConnectDuringFlood(t *testing.T) {
 // TestFloodResourceUseIsBounded holds more connections than the port allows, and counts what the
 // port holds itself.
 func TestFloodResourceUseIsBounded(t *testing.T) {
-	const flood, most = 3000, 64
+	const flood, limit = 3000, 64
 	ring := newRing(t)
-	b := start(t, "n2", ring, func(cfg *Config) { cfg.MaxHandshakes, cfg.HandshakeTimeout = most, testTimeout })
+	b := startTestPort(t, "n2", ring, func(cfg *Config) { cfg.MaxHandshakes, cfg.HandshakeTimeout = limit, testTimeout })
 	goroutines, files := runtime.NumGoroutine(), openFDCount()
 	for range flood {
 		dialRaw(t, b.Addr())
 	}
 	// All but those that may stay were pushed out.
-	b.awaitMetric(t, "orrery_port_refused_total", reasonEvicted, flood-most)
-	if n := b.gate.pendingCount(); n > most {
-		t.Errorf("%d handshakes are under way, at most %d are allowed", n, most)
+	b.awaitMetric(t, "orrery_port_refused_total", reasonEvicted, flood-limit)
+	if n := b.gate.pendingCount(); n > limit {
+		t.Errorf("%d handshakes are under way, at most %d are allowed", n, limit)
 	}
-	for end := time.Now().Add(testTimeout); runtime.NumGoroutine() > goroutines+most+8; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(testTimeout); runtime.NumGoroutine() > goroutines+limit+8; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("%d goroutines more than before", runtime.NumGoroutine()-goroutines)
 		}
 	}
 	// This process holds the flood's own ends as well.
-	if n := openFDCount() - files; files > 0 && n > flood+most+8 {
+	if n := openFDCount() - files; files > 0 && n > flood+limit+8 {
 		t.Errorf("%d descriptors more than before, of which %d are the flood's own", n, flood)
 	}
 }
@@ -345,14 +345,14 @@ func TestHandshakeGateEvictsFloodingHost(t *testing.T) {
 		return s
 	}
 	quiet := enter("quiet")
-	var loud []*pendingHandshake
+	var floodConns []*pendingHandshake
 	for range 50 {
-		loud = append(loud, enter("loud"))
+		floodConns = append(floodConns, enter("loud"))
 	}
 	if quiet.evicted || g.pendingCount() != 4 {
 		t.Errorf("quiet evicted: %v, %d are in", quiet.evicted, g.pendingCount())
 	}
-	for i, s := range loud {
+	for i, s := range floodConns {
 		if evicted := g.release(s); evicted != (i < 47) {
 			t.Errorf("connection %d of the loud host: evicted %v", i, evicted)
 		}

@@ -31,19 +31,19 @@ type hello struct {
 	Address string `json:"address,omitempty"`
 	// Started is when the sender opened its port, in Unix nanoseconds. It distinguishes clones.
 	Started int64 `json:"started,omitempty"`
-	// Want is the node ID that the dialer expects to reach; empty means any node.
-	Want string `json:"want,omitempty"`
-	// Refused says why there will be no connection, as one of the refusals; empty
+	// WantNodeID is the node ID that the dialer expects to reach; empty means any node.
+	WantNodeID string `json:"want,omitempty"`
+	// RejectReason says why there will be no connection, as one of the refusals; empty
 	// means that there is one.
-	Refused string `json:"refused,omitempty"`
+	RejectReason string `json:"refused,omitempty"`
 }
 
 // Refusals that a hello may carry.
 const (
-	refusedForeign   = "foreign_cluster"
-	refusedWrongNode = "wrong_node"
-	refusedBusy      = "busy"
-	refusedStopping  = "stopping"
+	rejectForeignCluster = "foreign_cluster"
+	rejectWrongNode      = "wrong_node"
+	rejectBusy           = "busy"
+	rejectStopping       = "stopping"
 )
 
 var errMalformedHello = errors.New("malformed hello")
@@ -80,7 +80,7 @@ func readHello(r io.Reader) (hello, error) {
 	if err := json.Unmarshal(body, &h); err != nil {
 		return hello{}, fmt.Errorf("%w: %w", errMalformedHello, err)
 	}
-	for _, s := range []string{h.Node, h.Cluster, h.Version, h.Address, h.Want, h.Refused} {
+	for _, s := range []string{h.Node, h.Cluster, h.Version, h.Address, h.WantNodeID, h.RejectReason} {
 		if len(s) > maxHelloFieldBytes || !utf8.ValidString(s) || strings.ContainsFunc(s, unicode.IsControl) {
 			return hello{}, fmt.Errorf("%w: a name is too long or contains control characters", errMalformedHello)
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 func TestHello(t *testing.T) {
-	want := hello{Node: "n1", Cluster: "c1", Version: "v1.2.3", Refused: refusedBusy}
+	want := hello{Node: "n1", Cluster: "c1", Version: "v1.2.3", RejectReason: rejectBusy}
 	var buf bytes.Buffer
 	if err := writeHello(&buf, want); err != nil {
 		t.Fatal(err)

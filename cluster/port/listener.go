@@ -18,8 +18,8 @@ type protocolListener struct {
 	closed   bool
 }
 
-func newProtocolListener(addr net.Addr, most int) *protocolListener {
-	return &protocolListener{addr: addr, queue: make(chan *Conn, most), done: make(chan struct{})}
+func newProtocolListener(addr net.Addr, backlog int) *protocolListener {
+	return &protocolListener{addr: addr, queue: make(chan *Conn, backlog), done: make(chan struct{})}
 }
 
 // reserve takes a place, or says why there is none, as one of the refusals.
@@ -28,9 +28,9 @@ func (l *protocolListener) reserve() (refused string) {
 	defer l.mu.Unlock()
 	switch {
 	case l.closed:
-		return refusedStopping
+		return rejectStopping
 	case l.reserved == cap(l.queue):
-		return refusedBusy
+		return rejectBusy
 	}
 	l.reserved++
 	return ""

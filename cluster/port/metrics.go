@@ -7,33 +7,33 @@ import (
 
 // Reasons why a connection was refused, as they are counted.
 const (
-	reasonNoTLS         = "no_tls"         // something else than TLS, or broken TLS
-	reasonWrongKey      = "wrong_key"      // a certificate by another key
-	reasonNoCertificate = "no_certificate" // none
-	reasonProtocol      = "protocol"       // one that is not spoken here
-	reasonHello         = "hello"          // malformed, or not by the one of the certificate
-	reasonForeign       = refusedForeign
-	reasonWrongNode     = refusedWrongNode // the dialer wants another node
-	reasonTimeout       = "timeout"
-	reasonClosed        = "closed"  // by the other side, before it was done
-	reasonEvicted       = "crowded" // pushed out by newer ones
-	reasonBusy          = refusedBusy
-	reasonStopping      = refusedStopping
+	reasonNoTLS          = "no_tls"         // something else than TLS, or broken TLS
+	reasonWrongKey       = "wrong_key"      // a certificate by another key
+	reasonNoCertificate  = "no_certificate" // none
+	reasonProtocol       = "protocol"       // one that is not spoken here
+	reasonBadHello       = "hello"          // malformed, or not by the one of the certificate
+	reasonForeignCluster = rejectForeignCluster
+	reasonWrongNode      = rejectWrongNode // the dialer wants another node
+	reasonTimeout        = "timeout"
+	reasonClosed         = "closed"  // by the other side, before it was done
+	reasonEvicted        = "crowded" // pushed out by newer ones
+	reasonBusy           = rejectBusy
+	reasonStopping       = rejectStopping
 
 	reasonIncompatible = "incompatible_version" // a different NodeProtocol
 )
 
 var rejectReasons = []string{
-	reasonNoTLS, reasonWrongKey, reasonNoCertificate, reasonProtocol, reasonHello,
-	reasonForeign, reasonWrongNode, reasonTimeout, reasonClosed, reasonEvicted, reasonBusy, reasonStopping, reasonIncompatible,
+	reasonNoTLS, reasonWrongKey, reasonNoCertificate, reasonProtocol, reasonBadHello,
+	reasonForeignCluster, reasonWrongNode, reasonTimeout, reasonClosed, reasonEvicted, reasonBusy, reasonStopping, reasonIncompatible,
 }
 
 // metrics is everything that this package measures.
 type metrics struct {
-	accepted *prometheus.CounterVec
-	refused  *prometheus.CounterVec
-	dials    *prometheus.CounterVec
-	dropped  prometheus.Counter
+	accepted     *prometheus.CounterVec
+	refused      *prometheus.CounterVec
+	dials        *prometheus.CounterVec
+	revokedConns prometheus.Counter
 }
 
 func newMetrics(p *Port, reg prometheus.Registerer) *metrics {
@@ -41,7 +41,7 @@ func newMetrics(p *Port, reg prometheus.Registerer) *metrics {
 		accepted: metric.CounterVec(reg, "orrery_port_accepted_total", "Connections of other nodes that were accepted, by protocol.", []string{"protocol"}),
 		refused:  metric.CounterVec(reg, "orrery_port_refused_total", "Connections to the cluster port that were refused, by reason.", []string{"reason"}),
 		dials:    metric.CounterVec(reg, "orrery_port_dials_total", "Connections to other nodes, by what became of them.", []string{"outcome"}),
-		dropped: metric.Counter(reg, "orrery_port_dropped_total",
+		revokedConns: metric.Counter(reg, "orrery_port_dropped_total",
 			"Connections that were closed because the key they were made with was dropped."),
 	}
 	for _, r := range rejectReasons {

@@ -15,18 +15,18 @@ import (
 
 // Port is the cluster port of one node. Its methods may be called from any goroutine.
 type Port struct {
-	cfg        Config
-	log        *slog.Logger
-	metrics    *metrics
-	tcp        *net.TCPListener
-	udp        *net.UDPConn
-	advertise  string
-	started    int64 // see hello.Started
-	tls        *tls.Config
-	listeners  map[string]*protocolListener
-	gate       *handshakeGate
-	warnings   warningLimiter
-	handshakes sync.WaitGroup // handshakes of others
+	cfg             Config
+	log             *slog.Logger
+	metrics         *metrics
+	tcp             *net.TCPListener
+	udp             *net.UDPConn
+	advertise       string
+	startedUnixNano int64 // see hello.Started
+	tls             *tls.Config
+	listeners       map[string]*protocolListener
+	gate            *handshakeGate
+	warnings        warningLimiter
+	handshakes      sync.WaitGroup // handshakes of others
 
 	mu     sync.Mutex
 	conns  map[*Conn]struct{}
@@ -41,7 +41,7 @@ func Listen(cfg Config) (*Port, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Port{cfg: cfg, log: cfg.Log, started: time.Now().UnixNano(), gate: newHandshakeGate(cfg.MaxHandshakes), conns: map[*Conn]struct{}{}, listeners: map[string]*protocolListener{}}
+	p := &Port{cfg: cfg, log: cfg.Log, startedUnixNano: time.Now().UnixNano(), gate: newHandshakeGate(cfg.MaxHandshakes), conns: map[*Conn]struct{}{}, listeners: map[string]*protocolListener{}}
 	if err := p.bind(); err != nil {
 		return nil, fmt.Errorf("the cluster port can't listen on %s: %w", cfg.Listen, err)
 	}
@@ -53,7 +53,7 @@ func Listen(cfg Config) (*Port, error) {
 	for _, proto := range protocols {
 		p.listeners[proto] = newProtocolListener(advertisedAddr(p.advertise), cfg.AcceptBacklog)
 	}
-	p.tls = cfg.Ring.ServerConfig(cfg.Node, protocols...)
+	p.tls = cfg.Keyring.ServerConfig(cfg.NodeID, protocols...)
 	p.metrics = newMetrics(p, cfg.Registerer)
 	return p, nil
 }
@@ -172,7 +172,7 @@ func (p *Port) trackConn(c *Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// Under mu: either this sees the change, or closeRevokedConns sees the connection.
-	if p.closed || !p.cfg.Ring.Has(c.keyID) {
+	if p.closed || !p.cfg.Keyring.HasKeyID(c.keyID) {
 		return false
 	}
 	p.conns[c] = struct{}{}
@@ -188,18 +188,18 @@ func (p *Port) untrackConn(c *Conn) {
 // closeRevokedConns closes the connections whose key is dropped.
 func (p *Port) closeRevokedConns(ctx context.Context) {
 	for {
-		changed := p.cfg.Ring.Changed()
+		changed := p.cfg.Keyring.Changed()
 		var dropped []*Conn
 		p.mu.Lock()
 		for c := range p.conns {
-			if !p.cfg.Ring.Has(c.keyID) {
+			if !p.cfg.Keyring.HasKeyID(c.keyID) {
 				dropped = append(dropped, c)
 			}
 		}
 		p.mu.Unlock()
 		for _, c := range dropped {
 			c.abort()
-			p.metrics.dropped.Inc()
+			p.metrics.revokedConns.Inc()
 		}
 		if len(dropped) > 0 {
 			p.log.InfoContext(ctx, "connections made with a dropped cluster key closed", obs.Count(len(dropped)))

@@ -47,7 +47,7 @@ func (l *logBuffer) String() string {
 func newRing(t testing.TB, keys ...string) *keyring.Ring {
 	t.Helper()
 	if len(keys) == 0 {
-		keys = []string{keyring.Generate()}
+		keys = []string{keyring.GenerateKey()}
 	}
 	r, err := keyring.New(keys...)
 	if err != nil {
@@ -56,11 +56,11 @@ func newRing(t testing.TB, keys ...string) *keyring.Ring {
 	return r
 }
 
-// start runs the port of node id on loopback.
-func start(t testing.TB, id string, ring *keyring.Ring, change func(*Config)) *testPort {
+// startTestPort runs the port of node id on loopback.
+func startTestPort(t testing.TB, id string, ring *keyring.Ring, change func(*Config)) *testPort {
 	t.Helper()
 	r := &testPort{reg: prometheus.NewRegistry()}
-	cfg := Config{Listen: "127.0.0.1:0", Node: id, Version: "test", Ring: ring, Registerer: r.reg}
+	cfg := Config{Listen: "127.0.0.1:0", NodeID: id, Version: "test", Keyring: ring, Registerer: r.reg}
 	if change != nil {
 		change(&cfg)
 	}
@@ -146,8 +146,8 @@ func (r *testPort) awaitMetric(t testing.TB, name, label string, least float64) 
 
 func TestDial(t *testing.T) {
 	ring := newRing(t)
-	inCluster := func(cfg *Config) { cfg.Cluster = func() string { return "c1" } }
-	a, b := start(t, "n1", ring, inCluster), start(t, "n2", ring, inCluster)
+	inCluster := func(cfg *Config) { cfg.ClusterID = func() string { return "c1" } }
+	a, b := startTestPort(t, "n1", ring, inCluster), startTestPort(t, "n2", ring, inCluster)
 	for _, proto := range []string{ProtoRaft, ProtoLink, ProtoGossip} {
 		t.Run(proto, func(t *testing.T) {
 			c, err := a.Dial(t.Context(), proto, b.Advertise(), "n2")
@@ -201,7 +201,7 @@ func TestDial(t *testing.T) {
 
 func TestPacketConn(t *testing.T) {
 	ring := newRing(t)
-	a, b := start(t, "n1", ring, nil), start(t, "n2", ring, nil)
+	a, b := startTestPort(t, "n1", ring, nil), startTestPort(t, "n2", ring, nil)
 	if a.PacketConn().LocalAddr().String() != a.Addr() {
 		t.Errorf("UDP is at %s, TCP at %s", a.PacketConn().LocalAddr(), a.Addr())
 	}
@@ -217,7 +217,7 @@ func TestPacketConn(t *testing.T) {
 }
 
 // startFakeServer accepts connections and does what answer says, nothing when it is nil.
-func startFakeServer(t *testing.T, answer func(net.Conn)) string {
+func startFakeServer(t *testing.T, respond func(net.Conn)) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -231,8 +231,8 @@ func startFakeServer(t *testing.T, answer func(net.Conn)) string {
 				return
 			}
 			t.Cleanup(func() { c.Close() })
-			if answer != nil {
-				go answer(c)
+			if respond != nil {
+				go respond(c)
 			}
 		}
 	}()
@@ -240,18 +240,18 @@ func startFakeServer(t *testing.T, answer func(net.Conn)) string {
 }
 
 func TestDial_errors(t *testing.T) {
-	key, other := keyring.Generate(), keyring.Generate()
+	key, other := keyring.GenerateKey(), keyring.GenerateKey()
 	in := func(id string) func(*Config) {
-		return func(cfg *Config) { cfg.Cluster = func() string { return id } }
+		return func(cfg *Config) { cfg.ClusterID = func() string { return id } }
 	}
-	target := start(t, "n2", newRing(t, key), in("c1"))
-	half := start(t, "n3", newRing(t, other, key), in("c1"))
-	full := start(t, "n4", newRing(t, key), func(cfg *Config) { cfg.AcceptBacklog = 1 })
-	gone := start(t, "n5", newRing(t, key), nil)
+	target := startTestPort(t, "n2", newRing(t, key), in("c1"))
+	half := startTestPort(t, "n3", newRing(t, other, key), in("c1"))
+	full := startTestPort(t, "n4", newRing(t, key), func(cfg *Config) { cfg.AcceptBacklog = 1 })
+	gone := startTestPort(t, "n5", newRing(t, key), nil)
 	gone.stop()
-	deaf := start(t, "n6", newRing(t, key), nil)
-	deaf.Listener(ProtoRaft).Close()
-	first := start(t, "n0", newRing(t, key), nil)
+	unresponsive := startTestPort(t, "n6", newRing(t, key), nil)
+	unresponsive.Listener(ProtoRaft).Close()
+	first := startTestPort(t, "n0", newRing(t, key), nil)
 	if c, err := first.Dial(t.Context(), ProtoRaft, full.Addr(), ""); err != nil {
 		t.Fatal(err)
 	} else {
@@ -274,7 +274,7 @@ func TestDial_errors(t *testing.T) {
 		{name: "no address", addr: "nonsense", kind: ErrUnreachable, text: "missing port"},
 		{name: "unknown protocol", addr: target.Addr(), proto: "orrery-raft/99", kind: ErrProtocol, text: "no protocol in common"},
 		{name: "no room", addr: full.Addr(), kind: ErrBusy, text: "takes no more connections"},
-		{name: "the protocol's listener is closed", addr: deaf.Addr(), kind: ErrUnreachable, text: "is stopping"},
+		{name: "the protocol's listener is closed", addr: unresponsive.Addr(), kind: ErrUnreachable, text: "is stopping"},
 		{name: "says nothing", addr: startFakeServer(t, nil), change: func(cfg *Config) { cfg.HandshakeTimeout = 20 * time.Millisecond }, kind: ErrUnreachable, text: "took too long"},
 		{name: "hangs up", addr: startFakeServer(t, func(c net.Conn) { c.Close() }), kind: ErrUnreachable, text: "closed the connection"},
 		{name: "speaks something else", addr: startFakeServer(t, func(c net.Conn) { _, _ = io.WriteString(c, "220 mail.example.org ESMTP\r\n") }), kind: ErrProtocol, text: "not the cluster port"},
@@ -287,7 +287,7 @@ func TestDial_errors(t *testing.T) {
 			if tt.proto == "" {
 				tt.proto = ProtoRaft
 			}
-			a := start(t, "n1", newRing(t, tt.keys...), tt.change)
+			a := startTestPort(t, "n1", newRing(t, tt.keys...), tt.change)
 			c, err := a.Dial(t.Context(), tt.proto, tt.addr, tt.node)
 			if err == nil {
 				c.Close()
@@ -308,7 +308,7 @@ func TestDial_errors(t *testing.T) {
 		})
 	}
 	t.Run("cancelled", func(t *testing.T) {
-		a := start(t, "n1", newRing(t, key), nil)
+		a := startTestPort(t, "n1", newRing(t, key), nil)
 		stop := errors.New("enough")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		if _, err := a.Dial(ctx, ProtoRaft, startFakeServer(t, func(net.Conn) { cancel(stop) }), ""); !errors.Is(err, stop) {
@@ -320,7 +320,7 @@ func TestDial_errors(t *testing.T) {
 		}
 	})
 	t.Run("the deadline has passed", func(t *testing.T) {
-		a := start(t, "n1", newRing(t, key), nil)
+		a := startTestPort(t, "n1", newRing(t, key), nil)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
 		_, err := a.Dial(ctx, ProtoRaft, startFakeServer(t, nil), "n2")
@@ -329,7 +329,7 @@ func TestDial_errors(t *testing.T) {
 		}
 	})
 	t.Run("no cluster yet", func(t *testing.T) {
-		a := start(t, "n1", newRing(t, key), nil)
+		a := startTestPort(t, "n1", newRing(t, key), nil)
 		c, err := a.Dial(t.Context(), ProtoRaft, target.Addr(), "n2")
 		if err != nil {
 			t.Fatal(err)
@@ -342,9 +342,9 @@ func TestDial_errors(t *testing.T) {
 
 // TestKeyRotation changes the key under connections in both directions.
 func TestKeyRotation(t *testing.T) {
-	old, fresh := keyring.Generate(), keyring.Generate()
+	old, fresh := keyring.GenerateKey(), keyring.GenerateKey()
 	ringA, ringB := newRing(t, old), newRing(t, old)
-	a, b := start(t, "n1", ringA, nil), start(t, "n2", ringB, nil)
+	a, b := startTestPort(t, "n1", ringA, nil), startTestPort(t, "n2", ringB, nil)
 	a.serveEcho(ProtoLink)
 	b.serveEcho(ProtoLink)
 	dial := func() (ab, ba *Conn) {
@@ -360,7 +360,7 @@ func TestKeyRotation(t *testing.T) {
 	}
 	set := func(r *keyring.Ring, keys ...string) {
 		t.Helper()
-		if _, err := r.Set(keys...); err != nil {
+		if _, err := r.SetKeys(keys...); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -395,7 +395,7 @@ func TestKeyRotation(t *testing.T) {
 
 func TestShutdown(t *testing.T) {
 	ring := newRing(t)
-	a, b := start(t, "n1", ring, nil), start(t, "n2", ring, nil)
+	a, b := startTestPort(t, "n1", ring, nil), startTestPort(t, "n2", ring, nil)
 	b.serveEcho(ProtoLink)
 	kept, err := a.Dial(t.Context(), ProtoLink, b.Addr(), "n2")
 	if err != nil {
@@ -424,7 +424,7 @@ func TestShutdown(t *testing.T) {
 		t.Errorf("UDP: %v", err)
 	}
 	b.Close()
-	again := start(t, "n2", ring, func(cfg *Config) { cfg.Listen = b.Addr() })
+	again := startTestPort(t, "n2", ring, func(cfg *Config) { cfg.Listen = b.Addr() })
 	if again.Addr() != b.Addr() {
 		t.Errorf("listening at %s again, want %s", again.Addr(), b.Addr())
 	}
@@ -432,15 +432,15 @@ func TestShutdown(t *testing.T) {
 
 func TestListen_errors(t *testing.T) {
 	ring := newRing(t)
-	taken := start(t, "n1", ring, nil)
+	taken := startTestPort(t, "n1", ring, nil)
 	for name, cfg := range map[string]Config{
-		"taken":               {Listen: taken.Addr(), Node: "n2", Ring: ring},
-		"no port":             {Listen: "127.0.0.1", Node: "n2", Ring: ring},
-		"not an address here": {Listen: "192.0.2.1:0", Node: "n2", Ring: ring},
-		"no listen":           {Node: "n2", Ring: ring},
-		"no node":             {Listen: "127.0.0.1:0", Ring: ring},
-		"no ring":             {Listen: "127.0.0.1:0", Node: "n2"},
-		"advertises nothing":  {Listen: "127.0.0.1:0", Advertise: "0.0.0.0", Node: "n2", Ring: ring},
+		"taken":               {Listen: taken.Addr(), NodeID: "n2", Keyring: ring},
+		"no port":             {Listen: "127.0.0.1", NodeID: "n2", Keyring: ring},
+		"not an address here": {Listen: "192.0.2.1:0", NodeID: "n2", Keyring: ring},
+		"no listen":           {NodeID: "n2", Keyring: ring},
+		"no node":             {Listen: "127.0.0.1:0", Keyring: ring},
+		"no ring":             {Listen: "127.0.0.1:0", NodeID: "n2"},
+		"advertises nothing":  {Listen: "127.0.0.1:0", Advertise: "0.0.0.0", NodeID: "n2", Keyring: ring},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if p, err := Listen(cfg); err == nil {

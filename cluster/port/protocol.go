@@ -9,19 +9,19 @@ import "fmt"
 // the first release; see docs/compatibility.md.
 const NodeProtocol = 9
 
-// incompatibility explains why two nodes cannot be in the same cluster. It returns "" if they can.
-func incompatibility(mine, theirs hello) string {
-	if mine.Protocol == theirs.Protocol {
+// incompatibilityReason explains why two nodes cannot be in the same cluster. It returns "" if they can.
+func incompatibilityReason(local, remote hello) string {
+	if local.Protocol == remote.Protocol {
 		return ""
 	}
 	return fmt.Sprintf("node %s (version %s) uses node protocol %d, but node %s (version %s) uses node protocol %d; %s",
-		theirs.Node, theirs.Version, max(theirs.Protocol, 1), mine.Node, mine.Version, mine.Protocol, sameVersionAdvice)
+		remote.Node, remote.Version, max(remote.Protocol, 1), local.Node, local.Version, local.Protocol, sameVersionAdvice)
 }
 
 const sameVersionAdvice = "stop all nodes, then start them all with the newer version"
 
-// incompatibleRefusal returns the refusal for a node with another protocol. It is a complete
+// incompatibleRejectReason returns the refusal for a node with another protocol. It is a complete
 // message because builds with protocol 1 do not check the protocol and only print this text.
-func incompatibleRefusal(mine hello) string {
-	return fmt.Sprintf("incompatible version: it requires node protocol %d; %s", mine.Protocol, sameVersionAdvice)
+func incompatibleRejectReason(local hello) string {
+	return fmt.Sprintf("incompatible version: it requires node protocol %d; %s", local.Protocol, sameVersionAdvice)
 }

@@ -15,7 +15,7 @@ func TestIncompatibleNodes(t *testing.T) {
 	ring := newRing(t)
 	for _, protocol := range []int{0, NodeProtocol + 1} {
 		var logged logBuffer
-		node := start(t, "n1", ring, func(cfg *Config) { cfg.Log = slog.New(slog.NewTextHandler(&logged, nil)) })
+		node := startTestPort(t, "n1", ring, func(cfg *Config) { cfg.Log = slog.New(slog.NewTextHandler(&logged, nil)) })
 		node.serveEcho(ProtoRaft)
 		peer := hello{Node: "n2", Version: "other", Protocol: protocol}
 
@@ -26,7 +26,7 @@ func TestIncompatibleNodes(t *testing.T) {
 		if err := writeHello(conn, peer); err != nil {
 			t.Fatal(err)
 		}
-		if reply, err := readHello(conn); err != nil || !strings.Contains(reply.Refused, "incompatible version") {
+		if reply, err := readHello(conn); err != nil || !strings.Contains(reply.RejectReason, "incompatible version") {
 			t.Errorf("protocol %d: the reply is %+v, error %v", protocol, reply, err)
 		}
 		if checkEcho(conn, "x") == nil {

@@ -20,7 +20,7 @@ func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) 
 	}
 	var all []command.Result
 	for len(items) > 0 {
-		n, weight := p.firstPart(items)
+		n, weight := p.nextPartSize(items)
 		results, err := p.proposePart(ctx, items[:n], weight)
 		switch {
 		case all == nil && (err != nil || n == len(items)):
@@ -33,19 +33,19 @@ func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) 
 	return all, nil
 }
 
-// firstPart returns how many items fit into one entry, at least one, and their weight.
-func (p *Proposer) firstPart(items []command.Item) (n int, weight int64) {
+// nextPartSize returns how many items fit into one entry, at least one, and their weight.
+func (p *Proposer) nextPartSize(items []command.Item) (n int, weight int64) {
 	for size := 0; n < min(len(items), p.cfg.MaxEntryItems); n++ {
 		if size += items[n].Size(); size > p.cfg.MaxEntryBytes && n > 0 {
 			break
 		}
 	}
-	n, touch := p.cfg.EstimateTouchedRows(items[:n], p.cfg.MaxTouchedBytes)
+	n, touchedBytes := p.cfg.EstimateTouchedRows(items[:n], p.cfg.MaxTouchedBytes)
 	size := 0
 	for i := range n {
 		size += items[i].Size()
 	}
-	return n, max(weightOf(n, p.cfg.MaxEntryItems), weightOf(size, p.cfg.MaxEntryBytes), weightOf(touch, p.cfg.MaxTouchedBytes))
+	return n, max(weightOf(n, p.cfg.MaxEntryItems), weightOf(size, p.cfg.MaxEntryBytes), weightOf(touchedBytes, p.cfg.MaxTouchedBytes))
 }
 
 // weightOf returns n/limit in units of weight, rounded up.
@@ -56,15 +56,15 @@ func weightOf(n, limit int) int64 {
 // proposePart waits for the background budget and proposes items.
 func (p *Proposer) proposePart(ctx context.Context, items []command.Item, weight int64) ([]command.Result, error) {
 	select {
-	case p.backgroundTurn <- struct{}{}:
+	case p.backgroundLock <- struct{}{}:
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	err := p.background.AcquireWait(ctx, weight)
-	<-p.backgroundTurn
+	err := p.backgroundBudget.AcquireWait(ctx, weight)
+	<-p.backgroundLock
 	if err != nil {
 		return nil, err
 	}
-	defer p.background.Release(weight)
+	defer p.backgroundBudget.Release(weight)
 	return p.Propose(ctx, items)
 }

@@ -27,11 +27,11 @@ func appendCalls(b []byte, calls []*call, version string) ([]byte, error) {
 	return e.Append(b)
 }
 
-// outdatedError is returned for calls of a newer version with something in them that
+// unknownFieldsError is returned for calls of a newer version with something in them that
 // this one doesn't know: it would be lost, because the leader encodes them anew.
-type outdatedError struct{ version string }
+type unknownFieldsError struct{ version string }
 
-func (e *outdatedError) Error() string {
+func (e *unknownFieldsError) Error() string {
 	return fmt.Sprintf("forwarded calls: version %q has written fields that this version does not know", e.version)
 }
 
@@ -66,12 +66,12 @@ func decodeCalls(b []byte, version string) ([][]command.Item, error) {
 		return nil, err
 	}
 	if e.Version != version {
-		again, err := e.Append(nil)
+		reencoded, err := e.Append(nil)
 		if err != nil {
 			return nil, err
 		}
-		if len(again) < len(b) {
-			return nil, &outdatedError{e.Version}
+		if len(reencoded) < len(b) {
+			return nil, &unknownFieldsError{e.Version}
 		}
 	}
 	rest := e.Items
@@ -94,10 +94,10 @@ type CallResult struct {
 }
 
 // AppendCallResults encodes an answer.
-func AppendCallResults(b []byte, applied uint64, verdicts []CallResult) (_ []byte, err error) {
+func AppendCallResults(b []byte, applied uint64, callResults []CallResult) (_ []byte, err error) {
 	b = msgp.AppendUint64(b, applied)
-	b = msgp.AppendArrayHeader(b, uint32(len(verdicts))) //nolint:gosec // as many as there were calls
-	for _, v := range verdicts {
+	b = msgp.AppendArrayHeader(b, uint32(len(callResults))) //nolint:gosec // as many as there were calls
+	for _, v := range callResults {
 		if v.Err != nil {
 			b = msgp.AppendBool(b, false)
 			if b, err = v.Err.MarshalMsg(b); err != nil {
@@ -117,7 +117,7 @@ func AppendCallResults(b []byte, applied uint64, verdicts []CallResult) (_ []byt
 }
 
 // decodeCallResults reads the answer to a request of that many calls.
-func decodeCallResults(b []byte, calls int) (applied uint64, verdicts []CallResult, err error) {
+func decodeCallResults(b []byte, calls int) (applied uint64, callResults []CallResult, err error) {
 	if applied, b, err = msgp.ReadUint64Bytes(b); err != nil {
 		return 0, nil, err
 	}
@@ -128,16 +128,16 @@ func decodeCallResults(b []byte, calls int) (applied uint64, verdicts []CallResu
 	if int(n) != calls {
 		return 0, nil, errMalformedForward
 	}
-	verdicts = make([]CallResult, n)
-	for i := range verdicts {
-		if b, err = verdicts[i].decode(b); err != nil {
+	callResults = make([]CallResult, n)
+	for i := range callResults {
+		if b, err = callResults[i].decode(b); err != nil {
 			return 0, nil, err
 		}
 	}
 	if len(b) > 0 {
 		return 0, nil, errMalformedForward
 	}
-	return applied, verdicts, nil
+	return applied, callResults, nil
 }
 
 func (v *CallResult) decode(b []byte) ([]byte, error) {

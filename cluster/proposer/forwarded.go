@@ -22,43 +22,43 @@ func ClearAssignments(items []command.Item) {
 }
 
 // sendCalls has the leader record calls.
-func (f *Forwarder) sendCalls(ctx context.Context, leader string, calls []*call) (applied uint64, verdicts []CallResult, err error) {
+func (f *Forwarder) sendCalls(ctx context.Context, leader string, calls []*call) (applied uint64, callResults []CallResult, err error) {
 	body, err := appendCalls(nil, calls, f.cfg.Version)
 	if err != nil {
 		return 0, nil, err
 	}
-	f.requests.Inc()
-	answer, err := f.cfg.Call(ctx, leader, MethodPropose, body)
+	f.requestsTotal.Inc()
+	resp, err := f.cfg.Call(ctx, leader, MethodPropose, body)
 	switch {
 	case err == nil:
 	case ctx.Err() != nil, job.KindOf(err) == job.Internal:
 		return 0, nil, job.ErrOutcomeUnknown
-	case len(calls) > 1 && isOutdated(err):
+	case len(calls) > 1 && isLeaderOutdated(err):
 		return f.sendEach(ctx, leader, calls)
 	default:
 		return 0, nil, err
 	}
-	applied, verdicts, err = decodeCallResults(answer, len(calls))
+	applied, callResults, err = decodeCallResults(resp, len(calls))
 	if err != nil {
 		f.cfg.Log.WarnContext(ctx, "the leader's answer can't be read", obs.Node(leader), obs.Err(err))
 		return 0, nil, job.ErrOutcomeUnknown
 	}
-	return applied, verdicts, nil
+	return applied, callResults, nil
 }
 
 // sendEach is sendCalls one by one, after a leader of an older version has refused all
 // of them because of something in one.
-func (f *Forwarder) sendEach(ctx context.Context, leader string, calls []*call) (applied uint64, verdicts []CallResult, _ error) {
-	verdicts = make([]CallResult, len(calls))
+func (f *Forwarder) sendEach(ctx context.Context, leader string, calls []*call) (applied uint64, callResults []CallResult, _ error) {
+	callResults = make([]CallResult, len(calls))
 	for i := range calls {
 		index, one, err := f.sendCalls(ctx, leader, calls[i:i+1])
 		if err != nil {
-			verdicts[i].Err = asJobError(err)
+			callResults[i].Err = asJobError(err)
 			continue
 		}
-		applied, verdicts[i] = max(applied, index), one[0]
+		applied, callResults[i] = max(applied, index), one[0]
 	}
-	return applied, verdicts, nil
+	return applied, callResults, nil
 }
 
 // setForwardedResult gives a forwarded call what the leader says.
@@ -86,18 +86,18 @@ func (c *call) setForwardedResult(applied uint64, v CallResult) {
 // ProposeForwarded records the calls that another node has forwarded, as one call. screen
 // returns the items of a call that may be recorded now, and what puts the refusals of the
 // others between their results.
-func (p *Proposer) ProposeForwarded(ctx context.Context, calls [][]command.Item, screen func([]command.Item) ([]command.Item, func([]command.Result) []command.Result, error)) ([]CallResult, error) {
-	verdicts := make([]CallResult, len(calls))
-	fills := make([]func([]command.Result) []command.Result, len(calls))
+func (p *Proposer) ProposeForwarded(ctx context.Context, calls [][]command.Item, admit func([]command.Item) ([]command.Item, func([]command.Result) []command.Result, error)) ([]CallResult, error) {
+	callResults := make([]CallResult, len(calls))
+	mergeFuncs := make([]func([]command.Result) []command.Result, len(calls))
 	var items []command.Item
 	for i, c := range calls {
 		ClearAssignments(c)
 		_, err := validatedSize(c)
 		if err == nil {
-			calls[i], fills[i], err = screen(c)
+			calls[i], mergeFuncs[i], err = admit(c)
 		}
 		if err != nil {
-			verdicts[i].Err = asJobError(err)
+			callResults[i].Err = asJobError(err)
 			continue
 		}
 		items = append(items, calls[i]...)
@@ -107,32 +107,32 @@ func (p *Proposer) ProposeForwarded(ctx context.Context, calls [][]command.Item,
 		return nil, err
 	}
 	for i, c := range calls {
-		if verdicts[i].Err != nil {
+		if callResults[i].Err != nil {
 			continue
 		}
-		verdicts[i].Results, results = results[:len(c):len(c)], results[len(c):]
-		if fills[i] != nil {
-			verdicts[i].Results = fills[i](verdicts[i].Results)
+		callResults[i].Results, results = results[:len(c):len(c)], results[len(c):]
+		if mergeFuncs[i] != nil {
+			callResults[i].Results = mergeFuncs[i](callResults[i].Results)
 		}
 	}
-	return verdicts, nil
+	return callResults, nil
 }
 
-// codeOutdated is the code with which an older leader refuses what it doesn't know.
-const codeOutdated = "leader_outdated"
+// codeLeaderOutdated is the code with which an older leader refuses what it doesn't know.
+const codeLeaderOutdated = "leader_outdated"
 
-func isOutdated(err error) bool {
+func isLeaderOutdated(err error) bool {
 	e, ok := errors.AsType[*job.Error](err)
-	return ok && e.Code == codeOutdated
+	return ok && e.Code == codeLeaderOutdated
 }
 
 // decodeFailureError is the answer to calls that decodeCalls could not read.
 func decodeFailureError(err error) error {
-	const code, hint = codeOutdated, "bring all nodes to the same version"
+	const code, hint = codeLeaderOutdated, "bring all nodes to the same version"
 	if e, ok := errors.AsType[*command.UnknownKindError](err); ok {
 		return job.Errorf(job.Unavailable, code, "the leader does not know commands of kind %d, which version %q has written", e.Kind, e.Version).WithHint(hint)
 	}
-	if e, ok := errors.AsType[*outdatedError](err); ok {
+	if e, ok := errors.AsType[*unknownFieldsError](err); ok {
 		return job.Errorf(job.Unavailable, code, "the leader does not know all options of this request, which version %q has forwarded", e.version).WithHint(hint)
 	}
 	return job.Errorf(job.Invalid, "malformed_forward", "the forwarded calls can't be read")

@@ -46,21 +46,21 @@ type ForwarderConfig struct {
 // leader. A request leaves at once when none is on its way; while some are, what comes
 // in waits and leaves together.
 type Forwarder struct {
-	cfg      ForwarderConfig
-	requests prometheus.Counter
-	send     func(ctx context.Context, leader string, calls []*call) (applied uint64, verdicts []CallResult, err error)
-	callPool sync.Pool
-	senders  sync.WaitGroup
-	ctx      context.Context //nolint:containedctx // of every request; end ends it
-	stop     context.CancelCauseFunc
+	cfg           ForwarderConfig
+	requestsTotal prometheus.Counter
+	send          func(ctx context.Context, leader string, calls []*call) (applied uint64, verdicts []CallResult, err error)
+	callPool      sync.Pool
+	senders       sync.WaitGroup
+	ctx           context.Context //nolint:containedctx // of every request; end ends it
+	stop          context.CancelCauseFunc
 
-	mu             sync.Mutex
-	waiting        []*call
-	items, bytes   int           // of what waits
-	spaceAvailable chan struct{} // callers wait for room here; nil while none does
-	route          *leaderRoute  // nil while no other node leads
-	formerRoute    *leaderRoute  // the one before
-	stopped        bool
+	mu                       sync.Mutex
+	queuedCalls              []*call
+	queuedItems, queuedBytes int           // of what waits
+	spaceAvailable           chan struct{} // callers wait for room here; nil while none does
+	route                    *leaderRoute  // nil while no other node leads
+	formerRoute              *leaderRoute  // the one before
+	stopped                  bool
 }
 
 // leaderRoute is what is on its way to one leader.
@@ -74,7 +74,7 @@ type leaderRoute struct {
 // NewForwarder makes a forwarder that knows no leader.
 func NewForwarder(cfg ForwarderConfig) *Forwarder {
 	f := &Forwarder{cfg: cfg}
-	f.requests = metric.Counter(cfg.Registerer, "orrery_cluster_forwards_total",
+	f.requestsTotal = metric.Counter(cfg.Registerer, "orrery_cluster_forwards_total",
 		"Requests with the calls of this node's clients, sent to the leader.")
 	f.send = f.sendCalls
 	f.ctx, f.stop = context.WithCancelCause(context.Background())
@@ -119,14 +119,14 @@ func (f *Forwarder) recycle(c *call) {
 // enqueue waits for room and queues c. On an error c isn't queued.
 func (f *Forwarder) enqueue(ctx context.Context, c *call) error {
 	f.mu.Lock()
-	for f.route != nil && !f.stopped && f.items > 0 && (f.items+len(c.items) > f.cfg.MaxQueuedItems || f.bytes+c.size > f.cfg.MaxQueuedBytes) {
+	for f.route != nil && !f.stopped && f.queuedItems > 0 && (f.queuedItems+len(c.items) > f.cfg.MaxQueuedItems || f.queuedBytes+c.size > f.cfg.MaxQueuedBytes) {
 		if f.spaceAvailable == nil {
 			f.spaceAvailable = make(chan struct{})
 		}
-		room := f.spaceAvailable
+		spaceAvailable := f.spaceAvailable
 		f.mu.Unlock()
 		select {
-		case <-room:
+		case <-spaceAvailable:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -139,16 +139,16 @@ func (f *Forwarder) enqueue(ctx context.Context, c *call) error {
 	case f.route == nil:
 		return job.ErrNotLeader
 	}
-	f.waiting = append(f.waiting, c)
-	f.items += len(c.items)
-	f.bytes += c.size
+	f.queuedCalls = append(f.queuedCalls, c)
+	f.queuedItems += len(c.items)
+	f.queuedBytes += c.size
 	f.maybeStartSender()
 	return nil
 }
 
 // maybeStartSender begins a request when one more is allowed. The caller holds mu.
 func (f *Forwarder) maybeStartSender() {
-	if l := f.route; l != nil && len(f.waiting) > 0 && l.inflight < maxInflightForwards {
+	if l := f.route; l != nil && len(f.queuedCalls) > 0 && l.inflight < maxInflightForwards {
 		l.inflight++
 		f.senders.Go(func() { f.sendLoop(l) })
 	}
@@ -161,13 +161,13 @@ func (f *Forwarder) sendLoop(l *leaderRoute) {
 		if len(batch) == 0 {
 			return
 		}
-		applied, verdicts, err := f.send(l.ctx, l.leader, batch)
+		applied, callResults, err := f.send(l.ctx, l.leader, batch)
 		for i, c := range batch {
 			if err != nil {
 				c.finish(callTaken, nil, err)
 				continue
 			}
-			c.setForwardedResult(applied, verdicts[i])
+			c.setForwardedResult(applied, callResults[i])
 		}
 	}
 }
@@ -180,15 +180,15 @@ func (f *Forwarder) dequeueBatch(l *leaderRoute) []*call {
 	f.yieldToCallers()
 	var batch []*call
 	items, size := 0, 0
-	for len(f.waiting) > 0 && f.route == l {
-		c := f.waiting[0]
+	for len(f.queuedCalls) > 0 && f.route == l {
+		c := f.queuedCalls[0]
 		if len(batch) > 0 && (items+len(c.items) > maxForwardItems || size+c.size > maxForwardBytes) {
 			break
 		}
-		f.waiting[0] = nil
-		f.waiting = f.waiting[1:]
-		f.items -= len(c.items)
-		f.bytes -= c.size
+		f.queuedCalls[0] = nil
+		f.queuedCalls = f.queuedCalls[1:]
+		f.queuedItems -= len(c.items)
+		f.queuedBytes -= c.size
 		if !c.state.CompareAndSwap(callQueued, callTaken) {
 			continue // the caller has gone
 		}
@@ -207,11 +207,11 @@ func (f *Forwarder) dequeueBatch(l *leaderRoute) []*call {
 func (f *Forwarder) yieldToCallers() {
 	const rounds = 4
 	for range rounds {
-		before := f.items
+		before := f.queuedItems
 		f.mu.Unlock()
 		runtime.Gosched()
 		f.mu.Lock()
-		if f.items == before || f.items >= maxForwardItems {
+		if f.queuedItems == before || f.queuedItems >= maxForwardItems {
 			return
 		}
 	}
@@ -246,7 +246,7 @@ func (f *Forwarder) SetLeader(id string) {
 		}
 		return
 	}
-	f.failWaiting(job.ErrNotLeader)
+	f.failQueuedCalls(job.ErrNotLeader)
 }
 
 // SetLocalLeader is called when this node leads.
@@ -264,12 +264,12 @@ func (f *Forwarder) expireFormerRoute() {
 	}
 }
 
-// failWaiting answers everything that waits. The caller holds mu.
-func (f *Forwarder) failWaiting(err error) {
-	for _, c := range f.waiting {
+// failQueuedCalls answers everything that waits. The caller holds mu.
+func (f *Forwarder) failQueuedCalls(err error) {
+	for _, c := range f.queuedCalls {
 		c.finish(callQueued, nil, err)
 	}
-	f.waiting, f.items, f.bytes = nil, 0, 0
+	f.queuedCalls, f.queuedItems, f.queuedBytes = nil, 0, 0
 	f.signalSpace()
 }
 
@@ -277,7 +277,7 @@ func (f *Forwarder) failWaiting(err error) {
 func (f *Forwarder) Shutdown() {
 	f.mu.Lock()
 	f.stopped = true
-	f.failWaiting(job.ErrClosed)
+	f.failQueuedCalls(job.ErrClosed)
 	f.mu.Unlock()
 	f.stop(job.ErrOutcomeUnknown)
 	f.senders.Wait()

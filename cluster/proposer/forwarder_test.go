@@ -38,7 +38,7 @@ func TestForwarderCancelsRequestsToHungLeader(t *testing.T) {
 					done <- err
 				}()
 				synctest.Wait()
-				began := time.Now()
+				start := time.Now()
 				for _, id := range tt.leaders {
 					if id == "this" {
 						f.SetLocalLeader()
@@ -49,7 +49,7 @@ func TestForwarderCancelsRequestsToHungLeader(t *testing.T) {
 				if err := <-done; !errors.Is(err, job.ErrOutcomeUnknown) {
 					t.Errorf("it ends with %v", err)
 				}
-				if took := time.Since(began); took != tt.want {
+				if took := time.Since(start); took != tt.want {
 					t.Errorf("after %v, want %v", took, tt.want)
 				}
 			})

@@ -7,18 +7,18 @@ import (
 
 // metrics is what a proposer measures.
 type metrics struct {
-	items, bytes, commit prometheus.Histogram
-	ok, unknown, refused prometheus.Counter
+	entryItems, entryBytes, commitSeconds prometheus.Histogram
+	ok, unknown, refused                  prometheus.Counter
 }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
 	proposals := metric.CounterVec(reg, "orrery_cluster_proposals_total", "Commands proposed, by what became of them.", []string{"outcome"})
 	return &metrics{
-		items: metric.Histogram(reg, "orrery_cluster_entry_items", "Commands in one log entry.",
+		entryItems: metric.Histogram(reg, "orrery_cluster_entry_items", "Commands in one log entry.",
 			prometheus.ExponentialBuckets(1, 2, 11)),
-		bytes: metric.Histogram(reg, "orrery_cluster_entry_bytes", "Size of one log entry.",
+		entryBytes: metric.Histogram(reg, "orrery_cluster_entry_bytes", "Size of one log entry.",
 			prometheus.ExponentialBuckets(256, 4, 8)),
-		commit: metric.Histogram(reg, "orrery_cluster_commit_seconds", "Time from proposing an entry to having applied it.",
+		commitSeconds: metric.Histogram(reg, "orrery_cluster_commit_seconds", "Time from proposing an entry to having applied it.",
 			prometheus.ExponentialBuckets(0.0002, 2, 16)),
 		ok:      proposals.WithLabelValues("ok"),
 		unknown: proposals.WithLabelValues("unknown"),

@@ -25,7 +25,7 @@ type inflightEntry struct {
 	parts        []callPart
 	size         int // upper bound, bytes
 	touchedBytes int // of rows, bytes
-	done         func([]command.Result, error)
+	onResults    func([]command.Result, error)
 	future       raft.ApplyFuture
 	start        time.Time
 }
@@ -40,8 +40,8 @@ func (e *inflightEntry) reset() {
 type Config struct {
 	// Version of the program is written into every entry.
 	Version string
-	// Prepare is called for each entry just before it is encoded; see cluster.Config.
-	Prepare func(items []command.Item) (done func([]command.Result, error))
+	// PrepareEntry is called for each entry just before it is encoded; see cluster.Config.
+	PrepareEntry func(items []command.Item) (done func([]command.Result, error))
 	// Apply hands an entry to raft.
 	Apply func(data []byte) raft.ApplyFuture
 	// OnCommit is called after each entry that was recorded; it must not wait.
@@ -68,32 +68,32 @@ type Proposer struct {
 	metrics *metrics
 	queue   *callQueue
 
-	// background is the budget of ProposeBackground. Callers wait for it in order, while they hold
-	// backgroundTurn, so that small calls cannot starve a large one.
-	background     *memory.Pool
-	backgroundTurn chan struct{}
+	// backgroundBudget is the budget of ProposeBackground. Callers wait for it in order, while they hold
+	// backgroundLock, so that small calls cannot starve a large one.
+	backgroundBudget *memory.Pool
+	backgroundLock   chan struct{}
 
 	callPool    sync.Pool
 	freeEntries chan *inflightEntry // capacity depth+1: one being filled, the others in flight
 	inflight    chan *inflightEntry // capacity depth, in the order of the log
-	scratch     []byte              // the proposer's encoding buffer
+	encodeBuf   []byte              // the proposer's encoding buffer
 
-	mu         sync.Mutex
-	unanswered map[*inflightEntry]struct{} // proposed and not answered
+	mu             sync.Mutex
+	pendingEntries map[*inflightEntry]struct{} // proposed and not answered
 }
 
 // New makes a proposer that is closed: it refuses calls until Open.
 func New(cfg Config) *Proposer {
 	p := &Proposer{
-		cfg:         cfg,
-		queue:       newCallQueue(cfg),
-		metrics:     newMetrics(cfg.Registerer),
-		freeEntries: make(chan *inflightEntry, maxInflightEntries+1),
-		inflight:    make(chan *inflightEntry, maxInflightEntries),
-		unanswered:  map[*inflightEntry]struct{}{},
+		cfg:            cfg,
+		queue:          newCallQueue(cfg),
+		metrics:        newMetrics(cfg.Registerer),
+		freeEntries:    make(chan *inflightEntry, maxInflightEntries+1),
+		inflight:       make(chan *inflightEntry, maxInflightEntries),
+		pendingEntries: map[*inflightEntry]struct{}{},
 
-		background:     memory.NewPool("background", maxInflightEntries*fullEntryWeight),
-		backgroundTurn: make(chan struct{}, 1),
+		backgroundBudget: memory.NewPool("background", maxInflightEntries*fullEntryWeight),
+		backgroundLock:   make(chan struct{}, 1),
 	}
 	p.callPool.New = func() any { return &call{done: make(chan struct{}, 1)} }
 	for range maxInflightEntries + 1 {
@@ -112,25 +112,25 @@ func (p *Proposer) Close(err error) { p.queue.close(err) }
 // Shutdown closes the proposer for good; Run returns.
 func (p *Proposer) Shutdown(err error) { p.queue.shutdown(err) }
 
-// Queued returns how many commands wait.
-func (p *Proposer) Queued() int { return p.queue.queuedItems() }
+// QueuedItems returns how many commands wait.
+func (p *Proposer) QueuedItems() int { return p.queue.queuedItems() }
 
 // QueueStats returns how many commands have ever come, and how many of them wait.
-func (p *Proposer) QueueStats() (came, waits uint64) { return p.queue.stats() }
+func (p *Proposer) QueueStats() (total, queued uint64) { return p.queue.stats() }
 
 // InFlight returns how many entries are proposed and not answered.
 func (p *Proposer) InFlight() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.unanswered)
+	return len(p.pendingEntries)
 }
 
 // Run proposes until Shutdown is called, and returns when everything in flight has its answer.
 func (p *Proposer) Run() {
-	var answers sync.WaitGroup
-	answers.Go(p.completeLoop)
+	var wg sync.WaitGroup
+	wg.Go(p.completeLoop)
 	p.proposeLoop()
-	answers.Wait()
+	wg.Wait()
 }
 
 // Propose records items and waits for their results.
@@ -148,9 +148,9 @@ func (p *Proposer) Propose(ctx context.Context, items []command.Item) ([]command
 	c := p.callPool.Get().(*call) //nolint:errcheck // the pool holds nothing else
 	c.items, c.size = items, size
 	for end := 0; end < len(items); {
-		n, touch := p.cfg.EstimateTouchedRows(items[end:], p.cfg.MaxTouchedBytes)
+		n, touchedBytes := p.cfg.EstimateTouchedRows(items[end:], p.cfg.MaxTouchedBytes)
 		end += n
-		c.spans = append(c.spans, itemSpan{end: end, touchedBytes: touch})
+		c.spans = append(c.spans, itemSpan{end: end, touchedBytes: touchedBytes})
 	}
 	if err := p.queue.push(ctx, c); err != nil {
 		p.recycle(c)
@@ -185,9 +185,9 @@ func validatedSize(items []command.Item) (int, error) {
 		switch {
 		case items[i].Command == nil:
 			return 0, fmt.Errorf("propose: item %d has no command", i)
-		case items[i].Request != nil && (items[i].Request.ID == "" || len(items[i].Request.ID) > command.MaxRequestID):
+		case items[i].Request != nil && (items[i].Request.ID == "" || len(items[i].Request.ID) > command.MaxRequestIDBytes):
 			return 0, job.Errorf(job.Invalid, "request_id_too_long", "a request id may have 1 to %d bytes, this one has %d",
-				command.MaxRequestID, len(items[i].Request.ID))
+				command.MaxRequestIDBytes, len(items[i].Request.ID))
 		case len(items[i].Namespace) > command.MaxNameBytes || len(items[i].Actor) > command.MaxNameBytes:
 			return 0, job.Errorf(job.Invalid, "name_too_long", "the name of a namespace or a token may have %d bytes", command.MaxNameBytes)
 		}
@@ -208,17 +208,17 @@ func (p *Proposer) proposeLoop() {
 		if !p.queue.nextEntry(e) {
 			return
 		}
-		e.done = p.cfg.Prepare(e.items)
-		p.metrics.items.Observe(float64(len(e.items)))
+		e.onResults = p.cfg.PrepareEntry(e.items)
+		p.metrics.entryItems.Observe(float64(len(e.items)))
 		data, err := p.encode(e.items)
 		if err != nil {
 			p.finishEntry(e, nil, err)
 			continue
 		}
-		p.metrics.bytes.Observe(float64(len(data)))
+		p.metrics.entryBytes.Observe(float64(len(data)))
 		e.start = time.Now()
 		p.mu.Lock()
-		p.unanswered[e] = struct{}{}
+		p.pendingEntries[e] = struct{}{}
 		p.mu.Unlock()
 		e.future = p.cfg.Apply(data)
 		p.inflight <- e
@@ -228,13 +228,13 @@ func (p *Proposer) proposeLoop() {
 // encode returns a log entry of exactly the size needed: raft keeps it for a while.
 func (p *Proposer) encode(items []command.Item) ([]byte, error) {
 	e := command.Entry{Time: job.TimeOf(wallclock.Now()), Version: p.cfg.Version, Items: items}
-	b, err := e.Append(p.scratch[:0])
+	b, err := e.Append(p.encodeBuf[:0])
 	if err != nil {
 		return nil, err
 	}
-	p.scratch = b
+	p.encodeBuf = b
 	if cap(b) > 4*p.cfg.MaxEntryBytes {
-		p.scratch = nil
+		p.encodeBuf = nil
 	}
 	return command.Compress(b), nil
 }
@@ -242,16 +242,16 @@ func (p *Proposer) encode(items []command.Item) ([]byte, error) {
 // completeLoop answers entries in the order of the log until propose has returned.
 func (p *Proposer) completeLoop() {
 	for e := range p.inflight {
-		results, err := Await(e.future)
+		results, err := AwaitApply(e.future)
 		if err == nil && len(results) != len(e.items) {
 			err = fmt.Errorf("the state machine gave %d results for %d commands", len(results), len(e.items))
 			p.cfg.Fail(err)
 			err = job.ErrOutcomeUnknown
 		}
-		p.metrics.commit.Observe(time.Since(e.start).Seconds())
+		p.metrics.commitSeconds.Observe(time.Since(e.start).Seconds())
 		p.mu.Lock()
-		_, ok := p.unanswered[e]
-		delete(p.unanswered, e)
+		_, ok := p.pendingEntries[e]
+		delete(p.pendingEntries, e)
 		p.mu.Unlock()
 		if ok {
 			p.finishEntry(e, results, err)
@@ -266,16 +266,16 @@ func (p *Proposer) completeLoop() {
 func (p *Proposer) AbortInFlight() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for e := range p.unanswered {
-		delete(p.unanswered, e)
+	for e := range p.pendingEntries {
+		delete(p.pendingEntries, e)
 		for i := range e.parts {
-			p.queue.deliver(e.parts[i], nil, job.ErrOutcomeUnknown)
+			p.queue.deliverResults(e.parts[i], nil, job.ErrOutcomeUnknown)
 		}
 	}
 }
 
-// Await waits for raft's answer, and says what it means for the caller.
-func Await(f raft.ApplyFuture) ([]command.Result, error) {
+// AwaitApply waits for raft's answer, and says what it means for the caller.
+func AwaitApply(f raft.ApplyFuture) ([]command.Result, error) {
 	err := f.Error()
 	switch {
 	case err == nil:
@@ -291,9 +291,9 @@ func Await(f raft.ApplyFuture) ([]command.Result, error) {
 }
 
 func (p *Proposer) finishEntry(e *inflightEntry, results []command.Result, err error) {
-	e.done(results, err)
+	e.onResults(results, err)
 	for i := range e.parts {
-		p.queue.deliver(e.parts[i], results, err)
+		p.queue.deliverResults(e.parts[i], results, err)
 	}
 	switch n := float64(len(e.items)); {
 	case err == nil:

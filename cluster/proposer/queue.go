@@ -31,7 +31,7 @@ type call struct {
 	// For a call that doesn't fit into one entry, under the queue's lock.
 	nextItem       int  // items taken so far
 	pendingParts   int  // parts that are not answered yet
-	recorded       bool // some part is or may be in the log
+	maybeCommitted bool // some part is or may be in the log
 	partialResults []command.Result
 	partErr        error // of some part
 
@@ -49,15 +49,15 @@ type itemSpan struct {
 	touchedBytes int // bytes of rows that applying it loads
 }
 
-// span returns the span of the next item.
-func (c *call) span() itemSpan {
+// currentSpan returns the span of the next item.
+func (c *call) currentSpan() itemSpan {
 	return c.spans[sort.Search(len(c.spans), func(i int) bool { return c.spans[i].end > c.nextItem })]
 }
 
 // reset makes a call ready for its next use.
 func (c *call) reset() {
 	c.items, c.size, c.spans = nil, 0, c.spans[:0]
-	c.nextItem, c.pendingParts, c.recorded, c.partialResults, c.partErr = 0, 0, false, nil, nil
+	c.nextItem, c.pendingParts, c.maybeCommitted, c.partialResults, c.partErr = 0, 0, false, nil, nil
 	c.results, c.err, c.index = nil, nil, 0
 	c.state.Store(callQueued)
 }
@@ -72,10 +72,10 @@ func (c *call) finish(from uint32, results []command.Result, err error) {
 
 // callPart is the share of a call in one entry.
 type callPart struct {
-	call       *call
-	from, n    int // items of the entry
-	callOffset int // index of the first of them in the call
-	whole      bool
+	call                   *call
+	entryOffset, itemCount int // items of the entry
+	callOffset             int // index of the first of them in the call
+	isWholeCall            bool
 }
 
 // callQueue holds the calls that wait for the proposer, first come, first served.
@@ -85,7 +85,7 @@ type callQueue struct {
 	maxTouchedBytes              int
 
 	mu             sync.Mutex
-	work           *sync.Cond    // the proposer waits here
+	workAvailable  *sync.Cond    // the proposer waits here
 	spaceAvailable chan struct{} // callers wait for room here; nil while none does
 	calls          []*call
 	head           int    // first of calls that is waiting
@@ -111,7 +111,7 @@ func newCallQueue(cfg Config) *callQueue {
 		maxTouchedBytes: cfg.MaxTouchedBytes,
 		closeErr:        job.ErrNotLeader,
 	}
-	q.work = sync.NewCond(&q.mu)
+	q.workAvailable = sync.NewCond(&q.mu)
 	return q
 }
 
@@ -122,10 +122,10 @@ func (q *callQueue) push(ctx context.Context, c *call) error {
 		if q.spaceAvailable == nil {
 			q.spaceAvailable = make(chan struct{})
 		}
-		room := q.spaceAvailable
+		spaceAvailable := q.spaceAvailable
 		q.mu.Unlock()
 		select {
-		case <-room:
+		case <-spaceAvailable:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -143,7 +143,7 @@ func (q *callQueue) push(ctx context.Context, c *call) error {
 	wake := q.ready()
 	q.mu.Unlock()
 	if wake {
-		q.work.Signal()
+		q.workAvailable.Signal()
 	}
 	return nil
 }
@@ -159,13 +159,13 @@ func (q *callQueue) nextEntry(e *inflightEntry) bool {
 	defer q.mu.Unlock()
 	for {
 		for !q.ready() {
-			q.work.Wait()
+			q.workAvailable.Wait()
 		}
 		q.yieldToCallers()
 		if q.stopped {
 			return false
 		}
-		q.fill(e)
+		q.fillEntry(e)
 		if q.spaceAvailable != nil {
 			close(q.spaceAvailable)
 			q.spaceAvailable = nil
@@ -194,8 +194,8 @@ func (q *callQueue) yieldToCallers() {
 	}
 }
 
-// fill moves as many waiting items into e as one entry may hold.
-func (q *callQueue) fill(e *inflightEntry) {
+// fillEntry moves as many waiting items into e as one entry may hold.
+func (q *callQueue) fillEntry(e *inflightEntry) {
 	for q.head < len(q.calls) && len(e.items) < q.maxEntryItems {
 		c := q.calls[q.head]
 		small := c.nextItem == 0 && len(c.items) <= q.maxEntryItems && c.size <= q.maxEntryBytes && len(c.spans) == 1
@@ -208,10 +208,10 @@ func (q *callQueue) fill(e *inflightEntry) {
 			continue
 		}
 		if small {
-			e.parts = append(e.parts, callPart{call: c, from: len(e.items), n: len(c.items), whole: true})
+			e.parts = append(e.parts, callPart{call: c, entryOffset: len(e.items), itemCount: len(c.items), isWholeCall: true})
 			e.items = append(e.items, c.items...)
 			e.size += c.size
-			e.touchedBytes += c.span().touchedBytes
+			e.touchedBytes += c.currentSpan().touchedBytes
 			q.items -= len(c.items)
 			q.bytes -= c.size
 			q.pop()
@@ -227,17 +227,17 @@ func (q *callQueue) fill(e *inflightEntry) {
 // fits reports whether e has room for c, or for the next item of one that is taken in
 // parts. An empty entry has room for anything.
 func (q *callQueue) fits(e *inflightEntry, c *call, small bool) bool {
-	n, size, touch := len(c.items), c.size, c.span().touchedBytes
+	n, size, touchedBytes := len(c.items), c.size, c.currentSpan().touchedBytes
 	if !small {
 		n, size = 1, c.items[c.nextItem].Size()
 	}
-	return len(e.items) == 0 || len(e.items)+n <= q.maxEntryItems && e.size+size <= q.maxEntryBytes && e.touchedBytes+touch <= q.maxTouchedBytes
+	return len(e.items) == 0 || len(e.items)+n <= q.maxEntryItems && e.size+size <= q.maxEntryBytes && e.touchedBytes+touchedBytes <= q.maxTouchedBytes
 }
 
 // fillPart moves the next items of a call that is too large for one entry.
 func (q *callQueue) fillPart(e *inflightEntry, c *call) {
-	p := callPart{call: c, from: len(e.items), callOffset: c.nextItem}
-	s := c.span()
+	p := callPart{call: c, entryOffset: len(e.items), callOffset: c.nextItem}
+	s := c.currentSpan()
 	e.touchedBytes += s.touchedBytes
 	for c.nextItem < s.end && len(e.items) < q.maxEntryItems {
 		size := c.items[c.nextItem].Size()
@@ -250,7 +250,7 @@ func (q *callQueue) fillPart(e *inflightEntry, c *call) {
 		q.bytes -= size
 		c.size -= size
 		c.nextItem++
-		p.n++
+		p.itemCount++
 	}
 	c.pendingParts++
 	e.parts = append(e.parts, p)
@@ -283,16 +283,16 @@ func (q *callQueue) entryDone() {
 	wake := q.ready()
 	q.mu.Unlock()
 	if wake {
-		q.work.Signal()
+		q.workAvailable.Signal()
 	}
 }
 
-// deliver hands a part of a call its results, or the reason why there are none.
-func (q *callQueue) deliver(p callPart, results []command.Result, err error) {
+// deliverResults hands a part of a call its results, or the reason why there are none.
+func (q *callQueue) deliverResults(p callPart, results []command.Result, err error) {
 	c := p.call
-	if p.whole {
+	if p.isWholeCall {
 		if err == nil {
-			results = results[p.from : p.from+p.n : p.from+p.n]
+			results = results[p.entryOffset : p.entryOffset+p.itemCount : p.entryOffset+p.itemCount]
 		}
 		c.finish(callTaken, results, err)
 		return
@@ -303,11 +303,11 @@ func (q *callQueue) deliver(p callPart, results []command.Result, err error) {
 		if c.partialResults == nil {
 			c.partialResults = make([]command.Result, len(c.items))
 		}
-		copy(c.partialResults[p.callOffset:], results[p.from:p.from+p.n])
+		copy(c.partialResults[p.callOffset:], results[p.entryOffset:p.entryOffset+p.itemCount])
 	} else {
 		c.partErr = err
 	}
-	c.recorded = c.recorded || err == nil || job.KindOf(err) == job.Unknown
+	c.maybeCommitted = c.maybeCommitted || err == nil || job.KindOf(err) == job.Unknown
 	if c.pendingParts--; c.pendingParts == 0 && c.nextItem == len(c.items) {
 		q.finishMultipart(c)
 	}
@@ -319,7 +319,7 @@ func (q *callQueue) finishMultipart(c *call) {
 	switch {
 	case c.partErr == nil:
 		c.finish(callTaken, c.partialResults, nil)
-	case c.recorded:
+	case c.maybeCommitted:
 		c.finish(callTaken, nil, job.ErrOutcomeUnknown)
 	default:
 		c.finish(callTaken, nil, c.partErr)
@@ -367,7 +367,7 @@ func (q *callQueue) shutdown(err error) {
 	q.mu.Lock()
 	q.stopped = true
 	q.mu.Unlock()
-	q.work.Broadcast()
+	q.workAvailable.Broadcast()
 }
 
 func (q *callQueue) queuedItems() int {
@@ -377,7 +377,7 @@ func (q *callQueue) queuedItems() int {
 }
 
 // stats returns how many items have ever come, and how many of them wait.
-func (q *callQueue) stats() (came, waits uint64) {
+func (q *callQueue) stats() (total, queued uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.totalItems, uint64(q.items) //nolint:gosec // not negative

@@ -32,7 +32,7 @@ func replicate(p raft.AppendPipeline) <-chan error {
 	go func() {
 		defer close(stop)
 		for {
-			if _, err := p.AppendEntries(&raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2"), Term: 1}, &raft.AppendEntriesResponse{}); err != nil {
+			if _, err := p.AppendEntries(&raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2"), Term: 1}, &raft.AppendEntriesResponse{}); err != nil {
 				ended <- err
 				return
 			}
@@ -50,7 +50,7 @@ func TestPipelineNeverBlocksShutdown(t *testing.T) {
 		"a success and new term": {Term: 2, Success: true},
 	}
 	for name, refusal := range refusals {
-		bubble(t, name+" ends it", func(t *testing.T) {
+		runSynctest(t, name+" ends it", func(t *testing.T) {
 			var p network
 			other, leader := p.transport(t, "n1", nil), p.transport(t, "n2", nil)
 			go func() {
@@ -95,16 +95,16 @@ func TestPipelineNeverBlocksShutdown(t *testing.T) {
 	}
 	asks := map[string]func(t *Transport) error{
 		"entries": func(t *Transport) error {
-			return t.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2"), Term: 1, PrevLogEntry: 1}, &raft.AppendEntriesResponse{})
+			return t.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2"), Term: 1, PrevLogEntry: 1}, &raft.AppendEntriesResponse{})
 		},
 		"a heartbeat": func(t *Transport) error {
-			return t.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2"), Term: 1}, &raft.AppendEntriesResponse{})
+			return t.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2"), Term: 1}, &raft.AppendEntriesResponse{})
 		},
 		"a vote": func(t *Transport) error {
-			return t.RequestVote("n1", "n1", &raft.RequestVoteRequest{RPCHeader: transporttest.Header("n2")}, &raft.RequestVoteResponse{})
+			return t.RequestVote("n1", "n1", &raft.RequestVoteRequest{RPCHeader: transporttest.RPCHeader("n2")}, &raft.RequestVoteResponse{})
 		},
 		"a transfer": func(t *Transport) error {
-			return t.TimeoutNow("n1", "n1", &raft.TimeoutNowRequest{RPCHeader: transporttest.Header("n2")}, &raft.TimeoutNowResponse{})
+			return t.TimeoutNow("n1", "n1", &raft.TimeoutNowRequest{RPCHeader: transporttest.RPCHeader("n2")}, &raft.TimeoutNowResponse{})
 		},
 		"a pipeline": func(t *Transport) error {
 			pipe, err := t.AppendEntriesPipeline("n1", "n1")
@@ -116,29 +116,29 @@ func TestPipelineNeverBlocksShutdown(t *testing.T) {
 		},
 	}
 	for name, ask := range asks {
-		bubble(t, name+" to a silent node ends when the node stops", func(t *testing.T) {
+		runSynctest(t, name+" to a silent node ends when the node stops", func(t *testing.T) {
 			var p network
 			silent(t, &p)
 			caller := p.transport(t, "n2", nil)
-			began := time.Now()
+			start := time.Now()
 			time.AfterFunc(time.Second, caller.Interrupt)
 			if err := ask(caller); err == nil {
 				t.Error("an answer of nobody")
 			}
-			if took := time.Since(began); took > time.Second {
+			if took := time.Since(start); took > time.Second {
 				t.Errorf("it took %s", took)
 			}
 			if err := ask(caller); err == nil {
 				t.Error("an answer of nobody")
 			}
-			if took := time.Since(began); took > time.Second {
+			if took := time.Since(start); took > time.Second {
 				t.Errorf("after the interruption it took %s", took)
 			}
 			synctest.Wait()
 		})
 	}
 
-	bubble(t, "a connection that can't be made ends when the node stops", func(t *testing.T) {
+	runSynctest(t, "a connection that can't be made ends when the node stops", func(t *testing.T) {
 		var p network
 		caller := p.transport(t, "n2", func(cfg *Config) {
 			cfg.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -146,10 +146,10 @@ func TestPipelineNeverBlocksShutdown(t *testing.T) {
 				return nil, errors.New("nothing comes back")
 			}
 		})
-		began := time.Now()
+		start := time.Now()
 		time.AfterFunc(time.Second, caller.Interrupt)
-		if err := asks["a vote"](caller); err == nil || time.Since(began) > time.Second {
-			t.Errorf("%v after %s", err, time.Since(began))
+		if err := asks["a vote"](caller); err == nil || time.Since(start) > time.Second {
+			t.Errorf("%v after %s", err, time.Since(start))
 		}
 	})
 }

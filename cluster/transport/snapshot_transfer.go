@@ -58,11 +58,11 @@ func (p *snapshotTransfer) addBytes(n int) {
 		p.logCompletion()
 	case now.Sub(p.lastLogged) >= progressLogInterval:
 		p.lastLogged = now
-		far := slog.String("progress", obs.FormatBytes(p.bytes())+" of "+obs.FormatBytes(p.size))
+		progress := slog.String("progress", obs.FormatBytes(p.bytes())+" of "+obs.FormatBytes(p.size))
 		if p.outbound {
-			p.log.Info("sending the database", far)
+			p.log.Info("sending the database", progress)
 		} else {
-			p.log.Info("receiving the database", far)
+			p.log.Info("receiving the database", progress)
 		}
 	}
 }
@@ -75,9 +75,9 @@ func (p *snapshotTransfer) logCompletion() {
 	p.completionLogged = true
 	took := time.Since(p.start)
 	if p.outbound {
-		p.log.Info("the database is sent, now it is installed there", obs.Bytes(p.size), obs.Took(took))
+		p.log.Info("the database is sent, now it is installed there", obs.Bytes(p.size), obs.Elapsed(took))
 	} else {
-		p.log.Info("the database is here, now it is installed", obs.Bytes(p.size), obs.Took(took))
+		p.log.Info("the database is here, now it is installed", obs.Bytes(p.size), obs.Elapsed(took))
 	}
 }
 

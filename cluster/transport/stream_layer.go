@@ -21,11 +21,11 @@ import (
 // address, so it gets all of this as an address.
 type destination struct {
 	node, addr string
-	serial     uint64 // of the database to send; zero for anything else
+	snapshotID uint64 // of the database to send; zero for anything else
 }
 
 func (d destination) encode() raft.ServerAddress {
-	return raft.ServerAddress(strings.Join([]string{d.node, d.addr, strconv.FormatUint(d.serial, 10)}, "\x00"))
+	return raft.ServerAddress(strings.Join([]string{d.node, d.addr, strconv.FormatUint(d.snapshotID, 10)}, "\x00"))
 }
 
 func decodeDestination(addr raft.ServerAddress) (destination, error) {
@@ -34,7 +34,7 @@ func decodeDestination(addr raft.ServerAddress) (destination, error) {
 		return destination{}, fmt.Errorf("%q is no address", addr)
 	}
 	serial, err := strconv.ParseUint(parts[2], 10, 64)
-	return destination{node: parts[0], addr: parts[1], serial: serial}, err
+	return destination{node: parts[0], addr: parts[1], snapshotID: serial}, err
 }
 
 // A connection begins with what it is for: one of these bytes, and the size in eight
@@ -79,11 +79,11 @@ func (s streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 	if err != nil {
 		return nil, &unreachableError{err}
 	}
-	purpose := []byte{connTypeRPC}
+	preamble := []byte{connTypeRPC}
 	d := &outboundConn{Conn: c, t: s.t, to: to}
-	if to.serial != 0 {
+	if to.snapshotID != 0 {
 		s.t.mu.Lock()
-		d.snapshot = s.t.sending[to.serial]
+		d.snapshot = s.t.outboundSnapshots[to.snapshotID]
 		s.t.mu.Unlock()
 		if d.snapshot == nil {
 			return nil, errors.Join(errInterrupted, c.Close())
@@ -92,10 +92,10 @@ func (s streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 		if u, ok := c.(interface{ SetUserTimeout(d time.Duration) }); ok {
 			u.SetUserTimeout(s.t.cfg.SendStallTimeout)
 		}
-		purpose = binary.BigEndian.AppendUint64([]byte{connTypeSnapshot}, uint64(d.snapshot.size)) //nolint:gosec // a size
+		preamble = binary.BigEndian.AppendUint64([]byte{connTypeSnapshot}, uint64(d.snapshot.size)) //nolint:gosec // a size
 	}
 	_ = c.SetWriteDeadline(time.Now().Add(timeout))
-	if _, err := c.Write(purpose); err != nil {
+	if _, err := c.Write(preamble); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	_ = c.SetWriteDeadline(time.Time{})
@@ -115,9 +115,9 @@ type unreachableError struct{ error }
 func (u *unreachableError) Unwrap() error { return u.error }
 
 // trackConn remembers a connection until it is closed; there is none once while has ended.
-func (t *Transport) trackConn(while context.Context, c closer) error {
+func (t *Transport) trackConn(ctx context.Context, c closer) error {
 	t.mu.Lock()
-	if while.Err() == nil {
+	if ctx.Err() == nil {
 		t.conns[c] = struct{}{}
 		t.mu.Unlock()
 		return nil
@@ -214,9 +214,9 @@ func (a *inboundConn) Close() error {
 		a.t.untrackConn(a)
 		a.t.mu.Lock()
 		defer a.t.mu.Unlock()
-		for p, c := range a.t.receiving {
+		for p, c := range a.t.inboundSnapshots {
 			if c == a {
-				delete(a.t.receiving, p)
+				delete(a.t.inboundSnapshots, p)
 			}
 		}
 	})
@@ -280,7 +280,7 @@ func (a *inboundConn) readPreamble() error {
 	if a.t.outboundCtx.Err() != nil {
 		return errInterrupted
 	}
-	a.t.receiving[p] = a
+	a.t.inboundSnapshots[p] = a
 	a.snapshot = p
 	return nil
 }

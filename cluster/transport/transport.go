@@ -23,9 +23,9 @@ type Config struct {
 	Listener net.Listener
 	// Dial connects to a node, which is to be at addr. Required.
 	Dial func(ctx context.Context, node, addr string) (net.Conn, error)
-	// Address returns the newest known address of a node. "" means that there is none,
+	// LookupAddress returns the newest known address of a node. "" means that there is none,
 	// and that the one in the cluster's configuration is tried. Nil means always that.
-	Address func(node string) string
+	LookupAddress func(node string) string
 
 	// Timeout is how long a request may take, except for sending a database, which may
 	// take as long as it makes progress; zero means 10s. It must be longer than a slow
@@ -64,13 +64,13 @@ type Transport struct {
 	outboundCtx    context.Context //nolint:containedctx // of what this node asks of others: ends with Interrupt
 	cancelOutbound context.CancelFunc
 
-	mu               sync.Mutex
-	conns            map[closer]struct{}          // everything that is open
-	addresses        map[string]string            // the newest, by node
-	sending          map[uint64]*snapshotTransfer // by serial number
-	receiving        map[*snapshotTransfer]closer // with the connections
-	serial           uint64
-	heartbeatWaiters map[string]chan struct{} // closed when the next heartbeat has reached the node
+	mu                sync.Mutex
+	conns             map[closer]struct{}          // everything that is open
+	addresses         map[string]string            // the newest, by node
+	outboundSnapshots map[uint64]*snapshotTransfer // by serial number
+	inboundSnapshots  map[*snapshotTransfer]closer // with the connections
+	lastSnapshotID    uint64
+	heartbeatWaiters  map[string]chan struct{} // closed when the next heartbeat has reached the node
 }
 
 type closer interface{ Close() error }
@@ -88,15 +88,15 @@ func New(cfg Config) *Transport {
 	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, 2*time.Second)
 	cfg.ReceiveStallTimeout = cmp.Or(cfg.ReceiveStallTimeout, 5*time.Second)
 	cfg.SendStallTimeout = cmp.Or(cfg.SendStallTimeout, 15*time.Second)
-	if cfg.Address == nil {
-		cfg.Address = func(string) string { return "" }
+	if cfg.LookupAddress == nil {
+		cfg.LookupAddress = func(string) string { return "" }
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	t := &Transport{
 		cfg: cfg, log: cfg.Log, conns: map[closer]struct{}{}, addresses: map[string]string{},
-		sending: map[uint64]*snapshotTransfer{}, receiving: map[*snapshotTransfer]closer{},
+		outboundSnapshots: map[uint64]*snapshotTransfer{}, inboundSnapshots: map[*snapshotTransfer]closer{},
 		heartbeatWaiters: map[string]chan struct{}{},
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
@@ -129,10 +129,10 @@ func (t *Transport) Close() error {
 func (t *Transport) Interrupt() {
 	t.mu.Lock()
 	t.cancelOutbound()
-	for _, p := range t.sending {
+	for _, p := range t.outboundSnapshots {
 		p.interrupt()
 	}
-	for p := range t.receiving {
+	for p := range t.inboundSnapshots {
 		p.interrupt()
 	}
 	var open []closer
@@ -153,7 +153,7 @@ func (t *Transport) SnapshotProgress() (got, size int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var newest *snapshotTransfer
-	for p := range t.receiving {
+	for p := range t.inboundSnapshots {
 		if newest == nil || p.lastProgress.Load() > newest.lastProgress.Load() {
 			newest = p
 		}
@@ -176,7 +176,7 @@ func (t *Transport) SetHeartbeatHandler(cb func(rpc raft.RPC)) { t.net.SetHeartb
 // EncodePeer implements raft.Transport: the address by which a leader makes itself
 // known.
 func (t *Transport) EncodePeer(id raft.ServerID, addr raft.ServerAddress) []byte {
-	return t.net.EncodePeer(id, raft.ServerAddress(t.resolve(id, addr)))
+	return t.net.EncodePeer(id, raft.ServerAddress(t.resolveAddress(id, addr)))
 }
 
 // DecodePeer implements raft.Transport.
@@ -184,7 +184,7 @@ func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return t.net.Decod
 
 // AppendEntriesPipeline implements raft.Transport.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := t.net.AppendEntriesPipeline(id, t.target(id, addr))
+	p, err := t.net.AppendEntriesPipeline(id, t.encodeTarget(id, addr))
 	if err != nil {
 		return nil, err
 	}
@@ -195,7 +195,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 // wait until a heartbeat gets through to it: raft would try again only after a pause
 // that grows to ten seconds, and leave a node alone for that long that is back.
 func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	send := func() error { return t.net.AppendEntries(id, t.target(id, addr), req, resp) }
+	send := func() error { return t.net.AppendEntries(id, t.encodeTarget(id, addr), req, resp) }
 	if !isHeartbeat(req) {
 		return t.retryAfterHeartbeat(string(id), send)
 	}
@@ -221,10 +221,10 @@ func (t *Transport) retryAfterHeartbeat(node string, send func() error) error {
 	var limit <-chan time.Time
 	for {
 		t.mu.Lock()
-		beat := t.heartbeatWaiters[node]
-		if beat == nil {
-			beat = make(chan struct{})
-			t.heartbeatWaiters[node] = beat
+		heartbeat := t.heartbeatWaiters[node]
+		if heartbeat == nil {
+			heartbeat = make(chan struct{})
+			t.heartbeatWaiters[node] = heartbeat
 		}
 		t.mu.Unlock()
 		err := send()
@@ -235,7 +235,7 @@ func (t *Transport) retryAfterHeartbeat(node string, send func() error) error {
 			limit = time.After(heartbeatWaitTimeout)
 		}
 		select {
-		case <-beat:
+		case <-heartbeat:
 		case <-limit:
 			return err
 		case <-t.outboundCtx.Done():
@@ -256,17 +256,17 @@ func (t *Transport) notifyHeartbeat(node string) {
 
 // RequestVote implements raft.Transport.
 func (t *Transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.retryOnStaleConn(func() error { return t.net.RequestVote(id, t.target(id, addr), req, resp) })
+	return t.retryOnStaleConn(func() error { return t.net.RequestVote(id, t.encodeTarget(id, addr), req, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.retryOnStaleConn(func() error { return t.net.RequestPreVote(id, t.target(id, addr), req, resp) })
+	return t.retryOnStaleConn(func() error { return t.net.RequestPreVote(id, t.encodeTarget(id, addr), req, resp) })
 }
 
 // TimeoutNow implements raft.Transport.
 func (t *Transport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return t.retryOnStaleConn(func() error { return t.net.TimeoutNow(id, t.target(id, addr), req, resp) })
+	return t.retryOnStaleConn(func() error { return t.net.TimeoutNow(id, t.encodeTarget(id, addr), req, resp) })
 }
 
 // InstallSnapshot implements raft.Transport: it sends the database.
@@ -277,23 +277,23 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, r
 		t.mu.Unlock()
 		return errInterrupted
 	}
-	t.serial++
-	serial := t.serial
-	t.sending[serial] = p
+	t.lastSnapshotID++
+	serial := t.lastSnapshotID
+	t.outboundSnapshots[serial] = p
 	t.mu.Unlock()
 	defer func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		delete(t.sending, serial)
+		delete(t.outboundSnapshots, serial)
 	}()
-	target := destination{node: string(id), addr: t.resolve(id, addr), serial: serial}
+	target := destination{node: string(id), addr: t.resolveAddress(id, addr), snapshotID: serial}
 	return p.failureCause(t.net.InstallSnapshot(id, target.encode(), req, resp, data))
 }
 
-// resolve returns where a node is: at its newest known address, or at the one that the
+// resolveAddress returns where a node is: at its newest known address, or at the one that the
 // caller knows. When a node has moved, connections to where it was are of no use.
-func (t *Transport) resolve(id raft.ServerID, addr raft.ServerAddress) string {
-	newest := t.cfg.Address(string(id))
+func (t *Transport) resolveAddress(id raft.ServerID, addr raft.ServerAddress) string {
+	newest := t.cfg.LookupAddress(string(id))
 	if newest == "" {
 		return string(addr)
 	}
@@ -313,8 +313,8 @@ func (t *Transport) resolve(id raft.ServerID, addr raft.ServerAddress) string {
 	return newest
 }
 
-func (t *Transport) target(id raft.ServerID, addr raft.ServerAddress) raft.ServerAddress {
-	return destination{node: string(id), addr: t.resolve(id, addr)}.encode()
+func (t *Transport) encodeTarget(id raft.ServerID, addr raft.ServerAddress) raft.ServerAddress {
+	return destination{node: string(id), addr: t.resolveAddress(id, addr)}.encode()
 }
 
 // retryOnStaleConn repeats a request that failed because its connection was closed: it was kept

@@ -41,15 +41,15 @@ func (p *network) transport(t *testing.T, addr string, change func(*Config)) *Tr
 	return tr
 }
 
-// bubble runs a test in virtual time.
-func bubble(t *testing.T, name string, test func(t *testing.T)) {
+// runSynctest runs a test in virtual time.
+func runSynctest(t *testing.T, name string, test func(t *testing.T)) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 }
 
-// TestInstallStall lets a leader freeze while it sends its database.
-func TestInstallStall(t *testing.T) {
-	bubble(t, "a slow leader is no frozen one", func(t *testing.T) {
+// TestStalledSnapshotTransfer lets a leader freeze while it sends its database.
+func TestStalledSnapshotTransfer(t *testing.T) {
+	runSynctest(t, "a slow leader is no frozen one", func(t *testing.T) {
 		var p network
 		receiver, leader := p.transport(t, "n1", nil), p.transport(t, "n2", nil)
 		const pieces, length = 60, 256 << 10 // raft sends so much at once
@@ -65,7 +65,7 @@ func TestInstallStall(t *testing.T) {
 			rpc.Respond(&raft.InstallSnapshotResponse{Success: true}, nil)
 		}()
 		resp := &raft.InstallSnapshotResponse{}
-		err := leader.InstallSnapshot("n1", "n1", transporttest.InstallRequest("n2", 5, pieces*length), resp, &transporttest.SlowReader{N: pieces, Piece: make([]byte, length), Pause: 4 * time.Second})
+		err := leader.InstallSnapshot("n1", "n1", transporttest.InstallSnapshotRequest("n2", 5, pieces*length), resp, &transporttest.SlowReader{ChunkCount: pieces, Chunk: make([]byte, length), Pause: 4 * time.Second})
 		if err != nil || !resp.Success {
 			t.Errorf("answer %+v, %v", resp, err)
 		}
@@ -74,7 +74,7 @@ func TestInstallStall(t *testing.T) {
 		}
 	})
 
-	bubble(t, "idle connections stay", func(t *testing.T) {
+	runSynctest(t, "idle connections stay", func(t *testing.T) {
 		var p network
 		receiver, leader := p.transport(t, "n1", nil), p.transport(t, "n2", nil)
 		dials := 0
@@ -84,7 +84,7 @@ func TestInstallStall(t *testing.T) {
 		}
 		go serveAllRPCs(receiver)
 		for range 3 {
-			if err := leader.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2"), Term: 1}, &raft.AppendEntriesResponse{}); err != nil {
+			if err := leader.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2"), Term: 1}, &raft.AppendEntriesResponse{}); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Hour)
@@ -94,26 +94,26 @@ func TestInstallStall(t *testing.T) {
 		}
 	})
 
-	bubble(t, "the sender gives a frozen receiver up", func(t *testing.T) {
+	runSynctest(t, "the sender gives a frozen receiver up", func(t *testing.T) {
 		var p network
 		p.transport(t, "n1", nil) // nobody consumes
 		leader := p.transport(t, "n2", nil)
-		began := time.Now()
-		err := leader.InstallSnapshot("n1", "n1", transporttest.InstallRequest("n2", 5, 1<<30), &raft.InstallSnapshotResponse{}, &transporttest.SlowReader{N: 1 << 10, Piece: make([]byte, 1<<15)})
+		start := time.Now()
+		err := leader.InstallSnapshot("n1", "n1", transporttest.InstallSnapshotRequest("n2", 5, 1<<30), &raft.InstallSnapshotResponse{}, &transporttest.SlowReader{ChunkCount: 1 << 10, Chunk: make([]byte, 1<<15)})
 		if !errors.Is(err, os.ErrDeadlineExceeded) || !strings.Contains(err.Error(), "takes nothing more of the database") {
 			t.Errorf("got %v", err)
 		}
-		if took := time.Since(began); took > 20*time.Second {
+		if took := time.Since(start); took > 20*time.Second {
 			t.Errorf("it took %s", took)
 		}
 	})
 
 	for _, side := range []string{"receiver", "sender"} {
-		bubble(t, "the "+side+" is interrupted", func(t *testing.T) {
+		runSynctest(t, "the "+side+" is interrupted", func(t *testing.T) {
 			var p network
 			receiver, leader := p.transport(t, "n1", nil), p.transport(t, "n2", nil)
 			received, sent := make(chan error, 1), make(chan error, 1)
-			thaw := make(chan struct{})
+			unblock := make(chan struct{})
 			go func() {
 				rpc := <-receiver.Consumer()
 				_, err := io.Copy(io.Discard, rpc.Reader)
@@ -121,7 +121,7 @@ func TestInstallStall(t *testing.T) {
 				rpc.Respond(nil, err)
 			}()
 			send := func() {
-				sent <- leader.InstallSnapshot("n1", "n1", transporttest.InstallRequest("n2", 5, 1<<30), &raft.InstallSnapshotResponse{}, &transporttest.SlowReader{N: 1 << 10, Piece: make([]byte, 1<<20), Pause: time.Second})
+				sent <- leader.InstallSnapshot("n1", "n1", transporttest.InstallSnapshotRequest("n2", 5, 1<<30), &raft.InstallSnapshotResponse{}, &transporttest.SlowReader{ChunkCount: 1 << 10, Chunk: make([]byte, 1<<20), Pause: time.Second})
 			}
 			go send()
 			time.Sleep(100 * time.Second)
@@ -141,7 +141,7 @@ func TestInstallStall(t *testing.T) {
 			if err := <-sent; err == nil {
 				t.Error("a database is sent after the interruption")
 			}
-			close(thaw)
+			close(unblock)
 		})
 	}
 }
@@ -180,7 +180,7 @@ func TestSnapshotProgressIsLogged(t *testing.T) {
 			rpc.Respond(&raft.InstallSnapshotResponse{Success: true}, nil)
 		}()
 		const total = 20_000_000
-		err := leader.InstallSnapshot("n1", "n1", transporttest.InstallRequest("n2", 5, total), &raft.InstallSnapshotResponse{}, &transporttest.SlowReader{N: 1000, Piece: make([]byte, total/1000), Pause: 10 * time.Millisecond})
+		err := leader.InstallSnapshot("n1", "n1", transporttest.InstallSnapshotRequest("n2", 5, total), &raft.InstallSnapshotResponse{}, &transporttest.SlowReader{ChunkCount: 1000, Chunk: make([]byte, total/1000), Pause: 10 * time.Millisecond})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -200,7 +200,7 @@ func TestSnapshotProgressIsLogged(t *testing.T) {
 }
 
 func TestTransport(t *testing.T) {
-	bubble(t, "a vote survives that the other node was started again", func(t *testing.T) {
+	runSynctest(t, "a vote survives that the other node was started again", func(t *testing.T) {
 		var p network
 		other, candidate := p.transport(t, "n1", nil), p.transport(t, "n2", nil)
 		go serveAllRPCs(other)
@@ -208,33 +208,33 @@ func TestTransport(t *testing.T) {
 		var wg sync.WaitGroup
 		for range 2 * maxIdleConns {
 			wg.Go(func() {
-				_ = candidate.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2"), Term: 1}, &raft.AppendEntriesResponse{})
+				_ = candidate.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2"), Term: 1}, &raft.AppendEntriesResponse{})
 			})
 		}
 		wg.Wait()
 		p.listeners["n1"].Reset()
 		vote := &raft.RequestVoteResponse{}
-		if err := candidate.RequestVote("n1", "n1", &raft.RequestVoteRequest{RPCHeader: transporttest.Header("n2")}, vote); err != nil || !vote.Granted {
+		if err := candidate.RequestVote("n1", "n1", &raft.RequestVoteRequest{RPCHeader: transporttest.RPCHeader("n2")}, vote); err != nil || !vote.Granted {
 			t.Errorf("vote %+v, %v", vote, err)
 		}
 		p.listeners["n1"].Reset()
 		pre := &raft.RequestPreVoteResponse{}
-		if err := candidate.RequestPreVote("n1", "n1", &raft.RequestPreVoteRequest{RPCHeader: transporttest.Header("n2")}, pre); err != nil || !pre.Granted {
+		if err := candidate.RequestPreVote("n1", "n1", &raft.RequestPreVoteRequest{RPCHeader: transporttest.RPCHeader("n2")}, pre); err != nil || !pre.Granted {
 			t.Errorf("pre-vote %+v, %v", pre, err)
 		}
 		p.listeners["n1"].Reset()
-		if err := candidate.TimeoutNow("n1", "n1", &raft.TimeoutNowRequest{RPCHeader: transporttest.Header("n2")}, &raft.TimeoutNowResponse{}); err != nil {
+		if err := candidate.TimeoutNow("n1", "n1", &raft.TimeoutNowRequest{RPCHeader: transporttest.RPCHeader("n2")}, &raft.TimeoutNowResponse{}); err != nil {
 			t.Errorf("timeout now: %v", err)
 		}
 		if err := other.Close(); err != nil {
 			t.Error(err)
 		}
-		if err := candidate.RequestVote("n1", "n1", &raft.RequestVoteRequest{RPCHeader: transporttest.Header("n2")}, vote); err == nil {
+		if err := candidate.RequestVote("n1", "n1", &raft.RequestVoteRequest{RPCHeader: transporttest.RPCHeader("n2")}, vote); err == nil {
 			t.Error("a vote of nobody")
 		}
 	})
 
-	bubble(t, "a node is found where it is now", func(t *testing.T) {
+	runSynctest(t, "a node is found where it is now", func(t *testing.T) {
 		var p network
 		var mu sync.Mutex
 		at := map[string]string{}
@@ -247,7 +247,7 @@ func TestTransport(t *testing.T) {
 		go serveAllRPCs(p.transport(t, "new", nil))
 		var dialed []string
 		caller := p.transport(t, "n2", func(cfg *Config) {
-			cfg.Address = func(node string) string { mu.Lock(); defer mu.Unlock(); return at[node] }
+			cfg.LookupAddress = func(node string) string { mu.Lock(); defer mu.Unlock(); return at[node] }
 			cfg.Dial = func(ctx context.Context, node, addr string) (net.Conn, error) {
 				dialed = append(dialed, node+"@"+addr)
 				return p.Dial(ctx, node, addr)
@@ -255,7 +255,7 @@ func TestTransport(t *testing.T) {
 		})
 		call := func() {
 			t.Helper()
-			if err := caller.AppendEntries("n1", "old", &raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2"), Term: 1}, &raft.AppendEntriesResponse{}); err != nil {
+			if err := caller.AppendEntries("n1", "old", &raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2"), Term: 1}, &raft.AppendEntriesResponse{}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -282,18 +282,18 @@ func TestTransport(t *testing.T) {
 		}
 	})
 
-	bubble(t, "entries wait for a node until it is reached", func(t *testing.T) {
+	runSynctest(t, "entries wait for a node until it is reached", func(t *testing.T) {
 		var p network
 		leader := p.transport(t, "n2", nil)
-		entries := &raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2"), Term: 1, LeaderCommitIndex: 1}
-		heartbeat := &raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2"), Term: 1}
-		began := time.Now()
-		if err := leader.AppendEntries("n1", "n1", entries, &raft.AppendEntriesResponse{}); err == nil || time.Since(began) != heartbeatWaitTimeout {
-			t.Errorf("after %s: %v", time.Since(began), err)
+		entries := &raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2"), Term: 1, LeaderCommitIndex: 1}
+		heartbeat := &raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2"), Term: 1}
+		start := time.Now()
+		if err := leader.AppendEntries("n1", "n1", entries, &raft.AppendEntriesResponse{}); err == nil || time.Since(start) != heartbeatWaitTimeout {
+			t.Errorf("after %s: %v", time.Since(start), err)
 		}
 		sent := make(chan error, 1)
 		send := func() { sent <- leader.AppendEntries("n1", "n1", entries, &raft.AppendEntriesResponse{}) }
-		began = time.Now()
+		start = time.Now()
 		go send()
 		synctest.Wait()
 		if err := leader.AppendEntries("n1", "n1", heartbeat, &raft.AppendEntriesResponse{}); err == nil {
@@ -303,33 +303,33 @@ func TestTransport(t *testing.T) {
 		if err := leader.AppendEntries("n1", "n1", heartbeat, &raft.AppendEntriesResponse{}); err != nil {
 			t.Error(err)
 		}
-		if err := <-sent; err != nil || time.Since(began) != 0 {
-			t.Errorf("after %s: %v", time.Since(began), err)
+		if err := <-sent; err != nil || time.Since(start) != 0 {
+			t.Errorf("after %s: %v", time.Since(start), err)
 		}
 		go func() { sent <- leader.AppendEntries("n3", "n3", entries, &raft.AppendEntriesResponse{}) }()
 		synctest.Wait()
 		leader.Interrupt()
 		leader.Interrupt()
-		if err := <-sent; err == nil || time.Since(began) != 0 {
-			t.Errorf("interrupted after %s: %v", time.Since(began), err)
+		if err := <-sent; err == nil || time.Since(start) != 0 {
+			t.Errorf("interrupted after %s: %v", time.Since(start), err)
 		}
 	})
 
-	bubble(t, "nonsense on a connection harms nobody", func(t *testing.T) {
+	runSynctest(t, "nonsense on a connection harms nobody", func(t *testing.T) {
 		var p network
 		receiver := p.transport(t, "n1", nil)
 		go serveAllRPCs(receiver)
-		for _, say := range []string{"", "x", "d", "d\xff\xff\xff\xff\xff\xff\xff\xff", "r\xff", "r\x00\xff\xff\xff", "d\x00\x00\x00\x00\x00\x00\x00\x01\x07"} {
+		for _, input := range []string{"", "x", "d", "d\xff\xff\xff\xff\xff\xff\xff\xff", "r\xff", "r\x00\xff\xff\xff", "d\x00\x00\x00\x00\x00\x00\x00\x01\x07"} {
 			c, err := p.Dial(t.Context(), "n1", "n1")
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, _ = io.WriteString(c, say)
+			_, _ = io.WriteString(c, input)
 			c.Close()
 		}
 		synctest.Wait()
 		caller := p.transport(t, "n2", nil)
-		if err := caller.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2"), Term: 1}, &raft.AppendEntriesResponse{}); err != nil {
+		if err := caller.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2"), Term: 1}, &raft.AppendEntriesResponse{}); err != nil {
 			t.Error(err)
 		}
 		if got, size := receiver.SnapshotProgress(); size != 0 {
@@ -337,7 +337,7 @@ func TestTransport(t *testing.T) {
 		}
 	})
 
-	bubble(t, "close ends everything", func(t *testing.T) {
+	runSynctest(t, "close ends everything", func(t *testing.T) {
 		var p network
 		a, b := p.transport(t, "n1", nil), p.transport(t, "n2", nil)
 		go serveAllRPCs(a)
@@ -345,7 +345,7 @@ func TestTransport(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		future, err := pipe.AppendEntries(&raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2"), Term: 1}, &raft.AppendEntriesResponse{})
+		future, err := pipe.AppendEntries(&raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2"), Term: 1}, &raft.AppendEntriesResponse{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -363,7 +363,7 @@ func TestTransport(t *testing.T) {
 		if err := b.Close(); err != nil {
 			t.Error(err)
 		}
-		if err := b.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.Header("n2")}, &raft.AppendEntriesResponse{}); err == nil {
+		if err := b.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2")}, &raft.AppendEntriesResponse{}); err == nil {
 			t.Error("a closed transport sends")
 		}
 	})

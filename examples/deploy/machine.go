@@ -27,11 +27,11 @@ type AppState struct {
 
 // machine has the app's versions in root/releases; the link root/current leads to the one in
 // force.
-type machine struct{ artifacts, root string }
+type machine struct{ artifactsDir, installDir string }
 
 func (m machine) registerHandlers(a *agent.Agent) {
 	agent.Handle(a, "app.install", m.install)
-	agent.Handle(a, "app.state", m.state)
+	agent.Handle(a, "app.state", m.appState)
 }
 
 // install may be executed again, after a crash at any line: a release appears with one rename,
@@ -41,34 +41,34 @@ func (m machine) install(_ context.Context, j *agent.Job[InstallArgs]) (any, err
 	if !fs.ValidPath(version) || strings.Contains(version, "/") || version == "." {
 		return nil, agent.Permanent(fmt.Errorf("%q is no version", version))
 	}
-	release := filepath.Join(m.root, "releases", version)
+	release := filepath.Join(m.installDir, "releases", version)
 	if _, err := os.Stat(release); errors.Is(err, fs.ErrNotExist) {
 		j.Logf("copying %s", version)
-		half := release + ".half"
-		if err := errors.Join(os.MkdirAll(filepath.Dir(release), 0o755), os.RemoveAll(half), os.CopyFS(half, os.DirFS(filepath.Join(m.artifacts, version)))); err != nil {
+		tmpDir := release + ".half"
+		if err := errors.Join(os.MkdirAll(filepath.Dir(release), 0o755), os.RemoveAll(tmpDir), os.CopyFS(tmpDir, os.DirFS(filepath.Join(m.artifactsDir, version)))); err != nil {
 			return nil, err
 		}
-		if err := os.Rename(half, release); err != nil {
+		if err := os.Rename(tmpDir, release); err != nil {
 			return nil, err
 		}
 	}
-	link := filepath.Join(m.root, "next")
+	link := filepath.Join(m.installDir, "next")
 	_ = os.Remove(link) // of an attempt that was cut short
 	if err := os.Symlink(filepath.Join("releases", version), link); err != nil {
 		return nil, err
 	}
-	return nil, os.Rename(link, filepath.Join(m.root, "current"))
+	return nil, os.Rename(link, filepath.Join(m.installDir, "current"))
 }
 
-// state answers calls: it asks the app that is in force.
-func (m machine) state(ctx context.Context, _ *agent.Job[any]) (AppState, error) {
-	release, err := os.Readlink(filepath.Join(m.root, "current"))
+// appState answers calls: it asks the app that is in force.
+func (m machine) appState(ctx context.Context, _ *agent.Job[any]) (AppState, error) {
+	release, err := os.Readlink(filepath.Join(m.installDir, "current"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return AppState{}, nil
 	}
 	if err != nil {
 		return AppState{}, err
 	}
-	out, err := exec.CommandContext(ctx, filepath.Join(m.root, release, "app"), "check").CombinedOutput()
+	out, err := exec.CommandContext(ctx, filepath.Join(m.installDir, release, "app"), "check").CombinedOutput()
 	return AppState{Version: filepath.Base(release), Healthy: err == nil, Output: strings.TrimSpace(string(out))}, nil
 }

@@ -46,8 +46,8 @@ func run(ctx context.Context, args []string) error {
 		var m machine
 		id := flags.String("id", "", "the machine's `name`")
 		label := flags.String("label", "env=test", "`key=value` by which it is chosen")
-		flags.StringVar(&m.artifacts, "artifacts", "", "`folder` with a folder for each version")
-		flags.StringVar(&m.root, "root", "", "`folder` into which the app is installed")
+		flags.StringVar(&m.artifactsDir, "artifacts", "", "`folder` with a folder for each version")
+		flags.StringVar(&m.installDir, "root", "", "`folder` into which the app is installed")
 		_ = flags.Parse(args[1:])
 		key, value, _ := strings.Cut(*label, "=")
 		a, err := agent.New(agent.Config{

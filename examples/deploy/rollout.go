@@ -30,7 +30,7 @@ func rollOut(ctx context.Context, c *client.Client, selector, version string, ou
 			fmt.Fprintf(out, "%s has %s already\n", id, version)
 			continue
 		}
-		err := install(ctx, c, id, version)
+		err := installAndCheck(ctx, c, id, version)
 		if err == nil {
 			fmt.Fprintf(out, "%s has %s\n", id, version)
 			continue
@@ -40,7 +40,7 @@ func rollOut(ctx context.Context, c *client.Client, selector, version string, ou
 			return err
 		}
 		fmt.Fprintf(out, "%s goes back to %s\n", id, old)
-		return errors.Join(err, install(ctx, c, id, old))
+		return errors.Join(err, installAndCheck(ctx, c, id, old))
 	}
 	return nil
 }
@@ -68,8 +68,8 @@ func fetchAppStates(ctx context.Context, c *client.Client, selector string) (map
 	return all, nil
 }
 
-// install has a machine install a version, and looks how the app is then.
-func install(ctx context.Context, c *client.Client, id, version string) error {
+// installAndCheck has a machine install a version, and looks how the app is then.
+func installAndCheck(ctx context.Context, c *client.Client, id, version string) error {
 	j, err := client.Submit(ctx, c, "app.install", InstallArgs{version}, func(s *api.Submission) {
 		s.Requires, s.MaxAttempts, s.Timeout = "id="+id, 3, 5*time.Minute
 		s.ExpiresIn = time.Minute // nobody wants it tomorrow, when the machine is back

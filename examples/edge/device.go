@@ -22,7 +22,7 @@ type MeasureArgs struct {
 
 // device has one sensor.
 type device struct {
-	read func(ctx context.Context) (float64, error)
+	readSensor func(ctx context.Context) (float64, error)
 	// checkpointTimeout is how long a checkpoint may take before measuring goes on without it.
 	checkpointTimeout time.Duration
 }
@@ -40,13 +40,13 @@ func submitMeasurement(ctx context.Context, c *client.Client, id string, m Measu
 }
 
 // scheduleMeasurement has the device measure by its own clock, whether or not it can reach a node.
-func scheduleMeasurement(ctx context.Context, c *client.Client, id, when string, m MeasureArgs) error {
+func scheduleMeasurement(ctx context.Context, c *client.Client, id, cronExpr string, m MeasureArgs) error {
 	payload, err := json.Marshal(m)
 	if err != nil {
 		return err
 	}
 	_, err = c.PutSchedule(ctx, "measure-"+id, api.ScheduleDefinition{
-		Expressions: []string{when}, Agent: id, Overlap: job.OverlapSkip,
+		Expressions: []string{cronExpr}, Agent: id, Overlap: job.OverlapSkip,
 		Template: api.ScheduleTemplate{Type: "measure", Queue: "device/" + id, Payload: job.JSON(payload)},
 	}, client.Precondition{})
 	return err
@@ -70,7 +70,7 @@ func (d device) measure(ctx context.Context, j *agent.Job[MeasureArgs]) ([]float
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
-		v, err := d.read(ctx)
+		v, err := d.readSensor(ctx)
 		if err != nil {
 			return nil, err
 		}

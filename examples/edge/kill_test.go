@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 			return next(ctx, j)
 		}
 	})
-	device{read: func(context.Context) (v float64, _ error) {
+	device{readSensor: func(context.Context) (v float64, _ error) {
 		if _, err := fmt.Scanln(&v); err != nil {
 			os.Exit(1) // the test is gone
 		}
@@ -43,10 +43,10 @@ func TestMain(m *testing.M) {
 
 // startDevice starts a device whose sensor gives some values, and then hangs. It returns a function
 // that waits for the next tick to begin, and one that kills the device.
-func startDevice(t *testing.T, node, folder, values string) (begun func() string, kill func()) {
+func startDevice(t *testing.T, node, dir, values string) (started func() string, kill func()) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
-	cmd.Env, cmd.Stderr = append(os.Environ(), "EDGE_NODE="+node, "EDGE_FOLDER="+folder), t.Output()
+	cmd.Env, cmd.Stderr = append(os.Environ(), "EDGE_NODE="+node, "EDGE_FOLDER="+dir), t.Output()
 	in, _ := cmd.StdinPipe()
 	out, _ := cmd.StdoutPipe()
 	if err := cmd.Start(); err != nil {
@@ -67,24 +67,24 @@ func startDevice(t *testing.T, node, folder, values string) (begun func() string
 // TestKilledWhileOffline kills a device twice in the middle of a tick, and has it begin once without
 // a network. Each tick becomes one job, with all its attempts.
 func TestKilledWhileOffline(t *testing.T) {
-	node, folder := servertest.Start(t), t.TempDir()
+	node, dir := servertest.Start(t), t.TempDir()
 	if err := scheduleMeasurement(t.Context(), node.Client, "buoy", "@every 1s", MeasureArgs{Samples: 1}); err != nil {
 		t.Fatal(err)
 	}
-	begun, kill := startDevice(t, node.URL, folder, "")
-	first := begun()
+	started, kill := startDevice(t, node.URL, dir, "")
+	first := started()
 	kill()
 
-	dark := newTCPProxy(t, node.URL)
-	dark.disconnect()
-	begun, kill = startDevice(t, dark.url(), folder, "1\n2\n")
-	again, second, third := begun(), begun(), begun()
+	offlineProxy := newTCPProxy(t, node.URL)
+	offlineProxy.disconnect()
+	started, kill = startDevice(t, offlineProxy.url(), dir, "1\n2\n")
+	again, second, third := started(), started(), started()
 	kill()
 	if again != first {
 		t.Fatalf("it has gone on with %s, not with %s", again, first)
 	}
 
-	startDevice(t, node.URL, folder, "3\n")
+	startDevice(t, node.URL, dir, "3\n")
 	want := []string{first + " [1] lost 1", second + " [2] lost 0", third + " [3] lost 1"}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

@@ -50,28 +50,28 @@ func run(ctx context.Context, args []string) error {
 	switch {
 	case len(args) > 0 && args[0] == "device":
 		sensor := flags.String("sensor", "", "`file` that begins with a number")
-		folder := flags.String("folder", "edge-data", "`folder` for schedules and results")
+		dir := flags.String("folder", "edge-data", "`folder` for schedules and results")
 		_ = flags.Parse(args[1:])
 		cfg := deviceConfig(*id, addrs...)
-		cfg.Outbox = *folder
+		cfg.Outbox = *dir
 		a, err := agent.New(cfg)
 		if err != nil {
 			return err
 		}
-		device{read: fileSensor(*sensor), checkpointTimeout: time.Second}.registerHandlers(a)
+		device{readSensor: fileSensor(*sensor), checkpointTimeout: time.Second}.registerHandlers(a)
 		return a.Run(ctx)
 	case len(args) > 0 && args[0] == "measure":
 		var m MeasureArgs
 		flags.IntVar(&m.Samples, "samples", 10, "`how many` to take")
 		flags.DurationVar(&m.Every, "every", time.Second, "`time` between two")
-		when := flags.String("schedule", "", "measure at these `times`, instead of now")
+		cronExpr := flags.String("schedule", "", "measure at these `times`, instead of now")
 		_ = flags.Parse(args[1:])
 		c, err := client.New(client.Config{Addrs: addrs})
 		if err != nil {
 			return err
 		}
-		if *when != "" {
-			return scheduleMeasurement(ctx, c, *id, *when, m)
+		if *cronExpr != "" {
+			return scheduleMeasurement(ctx, c, *id, *cronExpr, m)
 		}
 		j, err := submitMeasurement(ctx, c, *id, m)
 		if err != nil {

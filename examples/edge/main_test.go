@@ -28,29 +28,29 @@ func (s fakeSensor) read(ctx context.Context) (float64, error) {
 // the network is back, as the result of the first attempt.
 func TestOffline(t *testing.T) {
 	node := servertest.Start(t)
-	cable := newTCPProxy(t, node.URL)
+	proxy := newTCPProxy(t, node.URL)
 	offline := make(chan struct{}, 10)
-	cfg := deviceConfig("buoy", cable.url())
+	cfg := deviceConfig("buoy", proxy.url())
 	cfg.Hooks.Disconnected = func(string, error) { offline <- struct{}{} }
 	s := make(fakeSensor)
-	node.AgentWith(cfg, device{read: s.read, checkpointTimeout: time.Millisecond}.registerHandlers)
+	node.AgentWith(cfg, device{readSensor: s.read, checkpointTimeout: time.Millisecond}.registerHandlers)
 
 	j, err := submitMeasurement(t.Context(), node.Client, "buoy", MeasureArgs{Samples: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s <- 1
-	cable.disconnect()
+	proxy.disconnect()
 	<-offline
 	s <- 2
 	s <- 3
-	cable.reconnect()
+	proxy.reconnect()
 	got, err := client.Wait[[]float64](t.Context(), node.Client, j.ID)
 	if err != nil || !slices.Equal(got, []float64{1, 2, 3}) {
 		t.Errorf("got %v, %v", got, err)
 	}
-	if j, err = node.Get(t.Context(), j.ID); err != nil || j.Attempt() != 1 {
-		t.Errorf("it took %d attempts, %v", j.Attempt(), err)
+	if j, err = node.Get(t.Context(), j.ID); err != nil || j.LatestAttemptNumber() != 1 {
+		t.Errorf("it took %d attempts, %v", j.LatestAttemptNumber(), err)
 	}
 }
 
@@ -58,7 +58,7 @@ func TestOffline(t *testing.T) {
 func TestResumesFromCheckpoint(t *testing.T) {
 	node := servertest.Start(t)
 	s := make(fakeSensor)
-	first := node.AgentWith(deviceConfig("buoy", node.URL), device{read: s.read, checkpointTimeout: time.Minute}.registerHandlers)
+	first := node.AgentWith(deviceConfig("buoy", node.URL), device{readSensor: s.read, checkpointTimeout: time.Minute}.registerHandlers)
 	j, err := submitMeasurement(t.Context(), node.Client, "buoy", MeasureArgs{Samples: 4})
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +71,7 @@ func TestResumesFromCheckpoint(t *testing.T) {
 	if err := os.WriteFile(file, []byte("21.5 degrees\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	node.AgentWith(deviceConfig("buoy", node.URL), device{read: fileSensor(file), checkpointTimeout: time.Minute}.registerHandlers)
+	node.AgentWith(deviceConfig("buoy", node.URL), device{readSensor: fileSensor(file), checkpointTimeout: time.Minute}.registerHandlers)
 	got, err := client.Wait[[]float64](t.Context(), node.Client, j.ID)
 	if err != nil || len(got) != 4 || got[0] != 1 || got[3] != 21.5 {
 		t.Errorf("got %v, %v", got, err)

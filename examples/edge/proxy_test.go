@@ -11,11 +11,11 @@ import (
 // tcpProxy is the network between a device and its node.
 type tcpProxy struct {
 	listener net.Listener
-	node     string
+	nodeAddr string
 
-	mu     sync.Mutex
-	broken bool
-	open   []net.Conn
+	mu           sync.Mutex
+	disconnected bool
+	openConns    []net.Conn
 }
 
 func newTCPProxy(t *testing.T, node string) *tcpProxy {
@@ -24,7 +24,7 @@ func newTCPProxy(t *testing.T, node string) *tcpProxy {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &tcpProxy{listener: l, node: strings.TrimPrefix(node, "http://")}
+	c := &tcpProxy{listener: l, nodeAddr: strings.TrimPrefix(node, "http://")}
 	var carrying sync.WaitGroup
 	carrying.Go(func() {
 		for {
@@ -48,17 +48,17 @@ func (c *tcpProxy) url() string { return "http://" + c.listener.Addr().String() 
 // forward passes on what both sides say until one of them has ended.
 func (c *tcpProxy) forward(near net.Conn) {
 	defer near.Close()
-	far, err := net.Dial("tcp", c.node)
+	far, err := net.Dial("tcp", c.nodeAddr)
 	if err != nil {
 		return
 	}
 	defer far.Close()
 	c.mu.Lock()
-	if c.broken {
+	if c.disconnected {
 		c.mu.Unlock()
 		return
 	}
-	c.open = append(c.open, near, far)
+	c.openConns = append(c.openConns, near, far)
 	c.mu.Unlock()
 	go func() {
 		_, _ = io.Copy(far, near)
@@ -70,15 +70,15 @@ func (c *tcpProxy) forward(near net.Conn) {
 func (c *tcpProxy) disconnect() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.broken = true
-	for _, conn := range c.open {
+	c.disconnected = true
+	for _, conn := range c.openConns {
 		_ = conn.Close()
 	}
-	c.open = nil
+	c.openConns = nil
 }
 
 func (c *tcpProxy) reconnect() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.broken = false
+	c.disconnected = false
 }

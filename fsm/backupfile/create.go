@@ -18,19 +18,19 @@ import (
 // meant so, and what it holds; it goes when the backup is installed. A digest of all of
 // it follows (trailer.go).
 const (
-	sqlBackupTable = "CREATE TABLE backup (made_at INTEGER, cluster_id TEXT, applied_index INTEGER, applied_term INTEGER, version TEXT)"
-	sqlMakeBackup  = sqlBackupTable + `;
+	sqlCreateBackupTable = "CREATE TABLE backup (made_at INTEGER, cluster_id TEXT, applied_index INTEGER, applied_term INTEGER, version TEXT)"
+	sqlConvertToBackup   = sqlCreateBackupTable + `;
 INSERT INTO backup SELECT ?, cluster_id, applied_index, applied_term, ? FROM meta;
 UPDATE meta SET stamp = NULL, applied_index = 0, applied_term = 0, conf_index = 0, conf = NULL, marker_index = 0, marker_term = 0, marker_conf_index = 0, marker_conf = NULL`
 	sqlReadBackup = "SELECT made_at, cluster_id, applied_index, applied_term, version, (SELECT last_id FROM meta) FROM backup"
 )
 
-func convertToBackup(ctx context.Context, path string, madeAt time.Time, version string) error {
-	return database.ExecOnFile(ctx, path, sqlMakeBackup, int64(job.TimeOf(madeAt)), version)
+func convertToBackup(ctx context.Context, path string, createdAt time.Time, version string) error {
+	return database.ExecOnFile(ctx, path, sqlConvertToBackup, int64(job.TimeOf(createdAt)), version)
 }
 
-// backupHeadroom is the bytes that must be free after a backup if there is no disk reserve.
-const backupHeadroom = 32 << 20
+// backupHeadroomBytes is the bytes that must be free after a backup if there is no disk reserve.
+const backupHeadroomBytes = 32 << 20
 
 // CheckFreeSpace returns an error with the code "disk_full" if the disk that holds path lacks
 // SpaceNeeded bytes.
@@ -50,16 +50,16 @@ func CheckFreeSpace(path string, size, reserve int64) error {
 // of the disk reserve, because a backup must still fit when the cluster stops accepting work.
 func SpaceNeeded(size, reserve int64) int64 {
 	if reserve == 0 {
-		return size + backupHeadroom
+		return size + backupHeadroomBytes
 	}
-	return size + disk.KeepFree(reserve)
+	return size + disk.MinFreeBytes(reserve)
 }
 
 // Create turns the copy of a database that copyTo writes into a verified backup at path. It replaces
 // an existing file only on success, and leaves nothing behind after an error.
 //
 // If the copied rows are corrupt, Create returns the result of onCorrupt.
-func Create(ctx context.Context, path string, madeAt time.Time, version string, copyTo func(path string) error, onCorrupt func(error) error) (info Info, err error) {
+func Create(ctx context.Context, path string, createdAt time.Time, version string, copyTo func(path string) error, onCorrupt func(error) error) (info Info, err error) {
 	part := path + ".part"
 	defer func() {
 		if err != nil {
@@ -70,8 +70,8 @@ func Create(ctx context.Context, path string, madeAt time.Time, version string, 
 	if err := copyTo(part); err != nil {
 		return info, err
 	}
-	if err := convertToBackup(ctx, part, madeAt, version); err != nil {
-		return info, fmt.Errorf("make a backup of the copy: %w", database.Explain(part, err))
+	if err := convertToBackup(ctx, part, createdAt, version); err != nil {
+		return info, fmt.Errorf("make a backup of the copy: %w", database.ExplainError(part, err))
 	}
 	if info, err = readBackupInfo(ctx, part); err != nil {
 		return info, err

@@ -31,7 +31,7 @@ func Edit(ctx context.Context, path string, change func(*sql.Tx) error) error {
 		return err
 	}
 	if err := database.EditFile(ctx, path, change); err != nil {
-		return database.Explain(path, err)
+		return database.ExplainError(path, err)
 	}
 	return AddTrailer(ctx, path)
 }
@@ -39,7 +39,7 @@ func Edit(ctx context.Context, path string, change func(*sql.Tx) error) error {
 func pauseAllSchedules(ctx context.Context, tx *sql.Tx, reason string) (int, error) {
 	var version int
 	var now int64
-	if err := tx.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_user_version), last_time FROM meta").Scan(&version, &now); err != nil || version < schema.Schedules {
+	if err := tx.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_user_version), last_time FROM meta").Scan(&version, &now); err != nil || version < schema.VersionSchedules {
 		return 0, err
 	}
 	list, err := activeSchedules(ctx, tx)

@@ -25,9 +25,9 @@ type Info struct {
 	Index, Term uint64
 	// LastID is the highest ID that had been issued.
 	LastID job.ID
-	// Version is that of the program that made it.
-	Version string
-	Size    int64
+	// ProgramVersion is that of the program that made it.
+	ProgramVersion string
+	Size           int64
 	// Anomalies are those of the rows. Only Machine.Backup sets them.
 	Anomalies job.AnomalyReport
 }
@@ -63,7 +63,7 @@ func checkBackupHeader(path string) error {
 		binary.BigEndian.Uint32(header[68:]) != schema.ApplicationID {
 		return errForeignBackup()
 	}
-	if version := int(binary.BigEndian.Uint32(header[60:])); version > schema.Newest && version < 1000 {
+	if version := int(binary.BigEndian.Uint32(header[60:])); version > schema.NewestVersion && version < 1000 {
 		return errNewerBackup(version)
 	}
 	return nil
@@ -76,7 +76,7 @@ func errForeignBackup() error {
 // errNewerBackup is for a backup that a newer program has made.
 func errNewerBackup(version int) error {
 	return job.Errorf(job.Invalid, "schema_too_new",
-		"the file has schema version %d and this program knows only up to %d; restore it with the version of Orrery that made it, or a newer one", version, schema.Newest)
+		"the file has schema version %d and this program knows only up to %d; restore it with the version of Orrery that made it, or a newer one", version, schema.NewestVersion)
 }
 
 // errDamagedBackup explains an error from reading a backup. A file that cannot be opened is not damaged.
@@ -109,19 +109,19 @@ func readBackupInfo(ctx context.Context, path string) (info Info, err error) {
 	if app != schema.ApplicationID || version < 1 {
 		return info, errForeignBackup()
 	}
-	if int(version) > schema.Newest {
+	if int(version) > schema.NewestVersion {
 		return info, errNewerBackup(int(version))
 	}
-	var answer string
-	if err := db.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&answer); err != nil {
+	var result string
+	if err := db.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&result); err != nil {
 		return info, bad(err)
 	}
-	if answer != "ok" {
-		return info, bad(errors.New(answer))
+	if result != "ok" {
+		return info, bad(errors.New(result))
 	}
 	for _, check := range []func() (string, error){
 		func() (string, error) {
-			return database.CheckSchemaObjects(ctx, db, schema.Migrations(), sqlBackupTable)
+			return database.CheckSchemaObjects(ctx, db, schema.Migrations(), sqlCreateBackupTable)
 		},
 		func() (string, error) { return database.CheckInvariants(ctx, db, backupInvariants) },
 	} {
@@ -129,7 +129,7 @@ func readBackupInfo(ctx context.Context, path string) (info Info, err error) {
 			return info, bad(cmp.Or(err, errors.New(detail)))
 		}
 	}
-	if err := db.QueryRowContext(ctx, sqlReadBackup).Scan(&at, &info.ClusterID, &index, &term, &info.Version, &info.LastID); err != nil {
+	if err := db.QueryRowContext(ctx, sqlReadBackup).Scan(&at, &info.ClusterID, &index, &term, &info.ProgramVersion, &info.LastID); err != nil {
 		return info, bad(err)
 	}
 	info.CreatedAt, info.Index, info.Term = job.Time(at), uint64(index), uint64(term) //nolint:gosec // log indexes

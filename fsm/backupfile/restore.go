@@ -22,7 +22,7 @@ import (
 // The recorded time continues from the later of the backup's and the cluster's, but never from a
 // time that the clock has not reached, so a restore undoes a clock that was set forward. IDs that
 // were issued after the backup are not issued again. The backup's events count as trimmed, but stay
-// in the table for triggers that had not processed them; see feed.Feed.SubscribeStored.
+// in the table for triggers that had not processed them; see feed.Feed.SubscribeIncludingTrimmed.
 const sqlRestoreBackup = `DROP TABLE backup;
 DELETE FROM feed WHERE idx >= ?1;
 UPDATE meta SET applied_index = ?1, applied_term = ?2, marker_index = ?1, marker_term = ?2, conf_index = ?3, conf = ?4, marker_conf_index = ?3, marker_conf = ?4,
@@ -30,8 +30,8 @@ UPDATE meta SET applied_index = ?1, applied_term = ?2, marker_index = ?1, marker
 	last_id = max(last_id, ?6, ?1), last_chunk = max(last_chunk, ?7), last_time = min(max(last_time, ?8), ?9),
 	feed_trimmed = ?1, feed_bytes = (SELECT coalesce(sum(length(doc)), 0) FROM feed)`
 
-// Target describes the cluster that a backup is restored into.
-type Target struct {
+// RestoreTarget describes the cluster that a backup is restored into.
+type RestoreTarget struct {
 	// Index and Term are the position in the log at which the backup is installed.
 	Index, Term uint64
 	// ConfigurationIndex and Configuration are the Raft membership at that position.
@@ -48,12 +48,12 @@ type Target struct {
 	Now job.Time
 	// LongestLease is the longest lease that the cluster's agents may hold.
 	LongestLease job.Duration
-	// Hold is how long the cluster's agents may continue attempts that the backup does not know.
-	Hold job.Duration
+	// RestoreHold is how long the cluster's agents may continue attempts that the backup does not know.
+	RestoreHold job.Duration
 }
 
 // ToSnapshot turns a backup file into a snapshot of the target cluster, in place.
-func ToSnapshot(ctx context.Context, path string, to Target) error {
+func ToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
 	if err := removeTrailer(ctx, path); err != nil {
 		return err
 	}
@@ -68,25 +68,25 @@ func ToSnapshot(ctx context.Context, path string, to Target) error {
 			return err
 		}
 		return errors.Join(clearDigest(ctx, tx), editSettings(ctx, tx, to.SchemaVersion, func(row *model.SettingsRow) {
-			own := row.Settings().LongestLease
+			own := row.EffectiveSettings().LongestLease
 			if foreign { // the agents of the backup's cluster may still run attempts
-				to.Hold = max(to.Hold, own)
+				to.RestoreHold = max(to.RestoreHold, own)
 			}
 			if to.LongestLease > own { // agents may hold a lease that was granted after the backup
 				row.LongestLease = to.LongestLease
 			}
-			row.RestoreIndex, row.RestoredAt, row.RestoreHold = to.Index, to.Now, to.Hold
+			row.RestoreIndex, row.RestoredAt, row.RestoreHold = to.Index, to.Now, to.RestoreHold
 		}))
 	})
 	if err != nil {
-		return fmt.Errorf("make a snapshot of the backup: %w", database.Explain(path, err))
+		return fmt.Errorf("make a snapshot of the backup: %w", database.ExplainError(path, err))
 	}
 	return nil
 }
 
-// Detach turns a copy that CopyContents has written into the database of a node that belongs to no
+// ConvertToStandalone turns a copy that CopyContents has written into the database of a node that belongs to no
 // cluster, positioned at the given log index and term.
-func Detach(ctx context.Context, path string, index, term uint64) error {
+func ConvertToStandalone(ctx context.Context, path string, index, term uint64) error {
 	return database.ExecOnFile(ctx, path, sqlRestoreBackup, int64(index), int64(term), int64(0), nil, "", int64(0), int64(0), int64(0), int64(job.TimeOf(time.Now()))) //nolint:gosec // log indexes
 }
 
@@ -113,7 +113,7 @@ func CopyContents(ctx context.Context, from, to string) (err error) {
 // the log of another cluster, and must not be compared with the same position in this one.
 func clearDigest(ctx context.Context, tx *sql.Tx) error {
 	var version int
-	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil || version < schema.Digest {
+	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil || version < schema.VersionDigest {
 		return err
 	}
 	_, err := tx.ExecContext(ctx, "UPDATE meta SET digest = NULL")
@@ -129,7 +129,7 @@ func editSettings(ctx context.Context, tx *sql.Tx, clusterSchema int, change fun
 		return err
 	}
 	row := new(model.SettingsRow)
-	if version >= schema.Settings {
+	if version >= schema.VersionSettings {
 		var doc []byte
 		err := tx.QueryRowContext(ctx, "SELECT doc FROM settings WHERE name = ?", record.SettingsKey).Scan(&doc)
 		if err != nil && !errors.Is(err, sql.ErrNoRows) {
@@ -144,13 +144,13 @@ func editSettings(ctx context.Context, tx *sql.Tx, clusterSchema int, change fun
 			}
 		}
 	}
-	if max(version, clusterSchema) < schema.Settings {
+	if max(version, clusterSchema) < schema.VersionSettings {
 		return nil // the cluster has a node that is too old for settings
 	}
 	change(row)
-	if version < schema.Settings {
+	if version < schema.VersionSettings {
 		exec := func(query string) error { _, err := tx.ExecContext(ctx, query); return err }
-		if err := schema.Migrate(exec, schema.Migrations(), version, schema.Settings); err != nil {
+		if err := schema.Migrate(exec, schema.Migrations(), version, schema.VersionSettings); err != nil {
 			return err
 		}
 	}

@@ -53,7 +53,7 @@ type OrderAgents struct {
 // Kind implements Command.
 func (*OrderAgents) Kind() Kind { return KindOrderAgents }
 
-// Since implements Versioned.
-func (c *OrderAgents) Since() int {
-	return sinceIf(c.Action == job.OrderDrain || c.Until != 0, schema.Placement)
+// MinSchemaVersion implements Versioned.
+func (c *OrderAgents) MinSchemaVersion() int {
+	return schemaVersionIf(c.Action == job.OrderDrain || c.Until != 0, schema.VersionPlacement)
 }

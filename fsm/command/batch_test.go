@@ -2,15 +2,15 @@ package command
 
 import "github.com/orrery-io/orrery/api/job"
 
-func callback() *job.Template {
+func sampleCallback() *job.Template {
 	return &job.Template{Spec: job.Spec{Type: "t", Queue: "q", Metadata: job.Labels{{Key: "k", Value: "v"}}}, Delay: 1, ExpiresIn: 2}
 }
 
-var _ = hasSample(
+var _ = registerSamples(
 	&CreateBatch{
 		Spec: job.BatchSpec{
 			Description: "d", Tags: []string{"t"}, Metadata: job.Labels{{Key: "k", Value: "v"}}, Parent: 7,
-			OnSuccess: callback(), OnFailure: callback(), OnComplete: callback(),
+			OnSuccess: sampleCallback(), OnFailure: sampleCallback(), OnComplete: sampleCallback(),
 		},
 		Open: true, Jobs: []Submit{{Spec: job.Spec{Type: "x", Queue: "q", Metadata: job.Labels{{Key: "k", Value: "v"}}}, Assign: &Assign{Agent: "a"}}},
 		Caller: &Attempt{Job: 3, Fence: 4},

@@ -39,8 +39,8 @@ func (*ForgetAgents) Kind() Kind { return KindForgetAgents }
 // is the one to be replaced.
 type Init struct {
 	ClusterID string `msg:"c"`
-	// Replaces is the id before, "" for a new cluster.
-	Replaces string `msg:"r,omitempty"`
+	// PreviousClusterID is the id before, "" for a new cluster.
+	PreviousClusterID string `msg:"r,omitempty"`
 	// Recovered marks the first entry after a recovery. Its index becomes the base of all counters.
 	Recovered bool `msg:"b,omitempty"`
 }

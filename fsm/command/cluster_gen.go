@@ -177,7 +177,7 @@ func (z Init) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Replaces == "" {
+	if z.PreviousClusterID == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -196,7 +196,7 @@ func (z Init) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendString(o, z.Replaces)
+			o = msgp.AppendString(o, z.PreviousClusterID)
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "b"
@@ -236,7 +236,7 @@ func (z *Init) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "r":
-			z.Replaces, bts, err = msgp.ReadStringBytes(bts)
+			z.PreviousClusterID, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Replaces")
 				return
@@ -261,7 +261,7 @@ func (z *Init) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z Init) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ClusterID) + 2 + msgp.StringPrefixSize + len(z.Replaces) + 2 + msgp.BoolSize
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ClusterID) + 2 + msgp.StringPrefixSize + len(z.PreviousClusterID) + 2 + msgp.BoolSize
 	return
 }
 

@@ -22,8 +22,8 @@ type Item struct {
 	// Request makes a repeated proposal get the first one's result instead of
 	// happening twice. Nil for commands whose preconditions already do that.
 	Request *Request
-	// Part is which part of the request this is, when it takes several commands.
-	Part uint32
+	// RequestPart is which part of the request this is, when it takes several commands.
+	RequestPart uint32
 	// Namespace is where the command belongs; "" means job.DefaultNamespace, the only one
 	// that there is. Actor is on whose behalf it was proposed: the name of the token that
 	// a request came with; "" is nobody that is known, or the cluster itself.

@@ -14,16 +14,16 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-// moreSamples are those that tests of single resources add.
-var moreSamples []Command
+// registeredSamples are those that tests of single resources add.
+var registeredSamples []Command
 
-func hasSample(c ...Command) int {
-	moreSamples = append(moreSamples, c...)
-	return len(moreSamples)
+func registerSamples(c ...Command) int {
+	registeredSamples = append(registeredSamples, c...)
+	return len(registeredSamples)
 }
 
-// samples holds one command of every kind with all fields set.
-func samples() []Command {
+// sampleCommands holds one command of every kind with all fields set.
+func sampleCommands() []Command {
 	code := 3
 	failure := &job.Failure{Kind: "exit", Message: "no", Stack: "at main", ExitCode: &code, Permanent: true}
 	spec := job.Spec{
@@ -38,13 +38,13 @@ func samples() []Command {
 		Collect:   &job.Collect{Key: "k", Max: 2, Wait: 1},
 		DependsOn: &job.DependsOn{Jobs: []job.ID{1}, Items: []int{2}, OnFailure: job.DependencyFailureWait},
 	}
-	assign := Assign{Agent: "a", Session: "s", Node: "n", Rates: []RateCharge{{Key: "k", After: 1}}}
+	assign := Assign{Agent: "a", Session: "s", Node: "n", Rates: []RateCharge{{Key: "k", DelayMicros: 1}}}
 	submit := Submit{Spec: spec, Delay: 12, ExpiresIn: 13, BodyHash: []byte{9}, Assign: &assign, CompletedDeps: []job.ID{1}, Caller: &Attempt{Job: 1, Fence: 2}, Step: &job.StepRef{Run: 1, Step: "s", Item: 2}}
-	return append(moreSamples, []Command{
+	return append(registeredSamples, []Command{
 		&submit,
 		&SubmitAll{Jobs: []Submit{submit, {Spec: job.Spec{Type: "x", Queue: "q", Metadata: job.Labels{{Key: "k", Value: "v"}}}}}},
 		&AdvanceRun{
-			Run: 1, ExpectedTransition: 2, Change: model.RunTransition{Consumed: 1, Status: job.RunStatus{State: job.RunRunning}, Steps: []job.RunStep{{ID: "s", State: job.StepRunning}}}, Jobs: []Submit{submit},
+			Run: 1, ExpectedTransition: 2, Transition: model.RunTransition{ConsumedMessages: 1, Status: job.RunStatus{State: job.RunRunning}, Steps: []job.RunStep{{ID: "s", State: job.StepRunning}}}, Jobs: []Submit{submit},
 			Runs: []job.RunSpec{{Workflow: "w", Version: 1, Parent: &job.StepRef{Run: 1, Step: "s"}}}, EndedSteps: []job.RunMessage{{Kind: job.RunStepEnded, Step: "a"}}, StopJobs: []job.ID{3},
 			StopRuns: []ChildRunMessage{{Run: 4, Kind: job.RunCompensate, Text: "t", Step: &job.StepRef{Run: 1, Step: "~s"}}},
 			Outputs:  []InboxOutput{{Message: 1, Index: 2, Item: true}},
@@ -55,13 +55,13 @@ func samples() []Command {
 		&Progress{Job: 1, Fence: 2, Progress: job.Progress{Percent: 50.5, Step: 1, Steps: 2, Message: "m", At: 5}},
 		&SaveCheckpoint{Job: 1, Fence: 2, Seq: 3, Data: []byte{4}},
 		&AppendLog{Job: 1, Fence: 2, Lines: []job.LogLine{{Seq: 1, Time: 2, Level: "info", Text: "hello"}}, Agent: "a"},
-		&Finish{Job: 1, Fence: 2, Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: 5, Result: job.JSON(`1`), ResultBytes: []byte{1}, Error: failure, LogSeq: 3, OutputBytes: 4, ErrorPattern: "p", Wait: &job.StepWait{Step: "s", Signal: "n", Until: 5}, NextTransition: &AdvanceRun{Run: 1, Jobs: []Submit{submit}}},
+		&Finish{Job: 1, Fence: 2, Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: 5, Result: job.JSON(`1`), ResultBytes: []byte{1}, Error: failure, LastLogLineSeq: 3, OutputBytes: 4, ErrorPattern: "p", Wait: &job.StepWait{Step: "s", Signal: "n", Until: 5}, NextTransition: &AdvanceRun{Run: 1, Jobs: []Submit{submit}}},
 		&Cancel{Job: 1, Reason: "r", Rev: 3},
 		&Expire{Job: 1},
 		&Retry{Job: 1, Rev: 3},
 		&Promote{Job: 1, Rev: 3},
 		&Redrive{Jobs: []job.ID{1}, Payload: job.JSON(`2`), Queue: "q"},
-		&Delete{Jobs: []job.ID{1}, OnlyDead: true},
+		&Delete{Jobs: []job.ID{1}, OnlyDeadLetters: true},
 		&SetQueue{Queue: "q", Paused: true, Reason: "r", Until: 3},
 		&SetAgent{Agent: job.Agent{
 			ID: "a", Name: "n", Group: "g", Labels: job.Labels{{Key: "k", Value: "v"}}, Capabilities: []job.Capability{{Type: "t", Version: "1"}},
@@ -72,7 +72,7 @@ func samples() []Command {
 		&LabelAgents{IDs: []string{"a"}, Set: job.Labels{{Key: "k", Value: "v"}}, Reset: []string{"b"}},
 		&CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "r", Until: 1},
 		&OrderAgents{IDs: []string{"a"}, Action: job.OrderRestart, Immediate: true, Until: 2, Reason: "r", CompletedIndex: 1},
-		&Init{ClusterID: "c", Replaces: "before", Recovered: true},
+		&Init{ClusterID: "c", PreviousClusterID: "before", Recovered: true},
 		&Migrate{To: 2},
 		&TrimFeed{Through: 1 << 40},
 		&Verify{},
@@ -81,7 +81,7 @@ func samples() []Command {
 			Spec: job.ScheduleSpec{
 				Description: "d", Expressions: []string{"@daily"}, Timezone: "UTC", Start: 1, End: 2, Exclude: []string{"12-25"}, Jitter: 3,
 				CatchUp: job.CatchUp{Policy: job.CatchUpAll, Window: 4, Max: 5}, Overlap: job.OverlapQueueOne,
-				Template: job.Template{Spec: spec, Delay: 6, ExpiresIn: 7, Omitted: job.FieldQueue},
+				Template: job.Template{Spec: spec, Delay: 6, ExpiresIn: 7, OmittedFields: job.FieldQueue},
 			},
 		},
 		&PauseSchedule{Name: "n", Paused: true, Reason: "r", Until: 5, Rev: 6},
@@ -108,9 +108,9 @@ func encode(t testing.TB, e *Entry) []byte {
 func TestEntry(t *testing.T) {
 	t.Run("every kind comes back as it was", func(t *testing.T) {
 		e := &Entry{Time: 1_700_000_000_000, Version: "v1.2.3"}
-		for i, c := range samples() {
-			e.Items = append(e.Items, Item{Request: NewRequest(fmt.Sprint("request-", i)), Part: uint32(i), Command: c}, //nolint:gosec // small
-				Item{Request: NewRequest(fmt.Sprint("request-", i)), Part: uint32(i + 1), Command: c}, Item{Command: c}) //nolint:gosec // small
+		for i, c := range sampleCommands() {
+			e.Items = append(e.Items, Item{Request: NewRequest(fmt.Sprint("request-", i)), RequestPart: uint32(i), Command: c}, //nolint:gosec // small
+				Item{Request: NewRequest(fmt.Sprint("request-", i)), RequestPart: uint32(i + 1), Command: c}, Item{Command: c}) //nolint:gosec // small
 		}
 		b := encode(t, e)
 		got, err := Decode(b)
@@ -119,7 +119,7 @@ func TestEntry(t *testing.T) {
 		}
 	})
 	t.Run("the result shares no memory with the input", func(t *testing.T) {
-		e := &Entry{Time: 1, Version: "v", Items: []Item{{Request: NewRequest("r"), Command: samples()[0]}}}
+		e := &Entry{Time: 1, Version: "v", Items: []Item{{Request: NewRequest("r"), Command: sampleCommands()[0]}}}
 		b := encode(t, e)
 		got, err := Decode(b)
 		if err != nil {
@@ -139,8 +139,8 @@ func TestEntry(t *testing.T) {
 		}
 	})
 	t.Run("Size is an upper bound", func(t *testing.T) {
-		for _, c := range samples() {
-			it := Item{Request: NewRequest(strings.Repeat("r", MaxRequestID)), Part: math.MaxUint32, Command: c}
+		for _, c := range sampleCommands() {
+			it := Item{Request: NewRequest(strings.Repeat("r", MaxRequestIDBytes)), RequestPart: math.MaxUint32, Command: c}
 			b, err := it.append(nil, nil)
 			if err != nil || len(b) > it.Size() {
 				t.Errorf("%T: %d bytes, Size says %d, %v", c, len(b), it.Size(), err)
@@ -166,9 +166,9 @@ func TestEverythingEncodableDecodes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped with -short: has no concurrency, and takes minutes with the race detector")
 	}
-	for _, n := range testenv.Size([]int{100_001}, []int{100_000, 100_001, job.MaxPayload, 5 << 20}) {
+	for _, n := range testenv.ShortOrLong([]int{100_001}, []int{100_000, 100_001, job.MaxPayloadBytes, 5 << 20}) {
 		seen := make(map[string]bool)
-		for i, c := range samples() {
+		for i, c := range sampleCommands() {
 			for _, f := range slicesOf(reflect.ValueOf(c), seen) {
 				name := fmt.Sprintf("%T: a %s of %d", c, f.Type(), n)
 				if f.Type().Elem().Size() > 64 && n > 100_001 {
@@ -176,7 +176,7 @@ func TestEverythingEncodableDecodes(t *testing.T) {
 				}
 				old := reflect.ValueOf(f.Interface())
 				f.Set(reflect.MakeSlice(f.Type(), n, n))
-				e := &Entry{Items: []Item{{Command: samples()[i]}, {Command: c}}}
+				e := &Entry{Items: []Item{{Command: sampleCommands()[i]}, {Command: c}}}
 				if b, err := e.Append(nil); err == nil {
 					if _, err := Decode(b); err != nil {
 						t.Errorf("%s was encoded; to decode it gives: %v", name, err)
@@ -267,7 +267,7 @@ func TestDecodeRejectsMalformedEntries(t *testing.T) {
 		}
 	})
 	t.Run("a request id that is too long", func(t *testing.T) {
-		b := encode(t, &Entry{Items: []Item{{Request: NewRequest(strings.Repeat("x", MaxRequestID+1)), Command: &Verify{}}}})
+		b := encode(t, &Entry{Items: []Item{{Request: NewRequest(strings.Repeat("x", MaxRequestIDBytes+1)), Command: &Verify{}}}})
 		if _, err := Decode(b); err == nil {
 			t.Error("was decoded")
 		}
@@ -276,9 +276,9 @@ func TestDecodeRejectsMalformedEntries(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	all := &Entry{Time: 5, Version: "v"}
-	for i, c := range samples() {
+	for i, c := range sampleCommands() {
 		f.Add(encode(f, &Entry{Time: job.Time(i), Items: []Item{{Request: NewRequest("r"), Command: c}}}))
-		all.Items = append(all.Items, Item{Command: c}, Item{Request: NewRequest("q"), Part: uint32(i), Command: c}) //nolint:gosec // small
+		all.Items = append(all.Items, Item{Command: c}, Item{Request: NewRequest("q"), RequestPart: uint32(i), Command: c}) //nolint:gosec // small
 	}
 	f.Add(encode(f, all))
 	f.Add(encode(f, scopedEntry()))
@@ -302,8 +302,8 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// entry500 is what the proposer makes under load.
-func entry500() *Entry {
+// entryWith500Commands is what the proposer makes under load.
+func entryWith500Commands() *Entry {
 	e := &Entry{Time: 1_700_000_000_000, Version: "v1.0.0"}
 	payload := job.JSON(`"` + strings.Repeat("x", 198) + `"`)
 	for range 500 {
@@ -313,7 +313,7 @@ func entry500() *Entry {
 }
 
 func BenchmarkAppend(b *testing.B) {
-	e := entry500()
+	e := entryWith500Commands()
 	var buf []byte
 	b.ReportAllocs()
 	for b.Loop() {
@@ -327,7 +327,7 @@ func BenchmarkAppend(b *testing.B) {
 }
 
 func BenchmarkDecode(b *testing.B) {
-	buf := encode(b, entry500())
+	buf := encode(b, entryWith500Commands())
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := Decode(buf); err != nil {
@@ -339,7 +339,7 @@ func BenchmarkDecode(b *testing.B) {
 
 // BenchmarkCommands is one command of each kind there and back, alone in its entry.
 func BenchmarkCommands(b *testing.B) {
-	for _, c := range samples() {
+	for _, c := range sampleCommands() {
 		b.Run(strings.TrimPrefix(fmt.Sprintf("%T", c), "*command."), func(b *testing.B) {
 			e := &Entry{Time: 1_700_000_000_000, Version: "v1.0.0", Items: []Item{{Command: c}}}
 			buf := encode(b, e)

@@ -5,27 +5,27 @@ import "github.com/orrery-io/orrery/api/job"
 // ErrDiskFull rejects a command that is not allowed while the disk is full. With errors.Is it
 // matches every rejection for lack of disk space, because they share one code.
 var ErrDiskFull = job.Errorf(job.Overloaded, "disk_low",
-	"the cluster's disks are almost full; it accepts only deletions, and single cancellations with a reason of at most %d bytes", job.MaxShortReason).
+	"the cluster's disks are almost full; it accepts only deletions, and single cancellations with a reason of at most %d bytes", job.MaxShortReasonBytes).
 	WithHint("delete finished jobs and runs, shorten retention or add disk space; `orrery cluster status` names the nodes")
 
 // Limits that apply while the disk is full.
 const (
-	maxResultWhenFull = 1 << 10  // bytes of a result or failure
-	maxStopWhenFull   = 16 << 10 // estimated bytes of a transition that stops a run
-	maxJobsWhenFull   = 100      // jobs that such a transition cancels
+	maxResultBytesOnFullDisk   = 1 << 10  // bytes of a result or failure
+	maxRunStopBytesOnFullDisk  = 16 << 10 // estimated bytes of a transition that stops a run
+	maxCancelledJobsOnFullDisk = 100      // jobs that such a transition cancels
 )
 
 // Origin describes where a command came from, for the rules that apply to a full disk.
 type Origin struct {
-	// Service is true if a leader service generated the command, and false if a client sent it.
-	Service bool
-	// Action is the action of the operation that a StepOperation belongs to.
-	Action job.BulkAction
+	// FromLeaderService is true if a leader service generated the command, and false if a client sent it.
+	FromLeaderService bool
+	// BulkAction is the action of the operation that a StepOperation belongs to.
+	BulkAction job.BulkAction
 }
 
-// AllowedWhenFull reports whether c may be written to the log while the disk is full.
-func AllowedWhenFull(c Command, from Origin) bool {
-	rule := c.Kind().info().whenFull
+// AllowedOnFullDisk reports whether c may be written to the log while the disk is full.
+func AllowedOnFullDisk(c Command, from Origin) bool {
+	rule := c.Kind().info().fullDiskRule
 	return rule != nil && rule(c, from)
 }
 
@@ -39,7 +39,7 @@ func ConfiguresCleanup(c Command) bool {
 	case *SetType:
 		return c.Spec.Retention != nil
 	case *SetWorkflow:
-		return c.Precondition.Exists && !c.Triggered
+		return c.Precondition.Exists && !c.HasTriggers
 	case *StartOperation:
 		return c.Action == job.BulkDelete
 	}
@@ -63,7 +63,7 @@ func allowSmallResult(c Command, _ Origin) bool {
 	if f.Error != nil {
 		size += f.Error.Msgsize()
 	}
-	return size <= maxResultWhenFull
+	return size <= maxResultBytesOnFullDisk
 }
 
 // allowClientCancel lets an operator make one job, batch or run deletable. Services generate
@@ -81,22 +81,22 @@ func allowClientCancel(c Command, from Origin) bool {
 		}
 		size = len(c.Message.Text) + len(c.Message.Payload)
 	}
-	return !from.Service && size <= job.MaxShortReason
+	return !from.FromLeaderService && size <= job.MaxShortReasonBytes
 }
 
 func allowCleanup(c Command, _ Origin) bool { return ConfiguresCleanup(c) }
 
-func allowBulkDelete(_ Command, from Origin) bool { return from.Action == job.BulkDelete }
+func allowBulkDelete(_ Command, from Origin) bool { return from.BulkAction == job.BulkDelete }
 
-// allowSmallStop lets a cancelled run end, so that it can be deleted. The transition must start nothing
+// allowSmallRunStop lets a cancelled run end, so that it can be deleted. The transition must start nothing
 // and must not cascade to child runs.
-func allowSmallStop(c Command, _ Origin) bool {
+func allowSmallRunStop(c Command, _ Origin) bool {
 	a, ok := c.(*AdvanceRun)
-	return ok && len(a.Jobs)+len(a.Runs)+len(a.StopRuns) == 0 && len(a.StopJobs) <= maxJobsWhenFull && a.Msgsize() <= maxStopWhenFull
+	return ok && len(a.Jobs)+len(a.Runs)+len(a.StopRuns) == 0 && len(a.StopJobs) <= maxCancelledJobsOnFullDisk && a.Msgsize() <= maxRunStopBytesOnFullDisk
 }
 
 // allowBookkeeping lets the leader advance a position that it overwrites in place.
 func allowBookkeeping(c Command, from Origin) bool {
 	seen, ok := c.(*SeenEvents)
-	return from.Service && (!ok || len(seen.Errors) == 0)
+	return from.FromLeaderService && (!ok || len(seen.Errors) == 0)
 }

@@ -18,32 +18,32 @@ func TestFullDiskAllowList(t *testing.T) {
 		KindForgetSticky, KindFinish, KindCancel, KindCancelBatch, KindAdvanceRun,
 	}
 	for _, k := range Kinds() {
-		if got := AllowedWhenFull(New(k), Origin{}); got != slices.Contains(allowed, k) {
+		if got := AllowedOnFullDisk(New(k), Origin{}); got != slices.Contains(allowed, k) {
 			t.Errorf("%s: allowed = %v", k, got)
 		}
 	}
-	long := strings.Repeat("é", job.MaxShortReason)
+	long := strings.Repeat("é", job.MaxShortReasonBytes)
 	for i, c := range []struct {
 		command Command
 		from    Origin
 		want    bool
 	}{
-		{&Finish{Result: make(job.JSON, maxResultWhenFull+1)}, Origin{}, false},
-		{&Finish{Error: &job.Failure{Message: strings.Repeat("x", maxResultWhenFull)}}, Origin{}, false},
+		{&Finish{Result: make(job.JSON, maxResultBytesOnFullDisk+1)}, Origin{}, false},
+		{&Finish{Error: &job.Failure{Message: strings.Repeat("x", maxResultBytesOnFullDisk)}}, Origin{}, false},
 		{&SetWorkflow{Precondition: Condition{Exists: true}}, Origin{}, true},
-		{&SetWorkflow{Precondition: Condition{Exists: true}, Triggered: true}, Origin{}, false},
-		{&SetAgent{}, Origin{Service: true}, false},
-		{&Cancel{}, Origin{Service: true}, false},
+		{&SetWorkflow{Precondition: Condition{Exists: true}, HasTriggers: true}, Origin{}, false},
+		{&SetAgent{}, Origin{FromLeaderService: true}, false},
+		{&Cancel{}, Origin{FromLeaderService: true}, false},
 		{&Cancel{Reason: long}, Origin{}, false},
 		{&Cancel{Reason: model.TruncateReason(long)}, Origin{}, true},
 		{&TellRun{Message: job.RunMessage{Kind: job.RunCancel}}, Origin{}, true},
 		{&StartOperation{Action: job.BulkDelete}, Origin{}, true},
-		{&StepOperation{}, Origin{Service: true, Action: job.BulkDelete}, true},
-		{&StepOperation{}, Origin{Service: true, Action: job.BulkCancel}, false},
-		{&AdvanceRun{Jobs: []Submit{{}}}, Origin{Service: true}, false},
-		{&AdvanceRun{StopRuns: []ChildRunMessage{{}}}, Origin{Service: true}, false},
+		{&StepOperation{}, Origin{FromLeaderService: true, BulkAction: job.BulkDelete}, true},
+		{&StepOperation{}, Origin{FromLeaderService: true, BulkAction: job.BulkCancel}, false},
+		{&AdvanceRun{Jobs: []Submit{{}}}, Origin{FromLeaderService: true}, false},
+		{&AdvanceRun{StopRuns: []ChildRunMessage{{}}}, Origin{FromLeaderService: true}, false},
 	} {
-		if got := AllowedWhenFull(c.command, c.from); got != c.want {
+		if got := AllowedOnFullDisk(c.command, c.from); got != c.want {
 			t.Errorf("case %d (%s): allowed = %v", i, c.command.Kind(), got)
 		}
 	}

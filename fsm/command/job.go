@@ -43,8 +43,8 @@ type Submit struct {
 // Kind implements Command.
 func (*Submit) Kind() Kind { return KindSubmit }
 
-// Since implements Versioned.
-func (c *Submit) Since() int { return model.MinSchemaVersion(&c.Spec) }
+// MinSchemaVersion implements Versioned.
+func (c *Submit) MinSchemaVersion() int { return model.MinSchemaVersion(&c.Spec) }
 
 // Unassign implements Assignable.
 func (c *Submit) Unassign() { c.Assign = nil }
@@ -57,12 +57,12 @@ type SubmitAll struct {
 // Kind implements Command.
 func (*SubmitAll) Kind() Kind { return KindSubmitAll }
 
-// Since implements Versioned.
-func (c *SubmitAll) Since() (since int) {
+// MinSchemaVersion implements Versioned.
+func (c *SubmitAll) MinSchemaVersion() (minVersion int) {
 	for i := range c.Jobs {
-		since = max(since, c.Jobs[i].Since())
+		minVersion = max(minVersion, c.Jobs[i].MinSchemaVersion())
 	}
-	return since
+	return minVersion
 }
 
 // Unassign implements Assignable.
@@ -92,8 +92,8 @@ type Assign struct {
 // entry's time. The clocks of leaders differ, and that of the log never falls.
 type RateCharge struct {
 	Key job.Key `msg:"k"`
-	// After is in microseconds. A moment before the one that the key has changes nothing.
-	After int64 `msg:"n"`
+	// DelayMicros is in microseconds. A moment before the one that the key has changes nothing.
+	DelayMicros int64 `msg:"n"`
 }
 
 // Assignable is a command in which the leader may have assigned jobs to agents.
@@ -184,9 +184,9 @@ type Finish struct {
 	ResultBytes []byte       `msg:"rb,omitempty,limit=67108864"`
 	Error       *job.Failure `msg:"e,omitempty"`
 
-	// LogSeq is the number of the attempt's last line, as its agent says; when the
+	// LastLogLineSeq is the number of the attempt's last line, as its agent says; when the
 	// log ends before it, the log says how many are missing. Zero is not known.
-	LogSeq int64 `msg:"ls,omitempty"`
+	LastLogLineSeq int64 `msg:"ls,omitempty"`
 	// OutputBytes is how long the attempt's output was.
 	OutputBytes int64 `msg:"s,omitempty"`
 	// ErrorPattern is what the message of the error has in common with others, for a job that
@@ -206,9 +206,9 @@ func (*Finish) Kind() Kind { return KindFinish }
 // Unassign implements Assignable.
 func (c *Finish) Unassign() { c.NextTransition = nil }
 
-// Since implements Versioned.
-func (c *Finish) Since() int {
-	return max(sinceIf(c.Outcome == job.OutcomeSnoozed, schema.Policies), sinceIf(c.Wait != nil, schema.Steps))
+// MinSchemaVersion implements Versioned.
+func (c *Finish) MinSchemaVersion() int {
+	return max(schemaVersionIf(c.Outcome == job.OutcomeSnoozed, schema.VersionPolicies), schemaVersionIf(c.Wait != nil, schema.VersionSteps))
 }
 
 // Cancel ends a waiting job, and asks an active one to stop.
@@ -268,8 +268,8 @@ func (*Redrive) Kind() Kind { return KindRedrive }
 // ended are passed over and not counted in the Result.
 type Delete struct {
 	Jobs []job.ID `msg:"j"`
-	// OnlyDead passes over everything that is not a dead letter.
-	OnlyDead bool `msg:"d,omitempty"`
+	// OnlyDeadLetters passes over everything that is not a dead letter.
+	OnlyDeadLetters bool `msg:"d,omitempty"`
 }
 
 // Kind implements Command.
@@ -297,8 +297,10 @@ type SetQueue struct {
 // Kind implements Command.
 func (*SetQueue) Kind() Kind { return KindSetQueue }
 
-// Since implements Versioned.
-func (c *SetQueue) Since() int { return sinceIf(c.Until != 0, schema.Policies) }
+// MinSchemaVersion implements Versioned.
+func (c *SetQueue) MinSchemaVersion() int {
+	return schemaVersionIf(c.Until != 0, schema.VersionPolicies)
+}
 
 // DeleteQueue removes a queue in which all jobs have ended and none is a dead letter.
 type DeleteQueue struct {

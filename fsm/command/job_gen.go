@@ -189,7 +189,7 @@ func (z *Assign) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, string(z.Rates[za0001].Key))
 				// string "n"
 				o = append(o, 0xa1, 0x6e)
-				o = msgp.AppendInt64(o, z.Rates[za0001].After)
+				o = msgp.AppendInt64(o, z.Rates[za0001].DelayMicros)
 			}
 		}
 	}
@@ -282,7 +282,7 @@ func (z *Assign) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							z.Rates[za0001].Key = job.Key(zb0004)
 						}
 					case "n":
-						z.Rates[za0001].After, bts, err = msgp.ReadInt64Bytes(bts)
+						z.Rates[za0001].DelayMicros, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Rates", za0001, "After")
 							return
@@ -511,7 +511,7 @@ func (z *Delete) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(2)
 	var zb0001Mask uint8 /* 2 bits */
 	_ = zb0001Mask
-	if z.OnlyDead == false {
+	if z.OnlyDeadLetters == false {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -532,7 +532,7 @@ func (z *Delete) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "d"
 			o = append(o, 0xa1, 0x64)
-			o = msgp.AppendBool(o, z.OnlyDead)
+			o = msgp.AppendBool(o, z.OnlyDeadLetters)
 		}
 	}
 	return
@@ -588,7 +588,7 @@ func (z *Delete) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "d":
-			z.OnlyDead, bts, err = msgp.ReadBoolBytes(bts)
+			z.OnlyDeadLetters, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "OnlyDead")
 				return
@@ -847,7 +847,7 @@ func (z *Finish) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.LogSeq == 0 {
+	if z.LastLogLineSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
@@ -915,7 +915,7 @@ func (z *Finish) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "ls"
 			o = append(o, 0xa2, 0x6c, 0x73)
-			o = msgp.AppendInt64(o, z.LogSeq)
+			o = msgp.AppendInt64(o, z.LastLogLineSeq)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "s"
@@ -1096,7 +1096,7 @@ func (z *Finish) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "ls":
-			z.LogSeq, bts, err = msgp.ReadInt64Bytes(bts)
+			z.LastLogLineSeq, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "LogSeq")
 				return
@@ -1361,7 +1361,7 @@ func (z RateCharge) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.AppendString(o, string(z.Key))
 	// string "n"
 	o = append(o, 0xa1, 0x6e)
-	o = msgp.AppendInt64(o, z.After)
+	o = msgp.AppendInt64(o, z.DelayMicros)
 	return
 }
 
@@ -1398,7 +1398,7 @@ func (z *RateCharge) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Key = job.Key(zb0002)
 			}
 		case "n":
-			z.After, bts, err = msgp.ReadInt64Bytes(bts)
+			z.DelayMicros, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "After")
 				return

@@ -89,90 +89,90 @@ const (
 type kindInfo struct {
 	name       string
 	newCommand func() Command
-	// creates means that it makes jobs, or a row that stays in memory: it is what the
+	// createsRows means that it makes jobs, or a row that stays in memory: it is what the
 	// leader refuses while there is no room for more.
-	creates bool
-	// since is the first version of the schema with which every node knows the kind.
+	createsRows bool
+	// minSchemaVersion is the first version of the schema with which every node knows the kind.
 	// Before the schema has it, the leader records no such command.
-	since int
-	// whenFull selects the commands of this kind that are accepted while the disk is full. Use
+	minSchemaVersion int
+	// fullDiskRule selects the commands of this kind that are accepted while the disk is full. Use
 	// never unless the command frees space or is needed to free space.
-	whenFull fullDiskRule
+	fullDiskRule fullDiskRule
 }
 
 // What stands in the column creates.
-const creates, changes = true, false
+const createsRows, changesRows = true, false
 
 // kindTable has a row for every kind. Rows name no fields, so that none can be left out.
 var kindTable = [kindEnd]kindInfo{
-	KindSubmit:           {"submit", newCommand[Submit], creates, 1, allowNever},
-	KindSubmitAll:        {"submit_all", newCommand[SubmitAll], creates, 1, allowNever},
-	KindReady:            {"ready", newCommand[Ready], changes, 1, allowNever},
-	KindDispatch:         {"dispatch", newCommand[Dispatch], changes, 1, allowNever},
-	KindStart:            {"start", newCommand[Start], changes, 1, allowAlways},
-	KindProgress:         {"progress", newCommand[Progress], changes, 1, allowNever},
-	KindAppendLog:        {"append_log", newCommand[AppendLog], changes, 1, allowNever},
-	KindFinish:           {"finish", newCommand[Finish], changes, 1, allowSmallResult},
-	KindCancel:           {"cancel", newCommand[Cancel], changes, 1, allowClientCancel},
-	KindExpire:           {"expire", newCommand[Expire], changes, 1, allowNever},
-	KindRetry:            {"retry", newCommand[Retry], changes, 1, allowNever},
-	KindPromote:          {"promote", newCommand[Promote], changes, 1, allowNever},
-	KindRedrive:          {"redrive", newCommand[Redrive], changes, 1, allowNever},
-	KindDelete:           {"delete", newCommand[Delete], changes, 1, allowAlways},
-	KindSetQueue:         {"set_queue", newCommand[SetQueue], changes, 1, allowNever},
-	KindSetAgent:         {"set_agent", newCommand[SetAgent], changes, 1, allowNever},
-	KindAgentGone:        {"agent_gone", newCommand[AgentGone], changes, 1, allowAlways},
-	KindForgetAgents:     {"forget_agents", newCommand[ForgetAgents], changes, 1, allowAlways},
-	KindInit:             {"init", newCommand[Init], changes, 1, allowAlways},
-	KindMigrate:          {"migrate", newCommand[Migrate], changes, 1, allowAlways},
-	KindTrimFeed:         {"trim_feed", newCommand[TrimFeed], changes, 1, allowAlways},
-	KindVerify:           {"verify", newCommand[Verify], changes, 1, allowAlways},
-	KindSetSchedule:      {"set_schedule", newCommand[SetSchedule], creates, 2, allowNever},
-	KindPauseSchedule:    {"pause_schedule", newCommand[PauseSchedule], changes, 2, allowNever},
-	KindDeleteSchedule:   {"delete_schedule", newCommand[DeleteSchedule], changes, 2, allowAlways},
-	KindTick:             {"tick", newCommand[Tick], creates, 2, allowNever},
-	KindRunSchedule:      {"run_schedule", newCommand[RunSchedule], creates, 2, allowNever},
-	KindSetSettings:      {"set_settings", newCommand[SetSettings], changes, 3, allowCleanup},
-	KindNarrowLease:      {"narrow_lease", newCommand[NarrowLease], changes, 3, allowAlways},
-	KindDeleteQueue:      {"delete_queue", newCommand[DeleteQueue], changes, 3, allowAlways},
-	KindSetNamespace:     {"set_namespace", newCommand[SetNamespace], changes, 4, allowNever},
-	KindDeleteNamespace:  {"delete_namespace", newCommand[DeleteNamespace], changes, 4, allowAlways},
-	KindRelease:          {"release", newCommand[Release], changes, schema.Policies, allowNever},
-	KindCreateBatch:      {"create_batch", newCommand[CreateBatch], creates, schema.Policies, allowNever},
-	KindCloseBatch:       {"close_batch", newCommand[CloseBatch], changes, schema.Policies, allowNever},
-	KindCancelBatch:      {"cancel_batch", newCommand[CancelBatch], changes, schema.Policies, allowClientCancel},
-	KindDeleteBatches:    {"delete_batches", newCommand[DeleteBatches], changes, schema.Policies, allowAlways},
-	KindSetType:          {"set_type", newCommand[SetType], creates, schema.Policies, allowCleanup},
-	KindDeleteType:       {"delete_type", newCommand[DeleteType], changes, schema.Policies, allowAlways},
-	KindPauseType:        {"pause_type", newCommand[PauseType], changes, schema.Policies, allowNever},
-	KindPauseJob:         {"pause_job", newCommand[PauseJob], changes, schema.Policies, allowNever},
-	KindSetRetention:     {"set_retention", newCommand[SetRetention], changes, schema.Policies, allowCleanup},
-	KindSetJob:           {"set_job", newCommand[SetJob], changes, schema.Policies, allowNever},
-	KindStartOperation:   {"start_operation", newCommand[StartOperation], changes, schema.Policies, allowCleanup},
-	KindStepOperation:    {"step_operation", newCommand[StepOperation], changes, schema.Policies, allowBulkDelete},
-	KindEndOperation:     {"end_operation", newCommand[EndOperation], changes, schema.Policies, allowAlways},
-	KindForgetOperations: {"forget_operations", newCommand[ForgetOperations], changes, schema.Policies, allowAlways},
-	KindSetLimit:         {"set_limit", newCommand[SetLimit], creates, schema.Policies, allowNever},
-	KindDeleteLimit:      {"delete_limit", newCommand[DeleteLimit], changes, schema.Policies, allowAlways},
-	KindForgetRates:      {"forget_rates", newCommand[ForgetRates], changes, schema.Policies, allowAlways},
-	KindSaveCheckpoint:   {"save_checkpoint", newCommand[SaveCheckpoint], changes, schema.Policies, allowNever},
-	KindPauseLimit:       {"pause_limit", newCommand[PauseLimit], changes, schema.Policies, allowNever},
-	KindLabelAgents:      {"label_agents", newCommand[LabelAgents], changes, schema.Policies, allowNever},
-	KindCordonAgents:     {"cordon_agents", newCommand[CordonAgents], changes, schema.Policies, allowNever},
-	KindOrderAgents:      {"order_agents", newCommand[OrderAgents], changes, schema.Policies, allowBookkeeping},
-	KindChangeTwin:       {"change_twin", newCommand[ChangeTwin], creates, schema.Twins, allowNever},
-	KindDeleteTwin:       {"delete_twin", newCommand[DeleteTwin], changes, schema.Twins, allowAlways},
-	KindSaveStep:         {"save_step", newCommand[SaveStep], changes, schema.Steps, allowNever},
-	KindSignalJob:        {"signal_job", newCommand[SignalJob], changes, schema.Steps, allowNever},
-	KindSetWorkflow:      {"set_workflow", newCommand[SetWorkflow], creates, schema.Runs, allowCleanup},
-	KindDeleteWorkflow:   {"delete_workflow", newCommand[DeleteWorkflow], changes, schema.Runs, allowAlways},
-	KindStartRun:         {"start_run", newCommand[StartRun], creates, schema.Runs, allowNever},
-	KindTellRun:          {"tell_run", newCommand[TellRun], changes, schema.Runs, allowClientCancel},
-	KindAdvanceRun:       {"advance_run", newCommand[AdvanceRun], changes, schema.Runs, allowSmallStop},
-	KindDeleteRuns:       {"delete_runs", newCommand[DeleteRuns], changes, schema.Runs, allowAlways},
-	KindSeenEvents:       {"seen_events", newCommand[SeenEvents], changes, schema.Runs, allowBookkeeping},
-	KindForgetSticky:     {"forget_sticky", newCommand[ForgetSticky], changes, schema.Placement, allowAlways},
-	KindReportTicks:      {"report_ticks", newCommand[ReportTicks], creates, schema.LocalSchedules, allowNever},
+	KindSubmit:           {"submit", newCommand[Submit], createsRows, 1, allowNever},
+	KindSubmitAll:        {"submit_all", newCommand[SubmitAll], createsRows, 1, allowNever},
+	KindReady:            {"ready", newCommand[Ready], changesRows, 1, allowNever},
+	KindDispatch:         {"dispatch", newCommand[Dispatch], changesRows, 1, allowNever},
+	KindStart:            {"start", newCommand[Start], changesRows, 1, allowAlways},
+	KindProgress:         {"progress", newCommand[Progress], changesRows, 1, allowNever},
+	KindAppendLog:        {"append_log", newCommand[AppendLog], changesRows, 1, allowNever},
+	KindFinish:           {"finish", newCommand[Finish], changesRows, 1, allowSmallResult},
+	KindCancel:           {"cancel", newCommand[Cancel], changesRows, 1, allowClientCancel},
+	KindExpire:           {"expire", newCommand[Expire], changesRows, 1, allowNever},
+	KindRetry:            {"retry", newCommand[Retry], changesRows, 1, allowNever},
+	KindPromote:          {"promote", newCommand[Promote], changesRows, 1, allowNever},
+	KindRedrive:          {"redrive", newCommand[Redrive], changesRows, 1, allowNever},
+	KindDelete:           {"delete", newCommand[Delete], changesRows, 1, allowAlways},
+	KindSetQueue:         {"set_queue", newCommand[SetQueue], changesRows, 1, allowNever},
+	KindSetAgent:         {"set_agent", newCommand[SetAgent], changesRows, 1, allowNever},
+	KindAgentGone:        {"agent_gone", newCommand[AgentGone], changesRows, 1, allowAlways},
+	KindForgetAgents:     {"forget_agents", newCommand[ForgetAgents], changesRows, 1, allowAlways},
+	KindInit:             {"init", newCommand[Init], changesRows, 1, allowAlways},
+	KindMigrate:          {"migrate", newCommand[Migrate], changesRows, 1, allowAlways},
+	KindTrimFeed:         {"trim_feed", newCommand[TrimFeed], changesRows, 1, allowAlways},
+	KindVerify:           {"verify", newCommand[Verify], changesRows, 1, allowAlways},
+	KindSetSchedule:      {"set_schedule", newCommand[SetSchedule], createsRows, 2, allowNever},
+	KindPauseSchedule:    {"pause_schedule", newCommand[PauseSchedule], changesRows, 2, allowNever},
+	KindDeleteSchedule:   {"delete_schedule", newCommand[DeleteSchedule], changesRows, 2, allowAlways},
+	KindTick:             {"tick", newCommand[Tick], createsRows, 2, allowNever},
+	KindRunSchedule:      {"run_schedule", newCommand[RunSchedule], createsRows, 2, allowNever},
+	KindSetSettings:      {"set_settings", newCommand[SetSettings], changesRows, 3, allowCleanup},
+	KindNarrowLease:      {"narrow_lease", newCommand[NarrowLease], changesRows, 3, allowAlways},
+	KindDeleteQueue:      {"delete_queue", newCommand[DeleteQueue], changesRows, 3, allowAlways},
+	KindSetNamespace:     {"set_namespace", newCommand[SetNamespace], changesRows, 4, allowNever},
+	KindDeleteNamespace:  {"delete_namespace", newCommand[DeleteNamespace], changesRows, 4, allowAlways},
+	KindRelease:          {"release", newCommand[Release], changesRows, schema.VersionPolicies, allowNever},
+	KindCreateBatch:      {"create_batch", newCommand[CreateBatch], createsRows, schema.VersionPolicies, allowNever},
+	KindCloseBatch:       {"close_batch", newCommand[CloseBatch], changesRows, schema.VersionPolicies, allowNever},
+	KindCancelBatch:      {"cancel_batch", newCommand[CancelBatch], changesRows, schema.VersionPolicies, allowClientCancel},
+	KindDeleteBatches:    {"delete_batches", newCommand[DeleteBatches], changesRows, schema.VersionPolicies, allowAlways},
+	KindSetType:          {"set_type", newCommand[SetType], createsRows, schema.VersionPolicies, allowCleanup},
+	KindDeleteType:       {"delete_type", newCommand[DeleteType], changesRows, schema.VersionPolicies, allowAlways},
+	KindPauseType:        {"pause_type", newCommand[PauseType], changesRows, schema.VersionPolicies, allowNever},
+	KindPauseJob:         {"pause_job", newCommand[PauseJob], changesRows, schema.VersionPolicies, allowNever},
+	KindSetRetention:     {"set_retention", newCommand[SetRetention], changesRows, schema.VersionPolicies, allowCleanup},
+	KindSetJob:           {"set_job", newCommand[SetJob], changesRows, schema.VersionPolicies, allowNever},
+	KindStartOperation:   {"start_operation", newCommand[StartOperation], changesRows, schema.VersionPolicies, allowCleanup},
+	KindStepOperation:    {"step_operation", newCommand[StepOperation], changesRows, schema.VersionPolicies, allowBulkDelete},
+	KindEndOperation:     {"end_operation", newCommand[EndOperation], changesRows, schema.VersionPolicies, allowAlways},
+	KindForgetOperations: {"forget_operations", newCommand[ForgetOperations], changesRows, schema.VersionPolicies, allowAlways},
+	KindSetLimit:         {"set_limit", newCommand[SetLimit], createsRows, schema.VersionPolicies, allowNever},
+	KindDeleteLimit:      {"delete_limit", newCommand[DeleteLimit], changesRows, schema.VersionPolicies, allowAlways},
+	KindForgetRates:      {"forget_rates", newCommand[ForgetRates], changesRows, schema.VersionPolicies, allowAlways},
+	KindSaveCheckpoint:   {"save_checkpoint", newCommand[SaveCheckpoint], changesRows, schema.VersionPolicies, allowNever},
+	KindPauseLimit:       {"pause_limit", newCommand[PauseLimit], changesRows, schema.VersionPolicies, allowNever},
+	KindLabelAgents:      {"label_agents", newCommand[LabelAgents], changesRows, schema.VersionPolicies, allowNever},
+	KindCordonAgents:     {"cordon_agents", newCommand[CordonAgents], changesRows, schema.VersionPolicies, allowNever},
+	KindOrderAgents:      {"order_agents", newCommand[OrderAgents], changesRows, schema.VersionPolicies, allowBookkeeping},
+	KindChangeTwin:       {"change_twin", newCommand[ChangeTwin], createsRows, schema.VersionTwins, allowNever},
+	KindDeleteTwin:       {"delete_twin", newCommand[DeleteTwin], changesRows, schema.VersionTwins, allowAlways},
+	KindSaveStep:         {"save_step", newCommand[SaveStep], changesRows, schema.VersionSteps, allowNever},
+	KindSignalJob:        {"signal_job", newCommand[SignalJob], changesRows, schema.VersionSteps, allowNever},
+	KindSetWorkflow:      {"set_workflow", newCommand[SetWorkflow], createsRows, schema.VersionRuns, allowCleanup},
+	KindDeleteWorkflow:   {"delete_workflow", newCommand[DeleteWorkflow], changesRows, schema.VersionRuns, allowAlways},
+	KindStartRun:         {"start_run", newCommand[StartRun], createsRows, schema.VersionRuns, allowNever},
+	KindTellRun:          {"tell_run", newCommand[TellRun], changesRows, schema.VersionRuns, allowClientCancel},
+	KindAdvanceRun:       {"advance_run", newCommand[AdvanceRun], changesRows, schema.VersionRuns, allowSmallRunStop},
+	KindDeleteRuns:       {"delete_runs", newCommand[DeleteRuns], changesRows, schema.VersionRuns, allowAlways},
+	KindSeenEvents:       {"seen_events", newCommand[SeenEvents], changesRows, schema.VersionRuns, allowBookkeeping},
+	KindForgetSticky:     {"forget_sticky", newCommand[ForgetSticky], changesRows, schema.VersionPlacement, allowAlways},
+	KindReportTicks:      {"report_ticks", newCommand[ReportTicks], createsRows, schema.VersionLocalSchedules, allowNever},
 }
 
 func newCommand[T any, P interface {
@@ -215,12 +215,12 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", uint8(k))
 }
 
-// Creates reports whether commands of a kind make jobs, or a row that stays in memory.
-func (k Kind) Creates() bool { return k.info().creates }
+// CreatesRows reports whether commands of a kind make jobs, or a row that stays in memory.
+func (k Kind) CreatesRows() bool { return k.info().createsRows }
 
-// Since is the first version of the schema with which every node knows the kind; zero
+// MinSchemaVersion is the first version of the schema with which every node knows the kind; zero
 // for a kind that this program does not know.
-func (k Kind) Since() int { return k.info().since }
+func (k Kind) MinSchemaVersion() int { return k.info().minSchemaVersion }
 
 // ErrTooNew refuses a command that not every node of the cluster understands yet.
 func ErrTooNew(k Kind) *job.Error {

@@ -10,11 +10,11 @@ import (
 // TestKindTable proves that nothing about a kind is left out.
 func TestKindTable(t *testing.T) {
 	sampled := map[Kind]bool{}
-	for _, c := range samples() {
+	for _, c := range sampleCommands() {
 		sampled[c.Kind()] = true
 	}
 	names := map[string]Kind{}
-	since := 1
+	minVersion := 1
 	for _, k := range Kinds() {
 		c := New(k)
 		if c == nil {
@@ -32,16 +32,16 @@ func TestKindTable(t *testing.T) {
 		}
 		names[k.String()] = k
 		// Numbers are given in order, so a newer kind is not known earlier.
-		if k.Since() < since {
-			t.Errorf("%s is known since schema %d, and the kind before since %d", k, k.Since(), since)
+		if k.MinSchemaVersion() < minVersion {
+			t.Errorf("%s is known since schema %d, and the kind before since %d", k, k.MinSchemaVersion(), minVersion)
 		}
-		since = k.Since()
+		minVersion = k.MinSchemaVersion()
 		if !sampled[k] {
 			t.Errorf("there is no sample of %s", k)
 		}
 	}
 	for _, k := range []Kind{0, kindEnd, 255} {
-		if New(k) != nil || k.Creates() || k.Since() != 0 || !strings.HasPrefix(k.String(), "kind ") {
+		if New(k) != nil || k.CreatesRows() || k.MinSchemaVersion() != 0 || !strings.HasPrefix(k.String(), "kind ") {
 			t.Errorf("there is a kind %d", k)
 		}
 	}
@@ -60,7 +60,7 @@ func snakeCase(name string) string {
 
 // TestSamplesAreComplete finds a field that the encoding could forget.
 func TestSamplesAreComplete(t *testing.T) {
-	for _, c := range samples() {
+	for _, c := range sampleCommands() {
 		v := reflect.ValueOf(c).Elem()
 		for i := range v.NumField() {
 			if v.Field(i).IsZero() {
@@ -73,7 +73,7 @@ func TestSamplesAreComplete(t *testing.T) {
 // TestUnassign proves that no command keeps what a leader has assigned that could not
 // record it.
 func TestUnassign(t *testing.T) {
-	for _, c := range samples() {
+	for _, c := range sampleCommands() {
 		set := countAssigned(reflect.ValueOf(c))
 		x, ok := c.(Assignable)
 		if ok != (set > 0) {

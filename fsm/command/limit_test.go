@@ -2,7 +2,7 @@ package command
 
 import "github.com/orrery-io/orrery/api/job"
 
-var _ = hasSample(
+var _ = registerSamples(
 	&SetLimit{
 		Limit: job.Limit{Namespace: "n", Key: "k", Description: "d", Concurrency: 1, Rate: &job.RateLimit{N: 2, Per: 3, Burst: 4}, Weight: 5, Paused: &job.Pause{At: 1, By: "b", Reason: "r", Until: 2}, Rev: 6, UpdatedAt: 7, UpdatedBy: "by"},
 		Rev:   8,

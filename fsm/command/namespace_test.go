@@ -1,3 +1,3 @@
 package command
 
-var _ = hasSample(&SetNamespace{Name: "team-a", Description: "of team A"}, &DeleteNamespace{Name: "team-a"})
+var _ = registerSamples(&SetNamespace{Name: "team-a", Description: "of team A"}, &DeleteNamespace{Name: "team-a"})

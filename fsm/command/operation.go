@@ -23,13 +23,13 @@ func (*SetJob) Kind() Kind { return KindSetJob }
 // StartOperation begins to do something to all jobs that a filter selects. The fields are
 // those of job.Operation.
 type StartOperation struct {
-	Action    job.BulkAction `msg:"a"`
-	Filter    string         `msg:"f,omitempty"`
-	Set       job.Change     `msg:"s"`
-	Reason    string         `msg:"r,omitempty"`
-	PerSecond int            `msg:"ps,omitempty"`
-	Total     int64          `msg:"n,omitempty"`
-	AtLeast   bool           `msg:"al,omitempty"`
+	Action            job.BulkAction `msg:"a"`
+	Filter            string         `msg:"f,omitempty"`
+	Set               job.Change     `msg:"s"`
+	Reason            string         `msg:"r,omitempty"`
+	PerSecond         int            `msg:"ps,omitempty"`
+	Total             int64          `msg:"n,omitempty"`
+	TotalIsLowerBound bool           `msg:"al,omitempty"`
 }
 
 // Kind implements Command.
@@ -49,8 +49,8 @@ type StepOperation struct {
 	Rejected []job.JobError `msg:"rj,omitempty"`
 	// Position is up to where the leader has looked at all jobs.
 	Position job.ID `msg:"p"`
-	// Last means that there are no more.
-	Last bool `msg:"l,omitempty"`
+	// IsLastStep means that there are no more.
+	IsLastStep bool `msg:"l,omitempty"`
 }
 
 // Kind implements Command.

@@ -299,7 +299,7 @@ func (z *StartOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.AtLeast == false {
+	if z.TotalIsLowerBound == false {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -341,7 +341,7 @@ func (z *StartOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "al"
 			o = append(o, 0xa2, 0x61, 0x6c)
-			o = msgp.AppendBool(o, z.AtLeast)
+			o = msgp.AppendBool(o, z.TotalIsLowerBound)
 		}
 	}
 	return
@@ -410,7 +410,7 @@ func (z *StartOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "al":
-			z.AtLeast, bts, err = msgp.ReadBoolBytes(bts)
+			z.TotalIsLowerBound, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "AtLeast")
 				return
@@ -452,7 +452,7 @@ func (z *StepOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Last == false {
+	if z.IsLastStep == false {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -510,7 +510,7 @@ func (z *StepOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
-			o = msgp.AppendBool(o, z.Last)
+			o = msgp.AppendBool(o, z.IsLastStep)
 		}
 	}
 	return
@@ -638,7 +638,7 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Position = job.ID(zb0007)
 			}
 		case "l":
-			z.Last, bts, err = msgp.ReadBoolBytes(bts)
+			z.IsLastStep, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Last")
 				return

@@ -11,8 +11,8 @@ import (
 // log's time. It goes into each request as a fact, so nodes need not agree on it.
 const RequestTTL = 10 * job.Minute
 
-// MaxRequestID is how long the id of a request may be, in bytes.
-const MaxRequestID = 192
+// MaxRequestIDBytes is how long the id of a request may be, in bytes.
+const MaxRequestIDBytes = 192
 
 // Request makes what is proposed repeatable: while the state machine remembers it, the
 // same request gets its first answer again, and another one with its id is refused.
@@ -27,11 +27,11 @@ type Request struct {
 
 // NewRequest makes a request of an id and everything that it asks for, each part with
 // its length, so that no two that differ have the same digest.
-func NewRequest(id string, asks ...[]byte) *Request {
+func NewRequest(id string, parts ...[]byte) *Request {
 	r := &Request{ID: id, TTL: RequestTTL}
-	var room [256]byte
-	b := room[:0]
-	for _, part := range asks {
+	var scratch [256]byte
+	b := scratch[:0]
+	for _, part := range parts {
 		b = msgp.AppendBytes(b, part)
 	}
 	sum := sha256.Sum256(b)
@@ -54,13 +54,13 @@ func (it *Item) appendRequest(b []byte, before *Item) []byte {
 	if r == nil {
 		return msgp.AppendNil(b)
 	}
-	if before != nil && before.Request != nil && it.Part == before.Part+1 && (r == before.Request || *r == *before.Request) {
+	if before != nil && before.Request != nil && it.RequestPart == before.RequestPart+1 && (r == before.Request || *r == *before.Request) {
 		return msgp.AppendBool(b, true)
 	}
 	b = msgp.AppendArrayHeader(b, 4)
 	b = msgp.AppendString(b, r.ID)
 	b = msgp.AppendBytes(b, r.Digest[:])
-	b = msgp.AppendUint32(b, it.Part)
+	b = msgp.AppendUint32(b, it.RequestPart)
 	return msgp.AppendInt64(b, int64(r.TTL))
 }
 
@@ -71,10 +71,10 @@ func (it *Item) decodeRequest(b []byte, before *Item) ([]byte, error) {
 	}
 	if next == msgp.BoolType {
 		same, b, err := msgp.ReadBoolBytes(b)
-		if err != nil || !same || before == nil || before.Request == nil || before.Part+1 == 0 {
+		if err != nil || !same || before == nil || before.Request == nil || before.RequestPart+1 == 0 {
 			return nil, errTruncated
 		}
-		it.Request, it.Part = before.Request, before.Part+1
+		it.Request, it.RequestPart = before.Request, before.RequestPart+1
 		return b, nil
 	}
 	n, b, err := msgp.ReadArrayHeaderBytes(b)
@@ -89,15 +89,15 @@ func (it *Item) decodeRequest(b []byte, before *Item) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.ID == "" || len(r.ID) > MaxRequestID || len(digest) != len(r.Digest) {
+	if r.ID == "" || len(r.ID) > MaxRequestIDBytes || len(digest) != len(r.Digest) {
 		return nil, errTruncated
 	}
 	copy(r.Digest[:], digest)
-	if it.Part, b, err = msgp.ReadUint32Bytes(b); err != nil {
+	if it.RequestPart, b, err = msgp.ReadUint32Bytes(b); err != nil {
 		return nil, err
 	}
-	keep, b, err := msgp.ReadInt64Bytes(b)
-	r.TTL = job.Duration(keep)
+	ttl, b, err := msgp.ReadInt64Bytes(b)
+	r.TTL = job.Duration(ttl)
 	it.Request = r
 	return b, err
 }

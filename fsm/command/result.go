@@ -21,8 +21,8 @@ type Result struct {
 	Jobs []job.ID `msg:"js,omitempty"`
 	// Existing means that Job was there before, and Joined how the submission became a part
 	// of it; zero when its idempotency key has found it.
-	Existing bool             `msg:"x,omitempty"`
-	Joined   job.DedupOutcome `msg:"jn,omitempty"`
+	Existing     bool             `msg:"x,omitempty"`
+	DedupOutcome job.DedupOutcome `msg:"jn,omitempty"`
 	// Dispatched means that a Submit's Assign was carried out, by this entry: a repeated
 	// result never says so.
 	Dispatched bool `msg:"d,omitempty"`
@@ -33,10 +33,10 @@ type Result struct {
 	// Replayed means that the request was recorded before, by the entry of Index, and
 	// that nothing happened now: this is the answer of then.
 	Replayed bool `msg:"rp,omitempty"`
-	// Count is how many jobs a command on many of them changed.
-	Count int `msg:"c,omitempty"`
-	// LogSeq is the last line that is stored of the log after an AppendLog.
-	LogSeq int64 `msg:"ls,omitempty"`
+	// AffectedCount is how many jobs a command on many of them changed.
+	AffectedCount int `msg:"c,omitempty"`
+	// LastLogLineSeq is the last line that is stored of the log after an AppendLog.
+	LastLogLineSeq int64 `msg:"ls,omitempty"`
 	// Err is why the command was refused; nothing was stored then.
 	Err *job.Error `msg:"e,omitempty"`
 }

@@ -26,7 +26,7 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Joined == 0 {
+	if z.DedupOutcome == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -46,11 +46,11 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Count == 0 {
+	if z.AffectedCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.LogSeq == 0 {
+	if z.LastLogLineSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
@@ -87,7 +87,7 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "jn"
 			o = append(o, 0xa2, 0x6a, 0x6e)
-			o = msgp.AppendUint8(o, uint8(z.Joined))
+			o = msgp.AppendUint8(o, uint8(z.DedupOutcome))
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "d"
@@ -112,12 +112,12 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
-			o = msgp.AppendInt(o, z.Count)
+			o = msgp.AppendInt(o, z.AffectedCount)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "ls"
 			o = append(o, 0xa2, 0x6c, 0x73)
-			o = msgp.AppendInt64(o, z.LogSeq)
+			o = msgp.AppendInt64(o, z.LastLogLineSeq)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "e"
@@ -207,7 +207,7 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Joined")
 					return
 				}
-				z.Joined = job.DedupOutcome(zb0005)
+				z.DedupOutcome = job.DedupOutcome(zb0005)
 			}
 		case "d":
 			z.Dispatched, bts, err = msgp.ReadBoolBytes(bts)
@@ -238,13 +238,13 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "c":
-			z.Count, bts, err = msgp.ReadIntBytes(bts)
+			z.AffectedCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Count")
 				return
 			}
 		case "ls":
-			z.LogSeq, bts, err = msgp.ReadInt64Bytes(bts)
+			z.LastLogLineSeq, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "LogSeq")
 				return

@@ -20,9 +20,9 @@ type SetWorkflow struct {
 	Description string `msg:"d,omitempty"`
 	// Source is the definition as it was given.
 	Source []byte `msg:"s"`
-	// Triggered and TriggerBytes are as in job.Workflow.
-	Triggered    bool `msg:"t,omitempty"`
-	TriggerBytes int  `msg:"tb,omitempty"`
+	// HasTriggers and TriggerMemoryBytes are as in job.Workflow.
+	HasTriggers        bool `msg:"t,omitempty"`
+	TriggerMemoryBytes int  `msg:"tb,omitempty"`
 	// Precondition is compared with the revision.
 	Precondition Condition `msg:"w,omitempty"`
 }
@@ -46,9 +46,9 @@ type StartRun struct {
 	// IdempotencyKey makes a repeated one return the first run, BodyHash tells others apart.
 	IdempotencyKey string `msg:"k,omitempty"`
 	BodyHash       []byte `msg:"h,omitempty"`
-	// Origin is the run whose event, or whose job's event, triggered this one. The new run joins its
+	// OriginRun is the run whose event, or whose job's event, triggered this one. The new run joins its
 	// chain. It is zero if no run caused the event.
-	Origin job.ID `msg:"o,omitempty"`
+	OriginRun job.ID `msg:"o,omitempty"`
 	// AfterTriggerError is as in job.RunChain.
 	AfterTriggerError bool `msg:"af,omitempty"`
 	// FirstTransition is its first turn, without the id that it gets; nil leaves that to another entry.
@@ -75,7 +75,7 @@ type AdvanceRun struct {
 	Run job.ID `msg:"r"`
 	// ExpectedTransition is how many the run had when this one was decided; with another number it is refused.
 	ExpectedTransition uint64              `msg:"t,omitempty"`
-	Change             model.RunTransition `msg:"c"`
+	Transition         model.RunTransition `msg:"c"`
 	// Jobs and Runs do steps, which their Step and their Parent name.
 	Jobs []Submit      `msg:"j,omitempty"`
 	Runs []job.RunSpec `msg:"rs,omitempty"`
@@ -140,8 +140,8 @@ type SeenEvents struct {
 type TriggerError struct {
 	Workflow job.Key `msg:"w"`
 	Text     string  `msg:"t"`
-	// Quiet records the error without an event. See job.RunChain.AfterTriggerError.
-	Quiet bool `msg:"q,omitempty"`
+	// SuppressEvent records the error without an event. See job.RunChain.AfterTriggerError.
+	SuppressEvent bool `msg:"q,omitempty"`
 }
 
 // Kind implements Command.

@@ -57,7 +57,7 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "c"
 		o = append(o, 0xa1, 0x63)
-		o, err = z.Change.MarshalMsg(o)
+		o, err = z.Transition.MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Change")
 			return
@@ -201,7 +201,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "c":
-			bts, err = z.Change.UnmarshalMsg(bts)
+			bts, err = z.Transition.UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Change")
 				return
@@ -373,7 +373,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *AdvanceRun) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + z.Change.Msgsize() + 2 + msgp.ArrayHeaderSize
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + z.Transition.Msgsize() + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Jobs {
 		s += z.Jobs[za0001].Msgsize()
 	}
@@ -820,7 +820,7 @@ func (z *SeenEvents) MarshalMsg(b []byte) (o []byte, err error) {
 				zb0002Len := uint32(3)
 				var zb0002Mask uint8 /* 3 bits */
 				_ = zb0002Mask
-				if z.Errors[za0001].Quiet == false {
+				if z.Errors[za0001].SuppressEvent == false {
 					zb0002Len--
 					zb0002Mask |= 0x4
 				}
@@ -838,7 +838,7 @@ func (z *SeenEvents) MarshalMsg(b []byte) (o []byte, err error) {
 					if (zb0002Mask & 0x4) == 0 { // if not omitted
 						// string "q"
 						o = append(o, 0xa1, 0x71)
-						o = msgp.AppendBool(o, z.Errors[za0001].Quiet)
+						o = msgp.AppendBool(o, z.Errors[za0001].SuppressEvent)
 					}
 				}
 			}
@@ -915,7 +915,7 @@ func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							return
 						}
 					case "q":
-						z.Errors[za0001].Quiet, bts, err = msgp.ReadBoolBytes(bts)
+						z.Errors[za0001].SuppressEvent, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Errors", za0001, "Quiet")
 							return
@@ -961,11 +961,11 @@ func (z *SetWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Triggered == false {
+	if z.HasTriggers == false {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.TriggerBytes == 0 {
+	if z.TriggerMemoryBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -988,12 +988,12 @@ func (z *SetWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
-			o = msgp.AppendBool(o, z.Triggered)
+			o = msgp.AppendBool(o, z.HasTriggers)
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "tb"
 			o = append(o, 0xa2, 0x74, 0x62)
-			o = msgp.AppendInt(o, z.TriggerBytes)
+			o = msgp.AppendInt(o, z.TriggerMemoryBytes)
 		}
 		// string "w"
 		o = append(o, 0xa1, 0x77)
@@ -1043,13 +1043,13 @@ func (z *SetWorkflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "t":
-			z.Triggered, bts, err = msgp.ReadBoolBytes(bts)
+			z.HasTriggers, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Triggered")
 				return
 			}
 		case "tb":
-			z.TriggerBytes, bts, err = msgp.ReadIntBytes(bts)
+			z.TriggerMemoryBytes, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "TriggerBytes")
 				return
@@ -1093,7 +1093,7 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Origin == 0 {
+	if z.OriginRun == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -1130,7 +1130,7 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
-			o = msgp.AppendInt64(o, int64(z.Origin))
+			o = msgp.AppendInt64(o, int64(z.OriginRun))
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "af"
@@ -1198,7 +1198,7 @@ func (z *StartRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Origin")
 					return
 				}
-				z.Origin = job.ID(zb0002)
+				z.OriginRun = job.ID(zb0002)
 			}
 		case "af":
 			z.AfterTriggerError, bts, err = msgp.ReadBoolBytes(bts)
@@ -1322,7 +1322,7 @@ func (z TriggerError) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(3)
 	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.Quiet == false {
+	if z.SuppressEvent == false {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -1340,7 +1340,7 @@ func (z TriggerError) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "q"
 			o = append(o, 0xa1, 0x71)
-			o = msgp.AppendBool(o, z.Quiet)
+			o = msgp.AppendBool(o, z.SuppressEvent)
 		}
 	}
 	return
@@ -1381,7 +1381,7 @@ func (z *TriggerError) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "q":
-			z.Quiet, bts, err = msgp.ReadBoolBytes(bts)
+			z.SuppressEvent, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Quiet")
 				return

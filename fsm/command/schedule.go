@@ -39,10 +39,10 @@ type SetSchedule struct {
 // Kind implements Command.
 func (*SetSchedule) Kind() Kind { return KindSetSchedule }
 
-// Since implements Versioned.
-func (c *SetSchedule) Since() int {
-	return max(model.MinSchemaVersion(&c.Spec.Template.Spec), sinceIf(c.Spec.Template.Omitted != 0, schema.Policies), sinceIf(c.Spec.Workflow != "", schema.Runs),
-		sinceIf(c.Spec.Agent != "", schema.LocalSchedules))
+// MinSchemaVersion implements Versioned.
+func (c *SetSchedule) MinSchemaVersion() int {
+	return max(model.MinSchemaVersion(&c.Spec.Template.Spec), schemaVersionIf(c.Spec.Template.OmittedFields != 0, schema.VersionPolicies), schemaVersionIf(c.Spec.Workflow != "", schema.VersionRuns),
+		schemaVersionIf(c.Spec.Agent != "", schema.VersionLocalSchedules))
 }
 
 // PauseSchedule pauses or resumes a schedule.

@@ -10,7 +10,7 @@ import (
 var (
 	sampleRetention = &job.Retention{Completed: 1, Failed: 2, TimedOut: 3, Cancelled: 4, Expired: 5}
 
-	_ = hasSample(
+	_ = registerSamples(
 		&SetType{
 			Name: "email.send",
 			Spec: job.TypeSpec{
@@ -48,23 +48,23 @@ func TestCondition(t *testing.T) {
 	}
 }
 
-// TestSince proves that fields which came later are refused where a node doesn't know them.
-func TestSince(t *testing.T) {
+// TestMinSchemaVersion proves that fields which came later are refused where a node doesn't know them.
+func TestMinSchemaVersion(t *testing.T) {
 	tests := []struct {
 		name string
 		c    Command
 		want int
 	}{
 		{"a pause", &SetQueue{Queue: "q", Paused: true}, 1},
-		{"a pause with an end", &SetQueue{Queue: "q", Paused: true, Until: 1}, schema.Policies},
+		{"a pause with an end", &SetQueue{Queue: "q", Paused: true, Until: 1}, schema.VersionPolicies},
 		{"a failure", &Finish{Outcome: job.OutcomeFailed}, 1},
-		{"an attempt that is put off", &Finish{Outcome: job.OutcomeSnoozed}, schema.Policies},
+		{"an attempt that is put off", &Finish{Outcome: job.OutcomeSnoozed}, schema.VersionPolicies},
 		{"a schedule", &SetSchedule{}, 2},
-		{"a schedule that leaves fields to the type", &SetSchedule{Spec: job.ScheduleSpec{Template: job.Template{Omitted: 1}}}, schema.Policies},
-		{"a new kind", &PauseJob{}, schema.Policies},
+		{"a schedule that leaves fields to the type", &SetSchedule{Spec: job.ScheduleSpec{Template: job.Template{OmittedFields: 1}}}, schema.VersionPolicies},
+		{"a new kind", &PauseJob{}, schema.VersionPolicies},
 	}
 	for _, tt := range tests {
-		if got := Since(tt.c); got != tt.want {
+		if got := MinSchemaVersion(tt.c); got != tt.want {
 			t.Errorf("%s is known since %d, want %d", tt.name, got, tt.want)
 		}
 	}

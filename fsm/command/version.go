@@ -4,21 +4,21 @@ package command
 // node of a version before would pass over them, and its rows would differ from then on.
 type Versioned interface {
 	Command
-	// Since is the first version of the schema with which every node knows the fields that
+	// MinSchemaVersion is the first version of the schema with which every node knows the fields that
 	// the command has; zero when all are as old as its kind.
-	Since() int
+	MinSchemaVersion() int
 }
 
-// Since is the first version of the schema with which every node knows all of a command.
-func Since(c Command) int {
-	since := c.Kind().Since()
+// MinSchemaVersion is the first version of the schema with which every node knows all of a command.
+func MinSchemaVersion(c Command) int {
+	minVersion := c.Kind().MinSchemaVersion()
 	if x, ok := c.(Versioned); ok {
-		since = max(since, x.Since())
+		minVersion = max(minVersion, x.MinSchemaVersion())
 	}
-	return since
+	return minVersion
 }
 
-func sinceIf(newer bool, schema int) int {
+func schemaVersionIf(newer bool, schema int) int {
 	if newer {
 		return schema
 	}

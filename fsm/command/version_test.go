@@ -6,12 +6,12 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-func TestSince_submissions(t *testing.T) {
+func TestMinSchemaVersionOfSubmissions(t *testing.T) {
 	plain := job.Spec{Type: "x"}
 	tied := []job.Spec{{Unique: &job.Unique{}}, {Debounce: &job.Debounce{}}, {Collect: &job.Collect{}}, {DependsOn: &job.DependsOn{}}}
-	for _, c := range samples() {
-		if got, least := Since(c), c.Kind().Since(); got < least {
-			t.Errorf("%s is known since %d, and its kind since %d", c.Kind(), got, least)
+	for _, c := range sampleCommands() {
+		if got, minimum := MinSchemaVersion(c), c.Kind().MinSchemaVersion(); got < minimum {
+			t.Errorf("%s is known since %d, and its kind since %d", c.Kind(), got, minimum)
 		}
 	}
 	in := func(s job.Spec) []Command {
@@ -21,13 +21,13 @@ func TestSince_submissions(t *testing.T) {
 		}
 	}
 	for _, c := range in(plain) {
-		if got := Since(c); got != c.Kind().Since() {
+		if got := MinSchemaVersion(c); got != c.Kind().MinSchemaVersion() {
 			t.Errorf("a plain %s is known since %d", c.Kind(), got)
 		}
 	}
 	for _, s := range tied {
 		for _, c := range in(s) {
-			if got := Since(c); got != 6 {
+			if got := MinSchemaVersion(c); got != 6 {
 				t.Errorf("%s with %+v is known since %d", c.Kind(), s, got)
 			}
 		}

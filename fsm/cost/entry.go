@@ -15,56 +15,56 @@ const largeRowBytes = 64 << 10
 // callbackCostThreshold is the total size of callbacks above which they count toward a job's weight.
 const callbackCostThreshold = 8 << 20
 
-// Entry estimates the bytes that the commands of one log entry load into memory. The zero value is
+// EntryCost estimates the bytes that the commands of one log entry load into memory. The zero value is
 // the cost of no commands.
-type Entry struct {
-	// Own counts the rows that the commands address.
-	Own int
-	// Related counts the jobs that are rewritten as a side effect, such as dependencies. Each
+type EntryCost struct {
+	// DirectBytes counts the rows that the commands address.
+	DirectBytes int
+	// RelatedBytes counts the jobs that are rewritten as a side effect, such as dependencies. Each
 	// counts once: commands that share them must share an entry, or every entry rewrites them.
-	Related int
+	RelatedBytes int
 
-	counted      map[job.ID]struct{}
-	dependencies int // of single submissions
+	countedJobs     map[job.ID]struct{}
+	dependencyCount int // of single submissions
 }
 
 // markCounted reports whether w has not counted the related job yet, and marks it as counted.
-func (w *Entry) markCounted(id job.ID) bool {
-	if _, ok := w.counted[id]; ok {
+func (w *EntryCost) markCounted(id job.ID) bool {
+	if _, ok := w.countedJobs[id]; ok {
 		return false
 	}
-	if w.counted == nil {
-		w.counted = map[job.ID]struct{}{}
+	if w.countedJobs == nil {
+		w.countedJobs = map[job.ID]struct{}{}
 	}
-	w.counted[id] = struct{}{}
+	w.countedJobs[id] = struct{}{}
 	return true
 }
 
 // JobCost estimates the bytes that a change to a job loads into memory. It returns 0 for a job that
 // does not exist, and for every job as long as all rows are small.
 func (e *Estimator) JobCost(id job.ID) int {
-	var w Entry
+	var w EntryCost
 	e.AddJobCost(&w, id)
-	return w.Own + w.Related
+	return w.DirectBytes + w.RelatedBytes
 }
 
 // AddJobCost adds changes to jobs to w. That includes the jobs that they wait for, which are
 // rewritten when they stop waiting. It does not load a large job to find those.
-func (e *Estimator) AddJobCost(w *Entry, ids ...job.ID) {
+func (e *Estimator) AddJobCost(w *EntryCost, ids ...job.ID) {
 	for _, id := range ids {
 		e.addOneJobCost(w, id)
 	}
 }
 
-func (e *Estimator) addOneJobCost(w *Entry, id job.ID) {
+func (e *Estimator) addOneJobCost(w *EntryCost, id job.ID) {
 	e.live.SwapMu.RLock()
 	defer e.live.SwapMu.RUnlock()
-	w.Own += e.batchCostShare(id)
+	w.DirectBytes += e.batchCostShare(id)
 	if e.live.Tables.Jobs.Stats.LargestRow() <= largeRowBytes {
 		return
 	}
 	n := e.live.Tables.Jobs.RowSize(id)
-	w.Own += n
+	w.DirectBytes += n
 	j, _ := e.live.Tables.Jobs.Peek(id)
 	if j == nil && n <= largeRowBytes {
 		j, _ = e.live.Tables.Jobs.Get(context.Background(), id) // apply reports a read error
@@ -72,7 +72,7 @@ func (e *Estimator) addOneJobCost(w *Entry, id job.ID) {
 	if j != nil {
 		for _, other := range j.WaitingFor {
 			if w.markCounted(other) {
-				w.Related += e.live.Tables.Jobs.RowSize(other)
+				w.RelatedBytes += e.live.Tables.Jobs.RowSize(other)
 			}
 		}
 	}
@@ -108,26 +108,26 @@ func (e *Estimator) FitEntry(items []command.Item, limit int) (n, bytes int) {
 	if e == nil {
 		return len(items), 0
 	}
-	var w Entry
+	var w EntryCost
 	for ; n < len(items); n++ {
-		related := w.Related
+		related := w.RelatedBytes
 		e.addCommandCost(&w, items[n].Namespace, items[n].Command)
-		w.Own += e.ExpandedBytes(&items[n])
-		work := w.Own + max(0, w.dependencies*dependencyBytes-splitCost*w.Related)
-		if n > 0 && (work > limit || w.Related > max(MaxRelatedBytes, related)) {
+		w.DirectBytes += e.ExpandedBytes(&items[n])
+		work := w.DirectBytes + max(0, w.dependencyCount*costPerDependency-entrySplitCostFactor*w.RelatedBytes)
+		if n > 0 && (work > limit || w.RelatedBytes > max(MaxRelatedBytes, related)) {
 			break
 		}
-		bytes = w.Own + w.Related + w.dependencies*dependencyBytes
+		bytes = w.DirectBytes + w.RelatedBytes + w.dependencyCount*costPerDependency
 	}
 	return n, bytes
 }
 
-// splitCost is how much each byte of related jobs extends an entry's allowance for dependencies.
+// entrySplitCostFactor is how much each byte of related jobs extends an entry's allowance for dependencies.
 // With this value, splitting a request by its number of dependencies rewrites at most another
 // MaxRelatedBytes.
-const splitCost = job.MaxBatch*dependencyBytes/MaxRelatedBytes + 1
+const entrySplitCostFactor = job.MaxBatchJobs*costPerDependency/MaxRelatedBytes + 1
 
-func (e *Estimator) addCommandCost(w *Entry, namespace string, c command.Command) {
+func (e *Estimator) addCommandCost(w *EntryCost, namespace string, c command.Command) {
 	switch c := c.(type) {
 	case *command.Dispatch:
 		e.addOneJobCost(w, c.Job)
@@ -160,7 +160,7 @@ func (e *Estimator) addCommandCost(w *Entry, namespace string, c command.Command
 	case *command.Redrive:
 		e.AddJobCost(w, c.Jobs...)
 	case *command.Submit:
-		w.dependencies += dependencyCount(&c.Spec)
+		w.dependencyCount += dependencyCount(&c.Spec)
 		e.addRelatedCost(w, namespace, c)
 	case *command.SubmitAll:
 		for i := range c.Jobs {
@@ -173,9 +173,9 @@ func (e *Estimator) addCommandCost(w *Entry, namespace string, c command.Command
 	case *command.SetJob:
 		e.addOneJobCost(w, c.Job)
 	case *command.AdvanceRun:
-		w.Own += e.runCost(c.Run)
+		w.DirectBytes += e.runCost(c.Run)
 	case *command.TellRun:
-		w.Own += e.runCost(c.Run)
+		w.DirectBytes += e.runCost(c.Run)
 	case *command.StepOperation:
 		e.AddJobCost(w, c.Jobs...)
 	}
@@ -188,41 +188,41 @@ const MaxRelatedBytes = 32 << 20
 // RelatedBytes returns the total size of the existing jobs that the submissions among items rewrite:
 // their dependencies, and the jobs that they replace or are collected into. Each job counts once.
 func (e *Estimator) RelatedBytes(items ...command.Item) int {
-	var w Entry
+	var w EntryCost
 	for i := range items {
 		switch c := items[i].Command; c.(type) {
 		case *command.Submit, *command.SubmitAll, *command.CreateBatch:
 			e.addCommandCost(&w, items[i].Namespace, c)
 		}
 	}
-	return w.Related
+	return w.RelatedBytes
 }
 
 // addRelatedCost adds the existing jobs that a submission rewrites to w.
-func (e *Estimator) addRelatedCost(w *Entry, namespace string, c *command.Submit) {
+func (e *Estimator) addRelatedCost(w *EntryCost, namespace string, c *command.Submit) {
 	s := &c.Spec
-	joins := s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict == job.ConflictReplace)
-	if !joins && s.DependsOn == nil {
+	merges := s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict == job.ConflictReplace)
+	if !merges && s.DependsOn == nil {
 		return
 	}
 	e.live.SwapMu.RLock()
 	defer e.live.SwapMu.RUnlock()
-	ids := record.Prerequisites(s, 0, c.CompletedDeps)
-	if joins {
+	ids := record.JobsToWaitFor(s, 0, c.CompletedDeps)
+	if merges {
 		if row, err := e.live.Tables.Keys.Get(context.Background(), job.KeyOf(namespace, record.DedupKey(s))); err == nil && row != nil {
 			ids = append(ids, row.Job)
 		}
 	}
 	for _, id := range ids {
 		if w.markCounted(id) {
-			w.Related += e.live.Tables.Jobs.RowSize(id)
+			w.RelatedBytes += e.live.Tables.Jobs.RowSize(id)
 		}
 	}
 }
 
-// dependencyBytes is what a dependency counts for: it is less, but each takes as long as a
+// costPerDependency is what a dependency counts for: it is less, but each takes as long as a
 // submission, and so what one entry may touch bounds how many it has.
-const dependencyBytes = 32 << 10
+const costPerDependency = 32 << 10
 
 func dependencyCount(s *job.Spec) int {
 	if s.DependsOn == nil {

@@ -4,16 +4,16 @@ import "github.com/orrery-io/orrery/fsm/internal/tables"
 
 // Estimator estimates what commands cost, given the current state. It is safe for concurrent use.
 //
-// The methods that admit proposals (CheckTriggers, ExpandedBytes, FitEntry, GrowsResidentMemory and
+// The methods that admit proposals (CheckTriggerMemory, ExpandedBytes, FitEntry, GrowsResidentMemory and
 // ResidentMemoryFull) accept a nil Estimator, and then report no cost.
 type Estimator struct {
-	live          *tables.Live
-	residentBytes int
-	triggerBytes  int
+	live             *tables.Live
+	maxResidentBytes int
+	maxTriggerBytes  int
 }
 
-// NewEstimator returns an estimator for live. residentBytes limits the rows that always stay in
-// memory, and triggerBytes limits the memory for the event triggers of all workflows.
+// NewEstimator returns an estimator for live. maxResidentBytes limits the rows that always stay in
+// memory, and maxTriggerBytes limits the memory for the event triggers of all workflows.
 func NewEstimator(live *tables.Live, residentBytes, triggerBytes int) *Estimator {
-	return &Estimator{live: live, residentBytes: residentBytes, triggerBytes: triggerBytes}
+	return &Estimator{live: live, maxResidentBytes: residentBytes, maxTriggerBytes: triggerBytes}
 }

@@ -14,12 +14,12 @@ func (e *Estimator) ResidentMemoryFull() bool {
 	}
 	e.live.SwapMu.RLock()
 	defer e.live.SwapMu.RUnlock()
-	return e.live.Tables.ResidentBytes() >= int64(e.residentBytes)
+	return e.live.Tables.ResidentBytes() >= int64(e.maxResidentBytes)
 }
 
-// CheckTriggers returns an error if a command would raise the total of job.Workflow.TriggerBytes
+// CheckTriggerMemory returns an error if a command would raise the total of job.Workflow.TriggerBytes
 // above the limit. The limit depends on the node, so the leader checks it before proposing.
-func (e *Estimator) CheckTriggers(it *command.Item) *job.Error {
+func (e *Estimator) CheckTriggerMemory(it *command.Item) *job.Error {
 	if e == nil {
 		return nil
 	}
@@ -29,21 +29,21 @@ func (e *Estimator) CheckTriggers(it *command.Item) *job.Error {
 	}
 	e.live.SwapMu.RLock()
 	defer e.live.SwapMu.RUnlock()
-	own, left := 0, e.triggerBytes
+	own, left := 0, e.maxTriggerBytes
 	key := job.KeyOf(it.Namespace, c.Name)
 	e.live.Tables.Workflows.Each(func(k job.Key, w *job.Workflow) {
 		if k == key {
-			own = w.TriggerBytes
+			own = w.TriggerMemoryBytes
 		} else {
-			left -= w.TriggerBytes
+			left -= w.TriggerMemoryBytes
 		}
 	})
-	if c.TriggerBytes <= max(own, left) {
+	if c.TriggerMemoryBytes <= max(own, left) {
 		return nil
 	}
 	return job.Errorf(job.TooLarge, "resident_memory_full",
 		"workflow %s needs %d KiB of memory for its event triggers, and only %d KiB of the leader's %d MiB are left",
-		c.Name, c.TriggerBytes>>10, max(left, 0)>>10, e.triggerBytes>>20).
+		c.Name, c.TriggerMemoryBytes>>10, max(left, 0)>>10, e.maxTriggerBytes>>20).
 		WithHint("move its steps to a workflow that it calls, delete other workflows with event triggers, or raise --memory on all nodes")
 }
 
@@ -103,7 +103,7 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 // agents may exceed the resident limit by a quarter, and may always use that much themselves. The
 // caller holds SwapMu.
 func (e *Estimator) agentMemoryFull() bool {
-	limit := int64(e.residentBytes)
+	limit := int64(e.maxResidentBytes)
 	return e.live.Tables.Agents.Stats.Bytes() >= limit/4 && e.live.Tables.ResidentBytes() >= limit+limit/4
 }
 

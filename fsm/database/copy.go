@@ -22,12 +22,12 @@ type ReadSnapshot struct {
 
 // BeginSnapshot starts a ReadSnapshot. It does not use the pools, so it never waits for a query.
 func (s *DB) BeginSnapshot(ctx context.Context) (*ReadSnapshot, error) {
-	address, err := readerDSN(s.Path)
+	dsn, err := readerDSN(s.Path)
 	if err != nil {
 		return nil, err
 	}
 	r := &ReadSnapshot{path: s.Path}
-	if r.pool, err = sql.Open("sqlite", address); err != nil {
+	if r.pool, err = sql.Open("sqlite", dsn); err != nil {
 		return nil, err
 	}
 	if r.Conn, err = r.pool.Conn(ctx); err == nil {
@@ -37,7 +37,7 @@ func (s *DB) BeginSnapshot(ctx context.Context) (*ReadSnapshot, error) {
 		err = r.QueryRowContext(ctx, "SELECT applied_index FROM meta").Scan(new(int64))
 	}
 	if err != nil {
-		return nil, errors.Join(Explain(s.Path, err), r.Close())
+		return nil, errors.Join(ExplainError(s.Path, err), r.Close())
 	}
 	return r, nil
 }
@@ -57,7 +57,7 @@ func (r *ReadSnapshot) CopyTo(ctx context.Context, path string, reserve int64) (
 	if err != nil {
 		return 0, err
 	}
-	if err := disk.CheckSnapshot(filepath.Dir(path), before.Size(), reserve); err != nil {
+	if err := disk.CheckSnapshotFits(filepath.Dir(path), before.Size(), reserve); err != nil {
 		return 0, err
 	}
 	if err := preallocate(path, before.Size()); err != nil {
@@ -66,7 +66,7 @@ func (r *ReadSnapshot) CopyTo(ctx context.Context, path string, reserve int64) (
 	}
 	if err := r.Raw(func(raw any) error { return copyDatabase(ctx, raw, path) }); err != nil {
 		_ = os.Remove(path)
-		return 0, fmt.Errorf("copy the database to %s: %w", path, Explain(path, err))
+		return 0, fmt.Errorf("copy the database to %s: %w", path, ExplainError(path, err))
 	}
 	if err := SyncPath(path); err != nil {
 		return 0, err
@@ -82,17 +82,17 @@ func (r *ReadSnapshot) CopyTo(ctx context.Context, path string, reserve int64) (
 // after the files have been deleted. It first passes the size of the copy to checkSpace.
 func (s *DB) CopyFromWriter(ctx context.Context, path string, checkSpace func(size int64) error) error {
 	var size int64
-	if err := s.conn.QueryRowContext(ctx, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size").Scan(&size); err != nil {
+	if err := s.writerConn.QueryRowContext(ctx, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size").Scan(&size); err != nil {
 		return err
 	}
 	if err := checkSpace(size); err != nil {
 		return err
 	}
-	return s.conn.Raw(func(raw any) error { return copyDatabase(ctx, raw, path) })
+	return s.writerConn.Raw(func(raw any) error { return copyDatabase(ctx, raw, path) })
 }
 
-// copyPages is how many pages are copied between two looks at ctx.
-const copyPages = 2048
+// pagesPerCopyStep is how many pages are copied between two looks at ctx.
+const pagesPerCopyStep = 2048
 
 // copyDatabase copies the database of a driver connection to a file.
 func copyDatabase(ctx context.Context, raw any, path string) error {
@@ -115,7 +115,7 @@ func copyDatabase(ctx context.Context, raw any, path string) error {
 			err = context.Cause(ctx)
 			break
 		}
-		more, err = b.Step(copyPages)
+		more, err = b.Step(pagesPerCopyStep)
 	}
 	return errors.Join(err, b.Finish())
 }

@@ -24,33 +24,33 @@ import (
 // The read methods are safe for concurrent use. Write, SyncWAL, Shrink and CopyFromWriter use the
 // writer's connection, and the caller must not run two of them concurrently.
 type DB struct {
-	Path       string
-	migrations []schema.Migration
-	version    atomic.Int64 // of the schema
+	Path          string
+	migrations    []schema.Migration
+	schemaVersion atomic.Int64 // of the schema
 
-	writer     *sql.DB
-	conn       *sql.Conn // the writer's only connection
-	raw        driver.Conn
-	statements map[string]*Statement // prepared on conn, by SQL text
-	stamp      fileStamp             // of the last transaction
-	walPages   int                   // see paceCheckpoints
-	encodeBuf  []byte                // see Tx.Encode
+	writer             *sql.DB
+	writerConn         *sql.Conn // the writer's only connection
+	driverConn         driver.Conn
+	statements         map[string]*Statement // prepared on conn, by SQL text
+	stamp              fileStamp             // of the last transaction
+	walCheckpointPages int                   // see setCheckpointThreshold
+	encodeBuf          []byte                // see Tx.Encode
 
-	// ListPool serves scans and searches, which may take long.
-	ListPool *sql.DB
+	// ScanPool serves scans and searches, which may take long.
+	ScanPool *sql.DB
 	// lookupPool serves reads by primary key, including those of apply.
-	lookupPool *sql.DB
-	lookups    sync.Map // of SQL text to *sql.Stmt, prepared on lookupPool
+	lookupPool       *sql.DB
+	lookupStatements sync.Map // of SQL text to *sql.Stmt, prepared on lookupPool
 }
 
-// Version returns the schema version as of the last commit.
-func (s *DB) Version() int { return int(s.version.Load()) }
+// SchemaVersion returns the schema version as of the last commit.
+func (s *DB) SchemaVersion() int { return int(s.schemaVersion.Load()) }
 
 // The shape of the pools. Lists may take long; they must not keep apply from
 // reading a row.
 const (
 	lookupConns = 2
-	listConns   = 4
+	scanConns   = 4
 )
 
 // fileDSN is the address of a database file for the driver. PRAGMAs belong here: as
@@ -65,11 +65,11 @@ func fileDSN(path, mode string, pragmas ...string) (string, error) {
 	return u.String(), nil
 }
 
-const busyTimeout = "busy_timeout(10000)"
+const busyTimeoutPragma = "busy_timeout(10000)"
 
 func writerDSN(path string) (string, error) {
 	pragmas := []string{
-		busyTimeout,
+		busyTimeoutPragma,
 		"cache_size(-8000)",
 		"foreign_keys(0)",
 		"journal_mode(WAL)",
@@ -85,7 +85,7 @@ func writerDSN(path string) (string, error) {
 }
 
 func readerDSN(path string) (string, error) {
-	return fileDSN(path, "rw", busyTimeout, "cache_size(-2000)", "foreign_keys(0)", "query_only(1)", "temp_store(MEMORY)")
+	return fileDSN(path, "rw", busyTimeoutPragma, "cache_size(-2000)", "foreign_keys(0)", "query_only(1)", "temp_store(MEMORY)")
 }
 
 // Open opens the database at path, and creates it with schema version 1 if the file is missing. It
@@ -115,36 +115,36 @@ func Open(ctx context.Context, path string, list []schema.Migration) (_ *DB, err
 		return nil, err
 	}
 	s.writer.SetMaxOpenConns(1)
-	if s.conn, err = s.writer.Conn(ctx); err != nil {
-		return nil, Explain(path, err)
+	if s.writerConn, err = s.writer.Conn(ctx); err != nil {
+		return nil, ExplainError(path, err)
 	}
 	version, err := s.checkSchema(ctx, list)
 	if err != nil {
-		return nil, Explain(path, err)
+		return nil, ExplainError(path, err)
 	}
-	s.version.Store(int64(version))
+	s.schemaVersion.Store(int64(version))
 	if err = s.checkPages(ctx); err != nil {
-		return nil, Explain(path, err)
+		return nil, ExplainError(path, err)
 	}
 	if err = s.readStamp(ctx); err != nil {
-		return nil, Explain(path, err)
+		return nil, ExplainError(path, err)
 	}
-	if err = s.conn.Raw(func(c any) error {
-		s.raw = c.(driver.Conn)
+	if err = s.writerConn.Raw(func(c any) error {
+		s.driverConn = c.(driver.Conn)
 		return nil
 	}); err != nil {
-		return nil, Explain(path, err)
+		return nil, ExplainError(path, err)
 	}
-	if s.lookupPool, err = openReaders(rdsn, lookupConns); err != nil {
+	if s.lookupPool, err = openReaderPool(rdsn, lookupConns); err != nil {
 		return nil, err
 	}
-	if s.ListPool, err = openReaders(rdsn, listConns); err != nil {
+	if s.ScanPool, err = openReaderPool(rdsn, scanConns); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
-func openReaders(rdsn string, n int) (*sql.DB, error) {
+func openReaderPool(rdsn string, n int) (*sql.DB, error) {
 	db, err := sql.Open("sqlite", rdsn)
 	if err != nil {
 		return nil, err
@@ -179,7 +179,7 @@ func (s *DB) checkSchema(ctx context.Context, list []schema.Migration) (int, err
 		{"PRAGMA user_version", &version},
 		{"SELECT count(*) FROM sqlite_schema", &objects},
 	} {
-		if err := s.conn.QueryRowContext(ctx, q.sql).Scan(q.to); err != nil {
+		if err := s.writerConn.QueryRowContext(ctx, q.sql).Scan(q.to); err != nil {
 			return 0, err
 		}
 	}
@@ -193,7 +193,7 @@ func (s *DB) checkSchema(ctx context.Context, list []schema.Migration) (int, err
 	if version > schema.LastVersion(list) {
 		return 0, schema.ErrTooNew(version, schema.LastVersion(list))
 	}
-	detail, err := CheckSchemaObjects(ctx, s.conn, list)
+	detail, err := CheckSchemaObjects(ctx, s.writerConn, list)
 	switch {
 	case err != nil || detail == "":
 		return version, err
@@ -206,7 +206,7 @@ func (s *DB) checkSchema(ctx context.Context, list []schema.Migration) (int, err
 // create creates the tables of schema version 1 in one transaction.
 func (s *DB) create(ctx context.Context, list []schema.Migration) error {
 	exec := func(query string) error {
-		_, err := s.conn.ExecContext(ctx, query)
+		_, err := s.writerConn.ExecContext(ctx, query)
 		return err
 	}
 	if err := exec("BEGIN IMMEDIATE"); err != nil {
@@ -218,13 +218,13 @@ func (s *DB) create(ctx context.Context, list []schema.Migration) error {
 	}
 	if err == nil {
 		first := newStamp()
-		_, err = s.conn.ExecContext(ctx, sqlStamp, first[:])
+		_, err = s.writerConn.ExecContext(ctx, sqlWriteStamp, first[:])
 	}
 	if err == nil {
 		err = exec("COMMIT")
 	}
 	if err != nil {
-		_, _ = s.conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK") // SQLite may have rolled back already
+		_, _ = s.writerConn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK") // SQLite may have rolled back already
 	}
 	return err
 }
@@ -238,38 +238,38 @@ func (s *DB) checkPages(ctx context.Context) error {
 	if err != nil || info.Size() > maxCheckOnOpenBytes {
 		return err
 	}
-	return IntegrityCheck(ctx, s.conn, s.Path)
+	return IntegrityCheck(ctx, s.writerConn, s.Path)
 }
 
 // IntegrityCheck reads every page and compares the indexes with the rows. It finds damage that the
 // checksums of documents do not cover.
 func IntegrityCheck(ctx context.Context, c Queryer, path string) error {
-	var answer string
-	if err := c.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&answer); err != nil {
+	var result string
+	if err := c.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&result); err != nil {
 		return err
 	}
-	if answer != "ok" {
-		return DamagedError(path, answer)
+	if result != "ok" {
+		return DamagedError(path, result)
 	}
 	return nil
 }
 
 // Close closes all connections.
 func (s *DB) Close() {
-	if s.conn != nil {
-		_ = s.conn.Raw(func(any) error {
+	if s.writerConn != nil {
+		_ = s.writerConn.Raw(func(any) error {
 			for _, x := range s.statements {
 				_ = x.stmt.Close()
 			}
 			clear(s.statements)
 			return nil
 		})
-		_ = s.conn.Close()
+		_ = s.writerConn.Close()
 	}
-	for _, stmt := range s.lookups.Range {
+	for _, stmt := range s.lookupStatements.Range {
 		_ = stmt.(*sql.Stmt).Close()
 	}
-	for _, db := range []*sql.DB{s.lookupPool, s.ListPool, s.writer} {
+	for _, db := range []*sql.DB{s.lookupPool, s.ScanPool, s.writer} {
 		if db != nil {
 			_ = db.Close()
 		}

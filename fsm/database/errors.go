@@ -16,9 +16,9 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 )
 
-// IsLost reports whether err means that the database is missing or damaged. The node can then
+// IsMissingOrDamaged reports whether err means that the database is missing or damaged. The node can then
 // replace it with another node's copy; see Quarantine.
-func IsLost(err error) bool {
+func IsMissingOrDamaged(err error) bool {
 	if e, ok := errors.AsType[*sqlite.Error](err); ok && (e.Code()&0xff == sqlite3.SQLITE_CORRUPT || e.Code()&0xff == sqlite3.SQLITE_NOTADB) {
 		return true
 	}
@@ -26,9 +26,9 @@ func IsLost(err error) bool {
 	return ok && slices.Contains([]string{"database_damaged", "database_missing", "current_damaged", "current_missing"}, e.Code)
 }
 
-// Explain turns a SQLite or checksum error into one that names the file and a remedy. It returns
+// ExplainError turns a SQLite or checksum error into one that names the file and a remedy. It returns
 // other errors unchanged.
-func Explain(path string, err error) error {
+func ExplainError(path string, err error) error {
 	if errors.Is(err, record.ErrBadChecksum) || errors.Is(err, record.ErrDamagedSegment) {
 		return DamagedError(path, err.Error())
 	}

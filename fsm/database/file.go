@@ -23,11 +23,11 @@ func ExecOnFile(ctx context.Context, path, query string, args ...any) error {
 
 // EditFile calls change in one transaction on a file that nothing else has open.
 func EditFile(ctx context.Context, path string, change func(*sql.Tx) error) (err error) {
-	address, err := fileDSN(path, "rw", "journal_mode(DELETE)", "synchronous(FULL)")
+	dsn, err := fileDSN(path, "rw", "journal_mode(DELETE)", "synchronous(FULL)")
 	if err != nil {
 		return err
 	}
-	db, err := sql.Open("sqlite", address)
+	db, err := sql.Open("sqlite", dsn)
 	if err != nil {
 		return err
 	}
@@ -85,25 +85,25 @@ func SyncPath(path string) error {
 
 // OpenImmutable opens a database file that nothing changes, for reading. The caller must close it.
 func OpenImmutable(path string) (*sql.DB, error) {
-	address, err := fileDSN(path, "ro", "cache_size(-8000)")
+	dsn, err := fileDSN(path, "ro", "cache_size(-8000)")
 	if err != nil {
 		return nil, err
 	}
-	return sql.Open("sqlite", address+"&immutable=1")
+	return sql.Open("sqlite", dsn+"&immutable=1")
 }
 
-// CheckReceived checks a database file from another node before it is used: every page, the schema
+// CheckReceivedFile checks a database file from another node before it is used: every page, the schema
 // and the invariants. It rebuilds damaged indexes. If the file is intact, it returns the result of
 // inspect, which may read the file.
-func CheckReceived(ctx context.Context, path string, migrations []schema.Migration, log *slog.Logger, inspect func(Queryer) error) error {
+func CheckReceivedFile(ctx context.Context, path string, migrations []schema.Migration, log *slog.Logger, inspect func(Queryer) error) error {
 	if err := checkOpenable(path); err != nil {
 		return err
 	}
-	address, err := fileDSN(path, "rw", "journal_mode(DELETE)", "cache_size(-8000)")
+	dsn, err := fileDSN(path, "rw", "journal_mode(DELETE)", "cache_size(-8000)")
 	if err != nil {
 		return err
 	}
-	db, err := sql.Open("sqlite", address)
+	db, err := sql.Open("sqlite", dsn)
 	if err != nil {
 		return err
 	}
@@ -111,19 +111,19 @@ func CheckReceived(ctx context.Context, path string, migrations []schema.Migrati
 	db.SetMaxOpenConns(1)
 	c, err := db.Conn(ctx)
 	if err != nil {
-		return Explain(path, err)
+		return ExplainError(path, err)
 	}
 	defer c.Close()
 	if err := IntegrityCheck(ctx, c, path); err != nil {
 		// A flipped bit on the sender's disk may have hit an index, which can be rebuilt.
 		log.WarnContext(ctx, "the received database is damaged; its indexes are made anew", obs.Err(err))
 		if _, e := c.ExecContext(ctx, "REINDEX"); e != nil || IntegrityCheck(ctx, c, path) != nil {
-			return Explain(path, err)
+			return ExplainError(path, err)
 		}
 	}
 	var app, version int
 	if err := c.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version)").Scan(&app, &version); err != nil {
-		return Explain(path, err)
+		return ExplainError(path, err)
 	}
 	if app != schema.ApplicationID || version < 1 {
 		return job.Errorf(job.Unavailable, "database_foreign", "%s is not a snapshot of Orrery", path)
@@ -132,10 +132,10 @@ func CheckReceived(ctx context.Context, path string, migrations []schema.Migrati
 		return schema.ErrTooNew(version, schema.LastVersion(migrations))
 	}
 	if detail, err := CheckSchemaObjects(ctx, c, migrations); err != nil || detail != "" {
-		return cmp.Or(Explain(path, err), DamagedError(path, detail))
+		return cmp.Or(ExplainError(path, err), DamagedError(path, detail))
 	}
 	if detail, err := CheckInvariants(ctx, c, Invariants); err != nil || detail != "" {
-		return cmp.Or(Explain(path, err), DamagedError(path, detail))
+		return cmp.Or(ExplainError(path, err), DamagedError(path, detail))
 	}
 	return inspect(c)
 }

@@ -24,7 +24,7 @@ type Generation struct {
 }
 
 const (
-	CurrentFile      = "CURRENT"
+	CurrentFileName  = "CURRENT"
 	FileName         = "state.db"
 	GenerationPrefix = "gen-"
 )
@@ -37,46 +37,46 @@ func (g Generation) Path() string { return filepath.Join(g.Dir, g.Name(), FileNa
 
 // CurrentGeneration returns the generation in use in a directory, or prepares the first one if
 // there is none.
-func CurrentGeneration(folder string) (Generation, error) {
-	g := Generation{Dir: folder}
-	if err := durable.MkdirAll(folder); err != nil {
+func CurrentGeneration(dir string) (Generation, error) {
+	g := Generation{Dir: dir}
+	if err := durable.MkdirAll(dir); err != nil {
 		return g, job.Errorf(job.Unavailable, "data_unreadable",
-			"the directory %s cannot be created (%s); make the data directory writable for the user that runs this node, and move aside any file of that name", folder, PathErrorReason(err))
+			"the directory %s cannot be created (%s); make the data directory writable for the user that runs this node, and move aside any file of that name", dir, PathErrorReason(err))
 	}
 	found, err := g.listNumbers()
 	if err != nil {
 		return g, err
 	}
-	current, err := os.ReadFile(filepath.Join(folder, CurrentFile))
+	current, err := os.ReadFile(filepath.Join(dir, CurrentFileName))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if len(found) > 1 || len(found) == 1 && found[0] != 1 {
 			return g, job.Errorf(job.Unavailable, "current_missing",
-				"the file %s is missing; %s", filepath.Join(folder, CurrentFile), g.currentRemedy(found))
+				"the file %s is missing; %s", filepath.Join(dir, CurrentFileName), g.adviceForBadCurrentFile(found))
 		}
 		g.Number, g.uncommitted = 1, true
-		return g, durable.MkdirAll(filepath.Join(folder, g.Name()))
+		return g, durable.MkdirAll(filepath.Join(dir, g.Name()))
 	case err != nil:
 		return g, job.Errorf(job.Unavailable, "data_unreadable",
-			"the file %s cannot be read (%s); make the data folder readable for the user that runs this node", filepath.Join(folder, CurrentFile), PathErrorReason(err))
+			"the file %s cannot be read (%s); make the data folder readable for the user that runs this node", filepath.Join(dir, CurrentFileName), PathErrorReason(err))
 	}
 	if g.Number = parseGeneration(strings.TrimSpace(string(current))); g.Number == 0 {
 		return g, job.Errorf(job.Unavailable, "current_damaged",
-			"the file %s holds %.40q instead of the name of a gen- directory; %s", filepath.Join(folder, CurrentFile), current, g.currentRemedy(found))
+			"the file %s holds %.40q instead of the name of a gen- directory; %s", filepath.Join(dir, CurrentFileName), current, g.adviceForBadCurrentFile(found))
 	}
 	if _, err := os.Stat(g.Path()); errors.Is(err, fs.ErrNotExist) {
 		return g, job.Errorf(job.Unavailable, "database_missing",
-			"the database %s is missing; %s", g.Path(), g.currentRemedy(found))
+			"the database %s is missing; %s", g.Path(), g.adviceForBadCurrentFile(found))
 	}
 	return g, nil
 }
 
-// currentRemedy returns the advice for a CURRENT file that names no database: point it to the
+// adviceForBadCurrentFile returns the advice for a CURRENT file that names no database: point it to the
 // newest generation that has one.
-func (g Generation) currentRemedy(found []int) string {
+func (g Generation) adviceForBadCurrentFile(found []int) string {
 	for _, g.Number = range slices.Backward(found) {
 		if _, err := os.Stat(g.Path()); err == nil {
-			return fmt.Sprintf("write %s into %s and try again", g.Name(), filepath.Join(g.Dir, CurrentFile))
+			return fmt.Sprintf("write %s into %s and try again", g.Name(), filepath.Join(g.Dir, CurrentFileName))
 		}
 	}
 	return remedy.LostDatabase
@@ -126,26 +126,26 @@ func (g Generation) removeLeftovers() error {
 	return nil
 }
 
-// Adopt moves a database file into the next generation and returns that generation, which is not in
+// MoveIntoNextGeneration moves a database file into the next generation and returns that generation, which is not in
 // use until Commit.
-func (g Generation) Adopt(file string) (Generation, error) {
+func (g Generation) MoveIntoNextGeneration(file string) (Generation, error) {
 	next := Generation{Dir: g.Dir, Number: g.Number + 1}
-	folder := filepath.Join(next.Dir, next.Name())
-	if err := os.RemoveAll(folder); err != nil {
+	dir := filepath.Join(next.Dir, next.Name())
+	if err := os.RemoveAll(dir); err != nil {
 		return next, err
 	}
-	if err := os.Mkdir(folder, 0o700); err != nil {
+	if err := os.Mkdir(dir, 0o700); err != nil {
 		return next, err
 	}
 	if err := os.Rename(file, next.Path()); err != nil {
 		return next, err
 	}
-	return next, errors.Join(SyncPath(next.Path()), SyncPath(folder), SyncPath(next.Dir))
+	return next, errors.Join(SyncPath(next.Path()), SyncPath(dir), SyncPath(next.Dir))
 }
 
 // Commit atomically and durably makes g the generation in use.
 func (g *Generation) Commit() error {
-	current := filepath.Join(g.Dir, CurrentFile)
+	current := filepath.Join(g.Dir, CurrentFileName)
 	f, err := os.OpenFile(current+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -161,15 +161,17 @@ func (g *Generation) Commit() error {
 	return SyncPath(g.Dir)
 }
 
-// corruptFile exists next to a database that was already corrupt when it arrived as a snapshot.
-const corruptFile = "CORRUPT"
+// corruptMarkerFile exists next to a database that was already corrupt when it arrived as a snapshot.
+const corruptMarkerFile = "CORRUPT"
 
-func (g Generation) corruptPath() string { return filepath.Join(g.Dir, g.Name(), corruptFile) }
+func (g Generation) corruptMarkerPath() string {
+	return filepath.Join(g.Dir, g.Name(), corruptMarkerFile)
+}
 
 // Files returns the files that must not be deleted while the generation is in use.
 func (g Generation) Files() []string {
 	db := g.Path()
-	return []string{db, db + "-wal", db + "-shm", filepath.Join(g.Dir, CurrentFile)}
+	return []string{db, db + "-wal", db + "-shm", filepath.Join(g.Dir, CurrentFileName)}
 }
 
 // Activate completes startup, after the generation's database has been opened. It writes CURRENT for
@@ -181,10 +183,10 @@ func (g *Generation) Activate(empty bool) error {
 		return g.removeLeftovers()
 	case !empty:
 		return job.Errorf(job.Unavailable, "current_missing",
-			"the file %s/%s is missing, but there is a database; %s", g.Dir, CurrentFile, g.currentRemedy([]int{g.Number}))
+			"the file %s/%s is missing, but there is a database; %s", g.Dir, CurrentFileName, g.adviceForBadCurrentFile([]int{g.Number}))
 	}
 	if err := g.Commit(); err != nil {
-		return fmt.Errorf("write %s: %w", CurrentFile, err)
+		return fmt.Errorf("write %s: %w", CurrentFileName, err)
 	}
 	return nil
 }
@@ -206,20 +208,20 @@ func NewGeneration(dir string) (Generation, error) {
 
 // MarkCorrupt durably records that the database was already corrupt when it arrived as a snapshot.
 func (g Generation) MarkCorrupt() error {
-	if err := os.WriteFile(g.corruptPath(), nil, 0o600); err != nil {
+	if err := os.WriteFile(g.corruptMarkerPath(), nil, 0o600); err != nil {
 		return err
 	}
-	return SyncPath(filepath.Dir(g.corruptPath()))
+	return SyncPath(filepath.Dir(g.corruptMarkerPath()))
 }
 
 // IsMarkedCorrupt reports whether MarkCorrupt has been called and the mark has not been cleared.
 func (g Generation) IsMarkedCorrupt() bool {
-	_, err := os.Stat(g.corruptPath())
+	_, err := os.Stat(g.corruptMarkerPath())
 	return err == nil
 }
 
 // ClearCorruptMark removes the mark of MarkCorrupt, and reports whether it is gone.
 func (g Generation) ClearCorruptMark() bool {
-	err := os.Remove(g.corruptPath())
+	err := os.Remove(g.corruptMarkerPath())
 	return err == nil || errors.Is(err, fs.ErrNotExist)
 }

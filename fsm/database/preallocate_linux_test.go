@@ -9,7 +9,7 @@ import (
 
 func TestPreallocate(t *testing.T) {
 	t.Parallel()
-	room := func(path string) (size, given int64) {
+	allocation := func(path string) (size, allocated int64) {
 		t.Helper()
 		var s syscall.Stat_t
 		if err := syscall.Stat(path, &s); err != nil {
@@ -21,8 +21,8 @@ func TestPreallocate(t *testing.T) {
 	if err := preallocate(path, 10<<20); err != nil {
 		t.Fatal(err)
 	}
-	if size, given := room(path); size != 0 || given < 10<<20 {
-		t.Errorf("a file of %d bytes has %d of the disk", size, given)
+	if size, allocated := allocation(path); size != 0 || allocated < 10<<20 {
+		t.Errorf("a file of %d bytes has %d of the disk", size, allocated)
 	}
 	if err := preallocate(path, 1); !os.IsExist(err) {
 		t.Errorf("a file that is there: %v", err)

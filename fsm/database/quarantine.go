@@ -36,7 +36,7 @@ func Quarantine(dir string) (path string, err error) {
 	for _, e := range entries {
 		name := e.Name()
 		last = max(last, quarantineNumber(name))
-		if name == CurrentFile || name == CurrentFile+".new" || parseGeneration(name) > 0 {
+		if name == CurrentFileName || name == CurrentFileName+".new" || parseGeneration(name) > 0 {
 			move = append(move, name)
 		}
 	}

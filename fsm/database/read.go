@@ -42,17 +42,17 @@ func (s *DB) EachRow(ctx context.Context, query string, f func(Row) error) error
 
 // QueryRows calls f for each row of a query until f returns false.
 func (s *DB) QueryRows(ctx context.Context, query string, args []any, f func(Row) (bool, error)) error {
-	return Explain(s.Path, SelectRows(ctx, s.ListPool, query, args, f))
+	return ExplainError(s.Path, SelectRows(ctx, s.ScanPool, query, args, f))
 }
 
 // InReadTx calls f in a read transaction, so that several queries see the same state.
 func (s *DB) InReadTx(ctx context.Context, f func(Queryer) error) error {
-	tx, err := s.ListPool.BeginTx(ctx, nil)
+	tx, err := s.ScanPool.BeginTx(ctx, nil)
 	if err == nil {
 		err = f(tx)
 		_ = tx.Rollback() // nothing was written
 	}
-	return Explain(s.Path, err)
+	return ExplainError(s.Path, err)
 }
 
 // SelectRows calls f for each row of a query until f returns false.
@@ -93,7 +93,7 @@ func (s *DB) LookupRow(ctx context.Context, query string, args []any, dest ...an
 	if err == nil {
 		err = stmt.QueryRowContext(ctx, args...).Scan(dest...)
 	}
-	return Explain(s.Path, err)
+	return ExplainError(s.Path, err)
 }
 
 // Lookup is like LookupRow, but calls f for each row until f returns false.
@@ -102,13 +102,13 @@ func (s *DB) Lookup(ctx context.Context, query string, args []any, f func(Row) (
 	ctx = context.WithoutCancel(ctx)
 	stmt, err := s.lookupStatement(ctx, query)
 	if err != nil {
-		return Explain(s.Path, err)
+		return ExplainError(s.Path, err)
 	}
 	rows, err := stmt.QueryContext(ctx, args...)
 	if err != nil {
-		return Explain(s.Path, err)
+		return ExplainError(s.Path, err)
 	}
-	return Explain(s.Path, visitRows(ctx, rows, f))
+	return ExplainError(s.Path, visitRows(ctx, rows, f))
 }
 
 // LookupDoc runs a query for one document and decodes it. It returns nil if there is none.
@@ -125,14 +125,14 @@ func LookupDoc[T any, P record.Document[T]](ctx context.Context, s *DB, query st
 
 // lookupStatement prepares a query on first use, because an old schema may not have its table.
 func (s *DB) lookupStatement(ctx context.Context, query string) (*sql.Stmt, error) {
-	if stmt, ok := s.lookups.Load(query); ok {
+	if stmt, ok := s.lookupStatements.Load(query); ok {
 		return stmt.(*sql.Stmt), nil
 	}
 	stmt, err := s.lookupPool.PrepareContext(ctx, query) //nolint:sqlclosecheck // closed by Close
 	if err != nil {
 		return nil, err
 	}
-	if other, raced := s.lookups.LoadOrStore(query, stmt); raced {
+	if other, raced := s.lookupStatements.LoadOrStore(query, stmt); raced {
 		return other.(*sql.Stmt), stmt.Close()
 	}
 	return stmt, nil

@@ -15,10 +15,10 @@ import (
 // schemaObject is an entry of a database's schema.
 type schemaObject struct{ Kind, Name, table, sql string }
 
-const sqlObjects = "SELECT type, name, tbl_name, coalesce(sql, '') FROM sqlite_schema ORDER BY type, name"
+const sqlListSchemaObjects = "SELECT type, name, tbl_name, coalesce(sql, '') FROM sqlite_schema ORDER BY type, name"
 
 func readSchemaObjects(ctx context.Context, q Queryer) (list []schemaObject, err error) {
-	rows, err := q.QueryContext(ctx, sqlObjects)
+	rows, err := q.QueryContext(ctx, sqlListSchemaObjects)
 	if err != nil {
 		return nil, err
 	}
@@ -33,19 +33,19 @@ func readSchemaObjects(ctx context.Context, q Queryer) (list []schemaObject, err
 	return list, rows.Err()
 }
 
-// knownSchemas caches expectedObjects by its arguments. A process only ever sees a few schemas.
-var knownSchemas sync.Map // of string to []object
+// schemaObjectCache caches expectedObjects by its arguments. A process only ever sees a few schemas.
+var schemaObjectCache sync.Map // of string to []object
 
 // ExpectedObjects returns the tables and indexes of a schema version, plus those that the statements in
 // more create. The caller must not modify the result.
 func ExpectedObjects(ctx context.Context, list []schema.Migration, version int, more ...string) ([]schemaObject, error) {
 	key := fmt.Sprint(list, version, more)
-	if objects, ok := knownSchemas.Load(key); ok {
+	if objects, ok := schemaObjectCache.Load(key); ok {
 		return objects.([]schemaObject), nil
 	}
 	objects, err := buildSchema(ctx, list, version, more)
 	if err == nil {
-		knownSchemas.Store(key, objects)
+		schemaObjectCache.Store(key, objects)
 	}
 	return objects, err
 }

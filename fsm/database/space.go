@@ -18,22 +18,22 @@ const (
 	busyCheckpointPages = 4000
 )
 
-// paceCheckpoints sets the size of the write-ahead log that triggers a checkpoint. Call it inside
+// setCheckpointThreshold sets the size of the write-ahead log that triggers a checkpoint. Call it inside
 // withWriter.
-func (s *DB) paceCheckpoints(busy bool) error {
+func (s *DB) setCheckpointThreshold(busy bool) error {
 	pages := IdleCheckpointPages
 	if busy {
 		pages = busyCheckpointPages
 	}
-	if pages == s.walPages {
+	if pages == s.walCheckpointPages {
 		return nil
 	}
-	s.walPages = pages
+	s.walCheckpointPages = pages
 	return s.execRaw("PRAGMA wal_autocheckpoint = " + strconv.Itoa(pages))
 }
 
-// shrinkPages is the number of pages that one call of Shrink releases: 4 MiB.
-const shrinkPages = 1024
+// pagesPerShrink is the number of pages that one call of Shrink releases: 4 MiB.
+const pagesPerShrink = 1024
 
 // Shrink returns up to 4 MiB of free pages, and the write-ahead log, to the file system.
 func (s *DB) Shrink() error {
@@ -46,14 +46,14 @@ func (s *DB) Shrink() error {
 		if err == nil && pages > 0 {
 			err = s.transaction(WriteOptions{}, func(tx *Tx) error {
 				// The pragma releases one page for each row that is read.
-				return tx.Query(fmt.Sprintf("PRAGMA incremental_vacuum(%d)", shrinkPages), nil, func([]driver.Value) error { return nil })
+				return tx.Query(fmt.Sprintf("PRAGMA incremental_vacuum(%d)", pagesPerShrink), nil, func([]driver.Value) error { return nil })
 			})
 		}
 		if err != nil {
 			return err
 		}
 		// The files shrink at a checkpoint. It must not wait for a long reader such as a backup.
-		return s.execRaw("PRAGMA busy_timeout = 0; PRAGMA wal_checkpoint(TRUNCATE); PRAGMA " + busyTimeout)
+		return s.execRaw("PRAGMA busy_timeout = 0; PRAGMA wal_checkpoint(TRUNCATE); PRAGMA " + busyTimeoutPragma)
 	})
 }
 

@@ -36,19 +36,19 @@ func newStamp() (s fileStamp) {
 	return s
 }
 
-func (s fileStamp) count() uint64 { return binary.BigEndian.Uint64(s[16:]) }
+func (s fileStamp) transactionCount() uint64 { return binary.BigEndian.Uint64(s[16:]) }
 
 func (s fileStamp) sameFile(t fileStamp) bool { return bytes.Equal(s[:16], t[:16]) }
 
 // next is the stamp for the next transaction.
 func (s fileStamp) next() fileStamp {
-	binary.BigEndian.PutUint64(s[16:], s.count()+1)
+	binary.BigEndian.PutUint64(s[16:], s.transactionCount()+1)
 	return s
 }
 
 const (
-	sqlStamp     = "UPDATE meta SET stamp = ?"
-	sqlReadStamp = "SELECT stamp FROM meta"
+	sqlWriteStamp = "UPDATE meta SET stamp = ?"
+	sqlReadStamp  = "SELECT stamp FROM meta"
 	// The row of meta, the first table of the schema, is on page 2. With auto_vacuum, page 2 is a
 	// pointer map and the row is on page 3.
 	firstMetaPage, lastMetaPage = 2, 3
@@ -57,7 +57,7 @@ const (
 // readStamp reads the stamp as SQLite sees it, with the log.
 func (s *DB) readStamp(ctx context.Context) error {
 	var b []byte
-	if err := s.conn.QueryRowContext(ctx, sqlReadStamp).Scan(&b); err != nil {
+	if err := s.writerConn.QueryRowContext(ctx, sqlReadStamp).Scan(&b); err != nil {
 		return err
 	}
 	if len(b) != stampSize {
@@ -77,7 +77,7 @@ func errBackupAsDatabase(path string) error {
 // matches it.
 func AssignNewStamp(ctx context.Context, path string) error {
 	s := newStamp()
-	return ExecOnFile(ctx, path, sqlStamp, s[:])
+	return ExecOnFile(ctx, path, sqlWriteStamp, s[:])
 }
 
 // CheckWALMatches returns an error if the write-ahead log next to a closed database belongs to
@@ -87,14 +87,14 @@ func CheckWALMatches(path string) error {
 	switch {
 	case err != nil:
 		return errUnreadableWAL(path, err)
-	case !ok, first.count() == 0 && first != fileStamp{}:
+	case !ok, first.transactionCount() == 0 && first != fileStamp{}:
 		return nil // there is nothing in it; or all of the database is
 	}
 	have, err := readFileStamp(path)
 	if err != nil {
 		return errUnreadableWAL(path, err)
 	}
-	if first == (fileStamp{}) || !have.sameFile(first) || !have.sameFile(last) || have.count()+1 < first.count() || have.count() > last.count() {
+	if first == (fileStamp{}) || !have.sameFile(first) || !have.sameFile(last) || have.transactionCount()+1 < first.transactionCount() || have.transactionCount() > last.transactionCount() {
 		return job.Errorf(job.Unavailable, "database_damaged",
 			"the write-ahead log %s-wal belongs to another database than %s; one of the two was replaced: put the original back if you have it; otherwise, %s", path, path, remedy.LostDatabase)
 	}
@@ -172,7 +172,7 @@ func readWALStamps(path string) (first, last fileStamp, ok bool, err error) {
 		return first, last, false, nil
 	}
 	frame := make([]byte, 24+size)
-	var now fileStamp
+	var current fileStamp
 	for {
 		if _, err := io.ReadFull(r, frame); err != nil {
 			return first, last, ok, ignoreEOF(err)
@@ -183,15 +183,15 @@ func readWALStamps(path string) (first, last fileStamp, ok bool, err error) {
 			return first, last, ok, nil
 		}
 		if n := binary.BigEndian.Uint32(frame); n >= firstMetaPage && n <= lastMetaPage {
-			now = cmp.Or(pageStamp(frame[24:]), now)
+			current = cmp.Or(pageStamp(frame[24:]), current)
 		}
 		if binary.BigEndian.Uint32(frame[4:]) == 0 {
 			continue
 		}
 		if !ok { // the end of the first transaction
-			first, ok = now, true
+			first, ok = current, true
 		}
-		last = now
+		last = current
 	}
 }
 

@@ -17,8 +17,8 @@ import (
 type WriteOptions struct {
 	// Sync makes the commit wait for fsync.
 	Sync bool
-	// Busy selects larger and less frequent checkpoints of the write-ahead log.
-	Busy bool
+	// HighLoad selects larger and less frequent checkpoints of the write-ahead log.
+	HighLoad bool
 	// MigrateTo raises the schema to this version at the start of the transaction, unless the
 	// schema has reached it already.
 	MigrateTo int
@@ -29,8 +29,8 @@ type WriteOptions struct {
 // It uses the SQLite driver directly, because database/sql would lock, copy and convert the
 // arguments of every row.
 type Tx struct {
-	// Version is the schema version within the transaction.
-	Version int
+	// SchemaVersion is the schema version within the transaction.
+	SchemaVersion int
 
 	db *DB
 }
@@ -38,7 +38,7 @@ type Tx struct {
 // Write runs f in a transaction, which it commits if f returns nil.
 func (s *DB) Write(o WriteOptions, f func(*Tx) error) error {
 	return s.withWriter(func() error {
-		if err := s.paceCheckpoints(o.Busy); err != nil {
+		if err := s.setCheckpointThreshold(o.HighLoad); err != nil {
 			return err
 		}
 		return s.transaction(o, f)
@@ -55,7 +55,7 @@ func (s *DB) SyncWAL() error {
 
 // withWriter calls f with exclusive use of s.raw.
 func (s *DB) withWriter(f func() error) error {
-	return Explain(s.Path, s.conn.Raw(func(any) error { return f() }))
+	return ExplainError(s.Path, s.writerConn.Raw(func(any) error { return f() }))
 }
 
 // transaction runs f in a transaction that also advances the stamp. Call it inside withWriter.
@@ -70,19 +70,19 @@ func (s *DB) transaction(o WriteOptions, f func(*Tx) error) (err error) {
 			}
 		}()
 	}
-	tx := &Tx{db: s, Version: max(s.Version(), o.MigrateTo)}
+	tx := &Tx{db: s, SchemaVersion: max(s.SchemaVersion(), o.MigrateTo)}
 	if err := tx.Exec("BEGIN IMMEDIATE"); err != nil {
 		return err
 	}
-	if tx.Version > s.Version() {
-		err = schema.Migrate(s.execRaw, s.migrations, s.Version(), tx.Version)
+	if tx.SchemaVersion > s.SchemaVersion() {
+		err = schema.Migrate(s.execRaw, s.migrations, s.SchemaVersion(), tx.SchemaVersion)
 	}
 	if err == nil {
 		err = f(tx)
 	}
 	next := s.stamp.next()
 	if err == nil {
-		err = tx.Exec(sqlStamp, next[:])
+		err = tx.Exec(sqlWriteStamp, next[:])
 	}
 	if err == nil {
 		err = tx.Exec("COMMIT")
@@ -92,7 +92,7 @@ func (s *DB) transaction(o WriteOptions, f func(*Tx) error) (err error) {
 		return err
 	}
 	s.stamp = next
-	s.version.Store(int64(tx.Version))
+	s.schemaVersion.Store(int64(tx.SchemaVersion))
 	if cap(s.encodeBuf) > 1<<20 {
 		s.encodeBuf = nil
 	}
@@ -146,11 +146,11 @@ type Statement struct {
 	// Args has one element for each parameter. Set their values before you call Exec.
 	Args []driver.NamedValue
 
-	stmt executable
+	stmt driverStatement
 }
 
-// executable is a prepared statement of the SQLite driver.
-type executable interface {
+// driverStatement is a prepared statement of the SQLite driver.
+type driverStatement interface {
 	driver.Stmt
 	driver.StmtExecContext
 }
@@ -160,16 +160,16 @@ func (tx *Tx) Prepare(query string) (*Statement, error) {
 	if s := tx.db.statements[query]; s != nil {
 		return s, nil
 	}
-	c, ok := tx.db.raw.(driver.ConnPrepareContext)
+	c, ok := tx.db.driverConn.(driver.ConnPrepareContext)
 	if !ok {
-		return nil, fmt.Errorf("the SQLite driver's %T cannot prepare", tx.db.raw)
+		return nil, fmt.Errorf("the SQLite driver's %T cannot prepare", tx.db.driverConn)
 	}
 	stmt, err := c.PrepareContext(context.Background(), query)
 	if err != nil {
 		return nil, fmt.Errorf("prepare %.40s: %w", query, err)
 	}
 	s := &Statement{Args: make([]driver.NamedValue, strings.Count(query, "?"))}
-	if s.stmt, ok = stmt.(executable); !ok {
+	if s.stmt, ok = stmt.(driverStatement); !ok {
 		return nil, errors.Join(fmt.Errorf("the SQLite driver's %T cannot execute", stmt), stmt.Close())
 	}
 	for i := range s.Args {
@@ -191,9 +191,9 @@ func (s *DB) setSynchronous(level string) error { return s.execRaw("PRAGMA synch
 
 // execRaw runs one or more statements. Call it inside withWriter.
 func (s *DB) execRaw(query string) error {
-	x, ok := s.raw.(driver.ExecerContext)
+	x, ok := s.driverConn.(driver.ExecerContext)
 	if !ok {
-		return fmt.Errorf("the SQLite driver's %T cannot execute", s.raw)
+		return fmt.Errorf("the SQLite driver's %T cannot execute", s.driverConn)
 	}
 	_, err := x.ExecContext(context.Background(), query, nil)
 	return err
@@ -201,9 +201,9 @@ func (s *DB) execRaw(query string) error {
 
 // queryRaw calls f for each row of a query. f may keep the values. Call it inside withWriter.
 func (s *DB) queryRaw(query string, args []int64, f func([]driver.Value) error) error {
-	q, ok := s.raw.(driver.QueryerContext)
+	q, ok := s.driverConn.(driver.QueryerContext)
 	if !ok {
-		return fmt.Errorf("the SQLite driver's %T cannot query", s.raw)
+		return fmt.Errorf("the SQLite driver's %T cannot query", s.driverConn)
 	}
 	named := make([]driver.NamedValue, len(args))
 	for i, x := range args {

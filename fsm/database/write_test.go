@@ -20,7 +20,7 @@ func TestSynchronousPragma(t *testing.T) {
 	defer s.Close()
 	level := func() (n int64) {
 		t.Helper()
-		rows, err := s.raw.(driver.QueryerContext).QueryContext(context.WithoutCancel(t.Context()), "PRAGMA synchronous", nil)
+		rows, err := s.driverConn.(driver.QueryerContext).QueryContext(context.WithoutCancel(t.Context()), "PRAGMA synchronous", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -32,7 +32,7 @@ func TestSynchronousPragma(t *testing.T) {
 		n, _ = row[0].(int64)
 		return n
 	}
-	err = s.conn.Raw(func(any) error {
+	err = s.writerConn.Raw(func(any) error {
 		for range 2 {
 			for _, want := range []struct {
 				word   string

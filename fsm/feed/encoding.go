@@ -37,35 +37,35 @@ func appendEntry(b []byte, x *Entry) []byte {
 	last, namespace := job.ID(0), job.DefaultNamespace
 	for i := range x.events {
 		e := &x.events[i]
-		parts := presentFields(e, namespace)
+		fields := presentFields(e, namespace)
 		b = msgp.AppendUint8(b, uint8(e.Type))
-		b = msgp.AppendUint8(b, parts)
-		if parts&fieldJob != 0 {
+		b = msgp.AppendUint8(b, fields)
+		if fields&fieldJob != 0 {
 			b = msgp.AppendInt64(b, int64(e.Job-last))
 			last = e.Job
 			b = msgp.AppendUint8(b, uint8(e.State))
 			b = w.appendString(b, e.JobType)
 			b = w.appendString(b, e.Queue)
 		}
-		if parts&fieldAttempt != 0 {
+		if fields&fieldAttempt != 0 {
 			b = msgp.AppendUint64(b, uint64(e.Fence))
 			b = msgp.AppendInt(b, e.Attempt)
 			b = w.appendString(b, e.Agent)
 		}
-		if parts&fieldDetail != 0 {
+		if fields&fieldDetail != 0 {
 			b = w.appendString(b, e.Detail)
 		}
-		if parts&fieldName != 0 {
+		if fields&fieldName != 0 {
 			b = w.appendString(b, e.Subject.Name)
 		}
-		if parts&fieldID != 0 {
+		if fields&fieldID != 0 {
 			b = msgp.AppendInt64(b, int64(e.Subject.ID))
 		}
-		if parts&fieldNamespace != 0 {
+		if fields&fieldNamespace != 0 {
 			namespace = e.Subject.Namespace
 			b = w.appendString(b, namespace)
 		}
-		if parts&fieldFromQueue != 0 {
+		if fields&fieldFromQueue != 0 {
 			b = w.appendString(b, e.FromQueue)
 		}
 	}
@@ -73,29 +73,29 @@ func appendEntry(b []byte, x *Entry) []byte {
 }
 
 // presentFields says which parts of an event are stored, after one of a namespace.
-func presentFields(e *job.Event, namespace string) (parts uint8) {
+func presentFields(e *job.Event, namespace string) (fields uint8) {
 	if e.Job != 0 || e.State != 0 || e.JobType != "" || e.Queue != "" {
-		parts |= fieldJob
+		fields |= fieldJob
 	}
 	if e.Fence != 0 || e.Attempt != 0 || e.Agent != "" {
-		parts |= fieldAttempt
+		fields |= fieldAttempt
 	}
 	if e.Detail != "" {
-		parts |= fieldDetail
+		fields |= fieldDetail
 	}
 	if e.Subject.Name != "" {
-		parts |= fieldName
+		fields |= fieldName
 	}
 	if e.Subject.ID != e.Job {
-		parts |= fieldID
+		fields |= fieldID
 	}
 	if e.Subject.Namespace != namespace {
-		parts |= fieldNamespace
+		fields |= fieldNamespace
 	}
 	if e.FromQueue != "" {
-		parts |= fieldFromQueue
+		fields |= fieldFromQueue
 	}
-	return parts
+	return fields
 }
 
 // stringTable are the strings of a batch. Only the newest few are looked through, so
@@ -118,7 +118,7 @@ func (w *stringTable) readString(b []byte) (string, []byte, error) {
 	if msgp.NextType(b) == msgp.ArrayType {
 		n, b, err := msgp.ReadArrayHeaderBytes(b)
 		if err != nil || n != 1 {
-			return "", nil, errors.Join(errFeedRow, err)
+			return "", nil, errors.Join(errMalformedFeedRow, err)
 		}
 		s, b, err := msgp.ReadStringBytes(b)
 		w.seen = append(w.seen, s)
@@ -126,12 +126,12 @@ func (w *stringTable) readString(b []byte) (string, []byte, error) {
 	}
 	i, b, err := msgp.ReadIntBytes(b)
 	if err != nil || i < 0 || i >= len(w.seen) {
-		return "", nil, errors.Join(errFeedRow, err)
+		return "", nil, errors.Join(errMalformedFeedRow, err)
 	}
 	return w.seen[i], b, nil
 }
 
-var errFeedRow = errors.New("feed: malformed row")
+var errMalformedFeedRow = errors.New("feed: malformed row")
 
 // decodeEntry is the inverse of appendEntry.
 func decodeEntry(index uint64, b []byte) (*Entry, error) {
@@ -140,11 +140,11 @@ func decodeEntry(index uint64, b []byte) (*Entry, error) {
 	}
 	t, b, err := msgp.ReadInt64Bytes(b[1:])
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errFeedRow, err)
+		return nil, fmt.Errorf("%w: %w", errMalformedFeedRow, err)
 	}
 	n, b, err := msgp.ReadIntBytes(b)
 	if err != nil || n < 0 || n > len(b) {
-		return nil, errors.Join(errFeedRow, err)
+		return nil, errors.Join(errMalformedFeedRow, err)
 	}
 	x := &Entry{index: index, time: job.Time(t), events: make([]job.Event, n)}
 	r := eventReader{namespace: job.DefaultNamespace}
@@ -153,11 +153,11 @@ func decodeEntry(index uint64, b []byte) (*Entry, error) {
 		e.ID = job.EventID{Index: index, N: uint32(i)} //nolint:gosec // below len(b)
 		e.Time = x.time
 		if b, err = r.read(e, b); err != nil {
-			return nil, fmt.Errorf("%w: event %d.%d: %w", errFeedRow, index, i, err)
+			return nil, fmt.Errorf("%w: event %d.%d: %w", errMalformedFeedRow, index, i, err)
 		}
 	}
 	if len(b) != 0 {
-		return nil, errFeedRow
+		return nil, errMalformedFeedRow
 	}
 	return x, nil
 }
@@ -165,39 +165,39 @@ func decodeEntry(index uint64, b []byte) (*Entry, error) {
 // eventReader reads the events of a batch, with what they have from those before them.
 type eventReader struct {
 	stringTable
-	job       job.ID
-	namespace string
+	previousJobID job.ID
+	namespace     string
 }
 
 func (r *eventReader) read(e *job.Event, b []byte) (_ []byte, err error) {
-	var typ, parts uint8
+	var typ, fields uint8
 	if typ, b, err = msgp.ReadUint8Bytes(b); err != nil {
 		return nil, err
 	}
-	if parts, b, err = msgp.ReadUint8Bytes(b); err != nil {
+	if fields, b, err = msgp.ReadUint8Bytes(b); err != nil {
 		return nil, err
 	}
-	if parts >= fieldsEnd {
-		return nil, fmt.Errorf("unknown parts %x", parts)
+	if fields >= fieldsEnd {
+		return nil, fmt.Errorf("unknown parts %x", fields)
 	}
 	e.Type = job.EventType(typ)
 	e.Subject.Kind = e.Type.Kind()
-	if parts&fieldJob != 0 {
+	if fields&fieldJob != 0 {
 		if b, err = r.readJob(e, b); err != nil {
 			return nil, err
 		}
 	}
-	if parts&fieldAttempt != 0 {
+	if fields&fieldAttempt != 0 {
 		if b, err = r.readAttempt(e, b); err != nil {
 			return nil, err
 		}
 	}
-	if parts&fieldDetail != 0 {
+	if fields&fieldDetail != 0 {
 		if e.Detail, b, err = r.readString(b); err != nil {
 			return nil, err
 		}
 	}
-	return r.readSubject(e, b, parts)
+	return r.readSubject(e, b, fields)
 }
 
 func (r *eventReader) readJob(e *job.Event, b []byte) (_ []byte, err error) {
@@ -209,8 +209,8 @@ func (r *eventReader) readJob(e *job.Event, b []byte) (_ []byte, err error) {
 	if state, b, err = msgp.ReadUint8Bytes(b); err != nil {
 		return nil, err
 	}
-	r.job += job.ID(delta)
-	e.Job, e.State = r.job, job.State(state)
+	r.previousJobID += job.ID(delta)
+	e.Job, e.State = r.previousJobID, job.State(state)
 	if e.JobType, b, err = r.readString(b); err != nil {
 		return nil, err
 	}
@@ -231,27 +231,27 @@ func (r *eventReader) readAttempt(e *job.Event, b []byte) (_ []byte, err error) 
 	return b, err
 }
 
-func (r *eventReader) readSubject(e *job.Event, b []byte, parts uint8) (_ []byte, err error) {
-	if parts&fieldName != 0 {
+func (r *eventReader) readSubject(e *job.Event, b []byte, fields uint8) (_ []byte, err error) {
+	if fields&fieldName != 0 {
 		if e.Subject.Name, b, err = r.readString(b); err != nil {
 			return nil, err
 		}
 	}
 	e.Subject.ID = e.Job
-	if parts&fieldID != 0 {
+	if fields&fieldID != 0 {
 		var id int64
 		if id, b, err = msgp.ReadInt64Bytes(b); err != nil {
 			return nil, err
 		}
 		e.Subject.ID = job.ID(id)
 	}
-	if parts&fieldNamespace != 0 {
+	if fields&fieldNamespace != 0 {
 		if r.namespace, b, err = r.readString(b); err != nil {
 			return nil, err
 		}
 	}
 	e.Subject.Namespace = r.namespace
-	if parts&fieldFromQueue != 0 {
+	if fields&fieldFromQueue != 0 {
 		e.FromQueue, b, err = r.readString(b)
 	}
 	return b, err

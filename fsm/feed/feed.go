@@ -16,14 +16,14 @@ import (
 // Consumers use the Subscribe methods, FirstEvent, LastEvent and CheckCursor, which are safe for
 // concurrent use. Publish, Write, Committed, Reset and Wake are for the state machine.
 type Feed struct {
-	live    *tables.Live
-	ring    eventRing
-	trimmed atomic.Uint64 // events up to this log index are hidden from clients
-	size    atomic.Int64  // bytes in SQLite
+	live         *tables.Live
+	ring         eventRing
+	trimmedIndex atomic.Uint64 // events up to this log index are hidden from clients
+	storedBytes  atomic.Int64  // bytes in SQLite
 
 	// These belong to the flusher.
-	deleted     uint64 // events up to this log index are gone from SQLite
-	writtenSize int64  // the size after the current flush
+	deletedIndex          uint64 // events up to this log index are gone from SQLite
+	storedBytesAfterFlush int64  // the size after the current flush
 }
 
 // New returns an empty feed whose ring holds about ringBytes.
@@ -34,9 +34,9 @@ func New(live *tables.Live, ringBytes int) *Feed {
 // Reset empties the ring after a database has been opened. The database has the events after the
 // log index trimmed and up to the log index applied, and they take size bytes.
 func (f *Feed) Reset(applied, trimmed uint64, size int64) {
-	f.trimmed.Store(trimmed)
-	f.deleted = trimmed
-	f.size.Store(size)
+	f.trimmedIndex.Store(trimmed)
+	f.deletedIndex = trimmed
+	f.storedBytes.Store(size)
 	f.ring.reset(applied)
 }
 
@@ -44,30 +44,32 @@ func (f *Feed) Reset(applied, trimmed uint64, size int64) {
 // trimmed is the log index up to which events are trimmed, and stored is the one up to which SQLite
 // has them.
 func (f *Feed) Publish(x *Entry, trimmed, stored uint64) {
-	if trimmed != f.trimmed.Load() {
-		f.trimmed.Store(trimmed)
+	if trimmed != f.trimmedIndex.Load() {
+		f.trimmedIndex.Store(trimmed)
 	}
 	if x != nil {
 		f.ring.add(x, stored)
 	}
 }
 
-// Wake makes waiting subscribers check whether the state machine has stopped.
-func (f *Feed) Wake() { f.ring.appended.Broadcast() }
+// WakeSubscribers makes waiting subscribers check whether the state machine has stopped.
+func (f *Feed) WakeSubscribers() { f.ring.appended.Broadcast() }
 
-// Trimmed returns the log index up to which events have been trimmed.
-func (f *Feed) Trimmed() uint64 { return f.trimmed.Load() }
+// TrimmedIndex returns the log index up to which events have been trimmed.
+func (f *Feed) TrimmedIndex() uint64 { return f.trimmedIndex.Load() }
 
 // Size returns the bytes that the feed takes in SQLite.
-func (f *Feed) Size() int64 { return f.size.Load() }
+func (f *Feed) Size() int64 { return f.storedBytes.Load() }
 
-// endOfEntry is after all events of an entry.
-func endOfEntry(index uint64) job.EventID { return job.EventID{Index: index, N: math.MaxUint32} }
+// lastEventIDOfEntry is after all events of an entry.
+func lastEventIDOfEntry(index uint64) job.EventID {
+	return job.EventID{Index: index, N: math.MaxUint32}
+}
 
 // FirstEvent returns the position before the oldest retained event.
 func (f *Feed) FirstEvent() job.EventID {
-	if t := f.trimmed.Load(); t > 0 {
-		return endOfEntry(t)
+	if t := f.trimmedIndex.Load(); t > 0 {
+		return lastEventIDOfEntry(t)
 	}
 	return job.EventID{}
 }
@@ -77,7 +79,7 @@ func (f *Feed) FirstEvent() job.EventID {
 func (f *Feed) LastEvent() job.EventID {
 	f.ring.mu.RLock()
 	defer f.ring.mu.RUnlock()
-	return f.ring.last
+	return f.ring.lastEventID
 }
 
 // CheckCursor returns an "events_trimmed" error if an event ID is from before the last restore or

@@ -10,8 +10,8 @@ func TestQueryPlans(t *testing.T) {
 	t.Parallel()
 	plantest.Check(t, []plantest.Query{
 		{Name: "events", SQL: sqlReadFeed},
-		{Name: "size of the feed", SQL: sqlFeedSize},
-		{Name: "size of what a trim drops", SQL: sqlFeedSum},
+		{Name: "size of the feed", SQL: sqlFeedRowSizes},
+		{Name: "size of what a trim drops", SQL: sqlFeedBytesThrough},
 		{Name: "trim of the feed", SQL: sqlTrimFeed},
 	})
 }

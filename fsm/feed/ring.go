@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/notify"
 )
 
-// The bounds of the ring, which is bounded in bytes too: Config.RingBytes.
+// The bounds of the ring, which is bounded in bytes too: Config.MaxEventRingBytes.
 const (
 	maxRingEvents = 16_384
 	// maxEventsPerRead is how many events Next gives at most, but for one whole entry.
@@ -21,15 +21,15 @@ const (
 
 // eventRing holds the entries after the log index base. It drops an entry only after SQLite has it.
 type eventRing struct {
-	maxBytes   int // bytes
-	mu         sync.RWMutex
-	entries    []*Entry // oldest first, from head on
-	head       int
-	base       uint64
-	last       job.EventID
-	eventCount int
-	bytes      int
-	appended   notify.Broadcaster
+	maxBytes    int // bytes
+	mu          sync.RWMutex
+	entries     []*Entry // oldest first, from head on
+	head        int
+	baseIndex   uint64
+	lastEventID job.EventID
+	eventCount  int
+	bytes       int
+	appended    notify.Broadcaster
 }
 
 // add appends a batch and drops old ones that SQLite has.
@@ -38,14 +38,14 @@ func (r *eventRing) add(x *Entry, flushed uint64) {
 	r.entries = append(r.entries, x)
 	r.eventCount += len(x.events)
 	r.bytes += x.bytes
-	r.last = x.events[len(x.events)-1].ID
+	r.lastEventID = x.events[len(x.events)-1].ID
 	for r.head < len(r.entries)-1 && (r.eventCount > maxRingEvents || r.bytes > r.maxBytes) && r.entries[r.head].index <= flushed {
 		old := r.entries[r.head]
 		r.entries[r.head] = nil
 		r.head++
 		r.eventCount -= len(old.events)
 		r.bytes -= old.bytes
-		r.base = old.index
+		r.baseIndex = old.index
 	}
 	if r.head > 1024 && r.head > len(r.entries)/2 {
 		n := copy(r.entries, r.entries[r.head:])
@@ -60,7 +60,7 @@ func (r *eventRing) add(x *Entry, flushed uint64) {
 func (r *eventRing) reset(base uint64) {
 	r.mu.Lock()
 	r.entries, r.head, r.eventCount, r.bytes = nil, 0, 0, 0
-	r.base, r.last = base, endOfEntry(base)
+	r.baseIndex, r.lastEventID = base, lastEventIDOfEntry(base)
 	r.mu.Unlock()
 	r.appended.Broadcast()
 }
@@ -68,11 +68,11 @@ func (r *eventRing) reset(base uint64) {
 // eventsAfter returns events that follow the cursor, whole entries but perhaps the
 // first, up to most. ok is false when the ring no longer reaches back to the
 // cursor; base is where it begins.
-func (r *eventRing) eventsAfter(cursor job.EventID, most int) (events []job.Event, base uint64, ok bool) {
+func (r *eventRing) eventsAfter(cursor job.EventID, limit int) (events []job.Event, base uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	if !r.covers(cursor) {
-		return nil, r.base, false
+		return nil, r.baseIndex, false
 	}
 	live := r.entries[r.head:]
 	i := sort.Search(len(live), func(i int) bool { return live[i].index >= cursor.Index })
@@ -80,17 +80,17 @@ func (r *eventRing) eventsAfter(cursor job.EventID, most int) (events []job.Even
 		i++ // the cursor is at its end
 	}
 	if i == len(live) {
-		return nil, r.base, true
+		return nil, r.baseIndex, true
 	}
 	events = eventsAfterCursor(live[i], cursor)
-	if i == len(live)-1 || len(events) >= most {
-		return events, r.base, true // shared with other subscriptions, and never changed
+	if i == len(live)-1 || len(events) >= limit {
+		return events, r.baseIndex, true // shared with other subscriptions, and never changed
 	}
 	events = slices.Clone(events)
-	for i++; i < len(live) && len(events) < most; i++ {
+	for i++; i < len(live) && len(events) < limit; i++ {
 		events = append(events, live[i].events...)
 	}
-	return events, r.base, true
+	return events, r.baseIndex, true
 }
 
 // entryAt returns the batch of an entry, nil when the ring does not have it.
@@ -107,26 +107,26 @@ func (r *eventRing) entryAt(index uint64) *Entry {
 
 // eventsOfTypes returns events of some types that follow the cursor, up to about most, and moves
 // the cursor over those that it has passed over. ok and base are as with after.
-func (r *eventRing) eventsOfTypes(cursor *job.EventID, only eventTypeSet, most int) (events []job.Event, base uint64, ok bool) {
+func (r *eventRing) eventsOfTypes(cursor *job.EventID, types eventTypeSet, limit int) (events []job.Event, base uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	if !r.covers(*cursor) {
-		return nil, r.base, false
+		return nil, r.baseIndex, false
 	}
 	live := r.entries[r.head:]
 	i := sort.Search(len(live), func(i int) bool { return live[i].index >= cursor.Index })
-	for ; i < len(live) && len(events) < most; i++ {
+	for ; i < len(live) && len(events) < limit; i++ {
 		if rest := eventsAfterCursor(live[i], *cursor); len(rest) > 0 {
-			events = only.appendMatching(events, rest)
+			events = types.appendMatching(events, rest)
 			*cursor = rest[len(rest)-1].ID
 		}
 	}
-	return events, r.base, true
+	return events, r.baseIndex, true
 }
 
 // covers reports whether the ring has all that follows the cursor.
 func (r *eventRing) covers(cursor job.EventID) bool {
-	return cursor.Index > r.base || cursor.Index == r.base && (cursor.N == math.MaxUint32 || r.base == 0)
+	return cursor.Index > r.baseIndex || cursor.Index == r.baseIndex && (cursor.N == math.MaxUint32 || r.baseIndex == 0)
 }
 
 // eventTypeSet has a bit for each type of event; the zero one is all.

@@ -12,28 +12,28 @@ import (
 )
 
 const (
-	sqlReadFeed = "SELECT idx, doc FROM feed WHERE idx >= ? AND idx <= ? ORDER BY idx"
-	sqlFeedSize = "SELECT idx, length(doc) FROM feed ORDER BY idx LIMIT 10000"
-	sqlFeedHas  = "SELECT idx FROM feed WHERE idx <= ? LIMIT 1"
-	sqlPutFeed  = "INSERT INTO feed (idx, doc) VALUES (?, ?)"
-	sqlTrimFeed = "DELETE FROM feed WHERE idx <= ?"
-	sqlFeedSum  = "SELECT coalesce(sum(length(doc)), 0) FROM feed WHERE idx <= ?"
+	sqlReadFeed          = "SELECT idx, doc FROM feed WHERE idx >= ? AND idx <= ? ORDER BY idx"
+	sqlFeedRowSizes      = "SELECT idx, length(doc) FROM feed ORDER BY idx LIMIT 10000"
+	sqlFeedHasRowThrough = "SELECT idx FROM feed WHERE idx <= ? LIMIT 1"
+	sqlPutFeed           = "INSERT INTO feed (idx, doc) VALUES (?, ?)"
+	sqlTrimFeed          = "DELETE FROM feed WHERE idx <= ?"
+	sqlFeedBytesThrough  = "SELECT coalesce(sum(length(doc)), 0) FROM feed WHERE idx <= ?"
 )
 
 // storedEvents reads events after the cursor and up to entry last from SQLite:
 // whole entries, up to most.
-func (f *Feed) storedEvents(ctx context.Context, cursor job.EventID, last uint64, most int) ([]job.Event, error) {
+func (f *Feed) storedEvents(ctx context.Context, cursor job.EventID, last uint64, limit int) ([]job.Event, error) {
 	var events []job.Event
 	err := f.eachStoredFeedEntry(ctx, cursor.Index, last, func(x *Entry) bool {
 		events = append(events, eventsAfterCursor(x, cursor)...)
-		return len(events) < most
+		return len(events) < limit
 	})
 	return events, err
 }
 
 // storesEventsThrough reports whether SQLite has events of an entry up to index.
 func (f *Feed) storesEventsThrough(ctx context.Context, index uint64) (found bool, err error) {
-	err = f.live.QueryRows(ctx, sqlFeedHas, []any{int64(index)}, func(database.Row) (bool, error) { //nolint:gosec // a log index
+	err = f.live.QueryRows(ctx, sqlFeedHasRowThrough, []any{int64(index)}, func(database.Row) (bool, error) { //nolint:gosec // a log index
 		found = true
 		return false, nil
 	})
@@ -56,57 +56,57 @@ func (f *Feed) eachStoredFeedEntry(ctx context.Context, first, last uint64, visi
 	})
 }
 
-// TrimPoint returns the log index up to which events must be trimmed for the feed to fit into limit
+// TrimIndexForSize returns the log index up to which events must be trimmed for the feed to fit into limit
 // bytes, or 0 if it fits.
-func (f *Feed) TrimPoint(limit int64) (through uint64, err error) {
-	over := f.size.Load() - limit
-	if over <= 0 {
+func (f *Feed) TrimIndexForSize(limit int64) (through uint64, err error) {
+	excess := f.storedBytes.Load() - limit
+	if excess <= 0 {
 		return 0, nil
 	}
-	over += limit / 16 // so that it is not needed again at once
-	err = f.live.QueryRows(context.Background(), sqlFeedSize, nil, func(r database.Row) (bool, error) {
+	excess += limit / 16 // so that it is not needed again at once
+	err = f.live.QueryRows(context.Background(), sqlFeedRowSizes, nil, func(r database.Row) (bool, error) {
 		var index, n int64
 		if err := r.Scan(&index, &n); err != nil {
 			return false, err
 		}
 		through = uint64(index) //nolint:gosec // a log index
-		over -= n
-		return over > 0, nil
+		excess -= n
+		return excess > 0, nil
 	})
 	if err != nil {
 		return 0, err
 	}
 	// Restored events already count as trimmed. Only a later cut deletes them.
-	return max(through, f.trimmed.Load()+1), nil
+	return max(through, f.trimmedIndex.Load()+1), nil
 }
 
 // Write stores entries and deletes the events up to the log index trimmed. It returns the new size
 // of the stored feed. restoreIndex is the log index of the last restore or recovery.
 func (f *Feed) Write(tx *database.Tx, entries []*Entry, trimmed, restoreIndex uint64) (size int64, err error) {
-	f.writtenSize = f.size.Load()
+	f.storedBytesAfterFlush = f.storedBytes.Load()
 	var doc []byte
 	for _, x := range entries {
 		doc = record.AppendChecksum(appendEntry(doc[:0], x))
-		f.writtenSize += int64(len(doc))
+		f.storedBytesAfterFlush += int64(len(doc))
 		if err := tx.Exec(sqlPutFeed, int64(x.index), doc); err != nil { //nolint:gosec // a log index
 			return 0, err
 		}
 	}
-	// A recovery hides the stored events but keeps them until the next trim: see SubscribeStored.
-	if trimmed <= max(f.deleted, restoreIndex) {
-		return f.writtenSize, nil
+	// A recovery hides the stored events but keeps them until the next trim: see SubscribeIncludingTrimmed.
+	if trimmed <= max(f.deletedIndex, restoreIndex) {
+		return f.storedBytesAfterFlush, nil
 	}
 	through := int64(trimmed) //nolint:gosec // a log index
-	err = tx.Query(sqlFeedSum, []int64{through}, func(row []driver.Value) error {
+	err = tx.Query(sqlFeedBytesThrough, []int64{through}, func(row []driver.Value) error {
 		n, _ := row[0].(int64)
-		f.writtenSize -= n
+		f.storedBytesAfterFlush -= n
 		return nil
 	})
 	if err != nil {
 		return 0, err
 	}
-	f.deleted = trimmed
-	return f.writtenSize, tx.Exec(sqlTrimFeed, through)
+	f.deletedIndex = trimmed
+	return f.storedBytesAfterFlush, tx.Exec(sqlTrimFeed, through)
 }
 
 // JobEvents returns the retained events of a job, oldest first.
@@ -120,9 +120,9 @@ func (f *Feed) JobEvents(ctx context.Context, j *job.Job) ([]job.Event, error) {
 			}
 		}
 	}
-	trail := slices.Compact(slices.Clone(j.EventIndexes))
-	for _, index := range trail {
-		if index <= f.trimmed.Load() {
+	indexes := slices.Compact(slices.Clone(j.EventIndexes))
+	for _, index := range indexes {
+		if index <= f.trimmedIndex.Load() {
 			continue
 		}
 		if x := f.ring.entryAt(index); x != nil {
@@ -137,5 +137,5 @@ func (f *Feed) JobEvents(ctx context.Context, j *job.Job) ([]job.Event, error) {
 	return events, nil
 }
 
-// Committed must be called after the transaction of Write has been committed.
-func (f *Feed) Committed() { f.size.Store(f.writtenSize) }
+// AfterCommit must be called after the transaction of Write has been committed.
+func (f *Feed) AfterCommit() { f.storedBytes.Store(f.storedBytesAfterFlush) }

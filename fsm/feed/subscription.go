@@ -15,7 +15,7 @@ type Subscription struct {
 	withoutRows    bool
 	buf            []job.Event // what a light one gave last
 	types          eventTypeSet
-	includeTrimmed bool // see SubscribeStored
+	includeTrimmed bool // see SubscribeIncludingTrimmed
 }
 
 // Subscribe returns a subscription to the events after the given one. Pass FirstEvent for all
@@ -36,10 +36,10 @@ func (f *Feed) SubscribeTypes(after job.EventID, types ...job.EventType) *Subscr
 	return &Subscription{feed: f, cursor: after, types: newEventTypeSet(types)}
 }
 
-// SubscribeStored is like SubscribeTypes, but also returns trimmed events that are still stored. A
+// SubscribeIncludingTrimmed is like SubscribeTypes, but also returns trimmed events that are still stored. A
 // restore hides the backup's events from clients. Triggers and waiting steps must still process
 // them, because the restored state includes the jobs and runs that those events describe.
-func (f *Feed) SubscribeStored(after job.EventID, types ...job.EventType) *Subscription {
+func (f *Feed) SubscribeIncludingTrimmed(after job.EventID, types ...job.EventType) *Subscription {
 	return &Subscription{feed: f, cursor: after, types: newEventTypeSet(types), includeTrimmed: true}
 }
 
@@ -78,21 +78,21 @@ func (s *Subscription) Next(ctx context.Context) ([]job.Event, error) {
 // Poll is like Next, but reads only one part of the feed and does not wait. It may return no events
 // and still advance the cursor. If the cursor does not move, it is at the end of the feed.
 func (s *Subscription) Poll(ctx context.Context) ([]job.Event, error) {
-	if trimmed := s.feed.trimmed.Load(); !s.includeTrimmed && s.isBehindTrim(trimmed) {
+	if trimmed := s.feed.trimmedIndex.Load(); !s.includeTrimmed && s.isBehindTrim(trimmed) {
 		return nil, cmp.Or(s.feed.CheckCursor(s.cursor), errTrimmed(s.cursor, trimmed))
 	}
-	most := maxEventsPerRead
+	limit := maxEventsPerRead
 	if s.withoutRows {
-		most = maxEventsWithoutRows
+		limit = maxEventsWithoutRows
 	}
-	events, base, ok := s.fromRing(most)
+	events, base, ok := s.fromRing(limit)
 	if !ok {
 		var err error
-		if events, err = s.fromStore(ctx, base, most); err != nil {
+		if events, err = s.fromStore(ctx, base, limit); err != nil {
 			return nil, err
 		}
 		if len(events) == 0 {
-			s.cursor = endOfEntry(base) // nothing happened in between
+			s.cursor = lastEventIDOfEntry(base) // nothing happened in between
 			return nil, nil
 		}
 		if s.types != (eventTypeSet{}) {
@@ -116,15 +116,15 @@ func (s *Subscription) Poll(ctx context.Context) ([]job.Event, error) {
 
 // isBehindTrim reports whether the cursor is before the end of the trimmed events.
 func (s *Subscription) isBehindTrim(trimmed uint64) bool {
-	return trimmed > 0 && s.cursor.Less(endOfEntry(trimmed))
+	return trimmed > 0 && s.cursor.Less(lastEventIDOfEntry(trimmed))
 }
 
 // fromStore reads the next events from SQLite, up to entry last.
-func (s *Subscription) fromStore(ctx context.Context, last uint64, most int) ([]job.Event, error) {
-	events, err := s.feed.storedEvents(ctx, s.cursor, last, most)
+func (s *Subscription) fromStore(ctx context.Context, last uint64, limit int) ([]job.Event, error) {
+	events, err := s.feed.storedEvents(ctx, s.cursor, last, limit)
 	// Check after reading, because a flush may delete trimmed events at any time. It deletes all of
 	// them together. Trimmed events that cannot be read count as deleted.
-	if trimmed := s.feed.trimmed.Load(); s.isBehindTrim(trimmed) {
+	if trimmed := s.feed.trimmedIndex.Load(); s.isBehindTrim(trimmed) {
 		kept := false
 		if err == nil {
 			kept, err = s.feed.storesEventsThrough(ctx, trimmed)
@@ -136,9 +136,9 @@ func (s *Subscription) fromStore(ctx context.Context, last uint64, most int) ([]
 	return events, err
 }
 
-func (s *Subscription) fromRing(most int) (events []job.Event, base uint64, ok bool) {
+func (s *Subscription) fromRing(limit int) (events []job.Event, base uint64, ok bool) {
 	if s.types != (eventTypeSet{}) {
-		return s.feed.ring.eventsOfTypes(&s.cursor, s.types, most)
+		return s.feed.ring.eventsOfTypes(&s.cursor, s.types, limit)
 	}
-	return s.feed.ring.eventsAfter(s.cursor, most)
+	return s.feed.ring.eventsAfter(s.cursor, limit)
 }

@@ -31,7 +31,7 @@ func Open(t testing.TB, dir string) (l *Log, stop func()) {
 	t.Helper()
 	m, stop := StartMachine(t, dir)
 	l = &Log{Machine: m, t: t, entries: Sequencer{Term: 1}}
-	l.MustApply(&command.Migrate{To: schema.Newest}, &command.Init{ClusterID: "test"})
+	l.MustApply(&command.Migrate{To: schema.NewestVersion}, &command.Init{ClusterID: "test"})
 	return l, stop
 }
 
@@ -98,7 +98,7 @@ func (l *Log) Restore(path string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.entries.Index++
-	if _, err := l.Machine.Install(l.t.Context(), path, fsm.SnapshotMarker{Index: l.entries.Index, Term: 1}); err != nil {
+	if _, err := l.Machine.InstallSnapshot(l.t.Context(), path, fsm.SnapshotMarker{Index: l.entries.Index, Term: 1}); err != nil {
 		l.t.Fatal(err)
 	}
 }

@@ -20,24 +20,24 @@ type Findings struct {
 	corrections []func(context.Context, *sql.Tx) error
 }
 
-// repairByRestore is the repair for data that is derived from other rows.
-const repairByRestore = "stop submitting work, then run `orrery backup FILE` and `orrery restore FILE`; a restore recomputes it"
+// restoreRepairAdvice is the repair for data that is derived from other rows.
+const restoreRepairAdvice = "stop submitting work, then run `orrery backup FILE` and `orrery restore FILE`; a restore recomputes it"
 
 func (f *Findings) report(resource, problem, repair string) {
 	f.Add(job.Anomaly{Resource: resource, Problem: record.TruncateDetail(problem), Repair: repair})
 }
 
-// reportKey reports an anomaly of a named resource, unless problem is empty.
-func (f *Findings) reportKey(kind string, key job.Key, problem, repair string) {
+// reportByKey reports an anomaly of a named resource, unless problem is empty.
+func (f *Findings) reportByKey(kind string, key job.Key, problem, repair string) {
 	if problem != "" {
 		namespace, name := key.Split()
 		f.report(withNamespace(fmt.Sprintf("%s %.200q", kind, name), namespace), problem, repair)
 	}
 }
 
-// reportID reports an anomaly of a job, batch or run, unless problem is empty. kind is also the CLI
+// reportByID reports an anomaly of a job, batch or run, unless problem is empty. kind is also the CLI
 // command, and remove is its subcommand for deleting.
-func (f *Findings) reportID(kind, remove, namespace string, id job.ID, problem string) {
+func (f *Findings) reportByID(kind, remove, namespace string, id job.ID, problem string) {
 	if problem == "" {
 		return
 	}
@@ -63,11 +63,11 @@ const (
 )
 
 // validationProblem describes the first validation error of a stored row, or returns "".
-func validationProblem(faults []job.FieldError) string {
-	if len(faults) == 0 {
+func validationProblem(fieldErrs []job.FieldError) string {
+	if len(fieldErrs) == 0 {
 		return ""
 	}
-	return "would be rejected as new input: " + faults[0].Error()
+	return "would be rejected as new input: " + fieldErrs[0].Error()
 }
 
 // problemIf returns problem if found is true, and "" otherwise.
@@ -81,10 +81,10 @@ func problemIf(found bool, problem string) string {
 // addCorrection registers a correction of the row with the given key columns. change receives the zero
 // value if the row does not exist, and returns false to delete it.
 func addCorrection[T any, P record.Document[T]](f *Findings, table, columns string, key []any, change func(*T) (keep bool)) {
-	marks := "?" + strings.Repeat(", ?", len(key)-1)
-	where := fmt.Sprintf(" WHERE (%s) = (%s)", columns, marks)
+	placeholders := "?" + strings.Repeat(", ?", len(key)-1)
+	where := fmt.Sprintf(" WHERE (%s) = (%s)", columns, placeholders)
 	f.corrections = append(f.corrections, func(ctx context.Context, tx *sql.Tx) error {
-		x, write := new(T), fmt.Sprintf("INSERT INTO %s (doc, %s) VALUES (?, %s)", table, columns, marks)
+		x, write := new(T), fmt.Sprintf("INSERT INTO %s (doc, %s) VALUES (?, %s)", table, columns, placeholders)
 		var doc []byte
 		err := tx.QueryRowContext(ctx, "SELECT doc FROM "+table+where, key...).Scan(&doc)
 		if err == nil {
@@ -111,8 +111,8 @@ func addCorrection[T any, P record.Document[T]](f *Findings, table, columns stri
 // HasCorrections reports whether any counter is wrong.
 func (f *Findings) HasCorrections() bool { return len(f.corrections) > 0 }
 
-// Correct rewrites the wrong counters in a copy of the database that was inspected.
-func (f *Findings) Correct(ctx context.Context, tx *sql.Tx) error {
+// ApplyCorrections rewrites the wrong counters in a copy of the database that was inspected.
+func (f *Findings) ApplyCorrections(ctx context.Context, tx *sql.Tx) error {
 	for _, c := range f.corrections {
 		if err := c(ctx, tx); err != nil {
 			return err

@@ -15,7 +15,7 @@ import (
 
 // checkBatches reads the batches of a backup.
 func (c *checker) checkBatches(ctx context.Context, s *dbView) error {
-	if s.version < schema.Policies {
+	if s.schemaVersion < schema.VersionPolicies {
 		return nil
 	}
 	unfinished := make(map[job.ID]int64)
@@ -30,10 +30,10 @@ func (c *checker) checkBatches(ctx context.Context, s *dbView) error {
 		if b.ID != id || b.Namespace != namespace || b.State != state || b.Parent != parent {
 			return fmt.Errorf("batch %d is another one in its columns", id)
 		}
-		if fault := c.batchCorruption(b); fault != "" {
-			return fmt.Errorf("batch %d %s", id, fault)
+		if problem := c.batchCorruption(b); problem != "" {
+			return fmt.Errorf("batch %d %s", id, problem)
 		}
-		c.reportID("batch", "rm", b.Namespace, id, batchAnomaly(b))
+		c.reportByID("batch", "rm", b.Namespace, id, batchAnomaly(b))
 		jobs := b.Jobs
 		c.batches[id] = &jobs
 		unfinished[id] += b.Batches.Unfinished
@@ -47,7 +47,7 @@ func (c *checker) checkBatches(ctx context.Context, s *dbView) error {
 	}
 	for _, id := range slices.Sorted(maps.Keys(unfinished)) {
 		if excess := unfinished[id]; excess != 0 && c.batches[id] != nil {
-			c.report("batch "+id.String(), "has a wrong count of unfinished child batches", repairByRestore)
+			c.report("batch "+id.String(), "has a wrong count of unfinished child batches", restoreRepairAdvice)
 			addCorrection(&c.Findings, "batches", "id", []any{id}, func(b *job.Batch) bool {
 				b.Batches.Unfinished -= excess
 				return true
@@ -106,7 +106,7 @@ func (c *checker) reconcileBatches() {
 		if excess == (job.StateCounts{}) {
 			continue
 		}
-		c.report("batch "+id.String(), "has wrong job counts", repairByRestore)
+		c.report("batch "+id.String(), "has wrong job counts", restoreRepairAdvice)
 		addCorrection(&c.Findings, "batches", "id", []any{id}, func(b *job.Batch) bool {
 			for state, n := range excess {
 				b.Jobs[state] -= n

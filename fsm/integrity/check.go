@@ -17,19 +17,19 @@ const CodeInconsistent = "database_inconsistent"
 // dbView is a database that does not change, or a read transaction.
 type dbView struct {
 	database.Queryer
-	version int // of the schema
+	schemaVersion int // of the schema
 }
 
 // Inspect checks the rows of a database that nothing writes to, as of a log index. It returns their
 // anomalies, or an error if they are corrupt.
 func Inspect(ctx context.Context, db *database.DB, index uint64) (*Findings, error) {
-	return (&dbView{db.ListPool, db.Version()}).inspect(ctx, index)
+	return (&dbView{db.ScanPool, db.SchemaVersion()}).inspect(ctx, index)
 }
 
 // EachJob calls f for every stored job, and returns an error if a column or segment disagrees with
 // a job's document.
 func EachJob(ctx context.Context, db *database.DB, f func(*job.Job) error) error {
-	return (&dbView{db.ListPool, db.Version()}).checkJobColumns(ctx, f)
+	return (&dbView{db.ScanPool, db.SchemaVersion()}).checkJobColumns(ctx, f)
 }
 
 // each calls f for every row of a query.
@@ -41,14 +41,14 @@ func (s *dbView) each(ctx context.Context, query string, f func(database.Row) er
 // returns their anomalies, or an error with CodeInconsistent if they are corrupt.
 func Check(ctx context.Context, q database.Queryer, index uint64) (job.AnomalyReport, error) {
 	s := &dbView{Queryer: q}
-	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&s.version); err != nil {
+	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&s.schemaVersion); err != nil {
 		return job.AnomalyReport{}, err
 	}
 	found, err := s.inspect(ctx, index)
 	if err == nil {
 		return found.AnomalyReport, nil
 	}
-	if _, unread := errors.AsType[*sqlite.Error](err); unread || ctx.Err() != nil {
+	if _, isReadErr := errors.AsType[*sqlite.Error](err); isReadErr || ctx.Err() != nil {
 		return job.AnomalyReport{}, err
 	}
 	return job.AnomalyReport{}, job.Errorf(job.Conflict, CodeInconsistent, "this node's database is corrupt: %v", err).

@@ -17,17 +17,17 @@ import (
 // and the digest of a backup is not a signature, so a row that apply relies on could be missing.
 // That would stop every node.
 type checker struct {
-	index  uint64 // of the newest log entry that the rows can know
-	lastID job.ID
+	lastLogIndex uint64 // of the newest log entry that the rows can know
+	lastID       job.ID
 
-	queues       map[job.Key]*[10]int64 // jobs by state
-	schedules    map[job.Key]*scheduleOpenJobs
-	batches      map[job.ID]*job.StateCounts // what each counts
-	workflows    map[job.Key]*job.Workflow   // with what they count and was not found yet
-	keys         multisetHash                // of the jobs that have one, and the table
-	dependencies multisetHash                // of the jobs that others wait for, and those others
-	logHeads     multisetHash                // of the attempts that have a log, and the table
-	logChunks    multisetHash                // of the heads, and the table
+	jobCountsByQueue map[job.Key]*[10]int64 // jobs by state
+	schedules        map[job.Key]*scheduleOpenJobs
+	batches          map[job.ID]*job.StateCounts // what each counts
+	workflows        map[job.Key]*job.Workflow   // with what they count and was not found yet
+	keysHash         multisetHash                // of the jobs that have one, and the table
+	dependenciesHash multisetHash                // of the jobs that others wait for, and those others
+	logHeadsHash     multisetHash                // of the attempts that have a log, and the table
+	logChunksHash    multisetHash                // of the heads, and the table
 	counterCheck
 	Findings
 }
@@ -60,7 +60,7 @@ type jobKeyPair struct {
 // inspect checks the rows as of a log index. It returns their anomalies, or an error if they are
 // corrupt.
 func (s *dbView) inspect(ctx context.Context, index uint64) (*Findings, error) {
-	c := &checker{index: index, queues: make(map[job.Key]*[10]int64), schedules: make(map[job.Key]*scheduleOpenJobs), batches: make(map[job.ID]*job.StateCounts)}
+	c := &checker{lastLogIndex: index, jobCountsByQueue: make(map[job.Key]*[10]int64), schedules: make(map[job.Key]*scheduleOpenJobs), batches: make(map[job.ID]*job.StateCounts)}
 	if err := c.run(ctx, s); err != nil {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func (c *checker) run(ctx context.Context, s *dbView) error {
 func (s *dbView) checkKeyTypes(ctx context.Context) error {
 	for i := range tables.Specs {
 		k := &tables.Specs[i]
-		if k.SinceVersion > s.version {
+		if k.SinceVersion > s.schemaVersion {
 			continue
 		}
 		for column := range strings.SplitSeq(k.KeyColumns, ", ") {
@@ -120,15 +120,15 @@ func (c *checker) reconcile() error {
 		tally multisetHash
 		text  string
 	}{
-		{c.keys, "the idempotency keys are not those of the jobs"},
-		{c.logHeads, "the logs are not those of the attempts"},
-		{c.logChunks, "the chunks of the logs are not those that the logs name"},
+		{c.keysHash, "the idempotency keys are not those of the jobs"},
+		{c.logHeadsHash, "the logs are not those of the attempts"},
+		{c.logChunksHash, "the chunks of the logs are not those that the logs name"},
 	} {
 		if x.tally != (multisetHash{}) {
 			return errors.New(x.text)
 		}
 	}
-	if c.dependencies != (multisetHash{}) {
+	if c.dependenciesHash != (multisetHash{}) {
 		c.report("job dependencies", "are not recorded on both jobs, so a job may wait forever",
 			"find waiting jobs with `orrery job ls --state scheduled`, and promote or cancel those whose dependencies have finished")
 	}

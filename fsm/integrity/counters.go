@@ -17,18 +17,18 @@ import (
 
 // counterCheck compares what is counted by type and by group with the jobs of a backup.
 type counterCheck struct {
-	countedAfter job.ID
-	types        map[record.QueueTypeKey]*[10]int64
-	groups       map[job.Key]int64
+	countedAfterID   job.ID
+	typeCounts       map[record.QueueTypeKey]*[10]int64
+	errorGroupCounts map[job.Key]int64
 }
 
 // loadCounters reads the counters of a backup, before its jobs.
 func (c *checker) loadCounters(ctx context.Context, s *dbView) error {
-	c.counterCheck = counterCheck{countedAfter: math.MaxInt64, types: make(map[record.QueueTypeKey]*[10]int64), groups: make(map[job.Key]int64)}
-	if s.version < schema.Policies {
+	c.counterCheck = counterCheck{countedAfterID: math.MaxInt64, typeCounts: make(map[record.QueueTypeKey]*[10]int64), errorGroupCounts: make(map[job.Key]int64)}
+	if s.schemaVersion < schema.VersionPolicies {
 		return nil
 	}
-	c.counterCheck.countedAfter = 0 // as in TypeCountTable.load, if the row that holds it is missing
+	c.counterCheck.countedAfterID = 0 // as in TypeCountTable.load, if the row that holds it is missing
 	err := s.each(ctx, "SELECT queue, type, doc FROM type_counts", func(r database.Row) error {
 		var key record.QueueTypeKey
 		x, err := database.DecodeRow[record.TypeCounts](r, &key.Queue, &key.Type)
@@ -36,9 +36,9 @@ func (c *checker) loadCounters(ctx context.Context, s *dbView) error {
 			return err
 		}
 		if key == (record.QueueTypeKey{}) {
-			c.counterCheck.countedAfter = x.After
+			c.counterCheck.countedAfterID = x.CountedAfterID
 		} else {
-			c.counterCheck.types[key] = &x.Counts
+			c.counterCheck.typeCounts[key] = &x.Counts
 		}
 		return nil
 	})
@@ -46,26 +46,26 @@ func (c *checker) loadCounters(ctx context.Context, s *dbView) error {
 		return err
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM error_groups", func(key job.Key, g *record.ErrorGroup) error {
-		c.counterCheck.groups[key] = g.Count
+		c.counterCheck.errorGroupCounts[key] = g.Count
 		if record.ErrorGroupKey(job.KeyOf(g.Namespace, g.Queue), g.ID) != key {
 			return fmt.Errorf("dead-letter group %.40q has another name", key)
 		}
-		invalid := g.Count < 1 || !validTimes(g.First, g.Last) || g.Newest > c.lastID
-		c.reportKey("dead-letter group", key, problemIf(invalid, "has a count, timestamp or job ID that is out of range"), "redrive or purge its jobs with `orrery dead`")
+		invalid := g.Count < 1 || !validTimes(g.FirstFailedAt, g.LastFailedAt) || g.NewestJob > c.lastID
+		c.reportByKey("dead-letter group", key, problemIf(invalid, "has a count, timestamp or job ID that is out of range"), "redrive or purge its jobs with `orrery dead`")
 		return nil
 	})
 }
 
 // subtractJob takes a job off what is counted.
 func (c *counterCheck) subtractJob(j *job.Job) {
-	if key := (record.QueueTypeKey{Queue: j.QueueKey(), Type: j.Type}); j.ID > c.countedAfter && !j.ExcludedFromTypeCounts && key != (record.QueueTypeKey{}) {
-		if c.types[key] == nil {
-			c.types[key] = new([10]int64)
+	if key := (record.QueueTypeKey{Queue: j.QueueKey(), Type: j.Type}); j.ID > c.countedAfterID && !j.ExcludedFromTypeCounts && key != (record.QueueTypeKey{}) {
+		if c.typeCounts[key] == nil {
+			c.typeCounts[key] = new([10]int64)
 		}
-		c.types[key][j.State]--
+		c.typeCounts[key][j.State]--
 	}
 	if j.ErrorGroup != "" {
-		c.groups[record.ErrorGroupKey(j.QueueKey(), j.ErrorGroup)]--
+		c.errorGroupCounts[record.ErrorGroupKey(j.QueueKey(), j.ErrorGroup)]--
 	}
 }
 
@@ -75,12 +75,12 @@ func (c *checker) reconcileCounters() {
 	byName := func(a, b record.QueueTypeKey) int {
 		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Type, b.Type))
 	}
-	for _, key := range slices.SortedFunc(maps.Keys(c.types), byName) {
-		excess := *c.types[key]
+	for _, key := range slices.SortedFunc(maps.Keys(c.typeCounts), byName) {
+		excess := *c.typeCounts[key]
 		if excess == [10]int64{} {
 			continue
 		}
-		c.reportKey("queue", key.Queue, fmt.Sprintf("has wrong job counts for type %.200q", key.Type), repairByRestore)
+		c.reportByKey("queue", key.Queue, fmt.Sprintf("has wrong job counts for type %.200q", key.Type), restoreRepairAdvice)
 		addCorrection(&c.Findings, "type_counts", "queue, type", []any{key.Queue, key.Type}, func(x *record.TypeCounts) bool {
 			x.Namespace, x.Queue = key.Queue.Split()
 			x.Type = key.Type
@@ -90,12 +90,12 @@ func (c *checker) reconcileCounters() {
 			return x.Counts != [10]int64{}
 		})
 	}
-	for _, key := range slices.Sorted(maps.Keys(c.groups)) {
-		excess := c.groups[key]
+	for _, key := range slices.Sorted(maps.Keys(c.errorGroupCounts)) {
+		excess := c.errorGroupCounts[key]
 		if excess == 0 {
 			continue
 		}
-		c.reportKey("dead-letter group", key, "has a wrong job count", repairByRestore)
+		c.reportByKey("dead-letter group", key, "has a wrong job count", restoreRepairAdvice)
 		addCorrection(&c.Findings, "error_groups", "name", []any{key}, func(g *record.ErrorGroup) bool {
 			if g.ID == "" { // the row is missing
 				queue, id, _ := strings.Cut(string(key), " ")

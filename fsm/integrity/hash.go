@@ -45,7 +45,7 @@ func (h *rowHasher) hashAll(ctx context.Context, tx database.Queryer) error {
 		h.writeNumber('t', int64(i))
 		h.scanTargets = h.scanTargets[:0]
 		var err error
-		if query == tables.Specs[0].SelectAllSQL() && version >= schema.Segments {
+		if query == tables.Specs[0].SelectAllSQL() && version >= schema.VersionSegments {
 			err = h.hashJobs(ctx, tx, query)
 		} else {
 			err = h.hashTable(ctx, tx, query)

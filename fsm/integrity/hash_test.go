@@ -28,7 +28,7 @@ func TestTableSpecs(t *testing.T) {
 		}
 		return names
 	}
-	for version := 1; version <= schema.Newest; version++ {
+	for version := 1; version <= schema.NewestVersion; version++ {
 		var want []string
 		for i := range tables.Specs {
 			if tables.Specs[i].SinceVersion <= version {

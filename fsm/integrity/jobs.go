@@ -90,30 +90,30 @@ func attemptsAnomaly(j *job.Job) string {
 
 func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
 	return s.checkJobColumns(ctx, func(j *job.Job) error {
-		if fault := jobCorruption(j, c.index); fault != "" {
-			return fmt.Errorf("job %d %s", j.ID, fault)
+		if problem := jobCorruption(j, c.lastLogIndex); problem != "" {
+			return fmt.Errorf("job %d %s", j.ID, problem)
 		}
-		c.reportID("job", "delete", j.Namespace, j.ID, jobAnomaly(j))
-		counts := c.queues[j.QueueKey()]
+		c.reportByID("job", "delete", j.Namespace, j.ID, jobAnomaly(j))
+		counts := c.jobCountsByQueue[j.QueueKey()]
 		if counts == nil {
 			counts = new([10]int64)
-			c.queues[j.QueueKey()] = counts
+			c.jobCountsByQueue[j.QueueKey()] = counts
 		}
 		counts[j.State]++
 		c.subtractFromBatch(j)
 		c.counterCheck.subtractJob(j)
 		if j.IdempotencyKey != "" {
-			addToHash(&c.keys, jobKeyPair{job.KeyOf(j.Namespace, j.IdempotencyKey), j.ID})
+			addToHash(&c.keysHash, jobKeyPair{job.KeyOf(j.Namespace, j.IdempotencyKey), j.ID})
 		}
 		c.tallyRelations(j)
 		for i := range j.Attempts {
 			if j.Attempts[i].HasLog {
-				addToHash(&c.logHeads, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
+				addToHash(&c.logHeadsHash, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
 			}
 		}
 		// A schedule that was deleted and made anew does not count the jobs of the one before.
-		if s := c.schedules[j.ScheduleKey()]; s != nil && j.ID > s.id && !j.State.Terminal() {
-			s.open--
+		if s := c.schedules[j.ScheduleKey()]; s != nil && j.ID > s.scheduleID && !j.State.Terminal() {
+			s.unmatchedCount--
 			if slices.Contains(s.listed, j.ID) {
 				s.found = append(s.found, j.ID)
 			}
@@ -127,35 +127,35 @@ func (c *checker) tallyRelations(j *job.Job) {
 	type tie struct{ on, job job.ID }
 	if j.State == job.Scheduled {
 		for _, id := range j.WaitingFor {
-			subtractFromHash(&c.dependencies, tie{id, j.ID})
+			subtractFromHash(&c.dependenciesHash, tie{id, j.ID})
 		}
 	}
 	if j.Relations == nil {
 		return
 	}
 	for _, id := range slices.Concat(j.Relations.Dependents, j.Relations.AwaitingRetry) {
-		addToHash(&c.dependencies, tie{j.ID, id})
+		addToHash(&c.dependenciesHash, tie{j.ID, id})
 	}
 	if j.Relations.DedupKey != "" && record.DedupKeyExpiry(j) == 0 {
-		addToHash(&c.keys, jobKeyPair{job.KeyOf(j.Namespace, j.Relations.DedupKey), j.ID})
+		addToHash(&c.keysHash, jobKeyPair{job.KeyOf(j.Namespace, j.Relations.DedupKey), j.ID})
 	}
 }
 
 // checkJobColumns compares the columns of all jobs that repeat what a document says with
 // the document, and calls f for each job.
 func (s *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) error {
-	names := strings.Split(record.JobColumns(s.version), ", ")
+	names := strings.Split(record.JobColumns(s.schemaVersion), ", ")
 	args := make([]driver.NamedValue, len(names))
-	if err := segment.Check(ctx, s, s.version, f); err != nil {
+	if err := segment.Check(ctx, s, s.schemaVersion, f); err != nil {
 		return err
 	}
-	return s.each(ctx, "SELECT "+record.JobColumns(s.version)+" FROM jobs", func(r database.Row) error {
+	return s.each(ctx, "SELECT "+record.JobColumns(s.schemaVersion)+" FROM jobs", func(r database.Row) error {
 		have, to := make([]any, len(args)), make([]any, len(args))
 		var doc sql.RawBytes
 		for i := range have {
 			to[i] = &have[i]
 		}
-		to[record.DocColumn] = &doc
+		to[record.DocColumnIndex] = &doc
 		if err := r.Scan(to...); err != nil {
 			return err
 		}
@@ -169,7 +169,7 @@ func (s *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) er
 		}
 		record.BindJob(args, j, nil)
 		for i := range args {
-			if i != record.DocColumn && !reflect.DeepEqual(have[i], args[i].Value) {
+			if i != record.DocColumnIndex && !reflect.DeepEqual(have[i], args[i].Value) {
 				return fmt.Errorf("column %s of job %d says %v, and the job %v", names[i], j.ID, have[i], args[i].Value)
 			}
 		}
@@ -179,7 +179,7 @@ func (s *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) er
 
 // checkNoStagedJobs refuses a backup with young jobs: none is made with them.
 func (s *dbView) checkNoStagedJobs(ctx context.Context) error {
-	if s.version < schema.StagedJobs {
+	if s.schemaVersion < schema.VersionStagedJobs {
 		return nil
 	}
 	return s.each(ctx, "SELECT id FROM young", func(database.Row) error {
@@ -198,7 +198,7 @@ func (c *checker) checkIdempotencyKeys(ctx context.Context, s *dbView) error {
 		if _, name := job.Key(text).Split(); name != "" && name[0] == record.DedupKeyPrefix && row.ExpiresAt() != 0 {
 			return nil // a job that had it before may still name it
 		}
-		subtractFromHash(&c.keys, jobKeyPair{job.Key(text), row.Job})
+		subtractFromHash(&c.keysHash, jobKeyPair{job.Key(text), row.Job})
 		return nil
 	})
 }

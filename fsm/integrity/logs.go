@@ -12,14 +12,14 @@ import (
 
 // chunkSummary is what a log's head says of a chunk, and what the chunk shows.
 type chunkSummary struct {
-	id          int64
-	fence       job.Fence
-	lines       int
-	bytes       int
-	cut         int64
-	cutBytes    int64
-	linesBefore int64 // lines, cut ones included
-	lastSeq     int64 // line's number
+	id           int64
+	fence        job.Fence
+	lines        int
+	bytes        int
+	droppedLines int64
+	droppedBytes int64
+	linesBefore  int64 // lines, cut ones included
+	lastSeq      int64 // line's number
 }
 
 func (c *checker) checkLogHeads(ctx context.Context, s *dbView) error {
@@ -29,7 +29,7 @@ func (c *checker) checkLogHeads(ctx context.Context, s *dbView) error {
 		if err != nil {
 			return err
 		}
-		subtractFromHash(&c.logHeads, k)
+		subtractFromHash(&c.logHeadsHash, k)
 		if !c.checkLogHead(h, k.Fence) {
 			return fmt.Errorf("the log of job %d does not count its own lines", k.Job)
 		}
@@ -39,26 +39,26 @@ func (c *checker) checkLogHeads(ctx context.Context, s *dbView) error {
 
 // checkLogHead reports whether a log's numbers agree with each other, and adds its chunks.
 func (c *checker) checkLogHead(h *record.LogHead, fence job.Fence) bool {
-	if h.Head < 0 || h.Head > len(h.Chunks) || !h.HeadFull && h.Head != len(h.Chunks) || h.CutLines < 0 ||
-		h.CutLines > 0 && h.Head == len(h.Chunks) {
+	if h.HeadChunkCount < 0 || h.HeadChunkCount > len(h.Chunks) || !h.HeadFull && h.HeadChunkCount != len(h.Chunks) || h.DroppedLines < 0 ||
+		h.DroppedLines > 0 && h.HeadChunkCount == len(h.Chunks) {
 		return false
 	}
 	last, sizes := int64(0), [2]int64{}
 	for i, x := range h.Chunks {
 		part := 0
-		if i >= h.Head {
+		if i >= h.HeadChunkCount {
 			part = 1
 		}
 		sizes[part] += int64(x.Bytes)
-		if i == h.Head {
-			last += h.CutLines
+		if i == h.HeadChunkCount {
+			last += h.DroppedLines
 		}
 		before := last
-		last += int64(x.Lines) + x.Cut
-		if x.Lines < 1 || x.Cut < 0 || last <= before {
+		last += int64(x.Lines) + x.DroppedLines
+		if x.Lines < 1 || x.DroppedLines < 0 || last <= before {
 			return false
 		}
-		addToHash(&c.logChunks, chunkSummary{x.ID, fence, x.Lines, x.Bytes, x.Cut, x.CutBytes, before, last})
+		addToHash(&c.logChunksHash, chunkSummary{x.ID, fence, x.Lines, x.Bytes, x.DroppedLines, x.DroppedBytes, before, last})
 	}
 	return last == h.LastSeq && sizes[0] == h.HeadBytes && sizes[1] == h.TailBytes
 }
@@ -80,10 +80,10 @@ func (c *checker) checkLogChunks(ctx context.Context, s *dbView) error {
 			}
 			sum.lastSeq = line.Seq
 			sum.bytes += len(line.Text) + record.LogLineOverhead
-			sum.cut += line.DroppedLines
-			sum.cutBytes += line.DroppedBytes
+			sum.droppedLines += line.DroppedLines
+			sum.droppedBytes += line.DroppedBytes
 		}
-		subtractFromHash(&c.logChunks, sum)
+		subtractFromHash(&c.logChunksHash, sum)
 		return nil
 	})
 }

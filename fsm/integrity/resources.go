@@ -16,7 +16,7 @@ import (
 
 // checkNamespaces reads the namespaces of a backup. Everything else must be in one of them.
 func (c *checker) checkNamespaces(ctx context.Context, s *dbView) error {
-	if s.version < schema.Namespaces {
+	if s.schemaVersion < schema.VersionNamespaces {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM namespaces", func(key job.Key, x *job.Namespace) error {
@@ -24,15 +24,15 @@ func (c *checker) checkNamespaces(ctx context.Context, s *dbView) error {
 			return fmt.Errorf("namespace %.40q has another name", key)
 		}
 		problem := cmp.Or(problemIf(model.ValidateNamespace(x.Name) != "", problemName), problemIf(!validTimes(x.CreatedAt), problemTimestamp))
-		c.reportKey("namespace", key, problem, "move its work to another namespace and run `orrery namespace rm`")
-		c.reportKey("namespace", key, validationProblem(model.ValidateRetention(x.Retention, "/retention")), "set it again with `orrery namespace retention`")
+		c.reportByKey("namespace", key, problem, "move its work to another namespace and run `orrery namespace rm`")
+		c.reportByKey("namespace", key, validationProblem(model.ValidateRetention(x.Retention, "/retention")), "set it again with `orrery namespace retention`")
 		return nil
 	})
 }
 
 // checkOperations reads the operations of a backup.
 func (c *checker) checkOperations(ctx context.Context, s *dbView) error {
-	if s.version < schema.Policies {
+	if s.schemaVersion < schema.VersionPolicies {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM operations", func(key job.Key, o *job.Operation) error {
@@ -41,35 +41,35 @@ func (c *checker) checkOperations(ctx context.Context, s *dbView) error {
 		case o.Key() != key || o.ID < 1 || o.ID > c.lastID || o.MaxJobID >= o.ID || o.Position > o.MaxJobID:
 			return fmt.Errorf("operation %.40q is about jobs that never were", key)
 		case o.Action < job.BulkCancel || o.Action > job.BulkSet || o.State < job.OperationRunning || o.State > job.OperationFailed,
-			len(o.Set.Payload) > 0 && !o.Set.Payload.Valid(), len(o.Revisit) > job.MaxOperationStepJobs,
+			len(o.Set.Payload) > 0 && !o.Set.Payload.Valid(), len(o.JobsToRevisit) > job.MaxOperationStepJobs,
 			o.Set.Priority != nil && (*o.Set.Priority < 0 || *o.Set.Priority > job.MaxPriority):
 			return fmt.Errorf("operation %.40q is none that can be", key)
 		}
 		problem := cmp.Or(problemIf(err != nil, "has a filter that is no longer valid"), validationProblem(model.ValidateChange(&o.Set)), problemIf(!validTimes(o.CreatedAt, o.FinishedAt), problemTimestamp))
-		c.reportKey("operation", key, problem, "if it is running, run `orrery operation cancel`; it is deleted a week after it finishes")
+		c.reportByKey("operation", key, problem, "if it is running, run `orrery operation cancel`; it is deleted a week after it finishes")
 		return nil
 	})
 }
 
 // checkLimits reads the limits of a backup.
 func (c *checker) checkLimits(ctx context.Context, s *dbView) error {
-	if s.version < schema.Policies {
+	if s.schemaVersion < schema.VersionPolicies {
 		return nil
 	}
 	err := eachNamedDoc(ctx, s, "SELECT key, doc FROM limits", func(id job.Key, l *job.Limit) error {
-		if l.ID() != id || l.Rev > c.index {
+		if l.ID() != id || l.Rev > c.lastLogIndex {
 			return fmt.Errorf("limit %.40q has another key or a revision from the future", id)
 		}
 		problem := cmp.Or(validationProblem(model.ValidateLimit(l)), problemIf(!validTimes(l.UpdatedAt) || l.Paused != nil && !validTimes(l.Paused.At, l.Paused.Until), problemTimestamp))
-		c.reportKey("limit", id, problem, "delete it with `orrery limit rm` and set it again")
+		c.reportByKey("limit", id, problem, "delete it with `orrery limit rm` and set it again")
 		return nil
 	})
 	if err != nil {
 		return err
 	}
 	return eachNamedDoc(ctx, s, "SELECT key, doc FROM rates", func(key job.Key, r *record.RateRow) error {
-		if r.Next < 0 || r.Next/1000 > int64(record.MaxTimestamp) {
-			c.reportKey("rate limiter", key, problemTimestamp, repairByRestore)
+		if r.NextStartMicros < 0 || r.NextStartMicros/1000 > int64(record.MaxTimestamp) {
+			c.reportByKey("rate limiter", key, problemTimestamp, restoreRepairAdvice)
 			addCorrection(&c.Findings, "rates", "key", []any{key}, func(*record.RateRow) bool { return false })
 		}
 		return nil
@@ -78,12 +78,12 @@ func (c *checker) checkLimits(ctx context.Context, s *dbView) error {
 
 // checkStickyKeys reads the sticky keys of a backup.
 func (c *checker) checkStickyKeys(ctx context.Context, s *dbView) error {
-	if s.version < schema.Placement {
+	if s.schemaVersion < schema.VersionPlacement {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM sticky", func(key job.Key, r *record.StickyRow) error {
 		if job.ValidateName(r.Agent) != "" || !validTimes(r.UsedAt) {
-			c.reportKey("sticky key", key, "has an invalid agent or timestamp", repairByRestore)
+			c.reportByKey("sticky key", key, "has an invalid agent or timestamp", restoreRepairAdvice)
 			addCorrection(&c.Findings, "sticky", "name", []any{key}, func(*record.StickyRow) bool { return false })
 		}
 		return nil
@@ -92,26 +92,26 @@ func (c *checker) checkStickyKeys(ctx context.Context, s *dbView) error {
 
 // checkTwins reads the twins of a backup.
 func (c *checker) checkTwins(ctx context.Context, s *dbView) error {
-	if s.version < schema.Twins {
+	if s.schemaVersion < schema.VersionTwins {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM twins", func(key job.Key, t *job.Twin) error {
-		invalid := job.ValidateName(t.Agent) != "" || t.SeenVersion > c.index || len(t.Error) > job.MaxTwinError
+		invalid := job.ValidateName(t.Agent) != "" || t.SeenVersion > c.lastLogIndex || len(t.Error) > job.MaxTwinErrorBytes
 		for _, side := range []*job.TwinState{&t.Desired, &t.Reported} {
-			if t.Key() != key || side.Version > c.index || len(side.State) > 0 && !side.State.Valid() {
+			if t.Key() != key || side.Version > c.lastLogIndex || len(side.State) > 0 && !side.State.Valid() {
 				return fmt.Errorf("twin %.40q has another name, a version from the future or a state that is not JSON", key)
 			}
 			invalid = invalid || !validTimes(side.UpdatedAt) || (side.Version == 0) != (len(side.State) == 0) ||
 				side.Version != 0 && model.ValidateTwinState(side.State) != ""
 		}
-		c.reportKey("twin", key, problemIf(invalid, "has an invalid name, version, timestamp or state"), "delete it with `orrery twin rm` and set it again")
+		c.reportByKey("twin", key, problemIf(invalid, "has an invalid name, version, timestamp or state"), "delete it with `orrery twin rm` and set it again")
 		return nil
 	})
 }
 
 // checkTypes reads the types of a backup.
 func (c *checker) checkTypes(ctx context.Context, s *dbView) error {
-	if s.version < schema.Policies {
+	if s.schemaVersion < schema.VersionPolicies {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM types", func(key job.Key, x *job.Type) error {
@@ -122,19 +122,19 @@ func (c *checker) checkTypes(ctx context.Context, s *dbView) error {
 			return fmt.Errorf("type %.40q has a schema that is no JSON", key)
 		case d != nil && d.Priority != nil && (*d.Priority < 0 || *d.Priority > job.MaxPriority):
 			return fmt.Errorf("type %.40q has an unknown default priority", key)
-		case x.Rev > c.index:
+		case x.Rev > c.lastLogIndex:
 			return fmt.Errorf("type %.40q was changed after the backup was made", key)
 		}
 		problem := cmp.Or(validationProblem(model.ValidateTypeSpec(&x.TypeSpec)), problemIf(job.ValidateName(x.Name) != "", problemName),
 			problemIf(!validTimes(x.CreatedAt, x.UpdatedAt, x.PausedAt, x.PausedUntil), problemTimestamp))
-		c.reportKey("type", key, problem, "replace it with `orrery type apply`, or delete it with `orrery type rm`")
+		c.reportByKey("type", key, problem, "replace it with `orrery type apply`, or delete it with `orrery type rm`")
 		return nil
 	})
 }
 
 func (c *checker) checkQueues(ctx context.Context, s *dbView) error {
 	recount := func(key job.Key, counts [10]int64) {
-		c.reportKey("queue", key, "has wrong job counts", repairByRestore)
+		c.reportByKey("queue", key, "has wrong job counts", restoreRepairAdvice)
 		addCorrection(&c.Findings, "queues", "name", []any{key}, func(q *record.QueueInfo) bool {
 			q.Namespace, q.Name = key.Split()
 			q.Counts = counts
@@ -145,16 +145,16 @@ func (c *checker) checkQueues(ctx context.Context, s *dbView) error {
 		if q.Key() != key {
 			return fmt.Errorf("queue %.40q has another name", key)
 		}
-		c.reportKey("queue", key, validationProblem(model.ValidateRetention(q.Retention, "/retention")), "set it again with `orrery queue retention`")
-		c.reportKey("queue", key, problemIf(!validTimes(q.PausedAt, q.PausedUntil), problemTimestamp), "run `orrery queue resume`")
-		if counts := cmp.Or(c.queues[key], new([10]int64)); q.Counts != *counts {
+		c.reportByKey("queue", key, validationProblem(model.ValidateRetention(q.Retention, "/retention")), "set it again with `orrery queue retention`")
+		c.reportByKey("queue", key, problemIf(!validTimes(q.PausedAt, q.PausedUntil), problemTimestamp), "run `orrery queue resume`")
+		if counts := cmp.Or(c.jobCountsByQueue[key], new([10]int64)); q.Counts != *counts {
 			recount(key, *counts)
 		}
-		delete(c.queues, key)
+		delete(c.jobCountsByQueue, key)
 		return nil
 	})
-	for _, key := range slices.Sorted(maps.Keys(c.queues)) {
-		recount(key, *c.queues[key]) // it has jobs but no row
+	for _, key := range slices.Sorted(maps.Keys(c.jobCountsByQueue)) {
+		recount(key, *c.jobCountsByQueue[key]) // it has jobs but no row
 	}
 	return err
 }
@@ -168,27 +168,27 @@ func (c *checker) checkAgents(ctx context.Context, s *dbView) error {
 			return fmt.Errorf("agent %.40q is in no status that there is", id)
 		case a.Slots < 0 || a.Slots > job.MaxSlots:
 			return fmt.Errorf("agent %.40q has more slots than an agent can have", id)
-		case a.SessionIndex > c.index:
+		case a.SessionIndex > c.lastLogIndex:
 			return fmt.Errorf("agent %.40q connected after the backup was made", id)
 		}
 		problem := cmp.Or(problemIf(job.ValidateName(a.ID) != "", problemName), problemIf(!validTimes(a.FirstSeenAt, a.ConnectedAt, a.DisconnectedAt), problemTimestamp))
-		c.reportKey("agent", id, problem, "stop the agent and run `orrery agents rm`")
+		c.reportByKey("agent", id, problem, "stop the agent and run `orrery agents rm`")
 		return nil
 	})
 }
 
 func (c *checker) checkSettings(ctx context.Context, s *dbView) error {
-	if s.version < schema.Settings {
+	if s.schemaVersion < schema.VersionSettings {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM settings", func(name job.Key, x *model.SettingsRow) error {
-		switch fault := x.Validate(); {
-		case fault != "":
-			return fmt.Errorf("the settings have %s", fault)
-		case name != record.SettingsKey || max(x.Rev, x.RestoreIndex) > c.index:
+		switch corruption := x.Validate(); {
+		case corruption != "":
+			return fmt.Errorf("the settings have %s", corruption)
+		case name != record.SettingsKey || max(x.Rev, x.RestoreIndex) > c.lastLogIndex:
 			return fmt.Errorf("the settings are those of %.40q, changed at %d", name, x.Rev)
 		}
-		if problem := x.OutOfRange(); problem != "" {
+		if problem := x.DescribeOutOfRange(); problem != "" {
 			c.report("settings", "have "+problem, "store an allowed value with `orrery settings set` or `orrery settings reset`")
 		}
 		return nil
@@ -196,5 +196,5 @@ func (c *checker) checkSettings(ctx context.Context, s *dbView) error {
 }
 
 func (c *checker) checkRequests(ctx context.Context, s *dbView) error {
-	return requestlog.Check(ctx, s, c.index, c.lastID)
+	return requestlog.Check(ctx, s, c.lastLogIndex, c.lastID)
 }

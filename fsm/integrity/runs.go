@@ -16,7 +16,7 @@ import (
 
 // checkWorkflows reads the workflows of a backup, with all their definitions.
 func (c *checker) checkWorkflows(ctx context.Context, s *dbView) error {
-	if s.version < schema.Runs {
+	if s.schemaVersion < schema.VersionRuns {
 		return nil
 	}
 	c.workflows = make(map[job.Key]*job.Workflow)
@@ -26,8 +26,8 @@ func (c *checker) checkWorkflows(ctx context.Context, s *dbView) error {
 		if v.Key() != key || v.Version < 1 {
 			return fmt.Errorf("workflow version %.40q has another name or number", key)
 		}
-		problem := cmp.Or(problemIf(len(v.Source) > job.MaxDefinition, "has a version that is too large"), problemIf(!validTimes(v.CreatedAt), problemTimestamp))
-		c.reportKey("workflow", job.KeyOf(v.Namespace, v.Name), problem, repair)
+		problem := cmp.Or(problemIf(len(v.Source) > job.MaxDefinitionBytes, "has a version that is too large"), problemIf(!validTimes(v.CreatedAt), problemTimestamp))
+		c.reportByKey("workflow", job.KeyOf(v.Namespace, v.Name), problem, repair)
 		versions[job.KeyOf(v.Namespace, v.Name)]++
 		return nil
 	})
@@ -35,11 +35,11 @@ func (c *checker) checkWorkflows(ctx context.Context, s *dbView) error {
 		return err
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM workflows", func(key job.Key, w *job.Workflow) error {
-		if w.Key() != key || w.Rev > c.index {
+		if w.Key() != key || w.Rev > c.lastLogIndex {
 			return fmt.Errorf("workflow %.40q has another name or a revision from the future", key)
 		}
 		want, last := w.Version, 0
-		for _, g := range w.Gaps {
+		for _, g := range w.VersionGaps {
 			if g.After < last || g.Next <= g.After || g.Next > w.Version {
 				return fmt.Errorf("workflow %.40q has invalid version numbers", key)
 			}
@@ -48,7 +48,7 @@ func (c *checker) checkWorkflows(ctx context.Context, s *dbView) error {
 		if versions[key] != want {
 			return fmt.Errorf("of the %d definitions of workflow %.40q there are %d", want, key, versions[key])
 		}
-		c.reportKey("workflow", key, cmp.Or(problemIf(job.ValidateName(w.Name) != "", problemName), problemIf(!validTimes(w.CreatedAt, w.UpdatedAt), problemTimestamp)), repair)
+		c.reportByKey("workflow", key, cmp.Or(problemIf(job.ValidateName(w.Name) != "", problemName), problemIf(!validTimes(w.CreatedAt, w.UpdatedAt), problemTimestamp)), repair)
 		own := *w
 		c.workflows[key] = &own
 		return nil
@@ -57,7 +57,7 @@ func (c *checker) checkWorkflows(ctx context.Context, s *dbView) error {
 
 // checkRuns reads the runs of a backup. Their workflows count them.
 func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
-	if s.version < schema.Runs {
+	if s.schemaVersion < schema.VersionRuns {
 		return nil
 	}
 	err := s.each(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r database.Row) error {
@@ -72,21 +72,21 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 		if run.ID != id || run.Namespace != namespace || run.Workflow != workflow || run.State != state || record.ParentRunID(run) != parent || record.RunWakeTime(run) != wake {
 			return fmt.Errorf("run %d is another one in its columns", id)
 		}
-		if fault := c.runCorruption(run); fault != "" {
-			return fmt.Errorf("run %d %s", id, fault)
+		if problem := c.runCorruption(run); problem != "" {
+			return fmt.Errorf("run %d %s", id, problem)
 		}
-		c.reportID("run", "rm", namespace, id, c.runAnomaly(run))
+		c.reportByID("run", "rm", namespace, id, c.runAnomaly(run))
 		if run.IdempotencyKey != "" {
-			addToHash(&c.keys, jobKeyPair{record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID})
+			addToHash(&c.keysHash, jobKeyPair{record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID})
 		}
-		if s := c.schedules[job.KeyOf(namespace, run.Cause.Name)]; s != nil && run.Cause.Kind == record.CauseSchedule && run.ID > s.id && !run.State.Ended() {
-			s.open--
+		if s := c.schedules[job.KeyOf(namespace, run.Cause.Name)]; s != nil && run.Cause.Kind == record.CauseSchedule && run.ID > s.scheduleID && !run.State.Ended() {
+			s.unmatchedCount--
 			if slices.Contains(s.listed, run.ID) {
 				s.found = append(s.found, run.ID)
 			}
 		}
 		if w := c.workflows[job.KeyOf(namespace, workflow)]; w != nil && w.OwnsRun(run) {
-			model.CountRun(w, run, -1)
+			model.AdjustRunCount(w, run, -1)
 		}
 		return nil
 	})
@@ -102,8 +102,8 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 			return err
 		case x.StepRef != ref || x.State != state:
 			return fmt.Errorf("item %d of a step of run %d differs from its columns", ref.Item, ref.Run)
-		case ref.Item < model.ListItem || x.Job > c.lastID || x.Child > c.lastID || !validTimes(x.EndedAt):
-			c.reportID("run", "rm", "", ref.Run, fmt.Sprintf("has an ID or timestamp that is out of range in item %d of step %.200q", ref.Item, ref.Step))
+		case ref.Item < model.ItemListNumber || x.Job > c.lastID || x.Child > c.lastID || !validTimes(x.EndedAt):
+			c.reportByID("run", "rm", "", ref.Run, fmt.Sprintf("has an ID or timestamp that is out of range in item %d of step %.200q", ref.Item, ref.Step))
 		}
 		return nil
 	})
@@ -143,7 +143,7 @@ func (c *checker) reconcileRuns() {
 		if excess.Runs == (job.RunCounts{}) && excess.OpenChildren == 0 {
 			continue
 		}
-		c.reportKey("workflow", key, "has wrong run counts", repairByRestore)
+		c.reportByKey("workflow", key, "has wrong run counts", restoreRepairAdvice)
 		addCorrection(&c.Findings, "workflows", "name", []any{key}, func(w *job.Workflow) bool {
 			for state, n := range excess.Runs {
 				w.Runs[state] -= n

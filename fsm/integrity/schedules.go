@@ -16,27 +16,27 @@ import (
 
 // scheduleOpenJobs is what a schedule says of its open jobs that was not found yet.
 type scheduleOpenJobs struct {
-	id     job.ID
-	open   int64
-	listed []job.ID
-	found  []job.ID // those of listed that are open
+	scheduleID     job.ID
+	unmatchedCount int64
+	listed         []job.ID
+	found          []job.ID // those of listed that are open
 }
 
 func (c *checker) checkSchedules(ctx context.Context, s *dbView) error {
-	if s.version < schema.Schedules {
+	if s.schemaVersion < schema.VersionSchedules {
 		return nil
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM schedules", func(key job.Key, x *job.Schedule) error {
-		if fault := c.scheduleCorruption(key, x); fault != "" {
-			return fmt.Errorf("schedule %.40q %s", key, fault)
+		if problem := c.scheduleCorruption(key, x); problem != "" {
+			return fmt.Errorf("schedule %.40q %s", key, problem)
 		}
-		c.reportKey("schedule", key, scheduleAnomaly(x), repairSchedule)
-		c.schedules[key] = &scheduleOpenJobs{id: x.ID, open: x.Open, listed: x.OpenJobs}
+		c.reportByKey("schedule", key, scheduleAnomaly(x), scheduleRepairAdvice)
+		c.schedules[key] = &scheduleOpenJobs{scheduleID: x.ID, unmatchedCount: x.Open, listed: x.OpenJobs}
 		return nil
 	})
 }
 
-const repairSchedule = "delete it with `orrery schedule rm` and create it again"
+const scheduleRepairAdvice = "delete it with `orrery schedule rm` and create it again"
 
 // scheduleCorruption is like jobCorruption, for a schedule.
 func (c *checker) scheduleCorruption(key job.Key, x *job.Schedule) string {
@@ -47,11 +47,11 @@ func (c *checker) scheduleCorruption(key job.Key, x *job.Schedule) string {
 		return "has a template with an unknown priority or a payload that is not JSON"
 	case x.ID < 1 || x.ID > c.lastID || x.LastJob > c.lastID:
 		return "has an id that was never given"
-	case x.Rev > c.index:
+	case x.Rev > c.lastLogIndex:
 		return "was changed after the backup was made"
 	case x.CatchUp.Policy > job.CatchUpAll || x.Overlap > job.OverlapCancelRunning:
 		return "has an unknown policy"
-	case x.CatchUp.Max < 0 || x.Jitter < 0 || x.Seq < 0:
+	case x.CatchUp.Max < 0 || x.Jitter < 0 || x.LastHistorySeq < 0:
 		return "has a negative count or duration"
 	}
 	return ""
@@ -65,13 +65,13 @@ func scheduleAnomaly(x *job.Schedule) string {
 		validationProblem(model.ValidateScheduleSpec(&x.ScheduleSpec)),
 		problemIf(job.ValidateName(x.Name) != "", problemName),
 		problemIf(min(t.Delay, t.ExpiresIn) < 0 || max(t.Delay, t.ExpiresIn) > job.MaxDuration, "has a delay that is out of range"),
-		problemIf(!validTimes(x.Start, x.End, x.CreatedAt, x.UpdatedAt, x.IntervalAnchor, x.PausedAt, x.PausedUntil, x.PausedThrough, x.Cursor, x.Next, x.Queued, x.LastTick), problemTimestamp),
+		problemIf(!validTimes(x.Start, x.End, x.CreatedAt, x.UpdatedAt, x.IntervalAnchor, x.PausedAt, x.PausedUntil, x.PausedThrough, x.TickCursor, x.Next, x.Queued, x.LastTick), problemTimestamp),
 	)
 }
 
 // checkTicks reads the histories: each has its newest entries, up to what is kept.
 func (c *checker) checkTicks(ctx context.Context, s *dbView) error {
-	if s.version < schema.Schedules {
+	if s.schemaVersion < schema.VersionSchedules {
 		return nil
 	}
 	const strays = " FROM ticks WHERE schedule NOT IN (SELECT name FROM schedules)"
@@ -80,7 +80,7 @@ func (c *checker) checkTicks(ctx context.Context, s *dbView) error {
 	case err != nil:
 		return err
 	case stray > 0:
-		c.report("schedule history", fmt.Sprintf("has %d entries of deleted schedules", stray), repairByRestore)
+		c.report("schedule history", fmt.Sprintf("has %d entries of deleted schedules", stray), restoreRepairAdvice)
 		c.corrections = append(c.corrections, func(ctx context.Context, tx *sql.Tx) error {
 			_, err := tx.ExecContext(ctx, "DELETE"+strays)
 			return err
@@ -99,7 +99,7 @@ func (c *checker) checkTicks(ctx context.Context, s *dbView) error {
 			return fmt.Errorf("history entry %d of schedule %.40q has the wrong number or an unknown action", seq, key)
 		}
 		if again && seq != last+1 || t.Job > c.lastID || !validTimes(t.Planned, t.Through, t.At) {
-			c.reportKey("schedule", key, fmt.Sprintf("has a gap or an invalid value at history entry %d", seq), repairSchedule)
+			c.reportByKey("schedule", key, fmt.Sprintf("has a gap or an invalid value at history entry %d", seq), scheduleRepairAdvice)
 		}
 		newest[key] = seq
 		return nil
@@ -108,7 +108,7 @@ func (c *checker) checkTicks(ctx context.Context, s *dbView) error {
 		return err
 	}
 	return eachNamedDoc(ctx, s, "SELECT name, doc FROM schedules", func(key job.Key, x *job.Schedule) error {
-		c.reportKey("schedule", key, problemIf(newest[key] != x.Seq, "has an incomplete history"), repairSchedule)
+		c.reportByKey("schedule", key, problemIf(newest[key] != x.LastHistorySeq, "has an incomplete history"), scheduleRepairAdvice)
 		return nil
 	})
 }
@@ -117,10 +117,10 @@ const sqlTickRows = "SELECT schedule, seq, doc FROM ticks ORDER BY schedule, seq
 
 func (c *checker) reconcileSchedules() {
 	for _, key := range slices.Sorted(maps.Keys(c.schedules)) {
-		if s := c.schedules[key]; s.open != 0 || len(s.found) != len(s.listed) {
-			c.reportKey("schedule", key, "has the wrong count or list of open jobs", repairByRestore)
+		if s := c.schedules[key]; s.unmatchedCount != 0 || len(s.found) != len(s.listed) {
+			c.reportByKey("schedule", key, "has the wrong count or list of open jobs", restoreRepairAdvice)
 			addCorrection(&c.Findings, "schedules", "name", []any{key}, func(x *job.Schedule) bool {
-				x.Open, x.OpenJobs = x.Open-s.open, slices.Sorted(slices.Values(s.found))
+				x.Open, x.OpenJobs = x.Open-s.unmatchedCount, slices.Sorted(slices.Values(s.found))
 				return true
 			})
 		}

@@ -17,9 +17,9 @@ const maxVerifications = 8
 
 // Verifier runs verifications and keeps the most recent ones. The zero value is ready to use.
 type Verifier struct {
-	mu    sync.Mutex
-	list  []*Verification    // oldest first
-	added notify.Broadcaster // list has grown
+	mu            sync.Mutex
+	verifications []*Verification    // oldest first
+	started       notify.Broadcaster // list has grown
 }
 
 // Verification is the result of hashing and checking a database. Read its fields only after Done is
@@ -36,7 +36,7 @@ type Verification struct {
 // Stop cancels the running verifications and waits for them.
 func (h *Verifier) Stop() {
 	h.mu.Lock()
-	list := slices.Clone(h.list)
+	list := slices.Clone(h.verifications)
 	h.mu.Unlock()
 	for _, x := range list {
 		x.cancel()
@@ -48,7 +48,7 @@ func (h *Verifier) Stop() {
 func (h *Verifier) Find(index uint64) *Verification {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, x := range h.list {
+	for _, x := range h.verifications {
 		if x.index == index {
 			return x
 		}
@@ -71,13 +71,13 @@ func (h *Verifier) Start(db *database.DB, index uint64, finish func(context.Cont
 	}
 	x := &Verification{index: index, Done: make(chan struct{}), cancel: cancel}
 	h.mu.Lock()
-	if len(h.list) == maxVerifications {
-		h.list[0].cancel()
-		h.list = h.list[1:]
+	if len(h.verifications) == maxVerifications {
+		h.verifications[0].cancel()
+		h.verifications = h.verifications[1:]
 	}
-	h.list = append(h.list, x)
+	h.verifications = append(h.verifications, x)
 	h.mu.Unlock()
-	h.added.Broadcast()
+	h.started.Broadcast()
 	go func() {
 		defer close(x.Done)
 		defer cancel()
@@ -89,12 +89,12 @@ func (h *Verifier) Start(db *database.DB, index uint64, finish func(context.Cont
 		if err == nil {
 			x.Anomalies, err = Check(ctx, tx, index)
 		}
-		if x.Err = finish(ctx, x.Anomalies, database.Explain(db.Path, err)); x.Err == nil {
+		if x.Err = finish(ctx, x.Anomalies, database.ExplainError(db.Path, err)); x.Err == nil {
 			x.Sum = sum.Sum(nil)
 		}
 	}()
 	return nil
 }
 
-// Added returns a channel that is closed when the next verification starts.
-func (h *Verifier) Added() <-chan struct{} { return h.added.Wait() }
+// NextStarted returns a channel that is closed when the next verification starts.
+func (h *Verifier) NextStarted() <-chan struct{} { return h.started.Wait() }

@@ -38,7 +38,7 @@ const (
 	sqlBatchesInState    = "SELECT id FROM batches INDEXED BY batches_state WHERE state = ? AND namespace = ?"
 	sqlBatchesOrder      = " AND id < ? ORDER BY id DESC LIMIT ?"
 	sqlCancellingBatches = "SELECT id FROM batches INDEXED BY batches_state WHERE state = 3"
-	sqlBatchRows         = "SELECT id, doc FROM batches NOT INDEXED WHERE id > ? ORDER BY id LIMIT ?"
+	sqlBatchesAfterID    = "SELECT id, doc FROM batches NOT INDEXED WHERE id > ? ORDER BY id LIMIT ?"
 )
 
 // candidateIDs returns up to limit ids below another one, newest first, among which are those of the
@@ -69,14 +69,14 @@ func (f *BatchFilter) candidateIDs(ctx context.Context, s *database.DB, before j
 	return ids[:min(limit, len(ids))], err
 }
 
-// batchPageBytes ends a list of batches early.
-const batchPageBytes = 1 << 20
+// maxBatchPageBytes ends a list of batches early.
+const maxBatchPageBytes = 1 << 20
 
 // Batches lists up to limit matching batches, newest first, and fewer if they are large. after is 0
 // or the next value of the previous page, which is 0 at the end. It may miss changes since the last
 // flush.
 func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limit int) (list []*job.Batch, next job.ID, err error) {
-	if rd.live.SchemaVersion() < schema.Policies {
+	if rd.live.SchemaVersion() < schema.VersionPolicies {
 		return nil, 0, nil
 	}
 	const chunk = 200
@@ -85,18 +85,18 @@ func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 	}
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
-	for size := 0; len(list) < limit && size < batchPageBytes; {
+	for size := 0; len(list) < limit && size < maxBatchPageBytes; {
 		ids, err := f.candidateIDs(ctx, rd.live.DB, next, chunk)
 		if err != nil {
-			return nil, 0, rd.live.ReadError(err)
+			return nil, 0, rd.live.HandleReadError(err)
 		}
 		for _, id := range ids {
-			if len(list) >= limit || size >= batchPageBytes {
+			if len(list) >= limit || size >= maxBatchPageBytes {
 				return list, next, nil
 			}
 			b, err := rd.live.Tables.Batches.Get(ctx, id)
 			if err != nil {
-				return nil, 0, rd.live.ReadError(err)
+				return nil, 0, rd.live.HandleReadError(err)
 			}
 			if next = id; b != nil && f.matches(b) {
 				list = append(list, b)
@@ -116,7 +116,7 @@ func (rd *Reader) CancellingBatches(ctx context.Context) (ids []job.ID, err erro
 	rd.live.SwapMu.RLock()
 	cancelling := rd.live.Tables.Batches.Counts[job.BatchCancelling].Load()
 	rd.live.SwapMu.RUnlock()
-	if rd.live.SchemaVersion() < schema.Policies || cancelling == 0 {
+	if rd.live.SchemaVersion() < schema.VersionPolicies || cancelling == 0 {
 		return nil, nil
 	}
 	if err := rd.flush(ctx); err != nil {
@@ -131,11 +131,11 @@ func (rd *Reader) CancellingBatches(ctx context.Context) (ids []job.ID, err erro
 
 // AllBatches is like AllRuns for batches.
 func (rd *Reader) AllBatches(ctx context.Context, after job.ID, limit int) (list []*job.Batch, err error) {
-	if rd.live.SchemaVersion() < schema.Policies {
+	if rd.live.SchemaVersion() < schema.VersionPolicies {
 		return nil, nil
 	}
 	size := 0
-	err = rd.live.QueryRows(ctx, sqlBatchRows, []any{int64(after), limit}, func(r database.Row) (bool, error) {
+	err = rd.live.QueryRows(ctx, sqlBatchesAfterID, []any{int64(after), limit}, func(r database.Row) (bool, error) {
 		var id int64
 		b, err := database.DecodeRow[job.Batch](r, &id)
 		if err != nil {

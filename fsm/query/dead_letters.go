@@ -34,8 +34,8 @@ type DeadLetterGroup struct {
 type DeadLetterSummary struct {
 	Groups []DeadLetterGroup
 	Total  int64
-	// AtLeast means that there was no time to count all.
-	AtLeast bool
+	// TotalIsLowerBound means that there was no time to count all.
+	TotalIsLowerBound bool
 	// Scanned is how many were looked at one by one, because the maintained counters don't
 	// answer for the filter.
 	Scanned int64
@@ -44,11 +44,11 @@ type DeadLetterSummary struct {
 // DeadLetterGroups groups the matching dead letters. Filters on queue, type, error kind and error
 // group are answered from counters. Other filters need a scan, which stops after the given duration
 // unless that is zero.
-func (rd *Reader) DeadLetterGroups(ctx context.Context, f model.Filter, most time.Duration) (*DeadLetterSummary, error) {
-	asked := f.States
+func (rd *Reader) DeadLetterGroups(ctx context.Context, f model.Filter, timeout time.Duration) (*DeadLetterSummary, error) {
+	requested := f.States
 	f.States = nil
 	for _, s := range []job.State{job.Failed, job.TimedOut} {
-		if matchesAnyState(asked, s) {
+		if matchesAnyState(requested, s) {
 			f.States = append(f.States, s)
 		}
 	}
@@ -57,7 +57,7 @@ func (rd *Reader) DeadLetterGroups(ctx context.Context, f model.Filter, most tim
 		return &g.DeadLetterSummary, nil
 	}
 	if len(f.States) == 1 || !rd.groupsFromCounters(&f, g) {
-		if err := rd.scanGroups(ctx, &f, g, most); err != nil {
+		if err := rd.scanGroups(ctx, &f, g, timeout); err != nil {
 			return nil, err
 		}
 	}
@@ -97,9 +97,9 @@ func (g *deadLetterGrouper) add(x DeadLetterGroup) {
 // groupsFromCounters does it without looking at a job; false when the filter asks for more
 // than the counters know, or when there are dead letters from before there were groups.
 func (rd *Reader) groupsFromCounters(f *model.Filter, g *deadLetterGrouper) bool {
-	beyond := *f
-	beyond.States, beyond.Queues, beyond.Types, beyond.ErrorKinds, beyond.ErrorGroup = nil, nil, nil, nil, ""
-	if beyond.String() != "" || rd.live.SchemaVersion() < schema.Policies {
+	remaining := *f
+	remaining.States, remaining.Queues, remaining.Types, remaining.ErrorKinds, remaining.ErrorGroup = nil, nil, nil, nil, ""
+	if remaining.String() != "" || rd.live.SchemaVersion() < schema.VersionPolicies {
 		return false
 	}
 	rd.live.SwapMu.RLock()
@@ -115,7 +115,7 @@ func (rd *Reader) groupsFromCounters(f *model.Filter, g *deadLetterGrouper) bool
 		if x.Namespace == f.Namespace && matchesAny(f.Queues, x.Queue) && matchesAny(f.Types, x.Type) &&
 			matchesAny(f.ErrorKinds, x.Kind) && (f.ErrorGroup == "" || f.ErrorGroup == x.ID) {
 			g.add(DeadLetterGroup{
-				ID: x.ID, Type: x.Type, ErrorKind: x.Kind, Message: x.Message, Count: x.Count, Oldest: x.First, Newest: x.Last, NewestJob: x.Newest,
+				ID: x.ID, Type: x.Type, ErrorKind: x.Kind, Message: x.Message, Count: x.Count, Oldest: x.FirstFailedAt, Newest: x.LastFailedAt, NewestJob: x.NewestJob,
 			})
 		}
 	})
@@ -128,10 +128,10 @@ func (rd *Reader) groupsFromCounters(f *model.Filter, g *deadLetterGrouper) bool
 func matchesAny(list []string, s string) bool { return len(list) == 0 || slices.Contains(list, s) }
 
 // scanGroups looks at the dead letters one by one.
-func (rd *Reader) scanGroups(ctx context.Context, f *model.Filter, g *deadLetterGrouper, most time.Duration) error {
+func (rd *Reader) scanGroups(ctx context.Context, f *model.Filter, g *deadLetterGrouper, timeout time.Duration) error {
 	x := &jobSearch{filter: f, maxJobs: 1000, maxBytes: maxPageBytes}
-	if most > 0 {
-		x.deadline = time.Now().Add(most)
+	if timeout > 0 {
+		x.deadline = time.Now().Add(timeout)
 	}
 	return rd.withSearch(ctx, x, func() error {
 		for {
@@ -148,7 +148,7 @@ func (rd *Reader) scanGroups(ctx context.Context, f *model.Filter, g *deadLetter
 				g.add(one)
 			}
 			if j == nil || x.pastDeadline() {
-				g.AtLeast = true
+				g.TotalIsLowerBound = true
 				return nil
 			}
 		}

@@ -69,7 +69,7 @@ func (rd *Reader) scanTimeIndex(ctx context.Context, query string, until job.Tim
 		return false, nil
 	})
 	if err != nil {
-		return nil, 0, rd.live.ReadError(err)
+		return nil, 0, rd.live.HandleReadError(err)
 	}
 	return ids, next, nil
 }
@@ -121,7 +121,7 @@ func (rd *Reader) ActiveJobs(ctx context.Context, after job.ID, limit int) ([]*j
 				return true, nil
 			})
 			if err != nil {
-				return nil, rd.live.ReadError(err)
+				return nil, rd.live.HandleReadError(err)
 			}
 		}
 		merged := mergeByID(parts[0], parts[1], limit)

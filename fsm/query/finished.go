@@ -38,8 +38,8 @@ func (e *FinishedJob) decodeKeyedColumn(keyed int64) {
 	e.HasIdempotencyKey, e.UniqueUntil = keyed&1 != 0, job.Time(keyed>>1)
 }
 
-// IDRange returns the first ID of the range that the job is stored with.
-func (e *FinishedJob) IDRange() job.ID { return segment.RangeStart(e.ID) }
+// IDRangeStart returns the first ID of the range that the job is stored with.
+func (e *FinishedJob) IDRangeStart() job.ID { return segment.RangeStart(e.ID) }
 
 // FinishedJobsQuery holds the parameters of FinishedJobs.
 type FinishedJobsQuery struct {
@@ -50,8 +50,8 @@ type FinishedJobsQuery struct {
 	// are kept for so long at least.
 	Now          job.Time
 	MinRetention job.Duration
-	// WithNames has queue and type told.
-	WithNames bool
+	// WithQueueAndType has queue and type told.
+	WithQueueAndType bool
 	// SkipRange has completed jobs left out as well: it is asked about a block of ids, by its
 	// first, of which the newest has ended at a time. Nil skips none.
 	SkipRange func(block job.ID, newest job.Time) bool
@@ -62,11 +62,11 @@ func (rd *Reader) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
 	query, s := sqlFinishedJobs, rd.live.DB
-	if !q.WithNames {
+	if !q.WithQueueAndType {
 		query = strings.Replace(query, "place", "''", 1)
 	}
-	query = record.AdaptToSchema(s.Version(), query)
-	if s.Version() < schema.Settings {
+	query = record.AdaptToSchema(s.SchemaVersion(), query)
+	if s.SchemaVersion() < schema.VersionSettings {
 		query = strings.Replace(query, "coalesce(keyed, 0)", "0", 1)
 	}
 	add := func(e FinishedJob) (more bool) {
@@ -74,7 +74,7 @@ func (rd *Reader) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 		return len(rows) < q.Limit
 	}
 	err = s.InReadTx(ctx, func(db database.Queryer) error {
-		x := segment.Scan{DB: db, Ascending: true, From: q.After, SkipSegments: s.Version() < schema.Segments, NoSegmentIndex: s.Version() < schema.SegmentIndex, SkipRange: q.SkipRange}
+		x := segment.Scan{DB: db, Ascending: true, From: q.After, SkipSegments: s.SchemaVersion() < schema.VersionSegments, NoSegmentIndex: s.SchemaVersion() < schema.VersionSegmentIndex, SkipRange: q.SkipRange}
 		x.Where, x.Args = " AND (finished_from <= ? OR due <= ?)", []any{int64(q.Now.Add(-q.MinRetention)), int64(q.Now)}
 		x.Visit = func(p *segment.PackedJob) (bool, error) {
 			j, err := p.Decode()
@@ -82,21 +82,21 @@ func (rd *Reader) FinishedJobs(ctx context.Context, q FinishedJobsQuery) (rows [
 				return false, err
 			}
 			e := FinishedJob{ID: j.ID, State: j.State, FinishedAt: j.FinishedAt, Retention: j.Retention, CreatedAt: j.CreatedAt, Queue: j.QueueKey(), Type: j.Type}
-			e.decodeKeyedColumn(record.KeyedColumn(j))
+			e.decodeKeyedColumn(record.KeyRetentionColumn(j))
 			return add(e), nil
 		}
 		return x.MergeWithRows(ctx, query, []any{int64(q.After), q.Limit}, func(r database.Row) (job.ID, func() (bool, error), error) {
 			var e FinishedJob
 			var keyed int64
-			var place string
-			err := r.Scan(&e.ID, &e.State, &e.FinishedAt, &e.Retention, &e.CreatedAt, &keyed, &place)
-			e.Queue, e.Type = record.SplitPlace(place)
+			var queueType string
+			err := r.Scan(&e.ID, &e.State, &e.FinishedAt, &e.Retention, &e.CreatedAt, &keyed, &queueType)
+			e.Queue, e.Type = record.SplitQueueTypeColumn(queueType)
 			e.decodeKeyedColumn(keyed)
 			return e.ID, func() (bool, error) { return add(e), nil }, err
 		})
 	})
 	if err != nil {
-		return nil, 0, rd.live.ReadError(err)
+		return nil, 0, rd.live.HandleReadError(err)
 	}
 	if len(rows) == q.Limit {
 		next = rows[q.Limit-1].ID

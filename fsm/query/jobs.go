@@ -29,16 +29,16 @@ type JobPage struct {
 // ListJobs lists up to limit matching jobs, newest first, and fewer if they are large. after is 0
 // or the Next of the previous page. The search stops after the given duration unless that is zero,
 // so a page that is not the last may be empty.
-func (rd *Reader) ListJobs(ctx context.Context, f model.Filter, after job.ID, limit int, most time.Duration) (*JobPage, error) {
+func (rd *Reader) ListJobs(ctx context.Context, f model.Filter, after job.ID, limit int, timeout time.Duration) (*JobPage, error) {
 	limit = max(limit, 1)
-	x := &jobSearch{filter: &f, high: max(after, 0), maxJobs: limit + 1, maxBytes: maxPageBytes}
-	if most > 0 {
-		x.deadline = time.Now().Add(most)
+	x := &jobSearch{filter: &f, highID: max(after, 0), maxJobs: limit + 1, maxBytes: maxPageBytes}
+	if timeout > 0 {
+		x.deadline = time.Now().Add(timeout)
 	}
 	page := &JobPage{}
 	err := rd.withSearch(ctx, x, func() error {
 		for size := 0; ; {
-			if n := len(page.Jobs); n > 0 && most > 0 && x.scanned > 0 && (n == limit || size >= maxPageBytes) {
+			if n := len(page.Jobs); n > 0 && timeout > 0 && x.scannedCount > 0 && (n == limit || size >= maxPageBytes) {
 				page.Next = page.Jobs[n-1].ID // whether there is another one may take long to find out
 				return nil
 			}
@@ -57,7 +57,7 @@ func (rd *Reader) ListJobs(ctx context.Context, f model.Filter, after job.ID, li
 			size += record.JobSize(j)
 		}
 	})
-	page.Scanned = x.scanned
+	page.Scanned = x.scannedCount
 	if err != nil {
 		return nil, err
 	}
@@ -82,8 +82,8 @@ type JobRevision struct {
 // SelectJobs returns the current revisions of up to limit matching jobs with IDs in (after,
 // through], oldest first. It may miss a job that matches only since the last flush. It stops after
 // the given duration; reached is the ID up to which the result is complete.
-func (rd *Reader) SelectJobs(ctx context.Context, f model.Filter, after, through job.ID, limit int, most time.Duration) (jobs []JobRevision, reached job.ID, err error) {
-	x := &jobSearch{filter: &f, ascending: true, low: after, high: through + 1, maxJobs: limit, maxBytes: maxPageBytes, deadline: time.Now().Add(most), pinCache: true}
+func (rd *Reader) SelectJobs(ctx context.Context, f model.Filter, after, through job.ID, limit int, timeout time.Duration) (jobs []JobRevision, reached job.ID, err error) {
+	x := &jobSearch{filter: &f, ascending: true, lowID: after, highID: through + 1, maxJobs: limit, maxBytes: maxPageBytes, deadline: time.Now().Add(timeout), pinCache: true}
 	err = rd.withSearch(ctx, x, func() error {
 		for {
 			j, at, more, err := x.next(ctx)
@@ -124,28 +124,28 @@ func (rd *Reader) CountJobs(ctx context.Context, f model.Filter) (int64, error) 
 
 // CountJobsWithin is like CountJobs, but stops after the given duration unless that is zero. all
 // reports whether the count is complete.
-func (rd *Reader) CountJobsWithin(ctx context.Context, f model.Filter, most time.Duration) (n int64, all bool, err error) {
+func (rd *Reader) CountJobsWithin(ctx context.Context, f model.Filter, timeout time.Duration) (n int64, all bool, err error) {
 	if answerableByCounters(f) {
-		return rd.countFromCounters(&f), true, nil
+		return rd.countFromQueueCounters(&f), true, nil
 	}
-	if n, ok := rd.countFromTypes(f); ok {
+	if n, ok := rd.countFromTypeCounters(f); ok {
 		return n, true, nil
 	}
 	x := &jobSearch{filter: &f, maxJobs: math.MaxInt, maxBytes: 4 * maxPageBytes}
-	if most > 0 {
-		x.deadline = time.Now().Add(most)
+	if timeout > 0 {
+		x.deadline = time.Now().Add(timeout)
 	}
 	err = rd.withSearch(ctx, x, func() error {
-		for _, s := range x.streams {
+		for _, s := range x.cursors {
 			for !s.done || len(s.packed) > 0 {
 				if x.pastDeadline() {
 					return nil
 				}
-				some, err := x.count(ctx, s)
+				count, err := x.count(ctx, s)
 				if err != nil {
 					return err
 				}
-				n += some
+				n += count
 			}
 		}
 		all = true
@@ -163,7 +163,7 @@ func (x *jobSearch) count(ctx context.Context, s *sourceCursor) (n int64, err er
 		n, s.found = int64(len(s.found)), nil
 		return n, err
 	}
-	began := time.Now()
+	start := time.Now()
 	n, last, err := x.countIndexRange(ctx, s, s.position, s.end, s.scanLimit)
 	all := n < int64(s.scanLimit)
 	if all {
@@ -174,11 +174,11 @@ func (x *jobSearch) count(ctx context.Context, s *sourceCursor) (n int64, err er
 		err = x.q.QueryRowContext(ctx, query, slices.Concat(s.args, s.whereArgs, []any{int64(s.position), int64(last)})...).Scan(&n)
 	}
 	s.position, s.done = last, all
-	s.adjustScanLimit(time.Since(began))
+	s.adjustScanLimit(time.Since(start))
 	return n, err
 }
 
-func (rd *Reader) countFromCounters(f *model.Filter) (n int64) {
+func (rd *Reader) countFromQueueCounters(f *model.Filter) (n int64) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
 	for _, q := range rd.live.Tables.Queues.All() {
@@ -189,9 +189,9 @@ func (rd *Reader) countFromCounters(f *model.Filter) (n int64) {
 	return n
 }
 
-// countFromTypes counts by the counters of types, if the filter asks for no more than they
+// countFromTypeCounters counts by the counters of types, if the filter asks for no more than they
 // know and no job is missing in them.
-func (rd *Reader) countFromTypes(f model.Filter) (n int64, ok bool) {
+func (rd *Reader) countFromTypeCounters(f model.Filter) (n int64, ok bool) {
 	types := f.Types
 	f.Types = nil
 	if !answerableByCounters(f) {
@@ -202,22 +202,22 @@ func (rd *Reader) countFromTypes(f model.Filter) (n int64, ok bool) {
 	rd.live.ApplyMu.Lock() // both kinds of counters between the same two entries
 	defer rd.live.ApplyMu.Unlock()
 	missing := int64(0)
-	each := func(queue job.Key, counts *[10]atomic.Int64, sign int64) (some int64) {
+	each := func(queue job.Key, counts *[10]atomic.Int64, sign int64) (count int64) {
 		if namespace, name := queue.Split(); namespace != f.Namespace || len(f.Queues) > 0 && !slices.Contains(f.Queues, name) {
 			return 0
 		}
 		for _, s := range job.States {
 			if len(f.States) == 0 || slices.Contains(f.States, s) {
-				some += counts[s].Load()
+				count += counts[s].Load()
 			}
 		}
-		missing += sign * some
-		return some
+		missing += sign * count
+		return count
 	}
 	rd.live.Tables.Queues.EachCount(func(key job.Key, counts *[10]atomic.Int64) { each(key, counts, 1) })
 	rd.live.Tables.TypeCounts.EachCount(func(key record.QueueTypeKey, counts *[10]atomic.Int64) {
-		if some := each(key.Queue, counts, -1); slices.Contains(types, key.Type) {
-			n += some
+		if count := each(key.Queue, counts, -1); slices.Contains(types, key.Type) {
+			n += count
 		}
 	})
 	return n, missing == 0

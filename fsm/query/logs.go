@@ -48,7 +48,7 @@ func (rd *Reader) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]LogRow, 
 		case !a.HasLog:
 		case q.Attempt < 0, q.Attempt == a.Number, q.Attempt == 0 && i == len(j.Attempts)-1:
 			if rows, err = rd.attemptLog(ctx, rows, j.ID, a, q); err != nil {
-				return nil, rd.live.ReadError(err)
+				return nil, rd.live.HandleReadError(err)
 			}
 		}
 	}
@@ -110,9 +110,9 @@ func (rd *Reader) attemptLog(ctx context.Context, rows []LogRow, id job.ID, a *j
 				continue
 			}
 			r := LogRow{Attempt: a.Number, Fence: a.Fence, LogLine: line}
-			if i == head.Head && n == 0 {
-				r.DroppedLines += head.CutLines
-				r.DroppedBytes += head.CutBytes
+			if i == head.HeadChunkCount && n == 0 {
+				r.DroppedLines += head.DroppedLines
+				r.DroppedBytes += head.DroppedBytes
 			}
 			rows = append(rows, r)
 			if q.MaxBytes > 0 && size > q.MaxBytes {

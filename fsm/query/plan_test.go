@@ -22,14 +22,14 @@ func TestQueryPlans(t *testing.T) {
 		if err := r.withSearch(t.Context(), x, func() error { return nil }); err != nil {
 			t.Fatal(err)
 		}
-		s := x.streams[0]
+		s := x.cursors[0]
 		return "SELECT id, doc" + s.sql + s.where + x.orderedRangeSQL(), "SELECT count(*), min(id) FROM (SELECT id" + s.sql + x.orderedRangeSQL() + " LIMIT ?)"
 	}
 	byState := func(states ...job.State) func(*model.Filter) { return func(f *model.Filter) { f.States = states } }
 	all, allParts := list(byState(), false)
 	open, openParts := list(byState(job.Pending), false)
 	openUp, _ := list(byState(job.Failed), true)
-	place, placeParts := list(func(f *model.Filter) {
+	queueType, placeParts := list(func(f *model.Filter) {
 		f.States, f.Queues, f.Types = []job.State{job.Pending}, []string{"b"}, []string{"email.send"}
 	}, false)
 	schedule, _ := list(func(f *model.Filter) { f.Schedules = []string{"s"} }, false)
@@ -37,11 +37,11 @@ func TestQueryPlans(t *testing.T) {
 	correlation, _ := list(func(f *model.Filter) { f.CorrelationID = "c" }, false)
 	group, _ := list(func(f *model.Filter) { f.ErrorGroup = "g" }, false)
 	plantest.Check(t, []plantest.Query{
-		{Name: "ready jobs, same moment", SQL: sqlReadySame},
-		{Name: "ready jobs, same priority", SQL: sqlReadyLater},
-		{Name: "ready jobs, lower priorities", SQL: sqlReadyBelow},
-		{Name: "next claims of ready jobs of a type", SQL: sqlNextClaims},
-		{Name: "next queue or type of ready jobs", SQL: sqlNextReady},
+		{Name: "ready jobs, same moment", SQL: sqlReadyAtSameTime},
+		{Name: "ready jobs, same priority", SQL: sqlReadyAtLaterTime},
+		{Name: "ready jobs, lower priorities", SQL: sqlReadyAtLowerPriority},
+		{Name: "next claims of ready jobs of a type", SQL: sqlNextConstraintKey},
+		{Name: "next queue or type of ready jobs", SQL: sqlNextReadyGroup},
 		{Name: "oldest ready job of a lower priority", SQL: sqlOldestReady},
 		{Name: "due jobs", SQL: sqlDueJobs},
 		{Name: "expiring jobs", SQL: sqlExpiringJobs},
@@ -52,34 +52,34 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "list of pending jobs", SQL: open},
 		{Name: "a part of the pending jobs", SQL: openParts},
 		{Name: "failed jobs, oldest first", SQL: openUp},
-		{Name: "list of the jobs of a queue, type and state", SQL: place},
+		{Name: "list of the jobs of a queue, type and state", SQL: queueType},
 		{Name: "a part of the jobs of a queue, type and state", SQL: placeParts},
 		{Name: "list of the jobs of a schedule", SQL: schedule},
 		{Name: "list of the jobs of a batch", SQL: batch},
 		{Name: "list of batches in a state", SQL: sqlBatchesInState + sqlBatchesOrder},
 		{Name: "list of the batches of a parent", SQL: sqlBatchesOfParent + sqlBatchesOrder},
 		{Name: "batches that are being cancelled", SQL: sqlCancellingBatches},
-		{Name: "batches, for retention", SQL: sqlBatchRows},
+		{Name: "batches, for retention", SQL: sqlBatchesAfterID},
 		{Name: "list of the runs of a parent", SQL: sqlRunsOfParent + sqlRunsOrder},
 		{Name: "list of the runs of a workflow", SQL: sqlRunsOfWorkflow + sqlRunsOrder},
 		{Name: "list of the runs in a state", SQL: sqlRunsInState + sqlRunsOrder},
 		{Name: "list of all runs", SQL: sqlAllRuns + sqlRunsOrder},
 		{Name: "runs to look at", SQL: sqlDueRuns},
-		{Name: "runs with a key", SQL: sqlRunsOfKey},
+		{Name: "runs with a key", SQL: sqlRunsByConcurrencyKey},
 		{Name: "runs that wait for their key", SQL: sqlPendingRuns},
-		{Name: "runs for which the leader acts", SQL: sqlActingRuns},
-		{Name: "runs, for retention", SQL: sqlRunsFrom},
+		{Name: "runs for which the leader acts", SQL: sqlRunsWithLeaderActions},
+		{Name: "runs, for retention", SQL: sqlRunsAfterID},
 		{Name: "parents of runs", SQL: sqlRunParents},
 		{Name: "child runs to delete", SQL: sqlChildRuns},
 		{Name: "open runs of a workflow", SQL: sqlWorkflowRunsByState},
-		{Name: "items of a step", SQL: sqlRunItems + sqlItemsUp},
-		{Name: "items of a step, backwards", SQL: sqlRunItems + sqlItemsDown},
+		{Name: "items of a step", SQL: sqlRunItems + sqlItemsAscending},
+		{Name: "items of a step, backwards", SQL: sqlRunItems + sqlItemsDescending},
 		{Name: "list of the jobs with a correlation id", SQL: correlation},
 		{Name: "list of the dead letters of a group", SQL: group},
-		{Name: "next state of a queue and type", SQL: sqlNextPlaceState},
-		{Name: "next queue or type", SQL: sqlNextPlace},
-		{Name: "rows that were created about a time", SQL: sqlCreated},
-		{Name: "segments that were created about a time", SQL: sqlSegmentCreated},
+		{Name: "next state of a queue and type", SQL: sqlNextStateOfQueueType},
+		{Name: "next queue or type", SQL: sqlNextQueueType},
+		{Name: "rows that were created about a time", SQL: sqlSearchByCreationTime},
+		{Name: "segments that were created about a time", SQL: sqlSearchSegmentsByCreationTime},
 		{Name: "history of a schedule", SQL: sqlTicks},
 	})
 }

@@ -32,12 +32,12 @@ func newTestReader(t *testing.T, jobs ...*job.Job) *Reader {
 	for _, j := range jobs {
 		set.Jobs.Insert(j.ID, j)
 	}
-	set.TakeDirty(tables.Flush{})
+	set.TakeDirty(tables.FlushInfo{})
 	if err := db.Write(database.WriteOptions{}, func(tx *database.Tx) error { return set.Write(tx, false) }); err != nil {
 		t.Fatal(err)
 	}
 	set.MarkFlushed()
 	live := &tables.Live{DB: db, Tables: set, Err: func() error { return nil }, OnDamage: func(err error) { t.Error(err) }}
-	live.Schema.Store(int64(db.Version()))
+	live.CurrentSchemaVersion.Store(int64(db.SchemaVersion()))
 	return NewReader(live, func(context.Context) error { return nil })
 }

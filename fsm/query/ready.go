@@ -13,20 +13,20 @@ import (
 // Queries on pending jobs. The notes in due.go apply to them too.
 const (
 	// (ready_at, id) > (?, ?) would walk all that became ready at the same moment.
-	sqlReadySame = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority = ?
+	sqlReadyAtSameTime = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority = ?
 		AND ready_at = ? AND id > ? ORDER BY id LIMIT ?`
-	sqlReadyLater = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority = ?
+	sqlReadyAtLaterTime = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority = ?
 		AND ready_at > ? ORDER BY ready_at, id LIMIT ?`
-	sqlReadyBelow = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority < ?
+	sqlReadyAtLowerPriority = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority < ?
 		ORDER BY priority DESC, ready_at, id LIMIT ?`
 	// Two seeks instead of (place, claims) > (?, ?), which walks all of the place.
-	sqlNextClaims  = `SELECT place, claims FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims > ? ORDER BY claims LIMIT 1`
-	sqlNextReady   = `SELECT place, claims FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place > ? AND place < ? ORDER BY place, claims LIMIT 1`
-	sqlOldestReady = `SELECT priority, ready_at FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority < ? ORDER BY priority DESC, ready_at LIMIT 1`
+	sqlNextConstraintKey = `SELECT place, claims FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims > ? ORDER BY claims LIMIT 1`
+	sqlNextReadyGroup    = `SELECT place, claims FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place > ? AND place < ? ORDER BY place, claims LIMIT 1`
+	sqlOldestReady       = `SELECT priority, ready_at FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority < ? ORDER BY priority DESC, ready_at LIMIT 1`
 )
 
-// afterAllPlaces is behind all places.
-const afterAllPlaces = "\x7f"
+// maxQueueTypeColumn is behind all places.
+const maxQueueTypeColumn = "\x7f"
 
 // ReadyPos is a position in the dispatch order, just after the job that it describes. The zero
 // value is before all jobs.
@@ -41,9 +41,9 @@ func ReadyPosOf(j *job.Job) ReadyPos { return ReadyPos{j.Priority, j.ReadyAt, j.
 
 // ReadyGroup identifies the pending jobs with the same queue, type and constraints.
 type ReadyGroup struct {
-	Queue  job.Key
-	Type   string
-	Claims model.ConstraintKey
+	Queue         job.Key
+	Type          string
+	ConstraintKey model.ConstraintKey
 }
 
 // ReadyGroupOf returns the group of a job.
@@ -53,17 +53,17 @@ func ReadyGroupOf(j *job.Job) ReadyGroup {
 
 // args begins the arguments of a query about the group.
 func (g *ReadyGroup) args(more ...any) []any {
-	return append([]any{record.PlaceColumn(g.Queue, g.Type), record.ClaimsColumn(g.Claims)}, more...)
+	return append([]any{record.QueueTypeColumn(g.Queue, g.Type), record.ConstraintKeyColumn(g.ConstraintKey)}, more...)
 }
 
 // advanceReadyGroup moves g to the group that follows it before a place, and reports whether there is
 // one.
 func (rd *Reader) advanceReadyGroup(ctx context.Context, g *ReadyGroup, end string) (found bool, err error) {
 	if g.Type != "" {
-		found, err = rd.seekReadyGroup(ctx, g, sqlNextClaims, record.PlaceColumn(g.Queue, g.Type), append([]byte{}, g.Claims...))
+		found, err = rd.seekReadyGroup(ctx, g, sqlNextConstraintKey, record.QueueTypeColumn(g.Queue, g.Type), append([]byte{}, g.ConstraintKey...))
 	}
 	if err == nil && !found {
-		found, err = rd.seekReadyGroup(ctx, g, sqlNextReady, record.PlaceColumn(g.Queue, g.Type), end)
+		found, err = rd.seekReadyGroup(ctx, g, sqlNextReadyGroup, record.QueueTypeColumn(g.Queue, g.Type), end)
 	}
 	return found, err
 }
@@ -72,8 +72,8 @@ func (rd *Reader) advanceReadyGroup(ctx context.Context, g *ReadyGroup, end stri
 func (rd *Reader) queryReady(ctx context.Context, query string, args []any, f func(database.Row) (bool, error)) error {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
-	if err := rd.live.DB.QueryRows(ctx, record.AdaptToSchema(rd.live.DB.Version(), query), args, f); err != nil {
-		return rd.live.ReadError(err)
+	if err := rd.live.DB.QueryRows(ctx, record.AdaptToSchema(rd.live.DB.SchemaVersion(), query), args, f); err != nil {
+		return rd.live.HandleReadError(err)
 	}
 	return nil
 }
@@ -81,11 +81,11 @@ func (rd *Reader) queryReady(ctx context.Context, query string, args []any, f fu
 func (rd *Reader) seekReadyGroup(ctx context.Context, g *ReadyGroup, query string, args ...any) (found bool, err error) {
 	err = rd.queryReady(ctx, query, args, func(r database.Row) (bool, error) {
 		found = true
-		var place string
-		var claims []byte
-		err := r.Scan(&place, &claims)
-		g.Queue, g.Type = record.SplitPlace(place)
-		g.Claims = model.ConstraintKey(claims)
+		var queueType string
+		var constraintKey []byte
+		err := r.Scan(&queueType, &constraintKey)
+		g.Queue, g.Type = record.SplitQueueTypeColumn(queueType)
+		g.ConstraintKey = model.ConstraintKey(constraintKey)
 		return true, err
 	})
 	return found, err
@@ -94,17 +94,17 @@ func (rd *Reader) seekReadyGroup(ctx context.Context, g *ReadyGroup, query strin
 // NextReadyGroup advances g to the next group of pending jobs, and reports whether there is one.
 // A queue's groups are adjacent. Start with the zero group, or with only Queue set to start at that queue.
 func (rd *Reader) NextReadyGroup(ctx context.Context, g *ReadyGroup) (found bool, err error) {
-	return rd.advanceReadyGroup(ctx, g, afterAllPlaces)
+	return rd.advanceReadyGroup(ctx, g, maxQueueTypeColumn)
 }
 
-// OldestReady returns the time at which the oldest pending job of a queue became ready, or 0 if
+// OldestReadyTime returns the time at which the oldest pending job of a queue became ready, or 0 if
 // there is none. It examines the first job of each group and priority, using at most the given
 // number of index seeks.
-func (rd *Reader) OldestReady(ctx context.Context, queue job.Key, seeks int) (oldest job.Time, err error) {
+func (rd *Reader) OldestReadyTime(ctx context.Context, queue job.Key, seeks int) (oldest job.Time, err error) {
 	group := ReadyGroup{Queue: queue}
 	for seeks > 0 {
 		seeks -= 2
-		found, err := rd.advanceReadyGroup(ctx, &group, record.EndOfQueue(queue))
+		found, err := rd.advanceReadyGroup(ctx, &group, record.QueueUpperBound(queue))
 		if err != nil || !found {
 			return oldest, err
 		}
@@ -119,8 +119,8 @@ func (rd *Reader) OldestReady(ctx context.Context, queue job.Key, seeks int) (ol
 	return oldest, nil
 }
 
-// OldestOfType is like OldestReady, for the jobs of one type.
-func (rd *Reader) OldestOfType(ctx context.Context, queue job.Key, typ string, seeks int) (oldest job.Time, err error) {
+// OldestReadyTimeOfType is like OldestReadyTime, for the jobs of one type.
+func (rd *Reader) OldestReadyTimeOfType(ctx context.Context, queue job.Key, typ string, seeks int) (oldest job.Time, err error) {
 	group := ReadyGroup{Queue: queue, Type: typ}
 	for found := true; found && seeks > 0; seeks-- {
 		first, err := rd.oldestInGroup(ctx, &group, &seeks)
@@ -130,7 +130,7 @@ func (rd *Reader) OldestOfType(ctx context.Context, queue job.Key, typ string, s
 		if oldest == 0 || first != 0 && first < oldest {
 			oldest = first
 		}
-		if found, err = rd.seekReadyGroup(ctx, &group, sqlNextClaims, record.PlaceColumn(queue, typ), append([]byte{}, group.Claims...)); err != nil {
+		if found, err = rd.seekReadyGroup(ctx, &group, sqlNextConstraintKey, record.QueueTypeColumn(queue, typ), append([]byte{}, group.ConstraintKey...)); err != nil {
 			return 0, err
 		}
 	}
@@ -206,12 +206,12 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyPo
 			query string
 			args  []any
 		}{
-			{sqlReadySame, group.args(last.Priority, int64(last.ReadyAt), int64(last.ID), limit)},
-			{sqlReadyLater, group.args(last.Priority, int64(last.ReadyAt), limit)},
-			{sqlReadyBelow, group.args(last.Priority, limit)},
+			{sqlReadyAtSameTime, group.args(last.Priority, int64(last.ReadyAt), int64(last.ID), limit)},
+			{sqlReadyAtLaterTime, group.args(last.Priority, int64(last.ReadyAt), limit)},
+			{sqlReadyAtLowerPriority, group.args(last.Priority, limit)},
 		} {
-			if err := rd.live.DB.QueryRows(ctx, record.AdaptToSchema(rd.live.DB.Version(), step.query), step.args, collect); err != nil {
-				return nil, rd.live.ReadError(err)
+			if err := rd.live.DB.QueryRows(ctx, record.AdaptToSchema(rd.live.DB.SchemaVersion(), step.query), step.args, collect); err != nil {
+				return nil, rd.live.HandleReadError(err)
 			}
 			if more = scanned > 0; more {
 				break

@@ -19,7 +19,7 @@ const (
 // returns those that were deleted. next is the ID to continue after, or 0 at the end. Only flushed
 // rows are considered.
 func (rd *Reader) DeletedParents(ctx context.Context, after job.ID, limit int) (deleted []job.ID, next job.ID, err error) {
-	if rd.live.SchemaVersion() < schema.Runs {
+	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, 0, nil
 	}
 	examined := 0

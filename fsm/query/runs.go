@@ -31,19 +31,19 @@ func (f *RunFilter) matches(r *job.Run) bool {
 
 // The parts of the queries for lists of runs, which walk an index. The others are for the leader.
 const (
-	sqlRunsOfParent   = "SELECT id FROM runs INDEXED BY runs_parent WHERE parent = ?"
-	sqlRunsOfWorkflow = "SELECT id FROM runs INDEXED BY runs_workflow WHERE parent IS NULL AND namespace = ? AND workflow = ?"
-	sqlRunsInState    = "SELECT id FROM runs INDEXED BY runs_state WHERE state <> 7 AND state = ?"
-	sqlAllRuns        = "SELECT id FROM runs WHERE parent IS NULL"
-	sqlRunsOrder      = " AND id < ? ORDER BY id DESC LIMIT ?"
-	sqlDueRuns        = "SELECT id, wake FROM runs INDEXED BY runs_wake WHERE wake IS NOT NULL AND wake <= ? AND (wake, id) > (?, ?) ORDER BY wake, id LIMIT ?"
-	sqlRunsOfKey      = "SELECT id FROM runs INDEXED BY runs_key WHERE key = ? ORDER BY id LIMIT ?"
-	sqlPendingRuns    = "SELECT id FROM runs INDEXED BY runs_state WHERE state <> 7 AND state = 1"
-	sqlActingRuns     = "SELECT id FROM runs INDEXED BY runs_acts WHERE acts IS NOT NULL"
-	sqlRunsFrom       = "SELECT id, doc FROM runs NOT INDEXED WHERE id > ? ORDER BY id LIMIT ?"
-	sqlRunItems       = "SELECT doc FROM run_items WHERE run = ? AND step = ?"
-	sqlItemsUp        = " AND item > ? ORDER BY item LIMIT ?"
-	sqlItemsDown      = " AND item > 0 AND item < ? ORDER BY item DESC LIMIT ?"
+	sqlRunsOfParent          = "SELECT id FROM runs INDEXED BY runs_parent WHERE parent = ?"
+	sqlRunsOfWorkflow        = "SELECT id FROM runs INDEXED BY runs_workflow WHERE parent IS NULL AND namespace = ? AND workflow = ?"
+	sqlRunsInState           = "SELECT id FROM runs INDEXED BY runs_state WHERE state <> 7 AND state = ?"
+	sqlAllRuns               = "SELECT id FROM runs WHERE parent IS NULL"
+	sqlRunsOrder             = " AND id < ? ORDER BY id DESC LIMIT ?"
+	sqlDueRuns               = "SELECT id, wake FROM runs INDEXED BY runs_wake WHERE wake IS NOT NULL AND wake <= ? AND (wake, id) > (?, ?) ORDER BY wake, id LIMIT ?"
+	sqlRunsByConcurrencyKey  = "SELECT id FROM runs INDEXED BY runs_key WHERE key = ? ORDER BY id LIMIT ?"
+	sqlPendingRuns           = "SELECT id FROM runs INDEXED BY runs_state WHERE state <> 7 AND state = 1"
+	sqlRunsWithLeaderActions = "SELECT id FROM runs INDEXED BY runs_acts WHERE acts IS NOT NULL"
+	sqlRunsAfterID           = "SELECT id, doc FROM runs NOT INDEXED WHERE id > ? ORDER BY id LIMIT ?"
+	sqlRunItems              = "SELECT doc FROM run_items WHERE run = ? AND step = ?"
+	sqlItemsAscending        = " AND item > ? ORDER BY item LIMIT ?"
+	sqlItemsDescending       = " AND item > 0 AND item < ? ORDER BY item DESC LIMIT ?"
 )
 
 // candidateIDs returns up to limit ids below another one, newest first, among which are those of the filter.
@@ -74,41 +74,41 @@ func (f *RunFilter) candidateIDs(ctx context.Context, s *database.DB, before job
 	return ids[:min(limit, len(ids))], err
 }
 
-// runPageBytes ends a list of runs or items early.
-const runPageBytes = 2 << 20
+// maxRunPageBytes ends a list of runs or items early.
+const maxRunPageBytes = 2 << 20
 
 // Runs lists up to limit matching runs, newest first, and fewer if they are large. after is 0 or
 // the next value of the previous page, which is 0 at the end. It may miss changes since the last
 // flush.
 func (rd *Reader) Runs(ctx context.Context, f RunFilter, after job.ID, limit int) (list []*job.Run, next job.ID, err error) {
-	if rd.live.SchemaVersion() < schema.Runs {
+	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, 0, nil
 	}
-	const chunk, most = 200, 10_000 // runs that are looked at for one answer
+	const chunk, maxScanned = 200, 10_000 // runs that are looked at for one answer
 	if next = after; next <= 0 {
 		next = 1<<63 - 1
 	}
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
-	for size, looked := 0, 0; len(list) < limit && size < runPageBytes && looked < most; {
+	for size, scanned := 0, 0; len(list) < limit && size < maxRunPageBytes && scanned < maxScanned; {
 		ids, err := f.candidateIDs(ctx, rd.live.DB, next, chunk)
 		if err != nil {
-			return nil, 0, rd.live.ReadError(err)
+			return nil, 0, rd.live.HandleReadError(err)
 		}
 		for _, id := range ids {
-			if len(list) >= limit || size >= runPageBytes {
+			if len(list) >= limit || size >= maxRunPageBytes {
 				return list, next, nil
 			}
 			r, err := rd.live.Tables.Runs.Get(ctx, id)
 			if err != nil {
-				return nil, 0, rd.live.ReadError(err)
+				return nil, 0, rd.live.HandleReadError(err)
 			}
 			if next = id; r != nil && f.matches(r) {
 				list = append(list, r)
 				size += record.RunSize(r)
 			}
 		}
-		if looked += len(ids); len(ids) < chunk {
+		if scanned += len(ids); len(ids) < chunk {
 			return list, 0, nil
 		}
 	}
@@ -118,38 +118,38 @@ func (rd *Reader) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 // RunItems lists up to limit items of a step after the given item, or before it if down is set. An
 // item of 0 starts at the beginning. If states is not empty, only items in those states are listed.
 // more reports whether another page may follow. It may miss changes since the last flush.
-func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states []job.RunStepState, after int64, down bool, limit int) (list []*job.RunItem, more bool, err error) {
-	way := sqlItemsUp
-	if down {
-		if way = sqlItemsDown; after == 0 {
+func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states []job.RunStepState, after int64, descending bool, limit int) (list []*job.RunItem, more bool, err error) {
+	orderSQL := sqlItemsAscending
+	if descending {
+		if orderSQL = sqlItemsDescending; after == 0 {
 			after = 1<<63 - 1
 		}
 	}
 	args := []any{int64(run), step}
-	which := ""
+	stateSQL := ""
 	for i, s := range states {
-		if which += ", ?"; i == 0 {
-			which = " AND state IN (?"
+		if stateSQL += ", ?"; i == 0 {
+			stateSQL = " AND state IN (?"
 		}
 		args = append(args, int64(s))
 	}
-	if which != "" {
-		which += ")"
+	if stateSQL != "" {
+		stateSQL += ")"
 	}
 	size := 0
-	err = rd.live.QueryRows(ctx, sqlRunItems+which+way, append(args, after, limit), func(r database.Row) (bool, error) {
+	err = rd.live.QueryRows(ctx, sqlRunItems+stateSQL+orderSQL, append(args, after, limit), func(r database.Row) (bool, error) {
 		doc, err := r.ScanDoc()
 		if err != nil {
 			return false, err
 		}
 		x, err := record.DecodeDoc[job.RunItem](doc)
 		list, size = append(list, x), size+len(doc)
-		return size < runPageBytes, err
+		return size < maxRunPageBytes, err
 	})
 	if err != nil {
 		return nil, false, err
 	}
-	return list, len(list) == limit || size >= runPageBytes, nil
+	return list, len(list) == limit || size >= maxRunPageBytes, nil
 }
 
 // DueRun is a run with the time at which the leader must advance it.
@@ -161,7 +161,7 @@ type DueRun struct {
 // DueRuns lists up to limit runs of all namespaces that are due by until, after the given one. It
 // may miss changes since the last flush.
 func (rd *Reader) DueRuns(ctx context.Context, until job.Time, after DueRun, limit int) (list []DueRun, err error) {
-	if rd.live.SchemaVersion() < schema.Runs {
+	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, nil
 	}
 	err = rd.live.QueryRows(ctx, sqlDueRuns, []any{int64(until), int64(after.At), int64(after.ID), limit}, func(r database.Row) (bool, error) {
@@ -172,16 +172,16 @@ func (rd *Reader) DueRuns(ctx context.Context, until job.Time, after DueRun, lim
 	return list, err
 }
 
-// RunsOfKey returns summaries of the oldest open runs of a workflow with a concurrency key, up to
+// RunsByConcurrencyKey returns summaries of the oldest open runs of a workflow with a concurrency key, up to
 // limit. It may miss changes since the last flush.
-func (rd *Reader) RunsOfKey(ctx context.Context, workflow job.Key, key string, limit int) ([]*job.Run, error) {
-	return rd.runSummaries(ctx, sqlRunsOfKey, record.RunConcurrencyKey(workflow, key), limit)
+func (rd *Reader) RunsByConcurrencyKey(ctx context.Context, workflow job.Key, key string, limit int) ([]*job.Run, error) {
+	return rd.runSummaries(ctx, sqlRunsByConcurrencyKey, record.RunConcurrencyKey(workflow, key), limit)
 }
 
 // PendingRuns flushes, and returns summaries of the runs in all namespaces that wait for their
 // concurrency key.
 func (rd *Reader) PendingRuns(ctx context.Context) ([]*job.Run, error) {
-	if rd.live.SchemaVersion() < schema.Runs {
+	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, nil
 	}
 	if err := rd.flush(ctx); err != nil {
@@ -193,13 +193,13 @@ func (rd *Reader) PendingRuns(ctx context.Context) ([]*job.Run, error) {
 // RunsWithLeaderActions flushes, and returns the IDs of the runs in all namespaces for which the leader does
 // something itself. Their rows may not fit in memory together.
 func (rd *Reader) RunsWithLeaderActions(ctx context.Context) (ids []job.ID, err error) {
-	if rd.live.SchemaVersion() < schema.Runs {
+	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, nil
 	}
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}
-	err = rd.live.QueryRows(ctx, sqlActingRuns, nil, func(r database.Row) (bool, error) {
+	err = rd.live.QueryRows(ctx, sqlRunsWithLeaderActions, nil, func(r database.Row) (bool, error) {
 		ids = append(ids, 0)
 		return true, r.Scan(&ids[len(ids)-1])
 	})
@@ -219,7 +219,7 @@ func (rd *Reader) runSummaries(ctx context.Context, query string, args ...any) (
 		run, e := rd.live.Tables.Runs.Get(ctx, id)
 		rd.live.SwapMu.RUnlock()
 		if e != nil {
-			return nil, rd.live.ReadError(e)
+			return nil, rd.live.HandleReadError(e)
 		}
 		if run != nil {
 			list = append(list, runSummary(run))
@@ -235,8 +235,8 @@ func runSummary(r *job.Run) *job.Run {
 		RunSpec: job.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: r.LoopStep, Parent: r.Parent, Key: r.Key},
 	}
 	for i := range r.Inbox {
-		if word := r.Inbox[i].Kind; word != job.RunStepEnded {
-			s.Inbox = append(s.Inbox, job.RunMessage{Kind: word})
+		if kind := r.Inbox[i].Kind; kind != job.RunStepEnded {
+			s.Inbox = append(s.Inbox, job.RunMessage{Kind: kind})
 		}
 	}
 	return s
@@ -249,11 +249,11 @@ const MaxSweepBytes = 8 << 20
 // AllRuns lists up to limit runs of all namespaces in ID order, starting after the given ID. It
 // returns fewer if they reach MaxSweepBytes. It may miss changes since the last flush.
 func (rd *Reader) AllRuns(ctx context.Context, after job.ID, limit int) (list []*job.Run, err error) {
-	if rd.live.SchemaVersion() < schema.Runs {
+	if rd.live.SchemaVersion() < schema.VersionRuns {
 		return nil, nil
 	}
 	size := 0
-	err = rd.live.QueryRows(ctx, sqlRunsFrom, []any{int64(after), limit}, func(r database.Row) (bool, error) {
+	err = rd.live.QueryRows(ctx, sqlRunsAfterID, []any{int64(after), limit}, func(r database.Row) (bool, error) {
 		var id int64
 		x, err := database.DecodeRow[job.Run](r, &id)
 		if err != nil {

@@ -23,8 +23,8 @@ import (
 type jobSearch struct {
 	filter    *model.Filter
 	ascending bool
-	// low and high bound the ids, both excluded. A high of zero is no bound.
-	low, high job.ID
+	// lowID and high bound the ids, both excluded. A high of zero is no bound.
+	lowID, highID job.ID
 	// maxJobs is how many jobs are wanted, and bytes about how large they may be.
 	maxJobs, maxBytes int
 	// deadline is when to stop; zero is never.
@@ -33,14 +33,14 @@ type jobSearch struct {
 	pinCache bool
 
 	q               database.Queryer
-	schema          int
+	schemaVersion   int
 	singleNamespace bool // the default namespace is the only one
 	// filtersBeyondState means that the filter asks for more than states: then jobs in segments are
 	// looked at one by one.
 	filtersBeyondState bool
-	streams            []*sourceCursor
-	// scanned counts the jobs that were looked at one by one.
-	scanned int64
+	cursors            []*sourceCursor
+	// scannedCount counts the jobs that were looked at one by one.
+	scannedCount int64
 	// lowerBuf is a reusable buffer for containsFold.
 	lowerBuf []byte
 }
@@ -79,7 +79,7 @@ const (
 func (rd *Reader) withSearch(ctx context.Context, x *jobSearch, f func() error) error {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
-	x.schema, x.singleNamespace = rd.live.SchemaVersion(), true
+	x.schemaVersion, x.singleNamespace = rd.live.SchemaVersion(), true
 	rd.live.Tables.Namespaces.Each(func(job.Key, *job.Namespace) { x.singleNamespace = false })
 	if t := rd.live.Tables.Jobs; x.pinCache {
 		unpin := t.Pin()
@@ -87,26 +87,26 @@ func (rd *Reader) withSearch(ctx context.Context, x *jobSearch, f func() error) 
 	}
 	err := rd.live.DB.InReadTx(ctx, func(q database.Queryer) error {
 		x.q = q
-		if err := x.open(ctx); err != nil {
+		if err := x.openCursors(ctx); err != nil {
 			return err
 		}
 		return f()
 	})
 	if err != nil {
-		return rd.live.ReadError(err)
+		return rd.live.HandleReadError(err)
 	}
 	return nil
 }
 
-// open makes the streams.
-func (x *jobSearch) open(ctx context.Context) error {
-	if x.high == 0 {
-		x.high = math.MaxInt64
+// openCursors makes the streams.
+func (x *jobSearch) openCursors(ctx context.Context) error {
+	if x.highID == 0 {
+		x.highID = math.MaxInt64
 	}
-	beyond := *x.filter
-	beyond.States = nil
-	x.filtersBeyondState = beyond.String() != ""
-	low, high, err := x.idBoundsByCreation(ctx, sqlCreated)
+	remaining := *x.filter
+	remaining.States = nil
+	x.filtersBeyondState = remaining.String() != ""
+	low, high, err := x.idBoundsByCreation(ctx, sqlSearchByCreationTime)
 	if err != nil {
 		return err
 	}
@@ -121,9 +121,9 @@ func (x *jobSearch) open(ctx context.Context) error {
 				return err
 			}
 		} else {
-			s.where, s.whereArgs = x.conditions(&from)
+			s.where, s.whereArgs = x.remainingConditionsSQL(&from)
 		}
-		x.streams = append(x.streams, s)
+		x.cursors = append(x.cursors, s)
 	}
 	x.maxBytes /= max(1, len(sources))
 	return err
@@ -132,7 +132,7 @@ func (x *jobSearch) open(ctx context.Context) error {
 // openSegments has a stream read the segments that may have jobs which were created when the
 // filter says.
 func (x *jobSearch) openSegments(ctx context.Context, s *sourceCursor) error {
-	low, high, err := x.idBoundsByCreation(ctx, sqlSegmentCreated)
+	low, high, err := x.idBoundsByCreation(ctx, sqlSearchSegmentsByCreationTime)
 	if err != nil {
 		return err
 	}
@@ -140,8 +140,8 @@ func (x *jobSearch) openSegments(ctx context.Context, s *sourceCursor) error {
 	if x.ascending {
 		s.position = low
 	}
-	s.segmentScan = &segment.Scan{DB: x.q, Ascending: x.ascending, From: s.position, NoSegmentIndex: x.schema < schema.SegmentIndex}
-	s.segmentScan.Where, s.segmentScan.Args = segment.Conditions(x.filter, x.schema)
+	s.segmentScan = &segment.Scan{DB: x.q, Ascending: x.ascending, From: s.position, NoSegmentIndex: x.schemaVersion < schema.VersionSegmentIndex}
+	s.segmentScan.Where, s.segmentScan.Args = segment.FilterSQL(x.filter, x.schemaVersion)
 	s.segmentScan.Where += " AND id >= ? AND id < ?"
 	s.segmentScan.Args = append(s.segmentScan.Args, int64(segment.RangeStart(low+1)), int64(high))
 	return nil
@@ -150,9 +150,9 @@ func (x *jobSearch) openSegments(ctx context.Context, s *sourceCursor) error {
 // startID is before the first id on the way.
 func (x *jobSearch) startID() job.ID {
 	if x.ascending {
-		return x.low
+		return x.lowID
 	}
-	return x.high
+	return x.highID
 }
 
 // precedes reports whether a comes before b on the way.
@@ -162,8 +162,8 @@ func (x *jobSearch) precedes(a, b job.ID) bool { return a != b && (a < b) == x.a
 // at is up to where everything was found.
 func (x *jobSearch) next(ctx context.Context) (j *job.Job, at job.ID, more bool, err error) {
 	for {
-		var first, behind *sourceCursor
-		for _, s := range x.streams {
+		var first, lagging *sourceCursor
+		for _, s := range x.cursors {
 			if err := x.scanPacked(s); err != nil {
 				return nil, 0, false, err
 			}
@@ -172,20 +172,20 @@ func (x *jobSearch) next(ctx context.Context) (j *job.Job, at job.ID, more bool,
 				if first == nil || x.precedes(s.found[0].ID, first.found[0].ID) {
 					first = s
 				}
-			case !s.done && (behind == nil || x.precedes(s.position, behind.position)):
-				behind = s
+			case !s.done && (lagging == nil || x.precedes(s.position, lagging.position)):
+				lagging = s
 			}
 		}
 		switch {
-		case behind == nil && first == nil:
+		case lagging == nil && first == nil:
 			return nil, 0, false, nil
-		case behind == nil || first != nil && !x.precedes(behind.position, first.found[0].ID):
+		case lagging == nil || first != nil && !x.precedes(lagging.position, first.found[0].ID):
 			j, first.found = first.found[0], first.found[1:]
 			return j, j.ID, true, nil
-		case x.pastDeadline() && x.precedes(x.startID(), behind.position):
-			return nil, behind.position, true, nil
+		case x.pastDeadline() && x.precedes(x.startID(), lagging.position):
+			return nil, lagging.position, true, nil
 		}
-		if err := x.readNext(ctx, behind); err != nil {
+		if err := x.readNext(ctx, lagging); err != nil {
 			return nil, 0, false, err
 		}
 	}
@@ -244,11 +244,11 @@ func (x *jobSearch) scanPacked(s *sourceCursor) error {
 		if len(s.packed) == 0 {
 			s.position = s.segmentScan.From
 		}
-		if p.ID <= x.low || p.ID >= x.high {
+		if p.ID <= x.lowID || p.ID >= x.highID {
 			continue
 		}
 		if x.filtersBeyondState {
-			x.scanned++
+			x.scannedCount++
 		}
 		doc, err := p.Doc()
 		if err != nil {
@@ -292,13 +292,13 @@ func (x *jobSearch) orderedRangeSQL() string {
 }
 
 // countIndexRange returns how many rows an index has between two ids, up to most, and the last of them.
-func (x *jobSearch) countIndexRange(ctx context.Context, s *sourceCursor, from, to job.ID, most int) (n int64, last job.ID, err error) {
+func (x *jobSearch) countIndexRange(ctx context.Context, s *sourceCursor, from, to job.ID, limit int) (n int64, last job.ID, err error) {
 	end := "min"
 	if x.ascending {
 		end = "max"
 	}
 	query := "SELECT count(*), coalesce(" + end + "(id), 0) FROM (SELECT id" + s.sql + x.orderedRangeSQL() + " LIMIT ?)"
-	err = x.q.QueryRowContext(ctx, query, slices.Concat(s.args, []any{int64(from), int64(to), most})...).Scan(&n, &last)
+	err = x.q.QueryRowContext(ctx, query, slices.Concat(s.args, []any{int64(from), int64(to), limit})...).Scan(&n, &last)
 	return n, last, err
 }
 
@@ -308,7 +308,7 @@ func (x *jobSearch) nextChunkEnd(ctx context.Context, s *sourceCursor) (end job.
 		return s.end, true, nil
 	}
 	n, last, err := x.countIndexRange(ctx, s, s.position, s.end, s.scanLimit)
-	x.scanned += n
+	x.scannedCount += n
 	if err != nil || n < int64(s.scanLimit) {
 		return s.end, true, err
 	}
@@ -317,7 +317,7 @@ func (x *jobSearch) nextChunkEnd(ctx context.Context, s *sourceCursor) (end job.
 
 // readRows reads the next rows of a source.
 func (x *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
-	began := time.Now()
+	start := time.Now()
 	end, all, err := x.nextChunkEnd(ctx, s)
 	if err != nil {
 		return err
@@ -354,24 +354,24 @@ func (x *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 	}
 	if !stopped {
 		s.position, s.done = end, all
-		s.adjustScanLimit(time.Since(began))
+		s.adjustScanLimit(time.Since(start))
 		return nil
 	}
 	s.position = id
 	if x.needsScan(s) { // the rest of the chunk was not looked at
 		left, _, err := x.countIndexRange(ctx, s, s.position, end, math.MaxInt32)
-		x.scanned -= left
+		x.scannedCount -= left
 		return err
 	}
 	return nil
 }
 
 // adjustScanLimit has more rows looked at in one go while that is quick.
-func (s *sourceCursor) adjustScanLimit(took time.Duration) {
+func (s *sourceCursor) adjustScanLimit(elapsed time.Duration) {
 	switch {
-	case took < targetScanTime:
+	case elapsed < targetScanTime:
 		s.scanLimit = min(2*s.scanLimit, maxScanRows)
-	case took > 4*targetScanTime:
+	case elapsed > 4*targetScanTime:
 		s.scanLimit = max(s.scanLimit/2, minScanRows)
 	}
 }

@@ -19,40 +19,40 @@ const (
 	sqlFromTable       = " FROM jobs NOT INDEXED WHERE state > 0"
 	sqlFromState       = " FROM jobs INDEXED BY jobs_open WHERE state <> 2 AND state <> 5 AND state = "
 	sqlFromPending     = " FROM jobs INDEXED BY jobs_open WHERE state <> 5 AND state = 2" // of an old schema
-	sqlFromPlace       = " FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = "
+	sqlFromQueueType   = " FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = "
 	sqlFromSchedule    = " FROM jobs INDEXED BY jobs_schedule WHERE schedule = ?"
 	sqlFromBatch       = " FROM jobs INDEXED BY jobs_batch WHERE batch = ?"
 	sqlFromCorrelation = " FROM jobs INDEXED BY jobs_correlation WHERE correlation_id = ?"
 	sqlFromErrorGroup  = " FROM jobs INDEXED BY jobs_error_group WHERE error_group = ?"
 
 	// What places there are, found with a seek for each state of each.
-	sqlNextPlaceState = "SELECT place, state FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state > ? ORDER BY state LIMIT 1"
-	sqlNextPlace      = "SELECT place, state FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place > ? AND place < ? ORDER BY place, state LIMIT 1"
+	sqlNextStateOfQueueType = "SELECT place, state FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state > ? ORDER BY state LIMIT 1"
+	sqlNextQueueType        = "SELECT place, state FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place > ? AND place < ? ORDER BY place, state LIMIT 1"
 
 	// The last row that was created before a time, and the next one, found by halving what
 	// ids there are: they grow with the time.
-	sqlCreated = `WITH RECURSIVE halves (low, high, time) AS (
+	sqlSearchByCreationTime = `WITH RECURSIVE halves (low, high, time) AS (
 		SELECT 0, (SELECT coalesce(max(id), 0) + 1 FROM jobs NOT INDEXED), ?
-		UNION ALL SELECT iif(` + sqlEarlier + `, (low + high) / 2 + 1, low), iif(` + sqlEarlier + `, high, (low + high) / 2), time
+		UNION ALL SELECT iif(` + sqlMidpointCreatedEarlier + `, (low + high) / 2 + 1, low), iif(` + sqlMidpointCreatedEarlier + `, high, (low + high) / 2), time
 		FROM halves WHERE low < high)
 		SELECT max(low - 1, 0), coalesce((SELECT id FROM jobs NOT INDEXED WHERE id >= low ORDER BY id LIMIT 1), 0x7fffffffffffffff)
 		FROM halves WHERE low >= high`
-	sqlEarlier = "(SELECT created_at < time FROM jobs NOT INDEXED WHERE id >= (low + high) / 2 ORDER BY id LIMIT 1)"
+	sqlMidpointCreatedEarlier = "(SELECT created_at < time FROM jobs NOT INDEXED WHERE id >= (low + high) / 2 ORDER BY id LIMIT 1)"
 )
 
-// sqlSegmentCreated is the same for segments, by their first jobs.
-var sqlSegmentCreated = strings.NewReplacer("jobs", "segments", "created_at", "created_from").Replace(sqlCreated)
+// sqlSearchSegmentsByCreationTime is the same for segments, by their first jobs.
+var sqlSearchSegmentsByCreationTime = strings.NewReplacer("jobs", "segments", "created_at", "created_from").Replace(sqlSearchByCreationTime)
 
 // filterFields is a part of a filter that a source may see to.
 type filterFields uint8
 
 const (
-	byNamespace filterFields = 1 << iota
-	byQueue
-	byType
-	byState
-	byCorrelation
-	byPlace = byNamespace | byQueue | byType | byState
+	coversNamespace filterFields = 1 << iota
+	coversQueue
+	coversType
+	coversState
+	coversCorrelationID
+	coversQueueTypeState = coversNamespace | coversQueue | coversType | coversState
 )
 
 // indexSource is the part of a query that says where the filter's jobs are looked for.
@@ -68,8 +68,8 @@ type indexSource struct {
 
 // The most places that a list walks at once, and seeks to find them.
 const (
-	maxPlaces = 128
-	maxSeeks  = 400
+	maxMergedIndexRanges = 128
+	maxIndexSeeks        = 400
 )
 
 // sources are where the filter's jobs are looked for.
@@ -77,27 +77,27 @@ func (x *jobSearch) sources(ctx context.Context) ([]indexSource, error) {
 	f := x.filter
 	switch {
 	case len(f.Schedules) > 0:
-		return x.bySchedule(), nil
+		return x.scheduleSources(), nil
 	case len(f.Batches) > 0:
-		return x.byBatch(), nil
+		return x.batchSources(), nil
 	case f.ErrorGroup != "":
-		if x.schema < schema.Policies {
+		if x.schemaVersion < schema.VersionPolicies {
 			return nil, nil
 		}
-		return []indexSource{{sql: sqlFromErrorGroup, args: []any{string(job.KeyOf(f.Namespace, f.ErrorGroup))}, covers: byNamespace}}, nil
+		return []indexSource{{sql: sqlFromErrorGroup, args: []any{string(job.KeyOf(f.Namespace, f.ErrorGroup))}, covers: coversNamespace}}, nil
 	}
-	packed := x.schema >= schema.Segments && matchesAnyState(f.States, job.Completed)
+	packed := x.schemaVersion >= schema.VersionSegments && matchesAnyState(f.States, job.Completed)
 	var list []indexSource
 	switch {
-	case f.CorrelationID != "" && x.schema >= schema.Policies:
-		list = []indexSource{{sql: sqlFromCorrelation, args: []any{f.CorrelationID}, covers: byCorrelation}}
-	case x.schema >= schema.Policies && (len(f.Queues)+len(f.Types) > 0 || f.Namespace != "" || !x.singleNamespace || slices.Contains(f.States, job.Pending) || slices.Contains(f.States, job.Completed)):
+	case f.CorrelationID != "" && x.schemaVersion >= schema.VersionPolicies:
+		list = []indexSource{{sql: sqlFromCorrelation, args: []any{f.CorrelationID}, covers: coversCorrelationID}}
+	case x.schemaVersion >= schema.VersionPolicies && (len(f.Queues)+len(f.Types) > 0 || f.Namespace != "" || !x.singleNamespace || slices.Contains(f.States, job.Pending) || slices.Contains(f.States, job.Completed)):
 		var err error
-		if list, err = x.byPlaces(ctx); err != nil {
+		if list, err = x.queueTypeSources(ctx); err != nil {
 			return nil, err
 		}
 	default:
-		list = x.byStates()
+		list = x.stateSources()
 	}
 	if packed {
 		list = append(list, indexSource{isSegments: true})
@@ -109,22 +109,22 @@ func matchesAnyState(list []job.State, s job.State) bool {
 	return len(list) == 0 || slices.Contains(list, s)
 }
 
-// bySchedule walks the jobs of schedules, which there are since a version of the schema.
-func (x *jobSearch) bySchedule() (list []indexSource) {
-	if x.schema < schema.Schedules {
+// scheduleSources walks the jobs of schedules, which there are since a version of the schema.
+func (x *jobSearch) scheduleSources() (list []indexSource) {
+	if x.schemaVersion < schema.VersionSchedules {
 		return nil
 	}
 	names := record.KeyStrings(job.KeysOf(x.filter.Namespace, x.filter.Schedules))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		list = append(list, indexSource{sql: sqlFromSchedule, args: []any{name}, covers: byNamespace})
+		list = append(list, indexSource{sql: sqlFromSchedule, args: []any{name}, covers: coversNamespace})
 	}
 	return list
 }
 
-// byBatch walks the jobs of batches, which there are since a version of the schema.
-func (x *jobSearch) byBatch() (list []indexSource) {
-	if x.schema < schema.Policies {
+// batchSources walks the jobs of batches, which there are since a version of the schema.
+func (x *jobSearch) batchSources() (list []indexSource) {
+	if x.schemaVersion < schema.VersionPolicies {
 		return nil
 	}
 	ids := slices.Clone(x.filter.Batches)
@@ -135,62 +135,62 @@ func (x *jobSearch) byBatch() (list []indexSource) {
 	return list
 }
 
-// byPlaces walks the jobs of each queue and type in each state, but for the few that agents
+// queueTypeSources walks the jobs of each queue and type in each state, but for the few that agents
 // have: those are looked at one by one.
-func (x *jobSearch) byPlaces(ctx context.Context) (list []indexSource, err error) {
+func (x *jobSearch) queueTypeSources(ctx context.Context) (list []indexSource, err error) {
 	rest := job.StatesOf(job.States...)
 	if len(x.filter.States) > 0 {
 		rest = job.StatesOf(x.filter.States...)
 	}
 	for _, s := range []job.State{job.Dispatched, job.Running} {
 		if rest.Has(s) {
-			list = append(list, x.byState(s))
+			list = append(list, x.stateSource(s))
 			rest &^= job.StatesOf(s)
 		}
 	}
 	if rest == 0 {
 		return list, nil
 	}
-	places, ok, err := x.places(ctx)
+	ranges, ok, err := x.listQueueTypeStates(ctx)
 	if err != nil || !ok {
-		return x.byStates(), err
+		return x.stateSources(), err
 	}
-	for _, p := range places {
-		list = append(list, indexSource{sql: sqlFromPlace + strconv.Itoa(int(p.state)), args: []any{record.PlaceColumn(p.queue, p.typ)}, covers: byPlace})
+	for _, p := range ranges {
+		list = append(list, indexSource{sql: sqlFromQueueType + strconv.Itoa(int(p.state)), args: []any{record.QueueTypeColumn(p.queue, p.typ)}, covers: coversQueueTypeState})
 	}
 	return list, nil
 }
 
-// byStates walks the jobs in each state, or all of them.
-func (x *jobSearch) byStates() (list []indexSource) {
+// stateSources walks the jobs in each state, or all of them.
+func (x *jobSearch) stateSources() (list []indexSource) {
 	states := job.StatesOf(x.filter.States...)
-	if states == 0 || states.Has(job.Completed) || states.Has(job.Pending) && x.schema >= schema.Policies {
+	if states == 0 || states.Has(job.Completed) || states.Has(job.Pending) && x.schemaVersion >= schema.VersionPolicies {
 		return []indexSource{{sql: sqlFromTable}}
 	}
 	for _, s := range states.List() {
-		list = append(list, x.byState(s))
+		list = append(list, x.stateSource(s))
 	}
 	return list
 }
 
-func (x *jobSearch) byState(s job.State) indexSource {
+func (x *jobSearch) stateSource(s job.State) indexSource {
 	if s == job.Pending {
-		return indexSource{sql: sqlFromPending, covers: byState}
+		return indexSource{sql: sqlFromPending, covers: coversState}
 	}
-	return indexSource{sql: sqlFromState + strconv.Itoa(int(s)), covers: byState}
+	return indexSource{sql: sqlFromState + strconv.Itoa(int(s)), covers: coversState}
 }
 
-// placeKey is what jobs_place orders by.
-type placeKey struct {
+// queueTypeState is what jobs_place orders by.
+type queueTypeState struct {
 	queue job.Key
 	typ   string
 	state job.State
 }
 
-// places lists those in which there are jobs that the filter may select; false when they
+// listQueueTypeStates lists those in which there are jobs that the filter may select; false when they
 // are too many to walk each on its own.
-func (x *jobSearch) places(ctx context.Context) (list []placeKey, ok bool, err error) {
-	w := placeWalk{search: x, ctx: ctx, seeks: maxSeeks}
+func (x *jobSearch) listQueueTypeStates(ctx context.Context) (list []queueTypeState, ok bool, err error) {
+	w := queueTypeScanner{search: x, ctx: ctx, seeksLeft: maxIndexSeeks}
 	f := x.filter
 	if len(f.Queues) > 0 {
 		queues := job.KeysOf(f.Namespace, f.Queues)
@@ -207,7 +207,7 @@ func (x *jobSearch) places(ctx context.Context) (list []placeKey, ok bool, err e
 		at = job.Key(prefix)
 	}
 	for w.withinBudget() {
-		p, found := w.seek(sqlNextPlace, string(at), afterAllPlaces)
+		p, found := w.seek(sqlNextQueueType, string(at), maxQueueTypeColumn)
 		namespace, _ := p.queue.Split()
 		switch {
 		case !found || prefix != "" && !strings.HasPrefix(string(p.queue), prefix):
@@ -217,68 +217,68 @@ func (x *jobSearch) places(ctx context.Context) (list []placeKey, ok bool, err e
 			continue
 		}
 		w.walkQueue(p.queue)
-		at = job.Key(record.EndOfQueue(p.queue))
+		at = job.Key(record.QueueUpperBound(p.queue))
 	}
 	return nil, false, w.err
 }
 
-// placeWalk finds places with a bounded number of seeks.
-type placeWalk struct {
-	search *jobSearch
-	ctx    context.Context //nolint:containedctx // of one call of places
-	seeks  int
-	found  []placeKey
-	err    error
+// queueTypeScanner finds places with a bounded number of seeks.
+type queueTypeScanner struct {
+	search    *jobSearch
+	ctx       context.Context //nolint:containedctx // of one call of places
+	seeksLeft int
+	found     []queueTypeState
+	err       error
 }
 
-func (w *placeWalk) withinBudget() bool {
-	return w.err == nil && w.seeks > 0 && len(w.found) <= maxPlaces
+func (w *queueTypeScanner) withinBudget() bool {
+	return w.err == nil && w.seeksLeft > 0 && len(w.found) <= maxMergedIndexRanges
 }
 
-func (w *placeWalk) seek(query string, args ...any) (p placeKey, found bool) {
+func (w *queueTypeScanner) seek(query string, args ...any) (p queueTypeState, found bool) {
 	if !w.withinBudget() {
 		return p, false
 	}
-	w.seeks--
+	w.seeksLeft--
 	w.err = database.SelectRows(w.ctx, w.search.q, query, args, func(r database.Row) (bool, error) {
 		found = true
 		var at string
 		err := r.Scan(&at, &p.state)
-		p.queue, p.typ = record.SplitPlace(at)
+		p.queue, p.typ = record.SplitQueueTypeColumn(at)
 		return false, err
 	})
 	return p, found && w.err == nil
 }
 
 // walkQueue finds the places of a queue.
-func (w *placeWalk) walkQueue(queue job.Key) {
+func (w *queueTypeScanner) walkQueue(queue job.Key) {
 	f := w.search.filter
 	if len(f.Types) > 0 {
 		types := slices.Clone(f.Types)
 		slices.Sort(types)
 		for _, t := range slices.Compact(types) {
-			w.walkStates(placeKey{queue: queue, typ: t})
+			w.walkStates(queueTypeState{queue: queue, typ: t})
 		}
 		return
 	}
-	p, found := w.seek(sqlNextPlace, record.PlaceColumn(queue, ""), record.EndOfQueue(queue))
+	p, found := w.seek(sqlNextQueueType, record.QueueTypeColumn(queue, ""), record.QueueUpperBound(queue))
 	for found {
 		w.add(p)
 		w.walkStates(p)
-		p, found = w.seek(sqlNextPlace, record.PlaceColumn(queue, p.typ), record.EndOfQueue(queue))
+		p, found = w.seek(sqlNextQueueType, record.QueueTypeColumn(queue, p.typ), record.QueueUpperBound(queue))
 	}
 }
 
 // walkStates finds the places of a queue and type behind one.
-func (w *placeWalk) walkStates(p placeKey) {
-	p, found := w.seek(sqlNextPlaceState, record.PlaceColumn(p.queue, p.typ), int64(p.state))
+func (w *queueTypeScanner) walkStates(p queueTypeState) {
+	p, found := w.seek(sqlNextStateOfQueueType, record.QueueTypeColumn(p.queue, p.typ), int64(p.state))
 	for found {
 		w.add(p)
-		p, found = w.seek(sqlNextPlaceState, record.PlaceColumn(p.queue, p.typ), int64(p.state))
+		p, found = w.seek(sqlNextStateOfQueueType, record.QueueTypeColumn(p.queue, p.typ), int64(p.state))
 	}
 }
 
-func (w *placeWalk) add(p placeKey) {
+func (w *queueTypeScanner) add(p queueTypeState) {
 	if matchesAnyState(w.search.filter.States, p.state) {
 		w.found = append(w.found, p)
 	}
@@ -287,7 +287,7 @@ func (w *placeWalk) add(p placeKey) {
 // idBoundsByCreation returns the bounds of the ids that were created when the filter says, both excluded.
 // query is that for rows or for segments.
 func (x *jobSearch) idBoundsByCreation(ctx context.Context, query string) (low, high job.ID, err error) {
-	low, high = x.low, x.high
+	low, high = x.lowID, x.highID
 	around := func(t job.Time) (before, next job.ID) {
 		if t != 0 && err == nil {
 			err = x.q.QueryRowContext(ctx, query, int64(t)).Scan(&before, &next)
@@ -300,9 +300,9 @@ func (x *jobSearch) idBoundsByCreation(ctx context.Context, query string) (low, 
 	return max(low, before), min(high, next), err
 }
 
-// conditions are what SQL has to see to of a filter, beyond what a source does. When a job
+// remainingConditionsSQL are what SQL has to see to of a filter, beyond what a source does. When a job
 // was created is in the bounds of the ids.
-func (x *jobSearch) conditions(s *indexSource) (text string, args []any) {
+func (x *jobSearch) remainingConditionsSQL(s *indexSource) (text string, args []any) {
 	f := x.filter
 	var b strings.Builder
 	cond := func(on bool, text string, values ...any) {
@@ -316,17 +316,17 @@ func (x *jobSearch) conditions(s *indexSource) (text string, args []any) {
 			cond(true, column+" IN ("+strings.Repeat("?, ", len(values)-1)+"?)", toAnySlice(values)...)
 		}
 	}
-	if s.covers&byNamespace == 0 {
+	if s.covers&coversNamespace == 0 {
 		cond(f.Namespace == "" && !x.singleNamespace, "instr(place, '~') = 0") // see job.Key
 		cond(f.Namespace != "", "place >= ? || '~' AND place < ? || x'7f'", f.Namespace, f.Namespace)
 	}
-	if s.covers&byQueue == 0 {
+	if s.covers&coversQueue == 0 {
 		in("substr(place, 1, instr(place, ' ') - 1)", record.KeyStrings(job.KeysOf(f.Namespace, f.Queues)))
 	}
-	if s.covers&byType == 0 {
+	if s.covers&coversType == 0 {
 		in("type", f.Types)
 	}
-	cond(s.covers&byState == 0 && len(f.States) > 0, stateInSQL(f.States))
+	cond(s.covers&coversState == 0 && len(f.States) > 0, stateInSQL(f.States))
 	if len(f.Batches) > 0 && len(f.Schedules) > 0 { // else the source says it
 		ids := make([]string, len(f.Batches))
 		for i, id := range f.Batches {
@@ -339,10 +339,10 @@ func (x *jobSearch) conditions(s *indexSource) (text string, args []any) {
 	for _, t := range f.Tags {
 		cond(true, "instr(tags, ?) > 0", "|"+t+"|")
 	}
-	cond(f.CorrelationID != "" && s.covers&byCorrelation == 0, "correlation_id = ?", f.CorrelationID)
+	cond(f.CorrelationID != "" && s.covers&coversCorrelationID == 0, "correlation_id = ?", f.CorrelationID)
 	cond(f.FinishedAfter != 0, "finished_at >= ?", int64(f.FinishedAfter))
 	cond(f.FinishedBefore != 0, "finished_at < ?", int64(f.FinishedBefore))
-	return record.AdaptToSchema(x.schema, b.String()), args
+	return record.AdaptToSchema(x.schemaVersion, b.String()), args
 }
 
 func toAnySlice(list []string) []any {

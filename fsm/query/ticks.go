@@ -13,7 +13,7 @@ const sqlTicks = "SELECT doc FROM ticks WHERE schedule = ? AND seq < ? ORDER BY 
 // Ticks lists up to limit entries of a schedule's history, newest first, before a sequence number
 // or from the newest if that is 0. It may miss changes since the last flush.
 func (rd *Reader) Ticks(ctx context.Context, schedule job.Key, before int64, limit int) ([]*job.Tick, error) {
-	if rd.live.SchemaVersion() < schema.Schedules {
+	if rd.live.SchemaVersion() < schema.VersionSchedules {
 		return nil, nil
 	}
 	if before == 0 {

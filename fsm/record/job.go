@@ -42,11 +42,11 @@ func CollectedPayload(c *job.Collected) job.JSON {
 	return append(b, ']')
 }
 
-// Prerequisites returns the jobs that a new job may have to wait for: behind, unless it is zero,
+// JobsToWaitFor returns the jobs that a new job may have to wait for: behind, unless it is zero,
 // and its dependencies except those in done.
-func Prerequisites(s *job.Spec, behind job.ID, done []job.ID) (on []job.ID) {
-	if behind != 0 {
-		on = append(on, behind)
+func JobsToWaitFor(s *job.Spec, predecessor job.ID, done []job.ID) (on []job.ID) {
+	if predecessor != 0 {
+		on = append(on, predecessor)
 	}
 	if s.DependsOn == nil {
 		return on

@@ -12,22 +12,22 @@ import (
 // baseJobColumns are the columns of jobs in schema version 1.
 const baseJobColumns = "id, state, queue, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc"
 
-// DocColumn is the position of the document among the values of BindJob.
-const DocColumn = 14
+// DocColumnIndex is the position of the document among the values of BindJob.
+const DocColumnIndex = 14
 
 // JobColumns returns the columns of the table jobs in a schema version, in the order of BindJob.
 func JobColumns(version int) string {
 	columns := baseJobColumns
-	if version >= schema.Policies {
+	if version >= schema.VersionPolicies {
 		columns = strings.Replace(columns, "queue", "place", 1)
 	}
-	if version >= schema.Schedules {
+	if version >= schema.VersionSchedules {
 		columns += ", schedule"
 	}
-	if version >= schema.Settings {
+	if version >= schema.VersionSettings {
 		columns += ", keyed"
 	}
-	if version >= schema.Policies {
+	if version >= schema.VersionPolicies {
 		columns += ", batch, error_group, claims"
 	}
 	return columns
@@ -58,40 +58,40 @@ func BindJob(args []driver.NamedValue, j *job.Job, doc []byte) {
 		args[12].Value = "|" + strings.Join(j.Tags, "|") + "|"
 	}
 	args[13].Value = NullIfZero(j.CorrelationID)
-	args[DocColumn].Value = doc
+	args[DocColumnIndex].Value = doc
 	if len(args) > 15 { // since schema 2; before it no schedule has made a job
 		args[15].Value = NullIfZero(string(j.ScheduleKey()))
 	}
 	if len(args) > 16 { // since schema 3
-		args[16].Value = NullIfZero(KeyedColumn(j))
+		args[16].Value = NullIfZero(KeyRetentionColumn(j))
 	}
 	if len(args) > 17 { // since schema 6
-		args[2].Value = PlaceColumn(j.QueueKey(), j.Type)
+		args[2].Value = QueueTypeColumn(j.QueueKey(), j.Type)
 		args[17].Value = NullIfZero(int64(j.Batch))
 		args[18].Value = nil
 		if j.ErrorGroup != "" {
 			args[18].Value = string(job.KeyOf(j.Namespace, j.ErrorGroup))
 		}
-		args[19].Value = ClaimsColumn(model.ConstraintKeyOf(j.Spec))
+		args[19].Value = ConstraintKeyColumn(model.ConstraintKeyOf(j.Spec))
 	}
 }
 
-// PlaceColumn returns the column place, which indexes jobs by queue and type. The separator is a
+// QueueTypeColumn returns the column place, which indexes jobs by queue and type. The separator is a
 // space, which sorts before every character of a name.
-func PlaceColumn(queue job.Key, typ string) string { return string(queue) + " " + typ }
+func QueueTypeColumn(queue job.Key, typ string) string { return string(queue) + " " + typ }
 
-// SplitPlace is the inverse of PlaceColumn.
-func SplitPlace(place string) (queue job.Key, typ string) {
-	q, typ, _ := strings.Cut(place, " ")
+// SplitQueueTypeColumn is the inverse of QueueTypeColumn.
+func SplitQueueTypeColumn(column string) (queue job.Key, typ string) {
+	q, typ, _ := strings.Cut(column, " ")
 	return job.Key(q), typ
 }
 
-// EndOfQueue returns a value that sorts after all places of a queue and before those of the next
+// QueueUpperBound returns a value that sorts after all places of a queue and before those of the next
 // one.
-func EndOfQueue(queue job.Key) string { return string(queue) + "!" }
+func QueueUpperBound(queue job.Key) string { return string(queue) + "!" }
 
-// ClaimsColumn returns the column claims, which is NULL for a job without constraints.
-func ClaimsColumn(k model.ConstraintKey) any {
+// ConstraintKeyColumn returns the column claims, which is NULL for a job without constraints.
+func ConstraintKeyColumn(k model.ConstraintKey) any {
 	if k == "" {
 		return nil
 	}
@@ -101,15 +101,15 @@ func ClaimsColumn(k model.ConstraintKey) any {
 // AdaptToSchema rewrites a query on jobs for a schema before schema.Policies, which has neither
 // place nor claims. The result is slower, but is needed only until all nodes are upgraded.
 func AdaptToSchema(version int, query string) string {
-	if version >= schema.Policies {
+	if version >= schema.VersionPolicies {
 		return query
 	}
 	return strings.NewReplacer("place", "(queue || ' ' || type)", "claims", "NULL").Replace(query)
 }
 
-// KeyedColumn returns the column keyed. Bit 0 is set if the job has an idempotency key, and the
+// KeyRetentionColumn returns the column keyed. Bit 0 is set if the job has an idempotency key, and the
 // other bits hold DedupKeyExpiry.
-func KeyedColumn(j *job.Job) (n int64) {
+func KeyRetentionColumn(j *job.Job) (n int64) {
 	if j.IdempotencyKey != "" {
 		n = 1
 	}

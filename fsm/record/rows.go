@@ -31,8 +31,8 @@ type TickKey struct {
 type LogHead struct {
 	// Chunks are in the order of their lines: first Head of them, which are never
 	// cut, then those of the tail.
-	Chunks []ChunkRef `msg:"c"`
-	Head   int        `msg:"h,omitempty"`
+	Chunks         []ChunkRef `msg:"c"`
+	HeadChunkCount int        `msg:"h,omitempty"`
 	// HeadBytes and TailBytes count the text of the kept lines. HeadFull is set by
 	// the first line that no longer fitted.
 	HeadBytes int64 `msg:"hb,omitempty"`
@@ -41,9 +41,9 @@ type LogHead struct {
 	// LastSeq is the newest line's; lines up to it that come again are dropped. All
 	// lines up to it are kept, or counted as missing here or by the line after them.
 	LastSeq int64 `msg:"s,omitempty"`
-	// CutLines and CutBytes are what is missing between head and tail.
-	CutLines int64 `msg:"cl,omitempty"`
-	CutBytes int64 `msg:"cb,omitempty"`
+	// DroppedLines and DroppedBytes are what is missing between head and tail.
+	DroppedLines int64 `msg:"cl,omitempty"`
+	DroppedBytes int64 `msg:"cb,omitempty"`
 }
 
 // ChunkRef summarizes one chunk of a log.
@@ -51,9 +51,9 @@ type ChunkRef struct {
 	ID    int64 `msg:"i"`
 	Lines int   `msg:"l"`
 	Bytes int   `msg:"b"`
-	// Cut and CutBytes are what is missing between its lines and before them.
-	Cut      int64 `msg:"c,omitempty"`
-	CutBytes int64 `msg:"cb,omitempty"`
+	// DroppedLines and DroppedBytes are what is missing between its lines and before them.
+	DroppedLines int64 `msg:"c,omitempty"`
+	DroppedBytes int64 `msg:"cb,omitempty"`
 }
 
 // QueueInfo is a queue with its number of jobs in each state.
@@ -74,11 +74,11 @@ type TypeCounts struct {
 	Type      string `msg:"t"`
 	// Counts is indexed by job.State; index 0 is not used.
 	Counts [10]int64 `msg:"c"`
-	// Completed counts jobs, and Failed attempts that failed or timed out: each is a RecentCounts.
-	Completed [7]uint64 `msg:"d"`
-	Failed    [7]uint64 `msg:"f"`
-	// After is set in the row that has no queue: only jobs after it are counted.
-	After job.ID `msg:"a,omitempty"`
+	// RecentCompleted counts jobs, and Failed attempts that failed or timed out: each is a RecentCounts.
+	RecentCompleted [7]uint64 `msg:"d"`
+	RecentFailed    [7]uint64 `msg:"f"`
+	// CountedAfterID is set in the row that has no queue: only jobs after it are counted.
+	CountedAfterID job.ID `msg:"a,omitempty"`
 }
 
 // ErrorGroup counts the dead letters of a queue that have the same type and failed in the same way.
@@ -91,20 +91,20 @@ type ErrorGroup struct {
 	// Message is that of the newest.
 	Message string `msg:"m,omitempty"`
 	Count   int64  `msg:"c"`
-	// First and Last are when the first and the last of them ended, those included that are
+	// FirstFailedAt and Last are when the first and the last of them ended, those included that are
 	// no dead letters any more; Newest is the last one.
-	First  job.Time `msg:"fa"`
-	Last   job.Time `msg:"la"`
-	Newest job.ID   `msg:"n"`
+	FirstFailedAt job.Time `msg:"fa"`
+	LastFailedAt  job.Time `msg:"la"`
+	NewestJob     job.ID   `msg:"n"`
 }
 
-// Waiting returns the number of pending jobs.
-func (q QueueInfo) Waiting() int64 { return q.Counts[job.Pending] }
+// PendingCount returns the number of pending jobs.
+func (q QueueInfo) PendingCount() int64 { return q.Counts[job.Pending] }
 
 // RateRow holds the earliest time at which the next job with a rate limit key may start.
 type RateRow struct {
-	// Next is in microseconds of the log's clock.
-	Next int64 `msg:"n"`
+	// NextStartMicros is in microseconds of the log's clock.
+	NextStartMicros int64 `msg:"n"`
 }
 
 // StickyRow records which agent holds a sticky key.

@@ -14,11 +14,11 @@ func (z *ChunkRef) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(5)
 	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
-	if z.Cut == 0 {
+	if z.DroppedLines == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.CutBytes == 0 {
+	if z.DroppedBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -39,12 +39,12 @@ func (z *ChunkRef) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
-			o = msgp.AppendInt64(o, z.Cut)
+			o = msgp.AppendInt64(o, z.DroppedLines)
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
-			o = msgp.AppendInt64(o, z.CutBytes)
+			o = msgp.AppendInt64(o, z.DroppedBytes)
 		}
 	}
 	return
@@ -87,13 +87,13 @@ func (z *ChunkRef) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "c":
-			z.Cut, bts, err = msgp.ReadInt64Bytes(bts)
+			z.DroppedLines, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Cut")
 				return
 			}
 		case "cb":
-			z.CutBytes, bts, err = msgp.ReadInt64Bytes(bts)
+			z.DroppedBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "CutBytes")
 				return
@@ -169,13 +169,13 @@ func (z *ErrorGroup) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendInt64(o, z.Count)
 		// string "fa"
 		o = append(o, 0xa2, 0x66, 0x61)
-		o = msgp.AppendInt64(o, int64(z.First))
+		o = msgp.AppendInt64(o, int64(z.FirstFailedAt))
 		// string "la"
 		o = append(o, 0xa2, 0x6c, 0x61)
-		o = msgp.AppendInt64(o, int64(z.Last))
+		o = msgp.AppendInt64(o, int64(z.LastFailedAt))
 		// string "n"
 		o = append(o, 0xa1, 0x6e)
-		o = msgp.AppendInt64(o, int64(z.Newest))
+		o = msgp.AppendInt64(o, int64(z.NewestJob))
 	}
 	return
 }
@@ -248,7 +248,7 @@ func (z *ErrorGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "First")
 					return
 				}
-				z.First = job.Time(zb0002)
+				z.FirstFailedAt = job.Time(zb0002)
 			}
 		case "la":
 			{
@@ -258,7 +258,7 @@ func (z *ErrorGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Last")
 					return
 				}
-				z.Last = job.Time(zb0003)
+				z.LastFailedAt = job.Time(zb0003)
 			}
 		case "n":
 			{
@@ -268,7 +268,7 @@ func (z *ErrorGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Newest")
 					return
 				}
-				z.Newest = job.ID(zb0004)
+				z.NewestJob = job.ID(zb0004)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -375,7 +375,7 @@ func (z *LogHead) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(8)
 	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
-	if z.Head == 0 {
+	if z.HeadChunkCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -395,11 +395,11 @@ func (z *LogHead) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.CutLines == 0 {
+	if z.DroppedLines == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.CutBytes == 0 {
+	if z.DroppedBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
@@ -421,7 +421,7 @@ func (z *LogHead) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "h"
 			o = append(o, 0xa1, 0x68)
-			o = msgp.AppendInt(o, z.Head)
+			o = msgp.AppendInt(o, z.HeadChunkCount)
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "hb"
@@ -446,12 +446,12 @@ func (z *LogHead) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "cl"
 			o = append(o, 0xa2, 0x63, 0x6c)
-			o = msgp.AppendInt64(o, z.CutLines)
+			o = msgp.AppendInt64(o, z.DroppedLines)
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
-			o = msgp.AppendInt64(o, z.CutBytes)
+			o = msgp.AppendInt64(o, z.DroppedBytes)
 		}
 	}
 	return
@@ -495,7 +495,7 @@ func (z *LogHead) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "h":
-			z.Head, bts, err = msgp.ReadIntBytes(bts)
+			z.HeadChunkCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Head")
 				return
@@ -525,13 +525,13 @@ func (z *LogHead) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "cl":
-			z.CutLines, bts, err = msgp.ReadInt64Bytes(bts)
+			z.DroppedLines, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "CutLines")
 				return
 			}
 		case "cb":
-			z.CutBytes, bts, err = msgp.ReadInt64Bytes(bts)
+			z.DroppedBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "CutBytes")
 				return
@@ -668,7 +668,7 @@ func (z RateRow) MarshalMsg(b []byte) (o []byte, err error) {
 	// map header, size 1
 	// string "n"
 	o = append(o, 0x81, 0xa1, 0x6e)
-	o = msgp.AppendInt64(o, z.Next)
+	o = msgp.AppendInt64(o, z.NextStartMicros)
 	return
 }
 
@@ -691,7 +691,7 @@ func (z *RateRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "n":
-			z.Next, bts, err = msgp.ReadInt64Bytes(bts)
+			z.NextStartMicros, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Next")
 				return
@@ -790,7 +790,7 @@ func (z *TypeCounts) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.After == 0 {
+	if z.CountedAfterID == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -819,19 +819,19 @@ func (z *TypeCounts) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "d"
 		o = append(o, 0xa1, 0x64)
 		o = msgp.AppendArrayHeader(o, uint32(7))
-		for za0002 := range z.Completed {
-			o = msgp.AppendUint64(o, z.Completed[za0002])
+		for za0002 := range z.RecentCompleted {
+			o = msgp.AppendUint64(o, z.RecentCompleted[za0002])
 		}
 		// string "f"
 		o = append(o, 0xa1, 0x66)
 		o = msgp.AppendArrayHeader(o, uint32(7))
-		for za0003 := range z.Failed {
-			o = msgp.AppendUint64(o, z.Failed[za0003])
+		for za0003 := range z.RecentFailed {
+			o = msgp.AppendUint64(o, z.RecentFailed[za0003])
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
-			o = msgp.AppendInt64(o, int64(z.After))
+			o = msgp.AppendInt64(o, int64(z.CountedAfterID))
 		}
 	}
 	return
@@ -902,8 +902,8 @@ func (z *TypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ArrayError{Wanted: uint32(7), Got: zb0003}
 				return
 			}
-			for za0002 := range z.Completed {
-				z.Completed[za0002], bts, err = msgp.ReadUint64Bytes(bts)
+			for za0002 := range z.RecentCompleted {
+				z.RecentCompleted[za0002], bts, err = msgp.ReadUint64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Completed", za0002)
 					return
@@ -920,8 +920,8 @@ func (z *TypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ArrayError{Wanted: uint32(7), Got: zb0004}
 				return
 			}
-			for za0003 := range z.Failed {
-				z.Failed[za0003], bts, err = msgp.ReadUint64Bytes(bts)
+			for za0003 := range z.RecentFailed {
+				z.RecentFailed[za0003], bts, err = msgp.ReadUint64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Failed", za0003)
 					return
@@ -935,7 +935,7 @@ func (z *TypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "After")
 					return
 				}
-				z.After = job.ID(zb0005)
+				z.CountedAfterID = job.ID(zb0005)
 			}
 		default:
 			bts, err = msgp.Skip(bts)

@@ -41,8 +41,8 @@ func RunKeyColumn(r *job.Run) any {
 // RunConcurrencyKey returns the value of the column key for a workflow and a concurrency key.
 func RunConcurrencyKey(workflow job.Key, key string) string { return string(workflow) + "\n" + key }
 
-// ActsColumn returns the column acts, which is 1 if the leader itself performs a step of the run.
-func ActsColumn(r *job.Run) int64 {
+// NeedsLeaderColumn returns the column acts, which is 1 if the leader itself performs a step of the run.
+func NeedsLeaderColumn(r *job.Run) int64 {
 	if r.NeedsLeader {
 		return 1
 	}

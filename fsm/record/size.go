@@ -34,7 +34,7 @@ func RunSize(r *job.Run) int {
 		n += 16 + len(tag)
 	}
 	if r.Chain != nil {
-		for _, name := range r.Chain.Workflows {
+		for _, name := range r.Chain.AncestorWorkflows {
 			n += 16 + len(name)
 		}
 	}

@@ -28,9 +28,9 @@ func Migrations() []Migration {
 	}
 }
 
-// Newest is the highest schema version that this build supports. The leader migrates the cluster to
+// NewestVersion is the highest schema version that this build supports. The leader migrates the cluster to
 // it once every node supports it.
-var Newest = LastVersion(Migrations())
+var NewestVersion = LastVersion(Migrations())
 
 // LastVersion returns the version that a list of migrations ends with.
 func LastVersion(list []Migration) int { return list[len(list)-1].Version }

@@ -18,7 +18,7 @@ import (
 )
 
 //go:embed web/index.html web/*.css web/*.js web/*.svg web/lib/*.js web/pages/*.js web/vendor/*.mjs web/vendor/lazy/*.mjs
-var embedded embed.FS
+var webFiles embed.FS
 
 // ContentSecurityPolicy is the Content-Security-Policy of the page: script and style come from the node
 // alone, as files, and no text becomes script.
@@ -30,17 +30,17 @@ const AssetPrefix = "/dashboard/"
 
 // Site is the page with its files, as they are sent. It is safe for concurrent use.
 type Site struct {
-	index *asset
-	files map[string]*asset
-	// version names all of the files together. It stands in their addresses, so a browser may keep them for
+	indexPage *asset
+	files     map[string]*asset
+	// contentHash names all of the files together. It stands in their addresses, so a browser may keep them for
 	// ever, and never mixes those of two versions of the program.
-	version string
+	contentHash string
 }
 
 // asset is one file with all that is sent with it.
 type asset struct {
-	contentType string
-	plain       []byte
+	contentType  string
+	uncompressed []byte
 	// gzipped returns plain compressed, which is done when the file is first asked for.
 	gzipped func() []byte
 	etag    string
@@ -57,7 +57,7 @@ var contentTypes = map[string]string{
 
 // Load returns the dashboard that is in the binary. The work is done at the first call.
 var Load = sync.OnceValue(func() *Site {
-	s, err := load(embedded)
+	s, err := load(webFiles)
 	if err != nil {
 		panic(err) // the files are part of the program
 	}
@@ -83,15 +83,15 @@ func load(from fs.FS) (*Site, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the dashboard: %w", err)
 	}
-	s.version = hex.EncodeToString(sum.Sum(nil))[:12]
+	s.contentHash = hex.EncodeToString(sum.Sum(nil))[:12]
 	index := s.files["index.html"]
 	delete(s.files, "index.html")
-	s.index, err = newAsset("index.html", s.expandTemplate(index.plain))
+	s.indexPage, err = newAsset("index.html", s.expandTemplate(index.uncompressed))
 	return s, err
 }
 
 func newAsset(name string, content []byte) (*asset, error) {
-	f := &asset{contentType: contentTypes[path.Ext(name)], plain: content, etag: fmt.Sprintf("%x", sha256.Sum256(content))[:16]}
+	f := &asset{contentType: contentTypes[path.Ext(name)], uncompressed: content, etag: fmt.Sprintf("%x", sha256.Sum256(content))[:16]}
 	if f.contentType == "" {
 		return nil, fmt.Errorf("%s: files of this kind have no type", name)
 	}
@@ -115,7 +115,7 @@ func (s *Site) expandTemplate(page []byte) []byte {
 		}
 	}
 	slices.Sort(first)
-	base := strings.TrimPrefix(AssetPrefix, "/") + s.version
+	base := strings.TrimPrefix(AssetPrefix, "/") + s.contentHash
 	var preload strings.Builder
 	for _, name := range first {
 		fmt.Fprintf(&preload, "<link rel=\"modulepreload\" href=\"%s/%s\">\n", base, html.EscapeString(name))
@@ -131,7 +131,7 @@ func (s *Site) ServePage(w http.ResponseWriter, r *http.Request) {
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cache-Control", "no-cache")
-	s.index.serve(w, r)
+	s.indexPage.serve(w, r)
 }
 
 // ServeFile answers with one of the files, and reports whether there is one of that name. Another version than this
@@ -144,7 +144,7 @@ func (s *Site) ServeFile(w http.ResponseWriter, r *http.Request, version, name s
 	h := w.Header()
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
-	if version == s.version {
+	if version == s.contentHash {
 		h.Set("Cache-Control", "public, max-age=31536000, immutable")
 	}
 	f.serve(w, r)
@@ -155,7 +155,7 @@ func (f *asset) serve(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Type", f.contentType)
 	h.Add("Vary", "Accept-Encoding")
-	body, tag := f.plain, f.etag
+	body, tag := f.uncompressed, f.etag
 	if acceptsGzip(r.Header.Get("Accept-Encoding")) {
 		h.Set("Content-Encoding", "gzip")
 		body, tag = f.gzipped(), f.etag+"-gzip"

@@ -40,7 +40,7 @@ func TestVendoredFilesMatchReleases(t *testing.T) {
 	known := map[string]bool{}
 	for _, v := range list {
 		known[v.File] = true
-		served, err := embedded.ReadFile("web/vendor/" + v.File)
+		served, err := webFiles.ReadFile("web/vendor/" + v.File)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -59,8 +59,8 @@ func TestVendoredFilesMatchReleases(t *testing.T) {
 		if v.License != "MIT" && v.License != "Apache-2.0" {
 			t.Errorf("%s has the licence %q", v.Package, v.License)
 		}
-		licence := "web/vendor/LICENSE." + strings.ReplaceAll(strings.TrimPrefix(v.Package, "@"), "/", "-")
-		if _, err := os.Stat(licence); err != nil {
+		license := "web/vendor/LICENSE." + strings.ReplaceAll(strings.TrimPrefix(v.Package, "@"), "/", "-")
+		if _, err := os.Stat(license); err != nil {
 			t.Error(err)
 		}
 	}
@@ -81,7 +81,7 @@ func TestImportsResolve(t *testing.T) {
 		if path.Dir(name) == "vendor/lazy" {
 			find = statements // their comments have examples
 		}
-		for _, m := range find.FindAllSubmatch(f.plain, -1) {
+		for _, m := range find.FindAllSubmatch(f.uncompressed, -1) {
 			if to := path.Join(path.Dir(name), string(m[1])); s.files[to] == nil || !strings.HasPrefix(string(m[1]), ".") {
 				t.Errorf("%s imports %s, which is not there", name, m[1])
 			}
@@ -89,18 +89,18 @@ func TestImportsResolve(t *testing.T) {
 	}
 }
 
-// TestSize bounds what a browser has to load, without what is loaded when it is used.
-func TestSize(t *testing.T) {
-	const most = 300 << 10
-	size := len(Load().index.gzipped())
+// TestBundleSizeLimit bounds what a browser has to load, without what is loaded when it is used.
+func TestBundleSizeLimit(t *testing.T) {
+	const maxBytes = 300 << 10
+	size := len(Load().indexPage.gzipped())
 	for name, f := range Load().files {
 		if path.Dir(name) != "vendor/lazy" {
 			size += len(f.gzipped())
 		}
 	}
 	t.Logf("%d bytes", size)
-	if size > most {
-		t.Errorf("the dashboard has %d bytes compressed; the limit is %d", size, most)
+	if size > maxBytes {
+		t.Errorf("the dashboard has %d bytes compressed; the limit is %d", size, maxBytes)
 	}
 }
 
@@ -114,7 +114,7 @@ func get(serve func(w http.ResponseWriter, r *http.Request), headers ...string) 
 	return w.Result()
 }
 
-func body(t *testing.T, r io.Reader) string {
+func readBody(t *testing.T, r io.Reader) string {
 	t.Helper()
 	b, err := io.ReadAll(r)
 	if err != nil {
@@ -126,10 +126,10 @@ func body(t *testing.T, r io.Reader) string {
 func TestServePage(t *testing.T) {
 	s := Load()
 	r := get(s.ServePage)
-	page := body(t, r.Body)
+	page := readBody(t, r.Body)
 	for _, m := range regexp.MustCompile(`(?:href|src)="([^"]+)"`).FindAllStringSubmatch(page, -1) {
-		name, ours := strings.CutPrefix("/"+m[1], AssetPrefix+s.version+"/")
-		if m[1] != "docs" && (!ours || s.files[name] == nil) {
+		name, hasPrefix := strings.CutPrefix("/"+m[1], AssetPrefix+s.contentHash+"/")
+		if m[1] != "docs" && (!hasPrefix || s.files[name] == nil) {
 			t.Errorf("the page wants %s, which is not there", m[1])
 		}
 	}
@@ -139,7 +139,7 @@ func TestServePage(t *testing.T) {
 	if policy := r.Header.Get("Content-Security-Policy"); !strings.Contains(policy, "script-src 'self';") || strings.Contains(policy, "unsafe") {
 		t.Errorf("the policy is %q", policy)
 	}
-	if again := get(s.ServePage, "If-None-Match", r.Header.Get("ETag")); again.StatusCode != http.StatusNotModified || body(t, again.Body) != "" {
+	if again := get(s.ServePage, "If-None-Match", r.Header.Get("ETag")); again.StatusCode != http.StatusNotModified || readBody(t, again.Body) != "" {
 		t.Errorf("who has the page gets it again: %d", again.StatusCode)
 	}
 }
@@ -153,13 +153,13 @@ func TestServeFile(t *testing.T) {
 			}
 		}
 	}
-	plain := get(file(s.version, "style.css"))
-	packed := get(file(s.version, "style.css"), "Accept-Encoding", "br, gzip")
+	plain := get(file(s.contentHash, "style.css"))
+	packed := get(file(s.contentHash, "style.css"), "Accept-Encoding", "br, gzip")
 	z, err := gzip.NewReader(packed.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := body(t, plain.Body); want == "" || body(t, z) != want {
+	if want := readBody(t, plain.Body); want == "" || readBody(t, z) != want {
 		t.Error("the compressed file is another one")
 	}
 	if !strings.Contains(packed.Header.Get("Cache-Control"), "immutable") {
@@ -169,7 +169,7 @@ func TestServeFile(t *testing.T) {
 		t.Errorf("a file of another version is answered with %v", other.Header)
 	}
 	for _, name := range []string{"", "index.html", "../dashboard.go", "lib", "vendor/vendor.json", "vendor/preact.d.mts"} {
-		if s.ServeFile(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", http.NoBody), s.version, name) {
+		if s.ServeFile(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", http.NoBody), s.contentHash, name) {
 			t.Errorf("%q is served", name)
 		}
 	}

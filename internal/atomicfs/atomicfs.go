@@ -36,19 +36,19 @@ func LockPath(dir string) string { return filepath.Join(dir, "lock") }
 
 func checkOwner(dir, owner string) error {
 	name := filepath.Join(dir, "owner")
-	was, err := os.ReadFile(name)
+	previousOwner, err := os.ReadFile(name)
 	if errors.Is(err, os.ErrNotExist) {
 		return WriteFile(name, []byte(owner))
 	}
-	if err == nil && string(was) != owner {
-		return fmt.Errorf("it belongs to %q; give %q a folder of its own", was, owner)
+	if err == nil && string(previousOwner) != owner {
+		return fmt.Errorf("it belongs to %q; give %q a folder of its own", previousOwner, owner)
 	}
 	return err
 }
 
-// List returns the paths of the files with a suffix, in the order of their names. It removes
+// ListCompleteFiles returns the paths of the files with a suffix, in the order of their names. It removes
 // those that a process before has not written to their end.
-func List(dir, suffix string) ([]string, error) {
+func ListCompleteFiles(dir, suffix string) ([]string, error) {
 	files, err := os.ReadDir(dir)
 	var names []string
 	for _, f := range files {
@@ -108,16 +108,16 @@ func MoveAside(path string) (string, error) {
 		return "", nil
 	}
 	for n := 1; ; n++ {
-		aside := fmt.Sprintf("%s.aside-%d", path, n)
-		switch _, err := os.Lstat(aside); {
+		newPath := fmt.Sprintf("%s.aside-%d", path, n)
+		switch _, err := os.Lstat(newPath); {
 		case err == nil:
 			continue
 		case !errors.Is(err, os.ErrNotExist):
 			return "", err
 		}
-		if err := os.Rename(path, aside); err != nil {
+		if err := os.Rename(path, newPath); err != nil {
 			return "", err
 		}
-		return aside, SyncDir(filepath.Dir(path))
+		return newPath, SyncDir(filepath.Dir(path))
 	}
 }

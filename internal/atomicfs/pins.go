@@ -27,9 +27,9 @@ type pin struct {
 	info fs.FileInfo
 }
 
-// Set replaces the files of a group with those that are now at paths. Before deliberately
+// SetGroup replaces the files of a group with those that are now at paths. Before deliberately
 // replacing a file, clear its group by calling Set without paths.
-func (p *Pins) Set(group string, paths ...string) {
+func (p *Pins) SetGroup(group string, paths ...string) {
 	if p == nil {
 		return
 	}

@@ -15,38 +15,38 @@ var ErrTimeout = errors.New("the file system is not responding")
 // Guard runs one call at a time, so a hung resource occupies at most one thread. It is safe for
 // concurrent use.
 type Guard struct {
-	timeout time.Duration
-	slot    chan struct{}
-	started atomic.Pointer[time.Time] // of the running call; nil if there is none
+	timeout       time.Duration
+	semaphore     chan struct{}
+	callStartedAt atomic.Pointer[time.Time] // of the running call; nil if there is none
 }
 
 // NewGuard returns a guard whose callers wait for at most timeout.
 func NewGuard(timeout time.Duration) *Guard {
-	return &Guard{timeout: timeout, slot: make(chan struct{}, 1)}
+	return &Guard{timeout: timeout, semaphore: make(chan struct{}, 1)}
 }
 
 // Call returns the result of f, or ErrTimeout, or the cause of ctx, whichever comes first. While
 // an earlier call is overdue, it returns ErrTimeout immediately. f may outlive Call.
 func Call[T any](ctx context.Context, g *Guard, f func() (T, error)) (T, error) {
 	var zero T
-	if started := g.started.Load(); started != nil && time.Since(*started) >= g.timeout {
+	if started := g.callStartedAt.Load(); started != nil && time.Since(*started) >= g.timeout {
 		return zero, ErrTimeout
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, g.timeout, ErrTimeout)
 	defer cancel()
 	select {
-	case g.slot <- struct{}{}:
+	case g.semaphore <- struct{}{}:
 	case <-ctx.Done():
 		return zero, context.Cause(ctx)
 	}
-	g.started.Store(new(time.Now()))
+	g.callStartedAt.Store(new(time.Now()))
 	var value T
 	done := make(chan error, 1)
 	go func() {
 		var err error
 		value, err = f()
-		g.started.Store(nil)
-		<-g.slot
+		g.callStartedAt.Store(nil)
+		<-g.semaphore
 		done <- err
 	}()
 	select {
@@ -57,8 +57,8 @@ func Call[T any](ctx context.Context, g *Guard, f func() (T, error)) (T, error) 
 	}
 }
 
-// ErrPipe means that a file is a named pipe, which blocks its reader until there is a writer.
-var ErrPipe = errors.New("a pipe cannot be read again; use a regular file")
+// ErrNamedPipe means that a file is a named pipe, which blocks its reader until there is a writer.
+var ErrNamedPipe = errors.New("a pipe cannot be read again; use a regular file")
 
 // Reread is Call for a function that reads the given files again. It rejects pipes without opening
 // them, because such an open would stay blocked even after the pipe is replaced by a regular file.
@@ -66,7 +66,7 @@ func Reread[T any](ctx context.Context, g *Guard, read func() (T, error), paths 
 	value, err := Call(ctx, g, func() (T, error) {
 		for _, path := range paths {
 			if info, err := os.Stat(path); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
-				return *new(T), fmt.Errorf("%s: %w", path, ErrPipe)
+				return *new(T), fmt.Errorf("%s: %w", path, ErrNamedPipe)
 			}
 		}
 		return read()

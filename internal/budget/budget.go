@@ -9,21 +9,21 @@ import (
 // ErrExceeded is the error of a budget that has run out of steps.
 var ErrExceeded = errors.New("work limit exceeded")
 
-// pollInterval is the number of steps between two checks for cancellation.
-const pollInterval = 1000
+// cancelCheckSteps is the number of steps between two checks for cancellation.
+const cancelCheckSteps = 1000
 
 // Budget is a number of steps that may be spent. It is not safe for concurrent use. A nil Budget is
 // unlimited.
 type Budget struct {
-	limit, used int
-	parent      *Budget
-	canceled    func() error
-	nextPoll    int
-	err         error
+	limit, used     int
+	parent          *Budget
+	contextErr      func() error
+	nextCancelCheck int
+	err             error
 }
 
 // New returns a budget of the given number of steps that also ends when ctx is canceled.
-func New(ctx context.Context, steps int) *Budget { return &Budget{limit: steps, canceled: ctx.Err} }
+func New(ctx context.Context, steps int) *Budget { return &Budget{limit: steps, contextErr: ctx.Err} }
 
 // WithLimit returns a budget of the given number of steps, for work that is too short to be canceled.
 func WithLimit(steps int) *Budget { return &Budget{limit: steps} }
@@ -52,9 +52,9 @@ func (b *Budget) Spend(steps int) bool {
 		return false
 	}
 	b.used += steps
-	if b.canceled != nil && b.used >= b.nextPoll {
-		b.nextPoll = b.used + pollInterval
-		b.err = b.canceled()
+	if b.contextErr != nil && b.used >= b.nextCancelCheck {
+		b.nextCancelCheck = b.used + cancelCheckSteps
+		b.err = b.contextErr()
 	}
 	return b.err == nil
 }

@@ -39,16 +39,16 @@ func newSemaphore() *Semaphore {
 
 func (g *Semaphore) resize(slots int64) { g.slots.Store(new(make(chan struct{}, slots))) }
 
-// SizeSemaphores sizes the gates for a heap of the given number of bytes. Like debug.SetMemoryLimit, it
+// ResizeSemaphoresForHeap sizes the gates for a heap of the given number of bytes. Like debug.SetMemoryLimit, it
 // affects the whole process.
-func SizeSemaphores(heap int64) {
+func ResizeSemaphoresForHeap(heap int64) {
 	for _, g := range []*Semaphore{ClientParsing, StoredParsing, valueDecoding} {
 		g.resize(min(max(heap/heapBytesPerSlot, 1), maxSlots))
 	}
 }
 
 // Acquire waits for a slot. The caller must call leave once.
-func (g *Semaphore) Acquire() (leave func()) {
+func (g *Semaphore) Acquire() (release func()) {
 	slots := *g.slots.Load()
 	slots <- struct{}{}
 	return func() { <-slots }
@@ -56,7 +56,7 @@ func (g *Semaphore) Acquire() (leave func()) {
 
 // AcquireForValue waits until a JSON value of the given size in bytes may be decoded. It returns
 // immediately for a small value. The caller must call leave once, when it has dropped the result.
-func AcquireForValue(size int) (leave func()) {
+func AcquireForValue(size int) (release func()) {
 	if !IsLargeValue(size) {
 		return func() {}
 	}

@@ -6,10 +6,10 @@ import (
 )
 
 func TestSemaphoreAdmitsOneOperationOnASmallHeap(t *testing.T) {
-	defer SizeSemaphores(maxSlots * heapBytesPerSlot)
+	defer ResizeSemaphoresForHeap(maxSlots * heapBytesPerSlot)
 	synctest.Test(t, func(t *testing.T) {
-		SizeSemaphores(80 << 20)
-		leave := AcquireForValue(largeValueBytes + 1)
+		ResizeSemaphoresForHeap(80 << 20)
+		release := AcquireForValue(largeValueBytes + 1)
 		entered := false
 		go func() {
 			defer AcquireForValue(largeValueBytes + 1)()
@@ -24,7 +24,7 @@ func TestSemaphoreAdmitsOneOperationOnASmallHeap(t *testing.T) {
 		ClientParsing.Acquire()()
 		StoredParsing.Acquire()()
 
-		leave()
+		release()
 		synctest.Wait()
 		if !entered {
 			t.Error("the second value still waits")

@@ -12,8 +12,8 @@ import (
 type recordingPeer struct {
 	io.ReadCloser
 
-	writes []int
-	err    error
+	writeSizes []int
+	err        error
 }
 
 func (p *recordingPeer) RoundTrip(*http.Request) (*http.Response, error) {
@@ -21,7 +21,7 @@ func (p *recordingPeer) RoundTrip(*http.Request) (*http.Response, error) {
 }
 
 func (p *recordingPeer) Write(b []byte) (int, error) {
-	p.writes = append(p.writes, len(b))
+	p.writeSizes = append(p.writeSizes, len(b))
 	return len(b), p.err
 }
 
@@ -53,8 +53,8 @@ func TestBatch(t *testing.T) {
 				return nil
 			})
 			_, _ = conn.Write([]byte{0}) // afterwards nothing waits
-			if !errors.Is(err, tt.err) || !slices.Equal(p.writes, tt.want) {
-				t.Errorf("writes of %v, %v; want %v, %v", p.writes, err, tt.want, tt.err)
+			if !errors.Is(err, tt.err) || !slices.Equal(p.writeSizes, tt.want) {
+				t.Errorf("writes of %v, %v; want %v, %v", p.writeSizes, err, tt.want, tt.err)
 			}
 		})
 	}

@@ -18,50 +18,50 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "rewrite "+golden)
+var updateGolden = flag.Bool("update", false, "rewrite "+goldenFile)
 
 const (
-	root   = "../.."
-	golden = "testdata/formats.txt"
+	repoRoot   = "../.."
+	goldenFile = "testdata/formats.txt"
 )
 
-// source is a directory that declares formats. It includes all subdirectories that are not sources
+// formatSource is a directory that declares formats. It includes all subdirectories that are not sources
 // themselves.
-type source struct {
-	dir   string
-	tags  []string // struct tags that mark an encoded field
-	enums bool     // whether constants declared with iota are encoded
-	only  []string // if set, other struct types are ignored
+type formatSource struct {
+	dir          string
+	structTags   []string // struct tags that mark an encoded field
+	includeEnums bool     // whether constants declared with iota are encoded
+	onlyTypes    []string // if set, other struct types are ignored
 }
 
-// sources lists where formats are declared. The test parses the source code because many of the
+// formatSources lists where formats are declared. The test parses the source code because many of the
 // types are unexported.
-var sources = []source{
-	{dir: "fsm/command", tags: []string{"msg"}, enums: true},
-	{dir: "api/job", tags: []string{"msg"}, enums: true},
-	{dir: "internal/model", tags: []string{"msg"}, enums: true},
-	{dir: "fsm", tags: []string{"msg", "json"}},
-	{dir: "internal/wire", tags: []string{"msg"}}, // nodes relay agent messages to each other
-	{dir: "agentconn/relay", tags: []string{"msg", "json"}},
-	{dir: "cluster", tags: []string{"msg", "json"}},
-	{dir: "server", tags: []string{"msg", "json"}},
+var formatSources = []formatSource{
+	{dir: "fsm/command", structTags: []string{"msg"}, includeEnums: true},
+	{dir: "api/job", structTags: []string{"msg"}, includeEnums: true},
+	{dir: "internal/model", structTags: []string{"msg"}, includeEnums: true},
+	{dir: "fsm", structTags: []string{"msg", "json"}},
+	{dir: "internal/wire", structTags: []string{"msg"}}, // nodes relay agent messages to each other
+	{dir: "agentconn/relay", structTags: []string{"msg", "json"}},
+	{dir: "cluster", structTags: []string{"msg", "json"}},
+	{dir: "server", structTags: []string{"msg", "json"}},
 	// Nodes also send these API types to each other.
-	{dir: "api", tags: []string{"json"}, only: []string{"Member", "Memory", "Server", "SnapshotProgress", "Verification"}},
+	{dir: "api", structTags: []string{"json"}, onlyTypes: []string{"Member", "Memory", "Server", "SnapshotProgress", "Verification"}},
 }
 
-// formats is the version line followed by one line for each encoded field, enum value and method.
-type formats struct {
+// formatListing is the version line followed by one line for each encoded field, enum value and method.
+type formatListing struct {
 	version string
 	lines   []string
 }
 
-func readFormats(t *testing.T) formats {
+func readFormats(t *testing.T) formatListing {
 	t.Helper()
-	var f formats
+	var f formatListing
 	var protocol string
-	for _, src := range sources {
-		err := filepath.WalkDir(filepath.Join(root, src.dir), func(path string, _ fs.DirEntry, err error) error {
-			if slices.ContainsFunc(sources, func(s source) bool { return s.dir != src.dir && path == filepath.Join(root, s.dir) }) {
+	for _, src := range formatSources {
+		err := filepath.WalkDir(filepath.Join(repoRoot, src.dir), func(path string, _ fs.DirEntry, err error) error {
+			if slices.ContainsFunc(formatSources, func(s formatSource) bool { return s.dir != src.dir && path == filepath.Join(repoRoot, s.dir) }) {
 				return fs.SkipDir
 			}
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, "_gen.go") {
@@ -74,11 +74,11 @@ func readFormats(t *testing.T) formats {
 			for node := range ast.Preorder(file) {
 				switch node := node.(type) {
 				case *ast.TypeSpec:
-					if src.only == nil || slices.Contains(src.only, node.Name.Name) {
-						f.addFields(file.Name.Name, node, src.tags)
+					if src.onlyTypes == nil || slices.Contains(src.onlyTypes, node.Name.Name) {
+						f.addFields(file.Name.Name, node, src.structTags)
 					}
 				case *ast.GenDecl:
-					if src.enums {
+					if src.includeEnums {
 						f.addEnum(file.Name.Name, node)
 					}
 				case *ast.ValueSpec:
@@ -95,7 +95,7 @@ func readFormats(t *testing.T) formats {
 			t.Fatal(err)
 		}
 	}
-	schemas, err := os.ReadDir(filepath.Join(root, "fsm", "schema", "migrations"))
+	schemas, err := os.ReadDir(filepath.Join(repoRoot, "fsm", "schema", "migrations"))
 	if err != nil || protocol == "" {
 		t.Fatalf("cannot read the versions: NodeProtocol is %q, error %v", protocol, err)
 	}
@@ -104,7 +104,7 @@ func readFormats(t *testing.T) formats {
 	return f
 }
 
-func (f *formats) addFields(pkg string, spec *ast.TypeSpec, keys []string) {
+func (f *formatListing) addFields(pkg string, spec *ast.TypeSpec, keys []string) {
 	structType, ok := spec.Type.(*ast.StructType)
 	if !ok {
 		return
@@ -123,7 +123,7 @@ func (f *formats) addFields(pkg string, spec *ast.TypeSpec, keys []string) {
 	}
 }
 
-func (f *formats) addEnum(pkg string, decl *ast.GenDecl) {
+func (f *formatListing) addEnum(pkg string, decl *ast.GenDecl) {
 	if decl.Tok != token.CONST || len(decl.Specs) == 0 {
 		return
 	}
@@ -137,7 +137,7 @@ func (f *formats) addEnum(pkg string, decl *ast.GenDecl) {
 }
 
 // diff lists the lines that were removed from old or added to it.
-func (f *formats) diff(old []string) string {
+func (f *formatListing) diff(old []string) string {
 	var b strings.Builder
 	list := func(sign string, lines, others []string) {
 		for _, line := range lines {
@@ -153,19 +153,19 @@ func (f *formats) diff(old []string) string {
 
 func TestFormatsChangeOnlyWithVersion(t *testing.T) {
 	current := readFormats(t)
-	text, err := os.ReadFile(golden)
-	if err != nil && (!*update || !errors.Is(err, fs.ErrNotExist)) {
+	text, err := os.ReadFile(goldenFile)
+	if err != nil && (!*updateGolden || !errors.Is(err, fs.ErrNotExist)) {
 		t.Fatal(err)
 	}
 	recorded := strings.Split(strings.TrimSpace(string(text)), "\n")
 	switch diff := current.diff(recorded[1:]); {
 	case recorded[0] == current.version && diff != "":
 		t.Fatalf("formats changed without a new version (%s); see docs/compatibility.md:\n%s", current.version, diff)
-	case *update:
-		if err := os.WriteFile(golden, []byte(current.version+"\n"+strings.Join(current.lines, "\n")+"\n"), 0o600); err != nil {
+	case *updateGolden:
+		if err := os.WriteFile(goldenFile, []byte(current.version+"\n"+strings.Join(current.lines, "\n")+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	case recorded[0] != current.version:
-		t.Fatalf("%s records %q, but this build has %q; run `go test ./internal/compat -update`", golden, recorded[0], current.version)
+		t.Fatalf("%s records %q, but this build has %q; run `go test ./internal/compat -update`", goldenFile, recorded[0], current.version)
 	}
 }

@@ -15,9 +15,9 @@ import (
 // fakeConn is a connection from a given address with endless input.
 type fakeConn struct {
 	net.Conn
-	from   netip.Addr
-	closed bool
-	outer  *conn
+	from    netip.Addr
+	closed  bool
+	wrapper *conn
 }
 
 func (f *fakeConn) RemoteAddr() net.Addr {
@@ -27,7 +27,7 @@ func (f *fakeConn) Read(b []byte) (int, error) { return len(b), nil }
 
 func (f *fakeConn) Close() error {
 	f.closed = true
-	time.AfterFunc(closeDelay, func() { stateChanged(f.outer, http.StateClosed) })
+	time.AfterFunc(closeDelay, func() { onConnState(f.wrapper, http.StateClosed) })
 	return nil
 }
 
@@ -38,13 +38,13 @@ const closeDelay = 10 * time.Millisecond
 func connect(l *Listener, from string) *conn {
 	defer time.Sleep(time.Microsecond)
 	f := &fakeConn{from: netip.MustParseAddr(from)}
-	f.outer = l.admit(f)
-	return f.outer
+	f.wrapper = l.admit(f)
+	return f.wrapper
 }
 
-func evicted(c *conn) bool { return c.Conn.(*fakeConn).closed }
+func wasEvicted(c *conn) bool { return c.Conn.(*fakeConn).closed }
 
-func request(c *conn, protoMajor int) *http.Request {
+func newRequestOn(c *conn, protoMajor int) *http.Request {
 	r := httptest.NewRequestWithContext(context.WithValue(context.Background(), connKey{}, c), http.MethodGet, "/", nil) //nolint:usetesting // no test context needed
 	r.ProtoMajor = protoMajor
 	return r
@@ -54,19 +54,19 @@ func TestAnonymousConnectionsAreEvictedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := NewListener(nil, Config{MaxConns: 3, MaxAnonymous: 10, MaxBytes: 1 << 20})
 		first, second, third := connect(l, "10.0.0.1"), connect(l, "10.0.0.1"), connect(l, "10.0.0.1")
-		Authenticated(request(first, 1))
+		MarkAuthenticated(newRequestOn(first, 1))
 		fourth := connect(l, "10.0.0.1")
-		if evicted(first) || !evicted(second) || evicted(third) {
-			t.Fatalf("evicted: %v %v %v, want only the second", evicted(first), evicted(second), evicted(third))
+		if wasEvicted(first) || !wasEvicted(second) || wasEvicted(third) {
+			t.Fatalf("evicted: %v %v %v, want only the second", wasEvicted(first), wasEvicted(second), wasEvicted(third))
 		}
-		Authenticated(request(third, 1))
-		Authenticated(request(fourth, 1))
+		MarkAuthenticated(newRequestOn(third, 1))
+		MarkAuthenticated(newRequestOn(fourth, 1))
 		if connect(l, "10.0.0.1") != nil {
 			t.Fatal("admitted a connection although all others are authenticated")
 		}
 		// A proxy reuses the first connection for a client without a token.
-		Begin(request(first, 1))
-		if connect(l, "10.0.0.1") == nil || !evicted(first) {
+		ReserveRequest(newRequestOn(first, 1))
+		if connect(l, "10.0.0.1") == nil || !wasEvicted(first) {
 			t.Error("a connection that serves an unauthenticated request was not evicted")
 		}
 	})
@@ -79,8 +79,8 @@ func TestFloodEvictsItsOwnSource(t *testing.T) {
 		for addr, i := netip.MustParseAddr("2001:db8::1"), 0; i < 100; addr, i = addr.Next(), i+1 {
 			connect(l, addr.String())
 		}
-		if s := l.Stats(); evicted(slow) || s.Anonymous != 8 || s.Evicted != 93 {
-			t.Errorf("the other client was evicted: %v; %+v", evicted(slow), s)
+		if s := l.Stats(); wasEvicted(slow) || s.Anonymous != 8 || s.Evicted != 93 {
+			t.Errorf("the other client was evicted: %v; %+v", wasEvicted(slow), s)
 		}
 	})
 }
@@ -92,9 +92,9 @@ func TestReconnectStormIsNotEvicted(t *testing.T) {
 			c := connect(l, "10.0.0.1")
 			handshake := 100 * time.Millisecond
 			if i%10 == 0 {
-				handshake = 4 * minGrace
+				handshake = 4 * minEvictionGrace
 			}
-			time.AfterFunc(handshake, func() { Authenticated(request(c, 1)) })
+			time.AfterFunc(handshake, func() { MarkAuthenticated(newRequestOn(c, 1)) })
 		}
 		time.Sleep(time.Minute)
 		if s := l.Stats(); s.Open != 200 || s.Evicted != 0 {
@@ -108,14 +108,14 @@ func TestUnfinishedInputIsCharged(t *testing.T) {
 		const budget = 4 << 20
 		l := NewListener(nil, Config{MaxConns: 100, MaxAnonymous: 100, MaxBytes: budget})
 		small, trusted := connect(l, "10.0.0.1"), connect(l, "10.0.0.1")
-		Authenticated(request(trusted, 1))
-		io.CopyN(io.Discard, small, freeInput)
+		MarkAuthenticated(newRequestOn(trusted, 1))
+		io.CopyN(io.Discard, small, unchargedInputBytes)
 		io.CopyN(io.Discard, trusted, 2*budget)
 		for range 20 {
 			io.CopyN(io.Discard, connect(l, "10.0.0.1"), 60<<10)
 		}
-		if s := l.Stats(); s.Bytes > budget || s.Evicted < 15 || evicted(small) || evicted(trusted) {
-			t.Errorf("%+v; evicted the small connection: %v, the authenticated one: %v", s, evicted(small), evicted(trusted))
+		if s := l.Stats(); s.Bytes > budget || s.Evicted < 15 || wasEvicted(small) || wasEvicted(trusted) {
+			t.Errorf("%+v; evicted the small connection: %v, the authenticated one: %v", s, wasEvicted(small), wasEvicted(trusted))
 		}
 	})
 }
@@ -125,11 +125,11 @@ func TestEvictedMemoryIsReusedOnlyAfterTheServerIsDone(t *testing.T) {
 		l := NewListener(nil, Config{MaxConns: 100, MaxAnonymous: 100, MaxBytes: 2 << 20})
 		first, second := connect(l, "10.0.0.1"), connect(l, "10.0.0.1")
 		first.Read(make([]byte, 60<<10))
-		time.Sleep(maxGrace)
-		began := time.Now()
+		time.Sleep(maxEvictionGrace)
+		start := time.Now()
 		second.Read(make([]byte, 60<<10))
-		if waited := time.Since(began); !evicted(first) || waited != closeDelay {
-			t.Errorf("evicted: %v; waited %s, want %s", evicted(first), waited, closeDelay)
+		if waited := time.Since(start); !wasEvicted(first) || waited != closeDelay {
+			t.Errorf("evicted: %v; waited %s, want %s", wasEvicted(first), waited, closeDelay)
 		}
 	})
 }
@@ -138,34 +138,34 @@ func TestRequestsShareTheBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := NewListener(nil, Config{MaxConns: 100, MaxAnonymous: 100, MaxBytes: 1 << 20})
 		upload, probe, proxy := connect(l, "10.0.0.1"), connect(l, "10.0.0.1"), connect(l, "10.0.0.1")
-		large, _ := Begin(request(upload, 1))
+		large, _ := ReserveRequest(newRequestOn(upload, 1))
 		if !large.Grow(950 << 10) {
 			t.Fatal("a body that fits the budget was rejected")
 		}
-		small, ok := Begin(request(probe, 1))
-		if !ok || !evicted(upload) || large.Grow(1) {
-			t.Fatalf("the small request fits: %v; the large one was evicted: %v", ok, evicted(upload))
+		small, ok := ReserveRequest(newRequestOn(probe, 1))
+		if !ok || !wasEvicted(upload) || large.Grow(1) {
+			t.Fatalf("the small request fits: %v; the large one was evicted: %v", ok, wasEvicted(upload))
 		}
-		large.End()
-		small.End()
+		large.Release()
+		small.Release()
 		if l.Stats().Bytes == 0 {
 			t.Error("an HTTP/1 request was released before its connection became idle")
 		}
-		stateChanged(probe, http.StateIdle)
+		onConnState(probe, http.StateIdle)
 
 		// An authenticated HTTP/2 connection stays open, but its anonymous requests are limited.
-		Authenticated(request(proxy, 2))
-		var requests []*Request
+		MarkAuthenticated(newRequestOn(proxy, 2))
+		var requests []*RequestReservation
 		for ok = true; ok && len(requests) < 100; {
-			var r *Request
-			r, ok = Begin(request(proxy, 2))
+			var r *RequestReservation
+			r, ok = ReserveRequest(newRequestOn(proxy, 2))
 			requests = append(requests, r)
 		}
-		if ok || evicted(proxy) || evicted(probe) {
+		if ok || wasEvicted(proxy) || wasEvicted(probe) {
 			t.Errorf("%d requests fit; %+v", len(requests), l.Stats())
 		}
 		for _, r := range requests {
-			r.End()
+			r.Release()
 		}
 		if s := l.Stats(); s.Bytes != 0 {
 			t.Errorf("%d bytes are still charged", s.Bytes)

@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// maxStreams is the number of concurrent requests on one HTTP/2 connection.
-	maxStreams = 128
-	// streamsCharge is charged while an anonymous HTTP/2 connection has any open stream. It
+	// maxHTTP2Streams is the number of concurrent requests on one HTTP/2 connection.
+	maxHTTP2Streams = 128
+	// http2StreamsChargeBytes is charged while an anonymous HTTP/2 connection has any open stream. It
 	// assumes that all streams are in use, because net/http responds to malformed requests
 	// without calling the handler, and the client can stall those responses.
-	streamsCharge = maxStreams * 12 << 10
-	// requestCharge covers a handler's stack and buffers, and a body of up to 32 KiB.
-	requestCharge = 48 << 10
-	// headerCharge is the overhead of one parsed header value.
-	headerCharge = 64
+	http2StreamsChargeBytes = maxHTTP2Streams * 12 << 10
+	// requestChargeBytes covers a handler's stack and buffers, and a body of up to 32 KiB.
+	requestChargeBytes = 48 << 10
+	// headerChargeBytes is the overhead of one parsed header value.
+	headerChargeBytes = 64
 )
 
 type connKey struct{}
@@ -29,17 +29,17 @@ func Configure(srv *http.Server) {
 	srv.MaxHeaderBytes = 64 << 10
 	srv.DisableGeneralOptionsHandler = true // it would read a body without calling the handler
 	srv.HTTP2 = &http.HTTP2Config{
-		MaxConcurrentStreams:          maxStreams,
+		MaxConcurrentStreams:          maxHTTP2Streams,
 		MaxReadFrameSize:              16 << 10, // a frame's buffer is allocated before its payload arrives
 		MaxReceiveBufferPerConnection: 1 << 20,
 	}
 	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
-		return context.WithValue(ctx, connKey{}, unwrap(c))
+		return context.WithValue(ctx, connKey{}, unwrapConn(c))
 	}
-	srv.ConnState = stateChanged
+	srv.ConnState = onConnState
 }
 
-func unwrap(nc net.Conn) *conn {
+func unwrapConn(nc net.Conn) *conn {
 	if secure, ok := nc.(*tls.Conn); ok {
 		nc = secure.NetConn()
 	}
@@ -47,10 +47,10 @@ func unwrap(nc net.Conn) *conn {
 	return c
 }
 
-func stateChanged(nc net.Conn, state http.ConnState) {
-	c := unwrap(nc)
+func onConnState(nc net.Conn, state http.ConnState) {
+	c := unwrapConn(nc)
 	if c != nil && (state == http.StateClosed || state == http.StateHijacked) {
-		c.finish()
+		c.releaseClosingCharge()
 		return
 	}
 	if c == nil || c.authenticated.Load() {
@@ -63,28 +63,28 @@ func stateChanged(nc net.Conn, state http.ConnState) {
 	c.active.Store(state == http.StateActive || state == http.StateIdle && !c.servingHTTP1)
 	switch {
 	case streams && !c.streamsCharged:
-		c.chargeBuffers(streamsCharge)
+		c.chargeBuffers(http2StreamsChargeBytes)
 		if c.closed {
 			// Stop the server from opening the streams that it has already buffered. net/http
 			// recovers this panic on the connection's goroutine.
 			panic(http.ErrAbortHandler)
 		}
 		c.streamsCharged = !c.authenticated.Load()
-		if time.Since(c.accepted) < 2*maxGrace {
-			c.streamOpened = time.Now()
+		if time.Since(c.acceptedAt) < 2*maxEvictionGrace {
+			c.streamOpenedAt = time.Now()
 		}
-	case state == http.StateIdle && c.writers.Load() == 0:
+	case state == http.StateIdle && c.activeWrites.Load() == 0:
 		// While a write is blocked, HTTP/2 frames can still be queued behind it.
 		c.servingHTTP1 = false
 		c.releaseBuffers()
 	}
 }
 
-// Authenticated reports that r has valid credentials, which exempts its connection from the
+// MarkAuthenticated reports that r has valid credentials, which exempts its connection from the
 // budget and from eviction. It returns false if Config.MaxConns connections are already
 // authenticated; the handler must then treat r as unauthenticated and close the connection.
 // It returns true if r did not arrive through a Listener.
-func Authenticated(r *http.Request) bool {
+func MarkAuthenticated(r *http.Request) bool {
 	c, _ := r.Context().Value(connKey{}).(*conn)
 	if c == nil || c.authenticated.Load() {
 		return true
@@ -101,7 +101,7 @@ func Authenticated(r *http.Request) bool {
 	limitUnsent(c.Conn, 0)
 	delete(l.anonymous, c)
 	l.lastAuthenticated = time.Now()
-	l.wake()
+	l.wakeWaiters()
 	return true
 }
 
@@ -114,17 +114,17 @@ func CountRejection(r *http.Request) {
 	}
 }
 
-// Request is an unauthenticated request's share of the budget. It belongs to the handler's goroutine.
-type Request struct {
-	conn    *conn // nil if the request did not arrive through a Listener
-	charged int64
+// RequestReservation is an unauthenticated request's share of the budget. It belongs to the handler's goroutine.
+type RequestReservation struct {
+	conn         *conn // nil if the request did not arrive through a Listener
+	chargedBytes int64
 }
 
-// Begin charges an unauthenticated request to the budget and reports whether it fits. If it does
+// ReserveRequest charges an unauthenticated request to the budget and reports whether it fits. If it does
 // not, the handler should return without waiting for the client. Call End in either case.
-func Begin(r *http.Request) (_ *Request, ok bool) {
+func ReserveRequest(r *http.Request) (_ *RequestReservation, ok bool) {
 	c, _ := r.Context().Value(connKey{}).(*conn)
-	req := &Request{conn: c}
+	req := &RequestReservation{conn: c}
 	if c != nil && r.ProtoMajor == 1 {
 		// A proxy reuses connections for different clients. An HTTP/1 connection serves one
 		// request at a time, so it is anonymous again until its next authenticated request.
@@ -141,18 +141,18 @@ func Begin(r *http.Request) (_ *Request, ok bool) {
 
 // RequestSize estimates the bytes that a request holds while it is served, apart from a large body.
 func RequestSize(r *http.Request) int64 {
-	size := requestCharge + 2*len(r.RequestURI) + len(r.Host) + len(r.Method)
+	size := requestChargeBytes + 2*len(r.RequestURI) + len(r.Host) + len(r.Method)
 	for name, values := range r.Header {
 		for _, value := range values {
-			size += headerCharge + len(name) + len(value)
+			size += headerChargeBytes + len(name) + len(value)
 		}
 	}
-	return int64(size + headerCharge*len(r.Trailer))
+	return int64(size + headerChargeBytes*len(r.Trailer))
 }
 
 // Grow charges n more bytes and reports whether they fit. It never waits: it evicts the
 // anonymous connections that use the most memory, which may include the request's own.
-func (r *Request) Grow(n int64) bool {
+func (r *RequestReservation) Grow(n int64) bool {
 	c := r.conn
 	if c == nil {
 		return true
@@ -162,17 +162,17 @@ func (r *Request) Grow(n int64) bool {
 	defer l.mu.Unlock()
 	for !c.closed {
 		if l.stats.Bytes+n <= l.cfg.MaxBytes {
-			r.charged += n
+			r.chargedBytes += n
 			c.requestCharge += n
 			l.stats.Bytes += n
 			return true
 		}
 		victim := l.evictionCandidate(func(other *conn) int64 {
-			// Every HTTP/2 client pays streamsCharge until it authenticates, so it is no sign of abuse.
+			// Every HTTP/2 client pays http2StreamsChargeBytes until it authenticates, so it is no sign of abuse.
 			if other.streamsCharged {
-				return other.charged() - streamsCharge
+				return other.chargedBytes() - http2StreamsChargeBytes
 			}
-			return other.charged()
+			return other.chargedBytes()
 		})
 		if victim == nil {
 			break
@@ -182,8 +182,8 @@ func (r *Request) Grow(n int64) bool {
 	return false
 }
 
-// End releases the request's share of the budget. Call it once.
-func (r *Request) End() {
+// Release releases the request's share of the budget. Call it once.
+func (r *RequestReservation) Release() {
 	c := r.conn
 	if c == nil {
 		return
@@ -194,12 +194,12 @@ func (r *Request) End() {
 	if c.closed {
 		return
 	}
-	c.requestCharge -= r.charged
+	c.requestCharge -= r.chargedBytes
 	if c.servingHTTP1 {
 		// An HTTP/1 server keeps the request until it has discarded the body and sent the response.
-		c.bufferCharge += r.charged
+		c.bufferCharge += r.chargedBytes
 		return
 	}
-	l.stats.Bytes -= r.charged
-	l.wake()
+	l.stats.Bytes -= r.chargedBytes
+	l.wakeWaiters()
 }

@@ -10,27 +10,27 @@ import (
 	"time"
 )
 
-// A connection is protected from eviction for minGrace after it is accepted. While other
-// connections keep authenticating, the protection is extended up to maxGrace. An HTTP/2
-// connection that opens a stream within 2*maxGrace is not evicted for memory for streamGrace,
+// A connection is protected from eviction for minEvictionGrace after it is accepted. While other
+// connections keep authenticating, the protection is extended up to maxEvictionGrace. An HTTP/2
+// connection that opens a stream within 2*maxEvictionGrace is not evicted for memory for streamGrace,
 // so that its first request can reach the handler.
 const (
-	minGrace    = 250 * time.Millisecond
-	maxGrace    = 2 * time.Second
-	streamGrace = 100 * time.Millisecond
+	minEvictionGrace = 250 * time.Millisecond
+	maxEvictionGrace = 2 * time.Second
+	streamGrace      = 100 * time.Millisecond
 )
 
 // ConnBytes estimates the memory of one anonymous connection: goroutines, buffers, TLS state and
-// its first freeInput bytes of input. Config.MaxAnonymous bounds it; Config.MaxBytes does not.
+// its first unchargedInputBytes bytes of input. Config.MaxAnonymous bounds it; Config.MaxBytes does not.
 const ConnBytes = 64 << 10
 
-// Input beyond freeInput is charged at inputFactor times its size until the connection is idle,
+// Input beyond unchargedInputBytes is charged at inputChargeFactor times its size until the connection is idle,
 // because parsed headers and queued HTTP/2 frames are much larger than their encoding. The
 // limits on header size and HTTP/2 flow control keep the real cost below maxInputCharge.
 const (
-	freeInput      = 4 << 10
-	inputFactor    = 16
-	maxInputCharge = 2 << 20
+	unchargedInputBytes = 4 << 10
+	inputChargeFactor   = 16
+	maxInputCharge      = 2 << 20
 )
 
 // Config holds the limits of a Listener. All limits except SpareConns must be positive.
@@ -62,13 +62,13 @@ type Listener struct {
 	net.Listener
 	cfg Config
 
-	mu                sync.Mutex
-	stats             Stats
-	anonymous         map[*conn]struct{}
-	lastAuthenticated time.Time
-	measuring         bool          // measureSockets is scheduled
-	closingBytes      int64         // held by closed connections that the server is still processing
-	released          chan struct{} // closed when capacity is released; nil if there is no waiter
+	mu                   sync.Mutex
+	stats                Stats
+	anonymous            map[*conn]struct{}
+	lastAuthenticated    time.Time
+	measurementScheduled bool          // measureSockets is scheduled
+	closingBytes         int64         // held by closed connections that the server is still processing
+	capacityReleased     chan struct{} // closed when capacity is released; nil if there is no waiter
 }
 
 // NewListener wraps inner.
@@ -111,7 +111,7 @@ func (l *Listener) admit(inner net.Conn) *conn {
 		}
 		l.evictOrWait(victim, time.Time{})
 	}
-	c := &conn{Conn: inner, listener: l, source: sourceOf(inner.RemoteAddr()), accepted: time.Now()}
+	c := &conn{Conn: inner, listener: l, clientAddr: sourceOf(inner.RemoteAddr()), acceptedAt: time.Now()}
 	l.stats.Open++
 	l.markAnonymous(c)
 	return c
@@ -139,16 +139,16 @@ func (l *Listener) evictionCandidate(usage func(*conn) int64) *conn {
 	bySource := map[netip.Addr]int64{}
 	for c := range l.anonymous {
 		total += usage(c)
-		if bySource[c.source] += usage(c); bySource[c.source] > highest {
-			heaviest, highest = c.source, bySource[c.source]
+		if bySource[c.clientAddr] += usage(c); bySource[c.clientAddr] > highest {
+			heaviest, highest = c.clientAddr, bySource[c.clientAddr]
 		}
 	}
 	var victim *conn
 	for c := range l.anonymous {
-		if usage(c) == 0 || 2*highest > total && c.source != heaviest {
+		if usage(c) == 0 || 2*highest > total && c.clientAddr != heaviest {
 			continue
 		}
-		if victim == nil || usage(c) > usage(victim) || usage(c) == usage(victim) && c.accepted.Before(victim.accepted) {
+		if victim == nil || usage(c) > usage(victim) || usage(c) == usage(victim) && c.acceptedAt.Before(victim.acceptedAt) {
 			victim = c
 		}
 	}
@@ -159,7 +159,7 @@ func (l *Listener) evictionCandidate(usage func(*conn) int64) *conn {
 // waits until then, or until capacity is released. The caller holds mu.
 func (l *Listener) evictOrWait(victim *conn, notBefore time.Time) {
 	if remaining := max(l.graceLeft(victim), time.Until(notBefore)); remaining > 0 {
-		l.wait(time.After(remaining))
+		l.waitForCapacity(time.After(remaining))
 		return
 	}
 	l.evict(victim)
@@ -167,15 +167,15 @@ func (l *Listener) evictOrWait(victim *conn, notBefore time.Time) {
 
 // graceLeft returns how much longer c is protected from eviction. The caller holds mu.
 func (l *Listener) graceLeft(c *conn) time.Duration {
-	return min(minGrace+max(l.lastAuthenticated.Sub(c.accepted), 0), maxGrace) - time.Since(c.accepted)
+	return min(minEvictionGrace+max(l.lastAuthenticated.Sub(c.acceptedAt), 0), maxEvictionGrace) - time.Since(c.acceptedAt)
 }
 
-// wait releases mu until capacity is released or timeout fires. The caller holds mu.
-func (l *Listener) wait(timeout <-chan time.Time) {
-	if l.released == nil {
-		l.released = make(chan struct{})
+// waitForCapacity releases mu until capacity is released or timeout fires. The caller holds mu.
+func (l *Listener) waitForCapacity(timeout <-chan time.Time) {
+	if l.capacityReleased == nil {
+		l.capacityReleased = make(chan struct{})
 	}
-	released := l.released
+	released := l.capacityReleased
 	l.mu.Unlock()
 	defer l.mu.Lock()
 	select {
@@ -190,46 +190,48 @@ func (l *Listener) evict(c *conn) {
 	c.discard()
 }
 
-// wake wakes the callers of wait. The caller holds mu.
-func (l *Listener) wake() {
-	if l.released != nil {
-		close(l.released)
-		l.released = nil
+// wakeWaiters wakes the callers of wait. The caller holds mu.
+func (l *Listener) wakeWaiters() {
+	if l.capacityReleased != nil {
+		close(l.capacityReleased)
+		l.capacityReleased = nil
 	}
 }
 
 // conn is an accepted connection.
 type conn struct {
 	net.Conn
-	listener *Listener
-	source   netip.Addr
+	listener   *Listener
+	clientAddr netip.Addr
 
 	authenticated atomic.Bool  // changed only under listener.mu
 	active        atomic.Bool  // the server has started a handshake or a request, and is not idle
-	writers       atomic.Int32 // calls of Write in progress while anonymous
+	activeWrites  atomic.Int32 // calls of Write in progress while anonymous
 
 	// The remaining fields are guarded by listener.mu.
-	accepted       time.Time // the start of the grace period
+	acceptedAt     time.Time // the start of the grace period
 	closed         bool
-	input          int64     // bytes read since the connection was last idle
+	inputBytes     int64     // bytes read since the connection was last idle
 	servingHTTP1   bool      // an HTTP/1 request is in progress, and its handler accounts for the input
-	streamsCharged bool      // bufferCharge includes streamsCharge
+	streamsCharged bool      // bufferCharge includes http2StreamsChargeBytes
 	bufferCharge   int64     // for input and HTTP/2 streams
 	requestCharge  int64     // for unauthenticated requests
 	socketCharge   int64     // for kernel buffers, as last measured
 	drainDeadline  time.Time // set if the server has closed the connection and only its output remains
 	closingCharge  int64     // this connection's part of closingBytes
-	streamOpened   time.Time // the start of streamGrace
+	streamOpenedAt time.Time // the start of streamGrace
 }
 
-func (c *conn) charged() int64 { return c.bufferCharge + c.requestCharge + c.socketCharge }
+func (c *conn) chargedBytes() int64 { return c.bufferCharge + c.requestCharge + c.socketCharge }
 
-func inputCharge(input int64) int64 { return min(inputFactor*max(input-freeInput, 0), maxInputCharge) }
+func inputCharge(input int64) int64 {
+	return min(inputChargeFactor*max(input-unchargedInputBytes, 0), maxInputCharge)
+}
 
 // Read implements net.Conn. Input of an anonymous connection is returned only once it fits the budget.
 func (c *conn) Read(b []byte) (int, error) {
 	if !c.authenticated.Load() && !c.active.Load() {
-		c.chargeQueueTime()
+		c.backdateGracePeriod()
 	}
 	n, err := c.Conn.Read(b)
 	if n == 0 || c.authenticated.Load() {
@@ -238,9 +240,9 @@ func (c *conn) Read(b []byte) (int, error) {
 	c.listener.mu.Lock()
 	defer c.listener.mu.Unlock()
 	if !c.servingHTTP1 {
-		before := inputCharge(c.input)
-		c.input += int64(n)
-		c.chargeBuffers(inputCharge(c.input) - before)
+		before := inputCharge(c.inputBytes)
+		c.inputBytes += int64(n)
+		c.chargeBuffers(inputCharge(c.inputBytes) - before)
 	}
 	if c.closed {
 		return 0, net.ErrClosed
@@ -248,19 +250,19 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// chargeQueueTime is called when the server is waiting for the client. If the client has sent
+// backdateGracePeriod is called when the server is waiting for the client. If the client has sent
 // nothing since before it was accepted, its grace period starts at its last input. Otherwise an
 // accept queue full of idle clients would delay a health check by one grace period after another.
-func (c *conn) chargeQueueTime() {
+func (c *conn) backdateGracePeriod() {
 	silent := idleDuration(c.Conn)
 	if silent == 0 {
 		return
 	}
 	c.listener.mu.Lock()
 	defer c.listener.mu.Unlock()
-	if since := time.Now().Add(-silent); since.Before(c.accepted) {
-		c.accepted = since
-		c.listener.wake()
+	if since := time.Now().Add(-silent); since.Before(c.acceptedAt) {
+		c.acceptedAt = since
+		c.listener.wakeWaiters()
 	}
 }
 
@@ -271,10 +273,10 @@ func (c *conn) chargeBuffers(n int64) {
 	for n > 0 && !c.closed && !c.authenticated.Load() {
 		switch free := l.cfg.MaxBytes/4*3 - l.stats.Bytes; {
 		case n > free:
-			victim := cmp.Or(l.evictionCandidate((*conn).charged), c)
-			l.evictOrWait(victim, victim.streamOpened.Add(streamGrace))
+			victim := cmp.Or(l.evictionCandidate((*conn).chargedBytes), c)
+			l.evictOrWait(victim, victim.streamOpenedAt.Add(streamGrace))
 		case n > free-l.closingBytes:
-			l.wait(nil)
+			l.waitForCapacity(nil)
 		default:
 			c.bufferCharge += n
 			l.stats.Bytes += n
@@ -286,18 +288,18 @@ func (c *conn) chargeBuffers(n int64) {
 // releaseBuffers returns the charge for input and streams. The caller holds mu.
 func (c *conn) releaseBuffers() {
 	if c.bufferCharge > 0 {
-		c.listener.wake()
+		c.listener.wakeWaiters()
 	}
 	c.listener.stats.Bytes -= c.bufferCharge
-	c.bufferCharge, c.input, c.streamsCharged = 0, 0, false
+	c.bufferCharge, c.inputBytes, c.streamsCharged = 0, 0, false
 }
 
 // Write implements net.Conn.
 func (c *conn) Write(b []byte) (int, error) {
 	if !c.authenticated.Load() {
 		c.active.Store(true)
-		c.writers.Add(1)
-		defer c.writers.Add(-1)
+		c.activeWrites.Add(1)
+		defer c.activeWrites.Add(-1)
 	}
 	return c.Conn.Write(b)
 }
@@ -307,8 +309,8 @@ func (c *conn) Close() error {
 	l := c.listener
 	l.mu.Lock()
 	done := c.closed
-	c.remove()
-	done = done || !c.authenticated.Load() && l.drain(c)
+	c.markClosed()
+	done = done || !c.authenticated.Load() && l.startDraining(c)
 	l.mu.Unlock()
 	if done {
 		return nil
@@ -316,8 +318,8 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// remove marks c as closed and releases its slot and its charges. It is idempotent. The caller holds mu.
-func (c *conn) remove() {
+// markClosed marks c as closed and releases its slot and its charges. It is idempotent. The caller holds mu.
+func (c *conn) markClosed() {
 	if c.closed {
 		return
 	}
@@ -331,17 +333,17 @@ func (c *conn) remove() {
 	l.stats.Bytes -= c.requestCharge
 	l.stats.Open--
 	delete(l.anonymous, c)
-	l.wake()
+	l.wakeWaiters()
 }
 
-// finish is called when the server has stopped serving c.
-func (c *conn) finish() {
+// releaseClosingCharge is called when the server has stopped serving c.
+func (c *conn) releaseClosingCharge() {
 	l := c.listener
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closingBytes -= c.closingCharge
 	c.closingCharge = 0
-	l.wake()
+	l.wakeWaiters()
 }
 
 // CloseWrite lets the HTTP server half-close the connection.

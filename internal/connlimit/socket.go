@@ -9,13 +9,13 @@ import (
 // capped with SO_SNDBUF or SO_RCVBUF, because those options permanently turn off autotuning, which
 // a connection needs after it authenticates.
 const (
-	// maxUnsent is the amount of unsent output at which writes to an anonymous socket block. It
+	// maxUnsentBytes is the amount of unsent output at which writes to an anonymous socket block. It
 	// limits how much a send buffer can grow between two measurements.
-	maxUnsent = 16 << 10
+	maxUnsentBytes = 16 << 10
 	// measureInterval is the interval between measurements while there are anonymous sockets.
 	measureInterval = 250 * time.Millisecond
-	// maxOrphaned is the largest send buffer that a closed anonymous socket may leave to the kernel.
-	maxOrphaned = 8 << 10
+	// maxOrphanedSendBytes is the largest send buffer that a closed anonymous socket may leave to the kernel.
+	maxOrphanedSendBytes = 8 << 10
 	// drainTimeout is how long a client has to read a larger one.
 	drainTimeout = time.Minute
 )
@@ -27,8 +27,8 @@ func (l *Listener) markAnonymous(c *conn) {
 	}
 	c.authenticated.Store(false)
 	l.anonymous[c] = struct{}{}
-	if limitUnsent(c.Conn, maxUnsent) && !l.measuring {
-		l.measuring = true
+	if limitUnsent(c.Conn, maxUnsentBytes) && !l.measurementScheduled {
+		l.measurementScheduled = true
 		time.AfterFunc(measureInterval, l.measureSockets)
 	}
 }
@@ -41,7 +41,7 @@ func (l *Listener) measureSockets() {
 	for c := range l.anonymous {
 		receive, send := socketMemory(c.Conn)
 		switch draining := !c.drainDeadline.IsZero(); {
-		case draining && (send <= maxOrphaned || time.Now().After(c.drainDeadline)):
+		case draining && (send <= maxOrphanedSendBytes || time.Now().After(c.drainDeadline)):
 			c.discard()
 		case l.graceLeft(c) <= 0:
 			c.setSocketCharge(receive + send)
@@ -54,7 +54,7 @@ func (l *Listener) measureSockets() {
 		}
 		l.evict(victim)
 	}
-	if l.measuring = len(l.anonymous) > 0; l.measuring {
+	if l.measurementScheduled = len(l.anonymous) > 0; l.measurementScheduled {
 		time.AfterFunc(measureInterval, l.measureSockets)
 	}
 }
@@ -62,34 +62,34 @@ func (l *Listener) measureSockets() {
 // setSocketCharge replaces the charge for c's socket buffers. The caller holds mu.
 func (c *conn) setSocketCharge(n int64) {
 	if n < c.socketCharge {
-		c.listener.wake()
+		c.listener.wakeWaiters()
 	}
 	c.listener.stats.Bytes += n - c.socketCharge
 	c.socketCharge = n
 }
 
-// drain takes over the socket of the closed connection c if the client still has much to read, and
+// startDraining takes over the socket of the closed connection c if the client still has much to read, and
 // reports whether it did. The socket remains an anonymous connection until then, because the kernel
 // would keep its buffer outside the budget. The caller holds mu.
-func (l *Listener) drain(c *conn) bool {
+func (l *Listener) startDraining(c *conn) bool {
 	tcp, ok := c.Conn.(*net.TCPConn)
 	if !ok {
 		return false
 	}
-	if _, send := socketMemory(tcp); send <= maxOrphaned || tcp.CloseWrite() != nil {
+	if _, send := socketMemory(tcp); send <= maxOrphanedSendBytes || tcp.CloseWrite() != nil {
 		return false
 	}
 	_ = tcp.CloseRead() // unblocks readers
 	l.stats.Open++
-	l.markAnonymous(&conn{Conn: tcp, listener: l, source: c.source, accepted: c.accepted, drainDeadline: time.Now().Add(drainTimeout)})
+	l.markAnonymous(&conn{Conn: tcp, listener: l, clientAddr: c.clientAddr, acceptedAt: c.acceptedAt, drainDeadline: time.Now().Add(drainTimeout)})
 	return true
 }
 
 // discard closes c, and resets it if that is needed to free its send buffer. The caller holds mu.
 func (c *conn) discard() {
-	c.remove()
+	c.markClosed()
 	if tcp, ok := c.Conn.(*net.TCPConn); ok {
-		if _, send := socketMemory(tcp); send > maxOrphaned {
+		if _, send := socketMemory(tcp); send > maxOrphanedSendBytes {
 			_ = tcp.SetLinger(0)
 		}
 	}

@@ -37,8 +37,8 @@ func dialTCP(t *testing.T, l *Listener) (client net.Conn, server *conn) {
 	return client, accepted.(*conn)
 }
 
-// fill writes to c until a write blocks, and returns the number of bytes written.
-func fill(t *testing.T, c net.Conn) (total int64) {
+// fillSendBuffer writes to c until a write blocks, and returns the number of bytes written.
+func fillSendBuffer(t *testing.T, c net.Conn) (total int64) {
 	t.Helper()
 	for chunk := make([]byte, 1<<20); ; {
 		c.SetWriteDeadline(time.Now().Add(50 * time.Millisecond))
@@ -70,17 +70,17 @@ func TestSendBufferIsSmallOnlyWhileAnonymous(t *testing.T) {
 		withSocketFD(c.Conn, func(fd uintptr) { n, _ = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT) })
 		return n
 	}
-	fill(t, c)
+	fillSendBuffer(t, c)
 	if _, send := socketMemory(c.Conn); send == 0 || send > 256<<10 {
 		t.Fatalf("the send buffer holds %d bytes", send)
 	}
 	awaitStats(t, l, func(s Stats) bool { return s.Bytes > 0 })
-	Authenticated(request(c, 1))
+	MarkAuthenticated(newRequestOn(c, 1))
 	if s := l.Stats(); limit() != 0 || s.Bytes != 0 {
 		t.Errorf("after authentication, the limit is %d; %+v", limit(), s)
 	}
-	Begin(request(c, 1))
-	if limit() != maxUnsent {
+	ReserveRequest(newRequestOn(c, 1))
+	if limit() != maxUnsentBytes {
 		t.Errorf("after an unauthenticated request, the limit is %d", limit())
 	}
 }
@@ -98,7 +98,7 @@ func TestClosedSocketIsChargedUntilItIsRead(t *testing.T) {
 	t.Parallel()
 	l := listenTCP(t, 64<<20)
 	client, c := dialTCP(t, l)
-	written := fill(t, c)
+	written := fillSendBuffer(t, c)
 	c.Close()
 	c.Close()
 	awaitStats(t, l, func(s Stats) bool { return s.Anonymous == 1 && s.Bytes > 0 })
@@ -128,7 +128,7 @@ func TestIdleTimeInTheAcceptQueueUsesUpTheGracePeriod(t *testing.T) {
 	}
 	defer client.Close()
 	io.WriteString(client, "G")
-	time.Sleep(minGrace + 50*time.Millisecond)
+	time.Sleep(minEvictionGrace + 50*time.Millisecond)
 	start := time.Now()
 	accepted, err := l.Accept()
 	if err != nil {
@@ -136,12 +136,12 @@ func TestIdleTimeInTheAcceptQueueUsesUpTheGracePeriod(t *testing.T) {
 	}
 	defer accepted.Close()
 	c := accepted.(*conn)
-	if _, err := c.Read(make([]byte, 1)); err != nil || c.accepted.Before(start) {
+	if _, err := c.Read(make([]byte, 1)); err != nil || c.acceptedAt.Before(start) {
 		t.Fatalf("a client that was waiting for the server lost its grace period: %v", err)
 	}
 	c.SetReadDeadline(start)
 	c.Read(make([]byte, 1))
-	if !c.accepted.Before(start.Add(-minGrace)) {
+	if !c.acceptedAt.Before(start.Add(-minEvictionGrace)) {
 		t.Error("a stalled client kept its grace period")
 	}
 }

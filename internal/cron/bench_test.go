@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-var benchmarks = []struct {
+var benchmarkConfigs = []struct {
 	name string
 	cfg  Config
 }{
@@ -26,7 +26,7 @@ var benchmarks = []struct {
 }
 
 func BenchmarkNext(b *testing.B) {
-	for _, bb := range benchmarks {
+	for _, bb := range benchmarkConfigs {
 		b.Run(bb.name, func(b *testing.B) {
 			r := mustNew(b, bb.cfg)
 			from := time.Date(2027, 1, 1, 0, 0, 30, 0, time.UTC)
@@ -44,7 +44,7 @@ func BenchmarkNext(b *testing.B) {
 
 func BenchmarkNew(b *testing.B) {
 	for _, name := range []string{"every_minute", "workdays_in_Berlin", "exclusions"} {
-		for _, bb := range benchmarks {
+		for _, bb := range benchmarkConfigs {
 			if bb.name != name {
 				continue
 			}
@@ -60,7 +60,7 @@ func BenchmarkNew(b *testing.B) {
 
 // Next allocates nothing, whatever the rule.
 func TestNextAllocatesNothing(t *testing.T) {
-	for _, bb := range benchmarks {
+	for _, bb := range benchmarkConfigs {
 		t.Run(bb.name, func(t *testing.T) {
 			r := mustNew(t, bb.cfg)
 			at := time.Date(2027, 1, 1, 0, 0, 30, 0, time.UTC)

@@ -5,13 +5,13 @@ import "math/bits"
 // calendar is a cron expression: a set of civil times.
 type calendar struct {
 	seconds, minutes uint64 // a bit for each value, as in all sets here
-	// everySecond and everyMinute are n where the field was written as */n, 1
+	// secondStep and minuteStep are n where the field was written as */n, 1
 	// for *, 0 for anything else.
-	everySecond, everyMinute int
-	hours                    uint32
-	months                   uint16 // bits 1 to 12
-	dom                      dayOfMonthField
-	dow                      dayOfWeekField
+	secondStep, minuteStep int
+	hours                  uint32
+	months                 uint16 // bits 1 to 12
+	dom                    dayOfMonthField
+	dow                    dayOfWeekField
 
 	zone       zone
 	exclusions *exclusions
@@ -22,25 +22,25 @@ type calendar struct {
 
 // dayOfMonthField is the day-of-month field.
 type dayOfMonthField struct {
-	any          bool   // "*" or "?": says nothing about the day
+	wildcard     bool   // "*" or "?": says nothing about the day
 	days         uint32 // bits 1 to 31
 	explicitDays uint32 // those of days that were written one by one
-	// beforeLast has a bit for each n of L-n, the lowest for L.
-	beforeLast uint32
-	// nearest has a bit for each n of nW.
-	nearest uint32
-	// nearestLast has a bit for each n of L-nW, the lowest for LW.
-	nearestLast uint32
+	// offsetsFromLastDay has a bit for each n of L-n, the lowest for L.
+	offsetsFromLastDay uint32
+	// nearestWorkdays has a bit for each n of nW.
+	nearestWorkdays uint32
+	// nearestWorkdaysFromLast has a bit for each n of L-nW, the lowest for LW.
+	nearestWorkdaysFromLast uint32
 }
 
 // dayOfWeekField is the day-of-week field.
 type dayOfWeekField struct {
-	any  bool // "*" or "?"
-	days weekdaySet
-	// nth has a bit for each weekday and number of d#n, at 8*d+n.
-	nth uint64
-	// last has a bit for each d of dL.
-	last weekdaySet
+	wildcard bool // "*" or "?"
+	days     weekdaySet
+	// nthOfMonth has a bit for each weekday and number of d#n, at 8*d+n.
+	nthOfMonth uint64
+	// lastOfMonth has a bit for each d of dL.
+	lastOfMonth weekdaySet
 }
 
 const (
@@ -55,18 +55,18 @@ func (c *calendar) coversAllHours() bool { return c.hours == allHours }
 
 // hasFixedHours reports whether the hours are fixed, see the package's documentation.
 func (c *calendar) hasFixedHours() bool {
-	return !c.coversAllHours() && c.everyMinute == 0 && c.everySecond == 0
+	return !c.coversAllHours() && c.minuteStep == 0 && c.secondStep == 0
 }
 
-// monthBits has a bit for each day of a month that both day fields let
+// matchingDayBits has a bit for each day of a month that both day fields let
 // through, before exclusions. The month has n days and begins on the weekday first.
-func (c *calendar) monthBits(n, first int) uint32 {
+func (c *calendar) matchingDayBits(n, first int) uint32 {
 	switch {
-	case c.dom.any && c.dow.any:
+	case c.dom.wildcard && c.dow.wildcard:
 		return 1<<(n+1) - 2
-	case c.dow.any:
+	case c.dow.wildcard:
 		return c.dom.bits(n, first)
-	case c.dom.any:
+	case c.dom.wildcard:
 		return c.dow.bits(n, first)
 	}
 	return c.dom.bits(n, first) | c.dow.bits(n, first)
@@ -74,17 +74,17 @@ func (c *calendar) monthBits(n, first int) uint32 {
 
 func (f *dayOfMonthField) bits(n, first int) uint32 {
 	set := f.days
-	for b := f.beforeLast; b != 0; b &= b - 1 {
+	for b := f.offsetsFromLastDay; b != 0; b &= b - 1 {
 		if d := n - bits.TrailingZeros32(b); d >= 1 {
 			set |= 1 << d
 		}
 	}
-	for b := f.nearest; b != 0; b &= b - 1 {
+	for b := f.nearestWorkdays; b != 0; b &= b - 1 {
 		if d := bits.TrailingZeros32(b); d <= n {
 			set |= 1 << nearestWorkday(d, n, first)
 		}
 	}
-	for b := f.nearestLast; b != 0; b &= b - 1 {
+	for b := f.nearestWorkdaysFromLast; b != 0; b &= b - 1 {
 		if d := n - bits.TrailingZeros32(b); d >= 1 {
 			set |= 1 << nearestWorkday(d, n, first)
 		}
@@ -112,11 +112,11 @@ func nearestWorkday(d, n, first int) int {
 
 func (f *dayOfWeekField) bits(n, first int) uint32 {
 	set := weekdayBits(f.days, first)
-	for b := f.nth; b != 0; b &= b - 1 {
+	for b := f.nthOfMonth; b != 0; b &= b - 1 {
 		i := bits.TrailingZeros64(b)
 		set |= 1 << (1 + (i/8-first+7)%7 + 7*(i%8-1))
 	}
-	for b := f.last; b != 0; b &= b - 1 {
+	for b := f.lastOfMonth; b != 0; b &= b - 1 {
 		d := 1 + (bits.TrailingZeros8(uint8(b))-first+7)%7
 		set |= 1 << (d + (n-d)/7*7)
 	}
@@ -190,7 +190,7 @@ func (c *calendar) hasAnyDay() bool {
 			continue
 		}
 		for first := range 7 {
-			if c.monthBits(maxDaysInMonth(month), first) != 0 || month == 2 && c.monthBits(28, first) != 0 {
+			if c.matchingDayBits(maxDaysInMonth(month), first) != 0 || month == 2 && c.matchingDayBits(28, first) != 0 {
 				return true
 			}
 		}

@@ -15,14 +15,14 @@ func (c *calendar) next(after int64) (tick, planned int64, ok bool) {
 // search returns the first tick later than after, without using the cache.
 func (c *calendar) search(after int64) (tick, planned int64, ok bool) {
 	if c.hasFixedHours() {
-		return c.nextFixed(after)
+		return c.nextByWallClock(after)
 	}
-	return c.nextElapsed(after)
+	return c.nextByElapsedTime(after)
 }
 
-// nextFixed makes use of f(c) = min{t: W(t) >= c} being later than after exactly
+// nextByWallClock makes use of f(c) = min{t: W(t) >= c} being later than after exactly
 // when c is higher than what the clock has ever shown up to after.
-func (c *calendar) nextFixed(after int64) (tick, planned int64, ok bool) {
+func (c *calendar) nextByWallClock(after int64) (tick, planned int64, ok bool) {
 	wall, s := c.zone.maxWallTime(after)
 	planned, ok = c.nextCivilTime(wall + 1)
 	if !ok {
@@ -31,9 +31,9 @@ func (c *calendar) nextFixed(after int64) (tick, planned int64, ok bool) {
 	return c.zone.firstInstantFrom(planned, after+1, s), planned, true
 }
 
-// nextElapsed goes through the stretches after after. It knows that no civil
+// nextByElapsedTime goes through the stretches after after. It knows that no civil
 // time of the set is in [low, planned).
-func (c *calendar) nextElapsed(after int64) (tick, planned int64, ok bool) {
+func (c *calendar) nextByElapsedTime(after int64) (tick, planned int64, ok bool) {
 	t := after + 1
 	s := c.zone.periodAt(t)
 	low := t + s.offset
@@ -67,8 +67,8 @@ func (c *calendar) nextCivilTime(from int64) (int64, bool) {
 	if from > maxUnixTime+maxOffsetSpread {
 		return 0, false
 	}
-	number, second := civilDay(from)
-	date := dateOf(from)
+	number, second := splitDayAndSecond(from)
+	date := civilToTime(from)
 	year, month, dom := date.Year(), int(date.Month()), date.Day()
 	for limit := year + maxSearchYears; year <= limit; {
 		n := daysIn(month, year)
@@ -78,7 +78,7 @@ func (c *calendar) nextCivilTime(from int64) (int64, bool) {
 			continue
 		}
 		first := weekday(number - int64(dom-1))
-		days := c.monthBits(n, first) &^ c.exclusions.yearly[month]
+		days := c.matchingDayBits(n, first) &^ c.exclusions.yearly[month]
 		if c.excludedWeekdays != 0 {
 			days &^= weekdayBits(c.excludedWeekdays, first)
 		}

@@ -19,50 +19,50 @@ func TestFixedHoursFireOncePerCivilDay(t *testing.T) {
 				r := mustNew(t, Config{Zone: p.name, Expressions: []string{
 					fmt.Sprintf("%d %d * * *", second/60%60, second/3600),
 				}})
-				checkDays(t, p, r, second)
+				checkOneTickPerDay(t, p, r, second)
 			}
 		})
 	}
 }
 
-func checkDays(t *testing.T, p testZone, r *Rule, second int64) {
+func checkOneTickPerDay(t *testing.T, p testZone, r *Rule, second int64) {
 	var at int64
 	shared, moved := 0, 0
 	first, last := year1970/secondsPerDay+2, year2040/secondsPerDay-2
 	for number := first; number < last; number++ {
 		c := number*secondsPerDay + second
-		want, exists := firstReached(p, c)
+		want, exists := firstInstantAtWallTime(p, c)
 		if number == first {
 			at = want - 1
 		}
 		if want == at {
 			// Only the midnight after a skipped day is a tick already.
 			if shared++; exists && second != 0 {
-				t.Fatalf("%s shares its tick", dateOf(c))
+				t.Fatalf("%s shares its tick", civilToTime(c))
 			}
 			continue
 		}
 		next, ok := r.Next(time.Unix(at, 0))
 		if !ok || next.Unix() != want {
-			t.Fatalf("after %s: %s, want %s for %s", formatInZone(at, p.loc), formatInZone(next.Unix(), p.loc), formatInZone(want, p.loc), dateOf(c))
+			t.Fatalf("after %s: %s, want %s for %s", formatInZone(at, p.loc), formatInZone(next.Unix(), p.loc), formatInZone(want, p.loc), civilToTime(c))
 		}
 		at = want
 		wall := wallClockAt(at, p.loc)
 		if exists != (wall == c) {
-			t.Fatalf("%s fires at %s", dateOf(c), formatInZone(at, p.loc))
+			t.Fatalf("%s fires at %s", civilToTime(c), formatInZone(at, p.loc))
 		}
 		if !exists {
 			moved++
 		}
 	}
 	skipped := 0
-	for _, c := range p.changes {
-		if c.after-c.before >= secondsPerDay {
+	for _, c := range p.transitions {
+		if c.offsetAfter-c.offsetBefore >= secondsPerDay {
 			skipped++
 		}
 	}
-	if shared > skipped || moved > len(p.changes) {
-		t.Fatalf("%d ticks shared with %d skipped days, %d moved by %d changes", shared, skipped, moved, len(p.changes))
+	if shared > skipped || moved > len(p.transitions) {
+		t.Fatalf("%d ticks shared with %d skipped days, %d moved by %d changes", shared, skipped, moved, len(p.transitions))
 	}
 }
 
@@ -71,23 +71,23 @@ func wallClockAt(t int64, loc *time.Location) int64 {
 	return t + int64(offset)
 }
 
-// firstReached looks through all stretches of a zone for the first instant at
+// firstInstantAtWallTime looks through all stretches of a zone for the first instant at
 // which the clock has reached c, and says whether it shows c at any time.
-func firstReached(p testZone, c int64) (first int64, exists bool) {
-	offset, begin := wallClockAt(year1970, p.loc)-year1970, int64(-1<<40)
-	for i := 0; i <= len(p.changes); i++ {
+func firstInstantAtWallTime(p testZone, c int64) (first int64, exists bool) {
+	offset, start := wallClockAt(year1970, p.loc)-year1970, int64(-1<<40)
+	for i := 0; i <= len(p.transitions); i++ {
 		end := int64(1 << 40)
-		if i < len(p.changes) {
-			end = p.changes[i].at
+		if i < len(p.transitions) {
+			end = p.transitions[i].at
 		}
 		if u := c - offset; u < end {
-			if u >= begin {
+			if u >= start {
 				return u, true
 			}
-			return begin, false
+			return start, false
 		}
-		if i < len(p.changes) {
-			begin, offset = end, p.changes[i].after
+		if i < len(p.transitions) {
+			start, offset = end, p.transitions[i].offsetAfter
 		}
 	}
 	return 0, false

@@ -11,9 +11,9 @@ import (
 // Describe says in plain words when the rule fires: "at 09:00 on Monday to
 // Friday, Europe/Berlin, except 24 December". H is shown as the value it has.
 func (r *Rule) Describe() string {
-	parts := make([]string, len(r.terms))
+	parts := make([]string, len(r.sources))
 	clock := !r.exclusions.empty() || !r.config.Start.IsZero() || !r.config.End.IsZero()
-	for i, t := range r.terms {
+	for i, t := range r.sources {
 		parts[i] = t.describe()
 		if _, elapsed := t.(*interval); !elapsed {
 			clock = true
@@ -24,14 +24,14 @@ func (r *Rule) Describe() string {
 		text += ", " + r.zone.loc.String()
 	}
 	if !r.config.Start.IsZero() {
-		text += ", starting at " + formatCivilTime(r.zone.toWallTime(r.first))
+		text += ", starting at " + formatCivilTime(r.zone.toWallTime(r.startUnix))
 	}
 	if !r.config.End.IsZero() {
-		text += ", ending before " + formatCivilTime(r.zone.toWallTime(r.end))
+		text += ", ending before " + formatCivilTime(r.zone.toWallTime(r.endUnix))
 	}
 	if !r.exclusions.empty() {
-		except := make([]string, len(r.exclusions.parts))
-		for i, e := range r.exclusions.parts {
+		except := make([]string, len(r.exclusions.entries))
+		for i, e := range r.exclusions.entries {
 			except[i] = e.describe()
 		}
 		text += ", except " + strings.Join(except, ", ")
@@ -40,13 +40,13 @@ func (r *Rule) Describe() string {
 }
 
 func (i *interval) describe() string {
-	n, unit := i.every, "second"
+	n, unit := i.periodSeconds, "second"
 	for _, u := range [...]struct {
 		seconds int64
 		name    string
 	}{{secondsPerDay, "day"}, {3600, "hour"}, {60, "minute"}} {
-		if i.every%u.seconds == 0 {
-			n, unit = i.every/u.seconds, u.name
+		if i.periodSeconds%u.seconds == 0 {
+			n, unit = i.periodSeconds/u.seconds, u.name
 			break
 		}
 	}
@@ -55,7 +55,7 @@ func (i *interval) describe() string {
 		text = fmt.Sprintf("every %d %ss", n, unit)
 	}
 	if i.explicitAnchor {
-		text += " from " + dateOf(i.anchor).Format(time.RFC3339)
+		text += " from " + civilToTime(i.anchor).Format(time.RFC3339)
 	}
 	return text
 }
@@ -67,13 +67,13 @@ func formatCivilTime(c int64) string { return formatTimeOfDay(c) + " on " + form
 
 // formatTimeOfDay is the time of the day of a civil time, with seconds where there are any.
 func formatTimeOfDay(c int64) string {
-	if _, second := civilDay(c); second%60 != 0 {
-		return dateOf(c).Format(time.TimeOnly)
+	if _, second := splitDayAndSecond(c); second%60 != 0 {
+		return civilToTime(c).Format(time.TimeOnly)
 	}
-	return dateOf(c).Format("15:04")
+	return civilToTime(c).Format("15:04")
 }
 
-func formatDate(c int64) string { return dateOf(c).Format("2 January 2006") }
+func formatDate(c int64) string { return civilToTime(c).Format("2 January 2006") }
 
 func (c *calendar) describe() string {
 	when := c.describeTimes()
@@ -88,13 +88,13 @@ func (c *calendar) describe() string {
 func (c *calendar) describeTimes() string {
 	times := bits.OnesCount64(c.seconds) * bits.OnesCount64(c.minutes) * bits.OnesCount32(c.hours)
 	if times <= 3 {
-		return c.listTimes()
+		return c.describeTimeList()
 	}
 	if text := c.describeSteps(); text != "" {
 		return text
 	}
 	if times <= 8 {
-		return c.listTimes()
+		return c.describeTimeList()
 	}
 	var text string
 	switch {
@@ -120,7 +120,7 @@ func (c *calendar) describeTimes() string {
 	return text + " of every hour"
 }
 
-func (c *calendar) listTimes() string {
+func (c *calendar) describeTimeList() string {
 	var times []string
 	for second := int64(0); second < secondsPerDay; second++ {
 		if second = c.nextTimeOfDay(second); second < 0 {

@@ -15,11 +15,11 @@ func (c *calendar) describeDays() string {
 		months = describeValues(uint64(c.months), func(m int) string { return time.Month(m).String() })
 	}
 	switch {
-	case c.dom.any && c.dow.any:
+	case c.dom.wildcard && c.dow.wildcard:
 		return c.describeInMonths("", months)
-	case c.dom.any:
+	case c.dom.wildcard:
 		return c.describeInMonths(withOnPrefix(c.dow.describe()), months)
-	case !c.dow.any:
+	case !c.dow.wildcard:
 		return c.describeInMonths(" on "+c.dom.describe()+" of the month or"+withOnPrefix(c.dow.describe()), months)
 	case months == "":
 		return " on " + c.dom.describe() + " of the month"
@@ -51,7 +51,7 @@ func (c *calendar) describeInMonths(days, months string) string {
 
 // onlyNumbers reports whether the field has numbers of days only.
 func (f *dayOfMonthField) onlyNumbers() bool {
-	return f.beforeLast == 0 && f.nearest == 0 && f.nearestLast == 0
+	return f.offsetsFromLastDay == 0 && f.nearestWorkdays == 0 && f.nearestWorkdaysFromLast == 0
 }
 
 func (f *dayOfMonthField) describe() string {
@@ -59,19 +59,19 @@ func (f *dayOfMonthField) describe() string {
 	if f.days != 0 {
 		words = append(words, describeNumbers("day", uint64(f.days)))
 	}
-	for b := f.nearest; b != 0; b &= b - 1 {
+	for b := f.nearestWorkdays; b != 0; b &= b - 1 {
 		words = append(words, fmt.Sprintf("the working day nearest to day %d", bits.TrailingZeros32(b)))
 	}
-	for b := f.beforeLast &^ 1; b != 0; b &= b - 1 {
+	for b := f.offsetsFromLastDay &^ 1; b != 0; b &= b - 1 {
 		words = append(words, "the day "+pluralize(bits.TrailingZeros32(b), "day")+" before the last")
 	}
-	if f.beforeLast&1 != 0 {
+	if f.offsetsFromLastDay&1 != 0 {
 		words = append(words, "the last day")
 	}
-	for b := f.nearestLast &^ 1; b != 0; b &= b - 1 {
+	for b := f.nearestWorkdaysFromLast &^ 1; b != 0; b &= b - 1 {
 		words = append(words, "the working day nearest to the day "+pluralize(bits.TrailingZeros32(b), "day")+" before the last")
 	}
-	if f.nearestLast&1 != 0 {
+	if f.nearestWorkdaysFromLast&1 != 0 {
 		words = append(words, "the last working day")
 	}
 	return joinWithAnd(words)
@@ -82,15 +82,15 @@ func (f *dayOfWeekField) describe() string {
 	if f.days != 0 {
 		words = append(words, f.days.describe())
 	}
-	for b := f.nth; b != 0; b &= b - 1 {
+	for b := f.nthOfMonth; b != 0; b &= b - 1 {
 		i := bits.TrailingZeros64(b)
 		words = append(words, fmt.Sprintf("the %s %s", ordinals[i%8], time.Weekday(i/8)))
 	}
-	for b := f.last; b != 0; b &= b - 1 {
+	for b := f.lastOfMonth; b != 0; b &= b - 1 {
 		words = append(words, "the last "+time.Weekday(bits.TrailingZeros8(uint8(b))).String())
 	}
 	text := joinWithAnd(words)
-	if f.nth != 0 || f.last != 0 {
+	if f.nthOfMonth != 0 || f.lastOfMonth != 0 {
 		text += " of the month"
 	}
 	return text

@@ -15,8 +15,8 @@ type exclusions struct {
 	yearly [13]uint32
 	// weekly are the windows of each weekday, in order and apart from each other.
 	weekly [7][]timeWindow
-	// parts are the strings they were made of.
-	parts []exclusion
+	// entries are the strings they were made of.
+	entries []exclusion
 }
 
 // dateRange is a row of numbered days, both ends included.
@@ -46,7 +46,7 @@ type weekdaySet uint8
 
 // compileExclusions makes parts into what lookups need.
 func compileExclusions(parts []exclusion) exclusions {
-	x := exclusions{parts: parts}
+	x := exclusions{entries: parts}
 	for _, p := range parts {
 		switch {
 		case p.dates != nil:
@@ -137,22 +137,22 @@ func (x *exclusions) windowEnd(weekday int, second int64) int64 {
 	return second
 }
 
-// skip returns the end of what c falls into, a civil time later than c, or c
+// skipExcluded returns the end of what c falls into, a civil time later than c, or c
 // itself when it is not excluded. What it returns may be excluded too, by
 // another part.
-func (x *exclusions) skip(c int64) int64 {
-	number, second := civilDay(c)
+func (x *exclusions) skipExcluded(c int64) int64 {
+	number, second := splitDayAndSecond(c)
 	if last, ok := x.dateRangeEnd(number); ok {
 		return (last + 1) * secondsPerDay
 	}
-	if date := dateOf(c); x.yearly[date.Month()]&(1<<date.Day()) != 0 {
+	if date := civilToTime(c); x.yearly[date.Month()]&(1<<date.Day()) != 0 {
 		return (number + 1) * secondsPerDay
 	}
 	return c - second + x.windowEnd(weekday(number), second)
 }
 
 // empty reports whether nothing is excluded.
-func (x *exclusions) empty() bool { return len(x.parts) == 0 }
+func (x *exclusions) empty() bool { return len(x.entries) == 0 }
 
 // maxDaysInMonth is how many days a month can have.
 func maxDaysInMonth(month int) int {

@@ -11,11 +11,11 @@ import (
 // are 0.
 func (c *calendar) String() string {
 	fields := []string{
-		formatStepField(c.everyMinute, c.minutes), formatSet(uint64(c.hours), &hourField),
+		formatStepField(c.minuteStep, c.minutes), formatSet(uint64(c.hours), &hourField),
 		c.dom.String(), formatSet(uint64(c.months), &monthField), c.dow.String(),
 	}
-	if c.seconds != 1 || c.everySecond != 0 {
-		fields = append([]string{formatStepField(c.everySecond, c.seconds)}, fields...)
+	if c.seconds != 1 || c.secondStep != 0 {
+		fields = append([]string{formatStepField(c.secondStep, c.seconds)}, fields...)
 	}
 	return strings.Join(fields, " ")
 }
@@ -70,21 +70,21 @@ func valueRanges(set uint64) (list []valueRange) {
 }
 
 func (f *dayOfMonthField) String() string {
-	if f.any {
+	if f.wildcard {
 		return "*"
 	}
 	items := formatSetItems(uint64(f.days))
-	for b := f.nearest; b != 0; b &= b - 1 {
+	for b := f.nearestWorkdays; b != 0; b &= b - 1 {
 		items = append(items, strconv.Itoa(bits.TrailingZeros32(b))+"W")
 	}
-	for b := f.beforeLast; b != 0; b &= b - 1 {
+	for b := f.offsetsFromLastDay; b != 0; b &= b - 1 {
 		if n := bits.TrailingZeros32(b); n > 0 {
 			items = append(items, "L-"+strconv.Itoa(n))
 		} else {
 			items = append(items, "L")
 		}
 	}
-	for b := f.nearestLast; b != 0; b &= b - 1 {
+	for b := f.nearestWorkdaysFromLast; b != 0; b &= b - 1 {
 		if n := bits.TrailingZeros32(b); n > 0 {
 			items = append(items, "L-"+strconv.Itoa(n)+"W")
 		} else {
@@ -95,15 +95,15 @@ func (f *dayOfMonthField) String() string {
 }
 
 func (f *dayOfWeekField) String() string {
-	if f.any {
+	if f.wildcard {
 		return "*"
 	}
 	items := formatSetItems(uint64(f.days))
-	for b := f.nth; b != 0; b &= b - 1 {
+	for b := f.nthOfMonth; b != 0; b &= b - 1 {
 		i := bits.TrailingZeros64(b)
 		items = append(items, fmt.Sprintf("%d#%d", i/8, i%8))
 	}
-	for b := f.last; b != 0; b &= b - 1 {
+	for b := f.lastOfMonth; b != 0; b &= b - 1 {
 		items = append(items, strconv.Itoa(bits.TrailingZeros8(uint8(b)))+"L")
 	}
 	return strings.Join(items, ",")

@@ -40,18 +40,18 @@ func FuzzRule(f *testing.F) {
 		}
 		// The plainest form of it is one of itself, and has the same ticks.
 		cfg.Expressions = r.Expressions()
-		again, err := New(cfg)
+		recompiled, err := New(cfg)
 		if err != nil {
 			t.Fatalf("%q became %q: %v", expression, cfg.Expressions, err)
 		}
-		if !slices.Equal(again.Expressions(), cfg.Expressions) {
-			t.Fatalf("%q became %q, then %q", expression, cfg.Expressions, again.Expressions())
+		if !slices.Equal(recompiled.Expressions(), cfg.Expressions) {
+			t.Fatalf("%q became %q, then %q", expression, cfg.Expressions, recompiled.Expressions())
 		}
 		at := time.Unix(from, 0)
 		for range 50 {
 			next, ok := r.Next(at)
-			same, too := again.Next(at)
-			if ok != too || !next.Equal(same) {
+			same, sameOK := recompiled.Next(at)
+			if ok != sameOK || !next.Equal(same) {
 				t.Fatalf("%q: Next(%s) = %s; %q: %s", expression, at, next, cfg.Expressions, same)
 			}
 			if !ok {
@@ -76,10 +76,10 @@ func FuzzRule(f *testing.F) {
 
 func checkFieldErrors(t *testing.T, cfg Config, err error) {
 	e, ok := errors.AsType[*Error](err)
-	if !ok || len(e.Faults) == 0 || e.Error() == "" {
+	if !ok || len(e.FieldErrors) == 0 || e.Error() == "" {
 		t.Fatalf("%#v is no list of faults", err)
 	}
-	for _, f := range e.Faults {
+	for _, f := range e.FieldErrors {
 		length := 0
 		switch {
 		case f.Field == FieldExpressions && f.Index == 0:

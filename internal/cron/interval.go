@@ -7,7 +7,7 @@ import (
 
 // interval is "@every": anchor, anchor+every, anchor+2*every and so on.
 type interval struct {
-	anchor, every int64 // seconds
+	anchor, periodSeconds int64 // seconds
 	// explicitAnchor is set when the expression named the anchor itself.
 	explicitAnchor bool
 
@@ -21,18 +21,18 @@ type interval struct {
 type searchCache struct {
 	mu                   sync.Mutex
 	after, tick, planned int64
-	done, ok             bool
+	populated, found     bool
 }
 
 // next returns search(after), from the cache if the last result still applies.
 func (l *searchCache) next(after int64, search func(int64) (int64, int64, bool)) (tick, planned int64, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.done || after < l.after || l.ok && after >= l.tick {
-		l.tick, l.planned, l.ok = search(after)
-		l.after, l.done = after, true
+	if !l.populated || after < l.after || l.found && after >= l.tick {
+		l.tick, l.planned, l.found = search(after)
+		l.after, l.populated = after, true
 	}
-	return l.tick, l.planned, l.ok
+	return l.tick, l.planned, l.found
 }
 
 // maxIntervalSeconds bounds the seconds between two ticks to a hundred years.
@@ -62,7 +62,7 @@ func (i *interval) search(after int64) (tick, planned int64, ok bool) {
 			s = i.zone.periodAt(t)
 		}
 		wall := t + s.offset
-		end := i.exclusions.skip(wall)
+		end := i.exclusions.skipExcluded(wall)
 		if end == wall {
 			return t, wall, true
 		}
@@ -78,13 +78,13 @@ func (i *interval) firstTickFrom(t int64) int64 {
 	if t <= i.anchor {
 		return i.anchor
 	}
-	return t + mod(i.anchor-t, i.every)
+	return t + mod(i.anchor-t, i.periodSeconds)
 }
 
 func (i *interval) String() string {
-	s := "@every " + (time.Duration(i.every) * time.Second).String()
+	s := "@every " + (time.Duration(i.periodSeconds) * time.Second).String()
 	if i.explicitAnchor {
-		s += " from " + dateOf(i.anchor).Format(time.RFC3339)
+		s += " from " + civilToTime(i.anchor).Format(time.RFC3339)
 	}
 	return s
 }
@@ -97,7 +97,7 @@ type oneShot struct {
 }
 
 func (o *oneShot) next(after int64) (tick, planned int64, ok bool) {
-	return o.at, o.planned, o.at > after && o.exclusions.skip(o.planned) == o.planned
+	return o.at, o.planned, o.at > after && o.exclusions.skipExcluded(o.planned) == o.planned
 }
 
-func (o *oneShot) String() string { return "@at " + dateOf(o.at).Format(time.RFC3339) }
+func (o *oneShot) String() string { return "@at " + civilToTime(o.at).Format(time.RFC3339) }

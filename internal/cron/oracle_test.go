@@ -19,12 +19,12 @@ import (
 // oracleRule is a rule as the oracle understands it.
 type oracleRule struct {
 	cfg Config
-	// time and date say whether a time of the day (in seconds) and a date match.
-	time func(hour, minute, second int) bool
-	date func(d time.Time) bool
+	// matchesTime and date say whether a time of the day (in seconds) and a date match.
+	matchesTime func(hour, minute, second int) bool
+	matchesDate func(d time.Time) bool
 	// excluded says which of them are left out; nil for none.
-	excluded func(d time.Time, hour, minute int) bool
-	elapsed  bool
+	excluded        func(d time.Time, hour, minute int) bool
+	usesElapsedTime bool
 
 	// timeCache are the times of a day that were asked about: 0 unknown, 1 no, 2 yes.
 	timeCache [86400]byte
@@ -39,7 +39,7 @@ func (p *oracleRule) matches(c int64) bool {
 	h, m, s := int(second/3600), int(second/60%60), int(second%60)
 	if p.timeCache[second] == 0 {
 		p.timeCache[second] = 1
-		if p.time(h, m, s) {
+		if p.matchesTime(h, m, s) {
 			p.timeCache[second] = 2
 		}
 	}
@@ -48,14 +48,14 @@ func (p *oracleRule) matches(c int64) bool {
 	}
 	d := time.Unix(number*86400, 0).UTC()
 	if number != p.cachedDay {
-		p.cachedDay, p.cachedMatch = number, p.date(d)
+		p.cachedDay, p.cachedMatch = number, p.matchesDate(d)
 	}
 	return p.cachedMatch && (p.excluded == nil || !p.excluded(d, h, m))
 }
 
 // wallClockTrace is what a clock showed at a row of instants.
 type wallClockTrace struct {
-	begin, step int64
+	start, step int64
 	wallTimes   []int64
 	offset      func(t int64) int64
 }
@@ -72,12 +72,12 @@ func traceWallClock(loc *time.Location, from, to int64) wallClockTrace {
 		return int64(o)
 	}
 	from -= mod60(from)
-	tr := wallClockTrace{begin: from - oracleLeadIn, step: 60, offset: offset}
-	for t := tr.begin; t <= to; t += tr.step {
+	tr := wallClockTrace{start: from - oracleLeadIn, step: 60, offset: offset}
+	for t := tr.start; t <= to; t += tr.step {
 		o := offset(t)
 		if tr.step == 60 && (o%60 != 0 || len(tr.wallTimes) > 0 && o != tr.wallTimes[len(tr.wallTimes)-1]-(t-60) && offset(t-1) == o) {
 			// Walk again, in smaller steps.
-			tr.step, tr.wallTimes, t = 1, tr.wallTimes[:0], tr.begin-1
+			tr.step, tr.wallTimes, t = 1, tr.wallTimes[:0], tr.start-1
 			continue
 		}
 		tr.wallTimes = append(tr.wallTimes, t+o)
@@ -91,9 +91,9 @@ func mod60(t int64) int64 { return (t%60 + 60) % 60 }
 func (tr wallClockTrace) ticks(p *oracleRule) (list []int64) {
 	highest := tr.wallTimes[0]
 	for i, wall := range tr.wallTimes[1:] {
-		t := tr.begin + int64(i+1)*tr.step
+		t := tr.start + int64(i+1)*tr.step
 		fires := false
-		if p.elapsed {
+		if p.usesElapsedTime {
 			fires = p.matches(wall)
 		} else {
 			// All civil times that the clock reaches or passes for the first time.
@@ -102,7 +102,7 @@ func (tr wallClockTrace) ticks(p *oracleRule) (list []int64) {
 			}
 		}
 		highest = max(highest, wall)
-		if fires && t >= tr.begin+oracleLeadIn {
+		if fires && t >= tr.start+oracleLeadIn {
 			list = append(list, t)
 		}
 	}
@@ -110,7 +110,7 @@ func (tr wallClockTrace) ticks(p *oracleRule) (list []int64) {
 }
 
 // zoneTransition is an instant at which the offset of a zone changes.
-type zoneTransition struct{ at, before, after int64 }
+type zoneTransition struct{ at, offsetBefore, offsetAfter int64 }
 
 // zoneTransitions finds the changes of a zone by looking at its offset twice a day and
 // halving the interval where it differs.
@@ -144,9 +144,9 @@ func zoneTransitions(loc *time.Location, from, to int64) (list []zoneTransition)
 
 // testZone is a zone and its changes in the years that are tested.
 type testZone struct {
-	name    string
-	loc     *time.Location
-	changes []zoneTransition
+	name        string
+	loc         *time.Location
+	transitions []zoneTransition
 }
 
 var (
@@ -159,7 +159,7 @@ var (
 func testZones(t *testing.T) []testZone {
 	t.Helper()
 	names := strings.Fields(zoneNames)
-	if !testenv.Long() && os.Getenv("ORRERY_CRON_FULL") == "" {
+	if !testenv.IsLongRun() && os.Getenv("ORRERY_CRON_FULL") == "" {
 		names = []string{
 			"Africa/Cairo", "Africa/Casablanca", "Africa/Monrovia", "America/Caracas", "America/New_York", "America/Sao_Paulo",
 			"America/St_Johns", "Antarctica/Troll", "Asia/Beirut", "Asia/Gaza", "Asia/Kathmandu", "Australia/Lord_Howe",
@@ -175,7 +175,7 @@ func testZones(t *testing.T) []testZone {
 		}
 		_, offset := time.Unix(year1970, 0).In(loc).Zone()
 		p := testZone{name, loc, zoneTransitions(loc, year1970, year2040)}
-		if key := fmt.Sprint(offset, p.changes); !seen[key] {
+		if key := fmt.Sprint(offset, p.transitions); !seen[key] {
 			seen[key] = true
 			list = append(list, p)
 		}
@@ -187,27 +187,27 @@ func testZones(t *testing.T) []testZone {
 func compareWithOracle(t *testing.T, loc *time.Location, p *oracleRule, r *Rule, tr wallClockTrace) {
 	t.Helper()
 	want := tr.ticks(p)
-	from, to := tr.begin+oracleLeadIn-1, tr.begin+int64(len(tr.wallTimes)-1)*tr.step
+	from, to := tr.start+oracleLeadIn-1, tr.start+int64(len(tr.wallTimes)-1)*tr.step
 	at := from
 	for i := 0; ; i++ {
 		next, ok := r.Next(time.Unix(at, 0))
 		if ok && next.Unix() <= at {
 			t.Fatalf("%s, %v: Next(%s) = %s is not later", loc, p.cfg.Expressions, formatInZone(at, loc), formatInZone(next.Unix(), loc))
 		}
-		over := !ok || next.Unix() > to
-		if over && i == len(want) {
+		finished := !ok || next.Unix() > to
+		if finished && i == len(want) {
 			return
 		}
-		if over || i == len(want) || next.Unix() != want[i] {
+		if finished || i == len(want) || next.Unix() != want[i] {
 			t.Fatalf("%s, %v, without %v: Next(%s) = %s, the oracle's %s", loc, p.cfg.Expressions, p.cfg.Exclude,
-				formatInZone(at, loc), formatInZone(next.Unix(), loc), formatInZone(elem(want, i), loc))
+				formatInZone(at, loc), formatInZone(next.Unix(), loc), formatInZone(elementOrZero(want, i), loc))
 		}
 		at = next.Unix()
 	}
 }
 
-// compareFrom asks Next at an instant that needn't be a tick.
-func compareFrom(t *testing.T, loc *time.Location, p *oracleRule, r *Rule, want []int64, at, to int64) {
+// compareNextAt asks Next at an instant that needn't be a tick.
+func compareNextAt(t *testing.T, loc *time.Location, p *oracleRule, r *Rule, want []int64, at, to int64) {
 	t.Helper()
 	i, found := slices.BinarySearchFunc(want, at, func(a, b int64) int { return cmp.Compare(a, b) })
 	if found {
@@ -225,7 +225,7 @@ func compareFrom(t *testing.T, loc *time.Location, p *oracleRule, r *Rule, want 
 	}
 }
 
-func elem(list []int64, i int) int64 {
+func elementOrZero(list []int64, i int) int64 {
 	if i < len(list) {
 		return list[i]
 	}

@@ -9,11 +9,11 @@ import (
 
 // parser reads one expression.
 type parser struct {
-	text   string
-	index  int
-	key    string
-	zone   zone
-	anchor int64
+	text            string
+	expressionIndex int
+	hashKey         string
+	zone            zone
+	anchor          int64
 
 	exclusions *exclusions
 	errors     []FieldError
@@ -22,7 +22,7 @@ type parser struct {
 // fail notes a fault at a place in the text.
 func (p *parser) fail(offset int, format string, args ...any) {
 	p.errors = append(p.errors, FieldError{
-		Field: FieldExpressions, Index: p.index, Offset: min(offset, len(p.text)),
+		Field: FieldExpressions, Index: p.expressionIndex, Offset: min(offset, len(p.text)),
 		Message: fmt.Sprintf(format, args...),
 	})
 }
@@ -96,7 +96,7 @@ func (p *parser) parseExpression() tickSource {
 				continue
 			}
 			if len(words) > 1 {
-				p.fail(words[1].offset, "nothing follows %s: remove %s", m.name, quote(words[1].text))
+				p.fail(words[1].offset, "nothing follows %s: remove %s", m.name, quoteTruncated(words[1].text))
 				return nil
 			}
 			fields := parser{text: m.fields, zone: p.zone, exclusions: p.exclusions}
@@ -106,7 +106,7 @@ func (p *parser) parseExpression() tickSource {
 		for _, m := range macros {
 			known = append(known, m.name)
 		}
-		p.fail(first.offset, "%s is not known%s", quote(first.text), didYouMean(first.text, known, ": there are "+joinWithAnd(known)))
+		p.fail(first.offset, "%s is not known%s", quoteTruncated(first.text), didYouMean(first.text, known, ": there are "+joinWithAnd(known)))
 		return nil
 	}
 }
@@ -114,7 +114,7 @@ func (p *parser) parseExpression() tickSource {
 // parseFields reads five fields, or six with seconds first.
 func (p *parser) parseFields(words []token) tickSource {
 	if name, _, ok := strings.Cut(words[0].text, "="); ok && (name == "TZ" || name == "CRON_TZ") {
-		p.fail(words[0].offset, "the time zone is a setting of the schedule, no part of an expression: remove %s", quote(words[0].text))
+		p.fail(words[0].offset, "the time zone is a setting of the schedule, no part of an expression: remove %s", quoteTruncated(words[0].text))
 		return nil
 	}
 	switch n := len(words); {
@@ -128,13 +128,13 @@ func (p *parser) parseFields(words []token) tickSource {
 	}
 	c := &calendar{seconds: 1, zone: p.zone, exclusions: p.exclusions}
 	if len(words) == 6 {
-		c.seconds, c.everySecond = p.parseSet(&secondField, words[0]), parseStepField(words[0].text)
+		c.seconds, c.secondStep = p.parseSet(&secondField, words[0]), parseStepField(words[0].text)
 		words = words[1:]
 	}
-	c.minutes, c.everyMinute = p.parseSet(&minuteField, words[0]), parseStepField(words[0].text)
+	c.minutes, c.minuteStep = p.parseSet(&minuteField, words[0]), parseStepField(words[0].text)
 	c.hours = uint32(p.parseSet(&hourField, words[1]))
 	if c.coversAllHours() && c.minutes == allSeconds {
-		c.everyMinute = 1 // 0-59 means the same here
+		c.minuteStep = 1 // 0-59 means the same here
 	}
 	c.dom = p.parseDayOfMonth(words[2])
 	c.months = uint16(p.parseSet(&monthField, words[3]))
@@ -182,10 +182,10 @@ func (p *parser) parseEvery(rest []token) tickSource {
 		p.fail(len(p.text), `a duration is missing: write "@every 90s", "@every 1h30m" or "@every 7d"`)
 		return nil
 	}
-	i := &interval{anchor: p.anchor, every: p.parseDuration(rest[0]), zone: p.zone, exclusions: p.exclusions, searchCache: new(searchCache)}
+	i := &interval{anchor: p.anchor, periodSeconds: p.parseDuration(rest[0]), zone: p.zone, exclusions: p.exclusions, searchCache: new(searchCache)}
 	if rest = rest[1:]; len(rest) > 0 {
 		if !strings.EqualFold(rest[0].text, "from") {
-			p.fail(rest[0].offset, `%s can't follow the duration: write "from" and a time, or nothing`, quote(rest[0].text))
+			p.fail(rest[0].offset, `%s can't follow the duration: write "from" and a time, or nothing`, quoteTruncated(rest[0].text))
 			return nil
 		}
 		if len(rest) == 1 {
@@ -207,7 +207,7 @@ func (p *parser) parseDuration(t token) int64 {
 	if before, after, ok := strings.Cut(text, "d"); ok {
 		n, err := strconv.ParseUint(before, 10, 32)
 		if err != nil {
-			p.fail(t.offset, `%s is no duration: write one such as "90s", "1h30m" or "7d12h"`, quote(t.text))
+			p.fail(t.offset, `%s is no duration: write one such as "90s", "1h30m" or "7d12h"`, quoteTruncated(t.text))
 			return 0
 		}
 		text, days = after, int64(n)
@@ -216,18 +216,18 @@ func (p *parser) parseDuration(t token) int64 {
 	if text != "" || days == 0 && text == t.text {
 		var err error
 		if d, err = time.ParseDuration(text); err != nil || text[0] == '-' || text[0] == '+' {
-			p.fail(t.offset, `%s is no duration: write one such as "90s", "1h30m" or "7d12h"`, quote(t.text))
+			p.fail(t.offset, `%s is no duration: write one such as "90s", "1h30m" or "7d12h"`, quoteTruncated(t.text))
 			return 0
 		}
 	}
 	every := days*secondsPerDay + int64(d/time.Second)
 	switch {
 	case d%time.Second != 0:
-		p.fail(t.offset, "%s is not in whole seconds: leave out the fraction", quote(t.text))
+		p.fail(t.offset, "%s is not in whole seconds: leave out the fraction", quoteTruncated(t.text))
 	case every < 1:
-		p.fail(t.offset, "%s is too short: write 1s or more", quote(t.text))
+		p.fail(t.offset, "%s is too short: write 1s or more", quoteTruncated(t.text))
 	case every > maxIntervalSeconds:
-		p.fail(t.offset, "%s is too long: write %dd or less", quote(t.text), maxIntervalSeconds/secondsPerDay)
+		p.fail(t.offset, "%s is too long: write %dd or less", quoteTruncated(t.text), maxIntervalSeconds/secondsPerDay)
 	}
 	return every
 }
@@ -250,7 +250,7 @@ func (p *parser) parseAt(rest []token) tickSource {
 // expectEnd refuses words after the end.
 func (p *parser) expectEnd(rest []token) {
 	if len(rest) > 0 {
-		p.fail(rest[0].offset, "nothing follows the time: remove %s", quote(rest[0].text))
+		p.fail(rest[0].offset, "nothing follows the time: remove %s", quoteTruncated(rest[0].text))
 	}
 }
 
@@ -258,7 +258,7 @@ func (p *parser) expectEnd(rest []token) {
 func (p *parser) parseTime(t token) *oneShot {
 	if at, err := time.Parse(time.RFC3339, t.text); err == nil {
 		if at.Nanosecond() != 0 {
-			p.fail(t.offset, "%s is not in whole seconds: leave out the fraction", quote(t.text))
+			p.fail(t.offset, "%s is not in whole seconds: leave out the fraction", quoteTruncated(t.text))
 		}
 		u := at.Unix()
 		p.checkTimeRange(t, u)
@@ -271,13 +271,13 @@ func (p *parser) parseTime(t token) *oneShot {
 			return &oneShot{at: at, planned: civil.Unix()}
 		}
 	}
-	p.fail(t.offset, "%s is no time: write 2027-01-01T09:00 for a time in the schedule's zone, or 2027-01-01T09:00:00Z for UTC", quote(t.text))
+	p.fail(t.offset, "%s is no time: write 2027-01-01T09:00 for a time in the schedule's zone, or 2027-01-01T09:00:00Z for UTC", quoteTruncated(t.text))
 	return &oneShot{}
 }
 
 func (p *parser) checkTimeRange(t token, at int64) {
 	if at < minUnixTime || at > maxUnixTime {
-		p.fail(t.offset, "%s is not in the years 1 to 9999", quote(t.text))
+		p.fail(t.offset, "%s is not in the years 1 to 9999", quoteTruncated(t.text))
 	}
 }
 

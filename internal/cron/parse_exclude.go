@@ -15,18 +15,18 @@ func parseExclusions(texts []string) (exclusions, []FieldError) {
 			Message: fmt.Sprintf("%d exclusions, but a rule has at most %d", len(texts), MaxExclusions),
 		}}
 	}
-	var faults []FieldError
+	var fieldErrs []FieldError
 	parts := make([]exclusion, 0, len(texts))
 	for i, text := range texts {
 		p := excludeParser{text: text}
 		e := p.parseExclusion()
 		if p.message != "" {
-			faults = append(faults, FieldError{Field: FieldExclude, Index: i, Offset: min(p.offset, len(text)), Message: p.message})
+			fieldErrs = append(fieldErrs, FieldError{Field: FieldExclude, Index: i, Offset: min(p.offset, len(text)), Message: p.message})
 			continue
 		}
 		parts = append(parts, e)
 	}
-	return compileExclusions(parts), faults
+	return compileExclusions(parts), fieldErrs
 }
 
 // excludeParser reads one exclusion.
@@ -44,7 +44,7 @@ func (p *excludeParser) fail(offset int, format string, args ...any) {
 	}
 }
 
-const exclusionForms = `write a date "2026-12-24", dates "2026-12-24..2027-01-01", a day of every year "12-25", ` +
+const exclusionSyntaxHint = `write a date "2026-12-24", dates "2026-12-24..2027-01-01", a day of every year "12-25", ` +
 	`weekdays "sat,sun" or a window "mon-fri 22:00-06:00"`
 
 func (p *excludeParser) parseExclusion() exclusion {
@@ -55,13 +55,13 @@ func (p *excludeParser) parseExclusion() exclusion {
 	}
 	words := tokenize(p.text)
 	if len(words) == 0 {
-		p.fail(0, "the exclusion is empty: %s", exclusionForms)
+		p.fail(0, "the exclusion is empty: %s", exclusionSyntaxHint)
 		return e
 	}
 	first := words[0]
 	if c := first.text[0]; c >= '0' && c <= '9' {
 		if len(words) > 1 {
-			p.fail(words[1].offset, "nothing follows a date: remove %s", quote(words[1].text))
+			p.fail(words[1].offset, "nothing follows a date: remove %s", quoteTruncated(words[1].text))
 		}
 		p.parseDateRange(&e, first)
 		return e
@@ -71,7 +71,7 @@ func (p *excludeParser) parseExclusion() exclusion {
 	case len(words) == 1:
 		e.from, e.to = 0, 24*60
 	case len(words) > 2:
-		p.fail(words[2].offset, `nothing follows the window: remove %s`, quote(words[2].text))
+		p.fail(words[2].offset, `nothing follows the window: remove %s`, quoteTruncated(words[2].text))
 	default:
 		p.parseWindow(&e, words[1])
 	}
@@ -97,7 +97,7 @@ func (p *excludeParser) parseDateRange(e *exclusion, t token) {
 func (p *excludeParser) parseDate(t token) int64 {
 	d, err := time.Parse(time.DateOnly, t.text)
 	if err != nil {
-		p.fail(t.offset, "%s is no date: %s", quote(t.text), describeInvalidDate(t.text))
+		p.fail(t.offset, "%s is no date: %s", quoteTruncated(t.text), describeInvalidDate(t.text))
 	}
 	return d.Unix() / secondsPerDay
 }
@@ -110,14 +110,14 @@ func describeInvalidDate(text string) string {
 	if len(text) == len(time.DateOnly) && strings.Count(text, "-") == 2 {
 		return "there is no such day, write one of the calendar"
 	}
-	return exclusionForms
+	return exclusionSyntaxHint
 }
 
 func (p *excludeParser) parseMonthDay(t token) monthDay {
 	// A leap year, so that 29 February is a day.
 	d, err := time.Parse(time.DateOnly, "2000-"+t.text)
 	if err != nil {
-		p.fail(t.offset, `%s is no day of a year: write month and day, such as "12-25"`, quote(t.text))
+		p.fail(t.offset, `%s is no day of a year: write month and day, such as "12-25"`, quoteTruncated(t.text))
 		return monthDay{1, 1}
 	}
 	return monthDay{int(d.Month()), d.Day()}
@@ -161,7 +161,7 @@ func (p *excludeParser) parseWeekday(t token) int {
 		p.fail(t.offset, "a weekday is missing: write SUN to SAT")
 		return 0
 	}
-	p.fail(t.offset, "%s is no weekday%s", quote(t.text), weekdayField.suggestName(t.text, `SUN to SAT, or "*" for every day`))
+	p.fail(t.offset, "%s is no weekday%s", quoteTruncated(t.text), weekdayField.suggestName(t.text, `SUN to SAT, or "*" for every day`))
 	return 0
 }
 
@@ -169,7 +169,7 @@ func (p *excludeParser) parseWeekday(t token) int {
 func (p *excludeParser) parseWindow(e *exclusion, t token) {
 	from, to, ranged := t.cut("-")
 	if !ranged {
-		p.fail(t.offset, `%s is no window: write two times, such as "12:00-13:00"`, quote(t.text))
+		p.fail(t.offset, `%s is no window: write two times, such as "12:00-13:00"`, quoteTruncated(t.text))
 		return
 	}
 	e.from, e.to = p.parseTimeOfDay(from, 24*60-1), p.parseTimeOfDay(to, 24*60)
@@ -182,16 +182,16 @@ func (p *excludeParser) parseWindow(e *exclusion, t token) {
 }
 
 // parseTimeOfDay reads a time of the day as minutes, at most most.
-func (p *excludeParser) parseTimeOfDay(t token, most int) int {
+func (p *excludeParser) parseTimeOfDay(t token, maxValue int) int {
 	h, m, ok := strings.Cut(t.text, ":")
 	hour, _ := strconv.Atoi(h)
 	minute, _ := strconv.Atoi(m)
-	if !ok || len(h) != 2 || len(m) != 2 || !isDigits(h) || !isDigits(m) || minute > 59 || hour*60+minute > most {
+	if !ok || len(h) != 2 || len(m) != 2 || !isDigits(h) || !isDigits(m) || minute > 59 || hour*60+minute > maxValue {
 		limit := "23:59"
-		if most == 24*60 {
+		if maxValue == 24*60 {
 			limit = "24:00"
 		}
-		p.fail(t.offset, `%s is no time of the day: write hours and minutes from 00:00 to %s`, quote(t.text), limit)
+		p.fail(t.offset, `%s is no time of the day: write hours and minutes from 00:00 to %s`, quoteTruncated(t.text), limit)
 	}
 	return hour*60 + minute
 }

@@ -8,8 +8,8 @@ import (
 
 // fieldSpec is what the fields of an expression differ in.
 type fieldSpec struct {
-	noun   string
-	lo, hi int
+	displayName string
+	lo, hi      int
 	// maxLiteral is the highest number that may be written, 7 for Sunday.
 	maxLiteral int
 	// maxHashed is the highest value that H takes by itself.
@@ -23,12 +23,12 @@ var (
 	monthNames   = []string{"JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"}
 	weekdayNames = []string{"SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"}
 
-	secondField  = fieldSpec{noun: "second", hi: 59, maxLiteral: 59, maxHashed: 59, salt: 's'}
-	minuteField  = fieldSpec{noun: "minute", hi: 59, maxLiteral: 59, maxHashed: 59, salt: 'm'}
-	hourField    = fieldSpec{noun: "hour", hi: 23, maxLiteral: 23, maxHashed: 23, salt: 'h'}
-	domField     = fieldSpec{noun: "day of the month", lo: 1, hi: 31, maxLiteral: 31, maxHashed: 28, salt: 'd'}
-	monthField   = fieldSpec{noun: "month", lo: 1, hi: 12, maxLiteral: 12, maxHashed: 12, names: monthNames, salt: 'M'}
-	weekdayField = fieldSpec{noun: "day of the week", hi: 6, maxLiteral: 7, maxHashed: 6, names: weekdayNames, salt: 'w'}
+	secondField  = fieldSpec{displayName: "second", hi: 59, maxLiteral: 59, maxHashed: 59, salt: 's'}
+	minuteField  = fieldSpec{displayName: "minute", hi: 59, maxLiteral: 59, maxHashed: 59, salt: 'm'}
+	hourField    = fieldSpec{displayName: "hour", hi: 23, maxLiteral: 23, maxHashed: 23, salt: 'h'}
+	domField     = fieldSpec{displayName: "day of the month", lo: 1, hi: 31, maxLiteral: 31, maxHashed: 28, salt: 'd'}
+	monthField   = fieldSpec{displayName: "month", lo: 1, hi: 12, maxLiteral: 12, maxHashed: 12, names: monthNames, salt: 'M'}
+	weekdayField = fieldSpec{displayName: "day of the week", hi: 6, maxLiteral: 7, maxHashed: 6, names: weekdayNames, salt: 'w'}
 )
 
 // eachItem splits a field at its commas and hands them over one by one; it refuses
@@ -54,27 +54,27 @@ func (p *parser) parseSet(f *fieldSpec, t token) (set uint64) {
 // parseDayOfMonth reads the third field of five.
 func (p *parser) parseDayOfMonth(t token) (d dayOfMonthField) {
 	if t.text == "*" || t.text == "?" {
-		d.any = true
+		d.wildcard = true
 		return d
 	}
 	p.eachItem(t, func(item token) {
 		upper := strings.ToUpper(item.text)
 		switch {
 		case upper == "L":
-			d.beforeLast |= 1
+			d.offsetsFromLastDay |= 1
 		case upper == "LW":
-			d.nearestLast |= 1
+			d.nearestWorkdaysFromLast |= 1
 		case strings.HasPrefix(upper, "L-"):
-			set, text := &d.beforeLast, item.text[2:]
+			set, text := &d.offsetsFromLastDay, item.text[2:]
 			if strings.HasSuffix(upper, "W") {
-				set, text = &d.nearestLast, text[:len(text)-1]
+				set, text = &d.nearestWorkdaysFromLast, text[:len(text)-1]
 			}
 			if n, ok := p.parseNumber(item.offset+2, text, 1, 30, "number of days before the last"); ok {
 				*set |= 1 << n
 			}
 		case strings.HasSuffix(upper, "W"):
 			if n, ok := p.parseNumber(item.offset, item.text[:len(item.text)-1], 1, 31, "day of the month"); ok {
-				d.nearest |= 1 << n
+				d.nearestWorkdays |= 1 << n
 			}
 		default:
 			set := uint32(p.parseItem(&domField, item))
@@ -90,22 +90,22 @@ func (p *parser) parseDayOfMonth(t token) (d dayOfMonthField) {
 // parseDayOfWeek reads the last field.
 func (p *parser) parseDayOfWeek(t token) (d dayOfWeekField) {
 	if t.text == "*" || t.text == "?" {
-		d.any = true
+		d.wildcard = true
 		return d
 	}
 	p.eachItem(t, func(item token) {
 		switch before, after, nth := item.cut("#"); {
 		case nth:
 			day, ok := p.parseValue(&weekdayField, before)
-			n, fine := p.parseNumber(after.offset, after.text, 1, 5, "number of a weekday in a month")
-			if ok && fine {
-				d.nth |= 1 << (8*(day%7) + n)
+			n, valid := p.parseNumber(after.offset, after.text, 1, 5, "number of a weekday in a month")
+			if ok && valid {
+				d.nthOfMonth |= 1 << (8*(day%7) + n)
 			}
 		case strings.EqualFold(item.text, "L"):
 			p.fail(item.offset, "L says which weekday is the last of the month: write 5L for the last Friday, or SAT")
 		case len(item.text) > 1 && strings.EqualFold(item.text[len(item.text)-1:], "L"):
 			if day, ok := p.parseValue(&weekdayField, token{item.text[:len(item.text)-1], item.offset}); ok {
-				d.last |= 1 << (day % 7)
+				d.lastOfMonth |= 1 << (day % 7)
 			}
 		default:
 			d.days |= weekdaySet(p.parseItem(&weekdayField, item))
@@ -132,7 +132,7 @@ func (p *parser) parseItem(f *fieldSpec, t token) uint64 {
 		}
 	}
 	if hashed {
-		h := hash(p.key, f.salt)
+		h := hash(p.hashKey, f.salt)
 		if !stepped {
 			return 1 << (lo + int(h%uint64(size)))
 		}
@@ -202,12 +202,12 @@ func (p *parser) parseHashRange(f *fieldSpec, t token) (lo, hi int, ok bool) {
 		return f.lo, f.maxHashed, true
 	}
 	if !strings.HasPrefix(inner.text, "(") || !strings.HasSuffix(inner.text, ")") || len(inner.text) < 2 {
-		p.fail(t.offset, "%s is no %s: write H, H(%d-%d) or H/%d", quote(t.text), f.noun, f.lo, f.maxHashed, f.lo+2)
+		p.fail(t.offset, "%s is no %s: write H, H(%d-%d) or H/%d", quoteTruncated(t.text), f.displayName, f.lo, f.maxHashed, f.lo+2)
 		return 0, 0, false
 	}
 	from, to, ranged := token{inner.text[1 : len(inner.text)-1], inner.offset + 1}.cut("-")
 	if !ranged {
-		p.fail(from.offset, "%s is no range: write H(%d-%d)", quote(from.text), f.lo, f.maxHashed)
+		p.fail(from.offset, "%s is no range: write H(%d-%d)", quoteTruncated(from.text), f.lo, f.maxHashed)
 		return 0, 0, false
 	}
 	if from.text == "" || to.text == "" {
@@ -253,19 +253,19 @@ func (f *fieldSpec) formatValue(v int) string {
 // parseStep reads what follows a slash.
 func (p *parser) parseStep(f *fieldSpec, t token, size int) (int, bool) {
 	n, err := strconv.Atoi(t.text)
-	most := max(1, size-1) // a second value is reached
+	maxValue := max(1, size-1) // a second value is reached
 	switch {
 	case err != nil || !isDigits(t.text):
-		p.fail(t.offset, "%s is no step: write a number from 1 to %d", quote(t.text), most)
+		p.fail(t.offset, "%s is no step: write a number from 1 to %d", quoteTruncated(t.text), maxValue)
 	case n == 0:
-		p.fail(t.offset, "a step of 0 never moves: write a number from 1 to %d", most)
-	case n > most:
+		p.fail(t.offset, "a step of 0 never moves: write a number from 1 to %d", maxValue)
+	case n > maxValue:
 		hint := ""
 		if f.salt == weekdayField.salt && n < len(ordinals) {
 			hint = fmt.Sprintf("; FRI#%d is the %s Friday of a month", n, ordinals[n])
 		}
 		p.fail(t.offset, "the step %d leaves only the first of the %s it steps through: write a number from 1 to %d, or an interval such as \"@every %s\"%s",
-			n, pluralize(size, f.noun), most, f.formatInterval(n), hint)
+			n, pluralize(size, f.displayName), maxValue, f.formatInterval(n), hint)
 	default:
 		return n, true
 	}
@@ -290,7 +290,7 @@ func (f *fieldSpec) formatInterval(n int) string {
 // parseValue reads a number or a name.
 func (p *parser) parseValue(f *fieldSpec, t token) (int, bool) {
 	if isDigits(t.text) {
-		return p.parseNumber(t.offset, t.text, f.lo, f.maxLiteral, f.noun)
+		return p.parseNumber(t.offset, t.text, f.lo, f.maxLiteral, f.displayName)
 	}
 	for i, name := range f.names {
 		if strings.EqualFold(name, t.text) {
@@ -299,11 +299,11 @@ func (p *parser) parseValue(f *fieldSpec, t token) (int, bool) {
 	}
 	switch {
 	case t.text == "":
-		p.fail(t.offset, "a %s is missing: write %s", f.noun, f.describeAllowed())
+		p.fail(t.offset, "a %s is missing: write %s", f.displayName, f.describeAllowed())
 	case f.names == nil:
-		p.fail(t.offset, "%s is no %s: write %s", quote(t.text), f.noun, f.describeAllowed())
+		p.fail(t.offset, "%s is no %s: write %s", quoteTruncated(t.text), f.displayName, f.describeAllowed())
 	default:
-		p.fail(t.offset, "%s is no %s%s", quote(t.text), f.noun, f.suggestName(t.text, f.describeAllowed()))
+		p.fail(t.offset, "%s is no %s%s", quoteTruncated(t.text), f.displayName, f.suggestName(t.text, f.describeAllowed()))
 	}
 	return 0, false
 }
@@ -334,7 +334,7 @@ func (p *parser) parseNumber(offset int, text string, lo, hi int, noun string) (
 	n, err := strconv.Atoi(text)
 	switch {
 	case !isDigits(text):
-		p.fail(offset, "%s is no %s: write a number from %d to %d", quote(text), noun, lo, hi)
+		p.fail(offset, "%s is no %s: write a number from %d to %d", quoteTruncated(text), noun, lo, hi)
 	case err != nil || n < lo || n > hi:
 		p.fail(offset, "%s is no %s: write a number from %d to %d", text, noun, lo, hi)
 	default:

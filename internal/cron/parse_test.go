@@ -165,24 +165,24 @@ func TestExpressionErrorsHavePositionAndHint(t *testing.T) {
 func onlyFieldError(t *testing.T, err error) FieldError {
 	t.Helper()
 	e, ok := errors.AsType[*Error](err)
-	if !ok || len(e.Faults) == 0 {
+	if !ok || len(e.FieldErrors) == 0 {
 		t.Fatalf("%v is not an *Error with faults", err)
 	}
-	if len(e.Faults) > 1 {
+	if len(e.FieldErrors) > 1 {
 		t.Errorf("more than one fault: %v", err)
 	}
-	return e.Faults[0]
+	return e.FieldErrors[0]
 }
 
 func TestExclusionErrors(t *testing.T) {
 	for _, tt := range []struct{ text, caret, want string }{
-		{" ", "^", "the exclusion is empty: " + exclusionForms},
+		{" ", "^", "the exclusion is empty: " + exclusionSyntaxHint},
 		{"2026-02-29", "^", `"2026-02-29" is no date: there is no such day, write one of the calendar`},
-		{"2026-1-2", "^", `"2026-1-2" is no date: ` + exclusionForms},
-		{"2026", "^", `"2026" is no date: ` + exclusionForms},
-		{"2026-12-24..", "            ^", `"" is no date: ` + exclusionForms},
+		{"2026-1-2", "^", `"2026-1-2" is no date: ` + exclusionSyntaxHint},
+		{"2026", "^", `"2026" is no date: ` + exclusionSyntaxHint},
+		{"2026-12-24..", "            ^", `"" is no date: ` + exclusionSyntaxHint},
 		{"2026-12-24..2026-12-01", "            ^", "2026-12-01 is earlier than 2026-12-24: swap the two"},
-		{"2026-12-24..12-31", "            ^", `"12-31" is no date: ` + exclusionForms},
+		{"2026-12-24..12-31", "            ^", `"12-31" is no date: ` + exclusionSyntaxHint},
 		{"2026-12-24 12:00-13:00", "           ^", `nothing follows a date: remove "12:00-13:00"`},
 		{"02-30", "^", `"02-30" is no day of a year: write month and day, such as "12-25"`},
 		{"13-01", "^", `"13-01" is no day of a year: write month and day, such as "12-25"`},

@@ -40,12 +40,12 @@ const (
 // Rule is a set of instants, its ticks. It is immutable and safe for concurrent
 // use.
 type Rule struct {
-	terms      []tickSource
+	sources    []tickSource
 	zone       zone
 	exclusions exclusions
-	// first and end bound the ticks: first <= t < end, in Unix seconds.
-	first, end int64
-	config     Config
+	// startUnix and end bound the ticks: first <= t < end, in Unix seconds.
+	startUnix, endUnix int64
+	config             Config
 }
 
 // tickSource is one expression of a rule.
@@ -69,47 +69,47 @@ const (
 
 // New makes a rule of cfg. The error is an *Error that lists all faults.
 func New(cfg Config) (*Rule, error) {
-	r := &Rule{config: cfg, first: minUnixTime, end: maxUnixTime + 1}
+	r := &Rule{config: cfg, startUnix: minUnixTime, endUnix: maxUnixTime + 1}
 	r.config.Expressions = slices.Clone(cfg.Expressions)
 	r.config.Exclude = slices.Clone(cfg.Exclude)
 
-	var zoneFault string
-	r.zone, zoneFault = loadZone(cfg.Zone)
-	excluded, excludeFaults := parseExclusions(cfg.Exclude)
+	var zoneProblem string
+	r.zone, zoneProblem = loadZone(cfg.Zone)
+	excluded, excludeErrs := parseExclusions(cfg.Exclude)
 	r.exclusions = excluded
-	terms, faults := r.parse(cfg)
-	r.terms = terms
-	if zoneFault != "" {
-		faults = append(faults, FieldError{Field: FieldZone, Index: -1, Message: zoneFault})
+	terms, fieldErrs := r.parse(cfg)
+	r.sources = terms
+	if zoneProblem != "" {
+		fieldErrs = append(fieldErrs, FieldError{Field: FieldZone, Index: -1, Message: zoneProblem})
 	}
-	faults = append(faults, r.setBounds(cfg)...)
-	faults = append(faults, excludeFaults...)
-	if len(faults) > 0 {
-		return nil, &Error{Faults: faults}
+	fieldErrs = append(fieldErrs, r.setBounds(cfg)...)
+	fieldErrs = append(fieldErrs, excludeErrs...)
+	if len(fieldErrs) > 0 {
+		return nil, &Error{FieldErrors: fieldErrs}
 	}
 	return r, nil
 }
 
 // setBounds sets first and end.
-func (r *Rule) setBounds(cfg Config) (faults []FieldError) {
+func (r *Rule) setBounds(cfg Config) (fieldErrs []FieldError) {
 	if !cfg.Start.IsZero() {
-		r.first = max(r.first, ceilUnix(cfg.Start))
+		r.startUnix = max(r.startUnix, ceilUnix(cfg.Start))
 	}
 	if !cfg.End.IsZero() {
-		r.end = min(r.end, ceilUnix(cfg.End))
+		r.endUnix = min(r.endUnix, ceilUnix(cfg.End))
 	}
 	if !cfg.Start.IsZero() && !cfg.End.IsZero() && !cfg.Start.Before(cfg.End) {
-		faults = append(faults, FieldError{Field: FieldEnd, Index: -1, Message: fmt.Sprintf(
+		fieldErrs = append(fieldErrs, FieldError{Field: FieldEnd, Index: -1, Message: fmt.Sprintf(
 			"the end %s is not later than the start %s", formatRFC3339(cfg.End), formatRFC3339(cfg.Start))})
 	}
 	if a := cfg.Anchor; !a.IsZero() && (a.Unix() < minUnixTime || a.Unix() > maxUnixTime) {
-		faults = append(faults, FieldError{Field: FieldAnchor, Index: -1, Message: "the anchor is not in the years 1 to 9999"})
+		fieldErrs = append(fieldErrs, FieldError{Field: FieldAnchor, Index: -1, Message: "the anchor is not in the years 1 to 9999"})
 	}
-	return faults
+	return fieldErrs
 }
 
 // parse reads the expressions; zone and exclusions are there already.
-func (r *Rule) parse(cfg Config) (terms []tickSource, faults []FieldError) {
+func (r *Rule) parse(cfg Config) (terms []tickSource, fieldErrs []FieldError) {
 	switch n := len(cfg.Expressions); {
 	case n == 0:
 		return nil, []FieldError{{Field: FieldExpressions, Index: -1, Message: `has no expression in it: write at least one, such as "0 9 * * MON-FRI"`}}
@@ -121,13 +121,13 @@ func (r *Rule) parse(cfg Config) (terms []tickSource, faults []FieldError) {
 		anchor = cfg.Anchor.Unix()
 	}
 	for i, text := range cfg.Expressions {
-		p := parser{text: text, index: i, key: cfg.HashKey, zone: r.zone, anchor: anchor, exclusions: &r.exclusions}
+		p := parser{text: text, expressionIndex: i, hashKey: cfg.HashKey, zone: r.zone, anchor: anchor, exclusions: &r.exclusions}
 		if t := p.parseExpression(); t != nil {
 			terms = append(terms, t)
 		}
-		faults = append(faults, p.errors...)
+		fieldErrs = append(fieldErrs, p.errors...)
 	}
-	return terms, faults
+	return terms, fieldErrs
 }
 
 // Next returns the first tick strictly later than after, in UTC and in whole
@@ -148,14 +148,14 @@ func (r *Rule) Next(after time.Time) (next time.Time, ok bool) {
 }
 
 func (r *Rule) next(after int64) (int64, bool) {
-	after = max(after, r.first-1)
-	best := r.end
-	for _, term := range r.terms {
+	after = max(after, r.startUnix-1)
+	best := r.endUnix
+	for _, term := range r.sources {
 		if t, _, ok := term.next(after); ok && t < best {
 			best = t
 		}
 	}
-	return best, best < r.end
+	return best, best < r.endUnix
 }
 
 // Location returns the rule's time zone.
@@ -165,8 +165,8 @@ func (r *Rule) Location() *time.Location { return r.zone.loc }
 // instead of names, the hashed value instead of H, "@at" in UTC. A rule made of
 // them, with the same zone, anchor, bounds and exclusions, has the same ticks.
 func (r *Rule) Expressions() []string {
-	list := make([]string, len(r.terms))
-	for i, t := range r.terms {
+	list := make([]string, len(r.sources))
+	for i, t := range r.sources {
 		list[i] = t.String()
 	}
 	return list
@@ -211,12 +211,12 @@ type FieldError struct {
 }
 
 // Error lists everything that is wrong with a Config, in its order.
-type Error struct{ Faults []FieldError }
+type Error struct{ FieldErrors []FieldError }
 
 // Error returns all faults with their places.
 func (e *Error) Error() string {
 	var b strings.Builder
-	for i, f := range e.Faults {
+	for i, f := range e.FieldErrors {
 		if i > 0 {
 			b.WriteString("; ")
 		}

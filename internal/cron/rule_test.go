@@ -99,7 +99,7 @@ func TestNextSearchHorizon(t *testing.T) {
 	}{
 		{"29 February on a Sunday", configExcluding("0 0 29 2 *", "mon-sat"), "2032-02-29T00:00:00Z"},
 		{"after 8000 years of dates", configExcluding("0 0 29 2 *", "2000-01-01..9995-12-31"), "9996-02-29T00:00:00Z"},
-		{"a thousand ranges of dates", configExcluding("0 0 * * *", manyDates(1000)...), "4027-01-02T00:00:00Z"},
+		{"a thousand ranges of dates", configExcluding("0 0 * * *", adjacentDateRanges(1000)...), "4027-01-02T00:00:00Z"},
 		{"@every, a second further into Sunday each week", configExcluding("@every 604801s from 2027-01-03T00:00:00Z", "sun"), "3682-11-23T00:00:00Z"},
 		{"@every, always on Sunday", configExcluding("@every 7d from 2027-01-03T00:00:00Z", "sun"), ""},
 	} {
@@ -116,8 +116,8 @@ func TestNextSearchHorizon(t *testing.T) {
 	}
 }
 
-// manyDates are ranges of two years that touch each other.
-func manyDates(n int) (list []string) {
+// adjacentDateRanges are ranges of two years that touch each other.
+func adjacentDateRanges(n int) (list []string) {
 	for i := range n {
 		year := 2027 + 2*i
 		list = append(list, fmt.Sprintf("%04d-01-01..%04d-01-01", year, year+2))
@@ -136,8 +136,8 @@ func TestExcludedIntervalIsSearchedOnce(t *testing.T) {
 	for range 100 {
 		at, _ = r.Next(at)
 	}
-	if last := r.terms[1].(*interval).searchCache; at != start.Add(100*time.Minute) || last.ok || last.after != start.Unix() {
-		t.Errorf("reached %v; the last search started at %d and found a tick: %t", at, last.after, last.ok)
+	if last := r.sources[1].(*interval).searchCache; at != start.Add(100*time.Minute) || last.found || last.after != start.Unix() {
+		t.Errorf("reached %v; the last search started at %d and found a tick: %t", at, last.after, last.found)
 	}
 }
 
@@ -151,7 +151,7 @@ func TestExcludedCalendarIsSearchedOnce(t *testing.T) {
 	for range 100 {
 		at, _ = r.Next(at)
 	}
-	if last := r.terms[1].(*calendar).searchCache; at != start.Add(100*time.Second) || last.ok || last.after != start.Unix() {
+	if last := r.sources[1].(*calendar).searchCache; at != start.Add(100*time.Second) || last.found || last.after != start.Unix() {
 		t.Errorf("reached %s; the last search started at %d, want %d", at, last.after, start.Unix())
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// quote shows what somebody wrote, cut where it is too long to show.
-func quote(s string) string {
+// quoteTruncated shows what somebody wrote, cut where it is too long to show.
+func quoteTruncated(s string) string {
 	const longest = 40
 	if len(s) > longest {
 		s = s[:longest] + "..."
@@ -28,13 +28,13 @@ func joinWithAnd(words []string) string {
 
 // didYouMean ends a sentence that refuses word with the known one that is
 // nearest, or with otherwise when none is near.
-func didYouMean(word string, known []string, otherwise string) string {
+func didYouMean(word string, known []string, fallback string) string {
 	lower := strings.ToLower(word)
-	best, least := "", 1+max(1, len(word)/3)
+	best, bestDistance := "", 1+max(1, len(word)/3)
 	if len(word) <= 64 {
 		for _, k := range known {
-			if d := editDistance(lower, strings.ToLower(k)); d < least {
-				best, least = k, d
+			if d := editDistance(lower, strings.ToLower(k)); d < bestDistance {
+				best, bestDistance = k, d
 			}
 		}
 		// The last part of a name is what people remember: "Berlin".
@@ -45,7 +45,7 @@ func didYouMean(word string, known []string, otherwise string) string {
 		}
 	}
 	if best == "" {
-		return otherwise
+		return fallback
 	}
 	return "; did you mean " + best + "?"
 }

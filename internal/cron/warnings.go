@@ -17,14 +17,14 @@ func (r *Rule) Warnings(from time.Time) []string {
 		return []string{r.warnNeverFires(now)}
 	}
 	var warnings []string
-	for i, t := range r.terms {
+	for i, t := range r.sources {
 		if c, ok := t.(*calendar); ok {
-			text := quote(r.config.Expressions[i])
+			text := quoteTruncated(r.config.Expressions[i])
 			warnings = append(warnings, c.warnBothDayFields(text)...)
-			warnings = append(warnings, c.warnSkippedMonths(text, r.zone.toWallTime(max(now, r.first)))...)
+			warnings = append(warnings, c.warnSkippedMonths(text, r.zone.toWallTime(max(now, r.startUnix)))...)
 		}
 	}
-	for _, t := range r.terms {
+	for _, t := range r.sources {
 		for _, w := range r.warnClockChanges(t, now) {
 			if !slices.Contains(warnings, w) {
 				warnings = append(warnings, w)
@@ -36,25 +36,25 @@ func (r *Rule) Warnings(from time.Time) []string {
 
 // warnNeverFires says why there is no tick any more.
 func (r *Rule) warnNeverFires(now int64) string {
-	text := "fires 0 times after " + dateOf(now).Format(time.RFC3339)
-	if r.end <= now+1 {
+	text := "fires 0 times after " + civilToTime(now).Format(time.RFC3339)
+	if r.endUnix <= now+1 {
 		return text + ": it ended at " + formatRFC3339(r.config.End)
 	}
 	last := int64(minUnixTime)
-	for _, t := range r.terms {
-		tick, _, ok := withExclusions(t, &exclusions{}).next(max(now, r.first-1))
-		if ok && tick < r.end {
+	for _, t := range r.sources {
+		tick, _, ok := withExclusions(t, &exclusions{}).next(max(now, r.startUnix-1))
+		if ok && tick < r.endUnix {
 			return text + ": everything it plans is excluded"
 		}
 		if ok {
-			return text + ": its next time would be " + dateOf(tick).Format(time.RFC3339) + ", and it ends before"
+			return text + ": its next time would be " + civilToTime(tick).Format(time.RFC3339) + ", and it ends before"
 		}
 		if o, single := t.(*oneShot); single {
 			last = max(last, o.at)
 		}
 	}
 	if last > minUnixTime {
-		text += ": its last time was " + dateOf(last).Format(time.RFC3339)
+		text += ": its last time was " + civilToTime(last).Format(time.RFC3339)
 	}
 	return text
 }
@@ -81,49 +81,49 @@ func withExclusions(t tickSource, x *exclusions) tickSource {
 
 // warnBothDayFields says what two day fields mean together.
 func (c *calendar) warnBothDayFields(text string) []string {
-	if c.dom.any || c.dow.any {
+	if c.dom.wildcard || c.dow.wildcard {
 		return nil
 	}
 	return []string{fmt.Sprintf("%s fires when either of its day fields matches: on %s of the month, and also on %s",
 		text, c.dom.describe(), c.dow.describe())}
 }
 
-// skippedMonthsWindow is over how many months warnSkippedMonths counts.
-const skippedMonthsWindow = 12
+// skippedMonthsLookahead is over how many months warnSkippedMonths counts.
+const skippedMonthsLookahead = 12
 
 // warnSkippedMonths counts the months that lack the days of the expression.
 func (c *calendar) warnSkippedMonths(text string, wall int64) (warnings []string) {
-	if c.dom.any == c.dow.any {
+	if c.dom.wildcard == c.dow.wildcard {
 		return nil
 	}
-	date := dateOf(wall)
+	date := civilToTime(wall)
 	year, month := date.Year(), int(date.Month())
-	empty, lack := 0, [32]int{}
-	for left := skippedMonthsWindow; left > 0; year, month = nextMonth(year, month) {
+	empty, missing := 0, [32]int{}
+	for remaining := skippedMonthsLookahead; remaining > 0; year, month = nextMonth(year, month) {
 		if c.months>>month&1 == 0 {
 			continue
 		}
-		left--
+		remaining--
 		n := daysIn(month, year)
 		first := int(time.Date(year, time.Month(month), 1, 0, 0, 0, 0, time.UTC).Weekday())
-		if c.monthBits(n, first) == 0 {
+		if c.matchingDayBits(n, first) == 0 {
 			empty++
 			continue
 		}
 		for d := n + 1; d <= 31; d++ {
-			lack[d]++
+			missing[d]++
 		}
 	}
-	of := fmt.Sprintf("of the next %d months", skippedMonthsWindow)
+	of := fmt.Sprintf("of the next %d months", skippedMonthsLookahead)
 	if c.months != allMonths {
-		of = fmt.Sprintf("of the next %d months that it names", skippedMonthsWindow)
+		of = fmt.Sprintf("of the next %d months that it names", skippedMonthsLookahead)
 	}
 	if empty > 0 {
 		return []string{fmt.Sprintf("%s skips %d %s, for lack of %s", text, empty, of, c.describeMissingDays())}
 	}
 	for d := 29; d <= 31; d++ {
-		if c.dom.explicitDays>>d&1 != 0 && lack[d] > 0 {
-			warnings = append(warnings, fmt.Sprintf("%s misses its day %d in %d %s (L is the last day of any month)", text, d, lack[d], of))
+		if c.dom.explicitDays>>d&1 != 0 && missing[d] > 0 {
+			warnings = append(warnings, fmt.Sprintf("%s misses its day %d in %d %s (L is the last day of any month)", text, d, missing[d], of))
 		}
 	}
 	return warnings
@@ -132,9 +132,9 @@ func (c *calendar) warnSkippedMonths(text string, wall int64) (warnings []string
 // describeMissingDays names what some months don't have, and what they all have.
 func (c *calendar) describeMissingDays() string {
 	switch {
-	case c.dom.any:
-		return fmt.Sprintf("%s (%dL is the last one of any month)", c.dow.describe(), bits.TrailingZeros64(c.dow.nth)/8)
-	case c.dom.days == 0 && c.dom.beforeLast == 0:
+	case c.dom.wildcard:
+		return fmt.Sprintf("%s (%dL is the last one of any month)", c.dow.describe(), bits.TrailingZeros64(c.dow.nthOfMonth)/8)
+	case c.dom.days == 0 && c.dom.offsetsFromLastDay == 0:
 		return c.dom.describe() + " (LW is the last working day of any month)"
 	}
 	return c.dom.describe() + " (L is the last day of any month)"
@@ -162,36 +162,36 @@ func (r *Rule) warnClockChanges(t tickSource, now int64) (warnings []string) {
 		after := r.zone.periodAt(at)
 		low, high := at+s.offset, at+after.offset
 		gap := low < high
-		first, n := r.plannedBetween(t, min(low, high), max(low, high), now)
+		first, n := r.countPlannedBetween(t, min(low, high), max(low, high), now)
 		if s = after; n == 0 {
 			continue
 		}
-		what, exist, come, they, not := formatTimeOfDay(first), "doesn't exist", "comes", "it fires", "it doesn't fire"
+		times, missingPhrase, occurVerb, firesPhrase, skipsPhrase := formatTimeOfDay(first), "doesn't exist", "comes", "it fires", "it doesn't fire"
 		if n > 1 {
 			others := pluralize(n-1, "other time")
 			if n == maxCountedTicks {
 				others = "many other times"
 			}
-			what, exist, come, they, not = what+" and "+others, "don't exist", "come", "they fire", "they don't fire"
+			times, missingPhrase, occurVerb, firesPhrase, skipsPhrase = times+" and "+others, "don't exist", "come", "they fire", "they don't fire"
 		}
-		day := dateOf(first).Format(time.DateOnly)
+		day := civilToTime(first).Format(time.DateOnly)
 		if !gap {
-			which := "the first time"
+			occurrence := "the first time"
 			if elapsed {
-				which = "both times"
+				occurrence = "both times"
 			}
-			warnings = append(warnings, fmt.Sprintf("%s %s twice on %s in %s; %s %s", what, come, day, r.zone.loc, they, which))
+			warnings = append(warnings, fmt.Sprintf("%s %s twice on %s in %s; %s %s", times, occurVerb, day, r.zone.loc, firesPhrase, occurrence))
 			continue
 		}
 		if elapsed {
-			warnings = append(warnings, fmt.Sprintf("%s %s on %s in %s; %s then", what, exist, day, r.zone.loc, not))
+			warnings = append(warnings, fmt.Sprintf("%s %s on %s in %s; %s then", times, missingPhrase, day, r.zone.loc, skipsPhrase))
 			continue
 		}
 		fires := formatTimeOfDay(high)
-		if d := dateOf(high).Format(time.DateOnly); d != day {
+		if d := civilToTime(high).Format(time.DateOnly); d != day {
 			fires += " on " + d
 		}
-		warnings = append(warnings, fmt.Sprintf("%s %s on %s in %s; %s at %s instead", what, exist, day, r.zone.loc, they, fires))
+		warnings = append(warnings, fmt.Sprintf("%s %s on %s in %s; %s at %s instead", times, missingPhrase, day, r.zone.loc, firesPhrase, fires))
 	}
 	return warnings
 }
@@ -199,12 +199,12 @@ func (r *Rule) warnClockChanges(t tickSource, now int64) (warnings []string) {
 // maxCountedTicks is how many times planned counts to.
 const maxCountedTicks = 60
 
-// plannedBetween returns the first civil time from low to before high that a term plans
+// countPlannedBetween returns the first civil time from low to before high that a term plans
 // and that becomes a tick of the rule later than now, and how many there are, at
 // most many.
-func (r *Rule) plannedBetween(t tickSource, low, high, now int64) (first int64, n int) {
+func (r *Rule) countPlannedBetween(t tickSource, low, high, now int64) (first int64, n int) {
 	each := func(c, tick int64) {
-		if tick <= now || tick < r.first || tick >= r.end {
+		if tick <= now || tick < r.startUnix || tick >= r.endUnix {
 			return
 		}
 		if n == 0 {

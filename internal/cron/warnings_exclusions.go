@@ -6,15 +6,15 @@ import "fmt"
 // year after now counts for a weekly or yearly one, or the next thousand ticks
 // where that is longer; so it is an answer about practice, not a proof.
 func (r *Rule) warnUnusedExclusions(now int64) (warnings []string) {
-	left := maxExclusionProbes
-	for _, part := range r.exclusions.parts {
+	remaining := maxExclusionProbes
+	for _, part := range r.exclusions.entries {
 		hits := false
 		x := compileExclusions([]exclusion{part})
-		for _, t := range r.terms {
-			hits = hits || r.excludesAnyTick(withExclusions(t, &exclusions{}), &x, max(now, r.first-1), &left)
+		for _, t := range r.sources {
+			hits = hits || r.excludesAnyTick(withExclusions(t, &exclusions{}), &x, max(now, r.startUnix-1), &remaining)
 		}
 		if !hits {
-			warnings = append(warnings, fmt.Sprintf("the exclusion %s removes nothing", quote(part.text)))
+			warnings = append(warnings, fmt.Sprintf("the exclusion %s removes nothing", quoteTruncated(part.text)))
 		}
 	}
 	return warnings
@@ -26,10 +26,10 @@ const maxExclusionProbes = 200_000
 
 // excludesAnyTick reports whether x removes any of what t plans after now, or whether left
 // is used up.
-func (r *Rule) excludesAnyTick(t tickSource, x *exclusions, now int64, left *int) bool {
+func (r *Rule) excludesAnyTick(t tickSource, x *exclusions, now int64, remaining *int) bool {
 	removed := func(tick, planned int64, ok bool) bool {
-		*left--
-		return ok && tick < r.end && x.skip(planned) != planned || *left < 0
+		*remaining--
+		return ok && tick < r.endUnix && x.skipExcluded(planned) != planned || *remaining < 0
 	}
 	// What fires seldom is asked for its ticks, what fires often for those in
 	// the times that are excluded.
@@ -40,12 +40,12 @@ func (r *Rule) excludesAnyTick(t tickSource, x *exclusions, now int64, left *int
 		if removed(tick, planned, ok) {
 			return true
 		}
-		if !ok || tick >= r.end {
+		if !ok || tick >= r.endUnix {
 			return false
 		}
 		after = tick
 	}
-	number, _ := civilDay(r.zone.toWallTime(now))
+	number, _ := splitDayAndSecond(r.zone.toWallTime(now))
 	last := number + days
 	if len(x.dates) > 0 {
 		number = max(number, x.dates[0].from)
@@ -53,7 +53,7 @@ func (r *Rule) excludesAnyTick(t tickSource, x *exclusions, now int64, left *int
 	}
 	for ; number <= last; number++ {
 		for c := number * secondsPerDay; c < (number+1)*secondsPerDay; {
-			end := x.skip(c)
+			end := x.skipExcluded(c)
 			if end == c {
 				if c = x.nextWindowStart(c); c < 0 {
 					break
@@ -74,7 +74,7 @@ func (r *Rule) excludesAnyTick(t tickSource, x *exclusions, now int64, left *int
 // nextWindowStart returns the beginning of the first window later than c on its day, -1
 // when there is none.
 func (x *exclusions) nextWindowStart(c int64) int64 {
-	number, second := civilDay(c)
+	number, second := splitDayAndSecond(c)
 	for _, w := range x.weekly[weekday(number)] {
 		if w.from > second {
 			return c - second + w.from

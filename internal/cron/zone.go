@@ -30,11 +30,11 @@ func loadZone(name string) (zone, string) {
 		return zone{loc: loc.(*time.Location)}, ""
 	}
 	if !slices.Contains(strings.Fields(zoneNames), name) {
-		return utc, quote(name) + " is no time zone" + didYouMean(name, strings.Fields(zoneNames), `: write a name such as "Europe/Berlin"`)
+		return utc, quoteTruncated(name) + " is no time zone" + didYouMean(name, strings.Fields(zoneNames), `: write a name such as "Europe/Berlin"`)
 	}
 	loc, err := time.LoadLocation(name)
 	if err != nil {
-		return utc, quote(name) + " can't be read: " + err.Error()
+		return utc, quoteTruncated(name) + " can't be read: " + err.Error()
 	}
 	shared, _ := zoneCache.LoadOrStore(name, loc)
 	return zone{loc: shared.(*time.Location)}, ""
@@ -128,9 +128,9 @@ func mod(a, b int64) int64 {
 	}
 }
 
-// civilDay returns the number of the day of c, counted from 1970-01-01, and the
+// splitDayAndSecond returns the number of the day of c, counted from 1970-01-01, and the
 // second of that day.
-func civilDay(c int64) (number, second int64) {
+func splitDayAndSecond(c int64) (number, second int64) {
 	second = mod(c, secondsPerDay)
 	return (c - second) / secondsPerDay, second
 }
@@ -138,6 +138,6 @@ func civilDay(c int64) (number, second int64) {
 // weekday of a numbered day, 0 for Sunday.
 func weekday(number int64) int { return int(mod(number+4, 7)) }
 
-// dateOf returns the civil time c as a time.Time that claims to be UTC, for its
+// civilToTime returns the civil time c as a time.Time that claims to be UTC, for its
 // calendar and its formats.
-func dateOf(c int64) time.Time { return time.Unix(c, 0).UTC() }
+func civilToTime(c int64) time.Time { return time.Unix(c, 0).UTC() }

@@ -19,53 +19,53 @@ func oracleRules() []*oracleRule {
 	lastDay := func(d time.Time) int { return time.Date(d.Year(), d.Month()+1, 0, 0, 0, 0, 0, time.UTC).Day() }
 	return []*oracleRule{
 		{
-			cfg:  Config{Expressions: []string{"30 2 * * *"}},
-			time: func(h, m, s int) bool { return h == 2 && m == 30 && s == 0 }, date: every,
+			cfg:         Config{Expressions: []string{"30 2 * * *"}},
+			matchesTime: func(h, m, s int) bool { return h == 2 && m == 30 && s == 0 }, matchesDate: every,
 		},
 		{
-			cfg:  Config{Expressions: []string{"0 0 * * *"}},
-			time: func(h, m, s int) bool { return h+m+s == 0 }, date: every,
+			cfg:         Config{Expressions: []string{"0 0 * * *"}},
+			matchesTime: func(h, m, s int) bool { return h+m+s == 0 }, matchesDate: every,
 		},
 		{
-			cfg:  Config{Expressions: []string{"*/20 * * * *"}},
-			time: func(_, m, s int) bool { return m%20 == 0 && s == 0 }, date: every, elapsed: true,
+			cfg:         Config{Expressions: []string{"*/20 * * * *"}},
+			matchesTime: func(_, m, s int) bool { return m%20 == 0 && s == 0 }, matchesDate: every, usesElapsedTime: true,
 		},
 		{
-			cfg:  Config{Expressions: []string{"*/15 0-2,23 * * *"}},
-			time: func(h, m, s int) bool { return (h <= 2 || h == 23) && m%15 == 0 && s == 0 }, date: every, elapsed: true,
+			cfg:         Config{Expressions: []string{"*/15 0-2,23 * * *"}},
+			matchesTime: func(h, m, s int) bool { return (h <= 2 || h == 23) && m%15 == 0 && s == 0 }, matchesDate: every, usesElapsedTime: true,
 		},
 		{
-			cfg:  Config{Expressions: []string{"5,35,59 22-23,0-3 * * *"}},
-			time: func(h, m, s int) bool { return in(m, 5, 35, 59) && in(h, 22, 23, 0, 1, 2, 3) && s == 0 }, date: every,
+			cfg:         Config{Expressions: []string{"5,35,59 22-23,0-3 * * *"}},
+			matchesTime: func(h, m, s int) bool { return in(m, 5, 35, 59) && in(h, 22, 23, 0, 1, 2, 3) && s == 0 }, matchesDate: every,
 		},
 		{
-			cfg:  Config{Expressions: []string{"15 */2 * * SAT-MON"}},
-			time: func(h, m, s int) bool { return h%2 == 0 && m == 15 && s == 0 },
-			date: func(d time.Time) bool { return in(int(d.Weekday()), 6, 0, 1) },
+			cfg:         Config{Expressions: []string{"15 */2 * * SAT-MON"}},
+			matchesTime: func(h, m, s int) bool { return h%2 == 0 && m == 15 && s == 0 },
+			matchesDate: func(d time.Time) bool { return in(int(d.Weekday()), 6, 0, 1) },
 		},
 		{
-			cfg:  Config{Expressions: []string{"45 * L,1-7 * ?"}},
-			time: func(_, m, s int) bool { return m == 45 && s == 0 }, elapsed: true,
-			date: func(d time.Time) bool { return d.Day() <= 7 || d.Day() == lastDay(d) },
+			cfg:         Config{Expressions: []string{"45 * L,1-7 * ?"}},
+			matchesTime: func(_, m, s int) bool { return m == 45 && s == 0 }, usesElapsedTime: true,
+			matchesDate: func(d time.Time) bool { return d.Day() <= 7 || d.Day() == lastDay(d) },
 		},
 		{
-			cfg:  Config{Expressions: []string{"10 1,23 13 * 5L,SUN#2"}},
-			time: func(h, m, s int) bool { return in(h, 1, 23) && m == 10 && s == 0 },
-			date: func(d time.Time) bool {
+			cfg:         Config{Expressions: []string{"10 1,23 13 * 5L,SUN#2"}},
+			matchesTime: func(h, m, s int) bool { return in(h, 1, 23) && m == 10 && s == 0 },
+			matchesDate: func(d time.Time) bool {
 				return d.Day() == 13 || d.Weekday() == time.Friday && d.Day()+7 > lastDay(d) ||
 					d.Weekday() == time.Sunday && (d.Day()-1)/7 == 1
 			},
 		},
 		{
-			cfg:  Config{Expressions: []string{"0,30 0-4 * * *"}, Exclude: []string{"sun", "* 02:10-03:20", "sat 23:00-00:30"}},
-			time: func(h, m, s int) bool { return h <= 4 && m%30 == 0 && s == 0 }, date: every,
+			cfg:         Config{Expressions: []string{"0,30 0-4 * * *"}, Exclude: []string{"sun", "* 02:10-03:20", "sat 23:00-00:30"}},
+			matchesTime: func(h, m, s int) bool { return h <= 4 && m%30 == 0 && s == 0 }, matchesDate: every,
 			excluded: func(d time.Time, h, m int) bool {
 				return d.Weekday() == time.Sunday || h*60+m >= 130 && h*60+m < 200
 			},
 		},
 		{
-			cfg:  Config{Expressions: []string{"0 * * * *", "30 * * * *"}, Exclude: []string{"mon-fri 22:00-02:00", "03-25..04-02", "10-31"}},
-			time: func(_, m, s int) bool { return m%30 == 0 && s == 0 }, date: every, elapsed: true,
+			cfg:         Config{Expressions: []string{"0 * * * *", "30 * * * *"}, Exclude: []string{"mon-fri 22:00-02:00", "03-25..04-02", "10-31"}},
+			matchesTime: func(_, m, s int) bool { return m%30 == 0 && s == 0 }, matchesDate: every, usesElapsedTime: true,
 			excluded: func(d time.Time, h, _ int) bool {
 				w := d.Weekday()
 				late := w >= 1 && w <= 5 && h >= 22 || w >= 2 && h < 2
@@ -96,8 +96,8 @@ func mustNew(t testing.TB, cfg Config) *Rule {
 	return r
 }
 
-// seed is of the stretches that are drawn; ORRERY_CRON_SEED repeats a run.
-func seed(t *testing.T) uint64 {
+// randomSeed is of the stretches that are drawn; ORRERY_CRON_SEED repeats a run.
+func randomSeed(t *testing.T) uint64 {
 	s := uint64(time.Now().UnixNano())
 	if text := os.Getenv("ORRERY_CRON_SEED"); text != "" {
 		var err error
@@ -112,13 +112,13 @@ func seed(t *testing.T) uint64 {
 // Next agrees with the oracle around every change of every zone from 1970 to
 // 2040, and in stretches between them.
 func TestNextMatchesOracleAroundTransitions(t *testing.T) {
-	s := seed(t)
+	s := randomSeed(t)
 	for _, p := range testZones(t) {
 		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()
 			list, rules := compileOracleRules(t, p)
-			random := rand.New(rand.NewPCG(s, uint64(len(p.changes))))
-			look := func(from, to int64) {
+			random := rand.New(rand.NewPCG(s, uint64(len(p.transitions))))
+			compareRange := func(from, to int64) {
 				tr := traceWallClock(p.loc, from, to)
 				for i := range list {
 					compareWithOracle(t, p.loc, list[i], rules[i], tr)
@@ -127,16 +127,16 @@ func TestNextMatchesOracleAroundTransitions(t *testing.T) {
 				want := list[i]
 				ticks := tr.ticks(want)
 				for range 20 {
-					compareFrom(t, p.loc, want, rules[i], ticks, from+random.Int64N(to-from), to)
+					compareNextAt(t, p.loc, want, rules[i], ticks, from+random.Int64N(to-from), to)
 				}
 			}
 			const around = 26 * 3600
-			for _, c := range p.changes {
-				look(c.at-around, c.at+around)
+			for _, c := range p.transitions {
+				compareRange(c.at-around, c.at+around)
 			}
 			for range 3 {
 				from := year1970 + random.Int64N(year2040-year1970)
-				look(from, from+3*secondsPerDay)
+				compareRange(from, from+3*secondsPerDay)
 			}
 		})
 	}

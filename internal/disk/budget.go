@@ -52,14 +52,14 @@ type DatabaseUsage struct {
 	Used, Reusable int64
 	// Unflushed estimates the rows that are about to be written.
 	Unflushed int64
-	// Promised estimates the rows that accepted work will create without any further check.
-	Promised int64
+	// Projected estimates the rows that accepted work will create without any further check.
+	Projected int64
 }
 
 // headroom returns the space that must stay available in addition to the reserve. It is enough for
 // a backup, and for a transaction that rewrites every row and creates the promised ones. New rows
 // are written twice: to the write-ahead log and to the database.
-func (d DatabaseUsage) headroom() int64 { return d.Used + d.Unflushed + 2*d.Promised }
+func (d DatabaseUsage) headroom() int64 { return d.Used + d.Unflushed + 2*d.Projected }
 
 // Allowance is the total size, in bytes, of the commands that can be written safely before the level is
 // measured again. Without this limit, a burst could fill the disk between two measurements.
@@ -91,9 +91,9 @@ func allowanceFor(free, available, needed, reserve int64) Allowance {
 type Config struct {
 	// Dir is the data directory.
 	Dir string
-	// Scratch is the directory of temporary copies that are deleted when space runs out (see
+	// ScratchDir is the directory of temporary copies that are deleted when space runs out (see
 	// Watch). They count as available, so that a backup does not stop other work. It may be empty.
-	Scratch string
+	ScratchDir string
 	// Reserve is the reserved space in bytes. Zero means a quarter of the file system, but at
 	// most 512 MiB. A negative value disables the budget.
 	Reserve int64
@@ -114,15 +114,15 @@ type Config struct {
 
 // Budget tracks the available space of one data directory. Its methods are safe for concurrent use.
 type Budget struct {
-	cfg          Config
-	reserve      atomic.Int64
-	free         atomic.Int64
-	needed       atomic.Int64 // the reserve plus the database's headroom
-	level        atomic.Int32
-	allowance    atomic.Pointer[Allowance]
-	checkedLevel Level         // the result of the latest full check; used only by Run
-	scratchBytes int64         // the size of Config.TempDir at the latest check; used only by Run
-	lastShrink   DatabaseUsage // the database at the latest call of Shrink; used only by Run
+	cfg               Config
+	reserve           atomic.Int64
+	free              atomic.Int64
+	requiredBytes     atomic.Int64 // the reserve plus the database's headroom
+	level             atomic.Int32
+	allowance         atomic.Pointer[Allowance]
+	checkedLevel      Level         // the result of the latest full check; used only by Run
+	scratchBytes      int64         // the size of Config.TempDir at the latest check; used only by Run
+	usageAtLastShrink DatabaseUsage // the database at the latest call of Shrink; used only by Run
 }
 
 // New returns a budget whose level reflects the free space of the file system, so that no work
@@ -135,11 +135,11 @@ func New(cfg Config) (*Budget, error) {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	b := &Budget{cfg: cfg}
-	free, err := b.measure()
+	free, err := b.measureFreeSpace()
 	if err != nil {
 		return nil, err
 	}
-	b.level.Store(int32(classify(free, free, b.Reserve(), b.Reserve(), OK)))
+	b.level.Store(int32(classifyLevel(free, free, b.Reserve(), b.Reserve(), OK)))
 	b.allowance.Store(new(allowanceFor(free, free, b.Reserve(), b.Reserve())))
 	if cfg.Registerer != nil {
 		gauge := func(name, help string, value func() int64) {
@@ -147,7 +147,7 @@ func New(cfg Config) (*Budget, error) {
 		}
 		gauge("orrery_disk_free_bytes", "Free space on the file system of the data directory.", b.free.Load)
 		gauge("orrery_disk_reserve_bytes", "Disk space reserved for work that has already been accepted.", b.Reserve)
-		gauge("orrery_disk_needed_bytes", "Available space below which new work is rejected: the reserve plus room for a copy of the database.", b.needed.Load)
+		gauge("orrery_disk_needed_bytes", "Available space below which new work is rejected: the reserve plus room for a copy of the database.", b.requiredBytes.Load)
 		gauge("orrery_disk_level", "0 if this node has enough disk space, 1 if it is low, 2 if it is critical, 3 if it is full.", func() int64 { return int64(b.Level()) })
 	}
 	return b, nil
@@ -166,7 +166,7 @@ func (b *Budget) Allowance() Allowance { return *b.allowance.Load() }
 func (b *Budget) Reserve() int64 { return b.reserve.Load() }
 
 // BackupHeadroom returns the bytes that must remain free after an automatic backup.
-func (b *Budget) BackupHeadroom() int64 { return b.needed.Load() + b.Reserve() }
+func (b *Budget) BackupHeadroom() int64 { return b.requiredBytes.Load() + b.Reserve() }
 
 // Run checks the disk ten times a second until ctx is cancelled, and then returns nil.
 func (b *Budget) Run(ctx context.Context) error {
@@ -177,7 +177,7 @@ func (b *Budget) Run(ctx context.Context) error {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
-		b.check(ctx)
+		b.updateLevel(ctx)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -186,9 +186,9 @@ func (b *Budget) Run(ctx context.Context) error {
 	}
 }
 
-// measure returns the free space. It also updates the default reserve, because file systems can
+// measureFreeSpace returns the free space. It also updates the default reserve, because file systems can
 // be resized while they are mounted.
-func (b *Budget) measure() (int64, error) {
+func (b *Budget) measureFreeSpace() (int64, error) {
 	free, total, err := b.cfg.usage(b.cfg.Dir)
 	if err != nil {
 		return 0, err
@@ -202,12 +202,12 @@ func (b *Budget) measure() (int64, error) {
 	return free, nil
 }
 
-func (b *Budget) check(ctx context.Context) {
+func (b *Budget) updateLevel(ctx context.Context) {
 	// A deleted copy disappears from the directory before the file system has freed its space.
 	previous := b.scratchBytes
-	b.scratchBytes = dirSize(b.cfg.Scratch)
+	b.scratchBytes = dirSize(b.cfg.ScratchDir)
 	temporary := max(previous, b.scratchBytes)
-	free, err := b.measure()
+	free, err := b.measureFreeSpace()
 	reserve := b.Reserve()
 	var db DatabaseUsage
 	if err == nil && reserve > 0 && b.cfg.Database != nil {
@@ -217,21 +217,21 @@ func (b *Budget) check(ctx context.Context) {
 	// A backup copies the free pages too, so release them before they would prevent one.
 	if err == nil && free < needed+db.Reusable+reserve && b.shrink(ctx, db, free) {
 		if db, err = b.cfg.Database(ctx); err == nil {
-			free, err = b.measure()
+			free, err = b.measureFreeSpace()
 		}
 	}
-	temporary = max(temporary, dirSize(b.cfg.Scratch)) // a copy may have been created or deleted since the first measurement
+	temporary = max(temporary, dirSize(b.cfg.ScratchDir)) // a copy may have been created or deleted since the first measurement
 	if target := max(needed+reserve/2-db.Reusable-temporary, reserve); err == nil && free < target && b.cfg.Reclaim != nil {
 		b.cfg.Reclaim(ctx, target)
-		free, err = b.measure()
+		free, err = b.measureFreeSpace()
 	}
 	if err != nil {
 		return // keep the last level; writes report a broken disk
 	}
-	b.needed.Store(needed)
+	b.requiredBytes.Store(needed)
 	available := free + db.Reusable + temporary - 2*db.Unflushed
 	b.allowance.Store(new(allowanceFor(free, available, needed, reserve)))
-	level := classify(free, available, needed, reserve, b.checkedLevel)
+	level := classifyLevel(free, available, needed, reserve, b.checkedLevel)
 	b.level.Store(int32(level))
 	if level == b.checkedLevel {
 		return
@@ -253,19 +253,19 @@ func (b *Budget) check(ctx context.Context) {
 // shrink calls Shrink if that is worthwhile, and reports whether it did. While the reserve is in
 // use, truncating the write-ahead log is worthwhile even without free pages.
 func (b *Budget) shrink(ctx context.Context, db DatabaseUsage, free int64) bool {
-	if b.cfg.Shrink == nil || db == b.lastShrink || db.Reusable < b.Reserve()/16 && free >= b.Reserve() {
+	if b.cfg.Shrink == nil || db == b.usageAtLastShrink || db.Reusable < b.Reserve()/16 && free >= b.Reserve() {
 		return false
 	}
-	b.lastShrink = db
+	b.usageAtLastShrink = db
 	if err := b.cfg.Shrink(); err != nil {
 		b.cfg.Log.WarnContext(ctx, "failed to return free database pages to the file system", slog.Any("error", err))
 	}
 	return true
 }
 
-// classify returns the level for the given space. Available includes free pages in the database.
+// classifyLevel returns the level for the given space. Available includes free pages in the database.
 // The logs cannot use those pages, so the file system itself must keep a minimum too.
-func classify(free, available, needed, reserve int64, old Level) Level {
+func classifyLevel(free, available, needed, reserve int64, old Level) Level {
 	if reserve == 0 {
 		return OK
 	}

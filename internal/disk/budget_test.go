@@ -48,7 +48,7 @@ func TestLevels(t *testing.T) {
 		{"the logs cannot use space in the database", 190, 2000, 0, Full, 0},
 	} {
 		free, reusable, unflushed = step.free, step.reusable, step.unflushed
-		b.check(t.Context())
+		b.updateLevel(t.Context())
 		if b.Level() != step.want || backups != step.wantBackups {
 			t.Errorf("%s: level %d with %d backups, want level %d with %d", step.name, b.Level(), backups, step.want, step.wantBackups)
 		}
@@ -79,12 +79,12 @@ func TestDatabaseNeedsHeadroom(t *testing.T) {
 		{"a copy of the database and the reserve fit", DatabaseUsage{Used: 4400}, OK, 0},
 		{"they no longer fit", DatabaseUsage{Used: 4600}, Low, 0},
 		{"half of that space is used", DatabaseUsage{Used: 6400}, Critical, 0},
-		{"callbacks count before they are created", DatabaseUsage{Used: 2500, Promised: 2500}, Low, 0},
+		{"callbacks count before they are created", DatabaseUsage{Used: 2500, Projected: 2500}, Low, 0},
 		{"free pages that prevent a backup are released", DatabaseUsage{Used: 100, Reusable: 6000}, OK, 4000},
 		{"other free pages are kept", DatabaseUsage{Used: 100, Reusable: 2000}, OK, 2000},
 	} {
 		db = step.db
-		b.check(t.Context())
+		b.updateLevel(t.Context())
 		if b.Level() != step.want || db.Reusable != step.wantReusable {
 			t.Errorf("%s: level %d with %d reusable bytes, want level %d with %d", step.name, b.Level(), db.Reusable, step.want, step.wantReusable)
 		}
@@ -98,14 +98,14 @@ func TestTemporaryCopyCountsAsAvailable(t *testing.T) {
 	}
 	for dir, want := range map[string]Level{scratch: OK, "": Critical} {
 		b, err := New(Config{
-			Scratch: dir, Reserve: 1000,
+			ScratchDir: dir, Reserve: 1000,
 			usage:    func(string) (int64, int64, error) { return 2000, 10_000, nil },
 			Database: func(context.Context) (DatabaseUsage, error) { return DatabaseUsage{Used: 4000}, nil },
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if b.check(t.Context()); b.Level() != want {
+		if b.updateLevel(t.Context()); b.Level() != want {
 			t.Errorf("scratch directory %q: level %d, want %d", dir, b.Level(), want)
 		}
 	}

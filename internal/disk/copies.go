@@ -15,38 +15,38 @@ type SpaceError struct {
 	Dir string
 	// Free is the free space, Size the amount that was about to be written, and Keep the space
 	// that must remain free.
-	Free, Size, Keep int64
+	Free, Size, MinFree int64
 }
 
 func (e *SpaceError) Error() string {
 	return fmt.Sprintf("not enough disk space for a copy of the database: %s has %d MiB free and needs %d MiB, of which %d MiB must remain for the Raft log; add space",
-		e.Dir, e.Free>>20, CeilMiB(e.Size+e.Keep), e.Keep>>20)
+		e.Dir, e.Free>>20, CeilMiB(e.Size+e.MinFree), e.MinFree>>20)
 }
 
 // CeilMiB converts bytes to MiB, rounding up, so that a message never understates a requirement.
 func CeilMiB(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 
-// KeepFree returns the part of the reserve that backups, restores and Raft snapshots must leave
+// MinFreeBytes returns the part of the reserve that backups, restores and Raft snapshots must leave
 // free. They are needed most when the disk is low, so they may use the rest.
-func KeepFree(reserve int64) int64 { return reserve / 4 }
+func MinFreeBytes(reserve int64) int64 { return reserve / 4 }
 
-// CheckSnapshot returns a [*SpaceError] if writing size bytes of a Raft snapshot to dir would leave
-// less than [KeepFree]. A reserve of zero disables the check.
-func CheckSnapshot(dir string, size, reserve int64) error {
+// CheckSnapshotFits returns a [*SpaceError] if writing size bytes of a Raft snapshot to dir would leave
+// less than [MinFreeBytes]. A reserve of zero disables the check.
+func CheckSnapshotFits(dir string, size, reserve int64) error {
 	if reserve == 0 {
 		return nil
 	}
 	free, err := Free(dir)
-	if keep := KeepFree(reserve); err == nil && free-size < keep {
-		return &SpaceError{Dir: dir, Free: free, Size: size, Keep: keep}
+	if keep := MinFreeBytes(reserve); err == nil && free-size < keep {
+		return &SpaceError{Dir: dir, Free: free, Size: size, MinFree: keep}
 	}
 	return err
 }
 
-// Watch returns a context for work that holds a temporary copy in dir. The context is cancelled
-// with a [*SpaceError] as its cause when other writes have used half of [KeepFree], so that the
+// CancelWhenLow returns a context for work that holds a temporary copy in dir. The context is cancelled
+// with a [*SpaceError] as its cause when other writes have used half of [MinFreeBytes], so that the
 // copy is deleted before the disk is full. The caller must call stop.
-func Watch(ctx context.Context, dir string, reserve func() int64) (_ context.Context, stop func()) {
+func CancelWhenLow(ctx context.Context, dir string, reserve func() int64) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
 	go func() {
@@ -59,9 +59,9 @@ func Watch(ctx context.Context, dir string, reserve func() int64) (_ context.Con
 				return
 			case <-tick.C:
 			}
-			keep := KeepFree(reserve()) / 2
+			keep := MinFreeBytes(reserve()) / 2
 			if free, err := Free(dir); err == nil && free < keep {
-				cancel(&SpaceError{Dir: dir, Free: free, Keep: keep})
+				cancel(&SpaceError{Dir: dir, Free: free, MinFree: keep})
 			}
 		}
 	}()

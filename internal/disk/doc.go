@@ -15,7 +15,7 @@
 //
 // The level is measured periodically. [Allowance] limits what may be written between two measurements.
 //
-// Requested backups, restores and Raft snapshots may use most of the fixed reserve: see [KeepFree].
+// Requested backups, restores and Raft snapshots may use most of the fixed reserve: see [MinFreeBytes].
 //
 // Small results, single cancellations, deletion and retention work at every level, and each
 // restriction ends automatically when space is available again.

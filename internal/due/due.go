@@ -11,11 +11,11 @@ import (
 // maxCountedTicks is how far ticks in a row are counted; beyond it the history says "at least".
 const maxCountedTicks = 1000
 
-// Ticks returns what becomes of the ticks after the cursor of a schedule that is not paused,
+// DecideTicks returns what becomes of the ticks after the cursor of a schedule that is not paused,
 // oldest first: paused, missed, fired or caught up. Overlap is the caller's to decide. More may
 // be due once the cursor has moved past these.
-func Ticks(row *job.Schedule, rule *cron.Rule, now job.Time) []job.Tick {
-	from := row.Cursor
+func DecideTicks(row *job.Schedule, rule *cron.Rule, now job.Time) []job.Tick {
+	from := row.TickCursor
 	if row.PausedThrough > from {
 		if paused := SkippedRange(rule, from, row.PausedThrough, job.TickPaused, "the schedule was paused"); paused != nil {
 			return paused

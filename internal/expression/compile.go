@@ -47,22 +47,22 @@ type Language struct {
 	Abbreviations []string
 	// Predicates are methods of strings that take a string. They must run in linear time.
 	Predicates map[string]func(receiver, argument string) bool
-	// Library enables the list, string and JSON functions, and matches with a literal pattern.
-	Library bool
+	// EnableLibrary enables the list, string and JSON functions, and matches with a literal pattern.
+	EnableLibrary bool
 }
 
 // Env compiles the expressions of one Language. It is safe for concurrent use.
 type Env struct {
-	parser  *parser.Parser
-	checker *checker.Env
-	runtime *cel.Env
-	library bool
+	parser         *parser.Parser
+	checker        *checker.Env
+	runtime        *cel.Env
+	libraryEnabled bool
 }
 
 // NewEnv returns the environment for a language.
 func NewEnv(l Language) (*Env, error) {
 	options := []cel.EnvOption{cel.Abbrevs(l.Abbreviations...)}
-	if l.Library {
+	if l.EnableLibrary {
 		options = append(options, libraryFunctions()...)
 	}
 	for name, f := range l.Predicates {
@@ -75,7 +75,7 @@ func NewEnv(l Language) (*Env, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Env{runtime: runtime, library: l.Library}
+	e := &Env{runtime: runtime, libraryEnabled: l.EnableLibrary}
 	// Unlike the default ANTLR parser, the Pratt parser runs in linear time and has no global cache.
 	e.parser, err = parser.NewParser(parser.EnablePrattParser(true), parser.Macros(parser.AllMacros...),
 		parser.MaxRecursionDepth(MaxDepth), parser.MaxExpressionNodeCount(MaxNodes))
@@ -149,8 +149,8 @@ func errorAt(l common.Location, message string) *Error {
 // Tree is a parsed expression. Callers may inspect its AST before and after Env.Check.
 type Tree struct {
 	*ast.AST
-	// Nodes is the number of nodes as parsed.
-	Nodes int
+	// NodeCount is the number of nodes as parsed.
+	NodeCount int
 
 	source   common.Source
 	patterns map[int64]*pattern.Pattern // by the ID of the call of matches
@@ -167,8 +167,8 @@ func (t *Tree) Type() *types.Type { return t.GetType(t.Expr().ID()) }
 
 var exprFactory = ast.NewExprFactory()
 
-// wrap returns a call of function with e as its argument.
-func (t *Tree) wrap(function string, e ast.Expr) ast.Expr {
+// wrapInCall returns a call of function with e as its argument.
+func (t *Tree) wrapInCall(function string, e ast.Expr) ast.Expr {
 	t.lastID++
 	return exprFactory.NewCall(t.lastID, function, e)
 }
@@ -195,20 +195,20 @@ func (e *Env) Parse(text string, b *budget.Budget) (*Tree, *Error) {
 	t := &Tree{AST: parsed, source: source, lastID: ast.MaxID(parsed)}
 	cost := 0
 	ast.PreOrderVisit(parsed.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
-		t.Nodes++
+		t.NodeCount++
 		cost += nodeCost
 		if x.Kind() == ast.CallKind && strings.ContainsAny(x.AsCall().FunctionName(), "<>") {
 			cost += comparisonCost
 		}
 	}))
-	if t.Nodes > MaxNodes {
-		return nil, &Error{Message: fmt.Sprintf("the expression has %d literals, names and operations; the limit is %d", t.Nodes, MaxNodes)}
+	if t.NodeCount > MaxNodes {
+		return nil, &Error{Message: fmt.Sprintf("the expression has %d literals, names and operations; the limit is %d", t.NodeCount, MaxNodes)}
 	}
 	if !b.Spend(cost) {
 		return nil, &Error{Message: exhausted}
 	}
 	var err *Error
-	patterns := b.Sub(patternBudget)
+	patterns := b.Sub(maxPatternCompileSteps)
 	ast.PreOrderVisit(parsed.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
 		switch {
 		case err != nil:
@@ -227,8 +227,8 @@ func (e *Env) Parse(text string, b *budget.Budget) (*Tree, *Error) {
 // SingleEqualsMessage is the message of the syntax error for = in place of ==.
 const SingleEqualsMessage = "a single = is not an operator; write =="
 
-// patternBudget is the number of steps for compiling the patterns of one expression.
-const patternBudget = 300_000
+// maxPatternCompileSteps is the number of steps for compiling the patterns of one expression.
+const maxPatternCompileSteps = 300_000
 
 // errorOffset returns the position of an error in text, in bytes.
 func errorOffset(text string, err *Error) int {
@@ -244,7 +244,7 @@ func errorOffset(text string, err *Error) int {
 }
 
 func (e *Env) compilePattern(t *Tree, call ast.Expr, b *budget.Budget) *Error {
-	if !e.library {
+	if !e.libraryEnabled {
 		return t.ErrorAt(call, "matches is not available here; use startsWith, endsWith or contains")
 	}
 	args := call.AsCall().Args()
@@ -287,7 +287,7 @@ func (t *Tree) eraseTypes() {
 		if e.Kind() == ast.LiteralKind {
 			return e
 		}
-		return t.wrap(overloads.TypeConvertDyn, e)
+		return t.wrapInCall(overloads.TypeConvertDyn, e)
 	}
 	accumulators := make(map[int64]bool)
 	var nodes []ast.Expr

@@ -25,9 +25,9 @@ const (
 	timeZoneCost = 1000
 )
 
-// constantTime lists the functions whose cost does not depend on their arguments. All other calls
+// constantTimeFunctions lists the functions whose cost does not depend on their arguments. All other calls
 // are metered.
-var constantTime = map[string]bool{
+var constantTimeFunctions = map[string]bool{
 	operators.LogicalAnd: true, operators.LogicalOr: true, operators.LogicalNot: true, operators.NotStrictlyFalse: true,
 	operators.Conditional: true, operators.Negate: true, operators.Subtract: true, operators.Multiply: true,
 	operators.Divide: true, operators.Modulo: true, overloads.TypeConvertDyn: true, overloads.TypeConvertType: true,
@@ -194,8 +194,8 @@ func copyList(s *evalState, v ref.Val) ref.Val {
 	return toList(elements(v))
 }
 
-// checkKey is the hook for the keys of a map literal. It admits only keys that can be sorted.
-func checkKey(s *evalState, key ref.Val) ref.Val {
+// checkMapKey is the hook for the keys of a map literal. It admits only keys that can be sorted.
+func checkMapKey(s *evalState, key ref.Val) ref.Val {
 	switch key.(type) {
 	case types.String, types.Int, types.Uint, types.Bool:
 		s.spend(byteLength(key) / hashedBytesPerStep)

@@ -76,7 +76,7 @@ func join(v, by ref.Val) ref.Val {
 		if !ok {
 			return types.NewErr("join needs a list of texts or numbers; write json(x) for what is neither")
 		}
-		if b.Len()+len(text) > MaxJSON {
+		if b.Len()+len(text) > MaxJSONBytes {
 			return types.NewErr("join gives more than 1 MiB")
 		}
 		b.WriteString(string(text))
@@ -86,7 +86,7 @@ func join(v, by ref.Val) ref.Val {
 
 func replace(args ...ref.Val) ref.Val {
 	text, from, to := string(args[0].(types.String)), string(args[1].(types.String)), string(args[2].(types.String))
-	if len(text)+strings.Count(text, from)*len(to) > MaxJSON {
+	if len(text)+strings.Count(text, from)*len(to) > MaxJSONBytes {
 		return types.NewErr("replace gives more than 1 MiB")
 	}
 	return types.String(strings.ReplaceAll(text, from, to))
@@ -153,21 +153,21 @@ func unique(v ref.Val) ref.Val {
 
 func sorted(v ref.Val) ref.Val {
 	all := elements(v)
-	var wrong ref.Val
+	var errVal ref.Val
 	slices.SortStableFunc(all, func(a, b ref.Val) int {
 		c, ok := a.(traits.Comparer)
 		if !ok {
-			wrong = types.NewErr("sort needs a list of numbers or texts")
+			errVal = types.NewErr("sort needs a list of numbers or texts")
 			return 0
 		}
 		n, ok := c.Compare(b).(types.Int)
 		if !ok {
-			wrong = types.NewErr("sort needs values of one kind")
+			errVal = types.NewErr("sort needs values of one kind")
 		}
 		return cmp.Compare(n, 0)
 	})
-	if wrong != nil {
-		return wrong
+	if errVal != nil {
+		return errVal
 	}
 	return toList(all)
 }
@@ -190,9 +190,9 @@ func sum(v ref.Val) ref.Val {
 	return total
 }
 
-func merge(v, with ref.Val) ref.Val {
+func merge(v, other ref.Val) ref.Val {
 	all := make(map[string]ref.Val)
-	for _, m := range []ref.Val{v, with} {
+	for _, m := range []ref.Val{v, other} {
 		for it := m.(traits.Mapper).Iterator(); it.HasNext() == types.True; {
 			key := it.Next()
 			name, ok := key.(types.String)

@@ -23,8 +23,8 @@ import (
 
 // Limits of the JSON that an expression produces. They equal those of a job's payload.
 const (
-	// MaxJSON is the maximum size in bytes.
-	MaxJSON      = 1 << 20
+	// MaxJSONBytes is the maximum size in bytes.
+	MaxJSONBytes = 1 << 20
 	maxJSONDepth = 64
 )
 
@@ -46,10 +46,10 @@ func Decode(raw []byte, t *types.Type) any {
 	if d.Decode(&v) != nil {
 		return nil // it was valid
 	}
-	return coerce(v, t)
+	return coerceToType(v, t)
 }
 
-func coerce(v any, t *cel.Type) any {
+func coerceToType(v any, t *cel.Type) any {
 	switch x := v.(type) {
 	case json.Number:
 		if t.Kind() != types.DoubleKind {
@@ -68,11 +68,11 @@ func coerce(v any, t *cel.Type) any {
 			of = t.Parameters()[0]
 		}
 		for i := range x {
-			x[i] = coerce(x[i], of)
+			x[i] = coerceToType(x[i], of)
 		}
 	case map[string]any:
 		for key := range x {
-			x[key] = coerce(x[key], cel.DynType)
+			x[key] = coerceToType(x[key], cel.DynType)
 		}
 	}
 	return v
@@ -108,7 +108,7 @@ func appendValue(b []byte, v ref.Val, depth int) ([]byte, error) {
 	if depth > maxJSONDepth {
 		return nil, errors.New("gives a value that is nested too deep")
 	}
-	if len(b) > MaxJSON {
+	if len(b) > MaxJSONBytes {
 		return nil, errTooLarge
 	}
 	switch x := v.(type) {
@@ -193,7 +193,7 @@ func appendObject(b []byte, m traits.Mapper, depth int) ([]byte, error) {
 
 // appendString writes a JSON string.
 func appendString(b []byte, s string) ([]byte, error) {
-	if len(b)+len(s) > MaxJSON {
+	if len(b)+len(s) > MaxJSONBytes {
 		return nil, errTooLarge
 	}
 	if !strings.ContainsFunc(s, func(c rune) bool { return c < 0x20 || c == '"' || c == '\\' || c >= 0x80 }) {

@@ -28,12 +28,12 @@ func TestKeyEval(t *testing.T) {
 		"payload.tenant +\n  payload['of']['region']":  "acmeeu",
 		`payload.list.exists(n, n > 2) ? "big" : "sm"`: "big",
 	} {
-		if got, fault := c.Eval(text, testKeyVars(), nil); got != want || fault != nil {
-			t.Errorf("%s: %q, %v, want %q", text, got, fault, want)
+		if got, fieldErr := c.Eval(text, testKeyVars(), nil); got != want || fieldErr != nil {
+			t.Errorf("%s: %q, %v, want %q", text, got, fieldErr, want)
 		}
 	}
-	if got, fault := c.Eval(`payload == null ? "none" : "some"`, &KeyVars{}, nil); got != "none" || fault != nil {
-		t.Errorf("without a payload: %q, %v", got, fault)
+	if got, fieldErr := c.Eval(`payload == null ? "none" : "some"`, &KeyVars{}, nil); got != "none" || fieldErr != nil {
+		t.Errorf("without a payload: %q, %v", got, fieldErr)
 	}
 }
 
@@ -60,9 +60,9 @@ func TestKeyErrors(t *testing.T) {
 		if early := c.Check(tt.text); (early != nil) != tt.early {
 			t.Errorf("%s: without a job %v", tt.text, early)
 		}
-		got, fault := c.Eval(tt.text, testKeyVars(), nil)
-		if fault == nil || !strings.Contains(fault.Detail, tt.want) || fault.Position != tt.position {
-			t.Errorf("%s: %q, %+v, want %q at %d", tt.text, got, fault, tt.want, tt.position)
+		got, fieldErr := c.Eval(tt.text, testKeyVars(), nil)
+		if fieldErr == nil || !strings.Contains(fieldErr.Detail, tt.want) || fieldErr.Position != tt.position {
+			t.Errorf("%s: %q, %+v, want %q at %d", tt.text, got, fieldErr, tt.want, tt.position)
 		}
 	}
 }
@@ -72,8 +72,8 @@ func TestKeyCacheIsBounded(t *testing.T) {
 	const length = 400
 	for i := range 30 {
 		want := fmt.Sprintf("%0*d", length, i)
-		if got, fault := c.Eval(`"`+want+`"`, testKeyVars(), nil); got != want || fault != nil {
-			t.Fatalf("%q, %v", got, fault)
+		if got, fieldErr := c.Eval(`"`+want+`"`, testKeyVars(), nil); got != want || fieldErr != nil {
+			t.Fatalf("%q, %v", got, fieldErr)
 		}
 		if len(c.programs) > 10 {
 			t.Fatalf("%d are kept", len(c.programs))
@@ -84,8 +84,8 @@ func TestKeyCacheIsBounded(t *testing.T) {
 func BenchmarkKeyEval(b *testing.B) {
 	var c KeyCache
 	for b.Loop() {
-		if _, fault := c.Eval(`"tenant:" + payload.tenant`, testKeyVars(), nil); fault != nil {
-			b.Fatal(fault)
+		if _, fieldErr := c.Eval(`"tenant:" + payload.tenant`, testKeyVars(), nil); fieldErr != nil {
+			b.Fatal(fieldErr)
 		}
 	}
 }

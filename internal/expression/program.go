@@ -26,10 +26,10 @@ const (
 type Program struct {
 	program   cel.Program
 	positions *ast.SourceInfo
-	// steps is the cost of the nodes outside of loops.
-	steps int
-	// slots is the number of arguments that an evaluation holds at the same time.
-	slots int
+	// baseCost is the cost of the nodes outside of loops.
+	baseCost int
+	// argumentSlots is the number of arguments that an evaluation holds at the same time.
+	argumentSlots int
 }
 
 // Plan turns a checked tree into a program. The tree must not be used afterwards.
@@ -40,22 +40,22 @@ func (e *Env) Plan(t *Tree) (*Program, *Error) {
 	if err != nil {
 		return nil, &Error{Message: err.Error()}
 	}
-	return &Program{program: program, positions: t.SourceInfo(), steps: steps, slots: p.slots}, nil
+	return &Program{program: program, positions: t.SourceInfo(), baseCost: steps, argumentSlots: p.argumentSlots}, nil
 }
 
-// Variables returns the value of a variable as a Go or CEL value, or false if it has none. It is
+// VariableResolver returns the value of a variable as a Go or CEL value, or false if it has none. It is
 // called at most once per variable and evaluation. If producing the value takes more than constant
 // time, it must spend that from the evaluation's budget.
-type Variables func(name string) (any, bool)
+type VariableResolver func(name string) (any, bool)
 
 // Eval evaluates the program within b, which must not be nil. The error is b.Err() or an *Error.
 //
 // The result may share memory and so be far larger than the budget. Use JSON to traverse it.
-func (p *Program) Eval(b *budget.Budget, variables Variables) (ref.Val, error) {
-	if !b.Spend(p.steps) {
+func (p *Program) Eval(b *budget.Budget, variables VariableResolver) (ref.Val, error) {
+	if !b.Spend(p.baseCost) {
 		return nil, b.Err()
 	}
-	v, _, err := p.program.Eval(&evalState{budget: b, variables: variables, slots: make([]ref.Val, p.slots)})
+	v, _, err := p.program.Eval(&evalState{budget: b, variables: variables, arguments: make([]ref.Val, p.argumentSlots)})
 	if b.Err() != nil {
 		return nil, b.Err()
 	}
@@ -72,13 +72,13 @@ func (p *Program) Eval(b *budget.Budget, variables Variables) (ref.Val, error) {
 // evalState is the state of one evaluation.
 type evalState struct {
 	budget    *budget.Budget
-	variables Variables
-	slots     []ref.Val
-	// The first variables that were resolved are in first[:count], which saves most evaluations
+	variables VariableResolver
+	arguments []ref.Val
+	// The inlineBindings variables that were resolved are in first[:count], which saves most evaluations
 	// from allocating a map. The value is nil for a variable without one.
-	first [4]binding
-	count int
-	rest  map[string]ref.Val
+	inlineBindings     [4]binding
+	inlineBindingCount int
+	overflowBindings   map[string]ref.Val
 }
 
 type binding struct {
@@ -94,25 +94,25 @@ func (s *evalState) ResolveName(name string) (any, bool) {
 	if name == stateVariable {
 		return s, true
 	}
-	for _, b := range s.first[:s.count] {
+	for _, b := range s.inlineBindings[:s.inlineBindingCount] {
 		if b.name == name {
 			return b.value, b.value != nil
 		}
 	}
-	v, ok := s.rest[name]
+	v, ok := s.overflowBindings[name]
 	if !ok {
 		if native, found := s.variables(name); found {
 			v = types.DefaultTypeAdapter.NativeToValue(native)
 		}
 		s.spend(1)
 		switch {
-		case s.count < len(s.first):
-			s.first[s.count] = binding{name, v}
-			s.count++
-		case s.rest == nil:
-			s.rest = map[string]ref.Val{name: v}
+		case s.inlineBindingCount < len(s.inlineBindings):
+			s.inlineBindings[s.inlineBindingCount] = binding{name, v}
+			s.inlineBindingCount++
+		case s.overflowBindings == nil:
+			s.overflowBindings = map[string]ref.Val{name: v}
 		default:
-			s.rest[name] = v
+			s.overflowBindings[name] = v
 		}
 	}
 	return v, v != nil
@@ -129,21 +129,23 @@ func (s *evalState) spend(steps int) {
 // operation and returns the value to use.
 type meterHook func(s *evalState, v ref.Val) ref.Val
 
-// meter is the node that runs a hook.
-type meter struct {
+// meterNode is the node that runs a hook.
+type meterNode struct {
 	id   int64
 	arg  interpreter.InterpretableV2
 	hook meterHook
 }
 
 // ID implements interpreter.Interpretable.
-func (m *meter) ID() int64 { return m.id }
+func (m *meterNode) ID() int64 { return m.id }
 
 // Eval implements interpreter.Interpretable.
-func (m *meter) Eval(a interpreter.Activation) ref.Val { return interpreter.EvalActivation(a, m.Exec) }
+func (m *meterNode) Eval(a interpreter.Activation) ref.Val {
+	return interpreter.EvalActivation(a, m.Exec)
+}
 
 // Exec implements interpreter.InterpretableV2.
-func (m *meter) Exec(frame *interpreter.ExecutionFrame) ref.Val {
+func (m *meterNode) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	v := m.arg.Exec(frame)
 	s, _ := frame.ResolveName(stateVariable)
 	if types.IsError(v) {
@@ -155,13 +157,13 @@ func (m *meter) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 
 // planner inserts meters into a tree.
 type planner struct {
-	tree  *Tree
-	hooks map[int64]meterHook
-	slots int
+	tree          *Tree
+	hooks         map[int64]meterHook
+	argumentSlots int
 }
 
-func (p *planner) meter(e ast.Expr, h meterHook) ast.Expr {
-	call := p.tree.wrap(meterFunction, e)
+func (p *planner) insertMeter(e ast.Expr, h meterHook) ast.Expr {
+	call := p.tree.wrapInCall(meterFunction, e)
 	p.hooks[call.ID()] = h
 	return call
 }
@@ -169,7 +171,7 @@ func (p *planner) meter(e ast.Expr, h meterHook) ast.Expr {
 // decorate replaces the placeholder calls, and the calls of matches, with meters.
 func (p *planner) decorate(node interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
 	if call, ok := node.(interpreter.InterpretableCall); ok && p.hooks[call.ID()] != nil {
-		return &meter{id: call.ID(), arg: call.Args()[0], hook: p.hooks[call.ID()]}, nil
+		return &meterNode{id: call.ID(), arg: call.Args()[0], hook: p.hooks[call.ID()]}, nil
 	}
 	return node, nil
 }
@@ -192,7 +194,7 @@ func (p *planner) instrument(e ast.Expr, slot int) int {
 		steps += mapCost
 		replaceEntries(e, func(key ast.Expr) ast.Expr {
 			steps += entryCost + p.instrument(key, slot)
-			return p.meter(key, checkKey)
+			return p.insertMeter(key, checkMapKey)
 		}, func(value ast.Expr) ast.Expr {
 			steps += p.instrument(value, slot)
 			return value
@@ -203,11 +205,11 @@ func (p *planner) instrument(e ast.Expr, slot int) int {
 		c := e.AsComprehension()
 		steps += listCost + p.instrument(c.IterRange(), slot) + p.instrument(c.AccuInit(), slot) + p.instrument(c.Result(), slot)
 		iteration := p.instrument(c.LoopCondition(), slot) + p.instrument(c.LoopStep(), slot)
-		condition := p.meter(c.LoopCondition(), func(s *evalState, v ref.Val) ref.Val {
+		condition := p.insertMeter(c.LoopCondition(), func(s *evalState, v ref.Val) ref.Val {
 			s.spend(iteration)
 			return v
 		})
-		e.SetKindCase(exprFactory.NewComprehension(e.ID(), p.meter(c.IterRange(), sortKeys), c.IterVar(), c.AccuVar(), c.AccuInit(), condition, c.LoopStep(), c.Result()))
+		e.SetKindCase(exprFactory.NewComprehension(e.ID(), p.insertMeter(c.IterRange(), sortKeys), c.IterVar(), c.AccuVar(), c.AccuInit(), condition, c.LoopStep(), c.Result()))
 	default:
 	}
 	return steps
@@ -223,20 +225,20 @@ func (p *planner) instrumentCall(e ast.Expr, slot int) (steps int) {
 		steps += p.instrument(arg, slot+i)
 	}
 	switch {
-	case constantTime[name], name == operators.Add && isAccumulator(args[0]):
+	case constantTimeFunctions[name], name == operators.Add && isAccumulator(args[0]):
 		return steps
 	case name == overloads.Matches:
 		p.hooks[e.ID()] = matchHook(p.tree.patterns[e.ID()])
 		return steps
 	case name == operators.Index:
-		args[1] = p.meter(args[1], func(s *evalState, key ref.Val) ref.Val {
+		args[1] = p.insertMeter(args[1], func(s *evalState, key ref.Val) ref.Val {
 			s.spend(1 + byteLength(key)/hashedBytesPerStep)
 			return key
 		})
 	default:
-		p.slots = max(p.slots, slot+len(args))
+		p.argumentSlots = max(p.argumentSlots, slot+len(args))
 		for i := range args {
-			args[i] = p.meter(args[i], argumentHook(name, slot, i, len(args)))
+			args[i] = p.insertMeter(args[i], argumentHook(name, slot, i, len(args)))
 		}
 	}
 	if call.IsMemberFunction() {
@@ -259,9 +261,9 @@ func argumentHook(function string, slot, i, n int) meterHook {
 		if function == operators.Add {
 			v = copyList(s, v)
 		}
-		s.slots[slot+i] = v
+		s.arguments[slot+i] = v
 		if i == n-1 {
-			s.spend(callCost(function, s.slots[slot:slot+n], s.budget.Remaining()))
+			s.spend(callCost(function, s.arguments[slot:slot+n], s.budget.Remaining()))
 		}
 		return v
 	}

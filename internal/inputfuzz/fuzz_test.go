@@ -21,24 +21,24 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
-// checker measures operations and keeps statistics.
-type checker struct {
+// limitChecker measures operations and keeps statistics.
+type limitChecker struct {
 	t *testing.T
-	// subject is the current input, for failure messages.
-	subject  string
-	outcomes map[string]int
-	worst    usage
+	// currentInput is the current input, for failure messages.
+	currentInput string
+	outcomes     map[string]int
+	worstUsage   resourceUsage
 }
 
-// run fails the test if f exceeds the limits. f returns an error message, or "".
-func (c *checker) run(operation string, f func() string) (ok bool) {
+// runWithinLimits fails the test if f exceeds the limits. f returns an error message, or "".
+func (c *limitChecker) runWithinLimits(operation string, f func() string) (ok bool) {
 	c.t.Helper()
 	var message string
 	u := measure(func() { message = f() })
 	if u.exceeded() || strings.Contains(message, "internal error") {
-		c.t.Errorf("%s took %v and %d MB: %.200s\n%s", operation, u.cpu, u.memory>>20, message, c.subject)
+		c.t.Errorf("%s took %v and %d MB: %.200s\n%s", operation, u.cpu, u.memory>>20, message, c.currentInput)
 	}
-	c.worst = usage{max(c.worst.cpu, u.cpu), max(c.worst.memory, u.memory)}
+	c.worstUsage = resourceUsage{max(c.worstUsage.cpu, u.cpu), max(c.worstUsage.memory, u.memory)}
 	switch {
 	case message == "":
 		c.outcomes[operation+": ok"]++
@@ -57,10 +57,10 @@ func abbreviate(s string) string {
 	return fmt.Sprintf("%s … (%d bytes) … %s", s[:500], len(s), s[len(s)-150:])
 }
 
-func (c *checker) workflow(source, input string) {
-	c.subject = abbreviate(source) + "\ninput: " + abbreviate(input)
+func (c *limitChecker) checkWorkflow(source, input string) {
+	c.currentInput = abbreviate(source) + "\ninput: " + abbreviate(input)
 	var d *workflow.Definition
-	if !c.run("parse workflow", func() string {
+	if !c.runWithinLimits("parse workflow", func() string {
 		var problems []api.WorkflowProblem
 		if d, problems = workflow.Parse([]byte(source), workflow.Options{}); d == nil {
 			return problems[0].Message
@@ -69,12 +69,12 @@ func (c *checker) workflow(source, input string) {
 	}) {
 		return
 	}
-	c.run("plan", func() string {
+	c.runWithinLimits("plan", func() string {
 		d.ValidateInput(job.JSON(input))
 		d.Plan(c.t.Context(), job.JSON(input))
 		return ""
 	})
-	c.run("transition", func() string {
+	c.runWithinLimits("transition", func() string {
 		m := &workflowtest.Simulator{}
 		id := m.Start(d, job.JSON(input))
 		if m.Run(id).TransitionCount == 0 {
@@ -87,45 +87,45 @@ func (c *checker) workflow(source, input string) {
 	})
 }
 
-func (c *checker) key(text, payload string) {
-	c.run("key", func() string {
-		if _, fault := new(expression.KeyCache).Eval(text, &expression.KeyVars{Payload: []byte(payload)}, nil); fault != nil {
-			return fault.Detail
+func (c *limitChecker) checkKeyExpression(text, payload string) {
+	c.runWithinLimits("key", func() string {
+		if _, fieldErr := new(expression.KeyCache).Eval(text, &expression.KeyVars{Payload: []byte(payload)}, nil); fieldErr != nil {
+			return fieldErr.Detail
 		}
 		return ""
 	})
 }
 
-func (c *checker) schema(text, value string) {
-	c.subject = abbreviate(text) + "\nvalue: " + abbreviate(value)
-	first := func(faults []schema.FieldError) string {
-		if len(faults) == 0 {
+func (c *limitChecker) checkSchema(text, value string) {
+	c.currentInput = abbreviate(text) + "\nvalue: " + abbreviate(value)
+	first := func(fieldErrs []schema.FieldError) string {
+		if len(fieldErrs) == 0 {
 			return ""
 		}
-		return faults[0].Detail
+		return fieldErrs[0].Detail
 	}
 	var s *schema.Schema
-	if c.run("compile schema", func() string {
-		var faults []schema.FieldError
-		s, faults = schema.New([]byte(text))
-		return first(faults)
+	if c.runWithinLimits("compile schema", func() string {
+		var fieldErrs []schema.FieldError
+		s, fieldErrs = schema.New([]byte(text))
+		return first(fieldErrs)
 	}) {
-		c.run("validate", func() string { return first(s.Check([]byte(value))) })
+		c.runWithinLimits("validate", func() string { return first(s.Check([]byte(value))) })
 	}
 }
 
-// selector evaluates a selector for 10,000 agents of the maximum size.
-func (c *checker) selector(text string) {
-	c.subject = text
+// checkSelector evaluates a selector for 10,000 agents of the maximum size.
+func (c *limitChecker) checkSelector(text string) {
+	c.currentInput = text
 	a := &job.Agent{ID: "a"}
 	labels := make(map[string]string)
 	for i := range 1000 {
-		labels[fmt.Sprint("l", i%job.MaxLabels)] = strings.Repeat("1.", job.MaxLabelValue/2)
+		labels[fmt.Sprint("l", i%job.MaxLabels)] = strings.Repeat("1.", job.MaxLabelValueBytes/2)
 		a.Capabilities = append(a.Capabilities, job.Capability{Type: fmt.Sprint("t", i), Version: "1"})
 		a.Queues = append(a.Queues[:min(i, 99)], fmt.Sprint("q", i))
 	}
 	a.Labels = job.LabelsOf(labels)
-	c.run("select", func() string {
+	c.runWithinLimits("select", func() string {
 		s, err := selector.Parse(text)
 		if err == nil {
 			_, err = s.Select(c.t.Context(), slices.Repeat([]selector.Agent{{Agent: a}}, 10_000))
@@ -137,36 +137,36 @@ func (c *checker) selector(text string) {
 	})
 }
 
-func setStep(text string) string {
+func workflowWithSetStep(text string) string {
 	return "workflow: w\nsteps: [{set: " + strconv.Quote("${{ "+text+" }}") + "}]"
 }
 
-// generated checks one generated input of a kind.
-func (c *checker) generated(kind int, g generator) {
+// checkGenerated checks one generated input of a kind.
+func (c *limitChecker) checkGenerated(kind int, g generator) {
 	switch kind % 6 {
 	case 0, 1:
 		text, input := g.expression(), g.input()
-		c.workflow(setStep(text), input)
-		c.key("string(dyn("+strings.ReplaceAll(text, "input", "payload")+"))", input)
+		c.checkWorkflow(workflowWithSetStep(text), input)
+		c.checkKeyExpression("string(dyn("+strings.ReplaceAll(text, "input", "payload")+"))", input)
 	case 2, 3:
-		c.schema(g.schema(), g.value(job.MaxPayload-1000))
+		c.checkSchema(g.schema(), g.value(job.MaxPayloadBytes-1000))
 	case 4:
-		c.workflow(g.definition(), g.input())
+		c.checkWorkflow(g.definition(), g.input())
 	default:
-		c.selector(g.expand(selectorRules, "‹selector›", 2+g.IntN(3)))
+		c.checkSelector(g.expand(selectorRules, "‹selector›", 2+g.IntN(3)))
 	}
 }
 
 func TestGeneratedInputsStayWithinLimits(t *testing.T) {
-	c := &checker{outcomes: make(map[string]int)}
-	seeds := testenv.Size(24, 1500)
+	c := &limitChecker{outcomes: make(map[string]int)}
+	seeds := testenv.ShortOrLong(24, 1500)
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			c.t = t
-			c.generated(seed, generator{rand.New(rand.NewPCG(uint64(seed), 0))}) //nolint:gosec // reproducible on purpose
+			c.checkGenerated(seed, generator{rand.New(rand.NewPCG(uint64(seed), 0))}) //nolint:gosec // reproducible on purpose
 		})
 	}
-	t.Logf("worst: %v of CPU time, %d MB", c.worst.cpu, c.worst.memory>>20)
+	t.Logf("worst: %v of CPU time, %d MB", c.worstUsage.cpu, c.worstUsage.memory>>20)
 	for _, outcome := range slices.Sorted(maps.Keys(c.outcomes)) {
 		t.Logf("%s: %d", outcome, c.outcomes[outcome])
 	}
@@ -186,9 +186,9 @@ func TestKnownAttacksStayWithinLimits(t *testing.T) {
 		aliases += fmt.Sprintf(", &v%d [%s]", i+1, strings.Repeat(fmt.Sprintf("*v%d,", i), 10))
 	}
 	definitions := map[string]string{
-		"shared sublists":     setStep("[1]" + strings.Repeat(".map(a,[a,a,a,a])", 20) + ".all(a,a==a)"),
-		"exponential type":    setStep("[1]" + strings.Repeat(".map(a,{a:a})", 28)),
-		"folded class":        setStep("'a'.matches('(?i)" + strings.Repeat(`[B-\\x{1e942}]`, 1000) + "')"),
+		"shared sublists":     workflowWithSetStep("[1]" + strings.Repeat(".map(a,[a,a,a,a])", 20) + ".all(a,a==a)"),
+		"exponential type":    workflowWithSetStep("[1]" + strings.Repeat(".map(a,{a:a})", 28)),
+		"folded class":        workflowWithSetStep("'a'.matches('(?i)" + strings.Repeat(`[B-\\x{1e942}]`, 1000) + "')"),
 		"aliased scalar":      "workflow: w\nsteps: [{set: " + aliases + "]}]",
 		"repeated defaults":   "workflow: w\nsteps: [" + repeatItem("{job: j}", ",", 40_000) + "]\ndefaults: {metadata: {a: " + strings.Repeat("x", 400_000) + "}}",
 		"long path":           "workflow: w\nsteps: [{set: {? " + strings.Repeat("k", 200_000) + " : [" + repeatItem("1", ",", 100_000) + "]}}]",
@@ -218,7 +218,7 @@ func TestKnownAttacksStayWithinLimits(t *testing.T) {
 		"items are not schemas":      {`{"allOf": [` + strings.Repeat(`"",`, 115_000) + `""]}`, "1"},
 		"properties are not schemas": {`{"properties": {` + repeatItem(`"§":0`, ",", 500_000) + "}}", "1"},
 		"nested reference targets":   {`{"$schema": "http://json-schema.org/draft-07/schema#", "allOf": [` + innermostFirst + `true], "x": ` + strings.Repeat(`{"not":`, 55) + `{"enum": [` + repeatItem("§", ",", 70_000) + "]}" + strings.Repeat("}", 56), "1"},
-		"many small objects":         {"{}", "[" + repeatItem(strings.Repeat(`{"":`, 60)+"0"+strings.Repeat("}", 60), ",", job.MaxPayload-2) + "]"},
+		"many small objects":         {"{}", "[" + repeatItem(strings.Repeat(`{"":`, 60)+"0"+strings.Repeat("}", 60), ",", job.MaxPayloadBytes-2) + "]"},
 		"errors for every item":      {`{"items": {"required": [` + repeatItem(`"n§"`, ",", 50_000) + `]}}`, "[" + repeatItem("{}", ",", 100_000) + "]"},
 		"long name in pointers":      {`{"additionalProperties": {"items": false}}`, `{"` + strings.Repeat("k", 500_000) + `": [` + repeatItem("1", ",", 20_000) + "]}"},
 		"payload is a pattern":       {`{"format": "regex"}`, `"` + repeatItem("a{999}", "", 18_000) + `"`},
@@ -227,32 +227,32 @@ func TestKnownAttacksStayWithinLimits(t *testing.T) {
 		"empty subschemas, array":    {emptySubschemas, "[" + repeatItem("1", ",", 300_000) + "]"},
 		"large numbers":              {`{"items": {"multipleOf": 1e-999}}`, "[" + repeatItem("1e999", ",", 200_000) + "]"},
 	}
-	if testenv.Long() { // these use most of their budget
+	if testenv.IsLongRun() { // these use most of their budget
 		comparisons := `{set: "${{ input.x.all(a, [` + strings.Repeat("a<a,", 1000) + `§] == []) }}"}`
 		definitions["untyped comparisons"] = "workflow: w\nsteps: [" + repeatItem(comparisons, ",", 80_000) + "]"
 		schemas["tagged union for every item"] = [2]string{`{"items": {"oneOf": [` + repeatItem(`{"properties": {"k": {"const": §}}}`, ",", 10_000) + `]}}`, "[" + repeatItem(`{"k":7}`, ",", 1_000_000) + "]"}
 		schemas["bounds of every item"] = [2]string{`{"items": {"minimum": 5}}`, "[" + repeatItem("1", ",", 1_000_000) + "]"}
 		schemas["subschemas for every item"] = [2]string{`{"items": {"allOf": [` + repeatItem(`{"minProperties": 0}`, ",", 200) + `]}}`, "[" + repeatItem(`{"a":1}`, ",", 1_000_000) + "]"}
 	}
-	c := &checker{outcomes: make(map[string]int)}
+	c := &limitChecker{outcomes: make(map[string]int)}
 	for name, source := range definitions {
 		t.Run(name, func(t *testing.T) {
 			c.t = t
-			c.workflow(source, "{}")
+			c.checkWorkflow(source, "{}")
 		})
 	}
 	for name, x := range schemas {
 		t.Run(name, func(t *testing.T) {
 			c.t = t
-			c.schema(x[0], x[1])
+			c.checkSchema(x[0], x[1])
 		})
 	}
 }
 
 func TestComparingLargeInputsStaysWithinLimits(t *testing.T) {
-	c := &checker{t: t, outcomes: make(map[string]int)}
+	c := &limitChecker{t: t, outcomes: make(map[string]int)}
 	rest := strings.Repeat(",0", 500_000) + "]"
-	c.run("compare", func() string {
+	c.runWithinLimits("compare", func() string {
 		if a := job.JSON("[0" + rest); a.Equal(job.JSON("[1"+rest)) || !a.Equal(slices.Clone(a)) {
 			t.Error("Equal returned the wrong result")
 		}
@@ -262,22 +262,22 @@ func TestComparingLargeInputsStaysWithinLimits(t *testing.T) {
 
 // fuzzSource is a random source in which each byte of a fuzzer's input determines one choice.
 type fuzzSource struct {
-	data []byte
-	next uint64
+	data     []byte
+	position uint64
 }
 
 func (c *fuzzSource) Uint64() uint64 {
-	c.next++
-	if c.next > uint64(len(c.data)) {
-		return rand.NewPCG(c.next, 0).Uint64()
+	c.position++
+	if c.position > uint64(len(c.data)) {
+		return rand.NewPCG(c.position, 0).Uint64()
 	}
-	return rand.NewPCG(c.next, uint64(c.data[c.next-1])).Uint64()
+	return rand.NewPCG(c.position, uint64(c.data[c.position-1])).Uint64()
 }
 
 func FuzzGrammar(f *testing.F) {
 	f.Add(uint8(0), []byte("choices"))
 	f.Fuzz(func(t *testing.T, kind uint8, data []byte) {
-		c := &checker{t: t, outcomes: make(map[string]int)}
-		c.generated(int(kind), generator{rand.New(&fuzzSource{data: data})}) //nolint:gosec // reproducible on purpose
+		c := &limitChecker{t: t, outcomes: make(map[string]int)}
+		c.checkGenerated(int(kind), generator{rand.New(&fuzzSource{data: data})}) //nolint:gosec // reproducible on purpose
 	})
 }

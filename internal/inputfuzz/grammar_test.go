@@ -160,8 +160,8 @@ func (g generator) value(limit int) string {
 
 // input returns the input of a run, or the payload of a job.
 func (g generator) input() string {
-	n := g.size(job.MaxPayload / 2)
-	return fmt.Sprintf(`{"s":"%s","x":%s}`, repeatItem(g.pick("a", "a,", "<é"), "", n), g.value(job.MaxPayload-n-1000))
+	n := g.size(job.MaxPayloadBytes / 2)
+	return fmt.Sprintf(`{"s":"%s","x":%s}`, repeatItem(g.pick("a", "a,", "<é"), "", n), g.value(job.MaxPayloadBytes-n-1000))
 }
 
 // yamlValue returns a YAML value in flow style that may use aliases and merge keys.
@@ -190,11 +190,11 @@ func (g generator) yamlValue(limit int) string {
 // definition returns a workflow definition that repeats one step many times.
 func (g generator) definition() string {
 	quoted := func(expression string) string { return strconv.Quote("${{ " + expression + " }}") }
-	small := job.MaxDefinition / 4
+	small := job.MaxDefinitionBytes / 4
 	shared, step := "1", ""
 	switch g.IntN(9) {
 	case 0:
-		shared, step = g.yamlValue(job.MaxDefinition-1000), g.pick("set: *x", "job: j, with: *x", "workflow: w, wait: *x", "call: c, with: *x")
+		shared, step = g.yamlValue(job.MaxDefinitionBytes-1000), g.pick("set: *x", "job: j, with: *x", "workflow: w, wait: *x", "call: c, with: *x")
 	case 1:
 		shared, step = quoted(g.expression()), g.pick("set: *x", "if: *x, log: l", "job: j, foreach: *x", "call: c, with: *x, needs: []", "set: [*x, *x, *x], needs: [], on_error: continue")
 	case 2:
@@ -211,8 +211,8 @@ func (g generator) definition() string {
 	case 7:
 		return "workflow: w\nsteps: [{log: l}]\ninput: {" + repeatItem("f§: {"+g.pick("default: §", "type: integer, default: x", "pattern: 'a{900}§'", "")+"}", ",", g.size(small)) + "}"
 	default:
-		return g.pick("", "%TAG ! "+strings.Repeat("t", small)+"\n---\n") + repeatItem(g.pick("- !a x", "k§: v", "# c", "---", "? a", "- - - - a", "a:\n  # c\n  b: 1"), "\n", g.size(job.MaxDefinition))
+		return g.pick("", "%TAG ! "+strings.Repeat("t", small)+"\n---\n") + repeatItem(g.pick("- !a x", "k§: v", "# c", "---", "? a", "- - - - a", "a:\n  # c\n  b: 1"), "\n", g.size(job.MaxDefinitionBytes))
 	}
-	room := max(job.MaxDefinition-len(shared)-200, 1)
-	return "workflow: w\noutput: &x " + shared + "\nsteps: [{id: first, set: 1}, " + repeatItem("{"+step+"}", ",", g.size(min(room, 4990*(len(step)+3)))) + "]"
+	remainingBytes := max(job.MaxDefinitionBytes-len(shared)-200, 1)
+	return "workflow: w\noutput: &x " + shared + "\nsteps: [{id: first, set: 1}, " + repeatItem("{"+step+"}", ",", g.size(min(remainingBytes, 4990*(len(step)+3)))) + "]"
 }

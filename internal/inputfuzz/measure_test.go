@@ -16,24 +16,24 @@ const (
 	maxMemory = 64 << 20
 )
 
-// usage is what one operation took.
-type usage struct {
+// resourceUsage is what one operation took.
+type resourceUsage struct {
 	cpu time.Duration
 	// memory is the total allocation or, if that exceeds maxMemory, the peak of the live heap.
 	memory uint64
 }
 
-func (u usage) exceeded() bool { return u.cpu > maxCPU || u.memory > maxMemory }
+func (u resourceUsage) exceeded() bool { return u.cpu > maxCPU || u.memory > maxMemory }
 
 // measure runs f, several times if necessary: the smallest result counts, since a busy machine can
 // only make it larger.
-func measure(f func()) usage {
-	best := usage{cpu: time.Hour, memory: 1 << 62}
-	for try := 0; try < 3 && best.exceeded(); try++ {
-		cpu, allocated := cpuTime(), metric("/gc/heap/allocs:bytes")
+func measure(f func()) resourceUsage {
+	best := resourceUsage{cpu: time.Hour, memory: 1 << 62}
+	for attempt := 0; attempt < 3 && best.exceeded(); attempt++ {
+		cpu, allocated := cpuTime(), readRuntimeMetric("/gc/heap/allocs:bytes")
 		f()
 		best.cpu = min(best.cpu, cpuTime()-cpu)
-		if best.memory = min(best.memory, metric("/gc/heap/allocs:bytes")-allocated); best.memory > maxMemory {
+		if best.memory = min(best.memory, readRuntimeMetric("/gc/heap/allocs:bytes")-allocated); best.memory > maxMemory {
 			best.memory = min(best.memory, peakHeap(f))
 		}
 	}
@@ -48,7 +48,7 @@ func cpuTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-func metric(name string) uint64 {
+func readRuntimeMetric(name string) uint64 {
 	sample := []metrics.Sample{{Name: name}}
 	metrics.Read(sample)
 	return sample[0].Value.Uint64()
@@ -60,7 +60,7 @@ func peakHeap(f func()) uint64 {
 	const live = "/gc/heap/live:bytes"
 	defer debug.SetGCPercent(debug.SetGCPercent(25))
 	runtime.GC()
-	before, done := metric(live), make(chan struct{})
+	before, done := readRuntimeMetric(live), make(chan struct{})
 	go func() {
 		defer close(done)
 		f()
@@ -68,9 +68,9 @@ func peakHeap(f func()) uint64 {
 	for peak := before; ; {
 		select {
 		case <-done:
-			return max(peak, metric(live)) - before
+			return max(peak, readRuntimeMetric(live)) - before
 		case <-time.After(time.Millisecond):
-			peak = max(peak, metric(live))
+			peak = max(peak, readRuntimeMetric(live))
 		}
 	}
 }

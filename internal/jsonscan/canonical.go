@@ -44,9 +44,9 @@ func appendCanonicalValue(to, raw []byte, depth int) []byte {
 // their order afterwards if they are not in it.
 func appendCanonicalObject(to, raw []byte, depth int) []byte {
 	type member struct{ from, colon, to int } // in the text
-	var room [16]member
-	all, sorted := room[:0], true
-	begin := len(to)
+	var buf [16]member
+	all, sorted := buf[:0], true
+	start := len(to)
 	for key, value := range Members(raw) {
 		m := member{from: len(to)}
 		to = appendCanonicalString(to, key)
@@ -67,7 +67,7 @@ func appendCanonicalObject(to, raw []byte, depth int) []byte {
 	for _, m := range all {
 		to = append(to, to[m.from:m.to]...)
 	}
-	return append(to[:begin], to[end:]...)
+	return append(to[:start], to[end:]...)
 }
 
 // appendCanonicalString writes length and content, so that no content can look like

@@ -13,7 +13,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// CheckKeys rejects JSON that encoding/json would decode into a value of type t differently than a
+// RejectAmbiguousKeys rejects JSON that encoding/json would decode into a value of type t differently than a
 // JSON Schema validator reads it. encoding/json matches keys case-insensitively and merges
 // duplicates, so {"argv":["false"],"ARGV":["echo"]} validates one command and decodes another.
 //
@@ -22,8 +22,8 @@ import (
 // declared spelling and matches in any case. Other errors are left to the decoder.
 //
 // The error's text follows a subject, as in "the payload " + err.Error().
-func CheckKeys(data []byte, t reflect.Type) error {
-	err := checkValue(jsontext.NewDecoder(bytes.NewBuffer(data), jsontext.AllowInvalidUTF8(true)), t)
+func RejectAmbiguousKeys(data []byte, t reflect.Type) error {
+	err := checkValueKeys(jsontext.NewDecoder(bytes.NewBuffer(data), jsontext.AllowInvalidUTF8(true)), t)
 	syntax, ok := errors.AsType[*jsontext.SyntacticError](err)
 	switch {
 	case ok && errors.Is(err, jsontext.ErrDuplicateName):
@@ -36,8 +36,8 @@ func CheckKeys(data []byte, t reflect.Type) error {
 
 var errAmbiguous = errors.New("has an ambiguous key")
 
-// checkValue consumes one value that will be decoded into t. If t is nil, the value is discarded.
-func checkValue(dec *jsontext.Decoder, t reflect.Type) error {
+// checkValueKeys consumes one value that will be decoded into t. If t is nil, the value is discarded.
+func checkValueKeys(dec *jsontext.Decoder, t reflect.Type) error {
 	for t != nil && t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -55,9 +55,9 @@ func checkValue(dec *jsontext.Decoder, t reflect.Type) error {
 	}
 	var seen []*structField
 	for kind := dec.PeekKind(); kind != '}' && kind != ']'; kind = dec.PeekKind() {
-		element, err := nextElement(dec, t, &seen)
+		element, err := nextElementType(dec, t, &seen)
 		if err == nil {
-			err = checkValue(dec, element)
+			err = checkValueKeys(dec, element)
 		}
 		if err != nil {
 			return err
@@ -67,9 +67,9 @@ func checkValue(dec *jsontext.Decoder, t reflect.Type) error {
 	return err
 }
 
-// nextElement returns the type of the next element of the container t, and consumes its key if it
+// nextElementType returns the type of the next element of the container t, and consumes its key if it
 // has one. seen holds the struct fields that earlier keys selected.
-func nextElement(dec *jsontext.Decoder, t reflect.Type, seen *[]*structField) (reflect.Type, error) {
+func nextElementType(dec *jsontext.Decoder, t reflect.Type, seen *[]*structField) (reflect.Type, error) {
 	if t.Kind() == reflect.Slice || t.Kind() == reflect.Array {
 		return t.Elem(), nil
 	}

@@ -6,20 +6,20 @@ import (
 	"testing"
 )
 
-type keysBase struct {
+type embeddedUser struct {
 	User string `json:"user"`
 }
 
 type keysPayload struct {
-	*keysBase
+	*embeddedUser
 	Argv   []string `json:"argv"`
 	Count  int
-	Env    map[string]string      `json:"env"`
-	Nested map[string][]*keysBase `json:"nested"`
-	Raw    json.RawMessage        `json:"raw"`
+	Env    map[string]string          `json:"env"`
+	Nested map[string][]*embeddedUser `json:"nested"`
+	Raw    json.RawMessage            `json:"raw"`
 }
 
-var keysCases = map[string]bool{
+var keyCheckCases = map[string]bool{
 	`{"argv":["false"],"user":"u","other":1}`: true,
 	`{"count":1}`:                             true,
 	`{"env":{"path":"a","PATH":"b"}}`:         true,
@@ -37,8 +37,8 @@ var keysCases = map[string]bool{
 }
 
 func TestCheckKeys(t *testing.T) {
-	for text, valid := range keysCases {
-		if err := CheckKeys([]byte(text), reflect.TypeFor[*keysPayload]()); (err == nil) != valid {
+	for text, valid := range keyCheckCases {
+		if err := RejectAmbiguousKeys([]byte(text), reflect.TypeFor[*keysPayload]()); (err == nil) != valid {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
@@ -46,13 +46,13 @@ func TestCheckKeys(t *testing.T) {
 
 // FuzzCheckKeys checks that accepted JSON decodes to the value that is stored under the exact key.
 func FuzzCheckKeys(f *testing.F) {
-	for text := range keysCases {
+	for text := range keyCheckCases {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		var typed keysBase
+		var typed embeddedUser
 		var exact map[string]any
-		if CheckKeys(data, reflect.TypeOf(typed)) != nil || json.Unmarshal(data, &typed) != nil || json.Unmarshal(data, &exact) != nil {
+		if RejectAmbiguousKeys(data, reflect.TypeOf(typed)) != nil || json.Unmarshal(data, &typed) != nil || json.Unmarshal(data, &exact) != nil {
 			return
 		}
 		if want, _ := exact["user"].(string); typed.User != want {

@@ -23,32 +23,32 @@ type modFile struct {
 	Exclude []struct{ Path string }
 }
 
-// reasoned is a line of a table in docs/dependencies.md: the module's path in
+// dependencyRowPattern is a line of a table in docs/dependencies.md: the module's path in
 // backquotes, then what it replaces, then why this one.
-var reasoned = regexp.MustCompile("(?m)^\\| `([^`]+)` \\|[^|]*[^|\\s][^|]*\\|[^|]*[^|\\s][^|]*\\|$")
+var dependencyRowPattern = regexp.MustCompile("(?m)^\\| `([^`]+)` \\|[^|]*[^|\\s][^|]*\\|[^|]*[^|\\s][^|]*\\|$")
 
-// packageFile is what a package.json says of dependencies.
-type packageFile struct {
+// packageJSON is what a package.json says of dependencies.
+type packageJSON struct {
 	Dependencies, DevDependencies map[string]string
 }
 
 var (
-	// pythonList is the list of dependencies in a pyproject.toml, pythonName the name of one of them.
-	pythonList = regexp.MustCompile(`(?ms)^dependencies = \[(.*?)^?\]`)
-	pythonName = regexp.MustCompile(`"([A-Za-z0-9._-]+)`)
+	// pythonDependenciesPattern is the list of dependencies in a pyproject.toml, pythonPackagePattern the name of one of them.
+	pythonDependenciesPattern = regexp.MustCompile(`(?ms)^dependencies = \[(.*?)^?\]`)
+	pythonPackagePattern      = regexp.MustCompile(`"([A-Za-z0-9._-]+)`)
 )
 
-// checkReasons returns one sentence for every dependency without a line in the
+// checkDependenciesDocumented returns one sentence for every dependency without a line in the
 // document, and for every line without a dependency.
-func checkReasons(doc string, mod, tools modFile, node packageFile, python []string) []string {
+func checkDependenciesDocumented(doc string, mod, tools modFile, node packageJSON, python []string) []string {
 	var bad []string
-	var have []string
-	for _, m := range reasoned.FindAllStringSubmatch(doc, -1) {
-		have = append(have, m[1])
+	var documented []string
+	for _, m := range dependencyRowPattern.FindAllStringSubmatch(doc, -1) {
+		documented = append(documented, m[1])
 	}
-	want := func(path, what string) {
-		if !slices.Contains(have, path) {
-			bad = append(bad, fmt.Sprintf("docs/dependencies.md: no line \"| `%s` | what it replaces | why this one |\" for this %s", path, what))
+	want := func(path, description string) {
+		if !slices.Contains(documented, path) {
+			bad = append(bad, fmt.Sprintf("docs/dependencies.md: no line \"| `%s` | what it replaces | why this one |\" for this %s", path, description))
 		}
 	}
 	var known []string
@@ -87,7 +87,7 @@ func checkReasons(doc string, mod, tools modFile, node packageFile, python []str
 		known = append(known, name)
 		want(name, "dependency of sdk/python/pyproject.toml")
 	}
-	for _, path := range have {
+	for _, path := range documented {
 		if !slices.Contains(known, path) {
 			bad = append(bad, fmt.Sprintf("docs/dependencies.md: nothing in go.mod, tools.mod, sdk/node/package.json or sdk/python/pyproject.toml is called %s; delete its line", path))
 		}
@@ -99,18 +99,18 @@ func readModFile(t *testing.T, name string) modFile {
 	t.Helper()
 	// Looking at the file makes the go command run this test again when it
 	// has changed.
-	if _, err := os.Stat(filepath.Join(root, name)); err != nil {
+	if _, err := os.Stat(filepath.Join(repoRoot, name)); err != nil {
 		t.Fatal(err)
 	}
 	var m modFile
-	if err := json.Unmarshal(goCommand(t, "mod", "edit", "-json", name), &m); err != nil {
+	if err := json.Unmarshal(runGoCommand(t, "mod", "edit", "-json", name), &m); err != nil {
 		t.Fatalf("read %s: %v", name, err)
 	}
 	return m
 }
 
-func TestEveryDependencyHasItsReason(t *testing.T) {
-	doc, err := os.ReadFile(filepath.Join(root, "docs", "dependencies.md"))
+func TestEveryDependencyIsDocumented(t *testing.T) {
+	doc, err := os.ReadFile(filepath.Join(repoRoot, "docs", "dependencies.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,47 +118,47 @@ func TestEveryDependencyHasItsReason(t *testing.T) {
 	if len(tools.Tool) == 0 {
 		t.Error("tools.mod names no tool")
 	}
-	text, err := os.ReadFile(filepath.Join(root, "sdk", "node", "package.json"))
+	text, err := os.ReadFile(filepath.Join(repoRoot, "sdk", "node", "package.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var node packageFile
+	var node packageJSON
 	if err := json.Unmarshal(text, &node); err != nil {
 		t.Fatalf("read sdk/node/package.json: %v", err)
 	}
 	if len(node.Dependencies) != 1 {
 		t.Errorf("the SDK for Node.js has %d dependencies; whoever uses it gets them all, so it has one", len(node.Dependencies))
 	}
-	if text, err = os.ReadFile(filepath.Join(root, "httpapi", "dashboard", "package.json")); err != nil {
+	if text, err = os.ReadFile(filepath.Join(repoRoot, "httpapi", "dashboard", "package.json")); err != nil {
 		t.Fatal(err)
 	}
 	// What is in both is added to what is there.
 	if err := json.Unmarshal(text, &node); err != nil {
 		t.Fatalf("read the dashboard's package.json: %v", err)
 	}
-	if text, err = os.ReadFile(filepath.Join(root, "scripts", "typegen", "package.json")); err != nil {
+	if text, err = os.ReadFile(filepath.Join(repoRoot, "scripts", "typegen", "package.json")); err != nil {
 		t.Fatal(err)
 	}
 	if err := json.Unmarshal(text, &node); err != nil {
 		t.Fatalf("read scripts/typegen/package.json: %v", err)
 	}
-	for _, sentence := range checkReasons(string(doc), readModFile(t, "go.mod"), tools, node, readPython(t)) {
+	for _, sentence := range checkDependenciesDocumented(string(doc), readModFile(t, "go.mod"), tools, node, readPythonDependencies(t)) {
 		t.Error(sentence)
 	}
 }
 
-// readPython returns what the SDK for Python depends on.
-func readPython(t *testing.T) (names []string) {
+// readPythonDependencies returns what the SDK for Python depends on.
+func readPythonDependencies(t *testing.T) (names []string) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, "sdk", "python", "pyproject.toml"))
+	text, err := os.ReadFile(filepath.Join(repoRoot, "sdk", "python", "pyproject.toml"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	list := pythonList.FindSubmatch(text)
+	list := pythonDependenciesPattern.FindSubmatch(text)
 	if list == nil {
 		t.Fatal("sdk/python/pyproject.toml has no list of dependencies")
 	}
-	for _, m := range pythonName.FindAllSubmatch(list[1], -1) {
+	for _, m := range pythonPackagePattern.FindAllSubmatch(list[1], -1) {
 		names = append(names, string(m[1]))
 	}
 	if len(names) != 1 {
@@ -167,7 +167,7 @@ func readPython(t *testing.T) (names []string) {
 	return names
 }
 
-func TestEveryDependencyHasItsReason_canFail(t *testing.T) {
+func TestUndocumentedDependencyIsDetected(t *testing.T) {
 	var mod, tools modFile
 	err := json.Unmarshal([]byte(`{
 		"Require": [{"Path":"example.org/used"},{"Path":"example.org/below","Indirect":true}],
@@ -184,7 +184,7 @@ func TestEveryDependencyHasItsReason_canFail(t *testing.T) {
 	}
 	const full = "| `example.org/used` | our own | better |\n| `example.org/below` | the newer | it builds |\n| `example.org/cmd/tool` | eyes | tireless |\n" +
 		"| `example.org/script` | pencils | draws |\n| `sockets` | our own | kept |\n| `types` | guesses | exact |\n| `frames` | bytes | read |\n"
-	node := packageFile{map[string]string{"sockets": "1"}, map[string]string{"types": "1"}}
+	node := packageJSON{map[string]string{"sockets": "1"}, map[string]string{"types": "1"}}
 	tests := []struct {
 		name string
 		doc  string
@@ -197,7 +197,7 @@ func TestEveryDependencyHasItsReason_canFail(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := checkReasons(tt.doc, mod, tools, node, []string{"frames"}); len(got) != tt.want {
+			if got := checkDependenciesDocumented(tt.doc, mod, tools, node, []string{"frames"}); len(got) != tt.want {
 				t.Errorf("got %q, want %d sentences", got, tt.want)
 			}
 		})
@@ -206,7 +206,7 @@ func TestEveryDependencyHasItsReason_canFail(t *testing.T) {
 
 // go install module@version refuses a go.mod with such lines, and a module that imports
 // ours ignores them.
-func TestGoModIsTheSameForOthers(t *testing.T) {
+func TestGoModHasNoReplaceOrExclude(t *testing.T) {
 	mod := readModFile(t, "go.mod")
 	for _, r := range mod.Replace {
 		t.Errorf("go.mod: replace %s; nobody can install the program by its version then", r.Old.Path)

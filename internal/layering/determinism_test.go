@@ -38,38 +38,38 @@ var allowedImports = map[string][]string{
 	"fsm/internal/tables/set.go": {"hash/maphash"}, // the seed affects only the layout in memory
 
 	// These load rows that are not in memory.
-	"fsm/state.go":            {module + "/fsm/database"},
-	"fsm/meta.go":             {module + "/fsm/database"},
-	"fsm/feed":                {module + "/fsm/database"},
-	"fsm/internal/requestlog": {module + "/fsm/database"},
-	"fsm/internal/segment":    {module + "/fsm/database"},
-	"fsm/internal/tables":     {module + "/fsm/database"},
+	"fsm/state.go":            {modulePath + "/fsm/database"},
+	"fsm/meta.go":             {modulePath + "/fsm/database"},
+	"fsm/feed":                {modulePath + "/fsm/database"},
+	"fsm/internal/requestlog": {modulePath + "/fsm/database"},
+	"fsm/internal/segment":    {modulePath + "/fsm/database"},
+	"fsm/internal/tables":     {modulePath + "/fsm/database"},
 }
 
-// nondeterministic are the standard packages that apply must not import, including their
+// nondeterministicPackages are the standard packages that apply must not import, including their
 // subpackages. Of this module, it may import only applyPackages.
-var nondeterministic = []string{"crypto/rand", "hash/maphash", "log", "math/rand", "net", "os", "runtime", "syscall"}
+var nondeterministicPackages = []string{"crypto/rand", "hash/maphash", "log", "math/rand", "net", "os", "runtime", "syscall"}
 
-// mayImport reports whether a file that apply runs may import a package.
-func mayImport(file, imp string) bool {
+// applyMayImport reports whether a file that apply runs may import a package.
+func applyMayImport(file, imp string) bool {
 	switch {
 	case slices.Contains(allowedImports[file], imp), slices.Contains(allowedImports[path.Dir(file)], imp):
 		return true
-	case ours(imp):
-		return slices.Contains(applyPackages, relative(imp))
+	case isInModule(imp):
+		return slices.Contains(applyPackages, trimModulePath(imp))
 	}
-	return !slices.ContainsFunc(nondeterministic, func(p string) bool { return imp == p || strings.HasPrefix(imp, p+"/") })
+	return !slices.ContainsFunc(nondeterministicPackages, func(p string) bool { return imp == p || strings.HasPrefix(imp, p+"/") })
 }
 
-// clocks are the functions of package time that depend on when or where they
+// clockFunctions are the functions of package time that depend on when or where they
 // are called.
-var clocks = []string{
+var clockFunctions = []string{
 	"After", "AfterFunc", "LoadLocation", "Local", "NewTicker", "NewTimer", "Now", "Since", "Sleep", "Tick", "Until",
 }
 
-// checkApply returns a message for each construct that could make replicas differ. file is the
+// findNondeterminism returns a message for each construct that could make replicas differ. file is the
 // path of f in the repository.
-func checkApply(fset *token.FileSet, file string, f *ast.File) []string {
+func findNondeterminism(fset *token.FileSet, file string, f *ast.File) []string {
 	var bad []string
 	report := func(n ast.Node, format string, args ...any) {
 		bad = append(bad, fmt.Sprintf("%s:%d: %s", file, fset.Position(n.Pos()).Line, fmt.Sprintf(format, args...)))
@@ -81,7 +81,7 @@ func checkApply(fset *token.FileSet, file string, f *ast.File) []string {
 			report(spec, "%v", err)
 			continue
 		}
-		if !mayImport(file, imp) {
+		if !applyMayImport(file, imp) {
 			report(spec, "imports %s: replicas could differ; the leader decides and puts the fact into the command", imp)
 		}
 		if imp == "time" {
@@ -98,7 +98,7 @@ func checkApply(fset *token.FileSet, file string, f *ast.File) []string {
 		case *ast.SelectStmt:
 			report(n, "selects: which case is taken may differ on another node")
 		case *ast.SelectorExpr:
-			if x, ok := n.X.(*ast.Ident); ok && timeName != "" && x.Name == timeName && slices.Contains(clocks, n.Sel.Name) {
+			if x, ok := n.X.(*ast.Ident); ok && timeName != "" && x.Name == timeName && slices.Contains(clockFunctions, n.Sel.Name) {
 				report(n, "reads the clock with time.%s: time comes in the command", n.Sel.Name)
 			}
 		}
@@ -110,12 +110,12 @@ func checkApply(fset *token.FileSet, file string, f *ast.File) []string {
 func TestApplyIsDeterministic(t *testing.T) {
 	found := map[string]bool{}
 	for _, p := range listPackages(t) {
-		if !slices.Contains(applyPackages, p.rel()) {
+		if !slices.Contains(applyPackages, p.relativePath()) {
 			continue
 		}
-		found[p.rel()] = true
+		found[p.relativePath()] = true
 		for _, name := range p.GoFiles {
-			file := path.Join(p.rel(), name)
+			file := path.Join(p.relativePath(), name)
 			found[file] = true
 			if slices.Contains(ioFiles, file) {
 				continue
@@ -126,7 +126,7 @@ func TestApplyIsDeterministic(t *testing.T) {
 				t.Error(err)
 				continue
 			}
-			for _, problem := range checkApply(fset, file, f) {
+			for _, problem := range findNondeterminism(fset, file, f) {
 				t.Error(problem)
 			}
 		}
@@ -138,7 +138,7 @@ func TestApplyIsDeterministic(t *testing.T) {
 	}
 }
 
-func TestApplyIsDeterministic_canFail(t *testing.T) {
+func TestNondeterminismIsDetected(t *testing.T) {
 	tests := []struct {
 		name  string
 		src   string
@@ -151,9 +151,9 @@ func TestApplyIsDeterministic_canFail(t *testing.T) {
 		{"randomness", `import "math/rand/v2"; var n = rand.Int()`, "math/rand/v2"},
 		{"environment", `import "os"; var v = os.Args`, "imports os"},
 		{"logging", `import "log/slog"; func f() { slog.Info("x") }`, "log/slog"},
-		{"pure package", `import "` + module + `/internal/model"`, ""},
-		{"logging package", `import "` + module + `/internal/obs"`, "internal/obs"},
-		{"clock package", `import "` + module + `/internal/wallclock"`, "internal/wallclock"},
+		{"pure package", `import "` + modulePath + `/internal/model"`, ""},
+		{"logging package", `import "` + modulePath + `/internal/obs"`, "internal/obs"},
+		{"clock package", `import "` + modulePath + `/internal/wallclock"`, "internal/wallclock"},
 		{"exception of another file", `import "hash/maphash"`, "hash/maphash"},
 		{"goroutine", `func f() { go f() }`, "goroutine"},
 		{"select", `func f(c chan int) { select { case <-c: default: } }`, "selects"},
@@ -165,7 +165,7 @@ func TestApplyIsDeterministic_canFail(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := checkApply(fset, "fsm/apply.go", f)
+			got := findNondeterminism(fset, "fsm/apply.go", f)
 			switch {
 			case tt.wants == "" && len(got) != 0:
 				t.Errorf("refused: %q", got)

@@ -9,10 +9,10 @@ import (
 )
 
 // The documentation promises an agent in 150 lines of Python without any package.
-func TestExampleAgentIsAsShortAsPromised(t *testing.T) {
+func TestExampleAgentFitsDocumentedLineCount(t *testing.T) {
 	packages := regexp.MustCompile(`(?m)^(?:import|from) .*\b(?:orrery|websockets|aiohttp|requests)\b`)
 	for name, limit := range map[string]int{"agent.py": 150, "websocket.py": 70} {
-		text, err := os.ReadFile(filepath.Join(root, "examples", "python-agent", name))
+		text, err := os.ReadFile(filepath.Join(repoRoot, "examples", "python-agent", name))
 		if err != nil {
 			t.Fatal(err)
 		}

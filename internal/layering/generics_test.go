@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// genericMethod matches the symbol of a compiled method of a generic type that is declared in fsm
+// genericMethodPattern matches the symbol of a compiled method of a generic type that is declared in fsm
 // or one of its subpackages, such as ".../tables.(*cachedTable[go.shape.string,...]).take".
-var genericMethod = regexp.MustCompile(regexp.QuoteMeta(module) + `/fsm[\w/]*\.\(\*?\w+\[go\.shape\.`)
+var genericMethodPattern = regexp.MustCompile(regexp.QuoteMeta(modulePath) + `/fsm[\w/]*\.\(\*?\w+\[go\.shape\.`)
 
 // TestGenericCodeIsCompiledOnce guards the build time. The compiler compiles the methods of a
 // generic type in every package that can reach an instance of it, even through unexported fields
@@ -21,24 +21,24 @@ var genericMethod = regexp.MustCompile(regexp.QuoteMeta(module) + `/fsm[\w/]*\.\
 // than all other tests of this package.
 func TestGenericCodeIsCompiledOnce(t *testing.T) {
 	const owner = "fsm/internal/tables" // instantiates the row caches
-	args := []string{"list", "-export", "-f", "{{.ImportPath}} {{.Export}}", module + "/" + owner}
+	args := []string{"list", "-export", "-f", "{{.ImportPath}} {{.Export}}", modulePath + "/" + owner}
 	for _, p := range listPackages(t) {
-		if slices.Contains(p.Deps, module+"/"+owner) {
+		if slices.Contains(p.Deps, modulePath+"/"+owner) {
 			args = append(args, p.ImportPath)
 		}
 	}
-	for line := range strings.Lines(string(goCommand(t, args...))) {
+	for line := range strings.Lines(string(runGoCommand(t, args...))) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		archive, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		switch method := genericMethod.Find(archive); {
-		case relative(path) == owner && method == nil:
-			t.Errorf("found no generic methods in %s, so the pattern %s is out of date", owner, genericMethod)
-		case relative(path) != owner && method != nil:
+		switch method := genericMethodPattern.Find(archive); {
+		case trimModulePath(path) == owner && method == nil:
+			t.Errorf("found no generic methods in %s, so the pattern %s is out of date", owner, genericMethodPattern)
+		case trimModulePath(path) != owner && method != nil:
 			t.Errorf("%s compiles the methods of %s...], because an exported type of fsm reaches that type through "+
-				"a field or a method signature. Put it behind a non-generic interface; see fsm/internal/rowcache.", relative(path), method)
+				"a field or a method signature. Put it behind a non-generic interface; see fsm/internal/rowcache.", trimModulePath(path), method)
 		}
 	}
 }

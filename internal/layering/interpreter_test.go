@@ -23,8 +23,8 @@ func TestOneInterpreterPerLanguage(t *testing.T) {
 				t.Fatal(err)
 			}
 			for owner, re := range entryPoints {
-				if call := re.Find(text); call != nil && p.rel() != owner {
-					t.Errorf("%s/%s contains %s; use %s, which enforces the limits", p.rel(), file, call, owner)
+				if call := re.Find(text); call != nil && p.relativePath() != owner {
+					t.Errorf("%s/%s contains %s; use %s, which enforces the limits", p.relativePath(), file, call, owner)
 				} else if call != nil {
 					used[owner] = true
 				}

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	module = "github.com/orrery-io/orrery"
-	root   = "../.."
+	modulePath = "github.com/orrery-io/orrery"
+	repoRoot   = "../.."
 )
 
 // layers lists the top-level directories from top to bottom. Each may import only those below it.
@@ -53,18 +53,18 @@ type Package struct {
 	XTestImports []string
 }
 
-// rel is the path below the module, "." for the module's root.
-func (p Package) rel() string { return relative(p.ImportPath) }
+// relativePath is the path below the module, "." for the module's root.
+func (p Package) relativePath() string { return trimModulePath(p.ImportPath) }
 
-func relative(importPath string) string {
-	if importPath == module {
+func trimModulePath(importPath string) string {
+	if importPath == modulePath {
 		return "."
 	}
-	return strings.TrimPrefix(importPath, module+"/")
+	return strings.TrimPrefix(importPath, modulePath+"/")
 }
 
-func ours(importPath string) bool {
-	return importPath == module || strings.HasPrefix(importPath, module+"/")
+func isInModule(importPath string) bool {
+	return importPath == modulePath || strings.HasPrefix(importPath, modulePath+"/")
 }
 
 // importProblem explains why package from must not import package to. It returns "" if it may.
@@ -86,19 +86,19 @@ func importProblem(from, to string) string {
 	return ""
 }
 
-// TestImportsPointDown checks the import rules. Test files are exempt.
-func TestImportsPointDown(t *testing.T) {
+// TestImportsFollowLayerOrder checks the import rules. Test files are exempt.
+func TestImportsFollowLayerOrder(t *testing.T) {
 	for _, p := range listPackages(t) {
-		if dir, _, _ := strings.Cut(p.rel(), "/"); !slices.Contains(layers, dir) {
-			t.Errorf("%s is outside the directories that ARCHITECTURE.md lists", p.rel())
+		if dir, _, _ := strings.Cut(p.relativePath(), "/"); !slices.Contains(layers, dir) {
+			t.Errorf("%s is outside the directories that ARCHITECTURE.md lists", p.relativePath())
 			continue
 		}
 		for _, imported := range p.Imports {
-			if !ours(imported) {
+			if !isInModule(imported) {
 				continue
 			}
-			if problem := importProblem(p.rel(), relative(imported)); problem != "" {
-				t.Errorf("%s imports %s: %s", p.rel(), relative(imported), problem)
+			if problem := importProblem(p.relativePath(), trimModulePath(imported)); problem != "" {
+				t.Errorf("%s imports %s: %s", p.relativePath(), trimModulePath(imported), problem)
 			}
 		}
 	}
@@ -126,46 +126,46 @@ func TestImportProblem(t *testing.T) {
 	}
 }
 
-// badNames say nothing about what is inside.
-var badNames = []string{"util", "utils", "common", "helper", "helpers", "types", "misc"}
+// vagueNames say nothing about what is inside.
+var vagueNames = []string{"util", "utils", "common", "helper", "helpers", "types", "misc"}
 
-// checkNames returns one sentence for every package or file whose name is no
+// findVagueNames returns one sentence for every package or file whose name is no
 // concept. Test files may be called helpers_test.go.
-func checkNames(p Package) []string {
+func findVagueNames(p Package) []string {
 	var bad []string
-	for _, name := range []string{p.Name, path.Base(p.rel())} {
-		if slices.Contains(badNames, name) {
-			bad = append(bad, fmt.Sprintf("package %s: %q is no concept; name what it is about", p.rel(), name))
+	for _, name := range []string{p.Name, path.Base(p.relativePath())} {
+		if slices.Contains(vagueNames, name) {
+			bad = append(bad, fmt.Sprintf("package %s: %q is no concept; name what it is about", p.relativePath(), name))
 			break
 		}
 	}
 	for _, f := range p.GoFiles {
-		if name := strings.TrimSuffix(f, ".go"); slices.Contains(badNames, name) {
-			bad = append(bad, fmt.Sprintf("%s: %q is no concept; name what it is about", path.Join(p.rel(), f), name))
+		if name := strings.TrimSuffix(f, ".go"); slices.Contains(vagueNames, name) {
+			bad = append(bad, fmt.Sprintf("%s: %q is no concept; name what it is about", path.Join(p.relativePath(), f), name))
 		}
 	}
 	return bad
 }
 
-func TestNamesAreConcepts(t *testing.T) {
+func TestNoVaguePackageOrFileNames(t *testing.T) {
 	for _, p := range listPackages(t) {
-		for _, sentence := range checkNames(p) {
+		for _, sentence := range findVagueNames(p) {
 			t.Error(sentence)
 		}
 	}
 }
 
-func TestNamesAreConcepts_canFail(t *testing.T) {
+func TestVagueNamesAreDetected(t *testing.T) {
 	for _, p := range []Package{
-		{ImportPath: module + "/internal/util", Name: "util"},
-		{ImportPath: module + "/cron/common", Name: "cron"},
-		{ImportPath: module + "/cron", Name: "cron", GoFiles: []string{"cron.go", "helpers.go"}},
+		{ImportPath: modulePath + "/internal/util", Name: "util"},
+		{ImportPath: modulePath + "/cron/common", Name: "cron"},
+		{ImportPath: modulePath + "/cron", Name: "cron", GoFiles: []string{"cron.go", "helpers.go"}},
 	} {
-		if got := checkNames(p); len(got) != 1 {
+		if got := findVagueNames(p); len(got) != 1 {
 			t.Errorf("%+v: got %q, want one sentence", p, got)
 		}
 	}
-	if got := checkNames(Package{ImportPath: module + "/cron", Name: "cron", GoFiles: []string{"next.go"}}); len(got) != 0 {
+	if got := findVagueNames(Package{ImportPath: modulePath + "/cron", Name: "cron", GoFiles: []string{"next.go"}}); len(got) != 0 {
 		t.Errorf("a good package is refused: %q", got)
 	}
 }
@@ -179,16 +179,16 @@ func TestEveryPackageHasADoc(t *testing.T) {
 			file = "main.go"
 		}
 		if !slices.Contains(p.GoFiles, file) {
-			t.Errorf("package %s has no %s: its first paragraph tells a newcomer what the package is", p.rel(), file)
+			t.Errorf("package %s has no %s: its first paragraph tells a newcomer what the package is", p.relativePath(), file)
 			continue
 		}
 		f, err := parser.ParseFile(token.NewFileSet(), filepath.Join(p.Dir, file), nil, parser.PackageClauseOnly|parser.ParseComments)
 		if err != nil {
-			t.Errorf("package %s: %v", p.rel(), err)
+			t.Errorf("package %s: %v", p.relativePath(), err)
 			continue
 		}
 		if f.Doc == nil || strings.TrimSpace(f.Doc.Text()) == "" {
-			t.Errorf("%s has no package comment", path.Join(p.rel(), file))
+			t.Errorf("%s has no package comment", path.Join(p.relativePath(), file))
 		}
 	}
 }
@@ -196,8 +196,8 @@ func TestEveryPackageHasADoc(t *testing.T) {
 // listPackages asks the go command for all packages of the module.
 func listPackages(t *testing.T) []Package {
 	t.Helper()
-	touchSources(t)
-	out := goCommand(t, "list", "-e", "-json=ImportPath,Name,Dir,GoFiles,TestGoFiles,XTestGoFiles,Imports,Deps,TestImports,XTestImports", "./...")
+	addSourcesToTestCacheKey(t)
+	out := runGoCommand(t, "list", "-e", "-json=ImportPath,Name,Dir,GoFiles,TestGoFiles,XTestGoFiles,Imports,Deps,TestImports,XTestImports", "./...")
 	var pkgs []Package
 	dec := json.NewDecoder(bytes.NewReader(out))
 	for {
@@ -211,23 +211,23 @@ func listPackages(t *testing.T) []Package {
 		}
 		pkgs = append(pkgs, p)
 	}
-	if !slices.ContainsFunc(pkgs, func(p Package) bool { return p.rel() == "internal/layering" }) {
+	if !slices.ContainsFunc(pkgs, func(p Package) bool { return p.relativePath() == "internal/layering" }) {
 		t.Fatalf("go list doesn't know this package; it listed %d", len(pkgs))
 	}
 	return pkgs
 }
 
-// touchSources looks at every source file and folder of the module. The go
+// addSourcesToTestCacheKey looks at every source file and folder of the module. The go
 // command remembers what a test itself looked at, but not what go list did for
 // it; without this it would answer "(cached)" after an import has changed.
-func touchSources(t *testing.T) {
+func addSourcesToTestCacheKey(t *testing.T) {
 	t.Helper()
-	err := filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir(repoRoot, func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // gone in the meantime
 		case err != nil:
 			return err
-		case d.IsDir() && name != root && (strings.HasPrefix(d.Name(), ".") || d.Name() == "orrery-data"):
+		case d.IsDir() && name != repoRoot && (strings.HasPrefix(d.Name(), ".") || d.Name() == "orrery-data"):
 			return filepath.SkipDir
 		case filepath.Ext(name) == ".go":
 			_, _ = os.Stat(name)
@@ -239,11 +239,11 @@ func touchSources(t *testing.T) {
 	}
 }
 
-// goCommand runs the go command in the module's root.
-func goCommand(t *testing.T, args ...string) []byte {
+// runGoCommand runs the go command in the module's root.
+func runGoCommand(t *testing.T, args ...string) []byte {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", args...)
-	cmd.Dir = root
+	cmd.Dir = repoRoot
 	out, err := cmd.Output()
 	if err != nil {
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok {

@@ -13,19 +13,19 @@ import (
 )
 
 var (
-	mdLink    = regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	mdHeading = regexp.MustCompile(`(?m)^#+ +(.+)$`)
-	mdMark    = regexp.MustCompile(`[^\p{L}\p{N} _-]`) // what headings lose in links
-	mdBlock   = regexp.MustCompile("(?ms)^```.*?^```")
-	mdCode    = regexp.MustCompile("`[^`\n]*`")
+	mdLink            = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	mdHeading         = regexp.MustCompile(`(?m)^#+ +(.+)$`)
+	anchorPunctuation = regexp.MustCompile(`[^\p{L}\p{N} _-]`) // what headings lose in links
+	mdCodeBlock       = regexp.MustCompile("(?ms)^```.*?^```")
+	mdCode            = regexp.MustCompile("`[^`\n]*`")
 )
 
-// anchors are the names by which the headings of a document are linked to, as GitHub makes
+// headingAnchors are the names by which the headings of a document are linked to, as GitHub makes
 // them.
-func anchors(text string) (names []string) {
+func headingAnchors(text string) (names []string) {
 	seen := map[string]int{}
-	for _, m := range mdHeading.FindAllStringSubmatch(mdBlock.ReplaceAllString(text, ""), -1) {
-		name := strings.ReplaceAll(strings.ToLower(mdMark.ReplaceAllString(m[1], "")), " ", "-")
+	for _, m := range mdHeading.FindAllStringSubmatch(mdCodeBlock.ReplaceAllString(text, ""), -1) {
+		name := strings.ReplaceAll(strings.ToLower(anchorPunctuation.ReplaceAllString(m[1], "")), " ", "-")
 		if seen[name]++; seen[name] > 1 {
 			name = fmt.Sprintf("%s-%d", name, seen[name]-1)
 		}
@@ -34,11 +34,11 @@ func anchors(text string) (names []string) {
 	return names
 }
 
-// checkLinks returns one sentence for every link in documents to a file or a heading that is
+// findBrokenLinks returns one sentence for every link in documents to a file or a heading that is
 // not there.
-func checkLinks(docs map[string]string, exists func(name string) bool) (bad []string) {
+func findBrokenLinks(docs map[string]string, exists func(name string) bool) (bad []string) {
 	for name, text := range docs {
-		for _, m := range mdLink.FindAllStringSubmatch(mdCode.ReplaceAllString(mdBlock.ReplaceAllString(text, ""), ""), -1) {
+		for _, m := range mdLink.FindAllStringSubmatch(mdCode.ReplaceAllString(mdCodeBlock.ReplaceAllString(text, ""), ""), -1) {
 			if strings.Contains(m[1], "://") {
 				continue
 			}
@@ -47,10 +47,10 @@ func checkLinks(docs map[string]string, exists func(name string) bool) (bad []st
 			if file != "" {
 				to = path.Join(path.Dir(name), file)
 			}
-			switch there, isDoc := docs[to]; {
+			switch target, isDoc := docs[to]; {
 			case !exists(to):
 				bad = append(bad, fmt.Sprintf("%s links to %s, which is not there", name, m[1]))
-			case isDoc && anchor != "" && !slices.Contains(anchors(there), anchor):
+			case isDoc && anchor != "" && !slices.Contains(headingAnchors(target), anchor):
 				bad = append(bad, fmt.Sprintf("%s links to %s, and there is no such heading", name, m[1]))
 			}
 		}
@@ -59,17 +59,17 @@ func checkLinks(docs map[string]string, exists func(name string) bool) (bad []st
 	return bad
 }
 
-// documents reads all that git knows.
-func documents(t *testing.T) map[string]string {
+// readMarkdownFiles reads all that git knows.
+func readMarkdownFiles(t *testing.T) map[string]string {
 	t.Helper()
-	list, err := exec.CommandContext(t.Context(), "git", "-C", root, "ls-files", "--cached", "--others", "--exclude-standard", "*.md").Output()
+	list, err := exec.CommandContext(t.Context(), "git", "-C", repoRoot, "ls-files", "--cached", "--others", "--exclude-standard", "*.md").Output()
 	if err != nil {
 		t.Skipf("no git: %v", err)
 	}
 	docs := map[string]string{}
 	for name := range strings.Lines(string(list)) {
 		name = strings.TrimSpace(name)
-		text, err := os.ReadFile(filepath.Join(root, name))
+		text, err := os.ReadFile(filepath.Join(repoRoot, name))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -78,31 +78,31 @@ func documents(t *testing.T) map[string]string {
 	return docs
 }
 
-func TestLinksLeadSomewhere(t *testing.T) {
+func TestNoBrokenLinks(t *testing.T) {
 	exists := func(name string) bool {
-		_, err := os.Stat(filepath.Join(root, name))
+		_, err := os.Stat(filepath.Join(repoRoot, name))
 		return err == nil
 	}
-	for _, sentence := range checkLinks(documents(t), exists) {
+	for _, sentence := range findBrokenLinks(readMarkdownFiles(t), exists) {
 		t.Error(sentence)
 	}
 }
 
-func TestLinksLeadSomewhere_canFail(t *testing.T) {
+func TestBrokenLinksAreDetected(t *testing.T) {
 	docs := map[string]string{
 		"README.md": "[a](docs/a.md) [b](docs/a.md#two-words) [c](https://example.org/x) `[d](gone.md)`\n```\n[e](gone.md)\n```\n",
 		"docs/a.md": "# A\n## Two `words`\n[up](../README.md) [gone](b.md) [here](#three)\n",
 	}
 	exists := func(name string) bool { return docs[name] != "" }
 	want := []string{"docs/a.md links to #three, and there is no such heading", "docs/a.md links to b.md, which is not there"}
-	if got := checkLinks(docs, exists); !slices.Equal(got, want) {
+	if got := findBrokenLinks(docs, exists); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
 // TestReadmeListsEveryDocument: each page is found from the first one, once.
 func TestReadmeListsEveryDocument(t *testing.T) {
-	docs := documents(t)
+	docs := readMarkdownFiles(t)
 	_, list, _ := strings.Cut(docs["README.md"], "## Where to read on")
 	for name := range docs {
 		if path.Dir(name) != "docs" {

@@ -9,10 +9,10 @@ import (
 	"testing"
 )
 
-// TestLogLinesOfTheDocumentExist: a line that docs/cluster.md explains is one that the
+// TestDocumentedLogMessagesExist: a line that docs/cluster.md explains is one that the
 // program writes.
-func TestLogLinesOfTheDocumentExist(t *testing.T) {
-	doc, err := os.ReadFile(filepath.Join(root, "docs", "cluster.md"))
+func TestDocumentedLogMessagesExist(t *testing.T) {
+	doc, err := os.ReadFile(filepath.Join(repoRoot, "docs", "cluster.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -20,7 +20,7 @@ func TestLogLinesOfTheDocumentExist(t *testing.T) {
 	if !ok {
 		t.Fatal("docs/cluster.md has no part on the log")
 	}
-	source, err := exec.CommandContext(t.Context(), "git", "-C", root, "grep", "-h", `"`, "--", "*.go", ":!*_test.go").Output()
+	source, err := exec.CommandContext(t.Context(), "git", "-C", repoRoot, "grep", "-h", `"`, "--", "*.go", ":!*_test.go").Output()
 	if err != nil {
 		t.Skipf("no git: %v", err)
 	}

@@ -22,7 +22,7 @@ var (
 // file name must be in the directory of the previous path, or in the root of the repository.
 func missingPaths(text string, exists func(glob string) bool) (missing []string) {
 	dir := "."
-	for _, code := range mdCode.FindAllString(mdBlock.ReplaceAllString(text, ""), -1) {
+	for _, code := range mdCode.FindAllString(mdCodeBlock.ReplaceAllString(text, ""), -1) {
 		name := strings.Trim(code, "`")
 		switch {
 		case repoPath.MatchString(name):
@@ -41,11 +41,11 @@ func missingPaths(text string, exists func(glob string) bool) (missing []string)
 
 func TestDocumentedPathsExist(t *testing.T) {
 	exists := func(glob string) bool {
-		matches, _ := filepath.Glob(filepath.Join(root, glob))
+		matches, _ := filepath.Glob(filepath.Join(repoRoot, glob))
 		return len(matches) > 0
 	}
 	for _, doc := range []string{"ARCHITECTURE.md"} {
-		text, err := os.ReadFile(filepath.Join(root, doc))
+		text, err := os.ReadFile(filepath.Join(repoRoot, doc))
 		if err != nil {
 			t.Fatal(err)
 		}

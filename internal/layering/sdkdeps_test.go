@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// TestSDKsStaySmall checks the modules that "go mod tidy" downloads for a user of the Go SDK.
+// TestSDKModuleDependencies checks the modules that "go mod tidy" downloads for a user of the Go SDK.
 // That includes the modules that the tests of each imported package of ours need.
-func TestSDKsStaySmall(t *testing.T) {
-	base := []string{module, "github.com/go-json-experiment/json", "github.com/philhofer/fwd", "github.com/tinylib/msgp"}
+func TestSDKModuleDependencies(t *testing.T) {
+	base := []string{modulePath, "github.com/go-json-experiment/json", "github.com/philhofer/fwd", "github.com/tinylib/msgp"}
 	agent := slices.Concat(base, []string{"github.com/coder/websocket"})
 	for pkg, allowed := range map[string][]string{
 		"sdk/go/client":          base,
@@ -20,11 +20,11 @@ func TestSDKsStaySmall(t *testing.T) {
 			"github.com/tklauser/go-sysconf", "github.com/tklauser/numcpus", "golang.org/x/sys",
 		}),
 	} {
-		ours := listDeps(t, `{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}`, module+"/"+pkg)
-		if !slices.Contains(ours, module+"/"+pkg) {
-			t.Fatalf("the dependencies of %s are %q", pkg, ours)
+		ownPackages := listDeps(t, `{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}`, modulePath+"/"+pkg)
+		if !slices.Contains(ownPackages, modulePath+"/"+pkg) {
+			t.Fatalf("the dependencies of %s are %q", pkg, ownPackages)
 		}
-		for _, dep := range listDeps(t, `{{with .Module}}{{.Path}}{{end}}`, append([]string{"-test"}, ours...)...) {
+		for _, dep := range listDeps(t, `{{with .Module}}{{.Path}}{{end}}`, append([]string{"-test"}, ownPackages...)...) {
 			if !slices.Contains(allowed, dep) {
 				t.Errorf("%s, a package that it imports or one of their tests needs the module %s", pkg, dep)
 			}
@@ -35,7 +35,7 @@ func TestSDKsStaySmall(t *testing.T) {
 // listDeps returns the distinct results of a "go list" format for packages and their dependencies.
 func listDeps(t *testing.T, format string, args ...string) []string {
 	t.Helper()
-	list := strings.Fields(string(goCommand(t, append([]string{"list", "-deps", "-f", format}, args...)...)))
+	list := strings.Fields(string(runGoCommand(t, append([]string{"list", "-deps", "-f", format}, args...)...)))
 	slices.Sort(list)
 	return slices.Compact(list)
 }

@@ -16,7 +16,7 @@ func Wrap(log *slog.Logger) (*slog.Logger, *Queue) {
 	if h, ok := next.(*handler); ok {
 		return log, h.queue
 	}
-	q := &Queue{report: func(dropped int64) error {
+	q := &Queue{writeDropReport: func(dropped int64) error {
 		// The report ignores the log level, because the dropped lines may have been errors.
 		r := slog.NewRecord(time.Now(), slog.LevelWarn, "log lines were dropped because the log destination was blocked or closed", 0)
 		r.AddAttrs(slog.Int64("dropped", dropped))
@@ -54,7 +54,7 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	})
 	h.queue.add(size, func() error { return h.next.Handle(context.WithoutCancel(ctx), record) })
 	if r.Level >= slog.LevelError {
-		h.queue.wait(urgentTimeout)
+		h.queue.waitUntilDrained(urgentTimeout)
 	}
 	return nil
 }

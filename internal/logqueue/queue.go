@@ -18,12 +18,12 @@ const (
 	// urgentTimeout limits how long the caller waits for an urgent line to be written. A panic in
 	// another goroutine cannot be intercepted, so this wait is what saves the error before it.
 	urgentTimeout = 5 * time.Millisecond
-	// reportInterval is the minimum time between reports of dropped lines while there is a backlog.
-	reportInterval = 10 * time.Second
+	// dropReportInterval is the minimum time between reports of dropped lines while there is a backlog.
+	dropReportInterval = 10 * time.Second
 )
 
-// line is one pending write.
-type line struct {
+// queuedLine is one pending write.
+type queuedLine struct {
 	write func() error
 	size  int
 }
@@ -31,21 +31,21 @@ type line struct {
 // Queue is a bounded queue of lines for one destination. It is safe for concurrent use, and the
 // zero value is ready to use. It runs a goroutine only while it has lines to write.
 type Queue struct {
-	// report writes the number of dropped lines to the destination. It may be nil.
-	report  func(dropped int64) error
-	dropped atomic.Int64
+	// writeDropReport writes the number of dropped lines to the destination. It may be nil.
+	writeDropReport func(dropped int64) error
+	dropped         atomic.Int64
 
 	// Only the writing goroutine uses these.
-	reported   int64
-	reportedAt time.Time
+	reportedDrops int64
+	reportedAt    time.Time
 
 	mu    sync.Mutex
-	lines []line
+	lines []queuedLine
 	bytes int
 	// idle is closed when the writing goroutine exits. It is nil while there is none.
 	idle chan struct{}
-	// timedOut is the longest wait that the current backlog has outlasted.
-	timedOut time.Duration
+	// longestTimedOutWait is the longest wait that the current backlog has outlasted.
+	longestTimedOutWait time.Duration
 }
 
 // Dropped returns the number of lines that were lost because the queue was full or a write failed.
@@ -53,31 +53,31 @@ func (q *Queue) Dropped() int64 { return q.dropped.Load() }
 
 // Flush waits up to one second for all queued lines to be written. Call it before the process
 // exits. After a timeout, further calls return immediately until the backlog is gone.
-func (q *Queue) Flush() { q.wait(flushTimeout) }
+func (q *Queue) Flush() { q.waitUntilDrained(flushTimeout) }
 
 // Writer returns a writer that queues each write to w as one urgent line and never fails.
 func (q *Queue) Writer(w io.Writer) io.Writer { return &writer{q, w} }
 
 type writer struct {
 	queue *Queue
-	to    io.Writer
+	dest  io.Writer
 }
 
 // Write implements io.Writer.
 func (w *writer) Write(p []byte) (int, error) {
 	text := bytes.Clone(p)
 	w.queue.add(len(text), func() error {
-		_, err := w.to.Write(text)
+		_, err := w.dest.Write(text)
 		return err
 	})
-	w.queue.wait(urgentTimeout)
+	w.queue.waitUntilDrained(urgentTimeout)
 	return len(p), nil
 }
 
 func (q *Queue) add(size int, write func() error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.lines = append(q.lines, line{write, size + lineOverhead})
+	q.lines = append(q.lines, queuedLine{write, size + lineOverhead})
 	q.bytes += size + lineOverhead
 	for q.bytes > maxBytes && len(q.lines) > 1 {
 		q.pop()
@@ -90,9 +90,9 @@ func (q *Queue) add(size int, write func() error) {
 }
 
 // pop removes the oldest line. The caller holds q.mu.
-func (q *Queue) pop() line {
+func (q *Queue) pop() queuedLine {
 	l := q.lines[0]
-	q.lines[0] = line{}
+	q.lines[0] = queuedLine{}
 	q.lines = q.lines[1:]
 	q.bytes -= l.size
 	return l
@@ -104,7 +104,7 @@ func (q *Queue) drain() {
 		q.mu.Lock()
 		if len(q.lines) == 0 {
 			close(q.idle)
-			q.lines, q.idle, q.timedOut = nil, nil, 0
+			q.lines, q.idle, q.longestTimedOutWait = nil, nil, 0
 			q.mu.Unlock()
 			return
 		}
@@ -113,7 +113,7 @@ func (q *Queue) drain() {
 		q.mu.Unlock()
 		if err := l.write(); err != nil {
 			q.dropped.Add(1)
-		} else if last || time.Since(q.reportedAt) >= reportInterval {
+		} else if last || time.Since(q.reportedAt) >= dropReportInterval {
 			q.reportDropped()
 		}
 	}
@@ -121,17 +121,17 @@ func (q *Queue) drain() {
 
 func (q *Queue) reportDropped() {
 	total := q.dropped.Load()
-	if total > q.reported && q.report != nil && q.report(total-q.reported) == nil {
-		q.reported, q.reportedAt = total, time.Now()
+	if total > q.reportedDrops && q.writeDropReport != nil && q.writeDropReport(total-q.reportedDrops) == nil {
+		q.reportedDrops, q.reportedAt = total, time.Now()
 	}
 }
 
-// wait waits for the queue to drain, unless the current backlog has already outlasted timeout.
-func (q *Queue) wait(timeout time.Duration) {
+// waitUntilDrained waits for the queue to drain, unless the current backlog has already outlasted timeout.
+func (q *Queue) waitUntilDrained(timeout time.Duration) {
 	q.mu.Lock()
-	idle, hopeless := q.idle, q.timedOut >= timeout
+	idle, alreadyTimedOut := q.idle, q.longestTimedOutWait >= timeout
 	q.mu.Unlock()
-	if idle == nil || hopeless {
+	if idle == nil || alreadyTimedOut {
 		return
 	}
 	timer := time.NewTimer(timeout)
@@ -142,7 +142,7 @@ func (q *Queue) wait(timeout time.Duration) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		if q.idle == idle {
-			q.timedOut = max(q.timedOut, timeout)
+			q.longestTimedOutWait = max(q.longestTimedOutWait, timeout)
 		}
 	}
 }

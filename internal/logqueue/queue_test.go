@@ -12,15 +12,15 @@ import (
 	"time"
 )
 
-// sink is a destination that blocks until open is closed, and fails while err is set.
-type sink struct {
-	open chan struct{}
-	err  error
-	text bytes.Buffer
+// blockingWriter is a destination that blocks until open is closed, and fails while err is set.
+type blockingWriter struct {
+	unblocked chan struct{}
+	err       error
+	text      bytes.Buffer
 }
 
-func (s *sink) Write(p []byte) (int, error) {
-	<-s.open
+func (s *blockingWriter) Write(p []byte) (int, error) {
+	<-s.unblocked
 	if s.err != nil {
 		return 0, s.err
 	}
@@ -29,7 +29,7 @@ func (s *sink) Write(p []byte) (int, error) {
 
 func TestBlockedDestinationDropsOldestLinesAndReportsThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &sink{open: make(chan struct{})}
+		s := &blockingWriter{unblocked: make(chan struct{})}
 		log, q := Wrap(slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelError})))
 		start := time.Now()
 		const lines = 10_000
@@ -41,7 +41,7 @@ func TestBlockedDestinationDropsOldestLinesAndReportsThem(t *testing.T) {
 		if waited := time.Since(start); waited != urgentTimeout+flushTimeout {
 			t.Errorf("waited %s in total", waited)
 		}
-		close(s.open)
+		close(s.unblocked)
 		synctest.Wait()
 		text, dropped := s.text.String(), q.Dropped()
 		if written := int64(strings.Count(text, "msg=line")); dropped == 0 || written+dropped != lines {
@@ -55,8 +55,8 @@ func TestBlockedDestinationDropsOldestLinesAndReportsThem(t *testing.T) {
 
 func TestFailedWritesAreReportedAfterRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &sink{open: make(chan struct{}), err: syscall.EPIPE}
-		close(s.open)
+		s := &blockingWriter{unblocked: make(chan struct{}), err: syscall.EPIPE}
+		close(s.unblocked)
 		log, q := Wrap(slog.New(slog.NewTextHandler(s, nil)))
 		log.Info("lost")
 		fmt.Fprintln(q.Writer(s), "lost too")
@@ -78,13 +78,13 @@ func TestOutputMatchesTheWrappedHandlerAfterValuesChange(t *testing.T) {
 		}
 		return a
 	}}
-	for _, newHandler := range []func(*sink) slog.Handler{
-		func(s *sink) slog.Handler { return slog.NewTextHandler(s, opts) },
-		func(s *sink) slog.Handler { return slog.NewJSONHandler(s, opts) },
+	for _, newHandler := range []func(*blockingWriter) slog.Handler{
+		func(s *blockingWriter) slog.Handler { return slog.NewTextHandler(s, opts) },
+		func(s *blockingWriter) slog.Handler { return slog.NewJSONHandler(s, opts) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			direct, queued := &sink{open: make(chan struct{})}, &sink{open: make(chan struct{})}
-			close(direct.open)
+			direct, queued := &blockingWriter{unblocked: make(chan struct{})}, &blockingWriter{unblocked: make(chan struct{})}
+			close(direct.unblocked)
 			log, q := Wrap(slog.New(newHandler(queued)))
 			for _, l := range []*slog.Logger{slog.New(newHandler(direct)), log} {
 				names := []string{"a", "b"}
@@ -92,7 +92,7 @@ func TestOutputMatchesTheWrappedHandlerAfterValuesChange(t *testing.T) {
 				l.WithGroup("g").Info("second", "error", errors.New("no"), "nil", nil, "level", slog.LevelWarn, slog.Group("in", "names", names))
 				names[0] = "changed"
 			}
-			close(queued.open)
+			close(queued.unblocked)
 			q.Flush()
 			if got, want := queued.text.String(), direct.text.String(); got != want {
 				t.Errorf("got\n%swant\n%s", got, want)

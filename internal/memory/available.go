@@ -13,11 +13,11 @@ import (
 // defaultAvailableBytes is what is assumed where the system doesn't tell.
 const defaultAvailableBytes = 4 << 30
 
-// Available returns how much memory this process may have, in bytes: the limit of its
+// AvailableBytes returns how much memory this process may have, in bytes: the limit of its
 // control group, or three quarters of the machine's.
-func Available() int64 { return available("/") }
+func AvailableBytes() int64 { return availableBytesUnder("/") }
 
-func available(root string) int64 {
+func availableBytesUnder(root string) int64 {
 	machine := totalMemory(root)
 	if limit := cgroupLimit(root); limit < machine {
 		return limit
@@ -49,7 +49,7 @@ func cgroupLimit(root string) int64 {
 	if err != nil {
 		return math.MaxInt64
 	}
-	least := int64(math.MaxInt64)
+	lowest := int64(math.MaxInt64)
 	for lines := bufio.NewScanner(bytes.NewReader(b)); lines.Scan(); {
 		f := strings.SplitN(lines.Text(), ":", 3)
 		if len(f) != 3 {
@@ -65,13 +65,13 @@ func cgroupLimit(root string) int64 {
 		}
 		// In a container the path is that of the host, and the group is the root.
 		for dir := f[2]; ; dir = filepath.Dir(dir) {
-			least = min(least, readLimitFile(filepath.Join(root, at, dir, file)))
+			lowest = min(lowest, readLimitFile(filepath.Join(root, at, dir, file)))
 			if dir == "/" || dir == "." {
 				break
 			}
 		}
 	}
-	return least
+	return lowest
 }
 
 // readLimitFile reads a file with a number of bytes, or "max".

@@ -37,7 +37,7 @@ type Budget struct {
 // New makes a budget of so many bytes; zero means what Available returns.
 func New(bytes int64) *Budget {
 	if bytes <= 0 {
-		bytes = Available()
+		bytes = AvailableBytes()
 	}
 	return &Budget{limit: max(bytes, MinBudget)}
 }
@@ -50,14 +50,14 @@ func (b *Budget) HeapLimit() int64 {
 	return b.limit - max(minNonHeapBytes, min(nonHeapBytes, b.limit/8*3), b.limit/8)
 }
 
-// Share returns one part in so many of the budget, but at least and at most so many
+// ClampedShare returns one part in so many of the budget, but at least and at most so many
 // bytes.
-func (b *Budget) Share(parts, least, most int64) int64 {
-	return max(least, min(most, b.limit/parts))
+func (b *Budget) ClampedShare(parts, minBytes, maxBytes int64) int64 {
+	return max(minBytes, min(maxBytes, b.limit/parts))
 }
 
-// Pool makes a pool of so many bytes. Call it before the metrics are registered.
-func (b *Budget) Pool(name string, bytes int64) *Pool {
+// NewPool makes a pool of so many bytes. Call it before the metrics are registered.
+func (b *Budget) NewPool(name string, bytes int64) *Pool {
 	p := NewPool(name, bytes)
 	b.pools = append(b.pools, p)
 	return p
@@ -71,8 +71,8 @@ func (b *Budget) Full() bool { return b.full.Load() }
 // of the heap before the first one.
 func (b *Budget) LiveHeap() int64 { return b.liveHeap.Load() }
 
-// Watch looks at the heap until ctx ends.
-func (b *Budget) Watch(ctx context.Context) error {
+// WatchHeap looks at the heap until ctx ends.
+func (b *Budget) WatchHeap(ctx context.Context) error {
 	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}, {Name: "/memory/classes/heap/objects:bytes"}}
 	tick := time.NewTicker(heapCheckInterval)
 	defer tick.Stop()
@@ -112,8 +112,8 @@ func (b *Budget) observeHeap(live int64) {
 	}
 }
 
-// Register has the budget and its pools measured.
-func (b *Budget) Register(r prometheus.Registerer) {
+// RegisterMetrics has the budget and its pools measured.
+func (b *Budget) RegisterMetrics(r prometheus.Registerer) {
 	gauge := func(name, help string, labels prometheus.Labels, f func() float64) {
 		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, f))
 	}

@@ -12,7 +12,7 @@ type Cache[K comparable, V any] struct {
 	mu           sync.Mutex
 	limit, bytes int
 	retained     map[K]sizedValue[*V]
-	evicted      map[K]sizedValue[weak.Pointer[V]]
+	weakEntries  map[K]sizedValue[weak.Pointer[V]]
 }
 
 type sizedValue[P any] struct {
@@ -22,7 +22,7 @@ type sizedValue[P any] struct {
 
 // NewCache returns a cache that retains at most limit bytes. Call Prune periodically.
 func NewCache[K comparable, V any](limit int) *Cache[K, V] {
-	return &Cache[K, V]{limit: limit, retained: make(map[K]sizedValue[*V]), evicted: make(map[K]sizedValue[weak.Pointer[V]])}
+	return &Cache[K, V]{limit: limit, retained: make(map[K]sizedValue[*V]), weakEntries: make(map[K]sizedValue[weak.Pointer[V]])}
 }
 
 // Get returns the value of key, or nil.
@@ -32,7 +32,7 @@ func (c *Cache[K, V]) Get(key K) *V {
 	if x, ok := c.retained[key]; ok {
 		return x.value
 	}
-	x := c.evicted[key]
+	x := c.weakEntries[key]
 	v := x.value.Value()
 	if v != nil && x.bytes <= c.limit {
 		c.put(key, v, x.bytes)
@@ -57,7 +57,7 @@ func (c *Cache[K, V]) Put(key K, v *V, bytes int) {
 func (c *Cache[K, V]) put(key K, v *V, bytes int) {
 	c.remove(key)
 	if bytes > c.limit {
-		c.evicted[key] = sizedValue[weak.Pointer[V]]{weak.Make(v), bytes}
+		c.weakEntries[key] = sizedValue[weak.Pointer[V]]{weak.Make(v), bytes}
 		return
 	}
 	for other, x := range c.retained {
@@ -65,7 +65,7 @@ func (c *Cache[K, V]) put(key K, v *V, bytes int) {
 			break
 		}
 		c.remove(other)
-		c.evicted[other] = sizedValue[weak.Pointer[V]]{weak.Make(x.value), x.bytes}
+		c.weakEntries[other] = sizedValue[weak.Pointer[V]]{weak.Make(x.value), x.bytes}
 	}
 	c.retained[key], c.bytes = sizedValue[*V]{v, bytes}, c.bytes+bytes
 }
@@ -80,16 +80,16 @@ func (c *Cache[K, V]) Delete(key K) {
 func (c *Cache[K, V]) remove(key K) {
 	c.bytes -= c.retained[key].bytes
 	delete(c.retained, key)
-	delete(c.evicted, key)
+	delete(c.weakEntries, key)
 }
 
 // Prune removes the keys of freed values, and the retained values for which obsolete returns true.
 // It calls obsolete without holding a lock.
 func (c *Cache[K, V]) Prune(obsolete func(K) bool) {
 	c.mu.Lock()
-	for key, x := range c.evicted {
+	for key, x := range c.weakEntries {
 		if x.value.Value() == nil {
-			delete(c.evicted, key)
+			delete(c.weakEntries, key)
 		}
 	}
 	keys := make([]K, 0, len(c.retained))

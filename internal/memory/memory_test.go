@@ -77,10 +77,10 @@ func TestPool(t *testing.T) {
 
 func TestBudget(t *testing.T) {
 	b := New(256 << 20)
-	if got := b.Share(16, 1, 1<<40); got != 16<<20 {
+	if got := b.ClampedShare(16, 1, 1<<40); got != 16<<20 {
 		t.Errorf("a share is %d", got)
 	}
-	if b.Share(16, 20<<20, 1<<40) != 20<<20 || b.Share(2, 1, 1000) != 1000 {
+	if b.ClampedShare(16, 20<<20, 1<<40) != 20<<20 || b.ClampedShare(2, 1, 1000) != 1000 {
 		t.Error("the bounds of a share do not count")
 	}
 	full := b.HeapLimit() / 5 * 4
@@ -92,10 +92,10 @@ func TestBudget(t *testing.T) {
 			t.Errorf("with %d live: full is %v", step.live, b.Full())
 		}
 	}
-	b.Pool("one", 1)
-	b.Pool("two", 2)
+	b.NewPool("one", 1)
+	b.NewPool("two", 2)
 	reg := prometheus.NewRegistry()
-	b.Register(reg)
+	b.RegisterMetrics(reg)
 	if all, err := reg.Gather(); err != nil || len(all) != 5 {
 		t.Errorf("%d metrics, %v", len(all), err)
 	}
@@ -129,7 +129,7 @@ func TestAvailable(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if got := available(root); got != c.want {
+			if got := availableBytesUnder(root); got != c.want {
 				t.Errorf("got %d, want %d", got, c.want)
 			}
 		})

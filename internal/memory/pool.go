@@ -61,13 +61,13 @@ func (p *Pool) AcquireWait(ctx context.Context, n int64) error {
 		if p.released == nil {
 			p.released = make(chan struct{})
 		}
-		room := p.released
+		released := p.released
 		p.mu.Unlock()
 		if p.TryAcquire(n) { // what was given back before room was there
 			return nil
 		}
 		select {
-		case <-room:
+		case <-released:
 		case <-ctx.Done():
 			p.rejections.Add(1)
 			return context.Cause(ctx)

@@ -44,7 +44,7 @@ func isWordRune(r rune) bool {
 // maskWord writes a word without its numbers, and # for what looks like an id: where
 // letters and digits take turns, or all are those of hexadecimal numbers.
 func maskWord(b *strings.Builder, word string) {
-	turns, digits, letters, hexadecimal := 0, false, false, len(word) >= 6
+	alternations, digits, letters, hexadecimal := 0, false, false, len(word) >= 6
 	last := ' '
 	for _, r := range word {
 		class := ' '
@@ -56,13 +56,13 @@ func maskWord(b *strings.Builder, word string) {
 			hexadecimal = hexadecimal && strings.ContainsRune("abcdefABCDEF", r)
 		}
 		if class != ' ' && last != ' ' && class != last {
-			turns++
+			alternations++
 		}
 		if class != ' ' {
 			last = class
 		}
 	}
-	if digits && (turns > 2 || letters && hexadecimal) {
+	if digits && (alternations > 2 || letters && hexadecimal) {
 		b.WriteByte('#')
 		return
 	}

@@ -48,9 +48,9 @@ type filterField struct {
 	target any
 }
 
-// fields are all but Namespace, which stands beside a filter, and Metadata, whose names are
+// queryFields are all but Namespace, which stands beside a filter, and Metadata, whose names are
 // the user's.
-func (f *Filter) fields() []filterField {
+func (f *Filter) queryFields() []filterField {
 	return []filterField{
 		{"state", &f.States},
 		{"queue", &f.Queues},
@@ -70,17 +70,17 @@ func (f *Filter) fields() []filterField {
 	}
 }
 
-// FilterNames lists the names of the grammar, without those for metadata.
-func FilterNames() []string {
+// FilterParameterNames lists the names of the grammar, without those for metadata.
+func FilterParameterNames() []string {
 	var names []string
-	for _, x := range new(Filter).fields() {
+	for _, x := range new(Filter).queryFields() {
 		names = append(names, x.name)
 	}
 	return names
 }
 
-// queryUnescaper undoes escapes that a query does not need, and people can't read.
-var queryUnescaper = strings.NewReplacer("%2C", ",", "%3A", ":", "%2F", "/", "%40", "@")
+// readableQueryReplacer undoes escapes that a query does not need, and people can't read.
+var readableQueryReplacer = strings.NewReplacer("%2C", ",", "%3A", ":", "%2F", "/", "%40", "@")
 
 // String writes the filter in the grammar of lists, such as "state=failed&type=a,b"; "" is
 // the one that matches everything. ParseFilter reads it.
@@ -90,9 +90,9 @@ func (f *Filter) String() string {
 		if b.Len() > 0 {
 			b.WriteByte('&')
 		}
-		b.WriteString(queryUnescaper.Replace(url.QueryEscape(name) + "=" + url.QueryEscape(value)))
+		b.WriteString(readableQueryReplacer.Replace(url.QueryEscape(name) + "=" + url.QueryEscape(value)))
 	}
-	for _, x := range f.fields() {
+	for _, x := range f.queryFields() {
 		value := ""
 		switch at := x.target.(type) {
 		case *[]job.State:
@@ -132,7 +132,7 @@ func ParseFilter(text string) (Filter, error) {
 	if err != nil {
 		return f, fmt.Errorf("filter: %w", err)
 	}
-	fields := f.fields()
+	fields := f.queryFields()
 	meta := map[string]string{}
 	for name, all := range values {
 		if len(all) != 1 {

@@ -98,17 +98,17 @@ func TestFilter_Matches(t *testing.T) {
 func TestRestrictFilter(t *testing.T) {
 	for a := job.BulkCancel; a <= job.BulkSet; a++ {
 		var f Filter
-		if err := RestrictFilter(a, &f); err != nil || len(f.States) == 0 {
+		if err := RestrictFilterStates(a, &f); err != nil || len(f.States) == 0 {
 			t.Errorf("%s: %v, %v", a, f.States, err)
 		}
 	}
 	f := Filter{States: []job.State{job.Failed, job.Running}}
-	if err := RestrictFilter(job.BulkRetry, &f); err == nil || err.Error() != "a job that is running cannot be retried" {
+	if err := RestrictFilterStates(job.BulkRetry, &f); err == nil || err.Error() != "a job that is running cannot be retried" {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestChange(t *testing.T) {
+func TestValidateChange(t *testing.T) {
 	if c := (job.Change{}); !c.IsZero() || len(ValidateChange(&c)) > 0 {
 		t.Errorf("the zero change: %v", ValidateChange(&c))
 	}

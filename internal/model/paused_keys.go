@@ -16,7 +16,7 @@ type PausedKeys struct {
 // PausedKeysOf finds them among all limits, in the order of which patterns come before others.
 func PausedKeysOf(limits []*job.Limit) (p PausedKeys) {
 	for _, l := range limits {
-		_, pattern := l.Pattern()
+		_, pattern := l.PatternPrefix()
 		switch {
 		case l.Paused == nil:
 		case pattern:
@@ -41,7 +41,7 @@ func (p *PausedKeys) ForKey(key job.Key) *job.Limit {
 	}
 	namespace, name := key.Split()
 	for _, l := range p.patterns {
-		if prefix, _ := l.Pattern(); l.Namespace == namespace && strings.HasPrefix(name, prefix) {
+		if prefix, _ := l.PatternPrefix(); l.Namespace == namespace && strings.HasPrefix(name, prefix) {
 			return l
 		}
 	}

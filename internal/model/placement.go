@@ -31,25 +31,25 @@ const (
 // Placement is a way to choose an agent. The zero value is LeastLoaded.
 type Placement struct {
 	Strategy PlacementStrategy
-	// By names a gauge, a label or a key.
-	By string
+	// Argument names a gauge, a label or a key.
+	Argument string
 }
 
 const placementSyntax = `least_loaded, round_robin, pack, "lowest GAUGE", "highest GAUGE", "spread LABEL" or "sticky KEY"`
 
 // ParsePlacement reads a placement, as it stands in a Spec. wrong says in a clause what is wrong
 // with it; "" is nothing.
-func ParsePlacement(text string) (p Placement, wrong string) {
-	way, by, _ := strings.Cut(text, " ")
-	p = Placement{PlacementStrategy(way), by}
-	if len(text) > job.MaxPlacement || !isPrintable(text) || by != strings.TrimSpace(by) {
-		return p, fmt.Sprintf("must be %s, in at most %d printable bytes", placementSyntax, job.MaxPlacement)
+func ParsePlacement(text string) (p Placement, problem string) {
+	strategy, by, _ := strings.Cut(text, " ")
+	p = Placement{PlacementStrategy(strategy), by}
+	if len(text) > job.MaxPlacementBytes || !isPrintable(text) || by != strings.TrimSpace(by) {
+		return p, fmt.Sprintf("must be %s, in at most %d printable bytes", placementSyntax, job.MaxPlacementBytes)
 	}
 	needs := ""
 	switch p.Strategy {
 	case "", LeastLoaded, RoundRobin, Pack:
 		if by != "" {
-			return p, fmt.Sprintf("has %q behind %s, which stands alone", by, way)
+			return p, fmt.Sprintf("has %q behind %s, which stands alone", by, strategy)
 		}
 		if p.Strategy == LeastLoaded {
 			p.Strategy = ""
@@ -64,7 +64,7 @@ func ParsePlacement(text string) (p Placement, wrong string) {
 		return p, fmt.Sprintf("is %q; it must be %s", text, placementSyntax)
 	}
 	if needs != "" && by == "" {
-		return p, fmt.Sprintf("names no %s, as in %q", needs, way+" "+strings.ToUpper(needs))
+		return p, fmt.Sprintf("names no %s, as in %q", needs, strategy+" "+strings.ToUpper(needs))
 	}
 	return p, ""
 }
@@ -74,8 +74,8 @@ func (p Placement) String() string {
 	switch {
 	case p.Strategy == "":
 		return string(LeastLoaded)
-	case p.By == "":
+	case p.Argument == "":
 		return string(p.Strategy)
 	}
-	return string(p.Strategy) + " " + p.By
+	return string(p.Strategy) + " " + p.Argument
 }

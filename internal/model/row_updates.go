@@ -72,9 +72,9 @@ func SummarizeSteps(s *job.Steps) *job.Steps {
 	return StepsWithoutResults(&job.Steps{Done: s.Done[from:], Wait: s.Wait})
 }
 
-// CopyOperatorSettings copies the server labels, cordon and pending order from another version of
+// CopyAgentOperatorSettings copies the server labels, cordon and pending order from another version of
 // the agent.
-func CopyOperatorSettings(a *job.Agent, by *job.Agent) {
+func CopyAgentOperatorSettings(a *job.Agent, by *job.Agent) {
 	a.ServerLabels, a.Cordoned, a.Order = by.ServerLabels, by.Cordoned, by.Order
 }
 
@@ -88,13 +88,13 @@ func AppendAgentHistory(history []job.AgentChange, c job.AgentChange) []job.Agen
 func AddWorkflowVersion(w *job.Workflow, base int) {
 	next := max(w.Version+1, base)
 	if next > w.Version+1 {
-		w.Gaps = append(slices.Clip(w.Gaps), job.VersionGap{After: w.Version, Next: next})
+		w.VersionGaps = append(slices.Clip(w.VersionGaps), job.VersionGap{After: w.Version, Next: next})
 	}
 	w.Version = next
 }
 
-// CountRun adds n to the counter that includes r, if there is one.
-func CountRun(w *job.Workflow, r *job.Run, n int64) {
+// AdjustRunCount adds n to the counter that includes r, if there is one.
+func AdjustRunCount(w *job.Workflow, r *job.Run, n int64) {
 	switch {
 	case r.Parent == nil:
 		w.Runs[r.State] += n
@@ -108,19 +108,19 @@ func MinSchemaVersion(s *job.Spec) int {
 	if s.Placement != "" {
 		return 11
 	}
-	if s.Batch != 0 || s.Deduplicates() || s.Deferred() || len(s.Concurrency)+len(s.Rate) > 0 || s.FairnessKey != "" || s.Requires != "" {
+	if s.Batch != 0 || s.Deduplicates() || s.WaitsBeforeDispatch() || len(s.Concurrency)+len(s.Rate) > 0 || s.FairnessKey != "" || s.Requires != "" {
 		return 6
 	}
 	return 1
 }
 
-// TruncateReason truncates reason to MaxShortReason bytes, at a character boundary.
+// TruncateReason truncates reason to MaxShortReasonBytes bytes, at a character boundary.
 func TruncateReason(reason string) string {
 	const ellipsis = "…"
-	if len(reason) <= job.MaxShortReason {
+	if len(reason) <= job.MaxShortReasonBytes {
 		return reason
 	}
-	return strings.ToValidUTF8(reason[:job.MaxShortReason-len(ellipsis)], "") + ellipsis
+	return strings.ToValidUTF8(reason[:job.MaxShortReasonBytes-len(ellipsis)], "") + ellipsis
 }
 
 // nilIfEmpty returns nil for an empty list. A row has no other: an empty one is encoded and read back as nil, which is

@@ -13,16 +13,16 @@ import (
 // RunTransition is what was decided for a run after it had been looked at: its part of what changes.
 // What it begins and stops stands beside it.
 type RunTransition struct {
-	// Consumed is how many messages of the inbox the turn has taken.
-	Consumed int           `msg:"n,omitempty"`
-	Status   job.RunStatus `msg:"h"`
+	// ConsumedMessages is how many messages of the inbox the turn has taken.
+	ConsumedMessages int           `msg:"n,omitempty"`
+	Status           job.RunStatus `msg:"h"`
 	// Steps are those that are new or changed, and replace those of the same id. One without a
 	// state is forgotten.
 	Steps []job.RunStep `msg:"s,omitempty"`
-	// Items are those that have ended.
-	Items []job.RunItem `msg:"i,omitempty"`
-	// Lists holds one item list for each foreach step that starts in this transition or had none stored.
-	Lists []ItemList `msg:"l,omitempty"`
+	// EndedItems are those that have ended.
+	EndedItems []job.RunItem `msg:"i,omitempty"`
+	// ItemLists holds one item list for each foreach step that starts in this transition or had none stored.
+	ItemLists []ItemList `msg:"l,omitempty"`
 	// Ended means that the run has ended with this turn, maybe once more: whoever waits for it is told.
 	Ended bool `msg:"e,omitempty"`
 }
@@ -32,7 +32,7 @@ func ApplyTransition(r *job.Run, t *RunTransition) *job.Run {
 	next := new(*r)
 	next.TransitionCount++
 	next.RunStatus = t.Status
-	next.Inbox = nilIfEmpty(slices.Clone(r.Inbox[min(t.Consumed, len(r.Inbox)):]))
+	next.Inbox = nilIfEmpty(slices.Clone(r.Inbox[min(t.ConsumedMessages, len(r.Inbox)):]))
 	if len(t.Steps) == 0 {
 		return next
 	}
@@ -55,15 +55,15 @@ const WakeImmediately job.Time = 1
 
 // ItemList is the JSON array that the expression of a foreach step produced when the step started.
 //
-// It is stored as the Output of the step's RunItem number ListItem, which has no state. It is not
+// It is stored as the Output of the step's RunItem number ItemListNumber, which has no state. It is not
 // part of the RunStep, because every transition of the loop writes that to the log again.
 type ItemList struct {
 	Step  string   `msg:"s"`
 	Items job.JSON `msg:"i"`
 }
 
-// ListItem is the number of the RunItem that stores an ItemList. Real items count from 1.
-const ListItem = 0
+// ItemListNumber is the number of the RunItem that stores an ItemList. Real items count from 1.
+const ItemListNumber = 0
 
 // SpillRef identifies the RunItem whose Output is the payload of a spilled inbox message. A run
 // is stored as one row, so it cannot hold the outputs of thousands of steps that finish together.

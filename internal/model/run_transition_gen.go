@@ -79,7 +79,7 @@ func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(6)
 	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
-	if z.Consumed == 0 {
+	if z.ConsumedMessages == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
@@ -87,11 +87,11 @@ func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if len(z.Items) == 0 {
+	if len(z.EndedItems) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if len(z.Lists) == 0 {
+	if len(z.ItemLists) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -107,7 +107,7 @@ func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
-			o = msgp.AppendInt(o, z.Consumed)
+			o = msgp.AppendInt(o, z.ConsumedMessages)
 		}
 		// string "h"
 		o = append(o, 0xa1, 0x68)
@@ -131,9 +131,9 @@ func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "i"
 			o = append(o, 0xa1, 0x69)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Items)))
-			for za0002 := range z.Items {
-				o, err = z.Items[za0002].MarshalMsg(o)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.EndedItems)))
+			for za0002 := range z.EndedItems {
+				o, err = z.EndedItems[za0002].MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Items", za0002)
 					return
@@ -143,15 +143,15 @@ func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Lists)))
-			for za0003 := range z.Lists {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.ItemLists)))
+			for za0003 := range z.ItemLists {
 				// map header, size 2
 				// string "s"
 				o = append(o, 0x82, 0xa1, 0x73)
-				o = msgp.AppendString(o, z.Lists[za0003].Step)
+				o = msgp.AppendString(o, z.ItemLists[za0003].Step)
 				// string "i"
 				o = append(o, 0xa1, 0x69)
-				o = msgp.AppendBytes(o, []byte(z.Lists[za0003].Items))
+				o = msgp.AppendBytes(o, []byte(z.ItemLists[za0003].Items))
 			}
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
@@ -182,7 +182,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "n":
-			z.Consumed, bts, err = msgp.ReadIntBytes(bts)
+			z.ConsumedMessages, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Consumed")
 				return
@@ -219,13 +219,13 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Items")
 				return
 			}
-			if cap(z.Items) >= int(zb0003) {
-				z.Items = (z.Items)[:zb0003]
+			if cap(z.EndedItems) >= int(zb0003) {
+				z.EndedItems = (z.EndedItems)[:zb0003]
 			} else {
-				z.Items = make([]job.RunItem, zb0003)
+				z.EndedItems = make([]job.RunItem, zb0003)
 			}
-			for za0002 := range z.Items {
-				bts, err = z.Items[za0002].UnmarshalMsg(bts)
+			for za0002 := range z.EndedItems {
+				bts, err = z.EndedItems[za0002].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Items", za0002)
 					return
@@ -238,12 +238,12 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Lists")
 				return
 			}
-			if cap(z.Lists) >= int(zb0004) {
-				z.Lists = (z.Lists)[:zb0004]
+			if cap(z.ItemLists) >= int(zb0004) {
+				z.ItemLists = (z.ItemLists)[:zb0004]
 			} else {
-				z.Lists = make([]ItemList, zb0004)
+				z.ItemLists = make([]ItemList, zb0004)
 			}
-			for za0003 := range z.Lists {
+			for za0003 := range z.ItemLists {
 				var zb0005 uint32
 				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -259,7 +259,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "s":
-						z.Lists[za0003].Step, bts, err = msgp.ReadStringBytes(bts)
+						z.ItemLists[za0003].Step, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Lists", za0003, "Step")
 							return
@@ -267,12 +267,12 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "i":
 						{
 							var zb0006 []byte
-							zb0006, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Lists[za0003].Items))
+							zb0006, bts, err = msgp.ReadBytesBytes(bts, []byte(z.ItemLists[za0003].Items))
 							if err != nil {
 								err = msgp.WrapError(err, "Lists", za0003, "Items")
 								return
 							}
-							z.Lists[za0003].Items = job.JSON(zb0006)
+							z.ItemLists[za0003].Items = job.JSON(zb0006)
 						}
 					default:
 						bts, err = msgp.Skip(bts)
@@ -308,12 +308,12 @@ func (z *RunTransition) Msgsize() (s int) {
 		s += z.Steps[za0001].Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
-	for za0002 := range z.Items {
-		s += z.Items[za0002].Msgsize()
+	for za0002 := range z.EndedItems {
+		s += z.EndedItems[za0002].Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
-	for za0003 := range z.Lists {
-		s += 1 + 2 + msgp.StringPrefixSize + len(z.Lists[za0003].Step) + 2 + msgp.BytesPrefixSize + len([]byte(z.Lists[za0003].Items))
+	for za0003 := range z.ItemLists {
+		s += 1 + 2 + msgp.StringPrefixSize + len(z.ItemLists[za0003].Step) + 2 + msgp.BytesPrefixSize + len([]byte(z.ItemLists[za0003].Items))
 	}
 	s += 2 + msgp.BoolSize
 	return

@@ -26,16 +26,16 @@ type Settings struct {
 	// CancelGrace is how long a handler has to end after it was asked to, and how long
 	// after an attempt's timeout the leader waits for the agent's own report.
 	CancelGrace job.Duration
-	// MaxLost is how many lost attempts a job may have before it is taken for poison
+	// MaxLostAttempts is how many lost attempts a job may have before it is taken for poison
 	// and fails.
-	MaxLost int64
+	MaxLostAttempts int64
 	// MaxSnoozes is how often a job may be snoozed before that counts as a failure.
 	MaxSnoozes int64
 	// Retention is how long jobs are kept after they ended, by end state, when they
 	// don't say it themselves.
 	Retention [10]job.Duration
-	// KeyLifetime is how long an idempotency key is known at least.
-	KeyLifetime job.Duration
+	// IdempotencyKeyLifetime is how long an idempotency key is known at least.
+	IdempotencyKeyLifetime job.Duration
 	// AgentRetention is how long the row of an agent that is gone is kept.
 	AgentRetention job.Duration
 	// LogSize is how many bytes of an attempt's log are kept, half of them from its
@@ -44,9 +44,9 @@ type Settings struct {
 	LogSize int64
 	// FeedSize is how many bytes of the event feed are stored.
 	FeedSize int64
-	// CleanupAfter is how long a node may be silent before the leader removes it; Off
+	// RemoveDeadNodeAfter is how long a node may be silent before the leader removes it; Off
 	// means never.
-	CleanupAfter job.Duration
+	RemoveDeadNodeAfter job.Duration
 }
 
 // SettingOff is the value of a setting that is turned off.
@@ -96,7 +96,7 @@ var settingDefinitions = [...]Setting{
 	{
 		Name: "idempotency_key_lifetime", Default: int64(job.Day), Min: int64(job.Second), Max: int64(366 * job.Day),
 		Doc:   "How long after a submission its idempotency key is known at least. A job with a key is kept as long, even if its retention ends before; while the job is kept its key is known.",
-		field: func(s *Settings) *int64 { return (*int64)(&s.KeyLifetime) },
+		field: func(s *Settings) *int64 { return (*int64)(&s.IdempotencyKeyLifetime) },
 	},
 	{
 		Name: "lease", Default: int64(15 * job.Second), Min: int64(job.MinLease), Max: int64(10 * job.Minute),
@@ -106,7 +106,7 @@ var settingDefinitions = [...]Setting{
 	{
 		Name: "max_lost", Unit: job.UnitCount, Default: 5, Min: 0, Max: 100,
 		Doc:   "How many attempts of a job may be lost with their agents before it fails instead of running again.",
-		field: func(s *Settings) *int64 { return &s.MaxLost },
+		field: func(s *Settings) *int64 { return &s.MaxLostAttempts },
 	},
 	{
 		Name: "max_snoozes", Unit: job.UnitCount, Default: 1000, Min: 0, Max: 1_000_000,
@@ -116,7 +116,7 @@ var settingDefinitions = [...]Setting{
 	{
 		Name: "node_cleanup_after", Default: int64(3 * job.Day), Min: int64(job.Hour), Max: int64(366 * job.Day), CanBeOff: true,
 		Doc:   "How long a node may be silent before the leader removes it from the cluster.",
-		field: func(s *Settings) *int64 { return (*int64)(&s.CleanupAfter) },
+		field: func(s *Settings) *int64 { return (*int64)(&s.RemoveDeadNodeAfter) },
 	},
 	retentionSetting(job.Cancelled, 7*job.Day),
 	retentionSetting(job.Completed, job.Day),
@@ -155,8 +155,8 @@ func FindSetting(name string) (Setting, bool) {
 	return Setting{}, false
 }
 
-// Settings returns what is in force with this row, which may be nil.
-func (r *SettingsRow) Settings() *Settings {
+// EffectiveSettings returns what is in force with this row, which may be nil.
+func (r *SettingsRow) EffectiveSettings() *Settings {
 	s := new(Settings)
 	for i := range settingDefinitions {
 		*settingDefinitions[i].field(s) = settingDefinitions[i].Default
@@ -252,7 +252,7 @@ func (s *Setting) Parse(text string) (int64, error) {
 		return 0, err
 	}
 	if !s.allows(v) {
-		return 0, fmt.Errorf("is %s; it must be %s", s.Format(v), s.Range())
+		return 0, fmt.Errorf("is %s; it must be %s", s.Format(v), s.DescribeRange())
 	}
 	return v, nil
 }
@@ -284,7 +284,7 @@ func (s *Setting) parseNumber(text string) (int64, error) {
 	case job.UnitDuration:
 		d, err := job.ParseDuration(text)
 		if err != nil {
-			return 0, fmt.Errorf("must be %s: %w", s.Range(), err)
+			return 0, fmt.Errorf("must be %s: %w", s.DescribeRange(), err)
 		}
 		return int64(d), nil
 	case job.UnitSize:
@@ -297,18 +297,18 @@ func (s *Setting) parseNumber(text string) (int64, error) {
 				return n * u.bytes, nil
 			}
 		}
-		return 0, fmt.Errorf("must be %s, not %q", s.Range(), textutil.Truncate(text, maxQuotedBytes))
+		return 0, fmt.Errorf("must be %s, not %q", s.DescribeRange(), textutil.Truncate(text, maxQuotedBytes))
 	default:
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
-			return 0, fmt.Errorf("must be %s, not %q", s.Range(), textutil.Truncate(text, maxQuotedBytes))
+			return 0, fmt.Errorf("must be %s, not %q", s.DescribeRange(), textutil.Truncate(text, maxQuotedBytes))
 		}
 		return n, nil
 	}
 }
 
-// Range says in words what the setting may be.
-func (s *Setting) Range() string {
+// DescribeRange says in words what the setting may be.
+func (s *Setting) DescribeRange() string {
 	text := s.Format(s.Min) + " to " + s.Format(s.Max)
 	if s.CanBeOff {
 		text += ", or off"
@@ -316,11 +316,11 @@ func (s *Setting) Range() string {
 	return text
 }
 
-// OutOfRange describes the first stored value that this version would not accept, or returns "".
-func (r *SettingsRow) OutOfRange() string {
+// DescribeOutOfRange describes the first stored value that this version would not accept, or returns "".
+func (r *SettingsRow) DescribeOutOfRange() string {
 	for _, v := range r.Values {
 		if x, ok := FindSetting(v.Name); ok && !x.allows(v.Value) {
-			return fmt.Sprintf("%s %s; it must be %s", v.Name, x.Format(v.Value), x.Range())
+			return fmt.Sprintf("%s %s; it must be %s", v.Name, x.Format(v.Value), x.DescribeRange())
 		}
 	}
 	return ""

@@ -14,11 +14,11 @@ func TestAllSettings(t *testing.T) {
 	if names := SettingNames(); !slices.IsSorted(names) {
 		t.Errorf("not in order: %v", names)
 	}
-	s := (*SettingsRow)(nil).Settings()
+	s := (*SettingsRow)(nil).EffectiveSettings()
 	seen := map[*int64]string{}
 	for _, x := range AllSettings() {
 		at := x.field(s)
-		if other, twice := seen[at]; twice {
+		if other, duplicate := seen[at]; duplicate {
 			t.Errorf("%s and %s are the same field", x.Name, other)
 		}
 		seen[at] = x.Name
@@ -75,7 +75,7 @@ func TestSettingsDocument(t *testing.T) {
 	table, _, _ := strings.Cut(rest+"\n\n", "\n\n")
 	var want strings.Builder
 	for _, x := range AllSettings() {
-		fmt.Fprintf(&want, "| `%s` | %s | %s | %s |\n", x.Name, x.Format(x.Default), x.Range(), x.Doc)
+		fmt.Fprintf(&want, "| `%s` | %s | %s | %s |\n", x.Name, x.Format(x.Default), x.DescribeRange(), x.Doc)
 	}
 	if table = strings.TrimSpace(table); table != strings.TrimSpace(want.String()) {
 		t.Errorf("the table must be\n%s", want.String())

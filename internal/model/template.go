@@ -51,26 +51,26 @@ func ResolveDelays(s *job.Spec, now job.Time, delay, expiresIn job.Duration) {
 // It omits a default limit whose key expression was added to the type after the template was saved.
 func TemplateSpec(t *job.Template, defaults *job.Defaults) job.Spec {
 	s := t.Spec
-	if t.Omitted&job.FieldConcurrency != 0 {
+	if t.OmittedFields&job.FieldConcurrency != 0 {
 		s.Concurrency = nil
 	}
-	if t.Omitted&job.FieldRate != 0 {
+	if t.OmittedFields&job.FieldRate != 0 {
 		s.Rate = nil
 	}
-	if t.Omitted&job.FieldFairness != 0 {
+	if t.OmittedFields&job.FieldFairness != 0 {
 		s.FairnessKey = ""
 	}
 	if defaults == nil {
 		return s
 	}
-	ApplyDefaults(defaults, &s, t.Omitted)
-	if t.Omitted&job.FieldConcurrency != 0 {
+	ApplyDefaults(defaults, &s, t.OmittedFields)
+	if t.OmittedFields&job.FieldConcurrency != 0 {
 		s.Concurrency = withResolvedKeys(s.Concurrency, func(c *job.Concurrency) (string, *string) { return c.KeyFrom, &c.Key }, t)
 	}
-	if t.Omitted&job.FieldRate != 0 {
+	if t.OmittedFields&job.FieldRate != 0 {
 		s.Rate = withResolvedKeys(s.Rate, func(r *job.Rate) (string, *string) { return r.KeyFrom, &r.Key }, t)
 	}
-	if t.Omitted&job.FieldFairness != 0 && defaults.FairnessKeyFrom != "" {
+	if t.OmittedFields&job.FieldFairness != 0 && defaults.FairnessKeyFrom != "" {
 		s.FairnessKey = resolvedKey(t, defaults.FairnessKeyFrom)
 	}
 	return s

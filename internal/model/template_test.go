@@ -15,7 +15,7 @@ func TestTemplateInheritsTypeLimits(t *testing.T) {
 		FairnessKeyFrom: "b",
 	}
 	// As it is set while the type says the same for other numbers.
-	x := job.Template{Omitted: all, FairnessKeyFrom: "b", Spec: job.Spec{
+	x := job.Template{OmittedFields: all, FairnessKeyFrom: "b", Spec: job.Spec{
 		Type: "x", FairnessKey: "B", Concurrency: []job.Concurrency{{KeyFrom: "a", Key: "A", Limit: 1}},
 	}}
 	want := job.Spec{
@@ -29,7 +29,7 @@ func TestTemplateInheritsTypeLimits(t *testing.T) {
 		t.Errorf("when nothing is said of the type any more: %+v", got)
 	}
 	// What it says itself stays.
-	x.Omitted = 0
+	x.OmittedFields = 0
 	want = job.Spec{Type: "x", FairnessKey: "B", KeyExpressions: []string{"a", "b"}, Concurrency: []job.Concurrency{{Key: "A", Limit: 1}}}
 	if got := InstantiateTemplate(&x, 0, d); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)

@@ -13,8 +13,8 @@ type Action uint8
 
 // The actions.
 const (
-	// ActReady makes a job whose time has come pending.
-	ActReady Action = iota + 1
+	// ActMakeReady makes a job whose time has come pending.
+	ActMakeReady Action = iota + 1
 	// ActDispatch gives the job to an agent.
 	ActDispatch
 	// ActStart records that the attempt has been running for a while.
@@ -27,8 +27,8 @@ const (
 	ActFail
 	// ActTimeOut ends an attempt that took too long.
 	ActTimeOut
-	// ActLose ends an attempt whose agent vanished.
-	ActLose
+	// ActMarkLost ends an attempt whose agent vanished.
+	ActMarkLost
 	// ActRevoke takes back a dispatch that the agent did not acknowledge, refused
 	// or handed back.
 	ActRevoke
@@ -61,7 +61,7 @@ const (
 
 // Actions lists every action in order.
 var Actions = []Action{
-	ActReady, ActDispatch, ActStart, ActReport, ActComplete, ActFail, ActTimeOut, ActLose,
+	ActMakeReady, ActDispatch, ActStart, ActReport, ActComplete, ActFail, ActTimeOut, ActMarkLost,
 	ActRevoke, ActCancel, ActConfirmCancel, ActExpire, ActRetry, ActPromote, ActRedrive, ActDelete,
 	ActReplace, ActAbandon, ActPause, ActResume, ActSnooze, ActChange,
 }
@@ -91,16 +91,16 @@ const stateDeleted job.State = 0
 // may follow. What is not in it is refused.
 var stateTransitions = map[job.State]map[Action]job.StateSet{
 	job.Scheduled: {
-		ActReady:   job.StatesOf(job.Pending),
-		ActCancel:  job.StatesOf(job.Cancelled),
-		ActExpire:  job.StatesOf(job.Expired),
-		ActRetry:   job.StatesOf(job.Pending),
-		ActPromote: job.StatesOf(job.Pending),
-		ActReplace: waitingStates,
-		ActAbandon: job.StatesOf(job.Failed),
-		ActPause:   job.StatesOf(job.Scheduled),
-		ActResume:  waitingStates,
-		ActChange:  job.StatesOf(job.Scheduled, job.Pending),
+		ActMakeReady: job.StatesOf(job.Pending),
+		ActCancel:    job.StatesOf(job.Cancelled),
+		ActExpire:    job.StatesOf(job.Expired),
+		ActRetry:     job.StatesOf(job.Pending),
+		ActPromote:   job.StatesOf(job.Pending),
+		ActReplace:   waitingStates,
+		ActAbandon:   job.StatesOf(job.Failed),
+		ActPause:     job.StatesOf(job.Scheduled),
+		ActResume:    waitingStates,
+		ActChange:    job.StatesOf(job.Scheduled, job.Pending),
 	},
 	job.Pending: {
 		ActDispatch: job.StatesOf(job.Dispatched),
@@ -116,7 +116,7 @@ var stateTransitions = map[job.State]map[Action]job.StateSet{
 		ActComplete:      job.StatesOf(job.Completed),
 		ActFail:          waitingStates | job.StatesOf(job.Failed),
 		ActTimeOut:       waitingStates | job.StatesOf(job.TimedOut),
-		ActLose:          waitingStates | job.StatesOf(job.Failed, job.Cancelled),
+		ActMarkLost:      waitingStates | job.StatesOf(job.Failed, job.Cancelled),
 		ActRevoke:        job.StatesOf(job.Pending, job.Cancelled),
 		ActCancel:        job.StatesOf(job.Dispatched),
 		ActConfirmCancel: job.StatesOf(job.Cancelled),
@@ -127,7 +127,7 @@ var stateTransitions = map[job.State]map[Action]job.StateSet{
 		ActComplete:      job.StatesOf(job.Completed),
 		ActFail:          waitingStates | job.StatesOf(job.Failed),
 		ActTimeOut:       waitingStates | job.StatesOf(job.TimedOut),
-		ActLose:          waitingStates | job.StatesOf(job.Failed, job.Cancelled),
+		ActMarkLost:      waitingStates | job.StatesOf(job.Failed, job.Cancelled),
 		ActRevoke:        job.StatesOf(job.Pending, job.Cancelled),
 		ActCancel:        job.StatesOf(job.Running),
 		ActConfirmCancel: job.StatesOf(job.Cancelled),
@@ -184,9 +184,9 @@ var bulkActionRules = [...]struct {
 	job.BulkSet:     {ActChange, []job.State{job.Scheduled, job.Pending}},
 }
 
-// RestrictFilter defaults the filter's states to those that the action applies to. It returns an
+// RestrictFilterStates defaults the filter's states to those that the action applies to. It returns an
 // error if the filter names a state in which the action is not allowed.
-func RestrictFilter(a job.BulkAction, f *Filter) error {
+func RestrictFilterStates(a job.BulkAction, f *Filter) error {
 	b := bulkActionRules[a]
 	if len(f.States) == 0 {
 		f.States = slices.Clone(b.states)

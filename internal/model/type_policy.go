@@ -32,44 +32,44 @@ func DefaultsOf(s *job.Spec, named job.FieldSet) *job.Defaults {
 
 // ApplyDefaults copies the defaults for the omitted fields to s. d may be nil. It does not evaluate
 // key expressions.
-func ApplyDefaults(d *job.Defaults, s *job.Spec, unsaid job.FieldSet) {
-	if d == nil || unsaid == 0 {
+func ApplyDefaults(d *job.Defaults, s *job.Spec, omitted job.FieldSet) {
+	if d == nil || omitted == 0 {
 		return
 	}
-	if unsaid&job.FieldQueue != 0 && d.Queue != "" {
+	if omitted&job.FieldQueue != 0 && d.Queue != "" {
 		s.Queue = d.Queue
 	}
-	if unsaid&job.FieldPriority != 0 && d.Priority != nil {
+	if omitted&job.FieldPriority != 0 && d.Priority != nil {
 		s.Priority = *d.Priority
 	}
-	if unsaid&job.FieldMaxAttempts != 0 && d.MaxAttempts != 0 {
+	if omitted&job.FieldMaxAttempts != 0 && d.MaxAttempts != 0 {
 		s.MaxAttempts = d.MaxAttempts
 	}
-	if unsaid&job.FieldRetry != 0 && d.Retry != nil {
+	if omitted&job.FieldRetry != 0 && d.Retry != nil {
 		s.Retry = *d.Retry
 	}
-	if unsaid&job.FieldTimeout != 0 && d.Timeout != 0 {
+	if omitted&job.FieldTimeout != 0 && d.Timeout != 0 {
 		s.Timeout = d.Timeout
 	}
-	if unsaid&job.FieldLease != 0 && d.Lease != 0 {
+	if omitted&job.FieldLease != 0 && d.Lease != 0 {
 		s.Lease = d.Lease
 	}
-	if unsaid&job.FieldTags != 0 && len(d.Tags) > 0 {
+	if omitted&job.FieldTags != 0 && len(d.Tags) > 0 {
 		s.Tags = d.Tags
 	}
-	if unsaid&job.FieldConcurrency != 0 && len(d.Concurrency) > 0 {
+	if omitted&job.FieldConcurrency != 0 && len(d.Concurrency) > 0 {
 		s.Concurrency = d.Concurrency
 	}
-	if unsaid&job.FieldRate != 0 && len(d.Rate) > 0 {
+	if omitted&job.FieldRate != 0 && len(d.Rate) > 0 {
 		s.Rate = d.Rate
 	}
-	if unsaid&job.FieldRequires != 0 && d.Requires != "" {
+	if omitted&job.FieldRequires != 0 && d.Requires != "" {
 		s.Requires = d.Requires
 	}
-	if unsaid&job.FieldPlacement != 0 && d.Placement != "" {
+	if omitted&job.FieldPlacement != 0 && d.Placement != "" {
 		s.Placement = d.Placement
 	}
-	if unsaid&job.FieldFairness != 0 && d.FairnessKey != "" {
+	if omitted&job.FieldFairness != 0 && d.FairnessKey != "" {
 		s.FairnessKey = d.FairnessKey
 	}
 }

@@ -55,9 +55,9 @@ func TestErrorPolicies(t *testing.T) {
 }
 
 func TestDefaults(t *testing.T) {
-	said := job.Spec{Queue: "mail", Priority: 0, MaxAttempts: 3, Retry: job.Retry{Initial: job.Second}, Timeout: job.Minute, Lease: job.Hour, Tags: []string{"a"}}
+	explicit := job.Spec{Queue: "mail", Priority: 0, MaxAttempts: 3, Retry: job.Retry{Initial: job.Second}, Timeout: job.Minute, Lease: job.Hour, Tags: []string{"a"}}
 	all := ^job.FieldSet(0)
-	d := DefaultsOf(&said, all)
+	d := DefaultsOf(&explicit, all)
 	var got job.Spec
 	NormalizeSpec(&got)
 	got.Priority = job.DefaultPriority
@@ -69,13 +69,13 @@ func TestDefaults(t *testing.T) {
 	if ApplyDefaults(d, &got, all&^(job.FieldQueue|job.FieldPriority)); got.Queue != "default" || got.Priority != 7 || got.MaxAttempts != 3 {
 		t.Errorf("what was said is %+v", got)
 	}
-	d = DefaultsOf(&said, job.FieldTimeout)
+	d = DefaultsOf(&explicit, job.FieldTimeout)
 	got = job.Spec{Queue: "default", Priority: 7, MaxAttempts: 1}
 	if ApplyDefaults(d, &got, all); got.Queue != "default" || got.Priority != 7 || got.MaxAttempts != 1 || got.Retry.Initial != 0 || got.Timeout != job.Minute {
 		t.Errorf("one default gives %+v", got)
 	}
 	ApplyDefaults((*job.Defaults)(nil), &got, all)
-	if DefaultsOf(&said, 0) != nil {
+	if DefaultsOf(&explicit, 0) != nil {
 		t.Error("there are defaults of nothing")
 	}
 }

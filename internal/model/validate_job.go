@@ -43,11 +43,11 @@ func ValidateSpec(s *job.Spec) []job.FieldError {
 	if len(s.Payload) > 0 && len(s.PayloadBytes) > 0 {
 		bad("/payload_bytes", "can't stand beside payload: give one of them, not both")
 	}
-	if n := len(s.Payload) + len(s.PayloadBytes); n > job.MaxPayload {
-		bad("/payload", "is %d bytes; the limit is %d", n, job.MaxPayload)
+	if n := len(s.Payload) + len(s.PayloadBytes); n > job.MaxPayloadBytes {
+		bad("/payload", "is %d bytes; the limit is %d", n, job.MaxPayloadBytes)
 	}
-	if d := s.Payload.Depth(); d > job.MaxDepth {
-		bad("/payload", "is nested %d levels deep; the limit is %d", d, job.MaxDepth)
+	if d := s.Payload.Depth(); d > job.MaxJSONDepth {
+		bad("/payload", "is nested %d levels deep; the limit is %d", d, job.MaxJSONDepth)
 	}
 	if s.Priority < 0 || s.Priority > job.MaxPriority {
 		bad("/priority", "is %d; it must be 0 to %d", s.Priority, job.MaxPriority)
@@ -55,11 +55,11 @@ func ValidateSpec(s *job.Spec) []job.FieldError {
 	if s.MaxAttempts < 1 || s.MaxAttempts > job.MaxAttempts {
 		bad("/max_attempts", "is %d; it must be 1 to %d", s.MaxAttempts, job.MaxAttempts)
 	}
-	duration := func(pointer string, d, least job.Duration) {
+	duration := func(pointer string, d, minimum job.Duration) {
 		switch {
 		case d == 0:
-		case d < least:
-			bad(pointer, "is %s; it must be at least %s", d, least)
+		case d < minimum:
+			bad(pointer, "is %s; it must be at least %s", d, minimum)
 		case d > job.MaxDuration:
 			bad(pointer, "is longer than a hundred years")
 		}
@@ -87,8 +87,8 @@ func ValidateSpec(s *job.Spec) []job.FieldError {
 	if s.ExpiresAt != 0 && s.RunAt != 0 && s.ExpiresAt <= s.RunAt {
 		bad("/expires_in", "ends before the job may run")
 	}
-	if _, wrong := ParsePlacement(s.Placement); wrong != "" {
-		bad("/placement", "%s", wrong)
+	if _, problem := ParsePlacement(s.Placement); problem != "" {
+		bad("/placement", "%s", problem)
 	}
 	errs = append(errs, ValidateTags(s.Tags)...)
 	errs = append(errs, ValidateLabels("/metadata", s.Metadata)...)
@@ -112,8 +112,8 @@ func ValidateTags(tags []string) []job.FieldError {
 		return []job.FieldError{{Pointer: "/tags", Detail: fmt.Sprintf("has %d entries; the limit is %d", len(tags), job.MaxTags)}}
 	}
 	for i, t := range tags {
-		if t == "" || len(t) > job.MaxTag || !isPrintable(t) || strings.ContainsAny(t, ",|") || strings.TrimSpace(t) != t { // no filter could name it
-			return []job.FieldError{{Pointer: fmt.Sprintf("/tags/%d", i), Detail: fmt.Sprintf("must be 1 to %d printable bytes without comma or bar, and without blanks around them", job.MaxTag)}}
+		if t == "" || len(t) > job.MaxTagBytes || !isPrintable(t) || strings.ContainsAny(t, ",|") || strings.TrimSpace(t) != t { // no filter could name it
+			return []job.FieldError{{Pointer: fmt.Sprintf("/tags/%d", i), Detail: fmt.Sprintf("must be 1 to %d printable bytes without comma or bar, and without blanks around them", job.MaxTagBytes)}}
 		}
 	}
 	return nil
@@ -125,11 +125,11 @@ func ValidateLabels(pointer string, labels job.Labels) []job.FieldError {
 		return []job.FieldError{{Pointer: pointer, Detail: fmt.Sprintf("has %d entries; the limit is %d", len(labels), job.MaxLabels)}}
 	}
 	for _, l := range labels {
-		if l.Key == "" || len(l.Key) > job.MaxLabelKey || !isPrintable(l.Key) {
-			return []job.FieldError{{Pointer: pointer, Detail: fmt.Sprintf("key %q must be 1 to %d printable bytes", textutil.Truncate(l.Key, maxQuotedBytes), job.MaxLabelKey)}}
+		if l.Key == "" || len(l.Key) > job.MaxLabelKeyBytes || !isPrintable(l.Key) {
+			return []job.FieldError{{Pointer: pointer, Detail: fmt.Sprintf("key %q must be 1 to %d printable bytes", textutil.Truncate(l.Key, maxQuotedBytes), job.MaxLabelKeyBytes)}}
 		}
-		if len(l.Value) > job.MaxLabelValue || !utf8.ValidString(l.Value) {
-			return []job.FieldError{{Pointer: pointer + "/" + l.Key, Detail: fmt.Sprintf("must be at most %d bytes of UTF-8", job.MaxLabelValue)}}
+		if len(l.Value) > job.MaxLabelValueBytes || !utf8.ValidString(l.Value) {
+			return []job.FieldError{{Pointer: pointer + "/" + l.Key, Detail: fmt.Sprintf("must be at most %d bytes of UTF-8", job.MaxLabelValueBytes)}}
 		}
 	}
 	return nil
@@ -141,8 +141,8 @@ func ValidateNamespace(s string) string {
 	switch {
 	case s == "":
 		return "is required"
-	case len(s) > job.MaxNamespace:
-		return fmt.Sprintf("is %d bytes long; the limit is %d", len(s), job.MaxNamespace)
+	case len(s) > job.MaxNamespaceBytes:
+		return fmt.Sprintf("is %d bytes long; the limit is %d", len(s), job.MaxNamespaceBytes)
 	case s[0] == '-' || s[len(s)-1] == '-':
 		return "begins or ends with a hyphen"
 	}
@@ -156,7 +156,7 @@ func ValidateNamespace(s string) string {
 
 // ValidateStepName says in a clause why a text can't be the name of a step, "" when it can.
 func ValidateStepName(name string) string {
-	if name == "" || len(name) > job.MaxName || !utf8.ValidString(name) {
+	if name == "" || len(name) > job.MaxNameBytes || !utf8.ValidString(name) {
 		return "must have 1 to 200 bytes of text"
 	}
 	return ""
@@ -234,13 +234,13 @@ func validateDeduplication(s *job.Spec) (errs []job.FieldError) {
 			return errs
 		}
 		name, key, wait = "/collect", c.Key, c.Wait
-		if c.Max < 2 || c.Max > job.MaxCollect {
-			bad("/collect/max", "is %d; it must be 2 to %d", c.Max, job.MaxCollect)
+		if c.Max < 2 || c.Max > job.MaxCollectedPayloads {
+			bad("/collect/max", "is %d; it must be 2 to %d", c.Max, job.MaxCollectedPayloads)
 		}
 		switch {
 		case len(s.PayloadBytes) > 0:
 			bad("/payload_bytes", "can't be collected: a list of payloads is JSON")
-		case len(s.Payload) > job.MaxPayload-2 || s.Payload.Depth() >= job.MaxDepth:
+		case len(s.Payload) > job.MaxPayloadBytes-2 || s.Payload.Depth() >= job.MaxJSONDepth:
 			bad("/payload", "can't be collected: in a list it would be larger or deeper nested than a payload can be")
 		}
 	}
@@ -263,11 +263,11 @@ func validateDeduplication(s *job.Spec) (errs []job.FieldError) {
 }
 
 func validateUnique(u *job.Unique, bad func(pointer, format string, args ...any)) {
-	if len(u.By) > job.MaxUniqueBy {
-		bad("/unique/by", "has %d entries; the limit is %d", len(u.By), job.MaxUniqueBy)
+	if len(u.By) > job.MaxUniqueByFields {
+		bad("/unique/by", "has %d entries; the limit is %d", len(u.By), job.MaxUniqueByFields)
 	}
 	for i, part := range u.By {
-		if !slices.Contains(UniqueParts(), part) && (part == "" || part[0] != '/' || len(part) > job.MaxPointer || !isPrintable(part)) {
+		if !slices.Contains(UniqueParts(), part) && (part == "" || part[0] != '/' || len(part) > job.MaxJSONPointerBytes || !isPrintable(part)) {
 			bad(fmt.Sprintf("/unique/by/%d", i), "is %q; it must be %s, or a JSON pointer into the payload such as /customer/id", textutil.Truncate(part, maxQuotedBytes), strings.Join(UniqueParts(), ", "))
 			break
 		}

@@ -27,14 +27,14 @@ func TestSpecValidate(t *testing.T) {
 		{"the smallest job", func(*job.Spec) {}, ""},
 		{"no type", func(s *job.Spec) { s.Type = "" }, "/type"},
 		{"a type with a space", func(s *job.Spec) { s.Type = "send mail" }, "/type"},
-		{"a type that is too long", func(s *job.Spec) { s.Type = strings.Repeat("x", job.MaxName+1) }, "/type"},
+		{"a type that is too long", func(s *job.Spec) { s.Type = strings.Repeat("x", job.MaxNameBytes+1) }, "/type"},
 		{"a queue with a slash is fine", func(s *job.Spec) { s.Queue = "team/a" }, ""},
 		{"a queue with a newline", func(s *job.Spec) { s.Queue = "a\nb" }, "/queue"},
 		{"both payloads", func(s *job.Spec) { s.Payload, s.PayloadBytes = job.JSON("1"), []byte{1} }, "/payload_bytes"},
-		{"a payload at the limit", func(s *job.Spec) { s.PayloadBytes = make([]byte, job.MaxPayload) }, ""},
-		{"a payload over the limit", func(s *job.Spec) { s.PayloadBytes = make([]byte, job.MaxPayload+1) }, "/payload"},
-		{"a payload at the depth limit", func(s *job.Spec) { s.Payload = nestedJSON(job.MaxDepth) }, ""},
-		{"a payload too deep", func(s *job.Spec) { s.Payload = nestedJSON(job.MaxDepth + 1) }, "/payload"},
+		{"a payload at the limit", func(s *job.Spec) { s.PayloadBytes = make([]byte, job.MaxPayloadBytes) }, ""},
+		{"a payload over the limit", func(s *job.Spec) { s.PayloadBytes = make([]byte, job.MaxPayloadBytes+1) }, "/payload"},
+		{"a payload at the depth limit", func(s *job.Spec) { s.Payload = nestedJSON(job.MaxJSONDepth) }, ""},
+		{"a payload too deep", func(s *job.Spec) { s.Payload = nestedJSON(job.MaxJSONDepth + 1) }, "/payload"},
 		{"brackets in strings don't count", func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat(`[\"`, 200) + `"`) }, ""},
 		{"priority below", func(s *job.Spec) { s.Priority = -1 }, "/priority"},
 		{"priority above", func(s *job.Spec) { s.Priority = 10 }, "/priority"},
@@ -54,7 +54,7 @@ func TestSpecValidate(t *testing.T) {
 		{"a tag that ends with a blank", func(s *job.Spec) { s.Tags = []string{"o k", "a "} }, "/tags/1"},
 		{"a tag with a comma", func(s *job.Spec) { s.Tags = []string{"ok", "a,b"} }, "/tags/1"},
 		{"ten thousand labels", func(s *job.Spec) { s.Metadata = many(10_000) }, "/metadata"},
-		{"a label value that is too long", func(s *job.Spec) { s.Metadata = job.Labels{{"k", strings.Repeat("x", job.MaxLabelValue+1)}} }, "/metadata/k"},
+		{"a label value that is too long", func(s *job.Spec) { s.Metadata = job.Labels{{"k", strings.Repeat("x", job.MaxLabelValueBytes+1)}} }, "/metadata/k"},
 		{"a label without a key", func(s *job.Spec) { s.Metadata = job.Labels{{"", "x"}} }, "/metadata"},
 		{"a key with invalid UTF-8", func(s *job.Spec) { s.IdempotencyKey = "\xff" }, "/idempotency_key"},
 		{"a correlation id with a newline", func(s *job.Spec) { s.CorrelationID = "a\nb" }, "/correlation_id"},
@@ -85,12 +85,12 @@ func nestedJSON(levels int) job.JSON {
 }
 
 func TestValidateNamespace(t *testing.T) {
-	for _, good := range []string{"a", "team-a", "0", job.DefaultNamespace, strings.Repeat("a", job.MaxNamespace)} {
-		if wrong := ValidateNamespace(good); wrong != "" {
-			t.Errorf("%q %s", good, wrong)
+	for _, good := range []string{"a", "team-a", "0", job.DefaultNamespace, strings.Repeat("a", job.MaxNamespaceBytes)} {
+		if problem := ValidateNamespace(good); problem != "" {
+			t.Errorf("%q %s", good, problem)
 		}
 	}
-	for _, bad := range []string{"", "-", "a-", "A", "a.b", "a/b", "a~b", "a b", "ä", strings.Repeat("a", job.MaxNamespace+1)} {
+	for _, bad := range []string{"", "-", "a-", "A", "a.b", "a/b", "a~b", "a b", "ä", strings.Repeat("a", job.MaxNamespaceBytes+1)} {
 		if ValidateNamespace(bad) == "" {
 			t.Errorf("%q is taken", bad)
 		}

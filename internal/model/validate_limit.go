@@ -14,8 +14,8 @@ func ValidateLimitKey(s string) string {
 	switch {
 	case s == "":
 		return "is required"
-	case len(s) > job.MaxLimitKey:
-		return fmt.Sprintf("is %d bytes long; the limit is %d", len(s), job.MaxLimitKey)
+	case len(s) > job.MaxLimitKeyBytes:
+		return fmt.Sprintf("is %d bytes long; the limit is %d", len(s), job.MaxLimitKeyBytes)
 	case s == "." || s == "..", !utf8.ValidString(s), !isPrintable(s):
 		return "must be printable text, and neither . nor .."
 	case strings.ContainsRune(s, '*'):
@@ -30,19 +30,19 @@ func ValidateLimit(l *job.Limit) []job.FieldError {
 	bad := func(pointer, format string, args ...any) {
 		errs = append(errs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
 	}
-	if prefix, pattern := l.Pattern(); !pattern || prefix != "" {
-		if wrong := ValidateLimitKey(prefix); wrong != "" {
-			bad("/key", "%s", wrong)
+	if prefix, pattern := l.PatternPrefix(); !pattern || prefix != "" {
+		if problem := ValidateLimitKey(prefix); problem != "" {
+			bad("/key", "%s", problem)
 		}
 	}
-	if len(l.Description) > job.MaxDescription {
-		bad("/description", "is %d bytes long; the limit is %d", len(l.Description), job.MaxDescription)
+	if len(l.Description) > job.MaxDescriptionBytes {
+		bad("/description", "is %d bytes long; the limit is %d", len(l.Description), job.MaxDescriptionBytes)
 	}
-	if l.Concurrency < 0 || l.Concurrency > job.MaxUnits {
-		bad("/concurrency", "is %d; it must be 1 to %d", l.Concurrency, job.MaxUnits)
+	if l.Concurrency < 0 || l.Concurrency > job.MaxLimitUnits {
+		bad("/concurrency", "is %d; it must be 1 to %d", l.Concurrency, job.MaxLimitUnits)
 	}
-	if l.Weight < 0 || l.Weight > job.MaxWeight {
-		bad("/weight", "is %d; it must be 1 to %d", l.Weight, job.MaxWeight)
+	if l.Weight < 0 || l.Weight > job.MaxFairnessWeight {
+		bad("/weight", "is %d; it must be 1 to %d", l.Weight, job.MaxFairnessWeight)
 	}
 	if l.Rate != nil {
 		errs = append(errs, validateRateLimit(*l.Rate, "/rate")...)
@@ -55,15 +55,15 @@ func validateRateLimit(p job.RateLimit, at string) (errs []job.FieldError) {
 		errs = append(errs, job.FieldError{Pointer: at + field, Detail: fmt.Sprintf(format, args...)})
 	}
 	switch {
-	case p.N < 1 || p.N > job.MaxUnits:
-		bad("/n", "is %d; it must be 1 to %d", p.N, job.MaxUnits)
+	case p.N < 1 || p.N > job.MaxLimitUnits:
+		bad("/n", "is %d; it must be 1 to %d", p.N, job.MaxLimitUnits)
 	case p.Per < job.Millisecond || p.Per > job.MaxDuration:
 		bad("/per", "must be a duration from 1ms to a hundred years")
 	case int64(p.N) > int64(p.Per)*job.MaxRatePerSecond/int64(job.Second):
 		bad("/n", "is %d every %s; the limit is %d a second", p.N, p.Per, job.MaxRatePerSecond)
 	}
-	if p.Burst < 0 || p.Burst > job.MaxUnits {
-		bad("/burst", "is %d; it must be 1 to %d", p.Burst, job.MaxUnits)
+	if p.Burst < 0 || p.Burst > job.MaxLimitUnits {
+		bad("/burst", "is %d; it must be 1 to %d", p.Burst, job.MaxLimitUnits)
 	}
 	return errs
 }
@@ -77,7 +77,7 @@ func validateLimitKeys(s *job.Spec) []job.FieldError {
 	bad := func(pointer, format string, args ...any) {
 		errs = append(errs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
 	}
-	keys := func(field string, n int, key func(int) (key, from string, units int, full job.WhenFull), most job.WhenFull) {
+	keys := func(field string, n int, key func(int) (key, from string, units int, full job.WhenFull), maxWhenFull job.WhenFull) {
 		if n > job.MaxLimitKeysPerJob {
 			bad("/"+field, "has %d entries; the limit is %d", n, job.MaxLimitKeysPerJob)
 			return
@@ -86,28 +86,28 @@ func validateLimitKeys(s *job.Spec) []job.FieldError {
 		for i := range n {
 			k, from, units, full := key(i)
 			at := fmt.Sprintf("/%s/%d", field, i)
-			if len(from) > job.MaxKeyFrom {
-				bad(at+"/key_from", "is %d bytes long; the limit is %d", len(from), job.MaxKeyFrom)
+			if len(from) > job.MaxKeyExpressionBytes {
+				bad(at+"/key_from", "is %d bytes long; the limit is %d", len(from), job.MaxKeyExpressionBytes)
 			}
-			if wrong := ValidateLimitKey(k); wrong != "" && (k != "" || from == "") {
-				bad(at+"/key", "%s", wrong)
+			if problem := ValidateLimitKey(k); problem != "" && (k != "" || from == "") {
+				bad(at+"/key", "%s", problem)
 			}
 			if seen[k] {
 				bad(at+"/key", "is there twice")
 			}
 			seen[k] = k != ""
-			if units < 0 || units > job.MaxUnits {
-				bad(at+"/units", "is %d; it must be 1 to %d", units, job.MaxUnits)
+			if units < 0 || units > job.MaxLimitUnits {
+				bad(at+"/units", "is %d; it must be 1 to %d", units, job.MaxLimitUnits)
 			}
-			if full > most {
+			if full > maxWhenFull {
 				bad(at+"/when_full", "can't be %s here", full)
 			}
 		}
 	}
 	keys("concurrency", len(s.Concurrency), func(i int) (string, string, int, job.WhenFull) {
 		c := &s.Concurrency[i]
-		if c.Limit < 0 || c.Limit > job.MaxUnits {
-			bad(fmt.Sprintf("/concurrency/%d/limit", i), "is %d; it must be 1 to %d", c.Limit, job.MaxUnits)
+		if c.Limit < 0 || c.Limit > job.MaxLimitUnits {
+			bad(fmt.Sprintf("/concurrency/%d/limit", i), "is %d; it must be 1 to %d", c.Limit, job.MaxLimitUnits)
 		}
 		return c.Key, c.KeyFrom, c.Units, c.WhenFull
 	}, job.KeepNewest)
@@ -119,8 +119,8 @@ func validateLimitKeys(s *job.Spec) []job.FieldError {
 		return r.Key, r.KeyFrom, r.Units, r.WhenFull
 	}, job.DropWhenFull)
 	if s.FairnessKey != "" {
-		if wrong := ValidateLimitKey(s.FairnessKey); wrong != "" {
-			bad("/fairness_key", "%s", wrong)
+		if problem := ValidateLimitKey(s.FairnessKey); problem != "" {
+			bad("/fairness_key", "%s", problem)
 		}
 	}
 	return errs

@@ -11,8 +11,8 @@ import (
 // ValidateBatchSpec returns the validation errors of a batch definition, including its callbacks.
 func ValidateBatchSpec(s *job.BatchSpec) []job.FieldError {
 	var errs []job.FieldError
-	if n := len(s.Description); n > job.MaxDescription {
-		errs = append(errs, job.FieldError{Pointer: "/description", Detail: fmt.Sprintf("is %d bytes long; the limit is %d", n, job.MaxDescription)})
+	if n := len(s.Description); n > job.MaxDescriptionBytes {
+		errs = append(errs, job.FieldError{Pointer: "/description", Detail: fmt.Sprintf("is %d bytes long; the limit is %d", n, job.MaxDescriptionBytes)})
 	}
 	if !isPrintable(strings.ReplaceAll(s.Description, "\n", "")) {
 		errs = append(errs, job.FieldError{Pointer: "/description", Detail: "has a control character other than the line end"})
@@ -22,8 +22,8 @@ func ValidateBatchSpec(s *job.BatchSpec) []job.FieldError {
 	errs = append(errs, validateCallback(s.OnSuccess, "/on_success")...)
 	errs = append(errs, validateCallback(s.OnFailure, "/on_failure")...)
 	errs = append(errs, validateCallback(s.OnComplete, "/on_complete")...)
-	if n := s.Msgsize(); n > job.MaxBatchSpec {
-		errs = append(errs, job.FieldError{Detail: fmt.Sprintf("has %d bytes besides its jobs; the limit is %d, so keep the payloads of callbacks small", n, job.MaxBatchSpec)})
+	if n := s.Msgsize(); n > job.MaxBatchSpecBytes {
+		errs = append(errs, job.FieldError{Detail: fmt.Sprintf("has %d bytes besides its jobs; the limit is %d, so keep the payloads of callbacks small", n, job.MaxBatchSpecBytes)})
 	}
 	return errs
 }
@@ -64,16 +64,16 @@ func ValidateTypeSpec(s *job.TypeSpec) []job.FieldError {
 	bad := func(pointer, format string, args ...any) {
 		errs = append(errs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
 	}
-	if n := len(s.Description); n > job.MaxDescription {
-		bad("/description", "is %d bytes long; the limit is %d", n, job.MaxDescription)
+	if n := len(s.Description); n > job.MaxDescriptionBytes {
+		bad("/description", "is %d bytes long; the limit is %d", n, job.MaxDescriptionBytes)
 	}
 	if !isPrintable(strings.ReplaceAll(s.Description, "\n", "")) {
 		bad("/description", "has a control character other than the line end")
 	}
-	if n := len(s.Schema); n > job.MaxSchema {
-		bad("/schema", "is %d bytes; the limit is %d", n, job.MaxSchema)
-	} else if d := s.Schema.Depth(); d > job.MaxDepth {
-		bad("/schema", "is nested %d levels deep; the limit is %d", d, job.MaxDepth)
+	if n := len(s.Schema); n > job.MaxSchemaBytes {
+		bad("/schema", "is %d bytes; the limit is %d", n, job.MaxSchemaBytes)
+	} else if d := s.Schema.Depth(); d > job.MaxJSONDepth {
+		bad("/schema", "is nested %d levels deep; the limit is %d", d, job.MaxJSONDepth)
 	}
 	probe := job.Spec{Type: "x"}
 	NormalizeSpec(&probe)
@@ -124,12 +124,12 @@ func ValidateRetention(r *job.Retention, pointer string) (errs []job.FieldError)
 // "" when it can.
 func ValidateTwinState(state job.JSON) string {
 	switch {
-	case len(state) > job.MaxTwin:
-		return fmt.Sprintf("has %d bytes; the limit is %d", len(state), job.MaxTwin)
+	case len(state) > job.MaxTwinStateBytes:
+		return fmt.Sprintf("has %d bytes; the limit is %d", len(state), job.MaxTwinStateBytes)
 	case !state.Valid() || bytes.TrimSpace(state)[0] != '{':
 		return "is not a JSON object"
-	case state.Depth() > job.MaxDepth:
-		return fmt.Sprintf("is nested more than %d levels deep", job.MaxDepth)
+	case state.Depth() > job.MaxJSONDepth:
+		return fmt.Sprintf("is nested more than %d levels deep", job.MaxJSONDepth)
 	}
 	return ""
 }

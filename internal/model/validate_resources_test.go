@@ -30,7 +30,7 @@ func TestBatchSpecValidate(t *testing.T) {
 			OnSuccess: callback(func(x *job.Template) { x.Unique = &job.Unique{} }), OnFailure: callback(func(x *job.Template) { x.Debounce = &job.Debounce{Wait: 1} }),
 			OnComplete: callback(func(x *job.Template) { x.DependsOn = &job.DependsOn{Jobs: []job.ID{1}} }),
 		}, "/on_success/unique /on_failure/debounce /on_complete/depends_on"},
-		{"too large", job.BatchSpec{OnComplete: callback(func(x *job.Template) { x.PayloadBytes = make([]byte, job.MaxBatchSpec) })}, ""},
+		{"too large", job.BatchSpec{OnComplete: callback(func(x *job.Template) { x.PayloadBytes = make([]byte, job.MaxBatchSpecBytes) })}, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var pointers []string
@@ -53,21 +53,21 @@ func TestTypeSpecValidate(t *testing.T) {
 		Description: "two\nlines", Schema: job.JSON(`{}`), Defaults: &job.Defaults{Queue: "mail", Priority: new(9), Timeout: job.Second},
 		Errors: []job.ErrorPolicy{{Match: "*", Action: job.ErrorRetry, Delay: job.Day}}, Retention: &job.Retention{Failed: job.Day},
 	}
-	if faults := ValidateTypeSpec(&good); len(faults) > 0 {
-		t.Errorf("a good one: %v", faults)
+	if fieldErrs := ValidateTypeSpec(&good); len(fieldErrs) > 0 {
+		t.Errorf("a good one: %v", fieldErrs)
 	}
 	bad := job.TypeSpec{
-		Description: "\a", Schema: job.JSON(strings.Repeat("[", job.MaxDepth+1)), Defaults: &job.Defaults{Priority: new(10), Lease: job.Second},
+		Description: "\a", Schema: job.JSON(strings.Repeat("[", job.MaxJSONDepth+1)), Defaults: &job.Defaults{Priority: new(10), Lease: job.Second},
 		Errors: []job.ErrorPolicy{{}, {Match: "a", Action: job.ErrorFail, Delay: 1}}, Retention: &job.Retention{Failed: job.MaxDuration + 1},
 	}
 	want := []string{"/description", "/schema", "/defaults/priority", "/defaults/lease", "/errors/0/match", "/errors/0/do", "/errors/1/delay", "/retention/failed"}
-	faults := ValidateTypeSpec(&bad)
-	for i, f := range faults {
+	fieldErrs := ValidateTypeSpec(&bad)
+	for i, f := range fieldErrs {
 		if i >= len(want) || f.Pointer != want[i] {
 			t.Errorf("fault %d is %v", i, f)
 		}
 	}
-	if len(faults) != len(want) {
-		t.Errorf("%d faults, want %d", len(faults), len(want))
+	if len(fieldErrs) != len(want) {
+		t.Errorf("%d faults, want %d", len(fieldErrs), len(want))
 	}
 }

@@ -33,8 +33,8 @@ func ValidateScheduleSpec(s *job.ScheduleSpec) []job.FieldError {
 	bad := func(pointer, format string, args ...any) {
 		errs = append(errs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
 	}
-	if n := len(s.Description); n > job.MaxDescription {
-		bad("/description", "is %d bytes long; the limit is %d", n, job.MaxDescription)
+	if n := len(s.Description); n > job.MaxDescriptionBytes {
+		bad("/description", "is %d bytes long; the limit is %d", n, job.MaxDescriptionBytes)
 	}
 	// It may have several lines; in YAML even one ends with a line end after "|" or ">".
 	if !isPrintable(strings.ReplaceAll(s.Description, "\n", "")) {
@@ -49,8 +49,8 @@ func ValidateScheduleSpec(s *job.ScheduleSpec) []job.FieldError {
 	lists := map[string][]string{"/expressions": s.Expressions, "/exclude": s.Exclude}
 	for _, pointer := range []string{"/expressions", "/exclude"} {
 		for i, x := range lists[pointer] {
-			if len(x) > job.MaxExpression {
-				bad(fmt.Sprintf("%s/%d", pointer, i), "is %d bytes long; the limit is %d", len(x), job.MaxExpression)
+			if len(x) > job.MaxExpressionBytes {
+				bad(fmt.Sprintf("%s/%d", pointer, i), "is %d bytes long; the limit is %d", len(x), job.MaxExpressionBytes)
 			}
 		}
 	}
@@ -63,8 +63,8 @@ func ValidateScheduleSpec(s *job.ScheduleSpec) []job.FieldError {
 	if w := s.CatchUp.Window; w < job.Second || w > job.MaxDuration {
 		bad("/catch_up/window", "is %s; it must be 1s to a hundred years", w)
 	}
-	if m := s.CatchUp.Max; m < 1 || m > job.MaxCatchUp {
-		bad("/catch_up/max", "is %d; it must be 1 to %d", m, job.MaxCatchUp)
+	if m := s.CatchUp.Max; m < 1 || m > job.MaxCatchUpTicks {
+		bad("/catch_up/max", "is %d; it must be 1 to %d", m, job.MaxCatchUpTicks)
 	}
 	if s.Agent != "" {
 		errs = append(errs, validateLocalSchedule(s)...)
@@ -89,8 +89,8 @@ func validateLocalSchedule(s *job.ScheduleSpec) []job.FieldError {
 	}
 	own := *s
 	own.Template.Spec = TemplateSpec(&s.Template, nil) // without what is only its type's
-	if text, _ := json.Marshal(&own); len(text) > job.MaxLocalSize {
-		errs = append(errs, job.FieldError{Pointer: "/template", Detail: fmt.Sprintf("makes the definition %d bytes long; with agent the limit is %d", len(text), job.MaxLocalSize)})
+	if text, _ := json.Marshal(&own); len(text) > job.MaxLocalScheduleBytes {
+		errs = append(errs, job.FieldError{Pointer: "/template", Detail: fmt.Sprintf("makes the definition %d bytes long; with agent the limit is %d", len(text), job.MaxLocalScheduleBytes)})
 	}
 	t := &own.Template
 	for _, x := range []struct {

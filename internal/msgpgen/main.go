@@ -52,27 +52,27 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(output, []byte(omitEmpty(string(code))), 0o600)
+	return os.WriteFile(output, []byte(rewriteOmitEmpty(string(code))), 0o600)
 }
 
 var (
-	// omitCheck matches the condition under which an encoder omits a pointer, slice or map.
-	omitCheck = regexp.MustCompile(`if (\S+) == nil( \{\s+zb\d+Len--)`)
-	// pointerCheck matches code that msgp only generates for pointers.
-	pointerCheck = regexp.MustCompile(`if (\S+) == nil \{\s+o = msgp\.AppendNil\(o\)`)
+	// omitCheckPattern matches the condition under which an encoder omits a pointer, slice or map.
+	omitCheckPattern = regexp.MustCompile(`if (\S+) == nil( \{\s+zb\d+Len--)`)
+	// pointerCheckPattern matches code that msgp only generates for pointers.
+	pointerCheckPattern = regexp.MustCompile(`if (\S+) == nil \{\s+o = msgp\.AppendNil\(o\)`)
 )
 
-// omitEmpty rewrites generated code to omit slices and maps by length. Pointers keep the nil check.
-func omitEmpty(code string) string {
+// rewriteOmitEmpty rewrites generated code to omit slices and maps by length. Pointers keep the nil check.
+func rewriteOmitEmpty(code string) string {
 	const separator = "\nfunc "
 	funcs := strings.Split(code, separator)
 	for i, body := range funcs {
 		pointers := map[string]bool{}
-		for _, m := range pointerCheck.FindAllStringSubmatch(body, -1) {
+		for _, m := range pointerCheckPattern.FindAllStringSubmatch(body, -1) {
 			pointers[m[1]] = true
 		}
-		funcs[i] = omitCheck.ReplaceAllStringFunc(body, func(check string) string {
-			m := omitCheck.FindStringSubmatch(check)
+		funcs[i] = omitCheckPattern.ReplaceAllStringFunc(body, func(check string) string {
+			m := omitCheckPattern.FindStringSubmatch(check)
 			if pointers[m[1]] {
 				return check
 			}

@@ -38,8 +38,8 @@ func Session(s string) slog.Attr { return slog.String("session", s) }
 // Node is the id of a node.
 func Node(id string) slog.Attr { return slog.String("node", id) }
 
-// Index is a log index.
-func Index(i uint64) slog.Attr { return slog.Uint64("index", i) }
+// LogIndex is a log index.
+func LogIndex(i uint64) slog.Attr { return slog.Uint64("index", i) }
 
 // Term is a leadership term.
 func Term(t uint64) slog.Attr { return slog.Uint64("term", t) }
@@ -56,8 +56,8 @@ func Count(n int) slog.Attr { return slog.Int("count", n) }
 // Bytes is a size.
 func Bytes(n int64) slog.Attr { return slog.Int64("bytes", n) }
 
-// Took is how long something lasted.
-func Took(d time.Duration) slog.Attr { return slog.Duration("took", d) }
+// Elapsed is how long something lasted.
+func Elapsed(d time.Duration) slog.Attr { return slog.Duration("took", d) }
 
 // Err is the error.
 func Err(err error) slog.Attr { return slog.Any("error", err) }
@@ -77,8 +77,8 @@ func Leader(id string) slog.Attr { return slog.String("leader", id) }
 // Cluster is the id of a cluster.
 func Cluster(id string) slog.Attr { return slog.String("cluster", id) }
 
-// Schema is a version of the database's schema.
-func Schema(v int) slog.Attr { return slog.Int("schema", v) }
+// SchemaVersion is a version of the database's schema.
+func SchemaVersion(v int) slog.Attr { return slog.Int("schema", v) }
 
 // Previous is a value before it changed.
 func Previous(s string) slog.Attr { return slog.String("was", s) }
@@ -89,14 +89,14 @@ func Draining(on bool) slog.Attr { return slog.Bool("draining", on) }
 // Stacks are those of all goroutines.
 func Stacks(s string) slog.Attr { return slog.String("stacks", s) }
 
-// Token is the name of a token, never the token.
-func Token(name string) slog.Attr { return slog.String("token", name) }
+// TokenName is the name of a token, never the token.
+func TokenName(name string) slog.Attr { return slog.String("token", name) }
 
-// Tokens are the names of all tokens in force.
-func Tokens(names []string) slog.Attr { return slog.Any("tokens", names) }
+// TokenNames are the names of all tokens in force.
+func TokenNames(names []string) slog.Attr { return slog.Any("tokens", names) }
 
-// Pin is the hash of a certificate's key.
-func Pin(p string) slog.Attr { return slog.String("pin", p) }
+// CertificatePin is the hash of a certificate's key.
+func CertificatePin(p string) slog.Attr { return slog.String("pin", p) }
 
 // Expires is when a certificate does.
 func Expires(t time.Time) slog.Attr { return slog.Time("expires", t) }

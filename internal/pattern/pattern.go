@@ -10,17 +10,17 @@ import (
 	"github.com/orrery-io/orrery/internal/budget"
 )
 
-// MaxSize is the maximum number of instructions in a compiled pattern.
-const MaxSize = 5000
+// MaxInstructions is the maximum number of instructions in a compiled pattern.
+const MaxInstructions = 5000
 
-// ErrTooLarge is returned for a pattern that exceeds MaxSize or the budget.
+// ErrTooLarge is returned for a pattern that exceeds MaxInstructions or the budget.
 var ErrTooLarge = errors.New("it is too large; use smaller repetition counts and fewer Unicode classes")
 
 // Pattern is a compiled regular expression. It is safe for concurrent use.
 type Pattern struct {
-	re   *regexp.Regexp
-	text string
-	size int
+	re           *regexp.Regexp
+	text         string
+	instructions int
 }
 
 // MatchString reports whether s contains a match of the pattern.
@@ -39,7 +39,7 @@ func Compile(text string, b *budget.Budget) (*Pattern, error) {
 		return nil, err
 	}
 	size, ranges := programSize(parsed)
-	if size > MaxSize || !b.Spend(10*size+ranges) {
+	if size > MaxInstructions || !b.Spend(10*size+ranges) {
 		return nil, ErrTooLarge
 	}
 	// The empty group keeps package regexp from building a one-pass program for an anchored pattern.
@@ -52,13 +52,13 @@ func Compile(text string, b *budget.Budget) (*Pattern, error) {
 }
 
 // MatchCost returns the worst-case number of steps needed to match a string of n bytes.
-func (p *Pattern) MatchCost(n int) int { return 1 + (n+1)*p.size/6 }
+func (p *Pattern) MatchCost(n int) int { return 1 + (n+1)*p.instructions/6 }
 
 // parseCost estimates the cost of parsing from the text alone. Each Unicode class copies and sorts
 // a table, and a case-insensitive range is folded one code point at a time.
 func parseCost(text string) int {
 	cost := 50 + 10*len(text) + 3000*(strings.Count(text, `\p`)+strings.Count(text, `\P`))
-	if !caseInsensitive.MatchString(text) {
+	if !caseInsensitiveFlagPattern.MatchString(text) {
 		return cost
 	}
 	for rest, ok := text, true; ok; {
@@ -74,7 +74,7 @@ func parseCost(text string) int {
 	return cost
 }
 
-var caseInsensitive = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
+var caseInsensitiveFlagPattern = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
 
 // programSize returns an upper bound of the number of instructions, and of the character ranges in
 // them, after repetitions are expanded. The parser limits the product of nested counts to 1000.

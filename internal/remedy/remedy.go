@@ -23,8 +23,8 @@ func RecoverCommand(dataDir string) string {
 	return "`orrery cluster recover --data " + dataDir + "`"
 }
 
-// RecoverAlone is the advice for a single node that cannot start although its database is intact.
-func RecoverAlone(dataDir string) string {
+// RecoverStandalone is the advice for a single node that cannot start although its database is intact.
+func RecoverStandalone(dataDir string) string {
 	return "run " + RecoverCommand(dataDir) + " to continue from the database; it reports what may be missing and deletes nothing"
 }
 

@@ -13,8 +13,8 @@ import (
 // A handler must decode the same values that the schema validated. JSON decoders disagree about
 // duplicate keys, and some match keys case-insensitively, so both kinds of key are rejected.
 
-// duplicateKey reports the first key that appears twice in one object.
-func duplicateKey(value []byte) []FieldError {
+// checkDuplicateKeys reports the first key that appears twice in one object.
+func checkDuplicateKeys(value []byte) []FieldError {
 	err := jsontext.NewDecoder(bytes.NewBuffer(value), jsontext.AllowInvalidUTF8(true)).SkipValue()
 	if e, ok := errors.AsType[*jsontext.SyntacticError](err); ok && errors.Is(err, jsontext.ErrDuplicateName) {
 		return []FieldError{{string(e.JSONPointer), "appears twice; remove the duplicate key"}}
@@ -25,17 +25,17 @@ func duplicateKey(value []byte) []FieldError {
 // propertyNames are the property names that one subschema mentions.
 type propertyNames struct {
 	exact map[string]bool
-	// byFold maps the case-folded form of a name to the name.
-	byFold map[string]string
-	// longest is the length of the longest name, in bytes.
-	longest int
+	// byFoldedCase maps the case-folded form of a name to the name.
+	byFoldedCase map[string]string
+	// maxLength is the length of the longest name, in bytes.
+	maxLength int
 }
 
 func propertyNamesOf(x *jsonschema.Schema) propertyNames {
-	n := propertyNames{exact: map[string]bool{}, byFold: map[string]string{}}
+	n := propertyNames{exact: map[string]bool{}, byFoldedCase: map[string]string{}}
 	add := func(name string) {
-		n.exact[name], n.longest = true, max(n.longest, len(name))
-		n.byFold[foldCase(name)] = max(n.byFold[foldCase(name)], name)
+		n.exact[name], n.maxLength = true, max(n.maxLength, len(name))
+		n.byFoldedCase[foldCase(name)] = max(n.byFoldedCase[foldCase(name)], name)
 	}
 	for name := range x.Properties {
 		add(name)
@@ -48,19 +48,19 @@ func propertyNamesOf(x *jsonschema.Schema) propertyNames {
 
 func foldCase(s string) string { return strings.ToLower(strings.ToUpper(s)) }
 
-// caseVariant returns an error detail if a key of v matches a property name except for case, and
+// findCaseVariant returns an error detail if a key of v matches a property name except for case, and
 // "" otherwise. The result does not depend on map order.
-func (n propertyNames) caseVariant(v any) (detail string) {
+func (n propertyNames) findCaseVariant(v any) (detail string) {
 	object, ok := v.(map[string]any)
 	if !ok || len(n.exact) == 0 {
 		return ""
 	}
 	for key := range object {
 		// Folding shortens a key by at most a factor of three, so longer keys cannot match.
-		if n.exact[key] || len(key) > 3*n.longest {
+		if n.exact[key] || len(key) > 3*n.maxLength {
 			continue
 		}
-		if name, ok := n.byFold[foldCase(key)]; ok {
+		if name, ok := n.byFoldedCase[foldCase(key)]; ok {
 			detail = max(detail, fmt.Sprintf("has the key %.64q, which differs from the schema's %.64q only in case; write %.64[2]q", key, name))
 		}
 	}

@@ -3,13 +3,13 @@ package schema
 import "testing"
 
 func TestAmbiguousKeysAreRejected(t *testing.T) {
-	s, faults := New([]byte(`{
+	s, fieldErrs := New([]byte(`{
 		"properties": {"argv": {"const": ["false"]}, "id": {}, "ID": {}, "items": {"items": {"$ref": "#/$defs/item"}}},
 		"not": {"required": ["user"]},
 		"$defs": {"item": {"properties": {"size": {"maximum": 1}}}}
 	}`))
-	if faults != nil {
-		t.Fatal(faults)
+	if fieldErrs != nil {
+		t.Fatal(fieldErrs)
 	}
 	for value, valid := range map[string]bool{
 		`{"argv":["false"]}`:                 true,
@@ -22,8 +22,8 @@ func TestAmbiguousKeysAreRejected(t *testing.T) {
 		`{"items":[{"\u017fize":2}]}`:        false,
 		`{"env":{"a":1,"\u0061":2}}`:         false,
 	} {
-		if faults := s.Check([]byte(value)); (len(faults) == 0) != valid {
-			t.Errorf("%s: %v", value, faults)
+		if fieldErrs := s.Check([]byte(value)); (len(fieldErrs) == 0) != valid {
+			t.Errorf("%s: %v", value, fieldErrs)
 		}
 	}
 }
@@ -39,8 +39,8 @@ func TestEachSubschemaMustDeclareBothSpellings(t *testing.T) {
 		{`{"oneOf": [{"required": ["id"], ` + both + `}, {"required": ["ID"], ` + both + `}]}`, `{"ID":1}`, true},
 		{`{"properties": {"argv": {"const": ["false"]}}, "anyOf": [{"properties": {"ARGV": {}}}]}`, `{"ARGV":["echo"]}`, false},
 	} {
-		if faults := mustCompile(t, tt.schema).Check([]byte(tt.value)); (len(faults) == 0) != tt.valid {
-			t.Errorf("%s with %s: %q", tt.schema, tt.value, errorTexts(faults))
+		if fieldErrs := mustCompile(t, tt.schema).Check([]byte(tt.value)); (len(fieldErrs) == 0) != tt.valid {
+			t.Errorf("%s with %s: %q", tt.schema, tt.value, errorTexts(fieldErrs))
 		}
 	}
 }

@@ -24,21 +24,21 @@ type complexity struct {
 	// subschemas counts objects and booleans, refs the references.
 	subschemas, refs int
 	depth, steps     int
-	// irregularRefs counts the references that do not match regularRef.
+	// irregularRefs counts the references that do not match regularRefPattern.
 	irregularRefs int
-	// validation is the cost of validating the document against the metaschema once.
-	validation int
+	// metaschemaCost is the cost of validating the document against the metaschema once.
+	metaschemaCost int
 }
 
-// regularRef matches references to an anchor, to a top-level definition, or to a location that
+// regularRefPattern matches references to an anchor, to a top-level definition, or to a location that
 // holds a subschema in every draft. The compiler validates any other target separately, including
 // the targets inside it that it has already validated.
-var regularRef = regexp.MustCompile(`^[^#]*(#([^/%]*|/\$defs/[^/%]*|(/items|/additionalProperties|/(properties|definitions|allOf|anyOf|oneOf)/[^/%]*)+))?$`)
+var regularRefPattern = regexp.MustCompile(`^[^#]*(#([^/%]*|/\$defs/[^/%]*|(/items|/additionalProperties|/(properties|definitions|allOf|anyOf|oneOf)/[^/%]*)+))?$`)
 
 // These keywords hold an array or an object of subschemas.
 var (
-	schemaArrays  = []string{"allOf", "anyOf", "oneOf", "prefixItems", "items"}
-	schemaObjects = []string{"properties", "patternProperties", "dependentSchemas", "dependencies", "$defs", "definitions"}
+	subschemaArrayKeywords  = []string{"allOf", "anyOf", "oneOf", "prefixItems", "items"}
+	subschemaObjectKeywords = []string{"properties", "patternProperties", "dependentSchemas", "dependencies", "$defs", "definitions"}
 )
 
 func isSchema(v any) bool {
@@ -54,7 +54,7 @@ func isSchema(v any) bool {
 func compileCost(doc any) (int, *FieldError) {
 	var c complexity
 	c.measure(doc, "", 0, 0)
-	steps := 500 + c.steps + c.subschemas*(c.subschemas/8+c.refs) + c.validation*min(c.irregularRefs, c.depth)
+	steps := 500 + c.steps + c.subschemas*(c.subschemas/8+c.refs) + c.metaschemaCost*min(c.irregularRefs, c.depth)
 	switch {
 	case c.depth > maxDepth:
 		return 0, &FieldError{"", fmt.Sprintf("is nested more than %d levels deep", maxDepth)}
@@ -72,31 +72,31 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 		return
 	}
 	c.steps += 20 + 2*depth + pointer/8
-	c.validation += 20
+	c.metaschemaCost += 20
 	// The compiler and the metaschema build the pointer of a subschema many times, piece by piece.
 	subschemaCost := 250 + (4+depth)*(10+pointer/8)
 	switch v := v.(type) {
 	case bool:
 		c.subschemas++
 		c.steps += subschemaCost
-		c.validation += 100
+		c.metaschemaCost += 100
 	case string:
 		c.steps += len(v) / 4
-		c.validation += len(v) / 4
+		c.metaschemaCost += len(v) / 4
 		if key == "$ref" || key == "$dynamicRef" || key == "$recursiveRef" {
 			c.refs++
 			c.steps += 50 + len(v)
-			if !regularRef.MatchString(v) {
+			if !regularRefPattern.MatchString(v) {
 				c.irregularRefs++
 			}
 		}
 	case json.Number:
 		c.steps += numberCost(v)
-		c.validation += numberCost(v)
+		c.metaschemaCost += numberCost(v)
 	case map[string]any:
 		c.subschemas++
 		c.steps += subschemaCost
-		c.validation += 100
+		c.metaschemaCost += 100
 		// Every nested identifier and reference is resolved against this URL, which copies it.
 		for _, keyword := range []string{"$id", "id"} {
 			if id, ok := v[keyword].(string); ok {
@@ -105,7 +105,7 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 		}
 		for name, x := range v {
 			c.measure(x, name, depth+1, pointer+1+len(name))
-			if !isSchema(x) && slices.Contains(schemaObjects, key) {
+			if !isSchema(x) && slices.Contains(subschemaObjectKeywords, key) {
 				c.steps += subschemaCost // every vocabulary of the metaschema reports an error
 			}
 		}
@@ -113,7 +113,7 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 		before, containers := c.steps, 0
 		for _, x := range v {
 			c.measure(x, "", depth+1, pointer+4)
-			if !isSchema(x) && slices.Contains(schemaArrays, key) {
+			if !isSchema(x) && slices.Contains(subschemaArrayKeywords, key) {
 				c.steps += subschemaCost
 			}
 			switch x.(type) {
@@ -123,10 +123,10 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 		}
 		// The metaschema requires unique items in most arrays, and the hashes that the library uses
 		// for that collide easily for arrays and objects.
-		if c.steps <= maxCompileSteps && !slices.Contains(schemaArrays, key) && key != "examples" && key != "default" {
+		if c.steps <= maxCompileSteps && !slices.Contains(subschemaArrayKeywords, key) && key != "examples" && key != "default" {
 			comparisons := containers * (c.steps - before) / 2
 			c.steps += comparisons
-			c.validation += comparisons
+			c.metaschemaCost += comparisons
 		}
 	}
 }

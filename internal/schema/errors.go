@@ -26,17 +26,17 @@ func describeErrors(e *jsonschema.ValidationError) []FieldError {
 }
 
 func collectErrors(list []FieldError, e *jsonschema.ValidationError) []FieldError {
-	if e == errOmitted || len(list) >= maxErrors { //nolint:errorlint // never wrapped
+	if e == errOmitted || len(list) >= maxErrorWeight { //nolint:errorlint // never wrapped
 		return list
 	}
-	var place strings.Builder
+	var pointer strings.Builder
 	for _, name := range e.InstanceLocation {
-		place.WriteString("/" + escapePointerToken(name))
+		pointer.WriteString("/" + escapePointerToken(name))
 	}
-	at := place.String()
-	say := func(format string, args ...any) { list = append(list, FieldError{at, fmt.Sprintf(format, args...)}) }
+	at := pointer.String()
+	addError := func(format string, args ...any) { list = append(list, FieldError{at, fmt.Sprintf(format, args...)}) }
 	fields := func(names []string, detail string) {
-		for _, name := range names[:min(len(names), maxErrors/(1+len(at)/maxQuotedBytes))] {
+		for _, name := range names[:min(len(names), maxErrorWeight/(1+len(at)/maxQuotedBytes))] {
 			list = append(list, FieldError{at + "/" + escapePointerToken(name), detail})
 		}
 	}
@@ -51,9 +51,9 @@ func collectErrors(list []FieldError, e *jsonschema.ValidationError) []FieldErro
 		if k.Subschemas == nil {
 			return append(append(list, FieldError{at, "fits none of the forms that it may have"}), closestAlternative(e.Causes)...)
 		}
-		say("fits two of the forms that it may have, and must fit one")
+		addError("fits two of the forms that it may have, and must fit one")
 	case *kind.Type:
-		say("must be %s, not %s", describeTypes(k.Want...), describeTypes(k.Got))
+		addError("must be %s, not %s", describeTypes(k.Want...), describeTypes(k.Got))
 	case *kind.Required:
 		fields(k.Missing, "is required")
 	case *kind.Dependency:
@@ -63,20 +63,20 @@ func collectErrors(list []FieldError, e *jsonschema.ValidationError) []FieldErro
 	case *kind.AdditionalProperties:
 		fields(k.Properties, "is not a field here")
 	case *kind.FalseSchema:
-		say("must not be there")
+		addError("must not be there")
 	case *kind.PropertyNames:
-		say("has the field %q, whose name is not allowed", textutil.Truncate(k.Property, maxQuotedBytes))
+		addError("has the field %q, whose name is not allowed", textutil.Truncate(k.Property, maxQuotedBytes))
 	case *kind.Format:
-		say("%s", describeValueError(k))
+		addError("%s", describeValueError(k))
 	case *kind.Pattern:
-		say("must match the pattern %s", textutil.Truncate(k.Want, maxQuotedBytes))
+		addError("must match the pattern %s", textutil.Truncate(k.Want, maxQuotedBytes))
 	default:
 		if text := describeBound(e.ErrorKind); text != "" {
-			say("%s", text)
+			addError("%s", text)
 		} else if e.ErrorKind != nil {
-			say("does not fit %s of its schema", strings.Join(e.ErrorKind.KeywordPath(), "/"))
+			addError("does not fit %s of its schema", strings.Join(e.ErrorKind.KeywordPath(), "/"))
 		} else {
-			say("does not fit its schema")
+			addError("does not fit its schema")
 		}
 	}
 	return list

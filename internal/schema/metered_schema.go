@@ -26,25 +26,25 @@ import (
 const (
 	// maxNesting limits the subschemas that are being applied at the same time.
 	maxNesting = 1000
-	// maxErrors limits the weight of the errors that a check keeps. Further errors are not described.
-	maxErrors = 1000
+	// maxErrorWeight limits the weight of the errors that a check keeps. Further errors are not described.
+	maxErrorWeight = 1000
 )
 
-// errOmitted replaces an error beyond maxErrors.
+// errOmitted replaces an error beyond maxErrorWeight.
 var errOmitted = &jsonschema.ValidationError{}
 
 // meteredSchema applies a subschema within the budget.
 type meteredSchema struct {
 	owner *Schema
-	// rest has the keywords that the library checks. It is nil if there are none.
-	rest   *jsonschema.Schema
-	union  *taggedUnion
-	types  []string
-	format *jsonschema.Format
-	// requiredNames is the number of property names that rest lists as required or as dependencies.
-	requiredNames int
-	bounds        []numberBound
-	unique        bool
+	// remainingKeywords has the keywords that the library checks. It is nil if there are none.
+	remainingKeywords *jsonschema.Schema
+	union             *taggedUnion
+	types             []string
+	format            *jsonschema.Format
+	// requiredNameCount is the number of property names that rest lists as required or as dependencies.
+	requiredNameCount int
+	bounds            []numberBound
+	uniqueItems       bool
 	// enumStrings and others are the values that there may be; nil for all.
 	enumStrings map[string]bool
 	enumValues  []any
@@ -68,10 +68,10 @@ func (s *Schema) instrument() *FieldError {
 			return &FieldError{"", "refers to " + textutil.Truncate(x.Location, maxQuotedBytes) + "; it can only refer to itself, such as #/$defs/name"}
 		}
 		s.tracksEvaluated = s.tracksEvaluated || x.UnevaluatedItems != nil || x.UnevaluatedProperties != nil
-		for _, below := range childSchemas(reflect.ValueOf(x).Elem()) {
-			if !seen[below] {
-				seen[below] = true
-				all = append(all, below)
+		for _, child := range childSchemas(reflect.ValueOf(x).Elem()) {
+			if !seen[child] {
+				seen[child] = true
+				all = append(all, child)
 			}
 		}
 	}
@@ -89,18 +89,18 @@ func (s *Schema) instrument() *FieldError {
 }
 
 func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
-	p := &meteredSchema{owner: s, format: x.Format, unique: x.UniqueItems, enumStrings: map[string]bool{}}
+	p := &meteredSchema{owner: s, format: x.Format, uniqueItems: x.UniqueItems, enumStrings: map[string]bool{}}
 	p.properties = propertyNamesOf(&x)
 	if x.Types != nil {
 		p.types = x.Types.ToStrings()
 	}
-	p.requiredNames = nameCost(slices.Collect(maps.Keys(x.DependentSchemas))) + nameCost(x.Required)
+	p.requiredNameCount = nameCost(slices.Collect(maps.Keys(x.DependentSchemas))) + nameCost(x.Required)
 	for name, names := range x.DependentRequired {
-		p.requiredNames += nameCost(names) + nameCost([]string{name})
+		p.requiredNameCount += nameCost(names) + nameCost([]string{name})
 	}
 	for name, names := range x.Dependencies {
 		names, _ := names.([]string)
-		p.requiredNames += nameCost(names) + nameCost([]string{name})
+		p.requiredNameCount += nameCost(names) + nameCost([]string{name})
 	}
 	p.bounds = slices.DeleteFunc([]numberBound{
 		{x.Minimum, -1, false, &kind.Minimum{Want: x.Minimum}},
@@ -134,7 +134,7 @@ func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
 	ignored := []string{"DraftVersion", "Location", "ID", "Anchor", "Title", "Description", "Default", "Comment", "Examples"}
 	for field, v := range reflect.ValueOf(x).Fields() {
 		if field.IsExported() && !v.IsZero() && !slices.Contains(ignored, field.Name) {
-			p.rest = &x
+			p.remainingKeywords = &x
 		}
 	}
 	p.union = taggedUnionOf(&x)
@@ -204,18 +204,18 @@ func (p *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
 		}
 	}
 	if k := p.checkValue(v); k != nil {
-		p.report(ctx, k)
+		p.reportError(ctx, k)
 		return
 	}
-	if items, ok := v.([]any); ok && p.unique {
+	if items, ok := v.([]any); ok && p.uniqueItems {
 		if k := p.findDuplicateItems(items); k != nil {
-			p.report(ctx, k)
+			p.reportError(ctx, k)
 		}
 	}
 	if n, ok := v.(json.Number); ok && len(p.bounds) > 0 {
 		p.checkBounds(ctx, n)
 	}
-	if p.rest == nil {
+	if p.remainingKeywords == nil {
 		return
 	}
 	if s.nesting++; s.nesting > maxNesting {
@@ -224,8 +224,8 @@ func (p *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	cost, before := p.cost(v), s.errorWeight
 	s.spend(cost)
 	// This is not reported as an error, because "not" and "if" would turn it into a success.
-	s.caseVariant = max(s.caseVariant, p.properties.caseVariant(v))
-	err := ctx.Validate(cmp.Or(p.union.narrow(v), p.rest), v, nil)
+	s.caseVariantDetail = max(s.caseVariantDetail, p.properties.findCaseVariant(v))
+	err := ctx.Validate(cmp.Or(p.union.schemaFor(v), p.remainingKeywords), v, nil)
 	s.nesting--
 	if err != nil {
 		s.spend(2 + len(ctx.ValueLocation())/8)
@@ -233,7 +233,7 @@ func (p *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	switch {
 	case err == nil:
 		s.errorWeight = before // the errors of failed alternatives are garbage now
-	case before >= maxErrors:
+	case before >= maxErrorWeight:
 		ctx.AddErr(errOmitted)
 	default:
 		s.errorWeight += 1 + cost/100 // an error may list many names
@@ -241,9 +241,9 @@ func (p *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	}
 }
 
-func (p *meteredSchema) report(ctx *jsonschema.ValidatorContext, k jsonschema.ErrorKind) {
+func (p *meteredSchema) reportError(ctx *jsonschema.ValidatorContext, k jsonschema.ErrorKind) {
 	p.owner.spend(1 + len(ctx.ValueLocation())/8)
-	if p.owner.errorWeight >= maxErrors {
+	if p.owner.errorWeight >= maxErrorWeight {
 		ctx.AddErr(errOmitted)
 		return
 	}
@@ -254,20 +254,20 @@ func (p *meteredSchema) report(ctx *jsonschema.ValidatorContext, k jsonschema.Er
 // numberBound is a minimum or maximum.
 type numberBound struct {
 	limit *big.Rat
-	// outside is the result of comparing a number with limit if the number violates the bound.
-	outside   int
-	exclusive bool
-	kind      jsonschema.ErrorKind
+	// violatingSign is the result of comparing a number with limit if the number violates the bound.
+	violatingSign int
+	exclusive     bool
+	errorKind     jsonschema.ErrorKind
 }
 
 func (p *meteredSchema) checkBounds(ctx *jsonschema.ValidatorContext, n json.Number) {
 	var exact *big.Rat
-	whole, err := n.Int64()
+	integer, err := n.Int64()
 	for _, b := range p.bounds {
 		var order int
 		if err == nil && b.limit.IsInt() && b.limit.Num().IsInt64() {
 			p.owner.spend(1)
-			order = cmp.Compare(whole, b.limit.Num().Int64())
+			order = cmp.Compare(integer, b.limit.Num().Int64())
 		} else {
 			if exact == nil {
 				p.owner.spend(numberCost(n))
@@ -276,8 +276,8 @@ func (p *meteredSchema) checkBounds(ctx *jsonschema.ValidatorContext, n json.Num
 			p.owner.spend(2 + ratCost(b.limit) + ratCost(exact))
 			order = exact.Cmp(b.limit)
 		}
-		if order == b.outside || order == 0 && b.exclusive {
-			p.report(ctx, b.kind)
+		if order == b.violatingSign || order == 0 && b.exclusive {
+			p.reportError(ctx, b.errorKind)
 		}
 	}
 }
@@ -356,7 +356,7 @@ func length(v any) int {
 
 // cost returns the cost of applying rest to v, without that of its subschemas.
 func (p *meteredSchema) cost(v any) int {
-	x, steps := p.rest, 3
+	x, steps := p.remainingKeywords, 3
 	switch v := v.(type) {
 	case json.Number:
 		if x.MultipleOf != nil {
@@ -374,10 +374,10 @@ func (p *meteredSchema) cost(v any) int {
 		for key := range v {
 			size += len(key) + 1
 			if len(p.properties.exact) > 0 && !p.properties.exact[key] { // caseVariant folds it
-				steps += 4 + min(len(key), 3*p.properties.longest)/3
+				steps += 4 + min(len(key), 3*p.properties.maxLength)/3
 			}
 		}
-		steps += 2 + p.requiredNames + 2*len(v) + size/256
+		steps += 2 + p.requiredNameCount + 2*len(v) + size/256
 		for re := range x.PatternProperties {
 			steps += len(v) + re.(*pattern.Pattern).MatchCost(size)
 		}

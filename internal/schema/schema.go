@@ -36,8 +36,8 @@ type Schema struct {
 	nesting int
 	// errorWeight is the weight of the validation errors that are held in memory.
 	errorWeight int
-	// caseVariant describes an ambiguous key that the current check has found.
-	caseVariant string
+	// caseVariantDetail describes an ambiguous key that the current check has found.
+	caseVariantDetail string
 }
 
 // The steps that a check may take: some, and more for each byte of what is checked. A step
@@ -70,13 +70,13 @@ func New(text []byte) (*Schema, []FieldError) {
 
 // NewWithin is like New and spends the work from b, which may be nil.
 func NewWithin(text []byte, b *budget.Budget) (*Schema, []FieldError) {
-	doc, faults := decode(text)
-	if len(faults) > 0 {
-		return nil, faults
+	doc, fieldErrs := decode(text)
+	if len(fieldErrs) > 0 {
+		return nil, fieldErrs
 	}
-	cost, fault := compileCost(doc)
-	if fault != nil {
-		return nil, []FieldError{*fault}
+	cost, fieldErr := compileCost(doc)
+	if fieldErr != nil {
+		return nil, []FieldError{*fieldErr}
 	}
 	if !b.Spend(cost) {
 		return nil, []FieldError{{"", "is too complex together with the rest of the definition"}}
@@ -97,8 +97,8 @@ func NewWithin(text []byte, b *budget.Budget) (*Schema, []FieldError) {
 		return nil, describeCompileError(err)
 	}
 	s := &Schema{root: root}
-	if fault := s.instrument(); fault != nil {
-		return nil, []FieldError{*fault}
+	if fieldErr := s.instrument(); fieldErr != nil {
+		return nil, []FieldError{*fieldErr}
 	}
 	return s, nil
 }
@@ -130,7 +130,7 @@ func (s *Schema) TryCheck(value []byte, b *budget.Budget) []FieldError {
 	return s.check(value, b, false)
 }
 
-func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (faults []FieldError) {
+func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (fieldErrs []FieldError) {
 	if !b.Spend(len(value)/4) || min(bytes.Count(value, []byte("{")), bytes.Count(value, []byte(":"))) > maxObjects {
 		return budgetExceededErrors()
 	}
@@ -139,12 +139,12 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (faults []Fiel
 		return budgetExceededErrors()
 	}
 	defer budget.AcquireForValue(len(value))()
-	v, faults := decode(value)
-	if len(faults) > 0 {
-		return faults
+	v, fieldErrs := decode(value)
+	if len(fieldErrs) > 0 {
+		return fieldErrs
 	}
-	if faults := duplicateKey(value); len(faults) > 0 {
-		return faults
+	if fieldErrs := checkDuplicateKeys(value); len(fieldErrs) > 0 {
+		return fieldErrs
 	}
 	if wait {
 		s.mu.Lock()
@@ -153,13 +153,13 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (faults []Fiel
 		return budgetExceededErrors()
 	}
 	defer s.mu.Unlock()
-	s.caseVariant = ""
+	s.caseVariantDetail = ""
 	s.budget, s.nesting, s.errorWeight = b.Sub(baseSteps+stepsPerByte*len(value)), 0, 0
 	defer func() {
 		switch x := recover().(type) {
 		case nil:
 		case budgetExhausted:
-			faults = budgetExceededErrors()
+			fieldErrs = budgetExceededErrors()
 		default:
 			panic(x)
 		}
@@ -168,8 +168,8 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (faults []Fiel
 	if e, ok := errors.AsType[*jsonschema.ValidationError](err); ok {
 		return describeErrors(e)
 	}
-	if s.caseVariant != "" {
-		return []FieldError{{"", s.caseVariant}}
+	if s.caseVariantDetail != "" {
+		return []FieldError{{"", s.caseVariantDetail}}
 	}
 	return nil
 }
@@ -207,17 +207,17 @@ func findHugeNumber(v any, at string) (string, bool) {
 		return at, len(v) > maxNumberLength || len(strings.TrimLeft(exponent, "+-0")) > maxExponentDigits
 	case []any:
 		for i := range v {
-			if place, bad := findHugeNumber(v[i], at); bad {
-				return place, true
+			if pointer, bad := findHugeNumber(v[i], at); bad {
+				return pointer, true
 			}
 		}
 	case map[string]any:
 		for key, x := range v {
-			if place, bad := findHugeNumber(x, at); bad {
-				if place == at {
-					place += "/" + escapePointerToken(key)
+			if pointer, bad := findHugeNumber(x, at); bad {
+				if pointer == at {
+					pointer += "/" + escapePointerToken(key)
 				}
-				return place, true
+				return pointer, true
 			}
 		}
 	}

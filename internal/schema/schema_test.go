@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-func errorTexts(faults []FieldError) (list []string) {
-	for _, f := range faults {
+func errorTexts(fieldErrs []FieldError) (list []string) {
+	for _, f := range fieldErrs {
 		list = append(list, f.Pointer+" "+f.Detail)
 	}
 	return list
@@ -16,9 +16,9 @@ func errorTexts(faults []FieldError) (list []string) {
 
 func mustCompile(t testing.TB, text string) *Schema {
 	t.Helper()
-	s, faults := New([]byte(text))
-	if len(faults) > 0 {
-		t.Fatalf("%s: %q", text, errorTexts(faults))
+	s, fieldErrs := New([]byte(text))
+	if len(fieldErrs) > 0 {
+		t.Fatalf("%s: %q", text, errorTexts(fieldErrs))
 	}
 	return s
 }
@@ -74,8 +74,8 @@ func TestNew(t *testing.T) {
 		`{"allOf": [` + strings.Repeat("{},", 20_000) + `{}]}`:              " has 20002 objects and booleans; the limit is 2000",
 		`7`: " must be a boolean or an object, not a number",
 	} {
-		if _, faults := New([]byte(text)); len(faults) == 0 || errorTexts(faults)[0] != want {
-			t.Errorf("%s\n\t%q\nwant\n\t%q", text, errorTexts(faults), want)
+		if _, fieldErrs := New([]byte(text)); len(fieldErrs) == 0 || errorTexts(fieldErrs)[0] != want {
+			t.Errorf("%s\n\t%q\nwant\n\t%q", text, errorTexts(fieldErrs), want)
 		}
 	}
 	for _, text := range []string{
@@ -109,25 +109,25 @@ func TestExpensiveChecksExhaustBudget(t *testing.T) {
 			`{"pattern": "(a{0,30}b{0,30}){0,30}c"}`, `"` + strings.Repeat("ab", 500_000) + `"`,
 		},
 	} {
-		faults := mustCompile(t, x.schema).Check([]byte(x.value))
-		if len(faults) != 1 || !strings.HasPrefix(faults[0].Detail, "takes too long") {
-			t.Errorf("%s: %q", name, errorTexts(faults))
+		fieldErrs := mustCompile(t, x.schema).Check([]byte(x.value))
+		if len(fieldErrs) != 1 || !strings.HasPrefix(fieldErrs[0].Detail, "takes too long") {
+			t.Errorf("%s: %q", name, errorTexts(fieldErrs))
 		}
 	}
 	// What is large but plain is checked.
 	s := mustCompile(t, `{"items": {"anyOf": [{"type": "string"}, {"type": "integer"}]}}`)
-	if faults := s.Check([]byte("[" + strings.Repeat("1,", 500_000) + "1]")); len(faults) > 0 {
-		t.Errorf("a long list: %q", errorTexts(faults))
+	if fieldErrs := s.Check([]byte("[" + strings.Repeat("1,", 500_000) + "1]")); len(fieldErrs) > 0 {
+		t.Errorf("a long list: %q", errorTexts(fieldErrs))
 	}
-	if faults := s.Check([]byte(`[1, ` + strings.Repeat("9", 1000) + `]`)); len(faults) != 1 || !strings.Contains(faults[0].Detail, "too many digits") {
-		t.Errorf("a long number: %q", errorTexts(faults))
+	if fieldErrs := s.Check([]byte(`[1, ` + strings.Repeat("9", 1000) + `]`)); len(fieldErrs) != 1 || !strings.Contains(fieldErrs[0].Detail, "too many digits") {
+		t.Errorf("a long number: %q", errorTexts(fieldErrs))
 	}
 }
 
 // The limits replace parts of the validator, so these keywords must keep their meaning.
 func TestInstrumentedKeywords(t *testing.T) {
 	const unevaluated = `{"allOf": [{"properties": {"a": true}}], "unevaluatedProperties": false}`
-	manyInts := "[" + strings.Repeat("1,", 3*maxErrors) + "1]"
+	manyInts := "[" + strings.Repeat("1,", 3*maxErrorWeight) + "1]"
 	for _, tt := range []struct {
 		schema, value string
 		valid         bool
@@ -155,9 +155,9 @@ func TestInstrumentedKeywords(t *testing.T) {
 		{`{"anyOf": [{"items": {"type": "string"}}, {"items": {"type": "integer"}}]}`, manyInts, true},
 		{`{"anyOf": [{"items": {"type": "string"}}, {"items": {"type": "null"}}]}`, manyInts, false},
 	} {
-		faults := mustCompile(t, tt.schema).Check([]byte(tt.value))
-		if (len(faults) == 0) != tt.valid || len(faults) > 2*maxErrors {
-			t.Errorf("%s with %.50s: %d faults: %.200q", tt.schema, tt.value, len(faults), strings.Join(errorTexts(faults), "; "))
+		fieldErrs := mustCompile(t, tt.schema).Check([]byte(tt.value))
+		if (len(fieldErrs) == 0) != tt.valid || len(fieldErrs) > 2*maxErrorWeight {
+			t.Errorf("%s with %.50s: %d faults: %.200q", tt.schema, tt.value, len(fieldErrs), strings.Join(errorTexts(fieldErrs), "; "))
 		}
 	}
 }
@@ -166,7 +166,7 @@ func FuzzSchema(f *testing.F) {
 	f.Add(`{"type":"object","properties":{"a":{"enum":[1,"x",null]}}}`, `{"a":1}`)
 	f.Add(`{"oneOf":[{"const":{"a":[1]}},{"not":{}}],"$defs":{"a":true}}`, `{"a":[1.0]}`)
 	f.Fuzz(func(t *testing.T, schema, value string) {
-		if s, faults := New([]byte(schema)); len(faults) == 0 {
+		if s, fieldErrs := New([]byte(schema)); len(fieldErrs) == 0 {
 			s.Check([]byte(value))
 		}
 	})
@@ -176,8 +176,8 @@ func BenchmarkCheck(b *testing.B) {
 	s := mustCompile(b, `{"type":"object","required":["to"],"properties":{"to":{"type":"string"},"subject":{"type":"string","maxLength":100}}}`)
 	value := []byte(`{"to":"someone@example.com","subject":"hello"}`)
 	for b.Loop() {
-		if faults := s.Check(value); len(faults) > 0 {
-			b.Fatal(faults)
+		if fieldErrs := s.Check(value); len(fieldErrs) > 0 {
+			b.Fatal(fieldErrs)
 		}
 	}
 }
@@ -190,8 +190,8 @@ func TestLongBaseURLIsChargedToEverySubschema(t *testing.T) {
 			nested = append(nested, fmt.Sprintf(`{%q: "%d"}`, keyword, i))
 		}
 		text := fmt.Sprintf(`{%q: "http://a/%s/", "allOf": [%s]}`, keyword, strings.Repeat("k", 5000), strings.Join(nested, ","))
-		if _, faults := New([]byte(text)); len(faults) != 1 || !strings.Contains(faults[0].Detail, "too complex") {
-			t.Errorf("%s: %v", keyword, faults)
+		if _, fieldErrs := New([]byte(text)); len(fieldErrs) != 1 || !strings.Contains(fieldErrs[0].Detail, "too complex") {
+			t.Errorf("%s: %v", keyword, fieldErrs)
 		}
 	}
 }

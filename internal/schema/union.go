@@ -9,16 +9,16 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// maxTag limits the name and the value of a tag, in bytes, so that a lookup takes constant time.
-const maxTag = 256
+// maxTagBytes limits the name and the value of a tag, in bytes, so that a lookup takes constant time.
+const maxTagBytes = 256
 
 // taggedUnion is a oneOf or anyOf in which every alternative fixes one property, the tag, to a
 // different constant. An object with one of these constants fails all other alternatives, so they
 // are skipped, and the cost of a check does not grow with their number.
 type taggedUnion struct {
 	tag string
-	// narrowed maps each constant to a copy of the subschema with only that alternative.
-	narrowed map[any]*jsonschema.Schema
+	// schemaByTag maps each constant to a copy of the subschema with only that alternative.
+	schemaByTag map[any]*jsonschema.Schema
 }
 
 // taggedUnionOf returns the tagged union in x, or nil. The subschemas of x must not have been
@@ -44,7 +44,7 @@ func taggedUnionOf(x *jsonschema.Schema) *taggedUnion {
 			} else {
 				narrowed.AnyOf = alternatives[i : i+1]
 			}
-			u.narrowed[constant] = &narrowed
+			u.schemaByTag[constant] = &narrowed
 		}
 		return u
 	}
@@ -54,7 +54,7 @@ func taggedUnionOf(x *jsonschema.Schema) *taggedUnion {
 // tagPositions maps the constant of each alternative to its index. It returns nil unless every
 // alternative has a different constant for the property.
 func tagPositions(alternatives []*jsonschema.Schema, name string) map[any]int {
-	if len(name) > maxTag {
+	if len(name) > maxTagBytes {
 		return nil
 	}
 	positions := make(map[any]int)
@@ -93,17 +93,17 @@ func declaredProperties(x *jsonschema.Schema) map[string]*jsonschema.Schema {
 func isTagValue(v any) bool {
 	switch v := v.(type) {
 	case string:
-		return len(v) <= maxTag
+		return len(v) <= maxTagBytes
 	case json.Number:
-		return len(v) <= maxTag && v != "-0" && !strings.ContainsAny(string(v), ".eE")
+		return len(v) <= maxTagBytes && v != "-0" && !strings.ContainsAny(string(v), ".eE")
 	}
 	return false
 }
 
-// narrow returns the subschema for the tag of v, or nil if v has no known tag or u is nil.
-func (u *taggedUnion) narrow(v any) *jsonschema.Schema {
+// schemaFor returns the subschema for the tag of v, or nil if v has no known tag or u is nil.
+func (u *taggedUnion) schemaFor(v any) *jsonschema.Schema {
 	if object, ok := v.(map[string]any); ok && u != nil && isTagValue(object[u.tag]) {
-		return u.narrowed[object[u.tag]]
+		return u.schemaByTag[object[u.tag]]
 	}
 	return nil
 }

@@ -24,8 +24,8 @@ func TestLargeArraysOfTaggedUnionsAreAccepted(t *testing.T) {
 			"$ref":    {`{"items":{"anyOf":[` + repeatNumbered(`{"$ref":"#/$defs/d§"}`, n, n) + `]},"$defs":{` + repeatNumbered(`"d§":`+variant, n, n) + `}}`, `{"k":"k§","v":1}`},
 			"integer": {`{"items":{"oneOf":[` + repeatNumbered(`{"properties":{"a":{"const":0},"k":{"enum":[§]}}}`, n, n) + `]}}`, `{"k":§,"a":0}`},
 		} {
-			if faults := mustCompile(t, tt.schema).Check([]byte("[" + repeatNumbered(tt.item, size[1], n) + "]")); len(faults) > 0 {
-				t.Errorf("%s, %d variants, %d items: %q", name, n, size[1], errorTexts(faults))
+			if fieldErrs := mustCompile(t, tt.schema).Check([]byte("[" + repeatNumbered(tt.item, size[1], n) + "]")); len(fieldErrs) > 0 {
+				t.Errorf("%s, %d variants, %d items: %q", name, n, size[1], errorTexts(fieldErrs))
 			}
 		}
 	}
@@ -57,16 +57,16 @@ func TestTaggedUnionsKeepTheirMeaning(t *testing.T) {
 		{`{"oneOf":[{"properties":{"k":{"const":1}}},{"properties":{"k":{"const":1.0}}}]}`, `{"k":1}`, false},
 		{`{"oneOf":[{"properties":{"k":{"const":1}}},{"properties":{"k":{"const":2}}}]}`, `{"k":1.0}`, true},
 	} {
-		if faults := mustCompile(t, tt.schema).Check([]byte(tt.value)); (len(faults) == 0) != tt.valid {
-			t.Errorf("%s with %s: %q", tt.schema, tt.value, errorTexts(faults))
+		if fieldErrs := mustCompile(t, tt.schema).Check([]byte(tt.value)); (len(fieldErrs) == 0) != tt.valid {
+			t.Errorf("%s with %s: %q", tt.schema, tt.value, errorTexts(fieldErrs))
 		}
 	}
 }
 
-func TestLimitErrorFitsSchemasWithoutRecursion(t *testing.T) {
+func TestLimitErrorForNonRecursiveSchema(t *testing.T) {
 	s := mustCompile(t, `{"items":{"allOf":[`+repeatNumbered(`{"minimum":0}`, 50, 1)+`]}}`)
 	const want = "takes too long to be checked against its schema; use a smaller value or a simpler schema"
-	if faults := s.Check([]byte("[" + repeatNumbered("1", 1000, 1) + "]")); len(faults) != 1 || faults[0].Detail != want {
-		t.Errorf("got %q, want %q", errorTexts(faults), want)
+	if fieldErrs := s.Check([]byte("[" + repeatNumbered("1", 1000, 1) + "]")); len(fieldErrs) != 1 || fieldErrs[0].Detail != want {
+		t.Errorf("got %q, want %q", errorTexts(fieldErrs), want)
 	}
 }

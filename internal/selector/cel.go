@@ -15,11 +15,11 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// assumedLength is the number of labels, gauges, queues or capabilities that estimate assumes.
-const assumedLength = 100
+// assumedCollectionSize is the number of labels, gauges, queues or capabilities that estimate assumes.
+const assumedCollectionSize = 100
 
-// variables are what an expression may name.
-var variables = []string{"id", "name", "group", "node", "version", "labels", "gauges", "queues", "capabilities"}
+// celVariableNames are what an expression may name.
+var celVariableNames = []string{"id", "name", "group", "node", "version", "labels", "gauges", "queues", "capabilities"}
 
 // celEnv knows the variables. There is one for all expressions.
 var celEnv = sync.OnceValues(func() (*expression.Env, error) {
@@ -107,7 +107,7 @@ func estimateSteps(e ast.NavigableExpr) int {
 	n, children := 1, e.Children()
 	iterations := 1
 	if e.Kind() == ast.ComprehensionKind {
-		iterations = assumedLength
+		iterations = assumedCollectionSize
 		if children[0].Kind() == ast.ListKind {
 			iterations = children[0].AsList().Size()
 		}
@@ -125,10 +125,10 @@ var undeclaredPattern = regexp.MustCompile(`^undeclared reference to '([^']*)'`)
 // rewriteCELError makes of what CEL says what a person can follow.
 func rewriteCELError(message string) string {
 	switch m := undeclaredPattern.FindStringSubmatch(message); {
-	case m != nil && textutil.Nearest(m[1], variables) == "":
+	case m != nil && textutil.ClosestMatch(m[1], celVariableNames) == "":
 		return "there is no \"" + m[1] + "\"; a label is labels." + m[1] + ", a gauge gauges." + m[1]
 	case m != nil:
-		return "there is no \"" + m[1] + "\"" + textutil.DidYouMean(m[1], variables)
+		return "there is no \"" + m[1] + "\"" + textutil.DidYouMean(m[1], celVariableNames)
 	case message == expression.SingleEqualsMessage:
 		return "a single = is for the short form, as in env=prod,group=web; write == here"
 	case strings.Contains(message, "(double, int)"), strings.Contains(message, "(int, double)"):
@@ -138,18 +138,18 @@ func rewriteCELError(message string) string {
 }
 
 // collectNames finds the names of labels and gauges, and what would not do what was meant.
-func (s *Selector) collectNames(whole *ast.AST) (err error) {
-	ast.PreOrderVisit(whole.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
-		if group, name := mapAccess(e); group == "labels" {
-			s.labels = append(s.labels, name)
+func (s *Selector) collectNames(tree *ast.AST) (err error) {
+	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
+		if group, name := parseMapAccess(e); group == "labels" {
+			s.labelNames = append(s.labelNames, name)
 		} else if group == "gauges" {
-			s.gauges = append(s.gauges, name)
-		} else if e.Kind() == ast.IdentKind && e.AsIdent() == "gauges" && len(s.gauges) == 0 {
-			s.allGauges = true
+			s.gaugeNames = append(s.gaugeNames, name)
+		} else if e.Kind() == ast.IdentKind && e.AsIdent() == "gauges" && len(s.gaugeNames) == 0 {
+			s.readsAllGauges = true
 		}
-		for _, o := range whole.GetOverloadIDs(e.ID()) {
+		for _, o := range tree.GetOverloadIDs(e.ID()) {
 			if slices.Contains([]string{overloads.LessString, overloads.LessEqualsString, overloads.GreaterString, overloads.GreaterEqualsString}, o) {
-				at := whole.SourceInfo().GetStartLocation(e.ID())
+				at := tree.SourceInfo().GetStartLocation(e.ID())
 				err = errorAt(at.Column()+1, `texts would be compared letter by letter; write version.atLeast("1.10")`)
 			}
 		}
@@ -157,8 +157,8 @@ func (s *Selector) collectNames(whole *ast.AST) (err error) {
 	return err
 }
 
-// mapAccess returns "labels" and "env" of labels.env and labels["env"].
-func mapAccess(e ast.Expr) (group, name string) {
+// parseMapAccess returns "labels" and "env" of labels.env and labels["env"].
+func parseMapAccess(e ast.Expr) (group, name string) {
 	var of ast.Expr
 	switch {
 	case e.Kind() == ast.SelectKind:
@@ -190,12 +190,12 @@ func stringLiteral(e ast.Expr) (string, bool) {
 // evaluateCEL reports whether the expression is true for an agent. An error, such as a missing label,
 // counts as false.
 func (s *Selector) evaluateCEL(a Agent, b *budget.Budget) bool {
-	out, err := s.cel.Eval(b, func(name string) (any, bool) { return a.variable(name, b) })
+	out, err := s.cel.Eval(b, func(name string) (any, bool) { return a.celVariable(name, b) })
 	return err == nil && out == types.True
 }
 
-// variable returns the value of a CEL variable.
-func (a Agent) variable(name string, b *budget.Budget) (any, bool) {
+// celVariable returns the value of a CEL variable.
+func (a Agent) celVariable(name string, b *budget.Budget) (any, bool) {
 	switch name {
 	case "id":
 		return a.ID, true

@@ -66,7 +66,7 @@ func indexKeysOf(e ast.Expr) []IndexKey {
 			if !ok || is == "" {
 				continue
 			}
-			if group, name := mapAccess(side); group == "labels" {
+			if group, name := parseMapAccess(side); group == "labels" {
 				return []IndexKey{{labelPrefix + name, is}}
 			}
 			if side.Kind() == ast.IdentKind && (side.AsIdent() == "id" || side.AsIdent() == "name" || side.AsIdent() == "group") {

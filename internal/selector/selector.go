@@ -42,11 +42,11 @@ type Selector struct {
 	text  string
 	terms []term
 	cel   *expression.Program // nil for the short form
-	// labels and gauges are the names that it looks at.
-	labels, gauges []string
-	indexKeys      []IndexKey
-	// allGauges means that it goes through them.
-	allGauges bool
+	// labelNames and gauges are the names that it looks at.
+	labelNames, gaugeNames []string
+	indexKeys              []IndexKey
+	// readsAllGauges means that it goes through them.
+	readsAllGauges bool
 }
 
 // Parse reads a selector in the short form or in CEL; nothing is nil. What is wrong is told as an
@@ -86,7 +86,7 @@ func (s *Selector) String() string {
 }
 
 // NeedsGauges reports whether it depends on what agents say in their heartbeats.
-func (s *Selector) NeedsGauges() bool { return s != nil && (len(s.gauges) > 0 || s.allGauges) }
+func (s *Selector) NeedsGauges() bool { return s != nil && (len(s.gaugeNames) > 0 || s.readsAllGauges) }
 
 // Matches reports whether an agent is chosen.
 func (s *Selector) Matches(a Agent) bool { return s.MatchesWithin(a, nil) }
@@ -100,9 +100,9 @@ func (s *Selector) MatchesWithin(a Agent, b *budget.Budget) bool {
 	if s.cel != nil {
 		return s.evaluateCEL(a, b.Sub(maxSteps))
 	}
-	own := b.Sub(maxSteps)
+	subBudget := b.Sub(maxSteps)
 	for i := range s.terms {
-		if t := &s.terms[i]; !own.Spend(t.cost(a)) || !t.matches(a) {
+		if t := &s.terms[i]; !subBudget.Spend(t.cost(a)) || !t.matches(a) {
 			return false
 		}
 	}
@@ -150,12 +150,12 @@ func (s *Selector) DescribeUnknownNames(agents []Agent) string {
 			add(&gauges, "gauge", g)
 		}
 	}
-	for _, name := range s.labels {
+	for _, name := range s.labelNames {
 		if !known["label"+name] {
 			return "no agent has the label \"" + name + "\"" + textutil.DidYouMean(name, append(labels, builtinFields...))
 		}
 	}
-	for _, name := range s.gauges {
+	for _, name := range s.gaugeNames {
 		if !known["gauge"+name] && !known["label"+name] {
 			return "no agent reports the gauge \"" + name + "\"" + textutil.DidYouMean(name, gauges)
 		}

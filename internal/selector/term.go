@@ -191,35 +191,35 @@ func (t *term) matchesAny(texts func(yield func(string) bool)) bool {
 }
 
 // matchesString compares with a text, which may not be there.
-func (t *term) matchesString(s string, there bool) bool {
+func (t *term) matchesString(s string, present bool) bool {
 	switch t.op {
 	case opExists, opNotExists:
-		return there == (t.op == opExists)
+		return present == (t.op == opExists)
 	case opEqual, opNotEqual:
-		return there && slices.ContainsFunc(t.values, func(v globValue) bool { return v.matches(s) }) == (t.op == opEqual) ||
-			!there && t.op == opNotEqual
+		return present && slices.ContainsFunc(t.values, func(v globValue) bool { return v.matches(s) }) == (t.op == opEqual) ||
+			!present && t.op == opNotEqual
 	default:
-		return there && s != "" && t.acceptsOrder(CompareVersions(s, t.values[0].text))
+		return present && s != "" && t.acceptsComparison(CompareVersions(s, t.values[0].text))
 	}
 }
 
 // matchesGauge compares with a gauge, which may not be there.
-func (t *term) matchesGauge(g float64, there bool) bool {
+func (t *term) matchesGauge(g float64, present bool) bool {
 	switch {
 	case t.op == opExists, t.op == opNotExists:
-		return there == (t.op == opExists)
-	case !there || !t.isNumber:
+		return present == (t.op == opExists)
+	case !present || !t.isNumber:
 		return t.op == opNotEqual
 	case g < t.number:
-		return t.acceptsOrder(-1)
+		return t.acceptsComparison(-1)
 	case g > t.number:
-		return t.acceptsOrder(1)
+		return t.acceptsComparison(1)
 	}
-	return g == t.number && t.acceptsOrder(0) // not for NaN
+	return g == t.number && t.acceptsComparison(0) // not for NaN
 }
 
-// acceptsOrder reports whether the operator is content with an order: less than zero is less.
-func (t *term) acceptsOrder(c int) bool {
+// acceptsComparison reports whether the operator is content with an order: less than zero is less.
+func (t *term) acceptsComparison(c int) bool {
 	switch t.op {
 	case opEqual:
 		return c == 0
@@ -254,9 +254,9 @@ func (s *Selector) parseShortForm() error {
 		}
 		switch t.source {
 		case sourceLabel:
-			s.labels = append(s.labels, t.name)
+			s.labelNames = append(s.labelNames, t.name)
 		case sourceGauge, sourceLabelOrGauge:
-			s.gauges = append(s.gauges, t.name)
+			s.gaugeNames = append(s.gaugeNames, t.name)
 		default:
 		}
 		s.terms = append(s.terms, t)
@@ -280,8 +280,8 @@ func (r *termParser) skipSpaces() {
 }
 
 // readUntil returns what comes before one of the characters in stops, without blanks at the end.
-func (r *termParser) readUntil(stops string) string {
-	n := strings.IndexAny(r.text[r.offset:], stops)
+func (r *termParser) readUntil(delimiters string) string {
+	n := strings.IndexAny(r.text[r.offset:], delimiters)
 	if n < 0 {
 		n = len(r.text) - r.offset
 	}
@@ -293,8 +293,8 @@ func (r *termParser) readUntil(stops string) string {
 func (r *termParser) parseTerm() (term, error) {
 	r.skipSpaces()
 	start := r.offset
-	not := strings.HasPrefix(r.text[r.offset:], "!")
-	if not {
+	negated := strings.HasPrefix(r.text[r.offset:], "!")
+	if negated {
 		r.offset++
 		r.skipSpaces()
 	}
@@ -317,12 +317,12 @@ func (r *termParser) parseTerm() (term, error) {
 		return t, r.errorAt(r.offset, "expected != after %q", textutil.Truncate(name, maxQuotedBytes))
 	case t.op == opExists && (t.source == sourceQueue || t.source == sourceType):
 		return t, r.errorAt(start, "%s needs a value, as in %[1]s=mail", name)
-	case t.op == opExists && not:
+	case t.op == opExists && negated:
 		t.op = opNotExists
 		return t, nil
 	case t.op == opExists:
 		return t, nil
-	case not:
+	case negated:
 		return t, r.errorAt(start, "a term with a value has no ! in front; write %s!=…", textutil.Truncate(name, maxQuotedBytes))
 	}
 	return t, r.parseOperands(&t, name)
@@ -352,7 +352,7 @@ func (r *termParser) resolveName(name string, at int) (t term, err error) {
 	case dot && rest != "" && group == "gauges":
 		t.source, t.name = sourceGauge, rest
 		return t, nil
-	case dot && textutil.Nearest(group, []string{"labels", "gauges"}) != "":
+	case dot && textutil.ClosestMatch(group, []string{"labels", "gauges"}) != "":
 		return t, r.errorAt(at, "%q is neither labels nor gauges%s", textutil.Truncate(group, maxQuotedBytes), textutil.DidYouMean(group, []string{"labels", "gauges"}))
 	case slices.Contains([]string{"queues", "types", "groups", "names", "ids", "nodes"}, name):
 		return t, r.errorAt(at, "%q is a list%s", name, textutil.DidYouMean(name, builtinFields))

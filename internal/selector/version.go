@@ -11,22 +11,22 @@ import (
 // the version itself, and what stands after a plus doesn't count, as in semantic versions. Plain
 // numbers are versions, too.
 func CompareVersions(a, b string) int {
-	a, earlyA := splitVersion(a)
-	b, earlyB := splitVersion(b)
-	if c := compareParts(a, b); c != 0 || earlyA == earlyB {
+	a, prereleaseA := splitVersion(a)
+	b, prereleaseB := splitVersion(b)
+	if c := compareVersionParts(a, b); c != 0 || prereleaseA == prereleaseB {
 		return c
 	}
 	switch "" {
-	case earlyA:
+	case prereleaseA:
 		return 1
-	case earlyB:
+	case prereleaseB:
 		return -1
 	}
-	return compareParts(earlyA, earlyB)
+	return compareVersionParts(prereleaseA, prereleaseB)
 }
 
 // splitVersion returns "1.2" and "rc.1" of "v1.2-rc.1+build".
-func splitVersion(v string) (release, early string) {
+func splitVersion(v string) (release, prerelease string) {
 	v, _, _ = strings.Cut(strings.TrimSpace(v), "+")
 	if len(v) > 1 && (v[0] == 'v' || v[0] == 'V') && isDigit(v[1]) {
 		v = v[1:]
@@ -39,7 +39,7 @@ func splitVersion(v string) (release, early string) {
 
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
-func compareParts(a, b string) int {
+func compareVersionParts(a, b string) int {
 	for a != "" || b != "" {
 		var x, y string
 		x, a, _ = strings.Cut(a, ".")

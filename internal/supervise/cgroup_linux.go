@@ -213,8 +213,8 @@ func RemoveCgroup(group string) {
 
 // removeCgroupTree removes a group and those that the command may have made below it.
 func removeCgroupTree(group string) error {
-	below, _ := os.ReadDir(group)
-	for _, e := range below {
+	entries, _ := os.ReadDir(group)
+	for _, e := range entries {
 		if e.IsDir() {
 			if err := removeCgroupTree(filepath.Join(group, e.Name())); err != nil {
 				return err
@@ -232,7 +232,7 @@ func killCgroup(group string) {
 }
 
 // enterCgroup has the process begin in a group. leave is to be called after the fork.
-func enterCgroup(attr *syscall.SysProcAttr, group string) (leave func(), err error) {
+func enterCgroup(attr *syscall.SysProcAttr, group string) (cleanup func(), err error) {
 	if group == "" {
 		return func() {}, nil
 	}

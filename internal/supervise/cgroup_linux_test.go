@@ -12,8 +12,8 @@ import (
 
 func TestCgroupLimitsAreWritten(t *testing.T) {
 	g := &Cgroups{dir: t.TempDir(), controllers: map[string]bool{"memory": true, "cpu": true}}
-	if lacks := g.MissingController(CgroupLimits{Memory: 1, CPUs: 1, Processes: 1}); lacks != "pids" {
-		t.Errorf("it lacks %q", lacks)
+	if missing := g.MissingController(CgroupLimits{Memory: 1, CPUs: 1, Processes: 1}); missing != "pids" {
+		t.Errorf("it lacks %q", missing)
 	}
 	dir, err := g.New(CgroupLimits{Memory: 64 << 20, CPUs: 1.5, Processes: 7})
 	if err != nil {
@@ -71,15 +71,15 @@ func TestCommandRunsInItsCgroup(t *testing.T) {
 		Path: "/bin/sh", Argv: []string{"sh", "-c", `cat /proc/self/cgroup; setsid sleep 3600 & :`}, Dir: "/", Stdout: out, Stderr: out, Cgroup: group,
 		Limits: map[string]uint64{"nofile": 100},
 	}, Lifetime{
-		Deadline: func() (Time, <-chan struct{}) { return noDeadline, nil },
-		Started:  func() {},
+		Deadline:  func() (Time, <-chan struct{}) { return noDeadline, nil },
+		OnStarted: func() {},
 	})
 	if err != nil || exit.Code != 0 || !exit.LeftChildren {
 		t.Errorf("got %+v, %v", exit, err)
 	}
-	said, err := os.ReadFile(out.Name())
-	if err != nil || !strings.Contains(string(said), filepath.Base(dir)+"/"+filepath.Base(group)+"\n") {
-		t.Errorf("it was in %s, %v", said, err)
+	output, err := os.ReadFile(out.Name())
+	if err != nil || !strings.Contains(string(output), filepath.Base(dir)+"/"+filepath.Base(group)+"\n") {
+		t.Errorf("it was in %s, %v", output, err)
 	}
 	RemoveCgroup(group)
 	if _, err := os.Stat(group); err == nil {

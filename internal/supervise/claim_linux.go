@@ -11,15 +11,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// claims are the names that this process has, each with the socket that holds it.
-var claims sync.Map // string → *os.File
+// heldLockSockets are the names that this process has, each with the socket that holds it.
+var heldLockSockets sync.Map // string → *os.File
 
 // Claim takes a name that this process and its supervisors have until the last of them has
 // ended, and waits for that if another process had it. It reports false when that takes
 // longer than most.
-func (p *Pool) Claim(name string, most time.Duration) bool {
-	if f, ok := claims.Load(name); ok {
-		p.claim = f.(*os.File) //nolint:forcetypeassert // nothing else is in there
+func (p *Pool) Claim(name string, timeout time.Duration) bool {
+	if f, ok := heldLockSockets.Load(name); ok {
+		p.lockSocket = f.(*os.File) //nolint:forcetypeassert // nothing else is in there
 		return true
 	}
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
@@ -29,7 +29,7 @@ func (p *Pool) Claim(name string, most time.Duration) bool {
 	// An abstract name (unix(7)) is free when nobody has the socket any more.
 	sum := sha256.Sum256([]byte(name))
 	addr := &unix.SockaddrUnix{Name: "@" + ProcessTitle + "/" + hex.EncodeToString(sum[:16])}
-	for deadline := time.Now().Add(most); ; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(5 * time.Millisecond) {
 		err := unix.Bind(fd, addr)
 		if err == nil {
 			break
@@ -39,7 +39,7 @@ func (p *Pool) Claim(name string, most time.Duration) bool {
 			return !errors.Is(err, unix.EADDRINUSE)
 		}
 	}
-	p.claim = os.NewFile(uintptr(fd), "claim")
-	claims.Store(name, p.claim)
+	p.lockSocket = os.NewFile(uintptr(fd), "claim")
+	heldLockSockets.Store(name, p.lockSocket)
 	return true
 }

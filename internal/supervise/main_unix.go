@@ -21,14 +21,14 @@ const ProcessTitle = "orrery-exec"
 // socketFD is the file by which the supervisor speaks with the agent.
 const socketFD = 3
 
-var ready atomic.Bool
+var mainCalled atomic.Bool
 
 // Main returns at once, unless this process was started to be a supervisor, or to become a
 // command with limits: then it is one, and exits. It belongs to the very beginning of main.
 func Main() {
-	ready.Store(true)
-	if len(os.Args) > 0 && os.Args[0] == starterTitle {
-		startLimited()
+	mainCalled.Store(true)
+	if len(os.Args) > 0 && os.Args[0] == rlimitHelperTitle {
+		rlimitHelperMain()
 	}
 	if len(os.Args) != 1 || os.Args[0] != ProcessTitle {
 		return
@@ -77,4 +77,4 @@ func warnf(format string, args ...any) {
 }
 
 // Ready reports whether Main was called, so that supervisors can be started.
-func Ready() bool { return ready.Load() }
+func Ready() bool { return mainCalled.Load() }

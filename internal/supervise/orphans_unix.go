@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// supervisors are those of this process that were not waited for. Locked while one is
+// supervisorPIDs are those of this process that were not waited for. Locked while one is
 // started, so that none is taken for an orphan.
-var supervisors = struct {
+var supervisorPIDs = struct {
 	sync.Mutex
 	pids map[int]bool
 }{pids: map[int]bool{}}
@@ -24,28 +24,28 @@ var enableSubreaper = sync.OnceValue(func() bool { return canListDescendants && 
 // launch starts the process of a supervisor.
 func (l *supervisorConn) launch() error {
 	enableSubreaper()
-	supervisors.Lock()
-	defer supervisors.Unlock()
+	supervisorPIDs.Lock()
+	defer supervisorPIDs.Unlock()
 	l.startedAt = Now()
 	if err := l.process.Start(); err != nil {
 		return err
 	}
-	supervisors.pids[l.process.Process.Pid] = true
+	supervisorPIDs.pids[l.process.Process.Pid] = true
 	return nil
 }
 
 // waitExit waits for the end of the supervisor.
 func (l *supervisorConn) waitExit() {
 	_ = l.process.Wait()
-	supervisors.Lock()
-	defer supervisors.Unlock()
-	delete(supervisors.pids, l.process.Process.Pid)
+	supervisorPIDs.Lock()
+	defer supervisorPIDs.Unlock()
+	delete(supervisorPIDs.pids, l.process.Process.Pid)
 	close(l.exited)
 }
 
-// killLeftovers kills what the supervisor looked after, when the supervisor is gone or no longer
+// killOrphanedProcesses kills what the supervisor looked after, when the supervisor is gone or no longer
 // answers. The process group of the command is zero when it is not known.
-func (l *supervisorConn) killLeftovers(group int) Exit {
+func (l *supervisorConn) killOrphanedProcesses(group int) Exit {
 	_ = l.process.Process.Kill() // it may be alive, and have sent something invalid
 	if group > 0 {
 		_ = unix.Kill(-group, unix.SIGKILL)
@@ -55,18 +55,18 @@ func (l *supervisorConn) killLeftovers(group int) Exit {
 		return exit
 	}
 	// Its files are closed before its children get a new parent.
-	late := time.NewTimer(killTimeout)
-	defer late.Stop()
+	timeout := time.NewTimer(killTimeout)
+	defer timeout.Stop()
 	select {
 	case <-l.exited:
-	case <-late.C:
+	case <-timeout.C:
 		return exit
 	}
 	exit.MayHaveOrphans = false
 	for end := Now().Add(killTimeout); ; time.Sleep(time.Millisecond) {
-		left, none := killOrphans(l.startedAt)
-		if none || Now() >= end {
-			exit.Survivors = left
+		survivors, allExited := killOrphans(l.startedAt)
+		if allExited || Now() >= end {
+			exit.Survivors = survivors
 			return exit
 		}
 	}
@@ -75,15 +75,15 @@ func (l *supervisorConn) killLeftovers(group int) Exit {
 // killOrphans kills the orphans of supervisors that were started at that time or later, and
 // all below them. It names those that had not ended, and reports whether there are no orphans:
 // then there is nothing below them either, since only this process waits for them.
-func killOrphans(since Time) (left []string, none bool) {
-	supervisors.Lock()
-	defer supervisors.Unlock()
-	all, own := listProcesses(), ownSession()
+func killOrphans(since Time) (survivors []string, allExited bool) {
+	supervisorPIDs.Lock()
+	defer supervisorPIDs.Unlock()
+	all, session := listProcesses(), ownSession()
 	var first []descendant
 	for _, d := range all[unix.Getpid()] {
 		// Whatever a supervisor starts is in another session than this process, and can't
 		// come back. What this process starts itself is not, unless it asks for that.
-		if d.session != own && d.startedAt >= since && !supervisors.pids[d.pid] {
+		if d.session != session && d.startedAt >= since && !supervisorPIDs.pids[d.pid] {
 			first = append(first, d)
 		}
 	}
@@ -92,12 +92,12 @@ func killOrphans(since Time) (left []string, none bool) {
 			continue
 		}
 		_ = unix.Kill(d.pid, unix.SIGKILL)
-		left = append(left, d.String())
+		survivors = append(survivors, d.String())
 	}
 	for _, d := range first {
 		_, _ = unix.Wait4(d.pid, nil, unix.WNOHANG, nil)
 	}
-	return left, len(first) == 0
+	return survivors, len(first) == 0
 }
 
 // descendant is a process below this one.

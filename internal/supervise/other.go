@@ -40,29 +40,29 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 	if err := cmd.Start(); err != nil {
 		return Exit{}, err
 	}
-	lifetime.Started()
+	lifetime.OnStarted()
 	exited := make(chan struct{})
 	go func() {
 		_ = cmd.Wait()
 		close(exited)
 	}()
-	var late, stopped bool
+	var late, stopRequested bool
 	for stop := lifetime.Stop; ; {
 		timer := time.NewTimer(time.Duration(deadline - Now()))
 		select {
 		case <-deadlineChanged:
 			deadline, deadlineChanged = lifetime.Deadline()
 		case <-stop: // there is no way to ask it
-			stop, stopped = nil, true
+			stop, stopRequested = nil, true
 			_ = cmd.Process.Kill()
 		case <-timer.C:
 			late = true
 			_ = cmd.Process.Kill()
 			<-exited
-			return Exit{Code: cmd.ProcessState.ExitCode(), DeadlineExceeded: late, Stopped: stopped}, nil
+			return Exit{Code: cmd.ProcessState.ExitCode(), DeadlineExceeded: late, Stopped: stopRequested}, nil
 		case <-exited:
 			timer.Stop()
-			return Exit{Code: cmd.ProcessState.ExitCode(), DeadlineExceeded: late, Stopped: stopped}, nil
+			return Exit{Code: cmd.ProcessState.ExitCode(), DeadlineExceeded: late, Stopped: stopRequested}, nil
 		}
 		timer.Stop()
 	}

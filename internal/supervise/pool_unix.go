@@ -26,8 +26,8 @@ const (
 // Pool are the supervisors of a process. The zero value is ready. Its methods may be
 // called by several goroutines.
 type Pool struct {
-	// claim is nil or what Claim got, fixed before the first command.
-	claim *os.File
+	// lockSocket is nil or what Claim got, fixed before the first command.
+	lockSocket *os.File
 
 	mu sync.Mutex
 	// idle have no command, the one that had one last at the end. There are never more
@@ -51,17 +51,17 @@ type supervisorConn struct {
 
 // Run runs a command until none of its processes is left. The error says why it was not
 // started. Exit names processes that could not be killed.
-func (p *Pool) Run(c *Command, life Lifetime) (Exit, error) {
+func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 	for {
-		until, moved := life.Deadline()
-		l, fresh, err := p.acquire()
+		deadline, deadlineChanged := lifetime.Deadline()
+		l, isNew, err := p.acquire()
 		if err != nil {
 			return Exit{}, err
 		}
-		pid, err := l.start(c, until)
+		pid, err := l.startCommand(c, deadline)
 		if err == nil {
-			life.Started()
-			exit := (&runningCommand{supervisor: l, pid: pid, lifetime: life, deadlineChanged: moved}).wait()
+			lifetime.OnStarted()
+			exit := (&runningCommand{supervisor: l, pid: pid, lifetime: lifetime, deadlineChanged: deadlineChanged}).wait()
 			if exit.SupervisorLost || len(exit.Survivors) > 0 {
 				l.close()
 			} else {
@@ -75,17 +75,17 @@ func (p *Pool) Run(c *Command, life Lifetime) (Exit, error) {
 		}
 		l.close()
 		if errors.Is(err, errNoResponse) {
-			life.Started() // or not; but nobody may start it once more
-			return l.killLeftovers(0), nil
+			lifetime.OnStarted() // or not; but nobody may start it once more
+			return l.killOrphanedProcesses(0), nil
 		}
 		// One that was kept may have been ended by somebody.
-		if fresh {
+		if isNew {
 			return Exit{}, fmt.Errorf("the process that looks after commands: %w", err)
 		}
 	}
 }
 
-func (p *Pool) acquire() (l *supervisorConn, fresh bool, err error) {
+func (p *Pool) acquire() (l *supervisorConn, isNew bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if n := len(p.idle); n > 0 {
@@ -94,7 +94,7 @@ func (p *Pool) acquire() (l *supervisorConn, fresh bool, err error) {
 		l.idleTimer.Stop()
 		return l, false, nil
 	}
-	l, err = startSupervisor(p.claim)
+	l, err = startSupervisor(p.lockSocket)
 	return l, true, err
 }
 
@@ -125,13 +125,13 @@ func startSupervisor(claim *os.File) (*supervisorConn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find the program itself: %w", err)
 	}
-	ours, theirs, err := socketPair()
+	parentEnd, childEnd, err := socketPair()
 	if err != nil {
 		return nil, fmt.Errorf("make a socket: %w", err)
 	}
-	defer theirs.Close()
-	defer ours.Close()
-	conn, err := net.FileConn(ours)
+	defer childEnd.Close()
+	defer parentEnd.Close()
+	conn, err := net.FileConn(parentEnd)
 	if err != nil {
 		return nil, fmt.Errorf("make a socket: %w", err)
 	}
@@ -141,7 +141,7 @@ func startSupervisor(claim *os.File) (*supervisorConn, error) {
 	l.process.Args = []string{ProcessTitle}
 	l.process.Env = []string{"GOMAXPROCS=1"} // nothing of the agent's, which may be secret
 	l.process.Stderr = os.Stderr
-	l.process.ExtraFiles = []*os.File{theirs} // file 3: socket
+	l.process.ExtraFiles = []*os.File{childEnd} // file 3: socket
 	if claim != nil {
 		l.process.ExtraFiles = append(l.process.ExtraFiles, claim) // to have it, nothing else
 	}
@@ -209,7 +209,7 @@ func (l *supervisorConn) send(kind byte, body []byte) error {
 // the answer was invalid.
 var errNoResponse = errors.New("it did not answer")
 
-func (l *supervisorConn) start(c *Command, until Time) (pid int, err error) {
+func (l *supervisorConn) startCommand(c *Command, deadline Time) (pid int, err error) {
 	files := []int{int(c.Stdout.Fd()), int(c.Stderr.Fd())}
 	if c.Stdin != nil {
 		files = append(files, int(c.Stdin.Fd()))
@@ -221,7 +221,7 @@ func (l *supervisorConn) start(c *Command, until Time) (pid int, err error) {
 	if _, _, err := l.conn.WriteMsgUnix(appendFrame(nil, cmdFiles, nil), unix.UnixRights(files...), nil); err != nil {
 		return 0, err
 	}
-	if err := l.send(cmdStart, encodeStart(c, until)); err != nil {
+	if err := l.send(cmdStart, encodeStart(c, deadline)); err != nil {
 		return 0, err
 	}
 	_ = l.conn.SetWriteDeadline(time.Time{})

@@ -12,8 +12,8 @@ type runningCommand struct {
 	// deadlineChanged is closed when the deadline may have changed.
 	deadlineChanged <-chan struct{}
 	// exited means that its own process has; stopped that it was told to before.
-	exited, stopped bool
-	exit            Exit
+	exited, stopRequested bool
+	exit                  Exit
 }
 
 // wait waits until the supervisor reports that no process of the command is left, and passes
@@ -28,24 +28,24 @@ func (p *runningCommand) wait() (exit Exit) {
 		}
 		linger, drained = nil, nil
 	}
-	defer func() { exit.Stopped = p.stopped }()
+	defer func() { exit.Stopped = p.stopRequested }()
 	for {
 		select {
 		case f, ok := <-p.supervisor.events:
-			if !ok || !p.handle(f) {
-				return p.supervisor.killLeftovers(p.pid)
+			if !ok || !p.handleFrame(f) {
+				return p.supervisor.killOrphanedProcesses(p.pid)
 			}
-			if f.kind == eventGone {
+			if f.kind == eventAllExited {
 				return p.exit
 			}
-			linger, drained = time.After(p.lifetime.Linger), p.lifetime.Drained
+			linger, drained = time.After(p.lifetime.Linger), p.lifetime.OutputDrained
 		case <-p.deadlineChanged:
 			if !p.sendDeadline() {
 				kill()
 			}
 		case <-stop:
 			stop = nil
-			p.stopped = !p.exited
+			p.stopRequested = !p.exited
 			if grace := p.lifetime.Grace(); grace > 0 {
 				_ = p.supervisor.send(cmdStop, []byte(formatInt(int64(grace))))
 			} else {
@@ -63,9 +63,9 @@ func (p *runningCommand) wait() (exit Exit) {
 	}
 }
 
-// handle handles a frame of the supervisor. It returns false for an invalid one.
-func (p *runningCommand) handle(f frame) bool {
-	if f.kind != eventExited && f.kind != eventGone {
+// handleFrame handles a frame of the supervisor. It returns false for an invalid one.
+func (p *runningCommand) handleFrame(f frame) bool {
+	if f.kind != eventExited && f.kind != eventAllExited {
 		return false
 	}
 	exit, err := decodeExit(f.body)
@@ -78,11 +78,11 @@ func (p *runningCommand) handle(f frame) bool {
 
 // sendDeadline sends the supervisor the new deadline. It returns false when it has passed.
 func (p *runningCommand) sendDeadline() bool {
-	until, moved := p.lifetime.Deadline()
-	p.deadlineChanged = moved
-	if Now() >= until {
+	deadline, deadlineChanged := p.lifetime.Deadline()
+	p.deadlineChanged = deadlineChanged
+	if Now() >= deadline {
 		return false
 	}
-	_ = p.supervisor.send(cmdDeadline, []byte(formatInt(int64(until))))
+	_ = p.supervisor.send(cmdDeadline, []byte(formatInt(int64(deadline))))
 	return true
 }

@@ -15,7 +15,7 @@ func FuzzCutFrame(f *testing.F) {
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 's'})
 	f.Add(appendFrame(appendFrame(nil, cmdKill, nil), cmdDeadline, []byte("12")))
 	f.Add(appendFrame(nil, cmdStart, encodeStart(&Command{Path: "/bin/ls", Argv: []string{"ls", "-l"}, Env: []string{"A=b"}, Dir: "/"}, 77)))
-	f.Add(appendFrame(nil, eventGone, encodeExit(Exit{Code: 3, LeftChildren: true, Survivors: []string{"1 (init)"}})))
+	f.Add(appendFrame(nil, eventAllExited, encodeExit(Exit{Code: 3, LeftChildren: true, Survivors: []string{"1 (init)"}})))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		got, rest, ok, err := cutFrame(in)
 		if err != nil || !ok {
@@ -27,10 +27,10 @@ func FuzzCutFrame(f *testing.F) {
 		if again := append(appendFrame(nil, got.kind, got.body), rest...); !bytes.Equal(again, in) {
 			t.Errorf("%x became %x", in, again)
 		}
-		if c, _, until, err := decodeStart(got.body); err == nil {
+		if c, _, deadline, err := decodeStart(got.body); err == nil {
 			// Whether there is an input is told beside it.
-			again, _, at, err := decodeStart(encodeStart(&c, until))
-			if err != nil || at != until || !reflect.DeepEqual(c, again) {
+			again, _, at, err := decodeStart(encodeStart(&c, deadline))
+			if err != nil || at != deadline || !reflect.DeepEqual(c, again) {
 				t.Errorf("%+v became %+v, %v", c, again, err)
 			}
 		}

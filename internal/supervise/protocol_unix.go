@@ -22,17 +22,17 @@ const (
 	cmdKill     = 'k'
 
 	// From the supervisor.
-	eventStarted = 'p'
-	eventFailed  = 'e' // the error's number
-	eventExited  = 'x' // an Exit, when something is left
-	eventGone    = 'g' // an Exit
+	eventStarted   = 'p'
+	eventFailed    = 'e' // the error's number
+	eventExited    = 'x' // an Exit, when something is left
+	eventAllExited = 'g' // an Exit
 )
 
 // errDeadlinePassed is the error's number when the deadline had passed before the start.
 const errDeadlinePassed = syscall.ETIMEDOUT
 
-// maxFrame bounds a frame: the system takes no longer arguments.
-const maxFrame = 8 << 20
+// maxFrameBytes bounds a frame: the system takes no longer arguments.
+const maxFrameBytes = 8 << 20
 
 type frame struct {
 	kind byte
@@ -52,7 +52,7 @@ func cutFrame(b []byte) (f frame, rest []byte, ok bool, err error) {
 		return frame{}, b, false, nil
 	}
 	n := binary.BigEndian.Uint32(b)
-	if n == 0 || n > maxFrame {
+	if n == 0 || n > maxFrameBytes {
 		return frame{}, nil, false, errMalformedFrame
 	}
 	if uint32(len(b)-4) < n {
@@ -68,19 +68,19 @@ func joinNUL(parts ...string) []byte { return []byte(strings.Join(parts, "\x00")
 func formatInt(n int64) string { return strconv.FormatInt(n, 10) }
 
 // encodeStart is the body of cmdStart.
-func encodeStart(c *Command, until Time) []byte {
+func encodeStart(c *Command, deadline Time) []byte {
 	stdin := "0"
 	if c.Stdin != nil {
 		stdin = "1"
 	}
-	parts := append([]string{formatInt(int64(until)), stdin, c.Path, c.Dir, encodeUser(c.User), encodeLimits(c.Limits), c.Cgroup, strconv.Itoa(len(c.Argv))}, c.Argv...)
+	parts := append([]string{formatInt(int64(deadline)), stdin, c.Path, c.Dir, encodeUser(c.User), encodeLimits(c.Limits), c.Cgroup, strconv.Itoa(len(c.Argv))}, c.Argv...)
 	return joinNUL(append(parts, c.Env...)...)
 }
 
 // startHeaderFields are the parts of cmdStart before the arguments.
 const startHeaderFields = 8
 
-func decodeStart(body []byte) (c Command, stdin bool, until Time, err error) {
+func decodeStart(body []byte) (c Command, stdin bool, deadline Time, err error) {
 	parts := strings.Split(string(body), "\x00")
 	if len(parts) < startHeaderFields {
 		return c, false, 0, errMalformedFrame
@@ -139,8 +139,8 @@ func decodeUser(text string) (*User, error) {
 // encodeLimits writes limits as in "cpu=5,nofile=1024".
 func encodeLimits(limits map[string]uint64) string {
 	texts := make([]string, 0, len(limits))
-	for _, what := range slices.Sorted(maps.Keys(limits)) {
-		texts = append(texts, what+"="+strconv.FormatUint(limits[what], 10))
+	for _, name := range slices.Sorted(maps.Keys(limits)) {
+		texts = append(texts, name+"="+strconv.FormatUint(limits[name], 10))
 	}
 	return strings.Join(texts, ",")
 }
@@ -151,12 +151,12 @@ func decodeLimits(text string) (map[string]uint64, error) {
 	}
 	limits := make(map[string]uint64)
 	for part := range strings.SplitSeq(text, ",") {
-		what, most, _ := strings.Cut(part, "=")
-		n, err := strconv.ParseUint(most, 10, 64)
+		name, limit, _ := strings.Cut(part, "=")
+		n, err := strconv.ParseUint(limit, 10, 64)
 		if err != nil {
 			return nil, err
 		}
-		limits[what] = n
+		limits[name] = n
 	}
 	return limits, nil
 }

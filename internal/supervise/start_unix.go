@@ -15,28 +15,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// starterTitle is the first argument of a process that sets limits for itself and then becomes
+// rlimitHelperTitle is the first argument of a process that sets limits for itself and then becomes
 // the command. Limits that the supervisor set afterwards would come too late for a command that
 // is quick.
-const starterTitle = ProcessTitle + "-start"
+const rlimitHelperTitle = ProcessTitle + "-start"
 
-// limitedStartTimeout bounds how long such a process may take. Its user may be able to stop it.
-const limitedStartTimeout = 5 * time.Second
+// rlimitHelperTimeout bounds how long such a process may take. Its user may be able to stop it.
+const rlimitHelperTimeout = 5 * time.Second
 
-// rlimits are the numbers of limits.
-var rlimits = map[string]int{"cpu": unix.RLIMIT_CPU, "data": unix.RLIMIT_DATA, "fsize": unix.RLIMIT_FSIZE, "nofile": unix.RLIMIT_NOFILE}
+// rlimitsByName are the numbers of limits.
+var rlimitsByName = map[string]int{"cpu": unix.RLIMIT_CPU, "data": unix.RLIMIT_DATA, "fsize": unix.RLIMIT_FSIZE, "nofile": unix.RLIMIT_NOFILE}
 
 // startCommand starts the command. Without limits that is one fork.
-func startCommand(c *Command, files []uintptr, pidfd *int, until Time) (pid int, err error) {
+func startCommand(c *Command, files []uintptr, pidfd *int, deadline Time) (pid int, err error) {
 	sys := sysProcAttr(pidfd)
 	if c.User != nil {
 		sys.Credential = &syscall.Credential{Uid: c.User.UID, Gid: c.User.GID, Groups: c.User.Groups}
 	}
-	leave, err := enterCgroup(sys, c.Cgroup)
+	cleanup, err := enterCgroup(sys, c.Cgroup)
 	if err != nil {
 		return 0, err
 	}
-	defer leave()
+	defer cleanup()
 	attr := &syscall.ProcAttr{Dir: c.Dir, Env: c.Env, Files: files, Sys: sys}
 	if len(c.Limits) == 0 {
 		return syscall.ForkExec(c.Path, c.Argv, attr)
@@ -54,12 +54,12 @@ func startCommand(c *Command, files []uintptr, pidfd *int, until Time) (pid int,
 		_ = unix.Close(fds[1])
 		return 0, err
 	}
-	pid, err = syscall.ForkExec(self, append([]string{starterTitle, strconv.Itoa(os.Getpid()), encodeLimits(c.Limits), c.Path}, c.Argv...), attr)
+	pid, err = syscall.ForkExec(self, append([]string{rlimitHelperTitle, strconv.Itoa(os.Getpid()), encodeLimits(c.Limits), c.Path}, c.Argv...), attr)
 	_ = unix.Close(fds[1])
 	if err != nil {
 		return 0, err
 	}
-	if err := awaitExec(fds[0], until); err != nil {
+	if err := awaitExec(fds[0], deadline); err != nil {
 		_ = unix.Kill(-pid, unix.SIGKILL)
 		_, _ = unix.Wait4(pid, nil, 0, nil)
 		if *pidfd >= 0 {
@@ -72,13 +72,13 @@ func startCommand(c *Command, files []uintptr, pidfd *int, until Time) (pid int,
 
 // awaitExec waits until the other end of the pipe is closed, which is when the process has
 // become the command. What comes before is the number of an error.
-func awaitExec(pipe int, until Time) error {
-	for end := min(Now().Add(limitedStartTimeout), until); ; {
-		left := time.Duration(end - Now())
-		if left <= 0 {
+func awaitExec(pipe int, deadline Time) error {
+	for end := min(Now().Add(rlimitHelperTimeout), deadline); ; {
+		remaining := time.Duration(end - Now())
+		if remaining <= 0 {
 			return syscall.EBUSY
 		}
-		n, err := unix.Poll([]unix.PollFd{{Fd: int32(pipe), Events: unix.POLLIN}}, int(left.Milliseconds())+1)
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(pipe), Events: unix.POLLIN}}, int(remaining.Milliseconds())+1)
 		if n == 0 || errors.Is(err, unix.EINTR) {
 			continue
 		}
@@ -90,23 +90,23 @@ func awaitExec(pipe int, until Time) error {
 	}
 }
 
-// startLimited sets the limits and becomes the command. It doesn't return.
-func startLimited() {
+// rlimitHelperMain sets the limits and becomes the command. It doesn't return.
+func rlimitHelperMain() {
 	const errors = 3 // the pipe of awaitExec
 	unix.CloseOnExec(errors)
 	runtime.LockOSThread()
-	err := limitAndExec(os.Args)
+	err := setRlimitsAndExec(os.Args)
 	errno, ok := err.(syscall.Errno) //nolint:errorlint // it is what the kernel said
 	if !ok {
-		fmt.Fprintln(os.Stderr, starterTitle+": this is a part of an agent, which starts it itself")
+		fmt.Fprintln(os.Stderr, rlimitHelperTitle+": this is a part of an agent, which starts it itself")
 		errno = syscall.EINVAL
 	}
 	_, _ = unix.Write(errors, binary.BigEndian.AppendUint32(nil, uint32(errno)))
 	os.Exit(126)
 }
 
-// limitAndExec does so by the arguments: the supervisor, the limits, the file, its arguments.
-func limitAndExec(args []string) error {
+// setRlimitsAndExec does so by the arguments: the supervisor, the limits, the file, its arguments.
+func setRlimitsAndExec(args []string) error {
 	if len(args) < 5 {
 		return errMalformedFrame
 	}
@@ -121,21 +121,21 @@ func limitAndExec(args []string) error {
 	if strconv.Itoa(os.Getppid()) != args[1] {
 		return syscall.ESRCH // the supervisor has ended meanwhile
 	}
-	for name, most := range limits {
-		what, ok := rlimits[name]
+	for name, limit := range limits {
+		resource, ok := rlimitsByName[name]
 		if !ok {
 			return errMalformedFrame
 		}
 		var now unix.Rlimit
-		if err := unix.Getrlimit(what, &now); err != nil {
+		if err := unix.Getrlimit(resource, &now); err != nil {
 			return err
 		}
-		now.Cur = min(now.Max, most)
+		now.Cur = min(now.Max, limit)
 		if name == "cpu" {
-			most++ // the signal that says why comes a second before the one that kills
+			limit++ // the signal that says why comes a second before the one that kills
 		}
-		now.Max = min(now.Max, most)
-		if err := unix.Setrlimit(what, &now); err != nil {
+		now.Max = min(now.Max, limit)
+		if err := unix.Setrlimit(resource, &now); err != nil {
 			return err
 		}
 	}

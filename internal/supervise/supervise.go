@@ -75,10 +75,10 @@ type Lifetime struct {
 	// SIGTERM; zero means that it is killed at once. The deadline counts nevertheless.
 	Stop  <-chan struct{}
 	Grace func() time.Duration
-	// Started is called when the files of the command may be closed here.
-	Started func()
-	// Drained is closed when nobody holds the command's output any more. What the command
+	// OnStarted is called when the files of the command may be closed here.
+	OnStarted func()
+	// OutputDrained is closed when nobody holds the command's output any more. What the command
 	// leaves behind is killed then, or when Linger has passed since its end.
-	Drained <-chan struct{}
-	Linger  time.Duration
+	OutputDrained <-chan struct{}
+	Linger        time.Duration
 }

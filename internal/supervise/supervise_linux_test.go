@@ -21,9 +21,9 @@ func TestMain(m *testing.M) {
 // runningScript is a shell script under a supervisor.
 type runningScript struct {
 	t *testing.T
-	// lines are what it writes.
-	lines *bufio.Reader
-	stop  chan struct{}
+	// stdout are what it writes.
+	stdout *bufio.Reader
+	stop   chan struct{}
 	// drained says that nobody writes any more.
 	drained chan struct{}
 	// grace is what it gets after stop.
@@ -31,23 +31,23 @@ type runningScript struct {
 	ended chan Exit
 }
 
-func start(t *testing.T, p *Pool, grace time.Duration, until Time, script string) *runningScript {
+func startScript(t *testing.T, p *Pool, grace time.Duration, deadline Time, script string) *runningScript {
 	t.Helper()
 	out, in, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = out.Close() })
-	r := &runningScript{t: t, lines: bufio.NewReader(out), stop: make(chan struct{}), drained: make(chan struct{}), grace: grace, ended: make(chan Exit, 1)}
+	r := &runningScript{t: t, stdout: bufio.NewReader(out), stop: make(chan struct{}), drained: make(chan struct{}), grace: grace, ended: make(chan Exit, 1)}
 	go func() {
 		defer in.Close()
 		exit, err := p.Run(&Command{Path: "/bin/sh", Argv: []string{"sh", "-c", script}, Env: os.Environ(), Dir: "/", Stdout: in, Stderr: in}, Lifetime{
-			Deadline: func() (Time, <-chan struct{}) { return until, nil },
-			Stop:     r.stop,
-			Grace:    func() time.Duration { return r.grace },
-			Started:  func() { _ = in.Close() },
-			Drained:  r.drained,
-			Linger:   time.Hour,
+			Deadline:      func() (Time, <-chan struct{}) { return deadline, nil },
+			Stop:          r.stop,
+			Grace:         func() time.Duration { return r.grace },
+			OnStarted:     func() { _ = in.Close() },
+			OutputDrained: r.drained,
+			Linger:        time.Hour,
 		})
 		if err != nil {
 			t.Errorf("Run: %v", err)
@@ -57,11 +57,11 @@ func start(t *testing.T, p *Pool, grace time.Duration, until Time, script string
 	return r
 }
 
-// line returns the next line that it writes, and rest all of them up to the end, which
+// readLine returns the next line that it writes, and rest all of them up to the end, which
 // comes when nobody of it lives.
-func (r *runningScript) line() string {
+func (r *runningScript) readLine() string {
 	r.t.Helper()
-	text, err := r.lines.ReadString('\n')
+	text, err := r.stdout.ReadString('\n')
 	if err != nil {
 		r.t.Fatalf("%q, %v", text, err)
 	}
@@ -70,7 +70,7 @@ func (r *runningScript) line() string {
 
 func (r *runningScript) wantNoSurvivors() {
 	r.t.Helper()
-	if text, err := r.lines.ReadString('\n'); text != "" || err == nil {
+	if text, err := r.stdout.ReadString('\n'); text != "" || err == nil {
 		r.t.Errorf("it went on, and wrote %q", text)
 	}
 }
@@ -101,13 +101,13 @@ func TestRun(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			var p Pool
-			until := noDeadline
+			deadline := noDeadline
 			if tt.within > 0 {
-				until = Now().Add(tt.within)
+				deadline = Now().Add(tt.within)
 			}
-			r := start(t, &p, tt.grace, until, tt.script)
+			r := startScript(t, &p, tt.grace, deadline, tt.script)
 			for range tt.lines {
-				r.line()
+				r.readLine()
 			}
 			if tt.end != nil {
 				tt.end(r)
@@ -140,8 +140,8 @@ func TestRunStartsNothingPastTheDeadline(t *testing.T) {
 func TestSupervisorIsReusedUnlessKilled(t *testing.T) {
 	var p Pool
 	parent := func(script string) (string, Exit) {
-		r := start(t, &p, 0, noDeadline, "echo $PPID; "+script)
-		return r.line(), <-r.ended
+		r := startScript(t, &p, 0, noDeadline, "echo $PPID; "+script)
+		return r.readLine(), <-r.ended
 	}
 	first, _ := parent("")
 	if second, _ := parent(""); second != first {
@@ -163,9 +163,9 @@ func TestKilledSupervisorSparesUnrelatedProcesses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := start(t, &p, 0, noDeadline, detachedChildScript+"wait")
-	other.line()
-	killed := start(t, &p, 0, noDeadline, detachedChildScript+"sleep 0.01; kill -9 $PPID; wait")
+	other := startScript(t, &p, 0, noDeadline, detachedChildScript+"wait")
+	other.readLine()
+	killed := startScript(t, &p, 0, noDeadline, detachedChildScript+"sleep 0.01; kill -9 $PPID; wait")
 	if exit := <-killed.ended; !exit.SupervisorLost || exit.MayHaveOrphans || len(exit.Survivors) > 0 {
 		t.Errorf("got %+v", exit)
 	}

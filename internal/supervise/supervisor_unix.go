@@ -27,7 +27,7 @@ type supervisor struct {
 	alarm alarm
 	// pendingInput has received bytes that are not a whole frame yet, files the received descriptors.
 	pendingInput []byte
-	files        []int
+	receivedFDs  []int
 	buf          [64 << 10]byte
 	// agentGone means that the connection to the agent has ended.
 	agentGone bool
@@ -40,8 +40,8 @@ type supervisedCommand struct {
 	// pidfd is readable when the process has ended; -1 when the kernel has no such thing.
 	pidfd    int
 	deadline Time
-	// group is its control group, "" for none of its own.
-	group string
+	// cgroup is its control group, "" for none of its own.
+	cgroup string
 	// killAt is when the grace ends; zero for no grace.
 	killAt Time
 	// killingSince is since when it is being killed; zero for not.
@@ -49,7 +49,7 @@ type supervisedCommand struct {
 	killPasses   int
 	// exited means that the command's own process was waited for; reported that the agent
 	// was told.
-	exited, reported bool
+	exited, exitReported bool
 	// exitedBeforeKill means that it had ended before the killing began; left that others had to be
 	// killed then.
 	exitedBeforeKill, leftChildren bool
@@ -58,14 +58,14 @@ type supervisedCommand struct {
 
 func (s *supervisor) run() error {
 	for {
-		if err := s.wait(); err != nil {
+		if err := s.waitForEvent(); err != nil {
 			return err
 		}
 		if err := s.receive(); err != nil {
 			return err
 		}
 		if s.cmd != nil {
-			s.check()
+			s.reapAndEnforceDeadline()
 		}
 		if s.agentGone && s.cmd == nil {
 			return nil
@@ -73,8 +73,8 @@ func (s *supervisor) run() error {
 	}
 }
 
-// wait waits until there is something to do.
-func (s *supervisor) wait() error {
+// waitForEvent waits until there is something to do.
+func (s *supervisor) waitForEvent() error {
 	fds := make([]unix.PollFd, 0, 3)
 	add := func(fd int) {
 		if fd >= 0 {
@@ -138,7 +138,7 @@ func (s *supervisor) receive() error {
 			if !ok {
 				break
 			}
-			if err := s.handle(f); err != nil {
+			if err := s.handleFrame(f); err != nil {
 				return err
 			}
 			s.pendingInput = rest
@@ -163,18 +163,18 @@ func (s *supervisor) receiveFDs(oob []byte) error {
 		for _, fd := range fds {
 			unix.CloseOnExec(fd)
 		}
-		s.files = append(s.files, fds...)
+		s.receivedFDs = append(s.receivedFDs, fds...)
 	}
 	return nil
 }
 
-// handle carries out a request of the agent.
-func (s *supervisor) handle(f frame) error {
+// handleFrame carries out a request of the agent.
+func (s *supervisor) handleFrame(f frame) error {
 	switch f.kind {
 	case cmdFiles:
 		return nil
 	case cmdStart:
-		return s.start(f.body)
+		return s.startCommand(f.body)
 	case cmdDeadline, cmdStop:
 		n, err := decodeNumber(f.body)
 		if err != nil {
@@ -188,7 +188,7 @@ func (s *supervisor) handle(f frame) error {
 		return nil
 	case cmdKill:
 		if s.cmd != nil {
-			s.cmd.kill(Now())
+			s.cmd.startKilling(Now())
 		}
 		return nil
 	default:
@@ -196,31 +196,31 @@ func (s *supervisor) handle(f frame) error {
 	}
 }
 
-func (s *supervisor) start(body []byte) error {
-	c, stdin, until, err := decodeStart(body)
+func (s *supervisor) startCommand(body []byte) error {
+	c, stdin, deadline, err := decodeStart(body)
 	want := 2
 	if stdin {
 		want = 3
 	}
-	if err != nil || s.cmd != nil || len(s.files) != want {
+	if err != nil || s.cmd != nil || len(s.receivedFDs) != want {
 		return errMalformedFrame
 	}
 	defer func() {
-		for _, fd := range s.files {
+		for _, fd := range s.receivedFDs {
 			_ = unix.Close(fd)
 		}
-		s.files = nil
+		s.receivedFDs = nil
 	}()
-	files := []uintptr{0, uintptr(s.files[0]), uintptr(s.files[1])}
+	files := []uintptr{0, uintptr(s.receivedFDs[0]), uintptr(s.receivedFDs[1])}
 	if stdin {
-		files[0] = uintptr(s.files[2])
+		files[0] = uintptr(s.receivedFDs[2])
 	}
 	pidfd := -1
-	if Now() >= until { // the agent was stopped between asking for it and now
+	if Now() >= deadline { // the agent was stopped between asking for it and now
 		s.send(eventFailed, []byte(formatInt(int64(errDeadlinePassed))))
 		return nil
 	}
-	pid, err := startCommand(&c, files, &pidfd, until)
+	pid, err := startCommand(&c, files, &pidfd, deadline)
 	if err != nil {
 		var errno syscall.Errno
 		if !errors.As(err, &errno) {
@@ -229,52 +229,52 @@ func (s *supervisor) start(body []byte) error {
 		s.send(eventFailed, []byte(formatInt(int64(errno))))
 		return nil
 	}
-	s.cmd = &supervisedCommand{pid: pid, pidfd: pidfd, deadline: until, group: c.Cgroup}
+	s.cmd = &supervisedCommand{pid: pid, pidfd: pidfd, deadline: deadline, cgroup: c.Cgroup}
 	s.send(eventStarted, []byte(formatInt(int64(pid))))
 	return nil
 }
 
-// check waits for ended processes, and kills the command when that is due.
-func (s *supervisor) check() {
+// reapAndEnforceDeadline waits for ended processes, and kills the command when that is due.
+func (s *supervisor) reapAndEnforceDeadline() {
 	c := s.cmd
-	none := c.reap()
+	allExited := c.reap()
 	now := Now()
 	switch {
-	case none || c.killingSince != 0:
+	case allExited || c.killingSince != 0:
 	case s.agentGone:
-		c.kill(now)
+		c.startKilling(now)
 	case now >= c.deadline:
 		c.exit.DeadlineExceeded = !c.exited
-		c.kill(now)
+		c.startKilling(now)
 	case c.killAt != 0 && now >= c.killAt:
-		c.kill(now)
+		c.startKilling(now)
 	}
-	if c.killingSince != 0 && !none {
+	if c.killingSince != 0 && !allExited {
 		c.killAll()
-		none = c.reap()
+		allExited = c.reap()
 	}
-	tried := time.Duration(now - c.killingSince)
+	elapsed := time.Duration(now - c.killingSince)
 	switch {
-	case none:
-		s.finish(nil)
-	case c.killingSince != 0 && (tried >= orphanKillTimeout || tried >= killTimeout && !s.agentGone):
-		s.finish(survivors())
-	case c.exited && !c.reported:
-		c.reported = true
+	case allExited:
+		s.reportFinalExit(nil)
+	case c.killingSince != 0 && (elapsed >= orphanKillTimeout || elapsed >= killTimeout && !s.agentGone):
+		s.reportFinalExit(survivingProcessNames())
+	case c.exited && !c.exitReported:
+		c.exitReported = true
 		s.send(eventExited, encodeExit(c.exit))
 	}
 }
 
-// finish reports how the command ended, and which processes could not be killed.
-func (s *supervisor) finish(survivors []string) {
+// reportFinalExit reports how the command ended, and which processes could not be killed.
+func (s *supervisor) reportFinalExit(survivors []string) {
 	if len(survivors) > 0 && s.agentGone {
 		warnf("the agent has ended, and of the command %d what cannot be killed lives on: %s", s.cmd.pid, strings.Join(survivors, ", "))
 	}
 	if s.agentGone {
-		RemoveCgroup(s.cmd.group)
+		RemoveCgroup(s.cmd.cgroup)
 	}
 	s.cmd.exit.LeftChildren, s.cmd.exit.Survivors = s.cmd.leftChildren, survivors
-	s.send(eventGone, encodeExit(s.cmd.exit))
+	s.send(eventAllExited, encodeExit(s.cmd.exit))
 	if s.cmd.pidfd >= 0 {
 		_ = unix.Close(s.cmd.pidfd)
 	}
@@ -310,8 +310,8 @@ func (c *supervisedCommand) stop(grace time.Duration) {
 	}
 }
 
-// kill begins to end everything.
-func (c *supervisedCommand) kill(now Time) {
+// startKilling begins to end everything.
+func (c *supervisedCommand) startKilling(now Time) {
 	if c.killingSince == 0 {
 		c.killingSince, c.exitedBeforeKill = max(now, 1), c.exited
 	}
@@ -324,7 +324,7 @@ func (c *supervisedCommand) killAll() {
 		_ = unix.Kill(-c.pid, unix.SIGKILL)
 	}
 	all := descendants()
-	killCgroup(c.group)
+	killCgroup(c.cgroup)
 	for _, d := range all {
 		_ = unix.Kill(d.pid, unix.SIGKILL)
 	}
@@ -332,7 +332,7 @@ func (c *supervisedCommand) killAll() {
 }
 
 // reap waits for what has ended, and reports whether nothing is left.
-func (c *supervisedCommand) reap() (none bool) {
+func (c *supervisedCommand) reap() (allExited bool) {
 	for {
 		var status unix.WaitStatus
 		pid, err := unix.Wait4(-1, &status, unix.WNOHANG, nil)
@@ -355,8 +355,8 @@ func (c *supervisedCommand) reap() (none bool) {
 	}
 }
 
-// survivors names what could not be killed.
-func survivors() []string {
+// survivingProcessNames names what could not be killed.
+func survivingProcessNames() []string {
 	var names []string
 	for _, d := range descendants() {
 		names = append(names, d.String())

@@ -134,7 +134,7 @@ func listProcesses() processTree {
 	}
 	names, _ := dir.Readdirnames(-1)
 	_ = dir.Close()
-	below := make(processTree)
+	children := make(processTree)
 	for _, name := range names {
 		pid, err := strconv.Atoi(name)
 		if err != nil {
@@ -146,10 +146,10 @@ func listProcesses() processTree {
 		}
 		if parent, d, ok := parseStat(string(stat)); ok {
 			d.pid = pid
-			below[parent] = append(below[parent], d)
+			children[parent] = append(children[parent], d)
 		}
 	}
-	return below
+	return children
 }
 
 // parseStat reads a line of /proc/PID/stat.
@@ -157,18 +157,18 @@ func parseStat(text string) (parent int, d descendant, ok bool) {
 	// proc_pid_stat(5): the name stands in parentheses, and may contain anything. Field 3 is
 	// the first after it, 6 is the session, 22 the time of the start in hundredths of a
 	// second on the clock of Now.
-	open, shut := strings.IndexByte(text, '('), strings.LastIndexByte(text, ')')
-	if open < 0 || shut < open {
+	open, closeParen := strings.IndexByte(text, '('), strings.LastIndexByte(text, ')')
+	if open < 0 || closeParen < open {
 		return 0, d, false
 	}
-	fields := strings.Fields(text[shut+1:])
+	fields := strings.Fields(text[closeParen+1:])
 	if len(fields) < 20 {
 		return 0, d, false
 	}
 	parent, err1 := strconv.Atoi(fields[1])
 	session, err2 := strconv.Atoi(fields[3])
-	born, err3 := strconv.ParseInt(fields[19], 10, 64)
-	d = descendant{name: text[open+1 : shut], zombie: fields[0] == "Z" || fields[0] == "X", session: session, startedAt: Time(born+1) * Time(10*time.Millisecond)}
+	startTicks, err3 := strconv.ParseInt(fields[19], 10, 64)
+	d = descendant{name: text[open+1 : closeParen], zombie: fields[0] == "Z" || fields[0] == "X", session: session, startedAt: Time(startTicks+1) * Time(10*time.Millisecond)}
 	return parent, d, err1 == nil && err2 == nil && err3 == nil
 }
 

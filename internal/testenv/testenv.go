@@ -9,12 +9,12 @@ import (
 	"testing"
 )
 
-// Long reports whether the full-size tests were requested.
-func Long() bool { return os.Getenv("ORRERY_TEST_LONG") != "" }
+// IsLongRun reports whether the full-size tests were requested.
+func IsLongRun() bool { return os.Getenv("ORRERY_TEST_LONG") != "" }
 
-// Size returns long if the full-size tests were requested, and normal otherwise.
-func Size[T any](normal, long T) T {
-	if Long() {
+// ShortOrLong returns long if the full-size tests were requested, and normal otherwise.
+func ShortOrLong[T any](normal, long T) T {
+	if IsLongRun() {
 		return long
 	}
 	return normal
@@ -24,7 +24,7 @@ func Size[T any](normal, long T) T {
 // makes the test expensive.
 func RequireLong(tb testing.TB, reason string) {
 	tb.Helper()
-	if !Long() {
+	if !IsLongRun() {
 		tb.Skipf("%s; run `make test-long`", reason)
 	}
 }

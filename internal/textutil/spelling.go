@@ -2,37 +2,37 @@ package textutil
 
 import "strings"
 
-// Nearest returns the known word that word was probably meant to be, "" when none
+// ClosestMatch returns the known word that word was probably meant to be, "" when none
 // is close.
-func Nearest(word string, known []string) string {
+func ClosestMatch(word string, known []string) string {
 	const longest = 64
 	if word == "" || len(word) > longest {
 		return ""
 	}
-	word = normalize(word)
-	best, least := "", 1+max(1, len(word)/3)
+	word = normalizeSpelling(word)
+	best, bestDistance := "", 1+max(1, len(word)/3)
 	for _, k := range known {
-		p := normalize(k[:min(len(k), 2*longest)])   // known words may be user input too
-		d := max(len(word)-len(p), len(p)-len(word)) // a lower bound of the distance
-		if d < least {
+		p := normalizeSpelling(k[:min(len(k), 2*longest)]) // known words may be user input too
+		d := max(len(word)-len(p), len(p)-len(word))       // a lower bound of the distance
+		if d < bestDistance {
 			d = editDistance(word, p)
 		}
 		// A beginning of the word counts as close: "prio", "meta", "idempotency".
 		if len(word) >= 3 && (strings.HasPrefix(p, word) || strings.HasPrefix(word, p) && len(p) >= 3) {
 			d = min(d, 1)
 		}
-		if d < least {
-			best, least = k, d
+		if d < bestDistance {
+			best, bestDistance = k, d
 		}
 	}
 	return best
 }
 
-// normalize drops what spelling conventions differ in: maxAttempts, max-attempts and
+// normalizeSpelling drops what spelling conventions differ in: maxAttempts, max-attempts and
 // max_attempts are the same.
-func normalize(s string) string { return separators.Replace(strings.ToLower(s)) }
+func normalizeSpelling(s string) string { return separatorRemover.Replace(strings.ToLower(s)) }
 
-var separators = strings.NewReplacer("_", "", "-", "", " ", "")
+var separatorRemover = strings.NewReplacer("_", "", "-", "", " ", "")
 
 // editDistance is Levenshtein's, with the swap of two neighbours as one step.
 func editDistance(a, b string) int {
@@ -59,8 +59,8 @@ func editDistance(a, b string) int {
 
 // DidYouMean is the end of a sentence that refuses word.
 func DidYouMean(word string, known []string) string {
-	if near := Nearest(word, known); near != "" {
-		return `; did you mean "` + near + `"?`
+	if match := ClosestMatch(word, known); match != "" {
+		return `; did you mean "` + match + `"?`
 	}
 	return ""
 }

@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-func TestNearest(t *testing.T) {
+func TestClosestMatch(t *testing.T) {
 	known := []string{"type", "queue", "payload", "priority", "run_at", "max_attempts", "idempotency_key", "tags", "metadata"}
 	for word, want := range map[string]string{
 		"paylod": "payload", "prio": "priority", "Queue": "queue", "maxattempts": "max_attempts", "tag": "tags", "meta": "metadata",
 		"idempotencyKey": "idempotency_key", "tpye": "type", "run": "run_at", "zzz": "", "": "", strings.Repeat("x", 1000): "",
 	} {
-		if got := Nearest(word, known); got != want {
+		if got := ClosestMatch(word, known); got != want {
 			t.Errorf("Nearest(%.20q) = %q, want %q", word, got, want)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestOutput(t *testing.T) {
+func TestTruncateAndFormat(t *testing.T) {
 	long := strings.Repeat("x", 63)
 	for _, tt := range []struct{ got, want string }{
 		{Truncate("äö", 4), "äö"},

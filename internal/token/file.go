@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// minLength is how many characters a token has at least.
-	minLength = 16
+	// minSecretLength is how many characters a token has at least.
+	minSecretLength = 16
 	// maxFileBytes and maxTokens bound a file, in bytes and lines: every token is compared
 	// with each request's.
 	maxFileBytes  = 64 << 10
@@ -37,8 +37,8 @@ func (t Token) GoString() string { return t.Name }
 // LogValue implements slog.LogValuer.
 func (t Token) LogValue() slog.Value { return slog.StringValue(t.Name) }
 
-// ReadFirst returns the first token of a file: that which a client sends.
-func ReadFirst(path string) (string, error) {
+// ReadFirstSecret returns the first token of a file: that which a client sends.
+func ReadFirstSecret(path string) (string, error) {
 	all, err := ReadFile(path)
 	if err != nil {
 		return "", err
@@ -76,7 +76,7 @@ func ReadFile(path string) ([]Token, error) {
 	}
 	switch {
 	case len(all) == 0:
-		return nil, fmt.Errorf("the token file %s is empty; it must hold a token of at least %d characters", path, minLength)
+		return nil, fmt.Errorf("the token file %s is empty; it must hold a token of at least %d characters", path, minSecretLength)
 	case len(all) > maxTokens:
 		return nil, fmt.Errorf("the token file %s holds %d tokens; the limit is %d", path, len(all), maxTokens)
 	}
@@ -116,9 +116,9 @@ func parseLine(text string, line int) (t Token, problem string) {
 	words := len(strings.Fields(t.Secret))
 	switch {
 	case words > 1:
-		return t, fmt.Sprintf("it holds %d words; a token is one word of at least %d characters, or a name, a colon, and such a word", words, minLength)
-	case len(t.Secret) < minLength:
-		return t, fmt.Sprintf("it holds only %d characters; a token is one word of at least %d characters", len(t.Secret), minLength)
+		return t, fmt.Sprintf("it holds %d words; a token is one word of at least %d characters, or a name, a colon, and such a word", words, minSecretLength)
+	case len(t.Secret) < minSecretLength:
+		return t, fmt.Sprintf("it holds only %d characters; a token is one word of at least %d characters", len(t.Secret), minSecretLength)
 	case strings.ContainsFunc(t.Secret, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == ':' }):
 		return t, "a token has no colon, and only characters that every keyboard has"
 	}

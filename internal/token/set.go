@@ -23,10 +23,10 @@ type Set struct {
 // Grant is a token in force, without the token.
 type Grant struct {
 	Name string
-	// Valid ends with ErrRevoked when the token is withdrawn.
-	Valid  context.Context //nolint:containedctx // it is the life of the token
-	revoke context.CancelCauseFunc
-	sum    [sha256.Size]byte
+	// Lifetime ends with ErrRevoked when the token is withdrawn.
+	Lifetime   context.Context //nolint:containedctx // it is the life of the token
+	revoke     context.CancelCauseFunc
+	secretHash [sha256.Size]byte
 }
 
 // NewSet returns a set of tokens that don't change.
@@ -68,7 +68,7 @@ func (s *Set) replace(tokens []Token) (changed bool) {
 	}
 	before := make(map[[sha256.Size]byte]*Grant, len(old))
 	for _, g := range old {
-		before[g.sum] = g
+		before[g.secretHash] = g
 	}
 	all := make([]*Grant, 0, len(tokens))
 	for _, t := range tokens {
@@ -91,12 +91,12 @@ func (s *Set) replace(tokens []Token) (changed bool) {
 
 // newGrant makes a grant; one that was only called otherwise before goes on.
 func newGrant(name string, sum [sha256.Size]byte, before *Grant) *Grant {
-	g := &Grant{Name: name, sum: sum}
+	g := &Grant{Name: name, secretHash: sum}
 	if before != nil {
-		g.Valid, g.revoke = before.Valid, before.revoke
+		g.Lifetime, g.revoke = before.Lifetime, before.revoke
 		return g
 	}
-	g.Valid, g.revoke = context.WithCancelCause(context.Background())
+	g.Lifetime, g.revoke = context.WithCancelCause(context.Background())
 	return g
 }
 
@@ -106,7 +106,7 @@ func (s *Set) Find(secret string) *Grant {
 	sum := sha256.Sum256([]byte(secret))
 	var found *Grant
 	for _, g := range *s.grants.Load() {
-		if subtle.ConstantTimeCompare(sum[:], g.sum[:]) == 1 {
+		if subtle.ConstantTimeCompare(sum[:], g.secretHash[:]) == 1 {
 			found = g
 		}
 	}

@@ -93,11 +93,11 @@ func TestSet(t *testing.T) {
 	}
 	set("a: "+firstToken+"\n\n", false)
 	set("a: "+firstToken+"\nb: "+secondToken, true)
-	if s.Find(firstToken) != a || s.Find(secondToken).Name != "b" || a.Valid.Err() != nil {
+	if s.Find(firstToken) != a || s.Find(secondToken).Name != "b" || a.Lifetime.Err() != nil {
 		t.Fatal("a second token disturbs the first")
 	}
 	set("b: "+secondToken+"\nc: "+firstToken, true) // another name is no other token
-	if a.Valid.Err() != nil || s.Find(firstToken).Name != "c" {
+	if a.Lifetime.Err() != nil || s.Find(firstToken).Name != "c" {
 		t.Fatal("a new name withdraws the token")
 	}
 	// What can't be read changes nothing.
@@ -108,7 +108,7 @@ func TestSet(t *testing.T) {
 		t.Fatalf("changed %v, %v", changed, err)
 	}
 	set("b: "+secondToken, true)
-	if s.Find(firstToken) != nil || !errors.Is(context.Cause(a.Valid), ErrRevoked) {
+	if s.Find(firstToken) != nil || !errors.Is(context.Cause(a.Lifetime), ErrRevoked) {
 		t.Fatal("the token is still in force")
 	}
 }
@@ -140,7 +140,7 @@ func FuzzReadFile(f *testing.F) {
 			t.Error("no token and no error")
 		}
 		for _, x := range all {
-			if len(x.Secret) < minLength || strings.ContainsAny(x.Secret, " \t\r\n:") {
+			if len(x.Secret) < minSecretLength || strings.ContainsAny(x.Secret, " \t\r\n:") {
 				t.Errorf("%q was taken", x.Secret)
 			}
 		}

@@ -63,10 +63,10 @@ func (c Config) TLS() (*tls.Config, error) {
 }
 
 // pinMismatchError is the error of a node with another key.
-type pinMismatchError struct{ presented string }
+type pinMismatchError struct{ presentedPin string }
 
 func (e *pinMismatchError) Error() string {
-	return "the node has the key " + e.presented + ", which is not pinned"
+	return "the node has the key " + e.presentedPin + ", which is not pinned"
 }
 
 // verifyPins looks for a pinned key: of the node, or of an authority that signed for its name.
@@ -83,24 +83,24 @@ func verifyPins(s tls.ConnectionState, pins [][]byte) error {
 		}
 	}
 	if s.VerifiedChains == nil {
-		roots, between := x509.NewCertPool(), x509.NewCertPool()
+		roots, intermediates := x509.NewCertPool(), x509.NewCertPool()
 		found := false
 		for _, c := range s.PeerCertificates[1:] {
 			if isPinned(c, pins) {
 				roots.AddCert(c)
 				found = true
 			}
-			between.AddCert(c)
+			intermediates.AddCert(c)
 		}
 		if found && s.ServerName == "" {
 			return errors.New("a pinned authority vouches for names, and the node was given by its IP address: use its name, name the authority's file (--ca-file), or pin the node's own key")
 		}
 		if found {
-			_, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, DNSName: s.ServerName})
+			_, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, DNSName: s.ServerName})
 			return err
 		}
 	}
-	return &pinMismatchError{Pin(leaf)}
+	return &pinMismatchError{PublicKeyPin(leaf)}
 }
 
 func isPinned(c *x509.Certificate, pins [][]byte) bool {
@@ -113,14 +113,14 @@ func isPinned(c *x509.Certificate, pins [][]byte) bool {
 	return false
 }
 
-// Pin is what a certificate's key is known by.
-func Pin(c *x509.Certificate) string {
+// PublicKeyPin is what a certificate's key is known by.
+func PublicKeyPin(c *x509.Certificate) string {
 	sum := sha256.Sum256(c.RawSubjectPublicKeyInfo)
 	return "sha256/" + base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// CheckPlaintext refuses to send a token to an address where others can read it.
-func CheckPlaintext(addr string) error {
+// RejectRemotePlaintext refuses to send a token to an address where others can read it.
+func RejectRemotePlaintext(addr string) error {
 	u, err := url.Parse(addr)
 	if err != nil || u.Scheme != "http" || IsLoopback(u.Hostname()) {
 		return err
@@ -169,7 +169,7 @@ func ExplainTLSError(addr string, err error) (text, hint string) {
 	case errors.As(err, &unknown):
 		text = fmt.Sprintf("the certificate of %s is from an authority that is not known here", addr)
 		if unknown.Cert != nil {
-			return text, "name the authority's file with --ca-file, or, once you have compared it with the log of the node, pin the key with --pin " + Pin(unknown.Cert)
+			return text, "name the authority's file with --ca-file, or, once you have compared it with the log of the node, pin the key with --pin " + PublicKeyPin(unknown.Cert)
 		}
 		return text, "name the authority's file with --ca-file"
 	case errors.As(err, &name) && len(name.Certificate.DNSNames)+len(name.Certificate.IPAddresses) == 0:
@@ -197,8 +197,8 @@ func certNames(c *x509.Certificate) string {
 // isTLSAlert reports whether the answer to a plain request is an alert of TLS, as some
 // programs send instead of words.
 func isTLSAlert(err error) bool {
-	_, answer, ok := strings.Cut(err.Error(), `malformed HTTP response "`)
-	return ok && (strings.HasPrefix(answer, `\x15\x03`) || strings.HasPrefix(answer, `\x16\x03`))
+	_, response, ok := strings.Cut(err.Error(), `malformed HTTP response "`)
+	return ok && (strings.HasPrefix(response, `\x15\x03`) || strings.HasPrefix(response, `\x16\x03`))
 }
 
 // maxSummaryBytes bounds what is shown of what a stranger says, in bytes.

@@ -9,13 +9,13 @@ import (
 // Client is this process as the child of a updater.
 type Client struct {
 	// Path is the file that an update replaces.
-	Path     string
-	messages *os.File
+	Path        string
+	messagePipe *os.File
 }
 
 // Connect returns nil when this process has no updater. Otherwise stop is called when it shall end, and
 // gone when the updater has ended. Programs that it starts are to get neither the variable nor the files.
-func Connect(stop, gone func()) *Client {
+func Connect(stop, onUpdaterExit func()) *Client {
 	path := os.Getenv(childEnvVar)
 	if path == "" {
 		return nil
@@ -27,22 +27,22 @@ func Connect(stop, gone func()) *Client {
 		for lines := bufio.NewScanner(os.NewFile(stopFD, "stop")); lines.Scan(); {
 			stop()
 		}
-		gone()
+		onUpdaterExit()
 	}()
-	return &Client{Path: path, messages: os.NewFile(messageFD, "words")}
+	return &Client{Path: path, messagePipe: os.NewFile(messageFD, "words")}
 }
 
-// Ready says that this version does what it should.
-func (k *Client) Ready() { _, _ = io.WriteString(k.messages, "ready\n") }
+// ReportReady says that this version does what it should.
+func (k *Client) ReportReady() { _, _ = io.WriteString(k.messagePipe, "ready\n") }
 
-// Update has the updater start the version in NextPath(Path), when this one has ended.
-func (k *Client) Update() error {
-	_, err := io.WriteString(k.messages, "update\n")
+// RequestUpdate has the updater start the version in NextVersionPath(Path), when this one has ended.
+func (k *Client) RequestUpdate() error {
+	_, err := io.WriteString(k.messagePipe, "update\n")
 	return err
 }
 
-// Restart has the updater start this version again, when this process has ended.
-func (k *Client) Restart() error {
-	_, err := io.WriteString(k.messages, "restart\n")
+// RequestRestart has the updater start this version again, when this process has ended.
+func (k *Client) RequestRestart() error {
+	_, err := io.WriteString(k.messagePipe, "restart\n")
 	return err
 }

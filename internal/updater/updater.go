@@ -36,19 +36,19 @@ type Config struct {
 	Stdout, Stderr io.Writer
 }
 
-// NextPath is the file in which the updater of a program expects its new version.
-func NextPath(path string) string { return path + ".next" }
+// NextVersionPath is the file in which the updater of a program expects its new version.
+func NextVersionPath(path string) string { return path + ".next" }
 
-// RejectedPath is the last new version that was no good.
-func RejectedPath(path string) string { return path + ".refused" }
+// RejectedVersionPath is the last new version that was no good.
+func RejectedVersionPath(path string) string { return path + ".refused" }
 
-// previousPath is the version before, while the new one is on trial.
-func previousPath(path string) string { return path + ".old" }
+// previousVersionPath is the version before, while the new one is on trial.
+func previousVersionPath(path string) string { return path + ".old" }
 
 // child is a running version.
 type child struct {
 	cmd      *exec.Cmd
-	stop     *os.File
+	stopPipe *os.File
 	messages chan string
 	exited   chan struct{}
 }
@@ -67,20 +67,20 @@ type updater struct {
 // is told to stop. Should this process end before it, it ends at once.
 func Run(ctx context.Context, cfg Config) (code int, err error) {
 	cfg.ReadyTimeout, cfg.Log = cmp.Or(cfg.ReadyTimeout, time.Minute), cmp.Or(cfg.Log, slog.Default())
-	if _, err := os.Stat(previousPath(cfg.Path)); err == nil {
+	if _, err := os.Stat(previousVersionPath(cfg.Path)); err == nil {
 		cfg.Log.Warn("the keeper before this one ended during a trial; the old version is put back", "path", cfg.Path)
 		if err := rollBack(cfg.Path); err != nil {
 			return 0, err
 		}
 	}
 	k := &updater{Config: cfg}
-	if k.child, err = cfg.start(); err != nil {
+	if k.child, err = cfg.startChild(); err != nil {
 		return 0, err
 	}
 	for done := ctx.Done(); ; {
 		select {
-		case word := <-k.messages:
-			k.handleMessage(word)
+		case message := <-k.messages:
+			k.handleMessage(message)
 		case <-done:
 			done = nil
 			k.requestStop()
@@ -102,21 +102,21 @@ func Run(ctx context.Context, cfg Config) (code int, err error) {
 }
 
 // handleMessage handles what the child says.
-func (k *updater) handleMessage(word string) {
+func (k *updater) handleMessage(message string) {
 	switch {
-	case word == "ready" && k.readyDeadline != nil:
+	case message == "ready" && k.readyDeadline != nil:
 		k.readyDeadline = nil
-		_ = os.Remove(previousPath(k.Path))
+		_ = os.Remove(previousVersionPath(k.Path))
 		k.Log.Info("the new version runs", "path", k.Path)
-	case word == "update" && k.readyDeadline == nil:
-		k.pendingAction = word
+	case message == "update" && k.readyDeadline == nil:
+		k.pendingAction = message
 		k.requestStop()
-	case word == "restart":
-		k.pendingAction = cmp.Or(k.pendingAction, word) // it is ending by itself
+	case message == "restart":
+		k.pendingAction = cmp.Or(k.pendingAction, message) // it is ending by itself
 	}
 }
 
-func (c *child) requestStop() { _, _ = io.WriteString(c.stop, "stop\n") }
+func (c *child) requestStop() { _, _ = io.WriteString(c.stopPipe, "stop\n") }
 
 // startNextVersion starts the version that follows the one that has ended: the new one, or the old one again. When
 // the updater is stopping it starts none, and there is no child any more.
@@ -128,7 +128,7 @@ func (k *updater) startNextVersion(stopping bool) (err error) {
 			return err
 		}
 	} else if !stopping && k.pendingAction == "update" {
-		if err := installNext(k.Path); err != nil {
+		if err := installNextVersion(k.Path); err != nil {
 			k.Log.Error("the new version cannot be put in place; the old one goes on", "error", err)
 		} else {
 			k.readyDeadline = time.After(k.ReadyTimeout)
@@ -139,38 +139,38 @@ func (k *updater) startNextVersion(stopping bool) (err error) {
 		k.child = nil
 		return nil
 	}
-	k.child, err = k.start()
+	k.child, err = k.startChild()
 	if err != nil && k.readyDeadline != nil {
 		k.readyDeadline = nil
 		k.Log.Error("the new version cannot be started; the old one is put back", "path", k.Path, "error", err)
 		if err := rollBack(k.Path); err != nil {
 			return err
 		}
-		k.child, err = k.start()
+		k.child, err = k.startChild()
 	}
 	return err
 }
 
 // rollBack puts the old version back in place, and remembers the new one as refused.
 func rollBack(path string) error {
-	_ = os.Remove(RejectedPath(path))
-	_ = os.Link(path, RejectedPath(path)) // it is there to be looked at, and not to be tried again
-	if err := os.Rename(previousPath(path), path); err != nil {
+	_ = os.Remove(RejectedVersionPath(path))
+	_ = os.Link(path, RejectedVersionPath(path)) // it is there to be looked at, and not to be tried again
+	if err := os.Rename(previousVersionPath(path), path); err != nil {
 		return fmt.Errorf("put the old version back: %w", err)
 	}
 	syncParent(path)
 	return nil
 }
 
-// installNext puts the new version in place, and keeps the old one beside it.
-func installNext(path string) error {
-	_ = os.Remove(previousPath(path))
-	if err := os.Link(path, previousPath(path)); err != nil {
+// installNextVersion puts the new version in place, and keeps the old one beside it.
+func installNextVersion(path string) error {
+	_ = os.Remove(previousVersionPath(path))
+	if err := os.Link(path, previousVersionPath(path)); err != nil {
 		return err
 	}
 	syncParent(path) // the rollback copy must be durable before the binary is replaced
-	if err := os.Rename(NextPath(path), path); err != nil {
-		return errors.Join(err, os.Remove(previousPath(path)))
+	if err := os.Rename(NextVersionPath(path), path); err != nil {
+		return errors.Join(err, os.Remove(previousVersionPath(path)))
 	}
 	syncParent(path)
 	return nil
@@ -184,42 +184,42 @@ func syncParent(path string) {
 	}
 }
 
-// start starts the program.
-func (cfg *Config) start() (*child, error) {
+// startChild starts the program.
+func (cfg *Config) startChild() (*child, error) {
 	stopped, stop, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	words, say, err := os.Pipe()
+	messageReader, messageWriter, err := os.Pipe()
 	if err != nil {
 		return nil, errors.Join(err, stopped.Close(), stop.Close())
 	}
 	defer stopped.Close()
-	defer say.Close()
-	c := &child{stop: stop, messages: make(chan string), exited: make(chan struct{})}
+	defer messageWriter.Close()
+	c := &child{stopPipe: stop, messages: make(chan string), exited: make(chan struct{})}
 	c.cmd = exec.Command(cfg.Path, cfg.Args...) //nolint:noctx // it is asked to end first
 	c.cmd.Env = append(os.Environ(), childEnvVar+"="+cfg.Path)
-	c.cmd.Stdout, c.cmd.Stderr, c.cmd.ExtraFiles = cfg.Stdout, cfg.Stderr, []*os.File{stopped, say}
+	c.cmd.Stdout, c.cmd.Stderr, c.cmd.ExtraFiles = cfg.Stdout, cfg.Stderr, []*os.File{stopped, messageWriter}
 	c.cmd.SysProcAttr = newProcessGroup()
 	if err := c.cmd.Start(); err != nil {
-		return nil, errors.Join(err, stop.Close(), words.Close())
+		return nil, errors.Join(err, stop.Close(), messageReader.Close())
 	}
-	heard := make(chan struct{})
+	readDone := make(chan struct{})
 	go func() {
-		defer close(heard)
-		for lines := bufio.NewScanner(words); lines.Scan(); {
+		defer close(readDone)
+		for lines := bufio.NewScanner(messageReader); lines.Scan(); {
 			select {
 			case c.messages <- lines.Text():
 			case <-c.exited:
 			}
 		}
-		_ = words.Close()
+		_ = messageReader.Close()
 	}()
 	go func() {
 		_ = c.cmd.Wait()
 		_ = stop.Close()
 		select {
-		case <-heard: // also its last word
+		case <-readDone: // also its last word
 		case <-time.After(time.Second): // somebody else has the file
 		}
 		close(c.exited)

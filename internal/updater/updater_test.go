@@ -13,9 +13,9 @@ import (
 )
 
 // writeVersionScript writes a program that logs its name, and does this.
-func writeVersionScript(t *testing.T, file, name, does string) {
+func writeVersionScript(t *testing.T, file, name, script string) {
 	t.Helper()
-	if err := os.WriteFile(file, []byte("#!/bin/sh\necho "+name+" >>\"$1\"\n"+does+"\n"), 0o755); err != nil {
+	if err := os.WriteFile(file, []byte("#!/bin/sh\necho "+name+" >>\"$1\"\n"+script+"\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -36,9 +36,9 @@ func TestUpdate(t *testing.T) {
 			file, log := filepath.Join(dir, "program"), filepath.Join(dir, "log")
 			// The old one asks for the update the first time.
 			writeVersionScript(t, file, "old", `[ -e "$1.asked" ] || { touch "$1.asked"; echo update >&4; }`+"\n"+readyAndWaitScript)
-			writeVersionScript(t, NextPath(file), "new", tt.does)
+			writeVersionScript(t, NextVersionPath(file), "new", tt.does)
 			if tt.does == "" {
-				if err := os.WriteFile(NextPath(file), []byte("\x7fELF"), 0o755); err != nil {
+				if err := os.WriteFile(NextVersionPath(file), []byte("\x7fELF"), 0o755); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -59,7 +59,7 @@ func TestUpdate(t *testing.T) {
 				}
 			}
 			for end := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
-				if _, err := os.Stat(previousPath(file)); err != nil {
+				if _, err := os.Stat(previousVersionPath(file)); err != nil {
 					break
 				}
 				if time.Now().After(end) {
@@ -73,7 +73,7 @@ func TestUpdate(t *testing.T) {
 			if b, err := os.ReadFile(file); err != nil || !strings.Contains(string(b), "echo "+tt.runs+" ") {
 				t.Errorf("the file has %s, %v", b, err)
 			}
-			if _, err := os.Stat(RejectedPath(file)); (err == nil) != (tt.runs == "old") {
+			if _, err := os.Stat(RejectedVersionPath(file)); (err == nil) != (tt.runs == "old") {
 				t.Errorf("refused: %v", err)
 			}
 		})

@@ -36,9 +36,9 @@ func (f Format) Subprotocol() string {
 	return SubprotocolMsgpack
 }
 
-// Binary reports whether a frame is a binary WebSocket message; otherwise it is a
+// IsBinary reports whether a frame is a binary WebSocket message; otherwise it is a
 // text message.
-func (f Format) Binary() bool { return f != JSON }
+func (f Format) IsBinary() bool { return f != JSON }
 
 // String returns "json" or "msgpack".
 func (f Format) String() string {

@@ -12,7 +12,7 @@ import (
 )
 
 // MaxFrameSize bounds a frame in bytes, in both directions: one payload or result of
-// the largest size (job.MaxPayload), the failure that may come with it, and the
+// the largest size (job.MaxPayloadBytes), the failure that may come with it, and the
 // framing. A WebSocket's read limit is set to it.
 const MaxFrameSize = 2 << 20
 
@@ -108,7 +108,7 @@ func DecodeFrameInto(before []Message, format Format, b []byte, limits DecodeLim
 }
 
 func decodeMsgpack(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) {
-	if err := checkMsgpack(b, l); err != nil {
+	if err := checkMsgpackLimits(b, l); err != nil {
 		return nil, err
 	}
 	n, b, err := msgp.ReadArrayHeaderBytes(b)
@@ -132,7 +132,7 @@ func decodeMsgpack(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) 
 }
 
 func decodeJSON(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) {
-	s := jsonFrameSplitter{b: b, limits: l}
+	s := jsonFrameSplitter{remaining: b, limits: l}
 	if err := s.readOpenBracket(); err != nil {
 		return nil, err
 	}
@@ -189,7 +189,7 @@ func DecodeEnvelopes(b []byte, limits DecodeLimits) ([]Envelope, error) {
 	if len(b) > l.Bytes {
 		return nil, fmt.Errorf("the envelopes %w: %d bytes, at most %d", ErrTooLarge, len(b), l.Bytes)
 	}
-	if err := checkMsgpack(b, l); err != nil {
+	if err := checkMsgpackLimits(b, l); err != nil {
 		return nil, err
 	}
 	n, b, err := msgp.ReadArrayHeaderBytes(b)
@@ -211,9 +211,9 @@ func DecodeEnvelopes(b []byte, limits DecodeLimits) ([]Envelope, error) {
 	return envs, nil
 }
 
-// BatchLen returns how many of msgs, at least one of a non-empty slice, go into the
+// MessagesInNextFrame returns how many of msgs, at least one of a non-empty slice, go into the
 // next frame so that it stays near TargetFrameSize. The estimate is on the high side.
-func BatchLen(msgs []Message) int {
+func MessagesInNextFrame(msgs []Message) int {
 	size := 0
 	for i := range msgs {
 		size += msgs[i].Msgsize()

@@ -13,7 +13,7 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-func allFormats(t *testing.T, run func(t *testing.T, f Format)) {
+func forEachFormat(t *testing.T, run func(t *testing.T, f Format)) {
 	for _, f := range []Format{Msgpack, JSON} {
 		t.Run(f.String(), func(t *testing.T) { run(t, f) })
 	}
@@ -92,7 +92,7 @@ func messagesOfEveryKind() []Message {
 
 func TestFrameRoundTrip(t *testing.T) {
 	t.Run("comes_back_as_it_was", func(t *testing.T) {
-		allFormats(t, func(t *testing.T, f Format) {
+		forEachFormat(t, func(t *testing.T, f Format) {
 			want := messagesOfEveryKind()
 			b, err := AppendFrame([]byte("before"), f, want)
 			if err != nil {
@@ -157,7 +157,7 @@ func TestFrameRoundTrip(t *testing.T) {
 	})
 
 	t.Run("may_be_empty", func(t *testing.T) {
-		allFormats(t, func(t *testing.T, f Format) {
+		forEachFormat(t, func(t *testing.T, f Format) {
 			b, err := AppendFrame(nil, f, nil)
 			if err != nil {
 				t.Fatal(err)
@@ -170,7 +170,7 @@ func TestFrameRoundTrip(t *testing.T) {
 
 	t.Run("skips_unknown_kinds_and_fields", func(t *testing.T) {
 		in := []byte(`[{"shadow":{"a":[1,{"b":null}],"c":1.5}},{"ack":{"job":7,"fence":8,"later":{"x":[true]}}},{},{"ack":null}]`)
-		allFormats(t, func(t *testing.T, f Format) {
+		forEachFormat(t, func(t *testing.T, f Format) {
 			got, err := DecodeFrame(f, transcode(t, f, in), DecodeLimits{})
 			if err != nil {
 				t.Fatal(err)
@@ -183,7 +183,7 @@ func TestFrameRoundTrip(t *testing.T) {
 
 	t.Run("leaves_the_users_JSON_untouched", func(t *testing.T) {
 		const payload = `{"z":1,"a":"<&>","n":12345678901234567890.5}`
-		allFormats(t, func(t *testing.T, f Format) {
+		forEachFormat(t, func(t *testing.T, f Format) {
 			b, err := AppendFrame(nil, f, []Message{{Dispatch: &Dispatch{Payload: job.JSON(payload)}}})
 			if err != nil {
 				t.Fatal(err)
@@ -196,7 +196,7 @@ func TestFrameRoundTrip(t *testing.T) {
 	})
 
 	t.Run("keeps_no_reference_to_its_input", func(t *testing.T) {
-		allFormats(t, func(t *testing.T, f Format) {
+		forEachFormat(t, func(t *testing.T, f Format) {
 			b, err := AppendFrame(nil, f, messagesOfEveryKind())
 			if err != nil {
 				t.Fatal(err)
@@ -281,12 +281,12 @@ func TestDecodeFrameRejectsInvalidInput(t *testing.T) {
 }
 
 func TestDecodeFrameAcceptsLargestPayload(t *testing.T) {
-	allFormats(t, func(t *testing.T, f Format) {
+	forEachFormat(t, func(t *testing.T, f Format) {
 		for _, m := range []Message{
-			{Dispatch: &Dispatch{Job: 1, Payload: job.JSON(`"` + strings.Repeat("x", job.MaxPayload-2) + `"`)}},
-			{Dispatch: &Dispatch{Job: 1, PayloadBytes: make([]byte, job.MaxPayload), Checkpoint: make([]byte, job.MaxCheckpoint)}},
-			{Result: &Result{Job: 1, Result: job.JSON(`"` + strings.Repeat("x", job.MaxPayload-2) + `"`)}},
-			{Result: &Result{Job: 1, ResultBytes: make([]byte, job.MaxPayload)}},
+			{Dispatch: &Dispatch{Job: 1, Payload: job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`)}},
+			{Dispatch: &Dispatch{Job: 1, PayloadBytes: make([]byte, job.MaxPayloadBytes), Checkpoint: make([]byte, job.MaxCheckpointBytes)}},
+			{Result: &Result{Job: 1, Result: job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`)}},
+			{Result: &Result{Job: 1, ResultBytes: make([]byte, job.MaxPayloadBytes)}},
 		} {
 			b, err := AppendFrame(nil, f, []Message{m})
 			if err != nil {
@@ -301,7 +301,7 @@ func TestDecodeFrameAcceptsLargestPayload(t *testing.T) {
 
 func TestDecodeFrameAcceptsResultOfAnyShape(t *testing.T) {
 	for name, result := range map[string]string{
-		"many_values": "[" + strings.Repeat("0,", job.MaxPayload/2-2) + "0]",
+		"many_values": "[" + strings.Repeat("0,", job.MaxPayloadBytes/2-2) + "0]",
 		"deep":        strings.Repeat("[", 5000) + strings.Repeat("]", 5000),
 		"brackets":    `"]}[{\"\\"`,
 	} {
@@ -350,7 +350,7 @@ func TestEnvelopeRoundTrip(t *testing.T) {
 	}
 }
 
-func TestBatchLen(t *testing.T) {
+func TestMessagesInNextFrame(t *testing.T) {
 	big := Message{Result: &Result{ResultBytes: make([]byte, TargetFrameSize)}}
 	ack := Message{Ack: &Ack{}}
 	for _, tt := range []struct {
@@ -365,7 +365,7 @@ func TestBatchLen(t *testing.T) {
 		{"many are cut", make([]Message, 10_000), TargetFrameSize / new(Message).Msgsize()},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := BatchLen(tt.in); got != tt.want {
+			if got := MessagesInNextFrame(tt.in); got != tt.want {
 				t.Errorf("got %d, want %d", got, tt.want)
 			}
 		})

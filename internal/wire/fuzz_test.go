@@ -42,20 +42,20 @@ func fuzzFrame(f *testing.F, format Format) {
 		if err != nil {
 			t.Fatalf("write again: %v", err)
 		}
-		again, err := DecodeFrame(format, out, DecodeLimits{Bytes: 10 * MaxFrameSize, Values: 1 << 20})
+		decoded, err := DecodeFrame(format, out, DecodeLimits{Bytes: 10 * MaxFrameSize, Values: 1 << 20})
 		if err != nil {
 			t.Fatalf("read again: %v", err)
 		}
-		twice, err := AppendFrame(nil, format, again)
+		reencoded, err := AppendFrame(nil, format, decoded)
 		if err != nil {
 			t.Fatalf("write twice: %v", err)
 		}
 		// Maps come in any order, so only JSON, which sorts them, is compared.
-		if format == JSON && !bytes.Equal(out, twice) {
-			t.Fatalf("changed on the way:\n%s\n%s", out, twice)
+		if format == JSON && !bytes.Equal(out, reencoded) {
+			t.Fatalf("changed on the way:\n%s\n%s", out, reencoded)
 		}
-		if len(again) != len(msgs) {
-			t.Fatalf("%d messages became %d", len(msgs), len(again))
+		if len(decoded) != len(msgs) {
+			t.Fatalf("%d messages became %d", len(msgs), len(decoded))
 		}
 	})
 }
@@ -88,12 +88,12 @@ func FuzzEnvelopes(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		again, err := DecodeEnvelopes(out, DecodeLimits{Bytes: 10 * MaxFrameSize, Values: 1 << 20})
-		if err != nil || len(again) != len(envs) {
-			t.Fatalf("%d became %d, %v", len(envs), len(again), err)
+		decoded, err := DecodeEnvelopes(out, DecodeLimits{Bytes: 10 * MaxFrameSize, Values: 1 << 20})
+		if err != nil || len(decoded) != len(envs) {
+			t.Fatalf("%d became %d, %v", len(envs), len(decoded), err)
 		}
 		for i := range envs {
-			if again[i].Session != envs[i].Session || len(again[i].Messages) != len(envs[i].Messages) || !reflect.DeepEqual(again[i].SessionDown, envs[i].SessionDown) {
+			if decoded[i].Session != envs[i].Session || len(decoded[i].Messages) != len(envs[i].Messages) || !reflect.DeepEqual(decoded[i].SessionDown, envs[i].SessionDown) {
 				t.Fatal("changed on the way")
 			}
 		}

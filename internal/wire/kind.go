@@ -49,12 +49,12 @@ const (
 	ToSession Route = 1 << iota
 	// ToLeader is the scheduler, in the order in which the agent sent it.
 	ToLeader
-	// ToFollowers is whoever follows the job at the moment, on any node.
-	ToFollowers
+	// ToJobSubscribers is whoever follows the job at the moment, on any node.
+	ToJobSubscribers
 	// ToCaller is whoever waits for the answer to a call, on any node.
 	ToCaller
-	// ToListeners is whoever listens to the agent, on any node.
-	ToListeners
+	// ToMessageSubscribers is whoever listens to the agent, on any node.
+	ToMessageSubscribers
 	// ToAgent is the agent: nodes send it.
 	ToAgent
 )
@@ -70,8 +70,8 @@ var kindTable = [...]struct {
 	KindAck:           {"ack", ToLeader},
 	KindReject:        {"reject", ToLeader},
 	KindStart:         {"start", ToLeader},
-	KindProgress:      {"progress", ToLeader | ToFollowers},
-	KindLog:           {"log", ToLeader | ToFollowers},
+	KindProgress:      {"progress", ToLeader | ToJobSubscribers},
+	KindLog:           {"log", ToLeader | ToJobSubscribers},
 	KindCheckpoint:    {"checkpoint", ToLeader},
 	KindChunk:         {"chunk", ToCaller | ToAgent},
 	KindReply:         {"reply", ToCaller},
@@ -89,7 +89,7 @@ var kindTable = [...]struct {
 	KindBeat:          {"beat", ToAgent},
 	KindNodes:         {"nodes", ToAgent},
 	KindError:         {"error", ToAgent},
-	KindPost:          {"post", ToListeners | ToAgent},
+	KindPost:          {"post", ToMessageSubscribers | ToAgent},
 	KindDrain:         {"drain", ToLeader | ToAgent},
 	KindBye:           {"bye", ToLeader | ToAgent},
 	KindTwin:          {"twin", ToLeader | ToAgent},

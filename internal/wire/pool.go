@@ -8,14 +8,14 @@ import (
 // A Message has a word for every kind, and each job takes several. Lists of them that grew by
 // append and were left to the collector made a third of all that a busy node allocated.
 
-// listSizes is how many sizes of lists are used again: room for 1, 4, 16, … 4,096 messages. A list
+// listSizeClassCount is how many sizes of lists are used again: room for 1, 4, 16, … 4,096 messages. A list
 // has at most four times the room that it needs, however busy other agents are.
-const listSizes = 7
+const listSizeClassCount = 7
 
-var listPools [listSizes]sync.Pool // of *[]Message, all of them zero
+var listPools [listSizeClassCount]sync.Pool // of *[]Message, all of them zero
 
 // listSizeClass returns the smallest size with room for n > 0 messages, and how much room that has.
-func listSizeClass(n int) (size, room int) {
+func listSizeClass(n int) (size, capacity int) {
 	size = (bits.Len(uint(n-1)) + 1) / 2 //nolint:gosec // positive
 	return size, 1 << (2 * size)
 }
@@ -31,21 +31,21 @@ func AppendPooled(list []Message, m *Message) []Message {
 
 // growList moves a full list into one of the next size, if there is such a size.
 func growList(list []Message) []Message {
-	size, room := listSizeClass(len(list) + 1)
-	if size >= listSizes {
+	size, capacity := listSizeClass(len(list) + 1)
+	if size >= listSizeClassCount {
 		return list
 	}
 	defer ReleaseList(list)
 	if free, ok := listPools[size].Get().(*[]Message); ok {
 		return append(*free, list...)
 	}
-	return append(make([]Message, 0, room), list...)
+	return append(make([]Message, 0, capacity), list...)
 }
 
 // ReleaseList ends the use of a list that AppendPooled has returned. What its messages point to may be kept.
 // It is safe for concurrent use, and a list that is never released is simply collected.
 func ReleaseList(list []Message) {
-	if size, room := listSizeClass(max(1, cap(list))); size < listSizes && room == cap(list) {
+	if size, capacity := listSizeClass(max(1, cap(list))); size < listSizeClassCount && capacity == cap(list) {
 		clear(list)
 		listPools[size].Put(new(list[:0]))
 	}

@@ -5,10 +5,10 @@ import (
 	"fmt"
 )
 
-// checkMsgpack walks over b, which must be one MessagePack value, and refuses what
+// checkMsgpackLimits walks over b, which must be one MessagePack value, and refuses what
 // is cut off, goes on after its end, is too deep or has too many values. It
 // allocates nothing, so that what the sender merely claims costs nothing.
-func checkMsgpack(b []byte, l DecodeLimits) error {
+func checkMsgpackLimits(b []byte, l DecodeLimits) error {
 	var left [maxDepth + 1]uint64 // values still to come at each depth
 	left[0] = 1
 	depth, values := 0, 0
@@ -103,53 +103,53 @@ var msgpackTypeTable = [32]struct{ head, length, inner uint8 }{
 // jsonFrameSplitter cuts a JSON frame into its messages without building anything. It
 // checks only what it needs to find the cuts; encoding/json checks the rest.
 type jsonFrameSplitter struct {
-	b       []byte
-	limits  DecodeLimits
-	values  int
-	started bool
+	remaining   []byte
+	limits      DecodeLimits
+	valueCount  int
+	expectComma bool
 }
 
 // readOpenBracket reads the bracket that begins the frame.
 func (s *jsonFrameSplitter) readOpenBracket() error {
 	s.skipSpace()
-	if len(s.b) == 0 || s.b[0] != '[' {
+	if len(s.remaining) == 0 || s.remaining[0] != '[' {
 		return fmt.Errorf("the frame %w: it must be an array of messages", ErrMalformed)
 	}
-	s.b = s.b[1:]
+	s.remaining = s.remaining[1:]
 	return nil
 }
 
 // nextMessage returns the bytes of the next message, nil after the last.
 func (s *jsonFrameSplitter) nextMessage() ([]byte, error) {
 	s.skipSpace()
-	if len(s.b) > 0 && s.b[0] == ']' {
-		s.b = s.b[1:]
+	if len(s.remaining) > 0 && s.remaining[0] == ']' {
+		s.remaining = s.remaining[1:]
 		s.skipSpace()
-		if len(s.b) > 0 {
-			return nil, fmt.Errorf("the frame %w: %d bytes follow its end", ErrMalformed, len(s.b))
+		if len(s.remaining) > 0 {
+			return nil, fmt.Errorf("the frame %w: %d bytes follow its end", ErrMalformed, len(s.remaining))
 		}
 		return nil, nil
 	}
-	if s.started {
-		if len(s.b) == 0 {
+	if s.expectComma {
+		if len(s.remaining) == 0 {
 			return nil, errTruncated
 		}
-		if s.b[0] != ',' {
+		if s.remaining[0] != ',' {
 			return nil, fmt.Errorf("the frame %w: a comma must stand between messages", ErrMalformed)
 		}
-		s.b = s.b[1:]
+		s.remaining = s.remaining[1:]
 		s.skipSpace()
 	}
-	s.started = true
-	if len(s.b) == 0 || s.b[0] != '{' {
+	s.expectComma = true
+	if len(s.remaining) == 0 || s.remaining[0] != '{' {
 		return nil, fmt.Errorf("the frame %w: a message must be an object", ErrMalformed)
 	}
 	n, err := s.objectLength()
 	if err != nil {
 		return nil, err
 	}
-	raw := s.b[:n]
-	s.b = s.b[n:]
+	raw := s.remaining[:n]
+	s.remaining = s.remaining[n:]
 	return raw, nil
 }
 
@@ -157,20 +157,20 @@ func (s *jsonFrameSplitter) nextMessage() ([]byte, error) {
 // dispatch carries is the user's: encoding/json copies it as it is, so neither its
 // values nor its depth count.
 func (s *jsonFrameSplitter) objectLength() (int, error) {
-	free := carriesUserJSON(s.b)
+	free := carriesUserJSON(s.remaining)
 	// Messages of local schedules have lists, which count. own is the depth of a field in them
 	// whose value is the user's, 0 outside of one.
-	mixed, own := hasAnyPrefix(s.b, `{"ticks":`, `{"schedules":`), 0
+	mixed, own := hasAnyPrefix(s.remaining, `{"ticks":`, `{"schedules":`), 0
 	depth := 1 // of the frame's array
-	for i := 0; i < len(s.b); i++ {
+	for i := 0; i < len(s.remaining); i++ {
 		count := 0
-		switch s.b[i] {
+		switch s.remaining[i] {
 		case '"':
-			end := jsonStringEnd(s.b[i+1:])
+			end := jsonStringEnd(s.remaining[i+1:])
 			if end < 0 {
 				return 0, errTruncated
 			}
-			if mixed && own == 0 && hasAnyPrefix(s.b[i:], `"result":`, `"payload":`) {
+			if mixed && own == 0 && hasAnyPrefix(s.remaining[i:], `"result":`, `"payload":`) {
 				own = depth
 			}
 			i += end
@@ -187,13 +187,13 @@ func (s *jsonFrameSplitter) objectLength() (int, error) {
 				return i + 1, nil
 			}
 		}
-		if depth < own || depth == own && s.b[i] == ',' {
+		if depth < own || depth == own && s.remaining[i] == ',' {
 			own = 0
 		}
 		if free || own > 0 {
 			continue
 		}
-		if s.values += count; s.values > s.limits.Values {
+		if s.valueCount += count; s.valueCount > s.limits.Values {
 			return 0, fmt.Errorf("the frame %w: more than %d values", ErrTooLarge, s.limits.Values)
 		}
 		if depth > s.limits.Depth {
@@ -233,10 +233,10 @@ func jsonStringEnd(b []byte) int {
 }
 
 func (s *jsonFrameSplitter) skipSpace() {
-	for len(s.b) > 0 {
-		switch s.b[0] {
+	for len(s.remaining) > 0 {
+		switch s.remaining[0] {
 		case ' ', '\t', '\r', '\n':
-			s.b = s.b[1:]
+			s.remaining = s.remaining[1:]
 		default:
 			return
 		}

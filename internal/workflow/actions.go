@@ -11,7 +11,7 @@ import (
 
 // Actions returns what the engine itself does for the steps of a run that are running, and the events
 // that they wait for.
-func (d *Definition) Actions(r *job.Run, w Env) (acts []Action) {
+func (d *Definition) Actions(r *job.Run, w Env) (actions []Action) {
 	if !d.hasActions || r.State.Ended() {
 		return nil
 	}
@@ -23,34 +23,34 @@ func (d *Definition) Actions(r *job.Run, w Env) (acts []Action) {
 		if s == nil || st.State.Ended() {
 			continue
 		}
-		act := Action{Step: s.id, Attempt: st.StartCount}
-		var wrong *evalError
+		action := Action{Step: s.id, Attempt: st.StartCount}
+		var evalErr *evalError
 		switch a := s.handler.(type) {
 		case *jobStep:
 			if st.Loop != nil && s.loop.perAgent && r.State != job.RunPaused {
-				act.Targets = &Targets{Agents: v.stepStates[cmp.Or(s.compensates, s).index].Loop.Targets, UnreachableAfter: s.loop.unreachableAfter}
+				action.Targets = &Targets{Agents: v.stepStates[cmp.Or(s.compensates, s).index].Loop.Targets, UnreachableAfter: s.loop.unreachableAfter}
 			}
 		case *callStep:
 			if st.State == job.StepRunning {
-				act.Call, wrong = a.call(sc)
+				action.Call, evalErr = a.buildCall(sc)
 			}
 		case *notifyStep:
 			if st.State == job.StepRunning {
-				act.Notify, wrong = a.notify(sc)
+				action.Notify, evalErr = a.buildRequest(sc)
 			}
 		case *waitStep:
 			if a.event != nil {
-				act.Event = &Event{Types: a.event.Types, cond: a.event.cond, waitingRun: v}
+				action.Event = &Event{Types: a.event.Types, cond: a.event.cond, waitingRun: v}
 			}
 		}
-		if wrong != nil {
-			act.Failed = &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: wrong.text}
+		if evalErr != nil {
+			action.EvalError = &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: evalErr.text}
 		}
-		if act.Failed != nil || act.Call != nil || act.Notify != nil || act.Event != nil || act.Targets != nil {
-			acts = append(acts, act)
+		if action.EvalError != nil || action.Call != nil || action.Notify != nil || action.Event != nil || action.Targets != nil {
+			actions = append(actions, action)
 		}
 	}
-	return acts
+	return actions
 }
 
 // Graph returns all steps, also those within others, in the order of the definition.
@@ -63,7 +63,7 @@ func (d *Definition) Graph() []api.WorkflowStep {
 			if within != nil {
 				n.Within = within.id
 				if n.Branch == "" && len(within.branches) > 1 {
-					n.Branch = strconv.Itoa(s.branch + 1)
+					n.Branch = strconv.Itoa(s.branchIndex + 1)
 				}
 			}
 			for _, need := range s.needs {
@@ -96,8 +96,8 @@ func (s *step) title() string {
 	}
 	switch a := s.handler.(type) {
 	case *jobStep:
-		if a.static != nil && a.static.Type != "computed" {
-			return a.static.Type
+		if a.staticTemplate != nil && a.staticTemplate.Type != "computed" {
+			return a.staticTemplate.Type
 		}
 	case *workflowStep:
 		return a.workflow
@@ -107,7 +107,7 @@ func (s *step) title() string {
 		}
 		return a.signal
 	case *callStep:
-		if raw, ok := a.typ.static(); ok {
+		if raw, ok := a.typ.constantValue(); ok {
 			text, _ := jsonString(raw)
 			return text
 		}

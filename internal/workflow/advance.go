@@ -14,24 +14,24 @@ func Advance(d *Definition, r *job.Run, w Env) *Transition { return AdvanceUpTo(
 // started the given number of jobs and runs. With zero, only steps that are already open can start again.
 func AdvanceUpTo(d *Definition, r *job.Run, w Env, starts int) *Transition {
 	t := &evaluator{
-		runView: newRunView(d, r, w), clock: w.Now(), copied: make([]bool, len(d.steps)), closedGroups: make([]bool, len(d.steps)),
+		runView: newRunView(d, r, w), now: w.Now(), stepCopied: make([]bool, len(d.steps)), failedGroups: make([]bool, len(d.steps)),
 		bytesLeft: maxStartBytes, startsLeft: starts,
-		out: &Transition{RunTransition: model.RunTransition{Consumed: len(r.Inbox), Status: r.RunStatus}},
+		transition: &Transition{RunTransition: model.RunTransition{ConsumedMessages: len(r.Inbox), Status: r.RunStatus}},
 	}
-	if t.total == nil {
-		t.total = budget.WithLimit(maxTransitionSteps)
+	if t.totalBudget == nil {
+		t.totalBudget = budget.WithLimit(maxTransitionSteps)
 	}
-	t.head = &t.out.Status
+	t.status = &t.transition.Status
 	before := r.RunStatus.State
-	if before == job.RunRunning && t.head.StartedAt == 0 {
+	if before == job.RunRunning && t.status.StartedAt == 0 {
 		t.startRun()
 	}
 	t.collectFailures()
 	timersChecked := false
 	for i := range r.Inbox {
 		// A run that waits for admission takes all messages, because the last one may admit it.
-		if i > 0 && t.total.Used() >= yieldSteps && before != job.RunPending && !before.Ended() {
-			t.out.Consumed, t.hasMore = i, true
+		if i > 0 && t.totalBudget.Used() >= yieldSteps && before != job.RunPending && !before.Ended() {
+			t.transition.ConsumedMessages, t.hasMore = i, true
 			break
 		}
 		// An earlier leader may have cancelled the jobs of a timeout without recording the timeout.
@@ -42,45 +42,45 @@ func AdvanceUpTo(d *Definition, r *job.Run, w Env, starts int) *Transition {
 		t.handleMessage(&r.Inbox[i])
 	}
 	t.fireTimers()
-	for state := job.RunState(0); state != t.head.State; {
-		state = t.head.State
-		t.runPhase()
+	for state := job.RunState(0); state != t.status.State; {
+		state = t.status.State
+		t.advanceByState()
 	}
 	t.setWakeTime()
 	t.truncateSteps()
-	t.out.Steps = make([]job.RunStep, 0, len(t.changed))
-	for _, s := range t.changed {
+	t.transition.Steps = make([]job.RunStep, 0, len(t.changedSteps))
+	for _, s := range t.changedSteps {
 		if st := t.stepStates[s.index]; st != nil {
-			t.out.Steps = append(t.out.Steps, *st)
+			t.transition.Steps = append(t.transition.Steps, *st)
 		} else {
-			t.out.Steps = append(t.out.Steps, job.RunStep{ID: s.id}) // forgotten
+			t.transition.Steps = append(t.transition.Steps, job.RunStep{ID: s.id}) // forgotten
 		}
 	}
-	return t.out
+	return t.transition
 }
 
 // startRun has the time of the run begin.
 func (t *evaluator) startRun() {
-	t.head.State, t.head.StartedAt = job.RunRunning, t.clock
-	if t.d.owner == nil && t.d.Timeout > 0 {
-		t.head.Deadline = t.clock.Add(t.d.Timeout)
+	t.status.State, t.status.StartedAt = job.RunRunning, t.now
+	if t.def.ownerStep == nil && t.def.Timeout > 0 {
+		t.status.Deadline = t.now.Add(t.def.Timeout)
 	}
 }
 
 // collectFailures finds out what has failed in earlier turns.
 func (t *evaluator) collectFailures() {
-	for i := range t.r.Steps {
-		if st := &t.r.Steps[i]; st.State.Unsuccessful() {
-			if s := t.d.ownStep(st.ID); s != nil {
+	for i := range t.run.Steps {
+		if st := &t.run.Steps[i]; st.State.Unsuccessful() {
+			if s := t.def.ownStep(st.ID); s != nil {
 				t.propagateFailure(s, st)
 			}
 		}
 	}
 }
 
-// runPhase does what a run in its state does.
-func (t *evaluator) runPhase() {
-	switch t.head.State {
+// advanceByState does what a run in its state does.
+func (t *evaluator) advanceByState() {
+	switch t.status.State {
 	case job.RunRunning:
 		t.runSteps()
 	case job.RunStopping:
@@ -103,44 +103,44 @@ func (t *evaluator) runPhase() {
 func (t *evaluator) runSteps() {
 	open := t.scheduleSteps(false)
 	switch {
-	case t.cause != nil && (t.d.onFailure != continueOnFailure || open == 0):
-		t.stopRun(job.RunFailed, t.cause.Error)
+	case t.failedStep != nil && (t.def.onFailure != continueOnFailure || open == 0):
+		t.stopRun(job.RunFailed, t.failedStep.Error)
 	case open > 0 || t.hasMore:
 	default:
-		out, wrong := t.runOutput()
-		if wrong != nil {
-			t.stopRun(job.RunFailed, wrong)
+		out, runErr := t.computeRunOutput()
+		if runErr != nil {
+			t.stopRun(job.RunFailed, runErr)
 			return
 		}
-		t.head.Outcome, t.head.Output = job.RunCompleted, out
-		t.head.State = job.RunFinishing
+		t.status.Outcome, t.status.Output = job.RunCompleted, out
+		t.status.State = job.RunFinishing
 	}
 }
 
-// runOutput computes what the run hands on.
-func (t *evaluator) runOutput() (job.JSON, *job.RunError) {
-	if t.d.output == nil {
-		out := t.lastOutput(t.d.main.steps, 0)
-		if len(out) > job.MaxOutput {
+// computeRunOutput computes what the run hands on.
+func (t *evaluator) computeRunOutput() (job.JSON, *job.RunError) {
+	if t.def.output == nil {
+		out := t.lastOutput(t.def.main.steps, 0)
+		if len(out) > job.MaxStepOutputBytes {
 			return nil, nil // nobody has asked for it
 		}
 		return out, nil
 	}
-	out, wrong := t.d.output.render(&scope{runView: t.runView})
+	out, evalErr := t.def.output.render(&scope{runView: t.runView})
 	switch {
-	case wrong != nil:
-		return nil, &job.RunError{Kind: expressionErrorKind, Message: "the output of the run: " + wrong.text}
-	case len(out) > job.MaxOutput:
+	case evalErr != nil:
+		return nil, &job.RunError{Kind: expressionErrorKind, Message: "the output of the run: " + evalErr.text}
+	case len(out) > job.MaxStepOutputBytes:
 		return nil, OutputTooLargeError("")
 	}
 	return out, nil
 }
 
 // stopRun has a run end without completing, once what has begun has ended. What waits doesn't any more.
-func (t *evaluator) stopRun(outcome job.RunState, why *job.RunError) {
-	t.head.State, t.head.Outcome, t.head.Error = job.RunStopping, outcome, why
-	t.head.PausedAt, t.head.PausedBy = 0, ""
-	for _, s := range t.d.steps {
+func (t *evaluator) stopRun(outcome job.RunState, runErr *job.RunError) {
+	t.status.State, t.status.Outcome, t.status.Error = job.RunStopping, outcome, runErr
+	t.status.PausedAt, t.status.PausedBy = 0, ""
+	for _, s := range t.def.steps {
 		if st := t.stepStates[s.index]; st != nil && st.State == job.StepWaiting {
 			st = t.mutableStep(s)
 			t.endStep(s, st, job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: "the run stopped while it waited"})
@@ -151,8 +151,8 @@ func (t *evaluator) stopRun(outcome job.RunState, why *job.RunError) {
 // stopOpenSteps stops all open steps and records message as their error. Child runs receive reason, which must
 // not contain user text, because every descendant stores it.
 func (t *evaluator) stopOpenSteps(message, reason string) {
-	for _, s := range t.d.steps {
-		if st := t.stepStates[s.index]; st != nil && !st.State.Ended() && s.within == nil && s.compensates == nil {
+	for _, s := range t.def.steps {
+		if st := t.stepStates[s.index]; st != nil && !st.State.Ended() && s.parentGroup == nil && s.compensates == nil {
 			t.stopStep(s, t.mutableStep(s), job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: message}, reason)
 		}
 	}
@@ -160,21 +160,21 @@ func (t *evaluator) stopOpenSteps(message, reason string) {
 
 // finishRun ends a run.
 func (t *evaluator) finishRun() {
-	if t.finallyCause != nil && t.head.Outcome == job.RunCompleted {
-		t.head.Outcome, t.head.Error, t.head.Output = job.RunFailed, t.finallyCause.Error, nil
+	if t.failedFinallyStep != nil && t.status.Outcome == job.RunCompleted {
+		t.status.Outcome, t.status.Error, t.status.Output = job.RunFailed, t.failedFinallyStep.Error, nil
 	}
-	t.setFinalState(t.head.Outcome)
+	t.setFinalState(t.status.Outcome)
 }
 
 func (t *evaluator) setFinalState(state job.RunState) {
-	t.head.State, t.head.Outcome, t.head.EndedAt, t.head.Deadline = state, state, t.clock, 0
-	t.head.Signals = nil
-	t.out.Ended = true
+	t.status.State, t.status.Outcome, t.status.EndedAt, t.status.Deadline = state, state, t.now, 0
+	t.status.Signals = nil
+	t.transition.Ended = true
 }
 
 // setWakeTime says when the run has to be looked at if nothing happens before.
 func (t *evaluator) setWakeTime() {
-	h := t.head
+	h := t.status
 	h.WakeAt = 0
 	if h.State.Ended() || h.State == job.RunPending {
 		return

@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
-// must reads a definition that has no problems.
-func must(t testing.TB, text string) *workflow.Definition {
+// mustParseText reads a definition that has no problems.
+func mustParseText(t testing.TB, text string) *workflow.Definition {
 	t.Helper()
 	d, problems := workflow.Parse([]byte(text), workflow.Options{})
 	for _, p := range problems {
@@ -58,18 +58,18 @@ steps:
   - {id: c, job: noop, with: {n: "${{ steps.b.output.n + 1 }}"}}
 `},
 	} {
-		d := must(b, tt.text)
+		d := mustParseText(b, tt.text)
 		b.Run(tt.name, func(b *testing.B) {
 			b.ReportAllocs()
 			w := emptyEnv{workflowtest.StartTime}
 			for b.Loop() {
 				r := &job.Run{ID: 1, RunSpec: job.RunSpec{Input: job.JSON(`{"name":"ann"}`)}, RunStatus: job.RunStatus{State: job.RunRunning}}
-				for turns := 0; r.State == job.RunRunning; turns++ {
+				for transitions := 0; r.State == job.RunRunning; transitions++ {
 					t := workflow.Advance(d, r, w)
 					r = model.ApplyTransition(r, &t.RunTransition)
 					for _, j := range t.Jobs {
-						r.Step(j.Step).Job = job.ID(turns + 2)
-						r.Inbox = []job.RunMessage{{Kind: job.RunStepEnded, Step: j.Step, Job: job.ID(turns + 2), State: job.StepCompleted, Payload: job.JSON(`{"n":1}`)}}
+						r.Step(j.Step).Job = job.ID(transitions + 2)
+						r.Inbox = []job.RunMessage{{Kind: job.RunStepEnded, Step: j.Step, Job: job.ID(transitions + 2), State: job.StepCompleted, Payload: job.JSON(`{"n":1}`)}}
 					}
 				}
 				if r.State != job.RunCompleted || len(r.Steps) != 3 {
@@ -99,20 +99,20 @@ func BenchmarkParse(b *testing.B) {
 
 // BenchmarkLoop has one of 100,000 items end, and the next one begin.
 func BenchmarkLoop(b *testing.B) {
-	d := must(b, "workflow: w\ninput: {all: {type: array}}\nsteps: [{id: each, foreach: \"${{ input.all }}\", job: noop, with: {of: \"${{ item }}\"}}]\n")
+	d := mustParseText(b, "workflow: w\ninput: {all: {type: array}}\nsteps: [{id: each, foreach: \"${{ input.all }}\", job: noop, with: {of: \"${{ item }}\"}}]\n")
 	all := append(bytes.Repeat([]byte("1234567,"), 100_000-1), "1]"...)
 	r := &job.Run{ID: 1, RunSpec: job.RunSpec{Input: job.JSON(`{"all":[` + string(all) + `}`)}, RunStatus: job.RunStatus{State: job.RunRunning}}
-	w := &singleItemEnv{emptyEnv: emptyEnv{workflowtest.StartTime}, it: &job.RunItem{State: job.StepRunning, Job: 7}}
+	w := &singleItemEnv{emptyEnv: emptyEnv{workflowtest.StartTime}, item: &job.RunItem{State: job.StepRunning, Job: 7}}
 	t := workflow.Advance(d, r, w)
 	if len(t.Jobs) != 100 {
 		b.Fatalf("%d jobs", len(t.Jobs))
 	}
-	w.it.Output = t.Lists[0].Items // the item also serves as the list's row
+	w.item.Output = t.ItemLists[0].Items // the item also serves as the list's row
 	r = model.ApplyTransition(r, &t.RunTransition)
 	r.Inbox = []job.RunMessage{{Kind: job.RunStepEnded, Step: "each", Item: 5, Job: 7, State: job.StepCompleted}}
 	b.ReportAllocs()
 	for b.Loop() {
-		if t := workflow.Advance(d, r, w); len(t.Jobs) != 1 || len(t.Items) != 1 {
+		if t := workflow.Advance(d, r, w); len(t.Jobs) != 1 || len(t.EndedItems) != 1 {
 			b.Fatalf("%+v", t)
 		}
 	}
@@ -121,9 +121,9 @@ func BenchmarkLoop(b *testing.B) {
 // singleItemEnv is a world in which every item is the same.
 type singleItemEnv struct {
 	emptyEnv
-	it     *job.RunItem
-	memory workflow.LoopCache
+	item  *job.RunItem
+	cache workflow.LoopCache
 }
 
-func (o *singleItemEnv) Item(string, int64) *job.RunItem { return o.it }
-func (o *singleItemEnv) LoopCache() *workflow.LoopCache  { return &o.memory }
+func (o *singleItemEnv) Item(string, int64) *job.RunItem { return o.item }
+func (o *singleItemEnv) LoopCache() *workflow.LoopCache  { return &o.cache }

@@ -9,18 +9,18 @@ import (
 
 // celWalker finds the variables of a CEL expression, and what it may not do.
 type celWalker struct {
-	p    *parser
-	e    *pendingExpression
-	info *ast.SourceInfo
-	// bound are the names that macros such as map(x, …) have given.
-	bound  []string
-	failed bool
+	parser *parser
+	expr   *pendingExpression
+	info   *ast.SourceInfo
+	// boundNames are the names that macros such as map(x, …) have given.
+	boundNames []string
+	failed     bool
 }
 
 func (w *celWalker) errorf(e ast.Expr, format string, args ...any) {
 	w.failed = true
 	l := w.info.GetStartLocation(e.ID())
-	w.p.errorAt(w.e, l.Line(), l.Column(), format, args...)
+	w.parser.errorAt(w.expr, l.Line(), l.Column(), format, args...)
 }
 
 func (w *celWalker) walk(e ast.Expr) {
@@ -48,10 +48,10 @@ func (w *celWalker) walk(e ast.Expr) {
 		c := e.AsComprehension()
 		w.walk(c.IterRange())
 		w.walk(c.AccuInit())
-		n := len(w.bound)
-		w.bound = append(w.bound, c.IterVar(), c.AccuVar())
+		n := len(w.boundNames)
+		w.boundNames = append(w.boundNames, c.IterVar(), c.AccuVar())
 		if c.HasIterVar2() {
-			w.bound = append(w.bound, c.IterVar2())
+			w.boundNames = append(w.boundNames, c.IterVar2())
 		}
 		if slices.Contains([]string{"input", "steps", "run"}, c.IterVar()) {
 			w.errorf(e, "%s has a meaning already; use another name, such as x", c.IterVar())
@@ -59,7 +59,7 @@ func (w *celWalker) walk(e ast.Expr) {
 		w.walk(c.LoopCondition())
 		w.walk(c.LoopStep())
 		w.walk(c.Result())
-		w.bound = w.bound[:n]
+		w.boundNames = w.boundNames[:n]
 	case ast.LiteralKind, ast.StructKind, ast.UnspecifiedExprKind:
 	}
 }
@@ -80,7 +80,7 @@ func (w *celWalker) walkSelectChain(e ast.Expr) {
 		w.walk(x)
 		return
 	}
-	if slices.Contains(w.bound, x.AsIdent()) {
+	if slices.Contains(w.boundNames, x.AsIdent()) {
 		return
 	}
 	names = append(names, x.AsIdent())
@@ -91,14 +91,14 @@ func (w *celWalker) walkSelectChain(e ast.Expr) {
 	if test != "" && len(names) == 2 && names[0] != "steps" {
 		test = ""
 	}
-	v, own, wrong := w.p.resolveVariable(w.e.at, names, test)
-	if wrong != "" {
-		w.errorf(x, "%s", wrong)
+	v, consumed, problem := w.parser.resolveVariable(w.expr.context, names, test)
+	if problem != "" {
+		w.errorf(x, "%s", problem)
 		return
 	}
-	w.p.spend(len(w.e.code.vars) / 10)
-	name := strings.Join(names[:own], ".")
-	if !slices.ContainsFunc(w.e.code.vars, func(n namedVariable) bool { return n.name == name }) {
-		w.e.code.vars = append(w.e.code.vars, namedVariable{name, v})
+	w.parser.spend(len(w.expr.program.vars) / 10)
+	name := strings.Join(names[:consumed], ".")
+	if !slices.ContainsFunc(w.expr.program.vars, func(n namedVariable) bool { return n.name == name }) {
+		w.expr.program.vars = append(w.expr.program.vars, namedVariable{name, v})
 	}
 }

@@ -11,9 +11,9 @@ func (t *evaluator) startCompensation() {
 	if t.hasMore {
 		return // what has ended in this turn can be read in the next one
 	}
-	t.head.State = job.RunFinishing
-	if t.d.onFailure == compensateOnFailure || t.head.RollingBack {
-		t.head.State = job.RunCompensating
+	t.status.State = job.RunFinishing
+	if t.def.onFailure == compensateOnFailure || t.status.RollingBack {
+		t.status.State = job.RunCompensating
 	}
 }
 
@@ -21,7 +21,7 @@ func (t *evaluator) startCompensation() {
 func (t *evaluator) runCompensation() {
 	var next *step
 	at := 0
-	for _, s := range t.d.steps {
+	for _, s := range t.def.steps {
 		if s.compensation == nil {
 			continue
 		}
@@ -54,38 +54,38 @@ func (t *evaluator) runCompensation() {
 
 // finishCompensation goes on when there is nothing left to undo, and says what could not be.
 func (t *evaluator) finishCompensation() {
-	var left []string
-	var why *job.RunError
-	for _, s := range t.d.steps {
+	var uncompensated []string
+	var runErr *job.RunError
+	for _, s := range t.def.steps {
 		if st := t.stepStates[s.index]; s.compensates != nil && st != nil && st.State.Unsuccessful() {
-			left = append(left, s.compensates.id)
-			why = st.Error
+			uncompensated = append(uncompensated, s.compensates.id)
+			runErr = st.Error
 		}
 	}
-	switch e := t.head.Error; {
-	case left == nil && e != nil && e.Kind == "not_undone": // it is now
-		t.head.Error, t.head.Outcome = nil, job.RunCancelled
-		if t.cause != nil {
-			t.head.Error, t.head.Outcome = t.cause.Error, job.RunFailed
+	switch e := t.status.Error; {
+	case uncompensated == nil && e != nil && e.Kind == "not_undone": // it is now
+		t.status.Error, t.status.Outcome = nil, job.RunCancelled
+		if t.failedStep != nil {
+			t.status.Error, t.status.Outcome = t.failedStep.Error, job.RunFailed
 		}
-	case left != nil:
-		text := strings.Join(left, ", ") + " could not be undone: " + why.Message
+	case uncompensated != nil:
+		text := strings.Join(uncompensated, ", ") + " could not be undone: " + runErr.Message
 		if e != nil {
-			text += "; the run failed because of " + joinWithOr(e.Step, "its workflow") + ": " + e.Message
+			text += "; the run failed because of " + firstNonEmpty(e.Step, "its workflow") + ": " + e.Message
 		}
-		t.head.Outcome = job.RunFailed
-		t.head.Error = &job.RunError{Step: why.Step, Item: why.Item, Kind: "not_undone", Message: text}
+		t.status.Outcome = job.RunFailed
+		t.status.Error = &job.RunError{Step: runErr.Step, Item: runErr.Item, Kind: "not_undone", Message: text}
 	}
-	if t.head.RollingBack || t.ranFinally() {
-		t.setFinalState(t.head.Outcome)
+	if t.status.RollingBack || t.ranFinally() {
+		t.setFinalState(t.status.Outcome)
 		return
 	}
-	t.head.State = job.RunFinishing
+	t.status.State = job.RunFinishing
 }
 
 // ranFinally reports whether what is done last was done already, as in a run that goes on to undo the rest.
 func (t *evaluator) ranFinally() bool {
-	for _, s := range t.d.finally.steps {
+	for _, s := range t.def.finally.steps {
 		if st := t.stepStates[s.index]; st != nil && st.State.Ended() {
 			return true
 		}
@@ -93,8 +93,8 @@ func (t *evaluator) ranFinally() bool {
 	return false
 }
 
-// reopen has the run that did a step, or the item of the scope, go on.
-func (t *evaluator) reopen(s *step, sc *scope, word job.RunMessageKind) {
+// reopenChildRun has the run that did a step, or the item of the scope, go on.
+func (t *evaluator) reopenChildRun(s *step, sc *scope, kind job.RunMessageKind) {
 	of := s
 	if s.compensates != nil {
 		of = s.compensates
@@ -106,6 +106,6 @@ func (t *evaluator) reopen(s *step, sc *scope, word job.RunMessageKind) {
 			run = it.Child
 		}
 	}
-	t.spend(0)
-	t.out.Reopen = append(t.out.Reopen, Reopen{Step: s.id, Item: sc.itemNumber(), Run: run, Word: word})
+	t.chargeStart(0)
+	t.transition.Reopen = append(t.transition.Reopen, Reopen{Step: s.id, Item: sc.itemNumber(), Run: run, MessageKind: kind})
 }

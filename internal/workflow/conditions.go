@@ -42,7 +42,7 @@ type Conditions struct {
 }
 
 type viewKey struct {
-	d          *Definition
+	def        *Definition
 	run        job.ID
 	transition uint64
 }
@@ -74,24 +74,24 @@ func (c *Conditions) Add(d *Definition, stepID string, load func() (*job.Run, En
 	x := &Condition{event: *s.handler.(*waitStep).event} //nolint:forcetypeassert // checked by waitsForEvent
 	c.size += conditionBytes
 	if x.event.cond == nil || !x.event.cond.readsRun() {
-		x.event.waitingRun = c.view(s.scope, new(job.Run), nil)
+		x.event.waitingRun = c.sharedView(s.definition, new(job.Run), nil)
 		return x, nil
 	}
 	r, w, err := load()
 	if err != nil {
 		return nil, err
 	}
-	x.event.waitingRun = c.view(s.scope, r, w)
+	x.event.waitingRun = c.sharedView(s.definition, r, w)
 	return x, nil
 }
 
-// view returns the shared view of a run.
-func (c *Conditions) view(d *Definition, r *job.Run, w Env) *runView {
+// sharedView returns the shared view of a run.
+func (c *Conditions) sharedView(d *Definition, r *job.Run, w Env) *runView {
 	key := viewKey{d, r.ID, r.TransitionCount}
 	v := c.views[key]
 	if v == nil {
 		v = newRunView(d, r, w)
-		v.shared, c.views[key] = c, v
+		v.conditions, c.views[key] = c, v
 		c.size += viewBytes + r.Msgsize() + 8*len(v.stepStates)
 	}
 	return v
@@ -102,8 +102,8 @@ func (x *Condition) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunErr
 	return x.event.Matches(event, b)
 }
 
-// retain records that a view has cached more data. c is nil for the view of a transition.
-func (c *Conditions) retain(bytes, decodeSteps int) {
+// addCachedBytes records that a view has cached more data. c is nil for the view of a transition.
+func (c *Conditions) addCachedBytes(bytes, decodeSteps int) {
 	if c != nil {
 		c.size += bytes + decodeSteps*decodedBytesPerStep
 		c.decodeSteps += decodeSteps
@@ -113,7 +113,7 @@ func (c *Conditions) retain(bytes, decodeSteps int) {
 // readsRun reports whether an expression names anything but the event.
 func (e *expression) readsRun() bool {
 	if e.variable != nil {
-		return e.variable.root != causeRoot
+		return e.variable.root != triggerPayloadRoot
 	}
-	return slices.ContainsFunc(e.code.vars, func(n namedVariable) bool { return n.variable.root != causeRoot })
+	return slices.ContainsFunc(e.program.vars, func(n namedVariable) bool { return n.variable.root != triggerPayloadRoot })
 }

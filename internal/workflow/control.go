@@ -9,21 +9,21 @@ import (
 
 // pause keeps a run from beginning anything.
 func (t *evaluator) pause(m *job.RunMessage) {
-	if t.head.State != job.RunRunning {
+	if t.status.State != job.RunRunning {
 		return
 	}
-	t.head.State, t.head.PausedAt, t.head.PausedBy, t.head.Reason = job.RunPaused, t.clock, m.By, m.Text
-	t.propagate(job.RunPause)
+	t.status.State, t.status.PausedAt, t.status.PausedBy, t.status.Reason = job.RunPaused, t.now, m.By, m.Text
+	t.propagateToChildRuns(job.RunPause)
 }
 
 // resume has a paused run go on. What would have happened in the pause happens so much later.
 func (t *evaluator) resume(*job.RunMessage) {
-	if t.head.State != job.RunPaused {
+	if t.status.State != job.RunPaused {
 		return
 	}
-	length := t.clock.Sub(t.head.PausedAt)
-	t.head.Deadline = t.head.Deadline.Add(length)
-	for _, s := range t.d.steps {
+	length := t.now.Sub(t.status.PausedAt)
+	t.status.Deadline = t.status.Deadline.Add(length)
+	for _, s := range t.def.steps {
 		if a, ok := s.handler.(*delayStep); ok && a.until != nil {
 			continue // a point in time stays where it is
 		}
@@ -31,20 +31,20 @@ func (t *evaluator) resume(*job.RunMessage) {
 			t.mutableStep(s).Until = st.Until.Add(length)
 		}
 	}
-	t.head.State, t.head.PausedAt, t.head.PausedBy, t.head.Reason = job.RunRunning, 0, "", ""
-	t.propagate(job.RunResume)
+	t.status.State, t.status.PausedAt, t.status.PausedBy, t.status.Reason = job.RunRunning, 0, "", ""
+	t.propagateToChildRuns(job.RunResume)
 }
 
-// propagate has the runs told for whose end this one waits.
-func (t *evaluator) propagate(word job.RunMessageKind) {
-	for _, s := range t.d.steps {
+// propagateToChildRuns has the runs told for whose end this one waits.
+func (t *evaluator) propagateToChildRuns(kind job.RunMessageKind) {
+	for _, s := range t.def.steps {
 		st := t.stepStates[s.index]
 		if st == nil || st.State != job.StepRunning || s.compensates != nil {
 			continue
 		}
 		switch s.handler.(type) {
 		case *workflowStep, *bodyStep:
-			t.out.Propagate = word
+			t.transition.Propagate = kind
 			return
 		}
 	}
@@ -53,20 +53,20 @@ func (t *evaluator) propagate(word job.RunMessageKind) {
 // cancel stops a run. What is done last is done all the same, and not stopped.
 func (t *evaluator) cancel(m *job.RunMessage) {
 	message := "the run was cancelled" + describeActor(m.By, m.Text)
-	reason := fmt.Sprintf("run %d was cancelled", t.r.ID)
-	switch t.head.State {
+	reason := fmt.Sprintf("run %d was cancelled", t.run.ID)
+	switch t.status.State {
 	case job.RunPending:
-		t.head.Reason = m.Text
+		t.status.Reason = m.Text
 		t.setFinalState(job.RunCancelled)
 	case job.RunRunning, job.RunPaused:
 		t.stopRun(job.RunCancelled, nil)
-		t.head.Reason = m.Text
+		t.status.Reason = m.Text
 		t.stopOpenSteps(message, reason)
 	case job.RunStopping:
 		t.stopOpenSteps(message, reason)
 	case job.RunFailed, job.RunCancelled, job.RunTimedOut:
-		if model.RetryCancelled(t.r) {
-			t.head.Reason = m.Text
+		if model.RetryCancelled(t.run) {
+			t.status.Reason = m.Text
 			t.setFinalState(job.RunCancelled)
 		}
 	case job.RunCompensating, job.RunFinishing, job.RunCompleted:
@@ -75,17 +75,17 @@ func (t *evaluator) cancel(m *job.RunMessage) {
 
 // fireTimers does what its time has come for.
 func (t *evaluator) fireTimers() {
-	if t.head.State == job.RunPaused || t.head.State.Ended() {
+	if t.status.State == job.RunPaused || t.status.State.Ended() {
 		return
 	}
-	if d := t.head.Deadline; d > 0 && d <= t.clock && t.head.State == job.RunRunning {
-		text := fmt.Sprintf("the run took longer than %s", t.d.Timeout)
+	if d := t.status.Deadline; d > 0 && d <= t.now && t.status.State == job.RunRunning {
+		text := fmt.Sprintf("the run took longer than %s", t.def.Timeout)
 		t.stopRun(job.RunTimedOut, &job.RunError{Kind: "timeout", Message: text})
 		t.stopOpenSteps(text, text)
 	}
-	for i := range t.d.steps {
-		s := t.d.steps[i]
-		if st := t.stepStates[s.index]; st != nil && !st.State.Ended() && st.Until > 0 && st.Until <= t.clock && !t.eventMayBePending(s, st) {
+	for i := range t.def.steps {
+		s := t.def.steps[i]
+		if st := t.stepStates[s.index]; st != nil && !st.State.Ended() && st.Until > 0 && st.Until <= t.now && !t.eventMayBePending(s, st) {
 			t.fireStepTimer(s, st)
 		}
 	}
@@ -93,10 +93,12 @@ func (t *evaluator) fireTimers() {
 
 // fireStepTimer does what the time of a step has come for.
 func (t *evaluator) fireStepTimer(s *step, st *job.RunStep) {
-	late := func(what string) *job.RunError { return &job.RunError{Step: s.id, Kind: "timeout", Message: what} }
+	timeoutError := func(message string) *job.RunError {
+		return &job.RunError{Step: s.id, Kind: "timeout", Message: message}
+	}
 	if st.State == job.StepRunning {
 		text := fmt.Sprintf("it took longer than %s", s.timeout)
-		t.stopStep(s, t.mutableStep(s), job.StepTimedOut, late(text), text)
+		t.stopStep(s, t.mutableStep(s), job.StepTimedOut, timeoutError(text), text)
 		return
 	}
 	st = t.mutableStep(s)
@@ -109,7 +111,7 @@ func (t *evaluator) fireStepTimer(s *step, st *job.RunStep) {
 			st.Reason = "nothing came in time"
 			return
 		}
-		t.endStep(s, st, job.StepTimedOut, late(fmt.Sprintf("nothing came within %s", a.timeout)))
+		t.endStep(s, st, job.StepTimedOut, timeoutError(fmt.Sprintf("nothing came within %s", a.timeout)))
 	case *approvalStep:
 		switch a.onTimeout {
 		case "approve":
@@ -117,7 +119,7 @@ func (t *evaluator) fireStepTimer(s *step, st *job.RunStep) {
 		case "reject":
 			t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "rejected", Message: fmt.Sprintf("nobody answered within %s, which counts as a rejection", a.timeout)})
 		default:
-			t.endStep(s, st, job.StepTimedOut, late(fmt.Sprintf("nobody answered within %s", a.timeout)))
+			t.endStep(s, st, job.StepTimedOut, timeoutError(fmt.Sprintf("nobody answered within %s", a.timeout)))
 		}
 	default: // it is repeated, or tried again
 		if t.mayStart(s) {

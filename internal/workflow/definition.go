@@ -14,25 +14,25 @@ type Definition struct {
 	Concurrency *Concurrency
 	Triggers    []Trigger
 
-	input     *inputSchema
-	output    *template
-	key       *template
-	onFailure failurePolicy
+	input          *inputSchema
+	output         *template
+	concurrencyKey *template
+	onFailure      failurePolicy
 	// main and last are the steps, and those that are done last.
 	main, finally branch
 	// steps are all of its runs, with those that undo others behind; order is how a turn looks at them.
-	steps []*step
-	order []stepVisit
+	steps      []*step
+	visitOrder []stepVisit
 	// byID has all steps, also those of what is done again and again.
 	byID map[string]*step
-	// owner is the step that does this again and again; nil for the whole workflow.
-	owner *step
+	// ownerStep is the step that does this again and again; nil for the whole workflow.
+	ownerStep *step
 	// hasCompensation means that a run of it has something to undo, as far as that is known.
 	hasCompensation bool
 	// hasActions means that the engine does something for it, or waits for an event.
 	hasActions bool
-	// actionTemplates is the number of templates with expressions in call and notify steps.
-	actionTemplates int
+	// actionTemplateCount is the number of templates with expressions in call and notify steps.
+	actionTemplateCount int
 	// size estimates the heap bytes of the whole workflow. It is zero for the body of a step.
 	size int
 }
@@ -49,7 +49,7 @@ type Options struct {
 	// ParseSubmission reads the fields that a job step has of a submission, as one JSON object with "type"
 	// and "payload". It has no clock and keeps nothing of what it is given. Nil is the function ParseSubmission.
 	ParseSubmission func(raw []byte) (*job.Template, []job.FieldError)
-	// Stored means that the cluster has already accepted the definition, so the limit on the number
+	// AlreadyStored means that the cluster has already accepted the definition, so the limit on the number
 	// of triggers does not apply.
-	Stored bool
+	AlreadyStored bool
 }

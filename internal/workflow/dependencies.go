@@ -11,7 +11,7 @@ import (
 
 // resolveNeeds finds the steps for which one waits: the one before it, unless it says others.
 func (p *parser) resolveNeeds(b *branch, s *step, byID map[string]*step, n *yaml.Node) {
-	v := lookup(n, "needs")
+	v := mappingValue(n, "needs")
 	if v == nil {
 		if s.listIndex > 0 {
 			s.needs = []*step{b.steps[s.listIndex-1]}
@@ -43,7 +43,7 @@ func (p *parser) resolveNeeds(b *branch, s *step, byID map[string]*step, n *yaml
 
 // explainBadNeed says why a step can't be needed by another.
 func (p *parser) explainBadNeed(b *branch, s *step, id string) string {
-	other := p.steps[id]
+	other := p.stepsByID[id]
 	if other == nil {
 		var ids []string
 		for _, x := range b.steps {
@@ -71,17 +71,17 @@ func (p *parser) explainBadNeed(b *branch, s *step, id string) string {
 
 // parent is the step that this one is a part of, also when that does it again and again.
 func (s *step) parent() *step {
-	if s.within != nil {
-		return s.within
+	if s.parentGroup != nil {
+		return s.parentGroup
 	}
-	return s.scope.owner
+	return s.definition.ownerStep
 }
 
 // inFinally reports whether s is under finally at any depth. Unlike s.last, it includes the bodies of
 // loops, whose steps are the ordinary steps of a child run.
 func (s *step) inFinally() bool {
-	for s.scope.owner != nil {
-		s = s.scope.owner
+	for s.definition.ownerStep != nil {
+		s = s.definition.ownerStep
 	}
 	return s.isFinally
 }
@@ -94,8 +94,8 @@ func (p *parser) checkCycles(b *branch, n *yaml.Node) {
 	const open, done = 1, 2
 	marks := make([]int, len(b.steps))
 	var path []*step
-	var look func(s *step) bool
-	look = func(s *step) bool {
+	var visit func(s *step) bool
+	visit = func(s *step) bool {
 		switch marks[s.listIndex] {
 		case done:
 			return false
@@ -109,14 +109,14 @@ func (p *parser) checkCycles(b *branch, n *yaml.Node) {
 		}
 		marks[s.listIndex] = open
 		path = append(path, s)
-		if slices.ContainsFunc(s.needs, look) {
+		if slices.ContainsFunc(s.needs, visit) {
 			return true
 		}
 		path = path[:len(path)-1]
 		marks[s.listIndex] = done
 		return false
 	}
-	if slices.ContainsFunc(b.steps, look) {
+	if slices.ContainsFunc(b.steps, visit) {
 		// What comes behind would be looked at in a circle.
 		for _, s := range b.steps {
 			s.needs = nil
@@ -142,8 +142,8 @@ func (s *step) dependsOn(other *step, b *budget.Budget) bool {
 	}
 	b.Spend(len(s.list.steps) / 500)
 	seen := make([]bool, len(s.list.steps))
-	var look func(s *step) bool
-	look = func(s *step) bool {
+	var visit func(s *step) bool
+	visit = func(s *step) bool {
 		b.Spend(1 + len(s.needs)/16)
 		return slices.ContainsFunc(s.needs, func(need *step) bool {
 			if need == other {
@@ -153,10 +153,10 @@ func (s *step) dependsOn(other *step, b *budget.Budget) bool {
 				return false
 			}
 			seen[need.listIndex] = true
-			return look(need)
+			return visit(need)
 		})
 	}
-	return look(s)
+	return visit(s)
 }
 
 // checkVisibility says why what a step has given can't be known at a place; "" when it can.
@@ -164,13 +164,13 @@ func checkVisibility(at exprContext, s *step, b *budget.Budget) string {
 	switch {
 	case at.beforeStart:
 		return "the run has not begun here: only input is known"
-	case s.scope.owner != nil && (at.step == nil || !at.step.belongsTo(s.scope)):
-		o := s.scope.owner
-		what := "steps." + o.id + ".outputs has what each gave"
+	case s.definition.ownerStep != nil && (at.step == nil || !at.step.belongsTo(s.definition)):
+		o := s.definition.ownerStep
+		subject := "steps." + o.id + ".outputs has what each gave"
 		if o.loop == nil {
-			what = "steps." + o.id + ".output has what the last gave"
+			subject = "steps." + o.id + ".output has what the last gave"
 		}
-		return "the step \"" + s.id + "\" is done again and again; " + what
+		return "the step \"" + s.id + "\" is done again and again; " + subject
 	case at.step == nil:
 		return ""
 	case at.step == s:
@@ -183,7 +183,7 @@ func checkVisibility(at exprContext, s *step, b *budget.Budget) string {
 		if own == s {
 			return "the step is a part of \"" + s.id + "\", which has not ended then"
 		}
-		for other := s; other != nil; other = other.within {
+		for other := s; other != nil; other = other.parentGroup {
 			switch {
 			case own == other:
 				return "the step \"" + s.id + "\" is a part of this one, and has not begun then"
@@ -196,7 +196,7 @@ func checkVisibility(at exprContext, s *step, b *budget.Budget) string {
 				return "the step \"" + s.id + "\" may not have ended then; add needs: [" + other.id + "]"
 			}
 		}
-		if own.isFinally && !s.inFinally() && own.within == nil {
+		if own.isFinally && !s.inFinally() && own.parentGroup == nil {
 			return ""
 		}
 	}
@@ -208,11 +208,11 @@ func checkVisibility(at exprContext, s *step, b *budget.Budget) string {
 
 // belongsTo reports whether the runs that have the step are of a definition, or of a part of it.
 func (s *step) belongsTo(d *Definition) bool {
-	for in := s.scope; in != nil; in = in.owner.scope {
+	for in := s.definition; in != nil; in = in.ownerStep.definition {
 		if in == d {
 			return true
 		}
-		if in.owner == nil {
+		if in.ownerStep == nil {
 			break
 		}
 	}
@@ -233,12 +233,12 @@ func (d *Definition) sortSteps() {
 			for _, need := range s.needs {
 				put(need)
 			}
-			d.order = append(d.order, stepVisit{s, false})
+			d.visitOrder = append(d.visitOrder, stepVisit{s, false})
 			if len(s.branches) > 0 {
 				for i := range s.branches {
 					lists(&s.branches[i])
 				}
-				d.order = append(d.order, stepVisit{s, true})
+				d.visitOrder = append(d.visitOrder, stepVisit{s, true})
 			}
 		}
 		for _, s := range b.steps {

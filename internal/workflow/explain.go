@@ -12,29 +12,29 @@ const maxExplainedSteps = 20
 
 // Explain says in sentences why a run has not ended, and what to do next. It is never empty for an
 // open run.
-func Explain(d *Definition, r *job.Run, w Env) (said []string) {
-	say := func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }
+func Explain(d *Definition, r *job.Run, w Env) (lines []string) {
+	addLine := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	switch r.State {
 	case job.RunPending:
-		say("It waits for other runs with the key %q to end; the workflow lets %d go on at once.", r.Key, max(d.concurrencyLimit(), 1))
-		return said
+		addLine("It waits for other runs with the key %q to end; the workflow lets %d go on at once.", r.Key, max(d.concurrencyLimit(), 1))
+		return lines
 	case job.RunPaused:
-		say("It is paused%s since %s, and begins nothing new; orrery run resume %d lets it go on.", describeActor(r.PausedBy, r.Reason), r.PausedAt, r.ID)
+		addLine("It is paused%s since %s, and begins nothing new; orrery run resume %d lets it go on.", describeActor(r.PausedBy, r.Reason), r.PausedAt, r.ID)
 	case job.RunStopping:
-		say("It %s and begins nothing new; it waits for the end of what has begun.", describeOutcome(r.Outcome))
+		addLine("It %s and begins nothing new; it waits for the end of what has begun.", describeOutcome(r.Outcome))
 	case job.RunCompensating:
-		say("It undoes what was done, the last step first, because it %s.", describeOutcome(r.Outcome))
+		addLine("It undoes what was done, the last step first, because it %s.", describeOutcome(r.Outcome))
 	case job.RunFinishing:
-		say("Its steps are done; what stands under finally is still done.")
+		addLine("Its steps are done; what stands under finally is still done.")
 	case job.RunCompleted, job.RunFailed, job.RunCancelled, job.RunTimedOut:
-		say("It has ended: %s.", r.State)
+		addLine("It has ended: %s.", r.State)
 		if e := r.Error; e != nil {
-			say("%s%s", stepName(e.Step, e.Item), e.Message)
+			addLine("%s%s", explanationPrefix(e.Step, e.Item), e.Message)
 		}
 		if d.CheckRetry(r) == nil {
-			say("orrery run retry %d has it go on where it failed.", r.ID)
+			addLine("orrery run retry %d has it go on where it failed.", r.ID)
 		}
-		return said
+		return lines
 	case job.RunRunning:
 	}
 	v := newRunView(d, r, w)
@@ -46,19 +46,19 @@ func Explain(d *Definition, r *job.Run, w Env) (said []string) {
 			continue
 		}
 		if open++; open <= maxExplainedSteps {
-			said = append(said, v.explain(s, st))
+			lines = append(lines, v.explain(s, st))
 		}
 	}
 	if open > maxExplainedSteps {
-		say("%d more steps are under way.", open-maxExplainedSteps)
+		addLine("%d more steps are under way.", open-maxExplainedSteps)
 	}
 	if open == 0 && r.State != job.RunPaused {
-		say("It is about to go on: the leader has its next turn to make.")
+		addLine("It is about to go on: the leader has its next turn to make.")
 	}
 	if r.Deadline > 0 && r.State == job.RunRunning {
-		say("It times out at %s.", r.Deadline)
+		addLine("It times out at %s.", r.Deadline)
 	}
-	return said
+	return lines
 }
 
 func (d *Definition) concurrencyLimit() int {
@@ -79,7 +79,7 @@ func describeOutcome(outcome job.RunState) string {
 	}
 }
 
-func stepName(step string, item int64) string {
+func explanationPrefix(step string, item int64) string {
 	switch {
 	case step == "":
 		return ""
@@ -91,7 +91,7 @@ func stepName(step string, item int64) string {
 
 // explain says for what one step waits.
 func (v *runView) explain(s *step, st *job.RunStep) string {
-	name := stepName(s.id, 0)
+	name := explanationPrefix(s.id, 0)
 	until := ""
 	if st.Until > 0 {
 		until = ", until " + st.Until.String()
@@ -103,15 +103,15 @@ func (v *runView) explain(s *step, st *job.RunStep) string {
 		if a.event != nil {
 			return name + "waits for the event " + strings.Join(a.event.Types, " or ") + until + "."
 		}
-		return fmt.Sprintf("%swaits for the signal %s%s; orrery run signal %d %[2]s sends it.", name, a.signal, until, v.r.ID)
+		return fmt.Sprintf("%swaits for the signal %s%s; orrery run signal %d %[2]s sends it.", name, a.signal, until, v.run.ID)
 	case *approvalStep:
-		who := "somebody"
+		approvers := "somebody"
 		if len(a.By) > 0 {
-			who = strings.Join(a.By, ", ")
+			approvers = strings.Join(a.By, ", ")
 		} else if len(a.Roles) > 0 {
-			who = "somebody with the role " + strings.Join(a.Roles, " or ")
+			approvers = "somebody with the role " + strings.Join(a.Roles, " or ")
 		}
-		return fmt.Sprintf("%swaits for the approval of %s (%d of %d)%s; orrery run approve %d --step %s gives it.", name, who, len(st.Votes), a.Count, until, v.r.ID, s.id)
+		return fmt.Sprintf("%swaits for the approval of %s (%d of %d)%s; orrery run approve %d --step %s gives it.", name, approvers, len(st.Votes), a.Count, until, v.run.ID, s.id)
 	}
 	stopping := ""
 	if st.Stopping != 0 {
@@ -122,7 +122,7 @@ func (v *runView) explain(s *step, st *job.RunStep) string {
 		return name + st.Reason + "; the next time is at " + st.Until.String() + "."
 	case st.Loop != nil:
 		l := st.Loop
-		return fmt.Sprintf("%s%d of %d items are done, %d have failed, %d are under way.%s%s", name, l.Completed, l.Total, l.Failed, l.Running, v.firstItem(s), stopping)
+		return fmt.Sprintf("%s%d of %d items are done, %d have failed, %d are under way.%s%s", name, l.Completed, l.Total, l.Failed, l.Running, v.describeFirstRunningItem(s), stopping)
 	case st.Job != 0:
 		return fmt.Sprintf("%sjob %d does it; orrery job explain %[2]d says where that stands.%s", name, st.Job, stopping)
 	case st.Run != 0:
@@ -131,8 +131,8 @@ func (v *runView) explain(s *step, st *job.RunStep) string {
 	return name + "is being executed by the leader, or waits there because the leader has reached its limit of call and notify steps (see --memory)." + stopping
 }
 
-// firstItem names what does the first item of a step that is under way, "" when none is.
-func (v *runView) firstItem(s *step) string {
+// describeFirstRunningItem names what does the first item of a step that is under way, "" when none is.
+func (v *runView) describeFirstRunningItem(s *step) string {
 	for _, n := range v.env.Items(s.id, job.StepRunning, 0, 1) {
 		switch it := v.env.Item(s.id, n); {
 		case it == nil:

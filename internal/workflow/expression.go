@@ -25,7 +25,7 @@ type expression struct {
 	// variable and path are those of one that only names something; nil for others.
 	variable *variable
 	path     []pathSegment
-	code     *celProgram
+	program  *celProgram
 }
 
 // celProgram is a CEL expression. Those with the same text share it: reading one takes longer than all else of a step.
@@ -41,7 +41,7 @@ type celProgram struct {
 }
 
 // baseCELEnv has all functions and no variables.
-var baseCELEnv = sync.OnceValues(func() (*expr.Env, error) { return expr.NewEnv(expr.Language{Library: true}) })
+var baseCELEnv = sync.OnceValues(func() (*expr.Env, error) { return expr.NewEnv(expr.Language{EnableLibrary: true}) })
 
 // pathSegment is a field, or a place in a list when name is "" and index counts.
 type pathSegment struct {
@@ -69,25 +69,25 @@ func evalErrorf(format string, args ...any) *evalError {
 // pendingExpression is an expression that is compiled when all steps are known.
 type pendingExpression struct {
 	*expression
-	at exprContext
+	context exprContext
 	// node is the scalar that contains the expression, starting at offset bytes.
-	node   *yaml.Node
-	offset int
-	where  string
-	// want is what it must give; nil is anything. in says so: "if".
-	want  *cel.Type
-	field string
+	node       *yaml.Node
+	offset     int
+	sourcePath string
+	// wantType is what it must give; nil is anything. in says so: "if".
+	wantType *cel.Type
+	field    string
 }
 
-// simplePath matches names behind one another, with numbers and texts in brackets.
-var simplePath = regexp.MustCompile(`^\s*[a-zA-Z_]\w*(?:\.[a-zA-Z_]\w*|\[\d{1,9}\]|\["[^"\\]*"\]|\['[^'\\]*'\])*\s*$`)
+// simplePathPattern matches names behind one another, with numbers and texts in brackets.
+var simplePathPattern = regexp.MustCompile(`^\s*[a-zA-Z_]\w*(?:\.[a-zA-Z_]\w*|\[\d{1,9}\]|\["[^"\\]*"\]|\['[^'\\]*'\])*\s*$`)
 
 // celReservedWords are no names in CEL.
 var celReservedWords = []string{"true", "false", "null", "in", "as", "break", "const", "continue", "else", "for", "function", "if", "import", "let", "loop", "package", "namespace", "return", "var", "void", "while"}
 
 // splitPath splits a simple path; nil means that the text is something else.
 func splitPath(text string) []pathSegment {
-	if !simplePath.MatchString(text) {
+	if !simplePathPattern.MatchString(text) {
 		return nil
 	}
 	var all []pathSegment
@@ -131,38 +131,38 @@ func (p *parser) compile(e *pendingExpression) {
 			}
 			names = append(names, s.name)
 		}
-		v, own, wrong := p.resolveVariable(e.at, names, "")
-		if wrong != "" {
-			p.errorAt(e, 0, 0, "%s", wrong)
+		v, consumed, problem := p.resolveVariable(e.context, names, "")
+		if problem != "" {
+			p.errorAt(e, 0, 0, "%s", problem)
 			return
 		}
-		e.variable, e.path, e.typ = v, path[own:], v.typ
+		e.variable, e.path, e.typ = v, path[consumed:], v.typ
 		if len(e.path) > 0 {
 			e.typ = typeAtPath(v.typ, e.path)
 			if e.typ == nil {
-				p.errorAt(e, 0, 0, "%s is %s and has no parts", strings.Join(names[:own], "."), typeName(v.typ))
+				p.errorAt(e, 0, 0, "%s is %s and has no parts", strings.Join(names[:consumed], "."), typeName(v.typ))
 				return
 			}
 		}
 		p.checkResultType(e)
 		return
 	}
-	if e.code = p.programs[e.text]; e.code == nil {
-		e.code = new(celProgram)
-		p.programs[e.text] = e.code
+	if e.program = p.programs[e.text]; e.program == nil {
+		e.program = new(celProgram)
+		p.programs[e.text] = e.program
 		var err *expr.Error
-		if e.code.tree, err = p.base.Parse(e.text, p.budget); err != nil {
+		if e.program.tree, err = p.baseEnv.Parse(e.text, p.budget); err != nil {
 			p.compileError(e, err)
 		}
 	}
-	if e.code.tree == nil {
+	if e.program.tree == nil {
 		return
 	}
 	// What it may name is another matter at each place.
-	p.spend(3 * e.code.tree.Nodes)
-	w := celWalker{p: p, e: e, info: e.code.tree.SourceInfo()}
-	w.walk(e.code.tree.Expr())
-	e.code.invalid = e.code.invalid || w.failed
+	p.spend(3 * e.program.tree.NodeCount)
+	w := celWalker{parser: p, expr: e, info: e.program.tree.SourceInfo()}
+	w.walk(e.program.tree.Expr())
+	e.program.invalid = e.program.invalid || w.failed
 }
 
 // typeAtPath is the type of a part of a value, nil when it can have none.
@@ -186,22 +186,22 @@ func typeAtPath(t *cel.Type, path []pathSegment) *cel.Type {
 func (p *parser) errorAt(e *pendingExpression, line, column int, format string, args ...any) {
 	startLine, startColumn := p.locate(e.node, e.text, e.offset)
 	if line <= 1 {
-		p.addProblem(startLine, startColumn+max(column, 0), e.where, format, args...)
+		p.addProblem(startLine, startColumn+max(column, 0), e.sourcePath, format, args...)
 		return
 	}
-	p.addProblem(startLine+line-1, column+1, e.where, format, args...)
+	p.addProblem(startLine+line-1, column+1, e.sourcePath, format, args...)
 }
 
 // compileError reports a compilation error.
 func (p *parser) compileError(e *pendingExpression, err *expr.Error) {
 	p.spend(0) // an exhausted budget is a problem of the whole definition
 	p.errorAt(e, err.Line, err.Column-1, "%s", rewriteCELError(err.Message))
-	e.code.invalid = true
+	e.program.invalid = true
 }
 
 // typeCheck finds what doesn't fit together in an expression, once the variables of all are known.
 func (p *parser) typeCheck(env *expr.Env, e *pendingExpression) {
-	c := e.code
+	c := e.program
 	if c.program == nil {
 		err := env.Check(c.tree)
 		if err == nil {
@@ -219,13 +219,13 @@ func (p *parser) typeCheck(env *expr.Env, e *pendingExpression) {
 
 // checkResultType refuses an expression that gives something else than its place wants.
 func (p *parser) checkResultType(e *pendingExpression) {
-	if e.want == nil || e.typ == nil || e.typ.Kind() == types.DynKind || e.typ.Kind() == e.want.Kind() {
+	if e.wantType == nil || e.typ == nil || e.typ.Kind() == types.DynKind || e.typ.Kind() == e.wantType.Kind() {
 		return
 	}
-	if e.want.Kind() == types.DoubleKind && e.typ.Kind() == types.IntKind {
+	if e.wantType.Kind() == types.DoubleKind && e.typ.Kind() == types.IntKind {
 		return
 	}
-	p.errorAt(e, 0, 0, "%s must be %s, and this is %s", e.field, typeName(e.want), typeName(e.typ))
+	p.errorAt(e, 0, 0, "%s must be %s, and this is %s", e.field, typeName(e.wantType), typeName(e.typ))
 }
 
 func typeName(t *cel.Type) string {
@@ -294,22 +294,22 @@ func (e *expression) evalJSON(sc *scope) (job.JSON, *evalError) {
 		sc = sc.withBudget(maxValueSteps)
 	}
 	if !sc.budget.Spend(1) {
-		return nil, e.overBudget(sc)
+		return nil, e.overBudgetError(sc)
 	}
 	if e.variable != nil {
-		raw, wrong := sc.variableJSON(e.variable)
-		if wrong != nil {
-			return nil, wrong
+		raw, evalErr := sc.variableJSON(e.variable)
+		if evalErr != nil {
+			return nil, evalErr
 		}
 		return e.followPath(sc, raw)
 	}
-	v, wrong := e.eval(sc)
-	if wrong != nil {
-		return nil, wrong
+	v, evalErr := e.eval(sc)
+	if evalErr != nil {
+		return nil, evalErr
 	}
 	out, err := expr.EncodeJSON(v, sc.budget)
 	if sc.budget.Err() != nil {
-		return nil, e.overBudget(sc)
+		return nil, e.overBudgetError(sc)
 	}
 	if err != nil {
 		return nil, evalErrorf("%s: %v", e.shortText(), err)
@@ -321,7 +321,7 @@ func (e *expression) evalJSON(sc *scope) (job.JSON, *evalError) {
 func (e *expression) followPath(sc *scope, raw job.JSON) (job.JSON, *evalError) {
 	for i, s := range e.path {
 		if !sc.budget.Spend(1 + len(raw)/scannedBytesPerStep) {
-			return nil, e.overBudget(sc)
+			return nil, e.overBudgetError(sc)
 		}
 		if s.index >= 0 {
 			l, ok := parseArray(raw)
@@ -372,19 +372,19 @@ func (e *expression) shortText() string {
 // eval computes a CEL expression.
 func (e *expression) eval(sc *scope) (ref.Val, *evalError) {
 	var missing *evalError
-	v, err := e.code.program.Eval(sc.budget, func(name string) (any, bool) {
-		i := slices.IndexFunc(e.code.vars, func(n namedVariable) bool { return n.name == name })
-		if !sc.budget.Spend(len(e.code.vars)/10) || i < 0 {
+	v, err := e.program.program.Eval(sc.budget, func(name string) (any, bool) {
+		i := slices.IndexFunc(e.program.vars, func(n namedVariable) bool { return n.name == name })
+		if !sc.budget.Spend(len(e.program.vars)/10) || i < 0 {
 			return nil, false
 		}
-		v, wrong := sc.variableValue(e.code.vars[i].variable)
+		v, evalErr := sc.variableValue(e.program.vars[i].variable)
 		if missing == nil {
-			missing = wrong
+			missing = evalErr
 		}
-		return v, wrong == nil
+		return v, evalErr == nil
 	})
 	if sc.budget.Err() != nil {
-		return nil, e.overBudget(sc)
+		return nil, e.overBudgetError(sc)
 	}
 	if err != nil && missing != nil { // otherwise it didn't matter, as in a || b
 		return nil, evalErrorf("%s: %s", e.shortText(), missing.text)
@@ -416,18 +416,18 @@ func (e *expression) evalBool(sc *scope) (bool, *evalError) {
 		sc = sc.withBudget(maxValueSteps)
 	}
 	if e.variable == nil {
-		v, wrong := e.eval(sc)
-		if wrong != nil {
-			return false, wrong
+		v, evalErr := e.eval(sc)
+		if evalErr != nil {
+			return false, evalErr
 		}
 		if b, ok := v.(types.Bool); ok {
 			return bool(b), nil
 		}
 		return false, evalErrorf("%s must be true or false, and is %s", e.shortText(), typeName(v.Type().(*cel.Type)))
 	}
-	raw, wrong := e.evalJSON(sc)
-	if wrong != nil {
-		return false, wrong
+	raw, evalErr := e.evalJSON(sc)
+	if evalErr != nil {
+		return false, evalErr
 	}
 	switch string(raw) {
 	case "true":

@@ -61,8 +61,8 @@ func TestExpressions(t *testing.T) {
 	}
 }
 
-// TestExpressionsCannotHideWork looks at work that CEL doesn't count by itself.
-func TestExpressionsCannotHideWork(t *testing.T) {
+// TestExpressionWorkIsMetered looks at work that CEL doesn't count by itself.
+func TestExpressionWorkIsMetered(t *testing.T) {
 	long := strings.Repeat("a", 100_000)
 	shared := "[1]" + strings.Repeat(".map(a, [a, a, a, a])", 20)
 	input := fmt.Sprintf(`{"a":[["%s"]],"b":[["%[1]s"]],"x":"%[1]s","y":"%[1]s"}`, long)

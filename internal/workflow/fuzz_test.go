@@ -41,11 +41,11 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		d.Graph()
-		in, faults := d.ValidateInput(nil)
-		if len(faults) > 0 {
+		in, fieldErrs := d.ValidateInput(nil)
+		if len(fieldErrs) > 0 {
 			return
 		}
-		if _, wrong := d.ConcurrencyKey(in, nil); wrong != nil && wrong.Message == "" {
+		if _, runErr := d.ConcurrencyKey(in, nil); runErr != nil && runErr.Message == "" {
 			t.Error("the key can't be computed, and nobody says why")
 		}
 		m := &workflowtest.Simulator{Execute: func(w workflowtest.Work) workflowtest.Outcome {
@@ -73,7 +73,7 @@ func FuzzExpression(f *testing.F) {
 		f.Add(text, `{"a":["1",2,{"b":null}]}`)
 	}
 	f.Fuzz(func(t *testing.T, text, input string) {
-		if !job.JSON(input).Valid() || job.JSON(input).Depth() > job.MaxDepth || strings.Contains(text, "}}") {
+		if !job.JSON(input).Valid() || job.JSON(input).Depth() > job.MaxJSONDepth || strings.Contains(text, "}}") {
 			return
 		}
 		quoted, err := json.Marshal("${{" + text + "}}")
@@ -123,12 +123,12 @@ steps: [{log: "${{ input.ref }}"}]`), workflow.Options{})
 		if failed != nil {
 			return
 		}
-		input, faults := d.ValidateInput(mapped)
+		input, fieldErrs := d.ValidateInput(mapped)
 		var got struct {
 			Ref string
 			IDs []string
 		}
-		if err := json.Unmarshal(input, &got); !json.Valid(mapped) || len(faults) == 0 && (err != nil || !strings.HasPrefix(got.Ref, "on ")) {
+		if err := json.Unmarshal(input, &got); !json.Valid(mapped) || len(fieldErrs) == 0 && (err != nil || !strings.HasPrefix(got.Ref, "on ")) {
 			t.Errorf("the body %s gives the input %s: %v", body, mapped, err)
 		}
 	})

@@ -25,8 +25,8 @@ type inputSchema struct {
 	defaults []job.JSON
 	// index has the position of each name.
 	index map[string]int
-	// closed means that there are no other fields.
-	closed bool
+	// rejectsUnknownFields means that there are no other fields.
+	rejectsUnknownFields bool
 }
 
 func (in *inputSchema) has(name string) bool {
@@ -57,7 +57,7 @@ func (p *parser) readInput(n *yaml.Node, path string, open bool) *inputSchema {
 	in := &inputSchema{index: make(map[string]int)}
 	whole := false
 	for _, word := range []string{"type", "properties", "$schema", "$ref", "additionalProperties"} {
-		if v := lookup(n, word); v != nil && (v.Kind == yaml.ScalarNode || word == "properties" && v.Kind == yaml.MappingNode && lookup(v, "type") == nil) {
+		if v := mappingValue(n, word); v != nil && (v.Kind == yaml.ScalarNode || word == "properties" && v.Kind == yaml.MappingNode && mappingValue(v, "type") == nil) {
 			whole = true
 		}
 	}
@@ -68,15 +68,15 @@ func (p *parser) readInput(n *yaml.Node, path string, open bool) *inputSchema {
 	if !whole {
 		text = p.expandShortInput(n, path, open)
 	}
-	s, faults := p.compileSchema(text)
-	for _, f := range faults {
+	s, fieldErrs := p.compileSchema(text)
+	for _, f := range fieldErrs {
 		pointer := f.Pointer
 		if !whole {
 			pointer = strings.TrimPrefix(pointer, "/properties")
 		}
 		p.errorf(nodeAtPointer(n, pointer), path, "%s%s", describePointer(pointer, "the schema of the input "), f.Detail)
 	}
-	if len(faults) > 0 {
+	if len(fieldErrs) > 0 {
 		return nil
 	}
 	in.text, in.schema, in.typ = text, s, celType(text)
@@ -84,12 +84,12 @@ func (p *parser) readInput(n *yaml.Node, path string, open bool) *inputSchema {
 	var schemas []job.JSON
 	eachField(properties, func(name []byte, value job.JSON) {
 		in.index[unquoted(name)], schemas = len(in.names), append(schemas, value)
-		p.names++
+		p.declaredNameCount++
 		def, _ := fieldOf(value, "default")
 		in.names, in.types, in.defaults = append(in.names, unquoted(name)), append(in.types, celType(value)), append(in.defaults, def)
 	})
-	other, there := fieldOf(text, "additionalProperties")
-	in.closed = there && string(other) == "false" || open && !whole
+	other, present := fieldOf(text, "additionalProperties")
+	in.rejectsUnknownFields = present && string(other) == "false" || open && !whole
 	for i, def := range in.defaults {
 		if def != nil {
 			p.checkDefault(n, path, in.names[i], schemas[i], def)
@@ -104,10 +104,10 @@ func (p *parser) compileSchema(text job.JSON) (*schema.Schema, []schema.FieldErr
 		return s, nil
 	}
 	p.spend(len(text))
-	s, faults := schema.NewWithin(text, p.budget)
+	s, fieldErrs := schema.NewWithin(text, p.budget)
 	p.spend(0) // an exhausted budget is a problem of the whole definition
 	p.schemas[string(text)] = s
-	return s, faults
+	return s, fieldErrs
 }
 
 // checkDefault finds defaults that don't fit.
@@ -115,8 +115,8 @@ func (p *parser) checkDefault(n *yaml.Node, path, name string, own, def job.JSON
 	if bytes.Contains(own, []byte(`"$ref"`)) {
 		return // it is seen when a run begins
 	}
-	s, faults := p.compileSchema(own)
-	if len(faults) > 0 {
+	s, fieldErrs := p.compileSchema(own)
+	if len(fieldErrs) > 0 {
 		return
 	}
 	for _, f := range s.CheckWithin(def, p.budget) {
@@ -134,14 +134,14 @@ func (p *parser) expandShortInput(n *yaml.Node, path string, open bool) job.JSON
 			p.errorf(v, joinPath(path, key.Value), "say what %s is, as in %[1]s: {type: string}", key.Value)
 			continue
 		}
-		must := lookup(v, "default") == nil
+		isRequired := mappingValue(v, "default") == nil
 		own := *v
-		if r := lookup(v, "required"); r != nil && r.Tag == "!!bool" { // no word of a schema when it is no list
-			must = r.Value == "true"
+		if r := mappingValue(v, "required"); r != nil && r.Tag == "!!bool" { // no word of a schema when it is no list
+			isRequired = r.Value == "true"
 			j := slices.Index(v.Content, r)
 			own.Content = slices.Delete(slices.Clone(v.Content), j-1, j+1)
 		}
-		if must {
+		if isRequired {
 			required = append(required, key.Value)
 		}
 		text, ok := p.readJSON(&own, joinPath(path, key.Value))
@@ -191,47 +191,47 @@ const maxSuggestions = 10
 
 // ValidateInput returns the input of a run with its defaults, and what is wrong with it. The pointers are
 // those within the input.
-func (d *Definition) ValidateInput(given job.JSON) (job.JSON, []job.FieldError) {
-	return d.ValidateInputWithin(given, nil)
+func (d *Definition) ValidateInput(input job.JSON) (job.JSON, []job.FieldError) {
+	return d.ValidateInputWithin(input, nil)
 }
 
 // ValidateInputWithin is like Input and spends the work from b, which may be nil.
-func (d *Definition) ValidateInputWithin(given job.JSON, b *budget.Budget) (job.JSON, []job.FieldError) {
-	if len(given) > job.MaxPayload {
+func (d *Definition) ValidateInputWithin(input job.JSON, b *budget.Budget) (job.JSON, []job.FieldError) {
+	if len(input) > job.MaxPayloadBytes {
 		return nil, []job.FieldError{{Detail: "is larger than 1 MiB"}}
 	}
-	if depth := given.Depth(); depth > job.MaxDepth {
+	if depth := input.Depth(); depth > job.MaxJSONDepth {
 		return nil, []job.FieldError{{Detail: "is nested too deep"}}
 	}
 	in := d.input
 	if in == nil {
-		return given, nil
+		return input, nil
 	}
-	if len(given) == 0 || jsonKind(given) == 'n' {
-		given = job.JSON("{}")
+	if len(input) == 0 || jsonKind(input) == 'n' {
+		input = job.JSON("{}")
 	}
-	filled := in.applyDefaults(given)
-	var faults []job.FieldError
+	filled := in.applyDefaults(input)
+	var fieldErrs []job.FieldError
 	for i, f := range in.schema.CheckWithin(filled, b) {
 		detail := f.Detail
 		if detail == "is not a field here" && i < maxSuggestions {
 			detail += textutil.DidYouMean(f.Pointer[strings.LastIndexByte(f.Pointer, '/')+1:], in.names)
 		}
-		faults = append(faults, job.FieldError{Pointer: f.Pointer, Detail: detail})
+		fieldErrs = append(fieldErrs, job.FieldError{Pointer: f.Pointer, Detail: detail})
 	}
-	if len(faults) > 0 {
-		return nil, faults
+	if len(fieldErrs) > 0 {
+		return nil, fieldErrs
 	}
 	return filled, nil
 }
 
 // applyDefaults adds the defaults of the fields that an object doesn't have.
-func (in *inputSchema) applyDefaults(given job.JSON) job.JSON {
-	if jsonKind(given) != '{' {
-		return given
+func (in *inputSchema) applyDefaults(input job.JSON) job.JSON {
+	if jsonKind(input) != '{' {
+		return input
 	}
 	present := make([]bool, len(in.names))
-	eachField(given, func(name []byte, _ job.JSON) {
+	eachField(input, func(name []byte, _ job.JSON) {
 		if i, ok := in.index[unquoted(name)]; ok {
 			present[i] = true
 		}
@@ -243,14 +243,14 @@ func (in *inputSchema) applyDefaults(given job.JSON) job.JSON {
 		}
 	}
 	if more == nil {
-		return given
+		return input
 	}
-	i := skipSeparators(given, 0)
-	rest := skipSeparators(given, i+1)
-	if rest < len(given) && given[rest] == '}' {
+	i := skipSeparators(input, 0)
+	rest := skipSeparators(input, i+1)
+	if rest < len(input) && input[rest] == '}' {
 		more = more[:len(more)-1]
 	}
-	return slices.Concat(given[:i+1], more, given[rest:])
+	return slices.Concat(input[:i+1], more, input[rest:])
 }
 
 // InputSchema returns the JSON Schema of the input; nil when none is declared.

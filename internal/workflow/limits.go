@@ -30,7 +30,7 @@ const (
 
 // maxOutputDepth limits the nesting of a step's output. Without it, each step could wrap the previous
 // output until no JSON parser accepts the run. It leaves room for loops around a job's deepest result.
-const maxOutputDepth = 2 * job.MaxDepth
+const maxOutputDepth = 2 * job.MaxJSONDepth
 
 // maxTriggers limits the triggers of a new definition. Every event is compared with each of them.
 const maxTriggers = 20
@@ -58,19 +58,19 @@ func inlineBudget(w Env) *budget.Budget {
 
 // withBudget returns a copy of the scope with a budget for one condition or template.
 func (sc *scope) withBudget(steps int) *scope {
-	total := sc.triggerTotal
+	total := sc.triggerBudget
 	if total == nil && sc.runView != nil {
-		total = sc.total
+		total = sc.totalBudget
 	}
 	c := *sc
 	c.budget, c.decoded = total.Sub(steps), nil
 	return &c
 }
 
-// overBudget returns the error of an expression that has exhausted its budget.
-func (e *expression) overBudget(sc *scope) *evalError {
+// overBudgetError returns the error of an expression that has exhausted its budget.
+func (e *expression) overBudgetError(sc *scope) *evalError {
 	problem := "it exceeds"
-	if sc.runView != nil && sc.total.Err() != nil {
+	if sc.runView != nil && sc.totalBudget.Err() != nil {
 		problem = "the expressions that are evaluated together exceed"
 	}
 	return &evalError{text: e.shortText() + ": " + problem + " the work limit; use fewer loops or smaller values, or move the work to a job", overBudget: true}
@@ -86,8 +86,8 @@ func (s *source) spend(steps int) {
 	}
 }
 
-// aborted returns the problems of a definition whose parsing was aborted.
-func (s *source) aborted() []api.WorkflowProblem {
+// abortProblems returns the problems of a definition whose parsing was aborted.
+func (s *source) abortProblems() []api.WorkflowProblem {
 	switch {
 	case !errors.Is(s.budget.Err(), budget.ErrExceeded):
 		return []api.WorkflowProblem{{Line: 1, Column: 1, Message: "the request was canceled"}}

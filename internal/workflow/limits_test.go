@@ -29,8 +29,8 @@ func TestLoopsVisitMapKeysInOrder(t *testing.T) {
 	}
 }
 
-// costly is a condition that takes most of the budget of one condition.
-const costly = `"${{ range(45).all(i, size(input.s) > 0) }}"`
+// costlyCondition is a condition that takes most of the budget of one condition.
+const costlyCondition = `"${{ range(45).all(i, size(input.s) > 0) }}"`
 
 func costlyInput() job.JSON { return job.JSON(`{"s":"` + strings.Repeat("a", 100_000) + `"}`) }
 
@@ -44,7 +44,7 @@ func mustParse(t *testing.T, source string) *workflow.Definition {
 }
 
 func TestCostlyStepsAreSpreadOverTransitions(t *testing.T) {
-	d := mustParse(t, "workflow: w\nsteps:\n"+strings.Repeat("- {if: "+costly+", set: 1}\n", 12))
+	d := mustParse(t, "workflow: w\nsteps:\n"+strings.Repeat("- {if: "+costlyCondition+", set: 1}\n", 12))
 	m := &workflowtest.Simulator{}
 	id := m.Start(d, costlyInput())
 	m.RunEvents(100)
@@ -59,7 +59,7 @@ func TestCostlyStepsAreSpreadOverTransitions(t *testing.T) {
 
 func TestExpressionsOfOneValueShareABudget(t *testing.T) {
 	m := &workflowtest.Simulator{}
-	id := m.Start(mustParse(t, "workflow: w\nsteps: [{set: ["+costly+", "+costly+"]}]"), costlyInput())
+	id := m.Start(mustParse(t, "workflow: w\nsteps: [{set: ["+costlyCondition+", "+costlyCondition+"]}]"), costlyInput())
 	m.RunEvents(100)
 	if r := m.Run(id); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "exceeds the work limit") {
 		t.Errorf("the run is %s: %+v", r.State, r.Error)
@@ -67,7 +67,7 @@ func TestExpressionsOfOneValueShareABudget(t *testing.T) {
 }
 
 func TestParseAndPlanStopWhenCanceled(t *testing.T) {
-	source := "workflow: w\nsteps: [{if: " + costly + ", set: 1}]"
+	source := "workflow: w\nsteps: [{if: " + costlyCondition + ", set: 1}]"
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if d, problems := workflow.ParseContext(ctx, []byte(source), workflow.Options{}); d != nil || !strings.Contains(problems[0].Message, "canceled") {
@@ -134,7 +134,7 @@ func TestDeletionsCannotTriggerWorkflows(t *testing.T) {
 		if d, problems := workflow.Parse(source, workflow.Options{}); d != nil || !strings.Contains(problems[0].Message, typ+" cannot trigger") {
 			t.Errorf("a new definition with %s has the problems %v", typ, problems)
 		}
-		d, problems := workflow.Parse(source, workflow.Options{Stored: true})
+		d, problems := workflow.Parse(source, workflow.Options{AlreadyStored: true})
 		if d == nil || !slices.Equal(d.Triggers[0].Event.Types, []string{"run.ended"}) {
 			t.Errorf("a stored definition must load without %s: %v", typ, problems)
 		}

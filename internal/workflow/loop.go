@@ -37,7 +37,7 @@ func (m *LoopCache) Size() (n int) {
 		n += len(l.raw) + 4*len(l.offsets)
 	}
 	for _, c := range m.pages {
-		n += 8 * len(c.all)
+		n += 8 * len(c.itemNumbers)
 	}
 	return n
 }
@@ -63,9 +63,9 @@ func (t *evaluator) startLoop(s *step, st *job.RunStep) {
 		return
 	}
 	if s.loop.agents != nil {
-		text, wrong := s.loop.agents.renderText(&scope{runView: t.runView})
-		if wrong != nil {
-			fail(expressionErrorKind, wrong.text)
+		text, evalErr := s.loop.agents.renderText(&scope{runView: t.runView})
+		if evalErr != nil {
+			fail(expressionErrorKind, evalErr.text)
 			return
 		}
 		if len(text) > selector.MaxLength {
@@ -90,17 +90,17 @@ func (t *evaluator) startLoop(s *step, st *job.RunStep) {
 			return
 		}
 		st.Loop.Targets = raw
-	} else if _, fixed := s.loop.items.static(); !fixed {
-		raw, wrong := s.loop.items.render(&scope{runView: t.runView})
-		if wrong != nil {
-			fail(expressionErrorKind, wrong.text)
+	} else if _, fixed := s.loop.items.constantValue(); !fixed {
+		raw, evalErr := s.loop.items.render(&scope{runView: t.runView})
+		if evalErr != nil {
+			fail(expressionErrorKind, evalErr.text)
 			return
 		}
 		t.recordItems(s, raw)
 	}
-	items, wrong := t.loopItems(s, st)
-	if wrong != nil {
-		fail(expressionErrorKind, wrong.text)
+	items, evalErr := t.loopItems(s, st)
+	if evalErr != nil {
+		fail(expressionErrorKind, evalErr.text)
 		return
 	}
 	st.Loop.Total = int64(len(items.offsets))
@@ -110,12 +110,12 @@ func (t *evaluator) startLoop(s *step, st *job.RunStep) {
 // loopItems returns what a step is done for.
 func (t *evaluator) loopItems(s *step, st *job.RunStep) (*jsonArray, *evalError) {
 	m := t.env.LoopCache()
-	if m != nil && m.retries != t.head.Retries {
-		*m = LoopCache{retries: t.head.Retries}
+	if m != nil && m.retries != t.status.Retries {
+		*m = LoopCache{retries: t.status.Retries}
 	}
-	raw, wrong := t.recordedItems(s, st)
-	if wrong != nil {
-		return nil, wrong
+	raw, evalErr := t.recordedItems(s, st)
+	if evalErr != nil {
+		return nil, evalErr
 	}
 	// The cached list may come from a transition that was never committed.
 	if m != nil && m.lists[s.id] != nil && bytes.Equal(m.lists[s.id].raw, raw) {
@@ -139,15 +139,15 @@ func (t *evaluator) recordedItems(s *step, st *job.RunStep) (job.JSON, *evalErro
 	if st.Loop.Targets != nil {
 		return st.Loop.Targets, nil
 	}
-	if raw, fixed := s.loop.items.static(); fixed {
+	if raw, fixed := s.loop.items.constantValue(); fixed {
 		return raw, nil
 	}
-	for _, l := range slices.Backward(t.out.Lists) {
+	for _, l := range slices.Backward(t.transition.ItemLists) {
 		if l.Step == s.id {
 			return l.Items, nil
 		}
 	}
-	if row := t.env.Item(s.id, model.ListItem); row != nil {
+	if row := t.env.Item(s.id, model.ItemListNumber); row != nil {
 		return row.Output, nil
 	}
 	return t.recordMissingItems(s, st)
@@ -156,9 +156,9 @@ func (t *evaluator) recordedItems(s *step, st *job.RunStep) (job.JSON, *evalErro
 // recordMissingItems evaluates and records the list of a step that an earlier version of Orrery
 // started. Those versions stored only the number of items.
 func (t *evaluator) recordMissingItems(s *step, st *job.RunStep) (job.JSON, *evalError) {
-	raw, wrong := s.loop.items.render(&scope{runView: t.runView})
-	if wrong != nil {
-		return nil, wrong
+	raw, evalErr := s.loop.items.render(&scope{runView: t.runView})
+	if evalErr != nil {
+		return nil, evalErr
 	}
 	switch l, ok := parseArray(raw); {
 	case !ok:
@@ -172,7 +172,7 @@ func (t *evaluator) recordMissingItems(s *step, st *job.RunStep) (job.JSON, *eva
 
 // recordItems stores the list of a foreach step with this transition.
 func (t *evaluator) recordItems(s *step, raw job.JSON) {
-	t.out.Lists = append(t.out.Lists, model.ItemList{Step: s.id, Items: raw})
+	t.transition.ItemLists = append(t.transition.ItemLists, model.ItemList{Step: s.id, Items: raw})
 	t.bytesLeft -= len(raw)
 }
 
@@ -189,23 +189,23 @@ func (t *evaluator) advanceLoop(s *step, st *job.RunStep) {
 		l = st.Loop
 		spent = s.failureLimitExceeded(l)
 	}
-	left := s.hasUnstartedItems(l)
+	hasUnstarted := s.hasUnstartedItems(l)
 	switch {
-	case st.State.Ended(), l.Running > 0, left && !spent && st.Stopping == 0 && (t.head.State == job.RunPaused || t.mayStart(s)):
+	case st.State.Ended(), l.Running > 0, hasUnstarted && !spent && st.Stopping == 0 && (t.status.State == job.RunPaused || t.mayStart(s)):
 		return
-	case t.itemsEndedNow(s):
+	case t.itemsEndedInTransition(s):
 		// What its items have given can be read when it is recorded.
 		t.hasMore = true
 		return
 	}
 	st = t.mutableStep(s)
-	why := st.Error
+	runErr := st.Error
 	switch {
 	case st.Stopping != 0:
-		t.endStep(s, st, st.Stopping, why)
+		t.endStep(s, st, st.Stopping, runErr)
 	case spent, s.compensates != nil && l.Failed > 0:
-		t.endStep(s, st, job.StepFailed, why)
-	case left:
+		t.endStep(s, st, job.StepFailed, runErr)
+	case hasUnstarted:
 		t.endStep(s, st, job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: "it was stopped before all items were done"})
 	default:
 		t.endStep(s, st, job.StepCompleted, nil)
@@ -214,7 +214,7 @@ func (t *evaluator) advanceLoop(s *step, st *job.RunStep) {
 
 // failureLimitExceeded reports whether more items have failed than may. What is to be undone is undone as far as it can be.
 func (s *step) failureLimitExceeded(l *job.LoopProgress) bool {
-	return s.compensates == nil && l.Failed > s.loop.tolerate.floorOf(l.Total)
+	return s.compensates == nil && l.Failed > s.loop.toleratedFailures.floorOf(l.Total)
 }
 
 // hasUnstartedItems reports whether there are items that have not begun.
@@ -225,16 +225,16 @@ func (s *step) hasUnstartedItems(l *job.LoopProgress) bool {
 	return l.Next <= l.Total || l.RetryFrom > 0
 }
 
-// itemsEndedNow reports whether items of a step have ended in this turn.
-func (t *evaluator) itemsEndedNow(s *step) bool {
-	return slices.ContainsFunc(t.out.Items, func(it job.RunItem) bool { return it.Step == s.id })
+// itemsEndedInTransition reports whether items of a step have ended in this turn.
+func (t *evaluator) itemsEndedInTransition(s *step) bool {
+	return slices.ContainsFunc(t.transition.EndedItems, func(it job.RunItem) bool { return it.Step == s.id })
 }
 
 // startItems begins items while there is room.
 func (t *evaluator) startItems(s *step, st *job.RunStep) {
 	l := st.Loop
 	source := cmp.Or(s.compensates, s)
-	limit := s.loop.limit
+	limit := s.loop.maxParallel
 	batch := int64(0)
 	if source.loop.agents != nil {
 		batch = max(source.loop.batch.ceilOf(t.stepStates[source.index].Loop.Total), 1)
@@ -243,9 +243,9 @@ func (t *evaluator) startItems(s *step, st *job.RunStep) {
 	if l.Running >= limit || !s.hasUnstartedItems(l) {
 		return
 	}
-	items, wrong := t.loopItems(source, t.stepStates[source.index])
-	if wrong != nil {
-		st.Error = &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: wrong.text}
+	items, evalErr := t.loopItems(source, t.stepStates[source.index])
+	if evalErr != nil {
+		st.Error = &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: evalErr.text}
 		st.Stopping = job.StepFailed
 		return
 	}
@@ -254,15 +254,15 @@ func (t *evaluator) startItems(s *step, st *job.RunStep) {
 		return
 	}
 	for l.Running < limit && !s.failureLimitExceeded(l) && !t.atStartLimit() {
-		n, again := t.nextItem(s, l, batch)
+		n, isRetry := t.nextItem(s, l, batch)
 		if n == 0 {
 			return
 		}
-		if again {
+		if isRetry {
 			if old := t.env.Item(s.id, n); old != nil && old.Child != 0 {
 				l.Running++
-				t.out.Reopen = append(t.out.Reopen, Reopen{Step: s.id, Item: n, Run: old.Child, Word: job.RunRetry})
-				t.spend(0)
+				t.transition.Reopen = append(t.transition.Reopen, Reopen{Step: s.id, Item: n, Run: old.Child, MessageKind: job.RunRetry})
+				t.chargeStart(0)
 				continue
 			}
 		}
@@ -271,7 +271,7 @@ func (t *evaluator) startItems(s *step, st *job.RunStep) {
 }
 
 // nextItem takes the next item to begin, zero for none: first those that have failed before and are done again.
-func (t *evaluator) nextItem(s *step, l *job.LoopProgress, batch int64) (n int64, again bool) {
+func (t *evaluator) nextItem(s *step, l *job.LoopProgress, batch int64) (n int64, isRetry bool) {
 	if n = t.nextRetryItem(s, l); n > 0 {
 		return n, true
 	}
@@ -297,12 +297,12 @@ func (t *evaluator) nextRetryItem(s *step, l *job.LoopProgress) (n int64) {
 
 // itemPage are numbers of items behind from, or before it, in that order.
 type itemPage struct {
-	from int64
-	all  []int64
+	from        int64
+	itemNumbers []int64
 }
 
 // findItem returns the next item of a step behind from that is in one of the states, or with down before from; zero is none.
-func (t *evaluator) findItem(id string, from int64, down bool, states ...job.RunStepState) int64 {
+func (t *evaluator) findItem(id string, from int64, descending bool, states ...job.RunStepState) int64 {
 	m := t.env.LoopCache()
 	if m == nil {
 		m = new(LoopCache)
@@ -310,16 +310,16 @@ func (t *evaluator) findItem(id string, from int64, down bool, states ...job.Run
 	if m.pages == nil {
 		m.pages = make(map[itemQuery]itemPage)
 	}
-	key, sign := itemQuery{id, down}, int64(1)
-	if down {
+	key, sign := itemQuery{id, descending}, int64(1)
+	if descending {
 		sign = -1
 	}
 	next := func(c itemPage) int64 {
-		i := slices.IndexFunc(c.all, func(n int64) bool { return sign*n > sign*from })
+		i := slices.IndexFunc(c.itemNumbers, func(n int64) bool { return sign*n > sign*from })
 		if i < 0 {
 			return 0
 		}
-		return c.all[i]
+		return c.itemNumbers[i]
 	}
 	// A turn that was not recorded is made again, from further back.
 	if c, ok := m.pages[key]; ok && sign*from >= sign*c.from {
@@ -333,10 +333,10 @@ func (t *evaluator) findItem(id string, from int64, down bool, states ...job.Run
 		if n := len(all); n >= itemPageSize && (last == 0 || sign*all[n-1] < sign*last) {
 			last = all[n-1]
 		}
-		c.all = append(c.all, all...)
+		c.itemNumbers = append(c.itemNumbers, all...)
 	}
-	slices.SortFunc(c.all, func(a, b int64) int { return int(sign * (a - b)) })
-	c.all = slices.DeleteFunc(c.all, func(n int64) bool { return last != 0 && sign*n > sign*last })
+	slices.SortFunc(c.itemNumbers, func(a, b int64) int { return int(sign * (a - b)) })
+	c.itemNumbers = slices.DeleteFunc(c.itemNumbers, func(n int64) bool { return last != 0 && sign*n > sign*last })
 	m.pages[key] = c
 	return next(c)
 }
@@ -344,7 +344,7 @@ func (t *evaluator) findItem(id string, from int64, down bool, states ...job.Run
 // compensateItems undoes items, the last ones first.
 func (t *evaluator) compensateItems(s *step, st *job.RunStep, items *jsonArray, limit int64) {
 	l := st.Loop
-	undo := func(n int64) {
+	compensate := func(n int64) {
 		if done := t.env.Item(s.compensates.id, n); done != nil && n <= int64(len(items.offsets)) {
 			t.startItem(s, st, &scope{runView: t.runView, item: items.value(int(n - 1)), index: n - 1, output: done.Output})
 		}
@@ -354,7 +354,7 @@ func (t *evaluator) compensateItems(s *step, st *job.RunStep, items *jsonArray, 
 			return
 		}
 		if n := t.nextRetryItem(s, l); n > 0 {
-			undo(n)
+			compensate(n)
 		}
 	}
 	for l.Running < limit && !t.atStartLimit() {
@@ -364,16 +364,16 @@ func (t *evaluator) compensateItems(s *step, st *job.RunStep, items *jsonArray, 
 			return
 		}
 		l.Next = n
-		undo(n)
+		compensate(n)
 	}
 }
 
 // startItem begins one item. One that can't has failed.
 func (t *evaluator) startItem(s *step, st *job.RunStep, sc *scope) {
-	if wrong := s.handler.start(t, s, sc, st); wrong != nil {
-		why := &job.RunError{Step: s.id, Item: sc.itemNumber(), Kind: expressionErrorKind, Message: wrong.text}
-		t.recordItem(s, st, job.RunItem{State: job.StepFailed, Error: why}, sc.itemNumber())
-		t.spend(len(wrong.text))
+	if evalErr := s.handler.start(t, s, sc, st); evalErr != nil {
+		runErr := &job.RunError{Step: s.id, Item: sc.itemNumber(), Kind: expressionErrorKind, Message: evalErr.text}
+		t.recordItem(s, st, job.RunItem{State: job.StepFailed, Error: runErr}, sc.itemNumber())
+		t.chargeStart(len(evalErr.text))
 		return
 	}
 	st.Loop.Running++
@@ -381,12 +381,12 @@ func (t *evaluator) startItem(s *step, st *job.RunStep, sc *scope) {
 
 // recordItem writes down how an item has ended.
 func (t *evaluator) recordItem(s *step, st *job.RunStep, it job.RunItem, n int64) {
-	it.StepRef = job.StepRef{Run: t.r.ID, Step: s.id, Item: n}
-	it.EndedAt, it.Error = t.clock, truncateErrorTo(it.Error, maxText)
+	it.StepRef = job.StepRef{Run: t.run.ID, Step: s.id, Item: n}
+	it.EndedAt, it.Error = t.now, truncateErrorTo(it.Error, maxTextBytes)
 	if it.Error != nil {
 		t.bytesLeft -= len(it.Error.Message)
 	}
-	t.out.Items = append(t.out.Items, it)
+	t.transition.EndedItems = append(t.transition.EndedItems, it)
 	if it.State == job.StepCompleted {
 		st.Loop.Completed++
 		return
@@ -397,9 +397,9 @@ func (t *evaluator) recordItem(s *step, st *job.RunStep, it job.RunItem, n int64
 	}
 }
 
-// itemEnded takes the end of an item.
-func (t *evaluator) itemEnded(s *step, st *job.RunStep, m *job.RunMessage) {
-	key := job.StepRef{Run: t.r.ID, Step: s.id, Item: m.Item}
+// handleItemEnded takes the end of an item.
+func (t *evaluator) handleItemEnded(s *step, st *job.RunStep, m *job.RunMessage) {
+	key := job.StepRef{Run: t.run.ID, Step: s.id, Item: m.Item}
 	it := t.env.Item(s.id, m.Item)
 	if st.Loop == nil || it == nil || it.State != job.StepRunning || it.Job != m.Job || it.Child != m.Run || t.endedItems[key] {
 		return // it came twice, or late
@@ -411,7 +411,7 @@ func (t *evaluator) itemEnded(s *step, st *job.RunStep, m *job.RunMessage) {
 	st = t.mutableStep(s)
 	st.Loop.Running--
 	if m.Error != nil && m.Error.Kind == compensatedErrorKind && t.mayStart(s) && st.Stopping == 0 {
-		if items, wrong := t.loopItems(s, st); wrong == nil {
+		if items, evalErr := t.loopItems(s, st); evalErr == nil {
 			t.startItem(s, st, &scope{runView: t.runView, item: items.value(int(m.Item - 1)), index: m.Item - 1})
 			return
 		}
@@ -420,13 +420,13 @@ func (t *evaluator) itemEnded(s *step, st *job.RunStep, m *job.RunMessage) {
 	switch {
 	case s.compensates != nil && m.State == job.StepCancelled && m.Run != 0:
 		done.State, done.Error = job.StepCompleted, nil // a run that has undone all ends as cancelled
-	case len(m.Payload) > job.MaxOutput:
+	case len(m.Payload) > job.MaxStepOutputBytes:
 		done.State, done.Output, done.Error = job.StepFailed, nil, OutputTooLargeError(s.id)
 	case m.State == job.StepTimedOut:
 		done.State = job.StepFailed
 	case m.State == job.StepCompleted:
-		if wrong := t.checkOutput(s, m.Payload); wrong != "" {
-			done.State, done.Error = job.StepFailed, &job.RunError{Kind: "output", Message: wrong}
+		if evalErr := t.checkOutput(s, m.Payload); evalErr != "" {
+			done.State, done.Error = job.StepFailed, &job.RunError{Kind: "output", Message: evalErr}
 		}
 	}
 	if done.State != job.StepCompleted {

@@ -28,13 +28,13 @@ func (t *evaluator) handleMessage(m *job.RunMessage) {
 	case job.RunRetry:
 		t.retry(m)
 	case job.RunCompensate:
-		if t.head.State.Ended() {
-			t.head.State, t.head.Outcome, t.head.RollingBack, t.head.EndedAt = job.RunCompensating, job.RunCancelled, true, 0
-			t.head.Reason, t.head.Output = "undone by the run that began it", nil
+		if t.status.State.Ended() {
+			t.status.State, t.status.Outcome, t.status.RollingBack, t.status.EndedAt = job.RunCompensating, job.RunCancelled, true, 0
+			t.status.Reason, t.status.Output = "undone by the run that began it", nil
 			t.retryCompensation()
 		}
 	case job.RunAdmit:
-		if t.head.State == job.RunPending {
+		if t.status.State == job.RunPending {
 			t.startRun()
 		}
 	}
@@ -48,7 +48,7 @@ func (v *runView) isWaiting(s *step) bool {
 // handleStepEnded takes the end of what did a step. What comes twice, or from something that doesn't do it any more,
 // is ignored.
 func (t *evaluator) handleStepEnded(m *job.RunMessage) {
-	s := t.d.ownStep(m.Step)
+	s := t.def.ownStep(m.Step)
 	if s == nil {
 		return
 	}
@@ -62,7 +62,7 @@ func (t *evaluator) handleStepEnded(m *job.RunMessage) {
 		return
 	}
 	if m.Item > 0 {
-		t.itemEnded(s, st, m)
+		t.handleItemEnded(s, st, m)
 		return
 	}
 	if st.Job != m.Job || st.Run != m.Run || m.StartCount != 0 && m.StartCount != st.StartCount || st.Loop != nil {
@@ -84,7 +84,7 @@ func (t *evaluator) handleStepEnded(m *job.RunMessage) {
 
 // handleEvent ends a waiting step with the first event that matched, or with the matcher's error.
 func (t *evaluator) handleEvent(m *job.RunMessage) {
-	s := t.d.ownStep(m.Step)
+	s := t.def.ownStep(m.Step)
 	if s == nil || !s.waitsForEvent() || !t.isWaiting(s) {
 		return
 	}
@@ -92,7 +92,7 @@ func (t *evaluator) handleEvent(m *job.RunMessage) {
 	case m.StartCount != 0 && m.StartCount != st.StartCount:
 	case m.Error != nil:
 		t.endStep(s, t.mutableStep(s), job.StepFailed, &job.RunError{Step: s.id, Kind: m.Error.Kind, Message: m.Error.Message})
-	case t.head.State != job.RunPaused && st.Until > 0 && st.Until <= t.clock && eventTime(m.Payload) > st.Until:
+	case t.status.State != job.RunPaused && st.Until > 0 && st.Until <= t.now && eventTime(m.Payload) > st.Until:
 		t.fireStepTimer(s, st)
 	default:
 		t.completeStep(s, t.mutableStep(s), m.Payload)
@@ -113,16 +113,16 @@ func eventTime(event job.JSON) (at job.Time) {
 // job.MaxRunSignals. Signals that were already in the inbox have been acknowledged, so they are
 // stored even beyond that limit.
 func (t *evaluator) handleSignal(m *job.RunMessage) {
-	if t.head.State.Ended() {
+	if t.status.State.Ended() {
 		return
 	}
-	for _, s := range t.d.steps {
+	for _, s := range t.def.steps {
 		if a, ok := s.handler.(*waitStep); ok && a.signal == m.Name && t.isWaiting(s) && (m.Step == "" || m.Step == s.id) {
 			t.completeStep(s, t.mutableStep(s), orNull(m.Payload))
 			return
 		}
 	}
-	t.head.Signals = append(slices.Clip(t.head.Signals), job.Signal{Name: m.Name, Payload: m.Payload, At: m.At, By: m.By})
+	t.status.Signals = append(slices.Clip(t.status.Signals), job.Signal{Name: m.Name, Payload: m.Payload, At: m.At, By: m.By})
 }
 
 // handleVote takes an answer to an approval.
@@ -141,8 +141,8 @@ func (t *evaluator) handleVote(m *job.RunMessage) {
 		m.Payload = a.form.applyDefaults(a.formData(m))
 	}
 	st = t.mutableStep(s)
-	if why := t.checkOutputSize(s, m.Payload, len(m.Payload)); why != nil { // Definition.CheckVote misses concurrent answers
-		t.endStep(s, st, job.StepFailed, why)
+	if runErr := t.checkOutputSize(s, m.Payload, len(m.Payload)); runErr != nil { // Definition.CheckVote misses concurrent answers
+		t.endStep(s, st, job.StepFailed, runErr)
 		return
 	}
 	st.Votes = append(slices.Clip(st.Votes), job.Vote{By: m.By, At: m.At, Approve: m.Approve, Reason: m.Text, Form: m.Payload})
@@ -175,7 +175,7 @@ func approvalOutput(votes []job.Vote) job.JSON {
 	out.By = []string{}
 	for i := range votes {
 		out.By = append(out.By, votes[i].By)
-		out.Reason = joinWithOr(votes[i].Reason, out.Reason)
+		out.Reason = firstNonEmpty(votes[i].Reason, out.Reason)
 		if votes[i].Form != nil {
 			out.Form = votes[i].Form
 		}
@@ -189,7 +189,7 @@ func approvalOutput(votes []job.Vote) job.JSON {
 
 // waitingApproval returns the approval that waits: the named one, or the only one.
 func (v *runView) waitingApproval(id string) (found *step) {
-	for _, s := range v.d.steps {
+	for _, s := range v.def.steps {
 		st := v.stepStates[s.index]
 		if _, ok := s.handler.(*approvalStep); !ok || st == nil || st.State != job.StepWaiting || id != "" && s.id != id {
 			continue
@@ -205,14 +205,14 @@ func (v *runView) waitingApproval(id string) (found *step) {
 // checkVote says why an answer doesn't count; nil means that it does.
 func (a *approvalStep) checkVote(st *job.RunStep, m *job.RunMessage) *job.Error {
 	if len(a.By) > 0 && !slices.Contains(a.By, m.By) {
-		return job.Errorf(job.Forbidden, "not_asked", "%s is not among those who are asked", joinWithOr(m.By, "somebody without a name"))
+		return job.Errorf(job.Forbidden, "not_asked", "%s is not among those who are asked", firstNonEmpty(m.By, "somebody without a name"))
 	}
 	if slices.ContainsFunc(st.Votes, func(v job.Vote) bool { return v.By == m.By }) {
-		return job.Errorf(job.Conflict, "already_answered", "%s has answered already", joinWithOr(m.By, "somebody without a name"))
+		return job.Errorf(job.Conflict, "already_answered", "%s has answered already", firstNonEmpty(m.By, "somebody without a name"))
 	}
 	if a.form != nil && m.Approve {
-		if faults := a.form.schema.Check(a.form.applyDefaults(a.formData(m))); len(faults) > 0 {
-			return job.Errorf(job.Invalid, "invalid_form", "%s%s", describePointer(faults[0].Pointer, "the form "), faults[0].Detail)
+		if fieldErrs := a.form.schema.Check(a.form.applyDefaults(a.formData(m))); len(fieldErrs) > 0 {
+			return job.Errorf(job.Invalid, "invalid_form", "%s%s", describePointer(fieldErrs[0].Pointer, "the form "), fieldErrs[0].Detail)
 		}
 	}
 	return nil

@@ -19,30 +19,30 @@ import (
 // parser reads one definition.
 type parser struct {
 	*source
-	o    Options
-	base *expr.Env
-	// top is the whole workflow, d the part at hand.
-	top, d    *Definition
-	input     *inputSchema
-	steps     map[string]*step
-	all       []*step
-	variables map[string]*variable
-	pending   []*pendingExpression
-	programs  map[string]*celProgram
+	options Options
+	baseEnv *expr.Env
+	// rootDef is the whole workflow, d the part at hand.
+	rootDef, def       *Definition
+	input              *inputSchema
+	stepsByID          map[string]*step
+	allSteps           []*step
+	variables          map[string]*variable
+	pendingExpressions []*pendingExpression
+	programs           map[string]*celProgram
 	// schemas has the compiled schemas by their text.
 	schemas map[string]*schema.Schema
-	// defaults are the fields that all jobs have unless they say otherwise.
-	defaults *yaml.Node
-	nesting  int
-	// bodies are the definitions of what is done again and again, outer ones first. last means that
+	// jobDefaults are the fields that all jobs have unless they say otherwise.
+	jobDefaults *yaml.Node
+	nesting     int
+	// loopBodies are the definitions of what is done again and again, outer ones first. last means that
 	// what is read belongs to what is done last.
-	bodies         []*Definition
+	loopBodies     []*Definition
 	inFinally      bool
 	deferredChecks []func() // what is looked at when all steps are known
 }
 
-// topFields are those of a definition.
-var topFields = []string{
+// topLevelFields are those of a definition.
+var topLevelFields = []string{
 	"workflow", "description", "input", "output", "timeout", "retention", "concurrency", "on_failure", "defaults", "triggers", "steps", "finally",
 }
 
@@ -70,28 +70,28 @@ func ParseContext(ctx context.Context, text []byte, o Options) (_ *Definition, p
 		switch x := recover().(type) {
 		case nil:
 		case parseAborted:
-			problems = src.aborted()
+			problems = src.abortProblems()
 		default:
 			panic(x)
 		}
 	}()
 	p := &parser{
-		source: src, o: o, base: base, steps: make(map[string]*step), variables: make(map[string]*variable),
+		source: src, options: o, baseEnv: base, stepsByID: make(map[string]*step), variables: make(map[string]*variable),
 		programs: make(map[string]*celProgram), schemas: make(map[string]*schema.Schema),
 	}
-	d := &Definition{byID: p.steps}
-	p.top, p.d = d, d
+	d := &Definition{byID: p.stepsByID}
+	p.rootDef, p.def = d, d
 	p.readDefinition(top)
 	for _, f := range p.deferredChecks {
 		f()
 	}
-	if len(p.all) <= MaxSteps { // otherwise steps are missing that expressions name
+	if len(p.allSteps) <= MaxSteps { // otherwise steps are missing that expressions name
 		p.finish()
 	}
 	if len(p.problems) > 0 {
 		return nil, p.sortedProblems()
 	}
-	for _, body := range slices.Backward(p.bodies) {
+	for _, body := range slices.Backward(p.loopBodies) {
 		body.finalize()
 	}
 	d.finalize()
@@ -128,32 +128,32 @@ func (p *parser) readDefinition(n *yaml.Node) {
 		p.errorf(n, "", "a workflow must be an object with workflow: NAME and steps, not %s", nodeTypeName(n))
 		return
 	}
-	if in := lookup(n, "input"); in != nil { // the steps name it
+	if in := mappingValue(n, "input"); in != nil { // the steps name it
 		p.input = p.readInput(in, "input", false)
-		p.top.input = p.input
+		p.rootDef.input = p.input
 	}
-	p.defaults = lookup(n, "defaults")
-	d := p.top
-	anywhere, begin := exprContext{afterAllSteps: true}, exprContext{beforeStart: true}
-	p.forEachField(n, "", "a workflow", topFields, func(name string, v *yaml.Node, path string) bool {
+	p.jobDefaults = mappingValue(n, "defaults")
+	d := p.rootDef
+	afterAllSteps, beforeStart := exprContext{afterAllSteps: true}, exprContext{beforeStart: true}
+	p.forEachField(n, "", "a workflow", topLevelFields, func(name string, v *yaml.Node, path string) bool {
 		switch name {
 		case "workflow":
-			d.Name = p.text(v, path)
-			if wrong := job.ValidateName(d.Name); wrong != "" {
-				p.errorf(v, path, "the name of the workflow %s", wrong)
+			d.Name = p.readString(v, path)
+			if problem := job.ValidateName(d.Name); problem != "" {
+				p.errorf(v, path, "the name of the workflow %s", problem)
 			}
 		case "description":
-			d.Description = p.text(v, path)
+			d.Description = p.readString(v, path)
 		case "output":
-			d.output = p.readTemplate(v, anywhere, path)
+			d.output = p.readTemplate(v, afterAllSteps, path)
 		case "timeout":
-			d.Timeout = p.duration(v, path)
+			d.Timeout = p.readDuration(v, path)
 		case "retention":
-			d.Retention = p.duration(v, path)
+			d.Retention = p.readDuration(v, path)
 		case "concurrency":
-			p.readConcurrency(v, path, begin)
+			p.readConcurrency(v, path, beforeStart)
 		case "on_failure":
-			d.onFailure = failurePolicy(p.enum(v, path, "on_failure", "stop", "continue", "compensate"))
+			d.onFailure = failurePolicy(p.readEnum(v, path, "on_failure", "stop", "continue", "compensate"))
 		case "defaults":
 			p.checkDefaults(v, path)
 		case "triggers":
@@ -169,17 +169,17 @@ func (p *parser) readDefinition(n *yaml.Node) {
 		}
 		return true
 	})
-	if d.Name == "" && lookup(n, "workflow") == nil {
+	if d.Name == "" && mappingValue(n, "workflow") == nil {
 		p.errorf(n, "workflow", "the workflow has no name; begin with workflow: NAME")
 	}
-	if lookup(n, "steps") == nil {
+	if mappingValue(n, "steps") == nil {
 		p.errorf(n, "steps", "the workflow has no steps")
 	}
 }
 
 // finish compiles the expressions, and puts the steps into their order.
 func (p *parser) finish() {
-	for _, e := range p.pending {
+	for _, e := range p.pendingExpressions {
 		p.compile(e)
 	}
 	variables := make(map[string]*cel.Type, len(p.variables))
@@ -187,13 +187,13 @@ func (p *parser) finish() {
 		variables[name] = v.typ
 	}
 	var env *expr.Env
-	for _, e := range p.pending {
-		if e.code == nil || e.code.invalid {
+	for _, e := range p.pendingExpressions {
+		if e.program == nil || e.program.invalid {
 			continue
 		}
 		if env == nil {
 			var err error
-			if env, err = p.base.With(variables); err != nil {
+			if env, err = p.baseEnv.With(variables); err != nil {
 				p.errorAt(e, 0, 0, "expressions can't be used: %v", err)
 				return
 			}
@@ -202,8 +202,8 @@ func (p *parser) finish() {
 	}
 }
 
-// text reads a value that is text, or a number meant as such.
-func (s *source) text(n *yaml.Node, path string) string {
+// readString reads a value that is text, or a number meant as such.
+func (s *source) readString(n *yaml.Node, path string) string {
 	if n.Kind != yaml.ScalarNode || n.Tag == "!!null" {
 		s.errorf(n, path, "%s must be text, not %s", path, nodeTypeName(n))
 		return ""
@@ -214,8 +214,8 @@ func (s *source) text(n *yaml.Node, path string) string {
 	return n.Value
 }
 
-func (s *source) duration(n *yaml.Node, path string) job.Duration {
-	text := s.text(n, path)
+func (s *source) readDuration(n *yaml.Node, path string) job.Duration {
+	text := s.readString(n, path)
 	if text == "" {
 		return 0
 	}
@@ -226,50 +226,50 @@ func (s *source) duration(n *yaml.Node, path string) job.Duration {
 	return d
 }
 
-func (s *source) boolean(n *yaml.Node, path string) bool {
-	var yes bool
-	if n.Kind != yaml.ScalarNode || n.Tag != "!!bool" || n.Decode(&yes) != nil {
+func (s *source) readBool(n *yaml.Node, path string) bool {
+	var result bool
+	if n.Kind != yaml.ScalarNode || n.Tag != "!!bool" || n.Decode(&result) != nil {
 		s.errorf(n, path, "%s must be true or false", path)
 	}
-	return yes
+	return result
 }
 
-func (s *source) integer(n *yaml.Node, path string, most int) int {
+func (s *source) readInt(n *yaml.Node, path string, maxValue int) int {
 	v, err := strconv.Atoi(n.Value)
-	if n.Kind != yaml.ScalarNode || err != nil || v < 1 || v > most {
-		s.errorf(n, path, "%s must be a whole number from 1 to %d", path, most)
+	if n.Kind != yaml.ScalarNode || err != nil || v < 1 || v > maxValue {
+		s.errorf(n, path, "%s must be a whole number from 1 to %d", path, maxValue)
 		return 1
 	}
 	return v
 }
 
-// enum returns the place of a value among those that there are.
-func (s *source) enum(n *yaml.Node, path, what string, words ...string) int {
+// readEnum returns the place of a value among those that there are.
+func (s *source) readEnum(n *yaml.Node, path, subject string, words ...string) int {
 	i := slices.Index(words, n.Value)
 	if i < 0 {
-		s.errorf(n, path, "%s must be %s, not %q%s", what, strings.Join(words, " or "), n.Value, textutil.DidYouMean(n.Value, words))
+		s.errorf(n, path, "%s must be %s, not %q%s", subject, strings.Join(words, " or "), n.Value, textutil.DidYouMean(n.Value, words))
 	}
 	return max(i, 0)
 }
 
-// quantity reads a number or a percentage.
-func (s *source) quantity(n *yaml.Node, path string) quantity {
+// readQuantity reads a number or a percentage.
+func (s *source) readQuantity(n *yaml.Node, path string) countOrPercent {
 	if before, ok := strings.CutSuffix(n.Value, "%"); ok {
 		if f, err := strconv.ParseFloat(before, 64); err == nil && f >= 0 && f <= 100 {
-			return quantity{percent: f}
+			return countOrPercent{percent: f}
 		}
 	} else if v, err := strconv.ParseInt(n.Value, 10, 64); err == nil && v >= 0 {
-		return quantity{n: v}
+		return countOrPercent{n: v}
 	}
 	s.errorf(n, path, "%s must be a number or a percentage, such as 3 or 5%%", path)
-	return quantity{}
+	return countOrPercent{}
 }
 
 // readJSON reads a value without expressions.
 func (p *parser) readJSON(n *yaml.Node, path string) (job.JSON, bool) {
 	before := len(p.problems)
 	t := p.readTemplate(n, exprContext{}, path)
-	raw, ok := t.static()
+	raw, ok := t.constantValue()
 	if !ok {
 		p.errorf(n, path, "%s can't have expressions: it is read when the workflow is stored", path)
 	}
@@ -282,15 +282,15 @@ func (p *parser) readConcurrency(n *yaml.Node, path string, at exprContext) {
 	p.forEachField(n, path, "concurrency", []string{"key", "limit", "when_full"}, func(name string, v *yaml.Node, path string) bool {
 		switch name {
 		case "key":
-			p.top.key = p.readTemplate(v, at, path)
+			p.rootDef.concurrencyKey = p.readTemplate(v, at, path)
 		case "limit":
-			c.Limit = p.integer(v, path, 10_000)
+			c.Limit = p.readInt(v, path, 10_000)
 		case "when_full":
-			c.WhenFull = []job.WhenFull{job.QueueWhenFull, job.DropWhenFull, job.CancelOldest, job.KeepNewest}[p.enum(v, path, "when_full", "queue", "drop", "cancel_oldest", "keep_newest")]
+			c.WhenFull = []job.WhenFull{job.QueueWhenFull, job.DropWhenFull, job.CancelOldest, job.KeepNewest}[p.readEnum(v, path, "when_full", "queue", "drop", "cancel_oldest", "keep_newest")]
 		}
 		return true
 	})
-	p.top.Concurrency = c
+	p.rootDef.Concurrency = c
 }
 
 // ConcurrencyKey returns the key that a run with an input shares with others: the name of the workflow, unless the
@@ -300,19 +300,19 @@ func (d *Definition) ConcurrencyKey(input job.JSON, b *budget.Budget) (string, *
 	if d.Concurrency == nil {
 		return "", nil
 	}
-	if d.key == nil {
+	if d.concurrencyKey == nil {
 		return d.Name, nil
 	}
 	defer budget.AcquireForValue(len(input))()
 	r := &job.Run{RunSpec: job.RunSpec{Workflow: d.Name, Input: input}}
 	v := newRunView(d, r, nil)
-	v.total = b
-	text, wrong := d.key.renderText(&scope{runView: v})
-	if wrong == nil && len(text) > job.MaxKeyBytes {
-		wrong = evalErrorf("it has %d bytes; the limit is %d", len(text), job.MaxKeyBytes)
+	v.totalBudget = b
+	text, evalErr := d.concurrencyKey.renderText(&scope{runView: v})
+	if evalErr == nil && len(text) > job.MaxKeyBytes {
+		evalErr = evalErrorf("it has %d bytes; the limit is %d", len(text), job.MaxKeyBytes)
 	}
-	if wrong != nil {
-		return "", &job.RunError{Kind: expressionErrorKind, Message: "the key of its concurrency: " + wrong.text}
+	if evalErr != nil {
+		return "", &job.RunError{Kind: expressionErrorKind, Message: "the key of its concurrency: " + evalErr.text}
 	}
 	return text, nil
 }

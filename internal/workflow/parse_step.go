@@ -55,14 +55,14 @@ func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
 	for _, word := range kindNames {
 		// Some words mean something else beside others: whether to wait for a run, when a job may begin.
 		beside := map[string]string{"wait": "workflow", "delay": "job"}[word]
-		if lookup(n, word) != nil && (beside == "" || lookup(n, beside) == nil) {
+		if mappingValue(n, word) != nil && (beside == "" || mappingValue(n, beside) == nil) {
 			found = append(found, word)
 		}
 	}
 	switch len(found) {
 	case 0:
 		for i := 0; i+1 < len(n.Content); i += 2 {
-			if key := n.Content[i]; !slices.Contains(commonStepFields, key.Value) && textutil.Nearest(key.Value, kindNames) != "" {
+			if key := n.Content[i]; !slices.Contains(commonStepFields, key.Value) && textutil.ClosestMatch(key.Value, kindNames) != "" {
 				p.errorf(key, path, "a step has no %q%s", key.Value, textutil.DidYouMean(key.Value, kindNames))
 				return nil
 			}
@@ -102,7 +102,7 @@ func (p *parser) readStepList(n *yaml.Node, path, at string) branch {
 		if s := p.readStep(x, path+"["+strconv.Itoa(i)+"]", own); s != nil {
 			s.listIndex = len(b.steps)
 			b.steps = append(b.steps, s)
-			if lookup(x, "needs") != nil {
+			if mappingValue(x, "needs") != nil {
 				b.sequential = false
 			}
 		}
@@ -114,7 +114,7 @@ func (p *parser) readStepList(n *yaml.Node, path, at string) branch {
 // linkSteps gives the steps of a list their list, once it stands where it stays.
 func (p *parser) linkSteps(b *branch, within *step, number int, nodes *yaml.Node) {
 	for _, s := range b.steps {
-		s.list, s.within, s.branch = b, within, number
+		s.list, s.parentGroup, s.branchIndex = b, within, number
 	}
 	if nodes == nil || nodes.Kind != yaml.SequenceNode {
 		return
@@ -135,7 +135,7 @@ func (p *parser) linkSteps(b *branch, within *step, number int, nodes *yaml.Node
 var idPattern = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]{0,63}$`)
 
 // readStep reads one step, nil when it has none of what makes one.
-func (p *parser) readStep(n *yaml.Node, path, auto string) *step {
+func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 	if n.Kind != yaml.MappingNode {
 		p.errorf(n, path, "a step must be an object, not %s", nodeTypeName(n))
 		return nil
@@ -145,66 +145,66 @@ func (p *parser) readStep(n *yaml.Node, path, auto string) *step {
 	if k == nil {
 		return nil
 	}
-	if len(p.all) >= MaxSteps {
-		if len(p.all) == MaxSteps {
+	if len(p.allSteps) >= MaxSteps {
+		if len(p.allSteps) == MaxSteps {
 			p.errorf(n, path, "the workflow has more than %d steps; make several of it", MaxSteps)
-			p.all = append(p.all, nil)
+			p.allSteps = append(p.allSteps, nil)
 		}
 		return nil
 	}
-	s := &step{kind: k.name, scope: p.d, index: len(p.d.steps), isFinally: p.inFinally && p.d.owner == nil}
-	s.id = p.readID(n, path, k.name+"_"+auto)
-	p.steps[s.id] = s
-	p.names++
-	p.all = append(p.all, s)
-	p.d.steps = append(p.d.steps, s)
+	s := &step{kind: k.name, definition: p.def, index: len(p.def.steps), isFinally: p.inFinally && p.def.ownerStep == nil}
+	s.id = p.readID(n, path, k.name+"_"+defaultID)
+	p.stepsByID[s.id] = s
+	p.declaredNameCount++
+	p.allSteps = append(p.allSteps, s)
+	p.def.steps = append(p.def.steps, s)
 	at := exprContext{step: s}
 	known := slices.Concat([]string{k.name}, k.fields, commonStepFields)
 	if k.name != "job" { // what a job has beside these are fields of a submission
 		p.forEachField(n, path, "a step with "+k.name, known, func(string, *yaml.Node, string) bool { return true })
 	}
-	if v := lookup(n, "name"); v != nil {
-		s.name = p.text(v, joinPath(path, "name"))
+	if v := mappingValue(n, "name"); v != nil {
+		s.name = p.readString(v, joinPath(path, "name"))
 	}
-	if v := lookup(n, "on_error"); v != nil {
-		s.continueOnError = p.enum(v, joinPath(path, "on_error"), "on_error", "fail", "continue") == 1
+	if v := mappingValue(n, "on_error"); v != nil {
+		s.continueOnError = p.readEnum(v, joinPath(path, "on_error"), "on_error", "fail", "continue") == 1
 	}
-	if v := lookup(n, "if"); v != nil {
+	if v := mappingValue(n, "if"); v != nil {
 		s.cond = p.readCondition(v, at, joinPath(path, "if"), "if", cel.BoolType)
 	}
-	if v := lookup(n, "timeout"); v != nil && k.name != "job" {
-		s.timeout = p.duration(v, joinPath(path, "timeout"))
+	if v := mappingValue(n, "timeout"); v != nil && k.name != "job" {
+		s.timeout = p.readDuration(v, joinPath(path, "timeout"))
 	}
-	if v := lookup(n, "retry"); v != nil && k.name != "job" {
+	if v := mappingValue(n, "retry"); v != nil && k.name != "job" {
 		p.readRetry(s, v, joinPath(path, "retry"))
 	}
-	if v := lookup(n, "returns"); v != nil {
+	if v := mappingValue(n, "returns"); v != nil {
 		s.outputSchema = p.readInput(v, joinPath(path, "returns"), true)
 	}
 	p.readLoop(s, n, path)
-	if v := lookup(n, "repeat"); v != nil {
+	if v := mappingValue(n, "repeat"); v != nil {
 		s.repeat = p.readRepeat(s, v, joinPath(path, "repeat"))
 	}
-	s.handler = k.read(p, s, n, lookup(n, k.name), path)
-	if v := lookup(n, "compensate"); v != nil {
+	s.handler = k.read(p, s, n, mappingValue(n, k.name), path)
+	if v := mappingValue(n, "compensate"); v != nil {
 		p.readCompensation(s, v, joinPath(path, "compensate"))
 	}
 	return s
 }
 
 // readID returns the id of a step, the given one when it has none.
-func (p *parser) readID(n *yaml.Node, path, auto string) string {
-	v, id := lookup(n, "id"), auto
+func (p *parser) readID(n *yaml.Node, path, defaultID string) string {
+	v, id := mappingValue(n, "id"), defaultID
 	at := n
 	if v != nil {
-		id, at = p.text(v, joinPath(path, "id")), v
+		id, at = p.readString(v, joinPath(path, "id")), v
 	}
 	switch {
 	case strings.Contains(id, "-") && idPattern.MatchString(strings.ReplaceAll(id, "-", "_")):
 		p.errorf(at, path, "the id %q can't have a -, which is a minus in expressions; write %s", id, strings.ReplaceAll(id, "-", "_"))
 	case !idPattern.MatchString(id), slices.Contains(celReservedWords, id):
 		p.errorf(at, path, "the id %q must be a word of up to 64 letters, digits and _, and none of the language", id)
-	case p.steps[id] != nil:
+	case p.stepsByID[id] != nil:
 		p.errorf(at, path, "there are two steps with the id %q", id)
 	}
 	return id
@@ -215,18 +215,18 @@ func (p *parser) readRetry(s *step, n *yaml.Node, path string) {
 	p.forEachField(n, path, "retry", []string{"max_attempts", "backoff", "initial", "max", "multiplier", "delays"}, func(name string, v *yaml.Node, path string) bool {
 		switch name {
 		case "max_attempts":
-			s.maxAttempts = p.integer(v, path, job.MaxAttempts)
+			s.maxAttempts = p.readInt(v, path, job.MaxAttempts)
 		case "backoff":
-			s.retry.Backoff = []job.Backoff{job.BackoffExponential, job.BackoffLinear, job.BackoffFixed, job.BackoffList}[p.enum(v, path, "backoff", "exponential", "linear", "fixed", "list")]
+			s.retry.Backoff = []job.Backoff{job.BackoffExponential, job.BackoffLinear, job.BackoffFixed, job.BackoffList}[p.readEnum(v, path, "backoff", "exponential", "linear", "fixed", "list")]
 		case "initial":
-			s.retry.Initial = p.duration(v, path)
+			s.retry.Initial = p.readDuration(v, path)
 		case "max":
-			s.retry.Max = p.duration(v, path)
+			s.retry.Max = p.readDuration(v, path)
 		case "multiplier":
-			s.retry.Multiplier = float64(p.integer(v, path, 100))
+			s.retry.Multiplier = float64(p.readInt(v, path, 100))
 		case "delays":
 			for _, x := range v.Content {
-				s.retry.Delays = append(s.retry.Delays, p.duration(x, path))
+				s.retry.Delays = append(s.retry.Delays, p.readDuration(x, path))
 			}
 		}
 		return true
@@ -241,9 +241,9 @@ func (p *parser) readRepeat(s *step, n *yaml.Node, path string) *repeatSpec {
 		case "until":
 			r.until = p.readCondition(v, at, path, "until", cel.BoolType)
 		case "delay":
-			r.delay = p.duration(v, path)
+			r.delay = p.readDuration(v, path)
 		case "max":
-			r.maxTimes = p.integer(v, path, 100_000)
+			r.maxTimes = p.readInt(v, path, 100_000)
 		}
 		return true
 	})
@@ -258,19 +258,19 @@ func (p *parser) readRepeat(s *step, n *yaml.Node, path string) *repeatSpec {
 
 // readLoop reads for what a step is done many times.
 func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
-	each, agents := lookup(n, "foreach"), lookup(n, "agents")
+	each, agents := mappingValue(n, "foreach"), mappingValue(n, "agents")
 	if s.kind == "call" {
 		agents = nil
 	}
 	if each == nil && agents == nil {
 		for _, word := range []string{"limit", "tolerate"} {
-			if v := lookup(n, word); v != nil {
+			if v := mappingValue(n, word); v != nil {
 				p.errorf(v, joinPath(path, word), "%s is for steps with foreach", word)
 			}
 		}
 		return
 	}
-	l := &loopSpec{limit: 100}
+	l := &loopSpec{maxParallel: 100}
 	at := exprContext{step: s}
 	if each != nil && agents != nil {
 		p.errorf(agents, joinPath(path, "agents"), "a step has foreach or agents, not both")
@@ -281,21 +281,21 @@ func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
 			l.items = p.readTemplate(each, at, joinPath(path, "foreach"))
 		default:
 			if e := p.readCondition(each, at, joinPath(path, "foreach"), "foreach", cel.ListType(cel.DynType)); e != nil {
-				l.items = &template{parts: []templatePart{{e: e}}}
+				l.items = &template{parts: []templatePart{{expr: e}}}
 			}
 		}
-		if v := lookup(n, "limit"); v != nil {
-			l.limit = int64(p.integer(v, joinPath(path, "limit"), 10_000))
+		if v := mappingValue(n, "limit"); v != nil {
+			l.maxParallel = int64(p.readInt(v, joinPath(path, "limit"), 10_000))
 		}
-		if v := lookup(n, "tolerate"); v != nil {
-			l.tolerate = p.quantity(v, joinPath(path, "tolerate"))
+		if v := mappingValue(n, "tolerate"); v != nil {
+			l.toleratedFailures = p.readQuantity(v, joinPath(path, "tolerate"))
 		}
 		s.loop = l
 		return
 	}
 	s.loop = l
 	l.perAgent, l.unreachableAfter = true, 5*job.Minute
-	l.target, l.batch = quantity{percent: 100}, quantity{percent: 100}
+	l.target, l.batch = countOrPercent{percent: 100}, countOrPercent{percent: 100}
 	if agents.Kind == yaml.ScalarNode {
 		l.agents = p.readSelector(agents, at, joinPath(path, "agents"))
 		return
@@ -305,13 +305,13 @@ func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
 		case "match":
 			l.agents = p.readSelector(v, at, path)
 		case "target":
-			l.target = p.quantity(v, path)
+			l.target = p.readQuantity(v, path)
 		case "unreachable_after":
-			l.unreachableAfter = p.duration(v, path)
+			l.unreachableAfter = p.readDuration(v, path)
 		case "batch":
-			l.batch = p.quantity(v, path)
+			l.batch = p.readQuantity(v, path)
 		case "tolerate":
-			l.tolerate = p.quantity(v, path)
+			l.toleratedFailures = p.readQuantity(v, path)
 		}
 		return true
 	})

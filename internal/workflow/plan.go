@@ -10,10 +10,10 @@ import (
 
 // The verdicts, from the surest to the least.
 const (
-	willRun   = "run"
-	willSkip  = "skip"
-	willFail  = "fail"
-	willMaybe = "maybe"
+	verdictRun   = "run"
+	verdictSkip  = "skip"
+	verdictFail  = "fail"
+	verdictMaybe = "maybe"
 )
 
 // Plan says which steps a run with an input would do, if all of them succeed. The input must have been checked.
@@ -21,36 +21,36 @@ const (
 func (d *Definition) Plan(ctx context.Context, input job.JSON) []api.PlannedStep {
 	defer budget.ClientParsing.Acquire()()
 	r := &job.Run{RunSpec: job.RunSpec{Workflow: d.Name, Input: input}}
-	p := planner{sc: &scope{runView: newRunView(d, r, nil)}}
-	p.sc.total = budget.New(ctx, maxTransitionSteps)
-	p.planBranch(&d.main, willRun, "")
-	p.planBranch(&d.finally, willRun, "")
-	return p.all
+	p := planner{scope: &scope{runView: newRunView(d, r, nil)}}
+	p.scope.totalBudget = budget.New(ctx, maxTransitionSteps)
+	p.planBranch(&d.main, verdictRun, "")
+	p.planBranch(&d.finally, verdictRun, "")
+	return p.planned
 }
 
 type planner struct {
-	sc  *scope
-	all []api.PlannedStep
+	scope   *scope
+	planned []api.PlannedStep
 }
 
 // planBranch plans steps whose group has a verdict.
-func (p *planner) planBranch(b *branch, will, why string) {
+func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 	for _, s := range b.steps {
-		x := api.PlannedStep{ID: s.id, Will: will, Reason: why}
-		if will == willRun || will == willMaybe {
-			if own, reason := p.planCondition(s.cond); own != willRun {
-				x.Will, x.Reason = own, reason
+		x := api.PlannedStep{ID: s.id, Will: verdict, Reason: inheritedReason}
+		if verdict == verdictRun || verdict == verdictMaybe {
+			if ownVerdict, reason := p.planCondition(s.cond); ownVerdict != verdictRun {
+				x.Will, x.Reason = ownVerdict, reason
 			}
 		}
-		if s.loop != nil && s.loop.items != nil && x.Will == willRun && s.loop.items.readsOnlyInput() {
-			if raw, wrong := s.loop.items.render(p.sc); wrong != nil {
-				x.Will, x.Reason = p.failure(wrong)
+		if s.loop != nil && s.loop.items != nil && x.Will == verdictRun && s.loop.items.readsOnlyInput() {
+			if raw, evalErr := s.loop.items.render(p.scope); evalErr != nil {
+				x.Will, x.Reason = p.verdictForError(evalErr)
 			} else if l, ok := parseArray(raw); ok {
 				x.Items = int64(len(l.offsets))
 			}
 		}
 		x.Reason = truncateTo(x.Reason, 512) // it can quote the input, and every nested step repeats it
-		p.all = append(p.all, x)
+		p.planned = append(p.planned, x)
 		p.planChildren(s, x)
 	}
 }
@@ -61,51 +61,51 @@ func (p *planner) planChildren(s *step, x api.PlannedStep) {
 		p.planBranch(&a.body.main, x.Will, x.Reason)
 	}
 	a, ok := s.handler.(*groupStep)
-	left := x.Will == willRun || x.Will == willMaybe // a branch can still be chosen
+	undecided := x.Will == verdictRun || x.Will == verdictMaybe // a branch can still be chosen
 	for i := range s.branches {
-		will, why := x.Will, x.Reason
-		if ok && a.isSwitch && (x.Will == willRun || x.Will == willMaybe) {
-			own, reason := p.planCondition(s.branches[i].cond)
+		verdict, branchReason := x.Will, x.Reason
+		if ok && a.isSwitch && (x.Will == verdictRun || x.Will == verdictMaybe) {
+			ownVerdict, reason := p.planCondition(s.branches[i].cond)
 			switch {
-			case !left:
-				will, why = willSkip, "another branch is chosen"
-			case own == willRun:
-				left = false
+			case !undecided:
+				verdict, branchReason = verdictSkip, "another branch is chosen"
+			case ownVerdict == verdictRun:
+				undecided = false
 			default:
-				will, why = own, reason
+				verdict, branchReason = ownVerdict, reason
 			}
 		}
-		p.planBranch(&s.branches[i], will, why)
-		if will == willMaybe && x.Will == willRun && left {
-			x.Will, x.Reason = willMaybe, why // so do the branches behind it
+		p.planBranch(&s.branches[i], verdict, branchReason)
+		if verdict == verdictMaybe && x.Will == verdictRun && undecided {
+			x.Will, x.Reason = verdictMaybe, branchReason // so do the branches behind it
 		}
 	}
 }
 
 // planCondition says what a condition comes to.
-func (p *planner) planCondition(e *expression) (will, why string) {
+func (p *planner) planCondition(e *expression) (verdict, reason string) {
 	if e == nil {
-		return willRun, ""
+		return verdictRun, ""
 	}
 	if !e.readsOnlyInput() {
-		return willMaybe, "it depends on " + e.shortText()
+		return verdictMaybe, "it depends on " + e.shortText()
 	}
-	yes, wrong := e.evalBool(p.sc)
+	result, evalErr := e.evalBool(p.scope)
 	switch {
-	case wrong != nil:
-		return p.failure(wrong)
-	case !yes:
-		return willSkip, "its condition does not hold: " + e.shortText()
+	case evalErr != nil:
+		return p.verdictForError(evalErr)
+	case !result:
+		return verdictSkip, "its condition does not hold: " + e.shortText()
 	}
-	return willRun, ""
+	return verdictRun, ""
 }
 
-// failure returns the verdict for an expression that failed. A run has more budget than its plan.
-func (p *planner) failure(wrong *evalError) (will, why string) {
-	if p.sc.total.Err() != nil {
-		return willMaybe, "the plan has reached its work limit"
+// verdictForError returns the verdict for an expression that failed. A run has more budget than its plan.
+func (p *planner) verdictForError(evalErr *evalError) (verdict, reason string) {
+	if p.scope.totalBudget.Err() != nil {
+		return verdictMaybe, "the plan has reached its work limit"
 	}
-	return willFail, wrong.text
+	return verdictFail, evalErr.text
 }
 
 // readsOnlyInput reports whether an expression only names the input.
@@ -113,7 +113,7 @@ func (e *expression) readsOnlyInput() bool {
 	if e.variable != nil {
 		return e.variable.root == inputRoot
 	}
-	for _, v := range e.code.vars {
+	for _, v := range e.program.vars {
 		if v.variable.root != inputRoot {
 			return false
 		}
@@ -123,7 +123,7 @@ func (e *expression) readsOnlyInput() bool {
 
 func (t *template) readsOnlyInput() bool {
 	for _, p := range t.parts {
-		if p.e != nil && !p.e.readsOnlyInput() {
+		if p.expr != nil && !p.expr.readsOnlyInput() {
 			return false
 		}
 	}

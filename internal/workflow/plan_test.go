@@ -9,7 +9,7 @@ import (
 )
 
 func TestPlan(t *testing.T) {
-	d := must(t, `
+	d := mustParseText(t, `
 workflow: w
 input: {n: {type: integer}, names: {type: array, default: [a, b]}}
 steps:
@@ -29,9 +29,9 @@ steps:
   - {id: broken, if: "${{ input.names[7] == 'x' }}", job: x}
 finally: [{id: last, job: x}]
 `)
-	in, faults := d.ValidateInput(job.JSON(`{"n":3}`))
-	if len(faults) > 0 {
-		t.Fatal(faults)
+	in, fieldErrs := d.ValidateInput(job.JSON(`{"n":3}`))
+	if len(fieldErrs) > 0 {
+		t.Fatal(fieldErrs)
 	}
 	var got []string
 	for _, p := range d.Plan(t.Context(), in) {

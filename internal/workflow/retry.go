@@ -13,36 +13,36 @@ func (d *Definition) CheckRetry(r *job.Run) *job.Error {
 	if !r.State.Ended() || r.State == job.RunCompleted {
 		return job.Errorf(job.Conflict, "not_failed", "the run is %s; only one that has failed, was cancelled or timed out can go on", r.State)
 	}
-	if undone, left := newRunView(d, r, nil).compensations(); undone && !left {
+	if compensated, incomplete := newRunView(d, r, nil).compensationStatus(); compensated && !incomplete {
 		return job.Errorf(job.Conflict, "undone", "what the run did was undone, so there is nothing from where it could go on").WithHint("begin a new run with the same input")
 	}
 	return nil
 }
 
-// compensations reports whether steps were undone, and whether some could not be.
-func (v *runView) compensations() (undone, left bool) {
-	for _, s := range v.d.steps {
+// compensationStatus reports whether steps were undone, and whether some could not be.
+func (v *runView) compensationStatus() (compensated, incomplete bool) {
+	for _, s := range v.def.steps {
 		if st := v.stepStates[s.index]; s.compensates != nil && st != nil {
-			undone = undone || st.State == job.StepCompleted || st.Loop != nil && st.Loop.Completed > 0
-			left = left || st.State.Unsuccessful()
+			compensated = compensated || st.State == job.StepCompleted || st.Loop != nil && st.Loop.Completed > 0
+			incomplete = incomplete || st.State.Unsuccessful()
 		}
 	}
-	return undone, left
+	return compensated, incomplete
 }
 
 // retry has a run go on where it failed: what has completed keeps its result. One that was undone only undoes what
 // is left.
 func (t *evaluator) retry(m *job.RunMessage) {
-	h := t.head
-	if h.State == job.RunCompleted && t.r.Parent != nil {
-		t.out.Ended = true // it was retried by itself, and now its parent waits for the result
+	h := t.status
+	if h.State == job.RunCompleted && t.run.Parent != nil {
+		t.transition.Ended = true // it was retried by itself, and now its parent waits for the result
 	}
-	if !h.State.Ended() || h.State == job.RunCompleted || model.RetryCancelled(t.r) {
+	if !h.State.Ended() || h.State == job.RunCompleted || model.RetryCancelled(t.run) {
 		return
 	}
-	undone, left := t.compensations()
-	if undone && !left {
-		if t.r.Parent != nil { // the run that waits for it begins another one
+	compensated, incomplete := t.compensationStatus()
+	if compensated && !incomplete {
+		if t.run.Parent != nil { // the run that waits for it begins another one
 			h.Error = &job.RunError{Kind: compensatedErrorKind, Message: "what it had done was undone"}
 			t.setFinalState(job.RunFailed)
 		}
@@ -50,7 +50,7 @@ func (t *evaluator) retry(m *job.RunMessage) {
 	}
 	h.Retries++
 	h.EndedAt = 0
-	if left {
+	if incomplete {
 		t.retryCompensation()
 		h.State = job.RunCompensating
 		return
@@ -59,17 +59,17 @@ func (t *evaluator) retry(m *job.RunMessage) {
 		h.Input = m.Payload
 	}
 	h.State, h.Outcome, h.Error, h.Reason, h.Output = job.RunRunning, 0, nil, "", nil
-	if t.d.owner == nil && t.d.Timeout > 0 {
-		h.Deadline = t.clock.Add(t.d.Timeout)
+	if t.def.ownerStep == nil && t.def.Timeout > 0 {
+		h.Deadline = t.now.Add(t.def.Timeout)
 	}
-	for _, v := range t.d.order {
-		if !v.end {
+	for _, v := range t.def.visitOrder {
+		if !v.isGroupEnd {
 			t.retryStep(v.step)
 		}
 	}
-	t.cause, t.finallyCause = nil, nil
-	clear(t.closedGroups)
-	for _, s := range t.d.steps {
+	t.failedStep, t.failedFinallyStep = nil, nil
+	clear(t.failedGroups)
+	for _, s := range t.def.steps {
 		if st := t.stepStates[s.index]; st != nil && st.State.Unsuccessful() {
 			t.propagateFailure(s, st)
 		}
@@ -78,7 +78,7 @@ func (t *evaluator) retry(m *job.RunMessage) {
 
 // retryCompensation has what could not be undone tried again.
 func (t *evaluator) retryCompensation() {
-	for _, s := range t.d.steps {
+	for _, s := range t.def.steps {
 		if st := t.stepStates[s.index]; s.compensates != nil && st != nil && st.State.Unsuccessful() {
 			t.retryStep(s)
 		}
@@ -91,7 +91,7 @@ func (t *evaluator) retryStep(s *step) {
 	if st == nil {
 		return
 	}
-	if in := s.within; in != nil && t.stepStates[in.index] != nil && t.stepStates[in.index].State.Ended() {
+	if in := s.parentGroup; in != nil && t.stepStates[in.index] != nil && t.stepStates[in.index].State.Ended() {
 		return // its group keeps what it has come to
 	}
 	if !s.isFinally && (st.State == job.StepCompleted || st.State.Unsuccessful() && s.continueOnError) {
@@ -112,13 +112,13 @@ func (t *evaluator) retryStep(s *step) {
 	case (runs || body) && st.Run != 0:
 		st.State = job.StepRunning
 		st.StartCount++
-		t.out.Reopen = append(t.out.Reopen, Reopen{Step: s.id, Run: st.Run, Word: job.RunRetry})
+		t.transition.Reopen = append(t.transition.Reopen, Reopen{Step: s.id, Run: st.Run, MessageKind: job.RunRetry})
 	default:
 		t.resetStep(s)
 		return
 	}
 	if s.timeout > 0 && t.stepStates[s.index] != nil {
-		st.Until = t.clock.Add(s.timeout)
+		st.Until = t.now.Add(s.timeout)
 	}
 }
 

@@ -6,45 +6,45 @@ import "github.com/orrery-io/orrery/api/job"
 func (t *evaluator) mayStart(s *step) bool {
 	switch {
 	case s.compensates != nil:
-		return t.head.State == job.RunCompensating
+		return t.status.State == job.RunCompensating
 	case s.isFinally:
-		if t.head.State != job.RunFinishing {
+		if t.status.State != job.RunFinishing {
 			return false
 		}
-	case t.head.State != job.RunRunning || t.cause != nil && t.d.onFailure != continueOnFailure:
+	case t.status.State != job.RunRunning || t.failedStep != nil && t.def.onFailure != continueOnFailure:
 		return false
 	}
-	for in := s.within; in != nil; in = in.within {
+	for in := s.parentGroup; in != nil; in = in.parentGroup {
 		if t.stepStates[in.index].Stopping != 0 {
 			return false
 		}
 	}
-	return t.closedAncestor(s) == nil
+	return t.failedAncestor(s) == nil
 }
 
 // scheduleSteps looks at all steps in their order, those that are done last or the others: it begins what can begin, and
 // ends groups whose steps have ended. It returns how many are still open.
 func (t *evaluator) scheduleSteps(last bool) (open int) {
-	for _, v := range t.d.order {
+	for _, v := range t.def.visitOrder {
 		if v.isFinally != last {
 			continue
 		}
 		switch st := t.stepStates[v.index]; {
-		case v.end:
+		case v.isGroupEnd:
 			if st != nil && st.State == job.StepRunning {
 				t.finishGroup(v.step)
 			}
 		case st == nil:
-			t.visitPending(v.step)
-		case st.State == job.StepWaiting && t.willReachPending() && t.closedAncestor(v.step) != nil:
+			t.startOrSkipPendingStep(v.step)
+		case st.State == job.StepWaiting && t.willReachPending() && t.failedAncestor(v.step) != nil:
 			t.endStep(v.step, t.mutableStep(v.step), job.StepCancelled, &job.RunError{Step: v.id, Kind: "stopped", Message: "another step has failed while it waited"})
 		case v.loop != nil && !st.State.Ended():
 			t.advanceLoop(v.step, st)
 		}
 	}
-	list := &t.d.main
+	list := &t.def.main
 	if last {
-		list = &t.d.finally
+		list = &t.def.finally
 	}
 	for _, s := range list.steps {
 		if st := t.stepStates[s.index]; st == nil && t.willReachPending() || st != nil && !st.State.Ended() {
@@ -54,11 +54,11 @@ func (t *evaluator) scheduleSteps(last bool) (open int) {
 	return open
 }
 
-// visitPending looks at a step that has not begun: it begins, is skipped, or waits for others.
-func (t *evaluator) visitPending(s *step) {
-	if in := s.within; in != nil {
+// startOrSkipPendingStep looks at a step that has not begun: it begins, is skipped, or waits for others.
+func (t *evaluator) startOrSkipPendingStep(s *step) {
+	if in := s.parentGroup; in != nil {
 		st := t.stepStates[in.index]
-		if st == nil || st.State != job.StepRunning || st.Branch > 0 && st.Branch != s.branch+1 {
+		if st == nil || st.State != job.StepRunning || st.Branch > 0 && st.Branch != s.branchIndex+1 {
 			return // it isn't its turn, or never will be
 		}
 	}
@@ -67,13 +67,13 @@ func (t *evaluator) visitPending(s *step) {
 		if st == nil || !st.State.Ended() {
 			return
 		}
-		if why := st.Error; why != nil && (st.State == job.StepSkipped || st.State.Unsuccessful() && !need.continueOnError) && t.willReachPending() {
-			t.skipStep(s, "it needs "+need.id+", which "+describeState(st.State), &job.RunError{Step: why.Step, Kind: "needs", Message: "step \"" + need.id + "\" " + describeState(st.State)})
+		if runErr := st.Error; runErr != nil && (st.State == job.StepSkipped || st.State.Unsuccessful() && !need.continueOnError) && t.willReachPending() {
+			t.skipStep(s, "it needs "+need.id+", which "+describeState(st.State), &job.RunError{Step: runErr.Step, Kind: "needs", Message: "step \"" + need.id + "\" " + describeState(st.State)})
 			return
 		}
 	}
 	if !t.mayStart(s) {
-		if in := t.closedAncestor(s); in != nil && t.willReachPending() && t.head.State != job.RunPaused {
+		if in := t.failedAncestor(s); in != nil && t.willReachPending() && t.status.State != job.RunPaused {
 			t.skipStep(s, "another step of "+in.id+" has failed", &job.RunError{Step: in.id, Kind: "needs", Message: "another step of \"" + in.id + "\" has failed"})
 			return
 		}
@@ -83,12 +83,12 @@ func (t *evaluator) visitPending(s *step) {
 		return
 	}
 	if s.cond != nil {
-		yes, wrong := s.cond.evalBool(&scope{runView: t.runView})
-		if wrong != nil {
-			t.endStep(s, t.mutableStep(s), job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: "if: " + wrong.text})
+		result, evalErr := s.cond.evalBool(&scope{runView: t.runView})
+		if evalErr != nil {
+			t.endStep(s, t.mutableStep(s), job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: "if: " + evalErr.text})
 			return
 		}
-		if !yes {
+		if !result {
 			t.skipStep(s, "its condition does not hold: "+s.cond.shortText(), nil)
 			return
 		}
@@ -96,10 +96,10 @@ func (t *evaluator) visitPending(s *step) {
 	t.startStep(s)
 }
 
-// closedAncestor returns a group around a step in which nothing more begins; nil for none.
-func (t *evaluator) closedAncestor(s *step) *step {
-	for in := s.within; in != nil; in = in.within {
-		if t.closedGroups[in.index] && t.d.onFailure != continueOnFailure {
+// failedAncestor returns a group around a step in which nothing more begins; nil for none.
+func (t *evaluator) failedAncestor(s *step) *step {
+	for in := s.parentGroup; in != nil; in = in.parentGroup {
+		if t.failedGroups[in.index] && t.def.onFailure != continueOnFailure {
 			return in
 		}
 	}
@@ -108,7 +108,7 @@ func (t *evaluator) closedAncestor(s *step) *step {
 
 // willReachPending reports whether the run will still get to steps that have not begun.
 func (t *evaluator) willReachPending() bool {
-	return t.head.State == job.RunRunning && (t.cause == nil || t.d.onFailure == continueOnFailure) || t.head.State == job.RunPaused || t.head.State == job.RunFinishing
+	return t.status.State == job.RunRunning && (t.failedStep == nil || t.def.onFailure == continueOnFailure) || t.status.State == job.RunPaused || t.status.State == job.RunFinishing
 }
 
 func describeState(state job.RunStepState) string {

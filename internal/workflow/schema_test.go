@@ -15,9 +15,9 @@ import (
 
 // TestSchema has the schema take what Parse takes, and refuse what is misspelt.
 func TestSchema(t *testing.T) {
-	s, faults := schema.New(workflow.Schema)
-	if len(faults) > 0 {
-		t.Fatal(faults)
+	s, fieldErrs := schema.New(workflow.Schema)
+	if len(fieldErrs) > 0 {
+		t.Fatal(fieldErrs)
 	}
 	files, err := filepath.Glob("../../examples/workflows/*.yaml")
 	if err != nil || len(files) == 0 {
@@ -57,7 +57,7 @@ func TestSchema_fields(t *testing.T) {
 	if err := json.Unmarshal(workflow.Schema, &doc); err != nil {
 		t.Fatal(err)
 	}
-	top, steps := workflow.Fields()
+	top, steps := workflow.KnownFieldNames()
 	for _, name := range top {
 		if doc.Properties[name] == nil {
 			t.Errorf("the schema doesn't know %s", name)

@@ -13,27 +13,27 @@ import (
 
 // runView is a run as it stands in the middle of a turn, with what its expressions can see.
 type runView struct {
-	d    *Definition
-	r    *job.Run
-	env  Env
-	head *job.RunStatus
+	def    *Definition
+	run    *job.Run
+	env    Env
+	status *job.RunStatus
 	// stepStates is how its steps do, by their index; nil has not begun.
 	stepStates []*job.RunStep
 	parent     *runView
-	// values are what expressions have named, for the turn.
-	values map[*variable]decodedValue
+	// decodedValues are what expressions have named, for the turn.
+	decodedValues map[*variable]decodedValue
 	// valuesCost is the cost of decoding all of them, which also measures their memory.
 	valuesCost int
 	// inputFields has the fields of indexed, a large input.
-	inputFields map[string]job.JSON
-	indexed     job.JSON
-	// outputs is the last result of Env.Outputs, which was for outputsOf.
-	outputs   job.JSON
-	outputsOf *step
-	// total is the budget of all expressions together. It is nil if only each has its limit.
-	total *budget.Budget
-	// shared is set if the view outlives a transition, and counts the data that it caches.
-	shared *Conditions
+	inputFields  map[string]job.JSON
+	indexedInput job.JSON
+	// cachedOutputs is the last result of Env.Outputs, which was for cachedOutputsStep.
+	cachedOutputs     job.JSON
+	cachedOutputsStep *step
+	// totalBudget is the budget of all expressions together. It is nil if only each has its limit.
+	totalBudget *budget.Budget
+	// conditions is set if the view outlives a transition, and counts the data that it caches.
+	conditions *Conditions
 }
 
 // decodedValue is the value of a variable and the cost of decoding it.
@@ -44,8 +44,8 @@ type decodedValue struct {
 
 // newRunView is a run as it was recorded.
 func newRunView(d *Definition, r *job.Run, w Env) *runView {
-	v := &runView{d: d, r: r, env: w, head: &r.RunStatus, stepStates: make([]*job.RunStep, len(d.steps)), total: inlineBudget(w)}
-	v.total.Spend(len(d.steps))
+	v := &runView{def: d, run: r, env: w, status: &r.RunStatus, stepStates: make([]*job.RunStep, len(d.steps)), totalBudget: inlineBudget(w)}
+	v.totalBudget.Spend(len(d.steps))
 	for i := range r.Steps {
 		if s := d.ownStep(r.Steps[i].ID); s != nil {
 			v.stepStates[s.index] = &r.Steps[i]
@@ -56,14 +56,14 @@ func newRunView(d *Definition, r *job.Run, w Env) *runView {
 
 // parentView is the run that this one is a part of; nil for the whole workflow.
 func (v *runView) parentView() *runView {
-	if v.parent == nil && v.d.owner != nil && v.env != nil {
+	if v.parent == nil && v.def.ownerStep != nil && v.env != nil {
 		if d, r, w := v.env.Parent(); d != nil && r != nil {
 			// d may come from another parse of the same source, whose steps v.d does not refer to.
-			if d = v.d.owner.scope; v.shared != nil {
-				v.parent = v.shared.view(d, r, w)
+			if d = v.def.ownerStep.definition; v.conditions != nil {
+				v.parent = v.conditions.sharedView(d, r, w)
 			} else {
 				v.parent = newRunView(d, r, w)
-				v.parent.total = v.total
+				v.parent.totalBudget = v.totalBudget
 			}
 		}
 	}
@@ -72,10 +72,10 @@ func (v *runView) parentView() *runView {
 
 // effectiveInput is the input that counts.
 func (v *runView) effectiveInput() job.JSON {
-	if v.head.Input != nil {
-		return v.head.Input
+	if v.status.Input != nil {
+		return v.status.Input
 	}
-	return v.r.RunSpec.Input
+	return v.run.RunSpec.Input
 }
 
 func (v *runView) rootView() *runView {
@@ -92,10 +92,10 @@ type scope struct {
 	item  job.JSON
 	index int64
 	// output is that of the step itself, cause the event or the body that has begun the run.
-	output job.JSON
-	cause  job.JSON
-	// triggerTotal replaces view.total in the scope of a trigger, which has no view, or of an event condition.
-	triggerTotal *budget.Budget
+	output         job.JSON
+	triggerPayload job.JSON
+	// triggerBudget replaces view.total in the scope of a trigger, which has no view, or of an event condition.
+	triggerBudget *budget.Budget
 	// budget is that of the condition or template being evaluated; see metered.
 	budget *budget.Budget
 	// decoded has the variables that it has paid for.
@@ -107,7 +107,7 @@ func (v *runView) viewFor(of *variable) *runView {
 	if of.root == inputRoot {
 		return v.rootView()
 	}
-	for v != nil && v.d != of.step.scope {
+	for v != nil && v.def != of.step.definition {
 		v = v.parentView()
 	}
 	return v
@@ -134,10 +134,10 @@ func (sc *scope) variableJSON(v *variable) (job.JSON, *evalError) {
 		if at == nil {
 			return nil, evalErrorf("the run to which step %q belongs is gone", v.step.id)
 		}
-		raw, wrong := at.stepField(v.step, v.field)
+		raw, evalErr := at.stepField(v.step, v.field)
 		sc.budget.Spend(len(raw) / scannedBytesPerStep)
-		if wrong != nil || v.name == "" {
-			return raw, wrong
+		if evalErr != nil || v.name == "" {
+			return raw, evalErr
 		}
 		part, ok := fieldOf(raw, v.name)
 		if !ok {
@@ -149,7 +149,7 @@ func (sc *scope) variableJSON(v *variable) (job.JSON, *evalError) {
 			return sc.item, nil
 		}
 		for at := sc.runView; at != nil; at = at.parentView() {
-			if at.d.owner != nil && at.d.owner.loop != nil {
+			if at.def.ownerStep != nil && at.def.ownerStep.loop != nil {
 				return orNull(at.effectiveInput()), nil
 			}
 		}
@@ -159,19 +159,19 @@ func (sc *scope) variableJSON(v *variable) (job.JSON, *evalError) {
 		}
 		for at := sc.runView; at != nil; at = at.parentView() {
 			switch {
-			case at.d.owner == nil:
-			case at.d.owner.loop == nil: // it is told how often it was done before
+			case at.def.ownerStep == nil:
+			case at.def.ownerStep.loop == nil: // it is told how often it was done before
 				return orNull(at.effectiveInput()), nil
-			case at.r.Parent != nil:
-				return strconv.AppendInt(nil, max(at.r.Parent.Item-1, 0), 10), nil
+			case at.run.Parent != nil:
+				return strconv.AppendInt(nil, max(at.run.Parent.Item-1, 0), 10), nil
 			}
 		}
 	case runRoot:
 		return sc.runField(v.name), nil
 	case outputRoot:
 		return orNull(sc.output), nil
-	case causeRoot:
-		return orNull(sc.cause), nil
+	case triggerPayloadRoot:
+		return orNull(sc.triggerPayload), nil
 	}
 	return nil, evalErrorf("there is no item here")
 }
@@ -183,13 +183,13 @@ func (v *runView) inputField(name string) (job.JSON, bool) {
 	if len(in) < large {
 		return fieldOf(in, name)
 	}
-	if v.inputFields == nil || &v.indexed[0] != &in[0] { // a retry may replace the input
-		if !v.total.Spend(len(in) / copiedBytesPerStep) {
+	if v.inputFields == nil || &v.indexedInput[0] != &in[0] { // a retry may replace the input
+		if !v.totalBudget.Spend(len(in) / copiedBytesPerStep) {
 			return fieldOf(in, name)
 		}
-		v.indexed, v.inputFields = in, make(map[string]job.JSON)
+		v.indexedInput, v.inputFields = in, make(map[string]job.JSON)
 		eachField(in, func(name []byte, value job.JSON) { v.inputFields[unquoted(name)] = value })
-		v.shared.retain(len(in)+inputFieldBytes*len(v.inputFields), 0)
+		v.conditions.addCachedBytes(len(in)+inputFieldBytes*len(v.inputFields), 0)
 	}
 	raw, ok := v.inputFields[name]
 	return raw, ok
@@ -207,29 +207,29 @@ func (sc *scope) variableValue(v *variable) (any, *evalError) {
 	if x, ok := sc.decoded[v]; ok {
 		return x, nil
 	}
-	raw, wrong := sc.variableJSON(v)
-	if wrong != nil {
-		return nil, wrong
+	raw, evalErr := sc.variableJSON(v)
+	if evalErr != nil {
+		return nil, evalErr
 	}
 	if v.typ.Kind() == cel.TimestampType.Kind() {
-		return sc.rootView().r.StartedAt.Time(), nil
+		return sc.rootView().run.StartedAt.Time(), nil
 	}
-	lasting := v.root == inputRoot || v.root == stepRoot && v.field == "output"
+	cacheable := v.root == inputRoot || v.root == stepRoot && v.field == "output"
 	var x decodedValue
 	var at *runView
-	if lasting {
+	if cacheable {
 		at = sc.viewFor(v)
-		x = at.values[v]
+		x = at.decodedValues[v]
 	}
 	if x.cost > 0 {
 		sc.budget.SpendLocal(x.cost)
 	} else if x.cost = expr.DecodeCost(raw); sc.budget.Spend(x.cost) {
-		if lasting && (at.values == nil || at.valuesCost+x.cost > maxValueSteps) {
-			at.values, at.valuesCost = make(map[*variable]decodedValue), 0
+		if cacheable && (at.decodedValues == nil || at.valuesCost+x.cost > maxValueSteps) {
+			at.decodedValues, at.valuesCost = make(map[*variable]decodedValue), 0
 		}
-		if x.value = expr.Decode(raw, v.typ); lasting {
-			at.values[v], at.valuesCost = x, at.valuesCost+x.cost
-			at.shared.retain(0, x.cost)
+		if x.value = expr.Decode(raw, v.typ); cacheable {
+			at.decodedValues[v], at.valuesCost = x, at.valuesCost+x.cost
+			at.conditions.addCachedBytes(0, x.cost)
 		}
 	}
 	if sc.decoded == nil {
@@ -244,21 +244,21 @@ func (sc *scope) runField(field string) job.JSON {
 	top := sc.rootView()
 	switch field {
 	case "id":
-		return strconv.AppendInt(nil, int64(top.r.ID), 10)
+		return strconv.AppendInt(nil, int64(top.run.ID), 10)
 	case "version":
-		return strconv.AppendInt(nil, int64(top.r.Version), 10)
+		return strconv.AppendInt(nil, int64(top.run.Version), 10)
 	case "workflow":
-		return appendQuoted(nil, top.r.Workflow)
+		return appendQuoted(nil, top.run.Workflow)
 	case "state":
-		state := top.head.Outcome
+		state := top.status.Outcome
 		if state == 0 {
-			state = top.head.State
+			state = top.status.State
 		}
 		return appendQuoted(nil, state.String())
 	case "started_at":
-		return appendQuoted(nil, top.head.StartedAt.String())
+		return appendQuoted(nil, top.status.StartedAt.String())
 	}
-	return errorJSON(top.head.Error)
+	return errorJSON(top.status.Error)
 }
 
 // errorJSON is an error for expressions. Its texts are empty when there is none, so that what is always said of
@@ -301,16 +301,16 @@ func (v *runView) stepField(s *step, field string) (job.JSON, *evalError) {
 	case state == job.StepSkipped:
 		return nil, evalErrorf("step %q was skipped and gave nothing; ask has(steps.%[1]s.%s) before", s.id, field)
 	case field == "outputs" && st.Loop != nil:
-		if v.outputsOf != s {
-			raw, wrong := v.env.Outputs(s.id)
-			if wrong != nil {
-				return nil, evalErrorf("%s", wrong.Message)
+		if v.cachedOutputsStep != s {
+			raw, runErr := v.env.Outputs(s.id)
+			if runErr != nil {
+				return nil, evalErrorf("%s", runErr.Message)
 			}
-			v.total.Spend(10 * int(st.Loop.Total)) // each item is a row in the database
-			v.outputs, v.outputsOf = raw, s
-			v.shared.retain(len(raw), 0)
+			v.totalBudget.Spend(10 * int(st.Loop.Total)) // each item is a row in the database
+			v.cachedOutputs, v.cachedOutputsStep = raw, s
+			v.conditions.addCachedBytes(len(raw), 0)
 		}
-		return v.outputs, nil
+		return v.cachedOutputs, nil
 	case state != job.StepCompleted:
 		return nil, evalErrorf("step %q has not completed and gave nothing; its state is %s", s.id, state)
 	}
@@ -341,12 +341,12 @@ func (v *runView) stateOf(s *step) job.RunStepState {
 	if st := v.stepStates[s.index]; st != nil {
 		return st.State
 	}
-	for in := s; in.within != nil; in = in.within {
-		st := v.stepStates[in.within.index]
+	for in := s; in.parentGroup != nil; in = in.parentGroup {
+		st := v.stepStates[in.parentGroup.index]
 		if st == nil {
 			continue
 		}
-		if st.State == job.StepSkipped || st.Branch > 0 && st.Branch != in.branch+1 || st.State.Ended() {
+		if st.State == job.StepSkipped || st.Branch > 0 && st.Branch != in.branchIndex+1 || st.State.Ended() {
 			return job.StepSkipped
 		}
 		break

@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
-var update = flag.Bool("update", false, "rewrite the scripts in testdata with what is said now")
+var updateScripts = flag.Bool("update", false, "rewrite the scripts in testdata with what is said now")
 
 // TestScripts runs the scripts in testdata. A script has commands, each with what it says between ---- and an empty
 // line:
@@ -42,11 +42,11 @@ func TestScripts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := (&script{t: t}).play(string(text))
+			got := (&script{t: t}).run(string(text))
 			if got == string(text) {
 				return
 			}
-			if *update {
+			if *updateScripts {
 				if err := os.WriteFile(name, []byte(got), 0o600); err != nil {
 					t.Fatal(err)
 				}
@@ -70,21 +70,21 @@ func firstDifference(want, got string) string {
 
 // script is one that is being run.
 type script struct {
-	t    *testing.T
-	d    *workflow.Definition
-	all  map[string]*workflow.Definition
-	m    *workflowtest.Simulator
-	said strings.Builder
-	last struct {
+	t           *testing.T
+	def         *workflow.Definition
+	definitions map[string]*workflow.Definition
+	simulator   *workflowtest.Simulator
+	output      strings.Builder
+	last        struct {
 		run job.ID
 		msg job.RunMessage
 	}
-	// jobs are those that have done a step before the newest one.
-	jobs map[string][]job.ID
+	// previousJobs are those that have done a step before the newest one.
+	previousJobs map[string][]job.ID
 }
 
-// play runs the commands and returns the script as it should be.
-func (s *script) play(text string) string {
+// run runs the commands and returns the script as it should be.
+func (s *script) run(text string) string {
 	var out strings.Builder
 	for text != "" {
 		command, rest, ok := strings.Cut(text, "\n----\n")
@@ -93,15 +93,15 @@ func (s *script) play(text string) string {
 			break
 		}
 		_, rest, _ = strings.Cut("\n"+rest, "\n\n")
-		s.said.Reset()
+		s.output.Reset()
 		var code []string
 		for line := range strings.SplitSeq(command, "\n") {
 			if !strings.HasPrefix(line, "#") || len(code) > 0 {
 				code = append(code, line)
 			}
 		}
-		s.command(strings.Trim(strings.Join(code, "\n"), "\n"))
-		out.WriteString(command + "\n----\n" + s.said.String())
+		s.runCommand(strings.Trim(strings.Join(code, "\n"), "\n"))
+		out.WriteString(command + "\n----\n" + s.output.String())
 		if text = rest; text != "" {
 			out.WriteString("\n")
 		}
@@ -109,9 +109,9 @@ func (s *script) play(text string) string {
 	return out.String()
 }
 
-func (s *script) say(format string, args ...any) { fmt.Fprintf(&s.said, format+"\n", args...) }
+func (s *script) printf(format string, args ...any) { fmt.Fprintf(&s.output, format+"\n", args...) }
 
-func (s *script) command(text string) {
+func (s *script) runCommand(text string) {
 	first, below, _ := strings.Cut(text, "\n")
 	words := strings.SplitN(first, " ", 3)
 	id := job.ID(1)
@@ -135,18 +135,18 @@ func (s *script) command(text string) {
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		s.m.RunUntil(s.m.Now().Add(d))
+		s.simulator.RunUntil(s.simulator.Now().Add(d))
 		return
 	case "explain":
-		for _, line := range s.m.Explain(id) {
-			s.say("%s", line)
+		for _, line := range s.simulator.Explain(id) {
+			s.printf("%s", line)
 		}
 		return
 	case "run":
-		s.show(s.m.Run(id))
+		s.printRun(s.simulator.Run(id))
 		return
 	case "end", "fail", "late":
-		if msg = s.ended(id, words); msg.Kind == 0 {
+		if msg = s.stepEndedMessage(id, words); msg.Kind == 0 {
 			return
 		}
 	case "again":
@@ -156,7 +156,7 @@ func (s *script) command(text string) {
 	case "approve", "reject":
 		msg.Kind, msg.Step, msg.Approve = job.RunVote, words[1], words[0] == "approve"
 	case "event":
-		s.m.PublishEvent(job.JSON(strings.TrimPrefix(first, "event ")))
+		s.simulator.PublishEvent(job.JSON(strings.TrimPrefix(first, "event ")))
 	case "pause":
 		msg.Kind = job.RunPause
 	case "resume":
@@ -175,49 +175,49 @@ func (s *script) command(text string) {
 	}
 	if msg.Kind != 0 {
 		s.last.run, s.last.msg = id, msg
-		s.m.Send(id, msg)
+		s.simulator.Send(id, msg)
 	}
-	s.m.RunUntil(s.m.Now())
-	if s.said.Len() == 0 {
-		s.say("nothing")
+	s.simulator.RunUntil(s.simulator.Now())
+	if s.output.Len() == 0 {
+		s.printf("nothing")
 	}
 }
 
 func (s *script) define(text string) {
 	d, problems := workflow.Parse([]byte(text), workflow.Options{})
 	for _, p := range problems {
-		s.say("%d:%d: %s", p.Line, p.Column, p.Message)
+		s.printf("%d:%d: %s", p.Line, p.Column, p.Message)
 	}
 	if d == nil {
 		return
 	}
-	if s.all == nil {
-		s.all = make(map[string]*workflow.Definition)
+	if s.definitions == nil {
+		s.definitions = make(map[string]*workflow.Definition)
 	}
-	s.all[d.Name], s.d = d, d
-	s.say("ok")
+	s.definitions[d.Name], s.def = d, d
+	s.printf("ok")
 }
 
 func (s *script) start(input job.JSON) {
-	in, faults := s.d.ValidateInput(input)
-	for _, f := range faults {
-		s.say("%s", f.Error())
+	in, fieldErrs := s.def.ValidateInput(input)
+	for _, f := range fieldErrs {
+		s.printf("%s", f.Error())
 	}
-	if len(faults) > 0 {
+	if len(fieldErrs) > 0 {
 		return
 	}
-	s.jobs = make(map[string][]job.ID)
-	s.m = &workflowtest.Simulator{
-		Workflows: s.all, OnTransition: s.turned,
+	s.previousJobs = make(map[string][]job.ID)
+	s.simulator = &workflowtest.Simulator{
+		Workflows: s.definitions, OnTransition: s.printTransition,
 		Execute: func(workflowtest.Work) workflowtest.Outcome { return workflowtest.Outcome{Hangs: true} },
 		Agents:  func(string) []string { return []string{"a1", "a2", "a3", "a4"} },
 	}
-	s.m.Start(s.d, in)
-	s.m.RunUntil(s.m.Now())
+	s.simulator.Start(s.def, in)
+	s.simulator.RunUntil(s.simulator.Now())
 }
 
-// ended makes the message of what did a step.
-func (s *script) ended(id job.ID, words []string) job.RunMessage {
+// stepEndedMessage makes the message of what did a step.
+func (s *script) stepEndedMessage(id job.ID, words []string) job.RunMessage {
 	name, item := words[1], int64(0)
 	if before, after, ok := strings.Cut(words[1], "["); ok {
 		name = before
@@ -230,60 +230,60 @@ func (s *script) ended(id job.ID, words []string) job.RunMessage {
 	if words[0] == "fail" {
 		m.State, m.Payload, m.Error = job.StepFailed, nil, &job.RunError{Kind: "error", Message: words[2]}
 	}
-	if it := s.m.Item(id, name, item); it != nil {
+	if it := s.simulator.Item(id, name, item); it != nil {
 		m.Job, m.Run = it.Job, it.Child
-	} else if st := s.m.Run(id).Step(name); st != nil {
+	} else if st := s.simulator.Run(id).Step(name); st != nil {
 		m.Job, m.Run = st.Job, st.Run
 		if st.Job == 0 && st.Run == 0 {
 			m.StartCount = st.StartCount
 		}
 	} else {
-		s.say("there is no such step")
+		s.printf("there is no such step")
 		return job.RunMessage{}
 	}
 	key := fmt.Sprint(id, words[1])
 	if words[0] == "late" {
-		m.Job = s.jobs[key][0]
+		m.Job = s.previousJobs[key][0]
 	}
-	if jobs := s.jobs[key]; len(jobs) == 0 || jobs[len(jobs)-1] != m.Job {
-		s.jobs[key] = append(jobs, m.Job)
+	if jobs := s.previousJobs[key]; len(jobs) == 0 || jobs[len(jobs)-1] != m.Job {
+		s.previousJobs[key] = append(jobs, m.Job)
 	}
 	return m
 }
 
-// turned says what a turn has changed.
-func (s *script) turned(_ *workflow.Definition, before, after *job.Run, t *workflow.Transition) {
-	s.say("run %d %s%s%s", after.ID, after.State, errorText(after.Error), valueText(" ->", after.Output))
+// printTransition says what a turn has changed.
+func (s *script) printTransition(_ *workflow.Definition, before, after *job.Run, t *workflow.Transition) {
+	s.printf("run %d %s%s%s", after.ID, after.State, errorText(after.Error), valueText(" ->", after.Output))
 	for i := range t.Steps {
-		s.step(&t.Steps[i])
+		s.printStep(&t.Steps[i])
 	}
-	for i := range t.Items {
-		s.say("  %s[%d] %s%s%s", t.Items[i].Step, t.Items[i].Item, t.Items[i].State, errorText(t.Items[i].Error), valueText(" ->", t.Items[i].Output))
+	for i := range t.EndedItems {
+		s.printf("  %s[%d] %s%s%s", t.EndedItems[i].Step, t.EndedItems[i].Item, t.EndedItems[i].State, errorText(t.EndedItems[i].Error), valueText(" ->", t.EndedItems[i].Output))
 	}
 	for _, j := range t.Jobs {
 		requires := ""
 		if j.Template.Requires != "" {
 			requires = " on " + j.Template.Requires
 		}
-		s.say("  + job %s %s%s%s", workflowtest.StartedStep{Step: j.Step, Item: j.Item}, j.Template.Type, requires, valueText(" with", j.Template.Payload))
+		s.printf("  + job %s %s%s%s", workflowtest.StartedStep{Step: j.Step, Item: j.Item}, j.Template.Type, requires, valueText(" with", j.Template.Payload))
 	}
 	for _, c := range t.Runs {
-		s.say("  + run %s %s%s", workflowtest.StartedStep{Step: c.Step, Item: c.Item}, c.Workflow, valueText(" with", c.Input))
+		s.printf("  + run %s %s%s", workflowtest.StartedStep{Step: c.Step, Item: c.Item}, c.Workflow, valueText(" with", c.Input))
 	}
 	for _, o := range t.Reopen {
-		s.say("  + run %d goes on for %s to %s", o.Run, workflowtest.StartedStep{Step: o.Step, Item: o.Item}, map[job.RunMessageKind]string{job.RunCompensate: "undo", job.RunRetry: "try again"}[o.Word])
+		s.printf("  + run %d goes on for %s to %s", o.Run, workflowtest.StartedStep{Step: o.Step, Item: o.Item}, map[job.RunMessageKind]string{job.RunCompensate: "undo", job.RunRetry: "try again"}[o.MessageKind])
 	}
 	for _, c := range t.Cancel {
-		s.say("  - stop %s: %s", workflowtest.StartedStep{Step: c.Step, Item: c.Item}, c.Reason)
+		s.printf("  - stop %s: %s", workflowtest.StartedStep{Step: c.Step, Item: c.Item}, c.Reason)
 	}
 	if w := after.WakeAt; w > 0 && w != before.WakeAt {
-		s.say("  wake in %s", max(0, w.Sub(s.m.Now())))
+		s.printf("  wake in %s", max(0, w.Sub(s.simulator.Now())))
 	}
 }
 
-func (s *script) step(st *job.RunStep) {
+func (s *script) printStep(st *job.RunStep) {
 	if st.Cleared() {
-		s.say("  %s is forgotten", st.ID)
+		s.printf("  %s is forgotten", st.ID)
 		return
 	}
 	loop, reason := "", ""
@@ -293,13 +293,13 @@ func (s *script) step(st *job.RunStep) {
 	if st.Reason != "" {
 		reason = ", " + st.Reason
 	}
-	s.say("  %s %s%s%s%s%s", st.ID, st.State, loop, reason, errorText(st.Error), valueText(" ->", st.Output))
+	s.printf("  %s %s%s%s%s%s", st.ID, st.State, loop, reason, errorText(st.Error), valueText(" ->", st.Output))
 }
 
-func (s *script) show(r *job.Run) {
-	s.say("%s%s%s", r.State, errorText(r.Error), valueText(" ->", r.Output))
+func (s *script) printRun(r *job.Run) {
+	s.printf("%s%s%s", r.State, errorText(r.Error), valueText(" ->", r.Output))
 	for i := range r.Steps {
-		s.step(&r.Steps[i])
+		s.printStep(&r.Steps[i])
 	}
 }
 

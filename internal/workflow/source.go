@@ -31,33 +31,33 @@ const (
 
 // source is the text of a definition, and what is wrong with it.
 type source struct {
-	raw      []byte
-	lines    []int // where each begins, in bytes
-	problems []api.WorkflowProblem
+	raw         []byte
+	lineOffsets []int // where each begins, in bytes
+	problems    []api.WorkflowProblem
 	// budget limits the work of Parse. It is nil while the YAML is read.
 	budget *budget.Budget
-	// names is the number of declared steps and fields, which a suggestion in a problem may search.
-	names int
+	// declaredNameCount is the number of declared steps and fields, which a suggestion in a problem may search.
+	declaredNameCount int
 }
 
 // readSource parses YAML, of which JSON is a part. Nil means that there are problems.
 func readSource(text []byte) (*source, *yaml.Node) {
-	s := &source{raw: text, lines: []int{0}}
-	if len(text) > job.MaxDefinition {
-		s.addProblem(1, 1, "", "the definition has %d bytes; the limit is %d", len(text), job.MaxDefinition)
+	s := &source{raw: text, lineOffsets: []int{0}}
+	if len(text) > job.MaxDefinitionBytes {
+		s.addProblem(1, 1, "", "the definition has %d bytes; the limit is %d", len(text), job.MaxDefinitionBytes)
 		return s, nil
 	}
 	if !utf8.Valid(text) {
 		s.addProblem(1, 1, "", "the definition is no UTF-8 text")
 		return s, nil
 	}
-	if begin := bytes.TrimLeft(text, " \t\r\n"); len(begin) > 0 && begin[0] == '{' {
+	if trimmed := bytes.TrimLeft(text, " \t\r\n"); len(trimmed) > 0 && trimmed[0] == '{' {
 		text = joinSurrogatePairs(text)
 		s.raw = text
 	}
 	for i, c := range text {
 		if c == '\n' {
-			s.lines = append(s.lines, i+1)
+			s.lineOffsets = append(s.lineOffsets, i+1)
 		}
 	}
 	docs, err := yamldoc.Read(text, yamldoc.DefaultLimits())
@@ -141,8 +141,8 @@ func mergedFields(n *yaml.Node) []*yaml.Node {
 	return all
 }
 
-// lookup returns the value of a name in an object, nil for none.
-func lookup(n *yaml.Node, name string) *yaml.Node {
+// mappingValue returns the value of a name in an object, nil for none.
+func mappingValue(n *yaml.Node, name string) *yaml.Node {
 	if n == nil || n.Kind != yaml.MappingNode {
 		return nil
 	}
@@ -158,7 +158,7 @@ func (s *source) addProblem(line, column int, path, format string, args ...any) 
 	message := fmt.Sprintf(format, args...)
 	s.problems = append(s.problems, api.WorkflowProblem{Line: line, Column: column, Path: path, Message: message})
 	// Finding the position and a suggestion has read the text and all names.
-	s.spend(1000 + len(message) + len(path) + len(s.raw)/20 + 100*s.names)
+	s.spend(1000 + len(message) + len(path) + len(s.raw)/20 + 100*s.declaredNameCount)
 }
 
 // errorf adds a problem with a value.
@@ -179,11 +179,11 @@ func (s *source) sortedProblems() []api.WorkflowProblem {
 // is where in the value the part begins, in bytes.
 func (s *source) locate(n *yaml.Node, part string, at int) (line, column int) {
 	line, column = max(n.Line, 1), max(n.Column, 1)
-	if line > len(s.lines) {
+	if line > len(s.lineOffsets) {
 		return line, column
 	}
 	first, _, _ := strings.Cut(part, "\n")
-	from := s.lines[line-1]
+	from := s.lineOffsets[line-1]
 	for range column - 1 {
 		_, size := utf8.DecodeRune(s.raw[from:])
 		from += size
@@ -197,14 +197,14 @@ func (s *source) locate(n *yaml.Node, part string, at int) (line, column int) {
 		at = from + i
 		from = at + max(len(first), 1)
 	}
-	line, _ = slices.BinarySearch(s.lines, at+1)
-	return line, utf8.RuneCount(s.raw[s.lines[line-1]:at]) + 1
+	line, _ = slices.BinarySearch(s.lineOffsets, at+1)
+	return line, utf8.RuneCount(s.raw[s.lineOffsets[line-1]:at]) + 1
 }
 
 // forEachField calls set for each field of an object. When that returns false the name is not known.
-func (s *source) forEachField(n *yaml.Node, path, what string, known []string, set func(name string, v *yaml.Node, path string) bool) {
+func (s *source) forEachField(n *yaml.Node, path, subject string, known []string, set func(name string, v *yaml.Node, path string) bool) {
 	if n.Kind != yaml.MappingNode {
-		s.errorf(n, path, "%s must be an object, not %s", what, nodeTypeName(n))
+		s.errorf(n, path, "%s must be an object, not %s", subject, nodeTypeName(n))
 		return
 	}
 	seen := make(map[string]bool, len(n.Content)/2)
@@ -217,17 +217,17 @@ func (s *source) forEachField(n *yaml.Node, path, what string, known []string, s
 		}
 		seen[key.Value] = true
 		if !slices.Contains(known, key.Value) || !set(key.Value, v, at) {
-			s.unknownField(key, at, what, known)
+			s.unknownField(key, at, subject, known)
 		}
 	}
 }
 
-func (s *source) unknownField(key *yaml.Node, path, what string, known []string) {
+func (s *source) unknownField(key *yaml.Node, path, subject string, known []string) {
 	hint := textutil.DidYouMean(key.Value, known)
 	if hint == "" {
 		hint = "; it has " + strings.Join(known, ", ")
 	}
-	s.errorf(key, path, "%s has no %q%s", what, key.Value, hint)
+	s.errorf(key, path, "%s has no %q%s", subject, key.Value, hint)
 }
 
 func joinPath(path, name string) string {

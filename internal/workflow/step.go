@@ -9,15 +9,15 @@ import (
 // step is one step of a definition. Those that undo others are steps, too.
 type step struct {
 	id, kind, name string
-	// scope is the definition whose runs have the step, and index its place in them.
-	scope *Definition
-	index int
+	// definition is the definition whose runs have the step, and index its place in them.
+	definition *Definition
+	index      int
 	// list is the list that the step stands in, at its place there; within is the step that has the list, as its
 	// branch, nil for none.
-	list      *branch
-	listIndex int
-	within    *step
-	branch    int
+	list        *branch
+	listIndex   int
+	parentGroup *step
+	branchIndex int
 	// needs are steps of the same list.
 	needs []*step
 	cond  *expression
@@ -67,31 +67,31 @@ type repeatSpec struct {
 // loopSpec has a step done for many items.
 type loopSpec struct {
 	// items are a list, agents a selector; one of them is set.
-	items, agents *template
-	target, batch quantity
-	limit         int64
-	tolerate      quantity
+	items, agents     *template
+	target, batch     countOrPercent
+	maxParallel       int64
+	toleratedFailures countOrPercent
 	// perAgent means that the items are agents, each of which does its own job. It fails when its agent has been
 	// away for unreachable.
 	perAgent         bool
 	unreachableAfter job.Duration
 }
 
-// quantity is a number, or a part of all in percent.
-type quantity struct {
+// countOrPercent is a number, or a part of all in percent.
+type countOrPercent struct {
 	n       int64
 	percent float64
 }
 
 // floorOf and up return the number for a total, rounded.
-func (s quantity) floorOf(total int64) int64 {
+func (s countOrPercent) floorOf(total int64) int64 {
 	if s.percent > 0 {
 		return int64(float64(total) * s.percent / 100)
 	}
 	return s.n
 }
 
-func (s quantity) ceilOf(total int64) int64 {
+func (s countOrPercent) ceilOf(total int64) int64 {
 	if s.percent > 0 {
 		return int64(math.Ceil(float64(total) * s.percent / 100))
 	}
@@ -102,7 +102,7 @@ func (s quantity) ceilOf(total int64) int64 {
 // end behind the steps within it.
 type stepVisit struct {
 	*step
-	end bool
+	isGroupEnd bool
 }
 
 // failurePolicy is what becomes of a run when a step of it fails.
@@ -116,7 +116,7 @@ const (
 
 // ownStep returns a step by its id, when the runs of this definition have it.
 func (d *Definition) ownStep(id string) *step {
-	if s := d.byID[id]; s != nil && s.scope == d {
+	if s := d.byID[id]; s != nil && s.definition == d {
 		return s
 	}
 	return nil

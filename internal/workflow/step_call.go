@@ -18,24 +18,24 @@ type callStep struct {
 
 // start leaves the call to the engine, which asks Actions.
 func (a *callStep) start(_ *evaluator, _ *step, sc *scope, _ *job.RunStep) *evalError {
-	_, wrong := a.call(sc)
-	return wrong
+	_, evalErr := a.buildCall(sc)
+	return evalErr
 }
 
-func (a *callStep) call(sc *scope) (*Call, *evalError) {
+func (a *callStep) buildCall(sc *scope) (*Call, *evalError) {
 	c := &Call{Timeout: a.timeout}
-	var wrong *evalError
-	if c.Type, wrong = a.typ.renderText(sc); wrong != nil {
-		return nil, wrong
+	var evalErr *evalError
+	if c.Type, evalErr = a.typ.renderText(sc); evalErr != nil {
+		return nil, evalErr
 	}
 	if a.payload != nil {
-		if c.Payload, wrong = a.payload.render(sc); wrong != nil {
-			return nil, wrong
+		if c.Payload, evalErr = a.payload.render(sc); evalErr != nil {
+			return nil, evalErr
 		}
 	}
 	if a.agents != nil {
-		if c.Agents, wrong = a.agents.renderText(sc); wrong != nil {
-			return nil, wrong
+		if c.Agents, evalErr = a.agents.renderText(sc); evalErr != nil {
+			return nil, evalErr
 		}
 	}
 	return c, nil
@@ -48,10 +48,10 @@ func (p *parser) readCall(s *step, n, v *yaml.Node, path string) stepHandler {
 		a.timeout = defaultCallTimeout
 	}
 	s.timeout = 0 // it is that of the call
-	if with := lookup(n, "with"); with != nil {
+	if with := mappingValue(n, "with"); with != nil {
 		a.payload = p.readTemplate(with, at, joinPath(path, "with"))
 	}
-	if agents := lookup(n, "agents"); agents != nil {
+	if agents := mappingValue(n, "agents"); agents != nil {
 		a.agents = p.readSelector(agents, at, joinPath(path, "agents"))
 	}
 	return a
@@ -71,28 +71,28 @@ type header struct {
 }
 
 func (a *notifyStep) start(_ *evaluator, _ *step, sc *scope, _ *job.RunStep) *evalError {
-	_, wrong := a.notify(sc)
-	return wrong
+	_, evalErr := a.buildRequest(sc)
+	return evalErr
 }
 
-func (a *notifyStep) notify(sc *scope) (*Notify, *evalError) {
+func (a *notifyStep) buildRequest(sc *scope) (*Notify, *evalError) {
 	x := &Notify{Method: a.method, Timeout: a.timeout}
-	var wrong *evalError
-	if x.URL, wrong = a.url.renderText(sc); wrong != nil {
-		return nil, wrong
+	var evalErr *evalError
+	if x.URL, evalErr = a.url.renderText(sc); evalErr != nil {
+		return nil, evalErr
 	}
 	if !strings.HasPrefix(x.URL, "http://") && !strings.HasPrefix(x.URL, "https://") {
 		return nil, evalErrorf("the address %.100q must begin with https:// or http://", x.URL)
 	}
 	if a.body != nil {
-		if x.Body, wrong = a.body.render(sc); wrong != nil {
-			return nil, wrong
+		if x.Body, evalErr = a.body.render(sc); evalErr != nil {
+			return nil, evalErr
 		}
 	}
 	headers := make(map[string]string, len(a.headers))
 	for _, h := range a.headers {
-		if headers[h.name], wrong = h.value.renderText(sc); wrong != nil {
-			return nil, wrong
+		if headers[h.name], evalErr = h.value.renderText(sc); evalErr != nil {
+			return nil, evalErr
 		}
 	}
 	x.Headers = job.LabelsOf(headers)
@@ -117,7 +117,7 @@ func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
 			a.url = p.readTemplate(v, at, path)
 		case "method":
 			words := []string{"POST", "PUT", "PATCH", "GET", "DELETE"}
-			a.method = words[p.enum(v, path, "method", words...)]
+			a.method = words[p.readEnum(v, path, "method", words...)]
 		case "headers":
 			for i := 0; i+1 < len(v.Content); i += 2 {
 				a.headers = append(a.headers, header{v.Content[i].Value, p.readTemplate(v.Content[i+1], at, path)})

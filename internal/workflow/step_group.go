@@ -20,11 +20,11 @@ func (a *groupStep) start(_ *evaluator, s *step, sc *scope, st *job.RunStep) *ev
 	}
 	for i := range s.branches {
 		if s.branches[i].cond != nil {
-			yes, wrong := s.branches[i].cond.evalBool(sc)
-			if wrong != nil {
-				return wrong
+			result, evalErr := s.branches[i].cond.evalBool(sc)
+			if evalErr != nil {
+				return evalErr
 			}
-			if !yes {
+			if !result {
 				continue
 			}
 		}
@@ -48,7 +48,7 @@ func (p *parser) readGroup(s *step, n, v *yaml.Node, path string) stepHandler {
 	lists := []branch{p.readStepList(v, joinPath(path, "steps"), s.id)}
 	nodes := []*yaml.Node{v}
 	a := &groupStep{isSwitch: true}
-	if other := lookup(n, "else"); other != nil {
+	if other := mappingValue(n, "else"); other != nil {
 		if s.cond == nil {
 			p.errorf(other, joinPath(path, "else"), "else needs an if beside it")
 		}
@@ -96,8 +96,8 @@ func (p *parser) readSwitch(s *step, _, v *yaml.Node, path string) stepHandler {
 		own := s.id + "_" + strconv.Itoa(i+1)
 		var b branch
 		var cond *expression
-		steps := lookup(x, "steps")
-		other := lookup(x, "else")
+		steps := mappingValue(x, "steps")
+		other := mappingValue(x, "else")
 		p.forEachField(x, at, "a branch of switch", []string{"if", "steps", "else"}, func(name string, v *yaml.Node, path string) bool {
 			if name == "if" {
 				cond = p.readCondition(v, exprContext{step: s}, path, "if", cel.BoolType)

@@ -15,46 +15,46 @@ import (
 
 // jobStep is a step that is done by a job.
 type jobStep struct {
-	// static is the job without its payload, or with it when that is always the same.
-	static  *job.Template
-	payload *template
-	// dynamic is the submission when more of it than the payload is computed; it is read by read then.
-	dynamic *template
-	parse   func(raw []byte) (*job.Template, []job.FieldError)
+	// staticTemplate is the job without its payload, or with it when that is always the same.
+	staticTemplate *job.Template
+	payload        *template
+	// dynamicSubmission is the submission when more of it than the payload is computed; it is read by read then.
+	dynamicSubmission *template
+	parseSubmission   func(raw []byte) (*job.Template, []job.FieldError)
 }
 
 func (a *jobStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
-	made := a.static
+	tmpl := a.staticTemplate
 	switch {
-	case a.dynamic != nil:
-		raw, wrong := a.dynamic.render(sc)
-		if wrong != nil {
-			return wrong
+	case a.dynamicSubmission != nil:
+		raw, evalErr := a.dynamicSubmission.render(sc)
+		if evalErr != nil {
+			return evalErr
 		}
-		t.total.Spend(submissionCost(raw))
+		t.totalBudget.Spend(submissionCost(raw))
 		if inlineBudget(t.env).Err() != nil {
 			return evalErrorf("the job exceeds the work limit")
 		}
-		var faults []job.FieldError
-		if made, faults = a.parse(raw); len(faults) > 0 {
-			return evalErrorf("the job can't be submitted: %s %s", strings.TrimPrefix(faults[0].Pointer, "/"), faults[0].Detail)
+		var fieldErrs []job.FieldError
+		if tmpl, fieldErrs = a.parseSubmission(raw); len(fieldErrs) > 0 {
+			return evalErrorf("the job can't be submitted: %s %s", strings.TrimPrefix(fieldErrs[0].Pointer, "/"), fieldErrs[0].Detail)
 		}
 	case a.payload != nil:
-		raw, wrong := a.payload.render(sc)
-		if wrong != nil {
-			return wrong
+		raw, evalErr := a.payload.render(sc)
+		if evalErr != nil {
+			return evalErr
 		}
-		made = new(*a.static)
-		made.Payload = raw
+		tmpl = new(*a.staticTemplate)
+		tmpl.Payload = raw
 	}
 	if s.loop != nil && s.loop.perAgent {
 		id, _ := jsonString(sc.item)
-		if made == a.static {
-			made = new(*a.static)
+		if tmpl == a.staticTemplate {
+			tmpl = new(*a.staticTemplate)
 		}
-		made.Requires = "id=" + strconv.Quote(id)
+		tmpl.Requires = "id=" + strconv.Quote(id)
 	}
-	t.submitJob(s, sc, made)
+	t.submitJob(s, sc, tmpl)
 	return nil
 }
 
@@ -62,12 +62,12 @@ func (a *jobStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *eval
 var payloadDependentFields = []string{"unique", "key_from", "fairness_key_from"}
 
 func (p *parser) readJob(s *step, n, v *yaml.Node, path string) stepHandler {
-	mine := slices.Concat([]string{"job", "with", "repeat", "compensate", "foreach", "limit", "tolerate", "agents", "returns"}, commonStepFields)
-	return p.readSubmission(n, v, path, mine, exprContext{step: s, hasItem: s.loop != nil})
+	stepFieldNames := slices.Concat([]string{"job", "with", "repeat", "compensate", "foreach", "limit", "tolerate", "agents", "returns"}, commonStepFields)
+	return p.readSubmission(n, v, path, stepFieldNames, exprContext{step: s, hasItem: s.loop != nil})
 }
 
 // readSubmission reads a submission: all fields of n that are not mine, with the type v and the payload "with".
-func (p *parser) readSubmission(n, v *yaml.Node, path string, mine []string, at exprContext) stepHandler {
+func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []string, at exprContext) stepHandler {
 	fields := []*yaml.Node{{Kind: yaml.ScalarNode, Tag: "!!str", Value: "type", Line: v.Line, Column: v.Column}, v}
 	add := func(key, value *yaml.Node) {
 		if key.Value != "retry" || value.Kind != yaml.MappingNode {
@@ -91,7 +91,7 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, mine []string, at 
 	own := make(map[string]bool)
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
-		if own[key.Value] = true; !slices.Contains(mine, key.Value) {
+		if own[key.Value] = true; !slices.Contains(stepFieldNames, key.Value) {
 			if key.Value == "payload" || key.Value == "type" {
 				p.errorf(key, joinPath(path, key.Value), "a step says its %s with %q", key.Value, map[string]string{"payload": "with", "type": "job"}[key.Value])
 				continue
@@ -99,37 +99,37 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, mine []string, at 
 			add(key, n.Content[i+1])
 		}
 	}
-	if p.defaults != nil {
-		for i := 0; i+1 < len(p.defaults.Content); i += 2 {
-			if key := p.defaults.Content[i]; !own[key.Value] {
-				add(key, p.defaults.Content[i+1])
+	if p.jobDefaults != nil {
+		for i := 0; i+1 < len(p.jobDefaults.Content); i += 2 {
+			if key := p.jobDefaults.Content[i]; !own[key.Value] {
+				add(key, p.jobDefaults.Content[i+1])
 			}
 		}
 	}
-	a := &jobStep{parse: p.o.ParseSubmission}
+	a := &jobStep{parseSubmission: p.options.ParseSubmission}
 	node := &yaml.Node{Kind: yaml.MappingNode, Content: fields, Line: n.Line, Column: n.Column}
 	p.checkSubmission(node, path, a)
-	before := len(p.pending)
+	before := len(p.pendingExpressions)
 	whole := p.readTemplate(node, at, path)
-	fixed := len(p.pending) == before
-	with := lookup(n, "with")
-	if raw, _ := whole.static(); fixed && !slices.ContainsFunc(payloadDependentFields, func(name string) bool { return bytes.Contains(raw, []byte(`"`+name+`"`)) }) {
-		if with == nil || a.static == nil {
+	fixed := len(p.pendingExpressions) == before
+	with := mappingValue(n, "with")
+	if raw, _ := whole.constantValue(); fixed && !slices.ContainsFunc(payloadDependentFields, func(name string) bool { return bytes.Contains(raw, []byte(`"`+name+`"`)) }) {
+		if with == nil || a.staticTemplate == nil {
 			return a
 		}
 		a.payload = p.readTemplate(with, at, joinPath(path, "with"))
-		if raw, ok := a.payload.static(); ok {
-			a.static.Payload, a.payload = raw, nil
+		if raw, ok := a.payload.constantValue(); ok {
+			a.staticTemplate.Payload, a.payload = raw, nil
 		}
 		return a
 	}
 	if with != nil {
 		payload := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "payload", Line: with.Line, Column: with.Column}
-		p.pending = p.pending[:before]
+		p.pendingExpressions = p.pendingExpressions[:before]
 		node.Content = append(node.Content, payload, with)
 		whole = p.readTemplate(node, at, path)
 	}
-	a.dynamic = whole
+	a.dynamicSubmission = whole
 	return a
 }
 
@@ -150,15 +150,15 @@ func (p *parser) checkSubmission(n *yaml.Node, path string, a *jobStep) {
 		return
 	}
 	p.spend(submissionCost(raw))
-	made, faults := a.parse(raw)
-	for _, f := range faults {
+	tmpl, fieldErrs := a.parseSubmission(raw)
+	for _, f := range fieldErrs {
 		name := strings.TrimPrefix(f.Pointer, "/")
 		if name == "type" {
 			name = "job"
 		}
 		p.errorf(nodeAtPointer(n, f.Pointer), joinPath(path, name), "%s %s", name, f.Detail)
 	}
-	a.static = made
+	a.staticTemplate = tmpl
 }
 
 // hasExpression reports whether a value has expressions.
@@ -173,7 +173,7 @@ func (p *parser) checkDefaults(n *yaml.Node, path string) {
 		return
 	}
 	for _, word := range []string{"with", "payload", "type"} {
-		if v := lookup(n, word); v != nil {
+		if v := mappingValue(n, word); v != nil {
 			p.errorf(v, joinPath(path, word), "defaults can't have %s: each job has its own", word)
 		}
 	}
@@ -183,7 +183,7 @@ func (p *parser) checkDefaults(n *yaml.Node, path string) {
 func nodeAtPointer(n *yaml.Node, pointer string) *yaml.Node {
 	for name := range strings.SplitSeq(strings.TrimPrefix(pointer, "/"), "/") {
 		name = strings.NewReplacer("~1", "/", "~0", "~").Replace(name)
-		next := lookup(n, name)
+		next := mappingValue(n, name)
 		if i, err := strconv.Atoi(name); err == nil && n.Kind == yaml.SequenceNode && i >= 0 && i < len(n.Content) {
 			next = n.Content[i]
 		}
@@ -206,7 +206,7 @@ func describePointer(pointer, whole string) string {
 // readSelector reads which agents are meant.
 func (p *parser) readSelector(n *yaml.Node, at exprContext, path string) *template {
 	t := p.readTemplate(n, at, path)
-	if raw, ok := t.static(); ok {
+	if raw, ok := t.constantValue(); ok {
 		text, isText := jsonString(raw)
 		p.spend(selectorCost(text))
 		if !isText {
@@ -221,16 +221,16 @@ func (p *parser) readSelector(n *yaml.Node, at exprContext, path string) *templa
 // ParseSubmission reads the plain fields of a submission: those that need nobody to look anything up. It is for
 // programs that test workflows without a node.
 func ParseSubmission(raw []byte) (*job.Template, []job.FieldError) {
-	made := new(job.Template)
-	made.Priority = job.DefaultPriority
+	tmpl := new(job.Template)
+	tmpl.Priority = job.DefaultPriority
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.DisallowUnknownFields()
-	if err := d.Decode(made); err != nil {
+	if err := d.Decode(tmpl); err != nil {
 		if _, after, ok := strings.Cut(err.Error(), "unknown field "); ok {
 			return nil, []job.FieldError{{Pointer: "/" + strings.Trim(after, `"`), Detail: "is no field of a job"}}
 		}
 		return nil, []job.FieldError{{Detail: err.Error()}}
 	}
-	model.NormalizeSpec(&made.Spec)
-	return made, model.ValidateSpec(&made.Spec)
+	model.NormalizeSpec(&tmpl.Spec)
+	return tmpl, model.ValidateSpec(&tmpl.Spec)
 }

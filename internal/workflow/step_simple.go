@@ -9,9 +9,9 @@ import (
 type setStep struct{ value *template }
 
 func (a *setStep) start(_ *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
-	raw, wrong := a.value.render(sc)
+	raw, evalErr := a.value.render(sc)
 	st.State, st.Output = job.StepCompleted, raw
-	return wrong
+	return evalErr
 }
 
 func (p *parser) readSet(s *step, _, v *yaml.Node, path string) stepHandler {
@@ -22,9 +22,9 @@ func (p *parser) readSet(s *step, _, v *yaml.Node, path string) stepHandler {
 type logStep struct{ text *template }
 
 func (a *logStep) start(_ *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
-	text, wrong := a.text.renderText(sc)
+	text, evalErr := a.text.renderText(sc)
 	st.State, st.Reason = job.StepCompleted, truncateText(text)
-	return wrong
+	return evalErr
 }
 
 func (p *parser) readLog(s *step, _, v *yaml.Node, path string) stepHandler {
@@ -35,9 +35,9 @@ func (p *parser) readLog(s *step, _, v *yaml.Node, path string) stepHandler {
 type failStep struct{ text *template }
 
 func (a *failStep) start(_ *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
-	text, wrong := a.text.renderText(sc)
+	text, evalErr := a.text.renderText(sc)
 	st.State, st.Error = job.StepFailed, &job.RunError{Step: s.id, Kind: "fail", Message: truncateText(text)}
-	return wrong
+	return evalErr
 }
 
 func (p *parser) readFail(s *step, _, v *yaml.Node, path string) stepHandler {
@@ -48,7 +48,7 @@ func (p *parser) readFail(s *step, _, v *yaml.Node, path string) stepHandler {
 type compensateChildStep struct{}
 
 func (a *compensateChildStep) start(t *evaluator, s *step, sc *scope, _ *job.RunStep) *evalError {
-	t.reopen(s, sc, job.RunCompensate)
+	t.reopenChildRun(s, sc, job.RunCompensate)
 	return nil
 }
 
@@ -62,23 +62,23 @@ func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 	if k == nil {
 		return
 	}
-	u := &step{id: job.CompensationPrefix + s.id, kind: k.name, scope: s.scope, compensates: s, list: s.list, within: s.within, branch: s.branch}
+	u := &step{id: job.CompensationPrefix + s.id, kind: k.name, definition: s.definition, compensates: s, list: s.list, parentGroup: s.parentGroup, branchIndex: s.branchIndex}
 	if s.loop != nil {
-		u.loop = &loopSpec{limit: s.loop.limit, unreachableAfter: s.loop.unreachableAfter}
-		u.loop.perAgent = s.loop.perAgent && k.name == "job" && lookup(n, "requires") == nil
+		u.loop = &loopSpec{maxParallel: s.loop.maxParallel, unreachableAfter: s.loop.unreachableAfter}
+		u.loop.perAgent = s.loop.perAgent && k.name == "job" && mappingValue(n, "requires") == nil
 	}
 	at := exprContext{step: s, hasItem: s.loop != nil, hasOutput: true}
 	switch k.name {
 	case "job":
-		u.handler = p.readSubmission(n, lookup(n, "job"), path, []string{"job", "with"}, at)
+		u.handler = p.readSubmission(n, mappingValue(n, "job"), path, []string{"job", "with"}, at)
 	case "workflow":
 		p.forEachField(n, path, "compensate", []string{"workflow", "with", "version"}, func(string, *yaml.Node, string) bool { return true })
-		a := &workflowStep{workflow: p.text(lookup(n, "workflow"), joinPath(path, "workflow"))}
-		if with := lookup(n, "with"); with != nil {
+		a := &workflowStep{workflow: p.readString(mappingValue(n, "workflow"), joinPath(path, "workflow"))}
+		if with := mappingValue(n, "with"); with != nil {
 			a.input = p.readTemplate(with, at, joinPath(path, "with"))
 		}
-		if v := lookup(n, "version"); v != nil {
-			a.version = p.integer(v, joinPath(path, "version"), job.HighestVersion)
+		if v := mappingValue(n, "version"); v != nil {
+			a.version = p.readInt(v, joinPath(path, "version"), job.MaxWorkflowVersion)
 		}
 		u.handler = a
 	default:
@@ -102,8 +102,8 @@ func (s *step) addChildCompensation() {
 	default:
 		return
 	}
-	s.compensation = &step{id: job.CompensationPrefix + s.id, kind: s.kind, scope: s.scope, compensates: s, list: s.list, within: s.within, branch: s.branch, handler: &compensateChildStep{}}
+	s.compensation = &step{id: job.CompensationPrefix + s.id, kind: s.kind, definition: s.definition, compensates: s, list: s.list, parentGroup: s.parentGroup, branchIndex: s.branchIndex, handler: &compensateChildStep{}}
 	if s.loop != nil {
-		s.compensation.loop = &loopSpec{limit: s.loop.limit}
+		s.compensation.loop = &loopSpec{maxParallel: s.loop.maxParallel}
 	}
 }

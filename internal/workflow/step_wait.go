@@ -10,43 +10,43 @@ import (
 
 // delayStep is a step that goes on at a time.
 type delayStep struct {
-	length *template
-	until  *expression
+	duration *template
+	until    *expression
 }
 
 func (a *delayStep) start(t *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
 	st.State = job.StepWaiting
 	if a.until != nil {
-		raw, wrong := a.until.evalJSON(sc)
-		if wrong != nil {
-			return wrong
+		raw, evalErr := a.until.evalJSON(sc)
+		if evalErr != nil {
+			return evalErr
 		}
 		text, _ := jsonString(raw)
 		if err := st.Until.UnmarshalText([]byte(text)); err != nil || st.Until == 0 {
 			return evalErrorf("%s must be a time such as 2027-01-31T08:00:00Z, and is %.100s", a.until.shortText(), raw)
 		}
-		if st.Until <= t.clock {
+		if st.Until <= t.now {
 			st.State = job.StepCompleted
 		}
 		return nil
 	}
-	text, wrong := a.length.renderText(sc)
-	if wrong != nil {
-		return wrong
+	text, evalErr := a.duration.renderText(sc)
+	if evalErr != nil {
+		return evalErr
 	}
 	d, err := job.ParseDuration(text)
 	if err != nil {
 		return evalErrorf("the delay %v", err)
 	}
-	st.Until = t.clock.Add(d)
+	st.Until = t.now.Add(d)
 	return nil
 }
 
 func (p *parser) readDelay(s *step, _, v *yaml.Node, path string) stepHandler {
 	path = joinPath(path, "delay")
-	a := &delayStep{length: p.readTemplate(v, exprContext{step: s}, path)}
-	if _, fixed := a.length.static(); fixed {
-		p.duration(v, path)
+	a := &delayStep{duration: p.readTemplate(v, exprContext{step: s}, path)}
+	if _, fixed := a.duration.constantValue(); fixed {
+		p.readDuration(v, path)
 	}
 	return a
 }
@@ -74,16 +74,16 @@ type waitStep struct {
 func (a *waitStep) start(t *evaluator, _ *step, _ *scope, st *job.RunStep) *evalError {
 	st.State, st.WaitIndex = job.StepWaiting, 0
 	if a.timeout > 0 {
-		st.Until = t.clock.Add(a.timeout)
+		st.Until = t.now.Add(a.timeout)
 	}
 	if a.event != nil {
 		st.Reason = "waits for the event " + strings.Join(a.event.Types, " or ")
 		return nil
 	}
 	st.Reason = "waits for the signal " + a.signal
-	for i, s := range t.head.Signals {
+	for i, s := range t.status.Signals {
 		if s.Name == a.signal {
-			t.head.Signals = without(t.head.Signals, i)
+			t.status.Signals = withoutIndex(t.status.Signals, i)
 			st.State, st.Output, st.Reason = job.StepCompleted, orNull(s.Payload), ""
 			return nil
 		}
@@ -110,8 +110,8 @@ func (t *evaluator) eventMayBePending(s *step, st *job.RunStep) bool {
 	return ok && s.waitsForEvent() && !w.MayTimeOut(st)
 }
 
-// without returns a list without one of its values; the list itself is not touched.
-func without[T any](all []T, i int) []T {
+// withoutIndex returns a list without one of its values; the list itself is not touched.
+func withoutIndex[T any](all []T, i int) []T {
 	rest := append(make([]T, 0, len(all)-1), all[:i]...)
 	return append(rest, all[i+1:]...)
 }
@@ -120,7 +120,7 @@ func (p *parser) readWait(s *step, _, v *yaml.Node, path string) stepHandler {
 	path = joinPath(path, "wait")
 	a := new(waitStep)
 	if v.Kind == yaml.ScalarNode { // the short form
-		a.signal = p.text(v, path)
+		a.signal = p.readString(v, path)
 		if _, err := job.ParseDuration(a.signal); err == nil {
 			p.errorf(v, path, "this would wait for a signal with the name %s; to wait for so long, write delay: %[1]s", a.signal)
 		}
@@ -128,22 +128,22 @@ func (p *parser) readWait(s *step, _, v *yaml.Node, path string) stepHandler {
 		p.forEachField(v, path, "wait", []string{"signal", "event", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) bool {
 			switch name {
 			case "signal":
-				a.signal = p.text(v, path)
+				a.signal = p.readString(v, path)
 			case "event":
 				a.event = p.readEvent(v, exprContext{step: s}, path)
 			case "timeout":
-				a.timeout = p.duration(v, path)
+				a.timeout = p.readDuration(v, path)
 			case "on_timeout":
-				a.continueOnTimeout = p.enum(v, path, "on_timeout", "fail", "continue") == 1
+				a.continueOnTimeout = p.readEnum(v, path, "on_timeout", "fail", "continue") == 1
 			}
 			return true
 		})
 	}
-	switch wrong := job.ValidateName(a.signal); {
+	switch problem := job.ValidateName(a.signal); {
 	case (a.signal == "") == (a.event == nil):
 		p.errorf(v, path, "wait needs signal or event, and not both")
-	case a.signal != "" && wrong != "":
-		p.errorf(v, path, "the name of the signal %s", wrong)
+	case a.signal != "" && problem != "":
+		p.errorf(v, path, "the name of the signal %s", problem)
 	}
 	p.requireTimeoutInFinally(s, v, path, a.timeout)
 	return a
@@ -169,14 +169,14 @@ type approvalStep struct {
 func (a *approvalStep) start(t *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
 	st.State, st.Reason = job.StepWaiting, "waits for an approval"
 	if a.message != nil {
-		text, wrong := a.message.renderText(sc)
-		if wrong != nil {
-			return wrong
+		text, evalErr := a.message.renderText(sc)
+		if evalErr != nil {
+			return evalErr
 		}
 		st.Reason = truncateText(text)
 	}
 	if a.timeout > 0 {
-		st.Until = t.clock.Add(a.timeout)
+		st.Until = t.now.Add(a.timeout)
 	}
 	return nil
 }
@@ -191,10 +191,10 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 	}
 	names := func(v *yaml.Node, path string) (all []string) {
 		if v.Kind == yaml.ScalarNode {
-			return []string{p.text(v, path)}
+			return []string{p.readString(v, path)}
 		}
 		for _, x := range v.Content {
-			all = append(all, p.text(x, path))
+			all = append(all, p.readString(x, path))
 		}
 		return all
 	}
@@ -205,7 +205,7 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 		case "roles":
 			a.Roles = names(v, path)
 		case "count":
-			a.Count = p.integer(v, path, 100)
+			a.Count = p.readInt(v, path, 100)
 		case "form":
 			if in := p.readInput(v, path, false); in != nil {
 				a.form, a.Form = in, in.text
@@ -213,10 +213,10 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 		case "message":
 			a.message = p.readTemplate(v, exprContext{step: s}, path)
 		case "timeout":
-			a.timeout = p.duration(v, path)
+			a.timeout = p.readDuration(v, path)
 		case "on_timeout":
 			words := []string{"fail", "approve", "reject"}
-			a.onTimeout = words[p.enum(v, path, "on_timeout", words...)]
+			a.onTimeout = words[p.readEnum(v, path, "on_timeout", words...)]
 		}
 		return true
 	})

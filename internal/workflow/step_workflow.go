@@ -19,27 +19,27 @@ type workflowStep struct {
 func (a *workflowStep) start(t *evaluator, s *step, sc *scope, _ *job.RunStep) *evalError {
 	var in job.JSON
 	if a.input != nil {
-		var wrong *evalError
-		if in, wrong = a.input.render(sc); wrong != nil {
-			return wrong
+		var evalErr *evalError
+		if in, evalErr = a.input.render(sc); evalErr != nil {
+			return evalErr
 		}
 	}
 	return t.startChild(s, sc, ChildRun{Workflow: a.workflow, Version: a.version, Input: in, Detached: a.detached})
 }
 
 func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler {
-	a := &workflowStep{workflow: p.text(v, joinPath(path, "workflow"))}
-	if wrong := job.ValidateName(a.workflow); wrong != "" {
-		p.errorf(v, joinPath(path, "workflow"), "the name of the workflow %s", wrong)
+	a := &workflowStep{workflow: p.readString(v, joinPath(path, "workflow"))}
+	if problem := job.ValidateName(a.workflow); problem != "" {
+		p.errorf(v, joinPath(path, "workflow"), "the name of the workflow %s", problem)
 	}
-	if with := lookup(n, "with"); with != nil {
+	if with := mappingValue(n, "with"); with != nil {
 		a.input = p.readTemplate(with, exprContext{step: s, hasItem: s.loop != nil}, joinPath(path, "with"))
 	}
-	if w := lookup(n, "version"); w != nil {
-		a.version = p.integer(w, joinPath(path, "version"), job.HighestVersion)
+	if w := mappingValue(n, "version"); w != nil {
+		a.version = p.readInt(w, joinPath(path, "version"), job.MaxWorkflowVersion)
 	}
-	if w := lookup(n, "wait"); w != nil {
-		a.detached = !p.boolean(w, joinPath(path, "wait"))
+	if w := mappingValue(n, "wait"); w != nil {
+		a.detached = !p.readBool(w, joinPath(path, "wait"))
 	}
 	if a.detached && (s.loop != nil || s.repeat != nil) {
 		p.errorf(n, path, "with foreach, agents or repeat a step has to wait for its runs")
@@ -55,7 +55,7 @@ func (a *bodyStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *eva
 	if in == nil { // the steps are repeated
 		in = strconv.AppendInt(nil, int64(st.StartCount-1), 10)
 	}
-	return t.startChild(s, sc, ChildRun{Body: s.id, Workflow: t.r.Workflow, Version: t.r.Version, Input: in, StepCount: a.body.StepCount()})
+	return t.startChild(s, sc, ChildRun{Body: s.id, Workflow: t.run.Workflow, Version: t.run.Version, Input: in, StepCount: a.body.StepCount()})
 }
 
 // readSteps reads a list of steps: done once they are a group, otherwise a definition of their own.
@@ -63,16 +63,16 @@ func (p *parser) readSteps(s *step, n, v *yaml.Node, path string) stepHandler {
 	if s.loop == nil && s.repeat == nil {
 		return p.readGroup(s, n, v, path)
 	}
-	if e := lookup(n, "else"); e != nil {
+	if e := mappingValue(n, "else"); e != nil {
 		p.errorf(e, joinPath(path, "else"), "else is for steps with if that are done once")
 	}
-	outer := p.d
-	d := &Definition{Name: outer.Name, onFailure: p.top.onFailure, byID: p.steps, owner: s, input: p.top.input}
-	p.d = d
-	p.bodies = append(p.bodies, d)
+	outer := p.def
+	d := &Definition{Name: outer.Name, onFailure: p.rootDef.onFailure, byID: p.stepsByID, ownerStep: s, input: p.rootDef.input}
+	p.def = d
+	p.loopBodies = append(p.loopBodies, d)
 	d.main = p.readStepList(v, joinPath(path, "steps"), s.id)
 	p.linkSteps(&d.main, nil, 0, v)
-	p.d = outer
+	p.def = outer
 	return &bodyStep{d}
 }
 

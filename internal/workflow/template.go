@@ -23,17 +23,17 @@ type template struct {
 // templatePart is JSON text, or an expression behind it.
 type templatePart struct {
 	text []byte
-	// e is nil at the end. within means that it stands in a text and becomes a part of it.
-	e            *expression
+	// expr is nil at the end. within means that it stands in a text and becomes a part of it.
+	expr         *expression
 	interpolated bool
 }
 
-// static returns the value when there are no expressions in it.
-func (t *template) static() (job.JSON, bool) {
+// constantValue returns the value when there are no expressions in it.
+func (t *template) constantValue() (job.JSON, bool) {
 	if t == nil {
 		return nil, true
 	}
-	if len(t.parts) == 1 && t.parts[0].e == nil {
+	if len(t.parts) == 1 && t.parts[0].expr == nil {
 		return t.parts[0].text, true
 	}
 	return nil, false
@@ -41,29 +41,29 @@ func (t *template) static() (job.JSON, bool) {
 
 // render returns the value.
 func (t *template) render(sc *scope) (job.JSON, *evalError) {
-	if raw, ok := t.static(); ok {
+	if raw, ok := t.constantValue(); ok {
 		return raw, nil
 	}
 	limit := maxValueSteps
 	if t.budgetOwner != nil {
-		limit = min(limit, maxActionSteps/t.budgetOwner.actionTemplates)
+		limit = min(limit, maxActionSteps/t.budgetOwner.actionTemplateCount)
 	}
 	sc = sc.withBudget(limit)
 	var out []byte
 	for _, p := range t.parts {
 		out = append(out, p.text...)
-		if p.e == nil {
+		if p.expr == nil {
 			continue
 		}
-		v, wrong := p.e.evalJSON(sc)
-		if wrong != nil {
-			return nil, wrong
+		v, evalErr := p.expr.evalJSON(sc)
+		if evalErr != nil {
+			return nil, evalErr
 		}
 		if !sc.budget.Spend((len(p.text) + len(v)) / copiedBytesPerStep) {
-			return nil, p.e.overBudget(sc)
+			return nil, p.expr.overBudgetError(sc)
 		}
-		if len(out)+len(v) > expr.MaxJSON {
-			return nil, evalErrorf("%s: with it the value has more than 1 MiB", p.e.shortText())
+		if len(out)+len(v) > expr.MaxJSONBytes {
+			return nil, evalErrorf("%s: with it the value has more than 1 MiB", p.expr.shortText())
 		}
 		if !p.interpolated {
 			out = append(out, v...)
@@ -74,7 +74,7 @@ func (t *template) render(sc *scope) (job.JSON, *evalError) {
 			v = bytes.TrimSpace(v)
 			out = append(out, v[1:len(v)-1]...)
 		case 'n':
-			return nil, evalErrorf("%s is null and can't be a part of a text", p.e.shortText())
+			return nil, evalErrorf("%s is null and can't be a part of a text", p.expr.shortText())
 		case '{', '[':
 			q := appendQuoted(nil, string(v))
 			out = append(out, q[1:len(q)-1]...)
@@ -87,9 +87,9 @@ func (t *template) render(sc *scope) (job.JSON, *evalError) {
 
 // renderText returns the value as text: a number or an object becomes what it looks like.
 func (t *template) renderText(sc *scope) (string, *evalError) {
-	raw, wrong := t.render(sc)
-	if wrong != nil {
-		return "", wrong
+	raw, evalErr := t.render(sc)
+	if evalErr != nil {
+		return "", evalErr
 	}
 	if s, ok := jsonString(raw); ok {
 		return s, nil
@@ -99,23 +99,23 @@ func (t *template) renderText(sc *scope) (string, *evalError) {
 
 // readTemplate reads a value with expressions.
 func (p *parser) readTemplate(n *yaml.Node, at exprContext, path string) *template {
-	b := templateBuilder{p: p, at: at}
-	b.value(n, path)
+	b := templateBuilder{parser: p, context: at}
+	b.appendValue(n, path)
 	b.flush()
 	t := &template{parts: b.parts}
-	if _, static := t.static(); !static && at.step != nil && (at.step.kind == "call" || at.step.kind == "notify") {
-		t.budgetOwner = p.top
-		p.top.actionTemplates++
+	if _, static := t.constantValue(); !static && at.step != nil && (at.step.kind == "call" || at.step.kind == "notify") {
+		t.budgetOwner = p.rootDef
+		p.rootDef.actionTemplateCount++
 	}
 	return t
 }
 
 // templateBuilder gathers the parts of a template.
 type templateBuilder struct {
-	p     *parser
-	at    exprContext
-	parts []templatePart
-	text  []byte
+	parser  *parser
+	context exprContext
+	parts   []templatePart
+	text    []byte
 }
 
 func (b *templateBuilder) flush() {
@@ -125,13 +125,13 @@ func (b *templateBuilder) flush() {
 	}
 }
 
-func (b *templateBuilder) expression(e *expression, within bool) {
+func (b *templateBuilder) appendExpression(e *expression, within bool) {
 	b.parts = append(b.parts, templatePart{b.text, e, within})
 	b.text = nil
 }
 
-func (b *templateBuilder) value(n *yaml.Node, path string) {
-	b.p.spend(5 + (len(path)+len(n.Value))/4)
+func (b *templateBuilder) appendValue(n *yaml.Node, path string) {
+	b.parser.spend(5 + (len(path)+len(n.Value))/4)
 	switch n.Kind {
 	case yaml.MappingNode:
 		b.text = append(b.text, '{')
@@ -141,18 +141,18 @@ func (b *templateBuilder) value(n *yaml.Node, path string) {
 			at := joinPath(path, key.Value)
 			switch {
 			case key.Kind != yaml.ScalarNode:
-				b.p.errorf(key, path, "a name must be text")
+				b.parser.errorf(key, path, "a name must be text")
 			case seen[key.Value]:
-				b.p.errorf(key, at, "%q is there twice", key.Value)
+				b.parser.errorf(key, at, "%q is there twice", key.Value)
 			case strings.Contains(key.Value, "${{"):
-				b.p.errorf(key, at, "a name can't be computed; compute the whole object: ${{ {name: value} }}")
+				b.parser.errorf(key, at, "a name can't be computed; compute the whole object: ${{ {name: value} }}")
 			}
 			seen[key.Value] = true
 			if i > 0 {
 				b.text = append(b.text, ',')
 			}
 			b.text = append(appendQuoted(b.text, key.Value), ':')
-			b.value(n.Content[i+1], at)
+			b.appendValue(n.Content[i+1], at)
 		}
 		b.text = append(b.text, '}')
 	case yaml.SequenceNode:
@@ -161,37 +161,37 @@ func (b *templateBuilder) value(n *yaml.Node, path string) {
 			if i > 0 {
 				b.text = append(b.text, ',')
 			}
-			b.value(x, path+"["+strconv.Itoa(i)+"]")
+			b.appendValue(x, path+"["+strconv.Itoa(i)+"]")
 		}
 		b.text = append(b.text, ']')
 	default:
-		b.scalar(n, path)
+		b.appendScalar(n, path)
 	}
 }
 
-func (b *templateBuilder) scalar(n *yaml.Node, path string) {
+func (b *templateBuilder) appendScalar(n *yaml.Node, path string) {
 	switch n.Tag {
 	case "!!null":
 		b.text = append(b.text, "null"...)
 		return
 	case "!!bool":
-		var yes bool
-		if n.Decode(&yes) == nil {
-			b.text = append(b.text, map[bool]string{true: "true", false: "false"}[yes]...)
+		var result bool
+		if n.Decode(&result) == nil {
+			b.text = append(b.text, map[bool]string{true: "true", false: "false"}[result]...)
 			return
 		}
 	case "!!int", "!!float":
-		b.number(n, path)
+		b.appendNumber(n, path)
 		return
 	}
 	if !strings.Contains(n.Value, "${{") {
 		b.text = appendQuoted(b.text, n.Value)
 		return
 	}
-	pieces := b.p.splitText(n, path)
+	pieces := b.parser.splitText(n, path)
 	if len(pieces) == 1 && pieces[0].isExpression {
-		if e := b.p.readExpression(n, pieces[0], b.at, path, nil, ""); e != nil {
-			b.expression(e, false)
+		if e := b.parser.readExpression(n, pieces[0], b.context, path, nil, ""); e != nil {
+			b.appendExpression(e, false)
 		}
 		return
 	}
@@ -200,27 +200,27 @@ func (b *templateBuilder) scalar(n *yaml.Node, path string) {
 		if !x.isExpression {
 			q := appendQuoted(nil, x.text)
 			b.text = append(b.text, q[1:len(q)-1]...)
-		} else if e := b.p.readExpression(n, x, b.at, path, nil, ""); e != nil {
-			b.expression(e, true)
+		} else if e := b.parser.readExpression(n, x, b.context, path, nil, ""); e != nil {
+			b.appendExpression(e, true)
 		}
 	}
 	b.text = append(b.text, '"')
 }
 
-// number keeps a number as it is written when JSON writes it the same way.
-func (b *templateBuilder) number(n *yaml.Node, path string) {
+// appendNumber keeps a number as it is written when JSON writes it the same way.
+func (b *templateBuilder) appendNumber(n *yaml.Node, path string) {
 	if json.Valid([]byte(n.Value)) {
 		b.text = append(b.text, n.Value...)
 		return
 	}
 	var v any
 	if f, ok := v.(float64); n.Decode(&v) != nil || ok && (math.IsNaN(f) || math.IsInf(f, 0)) {
-		b.p.errorf(n, path, "%s is no number that JSON has", n.Value)
+		b.parser.errorf(n, path, "%s is no number that JSON has", n.Value)
 		return
 	}
 	text, err := json.Marshal(v)
 	if err != nil {
-		b.p.errorf(n, path, "%s is no number that JSON has", n.Value)
+		b.parser.errorf(n, path, "%s is no number that JSON has", n.Value)
 		return
 	}
 	b.text = append(b.text, text...)
@@ -230,7 +230,7 @@ func (b *templateBuilder) number(n *yaml.Node, path string) {
 type textPiece struct {
 	text         string
 	isExpression bool
-	at           int // where the expression begins in the text, in bytes
+	offset       int // where the expression begins in the text, in bytes
 }
 
 // splitText splits a text at its expressions. $${{ is ${{ itself.
@@ -259,7 +259,7 @@ func (p *parser) splitText(n *yaml.Node, path string) (all []textPiece) {
 			p.addProblem(line, column, path, "the expression has no end; write ${{ … }}")
 			return all
 		}
-		all = append(all, textPiece{text: text[i+3 : end], isExpression: true, at: i + 3})
+		all = append(all, textPiece{text: text[i+3 : end], isExpression: true, offset: i + 3})
 		from = end + 2
 	}
 	plain.WriteString(text[from:])
@@ -297,12 +297,12 @@ func findClosingBraces(text string, i int) int {
 func (p *parser) readExpression(n *yaml.Node, x textPiece, at exprContext, path string, want *cel.Type, in string) *expression {
 	p.spend(20 + len(x.text)/4)
 	if strings.TrimSpace(x.text) == "" {
-		line, column := p.locate(n, x.text, x.at)
+		line, column := p.locate(n, x.text, x.offset)
 		p.addProblem(line, column, path, "the expression is empty")
 		return nil
 	}
 	e := &expression{text: x.text}
-	p.pending = append(p.pending, &pendingExpression{expression: e, at: at, node: n, offset: x.at, where: path, want: want, field: in})
+	p.pendingExpressions = append(p.pendingExpressions, &pendingExpression{expression: e, context: at, node: n, offset: x.offset, sourcePath: path, wantType: want, field: in})
 	return e
 }
 

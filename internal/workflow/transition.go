@@ -19,7 +19,7 @@ type Env interface {
 	// Items returns the numbers of items of a step that are in a state. With n > 0 they are the first
 	// n behind from, ascending; with n < 0 the last -n before from, descending.
 	Items(step string, state job.RunStepState, from int64, n int) []int64
-	// Item returns one of them, nil when it has not begun. Item model.ListItem has the step's model.ItemList.
+	// Item returns one of them, nil when it has not begun. Item model.ItemListNumber has the step's model.ItemList.
 	Item(step string, item int64) *job.RunItem
 	// Agents returns the ids of the agents that a selector names and that are connected, in a
 	// stable order.
@@ -81,10 +81,10 @@ type ChildRun struct {
 // Reopen is a run that has ended and goes on: to undo what it did (job.RunCompensate), or where it failed
 // (job.RunRetry). It ends again, and tells so again.
 type Reopen struct {
-	Step string
-	Item int64
-	Run  job.ID
-	Word job.RunMessageKind
+	Step        string
+	Item        int64
+	Run         job.ID
+	MessageKind job.RunMessageKind
 }
 
 // Cancellation asks a job or a run to stop. The step waits until they have.
@@ -109,9 +109,9 @@ type Action struct {
 	Notify  *Notify
 	Event   *Event
 	Targets *Targets
-	// Failed means that the call or request could not be evaluated, although it could when the step
+	// EvalError means that the call or request could not be evaluated, although it could when the step
 	// started. The step fails with this error unless the call or request is already in flight.
-	Failed *job.RunError
+	EvalError *job.RunError
 }
 
 // Targets are the agents to which the items of a step are bound. The engine cancels the job of one that stays

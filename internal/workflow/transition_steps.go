@@ -22,17 +22,17 @@ const (
 // evaluator is a turn while it is made.
 type evaluator struct {
 	*runView
-	out   *Transition
-	clock job.Time
-	// copied says which steps are copies that may be changed; changed lists them in order.
-	copied  []bool
-	changed []*step
+	transition *Transition
+	now        job.Time
+	// stepCopied says which steps are copies that may be changed; changed lists them in order.
+	stepCopied   []bool
+	changedSteps []*step
 	// endedItems are the items that have ended in this turn.
 	endedItems map[job.StepRef]bool
-	// closedGroups says in which groups nothing more begins because something in them has failed. cause is the
-	// first step that has failed and for which the run has to, finallyCause the first in finally.
-	closedGroups        []bool
-	cause, finallyCause *job.RunStep
+	// failedGroups says in which groups nothing more begins because something in them has failed. cause is the
+	// first step that has failed and for which the run has to, failedFinallyStep the first in finally.
+	failedGroups                  []bool
+	failedStep, failedFinallyStep *job.RunStep
 	// bytesLeft and left are what may still be begun. again means that there is more to do at once.
 	bytesLeft, startsLeft int
 	hasMore               bool
@@ -40,7 +40,7 @@ type evaluator struct {
 
 // mutableStep returns a step that may be changed.
 func (t *evaluator) mutableStep(s *step) *job.RunStep {
-	if t.copied[s.index] && t.stepStates[s.index] != nil {
+	if t.stepCopied[s.index] && t.stepStates[s.index] != nil {
 		return t.stepStates[s.index]
 	}
 	st := &job.RunStep{ID: s.id}
@@ -51,55 +51,55 @@ func (t *evaluator) mutableStep(s *step) *job.RunStep {
 		}
 	}
 	t.stepStates[s.index] = st
-	if !t.copied[s.index] {
-		t.copied[s.index] = true
-		t.changed = append(t.changed, s)
+	if !t.stepCopied[s.index] {
+		t.stepCopied[s.index] = true
+		t.changedSteps = append(t.changedSteps, s)
 	}
 	return st
 }
 
 // atStartLimit reports whether the turn has begun as much as it may; then another one follows at once.
 func (t *evaluator) atStartLimit() bool {
-	if t.bytesLeft > 0 && t.startsLeft > 0 && t.total.Used() < yieldSteps && t.total.Err() == nil {
+	if t.bytesLeft > 0 && t.startsLeft > 0 && t.totalBudget.Used() < yieldSteps && t.totalBudget.Err() == nil {
 		return false
 	}
 	t.hasMore = true
 	return true
 }
 
-func (t *evaluator) spend(n int) {
+func (t *evaluator) chargeStart(n int) {
 	t.bytesLeft -= n + 256
 	t.startsLeft--
 }
 
 // submitJob has a job do a step, or the item of the scope.
-func (t *evaluator) submitJob(s *step, sc *scope, made *job.Template) {
-	t.spend(len(made.Payload))
-	t.out.Jobs = append(t.out.Jobs, StepJob{Step: s.id, Item: sc.itemNumber(), Template: made})
+func (t *evaluator) submitJob(s *step, sc *scope, tmpl *job.Template) {
+	t.chargeStart(len(tmpl.Payload))
+	t.transition.Jobs = append(t.transition.Jobs, StepJob{Step: s.id, Item: sc.itemNumber(), Template: tmpl})
 }
 
 // startChild has a run do a step, or the item of the scope.
 func (t *evaluator) startChild(s *step, sc *scope, c ChildRun) *evalError {
-	if t.r.Depth >= job.MaxRunDepth {
+	if t.run.Depth >= job.MaxRunDepth {
 		return evalErrorf("runs are nested more than %d deep; does a workflow begin itself?", job.MaxRunDepth)
 	}
-	t.spend(len(c.Input))
+	t.chargeStart(len(c.Input))
 	c.Step, c.Item = s.id, sc.itemNumber()
-	t.out.Runs = append(t.out.Runs, c)
+	t.transition.Runs = append(t.transition.Runs, c)
 	return nil
 }
 
 // startStep begins a step.
 func (t *evaluator) startStep(s *step) {
 	st := t.mutableStep(s)
-	*st = job.RunStep{ID: s.id, State: job.StepRunning, StartCount: st.StartCount + 1, ConsecutiveFailures: st.ConsecutiveFailures, StartedAt: t.clock, Loop: st.Loop}
+	*st = job.RunStep{ID: s.id, State: job.StepRunning, StartCount: st.StartCount + 1, ConsecutiveFailures: st.ConsecutiveFailures, StartedAt: t.now, Loop: st.Loop}
 	if s.timeout > 0 {
-		st.Until = t.clock.Add(s.timeout)
+		st.Until = t.now.Add(s.timeout)
 	}
 	if s.loop != nil {
 		t.startLoop(s, st)
 		if s.loop.agents != nil {
-			t.total.Spend(yieldSteps / 4) // Env.Agents has evaluated a selector for every agent
+			t.totalBudget.Spend(yieldSteps / 4) // Env.Agents has evaluated a selector for every agent
 		}
 		return
 	}
@@ -107,12 +107,12 @@ func (t *evaluator) startStep(s *step) {
 	if s.compensates != nil {
 		sc.output = t.outputOf(s.compensates, 0)
 	}
-	if wrong := s.handler.start(t, s, sc, st); wrong != nil {
-		t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: wrong.text})
+	if evalErr := s.handler.start(t, s, sc, st); evalErr != nil {
+		t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: evalErr.text})
 		return
 	}
-	if why := t.checkOutputSize(s, st.Output, 0); why != nil {
-		st.State, st.Output, st.Error = job.StepFailed, nil, why
+	if runErr := t.checkOutputSize(s, st.Output, 0); runErr != nil {
+		st.State, st.Output, st.Error = job.StepFailed, nil, runErr
 	}
 	if st.State.Ended() {
 		t.endStep(s, st, st.State, st.Error)
@@ -120,56 +120,56 @@ func (t *evaluator) startStep(s *step) {
 }
 
 // endStep has a step end.
-func (t *evaluator) endStep(s *step, st *job.RunStep, state job.RunStepState, why *job.RunError) {
-	st.State, st.Error, st.Stopping = state, truncateErrorTo(why, maxText), 0
-	st.EndedAt, st.Until = t.clock, 0
-	t.head.EndedSteps++
-	st.EndOrder = t.head.EndedSteps
+func (t *evaluator) endStep(s *step, st *job.RunStep, state job.RunStepState, runErr *job.RunError) {
+	st.State, st.Error, st.Stopping = state, truncateErrorTo(runErr, maxTextBytes), 0
+	st.EndedAt, st.Until = t.now, 0
+	t.status.EndedSteps++
+	st.EndOrder = t.status.EndedSteps
 	if state.Unsuccessful() {
 		t.propagateFailure(s, st)
 	}
 }
 
 // skipStep ends a step that is not done. why is the error for which it isn't, nil when that is in order.
-func (t *evaluator) skipStep(s *step, reason string, why *job.RunError) {
+func (t *evaluator) skipStep(s *step, reason string, runErr *job.RunError) {
 	st := t.mutableStep(s)
-	t.endStep(s, st, job.StepSkipped, why)
+	t.endStep(s, st, job.StepSkipped, runErr)
 	st.Reason = reason
 }
 
 // failStep has a step end that could not be done, or tries it again.
-func (t *evaluator) failStep(s *step, st *job.RunStep, state job.RunStepState, why *job.RunError) {
-	if why == nil {
-		why = &job.RunError{Kind: "run", Message: "it ended as " + state.String()}
+func (t *evaluator) failStep(s *step, st *job.RunStep, state job.RunStepState, runErr *job.RunError) {
+	if runErr == nil {
+		runErr = &job.RunError{Kind: "run", Message: "it ended as " + state.String()}
 	}
-	if why.Step == "" {
-		why = new(*why)
-		why.Step = s.id
+	if runErr.Step == "" {
+		runErr = new(*runErr)
+		runErr.Step = s.id
 	}
 	if st.Stopping != 0 {
 		if st.Error != nil {
-			why = st.Error
+			runErr = st.Error
 		}
-		t.endStep(s, st, st.Stopping, why)
+		t.endStep(s, st, st.Stopping, runErr)
 		return
 	}
-	if st.ConsecutiveFailures++; st.ConsecutiveFailures < s.maxAttempts && (t.head.State == job.RunRunning || t.head.State == job.RunPaused || t.head.State == job.RunFinishing) {
-		st.State, st.Error = job.StepWaiting, why
-		st.Until = t.clock.Add(max(s.retry.Delay(st.ConsecutiveFailures), job.Millisecond))
-		st.Reason = "failed and is tried again: " + truncateText(why.Message)
+	if st.ConsecutiveFailures++; st.ConsecutiveFailures < s.maxAttempts && (t.status.State == job.RunRunning || t.status.State == job.RunPaused || t.status.State == job.RunFinishing) {
+		st.State, st.Error = job.StepWaiting, runErr
+		st.Until = t.now.Add(max(s.retry.Delay(st.ConsecutiveFailures), job.Millisecond))
+		st.Reason = "failed and is tried again: " + truncateText(runErr.Message)
 		return
 	}
-	t.endStep(s, st, state, why)
+	t.endStep(s, st, state, runErr)
 }
 
 // completeStep has a step end that was done, or repeats it.
 func (t *evaluator) completeStep(s *step, st *job.RunStep, output job.JSON) {
-	if why := t.checkOutputSize(s, output, len(output)); why != nil {
-		t.endStep(s, st, job.StepFailed, why)
+	if runErr := t.checkOutputSize(s, output, len(output)); runErr != nil {
+		t.endStep(s, st, job.StepFailed, runErr)
 		return
 	}
-	if wrong := t.checkOutput(s, output); wrong != "" {
-		t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "output", Message: wrong})
+	if failure := t.checkOutput(s, output); failure != "" {
+		t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "output", Message: failure})
 		return
 	}
 	st.Output, st.ConsecutiveFailures = output, 0
@@ -177,17 +177,17 @@ func (t *evaluator) completeStep(s *step, st *job.RunStep, output job.JSON) {
 		st.Reason = ""
 	}
 	if s.repeat != nil && st.Stopping == 0 {
-		yes, wrong := s.repeat.until.evalBool(&scope{runView: t.runView, output: output})
+		result, failure := s.repeat.until.evalBool(&scope{runView: t.runView, output: output})
 		switch {
-		case wrong != nil:
-			t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: wrong.text})
+		case failure != nil:
+			t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: failure.text})
 			return
-		case !yes && st.StartCount >= s.repeat.maxTimes:
+		case !result && st.StartCount >= s.repeat.maxTimes:
 			t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "repeat", Message: "it was done " + strconv.Itoa(st.StartCount) + " times, and " + s.repeat.until.shortText() + " never came true"})
 			return
-		case !yes && t.head.State != job.RunStopping:
+		case !result && t.status.State != job.RunStopping:
 			st.State, st.Reason = job.StepWaiting, "is repeated until "+s.repeat.until.shortText()
-			st.Until = t.clock.Add(s.repeat.delay)
+			st.Until = t.now.Add(s.repeat.delay)
 			return
 		}
 	}
@@ -198,16 +198,16 @@ func (t *evaluator) completeStep(s *step, st *job.RunStep, output job.JSON) {
 // by the given number of bytes. It returns nil if the output fits.
 func (v *runView) checkOutputSize(s *step, output job.JSON, growth int) *job.RunError {
 	switch {
-	case len(output) > job.MaxOutput:
+	case len(output) > job.MaxStepOutputBytes:
 		return OutputTooLargeError(s.id)
 	case output.Depth() > maxOutputDepth:
-		why := OutputTooLargeError(s.id)
-		why.Message = fmt.Sprintf("its output is nested %d levels deep; the limit is %d", output.Depth(), maxOutputDepth)
-		return why
+		runErr := OutputTooLargeError(s.id)
+		runErr.Message = fmt.Sprintf("its output is nested %d levels deep; the limit is %d", output.Depth(), maxOutputDepth)
+		return runErr
 	case len(output) > 1024 && v.size()+growth > job.MaxRunSize:
-		why := OutputTooLargeError(s.id)
-		why.Message = "with its output the run would have more than 4 MiB; keep such data elsewhere and hand on its address"
-		return why
+		runErr := OutputTooLargeError(s.id)
+		runErr.Message = "with its output the run would have more than 4 MiB; keep such data elsewhere and hand on its address"
+		return runErr
 	}
 	return nil
 }
@@ -221,11 +221,11 @@ func (t *evaluator) checkOutput(s *step, output job.JSON) string {
 	if inlineBudget(t.env) != nil {
 		check = s.outputSchema.schema.TryCheck
 	}
-	faults := check(orNull(output), t.total)
-	if len(faults) == 0 {
+	fieldErrs := check(orNull(output), t.totalBudget)
+	if len(fieldErrs) == 0 {
 		return ""
 	}
-	return "it returned something else than it has to: " + describePointer(faults[0].Pointer, "the output ") + faults[0].Detail
+	return "it returned something else than it has to: " + describePointer(fieldErrs[0].Pointer, "the output ") + fieldErrs[0].Detail
 }
 
 // size returns the bytes of the run that count toward job.MaxRunSize.
@@ -240,19 +240,19 @@ func (v *runView) size() (n int) {
 
 // propagateFailure finds out what a step that has ended badly keeps from beginning: groups around it, or the run.
 func (t *evaluator) propagateFailure(s *step, st *job.RunStep) {
-	for ; !s.continueOnError && s.compensates == nil; s = s.within {
-		if s.within == nil {
-			cause := &t.cause
+	for ; !s.continueOnError && s.compensates == nil; s = s.parentGroup {
+		if s.parentGroup == nil {
+			cause := &t.failedStep
 			if s.isFinally {
-				cause = &t.finallyCause
+				cause = &t.failedFinallyStep
 			}
 			if *cause == nil || st.EndOrder < (*cause).EndOrder {
 				*cause = st
 			}
 			return
 		}
-		t.closedGroups[s.within.index] = true
-		group := t.stepStates[s.within.index]
+		t.failedGroups[s.parentGroup.index] = true
+		group := t.stepStates[s.parentGroup.index]
 		if st.State == job.StepCancelled && group != nil && (group.Stopping == job.StepTimedOut || group.State == job.StepTimedOut) {
 			return // the cause is the group's timeout, which is reported when the group ends
 		}
@@ -260,7 +260,7 @@ func (t *evaluator) propagateFailure(s *step, st *job.RunStep) {
 }
 
 // stopStep asks a step to stop, with all within it. how is how it will have ended.
-func (t *evaluator) stopStep(s *step, st *job.RunStep, how job.RunStepState, why *job.RunError, reason string) {
+func (t *evaluator) stopStep(s *step, st *job.RunStep, finalState job.RunStepState, runErr *job.RunError, reason string) {
 	if st.Stopping != 0 {
 		return
 	}
@@ -268,7 +268,7 @@ func (t *evaluator) stopStep(s *step, st *job.RunStep, how job.RunStepState, why
 	stop := Cancellation{Step: s.id, Job: st.Job, Run: st.Run, Reason: reason}
 	switch {
 	case st.State == job.StepWaiting:
-		t.endStep(s, st, how, why)
+		t.endStep(s, st, finalState, runErr)
 		return
 	case len(s.branches) > 0:
 		for i := range s.branches {
@@ -280,28 +280,28 @@ func (t *evaluator) stopStep(s *step, st *job.RunStep, how job.RunStepState, why
 		}
 	case s.loop != nil:
 		if st.Loop != nil && st.Loop.Running > 0 {
-			t.out.Cancel = append(t.out.Cancel, Cancellation{Step: s.id, Reason: reason})
+			t.transition.Cancel = append(t.transition.Cancel, Cancellation{Step: s.id, Reason: reason})
 		}
 	case st.Job == 0 && st.Run == 0: // a call, or a request: nobody hears of its end
-		t.endStep(s, st, how, why)
+		t.endStep(s, st, finalState, runErr)
 		return
 	default:
-		t.out.Cancel = append(t.out.Cancel, stop)
+		t.transition.Cancel = append(t.transition.Cancel, stop)
 	}
-	st.Stopping, st.Error, st.Until = how, why, 0
+	st.Stopping, st.Error, st.Until = finalState, runErr, 0
 }
 
 // discardStarts leaves out what this very turn was to begin for a step that is asked to stop.
 func (t *evaluator) discardStarts(s *step, st *job.RunStep) {
 	var items []int64
-	gone := func(step string, item int64) bool {
+	discard := func(step string, item int64) bool {
 		if step == s.id && item > 0 {
 			items = append(items, item)
 		}
 		return step == s.id
 	}
-	t.out.Jobs = slices.DeleteFunc(t.out.Jobs, func(j StepJob) bool { return gone(j.Step, j.Item) })
-	t.out.Runs = slices.DeleteFunc(t.out.Runs, func(c ChildRun) bool { return gone(c.Step, c.Item) })
+	t.transition.Jobs = slices.DeleteFunc(t.transition.Jobs, func(j StepJob) bool { return discard(j.Step, j.Item) })
+	t.transition.Runs = slices.DeleteFunc(t.transition.Runs, func(c ChildRun) bool { return discard(c.Step, c.Item) })
 	for _, n := range items {
 		st.Loop.Running--
 		t.recordItem(s, st, job.RunItem{State: job.StepCancelled, Error: &job.RunError{Step: s.id, Item: n, Kind: "stopped", Message: "it was stopped before it began"}}, n)

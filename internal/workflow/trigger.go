@@ -51,11 +51,11 @@ func (e *Event) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) 
 	if e.cond == nil {
 		return true, nil
 	}
-	yes, wrong := e.cond.evalBool(&scope{runView: e.waitingRun, cause: event, triggerTotal: b})
-	if wrong != nil && (e.waitingRun == nil || wrong.overBudget) {
-		return false, &job.RunError{Kind: expressionErrorKind, Message: wrong.text}
+	result, evalErr := e.cond.evalBool(&scope{runView: e.waitingRun, triggerPayload: event, triggerBudget: b})
+	if evalErr != nil && (e.waitingRun == nil || evalErr.overBudget) {
+		return false, &job.RunError{Kind: expressionErrorKind, Message: evalErr.text}
 	}
-	return yes, nil
+	return result, nil
 }
 
 // Input returns what a run is begun with because of an event or the body of a request. It has yet to be checked
@@ -64,9 +64,9 @@ func (t *Trigger) Input(cause job.JSON, b *budget.Budget) (job.JSON, *job.RunErr
 	if t.input == nil {
 		return nil, nil
 	}
-	raw, wrong := t.input.render(&scope{cause: cause, triggerTotal: b})
-	if wrong != nil {
-		return nil, &job.RunError{Kind: expressionErrorKind, Message: "the input of the trigger " + t.Name + ": " + wrong.text}
+	raw, evalErr := t.input.render(&scope{triggerPayload: cause, triggerBudget: b})
+	if evalErr != nil {
+		return nil, &job.RunError{Kind: expressionErrorKind, Message: "the input of the trigger " + t.Name + ": " + evalErr.text}
 	}
 	return raw, nil
 }
@@ -76,7 +76,7 @@ func (p *parser) readTriggers(n *yaml.Node, path string) {
 		p.errorf(n, path, "triggers must be a list")
 		return
 	}
-	if len(n.Content) > maxTriggers && !p.o.Stored {
+	if len(n.Content) > maxTriggers && !p.options.AlreadyStored {
 		p.errorf(n, path, "the workflow has %d triggers, and the limit is %d; combine them by listing several event types in one trigger", len(n.Content), maxTriggers)
 		return
 	}
@@ -85,31 +85,31 @@ func (p *parser) readTriggers(n *yaml.Node, path string) {
 		at := path + "[" + strconv.Itoa(i) + "]"
 		t := Trigger{Name: "trigger_" + strconv.Itoa(i+1)}
 		cause := "event"
-		if lookup(x, "webhook") != nil {
+		if mappingValue(x, "webhook") != nil {
 			cause = "body"
 		}
 		p.forEachField(x, at, "a trigger", []string{"name", "event", "webhook", "input"}, func(name string, v *yaml.Node, path string) bool {
 			switch name {
 			case "name":
-				t.Name = p.text(v, path)
+				t.Name = p.readString(v, path)
 			case "event":
 				t.Event = p.readEvent(v, exprContext{}, path)
 				p.dropDeletions(t.Event, v, path)
 			case "webhook":
 				t.Webhook = p.readWebhook(v, path)
 			case "input":
-				t.input = p.readTemplate(v, exprContext{cause: cause}, path)
+				t.input = p.readTemplate(v, exprContext{triggerVariable: cause}, path)
 			}
 			return true
 		})
 		if (t.Event == nil) == (t.Webhook == nil) {
 			p.errorf(x, at, "a trigger needs event or webhook, and not both")
 		}
-		if wrong := job.ValidateName(t.Name); wrong != "" || names[t.Name] {
-			p.errorf(x, at, "the name of the trigger %s", joinWithOr(wrong, "is there twice"))
+		if problem := job.ValidateName(t.Name); problem != "" || names[t.Name] {
+			p.errorf(x, at, "the name of the trigger %s", firstNonEmpty(problem, "is there twice"))
 		}
 		names[t.Name] = true
-		p.top.Triggers = append(p.top.Triggers, t)
+		p.rootDef.Triggers = append(p.rootDef.Triggers, t)
 	}
 }
 
@@ -119,7 +119,7 @@ func (p *parser) readTriggers(n *yaml.Node, path string) {
 func (p *parser) dropDeletions(e *Event, n *yaml.Node, path string) {
 	e.Types = slices.DeleteFunc(e.Types, func(typ string) bool {
 		deletion := typ == job.JobDeleted.String() || typ == job.RunDeleted.String()
-		if deletion && !p.o.Stored {
+		if deletion && !p.options.AlreadyStored {
 			p.errorf(n, path, "%s cannot trigger a workflow, because retention deletes the triggered runs too; use an event such as %s or %s", typ, job.JobCompleted, job.RunEnded)
 		}
 		return deletion
@@ -128,7 +128,7 @@ func (p *parser) dropDeletions(e *Event, n *yaml.Node, path string) {
 
 // readEvent reads which events are meant, of a trigger or a step that waits.
 func (p *parser) readEvent(n *yaml.Node, at exprContext, path string) *Event {
-	at.cause = "event"
+	at.triggerVariable = "event"
 	e := new(Event)
 	p.forEachField(n, path, "event", []string{"type", "if"}, func(name string, v *yaml.Node, path string) bool {
 		if name == "if" {
@@ -140,10 +140,10 @@ func (p *parser) readEvent(n *yaml.Node, at exprContext, path string) *Event {
 			types = v.Content
 		}
 		for _, x := range types {
-			typ := p.text(x, path)
+			typ := p.readString(x, path)
 			if known := job.EventTypes(); !slices.Contains(known, typ) {
 				hint := textutil.DidYouMean(typ, known)
-				p.errorf(x, path, "there is no event %q%s", typ, joinWithOr(hint, "; there are "+strings.Join(known[:min(len(known), 8)], ", ")+" …"))
+				p.errorf(x, path, "there is no event %q%s", typ, firstNonEmpty(hint, "; there are "+strings.Join(known[:min(len(known), 8)], ", ")+" …"))
 			}
 			e.Types = append(e.Types, typ)
 		}
@@ -159,14 +159,14 @@ func (p *parser) readWebhook(n *yaml.Node, path string) *Webhook {
 	w := new(Webhook)
 	p.forEachField(n, path, "webhook", []string{"name", "secret"}, func(name string, v *yaml.Node, path string) bool {
 		if name == "name" {
-			w.Name = p.text(v, path)
+			w.Name = p.readString(v, path)
 		} else {
-			w.Secret = p.text(v, path)
+			w.Secret = p.readString(v, path)
 		}
 		return true
 	})
-	if wrong := job.ValidateName(w.Name); wrong != "" {
-		p.errorf(n, path, "the name of the webhook %s", wrong)
+	if problem := job.ValidateName(w.Name); problem != "" {
+		p.errorf(n, path, "the name of the webhook %s", problem)
 	}
 	return w
 }

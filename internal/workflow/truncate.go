@@ -7,10 +7,10 @@ import (
 )
 
 // Limits of a step's reason and of its error message, in bytes. Both can quote user input, and are
-// stored with the run. maxShortText applies once the run has reached job.MaxRunSize.
-const maxText, maxShortText = 4096, 256
+// stored with the run. maxShortTextBytes applies once the run has reached job.MaxRunSize.
+const maxTextBytes, maxShortTextBytes = 4096, 256
 
-func truncateText(text string) string { return truncateTo(text, maxText) }
+func truncateText(text string) string { return truncateTo(text, maxTextBytes) }
 
 // needsLongEscape reports whether JSON needs six bytes for r. A run full of such characters would be
 // six times its size limit in an API response.
@@ -35,7 +35,7 @@ func truncateTo(text string, limit int) string {
 }
 
 // TruncateError returns e, which may be nil, with its message shortened to the length that a run stores.
-func TruncateError(e *job.RunError) *job.RunError { return truncateErrorTo(e, maxText) }
+func TruncateError(e *job.RunError) *job.RunError { return truncateErrorTo(e, maxTextBytes) }
 
 // truncateErrorTo returns e, which may be nil, or a copy whose message has passed through truncateTo.
 func truncateErrorTo(e *job.RunError, limit int) *job.RunError {
@@ -54,13 +54,13 @@ func truncateErrorTo(e *job.RunError, limit int) *job.RunError {
 // truncateSteps applies the limits to the steps that the transition has changed.
 func (t *evaluator) truncateSteps() {
 	clip := func(limit int) {
-		for _, s := range t.changed {
+		for _, s := range t.changedSteps {
 			if st := t.stepStates[s.index]; st != nil {
 				st.Reason, st.Error = truncateTo(st.Reason, limit), truncateErrorTo(st.Error, limit)
 			}
 		}
 	}
-	if clip(maxText); t.size() > job.MaxRunSize {
-		clip(maxShortText)
+	if clip(maxTextBytes); t.size() > job.MaxRunSize {
+		clip(maxShortTextBytes)
 	}
 }

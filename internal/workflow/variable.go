@@ -17,7 +17,7 @@ const (
 	indexRoot
 	runRoot
 	outputRoot
-	causeRoot // event or body, in triggers
+	triggerPayloadRoot // event or body, in triggers
 )
 
 // variable is something that expressions name: input.version, steps.fetch.output, item.
@@ -35,8 +35,8 @@ type variable struct {
 type exprContext struct {
 	// step is the one whose expression it is, nil for one of the workflow as a whole.
 	step *step
-	// cause is "event" or "body" where there is one. In a trigger nothing else is known.
-	cause string
+	// triggerVariable is "event" or "body" where there is one. In a trigger nothing else is known.
+	triggerVariable string
 	// beforeStart means that the run has not begun: only its input is known.
 	beforeStart bool
 	// hasItem means that the step has an item of its own, output that its output is known: in repeat, and in
@@ -72,12 +72,12 @@ func fieldType(field string) *cel.Type {
 // resolveVariable returns the variable that the names at the beginning of an expression mean, and how many of them
 // are its own: steps.fetch.output.files has three. test is a field that has() asks for behind them, or "".
 // A text instead says what is wrong.
-func (p *parser) resolveVariable(at exprContext, names []string, test string) (v *variable, own int, wrong string) {
+func (p *parser) resolveVariable(at exprContext, names []string, test string) (v *variable, consumed int, problem string) {
 	switch {
-	case at.cause != "" && names[0] == at.cause:
-		return p.internVariable(at.cause, variable{root: causeRoot, typ: cel.DynType}), 1, ""
-	case at.cause != "" && at.step == nil:
-		return nil, 0, "only " + at.cause + " is known here" + textutil.DidYouMean(names[0], []string{at.cause})
+	case at.triggerVariable != "" && names[0] == at.triggerVariable:
+		return p.internVariable(at.triggerVariable, variable{root: triggerPayloadRoot, typ: cel.DynType}), 1, ""
+	case at.triggerVariable != "" && at.step == nil:
+		return nil, 0, "only " + at.triggerVariable + " is known here" + textutil.DidYouMean(names[0], []string{at.triggerVariable})
 	}
 	switch names[0] {
 	case "input":
@@ -88,8 +88,8 @@ func (p *parser) resolveVariable(at exprContext, names []string, test string) (v
 		return p.resolveRun(at, names)
 	case "item", "index":
 		loop, repeated := at.hasItem, false
-		for s := at.step; s != nil && !loop; s = s.scope.owner {
-			if o := s.scope.owner; o != nil {
+		for s := at.step; s != nil && !loop; s = s.definition.ownerStep {
+			if o := s.definition.ownerStep; o != nil {
 				loop, repeated = o.loop != nil, repeated || o.loop == nil
 			}
 		}
@@ -107,7 +107,7 @@ func (p *parser) resolveVariable(at exprContext, names []string, test string) (v
 		return p.internVariable("output", variable{root: outputRoot, typ: cel.DynType}), 1, ""
 	}
 	known := []string{"input", "steps", "run", "item", "index", "output"}
-	if s := p.steps[names[0]]; s != nil {
+	if s := p.stepsByID[names[0]]; s != nil {
 		return nil, 0, "there is no \"" + names[0] + "\"; what the step has given is steps." + names[0] + ".output"
 	}
 	if p.input.has(names[0]) {
@@ -130,7 +130,7 @@ func (p *parser) resolveInput(names []string, test string) (*variable, int, stri
 	if len(names) > 1 {
 		field = names[1]
 	}
-	if field != "" && p.input != nil && p.input.closed && !p.input.has(field) {
+	if field != "" && p.input != nil && p.input.rejectsUnknownFields && !p.input.has(field) {
 		if len(p.input.names) == 0 {
 			return nil, 0, "the workflow has no input; declare " + field + " under input"
 		}
@@ -151,17 +151,17 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 		return nil, 0, "name the step: steps.ID.output"
 	}
 	id := names[1]
-	s := p.steps[id]
+	s := p.stepsByID[id]
 	if s == nil {
-		known := make([]string, 0, len(p.all))
-		for _, x := range p.all {
+		known := make([]string, 0, len(p.allSteps))
+		for _, x := range p.allSteps {
 			known = append(known, x.id)
 		}
 		return nil, 0, "there is no step \"" + id + "\"" + textutil.DidYouMean(id, known)
 	}
 	p.spend(10)
-	if wrong := checkVisibility(at, s, p.budget); wrong != "" {
-		return nil, 0, wrong
+	if problem := checkVisibility(at, s, p.budget); problem != "" {
+		return nil, 0, problem
 	}
 	field := test
 	if len(names) > 2 {
@@ -172,7 +172,7 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 	case field == "":
 		return nil, 0, "name what of the step: steps." + id + ".output"
 	case field != "output" && field != "outputs" && field != "state" && field != "error" && field != "items":
-		return nil, 0, "a step has no \"" + field + "\"" + joinWithOr(textutil.DidYouMean(field, stepFields), "; it has "+strings.Join(stepFields, ", ")+"; what it has given is steps."+id+".output."+field)
+		return nil, 0, "a step has no \"" + field + "\"" + firstNonEmpty(textutil.DidYouMean(field, stepFields), "; it has "+strings.Join(stepFields, ", ")+"; what it has given is steps."+id+".output."+field)
 	case loop && field == "output":
 		return nil, 0, "the step is done for many items: steps." + id + ".outputs is the list of what they have given"
 	case !loop && (field == "outputs" || field == "items"):
@@ -188,8 +188,8 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 	if field == "outputs" {
 		v.typ = cel.ListType(v.typ)
 	} else if len(names) > 3 {
-		if s.outputSchema.closed && !s.outputSchema.has(names[3]) {
-			return nil, 0, "the step returns no \"" + names[3] + "\"" + joinWithOr(textutil.DidYouMean(names[3], s.outputSchema.names), "; it returns "+strings.Join(s.outputSchema.names, ", "))
+		if s.outputSchema.rejectsUnknownFields && !s.outputSchema.has(names[3]) {
+			return nil, 0, "the step returns no \"" + names[3] + "\"" + firstNonEmpty(textutil.DidYouMean(names[3], s.outputSchema.names), "; it returns "+strings.Join(s.outputSchema.names, ", "))
 		}
 		v.name, v.typ = names[3], s.outputSchema.typeOf(names[3])
 		return p.internVariable("steps."+id+".output."+v.name, v), 4, ""
@@ -206,14 +206,14 @@ func (p *parser) resolveRun(at exprContext, names []string) (*variable, int, str
 	case at.beforeStart:
 		return nil, 0, "the run has not begun here: only input is known"
 	case field != "id" && field != "workflow" && field != "version" && field != "state" && field != "error" && field != "started_at":
-		return nil, 0, "a run has no \"" + field + "\"" + joinWithOr(textutil.DidYouMean(field, runFields), "; it has "+strings.Join(runFields, ", "))
+		return nil, 0, "a run has no \"" + field + "\"" + firstNonEmpty(textutil.DidYouMean(field, runFields), "; it has "+strings.Join(runFields, ", "))
 	case !at.afterAllSteps && (at.step == nil || !at.step.inFinally()) && (field == "state" || field == "error"):
 		return nil, 0, "run." + field + " is only known in finally: before, the run is running"
 	}
 	return p.internVariable("run."+field, variable{root: runRoot, name: field, typ: fieldType(field)}), 2, ""
 }
 
-func joinWithOr(a, b string) string {
+func firstNonEmpty(a, b string) string {
 	if a != "" {
 		return a
 	}

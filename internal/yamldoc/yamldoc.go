@@ -54,7 +54,7 @@ func Read(text []byte, limits Limits) ([]*yaml.Node, error) {
 		return nil, fmt.Errorf("it has more than %d numbers with an exponent of three digits; pass such data as input", maxLargeExponents)
 	}
 	var docs []*yaml.Node
-	m := meter{limits: limits}
+	m := expansionCounter{limits: limits}
 	for d := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		doc := new(yaml.Node)
 		if err := d.Decode(doc); errors.Is(err, io.EOF) {
@@ -120,13 +120,13 @@ func maxIndentation(text []byte) int {
 	return longest
 }
 
-// meter measures documents with their aliases expanded.
-type meter struct {
+// expansionCounter measures documents with their aliases expanded.
+type expansionCounter struct {
 	limits        Limits
 	values, bytes int
 }
 
-func (m *meter) count(n *yaml.Node, depth int) error {
+func (m *expansionCounter) count(n *yaml.Node, depth int) error {
 	line := n.Line
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// aliases returns a document in which each level repeats the previous one ten times.
-func aliases(leaf string, levels int) string {
+// nestedAliasDocument returns a document in which each level repeats the previous one ten times.
+func nestedAliasDocument(leaf string, levels int) string {
 	text := "a0: &a0 " + leaf + "\n"
 	for i := range levels {
 		text += fmt.Sprintf("a%d: &a%[1]d [%s]\n", i+1, strings.Repeat(fmt.Sprintf("*a%d,", i), 10))
@@ -17,10 +17,10 @@ func aliases(leaf string, levels int) string {
 
 func TestReadEnforcesLimits(t *testing.T) {
 	for name, tt := range map[string]struct{ text, want string }{
-		"small aliases":      {aliases("x", 3), ""},
-		"many values":        {aliases("x", 9), "more than 200000 values"},
-		"large scalar":       {aliases(strings.Repeat("x", 20_000), 5), "more than 4 MiB"},
-		"across documents":   {strings.Repeat("---\n"+aliases("x", 4), 20), "more than 200000 values"},
+		"small aliases":      {nestedAliasDocument("x", 3), ""},
+		"many values":        {nestedAliasDocument("x", 9), "more than 200000 values"},
+		"large scalar":       {nestedAliasDocument(strings.Repeat("x", 20_000), 5), "more than 4 MiB"},
+		"across documents":   {strings.Repeat("---\n"+nestedAliasDocument("x", 4), 20), "more than 200000 values"},
 		"alias cycle":        {"a: &a [*a]", "nested more than 100 deep"},
 		"deep nesting":       {strings.Repeat("[", 200) + strings.Repeat("]", 200), "nested more than 100 deep"},
 		"dense flow mapping": {"{" + strings.Repeat("a,", 250_000) + "}", "too many values or separators"},

@@ -36,10 +36,10 @@ type caches struct {
 }
 
 // New returns an Admitter for the given job types, with 96 MiB of caches.
-func New(types Types) *Admitter { return NewSized(types, 96<<20) }
+func New(types Types) *Admitter { return NewWithCacheSize(types, 96<<20) }
 
-// NewSized is like New and limits the estimated total size of the caches to cacheBytes.
-func NewSized(types Types, cacheBytes int) *Admitter {
+// NewWithCacheSize is like New and limits the estimated total size of the caches to cacheBytes.
+func NewWithCacheSize(types Types, cacheBytes int) *Admitter {
 	return &Admitter{types: types, caches: &caches{
 		schemas:     schemaCache{memory.NewCache[job.Key, compiledSchema](cacheBytes / 3 * 2)},
 		expressions: expression.KeyCache{MaxBytes: cacheBytes / 6},
@@ -51,7 +51,7 @@ func NewSized(types Types, cacheBytes int) *Admitter {
 func (a *Admitter) Prune() {
 	a.schemas.compiled.Prune(func(key job.Key) bool {
 		row, x := a.types.Type(key), a.schemas.compiled.Peek(key)
-		return row == nil || x != nil && !sameBacking(x.text, row.Schema)
+		return row == nil || x != nil && !sameBackingArray(x.text, row.Schema)
 	})
 }
 
@@ -64,8 +64,8 @@ func (a *Admitter) WithBudget(b *budget.Budget) *Admitter {
 	return &Admitter{types: a.types, caches: a.caches, budget: b}
 }
 
-// Selector returns the compiled selector of an admitted job.
-func (a *Admitter) Selector(text string) (*selector.Selector, error) {
+// CompileSelector returns the compiled selector of an admitted job.
+func (a *Admitter) CompileSelector(text string) (*selector.Selector, error) {
 	return a.selectors.ParseWithin(text, a.budget)
 }
 
@@ -95,26 +95,26 @@ func (r *Rejection) Error() string {
 	return text
 }
 
-func reject(code string, fields []job.FieldError) *Rejection {
+func newRejection(code string, fields []job.FieldError) *Rejection {
 	if len(fields) == 0 {
 		return nil
 	}
 	return &Rejection{Code: code, Fields: fields}
 }
 
-// Job admits the job that t describes and returns the command that submits it. It does not modify
+// AdmitJob admits the job that t describes and returns the command that submits it. It does not modify
 // t. The job's delay and deadline are checked against now.
 //
 // If the job is rejected only because of the current time or schema, Job returns the command as
 // well as the rejection. The request may be a repetition of one that was accepted earlier, and the
 // caller may propose the command to look up that result.
-func (a *Admitter) Job(namespace string, t *job.Template, now job.Time) (*command.Submit, *Rejection) {
+func (a *Admitter) AdmitJob(namespace string, t *job.Template, now job.Time) (*command.Submit, *Rejection) {
 	return a.admit(a.typeOf(namespace, t), t, now)
 }
 
-// SimpleJob is like Job, but never evaluates a schema, expression or selector, so the proposer may
+// AdmitSimpleJob is like Job, but never evaluates a schema, expression or selector, so the proposer may
 // call it. It returns nil if the job needs such an evaluation or would be rejected.
-func (a *Admitter) SimpleJob(namespace string, t *job.Template, now job.Time) *command.Submit {
+func (a *Admitter) AdmitSimpleJob(namespace string, t *job.Template, now job.Time) *command.Submit {
 	typ := a.typeOf(namespace, t)
 	spec, fairness := withDefaults(typ, t)
 	if len(typ.Schema) > 0 || spec.Requires != "" || hasKeyExpressions(&spec, fairness) {
@@ -127,39 +127,39 @@ func (a *Admitter) SimpleJob(namespace string, t *job.Template, now job.Time) *c
 	return c
 }
 
-// Template admits the job that t would create now. It stores the computed limit keys and the
+// AdmitTemplate admits the job that t would create now. It stores the computed limit keys and the
 // uniqueness digest in t, so that apply can create the job without evaluating anything. Slices and
 // pointers in t are replaced, not modified, so t may be a shallow copy of a stored template.
-func (a *Admitter) Template(namespace string, t *job.Template, now job.Time) *Rejection {
+func (a *Admitter) AdmitTemplate(namespace string, t *job.Template, now job.Time) *Rejection {
 	typ := a.typeOf(namespace, t)
 	c, rejection := a.admit(typ, t, now)
 	if rejection != nil {
 		return rejection
 	}
-	storeKeys(t, typ, &c.Spec)
+	copyKeysToTemplate(t, typ, &c.Spec)
 	t.Unique = c.Spec.Unique
 	return nil
 }
 
-// Payload admits a payload on its own, as in a call. At most one of payload and raw may be set.
-func (a *Admitter) Payload(namespace, jobType string, payload job.JSON, raw []byte) *Rejection {
-	_, rejection := a.Job(namespace, &job.Template{Spec: job.Spec{Type: jobType, Payload: payload, PayloadBytes: raw}}, 0)
+// AdmitPayload admits a payload on its own, as in a call. At most one of payload and raw may be set.
+func (a *Admitter) AdmitPayload(namespace, jobType string, payload job.JSON, raw []byte) *Rejection {
+	_, rejection := a.AdmitJob(namespace, &job.Template{Spec: job.Spec{Type: jobType, Payload: payload, PayloadBytes: raw}}, 0)
 	return rejection
 }
 
 // CheckDefaults validates the expressions and the selector in a job type's defaults, which may be
 // nil. Pointers are relative to the defaults.
-func (a *Admitter) CheckDefaults(d *job.Defaults) (faults []job.FieldError) {
+func (a *Admitter) CheckDefaults(d *job.Defaults) (fieldErrs []job.FieldError) {
 	if d == nil {
 		return nil
 	}
 	s := job.Spec{Concurrency: d.Concurrency, Rate: d.Rate}
 	for _, x := range keyExpressions(&s, &d.FairnessKeyFrom) {
 		if f := a.expressions.Check(*x.text); f != nil {
-			faults = append(faults, job.FieldError{Pointer: x.pointer, Detail: f.Detail, Position: f.Position})
+			fieldErrs = append(fieldErrs, job.FieldError{Pointer: x.pointer, Detail: f.Detail, Position: f.Position})
 		}
 	}
-	return append(faults, a.checkRequires(d.Requires)...)
+	return append(fieldErrs, a.checkRequires(d.Requires)...)
 }
 
 // undefinedType stands in for a job type without a definition: no schema and no defaults.
@@ -177,9 +177,9 @@ func (a *Admitter) typeOf(namespace string, t *job.Template) *job.Type {
 func withDefaults(typ *job.Type, t *job.Template) (spec job.Spec, fairness string) {
 	spec = model.TemplateSpec(t, nil)
 	model.NormalizeSpec(&spec)
-	model.ApplyDefaults(typ.Defaults, &spec, t.Omitted)
+	model.ApplyDefaults(typ.Defaults, &spec, t.OmittedFields)
 	switch {
-	case t.Omitted&job.FieldFairness == 0:
+	case t.OmittedFields&job.FieldFairness == 0:
 		fairness = t.FairnessKeyFrom
 	case typ.Defaults != nil:
 		fairness = typ.Defaults.FairnessKeyFrom
@@ -200,36 +200,36 @@ func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command
 	// The leader's clock determines the real times; now is an estimate of it.
 	spec := c.Spec
 	model.ResolveDelays(&spec, now, t.Delay, t.ExpiresIn)
-	faults := append(model.ValidateSpec(&spec), computed...)
+	fieldErrs := append(model.ValidateSpec(&spec), computed...)
 	if spec.ExpiresAt != 0 && spec.ExpiresAt <= now {
-		faults = append(faults, job.FieldError{Pointer: "/start_by", Detail: "is in the past"})
+		fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/start_by", Detail: "is in the past"})
 	}
 	var mismatches []job.FieldError
-	if len(faults) == 0 {
+	if len(fieldErrs) == 0 {
 		mismatches = a.checkPayload(typ, &c.Spec)
 	}
 	if a.budget.Err() != nil {
 		return nil, budgetRejection()
 	}
-	if len(faults) == 0 {
-		return c, reject(CodeInvalidPayload, mismatches)
+	if len(fieldErrs) == 0 {
+		return c, newRejection(CodeInvalidPayload, mismatches)
 	}
 	spec.RunAt, spec.ExpiresAt = 0, 0
 	if len(model.ValidateSpec(&spec))+len(computed) > 0 {
 		c = nil
 	}
-	return c, reject(CodeInvalidValue, faults)
+	return c, newRejection(CodeInvalidValue, fieldErrs)
 }
 
 func budgetRejection() *Rejection {
-	return reject(CodeInvalidValue, []job.FieldError{{Pointer: "/payload", Detail: "was not validated, because the request exceeds its work limit; use a smaller payload, a simpler schema or fewer jobs"}})
+	return newRejection(CodeInvalidValue, []job.FieldError{{Pointer: "/payload", Detail: "was not validated, because the request exceeds its work limit; use a smaller payload, a simpler schema or fewer jobs"}})
 }
 
 func (a *Admitter) checkRequires(text string) []job.FieldError {
 	if text == "" {
 		return nil
 	}
-	if _, err := a.Selector(text); err != nil {
+	if _, err := a.CompileSelector(text); err != nil {
 		return []job.FieldError{{Pointer: "/requires", Detail: err.Error()}}
 	}
 	return nil

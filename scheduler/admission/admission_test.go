@@ -10,27 +10,29 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// singleType defines every job type in the same way.
-type singleType job.TypeSpec
+// fixedTypeStore defines every job type in the same way.
+type fixedTypeStore job.TypeSpec
 
-func (s singleType) Type(job.Key) *job.Type { return &job.Type{Name: "t", TypeSpec: job.TypeSpec(s)} }
+func (s fixedTypeStore) Type(job.Key) *job.Type {
+	return &job.Type{Name: "t", TypeSpec: job.TypeSpec(s)}
+}
 
 func TestSimpleJobEvaluatesNothing(t *testing.T) {
 	for name, tt := range map[string]struct {
-		typ  singleType
+		typ  fixedTypeStore
 		want bool
 	}{
-		"plain defaults": {singleType{Defaults: &job.Defaults{Queue: "q"}}, true},
-		"schema":         {singleType{Schema: job.JSON(`{}`)}, false},
-		"selector":       {singleType{Defaults: &job.Defaults{Requires: "a=b"}}, false},
-		"limit key":      {singleType{Defaults: &job.Defaults{Concurrency: []job.Concurrency{{KeyFrom: "queue", Limit: 1}}}}, false},
-		"fairness key":   {singleType{Defaults: &job.Defaults{FairnessKeyFrom: "queue"}}, false},
+		"plain defaults": {fixedTypeStore{Defaults: &job.Defaults{Queue: "q"}}, true},
+		"schema":         {fixedTypeStore{Schema: job.JSON(`{}`)}, false},
+		"selector":       {fixedTypeStore{Defaults: &job.Defaults{Requires: "a=b"}}, false},
+		"limit key":      {fixedTypeStore{Defaults: &job.Defaults{Concurrency: []job.Concurrency{{KeyFrom: "queue", Limit: 1}}}}, false},
+		"fairness key":   {fixedTypeStore{Defaults: &job.Defaults{FairnessKeyFrom: "queue"}}, false},
 	} {
-		a, template := New(tt.typ), &job.Template{Spec: job.Spec{Type: "t"}, Omitted: ^job.FieldSet(0)}
-		if _, rejection := a.Job("", template, 1); rejection != nil {
+		a, template := New(tt.typ), &job.Template{Spec: job.Spec{Type: "t"}, OmittedFields: ^job.FieldSet(0)}
+		if _, rejection := a.AdmitJob("", template, 1); rejection != nil {
 			t.Errorf("%s: %v", name, rejection)
 		}
-		if got := a.SimpleJob("", template, 1) != nil; got != tt.want {
+		if got := a.AdmitSimpleJob("", template, 1) != nil; got != tt.want {
 			t.Errorf("%s: admitted is %t, want %t", name, got, tt.want)
 		}
 	}
@@ -38,25 +40,25 @@ func TestSimpleJobEvaluatesNothing(t *testing.T) {
 
 // A job from a template must conflict with the same job submitted directly.
 func TestTemplateDigestIncludesDefaults(t *testing.T) {
-	a := New(singleType{Defaults: &job.Defaults{Queue: "mail"}})
+	a := New(fixedTypeStore{Defaults: &job.Defaults{Queue: "mail"}})
 	spec := job.Spec{Type: "t", Unique: &job.Unique{By: []string{"queue"}}}
-	template := &job.Template{Spec: spec, Omitted: job.FieldQueue}
-	if rejection := a.Template("", template, 1); rejection != nil {
+	template := &job.Template{Spec: spec, OmittedFields: job.FieldQueue}
+	if rejection := a.AdmitTemplate("", template, 1); rejection != nil {
 		t.Fatal(rejection)
 	}
 	spec.Queue = "mail"
-	c, rejection := a.Job("", &job.Template{Spec: spec}, 1)
+	c, rejection := a.AdmitJob("", &job.Template{Spec: spec}, 1)
 	if rejection != nil || c.Spec.Unique.Digest != template.Unique.Digest {
 		t.Errorf("digests %q and %q, %v", c.Spec.Unique.Digest, template.Unique.Digest, rejection)
 	}
 }
 
 func TestEditOfCollectedJob(t *testing.T) {
-	a := New(singleType{Schema: job.JSON(`{"type":"integer"}`)})
+	a := New(fixedTypeStore{Schema: job.JSON(`{"type":"integer"}`)})
 	j := &job.Job{Spec: &job.Spec{Type: "t", Collect: &job.Collect{}}}
 	for payload, want := range map[string]string{`[1, 2]`: "", `[1, "x"]`: "/payload/1", `1`: "/payload"} {
 		got := ""
-		if rejection := a.Edit(&job.Change{Payload: job.JSON(payload)}).Admit(j); rejection != nil {
+		if rejection := a.NewEdit(&job.Change{Payload: job.JSON(payload)}).Admit(j); rejection != nil {
 			got = rejection.Fields[0].Pointer
 		}
 		if got != want {
@@ -67,15 +69,15 @@ func TestEditOfCollectedJob(t *testing.T) {
 
 // Stored data is not validated again: only the new values of an edit are.
 func TestEditIgnoresStoredValues(t *testing.T) {
-	a := New(singleType{Schema: job.JSON(`false`)})
+	a := New(fixedTypeStore{Schema: job.JSON(`false`)})
 	j := &job.Job{Spec: &job.Spec{Type: "t", Tags: []string{" b"}}}
-	if rejection := a.Edit(&job.Change{Queue: "q"}).Admit(j); rejection != nil {
+	if rejection := a.NewEdit(&job.Change{Queue: "q"}).Admit(j); rejection != nil {
 		t.Error(rejection)
 	}
 }
 
 func TestUnreadableSchemaRejects(t *testing.T) {
-	if New(singleType{Schema: job.JSON(`{"type":5}`)}).Payload("", "t", job.JSON(`1`), nil) == nil {
+	if New(fixedTypeStore{Schema: job.JSON(`{"type":5}`)}).AdmitPayload("", "t", job.JSON(`1`), nil) == nil {
 		t.Error("a payload was admitted without being validated")
 	}
 }
@@ -86,7 +88,7 @@ func TestJobsShareABudget(t *testing.T) {
 	}
 	list := job.JSON("[" + strings.Repeat("1,", 100) + "1]")
 	for name, tt := range map[string]struct {
-		typ  singleType
+		typ  fixedTypeStore
 		spec func(i string) job.Spec
 	}{
 		"compiling selectors": {spec: func(i string) job.Spec { return job.Spec{Requires: `(id == "` + i + `")`} }},
@@ -96,7 +98,7 @@ func TestJobsShareABudget(t *testing.T) {
 			s.Payload = list
 			return s
 		}},
-		"checking payloads": {singleType{Schema: job.JSON(`{"items":{"type":"integer"}}`)}, func(string) job.Spec { return job.Spec{Payload: list} }},
+		"checking payloads": {fixedTypeStore{Schema: job.JSON(`{"items":{"type":"integer"}}`)}, func(string) job.Spec { return job.Spec{Payload: list} }},
 	} {
 		a := New(tt.typ)
 		limited := a.WithBudget(budget.WithLimit(20_000))
@@ -106,14 +108,14 @@ func TestJobsShareABudget(t *testing.T) {
 		for ; admitted < 1000; admitted++ {
 			template.Spec = tt.spec(strconv.Itoa(admitted))
 			template.Type = "t"
-			if _, rejection = limited.Job("", &template, 1); rejection != nil {
+			if _, rejection = limited.AdmitJob("", &template, 1); rejection != nil {
 				break
 			}
 		}
 		if admitted == 0 || rejection == nil || !strings.Contains(rejection.Error(), "work limit") {
 			t.Errorf("%s: %d jobs were admitted, then: %v", name, admitted, rejection)
 		}
-		if _, rejection := a.Job("", &template, 1); rejection != nil {
+		if _, rejection := a.AdmitJob("", &template, 1); rejection != nil {
 			t.Errorf("%s: the exhausted budget affects another request: %v", name, rejection)
 		}
 	}
@@ -121,7 +123,7 @@ func TestJobsShareABudget(t *testing.T) {
 
 // The largest batch of ordinary jobs, each with a selector of its own, must fit into a request.
 func TestOrdinaryBatchFitsTheRequestBudget(t *testing.T) {
-	a := New(singleType{Schema: job.JSON(`{"type":"object","required":["tenant"],"properties":{"tenant":{"type":"string"},
+	a := New(fixedTypeStore{Schema: job.JSON(`{"type":"object","required":["tenant"],"properties":{"tenant":{"type":"string"},
 		"lines":{"items":{"type":"object","properties":{"sku":{"type":"string","pattern":"^[a-z0-9-]+$"},"count":{"type":"integer"},"note":{"type":"string"}}}}}}`)})
 	line := `{"sku":"abc-123456","count":3,"note":"` + strings.Repeat("n", 30) + `"}`
 	payload := job.JSON(`{"tenant":"acme","lines":[` + strings.Repeat(line+",", 19) + line + `]}`)
@@ -132,11 +134,11 @@ func TestOrdinaryBatchFitsTheRequestBudget(t *testing.T) {
 			Type: "t", Payload: payload, Requires: `labels.host == "h` + strconv.Itoa(i) + `" && labels.env in ["dev", "test"]`,
 			Concurrency: []job.Concurrency{{KeyFrom: `"tenant:" + payload.tenant`, Limit: 1}},
 		}
-		if _, rejection := a.WithBudget(b).Job("", &job.Template{Spec: spec}, 1); rejection != nil {
+		if _, rejection := a.WithBudget(b).AdmitJob("", &job.Template{Spec: spec}, 1); rejection != nil {
 			t.Fatal(rejection)
 		}
 	}
-	if total := b.Used() / sample * job.MaxBatch; total > MaxRequestSteps {
+	if total := b.Used() / sample * job.MaxBatchJobs; total > MaxRequestSteps {
 		t.Errorf("a full batch takes %d steps; the limit is %d", total, MaxRequestSteps)
 	}
 }
@@ -157,20 +159,20 @@ func TestEditCannotChangeKeys(t *testing.T) {
 		"missing field":  {template: job.Template{Spec: job.Spec{Concurrency: byTenant}}, rejected: payload(`{}`), admitted: same},
 		"rate":           {template: job.Template{Spec: job.Spec{Rate: []job.Rate{{KeyFrom: "string(priority)"}}}}, rejected: job.Change{Priority: new(9)}, admitted: other},
 		"fairness":       {template: job.Template{FairnessKeyFrom: "payload.tenant"}, rejected: other, admitted: same},
-		"type default":   {template: job.Template{Omitted: job.FieldConcurrency}, defaults: &job.Defaults{Concurrency: byTenant}, rejected: other, admitted: same},
+		"type default":   {template: job.Template{OmittedFields: job.FieldConcurrency}, defaults: &job.Defaults{Concurrency: byTenant}, rejected: other, admitted: same},
 	} {
-		a, template := New(singleType{Defaults: tt.defaults}), &tt.template
+		a, template := New(fixedTypeStore{Defaults: tt.defaults}), &tt.template
 		template.Type, template.Payload = "t", job.JSON(`{"tenant":"a","n":1}`)
-		submit, rejection := a.Job("", template, 1)
-		if rejection != nil || a.Template("", template, 1) != nil {
+		submit, rejection := a.AdmitJob("", template, 1)
+		if rejection != nil || a.AdmitTemplate("", template, 1) != nil {
 			t.Fatalf("%s: %v", name, rejection)
 		}
 		for origin, spec := range map[string]job.Spec{"submission": submit.Spec, "template": model.InstantiateTemplate(template, 1, tt.defaults)} {
 			j := &job.Job{Spec: &spec}
-			if r := a.Edit(&tt.rejected).Admit(j); r == nil || r.Code != CodeKeyChanged {
+			if r := a.NewEdit(&tt.rejected).Admit(j); r == nil || r.Code != CodeKeyChanged {
 				t.Errorf("%s, from a %s: got %v, want %s", name, origin, r, CodeKeyChanged)
 			}
-			if r := a.Edit(&tt.admitted).Admit(j); r != nil {
+			if r := a.NewEdit(&tt.admitted).Admit(j); r != nil {
 				t.Errorf("%s, from a %s: %v", name, origin, r)
 			}
 		}
@@ -178,10 +180,10 @@ func TestEditCannotChangeKeys(t *testing.T) {
 }
 
 func TestKeysOfCollectedJobComeFromFirstPayload(t *testing.T) {
-	a := New(singleType{})
+	a := New(fixedTypeStore{})
 	j := &job.Job{Spec: &job.Spec{Type: "t", Payload: job.JSON(`["a","b"]`), Collect: &job.Collect{}, KeyExpressions: []string{"payload"}}}
 	for payload, want := range map[string]bool{`["a"]`: true, `["b"]`: false} {
-		if r := a.Edit(&job.Change{Payload: job.JSON(payload)}).Admit(j); (r == nil) != want {
+		if r := a.NewEdit(&job.Change{Payload: job.JSON(payload)}).Admit(j); (r == nil) != want {
 			t.Errorf("%s: got %v, want admitted %t", payload, r, want)
 		}
 	}

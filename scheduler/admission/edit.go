@@ -15,39 +15,39 @@ import (
 // evaluates each job type's schema once. An Edit is not safe for concurrent use, and should be
 // short-lived because it does not notice changes to a type.
 type Edit struct {
-	admitter *Admitter
-	change   *job.Change
-	results  map[editTarget]*Rejection
+	admitter   *Admitter
+	change     *job.Change
+	rejections map[editCacheKey]*Rejection
 }
 
-// editTarget is the part of a job that determines whether a change is admitted.
-type editTarget struct {
-	jobType   job.Key
-	collected bool
+// editCacheKey is the part of a job that determines whether a change is admitted.
+type editCacheKey struct {
+	jobType          job.Key
+	collectsPayloads bool
 }
 
-// Edit returns an Edit for the change c. All its validation shares MaxRequestSteps.
-func (a *Admitter) Edit(c *job.Change) *Edit {
-	return &Edit{admitter: a.WithBudget(budget.WithLimit(MaxRequestSteps)), change: c, results: make(map[editTarget]*Rejection)}
+// NewEdit returns an Edit for the change c. All its validation shares MaxRequestSteps.
+func (a *Admitter) NewEdit(c *job.Change) *Edit {
+	return &Edit{admitter: a.WithBudget(budget.WithLimit(MaxRequestSteps)), change: c, rejections: make(map[editCacheKey]*Rejection)}
 }
 
 // Admit returns nil if the change may be applied to j.
 func (e *Edit) Admit(j *job.Job) *Rejection {
-	target := editTarget{job.KeyOf(j.Namespace, j.Type), j.Collect != nil}
-	rejection, ok := e.results[target]
+	target := editCacheKey{job.KeyOf(j.Namespace, j.Type), j.Collect != nil}
+	rejection, ok := e.rejections[target]
 	if !ok {
 		rejection = e.admit(j)
-		e.results[target] = rejection
+		e.rejections[target] = rejection
 	}
 	if rejection != nil {
 		return rejection
 	}
-	return e.checkKeys(j.Spec)
+	return e.checkKeysUnchanged(j.Spec)
 }
 
-// checkKeys rejects a change after which the job would have a different uniqueness digest or
+// checkKeysUnchanged rejects a change after which the job would have a different uniqueness digest or
 // computed key. The job keeps the stored ones, so it would bypass its uniqueness or a limit.
-func (e *Edit) checkKeys(stored *job.Spec) *Rejection {
+func (e *Edit) checkKeysUnchanged(stored *job.Spec) *Rejection {
 	c := e.change
 	if !c.MayChangeKeys() || stored.Unique == nil && len(stored.KeyExpressions) == 0 {
 		return nil
@@ -62,8 +62,8 @@ func (e *Edit) checkKeys(stored *job.Spec) *Rejection {
 	if c.SetsPayload() {
 		after.Payload, after.PayloadBytes, pointer = c.Payload, c.PayloadBytes, "/payload"
 	}
-	changes := func(what string) *Rejection {
-		return reject(CodeKeyChanged, []job.FieldError{{Pointer: pointer, Detail: "cannot be set: the edit would change " + what + "; submit a new job instead"}})
+	changes := func(description string) *Rejection {
+		return newRejection(CodeKeyChanged, []job.FieldError{{Pointer: pointer, Detail: "cannot be set: the edit would change " + description + "; submit a new job instead"}})
 	}
 	if stored.Unique != nil {
 		old, _ := uniqueDigest(&before)
@@ -92,23 +92,23 @@ func (e *Edit) checkKeys(stored *job.Spec) *Rejection {
 
 func (e *Edit) admit(j *job.Job) *Rejection {
 	c := e.change
-	if faults := model.ValidateChange(c); len(faults) > 0 || !c.SetsPayload() {
-		return reject(CodeInvalidValue, faults)
+	if fieldErrs := model.ValidateChange(c); len(fieldErrs) > 0 || !c.SetsPayload() {
+		return newRejection(CodeInvalidValue, fieldErrs)
 	}
 	typ := e.admitter.types.Type(job.KeyOf(j.Namespace, j.Type))
 	if j.Collect == nil || typ == nil || len(typ.Schema) == 0 {
-		return e.admitter.Payload(j.Namespace, j.Type, c.Payload, c.PayloadBytes)
+		return e.admitter.AdmitPayload(j.Namespace, j.Type, c.Payload, c.PayloadBytes)
 	}
 	// The payload of a collecting job is an array of submitted payloads, and the schema describes one.
 	list := jsonscan.Trim(c.Payload)
 	if len(list) == 0 || list[0] != '[' {
-		return reject(CodeInvalidPayload, []job.FieldError{{Pointer: "/payload", Detail: "must be an array of payloads, because the job was submitted with collect"}})
+		return newRejection(CodeInvalidPayload, []job.FieldError{{Pointer: "/payload", Detail: "must be an array of payloads, because the job was submitted with collect"}})
 	}
 	for i, item := range jsonscan.Elements(list) {
-		if i == job.MaxCollect {
-			return reject(CodeInvalidPayload, []job.FieldError{{Pointer: "/payload", Detail: "has more than " + strconv.Itoa(job.MaxCollect) + " payloads, which is the limit for collect"}})
+		if i == job.MaxCollectedPayloads {
+			return newRejection(CodeInvalidPayload, []job.FieldError{{Pointer: "/payload", Detail: "has more than " + strconv.Itoa(job.MaxCollectedPayloads) + " payloads, which is the limit for collect"}})
 		}
-		if rejection := e.admitter.Payload(j.Namespace, j.Type, item, nil); rejection != nil {
+		if rejection := e.admitter.AdmitPayload(j.Namespace, j.Type, item, nil); rejection != nil {
 			for k := range rejection.Fields {
 				f := &rejection.Fields[k]
 				f.Pointer = "/payload/" + strconv.Itoa(i) + strings.TrimPrefix(f.Pointer, "/payload")

@@ -71,8 +71,8 @@ func carriesJobInput(t reflect.Type, seen map[reflect.Type]bool) bool {
 	return false
 }
 
-// jobCarriers returns the qualified names of the types through which job input enters the cluster.
-func jobCarriers() map[string]bool {
+// jobInputTypeNames returns the qualified names of the types through which job input enters the cluster.
+func jobInputTypeNames() map[string]bool {
 	// These commands take their input from a stored template or operation.
 	names := map[string]bool{"wire.Call": true, "command.Tick": true, "command.RunSchedule": true, "command.StepOperation": true}
 	for _, kind := range command.Kinds() {
@@ -119,9 +119,9 @@ func isEntryPoint(fn *ast.FuncDecl, carriers map[string]bool) (found bool) {
 	return found
 }
 
-// serverSources returns the Go files of all packages, at any depth, that could propose commands
+// serverSourceFiles returns the Go files of all packages, at any depth, that could propose commands
 // for users.
-func serverSources(t *testing.T) (files []string) {
+func serverSourceFiles(t *testing.T) (files []string) {
 	t.Helper()
 	const root = "../.."
 	// These hold clients, codecs and test suites.
@@ -144,9 +144,9 @@ func serverSources(t *testing.T) (files []string) {
 }
 
 func TestEntryPointsAreListed(t *testing.T) {
-	carriers := jobCarriers()
+	carriers := jobInputTypeNames()
 	found, tests := map[string]bool{}, map[string]bool{}
-	for _, name := range serverSources(t) {
+	for _, name := range serverSourceFiles(t) {
 		pkg := filepath.Base(filepath.Dir(name))
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
 		if err != nil {

@@ -55,13 +55,13 @@ func (a *Admitter) computeKeys(s *job.Spec, fairness string) []job.FieldError {
 	// They may be those of the type.
 	s.Concurrency, s.Rate = slices.Clone(s.Concurrency), slices.Clone(s.Rate)
 	list := keyExpressions(s, new(fairness)) // a copy, so that jobs without such keys allocate nothing
-	faults := a.evaluateKeys(s, list)
-	if len(faults) == 0 {
+	fieldErrs := a.evaluateKeys(s, list)
+	if len(fieldErrs) == 0 {
 		for _, x := range list {
 			s.KeyExpressions, *x.text = append(s.KeyExpressions, *x.text), ""
 		}
 	}
-	return faults
+	return fieldErrs
 }
 
 // keyVars returns the variables that key expressions see for s.
@@ -77,45 +77,45 @@ func keyVars(s *job.Spec) *expression.KeyVars {
 }
 
 // evaluateKeys sets the keys that expressions over s give.
-func (a *Admitter) evaluateKeys(s *job.Spec, list []keyExpression) (faults []job.FieldError) {
+func (a *Admitter) evaluateKeys(s *job.Spec, list []keyExpression) (fieldErrs []job.FieldError) {
 	defer budget.AcquireForValue(len(s.Payload))()
 	vars := keyVars(s)
 	for _, x := range list {
-		key, fault := a.expressions.Eval(*x.text, vars, a.budget)
-		if fault == nil {
-			if wrong := model.ValidateLimitKey(key); wrong != "" {
-				fault = &expression.FieldError{Detail: fmt.Sprintf("gives %q, which %s", textutil.Excerpt(key), wrong)}
+		key, fieldErr := a.expressions.Eval(*x.text, vars, a.budget)
+		if fieldErr == nil {
+			if problem := model.ValidateLimitKey(key); problem != "" {
+				fieldErr = &expression.FieldError{Detail: fmt.Sprintf("gives %q, which %s", textutil.Excerpt(key), problem)}
 			}
 		}
-		if fault != nil {
+		if fieldErr != nil {
 			// Who has submitted the job may not have written it: the type may say it.
-			detail := fmt.Sprintf("%s; it is %s, for jobs of the type %s", fault.Detail, textutil.Excerpt(*x.text), s.Type)
-			faults = append(faults, job.FieldError{Pointer: x.pointer, Detail: detail, Position: fault.Position})
+			detail := fmt.Sprintf("%s; it is %s, for jobs of the type %s", fieldErr.Detail, textutil.Excerpt(*x.text), s.Type)
+			fieldErrs = append(fieldErrs, job.FieldError{Pointer: x.pointer, Detail: detail, Position: fieldErr.Position})
 			continue
 		}
 		*x.key = key
 	}
-	return faults
+	return fieldErrs
 }
 
-// storeKeys copies the keys that were computed for an admitted job into its template, next to the
+// copyKeysToTemplate copies the keys that were computed for an admitted job into its template, next to the
 // expressions that produced them. Of the type's default limits, the template keeps only those with
 // an expression. See job.Template.
-func storeKeys(t *job.Template, typ *job.Type, admitted *job.Spec) {
+func copyKeysToTemplate(t *job.Template, typ *job.Type, admitted *job.Spec) {
 	spec, fairness := withDefaults(typ, t)
 	t.Concurrency, t.Rate = nil, nil
 	for i, c := range spec.Concurrency {
-		if c.Key = admitted.Concurrency[i].Key; c.KeyFrom != "" || t.Omitted&job.FieldConcurrency == 0 {
+		if c.Key = admitted.Concurrency[i].Key; c.KeyFrom != "" || t.OmittedFields&job.FieldConcurrency == 0 {
 			t.Concurrency = append(t.Concurrency, c)
 		}
 	}
 	for i, r := range spec.Rate {
-		if r.Key = admitted.Rate[i].Key; r.KeyFrom != "" || t.Omitted&job.FieldRate == 0 {
+		if r.Key = admitted.Rate[i].Key; r.KeyFrom != "" || t.OmittedFields&job.FieldRate == 0 {
 			t.Rate = append(t.Rate, r)
 		}
 	}
 	t.FairnessKeyFrom, t.FairnessKey = fairness, admitted.FairnessKey
-	if fairness == "" && t.Omitted&job.FieldFairness != 0 {
+	if fairness == "" && t.OmittedFields&job.FieldFairness != 0 {
 		t.FairnessKey = ""
 	}
 }

@@ -14,7 +14,7 @@ const maxPayloadErrors = 20
 
 // checkPayload validates a job's payload against the schema of its type. A missing payload is
 // validated as null.
-func (a *Admitter) checkPayload(typ *job.Type, s *job.Spec) (faults []job.FieldError) {
+func (a *Admitter) checkPayload(typ *job.Type, s *job.Spec) (fieldErrs []job.FieldError) {
 	if len(typ.Schema) == 0 {
 		return nil
 	}
@@ -30,17 +30,17 @@ func (a *Admitter) checkPayload(typ *job.Type, s *job.Spec) (faults []job.FieldE
 		payload = job.JSON("null")
 	}
 	for _, f := range compiled.CheckWithin(payload, a.budget) {
-		if faults = append(faults, job.FieldError{Pointer: "/payload" + f.Pointer, Detail: f.Detail}); len(faults) == maxPayloadErrors {
+		if fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/payload" + f.Pointer, Detail: f.Detail}); len(fieldErrs) == maxPayloadErrors {
 			break
 		}
 	}
-	return faults
+	return fieldErrs
 }
 
 // Estimates of the heap bytes of a compiled schema. A short regular expression can take far more
 // memory than its length suggests, so the work of compiling counts too.
 const (
-	schemaBytes        = 2 << 10
+	schemaBaseBytes    = 2 << 10
 	schemaBytesPerByte = 4
 	schemaBytesPerStep = 10
 )
@@ -59,9 +59,9 @@ type compiledSchema struct {
 // get returns the schema of a type that has one; nil for one that this version can't read,
 // which was recorded by another. Compilation is spent from b.
 func (c *schemaCache) get(row *job.Type, b *budget.Budget) *schema.Schema {
-	size := schemaBytes + schemaBytesPerByte*len(row.Schema)
+	size := schemaBaseBytes + schemaBytesPerByte*len(row.Schema)
 	x := c.compiled.Get(row.Key())
-	if x == nil || !sameBacking(x.text, row.Schema) {
+	if x == nil || !sameBackingArray(x.text, row.Schema) {
 		x = &compiledSchema{text: row.Schema}
 		c.compiled.Put(row.Key(), x, size)
 	}
@@ -76,6 +76,6 @@ func (c *schemaCache) get(row *job.Type, b *budget.Budget) *schema.Schema {
 	return x.schema
 }
 
-// sameBacking reports whether two rows share a text: versions of a row that was not given
+// sameBackingArray reports whether two rows share a text: versions of a row that was not given
 // another one do.
-func sameBacking(a, b job.JSON) bool { return len(a) == len(b) && len(a) > 0 && &a[0] == &b[0] }
+func sameBackingArray(a, b job.JSON) bool { return len(a) == len(b) && len(a) > 0 && &a[0] == &b[0] }

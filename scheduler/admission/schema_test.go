@@ -8,7 +8,7 @@ import (
 )
 
 func TestSchemaCacheCountsCompiledPatterns(t *testing.T) {
-	a := NewSized(deletedTypes{}, 3<<20)
+	a := NewWithCacheSize(emptyTypeStore{}, 3<<20)
 	c := &a.schemas
 	const n = 100
 	for i := range n {
@@ -32,6 +32,6 @@ func TestSchemaCacheCountsCompiledPatterns(t *testing.T) {
 	}
 }
 
-type deletedTypes struct{}
+type emptyTypeStore struct{}
 
-func (deletedTypes) Type(job.Key) *job.Type { return nil }
+func (emptyTypeStore) Type(job.Key) *job.Type { return nil }

@@ -18,29 +18,29 @@ import (
 
 // setUniqueDigest fills in what the state machine shall not have to compute of a submission, and
 // returns what is wrong with it that only who reads the payload can tell.
-func setUniqueDigest(s *job.Spec) (wrong []job.FieldError) {
+func setUniqueDigest(s *job.Spec) (fieldErrs []job.FieldError) {
 	if s.Unique != nil {
 		u := *s.Unique
-		u.Digest, wrong = uniqueDigest(s)
+		u.Digest, fieldErrs = uniqueDigest(s)
 		s.Unique = &u
 	}
 	if s.Collect != nil {
 		// The list of one payload is longer and deeper than that.
-		if n := len(s.Payload) + 2; n > job.MaxPayload {
-			wrong = append(wrong, job.FieldError{Pointer: "/payload", Detail: fmt.Sprintf("is %d bytes; the limit of one that is collected is %d", n-2, job.MaxPayload-2)})
+		if n := len(s.Payload) + 2; n > job.MaxPayloadBytes {
+			fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/payload", Detail: fmt.Sprintf("is %d bytes; the limit of one that is collected is %d", n-2, job.MaxPayloadBytes-2)})
 		}
-		if d := s.Payload.Depth() + 1; d > job.MaxDepth {
-			wrong = append(wrong, job.FieldError{Pointer: "/payload", Detail: fmt.Sprintf("is nested %d levels deep; the limit of one that is collected is %d", d-1, job.MaxDepth-1)})
+		if d := s.Payload.Depth() + 1; d > job.MaxJSONDepth {
+			fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/payload", Detail: fmt.Sprintf("is nested %d levels deep; the limit of one that is collected is %d", d-1, job.MaxJSONDepth-1)})
 		}
 	}
-	return wrong
+	return fieldErrs
 }
 
 // uniqueDigest returns what stands for the parts by which a job is unique: half of the
 // SHA-256 over their names and values, in the order of the names. JSON counts by its value,
 // not by its text, but for numbers. What it is computed from may not change: jobs that wait
 // have been compared by it.
-func uniqueDigest(s *job.Spec) (digest string, wrong []job.FieldError) {
+func uniqueDigest(s *job.Spec) (digest string, fieldErrs []job.FieldError) {
 	by := s.Unique.By
 	if len(by) == 0 {
 		by = []string{"payload"}
@@ -64,12 +64,12 @@ func uniqueDigest(s *job.Spec) (digest string, wrong []job.FieldError) {
 			if !ok {
 				// As nothing, or null, it would be the same in all jobs that lack it.
 				pointer := "/unique/by/" + strconv.Itoa(slices.Index(by, name))
-				wrong = append(wrong, job.FieldError{Pointer: pointer, Detail: "is " + strconv.Quote(textutil.Excerpt(name)) + ", and there is nothing in the payload"})
+				fieldErrs = append(fieldErrs, job.FieldError{Pointer: pointer, Detail: "is " + strconv.Quote(textutil.Excerpt(name)) + ", and there is nothing in the payload"})
 			}
 			hashPart(h, name, jsonscan.Canonical(value))
 		}
 	}
-	return base64.RawURLEncoding.EncodeToString(h.Sum(nil)[:16]), wrong
+	return base64.RawURLEncoding.EncodeToString(h.Sum(nil)[:16]), fieldErrs
 }
 
 // hashPart adds a named value to a hash, each with its length.

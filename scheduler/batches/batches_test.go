@@ -12,22 +12,22 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func submission(batch job.ID) *command.Submit {
+func submitCommand(batch job.ID) *command.Submit {
 	s := job.Spec{Type: "work", Priority: job.DefaultPriority, Batch: batch}
 	model.NormalizeSpec(&s)
 	return &command.Submit{Spec: s}
 }
 
-// fill makes a batch with n jobs.
-func fill(l *fsmtest.Log, n int, parent job.ID) command.Result {
+// createBatchWithJobs makes a batch with n jobs.
+func createBatchWithJobs(l *fsmtest.Log, n int, parent job.ID) command.Result {
 	c := &command.CreateBatch{Open: n == 0, Spec: job.BatchSpec{Parent: parent}}
 	for range n {
-		c.Jobs = append(c.Jobs, *submission(0))
+		c.Jobs = append(c.Jobs, *submitCommand(0))
 	}
 	return l.MustApply(c)[0]
 }
 
-func state(t *testing.T, l *fsmtest.Log, id job.ID) *job.Batch {
+func getBatch(t *testing.T, l *fsmtest.Log, id job.ID) *job.Batch {
 	t.Helper()
 	b, err := l.Machine.Batch(t.Context(), id)
 	if err != nil {
@@ -36,20 +36,20 @@ func state(t *testing.T, l *fsmtest.Log, id job.ID) *job.Batch {
 	return b
 }
 
-func lead(l *fsmtest.Log) (stop func()) {
+func startService(l *fsmtest.Log) (stop func()) {
 	return l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
 }
 
 func TestCancel(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
-		defer lead(l)()
+		defer startService(l)()
 		const n = 2*pageSize + 10
-		r := fill(l, n, 0)
-		other := fill(l, 1, 0)
+		r := createBatchWithJobs(l, n, 0)
+		other := createBatchWithJobs(l, 1, 0)
 		fence := job.Fence(l.MustApply(&command.Dispatch{Job: r.Jobs[5], Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})[0].Index)
 		l.MustApply(&command.CancelBatch{Batch: r.Job, Reason: "wrong file"})
 		synctest.Wait()
-		b := state(t, l, r.Job)
+		b := getBatch(t, l, r.Job)
 		if b.State != job.BatchCancelling || b.Jobs[job.Cancelled] != n-1 || b.Jobs[job.Dispatched] != 1 {
 			t.Fatalf("it is %s with %v", b.State, b.Jobs)
 		}
@@ -58,10 +58,10 @@ func TestCancel(t *testing.T) {
 			t.Errorf("the running job is %+v, %v", j, err)
 		}
 		l.MustApply(&command.Finish{Job: j.ID, Fence: fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled})
-		if b := state(t, l, r.Job); b.State != job.BatchCancelled {
+		if b := getBatch(t, l, r.Job); b.State != job.BatchCancelled {
 			t.Errorf("it is %s", b.State)
 		}
-		if b := state(t, l, other.Job); b.State != job.BatchRunning {
+		if b := getBatch(t, l, other.Job); b.State != job.BatchRunning {
 			t.Errorf("another one is %s", b.State)
 		}
 	})
@@ -70,16 +70,16 @@ func TestCancel(t *testing.T) {
 // TestCancel_nested: what is in a batch is cancelled with it, but for its callbacks.
 func TestCancel_nested(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
-		defer lead(l)()
-		outer := fill(l, 0, 0).Job
+		defer startService(l)()
+		outer := createBatchWithJobs(l, 0, 0).Job
 		clean := &job.Template{Spec: job.Spec{Type: "clean", Priority: job.DefaultPriority}}
 		model.NormalizeSpec(&clean.Spec)
-		c := &command.CreateBatch{Spec: job.BatchSpec{Parent: outer, OnComplete: clean}, Jobs: []command.Submit{*submission(0), *submission(0)}}
+		c := &command.CreateBatch{Spec: job.BatchSpec{Parent: outer, OnComplete: clean}, Jobs: []command.Submit{*submitCommand(0), *submitCommand(0)}}
 		inner := l.MustApply(c)[0].Job
 		l.MustApply(&command.CancelBatch{Batch: outer})
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		b := state(t, l, inner)
+		b := getBatch(t, l, inner)
 		if b.State != job.BatchCancelled {
 			t.Fatalf("the inner one is %s with %v", b.State, b.Jobs)
 		}
@@ -87,7 +87,7 @@ func TestCancel_nested(t *testing.T) {
 		if err != nil || j.State != job.Pending || j.Batch != outer {
 			t.Errorf("its callback is %+v, %v", j, err)
 		}
-		if b := state(t, l, outer); b.State != job.BatchCancelling {
+		if b := getBatch(t, l, outer); b.State != job.BatchCancelling {
 			t.Errorf("the outer one does not wait for the callback: it is %s", b.State)
 		}
 	})
@@ -96,18 +96,18 @@ func TestCancel_nested(t *testing.T) {
 // A job that is retried after the cancellation has passed it is cancelled by the next scan.
 func TestCancelFindsRetriedJobs(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
-		defer lead(l)()
-		r := fill(l, 2, 0)
+		defer startService(l)()
+		r := createBatchWithJobs(l, 2, 0)
 		l.MustApply(&command.Dispatch{Job: r.Jobs[0], Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
 		l.MustApply(&command.CancelBatch{Batch: r.Job})
 		synctest.Wait()
 		l.MustApply(&command.Retry{Job: r.Jobs[1]})
-		if b := state(t, l, r.Job); b.Jobs[job.Pending] != 1 {
+		if b := getBatch(t, l, r.Job); b.Jobs[job.Pending] != 1 {
 			t.Fatalf("counts after the retry: %v", b.Jobs)
 		}
 		time.Sleep(rescanInterval + time.Second)
 		synctest.Wait()
-		if b := state(t, l, r.Job); b.Jobs[job.Cancelled] != 1 {
+		if b := getBatch(t, l, r.Job); b.Jobs[job.Cancelled] != 1 {
 			t.Errorf("counts after the next scan: %v", b.Jobs)
 		}
 	})
@@ -116,7 +116,7 @@ func TestCancelFindsRetriedJobs(t *testing.T) {
 // TestCancelResumesLater: a leader that fails leaves the rest to itself, or to the next one.
 func TestCancelResumesLater(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
-		r := fill(l, pageSize+1, 0)
+		r := createBatchWithJobs(l, pageSize+1, 0)
 		l.MustApply(&command.CancelBatch{Batch: r.Job})
 		fails := errors.New("the disk is on fire")
 		l.SetRejectHook(func(items []command.Item) error {
@@ -125,26 +125,26 @@ func TestCancelResumesLater(t *testing.T) {
 			}
 			return nil
 		})
-		stop := lead(l)
+		stop := startService(l)
 		synctest.Wait()
-		if b := state(t, l, r.Job); b.Jobs[job.Cancelled] != pageSize {
+		if b := getBatch(t, l, r.Job); b.Jobs[job.Cancelled] != pageSize {
 			t.Errorf("counts %v", b.Jobs)
 		}
 		stop()
 		l.SetRejectHook(nil)
-		defer lead(l)()
+		defer startService(l)()
 		synctest.Wait()
-		if b := state(t, l, r.Job); b.State != job.BatchCancelled {
+		if b := getBatch(t, l, r.Job); b.State != job.BatchCancelled {
 			t.Errorf("it is %s with %v", b.State, b.Jobs)
 		}
 	})
 }
 
 // A service that returns an error restarts all services of the leader; Lead fails the test then.
-func TestCancelOutlastsTheFeed(t *testing.T) {
+func TestCancelSurvivesFeedTrim(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
-		first, second := fill(l, 1, 0), fill(l, 1, 0)
-		defer lead(l)()
+		first, second := createBatchWithJobs(l, 1, 0), createBatchWithJobs(l, 1, 0)
+		defer startService(l)()
 		synctest.Wait()
 		l.SetRejectHook(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.Cancel); ok {
@@ -157,7 +157,7 @@ func TestCancelOutlastsTheFeed(t *testing.T) {
 		l.MustApply(&command.TrimFeed{Through: l.MustApply(&command.CancelBatch{Batch: second.Job})[0].Index})
 		l.SetRejectHook(nil)
 		time.Sleep(2 * rescanInterval)
-		if b := state(t, l, second.Job); b.State != job.BatchCancelled {
+		if b := getBatch(t, l, second.Job); b.State != job.BatchCancelled {
 			t.Errorf("second batch is %s", b.State)
 		}
 	})

@@ -34,18 +34,18 @@ type Config struct {
 
 // Service cancels what has not ended of batches that were cancelled.
 type Service struct {
-	machine   *fsm.Machine
-	propose   leader.Propose
-	log       *slog.Logger
-	cancelled prometheus.Counter
+	machine       *fsm.Machine
+	propose       leader.Propose
+	log           *slog.Logger
+	cancelledJobs prometheus.Counter
 }
 
 // New returns a Service. It starts nothing.
 func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	return &Service{
-		machine: cfg.Machine, propose: leader.Retrying(cfg.Propose, log), log: log,
-		cancelled: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
+		machine: cfg.Machine, propose: leader.WithRetry(cfg.Propose, log), log: log,
+		cancelledJobs: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
 			Name: "orrery_batches_cancelled_jobs_total", Help: "Jobs that were cancelled, or asked to stop, because their batch was cancelled.",
 		}),
 	}
@@ -73,7 +73,7 @@ func (s *Service) followFeed(ctx context.Context, changes *feed.Subscription) er
 			return fmt.Errorf("feed: %w", err)
 		}
 		for i := range events {
-			s.tryCancel(ctx, events[i].Subject.ID)
+			s.cancelOrLog(ctx, events[i].Subject.ID)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (s *Service) rescanLoop(ctx context.Context, _ uint64) error {
 			s.log.ErrorContext(ctx, "batches that are being cancelled not read", obs.Err(err))
 		}
 		for _, id := range ids {
-			s.tryCancel(ctx, id)
+			s.cancelOrLog(ctx, id)
 		}
 		if !ctxutil.Sleep(ctx, rescanInterval) {
 			return nil
@@ -98,8 +98,8 @@ func (s *Service) rescanLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// tryCancel cancels a batch; what goes wrong is tried again later.
-func (s *Service) tryCancel(ctx context.Context, id job.ID) {
+// cancelOrLog cancels a batch; what goes wrong is tried again later.
+func (s *Service) cancelOrLog(ctx context.Context, id job.ID) {
 	if err := s.cancelBatch(ctx, id); err != nil && ctx.Err() == nil {
 		s.log.ErrorContext(ctx, "batch not cancelled", obs.BatchID(id), obs.Err(err))
 	}
@@ -138,7 +138,7 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 			}
 		}
 		n, e := s.proposeAll(ctx, items)
-		s.cancelled.Add(float64(n))
+		s.cancelledJobs.Add(float64(n))
 		if err = e; after == 0 {
 			break
 		}

@@ -30,11 +30,11 @@ func TestRetryingWaitsForDiskSpace(t *testing.T) {
 			return results, nil
 		}
 		log, cancel := slog.New(slog.DiscardHandler), command.Item{Command: &command.Cancel{}}
-		results, err := leader.RetryingExceptDisk(next, log)(t.Context(), cancel)
-		if err != nil || !leader.NoDiskSpace(results[0].Error()) {
+		results, err := leader.WithRetryExceptDiskFull(next, log)(t.Context(), cancel)
+		if err != nil || !leader.IsDiskFull(results[0].Error()) {
 			t.Fatalf("without waiting: %+v, %v", results, err)
 		}
-		results, err = leader.Retrying(next, log)(t.Context(), command.Item{Command: &command.Delete{}}, cancel)
+		results, err = leader.WithRetry(next, log)(t.Context(), command.Item{Command: &command.Delete{}}, cancel)
 		if err != nil || results[1].Err != nil || applied != 2 || calls > 70 {
 			t.Errorf("%+v, %v: %d items applied in %d calls", results, err, applied, calls)
 		}

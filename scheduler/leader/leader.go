@@ -63,7 +63,7 @@ func IsPermanent(err error) bool {
 	return kind == job.Invalid || kind == job.TooLarge
 }
 
-// Retrying returns a Propose that retries while the log is unavailable or overloaded. If the log
+// WithRetry returns a Propose that retries while the log is unavailable or overloaded. If the log
 // rejects a call permanently, it is split and proposed in parts, so that a bad item fails alone:
 // its error is in its Result. An error for the whole call means that the outcome is unknown or
 // that ctx has ended.
@@ -71,23 +71,23 @@ func IsPermanent(err error) bool {
 // Items that are rejected for lack of disk space are retried with backoff until there is space, so
 // they may be applied after later items of the same call. A large call is split first, so that its
 // small items do not wait for space that only the large ones need.
-func Retrying(propose Propose, log *slog.Logger) Propose {
-	return retrier{propose, log}.waitForDisk
+func WithRetry(propose Propose, log *slog.Logger) Propose {
+	return retrier{propose, log}.proposeWaitingForDisk
 }
 
-// RetryingExceptDisk is like Retrying, but reports a lack of disk space in the Result of each
-// affected item: see NoDiskSpace. It is for loops that also propose commands which free space.
-func RetryingExceptDisk(propose Propose, log *slog.Logger) Propose {
+// WithRetryExceptDiskFull is like Retrying, but reports a lack of disk space in the Result of each
+// affected item: see IsDiskFull. It is for loops that also propose commands which free space.
+func WithRetryExceptDiskFull(propose Propose, log *slog.Logger) Propose {
 	return retrier{propose, log}.propose
 }
 
-// NoDiskSpace reports whether err rejects a command until the cluster has more disk space.
-func NoDiskSpace(err error) bool { return errors.Is(err, command.ErrDiskFull) }
+// IsDiskFull reports whether err rejects a command until the cluster has more disk space.
+func IsDiskFull(err error) bool { return errors.Is(err, command.ErrDiskFull) }
 
 // maxDiskBackoff is the longest wait between two proposals of a command that needs disk space.
 const maxDiskBackoff = time.Second
 
-func (r retrier) waitForDisk(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+func (r retrier) proposeWaitingForDisk(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	results, err := r.propose(ctx, items...)
 	if err != nil {
 		return results, err
@@ -98,7 +98,7 @@ func (r retrier) waitForDisk(ctx context.Context, items ...command.Item) ([]comm
 			indexes  []int
 		)
 		for i := range results {
-			if NoDiskSpace(results[i].Error()) {
+			if IsDiskFull(results[i].Error()) {
 				rejected, indexes = append(rejected, items[i]), append(indexes, i)
 			}
 		}
@@ -129,8 +129,8 @@ func (r retrier) propose(ctx context.Context, items ...command.Item) ([]command.
 		if err == nil || ctx.Err() != nil {
 			return results, err
 		}
-		if rejection, ok := errors.AsType[*job.Error](err); ok && NoDiskSpace(rejection) {
-			if len(items) > 1 && exceedsSize(items, minDiskSplit) {
+		if rejection, ok := errors.AsType[*job.Error](err); ok && IsDiskFull(rejection) {
+			if len(items) > 1 && exceedsSize(items, minDiskFullSplitBytes) {
 				return r.bisect(ctx, items) // a part may fit
 			}
 			return slices.Repeat([]command.Result{{Err: rejection}}, len(items)), nil
@@ -152,8 +152,8 @@ func (r retrier) propose(ctx context.Context, items ...command.Item) ([]command.
 	}
 }
 
-// minDiskSplit is the size, in bytes, above which a call that is rejected for lack of disk space is split.
-const minDiskSplit = 64 << 10
+// minDiskFullSplitBytes is the size, in bytes, above which a call that is rejected for lack of disk space is split.
+const minDiskFullSplitBytes = 64 << 10
 
 // exceedsSize reports whether the encoded size of items exceeds limit.
 func exceedsSize(items []command.Item, limit int) bool {

@@ -67,7 +67,7 @@ func TestRun(t *testing.T) {
 }
 
 func TestRetrying(t *testing.T) {
-	answers := func(errs ...error) leader.Propose {
+	proposeReturning := func(errs ...error) leader.Propose {
 		return func(context.Context, ...command.Item) ([]command.Result, error) {
 			err := errs[0]
 			errs = slices.Delete(errs, 0, 1)
@@ -90,12 +90,12 @@ func TestRetrying(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				began := time.Now()
-				results, err := leader.Retrying(answers(tt.errs...), slog.New(slog.DiscardHandler))(t.Context(), command.Item{})
+				start := time.Now()
+				results, err := leader.WithRetry(proposeReturning(tt.errs...), slog.New(slog.DiscardHandler))(t.Context(), command.Item{})
 				if !errors.Is(err, tt.want) || err == nil && results[0].Index != 7 {
 					t.Errorf("got %v, %v", results, err)
 				}
-				if took := time.Since(began); took != tt.waiting {
+				if took := time.Since(start); took != tt.waiting {
 					t.Errorf("it took %s, want %s", took, tt.waiting)
 				}
 			})
@@ -106,7 +106,7 @@ func TestRetrying(t *testing.T) {
 func TestRetryingIsolatesARejectedItem(t *testing.T) {
 	tooLarge := job.Errorf(job.TooLarge, "command_too_large", "too large")
 	var recorded []string
-	propose := leader.Retrying(func(_ context.Context, items ...command.Item) ([]command.Result, error) {
+	propose := leader.WithRetry(func(_ context.Context, items ...command.Item) ([]command.Result, error) {
 		if slices.ContainsFunc(items, func(it command.Item) bool { return it.Actor == "bad" }) {
 			return nil, tooLarge
 		}

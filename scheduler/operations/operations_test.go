@@ -21,16 +21,16 @@ func runTest(t *testing.T, f func(t *testing.T, l *fsmtest.Log)) {
 	t.Helper()
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		t.Helper()
-		defer lead(l)()
+		defer startService(l)()
 		f(t, l)
 	})
 }
 
-func lead(l *fsmtest.Log) (stop func()) {
+func startService(l *fsmtest.Log) (stop func()) {
 	return l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
 }
 
-func submission(change func(*job.Spec)) *command.Submit {
+func submitCommand(change func(*job.Spec)) *command.Submit {
 	s := job.Spec{Type: "work", Priority: job.DefaultPriority, MaxAttempts: 1}
 	if change != nil {
 		change(&s)
@@ -39,12 +39,12 @@ func submission(change func(*job.Spec)) *command.Submit {
 	return &command.Submit{Spec: s}
 }
 
-// submit records n jobs.
-func submit(l *fsmtest.Log, n int, change func(*job.Spec)) (ids []job.ID) {
+// submitJobs records n jobs.
+func submitJobs(l *fsmtest.Log, n int, change func(*job.Spec)) (ids []job.ID) {
 	for len(ids) < n {
 		commands := make([]command.Command, min(1000, n-len(ids)))
 		for i := range commands {
-			commands[i] = submission(change)
+			commands[i] = submitCommand(change)
 		}
 		for _, r := range l.MustApply(commands...) {
 			ids = append(ids, r.Job)
@@ -53,9 +53,9 @@ func submit(l *fsmtest.Log, n int, change func(*job.Spec)) (ids []job.ID) {
 	return ids
 }
 
-// deadLetter makes n dead letters.
-func deadLetter(l *fsmtest.Log, n int) []job.ID {
-	ids := submit(l, n, nil)
+// createDeadLetters makes n dead letters.
+func createDeadLetters(l *fsmtest.Log, n int) []job.ID {
+	ids := submitJobs(l, n, nil)
 	for part := range slices.Chunk(ids, 1000) {
 		commands := make([]command.Command, len(part))
 		for i, id := range part {
@@ -70,17 +70,17 @@ func deadLetter(l *fsmtest.Log, n int) []job.ID {
 	return ids
 }
 
-// start begins an operation on all jobs that a filter selects.
-func start(t *testing.T, l *fsmtest.Log, c command.StartOperation, f model.Filter) job.ID {
+// startOperation begins an operation on all jobs that a filter selects.
+func startOperation(t *testing.T, l *fsmtest.Log, c command.StartOperation, f model.Filter) job.ID {
 	t.Helper()
-	if err := model.RestrictFilter(c.Action, &f); err != nil {
+	if err := model.RestrictFilterStates(c.Action, &f); err != nil {
 		t.Fatal(err)
 	}
 	c.Filter = f.String()
 	return l.MustApply(&c)[0].Job
 }
 
-func get(t *testing.T, l *fsmtest.Log, id job.ID) *job.Operation {
+func getOperation(t *testing.T, l *fsmtest.Log, id job.ID) *job.Operation {
 	t.Helper()
 	o, err := l.Machine.Operation(job.OperationKey("", id))
 	if err != nil {
@@ -89,35 +89,35 @@ func get(t *testing.T, l *fsmtest.Log, id job.ID) *job.Operation {
 	return o
 }
 
-// ended waits for the end of an operation.
-func ended(t *testing.T, l *fsmtest.Log, id job.ID) *job.Operation {
+// waitForOperation waits for the end of an operation.
+func waitForOperation(t *testing.T, l *fsmtest.Log, id job.ID) *job.Operation {
 	t.Helper()
 	for range 10_000 {
-		if o := get(t, l, id); o.State != job.OperationRunning {
+		if o := getOperation(t, l, id); o.State != job.OperationRunning {
 			return o
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()
 	}
-	t.Fatalf("it does not end: %+v", get(t, l, id))
+	t.Fatalf("it does not end: %+v", getOperation(t, l, id))
 	return nil
 }
 
-func counts(l *fsmtest.Log) [10]int64 { return l.Machine.Stats().Jobs }
+func jobCountsByState(l *fsmtest.Log) [10]int64 { return l.Machine.Stats().Jobs }
 
 // TestRedriveCoversAllJobs redrives more failures than fit in any page or step.
 func TestRedriveCoversAllJobs(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		const n = 10_050
-		ids := deadLetter(l, n)
-		submit(l, 7, nil)
-		id := start(t, l, command.StartOperation{Action: job.BulkRedrive, Total: n}, model.Filter{})
-		later := deadLetter(l, 3) // it is not about them
-		o := ended(t, l, id)
+		ids := createDeadLetters(l, n)
+		submitJobs(l, 7, nil)
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkRedrive, Total: n}, model.Filter{})
+		later := createDeadLetters(l, 3) // it is not about them
+		o := waitForOperation(t, l, id)
 		if o.State != job.OperationCompleted || o.Done != n || o.Skipped != 0 || o.Failed != 0 {
 			t.Errorf("it is %+v", o)
 		}
-		if c := counts(l); c[job.Failed] != 3 || c[job.Pending] != n+7 {
+		if c := jobCountsByState(l); c[job.Failed] != 3 || c[job.Pending] != n+7 {
 			t.Errorf("there are %v jobs", c)
 		}
 		for _, id := range ids {
@@ -131,17 +131,17 @@ func TestRedriveCoversAllJobs(t *testing.T) {
 	})
 }
 
-// TestLeadersChange ends the leader again and again, and has the outcome of proposals be
+// TestOperationSurvivesLeaderChanges ends the leader again and again, and has the outcome of proposals be
 // unknown: recorded or not.
-func TestLeadersChange(t *testing.T) {
+func TestOperationSurvivesLeaderChanges(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		const n = 3000
-		ids := submit(l, n, nil)
-		id := start(t, l, command.StartOperation{Action: job.BulkSet, Set: job.Change{Priority: new(9)}, Total: n}, model.Filter{})
+		ids := submitJobs(l, n, nil)
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkSet, Set: job.Change{Priority: new(9)}, Total: n}, model.Filter{})
 		var proposals atomic.Int32
-		for terms := 0; get(t, l, id).State == job.OperationRunning; terms++ {
+		for terms := 0; getOperation(t, l, id).State == job.OperationRunning; terms++ {
 			if terms > 1000 {
-				t.Fatalf("it does not end: %+v", get(t, l, id))
+				t.Fatalf("it does not end: %+v", getOperation(t, l, id))
 			}
 			end := proposals.Load() + 3
 			propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
@@ -156,13 +156,13 @@ func TestLeadersChange(t *testing.T) {
 				return results, err
 			}
 			stop := l.StartService(New(Config{Machine: l.Machine, Propose: propose}).Lead)
-			for proposals.Load() < end && get(t, l, id).State == job.OperationRunning {
+			for proposals.Load() < end && getOperation(t, l, id).State == job.OperationRunning {
 				time.Sleep(10 * time.Millisecond)
 				synctest.Wait()
 			}
 			stop()
 		}
-		if o := get(t, l, id); o.State != job.OperationCompleted || o.Done != n || o.Skipped != 0 {
+		if o := getOperation(t, l, id); o.State != job.OperationCompleted || o.Done != n || o.Skipped != 0 {
 			t.Errorf("it is %+v", o)
 		}
 		for _, id := range ids {
@@ -177,16 +177,16 @@ func TestLeadersChange(t *testing.T) {
 func TestConcurrentlyChangedJob(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		const n = 500
-		ids := submit(l, n, nil)
-		id := start(t, l, command.StartOperation{Action: job.BulkCancel, Total: n}, model.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}})
-		turn := 0
+		ids := submitJobs(l, n, nil)
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel, Total: n}, model.Filter{States: []job.State{job.Pending}, Queues: []string{"default"}})
+		round := 0
 		propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 			if c, ok := items[0].Command.(*command.StepOperation); ok {
 				for i, j := range c.Jobs {
-					switch turn++; {
-					case turn%5 == 0 && i < 50: // it still fits
-						l.MustApply(&command.SetJob{Job: j, Set: job.Change{Priority: new(turn % 10)}})
-					case turn%7 == 0: // it does not any more
+					switch round++; {
+					case round%5 == 0 && i < 50: // it still fits
+						l.MustApply(&command.SetJob{Job: j, Set: job.Change{Priority: new(round % 10)}})
+					case round%7 == 0: // it does not any more
 						l.MustApply(&command.SetJob{Job: j, Set: job.Change{Queue: "other"}})
 					}
 				}
@@ -194,7 +194,7 @@ func TestConcurrentlyChangedJob(t *testing.T) {
 			return l.Propose(ctx, items...)
 		}
 		defer l.StartService(New(Config{Machine: l.Machine, Propose: propose}).Lead)()
-		o := ended(t, l, id)
+		o := waitForOperation(t, l, id)
 		moved, cancelled := 0, 0
 		for _, id := range ids {
 			switch j, err := l.Machine.Job(t.Context(), id); {
@@ -212,33 +212,33 @@ func TestConcurrentlyChangedJob(t *testing.T) {
 	})
 }
 
-func TestCancelled(t *testing.T) {
+func TestCancelOperation(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
 		const n = 1000
-		submit(l, n, nil)
-		id := start(t, l, command.StartOperation{Action: job.BulkCancel, PerSecond: 100}, model.Filter{})
+		submitJobs(l, n, nil)
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel, PerSecond: 100}, model.Filter{})
 		time.Sleep(3 * time.Second)
 		synctest.Wait()
 		l.MustApply(&command.EndOperation{Operation: id})
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		o := get(t, l, id)
-		if o.State != job.OperationCancelled || o.Done < 250 || o.Done > 350 || counts(l)[job.Cancelled] != o.Done {
-			t.Errorf("after three seconds at 100 a second it is %+v, with %d jobs cancelled", o, counts(l)[job.Cancelled])
+		o := getOperation(t, l, id)
+		if o.State != job.OperationCancelled || o.Done < 250 || o.Done > 350 || jobCountsByState(l)[job.Cancelled] != o.Done {
+			t.Errorf("after three seconds at 100 a second it is %+v, with %d jobs cancelled", o, jobCountsByState(l)[job.Cancelled])
 		}
 	})
 }
 
 func TestOperationsAlternate(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
-		submit(l, 20_000, nil)
-		submit(l, 10, func(s *job.Spec) { s.Type = "few" })
-		slow := start(t, l, command.StartOperation{Action: job.BulkCancel, PerSecond: 10}, model.Filter{Types: []string{"work"}})
-		quick := start(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{Types: []string{"few"}})
-		if o := ended(t, l, quick); o.Done != 10 {
+		submitJobs(l, 20_000, nil)
+		submitJobs(l, 10, func(s *job.Spec) { s.Type = "few" })
+		slow := startOperation(t, l, command.StartOperation{Action: job.BulkCancel, PerSecond: 10}, model.Filter{Types: []string{"work"}})
+		quick := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{Types: []string{"few"}})
+		if o := waitForOperation(t, l, quick); o.Done != 10 {
 			t.Errorf("it is %+v", o)
 		}
-		if o := get(t, l, slow); o.State != job.OperationRunning || o.Done > 1000 {
+		if o := getOperation(t, l, slow); o.State != job.OperationRunning || o.Done > 1000 {
 			t.Errorf("it is %+v", o)
 		}
 	})
@@ -246,9 +246,9 @@ func TestOperationsAlternate(t *testing.T) {
 
 func TestUnknownFilter(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
-		submit(l, 3, nil)
+		submitJobs(l, 3, nil)
 		id := l.MustApply(&command.StartOperation{Action: job.BulkCancel, Filter: "color=red"})[0].Job
-		if o := ended(t, l, id); o.State != job.OperationFailed || o.Done != 0 || o.Error == "" {
+		if o := waitForOperation(t, l, id); o.State != job.OperationFailed || o.Done != 0 || o.Error == "" {
 			t.Errorf("it is %+v", o)
 		}
 	})
@@ -256,8 +256,8 @@ func TestUnknownFilter(t *testing.T) {
 
 func TestErrorsDoNotBlockOtherOperations(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
-		submit(l, 300, nil)
-		id := start(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
+		submitJobs(l, 300, nil)
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
 		failures := 0
 		propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 			if failures++; failures < 5 {
@@ -266,7 +266,7 @@ func TestErrorsDoNotBlockOtherOperations(t *testing.T) {
 			return l.Propose(ctx, items...)
 		}
 		defer l.StartService(New(Config{Machine: l.Machine, Propose: propose}).Lead)()
-		if o := ended(t, l, id); o.Done != 300 {
+		if o := waitForOperation(t, l, id); o.Done != 300 {
 			t.Errorf("it is %+v", o)
 		}
 	})
@@ -274,10 +274,10 @@ func TestErrorsDoNotBlockOtherOperations(t *testing.T) {
 
 func TestOldOperationsArePruned(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
-		old := start(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
-		ended(t, l, old)
+		old := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
+		waitForOperation(t, l, old)
 		time.Sleep(6 * 24 * time.Hour)
-		fresh := start(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
+		fresh := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
 		time.Sleep(2 * 24 * time.Hour)
 		synctest.Wait()
 		var left []string
@@ -292,15 +292,15 @@ func TestOldOperationsArePruned(t *testing.T) {
 
 func TestPermanentErrorFailsTheOperation(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
-		submit(l, 3, nil)
+		submitJobs(l, 3, nil)
 		l.SetRejectHook(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.StepOperation); ok {
 				return job.Errorf(job.TooLarge, "command_too_large", "too large")
 			}
 			return nil
 		})
-		id := start(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
-		if o := ended(t, l, id); o.State != job.OperationFailed || o.Error != "too large" {
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{})
+		if o := waitForOperation(t, l, id); o.State != job.OperationFailed || o.Error != "too large" {
 			t.Errorf("operation = %+v", o)
 		}
 	})
@@ -311,19 +311,19 @@ func TestPayloadEditWaitsForDiskSpace(t *testing.T) {
 		var low atomic.Bool
 		low.Store(true)
 		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose, DiskLow: low.Load}).Lead)()
-		submit(l, 3, nil)
-		submit(l, 2, func(s *job.Spec) { s.Type = "other" })
-		edit := start(t, l, command.StartOperation{Action: job.BulkSet, Set: job.Change{Payload: job.JSON(`1`)}}, model.Filter{Types: []string{"work"}})
-		cancel := start(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{Types: []string{"other"}})
-		if o := ended(t, l, cancel); o.Done != 2 {
+		submitJobs(l, 3, nil)
+		submitJobs(l, 2, func(s *job.Spec) { s.Type = "other" })
+		edit := startOperation(t, l, command.StartOperation{Action: job.BulkSet, Set: job.Change{Payload: job.JSON(`1`)}}, model.Filter{Types: []string{"work"}})
+		cancel := startOperation(t, l, command.StartOperation{Action: job.BulkCancel}, model.Filter{Types: []string{"other"}})
+		if o := waitForOperation(t, l, cancel); o.Done != 2 {
 			t.Errorf("cancellation = %+v", o)
 		}
 		time.Sleep(time.Minute)
-		if o := get(t, l, edit); o.State != job.OperationRunning || o.Done != 0 {
+		if o := getOperation(t, l, edit); o.State != job.OperationRunning || o.Done != 0 {
 			t.Errorf("edit on a low disk = %+v", o)
 		}
 		low.Store(false)
-		if o := ended(t, l, edit); o.Done != 3 {
+		if o := waitForOperation(t, l, edit); o.Done != 3 {
 			t.Errorf("edit after recovery = %+v", o)
 		}
 	})

@@ -31,7 +31,7 @@ type Machine interface {
 	Job(ctx context.Context, id job.ID) (*job.Job, error)
 	Query() *query.Reader
 	Feed() *feed.Feed
-	Cost() *cost.Estimator
+	CostEstimator() *cost.Estimator
 }
 
 // Config says with whom a Service speaks.
@@ -51,20 +51,20 @@ type Config struct {
 
 // Service carries out operations.
 type Service struct {
-	machine  Machine
-	admitter *admission.Admitter
-	propose  leader.Propose
-	diskLow  func() bool
-	log      *slog.Logger
-	jobs     *prometheus.CounterVec
+	machine     Machine
+	admitter    *admission.Admitter
+	propose     leader.Propose
+	diskLow     func() bool
+	log         *slog.Logger
+	jobOutcomes *prometheus.CounterVec
 }
 
 // New returns a Service. It starts nothing.
 func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	f := promauto.With(cfg.Registerer)
-	s := &Service{machine: cfg.Machine, admitter: cmp.Or(cfg.Admitter, admission.New(cfg.Machine)), propose: leader.RetryingExceptDisk(cfg.Propose, log), diskLow: cfg.DiskLow, log: log}
-	s.jobs = f.NewCounterVec(prometheus.CounterOpts{
+	s := &Service{machine: cfg.Machine, admitter: cmp.Or(cfg.Admitter, admission.New(cfg.Machine)), propose: leader.WithRetryExceptDiskFull(cfg.Propose, log), diskLow: cfg.DiskLow, log: log}
+	s.jobOutcomes = f.NewCounterVec(prometheus.CounterOpts{
 		Name: "orrery_scheduler_operation_jobs_total", Help: "Jobs that operations came to, by what became of them: done, skipped, failed.",
 	}, []string{"outcome"})
 	f.NewGaugeFunc(prometheus.GaugeOpts{
@@ -74,9 +74,9 @@ func New(cfg Config) *Service {
 }
 
 const (
-	// finishedRetention is how long an operation that has ended is kept, and maxFinishedKept how many are.
-	finishedRetention = 7 * job.Day
-	maxFinishedKept   = 1000
+	// finishedRetention is how long an operation that has ended is kept, and maxFinishedOperations how many are.
+	finishedRetention     = 7 * job.Day
+	maxFinishedOperations = 1000
 	// pruneInterval is how often old ones are looked for.
 	pruneInterval = time.Minute
 )
@@ -98,12 +98,12 @@ func (s *Service) runningOperations() (list []*job.Operation) {
 
 // workLoop gives each operation a turn, again and again, and waits while there is none.
 func (s *Service) workLoop(ctx context.Context, _ uint64) error {
-	works := make(map[job.Key]*worker)
+	workers := make(map[job.Key]*worker)
 	started := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.OperationStarted)
 	for ctx.Err() == nil {
 		list := s.runningOperations()
 		if len(list) == 0 {
-			clear(works)
+			clear(workers)
 			if _, err := started.Next(ctx); err != nil && ctx.Err() == nil {
 				// The feed was cut before this had read it: what there is now is in the rows.
 				s.log.WarnContext(ctx, "feed of operations broke off", obs.Err(err))
@@ -111,21 +111,21 @@ func (s *Service) workLoop(ctx context.Context, _ uint64) error {
 			}
 			continue
 		}
-		for key := range works {
+		for key := range workers {
 			if o, err := s.machine.Operation(key); err != nil || o.State != job.OperationRunning {
-				delete(works, key)
+				delete(workers, key)
 			}
 		}
-		rest := maxStepDelay
+		wait := maxStepDelay
 		for _, o := range list {
-			w := works[o.Key()]
+			w := workers[o.Key()]
 			if w == nil {
-				w = &worker{s: s, key: o.Key()}
-				works[w.key] = w
+				w = &worker{service: s, key: o.Key()}
+				workers[w.key] = w
 			}
-			rest = min(rest, w.runOnce(ctx))
+			wait = min(wait, w.runOnce(ctx))
 		}
-		ctxutil.Sleep(ctx, rest)
+		ctxutil.Sleep(ctx, wait)
 	}
 	return nil
 }
@@ -139,7 +139,7 @@ func (s *Service) pruneLoop(ctx context.Context, _ uint64) error {
 			if o.State == job.OperationRunning {
 				continue
 			}
-			if kept++; kept > maxFinishedKept || o.FinishedAt <= before {
+			if kept++; kept > maxFinishedOperations || o.FinishedAt <= before {
 				keys = append(keys, string(o.Key()))
 			}
 		}
@@ -156,5 +156,5 @@ func (s *Service) pruneLoop(ctx context.Context, _ uint64) error {
 // errOperationEnded says that an operation is not under way any more.
 var errOperationEnded = errors.New("the operation has ended")
 
-// operationAttr is the key of an operation, in log records.
-func operationAttr(key job.Key) slog.Attr { return slog.String("operation", string(key)) }
+// operationLogAttr is the key of an operation, in log records.
+func operationLogAttr(key job.Key) slog.Attr { return slog.String("operation", string(key)) }

@@ -21,8 +21,8 @@ const (
 	selectPageSize = 5000
 	// maxStepBytes bounds the rows that a step brings into memory.
 	maxStepBytes = 2 << 20
-	// maxQueueNameOnLowDisk is the longest queue name, in bytes, that jobs are moved to while disk space is low.
-	maxQueueNameOnLowDisk = 32
+	// maxQueueNameBytesOnLowDisk is the longest queue name, in bytes, that jobs are moved to while disk space is low.
+	maxQueueNameBytesOnLowDisk = 32
 	// selectTimeout bounds one selection, in which no job may fit.
 	selectTimeout = 50 * time.Millisecond
 	// throttleFactor is how many times as long as a turn took the next one waits, and minStepDelay the
@@ -38,20 +38,20 @@ const (
 // worker is what the leader knows of an operation under way. It is soft: a new one begins at
 // what the row says.
 type worker struct {
-	s   *Service
-	key job.Key
+	service *Service
+	key     job.Key
 	// filter is that of the row, once read.
 	filter *model.Filter
 	// rev is the revision of the row for which the rest holds.
 	rev uint64
-	// jobs are to be changed next; all up to reached were looked at.
-	jobs           []query.JobRevision
+	// selectedJobs are to be changed next; all up to reached were looked at.
+	selectedJobs   []query.JobRevision
 	scannedThrough job.ID
 	checkpointedAt time.Time
 	// notBefore is when the operation may go on.
 	notBefore time.Time
-	// warned is true once a pause for disk space has been logged.
-	warned bool
+	// diskWarningLogged is true once a pause for disk space has been logged.
+	diskWarningLogged bool
 }
 
 // runOnce takes an operation one step further, and returns how long to wait until its next one.
@@ -60,38 +60,38 @@ func (w *worker) runOnce(ctx context.Context) time.Duration {
 	if wait := time.Until(w.notBefore); wait > 0 {
 		return wait
 	}
-	began := time.Now()
-	pace, err := w.step(ctx)
-	took := time.Since(began)
+	start := time.Now()
+	minDuration, err := w.step(ctx)
+	took := time.Since(start)
 	switch {
 	case errors.Is(err, errOperationEnded), ctx.Err() != nil:
 		return 0
-	case leader.NoDiskSpace(err):
-		if !w.warned {
-			w.s.log.WarnContext(ctx, "operation paused until disk space is available", operationAttr(w.key))
+	case leader.IsDiskFull(err):
+		if !w.diskWarningLogged {
+			w.service.log.WarnContext(ctx, "operation paused until disk space is available", operationLogAttr(w.key))
 		}
-		w.warned, pace = true, maxStepDelay
+		w.diskWarningLogged, minDuration = true, maxStepDelay
 	case err != nil:
-		w.s.log.ErrorContext(ctx, "operation held up", operationAttr(w.key), obs.Err(err))
+		w.service.log.ErrorContext(ctx, "operation held up", operationLogAttr(w.key), obs.Err(err))
 		w.reset()
-		pace = maxStepDelay
+		minDuration = maxStepDelay
 	}
-	wait := max(minStepDelay, throttleFactor*took, pace-took)
+	wait := max(minStepDelay, throttleFactor*took, minDuration-took)
 	w.notBefore = time.Now().Add(wait)
 	return wait
 }
 
 // reset has the row read again.
-func (w *worker) reset() { w.jobs, w.rev = nil, 0 }
+func (w *worker) reset() { w.selectedJobs, w.rev = nil, 0 }
 
 // step looks at the next jobs, or has some of them changed. pace is how long it is to take
 // at least.
-func (w *worker) step(ctx context.Context) (pace time.Duration, err error) {
-	o, err := w.s.machine.Operation(w.key)
+func (w *worker) step(ctx context.Context) (minDuration time.Duration, err error) {
+	o, err := w.service.machine.Operation(w.key)
 	if err != nil || o.State != job.OperationRunning {
 		return 0, errOperationEnded
 	}
-	if (o.Set.SetsPayload() || len(o.Set.Queue) > maxQueueNameOnLowDisk) && w.s.diskLow != nil && w.s.diskLow() {
+	if (o.Set.SetsPayload() || len(o.Set.Queue) > maxQueueNameBytesOnLowDisk) && w.service.diskLow != nil && w.service.diskLow() {
 		return maxStepDelay, nil // every job would receive a copy of the payload or queue name
 	}
 	if w.filter == nil {
@@ -104,38 +104,38 @@ func (w *worker) step(ctx context.Context) (pace time.Duration, err error) {
 	}
 	if o.Rev != w.rev {
 		// Somebody else has proposed a step, or this begins.
-		w.jobs, w.scannedThrough, w.rev, w.checkpointedAt = nil, o.Position, o.Rev, time.Now()
+		w.selectedJobs, w.scannedThrough, w.rev, w.checkpointedAt = nil, o.Position, o.Rev, time.Now()
 	}
-	again, err := w.reselectConflicts(ctx, o)
+	reselected, err := w.reselectConflicts(ctx, o)
 	if err != nil {
 		return 0, err
 	}
-	if len(w.jobs) == 0 && w.scannedThrough < o.MaxJobID {
+	if len(w.selectedJobs) == 0 && w.scannedThrough < o.MaxJobID {
 		if err := w.selectJobs(ctx, o); err != nil {
 			return 0, err
 		}
 	}
 	last := w.scannedThrough >= o.MaxJobID
-	if len(w.jobs)+len(o.Revisit) == 0 && !last && time.Since(w.checkpointedAt) < checkpointInterval {
+	if len(w.selectedJobs)+len(o.JobsToRevisit) == 0 && !last && time.Since(w.checkpointedAt) < checkpointInterval {
 		return 0, nil // none fits so far
 	}
-	return w.proposeStep(ctx, o, again)
+	return w.proposeStep(ctx, o, reselected)
 }
 
 // selectJobs selects the next jobs.
 func (w *worker) selectJobs(ctx context.Context, o *job.Operation) (err error) {
-	if err := w.s.machine.Flush(ctx); err != nil {
+	if err := w.service.machine.Flush(ctx); err != nil {
 		return err
 	}
-	w.jobs, w.scannedThrough, err = w.s.machine.Query().SelectJobs(ctx, *w.filter, w.scannedThrough, o.MaxJobID, selectPageSize, selectTimeout)
+	w.selectedJobs, w.scannedThrough, err = w.service.machine.Query().SelectJobs(ctx, *w.filter, w.scannedThrough, o.MaxJobID, selectPageSize, selectTimeout)
 	return err
 }
 
 // reselectConflicts returns those jobs that fit of which the row says that somebody else has changed
 // them.
-func (w *worker) reselectConflicts(ctx context.Context, o *job.Operation) (again []query.JobRevision, err error) {
-	for _, id := range o.Revisit {
-		j, err := w.s.machine.Job(ctx, id)
+func (w *worker) reselectConflicts(ctx context.Context, o *job.Operation) (reselected []query.JobRevision, err error) {
+	for _, id := range o.JobsToRevisit {
+		j, err := w.service.machine.Job(ctx, id)
 		if errors.Is(err, job.ErrJobNotFound) {
 			continue
 		}
@@ -143,25 +143,25 @@ func (w *worker) reselectConflicts(ctx context.Context, o *job.Operation) (again
 			return nil, err
 		}
 		if w.filter.Matches(j) {
-			again = append(again, query.JobRevision{ID: id, Rev: j.Rev})
+			reselected = append(reselected, query.JobRevision{ID: id, Rev: j.Rev})
 		}
 	}
-	return again, nil
+	return reselected, nil
 }
 
 // proposeStep proposes a step: the jobs that were looked at again, and the next ones.
-func (w *worker) proposeStep(ctx context.Context, o *job.Operation, again []query.JobRevision) (pace time.Duration, err error) {
-	n := w.batchSize(o, len(again))
+func (w *worker) proposeStep(ctx context.Context, o *job.Operation, reselected []query.JobRevision) (minDuration time.Duration, err error) {
+	n := w.batchSize(o, len(reselected))
 	c := &command.StepOperation{Operation: o.ID, Rev: o.Rev, Position: w.scannedThrough}
-	if err := w.admit(ctx, o, append(again, w.jobs[:n]...), c); err != nil {
+	if err := w.admitIntoStep(ctx, o, append(reselected, w.selectedJobs[:n]...), c); err != nil {
 		return 0, err
 	}
-	if n < len(w.jobs) {
-		c.Position = max(o.Position, w.jobs[n].ID-1)
+	if n < len(w.selectedJobs) {
+		c.Position = max(o.Position, w.selectedJobs[n].ID-1)
 	} else {
-		c.Last = w.scannedThrough >= o.MaxJobID
+		c.IsLastStep = w.scannedThrough >= o.MaxJobID
 	}
-	results, err := w.s.propose(ctx, command.Item{Namespace: o.Namespace, Command: c})
+	results, err := w.service.propose(ctx, command.Item{Namespace: o.Namespace, Command: c})
 	if err == nil {
 		err = results[0].Error()
 	}
@@ -176,22 +176,22 @@ func (w *worker) proposeStep(ctx context.Context, o *job.Operation, again []quer
 		}
 		return 0, err
 	}
-	w.jobs, w.rev, w.checkpointedAt = w.jobs[n:], o.Rev+1, time.Now()
+	w.selectedJobs, w.rev, w.checkpointedAt = w.selectedJobs[n:], o.Rev+1, time.Now()
 	w.updateMetrics(o)
 	if o.PerSecond > 0 {
-		pace = time.Duration(len(c.Jobs)) * time.Second / time.Duration(o.PerSecond)
+		minDuration = time.Duration(len(c.Jobs)) * time.Second / time.Duration(o.PerSecond)
 	}
-	return pace, nil
+	return minDuration, nil
 }
 
-// admit adds the selected jobs to a step: to Jobs if the operation's change is admitted for them,
+// admitIntoStep adds the selected jobs to a step: to Jobs if the operation's change is admitted for them,
 // and to Rejected otherwise. A new time does not depend on the job; it was validated when the
 // operation started.
-func (w *worker) admit(ctx context.Context, o *job.Operation, selected []query.JobRevision, c *command.StepOperation) error {
-	edit := w.s.admitter.Edit(&o.Set)
+func (w *worker) admitIntoStep(ctx context.Context, o *job.Operation, selected []query.JobRevision, c *command.StepOperation) error {
+	edit := w.service.admitter.NewEdit(&o.Set)
 	for _, x := range selected {
 		if o.Set.MayChangeKeys() {
-			j, err := w.s.machine.Job(ctx, x.ID)
+			j, err := w.service.machine.Job(ctx, x.ID)
 			switch {
 			case errors.Is(err, job.ErrJobNotFound): // apply counts it as skipped
 			case err != nil:
@@ -210,37 +210,37 @@ func (w *worker) admit(ctx context.Context, o *job.Operation, selected []query.J
 
 // batchSize is how many of the next jobs a step changes, beside some others.
 func (w *worker) batchSize(o *job.Operation, others int) int {
-	most := jobsPerStep
+	limit := jobsPerStep
 	if o.PerSecond > 0 {
-		most = min(most, max(1, o.PerSecond/10))
+		limit = min(limit, max(1, o.PerSecond/10))
 	}
-	most = min(len(w.jobs), max(0, most-others))
-	var weight cost.Entry
-	for i, x := range w.jobs[:most] {
-		related := weight.Related
-		w.s.machine.Cost().AddJobCost(&weight, x.ID)
-		weight.Own += len(o.Set.Payload) + len(o.Set.PayloadBytes)
+	limit = min(len(w.selectedJobs), max(0, limit-others))
+	var weight cost.EntryCost
+	for i, x := range w.selectedJobs[:limit] {
+		related := weight.RelatedBytes
+		w.service.machine.CostEstimator().AddJobCost(&weight, x.ID)
+		weight.DirectBytes += len(o.Set.Payload) + len(o.Set.PayloadBytes)
 		// Dependencies that the step already rewrites are no reason to end it.
-		if i > 0 && (weight.Own > maxStepBytes || weight.Related > max(maxStepBytes, related)) {
+		if i > 0 && (weight.DirectBytes > maxStepBytes || weight.RelatedBytes > max(maxStepBytes, related)) {
 			return i
 		}
 	}
-	return most
+	return limit
 }
 
 // updateMetrics counts what a step has done, by the row as it was before.
 func (w *worker) updateMetrics(before *job.Operation) {
-	o, err := w.s.machine.Operation(w.key)
+	o, err := w.service.machine.Operation(w.key)
 	if err != nil {
 		return
 	}
-	w.s.jobs.WithLabelValues("done").Add(float64(o.Done - before.Done))
-	w.s.jobs.WithLabelValues("skipped").Add(float64(o.Skipped - before.Skipped))
-	w.s.jobs.WithLabelValues("failed").Add(float64(o.Failed - before.Failed))
+	w.service.jobOutcomes.WithLabelValues("done").Add(float64(o.Done - before.Done))
+	w.service.jobOutcomes.WithLabelValues("skipped").Add(float64(o.Skipped - before.Skipped))
+	w.service.jobOutcomes.WithLabelValues("failed").Add(float64(o.Failed - before.Failed))
 }
 
 // fail records that an operation can't go on.
-func (w *worker) fail(ctx context.Context, o *job.Operation, why error) error {
-	_, err := w.s.propose(ctx, command.Item{Namespace: o.Namespace, Command: &command.EndOperation{Operation: o.ID, Error: why.Error()}})
+func (w *worker) fail(ctx context.Context, o *job.Operation, cause error) error {
+	_, err := w.service.propose(ctx, command.Item{Namespace: o.Namespace, Command: &command.EndOperation{Operation: o.ID, Error: cause.Error()}})
 	return err
 }

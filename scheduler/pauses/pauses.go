@@ -39,7 +39,7 @@ type Service struct {
 // New returns a Service. It starts nothing.
 func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	return &Service{machine: cfg.Machine, propose: leader.Retrying(cfg.Propose, log), log: log}
+	return &Service{machine: cfg.Machine, propose: leader.WithRetry(cfg.Propose, log), log: log}
 }
 
 // Lead ends the pauses of one term, until ctx ends.
@@ -66,7 +66,7 @@ func (s *Service) Lead(ctx context.Context, term uint64) error {
 func (s *Service) resumeLoop(ctx context.Context, kick <-chan struct{}) error {
 	for {
 		now := job.TimeOf(wallclock.Now())
-		items, next := s.expiredPauses(now)
+		items, next := s.dueResumeCommands(now)
 		if len(items) > 0 {
 			if _, err := s.propose(ctx, items...); err != nil && ctx.Err() == nil {
 				s.log.ErrorContext(ctx, "pauses not ended", obs.Count(len(items)), obs.Err(err))
@@ -86,10 +86,10 @@ func (s *Service) resumeLoop(ctx context.Context, kick <-chan struct{}) error {
 	}
 }
 
-// expiredPauses returns the commands that end what is over by now, and when the next pause ends; zero
+// dueResumeCommands returns the commands that end what is over by now, and when the next pause ends; zero
 // when none does.
-func (s *Service) expiredPauses(now job.Time) (items []command.Item, next job.Time) {
-	look := func(until job.Time, namespace string, resume command.Command) {
+func (s *Service) dueResumeCommands(now job.Time) (items []command.Item, next job.Time) {
+	consider := func(until job.Time, namespace string, resume command.Command) {
 		switch {
 		case until == 0:
 		case until <= now:
@@ -100,22 +100,22 @@ func (s *Service) expiredPauses(now job.Time) (items []command.Item, next job.Ti
 	}
 	for _, q := range s.machine.Queues() {
 		if q.Paused {
-			look(q.PausedUntil, q.Namespace, &command.SetQueue{Queue: q.Name, Until: q.PausedUntil})
+			consider(q.PausedUntil, q.Namespace, &command.SetQueue{Queue: q.Name, Until: q.PausedUntil})
 		}
 	}
 	for _, t := range s.machine.Types() {
 		if t.Paused {
-			look(t.PausedUntil, t.Namespace, &command.PauseType{Name: t.Name, Until: t.PausedUntil})
+			consider(t.PausedUntil, t.Namespace, &command.PauseType{Name: t.Name, Until: t.PausedUntil})
 		}
 	}
 	for _, l := range s.machine.Limits() {
 		if l.Paused != nil {
-			look(l.Paused.Until, l.Namespace, &command.PauseLimit{Key: l.Key, Until: l.Paused.Until})
+			consider(l.Paused.Until, l.Namespace, &command.PauseLimit{Key: l.Key, Until: l.Paused.Until})
 		}
 	}
 	for _, x := range s.machine.Agents() {
 		if x.Cordoned != nil {
-			look(x.Cordoned.Until, x.Namespace, &command.CordonAgents{IDs: []string{string(x.Key())}, Until: x.Cordoned.Until})
+			consider(x.Cordoned.Until, x.Namespace, &command.CordonAgents{IDs: []string{string(x.Key())}, Until: x.Cordoned.Until})
 		}
 	}
 	return items, next

@@ -10,14 +10,14 @@ import (
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 )
 
-func in(d time.Duration) job.Time { return job.TimeOf(time.Now().Add(d)) }
+func timeFromNow(d time.Duration) job.Time { return job.TimeOf(time.Now().Add(d)) }
 
-func advance(d time.Duration) {
+func advanceClock(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
-func paused(t *testing.T, l *fsmtest.Log) (queue, typ bool) {
+func pauseStates(t *testing.T, l *fsmtest.Log) (queue, typ bool) {
 	t.Helper()
 	q, err := l.Machine.Queue("mail")
 	if err != nil {
@@ -30,26 +30,26 @@ func TestPausesExpire(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		stop := l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)
 		l.MustApply(
-			&command.SetQueue{Queue: "mail", Paused: true, Until: in(time.Hour)},
-			&command.PauseType{Name: "email.send", Paused: true, Until: in(2 * time.Hour)},
+			&command.SetQueue{Queue: "mail", Paused: true, Until: timeFromNow(time.Hour)},
+			&command.PauseType{Name: "email.send", Paused: true, Until: timeFromNow(2 * time.Hour)},
 		)
-		advance(59 * time.Minute)
-		if q, typ := paused(t, l); !q || !typ {
+		advanceClock(59 * time.Minute)
+		if q, typ := pauseStates(t, l); !q || !typ {
 			t.Errorf("after 59 minutes the queue is paused: %t, the type: %t", q, typ)
 		}
-		advance(2 * time.Minute)
-		if q, typ := paused(t, l); q || !typ {
+		advanceClock(2 * time.Minute)
+		if q, typ := pauseStates(t, l); q || !typ {
 			t.Errorf("after an hour the queue is paused: %t, the type: %t", q, typ)
 		}
 		// Whoever leads next knows it from the row, also when it is over already.
 		stop()
-		advance(2 * time.Hour)
-		if _, typ := paused(t, l); !typ {
+		advanceClock(2 * time.Hour)
+		if _, typ := pauseStates(t, l); !typ {
 			t.Error("the type went on although nobody leads")
 		}
 		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
-		advance(time.Second)
-		if _, typ := paused(t, l); typ {
+		advanceClock(time.Second)
+		if _, typ := pauseStates(t, l); typ {
 			t.Error("the next leader does not end the pause")
 		}
 	})
@@ -57,7 +57,7 @@ func TestPausesExpire(t *testing.T) {
 
 func TestExtendedPauseContinues(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
-		first, later := in(time.Hour), in(3*time.Hour)
+		first, later := timeFromNow(time.Hour), timeFromNow(3*time.Hour)
 		l.MustApply(
 			&command.SetQueue{Queue: "mail", Paused: true, Until: first},
 			&command.PauseType{Name: "email.send", Paused: true, Until: first},
@@ -67,18 +67,18 @@ func TestExtendedPauseContinues(t *testing.T) {
 			&command.SetQueue{Queue: "mail", Until: first},
 			&command.PauseType{Name: "email.send", Until: first},
 		)
-		if q, typ := paused(t, l); !q || !typ {
+		if q, typ := pauseStates(t, l); !q || !typ {
 			t.Errorf("it has ended: queue %t, type %t", !q, !typ)
 		}
 		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
-		advance(2 * time.Hour)
-		if q, typ := paused(t, l); !q || !typ {
+		advanceClock(2 * time.Hour)
+		if q, typ := pauseStates(t, l); !q || !typ {
 			t.Errorf("after two hours it has ended: queue %t, type %t", !q, !typ)
 		}
 		// A pause without an end has none.
 		l.MustApply(&command.SetQueue{Queue: "mail", Paused: true})
-		advance(48 * time.Hour)
-		if q, typ := paused(t, l); !q || typ {
+		advanceClock(48 * time.Hour)
+		if q, typ := pauseStates(t, l); !q || typ {
 			t.Errorf("after two days the queue is paused: %t, the type: %t", q, typ)
 		}
 	})
@@ -87,12 +87,12 @@ func TestExtendedPauseContinues(t *testing.T) {
 func TestLimitPauseExpires(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
-		l.MustApply(&command.PauseLimit{Key: "tenant:a", Paused: true, Until: in(time.Hour)})
-		advance(59 * time.Minute)
+		l.MustApply(&command.PauseLimit{Key: "tenant:a", Paused: true, Until: timeFromNow(time.Hour)})
+		advanceClock(59 * time.Minute)
 		if x, _ := l.Machine.Limit("tenant:a"); x == nil || x.Paused == nil {
 			t.Error("it has ended after 59 minutes")
 		}
-		advance(2 * time.Minute)
+		advanceClock(2 * time.Minute)
 		if x, _ := l.Machine.Limit("tenant:a"); x != nil {
 			t.Errorf("after an hour it is %+v", x)
 		}
@@ -103,12 +103,12 @@ func TestCordonExpires(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose}).Lead)()
 		l.MustApply(&command.SetAgent{Agent: job.Agent{ID: "a", Slots: 1, Session: "s", Status: job.AgentReady}})
-		l.MustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Until: in(time.Hour)})
+		l.MustApply(&command.CordonAgents{IDs: []string{"a"}, Cordoned: true, Until: timeFromNow(time.Hour)})
 		for _, tt := range []struct {
 			after    time.Duration
 			cordoned bool
 		}{{59 * time.Minute, true}, {2 * time.Minute, false}} {
-			advance(tt.after)
+			advanceClock(tt.after)
 			if x, err := l.Machine.Agent("a"); err != nil || (x.Cordoned != nil) != tt.cordoned {
 				t.Errorf("after another %s: %+v, %v", tt.after, x, err)
 			}

@@ -9,17 +9,17 @@ import (
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 )
 
-func TestEndedBatches(t *testing.T) {
+func TestFinishedBatchesExpire(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
-		set(l, "retention_completed", job.Hour)
-		set(l, "retention_cancelled", 3*job.Hour)
+		setDurationSetting(l, "retention_completed", job.Hour)
+		setDurationSetting(l, "retention_cancelled", 3*job.Hour)
 		exists := func(id job.ID) bool {
 			_, err := l.Machine.Batch(t.Context(), id)
 			return err == nil
 		}
 		empty := l.MustApply(&command.CreateBatch{})[0].Job
 		open := l.MustApply(&command.CreateBatch{Open: true})[0].Job
-		r := l.MustApply(&command.CreateBatch{Jobs: []command.Submit{*submission(job.Spec{})}})[0]
+		r := l.MustApply(&command.CreateBatch{Jobs: []command.Submit{*submitCommand(job.Spec{})}})[0]
 		l.MustApply(&command.Cancel{Job: r.Jobs[0]})
 		l.MustApply(&command.SetNamespace{Name: "a"})
 		results, err := l.Propose(t.Context(), command.Item{Namespace: "a", Command: &command.CreateBatch{Open: true}})
@@ -27,15 +27,15 @@ func TestEndedBatches(t *testing.T) {
 			t.Fatal(results, err)
 		}
 		l.MustApply(&command.DeleteNamespace{Name: "a"})
-		advance(50 * time.Minute)
+		advanceClock(50 * time.Minute)
 		if !exists(empty) || exists(results[0].Job) {
 			t.Error("before an hour only the one whose namespace is gone should be forgotten")
 		}
-		advance(20 * time.Minute)
+		advanceClock(20 * time.Minute)
 		if exists(empty) || !exists(r.Job) {
 			t.Error("after an hour the one with a cancelled job should be left")
 		}
-		advance(2 * time.Hour)
+		advanceClock(2 * time.Hour)
 		if exists(r.Job) || !exists(open) {
 			t.Error("after three hours the open one should be left")
 		}

@@ -100,7 +100,7 @@ func (s *Service) deleteChildren(ctx context.Context, parents []job.ID) (skipped
 		if err != nil {
 			return err
 		}
-		skipped = skipped || int(results[0].Count) < len(ids)
+		skipped = skipped || int(results[0].AffectedCount) < len(ids)
 		ids, size = nil, 0
 		ctxutil.Sleep(ctx, sweepPause)
 		return ctx.Err()

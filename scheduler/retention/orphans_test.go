@@ -34,7 +34,7 @@ func completeRuns(l *fsmtest.Log, ids ...job.ID) {
 	var ends []command.Command
 	for _, id := range ids {
 		head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
-		ends = append(ends, &command.AdvanceRun{Run: id, Change: model.RunTransition{Status: head, Ended: true}})
+		ends = append(ends, &command.AdvanceRun{Run: id, Transition: model.RunTransition{Status: head, Ended: true}})
 	}
 	l.MustApply(ends...)
 }
@@ -53,7 +53,7 @@ func TestDeletingRunDeletesDescendants(t *testing.T) {
 	for _, mode := range []string{"while leading", "interrupted and restored"} {
 		t.Run(mode, func(t *testing.T) {
 			fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
-				lead := New(Config{Machine: l.Machine, Propose: l.Propose, FeedIndex: func() uint64 { return 0 }}).Lead
+				lead := New(Config{Machine: l.Machine, Propose: l.Propose, SchedulerFeedIndex: func() uint64 { return 0 }}).Lead
 				stop := l.StartService(lead)
 				defer func() { stop() }()
 				l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
@@ -63,7 +63,7 @@ func TestDeletingRunDeletesDescendants(t *testing.T) {
 				for i := range parents {
 					parents[i] = roots[0]
 				}
-				rounds := testenv.Size(2, 350)
+				rounds := testenv.ShortOrLong(2, 350)
 				for range rounds {
 					children := startChildren(l, parents...)
 					grandchildren := startChildren(l, children...)
@@ -71,12 +71,12 @@ func TestDeletingRunDeletesDescendants(t *testing.T) {
 				}
 				l.MustApply(&command.DeleteRuns{Runs: roots[:1]})
 				if mode != "while leading" {
-					advance(sweepPause + time.Millisecond)
+					advanceClock(sweepPause + time.Millisecond)
 					stop()
 					l.Restore(l.Backup())
 					stop = l.StartService(lead)
 				}
-				advance(time.Duration(rounds) * time.Second)
+				advanceClock(time.Duration(rounds) * time.Second)
 				wantStoredRuns(t, l, 2)
 			})
 		})
@@ -90,10 +90,10 @@ func TestOpenOrphanIsDeletedAfterItEnds(t *testing.T) {
 		child := startChildren(l, root...)
 		completeRuns(l, root...)
 		l.MustApply(&command.DeleteRuns{Runs: root})
-		advance(3 * time.Minute)
+		advanceClock(3 * time.Minute)
 		wantStoredRuns(t, l, 1)
 		completeRuns(l, child...)
-		advance(2 * time.Minute)
+		advanceClock(2 * time.Minute)
 		wantStoredRuns(t, l, 0)
 	})
 }
@@ -140,7 +140,7 @@ func TestLargeRunsAreSweptInSmallPages(t *testing.T) {
 			t.Fatalf("a page has %d runs, want 16; error: %v", len(page), err)
 		}
 		completeRuns(l, ids[16:]...) // only those beyond the first page
-		advance(10 * time.Minute)
+		advanceClock(10 * time.Minute)
 		for i, id := range ids {
 			if _, err := l.Machine.WorkflowRun(t.Context(), id); (err == nil) != (i < 16) {
 				t.Errorf("run %d: %v", id, err)

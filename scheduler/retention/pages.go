@@ -16,13 +16,13 @@ import (
 // tableSweeper is a kind of rows that are swept in the order of their ids: runs, or batches. It remembers until when
 // nothing of a page can be forgotten, so that a sweep costs what is new or due, and not what is stored.
 type tableSweeper[T interface{ Msgsize() int }] struct {
-	list func(ctx context.Context, after job.ID, limit int) ([]T, error)
-	// expiry says of a row from when on it may be forgotten; a time after now is the earliest that it can come to.
-	expiry        func(ctx context.Context, r *rules, row T, now job.Time) rowExpiry
+	listRows func(ctx context.Context, after job.ID, limit int) ([]T, error)
+	// expiryOf says of a row from when on it may be forgotten; a time after now is the earliest that it can come to.
+	expiryOf      func(ctx context.Context, r *retentionRules, row T, now job.Time) rowExpiry
 	deleteCommand func(ids []job.ID) command.Command
 
-	rules *rules        // that the pages were judged by
-	pages []pageSummary // by after; they may overlap
+	rules *retentionRules // that the pages were judged by
+	pages []pageSummary   // by after; they may overlap
 }
 
 type rowExpiry struct {
@@ -33,13 +33,13 @@ type rowExpiry struct {
 
 // pageSummary is what a sweep has found of the rows behind one id, up to another. No row comes between them later.
 type pageSummary struct {
-	after, last job.ID
-	expiresAt   job.Time
-	namespaces  []string
+	afterID, lastID job.ID
+	earliestExpiry  job.Time
+	namespaces      []string
 }
 
 func (p *pageSummary) add(v rowExpiry) {
-	p.last, p.expiresAt = v.id, min(p.expiresAt, v.expiresAt)
+	p.lastID, p.earliestExpiry = v.id, min(p.earliestExpiry, v.expiresAt)
 	if !slices.Contains(p.namespaces, v.namespace) {
 		p.namespaces = append(p.namespaces, v.namespace)
 	}
@@ -49,14 +49,14 @@ func (p *pageSummary) add(v rowExpiry) {
 func (t *tableSweeper[T]) sweep(ctx context.Context, s *Service) error {
 	known := t.takeUnexpiredPages(s)
 	for after := job.ID(0); t.rules.equal(s.currentRules()); {
-		for ; len(known) > 0 && known[0].after <= after; known = known[1:] {
-			after, t.pages = max(after, known[0].last), append(t.pages, known[0])
+		for ; len(known) > 0 && known[0].afterID <= after; known = known[1:] {
+			after, t.pages = max(after, known[0].lastID), append(t.pages, known[0])
 		}
 		p, full, err := t.sweepPage(ctx, s, after)
 		if err != nil || !full || !ctxutil.Sleep(ctx, sweepPause) {
 			return err
 		}
-		after, t.pages = p.last, append(t.pages, p)
+		after, t.pages = p.lastID, append(t.pages, p)
 	}
 	return nil // the next sweep goes by the new rules
 }
@@ -66,24 +66,24 @@ func (t *tableSweeper[T]) takeUnexpiredPages(s *Service) (known []pageSummary) {
 	r, now := s.currentRules(), job.TimeOf(wallclock.Now())
 	if t.rules != nil && t.rules.equal(r) {
 		gone := func(namespace string) bool { return !s.machine.HasNamespace(namespace) }
-		known = slices.DeleteFunc(t.pages, func(p pageSummary) bool { return p.expiresAt <= now || slices.ContainsFunc(p.namespaces, gone) })
+		known = slices.DeleteFunc(t.pages, func(p pageSummary) bool { return p.earliestExpiry <= now || slices.ContainsFunc(p.namespaces, gone) })
 	}
 	t.rules, t.pages = r, nil
 	return known
 }
 
 func (t *tableSweeper[T]) sweepPage(ctx context.Context, s *Service, after job.ID) (p pageSummary, full bool, err error) {
-	rows, err := t.list(ctx, after, maxDeletesPerCommand)
+	rows, err := t.listRows(ctx, after, maxDeletesPerCommand)
 	if err != nil {
 		return p, false, err
 	}
-	p = pageSummary{after: after, expiresAt: math.MaxInt64}
+	p = pageSummary{afterID: after, earliestExpiry: math.MaxInt64}
 	now := job.TimeOf(wallclock.Now())
 	var ids []job.ID
 	size := 0
 	for _, row := range rows {
 		size += row.Msgsize()
-		v := t.expiry(ctx, t.rules, row, now)
+		v := t.expiryOf(ctx, t.rules, row, now)
 		if p.add(v); v.expiresAt <= now || !s.machine.HasNamespace(v.namespace) {
 			ids = append(ids, v.id)
 		}
@@ -95,7 +95,7 @@ func (t *tableSweeper[T]) sweepPage(ctx context.Context, s *Service, after job.I
 }
 
 // namespaceRetention is how long a job of a namespace is kept that has ended so, unless it, its type or its queue say otherwise.
-func (r *rules) namespaceRetention(namespace string, state job.State) job.Duration {
-	space := r.namespaces[namespace]
-	return cmp.Or(space.ForState(state), r.cluster[state])
+func (r *retentionRules) namespaceRetention(namespace string, state job.State) job.Duration {
+	namespaceRule := r.namespaces[namespace]
+	return cmp.Or(namespaceRule.ForState(state), r.clusterDefaults[state])
 }

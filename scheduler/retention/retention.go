@@ -31,14 +31,14 @@ const (
 // sweepLoop removes what has been kept for long enough: slowly, because nobody
 // waits for it.
 func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
-	wait, before := sweepInterval, new(blockCache)
-	runs, batches := s.runSweeper(), s.batchSweeper()
+	wait, cache := sweepInterval, new(expiryBlockCache)
+	runs, batches := s.newRunSweeper(), s.newBatchSweeper()
 	for {
 		if !ctxutil.Sleep(ctx, wait) {
 			return nil
 		}
 		wait = sweepInterval
-		read, removed, err := s.sweepJobs(ctx, before)
+		read, removed, err := s.sweepJobs(ctx, cache)
 		if err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "ended jobs not swept", obs.Err(err))
 		}
@@ -62,16 +62,16 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 
 // sweepJobs goes once through all ended jobs, and says how many it looked at and how many
 // it removed.
-func (s *Service) sweepJobs(ctx context.Context, before *blockCache) (read, removed int, err error) {
+func (s *Service) sweepJobs(ctx context.Context, cache *expiryBlockCache) (read, removed int, err error) {
 	r, now := s.currentRules(), job.TimeOf(wallclock.Now())
-	before.startSweep(r, now)
-	q := query.FinishedJobsQuery{Limit: sweepPageSize, Now: now, MinRetention: r.shortest(), WithNames: r.hasOverrides(), SkipRange: before.canSkip}
+	cache.startSweep(r, now)
+	q := query.FinishedJobsQuery{Limit: sweepPageSize, Now: now, MinRetention: r.minRetention(), WithQueueAndType: r.hasOverrides(), SkipRange: cache.canSkip}
 	for {
-		rows, next, err := s.finishedJobs(ctx, q)
+		rows, next, err := s.queryFinishedJobs(ctx, q)
 		if err != nil {
 			return read, removed, err
 		}
-		n, err := s.deleteExpired(ctx, rows, before)
+		n, err := s.deleteExpired(ctx, rows, cache)
 		read, removed = read+len(rows), removed+n
 		if err != nil || next == 0 {
 			return read, removed, err
@@ -85,12 +85,12 @@ func (s *Service) sweepJobs(ctx context.Context, before *blockCache) (read, remo
 
 // deleteExpired proposes to delete those of rows that have been kept for long enough, and
 // returns how many were.
-func (s *Service) deleteExpired(ctx context.Context, rows []query.FinishedJob, sweep *blockCache) (removed int, err error) {
+func (s *Service) deleteExpired(ctx context.Context, rows []query.FinishedJob, cache *expiryBlockCache) (removed int, err error) {
 	var ids []job.ID
 	for i := range rows {
-		until := sweep.rules.expiresAt(&rows[i])
-		sweep.observe(&rows[i], until)
-		if rows[i].FinishedAt != 0 && until <= sweep.startedAt {
+		until := cache.rules.expiresAt(&rows[i])
+		cache.observe(&rows[i], until)
+		if rows[i].FinishedAt != 0 && until <= cache.sweepStartedAt {
 			ids = append(ids, rows[i].ID)
 		}
 	}
@@ -100,8 +100,8 @@ func (s *Service) deleteExpired(ctx context.Context, rows []query.FinishedJob, s
 		if err != nil {
 			return removed, err
 		}
-		s.deleted.Add(float64(results[0].Count))
-		removed += results[0].Count
+		s.deletedJobs.Add(float64(results[0].AffectedCount))
+		removed += results[0].AffectedCount
 		ids = ids[n:]
 	}
 	return removed, nil
@@ -111,8 +111,8 @@ func (s *Service) deleteExpired(ctx context.Context, rows []query.FinishedJob, s
 // gone when such rows take too much memory.
 func (s *Service) pruneAgents(ctx context.Context) error {
 	before := job.TimeOf(time.Now())
-	if !s.machine.Cost().ResidentMemoryFull() {
-		before = before.Add(-s.machine.Settings().Settings().AgentRetention)
+	if !s.machine.CostEstimator().ResidentMemoryFull() {
+		before = before.Add(-s.machine.Settings().EffectiveSettings().AgentRetention)
 	}
 	var ids []string
 	for _, row := range s.machine.Agents() {
@@ -136,11 +136,11 @@ const stickyKeyTTL = job.Day
 // memory.
 func (s *Service) pruneStickyKeys(ctx context.Context) error {
 	keep := stickyKeyTTL
-	if s.machine.Cost().ResidentMemoryFull() {
+	if s.machine.CostEstimator().ResidentMemoryFull() {
 		keep = 2 * job.Hour
 	}
 	before := job.TimeOf(wallclock.Now()).Add(-keep)
-	if !s.machine.HasStickyBefore(before) {
+	if !s.machine.HasStickyKeysBefore(before) {
 		return nil
 	}
 	_, err := s.propose(ctx, command.Item{Command: &command.ForgetSticky{Before: before}})
@@ -150,9 +150,9 @@ func (s *Service) pruneStickyKeys(ctx context.Context) error {
 // trimFeedLoop keeps the stored feed at its size.
 func (s *Service) trimFeedLoop(ctx context.Context, _ uint64) error {
 	for ctxutil.Sleep(ctx, trimInterval) {
-		through, ok := s.machine.FeedTrimIndex(s.waitsIndex())
+		through, ok := s.machine.FeedTrimIndex(s.eventWaitIndex())
 		// What the scheduler has not heard of yet is kept: without it the term would end.
-		through = min(through, max(s.feedIndex(), 1)-1)
+		through = min(through, max(s.schedulerFeedIndex(), 1)-1)
 		if !ok || through == 0 {
 			continue
 		}

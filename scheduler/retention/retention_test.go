@@ -19,31 +19,31 @@ func runTest(t *testing.T, f func(t *testing.T, l *fsmtest.Log)) {
 	t.Helper()
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		t.Helper()
-		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose, FeedIndex: func() uint64 { return 0 }}).Lead)()
+		defer l.StartService(New(Config{Machine: l.Machine, Propose: l.Propose, SchedulerFeedIndex: func() uint64 { return 0 }}).Lead)()
 		f(t, l)
 	})
 }
 
-func advance(d time.Duration) {
+func advanceClock(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
-func submission(spec job.Spec) *command.Submit {
+func submitCommand(spec job.Spec) *command.Submit {
 	spec.Type, spec.Priority = "work", job.DefaultPriority
 	model.NormalizeSpec(&spec)
 	return &command.Submit{Spec: spec}
 }
 
-func set(l *fsmtest.Log, name string, value job.Duration) {
+func setDurationSetting(l *fsmtest.Log, name string, value job.Duration) {
 	l.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: int64(value)}}})
 }
 
-func TestEndedJobs(t *testing.T) {
+func TestFinishedJobsExpire(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
-		set(l, "retention_completed", job.Hour)
+		setDurationSetting(l, "retention_completed", job.Hour)
 		end := func(spec job.Spec, outcome job.Outcome, next job.State) job.ID {
-			id := l.MustApply(submission(spec))[0].Job
+			id := l.MustApply(submitCommand(spec))[0].Job
 			r := l.MustApply(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})[0]
 			l.MustApply(&command.Finish{Job: id, Fence: job.Fence(r.Index), Outcome: outcome, NextState: next})
 			return id
@@ -59,25 +59,25 @@ func TestEndedJobs(t *testing.T) {
 			}
 			return err == nil
 		}
-		advance(5 * time.Minute)
+		advanceClock(5 * time.Minute)
 		if exists(short) || !exists(long) || !exists(failed) || !exists(keyed) {
 			t.Error("after five minutes only the first should be gone")
 		}
-		advance(time.Hour)
+		advanceClock(time.Hour)
 		if exists(long) || !exists(failed) {
 			t.Error("after an hour only the failed one should be left")
 		}
-		advance(22 * time.Hour)
+		advanceClock(22 * time.Hour)
 		if !exists(keyed) {
 			t.Error("the job was forgotten with its key, which counts for a day")
 		}
-		set(l, "idempotency_key_lifetime", job.Hour)
-		advance(2 * time.Minute)
+		setDurationSetting(l, "idempotency_key_lifetime", job.Hour)
+		advanceClock(2 * time.Minute)
 		if exists(keyed) {
 			t.Error("a shorter lifetime of keys has no effect")
 		}
-		set(l, "retention_failed", job.Day)
-		advance(2 * time.Hour)
+		setDurationSetting(l, "retention_failed", job.Day)
+		advanceClock(2 * time.Hour)
 		if exists(failed) {
 			t.Error("a shorter retention has no effect on what has ended already")
 		}
@@ -89,7 +89,7 @@ func TestSweepsSoonerWithBacklog(t *testing.T) {
 		end := func(n int) {
 			submits, cancels := make([]command.Command, n), make([]command.Command, n)
 			for i := range submits {
-				submits[i] = submission(job.Spec{Retention: 30 * job.Second})
+				submits[i] = submitCommand(job.Spec{Retention: 30 * job.Second})
 			}
 			for i, r := range l.MustApply(submits...) {
 				cancels[i] = &command.Cancel{Job: r.Job}
@@ -104,18 +104,18 @@ func TestSweepsSoonerWithBacklog(t *testing.T) {
 			return q.Counts[job.Cancelled]
 		}
 		end(sweepPageSize)
-		advance(35 * time.Second)
+		advanceClock(35 * time.Second)
 		end(10)
-		advance(29 * time.Second)
+		advanceClock(29 * time.Second)
 		if n := left(); n != 10 {
 			t.Errorf("after the first sweep %d are left, want the 10 whose time has not come", n)
 		}
-		advance(10 * time.Second)
+		advanceClock(10 * time.Second)
 		if n := left(); n != 0 {
 			t.Errorf("%d are left", n)
 		}
 		end(10)
-		advance(40 * time.Second)
+		advanceClock(40 * time.Second)
 		if n := left(); n != 10 {
 			t.Errorf("%d are left: a sweep that removed little is not followed by another one so soon", n)
 		}
@@ -128,11 +128,11 @@ func TestAgentIsPrunedAfterADay(t *testing.T) {
 			l.MustApply(&command.SetAgent{Agent: job.Agent{ID: id, Name: id, Slots: 1, Status: job.AgentReady, Session: id, Node: "n1"}})
 		}
 		l.MustApply(&command.AgentGone{ID: "gone", Session: "gone", Status: job.AgentDisconnected})
-		advance(23 * time.Hour)
+		advanceClock(23 * time.Hour)
 		if n := len(l.Machine.Agents()); n != 2 {
 			t.Errorf("%d agents are known after 23 hours", n)
 		}
-		advance(2 * time.Hour)
+		advanceClock(2 * time.Hour)
 		if all := l.Machine.Agents(); len(all) != 1 || all[0].ID != "here" {
 			t.Errorf("got %+v", all)
 		}
@@ -146,15 +146,15 @@ func (largeFeedMachine) FeedTrimIndex(uint64) (uint64, bool) { return 1000, true
 
 func TestFeedIsNotTrimmedPastTheLeader(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
-		last := l.MustApply(submission(job.Spec{}))[0].Index
-		var heard atomic.Uint64
-		defer l.StartService(New(Config{Machine: largeFeedMachine{l.Machine}, Propose: l.Propose, FeedIndex: heard.Load}).Lead)()
-		advance(20 * time.Second)
+		last := l.MustApply(submitCommand(job.Spec{}))[0].Index
+		var feedIndex atomic.Uint64
+		defer l.StartService(New(Config{Machine: largeFeedMachine{l.Machine}, Propose: l.Propose, SchedulerFeedIndex: feedIndex.Load}).Lead)()
+		advanceClock(20 * time.Second)
 		if first := l.Machine.Feed().FirstEvent(); first.Index != 0 {
 			t.Errorf("the feed begins after %s, and the leader has heard of nothing", first)
 		}
-		heard.Store(last)
-		advance(20 * time.Second)
+		feedIndex.Store(last)
+		advanceClock(20 * time.Second)
 		if first := l.Machine.Feed().FirstEvent(); first.Index != last-1 {
 			t.Errorf("the feed begins after %s, want %d", first, last-1)
 		}

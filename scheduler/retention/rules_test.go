@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/query"
 )
 
-// end submits a job, and ends it.
-func end(l *fsmtest.Log, namespace string, spec job.Spec) job.ID {
-	c := submission(spec)
+// submitAndFinish submits a job, and ends it.
+func submitAndFinish(l *fsmtest.Log, namespace string, spec job.Spec) job.ID {
+	c := submitCommand(spec)
 	if spec.Type != "" {
 		c.Spec.Type = spec.Type
 	}
@@ -32,47 +32,47 @@ func end(l *fsmtest.Log, namespace string, spec job.Spec) job.ID {
 	return id
 }
 
-func keep(d job.Duration) *job.Retention { return &job.Retention{Completed: d} }
+func completedRetention(d job.Duration) *job.Retention { return &job.Retention{Completed: d} }
 
 // TestMostSpecificRuleWins ends jobs of which everybody says something, and looks in which
 // order they go.
 func TestMostSpecificRuleWins(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
-		set(l, "retention_completed", 5*job.Hour)
+		setDurationSetting(l, "retention_completed", 5*job.Hour)
 		l.MustApply(&command.SetNamespace{Name: "team-a"})
 		within := func(c command.Command) {
 			if r, err := l.Propose(t.Context(), command.Item{Namespace: "team-a", Command: c}); err != nil || r[0].Err != nil {
 				t.Fatal(err, r)
 			}
 		}
-		within(&command.SetRetention{Retention: keep(4 * job.Hour)})
-		within(&command.SetRetention{Queue: "mail", Retention: keep(3 * job.Hour)})
-		within(&command.SetType{Name: "email.send", Spec: job.TypeSpec{Retention: keep(2 * job.Hour)}})
+		within(&command.SetRetention{Retention: completedRetention(4 * job.Hour)})
+		within(&command.SetRetention{Queue: "mail", Retention: completedRetention(3 * job.Hour)})
+		within(&command.SetType{Name: "email.send", Spec: job.TypeSpec{Retention: completedRetention(2 * job.Hour)}})
 		ids := []job.ID{
-			end(l, "team-a", job.Spec{Queue: "mail", Type: "email.send", Retention: job.Hour}),
-			end(l, "team-a", job.Spec{Queue: "mail", Type: "email.send"}),
-			end(l, "team-a", job.Spec{Queue: "mail"}),
-			end(l, "team-a", job.Spec{}),
-			end(l, "", job.Spec{Queue: "mail", Type: "email.send"}),
+			submitAndFinish(l, "team-a", job.Spec{Queue: "mail", Type: "email.send", Retention: job.Hour}),
+			submitAndFinish(l, "team-a", job.Spec{Queue: "mail", Type: "email.send"}),
+			submitAndFinish(l, "team-a", job.Spec{Queue: "mail"}),
+			submitAndFinish(l, "team-a", job.Spec{}),
+			submitAndFinish(l, "", job.Spec{Queue: "mail", Type: "email.send"}),
 		}
 		exists := func(id job.ID) bool {
 			_, err := l.Machine.Job(t.Context(), id)
 			return err == nil
 		}
-		advance(30 * time.Minute)
+		advanceClock(30 * time.Minute)
 		for gone := 0; gone <= len(ids); gone++ {
 			for i, id := range ids {
 				if exists(id) != (i >= gone) {
 					t.Errorf("after %d hours and a half job %d exists: %t", gone, i+1, i < gone)
 				}
 			}
-			advance(time.Hour)
+			advanceClock(time.Hour)
 		}
 		// A change counts for what has ended before.
-		id := end(l, "team-a", job.Spec{Queue: "mail"})
-		advance(10 * time.Minute)
-		within(&command.SetRetention{Queue: "mail", Retention: keep(job.Minute)})
-		advance(2 * time.Minute)
+		id := submitAndFinish(l, "team-a", job.Spec{Queue: "mail"})
+		advanceClock(10 * time.Minute)
+		within(&command.SetRetention{Queue: "mail", Retention: completedRetention(job.Minute)})
+		advanceClock(2 * time.Minute)
 		if exists(id) {
 			t.Error("a shorter retention of the queue has no effect")
 		}
@@ -84,19 +84,19 @@ func TestMostSpecificRuleWins(t *testing.T) {
 func TestLongRetainedJobsAreNotReread(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		var read atomic.Int64
-		s := New(Config{Machine: l.Machine, Propose: l.Propose, FeedIndex: func() uint64 { return 0 }})
-		s.finishedJobs = func(ctx context.Context, q query.FinishedJobsQuery) ([]query.FinishedJob, job.ID, error) {
+		s := New(Config{Machine: l.Machine, Propose: l.Propose, SchedulerFeedIndex: func() uint64 { return 0 }})
+		s.queryFinishedJobs = func(ctx context.Context, q query.FinishedJobsQuery) ([]query.FinishedJob, job.ID, error) {
 			rows, next, err := l.Machine.Query().FinishedJobs(ctx, q)
 			read.Add(int64(len(rows)))
 			return rows, next, err
 		}
 		defer l.StartService(s.Lead)()
-		l.MustApply(&command.SetRetention{Queue: "kept", Retention: keep(4 * job.Hour)})
-		set(l, "retention_completed", job.Minute)
+		l.MustApply(&command.SetRetention{Queue: "kept", Retention: completedRetention(4 * job.Hour)})
+		setDurationSetting(l, "retention_completed", job.Minute)
 		const n = 3000 // enough for segments
 		submits, dispatches, ends := make([]command.Command, n), make([]command.Command, n), make([]command.Command, n)
 		for i := range submits {
-			submits[i] = submission(job.Spec{Queue: "kept"})
+			submits[i] = submitCommand(job.Spec{Queue: "kept"})
 		}
 		ids := l.MustApply(submits...)
 		for i, r := range ids {
@@ -106,19 +106,19 @@ func TestLongRetainedJobsAreNotReread(t *testing.T) {
 			ends[i] = &command.Finish{Job: ids[i].Job, Fence: job.Fence(r.Index), Outcome: job.OutcomeCompleted, NextState: job.Completed}
 		}
 		l.MustApply(ends...)
-		advance(10 * time.Minute)
+		advanceClock(10 * time.Minute)
 		read.Store(0)
-		advance(time.Hour)
+		advanceClock(time.Hour)
 		if got := read.Load(); got > n/10 {
 			t.Errorf("in an hour %d jobs were read, of which there are %d and none is to be forgotten", got, n)
 		}
-		advance(3 * time.Hour)
+		advanceClock(3 * time.Hour)
 		if q, err := l.Machine.Queue("kept"); err != nil || q.Counts[job.Completed] != 0 {
 			t.Errorf("after four hours there are %+v, %v", q.Counts, err)
 		}
 		// Others of the same blocks are still found in time.
-		id := end(l, "", job.Spec{})
-		advance(3 * time.Minute)
+		id := submitAndFinish(l, "", job.Spec{})
+		advanceClock(3 * time.Minute)
 		if _, err := l.Machine.Job(t.Context(), id); !errors.Is(err, job.ErrJobNotFound) {
 			t.Errorf("a job that is kept for a minute is there after three: %v", err)
 		}

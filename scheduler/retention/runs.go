@@ -8,9 +8,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func (s *Service) runSweeper() *tableSweeper[*job.Run] {
+func (s *Service) newRunSweeper() *tableSweeper[*job.Run] {
 	return &tableSweeper[*job.Run]{
-		list: s.machine.Query().AllRuns, expiry: s.runExpiry,
+		listRows: s.machine.Query().AllRuns, expiryOf: s.runExpiry,
 		deleteCommand: func(ids []job.ID) command.Command { return &command.DeleteRuns{Runs: ids, AllNamespaces: true} },
 	}
 }
@@ -20,20 +20,20 @@ var runStateToJobState = map[job.RunState]job.State{
 	job.RunCompleted: job.Completed, job.RunFailed: job.Failed, job.RunCancelled: job.Cancelled, job.RunTimedOut: job.TimedOut,
 }
 
-// minCausedRetention is the shortest retention of a run that a trigger or a step with `wait: false`
+// minChainedRunRetention is the shortest retention of a run that a trigger or a step with `wait: false`
 // started. Triggers read the run to find the chain of its events. If it were deleted first, a cycle
 // would start a new chain and escape the limits.
-const minCausedRetention = 10 * job.Minute
+const minChainedRunRetention = 10 * job.Minute
 
 // runExpiry returns when a run may be deleted. The retention comes from its definition, or else is that
 // of a job in the same state. A child is kept as long as its parent, which may need to compensate it.
-func (s *Service) runExpiry(ctx context.Context, r *rules, x *job.Run, now job.Time) rowExpiry {
-	var least job.Duration
+func (s *Service) runExpiry(ctx context.Context, r *retentionRules, x *job.Run, now job.Time) rowExpiry {
+	var minimum job.Duration
 	if x.Cause.Kind == "event" || x.Cause.Kind == "run" {
-		least = minCausedRetention
+		minimum = minChainedRunRetention
 	}
 	keep := func(state job.State) job.Duration {
-		return max(least, cmp.Or(x.Retention, r.namespaceRetention(x.Namespace, state)))
+		return max(minimum, cmp.Or(x.Retention, r.namespaceRetention(x.Namespace, state)))
 	}
 	// It may end at any moment and in any way, also once more.
 	due := now.Add(max(1, min(keep(job.Completed), keep(job.Failed), keep(job.Cancelled), keep(job.TimedOut))))

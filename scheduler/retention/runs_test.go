@@ -12,9 +12,9 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func TestEndedRuns(t *testing.T) {
+func TestFinishedRunsExpire(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
-		set(l, "retention_completed", job.Hour)
+		setDurationSetting(l, "retention_completed", job.Hour)
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1}
 		begin := func(change func(*job.RunSpec)) job.ID {
@@ -24,7 +24,7 @@ func TestEndedRuns(t *testing.T) {
 		}
 		end := func(id job.ID) {
 			head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
-			l.MustApply(&command.AdvanceRun{Run: id, Change: model.RunTransition{Status: head, Ended: true}})
+			l.MustApply(&command.AdvanceRun{Run: id, Transition: model.RunTransition{Status: head, Ended: true}})
 		}
 		exists := func(id job.ID) bool {
 			_, err := l.Machine.WorkflowRun(t.Context(), id)
@@ -37,18 +37,18 @@ func TestEndedRuns(t *testing.T) {
 		for _, id := range []job.ID{child, short, long} {
 			end(id)
 		}
-		advance(20 * time.Minute)
+		advanceClock(20 * time.Minute)
 		if exists(short) || !exists(long) {
 			t.Error("after 20 minutes only the one that says so should be forgotten")
 		}
-		advance(time.Hour)
+		advanceClock(time.Hour)
 		if exists(long) || !exists(child) || !exists(open) {
 			t.Error("after an hour the open one should be left, and the one that it has begun")
 		}
 	})
 }
 
-func TestRuns_areNotReadWithEverySweep(t *testing.T) {
+func TestUnexpiredRunsAreNotReread(t *testing.T) {
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		const all = 2*maxDeletesPerCommand + 7
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
@@ -58,8 +58,8 @@ func TestRuns_areNotReadWithEverySweep(t *testing.T) {
 		}
 		first := l.MustApply(starts...)[0].Job
 		s := New(Config{Machine: l.Machine, Propose: l.Propose})
-		runs, read := s.runSweeper(), 0
-		runs.list = func(ctx context.Context, after job.ID, limit int) ([]*job.Run, error) {
+		runs, read := s.newRunSweeper(), 0
+		runs.listRows = func(ctx context.Context, after job.ID, limit int) ([]*job.Run, error) {
 			rows, err := l.Machine.Query().AllRuns(ctx, after, limit)
 			read += len(rows)
 			return rows, err
@@ -73,11 +73,11 @@ func TestRuns_areNotReadWithEverySweep(t *testing.T) {
 		}
 		sweep("at first", all)
 		sweep("once more", 7)
-		set(l, "retention_completed", job.Hour)
+		setDurationSetting(l, "retention_completed", job.Hour)
 		sweep("by other rules", all)
 		head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
-		l.MustApply(&command.AdvanceRun{Run: first, Change: model.RunTransition{Status: head, Ended: true}})
-		advance(time.Hour)
+		l.MustApply(&command.AdvanceRun{Run: first, Transition: model.RunTransition{Status: head, Ended: true}})
+		advanceClock(time.Hour)
 		sweep("when one that was open may be due", all)
 		if _, err := l.Machine.WorkflowRun(t.Context(), first); job.KindOf(err) != job.NotFound {
 			t.Errorf("the run that has ended an hour ago: %v", err)
@@ -87,19 +87,19 @@ func TestRuns_areNotReadWithEverySweep(t *testing.T) {
 	})
 }
 
-func TestCausedRunsOutliveShortRetention(t *testing.T) {
+func TestChainedRunsOutliveShortRetention(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.Log) {
-		set(l, "retention_completed", job.Minute)
+		setDurationSetting(l, "retention_completed", job.Minute)
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		ids := map[string]job.ID{}
 		for _, cause := range []string{"", "event", "run"} {
 			spec := job.RunSpec{Workflow: "w", Version: 1, Depth: 1, Cause: job.RunCause{Kind: cause}}
 			ids[cause] = l.MustApply(&command.StartRun{Spec: spec})[0].Job
 			head := job.RunStatus{State: job.RunCompleted, EndedAt: job.TimeOf(time.Now())}
-			l.MustApply(&command.AdvanceRun{Run: ids[cause], Change: model.RunTransition{Status: head, Ended: true}})
+			l.MustApply(&command.AdvanceRun{Run: ids[cause], Transition: model.RunTransition{Status: head, Ended: true}})
 		}
 		for _, early := range []bool{true, false} {
-			advance(8 * time.Minute)
+			advanceClock(8 * time.Minute)
 			for cause, id := range ids {
 				if _, err := l.Machine.WorkflowRun(t.Context(), id); (err == nil) != (early && cause != "") {
 					t.Errorf("cause %q, within ten minutes %t: got %v", cause, early, err)

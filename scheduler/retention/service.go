@@ -29,10 +29,10 @@ type Machine interface {
 	Queues() []record.QueueInfo
 	Namespaces() []fsm.NamespaceInfo
 	FeedTrimIndex(waitsSeen uint64) (through uint64, ok bool)
-	HasStickyBefore(at job.Time) bool
+	HasStickyKeysBefore(at job.Time) bool
 	Query() *query.Reader
 	Feed() *feed.Feed
-	Cost() *cost.Estimator
+	CostEstimator() *cost.Estimator
 }
 
 // Config says with whom a Service speaks.
@@ -40,12 +40,12 @@ type Config struct {
 	Machine Machine
 	// Propose hands decisions to the log.
 	Propose leader.Propose
-	// FeedIndex is the log index up to which the leader has followed the feed: what comes
+	// SchedulerFeedIndex is the log index up to which the leader has followed the feed: what comes
 	// after it is not trimmed.
-	FeedIndex func() uint64
-	// WaitsIndex returns the log index up to which workflow steps that wait for events have processed
+	SchedulerFeedIndex func() uint64
+	// EventWaitIndex returns the log index up to which workflow steps that wait for events have processed
 	// the feed. Nil means that no step waits.
-	WaitsIndex func() uint64
+	EventWaitIndex func() uint64
 	// Log is where to say what happens; nil is nowhere.
 	Log *slog.Logger
 	// Registerer is where the metrics go; nil is nowhere.
@@ -54,25 +54,25 @@ type Config struct {
 
 // Service forgets what has been kept for long enough.
 type Service struct {
-	machine      Machine
-	finishedJobs func(context.Context, query.FinishedJobsQuery) ([]query.FinishedJob, job.ID, error) // tests replace it
-	propose      leader.Propose
-	feedIndex    func() uint64
-	waitsIndex   func() uint64
-	log          *slog.Logger
-	deleted      prometheus.Counter
+	machine            Machine
+	queryFinishedJobs  func(context.Context, query.FinishedJobsQuery) ([]query.FinishedJob, job.ID, error) // tests replace it
+	propose            leader.Propose
+	schedulerFeedIndex func() uint64
+	eventWaitIndex     func() uint64
+	log                *slog.Logger
+	deletedJobs        prometheus.Counter
 }
 
 // New returns a Service. It starts nothing.
 func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	if cfg.WaitsIndex == nil {
-		cfg.WaitsIndex = func() uint64 { return math.MaxUint64 }
+	if cfg.EventWaitIndex == nil {
+		cfg.EventWaitIndex = func() uint64 { return math.MaxUint64 }
 	}
 	return &Service{
-		machine: cfg.Machine, propose: leader.Retrying(cfg.Propose, log), feedIndex: cfg.FeedIndex, waitsIndex: cfg.WaitsIndex, log: log,
-		finishedJobs: cfg.Machine.Query().FinishedJobs,
-		deleted: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
+		machine: cfg.Machine, propose: leader.WithRetry(cfg.Propose, log), schedulerFeedIndex: cfg.SchedulerFeedIndex, eventWaitIndex: cfg.EventWaitIndex, log: log,
+		queryFinishedJobs: cfg.Machine.Query().FinishedJobs,
+		deletedJobs: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
 			Name: "orrery_scheduler_deleted_jobs_total", Help: "Ended jobs removed at the end of their retention.",
 		}),
 	}

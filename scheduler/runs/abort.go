@@ -11,11 +11,11 @@ import (
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-const codeUnreadable = "definition_unreadable"
+const codeDefinitionUnreadable = "definition_unreadable"
 
 var (
-	errPanicked = errors.New("internal error while computing the run's next step; the leader's log has the details")
-	errTooLarge = job.Errorf(job.TooLarge, "transition_too_large",
+	errPanicked           = errors.New("internal error while computing the run's next step; the leader's log has the details")
+	errTransitionTooLarge = job.Errorf(job.TooLarge, "transition_too_large",
 		"the run would record more than %d MiB in one transition; store large values elsewhere and pass references", maxTransitionBytes>>20)
 )
 
@@ -24,39 +24,39 @@ func isPermanent(err error) bool {
 	return leader.IsPermanent(err) || isDefinitionError(err)
 }
 
-// maxPanics is how many consecutive panics abort a run. A single one may depend on passing state.
-const maxPanics = 3
+// maxConsecutivePanics is how many consecutive panics abort a run. A single one may depend on passing state.
+const maxConsecutivePanics = 3
 
-// panicsRepeatedly records the outcome of computing a transition, and reports whether the run has
-// reached maxPanics.
-func (s *shard) panicsRepeatedly(id job.ID, err error) bool {
-	n := s.panics[id] + 1
-	delete(s.panics, id)
+// reachedPanicLimit records the outcome of computing a transition, and reports whether the run has
+// reached maxConsecutivePanics.
+func (s *shard) reachedPanicLimit(id job.ID, err error) bool {
+	n := s.panicCounts[id] + 1
+	delete(s.panicCounts, id)
 	if !errors.Is(err, errPanicked) {
 		return false
 	}
-	if n < maxPanics {
-		s.panics[id] = n
+	if n < maxConsecutivePanics {
+		s.panicCounts[id] = n
 	}
-	return n >= maxPanics
+	return n >= maxConsecutivePanics
 }
 
 // isDefinitionError reports whether a run's definition or parent is missing or cannot be parsed.
 func isDefinitionError(err error) bool {
 	e, ok := errors.AsType[*job.Error](err)
-	return ok && (e.Kind == job.NotFound || e.Code == codeUnreadable)
+	return ok && (e.Kind == job.NotFound || e.Code == codeDefinitionUnreadable)
 }
 
-// abort returns a transition that fails a run after a permanent error and cancels its open steps.
+// abortTransition returns a transition that fails a run after a permanent error and cancels its open steps.
 // It does not use the definition, so compensation and finally steps do not run. A run that has
 // ended fails again only if it was asked to resume, because its parent may be waiting for that.
-func (t *term) abort(ctx context.Context, r *job.Run, cause error) (*transition, error) {
-	c := &command.AdvanceRun{Run: r.ID, ExpectedTransition: r.TransitionCount, Change: model.RunTransition{Consumed: len(r.Inbox), Status: r.RunStatus}}
+func (t *term) abortTransition(ctx context.Context, r *job.Run, cause error) (*transition, error) {
+	c := &command.AdvanceRun{Run: r.ID, ExpectedTransition: r.TransitionCount, Transition: model.RunTransition{ConsumedMessages: len(r.Inbox), Status: r.RunStatus}}
 	w := &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()}
-	if h := &c.Change.Status; !h.State.Ended() || r.HasMessage(job.RunCompensate) || r.HasMessage(job.RunRetry) {
+	if h := &c.Transition.Status; !h.State.Ended() || r.HasMessage(job.RunCompensate) || r.HasMessage(job.RunRetry) {
 		h.State, h.Outcome, h.EndedAt, h.Error = job.RunFailed, job.RunFailed, w.now, abortError(cause)
 		h.NeedsLeader, h.WakeAt, h.Deadline, h.PausedAt, h.PausedBy, h.Signals, h.Output = false, 0, 0, 0, "", nil, nil
-		c.Change.Ended = true
+		c.Transition.Ended = true
 		for i := range r.Steps {
 			if !r.Steps[i].State.Ended() {
 				t.abortStep(c, &r.Steps[i], w)
@@ -66,7 +66,7 @@ func (t *term) abort(ctx context.Context, r *job.Run, cause error) (*transition,
 	if w.err != nil {
 		return nil, w.err
 	}
-	return &transition{run: r, next: model.ApplyTransition(r, &c.Change), command: c, aborts: true}, nil
+	return &transition{before: r, after: model.ApplyTransition(r, &c.Transition), command: c, isAbort: true}, nil
 }
 
 func abortError(cause error) *job.RunError {
@@ -83,11 +83,11 @@ func abortError(cause error) *job.RunError {
 // abortStep adds the cancellation of an open step, and of its jobs and runs, to c.
 func (t *term) abortStep(c *command.AdvanceRun, open *job.RunStep, w *runEnv) {
 	const reason = "the run was aborted"
-	why := &job.RunError{Step: open.ID, Kind: "stopped", Message: reason}
-	c.Change.Status.EndedSteps++
+	runErr := &job.RunError{Step: open.ID, Kind: "stopped", Message: reason}
+	c.Transition.Status.EndedSteps++
 	step := job.RunStep{
 		ID: open.ID, State: job.StepCancelled, Job: open.Job, Run: open.Run, StartCount: open.StartCount, Branch: open.Branch,
-		StartedAt: open.StartedAt, EndedAt: w.now, EndOrder: c.Change.Status.EndedSteps, Error: why,
+		StartedAt: open.StartedAt, EndedAt: w.now, EndOrder: c.Transition.Status.EndedSteps, Error: runErr,
 	}
 	if open.Job != 0 || open.Run != 0 {
 		t.addCancellation(c, &workflow.Cancellation{Job: open.Job, Run: open.Run, Reason: reason}, w)
@@ -100,9 +100,9 @@ func (t *term) abortStep(c *command.AdvanceRun, open *job.RunStep, w *runEnv) {
 				t.addCancellation(c, &workflow.Cancellation{Job: item.Job, Run: item.Child, Reason: reason}, w)
 			}
 			cancelled := *item
-			cancelled.State, cancelled.EndedAt, cancelled.Error = job.StepCancelled, w.now, why
-			c.Change.Items = append(c.Change.Items, cancelled)
+			cancelled.State, cancelled.EndedAt, cancelled.Error = job.StepCancelled, w.now, runErr
+			c.Transition.EndedItems = append(c.Transition.EndedItems, cancelled)
 		}
 	}
-	c.Change.Steps = append(c.Change.Steps, step)
+	c.Transition.Steps = append(c.Transition.Steps, step)
 }

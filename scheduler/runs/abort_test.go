@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// trackLargest records the size of the largest transition that is proposed from now on.
-func (b *harness) trackLargest() *int {
+// trackLargestTransition records the size of the largest transition that is proposed from now on.
+func (b *harness) trackLargestTransition() *int {
 	largest := new(int)
 	b.SetRejectHook(func(items []command.Item) error {
 		for i := range items {
@@ -27,12 +27,12 @@ func (b *harness) trackLargest() *int {
 
 func TestTransitionInflatedByDefaultsIsSplit(t *testing.T) {
 	runTest(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(30) }}", workflow: child}]}`, func(b *harness) {
-		b.set("child", `input: {c: {default: "`+strings.Repeat("x", 200<<10)+`"}}, steps: [{log: x}]`)
+		b.setWorkflow("child", `input: {c: {default: "`+strings.Repeat("x", 200<<10)+`"}}, steps: [{log: x}]`)
 		synctest.Wait()
-		largest := b.trackLargest()
-		id := b.start("{}")
-		b.wantEnd(id, job.RunCompleted, "")
-		if n := b.run(id).Step("each").Loop.Completed; n != 30 || *largest < preparedBytes || *largest > startBytes+64<<10 {
+		largest := b.trackLargestTransition()
+		id := b.startRun("{}")
+		b.wantRunOutcome(id, job.RunCompleted, "")
+		if n := b.getRun(id).Step("each").Loop.Completed; n != 30 || *largest < maxPreparedBytes || *largest > maxStartBytesPerTransition+64<<10 {
 			b.t.Errorf("%d items completed; the largest transition had %d bytes", n, *largest)
 		}
 	})
@@ -40,7 +40,7 @@ func TestTransitionInflatedByDefaultsIsSplit(t *testing.T) {
 
 func TestLargeInboxIsConsumedInParts(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(30) }}", job: one}]}`, false, func(b *harness) {
-		id := b.start("{}")
+		id := b.startRun("{}")
 		synctest.Wait()
 		b.stop()
 		result := job.JSON(`"` + strings.Repeat("x", 200<<10) + `"`)
@@ -49,14 +49,14 @@ func TestLargeInboxIsConsumedInParts(t *testing.T) {
 			end.Result = result
 			b.MustApply(end)
 		}
-		if size := b.run(id).Msgsize(); size > 10*len(result) {
+		if size := b.getRun(id).Msgsize(); size > 10*len(result) {
 			b.t.Errorf("the run's row has %d bytes", size)
 		}
-		largest := b.trackLargest()
-		b.lead()
-		b.wantEnd(id, job.RunCompleted, "")
+		largest := b.trackLargestTransition()
+		b.startTerm()
+		b.wantRunOutcome(id, job.RunCompleted, "")
 		for item := range int64(30) {
-			row, err := b.Machine.RunItem(b.t.Context(), job.StepRef{Run: id, Step: b.run(id).Steps[0].ID, Item: item + 1})
+			row, err := b.Machine.RunItem(b.t.Context(), job.StepRef{Run: id, Step: b.getRun(id).Steps[0].ID, Item: item + 1})
 			if err != nil || len(row.Output) != len(result) {
 				b.t.Fatalf("item %d lost its output: %v", item+1, err)
 			}
@@ -64,7 +64,7 @@ func TestLargeInboxIsConsumedInParts(t *testing.T) {
 				b.t.Fatalf("spilled payload %d was not deleted: %v", item+1, err)
 			}
 		}
-		if *largest > inboxBytes+job.MaxOutput {
+		if *largest > maxInboxBytesPerTransition+job.MaxStepOutputBytes {
 			b.t.Errorf("the largest transition had %d bytes", *largest)
 		}
 	})
@@ -72,9 +72,9 @@ func TestLargeInboxIsConsumedInParts(t *testing.T) {
 
 func TestOversizedTransitionAbortsTheRun(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{delay: 1h}]}", false, func(b *harness) {
-		r := b.run(b.start("{}"))
+		r := b.getRun(b.startRun("{}"))
 		synctest.Wait()
-		r = new(*b.run(r.ID))
+		r = new(*b.getRun(r.ID))
 		r.Inbox = []job.RunMessage{{Kind: job.RunSignal, Name: "s", Payload: make(job.JSON, maxTransitionBytes)}}
 		leader := b.service.term.Load()
 		_, err := leader.transitionFor(b.t.Context(), r, &runEnv{term: leader, ctx: b.t.Context(), run: r, now: leader.wallNow()})
@@ -90,7 +90,7 @@ func TestRejectedTransitionFailsOnlyItsRun(t *testing.T) {
 		// Enough runs that the bad one shares its shard and its proposal with others.
 		var ids []job.ID
 		for range 3 * numShards {
-			ids = append(ids, b.start("{}"))
+			ids = append(ids, b.startRun("{}"))
 		}
 		bad := ids[numShards]
 		b.SetRejectHook(func(items []command.Item) error {
@@ -101,12 +101,12 @@ func TestRejectedTransitionFailsOnlyItsRun(t *testing.T) {
 			}
 			return nil
 		})
-		b.lead()
+		b.startTerm()
 		for _, id := range ids {
 			if id == bad {
-				b.wantEnd(id, job.RunFailed, "too_large")
+				b.wantRunOutcome(id, job.RunFailed, "too_large")
 			} else {
-				b.wantEnd(id, job.RunCompleted, "")
+				b.wantRunOutcome(id, job.RunCompleted, "")
 			}
 		}
 	})
@@ -122,28 +122,28 @@ steps:
   - {agents: env=prod, job: three}
 `
 	runTestOnce(t, source, false, func(b *harness) {
-		id := b.start("{}")
+		id := b.startRun("{}")
 		synctest.Wait()
-		agents := b.service.Agents
-		b.service.Agents = func(string, string) []string { panic("bug") }
+		agents := b.service.SelectAgents
+		b.service.SelectAgents = func(string, string) []string { panic("bug") }
 		signal := &command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal, Name: "go"}}
 		b.MustApply(signal)
-		time.Sleep(maxPanics * retryDelay)
-		b.wantDone("[]")
-		b.wantEnd(id, job.RunFailed, "internal error")
+		time.Sleep(maxConsecutivePanics * retryDelay)
+		b.wantExecutedJobs("[]")
+		b.wantRunOutcome(id, job.RunFailed, "internal error")
 
-		b.service.Agents = agents
-		b.retry(id)
+		b.service.SelectAgents = agents
+		b.retryRun(id)
 		b.MustApply(signal)
-		b.wantDone("[one  two 1 two 2 three ]")
-		b.wantEnd(id, job.RunCompleted, "")
+		b.wantExecutedJobs("[one  two 1 two 2 three ]")
+		b.wantRunOutcome(id, job.RunCompleted, "")
 	})
 }
 
 func TestUnreadableDefinitionAbortsTheRun(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *harness) {
-		b.set("w", "steps: [{unknown: 1}]")
+		b.setWorkflow("w", "steps: [{unknown: 1}]")
 		id := b.MustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 2, Depth: 1}})[0].Job
-		b.wantEnd(id, job.RunFailed, "can't read version 2")
+		b.wantRunOutcome(id, job.RunFailed, "can't read version 2")
 	})
 }

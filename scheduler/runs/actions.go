@@ -18,9 +18,9 @@ import (
 
 // actionSet are those under way.
 type actionSet struct {
-	mu      sync.Mutex
-	byRun   map[job.ID][]*action
-	started chan *action
+	mu         sync.Mutex
+	byRun      map[job.ID][]*action
+	startQueue chan *action
 	// resumed are those that are taken over from the leader before.
 	resumed []*action
 }
@@ -31,16 +31,16 @@ type action struct {
 	run  *job.Run
 	spec workflow.Action
 	// cancel ends it; nil until it has begun.
-	cancel context.CancelFunc
-	ended  bool
+	cancel    context.CancelFunc
+	cancelled bool
 }
 
-func newAction(r *job.Run, what workflow.Action) *action {
-	return &action{run: &job.Run{ID: r.ID, Namespace: r.Namespace}, spec: what}
+func newAction(r *job.Run, spec workflow.Action) *action {
+	return &action{run: &job.Run{ID: r.ID, Namespace: r.Namespace}, spec: spec}
 }
 
 func newActionSet() *actionSet {
-	return &actionSet{byRun: make(map[job.ID][]*action), started: make(chan *action, 1024)}
+	return &actionSet{byRun: make(map[job.ID][]*action), startQueue: make(chan *action, 1024)}
 }
 
 // sameAttempt reports whether it is the same try of the same step.
@@ -57,26 +57,26 @@ func (t *term) syncActions(ctx context.Context, r *job.Run, want []workflow.Acti
 		}
 		r = row // since when it waits is known once it is recorded
 	}
-	t.waits.set(r, want, false)
+	t.waits.setRunWaits(r, want, false)
 	for _, a := range t.actions.reconcile(r, want) {
 		select {
-		case t.actions.started <- a:
+		case t.actions.startQueue <- a:
 		case <-ctx.Done():
 		}
 	}
 }
 
 // add records that something is under way.
-func (s *actionSet) add(r *job.Run, what workflow.Action) *action {
+func (s *actionSet) add(r *job.Run, spec workflow.Action) *action {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a := newAction(r, what)
+	a := newAction(r, spec)
 	s.byRun[r.ID] = append(s.byRun[r.ID], a)
 	return a
 }
 
 // reconcile returns what is to be begun.
-func (s *actionSet) reconcile(r *job.Run, want []workflow.Action) (fresh []*action) {
+func (s *actionSet) reconcile(r *job.Run, want []workflow.Action) (added []*action) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.byRun[r.ID]
@@ -96,29 +96,29 @@ func (s *actionSet) reconcile(r *job.Run, want []workflow.Action) (fresh []*acti
 		}
 		if !found {
 			a := newAction(r, want[i])
-			next, fresh = append(next, a), append(fresh, a)
+			next, added = append(next, a), append(added, a)
 		}
 	}
 	for _, a := range old {
-		still := false
+		wanted := false
 		for _, b := range next {
-			still = still || a == b
+			wanted = wanted || a == b
 		}
-		if a.ended = a.ended || !still; a.ended && a.cancel != nil {
+		if a.cancelled = a.cancelled || !wanted; a.cancelled && a.cancel != nil {
 			a.cancel()
 		}
 	}
 	if s.byRun[r.ID] = next; len(next) == 0 {
 		delete(s.byRun, r.ID)
 	}
-	return fresh
+	return added
 }
 
 // tooManyActionsMessage is the error message of a step that can neither start nor wait.
 const tooManyActionsMessage = "the leader has no memory for more call and notify steps: %d are in flight and %d are waiting; start fewer at a time, or raise --memory"
 
-// ActionBytes is the memory that a step in flight needs: a goroutine and a small payload.
-const ActionBytes = 16 << 10
+// BytesPerAction is the memory that a step in flight needs: a goroutine and a small payload.
+const BytesPerAction = 16 << 10
 
 // waitingBytes returns the memory that a step needs while it waits for a slot. A watch of agents
 // counts as nothing, because it shares its data with the run and must not fail.
@@ -140,7 +140,7 @@ func (t *term) actionLoop(ctx context.Context, _ uint64) error {
 		ctx, stop := context.WithCancel(ctx)
 		t.actions.mu.Lock()
 		a.cancel = stop
-		if a.ended {
+		if a.cancelled {
 			stop()
 		}
 		t.actions.mu.Unlock()
@@ -155,7 +155,7 @@ func (t *term) actionLoop(ctx context.Context, _ uint64) error {
 	waitingBytes := 0
 	var failures []command.Item
 	for {
-		if len(failures) > 0 && (len(t.actions.started) == 0 || len(failures) == cap(t.actions.started)) {
+		if len(failures) > 0 && (len(t.actions.startQueue) == 0 || len(failures) == cap(t.actions.startQueue)) {
 			t.proposeResults(ctx, failures...)
 			failures = nil
 		}
@@ -170,20 +170,20 @@ func (t *term) actionLoop(ctx context.Context, _ uint64) error {
 			waitingBytes -= waiting[0].waitingBytes()
 			start(waiting[0])
 			waiting[0], waiting = nil, waiting[1:]
-		case a := <-t.actions.started:
-			if size := a.waitingBytes(); size == 0 || waitingBytes < t.MaxActions*ActionBytes {
+		case a := <-t.actions.startQueue:
+			if size := a.waitingBytes(); size == 0 || waitingBytes < t.MaxActions*BytesPerAction {
 				waiting, waitingBytes = append(waiting, a), waitingBytes+size
 				continue
 			}
-			why := &job.RunError{Kind: "memory_full", Message: fmt.Sprintf(tooManyActionsMessage, len(slots), len(waiting))}
-			failures = append(failures, a.result(nil, why))
+			runErr := &job.RunError{Kind: "memory_full", Message: fmt.Sprintf(tooManyActionsMessage, len(slots), len(waiting))}
+			failures = append(failures, a.resultCommand(nil, runErr))
 		}
 	}
 }
 
-// freePayloadBytes is the size up to which a payload does not count toward Config.Payloads, so that
+// uncountedPayloadBytes is the size up to which a payload does not count toward Config.Payloads, so that
 // large payloads cannot make ordinary steps fail.
-const freePayloadBytes = 4 << 10
+const uncountedPayloadBytes = 4 << 10
 
 // payloadSize returns the size of what a call or request sends, in bytes.
 func payloadSize(a *workflow.Action) (n int) {
@@ -203,21 +203,21 @@ func payloadSize(a *workflow.Action) (n int) {
 func (t *term) executeAction(ctx context.Context, a *action) {
 	var output job.JSON
 	failed := &job.RunError{Kind: "unsupported", Message: "this node can't do that"}
-	size := int64(max(payloadSize(&a.spec)-freePayloadBytes, 0))
-	fits := t.Payloads.Acquire(size)
+	size := int64(max(payloadSize(&a.spec)-uncountedPayloadBytes, 0))
+	fits := t.PayloadPool.Acquire(size)
 	if fits {
-		defer t.Payloads.Release(size)
+		defer t.PayloadPool.Release(size)
 	}
 	switch {
-	case a.spec.Failed != nil:
-		failed = a.spec.Failed
+	case a.spec.EvalError != nil:
+		failed = a.spec.EvalError
 	case !fits:
 		failed = &job.RunError{
 			Kind:    "memory_full",
 			Message: "the payloads of call and notify steps in flight have reached the leader's limit; retry the step, send less data, or raise --memory",
 		}
 	case a.spec.Targets != nil:
-		t.watchTargets(ctx, a)
+		t.watchTargetAgents(ctx, a)
 		return
 	case a.spec.Call != nil && t.Call != nil:
 		output, failed = t.Call(ctx, a.run.Namespace, a.spec.Call)
@@ -227,15 +227,15 @@ func (t *term) executeAction(ctx context.Context, a *action) {
 	if ctx.Err() != nil {
 		return // nobody wants to know, or it is the next leader who says so
 	}
-	if len(output) > job.MaxOutput {
+	if len(output) > job.MaxStepOutputBytes {
 		output, failed = nil, workflow.OutputTooLargeError(a.spec.Step)
 	}
-	t.proposeResults(ctx, a.result(output, failed))
+	t.proposeResults(ctx, a.resultCommand(output, failed))
 }
 
-// result returns the command that records the result of the step. The error can quote a remote
+// resultCommand returns the command that records the result of the step. The error can quote a remote
 // server, so it is shortened before it enters the log.
-func (a *action) result(output job.JSON, failed *job.RunError) command.Item {
+func (a *action) resultCommand(output job.JSON, failed *job.RunError) command.Item {
 	m := job.RunMessage{Kind: job.RunStepEnded, Step: a.spec.Step, StartCount: a.spec.Attempt, State: job.StepCompleted, Payload: output}
 	if failed != nil {
 		failed.Step = a.spec.Step
@@ -262,7 +262,7 @@ func (t *term) resumeActions(ctx context.Context) error {
 	for _, id := range ids {
 		r, err := t.Machine.WorkflowRun(ctx, id)
 		if err != nil {
-			if unlessDeleted(err) == nil {
+			if ignoreNotFound(err) == nil {
 				continue
 			}
 			return err
@@ -270,7 +270,7 @@ func (t *term) resumeActions(ctx context.Context) error {
 		d, err := t.Definitions.ForRun(ctx, r)
 		if isPermanent(err) {
 			var x *transition
-			if x, err = t.abort(ctx, r, err); err == nil {
+			if x, err = t.abortTransition(ctx, r, err); err == nil {
 				if !t.commit(ctx, t.shardOf(id), []*transition{x}) {
 					return fmt.Errorf("aborting run %d: the outcome is unknown", id)
 				}
@@ -282,14 +282,14 @@ func (t *term) resumeActions(ctx context.Context) error {
 			continue
 		}
 		want := d.Actions(r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()})
-		t.waits.set(r, want, true)
+		t.waits.setRunWaits(r, want, true)
 		var unknown []command.Item
 		for i := range want {
 			switch {
 			case want[i].Targets != nil:
 				t.actions.resumed = append(t.actions.resumed, t.actions.add(r, want[i]))
 			case want[i].Event == nil:
-				unknown = append(unknown, newAction(r, want[i]).result(nil, &job.RunError{
+				unknown = append(unknown, newAction(r, want[i]).resultCommand(nil, &job.RunError{
 					Kind: "unknown", Message: "the leader that did it has gone, and nobody knows whether it was done",
 				}))
 			}

@@ -13,12 +13,12 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-func (b *harness) send(id job.ID, word job.RunMessageKind, text string) {
+func (b *harness) sendRunMessage(id job.ID, kind job.RunMessageKind, text string) {
 	b.t.Helper()
-	b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: word, Text: text}})
+	b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: kind, Text: text}})
 }
 
-func (b *harness) item(id job.ID, step string, n int64) *job.RunItem {
+func (b *harness) getRunItem(id job.ID, step string, n int64) *job.RunItem {
 	b.t.Helper()
 	item, err := b.Machine.RunItem(b.t.Context(), job.StepRef{Run: id, Step: step, Item: n})
 	if err != nil || item == nil {
@@ -33,7 +33,7 @@ func (b *harness) finishWithLargeResults() map[job.ID]string {
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
 		b.t.Fatal(err)
 	}
-	jobs, _, err := b.Machine.Query().Jobs(b.t.Context(), pendingJobs, 0, 100)
+	jobs, _, err := b.Machine.Query().Jobs(b.t.Context(), pendingJobsFilter, 0, 100)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -48,13 +48,13 @@ func (b *harness) finishWithLargeResults() map[job.ID]string {
 }
 
 func TestCancellationBehindLargeResults(t *testing.T) {
-	// The child's inbox exceeds inboxBytes, so its first transition does not reach the cancellation.
+	// The child's inbox exceeds maxInboxBytesPerTransition, so its first transition does not reach the cancellation.
 	const source = `{workflow: w, steps: [{id: outer, foreach: [1], steps: [
 		{id: one, job: a}, {id: each, needs: [], foreach: "${{ range(50) }}", limit: 24, job: a}]}]}`
 	for _, level := range []disk.Level{disk.Low, disk.Critical} {
 		t.Run(fmt.Sprint(level), func(t *testing.T) {
 			runTestOnce(t, source, false, func(b *harness) {
-				id := b.start("{}")
+				id := b.startRun("{}")
 				time.Sleep(time.Minute)
 				b.diskLevel.Store(int32(level))
 				results := b.finishWithLargeResults()
@@ -65,14 +65,14 @@ func TestCancellationBehindLargeResults(t *testing.T) {
 					}
 					return nil
 				})
-				b.send(id, job.RunCancel, "")
+				b.sendRunMessage(id, job.RunCancel, "")
 				time.Sleep(time.Minute)
-				b.wantEnd(id, job.RunCancelled, "")
+				b.wantRunOutcome(id, job.RunCancelled, "")
 				if n := written.Load(); n > 64<<10 {
 					b.t.Errorf("the cancellation wrote %d bytes", n)
 				}
 
-				child := b.run(b.item(id, "outer", 1).Child)
+				child := b.getRun(b.getRunItem(id, "outer", 1).Child)
 				if s := child.Step("one"); s.State != job.StepCompleted || string(s.Output) != results[s.Job] {
 					b.t.Errorf("step one is %s with the output %.20s", s.State, s.Output)
 				}
@@ -80,7 +80,7 @@ func TestCancellationBehindLargeResults(t *testing.T) {
 					b.t.Fatalf("items = %+v, want 24 completed and no others started", l)
 				}
 				for n := range int64(24) {
-					if x := b.item(child.ID, "each", n+1); string(x.Output) != results[x.Job] {
+					if x := b.getRunItem(child.ID, "each", n+1); string(x.Output) != results[x.Job] {
 						b.t.Errorf("item %d of job %d has the output %.20s", x.Item, x.Job, x.Output)
 					}
 				}
@@ -91,79 +91,79 @@ func TestCancellationBehindLargeResults(t *testing.T) {
 
 func TestCancellationIsRecordedWhileFinallyWaitsForDisk(t *testing.T) {
 	runTest(t, `{workflow: w, steps: [{delay: 1h}], finally: [{job: tidy, with: 1}]}`, func(b *harness) {
-		id := b.start("{}")
+		id := b.startRun("{}")
 		time.Sleep(time.Minute)
 		b.diskLevel.Store(int32(disk.Critical))
-		b.send(id, job.RunCancel, "")
+		b.sendRunMessage(id, job.RunCancel, "")
 		time.Sleep(time.Minute)
-		b.wantDone("[]")
-		if r := b.run(id); r.State != job.RunFinishing || r.Outcome != job.RunCancelled {
+		b.wantExecutedJobs("[]")
+		if r := b.getRun(id); r.State != job.RunFinishing || r.Outcome != job.RunCancelled {
 			b.t.Errorf("the run is %s with the outcome %s", r.State, r.Outcome)
 		}
 		b.diskLevel.Store(int32(disk.OK))
 		time.Sleep(time.Minute)
-		b.wantDone("[tidy 1]")
-		b.wantEnd(id, job.RunCancelled, "")
+		b.wantExecutedJobs("[tidy 1]")
+		b.wantRunOutcome(id, job.RunCancelled, "")
 	})
 }
 
 func TestFullInboxAcceptsCancellationAndPause(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{delay: 1h}]}`, false, func(b *harness) {
-		id := b.start("{}")
+		id := b.startRun("{}")
 		synctest.Wait()
 		b.stop()
-		for _, word := range []job.RunMessageKind{job.RunStepEnded, job.RunSignal} { // results do not count
+		for _, kind := range []job.RunMessageKind{job.RunStepEnded, job.RunSignal} { // results do not count
 			messages := make([]command.Command, 1000)
 			for i := range messages {
-				messages[i] = &command.TellRun{Run: id, Message: job.RunMessage{Kind: word}}
+				messages[i] = &command.TellRun{Run: id, Message: job.RunMessage{Kind: kind}}
 			}
 			b.MustApply(messages...)
 		}
 		b.wantRejected(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal}}, "run_busy")
 		for range 3 {
-			b.send(id, job.RunPause, "")
-			b.send(id, job.RunCancel, "")
+			b.sendRunMessage(id, job.RunPause, "")
+			b.sendRunMessage(id, job.RunCancel, "")
 		}
-		if n := len(b.run(id).Inbox); n != 2002 {
+		if n := len(b.getRun(id).Inbox); n != 2002 {
 			b.t.Errorf("the inbox has %d messages, want 2002", n)
 		}
-		b.lead()
-		b.wantEnd(id, job.RunCancelled, "")
+		b.startTerm()
+		b.wantRunOutcome(id, job.RunCancelled, "")
 	})
 }
 
 func TestPauseAfterResumeIsNotDeduplicated(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{delay: 1h}]}`, false, func(b *harness) {
-		id := b.start("{}")
+		id := b.startRun("{}")
 		synctest.Wait()
 		b.stop()
-		for _, word := range []job.RunMessageKind{job.RunPause, job.RunResume, job.RunPause} {
-			b.send(id, word, "")
+		for _, kind := range []job.RunMessageKind{job.RunPause, job.RunResume, job.RunPause} {
+			b.sendRunMessage(id, kind, "")
 		}
-		b.lead()
-		b.wantEnd(id, job.RunPaused, "")
+		b.startTerm()
+		b.wantRunOutcome(id, job.RunPaused, "")
 	})
 }
 
-const nestedLoops = `{workflow: w, steps: [{id: a, foreach: [1], steps: [{id: b, foreach: [1], steps: [{delay: 1h}]}]}]}`
+const nestedLoopsWorkflow = `{workflow: w, steps: [{id: a, foreach: [1], steps: [{id: b, foreach: [1], steps: [{delay: 1h}]}]}]}`
 
 func TestDescendantsDoNotCopyTheReason(t *testing.T) {
-	runTestOnce(t, nestedLoops, false, func(b *harness) {
-		id := b.start("{}")
+	runTestOnce(t, nestedLoopsWorkflow, false, func(b *harness) {
+		id := b.startRun("{}")
 		time.Sleep(time.Minute)
-		child := b.item(id, "a", 1).Child
-		grandchild := b.item(child, "b", 1).Child
+		child := b.getRunItem(id, "a", 1).Child
+		grandchild := b.getRunItem(child, "b", 1).Child
 		for _, tc := range []struct {
 			word job.RunMessageKind
 			verb string
 		}{{job.RunPause, "paused"}, {job.RunCancel, "cancelled"}} {
-			b.send(id, tc.word, "user text")
+			b.sendRunMessage(id, tc.word, "user text")
 			time.Sleep(time.Minute)
-			if got := b.run(id).Reason; got != "user text" {
+			if got := b.getRun(id).Reason; got != "user text" {
 				b.t.Errorf("reason of the root = %q", got)
 			}
 			for run, parent := range map[job.ID]job.ID{child: id, grandchild: child} {
-				if got, want := b.run(run).Reason, fmt.Sprintf("run %d was %s", parent, tc.verb); got != want {
+				if got, want := b.getRun(run).Reason, fmt.Sprintf("run %d was %s", parent, tc.verb); got != want {
 					b.t.Errorf("reason of run %d = %q, want %q", run, got, want)
 				}
 			}
@@ -172,22 +172,22 @@ func TestDescendantsDoNotCopyTheReason(t *testing.T) {
 }
 
 func TestDescendantOfDeletedRunCannotBeRetried(t *testing.T) {
-	runTestOnce(t, nestedLoops, false, func(b *harness) {
-		id := b.start("{}")
+	runTestOnce(t, nestedLoopsWorkflow, false, func(b *harness) {
+		id := b.startRun("{}")
 		time.Sleep(time.Minute)
-		child := b.item(id, "a", 1).Child
-		grandchild := b.item(child, "b", 1).Child
-		b.send(id, job.RunCancel, "")
-		b.wantEnd(id, job.RunCancelled, "")
+		child := b.getRunItem(id, "a", 1).Child
+		grandchild := b.getRunItem(child, "b", 1).Child
+		b.sendRunMessage(id, job.RunCancel, "")
+		b.wantRunOutcome(id, job.RunCancelled, "")
 
 		// The first retry is accepted, but the leader processes it only after the deletion.
 		b.stop()
-		b.retry(grandchild)
+		b.retryRun(grandchild)
 		b.MustApply(&command.DeleteRuns{Runs: []job.ID{id}})
 		for _, run := range []job.ID{child, grandchild} {
 			b.wantRejected(&command.TellRun{Run: run, Message: job.RunMessage{Kind: job.RunRetry}}, "parent_deleted")
 		}
-		b.lead()
-		b.wantEnd(grandchild, job.RunFailed, "was deleted")
+		b.startTerm()
+		b.wantRunOutcome(grandchild, job.RunFailed, "was deleted")
 	})
 }

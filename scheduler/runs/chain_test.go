@@ -32,18 +32,18 @@ func (b *harness) wantChain(runs int, limit string) {
 	if len(list) != runs {
 		b.t.Errorf("%d runs, want %d", len(list), runs)
 	}
-	var faults []string
+	var triggerErrs []string
 	for _, w := range b.Machine.Workflows() {
-		faults = append(faults, w.TriggerError)
+		triggerErrs = append(triggerErrs, w.TriggerError)
 	}
-	reported := strings.Contains(fmt.Sprint(faults), limit)
+	reported := strings.Contains(fmt.Sprint(triggerErrs), limit)
 	for _, r := range list {
-		if !r.State.Ended() || r.ChainTotals != nil && r.ChainTotals.Open != 0 {
+		if !r.State.Ended() || r.ChainTotals != nil && r.ChainTotals.OpenRuns != 0 {
 			b.t.Fatalf("run %d is %s with totals %+v", r.ID, r.State, r.ChainTotals)
 		}
 		reported = reported || r.Error != nil && r.Error.Kind == job.CodeChainLimit && strings.Contains(r.Error.Message, limit)
 	}
-	if !reported || b.service.term.Load().lastChainLimit.Load() == nil {
+	if !reported || b.service.term.Load().lastChainLimitMessage.Load() == nil {
 		b.t.Errorf("the limit of %q was not reported", limit)
 	}
 }
@@ -57,10 +57,10 @@ func TestChainDepthIsBounded(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			runTestOnce(t, "{workflow: w, "+tt.w+"}", true, func(b *harness) {
-				b.set("other", tt.other)
+				b.setWorkflow("other", tt.other)
 				synctest.Wait()
-				b.start("{}")
-				b.work()
+				b.startRun("{}")
+				b.executeAllJobs()
 				b.wantChain(1+job.MaxChainDepth, "in sequence; check for a cycle of steps and triggers; if the repetition is intended, use repeat or foreach")
 			})
 		})
@@ -75,7 +75,7 @@ func TestChainRecursionIsBounded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runTestOnce(t, "{workflow: w, steps: "+steps+"}", false, func(b *harness) {
-				b.start("{}")
+				b.startRun("{}")
 				b.wantChain(1+job.MaxChainRecursion, "recursive runs")
 			})
 		})
@@ -90,10 +90,10 @@ func TestLoopsExceedChainLimits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runTestOnce(t, "{workflow: w, steps: ["+step+", {job: one}]}", false, func(b *harness) {
-				b.start("{}")
+				b.startRun("{}")
 				var done []string
 				for range 2 * job.MaxChainDepth {
-					done = append(done, b.work()...)
+					done = append(done, b.executeAllJobs()...)
 					time.Sleep(time.Second)
 				}
 				if len(done) == 0 || done[len(done)-1] != "one " {
@@ -106,17 +106,17 @@ func TestLoopsExceedChainLimits(t *testing.T) {
 
 func TestChainLimitSurvivesRestoreAndRetention(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{delay: 1s}, {workflow: w, wait: false}, {workflow: w, wait: false}]}", false, func(b *harness) {
-		root := b.start("{}")
+		root := b.startRun("{}")
 		time.Sleep(3500 * time.Millisecond)
-		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.Count != 0 || !b.run(root).State.Ended() {
-			b.t.Errorf("%d runs deleted; want the finished root to be kept", r.Count)
+		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.AffectedCount != 0 || !b.getRun(root).State.Ended() {
+			b.t.Errorf("%d runs deleted; want the finished root to be kept", r.AffectedCount)
 		}
 		b.stop()
 		b.Restore(b.Backup())
-		b.lead()
+		b.startTerm()
 		time.Sleep(time.Minute)
 		b.wantChain(1+job.MaxChainRecursion, "recursive runs")
-		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.Count != 1 {
+		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{root}})[0]; r.AffectedCount != 1 {
 			b.t.Error("the root of a finished chain was not deleted")
 		}
 	})
@@ -124,16 +124,16 @@ func TestChainLimitSurvivesRestoreAndRetention(t *testing.T) {
 
 func TestWideRunIsNotRecursive(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(1001) }}", limit: 1000, workflow: other}]}`, false, func(b *harness) {
-		b.set("other", "steps: [{log: x}]")
-		id := b.start("{}")
+		b.setWorkflow("other", "steps: [{log: x}]")
+		id := b.startRun("{}")
 		time.Sleep(time.Minute)
-		b.wantEnd(id, job.RunCompleted, "")
+		b.wantRunOutcome(id, job.RunCompleted, "")
 	})
 }
 
 func TestSlowSelfRestartIsNotBounded(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{delay: 1m}, {workflow: w, wait: false}]}", false, func(b *harness) {
-		b.start("{}")
+		b.startRun("{}")
 		const generations = job.MaxChainDepth + 5
 		time.Sleep(generations*time.Minute + time.Second)
 		if runs := b.Machine.Workflow("w").Runs; runs[job.RunCompleted] != generations || runs.Open() != 1 {
@@ -145,11 +145,11 @@ func TestSlowSelfRestartIsNotBounded(t *testing.T) {
 func TestTriggerErrorsDoNotFormACycle(t *testing.T) {
 	const onFault = "triggers: [{event: {type: workflow.untriggered}}], "
 	runTestOnce(t, "{workflow: w, triggers: [{event: {type: [queue.paused, run.ended]}, input: {unknown: 1}}], input: {a: {}}, steps: [{log: x}]}", false, func(b *harness) {
-		b.set("alert", onFault+"steps: [{job: page}]")
-		b.set("broken1", onFault+"input: {a: {}}, steps: [{log: x}]")
-		b.set("broken2", onFault+"input: {a: {}}, steps: [{log: x}]")
+		b.setWorkflow("alert", onFault+"steps: [{job: page}]")
+		b.setWorkflow("broken1", onFault+"input: {a: {}}, steps: [{log: x}]")
+		b.setWorkflow("broken2", onFault+"input: {a: {}}, steps: [{log: x}]")
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
-		b.wantDone("[page ]")
+		b.wantExecutedJobs("[page ]")
 		if b.Machine.Workflow("broken1").TriggerError == "" {
 			b.t.Error("the error of the second trigger was not recorded")
 		}

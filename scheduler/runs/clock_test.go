@@ -9,16 +9,16 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-// setClock lets the leader do what it can, and then has its clock be wrong by so much.
-func (b *harness) setClock(ahead time.Duration) {
+// setClockOffset lets the leader do what it can, and then has its clock be wrong by so much.
+func (b *harness) setClockOffset(offset time.Duration) {
 	synctest.Wait()
-	b.ahead.Store(int64(ahead))
+	b.clockOffset.Store(int64(offset))
 }
 
 func (b *harness) wantCompleted(id job.ID) {
 	b.t.Helper()
 	synctest.Wait()
-	if r := b.run(id); r.State != job.RunCompleted {
+	if r := b.getRun(id); r.State != job.RunCompleted {
 		b.t.Errorf("the run is %s, and is to be looked at at %s; it is %s", r.State, r.WakeAt, b.service.wallNow())
 	}
 }
@@ -26,47 +26,47 @@ func (b *harness) wantCompleted(id job.ID) {
 // TestImmediateTransitionIgnoresClock: a turn that is to follow at once does, whatever the clock of the one before has shown.
 func TestImmediateTransitionIgnoresClock(t *testing.T) {
 	runTestOnce(t, "workflow: w\nsteps: [{id: a, foreach: [1], job: one}]\n", false, func(b *harness) {
-		id := b.start("{}")
-		b.setClock(time.Hour)
+		id := b.startRun("{}")
+		b.setClockOffset(time.Hour)
 		b.stop()
-		b.round()
+		b.executePendingJobs()
 		last, err := (&term{Service: b.service}).nextTransition(b.t.Context(), newShard(), id, disk.OK)
-		if err != nil || last == nil || last.next.State.Ended() {
+		if err != nil || last == nil || last.after.State.Ended() {
 			b.t.Fatalf("no turn after which another one follows: %+v, %v", last, err)
 		}
 		b.MustApply(last.command)
-		b.setClock(0)
-		b.lead()
+		b.setClockOffset(0)
+		b.startTerm()
 		b.wantCompleted(id)
 	})
 }
 
-// TestClock_forward: a short wait is as short right after the clock was set forward.
-func TestClock_forward(t *testing.T) {
+// TestDelayAfterClockJumpsForward: a short wait is as short right after the clock was set forward.
+func TestDelayAfterClockJumpsForward(t *testing.T) {
 	runTest(t, "workflow: w\nsteps: [{id: a, delay: 1s}]\n", func(b *harness) {
-		b.setClock(time.Hour)
-		id := b.start("{}")
+		b.setClockOffset(time.Hour)
+		id := b.startRun("{}")
 		time.Sleep(time.Second)
 		b.wantCompleted(id)
 	})
 }
 
-// TestClock_back: a run that was woken by a clock that is set back before its turn is woken again.
-func TestClock_back(t *testing.T) {
+// TestWakeupAfterClockJumpsBack: a run that was woken by a clock that is set back before its turn is woken again.
+func TestWakeupAfterClockJumpsBack(t *testing.T) {
 	runTest(t, "workflow: w\nsteps: [{id: a, delay: 30s}]\n", func(b *harness) {
-		id := b.start("{}")
+		id := b.startRun("{}")
 		time.Sleep(lookaheadInterval - time.Millisecond)
 		x := b.service.term.Load()
-		rests := x.shards[id%numShards]
-		rests.mu.Lock()
-		rests.throttled[id] = struct{}{} // so that it gets no turn meanwhile
-		rests.mu.Unlock()
-		b.setClock(time.Hour)
+		runShard := x.shards[id%numShards]
+		runShard.mu.Lock()
+		runShard.throttled[id] = struct{}{} // so that it gets no turn meanwhile
+		runShard.mu.Unlock()
+		b.setClockOffset(time.Hour)
 		time.Sleep(2 * time.Second)
-		b.setClock(0)
-		rests.mu.Lock()
-		delete(rests.throttled, id)
-		rests.mu.Unlock()
+		b.setClockOffset(0)
+		runShard.mu.Lock()
+		delete(runShard.throttled, id)
+		runShard.mu.Unlock()
 		time.Sleep(lookaheadInterval)
 		b.wantCompleted(id)
 	})

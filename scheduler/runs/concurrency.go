@@ -24,60 +24,60 @@ type concurrencyKey struct {
 	key      string
 }
 
-// keyQueue are those to look at.
-type keyQueue struct {
-	mu      sync.Mutex
-	pending map[concurrencyKey]struct{}
-	all     bool // those of all runs that wait
+// admissionQueue are those to look at.
+type admissionQueue struct {
+	mu         sync.Mutex
+	pending    map[concurrencyKey]struct{}
+	recheckAll bool // those of all runs that wait
 	// needsFlush means that a run waits of which queries may not know yet.
 	needsFlush bool
 	kick       chan struct{}
 }
 
-func newKeyQueue() *keyQueue {
-	return &keyQueue{pending: make(map[concurrencyKey]struct{}), kick: make(chan struct{}, 1)}
+func newAdmissionQueue() *admissionQueue {
+	return &admissionQueue{pending: make(map[concurrencyKey]struct{}), kick: make(chan struct{}, 1)}
 }
 
 func concurrencyKeyOf(r *job.Run) concurrencyKey {
 	return concurrencyKey{job.KeyOf(r.Namespace, r.Workflow), r.Key}
 }
 
-func (k *keyQueue) add(x concurrencyKey, fresh bool) {
+func (k *admissionQueue) add(x concurrencyKey, needsFlush bool) {
 	k.mu.Lock()
 	k.pending[x] = struct{}{}
-	k.needsFlush = k.needsFlush || fresh
+	k.needsFlush = k.needsFlush || needsFlush
 	k.mu.Unlock()
 	k.wake()
 }
 
-// addAll has the keys of all runs looked at that wait for theirs.
-func (k *keyQueue) addAll() {
+// requestRecheckAll has the keys of all runs looked at that wait for theirs.
+func (k *admissionQueue) requestRecheckAll() {
 	k.mu.Lock()
-	k.all = true
+	k.recheckAll = true
 	k.mu.Unlock()
 	k.wake()
 }
 
-func (k *keyQueue) wake() {
+func (k *admissionQueue) wake() {
 	select {
 	case k.kick <- struct{}{}:
 	default:
 	}
 }
 
-// takeAll reports whether all keys have to be looked at, once.
-func (k *keyQueue) takeAll() bool {
+// takeRecheckAll reports whether all keys have to be looked at, once.
+func (k *admissionQueue) takeRecheckAll() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	all := k.all
-	k.all = false
+	all := k.recheckAll
+	k.recheckAll = false
 	return all
 }
 
-func (k *keyQueue) take() (list []concurrencyKey, fresh bool) {
+func (k *admissionQueue) take() (list []concurrencyKey, needsFlush bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	fresh, k.needsFlush = k.needsFlush, false
+	needsFlush, k.needsFlush = k.needsFlush, false
 	list = make([]concurrencyKey, 0, len(k.pending))
 	for x := range k.pending {
 		list = append(list, x)
@@ -86,59 +86,59 @@ func (k *keyQueue) take() (list []concurrencyKey, fresh bool) {
 	slices.SortFunc(list, func(a, b concurrencyKey) int {
 		return cmp.Or(a.workflow.Compare(b.workflow), cmp.Compare(a.key, b.key))
 	})
-	return list, fresh
+	return list, needsFlush
 }
 
-// waitsForKey reports whether a run has to wait until it is admitted, whatever else it was told: it has yet to
+// awaitsAdmission reports whether a run has to wait until it is admitted, whatever else it was told: it has yet to
 // begin, or is to go on where it failed.
-func waitsForKey(r *job.Run) bool {
+func awaitsAdmission(r *job.Run) bool {
 	if r.Key == "" || r.HasMessage(job.RunAdmit) {
 		return false
 	}
 	return r.State == job.RunPending || r.State.Ended() && r.State != job.RunCompleted && r.HasMessage(job.RunRetry) && !model.RetryCancelled(r)
 }
 
-// recheckKey has the key of a run looked at, because the run has come or ended. Of one that is there no more
+// recheckConcurrencyKey has the key of a run looked at, because the run has come or ended. Of one that is there no more
 // nobody knows the key.
-func (t *term) recheckKey(ctx context.Context, id job.ID) {
+func (t *term) recheckConcurrencyKey(ctx context.Context, id job.ID) {
 	switch r, err := t.Machine.WorkflowRun(ctx, id); {
 	case err != nil:
-		t.concurrency.addAll()
+		t.admissionQueue.requestRecheckAll()
 	case r.Key != "":
-		t.concurrency.add(concurrencyKeyOf(r), waitsForKey(r))
+		t.admissionQueue.add(concurrencyKeyOf(r), awaitsAdmission(r))
 	}
 }
 
 // admitLoop lets runs begin that wait for their key.
 func (t *term) admitLoop(ctx context.Context, _ uint64) error {
-	t.concurrency.addAll()
+	t.admissionQueue.requestRecheckAll()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-t.concurrency.kick:
+		case <-t.admissionQueue.kick:
 		}
-		if t.concurrency.takeAll() {
+		if t.admissionQueue.takeRecheckAll() {
 			waiting, err := t.Machine.Query().PendingRuns(ctx)
 			if err != nil {
 				return err
 			}
 			for _, r := range waiting {
-				t.concurrency.add(concurrencyKeyOf(r), false)
+				t.admissionQueue.add(concurrencyKeyOf(r), false)
 			}
 		}
-		list, fresh := t.concurrency.take()
+		list, needsFlush := t.admissionQueue.take()
 		var err error
-		if fresh {
+		if needsFlush {
 			err = t.Machine.Flush(ctx)
 		}
 		flushed := err == nil
 		for _, key := range list {
 			if !flushed {
-				t.concurrency.add(key, true)
-			} else if keyErr := t.admitKey(ctx, key); keyErr != nil { // the other keys are not affected
+				t.admissionQueue.add(key, true)
+			} else if keyErr := t.admitRunsForKey(ctx, key); keyErr != nil { // the other keys are not affected
 				err = keyErr
-				t.concurrency.add(key, true)
+				t.admissionQueue.add(key, true)
 			}
 		}
 		if err != nil && ctx.Err() == nil {
@@ -150,64 +150,64 @@ func (t *term) admitLoop(ctx context.Context, _ uint64) error {
 
 // How many runs of a key are read: at first, and at most.
 const (
-	keyHeadSize   = 128
-	maxRunsPerKey = 20_000
+	queueHeadReadSize = 128
+	maxRunsReadPerKey = 20_000
 )
 
-// openRuns returns the runs of a key, oldest first. Of a long queue it returns only the head, which has more than
+// openRunsForKey returns the runs of a key, oldest first. Of a long queue it returns only the head, which has more than
 // may begin: runs are admitted in order, so none goes on behind one that is pending.
-func (t *term) openRuns(ctx context.Context, x concurrencyKey) ([]*job.Run, error) {
+func (t *term) openRunsForKey(ctx context.Context, x concurrencyKey) ([]*job.Run, error) {
 	read := func(limit int) ([]*job.Run, error) {
-		open, err := t.Machine.Query().RunsOfKey(ctx, x.workflow, x.key, limit)
-		return slices.DeleteFunc(open, func(r *job.Run) bool { return r.State.Ended() && !waitsForKey(r) }), err // since the last flush
+		open, err := t.Machine.Query().RunsByConcurrencyKey(ctx, x.workflow, x.key, limit)
+		return slices.DeleteFunc(open, func(r *job.Run) bool { return r.State.Ended() && !awaitsAdmission(r) }), err // since the last flush
 	}
 	if w := t.Machine.Workflow(x.workflow); w != nil {
 		d, err := t.Definitions.Get(ctx, x.workflow, w.Version)
 		if err == nil && d.Concurrency != nil && d.Concurrency.WhenFull == job.QueueWhenFull {
-			head, err := read(keyHeadSize + d.Concurrency.Limit)
+			head, err := read(queueHeadReadSize + d.Concurrency.Limit)
 			if n := len(head); err != nil || n > d.Concurrency.Limit && head[n-1].State == job.RunPending && len(head[n-1].Inbox) == 0 {
 				return head, err
 			}
 		}
 	}
-	return read(maxRunsPerKey)
+	return read(maxRunsReadPerKey)
 }
 
-// admitKey decides for the runs of a key: which begin, and what becomes of others while it is full.
-func (t *term) admitKey(ctx context.Context, x concurrencyKey) error {
-	open, err := t.openRuns(ctx, x)
+// admitRunsForKey decides for the runs of a key: which begin, and what becomes of others while it is full.
+func (t *term) admitRunsForKey(ctx context.Context, x concurrencyKey) error {
+	open, err := t.openRunsForKey(ctx, x)
 	if err != nil || len(open) == 0 {
 		return err
 	}
 	var items []command.Item
-	tell := func(r *job.Run, word job.RunMessageKind, text string) {
-		items = append(items, command.Item{Namespace: r.Namespace, Command: &command.TellRun{Run: r.ID, Message: job.RunMessage{Kind: word, Text: text}}})
+	send := func(r *job.Run, kind job.RunMessageKind, text string) {
+		items = append(items, command.Item{Namespace: r.Namespace, Command: &command.TellRun{Run: r.ID, Message: job.RunMessage{Kind: kind, Text: text}}})
 	}
-	going, queued := 0, false
+	running, queued := 0, false
 	for _, r := range open {
-		if !waitsForKey(r) {
-			going++
+		if !awaitsAdmission(r) {
+			running++
 		}
 	}
 	for i, r := range open {
 		d, err := t.Definitions.ForRun(ctx, r)
-		limit, full := 1, job.QueueWhenFull
+		limit, whenFull := 1, job.QueueWhenFull
 		if err == nil && d.Concurrency != nil {
-			limit, full = d.Concurrency.Limit, d.Concurrency.WhenFull
+			limit, whenFull = d.Concurrency.Limit, d.Concurrency.WhenFull
 		}
-		switch waits := waitsForKey(r); {
-		case full == job.CancelOldest && i < len(open)-limit:
+		switch waits := awaitsAdmission(r); {
+		case whenFull == job.CancelOldest && i < len(open)-limit:
 			if r.State != job.RunStopping && !r.HasMessage(job.RunCancel) {
-				tell(r, job.RunCancel, fmt.Sprintf("run %d has the same key and is newer", open[len(open)-1].ID))
+				send(r, job.RunCancel, fmt.Sprintf("run %d has the same key and is newer", open[len(open)-1].ID))
 			}
 		case !waits:
-		case going < limit && !queued:
-			tell(r, job.RunAdmit, "")
-			going++
-		case full == job.KeepNewest && i < len(open)-1:
-			tell(r, job.RunCancel, fmt.Sprintf("run %d has the same key and is newer", open[len(open)-1].ID))
-		case full == job.DropWhenFull:
-			tell(r, job.RunCancel, fmt.Sprintf("run %d goes on with the same key", open[0].ID))
+		case running < limit && !queued:
+			send(r, job.RunAdmit, "")
+			running++
+		case whenFull == job.KeepNewest && i < len(open)-1:
+			send(r, job.RunCancel, fmt.Sprintf("run %d has the same key and is newer", open[len(open)-1].ID))
+		case whenFull == job.DropWhenFull:
+			send(r, job.RunCancel, fmt.Sprintf("run %d goes on with the same key", open[0].ID))
 		default:
 			queued = true // not even a run of a version with a higher limit passes it
 		}

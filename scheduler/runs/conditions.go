@@ -13,10 +13,10 @@ const loadedBytesPerStep = 64
 // conditionCache has the definitions, rows and decoded values that the conditions of waits read.
 // Only the holder of waitRegistry.slot uses it.
 type conditionCache struct {
-	data   workflow.Conditions
-	byWait map[*eventWait]*workflow.Condition
-	// reads collects the read errors of all worlds in data.
-	reads runEnv
+	conditions workflow.Conditions
+	byWait     map[*eventWait]*workflow.Condition
+	// errorSink collects the read errors of all worlds in data.
+	errorSink runEnv
 }
 
 func newConditionCache() *conditionCache {
@@ -28,28 +28,28 @@ func newConditionCache() *conditionCache {
 func (t *term) evaluateCondition(ctx context.Context, m *eventMatcher, x *eventWait, e *job.Event, text job.JSON) (matches bool, failed *job.RunError, err error) {
 	c := t.waits.conditions
 	defer func() {
-		if c.data.Size() > t.ConditionBytes || c.reads.err != nil {
+		if c.conditions.Size() > t.ConditionCacheBytes || c.errorSink.err != nil {
 			t.waits.conditions = newConditionCache()
 		}
 	}()
-	size, decoded := c.data.Size(), c.data.DecodeSteps()
+	size, decoded := c.conditions.Size(), c.conditions.DecodeSteps()
 	condition := c.byWait[x]
 	if condition == nil {
 		if condition, err = t.loadCondition(ctx, c, x); condition == nil {
-			return false, nil, unlessDeleted(err)
+			return false, nil, ignoreNotFound(err)
 		}
 		c.byWait[x] = condition
 	}
-	b := m.budget.next(m.workflow, e)
+	b := m.budget.newBudget(m.workflow, e)
 	matches, failed = condition.Matches(text, b)
 	// Other workflows cause evictions, so filling the cache uses up the matcher's slice but not its reserve.
-	m.budget.refunded += c.data.DecodeSteps() - decoded
-	m.slice += compareSteps + b.Used() + min((c.data.Size()-size)/loadedBytesPerStep, sliceSteps)
+	m.budget.refundedSteps += c.conditions.DecodeSteps() - decoded
+	m.sliceStepsUsed += eventCompareSteps + b.Used() + min((c.conditions.Size()-size)/loadedBytesPerStep, matchStepsPerSlice)
 	switch {
-	case c.reads.err != nil:
-		return false, nil, unlessDeleted(c.reads.err)
+	case c.errorSink.err != nil:
+		return false, nil, ignoreNotFound(c.errorSink.err)
 	case b.Err() != nil:
-		return false, &job.RunError{Kind: "expression", Message: waitWorkMessage}, nil //nolint:nilerr // only the step fails
+		return false, &job.RunError{Kind: "expression", Message: waitWorkLimitMessage}, nil //nolint:nilerr // only the step fails
 	}
 	return matches, failed, nil
 }
@@ -59,14 +59,14 @@ func (t *term) loadCondition(ctx context.Context, c *conditionCache, x *eventWai
 	if err != nil {
 		return nil, err
 	}
-	return c.data.Add(d, x.step, func() (*job.Run, workflow.Env, error) {
+	return c.conditions.Add(d, x.step, func() (*job.Run, workflow.Env, error) {
 		r, err := t.Machine.WorkflowRun(ctx, x.run.ID)
-		return r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), child: &c.reads}, err
+		return r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), errorSink: &c.errorSink}, err
 	})
 }
 
-// unlessDeleted drops the error for a deleted run or workflow, whose steps no longer wait.
-func unlessDeleted(err error) error {
+// ignoreNotFound drops the error for a deleted run or workflow, whose steps no longer wait.
+func ignoreNotFound(err error) error {
 	if err != nil && job.KindOf(err) == job.NotFound {
 		return nil
 	}

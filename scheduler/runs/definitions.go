@@ -90,7 +90,7 @@ func (d *Definitions) Get(ctx context.Context, name job.Key, version int) (*work
 
 // load is like Get and returns the cache entry. The version is not parsed again while the caller holds the entry.
 func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*cachedDefinition, error) {
-	row, err := d.machine.Definition(ctx, name, version)
+	row, err := d.machine.WorkflowVersion(ctx, name, version)
 	if err != nil {
 		return nil, err
 	}
@@ -104,24 +104,24 @@ func (d *Definitions) load(ctx context.Context, name job.Key, version int) (*cac
 		return nil, fsm.ErrNoWorkflow(text)
 	}
 	key := versionKey{name, version}
-	lookUp := func() *cachedDefinition {
+	lookup := func() *cachedDefinition {
 		if known := d.cache.Get(key); known.matchesSource(row) {
 			return known
 		}
 		return nil
 	}
-	if known := lookUp(); known != nil {
+	if known := lookup(); known != nil {
 		return known, known.err
 	}
 	defer budget.StoredParsing.Acquire()()
-	if known := lookUp(); known != nil { // parsed while this caller waited
+	if known := lookup(); known != nil { // parsed while this caller waited
 		return known, known.err
 	}
 	options := d.options
-	options.Stored = true
+	options.AlreadyStored = true
 	read, problems := workflow.Parse(row.Source, options)
 	if read == nil {
-		err = job.Errorf(job.Unavailable, codeUnreadable, "this node can't read version %d of workflow %s: %s", version, row.Name, problems[0].Message)
+		err = job.Errorf(job.Unavailable, codeDefinitionUnreadable, "this node can't read version %d of workflow %s: %s", version, row.Name, problems[0].Message)
 	}
 	x := &cachedDefinition{read, row.Source, runIDPattern.Match(row.Source), err}
 	d.cache.Put(key, x, x.bytes())
@@ -133,20 +133,22 @@ func (d *cachedDefinition) matchesSource(row *job.WorkflowVersion) bool {
 	return d != nil && row != nil && bytes.Equal(d.source, row.Source)
 }
 
-// cached returns the parsed form of a version if it is in memory, and nil otherwise.
-func (d *Definitions) cached(name job.Key, version int) *cachedDefinition {
-	if known := d.cache.Peek(versionKey{name, version}); known.matchesSource(d.machine.DefinitionInMemory(name, version)) {
+// peekCached returns the parsed form of a version if it is in memory, and nil otherwise.
+func (d *Definitions) peekCached(name job.Key, version int) *cachedDefinition {
+	if known := d.cache.Peek(versionKey{name, version}); known.matchesSource(d.machine.WorkflowVersionInMemory(name, version)) {
 		return known
 	}
 	return nil
 }
 
 // isCached reports whether Get would return a version without parsing it.
-func (d *Definitions) isCached(name job.Key, version int) bool { return d.cached(name, version) != nil }
+func (d *Definitions) isCached(name job.Key, version int) bool {
+	return d.peekCached(name, version) != nil
+}
 
 // usesRunID reports whether a definition may ask for the id of its run, or isn't known yet.
 func (d *Definitions) usesRunID(name job.Key, version int) bool {
-	known := d.cached(name, version)
+	known := d.peekCached(name, version)
 	return known == nil || known.usesRunID
 }
 
@@ -156,11 +158,11 @@ func (d *Definitions) ForRun(ctx context.Context, r *job.Run) (*workflow.Definit
 	if w := d.machine.Workflow(key); w != nil && !w.OwnsRun(r) {
 		return nil, job.Errorf(job.NotFound, "workflow_not_found", "the workflow %q of the run was deleted, and there is another one with its name", r.Workflow)
 	}
-	whole, err := d.Get(ctx, key, r.Version)
+	def, err := d.Get(ctx, key, r.Version)
 	if err != nil || r.LoopStep == "" {
-		return whole, err
+		return def, err
 	}
-	if body := whole.Body(r.LoopStep); body != nil {
+	if body := def.Body(r.LoopStep); body != nil {
 		return body, nil
 	}
 	return nil, job.Errorf(job.NotFound, "no_steps", "version %d of workflow %s has no steps in step %s", r.Version, r.Workflow, r.LoopStep)
@@ -191,9 +193,9 @@ func (d *Definitions) NewRunSpecWithin(ctx context.Context, namespace, name stri
 		return nil, err
 	}
 	spec := &job.RunSpec{Workflow: name, Version: version, Depth: 1, Retention: def.Retention, StepCount: def.StepCount()}
-	var faults []job.FieldError
-	if spec.Input, faults = def.ValidateInputWithin(input, b); len(faults) > 0 {
-		return nil, &InputError{faults}
+	var fieldErrs []job.FieldError
+	if spec.Input, fieldErrs = def.ValidateInputWithin(input, b); len(fieldErrs) > 0 {
+		return nil, &InputError{fieldErrs}
 	}
 	var failed *job.RunError
 	if spec.Key, failed = def.ConcurrencyKey(spec.Input, b); failed != nil {
@@ -210,8 +212,8 @@ func (e *InputError) Error() string {
 	return "the input " + e.Fields[0].Pointer + " " + e.Fields[0].Detail
 }
 
-// Explain says in sentences why a run has not ended.
-func (d *Definitions) Explain(ctx context.Context, r *job.Run) ([]string, error) {
+// ExplainRun says in sentences why a run has not ended.
+func (d *Definitions) ExplainRun(ctx context.Context, r *job.Run) ([]string, error) {
 	def, err := d.ForRun(ctx, r)
 	if e, ok := errors.AsType[*job.Error](err); ok {
 		return []string{e.Message}, nil
@@ -225,45 +227,45 @@ func (d *Definitions) Explain(ctx context.Context, r *job.Run) ([]string, error)
 	return reasons, w.err
 }
 
-// CheckMessage says why a run can't be told something as it stands now; nil when it can. It adds the defaults to
+// ValidateRunMessage says why a run can't be told something as it stands now; nil when it can. It adds the defaults to
 // the input of a retry.
-func (d *Definitions) CheckMessage(ctx context.Context, r *job.Run, m *job.RunMessage) error {
+func (d *Definitions) ValidateRunMessage(ctx context.Context, r *job.Run, m *job.RunMessage) error {
 	ended := r.State.Ended()
-	refused := func(why, hint string) error {
-		return job.Errorf(job.Conflict, "wrong_state", "run %d is %s, and %s", r.ID, r.State, why).WithHint("%s", hint)
+	conflict := func(problem, hint string) error {
+		return job.Errorf(job.Conflict, "wrong_state", "run %d is %s, and %s", r.ID, r.State, problem).WithHint("%s", hint)
 	}
 	switch m.Kind { //nolint:exhaustive // others are not said by people
 	case job.RunRetry:
 		if !ended || r.State == job.RunCompleted {
-			return refused("goes on where it failed only once it has", "begin another run instead")
+			return conflict("goes on where it failed only once it has", "begin another run instead")
 		}
 		return d.checkRetry(ctx, r, m)
 	case job.RunPause:
 		if r.State != job.RunRunning && r.State != job.RunPaused {
-			return refused("can't be paused", "only one that is running can")
+			return conflict("can't be paused", "only one that is running can")
 		}
 	case job.RunVote:
 		if ended {
-			return refused("asks nobody any more", "GET /v1/runs/"+r.ID.String()+" has the answers that were given")
+			return conflict("asks nobody any more", "GET /v1/runs/"+r.ID.String()+" has the answers that were given")
 		}
 		def, err := d.ForRun(ctx, r)
 		if err != nil {
 			return err
 		}
-		if why := def.CheckVote(r, m); why != nil {
-			return why
+		if problem := def.CheckVote(r, m); problem != nil {
+			return problem
 		}
 	case job.RunResume:
 		if r.PausedAt == 0 {
-			return refused("not paused", "GET /v1/runs/"+r.ID.String()+"/explain says what it waits for")
+			return conflict("not paused", "GET /v1/runs/"+r.ID.String()+"/explain says what it waits for")
 		}
 	default:
 		if ended {
-			return refused("hears nothing any more", "begin another run instead, or have this one retried")
+			return conflict("hears nothing any more", "begin another run instead, or have this one retried")
 		}
 		full := len(r.Signals) >= job.MaxRunSignals || model.SignalBytes(&r.RunStatus)+len(m.Payload) > job.MaxRunSignalBytes
 		if m.Kind == job.RunSignal && full && !d.awaitsSignal(ctx, r, m.Name) {
-			return refused(fmt.Sprintf("already holds %d signals (%d KiB) that no step has waited for", len(r.Signals), model.SignalBytes(&r.RunStatus)>>10),
+			return conflict(fmt.Sprintf("already holds %d signals (%d KiB) that no step has waited for", len(r.Signals), model.SignalBytes(&r.RunStatus)>>10),
 				"send the signal when a step waits for it")
 		}
 	}
@@ -286,8 +288,8 @@ func (d *Definitions) checkRetry(ctx context.Context, r *job.Run, m *job.RunMess
 	if err != nil {
 		return err
 	}
-	if why := def.CheckRetry(r); why != nil {
-		return why
+	if rejection := def.CheckRetry(r); rejection != nil {
+		return rejection
 	}
 	if m.Payload == nil || r.LoopStep != "" { // the input of an item has no schema
 		return nil

@@ -10,16 +10,16 @@ import (
 func TestDefinitionIsNotStaleAfterRestore(t *testing.T) {
 	runTest(t, "{workflow: w, steps: [{job: first}]}", func(b *harness) {
 		backup := b.Backup()
-		b.set("w", "steps: [{job: bad}]")
-		b.start("{}")
-		b.wantDone("[bad ]")
+		b.setWorkflow("w", "steps: [{job: bad}]")
+		b.startRun("{}")
+		b.wantExecutedJobs("[bad ]")
 
 		b.stop()
 		b.Restore(backup)
-		b.lead()
-		b.set("w", "steps: [{job: good}]")
-		b.start("{}")
-		b.wantDone("[good ]")
+		b.startTerm()
+		b.setWorkflow("w", "steps: [{job: good}]")
+		b.startRun("{}")
+		b.wantExecutedJobs("[good ]")
 	})
 }
 
@@ -30,9 +30,9 @@ func TestDefinitionIsNotStaleAfterRecreate(t *testing.T) {
 			b.t.Fatal(err)
 		}
 		b.MustApply(&command.DeleteWorkflow{Name: "w"})
-		b.set("w", "steps: [{job: good}]")
+		b.setWorkflow("w", "steps: [{job: good}]")
 		synctest.Wait()
-		b.start("{}")
-		b.wantDone("[good ]")
+		b.startRun("{}")
+		b.wantExecutedJobs("[good ]")
 	})
 }

@@ -13,28 +13,28 @@ import (
 )
 
 const (
-	// lowDiskBytes is the largest transition that is proposed while disk space is low.
-	lowDiskBytes = 32 << 10
-	// A transition that stops a run stores no new data if it needs at most stopBytes, plus
-	// stopBytesPerRow for each step, item, job or run that it changes.
-	stopBytes       = 8 << 10
-	stopBytesPerRow = 1 << 10
+	// maxLowDiskTransitionBytes is the largest transition that is proposed while disk space is low.
+	maxLowDiskTransitionBytes = 32 << 10
+	// A transition that stops a run stores no new data if it needs at most stopTransitionBaseBytes, plus
+	// stopTransitionBytesPerRow for each step, item, job or run that it changes.
+	stopTransitionBaseBytes   = 8 << 10
+	stopTransitionBytesPerRow = 1 << 10
 )
 
-// waitsForDisk reports whether x must wait until the cluster has disk space again. Large
+// mustWaitForDisk reports whether x must wait until the cluster has disk space again. Large
 // transitions wait at the low level and all others at the critical level, because one run can
 // write any amount of data. Transitions that stop a run and store no new data wait only
 // at the full level, and only if the log would reject them.
-func waitsForDisk(x *transition, level disk.Level) bool {
+func mustWaitForDisk(x *transition, level disk.Level) bool {
 	c := x.command
-	if level == disk.Full && !command.AllowedWhenFull(c, command.Origin{Service: true}) {
+	if level == disk.Full && !command.AllowedOnFullDisk(c, command.Origin{FromLeaderService: true}) {
 		return true
 	}
-	if level == disk.OK || level == disk.Low && c.Msgsize() <= lowDiskBytes || x.aborts || x.minimal {
+	if level == disk.OK || level == disk.Low && c.Msgsize() <= maxLowDiskTransitionBytes || x.isAbort || x.isMinimalStop {
 		return false
 	}
-	rows := len(c.Change.Steps) + len(c.Change.Items) + len(c.StopJobs) + len(c.StopRuns)
-	return !isStopping(x.run) || len(c.Jobs)+len(c.Runs) > 0 || c.Msgsize() > stopBytes+rows*stopBytesPerRow
+	rows := len(c.Transition.Steps) + len(c.Transition.EndedItems) + len(c.StopJobs) + len(c.StopRuns)
+	return !isStopping(x.before) || len(c.Jobs)+len(c.Runs) > 0 || c.Msgsize() > stopTransitionBaseBytes+rows*stopTransitionBytesPerRow
 }
 
 // isStopping reports whether r is stopping or has a cancellation in its inbox. Compensation and finally
@@ -43,13 +43,13 @@ func isStopping(r *job.Run) bool {
 	return r.State == job.RunStopping || r.State != job.RunCompensating && r.State != job.RunFinishing && r.HasMessage(job.RunCancel)
 }
 
-// minimalStop replaces full, a transition of a stopping run that would wait for disk space, with
+// minimalStopTransition replaces full, a transition of a stopping run that would wait for disk space, with
 // one that never waits. It starts no new steps or items, and it records the results in the inbox
 // by reference, because compensation and retries need them.
-func (t *term) minimalStop(ctx context.Context, d *workflow.Definition, w *runEnv, full *transition) (*transition, error) {
+func (t *term) minimalStopTransition(ctx context.Context, d *workflow.Definition, w *runEnv, full *transition) (*transition, error) {
 	x, err := t.computeTransition(ctx, d, w, 0)
-	if _, ok := errors.AsType[*overBudget](err); ok {
-		return nil, errTooLarge
+	if _, ok := errors.AsType[*overBudgetError](err); ok {
+		return nil, errTransitionTooLarge
 	}
 	if err != nil {
 		return nil, err
@@ -57,15 +57,15 @@ func (t *term) minimalStop(ctx context.Context, d *workflow.Definition, w *runEn
 	if x == nil {
 		return full, nil
 	}
-	x.minimal = true
+	x.isMinimalStop = true
 	return x, nil
 }
 
-// referToInbox replaces each output in c that is the payload of a consumed message with a reference
+// replaceOutputsWithInboxRefs replaces each output in c that is the payload of a consumed message with a reference
 // to that message.
-func referToInbox(c *command.AdvanceRun, inbox []job.RunMessage) {
+func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []job.RunMessage) {
 	messages := make(map[*byte]int) // a transition passes payloads on without copying them
-	for i := range inbox[:c.Change.Consumed] {
+	for i := range inbox[:c.Transition.ConsumedMessages] {
 		if p := inbox[i].Payload; len(p) > 0 {
 			messages[&p[0]] = i
 		}
@@ -79,33 +79,33 @@ func referToInbox(c *command.AdvanceRun, inbox []job.RunMessage) {
 			c.Outputs = append(c.Outputs, ref)
 		}
 	}
-	for i := range c.Change.Steps {
-		refer(&c.Change.Steps[i].Output, command.InboxOutput{Index: i})
+	for i := range c.Transition.Steps {
+		refer(&c.Transition.Steps[i].Output, command.InboxOutput{Index: i})
 	}
-	for i := range c.Change.Items {
-		refer(&c.Change.Items[i].Output, command.InboxOutput{Index: i, Item: true})
+	for i := range c.Transition.EndedItems {
+		refer(&c.Transition.EndedItems[i].Output, command.InboxOutput{Index: i, Item: true})
 	}
 }
 
-// park sets a run aside until the disk level is better than level, or the run receives a message.
+// parkForDisk sets a run aside until the disk level is better than level, or the run receives a message.
 // Polling such runs instead would keep a shard too busy to process a cancellation.
-func (s *shard) park(id job.ID, level disk.Level) {
+func (s *shard) parkForDisk(id job.ID, level disk.Level) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.parked[level] == nil {
-		s.parked[level] = make(map[job.ID]struct{})
+	if s.parkedForDisk[level] == nil {
+		s.parkedForDisk[level] = make(map[job.ID]struct{})
 	}
-	s.parked[level][id] = struct{}{}
+	s.parkedForDisk[level][id] = struct{}{}
 }
 
-// resumeParked queues parked runs again when disk space returns, until ctx ends.
-func (t *term) resumeParked(ctx context.Context, _ uint64) error {
+// resumeParkedLoop queues parked runs again when disk space returns, until ctx ends.
+func (t *term) resumeParkedLoop(ctx context.Context, _ uint64) error {
 	for ctxutil.Sleep(ctx, time.Second) {
 		for level := t.DiskLevel() + 1; level <= disk.Full; level++ {
 			for _, s := range t.shards {
 				s.mu.Lock()
-				parked := s.parked[level]
-				s.parked[level] = nil
+				parked := s.parkedForDisk[level]
+				s.parkedForDisk[level] = nil
 				s.mu.Unlock()
 				for id := range parked {
 					t.enqueue(id)

@@ -11,23 +11,23 @@ import (
 
 // runEnv is what a turn reads besides its run. What can't be read is a fault, and the turn is forgotten.
 type runEnv struct {
-	term    *term
-	ctx     context.Context //nolint:containedctx // of one turn
-	cache   *workflow.LoopCache
-	run     *job.Run
-	now     job.Time
-	err     error
-	flushed bool
+	term      *term
+	ctx       context.Context //nolint:containedctx // of one turn
+	loopCache *workflow.LoopCache
+	run       *job.Run
+	now       job.Time
+	err       error
+	flushed   bool
 	// diskLevel is the level for which the transition is computed.
 	diskLevel disk.Level
 	// memoryOnly means that nothing may be read but what is in memory.
 	memoryOnly bool
-	// inline is the budget of a quick world.
-	inline *budget.Budget
-	// child is the world that has asked for this one as its parent, and shares its faults; nil for none.
-	child *runEnv
-	// unregisteredWait is set if a step reached its deadline before the leader began to match its events.
-	unregisteredWait bool
+	// inlineBudget is the budget of a quick world.
+	inlineBudget *budget.Budget
+	// errorSink is the world that has asked for this one as its parent, and shares its faults; nil for none.
+	errorSink *runEnv
+	// hasUnregisteredWait is set if a step reached its deadline before the leader began to match its events.
+	hasUnregisteredWait bool
 }
 
 // MayTimeOut implements workflow.EventEnv.
@@ -36,19 +36,19 @@ func (w *runEnv) MayTimeOut(st *job.RunStep) bool {
 		w.setErr(errNeedsStorage)
 		return false
 	}
-	yes, registered := w.term.waits.mayTimeOut(w.run.ID, st)
-	w.unregisteredWait = w.unregisteredWait || !registered
-	return yes
+	ok, registered := w.term.waits.mayTimeOut(w.run.ID, st)
+	w.hasUnregisteredWait = w.hasUnregisteredWait || !registered
+	return ok
 }
 
 // Now implements workflow.Env.
 func (w *runEnv) Now() job.Time { return w.now }
 
 // InlineBudget implements workflow.InlineEnv.
-func (w *runEnv) InlineBudget() *budget.Budget { return w.inline }
+func (w *runEnv) InlineBudget() *budget.Budget { return w.inlineBudget }
 
 // LoopCache implements workflow.Env.
-func (w *runEnv) LoopCache() *workflow.LoopCache { return w.cache }
+func (w *runEnv) LoopCache() *workflow.LoopCache { return w.loopCache }
 
 // Parent implements workflow.Env.
 func (w *runEnv) Parent() (*workflow.Definition, *job.Run, workflow.Env) {
@@ -65,15 +65,15 @@ func (w *runEnv) Parent() (*workflow.Definition, *job.Run, workflow.Env) {
 		w.setErr(err)
 		r, d = &job.Run{}, &workflow.Definition{}
 	}
-	return d, r, &runEnv{term: w.term, ctx: w.ctx, run: r, now: w.now, child: w}
+	return d, r, &runEnv{term: w.term, ctx: w.ctx, run: r, now: w.now, errorSink: w}
 }
 
 func (w *runEnv) setErr(err error) {
 	if err != nil && w.err == nil {
 		w.err = err
 	}
-	if w.child != nil {
-		w.child.setErr(err)
+	if w.errorSink != nil {
+		w.errorSink.setErr(err)
 	}
 }
 
@@ -81,7 +81,7 @@ func (w *runEnv) setErr(err error) {
 const itemPageSize = 1000
 
 // forEachItem calls f for the items of a step, in their order or against it.
-func (w *runEnv) forEachItem(step string, states []job.RunStepState, from int64, down bool, f func(*job.RunItem) bool) {
+func (w *runEnv) forEachItem(step string, states []job.RunStepState, from int64, descending bool, f func(*job.RunItem) bool) {
 	if w.memoryOnly {
 		w.setErr(errNeedsStorage)
 		return
@@ -91,7 +91,7 @@ func (w *runEnv) forEachItem(step string, states []job.RunStepState, from int64,
 		w.flushed = true
 	}
 	for w.err == nil {
-		list, more, err := w.term.Machine.Query().RunItems(w.ctx, w.run.ID, step, states, from, down, itemPageSize)
+		list, more, err := w.term.Machine.Query().RunItems(w.ctx, w.run.ID, step, states, from, descending, itemPageSize)
 		w.setErr(err)
 		for _, x := range list {
 			if from = x.Item; !f(x) {
@@ -106,10 +106,10 @@ func (w *runEnv) forEachItem(step string, states []job.RunStepState, from int64,
 
 // Items implements workflow.Env.
 func (w *runEnv) Items(step string, state job.RunStepState, from int64, n int) (list []int64) {
-	most := max(n, -n)
+	limit := max(n, -n)
 	w.forEachItem(step, []job.RunStepState{state}, from, n < 0, func(x *job.RunItem) bool {
 		list = append(list, x.Item)
-		return len(list) < most
+		return len(list) < limit
 	})
 	return list
 }
@@ -152,9 +152,9 @@ func (w *runEnv) Outputs(step string) (job.JSON, *job.RunError) {
 			add(nil)
 		}
 		add(x.Output)
-		return len(list) < job.MaxOutput
+		return len(list) < job.MaxStepOutputBytes
 	})
-	if len(list) >= job.MaxOutput {
+	if len(list) >= job.MaxStepOutputBytes {
 		return nil, workflow.OutputTooLargeError(step)
 	}
 	return append(list, ']'), nil
@@ -166,10 +166,10 @@ func (w *runEnv) Agents(selector string) []string {
 		w.setErr(errNeedsStorage) // it evaluates the selector for every agent
 		return nil
 	}
-	if w.term.Agents == nil {
+	if w.term.SelectAgents == nil {
 		return nil
 	}
-	return w.term.Agents(w.run.Namespace, selector)
+	return w.term.SelectAgents(w.run.Namespace, selector)
 }
 
 // openChildren are the runs under way that this one waits for.

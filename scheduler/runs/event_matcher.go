@@ -15,45 +15,45 @@ import (
 )
 
 const (
-	// sliceSteps is the work after which a matcher yields to the others.
-	sliceSteps = 20_000
-	// encodeSteps and compareSteps estimate the work per event and per comparison that no budget counts.
-	encodeSteps  = 100
-	compareSteps = 10
+	// matchStepsPerSlice is the work after which a matcher yields to the others.
+	matchStepsPerSlice = 20_000
+	// eventEncodeSteps and eventCompareSteps estimate the work per event and per comparison that no budget counts.
+	eventEncodeSteps  = 100
+	eventCompareSteps = 10
 )
 
 // eventMatcher compares events with the waiting steps of one workflow. It has a goroutine only while it
 // has work.
 type eventMatcher struct {
-	workflow  job.Key
-	namespace string
-	peers     *namespaceMatchers
+	workflow       job.Key
+	namespace      string
+	namespaceGroup *namespaceMatchers
 
 	// These fields are guarded by waitRegistry.mu.
 	waits map[job.EventType]map[*eventWait]struct{}
-	// added has the waits that join before the next read, so that each receives its events in order.
-	added   []*eventWait
-	expired []expiredWait
-	// position is the position up to which waits have been compared with the feed.
-	position       job.EventID
+	// newWaits has the waits that join before the next read, so that each receives its events in order.
+	newWaits     []*eventWait
+	expiredWaits []expiredWait
+	// feedPosition is the position up to which waits have been compared with the feed.
+	feedPosition   job.EventID
 	running, woken bool
 
 	// These fields belong to the goroutine.
 	// reached is the furthest position so far, and rounds counts the reads that ended there.
-	reached job.EventID
-	rounds  int
+	furthestPosition job.EventID
+	rounds           int
 	// caughtUp is set once the matcher has been at the end of the feed.
-	caughtUp bool
-	budget   triggerBudget
-	slice    int // steps since the matcher acquired the slots
-	// results has the messages for runs that have not been proposed yet.
-	results []command.Item
+	caughtUp       bool
+	budget         triggerBudget
+	sliceStepsUsed int // steps since the matcher acquired the slots
+	// pendingMessages has the messages for runs that have not been proposed yet.
+	pendingMessages []command.Item
 }
 
 // expiredWait is a wait whose timeout has passed.
 type expiredWait struct {
-	wait  *eventWait
-	until job.Time
+	wait     *eventWait
+	deadline job.Time
 }
 
 // runMatchers starts the goroutines of matchers, until ctx ends.
@@ -67,10 +67,10 @@ func (t *term) runMatchers(ctx context.Context, _ uint64) error {
 		case <-w.kick:
 		}
 		w.mu.Lock()
-		for _, m := range w.ready {
+		for _, m := range w.runnableMatchers {
 			wg.Go(func() { t.runMatcher(ctx, m) })
 		}
-		w.ready = nil
+		w.runnableMatchers = nil
 		w.mu.Unlock()
 	}
 }
@@ -84,12 +84,12 @@ func (t *term) runMatcher(ctx context.Context, m *eventMatcher) {
 	for ctx.Err() == nil {
 		w.mu.Lock()
 		m.woken = false
-		m.activateAdded()
-		barrier := len(due) == 0 && len(m.expired) > 0
+		m.activateNewWaits()
+		barrier := len(due) == 0 && len(m.expiredWaits) > 0
 		if barrier {
-			due, m.expired = m.expired, nil
+			due, m.expiredWaits = m.expiredWaits, nil
 		}
-		from, types := m.position, slices.Collect(maps.Keys(m.waits))
+		from, types := m.feedPosition, slices.Collect(maps.Keys(m.waits))
 		w.mu.Unlock()
 
 		if barrier {
@@ -102,7 +102,7 @@ func (t *term) runMatcher(ctx context.Context, m *eventMatcher) {
 		at := from
 		if len(types) > 0 {
 			var err error
-			if at, err = t.matchNext(ctx, m, from, types); err != nil {
+			if at, err = t.matchNextEvents(ctx, m, from, types); err != nil {
 				if ctx.Err() == nil {
 					t.log.ErrorContext(ctx, "reading events for waiting steps failed", obs.Workflow(string(m.workflow)), obs.Err(err))
 				}
@@ -113,21 +113,21 @@ func (t *term) runMatcher(ctx context.Context, m *eventMatcher) {
 
 		caughtUp := at == from
 		m.caughtUp = m.caughtUp || caughtUp
-		if !at.Less(m.reached) {
-			m.reached, m.rounds = at, m.rounds+1
+		if !at.Less(m.furthestPosition) {
+			m.furthestPosition, m.rounds = at, m.rounds+1
 		}
 		w.mu.Lock()
-		m.position = at
+		m.feedPosition = at
 		if caughtUp || !at.Less(horizon) {
 			for _, d := range due {
-				d.wait.clearedDeadline = max(d.wait.clearedDeadline, d.until)
-				t.enqueueIn(d.wait.run.Namespace, d.wait.run.ID)
+				d.wait.noMatchThrough = max(d.wait.noMatchThrough, d.deadline)
+				t.enqueueInNamespace(d.wait.run.Namespace, d.wait.run.ID)
 			}
 			due = nil
 		}
-		if caughtUp && !m.woken && len(m.expired) == 0 {
+		if caughtUp && !m.woken && len(m.expiredWaits) == 0 {
 			m.running = false
-			w.prune(m)
+			w.removeIfIdle(m)
 			w.mu.Unlock()
 			return
 		}
@@ -135,9 +135,9 @@ func (t *term) runMatcher(ctx context.Context, m *eventMatcher) {
 	}
 }
 
-// activateAdded activates the added waits and rewinds to the earliest of them. The caller holds waitRegistry.mu.
-func (m *eventMatcher) activateAdded() {
-	for _, x := range m.added {
+// activateNewWaits activates the added waits and rewinds to the earliest of them. The caller holds waitRegistry.mu.
+func (m *eventMatcher) activateNewWaits() {
+	for _, x := range m.newWaits {
 		if x.closed {
 			continue
 		}
@@ -147,24 +147,24 @@ func (m *eventMatcher) activateAdded() {
 			}
 			m.waits[typ][x] = struct{}{}
 		}
-		x.round = m.rounds
-		if x.lastEvent.Less(m.position) {
-			m.position = x.lastEvent
+		x.joinedRound = m.rounds
+		if x.lastEvent.Less(m.feedPosition) {
+			m.feedPosition = x.lastEvent
 		}
 	}
-	m.added = nil
+	m.newWaits = nil
 }
 
-// matchNext processes the next part of the feed and returns the new position, which equals from
+// matchNextEvents processes the next part of the feed and returns the new position, which equals from
 // at the end of the feed.
-func (t *term) matchNext(ctx context.Context, m *eventMatcher, from job.EventID, types []job.EventType) (job.EventID, error) {
+func (t *term) matchNextEvents(ctx context.Context, m *eventMatcher, from job.EventID, types []job.EventType) (job.EventID, error) {
 	t.acquireMatchSlot(m)
-	sub := t.Machine.Feed().SubscribeStored(from, types...)
+	sub := t.Machine.Feed().SubscribeIncludingTrimmed(from, types...)
 	events, err := sub.Poll(ctx)
 	at := sub.Cursor()
 	if feed.IsTrimmed(err) {
 		at, err = t.Machine.Feed().FirstEvent(), nil
-		t.failGap(ctx, m, types, at)
+		t.failWaitsAfterFeedGap(ctx, m, types, at)
 	}
 	lists := make(map[job.EventType][]*eventWait)
 	for i := 0; i < len(events) && err == nil && ctx.Err() == nil; i++ {
@@ -196,9 +196,9 @@ func (w *waitRegistry) waitsFor(m *eventMatcher, typ job.EventType) []*eventWait
 func (t *term) matchEvent(ctx context.Context, m *eventMatcher, e *job.Event, list []*eventWait) ([]*eventWait, error) {
 	var text job.JSON
 	rest := list[:0]
-	m.slice += len(list) / compareSteps
+	m.sliceStepsUsed += len(list) / eventCompareSteps
 	for i, x := range list {
-		if m.slice >= sliceSteps || len(m.results) >= maxBatchRuns {
+		if m.sliceStepsUsed >= matchStepsPerSlice || len(m.pendingMessages) >= maxBatchRuns {
 			t.releaseMatchSlot(ctx, m)
 			t.acquireMatchSlot(m)
 			if ctx.Err() != nil {
@@ -210,7 +210,7 @@ func (t *term) matchEvent(ctx context.Context, m *eventMatcher, e *job.Event, li
 			continue
 		}
 		if text == nil {
-			if m.slice += encodeSteps; t.isItemRunEvent(ctx, e) {
+			if m.sliceStepsUsed += eventEncodeSteps; t.isItemRunEvent(ctx, e) {
 				return append(rest, list[i:]...), nil
 			}
 			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
@@ -232,13 +232,13 @@ func (t *term) matchEvent(ctx context.Context, m *eventMatcher, e *job.Event, li
 	return rest, nil
 }
 
-// failGap fails the waits that have not processed the events up to first, which have been deleted.
+// failWaitsAfterFeedGap fails the waits that have not processed the events up to first, which have been deleted.
 // Inherited waits continue during the first catch-up, because the earlier leader's position is unknown.
-func (t *term) failGap(ctx context.Context, m *eventMatcher, types []job.EventType, first job.EventID) {
-	t.log.WarnContext(ctx, "events were trimmed before this leader matched them with waiting steps", obs.Workflow(string(m.workflow)), obs.Index(first.Index))
+func (t *term) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher, types []job.EventType, first job.EventID) {
+	t.log.WarnContext(ctx, "events were trimmed before this leader matched them with waiting steps", obs.Workflow(string(m.workflow)), obs.LogIndex(first.Index))
 	for _, typ := range types {
 		for _, x := range t.waits.waitsFor(m, typ) {
-			processed := !x.lastEvent.Less(first) || x.round < m.rounds && !m.reached.Less(first)
+			processed := !x.lastEvent.Less(first) || x.joinedRound < m.rounds && !m.furthestPosition.Less(first)
 			if !processed && (!x.inherited || m.caughtUp) {
 				t.resolveWait(m, x, nil, &job.RunError{Kind: "unknown", Message: "the step fell behind the event feed and may have missed its event; " +
 					"reduce the number of waiting steps, or raise event_feed_size"})
@@ -254,8 +254,8 @@ func (t *term) resolveWait(m *eventMatcher, x *eventWait, event job.JSON, failed
 	if x.closed {
 		return
 	}
-	t.waits.close(x)
-	m.results = append(m.results, command.Item{Namespace: x.run.Namespace, Command: &command.TellRun{
+	t.waits.closeWait(x)
+	m.pendingMessages = append(m.pendingMessages, command.Item{Namespace: x.run.Namespace, Command: &command.TellRun{
 		Run: x.run.ID, Message: job.RunMessage{Kind: job.RunEvent, Step: x.step, StartCount: x.attempt, Payload: event, Error: failed},
 	}})
 }
@@ -263,18 +263,18 @@ func (t *term) resolveWait(m *eventMatcher, x *eventWait, event job.JSON, failed
 // acquireMatchSlot blocks until m may work. Channels serve blocked senders in order, so namespaces take
 // turns, as do the workflows within a namespace.
 func (t *term) acquireMatchSlot(m *eventMatcher) {
-	m.peers.slot <- struct{}{}
-	t.waits.slot <- struct{}{}
-	m.slice = 0
+	m.namespaceGroup.slot <- struct{}{}
+	t.waits.matchSlot <- struct{}{}
+	m.sliceStepsUsed = 0
 }
 
 // releaseMatchSlot lets the next matcher work, and then proposes the results of m.
 func (t *term) releaseMatchSlot(ctx context.Context, m *eventMatcher) {
-	<-t.waits.slot
-	<-m.peers.slot
+	<-t.waits.matchSlot
+	<-m.namespaceGroup.slot
 	// In parts, so that an event for which many steps wait does not fill the log ahead of other writes.
-	for part := range slices.Chunk(m.results, maxBatchRuns) {
+	for part := range slices.Chunk(m.pendingMessages, maxBatchRuns) {
 		t.proposeIdempotent(ctx, part...)
 	}
-	m.results = nil
+	m.pendingMessages = nil
 }

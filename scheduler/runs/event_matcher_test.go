@@ -13,12 +13,12 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-const waitForPause = "{workflow: w, steps: [{wait: {event: {type: queue.paused, if: \"${{ event.subject.name == 'q' }}\"}, timeout: 1m}}]}"
+const waitForPauseWorkflow = "{workflow: w, steps: [{wait: {event: {type: queue.paused, if: \"${{ event.subject.name == 'q' }}\"}, timeout: 1m}}]}"
 
-func (b *harness) wantWait(id job.ID, state job.RunState, message string) {
+func (b *harness) wantWaitOutcome(id job.ID, state job.RunState, message string) {
 	b.t.Helper()
 	synctest.Wait()
-	if r := b.run(id); r.State != state || message != "" && !strings.Contains(r.Error.Message, message) {
+	if r := b.getRun(id); r.State != state || message != "" && !strings.Contains(r.Error.Message, message) {
 		b.t.Errorf("run %d is %s with error %+v, want %s and %q", id, r.State, r.Error, state, message)
 	}
 }
@@ -27,44 +27,44 @@ func TestWaitDeadlineUsesEventTime(t *testing.T) {
 	// Each function keeps the matcher from working until the function that it returns is called.
 	lags := map[string]func(b *harness) func(){
 		"busy matcher": func(b *harness) func() {
-			slot := b.service.term.Load().waits.slot
+			slot := b.service.term.Load().waits.matchSlot
 			slot <- struct{}{}
 			return func() { <-slot }
 		},
 		"leader change": func(b *harness) func() {
 			b.stop()
-			return b.lead
+			return b.startTerm
 		},
 		"restore": func(b *harness) func() {
 			b.stop()
 			return func() {
 				b.Restore(b.Backup())
-				b.lead()
+				b.startTerm()
 			}
 		},
 	}
 	for name, lag := range lags {
 		t.Run(name, func(t *testing.T) {
-			runTest(t, waitForPause, func(b *harness) {
-				late := b.start("{}")
+			runTest(t, waitForPauseWorkflow, func(b *harness) {
+				late := b.startRun("{}")
 				time.Sleep(40 * time.Second)
-				inTime := b.start("{}")
+				inTime := b.startRun("{}")
 				synctest.Wait()
 				catchUp := lag(b)
 				time.Sleep(40 * time.Second)
 				b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 				time.Sleep(time.Minute)
 				catchUp()
-				b.wantWait(inTime, job.RunCompleted, "")
-				b.wantWait(late, job.RunFailed, "nothing came within")
+				b.wantWaitOutcome(inTime, job.RunCompleted, "")
+				b.wantWaitOutcome(late, job.RunFailed, "nothing came within")
 
-				none := b.start("{}")
+				none := b.startRun("{}")
 				synctest.Wait()
 				catchUp = lag(b)
 				b.MustApply(&command.SetQueue{Queue: "other", Paused: true})
 				time.Sleep(2 * time.Minute)
 				catchUp()
-				b.wantWait(none, job.RunFailed, "nothing came within")
+				b.wantWaitOutcome(none, job.RunFailed, "nothing came within")
 			})
 		})
 	}
@@ -74,20 +74,20 @@ func TestCostlyWaitsFailAlone(t *testing.T) {
 	// The condition is charged about 200,000 steps and is never true.
 	condition := `"${{ range(1000).exists(i, '` + strings.Repeat("a", 2000) + `'.size() == i) }}"`
 	runTestOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused, if: "+condition+"}}}]}", false, func(b *harness) {
-		b.set("cheap", "steps: [{wait: {event: {type: queue.paused}}}]")
+		b.setWorkflow("cheap", "steps: [{wait: {event: {type: queue.paused}}}]")
 		var costly []job.ID
 		for range 40 {
-			costly = append(costly, b.start("{}"))
+			costly = append(costly, b.startRun("{}"))
 		}
 		cheap := b.startWorkflow("cheap")
 		synctest.Wait()
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
-		b.wantWait(cheap, job.RunCompleted, "")
+		b.wantWaitOutcome(cheap, job.RunCompleted, "")
 		failed := 0
 		for _, id := range costly {
-			if b.run(id).State != job.RunRunning {
+			if b.getRun(id).State != job.RunRunning {
 				failed++
-				b.wantWait(id, job.RunFailed, "exceed their work limit")
+				b.wantWaitOutcome(id, job.RunFailed, "exceed their work limit")
 			}
 		}
 		if failed == 0 || failed == len(costly) {
@@ -102,10 +102,10 @@ func TestWaitConditionErrors(t *testing.T) {
 		"range(4000).exists(i, '" + strings.Repeat("a", 2000) + "'.size() == -i)": job.RunFailed,
 	} {
 		runTestOnce(t, `{workflow: w, steps: [{wait: {event: {type: queue.paused, if: "`+condition+`"}}}]}`, false, func(b *harness) {
-			id := b.start("{}")
+			id := b.startRun("{}")
 			synctest.Wait()
 			b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
-			b.wantWait(id, want, "")
+			b.wantWaitOutcome(id, want, "")
 		})
 	}
 }
@@ -115,10 +115,10 @@ func TestManyCheapWaitsNeitherFailNorDelayOthers(t *testing.T) {
 	const waits, events = 50, 100
 	condition := `"${{ !range(10).exists(i, '` + strings.Repeat("a", 2000) + `'.size() == i) && event.subject.name == 'last' }}"`
 	runTestOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused, if: "+condition+"}}}]}", false, func(b *harness) {
-		b.set("other", "steps: [{wait: {event: {type: queue.resumed}}}]")
+		b.setWorkflow("other", "steps: [{wait: {event: {type: queue.resumed}}}]")
 		var ids []job.ID
 		for range waits {
-			ids = append(ids, b.start("{}"))
+			ids = append(ids, b.startRun("{}"))
 		}
 		other := b.startWorkflow("other")
 		synctest.Wait()
@@ -133,7 +133,7 @@ func TestManyCheapWaitsNeitherFailNorDelayOthers(t *testing.T) {
 		for i := range events {
 			commands = append(commands, &command.SetQueue{Queue: fmt.Sprint("q", i), Paused: true})
 		}
-		slot := b.service.term.Load().waits.slot
+		slot := b.service.term.Load().waits.matchSlot
 		slot <- struct{}{}
 		b.MustApply(append(commands, &command.SetQueue{Queue: "last", Paused: true})...)
 		synctest.Wait()
@@ -141,7 +141,7 @@ func TestManyCheapWaitsNeitherFailNorDelayOthers(t *testing.T) {
 		synctest.Wait()
 		<-slot
 		for _, id := range append(ids, other) {
-			b.wantWait(id, job.RunCompleted, "")
+			b.wantWaitOutcome(id, job.RunCompleted, "")
 		}
 		if got := job.ID(first.Load()); got != other {
 			b.t.Errorf("run %d received its event first, want run %d of the workflow without a backlog", got, other)
@@ -150,20 +150,20 @@ func TestManyCheapWaitsNeitherFailNorDelayOthers(t *testing.T) {
 }
 
 func TestWaitFailsIfItsEventsWereTrimmed(t *testing.T) {
-	runTestOnce(t, waitForPause, false, func(b *harness) {
+	runTestOnce(t, waitForPauseWorkflow, false, func(b *harness) {
 		const limit = 1 << 20
 		b.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}})
-		id := b.start("{}")
+		id := b.startRun("{}")
 		synctest.Wait()
-		slot := b.service.term.Load().waits.slot
+		slot := b.service.term.Load().waits.matchSlot
 		slot <- struct{}{}
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		synctest.Wait()
 		b.growFeed(6 * limit) // more than the feed keeps in memory
 		b.growFeed(1)
-		b.trimFeed(b.service.WaitsIndex())
+		b.trimFeed(b.service.EventWaitIndex())
 		<-slot
-		b.wantWait(id, job.RunFailed, "may have missed its event")
+		b.wantWaitOutcome(id, job.RunFailed, "may have missed its event")
 	})
 }
 

@@ -18,8 +18,8 @@ import (
 
 // waitRegistry is the registry of steps that wait for events.
 type waitRegistry struct {
-	// slot is held by the one matcher that is working.
-	slot chan struct{}
+	// matchSlot is held by the one matcher that is working.
+	matchSlot chan struct{}
 	// kick signals that ready is not empty.
 	kick chan struct{}
 	// conditions belongs to the holder of slot.
@@ -30,10 +30,10 @@ type waitRegistry struct {
 	matchers map[job.Key]*eventMatcher
 	// namespaces has the matchers by namespace.
 	namespaces map[string]*namespaceMatchers
-	// ready has the matchers that need a goroutine.
-	ready []*eventMatcher
-	// position is the position of follow. A matcher that is not running has no events to process up to it.
-	position job.EventID
+	// runnableMatchers has the matchers that need a goroutine.
+	runnableMatchers []*eventMatcher
+	// feedPosition is the position of follow. A matcher that is not running has no events to process up to it.
+	feedPosition job.EventID
 }
 
 // namespaceMatchers are the matchers of one namespace. Only the holder of slot may queue for
@@ -53,17 +53,17 @@ type waitingRun struct {
 // eventWait is a step that waits for an event. It must not refer to the run's row or definition, which
 // can be large; see conditionCache.
 type eventWait struct {
-	run     waitingRun
-	step    string
-	attempt int
-	since   uint64
-	types   []job.EventType
-	matcher *eventMatcher
+	run        waitingRun
+	step       string
+	attempt    int
+	startIndex uint64
+	types      []job.EventType
+	matcher    *eventMatcher
 
 	// lastEvent is the last event that was compared with the condition. Only the matcher uses it.
 	lastEvent job.EventID
-	// round is eventMatcher.rounds when the wait joined. After a later round, it has processed eventMatcher.reached.
-	round int
+	// joinedRound is eventMatcher.rounds when the wait joined. After a later round, it has processed eventMatcher.reached.
+	joinedRound int
 	// inherited is set if an earlier leader may have processed events for the step.
 	inherited bool
 
@@ -73,18 +73,18 @@ type eventWait struct {
 	closed bool
 	// reachedDeadline is the latest deadline that the run has reached, and cleared the latest deadline before
 	// which no event matched.
-	reachedDeadline, clearedDeadline job.Time
+	reachedDeadline, noMatchThrough job.Time
 }
 
 func newWaitRegistry(at job.EventID) *waitRegistry {
 	return &waitRegistry{
-		slot: make(chan struct{}, 1), kick: make(chan struct{}, 1), position: at, conditions: newConditionCache(),
+		matchSlot: make(chan struct{}, 1), kick: make(chan struct{}, 1), feedPosition: at, conditions: newConditionCache(),
 		waits: make(map[job.ID][]*eventWait), matchers: make(map[job.Key]*eventMatcher), namespaces: make(map[string]*namespaceMatchers),
 	}
 }
 
-// set replaces the waits of a run. inherited means that they are taken over from an earlier leader.
-func (w *waitRegistry) set(r *job.Run, want []workflow.Action, inherited bool) {
+// setRunWaits replaces the waits of a run. inherited means that they are taken over from an earlier leader.
+func (w *waitRegistry) setRunWaits(r *job.Run, want []workflow.Action, inherited bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	old := w.waits[r.ID]
@@ -97,14 +97,14 @@ func (w *waitRegistry) set(r *job.Run, want []workflow.Action, inherited bool) {
 		st := find(want[i].Step)
 		x := w.find(r.ID, st)
 		if x == nil {
-			x = &eventWait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version}, step: st.ID, attempt: st.StartCount, since: st.WaitIndex, inherited: inherited}
+			x = &eventWait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version}, step: st.ID, attempt: st.StartCount, startIndex: st.WaitIndex, inherited: inherited}
 			w.add(x, want[i].Event.Types)
 		}
 		next = append(next, x)
 	}
 	for _, x := range old {
 		if !slices.Contains(next, x) {
-			w.close(x)
+			w.closeWait(x)
 		}
 	}
 	if w.waits[r.ID] = next; len(next) == 0 {
@@ -115,7 +115,7 @@ func (w *waitRegistry) set(r *job.Run, want []workflow.Action, inherited bool) {
 // find returns the wait of a step, or nil. The caller holds w.mu.
 func (w *waitRegistry) find(run job.ID, st *job.RunStep) *eventWait {
 	for _, x := range w.waits[run] {
-		if x.step == st.ID && x.attempt == st.StartCount && x.since == st.WaitIndex {
+		if x.step == st.ID && x.attempt == st.StartCount && x.startIndex == st.WaitIndex {
 			return x
 		}
 	}
@@ -124,7 +124,7 @@ func (w *waitRegistry) find(run job.ID, st *job.RunStep) *eventWait {
 
 // add gives a new wait to the matcher of its workflow. The caller holds w.mu.
 func (w *waitRegistry) add(x *eventWait, types []string) {
-	x.lastEvent = job.EventID{Index: x.since, N: math.MaxUint32}
+	x.lastEvent = job.EventID{Index: x.startIndex, N: math.MaxUint32}
 	for _, name := range types {
 		if typ, err := job.ParseEventType(name); err == nil {
 			x.types = append(x.types, typ)
@@ -137,15 +137,15 @@ func (w *waitRegistry) add(x *eventWait, types []string) {
 		if w.namespaces[name] == nil {
 			w.namespaces[name] = &namespaceMatchers{slot: make(chan struct{}, 1), matchers: make(map[*eventMatcher]struct{})}
 		}
-		m = &eventMatcher{workflow: key, namespace: name, peers: w.namespaces[name], waits: make(map[job.EventType]map[*eventWait]struct{})}
-		w.matchers[key], m.peers.matchers[m] = m, struct{}{}
+		m = &eventMatcher{workflow: key, namespace: name, namespaceGroup: w.namespaces[name], waits: make(map[job.EventType]map[*eventWait]struct{})}
+		w.matchers[key], m.namespaceGroup.matchers[m] = m, struct{}{}
 	}
-	x.matcher, m.added = m, append(m.added, x)
+	x.matcher, m.newWaits = m, append(m.newWaits, x)
 	w.wake(m)
 }
 
-// close stops matching events for a wait. The caller holds w.mu.
-func (w *waitRegistry) close(x *eventWait) {
+// closeWait stops matching events for a wait. The caller holds w.mu.
+func (w *waitRegistry) closeWait(x *eventWait) {
 	if x.closed {
 		return
 	}
@@ -156,16 +156,16 @@ func (w *waitRegistry) close(x *eventWait) {
 			delete(m.waits, typ)
 		}
 	}
-	w.prune(m)
+	w.removeIfIdle(m)
 }
 
-// prune removes a matcher that is idle and has no waits. The caller holds w.mu.
-func (w *waitRegistry) prune(m *eventMatcher) {
+// removeIfIdle removes a matcher that is idle and has no waits. The caller holds w.mu.
+func (w *waitRegistry) removeIfIdle(m *eventMatcher) {
 	if m.running || len(m.waits) > 0 {
 		return
 	}
 	delete(w.matchers, m.workflow)
-	if delete(m.peers.matchers, m); len(m.peers.matchers) == 0 {
+	if delete(m.namespaceGroup.matchers, m); len(m.namespaceGroup.matchers) == 0 {
 		delete(w.namespaces, m.namespace)
 	}
 	if len(w.matchers) == 0 {
@@ -179,10 +179,10 @@ func (w *waitRegistry) wake(m *eventMatcher) {
 	if m.running {
 		return
 	}
-	if m.position.Less(w.position) {
-		m.position = w.position
+	if m.feedPosition.Less(w.feedPosition) {
+		m.feedPosition = w.feedPosition
 	}
-	m.running, w.ready = true, append(w.ready, m)
+	m.running, w.runnableMatchers = true, append(w.runnableMatchers, m)
 	select {
 	case w.kick <- struct{}{}:
 	default:
@@ -192,7 +192,7 @@ func (w *waitRegistry) wake(m *eventMatcher) {
 // mayTimeOut reports whether it is certain that no event matched a step before its deadline, which
 // has passed. Otherwise the matcher finds out, and then wakes the run or sends it the event.
 // registered is false if the step is unknown.
-func (w *waitRegistry) mayTimeOut(run job.ID, st *job.RunStep) (yes, registered bool) {
+func (w *waitRegistry) mayTimeOut(run job.ID, st *job.RunStep) (ok, registered bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	x := w.find(run, st)
@@ -200,15 +200,15 @@ func (w *waitRegistry) mayTimeOut(run job.ID, st *job.RunStep) (yes, registered 
 		return false, false
 	}
 	if !x.closed && x.reachedDeadline < st.Until {
-		x.reachedDeadline, x.matcher.expired = st.Until, append(x.matcher.expired, expiredWait{x, st.Until})
+		x.reachedDeadline, x.matcher.expiredWaits = st.Until, append(x.matcher.expiredWaits, expiredWait{x, st.Until})
 		w.wake(x.matcher)
 	}
-	return !x.closed && x.clearedDeadline >= st.Until, true
+	return !x.closed && x.noMatchThrough >= st.Until, true
 }
 
-// WaitsIndex returns the log index up to which steps that wait for events have processed the feed,
+// EventWaitIndex returns the log index up to which steps that wait for events have processed the feed,
 // or math.MaxUint64 if no step waits. It returns 0 until the leader has loaded the waiting steps.
-func (s *Service) WaitsIndex() uint64 {
+func (s *Service) EventWaitIndex() uint64 {
 	t := s.term.Load()
 	if t == nil {
 		return 0
@@ -218,13 +218,13 @@ func (s *Service) WaitsIndex() uint64 {
 	defer w.mu.Unlock()
 	seen := uint64(math.MaxUint64)
 	for _, m := range w.matchers {
-		at := w.position
+		at := w.feedPosition
 		if m.running {
-			at = m.position
+			at = m.feedPosition
 		}
 		seen = min(seen, max(at.Index, 1)-1) // the position may be inside an entry
-		for _, x := range m.added {
-			seen = min(seen, x.since)
+		for _, x := range m.newWaits {
+			seen = min(seen, x.startIndex)
 		}
 	}
 	return seen
@@ -233,14 +233,14 @@ func (s *Service) WaitsIndex() uint64 {
 // waitFeedLoop follows the feed and wakes the matchers that have new events, until ctx ends.
 func (t *term) waitFeedLoop(ctx context.Context, _ uint64) error {
 	w := t.waits
-	sub := t.Machine.Feed().SubscribeStored(w.position) // only this goroutine changes w.at
+	sub := t.Machine.Feed().SubscribeIncludingTrimmed(w.feedPosition) // only this goroutine changes w.at
 	for {
 		events, err := sub.Next(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // the term is over
 		case feed.IsTrimmed(err):
-			sub = t.Machine.Feed().SubscribeStored(t.Machine.Feed().LastEvent())
+			sub = t.Machine.Feed().SubscribeIncludingTrimmed(t.Machine.Feed().LastEvent())
 		case err != nil:
 			return err
 		}
@@ -250,14 +250,14 @@ func (t *term) waitFeedLoop(ctx context.Context, _ uint64) error {
 				w.wake(m) // it handles the gap
 			}
 		}
-		w.wakeFor(events)
-		w.position = sub.Cursor()
+		w.wakeForEvents(events)
+		w.feedPosition = sub.Cursor()
 		w.mu.Unlock()
 	}
 }
 
-// wakeFor wakes the matchers that have waits for any of the events. The caller holds w.mu.
-func (w *waitRegistry) wakeFor(events []job.Event) {
+// wakeForEvents wakes the matchers that have waits for any of the events. The caller holds w.mu.
+func (w *waitRegistry) wakeForEvents(events []job.Event) {
 	type topic struct {
 		namespace *namespaceMatchers
 		typ       job.EventType

@@ -16,17 +16,17 @@ func TestLoopOfStepsInFinally(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runTest(t, `{workflow: w, steps: [{fail: planned}], finally: [{`+tc.step+`}]}`, func(b *harness) {
-				id := b.start("{}")
+				id := b.startRun("{}")
 				time.Sleep(time.Minute)
-				b.wantDone(tc.want)
-				b.wantEnd(id, job.RunFailed, "planned")
+				b.wantExecutedJobs(tc.want)
+				b.wantRunOutcome(id, job.RunFailed, "planned")
 			})
 		})
 	}
 }
 
 func TestWaitInLoopInFinallyNeedsTimeout(t *testing.T) {
-	runTestOnce(t, threeSteps, false, func(b *harness) {
+	runTestOnce(t, threeStepWorkflow, false, func(b *harness) {
 		const source = `{workflow: w, steps: [{log: x}], finally: [{foreach: [1], steps: [{wait: {signal: s}}]}]}`
 		if d, _ := b.defs.Parse(b.t.Context(), []byte(source)); d != nil {
 			b.t.Error("the definition was accepted")

@@ -7,19 +7,19 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// minListBytes is the size below which reading the lists of a run again is cheaper than caching them.
-const minListBytes = 4 << 10
+// minCachedListBytes is the size below which reading the lists of a run again is cheaper than caching them.
+const minCachedListBytes = 4 << 10
 
-// listCache keeps the lists of a run's loops between its transitions. The zero value is ready for
+// loopListCache keeps the lists of a run's loops between its transitions. The zero value is ready for
 // use. It is safe for concurrent use.
-type listCache struct {
+type loopListCache struct {
 	mu    sync.Mutex
 	byRun map[job.ID]*workflow.LoopCache
 	bytes int
 }
 
 // take removes and returns the lists of a run. They are empty if they were not cached.
-func (c *listCache) take(id job.ID) *workflow.LoopCache {
+func (c *loopListCache) take(id job.ID) *workflow.LoopCache {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m := c.byRun[id]
@@ -32,9 +32,9 @@ func (c *listCache) take(id job.ID) *workflow.LoopCache {
 }
 
 // put returns lists to the cache after take, and evicts random others to stay within limit bytes.
-func (c *listCache) put(id job.ID, m *workflow.LoopCache, limit int) {
+func (c *loopListCache) put(id job.ID, m *workflow.LoopCache, limit int) {
 	n := m.Size()
-	if n < minListBytes || n > limit {
+	if n < minCachedListBytes || n > limit {
 		return
 	}
 	c.mu.Lock()

@@ -13,11 +13,11 @@ import (
 
 func TestAcknowledgedSignalsAreKept(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{wait: {signal: first}}, {wait: {signal: last}}]}", false, func(b *harness) {
-		id := b.start("{}")
+		id := b.startRun("{}")
 		synctest.Wait()
 		signal := func(name string) {
 			m := job.RunMessage{Kind: job.RunSignal, Name: name}
-			if err := b.defs.CheckMessage(b.t.Context(), b.run(id), &m); err != nil {
+			if err := b.defs.ValidateRunMessage(b.t.Context(), b.getRun(id), &m); err != nil {
 				b.t.Fatal(err)
 			}
 			b.MustApply(&command.TellRun{Run: id, Message: m})
@@ -27,10 +27,10 @@ func TestAcknowledgedSignalsAreKept(t *testing.T) {
 			signal("other" + strconv.Itoa(i))
 		}
 		signal("last")
-		b.lead()
+		b.startTerm()
 		synctest.Wait()
 		signal("first")
-		b.wantEnd(id, job.RunCompleted, "")
+		b.wantRunOutcome(id, job.RunCompleted, "")
 	})
 }
 
@@ -40,16 +40,16 @@ func (b *harness) leadWithStricterParser() {
 	b.defs = NewDefinitions(b.Machine, workflow.Options{ParseSubmission: func([]byte) (*job.Template, []job.FieldError) {
 		return nil, []job.FieldError{{Pointer: "/type", Detail: "is no longer valid"}}
 	}}, 0)
-	b.lead()
+	b.startTerm()
 	synctest.Wait()
 }
 
 func TestWaitingRunWithUnreadableDefinitionFailsAfterFailover(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}, {job: one}]}", false, func(b *harness) {
-		id := b.start("{}")
+		id := b.startRun("{}")
 		synctest.Wait()
 		b.leadWithStricterParser()
-		if r := b.run(id); r.State != job.RunFailed || r.Error.Kind != "definition" {
+		if r := b.getRun(id); r.State != job.RunFailed || r.Error.Kind != "definition" {
 			b.t.Errorf("the run is %s with error %v, want a definition error", r.State, r.Error)
 		}
 	})
@@ -58,8 +58,8 @@ func TestWaitingRunWithUnreadableDefinitionFailsAfterFailover(t *testing.T) {
 func TestUnreadableTriggersAreReportedOnTheWorkflow(t *testing.T) {
 	runTestOnce(t, "{workflow: w, triggers: [{event: {type: queue.paused}}], steps: [{job: one}]}", false, func(b *harness) {
 		b.leadWithStricterParser()
-		if fault := b.Machine.Workflow(job.KeyOf("", "w")).TriggerError; !strings.Contains(fault, "can't read version 1") {
-			b.t.Errorf("fault = %q, want the parse error", fault)
+		if triggerErr := b.Machine.Workflow(job.KeyOf("", "w")).TriggerError; !strings.Contains(triggerErr, "can't read version 1") {
+			b.t.Errorf("fault = %q, want the parse error", triggerErr)
 		}
 	})
 }

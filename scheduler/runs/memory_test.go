@@ -17,8 +17,8 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// inOwnProcess reports whether the test has the heap to itself. If not, it runs the test in a new process.
-func inOwnProcess(t *testing.T) bool {
+// ensureOwnProcess reports whether the test has the heap to itself. If not, it runs the test in a new process.
+func ensureOwnProcess(t *testing.T) bool {
 	t.Helper()
 	const variable = "RUNS_HEAP_TEST"
 	if os.Getenv(variable) != "" {
@@ -43,7 +43,7 @@ func liveHeap() int {
 }
 
 func TestWaitsRetainBoundedHeap(t *testing.T) {
-	if !inOwnProcess(t) {
+	if !ensureOwnProcess(t) {
 		return
 	}
 	const step = `{wait: {event: {type: queue.paused, if: "${{ size(input.x) > 0 && event.subject.name == 'last' }}"}}}`
@@ -58,7 +58,7 @@ func TestWaitsRetainBoundedHeap(t *testing.T) {
 		runTestOnce(t, "{workflow: w, input: {x: {type: array}}, steps: ["+c.steps+"]}", false, func(b *harness) {
 			var ids []job.ID
 			for range c.runs {
-				ids = append(ids, b.start(input))
+				ids = append(ids, b.startRun(input))
 			}
 			synctest.Wait()
 			before := liveHeap()
@@ -71,14 +71,14 @@ func TestWaitsRetainBoundedHeap(t *testing.T) {
 			}
 			b.MustApply(&command.SetQueue{Queue: "last", Paused: true})
 			for _, id := range ids {
-				b.wantWait(id, job.RunCompleted, "")
+				b.wantWaitOutcome(id, job.RunCompleted, "")
 			}
 		})
 	}
 }
 
 func TestSizeEstimatesCoverHeap(t *testing.T) {
-	if !inOwnProcess(t) {
+	if !ensureOwnProcess(t) {
 		return
 	}
 	for _, step := range []string{
@@ -115,7 +115,7 @@ func TestDefinitionCacheCountsBytes(t *testing.T) {
 		defs := NewDefinitions(b.Machine, workflow.Options{}, limit)
 		for i := range 20 {
 			name := fmt.Sprint("w", i)
-			b.set(name, "steps: [{job: t, with: "+strings.Repeat("a", 10_000)+"}]")
+			b.setWorkflow(name, "steps: [{job: t, with: "+strings.Repeat("a", 10_000)+"}]")
 			if _, err := defs.Get(b.t.Context(), job.KeyOf("", name), 1); err != nil {
 				b.t.Fatal(err)
 			}
@@ -133,47 +133,47 @@ func TestDefinitionCacheCountsBytes(t *testing.T) {
 }
 
 func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
-	runTest(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", func(b *harness) {
-		b.set("x", onPause+"steps: [{job: one}]")
+	runTest(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", func(b *harness) {
+		b.setWorkflow("x", pauseTriggerYAML+"steps: [{job: one}]")
 		d, err := b.defs.Get(b.t.Context(), "w", 1)
 		if err != nil {
 			b.t.Fatal(err)
 		}
 		b.stop()
-		b.defs = NewDefinitions(b.Machine, workflow.Options{ParseSubmission: submission}, 1)
-		b.configure = func(c *Config) { c.TriggerBytes = d.Size() }
-		b.lead()
+		b.defs = NewDefinitions(b.Machine, workflow.Options{ParseSubmission: parseSubmission}, 1)
+		b.configure = func(c *Config) { c.MaxTriggerBytes = d.Size() }
+		b.startTerm()
 		synctest.Wait()
 		runtime.GC()
 		if held, loaded := b.defs.cache.Get(versionKey{"w", 1}), b.defs.cache.Get(versionKey{"x", 1}); held == nil || loaded != nil {
 			b.t.Errorf("in memory: first %v, second %v; want only the first", held != nil, loaded != nil)
 		}
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
-		b.wantDone("[one  one ]")
+		b.wantExecutedJobs("[one  one ]")
 	})
 }
 
 func TestStepPayloadsInFlightAreLimited(t *testing.T) {
-	source := "{workflow: w, steps: [{call: t, with: " + strings.Repeat("a", 2*freePayloadBytes) + "}]}"
+	source := "{workflow: w, steps: [{call: t, with: " + strings.Repeat("a", 2*uncountedPayloadBytes) + "}]}"
 	runTest(t, source, func(b *harness) {
-		pool, reply := memory.NewPool("", freePayloadBytes), make(chan struct{})
+		pool, reply := memory.NewPool("", uncountedPayloadBytes), make(chan struct{})
 		b.stop()
 		b.configure = func(c *Config) {
-			c.Payloads = pool
+			c.PayloadPool = pool
 			c.Call = func(context.Context, string, *workflow.Call) (job.JSON, *job.RunError) {
 				<-reply
 				return nil, nil
 			}
 		}
-		b.lead()
+		b.startTerm()
 		synctest.Wait()
-		first := b.start("{}")
+		first := b.startRun("{}")
 		synctest.Wait()
-		second := b.start("{}")
+		second := b.startRun("{}")
 		synctest.Wait()
 		close(reply)
-		b.wantEnd(first, job.RunCompleted, "")
-		b.wantEnd(second, job.RunFailed, "--memory")
+		b.wantRunOutcome(first, job.RunCompleted, "")
+		b.wantRunOutcome(second, job.RunFailed, "--memory")
 		if pool.Used() != 0 {
 			b.t.Errorf("%d bytes were not released", pool.Used())
 		}
@@ -193,21 +193,21 @@ func TestNumberOfStepsInFlightIsLimited(t *testing.T) {
 				return nil, nil
 			}
 		}
-		b.lead()
+		b.startTerm()
 		synctest.Wait()
 		var ids []job.ID
 		for range 40 {
-			ids = append(ids, b.start("{}"))
+			ids = append(ids, b.startRun("{}"))
 			synctest.Wait()
 		}
 		if calls.Load() != 1 {
 			b.t.Errorf("%d calls are in flight", calls.Load())
 		}
 		close(reply)
-		b.wantEnd(ids[0], job.RunCompleted, "")
-		b.wantEnd(ids[30], job.RunCompleted, "") // it has waited
-		b.wantEnd(ids[39], job.RunFailed, "1 are in flight and 32 are waiting")
-		b.wantEnd(b.start("{}"), job.RunCompleted, "")
+		b.wantRunOutcome(ids[0], job.RunCompleted, "")
+		b.wantRunOutcome(ids[30], job.RunCompleted, "") // it has waited
+		b.wantRunOutcome(ids[39], job.RunFailed, "1 are in flight and 32 are waiting")
+		b.wantRunOutcome(b.startRun("{}"), job.RunCompleted, "")
 	})
 }
 
@@ -216,22 +216,22 @@ func TestListCacheIsLimitedAndReleased(t *testing.T) {
 	runTestOnce(t, source, false, func(b *harness) {
 		const limit = 40 << 10
 		b.stop()
-		b.configure = func(c *Config) { c.ListBytes = limit }
-		b.lead()
+		b.configure = func(c *Config) { c.ListCacheBytes = limit }
+		b.startTerm()
 		var ids []job.ID
 		for range 5 {
-			ids = append(ids, b.start("{}"))
+			ids = append(ids, b.startRun("{}"))
 		}
-		b.round()
+		b.executePendingJobs()
 		synctest.Wait()
-		lists := &b.service.term.Load().lists
+		lists := &b.service.term.Load().loopLists
 		if lists.bytes == 0 || lists.bytes > limit {
 			b.t.Errorf("%d bytes are cached, want 1 to %d", lists.bytes, limit)
 		}
 		for _, id := range ids {
 			b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
 		}
-		b.work()
+		b.executeAllJobs()
 		synctest.Wait()
 		if lists.bytes != 0 {
 			b.t.Errorf("finished runs take %d bytes", lists.bytes)

@@ -7,7 +7,7 @@ import (
 
 type metrics struct {
 	transitions  prometheus.Counter
-	aborted      prometheus.Counter
+	abortedRuns  prometheus.Counter
 	triggerGaps  prometheus.Counter
 	chainLimited prometheus.Counter
 }
@@ -18,7 +18,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	}
 	return &metrics{
 		transitions:  counter("orrery_runs_turns_total", "Turns of runs of workflows that this node has recorded as the leader."),
-		aborted:      counter("orrery_runs_aborted_total", "Runs that failed because their next transition could not be computed or recorded."),
+		abortedRuns:  counter("orrery_runs_aborted_total", "Runs that failed because their next transition could not be computed or recorded."),
 		triggerGaps:  counter("orrery_runs_trigger_gaps_total", "Times that events were trimmed from the feed before triggers processed them."),
 		chainLimited: counter("orrery_runs_chain_limited_total", "Runs that were not started because their chain reached its depth or size limit."),
 	}

@@ -23,7 +23,7 @@ const (
 
 // preparedTransition is a turn that is recorded together with what the run is told.
 type preparedTransition struct {
-	item       int
+	itemIndex  int
 	transition *transition
 }
 
@@ -37,38 +37,38 @@ func (s *Service) Prepare(items []command.Item) func([]command.Result, error) {
 	if t == nil {
 		return func([]command.Result, error) {}
 	}
-	var made []preparedTransition
+	var prepared []preparedTransition
 	b := budget.WithLimit(prepareSteps + prepareStepsPerItem*len(items))
 	size := 0
 	for i := range items {
 		var x *transition
 		switch c := items[i].Command.(type) {
 		case *command.StartRun:
-			if c.FirstTransition = nil; size < preparedBytes {
+			if c.FirstTransition = nil; size < maxPreparedBytes {
 				x = t.firstTransition(items[i].Namespace, &c.Spec, b)
 			}
 			if x != nil {
 				c.FirstTransition = x.command
 			}
 		case *command.Finish:
-			if c.NextTransition = nil; size < preparedBytes {
-				x = t.transitionAfterJob(c, made, b)
+			if c.NextTransition = nil; size < maxPreparedBytes {
+				x = t.transitionAfterJob(c, prepared, b)
 			}
 			if x != nil {
 				c.NextTransition = x.command
 			}
 		}
 		if x != nil {
-			made, size = append(made, preparedTransition{i, x}), size+x.command.Msgsize()
+			prepared, size = append(prepared, preparedTransition{i, x}), size+x.command.Msgsize()
 		}
 	}
 	return func(results []command.Result, err error) {
 		if err != nil {
 			return
 		}
-		for _, p := range made {
-			if x := p.transition; p.item < len(results) && results[p.item].Transitioned && (x.next.WakeAt != 0 || len(x.actions) > 0 || x.run.NeedsLeader) {
-				t.adopt(x.run.Namespace, results[p.item].Run)
+		for _, p := range prepared {
+			if x := p.transition; p.itemIndex < len(results) && results[p.itemIndex].Transitioned && (x.after.WakeAt != 0 || len(x.actions) > 0 || x.before.NeedsLeader) {
+				t.requestActionSync(x.before.Namespace, results[p.itemIndex].Run)
 			}
 		}
 	}
@@ -87,7 +87,7 @@ func (t *term) firstTransition(namespace string, spec *job.RunSpec, b *budget.Bu
 }
 
 // transitionAfterJob is the turn that follows from the end of a job, nil when there is none, or when it has to wait.
-func (t *term) transitionAfterJob(c *command.Finish, made []preparedTransition, b *budget.Budget) *transition {
+func (t *term) transitionAfterJob(c *command.Finish, prepared []preparedTransition, b *budget.Budget) *transition {
 	if !c.NextState.Terminal() {
 		return nil
 	}
@@ -95,8 +95,8 @@ func (t *term) transitionAfterJob(c *command.Finish, made []preparedTransition, 
 	if j == nil || j.RunStep == nil || j.RunStep.Item > 0 /* items are not in memory */ || j.Fence != c.Fence || j.CancelRequested {
 		return nil
 	}
-	for _, p := range made {
-		if p.transition.run.ID == j.RunStep.Run {
+	for _, p := range prepared {
+		if p.transition.before.ID == j.RunStep.Run {
 			return nil // one at a time
 		}
 	}
@@ -119,8 +119,8 @@ func (t *term) inlineTransition(r *job.Run, b *budget.Budget) *transition {
 		return nil
 	}
 	ctx := context.Background()
-	x, err := t.transitionFor(ctx, r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), memoryOnly: true, inline: b})
-	if err != nil || b.Err() != nil || x == nil || waitsForDisk(x, t.DiskLevel()) || len(x.command.StopJobs)+len(x.command.StopRuns) > stopsPerEntry {
+	x, err := t.transitionFor(ctx, r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), memoryOnly: true, inlineBudget: b})
+	if err != nil || b.Err() != nil || x == nil || mustWaitForDisk(x, t.DiskLevel()) || len(x.command.StopJobs)+len(x.command.StopRuns) > maxStopsPerEntry {
 		return nil
 	}
 	return x

@@ -23,68 +23,68 @@ const singleKeyWorkflow = "workflow: w\nconcurrency: {key: x, limit: 1}\nsteps: 
 func TestKeyedRunReceivesMessages(t *testing.T) {
 	runTestOnce(t, singleKeyWorkflow, false, func(b *harness) {
 		b.stop() // so that it has not heard it
-		id := b.start("{}")
+		id := b.startRun("{}")
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunSignal, Name: "early"}})
 		if err := b.Machine.Flush(b.t.Context()); err != nil {
 			b.t.Fatal(err)
 		}
 		s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs})
-		if err := (&term{Service: s}).admitKey(b.t.Context(), concurrencyKeyOf(b.run(id))); err != nil {
+		if err := (&term{Service: s}).admitRunsForKey(b.t.Context(), concurrencyKeyOf(b.getRun(id))); err != nil {
 			b.t.Fatal(err)
 		}
-		if !b.run(id).HasMessage(job.RunAdmit) {
+		if !b.getRun(id).HasMessage(job.RunAdmit) {
 			b.t.Error("it is not admitted")
 		}
 	})
 }
 
-// TestKeys_deleted: a run that is deleted as soon as it has ended frees its key.
-func TestKeys_deleted(t *testing.T) {
+// TestDeletedRunReleasesConcurrencyKey: a run that is deleted as soon as it has ended frees its key.
+func TestDeletedRunReleasesConcurrencyKey(t *testing.T) {
 	runTestOnce(t, singleKeyWorkflow, true, func(b *harness) {
-		first, second := b.start("{}"), b.start("{}")
+		first, second := b.startRun("{}"), b.startRun("{}")
 		synctest.Wait()
-		end := b.dispatch(b.run(first).Steps[0].Job)
-		if r := b.MustApply(end, &command.DeleteRuns{Runs: []job.ID{first}}); r[1].Count != 1 {
+		end := b.dispatch(b.getRun(first).Steps[0].Job)
+		if r := b.MustApply(end, &command.DeleteRuns{Runs: []job.ID{first}}); r[1].AffectedCount != 1 {
 			b.t.Fatal("it had not ended yet")
 		}
-		b.work()
-		if r := b.run(second); r.State != job.RunCompleted {
+		b.executeAllJobs()
+		if r := b.getRun(second); r.State != job.RunCompleted {
 			b.t.Errorf("the second one is %s", r.State)
 		}
 	})
 }
 
-// TestDeleted_child: a run stays while the one that has begun it may ask it to undo what it did.
-func TestDeleted_child(t *testing.T) {
+// TestChildIsKeptWhileParentMayCompensate: a run stays while the one that has begun it may ask it to undo what it did.
+func TestChildIsKeptWhileParentMayCompensate(t *testing.T) {
 	source := "workflow: w\non_failure: compensate\nsteps:\n  - {id: a, foreach: [1], steps: [{job: one, compensate: {job: undo}}]}\n  - {id: b, job: two}\n"
 	runTest(t, source, func(b *harness) {
-		b.fails["two"] = true
-		id := b.start("{}")
-		child := b.round()[0].RunStep.Run
+		b.failingTypes["two"] = true
+		id := b.startRun("{}")
+		child := b.executePendingJobs()[0].RunStep.Run
 		synctest.Wait()
-		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{child}})[0]; r.Count != 0 {
+		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{child}})[0]; r.AffectedCount != 0 {
 			b.t.Error("it was deleted")
 		}
-		if got, want := fmt.Sprint(b.work()), "[two  undo ]"; got != want {
+		if got, want := fmt.Sprint(b.executeAllJobs()), "[two  undo ]"; got != want {
 			b.t.Errorf("done %s, want %s", got, want)
 		}
-		if r := b.run(id); r.State != job.RunFailed {
+		if r := b.getRun(id); r.State != job.RunFailed {
 			b.t.Errorf("the run is %s", r.State)
 		}
-		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{id}}, &command.DeleteRuns{Runs: []job.ID{child}}); r[0].Count+r[1].Count != 2 {
+		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{id}}, &command.DeleteRuns{Runs: []job.ID{child}}); r[0].AffectedCount+r[1].AffectedCount != 2 {
 			b.t.Error("they can't be deleted afterwards")
 		}
 	})
 }
 
-// TestDeleted_workflow: another workflow with the name of one that was deleted has nothing of it.
-func TestDeleted_workflow(t *testing.T) {
+// TestRecreatedWorkflowInheritsNothing: another workflow with the name of one that was deleted has nothing of it.
+func TestRecreatedWorkflowInheritsNothing(t *testing.T) {
 	runTest(t, "workflow: w\nsteps: [{job: one}]\n", func(b *harness) {
-		old := b.start("{}")
-		b.work()
+		old := b.startRun("{}")
+		b.executeAllJobs()
 		b.MustApply(&command.DeleteWorkflow{Name: "w"}, &command.SetWorkflow{Name: "w", Source: []byte("workflow: w\nsteps: [{job: two}]\n")})
-		b.start("{}")
-		if got, want := fmt.Sprint(b.work()), "[two ]"; got != want {
+		b.startRun("{}")
+		if got, want := fmt.Sprint(b.executeAllJobs()), "[two ]"; got != want {
 			b.t.Errorf("done %s, want %s", got, want)
 		}
 		b.MustApply(&command.DeleteRuns{Runs: []job.ID{old}})
@@ -99,31 +99,31 @@ func TestRunIsRequeuedAfterError(t *testing.T) {
 	runTestOnce(t, "workflow: w\nsteps: [{id: a, job: one, agents: {match: x=y}}]\n", false, func(b *harness) {
 		b.stop()
 		asked := 0
-		s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs, Agents: func(string, string) []string {
+		s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs, SelectAgents: func(string, string) []string {
 			if asked++; asked == 1 {
 				panic("not now")
 			}
 			return []string{"a"}
 		}})
 		b.stop = b.StartService(s.Lead)
-		id := b.start("{}")
+		id := b.startRun("{}")
 		synctest.Wait()
 		time.Sleep(retryDelay)
-		b.work()
-		if r := b.run(id); r.State != job.RunCompleted {
+		b.executeAllJobs()
+		if r := b.getRun(id); r.State != job.RunCompleted {
 			b.t.Errorf("the run is %s", r.State)
 		}
 	})
 }
 
-// TestWaits_over: what a run waited for is forgotten with its end, also when that comes from elsewhere.
-func TestWaits_over(t *testing.T) {
+// TestWaitsAreReleasedWhenRunEnds: what a run waited for is forgotten with its end, also when that comes from elsewhere.
+func TestWaitsAreReleasedWhenRunEnds(t *testing.T) {
 	source := "workflow: w\nsteps:\n  - parallel:\n      x: [{id: a, wait: {event: {type: queue.paused}}}]\n      y: [{id: b, job: one}]\n"
 	runTest(t, source, func(b *harness) {
-		b.fails["one"] = true
-		id := b.start("{}")
-		b.work()
-		if r := b.run(id); r.State != job.RunFailed {
+		b.failingTypes["one"] = true
+		id := b.startRun("{}")
+		b.executeAllJobs()
+		if r := b.getRun(id); r.State != job.RunFailed {
 			b.t.Errorf("the run is %s", r.State)
 		}
 		if n := len(b.service.term.Load().waits.waits); n != 0 {
@@ -132,47 +132,47 @@ func TestWaits_over(t *testing.T) {
 	})
 }
 
-// TestTurn_again: of two turns that were decided at the same time one is recorded.
-func TestTurn_again(t *testing.T) {
+// TestOnlyOneConcurrentTransitionCommits: of two turns that were decided at the same time one is recorded.
+func TestOnlyOneConcurrentTransitionCommits(t *testing.T) {
 	runTestOnce(t, "workflow: w\nsteps: [{id: a, job: one}]\n", false, func(b *harness) {
 		synctest.Wait()
 		b.stop()
-		id := b.start("{}")
+		id := b.startRun("{}")
 		x := &term{Service: New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs}), wakeups: newWakeupQueue()}
-		var turns []*transition
+		var transitions []*transition
 		for range 2 {
 			next, err := x.nextTransition(b.t.Context(), newShard(), id, disk.OK)
 			if err != nil || next == nil {
 				b.t.Fatal(next, err)
 			}
-			turns = append(turns, next)
+			transitions = append(transitions, next)
 		}
-		for i, next := range turns {
-			results, err := b.Propose(b.t.Context(), next.item())
+		for i, next := range transitions {
+			results, err := b.Propose(b.t.Context(), next.commandItem())
 			if err != nil || (results[0].Err != nil) != (i == 1) {
 				b.t.Errorf("turn %d: %+v, %v", i, results, err)
 			}
 		}
-		if jobs := b.round(); len(jobs) != 1 {
+		if jobs := b.executePendingJobs(); len(jobs) != 1 {
 			b.t.Errorf("%d jobs do the step", len(jobs))
 		}
 	})
 }
 
-// TestKeys_long: a long queue is served in order and within its limit, and only its head is read.
-func TestKeys_long(t *testing.T) {
+// TestLongConcurrencyQueueIsServedInOrder: a long queue is served in order and within its limit, and only its head is read.
+func TestLongConcurrencyQueueIsServedInOrder(t *testing.T) {
 	runTestOnce(t, "{workflow: w, concurrency: {limit: 30}, steps: [{job: one}]}", true, func(b *harness) {
 		var ids []job.ID
 		for range 180 {
-			ids = append(ids, b.start("{}"))
+			ids = append(ids, b.startRun("{}"))
 		}
 		synctest.Wait()
-		if open, err := b.service.term.Load().openRuns(b.t.Context(), concurrencyKeyOf(b.run(ids[0]))); err != nil || len(open) == len(ids) {
+		if open, err := b.service.term.Load().openRunsForKey(b.t.Context(), concurrencyKeyOf(b.getRun(ids[0]))); err != nil || len(open) == len(ids) {
 			b.t.Errorf("%d runs are read, %v", len(open), err)
 		}
 		for want := range slices.Chunk(ids, 30) {
 			var got []job.ID
-			for _, j := range b.round() {
+			for _, j := range b.executePendingJobs() {
 				got = append(got, j.RunStep.Run)
 			}
 			if slices.Sort(got); !slices.Equal(got, want) {
@@ -182,11 +182,11 @@ func TestKeys_long(t *testing.T) {
 	})
 }
 
-// TestWaits_many: one event wakes many runs, in several proposals.
-func TestWaits_many(t *testing.T) {
+// TestOneEventWakesManyRuns: one event wakes many runs, in several proposals.
+func TestOneEventWakesManyRuns(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}]}", true, func(b *harness) {
 		for range maxBatchRuns + 1 {
-			b.start("{}")
+			b.startRun("{}")
 		}
 		synctest.Wait()
 		b.SetRejectHook(func(items []command.Item) error {
@@ -203,14 +203,14 @@ func TestWaits_many(t *testing.T) {
 	})
 }
 
-// TestStep_invalid: a step makes no job that could not be submitted, for which a restore would refuse all backups.
-func TestStep_invalid(t *testing.T) {
+// TestStepCannotCreateInvalidJob: a step makes no job that could not be submitted, for which a restore would refuse all backups.
+func TestStepCannotCreateInvalidJob(t *testing.T) {
 	runTest(t, "workflow: w\nsteps: [{id: a, job: one, with: [['${{ input.v }}']]}]\n", func(b *harness) {
-		id := b.start(`{"v":` + strings.Repeat("[", job.MaxDepth-1) + strings.Repeat("]", job.MaxDepth-1) + "}")
-		if done := b.work(); len(done) > 0 {
+		id := b.startRun(`{"v":` + strings.Repeat("[", job.MaxJSONDepth-1) + strings.Repeat("]", job.MaxJSONDepth-1) + "}")
+		if done := b.executeAllJobs(); len(done) > 0 {
 			b.t.Errorf("done %s", done)
 		}
-		if r := b.run(id); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "levels deep") {
+		if r := b.getRun(id); r.State != job.RunFailed || !strings.Contains(r.Error.Message, "levels deep") {
 			b.t.Errorf("the run is %s, %+v", r.State, r.Error)
 		}
 	})
@@ -230,7 +230,7 @@ func TestRejectedTransition(t *testing.T) {
 		}
 		b.stop = b.StartService(New(Config{Machine: b.Machine, Propose: propose, Definitions: b.defs}).Lead)
 		synctest.Wait()
-		b.start("{}")
+		b.startRun("{}")
 		synctest.Wait()
 		if n := tries.Load(); n != 1 {
 			b.t.Errorf("%d tries", n)

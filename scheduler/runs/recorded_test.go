@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-const eachHost = `
+const foreachHostWorkflow = `
 workflow: w
 input: {hosts: {}}
 steps:
@@ -22,61 +22,61 @@ steps:
 `
 
 func TestForeachVisitsEachKeyOnceAcrossLeadersAndRestore(t *testing.T) {
-	runTestOnce(t, fmt.Sprintf(eachHost, "input.hosts.filter(h, input.hosts[h])"), true, func(b *harness) {
-		id := b.start(`{"hosts":{"a":true,"b":true,"c":true,"d":true,"e":true,"f":true}}`)
-		visited := []string{"visit " + string(b.round()[0].Payload)}
+	runTestOnce(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts.filter(h, input.hosts[h])"), true, func(b *harness) {
+		id := b.startRun(`{"hosts":{"a":true,"b":true,"c":true,"d":true,"e":true,"f":true}}`)
+		visited := []string{"visit " + string(b.executePendingJobs()[0].Payload)}
 		synctest.Wait()
 		b.stop()
 		b.Restore(b.Backup())
-		b.lead()
-		visited = append(visited, b.work()...)
+		b.startTerm()
+		visited = append(visited, b.executeAllJobs()...)
 		slices.Sort(visited)
 		if got, want := strings.Join(visited, ""), `visit "a"visit "b"visit "c"visit "d"visit "e"visit "f"`; got != want {
 			b.t.Errorf("got %s, want %s", got, want)
 		}
-		b.wantEnd(id, job.RunCompleted, "")
+		b.wantRunOutcome(id, job.RunCompleted, "")
 	})
 }
 
 func TestForeachKeepsItsItemsWhenTheInputChanges(t *testing.T) {
-	runTest(t, fmt.Sprintf(eachHost, "input.hosts"), func(b *harness) {
-		id := b.start(`{"hosts":[1,2,3]}`)
-		b.round()
-		b.fails["visit"] = true
-		b.wantEnd(id, job.RunFailed, "")
-		b.fails["visit"] = false
+	runTest(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts"), func(b *harness) {
+		id := b.startRun(`{"hosts":[1,2,3]}`)
+		b.executePendingJobs()
+		b.failingTypes["visit"] = true
+		b.wantRunOutcome(id, job.RunFailed, "")
+		b.failingTypes["visit"] = false
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[3,1,1]}`)}})
-		b.wantDone("[visit 2 visit 3]")
+		b.wantExecutedJobs("[visit 2 visit 3]")
 	})
 }
 
 func TestForeachWritesItsItemsOnce(t *testing.T) {
-	runTestOnce(t, fmt.Sprintf(eachHost, "input.hosts"), false, func(b *harness) {
+	runTestOnce(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts"), false, func(b *harness) {
 		lists := 0
 		b.SetRejectHook(func(items []command.Item) error {
 			if c, ok := items[0].Command.(*command.AdvanceRun); ok {
-				lists += len(c.Change.Lists)
+				lists += len(c.Transition.ItemLists)
 			}
 			return nil
 		})
-		b.wantEnd(b.start(`{"hosts":[1,2,3]}`), job.RunCompleted, "")
+		b.wantRunOutcome(b.startRun(`{"hosts":[1,2,3]}`), job.RunCompleted, "")
 		if lists != 1 {
 			b.t.Errorf("the list was written %d times", lists)
 		}
 	})
 }
 
-// dropFirstList stores the first foreach step without its list, as earlier versions did. It returns
+// omitFirstForeachList stores the first foreach step without its list, as earlier versions did. It returns
 // the number of lists that are written after that.
-func (b *harness) dropFirstList() *atomic.Int64 {
+func (b *harness) omitFirstForeachList() *atomic.Int64 {
 	var written atomic.Int64
 	dropped := false
 	b.SetRejectHook(func(items []command.Item) error {
-		if c, ok := items[0].Command.(*command.AdvanceRun); ok && len(c.Change.Lists) > 0 {
+		if c, ok := items[0].Command.(*command.AdvanceRun); ok && len(c.Transition.ItemLists) > 0 {
 			if !dropped {
-				c.Change.Lists, dropped = nil, true
+				c.Transition.ItemLists, dropped = nil, true
 			}
-			written.Add(int64(len(c.Change.Lists)))
+			written.Add(int64(len(c.Transition.ItemLists)))
 		}
 		return nil
 	})
@@ -87,11 +87,11 @@ func TestForeachWithoutAStoredListContinuesAndCompensates(t *testing.T) {
 	// With a limit of 3, all items start at once and only compensation needs the list again.
 	for _, limit := range []string{"limit: 1", "limit: 3"} {
 		t.Run(limit, func(t *testing.T) {
-			runTestOnce(t, strings.Replace(threeSteps, "limit: 2", limit, 1), false, func(b *harness) {
-				written := b.dropFirstList()
-				b.fails["three"] = true
-				b.start("{}")
-				b.wantDone(`[one 1 two 10 two 20 two 30 three [10,20,30] undo 30 undo 20 undo 10 undo "a"]`)
+			runTestOnce(t, strings.Replace(threeStepWorkflow, "limit: 2", limit, 1), false, func(b *harness) {
+				written := b.omitFirstForeachList()
+				b.failingTypes["three"] = true
+				b.startRun("{}")
+				b.wantExecutedJobs(`[one 1 two 10 two 20 two 30 three [10,20,30] undo 30 undo 20 undo 10 undo "a"]`)
 				if n := written.Load(); n != 1 {
 					b.t.Errorf("the list was written %d times", n)
 				}
@@ -101,19 +101,19 @@ func TestForeachWithoutAStoredListContinuesAndCompensates(t *testing.T) {
 }
 
 func TestForeachWithoutAStoredListRejectsAnotherLength(t *testing.T) {
-	runTestOnce(t, fmt.Sprintf(eachHost, "input.hosts"), false, func(b *harness) {
-		written := b.dropFirstList()
-		b.fails["visit"] = true
-		id := b.start(`{"hosts":[1,2,3]}`)
-		b.wantEnd(id, job.RunFailed, "")
-		b.fails["visit"] = false
+	runTestOnce(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts"), false, func(b *harness) {
+		written := b.omitFirstForeachList()
+		b.failingTypes["visit"] = true
+		id := b.startRun(`{"hosts":[1,2,3]}`)
+		b.wantRunOutcome(id, job.RunFailed, "")
+		b.failingTypes["visit"] = false
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[1]}`)}})
-		b.wantDone("[]")
-		if r := b.run(id); r.Error == nil || !strings.Contains(r.Error.Message, "had 3 when") || written.Load() != 0 {
+		b.wantExecutedJobs("[]")
+		if r := b.getRun(id); r.Error == nil || !strings.Contains(r.Error.Message, "had 3 when") || written.Load() != 0 {
 			b.t.Errorf("error = %+v, lists written = %d", r.Error, written.Load())
 		}
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(`{"hosts":[1,2,3]}`)}})
-		b.wantDone("[visit 1 visit 2 visit 3]")
+		b.wantExecutedJobs("[visit 1 visit 2 visit 3]")
 	})
 }
 
@@ -121,8 +121,8 @@ func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{agents: "env=prod", job: visit, with: "${{ item }}"}]}`, false, func(b *harness) {
 		synctest.Wait()
 		// The first lookup is large enough to be cached, and its transition is lost.
-		agents := []string{strings.Repeat("x", minListBytes)}
-		b.service.Agents = func(string, string) []string { return agents }
+		agents := []string{strings.Repeat("x", minCachedListBytes)}
+		b.service.SelectAgents = func(string, string) []string { return agents }
 		b.SetRejectHook(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.AdvanceRun); ok && agents[0] != "a" {
 				agents = []string{"a"}
@@ -130,21 +130,21 @@ func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
 			}
 			return nil
 		})
-		b.start("{}")
+		b.startRun("{}")
 		time.Sleep(2 * time.Second)
-		b.wantDone(`[visit "a"]`)
+		b.wantExecutedJobs(`[visit "a"]`)
 	})
 }
 
 func TestRetryCannotChangeAnApprovedInput(t *testing.T) {
 	runTestOnce(t, "{workflow: w, input: {a: {}, b: {}}, steps: [{id: ask, approval: deploy}, {job: deploy}]}", false, func(b *harness) {
-		b.fails["deploy"] = true
-		id := b.start(`{"a":1,"b":2}`)
+		b.failingTypes["deploy"] = true
+		id := b.startRun(`{"a":1,"b":2}`)
 		synctest.Wait()
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunVote, Approve: true}})
-		b.wantEnd(id, job.RunFailed, "")
+		b.wantRunOutcome(id, job.RunFailed, "")
 		retry := func(input string) error {
-			return b.defs.CheckMessage(b.t.Context(), b.run(id), &job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(input)})
+			return b.defs.ValidateRunMessage(b.t.Context(), b.getRun(id), &job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(input)})
 		}
 		if err := retry(`{"b": 2, "a": 1}`); err != nil {
 			b.t.Errorf("retry with the same input: %v", err)
@@ -161,7 +161,7 @@ func TestCallThatCannotBeEvaluatedAgainIsReported(t *testing.T) {
 		t.Fatal(problems)
 	}
 	r := &job.Run{RunStatus: job.RunStatus{State: job.RunRunning}, Steps: []job.RunStep{{ID: "ask", State: job.StepRunning}}}
-	if acts := d.Actions(r, &runEnv{run: r}); len(acts) != 1 || acts[0].Failed == nil {
-		t.Errorf("acts = %+v", acts)
+	if actions := d.Actions(r, &runEnv{run: r}); len(actions) != 1 || actions[0].EvalError == nil {
+		t.Errorf("acts = %+v", actions)
 	}
 }

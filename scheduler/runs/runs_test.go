@@ -27,19 +27,19 @@ type harness struct {
 	stop func()
 	// service is the leader's.
 	service *Service
-	// prepared means that turns are recorded with what a run is told.
-	prepared bool
-	// fails has jobs of a type fail.
-	fails map[string]bool
-	// away means that the one agent is not connected.
-	away atomic.Bool
+	// usePrepare means that turns are recorded with what a run is told.
+	usePrepare bool
+	// failingTypes has jobs of a type fail.
+	failingTypes map[string]bool
+	// agentOffline means that the one agent is not connected.
+	agentOffline atomic.Bool
 	// diskLevel holds a disk.Level.
 	diskLevel atomic.Int32
-	// ahead is the time.Duration by which the leader's clock is wrong.
-	ahead atomic.Int64
+	// clockOffset is the time.Duration by which the leader's clock is wrong.
+	clockOffset atomic.Int64
 }
 
-func submission(raw []byte) (*job.Template, []job.FieldError) {
+func parseSubmission(raw []byte) (*job.Template, []job.FieldError) {
 	_, typ, _ := strings.Cut(string(raw), `"type":"`)
 	typ, _, _ = strings.Cut(typ, `"`)
 	t := &job.Template{Spec: job.Spec{Type: typ, Priority: job.DefaultPriority}}
@@ -60,21 +60,21 @@ func runTest(t *testing.T, source string, f func(b *harness)) {
 func runTestOnce(t *testing.T, source string, prepared bool, f func(b *harness)) {
 	t.Helper()
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
-		b := &harness{Log: l, t: t, prepared: prepared, fails: map[string]bool{}, defs: NewDefinitions(l.Machine, workflow.Options{ParseSubmission: submission}, 0)}
+		b := &harness{Log: l, t: t, usePrepare: prepared, failingTypes: map[string]bool{}, defs: NewDefinitions(l.Machine, workflow.Options{ParseSubmission: parseSubmission}, 0)}
 		d, problems := b.defs.Parse(t.Context(), []byte(source))
 		if d == nil {
 			t.Fatal(problems)
 		}
-		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte(source), Triggered: len(d.Triggers) > 0})
-		b.lead()
+		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte(source), HasTriggers: len(d.Triggers) > 0})
+		b.startTerm()
 		defer func() { b.stop() }()
 		f(b)
 	})
 }
 
-func (b *harness) lead() {
-	s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs, Agents: func(string, string) []string {
-		if b.away.Load() {
+func (b *harness) startTerm() {
+	s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs, SelectAgents: func(string, string) []string {
+		if b.agentOffline.Load() {
 			return nil
 		}
 		return []string{"a"}
@@ -83,14 +83,14 @@ func (b *harness) lead() {
 		b.configure(&s.Config)
 	}
 	s.DiskLevel = func() disk.Level { return disk.Level(b.diskLevel.Load()) }
-	s.clock = func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) }
-	if b.prepared {
+	s.clock = func() time.Time { return time.Now().Add(time.Duration(b.clockOffset.Load())) }
+	if b.usePrepare {
 		b.SetPrepareHook(s.Prepare)
 	}
 	b.service, b.stop = s, b.StartService(s.Lead)
 }
 
-func (b *harness) start(input string) job.ID {
+func (b *harness) startRun(input string) job.ID {
 	b.t.Helper()
 	spec, err := b.defs.NewRunSpec(b.t.Context(), "", "w", 0, job.JSON(input))
 	if err != nil {
@@ -99,7 +99,7 @@ func (b *harness) start(input string) job.ID {
 	return b.MustApply(&command.StartRun{Spec: *spec})[0].Job
 }
 
-func (b *harness) run(id job.ID) *job.Run {
+func (b *harness) getRun(id job.ID) *job.Run {
 	b.t.Helper()
 	r, err := b.Machine.WorkflowRun(b.t.Context(), id)
 	if err != nil {
@@ -108,11 +108,11 @@ func (b *harness) run(id job.ID) *job.Run {
 	return r
 }
 
-// work does all jobs that wait, one round after the other, until there are none.
-func (b *harness) work() (done []string) {
+// executeAllJobs does all jobs that wait, one round after the other, until there are none.
+func (b *harness) executeAllJobs() (done []string) {
 	b.t.Helper()
 	for {
-		jobs := b.round()
+		jobs := b.executePendingJobs()
 		if len(jobs) == 0 {
 			return done
 		}
@@ -122,14 +122,14 @@ func (b *harness) work() (done []string) {
 	}
 }
 
-// round does the jobs that wait now, and returns them.
-func (b *harness) round() []*job.Job {
+// executePendingJobs does the jobs that wait now, and returns them.
+func (b *harness) executePendingJobs() []*job.Job {
 	b.t.Helper()
 	synctest.Wait()
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
 		b.t.Fatal(err)
 	}
-	jobs, _, err := b.Machine.Query().Jobs(b.t.Context(), pendingJobs, 0, 100)
+	jobs, _, err := b.Machine.Query().Jobs(b.t.Context(), pendingJobsFilter, 0, 100)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -137,7 +137,7 @@ func (b *harness) round() []*job.Job {
 	for _, j := range jobs {
 		end := b.dispatch(j.ID)
 		end.Result = j.Payload
-		if b.fails[j.Type] {
+		if b.failingTypes[j.Type] {
 			end.Outcome, end.NextState, end.Error = job.OutcomeFailed, job.Failed, &job.Failure{Kind: "error", Message: "no"}
 		}
 		b.MustApply(end)
@@ -152,7 +152,7 @@ func (b *harness) dispatch(id job.ID) *command.Finish {
 	return &command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
 }
 
-const threeSteps = `
+const threeStepWorkflow = `
 workflow: w
 on_failure: compensate
 steps:
@@ -167,20 +167,20 @@ steps:
 `
 
 func TestRun(t *testing.T) {
-	runTest(t, threeSteps, func(b *harness) {
+	runTest(t, threeStepWorkflow, func(b *harness) {
 		t := b.t
-		id := b.start("{}")
-		if got, want := fmt.Sprint(b.work()), "[one 1 two 10 two 20 two 30 three [10,20,30]]"; got != want {
+		id := b.startRun("{}")
+		if got, want := fmt.Sprint(b.executeAllJobs()), "[one 1 two 10 two 20 two 30 three [10,20,30]]"; got != want {
 			t.Errorf("done %s, want %s", got, want)
 		}
-		if r := b.run(id); r.State != job.RunCompleted || string(r.Output) != "[10,20,30]" || len(r.Inbox) != 0 {
+		if r := b.getRun(id); r.State != job.RunCompleted || string(r.Output) != "[10,20,30]" || len(r.Inbox) != 0 {
 			t.Errorf("run %+v", r)
 		}
 		if w := b.Machine.Workflow("w"); w.Runs[job.RunCompleted] != 1 || w.Runs.Open() != 0 {
 			t.Errorf("counts %v", w.Runs)
 		}
-		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{id}})[0]; r.Count != 1 {
-			t.Errorf("%d deleted", r.Count)
+		if r := b.MustApply(&command.DeleteRuns{Runs: []job.ID{id}})[0]; r.AffectedCount != 1 {
+			t.Errorf("%d deleted", r.AffectedCount)
 		}
 		if err := b.Machine.Flush(t.Context()); err != nil {
 			t.Fatal(err)
@@ -192,14 +192,14 @@ func TestRun(t *testing.T) {
 }
 
 func TestRunCompensation(t *testing.T) {
-	runTest(t, threeSteps, func(b *harness) {
+	runTest(t, threeStepWorkflow, func(b *harness) {
 		t := b.t
-		b.fails["three"] = true
-		id := b.start("{}")
-		if got, want := fmt.Sprint(b.work()[4:]), `[three [10,20,30] undo 30 undo 20 undo 10 undo "a"]`; got != want {
+		b.failingTypes["three"] = true
+		id := b.startRun("{}")
+		if got, want := fmt.Sprint(b.executeAllJobs()[4:]), `[three [10,20,30] undo 30 undo 20 undo 10 undo "a"]`; got != want {
 			t.Errorf("done %s, want %s", got, want)
 		}
-		if r := b.run(id); r.State != job.RunFailed || r.Error == nil || r.Error.Step != "c" {
+		if r := b.getRun(id); r.State != job.RunFailed || r.Error == nil || r.Error.Step != "c" {
 			t.Errorf("run %s, %+v", r.State, r.Error)
 		}
 	})
@@ -207,13 +207,13 @@ func TestRunCompensation(t *testing.T) {
 
 // TestLeaderChange: whatever a run was told while nobody led, the next leader hears.
 func TestLeaderChange(t *testing.T) {
-	runTest(t, threeSteps, func(b *harness) {
+	runTest(t, threeStepWorkflow, func(b *harness) {
 		t := b.t
-		id := b.start("{}")
+		id := b.startRun("{}")
 		synctest.Wait()
 		for range 10 {
 			b.stop()
-			jobs, _, err := b.Machine.Query().Jobs(t.Context(), pendingJobs, 0, 1)
+			jobs, _, err := b.Machine.Query().Jobs(t.Context(), pendingJobsFilter, 0, 1)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -221,18 +221,18 @@ func TestLeaderChange(t *testing.T) {
 				fence := job.Fence(b.MustApply(&command.Dispatch{Job: j.ID, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})[0].Index)
 				b.MustApply(&command.Finish{Job: j.ID, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: j.Payload})
 			}
-			b.lead()
+			b.startTerm()
 			time.Sleep(time.Second)
 			synctest.Wait()
 		}
-		if r := b.run(id); r.State != job.RunCompleted {
+		if r := b.getRun(id); r.State != job.RunCompleted {
 			t.Errorf("run %+v", r)
 		}
 	})
 }
 
-// TestKeys: runs that share a key take turns.
-func TestKeys(t *testing.T) {
+// TestConcurrencyKeys: runs that share a key take turns.
+func TestConcurrencyKeys(t *testing.T) {
 	for _, tt := range []struct{ full, want string }{
 		{"queue", "running pending pending / completed completed completed"},
 		{"keep_newest", "running cancelled pending / completed cancelled completed"},
@@ -247,18 +247,18 @@ func TestKeys(t *testing.T) {
 				states := func() string {
 					var list []string
 					for _, id := range ids {
-						list = append(list, b.run(id).State.String())
+						list = append(list, b.getRun(id).State.String())
 					}
 					return strings.Join(list, " ")
 				}
 				for range 3 {
-					ids = append(ids, b.start(`{"k":"x"}`))
+					ids = append(ids, b.startRun(`{"k":"x"}`))
 					synctest.Wait()
 					if err := b.Machine.Flush(t.Context()); err != nil {
 						t.Fatal(err)
 					}
 					if len(ids) == 1 { // it has an agent, which is asked to stop and does so late
-						j, _, err := b.Machine.Query().Jobs(t.Context(), pendingJobs, 0, 1)
+						j, _, err := b.Machine.Query().Jobs(t.Context(), pendingJobsFilter, 0, 1)
 						if err != nil || len(j) != 1 {
 							t.Fatal(j, err)
 						}
@@ -266,7 +266,7 @@ func TestKeys(t *testing.T) {
 					}
 				}
 				got := states()
-				first := b.run(ids[0]).Steps[0].Job
+				first := b.getRun(ids[0]).Steps[0].Job
 				j, err := b.Machine.Job(t.Context(), first)
 				if err != nil {
 					t.Fatal(err)
@@ -276,7 +276,7 @@ func TestKeys(t *testing.T) {
 					end.Outcome, end.NextState = job.OutcomeCancelled, job.Cancelled
 				}
 				b.MustApply(end)
-				b.work()
+				b.executeAllJobs()
 				if got += " / " + states(); got != tt.want {
 					t.Errorf("got %s, want %s", got, tt.want)
 				}
@@ -289,33 +289,33 @@ func TestKeys(t *testing.T) {
 func TestWaits(t *testing.T) {
 	runTest(t, "workflow: w\nsteps:\n  - {id: a, wait: {event: {type: queue.paused, if: \"${{ event.subject.name == 'q' }}\"}, timeout: 1h}}\n", func(b *harness) {
 		t := b.t
-		one, two := b.start("{}"), b.start("{}")
+		one, two := b.startRun("{}"), b.startRun("{}")
 		synctest.Wait()
 		b.MustApply(&command.SetQueue{Queue: "other", Paused: true}, &command.SetNamespace{Name: "elsewhere"})
 		if _, err := b.Propose(t.Context(), command.Item{Namespace: "elsewhere", Command: &command.SetQueue{Queue: "q", Paused: true}}); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if r := b.run(one); r.State != job.RunRunning || r.Steps[0].State != job.StepWaiting {
+		if r := b.getRun(one); r.State != job.RunRunning || r.Steps[0].State != job.StepWaiting {
 			t.Fatalf("run %+v", r)
 		}
 		b.stop()
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
-		b.lead()
+		b.startTerm()
 		synctest.Wait()
-		if a, c := b.run(one), b.run(two); a.State != job.RunCompleted || c.State != job.RunCompleted {
+		if a, c := b.getRun(one), b.getRun(two); a.State != job.RunCompleted || c.State != job.RunCompleted {
 			t.Errorf("runs %s and %s", a.State, c.State)
 		}
-		three := b.start("{}")
+		three := b.startRun("{}")
 		time.Sleep(2 * time.Hour)
 		synctest.Wait()
-		if r := b.run(three); r.State != job.RunFailed {
+		if r := b.getRun(three); r.State != job.RunFailed {
 			t.Errorf("the third one is %s", r.State)
 		}
 	})
 }
 
-var pendingJobs = model.Filter{States: []job.State{job.Pending}}
+var pendingJobsFilter = model.Filter{States: []job.State{job.Pending}}
 
 // TestTriggers: each event begins one run, whoever leads.
 func TestTriggers(t *testing.T) {
@@ -338,11 +338,11 @@ steps: [{id: a, job: one, with: "${{ input.queue }}"}]
 		synctest.Wait()
 		b.stop()
 		b.MustApply(&command.SetQueue{Queue: "late", Paused: true})
-		b.lead()
+		b.startTerm()
 		synctest.Wait()
 		b.stop()
-		b.lead()
-		if got, want := fmt.Sprint(b.work()), `[one "loud" one "late"]`; got != want {
+		b.startTerm()
+		if got, want := fmt.Sprint(b.executeAllJobs()), `[one "loud" one "late"]`; got != want {
 			t.Errorf("done %s, want %s", got, want)
 		}
 		b.MustApply(&command.SetQueue{Queue: "late"})
@@ -353,22 +353,22 @@ steps: [{id: a, job: one, with: "${{ input.queue }}"}]
 	})
 }
 
-// TestKeys_retry: a run that goes on where it failed takes its turn like one that begins.
-func TestKeys_retry(t *testing.T) {
+// TestRetryWaitsForConcurrencyKey: a run that goes on where it failed takes its turn like one that begins.
+func TestRetryWaitsForConcurrencyKey(t *testing.T) {
 	runTest(t, "workflow: w\nconcurrency: {key: same, limit: 1}\nsteps: [{id: a, job: one}]\n", func(b *harness) {
-		b.fails["one"] = true
-		first := b.start("{}")
-		b.work()
-		b.fails["one"] = false
-		second := b.start("{}")
+		b.failingTypes["one"] = true
+		first := b.startRun("{}")
+		b.executeAllJobs()
+		b.failingTypes["one"] = false
+		second := b.startRun("{}")
 		synctest.Wait()
 		b.MustApply(&command.TellRun{Run: first, Message: job.RunMessage{Kind: job.RunRetry}})
 		synctest.Wait()
-		if r, s := b.run(first), b.run(second); r.State != job.RunFailed || s.State != job.RunRunning {
+		if r, s := b.getRun(first), b.getRun(second); r.State != job.RunFailed || s.State != job.RunRunning {
 			b.t.Errorf("while the second one runs the first is %s, the second %s", r.State, s.State)
 		}
-		b.work()
-		if r, s := b.run(first), b.run(second); r.State != job.RunCompleted || s.State != job.RunCompleted {
+		b.executeAllJobs()
+		if r, s := b.getRun(first), b.getRun(second); r.State != job.RunCompleted || s.State != job.RunCompleted {
 			b.t.Errorf("at the end they are %s and %s", r.State, s.State)
 		}
 	})
@@ -377,10 +377,10 @@ func TestKeys_retry(t *testing.T) {
 func TestWaitingSignalsAreLimitedBySize(t *testing.T) {
 	t.Parallel()
 	runTest(t, "workflow: w\nsteps: [{wait: {signal: wanted}}]", func(b *harness) {
-		id := b.start("")
+		id := b.startRun("")
 		signal := func(name string) error {
 			m := job.RunMessage{Kind: job.RunSignal, Name: name, Payload: job.JSON(`"` + strings.Repeat("x", 250_000) + `"`)}
-			err := b.defs.CheckMessage(b.t.Context(), b.run(id), &m)
+			err := b.defs.ValidateRunMessage(b.t.Context(), b.getRun(id), &m)
 			if err == nil {
 				b.MustApply(&command.TellRun{Run: id, Message: m})
 				synctest.Wait()
@@ -391,8 +391,8 @@ func TestWaitingSignalsAreLimitedBySize(t *testing.T) {
 		for accepted < job.MaxRunSignals && signal("other") == nil {
 			accepted++
 		}
-		if err := signal("wanted"); accepted != 4 || err != nil || b.run(id).State != job.RunCompleted {
-			b.t.Errorf("%d unwanted signals were accepted, the wanted one returned %v, and the run is %s", accepted, err, b.run(id).State)
+		if err := signal("wanted"); accepted != 4 || err != nil || b.getRun(id).State != job.RunCompleted {
+			b.t.Errorf("%d unwanted signals were accepted, the wanted one returned %v, and the run is %s", accepted, err, b.getRun(id).State)
 		}
 	})
 }

@@ -31,21 +31,21 @@ type Config struct {
 	Definitions *Definitions
 	// Admitter admits the jobs of steps. Nil creates one for Machine.
 	Admitter *admission.Admitter
-	// Agents returns the ids of the connected agents that a selector names, in a stable order. Nil
+	// SelectAgents returns the ids of the connected agents that a selector names, in a stable order. Nil
 	// names none.
-	Agents func(namespace, selector string) []string
+	SelectAgents func(namespace, selector string) []string
 	// Call has an agent answer a call. Nil refuses all.
 	Call func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError)
 	// Notify sends a request. Nil refuses all.
 	Notify func(ctx context.Context, n *workflow.Notify) (job.JSON, *job.RunError)
 	// DiskLevel returns the disk level of the cluster. Nil means always disk.OK.
 	DiskLevel func() disk.Level
-	// TriggerBytes limits the parsed definitions that are held for their event triggers, ConditionBytes
-	// the cache for the conditions of waiting steps, and ListBytes the cache for the lists of loops.
+	// MaxTriggerBytes limits the parsed definitions that are held for their event triggers, ConditionCacheBytes
+	// the cache for the conditions of waiting steps, and ListCacheBytes the cache for the lists of loops.
 	// The default of each is 32 MiB.
-	TriggerBytes, ConditionBytes, ListBytes int
-	// Payloads limits the payloads of call and notify steps in flight. Nil means no limit.
-	Payloads *memory.Pool
+	MaxTriggerBytes, ConditionCacheBytes, ListCacheBytes int
+	// PayloadPool limits the payloads of call and notify steps in flight. Nil means no limit.
+	PayloadPool *memory.Pool
 	// MaxActions limits the number of those steps, 16,384 by default. Further steps wait.
 	MaxActions int
 	// Log is where to say what happens; nil is nowhere.
@@ -70,31 +70,31 @@ type Service struct {
 func New(cfg Config) *Service {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
-	cfg.TriggerBytes = cmp.Or(cfg.TriggerBytes, defaultCacheBytes)
-	cfg.ConditionBytes = cmp.Or(cfg.ConditionBytes, defaultCacheBytes)
-	cfg.ListBytes = cmp.Or(cfg.ListBytes, defaultCacheBytes)
+	cfg.MaxTriggerBytes = cmp.Or(cfg.MaxTriggerBytes, defaultCacheBytes)
+	cfg.ConditionCacheBytes = cmp.Or(cfg.ConditionCacheBytes, defaultCacheBytes)
+	cfg.ListCacheBytes = cmp.Or(cfg.ListCacheBytes, defaultCacheBytes)
 	cfg.MaxActions = cmp.Or(cfg.MaxActions, 1<<14)
 	if cfg.DiskLevel == nil {
 		cfg.DiskLevel = func() disk.Level { return disk.OK }
 	}
-	cfg.Propose = leader.Retrying(cfg.Propose, cfg.Log)
+	cfg.Propose = leader.WithRetry(cfg.Propose, cfg.Log)
 	return &Service{Config: cfg, metrics: newMetrics(cfg.Registerer), clock: wallclock.Now}
 }
 
 // term is what the service knows in one term of leadership.
 type term struct {
 	*Service
-	log         *slog.Logger
-	shards      [numShards]*shard
-	wakeups     *wakeupQueue
-	concurrency *keyQueue
-	actions     *actionSet
-	waits       *waitRegistry
-	lists       listCache
+	log            *slog.Logger
+	shards         [numShards]*shard
+	wakeups        *wakeupQueue
+	admissionQueue *admissionQueue
+	actions        *actionSet
+	waits          *waitRegistry
+	loopLists      loopListCache
 	// lastSmallRunAt is the job.Time of the last turn for which steps with many items make way.
 	lastSmallRunAt atomic.Int64
-	// lastChainLimit is the last message that chainLimited logged.
-	lastChainLimit atomic.Pointer[string]
+	// lastChainLimitMessage is the last message that chainLimited logged.
+	lastChainLimitMessage atomic.Pointer[string]
 }
 
 // numShards is how many goroutines look at runs: while one waits for its entry to be recorded, others
@@ -103,9 +103,9 @@ const numShards = 4
 
 // Lead has runs go on for one term, until ctx ends.
 func (s *Service) Lead(ctx context.Context, number uint64) error {
-	t := &term{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrency: newKeyQueue(), actions: newActionSet(), waits: newWaitRegistry(s.Machine.Feed().LastEvent())}
+	t := &term{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), admissionQueue: newAdmissionQueue(), actions: newActionSet(), waits: newWaitRegistry(s.Machine.Feed().LastEvent())}
 	// First the place in the feed, so that nothing falls between it and the rows.
-	told := s.Machine.Feed().SubscribeTypes(s.Machine.Feed().LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
+	sub := s.Machine.Feed().SubscribeTypes(s.Machine.Feed().LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
 	for i := range t.shards {
 		t.shards[i] = newShard()
 	}
@@ -116,7 +116,7 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 		return err
 	}
 	services := []leader.Service{
-		{Name: "told", Lead: func(ctx context.Context, _ uint64) error { return t.followFeed(ctx, told) }},
+		{Name: "told", Lead: func(ctx context.Context, _ uint64) error { return t.followFeed(ctx, sub) }},
 		{Name: "due", Lead: t.lookaheadLoop},
 		{Name: "timer", Lead: t.wakeupLoop},
 		{Name: "keys", Lead: t.admitLoop},
@@ -124,7 +124,7 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 		{Name: "events", Lead: t.waitFeedLoop},
 		{Name: "waits", Lead: t.runMatchers},
 		{Name: "triggers", Lead: t.triggerLoop},
-		{Name: "parked", Lead: t.resumeParked},
+		{Name: "parked", Lead: t.resumeParkedLoop},
 	}
 	for i := range t.shards {
 		services = append(services, leader.Service{Name: "turns", Lead: func(ctx context.Context, _ uint64) error { return t.shardLoop(ctx, t.shards[i]) }})
@@ -135,20 +135,20 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 }
 
 // followFeed has runs looked at that were told something.
-func (t *term) followFeed(ctx context.Context, told *feed.Subscription) error {
+func (t *term) followFeed(ctx context.Context, sub *feed.Subscription) error {
 	for {
-		events, err := told.Next(ctx)
+		events, err := sub.Next(ctx)
 		if err != nil {
 			return fmt.Errorf("feed: %w", err)
 		}
 		for i := range events {
 			if events[i].Type != job.RunEnded {
-				t.enqueueIn(events[i].Subject.Namespace, events[i].Subject.ID)
+				t.enqueueInNamespace(events[i].Subject.Namespace, events[i].Subject.ID)
 			} else {
-				t.lists.take(events[i].Subject.ID) // releases them
+				t.loopLists.take(events[i].Subject.ID) // releases them
 			}
 			if events[i].Type != job.RunNotified {
-				t.recheckKey(ctx, events[i].Subject.ID)
+				t.recheckConcurrencyKey(ctx, events[i].Subject.ID)
 			}
 		}
 	}
@@ -160,11 +160,11 @@ func (t *term) enqueue(id job.ID) {
 	if r := t.Machine.RunInMemory(id); r != nil {
 		namespace = r.Namespace
 	}
-	t.enqueueIn(namespace, id)
+	t.enqueueInNamespace(namespace, id)
 }
 
-// enqueueIn is like look for a caller that knows the run's namespace.
-func (t *term) enqueueIn(namespace string, id job.ID) {
+// enqueueInNamespace is like look for a caller that knows the run's namespace.
+func (t *term) enqueueInNamespace(namespace string, id job.ID) {
 	t.shardOf(id).add(namespace, id)
 }
 

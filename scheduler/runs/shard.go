@@ -25,29 +25,29 @@ type queuedRun struct {
 
 // shard is a part of the runs, which one goroutine looks at.
 type shard struct {
-	mu      sync.Mutex
-	waiting map[job.ID]struct{}
+	mu        sync.Mutex
+	queuedIDs map[job.ID]struct{}
 	// queues holds the waiting runs by namespace, oldest first. namespaces holds its keys in round-robin order.
 	queues     map[string][]job.ID
 	namespaces []string
 	kick       chan struct{}
-	// adopted are runs that had a turn elsewhere, and wait for something that the leader has to know.
-	adopted map[job.ID]struct{}
+	// needsActionSync are runs that had a turn elsewhere, and wait for something that the leader has to know.
+	needsActionSync map[job.ID]struct{}
 	// throttled are runs that make way for others (throttle.go).
 	throttled map[job.ID]struct{}
 
-	// parked holds the runs that wait for disk space, by the level at which they were parked.
-	parked [disk.Full + 1]map[job.ID]struct{}
-	// panics counts the consecutive panics of each run; the goroutine's.
-	panics map[job.ID]int
-	// bulkClock is when the items that were begun would all have been at bulkItemInterval; the goroutine's.
-	bulkClock time.Time
+	// parkedForDisk holds the runs that wait for disk space, by the level at which they were parked.
+	parkedForDisk [disk.Full + 1]map[job.ID]struct{}
+	// panicCounts counts the consecutive panics of each run; the goroutine's.
+	panicCounts map[job.ID]int
+	// nextBulkStartAt is when the items that were begun would all have been at bulkItemInterval; the goroutine's.
+	nextBulkStartAt time.Time
 }
 
 func newShard() *shard {
 	return &shard{
-		waiting: make(map[job.ID]struct{}), kick: make(chan struct{}, 1), adopted: make(map[job.ID]struct{}),
-		queues: make(map[string][]job.ID), throttled: make(map[job.ID]struct{}), panics: make(map[job.ID]int),
+		queuedIDs: make(map[job.ID]struct{}), kick: make(chan struct{}, 1), needsActionSync: make(map[job.ID]struct{}),
+		queues: make(map[string][]job.ID), throttled: make(map[job.ID]struct{}), panicCounts: make(map[job.ID]int),
 	}
 }
 
@@ -55,16 +55,16 @@ func newShard() *shard {
 // unknown share the queue of the empty namespace.
 func (s *shard) add(namespace string, id job.ID) {
 	s.mu.Lock()
-	_, there := s.waiting[id]
-	if !there {
-		s.waiting[id] = struct{}{}
+	_, queued := s.queuedIDs[id]
+	if !queued {
+		s.queuedIDs[id] = struct{}{}
 		if len(s.queues[namespace]) == 0 {
 			s.namespaces = append(s.namespaces, namespace)
 		}
 		s.queues[namespace] = append(s.queues[namespace], id)
 	}
 	s.mu.Unlock()
-	if !there {
+	if !queued {
 		select {
 		case s.kick <- struct{}{}:
 		default:
@@ -72,26 +72,26 @@ func (s *shard) add(namespace string, id job.ID) {
 	}
 }
 
-// adopt has a run looked at for what it waits for.
-func (t *term) adopt(namespace string, id job.ID) {
+// requestActionSync has a run looked at for what it waits for.
+func (t *term) requestActionSync(namespace string, id job.ID) {
 	s := t.shards[uint64(id)%numShards] //nolint:gosec // ids are positive
 	s.mu.Lock()
-	s.adopted[id] = struct{}{}
+	s.needsActionSync[id] = struct{}{}
 	s.mu.Unlock()
 	s.add(namespace, id)
 }
 
-// takeAdopted reports whether a run is to be looked at for what it waits for, once.
-func (s *shard) takeAdopted(id job.ID) bool {
+// takeActionSync reports whether a run is to be looked at for what it waits for, once.
+func (s *shard) takeActionSync(id job.ID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, is := s.adopted[id]
-	delete(s.adopted, id)
+	_, is := s.needsActionSync[id]
+	delete(s.needsActionSync, id)
 	return is
 }
 
-// wait blocks until a run is queued. It returns false when ctx has ended.
-func (s *shard) wait(ctx context.Context) bool {
+// waitForWork blocks until a run is queued. It returns false when ctx has ended.
+func (s *shard) waitForWork(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		s.mu.Lock()
 		queued := len(s.namespaces) > 0
@@ -120,7 +120,7 @@ func (s *shard) next(taken []queuedRun) (queuedRun, bool) {
 	if slices.ContainsFunc(taken, func(r queuedRun) bool { return r.id == ids[0] }) {
 		return queuedRun{}, false
 	}
-	delete(s.waiting, ids[0])
+	delete(s.queuedIDs, ids[0])
 	if s.namespaces = s.namespaces[1:]; len(ids) == 1 {
 		delete(s.queues, namespace)
 	} else {

@@ -17,81 +17,81 @@ import (
 const (
 	// maxTransitionBytes is the hard limit. A run whose transition cannot be split to fit is aborted.
 	maxTransitionBytes = 32 << 20
-	// startBytes limits the jobs and runs that one transition starts, and inboxBytes the messages
+	// maxStartBytesPerTransition limits the jobs and runs that one transition starts, and maxInboxBytesPerTransition the messages
 	// that it consumes. The rest is left to the next transition.
-	startBytes = 4 << 20
-	inboxBytes = 4 << 20
-	// preparedBytes limits the transitions that Prepare adds to an entry that has already been sized.
-	preparedBytes = 1 << 20
-	// batchBytes is the size at which a shard proposes the transitions that it has computed.
-	batchBytes = 1 << 20
-	// batchRunBytes limits the runs of those transitions. Each run stays in memory until its
+	maxStartBytesPerTransition = 4 << 20
+	maxInboxBytesPerTransition = 4 << 20
+	// maxPreparedBytes limits the transitions that Prepare adds to an entry that has already been sized.
+	maxPreparedBytes = 1 << 20
+	// maxBatchBytes is the size at which a shard proposes the transitions that it has computed.
+	maxBatchBytes = 1 << 20
+	// maxBatchRunBytes limits the runs of those transitions. Each run stays in memory until its
 	// transition is applied, and is rewritten however small the transition is.
-	batchRunBytes = 4 << 20
+	maxBatchRunBytes = 4 << 20
 )
 
-// One log entry stops at most stopsPerEntry jobs and runs, or any number of up to stoppedBytes in total.
+// One log entry stops at most maxStopsPerEntry jobs and runs, or any number of up to maxStoppedBytesPerEntry in total.
 const (
-	stopsPerEntry = 16
-	stoppedBytes  = 8 << 20
+	maxStopsPerEntry        = 16
+	maxStoppedBytesPerEntry = 8 << 20
 )
 
 // messageOverhead estimates what consuming a message adds to a transition, apart from its payload.
 const messageOverhead = 512
 
-// admissionSteps is the work on schemas, keys and selectors after which a transition is split.
-const admissionSteps = 1_000_000
+// maxAdmissionSteps is the work on schemas, keys and selectors after which a transition is split.
+const maxAdmissionSteps = 1_000_000
 
-// sizeLimit tracks the size of one transition.
-type sizeLimit struct {
-	total   int // limit of the whole command
-	left    int // bytes left for jobs and runs
-	started int
-	// work measures the admission of jobs and runs, which may take up to maxWork steps.
-	work    *budget.Budget
-	maxWork int
+// transitionBudget tracks the size of one transition.
+type transitionBudget struct {
+	maxCommandBytes     int // limit of the whole command
+	remainingStartBytes int // bytes left for jobs and runs
+	admittedCount       int
+	// admissionWork measures the admission of jobs and runs, which may take up to maxAdmissionWork steps.
+	admissionWork    *budget.Budget
+	maxAdmissionWork int
 }
 
-func sizeLimitFor(w *runEnv, starts int) sizeLimit {
-	limit := sizeLimit{total: maxTransitionBytes, left: startBytes, work: budget.Unlimited(), maxWork: admissionSteps}
+func transitionBudgetFor(w *runEnv, starts int) transitionBudget {
+	limit := transitionBudget{maxCommandBytes: maxTransitionBytes, remainingStartBytes: maxStartBytesPerTransition, admissionWork: budget.Unlimited(), maxAdmissionWork: maxAdmissionSteps}
 	switch {
 	case w.memoryOnly:
-		limit.total, limit.left = preparedBytes, preparedBytes
+		limit.maxCommandBytes, limit.remainingStartBytes = maxPreparedBytes, maxPreparedBytes
 	case starts <= 1: // it cannot be split further
-		limit.left, limit.maxWork = maxTransitionBytes, math.MaxInt
+		limit.remainingStartBytes, limit.maxAdmissionWork = maxTransitionBytes, math.MaxInt
 	}
 	return limit
 }
 
-// spend accounts for one job or run.
-func (b *sizeLimit) spend(size int) error {
-	if b.left -= size; b.left < 0 {
-		return &overBudget{fit: b.started}
+// chargeStart accounts for one job or run.
+func (b *transitionBudget) chargeStart(size int) error {
+	if b.remainingStartBytes -= size; b.remainingStartBytes < 0 {
+		return &overBudgetError{admittedCount: b.admittedCount}
 	}
-	b.started++
+	b.admittedCount++
 	return nil
 }
 
 // checkWork returns an error if the first n jobs and runs have left no work for another.
-func (b *sizeLimit) checkWork(n int) error {
-	if b.work.Used() > b.maxWork {
-		return &overBudget{fit: n}
+func (b *transitionBudget) checkWork(n int) error {
+	if b.admissionWork.Used() > b.maxAdmissionWork {
+		return &overBudgetError{admittedCount: n}
 	}
 	return nil
 }
 
-// overBudget reports that a transition exceeded its budget after fit jobs and runs.
-type overBudget struct{ fit int }
+// overBudgetError reports that a transition exceeded its budget after fit jobs and runs.
+type overBudgetError struct{ admittedCount int }
 
 // Error implements error.
-func (*overBudget) Error() string { return "the transition exceeds its size budget" }
+func (*overBudgetError) Error() string { return "the transition exceeds its size budget" }
 
 // maxStartsFor returns the number of jobs and runs that the next transition of r may start. In a chain
 // that is at its limit, one failed start ends a loop, so there is no need to store a thousand.
 func (t *term) maxStartsFor(r *job.Run) int {
 	if r.Chain != nil && r.Chain.Root != 0 {
 		if root := t.Machine.RunInMemory(r.Chain.Root); root != nil && root.ChainTotals != nil &&
-			(root.ChainTotals.Open >= job.MaxChainOpen || root.ChainTotals.OpenSteps+workflow.MaxSteps > job.MaxChainOpenSteps) {
+			(root.ChainTotals.OpenRuns >= job.MaxChainOpenRuns || root.ChainTotals.OpenSteps+workflow.MaxSteps > job.MaxChainOpenSteps) {
 			return 1
 		}
 	}
@@ -106,20 +106,20 @@ func (t *term) withInboxPrefix(ctx context.Context, r *job.Run) (*job.Run, error
 	prefix, size := *r, 0
 	prefix.Inbox = slices.Clone(r.Inbox)
 	for i := range prefix.Inbox {
-		if size > inboxBytes && !keepAll {
+		if size > maxInboxBytesPerTransition && !keepAll {
 			prefix.Inbox = prefix.Inbox[:i]
 			break
 		}
 		m := &prefix.Inbox[i]
-		if m.Spilled != 0 {
-			row, err := t.Machine.RunItem(ctx, model.SpillRef(r.ID, m.Spilled))
+		if m.SpillNumber != 0 {
+			row, err := t.Machine.RunItem(ctx, model.SpillRef(r.ID, m.SpillNumber))
 			if err != nil {
 				return nil, err
 			}
 			if row == nil { // an earlier leader's transition has consumed the message since r was read
 				return nil, fmt.Errorf("the output of step %s is no longer in the inbox", m.Step)
 			}
-			m.Payload, m.Spilled = row.Output, 0
+			m.Payload, m.SpillNumber = row.Output, 0
 		}
 		size += len(m.Payload) + messageOverhead
 	}
@@ -129,34 +129,36 @@ func (t *term) withInboxPrefix(ctx context.Context, r *job.Run) (*job.Run, error
 // stopsExceedEntry reports whether the jobs and runs that c stops are too large to be rewritten by one
 // log entry.
 func (t *term) stopsExceedEntry(ctx context.Context, c *command.AdvanceRun) bool {
-	if len(c.StopJobs)+len(c.StopRuns) <= stopsPerEntry {
+	if len(c.StopJobs)+len(c.StopRuns) <= maxStopsPerEntry {
 		return false
 	}
 	size := 0
-	for i := 0; i < len(c.StopJobs) && size <= stoppedBytes; i++ {
+	for i := 0; i < len(c.StopJobs) && size <= maxStoppedBytesPerEntry; i++ {
 		if j, err := t.Machine.Job(ctx, c.StopJobs[i]); err == nil {
 			size += j.Msgsize()
 		}
 	}
-	for i := 0; i < len(c.StopRuns) && size <= stoppedBytes; i++ {
+	for i := 0; i < len(c.StopRuns) && size <= maxStoppedBytesPerEntry; i++ {
 		if r, err := t.Machine.WorkflowRun(ctx, c.StopRuns[i].Run); err == nil {
 			size += r.Msgsize()
 		}
 	}
-	return size > stoppedBytes
+	return size > maxStoppedBytesPerEntry
 }
 
-// stopInParts removes the cancellations and other messages from a transition that stops too much,
+// proposeStopsInChunks removes the cancellations and other messages from a transition that stops too much,
 // and proposes them ahead of it in small entries. If leadership changes before the transition is
 // committed, the next leader sees its cause followed by the cancellations. The result is false if
 // the outcome of a proposal is unknown.
-func (t *term) stopInParts(ctx context.Context, x *transition) bool {
+func (t *term) proposeStopsInChunks(ctx context.Context, x *transition) bool {
 	c := x.command
 	if !t.stopsExceedEntry(ctx, c) {
 		return true
 	}
 	var items []command.Item
-	add := func(c command.Command) { items = append(items, command.Item{Namespace: x.run.Namespace, Command: c}) }
+	add := func(c command.Command) {
+		items = append(items, command.Item{Namespace: x.before.Namespace, Command: c})
+	}
 	for _, id := range c.StopJobs {
 		add(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d stops", c.Run)})
 	}
@@ -167,7 +169,7 @@ func (t *term) stopInParts(ctx context.Context, x *transition) bool {
 		}
 		return s.Step == nil
 	})
-	for part := range slices.Chunk(items, stopsPerEntry) {
+	for part := range slices.Chunk(items, maxStopsPerEntry) {
 		results, err := t.Propose(ctx, part...)
 		// Other errors mean that the job or run has already ended.
 		if err != nil || slices.ContainsFunc(results, func(r command.Result) bool { return r.Err != nil && r.Err.Kind == job.Overloaded }) {

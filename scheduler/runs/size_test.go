@@ -16,18 +16,18 @@ func TestLargeTransitionWaitsForDiskSpace(t *testing.T) {
 	source := `{workflow: w, steps: [{id: each, foreach: "${{ range(100) }}", limit: 100, job: a, with: "` + strings.Repeat("x", 20<<10) + `"}]}`
 	runTest(t, source, func(b *harness) {
 		b.diskLevel.Store(int32(disk.Low))
-		waiting, cancelled := b.start("{}"), b.start("{}")
+		waiting, cancelled := b.startRun("{}"), b.startRun("{}")
 		time.Sleep(time.Minute)
 		if n := b.Machine.Stats().Jobs[job.Pending]; n != 0 {
 			b.t.Fatalf("%d jobs were created while disk space was low", n)
 		}
 		b.MustApply(&command.TellRun{Run: cancelled, Message: job.RunMessage{Kind: job.RunCancel}})
-		b.wantEnd(cancelled, job.RunCancelled, "")
+		b.wantRunOutcome(cancelled, job.RunCancelled, "")
 
 		b.diskLevel.Store(int32(disk.OK))
 		time.Sleep(time.Minute)
-		b.work()
-		b.wantEnd(waiting, job.RunCompleted, "")
+		b.executeAllJobs()
+		b.wantRunOutcome(waiting, job.RunCompleted, "")
 	})
 }
 
@@ -40,12 +40,12 @@ func TestSmallTransitionsOfLargeRunsAreSplit(t *testing.T) {
 			b.t.Fatal(err)
 		}
 		shard := newShard()
-		for range batchRunBytes/size + 5 {
+		for range maxBatchRunBytes/size + 5 {
 			shard.add("", b.MustApply(&command.StartRun{Spec: *spec})[0].Job)
 		}
 		leading := &term{Service: b.service, log: b.service.Log}
-		if batch, _ := leading.nextBatch(b.t.Context(), shard, nil); len(batch) != batchRunBytes/size+1 {
-			b.t.Errorf("the batch has %d transitions, want %d", len(batch), batchRunBytes/size+1)
+		if batch, _ := leading.nextBatch(b.t.Context(), shard, nil); len(batch) != maxBatchRunBytes/size+1 {
+			b.t.Errorf("the batch has %d transitions, want %d", len(batch), maxBatchRunBytes/size+1)
 		}
 	})
 }
@@ -53,30 +53,30 @@ func TestSmallTransitionsOfLargeRunsAreSplit(t *testing.T) {
 func TestSmallTransitionsWaitOnCriticalDisk(t *testing.T) {
 	runTest(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(20) }}", limit: 1, steps: [{log: x}]}]}`, func(b *harness) {
 		b.diskLevel.Store(int32(disk.Critical))
-		id := b.start("{}")
+		id := b.startRun("{}")
 		time.Sleep(time.Minute)
-		if r := b.run(id); r.TransitionCount > 1 {
+		if r := b.getRun(id); r.TransitionCount > 1 {
 			b.t.Fatalf("the run is %s after %d transitions", r.State, r.TransitionCount)
 		}
 		b.diskLevel.Store(int32(disk.Low))
 		time.Sleep(time.Minute)
-		b.wantEnd(id, job.RunCompleted, "")
+		b.wantRunOutcome(id, job.RunCompleted, "")
 	})
 }
 
 func TestLargeRunCanBeCancelledOnCriticalDisk(t *testing.T) {
 	runTest(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(500) }}", limit: 500, job: a}]}`, func(b *harness) {
-		id := b.start("{}")
+		id := b.startRun("{}")
 		time.Sleep(time.Minute)
 		b.diskLevel.Store(int32(disk.Critical))
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
-		b.wantEnd(id, job.RunCancelled, "")
+		b.wantRunOutcome(id, job.RunCancelled, "")
 	})
 }
 
 func TestLargeFinallyWaitsForDiskSpace(t *testing.T) {
 	runTest(t, `{workflow: w, steps: [{delay: 1h}], finally: [{job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(b *harness) {
-		id := b.start("{}")
+		id := b.startRun("{}")
 		time.Sleep(time.Minute)
 		b.diskLevel.Store(int32(disk.Low))
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
@@ -89,16 +89,16 @@ func TestLargeFinallyWaitsForDiskSpace(t *testing.T) {
 
 func TestManyJobsAreCancelledInParts(t *testing.T) {
 	runTest(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(100) }}", limit: 100, job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(b *harness) {
-		id := b.start("{}")
+		id := b.startRun("{}")
 		time.Sleep(time.Minute)
 		b.SetRejectHook(func(items []command.Item) error {
-			if c, ok := items[0].Command.(*command.AdvanceRun); len(items) > stopsPerEntry || ok && len(c.StopJobs) > stopsPerEntry {
+			if c, ok := items[0].Command.(*command.AdvanceRun); len(items) > maxStopsPerEntry || ok && len(c.StopJobs) > maxStopsPerEntry {
 				b.t.Errorf("too many jobs are cancelled in one entry")
 			}
 			return nil
 		})
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
-		b.wantEnd(id, job.RunCancelled, "")
+		b.wantRunOutcome(id, job.RunCancelled, "")
 		if n := b.Machine.Stats().Jobs[job.Cancelled]; n != 100 {
 			b.t.Errorf("%d jobs were cancelled, want 100", n)
 		}
@@ -121,7 +121,7 @@ func TestPrepareLimitsTheWholeEntry(t *testing.T) {
 		for i := range items {
 			size += items[i].Size()
 		}
-		if size < 400<<10 || size > 2*preparedBytes {
+		if size < 400<<10 || size > 2*maxPreparedBytes {
 			b.t.Errorf("the prepared entry has %d bytes", size)
 		}
 	})
@@ -129,18 +129,18 @@ func TestPrepareLimitsTheWholeEntry(t *testing.T) {
 
 func TestRunTreeCanBeCancelledOnCriticalDisk(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(200) }}", limit: 200, steps: [{foreach: "${{ range(2) }}", steps: [{delay: 1h}]}]}]}`, false, func(b *harness) {
-		id := b.start("{}")
+		id := b.startRun("{}")
 		time.Sleep(time.Minute)
-		if open := b.run(id).ChainTotals.Open; open != 600 {
+		if open := b.getRun(id).ChainTotals.OpenRuns; open != 600 {
 			b.t.Errorf("the chain has %d open runs, want 600", open)
 		}
-		if steps := b.run(id).ChainTotals.OpenSteps; steps != 600 {
+		if steps := b.getRun(id).ChainTotals.OpenSteps; steps != 600 {
 			b.t.Errorf("the chain has %d steps in open runs, want 600", steps)
 		}
 		b.diskLevel.Store(int32(disk.Critical))
 		b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
-		b.wantEnd(id, job.RunCancelled, "")
-		if totals := b.run(id).ChainTotals; totals.Open != 0 || totals.OpenSteps != 0 {
+		b.wantRunOutcome(id, job.RunCancelled, "")
+		if totals := b.getRun(id).ChainTotals; totals.OpenRuns != 0 || totals.OpenSteps != 0 {
 			b.t.Errorf("the chain still has open runs: %+v", totals)
 		}
 	})
@@ -159,7 +159,7 @@ func TestTimeoutIsReportedAfterLeaderChangeBetweenParts(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			runTestOnce(t, tc.source, false, func(b *harness) {
-				id := b.start("{}")
+				id := b.startRun("{}")
 				time.Sleep(time.Minute)
 				b.SetRejectHook(func(items []command.Item) error {
 					if _, ok := items[0].Command.(*command.AdvanceRun); ok {
@@ -173,8 +173,8 @@ func TestTimeoutIsReportedAfterLeaderChangeBetweenParts(t *testing.T) {
 					b.t.Fatalf("%d jobs were cancelled ahead of the transition, want 100", n)
 				}
 				b.SetRejectHook(nil)
-				b.lead()
-				b.wantEnd(id, tc.state, "took longer than 1h")
+				b.startTerm()
+				b.wantRunOutcome(id, tc.state, "took longer than 1h")
 			})
 		})
 	}
@@ -184,8 +184,8 @@ func TestLargeItemsAreListedInSmallPages(t *testing.T) {
 	const n = 30
 	source := `{workflow: w, steps: [{id: each, foreach: "${{ range(30) }}", limit: 30, job: a, with: "` + strings.Repeat("x", 100<<10) + `"}, {delay: 1h}]}`
 	runTestOnce(t, source, false, func(b *harness) {
-		id := b.start("{}")
-		b.work()
+		id := b.startRun("{}")
+		b.executeAllJobs()
 		pages, after := 0, int64(0)
 		for more := true; more; pages++ {
 			var items []*job.RunItem

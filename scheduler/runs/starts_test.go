@@ -10,92 +10,92 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// set records a version of a workflow.
-func (b *harness) set(name, fields string) {
+// setWorkflow records a version of a workflow.
+func (b *harness) setWorkflow(name, fields string) {
 	b.t.Helper()
 	source := "{workflow: " + name + ", " + fields + "}"
-	b.MustApply(&command.SetWorkflow{Name: name, Source: []byte(source), Triggered: strings.Contains(fields, "triggers")})
+	b.MustApply(&command.SetWorkflow{Name: name, Source: []byte(source), HasTriggers: strings.Contains(fields, "triggers")})
 }
 
-func (b *harness) retry(id job.ID) {
+func (b *harness) retryRun(id job.ID) {
 	b.t.Helper()
 	b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry}})
 }
 
-func (b *harness) wantDone(want string) {
+func (b *harness) wantExecutedJobs(want string) {
 	b.t.Helper()
-	if got := fmt.Sprint(b.work()); got != want {
+	if got := fmt.Sprint(b.executeAllJobs()); got != want {
 		b.t.Errorf("done %s, want %s", got, want)
 	}
 }
 
-// wantEnd does all jobs, and checks the state of a run and a part of its error.
-func (b *harness) wantEnd(id job.ID, state job.RunState, message string) {
+// wantRunOutcome does all jobs, and checks the state of a run and a part of its error.
+func (b *harness) wantRunOutcome(id job.ID, state job.RunState, message string) {
 	b.t.Helper()
-	b.work()
-	if r := b.run(id); r.State != state || !strings.Contains(fmt.Sprint(r.Error), message) {
+	b.executeAllJobs()
+	if r := b.getRun(id); r.State != state || !strings.Contains(fmt.Sprint(r.Error), message) {
 		b.t.Fatalf("run %d is %s with %+v, want %s with %q", id, r.State, r.Error, state, message)
 	}
 }
 
-func TestStepThatCannotBeginFails(t *testing.T) {
+func TestStepThatCannotStartFails(t *testing.T) {
 	for name, fields := range map[string]string{"plain": "id: a", "items": "foreach: [1, 2]", "without waiting": "wait: false"} {
 		t.Run(name, func(t *testing.T) {
 			runTest(t, "{workflow: w, steps: [{workflow: other, "+fields+"}]}", func(b *harness) {
 				synctest.Wait()
-				id := b.start("{}")
-				b.wantEnd(id, job.RunFailed, `no workflow "other"`)
-				b.set("other", "steps: [{job: one}]")
-				b.retry(id)
-				if len(b.work()) == 0 {
+				id := b.startRun("{}")
+				b.wantRunOutcome(id, job.RunFailed, `no workflow "other"`)
+				b.setWorkflow("other", "steps: [{job: one}]")
+				b.retryRun(id)
+				if len(b.executeAllJobs()) == 0 {
 					b.t.Error("the retry has done nothing")
 				}
-				b.wantEnd(id, job.RunCompleted, "")
+				b.wantRunOutcome(id, job.RunCompleted, "")
 			})
 		})
 	}
 }
 
-func TestItemThatFailsInTheFirstTurnIsKept(t *testing.T) {
+func TestItemThatFailsInTheFirstTransitionIsKept(t *testing.T) {
 	runTest(t, `{workflow: w, steps: [{id: a, foreach: [{}], job: one, with: "${{ item.x }}"}]}`, func(b *harness) {
 		synctest.Wait()
-		id := b.start("{}")
-		b.wantEnd(id, job.RunFailed, "item.x")
-		b.retry(id)
-		b.wantEnd(id, job.RunFailed, "item.x")
+		id := b.startRun("{}")
+		b.wantRunOutcome(id, job.RunFailed, "item.x")
+		b.retryRun(id)
+		b.wantRunOutcome(id, job.RunFailed, "item.x")
 	})
 }
 
 func TestRetryAfterTheChildWasRetried(t *testing.T) {
 	runTest(t, "{workflow: w, steps: [{workflow: other}]}", func(b *harness) {
-		b.set("other", "steps: [{job: one}]")
-		b.fails["one"] = true
-		id := b.start("{}")
-		b.wantEnd(id, job.RunFailed, "")
-		b.fails["one"] = false
-		child := b.run(id).Steps[0].Run
-		b.retry(child)
-		b.wantEnd(child, job.RunCompleted, "")
-		b.retry(id)
-		b.wantEnd(id, job.RunCompleted, "")
+		b.setWorkflow("other", "steps: [{job: one}]")
+		b.failingTypes["one"] = true
+		id := b.startRun("{}")
+		b.wantRunOutcome(id, job.RunFailed, "")
+		b.failingTypes["one"] = false
+		child := b.getRun(id).Steps[0].Run
+		b.retryRun(child)
+		b.wantRunOutcome(child, job.RunCompleted, "")
+		b.retryRun(id)
+		b.wantRunOutcome(id, job.RunCompleted, "")
 	})
 }
 
-func TestUndoOfADeletedWorkflowFails(t *testing.T) {
+func TestCompensationOfADeletedWorkflowFails(t *testing.T) {
 	runTest(t, "{workflow: w, on_failure: compensate, steps: [{workflow: other}, {job: two}]}", func(b *harness) {
-		b.set("other", "steps: [{job: one, compensate: {job: undo}}]")
-		b.fails["two"] = true
-		id := b.start("{}")
-		b.round()
+		b.setWorkflow("other", "steps: [{job: one, compensate: {job: undo}}]")
+		b.failingTypes["two"] = true
+		id := b.startRun("{}")
+		b.executePendingJobs()
 		synctest.Wait()
 		b.MustApply(&command.DeleteWorkflow{Name: "other"})
-		b.wantEnd(id, job.RunFailed, "could not be undone")
+		b.wantRunOutcome(id, job.RunFailed, "could not be undone")
 	})
 }
 
 func TestComputedOutputIsBounded(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{set: "${{ range(60000) }}"}]}`, false, func(b *harness) {
-		b.wantEnd(b.start("{}"), job.RunFailed, "256 KiB")
+		b.wantRunOutcome(b.startRun("{}"), job.RunFailed, "256 KiB")
 	})
 }
 
@@ -108,8 +108,8 @@ concurrency: {key: "${{ input.k }}"}
 steps: [{id: a, job: one, compensate: {job: undo}}]`
 	in := func(state job.RunState) job.Run { return job.Run{RunStatus: job.RunStatus{State: state}} }
 	retry := func(input string) job.RunMessage { return job.RunMessage{Kind: job.RunRetry, Payload: job.JSON(input)} }
-	undone, full := in(job.RunFailed), in(job.RunRunning)
-	undone.Steps = []job.RunStep{{ID: "~a", State: job.StepCompleted}}
+	compensated, full := in(job.RunFailed), in(job.RunRunning)
+	compensated.Steps = []job.RunStep{{ID: "~a", State: job.StepCompleted}}
 	full.Signals = make([]job.Signal, job.MaxRunSignals)
 	runTestOnce(t, source, false, func(b *harness) {
 		for _, tt := range []struct {
@@ -118,7 +118,7 @@ steps: [{id: a, job: one, compensate: {job: undo}}]`
 			message job.RunMessage
 			want    string // a part of the error, or of the payload without one
 		}{
-			{"retry of what was undone", undone, retry("{}"), "was undone"},
+			{"retry of what was undone", compensated, retry("{}"), "was undone"},
 			{"retry with a wrong input", in(job.RunFailed), retry(`{"n":"one"}`), "the input /n"},
 			{"retry with another key", in(job.RunFailed), retry(`{"k":"y"}`), "another key"},
 			{"retry gets the defaults", in(job.RunFailed), retry(`{}`), `"n":1`},
@@ -126,7 +126,7 @@ steps: [{id: a, job: one, compensate: {job: undo}}]`
 			{"one signal too many", full, job.RunMessage{Kind: job.RunSignal, Name: "s"}, "100 signals"},
 		} {
 			tt.run.RunSpec = job.RunSpec{Workflow: "w", Version: 1, Key: "x"}
-			err := b.defs.CheckMessage(b.t.Context(), &tt.run, &tt.message)
+			err := b.defs.ValidateRunMessage(b.t.Context(), &tt.run, &tt.message)
 			if got := fmt.Sprintf("%v %s", err, tt.message.Payload); !strings.Contains(got, tt.want) {
 				b.t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
 			}
@@ -134,15 +134,15 @@ steps: [{id: a, job: one, compensate: {job: undo}}]`
 	})
 }
 
-func TestJobOfAStepIsNotRetriedByItself(t *testing.T) {
+func TestStepJobCannotBeRetriedDirectly(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{job: one}]}", false, func(b *harness) {
-		b.fails["one"] = true
-		b.start("{}")
-		id := b.round()[0].ID
+		b.failingTypes["one"] = true
+		b.startRun("{}")
+		id := b.executePendingJobs()[0].ID
 		results, err := b.Propose(b.t.Context(), command.Item{Command: &command.Retry{Job: id}}, command.Item{Command: &command.Redrive{Jobs: []job.ID{id}}})
 		if err != nil || results[0].Err == nil || results[0].Err.Code != "step_of_run" {
 			b.t.Errorf("results %+v, %v", results, err)
 		}
-		b.wantDone("[]")
+		b.wantExecutedJobs("[]")
 	})
 }

@@ -15,16 +15,16 @@ import (
 // targetCheckInterval is how often the leader checks that the agents of a step are still there.
 const targetCheckInterval = 5 * time.Second
 
-// watchTargets cancels the jobs of a step that wait for an agent which stays away, until ctx ends. No other
+// watchTargetAgents cancels the jobs of a step that wait for an agent which stays away, until ctx ends. No other
 // agent may do them, so the step would never end. A new leader counts the absence from zero.
-func (t *term) watchTargets(ctx context.Context, a *action) {
+func (t *term) watchTargetAgents(ctx context.Context, a *action) {
 	var agents []string
 	if err := json.Unmarshal(a.spec.Targets.Agents, &agents); err != nil {
 		t.log.ErrorContext(ctx, "agents of a step not read", obs.RunID(a.run.ID), obs.Err(err))
 		return
 	}
 	after := a.spec.Targets.UnreachableAfter
-	awaySince := make([]time.Time, len(agents))
+	offlineSince := make([]time.Time, len(agents))
 	for ctxutil.Sleep(ctx, targetCheckInterval) {
 		w := &runEnv{term: t, ctx: ctx, run: a.run}
 		ready := make(map[string]bool)
@@ -35,11 +35,11 @@ func (t *term) watchTargets(ctx context.Context, a *action) {
 		for i, id := range agents {
 			switch {
 			case ready[id]:
-				awaySince[i] = time.Time{}
-			case awaySince[i].IsZero():
-				awaySince[i] = time.Now()
-			case time.Since(awaySince[i]) >= after.Duration():
-				if j := w.waitingJob(a.spec.Step, int64(i+1)); j != 0 {
+				offlineSince[i] = time.Time{}
+			case offlineSince[i].IsZero():
+				offlineSince[i] = time.Now()
+			case time.Since(offlineSince[i]) >= after.Duration():
+				if j := w.pendingJobOfItem(a.spec.Step, int64(i+1)); j != 0 {
 					reason := fmt.Sprintf("agent %s has been unreachable for %s", id, after)
 					items = append(items, command.Item{Namespace: a.run.Namespace, Command: &command.Cancel{Job: j, Reason: reason}})
 				}
@@ -55,9 +55,9 @@ func (t *term) watchTargets(ctx context.Context, a *action) {
 	}
 }
 
-// waitingJob returns the job of an item if it waits for its agent, else zero. One that the agent has is left to
+// pendingJobOfItem returns the job of an item if it waits for its agent, else zero. One that the agent has is left to
 // its lease.
-func (w *runEnv) waitingJob(step string, item int64) job.ID {
+func (w *runEnv) pendingJobOfItem(step string, item int64) job.ID {
 	x := w.Item(step, item)
 	if x == nil || x.State != job.StepRunning || x.Job == 0 {
 		return 0

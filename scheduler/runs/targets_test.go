@@ -21,25 +21,25 @@ steps:
 		after := func(d time.Duration, id job.ID, want job.RunState) {
 			time.Sleep(d)
 			synctest.Wait()
-			if r := b.run(id); r.State != want {
+			if r := b.getRun(id); r.State != want {
 				b.t.Fatalf("the run is %s, want %s", r.State, want)
 			}
 		}
-		id := b.start("{}")
-		b.round()
+		id := b.startRun("{}")
+		b.executePendingJobs()
 		after(2*time.Minute, id, job.RunRunning) // it is there, and busy
-		b.away.Store(true)
+		b.agentOffline.Store(true)
 		b.stop()
-		b.lead()
+		b.startTerm()
 		after(50*time.Second, id, job.RunRunning)
 		after(30*time.Second, id, job.RunCompensating)
 		after(time.Minute, id, job.RunFailed)
-		if e := b.run(id).Error; !strings.Contains(e.Message, "a could not be undone: agent a has been unreachable for 1m") {
+		if e := b.getRun(id).Error; !strings.Contains(e.Message, "a could not be undone: agent a has been unreachable for 1m") {
 			b.t.Errorf("error %+v", e)
 		}
-		b.away.Store(false)
-		b.retry(id)
-		if jobs := b.round(); len(jobs) != 1 || jobs[0].Type != "undo" || jobs[0].Requires != `id="a"` {
+		b.agentOffline.Store(false)
+		b.retryRun(id)
+		if jobs := b.executePendingJobs(); len(jobs) != 1 || jobs[0].Type != "undo" || jobs[0].Requires != `id="a"` {
 			b.t.Errorf("when it is back it gets %+v", jobs)
 		}
 	})

@@ -22,12 +22,12 @@ const (
 
 // isBulk reports whether a turn goes on with a step for many items.
 func (x *transition) isBulk() bool {
-	return slices.ContainsFunc(x.command.Change.Steps, func(s job.RunStep) bool { return s.Loop != nil && s.Loop.Total > bulkItemThreshold })
+	return slices.ContainsFunc(x.command.Transition.Steps, func(s job.RunStep) bool { return s.Loop != nil && s.Loop.Total > bulkItemThreshold })
 }
 
 // noteSmallRun takes note of a turn for which bulk makes way. A run with a parent may be an item itself.
 func (t *term) noteSmallRun(x *transition, now job.Time) {
-	if x.run.Parent == nil && !x.isBulk() {
+	if x.before.Parent == nil && !x.isBulk() {
 		t.lastSmallRunAt.Store(int64(now))
 	}
 }
@@ -37,10 +37,10 @@ func (t *term) throttleBulk(s *shard, x *transition) {
 	if !x.isBulk() || t.wallNow().Sub(job.Time(t.lastSmallRunAt.Load())).Duration().Abs() > smallRunWindow { // the wall clock may jump
 		return
 	}
-	ahead := max(0, time.Until(s.bulkClock)) + time.Duration(len(x.command.Jobs)+len(x.command.Runs))*bulkItemInterval
-	s.bulkClock = time.Now().Add(ahead)
-	if ahead >= minThrottleDelay {
-		s.throttle(x.run.Namespace, x.run.ID, ahead)
+	delay := max(0, time.Until(s.nextBulkStartAt)) + time.Duration(len(x.command.Jobs)+len(x.command.Runs))*bulkItemInterval
+	s.nextBulkStartAt = time.Now().Add(delay)
+	if delay >= minThrottleDelay {
+		s.throttle(x.before.Namespace, x.before.ID, delay)
 	}
 }
 

@@ -23,7 +23,7 @@ import (
 // shardLoop looks at the runs of a shard for one term.
 func (t *term) shardLoop(ctx context.Context, s *shard) error {
 	var taken []queuedRun
-	for s.wait(ctx) {
+	for s.waitForWork(ctx) {
 		var batch []*transition
 		if batch, taken = t.nextBatch(ctx, s, taken[:0]); t.commit(ctx, s, batch) {
 			continue
@@ -42,7 +42,7 @@ func (t *term) shardLoop(ctx context.Context, s *shard) error {
 func (t *term) nextBatch(ctx context.Context, s *shard, taken []queuedRun) ([]*transition, []queuedRun) {
 	var batch []*transition
 	size, runBytes := 0, 0
-	for start := time.Now(); len(taken) < maxBatchRuns && size <= batchBytes && runBytes <= batchRunBytes && time.Since(start) < maxBatchTime; {
+	for start := time.Now(); len(taken) < maxBatchRuns && size <= maxBatchBytes && runBytes <= maxBatchRunBytes && time.Since(start) < maxBatchTime; {
 		r, ok := s.next(taken)
 		if !ok {
 			break
@@ -58,10 +58,10 @@ func (t *term) nextBatch(ctx context.Context, s *shard, taken []queuedRun) ([]*t
 		case err != nil && ctx.Err() == nil:
 			t.log.ErrorContext(ctx, "run not looked at", obs.RunID(id), obs.Err(err))
 			t.enqueueLater(id)
-		case err == nil && x != nil && waitsForDisk(x, level):
-			s.park(id, level)
+		case err == nil && x != nil && mustWaitForDisk(x, level):
+			s.parkForDisk(id, level)
 		case err == nil && x != nil:
-			batch, size, runBytes = append(batch, x), size+x.command.Msgsize(), runBytes+x.run.Msgsize()
+			batch, size, runBytes = append(batch, x), size+x.command.Msgsize(), runBytes+x.before.Msgsize()
 		}
 	}
 	return batch, taken
@@ -74,10 +74,10 @@ func (t *term) commit(ctx context.Context, s *shard, batch []*transition) bool {
 	}
 	items := make([]command.Item, len(batch))
 	for i, x := range batch {
-		if !t.stopInParts(ctx, x) {
+		if !t.proposeStopsInChunks(ctx, x) {
 			return ctx.Err() != nil
 		}
-		items[i] = x.item()
+		items[i] = x.commandItem()
 	}
 	results, err := t.Propose(ctx, items...)
 	if err != nil {
@@ -92,39 +92,39 @@ func (t *term) commit(ctx context.Context, s *shard, batch []*transition) bool {
 			t.metrics.transitions.Inc()
 			t.reportFailures(ctx, x)
 			t.afterCommit(ctx, x)
-			if len(x.next.Inbox) > 0 {
-				s.add(x.run.Namespace, x.run.ID) // see inboxBytes
+			if len(x.after.Inbox) > 0 {
+				s.add(x.before.Namespace, x.before.ID) // see maxInboxBytesPerTransition
 			}
 			continue
 		case e.Code == "run_advanced", e.Code == "run_not_found", e.Code == "workflow_not_found":
-			s.add(x.run.Namespace, x.run.ID) // it is another one now
+			s.add(x.before.Namespace, x.before.ID) // it is another one now
 			continue
-		case (leader.IsPermanent(e) || e.Code == "parent_deleted") && !x.aborts:
+		case (leader.IsPermanent(e) || e.Code == "parent_deleted") && !x.isAbort:
 			var abort *transition
-			if abort, err = t.abort(ctx, x.run, e); err == nil {
+			if abort, err = t.abortTransition(ctx, x.before, e); err == nil {
 				aborts = append(aborts, abort)
 				continue
 			}
 		}
-		t.log.ErrorContext(ctx, "turn of a run refused", obs.RunID(x.run.ID), obs.Err(err))
-		t.enqueueLater(x.run.ID)
+		t.log.ErrorContext(ctx, "turn of a run refused", obs.RunID(x.before.ID), obs.Err(err))
+		t.enqueueLater(x.before.ID)
 	}
 	return t.commit(ctx, s, aborts)
 }
 
 // reportFailures logs and counts the failures in a committed transition that operators should know about.
 func (t *term) reportFailures(ctx context.Context, x *transition) {
-	if x.aborts && x.command.Change.Ended {
-		t.metrics.aborted.Inc()
+	if x.isAbort && x.command.Transition.Ended {
+		t.metrics.abortedRuns.Inc()
 		level := slog.LevelError
-		if x.run.State.Ended() && x.next.Error.Kind == "definition" {
+		if x.before.State.Ended() && x.after.Error.Kind == "definition" {
 			level = slog.LevelWarn // a retry or compensation can follow the deletion of the workflow
 		}
-		t.log.Log(ctx, level, "run aborted", obs.RunID(x.run.ID), obs.Workflow(x.run.Workflow), obs.Reason(x.next.Error.Message))
+		t.log.Log(ctx, level, "run aborted", obs.RunID(x.before.ID), obs.Workflow(x.before.Workflow), obs.Reason(x.after.Error.Message))
 	}
-	for i := range x.run.Inbox[:x.command.Change.Consumed] {
+	for i := range x.before.Inbox[:x.command.Transition.ConsumedMessages] {
 		// A message from a child run only passes the child's error on.
-		if m := &x.run.Inbox[i]; m.Run == 0 && m.Job == 0 && m.Error != nil && m.Error.Kind == job.CodeChainLimit {
+		if m := &x.before.Inbox[i]; m.Run == 0 && m.Job == 0 && m.Error != nil && m.Error.Kind == job.CodeChainLimit {
 			t.reportChainLimit(ctx, m.Error.Message)
 		}
 	}
@@ -134,33 +134,33 @@ func (t *term) reportFailures(ctx context.Context, x *transition) {
 // thousands of times, so a message that repeats the previous one is not logged.
 func (t *term) reportChainLimit(ctx context.Context, message string) {
 	t.metrics.chainLimited.Inc()
-	if last := t.lastChainLimit.Swap(&message); last == nil || *last != message {
+	if last := t.lastChainLimitMessage.Swap(&message); last == nil || *last != message {
 		t.log.WarnContext(ctx, "run chain reached its limit", obs.Reason(message))
 	}
 }
 
 // transition is a turn with the command that records it.
 type transition struct {
-	run     *job.Run
-	next    *job.Run // as the turn leaves it, without the ids of what it begins
+	before  *job.Run
+	after   *job.Run // as the turn leaves it, without the ids of what it begins
 	actions []workflow.Action
 	command *command.AdvanceRun
-	// aborts is set if the transition fails the run because of a permanent error.
-	aborts bool
-	// minimal is set on transitions from minimalStop, which never wait for disk space.
-	minimal bool
+	// isAbort is set if the transition fails the run because of a permanent error.
+	isAbort bool
+	// isMinimalStop is set on transitions from minimalStopTransition, which never wait for disk space.
+	isMinimalStop bool
 }
 
-func (x *transition) item() command.Item {
-	return command.Item{Namespace: x.run.Namespace, Command: x.command}
+func (x *transition) commandItem() command.Item {
+	return command.Item{Namespace: x.before.Namespace, Command: x.command}
 }
 
 // afterCommit does what follows from a turn that was recorded.
 func (t *term) afterCommit(ctx context.Context, x *transition) {
-	if x.next.WakeAt != 0 && !x.next.State.Ended() {
-		t.wakeups.schedule(x.next.WakeAt, t.wallNow(), x.run.ID)
+	if x.after.WakeAt != 0 && !x.after.State.Ended() {
+		t.wakeups.schedule(x.after.WakeAt, t.wallNow(), x.before.ID)
 	}
-	t.syncActions(ctx, x.next, x.actions)
+	t.syncActions(ctx, x.after, x.actions)
 }
 
 // nextTransition returns the next turn of a run, nil when there is none.
@@ -173,33 +173,33 @@ func (t *term) nextTransition(ctx context.Context, s *shard, id job.ID, level di
 		return nil, err
 	}
 	now := t.wallNow()
-	if len(r.Inbox) == 0 && r.TransitionCount > 0 && (r.WakeAt == 0 || r.WakeAt > now || r.State.Ended()) || len(r.Inbox) == 0 && waitsForKey(r) {
-		if s.takeAdopted(id) {
-			return nil, t.afterAdoption(ctx, r, now)
+	if len(r.Inbox) == 0 && r.TransitionCount > 0 && (r.WakeAt == 0 || r.WakeAt > now || r.State.Ended()) || len(r.Inbox) == 0 && awaitsAdmission(r) {
+		if s.takeActionSync(id) {
+			return nil, t.syncCommittedRun(ctx, r, now)
 		}
 		return nil, nil //nolint:nilnil // there is nothing to do
 	}
-	if r.State.Ended() && waitsForKey(r) {
-		t.concurrency.add(concurrencyKeyOf(r), true)
+	if r.State.Ended() && awaitsAdmission(r) {
+		t.admissionQueue.add(concurrencyKeyOf(r), true)
 		return nil, nil //nolint:nilnil // others with its key may go on
 	}
-	memory := t.lists.take(id)
-	w := &runEnv{term: t, ctx: ctx, cache: memory, run: r, now: now, diskLevel: level}
-	if x, err = t.transitionFor(ctx, r, w); x != nil && !x.next.State.Ended() {
-		t.lists.put(id, memory, t.ListBytes)
+	loopCache := t.loopLists.take(id)
+	w := &runEnv{term: t, ctx: ctx, loopCache: loopCache, run: r, now: now, diskLevel: level}
+	if x, err = t.transitionFor(ctx, r, w); x != nil && !x.after.State.Ended() {
+		t.loopLists.put(id, loopCache, t.ListCacheBytes)
 	}
-	if x == nil && err == nil && w.unregisteredWait {
-		err = t.afterAdoption(ctx, r, now)
+	if x == nil && err == nil && w.hasUnregisteredWait {
+		err = t.syncCommittedRun(ctx, r, now)
 	}
-	if s.panicsRepeatedly(id, err) || isPermanent(err) {
-		return t.abort(ctx, r, err)
+	if s.reachedPanicLimit(id, err) || isPermanent(err) {
+		return t.abortTransition(ctx, r, err)
 	}
 	return x, err
 }
 
-// afterAdoption does what follows from a turn that was recorded elsewhere.
-func (t *term) afterAdoption(ctx context.Context, r *job.Run, now job.Time) error {
-	x := &transition{run: r, next: r}
+// syncCommittedRun does what follows from a turn that was recorded elsewhere.
+func (t *term) syncCommittedRun(ctx context.Context, r *job.Run, now job.Time) error {
+	x := &transition{before: r, after: r}
 	if !r.State.Ended() {
 		d, err := t.Definitions.ForRun(ctx, r)
 		if err != nil {
@@ -227,47 +227,47 @@ func (t *term) transitionFor(ctx context.Context, r *job.Run, w *runEnv) (x *tra
 	// transition too large, compute it again with fewer starts.
 	for starts := t.maxStartsFor(r); ; {
 		x, err = t.computeTransition(ctx, d, w, starts)
-		if x != nil && isStopping(r) && waitsForDisk(x, w.diskLevel) {
-			return t.minimalStop(ctx, d, w, x)
+		if x != nil && isStopping(r) && mustWaitForDisk(x, w.diskLevel) {
+			return t.minimalStopTransition(ctx, d, w, x)
 		}
-		over, ok := errors.AsType[*overBudget](err)
+		over, ok := errors.AsType[*overBudgetError](err)
 		if !ok || w.memoryOnly {
 			return x, err
 		}
 		if starts == 1 {
-			return nil, errTooLarge
+			return nil, errTransitionTooLarge
 		}
-		starts = max(1, min(over.fit, starts/2))
+		starts = max(1, min(over.admittedCount, starts/2))
 	}
 }
 
 // computeTransition computes the next transition of w.run with a limited number of starts, which is zero
-// for minimalStop. It returns nil if nothing changes.
+// for minimalStopTransition. It returns nil if nothing changes.
 func (t *term) computeTransition(ctx context.Context, d *workflow.Definition, w *runEnv, starts int) (*transition, error) {
 	r := w.run
 	prefix, err := t.withInboxPrefix(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	what := workflow.AdvanceUpTo(d, prefix, w, starts)
+	change := workflow.AdvanceUpTo(d, prefix, w, starts)
 	if w.err != nil {
 		return nil, w.err
 	}
-	next := model.ApplyTransition(r, &what.RunTransition)
-	x := &transition{run: r, next: next, actions: d.Actions(next, w)}
-	what.Status.NeedsLeader = len(x.actions) > 0
-	if isNoop(r, what) {
+	next := model.ApplyTransition(r, &change.RunTransition)
+	x := &transition{before: r, after: next, actions: d.Actions(next, w)}
+	change.Status.NeedsLeader = len(x.actions) > 0
+	if isNoop(r, change) {
 		return nil, nil //nolint:nilnil // nothing has changed
 	}
-	limit := sizeLimitFor(w, starts)
-	if err := t.buildCommand(ctx, x, what, w, limit); err != nil {
+	limit := transitionBudgetFor(w, starts)
+	if err := t.buildCommand(ctx, x, change, w, limit); err != nil {
 		return nil, err
 	}
-	if x.command.Msgsize() > limit.total {
-		return nil, &overBudget{}
+	if x.command.Msgsize() > limit.maxCommandBytes {
+		return nil, &overBudgetError{}
 	}
 	if starts == 0 {
-		referToInbox(x.command, prefix.Inbox)
+		replaceOutputsWithInboxRefs(x.command, prefix.Inbox)
 	}
 	t.noteSmallRun(x, w.now)
 	return x, nil
@@ -275,70 +275,70 @@ func (t *term) computeTransition(ctx context.Context, d *workflow.Definition, w 
 
 // isNoop reports whether a turn changes nothing.
 func isNoop(r *job.Run, t *workflow.Transition) bool {
-	return r.TransitionCount > 0 && t.Consumed == 0 && len(t.Steps)+len(t.Items)+len(t.Jobs)+len(t.Runs)+len(t.Reopen)+len(t.Cancel) == 0 && t.Propagate == 0 &&
+	return r.TransitionCount > 0 && t.ConsumedMessages == 0 && len(t.Steps)+len(t.EndedItems)+len(t.Jobs)+len(t.Runs)+len(t.Reopen)+len(t.Cancel) == 0 && t.Propagate == 0 &&
 		reflect.DeepEqual(t.Status, r.RunStatus)
 }
 
 // buildCommand makes the command of a turn.
-func (t *term) buildCommand(ctx context.Context, x *transition, what *workflow.Transition, w *runEnv, limit sizeLimit) error {
-	r := x.run
-	c := &command.AdvanceRun{Run: r.ID, ExpectedTransition: r.TransitionCount, Change: what.RunTransition}
+func (t *term) buildCommand(ctx context.Context, x *transition, change *workflow.Transition, w *runEnv, limit transitionBudget) error {
+	r := x.before
+	c := &command.AdvanceRun{Run: r.ID, ExpectedTransition: r.TransitionCount, Transition: change.RunTransition}
 	x.command = c
 	fail := func(step string, item int64, e *job.RunError) {
 		e.Step, e.Item = step, item
 		c.EndedSteps = append(c.EndedSteps, job.RunMessage{Kind: job.RunStepEnded, Step: step, Item: item, State: job.StepFailed, Error: workflow.TruncateError(e)})
 	}
-	for i := range what.Jobs {
-		j := &what.Jobs[i]
+	for i := range change.Jobs {
+		j := &change.Jobs[i]
 		if err := limit.checkWork(i); err != nil {
 			return err
 		}
-		submit, err := t.admitStep(r, j.Template, w, limit.work)
+		submit, err := t.admitStep(r, j.Template, w, limit.admissionWork)
 		if err != nil {
 			fail(j.Step, j.Item, &job.RunError{Kind: "invalid", Message: err.Error()})
 			continue
 		}
 		submit.Step = &job.StepRef{Run: r.ID, Step: j.Step, Item: j.Item}
 		c.Jobs = append(c.Jobs, *submit)
-		if err := limit.spend(c.Jobs[len(c.Jobs)-1].Msgsize()); err != nil {
+		if err := limit.chargeStart(c.Jobs[len(c.Jobs)-1].Msgsize()); err != nil {
 			return err
 		}
 	}
-	for i := range what.Runs {
-		child := &what.Runs[i]
+	for i := range change.Runs {
+		child := &change.Runs[i]
 		if w.memoryOnly && child.Body == "" {
 			return errNeedsStorage // it parses another definition and evaluates its schema and key
 		}
-		if err := limit.checkWork(len(what.Jobs) + i); err != nil {
+		if err := limit.checkWork(len(change.Jobs) + i); err != nil {
 			return err
 		}
-		spec, e := t.childRunSpec(ctx, r, child, limit.work)
+		spec, e := t.childRunSpec(ctx, r, child, limit.admissionWork)
 		if e != nil {
 			fail(child.Step, child.Item, e)
 			continue
 		}
 		c.Runs = append(c.Runs, *spec)
-		if err := limit.spend(spec.Msgsize()); err != nil {
+		if err := limit.chargeStart(spec.Msgsize()); err != nil {
 			return err
 		}
 		if child.Detached {
 			c.EndedSteps = append(c.EndedSteps, job.RunMessage{Kind: job.RunStepEnded, Step: child.Step, State: job.StepCompleted})
 		}
 	}
-	for _, again := range what.Reopen {
-		of := &job.StepRef{Run: r.ID, Step: again.Step, Item: again.Item}
-		c.StopRuns = append(c.StopRuns, command.ChildRunMessage{Run: again.Run, Kind: again.Word, Step: of})
+	for _, reopen := range change.Reopen {
+		of := &job.StepRef{Run: r.ID, Step: reopen.Step, Item: reopen.Item}
+		c.StopRuns = append(c.StopRuns, command.ChildRunMessage{Run: reopen.Run, Kind: reopen.MessageKind, Step: of})
 	}
-	for i := range what.Cancel {
-		t.addCancellation(c, &what.Cancel[i], w)
+	for i := range change.Cancel {
+		t.addCancellation(c, &change.Cancel[i], w)
 	}
-	if what.Propagate != 0 {
+	if change.Propagate != 0 {
 		reason := "" // never the user's text, because every descendant would store it
-		if what.Propagate == job.RunPause {
+		if change.Propagate == job.RunPause {
 			reason = fmt.Sprintf("run %d was paused", r.ID)
 		}
 		for _, id := range w.openChildren() {
-			c.StopRuns = append(c.StopRuns, command.ChildRunMessage{Run: id, Kind: what.Propagate, Text: reason})
+			c.StopRuns = append(c.StopRuns, command.ChildRunMessage{Run: id, Kind: change.Propagate, Text: reason})
 		}
 	}
 	return w.err
@@ -367,13 +367,13 @@ func (t *term) addCancellation(c *command.AdvanceRun, x *workflow.Cancellation, 
 // schema, expression or selector evaluated defers the whole transition to the run's shard.
 func (t *term) admitStep(r *job.Run, template *job.Template, w *runEnv, work *budget.Budget) (*command.Submit, error) {
 	if w.memoryOnly {
-		if c := t.Admitter.SimpleJob(r.Namespace, template, w.now); c != nil {
+		if c := t.Admitter.AdmitSimpleJob(r.Namespace, template, w.now); c != nil {
 			return c, nil
 		}
 		w.setErr(errNeedsStorage)
 		return nil, errNeedsStorage
 	}
-	c, rejection := t.Admitter.WithBudget(work).Job(r.Namespace, template, w.now)
+	c, rejection := t.Admitter.WithBudget(work).AdmitJob(r.Namespace, template, w.now)
 	if rejection != nil {
 		return nil, rejection
 	}
@@ -395,11 +395,11 @@ func (t *term) childRunSpec(ctx context.Context, r *job.Run, c *workflow.ChildRu
 		spec.StepCount = c.StepCount
 		return spec, nil
 	}
-	asked, err := t.Definitions.NewRunSpecWithin(ctx, r.Namespace, c.Workflow, c.Version, c.Input, work)
+	resolved, err := t.Definitions.NewRunSpecWithin(ctx, r.Namespace, c.Workflow, c.Version, c.Input, work)
 	if err != nil {
 		return nil, &job.RunError{Kind: "run", Message: err.Error()}
 	}
-	spec.Workflow, spec.Version, spec.Input, spec.Key, spec.Retention = asked.Workflow, asked.Version, asked.Input, asked.Key, asked.Retention
-	spec.StepCount = asked.StepCount
+	spec.Workflow, spec.Version, spec.Input, spec.Key, spec.Retention = resolved.Workflow, resolved.Version, resolved.Input, resolved.Key, resolved.Retention
+	spec.StepCount = resolved.StepCount
 	return spec, nil
 }

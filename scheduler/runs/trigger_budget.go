@@ -8,56 +8,56 @@ import (
 )
 
 // One loop serves all triggers, so each workflow has a limited share of it. The conditions of a
-// workflow's waiting steps have a separate reserve of the same size, and eventSteps each.
+// workflow's waiting steps have a separate reserve of the same size, and triggerStepsPerEvent each.
 const (
-	// eventSteps is the work that the triggers of a workflow may always do for one event.
-	eventSteps = 5000
-	// reserveSteps is the additional work that they may do for all events of one reservePeriod.
-	reserveSteps  = 5_000_000
-	reservePeriod = 5 * job.Second
+	// triggerStepsPerEvent is the work that the triggers of a workflow may always do for one event.
+	triggerStepsPerEvent = 5000
+	// triggerReserveSteps is the additional work that they may do for all events of one triggerReservePeriod.
+	triggerReserveSteps  = 5_000_000
+	triggerReservePeriod = 5 * job.Second
 )
 
-var errTriggerWork = errors.New("the workflow's triggers exceed their work limit, so this trigger and those after it skipped the event; " +
+var errTriggerWorkLimit = errors.New("the workflow's triggers exceed their work limit, so this trigger and those after it skipped the event; " +
 	"simplify their conditions and inputs, or listen to fewer events")
 
-const waitWorkMessage = "the conditions of the workflow's waiting steps exceed their work limit; " +
+const waitWorkLimitMessage = "the conditions of the workflow's waiting steps exceed their work limit; " +
 	"simplify the condition, wait for fewer events, or use a signal"
 
 // triggerBudget tracks how much of its reserve each workflow has used. Periods follow the timestamps
 // of events, so catching up on a backlog does not count as a burst. The zero value is ready for use.
 type triggerBudget struct {
-	periodStart job.Time
-	spent       map[job.Key]int
+	periodStart     job.Time
+	spentByWorkflow map[job.Key]int
 
 	// current is the budget of workflow for event, and refunded the part that is not charged.
-	current  *budget.Budget
-	workflow job.Key
-	event    job.EventID
-	refunded int
+	current       *budget.Budget
+	workflow      job.Key
+	event         job.EventID
+	refundedSteps int
 }
 
-// budget returns the budget that the triggers of a workflow share for an event. The calls for one
+// forEvent returns the budget that the triggers of a workflow share for an event. The calls for one
 // workflow and event must be consecutive.
-func (w *triggerBudget) budget(workflow job.Key, e *job.Event) *budget.Budget {
+func (w *triggerBudget) forEvent(workflow job.Key, e *job.Event) *budget.Budget {
 	if w.current != nil && w.workflow == workflow && w.event == e.ID {
 		return w.current
 	}
-	return w.next(workflow, e)
+	return w.newBudget(workflow, e)
 }
 
-// next charges the previous budget to its workflow's reserve, and returns a new one with eventSteps
+// newBudget charges the previous budget to its workflow's reserve, and returns a new one with triggerStepsPerEvent
 // and the rest of the reserve.
-func (w *triggerBudget) next(workflow job.Key, e *job.Event) *budget.Budget {
+func (w *triggerBudget) newBudget(workflow job.Key, e *job.Event) *budget.Budget {
 	if w.current != nil {
-		w.spent[w.workflow] += max(0, w.current.Used()-eventSteps-w.refunded)
+		w.spentByWorkflow[w.workflow] += max(0, w.current.Used()-triggerStepsPerEvent-w.refundedSteps)
 	}
-	if w.spent == nil || e.Time.Sub(w.periodStart) >= reservePeriod {
-		w.periodStart, w.spent = e.Time, make(map[job.Key]int)
+	if w.spentByWorkflow == nil || e.Time.Sub(w.periodStart) >= triggerReservePeriod {
+		w.periodStart, w.spentByWorkflow = e.Time, make(map[job.Key]int)
 	}
-	w.current, w.workflow, w.event, w.refunded = budget.WithLimit(eventSteps+reserveSteps-w.spent[workflow]), workflow, e.ID, 0
+	w.current, w.workflow, w.event, w.refundedSteps = budget.WithLimit(triggerStepsPerEvent+triggerReserveSteps-w.spentByWorkflow[workflow]), workflow, e.ID, 0
 	return w.current
 }
 
 // refund exempts the work that is linear in the input of a started run, so that large inputs and
 // defaults alone do not use up the reserve.
-func (w *triggerBudget) refund(spec *job.RunSpec) { w.refunded += len(spec.Input) }
+func (w *triggerBudget) refund(spec *job.RunSpec) { w.refundedSteps += len(spec.Input) }

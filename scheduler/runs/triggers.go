@@ -34,13 +34,13 @@ const (
 
 // trigger is one that listens to events.
 type trigger struct {
-	workflow  job.Key
-	namespace string
-	since     uint64
-	version   int
-	name      string
-	types     []job.EventType
-	// definition is the parsed definition. It is nil beyond Config.TriggerBytes, for example on a leader with
+	workflow   job.Key
+	namespace  string
+	startIndex uint64
+	version    int
+	name       string
+	eventTypes []job.EventType
+	// definition is the parsed definition. It is nil beyond Config.MaxTriggerBytes, for example on a leader with
 	// less memory than the one that accepted the workflow. The definition is then loaded for each event.
 	definition *cachedDefinition
 }
@@ -52,7 +52,7 @@ var triggerChangeEvents = []job.EventType{job.WorkflowSet, job.WorkflowDeleted}
 // types. It records a fault on each workflow whose definition cannot be loaded.
 func (t *term) loadTriggers(ctx context.Context) (list []trigger, from uint64, types []job.EventType) {
 	types = slices.Clone(triggerChangeEvents)
-	from, _ = t.Machine.Applied()
+	from, _ = t.Machine.AppliedPosition()
 	heldBytes := 0
 	for _, w := range t.Machine.Workflows() {
 		if !w.HasTriggers {
@@ -62,12 +62,12 @@ func (t *term) loadTriggers(ctx context.Context) (list []trigger, from uint64, t
 		if err != nil {
 			t.log.ErrorContext(ctx, "triggers of a workflow not read", obs.Workflow(w.Name), obs.Err(err))
 			// The fault is quiet because it recurs whenever any workflow changes.
-			fault := command.TriggerError{Workflow: w.Key(), Text: fmt.Sprintf("its triggers skip all events: %.1000s", err), Quiet: true}
-			t.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{Errors: []command.TriggerError{fault}}})
+			triggerErr := command.TriggerError{Workflow: w.Key(), Text: fmt.Sprintf("its triggers skip all events: %.1000s", err), SuppressEvent: true}
+			t.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{Errors: []command.TriggerError{triggerErr}}})
 			continue
 		}
 		var held *cachedDefinition
-		if n := heldBytes + d.TriggerBytes(); n <= t.TriggerBytes {
+		if n := heldBytes + d.TriggerBytes(); n <= t.MaxTriggerBytes {
 			held, heldBytes = d, n
 		}
 		for i := range d.Triggers {
@@ -76,7 +76,7 @@ func (t *term) loadTriggers(ctx context.Context) (list []trigger, from uint64, t
 				continue
 			}
 			x := trigger{
-				workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), since: t.triggerStartIndex(ctx, w, of),
+				workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), startIndex: t.triggerStartIndex(ctx, w, of),
 				version: w.Version, name: strings.Clone(of.Name), definition: held,
 			}
 			for _, name := range of.Event.Types {
@@ -84,11 +84,11 @@ func (t *term) loadTriggers(ctx context.Context) (list []trigger, from uint64, t
 				if err != nil {
 					continue
 				}
-				if x.types = append(x.types, typ); !slices.Contains(types, typ) {
+				if x.eventTypes = append(x.eventTypes, typ); !slices.Contains(types, typ) {
 					types = append(types, typ)
 				}
 			}
-			list, from = append(list, x), min(from, x.since)
+			list, from = append(list, x), min(from, x.startIndex)
 		}
 	}
 	return list, from, types
@@ -97,12 +97,12 @@ func (t *term) loadTriggers(ctx context.Context) (list []trigger, from uint64, t
 // triggerStartIndex returns the index of the log behind which a trigger listens. One that the newest version has added does
 // not see what happened before that.
 func (t *term) triggerStartIndex(ctx context.Context, w *job.Workflow, of *workflow.Trigger) uint64 {
-	if w.TriggerIndex >= w.Rev {
-		return w.TriggerIndex
+	if w.TriggerCursor >= w.Rev {
+		return w.TriggerCursor
 	}
 	before, err := t.Definitions.Get(ctx, w.Key(), w.VersionBefore(w.Version))
 	if err == nil && slices.ContainsFunc(before.Triggers, func(x workflow.Trigger) bool { return x.Name == of.Name && x.Event != nil }) {
-		return w.TriggerIndex
+		return w.TriggerCursor
 	}
 	return w.Rev
 }
@@ -120,8 +120,8 @@ func (t *term) triggerLoop(ctx context.Context, _ uint64) error {
 // followTriggers serves the triggers that there are, and returns when there may be others.
 func (t *term) followTriggers(ctx context.Context) error {
 	list, from, types := t.loadTriggers(ctx)
-	sub := t.Machine.Feed().SubscribeStored(job.EventID{Index: from, N: 1<<32 - 1}, types...)
-	out := &triggerOutput{term: t, limits: make(map[job.Key]string)}
+	sub := t.Machine.Feed().SubscribeIncludingTrimmed(job.EventID{Index: from, N: 1<<32 - 1}, types...)
+	out := &triggerBatch{term: t, lastChainLimitMessages: make(map[job.Key]string)}
 	byNamespace := make(map[string][]trigger)
 	for _, x := range list {
 		byNamespace[x.namespace] = append(byNamespace[x.namespace], x)
@@ -138,8 +138,8 @@ func (t *term) followTriggers(ctx context.Context) error {
 			return nil //nolint:nilerr // the term is over
 		case feed.IsTrimmed(err):
 			first := t.Machine.Feed().FirstEvent()
-			out.gap(ctx, list, sub.Cursor(), first)
-			sub = t.Machine.Feed().SubscribeStored(first, types...)
+			out.reportFeedGap(ctx, list, sub.Cursor(), first)
+			sub = t.Machine.Feed().SubscribeIncludingTrimmed(first, types...)
 		case err != nil && !timedOut:
 			return err
 		}
@@ -154,7 +154,7 @@ func (t *term) followTriggers(ctx context.Context) error {
 			}
 			t.fireTriggers(ctx, byNamespace[e.Subject.Namespace], e, &work, out)
 		}
-		if out.dirty || (changed || time.Since(recorded) >= cursorSaveInterval) && t.Machine.TriggerCursor() < through {
+		if out.dirty || (changed || time.Since(recorded) >= cursorSaveInterval) && t.Machine.MinTriggerCursor() < through {
 			if !out.flush(ctx, through) {
 				return nil
 			}
@@ -183,9 +183,9 @@ func (t *term) proposeIdempotent(ctx context.Context, items ...command.Item) ([]
 	return nil, true
 }
 
-// originOf returns the run that an event is about, or whose job it is about. It returns nil if there
+// originRunOf returns the run that an event is about, or whose job it is about. It returns nil if there
 // is none.
-func (t *term) originOf(ctx context.Context, e *job.Event) *job.Run {
+func (t *term) originRunOf(ctx context.Context, e *job.Event) *job.Run {
 	var of *job.StepRef
 	switch {
 	case e.Subject.Kind == job.KindRun:
@@ -197,11 +197,11 @@ func (t *term) originOf(ctx context.Context, e *job.Event) *job.Run {
 			of = j.RunStep
 		}
 	}
-	return t.runOf(ctx, of)
+	return t.runOfStep(ctx, of)
 }
 
-// runOf returns the run of a step, or nil if of is nil or the run cannot be read.
-func (t *term) runOf(ctx context.Context, of *job.StepRef) *job.Run {
+// runOfStep returns the run of a step, or nil if of is nil or the run cannot be read.
+func (t *term) runOfStep(ctx context.Context, of *job.StepRef) *job.Run {
 	if of == nil {
 		return nil
 	}
@@ -212,13 +212,13 @@ func (t *term) runOf(ctx context.Context, of *job.StepRef) *job.Run {
 	return r
 }
 
-// causedBy reports whether an event is about a run of a workflow, about a job or run that does a step of one, or
+// causedByWorkflow reports whether an event is about a run of a workflow, about a job or run that does a step of one, or
 // about a fault of its triggers. A trigger that saw those would go on for ever.
-func (t *term) causedBy(ctx context.Context, e *job.Event, origin *job.Run, name string) bool {
+func (t *term) causedByWorkflow(ctx context.Context, e *job.Event, origin *job.Run, name string) bool {
 	if e.Subject.Name == name && (e.Subject.Kind == job.KindRun || e.Type == job.WorkflowTriggerFailed) {
 		return true
 	}
-	for r := origin; r != nil; r = t.runOf(ctx, r.Parent) {
+	for r := origin; r != nil; r = t.runOfStep(ctx, r.Parent) {
 		if r.Workflow == name {
 			return true
 		}
@@ -238,45 +238,45 @@ func (t *term) isItemRunEvent(ctx context.Context, e *job.Event) bool {
 
 // fireTriggers adds the runs that an event starts to out, or the reasons why they cannot start.
 // list has the triggers of the event's namespace.
-func (t *term) fireTriggers(ctx context.Context, list []trigger, e *job.Event, work *triggerBudget, out *triggerOutput) {
+func (t *term) fireTriggers(ctx context.Context, list []trigger, e *job.Event, work *triggerBudget, out *triggerBatch) {
 	var text job.JSON
 	var origin *job.Run
 	for _, x := range list {
 		_, name := x.workflow.Split()
-		if e.ID.Index <= x.since || !slices.Contains(x.types, e.Type) {
+		if e.ID.Index <= x.startIndex || !slices.Contains(x.eventTypes, e.Type) {
 			continue
 		}
 		if text == nil {
 			if t.isItemRunEvent(ctx, e) {
 				return
 			}
-			origin = t.originOf(ctx, e)
+			origin = t.originRunOf(ctx, e)
 			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
 		}
-		if t.causedBy(ctx, e, origin, name) {
+		if t.causedByWorkflow(ctx, e, origin, name) {
 			continue
 		}
-		f := triggerFiring{workflow: x.workflow, trigger: x.name, event: e.ID, afterFault: e.Type == job.WorkflowTriggerFailed}
+		f := triggerFiring{workflow: x.workflow, trigger: x.name, event: e.ID, afterTriggerError: e.Type == job.WorkflowTriggerFailed}
 		if origin != nil {
-			f.origin, f.afterFault = origin.ID, origin.Chain != nil && origin.Chain.AfterTriggerError
+			f.originRunID, f.afterTriggerError = origin.ID, origin.Chain != nil && origin.Chain.AfterTriggerError
 		}
-		b := work.budget(x.workflow, e)
+		b := work.forEvent(x.workflow, e)
 		if b.Err() != nil {
 			continue // an earlier trigger of the workflow has reported it
 		}
 		switch spec, err := t.triggerRunSpec(ctx, &x, text, b); {
 		case b.Err() != nil:
-			out.fail(f, errTriggerWork)
+			out.addFiringError(f, errTriggerWorkLimit)
 		case err != nil:
-			out.fail(f, err)
+			out.addFiringError(f, err)
 		case spec != nil:
 			work.refund(spec)
 			spec.Cause = job.RunCause{Kind: "event", Name: x.name, ID: e.ID.String()}
-			out.start(f, &command.StartRun{
-				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.name + "/" + e.ID.String(), Origin: f.origin, AfterTriggerError: f.afterFault,
+			out.addStart(f, &command.StartRun{
+				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + x.name + "/" + e.ID.String(), OriginRun: f.originRunID, AfterTriggerError: f.afterTriggerError,
 			})
 		}
-		if out.size > batchBytes && !out.flush(ctx, 0) {
+		if out.sizeBytes > maxBatchBytes && !out.flush(ctx, 0) {
 			return
 		}
 	}

@@ -14,30 +14,30 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-const onPause = "triggers: [{name: paused, event: {type: queue.paused}}], "
+const pauseTriggerYAML = "triggers: [{name: paused, event: {type: queue.paused}}], "
 
-func TestTriggerIgnoresThePast(t *testing.T) {
+func TestTriggerIgnoresEarlierEvents(t *testing.T) {
 	runTest(t, "{workflow: w, triggers: [{webhook: {name: h}}], steps: [{job: one}]}", func(b *harness) {
 		b.MustApply(&command.SetQueue{Queue: "before", Paused: true})
-		b.set("w", onPause+"steps: [{job: one}]")
+		b.setWorkflow("w", pauseTriggerYAML+"steps: [{job: one}]")
 		b.MustApply(&command.SetQueue{Queue: "after", Paused: true})
-		b.wantDone("[one ]")
+		b.wantExecutedJobs("[one ]")
 	})
 }
 
 func TestTriggerOutlivesAVersion(t *testing.T) {
-	runTest(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", func(b *harness) {
+	runTest(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", func(b *harness) {
 		b.stop()
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
-		b.set("w", onPause+"steps: [{job: two}]")
-		b.lead()
-		b.wantDone("[two ]")
+		b.setWorkflow("w", pauseTriggerYAML+"steps: [{job: two}]")
+		b.startTerm()
+		b.wantExecutedJobs("[two ]")
 	})
 }
 
 // A new workflow and its first event are read from the feed together.
 func TestTriggerSetWhileTheLeaderIsBehind(t *testing.T) {
-	runTest(t, "{workflow: w, "+onPause+"steps: [{log: x}]}", func(b *harness) {
+	runTest(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{log: x}]}", func(b *harness) {
 		synctest.Wait()
 		b.SetRejectHook(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.StartRun); ok {
@@ -50,20 +50,20 @@ func TestTriggerSetWhileTheLeaderIsBehind(t *testing.T) {
 		})
 		b.MustApply(&command.SetQueue{Queue: "first", Paused: true})
 		synctest.Wait()
-		b.set("other", onPause+"steps: [{job: two}]")
+		b.setWorkflow("other", pauseTriggerYAML+"steps: [{job: two}]")
 		b.MustApply(&command.SetQueue{Queue: "second", Paused: true})
 		b.SetRejectHook(nil)
 		time.Sleep(time.Minute)
-		b.wantDone("[two ]")
+		b.wantExecutedJobs("[two ]")
 	})
 }
 
 func TestTriggerIgnoresItsOwnJobs(t *testing.T) {
 	runTest(t, "{workflow: w, triggers: [{event: {type: [job.completed, run.ended]}}], steps: [{workflow: other}]}", func(b *harness) {
-		b.set("other", "steps: [{job: one}]")
-		b.start("{}")
-		b.round()
-		if jobs := b.round(); len(jobs) > 0 {
+		b.setWorkflow("other", "steps: [{job: one}]")
+		b.startRun("{}")
+		b.executePendingJobs()
+		if jobs := b.executePendingJobs(); len(jobs) > 0 {
 			b.t.Error("the workflow has triggered itself")
 		}
 	})
@@ -71,19 +71,19 @@ func TestTriggerIgnoresItsOwnJobs(t *testing.T) {
 
 func TestRunWithItemsEndsOnce(t *testing.T) {
 	runTest(t, "{workflow: w, steps: [{foreach: [1, 2], steps: [{log: x}]}]}", func(b *harness) {
-		b.set("other", `triggers: [{event: {type: run.ended, if: "${{ event.subject.name == 'w' && event.detail == 'completed' }}"}}], steps: [{job: after}]`)
+		b.setWorkflow("other", `triggers: [{event: {type: run.ended, if: "${{ event.subject.name == 'w' && event.detail == 'completed' }}"}}], steps: [{job: after}]`)
 		synctest.Wait()
-		b.start("{}")
-		b.wantDone("[after ]")
+		b.startRun("{}")
+		b.wantExecutedJobs("[after ]")
 	})
 }
 
 func TestTriggerBacklogSurvivesARestore(t *testing.T) {
-	runTestOnce(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", true, func(b *harness) {
-		b.set("waiter", "steps: [{wait: {event: {type: queue.resumed}}}]")
+	runTestOnce(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", true, func(b *harness) {
+		b.setWorkflow("waiter", "steps: [{wait: {event: {type: queue.resumed}}}]")
 		waiter := b.MustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "waiter", Version: 1, Depth: 1}})[0].Job
 		b.MustApply(&command.SetQueue{Queue: "processed", Paused: true})
-		b.wantDone("[one ]")
+		b.wantExecutedJobs("[one ]")
 		b.stop()
 		b.MustApply(&command.SetQueue{Queue: "a", Paused: true}, &command.SetQueue{Queue: "b", Paused: true}, &command.SetQueue{Queue: "b"})
 
@@ -93,15 +93,15 @@ func TestTriggerBacklogSurvivesARestore(t *testing.T) {
 		if _, err := b.Machine.Feed().Subscribe(job.EventID{}).Next(b.t.Context()); !feed.IsTrimmed(err) {
 			b.t.Errorf("a client reads events from before the restore: %v", err)
 		}
-		b.lead()
-		b.wantDone("[one  one ]")
-		b.wantEnd(waiter, job.RunCompleted, "")
+		b.startTerm()
+		b.wantExecutedJobs("[one  one ]")
+		b.wantRunOutcome(waiter, job.RunCompleted, "")
 
 		b.stop()
-		b.lead()
-		b.wantDone("[]")
-		if fault := b.Machine.Workflow("w").TriggerError; fault != "" {
-			b.t.Errorf("trigger error: %s", fault)
+		b.startTerm()
+		b.wantExecutedJobs("[]")
+		if triggerErr := b.Machine.Workflow("w").TriggerError; triggerErr != "" {
+			b.t.Errorf("trigger error: %s", triggerErr)
 		}
 	})
 }
@@ -137,7 +137,7 @@ func (b *harness) trimFeed(waitsSeen uint64) int64 {
 func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 	const limit = 1 << 20
 	lagging := func(t *testing.T, f func(b *harness)) {
-		runTestOnce(t, "{workflow: w, "+onPause+"steps: [{job: one}]}", false, func(b *harness) {
+		runTestOnce(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", false, func(b *harness) {
 			b.stop()
 			b.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}}, &command.SetQueue{Queue: "q", Paused: true})
 			f(b)
@@ -151,8 +151,8 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 					b.Restore(b.Backup())
 				}
 				b.trimFeed(math.MaxUint64)
-				b.lead()
-				b.wantDone("[one ]")
+				b.startTerm()
+				b.wantExecutedJobs("[one ]")
 
 				b.growFeed(1)
 				time.Sleep(2 * cursorSaveInterval)
@@ -171,10 +171,10 @@ func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
 			if size := b.trimFeed(math.MaxUint64); size > 4*limit {
 				b.t.Errorf("the feed has %d bytes", size)
 			}
-			b.lead()
-			b.wantDone("[]")
-			if fault := b.Machine.Workflow("w").TriggerError; !strings.Contains(fault, "missed events") {
-				b.t.Errorf("trigger error = %q", fault)
+			b.startTerm()
+			b.wantExecutedJobs("[]")
+			if triggerErr := b.Machine.Workflow("w").TriggerError; !strings.Contains(triggerErr, "missed events") {
+				b.t.Errorf("trigger error = %q", triggerErr)
 			}
 		})
 	})
@@ -185,21 +185,21 @@ func TestFeedIsKeptForWaitSteps(t *testing.T) {
 	source := "{workflow: w, steps: [{wait: {event: {type: queue.paused}}}, {job: one}, {wait: {event: {type: queue.resumed}}}]}"
 	runTestOnce(t, source, false, func(b *harness) {
 		b.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: limit}}})
-		b.start("{}")
+		b.startRun("{}")
 		synctest.Wait()
 		b.stop()
 		b.MustApply(&command.SetQueue{Queue: "q", Paused: true})
 		b.growFeed(limit + 1)
 		b.Restore(b.Backup()) // empties the in-memory feed
-		b.trimFeed(b.service.WaitsIndex())
-		b.lead()
-		b.wantDone("[one ]")
+		b.trimFeed(b.service.EventWaitIndex())
+		b.startTerm()
+		b.wantExecutedJobs("[one ]")
 
 		// A step that has processed the feed does not hold it back, however long it waits.
 		b.growFeed(limit + 1)
 		b.growFeed(1) // the entry at the position is kept
 		synctest.Wait()
-		if size := b.trimFeed(b.service.WaitsIndex()); size > limit {
+		if size := b.trimFeed(b.service.EventWaitIndex()); size > limit {
 			b.t.Errorf("the feed still has %d bytes after the step caught up", size)
 		}
 	})
@@ -211,7 +211,7 @@ func TestTriggerLimitAppliesOnlyToNewDefinitions(t *testing.T) {
 	}
 	runTestOnce(t, source(20), false, func(b *harness) {
 		tooMany := []byte(source(21))
-		b.MustApply(&command.SetWorkflow{Name: "w", Source: tooMany, Triggered: true})
+		b.MustApply(&command.SetWorkflow{Name: "w", Source: tooMany, HasTriggers: true})
 		if d, err := b.defs.Get(b.t.Context(), "w", 2); err != nil || len(d.Triggers) != 21 {
 			b.t.Errorf("the stored definition did not load with all its triggers: %v", err)
 		}

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// lookahead is how far the leader looks: runs that wait for longer take no memory.
-	lookahead = job.Minute
+	// wakeupLookahead is how far the leader looks: runs that wait for longer take no memory.
+	wakeupLookahead = job.Minute
 	// lookaheadInterval is how often it does.
 	lookaheadInterval = 20 * time.Second
 	// wakeupPageSize is how many of them are read at once.
@@ -56,7 +56,7 @@ func (w *wakeupHeap) Pop() any {
 func (d *wakeupQueue) schedule(when, now job.Time, id job.ID) {
 	d.mu.Lock()
 	first := false
-	if when < max(d.horizon, now.Add(lookahead)) {
+	if when < max(d.horizon, now.Add(wakeupLookahead)) {
 		heap.Push(&d.heap, query.DueRun{ID: id, At: when})
 		first = d.heap[0].ID == id
 	}
@@ -110,7 +110,7 @@ func (t *term) wakeupLoop(ctx context.Context, _ uint64) error {
 func (t *term) lookaheadLoop(ctx context.Context, _ uint64) error {
 	after := query.DueRun{}
 	for {
-		horizon := t.wallNow() + job.Time(lookahead)
+		horizon := t.wallNow() + job.Time(wakeupLookahead)
 		err := t.loadWakeups(ctx, &after, horizon)
 		if err != nil && ctx.Err() == nil {
 			t.log.ErrorContext(ctx, "runs that wait not read", obs.Err(err))

@@ -11,16 +11,16 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// costlyText is a schema, and costlyValue a valid value that takes over 10,000 steps to check.
-const costlyText = `{type: string, pattern: "^b|a{1000}"}`
+// costlySchema is a schema, and costlyValue a valid value that takes over 10,000 steps to check.
+const costlySchema = `{type: string, pattern: "^b|a{1000}"}`
 
 var costlyValue = strings.Repeat("b", 100)
 
 func TestCostlyTriggersLoseOnlyTheirOwnEvents(t *testing.T) {
-	runTestOnce(t, "{workflow: w, "+onPause+"steps: [{log: x}]}", false, func(b *harness) {
+	runTestOnce(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{log: x}]}", false, func(b *harness) {
 		// The condition is charged about 15,000 steps and is never true.
 		condition := `"${{ range(70).exists(i, '` + strings.Repeat("a", 2000) + `'.size() == i) }}"`
-		b.set("costly", "triggers: ["+strings.Repeat("{event: {type: queue.paused, if: "+condition+"}}, ", 19)+"{event: {type: queue.paused}}], steps: [{log: x}]")
+		b.setWorkflow("costly", "triggers: ["+strings.Repeat("{event: {type: queue.paused, if: "+condition+"}}, ", 19)+"{event: {type: queue.paused}}], steps: [{log: x}]")
 		runs := map[string]*atomic.Int64{"w": {}, "costly": {}}
 		b.SetRejectHook(func(items []command.Item) error {
 			for _, item := range items {
@@ -38,11 +38,11 @@ func TestCostlyTriggersLoseOnlyTheirOwnEvents(t *testing.T) {
 		}
 		const events = 30
 		pause(events)
-		started, fault := runs["costly"].Load(), b.Machine.Workflow("costly").TriggerError
-		if runs["w"].Load() != events || started == 0 || started == events || !strings.Contains(fault, "triggers exceed their work limit") {
-			b.t.Errorf("%d and %d runs for %d events; trigger error: %s", runs["w"].Load(), started, events, fault)
+		started, triggerErr := runs["costly"].Load(), b.Machine.Workflow("costly").TriggerError
+		if runs["w"].Load() != events || started == 0 || started == events || !strings.Contains(triggerErr, "triggers exceed their work limit") {
+			b.t.Errorf("%d and %d runs for %d events; trigger error: %s", runs["w"].Load(), started, events, triggerErr)
 		}
-		time.Sleep(reservePeriod.Duration())
+		time.Sleep(triggerReservePeriod.Duration())
 		if pause(1); runs["costly"].Load() != started+1 {
 			b.t.Error("the reserve was not renewed")
 		}
@@ -64,14 +64,14 @@ func (b *harness) largestTransition(size func(*command.AdvanceRun) int) func() i
 }
 
 func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
-	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(100) }}", limit: 100, job: one, returns: {a: `+costlyText+`}}]}`, false, func(b *harness) {
-		id := b.start("{}")
+	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(100) }}", limit: 100, job: one, returns: {a: `+costlySchema+`}}]}`, false, func(b *harness) {
+		id := b.startRun("{}")
 		synctest.Wait()
 		b.stop()
 		if err := b.Machine.Flush(b.t.Context()); err != nil {
 			b.t.Fatal(err)
 		}
-		jobs, _, err := b.Machine.Query().Jobs(b.t.Context(), pendingJobs, 0, 100)
+		jobs, _, err := b.Machine.Query().Jobs(b.t.Context(), pendingJobsFilter, 0, 100)
 		if err != nil || len(jobs) != 100 {
 			b.t.Fatal(len(jobs), err)
 		}
@@ -80,9 +80,9 @@ func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
 			end.Result = job.JSON(`{"a":"` + costlyValue + `"}`)
 			b.MustApply(end)
 		}
-		largest := b.largestTransition(func(c *command.AdvanceRun) int { return c.Change.Consumed })
-		b.lead()
-		b.wantEnd(id, job.RunCompleted, "")
+		largest := b.largestTransition(func(c *command.AdvanceRun) int { return c.Transition.ConsumedMessages })
+		b.startTerm()
+		b.wantRunOutcome(id, job.RunCompleted, "")
 		if n := largest(); n == 0 || n == 100 {
 			b.t.Errorf("one transition checked %d outputs", n)
 		}
@@ -91,9 +91,9 @@ func TestCostlyOutputChecksAreSpreadOverTransitions(t *testing.T) {
 
 func TestCostlyAdmissionIsSpreadOverTransitions(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(100) }}", limit: 100, workflow: other, with: {a: `+costlyValue+`}}]}`, false, func(b *harness) {
-		b.set("other", "input: {a: "+costlyText+"}, steps: [{log: x}]")
+		b.setWorkflow("other", "input: {a: "+costlySchema+"}, steps: [{log: x}]")
 		largest := b.largestTransition(func(c *command.AdvanceRun) int { return len(c.Runs) })
-		b.wantEnd(b.start("{}"), job.RunCompleted, "")
+		b.wantRunOutcome(b.startRun("{}"), job.RunCompleted, "")
 		if n := largest(); n == 0 || n == 100 {
 			b.t.Errorf("one transition started %d runs", n)
 		}

@@ -12,9 +12,9 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// planMany returns a term with schedules that fire every minute from start on. It decides
+// newTermWithSchedules returns a term with schedules that fire every minute from start on. It decides
 // about them when the benchmark says so.
-func planMany(b *testing.B, n int) (t *term, start job.Time) {
+func newTermWithSchedules(b *testing.B, n int) (t *term, start job.Time) {
 	b.Helper()
 	l, stop := fsmtest.Open(b, b.TempDir())
 	b.Cleanup(stop)
@@ -42,7 +42,7 @@ func planMany(b *testing.B, n int) (t *term, start job.Time) {
 // applied, without Raft and its disk.
 func BenchmarkTicks(b *testing.B) {
 	const n = 10_000
-	t, at := planMany(b, n)
+	t, at := newTermWithSchedules(b, n)
 	t.loadSchedules()
 	for b.Loop() {
 		at = at.Add(job.Minute)
@@ -61,10 +61,10 @@ func BenchmarkTicks(b *testing.B) {
 	}
 }
 
-// BenchmarkLoadPlans is what 100 000 schedules add to the beginning of a term.
-func BenchmarkLoadPlans(b *testing.B) {
+// BenchmarkLoadSchedules is what 100 000 schedules add to the beginning of a term.
+func BenchmarkLoadSchedules(b *testing.B) {
 	const n = 100_000
-	loaded, _ := planMany(b, n)
+	loaded, _ := newTermWithSchedules(b, n)
 	for b.Loop() {
 		t := loaded.newTerm(1)
 		t.loadSchedules()
@@ -82,10 +82,10 @@ func BenchmarkDecide(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	row.Cursor = job.TimeOf(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
+	row.TickCursor = job.TimeOf(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
 	b.ReportAllocs()
 	for b.Loop() {
-		d := tickDecider{row: row, rule: rule, now: row.Cursor.Add(job.Minute)}
+		d := tickDecider{row: row, rule: rule, now: row.TickCursor.Add(job.Minute)}
 		if len(d.decide()) != 1 {
 			b.Fatal("it doesn't fire")
 		}

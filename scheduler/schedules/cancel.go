@@ -54,7 +54,7 @@ func (t *term) cancelBacklog(ctx context.Context, key job.Key) {
 				continue
 			}
 			// If the tick has fired meanwhile, the page may contain its job.
-			if now, gone := t.machine.Schedule(key); gone != nil || now.Rev != row.Rev || now.Ticks.Fired != row.Ticks.Fired {
+			if now, readErr := t.machine.Schedule(key); readErr != nil || now.Rev != row.Rev || now.Ticks.Fired != row.Ticks.Fired {
 				return
 			}
 			items := make([]command.Item, len(cancels))

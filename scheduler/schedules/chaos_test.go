@@ -8,19 +8,19 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// exactlyOnce lets schedules of every catch-up policy fire under leaders that come
+// checkTicksFireExactlyOnce lets schedules of every catch-up policy fire under leaders that come
 // and go, and a log that refuses.
-func exactlyOnce(b *harness, seed uint64) {
+func checkTicksFireExactlyOnce(b *harness, seed uint64) {
 	b.t.Helper()
 	r := rand.New(rand.NewPCG(seed, 7))
 	which := rand.New(rand.NewPCG(seed, 8)) // by whoever proposes, one at a time
 	policies := map[string]job.CatchUpPolicy{"last": job.CatchUpLast, "none": job.CatchUpNone, "all": job.CatchUpAll}
 	for name, p := range policies {
-		b.schedule(name, "* * * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = p })
+		b.putSchedule(name, "* * * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = p })
 	}
 	work := func() {
-		for b.waiting() != 0 {
-			b.complete(b.take())
+		for b.firstPendingJob() != 0 {
+			b.complete(b.dispatchPendingJob())
 		}
 	}
 	for range 60 {
@@ -28,7 +28,7 @@ func exactlyOnce(b *harness, seed uint64) {
 		case 0:
 			b.stop()
 			time.Sleep(time.Duration(r.IntN(5000)) * time.Millisecond)
-			b.lead()
+			b.startTerm()
 		case 1:
 			b.SetRejectHook(func(items []command.Item) error {
 				switch {
@@ -49,15 +49,15 @@ func exactlyOnce(b *harness, seed uint64) {
 	}
 	b.advance(2 * time.Second)
 	for name, p := range policies {
-		row := b.row(name)
+		row := b.getSchedule(name)
 		var fired int64
 		for at, jobs := range b.createdJobs(name) {
 			fired++
 			if len(jobs) != 1 || at%1000 != 0 {
-				b.t.Errorf("%s: tick %s has %d jobs", name, clock(at), len(jobs))
+				b.t.Errorf("%s: tick %s has %d jobs", name, formatTimeOfDay(at), len(jobs))
 			}
 		}
-		planned := int64(row.Cursor-row.CreatedAt) / 1000
+		planned := int64(row.TickCursor-row.CreatedAt) / 1000
 		if row.Ticks.Fired != fired || fired+row.Ticks.Missed != planned {
 			b.t.Errorf("%s: %d jobs, %+v, of %d planned", name, fired, row.Ticks, planned)
 		}

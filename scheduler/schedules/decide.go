@@ -15,8 +15,8 @@ type tickDecider struct {
 	row  *job.Schedule
 	rule *cron.Rule
 	now  job.Time
-	// cancelling reports whether a job was asked to stop already.
-	cancelling func(job.ID) bool
+	// isCancelling reports whether a job was asked to stop already.
+	isCancelling func(job.ID) bool
 
 	commands []command.Command
 	// cursor is the schedule's cursor after the commands so far, or zero before the first tick.
@@ -36,7 +36,7 @@ func (d *tickDecider) decide() []command.Command {
 	if row.Agent != "" {
 		return nil // its agent decides
 	}
-	for _, t := range due.Ticks(row, d.rule, d.now) {
+	for _, t := range due.DecideTicks(row, d.rule, d.now) {
 		exclusive := t.Action.Fires() && row.Overlap != job.OverlapAllow
 		if exclusive && row.Open > 0 {
 			d.applyOverlapPolicy(t.Planned)
@@ -55,24 +55,24 @@ func (d *tickDecider) applyOverlapPolicy(planned job.Time) {
 	row := d.row
 	switch {
 	case row.Overlap == job.OverlapSkip:
-		d.addTick(&command.Tick{Planned: planned, Action: job.TickSkipped, Reason: d.openReason() + " not ended"})
+		d.addTick(&command.Tick{Planned: planned, Action: job.TickSkipped, Reason: d.describeOpenJobs() + " not ended"})
 	case row.Overlap == job.OverlapQueueOne && row.Queued != 0:
 		d.addTick(&command.Tick{Planned: planned, Action: job.TickSkipped, Reason: "the tick of " + row.Queued.String() + " waits already"})
 	case row.Overlap == job.OverlapCancelRunning:
 		// First the tick, so that it is there when the last job ends.
-		d.addTick(&command.Tick{Planned: planned, Action: job.TickQueued, Reason: "it waits: " + d.openReason() + " not ended, and cancelling was asked for"})
+		d.addTick(&command.Tick{Planned: planned, Action: job.TickQueued, Reason: "it waits: " + d.describeOpenJobs() + " not ended, and cancelling was asked for"})
 		for _, id := range row.OpenJobs {
-			if !d.cancelling(id) {
+			if !d.isCancelling(id) {
 				d.add(&command.Cancel{Job: id, Reason: cancelReason(row)})
 			}
 		}
 	default:
-		d.addTick(&command.Tick{Planned: planned, Action: job.TickQueued, Reason: "it waits: " + d.openReason() + " not ended"})
+		d.addTick(&command.Tick{Planned: planned, Action: job.TickQueued, Reason: "it waits: " + d.describeOpenJobs() + " not ended"})
 	}
 }
 
-// openReason names the open jobs, up to the verb: "job 4 has", "jobs 4, 5 have".
-func (d *tickDecider) openReason() string {
+// describeOpenJobs names the open jobs, up to the verb: "job 4 has", "jobs 4, 5 have".
+func (d *tickDecider) describeOpenJobs() string {
 	row := d.row
 	const most = 3
 	names := make([]string, 0, most)

@@ -16,9 +16,9 @@ import (
 // test. It lives in a bubble of virtual time.
 type harness struct {
 	*fsmtest.Log
-	t    *testing.T
-	s    *Service
-	stop func()
+	t       *testing.T
+	service *Service
+	stop    func()
 }
 
 // runTest runs a test in a bubble, with a service that leads.
@@ -26,23 +26,23 @@ func runTest(t *testing.T, f func(b *harness)) {
 	t.Helper()
 	fsmtest.RunInBubble(t, func(t *testing.T, l *fsmtest.Log) {
 		t.Helper()
-		b := &harness{Log: l, t: t, s: New(Config{Machine: l.Machine, Propose: l.Propose})}
-		b.lead()
+		b := &harness{Log: l, t: t, service: New(Config{Machine: l.Machine, Propose: l.Propose})}
+		b.startTerm()
 		defer func() { b.stop() }()
 		f(b)
 	})
 }
 
-// lead begins a term.
-func (b *harness) lead() {
-	b.stop = b.StartService(b.s.Lead)
+// startTerm begins a term.
+func (b *harness) startTerm() {
+	b.stop = b.StartService(b.service.Lead)
 	synctest.Wait()
 }
 
 // restartTerm ends the term and begins the next, on the same node.
 func (b *harness) restartTerm() {
 	b.stop()
-	b.lead()
+	b.startTerm()
 }
 
 // advance lets time go by.
@@ -51,8 +51,8 @@ func (b *harness) advance(d time.Duration) {
 	synctest.Wait()
 }
 
-// record has commands recorded, as one of the node's other parts would.
-func (b *harness) record(commands ...command.Command) {
+// applyCommands has commands recorded, as one of the node's other parts would.
+func (b *harness) applyCommands(commands ...command.Command) {
 	b.t.Helper()
 	b.MustApply(commands...)
 	synctest.Wait()
@@ -71,8 +71,8 @@ func (b *harness) wantState(id job.ID, want job.State) *job.Job {
 	return j
 }
 
-// waiting returns the first job that is pending, 0 when there is none.
-func (b *harness) waiting() job.ID {
+// firstPendingJob returns the first job that is pending, 0 when there is none.
+func (b *harness) firstPendingJob() job.ID {
 	b.t.Helper()
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
 		b.t.Fatal(err)
@@ -87,26 +87,26 @@ func (b *harness) waiting() job.ID {
 	return rows[0].ID
 }
 
-// take gives the job that waits to the agent.
-func (b *harness) take() *job.Job {
+// dispatchPendingJob gives the job that waits to the agent.
+func (b *harness) dispatchPendingJob() *job.Job {
 	b.t.Helper()
-	id := b.waiting()
+	id := b.firstPendingJob()
 	if id == 0 {
 		b.t.Fatal("no job waits")
 	}
-	b.record(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
+	b.applyCommands(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
 	return b.wantState(id, job.Dispatched)
 }
 
-// end records the end of an attempt.
-func (b *harness) end(j *job.Job, outcome job.Outcome, next job.State) {
+// finishAttempt records the end of an attempt.
+func (b *harness) finishAttempt(j *job.Job, outcome job.Outcome, next job.State) {
 	b.t.Helper()
-	b.record(&command.Finish{Job: j.ID, Fence: j.Fence, Outcome: outcome, NextState: next})
+	b.applyCommands(&command.Finish{Job: j.ID, Fence: j.Fence, Outcome: outcome, NextState: next})
 }
 
 func (b *harness) complete(j *job.Job) {
 	b.t.Helper()
-	b.end(j, job.OutcomeCompleted, job.Completed)
+	b.finishAttempt(j, job.OutcomeCompleted, job.Completed)
 }
 
 func normalizedSpec(spec job.Spec) job.Spec {

@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	// A round ends when it has maxSchedules schedules, maxItems commands or maxRoundBytes, which
+	// A round ends when it has maxSchedulesPerBatch schedules, maxCommandsPerBatch commands or maxBatchBytes, which
 	// include the rows that apply creates from templates. The memory and disk limits are checked
 	// for each round.
-	maxSchedules  = 1000
-	maxItems      = 2000
-	maxRoundBytes = 4 << 20
-	// maxQueuedInput is the largest input, in bytes, of a run that is queued in its schedule's row
+	maxSchedulesPerBatch = 1000
+	maxCommandsPerBatch  = 2000
+	maxBatchBytes        = 4 << 20
+	// maxQueuedInputBytes is the largest input, in bytes, of a run that is queued in its schedule's row
 	// while the memory for such rows is full.
-	maxQueuedInput = 4 << 10
-	// maxCachedParts limits the expressions and exclusions of a rule that stays in memory between
+	maxQueuedInputBytes = 4 << 10
+	// maxCachedRuleParts limits the expressions and exclusions of a rule that stays in memory between
 	// ticks. A parsed rule is much larger than its row, and only the row counts toward the memory budget.
-	maxCachedParts = 4
+	maxCachedRuleParts = 4
 	// maxSleep bounds how long a loop sleeps: the wall clock may be set.
 	maxSleep = time.Second
 	// retryDelay is how long to wait after decisions were not recorded.
@@ -40,7 +40,7 @@ func (t *term) loadSchedules() {
 	for _, row := range t.machine.Schedules() {
 		t.queue.load(row)
 	}
-	t.queue.init()
+	t.queue.heapify()
 }
 
 // tickLoop decides ticks as they come due, one round at a time.
@@ -74,25 +74,25 @@ type tickBatch struct {
 // commandSource describes where a command of a round came from.
 type commandSource struct {
 	entry *scheduleEntry
-	// at is when the tick should have fired, or zero if the command is not a punctual tick.
-	at job.Time
+	// scheduledAt is when the tick should have fired, or zero if the command is not a punctual tick.
+	scheduledAt job.Time
 }
 
 func (r *tickBatch) full() bool {
-	return len(r.items) >= maxItems || r.bytes >= maxRoundBytes
+	return len(r.items) >= maxCommandsPerBatch || r.bytes >= maxBatchBytes
 }
 
 // nextBatch decides due schedules until the round is full. If none is due, it returns an empty
 // round and how long to wait.
 func (t *term) nextBatch(ctx context.Context, now job.Time) (*tickBatch, time.Duration) {
 	r := new(tickBatch)
-	for len(r.entries) < maxSchedules && !r.full() {
+	for len(r.entries) < maxSchedulesPerBatch && !r.full() {
 		x, wait := t.queue.popDue(now)
 		if x == nil {
 			return r, wait
 		}
 		r.entries = append(r.entries, x)
-		t.decide(ctx, x, now, r)
+		t.addScheduleCommands(ctx, x, now, r)
 	}
 	return r, 0
 }
@@ -119,8 +119,8 @@ func (t *term) commit(ctx context.Context, r *tickBatch) {
 	t.queue.requeue(r.entries)
 }
 
-// decide adds the commands of one schedule to r, as far as they fit.
-func (t *term) decide(ctx context.Context, x *scheduleEntry, now job.Time, r *tickBatch) {
+// addScheduleCommands adds the commands of one schedule to r, as far as they fit.
+func (t *term) addScheduleCommands(ctx context.Context, x *scheduleEntry, now job.Time, r *tickBatch) {
 	row, err := t.machine.Schedule(x.key)
 	if err != nil {
 		return // replan sees it, too
@@ -131,13 +131,13 @@ func (t *term) decide(ctx context.Context, x *scheduleEntry, now job.Time, r *ti
 		t.log.ErrorContext(ctx, "schedule can't be read, it doesn't fire", obs.Schedule(string(x.key)), obs.Err(err))
 		return
 	}
-	d := tickDecider{row: row, rule: rule, now: now, cancelling: func(id job.ID) bool { return t.cancelling(ctx, id) }}
-	var admitted *admittedTarget // shared by all ticks of this pass
+	d := tickDecider{row: row, rule: rule, now: now, isCancelling: func(id job.ID) bool { return t.isCancelling(ctx, id) }}
+	var admitted *targetAdmission // shared by all ticks of this pass
 	for _, c := range d.decide() {
 		at := job.Time(0)
 		switch v := c.(type) {
 		case *command.Cancel: // never separated from the tick before it
-			if admitted != nil && admitted.problem != "" {
+			if admitted != nil && admitted.rejectReason != "" {
 				continue // the tick was skipped, so nothing replaces the open jobs
 			}
 			c = t.cancelCommand(ctx, v)
@@ -147,9 +147,9 @@ func (t *term) decide(ctx context.Context, x *scheduleEntry, now job.Time, r *ti
 			}
 			if v.Action.Fires() || v.Action == job.TickQueued {
 				if admitted == nil {
-					admitted = t.admit(ctx, row, now, v.Action == job.TickQueued)
+					admitted = t.admitTarget(ctx, row, now, v.Action == job.TickQueued)
 				}
-				admitted.addTo(v)
+				admitted.applyToTick(v)
 			}
 			if v.Action == job.TickFired {
 				at = due.FireAt(row, v.Planned)
@@ -157,13 +157,13 @@ func (t *term) decide(ctx context.Context, x *scheduleEntry, now job.Time, r *ti
 		}
 		item := command.Item{Namespace: row.Namespace, Command: c}
 		r.items, r.sources = append(r.items, item), append(r.sources, commandSource{x, at})
-		r.bytes += item.Size() + t.machine.Cost().ExpandedBytes(&item)
+		r.bytes += item.Size() + t.machine.CostEstimator().ExpandedBytes(&item)
 	}
 }
 
-// cancelling reports whether an open job or run of a schedule is already being canceled. After an
+// isCancelling reports whether an open job or run of a schedule is already being canceled. After an
 // edit a schedule can have both, so its current definition does not determine which one id is.
-func (t *term) cancelling(ctx context.Context, id job.ID) bool {
+func (t *term) isCancelling(ctx context.Context, id job.ID) bool {
 	if j, err := t.machine.Job(ctx, id); err == nil {
 		return j.CancelRequested
 	}
@@ -179,31 +179,31 @@ func (t *term) cancelCommand(ctx context.Context, c *command.Cancel) command.Com
 	return &command.TellRun{Run: c.Job, Message: job.RunMessage{Kind: job.RunCancel, Text: c.Reason}}
 }
 
-// admittedTarget is the result of admitting the job or run that a schedule starts.
-type admittedTarget struct {
+// targetAdmission is the result of admitting the job or run that a schedule starts.
+type targetAdmission struct {
 	run  *job.RunSpec
 	keys *command.TemplateKeys
-	// problem is why the job or run was not admitted. It is empty if it was.
-	problem string
+	// rejectReason is why the job or run was not admitted. It is empty if it was.
+	rejectReason string
 }
 
-// addTo completes a tick that fires or is queued, or turns it into a skipped one.
-func (x *admittedTarget) addTo(c *command.Tick) {
-	if x.problem != "" {
-		c.Action, c.Reason = job.TickSkipped, x.problem
+// applyToTick completes a tick that fires or is queued, or turns it into a skipped one.
+func (x *targetAdmission) applyToTick(c *command.Tick) {
+	if x.rejectReason != "" {
+		c.Action, c.Reason = job.TickSkipped, x.rejectReason
 		return
 	}
 	c.Run, c.Keys = x.run, x.keys
 }
 
-// admit admits a schedule's job or run. Its type or workflow may have changed since the schedule
+// admitTarget admits a schedule's job or run. Its type or workflow may have changed since the schedule
 // was saved. A queued run is stored in the schedule's row, which always stays in memory.
-func (t *term) admit(ctx context.Context, row *job.Schedule, now job.Time, queued bool) *admittedTarget {
-	x := new(admittedTarget)
+func (t *term) admitTarget(ctx context.Context, row *job.Schedule, now job.Time, queued bool) *targetAdmission {
+	x := new(targetAdmission)
 	if row.Workflow == "" {
 		template := row.Template
-		if rejection := t.admitter.Template(row.Namespace, &template, now); rejection != nil {
-			x.problem = "the job was rejected: " + rejection.Error() + "; update the schedule's template or its job type"
+		if rejection := t.admitter.AdmitTemplate(row.Namespace, &template, now); rejection != nil {
+			x.rejectReason = "the job was rejected: " + rejection.Error() + "; update the schedule's template or its job type"
 		}
 		x.keys = command.ChangedKeys(&row.Template, &template)
 	} else {
@@ -212,13 +212,13 @@ func (t *term) admit(ctx context.Context, row *job.Schedule, now job.Time, queue
 			x.run, err = t.newRunSpec(ctx, row.Namespace, row.Workflow, row.Input)
 		}
 		if err != nil {
-			x.problem = "workflow " + row.Workflow + " can't run: " + err.Error()
-		} else if queued && row.QueuedRun == nil && len(x.run.Input) > maxQueuedInput && t.machine.Cost().ResidentMemoryFull() {
-			x.problem = "there is no memory left to queue the run's input; use a smaller input or raise --memory"
+			x.rejectReason = "workflow " + row.Workflow + " can't run: " + err.Error()
+		} else if queued && row.QueuedRun == nil && len(x.run.Input) > maxQueuedInputBytes && t.machine.CostEstimator().ResidentMemoryFull() {
+			x.rejectReason = "there is no memory left to queue the run's input; use a smaller input or raise --memory"
 		}
 	}
-	if x.problem != "" {
-		t.log.WarnContext(ctx, "tick skipped because its job or run was rejected", obs.Schedule(string(row.Key())), obs.Reason(x.problem))
+	if x.rejectReason != "" {
+		t.log.WarnContext(ctx, "tick skipped because its job or run was rejected", obs.Schedule(string(row.Key())), obs.Reason(x.rejectReason))
 	}
 	return x
 }
@@ -231,8 +231,8 @@ func (t *term) handleResults(ctx context.Context, r *tickBatch, results []comman
 	now := wallNow()
 	for i, item := range r.items {
 		from := r.sources[i]
-		if leader.NoDiskSpace(results[i].Error()) {
-			from.entry.noSpace = true
+		if leader.IsDiskFull(results[i].Error()) {
+			from.entry.diskFull = true
 			continue
 		}
 		c, ok := item.Command.(*command.Tick)
@@ -240,7 +240,7 @@ func (t *term) handleResults(ctx context.Context, r *tickBatch, results []comman
 			continue
 		}
 		if err := results[i].Err; err != nil {
-			t.metrics.refused.Inc()
+			t.metrics.rejectedTicks.Inc()
 			if leader.IsPermanent(err) {
 				t.skipRejected(ctx, item.Namespace, c, err)
 				continue
@@ -254,8 +254,8 @@ func (t *term) handleResults(ctx context.Context, r *tickBatch, results []comman
 		if c.Action == job.TickMissed {
 			t.log.WarnContext(ctx, "ticks missed", obs.Schedule(string(from.entry.key)), obs.Count(c.Count), obs.Reason(c.Reason))
 		}
-		if from.at != 0 {
-			t.metrics.lag.Observe(max(0, now.Sub(from.at).Duration().Seconds()))
+		if from.scheduledAt != 0 {
+			t.metrics.tickLag.Observe(max(0, now.Sub(from.scheduledAt).Duration().Seconds()))
 		}
 	}
 	return overloaded
@@ -263,10 +263,10 @@ func (t *term) handleResults(ctx context.Context, r *tickBatch, results []comman
 
 // skipRejected records a permanently rejected tick as skipped. Otherwise it would stay due and be
 // proposed again in a tight loop.
-func (t *term) skipRejected(ctx context.Context, namespace string, c *command.Tick, why *job.Error) {
+func (t *term) skipRejected(ctx context.Context, namespace string, c *command.Tick, cause *job.Error) {
 	skip := *c
-	skip.Action, skip.Reason, skip.Run = job.TickSkipped, why.Message, nil
-	t.log.WarnContext(ctx, "tick rejected and skipped", obs.Schedule(c.Schedule), obs.Err(why))
+	skip.Action, skip.Reason, skip.Run = job.TickSkipped, cause.Message, nil
+	t.log.WarnContext(ctx, "tick rejected and skipped", obs.Schedule(c.Schedule), obs.Err(cause))
 	if results, err := t.propose(ctx, command.Item{Namespace: namespace, Command: &skip}); err != nil || results[0].Err != nil {
 		ctxutil.Sleep(ctx, retryDelay)
 		return
@@ -282,36 +282,36 @@ func (t *term) reschedule(x *scheduleEntry) {
 		return
 	}
 	if row.Paused || row.Agent != "" {
-		x.due = nextDueTime(row)
+		x.dueAt = nextDueTime(row)
 		return
 	}
 	rule, err := x.cachedRule(row)
 	if err != nil {
-		x.due = maxTime // decide has said so
+		x.dueAt = maxTime // decide has said so
 		return
 	}
-	next := due.Next(rule, max(row.Cursor, row.PausedThrough))
+	next := due.Next(rule, max(row.TickCursor, row.PausedThrough))
 	switch {
-	case row.PausedThrough > row.Cursor && due.Next(rule, row.Cursor) != next:
-		x.due = 0 // what fell into the pause is to be recorded
+	case row.PausedThrough > row.TickCursor && due.Next(rule, row.TickCursor) != next:
+		x.dueAt = 0 // what fell into the pause is to be recorded
 	case next == 0:
-		x.due = maxTime
+		x.dueAt = maxTime
 	default:
-		x.due = due.FireAt(row, next)
+		x.dueAt = due.FireAt(row, next)
 	}
 }
 
 // cachedRule returns the rule of a row.
 func (x *scheduleEntry) cachedRule(row *job.Schedule) (*cron.Rule, error) {
-	if x.rule != nil && x.rev == row.Rev {
+	if x.rule != nil && x.ruleRev == row.Rev {
 		return x.rule, nil
 	}
 	rule, err := due.CompileRule(row)
 	if err != nil {
 		return nil, err
 	}
-	x.rule, x.rev = nil, row.Rev
-	if len(row.Expressions)+len(row.Exclude) <= maxCachedParts {
+	x.rule, x.ruleRev = nil, row.Rev
+	if len(row.Expressions)+len(row.Exclude) <= maxCachedRuleParts {
 		x.rule = rule
 	}
 	return rule, nil

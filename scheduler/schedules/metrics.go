@@ -10,18 +10,18 @@ import (
 // decided ticks, too. The counters count what this node did while it led; on a node that
 // does not lead there are no schedules.
 type metrics struct {
-	ticks   [job.TickPaused + 1]prometheus.Counter
-	refused prometheus.Counter
-	lag     prometheus.Histogram
+	ticks         [job.TickPaused + 1]prometheus.Counter
+	rejectedTicks prometheus.Counter
+	tickLag       prometheus.Histogram
 }
 
 func newMetrics(s *Service, reg prometheus.Registerer) *metrics {
 	f := promauto.With(reg)
 	m := &metrics{
-		refused: f.NewCounter(prometheus.CounterOpts{
+		rejectedTicks: f.NewCounter(prometheus.CounterOpts{
 			Name: "orrery_scheduler_refused_ticks_total", Help: "Decisions about ticks that the state machine refused because the schedule or its jobs had changed; they were decided anew.",
 		}),
-		lag: f.NewHistogram(prometheus.HistogramOpts{
+		tickLag: f.NewHistogram(prometheus.HistogramOpts{
 			Name: "orrery_scheduler_tick_lag_seconds", Help: "From the moment when a tick is to fire, jitter included, to its job being recorded; those caught up are left out.",
 			Buckets: []float64{.001, .002, .005, .01, .02, .03, .05, .075, .1, .2, .5, 1, 2, 5, 10, 30, 60},
 		}),

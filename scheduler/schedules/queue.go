@@ -13,19 +13,19 @@ import (
 // scheduleEntry is when a schedule is to be looked at next. What it plans is in its row.
 type scheduleEntry struct {
 	key job.Key
-	// due is wall time; 0 means at once, maxTime never.
-	due job.Time
+	// dueAt is wall time; 0 means at once, maxTime never.
+	dueAt job.Time
 	// heapIndex is the index in the heap plus one; 0 means that the plan is queued or a loop has it.
 	heapIndex int
 	// changed means that the schedule was changed while the plan was not in the heap.
 	changed bool
 	deleted bool
-	// noSpace means that a command of its latest turn was rejected for lack of disk space.
-	noSpace bool
+	// diskFull means that a command of its latest turn was rejected for lack of disk space.
+	diskFull bool
 
 	// rule is that of revision rev; nil before it was needed, or if it is too large to cache.
-	rule *cron.Rule
-	rev  uint64
+	rule    *cron.Rule
+	ruleRev uint64
 }
 
 // maxTime is later than every time, and never longer than every duration.
@@ -45,10 +45,10 @@ type scheduleQueue struct {
 	// ready holds the due plans in the order of their turns. A plan that is still due after its
 	// turn goes to the end, so a long catch-up does not starve other schedules.
 	ready []*scheduleEntry
-	// blocked holds the plans that wait for disk space. From retryAt on they alternate with the
+	// diskBlocked holds the plans that wait for disk space. From diskRetryAt on they alternate with the
 	// ready ones, until there is another rejection.
-	blocked       []*scheduleEntry
-	retryAt       time.Time
+	diskBlocked   []*scheduleEntry
+	diskRetryAt   time.Time
 	blockedIsNext bool
 }
 
@@ -67,14 +67,14 @@ func (p *scheduleQueue) wake() {
 // load takes in a row that the term begins with. The first moment to look at it is
 // known without its rule, which is expensive to make.
 func (p *scheduleQueue) load(row *job.Schedule) {
-	x := &scheduleEntry{key: row.Key(), due: nextDueTime(row)}
+	x := &scheduleEntry{key: row.Key(), dueAt: nextDueTime(row)}
 	p.byKey[x.key] = x
 	p.heap = append(p.heap, x)
 	x.heapIndex = len(p.heap)
 }
 
-// init puts what was loaded in order.
-func (p *scheduleQueue) init() { heap.Init(&p.heap) }
+// heapify puts what was loaded in order.
+func (p *scheduleQueue) heapify() { heap.Init(&p.heap) }
 
 // nextDueTime is when a schedule is to be looked at, as far as its row tells.
 func nextDueTime(row *job.Schedule) job.Time {
@@ -85,7 +85,7 @@ func nextDueTime(row *job.Schedule) job.Time {
 		return row.PausedUntil
 	case row.Agent != "":
 		return maxTime
-	case row.PausedThrough > row.Cursor && row.Next != 0 && row.Next <= row.PausedThrough:
+	case row.PausedThrough > row.TickCursor && row.Next != 0 && row.Next <= row.PausedThrough:
 		return 0
 	case row.Next == 0:
 		return maxTime
@@ -107,7 +107,7 @@ func (p *scheduleQueue) markChanged(key job.Key) {
 	case x.heapIndex == 0:
 		x.changed = true
 	default:
-		x.due = 0
+		x.dueAt = 0
 		heap.Fix(&p.heap, x.heapIndex-1)
 	}
 	p.wake()
@@ -117,45 +117,45 @@ func (p *scheduleQueue) markChanged(key job.Key) {
 func (p *scheduleQueue) popDue(now job.Time) (x *scheduleEntry, wait time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for len(p.heap) > 0 && p.heap[0].due <= now {
+	for len(p.heap) > 0 && p.heap[0].dueAt <= now {
 		p.ready = append(p.ready, heap.Pop(&p.heap).(*scheduleEntry))
 	}
 	wait = maxDuration
-	if len(p.blocked) > 0 {
-		wait = time.Until(p.retryAt)
+	if len(p.diskBlocked) > 0 {
+		wait = time.Until(p.diskRetryAt)
 	}
 	queue := &p.ready
 	if p.blockedIsNext = !p.blockedIsNext; wait <= 0 && (p.blockedIsNext || len(p.ready) == 0) {
-		queue = &p.blocked
+		queue = &p.diskBlocked
 	}
 	if len(*queue) > 0 {
 		x, (*queue)[0] = (*queue)[0], nil
 		*queue = (*queue)[1:]
 		return x, 0
 	}
-	if len(p.heap) > 0 && p.heap[0].due != maxTime {
-		wait = min(wait, p.heap[0].due.Sub(now).Duration())
+	if len(p.heap) > 0 && p.heap[0].dueAt != maxTime {
+		wait = min(wait, p.heap[0].dueAt.Sub(now).Duration())
 	}
 	return nil, wait
 }
 
 // requeue puts plans back after their turn.
-func (p *scheduleQueue) requeue(back []*scheduleEntry) {
+func (p *scheduleQueue) requeue(entries []*scheduleEntry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, x := range back {
-		noSpace := x.noSpace
-		x.noSpace = false
+	for _, x := range entries {
+		noSpace := x.diskFull
+		x.diskFull = false
 		switch {
 		case x.changed:
-			x.changed, x.deleted, x.due = false, false, 0
+			x.changed, x.deleted, x.dueAt = false, false, 0
 		case x.deleted:
 			delete(p.byKey, x.key)
 			continue
 		case noSpace:
-			p.blocked = append(p.blocked, x)
-			if now := time.Now(); !p.retryAt.After(now) {
-				p.retryAt = now.Add(diskRetryDelay)
+			p.diskBlocked = append(p.diskBlocked, x)
+			if now := time.Now(); !p.diskRetryAt.After(now) {
+				p.diskRetryAt = now.Add(diskRetryDelay)
 			}
 			continue
 		}
@@ -174,7 +174,7 @@ func (p *scheduleQueue) count() int {
 type entryHeap []*scheduleEntry
 
 func (h entryHeap) Len() int           { return len(h) }
-func (h entryHeap) Less(i, j int) bool { return h[i].due < h[j].due }
+func (h entryHeap) Less(i, j int) bool { return h[i].dueAt < h[j].dueAt }
 
 func (h entryHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]

@@ -48,7 +48,7 @@ type Service struct {
 // New returns a Service. It starts nothing.
 func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	s := &Service{machine: cfg.Machine, propose: leader.RetryingExceptDisk(cfg.Propose, log), newRunSpec: cfg.NewRunSpec, log: log}
+	s := &Service{machine: cfg.Machine, propose: leader.WithRetryExceptDiskFull(cfg.Propose, log), newRunSpec: cfg.NewRunSpec, log: log}
 	s.admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
 	s.metrics = newMetrics(s, cfg.Registerer)
 	return s

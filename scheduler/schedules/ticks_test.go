@@ -15,8 +15,8 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-// schedule records one that makes jobs of type "work"; change may be nil.
-func (b *harness) schedule(name, expression string, change func(*job.ScheduleSpec)) *job.Schedule {
+// putSchedule records one that makes jobs of type "work"; change may be nil.
+func (b *harness) putSchedule(name, expression string, change func(*job.ScheduleSpec)) *job.Schedule {
 	b.t.Helper()
 	s := job.ScheduleSpec{Expressions: []string{expression}, Template: job.Template{Spec: normalizedSpec(job.Spec{})}}
 	if change != nil {
@@ -33,12 +33,12 @@ func (b *harness) schedule(name, expression string, change func(*job.ScheduleSpe
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	b.record(&command.SetSchedule{Name: name, Spec: s, Rev: row.Rev, Anchor: now, Cursor: now, Next: due.Next(rule, now)})
-	return b.row(name)
+	b.applyCommands(&command.SetSchedule{Name: name, Spec: s, Rev: row.Rev, Anchor: now, Cursor: now, Next: due.Next(rule, now)})
+	return b.getSchedule(name)
 }
 
-// row returns a schedule as it is now.
-func (b *harness) row(name string) *job.Schedule {
+// getSchedule returns a schedule as it is now.
+func (b *harness) getSchedule(name string) *job.Schedule {
 	b.t.Helper()
 	s, err := b.Machine.Schedule(job.Key(name))
 	if err != nil {
@@ -47,9 +47,9 @@ func (b *harness) row(name string) *job.Schedule {
 	return s
 }
 
-// history returns what the ticks of a schedule did, oldest first, as words such as
+// tickHistory returns what the ticks of a schedule did, oldest first, as words such as
 // "fired 00:00:05" and "missed 00:00:05-00:00:09 5".
-func (b *harness) history(name string) (all []string) {
+func (b *harness) tickHistory(name string) (all []string) {
 	b.t.Helper()
 	if err := b.Machine.Flush(b.t.Context()); err != nil {
 		b.t.Fatal(err)
@@ -59,9 +59,9 @@ func (b *harness) history(name string) (all []string) {
 		b.t.Fatal(err)
 	}
 	for _, x := range slices.Backward(ticks) {
-		text := x.Action.String() + " " + clock(x.Planned)
+		text := x.Action.String() + " " + formatTimeOfDay(x.Planned)
 		if x.Through != 0 {
-			text += "-" + clock(x.Through)
+			text += "-" + formatTimeOfDay(x.Through)
 		}
 		if x.Count > 1 {
 			text += fmt.Sprint(" ", x.Count)
@@ -74,12 +74,12 @@ func (b *harness) history(name string) (all []string) {
 	return all
 }
 
-func clock(t job.Time) string { return t.Time().Format("15:04:05") }
+func formatTimeOfDay(t job.Time) string { return t.Time().Format("15:04:05") }
 
 // expectHistory fails the test unless the history of a schedule is this.
 func (b *harness) expectHistory(name string, want ...string) {
 	b.t.Helper()
-	if got := b.history(name); !slices.Equal(got, want) {
+	if got := b.tickHistory(name); !slices.Equal(got, want) {
 		b.t.Errorf("the history of %s is\n\t%s\nwant\n\t%s", name, strings.Join(got, "\n\t"), strings.Join(want, "\n\t"))
 	}
 }
@@ -88,7 +88,7 @@ func (b *harness) expectHistory(name string, want ...string) {
 func (b *harness) createdJobs(name string) map[job.Time][]*job.Job {
 	b.t.Helper()
 	all := make(map[job.Time][]*job.Job)
-	for id := job.ID(1); id <= b.row(name).LastJob; id++ {
+	for id := job.ID(1); id <= b.getSchedule(name).LastJob; id++ {
 		if j, err := b.Machine.Job(b.t.Context(), id); err == nil && j.Schedule == name {
 			all[j.Tick] = append(all[j.Tick], j)
 		}
@@ -100,15 +100,15 @@ func (b *harness) createdJobs(name string) map[job.Time][]*job.Job {
 func TestTicks(t *testing.T) {
 	t.Run("each makes one job, at its time", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "*/5 * * * * *", nil)
+			b.putSchedule("s", "*/5 * * * * *", nil)
 			b.advance(5*time.Second - time.Millisecond)
 			b.expectHistory("s")
 			b.advance(time.Millisecond)
 			b.expectHistory("s", "fired 00:00:05")
 			b.advance(10 * time.Second)
 			b.expectHistory("s", "fired 00:00:05", "fired 00:00:10", "fired 00:00:15")
-			s := b.row("s")
-			if s.Ticks.Fired != 3 || s.Open != 3 || clock(s.Next) != "00:00:20" || clock(s.LastTick) != "00:00:15" {
+			s := b.getSchedule("s")
+			if s.Ticks.Fired != 3 || s.Open != 3 || formatTimeOfDay(s.Next) != "00:00:20" || formatTimeOfDay(s.LastTick) != "00:00:15" {
 				t.Errorf("row %+v", s)
 			}
 			j := b.wantState(s.LastJob, job.Pending)
@@ -119,31 +119,31 @@ func TestTicks(t *testing.T) {
 	})
 	t.Run("a time that comes once", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "@at 2000-01-01T00:01:00Z", nil)
+			b.putSchedule("s", "@at 2000-01-01T00:01:00Z", nil)
 			b.advance(time.Hour)
 			b.expectHistory("s", "fired 00:01:00")
-			if s := b.row("s"); s.Next != 0 {
+			if s := b.getSchedule("s"); s.Next != 0 {
 				t.Errorf("next is %s", s.Next)
 			}
 		})
 	})
 	t.Run("jitter delays the job and not the planned time", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Jitter = 30 * job.Second })
+			b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Jitter = 30 * job.Second })
 			b.advance(3 * time.Minute)
 			var last job.Time
 			late := false
 			ticks := b.createdJobs("s")
-			for at := b.row("s").IntervalAnchor + 10_000; at <= job.TimeOf(time.Now())-30_000; at += 10_000 {
+			for at := b.getSchedule("s").IntervalAnchor + 10_000; at <= job.TimeOf(time.Now())-30_000; at += 10_000 {
 				if len(ticks[at]) != 1 {
-					t.Fatalf("tick %s has %d jobs", clock(at), len(ticks[at]))
+					t.Fatalf("tick %s has %d jobs", formatTimeOfDay(at), len(ticks[at]))
 				}
-				made := ticks[at][0].CreatedAt
-				if made < at || made > at+60_000 || made < last {
-					t.Errorf("tick %s was made at %s, the one before at %s", clock(at), clock(made), clock(last))
+				createdAt := ticks[at][0].CreatedAt
+				if createdAt < at || createdAt > at+60_000 || createdAt < last {
+					t.Errorf("tick %s was made at %s, the one before at %s", formatTimeOfDay(at), formatTimeOfDay(createdAt), formatTimeOfDay(last))
 				}
-				late = late || made > at+1000
-				last = made
+				late = late || createdAt > at+1000
+				last = createdAt
 			}
 			if !late {
 				t.Error("none was delayed")
@@ -152,11 +152,11 @@ func TestTicks(t *testing.T) {
 	})
 	t.Run("a template's delay and expiry count from the tick", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) {
+			b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) {
 				s.Template.Delay, s.Template.ExpiresIn = 3*job.Second, 7*job.Second
 			})
 			b.advance(10 * time.Second)
-			j := b.wantState(b.row("s").LastJob, job.Scheduled)
+			j := b.wantState(b.getSchedule("s").LastJob, job.Scheduled)
 			if j.RunAt != j.Tick+3000 || j.ExpiresAt != j.Tick+7000 {
 				t.Errorf("runs at %s, expires at %s", j.RunAt, j.ExpiresAt)
 			}
@@ -164,34 +164,34 @@ func TestTicks(t *testing.T) {
 	})
 	t.Run("other times count from the change on", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "0 30 * * * *", nil)
+			b.putSchedule("s", "0 30 * * * *", nil)
 			b.advance(20 * time.Minute)
-			b.schedule("s", "0 */10 * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll })
+			b.putSchedule("s", "0 */10 * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll })
 			b.advance(11 * time.Minute)
 			b.expectHistory("s", "fired 00:30:00")
-			b.schedule("s", "0 0 12 * * *", nil)
+			b.putSchedule("s", "0 0 12 * * *", nil)
 			b.advance(time.Hour)
 			b.expectHistory("s", "fired 00:30:00")
 		})
 	})
 	t.Run("one that was deleted doesn't fire", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "@every 10s", nil)
+			b.putSchedule("s", "@every 10s", nil)
 			b.advance(15 * time.Second)
-			b.record(&command.DeleteSchedule{Name: "s"})
+			b.applyCommands(&command.DeleteSchedule{Name: "s"})
 			b.advance(time.Minute)
-			b.schedule("s", "@every 1h", nil)
+			b.putSchedule("s", "@every 1h", nil)
 			b.advance(time.Minute)
 			b.expectHistory("s")
-			if n := b.s.scheduleCount(); n != 1 {
+			if n := b.service.scheduleCount(); n != 1 {
 				t.Errorf("%d plans", n)
 			}
 		})
 	})
 	t.Run("one whose expressions no node can read leaves the others alone", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.record(&command.SetSchedule{Name: "bad", Cursor: 1, Next: 2, Spec: job.ScheduleSpec{Expressions: []string{"nonsense"}, Template: job.Template{Spec: normalizedSpec(job.Spec{})}}})
-			b.schedule("s", "@every 10s", nil)
+			b.applyCommands(&command.SetSchedule{Name: "bad", Cursor: 1, Next: 2, Spec: job.ScheduleSpec{Expressions: []string{"nonsense"}, Template: job.Template{Spec: normalizedSpec(job.Spec{})}}})
+			b.putSchedule("s", "@every 10s", nil)
 			b.advance(10 * time.Second)
 			b.expectHistory("s", "fired 00:00:10")
 			b.restartTerm()
@@ -241,11 +241,11 @@ func TestCatchUp(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			runTest(t, func(b *harness) {
-				b.schedule("s", "@every 10s", tt.change)
+				b.putSchedule("s", "@every 10s", tt.change)
 				b.advance(11 * time.Second)
 				b.stop()
 				time.Sleep(tt.away)
-				b.lead()
+				b.startTerm()
 				b.advance(10 * time.Second)
 				b.expectHistory("s", tt.want...)
 			})
@@ -254,32 +254,32 @@ func TestCatchUp(t *testing.T) {
 
 	t.Run("none passes over a single one that is more than a minute late", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "0 0 * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpNone })
+			b.putSchedule("s", "0 0 * * * *", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpNone })
 			b.stop()
 			time.Sleep(time.Hour + time.Minute)
-			b.lead()
+			b.startTerm()
 			b.expectHistory("s", "fired 01:00:00")
 			b.stop()
 			time.Sleep(time.Hour + time.Second)
-			b.lead()
+			b.startTerm()
 			b.expectHistory("s", "fired 01:00:00", "missed 02:00:00")
 		})
 	})
 	t.Run("last catches up a single one within its window", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "0 0 1 * * *", nil)
+			b.putSchedule("s", "0 0 1 * * *", nil)
 			b.stop()
 			time.Sleep(20 * time.Hour)
-			b.lead()
+			b.startTerm()
 			b.expectHistory("s", "caught_up 01:00:00")
 			b.stop()
 			time.Sleep(24 * time.Hour)
-			b.lead()
+			b.startTerm()
 			b.expectHistory("s", "caught_up 01:00:00", "caught_up 01:00:00")
-			b.schedule("s", "0 0 1 * * *", func(s *job.ScheduleSpec) { s.CatchUp.Window = job.Hour })
+			b.putSchedule("s", "0 0 1 * * *", func(s *job.ScheduleSpec) { s.CatchUp.Window = job.Hour })
 			b.stop()
 			time.Sleep(24 * time.Hour)
-			b.lead()
+			b.startTerm()
 			b.expectHistory("s", "caught_up 01:00:00", "caught_up 01:00:00", "missed 01:00:00")
 		})
 	})
@@ -288,26 +288,26 @@ func TestCatchUp(t *testing.T) {
 func TestPause(t *testing.T) {
 	t.Run("what falls into it is recorded when it ends, and never fires", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll })
+			b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll })
 			b.advance(15 * time.Second)
-			b.record(&command.PauseSchedule{Name: "s", Paused: true, Reason: "maintenance"})
+			b.applyCommands(&command.PauseSchedule{Name: "s", Paused: true, Reason: "maintenance"})
 			b.advance(time.Minute)
 			b.expectHistory("s", "fired 00:00:10")
 			b.restartTerm()
 			b.advance(time.Minute)
-			b.record(&command.PauseSchedule{Name: "s"})
+			b.applyCommands(&command.PauseSchedule{Name: "s"})
 			b.advance(10 * time.Second)
 			b.expectHistory("s", "fired 00:00:10", "paused 00:00:20-00:02:10 12", "fired 00:02:20")
-			if s := b.row("s"); s.Ticks.Paused != 12 || s.Paused || s.PauseReason != "" {
+			if s := b.getSchedule("s"); s.Ticks.Paused != 12 || s.Paused || s.PauseReason != "" {
 				t.Errorf("row %+v", s)
 			}
 		})
 	})
 	t.Run("it ends by itself, also under another leader", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "@every 10s", nil)
+			b.putSchedule("s", "@every 10s", nil)
 			until := job.TimeOf(time.Now().Add(25 * time.Second))
-			b.record(&command.PauseSchedule{Name: "s", Paused: true, Until: until})
+			b.applyCommands(&command.PauseSchedule{Name: "s", Paused: true, Until: until})
 			b.advance(5 * time.Second)
 			b.restartTerm()
 			b.advance(26 * time.Second)
@@ -316,10 +316,10 @@ func TestPause(t *testing.T) {
 	})
 	t.Run("without a tick in it nothing is recorded", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "@every 10s", nil)
-			b.record(&command.PauseSchedule{Name: "s", Paused: true})
+			b.putSchedule("s", "@every 10s", nil)
+			b.applyCommands(&command.PauseSchedule{Name: "s", Paused: true})
 			b.advance(3 * time.Second)
-			b.record(&command.PauseSchedule{Name: "s"})
+			b.applyCommands(&command.PauseSchedule{Name: "s"})
 			b.restartTerm()
 			b.advance(8 * time.Second)
 			b.expectHistory("s", "fired 00:00:10")
@@ -333,99 +333,99 @@ func TestOverlap(t *testing.T) {
 	}
 	t.Run("allow makes the job all the same", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "@every 10s", policy(job.OverlapAllow))
+			b.putSchedule("s", "@every 10s", policy(job.OverlapAllow))
 			b.advance(30 * time.Second)
-			if s := b.row("s"); s.Open != 3 || len(s.OpenJobs) != 3 {
+			if s := b.getSchedule("s"); s.Open != 3 || len(s.OpenJobs) != 3 {
 				t.Errorf("row %+v", s)
 			}
 		})
 	})
 	t.Run("skip makes none while one is open, also under another leader", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "@every 10s", policy(job.OverlapSkip))
+			b.putSchedule("s", "@every 10s", policy(job.OverlapSkip))
 			b.advance(10 * time.Second)
-			d := b.take()
+			d := b.dispatchPendingJob()
 			b.advance(10 * time.Second)
 			b.restartTerm()
 			b.advance(10 * time.Second)
 			b.complete(d)
 			b.advance(10 * time.Second)
 			b.expectHistory("s", "fired 00:00:10", "skipped 00:00:20", "skipped 00:00:30", "fired 00:00:40")
-			if s := b.row("s"); s.Ticks.Fired != 2 || s.Ticks.Skipped != 2 || s.Open != 1 {
+			if s := b.getSchedule("s"); s.Ticks.Fired != 2 || s.Ticks.Skipped != 2 || s.Open != 1 {
 				t.Errorf("row %+v", s)
 			}
 		})
 	})
 	t.Run("a failed attempt with another to come is open", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "@every 10s", policy(job.OverlapSkip))
+			b.putSchedule("s", "@every 10s", policy(job.OverlapSkip))
 			b.advance(10 * time.Second)
-			b.end(b.take(), job.OutcomeFailed, job.Pending)
+			b.finishAttempt(b.dispatchPendingJob(), job.OutcomeFailed, job.Pending)
 			b.advance(16 * time.Second)
-			b.complete(b.take())
+			b.complete(b.dispatchPendingJob())
 			b.advance(5 * time.Second)
 			b.expectHistory("s", "fired 00:00:10", "skipped 00:00:20", "fired 00:00:30")
 		})
 	})
 	t.Run("queue_one has one wait until the job has ended", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "@every 10s", policy(job.OverlapQueueOne))
+			b.putSchedule("s", "@every 10s", policy(job.OverlapQueueOne))
 			b.advance(10 * time.Second)
-			d := b.take()
+			d := b.dispatchPendingJob()
 			b.advance(25 * time.Second)
 			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "skipped 00:00:30")
 			b.complete(d)
 			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "skipped 00:00:30", "fired 00:00:20")
-			d = b.take()
-			if j := b.wantState(d.ID, job.Dispatched); clock(j.Tick) != "00:00:20" || clock(j.CreatedAt) != "00:00:35" {
-				t.Errorf("job of %s, made at %s", clock(j.Tick), clock(j.CreatedAt))
+			d = b.dispatchPendingJob()
+			if j := b.wantState(d.ID, job.Dispatched); formatTimeOfDay(j.Tick) != "00:00:20" || formatTimeOfDay(j.CreatedAt) != "00:00:35" {
+				t.Errorf("job of %s, made at %s", formatTimeOfDay(j.Tick), formatTimeOfDay(j.CreatedAt))
 			}
 		})
 	})
 	t.Run("cancel_running cancels, and fires when that has ended", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "@every 10s", policy(job.OverlapCancelRunning))
+			b.putSchedule("s", "@every 10s", policy(job.OverlapCancelRunning))
 			b.advance(10 * time.Second)
-			d := b.take()
+			d := b.dispatchPendingJob()
 			b.advance(12 * time.Second)
 			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20")
 			if j := b.wantState(d.ID, job.Dispatched); !j.CancelRequested || !strings.Contains(j.CancelReason, "schedule s") {
 				t.Errorf("job %+v", j)
 			}
-			b.end(d, job.OutcomeCancelled, job.Cancelled)
+			b.finishAttempt(d, job.OutcomeCancelled, job.Cancelled)
 			b.wantState(d.ID, job.Cancelled)
 			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
-			b.take()
+			b.dispatchPendingJob()
 		})
 	})
 	t.Run("cancel_running replaces a job that nobody has begun at once", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "@every 10s", policy(job.OverlapCancelRunning))
+			b.putSchedule("s", "@every 10s", policy(job.OverlapCancelRunning))
 			b.advance(20 * time.Second)
 			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "fired 00:00:20")
-			if s := b.row("s"); s.Open != 1 || s.Queued != 0 {
+			if s := b.getSchedule("s"); s.Open != 1 || s.Queued != 0 {
 				t.Errorf("row %+v", s)
 			}
 		})
 	})
 	t.Run("what is caught up doesn't overlap either", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) {
+			b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) {
 				s.Overlap, s.CatchUp.Policy = job.OverlapQueueOne, job.CatchUpAll
 			})
 			b.stop()
 			time.Sleep(40 * time.Second)
-			b.lead()
+			b.startTerm()
 			b.expectHistory("s", "caught_up 00:00:10", "queued 00:00:20", "skipped 00:00:30", "skipped 00:00:40")
 		})
 	})
 	t.Run("a pause drops what waits", func(t *testing.T) {
 		runTest(t, func(b *harness) {
-			b.schedule("s", "@every 10s", policy(job.OverlapQueueOne))
+			b.putSchedule("s", "@every 10s", policy(job.OverlapQueueOne))
 			b.advance(10 * time.Second)
-			d := b.take()
+			d := b.dispatchPendingJob()
 			b.advance(10 * time.Second)
-			b.record(&command.PauseSchedule{Name: "s", Paused: true})
+			b.applyCommands(&command.PauseSchedule{Name: "s", Paused: true})
 			b.complete(d)
 			b.advance(time.Minute)
 			b.expectHistory("s", "fired 00:00:10", "queued 00:00:20", "paused 00:00:20")
@@ -436,9 +436,9 @@ func TestOverlap(t *testing.T) {
 // TestTicksExactlyOnce changes leaders at random moments, has proposals refused or
 // their outcome unknown, and looks whether every planned time was decided once.
 func TestTicksExactlyOnce(t *testing.T) {
-	for seed := range testenv.Size[uint64](2, 6) {
+	for seed := range testenv.ShortOrLong[uint64](2, 6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			runTest(t, func(b *harness) { exactlyOnce(b, seed) })
+			runTest(t, func(b *harness) { checkTicksFireExactlyOnce(b, seed) })
 		})
 	}
 }
@@ -446,21 +446,21 @@ func TestTicksExactlyOnce(t *testing.T) {
 func TestCancelRunningAfterChangeToWorkflow(t *testing.T) {
 	runTest(t, func(b *harness) {
 		b.stop()
-		b.s.newRunSpec = func(_ context.Context, _, workflow string, _ job.JSON) (*job.RunSpec, error) {
+		b.service.newRunSpec = func(_ context.Context, _, workflow string, _ job.JSON) (*job.RunSpec, error) {
 			return &job.RunSpec{Workflow: workflow, Version: 1}, nil
 		}
-		b.lead()
-		b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
+		b.startTerm()
+		b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
 		b.advance(10 * time.Second)
-		open := b.waiting()
+		open := b.firstPendingJob()
 		row, err := b.Machine.Schedule("s")
 		if err != nil {
 			b.t.Fatal(err)
 		}
 		spec := row.ScheduleSpec
 		spec.Template, spec.Workflow = job.Template{}, "w"
-		b.record(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
-		b.record(&command.SetSchedule{Name: "s", Rev: row.Rev, Spec: spec})
+		b.applyCommands(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
+		b.applyCommands(&command.SetSchedule{Name: "s", Rev: row.Rev, Spec: spec})
 
 		b.advance(10 * time.Second)
 		b.wantState(open, job.Cancelled)
@@ -478,10 +478,10 @@ func TestPermanentlyRejectedTickIsSkipped(t *testing.T) {
 			}
 			return nil
 		})
-		b.schedule("bad", "* * * * *", nil)
-		b.schedule("good", "* * * * *", nil)
+		b.putSchedule("bad", "* * * * *", nil)
+		b.putSchedule("good", "* * * * *", nil)
 		b.advance(time.Minute + time.Second)
-		if bad, good := b.row("bad").Ticks, b.row("good").Ticks; bad.Skipped != 1 || good.Fired != 1 {
+		if bad, good := b.getSchedule("bad").Ticks, b.getSchedule("good").Ticks; bad.Skipped != 1 || good.Fired != 1 {
 			b.t.Errorf("bad: %+v, good: %+v", bad, good)
 		}
 	})
@@ -489,13 +489,13 @@ func TestPermanentlyRejectedTickIsSkipped(t *testing.T) {
 
 func TestRejectedTickIsSkipped(t *testing.T) {
 	runTest(t, func(b *harness) {
-		b.schedule("bad", "@every 10s", func(s *job.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
-		b.schedule("good", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Payload = job.JSON(`{}`) })
+		b.putSchedule("bad", "@every 10s", func(s *job.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
+		b.putSchedule("good", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Payload = job.JSON(`{}`) })
 		b.advance(10 * time.Second)
-		b.record(&command.SetType{Name: "work", Spec: job.TypeSpec{Schema: job.JSON(`{"type":"object"}`)}})
+		b.applyCommands(&command.SetType{Name: "work", Spec: job.TypeSpec{Schema: job.JSON(`{"type":"object"}`)}})
 		b.advance(10 * time.Second)
-		b.wantState(b.row("bad").LastJob, job.Pending) // a skipped tick cancels nothing
-		b.record(&command.Cancel{Job: b.row("bad").LastJob})
+		b.wantState(b.getSchedule("bad").LastJob, job.Pending) // a skipped tick cancels nothing
+		b.applyCommands(&command.Cancel{Job: b.getSchedule("bad").LastJob})
 		b.advance(10 * time.Second)
 
 		b.expectHistory("good", "fired 00:00:10", "fired 00:00:20", "fired 00:00:30")
@@ -508,11 +508,11 @@ func TestRejectedTickIsSkipped(t *testing.T) {
 
 func TestTickUsesLimitAddedToType(t *testing.T) {
 	runTest(t, func(b *harness) {
-		b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Omitted = job.FieldConcurrency })
+		b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.OmittedFields = job.FieldConcurrency })
 		defaults := &job.Defaults{Concurrency: []job.Concurrency{{KeyFrom: `"in:" + queue`, Limit: 1}}}
-		b.record(&command.SetType{Name: "work", Spec: job.TypeSpec{Defaults: defaults}})
+		b.applyCommands(&command.SetType{Name: "work", Spec: job.TypeSpec{Defaults: defaults}})
 		b.advance(10 * time.Second)
-		if got := b.wantState(b.row("s").LastJob, job.Pending).Concurrency; len(got) != 1 || got[0].Key != "in:default" {
+		if got := b.wantState(b.getSchedule("s").LastJob, job.Pending).Concurrency; len(got) != 1 || got[0].Key != "in:default" {
 			b.t.Errorf("limits %+v", got)
 		}
 	})
@@ -520,7 +520,7 @@ func TestTickUsesLimitAddedToType(t *testing.T) {
 
 func TestSkippedTickExplainsAnInvalidSelector(t *testing.T) {
 	runTest(t, func(b *harness) {
-		b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Requires = `queues.filter(q, q == "a").size() > 0` })
+		b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) { s.Template.Requires = `queues.filter(q, q == "a").size() > 0` })
 		b.advance(10 * time.Second)
 		ticks, err := b.Machine.Query().Ticks(b.t.Context(), "s", 0, 1)
 		if err != nil || len(ticks) != 1 || !strings.Contains(ticks[0].Reason, "map and filter") || !strings.Contains(ticks[0].Reason, "update the schedule") {
@@ -531,19 +531,19 @@ func TestSkippedTickExplainsAnInvalidSelector(t *testing.T) {
 
 func TestLargeCatchUpIsSplit(t *testing.T) {
 	runTest(t, func(b *harness) {
-		b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) {
+		b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) {
 			s.CatchUp.Policy = job.CatchUpAll
-			s.Template.Payload = job.JSON(`"` + strings.Repeat("x", job.MaxPayload-2) + `"`)
+			s.Template.Payload = job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`)
 		})
 		b.stop()
 		time.Sleep(125 * time.Second)
 		b.SetRejectHook(func(items []command.Item) error {
-			if len(items)*job.MaxPayload > maxRoundBytes+job.MaxPayload {
+			if len(items)*job.MaxPayloadBytes > maxBatchBytes+job.MaxPayloadBytes {
 				t.Errorf("%d ticks were proposed together", len(items))
 			}
 			return nil
 		})
-		b.lead()
+		b.startTerm()
 		if n := b.Machine.Stats().Jobs[job.Pending]; n != 12 {
 			t.Errorf("%d jobs were created, want 12", n)
 		}
@@ -555,13 +555,13 @@ func TestCancelRunningAfterALargeBackfill(t *testing.T) {
 	for _, workflow := range []string{"", "w"} {
 		runTest(t, func(b *harness) {
 			b.stop()
-			b.s.newRunSpec = func(context.Context, string, string, job.JSON) (*job.RunSpec, error) {
+			b.service.newRunSpec = func(context.Context, string, string, job.JSON) (*job.RunSpec, error) {
 				return &job.RunSpec{Workflow: workflow, Version: 1}, nil
 			}
-			b.lead()
-			b.record(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
+			b.startTerm()
+			b.applyCommands(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
 			backfill := &command.RunSchedule{Schedule: "s"}
-			b.schedule("s", "@every 10s", func(s *job.ScheduleSpec) {
+			b.putSchedule("s", "@every 10s", func(s *job.ScheduleSpec) {
 				if s.Overlap = job.OverlapCancelRunning; workflow != "" {
 					s.Template, s.Workflow, backfill.Run = job.Template{}, workflow, &job.RunSpec{Workflow: workflow, Version: 1}
 				}
@@ -570,8 +570,8 @@ func TestCancelRunningAfterALargeBackfill(t *testing.T) {
 			for i := range open {
 				backfill.Times = append(backfill.Times, job.Time(1000*(i+1)))
 			}
-			b.record(backfill)
-			first := b.row("s").ID + 1
+			b.applyCommands(backfill)
+			first := b.getSchedule("s").ID + 1
 			b.advance(11 * time.Second)
 			for id := first; id < first+open; id++ {
 				if workflow == "" {

@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// callType is that of the handler that answers calls, outputType that of jobs that send output.
-	callType   = "call"
-	outputType = "output"
+	// callJobType is that of the handler that answers calls, outputJobType that of jobs that send output.
+	callJobType   = "call"
+	outputJobType = "output"
 )
 
 // callPayload is the payload of a call.
@@ -72,7 +72,7 @@ func (b *activityLog) write(n activityRecord) {
 
 // registerHandlers has an agent answer calls, send output, and become what its twin desires.
 func (b *activityLog) registerHandlers(a *agent.Agent) {
-	agent.Handle(a, callType, func(ctx context.Context, j *agent.Job[callPayload]) (callPart, error) {
+	agent.Handle(a, callJobType, func(ctx context.Context, j *agent.Job[callPayload]) (callPart, error) {
 		q := j.Args
 		b.write(activityRecord{Kind: "begin", Token: q.Token})
 		defer b.write(activityRecord{Kind: "end", Token: q.Token})
@@ -88,7 +88,7 @@ func (b *activityLog) registerHandlers(a *agent.Agent) {
 		}
 		return callPart{Token: q.Token, Agent: b.agent}, nil
 	})
-	agent.Handle(a, outputType, func(ctx context.Context, j *agent.Job[outputPayload]) (struct{}, error) {
+	agent.Handle(a, outputJobType, func(ctx context.Context, j *agent.Job[outputPayload]) (struct{}, error) {
 		for line := 0; line < j.Args.Lines; {
 			n := min(1+rand.IntN(j.Args.MaxLinesPerChunk), j.Args.Lines-line)
 			if err := j.Send(expectedOutput(j.ID, j.Attempt, int64(line)*outputLineBytes, n*outputLineBytes)); err != nil {
@@ -100,13 +100,13 @@ func (b *activityLog) registerHandlers(a *agent.Agent) {
 		}
 		return struct{}{}, nil
 	})
-	told := 0
+	recordedNumber := 0
 	agent.HandleTwin(a, func(ctx context.Context, desired job.JSON) (job.JSON, error) {
-		told++
-		if err := a.Report(ctx, map[string]int{fmt.Sprint("told-", os.Getpid()): told}); err != nil {
+		recordedNumber++
+		if err := a.Report(ctx, map[string]int{fmt.Sprint("told-", os.Getpid()): recordedNumber}); err != nil {
 			return nil, err
 		}
-		b.write(activityRecord{Kind: "told", Number: told})
+		b.write(activityRecord{Kind: "told", Number: recordedNumber})
 		b.write(activityRecord{Kind: "twin", Desired: desired})
 		return desired, nil
 	})
@@ -121,7 +121,7 @@ func (e *harness) readActivity() (out []activityRecord, err error) {
 		}
 		defer f.Close()
 		lines := bufio.NewScanner(f)
-		lines.Buffer(nil, 2*job.MaxTwin)
+		lines.Buffer(nil, 2*job.MaxTwinStateBytes)
 		for lines.Scan() {
 			var n activityRecord
 			if err := json.Unmarshal(lines.Bytes(), &n); err != nil {

@@ -93,12 +93,12 @@ type executionRecorder struct {
 // logLinesPerRecord is how many lines a handler logs before each stamp.
 const logLinesPerRecord = 3
 
-func (r *executionRecorder) record(j *agent.RawJob, what string) {
+func (r *executionRecorder) record(j *agent.RawJob, phase string) {
 	key := attemptKey{int64(j.ID), uint64(j.Fence)}
 	r.mu.Lock()
 	logged := r.lines[key]
 	r.lines[key] = logged + logLinesPerRecord
-	if what == "end" || what == "quit" {
+	if phase == "end" || phase == "quit" {
 		delete(r.lines, key)
 	}
 	r.mu.Unlock()
@@ -106,7 +106,7 @@ func (r *executionRecorder) record(j *agent.RawJob, what string) {
 		logged++
 		j.Line("info", expectedLogLine(uint64(j.Fence), logged))
 	}
-	line, err := json.Marshal(executionRecord{Job: int64(j.ID), Fence: uint64(j.Fence), Agent: r.name, Phase: what, At: monotonicNow(), PID: os.Getpid(), Lines: logged})
+	line, err := json.Marshal(executionRecord{Job: int64(j.ID), Fence: uint64(j.Fence), Agent: r.name, Phase: phase, At: monotonicNow(), PID: os.Getpid(), Lines: logged})
 	if err != nil {
 		panic(err)
 	}
@@ -137,7 +137,7 @@ func runAgent(ctx context.Context) error {
 	agent.Handle(a, "work", func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) {
 		return rec.runJob(ctx, j, s)
 	})
-	agent.Handle(a, tickType, func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) {
+	agent.Handle(a, tickJobType, func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) {
 		// All jobs of a schedule have the same payload: how long one takes is up to its
 		// id, and what it is for the agent is told beside it.
 		j.Args.Token = tickToken(j.Schedule, job.TimeOf(j.Tick))
@@ -159,14 +159,14 @@ func runAgent(ctx context.Context) error {
 		}
 		return j.Args.Value, nil
 	})
-	agent.Handle(a, callbackType, func(context.Context, *agent.Job[struct{}]) (struct{}, error) { return struct{}{}, nil })
-	agent.Handle(a, idleType, func(context.Context, *agent.Job[struct{}]) (struct{}, error) { return struct{}{}, nil })
-	notes, err := os.OpenFile(s.ActivityLog, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	agent.Handle(a, callbackJobType, func(context.Context, *agent.Job[struct{}]) (struct{}, error) { return struct{}{}, nil })
+	agent.Handle(a, noopJobType, func(context.Context, *agent.Job[struct{}]) (struct{}, error) { return struct{}{}, nil })
+	activityFile, err := os.OpenFile(s.ActivityLog, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	defer notes.Close()
-	(&activityLog{agent: s.ID, f: notes}).registerHandlers(a)
+	defer activityFile.Close()
+	(&activityLog{agent: s.ID, f: activityFile}).registerHandlers(a)
 	return a.Run(ctx)
 }
 
@@ -313,11 +313,11 @@ type agentProcess struct {
 
 	mu     sync.Mutex
 	proc   *process
-	pauses []interval // by the monotonic clock, in which it was stopped
+	pauses []timeRange // by the monotonic clock, in which it was stopped
 }
 
-// interval is a time on the monotonic clock, in nanoseconds.
-type interval struct{ from, to int64 }
+// timeRange is a time on the monotonic clock, in nanoseconds.
+type timeRange struct{ from, to int64 }
 
 func newAgentProcess(c *cluster, i, slots int, resource int, addrs []string) (*agentProcess, error) {
 	id := "a" + strconv.Itoa(i+1)
@@ -333,7 +333,7 @@ func newAgentProcess(c *cluster, i, slots int, resource int, addrs []string) (*a
 			return nil, err
 		}
 		w.netns = s.fds[id]
-		w.config.ResourceAddr = fmt.Sprintf("%s:%d", routerFor(id), resource)
+		w.config.ResourceAddr = fmt.Sprintf("%s:%d", routerAddressFor(id), resource)
 	}
 	return w, nil
 }
@@ -363,7 +363,7 @@ func (w *agentProcess) process() *process {
 func (w *agentProcess) pause() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.pauses = append(w.pauses, interval{from: monotonicNow()})
+	w.pauses = append(w.pauses, timeRange{from: monotonicNow()})
 	w.proc.pause()
 }
 

@@ -17,22 +17,22 @@ func newAgentWorkloads(load *jobWorkload, workers []*agentProcess, f *violationL
 	}
 	h := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 8, DialContext: (&net.Dialer{Timeout: 2 * time.Second}).DialContext}}
 	return agentWorkloads{
-		calls:   &callWorkload{load: load, http: h, agents: agents},
-		outputs: &outputWorkload{load: load, violations: f},
-		twins:   &twinWorkload{load: load, agents: agents, fields: map[[2]string]*counterBounds{}, sums: map[[2]string]*counterBounds{}},
+		calls:   &callWorkload{jobs: load, http: h, agents: agents},
+		outputs: &outputWorkload{jobs: load, violations: f},
+		twins:   &twinWorkload{jobs: load, agents: agents, perWriterCounters: map[[2]string]*counterBounds{}, sharedCounters: map[[2]string]*counterBounds{}},
 	}
 }
 
 // startAgentWorkloads has agents called, followed and told what to be until ctx ends. Streams are read until
 // watching ends.
-func (e *harness) startAgentWorkloads(ctx, watching context.Context, all *sync.WaitGroup) {
-	for who := range uint64(5) {
-		all.Go(func() { e.calls.run(ctx, e.seed, who) })
+func (e *harness) startAgentWorkloads(ctx, streamCtx context.Context, all *sync.WaitGroup) {
+	for workerID := range uint64(5) {
+		all.Go(func() { e.calls.run(ctx, e.seed, workerID) })
 	}
-	for who := range uint64(3) {
-		all.Go(func() { e.twins.run(ctx, e.seed, who) })
+	for workerID := range uint64(3) {
+		all.Go(func() { e.twins.run(ctx, e.seed, workerID) })
 	}
-	all.Go(func() { e.outputs.submit(ctx, watching, e.seed) })
+	all.Go(func() { e.outputs.submit(ctx, streamCtx, e.seed) })
 }
 
 // streamTimeout is how long streams may take to end after their jobs.
@@ -42,7 +42,7 @@ const streamTimeout = 30 * time.Second
 func (e *harness) settleAgentWorkloads(ctx context.Context) {
 	done := make(chan struct{})
 	go func() {
-		e.outputs.following.Wait()
+		e.outputs.streamReaders.Wait()
 		close(done)
 	}()
 	select {
@@ -65,7 +65,7 @@ func (e *harness) checkAgentWorkloads(ctx context.Context) {
 	if e.mode == "failover" {
 		return
 	}
-	notes, err := e.readActivity()
+	activity, err := e.readActivity()
 	if err != nil {
 		e.violations.add(17, "%v", err)
 		return
@@ -74,7 +74,7 @@ func (e *harness) checkAgentWorkloads(ctx context.Context) {
 	for _, w := range e.agents {
 		live[w.process().pid()] = true
 	}
-	answers := checkCalls(e.calls.calls, notes, live, e.violations)
-	e.logf("%d calls with %d answers; %d streams, %d KiB read and %d KiB missing", len(e.calls.calls), answers, e.outputs.streams, e.outputs.read>>10, e.outputs.missing>>10)
-	e.checkTwins(ctx, notes)
+	answers := checkCalls(e.calls.calls, activity, live, e.violations)
+	e.logf("%d calls with %d answers; %d streams, %d KiB read and %d KiB missing", len(e.calls.calls), answers, e.outputs.streams, e.outputs.bytesRead>>10, e.outputs.bytesMissing>>10)
+	e.checkTwins(ctx, activity)
 }

@@ -23,7 +23,7 @@ import (
 
 // callWorkload has agents answer calls, and remembers what came of each.
 type callWorkload struct {
-	load   *jobWorkload
+	jobs   *jobWorkload
 	http   *http.Client
 	agents []string
 
@@ -38,13 +38,13 @@ type callRecord struct {
 	agent     string
 	broadcast bool
 	opts      client.CallOptions
-	parts     int
+	wantParts int
 
-	took    time.Duration
+	elapsed time.Duration
 	answers []api.CallAnswer
-	// data are the parts of the answers, as they came.
-	data []callPart
-	end  *api.CallEnd
+	// receivedParts are the parts of the answers, as they came.
+	receivedParts []callPart
+	end           *api.CallEnd
 	// errorCode is the code of the error that came instead of all that.
 	errorCode string
 }
@@ -53,15 +53,15 @@ type callRecord struct {
 const callTimeout = 12 * time.Second
 
 // run makes one call after the other until ctx ends.
-func (l *callWorkload) run(ctx context.Context, seed, who uint64) {
-	r := rand.New(rand.NewPCG(seed, 9000+who))
-	c := l.load.client(r)
+func (l *callWorkload) run(ctx context.Context, seed, workerID uint64) {
+	r := rand.New(rand.NewPCG(seed, 9000+workerID))
+	c := l.jobs.client(r)
 	for n := 0; ctxutil.Sleep(ctx, time.Duration(40+r.IntN(80))*time.Millisecond); n++ {
 		if n%50 == 49 {
-			c = l.load.client(r)
+			c = l.jobs.client(r)
 		}
-		x := l.randomCall(r, fmt.Sprintf("%d-%d", who, n))
-		q := callPayload{Token: x.token, Parts: x.parts}
+		x := l.randomCall(r, fmt.Sprintf("%d-%d", workerID, n))
+		q := callPayload{Token: x.token, Parts: x.wantParts}
 		limit := callTimeout
 		switch k := r.IntN(20); {
 		case k == 0: // the caller leaves, and the handler would go on for ever
@@ -69,14 +69,14 @@ func (l *callWorkload) run(ctx context.Context, seed, who uint64) {
 		case k < 6, k < 12 && x.agent == "" && !x.broadcast:
 			q.Steps = r.IntN(30)
 		}
-		some, cancel := context.WithTimeout(ctx, limit)
-		began := time.Now()
-		if x.agent != "" && x.parts == 0 && r.IntN(2) == 0 {
-			l.callPlain(some, r, x, q)
+		roundCtx, cancel := context.WithTimeout(ctx, limit)
+		start := time.Now()
+		if x.agent != "" && x.wantParts == 0 && r.IntN(2) == 0 {
+			l.callPlain(roundCtx, r, x, q)
 		} else {
-			l.callStreaming(some, c, x, q)
+			l.callStreaming(roundCtx, c, x, q)
 		}
-		x.took = time.Since(began)
+		x.elapsed = time.Since(start)
 		cancel()
 		l.mu.Lock()
 		l.calls = append(l.calls, x)
@@ -96,7 +96,7 @@ func (l *callWorkload) randomCall(r *rand.Rand, token string) *callRecord {
 	default:
 	}
 	if r.IntN(3) == 0 {
-		x.parts = 1 + r.IntN(20)
+		x.wantParts = 1 + r.IntN(20)
 	}
 	if r.IntN(4) == 0 {
 		x.opts.IdleTimeout = 250 * time.Millisecond
@@ -106,7 +106,7 @@ func (l *callWorkload) randomCall(r *rand.Rand, token string) *callRecord {
 
 // callStreaming makes a call of which everything is heard as it comes.
 func (l *callWorkload) callStreaming(ctx context.Context, c *client.Client, x *callRecord, q callPayload) {
-	for p, err := range c.Call(ctx, callType, q, x.opts) {
+	for p, err := range c.Call(ctx, callJobType, q, x.opts) {
 		if err != nil {
 			x.errorCode = errorCodeOf(err)
 			return
@@ -124,7 +124,7 @@ func (l *callWorkload) callStreaming(ctx context.Context, c *client.Client, x *c
 			if s.Agent != p.Agent {
 				s.Agent = fmt.Sprintf("%s, heard of %s", s.Agent, p.Agent)
 			}
-			x.data = append(x.data, s)
+			x.receivedParts = append(x.receivedParts, s)
 		}
 	}
 }
@@ -135,7 +135,7 @@ func (l *callWorkload) callPlain(ctx context.Context, r *rand.Rand, x *callRecor
 	if err != nil {
 		panic(err)
 	}
-	url := l.load.addrs[r.IntN(len(l.load.addrs))] + "/v1/agents/" + x.agent + "/call/" + callType + "?timeout=" + strconv.FormatInt(x.opts.Timeout.Milliseconds(), 10) + "ms"
+	url := l.jobs.addrs[r.IntN(len(l.jobs.addrs))] + "/v1/agents/" + x.agent + "/call/" + callJobType + "?timeout=" + strconv.FormatInt(x.opts.Timeout.Milliseconds(), 10) + "ms"
 	x.opts.IdleTimeout = 0
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {

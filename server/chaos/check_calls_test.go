@@ -20,100 +20,100 @@ func asClientError(err error) (*client.Error, bool) { return errors.AsType[*clie
 // callExecutions is what the agents say they did of one call.
 type callExecutions struct {
 	started, finished map[string]int // by agent
-	// open are the processes that have not ended it.
-	open map[int]string
+	// unfinishedByPID are the processes that have not ended it.
+	unfinishedByPID map[int]string
 }
 
 // checkCalls compares what callers heard with what the agents did: invariant 17. live are the
 // processes of the agents.
-func checkCalls(all []*callRecord, notes []activityRecord, live map[int]bool, f *violationLog) (answers int) {
-	did := map[string]*callExecutions{}
-	for _, n := range notes {
+func checkCalls(all []*callRecord, activity []activityRecord, live map[int]bool, f *violationLog) (answers int) {
+	executions := map[string]*callExecutions{}
+	for _, n := range activity {
 		if n.Kind != "begin" && n.Kind != "end" {
 			continue
 		}
-		x := did[n.Token]
+		x := executions[n.Token]
 		if x == nil {
-			x = &callExecutions{started: map[string]int{}, finished: map[string]int{}, open: map[int]string{}}
-			did[n.Token] = x
+			x = &callExecutions{started: map[string]int{}, finished: map[string]int{}, unfinishedByPID: map[int]string{}}
+			executions[n.Token] = x
 		}
 		if n.Kind == "begin" {
 			x.started[n.Agent]++
-			x.open[n.PID] = n.Agent
+			x.unfinishedByPID[n.PID] = n.Agent
 		} else {
 			x.finished[n.Agent]++
-			delete(x.open, n.PID)
+			delete(x.unfinishedByPID, n.PID)
 		}
 	}
 	for _, x := range all {
 		answers += len(x.answers)
-		d := did[x.token]
+		d := executions[x.token]
 		if d == nil {
 			d = &callExecutions{}
 		}
-		for _, wrong := range slices.Concat(x.executionProblems(d, live), x.answerProblems(d), x.endProblems()) {
-			f.add(17, "call %s (agent %q, all %t, %+v, took %s): %s", x.token, x.agent, x.broadcast, x.opts, x.took, wrong)
+		for _, problem := range slices.Concat(x.executionProblems(d, live), x.answerProblems(d), x.endProblems()) {
+			f.add(17, "call %s (agent %q, all %t, %+v, took %s): %s", x.token, x.agent, x.broadcast, x.opts, x.elapsed, problem)
 		}
 	}
 	return answers
 }
 
 // executionProblems says what of the handlers' work was not asked for.
-func (x *callRecord) executionProblems(d *callExecutions, live map[int]bool) (wrong []string) {
-	begun := 0
+func (x *callRecord) executionProblems(d *callExecutions, live map[int]bool) (problems []string) {
+	started := 0
 	for agent, n := range d.started {
-		begun += n
+		started += n
 		if n > 1 || x.agent != "" && agent != x.agent {
-			wrong = append(wrong, fmt.Sprintf("agent %s has begun it %d times", agent, n))
+			problems = append(problems, fmt.Sprintf("agent %s has begun it %d times", agent, n))
 		}
 	}
-	if begun > 1 && !x.broadcast {
-		wrong = append(wrong, fmt.Sprintf("%d agents have begun it: %v", begun, d.started))
+	if started > 1 && !x.broadcast {
+		problems = append(problems, fmt.Sprintf("%d agents have begun it: %v", started, d.started))
 	}
-	if begun > 0 && slices.Contains(undeliveredCodes, x.errorCode) {
-		wrong = append(wrong, fmt.Sprintf("it was refused with %s, and %v have begun it", x.errorCode, d.started))
+	if started > 0 && slices.Contains(undeliveredCodes, x.errorCode) {
+		problems = append(problems, fmt.Sprintf("it was refused with %s, and %v have begun it", x.errorCode, d.started))
 	}
-	for run, agent := range d.open {
+	for run, agent := range d.unfinishedByPID {
 		if live[run] {
-			wrong = append(wrong, fmt.Sprintf("agent %s still works on it, and nobody waits", agent))
+			problems = append(problems, fmt.Sprintf("agent %s still works on it, and nobody waits", agent))
 		}
 	}
-	return wrong
+	return problems
 }
 
 // answerProblems says which answers are not those of this call.
-func (x *callRecord) answerProblems(d *callExecutions) (wrong []string) {
+func (x *callRecord) answerProblems(d *callExecutions) (problems []string) {
 	parts := map[string]int{}
-	for _, s := range x.data {
+	for _, s := range x.receivedParts {
 		if parts[s.Agent]++; s.Token != x.token || s.N != parts[s.Agent] {
-			wrong = append(wrong, fmt.Sprintf("part %d of %s is %+v", parts[s.Agent], s.Agent, s))
+			problems = append(problems, fmt.Sprintf("part %d of %s is %+v", parts[s.Agent], s.Agent, s))
 		}
 	}
-	heard := map[string]bool{}
+	received := map[string]bool{}
 	for _, a := range x.answers {
-		if heard[a.Agent] || x.agent != "" && a.Agent != x.agent {
-			wrong = append(wrong, fmt.Sprintf("agent %s has answered, once more or unasked", a.Agent))
+		if received[a.Agent] || x.agent != "" && a.Agent != x.agent {
+			problems = append(problems, fmt.Sprintf("agent %s has answered, once more or unasked", a.Agent))
 		}
-		heard[a.Agent] = true
+		received[a.Agent] = true
 		if a.Outcome != job.Completed.String() {
 			if a.Error != nil && slices.Contains(undeliveredCodes, a.Error.Kind) && d.started[a.Agent] > 0 {
-				wrong = append(wrong, fmt.Sprintf("agent %s is said not to have got it (%s), and has begun it", a.Agent, a.Error.Kind))
+				problems = append(problems, fmt.Sprintf("agent %s is said not to have got it (%s), and has begun it", a.Agent, a.Error.Kind))
 			}
 			continue
 		}
 		var s callPart
 		if err := json.Unmarshal(a.Result, &s); err != nil || s != (callPart{Token: x.token, Agent: a.Agent}) {
-			wrong = append(wrong, fmt.Sprintf("the answer of %s is %s", a.Agent, a.Result))
+			problems = append(problems, fmt.Sprintf("the answer of %s is %s", a.Agent, a.Result))
 		}
-		if d.finished[a.Agent] != 1 || parts[a.Agent] != x.parts {
-			wrong = append(wrong, fmt.Sprintf("agent %s has completed it with %d of %d parts, and ended it %d times", a.Agent, parts[a.Agent], x.parts, d.finished[a.Agent]))
+		if d.finished[a.Agent] != 1 || parts[a.Agent] != x.wantParts {
+			problems = append(problems, fmt.Sprintf("agent %s has completed it with %d of %d parts, and ended it %d times", a.Agent, parts[a.Agent], x.wantParts, d.finished[a.Agent]))
 		}
 	}
-	return wrong
+	return problems
 }
 
 // endProblems says what is not true of how the call is said to have ended.
-func (x *callRecord) endProblems() (wrong []string) {
+func (x *callRecord) endProblems() (problems []string) {
 	if x.end == nil {
 		if x.errorCode == "" {
 			return []string{"it has no end"}
@@ -127,17 +127,17 @@ func (x *callRecord) endProblems() (wrong []string) {
 	case "enough":
 		ok = x.opts.Enough > 0 && len(x.answers) >= x.opts.Enough
 	case "timeout":
-		ok = x.took >= x.opts.Timeout && len(x.end.Silent) > 0
+		ok = x.elapsed >= x.opts.Timeout && len(x.end.Silent) > 0
 	case "stalled":
-		ok = x.opts.IdleTimeout > 0 && x.took >= x.opts.IdleTimeout && len(x.end.Silent) > 0
+		ok = x.opts.IdleTimeout > 0 && x.elapsed >= x.opts.IdleTimeout && len(x.end.Silent) > 0
 	}
 	if !ok || len(x.answers)+len(x.end.Silent) != x.end.Asked {
-		wrong = append(wrong, fmt.Sprintf("it is said to have ended like this: %+v; there were %d answers", *x.end, len(x.answers)))
+		problems = append(problems, fmt.Sprintf("it is said to have ended like this: %+v; there were %d answers", *x.end, len(x.answers)))
 	}
 	for _, a := range x.answers {
 		if slices.Contains(x.end.Silent, a.Agent) {
-			wrong = append(wrong, fmt.Sprintf("agent %s has answered, and is said to be silent", a.Agent))
+			problems = append(problems, fmt.Sprintf("agent %s has answered, and is said to be silent", a.Agent))
 		}
 	}
-	return wrong
+	return problems
 }

@@ -21,12 +21,12 @@ const creditTimeout = 20 * time.Second
 // checkCredit looks at what the leader counts for the agents when nothing is left to do:
 // each has all of its slots, and no node has found that it had counted wrong.
 func (e *harness) checkCredit(ctx context.Context) {
-	short := "no agents could be listed"
-	for end := time.Now().Add(creditTimeout); short != "" && time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 200*time.Millisecond) {
-		short = e.creditShortfall(ctx)
+	shortfall := "no agents could be listed"
+	for end := time.Now().Add(creditTimeout); shortfall != "" && time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 200*time.Millisecond) {
+		shortfall = e.creditShortfall(ctx)
 	}
-	if short != "" {
-		e.violations.add(11, "%s after the last job: %s", creditTimeout, short)
+	if shortfall != "" {
+		e.violations.add(11, "%s after the last job: %s", creditTimeout, shortfall)
 	}
 	// Not the metric: leaders are killed all the time, and it with them.
 	for _, n := range e.nodes {
@@ -48,7 +48,7 @@ const creditRepairedLogLine = `msg="an agent was counted wrong; repaired"`
 // creditShortfall says which of the suite's agents would not be given as many jobs as it
 // has slots.
 func (e *harness) creditShortfall(ctx context.Context) string {
-	c := newClient(client.Config{Addr: e.nodes[0].http})
+	c := newClient(client.Config{Addr: e.nodes[0].httpAddr})
 	agents, err := c.Agents(ctx)
 	if err != nil {
 		return err.Error()

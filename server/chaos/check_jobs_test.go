@@ -32,7 +32,7 @@ func (e *harness) waitForJobs(ctx context.Context) time.Duration {
 	defer cancel()
 	for time.Since(start) < drainTimeout && ctx.Err() == nil {
 		var err error
-		left, err = e.listJobs(limited, e.nodes[0], client.Filter{Types: []string{"work", tickType, "exec", concurrencyLimitedType, rateLimitedType, outputType}, States: activeStates})
+		left, err = e.listJobs(limited, e.nodes[0], client.Filter{Types: []string{"work", tickJobType, "exec", concurrencyLimitedType, rateLimitedType, outputJobType}, States: activeStates})
 		left = slices.DeleteFunc(left, func(j *job.Job) bool {
 			return j.State == job.Scheduled && j.ReadyAt > job.TimeOf(time.Now().Add(quietPeriod)) && isInForwardJump(e.clockJumps, j.ReadyAt)
 		})
@@ -52,7 +52,7 @@ func (e *harness) waitForJobs(ctx context.Context) time.Duration {
 
 // listJobs returns the jobs that a node has, asked directly and linearizably.
 func (e *harness) listJobs(ctx context.Context, n *node, f client.Filter) ([]*job.Job, error) {
-	c := newClient(client.Config{Addr: n.http})
+	c := newClient(client.Config{Addr: n.httpAddr})
 	var out []*job.Job
 	for j, err := range c.List(ctx, client.ListOptions{Filter: f, Linearizable: true, PageSize: 500}) {
 		if err != nil {
@@ -189,22 +189,22 @@ type attemptKey struct {
 // checkFeed replays all events: leases don't overlap, fences rise, one end per life
 // of a job. It returns all dispatches.
 func checkFeed(events []job.Event, f *violationLog) map[attemptKey]dispatchRecord {
-	lives := map[job.ID]*jobLifecycle{}
+	lifecycles := map[job.ID]*jobLifecycle{}
 	dispatches := map[attemptKey]dispatchRecord{}
 	for _, ev := range events {
 		if ev.Job == 0 {
 			continue
 		}
-		l := lives[ev.Job]
+		l := lifecycles[ev.Job]
 		if l == nil {
 			l = &jobLifecycle{}
-			lives[ev.Job] = l
+			lifecycles[ev.Job] = l
 		}
 		if ev.Type == job.JobDispatched {
 			dispatches[attemptKey{int64(ev.Job), uint64(ev.Fence)}] = dispatchRecord{ev.Agent, ev.Time.Time()}
 		}
-		if why := l.apply(ev); why != "" {
-			f.add(invariantOf(ev.Type), "event %s %s of job %d: %s", ev.ID, ev.Type, ev.Job, why)
+		if reason := l.apply(ev); reason != "" {
+			f.add(invariantOf(ev.Type), "event %s %s of job %d: %s", ev.ID, ev.Type, ev.Job, reason)
 		}
 	}
 	return dispatches
@@ -273,25 +273,25 @@ func (l *jobLifecycle) apply(ev job.Event) string {
 
 // checkFeedsMatch compares the feed of a node with the reference: the same ids, the same
 // content, in the same order. A node may have dropped the oldest.
-func checkFeedsMatch(name string, have, want []job.Event, f *violationLog) {
-	if len(have) == 0 && len(want) > 0 {
+func checkFeedsMatch(name string, got, want []job.Event, f *violationLog) {
+	if len(got) == 0 && len(want) > 0 {
 		f.add(6, "the feed of %s is empty", name)
 		return
 	}
-	for len(want) > 0 && len(have) > 0 && want[0].ID.Less(have[0].ID) {
+	for len(want) > 0 && len(got) > 0 && want[0].ID.Less(got[0].ID) {
 		want = want[1:]
 	}
-	for i := range min(len(have), len(want)) {
-		if have[i].ID != want[i].ID {
-			f.add(6, "the feed of %s has event %s where others have %s", name, have[i].ID, want[i].ID)
+	for i := range min(len(got), len(want)) {
+		if got[i].ID != want[i].ID {
+			f.add(6, "the feed of %s has event %s where others have %s", name, got[i].ID, want[i].ID)
 			return
 		}
-		if eventHash(have[i]) != eventHash(want[i]) {
-			f.add(6, "event %s differs: on %s %+v, before %+v", have[i].ID, name, have[i], want[i])
+		if eventHash(got[i]) != eventHash(want[i]) {
+			f.add(6, "event %s differs: on %s %+v, before %+v", got[i].ID, name, got[i], want[i])
 		}
 	}
-	if len(have) < len(want) {
-		f.add(6, "the feed of %s ends at %s, but a listener saw %s", name, have[len(have)-1].ID, want[len(want)-1].ID)
+	if len(got) < len(want) {
+		f.add(6, "the feed of %s ends at %s, but a listener saw %s", name, got[len(got)-1].ID, want[len(want)-1].ID)
 	}
 }
 
@@ -309,13 +309,13 @@ type execution struct {
 // other: nobody works on what another has. pauses are when an agent was stopped: it
 // cannot know that its lease is over until it goes on, so what it does in that
 // moment is the resource's to refuse.
-func checkExecutions(stamps []executionRecord, dispatches map[attemptKey]dispatchRecord, pauses map[string][]interval, f *violationLog) (executions, late int) {
+func checkExecutions(records []executionRecord, dispatches map[attemptKey]dispatchRecord, pauses map[string][]timeRange, f *violationLog) (executions, late int) {
 	type id struct {
 		attemptKey
 		run int
 	}
 	all := map[id]*execution{}
-	for _, s := range stamps {
+	for _, s := range records {
 		k := id{attemptKey{s.Job, s.Fence}, s.PID}
 		x := all[k]
 		if s.Phase == "begin" {
@@ -368,13 +368,13 @@ func checkExecutions(stamps []executionRecord, dispatches map[attemptKey]dispatc
 }
 
 // wasPaused reports whether an agent was stopped at some time in between.
-func wasPaused(pauses []interval, from, to int64) bool {
-	return slices.ContainsFunc(pauses, func(p interval) bool { return p.from < to && (p.to == 0 || p.to > from) })
+func wasPaused(pauses []timeRange, from, to int64) bool {
+	return slices.ContainsFunc(pauses, func(p timeRange) bool { return p.from < to && (p.to == 0 || p.to > from) })
 }
 
 // snapshot is what has been asked for up to now.
 func (l *jobWorkload) snapshot() submissions {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return submissions{acked: maps.Clone(l.acked), unknown: maps.Clone(l.unknown)}
+	return submissions{acked: maps.Clone(l.acked), unknown: maps.Clone(l.unknownOutcomes)}
 }

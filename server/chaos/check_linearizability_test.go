@@ -69,28 +69,28 @@ var registerModel = porcupine.Model{
 func toPorcupineOps(ops []registerOp) []porcupine.Operation {
 	out := make([]porcupine.Operation, 0, len(ops))
 	for _, o := range ops {
-		end := o.Return
+		end := o.ReturnedAt
 		if o.Unknown {
 			end = math.MaxInt64
 		}
-		out = append(out, porcupine.Operation{ClientId: o.Client, Input: o, Call: o.Call, Return: end})
+		out = append(out, porcupine.Operation{ClientId: o.Client, Input: o, Call: o.CalledAt, Return: end})
 	}
 	return out
 }
 
 // checkLinearizable checks all histories. "Unknown" is a violation: nothing was proved.
-func checkLinearizable(all []*register, f *violationLog, folder string) {
+func checkLinearizable(all []*register, f *violationLog, dir string) {
 	for _, x := range all {
 		result, info := porcupine.CheckOperationsVerbose(registerModel, toPorcupineOps(x.ops), 30*time.Second)
 		if result == porcupine.Ok {
 			continue
 		}
-		picture := filepath.Join(folder, fmt.Sprintf("register-%d.html", x.id))
-		if out, err := os.Create(picture); err == nil {
+		htmlFile := filepath.Join(dir, fmt.Sprintf("register-%d.html", x.id))
+		if out, err := os.Create(htmlFile); err == nil {
 			_ = porcupine.Visualize(registerModel, info, out)
 			_ = out.Close()
 		}
 		f.add(5, "the history of register %d with %d operations, %d of them open: the checker says %s (picture in %s)",
-			x.id, len(x.ops), x.unknown, result, filepath.Base(picture))
+			x.id, len(x.ops), x.unknownWrites, result, filepath.Base(htmlFile))
 	}
 }

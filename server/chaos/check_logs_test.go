@@ -22,13 +22,13 @@ const logReaders = 4
 
 // checkLogs reads the kept logs of the jobs that logged for long, and of every eighth
 // other, and compares them with what the agents say they logged: invariant 10.
-func (e *harness) checkLogs(ctx context.Context, jobs []*job.Job, stamps []executionRecord) {
+func (e *harness) checkLogs(ctx context.Context, jobs []*job.Job, records []executionRecord) {
 	logged := map[attemptKey]int{}
-	for _, s := range stamps {
+	for _, s := range records {
 		k := attemptKey{s.Job, s.Fence}
 		logged[k] = max(logged[k], s.Lines)
 	}
-	c := newClient(client.Config{Addr: e.nodes[0].http})
+	c := newClient(client.Config{Addr: e.nodes[0].httpAddr})
 	work := make(chan *job.Job)
 	var wg sync.WaitGroup
 	var mu sync.Mutex

@@ -17,7 +17,7 @@ import (
 
 // waitForRuns waits until all runs have ended: invariant 20.
 func (e *harness) waitForRuns(ctx context.Context) {
-	c := newClient(client.Config{Addr: e.nodes[0].http})
+	c := newClient(client.Config{Addr: e.nodes[0].httpAddr})
 	var open []*api.Run
 	var last error
 	for start := time.Now(); time.Since(start) < drainTimeout && ctx.Err() == nil; ctxutil.Sleep(ctx, 200*time.Millisecond) {
@@ -39,8 +39,8 @@ func (e *harness) waitForRuns(ctx context.Context) {
 		e.violations.add(20, "the runs could not be listed for %s: %v", drainTimeout, last)
 	}
 	for _, r := range open {
-		why, err := c.ExplainRun(ctx, r.ID)
-		e.violations.add(20, "run %d of %s is still %s after %s: %s %v", r.ID, r.Workflow, r.State, drainTimeout, strings.Join(why, "; "), err)
+		reason, err := c.ExplainRun(ctx, r.ID)
+		e.violations.add(20, "run %d of %s is still %s after %s: %s %v", r.ID, r.Workflow, r.State, drainTimeout, strings.Join(reason, "; "), err)
 	}
 }
 
@@ -85,7 +85,7 @@ var openRunStates = slices.DeleteFunc(slices.Clone(job.RunStates[:]), job.RunSta
 
 // checkRuns compares what became of runs with what a model says.
 func (e *harness) checkRuns(ctx context.Context) {
-	c := newClient(client.Config{Addr: e.nodes[0].http})
+	c := newClient(client.Config{Addr: e.nodes[0].httpAddr})
 	has := map[string][]*api.Run{}
 	counts := map[string]job.RunCounts{}
 	for r, err := range c.Runs(ctx, client.RunListOptions{Linearizable: true, PageSize: 500}) {
@@ -114,19 +114,19 @@ func (e *harness) checkRuns(ctx context.Context) {
 	}
 	e.workflows.mu.Lock()
 	defer e.workflows.mu.Unlock()
-	did := jobsByRun(jobs, e.workflows.delayed, e.violations)
+	outcomes := jobsByRun(jobs, e.workflows.delayed, e.violations)
 	ended := map[job.RunState]int{}
 	for _, x := range e.workflows.runs {
-		list := has[x.in.Token]
-		if delete(has, x.in.Token); len(list) != 1 || list[0].ID != x.id {
-			e.violations.add(22, "there are %d runs with the key %s, which was answered with run %d", len(list), x.in.Token, x.id)
+		list := has[x.input.Token]
+		if delete(has, x.input.Token); len(list) != 1 || list[0].ID != x.id {
+			e.violations.add(22, "there are %d runs with the key %s, which was answered with run %d", len(list), x.input.Token, x.id)
 			continue
 		}
-		if e.workflows.delayed[x.in.Token] {
+		if e.workflows.delayed[x.input.Token] {
 			continue // it still waits
 		}
 		ended[list[0].State]++
-		seen := did[x.in.Token]
+		seen := outcomes[x.input.Token]
 		seen.state, seen.output = list[0].State, string(list[0].Output)
 		checkRun(x, list[0].ID, seen, e.violations)
 	}
@@ -140,43 +140,43 @@ func (e *harness) checkRuns(ctx context.Context) {
 // jobsByRun are the jobs that have done steps, by the token of the run and in the order in which they were
 // begun. Some runs go on late.
 func jobsByRun(jobs []*job.Job, late map[string]bool, f *violationLog) map[string]runOutcome {
-	did := map[string]runOutcome{}
+	outcomes := map[string]runOutcome{}
 	for _, j := range slices.SortedFunc(slices.Values(jobs), func(a, b *job.Job) int { return int(a.ID - b.ID) }) {
 		var w stepPayload
 		if err := json.Unmarshal(j.Payload, &w); err != nil || j.RunStep == nil {
 			f.add(21, "job %d has the payload %s, and is of no run", j.ID, j.Payload)
 			continue
 		}
-		x := did[w.Token]
+		x := outcomes[w.Token]
 		switch {
-		case j.State == job.Completed && strings.HasPrefix(w.At, "~"):
-			x.compensated = append(x.compensated, w.At)
+		case j.State == job.Completed && strings.HasPrefix(w.StepLabel, "~"):
+			x.compensated = append(x.compensated, w.StepLabel)
 		case j.State == job.Completed:
-			x.completed = append(x.completed, w.At)
+			x.completed = append(x.completed, w.StepLabel)
 		case j.State == job.Failed:
-			x.failed = append(x.failed, w.At)
+			x.failed = append(x.failed, w.StepLabel)
 		case !j.State.Terminal() && !late[w.Token]:
-			f.add(21, "job %d, which does %s of run %s, is %s after the end of the run", j.ID, w.At, w.Token, j.State)
+			f.add(21, "job %d, which does %s of run %s, is %s after the end of the run", j.ID, w.StepLabel, w.Token, j.State)
 		}
-		did[w.Token] = x
+		outcomes[w.Token] = x
 	}
-	return did
+	return outcomes
 }
 
 // checkRun compares a run with its model: how it ended, with which output, and that each step was done once for
 // each try that the model has, and undone in the reverse order.
 func checkRun(x *workflowRun, id job.ID, seen runOutcome, f *violationLog) {
-	want := x.model(&x.in, &seen)
+	want := x.expectedOutcome(&x.input, &seen)
 	if seen.state != want.state || want.output != "" && seen.output != want.output {
-		f.add(20, "run %d of %s with %+v is %s with the output %s; it should be %s with %s", id, x.name, x.in, seen.state, seen.output, want.state, want.output)
+		f.add(20, "run %d of %s with %+v is %s with the output %s; it should be %s with %s", id, x.name, x.input, seen.state, seen.output, want.state, want.output)
 	}
 	for _, list := range [][]string{seen.completed, seen.failed, want.completed, want.failed} {
 		slices.Sort(list)
 	}
 	if !slices.Equal(seen.completed, want.completed) || !slices.Equal(seen.failed, want.failed) {
-		f.add(21, "run %d of %s with %+v has done %v, and %v failed; it should be %v and %v", id, x.name, x.in, seen.completed, seen.failed, want.completed, want.failed)
+		f.add(21, "run %d of %s with %+v has done %v, and %v failed; it should be %v and %v", id, x.name, x.input, seen.completed, seen.failed, want.completed, want.failed)
 	}
 	if !slices.Equal(seen.compensated, want.compensated) {
-		f.add(21, "run %d of %s with %+v has undone %v; it should be %v", id, x.name, x.in, seen.compensated, want.compensated)
+		f.add(21, "run %d of %s with %+v has undone %v; it should be %v", id, x.name, x.input, seen.compensated, want.compensated)
 	}
 }

@@ -20,11 +20,11 @@ func tickToken(schedule string, planned job.Time) string { return schedule + " "
 
 // checkTickJobs compares the jobs of schedules that a node has with those of which
 // the feed says that ticks made them.
-func checkTickJobs(node string, jobs []*job.Job, made map[job.ID]*scheduledJob, f *violationLog) {
+func checkTickJobs(node string, jobs []*job.Job, scheduledJobs map[job.ID]*scheduledJob, f *violationLog) {
 	has := map[job.ID]bool{}
 	for _, j := range jobs {
 		has[j.ID] = true
-		m := made[j.ID]
+		m := scheduledJobs[j.ID]
 		switch {
 		case m == nil:
 			f.add(8, "%s has job %d of schedule %s (%s), of which the feed says nothing", node, j.ID, j.Schedule, j.Tick)
@@ -37,7 +37,7 @@ func checkTickJobs(node string, jobs []*job.Job, made map[job.ID]*scheduledJob, 
 			}
 		}
 	}
-	for id, m := range made {
+	for id, m := range scheduledJobs {
 		if !has[id] && !m.deleted {
 			f.add(8, "%s does not have job %d of schedule %s (%s)", node, id, m.schedule, m.planned)
 		}

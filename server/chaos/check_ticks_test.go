@@ -62,29 +62,29 @@ func parseTickEvent(ev job.Event) (t tickEvent, err error) {
 
 // tickReplay follows one life of a schedule through the feed.
 type tickReplay struct {
-	schedule      *scheduleInstance
-	report        func(format string, args ...any)
-	slack         func(at job.Time) job.Time
-	earliestClock func(at job.Time) job.Time // the earliest that a clock showed then
+	schedule        *scheduleInstance
+	reportViolation func(format string, args ...any)
+	clockSlack      func(at job.Time) job.Time
+	earliestClock   func(at job.Time) job.Time // the earliest that a clock showed then
 
-	next job.Time // the first planned time without a decision
+	nextUndecided job.Time // the first planned time without a decision
 	// changedAt is when the schedule got other times while a tick was due: up to the
 	// first tick behind that nothing more need be said. Zero when nothing is open.
 	changedAt   job.Time
-	queued      job.Time // waits; zero for none
+	queuedTick  job.Time // waits; zero for none
 	paused      bool
 	pausedUntil job.Time // the end of the newest pause
-	// pausingIndex is the log entry that took away the tick that waited, because it pauses
+	// pauseLogIndex is the log entry that took away the tick that waited, because it pauses
 	// the schedule; zero when nothing is open.
-	pausingIndex uint64
-	counts       job.TickCounts
-	fromFeed     []tickEvent // what the history must say, oldest first
+	pauseLogIndex   uint64
+	counts          job.TickCounts
+	expectedHistory []tickEvent // what the history must say, oldest first
 
 	fired map[job.Time]job.ID
-	// openJobs are its jobs that have not ended, also those made by hand; lastEnd is when
+	// openJobs are its jobs that have not ended, also those made by hand; lastJobEndedAt is when
 	// one ended last.
-	openJobs map[job.ID]bool
-	lastEnd  job.Time
+	openJobs       map[job.ID]bool
+	lastJobEndedAt job.Time
 }
 
 // applyDecision takes a decision about planned times that nobody had decided.
@@ -92,42 +92,42 @@ func (s *tickReplay) applyDecision(t tickEvent) {
 	counted := s.changedAt
 	s.changedAt = 0
 	switch {
-	case t.from < s.next:
-		s.report("%s: what is planned up to %s was decided before", t.description, s.next-tickInterval)
+	case t.from < s.nextUndecided:
+		s.reportViolation("%s: what is planned up to %s was decided before", t.description, s.nextUndecided-tickInterval)
 		return
-	case counted != 0 && t.from <= floorToTick(counted+s.slack(counted))+tickInterval:
-	case t.from > s.next:
-		s.report("%s: nothing was said of what was planned from %s on", t.description, s.next)
+	case counted != 0 && t.from <= floorToTick(counted+s.clockSlack(counted))+tickInterval:
+	case t.from > s.nextUndecided:
+		s.reportViolation("%s: nothing was said of what was planned from %s on", t.description, s.nextUndecided)
 	}
 	if n := int64((t.to-t.from)/tickInterval) + 1; n != t.count && (!t.atLeast || n < t.count) {
-		s.report("%s: it counts %d planned times, and there are %d", t.description, t.count, n)
+		s.reportViolation("%s: it counts %d planned times, and there are %d", t.description, t.count, n)
 	}
-	s.next = t.to + tickInterval
+	s.nextUndecided = t.to + tickInterval
 }
 
 // applyFired takes a job that a tick made.
 func (s *tickReplay) applyFired(t tickEvent) {
 	if before, ok := s.fired[t.from]; ok {
-		s.report("%s made job %d, and job %d was made for the same tick", t.description, t.job, before)
+		s.reportViolation("%s made job %d, and job %d was made for the same tick", t.description, t.job, before)
 	}
 	s.fired[t.from] = t.job
 	s.counts.Fired++
-	if t.from == s.queued && s.queued != 0 {
-		s.queued = 0
+	if t.from == s.queuedTick && s.queuedTick != 0 {
+		s.queuedTick = 0
 	} else {
 		s.applyDecision(t)
 	}
 	if s.paused {
-		s.report("%s made job %d while the schedule is paused", t.description, t.job)
+		s.reportViolation("%s made job %d while the schedule is paused", t.description, t.job)
 	}
 	if t.from <= s.earliestClock(s.pausedUntil) {
-		s.report("%s made job %d for a time of the pause that ended at %s", t.description, t.job, s.pausedUntil)
+		s.reportViolation("%s made job %d for a time of the pause that ended at %s", t.description, t.job, s.pausedUntil)
 	}
-	if t.from > t.at+s.slack(t.at) {
-		s.report("%s made job %d at %s, before its time", t.description, t.job, t.at)
+	if t.from > t.at+s.clockSlack(t.at) {
+		s.reportViolation("%s made job %d at %s, before its time", t.description, t.job, t.at)
 	}
 	if s.schedule.overlap != job.OverlapAllow && len(s.openJobs) > 0 {
-		s.report("%s made job %d while %v were open, and overlap is %s", t.description, t.job, keysOf(s.openJobs), s.schedule.overlap)
+		s.reportViolation("%s made job %d while %v were open, and overlap is %s", t.description, t.job, keysOf(s.openJobs), s.schedule.overlap)
 	}
 	s.openJobs[t.job] = true
 }
@@ -141,17 +141,17 @@ func keysOf(m map[job.ID]bool) (out []job.ID) {
 
 // applyNotFired takes planned times of which nothing comes.
 func (s *tickReplay) applyNotFired(t tickEvent) {
-	if t.from == s.queued && s.queued != 0 {
-		s.queued = 0
+	if t.from == s.queuedTick && s.queuedTick != 0 {
+		s.queuedTick = 0
 		if t.action == job.TickPaused {
 			s.counts.Paused++
-			s.pausingIndex = t.logIndex
+			s.pauseLogIndex = t.logIndex
 			return
 		}
 	} else {
 		s.applyDecision(t)
 	}
-	late := t.at + s.slack(t.at)
+	late := t.at + s.clockSlack(t.at)
 	switch c := s.schedule.catchUp; t.action {
 	case job.TickMissed:
 		s.counts.Missed += t.count
@@ -160,28 +160,28 @@ func (s *tickReplay) applyNotFired(t tickEvent) {
 			newer = c.Max
 		}
 		if t.to+job.Time(newer)*tickInterval > late {
-			s.report("%s: recorded at %s, and catch_up is %s", t.description, t.at, c.Policy)
+			s.reportViolation("%s: recorded at %s, and catch_up is %s", t.description, t.at, c.Policy)
 		}
 	case job.TickSkipped:
 		s.counts.Skipped += t.count
 		switch {
 		case s.schedule.overlap == job.OverlapAllow:
-			s.report("%s, and overlap is allow", t.description)
-		case len(s.openJobs) == 0 && s.lastEnd+maxDecisionDelay+s.slack(t.at) < t.from:
-			s.report("%s, and no job was open, the last one ended at %s", t.description, s.lastEnd)
+			s.reportViolation("%s, and overlap is allow", t.description)
+		case len(s.openJobs) == 0 && s.lastJobEndedAt+maxDecisionDelay+s.clockSlack(t.at) < t.from:
+			s.reportViolation("%s, and no job was open, the last one ended at %s", t.description, s.lastJobEndedAt)
 		}
 	case job.TickPaused:
 		s.counts.Paused += t.count
 		if !s.paused && t.to > s.pausedUntil {
-			s.report("%s, and the newest pause ended at %s", t.description, s.pausedUntil)
+			s.reportViolation("%s, and the newest pause ended at %s", t.description, s.pausedUntil)
 		}
 	case job.TickChanged:
 		if s.schedule.action != actionReplace {
-			s.report("%s, and nobody changed the schedule", t.description)
+			s.reportViolation("%s, and nobody changed the schedule", t.description)
 		}
 		s.changedAt = t.at
 	default:
-		s.report("%s is no decision to make no job", t.description)
+		s.reportViolation("%s is no decision to make no job", t.description)
 	}
 }
 
@@ -190,10 +190,10 @@ func floorToTick(t job.Time) job.Time { return t - t%tickInterval }
 
 // applyEvent takes an event of this life.
 func (s *tickReplay) applyEvent(ev job.Event) {
-	if s.pausingIndex != 0 && (ev.Type != job.SchedulePaused || ev.ID.Index != s.pausingIndex) {
-		s.report("entry %d took the tick that waited away for a pause, and none began", s.pausingIndex)
+	if s.pauseLogIndex != 0 && (ev.Type != job.SchedulePaused || ev.ID.Index != s.pauseLogIndex) {
+		s.reportViolation("entry %d took the tick that waited away for a pause, and none began", s.pauseLogIndex)
 	}
-	s.pausingIndex = 0
+	s.pauseLogIndex = 0
 	switch ev.Type {
 	case job.SchedulePaused:
 		s.paused = true
@@ -205,10 +205,10 @@ func (s *tickReplay) applyEvent(ev job.Event) {
 	}
 	t, err := parseTickEvent(ev)
 	if err != nil {
-		s.report("%v", err)
+		s.reportViolation("%v", err)
 		return
 	}
-	s.fromFeed = append(s.fromFeed, t)
+	s.expectedHistory = append(s.expectedHistory, t)
 	switch {
 	case ev.Type == job.ScheduleFired && t.from == 0: // by hand
 		s.openJobs[t.job] = true
@@ -216,10 +216,10 @@ func (s *tickReplay) applyEvent(ev job.Event) {
 		s.applyFired(t)
 	case ev.Type == job.ScheduleQueued:
 		s.applyDecision(t)
-		if s.queued != 0 {
-			s.report("%s, and the tick of %s waited already", t.description, s.queued)
+		if s.queuedTick != 0 {
+			s.reportViolation("%s, and the tick of %s waited already", t.description, s.queuedTick)
 		}
-		s.queued = t.from
+		s.queuedTick = t.from
 	default:
 		s.applyNotFired(t)
 	}
@@ -233,10 +233,10 @@ type tickSummary struct {
 }
 
 // checkTicks replays what the feed says of schedules: invariant 8.
-func checkTicks(events []job.Event, lives []*scheduleInstance, jumps []clockJump, f *violationLog) tickSummary {
-	coming := map[string][]*scheduleInstance{}
-	for _, x := range lives {
-		coming[x.name] = append(coming[x.name], x)
+func checkTicks(events []job.Event, instances []*scheduleInstance, jumps []clockJump, f *violationLog) tickSummary {
+	instancesByName := map[string][]*scheduleInstance{}
+	for _, x := range instances {
+		instancesByName[x.name] = append(instancesByName[x.name], x)
 	}
 	seen := tickSummary{jobs: map[job.ID]*scheduledJob{}}
 	var all []*tickReplay
@@ -244,12 +244,12 @@ func checkTicks(events []job.Event, lives []*scheduleInstance, jumps []clockJump
 	for _, ev := range events {
 		switch {
 		case ev.Type == job.ScheduleSet && ev.Detail == "created":
-			if now[ev.Subject.Name] != nil || len(coming[ev.Subject.Name]) == 0 {
+			if now[ev.Subject.Name] != nil || len(instancesByName[ev.Subject.Name]) == 0 {
 				f.add(8, "event %s: schedule %s was made, and nobody has made one", ev.ID, ev.Subject.Name)
 				continue
 			}
-			x := coming[ev.Subject.Name][0]
-			coming[ev.Subject.Name] = coming[ev.Subject.Name][1:]
+			x := instancesByName[ev.Subject.Name][0]
+			instancesByName[ev.Subject.Name] = instancesByName[ev.Subject.Name][1:]
 			now[x.name] = newTickReplay(x, jumps, f)
 			all = append(all, now[x.name])
 		case ev.Subject.Kind == job.KindSchedule:
@@ -276,12 +276,12 @@ func checkTicks(events []job.Event, lives []*scheduleInstance, jumps []clockJump
 		case ev.EndsJob() && owner[ev.Job] != nil:
 			s := owner[ev.Job]
 			delete(s.openJobs, ev.Job)
-			s.lastEnd = ev.Time
+			s.lastJobEndedAt = ev.Time
 		case ev.Type == job.JobDeleted && seen.jobs[ev.Job] != nil:
 			seen.jobs[ev.Job].deleted = true
 		}
 	}
-	for name, left := range coming {
+	for name, left := range instancesByName {
 		if len(left) > 0 {
 			f.add(8, "%d schedules named %s were made, of which the feed says nothing", len(left), name)
 		}
@@ -298,9 +298,9 @@ func checkTicks(events []job.Event, lives []*scheduleInstance, jumps []clockJump
 
 func newTickReplay(x *scheduleInstance, jumps []clockJump, f *violationLog) *tickReplay {
 	return &tickReplay{
-		schedule: x, next: x.anchor + tickInterval, slack: clockSlackFunc(jumps), earliestClock: earliestClockFunc(jumps),
+		schedule: x, nextUndecided: x.anchor + tickInterval, clockSlack: clockSlackFunc(jumps), earliestClock: earliestClockFunc(jumps),
 		fired: map[job.Time]job.ID{}, openJobs: map[job.ID]bool{},
-		report: func(format string, args ...any) {
+		reportViolation: func(format string, args ...any) {
 			f.add(8, "schedule %s (%d): %s", x.name, x.id, fmt.Sprintf(format, args...))
 		},
 	}
@@ -309,28 +309,28 @@ func newTickReplay(x *scheduleInstance, jumps []clockJump, f *violationLog) *tic
 // checkFinalState compares what the feed said with the row and the history at the end of the run.
 func (s *tickReplay) checkFinalState() {
 	x := s.schedule
-	if x.final == nil {
+	if x.finalState == nil {
 		return
 	}
-	if x.final.ID != x.id {
-		s.report("its id is %d at the end", x.final.ID)
+	if x.finalState.ID != x.id {
+		s.reportViolation("its id is %d at the end", x.finalState.ID)
 	}
-	if x.final.Ticks != s.counts {
-		s.report("it counts %+v, and the feed has %+v", x.final.Ticks, s.counts)
+	if x.finalState.Ticks != s.counts {
+		s.reportViolation("it counts %+v, and the feed has %+v", x.finalState.Ticks, s.counts)
 	}
-	if x.final.Queued != s.queued {
-		s.report("%q waits, and by the feed %q", x.final.Queued, s.queued)
+	if x.finalState.Queued != s.queuedTick {
+		s.reportViolation("%q waits, and by the feed %q", x.finalState.Queued, s.queuedTick)
 	}
-	if last := s.next - tickInterval; x.finalAt.Sub(last) > maxUndecidedAge {
-		s.report("at %s nothing was said of what was planned after %s", x.finalAt, last)
+	if last := s.nextUndecided - tickInterval; x.finalStateReadAt.Sub(last) > maxUndecidedAge {
+		s.reportViolation("at %s nothing was said of what was planned after %s", x.finalStateReadAt, last)
 	}
-	n := min(len(x.ticks), len(s.fromFeed))
-	if len(x.ticks) != min(len(s.fromFeed), job.MaxTicksKept) {
-		s.report("its history has %d entries, and the feed %d", len(x.ticks), len(s.fromFeed))
+	n := min(len(x.ticks), len(s.expectedHistory))
+	if len(x.ticks) != min(len(s.expectedHistory), job.MaxTicksKept) {
+		s.reportViolation("its history has %d entries, and the feed %d", len(x.ticks), len(s.expectedHistory))
 	}
 	for i := range n {
-		if h, t := x.ticks[i], s.fromFeed[len(s.fromFeed)-1-i]; !sameTick(&h.Tick, t) {
-			s.report("its history says %+v, and the feed: %s", h.Tick, t.description)
+		if h, t := x.ticks[i], s.expectedHistory[len(s.expectedHistory)-1-i]; !sameTick(&h.Tick, t) {
+			s.reportViolation("its history says %+v, and the feed: %s", h.Tick, t.description)
 			return
 		}
 	}

@@ -16,8 +16,8 @@ func TestCheckCalls(t *testing.T) {
 	answer := func(agent, token string) api.CallAnswer {
 		return api.CallAnswer{Agent: agent, Outcome: "completed", Result: fmt.Appendf(nil, `{"token":%q,"agent":%q}`, token, agent)}
 	}
-	did := func(agent string, what ...string) (out []activityRecord) {
-		for _, w := range what {
+	activity := func(agent string, kinds ...string) (out []activityRecord) {
+		for _, w := range kinds {
 			out = append(out, activityRecord{Agent: agent, PID: int(agent[1]), Kind: w, Token: "t"})
 		}
 		return out
@@ -30,22 +30,22 @@ func TestCheckCalls(t *testing.T) {
 		notes []activityRecord
 		want  string
 	}{
-		{"one answer", callRecord{answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, did("a1", "begin", "end"), ""},
-		{"that of another call", callRecord{answers: []api.CallAnswer{answer("a1", "x")}, end: answered}, did("a1", "begin", "end"), "17"},
-		{"of another agent", callRecord{agent: "a2", answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, did("a1", "begin", "end"), "17 17"},
+		{"one answer", callRecord{answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "end"), ""},
+		{"that of another call", callRecord{answers: []api.CallAnswer{answer("a1", "x")}, end: answered}, activity("a1", "begin", "end"), "17"},
+		{"of another agent", callRecord{agent: "a2", answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "end"), "17 17"},
 		{"one that nobody gave", callRecord{answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, nil, "17"},
-		{"begun by two", callRecord{answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, append(did("a2", "begin", "end"), did("a1", "begin", "end")...), "17"},
-		{"all were asked", callRecord{broadcast: true, answers: []api.CallAnswer{answer("a1", "t"), answer("a2", "t")}, end: &api.CallEnd{Reason: "answered", Asked: 2}}, append(did("a2", "begin", "end"), did("a1", "begin", "end")...), ""},
-		{"one of all has begun it twice", callRecord{broadcast: true, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, did("a1", "begin", "begin", "end"), "17"},
-		{"refused, and begun", callRecord{errorCode: "agent_busy"}, did("a1", "begin", "end"), "17"},
-		{"no answer, and begun", callRecord{errorCode: client.CodeNoResponse}, did("a1", "begin", "end"), ""},
-		{"nobody waits", callRecord{errorCode: client.CodeNoResponse}, did("a1", "begin"), "17"},
-		{"no end", callRecord{answers: []api.CallAnswer{answer("a1", "t")}}, did("a1", "begin", "end"), "17"},
+		{"begun by two", callRecord{answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, append(activity("a2", "begin", "end"), activity("a1", "begin", "end")...), "17"},
+		{"all were asked", callRecord{broadcast: true, answers: []api.CallAnswer{answer("a1", "t"), answer("a2", "t")}, end: &api.CallEnd{Reason: "answered", Asked: 2}}, append(activity("a2", "begin", "end"), activity("a1", "begin", "end")...), ""},
+		{"one of all has begun it twice", callRecord{broadcast: true, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "begin", "end"), "17"},
+		{"refused, and begun", callRecord{errorCode: "agent_busy"}, activity("a1", "begin", "end"), "17"},
+		{"no answer, and begun", callRecord{errorCode: client.CodeNoResponse}, activity("a1", "begin", "end"), ""},
+		{"nobody waits", callRecord{errorCode: client.CodeNoResponse}, activity("a1", "begin"), "17"},
+		{"no end", callRecord{answers: []api.CallAnswer{answer("a1", "t")}}, activity("a1", "begin", "end"), "17"},
 		{"answered, and somebody silent", callRecord{answers: none, end: &api.CallEnd{Reason: "answered", Asked: 1, Silent: []string{"a1"}}}, nil, "17"},
-		{"out of time", callRecord{took: 2 * time.Second, end: &api.CallEnd{Reason: "timeout", Asked: 1, Silent: []string{"a1"}}}, nil, ""},
-		{"out of time too early", callRecord{took: time.Millisecond, end: &api.CallEnd{Reason: "timeout", Asked: 1, Silent: []string{"a1"}}}, nil, "17"},
-		{"a part is missing", callRecord{parts: 2, data: []callPart{{"t", "a1", 2}}, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, did("a1", "begin", "end"), "17 17"},
-		{"all parts", callRecord{parts: 2, data: []callPart{{"t", "a1", 1}, {"t", "a1", 2}}, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, did("a1", "begin", "end"), ""},
+		{"out of time", callRecord{elapsed: 2 * time.Second, end: &api.CallEnd{Reason: "timeout", Asked: 1, Silent: []string{"a1"}}}, nil, ""},
+		{"out of time too early", callRecord{elapsed: time.Millisecond, end: &api.CallEnd{Reason: "timeout", Asked: 1, Silent: []string{"a1"}}}, nil, "17"},
+		{"a part is missing", callRecord{wantParts: 2, receivedParts: []callPart{{"t", "a1", 2}}, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "end"), "17 17"},
+		{"all parts", callRecord{wantParts: 2, receivedParts: []callPart{{"t", "a1", 1}, {"t", "a1", 2}}, answers: []api.CallAnswer{answer("a1", "t")}, end: answered}, activity("a1", "begin", "end"), ""},
 	}
 	for _, tt := range tests {
 		tt.call.token, tt.call.opts.Timeout = "t", time.Second
@@ -78,14 +78,14 @@ func TestStreamChecker(t *testing.T) {
 		{"the attempt before", []api.JobPart{part(2, 0, 40), part(1, 0, 40)}, false},
 		{"the end is not there", []api.JobPart{part(1, 0, 40), end(1, 40)}, false},
 	} {
-		x, wrong := streamChecker{id: 7, lines: 2}, ""
+		x, problem := streamChecker{id: 7, linesPerAttempt: 2}, ""
 		for i := range tt.parts {
-			if wrong == "" {
-				wrong = x.checkPart(&tt.parts[i])
+			if problem == "" {
+				problem = x.checkPart(&tt.parts[i])
 			}
 		}
-		if (wrong == "") != tt.good {
-			t.Errorf("%s: %q", tt.name, wrong)
+		if (problem == "") != tt.good {
+			t.Errorf("%s: %q", tt.name, problem)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func TestCheckTwin(t *testing.T) {
 	twin := func(desired, reported string) *api.Twin {
 		return &api.Twin{Twin: job.Twin{Desired: job.TwinState{State: job.JSON(desired)}, Reported: job.TwinState{State: job.JSON(reported)}}}
 	}
-	l := &twinWorkload{fields: map[[2]string]*counterBounds{{"a1", "w"}: {acked: 3, unknown: 1}}, sums: map[[2]string]*counterBounds{{"a1", "sum"}: {acked: 5}}}
+	l := &twinWorkload{perWriterCounters: map[[2]string]*counterBounds{{"a1", "w"}: {acked: 3, unknown: 1}}, sharedCounters: map[[2]string]*counterBounds{{"a1", "sum"}: {acked: 5}}}
 	taken := []activityRecord{{Agent: "a1", Kind: "told", PID: 9, Number: 2}, {Agent: "a1", Kind: "twin", Desired: job.JSON(`{"w":3,"sum":5}`)}}
 	for _, tt := range []struct {
 		name string

@@ -12,8 +12,8 @@ import (
 )
 
 func TestCheckCommandOverlap(t *testing.T) {
-	at := func(fence uint64, run int, what string, at int64) executionRecord {
-		return executionRecord{Job: 1, Fence: fence, PID: run, Phase: what, At: at}
+	at := func(fence uint64, run int, phase string, at int64) executionRecord {
+		return executionRecord{Job: 1, Fence: fence, PID: run, Phase: phase, At: at}
 	}
 	for _, tt := range []struct {
 		name   string
@@ -48,15 +48,15 @@ func TestCommandWritesRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	var what []string
+	var phases []string
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		var s executionRecord
 		if err := json.Unmarshal(lines.Bytes(), &s); err != nil || s.Job != 7 || s.Fence != 9 {
 			t.Errorf("%s: %v", lines.Text(), err)
 		}
-		what = append(what, s.Phase)
+		phases = append(phases, s.Phase)
 	}
-	if len(what) != 3 || what[0] != "begin" || what[1] != "alive" || what[2] != "end" {
-		t.Errorf("got %v", what)
+	if len(phases) != 3 || phases[0] != "begin" || phases[1] != "alive" || phases[2] != "end" {
+		t.Errorf("got %v", phases)
 	}
 }

@@ -9,30 +9,30 @@ import (
 )
 
 func TestCheckConcurrencyLimit(t *testing.T) {
-	at := func(j int64, what string, at int64) executionRecord {
-		return executionRecord{Job: j, Fence: 1, Agent: "a", Phase: what, At: at, PID: 1}
+	at := func(j int64, phase string, at int64) executionRecord {
+		return executionRecord{Job: j, Fence: 1, Agent: "a", Phase: phase, At: at, PID: 1}
 	}
 	tests := []struct {
 		name   string
 		stamps []executionRecord
-		pauses []interval
+		pauses []timeRange
 		want   string
 	}{
 		{"one after the other", []executionRecord{at(1, "begin", 1), at(1, "end", 5), at(2, "begin", 5), at(2, "end", 9)}, nil, ""},
 		{"at once", []executionRecord{at(1, "begin", 1), at(1, "step", 5), at(2, "begin", 4), at(2, "end", 9)}, nil, "14"},
 		{"the first only notices its end late", []executionRecord{at(1, "begin", 1), at(1, "quit", 5), at(2, "begin", 4), at(2, "end", 9)}, nil, ""},
-		{"the first was stopped before", []executionRecord{at(1, "begin", 1), at(1, "step", 5), at(2, "begin", 4), at(2, "end", 9)}, []interval{{2, 3}}, ""},
-		{"the first was stopped after", []executionRecord{at(1, "begin", 1), at(1, "step", 8), at(2, "begin", 4), at(2, "end", 9)}, []interval{{6, 7}}, "14"},
+		{"the first was stopped before", []executionRecord{at(1, "begin", 1), at(1, "step", 5), at(2, "begin", 4), at(2, "end", 9)}, []timeRange{{2, 3}}, ""},
+		{"the first was stopped after", []executionRecord{at(1, "begin", 1), at(1, "step", 8), at(2, "begin", 4), at(2, "end", 9)}, []timeRange{{6, 7}}, "14"},
 	}
 	for _, tt := range tests {
-		if got := violatedInvariants(func(f *violationLog) { checkConcurrencyLimit(tt.stamps, map[string][]interval{"a": tt.pauses}, 1, f) }); got != tt.want {
+		if got := violatedInvariants(func(f *violationLog) { checkConcurrencyLimit(tt.stamps, map[string][]timeRange{"a": tt.pauses}, 1, f) }); got != tt.want {
 			t.Errorf("%s: saw %q, want %q", tt.name, got, tt.want)
 		}
 	}
 }
 
 func TestCheckRateLimit(t *testing.T) {
-	pace := job.Rate{N: 1, Per: job.Second, Burst: 2}
+	rate := job.Rate{N: 1, Per: job.Second, Burst: 2}
 	for _, tt := range []struct {
 		name   string
 		starts []job.Time
@@ -42,7 +42,7 @@ func TestCheckRateLimit(t *testing.T) {
 		{"two bursts", []job.Time{0, 0, 1000, 1000, 1001}, "15"},
 		{"too fast for long", []job.Time{0, 600, 1200, 1800, 2400, 3000, 3600, 4200, 4800, 5400, 6000}, "15"},
 	} {
-		if got := violatedInvariants(func(f *violationLog) { checkRateLimit(tt.starts, pace, f) }); got != tt.want {
+		if got := violatedInvariants(func(f *violationLog) { checkRateLimit(tt.starts, rate, f) }); got != tt.want {
 			t.Errorf("%s: saw %q, want %q", tt.name, got, tt.want)
 		}
 	}

@@ -13,8 +13,8 @@ func TestCheckLog(t *testing.T) {
 	line := func(seq, cut int64) api.LogLine {
 		return api.LogLine{LogLine: job.LogLine{Seq: seq, DroppedLines: cut, Text: expectedLogLine(7, int(seq))}}
 	}
-	wrong := line(2, 0)
-	wrong.Text = expectedLogLine(6, 2)
+	badLine := line(2, 0)
+	badLine.Text = expectedLogLine(6, 2)
 	tests := []struct {
 		name    string
 		outcome job.Outcome
@@ -27,7 +27,7 @@ func TestCheckLog(t *testing.T) {
 		{"one in the middle is said to be missing", job.OutcomeFailed, []api.LogLine{line(1, 0), line(3, 1)}, "10"},
 		{"the last one is not there", job.OutcomeCompleted, []api.LogLine{line(1, 0), line(2, 0)}, "10"},
 		{"one comes twice", job.OutcomeCompleted, []api.LogLine{line(1, 0), line(1, 0), line(2, 0)}, "10"},
-		{"one is of another attempt", job.OutcomeCompleted, []api.LogLine{line(1, 0), wrong, line(3, 0)}, "10"},
+		{"one is of another attempt", job.OutcomeCompleted, []api.LogLine{line(1, 0), badLine, line(3, 0)}, "10"},
 		{"none at all", job.OutcomeCompleted, nil, "10"},
 	}
 	for _, tt := range tests {

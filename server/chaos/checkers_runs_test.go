@@ -37,7 +37,7 @@ func TestCheckRun(t *testing.T) {
 		x.completed = slices.Clone(failed.completed)
 		tt.change(&x)
 		if got := violatedInvariants(func(found *violationLog) {
-			checkRun(&workflowRun{workflowCase: f, in: runInput{Bad: []int{3}}}, 1, x, found)
+			checkRun(&workflowRun{workflowCase: f, input: runInput{FailingSteps: []int{3}}}, 1, x, found)
 		}); got != tt.want {
 			t.Errorf("%s: saw %q, want %q", tt.name, got, tt.want)
 		}

@@ -113,20 +113,20 @@ func TestCheckFeedsMatch(t *testing.T) {
 }
 
 func TestCheckExecutions(t *testing.T) {
-	at := func(agent string, run int, fence uint64, what string, at int64) executionRecord {
-		return executionRecord{Job: 1, Fence: fence, Agent: agent, Phase: what, At: at, PID: run}
+	at := func(agent string, run int, fence uint64, phase string, at int64) executionRecord {
+		return executionRecord{Job: 1, Fence: fence, Agent: agent, Phase: phase, At: at, PID: run}
 	}
 	given := map[attemptKey]dispatchRecord{{1, 5}: {agent: "a"}, {1, 9}: {agent: "b"}}
 	tests := []struct {
 		name   string
 		stamps []executionRecord
-		pauses map[string][]interval
+		pauses map[string][]timeRange
 		want   string
 	}{
 		{"one after the other", []executionRecord{at("a", 1, 5, "begin", 10), at("a", 1, 5, "step", 20), at("b", 2, 9, "begin", 30), at("b", 2, 9, "end", 40)}, nil, ""},
 		{"the first notices its end late, without working", []executionRecord{at("a", 1, 5, "begin", 10), at("b", 2, 9, "begin", 30), at("a", 1, 5, "quit", 35), at("b", 2, 9, "end", 40)}, nil, ""},
 		{"both at once", []executionRecord{at("a", 1, 5, "begin", 10), at("b", 2, 9, "begin", 30), at("a", 1, 5, "step", 35)}, nil, "3"},
-		{"both at once, but the first was stopped", []executionRecord{at("a", 1, 5, "begin", 10), at("b", 2, 9, "begin", 30), at("a", 1, 5, "step", 35)}, map[string][]interval{"a": {{12, 34}}}, ""},
+		{"both at once, but the first was stopped", []executionRecord{at("a", 1, 5, "begin", 10), at("b", 2, 9, "begin", 30), at("a", 1, 5, "step", 35)}, map[string][]timeRange{"a": {{12, 34}}}, ""},
 		{"begun twice", []executionRecord{at("a", 1, 5, "begin", 10), at("a", 1, 5, "end", 11), at("a", 1, 5, "begin", 20)}, nil, "3"},
 		{"begun by two processes", []executionRecord{at("a", 1, 5, "begin", 10), at("a", 2, 5, "begin", 20)}, nil, "3"},
 		{"not dispatched", []executionRecord{at("a", 1, 6, "begin", 10)}, nil, "3"},
@@ -165,12 +165,12 @@ func TestCheckResults(t *testing.T) {
 
 func TestCheckLinearizable(t *testing.T) {
 	read := func(c int, call, end int64, rev uint64, state string) registerOp {
-		return registerOp{Client: c, Kind: opRead, Call: call, Return: end, OK: true, Rev: rev, State: state}
+		return registerOp{Client: c, Kind: opRead, CalledAt: call, ReturnedAt: end, OK: true, Rev: rev, State: state}
 	}
 	write := func(c, kind int, call, end int64, ok bool) registerOp {
-		return registerOp{Client: c, Kind: kind, Call: call, Return: end, OK: ok}
+		return registerOp{Client: c, Kind: kind, CalledAt: call, ReturnedAt: end, OK: ok}
 	}
-	open := registerOp{Client: 5, Kind: opCancel, Call: 10, Unknown: true}
+	open := registerOp{Client: 5, Kind: opCancel, CalledAt: 10, Unknown: true}
 	tests := []struct {
 		name string
 		ops  []registerOp
@@ -201,7 +201,7 @@ func TestCheckLinearizable(t *testing.T) {
 func TestFaultPlanIsDeterministic(t *testing.T) {
 	names := func(seed uint64) (out []string) {
 		for _, p := range planFaults(options{seed: seed, duration: time.Minute}, allFaults()) {
-			out = append(out, p.fault.name+p.hold.String())
+			out = append(out, p.fault.name+p.duration.String())
 		}
 		return out
 	}
@@ -230,7 +230,7 @@ func TestProxyCutsOneDirection(t *testing.T) {
 	if err := writeFencedResource(addr, "1", 5); err != nil {
 		t.Fatal(err)
 	}
-	n.resetOnData(link{"resource", clientsParty})
+	n.resetOnData(link{"resource", clientsHostName})
 	if err := writeFencedResource(addr, "1", 6); err == nil {
 		t.Error("an answer came although answers are lost")
 	}
@@ -241,7 +241,7 @@ func TestProxyCutsOneDirection(t *testing.T) {
 		t.Errorf("the resource has fence %d; what was asked for must happen although its answer is lost", highest)
 	}
 	n.heal()
-	n.block(link{clientsParty, "resource"})
+	n.block(link{clientsHostName, "resource"})
 	done := make(chan error, 1)
 	go func() { done <- writeFencedResource(addr, "1", 7) }()
 	select {
@@ -256,7 +256,7 @@ func TestProxyCutsOneDirection(t *testing.T) {
 }
 
 func TestCheckUniqueJobs(t *testing.T) {
-	made := func(id job.ID, payload string, from, to job.Time, state job.State) *job.Job {
+	newJob := func(id job.ID, payload string, from, to job.Time, state job.State) *job.Job {
 		return &job.Job{ID: id, Spec: &job.Spec{Payload: job.JSON(payload)}, CreatedAt: from, FinishedAt: to, State: state}
 	}
 	for _, tt := range []struct {
@@ -264,10 +264,10 @@ func TestCheckUniqueJobs(t *testing.T) {
 		jobs  []*job.Job
 		found int
 	}{
-		{"one after the other", []*job.Job{made(2, "1", 5, 0, job.Pending), made(1, "1", 1, 5, job.Cancelled)}, 0},
-		{"another payload", []*job.Job{made(1, "1", 1, 0, job.Pending), made(2, "2", 2, 0, job.Pending)}, 0},
-		{"beside one that ended later", []*job.Job{made(1, "1", 1, 6, job.Cancelled), made(2, "1", 5, 7, job.Cancelled)}, 1},
-		{"beside one that has not ended", []*job.Job{made(1, "1", 1, 0, job.Pending), made(2, "1", 5, 7, job.Cancelled)}, 1},
+		{"one after the other", []*job.Job{newJob(2, "1", 5, 0, job.Pending), newJob(1, "1", 1, 5, job.Cancelled)}, 0},
+		{"another payload", []*job.Job{newJob(1, "1", 1, 0, job.Pending), newJob(2, "2", 2, 0, job.Pending)}, 0},
+		{"beside one that ended later", []*job.Job{newJob(1, "1", 1, 6, job.Cancelled), newJob(2, "1", 5, 7, job.Cancelled)}, 1},
+		{"beside one that has not ended", []*job.Job{newJob(1, "1", 1, 0, job.Pending), newJob(2, "1", 5, 7, job.Cancelled)}, 1},
 	} {
 		f := &violationLog{}
 		if checkUniqueJobs("n1", tt.jobs, f); f.countByInvariant[13] != tt.found {

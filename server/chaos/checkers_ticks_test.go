@@ -65,10 +65,10 @@ func eventsFromScript(t *testing.T, name, script string) (events []job.Event) {
 			add(job.ScheduleFired, 1, plannedAt(number(rest)).String())
 		default:
 			span, count, _ := strings.Cut(rest, " ")
-			from, to, several := strings.Cut(span, "-")
+			from, to, isRange := strings.Cut(span, "-")
 			text := word + " " + plannedAt(number(from)).String()
 			now = max(now, plannedAt(number(from))+10)
-			if several {
+			if isRange {
 				text += " to " + plannedAt(number(to)).String()
 				now = max(now, plannedAt(number(to))+10)
 			}
@@ -153,8 +153,8 @@ func TestCheckTicks(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			events := eventsFromScript(t, "s", tt.script)
-			lives := []*scheduleInstance{{scheduleCase: tt.of, id: 7, anchor: scheduleEpoch}}
-			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, lives, nil, f) }); got != tt.want {
+			instances := []*scheduleInstance{{scheduleCase: tt.of, id: 7, anchor: scheduleEpoch}}
+			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, instances, nil, f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -163,7 +163,7 @@ func TestCheckTicks(t *testing.T) {
 
 func TestCheckTicksOfRecreatedSchedule(t *testing.T) {
 	of := scheduleCase{name: "s", action: actionRecreate}
-	lives := []*scheduleInstance{{scheduleCase: of, id: 7, anchor: scheduleEpoch}, {scheduleCase: of, id: 9, anchor: plannedAt(3)}}
+	instances := []*scheduleInstance{{scheduleCase: of, id: 7, anchor: scheduleEpoch}, {scheduleCase: of, id: 9, anchor: plannedAt(3)}}
 	tests := []struct {
 		name, script string
 		want         string
@@ -174,7 +174,7 @@ func TestCheckTicksOfRecreatedSchedule(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(f *violationLog) { checkTicks(eventsFromScript(t, "s", tt.script), lives, nil, f) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) { checkTicks(eventsFromScript(t, "s", tt.script), instances, nil, f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -183,9 +183,9 @@ func TestCheckTicksOfRecreatedSchedule(t *testing.T) {
 
 // A node whose clock is set back between a decision and its record writes too early a
 // time; that is no violation near such a moment, and one elsewhere.
-func TestCheckTicksNearAJump(t *testing.T) {
+func TestCheckTicksNearClockJump(t *testing.T) {
 	events := eventsFromScript(t, "s", "fired 1, early 2")
-	lives := []*scheduleInstance{{scheduleCase: scheduleCase{name: "s"}, id: 7, anchor: scheduleEpoch}}
+	instances := []*scheduleInstance{{scheduleCase: scheduleCase{name: "s"}, id: 7, anchor: scheduleEpoch}}
 	for _, tt := range []struct {
 		name string
 		at   job.Time
@@ -195,7 +195,9 @@ func TestCheckTicksNearAJump(t *testing.T) {
 		{"long after", plannedAt(60), "8"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, lives, []clockJump{{at: tt.at, forward: 5 * job.Second}}, f) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) {
+				checkTicks(events, instances, []clockJump{{at: tt.at, forward: 5 * job.Second}}, f)
+			}); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -204,9 +206,9 @@ func TestCheckTicksNearAJump(t *testing.T) {
 
 // While the log's time stands still a schedule is resumed at what the clock shows: the
 // log's time says no more when that was.
-func TestCheckTicksResumedAfterAJump(t *testing.T) {
+func TestCheckTicksResumedAfterClockJump(t *testing.T) {
 	events := eventsFromScript(t, "s", "fired 1, pause, paused 2, at 20, resume, fired 3")
-	lives := []*scheduleInstance{{scheduleCase: scheduleCase{name: "s"}, id: 7, anchor: scheduleEpoch}}
+	instances := []*scheduleInstance{{scheduleCase: scheduleCase{name: "s"}, id: 7, anchor: scheduleEpoch}}
 	for _, tt := range []struct {
 		name  string
 		jumps []clockJump
@@ -218,7 +220,7 @@ func TestCheckTicksResumedAfterAJump(t *testing.T) {
 		{"back", []clockJump{{at: plannedAt(20), forward: 5 * job.Second, backward: 20 * job.Second}}, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, lives, tt.jumps, f) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) { checkTicks(events, instances, tt.jumps, f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})
@@ -243,10 +245,10 @@ func TestCheckTicksFinalState(t *testing.T) {
 		want   string
 	}{
 		{"as the feed says", func(*scheduleInstance) {}, ""},
-		{"a wrong counter", func(x *scheduleInstance) { x.final.Ticks.Skipped = 1 }, "8"},
-		{"another one waits", func(x *scheduleInstance) { x.final.Queued = plannedAt(5) }, "8"},
-		{"another schedule", func(x *scheduleInstance) { x.final.ID = 8 }, "8"},
-		{"nothing was decided for long", func(x *scheduleInstance) { x.finalAt = plannedAt(11) }, "8"},
+		{"a wrong counter", func(x *scheduleInstance) { x.finalState.Ticks.Skipped = 1 }, "8"},
+		{"another one waits", func(x *scheduleInstance) { x.finalState.Queued = plannedAt(5) }, "8"},
+		{"another schedule", func(x *scheduleInstance) { x.finalState.ID = 8 }, "8"},
+		{"nothing was decided for long", func(x *scheduleInstance) { x.finalStateReadAt = plannedAt(11) }, "8"},
 		{"an entry is missing", func(x *scheduleInstance) { x.ticks = x.ticks[1:] }, "8 8"},
 		{"an entry has another action", func(x *scheduleInstance) { x.ticks[0].Action = job.TickMissed }, "8"},
 		{"an entry has another job", func(x *scheduleInstance) { x.ticks[len(x.ticks)-1].Job++ }, "8"},
@@ -255,7 +257,7 @@ func TestCheckTicksFinalState(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			events := eventsFromScript(t, "s", script)
 			row := &api.Schedule{Schedule: job.Schedule{ID: 7, Queued: plannedAt(4), Ticks: job.TickCounts{Fired: 2, Skipped: 2}}}
-			x := &scheduleInstance{scheduleCase: scheduleCase{name: "s", overlap: job.OverlapQueueOne}, id: 7, anchor: scheduleEpoch, final: row, finalAt: plannedAt(7)}
+			x := &scheduleInstance{scheduleCase: scheduleCase{name: "s", overlap: job.OverlapQueueOne}, id: 7, anchor: scheduleEpoch, finalState: row, finalStateReadAt: plannedAt(7)}
 			for _, ev := range events {
 				if ev.Subject.Kind != job.KindSchedule || ev.Type == job.ScheduleSet {
 					continue
@@ -275,7 +277,7 @@ func TestCheckTicksFinalState(t *testing.T) {
 }
 
 func TestCheckTickJobs(t *testing.T) {
-	made := map[job.ID]*scheduledJob{1: {schedule: "s", planned: plannedAt(1)}, 2: {schedule: "s"}, 3: {schedule: "s", planned: plannedAt(2), deleted: true}}
+	scheduledJobs := map[job.ID]*scheduledJob{1: {schedule: "s", planned: plannedAt(1)}, 2: {schedule: "s"}, 3: {schedule: "s", planned: plannedAt(2), deleted: true}}
 	of := func(id job.ID, planned job.Time) *job.Job {
 		return &job.Job{ID: id, Schedule: "s", Tick: planned}
 	}
@@ -297,7 +299,7 @@ func TestCheckTickJobs(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(f *violationLog) { checkTickJobs("n1", tt.jobs, made, f) }); got != tt.want {
+			if got := violatedInvariants(func(f *violationLog) { checkTickJobs("n1", tt.jobs, scheduledJobs, f) }); got != tt.want {
 				t.Errorf("saw %q, want %q", got, tt.want)
 			}
 		})

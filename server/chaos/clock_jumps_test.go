@@ -24,14 +24,14 @@ type clockJump struct {
 // after a jump it stands still, until the clocks have come as far again.
 func earliestClockFunc(jumps []clockJump) func(at job.Time) job.Time {
 	return func(at job.Time) job.Time {
-		least := at
+		earliest := at
 		for _, j := range jumps {
 			if at < j.at-maxDecisionDelay || at > j.at+job.Time(j.forward)+maxDecisionDelay {
 				continue
 			}
-			least = min(least, j.at-maxDecisionDelay, at-job.Time(j.backward))
+			earliest = min(earliest, j.at-maxDecisionDelay, at-job.Time(j.backward))
 		}
-		return least
+		return earliest
 	}
 }
 
@@ -50,12 +50,12 @@ const maxDecisionDelay = job.Time(5 * job.Second)
 
 // clockSlackFunc returns by how much a time in the log may lie too early.
 func clockSlackFunc(jumps []clockJump) func(at job.Time) job.Time {
-	return func(at job.Time) (most job.Time) {
+	return func(at job.Time) (slack job.Time) {
 		for _, j := range jumps {
 			if d := at - j.at; d < maxDecisionDelay && d > -maxDecisionDelay {
-				most = max(most, job.Time(j.forward))
+				slack = max(slack, job.Time(j.forward))
 			}
 		}
-		return most
+		return slack
 	}
 }

@@ -28,10 +28,10 @@ import (
 )
 
 const (
-	// commandRole and detachedRole are the two processes of a command that doesn't want to
+	// commandRole and detachedChildRole are the two processes of a command that doesn't want to
 	// end: the second is in a session of its own and writes the stamps.
-	commandRole  = "command"
-	detachedRole = "hidden"
+	commandRole       = "command"
+	detachedChildRole = "hidden"
 	// commandRecordFileEnv has the file for the stamps, and how many there are.
 	commandRecordFileEnv = "CHAOS_STAMPS"
 	commandStepsEnv      = "CHAOS_STEPS"
@@ -44,7 +44,7 @@ func runCommand(role string) error {
 	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	if role == commandRole {
 		cmd := exec.Command(os.Args[0]) //nolint:noctx // nothing shall end it
-		cmd.Env = append(os.Environ(), roleEnv+"="+detachedRole)
+		cmd.Env = append(os.Environ(), roleEnv+"="+detachedChildRole)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 		return cmd.Run()
 	}
@@ -66,14 +66,14 @@ func runCommand(role string) error {
 		return err
 	}
 	for i := range steps + 1 {
-		what := "alive"
+		phase := "alive"
 		switch i {
 		case 0:
-			what = "begin"
+			phase = "begin"
 		case steps:
-			what = "end"
+			phase = "end"
 		}
-		line, err := json.Marshal(executionRecord{Job: id, Fence: fence, Phase: what, At: monotonicNow(), PID: os.Getpid()})
+		line, err := json.Marshal(executionRecord{Job: id, Fence: fence, Phase: phase, At: monotonicNow(), PID: os.Getpid()})
 		if err != nil {
 			return err
 		}
@@ -125,8 +125,8 @@ func (e *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agentP
 func (e *harness) submitCommands(ctx context.Context) {
 	r := rand.New(rand.NewPCG(e.seed, 8000))
 	c := e.jobs.client(r)
-	var again sync.WaitGroup
-	defer again.Wait()
+	var retries sync.WaitGroup
+	defer retries.Wait()
 	for ctxutil.Sleep(ctx, time.Second) {
 		s := e.commandSubmission(50 + r.IntN(200))
 		how := r.IntN(4)
@@ -139,7 +139,7 @@ func (e *harness) submitCommands(ctx context.Context) {
 		// Errors leave it open whether there is a job; there is no harm in either.
 		j, err := c.Submit(ctx, s)
 		if err == nil && how == 1 {
-			again.Go(func() { cancelAndRetry(ctx, c, j.ID) })
+			retries.Go(func() { cancelAndRetry(ctx, c, j.ID) })
 		}
 	}
 }
@@ -172,20 +172,20 @@ func (e *harness) checkCommands() {
 		return
 	}
 	defer f.Close()
-	var stamps []executionRecord
+	var records []executionRecord
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		var s executionRecord
 		if err := json.Unmarshal(lines.Bytes(), &s); err == nil {
-			stamps = append(stamps, s)
+			records = append(records, s)
 		}
 	}
-	commands, again := checkCommandOverlap(stamps, e.violations)
-	e.logf("%d commands ran, %d of them after another one of their job", commands, again)
+	commands, reruns := checkCommandOverlap(records, e.violations)
+	e.logf("%d commands ran, %d of them after another one of their job", commands, reruns)
 }
 
 // checkCommandOverlap demands that no two commands of a job live at the same time, whatever has
 // become of their agents.
-func checkCommandOverlap(stamps []executionRecord, f *violationLog) (commands, again int) {
+func checkCommandOverlap(records []executionRecord, f *violationLog) (commands, reruns int) {
 	type id struct {
 		attemptKey
 		run int
@@ -193,7 +193,7 @@ func checkCommandOverlap(stamps []executionRecord, f *violationLog) (commands, a
 	type life struct{ first, last executionRecord }
 	all := map[id]*life{}
 	jobs := map[int64][]*life{}
-	for _, s := range stamps {
+	for _, s := range records {
 		k := id{attemptKey{s.Job, s.Fence}, s.PID}
 		if all[k] == nil {
 			all[k] = &life{first: s}
@@ -201,18 +201,18 @@ func checkCommandOverlap(stamps []executionRecord, f *violationLog) (commands, a
 		}
 		all[k].last = s
 	}
-	for _, lives := range jobs {
-		slices.SortFunc(lives, func(a, b *life) int { return cmp.Compare(a.first.At, b.first.At) })
-		for i, x := range lives {
-			for _, y := range lives[i+1:] {
-				again++
-				if over := x.last.At - y.first.At; over > 0 {
-					f.add(12, "the command of attempt %d of job %d lived for %s after that of attempt %d had begun", x.first.Fence, x.first.Job, time.Duration(over), y.first.Fence)
+	for _, lifetimes := range jobs {
+		slices.SortFunc(lifetimes, func(a, b *life) int { return cmp.Compare(a.first.At, b.first.At) })
+		for i, x := range lifetimes {
+			for _, y := range lifetimes[i+1:] {
+				reruns++
+				if overlap := x.last.At - y.first.At; overlap > 0 {
+					f.add(12, "the command of attempt %d of job %d lived for %s after that of attempt %d had begun", x.first.Fence, x.first.Job, time.Duration(overlap), y.first.Fence)
 				}
 			}
 		}
 	}
-	return len(all), again
+	return len(all), reruns
 }
 
 // killSupervisors kills the processes that look after the commands of an agent.

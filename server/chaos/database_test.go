@@ -30,12 +30,12 @@ func checkDatabase(ctx context.Context, data string) error {
 		return err
 	}
 	defer db.Close()
-	var verdict string
-	if err := db.QueryRowContext(ctx, "PRAGMA integrity_check").Scan(&verdict); err != nil {
+	var result string
+	if err := db.QueryRowContext(ctx, "PRAGMA integrity_check").Scan(&result); err != nil {
 		return err
 	}
-	if verdict != "ok" {
-		return fmt.Errorf("integrity_check in %s: %s", data, verdict)
+	if result != "ok" {
+		return fmt.Errorf("integrity_check in %s: %s", data, result)
 	}
 	return nil
 }

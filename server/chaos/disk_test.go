@@ -23,15 +23,15 @@ type nodeDisk struct {
 // diskSize is how large the file system of a node is, in MiB. The file is sparse.
 const diskSize = 1024
 
-func newDisk(folder, name string) (*nodeDisk, error) {
-	d := &nodeDisk{dir: filepath.Join(folder, name)}
+func newDisk(dir, name string) (*nodeDisk, error) {
+	d := &nodeDisk{dir: filepath.Join(dir, name)}
 	if err := os.MkdirAll(d.dir, 0o700); err != nil {
 		return nil, err
 	}
 	if !inSandbox() {
 		return d, nil
 	}
-	image := filepath.Join(folder, name+".img")
+	image := filepath.Join(dir, name+".img")
 	if err := os.WriteFile(image, nil, 0o600); err != nil {
 		return nil, err
 	}
@@ -48,8 +48,8 @@ func newDisk(folder, name string) (*nodeDisk, error) {
 	return d, d.mount()
 }
 
-// isDedicated reports whether the disk can be broken.
-func (d *nodeDisk) isDedicated() bool { return d.image != "" }
+// hasOwnFilesystem reports whether the disk can be broken.
+func (d *nodeDisk) hasOwnFilesystem() bool { return d.image != "" }
 
 func (d *nodeDisk) mount() error {
 	if out, err := exec.Command("mount", "-o", "loop", d.image, d.dir).CombinedOutput(); err != nil {
@@ -72,10 +72,10 @@ func (d *nodeDisk) unmount() error {
 // The requests of ioctl_fs(2); the last one is what xfstests simulates a loss of
 // power with: nothing reaches the device any more, not even the journal.
 const (
-	fiFreeze      = 0xc0045877
-	fiThaw        = 0xc0045878
-	ext4Shutdown  = 0x8004587d
-	shutdownNoLog = 2
+	fiFreeze           = 0xc0045877
+	fiThaw             = 0xc0045878
+	ext4Shutdown       = 0x8004587d
+	shutdownNoLogFlush = 2
 )
 
 func (d *nodeDisk) ioctl(request uintptr, arg *uint32) error {
@@ -96,7 +96,7 @@ func (d *nodeDisk) thaw() error   { return d.ioctl(fiThaw, new(uint32)) }
 
 // cutPower makes the disk refuse everything at once and forget what was not synced.
 func (d *nodeDisk) cutPower() error {
-	flags := uint32(shutdownNoLog)
+	flags := uint32(shutdownNoLogFlush)
 	return d.ioctl(ext4Shutdown, &flags)
 }
 
@@ -116,13 +116,13 @@ func (d *nodeDisk) fill() error {
 	}
 	defer f.Close()
 	// In ever smaller pieces, because not all that is free may be used.
-	for piece := int64(64 << 20); piece >= 4096; {
+	for chunkSize := int64(64 << 20); chunkSize >= 4096; {
 		end, err := f.Seek(0, io.SeekEnd)
 		if err != nil {
 			return err
 		}
-		if err := syscall.Fallocate(int(f.Fd()), 0, end, piece); err != nil {
-			piece /= 2
+		if err := syscall.Fallocate(int(f.Fd()), 0, end, chunkSize); err != nil {
+			chunkSize /= 2
 		}
 	}
 	return nil

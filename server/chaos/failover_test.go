@@ -12,7 +12,7 @@ import (
 
 // runFailovers kills the leader again and again, and nothing else.
 func (e *harness) runFailovers(ctx context.Context) error {
-	for i := range e.kills {
+	for i := range e.leaderKillCount {
 		if !ctxutil.Sleep(ctx, 2*time.Second) {
 			return context.Cause(ctx)
 		}
@@ -39,43 +39,43 @@ func (e *harness) runFailovers(ctx context.Context) error {
 
 // reportFailoverTimes tells how long it took from the death of a leader until an agent began a
 // job that the next one had given it.
-func (e *harness) reportFailoverTimes(events []job.Event, stamps []executionRecord) {
+func (e *harness) reportFailoverTimes(events []job.Event, records []executionRecord) {
 	if len(e.leaderKills) == 0 {
 		return
 	}
-	begins := map[attemptKey]int64{}
-	for _, s := range stamps {
+	startTimes := map[attemptKey]int64{}
+	for _, s := range records {
 		k := attemptKey{s.Job, s.Fence}
-		if at, ok := begins[k]; s.Phase == "begin" && (!ok || s.At < at) {
-			begins[k] = s.At
+		if at, ok := startTimes[k]; s.Phase == "begin" && (!ok || s.At < at) {
+			startTimes[k] = s.At
 		}
 	}
 	var took []time.Duration
 	for i, k := range e.leaderKills {
 		until := int64(1<<63 - 1)
 		if i+1 < len(e.leaderKills) {
-			until = e.leaderKills[i+1].mono
+			until = e.leaderKills[i+1].monotonicNanos
 		}
 		best := int64(0)
 		for _, ev := range events {
 			// The leader's clock is this machine's: what has a later time than the
 			// death comes from the next one.
-			if ev.Type != job.JobDispatched || !ev.Time.Time().After(k.wall.Add(2*time.Millisecond)) {
+			if ev.Type != job.JobDispatched || !ev.Time.Time().After(k.wallTime.Add(2*time.Millisecond)) {
 				continue
 			}
-			at, ok := begins[attemptKey{int64(ev.Job), uint64(ev.Fence)}]
-			if ok && at > k.mono && at < until && (best == 0 || at < best) {
+			at, ok := startTimes[attemptKey{int64(ev.Job), uint64(ev.Fence)}]
+			if ok && at > k.monotonicNanos && at < until && (best == 0 || at < best) {
 				best = at
 			}
-			if best != 0 && ev.Time.Time().After(k.wall.Add(30*time.Second)) {
+			if best != 0 && ev.Time.Time().After(k.wallTime.Add(30*time.Second)) {
 				break
 			}
 		}
 		if best != 0 {
-			took = append(took, time.Duration(best-k.mono))
+			took = append(took, time.Duration(best-k.monotonicNanos))
 		}
 	}
-	p50, p99 := quantiles(took)
+	p50, p99 := medianAndP99(took)
 	e.logf("leader killed → an agent begins what the next one dispatched: p50 %s, p99 %s over %d of %d kills", p50, p99, len(took), len(e.leaderKills))
 	if e.mode == "failover" && (p50 > 1500*time.Millisecond || p99 > 3*time.Second) {
 		e.logf("SLOWER than the goal of 1.5 s and 3 s")

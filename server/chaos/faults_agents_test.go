@@ -25,7 +25,7 @@ const maxPauseDuration = 20 * time.Second
 // leaseFaults are about what the leader knows of agents, and what they know of it.
 func leaseFaults() []fault {
 	return []fault{
-		{name: "delay-heartbeats", hold: 3 * time.Second, scalesWithLease: true, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		{name: "delay-heartbeats", baseDuration: 3 * time.Second, scalesWithLease: true, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			// What agents say waits on its way and comes within their lease, while what they
 			// are told arrives: lists are older than the dispatches behind them.
 			var links []link
@@ -34,7 +34,7 @@ func leaseFaults() []fault {
 					links = append(links, link{w.config.ID, n.name})
 				}
 			}
-			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; {
+			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
 				e.net.block(links...)
 				ctxutil.Sleep(ctx, e.lease*time.Duration(47+r.IntN(30))/100)
 				e.net.heal()
@@ -42,7 +42,7 @@ func leaseFaults() []fault {
 			}
 			return nil
 		}},
-		{name: "pause-leader-lease", hold: 2500 * time.Millisecond, minNodes: 3, scalesWithLease: true, run: func(ctx context.Context, e *harness, _ *rand.Rand, hold time.Duration) error {
+		{name: "pause-leader-lease", baseDuration: 2500 * time.Millisecond, minNodes: 3, scalesWithLease: true, run: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
 			// For about as long as a lease: the heartbeats that wait at the leader when it goes
 			// on are of agents whose work is about to be given away.
 			n, err := e.leader(ctx)
@@ -51,22 +51,22 @@ func leaseFaults() []fault {
 			}
 			n.process().pause()
 			defer n.process().resume()
-			ctxutil.Sleep(ctx, min(hold, maxPauseDuration))
+			ctxutil.Sleep(ctx, min(duration, maxPauseDuration))
 			return nil
 		}},
-		{name: "bad-agents", hold: 4 * time.Second, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
-			ctx, cancel := context.WithTimeout(ctx, hold)
+		{name: "bad-agents", baseDuration: 4 * time.Second, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+			ctx, cancel := context.WithTimeout(ctx, duration)
 			defer cancel()
 			var wg sync.WaitGroup
 			for i, fault := range []string{"silent", "rejects", "invents"} {
-				l := &badAgent{id: fmt.Sprintf("bad-agent-%d", i+1), misbehavior: fault, addr: e.nodes[r.IntN(len(e.nodes))].proxyHTTP}
+				l := &misbehavingAgent{id: fmt.Sprintf("bad-agent-%d", i+1), misbehavior: fault, addr: e.nodes[r.IntN(len(e.nodes))].proxyHTTPAddr}
 				wg.Go(func() { l.run(ctx) })
 			}
 			wg.Wait()
 			return nil
 		}},
-		{name: "repeat-requests", hold: 1500 * time.Millisecond, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
-			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 50*time.Millisecond) {
+		{name: "repeat-requests", baseDuration: 1500 * time.Millisecond, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 50*time.Millisecond) {
 				e.jobs.submitRepeatedly(ctx, e.shuffledAddrs(r), fmt.Sprintf("repeated-%x", r.Uint64()))
 			}
 			return nil
@@ -114,8 +114,8 @@ func (l *jobWorkload) submitRepeatedly(ctx context.Context, addrs []string, name
 	l.recordSubmission(ctx, name, first, last, time.Since(start), false)
 }
 
-// badAgent is an agent that obeys the protocol in nothing but its heartbeats.
-type badAgent struct {
+// misbehavingAgent is an agent that obeys the protocol in nothing but its heartbeats.
+type misbehavingAgent struct {
 	id, addr string
 	// misbehavior is silent (it never acknowledges), rejects (everything), or invents (it lists
 	// what it does not have).
@@ -128,14 +128,14 @@ type badAgent struct {
 }
 
 // run connects until ctx ends.
-func (l *badAgent) run(ctx context.Context) {
+func (l *misbehavingAgent) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		l.connect(ctx)
 		ctxutil.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 
-func (l *badAgent) connect(ctx context.Context) {
+func (l *misbehavingAgent) connect(ctx context.Context) {
 	// An expired context closes the connection, and there is something to say at the end.
 	var err error
 	l.conn, _, err = websocket.Dial(ctx, "http://"+l.addr+wire.ConnectPath, &websocket.DialOptions{
@@ -182,7 +182,7 @@ func (l *badAgent) connect(ctx context.Context) {
 }
 
 // read takes what comes until the connection ends.
-func (l *badAgent) read(welcomed chan struct{}) {
+func (l *misbehavingAgent) read(welcomed chan struct{}) {
 	first := sync.OnceFunc(func() { close(welcomed) })
 	for {
 		_, b, err := l.conn.Read(context.Background())
@@ -214,7 +214,7 @@ func (l *badAgent) read(welcomed chan struct{}) {
 	}
 }
 
-func (l *badAgent) sendHeartbeat() {
+func (l *misbehavingAgent) sendHeartbeat() {
 	l.mu.Lock()
 	l.seq++
 	hb := &wire.Heartbeat{Seq: l.seq, Seen: l.seen}
@@ -227,7 +227,7 @@ func (l *badAgent) sendHeartbeat() {
 	l.send(wire.Message{Heartbeat: hb})
 }
 
-func (l *badAgent) send(msgs ...wire.Message) {
+func (l *misbehavingAgent) send(msgs ...wire.Message) {
 	if len(msgs) == 0 {
 		return
 	}

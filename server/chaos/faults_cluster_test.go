@@ -19,19 +19,19 @@ import (
 
 func clusterFaults() []fault {
 	return []fault{
-		{name: "rolling-restart", hold: time.Second, minNodes: 3, run: rollingRestart},
-		{name: "transfer", hold: 200 * time.Millisecond, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		{name: "rolling-restart", baseDuration: time.Second, minNodes: 3, run: rollingRestart},
+		{name: "transfer", baseDuration: 200 * time.Millisecond, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			c := newClient(client.Config{Addrs: e.shuffledAddrs(r)})
 			if _, err := c.TransferLeadership(ctx, ""); err != nil {
 				e.logf("  not transferred: %v", err)
 			}
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "install", hold: 2 * time.Second, minNodes: 3, run: forceSnapshotInstall},
-		{name: "install-frozen-leader", hold: 1500 * time.Millisecond, minNodes: 3, run: freezeLeaderDuringInstall},
-		{name: "wipe", hold: 500 * time.Millisecond, minNodes: 3, run: wipeNode},
-		{name: "replace", hold: time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		{name: "install", baseDuration: 2 * time.Second, minNodes: 3, run: forceSnapshotInstall},
+		{name: "install-frozen-leader", baseDuration: 1500 * time.Millisecond, minNodes: 3, run: freezeLeaderDuringInstall},
+		{name: "wipe", baseDuration: 500 * time.Millisecond, minNodes: 3, run: wipeNode},
+		{name: "replace", baseDuration: time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			n, err := e.follower(ctx, r)
 			if err != nil {
 				return err
@@ -41,7 +41,7 @@ func clusterFaults() []fault {
 				return err
 			}
 			e.kill(n)
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			return e.replaceNode(ctx, n, st.Node)
 		}},
 	}
@@ -49,7 +49,7 @@ func clusterFaults() []fault {
 
 // wipeNode restarts any node with an empty data directory and unchanged flags. When it is ready, its old ID
 // must be gone.
-func wipeNode(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+func wipeNode(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 	n := e.nodes[r.IntN(len(e.nodes))]
 	for _, o := range e.nodes {
 		if err := e.cluster.waitReady(ctx, o, 60*time.Second); err != nil {
@@ -57,7 +57,7 @@ func wipeNode(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration)
 		}
 	}
 	e.kill(n)
-	ctxutil.Sleep(ctx, hold)
+	ctxutil.Sleep(ctx, duration)
 	if err := os.RemoveAll(n.dataDir()); err != nil {
 		return err
 	}
@@ -100,17 +100,17 @@ func rollingRestart(ctx context.Context, e *harness, r *rand.Rand, _ time.Durati
 	}
 	if k := e.jobs.failures.Load() - failed; k > 0 {
 		e.jobs.mu.Lock()
-		why := slices.Clone(e.jobs.failureMessages)
+		messages := slices.Clone(e.jobs.failureMessages)
 		e.jobs.mu.Unlock()
-		e.violations.add(7, "rolling restart: %d requests failed, although their clients tried again: %v", k, why)
+		e.violations.add(7, "rolling restart: %d requests failed, although their clients tried again: %v", k, messages)
 	}
 	return nil
 }
 
 // forceSnapshotInstall keeps a node away until the others have cut their logs, so that it needs a
 // copy of the database.
-func forceSnapshotInstall(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
-	n, err := e.makeFollowerLag(ctx, r, hold)
+func forceSnapshotInstall(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+	n, err := e.makeFollowerLag(ctx, r, duration)
 	if err != nil {
 		return err
 	}
@@ -121,21 +121,21 @@ func forceSnapshotInstall(ctx context.Context, e *harness, r *rand.Rand, hold ti
 }
 
 // makeFollowerLag kills a follower and waits until the log that it would need is cut.
-func (e *harness) makeFollowerLag(ctx context.Context, r *rand.Rand, hold time.Duration) (*node, error) {
+func (e *harness) makeFollowerLag(ctx context.Context, r *rand.Rand, duration time.Duration) (*node, error) {
 	n, err := e.follower(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	e.kill(n)
-	ctxutil.Sleep(ctx, hold)
+	ctxutil.Sleep(ctx, duration)
 	for _, o := range e.nodes {
 		if o == n {
 			continue
 		}
 		for range 2 { // what trails the first marker goes with the second
-			c := newClient(client.Config{Addr: o.http})
-			short, cancel := context.WithTimeout(ctx, snapshotTimeout)
-			_, err = c.Snapshot(short)
+			c := newClient(client.Config{Addr: o.httpAddr})
+			attemptCtx, cancel := context.WithTimeout(ctx, snapshotTimeout)
+			_, err = c.Snapshot(attemptCtx)
 			cancel()
 			if err != nil {
 				e.logf("  no snapshot on %s: %v", o.name, err)
@@ -151,8 +151,8 @@ func (e *harness) makeFollowerLag(ctx context.Context, r *rand.Rand, hold time.D
 const snapshotTimeout = 20 * time.Second
 
 // freezeLeaderDuringInstall stops the leader while it sends a copy of the database.
-func freezeLeaderDuringInstall(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
-	n, err := e.makeFollowerLag(ctx, r, hold)
+func freezeLeaderDuringInstall(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+	n, err := e.makeFollowerLag(ctx, r, duration)
 	if err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func freezeLeaderDuringInstall(ctx context.Context, e *harness, r *rand.Rand, ho
 		}
 	}
 	l.process().pause()
-	ctxutil.Sleep(ctx, hold)
+	ctxutil.Sleep(ctx, duration)
 	l.process().resume()
 	e.net.heal()
 	return e.waitCaughtUp(ctx, n, 60*time.Second)
@@ -189,13 +189,13 @@ func (e *harness) waitCaughtUp(ctx context.Context, n *node, limit time.Duration
 	if err != nil {
 		return err
 	}
-	goal, err := e.cluster.status(ctx, l)
+	target, err := e.cluster.status(ctx, l)
 	if err != nil {
 		return err
 	}
 	var st clusterStatus
 	for end := time.Now().Add(limit); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 50*time.Millisecond) {
-		if st, err = e.cluster.status(ctx, n); err == nil && st.Applied >= goal.Commit {
+		if st, err = e.cluster.status(ctx, n); err == nil && st.Applied >= target.Commit {
 			return nil
 		}
 		if !n.process().alive() {
@@ -203,7 +203,7 @@ func (e *harness) waitCaughtUp(ctx context.Context, n *node, limit time.Duration
 		}
 	}
 	if ctx.Err() == nil {
-		e.violations.add(7, "%s has applied %d after %s; the leader had %d", n.name, st.Applied, limit, goal.Commit)
+		e.violations.add(7, "%s has applied %d after %s; the leader had %d", n.name, st.Applied, limit, target.Commit)
 	}
 	return nil
 }
@@ -211,7 +211,7 @@ func (e *harness) waitCaughtUp(ctx context.Context, n *node, limit time.Duration
 // replaceNode takes a node out of the cluster and lets an empty one come in its place.
 func (e *harness) replaceNode(ctx context.Context, n *node, id string) error {
 	e.kill(n)
-	r := rand.New(rand.NewPCG(e.seed, uint64(n.generation)))
+	r := rand.New(rand.NewPCG(e.seed, uint64(n.dataDirGeneration)))
 	var last error
 	for range 20 {
 		c := newClient(client.Config{Addrs: e.shuffledAddrs(r)})
@@ -223,7 +223,7 @@ func (e *harness) replaceNode(ctx context.Context, n *node, id string) error {
 		e.violations.add(7, "%s could not be removed: %v", n.name, last)
 		return last
 	}
-	n.generation++
+	n.dataDirGeneration++
 	if err := e.start(n); err != nil {
 		return err
 	}
@@ -249,7 +249,7 @@ func (e *harness) replaceNode(ctx context.Context, n *node, id string) error {
 // the others, once it has caught up. When it meets the damage it ends, and gets what it
 // needs from the others at its next start. What has no checksum, such as the keys of an
 // index, only the comparison finds: a known gap, and the node is replaced.
-func (e *harness) checkEqualAfterCorruption(ctx context.Context, n *node, id, what string) error {
+func (e *harness) checkEqualAfterCorruption(ctx context.Context, n *node, id, description string) error {
 	r := rand.New(rand.NewPCG(e.seed, 3))
 	c := newClient(client.Config{Addrs: e.shuffledAddrs(r)})
 	var v *api.Verification
@@ -273,12 +273,12 @@ func (e *harness) checkEqualAfterCorruption(ctx context.Context, n *node, id, wh
 	switch {
 	case err != nil:
 		e.logf("  not verified: %v", err)
-	case !v.Equal && strings.HasPrefix(what, bitFlipDescription):
-		e.logf("  KNOWN GAP: %s goes on with %s, which only verify finds", n.name, what)
+	case !v.Equal && strings.HasPrefix(description, bitFlipDescription):
+		e.logf("  KNOWN GAP: %s goes on with %s, which only verify finds", n.name, description)
 		e.undetectedCorruptions++
 		return e.replaceNode(ctx, n, id)
 	case !v.Equal:
-		e.violations.add(4, "%s went on with %s, and the rows differ (it is %s): %v %v", n.name, what, id, v.Hashes, v.Inconsistencies)
+		e.violations.add(4, "%s went on with %s, and the rows differ (it is %s): %v %v", n.name, description, id, v.Hashes, v.Inconsistencies)
 		e.saveDatabases(ctx)
 	}
 	return nil

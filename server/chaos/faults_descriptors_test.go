@@ -23,11 +23,11 @@ import (
 const lowOpenFileLimit = 512
 
 func descriptorFaults() []fault {
-	return []fault{{name: "exhaust-descriptors", hold: time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+	return []fault{{name: "exhaust-descriptors", baseDuration: time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 		if err := e.floodConnections(ctx, r); err != nil {
 			return err
 		}
-		return e.failOpens(ctx, e.nodes[r.IntN(len(e.nodes))], hold)
+		return e.failFileOpens(ctx, e.nodes[r.IntN(len(e.nodes))], duration)
 	}}}
 }
 
@@ -37,9 +37,9 @@ func descriptorFaults() []fault {
 func (e *harness) floodConnections(ctx context.Context, r *rand.Rand) error {
 	for _, n := range e.nodes {
 		e.kill(n)
-		n.openFiles = lowOpenFileLimit
+		n.openFileLimit = lowOpenFileLimit
 		err := e.start(n)
-		n.openFiles = 0
+		n.openFileLimit = 0
 		if err == nil {
 			err = e.cluster.waitReady(ctx, n, 30*time.Second)
 		}
@@ -60,7 +60,7 @@ func (e *harness) floodConnections(ctx context.Context, r *rand.Rand) error {
 	var failed atomic.Pointer[error]
 	for _, n := range e.nodes {
 		for i := 0; n != follower && i < lowOpenFileLimit; i++ {
-			for _, to := range []struct{ addr, input string }{{n.http, request}, {n.http, ""}, {n.cluster, ""}} {
+			for _, to := range []struct{ addr, input string }{{n.httpAddr, request}, {n.httpAddr, ""}, {n.clusterAddr, ""}} {
 				dials.Go(func() {
 					conn, err := (&net.Dialer{Timeout: 30 * time.Second}).DialContext(flood, "tcp", to.addr)
 					if err != nil {
@@ -91,9 +91,9 @@ func (e *harness) floodConnections(ctx context.Context, r *rand.Rand) error {
 	return nil
 }
 
-// failOpens makes every open and accept of a node fail with EMFILE. The node may stop, but it must
+// failFileOpens makes every open and accept of a node fail with EMFILE. The node may stop, but it must
 // not conclude that its data is damaged.
-func (e *harness) failOpens(ctx context.Context, n *node, hold time.Duration) error {
+func (e *harness) failFileOpens(ctx context.Context, n *node, duration time.Duration) error {
 	before, err := os.ReadFile(n.logFile)
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (e *harness) failOpens(ctx context.Context, n *node, hold time.Duration) er
 	if err := unix.Prlimit(n.process().pid(), unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 3, Max: 3}, nil); err != nil {
 		return err
 	}
-	ctxutil.Sleep(ctx, hold)
+	ctxutil.Sleep(ctx, duration)
 	e.kill(n)
 	if err := e.start(n); err != nil {
 		return err

@@ -20,9 +20,9 @@ const diskHangTimeout = 12 * time.Second
 
 func diskFaults() []fault {
 	return []fault{
-		{name: "slow-disk", hold: 1500 * time.Millisecond, needsOwnDisk: true, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		{name: "slow-disk", baseDuration: 1500 * time.Millisecond, needsOwnDisk: true, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			n := e.nodes[r.IntN(len(e.nodes))]
-			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; {
+			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
 				if err := n.disk.freeze(); err != nil {
 					return err
 				}
@@ -34,23 +34,23 @@ func diskFaults() []fault {
 			}
 			return nil
 		}},
-		{name: "hung-disk", hold: time.Second, needsOwnDisk: true, run: hangDisk},
-		{name: "full-disk", hold: time.Second, needsOwnDisk: true, run: fillDisk},
-		{name: "power", hold: 500 * time.Millisecond, needsOwnDisk: true, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
-			return cutPower(ctx, e, hold, e.nodes[r.IntN(len(e.nodes))])
+		{name: "hung-disk", baseDuration: time.Second, needsOwnDisk: true, run: hangDisk},
+		{name: "full-disk", baseDuration: time.Second, needsOwnDisk: true, run: fillDisk},
+		{name: "power", baseDuration: 500 * time.Millisecond, needsOwnDisk: true, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+			return cutPower(ctx, e, duration, e.nodes[r.IntN(len(e.nodes))])
 		}},
-		{name: "power-all", hold: 500 * time.Millisecond, needsOwnDisk: true, run: func(ctx context.Context, e *harness, _ *rand.Rand, hold time.Duration) error {
-			return cutPower(ctx, e, hold, e.nodes...)
+		{name: "power-all", baseDuration: 500 * time.Millisecond, needsOwnDisk: true, run: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
+			return cutPower(ctx, e, duration, e.nodes...)
 		}},
-		{name: "damage-log", hold: time.Second, minNodes: 3, run: corruptFileFault("raft/raft.db")},
-		{name: "damage-database", hold: time.Second, minNodes: 3, run: corruptFileFault("db/gen-*/state.db")},
-		{name: "damage-wal", hold: time.Second, minNodes: 3, run: corruptFileFault("db/gen-*/state.db-wal")},
+		{name: "damage-log", baseDuration: time.Second, minNodes: 3, run: corruptFileFault("raft/raft.db")},
+		{name: "damage-database", baseDuration: time.Second, minNodes: 3, run: corruptFileFault("db/gen-*/state.db")},
+		{name: "damage-wal", baseDuration: time.Second, minNodes: 3, run: corruptFileFault("db/gen-*/state.db-wal")},
 	}
 }
 
 // hangDisk freezes the leader's disk until another node leads: a leader that cannot
 // write would still answer heartbeats, so it must end itself.
-func hangDisk(ctx context.Context, e *harness, _ *rand.Rand, hold time.Duration) error {
+func hangDisk(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
 	n, err := e.leader(ctx)
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func hangDisk(ctx context.Context, e *harness, _ *rand.Rand, hold time.Duration)
 		if !taken && ctx.Err() == nil {
 			e.violations.add(7, "the disk of the leader %s hung for %s, and no other took over", n.name, diskHangTimeout)
 		}
-		ctxutil.Sleep(ctx, hold)
+		ctxutil.Sleep(ctx, duration)
 	}
 	if err := n.disk.thaw(); err != nil {
 		return err
@@ -109,7 +109,7 @@ func awaitExitAfterHang(ctx context.Context, e *harness, n *node) error {
 }
 
 // fillDisk leaves a node no room, until it stops; then there is room again.
-func fillDisk(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+func fillDisk(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 	n := e.nodes[r.IntN(len(e.nodes))]
 	n.allowExit()
 	if err := n.disk.fill(); err != nil {
@@ -122,7 +122,7 @@ func fillDisk(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration)
 		if text := lastLines(n.logFile, 12); !strings.Contains(text, "full") && !strings.Contains(text, "space") {
 			e.violations.add(0, "%s ended on a full disk and does not say so: %s", n.name, lastLines(n.logFile, 4))
 		}
-	case <-time.After(hold + 6*time.Second):
+	case <-time.After(duration + 6*time.Second):
 		e.logf("  %s still had room in its files", n.name)
 		e.kill(n)
 	case <-ctx.Done():
@@ -132,7 +132,7 @@ func fillDisk(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration)
 
 // cutPower takes the power from some nodes at once: what they have not synced is
 // lost, and so are their processes.
-func cutPower(ctx context.Context, e *harness, hold time.Duration, nodes ...*node) error {
+func cutPower(ctx context.Context, e *harness, duration time.Duration, nodes ...*node) error {
 	for _, n := range nodes {
 		n.allowExit()
 		n.process().pause() // nothing may be acknowledged between the two
@@ -145,7 +145,7 @@ func cutPower(ctx context.Context, e *harness, hold time.Duration, nodes ...*nod
 	for _, n := range nodes {
 		e.kill(n)
 	}
-	ctxutil.Sleep(ctx, hold)
+	ctxutil.Sleep(ctx, duration)
 	for _, n := range nodes {
 		if err := n.disk.powerOn(); err != nil {
 			return err
@@ -174,18 +174,18 @@ func corruptFileFault(pattern string) func(context.Context, *harness, *rand.Rand
 			return err
 		}
 		file := files[len(files)-1]
-		what, err := corruptFile(file, r)
+		description, err := corruptFile(file, r)
 		if err != nil {
 			return err
 		}
-		e.logf("  %s: %s of %s", n.name, what, filepath.Base(file))
+		e.logf("  %s: %s of %s", n.name, description, filepath.Base(file))
 		if err := e.start(n); err != nil {
 			return err
 		}
 		n.allowExit()
 		if err := e.cluster.waitReady(ctx, n, 15*time.Second); err == nil {
 			e.logf("  %s starts with it", n.name)
-			return e.checkEqualAfterCorruption(ctx, n, st.Node, what)
+			return e.checkEqualAfterCorruption(ctx, n, st.Node, description)
 		}
 		if n.process().alive() {
 			e.logf("  %s runs and is not ready: %s", n.name, lastLines(n.logFile, 2))
@@ -209,8 +209,8 @@ func corruptFile(file string, r *rand.Rand) (string, error) {
 	if size == 0 {
 		return "nothing", nil
 	}
-	way := r.IntN(3)
-	if way == 0 {
+	method := r.IntN(3)
+	if method == 0 {
 		to := r.Int64N(size)
 		return fmt.Sprintf("truncated to %d of %d bytes", to, size), os.Truncate(file, to)
 	}
@@ -219,7 +219,7 @@ func corruptFile(file string, r *rand.Rand) (string, error) {
 		return "", err
 	}
 	defer f.Close()
-	if way == 1 {
+	if method == 1 {
 		one := make([]byte, 1)
 		at := r.Int64N(size)
 		if _, err := f.ReadAt(one, at); err != nil {
@@ -229,11 +229,11 @@ func corruptFile(file string, r *rand.Rand) (string, error) {
 		_, err = f.WriteAt(one, at)
 		return fmt.Sprintf(bitFlipDescription+" at %d of %d", at, size), err
 	}
-	rubbish := make([]byte, min(size, 16<<10))
-	for i := range rubbish {
-		rubbish[i] = byte(r.Uint32())
+	garbage := make([]byte, min(size, 16<<10))
+	for i := range garbage {
+		garbage[i] = byte(r.Uint32())
 	}
-	at := r.Int64N(size - int64(len(rubbish)) + 1)
-	_, err = f.WriteAt(rubbish, at)
-	return fmt.Sprintf("%d bytes of rubbish at %d of %d", len(rubbish), at, size), err
+	at := r.Int64N(size - int64(len(garbage)) + 1)
+	_, err = f.WriteAt(garbage, at)
+	return fmt.Sprintf("%d bytes of rubbish at %d of %d", len(garbage), at, size), err
 }

@@ -76,12 +76,12 @@ func (p *logPipe) close() {
 }
 
 func logFaults() []fault {
-	return []fault{{name: "blocked-log", hold: 2 * time.Second, minNodes: 3, run: blockLogs}}
+	return []fault{{name: "blocked-log", baseDuration: 2 * time.Second, minNodes: 3, run: blockLogs}}
 }
 
 // blockLogs stalls the log reader of every node, and isolates a follower so that Raft has something
 // to log. The cluster must keep accepting jobs, and the leader must still stop on SIGTERM.
-func blockLogs(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+func blockLogs(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 	follower, err := e.follower(ctx, r)
 	if err != nil {
 		return err
@@ -92,12 +92,12 @@ func blockLogs(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration
 		defer output.resume()
 	}
 	e.net.block(linksBetween([]string{follower.name}, e.otherNodeNames(follower))...)
-	ctxutil.Sleep(ctx, hold)
+	ctxutil.Sleep(ctx, duration)
 	if _, err := e.waitForCommit(ctx, maxUnavailability); err != nil && ctx.Err() == nil {
 		e.violations.add(7, "no job could be submitted while the logs were blocked: %v", err)
 	}
 	e.net.heal()
-	ctxutil.Sleep(ctx, hold)
+	ctxutil.Sleep(ctx, duration)
 	leader, err := e.leader(ctx)
 	if err != nil {
 		return err

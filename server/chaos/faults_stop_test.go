@@ -23,13 +23,13 @@ func stopFaults() []fault {
 	leader := func(ctx context.Context, e *harness, _ *rand.Rand) (*node, error) { return e.leader(ctx) }
 	follower := func(ctx context.Context, e *harness, r *rand.Rand) (*node, error) { return e.follower(ctx, r) }
 	stop := func(name string, heals bool, target func(ctx context.Context, e *harness, r *rand.Rand) (*node, error)) fault {
-		return fault{name: name, hold: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		return fault{name: name, baseDuration: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			n, err := target(ctx, e, r)
 			if err != nil {
 				return err
 			}
 			e.net.block(linksBetween([]string{n.name}, e.otherNodeNames(n))...)
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			if heals {
 				e.net.heal()
 				// From no time to time enough to hear of the new leader.
@@ -50,11 +50,11 @@ func stopFaults() []fault {
 // itself in bounded time, and doesn't hold up those who submit meanwhile.
 func (e *harness) stopUnderLoad(ctx context.Context, n *node) {
 	n.allowExit()
-	began := time.Now()
+	start := time.Now()
 	stopped, end := context.WithCancel(ctx)
-	var asking sync.WaitGroup
+	var submitters sync.WaitGroup
 	var longest time.Duration
-	asking.Go(func() {
+	submitters.Go(func() {
 		for stopped.Err() == nil {
 			took, err := e.waitForCommit(ctx, maxUnavailability)
 			longest = max(longest, took)
@@ -67,9 +67,9 @@ func (e *harness) stopUnderLoad(ctx context.Context, n *node) {
 	if err := n.process().stop(stopTimeout); err != nil {
 		e.violations.add(0, "stopping: %v; its log says: %s", err, lastLines(n.logFile, 3))
 	}
-	took := time.Since(began)
+	took := time.Since(start)
 	end()
-	asking.Wait()
+	submitters.Wait()
 	if longest > maxUnavailability {
 		e.violations.add(7, "while %s stopped nobody could submit for %s", n.name, longest.Round(time.Millisecond))
 	}

@@ -17,8 +17,8 @@ import (
 // fault is something that can happen.
 type fault struct {
 	name string
-	// hold is how long it lasts at least; up to twice as long is drawn.
-	hold time.Duration
+	// baseDuration is how long it lasts at least; up to twice as long is drawn.
+	baseDuration time.Duration
 	// minNodes is how many there must be; disk means that the node's disk must be its
 	// own, which takes root.
 	minNodes     int
@@ -38,17 +38,17 @@ func allFaults() []fault {
 // minDuration returns how long a fault lasts at least.
 func (f *fault) minDuration(lease time.Duration) time.Duration {
 	if f.scalesWithLease {
-		return time.Duration(float64(f.hold) * lease.Seconds() / defaultLease.Seconds())
+		return time.Duration(float64(f.baseDuration) * lease.Seconds() / defaultLease.Seconds())
 	}
-	return f.hold
+	return f.baseDuration
 }
 
 // plannedFault is one fault of a schedule.
 type plannedFault struct {
-	fault fault
-	hold  time.Duration
-	delay time.Duration // before it
-	seed  uint64
+	fault    fault
+	duration time.Duration
+	delay    time.Duration // before it
+	seed     uint64
 }
 
 // planFaults draws faults until their time is used up: every one that is possible
@@ -60,13 +60,13 @@ func planFaults(o options, possible []fault) []plannedFault {
 		for _, i := range r.Perm(len(possible)) {
 			f := possible[i]
 			p := plannedFault{
-				fault: f,
-				hold:  f.minDuration(o.lease) + time.Duration(r.Int64N(int64(f.minDuration(o.lease))+1)),
-				delay: time.Duration(500+r.IntN(1500)) * time.Millisecond,
-				seed:  r.Uint64(),
+				fault:    f,
+				duration: f.minDuration(o.lease) + time.Duration(r.Int64N(int64(f.minDuration(o.lease))+1)),
+				delay:    time.Duration(500+r.IntN(1500)) * time.Millisecond,
+				seed:     r.Uint64(),
 			}
 			out = append(out, p)
-			if total += p.hold + p.delay + time.Second; total >= o.duration {
+			if total += p.duration + p.delay + time.Second; total >= o.duration {
 				break
 			}
 		}
@@ -76,38 +76,38 @@ func planFaults(o options, possible []fault) []plannedFault {
 
 // availableFaults are the faults that this run can do; left are those that it can't, and
 // why.
-func availableFaults(o options) (can []fault, left []string) {
+func availableFaults(o options) (available []fault, skipped []string) {
 	for _, f := range allFaults() {
 		switch {
 		case len(o.onlyFaults) > 0 && !slices.Contains(o.onlyFaults, f.name):
 		case f.minNodes > o.nodes:
-			left = append(left, fmt.Sprintf("%s (needs %d nodes)", f.name, f.minNodes))
+			skipped = append(skipped, fmt.Sprintf("%s (needs %d nodes)", f.name, f.minNodes))
 		case f.needsOwnDisk && !inSandbox():
-			left = append(left, f.name+" (needs root, for a disk of its own)")
+			skipped = append(skipped, f.name+" (needs root, for a disk of its own)")
 		case f.name == "lease-change" && o.fixedLease:
-			left = append(left, f.name+" (-lease says what it is)")
+			skipped = append(skipped, f.name+" (-lease says what it is)")
 		case f.needsRoot && !inSandbox():
-			left = append(left, f.name+" (needs root, for commands)")
+			skipped = append(skipped, f.name+" (needs root, for commands)")
 		default:
-			can = append(can, f)
+			available = append(available, f)
 		}
 	}
-	return can, left
+	return available, skipped
 }
 
 func processFaults() []fault {
 	return []fault{
-		{name: "kill-leader", hold: 300 * time.Millisecond, run: func(ctx context.Context, e *harness, _ *rand.Rand, hold time.Duration) error {
+		{name: "kill-leader", baseDuration: 300 * time.Millisecond, run: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
 			n, err := e.leader(ctx)
 			if err != nil {
 				return err
 			}
 			e.recordLeaderKill()
 			e.kill(n)
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "lease-change", hold: 300 * time.Millisecond, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		{name: "lease-change", baseDuration: 300 * time.Millisecond, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			n, err := e.leader(ctx)
 			if err != nil {
 				return err
@@ -119,46 +119,46 @@ func processFaults() []fault {
 			// Whoever leads next knows only what is recorded of what agents were granted.
 			e.recordLeaderKill()
 			e.kill(n)
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "kill-follower", hold: time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		{name: "kill-follower", baseDuration: time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			n, err := e.follower(ctx, r)
 			if err != nil {
 				return err
 			}
 			e.kill(n)
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "kill-all", hold: 300 * time.Millisecond, minNodes: 3, run: func(ctx context.Context, e *harness, _ *rand.Rand, hold time.Duration) error {
+		{name: "kill-all", baseDuration: 300 * time.Millisecond, minNodes: 3, run: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
 			for _, n := range e.nodes {
 				e.kill(n)
 			}
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "pause-leader", hold: 2 * time.Second, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		{name: "pause-leader", baseDuration: 2 * time.Second, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			n, err := e.leader(ctx)
 			if err != nil {
 				return err
 			}
 			n.process().pause()
 			defer n.process().resume()
-			e.readFromPausedNode(ctx, n, hold)
+			e.readFromPausedNode(ctx, n, duration)
 			return nil
 		}},
-		{name: "pause-follower", hold: time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		{name: "pause-follower", baseDuration: time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			n, err := e.follower(ctx, r)
 			if err != nil {
 				return err
 			}
 			n.process().pause()
 			defer n.process().resume()
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "clock-jump", hold: 1500 * time.Millisecond, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		{name: "clock-jump", baseDuration: 1500 * time.Millisecond, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			n, err := e.leader(ctx)
 			if err != nil {
 				return err
@@ -171,13 +171,13 @@ func processFaults() []fault {
 			if r.IntN(2) == 0 {
 				by = -by
 			}
-			return e.jumpClock(ctx, n, by, hold)
+			return e.jumpClock(ctx, n, by, duration)
 		}},
 	}
 }
 
 // jumpClock sets the clock of a node, and later sets it back.
-func (e *harness) jumpClock(ctx context.Context, n *node, by, hold time.Duration) error {
+func (e *harness) jumpClock(ctx context.Context, n *node, by, duration time.Duration) error {
 	e.logf("  clock of %s jumps by %s", n.name, by)
 	set := func(d time.Duration) error {
 		now := job.TimeOf(time.Now())
@@ -187,61 +187,61 @@ func (e *harness) jumpClock(ctx context.Context, n *node, by, hold time.Duration
 	if err := set(by); err != nil {
 		return err
 	}
-	ctxutil.Sleep(ctx, hold)
+	ctxutil.Sleep(ctx, duration)
 	return set(0)
 }
 
 // recordLeaderKill notes the moment of a leader's death.
 func (e *harness) recordLeaderKill() {
-	e.leaderKills = append(e.leaderKills, leaderKill{mono: monotonicNow(), wall: time.Now()})
+	e.leaderKills = append(e.leaderKills, leaderKill{monotonicNanos: monotonicNow(), wallTime: time.Now()})
 }
 
 // readFromPausedNode sends linearizable reads to a node that is stopped, so that they lie
 // there when it goes on: then it must notice that it leads no longer.
-func (e *harness) readFromPausedNode(ctx context.Context, n *node, hold time.Duration) {
-	ctxutil.Sleep(ctx, hold/2)
+func (e *harness) readFromPausedNode(ctx context.Context, n *node, duration time.Duration) {
+	ctxutil.Sleep(ctx, duration/2)
 	e.registers.mu.Lock()
-	hot := slices.Clone(e.registers.all)
+	hot := slices.Clone(e.registers.registers)
 	e.registers.mu.Unlock()
 	hot = hot[max(0, len(hot)-8):]
 	at := slices.Index(e.nodes, n)
-	for end := time.Now().Add(hold / 2); time.Now().Before(end); {
+	for end := time.Now().Add(duration / 2); time.Now().Before(end); {
 		for _, x := range hot {
-			go e.registers.readAt(ctx, x, at, 10+int(nextReaderID.Add(1)))
+			go e.registers.readFromNode(ctx, x, at, 10+int(nextReaderID.Add(1)))
 		}
 		ctxutil.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 
 func networkFaults() []fault {
-	cut := func(name string, hold time.Duration, nodes int, links func(e *harness, n *node) []link, target func(ctx context.Context, e *harness, r *rand.Rand) (*node, error)) fault {
-		return fault{name: name, hold: hold, minNodes: nodes, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+	cut := func(name string, duration time.Duration, nodes int, links func(e *harness, n *node) []link, target func(ctx context.Context, e *harness, r *rand.Rand) (*node, error)) fault {
+		return fault{name: name, baseDuration: duration, minNodes: nodes, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			n, err := target(ctx, e, r)
 			if err != nil {
 				return err
 			}
 			e.net.block(links(e, n)...)
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			return nil
 		}}
 	}
 	leader := func(ctx context.Context, e *harness, _ *rand.Rand) (*node, error) { return e.leader(ctx) }
 	follower := func(ctx context.Context, e *harness, r *rand.Rand) (*node, error) { return e.follower(ctx, r) }
 	fromNodes := func(e *harness, n *node) []link { return linksBetween([]string{n.name}, e.otherNodeNames(n)) }
-	everything := func(e *harness, n *node) []link {
-		all := append(e.otherNodeNames(n), clientsParty)
+	allLinks := func(e *harness, n *node) []link {
+		all := append(e.otherNodeNames(n), clientsHostName)
 		for _, w := range e.agents {
 			all = append(all, w.config.ID)
 		}
 		return linksBetween([]string{n.name}, all)
 	}
-	mute := func(e *harness, n *node) (out []link) {
+	outgoingLinks := func(e *harness, n *node) (out []link) {
 		for _, o := range e.otherNodeNames(n) {
 			out = append(out, link{n.name, o})
 		}
 		return out
 	}
-	deaf := func(e *harness, n *node) (out []link) {
+	incomingLinks := func(e *harness, n *node) (out []link) {
 		for _, o := range e.otherNodeNames(n) {
 			out = append(out, link{o, n.name})
 		}
@@ -249,30 +249,30 @@ func networkFaults() []fault {
 	}
 	return []fault{
 		cut("isolate-leader", 2*time.Second, 3, fromNodes, leader),
-		cut("isolate-leader-wholly", 2*time.Second, 3, everything, leader),
+		cut("isolate-leader-wholly", 2*time.Second, 3, allLinks, leader),
 		cut("isolate-follower", 2*time.Second, 3, fromNodes, follower),
-		cut("mute-leader", 1500*time.Millisecond, 3, mute, leader),
-		cut("deaf-leader", 1500*time.Millisecond, 3, deaf, leader),
-		cut("mute-follower", 1500*time.Millisecond, 3, mute, follower),
-		cut("deaf-follower", 1500*time.Millisecond, 3, deaf, follower),
-		cut("cut-clients", 1500*time.Millisecond, 1, func(_ *harness, n *node) []link { return linksBetween([]string{n.name}, []string{clientsParty}) }, leader),
-		{name: "cut-one-link", hold: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		cut("mute-leader", 1500*time.Millisecond, 3, outgoingLinks, leader),
+		cut("deaf-leader", 1500*time.Millisecond, 3, incomingLinks, leader),
+		cut("mute-follower", 1500*time.Millisecond, 3, outgoingLinks, follower),
+		cut("deaf-follower", 1500*time.Millisecond, 3, incomingLinks, follower),
+		cut("cut-clients", 1500*time.Millisecond, 1, func(_ *harness, n *node) []link { return linksBetween([]string{n.name}, []string{clientsHostName}) }, leader),
+		{name: "cut-one-link", baseDuration: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			// The leader and one follower don't hear each other; both hear the third.
 			l, err := e.leader(ctx)
 			if err != nil {
 				return err
 			}
 			e.net.block(linksBetween([]string{l.name}, e.otherNodeNames(l)[:1])...)
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "shatter", hold: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, _ *rand.Rand, hold time.Duration) error {
+		{name: "shatter", baseDuration: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
 			e.net.block(linksBetween(e.nodeNames(), e.nodeNames())...)
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "flap", hold: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
-			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; {
+		{name: "flap", baseDuration: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
+			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
 				n := e.nodes[r.IntN(len(e.nodes))]
 				e.net.block(fromNodes(e, n)...)
 				ctxutil.Sleep(ctx, time.Duration(100+r.IntN(400))*time.Millisecond)
@@ -281,12 +281,12 @@ func networkFaults() []fault {
 			}
 			return nil
 		}},
-		{name: "cut-gossip", hold: 3 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		{name: "cut-gossip", baseDuration: 3 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			// Only packets: the log goes on, and nothing may follow from what gossip thinks.
 			n := e.nodes[r.IntN(len(e.nodes))]
-			e.net.blockPackets(linksBetween([]string{n.name}, e.otherNodeNames(n))...)
+			e.net.blockUDP(linksBetween([]string{n.name}, e.otherNodeNames(n))...)
 			before, stall := e.watcher.highestTerm(), time.Duration(0)
-			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; {
+			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
 				start := time.Now()
 				ctxutil.Sleep(ctx, 20*time.Millisecond)
 				stall = max(stall, time.Since(start))
@@ -297,10 +297,10 @@ func networkFaults() []fault {
 			}
 			return nil
 		}},
-		{name: "lose-answers", hold: 1500 * time.Millisecond, run: func(ctx context.Context, e *harness, _ *rand.Rand, hold time.Duration) error {
-			for end := time.Now().Add(hold); time.Now().Before(end) && ctx.Err() == nil; {
+		{name: "lose-answers", baseDuration: 1500 * time.Millisecond, run: func(ctx context.Context, e *harness, _ *rand.Rand, duration time.Duration) error {
+			for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
 				for _, n := range e.nodes {
-					e.net.resetOnData(link{n.name, clientsParty})
+					e.net.resetOnData(link{n.name, clientsHostName})
 				}
 				ctxutil.Sleep(ctx, 30*time.Millisecond)
 				e.net.heal()
@@ -314,18 +314,18 @@ func networkFaults() []fault {
 func agentFaults() []fault {
 	pick := func(e *harness, r *rand.Rand) *agentProcess { return e.agents[r.IntN(len(e.agents))] }
 	return []fault{
-		{name: "agent-kill", hold: time.Second, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		{name: "agent-kill", baseDuration: time.Second, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			w := pick(e, r)
 			w.process().kill()
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			return w.start()
 		}},
-		{name: "supervisor-kill", hold: time.Second, needsRoot: true, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		{name: "supervisor-kill", baseDuration: time.Second, needsRoot: true, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			e.killSupervisors(pick(e, r))
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "agent-pause", hold: 5 * time.Second, scalesWithLease: true, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		{name: "agent-pause", baseDuration: 5 * time.Second, scalesWithLease: true, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			// For longer than its lease: its work is given away meanwhile.
 			w := pick(e, r)
 			if inSandbox() {
@@ -333,21 +333,21 @@ func agentFaults() []fault {
 			}
 			w.pause()
 			defer w.resume()
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "agent-cut", hold: 4 * time.Second, scalesWithLease: true, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		{name: "agent-cut", baseDuration: 4 * time.Second, scalesWithLease: true, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			// From all nodes, past its lease: it must stop its work by itself.
 			e.net.block(linksBetween([]string{pick(e, r).config.ID}, e.nodeNames())...)
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
-		{name: "agent-cut-from-one", hold: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, hold time.Duration) error {
+		{name: "agent-cut-from-one", baseDuration: 2 * time.Second, minNodes: 3, run: func(ctx context.Context, e *harness, r *rand.Rand, duration time.Duration) error {
 			n := e.nodes[r.IntN(len(e.nodes))]
 			for _, w := range e.agents {
 				e.net.block(linksBetween([]string{w.config.ID}, []string{n.name})...)
 			}
-			ctxutil.Sleep(ctx, hold)
+			ctxutil.Sleep(ctx, duration)
 			return nil
 		}},
 	}

@@ -19,12 +19,12 @@ import (
 // feedListener follows the event feed from its beginning, each connection on another
 // node, and notes every event.
 type feedListener struct {
-	load       *jobWorkload
+	jobs       *jobWorkload
 	violations *violationLog
 
-	mu      sync.Mutex
-	events  []job.Event
-	resumed int
+	mu         sync.Mutex
+	events     []job.Event
+	reconnects int
 }
 
 // eventHash is a fingerprint of all that an event says.
@@ -43,10 +43,10 @@ func (l *feedListener) follow(ctx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 777))
 	var last job.EventID
 	for ctx.Err() == nil {
-		c := l.load.client(r)
+		c := l.jobs.client(r)
 		// A connection is given up after a while, to resume on another node.
-		some, cancel := context.WithTimeout(ctx, time.Duration(2+r.IntN(6))*time.Second)
-		for e, err := range c.Events(some, client.EventOptions{After: new(last)}) {
+		roundCtx, cancel := context.WithTimeout(ctx, time.Duration(2+r.IntN(6))*time.Second)
+		for e, err := range c.Events(roundCtx, client.EventOptions{After: new(last)}) {
 			if err != nil {
 				break
 			}
@@ -60,7 +60,7 @@ func (l *feedListener) follow(ctx context.Context, seed uint64) {
 		}
 		cancel()
 		l.mu.Lock()
-		l.resumed++
+		l.reconnects++
 		l.mu.Unlock()
 		ctxutil.Sleep(ctx, 50*time.Millisecond)
 	}
@@ -68,7 +68,7 @@ func (l *feedListener) follow(ctx context.Context, seed uint64) {
 
 // readFeed reads all that a node has of the feed, directly.
 func readFeed(ctx context.Context, n *node) ([]job.Event, error) {
-	c := newClient(client.Config{Addr: n.http, Timeout: 30 * time.Second})
+	c := newClient(client.Config{Addr: n.httpAddr, Timeout: 30 * time.Second})
 	var events []job.Event
 	for e, err := range c.Events(ctx, client.EventOptions{After: new(job.EventID), NoFollow: true}) {
 		if err != nil {

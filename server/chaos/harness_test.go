@@ -21,11 +21,11 @@ import (
 
 // options say what a run is.
 type options struct {
-	mode     string
-	seed     uint64
-	duration time.Duration
-	nodes    int
-	kills    int
+	mode            string
+	seed            uint64
+	duration        time.Duration
+	nodes           int
+	leaderKillCount int
 	// schedules and workers are how many the mode schedules has.
 	schedules, workers int
 	onlyFaults         []string
@@ -75,25 +75,25 @@ func (o *options) applyDefaults() error {
 // harness is a run: the system under test, who works with it, and what was seen.
 type harness struct {
 	options
-	dir           string
-	log           *log.Logger
-	cluster       *cluster
-	net           *network
-	nodes         []*node
-	agents        []*agentProcess
-	jobs          *jobWorkload
-	registers     *registerWorkload
-	retries       *retryWorkload
-	schedulesLoad *scheduleWorkload
+	dir              string
+	log              *log.Logger
+	cluster          *cluster
+	net              *network
+	nodes            []*node
+	agents           []*agentProcess
+	jobs             *jobWorkload
+	registers        *registerWorkload
+	retries          *retryWorkload
+	scheduleWorkload *scheduleWorkload
 	agentWorkloads
-	workflows  *workflowWorkload
-	feed       *feedListener
-	watcher    *clusterWatcher
-	resource   *fencedResource
-	violations *violationLog
-	journal    *journal
+	workflows      *workflowWorkload
+	feed           *feedListener
+	watcher        *clusterWatcher
+	fencedResource *fencedResource
+	violations     *violationLog
+	journal        *journal
 
-	quiesce func() // ends the load; set by load
+	stopWorkloads func() // ends the load; set by load
 
 	undetectedCorruptions int            // damage that only verify found
 	clockJumps            []clockJump    // of clocks
@@ -111,8 +111,8 @@ type agentWorkloads struct {
 
 // leaderKill is a leader's death.
 type leaderKill struct {
-	mono int64
-	wall time.Time
+	monotonicNanos int64
+	wallTime       time.Time
 }
 
 func (e *harness) logf(format string, args ...any) {
@@ -187,9 +187,9 @@ func (e *harness) start(n *node) error {
 	go func() {
 		<-p.exited
 		n.mu.Lock()
-		mine := n.proc == p && !n.exitAllowed
+		unexpected := n.proc == p && !n.exitAllowed
 		n.mu.Unlock()
-		if mine {
+		if unexpected {
 			e.violations.add(0, "%s ended by itself: %v; its log says: %s", n.name, p.err, lastLines(n.logFile, 3))
 		}
 	}()
@@ -236,8 +236,8 @@ func (e *harness) waitForCommit(ctx context.Context, limit time.Duration) (time.
 	var last error
 	for time.Since(start) < 4*limit && ctx.Err() == nil {
 		c := newClient(client.Config{Addrs: e.shuffledAddrs(r), Timeout: time.Second})
-		short, cancel := context.WithTimeout(ctx, 2*time.Second)
-		_, err := c.Submit(short, api.Submission{Type: "probe", Queue: "probes"})
+		attemptCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		_, err := c.Submit(attemptCtx, api.Submission{Type: "probe", Queue: "probes"})
 		cancel()
 		if err == nil {
 			return time.Since(start), nil
@@ -252,7 +252,7 @@ func (e *harness) waitForCommit(ctx context.Context, limit time.Duration) (time.
 func (e *harness) shuffledAddrs(r *rand.Rand) []string {
 	var out []string
 	for _, n := range e.nodes {
-		out = append(out, "http://"+n.proxyHTTP)
+		out = append(out, "http://"+n.proxyHTTPAddr)
 	}
 	r.Shuffle(len(out), func(i, k int) { out[i], out[k] = out[k], out[i] })
 	return out
@@ -298,7 +298,7 @@ func (e *harness) healAndCheckRecovery(ctx context.Context, after string) error 
 
 // setClockOffset sets how far a node's proposer sees its clock ahead.
 func (n *node) setClockOffset(d time.Duration) error {
-	return os.WriteFile(n.clockFile, []byte(strconv.FormatInt(d.Milliseconds(), 10)), 0o600)
+	return os.WriteFile(n.clockOffsetFile, []byte(strconv.FormatInt(d.Milliseconds(), 10)), 0o600)
 }
 
 // saveHistory copies logs and histories of a failed run.

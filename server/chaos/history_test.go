@@ -92,20 +92,20 @@ type journal struct {
 	f  *os.File
 }
 
-func newJournal(folder string) (*journal, error) {
-	f, err := os.Create(filepath.Join(folder, "history.jsonl"))
+func newJournal(dir string) (*journal, error) {
+	f, err := os.Create(filepath.Join(dir, "history.jsonl"))
 	return &journal{f: f}, err
 }
 
 // journalEntry is a line of the journal.
 type journalEntry struct {
 	At   float64 `json:"at"` // seconds
-	What string  `json:"what"`
+	Kind string  `json:"what"`
 	Data any     `json:"data,omitempty"`
 }
 
-func (j *journal) write(what string, data any) {
-	line, err := json.Marshal(journalEntry{At: float64(elapsedNanos()/1e6) / 1e3, What: what, Data: data})
+func (j *journal) write(kind string, data any) {
+	line, err := json.Marshal(journalEntry{At: float64(elapsedNanos()/1e6) / 1e3, Kind: kind, Data: data})
 	if err != nil {
 		panic(err)
 	}

@@ -24,10 +24,10 @@ type jobWorkload struct {
 
 	mu               sync.Mutex
 	acked            map[string]job.ID // by token
-	unknown          map[string]bool   // tokens without an answer
-	latency          []time.Duration
-	cancels          map[string]bool // tokens whose cancellation was asked for
-	retries          map[string]bool
+	unknownOutcomes  map[string]bool   // tokens without an answer
+	latencies        []time.Duration
+	cancelRequested  map[string]bool // tokens whose cancellation was asked for
+	retryRequested   map[string]bool
 	count            atomic.Int64
 	inRollingRestart atomic.Bool  // failures count: a client that retries once must see none
 	failures         atomic.Int64 // while rolling
@@ -35,7 +35,7 @@ type jobWorkload struct {
 }
 
 func newJobWorkload(addrs []string, pause time.Duration) *jobWorkload {
-	return &jobWorkload{addrs: addrs, interval: pause, acked: map[string]job.ID{}, unknown: map[string]bool{}, cancels: map[string]bool{}, retries: map[string]bool{}}
+	return &jobWorkload{addrs: addrs, interval: pause, acked: map[string]job.ID{}, unknownOutcomes: map[string]bool{}, cancelRequested: map[string]bool{}, retryRequested: map[string]bool{}}
 }
 
 // client returns a client that begins with a random node.
@@ -47,8 +47,8 @@ func (l *jobWorkload) client(r *rand.Rand) *client.Client {
 }
 
 // submit goes on until ctx ends.
-func (l *jobWorkload) submit(ctx context.Context, seed, who uint64) {
-	r := rand.New(rand.NewPCG(seed, who))
+func (l *jobWorkload) submit(ctx context.Context, seed, workerID uint64) {
+	r := rand.New(rand.NewPCG(seed, workerID))
 	c := l.client(r)
 	tick := time.NewTicker(l.interval)
 	defer tick.Stop()
@@ -61,7 +61,7 @@ func (l *jobWorkload) submit(ctx context.Context, seed, who uint64) {
 		if n%50 == 49 {
 			c = l.client(r)
 		}
-		l.submitOne(ctx, c, r, fmt.Sprintf("%d-%d", who, n))
+		l.submitOne(ctx, c, r, fmt.Sprintf("%d-%d", workerID, n))
 	}
 }
 
@@ -100,12 +100,12 @@ func (l *jobWorkload) submitOne(ctx context.Context, c *client.Client, r *rand.R
 	switch {
 	case cancel:
 		l.mu.Lock()
-		l.cancels[token] = true
+		l.cancelRequested[token] = true
 		l.mu.Unlock()
 		_, _ = c.Cancel(ctx, j.ID, "chaos")
 	case w.Kind == "bad":
 		l.mu.Lock()
-		l.retries[token] = true
+		l.retryRequested[token] = true
 		l.mu.Unlock()
 	}
 }
@@ -115,12 +115,12 @@ func (l *jobWorkload) recordSubmission(ctx context.Context, token string, j *job
 	defer l.mu.Unlock()
 	if err == nil {
 		l.acked[token] = j.ID
-		l.latency = append(l.latency, took)
+		l.latencies = append(l.latencies, took)
 		return
 	}
 	// Whether an error means that nothing happened is for the registers to check;
 	// here any error leaves it open.
-	l.unknown[token] = true
+	l.unknownOutcomes[token] = true
 	if rolling && l.inRollingRestart.Load() && ctx.Err() == nil {
 		l.failures.Add(1)
 		if len(l.failureMessages) < 10 {

@@ -20,8 +20,8 @@ const (
 	// that of jobs that may only start slowly.
 	concurrencyLimitedType = "limited"
 	rateLimitedType        = "paced"
-	// callbackType is that of the jobs that the ends of batches make.
-	callbackType = "callback"
+	// callbackJobType is that of the jobs that the ends of batches make.
+	callbackJobType = "callback"
 
 	concurrencyLimit = 3
 )
@@ -42,16 +42,16 @@ func (e *harness) submitLimited(ctx context.Context) {
 				Concurrency: []job.Concurrency{{Key: "few", Limit: concurrencyLimit}}, MaxAttempts: 20,
 			}
 		}
-		_, _ = c.CreateBatch(ctx, api.BatchDefinition{Jobs: jobs, OnComplete: &api.ScheduleTemplate{Type: callbackType}}, client.Attempt{})
+		_, _ = c.CreateBatch(ctx, api.BatchDefinition{Jobs: jobs, OnComplete: &api.ScheduleTemplate{Type: callbackJobType}}, client.Attempt{})
 		_, _ = c.Submit(ctx, api.Submission{Type: rateLimitedType, Payload: workPayload{Kind: "quick"}, Rate: []job.Rate{rateLimit}})
 	}
 }
 
 // checkLimits looks at what the agents executed of them, and at what the feed says.
-func (e *harness) checkLimits(ctx context.Context, events []job.Event, stamps []executionRecord, pauses map[string][]interval) {
+func (e *harness) checkLimits(ctx context.Context, events []job.Event, records []executionRecord, pauses map[string][]timeRange) {
 	limited := map[int64]bool{}
 	callbacks := map[job.ID]int{}
-	jobs, err := e.listJobs(ctx, e.nodes[0], client.Filter{Types: []string{concurrencyLimitedType, callbackType}})
+	jobs, err := e.listJobs(ctx, e.nodes[0], client.Filter{Types: []string{concurrencyLimitedType, callbackJobType}})
 	if err != nil {
 		e.violations.add(14, "%v", err)
 	}
@@ -62,7 +62,7 @@ func (e *harness) checkLimits(ctx context.Context, events []job.Event, stamps []
 			callbacks[j.CallbackOf]++
 		}
 	}
-	most := checkConcurrencyLimit(slices.DeleteFunc(slices.Clone(stamps), func(s executionRecord) bool { return !limited[s.Job] }), pauses, concurrencyLimit, e.violations)
+	peak := checkConcurrencyLimit(slices.DeleteFunc(slices.Clone(records), func(s executionRecord) bool { return !limited[s.Job] }), pauses, concurrencyLimit, e.violations)
 
 	var starts []job.Time
 	for _, ev := range events {
@@ -73,12 +73,12 @@ func (e *harness) checkLimits(ctx context.Context, events []job.Event, stamps []
 	if len(e.clockJumps) == 0 { // else the time of the log is not that of the leader
 		checkRateLimit(starts, rateLimit, e.violations)
 	}
-	e.logf("%d jobs with a limit, at most %d of them at once; %d starts at a rate; %d batches", len(limited), most, len(starts), e.checkBatches(ctx, callbacks))
+	e.logf("%d jobs with a limit, at most %d of them at once; %d starts at a rate; %d batches", len(limited), peak, len(starts), e.checkBatches(ctx, callbacks))
 }
 
 // checkBatches compares the batches with the callbacks that there are: invariant 16.
 func (e *harness) checkBatches(ctx context.Context, callbacks map[job.ID]int) (batches int) {
-	c := newClient(client.Config{Addr: e.nodes[0].http})
+	c := newClient(client.Config{Addr: e.nodes[0].httpAddr})
 	for b, err := range c.Batches(ctx, client.BatchListOptions{}) {
 		if err != nil {
 			e.violations.add(16, "list the batches: %v", err)
@@ -99,7 +99,7 @@ func (e *harness) checkBatches(ctx context.Context, callbacks map[job.ID]int) (b
 // checkConcurrencyLimit counts how many attempts the agents worked on at once, by their own clocks:
 // invariant 14. Of an attempt whose agent was stopped only the time before counts, because it
 // can't know of the end of its lease until it goes on.
-func checkConcurrencyLimit(stamps []executionRecord, pauses map[string][]interval, limit int, f *violationLog) (most int) {
+func checkConcurrencyLimit(records []executionRecord, pauses map[string][]timeRange, limit int, f *violationLog) (peak int) {
 	type edge struct {
 		at int64
 		by int
@@ -110,7 +110,7 @@ func checkConcurrencyLimit(stamps []executionRecord, pauses map[string][]interva
 		run int
 	}
 	first, last := map[id]executionRecord{}, map[id]int64{}
-	for _, s := range stamps {
+	for _, s := range records {
 		k := id{attemptKey{s.Job, s.Fence}, s.PID}
 		if s.Phase == "begin" {
 			first[k] = s
@@ -137,21 +137,21 @@ func checkConcurrencyLimit(stamps []executionRecord, pauses map[string][]interva
 	n := 0
 	for _, x := range edges {
 		n += x.by
-		if most = max(most, n); x.by > 0 && n > limit {
+		if peak = max(peak, n); x.by > 0 && n > limit {
 			f.add(14, "%d jobs were executed at once when agent %s began attempt %d of job %d; the limit is %d", n, x.s.Agent, x.s.Fence, x.s.Job, limit)
 		}
 	}
-	return most
+	return peak
 }
 
 // checkRateLimit compares when jobs started, by the time of the log, with how many may in any
 // window: invariant 15. One more is for the moments between a decision and its entry.
-func checkRateLimit(starts []job.Time, pace job.Rate, f *violationLog) {
+func checkRateLimit(starts []job.Time, rate job.Rate, f *violationLog) {
 	for i := range starts {
 		for k := i; k < len(starts); k++ {
-			may := pace.Burst + int(int64(starts[k]-starts[i])*int64(pace.N)/int64(pace.Per)) + 1
-			if k-i+1 > may {
-				f.add(15, "%d jobs started from %s to %s, where %d may", k-i+1, starts[i], starts[k], may)
+			allowed := rate.Burst + int(int64(starts[k]-starts[i])*int64(rate.N)/int64(rate.Per)) + 1
+			if k-i+1 > allowed {
+				f.add(15, "%d jobs started from %s to %s, where %d may", k-i+1, starts[i], starts[k], allowed)
 				return
 			}
 		}

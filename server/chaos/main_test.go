@@ -31,7 +31,7 @@ var (
 	flagWorkers   = flag.Int("workers", 3, "how many agents execute the jobs of the mode schedules")
 	flagNet       = flag.String("net", "", "what lies between nodes: proxies or spaces (network namespaces); empty chooses by the seed")
 	flagLease     = flag.Duration("lease", 0, "the lease of the agents; 0 is 3s")
-	flagFolder    = flag.String("folder", "", "folder for the nodes' data and logs; empty is a new one below the temporary folder")
+	flagDir       = flag.String("folder", "", "folder for the nodes' data and logs; empty is a new one below the temporary folder")
 )
 
 const (
@@ -45,7 +45,7 @@ const (
 func TestMain(m *testing.M) {
 	builtin.Main()
 	switch role := os.Getenv(roleEnv); role {
-	case commandRole, detachedRole:
+	case commandRole, detachedChildRole:
 		if err := runCommand(role); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
@@ -113,7 +113,7 @@ func TestChaos(t *testing.T) {
 	if *flagFaults != "" {
 		only = strings.Split(*flagFaults, ",")
 	}
-	opts := options{mode: *flagMode, seed: seed, duration: *flagDuration, nodes: *flagNodes, kills: *flagKills, schedules: *flagSchedules, workers: *flagWorkers, onlyFaults: only, binary: *flagBinary, historyDir: *flagKeep, network: *flagNet, lease: *flagLease}
+	opts := options{mode: *flagMode, seed: seed, duration: *flagDuration, nodes: *flagNodes, leaderKillCount: *flagKills, schedules: *flagSchedules, workers: *flagWorkers, onlyFaults: only, binary: *flagBinary, historyDir: *flagKeep, network: *flagNet, lease: *flagLease}
 	if err := opts.applyDefaults(); err != nil {
 		t.Fatal(err)
 	}

@@ -47,20 +47,20 @@ func newNetNamespaces() (*netNamespaces, error) {
 	return s, nil
 }
 
-// subnet is the third byte of a party's address.
-func subnet(party string) int {
+// subnetNumber is the third byte of a party's address.
+func subnetNumber(host string) int {
 	var i int
-	_, _ = fmt.Sscanf(party[1:], "%d", &i)
-	if party[0] == 'a' {
+	_, _ = fmt.Sscanf(host[1:], "%d", &i)
+	if host[0] == 'a' {
 		i += 100
 	}
 	return i
 }
 
-func addressOf(party string) string { return fmt.Sprintf("10.77.%d.2", subnet(party)) }
+func addressOf(host string) string { return fmt.Sprintf("10.77.%d.2", subnetNumber(host)) }
 
-// routerFor is this process as a party sees it.
-func routerFor(party string) string { return fmt.Sprintf("10.77.%d.1", subnet(party)) }
+// routerAddressFor is this process as a party sees it.
+func routerAddressFor(host string) string { return fmt.Sprintf("10.77.%d.1", subnetNumber(host)) }
 
 // runIP runs commands of ip(8), one a line, in the network of this process.
 func runIP(lines string) error { return runIPInNamespace(nil, lines) }
@@ -97,13 +97,13 @@ func startInNamespace(ns *os.File, cmd *exec.Cmd) error {
 // thread back.
 func withRestoredNamespace(f func() error) error {
 	runtime.LockOSThread()
-	home, err := os.Open("/proc/thread-self/ns/net")
+	originalNS, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {
 		return err
 	}
-	defer home.Close()
+	defer originalNS.Close()
 	err = f()
-	if e := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); e != nil {
+	if e := unix.Setns(int(originalNS.Fd()), unix.CLONE_NEWNET); e != nil {
 		return errors.Join(err, e) // the thread stays locked, and ends with its goroutine
 	}
 	runtime.UnlockOSThread()
@@ -111,7 +111,7 @@ func withRestoredNamespace(f func() error) error {
 }
 
 // add makes the namespace of a party.
-func (s *netNamespaces) add(party string) error {
+func (s *netNamespaces) add(host string) error {
 	var ns *os.File
 	err := withRestoredNamespace(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
@@ -122,16 +122,16 @@ func (s *netNamespaces) add(party string) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("namespace for %s: %w", party, err)
+		return fmt.Errorf("namespace for %s: %w", host, err)
 	}
-	s.fds[party] = ns
-	dev := "veth-" + party
+	s.fds[host] = ns
+	dev := "veth-" + host
 	path := fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), ns.Fd())
 	if err := runIP(fmt.Sprintf("link add %s type veth peer name eth0\nlink set eth0 netns %s\naddr add %s/24 dev %s\nlink set %s up",
-		dev, path, routerFor(party), dev, dev)); err != nil {
+		dev, path, routerAddressFor(host), dev, dev)); err != nil {
 		return err
 	}
-	return runIPInNamespace(ns, fmt.Sprintf("link set lo up\naddr add %s/24 dev eth0\nlink set eth0 up\nroute add default via %s", addressOf(party), routerFor(party)))
+	return runIPInNamespace(ns, fmt.Sprintf("link set lo up\naddr add %s/24 dev eth0\nlink set eth0 up\nroute add default via %s", addressOf(host), routerAddressFor(host)))
 }
 
 // apply puts the rules in force that the cuts ask for, and no others. Those with the

@@ -24,22 +24,24 @@ type node struct {
 	name    string
 	disk    *nodeDisk
 	logFile string
-	// http and cluster are where it listens; proxyHTTP and proxyCluster where all others
+	// httpAddr and cluster are where it listens; proxyHTTPAddr and proxyClusterAddr where all others
 	// reach it.
-	http, cluster           string
-	proxyHTTP, proxyCluster string
-	agentAddr               string   // like proxyHTTP, as agents see it
-	netns                   *os.File // its network namespace, nil for none
-	clockFile               string   // file with what the proposer's clock is ahead
-	openFiles               int      // limit on open files of the next process; zero inherits it
-	generation              int      // of its data folder: grows when it is replaced
+	httpAddr, clusterAddr           string
+	proxyHTTPAddr, proxyClusterAddr string
+	agentAddr                       string   // like proxyHTTPAddr, as agents see it
+	netns                           *os.File // its network namespace, nil for none
+	clockOffsetFile                 string   // file with what the proposer's clock is ahead
+	openFileLimit                   int      // limit on open files of the next process; zero inherits it
+	dataDirGeneration               int      // of its data folder: grows when it is replaced
 
 	mu          sync.Mutex
 	proc        *process
 	exitAllowed bool // by a fault
 }
 
-func (n *node) dataDir() string { return filepath.Join(n.disk.dir, "data"+strconv.Itoa(n.generation)) }
+func (n *node) dataDir() string {
+	return filepath.Join(n.disk.dir, "data"+strconv.Itoa(n.dataDirGeneration))
+}
 
 // process is the newest one, alive or not.
 func (n *node) process() *process {
@@ -64,26 +66,26 @@ type cluster struct {
 // start starts a node's process.
 func (c *cluster) start(n *node) error {
 	argv := []string{
-		c.binary, "server", "--data", n.dataDir(), "--http", n.http, "--log-level", "info",
+		c.binary, "server", "--data", n.dataDir(), "--http", n.httpAddr, "--log-level", "info",
 		"--token-file", c.tokenFile,
 	}
 	if len(c.nodes) > 1 {
 		var join []string
 		for _, o := range c.nodes {
 			if o != n {
-				join = append(join, o.proxyCluster)
+				join = append(join, o.proxyClusterAddr)
 			}
 		}
-		argv = append(argv, "--http-advertise", "http://"+n.agentAddr, "--cluster", n.cluster, "--advertise", n.proxyCluster,
+		argv = append(argv, "--http-advertise", "http://"+n.agentAddr, "--cluster", n.clusterAddr, "--advertise", n.proxyClusterAddr,
 			"--join", strings.Join(join, ","), "--bootstrap-expect", strconv.Itoa(len(c.nodes)), "--cluster-key-file", c.keyFile)
 		if !c.defaultSettings {
 			argv = append(argv, "--snapshot-threshold", "32768") // tiny: logs are cut all the time
 		}
 	}
-	if n.openFiles > 0 {
-		argv = append([]string{"sh", "-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(n.openFiles)}, argv...)
+	if n.openFileLimit > 0 {
+		argv = append([]string{"sh", "-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(n.openFileLimit)}, argv...)
 	}
-	p, err := spawnWith(true, n.netns, n.name, n.logFile, []string{"ORRERY_CHAOS_CLOCK=" + n.clockFile}, argv...)
+	p, err := spawnWith(true, n.netns, n.name, n.logFile, []string{"ORRERY_CHAOS_CLOCK=" + n.clockOffsetFile}, argv...)
 	if err != nil {
 		return err
 	}
@@ -94,8 +96,8 @@ func (c *cluster) start(n *node) error {
 }
 
 // newCluster prepares n nodes. None is started.
-func newCluster(ctx context.Context, folder, binary string, n int, lease time.Duration, s *netNamespaces) (*cluster, error) {
-	c := &cluster{dir: folder, net: newNetwork(), binary: binary, lease: lease, keyFile: filepath.Join(folder, "cluster.key"), tokenFile: filepath.Join(folder, "token")}
+func newCluster(ctx context.Context, dir, binary string, n int, lease time.Duration, s *netNamespaces) (*cluster, error) {
+	c := &cluster{dir: dir, net: newNetwork(), binary: binary, lease: lease, keyFile: filepath.Join(dir, "cluster.key"), tokenFile: filepath.Join(dir, "token")}
 	c.net.namespaces = s
 	c.httpClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 4}, Timeout: 3 * time.Second}
 	if err := os.WriteFile(c.tokenFile, []byte(apiToken+"\n"), 0o600); err != nil {
@@ -103,18 +105,18 @@ func newCluster(ctx context.Context, folder, binary string, n int, lease time.Du
 	}
 	for i := range n {
 		name := "n" + strconv.Itoa(i+1)
-		d, err := newDisk(folder, name)
+		d, err := newDisk(dir, name)
 		if err != nil {
 			return nil, err
 		}
-		x := &node{name: name, disk: d, logFile: filepath.Join(folder, name+".log"), clockFile: filepath.Join(folder, name+".clock")}
+		x := &node{name: name, disk: d, logFile: filepath.Join(dir, name+".log"), clockOffsetFile: filepath.Join(dir, name+".clock")}
 		if err := c.attachToNetwork(x); err != nil {
 			return nil, err
 		}
 		c.nodes = append(c.nodes, x)
 	}
 	if n > 1 {
-		if err := c.makeKey(ctx); err != nil {
+		if err := c.generateKeyFile(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -128,9 +130,9 @@ func (c *cluster) attachToNetwork(x *node) (err error) {
 			return err
 		}
 		x.netns = s.fds[x.name]
-		x.http, x.cluster = addressOf(x.name)+":7700", addressOf(x.name)+":7701"
-		x.agentAddr, x.proxyCluster = x.http, x.cluster
-		x.proxyHTTP, err = c.net.proxyTCP(x.name, x.http)
+		x.httpAddr, x.clusterAddr = addressOf(x.name)+":7700", addressOf(x.name)+":7701"
+		x.agentAddr, x.proxyClusterAddr = x.httpAddr, x.clusterAddr
+		x.proxyHTTPAddr, err = c.net.proxyTCP(x.name, x.httpAddr)
 		return err
 	}
 	hp, err := freePort()
@@ -141,20 +143,20 @@ func (c *cluster) attachToNetwork(x *node) (err error) {
 	if err != nil {
 		return err
 	}
-	x.http, x.cluster = loopback(hp), loopback(cp)
+	x.httpAddr, x.clusterAddr = loopback(hp), loopback(cp)
 	c.net.registerPort(cp, x.name)
-	if x.proxyHTTP, err = c.net.proxyTCP(x.name, x.http); err != nil {
+	if x.proxyHTTPAddr, err = c.net.proxyTCP(x.name, x.httpAddr); err != nil {
 		return err
 	}
-	x.agentAddr = x.proxyHTTP
-	x.proxyCluster, err = c.net.proxyTCPAndUDP(x.name, x.cluster)
+	x.agentAddr = x.proxyHTTPAddr
+	x.proxyClusterAddr, err = c.net.proxyTCPAndUDP(x.name, x.clusterAddr)
 	return err
 }
 
 // apiToken is what all requests carry: a node that is not on loopback wants one.
 const apiToken = "a-word-for-the-chaos-suite"
 
-func (c *cluster) makeKey(ctx context.Context) error {
+func (c *cluster) generateKeyFile(ctx context.Context) error {
 	p, err := spawn(nil, "key", c.keyFile, nil, c.binary, "cluster", "key")
 	if err != nil {
 		return err
@@ -200,7 +202,7 @@ func (c *cluster) status(ctx context.Context, n *node) (clusterStatus, error) {
 
 // requestDirect sends a request past the proxies.
 func (c *cluster) requestDirect(ctx context.Context, n *node, method, path string, out any) error {
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.http+path, nil)
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.httpAddr+path, nil)
 	if err != nil {
 		return err
 	}
@@ -230,7 +232,7 @@ func (c *cluster) setLease(ctx context.Context, lease time.Duration, limit time.
 	for i := 0; ; i++ {
 		n := c.nodes[i%len(c.nodes)]
 		body := strings.NewReader(fmt.Sprintf(`{"lease":%q,"ack_timeout":%q,"cancel_grace":"1s"}`, lease, min(lease/3, 5*time.Second)))
-		req, err := http.NewRequestWithContext(ctx, http.MethodPatch, "http://"+n.http+"/v1/settings", body)
+		req, err := http.NewRequestWithContext(ctx, http.MethodPatch, "http://"+n.httpAddr+"/v1/settings", body)
 		if err != nil {
 			return err
 		}

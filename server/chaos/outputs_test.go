@@ -38,45 +38,45 @@ func expectedOutput(id job.ID, attempt int, from int64, n int) []byte {
 
 // outputWorkload submits jobs that send output, and follows each on one node after the other.
 type outputWorkload struct {
-	load       *jobWorkload
+	jobs       *jobWorkload
 	violations *violationLog
 
-	following sync.WaitGroup
-	mu        sync.Mutex
-	streams   int
-	read      int64
-	missing   int64
+	streamReaders sync.WaitGroup
+	mu            sync.Mutex
+	streams       int
+	bytesRead     int64
+	bytesMissing  int64
 }
 
 // submit goes on until ctx ends; the jobs are followed until watching ends.
-func (l *outputWorkload) submit(ctx, watching context.Context, seed uint64) {
+func (l *outputWorkload) submit(ctx, streamCtx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 9100))
-	c := l.load.client(r)
+	c := l.jobs.client(r)
 	for n := uint64(0); ctxutil.Sleep(ctx, time.Duration(300+r.IntN(900))*time.Millisecond); n++ {
 		s := outputPayload{Lines: 1 + r.IntN(2000), MaxLinesPerChunk: 100, Pause: 20 + r.IntN(80)}
 		if r.IntN(4) == 0 { // more than is kept for who comes late
 			s = outputPayload{Lines: 20_000 + r.IntN(50_000), MaxLinesPerChunk: 4000, Pause: 1}
 		}
-		j, err := c.Submit(ctx, api.Submission{Type: outputType, Payload: s, MaxAttempts: 20, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}})
+		j, err := c.Submit(ctx, api.Submission{Type: outputJobType, Payload: s, MaxAttempts: 20, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}})
 		if err != nil {
 			continue // whether it is there or not, nobody follows it
 		}
-		l.following.Go(func() {
-			l.follow(watching, rand.New(rand.NewPCG(seed, 9200+n)), &streamChecker{id: j.ID, lines: s.Lines})
+		l.streamReaders.Go(func() {
+			l.readStream(streamCtx, rand.New(rand.NewPCG(seed, 9200+n)), &streamChecker{id: j.ID, linesPerAttempt: s.Lines})
 		})
 	}
 }
 
-// follow reads all that comes of a job, each connection on another node.
-func (l *outputWorkload) follow(ctx context.Context, r *rand.Rand, x *streamChecker) {
+// readStream reads all that comes of a job, each connection on another node.
+func (l *outputWorkload) readStream(ctx context.Context, r *rand.Rand, x *streamChecker) {
 	for !x.finished && ctx.Err() == nil {
-		some, cancel := context.WithTimeout(ctx, time.Duration(300+r.IntN(3000))*time.Millisecond)
-		for p, err := range l.load.client(r).Watch(some, x.id, client.WatchOptions{After: x.lastID}) {
+		roundCtx, cancel := context.WithTimeout(ctx, time.Duration(300+r.IntN(3000))*time.Millisecond)
+		for p, err := range l.jobs.client(r).Watch(roundCtx, x.id, client.WatchOptions{After: x.lastID}) {
 			if err != nil {
 				break
 			}
-			if wrong := x.checkPart(&p); wrong != "" {
-				l.violations.add(18, "job %d, after %q: %s", x.id, x.lastID, wrong)
+			if problem := x.checkPart(&p); problem != "" {
+				l.violations.add(18, "job %d, after %q: %s", x.id, x.lastID, problem)
 				cancel()
 				return
 			}
@@ -89,24 +89,24 @@ func (l *outputWorkload) follow(ctx context.Context, r *rand.Rand, x *streamChec
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.streams, l.read, l.missing = l.streams+1, l.read+x.read, l.missing+x.missing
+	l.streams, l.bytesRead, l.bytesMissing = l.streams+1, l.bytesRead+x.bytesRead, l.bytesMissing+x.bytesMissing
 }
 
 // streamChecker is what a reader has of the stream of a job.
 type streamChecker struct {
-	id       job.ID
-	lines    int // that each attempt sends
-	attempt  int
-	offset   int64
-	lastID   string // id of the last part
-	finished bool
+	id              job.ID
+	linesPerAttempt int // that each attempt sends
+	attempt         int
+	offset          int64
+	lastID          string // id of the last part
+	finished        bool
 
-	read, missing int64
+	bytesRead, bytesMissing int64
 }
 
 // checkPart takes the next part: what comes goes on where the last part ended, or says how much is
 // missing. It returns what is wrong with it.
-func (x *streamChecker) checkPart(p *api.JobPart) (wrong string) {
+func (x *streamChecker) checkPart(p *api.JobPart) (problem string) {
 	if p.Attempt < x.attempt || x.finished {
 		return fmt.Sprintf("attempt %d comes after attempt %d", p.Attempt, x.attempt)
 	}
@@ -114,13 +114,13 @@ func (x *streamChecker) checkPart(p *api.JobPart) (wrong string) {
 		x.attempt, x.offset = p.Attempt, 0
 	}
 	x.offset += p.Missing
-	x.missing += p.Missing
+	x.bytesMissing += p.Missing
 	if n := len(p.DataBytes); n > 0 {
 		if want := expectedOutput(x.id, x.attempt, x.offset, n); !bytes.Equal(want, p.DataBytes) {
 			return fmt.Sprintf("at byte %d of attempt %d come %d bytes that begin with %q, not with %q", x.offset, x.attempt, n, p.DataBytes[:min(n, outputLineBytes)], want[:min(n, outputLineBytes)])
 		}
 		x.offset += int64(n)
-		x.read += int64(n)
+		x.bytesRead += int64(n)
 	}
 	if !strings.HasSuffix(p.ID, fmt.Sprintf(".%d", x.offset)) {
 		return fmt.Sprintf("the id %s does not say that %d bytes were there", p.ID, x.offset)
@@ -130,7 +130,7 @@ func (x *streamChecker) checkPart(p *api.JobPart) (wrong string) {
 		return ""
 	}
 	x.finished = true
-	if whole := int64(x.lines) * outputLineBytes; p.End.State == job.Completed && x.offset != whole {
+	if whole := int64(x.linesPerAttempt) * outputLineBytes; p.End.State == job.Completed && x.offset != whole {
 		return fmt.Sprintf("it ends after %d of %d bytes", x.offset, whole)
 	}
 	return ""

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// clientsParty is the name of this process in the network: its clients.
-const clientsParty = "clients"
+// clientsHostName is the name of this process in the network: its clients.
+const clientsHostName = "clients"
 
 // link is one direction between two parties: a node, an agent, the clients.
 type link struct{ from, to string }
@@ -27,12 +27,12 @@ type link struct{ from, to string }
 // a retransmission; packets are lost.
 type network struct {
 	mu            sync.Mutex
-	cut           map[link]bool
-	cutUDP        map[link]bool
-	slow          map[link]bool // by crawl; proxies only
+	blocked       map[link]bool
+	blockedUDP    map[link]bool
+	throttled     map[link]bool // by crawl; proxies only
 	dropResponses map[link]bool // connections are reset when this direction carries something
 	changed       chan struct{} // closed with every change
-	ports         map[int]string
+	hostByPort    map[int]string
 	closers       []io.Closer
 	done          chan struct{}
 	wg            sync.WaitGroup
@@ -42,8 +42,8 @@ type network struct {
 
 func newNetwork() *network {
 	return &network{
-		cut: map[link]bool{}, cutUDP: map[link]bool{}, slow: map[link]bool{}, dropResponses: map[link]bool{},
-		changed: make(chan struct{}), ports: map[int]string{}, done: make(chan struct{}),
+		blocked: map[link]bool{}, blockedUDP: map[link]bool{}, throttled: map[link]bool{}, dropResponses: map[link]bool{},
+		changed: make(chan struct{}), hostByPort: map[int]string{}, done: make(chan struct{}),
 	}
 }
 
@@ -69,7 +69,7 @@ func (n *network) close() {
 func (n *network) registerPort(port int, name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.ports[port] = name
+	n.hostByPort[port] = name
 }
 
 // updateRules changes the rules and wakes what waits for them.
@@ -78,7 +78,7 @@ func (n *network) updateRules(f func()) {
 	defer n.mu.Unlock()
 	f()
 	if n.namespaces != nil {
-		if err := n.namespaces.apply(n.cut, n.cutUDP); err != nil && n.namespaceErr == nil {
+		if err := n.namespaces.apply(n.blocked, n.blockedUDP); err != nil && n.namespaceErr == nil {
 			n.namespaceErr = err
 		}
 	}
@@ -90,16 +90,16 @@ func (n *network) updateRules(f func()) {
 func (n *network) block(links ...link) {
 	n.updateRules(func() {
 		for _, l := range links {
-			n.cut[l] = true
+			n.blocked[l] = true
 		}
 	})
 }
 
-// blockPackets cuts directions for UDP only.
-func (n *network) blockPackets(links ...link) {
+// blockUDP cuts directions for UDP only.
+func (n *network) blockUDP(links ...link) {
 	n.updateRules(func() {
 		for _, l := range links {
-			n.cutUDP[l] = true
+			n.blockedUDP[l] = true
 		}
 	})
 }
@@ -108,7 +108,7 @@ func (n *network) blockPackets(links ...link) {
 func (n *network) throttle(links ...link) {
 	n.updateRules(func() {
 		for _, l := range links {
-			n.slow[l] = true
+			n.throttled[l] = true
 		}
 	})
 }
@@ -129,9 +129,9 @@ func (n *network) resetOnData(links ...link) {
 // heal ends all cuts.
 func (n *network) heal() {
 	n.updateRules(func() {
-		clear(n.cut)
-		clear(n.cutUDP)
-		clear(n.slow)
+		clear(n.blocked)
+		clear(n.blockedUDP)
+		clear(n.throttled)
 		clear(n.dropResponses)
 	})
 }
@@ -140,7 +140,7 @@ func (n *network) heal() {
 func (n *network) linkState(l link) (open bool, changed <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return !n.cut[l], n.changed
+	return !n.blocked[l], n.changed
 }
 
 func (n *network) closeOnShutdown(c io.Closer) {
@@ -150,30 +150,30 @@ func (n *network) closeOnShutdown(c io.Closer) {
 }
 
 // proxyTCP offers a party's TCP address under another one, which it returns.
-func (n *network) proxyTCP(party, target string) (string, error) {
+func (n *network) proxyTCP(host, target string) (string, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return "", err
 	}
 	n.closeOnShutdown(l)
-	n.acceptLoop(l, party, target)
+	n.acceptLoop(l, host, target)
 	return l.Addr().String(), nil
 }
 
-func (n *network) acceptLoop(l net.Listener, party, target string) {
+func (n *network) acceptLoop(l net.Listener, host, target string) {
 	n.wg.Go(func() {
 		for {
 			c, err := l.Accept()
 			if err != nil {
 				return
 			}
-			n.wg.Go(func() { n.proxyConn(c, party, target) })
+			n.wg.Go(func() { n.proxyConn(c, host, target) })
 		}
 	})
 }
 
 // proxyTCPAndUDP offers a party's cluster port, TCP and UDP, under another one.
-func (n *network) proxyTCPAndUDP(party, target string) (string, error) {
+func (n *network) proxyTCPAndUDP(host, target string) (string, error) {
 	for range 50 {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -187,8 +187,8 @@ func (n *network) proxyTCPAndUDP(party, target string) (string, error) {
 		}
 		n.closeOnShutdown(l)
 		n.closeOnShutdown(u)
-		n.acceptLoop(l, party, target)
-		n.wg.Go(func() { n.proxyPackets(u, party, target) })
+		n.acceptLoop(l, host, target)
+		n.wg.Go(func() { n.proxyPackets(u, host, target) })
 		return addr, nil
 	}
 	return "", errors.New("no port is free for both TCP and UDP")
@@ -197,7 +197,7 @@ func (n *network) proxyTCPAndUDP(party, target string) (string, error) {
 // proxyConn joins a connection with the party behind the proxy.
 func (n *network) proxyConn(c net.Conn, to, target string) {
 	defer c.Close()
-	from := clientsParty // nobody else reaches a proxy from a namespace, and asking the kernel is slow
+	from := clientsHostName // nobody else reaches a proxy from a namespace, and asking the kernel is slow
 	if n.namespaces == nil {
 		from = connectionOwner(c)
 	}
@@ -217,8 +217,8 @@ func (n *network) proxyConn(c net.Conn, to, target string) {
 	}
 	defer d.Close()
 	var both sync.WaitGroup
-	both.Go(func() { n.pump(d, c, there) })
-	both.Go(func() { n.pump(c, d, back) })
+	both.Go(func() { n.copyDirection(d, c, there) })
+	both.Go(func() { n.copyDirection(c, d, back) })
 	both.Wait()
 }
 
@@ -242,8 +242,8 @@ func (n *network) waitUntilOpen(l link) bool {
 	}
 }
 
-// pump copies one direction, and closes both ends when it is over.
-func (n *network) pump(to, from net.Conn, l link) {
+// copyDirection copies one direction, and closes both ends when it is over.
+func (n *network) copyDirection(to, from net.Conn, l link) {
 	defer to.Close()
 	defer from.Close()
 	buf := make([]byte, 64<<10)
@@ -254,7 +254,7 @@ func (n *network) pump(to, from net.Conn, l link) {
 				return
 			}
 			n.mu.Lock()
-			silent, slow := n.dropResponses[l], n.slow[l]
+			silent, slow := n.dropResponses[l], n.throttled[l]
 			n.mu.Unlock()
 			if slow {
 				time.Sleep(throttleDelay)
@@ -295,8 +295,8 @@ func (n *network) proxyPackets(u net.PacketConn, to, target string) {
 			return
 		}
 		n.mu.Lock()
-		from := n.ports[src.(*net.UDPAddr).Port]
-		drop := n.cut[link{from, to}] || n.cutUDP[link{from, to}]
+		from := n.hostByPort[src.(*net.UDPAddr).Port]
+		drop := n.blocked[link{from, to}] || n.blockedUDP[link{from, to}]
 		n.mu.Unlock()
 		if drop {
 			continue
@@ -332,7 +332,7 @@ func (n *network) proxyReplyPackets(f *net.UDPConn, u net.PacketConn, src net.Ad
 			}
 		}
 		n.mu.Lock()
-		drop := n.cut[l] || n.cutUDP[l]
+		drop := n.blocked[l] || n.blockedUDP[l]
 		n.mu.Unlock()
 		if !drop {
 			_, _ = u.WriteTo(buf[:k], src)

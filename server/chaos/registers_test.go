@@ -31,7 +31,7 @@ type registerWorkload struct {
 	violations *violationLog
 
 	mu              sync.Mutex
-	all             []*register
+	registers       []*register
 	ops             atomic.Int64
 	unknownOutcomes atomic.Int64
 }
@@ -41,10 +41,10 @@ type register struct {
 	token string
 	id    int64
 
-	mu      sync.Mutex
-	ops     []registerOp
-	unknown int // writes with an open outcome
-	index   uint64
+	mu            sync.Mutex
+	ops           []registerOp
+	unknownWrites int // writes with an open outcome
+	index         uint64
 }
 
 // What an op is.
@@ -56,16 +56,16 @@ const (
 
 // registerOp is one operation on a register. Times are nanoseconds of the run.
 type registerOp struct {
-	Client  int    `json:"c"`
-	Kind    int    `json:"k"`
-	Call    int64  `json:"b"`
-	Return  int64  `json:"e"`    // 0: never
-	OK      bool   `json:"ok"`   // a write was done
-	Unknown bool   `json:"open"` // whether a write was done is not known
-	Rev     uint64 `json:"rev,omitempty"`
-	State   string `json:"st,omitempty"`
-	Node    int    `json:"n"`
-	Note    string `json:"note,omitempty"`
+	Client     int    `json:"c"`
+	Kind       int    `json:"k"`
+	CalledAt   int64  `json:"b"`
+	ReturnedAt int64  `json:"e"`    // 0: never
+	OK         bool   `json:"ok"`   // a write was done
+	Unknown    bool   `json:"open"` // whether a write was done is not known
+	Rev        uint64 `json:"rev,omitempty"`
+	State      string `json:"st,omitempty"`
+	Node       int    `json:"n"`
+	Note       string `json:"note,omitempty"`
 }
 
 func newRegisterWorkload(addrs []string, f *violationLog) *registerWorkload {
@@ -88,7 +88,7 @@ type response struct {
 			ID int64 `json:"id"`
 		} `json:"items"`
 	}
-	repeated bool // nothing happened now
+	replayed bool // nothing happened now
 	err      error
 }
 
@@ -131,7 +131,7 @@ func (g *registerWorkload) requestOnce(ctx context.Context, node int, method, pa
 		return response{err: err}
 	}
 	defer resp.Body.Close()
-	a := response{status: resp.StatusCode, repeated: resp.Header.Get("Orrery-Repeated") == "true"}
+	a := response{status: resp.StatusCode, replayed: resp.Header.Get("Orrery-Repeated") == "true"}
 	a.index, _ = strconv.ParseUint(resp.Header.Get("Orrery-Index"), 10, 64)
 	text, err = io.ReadAll(resp.Body)
 	if err != nil {
@@ -154,7 +154,7 @@ func (g *registerWorkload) requestOnce(ctx context.Context, node int, method, pa
 func (g *registerWorkload) requestWithRetry(ctx context.Context, r *mrand.Rand, method, path string, body any) (a response, open bool, node int) {
 	request := rand.Text()
 	node = r.IntN(len(g.addrs))
-	for try := range 2 {
+	for attempt := range 2 {
 		a = g.requestOnce(ctx, node, method, path, request, body)
 		switch {
 		case a.succeeded(), a.conflicted():
@@ -162,7 +162,7 @@ func (g *registerWorkload) requestWithRetry(ctx context.Context, r *mrand.Rand, 
 		case !a.notApplied():
 			open = true
 		}
-		if try == 0 {
+		if attempt == 0 {
 			node = (node + 1) % len(g.addrs)
 			ctxutil.Sleep(ctx, 50*time.Millisecond)
 		}
@@ -179,7 +179,7 @@ func (g *registerWorkload) create(ctx context.Context, r *mrand.Rand) (*register
 		if a.succeeded() {
 			x := &register{token: token, id: a.job.ID, index: a.index}
 			g.mu.Lock()
-			g.all = append(g.all, x)
+			g.registers = append(g.registers, x)
 			g.mu.Unlock()
 			return x, nil
 		}
@@ -198,26 +198,26 @@ const (
 
 // run runs writers and readers on one slot until ctx ends, each register until its
 // history is long enough.
-func (g *registerWorkload) run(ctx context.Context, seed uint64, slot int, pace time.Duration) {
+func (g *registerWorkload) run(ctx context.Context, seed uint64, slot int, interval time.Duration) {
 	r := mrand.New(mrand.NewPCG(seed, 5000+uint64(slot)))
 	for ctx.Err() == nil {
 		x, err := g.create(ctx, r)
 		if err != nil {
 			continue
 		}
-		some, cancel := context.WithCancel(ctx)
+		roundCtx, cancel := context.WithCancel(ctx)
 		var wg sync.WaitGroup
-		for who := range 4 {
-			rr := mrand.New(mrand.NewPCG(r.Uint64(), uint64(who)))
+		for workerID := range 4 {
+			rr := mrand.New(mrand.NewPCG(r.Uint64(), uint64(workerID)))
 			wg.Go(func() {
-				for ctxutil.Sleep(some, time.Duration(rr.Int64N(int64(2*pace)))) {
-					if who == 0 || who == 1 && rr.IntN(4) == 0 {
-						g.write(ctx, x, rr, who)
+				for ctxutil.Sleep(roundCtx, time.Duration(rr.Int64N(int64(2*interval)))) {
+					if workerID == 0 || workerID == 1 && rr.IntN(4) == 0 {
+						g.write(ctx, x, rr, workerID)
 					} else {
-						g.read(ctx, x, rr, who)
+						g.read(ctx, x, rr, workerID)
 					}
 					x.mu.Lock()
-					if len(x.ops) >= maxRegisterOps || x.unknown >= maxRegisterUnknown {
+					if len(x.ops) >= maxRegisterOps || x.unknownWrites >= maxRegisterUnknown {
 						cancel()
 					}
 					x.mu.Unlock()
@@ -235,12 +235,12 @@ func (x *register) record(o registerOp) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if o.Unknown {
-		x.unknown++
+		x.unknownWrites++
 	}
 	x.ops = append(x.ops, o)
 }
 
-func (g *registerWorkload) write(ctx context.Context, x *register, r *mrand.Rand, who int) {
+func (g *registerWorkload) write(ctx context.Context, x *register, r *mrand.Rand, workerID int) {
 	kind, verb := opCancel, "/cancel"
 	if r.IntN(2) == 0 {
 		kind, verb = opRetry, "/retry"
@@ -251,7 +251,7 @@ func (g *registerWorkload) write(ctx context.Context, x *register, r *mrand.Rand
 	g.ops.Add(1)
 	switch {
 	case a.succeeded(), a.conflicted():
-		x.record(registerOp{Client: who, Kind: kind, Call: call, Return: end, OK: a.succeeded(), Node: node})
+		x.record(registerOp{Client: workerID, Kind: kind, CalledAt: call, ReturnedAt: end, OK: a.succeeded(), Node: node})
 		if a.succeeded() {
 			x.mu.Lock()
 			x.index = max(x.index, a.index)
@@ -260,7 +260,7 @@ func (g *registerWorkload) write(ctx context.Context, x *register, r *mrand.Rand
 		}
 	case open:
 		g.unknownOutcomes.Add(1)
-		x.record(registerOp{Client: who, Kind: kind, Call: call, Unknown: true, Node: node, Note: a.describe()})
+		x.record(registerOp{Client: workerID, Kind: kind, CalledAt: call, Unknown: true, Node: node, Note: a.describe()})
 	}
 }
 
@@ -285,20 +285,20 @@ func (g *registerWorkload) checkReadYourWrite(ctx context.Context, x *register, 
 	}
 }
 
-func (g *registerWorkload) read(ctx context.Context, x *register, r *mrand.Rand, who int) {
+func (g *registerWorkload) read(ctx context.Context, x *register, r *mrand.Rand, workerID int) {
 	node := r.IntN(len(g.addrs))
-	g.readAt(ctx, x, node, who)
+	g.readFromNode(ctx, x, node, workerID)
 }
 
-// readAt is a linearizable read of one node.
-func (g *registerWorkload) readAt(ctx context.Context, x *register, node, who int) {
+// readFromNode is a linearizable read of one node.
+func (g *registerWorkload) readFromNode(ctx context.Context, x *register, node, workerID int) {
 	call := elapsedNanos()
 	a := g.requestOnce(ctx, node, http.MethodGet, x.path()+"?consistency=linearizable", "", nil)
 	end := elapsedNanos()
 	g.ops.Add(1)
 	if a.succeeded() {
-		x.record(registerOp{Client: who, Kind: opRead, Call: call, Return: end, OK: true, Rev: a.job.Rev, State: a.job.State, Node: node})
+		x.record(registerOp{Client: workerID, Kind: opRead, CalledAt: call, ReturnedAt: end, OK: true, Rev: a.job.Rev, State: a.job.State, Node: node})
 	} else if a.err == nil && a.status == http.StatusNotFound {
-		x.record(registerOp{Client: who, Kind: opRead, Call: call, Return: end, OK: true, State: "missing", Node: node})
+		x.record(registerOp{Client: workerID, Kind: opRead, CalledAt: call, ReturnedAt: end, OK: true, State: "missing", Node: node})
 	}
 }

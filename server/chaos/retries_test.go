@@ -32,7 +32,7 @@ type retryWorkload struct {
 
 	mu              sync.Mutex
 	requests        []*sentRequest
-	tokens          map[string]int  // how many jobs a request asks for, by the token of them
+	jobCountByToken map[string]int  // how many jobs a request asks for, by the token of them
 	forbiddenTokens map[string]bool // tokens of jobs of requests that must be refused
 	replays         int             // repetitions that were answered
 	mismatches      int             // other requests that were answered
@@ -52,13 +52,13 @@ type sentRequest struct {
 }
 
 func newRetryWorkload(regs *registerWorkload, f *violationLog) *retryWorkload {
-	return &retryWorkload{sender: regs, violations: f, tokens: map[string]int{}, forbiddenTokens: map[string]bool{}}
+	return &retryWorkload{sender: regs, violations: f, jobCountByToken: map[string]int{}, forbiddenTokens: map[string]bool{}}
 }
 
 // run sends requests until ctx ends.
-func (p *retryWorkload) run(ctx context.Context, seed uint64, pace time.Duration) {
+func (p *retryWorkload) run(ctx context.Context, seed uint64, interval time.Duration) {
 	r := mrand.New(mrand.NewPCG(seed, 7000))
-	for ctxutil.Sleep(ctx, time.Duration(r.Int64N(int64(2*pace)))) {
+	for ctxutil.Sleep(ctx, time.Duration(r.Int64N(int64(2*interval)))) {
 		old := p.pick(r)
 		switch k := r.IntN(10); {
 		case old == nil || k < 4:
@@ -110,7 +110,7 @@ func (p *retryWorkload) sendNew(ctx context.Context, r *mrand.Rand) {
 	}
 	p.mu.Lock()
 	p.requests = append(p.requests, x)
-	p.tokens[x.token] = n
+	p.jobCountByToken[x.token] = n
 	p.mu.Unlock()
 	p.send(ctx, r, x)
 }
@@ -129,9 +129,9 @@ func (p *retryWorkload) send(ctx context.Context, r *mrand.Rand, x *sentRequest)
 		p.violations.add(9, "%s %s with the id %s was answered with %s", x.method, x.path, x.id, a.describe())
 	case !x.answered:
 		x.answered, x.status, x.jobs = true, a.status, jobs
-	case a.status != x.status || !slices.Equal(jobs, x.jobs) || !a.repeated:
+	case a.status != x.status || !slices.Equal(jobs, x.jobs) || !a.replayed:
 		p.violations.add(9, "%s %s with the id %s was answered with %d and the jobs %v, and %s later with %d and %v (repeated: %t)",
-			x.method, x.path, x.id, x.status, x.jobs, time.Since(x.at).Round(time.Millisecond), a.status, jobs, a.repeated)
+			x.method, x.path, x.id, x.status, x.jobs, time.Since(x.at).Round(time.Millisecond), a.status, jobs, a.replayed)
 	default:
 		p.replays++
 	}
@@ -186,7 +186,7 @@ func (p *retryWorkload) check(node string, jobs []*job.Job) {
 		switch {
 		case p.forbiddenTokens[token]:
 			p.violations.add(9, "%s has job %d, of a request with the id of another one", node, j.ID)
-		case p.tokens[token] == 0:
+		case p.jobCountByToken[token] == 0:
 			p.violations.add(9, "%s has job %d, which nobody asked for", node, j.ID)
 		case j.State != job.Pending:
 			p.violations.add(9, "job %d on %s is %s, by a request with the id of another one", j.ID, node, j.State)
@@ -195,14 +195,14 @@ func (p *retryWorkload) check(node string, jobs []*job.Job) {
 	for _, x := range p.requests {
 		ids := has[x.token]
 		slices.Sort(ids)
-		if x.answered && !slices.Equal(ids, slices.Sorted(slices.Values(x.jobs))) || len(ids) > p.tokens[x.token] {
+		if x.answered && !slices.Equal(ids, slices.Sorted(slices.Values(x.jobs))) || len(ids) > p.jobCountByToken[x.token] {
 			p.violations.add(9, "%s has the jobs %v for %s %s with the id %s, which was answered with %v", node, ids, x.method, x.path, x.id, x.jobs)
 		}
 	}
 }
 
-// checkRepeats looks at what came of the requests that were repeated: invariant 9.
-func (e *harness) checkRepeats(ctx context.Context) {
+// checkRetriedRequests looks at what came of the requests that were repeated: invariant 9.
+func (e *harness) checkRetriedRequests(ctx context.Context) {
 	for _, n := range e.nodes {
 		jobs, err := e.listJobs(ctx, n, client.Filter{Types: []string{retriedJobType}})
 		if err != nil {

@@ -32,17 +32,17 @@ var nextReaderID atomic.Int64
 // runChaos is one run of the suite, from the first start to the last check.
 func runChaos(t *testing.T, o options) {
 	e := newHarness(t, o)
-	can, left := availableFaults(o)
+	available, skipped := availableFaults(o)
 	var plan []plannedFault
 	if o.mode != "failover" {
-		plan = planFaults(o, can)
+		plan = planFaults(o, available)
 	}
 	e.logf("mode %s, seed %d, %d nodes, %d faults, network of %s, folder %s", o.mode, o.seed, o.nodes, len(plan), e.net.kind(), e.dir)
-	if len(left) > 0 {
-		e.logf("left out: %s", strings.Join(left, ", "))
+	if len(skipped) > 0 {
+		e.logf("left out: %s", strings.Join(skipped, ", "))
 	}
 	for _, p := range plan {
-		e.journal.write("planned", map[string]any{"fault": p.fault.name, "hold": p.hold.String(), "seed": p.seed})
+		e.journal.write("planned", map[string]any{"fault": p.fault.name, "hold": p.duration.String(), "seed": p.seed})
 	}
 	defer e.reportViolations(t)
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 3*o.duration+10*time.Minute, errors.New("the run sticks: it took too long"))
@@ -58,14 +58,14 @@ func runChaos(t *testing.T, o options) {
 		t.Error(err) // nothing could be asked of such a cluster
 		return
 	}
-	e.schedulesLoad.close(ctx, e.seed)
+	e.scheduleWorkload.stopSchedules(ctx, e.seed)
 	e.logf("healed; waiting until all work has ended")
 	took := e.waitForJobs(ctx)
 	e.waitForRuns(ctx)
 	stop()
 	e.logf("all work ended %s after the last fault", took.Round(time.Millisecond))
 	e.checkInvariants(ctx)
-	e.report()
+	e.printSummary()
 }
 
 // reportViolations reports what was found, and keeps the history when that is something.
@@ -87,17 +87,17 @@ func (e *harness) reportViolations(t *testing.T) {
 
 func newHarness(t *testing.T, o options) *harness {
 	t.Helper()
-	folder := *flagFolder
-	if folder == "" {
-		folder = t.TempDir()
+	dir := *flagDir
+	if dir == "" {
+		dir = t.TempDir()
 	}
-	e := &harness{options: o, dir: folder, violations: &violationLog{}, faultCounts: map[string]int{}}
+	e := &harness{options: o, dir: dir, violations: &violationLog{}, faultCounts: map[string]int{}}
 	e.log = log.New(os.Stdout, "", log.Ltime|log.Lmicroseconds)
 	var err error
-	if e.journal, err = newJournal(folder); err != nil {
+	if e.journal, err = newJournal(dir); err != nil {
 		t.Fatal(err)
 	}
-	if e.resource, err = newFencedResource(); err != nil {
+	if e.fencedResource, err = newFencedResource(); err != nil {
 		t.Fatal(err)
 	}
 	var s *netNamespaces
@@ -108,18 +108,18 @@ func newHarness(t *testing.T, o options) *harness {
 			e.logf("SKIPPED: network namespaces (%v); proxies instead", err)
 		}
 	}
-	if e.cluster, err = newCluster(t.Context(), folder, o.binary, o.nodes, o.lease, s); err != nil {
+	if e.cluster, err = newCluster(t.Context(), dir, o.binary, o.nodes, o.lease, s); err != nil {
 		t.Fatal(err)
 	}
 	e.nodes, e.net = e.cluster.nodes, e.cluster.net
 	var addrs, forAgents []string
 	for _, n := range e.nodes {
-		addrs = append(addrs, "http://"+n.proxyHTTP)
+		addrs = append(addrs, "http://"+n.proxyHTTPAddr)
 		forAgents = append(forAgents, "http://"+n.agentAddr)
 	}
 	for i, slots := range []int{8, 8, 3} { // the last would miss each one
 		first := i % len(forAgents)
-		w, err := newAgentProcess(e.cluster, i, slots, e.resource.listener.Addr().(*net.TCPAddr).Port, slices.Concat(forAgents[first:], forAgents[:first]))
+		w, err := newAgentProcess(e.cluster, i, slots, e.fencedResource.listener.Addr().(*net.TCPAddr).Port, slices.Concat(forAgents[first:], forAgents[:first]))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -132,9 +132,9 @@ func newHarness(t *testing.T, o options) *harness {
 	e.jobs = newJobWorkload(addrs, pause)
 	e.registers = newRegisterWorkload(addrs, e.violations)
 	e.retries = newRetryWorkload(e.registers, e.violations)
-	e.schedulesLoad = &scheduleWorkload{load: e.jobs, violations: e.violations}
-	e.workflows = &workflowWorkload{load: e.jobs, violations: e.violations, cases: allWorkflows()}
-	e.feed = &feedListener{load: e.jobs, violations: e.violations}
+	e.scheduleWorkload = &scheduleWorkload{jobs: e.jobs, violations: e.violations}
+	e.workflows = &workflowWorkload{jobs: e.jobs, violations: e.violations, cases: allWorkflows()}
+	e.feed = &feedListener{jobs: e.jobs, violations: e.violations}
 	e.agentWorkloads = newAgentWorkloads(e.jobs, e.agents, e.violations)
 	e.watcher = &clusterWatcher{cluster: e.cluster, violations: e.violations}
 	return e
@@ -168,9 +168,9 @@ func (e *harness) tearDown() {
 		w.process().kill()
 	}
 	e.net.close()
-	e.resource.close()
+	e.fencedResource.close()
 	for _, n := range e.nodes {
-		if n.disk.isDedicated() {
+		if n.disk.hasOwnFilesystem() {
 			_ = n.disk.unmount()
 		}
 	}
@@ -179,10 +179,10 @@ func (e *harness) tearDown() {
 // startWorkloads begins to work with the cluster. What it returns ends that, and waits.
 func (e *harness) startWorkloads(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	watching, unwatch := context.WithCancel(context.WithoutCancel(ctx))
-	var wg, seeing sync.WaitGroup
-	for who := range uint64(4) {
-		wg.Go(func() { e.jobs.submit(ctx, e.seed, who) })
+	streamCtx, cancelStreams := context.WithCancel(context.WithoutCancel(ctx))
+	var wg, watchers sync.WaitGroup
+	for workerID := range uint64(4) {
+		wg.Go(func() { e.jobs.submit(ctx, e.seed, workerID) })
 	}
 	wg.Go(func() { e.jobs.redrive(ctx, e.seed) })
 	if e.mode != "failover" {
@@ -193,28 +193,28 @@ func (e *harness) startWorkloads(ctx context.Context) (stop func()) {
 			wg.Go(func() { e.submitCommands(ctx) })
 		}
 		wg.Go(func() { e.retries.run(ctx, e.seed, 50*time.Millisecond) })
-		for who := range uint64(4) {
-			wg.Go(func() { e.submitDuplicates(ctx, who) })
+		for workerID := range uint64(4) {
+			wg.Go(func() { e.submitDuplicates(ctx, workerID) })
 		}
 		wg.Go(func() { e.submitLimited(ctx) })
-		e.startAgentWorkloads(ctx, watching, &wg)
-		for who := range uint64(2) {
-			wg.Go(func() { e.workflows.run(ctx, e.seed, who, 250*time.Millisecond) })
+		e.startAgentWorkloads(ctx, streamCtx, &wg)
+		for workerID := range uint64(2) {
+			wg.Go(func() { e.workflows.run(ctx, e.seed, workerID, 250*time.Millisecond) })
 		}
 	}
 	for i, t := range scheduleCases() {
-		wg.Go(func() { e.schedulesLoad.run(ctx, e.seed, t, uint64(i)) })
+		wg.Go(func() { e.scheduleWorkload.run(ctx, e.seed, t, uint64(i)) })
 	}
-	seeing.Go(func() { e.feed.follow(watching, e.seed) })
+	watchers.Go(func() { e.feed.follow(streamCtx, e.seed) })
 	for _, n := range e.nodes {
-		seeing.Go(func() { e.watcher.follow(watching, n) })
+		watchers.Go(func() { e.watcher.pollNode(streamCtx, n) })
 	}
-	e.quiesce = func() { cancel(); wg.Wait() }
+	e.stopWorkloads = func() { cancel(); wg.Wait() }
 	return func() {
-		e.quiesce()
-		e.settleAgentWorkloads(watching)
-		unwatch()
-		seeing.Wait()
+		e.stopWorkloads()
+		e.settleAgentWorkloads(streamCtx)
+		cancelStreams()
+		watchers.Wait()
 	}
 }
 
@@ -222,7 +222,7 @@ func (e *harness) startWorkloads(ctx context.Context) (stop func()) {
 func (e *harness) injectFaults(ctx context.Context, plan []plannedFault) (err error) {
 	defer func() {
 		e.violations.abandoned.Store(err != nil)
-		e.quiesce()
+		e.stopWorkloads()
 	}()
 	if e.mode == "failover" {
 		return e.runFailovers(ctx)
@@ -231,9 +231,9 @@ func (e *harness) injectFaults(ctx context.Context, plan []plannedFault) (err er
 		if !ctxutil.Sleep(ctx, p.delay) {
 			return context.Cause(ctx)
 		}
-		e.logf("%d/%d %s for %s", i+1, len(plan), p.fault.name, p.hold.Round(time.Millisecond))
+		e.logf("%d/%d %s for %s", i+1, len(plan), p.fault.name, p.duration.Round(time.Millisecond))
 		e.faultCounts[p.fault.name]++
-		if err := p.fault.run(ctx, e, rand.New(rand.NewPCG(p.seed, 2)), p.hold); err != nil {
+		if err := p.fault.run(ctx, e, rand.New(rand.NewPCG(p.seed, 2)), p.duration); err != nil {
 			return fmt.Errorf("%s: %w", p.fault.name, err)
 		}
 		if err := e.healAndCheckRecovery(ctx, p.fault.name); err != nil {
@@ -246,7 +246,7 @@ func (e *harness) injectFaults(ctx context.Context, plan []plannedFault) (err er
 // checkInvariants looks at everything from outside, while the nodes run and after.
 func (e *harness) checkInvariants(ctx context.Context) {
 	e.logf("checking")
-	asked := e.jobs.snapshot()
+	submitted := e.jobs.snapshot()
 	var first []*job.Job
 	for i, n := range e.nodes {
 		jobs, err := e.listJobs(ctx, n, client.Filter{Types: []string{"work"}})
@@ -254,16 +254,16 @@ func (e *harness) checkInvariants(ctx context.Context) {
 			e.violations.add(1, "%v", err)
 			continue
 		}
-		checkJobs(n.name, asked, jobs, e.violations)
+		checkJobs(n.name, submitted, jobs, e.violations)
 		if i == 0 {
 			first = jobs
 		} else {
 			checkSameRows(e.nodes[0].name, n.name, first, jobs, e.violations)
 		}
 	}
-	e.resource.mu.Lock()
-	checkResults(first, e.resource.writes, e.violations)
-	e.resource.mu.Unlock()
+	e.fencedResource.mu.Lock()
+	checkResults(first, e.fencedResource.writes, e.violations)
+	e.fencedResource.mu.Unlock()
 
 	e.feed.mu.Lock()
 	seen := slices.Clone(e.feed.events)
@@ -280,33 +280,33 @@ func (e *harness) checkInvariants(ctx context.Context) {
 		}
 	}
 	dispatches := checkFeed(seen, e.violations)
-	stamps, err := e.readExecutionRecords()
+	records, err := e.readExecutionRecords()
 	if err != nil {
 		e.violations.add(3, "%v", err)
 	}
-	pauses := map[string][]interval{}
+	pauses := map[string][]timeRange{}
 	for _, w := range e.agents {
 		pauses[w.config.ID] = w.pauses
 	}
-	executions, late := checkExecutions(stamps, dispatches, pauses, e.violations)
+	executions, late := checkExecutions(records, dispatches, pauses, e.violations)
 	e.checkSchedules(ctx, seen)
-	e.checkRepeats(ctx)
+	e.checkRetriedRequests(ctx)
 	e.checkCommands()
 	e.checkUnique(ctx)
-	e.checkLimits(ctx, seen, stamps, pauses)
+	e.checkLimits(ctx, seen, records, pauses)
 	e.checkRuns(ctx)
-	e.checkLogs(ctx, first, stamps)
+	e.checkLogs(ctx, first, records)
 	e.checkCredit(ctx)
 	e.checkAgentWorkloads(ctx)
 	e.logf("%d events, %d dispatches, %d executions, %d steps of paused agents after another had begun, %d stale writes refused by the resource",
-		len(seen), len(dispatches), executions, late, e.resource.staleWrites)
-	e.verify(ctx)
+		len(seen), len(dispatches), executions, late, e.fencedResource.staleWrites)
+	e.verifyReplicas(ctx)
 	e.registers.mu.Lock()
-	checkLinearizable(e.registers.all, e.violations, e.dir)
+	checkLinearizable(e.registers.registers, e.violations, e.dir)
 	e.registers.mu.Unlock()
-	e.reportFailoverTimes(seen, stamps)
+	e.reportFailoverTimes(seen, records)
 	e.stopAll(ctx)
-	e.logf("%d terms, %d databases installed", checkTerms(e.nodes, e.violations), countSnapshotInstalls(e.nodes))
+	e.logf("%d terms, %d databases installed", checkOneLeaderPerTerm(e.nodes, e.violations), countSnapshotInstalls(e.nodes))
 }
 
 // readExecutionRecords reads what the agents executed.
@@ -328,9 +328,9 @@ func (e *harness) readExecutionRecords() (out []executionRecord, err error) {
 	return out, nil
 }
 
-// verify lets the nodes compare their rows.
-func (e *harness) verify(ctx context.Context) {
-	c := newClient(client.Config{Addr: e.nodes[0].http})
+// verifyReplicas lets the nodes compare their rows.
+func (e *harness) verifyReplicas(ctx context.Context) {
+	c := newClient(client.Config{Addr: e.nodes[0].httpAddr})
 	v, err := c.Verify(ctx)
 	if ce, ok := errors.AsType[*client.Error](err); ok && ce.Status == http.StatusNotFound || ok && ce.Code == "node_alone" {
 		e.logf("NOT CHECKED: this program has no verify: %v", err)
@@ -369,8 +369,8 @@ func (e *harness) stopAll(ctx context.Context) {
 	}
 }
 
-// report prints the figures of the run.
-func (e *harness) report() {
+// printSummary prints the figures of the run.
+func (e *harness) printSummary() {
 	var names []string
 	total := 0
 	for name, k := range e.faultCounts {
@@ -379,23 +379,23 @@ func (e *harness) report() {
 	}
 	slices.Sort(names)
 	e.jobs.mu.Lock()
-	acked, unknown := len(e.jobs.acked), len(e.jobs.unknown)
-	p50, p99 := quantiles(e.jobs.latency)
+	acked, unknown := len(e.jobs.acked), len(e.jobs.unknownOutcomes)
+	p50, p99 := medianAndP99(e.jobs.latencies)
 	e.jobs.mu.Unlock()
 	e.logf("%d faults: %s", total, strings.Join(names, ", "))
 	e.logf("%d jobs acknowledged (p50 %s, p99 %s), %d without an answer; %d operations on %d registers, %d of them open",
-		acked, p50, p99, unknown, e.registers.ops.Load(), len(e.registers.all), e.registers.unknownOutcomes.Load())
+		acked, p50, p99, unknown, e.registers.ops.Load(), len(e.registers.registers), e.registers.unknownOutcomes.Load())
 	if e.undetectedCorruptions > 0 {
 		e.logf("%d times one bit of a database was wrong, and only verify found it", e.undetectedCorruptions)
 	}
 	if len(e.recoveryTimes) > 0 {
-		p50, p99 := quantiles(e.recoveryTimes)
+		p50, p99 := medianAndP99(e.recoveryTimes)
 		e.logf("first commit after healing: p50 %s, p99 %s over %d", p50, p99, len(e.recoveryTimes))
 	}
 }
 
-// quantiles are the median and the 99th percentile.
-func quantiles(d []time.Duration) (p50, p99 time.Duration) {
+// medianAndP99 are the median and the 99th percentile.
+func medianAndP99(d []time.Duration) (p50, p99 time.Duration) {
 	if len(d) == 0 {
 		return 0, 0
 	}

@@ -28,8 +28,8 @@ const (
 	everySecondInterval = "@every 1s"
 )
 
-// tickType is the type of the jobs that they make.
-const tickType = "tick"
+// tickJobType is the type of the jobs that they make.
+const tickJobType = "tick"
 
 // scheduleCase is what the suite does with one schedule, and what the schedule must do.
 type scheduleCase struct {
@@ -78,7 +78,7 @@ func (t scheduleCase) definition() api.ScheduleDefinition {
 		Expressions: []string{t.expression},
 		CatchUp:     api.CatchUpConfig{Policy: t.catchUp.Policy, Window: t.catchUp.Window.Duration(), Max: t.catchUp.Max},
 		Overlap:     t.overlap,
-		Template:    api.ScheduleTemplate{Type: tickType, Payload: t.payload, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20},
+		Template:    api.ScheduleTemplate{Type: tickJobType, Payload: t.payload, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20},
 	}
 }
 
@@ -89,17 +89,17 @@ type scheduleInstance struct {
 	id job.ID
 	// anchor is the second in which it was made: the next one is its first tick.
 	anchor job.Time
-	// final is the schedule at the end of the run, and at is when it was asked for;
+	// finalState is the schedule at the end of the run, and at is when it was asked for;
 	// nil when it was deleted before.
-	final   *api.Schedule
-	finalAt job.Time
+	finalState       *api.Schedule
+	finalStateReadAt job.Time
 	// ticks is its history then, newest first.
 	ticks []*api.Tick
 }
 
 // scheduleWorkload makes and changes schedules, and remembers which there were.
 type scheduleWorkload struct {
-	load       *jobWorkload
+	jobs       *jobWorkload
 	violations *violationLog
 
 	mu        sync.Mutex
@@ -111,23 +111,23 @@ type scheduleWorkload struct {
 const operationTimeout = 60 * time.Second
 
 // retryUntilDone does something until it is known to have been done.
-func (l *scheduleWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, what string, do func(ctx context.Context, c *client.Client) error) bool {
+func (l *scheduleWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, description string, do func(ctx context.Context, c *client.Client) error) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), operationTimeout)
 	defer cancel()
 	for {
-		err := do(ctx, l.load.client(r))
+		err := do(ctx, l.jobs.client(r))
 		e, known := errors.AsType[*client.Error](err)
 		switch {
 		case err == nil:
 			return true
 		case known && e.Status >= 400 && e.Status < 500 && e.Status != http.StatusTooManyRequests && e.Status != http.StatusConflict:
-			l.violations.add(8, "%s was refused: %v", what, err)
+			l.violations.add(8, "%s was refused: %v", description, err)
 			return false
 		case l.violations.abandoned.Load():
 			return false
 		}
 		if !ctxutil.Sleep(ctx, 100*time.Millisecond) {
-			l.violations.add(8, "%s was not done within %s: %v", what, operationTimeout, err)
+			l.violations.add(8, "%s was not done within %s: %v", description, operationTimeout, err)
 			return false
 		}
 	}
@@ -195,7 +195,7 @@ func (l *scheduleWorkload) run(ctx context.Context, seed uint64, t scheduleCase,
 		case actionRecreate:
 			x = l.recreate(ctx, r, t)
 		}
-		row, err := l.load.client(r).Schedule(ctx, t.name)
+		row, err := l.jobs.client(r).Schedule(ctx, t.name)
 		if err == nil && row.NextAt.Sub(job.TimeOf(time.Now())) > job.DurationOf(maxNextTickDistance) {
 			x = l.recreate(ctx, r, t)
 		}
@@ -212,14 +212,14 @@ func sleepUntilNearTick(ctx context.Context, r *rand.Rand) bool {
 
 // pause pauses a schedule for some seconds, with an end or until it is resumed.
 func (l *scheduleWorkload) pause(ctx context.Context, r *rand.Rand, t scheduleCase) {
-	byItself := r.IntN(2) == 0
+	autoResume := r.IntN(2) == 0
 	l.retryUntilDone(ctx, r, "pausing schedule "+t.name, func(ctx context.Context, c *client.Client) error {
 		var until time.Time
-		if byItself {
+		if autoResume {
 			until = time.Now().Add(2500 * time.Millisecond)
 		}
 		_, err := c.PauseSchedule(ctx, t.name, "chaos", until)
-		if e, ok := errors.AsType[*client.Error](err); ok && byItself && e.Status == http.StatusBadRequest {
+		if e, ok := errors.AsType[*client.Error](err); ok && autoResume && e.Status == http.StatusBadRequest {
 			return errors.New(e.Detail) // it came after its own end
 		}
 		return err
@@ -254,17 +254,17 @@ func (l *scheduleWorkload) liveInstances() (out []*scheduleInstance) {
 // settleTime is how long all is well before the schedules are stopped.
 const settleTime = 2 * time.Second
 
-// close stops the schedules, which nobody uses any more, and notes how they stand.
-func (l *scheduleWorkload) close(ctx context.Context, seed uint64) {
+// stopSchedules stops the schedules, which nobody uses any more, and notes how they stand.
+func (l *scheduleWorkload) stopSchedules(ctx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 499))
 	for _, x := range l.liveInstances() {
 		l.resume(ctx, r, x.scheduleCase)
 	}
 	ctxutil.Sleep(ctx, settleTime)
 	for _, x := range l.liveInstances() {
-		x.finalAt = job.TimeOf(time.Now())
+		x.finalStateReadAt = job.TimeOf(time.Now())
 		l.retryUntilDone(ctx, r, "pausing schedule "+x.name, func(ctx context.Context, c *client.Client) (err error) {
-			x.final, err = c.PauseSchedule(ctx, x.name, "the end", time.Time{})
+			x.finalState, err = c.PauseSchedule(ctx, x.name, "the end", time.Time{})
 			return err
 		})
 		l.retryUntilDone(ctx, r, "reading the history of schedule "+x.name, func(ctx context.Context, c *client.Client) error {
@@ -282,7 +282,7 @@ func (l *scheduleWorkload) close(ctx context.Context, seed uint64) {
 
 // listSchedules returns the schedules that a node has, as text by name.
 func listSchedules(ctx context.Context, n *node) (map[string]string, error) {
-	c := newClient(client.Config{Addr: n.http})
+	c := newClient(client.Config{Addr: n.httpAddr})
 	out := map[string]string{}
 	for s, err := range c.Schedules(ctx, client.ScheduleOptions{Linearizable: true}) {
 		if err != nil {
@@ -299,33 +299,33 @@ func listSchedules(ctx context.Context, n *node) (map[string]string, error) {
 
 // checkSchedules looks at what became of the ticks.
 func (e *harness) checkSchedules(ctx context.Context, feed []job.Event) {
-	e.schedulesLoad.mu.Lock()
-	lives := e.schedulesLoad.instances
-	e.schedulesLoad.mu.Unlock()
-	seen := checkTicks(feed, lives, e.clockJumps, e.violations)
+	e.scheduleWorkload.mu.Lock()
+	instances := e.scheduleWorkload.instances
+	e.scheduleWorkload.mu.Unlock()
+	seen := checkTicks(feed, instances, e.clockJumps, e.violations)
 	var first []*job.Job
 	var rows map[string]string
 	for i, n := range e.nodes {
-		jobs, err := e.listJobs(ctx, n, client.Filter{Types: []string{tickType}})
+		jobs, err := e.listJobs(ctx, n, client.Filter{Types: []string{tickJobType}})
 		if err != nil {
 			e.violations.add(8, "%v", err)
 			continue
 		}
 		checkTickJobs(n.name, jobs, seen.jobs, e.violations)
-		have, err := listSchedules(ctx, n)
+		got, err := listSchedules(ctx, n)
 		if err != nil {
 			e.violations.add(8, "%v", err)
 			continue
 		}
 		if i == 0 {
-			first, rows = jobs, have
+			first, rows = jobs, got
 			continue
 		}
 		checkSameRows(e.nodes[0].name, n.name, first, jobs, e.violations)
-		if !maps.Equal(have, rows) {
-			e.violations.add(4, "the schedules of %s are %v; of %s %v", e.nodes[0].name, rows, n.name, have)
+		if !maps.Equal(got, rows) {
+			e.violations.add(4, "the schedules of %s are %v; of %s %v", e.nodes[0].name, rows, n.name, got)
 		}
 	}
 	e.logf("%d schedules, %d pauses: %d ticks fired, %d missed, %d skipped, %d paused",
-		len(lives), seen.pauses, seen.counts.Fired, seen.counts.Missed, seen.counts.Skipped, seen.counts.Paused)
+		len(instances), seen.pauses, seen.counts.Fired, seen.counts.Missed, seen.counts.Skipped, seen.counts.Paused)
 }

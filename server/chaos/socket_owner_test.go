@@ -32,7 +32,7 @@ func connectionOwner(c net.Conn) string {
 			}
 		}
 		if processHasSocket("self", want) {
-			return clientsParty
+			return clientsHostName
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
@@ -46,10 +46,10 @@ func socketInode(local, remote int) string {
 		return ""
 	}
 	defer f.Close()
-	here, there := fmt.Sprintf(":%04X", local), fmt.Sprintf(":%04X", remote)
+	localPort, there := fmt.Sprintf(":%04X", local), fmt.Sprintf(":%04X", remote)
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		fields := strings.Fields(lines.Text())
-		if len(fields) > 9 && strings.HasSuffix(fields[1], here) && strings.HasSuffix(fields[2], there) {
+		if len(fields) > 9 && strings.HasSuffix(fields[1], localPort) && strings.HasSuffix(fields[2], there) {
 			return fields[9]
 		}
 	}

@@ -22,8 +22,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// idleType is the type of jobs that take no time.
-const idleType = "idle"
+// noopJobType is the type of jobs that take no time.
+const noopJobType = "idle"
 
 // lagMetric is the histogram that the leader keeps.
 const lagMetric = "orrery_scheduler_tick_lag_seconds"
@@ -73,10 +73,10 @@ func (e *harness) putSchedules(ctx context.Context, expression string) error {
 	var wg sync.WaitGroup
 	for i := range connections {
 		wg.Go(func() {
-			c := newClient(client.Config{Addr: e.nodes[i%len(e.nodes)].http})
+			c := newClient(client.Config{Addr: e.nodes[i%len(e.nodes)].httpAddr})
 			for name := range names {
 				_, err := c.PutSchedule(ctx, name, api.ScheduleDefinition{
-					Expressions: []string{expression}, Template: api.ScheduleTemplate{Type: idleType},
+					Expressions: []string{expression}, Template: api.ScheduleTemplate{Type: noopJobType},
 				}, client.Precondition{})
 				if err != nil {
 					cancel(fmt.Errorf("put %s: %w", name, err))
@@ -115,19 +115,19 @@ func (e *harness) measureLag(ctx context.Context, minutes int) error {
 	// whole second lies near the ends.
 	from := time.Now().Add(2 * time.Second).Truncate(time.Minute).Add(time.Minute - 500*time.Millisecond)
 	to := from.Add(time.Duration(minutes) * time.Minute)
-	hearing, hush := context.WithDeadline(ctx, to.Add(20*time.Second))
-	defer hush()
+	listenCtx, stopListening := context.WithDeadline(ctx, to.Add(20*time.Second))
+	defer stopListening()
 	var ticks []tickLag
 	var wg sync.WaitGroup
 	want := e.schedules * minutes
-	wg.Go(func() { ticks = collectTicks(hearing, follower, job.TimeOf(from), job.TimeOf(to), want) })
+	wg.Go(func() { ticks = collectTicks(listenCtx, follower, job.TimeOf(from), job.TimeOf(to), want) })
 	ctxutil.Sleep(ctx, time.Until(from))
 	before, err := e.fetchLagHistogram(ctx, l)
 	if err == nil {
 		ctxutil.Sleep(ctx, time.Until(to))
 		wg.Wait()
 	}
-	hush()
+	stopListening()
 	wg.Wait()
 	if err != nil {
 		return err
@@ -151,20 +151,20 @@ func (e *harness) reportLag(ticks []tickLag, h histogram, want int) {
 		planned  job.Time
 	}
 	once := map[key]bool{}
-	var recorded, heard []time.Duration
+	var recorded, received []time.Duration
 	for _, t := range ticks {
 		if k := (key{t.schedule, t.planned}); once[k] {
 			e.violations.add(8, "the tick %s of %s was heard of twice", t.planned, t.schedule)
 		} else {
 			once[k] = true
 		}
-		recorded, heard = append(recorded, t.recorded), append(heard, t.observed)
+		recorded, received = append(recorded, t.recorded), append(received, t.observed)
 	}
 	if len(once) != want {
 		e.violations.add(8, "%d ticks made jobs, and %d were planned", len(once), want)
 	}
 	e.logf("  %d ticks; planned → created_at: %s", len(ticks), formatPercentiles(recorded))
-	e.logf("  planned → heard of at a follower: %s", formatPercentiles(heard))
+	e.logf("  planned → heard of at a follower: %s", formatPercentiles(received))
 	e.logf("  %s: p50 %s, p99 %s, p99.9 %s, %d ticks, %.2f%% within 50 ms", lagMetric, h.quantile(.5), h.quantile(.99), h.quantile(.999), h.total(), 100*h.fractionWithin(.05))
 }
 
@@ -182,7 +182,7 @@ func formatPercentiles(d []time.Duration) string {
 // collectTicks listens at a node until it has heard of so many ticks that are planned in a
 // time, or ctx ends.
 func collectTicks(ctx context.Context, n *node, from, to job.Time, want int) (ticks []tickLag) {
-	c := newClient(client.Config{Addr: n.http})
+	c := newClient(client.Config{Addr: n.httpAddr})
 	for ev, err := range c.Events(ctx, client.EventOptions{Types: []job.EventType{job.ScheduleFired}}) {
 		now := time.Now()
 		var planned job.Time
@@ -209,7 +209,7 @@ type histogram struct {
 
 // fetchLagHistogram reads the lag from a node.
 func (e *harness) fetchLagHistogram(ctx context.Context, n *node) (h histogram, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.http+"/metrics", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.httpAddr+"/metrics", nil)
 	if err != nil {
 		return h, err
 	}

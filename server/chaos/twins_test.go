@@ -19,15 +19,15 @@ import (
 
 // twinWorkload changes what agents should be, and remembers what was acknowledged.
 type twinWorkload struct {
-	load   *jobWorkload
+	jobs   *jobWorkload
 	agents []string
 
 	mu sync.Mutex
-	// fields are those that one writer alone sets, to 1, 2, 3 and so on; sums are counters that all of them add to, on
+	// perWriterCounters are those that one writer alone sets, to 1, 2, 3 and so on; sums are counters that all of them add to, on
 	// condition that nobody was faster. By agent and name.
-	fields    map[[2]string]*counterBounds
-	sums      map[[2]string]*counterBounds
-	conflicts int // times that somebody was
+	perWriterCounters map[[2]string]*counterBounds
+	sharedCounters    map[[2]string]*counterBounds
+	conflicts         int // times that somebody was
 }
 
 // counterBounds is how far a number has come: done is acknowledged, and up to open more may have happened.
@@ -37,13 +37,13 @@ type counterBounds struct{ acked, unknown int }
 const sumField = "sum"
 
 // run changes twins until ctx ends.
-func (l *twinWorkload) run(ctx context.Context, seed, who uint64) {
-	r := rand.New(rand.NewPCG(seed, 9300+who))
-	lives := map[string]int{}
-	c := l.load.client(r)
+func (l *twinWorkload) run(ctx context.Context, seed, workerID uint64) {
+	r := rand.New(rand.NewPCG(seed, 9300+workerID))
+	fieldGeneration := map[string]int{}
+	c := l.jobs.client(r)
 	for n := 0; ctxutil.Sleep(ctx, time.Duration(50+r.IntN(150))*time.Millisecond); n++ {
 		if n%50 == 49 {
-			c = l.load.client(r)
+			c = l.jobs.client(r)
 		}
 		agent := l.agents[r.IntN(len(l.agents))]
 		if r.IntN(3) == 0 {
@@ -52,9 +52,9 @@ func (l *twinWorkload) run(ctx context.Context, seed, who uint64) {
 		}
 		// After a change whose outcome is not known the writer goes on with another field: that
 		// change may still be on its way.
-		name := fmt.Sprintf("w%d-%d", who, lives[agent])
+		name := fmt.Sprintf("w%d-%d", workerID, fieldGeneration[agent])
 		if !l.set(ctx, c, agent, name) {
-			lives[agent]++
+			fieldGeneration[agent]++
 		}
 	}
 }
@@ -71,7 +71,7 @@ func boundsFor(all map[[2]string]*counterBounds, agent, name string) *counterBou
 // set sets a field to its next number. It reports whether that was acknowledged.
 func (l *twinWorkload) set(ctx context.Context, c *client.Client, agent, name string) bool {
 	l.mu.Lock()
-	x := boundsFor(l.fields, agent, name)
+	x := boundsFor(l.perWriterCounters, agent, name)
 	x.unknown = 1
 	n := x.acked + 1
 	l.mu.Unlock()
@@ -95,7 +95,7 @@ func (l *twinWorkload) increment(ctx context.Context, c *client.Client, agent st
 		return
 	}
 	l.mu.Lock()
-	x := boundsFor(l.sums, agent, sumField)
+	x := boundsFor(l.sharedCounters, agent, sumField)
 	x.unknown++
 	l.mu.Unlock()
 	_, err = c.PatchDesired(ctx, agent, map[string]int{sumField: state[sumField] + 1}, client.Precondition{Revision: t.Desired.Version})
@@ -128,19 +128,19 @@ const twinTimeout = 30 * time.Second
 
 // settleTwins waits until all agents are as desired, on all nodes.
 func (e *harness) settleTwins(ctx context.Context) {
-	why := "nobody was asked"
-	for end := time.Now().Add(twinTimeout); why != "" && time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 100*time.Millisecond) {
-		why = e.unconvergedTwin(ctx)
+	reason := "nobody was asked"
+	for end := time.Now().Add(twinTimeout); reason != "" && time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 100*time.Millisecond) {
+		reason = e.unconvergedTwin(ctx)
 	}
-	if why != "" {
-		e.violations.add(19, "%s after the last change: %s", twinTimeout, why)
+	if reason != "" {
+		e.violations.add(19, "%s after the last change: %s", twinTimeout, reason)
 	}
 }
 
 // unconvergedTwin says which agent is not as desired; "" when all are.
 func (e *harness) unconvergedTwin(ctx context.Context) string {
 	for _, n := range e.nodes {
-		c := newClient(client.Config{Addr: n.http})
+		c := newClient(client.Config{Addr: n.httpAddr})
 		twins, err := c.Twins(ctx)
 		if err != nil {
 			return err.Error()
@@ -155,20 +155,20 @@ func (e *harness) unconvergedTwin(ctx context.Context) string {
 }
 
 // checkTwins looks at the twins of all nodes.
-func (e *harness) checkTwins(ctx context.Context, notes []activityRecord) {
+func (e *harness) checkTwins(ctx context.Context, activity []activityRecord) {
 	for _, n := range e.nodes {
-		c := newClient(client.Config{Addr: n.http})
+		c := newClient(client.Config{Addr: n.httpAddr})
 		for _, agent := range e.twins.agents {
 			t, err := c.Twin(ctx, agent)
 			if err != nil {
 				e.violations.add(19, "the twin of %s on %s: %v", agent, n.name, err)
 				continue
 			}
-			e.twins.check(n.name, agent, t, notes, e.violations)
+			e.twins.check(n.name, agent, t, activity, e.violations)
 		}
 	}
 	changes := 0
-	for _, all := range []map[[2]string]*counterBounds{e.twins.fields, e.twins.sums} {
+	for _, all := range []map[[2]string]*counterBounds{e.twins.perWriterCounters, e.twins.sharedCounters} {
 		for _, x := range all {
 			changes += x.acked
 		}
@@ -177,7 +177,7 @@ func (e *harness) checkTwins(ctx context.Context, notes []activityRecord) {
 }
 
 // check compares a twin with what was acknowledged, and with what its agent did: invariant 19.
-func (l *twinWorkload) check(node, agent string, t *api.Twin, notes []activityRecord, f *violationLog) {
+func (l *twinWorkload) check(node, agent string, t *api.Twin, activity []activityRecord, f *violationLog) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var desired, reported, taken map[string]int
@@ -187,14 +187,14 @@ func (l *twinWorkload) check(node, agent string, t *api.Twin, notes []activityRe
 	if err := json.Unmarshal(t.Reported.State, &reported); err != nil {
 		f.add(19, "%s: the reported state of %s: %v", node, agent, err)
 	}
-	for _, all := range []map[[2]string]*counterBounds{l.fields, l.sums} {
+	for _, all := range []map[[2]string]*counterBounds{l.perWriterCounters, l.sharedCounters} {
 		for k, x := range all {
 			if got := desired[k[1]]; k[0] == agent && (got < x.acked || got > x.acked+x.unknown) {
 				f.add(19, "%s: %s of agent %s is %d, and %d was acknowledged (%d more are open)", node, k[1], agent, got, x.acked, x.unknown)
 			}
 		}
 	}
-	for _, n := range notes {
+	for _, n := range activity {
 		switch {
 		case n.Agent != agent:
 		case n.Kind == "twin":

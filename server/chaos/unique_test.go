@@ -15,17 +15,17 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// uniqueType is that of jobs that no agent takes: whoever has made one ends it.
-const uniqueType = "unique"
+// uniqueJobType is that of jobs that no agent takes: whoever has made one ends it.
+const uniqueJobType = "unique"
 
 // submitDuplicates submits jobs that are unique by one of a few payloads, and cancels those that
 // it has made, until ctx ends. Several of it race.
-func (e *harness) submitDuplicates(ctx context.Context, who uint64) {
-	r := rand.New(rand.NewPCG(e.seed, 500+who))
+func (e *harness) submitDuplicates(ctx context.Context, workerID uint64) {
+	r := rand.New(rand.NewPCG(e.seed, 500+workerID))
 	for n := 0; ctxutil.Sleep(ctx, time.Duration(20+r.IntN(60))*time.Millisecond); n++ {
 		c := e.jobs.client(r)
 		j, err := c.Submit(ctx, api.Submission{
-			Type: uniqueType, Payload: r.IntN(3), Unique: &api.UniquePolicy{OnConflict: job.OnConflict(r.IntN(2))},
+			Type: uniqueJobType, Payload: r.IntN(3), Unique: &api.UniquePolicy{OnConflict: job.OnConflict(r.IntN(2))},
 		})
 		if err == nil && r.IntN(3) == 0 { // the others find it
 			_, _ = c.Cancel(ctx, j.ID, "chaos")
@@ -35,17 +35,17 @@ func (e *harness) submitDuplicates(ctx context.Context, who uint64) {
 
 // checkUnique lists them on every node.
 func (e *harness) checkUnique(ctx context.Context) {
-	made := 0
+	created := 0
 	for _, n := range e.nodes {
-		jobs, err := e.listJobs(ctx, n, client.Filter{Types: []string{uniqueType}})
+		jobs, err := e.listJobs(ctx, n, client.Filter{Types: []string{uniqueJobType}})
 		if err != nil {
 			e.violations.add(13, "%v", err)
 			continue
 		}
 		checkUniqueJobs(n.name, jobs, e.violations)
-		made = len(jobs)
+		created = len(jobs)
 	}
-	e.logf("%d jobs that were unique by one of 3 payloads", made)
+	e.logf("%d jobs that were unique by one of 3 payloads", created)
 }
 
 // checkUniqueJobs looks at when jobs with the same payload were made and ended, by the time of

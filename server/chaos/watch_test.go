@@ -18,19 +18,19 @@ type clusterWatcher struct {
 	cluster    *cluster
 	violations *violationLog
 
-	mu    sync.Mutex
-	term  uint64
-	polls int
+	mu      sync.Mutex
+	maxTerm uint64
+	polls   int
 }
 
 func (w *clusterWatcher) highestTerm() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.term
+	return w.maxTerm
 }
 
-// follow watches one node until ctx ends.
-func (w *clusterWatcher) follow(ctx context.Context, n *node) {
+// pollNode watches one node until ctx ends.
+func (w *clusterWatcher) pollNode(ctx context.Context, n *node) {
 	var p *process
 	var applied uint64
 	for ctxutil.Sleep(ctx, 150*time.Millisecond) {
@@ -47,7 +47,7 @@ func (w *clusterWatcher) follow(ctx context.Context, n *node) {
 		}
 		w.mu.Lock()
 		w.polls++
-		w.term = max(w.term, st.Term)
+		w.maxTerm = max(w.maxTerm, st.Term)
 		w.mu.Unlock()
 		if st.Applied < applied {
 			w.violations.add(6, "%s had applied %d and then %d", n.name, applied, st.Applied)
@@ -59,8 +59,8 @@ func (w *clusterWatcher) follow(ctx context.Context, n *node) {
 // leaderLogPattern is the line that a node logs at the start of a term.
 var leaderLogPattern = regexp.MustCompile(`msg="this node leads".*\bterm=(\d+)`)
 
-// checkTerms reads from the nodes' logs who has led in which term.
-func checkTerms(nodes []*node, f *violationLog) (terms int) {
+// checkOneLeaderPerTerm reads from the nodes' logs who has led in which term.
+func checkOneLeaderPerTerm(nodes []*node, f *violationLog) (terms int) {
 	by := map[string]string{}
 	for _, n := range nodes {
 		text, err := os.ReadFile(n.logFile)

@@ -16,9 +16,9 @@ const workflowJobType = "flow"
 // stepPayload is the payload of such a job. Its result is the value.
 type stepPayload struct {
 	// Token is that of the run, At says which step it is, and which item.
-	Token string `json:"token"`
-	At    string `json:"at"`
-	Value string `json:"value"`
+	Token     string `json:"token"`
+	StepLabel string `json:"at"`
+	Value     string `json:"value"`
 	// Fail means that it fails for good, Steps how many times 50 ms it takes.
 	Fail  bool `json:"fail"`
 	Steps int  `json:"steps,omitempty"`
@@ -29,11 +29,11 @@ type runInput struct {
 	Token string   `json:"token"`
 	N     int      `json:"n"`
 	Items []string `json:"items"`
-	// Bad are the numbers of the steps, or items, that fail.
-	Bad []int `json:"bad"`
+	// FailingSteps are the numbers of the steps, or items, that fail.
+	FailingSteps []int `json:"bad"`
 }
 
-func (in *runInput) fails(n int) bool { return slices.Contains(in.Bad, n) }
+func (in *runInput) fails(n int) bool { return slices.Contains(in.FailingSteps, n) }
 
 // workflowCase is a workflow, with a model of what becomes of its runs.
 type workflowCase struct {
@@ -42,8 +42,8 @@ type workflowCase struct {
 	// is among the bad ones, and undoes(AT) one that undoes something.
 	source string
 	// driver is what somebody does to a run while it goes on; nil is nothing.
-	driver runDriver
-	model  func(in *runInput, seen *runOutcome) runOutcome
+	driver          runDriver
+	expectedOutcome func(in *runInput, seen *runOutcome) runOutcome
 }
 
 // runOutcome is what became of a run.
@@ -78,8 +78,8 @@ func (f *workflowCase) definition() string {
 		call, after, _ := strings.Cut(rest, ")")
 		args := strings.Split(call, ", ")
 		at, value, bad := args[0], args[1], "false"
-		before, undoes := strings.CutSuffix(before, "un")
-		if !undoes {
+		before, isCompensation := strings.CutSuffix(before, "un")
+		if !isCompensation {
 			bad = `"${{ ` + args[2] + ` in input.bad }}"`
 		}
 		text = fmt.Sprintf(`%sjob: flow, with: {token: "${{ input.token }}", at: "%s", value: "%s", fail: %s}%s`, before, at, value, bad, after)
@@ -136,8 +136,8 @@ func allWorkflows() []workflowCase {
 // plainWorkflows go their way alone.
 func plainWorkflows() []workflowCase {
 	return []workflowCase{
-		{name: "flow-steps", source: threeStepSource, model: threeStepModel},
-		{name: "flow-turns", source: "concurrency: {key: all, limit: 1}\n" + threeStepSource, model: threeStepModel},
+		{name: "flow-steps", source: threeStepSource, expectedOutcome: threeStepModel},
+		{name: "flow-turns", source: "concurrency: {key: all, limit: 1}\n" + threeStepSource, expectedOutcome: threeStepModel},
 		{name: "flow-parallel", source: `on_failure: continue
 steps:
   - id: both
@@ -145,7 +145,7 @@ steps:
       left: [{id: a, does(a, a, 1)}, {id: b, does(b, ${{ steps.a.output }}b, 2)}]
       right: [{id: c, does(c, c, 3)}]
   - {id: d, does(d, ${{ steps.b.output }}${{ steps.c.output }}d, 4)}
-`, model: func(in *runInput, _ *runOutcome) runOutcome {
+`, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			x := sequentialModel(in, "a", "b")
 			if in.fails(3) {
 				x.state, x.output, x.failed = job.RunFailed, "", append(x.failed, "c")
@@ -163,7 +163,7 @@ steps:
 		{name: "flow-each", source: `output: "${{ steps.all.outputs }}"
 steps:
   - {id: all, foreach: "${{ input.items }}", limit: 3, tolerate: 3, does(${{ item }}, ${{ item }}${{ index }}, index + 1)}
-`, model: func(in *runInput, _ *runOutcome) runOutcome {
+`, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			x := runOutcome{state: job.RunCompleted}
 			var out []string
 			for i, item := range in.Items {
@@ -184,7 +184,7 @@ steps:
     steps:
       - {id: x, does(${{ item }}x, ${{ item }}, 100)}
       - {id: y, does(${{ item }}y, ${{ steps.x.output }}y, 100)}
-`, model: func(in *runInput, _ *runOutcome) runOutcome {
+`, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			x := runOutcome{state: job.RunCompleted}
 			var out []string
 			for _, item := range in.Items {
@@ -201,7 +201,7 @@ steps:
       - {if: "${{ input.n > 3 }}", steps: [{id: c, does(c, c, 100)}]}
       - {else: [{id: d, does(d, d, 100)}]}
   - {id: e, does(e, ${{ steps.a.state }}, 100)}
-`, model: func(in *runInput, _ *runOutcome) runOutcome {
+`, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			x := runOutcome{state: job.RunCompleted, output: `"skipped"`, completed: []string{"d", "e"}}
 			if in.N > 3 {
 				x.completed = []string{"c", "e"}
@@ -218,16 +218,16 @@ steps:
   - id: again
     repeat: {until: "${{ output == 'x3' }}", delay: 50ms, max: 9}
     steps: [{id: x, does(x${{ index }}, x${{ index }}, 100)}]
-`, model: func(*runInput, *runOutcome) runOutcome {
+`, expectedOutcome: func(*runInput, *runOutcome) runOutcome {
 			return runOutcome{state: job.RunCompleted, output: `"x3"`, completed: []string{"x0", "x1", "x2", "x3"}}
 		}},
 		{name: "flow-outer", source: `steps:
   - {id: s, workflow: flow-steps, with: {token: "${{ input.token }}", n: 0, items: [], bad: "${{ input.bad }}"}}
   - {id: d, does(d, ${{ steps.s.output }}d, 4)}
-`, model: func(in *runInput, _ *runOutcome) runOutcome { return sequentialModel(in, "a", "b", "c", "d") }},
+`, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome { return sequentialModel(in, "a", "b", "c", "d") }},
 		{name: "flow-finally", source: threeStepSource + `finally:
   - {id: last, does(last, ${{ run.state }}, 100)}
-`, model: func(in *runInput, _ *runOutcome) runOutcome {
+`, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			x := sequentialModel(in, "a", "b", "c")
 			x.completed = append(x.completed, "last")
 			return x
@@ -241,30 +241,30 @@ func interactiveWorkflows() []workflowCase {
 		return runOutcome{state: job.RunCompleted, output: `"` + in.Token + `"`, completed: []string{"a"}}
 	}
 	return []workflowCase{
-		{name: "flow-signal", driver: driveSignal, model: answered, source: `steps:
+		{name: "flow-signal", driver: driveSignal, expectedOutcome: answered, source: `steps:
   - {id: w, wait: {signal: go}}
   - {id: a, does(a, ${{ steps.w.output }}, 100)}
 `},
-		{name: "flow-event", driver: driveEvent, model: answered, source: `steps:
+		{name: "flow-event", driver: driveEvent, expectedOutcome: answered, source: `steps:
   - {id: w, wait: {event: {type: queue.paused, if: "${{ event.subject.name == input.token }}"}}}
   - {id: a, does(a, ${{ steps.w.output.subject.name }}, 100)}
 `},
 		{name: "flow-approval", driver: driveApproval, source: `steps:
   - {id: ok, approval: {message: Go on}}
   - {id: a, does(a, a, 100)}
-`, model: func(in *runInput, _ *runOutcome) runOutcome {
+`, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			if in.N%3 == 0 {
 				return runOutcome{state: job.RunFailed}
 			}
 			return runOutcome{state: job.RunCompleted, output: `"a"`, completed: []string{"a"}}
 		}},
-		{name: "flow-paused", driver: drivePause, source: threeStepSource, model: threeStepModel},
+		{name: "flow-paused", driver: drivePause, source: threeStepSource, expectedOutcome: threeStepModel},
 		{name: "flow-retried", driver: driveRetry, source: `output: "${{ steps.c.output }}"
 steps:
   - {id: a, does(a, a, 1)}
   - {id: all, foreach: "${{ input.items }}", limit: 2, does(${{ item }}, ${{ item }}, index + 10)}
   - {id: c, does(c, ${{ steps.a.output }}c, 3)}
-`, model: func(in *runInput, _ *runOutcome) runOutcome {
+`, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			x := runOutcome{state: job.RunCompleted, output: `"ac"`, completed: append([]string{"a", "c"}, in.Items...)}
 			for i, name := range []string{"a", "", "c"} { // one of them has failed, once
 				if in.fails(i + 1) {
@@ -284,14 +284,14 @@ steps:
 // compensatingWorkflows undo what they did when they fail, or are cancelled.
 func compensatingWorkflows() []workflowCase {
 	return []workflowCase{
-		{name: "flow-undone", source: threeCompensatedStepSource, model: func(in *runInput, _ *runOutcome) runOutcome {
+		{name: "flow-undone", source: threeCompensatedStepSource, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			x := sequentialModel(in, "a", "b", "c")
 			if x.state == job.RunFailed {
 				x.compensated = compensationNames(x.completed)
 			}
 			return x
 		}},
-		{name: "flow-cancelled", driver: driveCancel, source: threeCompensatedStepSource, model: func(in *runInput, seen *runOutcome) runOutcome {
+		{name: "flow-cancelled", driver: driveCancel, source: threeCompensatedStepSource, expectedOutcome: func(in *runInput, seen *runOutcome) runOutcome {
 			// It goes its way as far as it comes, which may be to its end.
 			x := sequentialModel(in, "a", "b", "c")
 			if seen.state == job.RunCancelled {
@@ -311,7 +311,7 @@ steps:
   - {id: all, foreach: "${{ input.items }}", limit: 1, does(${{ item }}, ${{ item }}, 100), compensate: {undoes(~${{ item }}, x)}}
   - {id: s, workflow: flow-inner, with: {token: "${{ input.token }}", n: 0, items: [], bad: []}}
   - {id: d, does(d, d, 1)}
-`, model: func(in *runInput, _ *runOutcome) runOutcome {
+`, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			x := runOutcome{state: job.RunCompleted, output: `"d"`, completed: slices.Concat([]string{"a"}, in.Items, []string{"x", "y"})}
 			if in.fails(1) {
 				x.state, x.output, x.failed, x.compensated = job.RunFailed, "", []string{"d"}, compensationNames(x.completed)
@@ -324,7 +324,7 @@ steps:
 steps:
   - {id: x, does(x, x, 1), compensate: {undoes(~x, x)}}
   - {id: y, does(y, ${{ steps.x.output }}y, 2), compensate: {undoes(~y, x)}}
-`, model: func(in *runInput, _ *runOutcome) runOutcome {
+`, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			x := sequentialModel(in, "x", "y")
 			if x.state == job.RunFailed {
 				x.compensated = compensationNames(x.completed)

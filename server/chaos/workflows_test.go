@@ -20,7 +20,7 @@ import (
 
 // workflowWorkload begins runs of workflows, does to them what they need, and remembers which there must be.
 type workflowWorkload struct {
-	load       *jobWorkload
+	jobs       *jobWorkload
 	violations *violationLog
 	cases      []workflowCase
 
@@ -34,17 +34,17 @@ type workflowWorkload struct {
 // workflowRun is a run that was asked for.
 type workflowRun struct {
 	*workflowCase
-	in runInput
+	input runInput
 	// id is zero until somebody has answered.
 	id job.ID
 }
 
 // retryUntilDone does something to a run until it is known to have been done, or not to be possible any more.
-func (l *workflowWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, what string, do func(ctx context.Context, c *client.Client) error) {
+func (l *workflowWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, description string, do func(ctx context.Context, c *client.Client) error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), operationTimeout)
 	defer cancel()
 	for {
-		err := do(ctx, l.load.client(r))
+		err := do(ctx, l.jobs.client(r))
 		if err == nil {
 			return
 		}
@@ -55,15 +55,15 @@ func (l *workflowWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, wha
 			return
 		}
 		if !ctxutil.Sleep(ctx, 100*time.Millisecond) {
-			l.violations.add(20, "%s was not done within %s: %v", what, operationTimeout, err)
+			l.violations.add(20, "%s was not done within %s: %v", description, operationTimeout, err)
 			return
 		}
 	}
 }
 
 // run sets the workflows, and begins runs of them until ctx ends.
-func (l *workflowWorkload) run(ctx context.Context, seed, who uint64, pace time.Duration) {
-	r := rand.New(rand.NewPCG(seed, 8000+who))
+func (l *workflowWorkload) run(ctx context.Context, seed, workerID uint64, interval time.Duration) {
+	r := rand.New(rand.NewPCG(seed, 8000+workerID))
 	for i := range l.cases {
 		f := &l.cases[i]
 		l.retryUntilDone(ctx, r, "setting workflow "+f.name, func(ctx context.Context, c *client.Client) error {
@@ -71,25 +71,25 @@ func (l *workflowWorkload) run(ctx context.Context, seed, who uint64, pace time.
 			return err
 		})
 	}
-	var steering sync.WaitGroup
-	defer steering.Wait()
-	for n := 0; ctxutil.Sleep(ctx, time.Duration(r.Int64N(int64(2*pace)))); n++ {
-		x := &workflowRun{workflowCase: &l.cases[r.IntN(len(l.cases))], in: randomRunInput(r, fmt.Sprintf("f%d-%d", who, n))}
+	var drivers sync.WaitGroup
+	defer drivers.Wait()
+	for n := 0; ctxutil.Sleep(ctx, time.Duration(r.Int64N(int64(2*interval)))); n++ {
+		x := &workflowRun{workflowCase: &l.cases[r.IntN(len(l.cases))], input: randomRunInput(r, fmt.Sprintf("f%d-%d", workerID, n))}
 		if x.name == "flow-retried" {
-			x.in.Bad = []int{[]int{1, 3, 10, 11}[r.IntN(4)]}
+			x.input.FailingSteps = []int{[]int{1, 3, 10, 11}[r.IntN(4)]}
 		}
 		l.startRun(ctx, r, x)
 		if x.id != 0 && x.driver != nil {
-			own := rand.New(rand.NewPCG(r.Uint64(), who))
-			steering.Go(func() { x.driver(ctx, l, own, x) })
+			own := rand.New(rand.NewPCG(r.Uint64(), workerID))
+			drivers.Go(func() { x.driver(ctx, l, own, x) })
 		}
 	}
 }
 
 func randomRunInput(r *rand.Rand, token string) runInput {
-	in := runInput{Token: token, N: r.IntN(10), Items: []string{"i", "j", "k", "l", "m"}[:2+r.IntN(4)], Bad: []int{}}
+	in := runInput{Token: token, N: r.IntN(10), Items: []string{"i", "j", "k", "l", "m"}[:2+r.IntN(4)], FailingSteps: []int{}}
 	if r.IntN(3) == 0 {
-		in.Bad = append(in.Bad, 1+r.IntN(4))
+		in.FailingSteps = append(in.FailingSteps, 1+r.IntN(4))
 	}
 	return in
 }
@@ -106,7 +106,7 @@ func (l *workflowWorkload) startRun(ctx context.Context, r *rand.Rand, x *workfl
 		own := rand.New(rand.NewPCG(r.Uint64(), 0))
 		wg.Go(func() {
 			l.retryUntilDone(ctx, own, "beginning a run", func(ctx context.Context, c *client.Client) error {
-				got, err := c.StartRun(ctx, x.name, &x.in, client.RunOptions{Tags: []string{x.in.Token}, Key: x.in.Token})
+				got, err := c.StartRun(ctx, x.name, &x.input, client.RunOptions{Tags: []string{x.input.Token}, Key: x.input.Token})
 				if err == nil {
 					ids[i] = got.ID
 				}
@@ -120,7 +120,7 @@ func (l *workflowWorkload) startRun(ctx context.Context, r *rand.Rand, x *workfl
 	x.id = slices.Max(ids)
 	for _, id := range ids {
 		if id != 0 && id != x.id {
-			l.violations.add(22, "one key, %s, has begun the runs %d and %d", x.in.Token, id, x.id)
+			l.violations.add(22, "one key, %s, has begun the runs %d and %d", x.input.Token, id, x.id)
 		}
 	}
 }
@@ -130,14 +130,14 @@ type runDriver func(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *w
 
 func driveSignal(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
 	l.retryUntilDone(ctx, r, "a signal", func(ctx context.Context, c *client.Client) error {
-		_, err := c.SignalRun(ctx, x.id, "go", x.in.Token)
+		_, err := c.SignalRun(ctx, x.id, "go", x.input.Token)
 		return err
 	})
 }
 
 // waitForRun waits until a run is as somebody wants it.
-func (l *workflowWorkload) waitForRun(ctx context.Context, r *rand.Rand, x *workflowRun, what string, is func(*api.Run) bool) {
-	l.retryUntilDone(ctx, r, fmt.Sprintf("to see %s of run %d (%s)", what, x.id, x.name), func(ctx context.Context, c *client.Client) error {
+func (l *workflowWorkload) waitForRun(ctx context.Context, r *rand.Rand, x *workflowRun, description string, is func(*api.Run) bool) {
+	l.retryUntilDone(ctx, r, fmt.Sprintf("to see %s of run %d (%s)", description, x.id, x.name), func(ctx context.Context, c *client.Client) error {
 		got, err := c.Run(ctx, x.id)
 		if err == nil && !is(got) {
 			return errors.New("not yet")
@@ -153,14 +153,14 @@ func isWaitingOrEnded(x *api.Run) bool {
 func driveEvent(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
 	l.waitForRun(ctx, r, x, "the beginning", isWaitingOrEnded)
 	l.retryUntilDone(ctx, r, "pausing a queue", func(ctx context.Context, c *client.Client) error {
-		return c.PauseQueue(ctx, x.in.Token, "chaos")
+		return c.PauseQueue(ctx, x.input.Token, "chaos")
 	})
 }
 
 func driveApproval(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
 	l.waitForRun(ctx, r, x, "the question", isWaitingOrEnded)
 	l.retryUntilDone(ctx, r, "an answer", func(ctx context.Context, c *client.Client) (err error) {
-		if x.in.N%3 == 0 {
+		if x.input.N%3 == 0 {
 			_, err = c.Reject(ctx, x.id, "ok", api.VoteRequest{Reason: "chaos"})
 		} else {
 			_, err = c.Approve(ctx, x.id, "ok", api.VoteRequest{})
@@ -183,8 +183,8 @@ func drivePause(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workf
 
 func driveRetry(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *workflowRun) {
 	l.waitForRun(ctx, r, x, "the end", func(x *api.Run) bool { return x.State.Ended() })
-	in := x.in
-	in.Bad = []int{}
+	in := x.input
+	in.FailingSteps = []int{}
 	l.retryUntilDone(ctx, r, "another try", func(ctx context.Context, c *client.Client) error {
 		_, err := c.RetryRun(ctx, x.id, &in)
 		return err

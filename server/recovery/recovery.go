@@ -32,7 +32,7 @@ type Config struct {
 // its majority, and for a node that cannot start although its database is intact. Its fields
 // describe the state from which Run would continue.
 type Recovery struct {
-	cluster.Inspection
+	cluster.RecoveryInspection
 	// Node and Cluster are the IDs in the data directory.
 	Node, Cluster string
 	// LastCommandTime is the time of the newest command in the database. The log may have newer ones.
@@ -59,18 +59,18 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 			_ = r.Close()
 		}
 	}()
-	if r.data, r.lostIdentity, err = datadir.OpenForRecovery(cfg.Data, cfg.Version, logstore.Owner); err != nil {
+	if r.data, r.lostIdentity, err = datadir.OpenForRecovery(cfg.Data, cfg.Version, logstore.OwnerNodeID); err != nil {
 		return nil, err
 	}
 	r.Node = r.data.NodeID()
 	if err := r.chooseDatabase(ctx); err != nil {
 		return nil, err
 	}
-	r.Cluster, r.LastCommandTime = cmp.Or(r.machine.ClusterID(), r.data.ClusterID()), r.machine.LastTime()
+	r.Cluster, r.LastCommandTime = cmp.Or(r.machine.ClusterID(), r.data.ClusterID()), r.machine.LastEntryTime()
 	if r.foreignLog = r.data.ClusterID() != "" && r.data.ClusterID() != r.Cluster; r.foreignLog {
 		// The terms and indexes of two clusters can match by chance, so the log is never replayed.
-		r.Inspection = cluster.Inspection{LogProblem: r.data.ClusterMismatchMessage(r.Cluster), OtherServers: r.OtherServers}
-		r.Index, r.Term = r.machine.Applied()
+		r.RecoveryInspection = cluster.RecoveryInspection{LogProblem: r.data.ClusterMismatchMessage(r.Cluster), OtherServers: r.OtherServers}
+		r.Index, r.Term = r.machine.AppliedPosition()
 	}
 	if r.lostIdentity {
 		r.Warnings = append(r.Warnings, "node.json is missing or damaged and will be written again.")
@@ -91,13 +91,13 @@ func (r *Recovery) chooseDatabase(ctx context.Context) error {
 		return err
 	}
 	quarantined := database.LatestQuarantine(live)
-	if applied, _ := r.machine.Applied(); applied > 0 || quarantined == "" {
+	if applied, _ := r.machine.AppliedPosition(); applied > 0 || quarantined == "" {
 		return err
 	}
 	if err != nil {
 		return r.inspect(ctx, quarantined)
 	}
-	if fromLog := logPosition(r.Inspection); r.inspect(ctx, quarantined) == nil && fromLog.Before(logPosition(r.Inspection)) {
+	if fromLog := logPosition(r.RecoveryInspection); r.inspect(ctx, quarantined) == nil && fromLog.Before(logPosition(r.RecoveryInspection)) {
 		return nil
 	}
 	return r.inspect(ctx, live)
@@ -113,18 +113,18 @@ func (r *Recovery) inspect(ctx context.Context, dbDir string) (err error) {
 		return err
 	}
 	r.dbDir, r.logDir = dbDir, r.data.Join(datadir.RaftDir)
-	r.Inspection, err = cluster.Inspect(r.clusterConfig(r.logDir))
+	r.RecoveryInspection, err = cluster.InspectForRecovery(r.clusterConfig(r.logDir))
 	quarantined := filepath.Join(r.logDir, logstore.QuarantineDir)
 	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) || logstore.FileSize(quarantined) == 0 {
 		return err
 	}
-	if in, failed := cluster.Inspect(r.clusterConfig(quarantined)); failed == nil && logPosition(r.Inspection).Before(logPosition(in)) {
-		r.Inspection, r.logDir, err = in, quarantined, nil
+	if in, failed := cluster.InspectForRecovery(r.clusterConfig(quarantined)); failed == nil && logPosition(r.RecoveryInspection).Before(logPosition(in)) {
+		r.RecoveryInspection, r.logDir, err = in, quarantined, nil
 	}
 	return err
 }
 
-func logPosition(in cluster.Inspection) logstore.Position {
+func logPosition(in cluster.RecoveryInspection) logstore.Position {
 	return logstore.Position{Term: in.Term, Index: in.Index}
 }
 
@@ -134,15 +134,15 @@ func (r *Recovery) clusterConfig(logDir string) cluster.Config {
 
 // Run makes the node the only member of a new cluster. Files that it cannot use are moved aside,
 // not deleted. After an interruption, open the recovery and run it again.
-func (r *Recovery) Run(ctx context.Context) (cluster.Recovery, error) {
+func (r *Recovery) Run(ctx context.Context) (cluster.RecoveryResult, error) {
 	moved, err := r.moveFilesIntoPlace(ctx)
 	if err != nil {
-		return cluster.Recovery{}, err
+		return cluster.RecoveryResult{}, err
 	}
 	// Without a cluster ID, the directory adopts that of its database at the next start, so it stays
 	// consistent wherever the recovery is interrupted.
 	if err := r.data.LeaveCluster(); err != nil {
-		return cluster.Recovery{}, err
+		return cluster.RecoveryResult{}, err
 	}
 	done, err := cluster.Recover(ctx, r.clusterConfig(r.data.Join(datadir.RaftDir)))
 	done.MovedAside = append(moved, done.MovedAside...)

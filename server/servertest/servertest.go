@@ -64,14 +64,14 @@ func (n *Node) AgentWith(cfg agent.Config, register func(*agent.Agent)) *agent.A
 	}
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	connected := make(chan struct{}, 1)
-	told := cfg.Hooks.Connected
+	onConnected := cfg.Hooks.Connected
 	cfg.Hooks.Connected = func(addr string) {
 		select {
 		case connected <- struct{}{}:
 		default:
 		}
-		if told != nil {
-			told(addr)
+		if onConnected != nil {
+			onConnected(addr)
 		}
 	}
 	a, err := agent.New(cfg)

@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/server/servertest"
 )
 
-func shout(_ context.Context, j *agent.Job[string]) (string, error) {
+func uppercaseHandler(_ context.Context, j *agent.Job[string]) (string, error) {
 	return strings.ToUpper(j.Args), nil
 }
 
@@ -23,7 +23,7 @@ func TestNode(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	node.AgentWith(agent.Config{ID: "one", Labels: map[string]string{"room": "a"}}, func(a *agent.Agent) { agent.Handle(a, "shout", shout) })
+	node.AgentWith(agent.Config{ID: "one", Labels: map[string]string{"room": "a"}}, func(a *agent.Agent) { agent.Handle(a, "shout", uppercaseHandler) })
 
 	j, err := client.Submit(t.Context(), node.Client, "shout", "anybody there?")
 	if err != nil {

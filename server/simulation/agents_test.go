@@ -136,7 +136,7 @@ type jobScript struct {
 
 func parseJobScript(payload []byte) (t jobScript) {
 	_ = json.Unmarshal(payload, &t) // the fields that have the right type are enough
-	t.Millis, t.Size = min(max(t.Millis, 0), 20_000), min(max(t.Size, 0), job.MaxPayload)
+	t.Millis, t.Size = min(max(t.Millis, 0), 20_000), min(max(t.Size, 0), job.MaxPayloadBytes)
 	return t
 }
 
@@ -206,7 +206,7 @@ type rawSession struct {
 	seq, seen       uint64
 	heartbeatTicker *time.Ticker
 	events          chan func() // executed by run, which owns the session
-	out             []any
+	pendingMessages []any
 }
 
 func (s *rawSession) run(ctx context.Context) {
@@ -223,20 +223,20 @@ func (s *rawSession) run(ctx context.Context) {
 				return
 			}
 			for _, m := range messages {
-				s.post(ctx, func() { s.receive(ctx, &m) })
+				s.enqueueEvent(ctx, func() { s.receive(ctx, &m) })
 			}
 		}
 	}()
-	s.out = append(s.out, jsonObject{"hello": jsonObject{
+	s.pendingMessages = append(s.pendingMessages, jsonObject{"hello": jsonObject{
 		"protocol": 1, "id": rawAgent, "capabilities": []jsonObject{{"type": "raw", "version": ""}}, "slots": 16,
 		"queues": []string{"default", "bulk"}, "labels": jsonObject{}, "held": []jsonObject{}, "group": nil,
 	}})
 	for {
-		if len(s.out) > 0 {
-			if s.conn.Write(ctx, websocket.MessageText, []byte(encodeJSON(s.out))) != nil {
+		if len(s.pendingMessages) > 0 {
+			if s.conn.Write(ctx, websocket.MessageText, []byte(encodeJSON(s.pendingMessages))) != nil {
 				return
 			}
-			s.out = nil
+			s.pendingMessages = nil
 		}
 		select {
 		case <-ctx.Done():
@@ -249,7 +249,7 @@ func (s *rawSession) run(ctx context.Context) {
 	}
 }
 
-func (s *rawSession) post(ctx context.Context, f func()) {
+func (s *rawSession) enqueueEvent(ctx context.Context, f func()) {
 	select {
 	case s.events <- f:
 	case <-ctx.Done():
@@ -303,9 +303,9 @@ func (s *rawSession) start(ctx context.Context, d *wire.Dispatch) {
 	}
 	result := jsonObject{"outcome": "completed"}
 	maps.Copy(result, t.Result)
-	time.AfterFunc(time.Duration(t.Millis)*time.Millisecond, func() { s.post(ctx, func() { s.finish(at, result) }) })
+	time.AfterFunc(time.Duration(t.Millis)*time.Millisecond, func() { s.enqueueEvent(ctx, func() { s.finish(at, result) }) })
 	// The server ignores an invalid result. Forgetting it makes the attempt count as lost.
-	time.AfterFunc(time.Minute, func() { s.post(ctx, func() { delete(s.attempts, at) }) })
+	time.AfterFunc(time.Minute, func() { s.enqueueEvent(ctx, func() { delete(s.attempts, at) }) })
 }
 
 func (s *rawSession) finish(at wire.HeldAttempt, result jsonObject) {
@@ -325,11 +325,11 @@ func (s *rawSession) heartbeat() {
 		}
 	}
 	s.seq++
-	s.out = append(s.out, jsonObject{"heartbeat": jsonObject{"seq": s.seq, "seen": s.seen, "held": held, "outbox": outbox}})
+	s.pendingMessages = append(s.pendingMessages, jsonObject{"heartbeat": jsonObject{"seq": s.seq, "seen": s.seen, "held": held, "outbox": outbox}})
 }
 
 func (s *rawSession) send(at wire.HeldAttempt, kind string, fields jsonObject) {
 	m := jsonObject{"job": at.Job, "fence": at.Fence}
 	maps.Copy(m, fields)
-	s.out = append(s.out, jsonObject{kind: m})
+	s.pendingMessages = append(s.pendingMessages, jsonObject{kind: m})
 }

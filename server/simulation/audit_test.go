@@ -18,7 +18,7 @@ import (
 // audit checks the state, takes a backup, and checks that the backup can be restored.
 func (e *episode) audit() {
 	e.checkState()
-	w := e.send(operation{Do: http.MethodPost, Path: "/v1/cluster/backup", Must: true})
+	w := e.send(operation{Do: http.MethodPost, Path: "/v1/cluster/backup", MustSucceed: true})
 	if w.Code != http.StatusOK {
 		return
 	}
@@ -48,7 +48,7 @@ func (e *episode) restore(n int, query string) {
 	if err != nil {
 		e.t.Fatal(err)
 	}
-	e.send(operation{Do: http.MethodPost, Path: "/v1/cluster/restore?confirm=true" + query, Body: string(backup), Must: true})
+	e.send(operation{Do: http.MethodPost, Path: "/v1/cluster/restore?confirm=true" + query, Body: string(backup), MustSucceed: true})
 	clear(e.checkedRuns)
 	synctest.Wait()
 }
@@ -56,8 +56,8 @@ func (e *episode) restore(n int, query string) {
 // checkState verifies the database, which also records the hash that the replicas must reproduce.
 // It then checks the counters and runs of each namespace.
 func (e *episode) checkState() {
-	e.pending.Wait()
-	e.send(operation{Do: http.MethodPost, Path: "/v1/cluster/verify", Must: true})
+	e.asyncRequests.Wait()
+	e.send(operation{Do: http.MethodPost, Path: "/v1/cluster/verify", MustSucceed: true})
 	synctest.Wait() // nothing is committed until this goroutine lets time pass
 	for _, ns := range e.namespaces() {
 		jobs := listAll[jobSummary](e, ns.Name, "/v1/jobs?limit=500", "jobs")
@@ -102,14 +102,14 @@ func (e *episode) namespaces() []namespaceSummary {
 
 // checkJobCounters compares every job counter of a namespace with the jobs that exist.
 func (e *episode) checkJobCounters(ns namespaceSummary, jobs []jobSummary) {
-	check := func(what string, got stateCounts, match func(jobSummary) bool) {
+	check := func(description string, got stateCounts, match func(jobSummary) bool) {
 		want := stateCounts{}
 		for _, j := range jobs {
 			if match(j) {
 				want[j.State]++
 			}
 		}
-		e.compareCounts(what+" in namespace "+ns.Name, got, want)
+		e.compareCounts(description+" in namespace "+ns.Name, got, want)
 	}
 	all := func(jobSummary) bool { return true }
 	check("all jobs", ns.Jobs, all)
@@ -141,10 +141,10 @@ func (e *episode) checkJobCounters(ns namespaceSummary, jobs []jobSummary) {
 	}
 }
 
-func (e *episode) compareCounts(what string, got, want stateCounts) {
+func (e *episode) compareCounts(description string, got, want stateCounts) {
 	maps.DeleteFunc(got, func(_ string, n int64) bool { return n == 0 })
 	if !maps.Equal(got, want) {
-		e.failf("the counters of %s are %v, but the lists contain %v", what, got, want)
+		e.failf("the counters of %s are %v, but the lists contain %v", description, got, want)
 	}
 }
 

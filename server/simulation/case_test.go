@@ -25,8 +25,8 @@ const (
 	seedFile = "seed"
 )
 
-// report saves the case in a directory that outlives the test, and prints how to replay it.
-func (c *testCase) report(t *testing.T) {
+// saveAndPrintReplay saves the case in a directory that outlives the test, and prints how to replay it.
+func (c *testCase) saveAndPrintReplay(t *testing.T) {
 	t.Helper()
 	dir, err := os.MkdirTemp("", fmt.Sprintf("orrery-simulation-%d-", c.seed)) //nolint:usetesting // must outlive the test
 	if err == nil {

@@ -35,8 +35,8 @@ type operation struct {
 	RequestID string `json:"request_id,omitempty"`
 	// Async makes the episode continue without waiting for the response.
 	Async bool `json:"async,omitempty"`
-	// Must makes a response other than 2xx fail the test.
-	Must bool `json:"must,omitempty"`
+	// MustSucceed makes a response other than 2xx fail the test.
+	MustSucceed bool `json:"must,omitempty"`
 
 	Agent string        `json:"agent,omitempty"`
 	For   time.Duration `json:"for,omitempty"`
@@ -66,11 +66,11 @@ type episode struct {
 	agents  map[string]*agentProcess
 	backups []string // paths, oldest first
 	// checkedRuns holds the runs that checkDefinition is done with.
-	checkedRuns map[job.ID]bool
-	groupBytes  int // the scheduler's budget for groups of pending jobs, or zero for the default
-	pending     sync.WaitGroup
-	step        atomic.Int64 // line of the current operation in the saved case
-	errors      atomic.Int64
+	checkedRuns    map[job.ID]bool
+	groupBytes     int // the scheduler's budget for groups of pending jobs, or zero for the default
+	asyncRequests  sync.WaitGroup
+	operationIndex atomic.Int64 // line of the current operation in the saved case
+	failureCount   atomic.Int64
 
 	mu  sync.Mutex
 	ids map[idKind][]job.ID // in the order in which responses returned them
@@ -89,8 +89,8 @@ func newEpisode(t *testing.T, dir string, seed uint64) *episode {
 
 // failf fails the test. Any goroutine may call it. The episode stops after the current operation.
 func (e *episode) failf(format string, args ...any) {
-	if e.errors.Add(1) <= 5 {
-		e.t.Errorf("operation %d: %.3000s", e.step.Load(), fmt.Sprintf(format, args...))
+	if e.failureCount.Add(1) <= 5 {
+		e.t.Errorf("operation %d: %.3000s", e.operationIndex.Load(), fmt.Sprintf(format, args...))
 	}
 }
 
@@ -101,26 +101,26 @@ func (e *episode) run(ops []operation) {
 		time.Sleep(time.Hour) // lets the timeouts of abandoned connections expire
 	}()
 	for _, o := range ops {
-		e.step.Add(1)
+		e.operationIndex.Add(1)
 		if *traceOutput {
 			text, _ := json.Marshal(o)
-			fmt.Printf("%d %s %.1000s\n", e.step.Load(), time.Now().UTC().Format("15:04:05.000"), text)
+			fmt.Printf("%d %s %.1000s\n", e.operationIndex.Load(), time.Now().UTC().Format("15:04:05.000"), text)
 		}
-		if e.execute(o); e.errors.Load() > 0 {
+		if e.execute(o); e.failureCount.Load() > 0 {
 			return
 		}
 	}
 	e.audit()
-	if e.errors.Load() == 0 {
+	if e.failureCount.Load() == 0 {
 		e.checkLiveness()
 	}
-	if e.errors.Load() == 0 {
+	if e.failureCount.Load() == 0 {
 		e.checkState()
 	}
 }
 
 func (e *episode) stopAll() {
-	e.pending.Wait()
+	e.asyncRequests.Wait()
 	for _, w := range e.agents {
 		w.stop()
 	}
@@ -135,7 +135,7 @@ func (e *episode) execute(o operation) {
 		e.node.Load().consensus.failover(o.For)
 		synctest.Wait()
 	case doRestart:
-		e.pending.Wait()
+		e.asyncRequests.Wait()
 		e.node.Load().stop()
 		time.Sleep(o.For)
 		e.startNode()
@@ -156,7 +156,7 @@ func (e *episode) execute(o operation) {
 	default:
 		o.Path, o.Body = e.expandPlaceholders(o.Namespace, o.Path), e.expandPlaceholders(o.Namespace, o.Body)
 		if o.Async {
-			e.pending.Go(func() { e.collectIDs(o, e.send(o)) })
+			e.asyncRequests.Go(func() { e.collectIDs(o, e.send(o)) })
 		} else {
 			e.collectIDs(o, e.send(o))
 		}
@@ -187,7 +187,7 @@ func (e *episode) send(o operation) *httptest.ResponseRecorder {
 	if *traceOutput {
 		fmt.Printf("    %s %.100s: %d %.300q\n", o.Do, o.Path, w.Code, w.Body)
 	}
-	if w.Code == http.StatusInternalServerError || o.Must && w.Code/100 != 2 {
+	if w.Code == http.StatusInternalServerError || o.MustSucceed && w.Code/100 != 2 {
 		e.failf("%s %.200s returned %d: %s", o.Do, o.Path, w.Code, w.Body)
 	}
 	return w
@@ -195,7 +195,7 @@ func (e *episode) send(o operation) *httptest.ResponseRecorder {
 
 // get decodes the response to a GET request that must succeed.
 func (e *episode) get(namespace, path string, into any) {
-	w := e.send(operation{Do: http.MethodGet, Namespace: namespace, Path: path, Must: true})
+	w := e.send(operation{Do: http.MethodGet, Namespace: namespace, Path: path, MustSucceed: true})
 	if w.Code != http.StatusOK {
 		return
 	}

@@ -34,23 +34,23 @@ type weightedGenerator struct {
 type opBuilder struct {
 	*rand.Rand
 
-	ops        []operation
-	namespace  string
-	burstFocus int // positive during a burst
-	// exact turns off the random changes to requests. Scenarios use it.
-	exact bool
+	ops            []operation
+	namespace      string
+	burstNameIndex int // positive during a burst
+	// mutationDisabled turns off the random changes to requests. Scenarios use it.
+	mutationDisabled bool
 	// mustSucceed marks requests as required to succeed. The tour uses it.
 	mustSucceed bool
-	serial      int
+	nameCounter int
 }
 
-// generate returns n random operations.
-func generate(seed uint64, n int) []operation {
+// generateOperations returns n random operations.
+func generateOperations(seed uint64, n int) []operation {
 	g := &opBuilder{Rand: rand.New(rand.NewPCG(seed, 0))}
 	// Each episode favors different resources, so that their rare states are reached and combined.
-	var deck []func(*opBuilder)
+	var generators []func(*opBuilder)
 	for _, family := range generatorFamilies {
-		deck = append(deck, slices.Repeat(expandWeights(family), pick(g, 1, 1, 2, 4))...)
+		generators = append(generators, slices.Repeat(expandWeights(family), pick(g, 1, 1, 2, 4))...)
 	}
 	g.setUp()
 	for audit, restore := opsPerAudit, g.IntN(opsPerAudit); len(g.ops) < n; {
@@ -62,54 +62,54 @@ func generate(seed uint64, n int) []operation {
 			restore += opsPerAudit/2 + g.IntN(2*opsPerAudit)
 			g.add(operation{Do: doRestore, N: pick(g, 0, 0, 1), Path: pick(g, "", "", "&pause_schedules=true")})
 			// State in memory that outlived the restore shows when the resources are used again.
-			for _, family := range namedResources {
+			for _, family := range longLivedResourceFamilies {
 				g.burst(family)
 			}
 		}
 		if g.chance(2) {
-			g.burst(pick(g, namedResources...))
+			g.burst(pick(g, longLivedResourceFamilies...))
 		}
 		g.namespace = ""
 		if g.chance(8) {
 			g.namespace = pick(g, teamNamespace, teamNamespace, teamNamespace, tempNamespace)
 		}
-		pick(g, deck...)(g)
+		pick(g, generators...)(g)
 	}
 	return g.ops[:n]
 }
 
 // expandWeights returns each generator's function as often as its weight.
-func expandWeights(family []weightedGenerator) (deck []func(*opBuilder)) {
+func expandWeights(family []weightedGenerator) (generators []func(*opBuilder)) {
 	for _, x := range family {
-		deck = append(deck, slices.Repeat([]func(*opBuilder){x.emit}, x.weight)...)
+		generators = append(generators, slices.Repeat([]func(*opBuilder){x.emit}, x.weight)...)
 	}
-	return deck
+	return generators
 }
 
 // burst emits a series of operations on one resource, with time for each to take effect. Edits then
 // hit the states that the previous ones caused, which independent operations rarely do.
 func (g *opBuilder) burst(family []weightedGenerator) {
-	g.namespace, g.burstFocus = "", 1+g.IntN(60)
-	deck := expandWeights(family)
+	g.namespace, g.burstNameIndex = "", 1+g.IntN(60)
+	generators := expandWeights(family)
 	for range 12 {
-		if pick(g, deck...)(g); g.chance(40) {
+		if pick(g, generators...)(g); g.chance(40) {
 			g.sleep(2 * time.Second)
 		}
 	}
-	g.burstFocus = 0
+	g.burstNameIndex = 0
 }
 
-// name picks the name of a resource. During a burst it always picks the same one.
-func (g *opBuilder) name(names ...string) string {
-	if g.burstFocus > 0 {
-		return names[g.burstFocus%len(names)]
+// pickName picks the name of a resource. During a burst it always picks the same one.
+func (g *opBuilder) pickName(names ...string) string {
+	if g.burstNameIndex > 0 {
+		return names[g.burstNameIndex%len(names)]
 	}
 	return pick(g, names...)
 }
 
 // setUp starts the agents, defines the workflows and takes the first backup.
 func (g *opBuilder) setUp() {
-	g.script(func(g *opBuilder) {
+	g.emitVerbatim(func(g *opBuilder) {
 		g.put("/v1/namespaces/"+teamNamespace, nil)
 		g.startAgents()
 		for i := range slices.Backward(workflowNames) {
@@ -120,30 +120,33 @@ func (g *opBuilder) setUp() {
 	})
 }
 
-// script emits the operations of f exactly as written, in the default namespace.
-func (g *opBuilder) script(f func(*opBuilder)) {
-	g.namespace, g.exact = "", true
+// emitVerbatim emits the operations of f exactly as written, in the default namespace.
+func (g *opBuilder) emitVerbatim(f func(*opBuilder)) {
+	g.namespace, g.mutationDisabled = "", true
 	f(g)
-	g.exact = false
+	g.mutationDisabled = false
 }
 
-func (g *opBuilder) add(o operation)                 { g.ops = append(g.ops, o) }
-func (g *opBuilder) sleep(d time.Duration)           { g.add(operation{Do: doSleep, For: d}) }
-func (g *opBuilder) get(path string)                 { g.request(http.MethodGet, path, nil) }
-func (g *opBuilder) post(path string, body any)      { g.request(http.MethodPost, path, body) }
-func (g *opBuilder) put(path string, body any)       { g.request(http.MethodPut, path, body) }
-func (g *opBuilder) patch(path string, body any)     { g.request(http.MethodPatch, path, body) }
-func (g *opBuilder) delete(path string)              { g.request(http.MethodDelete, path, nil) }
-func (g *opBuilder) chance(percent int) bool         { return g.IntN(100) < percent }
-func pick[T any](g *opBuilder, choices ...T) T       { return choices[g.IntN(len(choices))] }
-func fillPlaceholder(bytes int) string               { return fmt.Sprint("@fill:", bytes) }
-func secondsFromNow(seconds int) string              { return fmt.Sprint("@time:", seconds) }
-func (g *opBuilder) uniqueName(prefix string) string { g.serial++; return fmt.Sprint(prefix, g.serial) }
+func (g *opBuilder) add(o operation)             { g.ops = append(g.ops, o) }
+func (g *opBuilder) sleep(d time.Duration)       { g.add(operation{Do: doSleep, For: d}) }
+func (g *opBuilder) get(path string)             { g.request(http.MethodGet, path, nil) }
+func (g *opBuilder) post(path string, body any)  { g.request(http.MethodPost, path, body) }
+func (g *opBuilder) put(path string, body any)   { g.request(http.MethodPut, path, body) }
+func (g *opBuilder) patch(path string, body any) { g.request(http.MethodPatch, path, body) }
+func (g *opBuilder) delete(path string)          { g.request(http.MethodDelete, path, nil) }
+func (g *opBuilder) chance(percent int) bool     { return g.IntN(100) < percent }
+func pick[T any](g *opBuilder, choices ...T) T   { return choices[g.IntN(len(choices))] }
+func fillPlaceholder(bytes int) string           { return fmt.Sprint("@fill:", bytes) }
+func secondsFromNow(seconds int) string          { return fmt.Sprint("@time:", seconds) }
+func (g *opBuilder) uniqueName(prefix string) string {
+	g.nameCounter++
+	return fmt.Sprint(prefix, g.nameCounter)
+}
 
 // request appends a request. Some get an edge value, run concurrently, or are sent twice.
 func (g *opBuilder) request(method, path string, body any) {
-	o := operation{Do: method, Path: path, Namespace: g.namespace, Must: g.mustSucceed}
-	if g.exact {
+	o := operation{Do: method, Path: path, Namespace: g.namespace, MustSucceed: g.mustSucceed}
+	if g.mutationDisabled {
 		o.Body = encodeJSON(body)
 		g.add(o)
 		return
@@ -227,8 +230,8 @@ func withFields(o jsonObject, more ...jsonObject) jsonObject {
 }
 
 // randomList returns between 1 and most results of f.
-func (g *opBuilder) randomList(most int, f func() jsonObject) []any {
-	items := make([]any, 1+g.IntN(most))
+func (g *opBuilder) randomList(maxItems int, f func() jsonObject) []any {
+	items := make([]any, 1+g.IntN(maxItems))
 	for i := range items {
 		items[i] = f()
 	}
@@ -240,15 +243,15 @@ func (g *opBuilder) idPlaceholder(kind string) string {
 	return fmt.Sprintf("@%s:%d", kind, g.IntN(pick(g, 1, 3, 10, 100)))
 }
 
-// size returns a size in bytes: usually empty or small, and rarely the limit.
-func (g *opBuilder) size(limit int) int {
+// randomSize returns a size in bytes: usually empty or small, and rarely the limit.
+func (g *opBuilder) randomSize(limit int) int {
 	if g.IntN(250) == 0 {
 		return limit
 	}
 	return min(limit, pick(g, 0, 0, 1, 10, 300))
 }
 
-// value returns any JSON value of at most limit bytes.
-func (g *opBuilder) value(limit int) any {
-	return pick[any](g, nil, "", 0, jsonObject{}, []any{}, jsonObject{"a": nil}, jsonObject{"a": jsonObject{"b": []any{}}}, jsonObject{"n": g.IntN(3)}, fillPlaceholder(g.size(limit-2)))
+// randomJSONValue returns any JSON value of at most limit bytes.
+func (g *opBuilder) randomJSONValue(limit int) any {
+	return pick[any](g, nil, "", 0, jsonObject{}, []any{}, jsonObject{"a": nil}, jsonObject{"a": jsonObject{"b": []any{}}}, jsonObject{"n": g.IntN(3)}, fillPlaceholder(g.randomSize(limit-2)))
 }

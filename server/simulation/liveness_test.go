@@ -26,11 +26,11 @@ const settleTimeout = time.Hour
 func (e *episode) checkLiveness() {
 	for _, ns := range e.namespaces() {
 		for _, s := range listAll[struct{ Name string }](e, ns.Name, "/v1/schedules?limit=500", "schedules") {
-			e.send(operation{Do: http.MethodDelete, Namespace: ns.Name, Path: "/v1/schedules/" + s.Name, Must: true})
+			e.send(operation{Do: http.MethodDelete, Namespace: ns.Name, Path: "/v1/schedules/" + s.Name, MustSucceed: true})
 		}
 	}
 	for _, problem := range []string{"has no reason to wait", "has no reason to wait after all pauses ended"} {
-		views := e.settle(problem, (*namespaceView).unexplained)
+		views := e.waitUntilSettled(problem, (*namespaceView).stuckPaths)
 		for _, v := range views {
 			v.checkExplanations()
 		}
@@ -38,14 +38,14 @@ func (e *episode) checkLiveness() {
 			v.resumeAll()
 		}
 	}
-	e.settle("does not end after it was cancelled", (*namespaceView).cancelAll)
+	e.waitUntilSettled("does not end after it was cancelled", (*namespaceView).cancelAll)
 }
 
-// settle lets time pass until outstanding returns nothing for any namespace. It returns the last
+// waitUntilSettled lets time pass until outstanding returns nothing for any namespace. It returns the last
 // view of each namespace, or nil if the test has failed.
-func (e *episode) settle(problem string, outstanding func(*namespaceView) []string) []*namespaceView {
+func (e *episode) waitUntilSettled(problem string, outstanding func(*namespaceView) []string) []*namespaceView {
 	deadline := time.Now().Add(settleTimeout)
-	for pause := 15 * time.Second; e.errors.Load() == 0; pause += pause / 2 {
+	for pause := 15 * time.Second; e.failureCount.Load() == 0; pause += pause / 2 {
 		for _, name := range agentNames {
 			e.startAgent(name)
 		}
@@ -53,11 +53,11 @@ func (e *episode) settle(problem string, outstanding func(*namespaceView) []stri
 		var views []*namespaceView
 		settled := true
 		for _, ns := range e.namespaces() {
-			v := e.view(ns.Name)
+			v := e.loadNamespaceView(ns.Name)
 			views = append(views, v)
 			for _, path := range outstanding(v) {
 				if settled = false; time.Now().After(deadline) {
-					e.failf("%s in namespace %s %s\n%s%s", path, v.namespace, problem, v.body(path+"/explain"), v.body(path))
+					e.failf("%s in namespace %s %s\n%s%s", path, v.namespace, problem, v.getBody(path+"/explain"), v.getBody(path))
 				}
 			}
 		}
@@ -78,9 +78,9 @@ type namespaceView struct {
 	runs       []*job.Run
 	batches    []*job.Batch
 	operations []*job.Operation
-	// paused holds the API paths of the paused queues, types and limits.
-	paused []string
-	agents map[string][]agentSummary // by selector
+	// pausedPaths holds the API paths of the paused queues, types and limits.
+	pausedPaths []string
+	agents      map[string][]agentSummary // by selector
 }
 
 type agentSummary struct {
@@ -89,7 +89,7 @@ type agentSummary struct {
 	Capabilities []job.Capability
 }
 
-func (e *episode) view(namespace string) *namespaceView {
+func (e *episode) loadNamespaceView(namespace string) *namespaceView {
 	synctest.Wait()
 	const query = "?consistency=linearizable&limit=500&state="
 	v := &namespaceView{episode: e, namespace: namespace, now: job.TimeOf(time.Now()), agents: map[string][]agentSummary{}}
@@ -105,7 +105,7 @@ func (e *episode) view(namespace string) *namespaceView {
 	for _, kind := range []string{"queues", "types", "limits"} {
 		for _, x := range listAll[pausable](e, namespace, "/v1/"+kind+"?", kind) {
 			if x.Paused != nil && x.Paused != false {
-				v.paused = append(v.paused, "/v1/"+kind+"/"+url.PathEscape(x.Name+x.Key))
+				v.pausedPaths = append(v.pausedPaths, "/v1/"+kind+"/"+url.PathEscape(x.Name+x.Key))
 			}
 		}
 	}
@@ -135,12 +135,12 @@ func (v *namespaceView) post(path string) {
 	v.send(operation{Do: http.MethodPost, Namespace: v.namespace, Path: path})
 }
 
-func (v *namespaceView) body(path string) string {
+func (v *namespaceView) getBody(path string) string {
 	return v.send(operation{Do: http.MethodGet, Namespace: v.namespace, Path: path}).Body.String()
 }
 
 func (v *namespaceView) resumeAll() {
-	for _, path := range v.paused {
+	for _, path := range v.pausedPaths {
 		v.post(path + "/resume")
 	}
 	for _, j := range v.jobs {
@@ -158,16 +158,16 @@ func (v *namespaceView) resumeAll() {
 
 // cancelAll cancels all unfinished work and returns its API paths.
 func (v *namespaceView) cancelAll() (paths []string) {
-	for path := range v.causes {
+	for path := range v.waitCauses {
 		paths = append(paths, path)
 		v.post(path + "/cancel")
 	}
 	return paths
 }
 
-// unexplained returns the API paths of the work that has no cause to wait.
-func (v *namespaceView) unexplained() (paths []string) {
-	for path, causes := range v.causes {
+// stuckPaths returns the API paths of the work that has no cause to wait.
+func (v *namespaceView) stuckPaths() (paths []string) {
+	for path, causes := range v.waitCauses {
 		if len(causes) == 0 {
 			paths = append(paths, path)
 		}
@@ -177,19 +177,19 @@ func (v *namespaceView) unexplained() (paths []string) {
 
 // checkExplanations checks that the API explains all waiting work with one of its true causes.
 func (v *namespaceView) checkExplanations() {
-	for path, causes := range v.causes {
+	for path, causes := range v.waitCauses {
 		var x struct{ Reasons []string }
 		v.get(v.namespace, path+"/explain", &x)
 		text := strings.Join(x.Reasons, " ")
 		if !slices.ContainsFunc(causes, func(c string) bool { return strings.Contains(text, c) }) {
-			v.failf("the explanation of %s in namespace %s mentions none of %q: %s\n%s", path, v.namespace, causes, text, v.body(path))
+			v.failf("the explanation of %s in namespace %s mentions none of %q: %s\n%s", path, v.namespace, causes, text, v.getBody(path))
 		}
 	}
 }
 
-// causes yields the API path of each piece of unfinished work, with the causes for which it may
+// waitCauses yields the API path of each piece of unfinished work, with the causes for which it may
 // wait. A cause is represented by a word or value that an explanation of it must contain.
-func (v *namespaceView) causes(yield func(path string, causes []string) bool) {
+func (v *namespaceView) waitCauses(yield func(path string, causes []string) bool) {
 	for _, r := range v.runs {
 		if !yield(fmt.Sprintf("/v1/runs/%d", r.ID), v.runCauses(r)) {
 			return
@@ -234,8 +234,8 @@ func (v *namespaceView) jobCauses(j *job.Job) (causes []string) {
 		}
 		// A job waits for a failed dependency to be retried if its policy is "wait", or if it was
 		// retried itself. The API does not show the latter.
-		patient := slices.Contains(model.CopyRelations(dependency).AwaitingRetry, j.ID)
-		if !dependency.State.Terminal() || patient && dependency.State != job.Completed {
+		awaitingRetry := slices.Contains(model.CopyRelations(dependency).AwaitingRetry, j.ID)
+		if !dependency.State.Terminal() || awaitingRetry && dependency.State != job.Completed {
 			causes = append(causes, id.String())
 		}
 	}
@@ -245,20 +245,20 @@ func (v *namespaceView) jobCauses(j *job.Job) (causes []string) {
 // pendingCauses returns why a job that is ready cannot be dispatched. A full concurrency limit or
 // a busy agent is not a cause, because the jobs that are running must finish.
 func (v *namespaceView) pendingCauses(j *job.Job) (causes []string) {
-	gates := []string{"/v1/queues/" + url.PathEscape(j.Queue), "/v1/types/" + url.PathEscape(j.Type)}
+	pausablePaths := []string{"/v1/queues/" + url.PathEscape(j.Queue), "/v1/types/" + url.PathEscape(j.Type)}
 	if j.FairnessKey != "" {
-		gates = append(gates, "/v1/limits/"+url.PathEscape(j.FairnessKey))
+		pausablePaths = append(pausablePaths, "/v1/limits/"+url.PathEscape(j.FairnessKey))
 	}
 	for _, c := range j.Concurrency {
-		gates = append(gates, "/v1/limits/"+url.PathEscape(c.Key))
+		pausablePaths = append(pausablePaths, "/v1/limits/"+url.PathEscape(c.Key))
 	}
 	for _, r := range j.Rate {
-		gates = append(gates, "/v1/limits/"+url.PathEscape(r.Key))
+		pausablePaths = append(pausablePaths, "/v1/limits/"+url.PathEscape(r.Key))
 		if v.node.Load().machine.NextRateStart(job.KeyOf(j.Namespace, r.Key)) > time.Now().Add(time.Minute).UnixMicro() {
 			causes = append(causes, r.Key)
 		}
 	}
-	if slices.ContainsFunc(gates, func(path string) bool { return slices.Contains(v.paused, path) }) {
+	if slices.ContainsFunc(pausablePaths, func(path string) bool { return slices.Contains(v.pausedPaths, path) }) {
 		causes = append(causes, "paused")
 	}
 	if _, ok := v.agents[j.Requires]; !ok {

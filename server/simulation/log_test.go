@@ -43,9 +43,9 @@ type logRecord struct {
 // applyOutcome is the effect of an entry. It must be the same on every node.
 type applyOutcome struct {
 	results []command.Result
-	// changes is a digest of the entry's events and of the jobs and runs that they are about. It
+	// changeDigest is a digest of the entry's events and of the jobs and runs that they are about. It
 	// reveals differences that would be overwritten before the next verification.
-	changes uint64
+	changeDigest uint64
 }
 
 var digestSeed = maphash.MakeSeed()
@@ -152,16 +152,16 @@ func (l *recordedLog) checkCounters(m *fsm.Machine, index uint64) {
 func (l *recordedLog) restore(ctx context.Context, m cluster.Machine, path string, info backupfile.Info) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	base, err := fsm.NextBase(max(l.index, info.Index, uint64(max(info.LastID, m.LastID()))), time.Now())
+	base, err := fsm.NextCounterBase(max(l.index, info.Index, uint64(max(info.LastID, m.LastID()))), time.Now())
 	if err != nil {
 		return err
 	}
 	l.index = base
-	if _, err := m.Install(ctx, path, fsm.SnapshotMarker{Index: l.index, Term: l.term}); err != nil {
+	if _, err := m.InstallSnapshot(ctx, path, fsm.SnapshotMarker{Index: l.index, Term: l.term}); err != nil {
 		return err
 	}
 	r := &logRecord{Index: l.index, Term: l.term, Snapshot: filepath.Join(l.dir, fmt.Sprintf("snapshot-%d.db", l.index))}
-	if _, err := m.CopyTo(ctx, r.Snapshot); err != nil {
+	if _, err := m.CopyDatabaseTo(ctx, r.Snapshot); err != nil {
 		return err
 	}
 	l.records = append(l.records, r)
@@ -197,22 +197,22 @@ func (l *recordedLog) coinFlip() bool {
 type fakeConsensus struct {
 	seam.Node // nil: the simulation does not change the membership
 
-	cfg      cluster.Config
-	log      *recordedLog
-	proposer *proposer.Proposer
-	onLeader func(id string)
-	settled  chan struct{}
-	// interrupts carries functions for Run to call between two terms.
-	interrupts chan func(next func())
-	term       atomic.Uint64 // zero while there is no leader
+	cfg            cluster.Config
+	log            *recordedLog
+	proposer       *proposer.Proposer
+	onLeader       func(id string)
+	startupChecked chan struct{}
+	// betweenTerms carries functions for Run to call between two terms.
+	betweenTerms chan func(next func())
+	term         atomic.Uint64 // zero while there is no leader
 	// truncated is set once an entry in flight was lost. Later entries of the term are lost too.
 	truncated atomic.Bool
 }
 
 func newFakeConsensus(cfg cluster.Config, log *recordedLog) *fakeConsensus {
-	c := &fakeConsensus{cfg: cfg, log: log, settled: make(chan struct{}), interrupts: make(chan func(func()))}
+	c := &fakeConsensus{cfg: cfg, log: log, startupChecked: make(chan struct{}), betweenTerms: make(chan func(func()))}
 	c.proposer = proposer.New(proposer.Config{
-		Version: cfg.Version, Prepare: cfg.Prepare,
+		Version: cfg.Version, PrepareEntry: cfg.PrepareEntry,
 		Apply:               func(data []byte) raft.ApplyFuture { return &commitFuture{c: c, data: data} },
 		OnCommit:            func() {},
 		Fail:                func(err error) { log.fail("proposer: %v", err) },
@@ -254,7 +254,7 @@ func (c *fakeConsensus) Run(ctx context.Context) error {
 	proposing.Go(c.proposer.Run)
 	defer proposing.Wait()
 	defer c.proposer.Shutdown(job.ErrClosed)
-	close(c.settled)
+	close(c.startupChecked)
 	term := c.log.nextTerm()
 	if err := c.bootstrap(); err != nil {
 		return err
@@ -265,7 +265,7 @@ func (c *fakeConsensus) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			end()
 			return nil
-		case f := <-c.interrupts:
+		case f := <-c.betweenTerms:
 			end()
 			f(func() { term = c.log.nextTerm() })
 		}
@@ -277,7 +277,7 @@ func (c *fakeConsensus) bootstrap() error {
 		return nil
 	}
 	e := command.Entry{Time: job.TimeOf(time.Now()), Version: c.cfg.Version, Items: []command.Item{
-		{Command: &command.Migrate{To: schema.Newest}}, {Command: &command.Init{ClusterID: "simulation"}},
+		{Command: &command.Migrate{To: schema.NewestVersion}}, {Command: &command.Init{ClusterID: "simulation"}},
 	}}
 	data, err := e.Append(nil)
 	if err == nil {
@@ -311,7 +311,7 @@ func (c *fakeConsensus) lead(ctx context.Context, term uint64) (end func()) {
 // failover ends the term and starts the next one after an election of the given length.
 func (c *fakeConsensus) failover(election time.Duration) {
 	done := make(chan struct{})
-	c.interrupts <- func(nextTerm func()) {
+	c.betweenTerms <- func(nextTerm func()) {
 		defer close(done)
 		c.onLeader("")
 		time.Sleep(election)
@@ -322,20 +322,20 @@ func (c *fakeConsensus) failover(election time.Duration) {
 
 // Restore follows cluster.Node.Restore: it checks the file, and installs it while the leader's
 // services are stopped. They restart in the same term.
-func (c *fakeConsensus) Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error) {
-	mine := filepath.Join(c.log.dir, "restoring.db")
-	if err := copyFile(path, mine); err != nil {
+func (c *fakeConsensus) Restore(ctx context.Context, path string, opts cluster.RestoreOptions) (anomalies int, err error) {
+	copyPath := filepath.Join(c.log.dir, "restoring.db")
+	if err := copyFile(path, copyPath); err != nil {
 		return 0, err
 	}
-	info, err := backupfile.Check(ctx, mine)
-	if err == nil && how.PauseSchedules {
-		_, err = backupfile.PauseSchedules(ctx, mine, "restored from a backup")
+	info, err := backupfile.Check(ctx, copyPath)
+	if err == nil && opts.PauseSchedules {
+		_, err = backupfile.PauseSchedules(ctx, copyPath, "restored from a backup")
 	}
 	if err != nil {
 		return 0, err
 	}
 	done := make(chan error)
-	c.interrupts <- func(func()) { done <- c.log.restore(ctx, c.cfg.Machine, mine, info) }
+	c.betweenTerms <- func(func()) { done <- c.log.restore(ctx, c.cfg.Machine, copyPath, info) }
 	return 0, <-done
 }
 
@@ -350,7 +350,7 @@ func (c *fakeConsensus) Verify(ctx context.Context) (api.Verification, error) {
 		return api.Verification{}, err
 	}
 	index := results[0].Index
-	hash, err := c.cfg.Machine.Hash(ctx, index)
+	hash, err := c.cfg.Machine.WaitForStateHash(ctx, index)
 	if err = errors.Join(results[0].Error(), err); err != nil {
 		return api.Verification{}, err
 	}
@@ -369,7 +369,7 @@ func (c *fakeConsensus) ReadIndex(context.Context) (uint64, error) {
 	if !c.IsLeader() {
 		return 0, job.ErrNotLeader
 	}
-	index, _ := c.cfg.Machine.Applied()
+	index, _ := c.cfg.Machine.AppliedPosition()
 	return index, nil
 }
 
@@ -385,7 +385,7 @@ func (c *fakeConsensus) Status() cluster.Status {
 	if st.Leader != "" {
 		st.State = "leader"
 	}
-	st.Applied, _ = c.cfg.Machine.Applied()
+	st.Applied, _ = c.cfg.Machine.AppliedPosition()
 	st.Commit = st.Applied
 	return st
 }
@@ -399,7 +399,7 @@ func (c *fakeConsensus) Leader() string {
 
 func (c *fakeConsensus) IsLeader() bool                                { return c.term.Load() != 0 }
 func (c *fakeConsensus) OnLeaderChange(f func(id string))              { c.onLeader = f }
-func (c *fakeConsensus) StartupChecked() <-chan struct{}               { return c.settled }
+func (c *fakeConsensus) StartupChecked() <-chan struct{}               { return c.startupChecked }
 func (c *fakeConsensus) Members(context.Context) ([]api.Member, error) { return nil, nil }
 func (c *fakeConsensus) ReportCorruption(err error)                    { c.log.fail("the database is damaged: %v", err) }
 func (c *fakeConsensus) DiskLevel() disk.Level                         { return c.cfg.DiskLevel() }

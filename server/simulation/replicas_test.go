@@ -18,11 +18,11 @@ import (
 // replica is a follower's state machine. It has no background flusher, so its behavior depends only
 // on the seed and the log.
 type replica struct {
-	t    *testing.T
-	name string
-	cfg  fsm.Config
-	m    *fsm.Machine
-	log  []*logRecord
+	t       *testing.T
+	name    string
+	cfg     fsm.Config
+	machine *fsm.Machine
+	log     []*logRecord
 	// next is the position in log of the next record to apply.
 	next int
 }
@@ -43,7 +43,7 @@ func newReplica(t *testing.T, name string, cfg fsm.Config, log []*logRecord) *re
 func checkReplicas(t *testing.T, seed uint64, log []*logRecord) {
 	rnd := rand.New(rand.NewPCG(seed, 2))
 	evicting := newReplica(t, "evicting", fsm.Config{
-		CachedJobs: 1 + rnd.IntN(4), ChunkBytes: 1, RingBytes: 1, DirtyRows: 4 << rnd.IntN(4),
+		MaxCachedJobs: 1 + rnd.IntN(4), MaxLogCacheBytes: 1, MaxEventRingBytes: 1, MaxDirtyJobs: 4 << rnd.IntN(4),
 	}, log)
 	defer evicting.close()
 	lagging := newReplica(t, "lagging", fsm.Config{}, log)
@@ -61,11 +61,11 @@ func checkReplicas(t *testing.T, seed uint64, log []*logRecord) {
 			lagging.installFrom(evicting)
 		case n < 10:
 			lagging.applyUntil(end)
-			lagging.check(lagging.m.Flush(t.Context()))
+			lagging.must(lagging.machine.Flush(t.Context()))
 		case n < 20:
 			lagging.applyUntil(end)
 		case n < 70:
-			evicting.check(evicting.m.Flush(t.Context()))
+			evicting.must(evicting.machine.Flush(t.Context()))
 		}
 	}
 	evicting.applyUntil(len(log))
@@ -83,14 +83,14 @@ func recomputeOutcomes(t *testing.T, log []*logRecord) {
 			continue
 		}
 		entry, err := command.Decode(rec.Data)
-		r.check(err)
+		r.must(err)
 		if slices.ContainsFunc(entry.Items, func(it command.Item) bool { return it.Command.Kind() == command.KindVerify }) {
 			rec.hash = r.hash(rec.Index)
 		}
 	}
 }
 
-func (r *replica) check(err error) {
+func (r *replica) must(err error) {
 	if err != nil {
 		r.t.Helper()
 		r.t.Fatalf("%s replica: %v", r.name, err)
@@ -100,17 +100,17 @@ func (r *replica) check(err error) {
 // open opens the database and continues after the last entry that it contains.
 func (r *replica) open() {
 	m, err := fsm.Open(r.t.Context(), r.cfg)
-	r.check(err)
-	r.m = m
-	r.seek()
+	r.must(err)
+	r.machine = m
+	r.seekToApplied()
 }
 
-func (r *replica) seek() {
-	applied, _ := r.m.Applied()
+func (r *replica) seekToApplied() {
+	applied, _ := r.machine.AppliedPosition()
 	r.next, _ = slices.BinarySearchFunc(r.log, applied+1, func(rec *logRecord, index uint64) int { return int(rec.Index) - int(index) })
 }
 
-func (r *replica) close() { r.check(r.m.Close()) }
+func (r *replica) close() { r.must(r.machine.Close()) }
 
 // crash loses everything that was not flushed.
 func (r *replica) crash() {
@@ -123,14 +123,14 @@ func (r *replica) installFrom(source *replica) {
 	if source.next <= r.next {
 		return
 	}
-	index, term := source.m.Applied()
-	source.check(source.m.MarkSnapshot(r.t.Context(), fsm.SnapshotMarker{Index: index, Term: term}))
+	index, term := source.machine.AppliedPosition()
+	source.must(source.machine.MarkSnapshot(r.t.Context(), fsm.SnapshotMarker{Index: index, Term: term}))
 	path := filepath.Join(r.cfg.Dir, "received.db")
-	_, err := source.m.CopyTo(r.t.Context(), path)
-	source.check(err)
-	_, err = r.m.Install(r.t.Context(), path, fsm.SnapshotMarker{})
-	r.check(err)
-	r.seek()
+	_, err := source.machine.CopyDatabaseTo(r.t.Context(), path)
+	source.must(err)
+	_, err = r.machine.InstallSnapshot(r.t.Context(), path, fsm.SnapshotMarker{})
+	r.must(err)
+	r.seekToApplied()
 }
 
 // applyUntil applies the records before position end, and compares the outcome with the leader's.
@@ -142,7 +142,7 @@ func (r *replica) applyUntil(end int) {
 			r.t.Fatalf("entry %d returned\n%+v on the %s replica, but\n%+v on the leader\nentry: %s\n%s",
 				rec.Index, got.results, r.name, rec.results, describeRecord(rec), r.differences())
 		}
-		if got.changes != rec.changes {
+		if got.changeDigest != rec.changeDigest {
 			r.t.Fatalf("entry %d produced different events or rows on the %s replica than on the leader\nentry: %s\n%s",
 				rec.Index, r.name, describeRecord(rec), r.differences())
 		}
@@ -155,12 +155,12 @@ func (r *replica) applyUntil(end int) {
 func (r *replica) apply(rec *logRecord) applyOutcome {
 	if rec.Snapshot != "" {
 		path := filepath.Join(r.cfg.Dir, "received.db")
-		r.check(copyFile(rec.Snapshot, path))
-		_, err := r.m.Install(r.t.Context(), path, fsm.SnapshotMarker{})
-		r.check(err)
+		r.must(copyFile(rec.Snapshot, path))
+		_, err := r.machine.InstallSnapshot(r.t.Context(), path, fsm.SnapshotMarker{})
+		r.must(err)
 		return applyOutcome{}
 	}
-	out, err := applyRecord(r.m, rec)
+	out, err := applyRecord(r.machine, rec)
 	if err != nil {
 		r.t.Fatalf("apply entry %d on the %s replica: %v", rec.Index, r.name, err)
 	}
@@ -168,7 +168,7 @@ func (r *replica) apply(rec *logRecord) applyOutcome {
 }
 
 func (r *replica) hash(index uint64) []byte {
-	hash, err := r.m.Hash(r.t.Context(), index)
+	hash, err := r.machine.WaitForStateHash(r.t.Context(), index)
 	if err != nil {
 		r.t.Fatalf("verify the %s replica after entry %d: %v", r.name, index, err)
 	}
@@ -182,9 +182,9 @@ func (r *replica) differences() string {
 	defer reference.close()
 	var ids []job.ID
 	for _, rec := range r.log[:r.next+1] {
-		before := reference.m.LastID()
+		before := reference.machine.LastID()
 		reference.apply(rec)
-		for id := before + 1; rec.Snapshot == "" && id <= reference.m.LastID(); id++ { // a restore skips IDs
+		for id := before + 1; rec.Snapshot == "" && id <= reference.machine.LastID(); id++ { // a restore skips IDs
 			ids = append(ids, id)
 		}
 	}
@@ -193,7 +193,7 @@ func (r *replica) differences() string {
 		if len(b) >= 4000 {
 			break
 		}
-		if got, want := r.row(id), reference.row(id); !bytes.Equal(got, want) {
+		if got, want := r.encodedRow(id), reference.encodedRow(id); !bytes.Equal(got, want) {
 			same := 0
 			for same < min(len(got), len(want)) && got[same] == want[same] {
 				same++
@@ -205,14 +205,14 @@ func (r *replica) differences() string {
 	return string(b)
 }
 
-// row returns the encoding of the job, run or batch with the given ID, or nil.
-func (r *replica) row(id job.ID) (b []byte) {
+// encodedRow returns the encoding of the job, run or batch with the given ID, or nil.
+func (r *replica) encodedRow(id job.ID) (b []byte) {
 	ctx := r.t.Context()
-	if j, err := r.m.Job(ctx, id); err == nil {
+	if j, err := r.machine.Job(ctx, id); err == nil {
 		b, _ = j.MarshalMsg(nil)
-	} else if run, err := r.m.WorkflowRun(ctx, id); err == nil {
+	} else if run, err := r.machine.WorkflowRun(ctx, id); err == nil {
 		b, _ = run.MarshalMsg(nil)
-	} else if batch, err := r.m.Batch(ctx, id); err == nil {
+	} else if batch, err := r.machine.Batch(ctx, id); err == nil {
 		b, _ = batch.MarshalMsg(nil)
 	}
 	return b

@@ -14,62 +14,64 @@ var generatorFamilies = [][]weightedGenerator{
 	workflowRequests, agentRequests, clusterRequests, readRequests, faultOperations, randomScenarios(),
 }
 
-// namedResources are the families whose resources are defined once and then used in the background.
-var namedResources = [][]weightedGenerator{scheduleRequests, workflowRequests}
+// longLivedResourceFamilies are the families whose resources are defined once and then used in the background.
+var longLivedResourceFamilies = [][]weightedGenerator{scheduleRequests, workflowRequests}
 
 // No agent handles the type "orphan" or serves the queue "idle". Only clients submit "alarm" jobs.
-func (g *opBuilder) jobType() string {
+func (g *opBuilder) randomJobType() string {
 	return pick(g, "work", "work", "work", "work", "work", "mail", "mail", "raw", "raw", "raw", "orphan")
 }
 
-func (g *opBuilder) queue() string {
+func (g *opBuilder) randomQueue() string {
 	return pick(g, "default", "default", "bulk", "bulk", "bulk", "idle")
 }
-func (g *opBuilder) key() string   { return pick(g, "k1", "k2", "k3") }
-func (g *opBuilder) agent() string { return pick(g, agentNames...) }
-func (g *opBuilder) selector() string {
+func (g *opBuilder) randomLimitKey() string { return pick(g, "k1", "k2", "k3") }
+func (g *opBuilder) randomAgent() string    { return pick(g, agentNames...) }
+func (g *opBuilder) randomSelector() string {
 	return pick(g, "zone=a", "zone=b", "zone=a", "gpu=yes", "id=*")
 }
-func (g *opBuilder) duration() string { return pick(g, "1s", "1s", "2s", "5s", "20s", "1ms", "36500d") }
-func (g *opBuilder) reason() jsonObject {
-	return g.randomFields(50, "reason", fillPlaceholder(g.size(500)))
+func (g *opBuilder) randomDuration() string {
+	return pick(g, "1s", "1s", "2s", "5s", "20s", "1ms", "36500d")
+}
+func (g *opBuilder) randomReasonBody() jsonObject {
+	return g.randomFields(50, "reason", fillPlaceholder(g.randomSize(500)))
 }
 
-func (g *opBuilder) pause() jsonObject {
-	return withFields(g.reason(), pick(g, jsonObject{}, jsonObject{"for": g.duration()}, jsonObject{"for": "2s"}, jsonObject{"until": secondsFromNow(g.IntN(10))}))
+func (g *opBuilder) randomPauseBody() jsonObject {
+	return withFields(g.randomReasonBody(), pick(g, jsonObject{}, jsonObject{"for": g.randomDuration()}, jsonObject{"for": "2s"}, jsonObject{"until": secondsFromNow(g.IntN(10))}))
 }
 
 // pauseOrResume pauses or resumes the resource at path.
 func (g *opBuilder) pauseOrResume(path string) {
 	if g.chance(40) {
-		g.post(path+"/pause", g.pause())
+		g.post(path+"/pause", g.randomPauseBody())
 	} else {
 		g.post(path+"/resume", nil)
 	}
 }
 
-func (g *opBuilder) retention() jsonObject {
-	return g.randomFields(50, "completed", g.duration(), "failed", g.duration(), "cancelled", g.duration())
+func (g *opBuilder) randomRetention() jsonObject {
+	return g.randomFields(50, "completed", g.randomDuration(), "failed", g.randomDuration(), "cancelled", g.randomDuration())
 }
 
-// payload returns a payload for a job of the given type; see task.
-func (g *opBuilder) payload(typ string) any {
+// randomPayload returns a payload for a job of the given type; see task.
+func (g *opBuilder) randomPayload(typ string) any {
 	millis := pick(g, 0, 0, 0, 5, 200, 1500, 4000, 12_000)
 	switch {
 	case g.chance(15):
-		return g.value(job.MaxPayload)
+		return g.randomJSONValue(job.MaxPayloadBytes)
 	case typ == "raw":
-		return jsonObject{"ms": millis, "send": g.randomList(3, g.rawMessage), "result": g.rawResult()}
+		return jsonObject{"ms": millis, "send": g.randomList(3, g.randomAgentMessage), "result": g.randomAgentResult()}
 	}
 	return withFields(jsonObject{"ms": millis}, g.randomFields(45,
 		"do", pick(g, "checkpoint", "log", "progress", "step", "sleep", "signal", "bytes", "result"),
-		"size", g.size(job.MaxCheckpoint),
+		"size", g.randomSize(job.MaxCheckpointBytes),
 		"end", pick(g, "fail", "flaky", "permanent", "permanent", "snooze", "panic"),
 	))
 }
 
-// rawMessage returns a message that an agent may send while it runs a job.
-func (g *opBuilder) rawMessage() jsonObject {
+// randomAgentMessage returns a message that an agent may send while it runs a job.
+func (g *opBuilder) randomAgentMessage() jsonObject {
 	text := pick[any](g, "", "", nil, "eA==")
 	if g.chance(35) {
 		return jsonObject{"checkpoint": jsonObject{"seq": 1 + g.IntN(2), "data": text}}
@@ -77,54 +79,54 @@ func (g *opBuilder) rawMessage() jsonObject {
 	return pick(g,
 		jsonObject{"progress": g.randomFields(60, "percent", pick(g, 0, 50, 100), "message", text, "step", 0, "steps", 0)},
 		jsonObject{"log": jsonObject{"lines": pick(g, []any{}, []any{jsonObject{"seq": 1, "time_ms": 0, "level": "info", "text": text}})}},
-		jsonObject{"step": withFields(jsonObject{"name": pick(g, "a", "b")}, g.randomFields(80, "result", g.value(1000)))},
+		jsonObject{"step": withFields(jsonObject{"name": pick(g, "a", "b")}, g.randomFields(80, "result", g.randomJSONValue(1000)))},
 		jsonObject{"start": jsonObject{"running_ms": 0}},
 	)
 }
 
-func (g *opBuilder) rawResult() jsonObject {
+func (g *opBuilder) randomAgentResult() jsonObject {
 	failure := pick[any](g, nil, jsonObject{}, jsonObject{"kind": "", "message": "", "stack": "", "permanent": true}, jsonObject{"message": fillPlaceholder(5000), "exit_code": 0})
 	return pick(g,
-		jsonObject{"result": g.value(job.MaxPayload)}, jsonObject{"result_bytes": pick[any](g, "", nil, "eA==")},
+		jsonObject{"result": g.randomJSONValue(job.MaxPayloadBytes)}, jsonObject{"result_bytes": pick[any](g, "", nil, "eA==")},
 		jsonObject{"outcome": "failed", "error": failure}, jsonObject{"outcome": "timed_out", "error": failure},
 		jsonObject{"outcome": "snoozed", "snooze_ms": pick(g, 0, 1000)},
 		jsonObject{"outcome": "snoozed", "snooze_ms": 2000, "wait": jsonObject{"step": "w", "signal": pick(g, "", "go")}},
 	)
 }
 
-func (g *opBuilder) limitClaim(key string) jsonObject {
+func (g *opBuilder) randomConcurrency(key string) jsonObject {
 	return withFields(jsonObject{"key": key}, g.randomFields(50, "limit", 1+g.IntN(3), "units", 1+g.IntN(2),
 		"when_full", pick(g, "queue", "drop", "cancel_oldest", "keep_newest")))
 }
 
-// policies returns the fields that both jobs and the defaults of a type may have.
-func (g *opBuilder) policies() jsonObject {
+// randomPolicies returns the fields that both jobs and the defaults of a type may have.
+func (g *opBuilder) randomPolicies() jsonObject {
 	return g.randomFields(12,
-		"queue", g.queue(), "priority", g.IntN(10), "max_attempts", 1+g.IntN(3), "timeout", g.duration(), "lease", "30s",
-		"retry", pick(g, jsonObject{"backoff": "fixed", "initial": g.duration()}, jsonObject{"backoff": "list", "delays": []any{"1s", "2s"}}, jsonObject{}),
-		"tags", pick(g, []any{}, []any{"t1"}, []any{"t2", "t1", fillPlaceholder(job.MaxTag)}),
-		"concurrency", pick(g, []any{g.limitClaim(g.key())}, []any{g.limitClaim(g.key())}, []any{g.limitClaim("k1"), g.limitClaim("k2")}),
-		"rate", []any{withFields(jsonObject{"key": g.key()}, pick(g, jsonObject{}, jsonObject{"n": 1 + g.IntN(5), "per": "1s"}), g.randomFields(20, "when_full", "drop"))},
-		"fairness_key", g.key(), "requires", g.selector(), "placement", pick(g, "sticky "+g.key(), "spread zone"),
+		"queue", g.randomQueue(), "priority", g.IntN(10), "max_attempts", 1+g.IntN(3), "timeout", g.randomDuration(), "lease", "30s",
+		"retry", pick(g, jsonObject{"backoff": "fixed", "initial": g.randomDuration()}, jsonObject{"backoff": "list", "delays": []any{"1s", "2s"}}, jsonObject{}),
+		"tags", pick(g, []any{}, []any{"t1"}, []any{"t2", "t1", fillPlaceholder(job.MaxTagBytes)}),
+		"concurrency", pick(g, []any{g.randomConcurrency(g.randomLimitKey())}, []any{g.randomConcurrency(g.randomLimitKey())}, []any{g.randomConcurrency("k1"), g.randomConcurrency("k2")}),
+		"rate", []any{withFields(jsonObject{"key": g.randomLimitKey()}, pick(g, jsonObject{}, jsonObject{"n": 1 + g.IntN(5), "per": "1s"}), g.randomFields(20, "when_full", "drop"))},
+		"fairness_key", g.randomLimitKey(), "requires", g.randomSelector(), "placement", pick(g, "sticky "+g.randomLimitKey(), "spread zone"),
 	)
 }
 
-// template returns a job as schedules and batch callbacks accept it.
-func (g *opBuilder) template() jsonObject {
-	typ := g.jobType()
-	o := withFields(g.policies(), jsonObject{"type": typ, "payload": g.payload(typ)}, g.randomFields(6,
-		"metadata", pick(g, jsonObject{}, jsonObject{"m": ""}, jsonObject{"m": fillPlaceholder(job.MaxLabelValue)}),
-		"retention", g.duration(), "expires_in", g.duration(), "correlation_id", g.key(),
+// randomTemplate returns a job as schedules and batch callbacks accept it.
+func (g *opBuilder) randomTemplate() jsonObject {
+	typ := g.randomJobType()
+	o := withFields(g.randomPolicies(), jsonObject{"type": typ, "payload": g.randomPayload(typ)}, g.randomFields(6,
+		"metadata", pick(g, jsonObject{}, jsonObject{"m": ""}, jsonObject{"m": fillPlaceholder(job.MaxLabelValueBytes)}),
+		"retention", g.randomDuration(), "expires_in", g.randomDuration(), "correlation_id", g.randomLimitKey(),
 	))
 	if g.chance(4) {
 		delete(o, "payload")
-		o["payload_bytes"] = pick(g, "", "AAEC", fillPlaceholder(g.size(job.MaxPayload/3)*4))
+		o["payload_bytes"] = pick(g, "", "AAEC", fillPlaceholder(g.randomSize(job.MaxPayloadBytes/3)*4))
 	}
 	return o
 }
 
-func (g *opBuilder) submission() jsonObject {
-	o := g.template()
+func (g *opBuilder) randomSubmission() jsonObject {
+	o := g.randomTemplate()
 	if g.chance(5) {
 		o["type"] = "alarm"
 	}
@@ -132,110 +134,110 @@ func (g *opBuilder) submission() jsonObject {
 		return o
 	}
 	return withFields(o, pick(g,
-		jsonObject{"delay": g.duration()}, jsonObject{"run_at": secondsFromNow(g.IntN(20) - 5)},
-		jsonObject{"idempotency_key": pick(g, g.key(), g.uniqueName("key-"), fillPlaceholder(job.MaxKeyBytes))},
+		jsonObject{"delay": g.randomDuration()}, jsonObject{"run_at": secondsFromNow(g.IntN(20) - 5)},
+		jsonObject{"idempotency_key": pick(g, g.randomLimitKey(), g.uniqueName("key-"), fillPlaceholder(job.MaxKeyBytes))},
 		jsonObject{"unique": withFields(jsonObject{"by": []any{pick(g, "queue", "queue", "tags", "payload")}}, g.randomFields(60, "on_conflict", pick(g, "return", "reject", "replace", "replace")),
 			pick(g, jsonObject{}, jsonObject{}, jsonObject{"period": "5s"}, jsonObject{"states": []any{"scheduled", "pending"}}))},
-		jsonObject{"debounce": withFields(jsonObject{"key": g.key(), "wait": "2s"}, g.randomFields(50, "max_wait", "5s"))},
-		jsonObject{"collect": jsonObject{"key": g.key(), "max": 2 + g.IntN(3), "wait": "3s"}},
+		jsonObject{"debounce": withFields(jsonObject{"key": g.randomLimitKey(), "wait": "2s"}, g.randomFields(50, "max_wait", "5s"))},
+		jsonObject{"collect": jsonObject{"key": g.randomLimitKey(), "max": 2 + g.IntN(3), "wait": "3s"}},
 		jsonObject{"depends_on": jsonObject{"jobs": []any{g.idPlaceholder("job")}, "on_failure": pick(g, "fail", "go_on", "wait")}},
 		jsonObject{"depends_on": []any{"@job:0", "@job:1"}},
 		jsonObject{"batch": g.idPlaceholder("batch")},
 	))
 }
 
-func (g *opBuilder) jobChange() jsonObject {
-	return withFields(pick(g, jsonObject{"priority": g.IntN(10)}, jsonObject{"queue": g.queue()}, jsonObject{"payload": g.payload("work")}),
-		pick(g, jsonObject{}, jsonObject{}, jsonObject{"delay": g.duration()}, jsonObject{"run_at": nil}))
+func (g *opBuilder) randomJobChange() jsonObject {
+	return withFields(pick(g, jsonObject{"priority": g.IntN(10)}, jsonObject{"queue": g.randomQueue()}, jsonObject{"payload": g.randomPayload("work")}),
+		pick(g, jsonObject{}, jsonObject{}, jsonObject{"delay": g.randomDuration()}, jsonObject{"run_at": nil}))
 }
 
-func (g *opBuilder) filter() jsonObject {
-	return pick(g, jsonObject{"type": g.jobType()}, jsonObject{"queue": g.queue()}, jsonObject{"tag": "t1"})
+func (g *opBuilder) randomFilter() jsonObject {
+	return pick(g, jsonObject{"type": g.randomJobType()}, jsonObject{"queue": g.randomQueue()}, jsonObject{"tag": "t1"})
 }
 
 var jobRequests = []weightedGenerator{
-	{120, func(g *opBuilder) { g.post("/v1/jobs", g.submission()) }},
+	{120, func(g *opBuilder) { g.post("/v1/jobs", g.randomSubmission()) }},
 	{8, func(g *opBuilder) {
-		g.post("/v1/jobs/batch"+pick(g, "", "?atomic=true"), g.randomList(4, g.submission))
+		g.post("/v1/jobs/batch"+pick(g, "", "?atomic=true"), g.randomList(4, g.randomSubmission))
 	}},
-	{16, func(g *opBuilder) { g.post("/v1/jobs/"+g.idPlaceholder("job")+"/cancel", g.reason()) }},
+	{16, func(g *opBuilder) { g.post("/v1/jobs/"+g.idPlaceholder("job")+"/cancel", g.randomReasonBody()) }},
 	{24, func(g *opBuilder) {
 		g.post("/v1/jobs/"+g.idPlaceholder("job")+pick(g, "/retry", "/retry", "/promote"), nil)
 	}},
 	{16, func(g *opBuilder) { g.pauseOrResume("/v1/jobs/" + g.idPlaceholder("job")) }},
-	{16, func(g *opBuilder) { g.patch("/v1/jobs/"+g.idPlaceholder("job"), g.jobChange()) }},
+	{16, func(g *opBuilder) { g.patch("/v1/jobs/"+g.idPlaceholder("job"), g.randomJobChange()) }},
 	{12, func(g *opBuilder) { g.delete("/v1/jobs/" + g.idPlaceholder("job")) }},
 	{12, func(g *opBuilder) {
-		g.post("/v1/jobs/"+g.idPlaceholder("job")+"/signals/"+pick(g, "go", "other"), g.value(1000))
+		g.post("/v1/jobs/"+g.idPlaceholder("job")+"/signals/"+pick(g, "go", "other"), g.randomJSONValue(1000))
 	}},
 }
 
 var queueRequests = []weightedGenerator{
-	{12, func(g *opBuilder) { g.pauseOrResume("/v1/queues/" + g.queue()) }},
-	{4, func(g *opBuilder) { g.put("/v1/queues/"+g.queue()+"/retention", g.retention()) }},
-	{4, func(g *opBuilder) { g.delete("/v1/queues/" + g.queue()) }},
+	{12, func(g *opBuilder) { g.pauseOrResume("/v1/queues/" + g.randomQueue()) }},
+	{4, func(g *opBuilder) { g.put("/v1/queues/"+g.randomQueue()+"/retention", g.randomRetention()) }},
+	{4, func(g *opBuilder) { g.delete("/v1/queues/" + g.randomQueue()) }},
 }
 
 var typeRequests = []weightedGenerator{
 	{8, func(g *opBuilder) {
-		g.put("/v1/types/"+g.jobType(), g.randomFields(40,
-			"description", fillPlaceholder(g.size(job.MaxDescription)), "defaults", g.policies(), "retention", g.retention(),
+		g.put("/v1/types/"+g.randomJobType(), g.randomFields(40,
+			"description", fillPlaceholder(g.randomSize(job.MaxDescriptionBytes)), "defaults", g.randomPolicies(), "retention", g.randomRetention(),
 			"schema", pick(g, jsonObject{}, jsonObject{"type": "object"}, jsonObject{"properties": jsonObject{"ms": jsonObject{"maximum": 5000}}}),
 			"errors", []any{pick(g, jsonObject{"match": "*planned*", "do": "snooze", "delay": "1h"}, jsonObject{"match": "*", "do": "retry"})},
 		))
 	}},
-	{8, func(g *opBuilder) { g.pauseOrResume("/v1/types/" + g.jobType()) }},
-	{6, func(g *opBuilder) { g.delete("/v1/types/" + g.jobType()) }},
+	{8, func(g *opBuilder) { g.pauseOrResume("/v1/types/" + g.randomJobType()) }},
+	{6, func(g *opBuilder) { g.delete("/v1/types/" + g.randomJobType()) }},
 }
 
-func (g *opBuilder) limit() jsonObject {
+func (g *opBuilder) randomLimit() jsonObject {
 	return g.randomFields(60, "concurrency", 1+g.IntN(4), "rate", jsonObject{"n": 1 + g.IntN(10), "per": "1s"}, "weight", 1+g.IntN(3), "description", "")
 }
 
 var limitRequests = []weightedGenerator{
-	{6, func(g *opBuilder) { g.put("/v1/limits/"+g.key(), g.limit()) }},
-	{4, func(g *opBuilder) { g.patch("/v1/limits/"+g.key(), g.limit()) }},
-	{8, func(g *opBuilder) { g.pauseOrResume("/v1/limits/" + g.key()) }},
-	{4, func(g *opBuilder) { g.delete("/v1/limits/" + g.key()) }},
+	{6, func(g *opBuilder) { g.put("/v1/limits/"+g.randomLimitKey(), g.randomLimit()) }},
+	{4, func(g *opBuilder) { g.patch("/v1/limits/"+g.randomLimitKey(), g.randomLimit()) }},
+	{8, func(g *opBuilder) { g.pauseOrResume("/v1/limits/" + g.randomLimitKey()) }},
+	{4, func(g *opBuilder) { g.delete("/v1/limits/" + g.randomLimitKey()) }},
 }
 
 var batchRequests = []weightedGenerator{
 	{12, func(g *opBuilder) {
-		g.post("/v1/batches", withFields(g.randomFields(75, "jobs", g.randomList(3, g.template), "open", g.chance(60)), g.randomFields(25,
+		g.post("/v1/batches", withFields(g.randomFields(75, "jobs", g.randomList(3, g.randomTemplate), "open", g.chance(60)), g.randomFields(25,
 			"parent", g.idPlaceholder("batch"), "tags", []any{}, "metadata", jsonObject{},
-			"on_success", g.template(), "on_failure", g.template(), "on_complete", g.template(),
+			"on_success", g.randomTemplate(), "on_failure", g.randomTemplate(), "on_complete", g.randomTemplate(),
 		)))
 	}},
 	{6, func(g *opBuilder) {
-		g.post("/v1/batches/"+g.idPlaceholder("batch")+"/jobs", g.randomList(3, g.template))
+		g.post("/v1/batches/"+g.idPlaceholder("batch")+"/jobs", g.randomList(3, g.randomTemplate))
 	}},
 	{8, func(g *opBuilder) { g.post("/v1/batches/"+g.idPlaceholder("batch")+"/close", nil) }},
-	{4, func(g *opBuilder) { g.post("/v1/batches/"+g.idPlaceholder("batch")+"/cancel", g.reason()) }},
+	{4, func(g *opBuilder) { g.post("/v1/batches/"+g.idPlaceholder("batch")+"/cancel", g.randomReasonBody()) }},
 	{4, func(g *opBuilder) { g.delete("/v1/batches/" + g.idPlaceholder("batch")) }},
 }
 
-func (g *opBuilder) deadLetters() jsonObject {
-	return pick(g, jsonObject{"ids": []any{g.idPlaceholder("job"), g.idPlaceholder("job")}}, jsonObject{"filter": g.filter()})
+func (g *opBuilder) randomDeadLetterSelection() jsonObject {
+	return pick(g, jsonObject{"ids": []any{g.idPlaceholder("job"), g.idPlaceholder("job")}}, jsonObject{"filter": g.randomFilter()})
 }
 
 var bulkRequests = []weightedGenerator{
 	{8, func(g *opBuilder) {
-		o := withFields(jsonObject{"action": pick(g, job.BulkActions()...), "filter": g.filter()}, g.randomFields(30, "per_second", 1+g.IntN(20)))
+		o := withFields(jsonObject{"action": pick(g, job.BulkActions()...), "filter": g.randomFilter()}, g.randomFields(30, "per_second", 1+g.IntN(20)))
 		if o["action"] == "set" {
-			o["set"] = g.jobChange()
+			o["set"] = g.randomJobChange()
 		}
 		g.post("/v1/operations", o)
 	}},
 	{2, func(g *opBuilder) { g.post("/v1/operations/"+g.idPlaceholder("operation")+"/cancel", nil) }},
 	{4, func(g *opBuilder) {
-		g.post("/v1/dead-letters/redrive", withFields(g.deadLetters(), g.randomFields(30, "queue", g.queue(), "payload", g.payload("work"))))
+		g.post("/v1/dead-letters/redrive", withFields(g.randomDeadLetterSelection(), g.randomFields(30, "queue", g.randomQueue(), "payload", g.randomPayload("work"))))
 	}},
-	{2, func(g *opBuilder) { g.post("/v1/dead-letters/purge", g.deadLetters()) }},
+	{2, func(g *opBuilder) { g.post("/v1/dead-letters/purge", g.randomDeadLetterSelection()) }},
 }
 
-func (g *opBuilder) schedulePath() string { return "/v1/schedules/" + g.name("s1", "s2", "s3") }
+func (g *opBuilder) schedulePath() string { return "/v1/schedules/" + g.pickName("s1", "s2", "s3") }
 
-func (g *opBuilder) timing() jsonObject {
+func (g *opBuilder) randomScheduleTiming() jsonObject {
 	return withFields(jsonObject{
 		"expressions": pick(g, "@every 1s", "@every 1s", "@every 2s", "@every 5s", "* * * * *"),
 		"overlap":     pick(g, "allow", "skip", "queue_one", "queue_one", "queue_one", "cancel_running"),
@@ -248,24 +250,24 @@ func (g *opBuilder) timing() jsonObject {
 var scheduleRequests = []weightedGenerator{
 	{24, func(g *opBuilder) {
 		// A job that outlasts the interval makes ticks overlap.
-		target := jsonObject{"template": pick(g, g.template(), jsonObject{"type": "work", "payload": jsonObject{"ms": 4000}})}
+		target := jsonObject{"template": pick(g, g.randomTemplate(), jsonObject{"type": "work", "payload": jsonObject{"ms": 4000}})}
 		if g.chance(45) {
-			target = withFields(jsonObject{"workflow": g.workflow()}, g.randomFields(50, "input", g.input()))
+			target = withFields(jsonObject{"workflow": g.randomWorkflowName()}, g.randomFields(50, "input", g.randomRunInput()))
 		}
-		g.put(g.schedulePath(), withFields(g.timing(), target))
+		g.put(g.schedulePath(), withFields(g.randomScheduleTiming(), target))
 	}},
 	{8, func(g *opBuilder) {
-		g.patch(g.schedulePath(), pick(g, g.timing(), jsonObject{"template": jsonObject{"payload": g.payload("work")}},
-			jsonObject{"template": nil, "workflow": g.workflow()}, jsonObject{"template": g.template(), "workflow": nil, "input": nil}))
+		g.patch(g.schedulePath(), pick(g, g.randomScheduleTiming(), jsonObject{"template": jsonObject{"payload": g.randomPayload("work")}},
+			jsonObject{"template": nil, "workflow": g.randomWorkflowName()}, jsonObject{"template": g.randomTemplate(), "workflow": nil, "input": nil}))
 	}},
 	{1, func(g *opBuilder) {
-		g.put("/v1/schedules/local", jsonObject{"expressions": "@every 20s", "agent": edgeAgent, "template": jsonObject{"type": "local", "payload": g.payload("local")}})
+		g.put("/v1/schedules/local", jsonObject{"expressions": "@every 20s", "agent": edgeAgent, "template": jsonObject{"type": "local", "payload": g.randomPayload("local")}})
 	}},
 	{8, func(g *opBuilder) {
 		g.pauseOrResume(pick(g, g.schedulePath(), g.schedulePath(), "/v1/schedules/local"))
 	}},
 	{4, func(g *opBuilder) {
-		g.post(pick(g, g.schedulePath(), g.schedulePath(), "/v1/schedules/local")+"/run", g.reason())
+		g.post(pick(g, g.schedulePath(), g.schedulePath(), "/v1/schedules/local")+"/run", g.randomReasonBody())
 	}},
 	{2, func(g *opBuilder) {
 		g.post(g.schedulePath()+"/backfill", jsonObject{"from": secondsFromNow(-8), "to": secondsFromNow(-g.IntN(8))})
@@ -273,28 +275,30 @@ var scheduleRequests = []weightedGenerator{
 	{6, func(g *opBuilder) { g.delete(pick(g, g.schedulePath(), "/v1/schedules/local")) }},
 }
 
-func (g *opBuilder) agentPath() string { return "/v1/agents/" + g.agent() }
+func (g *opBuilder) agentPath() string { return "/v1/agents/" + g.randomAgent() }
 
 var agentRequests = []weightedGenerator{
 	{4, func(g *opBuilder) {
-		g.patch(pick(g, g.agentPath(), "/v1/agents?selector="+g.selector()), jsonObject{"server_labels": jsonObject{pick(g, "gpu", "zone"): pick[any](g, "yes", "", nil, nil)}})
+		g.patch(pick(g, g.agentPath(), "/v1/agents?selector="+g.randomSelector()), jsonObject{"server_labels": jsonObject{pick(g, "gpu", "zone"): pick[any](g, "yes", "", nil, nil)}})
 	}},
-	{2, func(g *opBuilder) { g.post(g.agentPath()+"/cordon", g.pause()) }},
+	{2, func(g *opBuilder) { g.post(g.agentPath()+"/cordon", g.randomPauseBody()) }},
 	{6, func(g *opBuilder) {
 		g.post(pick(g, g.agentPath()+"/uncordon", "/v1/agents/uncordon?selector=id=*"), nil)
 	}},
 	{1, func(g *opBuilder) {
-		g.post(g.agentPath()+pick(g, "/drain", "/restart", "/shutdown"), withFields(g.reason(), g.randomFields(30, "now", true)))
+		g.post(g.agentPath()+pick(g, "/drain", "/restart", "/shutdown"), withFields(g.randomReasonBody(), g.randomFields(30, "now", true)))
 	}},
 	{2, func(g *opBuilder) { g.delete(g.agentPath()) }},
 	{8, func(g *opBuilder) {
 		send := pick(g, g.put, g.patch)
-		send(g.agentPath()+"/twin/"+pick(g, "desired", "desired", "reported"), g.randomFields(60, "a", g.value(job.MaxTwin-20), "b", nil))
+		send(g.agentPath()+"/twin/"+pick(g, "desired", "desired", "reported"), g.randomFields(60, "a", g.randomJSONValue(job.MaxTwinStateBytes-20), "b", nil))
 	}},
-	{1, func(g *opBuilder) { g.patch("/v1/twins?selector="+g.selector(), jsonObject{"a": g.value(1000)}) }},
+	{1, func(g *opBuilder) {
+		g.patch("/v1/twins?selector="+g.randomSelector(), jsonObject{"a": g.randomJSONValue(1000)})
+	}},
 	{2, func(g *opBuilder) { g.delete(g.agentPath() + "/twin") }},
 	{2, func(g *opBuilder) {
-		g.post(pick(g, g.agentPath()+"/call/work", "/v1/call/work")+"?timeout=1s", g.payload("work"))
+		g.post(pick(g, g.agentPath()+"/call/work", "/v1/call/work")+"?timeout=1s", g.randomPayload("work"))
 	}},
 }
 
@@ -311,7 +315,7 @@ var clusterRequests = []weightedGenerator{
 		g.put("/v1/namespaces/"+pick(g, teamNamespace, tempNamespace), g.randomFields(50, "description", ""))
 	}},
 	{2, func(g *opBuilder) {
-		g.put("/v1/namespaces/"+pick(g, "default", teamNamespace, tempNamespace)+"/retention", g.retention())
+		g.put("/v1/namespaces/"+pick(g, "default", teamNamespace, tempNamespace)+"/retention", g.randomRetention())
 	}},
 	{3, func(g *opBuilder) { g.delete("/v1/namespaces/" + pick(g, teamNamespace, tempNamespace, tempNamespace)) }},
 }
@@ -331,10 +335,10 @@ var readRequests = []weightedGenerator{
 	{2, func(g *opBuilder) { g.get("/v1/batches/" + g.idPlaceholder("batch") + pick(g, "", "/explain")) }},
 	{2, func(g *opBuilder) { g.get(g.schedulePath() + pick(g, "", "/next", "/ticks?limit=5")) }},
 	{2, func(g *opBuilder) { g.get(g.agentPath() + pick(g, "", "/history", "/twin")) }},
-	{2, func(g *opBuilder) { g.post("/v1/explain", g.submission()) }},
+	{2, func(g *opBuilder) { g.post("/v1/explain", g.randomSubmission()) }},
 	{4, func(g *opBuilder) {
 		g.get("/v1/" + pick(g, "overview", "stats", "queues", "limits", "types", "agents", "twins", "workflows", "schedules", "settings",
-			"dead-letters?limit=3", "events?limit=10", fmt.Sprint("queues/", g.queue()), fmt.Sprint("limits/", g.key())))
+			"dead-letters?limit=3", "events?limit=10", fmt.Sprint("queues/", g.randomQueue()), fmt.Sprint("limits/", g.randomLimitKey())))
 	}},
 }
 
@@ -352,9 +356,9 @@ var faultOperations = []weightedGenerator{
 		g.startAgents()
 	}},
 	{3, func(g *opBuilder) {
-		g.add(operation{Do: pick(g, doStopAgent, doKillAgent, doDisconnect), Agent: g.agent()})
+		g.add(operation{Do: pick(g, doStopAgent, doKillAgent, doDisconnect), Agent: g.randomAgent()})
 	}},
-	{12, func(g *opBuilder) { g.add(operation{Do: doStartAgent, Agent: g.agent()}) }},
+	{12, func(g *opBuilder) { g.add(operation{Do: doStartAgent, Agent: g.randomAgent()}) }},
 }
 
 func (g *opBuilder) startAgents() {

@@ -127,7 +127,7 @@ var scenarios = []weightedGenerator{
 // randomScenarios returns the scenarios as generators for random episodes.
 func randomScenarios() (all []weightedGenerator) {
 	for _, s := range scenarios {
-		all = append(all, weightedGenerator{s.weight, func(g *opBuilder) { g.script(s.emit) }})
+		all = append(all, weightedGenerator{s.weight, func(g *opBuilder) { g.emitVerbatim(s.emit) }})
 	}
 	return all
 }
@@ -137,7 +137,7 @@ func allScenarioOps() []operation {
 	g := &opBuilder{Rand: rand.New(rand.NewPCG(0, 0)), mustSucceed: true}
 	g.setUp()
 	for _, s := range scenarios {
-		g.script(s.emit)
+		g.emitVerbatim(s.emit)
 	}
 	return g.ops
 }

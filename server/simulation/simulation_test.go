@@ -16,7 +16,7 @@ import (
 
 var (
 	firstSeed   = flag.Uint64("seed", 1, "seed of the first episode; later episodes use the following seeds")
-	totalOps    = flag.Int("ops", testenv.Size(4_500, 36_000), "total number of operations")
+	totalOps    = flag.Int("ops", testenv.ShortOrLong(4_500, 36_000), "total number of operations")
 	episodeOps  = flag.Int("episode", 1_500, "number of operations in each episode; an episode starts with an empty cluster")
 	replayDir   = flag.String("replay", "", "`directory` of a saved failure for TestReplayLog and TestReplayOperations")
 	traceOutput = flag.Bool("trace-ops", false, "print every operation, response and log entry")
@@ -44,7 +44,7 @@ func TestSimulation(t *testing.T) {
 			t.Parallel()
 			// A panic on one of the server's goroutines ends the process before the case is saved.
 			fmt.Printf("starting episode: -seed %d -ops %d -episode %[2]d\n", c.seed, n)
-			c.ops = generate(c.seed, n)
+			c.ops = generateOperations(c.seed, n)
 			simulate(t, c)
 		})
 	}
@@ -71,7 +71,7 @@ func TestEveryCommandKind(t *testing.T) {
 // TestGenerateIsDeterministic checks that a seed is enough to reproduce the operations.
 func TestGenerateIsDeterministic(t *testing.T) {
 	t.Parallel()
-	if !slices.Equal(generate(7, 1000), generate(7, 1000)) {
+	if !slices.Equal(generateOperations(7, 1000), generateOperations(7, 1000)) {
 		t.Error("the same seed produced different operations")
 	}
 }
@@ -114,7 +114,7 @@ func simulate(t *testing.T, c *testCase) {
 		e := newEpisode(t, dir, c.seed)
 		defer func() {
 			if c.log = e.log.records; t.Failed() {
-				c.report(t)
+				c.saveAndPrintReplay(t)
 			}
 		}()
 		e.run(c.ops)

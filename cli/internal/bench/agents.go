@@ -16,27 +16,27 @@ import (
 // agentPool are those of a measurement. They run in this process, so that one clock
 // measures both ends of a job.
 type agentPool struct {
-	run *benchmark
-	// connected counts agents that a node has taken, lost the connections that ended
+	bench *benchmark
+	// connectedCount counts agents that a node has taken, lost the connections that ended
 	// before they should have.
-	connected, lost atomic.Int64
-	closing         atomic.Bool
-	mu              sync.Mutex
-	firstErr        error // of the first that was lost
+	connectedCount, lostConnections atomic.Int64
+	closing                         atomic.Bool
+	mu                              sync.Mutex
+	firstErr                        error // of the first that was lost
 
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-	http   *http.Client
+	cancel     context.CancelFunc
+	wg         sync.WaitGroup
+	httpClient *http.Client
 }
 
 // agentPoolConfig says which agents to connect.
 type agentPoolConfig struct {
-	agents, slots int
-	queue         string
+	agentCount, slots int
+	queue             string
 	// idPrefix begins the ids of the agents.
 	idPrefix string
-	// concurrency is how many connect at the same time.
-	concurrency int
+	// connectConcurrency is how many connect at the same time.
+	connectConcurrency int
 }
 
 // connectTimeout bounds the time in which no further agent gets connected.
@@ -45,9 +45,9 @@ const connectTimeout = 30 * time.Second
 // connectAgents connects agents, to the nodes in turn, and returns when all are connected.
 // After an error none is.
 func (r *benchmark) connectAgents(ctx context.Context, cfg agentPoolConfig) (*agentPool, error) {
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	w := &agentPool{run: r, cancel: end, http: &http.Client{Transport: &http.Transport{MaxIdleConns: 1, TLSClientConfig: r.tlsConfig}}}
-	err := w.connect(ctx, life, cfg)
+	agentCtx, end := context.WithCancel(context.WithoutCancel(ctx))
+	w := &agentPool{bench: r, cancel: end, httpClient: &http.Client{Transport: &http.Transport{MaxIdleConns: 1, TLSClientConfig: r.tlsConfig}}}
+	err := w.connect(ctx, agentCtx, cfg)
 	if err != nil {
 		w.disconnect()
 		return nil, err
@@ -55,9 +55,9 @@ func (r *benchmark) connectAgents(ctx context.Context, cfg agentPoolConfig) (*ag
 	return w, nil
 }
 
-func (w *agentPool) connect(ctx, life context.Context, cfg agentPoolConfig) error {
-	failed := make(chan error, cfg.agents)
-	room := make(chan struct{}, cfg.concurrency)
+func (w *agentPool) connect(ctx, agentCtx context.Context, cfg agentPoolConfig) error {
+	failed := make(chan error, cfg.agentCount)
+	semaphore := make(chan struct{}, cfg.connectConcurrency)
 	progress := time.NewTimer(connectTimeout)
 	defer progress.Stop()
 	wait := func(c chan<- struct{}) error {
@@ -68,30 +68,30 @@ func (w *agentPool) connect(ctx, life context.Context, cfg agentPoolConfig) erro
 		case err := <-failed:
 			return err
 		case <-progress.C:
-			return fmt.Errorf("no further agent was connected for %s, with %d of %d connected", connectTimeout, w.connected.Load(), cfg.agents)
+			return fmt.Errorf("no further agent was connected for %s, with %d of %d connected", connectTimeout, w.connectedCount.Load(), cfg.agentCount)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
-	for i := range cfg.agents {
-		if err := wait(room); err != nil {
+	for i := range cfg.agentCount {
+		if err := wait(semaphore); err != nil {
 			return err
 		}
 		a, err := w.newAgent(i, cfg, sync.OnceFunc(func() {
-			w.connected.Add(1)
-			<-room
+			w.connectedCount.Add(1)
+			<-semaphore
 		}))
 		if err != nil {
 			return err
 		}
 		w.wg.Go(func() {
-			if err := a.Run(life); err != nil {
+			if err := a.Run(agentCtx); err != nil {
 				failed <- err
 			}
 		})
 	}
-	for range cfg.concurrency { // until all have left room
-		if err := wait(room); err != nil {
+	for range cfg.connectConcurrency { // until all have left room
+		if err := wait(semaphore); err != nil {
 			return err
 		}
 	}
@@ -99,24 +99,24 @@ func (w *agentPool) connect(ctx, life context.Context, cfg agentPoolConfig) erro
 }
 
 func (w *agentPool) newAgent(i int, cfg agentPoolConfig, connected func()) (*agent.Agent, error) {
-	r := w.run
+	r := w.bench
 	a, err := agent.New(agent.Config{
 		Addrs: []string{r.targets[i%len(r.targets)].baseURL}, Token: r.cfg.Token, Insecure: r.cfg.Insecure,
 		ID: fmt.Sprintf("%s-%05d", cfg.idPrefix, i+1), Name: fmt.Sprintf("%s-%05d", cfg.idPrefix, i+1), Group: cfg.queue,
-		Queues: []string{cfg.queue}, Slots: cfg.slots, DrainTimeout: 5 * time.Second, HTTP: w.http, Log: r.cfg.Log,
+		Queues: []string{cfg.queue}, Slots: cfg.slots, DrainTimeout: 5 * time.Second, HTTP: w.httpClient, Log: r.cfg.Log,
 		Hooks: agent.Hooks{
 			Connected:    func(string) { connected() },
 			Disconnected: func(_ string, err error) { w.onDisconnect(err) },
 			Recorded: func(j *agent.RawJob, accepted bool) {
 				if !accepted {
-					r.counters.notAccepted.Add(1)
+					r.counters.rejectedResults.Add(1)
 					return
 				}
-				r.counters.recorded.Add(1)
+				r.counters.recordedResults.Add(1)
 				r.onJobRecorded(i, j)
 			},
 			Dropped: func(j *agent.RawJob) {
-				r.counters.dropped.Add(1)
+				r.counters.droppedResults.Add(1)
 				r.onJobRecorded(i, j)
 			},
 		},
@@ -136,7 +136,7 @@ func (w *agentPool) onDisconnect(err error) {
 	if w.closing.Load() {
 		return
 	}
-	w.lost.Add(1)
+	w.lostConnections.Add(1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.firstErr == nil {
@@ -151,7 +151,7 @@ func (w *agentPool) err() error {
 	if w.firstErr == nil {
 		return nil
 	}
-	return fmt.Errorf("%d connections of agents were lost: %w", w.lost.Load(), w.firstErr)
+	return fmt.Errorf("%d connections of agents were lost: %w", w.lostConnections.Load(), w.firstErr)
 }
 
 // disconnect ends all agents, and waits until they have left.
@@ -159,31 +159,31 @@ func (w *agentPool) disconnect() {
 	w.closing.Store(true)
 	w.cancel()
 	w.wg.Wait()
-	w.http.CloseIdleConnections()
+	w.httpClient.CloseIdleConnections()
 }
 
 // onJobStart is called by the handler of each job.
 func (r *benchmark) onJobStart(i int, j *agent.RawJob) {
-	now := r.now()
+	now := r.elapsed()
 	c := r.counters
 	if j.Attempt > 1 {
-		c.repeated.Add(1)
+		c.repeatedAttempts.Add(1)
 		return
 	}
-	if due, ok := parseTimestamp(j.Payload); ok && r.interval.contains(due) {
+	if due, ok := parseTimestamp(j.Payload); ok && r.measuredInterval.contains(due) {
 		r.startLatency.add(i, now-due)
 	}
 }
 
 // onJobRecorded is called when the cluster has recorded a result, as far as the agent can know.
 func (r *benchmark) onJobRecorded(i int, j *agent.RawJob) {
-	now := r.now()
+	now := r.elapsed()
 	c := r.counters
-	c.lastRecorded.Store(int64(now))
-	if r.interval.contains(now) {
+	c.lastResultTime.Store(int64(now))
+	if r.measuredInterval.contains(now) {
 		c.measuredRecorded.Add(1)
 	}
-	if due, ok := parseTimestamp(j.Payload); ok && r.interval.contains(due) {
+	if due, ok := parseTimestamp(j.Payload); ok && r.measuredInterval.contains(due) {
 		r.resultLatency.add(i, now-due)
 	}
 	r.inflight.release(1)
@@ -202,12 +202,12 @@ func (r *benchmark) waitForResults(ctx context.Context) error {
 	defer tick.Stop()
 	last, since := int64(-1), time.Now()
 	for {
-		done, want := r.finishedJobs(), r.counters.acked.Load()
+		done, want := r.finishedJobCount(), r.counters.ackedJobs.Load()
 		if done >= want {
-			if r.counters.dropped.Load() == 0 {
+			if r.counters.droppedResults.Load() == 0 {
 				return nil
 			}
-			if left, _, err := r.unfinishedJobs(ctx); err != nil || left == 0 {
+			if remaining, _, err := r.countUnfinishedJobs(ctx); err != nil || remaining == 0 {
 				return err
 			}
 		}
@@ -225,7 +225,7 @@ func (r *benchmark) waitForResults(ctx context.Context) error {
 	}
 }
 
-// finishedJobs is how many results are recorded, as far as is known here.
-func (r *benchmark) finishedJobs() int64 {
-	return r.counters.recorded.Load() + r.counters.dropped.Load()
+// finishedJobCount is how many results are recorded, as far as is known here.
+func (r *benchmark) finishedJobCount() int64 {
+	return r.counters.recordedResults.Load() + r.counters.droppedResults.Load()
 }

@@ -20,32 +20,32 @@ import (
 // benchmark is one measurement.
 type benchmark struct {
 	cfg     Config
-	api     *client.Client
-	targets []target
+	client  *client.Client
+	targets []targetNode
 	// queue is that of all its jobs.
 	queue     string
 	startTime time.Time
 
-	counters *counters
-	interval timeRange
-	inflight *inflightLimiter
+	counters         *counters
+	measuredInterval timeRange
+	inflight         *inflightLimiter
 	// The latencies run from the time a job is due until the submission is acknowledged, the handler
 	// starts, and the result is recorded.
 	requestLatency, startLatency, resultLatency *latencyHistogram
 
 	sampler *metricsSampler
 	// dial and sleep are replaced by tests.
-	dial      func(context.Context, target) (net.Conn, error)
+	dial      func(context.Context, targetNode) (net.Conn, error)
 	sleep     func(time.Duration)
 	tlsConfig *tls.Config
 	// agents are those that are connected; nil when none are.
 	agents *agentPool
 	// cpu is what this process used between the marks.
-	cpuBegin, cpuEnd time.Duration
-	callConns        []*client.CallConn // that callers share
-	idle             *IdleAgentCost
-	initialState     clusterState
-	stage            atomic.Pointer[stage]
+	cpuAtStart, cpuAtEnd time.Duration
+	callConns            []*client.CallConn // that callers share
+	idleAgentCost        *IdleAgentCost
+	initialState         clusterState
+	stage                atomic.Pointer[stage]
 }
 
 // stage is what is going on.
@@ -53,13 +53,13 @@ type stage struct {
 	name     string
 	start    time.Duration
 	duration time.Duration
-	// completed counts what the stage is about.
-	completed func() int64
+	// completedCount counts what the stage is about.
+	completedCount func() int64
 }
 
-// ErrMismatch means that the cluster does not have what it has acknowledged to the
+// ErrCountMismatch means that the cluster does not have what it has acknowledged to the
 // measurement, or has more: the figures are worth nothing then.
-var ErrMismatch = errors.New("the cluster's counts are not those of the measurement")
+var ErrCountMismatch = errors.New("the cluster's counts are not those of the measurement")
 
 // cleanupTimeout bounds the check and the cleaning, also after Ctrl-C. What makes no
 // progress ends earlier.
@@ -80,34 +80,34 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err := r.checkFileLimits(); err != nil {
 		return nil, err
 	}
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	var beside sync.WaitGroup
-	defer beside.Wait()
+	backgroundCtx, end := context.WithCancel(context.WithoutCancel(ctx))
+	var background sync.WaitGroup
+	defer background.Wait()
 	defer end()
-	beside.Go(func() { r.reportProgress(life) })
-	beside.Go(func() { r.sampler.run(life, r.sampleInterval(), r.now) })
+	background.Go(func() { r.reportProgress(backgroundCtx) })
+	background.Go(func() { r.sampler.run(backgroundCtx, r.sampleInterval(), r.elapsed) })
 	return r.measure(ctx)
 }
 
 func newBenchmark(cfg Config) (*benchmark, error) {
-	cfg, err := cfg.withDefaults()
+	cfg, err := cfg.validateWithDefaults()
 	if err != nil {
 		return nil, err
 	}
-	secure, err := trust.Config{CAFile: cfg.CAFile, Pins: cfg.Pins}.TLS()
+	tlsConfig, err := trust.Config{CAFile: cfg.CAFile, Pins: cfg.Pins}.TLS()
 	if err != nil {
 		return nil, err
 	}
 	r := &benchmark{
 		cfg: cfg, startTime: time.Now(), queue: "bench-" + strings.ToLower(rand.Text()[:8]),
-		dial: dialer(secure), sleep: sleepExactly,
-		tlsConfig: secure, counters: newCounters(), inflight: newInflightLimiter(cfg.InFlight),
+		dial: newDialFunc(tlsConfig), sleep: sleepExactly,
+		tlsConfig: tlsConfig, counters: newCounters(), inflight: newInflightLimiter(cfg.MaxInFlight),
 		requestLatency: newLatencyHistogram("request"), startLatency: newLatencyHistogram("start"), resultLatency: newLatencyHistogram("recorded"),
 	}
-	if r.api, err = client.New(client.Config{Addrs: cfg.Addrs, Token: cfg.Token, CAFile: cfg.CAFile, Pins: cfg.Pins, Insecure: cfg.Insecure, UserAgent: "orrery-bench"}); err != nil {
+	if r.client, err = client.New(client.Config{Addrs: cfg.Addrs, Token: cfg.Token, CAFile: cfg.CAFile, Pins: cfg.Pins, Insecure: cfg.Insecure, UserAgent: "orrery-bench"}); err != nil {
 		return nil, err
 	}
-	for _, addr := range r.api.Addrs() {
+	for _, addr := range r.client.Addrs() {
 		t, err := newTarget(addr)
 		if err != nil {
 			return nil, err
@@ -115,12 +115,12 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 		r.targets = append(r.targets, t)
 	}
 	r.sampler = newMetricsSampler(r.targets, cfg.Token)
-	r.sampler.http.Transport = &http.Transport{TLSClientConfig: secure, ForceAttemptHTTP2: true}
+	r.sampler.httpClient.Transport = &http.Transport{TLSClientConfig: tlsConfig, ForceAttemptHTTP2: true}
 	return r, nil
 }
 
-// now is the clock of the measurement: monotonic, from its beginning.
-func (r *benchmark) now() time.Duration { return time.Since(r.startTime) }
+// elapsed is the clock of the measurement: monotonic, from its beginning.
+func (r *benchmark) elapsed() time.Duration { return time.Since(r.startTime) }
 
 // sampleInterval keeps the samples of a long run to a number that can be drawn.
 func (r *benchmark) sampleInterval() time.Duration {
@@ -147,22 +147,22 @@ func (r *benchmark) measure(ctx context.Context) (*Report, error) {
 	case IdleAgents:
 		err = r.measureIdleAgents(ctx)
 	}
-	measured := err == nil || r.interval.length() > 0 && r.interval.length() < unboundedDuration || r.idle != nil
-	rep := r.report()
+	measured := err == nil || r.measuredInterval.length() > 0 && r.measuredInterval.length() < unboundedDuration || r.idleAgentCost != nil
+	rep := r.buildReport()
 	rep.Interrupted = ctx.Err() != nil
-	tidy, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	checked := r.verifyCounts(tidy, rep, err == nil)
-	after, surveyed := r.fetchClusterState(tidy)
-	cleaned := r.cleanup(tidy)
-	if surveyed == nil {
+	verifyErr := r.verifyCounts(cleanupCtx, rep, err == nil)
+	after, fetchErr := r.fetchClusterState(cleanupCtx)
+	cleanupErr := r.cleanup(cleanupCtx)
+	if fetchErr == nil {
 		rep.Notes = append(rep.Notes, r.initialState.interferenceNotes(after, r.queue)...)
 	}
 	if ctx.Err() != nil {
 		// That what was interrupted is incomplete is not worth telling.
 		err = context.Cause(ctx)
 	}
-	if err = errors.Join(err, checked, cleaned); !measured {
+	if err = errors.Join(err, verifyErr, cleanupErr); !measured {
 		return nil, err
 	}
 	return rep, err
@@ -170,64 +170,64 @@ func (r *benchmark) measure(ctx context.Context) (*Report, error) {
 
 // measureSubmit measures submissions alone.
 func (r *benchmark) measureSubmit(ctx context.Context) error {
-	r.setStage("submitting", r.loadDuration(), r.counters.acked.Load)
+	r.setStage("submitting", r.loadDuration(), r.counters.ackedJobs.Load)
 	return r.generateLoad(ctx)
 }
 
 // measureProcess measures how fast jobs are executed that wait already.
 func (r *benchmark) measureProcess(ctx context.Context) error {
-	if err := r.api.PauseQueue(ctx, r.queue, "a benchmark fills it"); err != nil {
+	if err := r.client.PauseQueue(ctx, r.queue, "a benchmark fills it"); err != nil {
 		return err
 	}
-	r.setStage("filling the queue", 0, r.counters.acked.Load)
+	r.setStage("filling the queue", 0, r.counters.ackedJobs.Load)
 	err := r.generateLoad(ctx)
-	r.interval.set(0, 0) // what is measured has not begun
+	r.measuredInterval.set(0, 0) // what is measured has not begun
 	if err != nil {
 		return err
 	}
-	if err := r.connectAll(ctx); err != nil {
+	if err := r.connectConfiguredAgents(ctx); err != nil {
 		return err
 	}
-	r.setStage("executing", 0, r.finishedJobs)
+	r.setStage("executing", 0, r.finishedJobCount)
 	r.counters.measuredRecorded.Store(0)
-	begin := r.now()
-	r.interval.set(begin, begin+unboundedDuration)
+	start := r.elapsed()
+	r.measuredInterval.set(start, start+unboundedDuration)
 	r.sampleBoundary(ctx, true)
-	if err := r.api.ResumeQueue(ctx, r.queue); err != nil {
+	if err := r.client.ResumeQueue(ctx, r.queue); err != nil {
 		return err
 	}
 	err = r.waitForResults(ctx)
-	r.endMeasurement(ctx, max(r.lastRecorded(), begin))
+	r.endMeasurement(ctx, max(r.lastResultTime(), start))
 	return err
 }
 
 // measureEndToEnd measures submitting and executing at the same time; with one job at a time
 // it measures the latency.
 func (r *benchmark) measureEndToEnd(ctx context.Context) error {
-	if err := r.connectAll(ctx); err != nil {
+	if err := r.connectConfiguredAgents(ctx); err != nil {
 		return err
 	}
-	r.setStage("submitting and executing", r.loadDuration(), r.finishedJobs)
+	r.setStage("submitting and executing", r.loadDuration(), r.finishedJobCount)
 	if err := r.generateLoad(ctx); err != nil {
 		return err
 	}
-	r.setStage("executing the rest", 0, r.finishedJobs)
+	r.setStage("executing the rest", 0, r.finishedJobCount)
 	err := r.waitForResults(ctx)
-	if r.endsWithResults() {
-		r.endMeasurement(ctx, r.lastRecorded())
+	if r.measuresUntilLastResult() {
+		r.endMeasurement(ctx, r.lastResultTime())
 	}
 	return err
 }
 
-// lastRecorded is when the newest result was recorded.
-func (r *benchmark) lastRecorded() time.Duration {
-	return time.Duration(r.counters.lastRecorded.Load())
+// lastResultTime is when the newest result was recorded.
+func (r *benchmark) lastResultTime() time.Duration {
+	return time.Duration(r.counters.lastResultTime.Load())
 }
 
-// connectAll connects the agents of the measurement.
-func (r *benchmark) connectAll(ctx context.Context) (err error) {
+// connectConfiguredAgents connects the agents of the measurement.
+func (r *benchmark) connectConfiguredAgents(ctx context.Context) (err error) {
 	r.setStage("connecting agents", 0, func() int64 { return 0 })
-	r.agents, err = r.connectAgents(ctx, agentPoolConfig{agents: r.cfg.Agents, slots: r.cfg.Slots, queue: r.queue, idPrefix: r.queue, concurrency: 16})
+	r.agents, err = r.connectAgents(ctx, agentPoolConfig{agentCount: r.cfg.Agents, slots: r.cfg.Slots, queue: r.queue, idPrefix: r.queue, connectConcurrency: 16})
 	return err
 }
 
@@ -240,26 +240,26 @@ func (r *benchmark) loadDuration() time.Duration {
 }
 
 // sampleBoundary notes where the nodes and this process stand at an end of the measured time.
-func (r *benchmark) sampleBoundary(ctx context.Context, begin bool) {
-	samples := r.sampler.sampleAll(context.WithoutCancel(ctx), r.now)
+func (r *benchmark) sampleBoundary(ctx context.Context, isStart bool) {
+	samples := r.sampler.sampleAll(context.WithoutCancel(ctx), r.elapsed)
 	for i, n := range r.sampler.nodes {
-		n.setBoundary(samples[i], begin)
+		n.setBoundary(samples[i], isStart)
 	}
-	if begin {
-		r.cpuBegin = cpuTime()
+	if isStart {
+		r.cpuAtStart = cpuTime()
 	} else {
-		r.cpuEnd = cpuTime()
+		r.cpuAtEnd = cpuTime()
 	}
 }
 
 // setStage says what is going on.
 func (r *benchmark) setStage(name string, of time.Duration, done func() int64) {
-	r.stage.Store(&stage{name: name, start: r.now(), duration: of, completed: done})
+	r.stage.Store(&stage{name: name, start: r.elapsed(), duration: of, completedCount: done})
 }
 
 // reportProgress calls Config.Progress until ctx ends.
 func (r *benchmark) reportProgress(ctx context.Context) {
-	if r.cfg.Progress == nil {
+	if r.cfg.OnProgress == nil {
 		return
 	}
 	tick := time.NewTicker(time.Second)
@@ -280,7 +280,7 @@ func (r *benchmark) reportProgress(ctx context.Context) {
 		if s != last {
 			last, done, at = s, 0, s.start
 		}
-		now, n := r.now(), s.completed()
+		now, n := r.elapsed(), s.completedCount()
 		p := Progress{Stage: s.name, Elapsed: now - s.start, Duration: s.duration, Done: n}
 		p.Rate = float64(n-done) / max(now-at, time.Millisecond).Seconds()
 		done, at = n, now
@@ -288,10 +288,10 @@ func (r *benchmark) reportProgress(ctx context.Context) {
 		main := r.requestLatency
 		if r.cfg.executesJobs() {
 			main = r.startLatency
-			p.Waiting = r.counters.acked.Load() - r.finishedJobs()
+			p.OutstandingJobs = r.counters.ackedJobs.Load() - r.finishedJobCount()
 		}
 		p.P99 = main.summary().P99
-		r.cfg.Progress(p)
+		r.cfg.OnProgress(p)
 	}
 }
 

@@ -13,29 +13,29 @@ import (
 // measureCalls measures round trips: an agent's handler, or those of all agents, answer over HTTP, and
 // nothing is recorded.
 func (r *benchmark) measureCalls(ctx context.Context) error {
-	if err := r.connectAll(ctx); err != nil {
+	if err := r.connectConfiguredAgents(ctx); err != nil {
 		return err
 	}
 	for range r.cfg.SharedConnections {
-		line := r.api.NewCallConn()
+		line := r.client.NewCallConn()
 		defer line.Close()
 		r.callConns = append(r.callConns, line)
 	}
-	r.setStage("calling agents", r.loadDuration(), r.counters.acked.Load)
+	r.setStage("calling agents", r.loadDuration(), r.counters.ackedJobs.Load)
 	return r.generateLoad(ctx)
 }
 
-// callShared has an agent answer over a connection that the callers share.
-func (s *sender) callShared(ctx context.Context, t ticket) error {
-	r := s.run
-	s.sent++
-	payload := make(json.RawMessage, r.cfg.Payload)
+// callOverSharedConn has an agent answer over a connection that the callers share.
+func (s *sender) callOverSharedConn(ctx context.Context, t requestTicket) error {
+	r := s.bench
+	s.requestsSent++
+	payload := make(json.RawMessage, r.cfg.PayloadBytes)
 	for i := range payload {
 		payload[i] = 'x'
 	}
 	payload[0], payload[len(payload)-1] = '"', '"'
 	putDigits(payload[1:1+timestampDigits], uint64(max(t.due, 0)))
-	answer, err := r.callConns[s.index%len(r.callConns)].Ask(ctx, fmt.Sprintf("%s-%0*d", r.queue, agentDigits, s.nextAgent()), JobType, payload, 0)
+	reply, err := r.callConns[s.connIndex%len(r.callConns)].Ask(ctx, fmt.Sprintf("%s-%0*d", r.queue, agentIDDigits, s.nextAgent()), JobType, payload, 0)
 	switch {
 	case ctx.Err() != nil:
 		return nil //nolint:nilerr // the time is over
@@ -43,24 +43,24 @@ func (s *sender) callShared(ctx context.Context, t ticket) error {
 		r.counters.recordError(networkErrorKind(err), err.Error())
 		s.recordFailure(t, true)
 		return nil
-	case answer.Outcome != job.Completed.String():
-		return fmt.Errorf("agent %s has answered: %s, %+v", answer.Agent, answer.Outcome, answer.Error)
+	case reply.Outcome != job.Completed.String():
+		return fmt.Errorf("agent %s has answered: %s, %+v", reply.Agent, reply.Outcome, reply.Error)
 	}
-	return s.recordAck(t, response{}, r.now())
+	return s.recordAck(t, response{}, r.elapsed())
 }
 
 // nextAgent is the number of the agent whose turn it is.
 func (s *sender) nextAgent() uint64 {
-	return (s.sent*uint64(s.run.cfg.Connections)+uint64(s.index))%uint64(s.run.cfg.Agents) + 1
+	return (s.requestsSent*uint64(s.bench.cfg.Connections)+uint64(s.connIndex))%uint64(s.bench.cfg.Agents) + 1
 }
 
-// agentDigits is the length of the part of an agent's id that says which one it is.
-const agentDigits = 5
+// agentIDDigits is the length of the part of an agent's id that says which one it is.
+const agentIDDigits = 5
 
 // newCallTemplate renders a request that calls an agent, or all of them. agent is where the digits of
 // its id are, 0 for all.
 func newCallTemplate(c templateConfig, all bool) (f *requestTemplate, agent int) {
-	payload := make([]byte, c.payload-2-timestampDigits)
+	payload := make([]byte, c.payloadBytes-2-timestampDigits)
 	for i := range payload {
 		payload[i] = 'x'
 	}
@@ -72,7 +72,7 @@ func newCallTemplate(c templateConfig, all bool) (f *requestTemplate, agent int)
 	} else {
 		fmt.Fprintf(&head, "agents/%s-", c.queue)
 		agent = head.Len()
-		fmt.Fprintf(&head, "%0*d/call/%s", agentDigits, 0, JobType)
+		fmt.Fprintf(&head, "%0*d/call/%s", agentIDDigits, 0, JobType)
 	}
 	fmt.Fprintf(&head, " HTTP/1.1\r\nHost: %s\r\nUser-Agent: orrery-bench\r\nContent-Type: application/json\r\nContent-Length: %d\r\n", c.host, len(body))
 	if c.token != "" {
@@ -85,9 +85,9 @@ func newCallTemplate(c templateConfig, all bool) (f *requestTemplate, agent int)
 }
 
 // fillCall writes which agent is called, each in its turn, and when the call is due.
-func (s *sender) fillCall(t ticket) {
-	if s.agentOffset > 0 {
-		putDigits(s.template.raw[s.agentOffset:s.agentOffset+agentDigits], s.nextAgent())
+func (s *sender) fillCall(t requestTicket) {
+	if s.agentIDOffset > 0 {
+		putDigits(s.template.raw[s.agentIDOffset:s.agentIDOffset+agentIDDigits], s.nextAgent())
 	}
 	putDigits(s.template.raw[s.template.timestampOffsets[0]:s.template.timestampOffsets[0]+timestampDigits], uint64(max(t.due, 0)))
 }
@@ -97,9 +97,9 @@ func (s *sender) checkCallResponse(rep response) error {
 	if rep.status != http.StatusOK {
 		return fmt.Errorf("%s answered %d", s.conn.target.baseURL, rep.status)
 	}
-	want := fmt.Appendf(nil, `"ended":"answered","asked":%d}`, s.run.cfg.Agents)
-	if s.run.cfg.AllAgents && !bytes.Contains(rep.body, want) {
-		return fmt.Errorf("not all of %d agents have answered: …%s", s.run.cfg.Agents, rep.body[max(0, len(rep.body)-300):])
+	want := fmt.Appendf(nil, `"ended":"answered","asked":%d}`, s.bench.cfg.Agents)
+	if s.bench.cfg.CallAllAgents && !bytes.Contains(rep.body, want) {
+		return fmt.Errorf("not all of %d agents have answered: …%s", s.bench.cfg.Agents, rep.body[max(0, len(rep.body)-300):])
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ func TestCalls(t *testing.T) {
 	c := startNode(t)
 	for name, cfg := range map[string]Config{
 		"one by one": {Agents: 5, Connections: 3},
-		"all":        {Agents: 20, AllAgents: true},
+		"all":        {Agents: 20, CallAllAgents: true},
 		"at a rate":  {Agents: 2, Rate: 100},
 		"shared":     {Agents: 5, Connections: 8, SharedConnections: 2},
 	} {
@@ -24,11 +24,11 @@ func TestCalls(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%v\n%+v", err, rep)
 			}
-			answers := rep.Jobs
-			if cfg.AllAgents {
-				answers *= int64(cfg.Agents)
+			replies := rep.Jobs
+			if cfg.CallAllAgents {
+				replies *= int64(cfg.Agents)
 			}
-			if len(rep.Latency) != 2 || rep.Latency[0].Count == 0 || rep.Latency[1].Count < answers || len(rep.Errors) > 0 {
+			if len(rep.Latency) != 2 || rep.Latency[0].Count == 0 || rep.Latency[1].Count < replies || len(rep.Errors) > 0 {
 				t.Errorf("%+v", rep)
 			}
 			if len(rep.Nodes) != 1 || rep.Nodes[0].CPUs <= 0 {

@@ -14,10 +14,10 @@ import (
 // verifyCounts compares what was counted here with what the cluster has. When everything
 // went its way, every job has to be completed too.
 func (r *benchmark) verifyCounts(ctx context.Context, rep *Report, complete bool) error {
-	c := &rep.Check
+	c := &rep.CountCheck
 	n := r.counters
-	c.Acked, c.Unknown, c.Rejected = n.acked.Load(), n.unknown.Load(), n.rejected.Load()
-	c.Recorded, c.NotAccepted, c.Repeated, c.Dropped = n.recorded.Load(), n.notAccepted.Load(), n.repeated.Load(), n.dropped.Load()
+	c.Acked, c.Unknown, c.Rejected = n.ackedJobs.Load(), n.unknownOutcomeJobs.Load(), n.rejectedJobs.Load()
+	c.Recorded, c.RejectedResults, c.RepeatedAttempts, c.DroppedResults = n.recordedResults.Load(), n.rejectedResults.Load(), n.repeatedAttempts.Load(), n.droppedResults.Load()
 	if !r.cfg.createsJobs() || c.Acked+c.Unknown == 0 {
 		c.Consistent = true
 		return nil
@@ -26,17 +26,17 @@ func (r *benchmark) verifyCounts(ctx context.Context, rep *Report, complete bool
 	var err error
 	if c.ServerCounts, c.Deleted, err = r.countJobs(ctx); err != nil {
 		c.Problem = "the cluster could not be asked: " + err.Error()
-		return fmt.Errorf("%w: %s", ErrMismatch, c.Problem)
+		return fmt.Errorf("%w: %s", ErrCountMismatch, c.Problem)
 	}
-	if c.Problem = c.mismatch(complete && r.cfg.executesJobs()); c.Problem != "" {
-		return fmt.Errorf("%w: %s", ErrMismatch, c.Problem)
+	if c.Problem = c.describeMismatch(complete && r.cfg.executesJobs()); c.Problem != "" {
+		return fmt.Errorf("%w: %s", ErrCountMismatch, c.Problem)
 	}
 	c.Consistent = true
 	return nil
 }
 
-// mismatch says in a sentence what doesn't fit, or "".
-func (c *CountCheck) mismatch(complete bool) string {
+// describeMismatch says in a sentence what doesn't fit, or "".
+func (c *CountCheck) describeMismatch(complete bool) string {
 	total := c.Deleted
 	for _, n := range c.ServerCounts {
 		total += n
@@ -50,8 +50,8 @@ func (c *CountCheck) mismatch(complete bool) string {
 		return fmt.Sprintf("it told the agents of %d recorded results, and has %d completed jobs", c.Recorded, done)
 	case complete && done != total:
 		return fmt.Sprintf("it has %d jobs, of which only %d are completed", total, done)
-	case complete && c.Recorded+c.Dropped < done:
-		return fmt.Sprintf("it has %d completed jobs, and told the agents of %d recorded results, and %d to forget", done, c.Recorded, c.Dropped)
+	case complete && c.Recorded+c.DroppedResults < done:
+		return fmt.Sprintf("it has %d completed jobs, and told the agents of %d recorded results, and %d to forget", done, c.Recorded, c.DroppedResults)
 	}
 	return ""
 }
@@ -60,18 +60,18 @@ func (c *CountCheck) mismatch(complete bool) string {
 // beginning. Deleted jobs are not counted by queue, so they are looked at only when
 // some of this queue can be among them.
 func (r *benchmark) countJobs(ctx context.Context) (byState map[job.State]int64, deleted int64, err error) {
-	for began := time.Now(); time.Since(began) < retentionSweepTimeout; {
-		before := r.deletedJobs(ctx)
-		q, err := r.api.Queue(ctx, r.queue, true)
+	for start := time.Now(); time.Since(start) < retentionSweepTimeout; {
+		before := r.countDeletedJobs(ctx)
+		q, err := r.client.Queue(ctx, r.queue, true)
 		if err != nil {
 			return nil, 0, err
 		}
-		deleted = r.deletedJobs(ctx)
-		if r.cfg.Retention == 0 || r.now() < r.cfg.Retention {
+		deleted = r.countDeletedJobs(ctx)
+		if r.cfg.Retention == 0 || r.elapsed() < r.cfg.Retention {
 			return q.Counts, 0, nil
 		}
 		if before == deleted {
-			return q.Counts, deleted - r.initialState.deleted, nil
+			return q.Counts, deleted - r.initialState.deletedJobs, nil
 		}
 		if !ctxutil.Sleep(ctx, pollInterval) {
 			return nil, 0, context.Cause(ctx)
@@ -84,18 +84,18 @@ func (r *benchmark) countJobs(ctx context.Context) (byState map[job.State]int64,
 // long enough, before it pauses.
 const retentionSweepTimeout = 3 * time.Minute
 
-// deletedJobs is how many jobs were deleted at the end of their retention, on all nodes.
-func (r *benchmark) deletedJobs(ctx context.Context) (n int64) {
-	for _, s := range r.sampler.sampleAll(ctx, r.now) {
-		n += s.Deleted
+// countDeletedJobs is how many jobs were deleted at the end of their retention, on all nodes.
+func (r *benchmark) countDeletedJobs(ctx context.Context) (n int64) {
+	for _, s := range r.sampler.sampleAll(ctx, r.elapsed) {
+		n += s.DeletedJobs
 	}
 	return n
 }
 
-// cleanupAgents are the agents that execute what is left.
+// cleanupAgentCount are the agents that execute what is left.
 const (
-	cleanupAgents = 4
-	cleanupSlots  = 1000
+	cleanupAgentCount = 4
+	cleanupSlots      = 1000
 )
 
 // cleanup executes what is left in the queue, and lets the agents go. There is nothing
@@ -104,47 +104,47 @@ const (
 func (r *benchmark) cleanup(ctx context.Context) error {
 	defer func() {
 		if r.agents != nil {
-			r.setStage("disconnecting agents", 0, r.agents.connected.Load)
+			r.setStage("disconnecting agents", 0, r.agents.connectedCount.Load)
 			r.agents.disconnect()
 		}
 	}()
 	if r.cfg.KeepJobs || !r.cfg.createsJobs() {
 		return nil
 	}
-	left, paused, err := r.unfinishedJobs(ctx)
-	if err != nil || left == 0 {
+	remaining, paused, err := r.countUnfinishedJobs(ctx)
+	if err != nil || remaining == 0 {
 		return err
 	}
-	r.setStage("executing what is left", 0, r.finishedJobs)
+	r.setStage("executing what is left", 0, r.finishedJobCount)
 	if paused {
-		if err := r.api.ResumeQueue(ctx, r.queue); err != nil {
+		if err := r.client.ResumeQueue(ctx, r.queue); err != nil {
 			return fmt.Errorf("clean up: %w", err)
 		}
 	}
 	if r.agents == nil {
-		r.agents, err = r.connectAgents(ctx, agentPoolConfig{agents: cleanupAgents, slots: cleanupSlots, queue: r.queue, idPrefix: r.queue + "-clean", concurrency: cleanupAgents})
+		r.agents, err = r.connectAgents(ctx, agentPoolConfig{agentCount: cleanupAgentCount, slots: cleanupSlots, queue: r.queue, idPrefix: r.queue + "-clean", connectConcurrency: cleanupAgentCount})
 		if err != nil {
 			return fmt.Errorf("clean up: %w", err)
 		}
 	}
-	last, since := left, time.Now()
-	for left > 0 {
-		if left < last {
-			last, since = left, time.Now()
+	last, since := remaining, time.Now()
+	for remaining > 0 {
+		if remaining < last {
+			last, since = remaining, time.Now()
 		}
 		if time.Since(since) > stallTimeout || !ctxutil.Sleep(ctx, pollInterval) {
-			return fmt.Errorf("clean up: %d jobs are left in the queue %s", left, r.queue)
+			return fmt.Errorf("clean up: %d jobs are left in the queue %s", remaining, r.queue)
 		}
-		if left, _, err = r.unfinishedJobs(ctx); err != nil {
+		if remaining, _, err = r.countUnfinishedJobs(ctx); err != nil {
 			return fmt.Errorf("clean up: %w", err)
 		}
 	}
 	return nil
 }
 
-// unfinishedJobs is how many jobs of the queue have not ended.
-func (r *benchmark) unfinishedJobs(ctx context.Context) (n int64, paused bool, err error) {
-	q, err := r.api.Queue(ctx, r.queue, true)
+// countUnfinishedJobs is how many jobs of the queue have not ended.
+func (r *benchmark) countUnfinishedJobs(ctx context.Context) (n int64, paused bool, err error) {
+	q, err := r.client.Queue(ctx, r.queue, true)
 	if errors.Is(err, job.ErrQueueNotFound) {
 		return 0, false, nil
 	}
@@ -161,28 +161,28 @@ func (r *benchmark) unfinishedJobs(ctx context.Context) (n int64, paused bool, e
 
 // clusterState is how the cluster stands apart from the measurement.
 type clusterState struct {
-	servers int
-	version string
-	queues  map[string]map[job.State]int64
-	deleted int64
+	serverCount   int
+	version       string
+	countsByQueue map[string]map[job.State]int64
+	deletedJobs   int64
 }
 
 // fetchClusterState asks how the cluster stands.
 func (r *benchmark) fetchClusterState(ctx context.Context) (clusterState, error) {
-	cl, err := r.api.Cluster(ctx)
+	cl, err := r.client.Cluster(ctx)
 	if err != nil {
 		return clusterState{}, err
 	}
-	queues, err := r.api.Queues(ctx)
+	queues, err := r.client.Queues(ctx)
 	if err != nil {
 		return clusterState{}, err
 	}
-	s := clusterState{servers: max(len(cl.Servers), 1), version: cl.Version, queues: map[string]map[job.State]int64{}}
+	s := clusterState{serverCount: max(len(cl.Servers), 1), version: cl.Version, countsByQueue: map[string]map[job.State]int64{}}
 	for _, q := range queues {
-		s.queues[q.Name] = maps.Clone(q.Counts)
+		s.countsByQueue[q.Name] = maps.Clone(q.Counts)
 	}
-	for _, x := range r.sampler.sampleAll(ctx, r.now) {
-		s.deleted += x.Deleted
+	for _, x := range r.sampler.sampleAll(ctx, r.elapsed) {
+		s.deletedJobs += x.DeletedJobs
 	}
 	if err := r.sampler.err(); err != nil {
 		return clusterState{}, fmt.Errorf("look at the metrics: %w", err)
@@ -193,13 +193,13 @@ func (r *benchmark) fetchClusterState(ctx context.Context) (clusterState, error)
 // interferenceNotes returns sentences about what else the cluster had to do.
 func (s clusterState) interferenceNotes(after clusterState, own string) (notes []string) {
 	var active, moved int64
-	for name, was := range s.queues {
-		active += was[job.Dispatched] + was[job.Running]
-		moved += countTransitions(was, after.queues[name])
+	for name, before := range s.countsByQueue {
+		active += before[job.Dispatched] + before[job.Running]
+		moved += countStateChanges(before, after.countsByQueue[name])
 	}
-	for name, is := range after.queues {
-		if _, known := s.queues[name]; !known && name != own {
-			moved += countTransitions(nil, is)
+	for name, is := range after.countsByQueue {
+		if _, known := s.countsByQueue[name]; !known && name != own {
+			moved += countStateChanges(nil, is)
 		}
 	}
 	if active > 0 {
@@ -211,11 +211,11 @@ func (s clusterState) interferenceNotes(after clusterState, own string) (notes [
 	return notes
 }
 
-// countTransitions is how many jobs at least came into states that they were not in. Ended
+// countStateChanges is how many jobs at least came into states that they were not in. Ended
 // ones that are gone were only forgotten.
-func countTransitions(was, is map[job.State]int64) (n int64) {
+func countStateChanges(before, is map[job.State]int64) (n int64) {
 	for state, count := range is {
-		n += max(count-was[state], 0)
+		n += max(count-before[state], 0)
 	}
 	return n
 }

@@ -33,12 +33,12 @@ func TestCountCheckMismatch(t *testing.T) {
 		{"one is not", CountCheck{Acked: 3, Recorded: 2, ServerCounts: counts{job.Completed: 2, job.Running: 1}}, true, "only 2 are completed"},
 		{"one is not, and need not be", CountCheck{Acked: 3, Recorded: 2, ServerCounts: counts{job.Completed: 2, job.Running: 1}}, false, ""},
 		{"a result that nobody has", CountCheck{Acked: 3, Recorded: 3, ServerCounts: counts{job.Completed: 2, job.Failed: 1}}, false, "3 recorded results, and has 2"},
-		{"a result of which the agent was told to forget it", CountCheck{Acked: 3, Recorded: 2, Dropped: 1, ServerCounts: counts{job.Completed: 3}}, true, ""},
-		{"a job that was executed again", CountCheck{Acked: 3, Recorded: 3, Dropped: 1, Repeated: 1, ServerCounts: counts{job.Completed: 3}}, true, ""},
+		{"a result of which the agent was told to forget it", CountCheck{Acked: 3, Recorded: 2, DroppedResults: 1, ServerCounts: counts{job.Completed: 3}}, true, ""},
+		{"a job that was executed again", CountCheck{Acked: 3, Recorded: 3, DroppedResults: 1, RepeatedAttempts: 1, ServerCounts: counts{job.Completed: 3}}, true, ""},
 		{"a result of which nobody was told", CountCheck{Acked: 3, Recorded: 2, ServerCounts: counts{job.Completed: 3}}, true, "told the agents of 2"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			got := tt.check.mismatch(tt.complete)
+			got := tt.check.describeMismatch(tt.complete)
 			if (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
@@ -48,13 +48,13 @@ func TestCountCheckMismatch(t *testing.T) {
 
 // scriptedNode is a node that takes every job, and says whatever the test wants of them.
 type scriptedNode struct {
-	counts   map[job.State]int64
-	accepted atomic.Int64
-	// deleted are the deleted jobs that the metrics tell of, one time after the other;
+	counts       map[job.State]int64
+	acceptedJobs atomic.Int64
+	// deletedCounts are the deleted jobs that the metrics tell of, one time after the other;
 	// the last for ever.
-	deleted []int
-	mu      sync.Mutex
-	tokens  atomic.Int64 // requests without the token
+	deletedCounts        []int
+	mu                   sync.Mutex
+	requestsWithoutToken atomic.Int64 // requests without the token
 }
 
 func (n *scriptedNode) start(t *testing.T) string {
@@ -72,19 +72,19 @@ func (n *scriptedNode) start(t *testing.T) string {
 		fmt.Fprint(w, sampleMetrics)
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if len(n.deleted) > 0 {
-			fmt.Fprintf(w, "# TYPE orrery_scheduler_deleted_jobs_total counter\norrery_scheduler_deleted_jobs_total %d\n", n.deleted[0])
-			n.deleted = n.deleted[min(1, len(n.deleted)-1):]
+		if len(n.deletedCounts) > 0 {
+			fmt.Fprintf(w, "# TYPE orrery_scheduler_deleted_jobs_total counter\norrery_scheduler_deleted_jobs_total %d\n", n.deletedCounts[0])
+			n.deletedCounts = n.deletedCounts[min(1, len(n.deletedCounts)-1):]
 		}
 	})
 	mux.HandleFunc("POST /v1/jobs", func(w http.ResponseWriter, _ *http.Request) {
-		n.accepted.Add(1)
+		n.acceptedJobs.Add(1)
 		w.WriteHeader(http.StatusCreated)
 		fmt.Fprint(w, `{"id":1}`)
 	})
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer secret" {
-			n.tokens.Add(1)
+			n.requestsWithoutToken.Add(1)
 		}
 		mux.ServeHTTP(w, r)
 	}))
@@ -115,14 +115,14 @@ orrery_cluster_log_write_seconds_count 1
 func TestLostJobIsReported(t *testing.T) {
 	n := &scriptedNode{counts: map[job.State]int64{job.Completed: 9}}
 	rep, err := Run(t.Context(), Config{Mode: Submit, Addrs: []string{n.start(t)}, Token: "secret", Jobs: 10, Connections: 2})
-	if !errors.Is(err, ErrMismatch) || !strings.Contains(err.Error(), "acknowledged 10 jobs and has 9") {
+	if !errors.Is(err, ErrCountMismatch) || !strings.Contains(err.Error(), "acknowledged 10 jobs and has 9") {
 		t.Errorf("the error is %v", err)
 	}
-	if rep == nil || rep.Check.Consistent || rep.Check.Problem == "" || rep.Jobs != 10 || n.accepted.Load() != 10 {
-		t.Errorf("the node took %d jobs; report %+v", n.accepted.Load(), rep)
+	if rep == nil || rep.CountCheck.Consistent || rep.CountCheck.Problem == "" || rep.Jobs != 10 || n.acceptedJobs.Load() != 10 {
+		t.Errorf("the node took %d jobs; report %+v", n.acceptedJobs.Load(), rep)
 	}
-	if n.tokens.Load() != 0 {
-		t.Errorf("%d requests came without the token", n.tokens.Load())
+	if n.requestsWithoutToken.Load() != 0 {
+		t.Errorf("%d requests came without the token", n.requestsWithoutToken.Load())
 	}
 }
 
@@ -145,7 +145,7 @@ func TestReportNotes(t *testing.T) {
 // TestCountsDuringRetentionSweep counts while the cluster deletes jobs at the end of their retention: it
 // has to wait until the two counts are of one moment.
 func TestCountsDuringRetentionSweep(t *testing.T) {
-	n := &scriptedNode{counts: map[job.State]int64{job.Completed: 6}, deleted: []int{6, 7, 9}}
+	n := &scriptedNode{counts: map[job.State]int64{job.Completed: 6}, deletedCounts: []int{6, 7, 9}}
 	to, err := newTarget(n.start(t))
 	if err != nil {
 		t.Fatal(err)
@@ -154,11 +154,11 @@ func TestCountsDuringRetentionSweep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.initialState.deleted = 5
-	r.counters.acked.Store(10)
-	rep := r.report()
-	if err := r.verifyCounts(t.Context(), rep, true); err != nil || rep.Check.Deleted != 4 || !rep.Check.Consistent {
-		t.Errorf("%+v, %v", rep.Check, err)
+	r.initialState.deletedJobs = 5
+	r.counters.ackedJobs.Store(10)
+	rep := r.buildReport()
+	if err := r.verifyCounts(t.Context(), rep, true); err != nil || rep.CountCheck.Deleted != 4 || !rep.CountCheck.Consistent {
+		t.Errorf("%+v, %v", rep.CountCheck, err)
 	}
 }
 
@@ -167,9 +167,9 @@ func TestScrape(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newMetricsSampler([]target{to}, "secret")
+	w := newMetricsSampler([]targetNode{to}, "secret")
 	got := w.sampleAll(t.Context(), func() time.Duration { return 3 * time.Second })[0]
-	want := timedSample{3 * time.Second, Sample{CPU: 12.5, RSS: 50331648, Log: 4096, leader: true, messages: 7}}
+	want := timedSample{3 * time.Second, Sample{CPUSeconds: 12.5, RSS: 50331648, RaftLogBytes: 4096, isLeader: true, agentMessages: 7}}
 	if got != want || w.err() != nil {
 		t.Errorf("got %+v\nwant %+v; trouble %v", got, want, w.err())
 	}
@@ -181,11 +181,11 @@ func TestScrapeFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newMetricsSampler([]target{to}, "")
-	w.nodes[0].setBoundary(timedSample{time.Second, Sample{CPU: 1}}, true)
+	w := newMetricsSampler([]targetNode{to}, "")
+	w.nodes[0].setBoundary(timedSample{time.Second, Sample{CPUSeconds: 1}}, true)
 	w.nodes[0].setBoundary(w.sampleAll(t.Context(), func() time.Duration { return 1 })[0], true)
-	if w.err() == nil || !strings.Contains(w.err().Error(), "404") || w.nodes[0].begin.CPU != 1 {
-		t.Errorf("trouble %v, mark %+v", w.err(), w.nodes[0].begin)
+	if w.err() == nil || !strings.Contains(w.err().Error(), "404") || w.nodes[0].atStart.CPUSeconds != 1 {
+		t.Errorf("trouble %v, mark %+v", w.err(), w.nodes[0].atStart)
 	}
 	srv.Close()
 }
@@ -204,7 +204,7 @@ func TestInterferenceNotes(t *testing.T) {
 		{"a new queue", queues{}, queues{"b": {job.Pending: 7}}, []string{"at least 7 jobs"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			got := clusterState{queues: tt.before}.interferenceNotes(clusterState{queues: tt.after}, "own")
+			got := clusterState{countsByQueue: tt.before}.interferenceNotes(clusterState{countsByQueue: tt.after}, "own")
 			if len(got) != len(tt.want) {
 				t.Fatalf("notes %q", got)
 			}

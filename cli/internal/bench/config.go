@@ -50,10 +50,10 @@ type Config struct {
 	// Connections submit at the same time. For IdleAgents it is how many agents
 	// connect at the same time.
 	Connections int
-	// Batch is how many jobs one request submits; 1 uses the request for one job.
-	Batch int
-	// Payload is the size of a job's payload, in bytes of JSON.
-	Payload int
+	// BatchSize is how many jobs one request submits; 1 uses the request for one job.
+	BatchSize int
+	// PayloadBytes is the size of a job's payload, in bytes of JSON.
+	PayloadBytes int
 	// Duration is how long is measured, Warmup for how long there is load before
 	// that; less than zero means none. With Jobs the end comes with the last job,
 	// and there is no warm-up.
@@ -65,14 +65,14 @@ type Config struct {
 	Jobs int64
 	// Agents is how many connect, Slots how many jobs each runs at once.
 	Agents, Slots int
-	// AllAgents has each call answered by all agents instead of one.
-	AllAgents bool
+	// CallAllAgents has each call answered by all agents instead of one.
+	CallAllAgents bool
 	// SharedConnections is how many connections the callers share, each with a call on a line (client.MultiplexedCall);
 	// zero has each caller send requests of its own.
 	SharedConnections int
-	// InFlight bounds, in a closed loop, how many jobs may be submitted and not
+	// MaxInFlight bounds, in a closed loop, how many jobs may be submitted and not
 	// recorded. Less than zero means no bound.
-	InFlight int
+	MaxInFlight int
 	// Retention is how long the cluster keeps a job after it has ended; zero means
 	// until the measurement is surely over.
 	Retention time.Duration
@@ -80,18 +80,18 @@ type Config struct {
 	// kept as long as the cluster keeps them, unless Retention says otherwise.
 	KeepJobs bool
 
-	// Progress, when set, is called about once per second.
-	Progress func(Progress)
+	// OnProgress, when set, is called about once per second.
+	OnProgress func(Progress)
 	// Log gets what the agents have to tell; nil means nowhere.
 	Log *slog.Logger
 }
 
 // Bounds of a configuration.
 const (
-	minPayload     = timestampDigits + 2 // the quotes
-	maxConnections = 10_000
-	maxAgents      = 1_000_000
-	maxRate        = 10_000_000
+	minPayloadBytes = timestampDigits + 2 // the quotes
+	maxConnections  = 10_000
+	maxAgents       = 1_000_000
+	maxRate         = 10_000_000
 )
 
 // UsageError is a configuration that makes no sense.
@@ -100,9 +100,9 @@ type UsageError struct{ error }
 // Unwrap returns what is wrong.
 func (e *UsageError) Unwrap() error { return e.error }
 
-// withDefaults returns the configuration as it will be used, and all that is wrong
+// validateWithDefaults returns the configuration as it will be used, and all that is wrong
 // with it.
-func (c Config) withDefaults() (Config, error) {
+func (c Config) validateWithDefaults() (Config, error) {
 	if !slices.Contains(Modes, c.Mode) {
 		return c, &UsageError{fmt.Errorf("there is no mode %q", c.Mode)}
 	}
@@ -112,21 +112,21 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	c = c.Defaults()
+	c = c.WithModeDefaults()
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
-	between := func(what string, n, least, most int) {
-		if n < least || n > most {
-			bad("%s is %d; it must be %d to %d", what, n, least, most)
+	between := func(name string, n, minimum, maximum int) {
+		if n < minimum || n > maximum {
+			bad("%s is %d; it must be %d to %d", name, n, minimum, maximum)
 		}
 	}
 	between("the number of connections", c.Connections, 1, maxConnections)
-	between("the size of a batch", c.Batch, 1, job.MaxBatch)
-	between("the size of the payload", c.Payload, minPayload, job.MaxPayload)
+	between("the size of a batch", c.BatchSize, 1, job.MaxBatchJobs)
+	between("the size of the payload", c.PayloadBytes, minPayloadBytes, job.MaxPayloadBytes)
 	between("the number of agents", c.Agents, 0, maxAgents)
 	between("the number of slots", c.Slots, 1, 10_000)
-	if c.Batch*c.Payload > maxRequestBytes {
-		bad("a batch of %d jobs with %d bytes each is larger than a request may be; the limit is %d bytes", c.Batch, c.Payload, maxRequestBytes)
+	if c.BatchSize*c.PayloadBytes > maxRequestBytes {
+		bad("a batch of %d jobs with %d bytes each is larger than a request may be; the limit is %d bytes", c.BatchSize, c.PayloadBytes, maxRequestBytes)
 	}
 	if c.Rate < 0 || c.Rate > maxRate {
 		bad("the rate is %g; it must be at most %d jobs per second", c.Rate, maxRate)
@@ -140,8 +140,8 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Jobs < 0 || c.Mode == Process && c.Jobs < 1 {
 		bad("the number of jobs is %d", c.Jobs)
 	}
-	if c.InFlight > 0 && c.InFlight < c.Batch {
-		bad("with %d jobs in flight a batch of %d could never be sent", c.InFlight, c.Batch)
+	if c.MaxInFlight > 0 && c.MaxInFlight < c.BatchSize {
+		bad("with %d jobs in flight a batch of %d could never be sent", c.MaxInFlight, c.BatchSize)
 	}
 	if len(errs) > 0 {
 		return c, &UsageError{errors.Join(errs...)}
@@ -152,31 +152,31 @@ func (c Config) withDefaults() (Config, error) {
 // maxRequestBytes leaves room for what surrounds the payloads. Nodes take 64 MiB.
 const maxRequestBytes = 32 << 20
 
-// Defaults returns the configuration with the defaults of its mode filled in.
-func (c Config) Defaults() Config {
-	d := Config{Connections: 64, Batch: 1, Payload: 200, Duration: 10 * time.Second, Warmup: time.Second, Agents: 0, Slots: 64, InFlight: -1}
+// WithModeDefaults returns the configuration with the defaults of its mode filled in.
+func (c Config) WithModeDefaults() Config {
+	d := Config{Connections: 64, BatchSize: 1, PayloadBytes: 200, Duration: 10 * time.Second, Warmup: time.Second, Agents: 0, Slots: 64, MaxInFlight: -1}
 	switch c.Mode {
 	case Submit:
 	case Process:
-		d.Connections, d.Batch, d.Jobs, d.Agents = 4, 500, 200_000, 4
+		d.Connections, d.BatchSize, d.Jobs, d.Agents = 4, 500, 200_000, 4
 	case EndToEnd:
-		d.Connections, d.Batch, d.Agents, d.InFlight = 4, 500, 4, 20_000
+		d.Connections, d.BatchSize, d.Agents, d.MaxInFlight = 4, 500, 4, 20_000
 	case Latency:
-		d.Connections, d.Agents, d.Slots, d.InFlight = 1, 1, 4, 1
+		d.Connections, d.Agents, d.Slots, d.MaxInFlight = 1, 1, 4, 1
 		if c.Rate > 0 {
-			d.Connections, d.InFlight = 16, -1
+			d.Connections, d.MaxInFlight = 16, -1
 		}
 	case Calls:
 		d.Agents, d.Slots = 100, 1
-		if c.AllAgents {
+		if c.CallAllAgents {
 			d.Connections = 1
 		}
 	case IdleAgents:
 		d.Agents, d.Slots, d.Duration = 1000, 1, 20*time.Second
 	}
 	c.Connections = cmp.Or(c.Connections, d.Connections)
-	c.Batch = cmp.Or(c.Batch, d.Batch)
-	c.Payload = cmp.Or(c.Payload, d.Payload)
+	c.BatchSize = cmp.Or(c.BatchSize, d.BatchSize)
+	c.PayloadBytes = cmp.Or(c.PayloadBytes, d.PayloadBytes)
 	c.Duration = cmp.Or(c.Duration, d.Duration)
 	c.Warmup = max(cmp.Or(c.Warmup, d.Warmup), 0)
 	c.Jobs = cmp.Or(c.Jobs, d.Jobs)
@@ -185,9 +185,9 @@ func (c Config) Defaults() Config {
 	}
 	c.Agents = cmp.Or(c.Agents, d.Agents)
 	c.Slots = cmp.Or(c.Slots, d.Slots)
-	c.InFlight = cmp.Or(c.InFlight, d.InFlight)
+	c.MaxInFlight = cmp.Or(c.MaxInFlight, d.MaxInFlight)
 	if c.Rate > 0 {
-		c.InFlight = -1
+		c.MaxInFlight = -1
 	}
 	if c.Retention == 0 && !c.KeepJobs {
 		c.Retention = 2*(c.Warmup+c.Duration) + time.Minute

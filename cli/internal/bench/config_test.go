@@ -22,17 +22,17 @@ func TestConfig(t *testing.T) {
 	}{
 		{"submit", Config{Mode: Submit}, ""},
 		{"no mode", Config{}, "there is no mode"},
-		{"a payload without room for the time", Config{Mode: Submit, Payload: 17}, "it must be 18 to"},
-		{"a payload that no node takes", Config{Mode: Submit, Payload: job.MaxPayload + 1}, "it must be 18 to"},
-		{"too large a batch", Config{Mode: Submit, Batch: job.MaxBatch + 1}, "it must be 1 to"},
-		{"too large a request", Config{Mode: Submit, Batch: 1000, Payload: 100_000}, "larger than a request may be"},
-		{"a window that no batch fits into", Config{Mode: EndToEnd, InFlight: 10}, "could never be sent"},
+		{"a payload without room for the time", Config{Mode: Submit, PayloadBytes: 17}, "it must be 18 to"},
+		{"a payload that no node takes", Config{Mode: Submit, PayloadBytes: job.MaxPayloadBytes + 1}, "it must be 18 to"},
+		{"too large a batch", Config{Mode: Submit, BatchSize: job.MaxBatchJobs + 1}, "it must be 1 to"},
+		{"too large a request", Config{Mode: Submit, BatchSize: 1000, PayloadBytes: 100_000}, "larger than a request may be"},
+		{"a window that no batch fits into", Config{Mode: EndToEnd, MaxInFlight: 10}, "could never be sent"},
 		{"a rate that is none", Config{Mode: Submit, Rate: -1}, "the rate is"},
 		{"a rate where it means nothing", Config{Mode: Process, Rate: 1}, "has no rate"},
 		{"less than no jobs", Config{Mode: Submit, Jobs: -1}, "number of jobs"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			_, err := tt.cfg.withDefaults()
+			_, err := tt.cfg.validateWithDefaults()
 			if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("got %v, want %q", err, tt.want)
 			}
@@ -45,11 +45,11 @@ func TestConfig(t *testing.T) {
 
 // TestRetentionDefault: what is counted at the end must still be there.
 func TestRetentionDefault(t *testing.T) {
-	c := Config{Mode: EndToEnd, Duration: time.Hour}.Defaults()
+	c := Config{Mode: EndToEnd, Duration: time.Hour}.WithModeDefaults()
 	if c.Retention < 2*time.Hour {
 		t.Errorf("jobs of an hour are kept for %s", c.Retention)
 	}
-	if c := (Config{Mode: Submit, KeepJobs: true}).Defaults(); c.Retention != 0 {
+	if c := (Config{Mode: Submit, KeepJobs: true}).WithModeDefaults(); c.Retention != 0 {
 		t.Errorf("jobs that shall be kept are deleted after %s", c.Retention)
 	}
 }
@@ -58,7 +58,7 @@ func TestRetentionDefault(t *testing.T) {
 func TestRequestTemplate(t *testing.T) {
 	f := newRequestTemplate(templateConfig{
 		host: "node:7700", path: "/prefix", token: "secret", idPrefix: "bench-x-3", queue: "bench-x",
-		retention: 90 * time.Second, jobs: 3, payload: 100, batch: true,
+		retention: 90 * time.Second, jobCount: 3, payloadBytes: 100, useBatchEndpoint: true,
 	})
 	for _, due := range []time.Duration{0, 1, 20 * time.Second, 100 * 24 * time.Hour} {
 		f.fill(42, due)

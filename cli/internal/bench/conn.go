@@ -14,23 +14,23 @@ import (
 	"time"
 )
 
-// target is one node.
-type target struct {
+// targetNode is one node.
+type targetNode struct {
 	// baseURL is scheme://host:port[/prefix].
 	baseURL string
 	url     *url.URL
 }
 
-func newTarget(base string) (target, error) {
+func newTarget(base string) (targetNode, error) {
 	u, err := url.Parse(base)
 	if err != nil {
-		return target{}, fmt.Errorf("%q is not the address of a node: %w", base, err)
+		return targetNode{}, fmt.Errorf("%q is not the address of a node: %w", base, err)
 	}
-	return target{baseURL: base, url: u}, nil
+	return targetNode{baseURL: base, url: u}, nil
 }
 
 // port is where the node listens.
-func (t target) port() string {
+func (t targetNode) port() string {
 	if p := t.url.Port(); p != "" {
 		return p
 	}
@@ -43,8 +43,8 @@ func (t target) port() string {
 // conn is one HTTP/1.1 connection. One goroutine uses it: it writes a request and
 // reads the answer itself, without the goroutines and channels of an http.Transport.
 type conn struct {
-	target target
-	dial   func(context.Context, target) (net.Conn, error)
+	target targetNode
+	dial   func(context.Context, targetNode) (net.Conn, error)
 	nc     net.Conn
 	r      *bufio.Reader
 	body   []byte
@@ -92,12 +92,12 @@ func (c *conn) open(ctx context.Context) error {
 	return nil
 }
 
-// dialer returns what connects to nodes.
-func dialer(secure *tls.Config) func(context.Context, target) (net.Conn, error) {
-	return func(ctx context.Context, to target) (net.Conn, error) {
+// newDialFunc returns what connects to nodes.
+func newDialFunc(tlsConfig *tls.Config) func(context.Context, targetNode) (net.Conn, error) {
+	return func(ctx context.Context, to targetNode) (net.Conn, error) {
 		addr := net.JoinHostPort(to.url.Hostname(), to.port())
 		if to.url.Scheme == "https" {
-			cfg := secure.Clone()
+			cfg := tlsConfig.Clone()
 			cfg.ServerName, cfg.NextProtos = to.url.Hostname(), []string{"http/1.1"}
 			return (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", addr)
 		}

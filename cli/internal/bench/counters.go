@@ -10,17 +10,17 @@ import (
 
 // counters holds the totals of a benchmark.
 type counters struct {
-	acked, rejected, unknown atomic.Int64
+	ackedJobs, rejectedJobs, unknownOutcomeJobs atomic.Int64
 	// These count only what happened within the measured interval.
 	measuredRequests, measuredAcked, measuredRecorded atomic.Int64
-	// repeated counts handler calls for attempts after a job's first.
-	repeated atomic.Int64
-	// recorded and notAccepted count results by their acknowledgment. dropped counts results that
+	// repeatedAttempts counts handler calls for attempts after a job's first.
+	repeatedAttempts atomic.Int64
+	// recordedResults and rejectedResults count results by their acknowledgment. dropped counts results that
 	// the cluster told an agent to discard; they were recorded too, unless the job runs again.
-	recorded, notAccepted, dropped atomic.Int64
-	late, unsent, throttled        atomic.Int64
-	// lastRecorded is the time of the latest result on the benchmark's clock.
-	lastRecorded atomic.Int64
+	recordedResults, rejectedResults, droppedResults atomic.Int64
+	lateRequests, unsentRequests, throttledRequests  atomic.Int64
+	// lastResultTime is the time of the latest result on the benchmark's clock.
+	lastResultTime atomic.Int64
 
 	mu     sync.Mutex
 	errors map[string]ErrorCount
@@ -59,26 +59,26 @@ func (c *counters) errorCounts() (kinds map[string]ErrorCount, total int64) {
 
 // timeRange is the measured time, in nanoseconds since the clock of the measurement
 // began. Both ends are zero until it has begun.
-type timeRange struct{ begin, end atomic.Int64 }
+type timeRange struct{ start, end atomic.Int64 }
 
 // set makes [begin, end) the measured time.
-func (s *timeRange) set(begin, end time.Duration) {
+func (s *timeRange) set(start, end time.Duration) {
 	s.end.Store(int64(end))
-	s.begin.Store(int64(begin))
+	s.start.Store(int64(start))
 }
 
 // endAt ends it at t, when that is earlier.
 func (s *timeRange) endAt(t time.Duration) {
 	if int64(t) < s.end.Load() {
-		s.end.Store(max(int64(t), s.begin.Load()))
+		s.end.Store(max(int64(t), s.start.Load()))
 	}
 }
 
 func (s *timeRange) contains(t time.Duration) bool {
-	return int64(t) < s.end.Load() && int64(t) >= s.begin.Load()
+	return int64(t) < s.end.Load() && int64(t) >= s.start.Load()
 }
 
-func (s *timeRange) length() time.Duration { return time.Duration(s.end.Load() - s.begin.Load()) }
+func (s *timeRange) length() time.Duration { return time.Duration(s.end.Load() - s.start.Load()) }
 
 // truncate shortens a text to n bytes or a little more.
 func truncate(s string, n int) string {

@@ -62,8 +62,8 @@ func (l *latencyHistogram) merged() *hdrhistogram.Histogram {
 	return all
 }
 
-// Percentiles are what became of one kind of latency, in milliseconds.
-type Percentiles struct {
+// LatencySummary are what became of one kind of latency, in milliseconds.
+type LatencySummary struct {
 	// Name is request, start or recorded: until the answer to the submission, until
 	// the handler was called, until the result was recorded.
 	Name  string  `json:"name"`
@@ -76,11 +76,11 @@ type Percentiles struct {
 	Max   float64 `json:"max_ms"`
 }
 
-func (l *latencyHistogram) summary() Percentiles {
+func (l *latencyHistogram) summary() LatencySummary {
 	h := l.merged()
 	ms := func(ns float64) float64 { return ns / float64(time.Millisecond) }
 	at := func(q float64) float64 { return ms(float64(h.ValueAtQuantile(q))) }
-	return Percentiles{
+	return LatencySummary{
 		Name: l.name, Count: h.TotalCount(), Mean: ms(h.Mean()),
 		P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), Max: ms(float64(h.Max())),
 	}

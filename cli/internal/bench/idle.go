@@ -12,44 +12,44 @@ import (
 
 // measureIdleAgents connects agents and holds them.
 func (r *benchmark) measureIdleAgents(ctx context.Context) error {
-	begin := r.now()
-	r.interval.set(begin, begin+unboundedDuration)
+	start := r.elapsed()
+	r.measuredInterval.set(start, start+unboundedDuration)
 	r.sampleBoundary(ctx, true)
 	idle := &IdleAgentCost{Agents: r.cfg.Agents}
 	all, err := r.connectAgents(ctx, agentPoolConfig{
-		agents: r.cfg.Agents, slots: r.cfg.Slots, queue: r.queue, idPrefix: r.queue, concurrency: r.cfg.Connections,
+		agentCount: r.cfg.Agents, slots: r.cfg.Slots, queue: r.queue, idPrefix: r.queue, connectConcurrency: r.cfg.Connections,
 	})
 	if err != nil {
 		return err
 	}
 	r.agents = all
-	idle.ConnectSeconds = (r.now() - begin).Seconds()
+	idle.ConnectSeconds = (r.elapsed() - start).Seconds()
 	idle.ConnectRate = float64(r.cfg.Agents) / max(idle.ConnectSeconds, 1e-9)
-	r.setStage("holding the agents", r.cfg.Duration, all.connected.Load)
-	connected := r.sampler.sampleAll(ctx, r.now)
-	held := r.now()
+	r.setStage("holding the agents", r.cfg.Duration, all.connectedCount.Load)
+	connected := r.sampler.sampleAll(ctx, r.elapsed)
+	held := r.elapsed()
 	ctxutil.Sleep(ctx, r.cfg.Duration)
-	r.interval.endAt(r.now())
+	r.measuredInterval.endAt(r.elapsed())
 	r.sampleBoundary(ctx, false)
-	seconds := (r.now() - held).Seconds()
-	var grown, heap, fds, goroutines int64
+	seconds := (r.elapsed() - held).Seconds()
+	var rssGrowth, heap, fds, goroutines int64
 	var cpu float64
 	for i, n := range r.sampler.nodes {
-		idle.Sessions += n.end.Sessions
-		idle.Messages += n.end.messages - connected[i].messages
-		cpu += n.end.CPU - connected[i].CPU
-		grown += n.end.RSS - n.begin.RSS
-		heap += n.end.Heap - n.begin.Heap
-		fds += n.end.FDs - n.begin.FDs
-		goroutines += n.end.Goroutines - n.begin.Goroutines
+		idle.Sessions += n.atEnd.Sessions
+		idle.Messages += n.atEnd.agentMessages - connected[i].agentMessages
+		cpu += n.atEnd.CPUSeconds - connected[i].CPUSeconds
+		rssGrowth += n.atEnd.RSS - n.atStart.RSS
+		heap += n.atEnd.HeapBytes - n.atStart.HeapBytes
+		fds += n.atEnd.FDs - n.atStart.FDs
+		goroutines += n.atEnd.Goroutines - n.atStart.Goroutines
 	}
 	each := float64(max(r.cfg.Agents, 1))
-	idle.Lost = all.lost.Load()
-	idle.BytesPerAgent, idle.HeapPerAgent = float64(grown)/each, float64(heap)/each
+	idle.LostConnections = all.lostConnections.Load()
+	idle.BytesPerAgent, idle.HeapPerAgent = float64(rssGrowth)/each, float64(heap)/each
 	idle.FDsPerAgent, idle.GoroutinesPerAgent = float64(fds)/each, float64(goroutines)/each
 	idle.CPUs = cpu / max(seconds, 1e-9)
 	idle.MessagesPerAgent = float64(idle.Messages) / each / max(seconds, 1e-9)
-	r.idle = idle
+	r.idleAgentCost = idle
 	if err := all.err(); err != nil && ctx.Err() == nil {
 		return err
 	}
@@ -69,9 +69,9 @@ func (r *benchmark) checkFileLimits() error {
 	if r.cfg.Mode != Submit {
 		want += r.cfg.Agents
 	}
-	if most := maxOpenFiles(); most > 0 && uint64(want) > most {
+	if limit := maxOpenFiles(); limit > 0 && uint64(want) > limit {
 		return fmt.Errorf("%d connections need more open files than this process may have, which is %d; raise the limit (`ulimit -n %d`, as root or in limits.conf), or use fewer",
-			want-reservedFDs, most, want)
+			want-reservedFDs, limit, want)
 	}
 	each := (want + len(r.targets) - 1) / len(r.targets)
 	if ports := ephemeralPortCount(); ports > 0 && each > ports {

@@ -15,32 +15,32 @@ import (
 func (r *benchmark) generateLoad(ctx context.Context) error {
 	inner, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	begin := r.now()
-	end := begin + r.cfg.Warmup + r.cfg.Duration
-	r.interval.set(begin+r.cfg.Warmup, end)
+	start := r.elapsed()
+	end := start + r.cfg.Warmup + r.cfg.Duration
+	r.measuredInterval.set(start+r.cfg.Warmup, end)
 	if r.cfg.Jobs > 0 && r.cfg.Rate == 0 {
-		end = begin + unboundedDuration
-		r.interval.set(begin, end)
+		end = start + unboundedDuration
+		r.measuredInterval.set(start, end)
 	}
 	// Nobody waits longer for a cluster that records nothing.
-	limited, cancel := context.WithTimeout(inner, end-begin)
+	limited, cancel := context.WithTimeout(inner, end-start)
 	defer cancel()
 	defer r.inflight.closeWhenDone(limited)()
-	next := r.closedLoop(inner, end)
-	var pacing sync.WaitGroup
+	next := r.closedLoopTickets(inner, end)
+	var pacerWG sync.WaitGroup
 	if r.cfg.Rate > 0 {
-		p := newPacer(r.cfg.Rate, r.cfg.Batch, r.now, r.sleep)
-		pacing.Go(func() { p.run(inner, begin, end) })
-		next = r.openLoop(p, end)
+		p := newPacer(r.cfg.Rate, r.cfg.BatchSize, r.elapsed, r.sleep)
+		pacerWG.Go(func() { p.run(inner, start, end) })
+		next = r.openLoopTickets(p, end)
 	}
-	var all, marking sync.WaitGroup
-	marking.Go(func() {
-		if ctxutil.Sleep(inner, time.Duration(r.interval.begin.Load())-r.now()) {
+	var all, samplerWG sync.WaitGroup
+	samplerWG.Go(func() {
+		if ctxutil.Sleep(inner, time.Duration(r.measuredInterval.start.Load())-r.elapsed()) {
 			r.sampleBoundary(inner, true)
 		}
 	})
 	for i := range r.cfg.Connections {
-		s := &sender{run: r, index: i, targetIndex: i % len(r.targets), conn: conn{dial: r.dial}}
+		s := &sender{bench: r, connIndex: i, targetIndex: i % len(r.targets), conn: conn{dial: r.dial}}
 		all.Go(func() {
 			defer s.conn.close()
 			for inner.Err() == nil {
@@ -50,7 +50,7 @@ func (r *benchmark) generateLoad(ctx context.Context) error {
 				}
 				send := s.send
 				if len(r.callConns) > 0 {
-					send = s.callShared
+					send = s.callOverSharedConn
 				}
 				if err := send(inner, t); err != nil {
 					fail(err)
@@ -61,10 +61,10 @@ func (r *benchmark) generateLoad(ctx context.Context) error {
 	all.Wait()
 	err := context.Cause(inner)
 	fail(nil)
-	pacing.Wait()
-	marking.Wait()
-	if !r.endsWithResults() || err != nil {
-		r.endMeasurement(ctx, r.now())
+	pacerWG.Wait()
+	samplerWG.Wait()
+	if !r.measuresUntilLastResult() || err != nil {
+		r.endMeasurement(ctx, r.elapsed())
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -72,63 +72,63 @@ func (r *benchmark) generateLoad(ctx context.Context) error {
 	return err
 }
 
-// endsWithResults reports whether the measured time goes on until the last result is
+// measuresUntilLastResult reports whether the measured time goes on until the last result is
 // recorded.
-func (r *benchmark) endsWithResults() bool {
+func (r *benchmark) measuresUntilLastResult() bool {
 	return r.cfg.executesJobs() && r.cfg.Jobs > 0 && r.cfg.Rate == 0
 }
 
 // endMeasurement ends the measured time at t, or where it ended before.
 func (r *benchmark) endMeasurement(ctx context.Context, t time.Duration) {
-	r.interval.endAt(t)
+	r.measuredInterval.endAt(t)
 	r.sampleBoundary(ctx, false)
 }
 
 // unboundedDuration is longer than any measurement.
 const unboundedDuration = 10000 * time.Hour
 
-// closedLoop gives out a ticket whenever it is asked, and there is room.
-func (r *benchmark) closedLoop(ctx context.Context, end time.Duration) func() (ticket, bool) {
-	var left atomic.Int64
-	left.Store(unboundedDuration.Nanoseconds())
+// closedLoopTickets gives out a ticket whenever it is asked, and there is room.
+func (r *benchmark) closedLoopTickets(ctx context.Context, end time.Duration) func() (requestTicket, bool) {
+	var remaining atomic.Int64
+	remaining.Store(unboundedDuration.Nanoseconds())
 	if r.cfg.Jobs > 0 {
-		left.Store(r.cfg.Jobs)
+		remaining.Store(r.cfg.Jobs)
 	}
-	batch := int64(r.cfg.Batch)
-	return func() (ticket, bool) {
-		n := int(min(batch, left.Add(-batch)+batch))
+	batch := int64(r.cfg.BatchSize)
+	return func() (requestTicket, bool) {
+		n := int(min(batch, remaining.Add(-batch)+batch))
 		if n <= 0 || !r.inflight.acquire(n) || ctx.Err() != nil {
-			return ticket{}, false
+			return requestTicket{}, false
 		}
-		now := r.now()
-		return ticket{now, n}, now < end
+		now := r.elapsed()
+		return requestTicket{now, n}, now < end
 	}
 }
 
-// openLoop gives out the pacer's tickets. Those that are late when the measured time
+// openLoopTickets gives out the pacer's tickets. Those that are late when the measured time
 // is over are not sent. They count with the time that they have waited, which is less
 // than they would have taken; to leave them out would make a cluster that can't
 // follow look better than it is.
-func (r *benchmark) openLoop(p *pacer, end time.Duration) func() (ticket, bool) {
+func (r *benchmark) openLoopTickets(p *pacer, end time.Duration) func() (requestTicket, bool) {
 	var sent atomic.Int64
 	c := r.counters
-	return func() (ticket, bool) {
+	return func() (requestTicket, bool) {
 		for t := range p.tickets {
-			if r.cfg.Jobs > 0 && sent.Add(int64(t.jobs)) > r.cfg.Jobs {
+			if r.cfg.Jobs > 0 && sent.Add(int64(t.jobCount)) > r.cfg.Jobs {
 				return t, false
 			}
-			now := r.now()
-			if now-t.due > lateThreshold && r.interval.contains(t.due) {
-				c.late.Add(1)
+			now := r.elapsed()
+			if now-t.due > lateThreshold && r.measuredInterval.contains(t.due) {
+				c.lateRequests.Add(1)
 			}
 			if now < end || now-t.due <= lateThreshold {
 				return t, true
 			}
-			if r.interval.contains(t.due) {
-				c.unsent.Add(1)
+			if r.measuredInterval.contains(t.due) {
+				c.unsentRequests.Add(1)
 				r.requestLatency.add(0, now-t.due)
 			}
 		}
-		return ticket{}, false
+		return requestTicket{}, false
 	}
 }

@@ -34,9 +34,9 @@ type receivedRequest struct {
 
 const createdJobJSON = `{"id":1}`
 
-// load puts load on the node, and returns the measurement. Its clock is at zero
+// generateLoad puts load on the node, and returns the measurement. Its clock is at zero
 // when it begins.
-func (f *fakeNode) load(t *testing.T, ctx context.Context, cfg Config) (*benchmark, error) {
+func (f *fakeNode) generateLoad(t *testing.T, ctx context.Context, cfg Config) (*benchmark, error) {
 	t.Helper()
 	cfg.Addrs = []string{"http://node"}
 	r, err := newBenchmark(cfg)
@@ -46,10 +46,10 @@ func (f *fakeNode) load(t *testing.T, ctx context.Context, cfg Config) (*benchma
 	var serving sync.WaitGroup
 	r.sampler = newMetricsSampler(nil, "")
 	r.sleep = time.Sleep
-	r.dial = func(context.Context, target) (net.Conn, error) {
-		ours, theirs := net.Pipe()
-		serving.Go(func() { f.serve(theirs, r.now) })
-		return ours, nil
+	r.dial = func(context.Context, targetNode) (net.Conn, error) {
+		clientConn, serverConn := net.Pipe()
+		serving.Go(func() { f.serve(serverConn, r.elapsed) })
+		return clientConn, nil
 	}
 	err = r.generateLoad(ctx)
 	serving.Wait()
@@ -102,7 +102,7 @@ func stallOnce(nth int, d time.Duration) func(int) (int, string, string, time.Du
 func TestOpenLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeNode{respond: stallOnce(200, time.Second)}
-		r, err := f.load(t, t.Context(), Config{Mode: Submit, Connections: 1, Rate: 200, Duration: 2 * time.Second, Warmup: -1})
+		r, err := f.generateLoad(t, t.Context(), Config{Mode: Submit, Connections: 1, Rate: 200, Duration: 2 * time.Second, Warmup: -1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -117,11 +117,11 @@ func TestOpenLoop(t *testing.T) {
 			t.Errorf("P90 is %.1f ms, want about 800; P99 is %.1f, want about 980", l.P90, l.P99)
 		}
 		sent := int64(len(f.requests))
-		if late := r.counters.late.Load(); late < 190 || late > 200 {
+		if late := r.counters.lateRequests.Load(); late < 190 || late > 200 {
 			t.Errorf("%d requests are late", late)
 		}
-		if unsent := r.counters.unsent.Load(); sent+unsent != 400 || r.counters.acked.Load() != sent {
-			t.Errorf("%d requests were sent, %d were not, %d jobs are acknowledged; there were 400", sent, unsent, r.counters.acked.Load())
+		if unsent := r.counters.unsentRequests.Load(); sent+unsent != 400 || r.counters.ackedJobs.Load() != sent {
+			t.Errorf("%d requests were sent, %d were not, %d jobs are acknowledged; there were 400", sent, unsent, r.counters.ackedJobs.Load())
 		}
 	})
 }
@@ -129,7 +129,7 @@ func TestOpenLoop(t *testing.T) {
 func TestClosedLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeNode{respond: stallOnce(200, time.Second)}
-		r, err := f.load(t, t.Context(), Config{Mode: Submit, Connections: 1, Duration: 2 * time.Second, Warmup: -1})
+		r, err := f.generateLoad(t, t.Context(), Config{Mode: Submit, Connections: 1, Duration: 2 * time.Second, Warmup: -1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -137,8 +137,8 @@ func TestClosedLoop(t *testing.T) {
 		if !approxEqual(l.P99, 1) || !approxEqual(l.Max, 1000) {
 			t.Errorf("latencies %+v", l)
 		}
-		if n := int64(len(f.requests)); r.counters.acked.Load() != n || l.Count != n || n < 1000 {
-			t.Errorf("%d requests, %d acknowledged, %d latencies", n, r.counters.acked.Load(), l.Count)
+		if n := int64(len(f.requests)); r.counters.ackedJobs.Load() != n || l.Count != n || n < 1000 {
+			t.Errorf("%d requests, %d acknowledged, %d latencies", n, r.counters.ackedJobs.Load(), l.Count)
 		}
 	})
 }
@@ -148,7 +148,7 @@ func TestClosedLoop(t *testing.T) {
 func TestPacerDoesNotDrift(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeNode{respond: stallOnce(0, 0)}
-		_, err := f.load(t, t.Context(), Config{Mode: Submit, Connections: 4, Rate: 300, Batch: 3, Duration: time.Second, Warmup: time.Second})
+		_, err := f.generateLoad(t, t.Context(), Config{Mode: Submit, Connections: 4, Rate: 300, BatchSize: 3, Duration: time.Second, Warmup: time.Second})
 		if err == nil || !strings.Contains(err.Error(), "answered for") {
 			t.Fatalf("an answer that isn't one to a batch: %v", err)
 		}
@@ -157,7 +157,7 @@ func TestPacerDoesNotDrift(t *testing.T) {
 		f := &fakeNode{respond: func(int) (int, string, string, time.Duration) {
 			return http.StatusOK, "", `{"items":[],"accepted":2,"refused":1}`, time.Millisecond
 		}}
-		r, err := f.load(t, t.Context(), Config{Mode: Submit, Connections: 4, Rate: 300, Batch: 3, Duration: time.Second, Warmup: time.Second})
+		r, err := f.generateLoad(t, t.Context(), Config{Mode: Submit, Connections: 4, Rate: 300, BatchSize: 3, Duration: time.Second, Warmup: time.Second})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -167,9 +167,9 @@ func TestPacerDoesNotDrift(t *testing.T) {
 			}
 		}
 		c := r.counters
-		if len(f.requests) != 200 || c.acked.Load() != 400 || c.measuredAcked.Load() != 200 || c.rejected.Load() != 200 || r.requestLatency.summary().Count != 100 {
+		if len(f.requests) != 200 || c.ackedJobs.Load() != 400 || c.measuredAcked.Load() != 200 || c.rejectedJobs.Load() != 200 || r.requestLatency.summary().Count != 100 {
 			t.Errorf("%d requests, %d jobs acknowledged, %d of them after the warm-up, %d refused, %d latencies",
-				len(f.requests), c.acked.Load(), c.measuredAcked.Load(), c.rejected.Load(), r.requestLatency.summary().Count)
+				len(f.requests), c.ackedJobs.Load(), c.measuredAcked.Load(), c.rejectedJobs.Load(), r.requestLatency.summary().Count)
 		}
 	})
 }
@@ -200,7 +200,7 @@ func TestRetries(t *testing.T) {
 					}
 					return http.StatusCreated, "", createdJobJSON, 0
 				}}
-				r, err := f.load(t, t.Context(), Config{Mode: Submit, Connections: 1, Jobs: 1})
+				r, err := f.generateLoad(t, t.Context(), Config{Mode: Submit, Connections: 1, Jobs: 1})
 				if err != nil || len(f.requests) != 2 {
 					t.Fatalf("%d requests, %v", len(f.requests), err)
 				}
@@ -211,7 +211,7 @@ func TestRetries(t *testing.T) {
 					t.Errorf("the second try came after %s", at)
 				}
 				kinds, total := r.counters.errorCounts()
-				if total != 1 || kinds[tt.kind].Count != 1 || (r.counters.throttled.Load() == 1) != (tt.status == 429) {
+				if total != 1 || kinds[tt.kind].Count != 1 || (r.counters.throttledRequests.Load() == 1) != (tt.status == 429) {
 					t.Errorf("counted %v", kinds)
 				}
 				if l := r.requestLatency.summary(); l.Count != 1 || !approxEqual(l.Max, millisOf(f.requests[1].at)) {
@@ -231,12 +231,12 @@ func TestUnansweredJobsCountAsUnknown(t *testing.T) {
 	}{{0, 1, 0}, {504, 1, 0}, {503, 0, 1}, {429, 0, 1}} {
 		synctest.Test(t, func(t *testing.T) {
 			f := &fakeNode{respond: func(int) (int, string, string, time.Duration) { return tt.status, "", "{}", 0 }}
-			r, err := f.load(t, t.Context(), Config{Mode: Submit, Connections: 1, Jobs: 1})
+			r, err := f.generateLoad(t, t.Context(), Config{Mode: Submit, Connections: 1, Jobs: 1})
 			c := r.counters
-			if err != nil || c.acked.Load() != 0 || c.unknown.Load() != tt.unknown || c.rejected.Load() != tt.refused {
-				t.Errorf("status %d: %d unknown, %d refused, %d acknowledged, %v", tt.status, c.unknown.Load(), c.rejected.Load(), c.acked.Load(), err)
+			if err != nil || c.ackedJobs.Load() != 0 || c.unknownOutcomeJobs.Load() != tt.unknown || c.rejectedJobs.Load() != tt.refused {
+				t.Errorf("status %d: %d unknown, %d refused, %d acknowledged, %v", tt.status, c.unknownOutcomeJobs.Load(), c.rejectedJobs.Load(), c.ackedJobs.Load(), err)
 			}
-			if last := f.requests[len(f.requests)-1].at; last > retryDeadline || last < retryDeadline/2 {
+			if last := f.requests[len(f.requests)-1].at; last > maxRetryDuration || last < maxRetryDuration/2 {
 				t.Errorf("status %d: the last try came after %s", tt.status, last)
 			}
 		})
@@ -248,7 +248,7 @@ func TestRejectedJobs(t *testing.T) {
 		f := &fakeNode{respond: func(int) (int, string, string, time.Duration) {
 			return http.StatusUnauthorized, "", `{"detail":"no token"}`, 0
 		}}
-		_, err := f.load(t, t.Context(), Config{Mode: Submit, Connections: 3, Duration: time.Hour})
+		_, err := f.generateLoad(t, t.Context(), Config{Mode: Submit, Connections: 3, Duration: time.Hour})
 		if !errors.Is(err, errRejected) || !strings.Contains(err.Error(), "no token") {
 			t.Errorf("the error is %v", err)
 		}
@@ -258,7 +258,7 @@ func TestRejectedJobs(t *testing.T) {
 // TestLoadStopsOnCancel cancels loads that wait: for the next time, for a node that is
 // overloaded, for room. What is on its way is waited for.
 func TestLoadStopsOnCancel(t *testing.T) {
-	why := errors.New("Ctrl-C")
+	cause := errors.New("Ctrl-C")
 	slow := func(int) (int, string, string, time.Duration) {
 		return http.StatusCreated, "", createdJobJSON, 500 * time.Millisecond
 	}
@@ -273,19 +273,19 @@ func TestLoadStopsOnCancel(t *testing.T) {
 		{"an overloaded node", Config{Mode: Submit, Connections: 2, Duration: time.Hour}, func(int) (int, string, string, time.Duration) {
 			return 429, "Retry-After: 60\r\n", "", 0
 		}, 0},
-		{"nothing is recorded", Config{Mode: EndToEnd, Connections: 2, Batch: 1, InFlight: 5, Duration: time.Hour}, slow, 5},
+		{"nothing is recorded", Config{Mode: EndToEnd, Connections: 2, BatchSize: 1, MaxInFlight: 5, Duration: time.Hour}, slow, 5},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithCancelCause(t.Context())
-				time.AfterFunc(4750*time.Millisecond, func() { cancel(why) })
+				time.AfterFunc(4750*time.Millisecond, func() { cancel(cause) })
 				f := &fakeNode{respond: tt.answer}
-				r, err := f.load(t, ctx, tt.cfg)
-				if !errors.Is(err, why) {
+				r, err := f.generateLoad(t, ctx, tt.cfg)
+				if !errors.Is(err, cause) {
 					t.Errorf("the error is %v", err)
 				}
-				if r.now() > 6*time.Second || r.counters.acked.Load() != tt.acked {
-					t.Errorf("ended after %s with %d jobs acknowledged, want %d", r.now(), r.counters.acked.Load(), tt.acked)
+				if r.elapsed() > 6*time.Second || r.counters.ackedJobs.Load() != tt.acked {
+					t.Errorf("ended after %s with %d jobs acknowledged, want %d", r.elapsed(), r.counters.ackedJobs.Load(), tt.acked)
 				}
 			})
 		})

@@ -65,15 +65,15 @@ func TestModes(t *testing.T) {
 		kinds int
 	}{
 		{"submit, one by one", Config{Mode: Submit, Connections: 8, Jobs: 500}, 500, 1},
-		{"submit, in batches that don't fit", Config{Mode: Submit, Connections: 3, Batch: 64, Jobs: 1000}, 1000, 1},
+		{"submit, in batches that don't fit", Config{Mode: Submit, Connections: 3, BatchSize: 64, Jobs: 1000}, 1000, 1},
 		{"submit, for a time", Config{Mode: Submit, Connections: 4, Duration: 200 * time.Millisecond, Warmup: -1}, 0, 1},
 		{"submit, at a rate", Config{Mode: Submit, Connections: 4, Rate: 500, Duration: 400 * time.Millisecond, Warmup: -1}, 0, 1},
-		{"process", Config{Mode: Process, Jobs: 2000, Batch: 200}, 2000, 0},
-		{"end to end", Config{Mode: EndToEnd, Batch: 50, InFlight: 400, Duration: 300 * time.Millisecond, Warmup: 100 * time.Millisecond}, 0, 3},
-		{"end to end, at a rate", Config{Mode: EndToEnd, Batch: 1, Rate: 200, Duration: 300 * time.Millisecond, Warmup: -1}, 0, 3},
+		{"process", Config{Mode: Process, Jobs: 2000, BatchSize: 200}, 2000, 0},
+		{"end to end", Config{Mode: EndToEnd, BatchSize: 50, MaxInFlight: 400, Duration: 300 * time.Millisecond, Warmup: 100 * time.Millisecond}, 0, 3},
+		{"end to end, at a rate", Config{Mode: EndToEnd, BatchSize: 1, Rate: 200, Duration: 300 * time.Millisecond, Warmup: -1}, 0, 3},
 		{"latency", Config{Mode: Latency, Duration: 200 * time.Millisecond, Warmup: -1}, 0, 3},
 		{"latency at a rate", Config{Mode: Latency, Rate: 100, Duration: 200 * time.Millisecond, Warmup: -1}, 0, 3},
-		{"a payload of 100 kB", Config{Mode: EndToEnd, Batch: 1, Payload: 100_000, Jobs: 50}, 50, 3},
+		{"a payload of 100 kB", Config{Mode: EndToEnd, BatchSize: 1, PayloadBytes: 100_000, Jobs: 50}, 50, 3},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.cfg.Addrs = c.Addrs()
@@ -86,7 +86,7 @@ func TestModes(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%v\n%+v", err, rep)
 			}
-			k := rep.Check
+			k := rep.CountCheck
 			if !k.Consistent || k.Acked == 0 || tt.jobs > 0 && k.Acked != tt.jobs || k.Unknown+k.Rejected != 0 {
 				t.Errorf("counted %+v", k)
 			}
@@ -112,7 +112,7 @@ func TestModes(t *testing.T) {
 				}
 			}
 			n := rep.Nodes[0]
-			if n.CPUs <= 0 || n.After.RSS == 0 || n.After.Database == 0 || n.After.WAL == 0 || n.After.Log == 0 || n.After.Goroutines == 0 || !n.Leader || math.IsNaN(rep.BenchCPUs) {
+			if n.CPUs <= 0 || n.After.RSS == 0 || n.After.DatabaseBytes == 0 || n.After.WALBytes == 0 || n.After.RaftLogBytes == 0 || n.After.Goroutines == 0 || !n.Leader || math.IsNaN(rep.BenchCPUs) {
 				t.Errorf("node %+v", n)
 			}
 		})
@@ -125,21 +125,21 @@ func TestIdleAgents(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if i := rep.Idle; i.Sessions != 30 || i.Lost != 0 || i.FDsPerAgent < 0.9 || i.ConnectRate <= 0 {
+	if i := rep.Idle; i.Sessions != 30 || i.LostConnections != 0 || i.FDsPerAgent < 0.9 || i.ConnectRate <= 0 {
 		t.Errorf("idle agents: %+v", i)
 	}
 	// Their leaving is recorded a moment later.
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for left := 30; left > 0; <-tick.C {
+	for remaining := 30; remaining > 0; <-tick.C {
 		agents, err := c.Agents(t.Context())
 		if err != nil || len(agents) != 30 {
 			t.Fatalf("%d agents, %v", len(agents), err)
 		}
-		left = 0
+		remaining = 0
 		for _, a := range agents {
 			if a.Status == job.AgentReady {
-				left++
+				remaining++
 			}
 		}
 	}
@@ -148,11 +148,11 @@ func TestIdleAgents(t *testing.T) {
 // TestInterrupt ends measurements in the middle: they must leave nothing that waits.
 func TestInterrupt(t *testing.T) {
 	c := startNode(t)
-	why := errors.New("Ctrl-C")
+	cause := errors.New("Ctrl-C")
 	for _, mode := range []Mode{Submit, Process, EndToEnd} {
 		t.Run(string(mode), func(t *testing.T) {
 			ctx, cancel := context.WithCancelCause(t.Context())
-			cfg := Config{Mode: mode, Addrs: c.Addrs(), Batch: 20, Connections: 2, Duration: time.Hour, Warmup: -1}
+			cfg := Config{Mode: mode, Addrs: c.Addrs(), BatchSize: 20, Connections: 2, Duration: time.Hour, Warmup: -1}
 			if mode == Process {
 				cfg.Jobs = 10_000_000
 			}
@@ -164,23 +164,23 @@ func TestInterrupt(t *testing.T) {
 				t.Fatal(err)
 			}
 			go func() {
-				for r.counters.acked.Load() < 100 {
+				for r.counters.ackedJobs.Load() < 100 {
 					time.Sleep(time.Millisecond)
 				}
-				cancel(why)
+				cancel(cause)
 			}()
 			rep, err := r.measure(ctx)
-			if !errors.Is(err, why) || errors.Is(err, ErrMismatch) {
+			if !errors.Is(err, cause) || errors.Is(err, ErrCountMismatch) {
 				t.Errorf("the error is %v", err)
 			}
 			if (rep == nil) != (mode == Process) {
 				t.Errorf("report %+v", rep)
 			}
-			if rep != nil && (!rep.Interrupted || !rep.Check.Consistent || rep.Check.Acked < 100) {
+			if rep != nil && (!rep.Interrupted || !rep.CountCheck.Consistent || rep.CountCheck.Acked < 100) {
 				t.Errorf("report %+v", rep)
 			}
-			if q := fetchQueue(t, c, r.queue); q.Paused || len(q.Counts) != 1 || q.Counts[job.Completed] != r.counters.acked.Load() {
-				t.Errorf("left behind: %v, paused %v, of %d jobs", q.Counts, q.Paused, r.counters.acked.Load())
+			if q := fetchQueue(t, c, r.queue); q.Paused || len(q.Counts) != 1 || q.Counts[job.Completed] != r.counters.ackedJobs.Load() {
+				t.Errorf("left behind: %v, paused %v, of %d jobs", q.Counts, q.Paused, r.counters.ackedJobs.Load())
 			}
 		})
 	}
@@ -188,7 +188,7 @@ func TestInterrupt(t *testing.T) {
 
 func TestKeepJobs(t *testing.T) {
 	c := startNode(t)
-	rep, err := Run(t.Context(), Config{Mode: Submit, Addrs: c.Addrs(), Jobs: 50, Batch: 10, KeepJobs: true})
+	rep, err := Run(t.Context(), Config{Mode: Submit, Addrs: c.Addrs(), Jobs: 50, BatchSize: 10, KeepJobs: true})
 	if err != nil {
 		t.Fatal(err)
 	}

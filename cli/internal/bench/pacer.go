@@ -6,23 +6,23 @@ import (
 	"time"
 )
 
-// ticket allows one request, and says when it is due.
-type ticket struct {
+// requestTicket allows one request, and says when it is due.
+type requestTicket struct {
 	due time.Duration
-	// jobs is how many the request submits.
-	jobs int
+	// jobCount is how many the request submits.
+	jobCount int
 }
 
 // pacer gives out tickets at times that are fixed beforehand: an open loop. It
 // never leaves one out; those that nobody takes in time stay due since then.
 type pacer struct {
 	// interval is the time between two requests.
-	interval time.Duration
-	jobs     int
+	interval       time.Duration
+	jobsPerRequest int
 	// now is the clock of the measurement; sleep may end early.
 	now     func() time.Duration
 	sleep   func(time.Duration)
-	tickets chan ticket
+	tickets chan requestTicket
 }
 
 // maxPacerSleep is how long it may take until the pacer sees that it has to end.
@@ -34,17 +34,17 @@ const ticketBufferSize = 1 << 12
 
 func newPacer(rate float64, batch int, now func() time.Duration, sleep func(time.Duration)) *pacer {
 	return &pacer{
-		interval: time.Duration(float64(time.Second) * float64(batch) / rate),
-		jobs:     batch, now: now, sleep: sleep, tickets: make(chan ticket, ticketBufferSize),
+		interval:       time.Duration(float64(time.Second) * float64(batch) / rate),
+		jobsPerRequest: batch, now: now, sleep: sleep, tickets: make(chan requestTicket, ticketBufferSize),
 	}
 }
 
 // run gives out all tickets of [begin, end), and closes the channel. It returns
 // early when ctx ends.
-func (p *pacer) run(ctx context.Context, begin, end time.Duration) {
+func (p *pacer) run(ctx context.Context, start, end time.Duration) {
 	defer close(p.tickets)
 	for k := int64(0); ; k++ {
-		due := begin + time.Duration(k)*p.interval
+		due := start + time.Duration(k)*p.interval
 		if due >= end {
 			return
 		}
@@ -55,7 +55,7 @@ func (p *pacer) run(ctx context.Context, begin, end time.Duration) {
 			return
 		}
 		select {
-		case p.tickets <- ticket{due, p.jobs}:
+		case p.tickets <- requestTicket{due, p.jobsPerRequest}:
 		case <-ctx.Done():
 			return
 		}

@@ -35,8 +35,8 @@ func PrintReport(out *output.Printer, r *Report) error {
 	if r.Interrupted {
 		out.Printf("note: interrupted; the figures are about the time until then\n")
 	}
-	if r.Idle == nil && r.Mode != Calls && r.Check.Consistent {
-		out.Printf("the cluster's counts agree: %s\n", countCheckText(&r.Check))
+	if r.Idle == nil && r.Mode != Calls && r.CountCheck.Consistent {
+		out.Printf("the cluster's counts agree: %s\n", countCheckText(&r.CountCheck))
 	}
 	return nil
 }
@@ -55,14 +55,14 @@ func reportTitle(r *Report) string {
 	}
 	text += textutil.Plural(r.Connections, "connection") + ", "
 	if r.Mode == Calls {
-		return text + fmt.Sprintf("calls with %s, %s", textutil.FormatBytes(int64(r.Payload)), textutil.Plural(r.Agents, "agent"))
+		return text + fmt.Sprintf("calls with %s, %s", textutil.FormatBytes(int64(r.PayloadBytes)), textutil.Plural(r.Agents, "agent"))
 	}
-	if r.Batch > 1 {
-		text += fmt.Sprintf("batches of %d jobs", r.Batch)
+	if r.BatchSize > 1 {
+		text += fmt.Sprintf("batches of %d jobs", r.BatchSize)
 	} else {
 		text += "single jobs"
 	}
-	text += " with " + textutil.FormatBytes(int64(r.Payload))
+	text += " with " + textutil.FormatBytes(int64(r.PayloadBytes))
 	if r.Mode != Submit {
 		text += fmt.Sprintf(", %s with %s", textutil.Plural(r.Agents, "agent"), textutil.Plural(r.Slots, "slot"))
 	}
@@ -73,24 +73,24 @@ func reportTitle(r *Report) string {
 }
 
 func printThroughput(out *output.Printer, r *Report) error {
-	unit, what := "jobs", "recorded"
+	unit, verb := "jobs", "recorded"
 	switch r.Mode {
 	case Submit:
-		what = "acknowledged"
+		verb = "acknowledged"
 	case Calls:
-		unit, what = "calls", "answered"
+		unit, verb = "calls", "answered"
 	case Process, EndToEnd, Latency, IdleAgents:
 	}
-	out.Printf("%s %s/s: %s %s in %s", output.FormatThousands(int64(r.Rate)), unit, output.FormatThousands(r.Jobs), what, formatSeconds(r.Seconds))
-	if r.Warmup > 0 {
-		out.Printf(", after %s of warm-up", formatSeconds(r.Warmup))
+	out.Printf("%s %s/s: %s %s in %s", output.FormatThousands(int64(r.Rate)), unit, output.FormatThousands(r.Jobs), verb, formatSeconds(r.Seconds))
+	if r.WarmupSeconds > 0 {
+		out.Printf(", after %s of warm-up", formatSeconds(r.WarmupSeconds))
 	}
 	out.Printf("\n")
-	if r.OpenLoop && r.Late+r.Unsent > 0 {
-		out.Printf("the cluster did not follow: %s sent more than 10 ms late, %s not sent at all\n", requestsText(r.Late), requestsText(r.Unsent))
+	if r.OpenLoop && r.LateRequests+r.UnsentRequests > 0 {
+		out.Printf("the cluster did not follow: %s sent more than 10 ms late, %s not sent at all\n", requestsText(r.LateRequests), requestsText(r.UnsentRequests))
 	}
-	if r.Throttled > 0 {
-		out.Printf("the cluster asked to be slower (429) %s\n", occurrencesText(r.Throttled))
+	if r.ThrottledRequests > 0 {
+		out.Printf("the cluster asked to be slower (429) %s\n", occurrencesText(r.ThrottledRequests))
 	}
 	if len(r.Latency) == 0 {
 		return nil
@@ -115,7 +115,7 @@ func printIdleCost(out *output.Printer, i *IdleAgentCost) error {
 	return out.PrintFields(
 		"connected", fmt.Sprintf("in %s, %s per second", formatSeconds(i.ConnectSeconds), output.FormatThousands(int64(i.ConnectRate))),
 		"sessions at the end", output.FormatThousands(i.Sessions),
-		"connections lost", output.FormatThousands(i.Lost),
+		"connections lost", output.FormatThousands(i.LostConnections),
 		"memory per agent", textutil.FormatBytes(int64(i.BytesPerAgent))+", Go heap "+textutil.FormatBytes(int64(i.HeapPerAgent)),
 		"per agent", fmt.Sprintf("%.2f descriptors, %.2f goroutines", i.FDsPerAgent, i.GoroutinesPerAgent),
 		"processors while held", fmt.Sprintf("%.2f", i.CPUs),
@@ -131,25 +131,25 @@ func printNodeUsage(out *output.Printer, r *Report) error {
 			name += " (leader)"
 		}
 		t.AddRow(name, fmt.Sprintf("%.2f", n.CPUs), textutil.FormatBytes(n.After.RSS), textutil.FormatBytes(n.MaxRSS), n.After.Goroutines, n.After.FDs,
-			textutil.FormatBytes(n.After.Database), textutil.FormatBytes(n.After.Log))
+			textutil.FormatBytes(n.After.DatabaseBytes), textutil.FormatBytes(n.After.RaftLogBytes))
 	}
 	return t.Flush()
 }
 
 func countCheckText(c *CountCheck) string {
 	parts := []string{output.FormatThousands(c.Acked) + " acknowledged"}
-	add := func(n int64, what string) {
+	add := func(n int64, label string) {
 		if n > 0 {
-			parts = append(parts, output.FormatThousands(n)+" "+what)
+			parts = append(parts, output.FormatThousands(n)+" "+label)
 		}
 	}
 	add(c.Unknown, "without an answer")
 	for _, s := range slices.Sorted(maps.Keys(c.ServerCounts)) {
 		add(c.ServerCounts[s], s.String())
 	}
-	add(c.Dropped, "of them without telling the agent")
+	add(c.DroppedResults, "of them without telling the agent")
 	add(c.Deleted, "deleted already")
-	add(c.Repeated, "executed again")
+	add(c.RepeatedAttempts, "executed again")
 	return strings.Join(parts, ", ")
 }
 
@@ -203,8 +203,8 @@ func (l *ProgressLine) Update(p Progress) {
 	if p.P99 > 0 {
 		text += fmt.Sprintf("  p99 %s ms", formatMillis(p.P99))
 	}
-	if p.Waiting > 0 {
-		text += fmt.Sprintf("  %s waiting", output.FormatThousands(p.Waiting))
+	if p.OutstandingJobs > 0 {
+		text += fmt.Sprintf("  %s waiting", output.FormatThousands(p.OutstandingJobs))
 	}
 	if p.Errors > 0 {
 		text += fmt.Sprintf("  %s", textutil.Plural(p.Errors, "error"))

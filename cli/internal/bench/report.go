@@ -17,15 +17,15 @@ type Report struct {
 	// Version is that of the node that answered.
 	Version string `json:"version"`
 	// OpenLoop says which kind of loop it was.
-	OpenLoop    bool    `json:"open_loop"`
-	TargetRate  float64 `json:"target_rate,omitempty"`
-	Connections int     `json:"connections"`
-	Batch       int     `json:"batch"`
-	Payload     int     `json:"payload_bytes"`
-	Agents      int     `json:"agents"`
-	Slots       int     `json:"slots"`
-	InFlight    int     `json:"in_flight,omitempty"`
-	Warmup      float64 `json:"warmup_s"`
+	OpenLoop      bool    `json:"open_loop"`
+	TargetRate    float64 `json:"target_rate,omitempty"`
+	Connections   int     `json:"connections"`
+	BatchSize     int     `json:"batch"`
+	PayloadBytes  int     `json:"payload_bytes"`
+	Agents        int     `json:"agents"`
+	Slots         int     `json:"slots"`
+	InFlight      int     `json:"in_flight,omitempty"`
+	WarmupSeconds float64 `json:"warmup_s"`
 
 	// Seconds is how long was measured, Jobs what was acknowledged, or recorded when
 	// agents took part, in that time, and Rate one through the other.
@@ -34,21 +34,21 @@ type Report struct {
 	Rate     float64 `json:"jobs_per_second"`
 	Requests int64   `json:"requests"`
 
-	Latency []Percentiles `json:"latency,omitempty"`
-	// Late requests of an open loop were sent more than 10 ms after their time; Unsent
+	Latency []LatencySummary `json:"latency,omitempty"`
+	// LateRequests requests of an open loop were sent more than 10 ms after their time; Unsent
 	// were due and not sent when the time was over.
-	Late   int64 `json:"late,omitempty"`
-	Unsent int64 `json:"unsent,omitempty"`
+	LateRequests   int64 `json:"late,omitempty"`
+	UnsentRequests int64 `json:"unsent,omitempty"`
 
-	// Throttled counts answers 429, which were honoured. Errors counts everything that
+	// ThrottledRequests counts answers 429, which were honoured. Errors counts everything that
 	// went wrong, by kind, those included; each was tried again.
-	Throttled int64                 `json:"throttled"`
-	Errors    map[string]ErrorCount `json:"errors"`
+	ThrottledRequests int64                 `json:"throttled"`
+	Errors            map[string]ErrorCount `json:"errors"`
 
 	// BenchCPUs is what this process used itself, in processors.
-	BenchCPUs float64        `json:"bench_cpus"`
-	Check     CountCheck     `json:"check"`
-	Idle      *IdleAgentCost `json:"idle_agents,omitempty"`
+	BenchCPUs  float64        `json:"bench_cpus"`
+	CountCheck CountCheck     `json:"check"`
+	Idle       *IdleAgentCost `json:"idle_agents,omitempty"`
 	// Notes are sentences about what makes the figures doubtful.
 	Notes       []string `json:"notes,omitempty"`
 	Interrupted bool     `json:"interrupted,omitempty"`
@@ -75,14 +75,14 @@ type CountCheck struct {
 	Acked    int64 `json:"acked"`
 	Unknown  int64 `json:"unknown"`
 	Rejected int64 `json:"refused"`
-	// Recorded are results that the agents were told to be recorded, NotAccepted those
+	// Recorded are results that the agents were told to be recorded, RejectedResults those
 	// that came too late, Repeated handlers that were called for a job once more. Dropped
 	// are results that the agents were told to forget, because the cluster has them: the
 	// answer was lost or overtaken.
-	Recorded    int64 `json:"recorded"`
-	NotAccepted int64 `json:"not_accepted"`
-	Repeated    int64 `json:"repeated"`
-	Dropped     int64 `json:"untold"`
+	Recorded         int64 `json:"recorded"`
+	RejectedResults  int64 `json:"not_accepted"`
+	RepeatedAttempts int64 `json:"repeated"`
+	DroppedResults   int64 `json:"untold"`
 	// ServerCounts is what the queue holds, by state; Deleted how many jobs the cluster
 	// deleted meanwhile at the end of their retention.
 	ServerCounts map[job.State]int64 `json:"server"`
@@ -110,8 +110,8 @@ type IdleAgentCost struct {
 	GoroutinesPerAgent float64 `json:"goroutines_per_agent"`
 	// Sessions are those that the nodes have at the end, Lost connections that ended
 	// meanwhile.
-	Sessions int64 `json:"sessions"`
-	Lost     int64 `json:"lost"`
+	Sessions        int64 `json:"sessions"`
+	LostConnections int64 `json:"lost"`
 	// Messages is what came from the agents while they were held: heartbeats.
 	Messages int64 `json:"messages"`
 	// MessagesPerAgent is the same for each agent and second.
@@ -131,42 +131,42 @@ type Progress struct {
 	// P99 is that of the main latency so far, in milliseconds.
 	P99    float64
 	Errors int64
-	// Waiting are jobs that were acknowledged and are not recorded yet.
-	Waiting int64
+	// OutstandingJobs are jobs that were acknowledged and are not recorded yet.
+	OutstandingJobs int64
 }
 
-// report is what has been measured so far.
-func (r *benchmark) report() *Report {
+// buildReport is what has been measured so far.
+func (r *benchmark) buildReport() *Report {
 	c, cfg := r.counters, r.cfg
 	rep := &Report{
-		Mode: cfg.Mode, StartTime: r.startTime, Queue: r.queue, Version: r.initialState.version, Servers: r.initialState.servers,
-		OpenLoop: cfg.Rate > 0, TargetRate: cfg.Rate, Connections: cfg.Connections, Batch: cfg.Batch, Payload: cfg.Payload,
-		Agents: cfg.Agents, Slots: cfg.Slots, InFlight: max(cfg.InFlight, 0), Warmup: cfg.Warmup.Seconds(),
-		Seconds: r.interval.length().Seconds(), Requests: c.measuredRequests.Load(),
-		Late: c.late.Load(), Unsent: c.unsent.Load(), Throttled: c.throttled.Load(), Idle: r.idle,
+		Mode: cfg.Mode, StartTime: r.startTime, Queue: r.queue, Version: r.initialState.version, Servers: r.initialState.serverCount,
+		OpenLoop: cfg.Rate > 0, TargetRate: cfg.Rate, Connections: cfg.Connections, BatchSize: cfg.BatchSize, PayloadBytes: cfg.PayloadBytes,
+		Agents: cfg.Agents, Slots: cfg.Slots, InFlight: max(cfg.MaxInFlight, 0), WarmupSeconds: cfg.Warmup.Seconds(),
+		Seconds: r.measuredInterval.length().Seconds(), Requests: c.measuredRequests.Load(),
+		LateRequests: c.lateRequests.Load(), UnsentRequests: c.unsentRequests.Load(), ThrottledRequests: c.throttledRequests.Load(), Idle: r.idleAgentCost,
 	}
 	rep.Errors, _ = c.errorCounts()
 	switch cfg.Mode {
 	case Submit:
 		rep.Jobs = c.measuredAcked.Load()
-		rep.Latency = []Percentiles{r.requestLatency.summary()}
+		rep.Latency = []LatencySummary{r.requestLatency.summary()}
 	case Process:
 		rep.Jobs = c.measuredRecorded.Load()
 	case EndToEnd, Latency:
 		rep.Jobs = c.measuredRecorded.Load()
-		rep.Latency = []Percentiles{r.requestLatency.summary(), r.startLatency.summary(), r.resultLatency.summary()}
+		rep.Latency = []LatencySummary{r.requestLatency.summary(), r.startLatency.summary(), r.resultLatency.summary()}
 	case Calls:
 		rep.Jobs = c.measuredAcked.Load()
-		rep.Latency = []Percentiles{r.requestLatency.summary(), r.startLatency.summary()}
+		rep.Latency = []LatencySummary{r.requestLatency.summary(), r.startLatency.summary()}
 	case IdleAgents:
 	}
 	rep.Rate = float64(rep.Jobs) / max(rep.Seconds, 1e-9)
-	begin := time.Duration(r.interval.begin.Load())
+	start := time.Duration(r.measuredInterval.start.Load())
 	for _, n := range r.sampler.nodes {
-		rep.Nodes = append(rep.Nodes, n.report(begin))
+		rep.Nodes = append(rep.Nodes, n.usage(start))
 	}
-	if n := r.sampler.nodes[0]; n.end.at > n.begin.at {
-		rep.BenchCPUs = (r.cpuEnd - r.cpuBegin).Seconds() / (n.end.at - n.begin.at).Seconds()
+	if n := r.sampler.nodes[0]; n.atEnd.at > n.atStart.at {
+		rep.BenchCPUs = (r.cpuAtEnd - r.cpuAtStart).Seconds() / (n.atEnd.at - n.atStart.at).Seconds()
 	}
 	if named := len(r.targets); named < rep.Servers {
 		rep.Notes = append(rep.Notes, unlistedNodesNote(named, rep.Servers))
@@ -182,17 +182,17 @@ func (r *benchmark) report() *Report {
 	return rep
 }
 
-// report is what the node used. Times count from begin.
-func (n *nodeSamples) report(begin time.Duration) NodeUsage {
+// usage is what the node used. Times count from begin.
+func (n *nodeSamples) usage(start time.Duration) NodeUsage {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	since := func(s timedSample) Sample {
-		s.At = (s.at - begin).Seconds()
+		s.At = (s.at - start).Seconds()
 		return s.Sample
 	}
-	x := NodeUsage{Addr: n.target.baseURL, Leader: n.end.leader, Before: since(n.begin), After: since(n.end)}
-	if d := n.end.at - n.begin.at; d > 0 {
-		x.CPUs = (n.end.CPU - n.begin.CPU) / d.Seconds()
+	x := NodeUsage{Addr: n.target.baseURL, Leader: n.atEnd.isLeader, Before: since(n.atStart), After: since(n.atEnd)}
+	if d := n.atEnd.at - n.atStart.at; d > 0 {
+		x.CPUs = (n.atEnd.CPUSeconds - n.atStart.CPUSeconds) / d.Seconds()
 	}
 	for _, s := range n.samples {
 		x.MaxRSS = max(x.MaxRSS, s.RSS)

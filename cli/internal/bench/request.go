@@ -26,37 +26,37 @@ type requestTemplate struct {
 	timestampOffsets []int
 }
 
-// idDigits is the length of the part of a request's id that changes.
-const idDigits = 16
+// requestIDDigits is the length of the part of a request's id that changes.
+const requestIDDigits = 16
 
 // templateConfig is what a form is rendered from.
 type templateConfig struct {
 	host, path, token string
 	// idPrefix begins the ids of requests.
-	idPrefix  string
-	queue     string
-	retention time.Duration
-	jobs      int
-	payload   int
-	batch     bool
+	idPrefix         string
+	queue            string
+	retention        time.Duration
+	jobCount         int
+	payloadBytes     int
+	useBatchEndpoint bool
 }
 
 func newRequestTemplate(c templateConfig) *requestTemplate {
 	item := c.encodeJob()
 	var body bytes.Buffer
-	var stamps []int
-	if c.batch {
+	var timestampOffsets []int
+	if c.useBatchEndpoint {
 		body.WriteByte('[')
 	}
-	for i := range c.jobs {
+	for i := range c.jobCount {
 		if i > 0 {
 			body.WriteByte(',')
 		}
-		stamps = append(stamps, body.Len()+bytes.Index(item, []byte(zeroTimestamp)))
+		timestampOffsets = append(timestampOffsets, body.Len()+bytes.Index(item, []byte(zeroTimestamp)))
 		body.Write(item)
 	}
 	path := c.path + "/v1/jobs"
-	if c.batch {
+	if c.useBatchEndpoint {
 		body.WriteByte(']')
 		path += "/batch"
 	}
@@ -70,7 +70,7 @@ func newRequestTemplate(c templateConfig) *requestTemplate {
 	f := &requestTemplate{idOffset: head.Len()}
 	head.WriteString(zeroTimestamp + "\r\n\r\n")
 	f.bodyOffset = head.Len()
-	for _, at := range stamps {
+	for _, at := range timestampOffsets {
 		f.timestampOffsets = append(f.timestampOffsets, f.bodyOffset+at)
 	}
 	f.raw = append(head.Bytes(), body.Bytes()...)
@@ -81,7 +81,7 @@ const zeroTimestamp = "0000000000000000"
 
 // encodeJob is one job. Its payload is a string that begins with the time.
 func (c templateConfig) encodeJob() []byte {
-	payload := make([]byte, c.payload-2-timestampDigits)
+	payload := make([]byte, c.payloadBytes-2-timestampDigits)
 	for i := range payload {
 		payload[i] = 'x'
 	}
@@ -100,7 +100,7 @@ func (c templateConfig) encodeJob() []byte {
 
 // fill writes the id of the request, and the time at which its jobs are due.
 func (f *requestTemplate) fill(id uint64, due time.Duration) {
-	putDigits(f.raw[f.idOffset:f.idOffset+idDigits], id)
+	putDigits(f.raw[f.idOffset:f.idOffset+requestIDDigits], id)
 	if len(f.timestampOffsets) == 0 {
 		return
 	}

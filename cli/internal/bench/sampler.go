@@ -16,47 +16,47 @@ import (
 type Sample struct {
 	// At is when, in seconds since the measured time began; negative before that.
 	At float64 `json:"at_s"`
-	// CPU is what the process has used since its start, in seconds of one processor.
-	CPU float64 `json:"cpu_s"`
+	// CPUSeconds is what the process has used since its start, in seconds of one processor.
+	CPUSeconds float64 `json:"cpu_s"`
 	// RSS is the resident memory, Heap what the Go heap has in use, Live what the
 	// collector last found to be needed of it; in bytes.
-	RSS        int64 `json:"rss_bytes"`
-	Heap       int64 `json:"heap_bytes"`
-	Live       int64 `json:"live_bytes"`
-	Goroutines int64 `json:"goroutines"`
-	FDs        int64 `json:"fds"`
-	// Database includes its write-ahead log, WAL. Log is the file of the raft log.
-	Database int64 `json:"database_bytes"`
-	WAL      int64 `json:"wal_bytes"`
-	Log      int64 `json:"log_bytes"`
+	RSS           int64 `json:"rss_bytes"`
+	HeapBytes     int64 `json:"heap_bytes"`
+	LiveHeapBytes int64 `json:"live_bytes"`
+	Goroutines    int64 `json:"goroutines"`
+	FDs           int64 `json:"fds"`
+	// DatabaseBytes includes its write-ahead log, WAL. Log is the file of the raft log.
+	DatabaseBytes int64 `json:"database_bytes"`
+	WALBytes      int64 `json:"wal_bytes"`
+	RaftLogBytes  int64 `json:"log_bytes"`
 	// Sessions are connections of agents, Active attempts that agents have.
-	Sessions int64 `json:"sessions"`
-	Active   int64 `json:"active"`
+	Sessions       int64 `json:"sessions"`
+	ActiveAttempts int64 `json:"active"`
 
-	// Deleted counts jobs removed at the end of their retention since the node's start.
-	Deleted int64 `json:"deleted_jobs"`
+	// DeletedJobs counts jobs removed at the end of their retention since the node's start.
+	DeletedJobs int64 `json:"deleted_jobs"`
 
-	leader bool
-	// messages are those from agents since the node's start.
-	messages int64
+	isLeader bool
+	// agentMessages are those from agents since the node's start.
+	agentMessages int64
 	// maxFDs is how many descriptors the process may have.
 	maxFDs int64
 }
 
 // metricsSampler looks at the nodes while they work.
 type metricsSampler struct {
-	http  *http.Client
-	token string
-	nodes []*nodeSamples
+	httpClient *http.Client
+	token      string
+	nodes      []*nodeSamples
 }
 
 type nodeSamples struct {
-	target target
+	target targetNode
 	mu     sync.Mutex
 	// samples are all samples, in order; begin and end those around the measured time.
-	samples    []timedSample
-	begin, end timedSample
-	err        error
+	samples        []timedSample
+	atStart, atEnd timedSample
+	err            error
 }
 
 type timedSample struct {
@@ -66,20 +66,20 @@ type timedSample struct {
 
 // setBoundary keeps a sample as that of an end of the measured time. One that could not be
 // taken changes nothing.
-func (n *nodeSamples) setBoundary(s timedSample, begin bool) {
+func (n *nodeSamples) setBoundary(s timedSample, isStart bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
 	case s.at == 0:
-	case begin:
-		n.begin = s
+	case isStart:
+		n.atStart = s
 	default:
-		n.end = s
+		n.atEnd = s
 	}
 }
 
-func newMetricsSampler(targets []target, token string) *metricsSampler {
-	w := &metricsSampler{token: token, http: trust.WithoutRedirects(&http.Client{Timeout: 10 * time.Second})}
+func newMetricsSampler(targets []targetNode, token string) *metricsSampler {
+	w := &metricsSampler{token: token, httpClient: trust.WithoutRedirects(&http.Client{Timeout: 10 * time.Second})}
 	for _, t := range targets {
 		w.nodes = append(w.nodes, &nodeSamples{target: t})
 	}
@@ -134,7 +134,7 @@ func (w *metricsSampler) run(ctx context.Context, every time.Duration, now func(
 	}
 }
 
-func (w *metricsSampler) scrape(ctx context.Context, t target) (Sample, error) {
+func (w *metricsSampler) scrape(ctx context.Context, t targetNode) (Sample, error) {
 	url := t.baseURL + "/metrics"
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
@@ -143,7 +143,7 @@ func (w *metricsSampler) scrape(ctx context.Context, t target) (Sample, error) {
 	if w.token != "" {
 		req.Header.Set("Authorization", "Bearer "+w.token)
 	}
-	resp, err := w.http.Do(req)
+	resp, err := w.httpClient.Do(req)
 	if err != nil {
 		return Sample{}, err
 	}
@@ -180,20 +180,20 @@ func (w *metricsSampler) scrape(ctx context.Context, t target) (Sample, error) {
 func sampleFromMetrics(sum func(name string, labels ...string) float64) Sample {
 	whole := func(name string, labels ...string) int64 { return int64(sum(name, labels...)) }
 	return Sample{
-		CPU:        sum("process_cpu_seconds_total"),
-		RSS:        whole("process_resident_memory_bytes"),
-		Heap:       whole("go_memstats_heap_inuse_bytes"),
-		Live:       whole("go_gc_heap_live_bytes"),
-		Goroutines: whole("go_goroutines"),
-		FDs:        whole("process_open_fds"),
-		Database:   whole("orrery_fsm_database_bytes"),
-		WAL:        whole("orrery_fsm_wal_bytes"),
-		Log:        whole("orrery_cluster_log_file_bytes"),
-		Sessions:   whole("orrery_agentconn_sessions"),
-		Active:     whole("orrery_scheduler_active_attempts"),
-		leader:     sum("orrery_cluster_is_leader") > 0,
-		Deleted:    whole("orrery_scheduler_deleted_jobs_total"),
-		messages:   whole("orrery_agentconn_messages_total", "direction", "in"),
-		maxFDs:     whole("process_max_fds"),
+		CPUSeconds:     sum("process_cpu_seconds_total"),
+		RSS:            whole("process_resident_memory_bytes"),
+		HeapBytes:      whole("go_memstats_heap_inuse_bytes"),
+		LiveHeapBytes:  whole("go_gc_heap_live_bytes"),
+		Goroutines:     whole("go_goroutines"),
+		FDs:            whole("process_open_fds"),
+		DatabaseBytes:  whole("orrery_fsm_database_bytes"),
+		WALBytes:       whole("orrery_fsm_wal_bytes"),
+		RaftLogBytes:   whole("orrery_cluster_log_file_bytes"),
+		Sessions:       whole("orrery_agentconn_sessions"),
+		ActiveAttempts: whole("orrery_scheduler_active_attempts"),
+		isLeader:       sum("orrery_cluster_is_leader") > 0,
+		DeletedJobs:    whole("orrery_scheduler_deleted_jobs_total"),
+		agentMessages:  whole("orrery_agentconn_messages_total", "direction", "in"),
+		maxFDs:         whole("process_max_fds"),
 	}
 }

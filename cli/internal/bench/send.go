@@ -15,23 +15,23 @@ import (
 
 // sender submits jobs over one connection.
 type sender struct {
-	run *benchmark
-	// index is that of the connection, from 0.
-	index       int
-	targetIndex int // the target in use
-	conn        conn
-	template    *requestTemplate
-	templateKey templateKey
-	agentOffset int // offset of the agent's ID in a call template; 0 when calling all agents
-	sent        uint64
+	bench *benchmark
+	// connIndex is that of the connection, from 0.
+	connIndex     int
+	targetIndex   int // the target in use
+	conn          conn
+	template      *requestTemplate
+	templateKey   templateKey
+	agentIDOffset int // offset of the agent's ID in a call template; 0 when calling all agents
+	requestsSent  uint64
 }
 
 // templateKey is what a form is rendered for.
 type templateKey struct{ target, jobs int }
 
 const (
-	// retryDeadline is for how long one request is sent again.
-	retryDeadline = 30 * time.Second
+	// maxRetryDuration is for how long one request is sent again.
+	maxRetryDuration = 30 * time.Second
 	// minThrottleDelay and maxThrottleDelay bound what a node may ask for with a 429.
 	minThrottleDelay, maxThrottleDelay = 100 * time.Millisecond, 10 * time.Second
 	// retryDelay is the pause after a failure that may pass.
@@ -45,19 +45,19 @@ var errRejected = errors.New("the cluster refuses the jobs")
 
 // send submits jobs that were due at a time, and sees to it that it is known what
 // became of them, as far as that is possible. The error ends the measurement.
-func (s *sender) send(ctx context.Context, t ticket) error {
-	c := s.run.counters
-	s.sent++
-	began := time.Now()
+func (s *sender) send(ctx context.Context, t requestTicket) error {
+	c := s.bench.counters
+	s.requestsSent++
+	start := time.Now()
 	// unclear means that a try may have reached the cluster.
-	unclear := false
+	outcomeUnknown := false
 	for {
-		s.prepare(t)
+		s.prepareRequest(t)
 		rep, err := s.conn.do(context.WithoutCancel(ctx), s.template.raw)
-		now := s.run.now()
+		now := s.bench.elapsed()
 		var pause time.Duration
 		switch {
-		case err == nil && s.run.cfg.Mode == Calls && rep.status < http.StatusInternalServerError:
+		case err == nil && s.bench.cfg.Mode == Calls && rep.status < http.StatusInternalServerError:
 			if err := s.checkCallResponse(rep); err != nil {
 				return err
 			}
@@ -65,46 +65,46 @@ func (s *sender) send(ctx context.Context, t ticket) error {
 		case err == nil && (rep.status == http.StatusCreated || rep.status == http.StatusOK):
 			return s.recordAck(t, rep, now)
 		case err == nil && rep.status == http.StatusTooManyRequests:
-			c.throttled.Add(1)
+			c.throttledRequests.Add(1)
 			c.recordError("429 "+problemCode(rep.body), string(rep.body))
 			pause = min(max(rep.retryAfter, minThrottleDelay), maxThrottleDelay)
 			pause += rand.N(pause / 2) // not all at once
 		case err == nil && rep.status < http.StatusInternalServerError:
 			return fmt.Errorf("%w: %s answered %d: %s", errRejected, s.conn.target.baseURL, rep.status, truncate(string(rep.body), 500))
 		case err == nil:
-			unclear = unclear || rep.status != http.StatusServiceUnavailable
+			outcomeUnknown = outcomeUnknown || rep.status != http.StatusServiceUnavailable
 			c.recordError(fmt.Sprintf("%d %s", rep.status, problemCode(rep.body)), string(rep.body))
 			pause = retryDelay
 			s.nextTarget()
 		default:
 			if _, dialing := errors.AsType[*dialError](err); !dialing {
-				unclear = true
+				outcomeUnknown = true
 			}
 			c.recordError(networkErrorKind(err), err.Error())
 			pause = retryDelay
 			s.nextTarget()
 		}
-		if time.Since(began)+pause > retryDeadline || !ctxutil.Sleep(ctx, pause) {
-			s.recordFailure(t, unclear)
+		if time.Since(start)+pause > maxRetryDuration || !ctxutil.Sleep(ctx, pause) {
+			s.recordFailure(t, outcomeUnknown)
 			return nil
 		}
 	}
 }
 
-// prepare makes the request ready. The same id in every try makes it happen once.
-func (s *sender) prepare(t ticket) {
-	r := s.run
-	shape := templateKey{s.targetIndex, t.jobs}
-	if s.template == nil || s.templateKey != shape {
+// prepareRequest makes the request ready. The same id in every try makes it happen once.
+func (s *sender) prepareRequest(t requestTicket) {
+	r := s.bench
+	key := templateKey{s.targetIndex, t.jobCount}
+	if s.template == nil || s.templateKey != key {
 		to := r.targets[s.targetIndex]
-		s.templateKey = shape
+		s.templateKey = key
 		c := templateConfig{
 			host: to.url.Host, path: to.url.EscapedPath(), token: r.cfg.Token,
-			idPrefix: fmt.Sprintf("%s-%d", r.queue, s.index), queue: r.queue, retention: r.cfg.Retention,
-			jobs: t.jobs, payload: r.cfg.Payload, batch: r.cfg.Batch > 1,
+			idPrefix: fmt.Sprintf("%s-%d", r.queue, s.connIndex), queue: r.queue, retention: r.cfg.Retention,
+			jobCount: t.jobCount, payloadBytes: r.cfg.PayloadBytes, useBatchEndpoint: r.cfg.BatchSize > 1,
 		}
 		if r.cfg.Mode == Calls {
-			s.template, s.agentOffset = newCallTemplate(c, r.cfg.AllAgents)
+			s.template, s.agentIDOffset = newCallTemplate(c, r.cfg.CallAllAgents)
 		} else {
 			s.template = newRequestTemplate(c)
 		}
@@ -117,48 +117,48 @@ func (s *sender) prepare(t ticket) {
 		s.fillCall(t)
 		return
 	}
-	s.template.fill(s.sent, t.due)
+	s.template.fill(s.requestsSent, t.due)
 }
 
 // nextTarget goes to the next node.
-func (s *sender) nextTarget() { s.targetIndex = (s.targetIndex + 1) % len(s.run.targets) }
+func (s *sender) nextTarget() { s.targetIndex = (s.targetIndex + 1) % len(s.bench.targets) }
 
 // recordAck counts an answer that the jobs are recorded.
-func (s *sender) recordAck(t ticket, rep response, now time.Duration) error {
-	accepted := t.jobs
-	if s.run.cfg.Batch > 1 {
-		var answer struct{ Accepted, Refused int }
-		if err := json.Unmarshal(rep.body, &answer); err != nil || answer.Accepted+answer.Refused != t.jobs {
-			return fmt.Errorf("%s answered for %d of %d jobs: %s", s.conn.target.baseURL, answer.Accepted+answer.Refused, t.jobs, truncate(string(rep.body), 200))
+func (s *sender) recordAck(t requestTicket, rep response, now time.Duration) error {
+	accepted := t.jobCount
+	if s.bench.cfg.BatchSize > 1 {
+		var result struct{ Accepted, Refused int }
+		if err := json.Unmarshal(rep.body, &result); err != nil || result.Accepted+result.Refused != t.jobCount {
+			return fmt.Errorf("%s answered for %d of %d jobs: %s", s.conn.target.baseURL, result.Accepted+result.Refused, t.jobCount, truncate(string(rep.body), 200))
 		}
-		accepted = answer.Accepted
+		accepted = result.Accepted
 	}
-	r, c := s.run, s.run.counters
-	c.acked.Add(int64(accepted))
-	if refused := t.jobs - accepted; refused > 0 {
-		c.rejected.Add(int64(refused))
+	r, c := s.bench, s.bench.counters
+	c.ackedJobs.Add(int64(accepted))
+	if rejected := t.jobCount - accepted; rejected > 0 {
+		c.rejectedJobs.Add(int64(rejected))
 		c.recordError("refused in a batch", string(rep.body))
-		r.inflight.release(refused)
+		r.inflight.release(rejected)
 	}
-	if r.interval.contains(now) {
+	if r.measuredInterval.contains(now) {
 		c.measuredAcked.Add(int64(accepted))
 		c.measuredRequests.Add(1)
 	}
-	if r.interval.contains(t.due) {
-		r.requestLatency.add(s.index, now-t.due)
+	if r.measuredInterval.contains(t.due) {
+		r.requestLatency.add(s.connIndex, now-t.due)
 	}
 	return nil
 }
 
 // recordFailure counts jobs of which it is not known, or known that they are not recorded.
-func (s *sender) recordFailure(t ticket, unclear bool) {
-	n := int64(t.jobs)
-	if unclear {
-		s.run.counters.unknown.Add(n)
+func (s *sender) recordFailure(t requestTicket, outcomeUnknown bool) {
+	n := int64(t.jobCount)
+	if outcomeUnknown {
+		s.bench.counters.unknownOutcomeJobs.Add(n)
 	} else {
-		s.run.counters.rejected.Add(n)
+		s.bench.counters.rejectedJobs.Add(n)
 	}
-	s.run.inflight.release(t.jobs)
+	s.bench.inflight.release(t.jobCount)
 }
 
 // problemCode is the word for programs in an answer that is not a success.

@@ -28,7 +28,7 @@ type WorkflowConfig struct {
 	Steps int
 	// Runs is how many are begun in all (20,000), Batch how many by one request (100), from so many
 	// Connections (16); at most InFlight have begun and not ended (2,500).
-	Runs, Batch, Connections, InFlight int
+	Runs, BatchSize, Connections, MaxInFlight int
 	// Agents connect with Slots each (2 and 500).
 	Agents, Slots int
 	// LatencyRuns is how many runs are measured one after the other while nothing else is to do (200).
@@ -46,42 +46,42 @@ type WorkflowReport struct {
 	P99 float64 `json:"alone_p99_ms"`
 }
 
-// Workflows measures how fast runs of workflows go through a cluster, and how long one takes alone. What it
+// MeasureWorkflows measures how fast runs of workflows go through a cluster, and how long one takes alone. What it
 // makes is deleted at the end.
-func Workflows(ctx context.Context, cfg WorkflowConfig) (rep *WorkflowReport, err error) {
+func MeasureWorkflows(ctx context.Context, cfg WorkflowConfig) (rep *WorkflowReport, err error) {
 	for _, x := range []struct {
 		to *int
 		or int
-	}{{&cfg.Steps, 3}, {&cfg.Runs, 20_000}, {&cfg.Batch, 100}, {&cfg.Connections, 16}, {&cfg.InFlight, 2500}, {&cfg.Agents, 2}, {&cfg.Slots, 500}, {&cfg.LatencyRuns, 200}} {
+	}{{&cfg.Steps, 3}, {&cfg.Runs, 20_000}, {&cfg.BatchSize, 100}, {&cfg.Connections, 16}, {&cfg.MaxInFlight, 2500}, {&cfg.Agents, 2}, {&cfg.Slots, 500}, {&cfg.LatencyRuns, 200}} {
 		*x.to = cmp.Or(*x.to, x.or)
 	}
 	w := &workflowBenchmark{cfg: cfg, name: "bench-" + strings.ToLower(rand.Text()[:8])}
-	if w.api, err = client.New(cfg.Client); err != nil {
+	if w.client, err = client.New(cfg.Client); err != nil {
 		return nil, err
 	}
 	definition := "workflow: " + w.name + "\nsteps:\n" + strings.Repeat(fmt.Sprintf("  - {job: %s, queue: %s}\n", w.name, w.name), cfg.Steps) + "retention: 1m\ndefaults: {retention: 1m}\n"
-	if _, err := w.api.PutWorkflow(ctx, w.name, []byte(definition), client.Precondition{}); err != nil {
+	if _, err := w.client.PutWorkflow(ctx, w.name, []byte(definition), client.Precondition{}); err != nil {
 		return nil, err
 	}
-	life, end := context.WithCancel(ctx)
+	agentCtx, end := context.WithCancel(ctx)
 	defer end()
-	if err := w.connectAgents(life); err != nil {
+	if err := w.connectAgents(agentCtx); err != nil {
 		return nil, err
 	}
 	rep = &WorkflowReport{Steps: cfg.Steps, Runs: cfg.Runs}
 	if rep.P50, rep.P99, err = w.measureLatency(ctx); err == nil {
 		rep.Rate, err = w.measureThroughput(ctx)
 	}
-	if tidy := w.api.DeleteWorkflow(context.WithoutCancel(ctx), w.name, client.Precondition{}); err == nil {
-		err = tidy
+	if cleanupErr := w.client.DeleteWorkflow(context.WithoutCancel(ctx), w.name, client.Precondition{}); err == nil {
+		err = cleanupErr
 	}
 	return rep, err
 }
 
 type workflowBenchmark struct {
-	cfg  WorkflowConfig
-	name string
-	api  *client.Client
+	cfg    WorkflowConfig
+	name   string
+	client *client.Client
 }
 
 // connectAgents has agents do the jobs until ctx ends, and returns when the first run has ended.
@@ -102,9 +102,9 @@ func (w *workflowBenchmark) connectAgents(ctx context.Context) error {
 
 // runOnce runs the workflow once.
 func (w *workflowBenchmark) runOnce(ctx context.Context) error {
-	r, err := w.api.StartRun(ctx, w.name, nil, client.RunOptions{})
+	r, err := w.client.StartRun(ctx, w.name, nil, client.RunOptions{})
 	if err == nil {
-		r, err = w.api.WaitRun(ctx, r.ID)
+		r, err = w.client.WaitRun(ctx, r.ID)
 	}
 	if err == nil && r.State != job.RunCompleted {
 		err = fmt.Errorf("run %d has %s", r.ID, r.State)
@@ -119,11 +119,11 @@ func (w *workflowBenchmark) measureLatency(ctx context.Context) (p50, p99 float6
 		if !ctxutil.Sleep(ctx, 20*time.Millisecond) {
 			return 0, 0, context.Cause(ctx)
 		}
-		began := time.Now()
+		start := time.Now()
 		if err := w.runOnce(ctx); err != nil {
 			return 0, 0, err
 		}
-		list[i] = time.Since(began).Seconds() * 1000
+		list[i] = time.Since(start).Seconds() * 1000
 	}
 	slices.Sort(list)
 	return list[len(list)/2], list[len(list)*99/100], nil
@@ -132,7 +132,7 @@ func (w *workflowBenchmark) measureLatency(ctx context.Context) (p50, p99 float6
 // measureThroughput returns how many runs end in a second.
 func (w *workflowBenchmark) measureThroughput(ctx context.Context) (rate float64, err error) {
 	ended := func() (int64, error) {
-		x, err := w.api.Workflow(ctx, w.name, 0)
+		x, err := w.client.Workflow(ctx, w.name, 0)
 		if err != nil {
 			return 0, err
 		}
@@ -144,21 +144,21 @@ func (w *workflowBenchmark) measureThroughput(ctx context.Context) (rate float64
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	var begun, done atomic.Int64
+	var started, done atomic.Int64
 	want := int64(w.cfg.Runs)
-	began := time.Now()
+	start := time.Now()
 	var all sync.WaitGroup
 	for range w.cfg.Connections {
 		all.Go(func() {
 			for ctx.Err() == nil {
-				ahead := begun.Add(int64(w.cfg.Batch)) - int64(w.cfg.Batch)
-				n := min(int64(w.cfg.Batch), want-ahead)
+				ahead := started.Add(int64(w.cfg.BatchSize)) - int64(w.cfg.BatchSize)
+				n := min(int64(w.cfg.BatchSize), want-ahead)
 				if n <= 0 {
 					return
 				}
-				for ahead+n-done.Load() > max(int64(w.cfg.InFlight), n) && ctxutil.Sleep(ctx, 5*time.Millisecond) {
+				for ahead+n-done.Load() > max(int64(w.cfg.MaxInFlight), n) && ctxutil.Sleep(ctx, 5*time.Millisecond) {
 				}
-				if _, err := w.api.StartRuns(ctx, w.name, make([]api.RunRequest, n)); err != nil {
+				if _, err := w.client.StartRuns(ctx, w.name, make([]api.RunRequest, n)); err != nil {
 					fail(err)
 				}
 			}
@@ -176,5 +176,5 @@ func (w *workflowBenchmark) measureThroughput(ctx context.Context) (rate float64
 		}
 		done.Store(n - before)
 	}
-	return float64(want) / time.Since(began).Seconds(), nil
+	return float64(want) / time.Since(start).Seconds(), nil
 }

@@ -18,9 +18,9 @@ type Source struct {
 	Getenv func(string) string
 	// ExcludedFlags are names of flags that are no settings.
 	ExcludedFlags []string
-	// Nearest returns which of the known names was probably meant, "" for none; nil
+	// SuggestName returns which of the known names was probably meant, "" for none; nil
 	// never knows.
-	Nearest func(name string, known []string) string
+	SuggestName func(name string, known []string) string
 }
 
 // EnvName is the environment variable of a setting.
@@ -28,11 +28,11 @@ func EnvName(flag string) string {
 	return "ORRERY_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// Fill sets the flags that were not given on the command line. A flag that it has
+// FillFlags sets the flags that were not given on the command line. A flag that it has
 // set counts as changed. Its errors are sentences for the person who wrote the
 // setting, and say where it stands; a value that the flag refuses is a
 // *pflag.InvalidValueError in them.
-func Fill(flags *pflag.FlagSet, src Source) error {
+func FillFlags(flags *pflag.FlagSet, src Source) error {
 	var names []string
 	flags.VisitAll(func(f *pflag.Flag) {
 		if !slices.Contains(src.ExcludedFlags, f.Name) {
@@ -42,7 +42,7 @@ func Fill(flags *pflag.FlagSet, src Source) error {
 	var file map[string]setting
 	if src.File != "" {
 		var err error
-		if file, err = readFile(src.File, names, src.Nearest); err != nil {
+		if file, err = readFile(src.File, names, src.SuggestName); err != nil {
 			return err
 		}
 	}
@@ -60,7 +60,7 @@ func Fill(flags *pflag.FlagSet, src Source) error {
 			}
 		}
 		if s, ok := file[name]; ok {
-			if err := s.assign(flags, f); err != nil {
+			if err := s.applyToFlag(flags, f); err != nil {
 				return fmt.Errorf("%s:%d: %s: %w", src.File, s.line, name, err)
 			}
 		}

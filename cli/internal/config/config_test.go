@@ -13,68 +13,68 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// settings are what the flags of a test mean.
-type settings struct {
-	data    string
-	join    []string
-	expect  int
-	lease   time.Duration
-	verbose bool
-	help    bool
+// flagValues are what the flags of a test mean.
+type flagValues struct {
+	dataDir         string
+	join            []string
+	bootstrapExpect int
+	lease           time.Duration
+	verbose         bool
+	help            bool
 }
 
-func newTestFlags() (*pflag.FlagSet, *settings) {
-	s := new(settings)
+func newTestFlags() (*pflag.FlagSet, *flagValues) {
+	s := new(flagValues)
 	f := pflag.NewFlagSet("test", pflag.ContinueOnError)
-	f.StringVar(&s.data, "data", "default", "")
+	f.StringVar(&s.dataDir, "data", "default", "")
 	f.StringSliceVar(&s.join, "join", nil, "")
-	f.IntVar(&s.expect, "bootstrap-expect", 0, "")
+	f.IntVar(&s.bootstrapExpect, "bootstrap-expect", 0, "")
 	f.DurationVar(&s.lease, "lease", 15*time.Second, "")
 	f.BoolVar(&s.verbose, "verbose", false, "")
 	f.BoolVar(&s.help, "help", false, "")
 	return f, s
 }
 
-// fill parses a command line and fills in the rest.
-func fill(t *testing.T, args []string, env map[string]string, file string) (*settings, *pflag.FlagSet, error) {
+// parseAndFillFlags parses a command line and fills in the rest.
+func parseAndFillFlags(t *testing.T, args []string, env map[string]string, file string) (*flagValues, *pflag.FlagSet, error) {
 	t.Helper()
 	f, s := newTestFlags()
 	if err := f.Parse(args); err != nil {
 		t.Fatal(err)
 	}
-	src := config.Source{Getenv: func(k string) string { return env[k] }, ExcludedFlags: []string{"help"}, Nearest: textutil.Nearest}
+	src := config.Source{Getenv: func(k string) string { return env[k] }, ExcludedFlags: []string{"help"}, SuggestName: textutil.ClosestMatch}
 	if file != "" {
 		src.File = filepath.Join(t.TempDir(), "orrery.yaml")
 		if err := os.WriteFile(src.File, []byte(file), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return s, f, config.Fill(f, src)
+	return s, f, config.FillFlags(f, src)
 }
 
 func TestFill_precedence(t *testing.T) {
 	env := map[string]string{"ORRERY_DATA": "env", "ORRERY_BOOTSTRAP_EXPECT": "5", "ORRERY_VERBOSE": ""}
 	file := "# a comment\ndata: file\nbootstrap-expect: 7\nlease: 1m30s\nverbose: true\njoin:\n  - a:1\n  - b:2\n"
-	s, f, err := fill(t, []string{"--data", "flag"}, env, file)
+	s, f, err := parseAndFillFlags(t, []string{"--data", "flag"}, env, file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.data != "flag" || s.expect != 5 || s.lease != 90*time.Second || !s.verbose || !slices.Equal(s.join, []string{"a:1", "b:2"}) {
+	if s.dataDir != "flag" || s.bootstrapExpect != 5 || s.lease != 90*time.Second || !s.verbose || !slices.Equal(s.join, []string{"a:1", "b:2"}) {
 		t.Errorf("%+v", s)
 	}
 	if !f.Changed("lease") || f.Changed("help") {
 		t.Error("what was filled in must count as changed, and nothing else")
 	}
-	s, _, err = fill(t, nil, nil, "")
-	if err != nil || s.data != "default" || s.lease != 15*time.Second {
+	s, _, err = parseAndFillFlags(t, nil, nil, "")
+	if err != nil || s.dataDir != "default" || s.lease != 15*time.Second {
 		t.Errorf("%+v %v", s, err)
 	}
-	s, _, err = fill(t, nil, map[string]string{"ORRERY_JOIN": "a:1,b:2"}, "join: c:3\n")
+	s, _, err = parseAndFillFlags(t, nil, map[string]string{"ORRERY_JOIN": "a:1,b:2"}, "join: c:3\n")
 	if err != nil || !slices.Equal(s.join, []string{"a:1", "b:2"}) {
 		t.Errorf("%+v %v", s, err)
 	}
 	// A flag that was given is not added to.
-	s, _, err = fill(t, []string{"--join", "x:1"}, map[string]string{"ORRERY_JOIN": "a:1"}, "join: [c:3]\n")
+	s, _, err = parseAndFillFlags(t, []string{"--join", "x:1"}, map[string]string{"ORRERY_JOIN": "a:1"}, "join: [c:3]\n")
 	if err != nil || !slices.Equal(s.join, []string{"x:1"}) {
 		t.Errorf("%+v %v", s, err)
 	}
@@ -107,7 +107,7 @@ func TestFill_files(t *testing.T) {
 		{"too long", "# " + strings.Repeat("x", 1<<20), "longer than"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			_, _, err := fill(t, nil, nil, tt.file)
+			_, _, err := parseAndFillFlags(t, nil, nil, tt.file)
 			if tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)) {
 				t.Errorf("error %v, want %q", err, tt.want)
 			}
@@ -116,12 +116,12 @@ func TestFill_files(t *testing.T) {
 }
 
 func TestFillErrorsNameTheSource(t *testing.T) {
-	_, _, err := fill(t, nil, map[string]string{"ORRERY_BOOTSTRAP_EXPECT": "three"}, "")
+	_, _, err := parseAndFillFlags(t, nil, map[string]string{"ORRERY_BOOTSTRAP_EXPECT": "three"}, "")
 	if err == nil || !strings.HasPrefix(err.Error(), "ORRERY_BOOTSTRAP_EXPECT=three in the environment: ") {
 		t.Error(err)
 	}
 	f, _ := newTestFlags()
-	if err := config.Fill(f, config.Source{File: "no/such.yaml"}); err == nil || !strings.Contains(err.Error(), "no/such.yaml") {
+	if err := config.FillFlags(f, config.Source{File: "no/such.yaml"}); err == nil || !strings.Contains(err.Error(), "no/such.yaml") {
 		t.Error(err)
 	}
 }
@@ -138,6 +138,6 @@ func FuzzFill(f *testing.F) {
 			t.Fatal(err)
 		}
 		set, _ := newTestFlags()
-		_ = config.Fill(set, config.Source{File: path, Nearest: textutil.Nearest})
+		_ = config.FillFlags(set, config.Source{File: path, SuggestName: textutil.ClosestMatch})
 	})
 }

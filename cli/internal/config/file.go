@@ -26,11 +26,11 @@ type setting struct {
 	isList bool
 }
 
-// assign sets the flag.
-func (s setting) assign(flags *pflag.FlagSet, f *pflag.Flag) error {
-	list, takesMany := f.Value.(pflag.SliceValue)
+// applyToFlag sets the flag.
+func (s setting) applyToFlag(flags *pflag.FlagSet, f *pflag.Flag) error {
+	list, isSlice := f.Value.(pflag.SliceValue)
 	switch {
-	case takesMany && s.isList:
+	case isSlice && s.isList:
 		f.Changed = true
 		return list.Replace(s.values)
 	case s.isList:
@@ -84,16 +84,16 @@ func readFile(path string, names []string, nearest func(string, []string) string
 func addSetting(all map[string]setting, key, value *yaml.Node, names []string, nearest func(string, []string) string) error {
 	name := key.Value
 	if key.Kind != yaml.ScalarNode || !slices.Contains(names, name) {
-		near := ""
+		suggestion := ""
 		if nearest != nil {
-			near = nearest(name, names)
+			suggestion = nearest(name, names)
 		}
-		if near != "" {
-			return fmt.Errorf("%q is not a setting; did you mean %s?", textutil.TruncateRunes(name, 40), near)
+		if suggestion != "" {
+			return fmt.Errorf("%q is not a setting; did you mean %s?", textutil.TruncateRunes(name, 40), suggestion)
 		}
 		return fmt.Errorf("%q is not a setting; they are %s", textutil.TruncateRunes(name, 40), strings.Join(names, ", "))
 	}
-	if before, twice := all[name]; twice {
+	if before, duplicate := all[name]; duplicate {
 		return fmt.Errorf("%s is there twice, first in line %d", name, before.line)
 	}
 	if value.Kind == yaml.AliasNode {

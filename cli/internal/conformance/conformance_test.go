@@ -41,7 +41,7 @@ func TestGoAgent(t *testing.T) {
 
 func requireAllPass(t *testing.T, kind string, cases []Case) {
 	t.Helper()
-	if err := Run(t.Context(), Config{Command: agentCommand(t, kind), Parallel: 24, Report: func(r Result) { requirePass(t, r) }}, cases); err != nil {
+	if err := Run(t.Context(), Config{Command: agentCommand(t, kind), Parallel: 24, OnResult: func(r Result) { requirePass(t, r) }}, cases); err != nil {
 		t.Error(err)
 	}
 }

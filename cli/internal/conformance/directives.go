@@ -30,7 +30,7 @@ var directives = []struct {
 	// The program is started and the agent welcomed, as at the beginning of most cases.
 	{anchoredRegexp(`the agent starts with 1 slot and is welcomed`), startAndWelcome},
 	// Numbers of what the node sends go on from here, as with a later leader.
-	{anchoredRegexp(`the numbers go on from (\d+)`), setMessageNumber},
+	{anchoredRegexp(`the numbers go on from (\d+)`), setNextMessageNumber},
 	{anchoredRegexp(`(\S+) pass(?:es)?`), waitDuration},
 	// A conformance.sleep to which the script gives no payload runs until this.
 	{anchoredRegexp(`job (\d+) may end`), releaseJob},
@@ -54,13 +54,13 @@ var directives = []struct {
 	{anchoredRegexp(`the nodes are there again`), restoreNodes},
 	{anchoredRegexp(`the agent tries both nodes, with pauses that grow at random`), expectReconnectBackoff},
 
-	{anchoredRegexp(`the process is stopped`), stopProcess},
-	{anchoredRegexp(`the process goes on`), continueProcess},
-	{anchoredRegexp(`the process is told to end`), terminate},
+	{anchoredRegexp(`the process is stopped`), suspendProcess},
+	{anchoredRegexp(`the process goes on`), resumeProcess},
+	{anchoredRegexp(`the process is told to end`), terminateProcess},
 	{anchoredRegexp(`the process ends well`), expectCleanExit},
 	{anchoredRegexp(`the agent says goodbye`), expectBye},
 	// With or without an acknowledgement before.
-	{anchoredRegexp(`job (\d+) with fence (\d+) is handed back`), expectReject},
+	{anchoredRegexp(`job (\d+) with fence (\d+) is handed back`), expectJobRejected},
 }
 
 func anchoredRegexp(text string) *regexp.Regexp { return regexp.MustCompile("^" + text + "$") }
@@ -79,16 +79,16 @@ const defaultSlots = 4
 
 func (s *session) startAgentProcess(ctx context.Context, slots int, addrs string) error {
 	s.invariants = newInvariants(slots)
-	s.invariants.lastNumber = 1 << 40 // as in the first term of a leader
+	s.invariants.lastSentNumber = 1 << 40 // as in the first term of a leader
 	var err error
 	s.proc, err = startProcess(ctx, s.command, "ORRERY_ADDR="+addrs, "ORRERY_AGENT_ID="+s.agentID, "ORRERY_AGENT_SLOTS="+strconv.Itoa(slots))
 	return err
 }
 
-// errSkipped ends a case that the agent need not pass.
-type errSkipped string
+// skipError ends a case that the agent need not pass.
+type skipError string
 
-func (e errSkipped) Error() string { return string(e) }
+func (e skipError) Error() string { return string(e) }
 
 func startAgent(ctx context.Context, s *session, args []string) error {
 	both := s.nodes[0].addr + "," + s.nodes[1].addr
@@ -101,7 +101,7 @@ func startAgent(ctx context.Context, s *session, args []string) error {
 		return s.startAgentProcess(ctx, defaultSlots, s.nodes[0].addr)
 	}
 	for _, n := range s.nodes {
-		n.msgpack.Store(true)
+		n.preferMsgpack.Store(true)
 	}
 	if err := s.startAgentProcess(ctx, defaultSlots, both); err != nil {
 		return err
@@ -110,7 +110,7 @@ func startAgent(ctx context.Context, s *session, args []string) error {
 		return err
 	}
 	if s.conns[0].format != wire.Msgpack {
-		return errSkipped("the agent does not offer MessagePack")
+		return skipError("the agent does not offer MessagePack")
 	}
 	return nil
 }
@@ -129,18 +129,18 @@ func (s *session) connect(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := s.expect(ctx, scriptMessage{"hello", map[string]any{}}, startTimeout); err != nil {
+	if err := s.expectMessage(ctx, scriptMessage{"hello", map[string]any{}}, startTimeout); err != nil {
 		return err
 	}
 	if err := s.send(ctx, []scriptMessage{{"welcome", nil}}); err != nil {
 		return err
 	}
-	return s.expect(ctx, scriptMessage{"heartbeat", map[string]any{}}, s.stepTimeout)
+	return s.expectMessage(ctx, scriptMessage{"heartbeat", map[string]any{}}, s.stepTimeout)
 }
 
-func setMessageNumber(_ context.Context, s *session, args []string) error {
+func setNextMessageNumber(_ context.Context, s *session, args []string) error {
 	n, err := strconv.ParseUint(args[0], 10, 64)
-	s.invariants.lastNumber = n - 1
+	s.invariants.lastSentNumber = n - 1
 	return err
 }
 
@@ -154,7 +154,7 @@ func waitDuration(ctx context.Context, s *session, args []string) error {
 }
 
 func releaseJob(_ context.Context, s *session, args []string) error {
-	return os.WriteFile(filepath.Join(s.gateDir, args[0]), nil, 0o600)
+	return os.WriteFile(filepath.Join(s.releaseFileDir, args[0]), nil, 0o600)
 }
 
 func restoreLeader(ctx context.Context, s *session, _ []string) error {
@@ -162,7 +162,7 @@ func restoreLeader(ctx context.Context, s *session, _ []string) error {
 	if s.conn.closed || s.conn.welcomed {
 		return nil
 	}
-	s.inbox = slices.DeleteFunc(s.inbox, func(m *message) bool { return m.wire.Hello != nil })
+	s.inbox = slices.DeleteFunc(s.inbox, func(m *message) bool { return m.decoded.Hello != nil })
 	return s.send(ctx, []scriptMessage{{"welcome", nil}})
 }
 
@@ -199,7 +199,7 @@ func expectPong(ctx context.Context, s *session, _ []string) error {
 		return failed
 	}
 	if !ok || err != nil {
-		return violation("a pong", "none in %s", s.stepTimeout)
+		return newViolation("a pong", "none in %s", s.stepTimeout)
 	}
 	return nil
 }
@@ -210,7 +210,7 @@ func expectOtherNodeConnection(ctx context.Context, s *session, _ []string) erro
 	return s.await(ctx, s.stepTimeout, "a connection to the other node", func() (bool, error) {
 		newest := s.conns[len(s.conns)-1]
 		if newest != last && newest.node == last.node {
-			return false, violation("a connection to the other node first", "one to the same node")
+			return false, newViolation("a connection to the other node first", "one to the same node")
 		}
 		return s.conn != last, nil
 	})
@@ -223,9 +223,9 @@ func expectNoReconnect(ctx context.Context, s *session, args []string) error {
 	}
 	s.exitAllowed = true
 	last := s.conns[len(s.conns)-1]
-	back, err := s.processEvents(ctx, d, func() (bool, error) { return s.conns[len(s.conns)-1] != last, nil })
-	if back && err == nil {
-		return violation("no connection after an error that is fatal", "another one")
+	reconnected, err := s.processEvents(ctx, d, func() (bool, error) { return s.conns[len(s.conns)-1] != last, nil })
+	if reconnected && err == nil {
+		return newViolation("no connection after an error that is fatal", "another one")
 	}
 	return err
 }
@@ -255,7 +255,7 @@ func rejectAtOtherNode(_ context.Context, s *session, args []string) error {
 }
 
 func stopAllNodes(_ context.Context, s *session, _ []string) error {
-	s.rejections = nil
+	s.rejectedConns = nil
 	for _, n := range s.nodes {
 		n.rejectStatus.Store(0)
 		n.down.Store(true)
@@ -268,9 +268,9 @@ func stopCurrentNode(_ context.Context, s *session, _ []string) error {
 	return s.conn.ws.CloseNow()
 }
 
-// stopProcess stops the program. Its threads stop one after the other, a moment later.
-func stopProcess(ctx context.Context, s *session, _ []string) error {
-	s.stopped = true
+// suspendProcess stops the program. Its threads stop one after the other, a moment later.
+func suspendProcess(ctx context.Context, s *session, _ []string) error {
+	s.processSuspended = true
 	if err := s.proc.signalGroup(syscall.SIGSTOP); err != nil {
 		return err
 	}
@@ -278,13 +278,13 @@ func stopProcess(ctx context.Context, s *session, _ []string) error {
 	return err
 }
 
-func continueProcess(_ context.Context, s *session, _ []string) error {
-	s.stopped = false
+func resumeProcess(_ context.Context, s *session, _ []string) error {
+	s.processSuspended = false
 	s.invariants.resumedAt = time.Now()
 	return s.proc.signalGroup(syscall.SIGCONT)
 }
 
-func terminate(_ context.Context, s *session, _ []string) error {
+func terminateProcess(_ context.Context, s *session, _ []string) error {
 	s.exitAllowed = true
 	return s.proc.signal(syscall.SIGTERM)
 }
@@ -300,7 +300,7 @@ func expectCleanExit(ctx context.Context, s *session, _ []string) error {
 		return ended, nil
 	})
 	if err == nil && s.proc.err != nil {
-		return violation("a program that ends with 0", "%s", s.proc.exitDescription())
+		return newViolation("a program that ends with 0", "%s", s.proc.exitDescription())
 	}
 	return err
 }
@@ -312,11 +312,11 @@ func expectBye(ctx context.Context, s *session, _ []string) error {
 	return s.await(ctx, s.stepTimeout, "a bye", func() (bool, error) {
 		for _, m := range s.inbox {
 			switch {
-			case m.wire.Heartbeat != nil:
+			case m.decoded.Heartbeat != nil:
 				last = m
-			case m.wire.Bye == nil:
-			case last == nil || len(last.wire.Heartbeat.Held)+len(last.wire.Heartbeat.Outbox) > 0:
-				return false, violation("a last heartbeat that lists nothing, right before the bye", "%v", last)
+			case m.decoded.Bye == nil:
+			case last == nil || len(last.decoded.Heartbeat.Held)+len(last.decoded.Heartbeat.Outbox) > 0:
+				return false, newViolation("a last heartbeat that lists nothing, right before the bye", "%v", last)
 			default:
 				return true, nil
 			}
@@ -325,10 +325,10 @@ func expectBye(ctx context.Context, s *session, _ []string) error {
 	})
 }
 
-func expectReject(ctx context.Context, s *session, args []string) error {
+func expectJobRejected(ctx context.Context, s *session, args []string) error {
 	return s.await(ctx, s.stepTimeout, fmt.Sprintf("a reject of job %s", args[0]), func() (bool, error) {
 		for _, m := range s.inbox {
-			if m.wire.Reject != nil && fmt.Sprint(m.body["job"]) == args[0] && fmt.Sprint(m.body["fence"]) == args[1] {
+			if m.decoded.Reject != nil && fmt.Sprint(m.body["job"]) == args[0] && fmt.Sprint(m.body["fence"]) == args[1] {
 				return true, nil
 			}
 		}

@@ -16,38 +16,38 @@ type Violation struct {
 // Error says both in one sentence.
 func (f *Violation) Error() string { return "expected " + f.Expected + "; got " + f.Got }
 
-func violation(expected, got string, args ...any) *Violation {
+func newViolation(expected, got string, args ...any) *Violation {
 	return &Violation{Expected: expected, Got: fmt.Sprintf(got, args...)}
 }
 
 // ackTimeout is how long the leader waits for an acknowledgement.
 const ackTimeout = 5 * time.Second
 
-// invariants are what holds in every case. They know what the agent was given and what it has
+// invariantChecker are what holds in every case. They know what the agent was given and what it has
 // said of that, and judge each message as it comes.
-type invariants struct {
+type invariantChecker struct {
 	slots    int
 	attempts map[wire.HeldAttempt]*attempt
 	calls    map[uint64]*call
-	// lastNumber is the highest message number sent, and sentNumbers holds all of them. lastSeen is the
+	// lastSentNumber is the highest message number sent, and sentNumbers holds all of them. lastSeenNumber is the
 	// highest one that the agent has reported.
-	lastNumber  uint64
-	sentNumbers map[uint64]bool
-	lastSeen    uint64
+	lastSentNumber uint64
+	sentNumbers    map[uint64]bool
+	lastSeenNumber uint64
 
 	// lease and margin come from the welcome. A shorter lease waits in nextLease until the next
 	// heartbeat is answered.
-	lease, margin, nextLease time.Duration
+	lease, leaseMargin, nextLease time.Duration
 	// previousLeaseEnd is the end of a longer lease that was granted before.
 	previousLeaseEnd time.Time
-	// grantedAt is when the last answered heartbeat arrived. resumedAt is when the process was
+	// leaseGrantedAt is when the last answered heartbeat arrived. resumedAt is when the process was
 	// continued after SIGSTOP.
-	grantedAt, resumedAt time.Time
+	leaseGrantedAt, resumedAt time.Time
 }
 
 // attempt is one that was dispatched.
 type attempt struct {
-	number          uint64
+	dispatchNumber  uint64
 	dispatchedAt    time.Time
 	lease, timeout  time.Duration
 	acked, rejected bool
@@ -55,10 +55,10 @@ type attempt struct {
 	// lost means that its lease has ended, or that it may have been lost on its way: nobody
 	// expects it in a list any more.
 	lost bool
-	// closedByNumber is the number by which the agent has read that the attempt is not its own any more,
+	// closingMessageNumber is the number by which the agent has read that the attempt is not its own any more,
 	// or is recorded; 0 while it is neither. droppedAt is since when, if it was taken away.
-	closedByNumber uint64
-	droppedAt      time.Time
+	closingMessageNumber uint64
+	droppedAt            time.Time
 	// lastLogSeq is the number of its last line.
 	lastLogSeq int64
 	logLines   map[int64]string
@@ -70,15 +70,15 @@ type call struct {
 	fireAndForget, replied bool
 }
 
-func newInvariants(slots int) *invariants {
-	return &invariants{slots: slots, attempts: map[wire.HeldAttempt]*attempt{}, calls: map[uint64]*call{}, sentNumbers: map[uint64]bool{}}
+func newInvariants(slots int) *invariantChecker {
+	return &invariantChecker{slots: slots, attempts: map[wire.HeldAttempt]*attempt{}, calls: map[uint64]*call{}, sentNumbers: map[uint64]bool{}}
 }
 
-// nextNumber numbers what the node sends.
-func (r *invariants) nextNumber() uint64 {
-	r.lastNumber++
-	r.sentNumbers[r.lastNumber] = true
-	return r.lastNumber
+// nextMessageNumber numbers what the node sends.
+func (r *invariantChecker) nextMessageNumber() uint64 {
+	r.lastSentNumber++
+	r.sentNumbers[r.lastSentNumber] = true
+	return r.lastSentNumber
 }
 
 func attemptName(h wire.HeldAttempt) string {
@@ -86,12 +86,12 @@ func attemptName(h wire.HeldAttempt) string {
 }
 
 // recordSent notes what the node is about to send.
-func (r *invariants) recordSent(m *wire.Message, now time.Time) {
+func (r *invariantChecker) recordSent(m *wire.Message, now time.Time) {
 	switch {
 	case m.Welcome != nil:
 		r.recordDrops(m.Welcome.Drop, now)
 		lease := time.Duration(m.Welcome.Lease) * time.Millisecond
-		r.margin, r.nextLease = time.Duration(m.Welcome.Margin)*time.Millisecond, lease
+		r.leaseMargin, r.nextLease = time.Duration(m.Welcome.Margin)*time.Millisecond, lease
 		r.lease = max(r.lease, lease)
 	case m.Dispatch != nil:
 		r.recordDispatch(m.Dispatch, now)
@@ -99,7 +99,7 @@ func (r *invariants) recordSent(m *wire.Message, now time.Time) {
 		r.recordDrops(m.Beat.Drop, now)
 	case m.ResultAck != nil:
 		if at := r.attempts[wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}]; at != nil {
-			at.closedByNumber = r.lastNumber + 1
+			at.closingMessageNumber = r.lastSentNumber + 1
 		}
 	case m.Cancel != nil:
 		id := wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence}
@@ -117,7 +117,7 @@ func (r *invariants) recordSent(m *wire.Message, now time.Time) {
 	}
 }
 
-func (r *invariants) recordDispatch(d *wire.Dispatch, now time.Time) {
+func (r *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 	id := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
 	if r.attempts[id] != nil {
 		return
@@ -128,52 +128,52 @@ func (r *invariants) recordDispatch(d *wire.Dispatch, now time.Time) {
 		case other.Job != d.Job:
 		case other.Fence > d.Fence:
 			newest = false
-		case at.closedByNumber == 0:
-			at.closedByNumber, at.droppedAt = d.Number, now
+		case at.closingMessageNumber == 0:
+			at.closingMessageNumber, at.droppedAt = d.Number, now
 		}
 	}
 	if newest { // of an older one nothing is to come
 		r.attempts[id] = &attempt{
-			number: d.Number, dispatchedAt: now, logLines: map[int64]string{},
+			dispatchNumber: d.Number, dispatchedAt: now, logLines: map[int64]string{},
 			lease: time.Duration(d.Lease) * time.Millisecond, timeout: time.Duration(d.Timeout) * time.Millisecond,
 		}
 	}
 }
 
 // recordDrops notes attempts that are the agent's no more.
-func (r *invariants) recordDrops(drop []wire.HeldAttempt, now time.Time) {
+func (r *invariantChecker) recordDrops(drop []wire.HeldAttempt, now time.Time) {
 	for _, h := range drop {
-		if at := r.attempts[wire.HeldAttempt{Job: h.Job, Fence: h.Fence}]; at != nil && at.closedByNumber == 0 {
-			at.closedByNumber, at.droppedAt = r.lastNumber+1, now
+		if at := r.attempts[wire.HeldAttempt{Job: h.Job, Fence: h.Fence}]; at != nil && at.closingMessageNumber == 0 {
+			at.closingMessageNumber, at.droppedAt = r.lastSentNumber+1, now
 		}
 	}
 }
 
 // renewLease notes that the list is answered that came at the given time.
-func (r *invariants) renewLease(came, now time.Time) {
+func (r *invariantChecker) renewLease(receivedAt, now time.Time) {
 	r.expireLeases(now)
-	if came.After(r.grantedAt) {
-		r.previousLeaseEnd = maxTime(r.previousLeaseEnd, r.grantedAt.Add(r.lease))
-		r.grantedAt, r.lease = came, r.nextLease
+	if receivedAt.After(r.leaseGrantedAt) {
+		r.previousLeaseEnd = maxTime(r.previousLeaseEnd, r.leaseGrantedAt.Add(r.lease))
+		r.leaseGrantedAt, r.lease = receivedAt, r.nextLease
 	}
 }
 
 // expireLeases marks what was not renewed in time.
-func (r *invariants) expireLeases(now time.Time) {
+func (r *invariantChecker) expireLeases(now time.Time) {
 	for _, at := range r.attempts {
-		if !r.grantedAt.IsZero() && now.After(r.leaseEnd(at)) {
+		if !r.leaseGrantedAt.IsZero() && now.After(r.leaseEnd(at)) {
 			at.lost = true
 		}
 	}
 }
 
 // leaseEnd is when the attempt's lease does, by the clock of the node.
-func (r *invariants) leaseEnd(at *attempt) time.Time {
-	return maxTime(r.previousLeaseEnd, r.grantedAt.Add(max(r.lease, at.lease)))
+func (r *invariantChecker) leaseEnd(at *attempt) time.Time {
+	return maxTime(r.previousLeaseEnd, r.leaseGrantedAt.Add(max(r.lease, at.lease)))
 }
 
 // recordDisconnect notes that the agent may not have got what was sent last.
-func (r *invariants) recordDisconnect() {
+func (r *invariantChecker) recordDisconnect() {
 	for _, at := range r.attempts {
 		if !at.acked {
 			at.lost = true
@@ -182,10 +182,10 @@ func (r *invariants) recordDisconnect() {
 }
 
 // checkAckTimeouts finds an attempt that should have been acknowledged by now.
-func (r *invariants) checkAckTimeouts(now time.Time) *Violation {
+func (r *invariantChecker) checkAckTimeouts(now time.Time) *Violation {
 	for id, at := range r.attempts {
-		if since := now.Sub(maxTime(at.dispatchedAt, r.resumedAt)); !at.acked && !at.rejected && !at.lost && at.closedByNumber == 0 && since > ackTimeout {
-			return violation("an ack of "+attemptName(id)+" at once, before its handler is called", "none for %s", ackTimeout)
+		if since := now.Sub(maxTime(at.dispatchedAt, r.resumedAt)); !at.acked && !at.rejected && !at.lost && at.closingMessageNumber == 0 && since > ackTimeout {
+			return newViolation("an ack of "+attemptName(id)+" at once, before its handler is called", "none for %s", ackTimeout)
 		}
 	}
 	return nil
@@ -199,8 +199,8 @@ func maxTime(a, b time.Time) time.Time {
 }
 
 // check looks at what the agent has sent.
-func (r *invariants) check(m *message, now time.Time) *Violation {
-	w := &m.wire
+func (r *invariantChecker) check(m *message, now time.Time) *Violation {
+	w := &m.decoded
 	switch {
 	case w.Hello != nil:
 		return r.checkHeldList(m, w.Hello.Held, w.Hello.Outbox, w.Hello.Seen, now)
@@ -230,27 +230,27 @@ func (r *invariants) check(m *message, now time.Time) *Violation {
 	return nil
 }
 
-func (r *invariants) checkHeartbeat(m *message, now time.Time) *Violation {
-	h := m.wire.Heartbeat
+func (r *invariantChecker) checkHeartbeat(m *message, now time.Time) *Violation {
+	h := m.decoded.Heartbeat
 	switch {
 	case m.conn.heartbeatSeqs[h.Seq]:
-		return violation("a seq that grows with each heartbeat", "%d again: %s", h.Seq, m)
+		return newViolation("a seq that grows with each heartbeat", "%d again: %s", h.Seq, m)
 	case h.Seen == 0:
-		return violation("the greatest number that the agent has seen, in each heartbeat as seen", "%s", m)
+		return newViolation("the greatest number that the agent has seen, in each heartbeat as seen", "%s", m)
 	}
 	m.conn.heartbeatSeqs[h.Seq] = true
 	return r.checkHeldList(m, h.Held, h.Outbox, h.Seen, now)
 }
 
 // checkHeldList checks what the agent says that it has.
-func (r *invariants) checkHeldList(m *message, held, outbox []wire.HeldAttempt, seen uint64, now time.Time) *Violation {
+func (r *invariantChecker) checkHeldList(m *message, held, outbox []wire.HeldAttempt, seen uint64, now time.Time) *Violation {
 	switch {
 	case seen != 0 && !r.sentNumbers[seen]:
-		return violation("as seen a number that a node has sent", "%d: %s", seen, m)
-	case seen < r.lastSeen:
-		return violation(fmt.Sprintf("as seen %d or more, because it never shrinks", r.lastSeen), "%d: %s", seen, m)
+		return newViolation("as seen a number that a node has sent", "%d: %s", seen, m)
+	case seen < r.lastSeenNumber:
+		return newViolation(fmt.Sprintf("as seen %d or more, because it never shrinks", r.lastSeenNumber), "%d: %s", seen, m)
 	}
-	r.lastSeen = seen
+	r.lastSeenNumber = seen
 	r.expireLeases(now)
 	listed := map[wire.HeldAttempt]bool{}
 	running := 0
@@ -258,19 +258,19 @@ func (r *invariants) checkHeldList(m *message, held, outbox []wire.HeldAttempt, 
 		id := wire.HeldAttempt{Job: h.Job, Fence: h.Fence}
 		at := r.attempts[id]
 		if at == nil {
-			return violation("a list of attempts that the agent was given", "%s: %s", attemptName(id), m)
+			return newViolation("a list of attempts that the agent was given", "%s: %s", attemptName(id), m)
 		}
 		listed[id] = true
 		if h.Waiting {
 			continue
 		}
 		running++
-		if end := maxTime(r.leaseEnd(at), r.resumedAt.Add(r.margin)); at.lost && now.After(end) {
-			return violation(attemptName(id)+" stopped, because its lease has ended", "it still runs %s later: %s", now.Sub(end).Round(time.Millisecond), m)
+		if end := maxTime(r.leaseEnd(at), r.resumedAt.Add(r.leaseMargin)); at.lost && now.After(end) {
+			return newViolation(attemptName(id)+" stopped, because its lease has ended", "it still runs %s later: %s", now.Sub(end).Round(time.Millisecond), m)
 		}
 	}
 	if running > r.slots {
-		return violation(fmt.Sprintf("at most %d attempts without waiting, one for each slot", r.slots), "%s", m)
+		return newViolation(fmt.Sprintf("at most %d attempts without waiting, one for each slot", r.slots), "%s", m)
 	}
 	for _, h := range outbox {
 		listed[wire.HeldAttempt{Job: h.Job, Fence: h.Fence}] = true
@@ -279,32 +279,32 @@ func (r *invariants) checkHeldList(m *message, held, outbox []wire.HeldAttempt, 
 }
 
 // checkListComplete checks that nothing is missing in the lists, or too long there.
-func (r *invariants) checkListComplete(m *message, listed map[wire.HeldAttempt]bool, seen uint64, now time.Time) *Violation {
+func (r *invariantChecker) checkListComplete(m *message, listed map[wire.HeldAttempt]bool, seen uint64, now time.Time) *Violation {
 	for id, at := range r.attempts {
 		switch {
 		case listed[id]:
-			at.acked = at.acked || m.wire.Hello != nil // its ack may have been lost with a connection
-			if at.closedByNumber != 0 && at.closedByNumber <= seen && now.After(maxTime(at.droppedAt, r.resumedAt).Add(r.margin)) {
-				return violation(attemptName(id)+" gone from the lists, because the agent has seen that it is over", "%s", m)
+			at.acked = at.acked || m.decoded.Hello != nil // its ack may have been lost with a connection
+			if at.closingMessageNumber != 0 && at.closingMessageNumber <= seen && now.After(maxTime(at.droppedAt, r.resumedAt).Add(r.leaseMargin)) {
+				return newViolation(attemptName(id)+" gone from the lists, because the agent has seen that it is over", "%s", m)
 			}
-		case now.After(r.leaseEnd(at).Add(-r.margin * 3 / 2)): // the agent stops by itself about now
-		case at.number <= seen && !at.rejected && !at.lost && at.closedByNumber == 0:
-			return violation(attemptName(id)+" in a list whose seen is not below its dispatch, number "+fmt.Sprint(at.number), "%s", m)
+		case now.After(r.leaseEnd(at).Add(-r.leaseMargin * 3 / 2)): // the agent stops by itself about now
+		case at.dispatchNumber <= seen && !at.rejected && !at.lost && at.closingMessageNumber == 0:
+			return newViolation(attemptName(id)+" in a list whose seen is not below its dispatch, number "+fmt.Sprint(at.dispatchNumber), "%s", m)
 		}
 	}
 	return nil
 }
 
-func (r *invariants) checkAck(m *message, id wire.HeldAttempt) *Violation {
+func (r *invariantChecker) checkAck(m *message, id wire.HeldAttempt) *Violation {
 	at := r.attempts[id]
 	if at == nil {
-		return violation("acknowledgements of what the agent was given and doesn't have with a newer fence", "%s", m)
+		return newViolation("acknowledgements of what the agent was given and doesn't have with a newer fence", "%s", m)
 	}
 	at.acked = true
 	return nil
 }
 
-func (r *invariants) recordReject(id wire.HeldAttempt) *Violation {
+func (r *invariantChecker) recordReject(id wire.HeldAttempt) *Violation {
 	if at := r.attempts[id]; at != nil {
 		at.rejected = true
 	}
@@ -312,41 +312,41 @@ func (r *invariants) recordReject(id wire.HeldAttempt) *Violation {
 }
 
 // checkHandlerMessage checks a message that only a handler causes.
-func (r *invariants) checkHandlerMessage(m *message, id wire.HeldAttempt) *Violation {
+func (r *invariantChecker) checkHandlerMessage(m *message, id wire.HeldAttempt) *Violation {
 	at := r.attempts[id]
 	switch {
 	case at == nil:
-		return violation("messages about attempts that the agent was given", "%s", m)
+		return newViolation("messages about attempts that the agent was given", "%s", m)
 	case at.rejected:
-		return violation("nothing more of "+attemptName(id)+", which was handed back", "%s", m)
+		return newViolation("nothing more of "+attemptName(id)+", which was handed back", "%s", m)
 	case !at.acked:
-		return violation("an ack of "+attemptName(id)+" before its handler is called", "%s", m)
+		return newViolation("an ack of "+attemptName(id)+" before its handler is called", "%s", m)
 	}
 	return nil
 }
 
-func (r *invariants) checkLog(m *message, l *wire.Log) *Violation {
+func (r *invariantChecker) checkLog(m *message, l *wire.Log) *Violation {
 	id := wire.HeldAttempt{Job: l.Job, Fence: l.Fence}
 	if f := r.checkHandlerMessage(m, id); f != nil {
 		return f
 	}
 	at := r.attempts[id]
 	for _, line := range l.Lines {
-		if text, again := at.logLines[line.Seq]; again {
+		if text, duplicate := at.logLines[line.Seq]; duplicate {
 			if text != line.Text {
-				return violation(fmt.Sprintf("line %d as it was before, %q", line.Seq, text), "%s", m)
+				return newViolation(fmt.Sprintf("line %d as it was before, %q", line.Seq, text), "%s", m)
 			}
 			continue
 		}
 		if want := at.lastLogSeq + 1 + line.Cut; line.Seq != want {
-			return violation(fmt.Sprintf("lines numbered without a gap: %d", want), "%s", m)
+			return newViolation(fmt.Sprintf("lines numbered without a gap: %d", want), "%s", m)
 		}
 		at.lastLogSeq, at.logLines[line.Seq] = line.Seq, line.Text
 	}
 	return nil
 }
 
-func (r *invariants) checkResult(m *message, w *wire.Result) *Violation {
+func (r *invariantChecker) checkResult(m *message, w *wire.Result) *Violation {
 	id := wire.HeldAttempt{Job: w.Job, Fence: w.Fence}
 	if f := r.checkHandlerMessage(m, id); f != nil {
 		return f
@@ -356,42 +356,42 @@ func (r *invariants) checkResult(m *message, w *wire.Result) *Violation {
 	case "completed", "failed", "snoozed":
 	case "timed_out":
 		if at.timeout == 0 {
-			return violation("timed_out only of jobs with a timeout", "%s", m)
+			return newViolation("timed_out only of jobs with a timeout", "%s", m)
 		}
 	case "cancelled":
 		if !at.cancelled {
-			return violation("cancelled only after a cancel", "%s", m)
+			return newViolation("cancelled only after a cancel", "%s", m)
 		}
 	default:
-		return violation("an outcome that the protocol knows", "%s", m)
+		return newViolation("an outcome that the protocol knows", "%s", m)
 	}
 	switch {
 	case w.Result != nil && w.ResultBytes != nil:
-		return violation("result or result_bytes, not both", "%s", m)
+		return newViolation("result or result_bytes, not both", "%s", m)
 	case w.LogSeq != 0 && w.LogSeq != at.lastLogSeq:
-		return violation(fmt.Sprintf("as log_seq the number of the last line, %d, which came before", at.lastLogSeq), "%s", m)
-	case !at.droppedAt.IsZero() && at.closedByNumber <= r.lastSeen:
-		return violation("no report of "+attemptName(id)+", which was taken from the agent", "%s", m)
+		return newViolation(fmt.Sprintf("as log_seq the number of the last line, %d, which came before", at.lastLogSeq), "%s", m)
+	case !at.droppedAt.IsZero() && at.closingMessageNumber <= r.lastSeenNumber:
+		return newViolation("no report of "+attemptName(id)+", which was taken from the agent", "%s", m)
 	}
 	return nil
 }
 
-func (r *invariants) checkChunk(m *message, w *wire.Chunk) *Violation {
+func (r *invariantChecker) checkChunk(m *message, w *wire.Chunk) *Violation {
 	c := r.calls[w.Call]
 	switch {
 	case c == nil, c.replied, c.fireAndForget:
-		return violation("chunks of calls that somebody waits for, before their reply", "%s", m)
+		return newViolation("chunks of calls that somebody waits for, before their reply", "%s", m)
 	case c.credit <= 0:
-		return violation("a pause until there is new credit", "%s", m)
+		return newViolation("a pause until there is new credit", "%s", m)
 	}
 	c.credit -= w.CreditCost()
 	return nil
 }
 
-func (r *invariants) checkReply(m *message, w *wire.Reply) *Violation {
+func (r *invariantChecker) checkReply(m *message, w *wire.Reply) *Violation {
 	c := r.calls[w.Call]
 	if c == nil || c.replied || c.fireAndForget {
-		return violation("one reply to each call that somebody waits for", "%s", m)
+		return newViolation("one reply to each call that somebody waits for", "%s", m)
 	}
 	c.replied = true
 	return nil

@@ -16,10 +16,10 @@ import (
 
 // message is one that the agent has sent, as it was written: numbers keep their digits.
 type message struct {
-	conn *conn
-	kind string
-	body map[string]any
-	wire wire.Message
+	conn    *conn
+	kind    string
+	body    map[string]any
+	decoded wire.Message
 }
 
 func (m message) String() string { return formatJSON(map[string]any{m.kind: m.body}) }
@@ -32,10 +32,10 @@ func formatJSON(v any) string {
 	if err := enc.Encode(v); err != nil {
 		return err.Error()
 	}
-	const most = 400
+	const limit = 400
 	text := strings.TrimSpace(b.String())
-	if len(text) > most {
-		text = strings.ToValidUTF8(text[:most], "") + fmt.Sprintf("… (%d bytes)", len(text))
+	if len(text) > limit {
+		text = strings.ToValidUTF8(text[:limit], "") + fmt.Sprintf("… (%d bytes)", len(text))
 	}
 	return text
 }
@@ -175,8 +175,8 @@ func equalJSON(a, b any) bool {
 			return false
 		}
 		for k := range a {
-			v, there := b[k]
-			if !there || !equalJSON(a[k], v) {
+			v, found := b[k]
+			if !found || !equalJSON(a[k], v) {
 				return false
 			}
 		}
@@ -238,8 +238,8 @@ func isEmptyValue(v any) bool {
 	return false
 }
 
-// messageSubject is what a message belongs to: an attempt, a call, or the agent itself.
-func messageSubject(body map[string]any) string {
+// messageScope is what a message belongs to: an attempt, a call, or the agent itself.
+func messageScope(body map[string]any) string {
 	switch {
 	case body["job"] != nil:
 		return fmt.Sprintf("job %v fence %v", body["job"], body["fence"])

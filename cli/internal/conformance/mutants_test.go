@@ -21,38 +21,38 @@ import (
 
 // mutant is an agent with a fault: the good one, behind a proxy that changes what it says or hears.
 type mutant struct {
-	// caughtBy is the case that must find it.
-	caughtBy string
+	// detectingCase is the case that must find it.
+	detectingCase string
 	// retriesAfterFatal has the agent begin anew when a node has refused it for good.
 	retriesAfterFatal bool
 	// mutateUpstream changes what the agent sends, mutateDownstream what it is sent. They return what goes on; back is sent
 	// the other way.
 	mutateUpstream, mutateDownstream func(p *proxyState, m wire.Message) (on, back []wire.Message)
 	// more slots than the agent says that it has.
-	slots int
+	extraSlots int
 }
 
 // proxyState is what a mutant remembers of what went through.
 type proxyState struct {
-	mu     sync.Mutex
-	seen   map[wire.HeldAttempt]int
-	acks   map[wire.HeldAttempt]wire.Message
-	number uint64
+	mu               sync.Mutex
+	countsByAttempt  map[wire.HeldAttempt]int
+	acks             map[wire.HeldAttempt]wire.Message
+	rememberedNumber uint64
 }
 
-func forward(m ...wire.Message) (on, back []wire.Message) { return m, nil }
+func forwardUnchanged(m ...wire.Message) (on, back []wire.Message) { return m, nil }
 
 var mutants = map[string]*mutant{
 	"none": {}, // the good agent behind the proxy
-	"forgets results": {caughtBy: "results-are-kept", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"forgets results": {detectingCase: "results-are-kept", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if r := m.Result; r != nil {
-			if p.seen[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}]++; p.seen[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}] > 1 {
+			if p.countsByAttempt[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}]++; p.countsByAttempt[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}] > 1 {
 				return nil, nil
 			}
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"acknowledges after execution": {caughtBy: "ack-before-execution", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"acknowledges after execution": {detectingCase: "ack-before-execution", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		switch {
 		case m.Ack != nil:
 			p.acks[wire.HeldAttempt{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
@@ -60,142 +60,142 @@ var mutants = map[string]*mutant{
 		case m.Start != nil:
 			return nil, nil
 		case m.Result != nil:
-			return forward(p.acks[wire.HeldAttempt{Job: m.Result.Job, Fence: m.Result.Fence}], m)
+			return forwardUnchanged(p.acks[wire.HeldAttempt{Job: m.Result.Job, Fence: m.Result.Fence}], m)
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"executes before it acknowledges": {caughtBy: "progress", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"executes before it acknowledges": {detectingCase: "progress", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		switch {
 		case m.Ack != nil:
 			p.acks[wire.HeldAttempt{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
 			return nil, nil
 		case m.Progress != nil:
-			return forward(m, p.acks[wire.HeldAttempt{Job: m.Progress.Job, Fence: m.Progress.Fence}])
+			return forwardUnchanged(m, p.acks[wire.HeldAttempt{Job: m.Progress.Job, Fence: m.Progress.Fence}])
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
 	"has no lease": {
-		caughtBy: "lease-without-answers",
+		detectingCase: "lease-without-answers",
 		mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 			if m.Heartbeat != nil { // it believes that the leader has answered
 				return []wire.Message{m}, []wire.Message{{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}}}
 			}
-			return forward(m)
+			return forwardUnchanged(m)
 		},
 	},
-	"leaves out what waits": {caughtBy: "slots", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"leaves out what waits": {detectingCase: "slots", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
 			m.Heartbeat.Held = slices.DeleteFunc(m.Heartbeat.Held, func(h wire.HeldAttempt) bool { return h.Waiting })
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"leaves out its outbox": {caughtBy: "lists", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"leaves out its outbox": {detectingCase: "lists", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
 			m.Heartbeat.Outbox = nil
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"does not tell what it has seen": {caughtBy: "hello", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"does not tell what it has seen": {detectingCase: "hello", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
 			m.Heartbeat.Seen = 0
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"tells a number too early": {caughtBy: "lists", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"tells a number too early": {detectingCase: "lists", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
-			m.Heartbeat.Seen = max(m.Heartbeat.Seen, p.number)
+			m.Heartbeat.Seen = max(m.Heartbeat.Seen, p.rememberedNumber)
 			m.Heartbeat.Held, m.Heartbeat.Outbox = nil, nil
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}, mutateDownstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Dispatch != nil {
-			p.number = m.Dispatch.Number
+			p.rememberedNumber = m.Dispatch.Number
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"speaks before the welcome": {caughtBy: "hello", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"speaks before the welcome": {detectingCase: "hello", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Hello != nil {
-			return forward(m, wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1000, Seen: 1}})
+			return forwardUnchanged(m, wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1000, Seen: 1}})
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"runs more than it has slots": {caughtBy: "slots", slots: 1, mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"runs more than it has slots": {detectingCase: "slots", extraSlots: 1, mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Hello != nil {
 			m.Hello.Slots--
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"reports what was taken from it": {caughtBy: "cancel-with-drop", mutateDownstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"reports what was taken from it": {detectingCase: "cancel-with-drop", mutateDownstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if c := m.Cancel; c != nil && c.Drop {
 			return []wire.Message{m}, []wire.Message{{Result: &wire.Result{Job: c.Job, Fence: c.Fence, Outcome: "failed"}}}
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"acknowledges an older attempt": {caughtBy: "older-fence", mutateDownstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"acknowledges an older attempt": {detectingCase: "older-fence", mutateDownstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if d := m.Dispatch; d != nil {
-			if p.number > uint64(d.Fence) {
+			if p.rememberedNumber > uint64(d.Fence) {
 				return nil, []wire.Message{{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}}
 			}
-			p.number = uint64(d.Fence)
+			p.rememberedNumber = uint64(d.Fence)
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"executes a second dispatch": {caughtBy: "dispatch-twice", mutateDownstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"executes a second dispatch": {detectingCase: "dispatch-twice", mutateDownstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if d := m.Dispatch; d != nil {
 			id := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
-			if p.seen[id]++; p.seen[id] == 2 {
+			if p.countsByAttempt[id]++; p.countsByAttempt[id] == 2 {
 				return []wire.Message{m}, []wire.Message{
 					{Log: &wire.Log{Job: d.Job, Fence: d.Fence, Lines: []wire.LogLine{{Seq: 1, Level: "info", Text: "once more"}}}},
 					{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}},
 				}
 			}
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"leaves a gap in the log": {caughtBy: "log", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"leaves a gap in the log": {detectingCase: "log", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Log != nil {
 			for i := range m.Log.Lines {
 				m.Log.Lines[i].Seq *= 2
 			}
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"keeps no lines": {caughtBy: "log", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"keeps no lines": {detectingCase: "log", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if l := m.Log; l != nil {
 			id := wire.HeldAttempt{Job: l.Job, Fence: l.Fence}
-			if p.seen[id]++; p.seen[id] > 1 {
+			if p.countsByAttempt[id]++; p.countsByAttempt[id] > 1 {
 				return nil, nil
 			}
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"counts with floats": {caughtBy: "large-numbers", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"counts with floats": {detectingCase: "large-numbers", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Ack != nil {
 			m.Ack.Job = job.ID(float64(m.Ack.Job))
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"knows no credit": {caughtBy: "calls-credit", mutateDownstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"knows no credit": {detectingCase: "calls-credit", mutateDownstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Call != nil {
 			m.Call.Credit = 1 << 30
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"leaves without a word": {caughtBy: "sigterm", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"leaves without a word": {detectingCase: "sigterm", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Bye != nil {
 			return nil, nil
 		}
-		return forward(m)
+		return forwardUnchanged(m)
 	}},
-	"insists after a fatal error":  {caughtBy: "fatal-error", retriesAfterFatal: true},
-	"ends when it hears news":      {caughtBy: "unknown-is-skipped"},
-	"writes a field that is wrong": {caughtBy: "job"},
+	"insists after a fatal error":  {detectingCase: "fatal-error", retriesAfterFatal: true},
+	"ends when it hears news":      {detectingCase: "unknown-is-skipped"},
+	"writes a field that is wrong": {detectingCase: "job"},
 }
 
 // installProxy puts the proxy before each node of the configuration.
 func (m *mutant) installProxy(cfg *agent.Config) error {
-	cfg.Slots += m.slots
-	p := &proxyState{seen: map[wire.HeldAttempt]int{}, acks: map[wire.HeldAttempt]wire.Message{}}
+	cfg.Slots += m.extraSlots
+	p := &proxyState{countsByAttempt: map[wire.HeldAttempt]int{}, acks: map[wire.HeldAttempt]wire.Message{}}
 	for i, addr := range cfg.Addrs {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -226,13 +226,13 @@ func (m *mutant) serveProxy(w http.ResponseWriter, r *http.Request, p *proxyStat
 	ag.SetReadLimit(wire.MaxFrameSize)
 	go func() {
 		defer cancel()
-		m.pump(ctx, p, ag, node, m.mutateUpstream)
+		m.relayFrames(ctx, p, ag, node, m.mutateUpstream)
 	}()
-	m.pump(ctx, p, node, ag, m.mutateDownstream)
+	m.relayFrames(ctx, p, node, ag, m.mutateDownstream)
 }
 
-// pump passes frames on, as change has them, until a connection ends.
-func (m *mutant) pump(ctx context.Context, p *proxyState, from, to *websocket.Conn, change func(*proxyState, wire.Message) (_, _ []wire.Message)) {
+// relayFrames passes frames on, as change has them, until a connection ends.
+func (m *mutant) relayFrames(ctx context.Context, p *proxyState, from, to *websocket.Conn, change func(*proxyState, wire.Message) (_, _ []wire.Message)) {
 	for {
 		_, frame, err := from.Read(ctx)
 		if err != nil {
@@ -285,20 +285,20 @@ func TestMutants(t *testing.T) {
 	t.Parallel()
 	cases := allCases(t)
 	mutants := maps.Clone(mutants)
-	if !testenv.Long() {
+	if !testenv.IsLongRun() {
 		for _, name := range slices.Sorted(maps.Keys(mutants))[3:] {
 			delete(mutants, name)
 		}
 	}
 	found := map[string]Result{}
 	var mu sync.Mutex
-	var playing sync.WaitGroup
+	var wg sync.WaitGroup
 	free := make(chan struct{}, 8)
-	play := func(name string, c Case, patience time.Duration) {
-		playing.Go(func() {
+	runCase := func(name string, c Case, timeout time.Duration) {
+		wg.Go(func() {
 			free <- struct{}{}
 			defer func() { <-free }()
-			err := Run(t.Context(), Config{Command: agentCommand(t, name), StepTimeout: patience, Report: func(r Result) {
+			err := Run(t.Context(), Config{Command: agentCommand(t, name), StepTimeout: timeout, OnResult: func(r Result) {
 				mu.Lock()
 				defer mu.Unlock()
 				found[name+": "+c.Name] = r
@@ -310,23 +310,23 @@ func TestMutants(t *testing.T) {
 	}
 	for name, m := range mutants {
 		for _, c := range cases {
-			if c.Name == m.caughtBy {
-				play(name, c, 2*time.Second)
-				play("none", c, 0)
+			if c.Name == m.detectingCase {
+				runCase(name, c, 2*time.Second)
+				runCase("none", c, 0)
 			}
 		}
 	}
-	playing.Wait()
+	wg.Wait()
 	for name, m := range mutants {
 		t.Run(name, func(t *testing.T) {
-			r, played := found[name+": "+m.caughtBy]
-			if r.Violation == nil && m.caughtBy != "" {
-				t.Errorf("%s (%t) lets it pass", m.caughtBy, played)
+			r, ran := found[name+": "+m.detectingCase]
+			if r.Violation == nil && m.detectingCase != "" {
+				t.Errorf("%s (%t) lets it pass", m.detectingCase, ran)
 			}
 			t.Log(r.Violation)
 			// The proxy alone must not be what is found.
-			if m.caughtBy != "" {
-				requirePass(t, found["none: "+m.caughtBy])
+			if m.detectingCase != "" {
+				requirePass(t, found["none: "+m.detectingCase])
 			}
 		})
 	}

@@ -24,14 +24,14 @@ type fakeNode struct {
 	server *http.Server
 	// events is the stage's.
 	events chan<- connEvent
-	// msgpack has the node take MessagePack when an agent offers both formats.
-	msgpack atomic.Bool
+	// preferMsgpack has the node take MessagePack when an agent offers both formats.
+	preferMsgpack atomic.Bool
 	// down refuses agents: rejectStatus is the status of the refusal, 0 breaks the connection.
 	down         atomic.Bool
 	rejectStatus atomic.Int64
 	// done is closed when the case is over; serving counts what has to end then.
 	done    <-chan struct{}
-	serving sync.WaitGroup
+	serveWG sync.WaitGroup
 }
 
 // connEvent is something that a connection has seen.
@@ -72,13 +72,13 @@ func startNode(ctx context.Context, name string, events chan<- connEvent) (*fake
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+wire.ConnectPath, n.serve)
 	n.server = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, BaseContext: func(net.Listener) context.Context { return ctx }}
-	n.serving.Go(func() { _ = n.server.Serve(listener) })
+	n.serveWG.Go(func() { _ = n.server.Serve(listener) })
 	return n, nil
 }
 
 func (n *fakeNode) close() {
 	_ = n.server.Close()
-	n.serving.Wait()
+	n.serveWG.Wait()
 }
 
 // emit passes an event to the stage, which reads until the case is over.
@@ -91,25 +91,25 @@ func (n *fakeNode) emit(e connEvent) {
 }
 
 func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
-	n.serving.Add(1)
-	defer n.serving.Done()
+	n.serveWG.Add(1)
+	defer n.serveWG.Done()
 	if n.down.Load() {
 		n.reject(w)
 		return
 	}
 	offered := subprotocols(r)
-	take := wire.Subprotocols()
-	if !n.msgpack.Load() {
-		slices.Reverse(take)
+	supported := wire.Subprotocols()
+	if !n.preferMsgpack.Load() {
+		slices.Reverse(supported)
 	}
-	chosen := slices.IndexFunc(take, func(p string) bool { return slices.Contains(offered, p) })
+	chosen := slices.IndexFunc(supported, func(p string) bool { return slices.Contains(offered, p) })
 	if chosen < 0 {
 		http.Error(w, "none of the subprotocols is offered", http.StatusBadRequest)
-		n.emit(connEvent{closeErr: fmt.Errorf("the agent offers the subprotocols %q; one of %q is needed", offered, take)})
+		n.emit(connEvent{closeErr: fmt.Errorf("the agent offers the subprotocols %q; one of %q is needed", offered, supported)})
 		return
 	}
 	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{
-		Subprotocols: take[chosen : chosen+1], InsecureSkipVerify: true, CompressionMode: websocket.CompressionDisabled,
+		Subprotocols: supported[chosen : chosen+1], InsecureSkipVerify: true, CompressionMode: websocket.CompressionDisabled,
 	})
 	if err != nil {
 		n.emit(connEvent{closeErr: fmt.Errorf("the handshake fails: %w", err)})
@@ -117,7 +117,7 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	defer ws.CloseNow() //nolint:errcheck // it is closed already, or of no use any more
 	ws.SetReadLimit(wire.MaxFrameSize)
-	format, _ := wire.FormatForSubprotocol(take[chosen])
+	format, _ := wire.FormatForSubprotocol(supported[chosen])
 	c := &conn{node: n, ws: ws, format: format, heartbeatSeqs: map[uint64]bool{}}
 	n.emit(connEvent{conn: c})
 	for {
@@ -157,7 +157,7 @@ func (c *conn) write(ctx context.Context, frame []byte) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, 10*time.Second, errors.New("the agent does not read"))
 	defer cancel()
 	typ := websocket.MessageText
-	if c.format.Binary() {
+	if c.format.IsBinary() {
 		typ = websocket.MessageBinary
 	}
 	return c.ws.Write(ctx, typ, frame)

@@ -6,36 +6,36 @@ import (
 	"time"
 )
 
-// minReconnects is how many refused connections are looked at: enough for pauses to show a pattern, and
+// minReconnectSamples is how many refused connections are looked at: enough for pauses to show a pattern, and
 // few enough for them to be short still.
-// Random pauses show one by chance now and then, so it has to last for maxReconnects.
-const minReconnects, maxReconnects = 5, 8
+// Random pauses show one by chance now and then, so it has to last for maxReconnectSamples.
+const minReconnectSamples, maxReconnectSamples = 5, 8
 
 // expectReconnectBackoff watches how an agent looks for a node while there is none.
 func expectReconnectBackoff(ctx context.Context, s *session, _ []string) error {
 	return s.await(ctx, 2*time.Minute, "further attempts to connect", func() (bool, error) {
-		if len(s.rejections) < minReconnects {
+		if len(s.rejectedConns) < minReconnectSamples {
 			return false, nil
 		}
-		err := checkReconnects(s.rejections)
-		if len(s.rejections) < maxReconnects {
+		err := checkReconnects(s.rejectedConns)
+		if len(s.rejectedConns) < maxReconnectSamples {
 			return err == nil, nil
 		}
 		return true, err
 	})
 }
 
-func checkReconnects(refusals []connEvent) error {
+func checkReconnects(rejections []connEvent) error {
 	var pauses []time.Duration
 	seen := map[*fakeNode]bool{}
-	for i, r := range refusals {
+	for i, r := range rejections {
 		seen[r.node] = true
 		if i > 0 {
-			pauses = append(pauses, r.at.Sub(refusals[i-1].at))
+			pauses = append(pauses, r.at.Sub(rejections[i-1].at))
 		}
 	}
 	if len(seen) < 2 {
-		return violation("attempts at both nodes, one after the other", "%d at the same one", len(refusals))
+		return newViolation("attempts at both nodes, one after the other", "%d at the same one", len(rejections))
 	}
 	return checkBackoff(pauses)
 }
@@ -51,7 +51,7 @@ func checkBackoff(pauses []time.Duration) error {
 		}
 	}
 	if len(pauses)-len(real) > 2 {
-		return violation("pauses between the attempts to connect", "%v", pauses)
+		return newViolation("pauses between the attempts to connect", "%v", pauses)
 	}
 	// The same pause each time, one that grows by the same factor, or by the same time.
 	var factors, steps []float64
@@ -60,7 +60,7 @@ func checkBackoff(pauses []time.Duration) error {
 		steps = append(steps, real[i]-real[i-1])
 	}
 	if nearlyEqual(real) || nearlyEqual(factors) || nearlyEqual(steps) {
-		return violation("pauses with a random part, lest all agents of a lost node come back together", "%v", pauses)
+		return newViolation("pauses with a random part, lest all agents of a lost node come back together", "%v", pauses)
 	}
 	return nil
 }

@@ -19,8 +19,8 @@ type Config struct {
 	// StepTimeout is how long an agent has for what it is to do next; only one that fails needs
 	// it. Zero means 10 s.
 	StepTimeout time.Duration
-	// Report is called with each result as it comes, never twice at once.
-	Report func(Result)
+	// OnResult is called with each result as it comes, never twice at once.
+	OnResult func(Result)
 }
 
 // Result is what became of a case.
@@ -51,9 +51,9 @@ func Run(ctx context.Context, cfg Config, cases []Case) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var (
-		playing sync.WaitGroup
-		report  sync.Mutex
-		free    = make(chan struct{}, cfg.Parallel)
+		wg     sync.WaitGroup
+		report sync.Mutex
+		free   = make(chan struct{}, cfg.Parallel)
 	)
 	for i := range cases {
 		select {
@@ -63,7 +63,7 @@ func Run(ctx context.Context, cfg Config, cases []Case) error {
 		if ctx.Err() != nil {
 			break
 		}
-		playing.Go(func() {
+		wg.Go(func() {
 			defer func() { <-free }()
 			r, err := cfg.runCase(ctx, &cases[i])
 			if err != nil {
@@ -72,30 +72,30 @@ func Run(ctx context.Context, cfg Config, cases []Case) error {
 			}
 			report.Lock()
 			defer report.Unlock()
-			cfg.Report(r)
+			cfg.OnResult(r)
 		})
 	}
-	playing.Wait()
+	wg.Wait()
 	return context.Cause(ctx)
 }
 
 // runCase plays one case. The error is not the agent's.
 func (cfg *Config) runCase(ctx context.Context, c *Case) (Result, error) {
 	r := Result{Case: c.Name, Rule: c.Rule}
-	began := time.Now()
-	life, end := context.WithCancel(ctx)
+	start := time.Now()
+	caseCtx, end := context.WithCancel(ctx)
 	defer end()
-	gates, err := os.MkdirTemp("", "orrery-conformance-")
+	releaseDir, err := os.MkdirTemp("", "orrery-conformance-")
 	if err != nil {
 		return r, err
 	}
-	defer func() { _ = os.RemoveAll(gates) }()
-	s, err := newSession(life, cfg, "conformance-"+c.Name)
+	defer func() { _ = os.RemoveAll(releaseDir) }()
+	s, err := newSession(caseCtx, cfg, "conformance-"+c.Name)
 	if err != nil {
 		return r, err
 	}
-	s.gateDir = gates
-	err = s.runCase(life, c)
+	s.releaseFileDir = releaseDir
+	err = s.runCase(caseCtx, c)
 	if s.proc != nil {
 		s.proc.stop()
 		r.Output = s.proc.output.String()
@@ -104,9 +104,9 @@ func (cfg *Config) runCase(ctx context.Context, c *Case) (Result, error) {
 	for _, n := range s.nodes {
 		n.close()
 	}
-	r.Elapsed = time.Since(began)
+	r.Elapsed = time.Since(start)
 	r.Milliseconds, r.Transcript = r.Elapsed.Milliseconds(), s.transcript
-	if skip, ok := errors.AsType[errSkipped](err); ok {
+	if skip, ok := errors.AsType[skipError](err); ok {
 		r.Passed, r.Skipped = true, string(skip)
 		return r, nil
 	}

@@ -16,7 +16,7 @@ import (
 // send sends messages of a script as one frame, with what the script leaves out.
 func (s *session) send(ctx context.Context, script []scriptMessage) error {
 	if len(script) == 1 && script[0].kind == "beat" {
-		s.nextBeatFields = script[0].body // it waits for a heartbeat to answer
+		s.nextHeartbeatAckFields = script[0].body // it waits for a heartbeat to answer
 		return nil
 	}
 	c := s.conn
@@ -31,7 +31,7 @@ func (s *session) send(ctx context.Context, script []scriptMessage) error {
 		s.fillDefaults(c, &script[i], now)
 	}
 	if err := s.write(ctx, c, script, now); err != nil {
-		return violation("an open connection", "%s", err)
+		return newViolation("an open connection", "%s", err)
 	}
 	if !c.welcomed && slices.ContainsFunc(script, func(m scriptMessage) bool { return m.kind == "welcome" }) {
 		c.welcomed = true
@@ -77,7 +77,7 @@ func (s *session) write(ctx context.Context, c *conn, script []scriptMessage, no
 
 // fillDefaults sets the fields that the script leaves out.
 func (s *session) fillDefaults(c *conn, m *scriptMessage, now time.Time) {
-	unless := func(field string, value any) {
+	setDefault := func(field string, value any) {
 		if _, given := m.body[field]; !given {
 			m.body[field] = value
 		}
@@ -85,41 +85,41 @@ func (s *session) fillDefaults(c *conn, m *scriptMessage, now time.Time) {
 	switch m.kind {
 	case "welcome":
 		for field := range s.leaseSettings {
-			unless(field, s.leaseSettings[field])
+			setDefault(field, s.leaseSettings[field])
 			s.leaseSettings[field] = m.body[field]
 		}
-		unless("session", fmt.Sprintf("s%d", len(s.conns)))
-		unless("node", c.node.name)
-		unless("cluster", "conformance")
-		unless("nodes", []string{s.nodes[0].addr, s.nodes[1].addr})
-		unless("number", s.invariants.nextNumber())
+		setDefault("session", fmt.Sprintf("s%d", len(s.conns)))
+		setDefault("node", c.node.name)
+		setDefault("cluster", "conformance")
+		setDefault("nodes", []string{s.nodes[0].addr, s.nodes[1].addr})
+		setDefault("number", s.invariants.nextMessageNumber())
 	case "dispatch":
 		if m.body["type"] == "conformance.sleep" {
-			unless("payload", map[string]any{"until": filepath.Join(s.gateDir, fmt.Sprint(m.body["job"]))})
+			setDefault("payload", map[string]any{"until": filepath.Join(s.releaseFileDir, fmt.Sprint(m.body["job"]))})
 		}
-		unless("queue", "default")
-		unless("attempt", 1)
-		unless("max_attempts", 5)
-		unless("created_at_ms", now.UnixMilli())
-		unless("number", s.invariants.nextNumber())
+		setDefault("queue", "default")
+		setDefault("attempt", 1)
+		setDefault("max_attempts", 5)
+		setDefault("created_at_ms", now.UnixMilli())
+		setDefault("number", s.invariants.nextMessageNumber())
 	case "result_ack":
-		unless("accepted", true)
+		setDefault("accepted", true)
 	case "call":
-		unless("timeout_ms", 30000)
-		unless("credit", 262144)
+		setDefault("timeout_ms", 30000)
+		setDefault("credit", 262144)
 	}
 }
 
-// answerHeartbeat answers a heartbeat, unless there is no leader.
-func (s *session) answerHeartbeat(ctx context.Context, c *conn, seq uint64, came time.Time) error {
+// ackHeartbeat answers a heartbeat, unless there is no leader.
+func (s *session) ackHeartbeat(ctx context.Context, c *conn, seq uint64, receivedAt time.Time) error {
 	if s.leaderless || c.closed {
 		return nil
 	}
 	now := time.Now()
-	body := map[string]any{"seq": seq, "number": s.invariants.nextNumber()}
-	maps.Copy(body, s.nextBeatFields)
-	s.nextBeatFields = nil
-	s.invariants.renewLease(came, now)
+	body := map[string]any{"seq": seq, "number": s.invariants.nextMessageNumber()}
+	maps.Copy(body, s.nextHeartbeatAckFields)
+	s.nextHeartbeatAckFields = nil
+	s.invariants.renewLease(receivedAt, now)
 	if err := s.write(ctx, c, []scriptMessage{{"beat", body}}, now); err != nil {
 		s.logf("the answer does not reach the agent: %v", err) // it may be about to leave
 	}

@@ -22,35 +22,35 @@ const startTimeout = time.Minute
 type session struct {
 	command []string
 	agentID string
-	// gateDir is the folder of the files that handlers wait for.
-	gateDir string
+	// releaseFileDir is the folder of the files that handlers wait for.
+	releaseFileDir string
 	// stepTimeout is how long the agent has for what it is to do next.
 	stepTimeout time.Duration
 	nodes       [2]*fakeNode
 	events      chan connEvent
 	proc        *process
-	invariants  *invariants
+	invariants  *invariantChecker
 	// conn is the connection that has said hello last, conns are all.
 	conn  *conn
 	conns []*conn
 	// inbox holds received messages that no step has matched yet. forbidden holds patterns that fail
 	// the case.
-	inbox     []*message
-	forbidden []scriptMessage
+	inbox             []*message
+	forbiddenPatterns []scriptMessage
 	// leaseSettings are the lease's, as the last welcome told.
 	leaseSettings map[string]any
-	// nextBeatFields is what the next answer to a heartbeat says besides.
-	nextBeatFields map[string]any
+	// nextHeartbeatAckFields is what the next answer to a heartbeat says besides.
+	nextHeartbeatAckFields map[string]any
 	// While leaderless is set, nodes answer neither heartbeats nor hellos. With autoWelcome they answer
 	// hellos without a step in the script.
 	leaderless, autoWelcome bool
 	// exitAllowed is set when the program may end by itself.
 	exitAllowed bool
-	// stopped is set while the process is.
-	stopped    bool
-	rejections []connEvent
-	startTime  time.Time
-	transcript []string
+	// processSuspended is set while the process is.
+	processSuspended bool
+	rejectedConns    []connEvent
+	startTime        time.Time
+	transcript       []string
 }
 
 // newSession has the nodes listen until ctx ends.
@@ -69,8 +69,8 @@ func newSession(ctx context.Context, cfg *Config, id string) (*session, error) {
 }
 
 func (s *session) logf(format string, args ...any) {
-	const most = 2000
-	if len(s.transcript) < most {
+	const limit = 2000
+	if len(s.transcript) < limit {
 		s.transcript = append(s.transcript, fmt.Sprintf("%6d ms  ", time.Since(s.startTime).Milliseconds())+fmt.Sprintf(format, args...))
 	}
 }
@@ -112,7 +112,7 @@ func (s *session) runStep(ctx context.Context, step step) error {
 		return s.send(ctx, script)
 	case "!":
 		for _, no := range script {
-			if err := s.forbid(no); err != nil {
+			if err := s.forbidMessage(no); err != nil {
 				return err
 			}
 		}
@@ -123,7 +123,7 @@ func (s *session) runStep(ctx context.Context, step step) error {
 		if s.conn == nil {
 			wait = startTimeout
 		}
-		if err := s.expect(ctx, want, wait); err != nil {
+		if err := s.expectMessage(ctx, want, wait); err != nil {
 			return err
 		}
 	}
@@ -134,8 +134,8 @@ func (s *session) runStep(ctx context.Context, step step) error {
 func (s *session) processEvents(ctx context.Context, length time.Duration, done func() (bool, error)) (bool, error) {
 	timer := time.NewTimer(length)
 	defer timer.Stop()
-	look := time.NewTicker(250 * time.Millisecond)
-	defer look.Stop()
+	ticker := time.NewTicker(250 * time.Millisecond)
+	defer ticker.Stop()
 	for {
 		if done != nil {
 			if ok, err := done(); ok || err != nil {
@@ -152,9 +152,9 @@ func (s *session) processEvents(ctx context.Context, length time.Duration, done 
 				return false, err
 			}
 		case <-ended:
-			return false, violation("a program that goes on", "%s", s.proc.exitDescription())
-		case now := <-look.C:
-			if f := s.invariants.checkAckTimeouts(now); f != nil && !s.stopped {
+			return false, newViolation("a program that goes on", "%s", s.proc.exitDescription())
+		case now := <-ticker.C:
+			if f := s.invariants.checkAckTimeouts(now); f != nil && !s.processSuspended {
 				return false, f
 			}
 		case <-timer.C:
@@ -166,12 +166,12 @@ func (s *session) processEvents(ctx context.Context, length time.Duration, done 
 }
 
 // await handles what comes until done says so; expected is what is missing otherwise.
-func (s *session) await(ctx context.Context, patience time.Duration, expected string, done func() (bool, error)) error {
-	ok, err := s.processEvents(ctx, patience, done)
+func (s *session) await(ctx context.Context, timeout time.Duration, expected string, done func() (bool, error)) error {
+	ok, err := s.processEvents(ctx, timeout, done)
 	if err != nil || ok {
 		return err
 	}
-	return violation(expected, "nothing of it in %s%s", patience, s.lastUnexpectedText())
+	return newViolation(expected, "nothing of it in %s%s", timeout, s.lastUnexpectedText())
 }
 
 // lastUnexpectedText tells what came last and was not expected.
@@ -187,9 +187,9 @@ func (s *session) handleEvent(ctx context.Context, e connEvent) error {
 	switch {
 	case e.rejected:
 		s.logf("%s refuses the agent", e.node.name)
-		s.rejections = append(s.rejections, e)
+		s.rejectedConns = append(s.rejectedConns, e)
 	case e.conn == nil:
-		return violation("a WebSocket with a subprotocol of Orrery", "%s", e.closeErr)
+		return newViolation("a WebSocket with a subprotocol of Orrery", "%s", e.closeErr)
 	case e.closeErr != nil:
 		s.logf("the connection to %s has ended: %v", e.node.name, e.closeErr)
 		e.conn.closed = true
@@ -206,8 +206,8 @@ func (s *session) handleEvent(ctx context.Context, e connEvent) error {
 }
 
 func (s *session) handleFrame(ctx context.Context, e connEvent) error {
-	if e.isText == e.conn.format.Binary() {
-		return violation("text frames with orrery.v1.json, binary ones with orrery.v1.msgpack", "the other kind")
+	if e.isText == e.conn.format.IsBinary() {
+		return newViolation("text frames with orrery.v1.json, binary ones with orrery.v1.msgpack", "the other kind")
 	}
 	msgs, err := readFrame(e.conn, e.frame)
 	if err != nil {
@@ -226,36 +226,36 @@ func (s *session) handleFrame(ctx context.Context, e connEvent) error {
 func readFrame(c *conn, frame []byte) ([]*message, error) {
 	known, err := wire.DecodeFrame(c.format, frame, wire.DecodeLimits{})
 	if err != nil {
-		return nil, violation("a frame that a node can read", "%s", err)
+		return nil, newViolation("a frame that a node can read", "%s", err)
 	}
 	if c.format != wire.JSON {
 		if frame, err = wire.AppendFrame(nil, wire.JSON, known); err != nil {
-			return nil, violation("a frame that a node can read", "%s", err)
+			return nil, newViolation("a frame that a node can read", "%s", err)
 		}
 	}
 	var raw []json.RawMessage
 	if err := json.Unmarshal(frame, &raw); err != nil {
-		return nil, violation("a frame that a node can read", "%s", err)
+		return nil, newViolation("a frame that a node can read", "%s", err)
 	}
 	all := make([]*message, 0, len(raw))
 	for _, b := range raw {
 		m := &message{conn: c}
 		d := json.NewDecoder(bytes.NewReader(b))
 		d.DisallowUnknownFields()
-		if err := d.Decode(&m.wire); err != nil {
-			return nil, violation("messages and fields that the protocol knows", "%s: %s", strings.TrimPrefix(err.Error(), "json: "), textutil.Truncate(string(b), 400))
+		if err := d.Decode(&m.decoded); err != nil {
+			return nil, newViolation("messages and fields that the protocol knows", "%s: %s", strings.TrimPrefix(err.Error(), "json: "), textutil.Truncate(string(b), 400))
 		}
 		v, err := decodeJSON(b)
 		object, _ := v.(map[string]any)
 		if err != nil || len(object) != 1 {
-			return nil, violation("messages with one field, their kind", "%s", textutil.Truncate(string(b), 400))
+			return nil, newViolation("messages with one field, their kind", "%s", textutil.Truncate(string(b), 400))
 		}
 		for kind, body := range object {
 			m.kind = kind
 			m.body, _ = body.(map[string]any)
 		}
-		if m.wire.Kind().Route()&^wire.ToAgent == 0 {
-			return nil, violation("messages that agents send", "%s", m)
+		if m.decoded.Kind().Route()&^wire.ToAgent == 0 {
+			return nil, newViolation("messages that agents send", "%s", m)
 		}
 		all = append(all, m)
 	}
@@ -267,62 +267,62 @@ func (s *session) handleMessage(ctx context.Context, m *message, at time.Time) e
 	c := m.conn
 	switch {
 	case c.byeReceived:
-		return violation("nothing after a bye", "%s", m)
-	case m.wire.Hello != nil && c.hello == nil:
+		return newViolation("nothing after a bye", "%s", m)
+	case m.decoded.Hello != nil && c.hello == nil:
 		if f := s.checkHello(m); f != nil {
 			return f
 		}
-		c.hello, c.helloAt, s.conn = m.wire.Hello, at, c
-	case m.wire.Hello != nil:
-		return violation("one hello on a connection", "%s", m)
+		c.hello, c.helloAt, s.conn = m.decoded.Hello, at, c
+	case m.decoded.Hello != nil:
+		return newViolation("one hello on a connection", "%s", m)
 	case c.hello == nil:
-		return violation("a hello as the first message", "%s", m)
+		return newViolation("a hello as the first message", "%s", m)
 	case !c.welcomed:
-		return violation("nothing before the welcome but the hello", "%s", m)
+		return newViolation("nothing before the welcome but the hello", "%s", m)
 	}
 	if f := s.invariants.check(m, at); f != nil {
 		return f
 	}
-	for _, no := range s.forbidden {
+	for _, no := range s.forbiddenPatterns {
 		if no.kind == m.kind && matchObject(no.body, m.body) {
-			return violation("no "+no.String(), "%s", m)
+			return newViolation("no "+no.String(), "%s", m)
 		}
 	}
-	c.byeReceived = m.wire.Bye != nil
-	if m.wire.Hello != nil && s.autoWelcome {
+	c.byeReceived = m.decoded.Bye != nil
+	if m.decoded.Hello != nil && s.autoWelcome {
 		return s.send(ctx, []scriptMessage{{"welcome", nil}})
 	}
 	s.inbox = append(s.inbox, m)
-	if m.wire.Heartbeat != nil {
-		return s.answerHeartbeat(ctx, c, m.wire.Heartbeat.Seq, at)
+	if m.decoded.Heartbeat != nil {
+		return s.ackHeartbeat(ctx, c, m.decoded.Heartbeat.Seq, at)
 	}
 	return nil
 }
 
 // checkHello checks what is the same in every hello.
 func (s *session) checkHello(m *message) *Violation {
-	h := m.wire.Hello
+	h := m.decoded.Hello
 	switch {
 	case h.Protocol != wire.ProtocolVersion:
-		return violation(fmt.Sprintf("a hello with protocol %d", wire.ProtocolVersion), "%s", m)
+		return newViolation(fmt.Sprintf("a hello with protocol %d", wire.ProtocolVersion), "%s", m)
 	case h.ID != s.agentID:
-		return violation("a hello with the id "+s.agentID+" of ORRERY_AGENT_ID", "%s", m)
+		return newViolation("a hello with the id "+s.agentID+" of ORRERY_AGENT_ID", "%s", m)
 	case h.Slots != s.invariants.slots:
-		return violation(fmt.Sprintf("a hello with %d slots, as in ORRERY_AGENT_SLOTS", s.invariants.slots), "%s", m)
-	case s.invariants.lastSeen == 0 && len(h.Held)+len(h.Outbox) > 0:
-		return violation("a hello without attempts, because the agent never had any", "%s", m)
+		return newViolation(fmt.Sprintf("a hello with %d slots, as in ORRERY_AGENT_SLOTS", s.invariants.slots), "%s", m)
+	case s.invariants.lastSeenNumber == 0 && len(h.Held)+len(h.Outbox) > 0:
+		return newViolation("a hello without attempts, because the agent never had any", "%s", m)
 	}
 	return nil
 }
 
-// forbid has the script fail when such a message comes, or has come and was not expected.
-func (s *session) forbid(no scriptMessage) error {
+// forbidMessage has the script fail when such a message comes, or has come and was not expected.
+func (s *session) forbidMessage(no scriptMessage) error {
 	for _, m := range s.inbox {
 		if m.kind == no.kind && m.kind != "heartbeat" && matchObject(no.body, m.body) {
-			return violation("no "+no.String(), "%s", m)
+			return newViolation("no "+no.String(), "%s", m)
 		}
 	}
-	s.forbidden = append(s.forbidden, no)
+	s.forbiddenPatterns = append(s.forbiddenPatterns, no)
 	return nil
 }
 
@@ -330,15 +330,15 @@ func (s *session) forbid(no scriptMessage) error {
 // their kind when one is.
 var skippableKinds = []string{"ack", "heartbeat", "log", "progress", "start", "checkpoint", "drain", "credit"}
 
-// expect waits for a message. What else the agent says of the same attempt must not come before
+// expectMessage waits for a message. What else the agent says of the same attempt must not come before
 // it, but for what may come at any time.
-func (s *session) expect(ctx context.Context, want scriptMessage, patience time.Duration) error {
-	subject := messageSubject(want.body)
-	return s.await(ctx, patience, want.String(), func() (bool, error) {
+func (s *session) expectMessage(ctx context.Context, want scriptMessage, timeout time.Duration) error {
+	subject := messageScope(want.body)
+	return s.await(ctx, timeout, want.String(), func() (bool, error) {
 		for i := 0; i < len(s.inbox); i++ {
 			m := s.inbox[i]
 			switch {
-			case messageSubject(m.body) != subject:
+			case messageScope(m.body) != subject:
 				continue
 			case m.kind == want.kind && matchObject(want.body, m.body):
 				s.inbox = slices.Delete(s.inbox, i, i+1)
@@ -347,7 +347,7 @@ func (s *session) expect(ctx context.Context, want scriptMessage, patience time.
 				s.inbox = slices.Delete(s.inbox, i, i+1)
 				i--
 			default:
-				return false, violation(want.String(), "%s", m)
+				return false, newViolation(want.String(), "%s", m)
 			}
 		}
 		return false, nil

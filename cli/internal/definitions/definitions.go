@@ -32,7 +32,7 @@ func (d *Definition) PreviewBody() json.RawMessage {
 
 // Parse returns the definitions in a YAML or JSON file, skipping empty documents. what is
 // "schedule" or "type", for error messages.
-func Parse(text []byte, what string) ([]Definition, error) {
+func Parse(text []byte, kind string) ([]Definition, error) {
 	var list []Definition
 	lines := map[string]int{}
 	docs, err := yamldoc.Read(text, yamldoc.Limits{Values: max(yamldoc.DefaultLimits().Values, len(text)/2), Bytes: MaxFileSize})
@@ -45,19 +45,19 @@ func Parse(text []byte, what string) ([]Definition, error) {
 		}
 		d, err := parseDefinition(doc.Content[0])
 		if err != nil {
-			return nil, exit.Usagef("%s %d of the file cannot be read: %s", what, len(list)+1, err)
+			return nil, exit.Usagef("%s %d of the file cannot be read: %s", kind, len(list)+1, err)
 		}
 		if d.Name == "" {
-			return nil, exit.Usagef("%s %d of the file has no name", what, len(list)+1)
+			return nil, exit.Usagef("%s %d of the file has no name", kind, len(list)+1)
 		}
-		if first, twice := lines[d.Name]; twice {
-			return nil, exit.Usagef("the file has two %ss called %s, in lines %d and %d", what, d.Name, first, doc.Content[0].Line)
+		if first, duplicate := lines[d.Name]; duplicate {
+			return nil, exit.Usagef("the file has two %ss called %s, in lines %d and %d", kind, d.Name, first, doc.Content[0].Line)
 		}
 		lines[d.Name] = doc.Content[0].Line
 		list = append(list, d)
 	}
 	if len(list) == 0 {
-		return nil, exit.Usagef("the file holds no %s", what)
+		return nil, exit.Usagef("the file holds no %s", kind)
 	}
 	return list, nil
 }
@@ -127,7 +127,7 @@ func (w *yamlToJSON) writeMapping(n *yaml.Node, name *string) error {
 			if key.Kind != yaml.ScalarNode {
 				return fmt.Errorf("line %d: the name of a field is no scalar", key.Line)
 			}
-			if first, twice := keys[key.Value]; twice {
+			if first, duplicate := keys[key.Value]; duplicate {
 				if merged {
 					continue
 				}

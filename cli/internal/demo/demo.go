@@ -45,8 +45,8 @@ type demo struct {
 	// agentsStarted counts the agents.
 	agentsStarted int
 	files         []inputFile
-	// lastQuarterShown is how far plain progress was shown.
-	lastQuarterShown int
+	// lastProgressQuarter is how far plain progress was shown.
+	lastProgressQuarter int
 }
 
 // report is what the demonstration found.
@@ -101,7 +101,7 @@ func Run(ctx context.Context, cfg Config, out *output.Printer) (err error) {
 
 // run does everything that needs the node.
 func (d *demo) run(ctx context.Context, out *output.Printer, found *fileSet) error {
-	began := time.Now()
+	start := time.Now()
 	var err error
 	if d.client, err = client.New(client.Config{Addr: d.url}); err != nil {
 		return err
@@ -116,14 +116,14 @@ func (d *demo) run(ctx context.Context, out *output.Printer, found *fileSet) err
 	if err := d.startAgent(); err != nil {
 		return err
 	}
-	rep := &report{Files: len(d.files), Skipped: found.skipped()}
+	rep := &report{Files: len(d.files), Skipped: found.skippedCount()}
 	if err := d.runScenario(ctx, rep); err != nil {
 		return d.printLogTails(err)
 	}
 	if err := d.verifyResults(ctx, rep); err != nil {
 		return d.printLogTails(err)
 	}
-	rep.Elapsed = output.FormatElapsed(time.Since(began))
+	rep.Elapsed = output.FormatElapsed(time.Since(start))
 	d.showReport(rep)
 	if out.JSON {
 		if err := out.PrintJSON(rep); err != nil {
@@ -148,12 +148,12 @@ func (d *demo) run(ctx context.Context, out *output.Printer, found *fileSet) err
 func (d *demo) runScenario(ctx context.Context, rep *report) error {
 	// The first job takes its time in its first attempt, so there always is one in
 	// the agent's hands when it is killed.
-	slow, err := d.submit(ctx, d.files[:1], longDelay)
+	slow, err := d.submitHashJobs(ctx, d.files[:1], longDelay)
 	if err != nil {
 		return err
 	}
 	half := 1 + (len(d.files)-1)/2
-	early, err := d.submit(ctx, d.files[1:half], noDelay)
+	early, err := d.submitHashJobs(ctx, d.files[1:half], noDelay)
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (d *demo) runScenario(ctx context.Context, rep *report) error {
 	if err != nil {
 		return err
 	}
-	late, err := d.submit(ctx, d.files[half:], noDelay)
+	late, err := d.submitHashJobs(ctx, d.files[half:], noDelay)
 	if err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func (d *demo) runScenario(ctx context.Context, rep *report) error {
 	}
 	d.setStatusLine("")
 	d.tracker.stop() // nobody reads it any more
-	rep.Rescued = d.tracker.rescues()
+	rep.Rescued = d.tracker.rescuedJobs()
 	return nil
 }
 

@@ -38,7 +38,7 @@ func TestFindFiles(t *testing.T) {
 	names := func(f *fileSet) string {
 		var all []string
 		for _, x := range f.files {
-			all = append(all, x.name)
+			all = append(all, x.relPath)
 		}
 		return strings.Join(all, " ")
 	}
@@ -47,7 +47,7 @@ func TestFindFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := names(found); got != "a/.hidden a/1 a/2 b.txt" || found.truncated || found.tooLarge != 1 || len(found.unreadable) != 1 {
+	if got := names(found); got != "a/.hidden a/1 a/2 b.txt" || found.truncated || found.tooLargeCount != 1 || len(found.unreadable) != 1 {
 		t.Errorf("found %s, %+v", got, found)
 	}
 	found, err = findFiles(dir, "orrery-data", 2)
@@ -105,8 +105,8 @@ func TestJobTracker(t *testing.T) {
 	if !f.isRunning(1) || f.isRunning(2) || f.allFinished([]job.ID{1, 2}) || !f.allFinished([]job.ID{2}) || f.allFinished([]job.ID{3}) {
 		t.Errorf("jobs %+v %+v", f.jobs[1], f.jobs[2])
 	}
-	if len(f.rescues()) != 0 {
-		t.Errorf("rescues %+v", f.rescues())
+	if len(f.rescuedJobs()) != 0 {
+		t.Errorf("rescues %+v", f.rescuedJobs())
 	}
 	for _, e := range []job.Event{
 		{Type: job.JobLost, Job: 1, State: job.Pending, Attempt: 1, Agent: "one"},
@@ -115,13 +115,13 @@ func TestJobTracker(t *testing.T) {
 	} {
 		f.record(e)
 	}
-	r := f.rescues()
+	r := f.rescuedJobs()
 	if len(r) != 1 || r[0].Attempt != 2 || r[0].Agent != "two" || r[0].Losses[0] != (lostAttempt{1, "one", "lost"}) || f.finishedJobs != 2 {
 		t.Errorf("rescues %+v, %d ended", r, f.finishedJobs)
 	}
 	want := []string{"lost     attempt 1 on one; back in the queue: job 1", "rescue   attempt 2 on two: job 1"}
 	for i, n := range f.pendingNotices {
-		if got := noticeText([]notice{n}); i >= len(want) || got != want[i] {
+		if got := noticeText([]recoveryNotice{n}); i >= len(want) || got != want[i] {
 			t.Errorf("news %q", got)
 		}
 	}

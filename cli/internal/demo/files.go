@@ -22,7 +22,7 @@ const maxFileSize = 256 << 20
 // inputFile is a file to hash.
 type inputFile struct {
 	path    string // absolute
-	name    string // below the folder
+	relPath string // below the folder
 	size    int64
 	modTime time.Time
 }
@@ -32,13 +32,13 @@ type fileSet struct {
 	root  string
 	files []inputFile
 	// truncated means that there were more than the limit.
-	truncated bool
-	tooLarge  int
+	truncated     bool
+	tooLargeCount int
 	// unreadable holds what could not be read, with the reason.
 	unreadable []string
 }
 
-func (f *fileSet) skipped() int { return f.tooLarge + len(f.unreadable) }
+func (f *fileSet) skippedCount() int { return f.tooLargeCount + len(f.unreadable) }
 
 // findFiles walks a folder in lexical order and takes regular files, up to limit.
 // It leaves out .git and the data of a node.
@@ -78,7 +78,7 @@ func findFiles(dir, excludeDir string, limit int) (*fileSet, error) {
 			found.unreadable = append(found.unreadable, name+": "+pathErrorText(err))
 			return nil
 		case info.Size() > maxFileSize:
-			found.tooLarge++
+			found.tooLargeCount++
 			return nil
 		case !utf8.ValidString(path):
 			found.unreadable = append(found.unreadable, name+": its name is not UTF-8")

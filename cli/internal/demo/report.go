@@ -32,16 +32,16 @@ type mismatch struct {
 	Want string `json:"want"`
 }
 
-// submit submits one job per file and returns their ids, in order.
-func (d *demo) submit(ctx context.Context, files []inputFile, linger job.Duration) ([]job.ID, error) {
+// submitHashJobs submits one job per file and returns their ids, in order.
+func (d *demo) submitHashJobs(ctx context.Context, files []inputFile, delay job.Duration) ([]job.ID, error) {
 	ids := make([]job.ID, 0, len(files))
 	for len(files) > 0 {
 		n := min(len(files), submitBatchSize)
 		batch := make([]api.Submission, n)
 		for i, f := range files[:n] {
 			batch[i] = api.Submission{
-				Type: hashJobType, Payload: hashArgs{f.path, linger}, Tags: []string{"demo"},
-				Metadata: map[string]string{"file": textutil.Prefix(f.name, job.MaxLabelValue)},
+				Type: hashJobType, Payload: hashArgs{f.path, delay}, Tags: []string{"demo"},
+				Metadata: map[string]string{"file": textutil.Prefix(f.relPath, job.MaxLabelValueBytes)},
 			}
 		}
 		res, err := d.client.SubmitBatch(ctx, batch, client.BatchOptions{Atomic: true})
@@ -50,7 +50,7 @@ func (d *demo) submit(ctx context.Context, files []inputFile, linger job.Duratio
 		}
 		for i, it := range res.Items {
 			if it.Problem != nil {
-				return nil, fmt.Errorf("submit the job for %s: %w", files[i].name, client.ProblemError(it.Problem))
+				return nil, fmt.Errorf("submit the job for %s: %w", files[i].relPath, client.ProblemError(it.Problem))
 			}
 			ids = append(ids, it.ID)
 		}
@@ -79,8 +79,8 @@ func (d *demo) verifyResults(ctx context.Context, rep *report) error {
 		var got hashResult
 		_ = json.Unmarshal(j.Payload, &args)
 		_ = json.Unmarshal(j.Result, &got)
-		f, ours := files[args.Path]
-		if !ours || seen[args.Path] {
+		f, known := files[args.Path]
+		if !known || seen[args.Path] {
 			rep.Mismatching++
 			rep.Mismatches = append(rep.Mismatches, mismatch{j.ID, args.Path, "a second job for one file", ""})
 			continue
@@ -96,7 +96,7 @@ func (d *demo) verifyResults(ctx context.Context, rep *report) error {
 			rep.Changed++
 		default:
 			rep.Mismatching++
-			rep.Mismatches = append(rep.Mismatches, mismatch{j.ID, f.name, j.State.String() + " " + got.SHA256, want})
+			rep.Mismatches = append(rep.Mismatches, mismatch{j.ID, f.relPath, j.State.String() + " " + got.SHA256, want})
 		}
 	}
 	if missing := len(d.files) - len(seen); missing > 0 {
@@ -108,14 +108,14 @@ func (d *demo) verifyResults(ctx context.Context, rep *report) error {
 
 // printProgress shows what is new: losses and rescues, and how far it is.
 func (d *demo) printProgress() {
-	for news := d.tracker.pendingNotices; len(news) > 0; {
+	for notices := d.tracker.pendingNotices; len(notices) > 0; {
 		n := 1
-		for n < len(news) && news[n].kind == news[0].kind && news[n].attempt == news[0].attempt && news[n].agent == news[0].agent {
+		for n < len(notices) && notices[n].kind == notices[0].kind && notices[n].attempt == notices[0].attempt && notices[n].agent == notices[0].agent {
 			n++
 		}
 		d.setStatusLine("")
-		d.printf("%s\n", noticeText(news[:n]))
-		news = news[n:]
+		d.printf("%s\n", noticeText(notices[:n]))
+		notices = notices[n:]
 	}
 	d.tracker.pendingNotices = d.tracker.pendingNotices[:0]
 	total := len(d.files)
@@ -124,19 +124,19 @@ func (d *demo) printProgress() {
 		return
 	}
 	// Four plain lines at most: at each quarter.
-	if quarter := d.tracker.finishedJobs * 4 / total; quarter > d.lastQuarterShown {
-		d.lastQuarterShown = quarter
+	if quarter := d.tracker.finishedJobs * 4 / total; quarter > d.lastProgressQuarter {
+		d.lastProgressQuarter = quarter
 		d.printf("         %d of %d jobs done\n", d.tracker.finishedJobs, total)
 	}
 }
 
 // noticeText is a line about what happened to several jobs alike.
-func noticeText(news []notice) string {
-	ids := make([]job.ID, len(news))
-	for i, n := range news {
+func noticeText(notices []recoveryNotice) string {
+	ids := make([]job.ID, len(notices))
+	for i, n := range notices {
 		ids[i] = n.job
 	}
-	first := news[0]
+	first := notices[0]
 	if first.kind == "rescue" {
 		return fmt.Sprintf("rescue   attempt %d on %s: job %s", first.attempt, first.agent, formatIDRanges(ids))
 	}
@@ -173,8 +173,8 @@ func (d *demo) showFiles(f *fileSet) {
 	if f.truncated {
 		d.printf("         there are more; --max-files takes more than %d\n", d.cfg.MaxFiles)
 	}
-	if f.tooLarge > 0 {
-		d.printf("         %s left out, each over %d MiB\n", textutil.Plural(f.tooLarge, "file"), maxFileSize>>20)
+	if f.tooLargeCount > 0 {
+		d.printf("         %s left out, each over %d MiB\n", textutil.Plural(f.tooLargeCount, "file"), maxFileSize>>20)
 	}
 	for i, u := range f.unreadable {
 		if i == 5 {
@@ -200,7 +200,7 @@ func (d *demo) showJobs(newestFirst []*job.Job, rep *report) error {
 		var res hashResult
 		_ = json.Unmarshal(j.Result, &res)
 		file, _ := j.Metadata.Get("file")
-		t.AddRow(j.ID, truncateLeft(file, 48), res.Bytes, textutil.Prefix(res.SHA256, 16), j.Attempt(), j.Agent)
+		t.AddRow(j.ID, truncateLeft(file, 48), res.Bytes, textutil.Prefix(res.SHA256, 16), j.LatestAttemptNumber(), j.Agent)
 	}
 	return t.Flush()
 }

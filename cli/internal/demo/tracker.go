@@ -28,11 +28,11 @@ type jobTracker struct {
 	// finishedJobs counts jobs that have ended.
 	finishedJobs int
 	// pendingNotices are losses and rescues that were not yet told.
-	pendingNotices []notice
+	pendingNotices []recoveryNotice
 }
 
-// notice is a loss or a rescue.
-type notice struct {
+// recoveryNotice is a loss or a rescue.
+type recoveryNotice struct {
 	kind    string // "lost", "revoked" or "rescue"
 	job     job.ID
 	attempt int
@@ -41,10 +41,10 @@ type notice struct {
 
 // trackedJob is what the feed told of one job.
 type trackedJob struct {
-	state   job.State
-	attempt int
-	agent   string
-	losses  []lostAttempt
+	state        job.State
+	attempt      int
+	agent        string
+	lostAttempts []lostAttempt
 }
 
 // lostAttempt is an attempt that was lost with its agent.
@@ -107,17 +107,17 @@ func (f *jobTracker) record(e job.Event) {
 	switch e.Type {
 	case job.JobDispatched:
 		j.attempt, j.agent = e.Attempt, e.Agent
-		if len(j.losses) > 0 {
-			f.pendingNotices = append(f.pendingNotices, notice{"rescue", e.Job, e.Attempt, e.Agent})
+		if len(j.lostAttempts) > 0 {
+			f.pendingNotices = append(f.pendingNotices, recoveryNotice{"rescue", e.Job, e.Attempt, e.Agent})
 		}
 	case job.JobLost, job.JobRevoked:
-		how := "lost"
+		reason := "lost"
 		if e.Type == job.JobRevoked {
-			how = "revoked"
+			reason = "revoked"
 		}
-		l := lostAttempt{cmp.Or(e.Attempt, j.attempt), cmp.Or(e.Agent, j.agent), how}
-		j.losses = append(j.losses, l)
-		f.pendingNotices = append(f.pendingNotices, notice{how, e.Job, l.Attempt, l.Agent})
+		l := lostAttempt{cmp.Or(e.Attempt, j.attempt), cmp.Or(e.Agent, j.agent), reason}
+		j.lostAttempts = append(j.lostAttempts, l)
+		f.pendingNotices = append(f.pendingNotices, recoveryNotice{reason, e.Job, l.Attempt, l.Agent})
 	case job.JobCompleted, job.JobFailed, job.JobTimedOut, job.JobCancelled, job.JobExpired:
 		f.finishedJobs++
 	default:
@@ -136,19 +136,19 @@ func (f *jobTracker) allFinished(ids []job.ID) bool {
 	})
 }
 
-// rescues lists the jobs that lost an attempt, by id.
-func (f *jobTracker) rescues() []rescuedJob {
+// rescuedJobs lists the jobs that lost an attempt, by id.
+func (f *jobTracker) rescuedJobs() []rescuedJob {
 	var all []rescuedJob
 	for _, id := range slices.Sorted(maps.Keys(f.jobs)) {
-		if j := f.jobs[id]; len(j.losses) > 0 {
-			all = append(all, rescuedJob{id, j.losses, j.attempt, j.agent, j.state})
+		if j := f.jobs[id]; len(j.lostAttempts) > 0 {
+			all = append(all, rescuedJob{id, j.lostAttempts, j.attempt, j.agent, j.state})
 		}
 	}
 	return all
 }
 
 // waitUntil takes events, and shows progress, until cond holds.
-func (d *demo) waitUntil(ctx context.Context, what string, cond func() bool) error {
+func (d *demo) waitUntil(ctx context.Context, description string, cond func() bool) error {
 	stalled := time.NewTimer(stallTimeout)
 	defer stalled.Stop()
 	for !cond() {
@@ -158,7 +158,7 @@ func (d *demo) waitUntil(ctx context.Context, what string, cond func() bool) err
 		case <-d.agent.exited:
 			return exit.Failuref("", "agent %s ended by itself", d.agent.id)
 		case <-stalled.C:
-			return exit.Failuref("", "nothing has happened for %s while waiting for %s; %d of %d jobs have ended", output.FormatElapsed(stallTimeout), what, d.tracker.finishedJobs, len(d.files))
+			return exit.Failuref("", "nothing has happened for %s while waiting for %s; %d of %d jobs have ended", output.FormatElapsed(stallTimeout), description, d.tracker.finishedJobs, len(d.files))
 		case e, ok := <-d.tracker.events:
 			if !ok {
 				return fmt.Errorf("follow the events: %w", d.tracker.err)

@@ -26,13 +26,13 @@ type Options struct {
 
 // copier copies between this machine and an agent.
 type copier struct {
-	out    *output.Printer
-	client *client.Client
-	agent  string
-	opts   Options
+	out     *output.Printer
+	client  *client.Client
+	agentID string
+	opts    Options
 
-	copied, unchanged, removed int
-	bytesCopied                int64
+	filesCopied, filesUnchanged, filesRemoved int
+	bytesCopied                               int64
 }
 
 // checksumTimeout bounds calls in which the agent reads whole files.
@@ -67,7 +67,7 @@ func Copy(ctx context.Context, newClient func() (*client.Client, error), out *ou
 	if c.client, err = newClient(); err != nil {
 		return err
 	}
-	c.agent = agent
+	c.agentID = agent
 	for _, s := range sources {
 		if up {
 			err = c.upload(ctx, s, target, len(sources) > 1)
@@ -75,33 +75,33 @@ func Copy(ctx context.Context, newClient func() (*client.Client, error), out *ou
 			err = c.download(ctx, s, to, len(sources) > 1)
 		}
 		if err != nil {
-			return c.addHint(err)
+			return c.addErrorHint(err)
 		}
 	}
-	c.out.Notef("%d copied (%s), %d the same already", c.copied, textutil.FormatBytes(c.bytesCopied), c.unchanged)
-	if c.removed > 0 {
-		c.out.Notef(", %d removed", c.removed)
+	c.out.Notef("%d copied (%s), %d the same already", c.filesCopied, textutil.FormatBytes(c.bytesCopied), c.filesUnchanged)
+	if c.filesRemoved > 0 {
+		c.out.Notef(", %d removed", c.filesRemoved)
 	}
 	c.out.Notef("\n")
 	return nil
 }
 
-// addHint says what to do about a failure.
-func (c *copier) addHint(err error) error {
+// addErrorHint says what to do about a failure.
+func (c *copier) addErrorHint(err error) error {
 	if e, ok := errors.AsType[*client.CallError](err); ok && e.Answer != nil && e.Answer.Error != nil && e.Answer.Error.Kind == "no_handler" {
-		return exit.Failuref("start it with `orrery agent --file DIR`", "agent %s has no folder for files", c.agent)
+		return exit.Failuref("start it with `orrery agent --file DIR`", "agent %s has no folder for files", c.agentID)
 	}
 	return err
 }
 
 // callWithRetry has the agent answer. What only the connection is to blame for is asked again.
 func callWithRetry[R any](ctx context.Context, c *copier, typ string, args map[string]any, timeout time.Duration) (R, error) {
-	for try := 0; ; try++ {
-		r, err := client.Ask[R](ctx, c.client, typ, args, client.CallOptions{Agent: c.agent, Timeout: timeout})
-		if err == nil || !isTransient(err) || try == 5 {
+	for attempt := 0; ; attempt++ {
+		r, err := client.Ask[R](ctx, c.client, typ, args, client.CallOptions{Agent: c.agentID, Timeout: timeout})
+		if err == nil || !isTransient(err) || attempt == 5 {
 			return r, err
 		}
-		if err := sleepBackoff(ctx, try); err != nil {
+		if err := sleepBackoff(ctx, attempt); err != nil {
 			return r, err
 		}
 	}
@@ -119,9 +119,9 @@ func isTransient(err error) bool {
 }
 
 // sleepBackoff waits before another try.
-func sleepBackoff(ctx context.Context, try int) error {
+func sleepBackoff(ctx context.Context, attempt int) error {
 	select {
-	case <-time.After(time.Second << min(try, 4)):
+	case <-time.After(time.Second << min(attempt, 4)):
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -129,10 +129,10 @@ func sleepBackoff(ctx context.Context, try int) error {
 }
 
 // listRemote is all that is in a folder of the agent, by the path below it.
-func (c *copier) listRemote(ctx context.Context, folder string) (map[string]*builtin.FileInfo, error) {
+func (c *copier) listRemote(ctx context.Context, dir string) (map[string]*builtin.FileInfo, error) {
 	all := make(map[string]*builtin.FileInfo)
 	for after := ""; ; {
-		l, err := callWithRetry[builtin.FileList](ctx, c, "file.list", map[string]any{"path": folder, "recursive": true, "sum": true, "after": after}, checksumTimeout)
+		l, err := callWithRetry[builtin.FileList](ctx, c, "file.list", map[string]any{"path": dir, "recursive": true, "sum": true, "after": after}, checksumTimeout)
 		if err != nil {
 			if e, ok := errors.AsType[*client.CallError](err); ok && e.Answer != nil && e.Answer.Error != nil && e.Answer.Error.Kind == "not_found" {
 				return all, nil
@@ -140,7 +140,7 @@ func (c *copier) listRemote(ctx context.Context, folder string) (map[string]*bui
 			return nil, err
 		}
 		for _, f := range l.Files {
-			all[strings.TrimPrefix(f.Path, path.Clean(folder)+"/")] = f
+			all[strings.TrimPrefix(f.Path, path.Clean(dir)+"/")] = f
 		}
 		if after = l.Next; after == "" {
 			return all, nil
@@ -149,8 +149,8 @@ func (c *copier) listRemote(ctx context.Context, folder string) (map[string]*bui
 }
 
 // destinationPath is where a source goes: into the target when that is a folder.
-func destinationPath(target, source string, folder bool) string {
-	if folder {
+func destinationPath(target, source string, isDirectory bool) string {
+	if isDirectory {
 		return path.Join(target, path.Base(filepath.ToSlash(source)))
 	}
 	return target

@@ -18,7 +18,7 @@ import (
 )
 
 // download copies a file or a folder of the agent to this machine.
-func (c *copier) download(ctx context.Context, source, target string, several bool) error {
+func (c *copier) download(ctx context.Context, source, target string, multipleSources bool) error {
 	info, err := callWithRetry[builtin.FileInfo](ctx, c, "file.info", map[string]any{"path": source, "sum": true}, checksumTimeout)
 	if err != nil {
 		return err
@@ -27,9 +27,9 @@ func (c *copier) download(ctx context.Context, source, target string, several bo
 		if !c.opts.Recursive {
 			return exit.Usagef("%s is a folder: copy it with --recursive", source)
 		}
-		return c.downloadDir(ctx, source, filepath.FromSlash(destinationPath(target, source, several)))
+		return c.downloadDir(ctx, source, filepath.FromSlash(destinationPath(target, source, multipleSources)))
 	}
-	if several || isDir(target) || strings.HasSuffix(target, "/") {
+	if multipleSources || isDir(target) || strings.HasSuffix(target, "/") {
 		target = filepath.Join(target, path.Base(source))
 	}
 	return c.downloadFile(ctx, &info, target)
@@ -37,30 +37,30 @@ func (c *copier) download(ctx context.Context, source, target string, several bo
 
 // downloadDir fetches what is different.
 func (c *copier) downloadDir(ctx context.Context, source, target string) error {
-	there, err := c.listRemote(ctx, source)
+	remoteFiles, err := c.listRemote(ctx, source)
 	if err != nil {
 		return err
 	}
 	if err := os.MkdirAll(target, 0o755); err != nil {
 		return err
 	}
-	inTheWay := func(below string, folder bool) bool {
-		f := there[below]
-		return f != nil && (folder && f.Type == "file" || !folder && f.Type == "folder")
+	hasTypeConflict := func(relPath string, isDirectory bool) bool {
+		f := remoteFiles[relPath]
+		return f != nil && (isDirectory && f.Type == "file" || !isDirectory && f.Type == "folder")
 	}
-	if err := c.pruneLocal(target, inTheWay); err != nil {
+	if err := c.pruneLocal(target, hasTypeConflict); err != nil {
 		return err
 	}
-	for below, info := range there {
+	for relPath, info := range remoteFiles {
 		// The agent says these names.
-		if !filepath.IsLocal(filepath.FromSlash(below)) {
-			return fmt.Errorf("the agent has a file with the name %q, which leads out of the folder", below)
+		if !filepath.IsLocal(filepath.FromSlash(relPath)) {
+			return fmt.Errorf("the agent has a file with the name %q, which leads out of the folder", relPath)
 		}
 		switch info.Type {
 		case "file":
-			err = c.downloadFile(ctx, info, filepath.Join(target, filepath.FromSlash(below)))
+			err = c.downloadFile(ctx, info, filepath.Join(target, filepath.FromSlash(relPath)))
 		case "folder":
-			err = os.MkdirAll(filepath.Join(target, filepath.FromSlash(below)), 0o755)
+			err = os.MkdirAll(filepath.Join(target, filepath.FromSlash(relPath)), 0o755)
 		default:
 			c.out.Notef("%s is left out: it is neither a file nor a folder\n", info.Path)
 		}
@@ -68,20 +68,20 @@ func (c *copier) downloadDir(ctx context.Context, source, target string) error {
 			return err
 		}
 	}
-	return c.pruneLocal(target, func(below string, _ bool) bool { return there[below] == nil })
+	return c.pruneLocal(target, func(relPath string, _ bool) bool { return remoteFiles[relPath] == nil })
 }
 
 // pruneLocal removes the chosen files and folders below target, if --delete was given.
-func (c *copier) pruneLocal(target string, chosen func(below string, folder bool) bool) error {
+func (c *copier) pruneLocal(target string, shouldRemove func(relPath string, isDirectory bool) bool) error {
 	if !c.opts.Delete {
 		return nil
 	}
-	return fs.WalkDir(os.DirFS(target), ".", func(below string, d fs.DirEntry, err error) error {
-		if err != nil || below == "." || !chosen(below, d.IsDir()) {
+	return fs.WalkDir(os.DirFS(target), ".", func(relPath string, d fs.DirEntry, err error) error {
+		if err != nil || relPath == "." || !shouldRemove(relPath, d.IsDir()) {
 			return err
 		}
-		c.removed++
-		if err := os.RemoveAll(filepath.Join(target, filepath.FromSlash(below))); err != nil || !d.IsDir() {
+		c.filesRemoved++
+		if err := os.RemoveAll(filepath.Join(target, filepath.FromSlash(relPath))); err != nil || !d.IsDir() {
 			return err
 		}
 		return fs.SkipDir
@@ -97,7 +97,7 @@ func (c *copier) downloadFile(ctx context.Context, info *builtin.FileInfo, targe
 		sum, err := fileChecksum(old)
 		_ = old.Close()
 		if err == nil && sum == info.SHA256 {
-			c.unchanged++
+			c.filesUnchanged++
 			return nil
 		}
 	}
@@ -111,7 +111,7 @@ func (c *copier) downloadFile(ctx context.Context, info *builtin.FileInfo, targe
 		return err
 	}
 	defer f.Close()
-	if err := c.receiveRemainder(ctx, info, f); err != nil {
+	if err := c.resumeDownload(ctx, info, f); err != nil {
 		return err
 	}
 	sum, err := fileChecksum(f)
@@ -133,26 +133,26 @@ func (c *copier) downloadFile(ctx context.Context, info *builtin.FileInfo, targe
 		return err
 	}
 	_ = atomicfs.SyncDir(dir) // not every file system supports it
-	c.copied++
+	c.filesCopied++
 	c.bytesCopied += info.Size
 	return nil
 }
 
-// receiveRemainder writes what is missing of a file.
-func (c *copier) receiveRemainder(ctx context.Context, info *builtin.FileInfo, f *os.File) error {
+// resumeDownload writes what is missing of a file.
+func (c *copier) resumeDownload(ctx context.Context, info *builtin.FileInfo, f *os.File) error {
 	p := c.out.NewTransferProgress("received")
 	defer p.Clear()
-	for try := 0; ; try++ {
+	for attempt := 0; ; attempt++ {
 		at, err := f.Seek(0, io.SeekEnd)
 		if err != nil || at >= info.Size {
 			return err
 		}
-		for part, err := range c.client.Call(ctx, "file.get", map[string]any{"path": info.Path, "offset": at}, client.CallOptions{Agent: c.agent, Timeout: checksumTimeout}) {
+		for part, err := range c.client.Call(ctx, "file.get", map[string]any{"path": info.Path, "offset": at}, client.CallOptions{Agent: c.agentID, Timeout: checksumTimeout}) {
 			if err == nil && part.Answer != nil && part.Answer.Outcome != "completed" {
 				err = &client.CallError{Answer: part.Answer}
 			}
 			if err != nil {
-				if !isTransient(err) || try == 5 {
+				if !isTransient(err) || attempt == 5 {
 					return err
 				}
 				break
@@ -167,11 +167,11 @@ func (c *copier) receiveRemainder(ctx context.Context, info *builtin.FileInfo, f
 				return err
 			}
 			at += int64(len(part.DataBytes))
-			try = 0
+			attempt = 0
 			p.Update(at, info.Size)
 		}
 		if at < info.Size {
-			if err := sleepBackoff(ctx, try); err != nil {
+			if err := sleepBackoff(ctx, attempt); err != nil {
 				return err
 			}
 		}

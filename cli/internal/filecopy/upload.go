@@ -25,7 +25,7 @@ import (
 const uploadChunkSize = 704 << 10
 
 // upload copies a file or a folder to the agent.
-func (c *copier) upload(ctx context.Context, source, target string, several bool) error {
+func (c *copier) upload(ctx context.Context, source, target string, multipleSources bool) error {
 	info, err := os.Stat(source)
 	if err != nil {
 		return err
@@ -34,19 +34,19 @@ func (c *copier) upload(ctx context.Context, source, target string, several bool
 		if !c.opts.Recursive {
 			return exit.Usagef("%s is a folder: copy it with --recursive", source)
 		}
-		return c.uploadDir(ctx, source, destinationPath(target, source, several))
+		return c.uploadDir(ctx, source, destinationPath(target, source, multipleSources))
 	}
-	into := several || target == "" || strings.HasSuffix(target, "/")
+	into := multipleSources || target == "" || strings.HasSuffix(target, "/")
 	if !into {
-		there, err := client.Ask[builtin.FileInfo](ctx, c.client, "file.info", map[string]any{"path": target}, client.CallOptions{Agent: c.agent})
-		into = err == nil && there.Type == "folder"
+		remoteInfo, err := client.Ask[builtin.FileInfo](ctx, c.client, "file.info", map[string]any{"path": target}, client.CallOptions{Agent: c.agentID})
+		into = err == nil && remoteInfo.Type == "folder"
 	}
 	return c.uploadFile(ctx, source, destinationPath(target, source, into), nil)
 }
 
 // uploadDir sends what is different, folder by folder.
 func (c *copier) uploadDir(ctx context.Context, source, target string) error {
-	there, err := c.listRemote(ctx, target)
+	remoteFiles, err := c.listRemote(ctx, target)
 	if err != nil {
 		return err
 	}
@@ -57,24 +57,24 @@ func (c *copier) uploadDir(ctx context.Context, source, target string) error {
 		if err != nil {
 			return err
 		}
-		below, err := filepath.Rel(source, name)
+		relPath, err := filepath.Rel(source, name)
 		if err != nil {
 			return err
 		}
-		below = filepath.ToSlash(below)
-		old := there[below]
-		delete(there, below)
+		relPath = filepath.ToSlash(relPath)
+		old := remoteFiles[relPath]
+		delete(remoteFiles, relPath)
 		if !d.IsDir() && !d.Type().IsRegular() {
 			c.out.Notef("%s is left out: it is neither a file nor a folder\n", name)
 			return nil
 		}
 		if c.opts.Delete && old != nil && d.IsDir() != (old.Type == "folder") {
-			if err := c.removeRemote(ctx, there, below, old); err != nil {
+			if err := c.removeRemote(ctx, remoteFiles, relPath, old); err != nil {
 				return err
 			}
 			old = nil
 		}
-		switch to := path.Join(target, below); {
+		switch to := path.Join(target, relPath); {
 		case !d.IsDir():
 			return c.uploadFile(ctx, name, to, old)
 		case old == nil && to != ".":
@@ -85,9 +85,9 @@ func (c *copier) uploadDir(ctx context.Context, source, target string) error {
 	if err != nil || !c.opts.Delete {
 		return err
 	}
-	for _, below := range slices.Sorted(maps.Keys(there)) {
-		if f := there[below]; f != nil {
-			if err := c.removeRemote(ctx, there, below, f); err != nil {
+	for _, relPath := range slices.Sorted(maps.Keys(remoteFiles)) {
+		if f := remoteFiles[relPath]; f != nil {
+			if err := c.removeRemote(ctx, remoteFiles, relPath, f); err != nil {
 				return err
 			}
 		}
@@ -96,11 +96,11 @@ func (c *copier) uploadDir(ctx context.Context, source, target string) error {
 }
 
 // removeRemote removes a file or a folder of the agent, and takes what was in it out of the listing.
-func (c *copier) removeRemote(ctx context.Context, there map[string]*builtin.FileInfo, below string, f *builtin.FileInfo) error {
+func (c *copier) removeRemote(ctx context.Context, remoteFiles map[string]*builtin.FileInfo, relPath string, f *builtin.FileInfo) error {
 	if f.Type == "folder" {
-		maps.DeleteFunc(there, func(name string, _ *builtin.FileInfo) bool { return strings.HasPrefix(name, below+"/") })
+		maps.DeleteFunc(remoteFiles, func(name string, _ *builtin.FileInfo) bool { return strings.HasPrefix(name, relPath+"/") })
 	}
-	c.removed++
+	c.filesRemoved++
 	_, err := callWithRetry[any](ctx, c, "file.delete", map[string]any{"path": f.Path, "recursive": true}, 0)
 	return err
 }
@@ -131,17 +131,17 @@ func (c *copier) uploadFile(ctx context.Context, source, target string, old *bui
 		return err
 	}
 	if old != nil && old.SHA256 == sum && old.Mode == info.Mode().Perm().String() {
-		c.unchanged++
+		c.filesUnchanged++
 		return nil
 	}
 	p := c.out.NewTransferProgress("sent")
 	defer p.Clear()
 	args := map[string]any{"path": target, "size": info.Size(), "sha256": sum, "mode": strconv.FormatUint(uint64(info.Mode().Perm()), 8)}
 	buf := make([]byte, uploadChunkSize)
-	for again := false; ; {
+	for retried := false; ; {
 		r, err := callWithRetry[builtin.FilePutResult](ctx, c, "file.put", args, checksumTimeout)
-		if e, ok := errors.AsType[*client.CallError](err); ok && !again && e.Answer != nil && e.Answer.Error != nil && e.Answer.Error.Kind == "checksum" {
-			again = true // what an interrupted copy had left was damaged
+		if e, ok := errors.AsType[*client.CallError](err); ok && !retried && e.Answer != nil && e.Answer.Error != nil && e.Answer.Error.Kind == "checksum" {
+			retried = true // what an interrupted copy had left was damaged
 			delete(args, "data")
 			args["offset"] = 0
 			continue
@@ -151,7 +151,7 @@ func (c *copier) uploadFile(ctx context.Context, source, target string, old *bui
 		}
 		p.Update(r.Received, info.Size())
 		if r.Done {
-			c.copied++
+			c.filesCopied++
 			c.bytesCopied += info.Size()
 			return nil
 		}

@@ -12,13 +12,13 @@ import (
 
 // RestrictRange makes the named flag reject values outside [least, most]. The flag must store its
 // value in *to, and text formats the bounds for the error. The default value is not checked.
-func RestrictRange[T cmp.Ordered](cmd *cobra.Command, name string, to *T, least, most T, text func(T) string) {
+func RestrictRange[T cmp.Ordered](cmd *cobra.Command, name string, to *T, minimum, maximum T, text func(T) string) {
 	f := cmd.Flags().Lookup(name)
 	f.Value = boundedFlag{f.Value, func(s string) error {
-		if *to >= least && *to <= most {
+		if *to >= minimum && *to <= maximum {
 			return nil
 		}
-		return fmt.Errorf("%q is out of range; it must be %s to %s", output.Truncate(s, 40), text(least), text(most))
+		return fmt.Errorf("%q is out of range; it must be %s to %s", output.Truncate(s, 40), text(minimum), text(maximum))
 	}}
 }
 

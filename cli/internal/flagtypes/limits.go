@@ -15,7 +15,7 @@ import (
 // cutOptions reads the parts that follow on KEY=VALUE, such as ,units=2,when_full=drop, into what
 // parts point to, and returns what stands before them. A key may have commas itself.
 func cutOptions(s string, parts map[string]any) (rest string, err error) {
-	given := map[string]string{}
+	seen := map[string]string{}
 	for {
 		i := strings.LastIndexByte(s, ',')
 		name, value, _ := strings.Cut(s[i+1:], "=")
@@ -23,10 +23,10 @@ func cutOptions(s string, parts map[string]any) (rest string, err error) {
 		if i < 0 || to == nil {
 			return s, nil
 		}
-		if later, ok := given[name]; ok && later != value {
-			return "", fmt.Errorf("%s: %w", name, errRepeated(value, later))
+		if later, ok := seen[name]; ok && later != value {
+			return "", fmt.Errorf("%s: %w", name, conflictingValuesError(value, later))
 		}
-		given[name] = value
+		seen[name] = value
 		if err := parseField(reflect.ValueOf(to).Elem(), value); err != nil {
 			return "", fmt.Errorf("%s: %w", name, err)
 		}
@@ -46,8 +46,8 @@ func cutLimitKey(s string) (key, rest string, err error) {
 	if first, more, _ := strings.Cut(key, ","); strings.Contains(first, "=") && more != "" {
 		return "", "", fmt.Errorf("%q has more than one limit, or a part that there is not; repeat the flag for each limit", output.Truncate(s, 60))
 	}
-	if wrong := model.ValidateLimitKey(key); wrong != "" {
-		return "", "", fmt.Errorf("the key of %q %s", output.Truncate(s, 60), wrong)
+	if problem := model.ValidateLimitKey(key); problem != "" {
+		return "", "", fmt.Errorf("the key of %q %s", output.Truncate(s, 60), problem)
 	}
 	return key, rest, nil
 }
@@ -110,12 +110,12 @@ func (f rateFlag) Set(s string) error {
 	if err != nil {
 		return err
 	}
-	pace := ""
-	if r.Key, pace, err = cutLimitKey(s); err != nil {
+	rateText := ""
+	if r.Key, rateText, err = cutLimitKey(s); err != nil {
 		return err
 	}
-	if pace != "" {
-		p, err := parseRate(pace)
+	if rateText != "" {
+		p, err := parseRate(rateText)
 		if err != nil {
 			return err
 		}
@@ -153,18 +153,18 @@ func (f rateLimitFlag) Set(s string) error {
 	return err
 }
 
-// Units returns a flag value that is an integer from 1 to maximum, or "none", which is stored as 0.
-func Units(n **int, maximum int) pflag.Value { return unitsFlag{n, maximum} }
+// PositiveIntOrNone returns a flag value that is an integer from 1 to maximum, or "none", which is stored as 0.
+func PositiveIntOrNone(n **int, maximum int) pflag.Value { return positiveIntOrNoneFlag{n, maximum} }
 
-type unitsFlag struct {
+type positiveIntOrNoneFlag struct {
 	n       **int
 	maximum int
 }
 
-func (f unitsFlag) String() string { return "" }
-func (f unitsFlag) Type() string   { return "N" }
+func (f positiveIntOrNoneFlag) String() string { return "" }
+func (f positiveIntOrNoneFlag) Type() string   { return "N" }
 
-func (f unitsFlag) Set(s string) error {
+func (f positiveIntOrNoneFlag) Set(s string) error {
 	if s == noLimit {
 		*f.n = new(int)
 		return nil

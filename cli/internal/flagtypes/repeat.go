@@ -22,27 +22,27 @@ func (rateFlag) repeatable()         {}
 // singleValueFlag rejects a second, different value, which would silently replace the first.
 type singleValueFlag struct {
 	pflag.Value
-	first *string
+	firstValue *string
 }
 
 func (f *singleValueFlag) Set(s string) error {
-	if f.first != nil && *f.first != s {
-		return errRepeated(*f.first, s)
+	if f.firstValue != nil && *f.firstValue != s {
+		return conflictingValuesError(*f.firstValue, s)
 	}
 	if err := f.Value.Set(s); err != nil {
 		return err
 	}
-	f.first = &s
+	f.firstValue = &s
 	return nil
 }
 
-func errRepeated(first, second string) error {
+func conflictingValuesError(first, second string) error {
 	return fmt.Errorf("given twice, as %q and %q; it takes one value", output.Truncate(first, 40), output.Truncate(second, 40))
 }
 
-// RejectRepeats makes every single-valued flag of cmd and its subcommands reject a second,
+// RejectRepeatedFlags makes every single-valued flag of cmd and its subcommands reject a second,
 // different value.
-func RejectRepeats(cmd *cobra.Command) {
+func RejectRepeatedFlags(cmd *cobra.Command) {
 	wrap := func(f *pflag.Flag) {
 		switch f.Value.(type) {
 		case pflag.SliceValue, repeatable, *singleValueFlag:
@@ -56,6 +56,6 @@ func RejectRepeats(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(wrap)
 	cmd.PersistentFlags().VisitAll(wrap)
 	for _, sub := range cmd.Commands() {
-		RejectRepeats(sub)
+		RejectRepeatedFlags(sub)
 	}
 }

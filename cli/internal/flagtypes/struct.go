@@ -20,8 +20,8 @@ import (
 type Struct struct {
 	// target is a **T. The struct is allocated when the flag is first set.
 	target reflect.Value
-	// seen holds the value of each single-valued part that was set.
-	seen map[string]string
+	// valuesByField holds the value of each single-valued part that was set.
+	valuesByField map[string]string
 }
 
 // NewStruct returns a Struct that stores into *to, which must be a pointer to a struct.
@@ -52,14 +52,14 @@ func (f Struct) Set(s string) error {
 		if i < 0 {
 			return &job.EnumError{Value: name, Description: "a part of it", Known: names}
 		}
-		if first, ok := f.seen[name]; ok && first != value {
-			return fmt.Errorf("%s: %w", name, errRepeated(first, value))
+		if first, ok := f.valuesByField[name]; ok && first != value {
+			return fmt.Errorf("%s: %w", name, conflictingValuesError(first, value))
 		}
 		if err := parseField(parts.Field(i), value); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		if parts.Field(i).Kind() != reflect.Slice {
-			f.seen[name] = value
+			f.valuesByField[name] = value
 		}
 	}
 	return nil
@@ -75,8 +75,8 @@ func (f Struct) fieldNames() (names []string) {
 }
 
 // Complete completes field names. It is a cobra.CompletionFunc.
-func (f Struct) Complete(_ *cobra.Command, _ []string, begun string) (list []cobra.Completion, _ cobra.ShellCompDirective) {
-	before := begun[:strings.LastIndexByte(begun, ',')+1]
+func (f Struct) Complete(_ *cobra.Command, _ []string, prefix string) (list []cobra.Completion, _ cobra.ShellCompDirective) {
+	before := prefix[:strings.LastIndexByte(prefix, ',')+1]
 	for _, name := range f.fieldNames() {
 		list = append(list, before+name+"=")
 	}

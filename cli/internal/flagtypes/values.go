@@ -65,8 +65,8 @@ func FutureTime(t *time.Time) pflag.Value { return timeFlag{t, false} }
 func PastTime(t *time.Time) pflag.Value { return timeFlag{t, true} }
 
 type timeFlag struct {
-	t   *time.Time
-	ago bool
+	t              *time.Time
+	durationIsPast bool
 }
 
 func (f timeFlag) String() string {
@@ -79,7 +79,7 @@ func (f timeFlag) String() string {
 func (f timeFlag) Set(s string) error {
 	var t job.Time
 	if d, err := job.ParseDuration(s); err == nil {
-		if f.ago {
+		if f.durationIsPast {
 			d = -d
 		}
 		t = job.TimeOf(time.Now()).Add(d)
@@ -93,14 +93,14 @@ func (f timeFlag) Set(s string) error {
 func (f timeFlag) Type() string { return "time" }
 
 // States returns a flag value that is a comma-separated list of states.
-func States[S any, P textPointer[S]](states *[]S) pflag.Value { return statesFlag[S, P]{states} }
+func States[S any, P textUnmarshalerPtr[S]](states *[]S) pflag.Value { return statesFlag[S, P]{states} }
 
-type textPointer[S any] interface {
+type textUnmarshalerPtr[S any] interface {
 	*S
 	encoding.TextUnmarshaler
 }
 
-type statesFlag[S any, P textPointer[S]] struct{ states *[]S }
+type statesFlag[S any, P textUnmarshalerPtr[S]] struct{ states *[]S }
 
 func (f statesFlag[S, P]) String() string { return "" }
 
@@ -182,7 +182,7 @@ func (f keyValueFlag) Set(s string) error {
 		*f.m = map[string]string{}
 	}
 	if first, ok := (*f.m)[key]; ok && first != value {
-		return fmt.Errorf("%s: %w", output.Truncate(key, 40), errRepeated(first, value))
+		return fmt.Errorf("%s: %w", output.Truncate(key, 40), conflictingValuesError(first, value))
 	}
 	(*f.m)[key] = value
 	return nil

@@ -26,7 +26,7 @@ const (
 // Start sets the Go memory limit from b and adjusts GOGC in the background until ctx is canceled.
 // GOMEMLIMIT and GOGC in the environment take precedence.
 func Start(ctx context.Context, b *memory.Budget) {
-	budget.SizeSemaphores(b.HeapLimit())
+	budget.ResizeSemaphoresForHeap(b.HeapLimit())
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(b.HeapLimit())
 	}
@@ -37,49 +37,49 @@ func Start(ctx context.Context, b *memory.Budget) {
 
 // gcPercent is the GOGC for a heap of which so many bytes were live after the last
 // collection, and which is not to grow far beyond aim.
-func gcPercent(live uint64, aim float64) int {
+func gcPercent(live uint64, targetBytes float64) int {
 	if live == 0 {
 		return MaxGCPercent
 	}
-	room := (aim - math.Min(float64(live), aim)) / float64(live) * 100
-	return int(math.Min(MaxGCPercent, math.Max(minGCPercent, room)))
+	headroomPercent := (targetBytes - math.Min(float64(live), targetBytes)) / float64(live) * 100
+	return int(math.Min(MaxGCPercent, math.Max(minGCPercent, headroomPercent)))
 }
 
 // After much work a quiet process gives its memory back: when it has allocated much since the
 // last time, and hardly anything in the last interval. What is left of the work after that is
 // less, and given back when it has been quiet for longer.
 const (
-	largeAllocBytes    = 512 << 20
-	moderateAllocBytes = 64 << 20
-	idleAllocBytes     = 8 << 20
-	longIdleIntervals  = 6 // intervals
+	shortIdleReleaseBytes = 512 << 20
+	longIdleReleaseBytes  = 64 << 20
+	maxIdleAllocBytes     = 8 << 20
+	longIdleIntervals     = 6 // intervals
 )
 
 // shouldReleaseMemory reports whether memory is to be given back, after so much was allocated since the
 // last time and so many quiet intervals.
-func shouldReleaseMemory(allocated uint64, quiet int) bool {
-	return quiet > 0 && allocated > largeAllocBytes || quiet >= longIdleIntervals && allocated > moderateAllocBytes
+func shouldReleaseMemory(allocated uint64, idleIntervals int) bool {
+	return idleIntervals > 0 && allocated > shortIdleReleaseBytes || idleIntervals >= longIdleIntervals && allocated > longIdleReleaseBytes
 }
 
 // tuneGC sets GOGC by what is live, until ctx ends.
-func tuneGC(ctx context.Context, aim float64) {
+func tuneGC(ctx context.Context, targetBytes float64) {
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
 	var freed, before uint64 // what was allocated up to then
 	tick := time.NewTicker(gcTuneInterval)
 	defer tick.Stop()
-	last, quiet := 0, 0
+	last, idleIntervals := 0, 0
 	for {
 		metrics.Read(sample)
 		// Setting it stops the program for a moment, so small changes are left out.
-		if p := gcPercent(sample[0].Value.Uint64(), aim); p > last+last/20 || p < last-last/20 {
+		if p := gcPercent(sample[0].Value.Uint64(), targetBytes); p > last+last/20 || p < last-last/20 {
 			debug.SetGCPercent(p)
 			last = p
 		}
 		allocated := sample[1].Value.Uint64()
-		if quiet++; allocated-before >= idleAllocBytes {
-			quiet = 0
+		if idleIntervals++; allocated-before >= maxIdleAllocBytes {
+			idleIntervals = 0
 		}
-		if shouldReleaseMemory(allocated-freed, quiet) {
+		if shouldReleaseMemory(allocated-freed, idleIntervals) {
 			debug.FreeOSMemory()
 			freed = allocated
 		}

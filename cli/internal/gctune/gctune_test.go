@@ -29,11 +29,11 @@ func TestShouldReleaseMemory(t *testing.T) {
 		quiet     int
 		want      bool
 	}{
-		{"in the middle of work", 4 * largeAllocBytes, 0, false},
-		{"after much work", largeAllocBytes + 1, 1, true},
-		{"after little work", largeAllocBytes, 1, false},
-		{"after little work, long ago", largeAllocBytes, longIdleIntervals, true},
-		{"an idle node", moderateAllocBytes, 1000, false},
+		{"in the middle of work", 4 * shortIdleReleaseBytes, 0, false},
+		{"after much work", shortIdleReleaseBytes + 1, 1, true},
+		{"after little work", shortIdleReleaseBytes, 1, false},
+		{"after little work, long ago", shortIdleReleaseBytes, longIdleIntervals, true},
+		{"an idle node", longIdleReleaseBytes, 1000, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if got := shouldReleaseMemory(tt.allocated, tt.quiet); got != tt.want {

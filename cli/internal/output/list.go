@@ -7,8 +7,8 @@ type List[T any] struct {
 	Header []string
 	// Row returns the cells of an item, in the order of Header.
 	Row func(T) []any
-	// Empty is the note to print instead of a table without rows. If it is "", the header is printed.
-	Empty string
+	// EmptyMessage is the note to print instead of a table without rows. If it is "", the header is printed.
+	EmptyMessage string
 	// Limit is the maximum number of items to print, or 0 for all. If there are more, a note says so.
 	// Fetch FetchLimit(Limit) items to find out.
 	Limit int
@@ -35,8 +35,8 @@ func (l List[T]) Print(p *Printer, items iter.Seq2[T, error]) error {
 	switch {
 	case p.JSON:
 		return nil
-	case n == 0 && l.Empty != "":
-		p.Notef("%s\n", l.Empty)
+	case n == 0 && l.EmptyMessage != "":
+		p.Notef("%s\n", l.EmptyMessage)
 		return nil
 	}
 	if err := t.Flush(); err != nil {
@@ -56,8 +56,8 @@ func FetchLimit(limit int) int {
 	return 0
 }
 
-// Items adapts the results of a call that returns a slice to the iterator that List.Print takes.
-func Items[T any](items []T, err error) iter.Seq2[T, error] {
+// SliceSeq adapts the results of a call that returns a slice to the iterator that List.Print takes.
+func SliceSeq[T any](items []T, err error) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		if err != nil {
 			var zero T

@@ -64,20 +64,20 @@ func fetchSnapshot(ctx context.Context, c *client.Client) (d snapshot, err error
 	return d, err
 }
 
-// update is a new reading, or why there is none.
-type update struct {
+// snapshotUpdate is a new reading, or why there is none.
+type snapshotUpdate struct {
 	data snapshot
 	err  error
 }
 
 // streamUpdates sends a reading whenever something has changed, until ctx ends. It outlasts any outage.
-func streamUpdates(ctx context.Context, c *client.Client, updates chan<- update) {
+func streamUpdates(ctx context.Context, c *client.Client, updates chan<- snapshotUpdate) {
 	for ctx.Err() == nil {
 		connection, cancel := context.WithCancelCause(ctx)
-		silence := time.AfterFunc(streamIdleTimeout, func() { cancel(fmt.Errorf("no answer for %s", streamIdleTimeout)) })
+		idleTimer := time.AfterFunc(streamIdleTimeout, func() { cancel(fmt.Errorf("no answer for %s", streamIdleTimeout)) })
 		for _, err := range c.Changes(connection, time.Second) {
-			silence.Reset(streamIdleTimeout)
-			u := update{err: err}
+			idleTimer.Reset(streamIdleTimeout)
+			u := snapshotUpdate{err: err}
 			if err == nil {
 				u.data, u.err = fetchSnapshot(connection, c)
 			}
@@ -86,7 +86,7 @@ func streamUpdates(ctx context.Context, c *client.Client, updates chan<- update)
 			case <-ctx.Done():
 			}
 		}
-		silence.Stop()
+		idleTimer.Stop()
 		cancel(nil)
 		select {
 		case <-time.After(time.Second):
@@ -97,12 +97,12 @@ func streamUpdates(ctx context.Context, c *client.Client, updates chan<- update)
 
 // run keeps the screen up to date until the user quits or ctx ends.
 func (v *view) run(ctx context.Context, screen tcell.Screen, c *client.Client) error {
-	var following sync.WaitGroup
-	defer following.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	updates := make(chan update) // the sender waits for the screen
-	following.Go(func() { streamUpdates(ctx, c, updates) })
+	updates := make(chan snapshotUpdate) // the sender waits for the screen
+	wg.Go(func() { streamUpdates(ctx, c, updates) })
 	tick := time.NewTicker(time.Second) // what is shown grows older
 	defer tick.Stop()
 	for {
@@ -117,7 +117,7 @@ func (v *view) run(ctx context.Context, screen tcell.Screen, c *client.Client) e
 			return context.Cause(ctx)
 		case <-tick.C:
 		case u := <-updates:
-			if v.err = u.err; u.err == nil {
+			if v.fetchErr = u.err; u.err == nil {
 				v.snapshot = u.data
 			}
 		case event := <-screen.EventQ():

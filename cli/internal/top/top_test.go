@@ -100,7 +100,7 @@ func TestTopKeys(t *testing.T) {
 // recordingScreen hands over the text of each frame.
 type recordingScreen struct {
 	tcell.Screen
-	frames func(text string)
+	onFrame func(text string)
 }
 
 func (s recordingScreen) Show() {
@@ -110,7 +110,7 @@ func (s recordingScreen) Show() {
 		cell, _, _ := s.Get(i%width, i/width)
 		text.WriteString(cell)
 	}
-	s.frames(text.String())
+	s.onFrame(text.String())
 }
 
 func TestTopReconnectsAfterOutage(t *testing.T) {

@@ -26,8 +26,8 @@ const (
 // view lays out a reading as lines of text.
 type view struct {
 	snapshot
-	// err is why there is no newer reading.
-	err error
+	// fetchErr is why there is no newer reading.
+	fetchErr error
 	// rewriteHint adds the namespace to the commands in a text.
 	rewriteHint func(string) string
 	// sortIndex is an index into sortOrders. The screen shows visibleRows job types, starting at
@@ -72,10 +72,10 @@ func (v *view) render(width, height int, now time.Time) []styledLine {
 
 // statusLine is the last line: the keys, or how old the reading is.
 func (v *view) statusLine(now time.Time) styledLine {
-	if v.err != nil || now.Sub(v.At) > staleAfter {
+	if v.fetchErr != nil || now.Sub(v.At) > staleAfter {
 		text := fmt.Sprintf("this is %s old, reconnecting", output.FormatAge(job.TimeOf(v.At), now))
-		if v.err != nil {
-			text += ": " + strings.Join(strings.Fields(output.Sanitize(v.err.Error())), " ")
+		if v.fetchErr != nil {
+			text += ": " + strings.Join(strings.Fields(output.Sanitize(v.fetchErr.Error())), " ")
 		}
 		return styledLine{text, tcell.StyleDefault.Foreground(color.Red).Reverse(true)}
 	}
@@ -85,22 +85,22 @@ func (v *view) statusLine(now time.Time) styledLine {
 }
 
 // summaryLines is all above the types, with up to most things that need a person. A width of 0 holds anything.
-func (v *view) summaryLines(width, most int) (all []styledLine) {
+func (v *view) summaryLines(width, maxItems int) (all []styledLine) {
 	add := func(c color.Color, format string, args ...any) {
 		all = append(all, styledLine{output.Sanitize(fmt.Sprintf(format, args...)), tcell.StyleDefault.Foreground(c)})
 	}
 	agents, jobs := v.Overview.Agents, v.Stats.Counts
-	nodes, look := nodesText(v.Cluster)
-	add(look, "nodes      %s", nodes)
+	nodes, textColor := nodesText(v.Cluster)
+	add(textColor, "nodes      %s", nodes)
 	add(color.Default, "agents     %d ready with %s, %d cordoned, %d draining, %d away", agents.Ready, textutil.Plural(agents.Slots, "slot"), agents.Cordoned, agents.Draining, agents.Away)
 	add(color.Default, "jobs       %s active, %s pending, %s scheduled",
 		output.FormatThousands(jobs[job.Dispatched]+jobs[job.Running]), output.FormatThousands(jobs[job.Pending]), output.FormatThousands(jobs[job.Scheduled]))
 	all = append(all, styledLine{})
 
-	const beside = 26 // cells for the name and the figure
+	const labelWidth = 26 // cells for the name and the figure
 	minutes := v.Overview.Minutes
 	if width > 0 {
-		minutes = minutes[max(len(minutes)-max(width-beside, 0), 0):]
+		minutes = minutes[max(len(minutes)-max(width-labelWidth, 0), 0):]
 	}
 	var done, failed, waits []int64
 	var wait job.Duration // of the last minute in which something started
@@ -116,7 +116,7 @@ func (v *view) summaryLines(width, most int) (all []styledLine) {
 	all = append(all, styledLine{})
 
 	for i, x := range v.Overview.Attention {
-		if i == most {
+		if i == maxItems {
 			add(color.Olive, "! and %d more", len(v.Overview.Attention)-i)
 			break
 		}
@@ -150,13 +150,13 @@ func nodesText(c *api.ClusterInfo) (string, color.Color) {
 	if c.Leader == "" {
 		return fmt.Sprintf("%d, none leads", len(c.Servers)), color.Red
 	}
-	parts, look := []string{fmt.Sprintf("%d, %s leads", len(c.Servers), c.Leader)}, color.Default
+	parts, textColor := []string{fmt.Sprintf("%d, %s leads", len(c.Servers), c.Leader)}, color.Default
 	for i := range c.Members {
 		if m := &c.Members[i]; m.State != "ready" {
-			parts, look = append(parts, m.ID+" is "+string(cmp.Or(m.State, "unknown"))), color.Red
+			parts, textColor = append(parts, m.ID+" is "+string(cmp.Or(m.State, "unknown"))), color.Red
 		}
 	}
-	return strings.Join(parts, ", "), look
+	return strings.Join(parts, ", "), textColor
 }
 
 func attentionText(x api.AttentionItem) string {
@@ -183,13 +183,13 @@ func attentionText(x api.AttentionItem) string {
 // sparkline draws a bar for each value, scaled to the largest. Only zero is a dot.
 func sparkline(values []int64) string {
 	bars := []rune("·▁▂▃▄▅▆▇█")
-	most := int64(1)
+	peak := int64(1)
 	for _, n := range values {
-		most = max(most, n)
+		peak = max(peak, n)
 	}
 	line := make([]rune, len(values))
 	for i, n := range values {
-		line[i] = bars[(max(n, 0)*8+most-1)/most]
+		line[i] = bars[(max(n, 0)*8+peak-1)/peak]
 	}
 	return string(line)
 }

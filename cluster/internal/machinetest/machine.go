@@ -59,14 +59,14 @@ type Machine struct {
 
 	Mu             sync.Mutex // guards the fields below
 	State          State
-	Copies         int   // number of calls of CopyTo
-	CopyErr        error // returned by CopyTo
+	Copies         int   // number of calls of CopyDatabaseTo
+	CopyErr        error // returned by CopyDatabaseTo
 	ApplyErr       error // returned by Apply
-	synced         uint64
+	syncedIndex    uint64
 	appliedIndexes []uint64      // indexes passed to Apply
 	appliedSignal  chan struct{} // closed and replaced when the applied index may have changed
 	applyGate      chan struct{} // Apply waits for it while it is not nil
-	rejects        func(command.Command) bool
+	shouldReject   func(command.Command) bool
 }
 
 // New returns a machine with the state of d. Nil means an empty disk.
@@ -77,7 +77,7 @@ func New(d *Disk) *Machine {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return &Machine{
-		Disk: d, State: d.State.Clone(), synced: d.State.Applied,
+		Disk: d, State: d.State.Clone(), syncedIndex: d.State.Applied,
 		ApplyBlocked: make(chan struct{}, 1), appliedSignal: make(chan struct{}),
 	}
 }
@@ -113,7 +113,7 @@ func (m *Machine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 			return nil, errors.New("time or term went back")
 		}
 		for _, it := range d.Items {
-			if m.rejects != nil && m.rejects(it.Command) {
+			if m.shouldReject != nil && m.shouldReject(it.Command) {
 				return nil, fmt.Errorf("log entry %d: %w", e.Index, &command.UnknownKindError{Kind: it.Command.Kind(), Version: d.Version})
 			}
 		}
@@ -157,8 +157,8 @@ func (s *State) apply(index uint64, items []command.Item) []command.Result {
 	return results
 }
 
-// Applied implements cluster.Machine.
-func (m *Machine) Applied() (index, term uint64) {
+// AppliedPosition implements cluster.Machine.
+func (m *Machine) AppliedPosition() (index, term uint64) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	return m.State.Applied, m.State.Term
@@ -181,8 +181,8 @@ func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 	}
 }
 
-// LastTime implements cluster.Machine.
-func (m *Machine) LastTime() job.Time {
+// LastEntryTime implements cluster.Machine.
+func (m *Machine) LastEntryTime() job.Time {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	return m.State.Time
@@ -201,8 +201,8 @@ func (m *Machine) ClusterID() string {
 // Settings implements cluster.Machine.
 func (m *Machine) Settings() *model.SettingsRow { return nil }
 
-// Cost implements cluster.Machine. A nil estimator reports no cost.
-func (m *Machine) Cost() *cost.Estimator { return nil }
+// CostEstimator implements cluster.Machine. A nil estimator reports no cost.
+func (m *Machine) CostEstimator() *cost.Estimator { return nil }
 
 // Operation reports that there are no operations.
 func (m *Machine) Operation(job.Key) (*job.Operation, error) { return nil, job.ErrOperationNotFound }
@@ -214,8 +214,8 @@ func (m *Machine) SchemaVersion() int {
 	return m.State.Schema
 }
 
-// Marker implements cluster.Machine.
-func (m *Machine) Marker() (fsm.SnapshotMarker, bool) {
+// LatestSnapshotMarker implements cluster.Machine.
+func (m *Machine) LatestSnapshotMarker() (fsm.SnapshotMarker, bool) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	if m.State.Marker == nil {
@@ -244,7 +244,7 @@ func (m *Machine) Flush() {
 	m.Disk.mu.Lock()
 	defer m.Disk.mu.Unlock()
 	m.Disk.State = m.State.Clone()
-	m.synced = m.State.Applied
+	m.syncedIndex = m.State.Applied
 }
 
 // StoreConfiguration implements cluster.Machine.
@@ -261,8 +261,8 @@ func (m *Machine) Configuration() (index uint64, conf []byte) {
 	return m.State.ConfIndex, m.State.Conf
 }
 
-// CopyTo implements cluster.Machine.
-func (m *Machine) CopyTo(_ context.Context, path string) (int64, error) {
+// CopyDatabaseTo implements cluster.Machine.
+func (m *Machine) CopyDatabaseTo(_ context.Context, path string) (int64, error) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	m.Copies++
@@ -290,8 +290,8 @@ func (m *Machine) Flushing() bool { return m.InFlush.Load() }
 // Anomalies implements cluster.Machine.
 func (m *Machine) Anomalies(uint64) job.AnomalyReport { return job.AnomalyReport{} }
 
-// Hash implements cluster.Machine.
-func (m *Machine) Hash(context.Context, uint64) ([]byte, error) {
+// WaitForStateHash implements cluster.Machine.
+func (m *Machine) WaitForStateHash(context.Context, uint64) ([]byte, error) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	return m.State.hash(), nil
@@ -306,8 +306,8 @@ func (m *Machine) Reset(context.Context) (string, error) {
 	return "quarantine", nil
 }
 
-// Install implements cluster.Machine.
-func (m *Machine) Install(_ context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error) {
+// InstallSnapshot implements cluster.Machine.
+func (m *Machine) InstallSnapshot(_ context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return fsm.SnapshotMarker{}, err
@@ -333,7 +333,7 @@ func (m *Machine) Install(_ context.Context, path string, at fsm.SnapshotMarker)
 func (m *Machine) SyncedIndex() uint64 {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	return m.synced
+	return m.syncedIndex
 }
 
 // RecordedJobs returns the payloads of all jobs, in order.
@@ -364,8 +364,8 @@ func (m *Machine) BlockApply() (release func()) {
 	})
 }
 
-// CorruptSnapshot implements cluster.Machine. It always returns false.
-func (m *Machine) CorruptSnapshot() bool { return false }
+// HasCorruptSnapshot implements cluster.Machine. It always returns false.
+func (m *Machine) HasCorruptSnapshot() bool { return false }
 
 func (s *State) hash() []byte {
 	h := sha256.New()
@@ -395,5 +395,5 @@ func (m *Machine) JobsChecksum() string {
 func (m *Machine) RejectCommands(f func(command.Command) bool) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	m.rejects = f
+	m.shouldReject = f
 }

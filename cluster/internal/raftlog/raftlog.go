@@ -45,7 +45,7 @@ const (
 )
 
 // allow reports whether to log a message now, and how often it was left out.
-func (t *repeatFilter) allow(msg string) (left int, ok bool) {
+func (t *repeatFilter) allow(msg string) (suppressed int, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := t.last[msg]
@@ -54,13 +54,13 @@ func (t *repeatFilter) allow(msg string) (left int, ok bool) {
 		return 0, false
 	}
 	if last != nil {
-		left = last.suppressed
+		suppressed = last.suppressed
 	}
 	if len(t.last) >= maxTrackedMessages {
 		clear(t.last)
 	}
 	t.last[msg] = &repeatState{at: time.Now()}
-	return left, true
+	return suppressed, true
 }
 
 // peerFailureMessages are messages that another node doesn't answer. That is no error of this
@@ -92,12 +92,12 @@ func (r *Logger) Log(l hclog.Level, msg string, args ...any) {
 		at = slog.LevelWarn
 	}
 	if at >= slog.LevelWarn {
-		left, ok := r.recent.allow(msg + peerFromArgs(args))
+		suppressed, ok := r.recent.allow(msg + peerFromArgs(args))
 		switch {
 		case !ok:
 			at = slog.LevelDebug
-		case left > 0:
-			args = append(slices.Clip(args), "more_since", left)
+		case suppressed > 0:
+			args = append(slices.Clip(args), "more_since", suppressed)
 		}
 	}
 	if !r.log.Enabled(ctx, at) {

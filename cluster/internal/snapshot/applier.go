@@ -36,10 +36,10 @@ type Applier struct {
 	machine Machine
 	store   *Store
 
-	failed      atomic.Bool
-	lastCommand atomic.Uint64 // index of the newest applied command
-	restoring   atomic.Bool   // the database to be installed is a backup, of this node alone
-	entries     []fsm.Entry
+	failed           atomic.Bool
+	lastCommandIndex atomic.Uint64 // index of the newest applied command
+	restoring        atomic.Bool   // the database to be installed is a backup, of this node alone
+	entryBuf         []fsm.Entry
 }
 
 // NewApplier makes an applier for the machine of s.
@@ -47,11 +47,11 @@ func NewApplier(s *Store, cfg ApplierConfig) *Applier {
 	return &Applier{cfg: cfg, machine: s.machine, store: s}
 }
 
-// LastCommand returns the index of the newest applied command.
-func (a *Applier) LastCommand() uint64 { return a.lastCommand.Load() }
+// LastCommandIndex returns the index of the newest applied command.
+func (a *Applier) LastCommandIndex() uint64 { return a.lastCommandIndex.Load() }
 
-// SetLastCommand says up to where the machine has applied before raft starts.
-func (a *Applier) SetLastCommand(index uint64) { a.lastCommand.Store(index) }
+// SetLastCommandIndex says up to where the machine has applied before raft starts.
+func (a *Applier) SetLastCommandIndex(index uint64) { a.lastCommandIndex.Store(index) }
 
 // Restoring reports whether a backup is being restored by this node.
 func (a *Applier) Restoring() bool { return a.restoring.Load() }
@@ -98,12 +98,12 @@ func (a *Applier) apply(logs []*raft.Log, out []any) {
 	if a.failed.Load() {
 		return
 	}
-	a.entries = a.entries[:0]
+	a.entryBuf = a.entryBuf[:0]
 	for _, l := range logs {
-		a.entries = append(a.entries, fsm.Entry{Index: l.Index, Term: l.Term, Data: l.Data})
+		a.entryBuf = append(a.entryBuf, fsm.Entry{Index: l.Index, Term: l.Term, Data: l.Data})
 	}
-	results, err := a.machine.Apply(a.entries)
-	clear(a.entries)
+	results, err := a.machine.Apply(a.entryBuf)
+	clear(a.entryBuf)
 	if err == nil && len(results) != len(logs) {
 		err = fmt.Errorf("the state machine answered %d of %d entries", len(results), len(logs))
 	}
@@ -114,13 +114,13 @@ func (a *Applier) apply(logs []*raft.Log, out []any) {
 	for i := range results {
 		out[i] = results[i]
 	}
-	a.lastCommand.Store(logs[len(logs)-1].Index)
+	a.lastCommandIndex.Store(logs[len(logs)-1].Index)
 }
 
 // fail makes sure that nothing is applied after what failed, and ends the node.
 func (a *Applier) fail(err error) {
 	if a.failed.CompareAndSwap(false, true) {
-		if database.IsLost(err) {
+		if database.IsMissingOrDamaged(err) {
 			err = a.cfg.OnCorruption(err)
 		}
 		a.cfg.Fail(err)
@@ -141,8 +141,8 @@ func (a *Applier) Snapshot() (raft.FSMSnapshot, error) {
 	if a.failed.Load() {
 		return nil, errStopped
 	}
-	applied, _ := a.machine.Applied()
-	if marker, _ := a.machine.Marker(); applied <= marker.Index {
+	applied, _ := a.machine.AppliedPosition()
+	if marker, _ := a.machine.LatestSnapshotMarker(); applied <= marker.Index {
 		return nil, raft.ErrNothingNewToSnapshot
 	}
 	return a.store.newLocalSnapshot(), nil
@@ -172,8 +172,8 @@ func (a *Applier) restore(r *receivedFile) error {
 	if err := a.failpoint("received"); err != nil {
 		return err
 	}
-	before, _ := a.machine.Applied()
-	undo, err := a.store.beginInstall()
+	before, _ := a.machine.AppliedPosition()
+	rollback, err := a.store.beginInstall()
 	if err != nil {
 		return err
 	}
@@ -186,13 +186,13 @@ func (a *Applier) restore(r *receivedFile) error {
 		// the file was tried out before.
 		ctx = context.WithoutCancel(ctx)
 	}
-	marker, err := a.machine.Install(ctx, r.path, fsm.SnapshotMarker{
+	marker, err := a.machine.InstallSnapshot(ctx, r.path, fsm.SnapshotMarker{
 		Index: r.meta.Index, Term: r.meta.Term,
 		ConfigurationIndex: r.meta.ConfigurationIndex, Configuration: raft.EncodeConfiguration(r.meta.Configuration),
 	})
 	if err != nil {
 		// The machine refuses a file before it gives up what it has.
-		return errors.Join(fmt.Errorf("install a received database: %w", err), undo())
+		return errors.Join(fmt.Errorf("install a received database: %w", err), rollback())
 	}
 	if err := a.failpoint("swapped"); err != nil {
 		return err
@@ -202,7 +202,7 @@ func (a *Applier) restore(r *receivedFile) error {
 		return err
 	}
 	if a.restoring.Load() {
-		if err := a.store.cfg.Store.SetPendingRestore(marker.Index, r.meta.Size); err != nil {
+		if err := a.store.cfg.LogStore.SetPendingRestore(marker.Index, r.meta.Size); err != nil {
 			return err
 		}
 	}
@@ -210,8 +210,8 @@ func (a *Applier) restore(r *receivedFile) error {
 		a.fail(err)
 		return err
 	}
-	applied, _ := a.machine.Applied()
-	a.lastCommand.Store(applied)
+	applied, _ := a.machine.AppliedPosition()
+	a.lastCommandIndex.Store(applied)
 	a.store.metrics.installs.Inc()
 	return a.failpoint("noted")
 }
@@ -227,7 +227,7 @@ func (a *Applier) failpoint(name string) error {
 
 // checkInstalled asserts what must be true of an installed database.
 func (a *Applier) checkInstalled(r *receivedFile, marker fsm.SnapshotMarker, before uint64) error {
-	applied, _ := a.machine.Applied()
+	applied, _ := a.machine.AppliedPosition()
 	switch {
 	case marker.Index < r.meta.Index:
 		return fmt.Errorf("the installed database has its marker at %d, but %d was promised", marker.Index, r.meta.Index)
@@ -250,8 +250,8 @@ type receivedFile struct {
 // Close removes the file: it was installed by now, or refused.
 func (r *receivedFile) Close() error {
 	err := r.File.Close()
-	if gone := r.remove(); !errors.Is(gone, os.ErrNotExist) { // an install moves it away
-		err = errors.Join(err, gone)
+	if removeErr := r.remove(); !errors.Is(removeErr, os.ErrNotExist) { // an install moves it away
+		err = errors.Join(err, removeErr)
 	}
 	return err
 }

@@ -14,15 +14,15 @@ import (
 // nothing else: the sink takes the file itself.
 type BackupFile struct {
 	*os.File
-	path  string
-	taken bool
+	path        string
+	movedToSink bool
 }
 
 // NewBackupFile returns the backup in f, which is at path in the folder of snapshots.
 func NewBackupFile(f *os.File, path string) *BackupFile { return &BackupFile{File: f, path: path} }
 
-// Taken reports whether raft has taken the file.
-func (p *BackupFile) Taken() bool { return p.taken }
+// MovedToSink reports whether raft has taken the file.
+func (p *BackupFile) MovedToSink() bool { return p.movedToSink }
 
 // WriteTo implements io.WriterTo.
 func (p *BackupFile) WriteTo(w io.Writer) (int64, error) {
@@ -40,7 +40,7 @@ func (p *BackupFile) WriteTo(w io.Writer) (int64, error) {
 	if s.file, err = os.OpenFile(s.path, os.O_WRONLY, 0); err != nil {
 		return 0, err
 	}
-	p.taken = true
+	p.movedToSink = true
 	s.meta.Size = info.Size()
 	return info.Size(), nil
 }
@@ -64,6 +64,6 @@ func (s *Store) AdoptBackup(from string) (string, error) {
 func (s *Store) backupPath() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.serial++
-	return filepath.Join(s.dir, "backup-"+strconv.FormatUint(s.serial, 10)+".db")
+	s.lastFileNumber++
+	return filepath.Join(s.dir, "backup-"+strconv.FormatUint(s.lastFileNumber, 10)+".db")
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-// shortageLifetime is how long a shortage is reported after the last failed attempt. It is longer
+// diskShortageTTL is how long a shortage is reported after the last failed attempt. It is longer
 // than Raft's longest backoff, so a shortage expires only when the snapshot is no longer needed.
-const shortageLifetime = 30 * time.Second
+const diskShortageTTL = 30 * time.Second
 
 // diskShortage records that a snapshot did not fit on this node's disk.
 type diskShortage struct {
@@ -21,17 +21,17 @@ type diskShortage struct {
 // DiskShortage describes the cause and the remedy while this node lacks the disk space to send or
 // receive a snapshot. Otherwise it returns "".
 func (s *Store) DiskShortage() string {
-	if last := s.shortage.Load(); last != nil && time.Since(last.at) < shortageLifetime {
+	if last := s.shortage.Load(); last != nil && time.Since(last.at) < diskShortageTTL {
 		return last.message
 	}
 	return ""
 }
 
-// recordCopy records the result of copying the database for a follower.
-func (s *Store) recordCopy(err error) {
+// recordCopyResult records the result of copying the database for a follower.
+func (s *Store) recordCopyResult(err error) {
 	if e, ok := errors.AsType[*disk.SpaceError](err); ok {
 		s.recordShortage(fmt.Sprintf("a follower cannot catch up, because this node has no disk space for the snapshot (%d MiB free, %d MiB needed)",
-			e.Free>>20, disk.CeilMiB(e.Size+e.Keep)))
+			e.Free>>20, disk.CeilMiB(e.Size+e.MinFree)))
 	} else if err == nil {
 		s.shortage.Store(nil)
 	}
@@ -41,7 +41,7 @@ func (s *Store) recordCopy(err error) {
 func (s *Store) recordReceiveError(err error, written int64) {
 	if e, ok := errors.AsType[*disk.SpaceError](err); ok {
 		s.recordShortage(fmt.Sprintf("this node cannot catch up, because it has no disk space for the leader's snapshot (only %d MiB of it fit)",
-			max(written+e.Free-e.Keep, 0)>>20))
+			max(written+e.Free-e.MinFree, 0)>>20))
 	}
 }
 

@@ -27,28 +27,28 @@ import (
 // Machine is the state machine as this package uses it: *fsm.Machine.
 type Machine interface {
 	Apply(entries []fsm.Entry) ([][]command.Result, error)
-	Applied() (index, term uint64)
+	AppliedPosition() (index, term uint64)
 	SyncedIndex() uint64
-	Marker() (fsm.SnapshotMarker, bool)
+	LatestSnapshotMarker() (fsm.SnapshotMarker, bool)
 	MarkSnapshot(ctx context.Context, m fsm.SnapshotMarker) error
 	StoreConfiguration(index uint64, conf []byte)
-	CopyTo(ctx context.Context, path string) (size int64, err error)
-	Install(ctx context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error)
+	CopyDatabaseTo(ctx context.Context, path string) (size int64, err error)
+	InstallSnapshot(ctx context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error)
 }
 
-// Config describes the snapshots of a node. Everything but AwaitDemand and Registerer is required.
+// Config describes the snapshots of a node. Everything but AwaitSnapshotDemand and Registerer is required.
 type Config struct {
 	// Dir is the folder for copies and received files.
-	Dir     string
-	Machine Machine
-	Log     *slog.Logger
-	Store   *logstore.Store
-	// Grace is how long the log stays as long as a follower needs it after a copy was sent.
-	Grace time.Duration
+	Dir      string
+	Machine  Machine
+	Log      *slog.Logger
+	LogStore *logstore.Store
+	// CopyRetention is how long the log stays as long as a follower needs it after a copy was sent.
+	CopyRetention time.Duration
 	// Context is that of the node's Run, for work that raft asks for.
 	Context func() context.Context
-	// AwaitDemand waits for a node that needs a copy of the database; nil doesn't wait.
-	AwaitDemand func(context.Context) error
+	// AwaitSnapshotDemand waits for a node that needs a copy of the database; nil doesn't wait.
+	AwaitSnapshotDemand func(context.Context) error
 	// DiskLow reports whether this node is low on disk space. Nil means never.
 	DiskLow func() bool
 	// DiskReserve returns the bytes that this node reserves on its disk.
@@ -70,28 +70,28 @@ type Config struct {
 //     machine passes over entries that it has. While a copy is sent, and a while after,
 //     the log keeps the entry at the marker: raft asks for it next.
 type Store struct {
-	cfg      Config
-	machine  Machine
-	log      *slog.Logger
-	metrics  *metrics
-	logStore *logstore.Store
-	dir      string // for copies and received files; emptied at start
-	grace    time.Duration
+	cfg           Config
+	machine       Machine
+	log           *slog.Logger
+	metrics       *metrics
+	logStore      *logstore.Store
+	dir           string // for copies and received files; emptied at start
+	copyRetention time.Duration
 
 	shortage atomic.Pointer[diskShortage]
 
-	markerMu sync.Mutex // held while the marker changes or the database is copied
-	marker   atomic.Pointer[logstore.Position]
-	servers  []byte // as logstore.KeyServers has it; under markerMu
+	markerMu            sync.Mutex // held while the marker changes or the database is copied
+	marker              atomic.Pointer[logstore.Position]
+	storedConfiguration []byte // as logstore.KeyConfiguration has it; under markerMu
 
-	mu            sync.Mutex
-	epoch         uint64
-	unreleased    map[*localSnapshot]struct{} // have set their marker; raft isn't done with them
-	released      *sync.Cond                  // signaled when unreleased shrinks
-	pins          map[*logPin]struct{}
-	latestCopy    *databaseCopy    // nil, or the newest copy of this epoch
-	receivedSinks map[string]*sink // received, by id
-	serial        uint64
+	mu                  sync.Mutex
+	epoch               uint64
+	unreleasedSnapshots map[*localSnapshot]struct{} // have set their marker; raft isn't done with them
+	released            *sync.Cond                  // signaled when unreleased shrinks
+	pins                map[*logPin]struct{}
+	latestCopy          *databaseCopy    // nil, or the newest copy of this epoch
+	receivedSinks       map[string]*sink // received, by id
+	lastFileNumber      uint64
 }
 
 // logPin keeps the log from the entry at index on.
@@ -100,12 +100,12 @@ type logPin struct{ index, term uint64 }
 // New takes over the marker that the database has.
 func New(cfg Config) *Store {
 	s := &Store{
-		cfg: cfg, machine: cfg.Machine, log: cfg.Log, metrics: newMetrics(cfg.Registerer), logStore: cfg.Store,
-		dir: cfg.Dir, grace: cfg.Grace,
-		unreleased: map[*localSnapshot]struct{}{}, pins: map[*logPin]struct{}{}, receivedSinks: map[string]*sink{},
+		cfg: cfg, machine: cfg.Machine, log: cfg.Log, metrics: newMetrics(cfg.Registerer), logStore: cfg.LogStore,
+		dir: cfg.Dir, copyRetention: cfg.CopyRetention,
+		unreleasedSnapshots: map[*localSnapshot]struct{}{}, pins: map[*logPin]struct{}{}, receivedSinks: map[string]*sink{},
 	}
 	s.released = sync.NewCond(&s.mu)
-	if m, ok := s.machine.Marker(); ok {
+	if m, ok := s.machine.LatestSnapshotMarker(); ok {
 		s.marker.Store(&logstore.Position{Term: m.Term, Index: m.Index})
 	}
 	return s
@@ -122,8 +122,8 @@ func (s *Store) ResetDir() error {
 	return nil
 }
 
-// Trimmable is the highest index that the log need not keep.
-func (s *Store) Trimmable() uint64 {
+// MaxTrimmableIndex is the highest index that the log need not keep.
+func (s *Store) MaxTrimmableIndex() uint64 {
 	limit := s.machine.SyncedIndex()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,11 +133,11 @@ func (s *Store) Trimmable() uint64 {
 	return limit
 }
 
-// Marker is the marker's index, zero when there is none. It never waits.
-func (s *Store) Marker() uint64 { return s.Position().Index }
+// MarkerIndex is the marker's index, zero when there is none. It never waits.
+func (s *Store) MarkerIndex() uint64 { return s.MarkerPosition().Index }
 
-// Position is the marker's place in the log, zero when there is none. It never waits.
-func (s *Store) Position() logstore.Position {
+// MarkerPosition is the marker's place in the log, zero when there is none. It never waits.
+func (s *Store) MarkerPosition() logstore.Position {
 	if p := s.marker.Load(); p != nil {
 		return *p
 	}
@@ -147,7 +147,7 @@ func (s *Store) Position() logstore.Position {
 // TermAt returns the term of the entry at the marker, or at that of a copy that is
 // being sent.
 func (s *Store) TermAt(index uint64) (term uint64, ok bool) {
-	if m := s.Position(); m.Index == index {
+	if m := s.MarkerPosition(); m.Index == index {
 		return m.Term, true
 	}
 	s.mu.Lock()
@@ -166,51 +166,51 @@ func (s *Store) ClearMarker() { s.marker.Store(nil) }
 // recordMarker remembers the marker where it can be had without waiting, and beside the log,
 // so that a database that was lost or put back is noticed.
 func (s *Store) recordMarker(m fsm.SnapshotMarker) error {
-	if !bytes.Equal(m.Configuration, s.servers) {
-		if err := s.logStore.Set(logstore.KeyServers, m.Configuration); err != nil {
+	if !bytes.Equal(m.Configuration, s.storedConfiguration) {
+		if err := s.logStore.Set(logstore.KeyConfiguration, m.Configuration); err != nil {
 			return err
 		}
-		s.servers = m.Configuration
+		s.storedConfiguration = m.Configuration
 	}
 	// The term first: too high a term is no harm.
-	if old := s.Position(); old.Term != m.Term {
+	if old := s.MarkerPosition(); old.Term != m.Term {
 		if err := s.logStore.SetUint64(logstore.KeyMarkerTerm, m.Term); err != nil {
 			return err
 		}
 	}
 	s.marker.Store(&logstore.Position{Term: m.Term, Index: m.Index})
-	return s.logStore.SetUint64(logstore.KeyMarker, m.Index)
+	return s.logStore.SetUint64(logstore.KeyHighestMarker, m.Index)
 }
 
-// Mark sets the marker, and remembers beside the log that the database had it.
-func (s *Store) Mark(ctx context.Context, m fsm.SnapshotMarker) error {
+// SetMarker sets the marker, and remembers beside the log that the database had it.
+func (s *Store) SetMarker(ctx context.Context, m fsm.SnapshotMarker) error {
 	s.markerMu.Lock()
 	defer s.markerMu.Unlock()
 	if err := s.machine.MarkSnapshot(ctx, m); err != nil {
 		return fmt.Errorf("set the marker at %d: %w", m.Index, err)
 	}
-	s.metrics.markers.Inc()
+	s.metrics.markersSet.Inc()
 	return s.recordMarker(m)
 }
 
 // beginInstall is called before an install changes anything; undo after one that was
 // refused.
-func (s *Store) beginInstall() (undo func() error, err error) {
-	before, err := s.logStore.Uint64OrZero(logstore.KeyInstalled)
+func (s *Store) beginInstall() (rollback func() error, err error) {
+	before, err := s.logStore.Uint64OrZero(logstore.KeyInstalledIndex)
 	if err != nil {
 		return nil, err
 	}
-	undo = func() error { return s.logStore.SetUint64(logstore.KeyInstalled, before) }
-	return undo, s.logStore.SetUint64(logstore.KeyInstalled, math.MaxUint64)
+	rollback = func() error { return s.logStore.SetUint64(logstore.KeyInstalledIndex, before) }
+	return rollback, s.logStore.SetUint64(logstore.KeyInstalledIndex, math.MaxUint64)
 }
 
 // finishInstall is called after an install.
 func (s *Store) finishInstall() error {
-	applied, _ := s.machine.Applied()
-	marker, _ := s.machine.Marker()
+	applied, _ := s.machine.AppliedPosition()
+	marker, _ := s.machine.LatestSnapshotMarker()
 	s.logStore.MarkSnapshotInstalled()
 	s.shortage.Store(nil)
-	return errors.Join(s.recordMarker(marker), s.logStore.SetUint64(logstore.KeyInstalled, applied))
+	return errors.Join(s.recordMarker(marker), s.logStore.SetUint64(logstore.KeyInstalledIndex, applied))
 }
 
 // newLocalSnapshot permits a local snapshot in the present epoch.
@@ -226,7 +226,7 @@ func (s *Store) newLocalSnapshot() *localSnapshot {
 func (s *Store) advanceEpoch() (release func()) {
 	s.mu.Lock()
 	s.epoch++
-	for len(s.unreleased) > 0 {
+	for len(s.unreleasedSnapshots) > 0 {
 		s.released.Wait()
 	}
 	s.mu.Unlock()
@@ -258,7 +258,7 @@ func (l *localSnapshot) Persist(to raft.SnapshotSink) error {
 func (l *localSnapshot) Release() {
 	l.store.mu.Lock()
 	defer l.store.mu.Unlock()
-	delete(l.store.unreleased, l)
+	delete(l.store.unreleasedSnapshots, l)
 	l.store.released.Broadcast()
 }
 
@@ -270,7 +270,7 @@ func (l *localSnapshot) commitIfCurrent() error {
 	if l.epoch != l.store.epoch {
 		return errors.New("a newer snapshot was installed meanwhile")
 	}
-	l.store.unreleased[l] = struct{}{}
+	l.store.unreleasedSnapshots[l] = struct{}{}
 	return nil
 }
 
@@ -289,11 +289,11 @@ type sink struct {
 func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.serial++
-	id := fmt.Sprintf("%d-%d-%d", term, index, s.serial)
+	s.lastFileNumber++
+	id := fmt.Sprintf("%d-%d-%d", term, index, s.lastFileNumber)
 	return &sink{
 		store: s,
-		path:  filepath.Join(s.dir, "received-"+strconv.FormatUint(s.serial, 10)+".db"),
+		path:  filepath.Join(s.dir, "received-"+strconv.FormatUint(s.lastFileNumber, 10)+".db"),
 		meta:  raft.SnapshotMeta{Version: version, ID: id, Index: index, Term: term, Configuration: conf, ConfigurationIndex: confIndex},
 	}, nil
 }
@@ -304,7 +304,7 @@ func (s *sink) ID() string { return s.meta.ID }
 // Write implements raft.SnapshotSink for a database that is received.
 func (s *sink) Write(b []byte) (int, error) {
 	// Raft does not pass the total size to the sink, so check every write.
-	if err := disk.CheckSnapshot(s.store.dir, int64(len(b)), s.store.cfg.DiskReserve()); err != nil {
+	if err := disk.CheckSnapshotFits(s.store.dir, int64(len(b)), s.store.cfg.DiskReserve()); err != nil {
 		s.store.recordReceiveError(err, s.meta.Size)
 		return 0, err
 	}
@@ -337,7 +337,7 @@ func (s *sink) closeLocal() error {
 	if err := s.local.commitIfCurrent(); err != nil {
 		return err
 	}
-	return s.store.Mark(s.store.cfg.Context(), fsm.SnapshotMarker{
+	return s.store.SetMarker(s.store.cfg.Context(), fsm.SnapshotMarker{
 		Index: s.meta.Index, Term: s.meta.Term,
 		ConfigurationIndex: s.meta.ConfigurationIndex, Configuration: raft.EncodeConfiguration(s.meta.Configuration),
 	})
@@ -370,7 +370,7 @@ func (s *sink) Cancel() error {
 
 // List implements raft.SnapshotStore: the marker, when there is one.
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
-	m, ok := s.machine.Marker()
+	m, ok := s.machine.LatestSnapshotMarker()
 	if !ok {
 		return nil, nil
 	}
@@ -400,8 +400,8 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		meta := got.meta
 		return &meta, &receivedFile{File: f, path: got.path, meta: meta, remove: func() error { return os.Remove(got.path) }}, nil
 	}
-	if s.cfg.AwaitDemand != nil {
-		if err := s.cfg.AwaitDemand(s.cfg.Context()); err != nil {
+	if s.cfg.AwaitSnapshotDemand != nil {
+		if err := s.cfg.AwaitSnapshotDemand(s.cfg.Context()); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -415,7 +415,7 @@ type databaseCopy struct {
 	path         string
 	created      time.Time
 	pin          *logPin
-	refs         int       // open readers
+	openReaders  int       // open readers
 	lastReleased time.Time // when the last of them was closed
 }
 
@@ -424,8 +424,8 @@ func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 	defer s.markerMu.Unlock()
 	s.mu.Lock()
 	c := s.latestCopy
-	if c != nil && time.Since(c.created) < s.grace {
-		c.refs++
+	if c != nil && time.Since(c.created) < s.copyRetention {
+		c.openReaders++
 	} else {
 		c = nil
 	}
@@ -433,7 +433,7 @@ func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if c == nil {
 		var err error
 		c, err = s.makeCopy()
-		s.recordCopy(err)
+		s.recordCopyResult(err)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -450,17 +450,17 @@ func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 
 // makeCopy copies the database, and keeps the log from its marker on before it begins.
 func (s *Store) makeCopy() (_ *databaseCopy, err error) {
-	m, ok := s.machine.Marker()
+	m, ok := s.machine.LatestSnapshotMarker()
 	if !ok {
 		return nil, errors.New("there is no snapshot yet")
 	}
-	c := &databaseCopy{meta: *snapshotMeta(m), created: time.Now(), pin: &logPin{index: m.Index, term: m.Term}, refs: 1}
+	c := &databaseCopy{meta: *snapshotMeta(m), created: time.Now(), pin: &logPin{index: m.Index, term: m.Term}, openReaders: 1}
 	s.mu.Lock()
 	s.pins[c.pin] = struct{}{}
-	s.serial++
-	c.path = filepath.Join(s.dir, "copy-"+strconv.FormatUint(s.serial, 10)+".db")
+	s.lastFileNumber++
+	c.path = filepath.Join(s.dir, "copy-"+strconv.FormatUint(s.lastFileNumber, 10)+".db")
 	s.mu.Unlock()
-	if c.meta.Size, err = s.machine.CopyTo(s.cfg.Context(), c.path); err != nil {
+	if c.meta.Size, err = s.machine.CopyDatabaseTo(s.cfg.Context(), c.path); err != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.discardCopy(c)
@@ -470,18 +470,18 @@ func (s *Store) makeCopy() (_ *databaseCopy, err error) {
 	s.latestCopy = c
 	s.mu.Unlock()
 	s.metrics.copies.Inc()
-	s.log.Info("database copied for another node", obs.Index(m.Index), slog.Int64("bytes", c.meta.Size), obs.Took(time.Since(c.created)))
+	s.log.Info("database copied for another node", obs.LogIndex(m.Index), slog.Int64("bytes", c.meta.Size), obs.Elapsed(time.Since(c.created)))
 	return c, nil
 }
 
 // discardCopy removes a copy that nobody reads, and lets the log be truncated. The caller holds mu.
 func (s *Store) discardCopy(c *databaseCopy) {
 	delete(s.pins, c.pin)
-	s.removeFile(c)
+	s.removeCopyFile(c)
 }
 
-// removeFile deletes the file of a copy that nobody reads, if it still exists. The caller holds mu.
-func (s *Store) removeFile(c *databaseCopy) {
+// removeCopyFile deletes the file of a copy that nobody reads, if it still exists. The caller holds mu.
+func (s *Store) removeCopyFile(c *databaseCopy) {
 	if s.latestCopy == c {
 		s.latestCopy = nil
 	}
@@ -496,15 +496,15 @@ func (s *Store) removeFile(c *databaseCopy) {
 func (s *Store) releaseCopy(c *databaseCopy) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c.refs--
+	c.openReaders--
 	c.lastReleased = time.Now()
-	if c.refs == 0 && s.cfg.DiskLow != nil && s.cfg.DiskLow() {
-		s.removeFile(c)
+	if c.openReaders == 0 && s.cfg.DiskLow != nil && s.cfg.DiskLow() {
+		s.removeCopyFile(c)
 	}
-	time.AfterFunc(s.grace, func() {
+	time.AfterFunc(s.copyRetention, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if c.refs == 0 && time.Since(c.lastReleased) >= s.grace {
+		if c.openReaders == 0 && time.Since(c.lastReleased) >= s.copyRetention {
 			s.discardCopy(c)
 		}
 	})

@@ -31,9 +31,9 @@ func newTestStore(t *testing.T) (*Store, *Applier, *machinetest.Machine) {
 	t.Cleanup(func() { _ = file.Close() })
 	var s *Store
 	store, err := logstore.New(logstore.Config{
-		Backend: file, WriteTimeout: time.Minute, Applied: func() uint64 { return 0 },
-		Marker: func() uint64 { return s.Marker() }, Trimmable: func() uint64 { return s.Trimmable() },
-		TermAt: func(i uint64) (uint64, bool) { return s.TermAt(i) }, Fail: func(error) {}, OnHang: func(error) {},
+		Backend: file, WriteTimeout: time.Minute, AppliedIndex: func() uint64 { return 0 },
+		MarkerIndex: func() uint64 { return s.MarkerIndex() }, MaxTrimmableIndex: func() uint64 { return s.MaxTrimmableIndex() },
+		SnapshotTermAt: func(i uint64) (uint64, bool) { return s.TermAt(i) }, Fail: func(error) {}, OnDiskHang: func(error) {},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func newTestStore(t *testing.T) (*Store, *Applier, *machinetest.Machine) {
 		}
 	}
 	s = New(Config{
-		Dir: t.TempDir(), Machine: m, Store: store, Grace: time.Hour, Context: func() context.Context { return t.Context() },
+		Dir: t.TempDir(), Machine: m, LogStore: store, CopyRetention: time.Hour, Context: func() context.Context { return t.Context() },
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil)), DiskReserve: func() int64 { return 0 },
 	})
 	if err := s.ResetDir(); err != nil {
@@ -99,7 +99,7 @@ func newerSnapshotData(t *testing.T) []byte {
 	m := machinetest.New(nil)
 	m.State = machinetest.State{Applied: 60, Term: 1, Jobs: []string{"x"}, Marker: &fsm.SnapshotMarker{Index: 50, Term: 1, Configuration: raft.EncodeConfiguration(raft.Configuration{})}}
 	path := t.TempDir() + "/copy"
-	if _, err := m.CopyTo(t.Context(), path); err != nil {
+	if _, err := m.CopyDatabaseTo(t.Context(), path); err != nil {
 		t.Fatal(err)
 	}
 	b, err := os.ReadFile(path)
@@ -120,13 +120,13 @@ func TestSnapshots(t *testing.T) {
 			t.Fatal(err)
 		}
 		snap.Release()
-		if marker, _ := m.Marker(); marker.Index != 12 {
+		if marker, _ := m.LatestSnapshotMarker(); marker.Index != 12 {
 			t.Errorf("marker %+v", marker)
 		}
-		if n, err := s.logStore.Uint64OrZero(logstore.KeyMarker); n != 12 || err != nil {
+		if n, err := s.logStore.Uint64OrZero(logstore.KeyHighestMarker); n != 12 || err != nil {
 			t.Errorf("remembered %d, %v", n, err)
 		}
-		if applied, _ := m.Applied(); applied != 12 {
+		if applied, _ := m.AppliedPosition(); applied != 12 {
 			t.Errorf("applied %d: an entry that the machine doesn't see moves it too", applied)
 		}
 		if _, err := a.Snapshot(); !errors.Is(err, raft.ErrNothingNewToSnapshot) {
@@ -151,13 +151,13 @@ func TestSnapshots(t *testing.T) {
 			t.Error("the marker went back")
 		}
 		snap.Release()
-		if marker, _ := m.Marker(); marker.Index != 50 {
+		if marker, _ := m.LatestSnapshotMarker(); marker.Index != 50 {
 			t.Errorf("marker %+v", marker)
 		}
-		if got := a.lastCommand.Load(); got != 60 {
+		if got := a.lastCommandIndex.Load(); got != 60 {
 			t.Errorf("applied %d", got)
 		}
-		if n, err := s.logStore.Uint64OrZero(logstore.KeyInstalled); n != 60 || err != nil {
+		if n, err := s.logStore.Uint64OrZero(logstore.KeyInstalledIndex); n != 60 || err != nil {
 			t.Errorf("remembered %d, %v", n, err)
 		}
 		// Raft drops the log now.
@@ -184,14 +184,14 @@ func TestSnapshots(t *testing.T) {
 			epoch = s.epoch
 			s.mu.Unlock()
 		}
-		if marker, _ := m.Marker(); marker.Index != 12 {
+		if marker, _ := m.LatestSnapshotMarker(); marker.Index != 12 {
 			t.Error("Restore didn't wait")
 		}
 		snap.Release()
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
-		if marker, _ := m.Marker(); marker.Index != 50 {
+		if marker, _ := m.LatestSnapshotMarker(); marker.Index != 50 {
 			t.Errorf("marker %+v", marker)
 		}
 	})
@@ -205,10 +205,10 @@ func TestSnapshots(t *testing.T) {
 		if err := rc.Close(); err != nil {
 			t.Error(err)
 		}
-		if applied, _ := m.Applied(); applied != 10 {
+		if applied, _ := m.AppliedPosition(); applied != 10 {
 			t.Errorf("applied %d", applied)
 		}
-		if n, err := s.logStore.Uint64OrZero(logstore.KeyInstalled); n != 0 || err != nil {
+		if n, err := s.logStore.Uint64OrZero(logstore.KeyInstalledIndex); n != 0 || err != nil {
 			t.Errorf("remembered %d, %v", n, err)
 		}
 		if files, err := os.ReadDir(s.dir); err != nil || len(files) != 0 {
@@ -278,10 +278,10 @@ func TestSnapshots(t *testing.T) {
 		}
 		m.State.Applied = 20
 		m.Flush()
-		if got := s.Trimmable(); got != 11 {
+		if got := s.MaxTrimmableIndex(); got != 11 {
 			t.Errorf("the log may go up to %d", got)
 		}
-		s.grace = 0
+		s.copyRetention = 0
 		s.latestCopy.created = time.Time{}
 		_, rc, err := s.Open("1-12")
 		if err != nil {

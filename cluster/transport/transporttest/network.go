@@ -81,13 +81,13 @@ func (p *Network) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	if l == nil {
 		return nil, errors.New("nobody is at " + addr)
 	}
-	mine, other := net.Pipe()
+	client, server := net.Pipe()
 	l.mu.Lock()
-	l.open = append(l.open, other)
+	l.open = append(l.open, server)
 	l.mu.Unlock()
 	select {
-	case l.conns <- other:
-		return mine, nil
+	case l.conns <- server:
+		return client, nil
 	case <-l.done:
 		return nil, errors.New("nobody is at " + addr)
 	case <-ctx.Done():
@@ -98,11 +98,11 @@ func (p *Network) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
 // SlowReader gives N pieces with a pause before each, and then stands still until Freeze
 // is closed, if it is not nil.
 type SlowReader struct {
-	N      int
-	Piece  []byte
-	Pause  time.Duration
-	Freeze <-chan struct{}
-	rest   []byte
+	ChunkCount    int
+	Chunk         []byte
+	Pause         time.Duration
+	BlockEOFUntil <-chan struct{}
+	rest          []byte
 }
 
 // Read implements io.Reader.
@@ -112,33 +112,33 @@ func (p *SlowReader) Read(b []byte) (int, error) {
 		p.rest = p.rest[n:]
 		return n, nil
 	}
-	if p.N == 0 {
-		if p.Freeze != nil {
-			<-p.Freeze
+	if p.ChunkCount == 0 {
+		if p.BlockEOFUntil != nil {
+			<-p.BlockEOFUntil
 		}
 		return 0, io.EOF
 	}
-	p.N--
+	p.ChunkCount--
 	time.Sleep(p.Pause)
-	n := copy(b, p.Piece)
-	p.rest = p.Piece[n:]
+	n := copy(b, p.Chunk)
+	p.rest = p.Chunk[n:]
 	return n, nil
 }
 
-// Header is that of a request from a node.
-func Header(id string) raft.RPCHeader {
+// RPCHeader is that of a request from a node.
+func RPCHeader(id string) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(id)}
 }
 
-// InstallRequest announces a database of the cluster n1, n2, n3.
-func InstallRequest(from string, term uint64, size int64) *raft.InstallSnapshotRequest {
+// InstallSnapshotRequest announces a database of the cluster n1, n2, n3.
+func InstallSnapshotRequest(from string, term uint64, size int64) *raft.InstallSnapshotRequest {
 	conf := raft.Configuration{Servers: []raft.Server{
 		{Suffrage: raft.Voter, ID: "n1", Address: "n1"},
 		{Suffrage: raft.Voter, ID: "n2", Address: "n2"},
 		{Suffrage: raft.Voter, ID: "n3", Address: "n3"},
 	}}
 	return &raft.InstallSnapshotRequest{
-		RPCHeader: Header(from), SnapshotVersion: raft.SnapshotVersionMax, Term: term, Leader: []byte(from),
+		RPCHeader: RPCHeader(from), SnapshotVersion: raft.SnapshotVersionMax, Term: term, Leader: []byte(from),
 		LastLogIndex: 100, LastLogTerm: term, Configuration: raft.EncodeConfiguration(conf), ConfigurationIndex: 1, Size: size,
 	}
 }

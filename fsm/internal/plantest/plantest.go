@@ -14,7 +14,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-const golden = "testdata/plans.txt"
+const goldenPath = "testdata/plans.txt"
 
 // Query is a SQL statement with a description.
 type Query struct{ Name, SQL string }
@@ -27,7 +27,7 @@ func OpenDB(t testing.TB) *database.DB {
 		t.Fatal(err)
 	}
 	t.Cleanup(db.Close)
-	if err := db.Write(database.WriteOptions{MigrateTo: schema.Newest}, func(*database.Tx) error { return nil }); err != nil {
+	if err := db.Write(database.WriteOptions{MigrateTo: schema.NewestVersion}, func(*database.Tx) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	return db
@@ -58,11 +58,11 @@ func Check(t *testing.T, queries []Query) {
 		}
 	}
 	if *update {
-		if err := os.WriteFile(golden, []byte(out.String()), 0o600); err != nil {
+		if err := os.WriteFile(goldenPath, []byte(out.String()), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	want, err := os.ReadFile(golden)
+	want, err := os.ReadFile(goldenPath)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,8 +12,8 @@ import (
 // requestTime is when an entry with requests was recorded: by its own time, and by the
 // clock of the Log.
 type requestTime struct {
-	time  job.Time
-	clock job.Duration
+	time         job.Time
+	requestClock job.Duration
 }
 
 // requestKey stands for the id of a request: half of its SHA-256.
@@ -40,7 +40,7 @@ type storedResult struct {
 
 // plain reports whether a result says no more than which job was made.
 func isJobOnlyResult(r *command.Result) bool {
-	return r.Err == nil && len(r.Jobs) == 0 && r.Count == 0 && !r.Existing && r.Joined == 0 && !r.Replayed && r.LogSeq == 0
+	return r.Err == nil && len(r.Jobs) == 0 && r.AffectedCount == 0 && !r.Existing && r.DedupOutcome == 0 && !r.Replayed && r.LastLogLineSeq == 0
 }
 
 // covers reports whether the answer is one to a part.
@@ -89,14 +89,14 @@ var errMalformedRequestRow = errors.New("a row of request ids is malformed")
 // result.
 func encodeResults(at requestTime, list []storedResult) ([]byte, error) {
 	b := binary.AppendVarint([]byte{requestFormat}, int64(at.time))
-	b = binary.AppendVarint(b, int64(at.clock))
+	b = binary.AppendVarint(b, int64(at.requestClock))
 	for i := range list {
 		x := &list[i]
 		b = append(b, x.key[:]...)
 		b = append(b, x.digest[:]...)
 		b = binary.AppendUvarint(b, uint64(x.firstPart))
 		b = binary.AppendUvarint(b, uint64(x.partCount))
-		b = binary.AppendVarint(b, int64(x.expiresAt-at.clock))
+		b = binary.AppendVarint(b, int64(x.expiresAt-at.requestClock))
 		r := x.result
 		r.Index, r.Dispatched, r.Run, r.Transitioned = 0, false, 0, false // the row's; see command.Result
 		switch {
@@ -137,14 +137,14 @@ func decodeResults(index int64, b []byte, f func(at requestTime, x *storedResult
 	if r.byte() != requestFormat {
 		return at, errMalformedRequestRow
 	}
-	at = requestTime{time: job.Time(r.varint()), clock: job.Duration(r.varint())}
+	at = requestTime{time: job.Time(r.varint()), requestClock: job.Duration(r.varint())}
 	var x storedResult
 	for len(r.buf) > 0 && !r.malformed {
 		x = storedResult{}
 		copy(x.key[:], r.bytes(len(x.key)))
 		copy(x.digest[:], r.bytes(len(x.digest)))
 		x.firstPart, x.partCount = r.uint32(), r.uint32()
-		x.expiresAt = at.clock + job.Duration(r.varint())
+		x.expiresAt = at.requestClock + job.Duration(r.varint())
 		r.result(&x.result)
 		x.result.Index = uint64(index) //nolint:gosec // a log index
 		if r.malformed || x.partCount == 0 {

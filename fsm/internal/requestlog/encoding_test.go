@@ -46,7 +46,7 @@ func FuzzDecodeResults(f *testing.F) {
 		f.Add(b)
 	}
 	add(storedResult{partCount: 1, expiresAt: 1_200_000, result: command.Result{Job: 7}})
-	add(storedResult{firstPart: 3, partCount: 500, result: command.Result{Job: math.MaxInt64 / 2}}, storedResult{partCount: 1, result: command.Result{Jobs: []job.ID{5, 6, 7}, Count: 3}})
+	add(storedResult{firstPart: 3, partCount: 500, result: command.Result{Job: math.MaxInt64 / 2}}, storedResult{partCount: 1, result: command.Result{Jobs: []job.ID{5, 6, 7}, AffectedCount: 3}})
 	add(storedResult{partCount: 1, result: command.Result{Jobs: []job.ID{5, 9}, Existing: true}}, storedResult{partCount: 1, result: command.Result{Err: job.ErrJobNotFound}})
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {

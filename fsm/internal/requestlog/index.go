@@ -22,7 +22,7 @@ type requestGeneration struct {
 	firstRow  int64        // the first row
 	lastRow   int64        // the newest
 	slots     []uint64
-	used      int
+	usedSlots int
 }
 
 // add takes note that a row holds a request.
@@ -33,11 +33,11 @@ func (x *requestIndex) add(key requestKey, row int64, now job.Duration) {
 		n++
 	}
 	g := x.generations[n-1]
-	if g.used >= len(g.slots)/8*7 {
+	if g.usedSlots >= len(g.slots)/8*7 {
 		g.grow()
 	}
 	g.put(uint64(key.hash())<<32 | uint64(row-g.firstRow+1)) //nolint:gosec // rows only grow
-	g.used++
+	g.usedSlots++
 	g.lastRow = row
 }
 

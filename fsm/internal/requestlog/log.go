@@ -34,26 +34,26 @@ type Log struct {
 	// remembered goes by the time that has passed between such entries.
 	lastTime requestTime
 
-	rows           []requestRowSummary // remembered, oldest first
+	rowSummaries   []requestRowSummary // remembered, oldest first
 	resultCount    int64               // in them
 	bytes          int64
 	expiredThrough int64 // rows up to this one are forgotten
 	deletedThrough int64 // the same, as SQLite knows it
 
-	entryResults    []storedResult // by the entry that is applied
-	rejectedInEntry bool           // it held a request that was refused
-	lastLookup      requestLookup  // the one that apply looked for last
-	taken           []requestRow   // being written by the flusher
-	takenExpiry     int64          // rows up to this one are deleted by that flush; 0 for none
-	pending         []requestRow   // not taken by a flush yet
-	unflushed       []requestRow   // not in SQLite yet, oldest first; the last of them are pending
+	entryResults           []storedResult // by the entry that is applied
+	rejectedInEntry        bool           // it held a request that was refused
+	lastLookup             requestLookup  // the one that apply looked for last
+	flushingRows           []requestRow   // being written by the flusher
+	flushingExpiredThrough int64          // rows up to this one are deleted by that flush; 0 for none
+	dirtyRows              []requestRow   // not taken by a flush yet
+	unflushed              []requestRow   // not in SQLite yet, oldest first; the last of them are pending
 
-	rejected, mismatched int64 // for the metrics
+	rejectedCount, mismatchedCount int64 // for the metrics
 }
 
 // requestRowSummary is what is known of a row without reading it.
 type requestRowSummary struct {
-	row       int64
+	logIndex  int64
 	at        requestTime
 	expiresAt job.Duration // when the last of its answers expires
 	count     int32        // answers
@@ -62,8 +62,8 @@ type requestRowSummary struct {
 
 // requestRow is a row to be written: the answers of one entry.
 type requestRow struct {
-	row int64
-	doc []byte
+	logIndex int64
+	doc      []byte
 }
 
 // requestLookup are all remembered answers to one id.
@@ -82,17 +82,17 @@ func (l *Log) Replay(it *command.Item, r *command.Result, index uint64, now job.
 	for i := range l.lastLookup.results {
 		x := &l.lastLookup.results[i]
 		if x.digest != it.Request.Digest {
-			l.mismatched++
+			l.mismatchedCount++
 			*r = command.Result{Index: index, Err: errRequestReused(it.Request.ID)}
 			return true, nil
 		}
-		if x.covers(it.Part) {
-			*r = x.resultFor(it.Part)
+		if x.covers(it.RequestPart) {
+			*r = x.resultFor(it.RequestPart)
 			return true, nil
 		}
 	}
 	if len(l.lastLookup.results) == 0 && l.bytes >= l.maxBytes {
-		l.rejected++
+		l.rejectedCount++
 		l.rejectedInEntry = true
 		*r = command.Result{Index: index, Err: errRequestsFull(l.maxBytes)}
 		return true, nil
@@ -114,7 +114,7 @@ func errRequestsFull(limit int64) *job.Error {
 // clockAt is the time of the entry that is applied.
 func (l *Log) clockAt(now job.Time) requestTime {
 	step := max(0, job.Duration(now-l.lastTime.time))
-	return requestTime{time: now, clock: l.lastTime.clock + min(step, MaxClockStep)}
+	return requestTime{time: now, requestClock: l.lastTime.requestClock + min(step, MaxClockStep)}
 }
 
 // lookup makes asked the answers to an id.
@@ -124,7 +124,7 @@ func (l *Log) lookup(id string, now requestTime) error {
 	}
 	l.lastLookup.id, l.lastLookup.key, l.lastLookup.results = "", keyOfRequest(id), l.lastLookup.results[:0]
 	var err error
-	if l.lastLookup.results, err = l.find(l.lastLookup.results, l.lastLookup.key, now.clock); err != nil {
+	if l.lastLookup.results, err = l.find(l.lastLookup.results, l.lastLookup.key, now.requestClock); err != nil {
 		return err
 	}
 	for i := range l.entryResults {
@@ -157,8 +157,8 @@ func (l *Log) find(to []storedResult, key requestKey, clock job.Duration) ([]sto
 // Add records the result of an item that was applied. Call it after Replay has returned false.
 func (l *Log) Add(it *command.Item, r *command.Result, now job.Time) {
 	x := storedResult{
-		key: l.lastLookup.key, digest: it.Request.Digest, firstPart: it.Part, partCount: 1,
-		expiresAt: l.clockAt(now).clock + it.Request.TTL, result: *r,
+		key: l.lastLookup.key, digest: it.Request.Digest, firstPart: it.RequestPart, partCount: 1,
+		expiresAt: l.clockAt(now).requestClock + it.Request.TTL, result: *r,
 	}
 	l.entryResults = appendResult(l.entryResults, &x)
 	l.lastLookup.results = appendResult(l.lastLookup.results, &x)
@@ -170,7 +170,7 @@ func (l *Log) Add(it *command.Item, r *command.Result, now job.Time) {
 func (l *Log) FinishEntry(index uint64, now job.Time) error {
 	next, full := l.clockAt(now), l.rejectedInEntry
 	l.lastLookup.id, l.rejectedInEntry = "", false
-	if len(l.entryResults) == 0 && (!full || next.clock < l.lastTime.clock+idleClockStep) {
+	if len(l.entryResults) == 0 && (!full || next.requestClock < l.lastTime.requestClock+idleClockStep) {
 		return nil
 	}
 	l.lastTime = next
@@ -179,10 +179,10 @@ func (l *Log) FinishEntry(index uint64, now job.Time) error {
 	if err != nil {
 		return err
 	}
-	row := requestRow{row: int64(index), doc: doc} //nolint:gosec // a log index
-	l.pending = append(l.pending, row)
+	row := requestRow{logIndex: int64(index), doc: doc} //nolint:gosec // a log index
+	l.dirtyRows = append(l.dirtyRows, row)
 	l.unflushed = append(l.unflushed, row)
-	sum := requestRowSummary{row: row.row, at: l.lastTime, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // an entry's
+	sum := requestRowSummary{logIndex: row.logIndex, at: l.lastTime, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // an entry's
 	for i := range l.entryResults {
 		l.indexResult(&sum, &l.entryResults[i])
 	}
@@ -196,11 +196,11 @@ func (l *Log) FinishEntry(index uint64, now job.Time) error {
 func (l *Log) indexResult(sum *requestRowSummary, x *storedResult) {
 	sum.count++
 	sum.expiresAt = max(sum.expiresAt, x.expiresAt)
-	l.index.add(x.key, sum.row, sum.at.clock)
+	l.index.add(x.key, sum.logIndex, sum.at.requestClock)
 }
 
 func (l *Log) appendSummary(sum requestRowSummary) {
-	l.rows = append(l.rows, sum)
+	l.rowSummaries = append(l.rowSummaries, sum)
 	l.resultCount += int64(sum.count)
 	l.bytes += int64(sum.bytes)
 }
@@ -209,17 +209,17 @@ func (l *Log) appendSummary(sum requestRowSummary) {
 // nodes forget the same ones at the same entry.
 func (l *Log) expire() {
 	n := 0
-	for n < len(l.rows) && l.rows[n].expiresAt <= l.lastTime.clock {
-		l.resultCount -= int64(l.rows[n].count)
-		l.bytes -= int64(l.rows[n].bytes)
-		l.expiredThrough = l.rows[n].row
+	for n < len(l.rowSummaries) && l.rowSummaries[n].expiresAt <= l.lastTime.requestClock {
+		l.resultCount -= int64(l.rowSummaries[n].count)
+		l.bytes -= int64(l.rowSummaries[n].bytes)
+		l.expiredThrough = l.rowSummaries[n].logIndex
 		n++
 	}
 	if n == 0 {
 		return
 	}
-	if l.rows = l.rows[n:]; len(l.rows) == 0 {
-		l.rows = nil
+	if l.rowSummaries = l.rowSummaries[n:]; len(l.rowSummaries) == 0 {
+		l.rowSummaries = nil
 	}
 	l.index.drop(l.expiredThrough)
 }
@@ -240,9 +240,9 @@ type Stats struct {
 
 // Stats returns statistics. now is the time of the last applied entry.
 func (l *Log) Stats(now job.Time) Stats {
-	s := Stats{Results: l.resultCount, Bytes: l.bytes, Rejected: l.rejected, Mismatched: l.mismatched, IndexGenerations: len(l.index.generations)}
-	if len(l.rows) > 0 {
-		s.Age = max(0, job.Duration(now-l.rows[0].at.time))
+	s := Stats{Results: l.resultCount, Bytes: l.bytes, Rejected: l.rejectedCount, Mismatched: l.mismatchedCount, IndexGenerations: len(l.index.generations)}
+	if len(l.rowSummaries) > 0 {
+		s.Age = max(0, job.Duration(now-l.rowSummaries[0].at.time))
 	}
 	return s
 }
@@ -250,7 +250,7 @@ func (l *Log) Stats(now job.Time) Stats {
 // Result returns the stored result of one part of a request, and whether there is one. now is the
 // time of the last applied entry. It returns an error if the ID belongs to a different request.
 func (l *Log) Result(r *command.Request, part uint32, now job.Time) (command.Result, bool, error) {
-	found, err := l.find(nil, keyOfRequest(r.ID), l.clockAt(now).clock)
+	found, err := l.find(nil, keyOfRequest(r.ID), l.clockAt(now).requestClock)
 	if err != nil {
 		return command.Result{}, false, err
 	}

@@ -18,34 +18,34 @@ const (
 
 // TakeDirty collects the changes for the next Write and returns the number of new rows.
 func (l *Log) TakeDirty() int {
-	l.taken, l.pending = l.pending, l.taken[:0]
-	l.takenExpiry = 0
+	l.flushingRows, l.dirtyRows = l.dirtyRows, l.flushingRows[:0]
+	l.flushingExpiredThrough = 0
 	if l.expiredThrough != l.deletedThrough {
-		l.takenExpiry, l.deletedThrough = l.expiredThrough, l.expiredThrough
+		l.flushingExpiredThrough, l.deletedThrough = l.expiredThrough, l.expiredThrough
 	}
-	return len(l.taken)
+	return len(l.flushingRows)
 }
 
 // Write stores what TakeDirty has collected. It is the only method that may run while apply does.
 func (l *Log) Write(tx *database.Tx) error {
 	var doc []byte
-	for _, r := range l.taken {
+	for _, r := range l.flushingRows {
 		doc = record.AppendChecksum(append(doc[:0], r.doc...))
-		if err := tx.Exec(sqlPutRequests, r.row, doc); err != nil {
+		if err := tx.Exec(sqlPutRequests, r.logIndex, doc); err != nil {
 			return err
 		}
 	}
-	if l.takenExpiry == 0 {
+	if l.flushingExpiredThrough == 0 {
 		return nil
 	}
-	return tx.Exec(sqlTrimRequests, l.takenExpiry)
+	return tx.Exec(sqlTrimRequests, l.flushingExpiredThrough)
 }
 
 // MarkFlushed releases the rows up to a log index, which SQLite now has.
 func (l *Log) MarkFlushed(index uint64) {
-	clear(l.taken)
+	clear(l.flushingRows)
 	n := 0
-	for n < len(l.unflushed) && l.unflushed[n].row <= int64(index) { //nolint:gosec // a log index
+	for n < len(l.unflushed) && l.unflushed[n].logIndex <= int64(index) { //nolint:gosec // a log index
 		n++
 	}
 	clear(l.unflushed[:n])
@@ -73,7 +73,7 @@ func Load(ctx context.Context, db *database.DB, maxBytes int64) (*Log, error) {
 
 // loadRow takes in a row of SQLite, the oldest first.
 func (l *Log) loadRow(row int64, doc []byte) error {
-	sum := requestRowSummary{row: row, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // an entry's
+	sum := requestRowSummary{logIndex: row, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // an entry's
 	at, err := decodeResults(row, doc, func(at requestTime, x *storedResult) {
 		sum.at = at
 		l.indexResult(&sum, x)
@@ -88,7 +88,7 @@ func (l *Log) loadRow(row int64, doc []byte) error {
 
 // read returns a row, which may not be in SQLite yet.
 func (l *Log) read(row int64) ([]byte, error) {
-	if i, ok := slices.BinarySearchFunc(l.unflushed, row, func(x requestRow, row int64) int { return int(x.row - row) }); ok {
+	if i, ok := slices.BinarySearchFunc(l.unflushed, row, func(x requestRow, row int64) int { return int(x.logIndex - row) }); ok {
 		return l.unflushed[i].doc, nil
 	}
 	var doc []byte
@@ -97,7 +97,7 @@ func (l *Log) read(row int64) ([]byte, error) {
 		doc, err = record.VerifyChecksum(doc)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read request ids: %w", database.Explain(l.db.Path, err))
+		return nil, fmt.Errorf("read request ids: %w", database.ExplainError(l.db.Path, err))
 	}
 	return doc, nil
 }

@@ -15,17 +15,17 @@ import (
 type cache[K comparable] struct {
 	Stats
 
-	hash     func(K) uint32
-	maxRows  int   // per shard; 0 disables eviction
-	maxBytes int64 // for the whole table; 0 means no limit
-	shards   [shardCount]shard[K]
+	hash            func(K) uint32
+	maxRowsPerShard int   // per shard; 0 disables eviction
+	maxBytes        int64 // for the whole table; 0 means no limit
+	shards          [shardCount]shard[K]
 
 	// Owned by the writer.
-	dirty []*entry[K]
-	gen   uint64 // of the next flush
+	dirty        []*entry[K]
+	nextFlushGen uint64 // of the next flush
 
-	committed atomic.Uint64 // latest generation that is in SQLite
-	pins      pinSet
+	committedGen atomic.Uint64 // latest generation that is in SQLite
+	pins         pinSet
 }
 
 // Stats reports a table's memory use and hit rate.
@@ -65,16 +65,16 @@ func (s *Stats) resize(old, size int) {
 }
 
 func newCache[K comparable](hash func(K) uint32, maxRows int, maxBytes int64) *cache[K] {
-	c := &cache[K]{hash: hash, maxBytes: maxBytes, gen: 1}
+	c := &cache[K]{hash: hash, maxBytes: maxBytes, nextFlushGen: 1}
 	c.hits = c.countHits
 	if maxRows > 0 {
-		c.maxRows = max(1, maxRows/shardCount)
+		c.maxRowsPerShard = max(1, maxRows/shardCount)
 	}
 	return c
 }
 
-// lock locks and returns the shard that holds key.
-func (c *cache[K]) lock(key K) *shard[K] {
+// lockShard locks and returns the shard that holds key.
+func (c *cache[K]) lockShard(key K) *shard[K] {
 	s := &c.shards[c.hash(key)%shardCount]
 	s.mu.Lock()
 	return s
@@ -82,7 +82,7 @@ func (c *cache[K]) lock(key K) *shard[K] {
 
 // peek returns the row in memory, or a nil interface on a cache miss.
 func (c *cache[K]) peek(key K) any {
-	s := c.lock(key)
+	s := c.lockShard(key)
 	e := s.entries[key]
 	if e == nil {
 		s.mu.Unlock()
@@ -90,8 +90,8 @@ func (c *cache[K]) peek(key K) any {
 		return nil
 	}
 	s.hits++
-	if !e.used { // avoid dirtying the CPU cache line
-		e.used = true
+	if !e.recentlyUsed { // avoid dirtying the CPU cache line
+		e.recentlyUsed = true
 	}
 	row := e.row
 	s.mu.Unlock()
@@ -109,7 +109,7 @@ func (c *cache[K]) countHits() (n int64) {
 }
 
 func (c *cache[K]) sizeOf(key K) (int, bool) {
-	s := c.lock(key)
+	s := c.lockShard(key)
 	defer s.mu.Unlock()
 	if e := s.entries[key]; e != nil {
 		return e.size, true
@@ -131,14 +131,14 @@ func (c *cache[K]) each(f func(*entry[K])) {
 
 // fill adds a clean row unless the key is present, and returns the latest version.
 func (c *cache[K]) fill(key K, row any, size int) any {
-	s := c.lock(key)
+	s := c.lockShard(key)
 	defer s.mu.Unlock()
 	if e := s.entries[key]; e != nil {
 		return e.row
 	}
-	s.add(&entry[K]{key: key, row: row, size: size, stored: true})
+	s.add(&entry[K]{key: key, row: row, size: size, mayExistOnDisk: true})
 	c.resize(0, size)
-	if c.maxRows > 0 && (len(s.ring) > c.maxRows+c.maxRows/8 || c.overBudget()) {
+	if c.maxRowsPerShard > 0 && (len(s.ring) > c.maxRowsPerShard+c.maxRowsPerShard/8 || c.overBudget()) {
 		c.evict(s)
 	}
 	return row
@@ -146,14 +146,14 @@ func (c *cache[K]) fill(key K, row any, size int) any {
 
 // set makes row the latest version and marks it dirty.
 func (c *cache[K]) set(key K, row any, size int, stored bool) {
-	s := c.lock(key)
+	s := c.lockShard(key)
 	e := s.entries[key]
 	if e == nil {
-		e = &entry[K]{key: key, stored: stored}
+		e = &entry[K]{key: key, mayExistOnDisk: stored}
 		s.add(e)
 	}
-	old, wasClean := e.size, e.gen != c.gen
-	e.row, e.gen, e.size = row, c.gen, size
+	old, wasClean := e.size, e.flushGen != c.nextFlushGen
+	e.row, e.flushGen, e.size = row, c.nextFlushGen, size
 	s.mu.Unlock()
 	c.resize(old, size)
 	if wasClean {
@@ -168,28 +168,28 @@ func (c *cache[K]) set(key K, row any, size int, stored bool) {
 func (c *cache[K]) takeDirty(visit func(*entry[K])) {
 	for _, e := range c.dirty {
 		visit(e)
-		e.stored = true
+		e.mayExistOnDisk = true
 	}
 	clear(c.dirty)
 	c.dirty, c.dirtyRows, c.dirtyBytes = c.dirty[:0], 0, 0
-	c.gen++
+	c.nextFlushGen++
 }
 
 // commit records that SQLite has one more generation, and returns the latest generation that
 // may be evicted.
 func (c *cache[K]) commit() uint64 {
-	c.committed.Add(1)
-	return c.evictable()
+	c.committedGen.Add(1)
+	return c.maxEvictableGen()
 }
 
-func (c *cache[K]) evictable() uint64 { return min(c.committed.Load(), c.pins.oldest()) }
+func (c *cache[K]) maxEvictableGen() uint64 { return min(c.committedGen.Load(), c.pins.oldest()) }
 
 func (c *cache[K]) overBudget() bool { return c.maxBytes > 0 && c.Bytes() > c.maxBytes }
 
 // evictKey evicts one row, unless it has changed after generation evictable.
 func (c *cache[K]) evictKey(key K, evictable uint64) {
-	s := c.lock(key)
-	if e := s.entries[key]; e != nil && e.gen <= evictable {
+	s := c.lockShard(key)
+	if e := s.entries[key]; e != nil && e.flushGen <= evictable {
 		c.drop(s, e)
 	}
 	s.mu.Unlock()
@@ -197,14 +197,14 @@ func (c *cache[K]) evictKey(key K, evictable uint64) {
 
 // shrink evicts clean rows from every shard until the table is within its limits.
 func (c *cache[K]) shrink() {
-	if c.maxRows == 0 {
+	if c.maxRowsPerShard == 0 {
 		return
 	}
-	first := c.committed.Load() // rotate, so that the byte limit does not always hit the same shard
+	first := c.committedGen.Load() // rotate, so that the byte limit does not always hit the same shard
 	for i := range uint64(shardCount) {
 		s := &c.shards[(first+i)%shardCount]
 		s.mu.Lock()
-		if len(s.ring) > c.maxRows || c.overBudget() {
+		if len(s.ring) > c.maxRowsPerShard || c.overBudget() {
 			c.evict(s)
 		}
 		s.mu.Unlock()
@@ -214,18 +214,18 @@ func (c *cache[K]) shrink() {
 // evict runs the CLOCK algorithm on a locked shard until the limits are met or no row can be
 // evicted.
 func (c *cache[K]) evict(s *shard[K]) {
-	evictable := c.evictable()
-	for tries := 2 * len(s.ring); tries > 0 && len(s.ring) > 0 && (len(s.ring) > c.maxRows || c.overBudget()); tries-- {
-		if s.hand >= len(s.ring) {
-			s.hand = 0
+	evictable := c.maxEvictableGen()
+	for tries := 2 * len(s.ring); tries > 0 && len(s.ring) > 0 && (len(s.ring) > c.maxRowsPerShard || c.overBudget()); tries-- {
+		if s.clockHand >= len(s.ring) {
+			s.clockHand = 0
 		}
-		e := s.ring[s.hand]
+		e := s.ring[s.clockHand]
 		switch {
-		case e.gen > evictable:
-			s.hand++
-		case e.used:
-			e.used = false
-			s.hand++
+		case e.flushGen > evictable:
+			s.clockHand++
+		case e.recentlyUsed:
+			e.recentlyUsed = false
+			s.clockHand++
 		default:
 			c.drop(s, e)
 		}
@@ -237,7 +237,7 @@ func (c *cache[K]) drop(s *shard[K], e *entry[K]) {
 	s.remove(e)
 }
 
-func (c *cache[K]) pin() (unpin func()) { return c.pins.add(c.committed.Load()) }
+func (c *cache[K]) pin() (unpin func()) { return c.pins.add(c.committedGen.Load()) }
 
 // pinSet tracks the active SQLite readers by the generation that was committed when each started.
 type pinSet struct {

@@ -6,22 +6,22 @@ const shardCount = 64
 
 // shard is a part of a table with its own lock.
 type shard[K comparable] struct {
-	mu      sync.Mutex
-	entries map[K]*entry[K]
-	ring    []*entry[K] // all entries, for CLOCK eviction
-	hand    int         // the next position in ring to consider for eviction
-	hits    int64
+	mu        sync.Mutex
+	entries   map[K]*entry[K]
+	ring      []*entry[K] // all entries, for CLOCK eviction
+	clockHand int         // the next position in ring to consider for eviction
+	hits      int64
 }
 
 // entry holds the latest version of a row.
 type entry[K comparable] struct {
-	key    K
-	row    any
-	gen    uint64 // of the flush that writes this version
-	size   int    // of row, in bytes
-	index  int32  // in the shard's ring
-	used   bool   // read since the eviction hand last passed
-	stored bool   // SQLite may have a version of the row
+	key            K
+	row            any
+	flushGen       uint64 // of the flush that writes this version
+	size           int    // of row, in bytes
+	ringIndex      int32  // in the shard's ring
+	recentlyUsed   bool   // read since the eviction hand last passed
+	mayExistOnDisk bool   // SQLite may have a version of the row
 }
 
 // add inserts an entry whose key is not present.
@@ -30,7 +30,7 @@ func (s *shard[K]) add(e *entry[K]) {
 		s.entries = make(map[K]*entry[K])
 	}
 	s.entries[e.key] = e
-	e.index = int32(len(s.ring))
+	e.ringIndex = int32(len(s.ring))
 	s.ring = append(s.ring, e)
 }
 
@@ -39,7 +39,7 @@ func (s *shard[K]) remove(e *entry[K]) {
 	delete(s.entries, e.key)
 	end := len(s.ring) - 1
 	last := s.ring[end]
-	s.ring[e.index], last.index = last, e.index
+	s.ring[e.ringIndex], last.ringIndex = last, e.ringIndex
 	s.ring[end] = nil
 	s.ring = s.ring[:end]
 }

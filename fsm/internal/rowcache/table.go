@@ -11,9 +11,9 @@ type Config[K comparable, V any] struct {
 	// Load reads a row from SQLite after a cache miss. It returns nil, nil if the row does not
 	// exist. If Load is nil, a row that is not in memory does not exist.
 	Load func(context.Context, K) (*V, error)
-	// Cold reports whether a row is unlikely to be read again. Cold rows are evicted as soon as
+	// IsCold reports whether a row is unlikely to be read again. Cold rows are evicted as soon as
 	// they are flushed. If Cold is nil, no row is cold.
-	Cold func(*V) bool
+	IsCold func(*V) bool
 	// MaxRows limits the number of rows in memory. Zero disables eviction.
 	MaxRows int
 	// MaxBytes limits the total size of the rows in memory. Zero means no limit. Only clean rows
@@ -26,8 +26,8 @@ type Change[K comparable, V any] struct {
 	Key K
 	// Row is the new version, or nil if the row was deleted.
 	Row *V
-	// Stored is false if SQLite is known to have no version of the row.
-	Stored bool
+	// MayExistOnDisk is false if SQLite is known to have no version of the row.
+	MayExistOnDisk bool
 }
 
 // Table is the cache of one SQLite table. Create it with [New].
@@ -68,9 +68,9 @@ type Table[K comparable, V any] struct {
 	// TakeDirty appends all changes to a slice and starts the next flush generation.
 	TakeDirty func(into []Change[K, V]) []Change[K, V]
 
-	// Flushed reports that SQLite has committed the result of the latest TakeDirty, and evicts
+	// MarkFlushed reports that SQLite has committed the result of the latest TakeDirty, and evicts
 	// rows that are deleted, cold or over the limits. It may run concurrently with the writer.
-	Flushed func([]Change[K, V])
+	MarkFlushed func([]Change[K, V])
 }
 
 // New returns an empty table.
@@ -117,19 +117,19 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 	}
 	t.EachDirty = func(f func(Change[K, V])) {
 		for _, e := range c.dirty {
-			f(Change[K, V]{Key: e.key, Row: e.row.(*V), Stored: e.stored})
+			f(Change[K, V]{Key: e.key, Row: e.row.(*V), MayExistOnDisk: e.mayExistOnDisk})
 		}
 	}
 	t.TakeDirty = func(into []Change[K, V]) []Change[K, V] {
 		c.takeDirty(func(e *entry[K]) {
-			into = append(into, Change[K, V]{Key: e.key, Row: e.row.(*V), Stored: e.stored})
+			into = append(into, Change[K, V]{Key: e.key, Row: e.row.(*V), MayExistOnDisk: e.mayExistOnDisk})
 		})
 		return into
 	}
-	t.Flushed = func(changes []Change[K, V]) {
+	t.MarkFlushed = func(changes []Change[K, V]) {
 		evictable := c.commit()
 		for _, x := range changes {
-			if x.Row == nil || cfg.Cold != nil && cfg.Cold(x.Row) {
+			if x.Row == nil || cfg.IsCold != nil && cfg.IsCold(x.Row) {
 				c.evictKey(x.Key, evictable)
 			}
 		}

@@ -24,13 +24,13 @@ type fixture struct {
 	duringLoad func() // runs after a load has read its version
 }
 
-// newFixture returns a table that keeps maxRows clean rows. Negative values are cold.
+// newFixture returns a table that keeps maxRowsPerShard clean rows. Negative values are cold.
 func newFixture(t *testing.T, maxRows int) *fixture {
 	f := &fixture{t: t, disk: make(map[int]*record)}
 	f.Table = New(Config[int, record]{
 		Hash:    func(int) uint32 { return 0 },
 		Size:    func(*record) int { return 1 },
-		Cold:    func(r *record) bool { return r.value < 0 },
+		IsCold:  func(r *record) bool { return r.value < 0 },
 		Load:    f.load,
 		MaxRows: maxRows * shardCount,
 	})
@@ -60,7 +60,7 @@ func (f *fixture) write(changes []Change[int, record]) {
 		}
 	}
 	f.mu.Unlock()
-	f.Flushed(changes)
+	f.MarkFlushed(changes)
 }
 
 func (f *fixture) get(key int) *record {
@@ -201,7 +201,7 @@ func TestLookupsAreCounted(t *testing.T) {
 	}
 }
 
-func TestConcurrentReadersNeverGoBack(t *testing.T) {
+func TestConcurrentReadsAreMonotonic(t *testing.T) {
 	f := newFixture(t, 1)
 	const keys, rounds = 20, 2000
 	ctx, stop := context.WithCancel(t.Context())

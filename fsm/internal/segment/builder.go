@@ -16,18 +16,18 @@ import (
 const (
 	// idRangeBits says how many ids a block has. Lists unpack a block at a time, at most 4 MiB.
 	idRangeBits = 10
-	// MinJobs is how many jobs of a block must have completed since the last flush
+	// MinJobsPerSegment is how many jobs of a block must have completed since the last flush
 	// for a segment; fewer are written as rows, which are packed later.
-	MinJobs = 32
+	MinJobsPerSegment = 32
 	// maxSegmentBytes bounds the documents of a segment: a job of it is read with all others.
 	// maxPackedJobBytes bounds the document of one job; a larger one is a row for ever.
-	maxSegmentBytes = 128 << 10
-	MaxJobBytes     = 4 << 10
+	maxSegmentBytes   = 128 << 10
+	MaxPackedJobBytes = 4 << 10
 	// targetBlockBytes is how much of the documents is compressed together, as a fold: who reads a job
 	// unfolds no others.
 	targetBlockBytes = 16 << 10
-	// maxSegmentNames is how many names of queues or types a segment lists.
-	maxSegmentNames = 16
+	// maxNamesPerSegment is how many names of queues or types a segment lists.
+	maxNamesPerSegment = 16
 )
 
 // RangeStart returns the first ID of the range that id belongs to.
@@ -44,18 +44,18 @@ func IsPackable(j *job.Job) bool {
 // builder collects the jobs of one segment. The zero value is empty.
 type builder struct {
 	summary
-	count     int
-	index     []byte // for each job how far its id is from the one before, and how long its document is
-	docs      []byte
-	blockEnds []int // of the folds of docs that are full
-	terms     searchTerms
-	plain     []byte // buffers of encode
-	doc       []byte
+	jobCount   int
+	index      []byte // for each job how far its id is from the one before, and how long its document is
+	docs       []byte
+	blockEnds  []int // of the folds of docs that are full
+	terms      searchTerms
+	headerBuf  []byte // buffers of encode
+	encodedBuf []byte
 }
 
 // summary is what the columns of a segment say of its jobs.
 type summary struct {
-	id, last                 job.ID
+	firstID, lastID          job.ID
 	createdFrom, createdTo   job.Time
 	finishedFrom, finishedTo job.Time
 	earliestExpiry           job.Time // 0 for none
@@ -73,7 +73,7 @@ func (n *nameSet) add(name string) {
 		return
 	}
 	n.list = append(n.list, name)
-	n.overflowed = len(n.list) > maxSegmentNames
+	n.overflowed = len(n.list) > maxNamesPerSegment
 }
 
 // column is the set as it is stored, nil for many names.
@@ -92,7 +92,7 @@ func (s *builder) add(j *job.Job) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("encode job %d: %w", j.ID, err)
 	}
-	if len(docs)-was > MaxJobBytes {
+	if len(docs)-was > MaxPackedJobBytes {
 		return false, nil
 	}
 	s.docs = docs
@@ -108,20 +108,20 @@ func (s *builder) addDoc(j *job.Job, doc []byte) {
 
 // indexJob appends a job to the index, and to what the columns say.
 func (s *builder) indexJob(j *job.Job, size int) {
-	if s.count == 0 {
+	if s.jobCount == 0 {
 		s.summary = summary{
-			id: j.ID, last: j.ID, createdFrom: j.CreatedAt, createdTo: j.CreatedAt,
+			firstID: j.ID, lastID: j.ID, createdFrom: j.CreatedAt, createdTo: j.CreatedAt,
 			finishedFrom: j.FinishedAt, finishedTo: j.FinishedAt,
 			queues: nameSet{list: s.queues.list[:0]}, types: nameSet{list: s.types.list[:0]},
 		}
 	}
-	s.index = binary.AppendUvarint(s.index, uint64(j.ID-s.last)) //nolint:gosec // ids grow
-	s.index = binary.AppendUvarint(s.index, uint64(size))        //nolint:gosec // a length
-	s.count++
+	s.index = binary.AppendUvarint(s.index, uint64(j.ID-s.lastID)) //nolint:gosec // ids grow
+	s.index = binary.AppendUvarint(s.index, uint64(size))          //nolint:gosec // a length
+	s.jobCount++
 	if from := s.lastBlockEnd(); len(s.docs)-from >= targetBlockBytes {
 		s.blockEnds = append(s.blockEnds, len(s.docs))
 	}
-	s.last = j.ID
+	s.lastID = j.ID
 	s.createdFrom, s.createdTo = min(s.createdFrom, j.CreatedAt), max(s.createdTo, j.CreatedAt)
 	s.finishedFrom, s.finishedTo = min(s.finishedFrom, j.FinishedAt), max(s.finishedTo, j.FinishedAt)
 	if j.Retention != 0 {
@@ -145,10 +145,10 @@ func (s *builder) lastBlockEnd() int {
 // encode returns the document of the row, valid until the next call: how many jobs there
 // are and the index, and then the folds of their documents.
 func (s *builder) encode() ([]byte, error) {
-	s.plain = binary.AppendUvarint(s.plain[:0], uint64(s.count)) //nolint:gosec // a count
-	s.plain = append(s.plain, s.index...)
-	s.doc = s.doc[:0]
-	err := s.compress(s.plain)
+	s.headerBuf = binary.AppendUvarint(s.headerBuf[:0], uint64(s.jobCount)) //nolint:gosec // a count
+	s.headerBuf = append(s.headerBuf, s.index...)
+	s.encodedBuf = s.encodedBuf[:0]
+	err := s.compress(s.headerBuf)
 	from := 0
 	for _, end := range s.blockEnds {
 		err = cmp.Or(err, s.compress(s.docs[from:end]))
@@ -158,34 +158,34 @@ func (s *builder) encode() ([]byte, error) {
 		err = cmp.Or(err, s.compress(s.docs[from:]))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("compress %d jobs: %w", s.count, err)
+		return nil, fmt.Errorf("compress %d jobs: %w", s.jobCount, err)
 	}
-	s.doc = record.AppendChecksum(s.doc)
-	return s.doc, nil
+	s.encodedBuf = record.AppendChecksum(s.encodedBuf)
+	return s.encodedBuf, nil
 }
 
 // compress appends a fold to the document, with its length in front.
 func (s *builder) compress(plain []byte) (err error) {
-	at := len(s.doc)
-	s.doc, err = minlz.AppendEncoded(append(s.doc, make([]byte, blockHeaderBytes)...), plain, minlz.LevelFastest)
+	at := len(s.encodedBuf)
+	s.encodedBuf, err = minlz.AppendEncoded(append(s.encodedBuf, make([]byte, blockHeaderBytes)...), plain, minlz.LevelFastest)
 	if err == nil {
-		binary.BigEndian.PutUint32(s.doc[at:], uint32(len(s.doc)-at-blockHeaderBytes)) //nolint:gosec // some KiB
+		binary.BigEndian.PutUint32(s.encodedBuf[at:], uint32(len(s.encodedBuf)-at-blockHeaderBytes)) //nolint:gosec // some KiB
 	}
 	return err
 }
 
-// segmentColumns is how many columns a segment has; the document is the last.
-const segmentColumns = 10
+// segmentColumnCount is how many columns a segment has; the document is the last.
+const segmentColumnCount = 10
 
 // columns are those of the row, without the document.
-func (s *builder) columns() [segmentColumns]driver.Value {
-	return [segmentColumns]driver.Value{
-		int64(s.id), int64(s.last), int64(s.createdFrom), int64(s.createdTo), int64(s.finishedFrom), int64(s.finishedTo),
+func (s *builder) columns() [segmentColumnCount]driver.Value {
+	return [segmentColumnCount]driver.Value{
+		int64(s.firstID), int64(s.lastID), int64(s.createdFrom), int64(s.createdTo), int64(s.finishedFrom), int64(s.finishedTo),
 		record.NullIfZero(int64(s.earliestExpiry)), s.queues.column(), s.types.column(), nil,
 	}
 }
 
 // reset empties the segment, and keeps its room.
 func (s *builder) reset() {
-	s.count, s.index, s.docs, s.blockEnds, s.terms = 0, s.index[:0], s.docs[:0], s.blockEnds[:0], s.terms[:0]
+	s.jobCount, s.index, s.docs, s.blockEnds, s.terms = 0, s.index[:0], s.docs[:0], s.blockEnds[:0], s.terms[:0]
 }

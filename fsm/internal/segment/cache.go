@@ -28,7 +28,7 @@ func (c *blockCache) clear() {
 }
 
 // find returns a job of any fold that is here, or nil and what put wants to know.
-func (c *blockCache) find(id job.ID) (p *PackedJob, times uint64) {
+func (c *blockCache) find(id job.ID) (p *PackedJob, epoch uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, jobs := range c.blocks {
@@ -44,10 +44,10 @@ func (c *blockCache) find(id job.ID) (p *PackedJob, times uint64) {
 
 // put keeps the jobs of a fold that was read after find, unless it may have been written anew
 // since.
-func (c *blockCache) put(jobs []PackedJob, times uint64) {
+func (c *blockCache) put(jobs []PackedJob, epoch uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if times != c.epoch {
+	if epoch != c.epoch {
 		return
 	}
 	if len(c.blocks) == maxCachedBlocks {

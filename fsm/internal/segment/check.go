@@ -13,18 +13,18 @@ import (
 // Check compares the columns of every segment with its jobs, checks that no job is in two segments,
 // and calls f for each job.
 func Check(ctx context.Context, q database.Queryer, version int, f func(*job.Job) error) error {
-	if version < schema.Segments {
+	if version < schema.VersionSegments {
 		return nil
 	}
 	var block job.ID
 	seen := make(map[job.ID]bool) // of the block
-	var again builder             // as the jobs would be written now
+	var rebuilt builder           // as the jobs would be written now
 	last := "NULL"
-	if version >= schema.Policies {
+	if version >= schema.VersionPolicies {
 		last = "words"
 	}
 	return database.ForEachRow(ctx, q, "SELECT id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, "+last+" FROM segments ORDER BY id", func(r database.Row) error {
-		have, to := make([]any, segmentColumns+1), make([]any, segmentColumns+1)
+		have, to := make([]any, segmentColumnCount+1), make([]any, segmentColumnCount+1)
 		for i := range have {
 			to[i] = &have[i]
 		}
@@ -32,7 +32,7 @@ func Check(ctx context.Context, q database.Queryer, version int, f func(*job.Job
 			return err
 		}
 		id, _ := have[0].(int64)
-		doc, _ := have[segmentColumns-1].([]byte)
+		doc, _ := have[segmentColumnCount-1].([]byte)
 		jobs, err := decodeSegment(job.ID(id), doc)
 		if err != nil {
 			return err
@@ -41,7 +41,7 @@ func Check(ctx context.Context, q database.Queryer, version int, f func(*job.Job
 			block = b
 			clear(seen)
 		}
-		again.reset()
+		rebuilt.reset()
 		for _, p := range jobs {
 			j, err := p.Decode()
 			if err != nil {
@@ -52,16 +52,16 @@ func Check(ctx context.Context, q database.Queryer, version int, f func(*job.Job
 			}
 			seen[j.ID] = true
 			doc, _ := p.Doc() // as for the job
-			again.addDoc(j, doc)
+			rebuilt.addDoc(j, doc)
 			if err := f(j); err != nil {
 				return err
 			}
 		}
-		if w, ok := have[segmentColumns].([]byte); ok && !bytes.Equal(w, again.terms) {
+		if w, ok := have[segmentColumnCount].([]byte); ok && !bytes.Equal(w, rebuilt.terms) {
 			return fmt.Errorf("segment %d has other words than its jobs", id)
 		}
-		columns := again.columns()
-		for i, want := range columns[:segmentColumns-1] {
+		columns := rebuilt.columns()
+		for i, want := range columns[:segmentColumnCount-1] {
 			if have[i] != want {
 				return fmt.Errorf("column %d of segment %d says %v, and its jobs %v", i, id, have[i], want)
 			}

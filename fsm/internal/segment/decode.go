@@ -20,9 +20,9 @@ type PackedJob struct {
 // compressedBlock are documents that were compressed together. They are unfolded when the first of them is
 // asked for, by one goroutine; then any may read them.
 type compressedBlock struct {
-	compressed []byte
-	plain      []byte
-	size       int32 // of plain
+	compressed       []byte
+	decompressed     []byte
+	decompressedSize int32 // of plain
 }
 
 // blockHeaderBytes is how many bytes the length of a fold takes, which stands before it.
@@ -31,7 +31,7 @@ const blockHeaderBytes = 4
 // packedFromDoc is a job that is in no segment yet.
 func packedFromDoc(id job.ID, doc []byte) PackedJob {
 	size := int32(len(doc)) //nolint:gosec // a document
-	return PackedJob{id, &compressedBlock{plain: doc, size: size}, 0, size}
+	return PackedJob{id, &compressedBlock{decompressed: doc, decompressedSize: size}, 0, size}
 }
 
 // Doc returns the job's document, without a checksum.
@@ -39,7 +39,7 @@ func (p *PackedJob) Doc() ([]byte, error) {
 	if err := p.block.decompress(); err != nil {
 		return nil, err
 	}
-	return p.block.plain[p.start:p.end:p.end], nil
+	return p.block.decompressed[p.start:p.end:p.end], nil
 }
 
 // Decode returns the job.
@@ -52,11 +52,11 @@ func (p *PackedJob) Decode() (*job.Job, error) {
 }
 
 func (f *compressedBlock) decompress() (err error) {
-	if f.plain == nil {
-		f.plain, err = decompressBlock(f.compressed, int(f.size))
+	if f.decompressed == nil {
+		f.decompressed, err = decompressBlock(f.compressed, int(f.decompressedSize))
 		f.compressed = nil
 	}
-	if err == nil && len(f.plain) != int(f.size) {
+	if err == nil && len(f.decompressed) != int(f.decompressedSize) {
 		err = record.ErrDamagedSegment
 	}
 	return err
@@ -65,11 +65,11 @@ func (f *compressedBlock) decompress() (err error) {
 // maxDecompressedBytes bounds what a fold may unfold to, in bytes.
 const maxDecompressedBytes = 4 << 20
 
-func decompressBlock(folded []byte, most int) ([]byte, error) {
-	if n, err := minlz.DecodedLen(folded); err != nil || n > most {
+func decompressBlock(compressed []byte, maxBytes int) ([]byte, error) {
+	if n, err := minlz.DecodedLen(compressed); err != nil || n > maxBytes {
 		return nil, record.ErrDamagedSegment
 	}
-	plain, err := minlz.Decode(nil, folded)
+	plain, err := minlz.Decode(nil, compressed)
 	if err != nil {
 		return nil, record.ErrDamagedSegment
 	}
@@ -123,19 +123,19 @@ func decodeSegment(id job.ID, sealed []byte) ([]PackedJob, error) {
 	list := make([]PackedJob, count)
 	var in *compressedBlock
 	for i := range list {
-		if in == nil || in.size >= targetBlockBytes {
+		if in == nil || in.decompressedSize >= targetBlockBytes {
 			in = new(compressedBlock)
 			if in.compressed, err = rest.next(); err != nil {
 				return nil, err
 			}
 		}
 		id += job.ID(number())
-		from := in.size
-		in.size += number()
+		from := in.decompressedSize
+		in.decompressedSize += number()
 		if err != nil {
 			return nil, err
 		}
-		list[i] = PackedJob{id, in, from, in.size}
+		list[i] = PackedJob{id, in, from, in.decompressedSize}
 	}
 	if len(index) > 0 || len(rest) > 0 {
 		return nil, record.ErrDamagedSegment

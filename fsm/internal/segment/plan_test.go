@@ -10,8 +10,8 @@ func TestQueryPlans(t *testing.T) {
 	t.Parallel()
 	plantest.Check(t, []plantest.Query{
 		{Name: "the segments that may have a job", SQL: sqlFindSegments},
-		{Name: "segments to look at, newest first", SQL: sqlSegmentsDown + " AND created_from < ? AND types = ? AND instr(words, ?) > 0 ORDER BY id DESC"},
-		{Name: "segments to look at, oldest first", SQL: sqlSegmentsUp + " ORDER BY id"},
-		{Name: "delete of jobs", SQL: sqlDropJobs},
+		{Name: "segments to look at, newest first", SQL: sqlSegmentsDescending + " AND created_from < ? AND types = ? AND instr(words, ?) > 0 ORDER BY id DESC"},
+		{Name: "segments to look at, oldest first", SQL: sqlSegmentsAscending + " ORDER BY id"},
+		{Name: "delete of jobs", SQL: sqlDeleteJobRows},
 	})
 }

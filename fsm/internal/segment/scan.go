@@ -18,10 +18,10 @@ import (
 // one transaction, because a job goes from one to the other when it completes.
 
 const (
-	sqlFindSegments = "SELECT id, doc FROM segments WHERE id >= ? AND id <= ? AND last >= ? ORDER BY id DESC"
-	sqlSegmentsDown = "SELECT id, finished_to FROM segments INDEXED BY segments_brief WHERE id < ?"
-	sqlSegmentsUp   = "SELECT id, finished_to FROM segments INDEXED BY segments_brief WHERE id >= ? AND last > ?"
-	sqlSegmentsIn   = "SELECT id, doc FROM segments WHERE id >= ? AND id < ?"
+	sqlFindSegments       = "SELECT id, doc FROM segments WHERE id >= ? AND id <= ? AND last >= ? ORDER BY id DESC"
+	sqlSegmentsDescending = "SELECT id, finished_to FROM segments INDEXED BY segments_brief WHERE id < ?"
+	sqlSegmentsAscending  = "SELECT id, finished_to FROM segments INDEXED BY segments_brief WHERE id >= ? AND last > ?"
+	sqlSegmentsInRange    = "SELECT id, doc FROM segments WHERE id >= ? AND id < ?"
 )
 
 // Scan visits the jobs in segments in ID order, optionally merged with the rows of a query.
@@ -95,9 +95,9 @@ func (x *Scan) visitPackedBefore(ctx context.Context, id job.ID) error {
 // LoadNextRange reads the next ID range that has jobs to visit into Pending.
 func (x *Scan) LoadNextRange(ctx context.Context) error {
 	for {
-		query, args, order := sqlSegmentsDown, []any{int64(x.From)}, " ORDER BY id DESC"
+		query, args, order := sqlSegmentsDescending, []any{int64(x.From)}, " ORDER BY id DESC"
 		if x.Ascending {
-			query, args, order = sqlSegmentsUp, []any{int64(RangeStart(x.From + 1)), int64(x.From)}, " ORDER BY id"
+			query, args, order = sqlSegmentsAscending, []any{int64(RangeStart(x.From + 1)), int64(x.From)}, " ORDER BY id"
 		}
 		if x.NoSegmentIndex {
 			query = strings.Replace(query, "INDEXED BY segments_brief ", "", 1)
@@ -118,7 +118,7 @@ func (x *Scan) LoadNextRange(ctx context.Context) error {
 		}
 		block := RangeStart(found)
 		end := block + 1<<idRangeBits
-		err = database.SelectRows(ctx, x.DB, sqlSegmentsIn+x.Where, slices.Concat([]any{int64(block), int64(end)}, x.Args), func(r database.Row) (bool, error) {
+		err = database.SelectRows(ctx, x.DB, sqlSegmentsInRange+x.Where, slices.Concat([]any{int64(block), int64(end)}, x.Args), func(r database.Row) (bool, error) {
 			var id job.ID
 			var doc []byte
 			if err := r.Scan(&id, &doc); err != nil {
@@ -146,9 +146,9 @@ func (x *Scan) LoadNextRange(ctx context.Context) error {
 	}
 }
 
-// Conditions returns the part of a filter that the columns of a segment can decide, as SQL.
-func Conditions(f *model.Filter, version int) (where string, args []any) {
-	if version >= schema.Policies {
+// FilterSQL returns the part of a filter that the columns of a segment can decide, as SQL.
+func FilterSQL(f *model.Filter, version int) (where string, args []any) {
+	if version >= schema.VersionPolicies {
 		where, args = termConditions(f)
 	}
 	cond := func(on bool, text string, values ...any) {
@@ -157,7 +157,7 @@ func Conditions(f *model.Filter, version int) (where string, args []any) {
 			args = append(args, values...)
 		}
 	}
-	among := func(column string, names []string) {
+	addNameCondition := func(column string, names []string) {
 		list := make([]any, len(names))
 		for i, name := range names {
 			list[i] = "|" + name + "|"
@@ -169,7 +169,7 @@ func Conditions(f *model.Filter, version int) (where string, args []any) {
 	cond(f.FinishedAfter != 0, "finished_to >= ?", int64(f.FinishedAfter))
 	cond(f.FinishedBefore != 0, "finished_from < ?", int64(f.FinishedBefore))
 	cond(f.Namespace != "", "(queues IS NULL OR instr(queues, ?) > 0)", "|"+string(job.KeyOf(f.Namespace, "")))
-	among("queues", record.KeyStrings(job.KeysOf(f.Namespace, f.Queues)))
-	among("types", f.Types)
+	addNameCondition("queues", record.KeyStrings(job.KeysOf(f.Namespace, f.Queues)))
+	addNameCondition("types", f.Types)
 	return where, args
 }

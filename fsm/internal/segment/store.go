@@ -17,12 +17,12 @@ const (
 	sqlPutSegment = `INSERT INTO segments (id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
 	// Since there is a column for words.
-	sqlPutSegmentWords = `INSERT INTO segments (id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, words)
+	sqlPutSegmentWithTerms = `INSERT INTO segments (id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, words)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
-	sqlDropJobs    = "DELETE FROM jobs WHERE id BETWEEN ? AND ?"
-	sqlDropSegment = "DELETE FROM segments WHERE id = ?"
+	sqlDeleteJobRows = "DELETE FROM jobs WHERE id BETWEEN ? AND ?"
+	sqlDeleteSegment = "DELETE FROM segments WHERE id = ?"
 	// Those of a block that may have a job between two ids.
-	sqlSegmentsOf = "SELECT id, doc FROM segments WHERE id >= ? AND id <= ? AND last >= ? ORDER BY id"
+	sqlOverlappingSegments = "SELECT id, doc FROM segments WHERE id >= ? AND id <= ? AND last >= ? ORDER BY id"
 	// The rows of a block that could be in a segment.
 	sqlUnpackedJobs = "SELECT id, doc FROM jobs NOT INDEXED WHERE id >= ? AND id < ? AND state = 5 AND schedule IS NULL AND length(doc) <= ? ORDER BY id"
 )
@@ -37,7 +37,7 @@ const (
 // AddCompactionDebt records that a flush has written a number of packable jobs in the ID range that
 // starts at block.
 func (w *Store) AddCompactionDebt(block job.ID, jobs int) {
-	if jobs >= MinJobs {
+	if jobs >= MinJobsPerSegment {
 		jobs = compactAtRows / compactAtSegments
 	}
 	if w.compactionDebt == nil {
@@ -55,7 +55,7 @@ func DeleteJobRows(tx *database.Tx, ids []job.ID) (n int, err error) {
 			row++
 		}
 		var dropped int64
-		dropped, err = tx.ExecCount(sqlDropJobs, int64(ids[0]), int64(ids[row-1]))
+		dropped, err = tx.ExecCount(sqlDeleteJobRows, int64(ids[0]), int64(ids[row-1]))
 		n, ids = n+int(dropped), ids[row:]
 	}
 	return n, err
@@ -75,13 +75,13 @@ func (w *Store) finishIfFull(tx *database.Tx) error {
 	if len(w.builder.docs) < maxSegmentBytes {
 		return nil
 	}
-	return w.Finish(tx)
+	return w.WriteOpenSegment(tx)
 }
 
-// Finish writes the open segment.
-func (w *Store) Finish(tx *database.Tx) error {
+// WriteOpenSegment writes the open segment.
+func (w *Store) WriteOpenSegment(tx *database.Tx) error {
 	g := &w.builder
-	if g.count == 0 {
+	if g.jobCount == 0 {
 		return nil
 	}
 	defer g.reset()
@@ -90,23 +90,23 @@ func (w *Store) Finish(tx *database.Tx) error {
 		return err
 	}
 	columns := g.columns()
-	columns[segmentColumns-1] = doc
-	if tx.Version >= schema.Policies {
-		return tx.Exec(sqlPutSegmentWords, append(columns[:], g.terms.column())...)
+	columns[segmentColumnCount-1] = doc
+	if tx.SchemaVersion >= schema.VersionPolicies {
+		return tx.Exec(sqlPutSegmentWithTerms, append(columns[:], g.terms.column())...)
 	}
 	return tx.Exec(sqlPutSegment, columns[:]...)
 }
 
 // Delete removes jobs from their segments. ids must be sorted and belong to one ID range.
 func (w *Store) Delete(tx *database.Tx, ids []job.ID) error {
-	isGone := func(p PackedJob) bool {
+	isDeleted := func(p PackedJob) bool {
 		_, found := slices.BinarySearch(ids, p.ID)
 		return found
 	}
 	list, err := readSegments(tx, ids[0], ids[len(ids)-1])
 	for _, jobs := range list {
-		if err == nil && slices.ContainsFunc(jobs, isGone) {
-			err = w.rewriteSegments(tx, jobs[:1], slices.DeleteFunc(slices.Clone(jobs), isGone))
+		if err == nil && slices.ContainsFunc(jobs, isDeleted) {
+			err = w.rewriteSegments(tx, jobs[:1], slices.DeleteFunc(slices.Clone(jobs), isDeleted))
 		}
 	}
 	return err
@@ -114,7 +114,7 @@ func (w *Store) Delete(tx *database.Tx, ids []job.ID) error {
 
 // readSegments returns the jobs of each segment that may have one between two ids of a block.
 func readSegments(tx *database.Tx, first, last job.ID) (list [][]PackedJob, err error) {
-	err = tx.Query(sqlSegmentsOf, []int64{int64(RangeStart(first)), int64(last), int64(first)}, func(row []driver.Value) error {
+	err = tx.Query(sqlOverlappingSegments, []int64{int64(RangeStart(first)), int64(last), int64(first)}, func(row []driver.Value) error {
 		id, _ := row[0].(int64)
 		doc, _ := row[1].([]byte)
 		jobs, err := decodeSegment(job.ID(id), doc)
@@ -132,7 +132,7 @@ func readSegments(tx *database.Tx, first, last job.ID) (list [][]PackedJob, err 
 func (w *Store) rewriteSegments(tx *database.Tx, old, jobs []PackedJob) error {
 	w.rewritten = true
 	for _, p := range old {
-		if err := tx.Exec(sqlDropSegment, int64(p.ID)); err != nil {
+		if err := tx.Exec(sqlDeleteSegment, int64(p.ID)); err != nil {
 			return err
 		}
 	}
@@ -147,7 +147,7 @@ func (w *Store) rewriteSegments(tx *database.Tx, old, jobs []PackedJob) error {
 		doc, _ := p.Doc() // as for the job
 		w.builder.addDoc(j, doc)
 	}
-	return w.Finish(tx)
+	return w.WriteOpenSegment(tx)
 }
 
 // CompactOne merges the rows and small segments of one ID range, if a range below lastID has many
@@ -174,7 +174,7 @@ func (w *Store) compactRange(tx *database.Tx, block job.ID) error {
 		old, jobs = append(old, x[0]), append(jobs, x...)
 	}
 	packedBefore := len(jobs)
-	err = tx.Query(sqlUnpackedJobs, []int64{int64(block), int64(end), MaxJobBytes + record.ChecksumSize}, func(row []driver.Value) error {
+	err = tx.Query(sqlUnpackedJobs, []int64{int64(block), int64(end), MaxPackedJobBytes + record.ChecksumSize}, func(row []driver.Value) error {
 		id, _ := row[0].(int64)
 		sealed, _ := row[1].([]byte)
 		doc, err := record.VerifyChecksum(sealed)
@@ -213,17 +213,17 @@ type Store struct {
 	compactionDebt map[job.ID]int // by ID range: how much there is to compact, since startup
 }
 
-// Committed must be called after each commit. It drops cached blocks that may be out of date.
-func (w *Store) Committed() {
+// AfterCommit must be called after each commit. It drops cached blocks that may be out of date.
+func (w *Store) AfterCommit() {
 	if w.rewritten {
 		w.rewritten = false
 		w.cache.clear()
 	}
 }
 
-// Cached returns a job from the blocks that were read recently. If the job is not among them, it
+// CachedJob returns a job from the blocks that were read recently. If the job is not among them, it
 // returns nil and the epoch to pass to Read.
-func (w *Store) Cached(id job.ID) (p *PackedJob, epoch uint64) { return w.cache.find(id) }
+func (w *Store) CachedJob(id job.ID) (p *PackedJob, epoch uint64) { return w.cache.find(id) }
 
 // Read returns a job from its segment, or nil if it is in none. epoch comes from Cached.
 func (w *Store) Read(ctx context.Context, db *database.DB, id job.ID, epoch uint64) (j *job.Job, err error) {

@@ -50,7 +50,7 @@ func (r *BatchTable) AddToTotals(b *job.Batch, sign int64) {
 func newBatchTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	t := rowcache.New(rowcache.Config[job.ID, job.Batch]{
 		Hash: hashID[job.ID], Size: record.BatchSize, Load: m.loadBatch,
-		MaxRows: MaxCachedBatches, MaxBytes: int64(m.cfg.CachedBytes) / 16,
+		MaxRows: MaxCachedBatches, MaxBytes: int64(m.cfg.MaxJobCacheBytes) / 16,
 	})
 	s.Batches = &BatchTable{Table: t, stateTable: newCachedTable(k, t, rowWriter[job.ID, job.Batch]{
 		key: func(id job.ID) []driver.Value { return []driver.Value{int64(id), nil, nil, nil, nil}[:1] },

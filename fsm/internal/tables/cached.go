@@ -13,7 +13,7 @@ import (
 // newKeyTable creates the table of idempotency keys, whose rows have columns instead of a document.
 func newKeyTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	s.Keys = rowcache.New(rowcache.Config[job.Key, record.KeyRow]{
-		Hash: m.hashKey, Load: m.loadKey, MaxRows: m.cfg.CachedJobs,
+		Hash: m.hashKey, Load: m.loadKey, MaxRows: m.cfg.MaxCachedJobs,
 		Size: func(k *record.KeyRow) int { return 100 + len(k.Hash) },
 	})
 	return newCachedTable(k, s.Keys, rowWriter[job.Key, record.KeyRow]{
@@ -38,7 +38,7 @@ func newLogHeadTable(s *Set, k *Spec, m *tableEnv) stateTable {
 func newLogChunkTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	s.LogChunks = rowcache.New(rowcache.Config[int64, model.LogChunk]{
 		Hash: hashID[int64], Size: logChunkSize, Load: m.loadLogChunk,
-		MaxRows: 1024, MaxBytes: int64(m.cfg.ChunkBytes),
+		MaxRows: 1024, MaxBytes: int64(m.cfg.MaxLogCacheBytes),
 	})
 	return newCachedTable(k, s.LogChunks, documentWriter[int64, model.LogChunk](integerKey))
 }
@@ -48,7 +48,7 @@ func newTickTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	s.Ticks = rowcache.New(rowcache.Config[record.TickKey, job.Tick]{
 		Hash:    func(k record.TickKey) uint32 { return m.hashKey(k.Schedule) + hashID(k.Seq) },
 		Size:    func(t *job.Tick) int { return 150 + len(t.Reason) },
-		Cold:    func(*job.Tick) bool { return true },
+		IsCold:  func(*job.Tick) bool { return true },
 		MaxRows: 1,
 	})
 	return newCachedTable(k, s.Ticks, documentWriter[record.TickKey, job.Tick](func(k record.TickKey) []driver.Value {

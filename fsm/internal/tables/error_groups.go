@@ -24,7 +24,7 @@ func errorGroupSize(g *record.ErrorGroup) int { return 400 + len(g.Message) }
 type ErrorGroupTable struct {
 	*rowcache.Table[job.Key, record.ErrorGroup]
 	stateTable
-	Count int
+	GroupCount int
 }
 
 func newErrorGroupTable(s *Set, k *Spec, m *tableEnv) stateTable {
@@ -35,7 +35,7 @@ func newErrorGroupTable(s *Set, k *Spec, m *tableEnv) stateTable {
 
 func (r *ErrorGroupTable) load(ctx context.Context, st *database.DB) error {
 	err := r.stateTable.load(ctx, st)
-	r.Each(func(job.Key, *record.ErrorGroup) { r.Count++ })
+	r.Each(func(job.Key, *record.ErrorGroup) { r.GroupCount++ })
 	return err
 }
 
@@ -51,7 +51,7 @@ func (r *ErrorGroupTable) Assign(j *job.Job, pattern string) {
 		most int
 	}{{model.ErrorGroupOf(j.Type, kind, pattern), MaxErrorPatterns}, {model.ErrorGroupOf(j.Type, kind, ""), MaxErrorGroups}} {
 		row, _ := r.Peek(record.ErrorGroupKey(j.QueueKey(), group.id))
-		if row != nil || r.Count < group.most {
+		if row != nil || r.GroupCount < group.most {
 			j.ErrorGroup = group.id
 			return
 		}
@@ -68,21 +68,21 @@ func (r *ErrorGroupTable) Update(old, next *job.Job, now job.Time) {
 			r.Put(key, g)
 		} else if row != nil {
 			r.Remove(key)
-			r.Count--
+			r.GroupCount--
 		}
 	}
 	if next == nil || next.ErrorGroup == "" {
 		return
 	}
 	key := record.ErrorGroupKey(next.QueueKey(), next.ErrorGroup)
-	g := &record.ErrorGroup{Namespace: next.Namespace, Queue: next.Queue, ID: next.ErrorGroup, Type: next.Type, First: now}
+	g := &record.ErrorGroup{Namespace: next.Namespace, Queue: next.Queue, ID: next.ErrorGroup, Type: next.Type, FirstFailedAt: now}
 	if row, _ := r.Peek(key); row != nil {
 		g = new(*row)
 	} else {
-		r.Count++
+		r.GroupCount++
 	}
 	g.Count++
-	g.Last, g.Newest = now, next.ID
+	g.LastFailedAt, g.NewestJob = now, next.ID
 	if e := next.Error; e != nil {
 		g.Kind, g.Message = e.Kind, record.TruncateDetail(e.Message)
 	}

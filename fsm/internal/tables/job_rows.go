@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-var plainColumns = []int{0, 1, 2, 3, 4, 5, 6, record.DocColumn}
+var commonColumns = []int{0, 1, 2, 3, 4, 5, 6, record.DocColumnIndex}
 
 func insertJobsSQL(columns []string, rows int) string {
 	row := "(" + strings.Repeat("?, ", len(columns)-1) + "?)"
@@ -20,14 +20,14 @@ func insertJobsSQL(columns []string, rows int) string {
 
 // jobWriter inserts job rows, several with each statement.
 type jobWriter struct {
-	version     int // of the schema that the statements were prepared for
-	full, plain jobBuffer
-	row         []driver.NamedValue // scratch space for record.BindJob
+	schemaVersion                   int // of the schema that the statements were prepared for
+	allColumnsBuf, commonColumnsBuf jobInsertBuffer
+	row                             []driver.NamedValue // scratch space for record.BindJob
 }
 
-// jobBuffer is for rows of the same columns: all of them, or those that every job has. SQLite
+// jobInsertBuffer is for rows of the same columns: all of them, or those that every job has. SQLite
 // takes as long to bind a NULL as a number.
-type jobBuffer struct {
+type jobInsertBuffer struct {
 	insertOne, insertMany *database.Statement
 	columns               []int // what the statement has of those of record.BindJob; nil for all
 	count                 int
@@ -36,22 +36,22 @@ type jobBuffer struct {
 
 // begin prepares the statements, unless the schema is the same as in the previous flush.
 func (w *jobWriter) begin(tx *database.Tx) error {
-	if w.version == tx.Version {
+	if w.schemaVersion == tx.SchemaVersion {
 		return nil
 	}
-	all := strings.Split(record.JobColumns(tx.Version), ", ")
-	plain := make([]string, len(plainColumns))
-	for i, column := range plainColumns {
+	all := strings.Split(record.JobColumns(tx.SchemaVersion), ", ")
+	plain := make([]string, len(commonColumns))
+	for i, column := range commonColumns {
 		plain[i] = all[column]
 	}
-	w.version, w.row, w.plain.columns = tx.Version, make([]driver.NamedValue, len(all)), plainColumns
-	if err := w.full.prepare(tx, all); err != nil {
+	w.schemaVersion, w.row, w.commonColumnsBuf.columns = tx.SchemaVersion, make([]driver.NamedValue, len(all)), commonColumns
+	if err := w.allColumnsBuf.prepare(tx, all); err != nil {
 		return err
 	}
-	return w.plain.prepare(tx, plain)
+	return w.commonColumnsBuf.prepare(tx, plain)
 }
 
-func (b *jobBuffer) prepare(tx *database.Tx, columns []string) (err error) {
+func (b *jobInsertBuffer) prepare(tx *database.Tx, columns []string) (err error) {
 	if b.insertOne, err = tx.Prepare(insertJobsSQL(columns, 1)); err != nil {
 		return err
 	}
@@ -61,9 +61,9 @@ func (b *jobBuffer) prepare(tx *database.Tx, columns []string) (err error) {
 
 func (w *jobWriter) put(j *job.Job) error {
 	record.BindJob(w.row, j, nil)
-	b := &w.full
-	if hasOnlyPlainColumns(w.row) {
-		b = &w.plain
+	b := &w.allColumnsBuf
+	if hasOnlyCommonColumns(w.row) {
+		b = &w.commonColumnsBuf
 	}
 	doc, err := j.MarshalMsg(b.docs[b.count][:0])
 	if err != nil {
@@ -71,14 +71,14 @@ func (w *jobWriter) put(j *job.Job) error {
 	}
 	doc = record.AppendChecksum(doc)
 	b.docs[b.count] = doc
-	w.row[record.DocColumn].Value = doc
+	w.row[record.DocColumnIndex].Value = doc
 	return b.put(w.row)
 }
 
-// hasOnlyPlainColumns reports whether a row has no more than what every job has.
-func hasOnlyPlainColumns(row []driver.NamedValue) bool {
+// hasOnlyCommonColumns reports whether a row has no more than what every job has.
+func hasOnlyCommonColumns(row []driver.NamedValue) bool {
 	for i := range row {
-		if row[i].Value != nil && !slices.Contains(plainColumns, i) {
+		if row[i].Value != nil && !slices.Contains(commonColumns, i) {
 			return false
 		}
 	}
@@ -86,7 +86,7 @@ func hasOnlyPlainColumns(row []driver.NamedValue) bool {
 }
 
 // put adds a row, and writes those that there are when they are enough.
-func (b *jobBuffer) put(row []driver.NamedValue) error {
+func (b *jobInsertBuffer) put(row []driver.NamedValue) error {
 	width := len(b.insertOne.Args)
 	for i, to := 0, b.insertMany.Args[b.count*width:][:width]; i < width; i++ {
 		from := i
@@ -104,13 +104,13 @@ func (b *jobBuffer) put(row []driver.NamedValue) error {
 
 // finish writes what is left.
 func (w *jobWriter) finish() error {
-	if err := w.full.finish(); err != nil {
+	if err := w.allColumnsBuf.finish(); err != nil {
 		return err
 	}
-	return w.plain.finish()
+	return w.commonColumnsBuf.finish()
 }
 
-func (b *jobBuffer) finish() error {
+func (b *jobInsertBuffer) finish() error {
 	width := len(b.insertOne.Args)
 	for i := range b.count {
 		for k, from := range b.insertMany.Args[i*width:][:width] {

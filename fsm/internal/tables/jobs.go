@@ -23,12 +23,12 @@ type JobTable struct {
 	segments  segment.Store
 
 	// The remaining fields belong to the flusher.
-	flush   Flush
-	changes []jobChange // collected by the current flush
-	rows    jobWriter
+	flush     FlushInfo
+	changes   []jobChange // collected by the current flush
+	rowWriter jobWriter
 
 	// Scratch space for writeRange.
-	superseded, deleted, stale []job.ID
+	movedToSegment, deleted, staleInSegment []job.ID
 }
 
 type jobChange = rowcache.Change[job.ID, job.Job]
@@ -37,8 +37,8 @@ func newJobTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	t := &JobTable{tableSpec: k, db: m.db}
 	t.Table = rowcache.New(rowcache.Config[job.ID, job.Job]{
 		Hash: hashID[job.ID], Size: record.JobSize, Load: t.ReadStored,
-		Cold:    func(j *job.Job) bool { return j.State.Terminal() },
-		MaxRows: m.cfg.CachedJobs, MaxBytes: int64(m.cfg.CachedBytes),
+		IsCold:  func(j *job.Job) bool { return j.State.Terminal() },
+		MaxRows: m.cfg.MaxCachedJobs, MaxBytes: int64(m.cfg.MaxJobCacheBytes),
 	})
 	s.Jobs = t
 	return t
@@ -48,12 +48,12 @@ func newJobTable(s *Set, k *Spec, m *tableEnv) stateTable {
 // does not have the job.
 func (t *JobTable) ReadStored(ctx context.Context, id job.ID) (*job.Job, error) {
 	// A job in a segment has no row, and is often read together with its neighbors.
-	p, epoch := t.segments.Cached(id)
+	p, epoch := t.segments.CachedJob(id)
 	if p != nil {
 		return p.Decode()
 	}
 	j, err := database.LookupDoc[job.Job](ctx, t.db, sqlGetJob, int64(id))
-	if err == nil && j == nil && t.db.Version() >= schema.Segments {
+	if err == nil && j == nil && t.db.SchemaVersion() >= schema.VersionSegments {
 		j, err = t.segments.Read(ctx, t.db, id, epoch)
 	}
 	if err != nil {
@@ -78,8 +78,8 @@ func (t *JobTable) RowSize(id job.ID) int {
 func (t *JobTable) spec() *Spec                              { return t.tableSpec }
 func (t *JobTable) load(context.Context, *database.DB) error { return nil }
 func (t *JobTable) residentBytes() int64                     { return 0 }
-func (t *JobTable) takenCount() int                          { return len(t.changes) }
-func (t *JobTable) releaseTaken()                            { clear(t.changes) }
+func (t *JobTable) flushingCount() int                       { return len(t.changes) }
+func (t *JobTable) releaseFlushed()                          { clear(t.changes) }
 
 func (t *JobTable) dirtyBytes() int {
 	_, bytes := t.Stats.Dirty()
@@ -89,8 +89,8 @@ func (t *JobTable) dirtyBytes() int {
 func (t *JobTable) takeDirty() { t.changes = t.TakeDirty(t.changes[:0]) }
 
 func (t *JobTable) markFlushed() {
-	t.segments.Committed()
-	t.Flushed(t.changes)
+	t.segments.AfterCommit()
+	t.MarkFlushed(t.changes)
 }
 
 // write stores completed jobs in segments if there are enough of them, and all others as rows.
@@ -98,19 +98,19 @@ func (t *JobTable) write(tx *database.Tx) error {
 	// In ID order, SQLite walks its B-tree only once.
 	changes := t.changes
 	slices.SortFunc(changes, func(a, b jobChange) int { return int(a.Key - b.Key) })
-	if err := t.rows.begin(tx); err != nil {
+	if err := t.rowWriter.begin(tx); err != nil {
 		return err
 	}
 	for len(changes) > 0 {
 		start := segment.RangeStart(changes[0].Key)
 		n, packable := 0, 0
 		for n < len(changes) && segment.RangeStart(changes[n].Key) == start {
-			if j := changes[n].Row; tx.Version >= schema.Segments && j != nil && segment.IsPackable(j) && !t.completedEarlier(j) {
+			if j := changes[n].Row; tx.SchemaVersion >= schema.VersionSegments && j != nil && segment.IsPackable(j) && !t.completedBeforeFlush(j) {
 				packable++
 			}
 			n++
 		}
-		if err := t.writeRange(tx, changes[:n], packable >= segment.MinJobs); err != nil {
+		if err := t.writeRange(tx, changes[:n], packable >= segment.MinJobsPerSegment); err != nil {
 			return err
 		}
 		if packable > 0 {
@@ -118,40 +118,40 @@ func (t *JobTable) write(tx *database.Tx) error {
 		}
 		changes = changes[n:]
 	}
-	return t.rows.finish()
+	return t.rowWriter.finish()
 }
 
 // writeRange writes the changes of one ID range. If pack is set, completed jobs go into segments.
 func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange, pack bool) error {
-	hasSegments := tx.Version >= schema.Segments
-	t.superseded, t.deleted, t.stale = t.superseded[:0], t.deleted[:0], t.stale[:0]
+	hasSegments := tx.SchemaVersion >= schema.VersionSegments
+	t.movedToSegment, t.deleted, t.staleInSegment = t.movedToSegment[:0], t.deleted[:0], t.staleInSegment[:0]
 	for i := range changes {
 		c := &changes[i]
 		if c.Row == nil {
-			if c.Stored {
+			if c.MayExistOnDisk {
 				t.deleted = append(t.deleted, c.Key)
 			}
 			continue
 		}
-		if hasSegments && t.completedEarlier(c.Row) {
-			t.stale = append(t.stale, c.Key) // a segment may have an older version
+		if hasSegments && t.completedBeforeFlush(c.Row) {
+			t.staleInSegment = append(t.staleInSegment, c.Key) // a segment may have an older version
 		} else if pack && segment.IsPackable(c.Row) {
 			packed, err := t.segments.Add(tx, c.Row)
 			if err != nil {
 				return err
 			}
 			if packed {
-				if c.Stored {
-					t.superseded = append(t.superseded, c.Key)
+				if c.MayExistOnDisk {
+					t.movedToSegment = append(t.movedToSegment, c.Key)
 				}
 				continue
 			}
 		}
-		if err := t.rows.put(c.Row); err != nil {
+		if err := t.rowWriter.put(c.Row); err != nil {
 			return err
 		}
 	}
-	if _, err := segment.DeleteJobRows(tx, t.superseded); err != nil {
+	if _, err := segment.DeleteJobRows(tx, t.movedToSegment); err != nil {
 		return err
 	}
 	n, err := segment.DeleteJobRows(tx, t.deleted)
@@ -159,18 +159,18 @@ func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange, pack bool) e
 		return err
 	}
 	if n < len(t.deleted) && hasSegments { // some of the deleted jobs had no row
-		t.stale = append(t.stale, t.deleted...)
-		slices.Sort(t.stale)
+		t.staleInSegment = append(t.staleInSegment, t.deleted...)
+		slices.Sort(t.staleInSegment)
 	}
-	if err := t.segments.Finish(tx); err != nil || len(t.stale) == 0 {
+	if err := t.segments.WriteOpenSegment(tx); err != nil || len(t.staleInSegment) == 0 {
 		return err
 	}
-	return t.segments.Delete(tx, t.stale)
+	return t.segments.Delete(tx, t.staleInSegment)
 }
 
-// completedEarlier reports whether a job had completed before this flush. It changes again if its
+// completedBeforeFlush reports whether a job had completed before this flush. It changes again if its
 // first log lines arrive late, and is stored as a row from then on.
-func (t *JobTable) completedEarlier(j *job.Job) bool {
+func (t *JobTable) completedBeforeFlush(j *job.Job) bool {
 	n := len(j.EventIndexes)
 	return j.State == job.Completed && (n == 0 || j.EventIndexes[n-1] <= t.flush.PreviousIndex)
 }

@@ -24,8 +24,8 @@ type Live struct {
 	// ApplyMu is held while a log entry is applied. Hold it to see the state between two entries.
 	ApplyMu sync.Mutex
 
-	// Schema is the version of DB's schema. Reading it needs no lock.
-	Schema atomic.Int64
+	// CurrentSchemaVersion is the version of DB's schema. Reading it needs no lock.
+	CurrentSchemaVersion atomic.Int64
 
 	// Err returns the error that stopped the state machine, or nil while it runs.
 	Err func() error
@@ -34,15 +34,15 @@ type Live struct {
 }
 
 // SchemaVersion returns the version of the schema.
-func (l *Live) SchemaVersion() int { return int(l.Schema.Load()) }
+func (l *Live) SchemaVersion() int { return int(l.CurrentSchemaVersion.Load()) }
 
-// ReadError returns the error to report for a failed read, which is job.ErrClosed after the state
+// HandleReadError returns the error to report for a failed read, which is job.ErrClosed after the state
 // machine has been closed. It passes damage to OnDamage.
-func (l *Live) ReadError(err error) error {
+func (l *Live) HandleReadError(err error) error {
 	if errors.Is(l.Err(), job.ErrClosed) {
 		return job.ErrClosed
 	}
-	if database.IsLost(err) {
+	if database.IsMissingOrDamaged(err) {
 		l.OnDamage(err)
 	}
 	return err
@@ -54,7 +54,7 @@ func (l *Live) QueryRows(ctx context.Context, query string, args []any, f func(d
 	l.SwapMu.RLock()
 	defer l.SwapMu.RUnlock()
 	if err := l.DB.QueryRows(ctx, query, args, f); err != nil {
-		return l.ReadError(err)
+		return l.HandleReadError(err)
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func (l *Live) Job(ctx context.Context, id job.ID) (*job.Job, error) {
 	defer l.SwapMu.RUnlock()
 	j, err := l.Tables.Jobs.Get(ctx, id)
 	if err != nil {
-		return nil, l.ReadError(err)
+		return nil, l.HandleReadError(err)
 	}
 	if j == nil {
 		return nil, job.ErrJobNotFound

@@ -14,15 +14,15 @@ import (
 
 // The queries that load a row after a cache miss.
 const (
-	sqlGetJob     = "SELECT doc FROM jobs WHERE id = ?"
-	sqlJobSize    = "SELECT length(doc) FROM jobs WHERE id = ?"
-	sqlGetKey     = "SELECT job, hash FROM keys WHERE key = ?"
-	sqlGetHead    = "SELECT doc FROM log_heads WHERE job = ? AND fence = ?"
-	sqlGetChunk   = "SELECT doc FROM log_chunks WHERE id = ?"
-	sqlGetBatch   = "SELECT doc FROM batches WHERE id = ?"
-	sqlGetRun     = "SELECT doc FROM runs WHERE id = ?"
-	sqlGetVersion = "SELECT doc FROM workflow_versions WHERE name = ?"
-	sqlGetItem    = "SELECT doc FROM run_items WHERE run = ? AND step = ? AND item = ?"
+	sqlGetJob             = "SELECT doc FROM jobs WHERE id = ?"
+	sqlJobSize            = "SELECT length(doc) FROM jobs WHERE id = ?"
+	sqlGetKey             = "SELECT job, hash FROM keys WHERE key = ?"
+	sqlGetLogHead         = "SELECT doc FROM log_heads WHERE job = ? AND fence = ?"
+	sqlGetLogChunk        = "SELECT doc FROM log_chunks WHERE id = ?"
+	sqlGetBatch           = "SELECT doc FROM batches WHERE id = ?"
+	sqlGetRun             = "SELECT doc FROM runs WHERE id = ?"
+	sqlGetWorkflowVersion = "SELECT doc FROM workflow_versions WHERE name = ?"
+	sqlGetRunItem         = "SELECT doc FROM run_items WHERE run = ? AND step = ? AND item = ?"
 )
 
 func (m *tableEnv) loadKey(ctx context.Context, key job.Key) (*record.KeyRow, error) {
@@ -40,7 +40,7 @@ func (m *tableEnv) loadKey(ctx context.Context, key job.Key) (*record.KeyRow, er
 }
 
 func (m *tableEnv) loadLogHead(ctx context.Context, k record.AttemptKey) (*record.LogHead, error) {
-	h, err := database.LookupDoc[record.LogHead](ctx, m.db, sqlGetHead, int64(k.Job), int64(k.Fence)) //nolint:gosec // a log index
+	h, err := database.LookupDoc[record.LogHead](ctx, m.db, sqlGetLogHead, int64(k.Job), int64(k.Fence)) //nolint:gosec // a log index
 	if err != nil {
 		return nil, fmt.Errorf("read log of job %d: %w", k.Job, err)
 	}
@@ -48,7 +48,7 @@ func (m *tableEnv) loadLogHead(ctx context.Context, k record.AttemptKey) (*recor
 }
 
 func (m *tableEnv) loadLogChunk(ctx context.Context, id int64) (*model.LogChunk, error) {
-	c, err := database.LookupDoc[model.LogChunk](ctx, m.db, sqlGetChunk, id)
+	c, err := database.LookupDoc[model.LogChunk](ctx, m.db, sqlGetLogChunk, id)
 	if err != nil {
 		return nil, fmt.Errorf("read log chunk %d: %w", id, err)
 	}
@@ -60,7 +60,7 @@ func (m *tableEnv) loadBatch(ctx context.Context, id job.ID) (*job.Batch, error)
 }
 
 func (m *tableEnv) loadWorkflowVersion(ctx context.Context, key job.Key) (*job.WorkflowVersion, error) {
-	return loadDoc[job.WorkflowVersion](ctx, m.db, "workflow", sqlGetVersion, string(key))
+	return loadDoc[job.WorkflowVersion](ctx, m.db, "workflow", sqlGetWorkflowVersion, string(key))
 }
 
 func (m *tableEnv) loadRun(ctx context.Context, id job.ID) (*job.Run, error) {
@@ -68,7 +68,7 @@ func (m *tableEnv) loadRun(ctx context.Context, id job.ID) (*job.Run, error) {
 }
 
 func (m *tableEnv) loadRunItem(ctx context.Context, ref job.StepRef) (*job.RunItem, error) {
-	return loadDoc[job.RunItem](ctx, m.db, "item", sqlGetItem, int64(ref.Run), ref.Step, ref.Item)
+	return loadDoc[job.RunItem](ctx, m.db, "item", sqlGetRunItem, int64(ref.Run), ref.Step, ref.Item)
 }
 
 // loadDoc reads one document, or returns nil. An error names the kind of row and its key.

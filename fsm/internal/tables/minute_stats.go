@@ -47,11 +47,11 @@ func (m *MinuteHistory) add(old, next *job.Job, now job.Time) {
 
 // bucket returns the minute that it is.
 func (m *MinuteHistory) bucket(namespace string, now job.Time) *record.MinuteStats {
-	begin := now - now%job.Time(job.Minute)
+	start := now - now%job.Time(job.Minute)
 	ring := m.byNamespace[namespace]
 	if ring == nil {
 		for name, old := range m.byNamespace { // of namespaces that are gone, or asleep
-			if isIdleHistory(old, begin) {
+			if isIdleHistory(old, start) {
 				delete(m.byNamespace, name)
 			}
 		}
@@ -61,9 +61,9 @@ func (m *MinuteHistory) bucket(namespace string, now job.Time) *record.MinuteSta
 		ring = new([minutesKept]record.MinuteStats)
 		m.byNamespace[namespace] = ring
 	}
-	at := &ring[begin/job.Time(job.Minute)%minutesKept]
-	if at.Start != begin {
-		*at = record.MinuteStats{Start: begin}
+	at := &ring[start/job.Time(job.Minute)%minutesKept]
+	if at.Start != start {
+		*at = record.MinuteStats{Start: start}
 	}
 	return at
 }
@@ -84,12 +84,12 @@ func (t *MinuteHistory) LastHour(namespace string, now job.Time) []record.Minute
 	list := make([]record.MinuteStats, minutesKept)
 	ring := t.byNamespace[namespace]
 	for i := range list {
-		begin := now - now%job.Time(job.Minute) - job.Time(minutesKept-1-i)*job.Time(job.Minute)
-		list[i].Start = begin
+		start := now - now%job.Time(job.Minute) - job.Time(minutesKept-1-i)*job.Time(job.Minute)
+		list[i].Start = start
 		if ring == nil {
 			continue
 		}
-		if at := ring[begin/job.Time(job.Minute)%minutesKept]; at.Start == begin {
+		if at := ring[start/job.Time(job.Minute)%minutesKept]; at.Start == start {
 			list[i] = at
 		}
 	}

@@ -11,11 +11,11 @@ func TestQueryPlans(t *testing.T) {
 	plantest.Check(t, []plantest.Query{
 		{Name: "a job by id", SQL: sqlGetJob},
 		{Name: "an idempotency key", SQL: sqlGetKey},
-		{Name: "the head of a log", SQL: sqlGetHead},
-		{Name: "a chunk of a log", SQL: sqlGetChunk},
+		{Name: "the head of a log", SQL: sqlGetLogHead},
+		{Name: "a chunk of a log", SQL: sqlGetLogChunk},
 		{Name: "a batch by id", SQL: sqlGetBatch},
 		{Name: "a run by id", SQL: sqlGetRun},
-		{Name: "an item of a run", SQL: sqlGetItem},
+		{Name: "an item of a run", SQL: sqlGetRunItem},
 		{Name: "delete of the head of a log", SQL: tableNamed(t, "log_heads").deleteSQL()},
 		{Name: "delete of an entry of a history", SQL: tableNamed(t, "ticks").deleteSQL()},
 	})

@@ -129,9 +129,9 @@ func (t *QueueTable) takeDirty() {
 		switch t.byKey[q.key] {
 		case q:
 			x := q.snapshot()
-			t.changes = append(t.changes, rowcache.Change[job.Key, record.QueueInfo]{Key: q.key, Row: &x, Stored: true})
+			t.changes = append(t.changes, rowcache.Change[job.Key, record.QueueInfo]{Key: q.key, Row: &x, MayExistOnDisk: true})
 		case nil:
-			t.changes = append(t.changes, rowcache.Change[job.Key, record.QueueInfo]{Key: q.key, Stored: true})
+			t.changes = append(t.changes, rowcache.Change[job.Key, record.QueueInfo]{Key: q.key, MayExistOnDisk: true})
 		default: // made anew since, and dirty as well
 		}
 	}
@@ -146,9 +146,9 @@ func (t *QueueTable) write(tx *database.Tx) error {
 
 func (t *QueueTable) dirtyBytes() int      { return 300 * len(t.dirty) }
 func (t *QueueTable) residentBytes() int64 { return queueRowSize * int64(t.count()) }
-func (t *QueueTable) takenCount() int      { return len(t.changes) }
+func (t *QueueTable) flushingCount() int   { return len(t.changes) }
 func (t *QueueTable) markFlushed()         {}
-func (t *QueueTable) releaseTaken()        { clear(t.changes) }
+func (t *QueueTable) releaseFlushed()      { clear(t.changes) }
 
 // Get returns a queue, and whether it exists.
 func (t *QueueTable) Get(key job.Key) (record.QueueInfo, bool) {

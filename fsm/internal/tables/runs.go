@@ -13,16 +13,16 @@ import (
 // The rows of runs, versions and items that are kept in memory although SQLite has them. Runs take
 // at most an eighth of what jobs may.
 const (
-	maxCachedRuns     = 16_384
-	maxCachedVersions = 1024
-	maxCachedItems    = 16_384
+	maxCachedRuns             = 16_384
+	maxCachedWorkflowVersions = 1024
+	maxCachedRunItems         = 16_384
 )
 
 func newRunTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	s.Runs = rowcache.New(rowcache.Config[job.ID, job.Run]{
 		Hash: hashID[job.ID], Size: record.RunSize, Load: m.loadRun,
-		Cold:    func(r *job.Run) bool { return r.State.Ended() },
-		MaxRows: maxCachedRuns, MaxBytes: int64(m.cfg.CachedBytes) / 8,
+		IsCold:  func(r *job.Run) bool { return r.State.Ended() },
+		MaxRows: maxCachedRuns, MaxBytes: int64(m.cfg.MaxJobCacheBytes) / 8,
 	})
 	return newCachedTable(k, s.Runs, rowWriter[job.ID, job.Run]{
 		key: func(id job.ID) []driver.Value {
@@ -30,7 +30,7 @@ func newRunTable(s *Set, k *Spec, m *tableEnv) stateTable {
 		},
 		value: func(tx *database.Tx, columns []driver.Value, r *job.Run) ([]driver.Value, error) {
 			doc, err := tx.Encode(r)
-			return append(columns, r.Namespace, r.Workflow, int64(r.State), record.NullIfZero(int64(record.ParentRunID(r))), record.NullIfZero(int64(record.RunWakeTime(r))), record.RunKeyColumn(r), record.NullIfZero(record.ActsColumn(r)), doc), err
+			return append(columns, r.Namespace, r.Workflow, int64(r.State), record.NullIfZero(int64(record.ParentRunID(r))), record.NullIfZero(int64(record.RunWakeTime(r))), record.RunKeyColumn(r), record.NullIfZero(record.NeedsLeaderColumn(r)), doc), err
 		},
 	})
 }
@@ -39,7 +39,7 @@ func newWorkflowVersionTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	s.WorkflowVersions = rowcache.New(rowcache.Config[job.Key, job.WorkflowVersion]{
 		Hash: m.hashKey, Load: m.loadWorkflowVersion,
 		Size:    func(v *job.WorkflowVersion) int { return 300 + len(v.Source) },
-		MaxRows: maxCachedVersions, MaxBytes: int64(m.cfg.CachedBytes) / 16,
+		MaxRows: maxCachedWorkflowVersions, MaxBytes: int64(m.cfg.MaxJobCacheBytes) / 16,
 	})
 	return newCachedTable(k, s.WorkflowVersions, documentWriter[job.Key, job.WorkflowVersion](textKey))
 }
@@ -57,9 +57,9 @@ func newRunItemTable(s *Set, k *Spec, m *tableEnv) stateTable {
 			return m.hashKey(job.Key(ref.Step)) + hashID(ref.Run)*0x9e3779b1 + uint32(ref.Item) //nolint:gosec // only a hash
 		},
 		Size:    func(x *job.RunItem) int { return 300 + len(x.Output) + model.RunErrorSize(x.Error) },
-		Cold:    func(x *job.RunItem) bool { return x.State.Ended() },
+		IsCold:  func(x *job.RunItem) bool { return x.State.Ended() },
 		Load:    m.loadRunItem,
-		MaxRows: maxCachedItems, MaxBytes: int64(m.cfg.CachedBytes) / 16,
+		MaxRows: maxCachedRunItems, MaxBytes: int64(m.cfg.MaxJobCacheBytes) / 16,
 	})
 	s.RunItems = &RunItemTable{Table: t, stateTable: newCachedTable(k, t, rowWriter[job.StepRef, job.RunItem]{
 		key: func(ref job.StepRef) []driver.Value {
@@ -75,13 +75,13 @@ func newRunItemTable(s *Set, k *Spec, m *tableEnv) stateTable {
 
 // RemoveRun removes the items of a run.
 func (r *RunItemTable) RemoveRun(id job.ID) {
-	var mine []job.StepRef
+	var keys []job.StepRef
 	r.EachDirty(func(c rowcache.Change[job.StepRef, job.RunItem]) {
 		if c.Key.Run == id && c.Row != nil {
-			mine = append(mine, c.Key)
+			keys = append(keys, c.Key)
 		}
 	})
-	for _, key := range mine {
+	for _, key := range keys {
 		r.Remove(key)
 	}
 	r.deletedRuns = append(r.deletedRuns, id)
@@ -92,7 +92,7 @@ func (r *RunItemTable) takeDirty() {
 	r.deletedRuns, r.flushingRuns = r.flushingRuns[:0], r.deletedRuns
 }
 
-func (r *RunItemTable) takenCount() int { return r.stateTable.takenCount() + len(r.flushingRuns) }
+func (r *RunItemTable) flushingCount() int { return r.stateTable.flushingCount() + len(r.flushingRuns) }
 
 func (r *RunItemTable) write(tx *database.Tx) error {
 	for _, id := range r.flushingRuns {

@@ -32,7 +32,7 @@ type Set struct {
 	Runs             *rowcache.Table[job.ID, job.Run]
 	RunItems         *RunItemTable
 	Rates            *rowcache.Table[job.Key, record.RateRow]
-	Sticky           *rowcache.Table[job.Key, record.StickyRow]
+	StickyKeys       *rowcache.Table[job.Key, record.StickyRow]
 	Types            *rowcache.Table[job.Key, job.Type]
 	Settings         *rowcache.Table[job.Key, model.SettingsRow]
 	Operations       *rowcache.Table[job.Key, job.Operation]
@@ -45,12 +45,12 @@ type Set struct {
 
 // Config limits the rows that stay in memory after they have been flushed.
 type Config struct {
-	// CachedJobs limits the number of jobs, and of idempotency keys.
-	CachedJobs int
-	// CachedBytes limits the size of jobs. Runs, batches and others get fractions of it.
-	CachedBytes int
-	// ChunkBytes limits the size of job logs.
-	ChunkBytes int
+	// MaxCachedJobs limits the number of jobs, and of idempotency keys.
+	MaxCachedJobs int
+	// MaxJobCacheBytes limits the size of jobs. Runs, batches and others get fractions of it.
+	MaxJobCacheBytes int
+	// MaxLogCacheBytes limits the size of job logs.
+	MaxLogCacheBytes int
 }
 
 // Load returns the tables of db, with the resident rows in memory.
@@ -62,7 +62,7 @@ func Load(ctx context.Context, db *database.DB, cfg Config) (*Set, error) {
 		spec := &Specs[i]
 		t := spec.newTable(s, spec, env)
 		s.all = append(s.all, t)
-		if spec.SinceVersion > db.Version() {
+		if spec.SinceVersion > db.SchemaVersion() {
 			continue
 		}
 		if err := t.load(ctx, db); err != nil {
@@ -92,8 +92,8 @@ func (s *Set) ResidentBytes() (n int64) {
 	return n
 }
 
-// Flush describes a flush to TakeDirty.
-type Flush struct {
+// FlushInfo describes a flush to TakeDirty.
+type FlushInfo struct {
 	// PreviousIndex is the log index of the previous flush.
 	PreviousIndex uint64
 	// LastID is the highest ID that has been issued.
@@ -101,11 +101,11 @@ type Flush struct {
 }
 
 // TakeDirty collects the dirty rows for Write and returns their number. Apply must be stopped.
-func (s *Set) TakeDirty(f Flush) (rows int) {
+func (s *Set) TakeDirty(f FlushInfo) (rows int) {
 	s.Jobs.flush = f
 	for _, t := range s.all {
 		t.takeDirty()
-		rows += t.takenCount()
+		rows += t.flushingCount()
 	}
 	return rows
 }
@@ -117,7 +117,7 @@ func (s *Set) Write(tx *database.Tx, compact bool) error {
 			return err
 		}
 	}
-	if !compact || tx.Version < schema.Segments {
+	if !compact || tx.SchemaVersion < schema.VersionSegments {
 		return nil
 	}
 	return s.Jobs.segments.CompactOne(tx, s.Jobs.flush.LastID)
@@ -127,7 +127,7 @@ func (s *Set) Write(tx *database.Tx, compact bool) error {
 func (s *Set) MarkFlushed() {
 	for _, t := range s.all {
 		t.markFlushed()
-		t.releaseTaken()
+		t.releaseFlushed()
 	}
 }
 

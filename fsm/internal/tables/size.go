@@ -42,7 +42,7 @@ func rateSize(*record.RateRow) int { return 200 }
 func namespaceSize(n *job.Namespace) int { return 300 + len(n.Description) }
 
 func operationSize(o *job.Operation) int {
-	return 500 + len(o.Filter) + len(o.Reason) + len(o.Error) + len(o.Set.Payload) + len(o.Set.PayloadBytes) + 8*len(o.Revisit) + 300*len(o.Errors)
+	return 500 + len(o.Filter) + len(o.Reason) + len(o.Error) + len(o.Set.Payload) + len(o.Set.PayloadBytes) + 8*len(o.JobsToRevisit) + 300*len(o.Errors)
 }
 
 // WorkflowSize estimates the memory that a workflow uses, in bytes.

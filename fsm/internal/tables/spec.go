@@ -28,40 +28,40 @@ var Specs = [...]Spec{
 	{"log_chunks", "id", "", 1, newLogChunkTable},
 	{"queues", "name", "", 1, attachQueueTable},
 	{"agents", "id", "", 1, newAgentTable},
-	{"schedules", "name", "", schema.Schedules, newScheduleTable},
-	{"ticks", "schedule, seq", "", schema.Schedules, newTickTable},
-	{"namespaces", "name", "", schema.Namespaces, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"schedules", "name", "", schema.VersionSchedules, newScheduleTable},
+	{"ticks", "schedule, seq", "", schema.VersionSchedules, newTickTable},
+	{"namespaces", "name", "", schema.VersionNamespaces, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Namespaces, k, m, namespaceSize)
 	}},
-	{"limits", "key", "", schema.Policies, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"limits", "key", "", schema.VersionPolicies, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Limits, k, m, limitSize)
 	}},
-	{"rates", "key", "", schema.Policies, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"rates", "key", "", schema.VersionPolicies, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Rates, k, m, rateSize)
 	}},
-	{"types", "name", "", schema.Policies, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"types", "name", "", schema.VersionPolicies, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Types, k, m, jobTypeSize)
 	}},
-	{"settings", "name", "", schema.Settings, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"settings", "name", "", schema.VersionSettings, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Settings, k, m, settingsSize)
 	}},
-	{"batches", "id", "namespace, state, parent, doc", schema.Policies, newBatchTable},
-	{"operations", "name", "", schema.Policies, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"batches", "id", "namespace, state, parent, doc", schema.VersionPolicies, newBatchTable},
+	{"operations", "name", "", schema.VersionPolicies, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Operations, k, m, operationSize)
 	}},
-	{"type_counts", "queue, type", "", schema.Policies, newTypeCountTable},
-	{"error_groups", "name", "", schema.Policies, newErrorGroupTable},
-	{"workflows", "name", "", schema.Runs, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"type_counts", "queue, type", "", schema.VersionPolicies, newTypeCountTable},
+	{"error_groups", "name", "", schema.VersionPolicies, newErrorGroupTable},
+	{"workflows", "name", "", schema.VersionRuns, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Workflows, k, m, WorkflowSize)
 	}},
-	{"workflow_versions", "name", "", schema.Runs, newWorkflowVersionTable},
-	{"runs", "id", "namespace, workflow, state, parent, wake, key, acts, doc", schema.Runs, newRunTable},
-	{"run_items", "run, step, item", "state, doc", schema.Runs, newRunItemTable},
-	{"twins", "name", "", schema.Twins, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"workflow_versions", "name", "", schema.VersionRuns, newWorkflowVersionTable},
+	{"runs", "id", "namespace, workflow, state, parent, wake, key, acts, doc", schema.VersionRuns, newRunTable},
+	{"run_items", "run, step, item", "state, doc", schema.VersionRuns, newRunItemTable},
+	{"twins", "name", "", schema.VersionTwins, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Twins, k, m, twinSize)
 	}},
-	{"sticky", "name", "", schema.Placement, func(s *Set, k *Spec, m *tableEnv) stateTable {
-		return newResidentTable(&s.Sticky, k, m, stickySize)
+	{"sticky", "name", "", schema.VersionPlacement, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.StickyKeys, k, m, stickySize)
 	}},
 }
 

@@ -14,7 +14,7 @@ import (
 
 // promoteStagedJobs moves the jobs in the table young to the table jobs.
 func (s *Set) promoteStagedJobs(ctx context.Context, db *database.DB) error {
-	if db.Version() < schema.StagedJobs {
+	if db.SchemaVersion() < schema.VersionStagedJobs {
 		return nil
 	}
 	found := false
@@ -35,7 +35,7 @@ func (s *Set) promoteStagedJobs(ctx context.Context, db *database.DB) error {
 	if err != nil || !found {
 		return err
 	}
-	s.TakeDirty(Flush{})
+	s.TakeDirty(FlushInfo{})
 	err = db.Write(database.WriteOptions{}, func(tx *database.Tx) error {
 		if err := s.Write(tx, false); err != nil {
 			return err

@@ -25,10 +25,10 @@ type stateTable interface {
 	// counts them, write stores them in SQLite, wrote marks them clean after the commit, and
 	// forget drops the references to them.
 	takeDirty()
-	takenCount() int
+	flushingCount() int
 	write(tx *database.Tx) error
 	markFlushed()
-	releaseTaken()
+	releaseFlushed()
 }
 
 // cachedTable is the stateTable of a table that has a row cache and is written one row at a time.
@@ -44,11 +44,11 @@ type cachedTable[K comparable, V any] struct {
 	loadAll func(context.Context, *database.DB) error
 }
 
-func (r *cachedTable[K, V]) spec() *Spec     { return r.tableSpec }
-func (r *cachedTable[K, V]) takeDirty()      { r.changes = r.table.TakeDirty(r.changes[:0]) }
-func (r *cachedTable[K, V]) takenCount() int { return len(r.changes) }
-func (r *cachedTable[K, V]) markFlushed()    { r.table.Flushed(r.changes) }
-func (r *cachedTable[K, V]) releaseTaken()   { clear(r.changes) }
+func (r *cachedTable[K, V]) spec() *Spec        { return r.tableSpec }
+func (r *cachedTable[K, V]) takeDirty()         { r.changes = r.table.TakeDirty(r.changes[:0]) }
+func (r *cachedTable[K, V]) flushingCount() int { return len(r.changes) }
+func (r *cachedTable[K, V]) markFlushed()       { r.table.MarkFlushed(r.changes) }
+func (r *cachedTable[K, V]) releaseFlushed()    { clear(r.changes) }
 
 func (r *cachedTable[K, V]) write(tx *database.Tx) error {
 	return writeChanges(tx, r.tableSpec, &r.writer, r.changes)

@@ -25,12 +25,12 @@ type TypeCountTable struct {
 	byKey    map[record.QueueTypeKey]*typeCountRow
 	lastUsed *typeCountRow // most commands are for the same type as the one before
 
-	Minutes MinuteHistory
+	MinuteHistory MinuteHistory
 
-	// countedAfter is the newest job that is not counted: the table began then.
-	countedAfter job.ID
-	dirty        []*typeCountRow
-	flushGen     uint64
+	// countedAfterID is the newest job that is not counted: the table began then.
+	countedAfterID job.ID
+	dirty          []*typeCountRow
+	flushGen       uint64
 }
 
 type typeCountRow struct {
@@ -80,7 +80,7 @@ func newTypeCountTable(s *Set, k *Spec, _ *tableEnv) stateTable {
 
 // StartCounting starts to count the jobs with IDs above after.
 func (t *TypeCountTable) StartCounting(after job.ID) {
-	t.countedAfter = after
+	t.countedAfterID = after
 	t.edit(record.QueueTypeKey{})
 }
 
@@ -105,9 +105,9 @@ func (t *TypeCountTable) add(key record.QueueTypeKey, x *record.TypeCounts) *typ
 	for i, n := range x.Counts {
 		r.counts[i].Store(n)
 	}
-	for i := range x.Completed {
-		r.completed[i].Store(x.Completed[i])
-		r.failed[i].Store(x.Failed[i])
+	for i := range x.RecentCompleted {
+		r.completed[i].Store(x.RecentCompleted[i])
+		r.failed[i].Store(x.RecentFailed[i])
 	}
 	t.mu.Lock()
 	t.byKey[key] = r
@@ -118,7 +118,7 @@ func (t *TypeCountTable) add(key record.QueueTypeKey, x *record.TypeCounts) *typ
 // Update adjusts the counts for a job that changed from old to next. Either may be nil.
 func (t *TypeCountTable) Update(old, next *job.Job, now job.Time) {
 	if next != nil {
-		t.Minutes.add(old, next, now)
+		t.MinuteHistory.add(old, next, now)
 	}
 	if next != nil && (old == nil || old.Queue != next.Queue) {
 		next.ExcludedFromTypeCounts = len(t.byKey) >= MaxCountedTypes && t.byKey[record.QueueTypeKey{Queue: next.QueueKey(), Type: next.Type}] == nil
@@ -145,7 +145,7 @@ func (t *TypeCountTable) Update(old, next *job.Job, now job.Time) {
 // isCounted reports whether a job is among those that are counted.
 // A job with neither a queue nor a type is not, because its key is that of the row holding after.
 func (t *TypeCountTable) isCounted(j *job.Job) bool {
-	return j.ID > t.countedAfter && !j.ExcludedFromTypeCounts && (j.Type != "" || j.QueueKey() != "")
+	return j.ID > t.countedAfterID && !j.ExcludedFromTypeCounts && (j.Type != "" || j.QueueKey() != "")
 }
 
 // dropIfEmpty drops a row that counts no job any more.
@@ -162,7 +162,7 @@ func (t *TypeCountTable) dropIfEmpty(r *typeCountRow) {
 }
 
 func (r *typeCountRow) snapshot() record.TypeCounts {
-	x := record.TypeCounts{Type: r.key.Type, Completed: r.completed.load(), Failed: r.failed.load()}
+	x := record.TypeCounts{Type: r.key.Type, RecentCompleted: r.completed.load(), RecentFailed: r.failed.load()}
 	x.Namespace, x.Queue = r.key.Queue.Split()
 	for i := range x.Counts {
 		x.Counts[i] = r.counts[i].Load()
@@ -178,7 +178,7 @@ func (t *TypeCountTable) load(ctx context.Context, s *database.DB) error {
 			return err
 		}
 		if key == (record.QueueTypeKey{}) {
-			t.countedAfter = x.After
+			t.countedAfterID = x.CountedAfterID
 		}
 		t.add(key, x)
 		return nil
@@ -193,11 +193,11 @@ func (t *TypeCountTable) takeDirty() {
 		case r:
 			x := r.snapshot()
 			if r.key == (record.QueueTypeKey{}) {
-				x.After = t.countedAfter
+				x.CountedAfterID = t.countedAfterID
 			}
-			t.changes = append(t.changes, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, Row: &x, Stored: true})
+			t.changes = append(t.changes, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, Row: &x, MayExistOnDisk: true})
 		case nil:
-			t.changes = append(t.changes, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, Stored: true})
+			t.changes = append(t.changes, rowcache.Change[record.QueueTypeKey, record.TypeCounts]{Key: r.key, MayExistOnDisk: true})
 		default: // made anew since, and dirty as well
 		}
 	}
@@ -209,10 +209,10 @@ func (t *TypeCountTable) takeDirty() {
 func (t *TypeCountTable) write(tx *database.Tx) error {
 	return writeChanges(tx, t.Spec, &t.writer, t.changes)
 }
-func (t *TypeCountTable) dirtyBytes() int { return 300 * len(t.dirty) }
-func (t *TypeCountTable) takenCount() int { return len(t.changes) }
-func (t *TypeCountTable) markFlushed()    {}
-func (t *TypeCountTable) releaseTaken()   { clear(t.changes) }
+func (t *TypeCountTable) dirtyBytes() int    { return 300 * len(t.dirty) }
+func (t *TypeCountTable) flushingCount() int { return len(t.changes) }
+func (t *TypeCountTable) markFlushed()       {}
+func (t *TypeCountTable) releaseFlushed()    { clear(t.changes) }
 
 func (t *TypeCountTable) residentBytes() int64 {
 	t.mu.RLock()
@@ -251,16 +251,16 @@ func (t *TypeCountTable) InNamespace(namespace string) []record.TypeCounts {
 func (t *TypeCountTable) Totals() []record.QueueInfo {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	places := make(map[string]int)
+	indexByType := make(map[string]int)
 	var list []record.QueueInfo
 	for key, r := range t.byKey {
 		if key == (record.QueueTypeKey{}) {
 			continue
 		}
-		i, ok := places[key.Type]
+		i, ok := indexByType[key.Type]
 		if !ok {
 			i = len(list)
-			places[key.Type] = i
+			indexByType[key.Type] = i
 			list = append(list, record.QueueInfo{Queue: job.Queue{Name: key.Type}})
 		}
 		for s := range r.counts {

@@ -7,18 +7,18 @@ import (
 
 func TestPrincipalPermissions(t *testing.T) {
 	local, ci := Principal{Kind: Local}, Principal{Kind: Token, Name: "ci"}
-	for need := Public; need <= Connect; need++ {
-		if got, want := (Principal{}).May(need), need == Public; got != want {
-			t.Errorf("a stranger and %s: %v", need, got)
+	for required := Public; required <= Connect; required++ {
+		if got, want := (Principal{}).HasPermission(required), required == Public; got != want {
+			t.Errorf("a stranger and %s: %v", required, got)
 		}
-		if !local.May(need) || !ci.May(need) {
-			t.Errorf("%s is refused", need)
+		if !local.HasPermission(required) || !ci.HasPermission(required) {
+			t.Errorf("%s is refused", required)
 		}
 	}
 	// What nobody has thought of is refused.
-	for _, who := range []Principal{{}, local, ci, {Kind: Token + 1, Name: "new"}} {
-		if who.May(0) || who.Kind > Token && who.May(View) {
-			t.Errorf("%+v may do what nobody has allowed", who)
+	for _, principal := range []Principal{{}, local, ci, {Kind: Token + 1, Name: "new"}} {
+		if principal.HasPermission(0) || principal.Kind > Token && principal.HasPermission(View) {
+			t.Errorf("%+v may do what nobody has allowed", principal)
 		}
 	}
 }

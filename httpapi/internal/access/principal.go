@@ -20,9 +20,9 @@ type Principal struct {
 	Name string
 }
 
-// May reports whether the principal has a permission.
-func (p Principal) May(need Permission) bool {
-	if need == 0 {
+// HasPermission reports whether the principal has a permission.
+func (p Principal) HasPermission(required Permission) bool {
+	if required == 0 {
 		return false
 	}
 	switch p.Kind {
@@ -30,5 +30,5 @@ func (p Principal) May(need Permission) bool {
 		return true
 	case Anonymous:
 	}
-	return need == Public
+	return required == Public
 }

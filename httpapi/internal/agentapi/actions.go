@@ -36,54 +36,54 @@ type agentActionDecoder func(w *rest.Response, r *http.Request) (func(ids []stri
 // agentActionRoutes has each action twice: for one agent, and for all that a selector takes.
 func (h *Handler) agentActionRoutes() []rest.Route {
 	var all []rest.Route
-	add := func(x rest.Route, verb, one, many string, read agentActionDecoder) {
+	add := func(x rest.Route, verb, singleSummary, bulkSummary string, read agentActionDecoder) {
 		x.Tag, x.Permission = "agents", access.Operate
 		x.ErrorStatuses = []int{http.StatusNotFound}
 		if x.Method == "" {
 			x.Method = http.MethodPost
 		}
-		about, curl, id := x.Doc, x.Curl, x.OperationID
-		x.Path, x.Summary, x.Params = "/v1/agents/{id}"+verb, one, []rest.Param{rest.RequestIDParam()}
+		baseDoc, curl, id := x.Doc, x.CurlExample, x.OperationID
+		x.Path, x.Summary, x.Params = "/v1/agents/{id}"+verb, singleSummary, []rest.Param{rest.RequestIDParam()}
 		x.Responses = []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agent as it is now.", Body: reflect.TypeFor[api.Agent]()}}
-		x.Curl, x.Handle = `$ORRERY/v1/agents/laptop`+verb+curl, h.singleAgentAction(read)
+		x.CurlExample, x.Handle = `$ORRERY/v1/agents/laptop`+verb+curl, h.singleAgentActionHandler(read)
 		if curl == "" {
-			x.Curl = `-X POST ` + x.Curl
+			x.CurlExample = `-X POST ` + x.CurlExample
 		}
 		all = append(all, x)
-		x.OperationID, x.Path, x.Summary = id+"s", "/v1/agents"+verb, many
-		x.Doc = "All at once, or in steps of 1000. id=* takes every agent. " + about
+		x.OperationID, x.Path, x.Summary = id+"s", "/v1/agents"+verb, bulkSummary
+		x.Doc = "All at once, or in steps of 1000. id=* takes every agent. " + baseDoc
 		x.Params = []rest.Param{SelectorParam, {Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Only say which agents it would be."}, rest.RequestIDParam()}
 		x.Responses = []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Which they were.", Body: reflect.TypeFor[api.AgentActionResult]()}}
-		x.Curl, x.Handle = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, h.bulkAgentAction(read, agentsPerCommand)
+		x.CurlExample, x.Handle = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, h.bulkAgentActionHandler(read, agentsPerCommand)
 		if curl == "" {
-			x.Curl = `-X POST ` + x.Curl
+			x.CurlExample = `-X POST ` + x.CurlExample
 		}
 		all = append(all, x)
 	}
 	add(rest.Route{
 		Method: http.MethodPatch, OperationID: "patchAgent", Body: reflect.TypeFor[agentPatchSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
-		Doc:  "Labels of the server win over those that an agent gives itself, and stay when it is away. Only this request changes them.",
-		Curl: ` -X PATCH --json '{"server_labels":{"env":"prod"}}'`,
+		Doc:         "Labels of the server win over those that an agent gives itself, and stay when it is away. Only this request changes them.",
+		CurlExample: ` -X PATCH --json '{"server_labels":{"env":"prod"}}'`,
 	}, "", "Change the server's labels of an agent", "Change the server's labels of many agents", h.decodeLabelPatch)
 	add(rest.Route{
 		OperationID: "cordonAgent", Body: reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
-		Doc:  "It begins no more jobs, until it is uncordoned or until the time that is given; what runs goes on, and calls reach it. Of one that is cordoned already, reason and end are changed.",
-		Curl: ` --json '{"reason":"new disk","for":"2h"}'`,
+		Doc:         "It begins no more jobs, until it is uncordoned or until the time that is given; what runs goes on, and calls reach it. Of one that is cordoned already, reason and end are changed.",
+		CurlExample: ` --json '{"reason":"new disk","for":"2h"}'`,
 	}, "/cordon", "Give an agent no more jobs", "Give many agents no more jobs", h.cordonDecoder(true))
 	add(rest.Route{
 		OperationID: "uncordonAgent",
 		Doc:         "A shutdown or restart that has not been carried out is called off.",
 	}, "/uncordon", "Give an agent jobs again", "Give many agents jobs again", h.cordonDecoder(false))
 	for _, to := range []job.OrderAction{job.OrderShutdown, job.OrderRestart, job.OrderDrain} {
-		then := map[job.OrderAction]string{job.OrderShutdown: "end", job.OrderRestart: "begin anew", job.OrderDrain: "end, and stay away from jobs"}[to]
+		outcome := map[job.OrderAction]string{job.OrderShutdown: "end", job.OrderRestart: "begin anew", job.OrderDrain: "end, and stay away from jobs"}[to]
 		doc := "It begins no more jobs, and goes when those that it has have ended. One that is away is told when it comes back, unless its process has ended by then."
 		if to == job.OrderDrain {
 			doc += " It is cordoned as well, so a process that comes back gets no jobs until the agent is uncordoned. While its state is draining, load.held tells how many jobs are left."
 		}
 		add(rest.Route{
 			OperationID: to.String() + "Agent", Body: reflect.TypeFor[api.AgentStopRequest](), BodyOptional: true,
-			Doc: doc, Curl: ` --json '{"reason":"upgrade"}'`,
-		}, "/"+to.String(), "Have an agent finish and "+then, "The same for many agents: "+to.String(), h.stopDecoder(to))
+			Doc: doc, CurlExample: ` --json '{"reason":"upgrade"}'`,
+		}, "/"+to.String(), "Have an agent finish and "+outcome, "The same for many agents: "+to.String(), h.stopRequestDecoder(to))
 	}
 	return append(all, rest.Route{
 		Method: http.MethodDelete, Path: "/v1/agents/{id}", OperationID: "deleteAgent", Tag: "agents", Permission: access.Operate,
@@ -91,8 +91,8 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 		Doc:       "With what operators have said of it. Agents of which they have said nothing are forgotten by themselves, by the setting agent_retention.",
 		Params:    []rest.Param{rest.RequestIDParam()},
 		Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is forgotten."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
-		Curl:   `-X DELETE $ORRERY/v1/agents/laptop`,
-		Handle: h.deleteAgent,
+		CurlExample: `-X DELETE $ORRERY/v1/agents/laptop`,
+		Handle:      h.deleteAgent,
 	})
 }
 
@@ -136,14 +136,14 @@ func (h *Handler) decodeLabelPatch(w *rest.Response, r *http.Request) (func(ids 
 
 func (h *Handler) cordonDecoder(on bool) agentActionDecoder {
 	return func(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
-		p, err := h.Backend.ReadPause(w, r, on)
+		p, err := h.Backend.ReadPauseRequest(w, r, on)
 		return func(ids []string) command.Command {
 			return &command.CordonAgents{IDs: ids, Cordoned: on, Reason: p.Reason, Until: p.Until}
 		}, err
 	}
 }
 
-func (h *Handler) stopDecoder(to job.OrderAction) agentActionDecoder {
+func (h *Handler) stopRequestDecoder(to job.OrderAction) agentActionDecoder {
 	return func(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
 		c := command.OrderAgents{Action: to}
 		err := w.DecodeBody(r, rest.MaxSmallBody, true, []string{"reason", "now", "within"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
@@ -164,14 +164,14 @@ func (h *Handler) stopDecoder(to job.OrderAction) agentActionDecoder {
 	}
 }
 
-// singleAgentAction records what is said of the agent in the path.
-func (h *Handler) singleAgentAction(read agentActionDecoder) rest.HandlerFunc {
+// singleAgentActionHandler records what is said of the agent in the path.
+func (h *Handler) singleAgentActionHandler(read agentActionDecoder) rest.HandlerFunc {
 	return func(w *rest.Response, r *http.Request, _ *rest.Query) error {
 		id, err := rest.PathName(r, "id", "an agent")
 		if err != nil {
 			return err
 		}
-		of, err := read(w, r)
+		newCommand, err := read(w, r)
 		if err != nil {
 			return err
 		}
@@ -182,7 +182,7 @@ func (h *Handler) singleAgentAction(read agentActionDecoder) rest.HandlerFunc {
 		if _, err := h.Machine.Agent(key); err != nil {
 			return WrapNotFound(id, err)
 		}
-		if _, err := h.Backend.ProposeCommand(w, r, of([]string{string(key)})); err != nil {
+		if _, err := h.Backend.ProposeCommand(w, r, newCommand([]string{string(key)})); err != nil {
 			return err
 		}
 		agent, err := h.Machine.Agent(key)
@@ -199,17 +199,17 @@ const agentsPerCommand = 1000
 // maxAgentCommandBytes limits the size of a change times the number of agents in one command.
 const maxAgentCommandBytes = 1 << 20
 
-// bulkAgentAction records what is said of all agents that the selector takes.
-func (h *Handler) bulkAgentAction(read agentActionDecoder, perCommand int) rest.HandlerFunc {
+// bulkAgentActionHandler records what is said of all agents that the selector takes.
+func (h *Handler) bulkAgentActionHandler(read agentActionDecoder, perCommand int) rest.HandlerFunc {
 	return func(w *rest.Response, r *http.Request, q *rest.Query) error {
-		s, dry := ParseSelector(q), q.Boolean("dry_run", false)
+		s, dryRun := ParseSelector(q), q.Boolean("dry_run", false)
 		if s == nil && q.Err() == nil {
 			q.Fail("missing_parameter", "selector", "is required; id=* takes every agent")
 		}
 		if err := q.Err(); err != nil {
 			return err
 		}
-		of, err := read(w, r)
+		newCommand, err := read(w, r)
 		if err != nil {
 			return err
 		}
@@ -220,36 +220,36 @@ func (h *Handler) bulkAgentAction(read agentActionDecoder, perCommand int) rest.
 		if err != nil {
 			return err
 		}
-		said := &api.AgentActionResult{Agents: []string{}, DryRun: dry}
+		result := &api.AgentActionResult{Agents: []string{}, DryRun: dryRun}
 		var keys []string
 		for _, x := range agents {
-			said.Agents = append(said.Agents, x.ID)
+			result.Agents = append(result.Agents, x.ID)
 			keys = append(keys, string(x.Key()))
 		}
-		if dry {
-			return w.WriteJSON(http.StatusOK, said)
+		if dryRun {
+			return w.WriteJSON(http.StatusOK, result)
 		}
 		// Each agent stores its own copy of the change, and memory is checked before each command.
-		perCommand := max(1, min(perCommand, maxAgentCommandBytes/of(nil).Msgsize()))
+		perCommand := max(1, min(perCommand, maxAgentCommandBytes/newCommand(nil).Msgsize()))
 		part := uint32(0)
-		for some := range slices.Chunk(keys, perCommand) {
-			item, err := w.CommandItem(r, of(some))
+		for chunk := range slices.Chunk(keys, perCommand) {
+			item, err := w.NewCommandItem(r, newCommand(chunk))
 			if err != nil {
 				return err
 			}
-			item.Part = part
+			item.RequestPart = part
 			part++
 			res, err := h.Backend.ProposeOne(r.Context(), w, item)
-			if e, ok := errors.AsType[*job.Error](err); ok && said.Changed > 0 && e.Kind != job.Unknown {
+			if e, ok := errors.AsType[*job.Error](err); ok && result.Changed > 0 && e.Kind != job.Unknown {
 				partial := *e
-				partial.Message = fmt.Sprintf("only %d of %d agents were changed: %s", said.Changed, len(keys), e.Message)
+				partial.Message = fmt.Sprintf("only %d of %d agents were changed: %s", result.Changed, len(keys), e.Message)
 				return &partial
 			} else if err != nil {
 				return err
 			}
-			said.Changed += int64(res.Count)
+			result.Changed += int64(res.AffectedCount)
 		}
-		return w.WriteJSON(http.StatusOK, said)
+		return w.WriteJSON(http.StatusOK, result)
 	}
 }
 
@@ -265,7 +265,7 @@ func (h *Handler) deleteAgent(w *rest.Response, r *http.Request, _ *rest.Query) 
 	if err != nil {
 		return err
 	}
-	if res.Count == 0 {
+	if res.AffectedCount == 0 {
 		if _, err := h.Machine.Agent(w.NamespacedKey(id)); err != nil {
 			return WrapNotFound(id, err)
 		}

@@ -64,9 +64,9 @@ func (h *Handler) agentRoutes() []rest.Route {
 			Params: append(backend.ConsistencyParams(), SelectorParam,
 				rest.Param{Name: "limit", Kind: "integer", Doc: "How many a page has at most; without it, all agents are listed."},
 				rest.Param{Name: "cursor", Kind: "string", Doc: "The next_cursor of the page before."}),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agents that are known, connected or not.", Body: reflect.TypeFor[api.AgentList]()}},
-			Curl:      `"$ORRERY/v1/agents?selector=env=prod"`,
-			Handle:    h.listAgents,
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agents that are known, connected or not.", Body: reflect.TypeFor[api.AgentList]()}},
+			CurlExample: `"$ORRERY/v1/agents?selector=env=prod"`,
+			Handle:      h.listAgents,
 		},
 		h.agentGroupsRoute(),
 		{
@@ -74,16 +74,16 @@ func (h *Handler) agentRoutes() []rest.Route {
 			Summary:   "Get an agent with its load",
 			Params:    backend.ConsistencyParams(),
 			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agent.", Body: reflect.TypeFor[api.Agent]()}}, ErrorStatuses: []int{http.StatusNotFound},
-			Curl:   `$ORRERY/v1/agents/laptop`,
-			Handle: h.getAgent,
+			CurlExample: `$ORRERY/v1/agents/laptop`,
+			Handle:      h.getAgent,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/agents/{id}/history", OperationID: "getAgentHistory", Tag: "agents", Permission: access.View,
 			Summary:   "See what has happened to an agent",
 			Params:    backend.ConsistencyParams(),
 			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "When it came, went, moved, was upgraded, and what operators have said of it.", Body: reflect.TypeFor[api.AgentHistory]()}}, ErrorStatuses: []int{http.StatusNotFound},
-			Curl:   `$ORRERY/v1/agents/laptop/history`,
-			Handle: h.getAgentHistory,
+			CurlExample: `$ORRERY/v1/agents/laptop/history`,
+			Handle:      h.getAgentHistory,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/agents/connect", OperationID: "connectAgent", Tag: "agents", Permission: access.Connect, ServedWithoutCluster: true,
@@ -138,7 +138,7 @@ func (h *Handler) agentViewWithVersions(agent *job.Agent, newest map[string]stri
 
 func (h *Handler) listAgents(w *rest.Response, r *http.Request, q *rest.Query) error {
 	s := ParseSelector(q)
-	limit, scope := int(q.Integer("limit", 0, 1, rest.MaxPageSize)), q.CursorScope("agents")
+	limit, scope := int(q.Integer("limit", 0, 1, rest.MaxPageItems)), q.CursorScope("agents")
 	after := q.NameCursor(scope)
 	if err := h.Backend.PrepareRead(w, r, q); err != nil {
 		return err
@@ -162,7 +162,7 @@ func (h *Handler) listAgents(w *rest.Response, r *http.Request, q *rest.Query) e
 		size += agent.Msgsize()
 	}
 	if size > rest.MaxPageBytes/2 {
-		h.streamAgents(w, selected, newest, list.NextCursor)
+		h.streamAgentList(w, selected, newest, list.NextCursor)
 		return nil
 	}
 	for _, agent := range selected {
@@ -171,9 +171,9 @@ func (h *Handler) listAgents(w *rest.Response, r *http.Request, q *rest.Query) e
 	return w.WriteJSON(http.StatusOK, &list)
 }
 
-// streamAgents sends an AgentList one agent at a time. The list has no pages by default, and its JSON
+// streamAgentList sends an AgentList one agent at a time. The list has no pages by default, and its JSON
 // can be several times the memory that all agents may use.
-func (h *Handler) streamAgents(w *rest.Response, agents []*job.Agent, newest map[string]string, nextCursor string) {
+func (h *Handler) streamAgentList(w *rest.Response, agents []*job.Agent, newest map[string]string, nextCursor string) {
 	w.ShrinkResponse(rest.MaxPageBytes)
 	w.Header().Set("Content-Type", rest.MediaJSON)
 	w.WriteHeader(http.StatusOK)

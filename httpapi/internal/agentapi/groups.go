@@ -16,9 +16,9 @@ import (
 
 // The bounds of AgentGroups.
 const (
-	MaxAgentGroups    = 50
-	maxAgentsInGroups = 1000
-	maxDistinctNames  = 500
+	MaxAgentGroups          = 50
+	maxAgentsListedInGroups = 1000
+	maxDistinctNames        = 500
 )
 
 func (h *Handler) agentGroupsRoute() rest.Route {
@@ -28,14 +28,14 @@ func (h *Handler) agentGroupsRoute() rest.Route {
 		Params: append(backend.ConsistencyParams(), SelectorParam,
 			rest.Param{Name: "by", Kind: "string", DefaultValue: "group", Doc: "What a group has in common: group, node, version, status, or the key of a label."},
 			rest.Param{Name: "gauge", Kind: "string", Doc: "The gauge that is an agent's value; without it, how busy the agent is."}),
-		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The groups.", Body: reflect.TypeFor[api.AgentGroups]()}},
-		Curl:      `"$ORRERY/v1/agent-groups?by=region&gauge=cpu"`,
-		Handle:    h.groupAgents,
+		Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The groups.", Body: reflect.TypeFor[api.AgentGroups]()}},
+		CurlExample: `"$ORRERY/v1/agent-groups?by=region&gauge=cpu"`,
+		Handle:      h.groupAgents,
 	}
 }
 
 func (h *Handler) groupAgents(w *rest.Response, r *http.Request, q *rest.Query) error {
-	s, by, gauge := ParseSelector(q), q.NonEmptyString("by", job.MaxName), q.NonEmptyString("gauge", job.MaxName)
+	s, by, gauge := ParseSelector(q), q.NonEmptyString("by", job.MaxNameBytes), q.NonEmptyString("gauge", job.MaxNameBytes)
 	if err := h.Backend.PrepareRead(w, r, q); err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (g *agentGroupBuilder) addAgent(x *job.Agent, value *float64) {
 		g.valueCount++
 		g.Mean += *value/float64(g.valueCount) - g.Mean/float64(g.valueCount)
 	}
-	if len(g.Agents) < maxAgentsInGroups {
+	if len(g.Agents) < maxAgentsListedInGroups {
 		g.Agents = append(g.Agents, api.AgentValue{ID: x.ID, State: x.State(), Value: value})
 	}
 }
@@ -107,10 +107,10 @@ func largestGroups(groups map[string]*agentGroupBuilder) []*api.AgentGroup {
 	}
 	slices.SortFunc(list, func(x, y *api.AgentGroup) int { return cmp.Or(y.Count-x.Count, cmp.Compare(x.Name, y.Name)) })
 	list = list[:min(len(list), MaxAgentGroups)]
-	room := maxAgentsInGroups
+	remaining := maxAgentsListedInGroups
 	for i, g := range slices.Backward(list) {
-		g.Agents = g.Agents[:min(len(g.Agents), room/(i+1))]
-		room -= len(g.Agents)
+		g.Agents = g.Agents[:min(len(g.Agents), remaining/(i+1))]
+		remaining -= len(g.Agents)
 	}
 	slices.SortFunc(list, func(x, y *api.AgentGroup) int { return cmp.Compare(x.Name, y.Name) })
 	return list

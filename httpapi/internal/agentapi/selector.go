@@ -27,8 +27,8 @@ func ParseSelector(q *rest.Query) *selector.Selector {
 	return s
 }
 
-// selectorSubject is what is known of an agent, as far as a selector asks for it.
-func (h *Handler) selectorSubject(s *selector.Selector, agent *job.Agent) selector.Agent {
+// agentForSelector is what is known of an agent, as far as a selector asks for it.
+func (h *Handler) agentForSelector(s *selector.Selector, agent *job.Agent) selector.Agent {
 	k := selector.Agent{Agent: agent}
 	if s.NeedsGauges() {
 		load, _ := h.Scheduler.AgentLoad(agent.Key())
@@ -44,7 +44,7 @@ func (h *Handler) SelectAgents(ctx context.Context, s *selector.Selector, agents
 	}
 	known := make([]selector.Agent, len(agents))
 	for i, x := range agents {
-		known[i] = h.selectorSubject(s, x)
+		known[i] = h.agentForSelector(s, x)
 	}
 	matches, err := s.Select(ctx, known)
 	selected := make([]*job.Agent, len(matches))
@@ -57,7 +57,7 @@ func (h *Handler) SelectAgents(ctx context.Context, s *selector.Selector, agents
 // NoAgentError explains why none of the agents can take a call of type typ.
 func (h *Handler) NoAgentError(ctx context.Context, typ string, s *selector.Selector, agents []*job.Agent) error {
 	var types []string
-	var there []selector.Agent
+	var connected []selector.Agent
 	for _, x := range agents {
 		if x.Status != job.AgentReady {
 			continue
@@ -65,21 +65,21 @@ func (h *Handler) NoAgentError(ctx context.Context, typ string, s *selector.Sele
 		for _, c := range x.Capabilities {
 			types = append(types, c.Type)
 		}
-		there = append(there, h.selectorSubject(s, x))
+		connected = append(connected, h.agentForSelector(s, x))
 	}
-	fits, err := s.Select(ctx, there)
+	matches, err := s.Select(ctx, connected)
 	switch {
 	case err != nil:
 		return err
 	case !slices.Contains(types, typ):
 		return job.Errorf(job.NotFound, "no_agent", "no agent is connected that handles the type %q%s", typ, textutil.DidYouMean(typ, types)).
 			WithHint("GET /v1/agents lists who is there, and with which types")
-	case len(fits) == 0:
-		why := s.DescribeUnknownNames(there)
-		if why != "" {
-			why = ": " + why
+	case len(matches) == 0:
+		reason := s.DescribeUnknownNames(connected)
+		if reason != "" {
+			reason = ": " + reason
 		}
-		return job.Errorf(job.NotFound, "no_agent", "the selector fits none of the agents that are connected%s", why).
+		return job.Errorf(job.NotFound, "no_agent", "the selector fits none of the agents that are connected%s", reason).
 			WithHint("GET /v1/agents lists them with their labels")
 	}
 	return job.Errorf(job.NotFound, "no_agent", "none of the agents that the selector fits handles the type %q", typ).

@@ -62,9 +62,9 @@ func (h *Handler) twinRoutes() []rest.Route {
 			Params: slices.Concat([]rest.Param{
 				{Name: "differs", Kind: "boolean", Doc: "Only those whose agent has, or has not, reported all of its desired state."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page, by agent. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.TwinList]()}},
-			Curl:      `"$ORRERY/v1/twins?differs=true"`,
-			Handle:    h.listTwins,
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page, by agent. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.TwinList]()}},
+			CurlExample: `"$ORRERY/v1/twins?differs=true"`,
+			Handle:      h.listTwins,
 		},
 		{
 			Method: http.MethodPatch, Path: "/v1/twins", OperationID: "patchTwins", Tag: "twins", Permission: access.Operate,
@@ -75,8 +75,8 @@ func (h *Handler) twinRoutes() []rest.Route {
 			Body:   reflect.TypeFor[twinStateSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
 			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Which they were.", Body: reflect.TypeFor[api.AgentActionResult]()}},
 			ErrorStatuses: []int{http.StatusUnsupportedMediaType},
-			Curl:          `-X PATCH "$ORRERY/v1/twins?selector=env=prod" --json '{"fan":{"speed":3}}'`,
-			Handle:        h.bulkAgentAction(h.decodeDesiredPatch, TwinsPerCommand),
+			CurlExample:   `-X PATCH "$ORRERY/v1/twins?selector=env=prod" --json '{"fan":{"speed":3}}'`,
+			Handle:        h.bulkAgentActionHandler(h.decodeDesiredPatch, TwinsPerCommand),
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/agents/{id}/twin", OperationID: "getTwin", Tag: "twins", Permission: access.View,
@@ -84,7 +84,7 @@ func (h *Handler) twinRoutes() []rest.Route {
 			Params:        append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
 			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The twin. ETag begins with the version of the desired state.", Body: reflect.TypeFor[api.Twin]()}, rest.NotModifiedResponse()},
 			ErrorStatuses: []int{http.StatusNotFound},
-			Curl:          `$ORRERY/v1/agents/pump-7/twin`,
+			CurlExample:   `$ORRERY/v1/agents/pump-7/twin`,
 			Handle:        h.getTwin,
 		},
 		{
@@ -94,22 +94,22 @@ func (h *Handler) twinRoutes() []rest.Route {
 			Params:        []rest.Param{rest.RequestIDParam()},
 			Responses:     []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}},
 			ErrorStatuses: []int{http.StatusNotFound},
-			Curl:          `-X DELETE $ORRERY/v1/agents/pump-7/twin`,
+			CurlExample:   `-X DELETE $ORRERY/v1/agents/pump-7/twin`,
 			Handle:        h.deleteTwin,
 		},
 	}
 	for _, side := range []job.TwinSide{job.TwinDesired, job.TwinReported} {
-		routes = append(routes, h.twinSideRoutes(side)...)
+		routes = append(routes, h.twinStateRoutes(side)...)
 	}
 	return routes
 }
 
-// twinSideRoutes change one of the two states.
-func (h *Handler) twinSideRoutes(side job.TwinSide) []rest.Route {
-	path, name, what := "/v1/agents/{id}/twin/"+side.String(), "Desired", "what an agent should be"
+// twinStateRoutes change one of the two states.
+func (h *Handler) twinStateRoutes(side job.TwinSide) []rest.Route {
+	path, name, subject := "/v1/agents/{id}/twin/"+side.String(), "Desired", "what an agent should be"
 	doc := "It is recorded for an agent that is away, too, or was never there. A connected one is told at once."
 	if side == job.TwinReported {
-		name, what = "Reported", "what is known of an agent"
+		name, subject = "Reported", "what is known of an agent"
 		doc = "Agents report over their own connection; this is for those that have none."
 	}
 	params := []rest.Param{
@@ -117,31 +117,31 @@ func (h *Handler) twinSideRoutes(side job.TwinSide) []rest.Route {
 		{Name: "If-None-Match", In: "header", Kind: "string", Doc: "* only when there is no such state yet.", Enum: []string{"*"}},
 		rest.RequestIDParam(),
 	}
-	answers := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The twin as it is now. ETag begins with the version of the state that was changed.", Body: reflect.TypeFor[api.Twin]()}}
-	refusals := []int{http.StatusPreconditionFailed, http.StatusUnsupportedMediaType}
+	responses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The twin as it is now. ETag begins with the version of the state that was changed.", Body: reflect.TypeFor[api.Twin]()}}
+	errorStatuses := []int{http.StatusPreconditionFailed, http.StatusUnsupportedMediaType}
 	return []rest.Route{
 		{
 			Method: http.MethodPatch, Path: path, OperationID: "patch" + name, Tag: "twins", Permission: access.Operate,
-			Summary: "Change parts of " + what,
+			Summary: "Change parts of " + subject,
 			Doc:     "A JSON merge patch (RFC 7396): only what is named changes, and null takes a field away. Patches of different fields never undo each other. " + doc,
-			Params:  params, Body: reflect.TypeFor[twinStateSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON}, Responses: answers, ErrorStatuses: refusals,
-			Curl:   `-X PATCH $ORRERY` + rest.FillPathParams(path, "/v1/agents/pump-7/twin/"+side.String()) + ` --json '{"fan":{"speed":3}}'`,
-			Handle: h.twinUpdateHandler(side, false),
+			Params:  params, Body: reflect.TypeFor[twinStateSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON}, Responses: responses, ErrorStatuses: errorStatuses,
+			CurlExample: `-X PATCH $ORRERY` + rest.FillPathParams(path, "/v1/agents/pump-7/twin/"+side.String()) + ` --json '{"fan":{"speed":3}}'`,
+			Handle:      h.twinUpdateHandler(side, false),
 		},
 		{
 			Method: http.MethodPut, Path: path, OperationID: "put" + name, Tag: "twins", Permission: access.Operate,
-			Summary: "Say anew " + what, Doc: doc,
-			Params: params, Body: reflect.TypeFor[twinStateSchema](), Responses: answers, ErrorStatuses: refusals,
-			Curl:   `-X PUT $ORRERY` + rest.FillPathParams(path, "/v1/agents/pump-7/twin/"+side.String()) + ` --json '{"fan":{"speed":3}}'`,
-			Handle: h.twinUpdateHandler(side, true),
+			Summary: "Say anew " + subject, Doc: doc,
+			Params: params, Body: reflect.TypeFor[twinStateSchema](), Responses: responses, ErrorStatuses: errorStatuses,
+			CurlExample: `-X PUT $ORRERY` + rest.FillPathParams(path, "/v1/agents/pump-7/twin/"+side.String()) + ` --json '{"fan":{"speed":3}}'`,
+			Handle:      h.twinUpdateHandler(side, true),
 		},
 	}
 }
 
 func (h *Handler) listTwins(w *rest.Response, r *http.Request, q *rest.Query) error {
-	_, asked := q.String("differs")
+	_, hasFilter := q.String("differs")
 	differs := q.Boolean("differs", false)
-	limit, scope := int(q.Integer("limit", 50, 1, rest.MaxPageSize)), q.CursorScope("twins")
+	limit, scope := int(q.Integer("limit", 50, 1, rest.MaxPageItems)), q.CursorScope("twins")
 	after := q.NameCursor(scope)
 	if err := h.Backend.PrepareRead(w, r, q); err != nil {
 		return err
@@ -155,7 +155,7 @@ func (h *Handler) listTwins(w *rest.Response, r *http.Request, q *rest.Query) er
 			Agent: t.Agent, Desired: t.Desired.Version, Reported: t.Reported.Version, Seen: t.SeenVersion,
 			Differs: t.Difference() != nil, Error: t.Error, Changed: max(t.Desired.UpdatedAt, t.Reported.UpdatedAt),
 		}
-		if asked && line.Differs != differs {
+		if hasFilter && line.Differs != differs {
 			continue
 		}
 		if n := len(list.Twins); n == limit {
@@ -199,19 +199,19 @@ func (h *Handler) twinUpdateHandler(side job.TwinSide, replace bool) rest.Handle
 		if err != nil {
 			return err
 		}
-		when, err := rest.ReadPrecondition(r)
+		precondition, err := rest.ReadPrecondition(r)
 		if err != nil {
 			return err
 		}
 		c := &command.ChangeTwin{
 			Agents: []job.Key{w.NamespacedKey(id)}, Side: side, Replace: replace,
-			Precondition: when,
+			Precondition: precondition,
 		}
 		if c.Patch, err = h.readTwinState(w, r, types); err != nil {
 			return err
 		}
 		res, err := h.Backend.ProposeCommand(w, r, c)
-		if rest.IsRevisionConflict(err) || when.Exists && job.KindOf(err) == job.NotFound {
+		if rest.IsRevisionConflict(err) || precondition.Exists && job.KindOf(err) == job.NotFound {
 			if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {
 				return err
 			}
@@ -247,8 +247,8 @@ func (h *Handler) readTwinState(w *rest.Response, r *http.Request, types []strin
 		return nil, err
 	}
 	defer rest.PutBuffer(b)
-	if wrong := model.ValidateTwinState(b.Bytes()); wrong != "" {
-		return nil, rest.Invalid("invalid_twin", "the state %s", wrong)
+	if problem := model.ValidateTwinState(b.Bytes()); problem != "" {
+		return nil, rest.Invalid("invalid_twin", "the state %s", problem)
 	}
 	return bytes.Clone(jsonscan.Trim(b.Bytes())), nil
 }

@@ -22,7 +22,7 @@ type Authenticator struct {
 	tokens *token.Set // nil means none
 	// allowedHosts are names that a node without a token answers to besides loopback.
 	allowedHosts []string
-	origin       http.CrossOriginProtection
+	crossOrigin  http.CrossOriginProtection
 }
 
 // New returns an Authenticator. If tokens is nil, it accepts only requests addressed to loopback or to
@@ -33,7 +33,7 @@ func New(tokens *token.Set, hosts []string) *Authenticator {
 
 // Authorize identifies the client, stores the result in w, and returns an error unless the client has
 // the permission need.
-func (g *Authenticator) Authorize(w *rest.Response, r *http.Request, need access.Permission) error {
+func (g *Authenticator) Authorize(w *rest.Response, r *http.Request, required access.Permission) error {
 	if g.tokens == nil && !g.isTrustedHost(r.Host) {
 		return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "foreign_host", "this node does not answer to the name %q", textutil.Excerpt(r.Host)).
 			WithHint("use 127.0.0.1 or localhost; for other names, start the node with a token")}
@@ -42,19 +42,19 @@ func (g *Authenticator) Authorize(w *rest.Response, r *http.Request, need access
 		return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "cross_origin", "a page of another origin may not do this").
 			WithHint("send the request from a program, or from a page that this node serves")}
 	}
-	var unknown error
+	var tokenErr error
 	if g.tokens == nil {
 		w.Principal = access.Principal{Kind: access.Local}
-	} else if w.Grant, unknown = g.requestGrant(r); unknown == nil {
-		w.Principal = access.Principal{Kind: access.Token, Name: w.Grant.Name}
+	} else if w.TokenGrant, tokenErr = g.lookupRequestToken(r); tokenErr == nil {
+		w.Principal = access.Principal{Kind: access.Token, Name: w.TokenGrant.Name}
 	}
 	switch {
-	case w.Principal.May(need):
+	case w.Principal.HasPermission(required):
 		return nil
-	case unknown != nil:
-		return unknown
+	case tokenErr != nil:
+		return tokenErr
 	}
-	return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "not_permitted", "this needs the permission %q", need)}
+	return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "not_permitted", "this needs the permission %q", required)}
 }
 
 // Authenticated reports whether a request has a valid token or, on a node without tokens, comes from a
@@ -63,7 +63,7 @@ func (g *Authenticator) Authenticated(r *http.Request) bool {
 	if g.tokens == nil {
 		return g.isTrustedHost(r.Host) && g.checkOrigin(r) == nil
 	}
-	_, err := g.requestGrant(r)
+	_, err := g.lookupRequestToken(r)
 	return err == nil
 }
 
@@ -71,32 +71,32 @@ func (g *Authenticator) Authenticated(r *http.Request) bool {
 // an upgrade changes things, and lists, waits and streams cost. A link that somebody
 // follows is fine.
 func (g *Authenticator) checkOrigin(r *http.Request) error {
-	asked := r.URL.Path == wire.ConnectPath || strings.HasPrefix(r.URL.Path, "/v1/") && r.Header.Get("Sec-Fetch-Mode") != "navigate"
-	if asked && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
+	needsCheck := r.URL.Path == wire.ConnectPath || strings.HasPrefix(r.URL.Path, "/v1/") && r.Header.Get("Sec-Fetch-Mode") != "navigate"
+	if needsCheck && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
 		c := *r
 		c.Method = http.MethodPost
-		return g.origin.Check(&c)
+		return g.crossOrigin.Check(&c)
 	}
-	return g.origin.Check(r)
+	return g.crossOrigin.Check(r)
 }
 
-// requestGrant returns the token of a request, or why it has none that is in force. The header counts before the cookie of
+// lookupRequestToken returns the token of a request, or why it has none that is in force. The header counts before the cookie of
 // a browser.
-func (g *Authenticator) requestGrant(r *http.Request) (*token.Grant, error) {
-	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	if !strings.EqualFold(scheme, "Bearer") || given == "" {
-		given = cookieToken(r)
+func (g *Authenticator) lookupRequestToken(r *http.Request) (*token.Grant, error) {
+	scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") || secret == "" {
+		secret = tokenFromCookie(r)
 	}
-	if given == "" {
+	if secret == "" {
 		return nil, &rest.HTTPError{Cause: job.Errorf(job.Unauthorized, "no_token", "this node wants a token").
 			WithHint("send it as \"Authorization: Bearer …\"; it is in the file that the node was started with")}
 	}
-	return g.lookupToken(given)
+	return g.lookupToken(secret)
 }
 
 // lookupToken returns what is known of a token, or that it is not in force.
-func (g *Authenticator) lookupToken(given string) (*token.Grant, error) {
-	if grant := g.tokens.Find(strings.TrimSpace(given)); grant != nil {
+func (g *Authenticator) lookupToken(secret string) (*token.Grant, error) {
+	if grant := g.tokens.Find(strings.TrimSpace(secret)); grant != nil {
 		return grant, nil
 	}
 	return nil, &rest.HTTPError{Cause: job.Errorf(job.Unauthorized, "wrong_token", "this is not the token of this node").

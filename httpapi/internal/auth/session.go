@@ -11,22 +11,22 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// Sessions serves the dashboard's sign-in and sign-out requests.
-type Sessions struct {
+// SessionHandler serves the dashboard's sign-in and sign-out requests.
+type SessionHandler struct {
 	Auth    *Authenticator
 	Version string
 }
 
 // A browser that shows the dashboard has the token in a cookie, which no script can read. Every node understands it,
 // and nothing is kept of it here. The browser sends it with whatever is asked of this host, so it counts for less than
-// a header: see cookieToken.
+// a header: see tokenFromCookie.
 
 // The names of the cookie that holds the token.
 const (
-	// SecureCookie is taken by browsers only from its very host, by TLS or on the machine itself.
-	SecureCookie = "__Host-orrery"
-	// plainCookie is for nodes that are reached without TLS.
-	plainCookie = "orrery"
+	// SecureCookieName is taken by browsers only from its very host, by TLS or on the machine itself.
+	SecureCookieName = "__Host-orrery"
+	// insecureCookieName is for nodes that are reached without TLS.
+	insecureCookieName = "orrery"
 )
 
 // Session describes the client and its permissions to the dashboard.
@@ -45,17 +45,17 @@ const SessionPath = "/dashboard/session"
 
 // SignOut deletes the token cookie.
 func SignOut(w *rest.Response) {
-	for _, name := range []string{SecureCookie, plainCookie} {
-		http.SetCookie(w, tokenCookie(name, "", -1))
+	for _, name := range []string{SecureCookieName, insecureCookieName} {
+		http.SetCookie(w, newTokenCookie(name, "", -1))
 	}
 	w.WriteHeader(http.StatusNoContent)
 }
 
 // WriteSession responds with the client's Session.
-func (h *Sessions) WriteSession(w *rest.Response) error {
+func (h *SessionHandler) WriteSession(w *rest.Response) error {
 	s := Session{SignedIn: w.Principal.Kind != access.Anonymous, Name: w.Principal.Name, Permissions: []string{}, Version: h.Version}
 	for p := access.Public; p <= access.Connect; p++ {
-		if w.Principal.May(p) {
+		if w.Principal.HasPermission(p) {
 			s.Permissions = append(s.Permissions, p.String())
 		}
 	}
@@ -64,10 +64,10 @@ func (h *Sessions) WriteSession(w *rest.Response) error {
 }
 
 // SignIn checks the token in the request body and stores it in a cookie.
-func (h *Sessions) SignIn(w *rest.Response, r *http.Request) error {
-	var given string
+func (h *SessionHandler) SignIn(w *rest.Response, r *http.Request) error {
+	var secret string
 	err := w.DecodeBody(r, rest.MaxSmallBody, false, []string{"token"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
-		given = d.String(p, value)
+		secret = d.String(p, value)
 	})
 	if err != nil {
 		return err
@@ -75,23 +75,23 @@ func (h *Sessions) SignIn(w *rest.Response, r *http.Request) error {
 	if h.Auth.tokens == nil {
 		return h.WriteSession(w) // whoever gets here may do everything
 	}
-	grant, err := h.Auth.lookupToken(given)
+	grant, err := h.Auth.lookupToken(secret)
 	if err != nil {
 		return err
 	}
 	w.Principal = access.Principal{Kind: access.Token, Name: grant.Name}
-	name := plainCookie
+	name := insecureCookieName
 	if isSecureContext(r) {
-		name = SecureCookie
+		name = SecureCookieName
 	}
-	http.SetCookie(w, tokenCookie(name, base64.RawURLEncoding.EncodeToString([]byte(strings.TrimSpace(given))), 0))
+	http.SetCookie(w, newTokenCookie(name, base64.RawURLEncoding.EncodeToString([]byte(strings.TrimSpace(secret))), 0))
 	return h.WriteSession(w)
 }
 
-func tokenCookie(name, value string, maxAge int) *http.Cookie {
+func newTokenCookie(name, value string, maxAge int) *http.Cookie {
 	return &http.Cookie{
 		Name: name, Value: value, Path: "/", MaxAge: maxAge,
-		Secure: name == SecureCookie, HttpOnly: true, SameSite: http.SameSiteStrictMode,
+		Secure: name == SecureCookieName, HttpOnly: true, SameSite: http.SameSiteStrictMode,
 	}
 }
 
@@ -102,24 +102,24 @@ func isSecureContext(r *http.Request) bool {
 	return r.TLS != nil || err == nil && origin.Scheme == "https" || isLoopback(stripPort(r.Host))
 }
 
-// cookieToken returns the token in the cookie of a request, "" for none that counts. SameSite keeps the cookie from
+// tokenFromCookie returns the token in the cookie of a request, "" for none that counts. SameSite keeps the cookie from
 // what other sites ask for, and checkOrigin refuses what other ports of this host do; what changes something must show
 // besides that it comes from a page of this node.
-func cookieToken(r *http.Request) string {
-	c, err := r.Cookie(SecureCookie)
+func tokenFromCookie(r *http.Request) string {
+	c, err := r.Cookie(SecureCookieName)
 	if err != nil && r.TLS == nil {
-		c, err = r.Cookie(plainCookie)
+		c, err = r.Cookie(insecureCookieName)
 	}
 	if err != nil {
 		return ""
 	}
-	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
-	if !reads && cmp.Or(r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")) == "" {
+	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
+	if !isRead && cmp.Or(r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")) == "" {
 		return ""
 	}
-	given, err := base64.RawURLEncoding.DecodeString(c.Value)
+	secret, err := base64.RawURLEncoding.DecodeString(c.Value)
 	if err != nil {
 		return ""
 	}
-	return string(given)
+	return string(secret)
 }

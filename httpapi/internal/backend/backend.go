@@ -13,13 +13,13 @@ import (
 type Backend struct {
 	machine  *fsm.Machine
 	node     Node
-	watchers *watchers
+	watchers *watcherSet
 }
 
 // New returns a Backend that reads from machine and proposes commands through node.
 func New(machine *fsm.Machine, node Node, log *slog.Logger) *Backend {
 	subscribe := func() Subscription { return machine.Feed().Subscribe(machine.Feed().LastEvent()) }
-	return &Backend{machine: machine, node: node, watchers: &watchers{subscribe: subscribe, log: log}}
+	return &Backend{machine: machine, node: node, watchers: &watcherSet{subscribe: subscribe, log: log}}
 }
 
 // Close stops the goroutine that notifies watchers. It is idempotent.

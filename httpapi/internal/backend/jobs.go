@@ -37,9 +37,9 @@ func WrapJobNotFound(id job.ID, err error) error {
 	return rest.DescribeNotFound(err, job.ErrJobNotFound, "there is no job %d", id)
 }
 
-// WrapDeletedSince explains job.ErrJobNotFound for a repeated request whose job has been deleted. It
+// WrapReplayedJobDeleted explains job.ErrJobNotFound for a repeated request whose job has been deleted. It
 // returns other errors unchanged.
-func WrapDeletedSince(res *command.Result, err error) error {
+func WrapReplayedJobDeleted(res *command.Result, err error) error {
 	if res.Replayed && errors.Is(err, job.ErrJobNotFound) {
 		e := *job.ErrJobNotFound
 		e.Message = "the request was recorded before, as job " + res.Job.String() + ", which was deleted since"
@@ -51,7 +51,7 @@ func WrapDeletedSince(res *command.Result, err error) error {
 // WriteJob responds with a job. It raises Orrery-Index to the job's last change, so that a later read
 // at that index cannot return an older version.
 func (b *Backend) WriteJob(ctx context.Context, w *rest.Response, status int, j *job.Job) error {
-	j, err := b.ReserveJobResponse(ctx, w, j)
+	j, err := b.ReserveJobResponseMemory(ctx, w, j)
 	if err != nil {
 		return err
 	}
@@ -59,9 +59,9 @@ func (b *Backend) WriteJob(ctx context.Context, w *rest.Response, status int, j 
 	return w.WriteJSON(status, j)
 }
 
-// ReserveJobResponse reserves the memory to respond with j. If it has to wait, it drops j and reads
+// ReserveJobResponseMemory reserves the memory to respond with j. If it has to wait, it drops j and reads
 // the job again, so the result may be newer.
-func (b *Backend) ReserveJobResponse(ctx context.Context, w *rest.Response, j *job.Job) (*job.Job, error) {
+func (b *Backend) ReserveJobResponseMemory(ctx context.Context, w *rest.Response, j *job.Job) (*job.Job, error) {
 	for {
 		n := rest.JobJSONSize(j)
 		if n <= rest.UnmeteredResponseBytes {
@@ -90,13 +90,13 @@ func LastChangeIndex(j *job.Job) uint64 {
 	return 0
 }
 
-// AwaitJobEnd returns the job when it finishes. After d, or when the API closes, it returns the job's
+// AwaitJobFinished returns the job when it finishes. After d, or when the API closes, it returns the job's
 // current state.
-func (b *Backend) AwaitJobEnd(ctx context.Context, w *rest.Response, id job.ID, d time.Duration) (*job.Job, error) {
+func (b *Backend) AwaitJobFinished(ctx context.Context, w *rest.Response, id job.ID, d time.Duration) (*job.Job, error) {
 	return b.AwaitJob(ctx, w, id, d, true, func(j *job.Job) (bool, error) { return j.State.Terminal(), nil })
 }
 
 // AwaitJob is AwaitRow for a job.
-func (b *Backend) AwaitJob(ctx context.Context, w *rest.Response, id job.ID, d time.Duration, ending bool, enough func(*job.Job) (bool, error)) (*job.Job, error) {
-	return AwaitRow(ctx, b, w, id, d, ending, b.machine.Job, enough)
+func (b *Backend) AwaitJob(ctx context.Context, w *rest.Response, id job.ID, d time.Duration, terminalOnly bool, isDone func(*job.Job) (bool, error)) (*job.Job, error) {
+	return AwaitRow(ctx, b, w, id, d, terminalOnly, b.machine.Job, isDone)
 }

@@ -19,7 +19,7 @@ type PauseRequest struct {
 // handler decodes the request and passes it to serve.
 func (b *Backend) PauseHandler(paused bool, serve func(*rest.Response, *http.Request, PauseRequest) error) rest.HandlerFunc {
 	return func(w *rest.Response, r *http.Request, _ *rest.Query) error {
-		p, err := b.ReadPause(w, r, paused)
+		p, err := b.ReadPauseRequest(w, r, paused)
 		if err != nil {
 			return err
 		}
@@ -27,14 +27,14 @@ func (b *Backend) PauseHandler(paused bool, serve func(*rest.Response, *http.Req
 	}
 }
 
-// ReadPause decodes the optional body of a pause request. It rejects an end time in the past, unless
+// ReadPauseRequest decodes the optional body of a pause request. It rejects an end time in the past, unless
 // the request is a repetition of one that was recorded. If paused is false, the body must be empty.
-func (b *Backend) ReadPause(w *rest.Response, r *http.Request, paused bool) (x PauseRequest, err error) {
+func (b *Backend) ReadPauseRequest(w *rest.Response, r *http.Request, paused bool) (x PauseRequest, err error) {
 	if !paused {
 		return x, w.RequireEmptyBody(r)
 	}
 	x.Paused = true
-	now, late := job.TimeOf(time.Now()), false
+	now, inPast := job.TimeOf(time.Now()), false
 	err = w.DecodeBody(r, rest.MaxSmallBody, true, []string{"reason", "until", "for"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		before := x.Until
 		switch name {
@@ -43,7 +43,7 @@ func (b *Backend) ReadPause(w *rest.Response, r *http.Request, paused bool) (x P
 			return
 		case "until":
 			x.Until = d.Timestamp(p, value)
-			late = x.Until != 0 && x.Until <= now
+			inPast = x.Until != 0 && x.Until <= now
 		case "for":
 			x.Until = now.Add(d.Duration(p, value, false))
 		}
@@ -51,7 +51,7 @@ func (b *Backend) ReadPause(w *rest.Response, r *http.Request, paused bool) (x P
 			d.Fail("invalid_value", p, "can't stand beside the other: give until or for, not both")
 		}
 	})
-	if err == nil && late && !b.AlreadyRecorded(w, r, 0, "") {
+	if err == nil && inPast && !b.RequestAlreadyRecorded(w, r, 0, "") {
 		err = rest.InvalidField("invalid_value", "/until", "is in the past")
 	}
 	return x, err

@@ -19,7 +19,7 @@ const ProposeTimeout = 30 * time.Second
 // ProposeCommand is ProposeOne for a request that consists of one command. It attaches the request
 // ID, so the body must have been read.
 func (b *Backend) ProposeCommand(w *rest.Response, r *http.Request, c command.Command) (command.Result, error) {
-	item, err := w.CommandItem(r, c)
+	item, err := w.NewCommandItem(r, c)
 	if err != nil {
 		return command.Result{}, err
 	}
@@ -35,7 +35,7 @@ func (b *Backend) ProposeOne(ctx context.Context, w *rest.Response, item command
 	}
 	res := results[0]
 	if res.Replayed {
-		w.MarkRepeated()
+		w.SetRepeatedHeader()
 	}
 	if err := res.Error(); err != nil {
 		return res, err
@@ -52,19 +52,19 @@ func (b *Backend) ProposeOne(ctx context.Context, w *rest.Response, item command
 func (b *Backend) Propose(ctx context.Context, w *rest.Response, items ...command.Item) ([]command.Result, error) {
 	for i := range items {
 		items[i].Actor, items[i].Namespace = w.Principal.Name, w.Namespace
-		if err := b.CheckSupported(ctx, items[i].Command); err != nil {
+		if err := b.CheckCommandSupported(ctx, items[i].Command); err != nil {
 			return nil, err
 		}
 	}
-	if err := b.CheckRelatedJobs(items...); err != nil {
+	if err := b.CheckRelatedJobsSize(items...); err != nil {
 		return nil, err
 	}
 	if size := b.startedRunBytes(items); size > rest.UnmeteredBodyBytes && !w.ReserveBody(size) {
 		return nil, rest.ErrNoMemory
 	}
-	limit, cancel := context.WithTimeout(ctx, ProposeTimeout)
+	timeoutCtx, cancel := context.WithTimeout(ctx, ProposeTimeout)
 	defer cancel()
-	results, err := b.node.Propose(limit, items...)
+	results, err := b.node.Propose(timeoutCtx, items...)
 	if err != nil {
 		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 			return nil, job.ErrOutcomeUnknown
@@ -74,12 +74,12 @@ func (b *Backend) Propose(ctx context.Context, w *rest.Response, items ...comman
 	return results, nil
 }
 
-// CheckSupported rejects a command that some nodes do not support yet, because an older leader would ignore
+// CheckCommandSupported rejects a command that some nodes do not support yet, because an older leader would ignore
 // its unknown fields.
-func (b *Backend) CheckSupported(ctx context.Context, c command.Command) error {
+func (b *Backend) CheckCommandSupported(ctx context.Context, c command.Command) error {
 	supported := func() bool {
 		version := b.machine.SchemaVersion()
-		return version >= schema.Newest || command.Since(c) <= version
+		return version >= schema.NewestVersion || command.MinSchemaVersion(c) <= version
 	}
 	if supported() {
 		return nil
@@ -91,9 +91,9 @@ func (b *Backend) CheckSupported(ctx context.Context, c command.Command) error {
 	return command.ErrTooNew(c.Kind())
 }
 
-// CheckRelatedJobs applies the related_jobs limit to all submissions of a request together.
-func (b *Backend) CheckRelatedJobs(items ...command.Item) error {
-	size := b.machine.Cost().RelatedBytes(items...)
+// CheckRelatedJobsSize applies the related_jobs limit to all submissions of a request together.
+func (b *Backend) CheckRelatedJobsSize(items ...command.Item) error {
+	size := b.machine.CostEstimator().RelatedBytes(items...)
 	if size <= cost.MaxRelatedBytes {
 		return nil
 	}
@@ -107,17 +107,17 @@ func (b *Backend) startedRunBytes(items []command.Item) (size int64) {
 	for i := range items {
 		switch c := items[i].Command.(type) {
 		case *command.StartRun, *command.RunSchedule:
-			size += int64(c.Msgsize() + b.machine.Cost().ExpandedBytes(&items[i]))
+			size += int64(c.Msgsize() + b.machine.CostEstimator().ExpandedBytes(&items[i]))
 		}
 	}
 	return size
 }
 
-// AlreadyRecorded reports whether a part of the request has been recorded, judging by the request ID
+// RequestAlreadyRecorded reports whether a part of the request has been recorded, judging by the request ID
 // or by the idempotency key. Such a request is proposed even if it is no longer valid, so that the
 // client receives the original result.
-func (b *Backend) AlreadyRecorded(w *rest.Response, r *http.Request, part uint32, key string) bool {
-	q, err := w.DedupRequest(r)
+func (b *Backend) RequestAlreadyRecorded(w *rest.Response, r *http.Request, part uint32, key string) bool {
+	q, err := w.DedupKey(r)
 	if err != nil || q == nil && key == "" {
 		return false
 	}

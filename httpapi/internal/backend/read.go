@@ -49,7 +49,7 @@ func (b *Backend) PrepareList(w *rest.Response, r *http.Request, q *rest.Query) 
 // also flushes recent changes to the database, from which lists are read.
 func (b *Backend) applyConsistency(ctx context.Context, w *rest.Response, q *rest.Query, flush bool) error {
 	consistency, _ := q.String("consistency")
-	least := uint64(q.Integer("min_index", 0, 0, 1<<62)) //nolint:gosec // not negative
+	minIndex := uint64(q.Integer("min_index", 0, 0, 1<<62)) //nolint:gosec // not negative
 	switch consistency {
 	case "", "stale", "linearizable":
 	default:
@@ -58,31 +58,31 @@ func (b *Backend) applyConsistency(ctx context.Context, w *rest.Response, q *res
 	if err := q.Err(); err != nil {
 		return err
 	}
-	exact := false
+	caughtUp := false
 	if consistency == "linearizable" {
-		limit, cancel := context.WithTimeout(ctx, ProposeTimeout)
+		timeoutCtx, cancel := context.WithTimeout(ctx, ProposeTimeout)
 		defer cancel()
-		if _, err := b.node.ReadIndex(limit); err != nil {
+		if _, err := b.node.ReadIndex(timeoutCtx); err != nil {
 			return err
 		}
-		exact = true
+		caughtUp = true
 	}
-	if least > 0 {
-		limit, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	if minIndex > 0 {
+		timeoutCtx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 		defer cancel()
-		if err := b.machine.WaitApplied(limit, least); err != nil {
+		if err := b.machine.WaitApplied(timeoutCtx, minIndex); err != nil {
 			if errors.Is(err, context.DeadlineExceeded) {
-				applied, _ := b.machine.Applied()
-				return job.Errorf(job.Unavailable, "behind", "this node has applied %d, not yet %d", applied, least).
+				applied, _ := b.machine.AppliedPosition()
+				return job.Errorf(job.Unavailable, "behind", "this node has applied %d, not yet %d", applied, minIndex).
 					WithHint("try again, or ask another node")
 			}
 			return err
 		}
-		exact = true
+		caughtUp = true
 	}
-	applied, _ := b.machine.Applied()
+	applied, _ := b.machine.AppliedPosition()
 	w.SetIndex(applied)
-	if flush && exact {
+	if flush && caughtUp {
 		return b.machine.Flush(ctx)
 	}
 	return nil
@@ -90,9 +90,9 @@ func (b *Backend) applyConsistency(ctx context.Context, w *rest.Response, q *res
 
 // CatchUp waits until this node has applied every write that any node has acknowledged.
 func (b *Backend) CatchUp(ctx context.Context) error {
-	limit, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	timeoutCtx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	_, err := b.node.ReadIndex(limit)
+	_, err := b.node.ReadIndex(timeoutCtx)
 	return err
 }
 

@@ -9,19 +9,19 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// RestoreSuffix ties a position to the history since the last restore or recovery. It is for positions
+// RestoreIndexSuffix ties a position to the history since the last restore or recovery. It is for positions
 // whose numbers can repeat after one, such as attempt numbers. It is empty if there was none.
-func (b *Backend) RestoreSuffix() string {
+func (b *Backend) RestoreIndexSuffix() string {
 	if base := b.machine.Settings().RestoreIndex; base != 0 {
 		return "-" + strconv.FormatUint(base, 10)
 	}
 	return ""
 }
 
-// CutRestoreSuffix removes the RestoreSuffix from the Last-Event-ID of a log or output stream. It rejects
+// CutRestoreIndexSuffix removes the RestoreIndexSuffix from the Last-Event-ID of a log or output stream. It rejects
 // an ID from before the last restore or recovery.
-func (b *Backend) CutRestoreSuffix(id string) (string, error) {
-	suffix := b.RestoreSuffix()
+func (b *Backend) CutRestoreIndexSuffix(id string) (string, error) {
+	suffix := b.RestoreIndexSuffix()
 	position, ok := strings.CutSuffix(id, suffix)
 	if !ok {
 		return "", job.Errorf(job.NotFound, "events_trimmed", "the stream cannot resume after %q: the cluster was restored or recovered since", textutil.Excerpt(id)).
@@ -30,9 +30,9 @@ func (b *Backend) CutRestoreSuffix(id string) (string, error) {
 	return position, nil
 }
 
-// EndOnRestore makes every write to s fail once the cluster has been restored.
-func (b *Backend) EndOnRestore(s *rest.Stream) {
-	s.IDSuffix = b.RestoreSuffix()
+// AbortStreamOnRestore makes every write to s fail once the cluster has been restored.
+func (b *Backend) AbortStreamOnRestore(s *rest.Stream) {
+	s.EventIDSuffix = b.RestoreIndexSuffix()
 	base := b.machine.Settings().RestoreIndex
-	s.Restored = func() bool { return b.machine.Settings().RestoreIndex != base }
+	s.ClusterRestored = func() bool { return b.machine.Settings().RestoreIndex != base }
 }

@@ -17,9 +17,9 @@ type Subscription interface {
 	Next(ctx context.Context) ([]job.Event, error)
 }
 
-// watchers wakes the requests that wait for a job, batch or run. They share one subscription to the
+// watcherSet wakes the requests that wait for a job, batch or run. They share one subscription to the
 // feed, which starts with the first Watcher, so an event costs one map lookup.
-type watchers struct {
+type watcherSet struct {
 	// subscribe opens the feed after what has happened so far.
 	subscribe func() Subscription
 	log       *slog.Logger
@@ -34,17 +34,17 @@ type watchers struct {
 
 // Watcher waits for the events of one job, batch or run.
 type Watcher struct {
-	owner *watchers
+	owner *watcherSet
 	id    job.ID
 	// Wake receives a value after one or more events. The receiver must then read the row.
 	Wake chan struct{}
-	// onlyEnd ignores all events except the end and the deletion.
-	onlyEnd bool
+	// terminalOnly ignores all events except the end and the deletion.
+	terminalOnly bool
 }
 
 // watch implements Backend.Watch.
-func (ws *watchers) watch(id job.ID, ending bool) *Watcher {
-	w := &Watcher{owner: ws, id: id, Wake: make(chan struct{}, 1), onlyEnd: ending}
+func (ws *watcherSet) watch(id job.ID, terminalOnly bool) *Watcher {
+	w := &Watcher{owner: ws, id: id, Wake: make(chan struct{}, 1), terminalOnly: terminalOnly}
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if ws.byID == nil {
@@ -88,7 +88,7 @@ func (w *Watcher) notify() {
 }
 
 // run dispatches events until ctx ends.
-func (ws *watchers) run(ctx context.Context, sub Subscription) {
+func (ws *watcherSet) run(ctx context.Context, sub Subscription) {
 	defer close(ws.done)
 	for {
 		events, err := sub.Next(ctx)
@@ -112,7 +112,7 @@ func (ws *watchers) run(ctx context.Context, sub Subscription) {
 	}
 }
 
-func (ws *watchers) dispatch(events []job.Event) {
+func (ws *watcherSet) dispatch(events []job.Event) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if len(ws.byID) == 0 {
@@ -124,16 +124,16 @@ func (ws *watchers) dispatch(events []job.Event) {
 		if len(list) == 0 {
 			continue
 		}
-		over := e.EndsJob() || e.Type == job.JobDeleted || e.Type == job.BatchEnded || e.Type == job.BatchDeleted || e.Type == job.RunEnded || e.Type == job.RunDeleted
+		isTerminal := e.EndsJob() || e.Type == job.JobDeleted || e.Type == job.BatchEnded || e.Type == job.BatchDeleted || e.Type == job.RunEnded || e.Type == job.RunDeleted
 		for _, w := range list {
-			if over || !w.onlyEnd {
+			if isTerminal || !w.terminalOnly {
 				w.notify()
 			}
 		}
 	}
 }
 
-func (ws *watchers) wakeAll() {
+func (ws *watcherSet) wakeAll() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, list := range ws.byID {
@@ -144,7 +144,7 @@ func (ws *watchers) wakeAll() {
 }
 
 // close stops run and waits for it.
-func (ws *watchers) close() {
+func (ws *watcherSet) close() {
 	ws.mu.Lock()
 	ws.closed = true
 	stop, done := ws.stop, ws.done
@@ -158,10 +158,10 @@ func (ws *watchers) close() {
 // AwaitRow reads the job, batch or run with the given ID until enough reports true. After d, or when
 // the API closes, it returns the current row. With ending, it rereads the row only when it finishes or
 // is deleted.
-func AwaitRow[T any](ctx context.Context, b *Backend, w *rest.Response, id job.ID, d time.Duration, ending bool, read func(context.Context, job.ID) (*T, error), enough func(*T) (bool, error)) (*T, error) {
-	watch := b.watchers.watch(id, ending)
+func AwaitRow[T any](ctx context.Context, b *Backend, w *rest.Response, id job.ID, d time.Duration, terminalOnly bool, read func(context.Context, job.ID) (*T, error), isDone func(*T) (bool, error)) (*T, error) {
+	watch := b.watchers.watch(id, terminalOnly)
 	defer watch.Close()
-	waiting, stop, err := w.OpenLongRequest(ctx, rest.WaitMemory)
+	waiting, stop, err := w.RegisterLongRequest(ctx, rest.WaitMemoryBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -175,7 +175,7 @@ func AwaitRow[T any](ctx context.Context, b *Backend, w *rest.Response, id job.I
 		if err != nil {
 			return nil, err
 		}
-		if ok, err := enough(row); ok || last || err != nil {
+		if ok, err := isDone(row); ok || last || err != nil {
 			return row, err
 		}
 		select {
@@ -193,10 +193,12 @@ func AwaitRow[T any](ctx context.Context, b *Backend, w *rest.Response, id job.I
 
 // Watch returns a watcher that is woken by every later event of a job, batch or run, or only by
 // its end. Read the row after calling Watch, and close the watcher when done.
-func (b *Backend) Watch(id job.ID, onlyEnd bool) *Watcher { return b.watchers.watch(id, onlyEnd) }
+func (b *Backend) Watch(id job.ID, terminalOnly bool) *Watcher {
+	return b.watchers.watch(id, terminalOnly)
+}
 
-// WatchedIDs returns the number of jobs, batches and runs that have a watcher.
-func (b *Backend) WatchedIDs() int {
+// WatchedIDCount returns the number of jobs, batches and runs that have a watcher.
+func (b *Backend) WatchedIDCount() int {
 	b.watchers.mu.Lock()
 	defer b.watchers.mu.Unlock()
 	return len(b.watchers.byID)

@@ -15,7 +15,7 @@ func TestWatchersShareSubscription(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		feed := make(chan []job.Event)
 		opened := 0
-		ws := &watchers{log: slog.New(slog.DiscardHandler), subscribe: func() Subscription { opened++; return resttest.Feed(feed) }}
+		ws := &watcherSet{log: slog.New(slog.DiscardHandler), subscribe: func() Subscription { opened++; return resttest.FakeSubscription(feed) }}
 		var waiters []*Watcher
 		for range 1000 {
 			waiters = append(waiters, ws.watch(1, true))

@@ -14,7 +14,7 @@ import (
 )
 
 func (h *Handler) explainBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
-	b, err := h.requestedBatch(w, r, q)
+	b, err := h.batchFromRequest(w, r, q)
 	if err != nil {
 		return err
 	}
@@ -78,18 +78,18 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, x *batchExplainer,
 	x.addNextStep("GET /v1/jobs?batch=%d&state=scheduled,pending,dispatched,running lists them", b.ID)
 	// What holds one up holds up most of the others.
 	f := model.Filter{Namespace: b.Namespace, Batches: []job.ID{b.ID}, States: []job.State{job.Scheduled, job.Pending}}
-	some, _, err := h.Machine.Query().Jobs(ctx, f, 0, 1)
-	if err != nil || len(some) == 0 {
+	jobs, _, err := h.Machine.Query().Jobs(ctx, f, 0, 1)
+	if err != nil || len(jobs) == 0 {
 		return err
 	}
-	if j := some[0]; b.State == job.BatchCancelling && j.CallbackOf != 0 {
+	if j := jobs[0]; b.State == job.BatchCancelling && j.CallbackOf != 0 {
 		x.addReason("job %d is a callback of batch %d and must finish first, because it may have to clean up", j.ID, j.CallbackOf)
 		x.addNextStep("POST /v1/jobs/%d/cancel cancels the callback", j.ID)
 	}
 	one := &jobapi.Explainer{}
-	h.Jobs.ExplainJobState(ctx, one, some[0], job.TimeOf(time.Now()))
-	for _, why := range one.Reasons {
-		x.addReason("job %d of it waits: %s", some[0].ID, why)
+	h.Jobs.ExplainJobState(ctx, one, jobs[0], job.TimeOf(time.Now()))
+	for _, reason := range one.Reasons {
+		x.addReason("job %d of it waits: %s", jobs[0].ID, reason)
 	}
 	x.Next = append(x.Next, one.Next...)
 	x.Stuck = x.Stuck || one.Stuck && b.Jobs[job.Dispatched]+b.Jobs[job.Running] == 0

@@ -35,9 +35,9 @@ func (h *Handler) batchReadRoutes() []rest.Route {
 				{Name: "tag", Kind: "list", Doc: "Only batches with all of these tags."},
 				{Name: "text", Kind: "string", Doc: "Only batches in whose description this text occurs."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.BatchList]()}},
-			Curl:      `"$ORRERY/v1/batches?state=open,running"`,
-			Handle:    h.listBatches,
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.BatchList]()}},
+			CurlExample: `"$ORRERY/v1/batches?state=open,running"`,
+			Handle:      h.listBatches,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/batches/{id}", OperationID: "getBatch", Tag: "batches", Permission: access.View,
@@ -47,16 +47,16 @@ func (h *Handler) batchReadRoutes() []rest.Route {
 				{Name: "wait", Kind: "duration", Doc: "Wait for the end of the batch for up to this long, at most 10m; then it comes as it is.", Example: "30s"},
 			}, backend.ConsistencyParams()),
 			Responses: batchResponses(), ErrorStatuses: []int{http.StatusNotFound},
-			Curl:   `"$ORRERY/v1/batches/42?wait=30s"`,
-			Handle: h.getBatch,
+			CurlExample: `"$ORRERY/v1/batches/42?wait=30s"`,
+			Handle:      h.getBatch,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/batches/{id}/explain", OperationID: "explainBatch", Tag: "batches", Permission: access.View,
 			Summary:   "Say why a batch has not ended",
 			Params:    backend.ConsistencyParams(),
 			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In sentences.", Body: reflect.TypeFor[api.BatchExplanation]()}}, ErrorStatuses: []int{http.StatusNotFound},
-			Curl:   `$ORRERY/v1/batches/42/explain`,
-			Handle: h.explainBatch,
+			CurlExample: `$ORRERY/v1/batches/42/explain`,
+			Handle:      h.explainBatch,
 		},
 	}
 }
@@ -67,7 +67,7 @@ func batchResponses() []rest.ResponseSpec {
 
 func (h *Handler) listBatches(w *rest.Response, r *http.Request, q *rest.Query) error {
 	f := query.BatchFilter{
-		Namespace: w.Namespace, Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"), Text: q.NonEmptyString("text", rest.MaxSearchText),
+		Namespace: w.Namespace, Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"), Text: q.NonEmptyString("text", rest.MaxSearchTextBytes),
 	}
 	f.States = rest.EnumList[job.BatchState](q, "state")
 	p := q.Page("batches")
@@ -90,10 +90,10 @@ func (h *Handler) listBatches(w *rest.Response, r *http.Request, q *rest.Query) 
 
 func (h *Handler) getBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
 	wait := q.Wait()
-	b, err := h.requestedBatch(w, r, q)
+	b, err := h.batchFromRequest(w, r, q)
 	if err == nil && wait > 0 && !b.State.Ended() {
 		b, err = backend.AwaitRow(r.Context(), h.Backend, w, b.ID, wait, true, h.Machine.Batch, func(b *job.Batch) (bool, error) { return b.State.Ended(), nil })
-		applied, _ := h.Machine.Applied()
+		applied, _ := h.Machine.AppliedPosition()
 		w.SetIndex(applied)
 	}
 	if err == nil {
@@ -105,8 +105,8 @@ func (h *Handler) getBatch(w *rest.Response, r *http.Request, q *rest.Query) err
 	return w.WriteJSON(http.StatusOK, batchView(b))
 }
 
-// requestedBatch returns the batch that a request to read names.
-func (h *Handler) requestedBatch(w *rest.Response, r *http.Request, q *rest.Query) (*job.Batch, error) {
+// batchFromRequest returns the batch that a request to read names.
+func (h *Handler) batchFromRequest(w *rest.Response, r *http.Request, q *rest.Query) (*job.Batch, error) {
 	id, err := pathBatchID(r)
 	if err != nil {
 		return nil, err
@@ -123,7 +123,7 @@ func pathBatchID(r *http.Request) (job.ID, error) { return rest.PathID(r, "a bat
 // findBatch returns a batch as this node knows it. That there is none is said only after the
 // leader was asked how far the log has come.
 func (h *Handler) findBatch(ctx context.Context, w *rest.Response, id job.ID) (*job.Batch, error) {
-	for asked := false; ; asked = true {
+	for caughtUp := false; ; caughtUp = true {
 		b, err := h.Machine.Batch(ctx, id)
 		if err == nil && b.Namespace != w.Namespace {
 			err = job.ErrBatchNotFound
@@ -131,7 +131,7 @@ func (h *Handler) findBatch(ctx context.Context, w *rest.Response, id job.ID) (*
 		if !errors.Is(err, job.ErrBatchNotFound) {
 			return b, err
 		}
-		if asked {
+		if caughtUp {
 			e := *job.ErrBatchNotFound
 			e.Message = "there is no batch " + id.String()
 			return nil, &e
@@ -148,13 +148,13 @@ func (h *Handler) writeBatch(w *rest.Response, r *http.Request, id job.ID) error
 	if err != nil {
 		return err
 	}
-	applied, _ := h.Machine.Applied()
+	applied, _ := h.Machine.AppliedPosition()
 	w.RaiseIndex(applied)
 	return w.WriteJSON(http.StatusOK, batchView(b))
 }
 
-// updateBatch proposes a command about a batch, and answers with it.
-func (h *Handler) updateBatch(w *rest.Response, r *http.Request, id job.ID, c command.Command) error {
+// proposeAndWriteBatch proposes a command about a batch, and answers with it.
+func (h *Handler) proposeAndWriteBatch(w *rest.Response, r *http.Request, id job.ID, c command.Command) error {
 	if _, err := h.Backend.ProposeCommand(w, r, c); err != nil {
 		return err
 	}

@@ -21,8 +21,8 @@ import (
 // batchFields are the fields of a batch that a user gives.
 var batchFields = []string{"description", "tags", "metadata", "parent", "open", "jobs", "on_success", "on_failure", "on_complete"}
 
-// fromAttemptParams say which attempt adds to a batch.
-func fromAttemptParams() []rest.Param {
+// callerAttemptParams say which attempt adds to a batch.
+func callerAttemptParams() []rest.Param {
 	return []rest.Param{
 		{Name: "from", Kind: "integer", Doc: "The job that adds, while it runs. A closed batch takes jobs and batches from its own jobs only."},
 		{Name: "fence", Kind: "integer", Doc: "That of the attempt that adds, so that one which is over by now adds nothing."},
@@ -30,18 +30,18 @@ func fromAttemptParams() []rest.Param {
 }
 
 func (h *Handler) batchWriteRoutes() []rest.Route {
-	refusals := []int{http.StatusNotFound, http.StatusConflict}
-	many := []int{http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout}
+	errorStatuses := []int{http.StatusNotFound, http.StatusConflict}
+	submitErrorStatuses := []int{http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout}
 	return []rest.Route{
 		{
 			Method: http.MethodPost, Path: "/v1/batches", OperationID: "createBatch", Tag: "batches", Permission: access.Submit,
 			Summary:   "Make a batch of jobs",
 			Doc:       "Up to 10,000 jobs and 4 MiB at once (8 MiB with type defaults applied); more are added while the batch is open. A batch that is neither open nor has jobs ends at once. Each callback is made once at most, whatever happens to nodes and jobs.",
-			Params:    append(fromAttemptParams(), rest.RequestIDParam()),
+			Params:    append(callerAttemptParams(), rest.RequestIDParam()),
 			Body:      reflect.TypeFor[api.BatchDefinition](),
-			Responses: []rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The batch was recorded with its jobs. Location says where it is.", Body: reflect.TypeFor[api.CreatedBatch]()}}, ErrorStatuses: many,
-			Curl:   `$ORRERY/v1/batches --json '{"jobs":[{"type":"echo","payload":1},{"type":"echo","payload":2}],"on_success":{"type":"echo","payload":"done"}}'`,
-			Handle: h.createBatch,
+			Responses: []rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The batch was recorded with its jobs. Location says where it is.", Body: reflect.TypeFor[api.CreatedBatch]()}}, ErrorStatuses: submitErrorStatuses,
+			CurlExample: `$ORRERY/v1/batches --json '{"jobs":[{"type":"echo","payload":1},{"type":"echo","payload":2}],"on_success":{"type":"echo","payload":"done"}}'`,
+			Handle:      h.createBatch,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/batches/{id}/jobs", OperationID: "addToBatch", Tag: "batches", Permission: access.Submit,
@@ -50,41 +50,41 @@ func (h *Handler) batchWriteRoutes() []rest.Route {
 			Params: append([]rest.Param{
 				{Name: "atomic", Kind: "boolean", DefaultValue: false, Doc: "All jobs or none."},
 				{Name: "Prefer", In: "header", Kind: "string", Doc: "return=representation has the jobs in the answer.", Example: "return=representation"},
-			}, append(fromAttemptParams(), rest.RequestIDParam())...),
+			}, append(callerAttemptParams(), rest.RequestIDParam())...),
 			Body: reflect.TypeFor[[]api.Submission](), BodyTypes: []string{rest.MediaJSON, rest.MediaNDJSON},
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What became of each job.", Body: reflect.TypeFor[api.BatchResult]()}}, ErrorStatuses: many,
-			Curl:   `$ORRERY/v1/batches/42/jobs --json '[{"type":"echo","payload":3}]'`,
-			Handle: h.addToBatch,
+			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What became of each job.", Body: reflect.TypeFor[api.BatchResult]()}}, ErrorStatuses: submitErrorStatuses,
+			CurlExample: `$ORRERY/v1/batches/42/jobs --json '[{"type":"echo","payload":3}]'`,
+			Handle:      h.addToBatch,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/batches/{id}/close", OperationID: "closeBatch", Tag: "batches", Permission: access.Submit,
 			Summary: "Close a batch, so that it ends with the last of its jobs",
-			Params:  []rest.Param{rest.RequestIDParam()}, Responses: batchResponses(), ErrorStatuses: refusals,
-			Curl:   `-X POST $ORRERY/v1/batches/42/close`,
-			Handle: h.closeBatch,
+			Params:  []rest.Param{rest.RequestIDParam()}, Responses: batchResponses(), ErrorStatuses: errorStatuses,
+			CurlExample: `-X POST $ORRERY/v1/batches/42/close`,
+			Handle:      h.closeBatch,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/batches/{id}/cancel", OperationID: "cancelBatch", Tag: "batches", Permission: access.Submit,
 			Summary: "Cancel what has not ended of a batch, nested batches included",
 			Doc:     "The leader cancels the jobs, many at a time; when the last one has ended the batch is cancelled, and on_failure and on_complete are made.",
-			Params:  []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true, Responses: batchResponses(), ErrorStatuses: refusals,
-			Curl:   `$ORRERY/v1/batches/42/cancel --json '{"reason":"wrong file"}'`,
-			Handle: h.cancelBatch,
+			Params:  []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true, Responses: batchResponses(), ErrorStatuses: errorStatuses,
+			CurlExample: `$ORRERY/v1/batches/42/cancel --json '{"reason":"wrong file"}'`,
+			Handle:      h.cancelBatch,
 		},
 		{
 			Method: http.MethodDelete, Path: "/v1/batches/{id}", OperationID: "deleteBatch", Tag: "batches", Permission: access.Operate,
 			Summary:   "Forget a batch that has ended",
 			Doc:       "Its jobs stay for as long as they are kept. Batches are forgotten by themselves when the jobs that ended as theirs did would be.",
 			Params:    []rest.Param{rest.RequestIDParam()},
-			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: refusals,
-			Curl:   `-X DELETE $ORRERY/v1/batches/42`,
-			Handle: h.deleteBatch,
+			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: errorStatuses,
+			CurlExample: `-X DELETE $ORRERY/v1/batches/42`,
+			Handle:      h.deleteBatch,
 		},
 	}
 }
 
-// parseFromAttempt reads which attempt adds to a batch, nil when that is not said.
-func parseFromAttempt(q *rest.Query) *command.Attempt {
+// parseCallerAttempt reads which attempt adds to a batch, nil when that is not said.
+func parseCallerAttempt(q *rest.Query) *command.Attempt {
 	at := &command.Attempt{Job: job.ID(q.Integer("from", 0, 1, 1<<62)), Fence: job.Fence(q.Integer("fence", 0, 1, 1<<62))} //nolint:gosec // not negative
 	switch {
 	case at.Job != 0:
@@ -96,7 +96,7 @@ func parseFromAttempt(q *rest.Query) *command.Attempt {
 }
 
 func (h *Handler) createBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
-	from := parseFromAttempt(q)
+	from := parseCallerAttempt(q)
 	if err := q.Err(); err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func (h *Handler) createBatch(w *rest.Response, r *http.Request, q *rest.Query) 
 	}
 	defer rest.PutBuffer(b)
 	c, err := h.decodeBatch(r.Context(), w, b.Bytes(), job.TimeOf(time.Now()))
-	if err != nil && (c == nil || !h.Backend.AlreadyRecorded(w, r, 0, "")) {
+	if err != nil && (c == nil || !h.Backend.RequestAlreadyRecorded(w, r, 0, "")) {
 		return err
 	}
 	c.Caller = from
@@ -125,11 +125,11 @@ func (h *Handler) createBatch(w *rest.Response, r *http.Request, q *rest.Query) 
 		return err
 	}
 	w.Header().Set("Location", w.NamespacedURL("/v1/batches/"+res.Job.String()))
-	answer := &api.CreatedBatch{Batch: *batchView(row), JobIDs: res.Jobs}
-	if answer.JobIDs == nil {
-		answer.JobIDs = []job.ID{}
+	resp := &api.CreatedBatch{Batch: *batchView(row), JobIDs: res.Jobs}
+	if resp.JobIDs == nil {
+		resp.JobIDs = []job.ID{}
 	}
-	return w.WriteJSON(http.StatusCreated, answer)
+	return w.WriteJSON(http.StatusCreated, resp)
 }
 
 // decodeBatch reads what a user says of a batch. What it returns shares no memory with raw.
@@ -137,7 +137,7 @@ func (h *Handler) createBatch(w *rest.Response, r *http.Request, q *rest.Query) 
 func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte, now job.Time) (*command.CreateBatch, error) {
 	var d rest.Decoder
 	c := &command.CreateBatch{}
-	var inner, late error
+	var inner, deadlineErr error
 	d.Fields(rest.FieldPath{}, raw, batchFields, func(p rest.FieldPath, value []byte) {
 		var err error
 		switch s := &c.Spec; p.Name {
@@ -152,7 +152,7 @@ func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte,
 		case "open":
 			c.Open = d.Boolean(p, value)
 		case "jobs":
-			c.Jobs, late, err = h.decodeBatchJobs(ctx, w, &d, p, value, now)
+			c.Jobs, deadlineErr, err = h.decodeBatchJobs(ctx, w, &d, p, value, now)
 		case "on_success":
 			s.OnSuccess, err = h.decodeCallback(w, p, value)
 		case "on_failure":
@@ -189,7 +189,7 @@ func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte,
 			break // apply checks the rest, and reports a missing dependency
 		}
 	}
-	return c, late
+	return c, deadlineErr
 }
 
 // decodeCallback reads a job that the end of a batch makes.
@@ -204,38 +204,38 @@ func (h *Handler) decodeCallback(w *rest.Response, p rest.FieldPath, raw []byte)
 
 // decodeBatchJobs reads the jobs of a batch. late says what is wrong with those that are good but
 // for the time.
-func (h *Handler) decodeBatchJobs(ctx context.Context, w *rest.Response, d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) (jobs []command.Submit, late, err error) {
-	expanded := h.Submissions.NewExpansionBudget(ctx, w, "jobs", rest.MaxAtomicBody)
-	var stopped error
-	d.Array(p, raw, "jobs", job.MaxBatch, func(p rest.FieldPath, raw []byte) {
+func (h *Handler) decodeBatchJobs(ctx context.Context, w *rest.Response, d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) (jobs []command.Submit, deadlineErr, err error) {
+	budget := h.Submissions.NewExpansionBudget(ctx, w, "jobs", rest.MaxAtomicBody)
+	var stopErr error
+	d.Array(p, raw, "jobs", job.MaxBatchJobs, func(p rest.FieldPath, raw []byte) {
 		// Each job may evaluate a schema and expressions.
-		if stopped = cmp.Or(stopped, ctx.Err()); stopped != nil {
+		if stopErr = cmp.Or(stopErr, ctx.Err()); stopErr != nil {
 			return
 		}
 		var c *command.Submit
-		s, wrong := submission.Decode(p, raw)
-		if wrong == nil && s.Spec.Batch != 0 {
-			wrong = rest.InvalidField("invalid_value", rest.FieldAt(p.String(), "batch").String(), "has no place here: the job belongs to the batch that is made")
+		s, itemErr := submission.Decode(p, raw)
+		if itemErr == nil && s.Spec.Batch != 0 {
+			itemErr = rest.InvalidField("invalid_value", rest.FieldAt(p.String(), "batch").String(), "has no place here: the job belongs to the batch that is made")
 		}
-		if wrong == nil {
-			c, wrong = h.Submissions.AdmitSubmission(w, s, p, now)
+		if itemErr == nil {
+			c, itemErr = h.Submissions.AdmitSubmission(w, s, p, now)
 		}
-		if stopped = expanded.AddJob(c, wrong); stopped != nil {
+		if stopErr = budget.AddJob(c, itemErr); stopErr != nil {
 			return
 		}
 		switch {
-		case wrong == nil:
+		case itemErr == nil:
 		case c != nil:
-			late = wrong
+			deadlineErr = itemErr
 		default:
-			if wrong = rest.MergeFieldErrors(d, wrong); wrong != nil && err == nil {
-				err = wrong
+			if itemErr = rest.MergeFieldErrors(d, itemErr); itemErr != nil && err == nil {
+				err = itemErr
 			}
 			return
 		}
 		jobs = append(jobs, *c)
 	})
-	return jobs, late, cmp.Or(stopped, err)
+	return jobs, deadlineErr, cmp.Or(stopErr, err)
 }
 
 func (h *Handler) addToBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
@@ -243,7 +243,7 @@ func (h *Handler) addToBatch(w *rest.Response, r *http.Request, q *rest.Query) e
 	if err != nil {
 		return err
 	}
-	return h.Submissions.SubmitBulk(w, r, q, submitapi.BatchTarget{Batch: id, From: parseFromAttempt(q)})
+	return h.Submissions.SubmitBulk(w, r, q, submitapi.BatchTarget{Batch: id, CallerAttempt: parseCallerAttempt(q)})
 }
 
 func (h *Handler) closeBatch(w *rest.Response, r *http.Request, _ *rest.Query) error {
@@ -254,7 +254,7 @@ func (h *Handler) closeBatch(w *rest.Response, r *http.Request, _ *rest.Query) e
 	if err != nil {
 		return err
 	}
-	return h.updateBatch(w, r, id, &command.CloseBatch{Batch: id})
+	return h.proposeAndWriteBatch(w, r, id, &command.CloseBatch{Batch: id})
 }
 
 func (h *Handler) cancelBatch(w *rest.Response, r *http.Request, _ *rest.Query) error {
@@ -266,7 +266,7 @@ func (h *Handler) cancelBatch(w *rest.Response, r *http.Request, _ *rest.Query) 
 	if err != nil {
 		return err
 	}
-	return h.updateBatch(w, r, id, &command.CancelBatch{Batch: id, Reason: reason})
+	return h.proposeAndWriteBatch(w, r, id, &command.CancelBatch{Batch: id, Reason: reason})
 }
 
 func (h *Handler) deleteBatch(w *rest.Response, r *http.Request, _ *rest.Query) error {
@@ -281,7 +281,7 @@ func (h *Handler) deleteBatch(w *rest.Response, r *http.Request, _ *rest.Query) 
 	if err != nil {
 		return err
 	}
-	if res.Count == 0 {
+	if res.AffectedCount == 0 {
 		b, err := h.findBatch(r.Context(), w, id)
 		if err != nil {
 			return err

@@ -25,7 +25,7 @@ func TestBatchAdmissionStopsWhenTheClientDisconnects(t *testing.T) {
 
 func TestBatchFieldsMatchAPIType(t *testing.T) {
 	t.Parallel()
-	if got := resttest.FieldNames(reflect.TypeFor[api.BatchDefinition]()); !slices.Equal(got, batchFields) {
+	if got := resttest.JSONFieldNames(reflect.TypeFor[api.BatchDefinition]()); !slices.Equal(got, batchFields) {
 		t.Errorf("BatchBody has %q, the decoder reads %q", got, batchFields)
 	}
 }

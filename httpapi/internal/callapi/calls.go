@@ -35,11 +35,11 @@ type Caller interface {
 
 // Hub exchanges messages with agents on any node.
 type Hub interface {
-	// Post sends a message to an agent. An error means that the agent did not receive it.
-	Post(ctx context.Context, to *job.Agent, p *wire.Post) error
-	// Listen calls each with the messages from an agent that is connected to node, and the number of
+	// SendUserMessage sends a message to an agent. An error means that the agent did not receive it.
+	SendUserMessage(ctx context.Context, to *job.Agent, p *wire.Post) error
+	// ListenForUserMessages calls each with the messages from an agent that is connected to node, and the number of
 	// messages dropped before them. It returns when ctx ends or the node is unreachable.
-	Listen(ctx context.Context, node string, agent job.Key, each func(posts []*wire.Post, dropped int) error) error
+	ListenForUserMessages(ctx context.Context, node string, agent job.Key, each func(posts []*wire.Post, dropped int) error) error
 }
 
 // Handler serves direct calls and messages to agents.
@@ -61,8 +61,8 @@ const (
 	callGracePeriod    = 500 * time.Millisecond
 	// maxCollectedReplyBytes bounds the answers that are gathered for one document, in bytes.
 	maxCollectedReplyBytes = 16 << 20
-	// CallBaseBytes is what a call counts among the streams, in bytes.
-	CallBaseBytes = 64 << 10
+	// BaseMemoryPerCall is what a call counts among the streams, in bytes.
+	BaseMemoryPerCall = 64 << 10
 )
 
 // Resource returns the routes and documentation for calls and messages.
@@ -73,7 +73,7 @@ func (h *Handler) Resource() rest.Resource {
 		rest.MediaSSE:    "Events: line, progress, data, answer, and last end.",
 		rest.MediaText:   "What handlers log and answer, a line each.",
 	}
-	times := []rest.Param{
+	commonParams := []rest.Param{
 		{Name: "timeout", Kind: "duration", DefaultValue: "30s", Doc: "How long the handlers have, at most 24h."},
 		{Name: "stall", Kind: "duration", Doc: "End the call when no agent says anything for so long."},
 		{Name: "input", Kind: "boolean", Doc: "The body is not the payload but what the handler reads while it runs, as it comes: raw bytes of any type, or with application/x-ndjson a JSON value on each line. It may be as long as it likes. timeout is 24h then."},
@@ -82,7 +82,7 @@ func (h *Handler) Resource() rest.Resource {
 		{Name: "sentinel", Kind: "string", Doc: "End the call when an agent sends or returns this JSON value, of at most 1 KiB.", Example: "true"},
 		{Name: "traceparent", In: "header", Kind: "string", Doc: "W3C trace context, given to the handler."},
 	}
-	refusals := []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusGatewayTimeout}
+	errorStatuses := []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusGatewayTimeout}
 	return rest.Resource{
 		Tag: "calls", Doc: "Have agents answer at once. A call is no job: nothing of it is recorded, it needs no leader, takes no slot, and ends with the request.",
 		Routes: append(h.messageRoutes(), []rest.Route{
@@ -90,12 +90,12 @@ func (h *Handler) Resource() rest.Resource {
 				Method: http.MethodPost, Path: "/v1/agents/{id}/call/{type}", OperationID: "callAgent", Tag: "calls", Permission: access.Submit,
 				Summary: "Have an agent's handler answer at once",
 				Doc:     "The handler is the one for jobs of this type. The body is its payload: JSON or raw bytes, at most 1 MiB. It must match the schema of the type, if there is one. The answer is what it returns, as it is.",
-				Params:  times, Body: reflect.TypeFor[job.JSON](), BodyTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON}, BodyOptional: true,
+				Params:  commonParams, Body: reflect.TypeFor[job.JSON](), BodyTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON}, BodyOptional: true,
 				Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What the handler has returned.", Media: mergeMaps(streams, text{
 					rest.MediaJSON: "JSON, as the handler returned it.", rest.MediaBinary: "Raw bytes.",
 				})}},
-				ErrorStatuses: refusals,
-				Curl:          `$ORRERY/v1/agents/laptop/call/echo --json '{"hello":"world"}'`,
+				ErrorStatuses: errorStatuses,
+				CurlExample:   `$ORRERY/v1/agents/laptop/call/echo --json '{"hello":"world"}'`,
 				Handle:        h.callAgent,
 			},
 			{
@@ -106,11 +106,11 @@ func (h *Handler) Resource() rest.Resource {
 					agentapi.SelectorParam,
 					{Name: "target", Kind: "string", DefaultValue: "1", Doc: "How many of them, taken at random: one, a number, a percentage such as 20%, or all.", Example: "all"},
 					{Name: "enough", Kind: "integer", Doc: "End the call when so many have answered."},
-				}, times...),
+				}, commonParams...),
 				Body: reflect.TypeFor[job.JSON](), BodyTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON}, BodyOptional: true,
 				Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What they have answered.", Body: reflect.TypeFor[api.CallResult](), Media: streams}},
-				ErrorStatuses: refusals,
-				Curl:          `"$ORRERY/v1/call/echo?target=all&selector=env=prod" --json '{"hello":"world"}'`,
+				ErrorStatuses: errorStatuses,
+				CurlExample:   `"$ORRERY/v1/call/echo?target=all&selector=env=prod" --json '{"hello":"world"}'`,
 				Handle:        h.callAgents,
 			},
 			h.multiplexedCallsRoute(),
@@ -125,10 +125,10 @@ func mergeMaps(a, b map[string]string) map[string]string {
 	return all
 }
 
-// callRequest is a call that is being made.
-type callRequest struct {
-	call         wire.Call
-	agents       []*job.Agent
+// activeCall is a call that is being made.
+type activeCall struct {
+	message      wire.Call
+	targetAgents []*job.Agent
 	timeout      time.Duration
 	stallTimeout time.Duration
 	minReplies   int
@@ -140,37 +140,37 @@ type callRequest struct {
 	fallbackAgents []*job.Agent
 }
 
-// readCall reads what both routes have in common.
-func (h *Handler) readCall(w *rest.Response, r *http.Request, q *rest.Query) (*callRequest, error) {
+// readCallRequest reads what both routes have in common.
+func (h *Handler) readCallRequest(w *rest.Response, r *http.Request, q *rest.Query) (*activeCall, error) {
 	typ, err := rest.PathName(r, "type", "a type of jobs")
 	if err != nil {
 		return nil, err
 	}
-	c := &callRequest{call: wire.Call{Type: typ, Forget: parseFireAndForget(q), Traceparent: r.Header.Get("traceparent")}}
+	c := &activeCall{message: wire.Call{Type: typ, Forget: parseFireAndForget(q), Traceparent: r.Header.Get("traceparent")}}
 	input := q.Boolean("input", false)
-	most := defaultCallTimeout
+	defaultTimeout := defaultCallTimeout
 	if input {
-		most = defaultInputTimeout
+		defaultTimeout = defaultInputTimeout
 	}
-	c.timeout = parseCallDuration(q, "timeout", most)
+	c.timeout = parseCallDuration(q, "timeout", defaultTimeout)
 	c.stallTimeout = parseCallDuration(q, "stall", 0)
 	c.sentinel = parseSentinel(q)
 	if h.Caller == nil {
 		return nil, job.Errorf(job.Unavailable, "no_agents", "this node can't reach agents")
 	}
-	c.call.Timeout = c.timeout.Milliseconds()
+	c.message.Timeout = c.timeout.Milliseconds()
 	if input {
-		if c.call.Forget {
+		if c.message.Forget {
 			q.Fail("invalid_value", "mode", "is forget, which does not go with input")
 		}
 		err = c.prepareInput(r)
 	} else {
-		err = h.readCallPayload(w, r, &c.call)
+		err = h.readCallPayload(w, r, &c.message)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return c, h.admitCall(w.Namespace, &c.call)
+	return c, h.admitCall(w.Namespace, &c.message)
 }
 
 // readCallPayload reads the request body, if there is one, into the payload of c.
@@ -182,7 +182,7 @@ func (h *Handler) readCallPayload(w *rest.Response, r *http.Request, c *wire.Cal
 	if err != nil {
 		return err
 	}
-	b, err := w.ReadBody(r, job.MaxPayload)
+	b, err := w.ReadBody(r, job.MaxPayloadBytes)
 	if err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (h *Handler) callAgent(w *rest.Response, r *http.Request, q *rest.Query) er
 	if err != nil {
 		return err
 	}
-	c, err := h.readCall(w, r, q)
+	c, err := h.readCallRequest(w, r, q)
 	if err == nil {
 		err = q.Err()
 	}
@@ -219,7 +219,7 @@ func (h *Handler) callAgent(w *rest.Response, r *http.Request, q *rest.Query) er
 	if err != nil {
 		return agentapi.WrapNotFound(id, err)
 	}
-	c.agents = []*job.Agent{agent}
+	c.targetAgents = []*job.Agent{agent}
 	if format == rest.MediaJSON || format == rest.MediaBinary {
 		return h.writeSingleReply(w, r, c)
 	}
@@ -231,7 +231,7 @@ func (h *Handler) callAgents(w *rest.Response, r *http.Request, q *rest.Query) e
 	if err != nil {
 		return err
 	}
-	c, err := h.readCall(w, r, q)
+	c, err := h.readCallRequest(w, r, q)
 	if err != nil {
 		return err
 	}
@@ -239,25 +239,25 @@ func (h *Handler) callAgents(w *rest.Response, r *http.Request, q *rest.Query) e
 	c.minReplies = int(q.Integer("enough", 0, 1, 1<<20))
 	target, _ := q.String("target")
 	all := h.Backend.AgentsInNamespace(w.Namespace)
-	fit, err := h.Agents.SelectAgents(r.Context(), s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
-		handles := slices.ContainsFunc(x.Capabilities, func(has job.Capability) bool { return has.Type == c.call.Type })
+	candidates, err := h.Agents.SelectAgents(r.Context(), s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
+		handles := slices.ContainsFunc(x.Capabilities, func(has job.Capability) bool { return has.Type == c.message.Type })
 		return x.Status != job.AgentReady || !handles
 	}))
 	if err != nil {
 		return err
 	}
-	n := targetCount(q, target, len(fit))
+	n := parseTargetCount(q, target, len(candidates))
 	if err := q.Err(); err != nil {
 		return err
 	}
-	if len(fit) == 0 {
-		return h.Agents.NoAgentError(r.Context(), c.call.Type, s, all)
+	if len(candidates) == 0 {
+		return h.Agents.NoAgentError(r.Context(), c.message.Type, s, all)
 	}
-	if n < len(fit) {
-		rand.Shuffle(len(fit), func(i, j int) { fit[i], fit[j] = fit[j], fit[i] })
+	if n < len(candidates) {
+		rand.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
 	}
-	if c.agents = fit[:n]; n == 1 {
-		c.fallbackAgents = fit[1:]
+	if c.targetAgents = candidates[:n]; n == 1 {
+		c.fallbackAgents = candidates[1:]
 	}
 	if format != rest.MediaJSON {
 		return h.streamCall(w, r, c, format)
@@ -267,5 +267,5 @@ func (h *Handler) callAgents(w *rest.Response, r *http.Request, q *rest.Query) e
 
 // admitCall admits the payload of a call. Calls run the same handlers as jobs.
 func (h *Handler) admitCall(namespace string, c *wire.Call) error {
-	return submission.RejectionError(rest.FieldPath{}, h.Admitter.Payload(namespace, c.Type, c.Payload, c.PayloadBytes))
+	return submission.RejectionError(rest.FieldPath{}, h.Admitter.AdmitPayload(namespace, c.Type, c.Payload, c.PayloadBytes))
 }

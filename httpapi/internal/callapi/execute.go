@@ -17,59 +17,59 @@ import (
 
 // What ends a call before all have answered.
 var (
-	errEnoughReplies = errors.New("as many as were asked for have answered")
-	errSentinelSeen  = errors.New("an agent has said the sentinel")
-	errCallTimedOut  = errors.New("not all agents have answered in time")
-	errStalled       = errors.New("the agents have said nothing for too long")
+	errMinRepliesReached = errors.New("as many as were asked for have answered")
+	errSentinelSeen      = errors.New("an agent has said the sentinel")
+	errCallTimedOut      = errors.New("not all agents have answered in time")
+	errCallStalled       = errors.New("the agents have said nothing for too long")
 )
 
 // executeCall makes a call and tells each what comes of it, but for the end. stop ends ctx.
-func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *callRequest, each func(p *api.CallPart) error) (api.CallEnd, error) {
-	began := time.Now()
+func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *activeCall, each func(p *api.CallPart) error) (api.CallEnd, error) {
+	start := time.Now()
 	total := time.AfterFunc(c.timeout+callGracePeriod, func() { stop(errCallTimedOut) })
 	defer total.Stop()
-	heard := func() {}
+	resetStallTimer := func() {}
 	if c.stallTimeout > 0 {
-		stall := time.AfterFunc(c.stallTimeout, func() { stop(errStalled) })
+		stall := time.AfterFunc(c.stallTimeout, func() { stop(errCallStalled) })
 		defer stall.Stop()
-		heard = func() { stall.Reset(c.stallTimeout) }
+		resetStallTimer = func() { stall.Reset(c.stallTimeout) }
 	}
-	answered, again := make([]job.Key, 0, min(len(c.agents), 1)), true
+	answered, retry := make([]job.Key, 0, min(len(c.targetAgents), 1)), true
 	var err error
-	for again {
-		again = false
-		err = h.Caller.CallAgents(ctx, &agentconn.CallRequest{Agents: c.agents, Call: c.call, Input: c.input}, func(agent job.Key, m *wire.Message) error {
-			heard()
+	for retry {
+		retry = false
+		err = h.Caller.CallAgents(ctx, &agentconn.CallRequest{Agents: c.targetAgents, Call: c.message, Input: c.input}, func(agent job.Key, m *wire.Message) error {
+			resetStallTimer()
 			if m.Reply != nil {
-				if again = len(c.fallbackAgents) > 0 && canTryAnotherAgent(m.Reply); again {
+				if retry = len(c.fallbackAgents) > 0 && canTryAnotherAgent(m.Reply); retry {
 					return nil
 				}
 				answered = append(answered, agent)
 			}
-			if err := each(callPartFromMessage(agent, m, began)); err != nil {
+			if err := each(callPartFromMessage(agent, m, start)); err != nil {
 				return err
 			}
 			if c.sentinel.matches(m) {
 				return errSentinelSeen
 			}
 			if c.minReplies > 0 && len(answered) >= c.minReplies {
-				return errEnoughReplies
+				return errMinRepliesReached
 			}
 			return nil
 		})
-		if again {
-			c.agents, c.fallbackAgents = c.fallbackAgents[:1], c.fallbackAgents[1:]
+		if retry {
+			c.targetAgents, c.fallbackAgents = c.fallbackAgents[:1], c.fallbackAgents[1:]
 		}
 	}
-	end := api.CallEnd{Reason: "answered", Asked: len(c.agents), Silent: unansweredAgents(c.agents, answered)}
+	end := api.CallEnd{Reason: "answered", Asked: len(c.targetAgents), Silent: unansweredAgents(c.targetAgents, answered)}
 	switch {
-	case errors.Is(err, errEnoughReplies):
+	case errors.Is(err, errMinRepliesReached):
 		end.Reason = "enough"
 	case errors.Is(err, errSentinelSeen):
 		end.Reason = "sentinel"
 	case errors.Is(err, errCallTimedOut):
 		end.Reason = "timeout"
-	case errors.Is(err, errStalled):
+	case errors.Is(err, errCallStalled):
 		end.Reason = "stalled"
 	default:
 		return end, err
@@ -78,16 +78,16 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 }
 
 // unansweredAgents are the ids of those that have not answered.
-func unansweredAgents(asked []*job.Agent, answered []job.Key) (ids []string) {
-	if len(answered) == len(asked) {
+func unansweredAgents(targets []*job.Agent, answered []job.Key) (ids []string) {
+	if len(answered) == len(targets) {
 		return nil
 	}
-	heard := make(map[job.Key]bool, len(answered))
+	replied := make(map[job.Key]bool, len(answered))
 	for _, key := range answered {
-		heard[key] = true
+		replied[key] = true
 	}
-	for _, x := range asked {
-		if !heard[x.Key()] {
+	for _, x := range targets {
+		if !replied[x.Key()] {
 			ids = append(ids, x.ID)
 		}
 	}
@@ -100,11 +100,11 @@ func canTryAnotherAgent(r *wire.Reply) bool {
 	return r.Error != nil && slices.Contains([]string{"agent_not_connected", "agent_busy", "no_handler", "draining", "too_many_streams"}, r.Error.Kind)
 }
 
-func callPartFromMessage(agent job.Key, m *wire.Message, began time.Time) *api.CallPart {
+func callPartFromMessage(agent job.Key, m *wire.Message, start time.Time) *api.CallPart {
 	_, id := agent.Split()
 	p := &api.CallPart{Agent: id}
 	if r := m.Reply; r != nil {
-		p.Answer = &api.CallAnswer{Agent: id, Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, TookMS: time.Since(began).Milliseconds()}
+		p.Answer = &api.CallAnswer{Agent: id, Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, TookMS: time.Since(start).Milliseconds()}
 		if e := r.Error; e != nil {
 			p.Answer.Error = &job.Failure{Kind: e.Kind, Message: e.Message, Stack: e.Stack, ExitCode: e.ExitCode, Permanent: e.Permanent}
 		}

@@ -27,26 +27,26 @@ const (
 	defaultInputTimeout = 24 * time.Hour
 	// inputBufferBytes is the memory for a call's buffered input, in bytes.
 	inputBufferBytes = 448 << 10
-	// inputValueCopies is how many long input values a call can hold: one being read, one buffered, and
+	// maxBufferedInputValues is how many long input values a call can hold: one being read, one buffered, and
 	// one queued for the agent.
-	inputValueCopies = 3
+	maxBufferedInputValues = 3
 )
 
-// errInputFull is not a 429 or 503, which clients retry: the handlers are already running.
-var errInputFull = job.Errorf(job.TooLarge, "too_large", "this node has no memory to buffer a long value of the input").
+// errNoInputMemory is not a 429 or 503, which clients retry: the handlers are already running.
+var errNoInputMemory = job.Errorf(job.TooLarge, "too_large", "this node has no memory to buffer a long value of the input").
 	WithHint("send shorter values, make fewer calls at a time, or raise --memory")
 
 // memoryNeeded returns the bytes that the call takes from rest.MemoryBudget.Streams when it starts.
-func (c *callRequest) memoryNeeded() int64 {
+func (c *activeCall) memoryNeeded() int64 {
 	if c.input != nil {
-		return CallBaseBytes + inputBufferBytes
+		return BaseMemoryPerCall + inputBufferBytes
 	}
-	return CallBaseBytes
+	return BaseMemoryPerCall
 }
 
 // prepareInput prepares a call whose body is what the handler reads while it runs.
-func (c *callRequest) prepareInput(r *http.Request) error {
-	c.call.Input = true
+func (c *activeCall) prepareInput(r *http.Request) error {
+	c.message.Input = true
 	c.input = agentconn.NewCallInput()
 	if media, err := rest.CheckContentType(r, rest.MediaNDJSON); err == nil {
 		c.inputIsNDJSON = media == rest.MediaNDJSON
@@ -58,13 +58,13 @@ func (c *callRequest) prepareInput(r *http.Request) error {
 	if f := rest.CheckJSON("the header "+PayloadHeader, payload); f != nil {
 		return f
 	}
-	c.call.Payload = jsonscan.Trim(payload)
+	c.message.Payload = jsonscan.Trim(payload)
 	return nil
 }
 
 // streamInput streams the request body to the agents once one of them reads it, and cancels the call if that
 // fails. Long JSON values are charged to streams until stop, which ends the copy and waits for it.
-func (c *callRequest) streamInput(ctx context.Context, w *rest.Response, r *http.Request, streams *memory.Pool) (_ context.Context, stop func()) {
+func (c *activeCall) streamInput(ctx context.Context, w *rest.Response, r *http.Request, streams *memory.Pool) (_ context.Context, stop func()) {
 	if c.input == nil {
 		return ctx, func() {}
 	}
@@ -82,9 +82,9 @@ func (c *callRequest) streamInput(ctx context.Context, w *rest.Response, r *http
 		if c.input.WaitForReader(ctx) != nil {
 			return
 		}
-		copyTo := copyBytes
+		copyTo := copyRawInput
 		if c.inputIsNDJSON {
-			copyTo = long.copyValues
+			copyTo = long.copyJSONLines
 		}
 		if err := copyTo(ctx, c.input, r.Body); err != nil {
 			cancel(err)
@@ -96,14 +96,14 @@ func (c *callRequest) streamInput(ctx context.Context, w *rest.Response, r *http
 		cancel(nil)
 		_ = rc.SetReadDeadline(time.Unix(1, 0)) // ends a read that waits
 		<-done
-		streams.Release(long.held)
+		streams.Release(long.reservedBytes)
 	}
 }
 
-var errBrokenInput = &rest.HTTPError{Cause: job.Errorf(job.Invalid, "broken_body", "the body ended early"), Status: http.StatusBadRequest}
+var errTruncatedInput = &rest.HTTPError{Cause: job.Errorf(job.Invalid, "broken_body", "the body ended early"), Status: http.StatusBadRequest}
 
-// copyBytes passes on raw bytes as they come.
-func copyBytes(ctx context.Context, in *agentconn.CallInput, body io.Reader) error {
+// copyRawInput passes on raw bytes as they come.
+func copyRawInput(ctx context.Context, in *agentconn.CallInput, body io.Reader) error {
 	buf := make([]byte, inputChunkSize)
 	for {
 		n, err := body.Read(buf)
@@ -122,43 +122,43 @@ func copyBytes(ctx context.Context, in *agentconn.CallInput, body io.Reader) err
 			return nil
 		}
 		if err != nil {
-			return errBrokenInput
+			return errTruncatedInput
 		}
 	}
 }
 
 // inputReservation is the memory that a call has reserved for input values longer than inputChunkSize.
 type inputReservation struct {
-	pool *memory.Pool
-	held int64
+	pool          *memory.Pool
+	reservedBytes int64
 }
 
 // reserve reports whether there is memory for values of size bytes.
 func (l *inputReservation) reserve(size int) bool {
-	more := max(inputValueCopies*int64(size-inputChunkSize)-l.held, 0)
+	more := max(maxBufferedInputValues*int64(size-inputChunkSize)-l.reservedBytes, 0)
 	if !l.pool.Acquire(more) {
 		return false
 	}
-	l.held += more
+	l.reservedBytes += more
 	return true
 }
 
-// copyValues copies JSON values, one per line, from body to in.
-func (l *inputReservation) copyValues(ctx context.Context, in *agentconn.CallInput, body io.Reader) error {
+// copyJSONLines copies JSON values, one per line, from body to in.
+func (l *inputReservation) copyJSONLines(ctx context.Context, in *agentconn.CallInput, body io.Reader) error {
 	lines := bufio.NewReaderSize(body, inputChunkSize)
 	var line []byte
 	for {
 		part, err := lines.ReadSlice('\n')
 		line = append(line, part...)
 		switch {
-		case len(line) > job.MaxPayload+1:
+		case len(line) > job.MaxPayloadBytes+1:
 			return rest.TooLarge("", "a value of the input is longer than 1 MiB")
 		case !l.reserve(len(line)):
-			return errInputFull
+			return errNoInputMemory
 		case errors.Is(err, bufio.ErrBufferFull):
 			continue
 		case err != nil && !errors.Is(err, io.EOF):
-			return errBrokenInput
+			return errTruncatedInput
 		}
 		if value := jsonscan.Trim(line); len(value) > 0 {
 			if f := rest.CheckJSON("a line of the input", value); f != nil {

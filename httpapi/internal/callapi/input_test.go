@@ -18,7 +18,7 @@ func TestLongInputValuesAreCharged(t *testing.T) {
 	const size = 512 << 10
 	pool := memory.NewPool("streams", 2<<20)
 	start := func() (context.Context, func(), error) {
-		c := &callRequest{input: agentconn.NewCallInput(), inputIsNDJSON: true}
+		c := &activeCall{input: agentconn.NewCallInput(), inputIsNDJSON: true}
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(`"`+strings.Repeat("x", size)+`"`))
 		ctx, stop := c.streamInput(t.Context(), &rest.Response{ResponseWriter: httptest.NewRecorder()}, r, pool)
 		_, err := c.input.NewReader().Next(ctx)
@@ -29,8 +29,8 @@ func TestLongInputValuesAreCharged(t *testing.T) {
 		t.Errorf("first call: error %v, %d bytes charged", err, pool.Used())
 	}
 	ctx, stopSecond, _ := start()
-	if err := context.Cause(ctx); !errors.Is(err, errInputFull) {
-		t.Errorf("second call: error %v, want %v", err, errInputFull)
+	if err := context.Cause(ctx); !errors.Is(err, errNoInputMemory) {
+		t.Errorf("second call: error %v, want %v", err, errNoInputMemory)
 	}
 	stopFirst()
 	stopSecond()

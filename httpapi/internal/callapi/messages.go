@@ -27,7 +27,7 @@ func (h *Handler) messageRoutes() []rest.Route {
 			Body:    reflect.TypeFor[job.JSON](), BodyTypes: []string{rest.MediaJSON, rest.MediaBinary},
 			Responses:     []rest.ResponseSpec{{Status: http.StatusAccepted, Doc: "It is on its way."}},
 			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
-			Curl:          `"$ORRERY/v1/agents/laptop/messages?topic=reload" --json '{"config":7}'`,
+			CurlExample:   `"$ORRERY/v1/agents/laptop/messages?topic=reload" --json '{"config":7}'`,
 			Handle:        h.sendMessage,
 		},
 		{
@@ -40,8 +40,8 @@ func (h *Handler) messageRoutes() []rest.Route {
 				rest.MediaText:   "A line each.",
 			}}},
 			ErrorStatuses: []int{http.StatusNotFound},
-			Curl:          `-N "$ORRERY/v1/agents/laptop/messages"`,
-			Handle:        h.listenToAgent,
+			CurlExample:   `-N "$ORRERY/v1/agents/laptop/messages"`,
+			Handle:        h.streamAgentMessages,
 		},
 	}
 }
@@ -65,7 +65,7 @@ func (h *Handler) sendMessage(w *rest.Response, r *http.Request, q *rest.Query) 
 	if err != nil {
 		return err
 	}
-	b, err := w.ReadBody(r, job.MaxPayload)
+	b, err := w.ReadBody(r, job.MaxPayloadBytes)
 	if err != nil {
 		return err
 	}
@@ -84,14 +84,14 @@ func (h *Handler) sendMessage(w *rest.Response, r *http.Request, q *rest.Query) 
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), backend.ProposeTimeout)
 	defer cancel()
-	if err := h.Hub.Post(ctx, agent, p); err != nil {
+	if err := h.Hub.SendUserMessage(ctx, agent, p); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusAccepted)
 	return nil
 }
 
-func (h *Handler) listenToAgent(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) streamAgentMessages(w *rest.Response, r *http.Request, q *rest.Query) error {
 	id, err := rest.PathName(r, "id", "an agent")
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func (h *Handler) listenToAgent(w *rest.Response, r *http.Request, q *rest.Query
 	if _, err := h.Machine.Agent(key); err != nil {
 		return agentapi.WrapNotFound(id, err)
 	}
-	ctx, stop, err := w.OpenStream(r, rest.FollowMemory)
+	ctx, stop, err := w.RegisterStream(r, rest.LogStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
@@ -127,18 +127,18 @@ func (h *Handler) listenToAgent(w *rest.Response, r *http.Request, q *rest.Query
 		return nil
 	}
 	s.SendRetryHint()
-	alive := rest.NewKeepAliveTicker()
-	defer alive.Stop()
+	keepAlive := rest.NewKeepAliveTicker()
+	defer keepAlive.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case m := <-messages:
-			err = s.Event("", "message", &m)
+			err = s.WriteEvent("", "message", &m)
 			if err == nil {
 				err = s.Flush()
 			}
-		case <-alive.C:
+		case <-keepAlive.C:
 			err = s.KeepAlive("")
 		}
 		if err != nil {
@@ -152,18 +152,18 @@ const agentMovePollInterval = 500 * time.Millisecond
 
 // forwardAgentMessages puts what an agent sends into messages, and follows it from node to node, until ctx ends.
 func (h *Handler) forwardAgentMessages(ctx context.Context, key job.Key, messages chan<- api.AgentMessage) {
-	look := time.NewTicker(agentMovePollInterval)
-	defer look.Stop()
+	ticker := time.NewTicker(agentMovePollInterval)
+	defer ticker.Stop()
 	for ctx.Err() == nil {
 		node := ""
 		if agent, err := h.Machine.Agent(key); err == nil {
 			node = agent.Node
 		}
-		there, leave := context.WithCancel(ctx)
+		listenCtx, stopListening := context.WithCancel(ctx)
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
-			_ = h.Hub.Listen(there, node, key, func(posts []*wire.Post, dropped int) error {
+			_ = h.Hub.ListenForUserMessages(listenCtx, node, key, func(posts []*wire.Post, dropped int) error {
 				for _, p := range posts {
 					select {
 					case messages <- api.AgentMessage{Topic: p.Topic, Data: p.Data, DataBytes: p.Bytes, Missing: dropped}:
@@ -178,7 +178,7 @@ func (h *Handler) forwardAgentMessages(ctx context.Context, key job.Key, message
 		for moved := false; !moved && ctx.Err() == nil; {
 			select {
 			case <-ctx.Done():
-			case <-look.C:
+			case <-ticker.C:
 				agent, err := h.Machine.Agent(key)
 				moved = err == nil && agent.Node != node
 				select {
@@ -188,7 +188,7 @@ func (h *Handler) forwardAgentMessages(ctx context.Context, key job.Key, message
 				}
 			}
 		}
-		leave()
+		stopListening()
 		<-ended
 	}
 }

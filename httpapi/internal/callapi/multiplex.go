@@ -31,8 +31,8 @@ const (
 	// MaxCallLineBytes bounds a line, and the result in an answer, in bytes. Whoever has more makes a request of
 	// its own for it.
 	MaxCallLineBytes = 32 << 10
-	// callSessionBytes is what all that can keep.
-	callSessionBytes = 2 * MaxConcurrentCalls * MaxCallLineBytes
+	// memoryPerCallSession is what all that can keep.
+	memoryPerCallSession = 2 * MaxConcurrentCalls * MaxCallLineBytes
 )
 
 func (h *Handler) multiplexedCallsRoute() rest.Route {
@@ -45,7 +45,7 @@ func (h *Handler) multiplexedCallsRoute() rest.Route {
 			rest.MediaNDJSON: "A CallReply on each line.",
 		}}},
 		ErrorStatuses: []int{http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
-		Curl:          `$ORRERY/v1/calls -H 'Content-Type: application/x-ndjson' -d '{"id":1,"agent":"laptop","type":"echo","payload":"hello"}'`,
+		CurlExample:   `$ORRERY/v1/calls -H 'Content-Type: application/x-ndjson' -d '{"id":1,"agent":"laptop","type":"echo","payload":"hello"}'`,
 		Handle:        h.serveMultiplexedCalls,
 	}
 }
@@ -55,12 +55,12 @@ type callSession struct {
 	h *Handler
 	w *rest.Response
 	// slots has room for MaxConcurrentCalls; wake has it for one token, and says that there are answers.
-	slots, wake chan struct{}
-	calls       sync.WaitGroup
+	slots, repliesReady chan struct{}
+	callsWG             sync.WaitGroup
 
-	mu      sync.Mutex
-	replies []api.MultiplexedReply
-	cancels map[uint64]context.CancelCauseFunc
+	mu             sync.Mutex
+	pendingReplies []api.MultiplexedReply
+	cancelByCallID map[uint64]context.CancelCauseFunc
 }
 
 func (h *Handler) serveMultiplexedCalls(w *rest.Response, r *http.Request, _ *rest.Query) error {
@@ -70,7 +70,7 @@ func (h *Handler) serveMultiplexedCalls(w *rest.Response, r *http.Request, _ *re
 	if h.Caller == nil {
 		return job.Errorf(job.Unavailable, "no_agents", "this node can't reach agents")
 	}
-	ctx, end, stop, err := w.OpenCall(r, callSessionBytes)
+	ctx, end, stop, err := w.RegisterCall(r, memoryPerCallSession)
 	if err != nil {
 		return err
 	}
@@ -82,29 +82,29 @@ func (h *Handler) serveMultiplexedCalls(w *rest.Response, r *http.Request, _ *re
 	if s == nil {
 		return nil
 	}
-	l := &callSession{h: h, w: w, slots: make(chan struct{}, MaxConcurrentCalls), wake: make(chan struct{}, 1), cancels: make(map[uint64]context.CancelCauseFunc)}
-	over := make(chan struct{})
+	l := &callSession{h: h, w: w, slots: make(chan struct{}, MaxConcurrentCalls), repliesReady: make(chan struct{}, 1), cancelByCallID: make(map[uint64]context.CancelCauseFunc)}
+	readDone := make(chan struct{})
 	go func() {
-		defer close(over)
+		defer close(readDone)
 		if err := l.readCalls(ctx, r.Body); err != nil {
 			l.abort(ctx, err)
 		}
-		l.calls.Wait()
+		l.callsWG.Wait()
 	}()
 	defer func() {
 		end(nil)
 		_ = rc.SetReadDeadline(time.Unix(1, 0)) // ends a read that waits
-		<-over
+		<-readDone
 	}()
-	l.writeReplies(ctx, s, over)
+	l.writeReplies(ctx, s, readDone)
 	return nil
 }
 
 // abort ends all calls, and says why with an answer to none of them.
 func (l *callSession) abort(ctx context.Context, err error) {
 	l.mu.Lock()
-	for _, hangUp := range l.cancels {
-		hangUp(err)
+	for _, cancelCall := range l.cancelByCallID {
+		cancelCall(err)
 	}
 	l.mu.Unlock()
 	p, ok := rest.PublicProblem(err)
@@ -119,17 +119,17 @@ func (l *callSession) abort(ctx context.Context, err error) {
 }
 
 // writeReplies writes the answers as they come, until there are no more.
-func (l *callSession) writeReplies(ctx context.Context, s *rest.Stream, over <-chan struct{}) {
-	alive := rest.NewKeepAliveTicker()
-	defer alive.Stop()
+func (l *callSession) writeReplies(ctx context.Context, s *rest.Stream, readDone <-chan struct{}) {
+	keepAlive := rest.NewKeepAliveTicker()
+	defer keepAlive.Stop()
 	var spare []api.MultiplexedReply
 	for done := false; !done; {
 		select {
-		case <-l.wake:
+		case <-l.repliesReady:
 			runtime.Gosched() // answers that are nearly there go into the same write
-		case <-over:
+		case <-readDone:
 			done = true
-		case <-alive.C:
+		case <-keepAlive.C:
 			if s.KeepAlive("") != nil {
 				return
 			}
@@ -137,11 +137,11 @@ func (l *callSession) writeReplies(ctx context.Context, s *rest.Stream, over <-c
 			return
 		}
 		l.mu.Lock()
-		answers := l.replies
-		l.replies = spare[:0]
+		replies := l.pendingReplies
+		l.pendingReplies = spare[:0]
 		l.mu.Unlock()
-		for i := range answers {
-			if s.Event("", "", &answers[i]) != nil {
+		for i := range replies {
+			if s.WriteEvent("", "", &replies[i]) != nil {
 				return
 			}
 			<-l.slots
@@ -149,8 +149,8 @@ func (l *callSession) writeReplies(ctx context.Context, s *rest.Stream, over <-c
 		if s.Flush() != nil {
 			return
 		}
-		clear(answers)
-		spare = answers
+		clear(replies)
+		spare = replies
 	}
 }
 
@@ -163,7 +163,7 @@ func (l *callSession) readCalls(ctx context.Context, body io.Reader) error {
 		case errors.Is(err, bufio.ErrBufferFull):
 			return rest.TooLarge("", "a line has more than 32 KiB; make a request of its own for such a call")
 		case err != nil && !errors.Is(err, io.EOF):
-			return errBrokenInput
+			return errTruncatedInput
 		}
 		if line = jsonscan.Trim(line); len(line) > 0 {
 			if err := l.startCall(ctx, bytes.Clone(line)); err != nil {
@@ -207,10 +207,10 @@ func (l *callSession) startCall(ctx context.Context, line []byte) error {
 	}
 	if c.Hangup {
 		l.mu.Lock()
-		hangUp := l.cancels[c.ID]
+		cancelCall := l.cancelByCallID[c.ID]
 		l.mu.Unlock()
-		if hangUp != nil {
-			hangUp(nil)
+		if cancelCall != nil {
+			cancelCall(nil)
 		}
 		return nil
 	}
@@ -228,31 +228,31 @@ func (l *callSession) startCall(ctx context.Context, line []byte) error {
 		l.replyError(&c, "agent_not_found", "there is no agent "+textutil.Excerpt(c.Agent))
 		return nil //nolint:nilerr // it is in the answer
 	}
-	ctx, hangUp := context.WithCancelCause(ctx)
+	ctx, cancelCall := context.WithCancelCause(ctx)
 	l.mu.Lock()
-	_, twice := l.cancels[c.ID]
-	if !twice {
-		l.cancels[c.ID] = hangUp
+	_, duplicate := l.cancelByCallID[c.ID]
+	if !duplicate {
+		l.cancelByCallID[c.ID] = cancelCall
 	}
 	l.mu.Unlock()
-	if twice {
-		hangUp(nil)
+	if duplicate {
+		cancelCall(nil)
 		return rest.Invalid("invalid_call", "two open calls have the id %d", c.ID)
 	}
-	l.calls.Go(func() { l.runCall(ctx, hangUp, &c, row) })
+	l.callsWG.Go(func() { l.runCall(ctx, cancelCall, &c, row) })
 	return nil
 }
 
 // runCall has an agent answer.
-func (l *callSession) runCall(ctx context.Context, hangUp context.CancelCauseFunc, c *api.MultiplexedCall, row *job.Agent) {
-	one := callRequest{agents: []*job.Agent{row}, timeout: c.Timeout.Duration(), call: wire.Call{
+func (l *callSession) runCall(ctx context.Context, cancelCall context.CancelCauseFunc, c *api.MultiplexedCall, row *job.Agent) {
+	one := activeCall{targetAgents: []*job.Agent{row}, timeout: c.Timeout.Duration(), message: wire.Call{
 		Type: c.Type, Payload: c.Payload, PayloadBytes: c.PayloadBytes, Timeout: c.Timeout.Duration().Milliseconds(),
 	}}
 	var last *api.CallAnswer
 	var err error
-	rejection := l.h.admitCall(l.w.Namespace, &one.call)
+	rejection := l.h.admitCall(l.w.Namespace, &one.message)
 	if rejection == nil {
-		_, err = l.h.executeCall(ctx, hangUp, &one, func(p *api.CallPart) error {
+		_, err = l.h.executeCall(ctx, cancelCall, &one, func(p *api.CallPart) error {
 			if p.Answer != nil {
 				last = p.Answer
 			}
@@ -260,9 +260,9 @@ func (l *callSession) runCall(ctx context.Context, hangUp context.CancelCauseFun
 		})
 	}
 	l.mu.Lock()
-	delete(l.cancels, c.ID)
+	delete(l.cancelByCallID, c.ID)
 	l.mu.Unlock()
-	hangUp(nil)
+	cancelCall(nil)
 	switch {
 	case rejection != nil:
 		e := toRunError(rejection)
@@ -289,10 +289,10 @@ func (l *callSession) replyError(c *api.MultiplexedCall, kind, message string) {
 // queueReply has an answer written, which makes room for another call.
 func (l *callSession) queueReply(r api.MultiplexedReply) {
 	l.mu.Lock()
-	l.replies = append(l.replies, r)
+	l.pendingReplies = append(l.pendingReplies, r)
 	l.mu.Unlock()
 	select {
-	case l.wake <- struct{}{}:
+	case l.repliesReady <- struct{}{}:
 	default:
 	}
 }

@@ -15,21 +15,21 @@ import (
 )
 
 // parseCallDuration reads a length of time, at most a day.
-func parseCallDuration(q *rest.Query, name string, or time.Duration) time.Duration {
+func parseCallDuration(q *rest.Query, name string, fallback time.Duration) time.Duration {
 	text, ok := q.String(name)
 	if !ok {
-		return or
+		return fallback
 	}
 	d, err := job.ParseDuration(text)
 	if err != nil || d <= 0 || d > 24*job.Hour {
 		q.Fail("invalid_value", name, "is %q; it must be a duration such as 30s, at most 24h", textutil.Excerpt(text))
-		return or
+		return fallback
 	}
 	return d.Duration()
 }
 
-// targetCount returns how many of n agents are meant.
-func targetCount(q *rest.Query, text string, n int) int {
+// parseTargetCount returns how many of n agents are meant.
+func parseTargetCount(q *rest.Query, text string, n int) int {
 	percent, isPercent := strings.CutSuffix(text, "%")
 	k, err := strconv.Atoi(percent)
 	switch {
@@ -48,8 +48,8 @@ func targetCount(q *rest.Query, text string, n int) int {
 
 // parseFireAndForget reads the mode of a call.
 func parseFireAndForget(q *rest.Query) bool {
-	mode, given := q.String("mode")
-	if given && mode != "wait" && mode != "forget" {
+	mode, present := q.String("mode")
+	if present && mode != "wait" && mode != "forget" {
 		q.Fail("invalid_value", "mode", "is %q; it must be wait or forget", textutil.Excerpt(mode))
 	}
 	return mode == "forget"
@@ -62,8 +62,8 @@ const maxSentinelBytes = 1 << 10
 type sentinel struct{ value any }
 
 func parseSentinel(q *rest.Query) *sentinel {
-	text, given := q.String("sentinel")
-	if !given {
+	text, present := q.String("sentinel")
+	if !present {
 		return nil
 	}
 	if len(text) > maxSentinelBytes || !json.Valid([]byte(text)) {
@@ -75,16 +75,16 @@ func parseSentinel(q *rest.Query) *sentinel {
 
 // matches reports whether a chunk or a reply is the sentinel, however its fields are ordered or spaced.
 func (s *sentinel) matches(m *wire.Message) bool {
-	var said job.JSON
+	var data job.JSON
 	switch {
 	case s == nil:
 	case m.Reply != nil:
-		said = m.Reply.Result
+		data = m.Reply.Result
 	default:
-		said = m.Chunk.Data
+		data = m.Chunk.Data
 	}
 	// An escape is up to six times as long as its character.
-	return len(said) > 0 && len(said) <= 6*maxSentinelBytes && reflect.DeepEqual(decodeExactJSON(said), s.value)
+	return len(data) > 0 && len(data) <= 6*maxSentinelBytes && reflect.DeepEqual(decodeExactJSON(data), s.value)
 }
 
 // decodeExactJSON decodes valid JSON, with numbers as they are written.

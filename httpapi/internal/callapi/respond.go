@@ -13,14 +13,14 @@ import (
 
 // writeSingleReply answers with what the one agent returns, as it is. Parts of an answer are written
 // as they come: JSON a line each.
-func (h *Handler) writeSingleReply(w *rest.Response, r *http.Request, c *callRequest) error {
-	ctx, end, stop, err := w.OpenCall(r, c.memoryNeeded())
+func (h *Handler) writeSingleReply(w *rest.Response, r *http.Request, c *activeCall) error {
+	ctx, end, stop, err := w.RegisterCall(r, c.memoryNeeded())
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, over := c.streamInput(ctx, w, r, w.StreamPool())
-	defer over()
+	ctx, stopInput := c.streamInput(ctx, w, r, w.StreamMemoryPool())
+	defer stopInput()
 	var last *api.CallAnswer
 	rc := http.NewResponseController(w.ResponseWriter)
 	limited := false // there is a write deadline, which stays on the connection
@@ -49,14 +49,14 @@ func (h *Handler) writeSingleReply(w *rest.Response, r *http.Request, c *callReq
 			limited = true
 		}
 		if _, err := w.Write(raw); err != nil {
-			return errors.Join(rest.ErrStuckClient, err)
+			return errors.Join(rest.ErrClientWriteFailed, err)
 		}
 		if more {
 			return rc.Flush()
 		}
 		return nil
 	}
-	how, err := h.executeCall(ctx, end, c, func(p *api.CallPart) error {
+	callEnd, err := h.executeCall(ctx, end, c, func(p *api.CallPart) error {
 		if p.Answer != nil {
 			last = p.Answer
 			return nil
@@ -66,11 +66,11 @@ func (h *Handler) writeSingleReply(w *rest.Response, r *http.Request, c *callReq
 		}
 		return write(p.Data, p.DataBytes, true)
 	})
-	if how.Reason == "sentinel" && last == nil {
+	if callEnd.Reason == "sentinel" && last == nil {
 		return nil // it was the last part that was written
 	}
 	if err == nil {
-		err = callError(last, how)
+		err = callError(last, callEnd)
 	}
 	switch {
 	case err != nil && w.Status != 0:
@@ -84,17 +84,17 @@ func (h *Handler) writeSingleReply(w *rest.Response, r *http.Request, c *callReq
 }
 
 // collectReplies answers with all that agents return.
-func (h *Handler) collectReplies(w *rest.Response, r *http.Request, c *callRequest) error {
-	ctx, end, stop, err := w.OpenCall(r, c.memoryNeeded())
+func (h *Handler) collectReplies(w *rest.Response, r *http.Request, c *activeCall) error {
+	ctx, end, stop, err := w.RegisterCall(r, c.memoryNeeded())
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, over := c.streamInput(ctx, w, r, w.StreamPool())
-	defer over()
+	ctx, stopInput := c.streamInput(ctx, w, r, w.StreamMemoryPool())
+	defer stopInput()
 	res, size := api.CallResult{Answers: []api.CallAnswer{}}, 0
-	var held int64 // of Streams, in addition to CallBaseBytes
-	defer func() { w.StreamPool().Release(held) }()
+	var held int64 // of Streams, in addition to BaseMemoryPerCall
+	defer func() { w.StreamMemoryPool().Release(held) }()
 	if res.CallEnd, err = h.executeCall(ctx, end, c, func(p *api.CallPart) error {
 		if p.Answer == nil {
 			return nil
@@ -103,9 +103,9 @@ func (h *Handler) collectReplies(w *rest.Response, r *http.Request, c *callReque
 		if size += len(p.Answer.Result) + len(p.Answer.ResultBytes); size > maxCollectedReplyBytes {
 			return job.Errorf(job.TooLarge, "too_large", "the answers are more than %d bytes together", maxCollectedReplyBytes).WithHint("take them as they come, with Accept: %s", rest.MediaNDJSON)
 		}
-		if more := int64(size) - CallBaseBytes - held; more > 0 {
+		if more := int64(size) - BaseMemoryPerCall - held; more > 0 {
 			// Not a 429, which clients retry: the handlers have already run.
-			if !w.StreamPool().Acquire(more) {
+			if !w.StreamMemoryPool().Acquire(more) {
 				return job.Errorf(job.TooLarge, "too_large", "the handlers ran, but this node has no memory to collect %d bytes of replies", size).WithHint("stream them with Accept: %s", rest.MediaNDJSON)
 			}
 			held += more
@@ -122,21 +122,21 @@ func (h *Handler) collectReplies(w *rest.Response, r *http.Request, c *callReque
 }
 
 // streamCall answers with everything as it comes.
-func (h *Handler) streamCall(w *rest.Response, r *http.Request, c *callRequest, format string) error {
+func (h *Handler) streamCall(w *rest.Response, r *http.Request, c *activeCall, format string) error {
 	// Starting the stream releases the memory for the body, but the call keeps its payload.
-	ctx, end, stop, err := w.OpenCall(r, c.memoryNeeded()+int64(len(c.call.Payload)+len(c.call.PayloadBytes)))
+	ctx, end, stop, err := w.RegisterCall(r, c.memoryNeeded()+int64(len(c.message.Payload)+len(c.message.PayloadBytes)))
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, over := c.streamInput(ctx, w, r, w.StreamPool())
-	defer over()
+	ctx, stopInput := c.streamInput(ctx, w, r, w.StreamMemoryPool())
+	defer stopInput()
 	s := rest.NewStream(w, r, format)
 	if s == nil {
 		return nil
 	}
-	how, err := h.executeCall(ctx, end, c, func(p *api.CallPart) error {
-		if err := s.Event("", p.EventName(), p); err != nil {
+	callEnd, err := h.executeCall(ctx, end, c, func(p *api.CallPart) error {
+		if err := s.WriteEvent("", p.EventName(), p); err != nil {
 			return err
 		}
 		return s.Flush()
@@ -145,7 +145,7 @@ func (h *Handler) streamCall(w *rest.Response, r *http.Request, c *callRequest, 
 		s.Fail(ctx, err)
 		return nil
 	}
-	if err := s.Event("", "end", &api.CallPart{End: &how}); err != nil {
+	if err := s.WriteEvent("", "end", &api.CallPart{End: &callEnd}); err != nil {
 		return nil //nolint:nilerr // the client has gone
 	}
 	_ = s.Flush()

@@ -15,12 +15,12 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// CallForRun executes a call step. While the agents or their nodes have no capacity for another call,
+// ExecuteCallStep executes a call step. While the agents or their nodes have no capacity for another call,
 // it retries for up to the step's timeout. That is safe because no handler has received the call.
-func (h *Handler) CallForRun(ctx context.Context, namespace string, of *workflow.Call) (job.JSON, *job.RunError) {
-	deadline := time.Now().Add(of.Timeout.Duration())
+func (h *Handler) ExecuteCallStep(ctx context.Context, namespace string, step *workflow.Call) (job.JSON, *job.RunError) {
+	deadline := time.Now().Add(step.Timeout.Duration())
 	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
-		output, failed := h.tryCall(ctx, namespace, of)
+		output, failed := h.tryCallStep(ctx, namespace, step)
 		if failed == nil || failed.Kind != "too_many_streams" && failed.Kind != "agent_busy" || time.Until(deadline) < backoff {
 			return output, failed
 		}
@@ -32,30 +32,30 @@ func (h *Handler) CallForRun(ctx context.Context, namespace string, of *workflow
 	}
 }
 
-// tryCall sends the call of a step to one of its agents.
-func (h *Handler) tryCall(ctx context.Context, namespace string, of *workflow.Call) (job.JSON, *job.RunError) {
-	s, err := selector.Parse(of.Agents)
+// tryCallStep sends the call of a step to one of its agents.
+func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workflow.Call) (job.JSON, *job.RunError) {
+	s, err := selector.Parse(step.Agents)
 	if err != nil {
 		return nil, &job.RunError{Kind: "invalid", Message: err.Error()}
 	}
-	call := wire.Call{Type: of.Type, Payload: of.Payload, Timeout: int64(of.Timeout)}
+	call := wire.Call{Type: step.Type, Payload: step.Payload, Timeout: int64(step.Timeout)}
 	if err := h.admitCall(namespace, &call); err != nil {
 		return nil, toRunError(err)
 	}
 	all := h.Backend.AgentsInNamespace(namespace)
-	fit, err := h.Agents.SelectAgents(ctx, s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
-		return x.Status != job.AgentReady || !slices.ContainsFunc(x.Capabilities, func(has job.Capability) bool { return has.Type == of.Type })
+	candidates, err := h.Agents.SelectAgents(ctx, s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
+		return x.Status != job.AgentReady || !slices.ContainsFunc(x.Capabilities, func(has job.Capability) bool { return has.Type == step.Type })
 	}))
 	if err != nil {
 		return nil, toRunError(err)
 	}
-	if len(fit) == 0 {
-		return nil, toRunError(h.Agents.NoAgentError(ctx, of.Type, s, all))
+	if len(candidates) == 0 {
+		return nil, toRunError(h.Agents.NoAgentError(ctx, step.Type, s, all))
 	}
-	rand.Shuffle(len(fit), func(i, j int) { fit[i], fit[j] = fit[j], fit[i] })
-	c := &callRequest{
-		call:   call,
-		agents: fit[:1], fallbackAgents: fit[1:], timeout: of.Timeout.Duration(),
+	rand.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
+	c := &activeCall{
+		message:      call,
+		targetAgents: candidates[:1], fallbackAgents: candidates[1:], timeout: step.Timeout.Duration(),
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -65,7 +65,7 @@ func (h *Handler) tryCall(ctx context.Context, namespace string, of *workflow.Ca
 	end, err := h.executeCall(ctx, stop, c, func(p *api.CallPart) error {
 		if p.Answer != nil {
 			last = p.Answer
-		} else if len(p.Data) > 0 && size <= job.MaxOutput { // beyond it, the step fails or ignores the parts
+		} else if len(p.Data) > 0 && size <= job.MaxStepOutputBytes { // beyond it, the step fails or ignores the parts
 			parts, size = append(parts, string(p.Data)), size+len(p.Data)+1
 		}
 		return nil

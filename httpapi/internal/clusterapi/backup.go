@@ -38,9 +38,9 @@ const (
 	// ChunkTimeout bounds how long a client may take for each piece of a file, and
 	// slowest, in bytes a second, for all of it: whoever is slower keeps the disk full
 	// for nothing.
-	ChunkTimeout      = time.Minute
-	chunkSize         = 1 << 20
-	minBytesPerSecond = 1 << 20
+	ChunkTimeout              = time.Minute
+	chunkSize                 = 1 << 20
+	minTransferBytesPerSecond = 1 << 20
 	// restoreTimeout bounds the replacement once the file is there.
 	restoreTimeout = time.Hour
 )
@@ -57,7 +57,7 @@ func (h *Handler) backupRoutes() []rest.Route {
 			Doc:           "A copy of the database that holds everything that was acknowledged before the request; the work goes on meanwhile. The header Repr-Digest has its SHA-256, and Content-Length its size: an answer that is shorter is none. The header Orrery-Anomalies has the number of intact rows that break a rule; POST /v1/cluster/verify lists them with repairs. A node makes one at a time, when its disk has room for it, and cuts off who takes less than 1 MiB/s for long.",
 			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The file.", Media: map[string]string{rest.MediaBinary: "An SQLite database."}}},
 			ErrorStatuses: []int{http.StatusConflict, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
-			Curl:          `-X POST -fOJ $ORRERY/v1/cluster/backup`,
+			CurlExample:   `-X POST -fOJ $ORRERY/v1/cluster/backup`,
 			Handle:        h.requireCluster(h.downloadBackup),
 		},
 		{
@@ -72,7 +72,7 @@ func (h *Handler) backupRoutes() []rest.Route {
 			Body: reflect.TypeFor[backupFileSchema](), BodyTypes: []string{rest.MediaBinary},
 			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The cluster holds what the file holds.", Body: reflect.TypeFor[api.ClusterInfo]()}},
 			ErrorStatuses: []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
-			Curl:          `-H 'Content-Type: application/octet-stream' -T backup.db -X POST "$ORRERY/v1/cluster/restore?confirm=true"`,
+			CurlExample:   `-H 'Content-Type: application/octet-stream' -T backup.db -X POST "$ORRERY/v1/cluster/restore?confirm=true"`,
 			Handle:        h.requireCluster(h.restoreBackup),
 		},
 	}
@@ -84,18 +84,18 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 	if _, err := rest.Negotiate(r, rest.MediaBinary); err != nil {
 		return err
 	}
-	if !h.backingUp.TryLock() {
+	if !h.backupMu.TryLock() {
 		return job.Errorf(job.Conflict, "backup_runs", "this node is making another backup at the moment").
 			WithHint("wait until it is done, or ask another node")
 	}
-	defer h.backingUp.Unlock()
+	defer h.backupMu.Unlock()
 	if err := h.checkDiskSpace(h.Machine.Stats().DatabaseBytes, backupSpaceHint); err != nil {
 		return err
 	}
 	w.Streaming = true
-	began := time.Now()
-	applied, _ := h.Machine.Applied()
-	ctx, stop := disk.Watch(r.Context(), h.tempDirOrDefault(), h.DiskReserve)
+	start := time.Now()
+	applied, _ := h.Machine.AppliedPosition()
+	ctx, stop := disk.CancelWhenLow(r.Context(), h.tempDirOrDefault(), h.DiskReserve)
 	defer stop()
 	file, anomalies, err := h.Cluster.Backup(ctx)
 	if err != nil {
@@ -115,7 +115,7 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 	header := w.Header()
 	header.Set("Content-Type", rest.MediaBinary)
 	header.Set("Content-Length", strconv.FormatInt(size, 10))
-	header.Set("Content-Disposition", `attachment; filename="orrery-`+began.UTC().Format("20060102T150405Z")+`.db"`)
+	header.Set("Content-Disposition", `attachment; filename="orrery-`+start.UTC().Format("20060102T150405Z")+`.db"`)
 	header.Set("Repr-Digest", formatDigest(sum))
 	header.Set("Orrery-Anomalies", strconv.Itoa(anomalies))
 	header.Set("Cache-Control", "no-store")
@@ -134,39 +134,39 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 			<-interrupted
 		}
 	}()
-	piece := make([]byte, chunkSize)
-	begun := time.Now()
-	for left := size; left > 0; {
-		n, err := io.ReadFull(file, piece[:min(left, chunkSize)])
+	chunk := make([]byte, chunkSize)
+	transferStart := time.Now()
+	for remaining := size; remaining > 0; {
+		n, err := io.ReadFull(file, chunk[:min(remaining, chunkSize)])
 		if err != nil {
 			h.Log.ErrorContext(r.Context(), "backup broke off", obs.Err(err))
 			panic(http.ErrAbortHandler)
 		}
-		_ = rc.SetWriteDeadline(ChunkDeadline(begun, size-left))
+		_ = rc.SetWriteDeadline(ChunkDeadline(transferStart, size-remaining))
 		if err = ctx.Err(); err == nil {
-			_, err = w.Write(piece[:n])
+			_, err = w.Write(chunk[:n])
 		}
 		if err != nil {
-			if short, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
-				h.Log.ErrorContext(ctx, "backup broke off", obs.Err(short))
+			if spaceErr, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
+				h.Log.ErrorContext(ctx, "backup broke off", obs.Err(spaceErr))
 				panic(http.ErrAbortHandler)
 			}
-			return fmt.Errorf("send the backup after %s of %s: %w", textutil.FormatBytes(size-left), textutil.FormatBytes(size), err)
+			return fmt.Errorf("send the backup after %s of %s: %w", textutil.FormatBytes(size-remaining), textutil.FormatBytes(size), err)
 		}
-		left -= int64(n)
+		remaining -= int64(n)
 	}
-	h.Log.InfoContext(r.Context(), "backup sent", obs.Bytes(size), obs.Took(time.Since(began)))
+	h.Log.InfoContext(r.Context(), "backup sent", obs.Bytes(size), obs.Elapsed(time.Since(start)))
 	return nil
 }
 
 // ChunkDeadline returns when a client must have transferred the next chunk of a file, given that it
 // has transferred done bytes since begun.
-func ChunkDeadline(begun time.Time, done int64) time.Time {
-	whole := begun.Add(ChunkTimeout + time.Duration(done/minBytesPerSecond)*time.Second)
-	if next := time.Now().Add(ChunkTimeout); next.Before(whole) {
+func ChunkDeadline(start time.Time, done int64) time.Time {
+	overallDeadline := start.Add(ChunkTimeout + time.Duration(done/minTransferBytesPerSecond)*time.Second)
+	if next := time.Now().Add(ChunkTimeout); next.Before(overallDeadline) {
 		return next
 	}
-	return whole
+	return overallDeadline
 }
 
 // formatDigest is the value of a Repr-Digest header.
@@ -193,10 +193,10 @@ func (h *Handler) restoreBackup(w *rest.Response, r *http.Request, q *rest.Query
 	if err != nil {
 		return err
 	}
-	if !h.restoring.TryLock() {
+	if !h.restoreMu.TryLock() {
 		return job.Errorf(job.Conflict, "restore_runs", "this node is taking another restore at the moment").WithHint("wait until it is done")
 	}
-	defer h.restoring.Unlock()
+	defer h.restoreMu.Unlock()
 	w.Streaming = true
 	file, err := h.receiveRestoreFile(w, r, want)
 	if err != nil {
@@ -206,7 +206,7 @@ func (h *Handler) restoreBackup(w *rest.Response, r *http.Request, q *rest.Query
 	// From here on the client's leaving changes nothing: it ends as a whole.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), restoreTimeout)
 	defer cancel()
-	anomalies, err := h.Cluster.Restore(ctx, file, cluster.RestoreOptions{PauseSchedules: paused, Consume: true})
+	anomalies, err := h.Cluster.Restore(ctx, file, cluster.RestoreOptions{PauseSchedules: paused, MayMoveFile: true})
 	if err != nil {
 		if errors.Is(err, job.ErrOutcomeUnknown) {
 			e := *job.ErrOutcomeUnknown
@@ -259,7 +259,7 @@ func (h *Handler) receiveRestoreFile(w *rest.Response, r *http.Request, want []b
 		}
 	}()
 	sum := sha256.New()
-	size, err := h.copyBody(w, r, io.MultiWriter(file, sum))
+	size, err := h.copyRestoreBody(w, r, io.MultiWriter(file, sum))
 	switch {
 	case errors.Is(err, syscall.ENOSPC):
 		return "", errDiskFull(restoreSpaceHint, "the disk of this node became full after %s of the file", textutil.FormatBytes(size))
@@ -273,20 +273,20 @@ func (h *Handler) receiveRestoreFile(w *rest.Response, r *http.Request, want []b
 	return file.Name(), nil
 }
 
-// copyBody copies the body while the client goes on sending and the disk has room.
-func (h *Handler) copyBody(w *rest.Response, r *http.Request, to io.Writer) (size int64, err error) {
+// copyRestoreBody copies the body while the client goes on sending and the disk has room.
+func (h *Handler) copyRestoreBody(w *rest.Response, r *http.Request, to io.Writer) (size int64, err error) {
 	rc := http.NewResponseController(w.ResponseWriter)
-	piece := make([]byte, chunkSize)
-	begun := time.Now()
+	chunk := make([]byte, chunkSize)
+	start := time.Now()
 	for {
-		_ = rc.SetReadDeadline(ChunkDeadline(begun, size))
-		n, err := r.Body.Read(piece)
+		_ = rc.SetReadDeadline(ChunkDeadline(start, size))
+		n, err := r.Body.Read(chunk)
 		size += int64(n)
 		if n > 0 {
 			if err := h.checkDiskSpace(max(r.ContentLength-size, 0)+int64(n), restoreSpaceHint); err != nil {
 				return size, err
 			}
-			if _, err := to.Write(piece[:n]); err != nil {
+			if _, err := to.Write(chunk[:n]); err != nil {
 				return size, fmt.Errorf("take a restore: %w", err)
 			}
 		}
@@ -294,7 +294,7 @@ func (h *Handler) copyBody(w *rest.Response, r *http.Request, to io.Writer) (siz
 		case errors.Is(err, io.EOF): // a body that breaks off ends with another error
 			return size, nil
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			return size, rest.Invalid("slow_body", "the body comes too slowly: nothing for %s, or less than %s a second", ChunkTimeout, textutil.FormatBytes(minBytesPerSecond))
+			return size, rest.Invalid("slow_body", "the body comes too slowly: nothing for %s, or less than %s a second", ChunkTimeout, textutil.FormatBytes(minTransferBytesPerSecond))
 		case err != nil:
 			return size, rest.Invalid("broken_body", "the body ended early")
 		case size > maxRestoreBytes:
@@ -326,8 +326,8 @@ func (h *Handler) checkDiskSpace(more int64, hint string) error {
 
 // backupError returns err, or a disk_full error if disk.Watch cancelled ctx.
 func backupError(ctx context.Context, err error) error {
-	if short, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
-		return errDiskFull(backupSpaceHint, "the backup was aborted, because the free disk space of this node fell to %s", textutil.FormatBytes(short.Free))
+	if spaceErr, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
+		return errDiskFull(backupSpaceHint, "the backup was aborted, because the free disk space of this node fell to %s", textutil.FormatBytes(spaceErr.Free))
 	}
 	return err
 }

@@ -35,7 +35,7 @@ type Handler struct {
 	DiskReserve func() int64
 
 	// A node runs at most one restore and one backup at a time.
-	restoring, backingUp sync.Mutex
+	restoreMu, backupMu sync.Mutex
 }
 
 // Cluster administers the cluster. Errors that clients may see are of type *job.Error. A standalone
@@ -48,8 +48,8 @@ type Cluster interface {
 	// Remove takes a server out of the cluster; with force also when too few of the
 	// others answer for a majority.
 	Remove(ctx context.Context, id string, force bool) error
-	// Transfer makes another server the leader, any when to is "", and returns which.
-	Transfer(ctx context.Context, to string) (leader string, err error)
+	// TransferLeadership makes another server the leader, any when to is "", and returns which.
+	TransferLeadership(ctx context.Context, to string) (leader string, err error)
 	// Drain makes a node give its agents away and take no new ones, until it is
 	// called with on false.
 	Drain(ctx context.Context, id string, on bool) error
@@ -73,10 +73,10 @@ var ErrStandalone = &job.Error{
 
 // The limits on how long a request to the cluster may take.
 const (
-	membersTimeout    = 5 * time.Second // more than a leader is given to answer
-	membershipTimeout = 30 * time.Second
-	snapshotTimeout   = 2 * time.Minute
-	verifyTimeout     = 10 * time.Minute
+	listMembersTimeout      = 5 * time.Second // more than a leader is given to answer
+	membershipChangeTimeout = 30 * time.Second
+	snapshotTimeout         = 2 * time.Minute
+	verifyTimeout           = 10 * time.Minute
 )
 
 func newClusterInfo(version string, st cluster.Status) *api.ClusterInfo {
@@ -154,10 +154,10 @@ func (h *Handler) clusterRoutes() []rest.Route {
 	return append([]rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/cluster", OperationID: "getCluster", Tag: "cluster", Permission: access.View, ServedWithoutCluster: true,
-			Summary:   "Get how the cluster looks from this node",
-			Doc:       "It answers without a leader too.",
-			Responses: info("This node and the members of the cluster."),
-			Curl:      `$ORRERY/v1/cluster`,
+			Summary:     "Get how the cluster looks from this node",
+			Doc:         "It answers without a leader too.",
+			Responses:   info("This node and the members of the cluster."),
+			CurlExample: `$ORRERY/v1/cluster`,
 			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
 				if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
 					return err
@@ -171,8 +171,8 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Doc:       "The two find each other and all that either knows. One that has never been in a cluster joins that of the other: it gets a copy of the database first and its vote when it has caught up. Clusters are never merged.",
 			Body:      reflect.TypeFor[api.JoinRequest](),
 			Responses: info("The other node has answered."), ErrorStatuses: []int{http.StatusConflict, http.StatusServiceUnavailable},
-			Curl:   `$ORRERY/v1/cluster/join --json '{"address":"10.0.0.2:7701"}'`,
-			Handle: h.requireCluster(h.joinCluster),
+			CurlExample: `$ORRERY/v1/cluster/join --json '{"address":"10.0.0.2:7701"}'`,
+			Handle:      h.requireCluster(h.joinCluster),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/remove", OperationID: "removeMember", Tag: "cluster", Permission: access.Admin,
@@ -180,8 +180,8 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Doc:       "It stops for good, and can come back only as a new node: if the cluster is healthy, move its data directory aside and start it with --join. Jobs that its agents run go on elsewhere.",
 			Body:      reflect.TypeFor[api.RemoveRequest](),
 			Responses: info("The server is no member any more."), ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
-			Curl:   `$ORRERY/v1/cluster/remove --json '{"id":"n-k3xq7w2abc"}'`,
-			Handle: h.requireCluster(h.removeMember),
+			CurlExample: `$ORRERY/v1/cluster/remove --json '{"id":"n-k3xq7w2abc"}'`,
+			Handle:      h.requireCluster(h.removeMember),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/transfer", OperationID: "transferLeadership", Tag: "cluster", Permission: access.Admin,
@@ -189,7 +189,7 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Body:    reflect.TypeFor[api.TransferRequest](), BodyOptional: true,
 			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Another server leads.", Body: reflect.TypeFor[api.TransferResult]()}},
 			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
-			Curl:          `-X POST $ORRERY/v1/cluster/transfer`,
+			CurlExample:   `-X POST $ORRERY/v1/cluster/transfer`,
 			Handle:        h.requireCluster(h.transferLeadership),
 		},
 		{
@@ -198,24 +198,24 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Doc:       "Its agents connect to other nodes and keep what they run; it takes no new ones and is not ready (/readyz) until the draining ends. It stays a member and keeps its vote.",
 			Body:      reflect.TypeFor[api.DrainRequest](),
 			Responses: info("The node is told."), ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
-			Curl:   `$ORRERY/v1/cluster/drain --json '{"id":"n-k3xq7w2abc","on":true}'`,
-			Handle: h.requireCluster(h.drainNode),
+			CurlExample: `$ORRERY/v1/cluster/drain --json '{"id":"n-k3xq7w2abc","on":true}'`,
+			Handle:      h.requireCluster(h.drainNode),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/verify", OperationID: "verifyCluster", Tag: "cluster", Permission: access.Admin,
 			Summary:   "Compare the rows of all servers",
 			Doc:       "Every server hashes all its rows at the same place of the log. It takes a while in a large database, and goes on beside the work. A node that differs from a majority of the voters stops and resynchronizes.",
 			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What the comparison gave. Look at equal.", Body: reflect.TypeFor[api.Verification]()}}, ErrorStatuses: []int{http.StatusServiceUnavailable},
-			Curl:   `-X POST $ORRERY/v1/cluster/verify`,
-			Handle: h.requireCluster(h.verifyCluster),
+			CurlExample: `-X POST $ORRERY/v1/cluster/verify`,
+			Handle:      h.requireCluster(h.verifyCluster),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/snapshot", OperationID: "takeSnapshot", Tag: "cluster", Permission: access.Admin,
-			Summary:   "Sync the database of this node and cut its log",
-			Doc:       "A node does this by itself; before it is stopped for long, it makes its log short.",
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The marker is set.", Body: reflect.TypeFor[api.SnapshotResult]()}},
-			Curl:      `-X POST $ORRERY/v1/cluster/snapshot`,
-			Handle:    h.requireCluster(h.takeSnapshot),
+			Summary:     "Sync the database of this node and cut its log",
+			Doc:         "A node does this by itself; before it is stopped for long, it makes its log short.",
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The marker is set.", Body: reflect.TypeFor[api.SnapshotResult]()}},
+			CurlExample: `-X POST $ORRERY/v1/cluster/snapshot`,
+			Handle:      h.requireCluster(h.takeSnapshot),
 		},
 	}, h.backupRoutes()...)
 }
@@ -241,7 +241,7 @@ func (h *Handler) describeCluster(w *rest.Response, r *http.Request) *api.Cluste
 	var members []api.Member
 	var err error
 	if h.Cluster != nil {
-		ctx, cancel := context.WithTimeout(r.Context(), membersTimeout)
+		ctx, cancel := context.WithTimeout(r.Context(), listMembersTimeout)
 		defer cancel()
 		members, err = h.Cluster.Members(ctx)
 	}
@@ -270,7 +270,7 @@ func (h *Handler) joinCluster(w *rest.Response, r *http.Request, _ *rest.Query) 
 	if host, port, err := net.SplitHostPort(addr); err != nil || host == "" || port == "" {
 		return rest.InvalidField("invalid_value", "/address", "must be the address of a node's cluster port, such as 10.0.0.2:7701")
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), membershipChangeTimeout)
 	defer cancel()
 	if err := h.Cluster.Join(ctx, addr); err != nil {
 		return err
@@ -308,7 +308,7 @@ func (h *Handler) removeMember(w *rest.Response, r *http.Request, _ *rest.Query)
 	case req.ID == "":
 		return errNoNodeID()
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), membershipChangeTimeout)
 	defer cancel()
 	if err := h.Cluster.Remove(ctx, req.ID, req.Force); err != nil {
 		return err
@@ -324,13 +324,13 @@ func (h *Handler) transferLeadership(w *rest.Response, r *http.Request, _ *rest.
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), membershipChangeTimeout)
 	defer cancel()
-	leader, err := h.Cluster.Transfer(ctx, to)
+	leader, err := h.Cluster.TransferLeadership(ctx, to)
 	if err != nil {
 		return err
 	}
-	applied, _ := h.Machine.Applied()
+	applied, _ := h.Machine.AppliedPosition()
 	w.SetIndex(applied)
 	return w.WriteJSON(http.StatusOK, &api.TransferResult{Leader: leader})
 }
@@ -351,7 +351,7 @@ func (h *Handler) drainNode(w *rest.Response, r *http.Request, _ *rest.Query) er
 	case id == "":
 		return errNoNodeID()
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), membershipTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), membershipChangeTimeout)
 	defer cancel()
 	if err := h.Cluster.Drain(ctx, id, on); err != nil {
 		return err

@@ -25,10 +25,10 @@ const (
 	maxChangedPerKind = 200
 	// changesPollInterval is between two looks at the feed while much happens: short enough for the events to be in memory.
 	changesPollInterval = 50 * time.Millisecond
-	// backlogThreshold is how many events come at once when there are more behind them.
-	backlogThreshold = 256
-	// changesKeepAlive is how often there is a message when nothing happens.
-	changesKeepAlive = 5 * time.Second
+	// backlogBatchSize is how many events come at once when there are more behind them.
+	backlogBatchSize = 256
+	// changesKeepAliveInterval is how often there is a message when nothing happens.
+	changesKeepAliveInterval = 5 * time.Second
 )
 
 func (h *Handler) changesRoute() rest.Route {
@@ -44,8 +44,8 @@ func (h *Handler) changesRoute() rest.Route {
 			Status: http.StatusOK, Doc: "The changes.", Body: reflect.TypeFor[api.Changes](),
 			Media: map[string]string{rest.MediaSSE: "One server-sent event for each message: event = changes.", rest.MediaNDJSON: "One message on each line."},
 		}},
-		Curl:   `-N -H 'Accept: text/event-stream' "$ORRERY/v1/changes?every=2s"`,
-		Handle: h.followChanges,
+		CurlExample: `-N -H 'Accept: text/event-stream' "$ORRERY/v1/changes?every=2s"`,
+		Handle:      h.followChanges,
 	}
 }
 
@@ -55,10 +55,10 @@ func (h *Handler) followChanges(w *rest.Response, r *http.Request, q *rest.Query
 		return err
 	}
 	namespace, _ := q.String("namespace")
-	every := time.Second
+	interval := time.Second
 	if text, ok := q.String("every"); ok {
 		d, err := job.ParseDuration(text)
-		if every = d.Duration(); err != nil || every < 100*time.Millisecond || every > time.Minute {
+		if interval = d.Duration(); err != nil || interval < 100*time.Millisecond || interval > time.Minute {
 			q.Fail("invalid_value", "every", "%q is no duration from 100ms to 1m", textutil.Excerpt(text))
 		}
 	}
@@ -66,11 +66,11 @@ func (h *Handler) followChanges(w *rest.Response, r *http.Request, q *rest.Query
 		return err
 	}
 	// Before the answer begins: what happens after that is in it.
-	sum := &changeAggregator{namespace: namespace, sub: h.Machine.Feed().SubscribeWithoutRows(h.Machine.Feed().LastEvent())}
+	aggregator := &changeAggregator{namespace: namespace, sub: h.Machine.Feed().SubscribeWithoutRows(h.Machine.Feed().LastEvent())}
 	if format == rest.MediaJSON {
-		return w.WriteJSON(http.StatusOK, h.changesMessage(sum))
+		return w.WriteJSON(http.StatusOK, h.changesMessage(aggregator))
 	}
-	ctx, stop, err := w.OpenStream(r, rest.StreamMemory)
+	ctx, stop, err := w.RegisterStream(r, rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
@@ -84,53 +84,53 @@ func (h *Handler) followChanges(w *rest.Response, r *http.Request, q *rest.Query
 		return nil
 	}
 	s.SendRetryHint()
-	if err := h.streamChanges(ctx, s, sum, every); err != nil {
+	if err := h.streamChanges(ctx, s, aggregator, interval); err != nil {
 		s.Fail(ctx, err)
 	}
 	return nil
 }
 
 // streamChanges sends what the feed says, until ctx ends: at once when nothing was sent for a period.
-func (h *Handler) streamChanges(ctx context.Context, s *rest.Stream, sum *changeAggregator, every time.Duration) error {
+func (h *Handler) streamChanges(ctx context.Context, s *rest.Stream, aggregator *changeAggregator, interval time.Duration) error {
 	// The first one comes at once: the listener knows by it that it is connected, and who leads.
-	if err := h.sendChanges(s, sum); err != nil {
+	if err := h.sendChanges(s, aggregator); err != nil {
 		return err
 	}
 	for next := time.Now(); ; {
-		if sum.hasChanges() && !time.Now().Before(next) || time.Since(next) >= changesKeepAlive-every {
-			next = time.Now().Add(every)
+		if aggregator.hasChanges() && !time.Now().Before(next) || time.Since(next) >= changesKeepAliveInterval-interval {
+			next = time.Now().Add(interval)
 			// A client that reloads a list because of this message must find the changes in it.
 			if err := h.Machine.WaitFlushed(ctx); ctx.Err() != nil {
 				return nil //nolint:nilerr // the stream has ended
 			} else if err != nil {
 				return err
 			}
-			if err := h.sendChanges(s, sum); err != nil {
+			if err := h.sendChanges(s, aggregator); err != nil {
 				return err
 			}
 		}
-		until := next.Add(changesKeepAlive - every)
-		if sum.hasChanges() {
+		until := next.Add(changesKeepAliveInterval - interval)
+		if aggregator.hasChanges() {
 			until = next
 		}
-		if err := sum.readEvents(ctx, until); err != nil || ctx.Err() != nil {
+		if err := aggregator.readEvents(ctx, until); err != nil || ctx.Err() != nil {
 			return err
 		}
 	}
 }
 
-func (h *Handler) sendChanges(s *rest.Stream, sum *changeAggregator) error {
-	if err := s.Event("", "changes", h.changesMessage(sum)); err != nil {
+func (h *Handler) sendChanges(s *rest.Stream, aggregator *changeAggregator) error {
+	if err := s.WriteEvent("", "changes", h.changesMessage(aggregator)); err != nil {
 		return err
 	}
 	return s.Flush()
 }
 
 // changesMessage is the message for what was gathered.
-func (h *Handler) changesMessage(sum *changeAggregator) *api.Changes {
-	m := sum.flush()
+func (h *Handler) changesMessage(aggregator *changeAggregator) *api.Changes {
+	m := aggregator.takeChanges()
 	m.At, m.Leader = job.TimeOf(time.Now()), h.Node.Status().Leader
-	m.Index, _ = h.Machine.Applied()
+	m.Index, _ = h.Machine.AppliedPosition()
 	return m
 }
 
@@ -146,9 +146,9 @@ type changeAggregator struct {
 
 // changedSet are resources of one kind.
 type changedSet struct {
-	keys      map[string]struct{}
-	order     []string
-	truncated bool
+	keys        map[string]struct{}
+	orderedKeys []string
+	truncated   bool
 }
 
 func (c *changeAggregator) hasChanges() bool { return len(c.changedByKind) > 0 }
@@ -175,7 +175,7 @@ func (c *changeAggregator) readEvents(ctx context.Context, until time.Time) erro
 	for i := range events {
 		c.add(&events[i])
 	}
-	c.hasBacklog = len(events) >= backlogThreshold
+	c.hasBacklog = len(events) >= backlogBatchSize
 	return nil
 }
 
@@ -187,38 +187,38 @@ func (c *changeAggregator) add(e *job.Event) {
 	if c.changedByKind == nil {
 		c.changedByKind = map[string]*changedSet{}
 	}
-	of := c.changedByKind[e.Subject.Kind]
-	if of == nil {
-		of = &changedSet{keys: map[string]struct{}{}}
-		c.changedByKind[e.Subject.Kind] = of
+	set := c.changedByKind[e.Subject.Kind]
+	if set == nil {
+		set = &changedSet{keys: map[string]struct{}{}}
+		c.changedByKind[e.Subject.Kind] = set
 	}
-	if of.truncated {
+	if set.truncated {
 		return
 	}
 	key := e.Subject.Name // that of a run is its workflow's
 	if e.Subject.ID != 0 {
 		key = strconv.FormatInt(int64(e.Subject.ID), 10)
 	}
-	if _, known := of.keys[key]; known {
+	if _, known := set.keys[key]; known {
 		return
 	}
-	if of.truncated = len(of.order) == maxChangedPerKind; !of.truncated {
-		of.keys[key] = struct{}{}
-		of.order = append(of.order, key)
+	if set.truncated = len(set.orderedKeys) == maxChangedPerKind; !set.truncated {
+		set.keys[key] = struct{}{}
+		set.orderedKeys = append(set.orderedKeys, key)
 	}
 }
 
-// flush returns what was gathered, and begins anew.
-func (c *changeAggregator) flush() *api.Changes {
+// takeChanges returns what was gathered, and begins anew.
+func (c *changeAggregator) takeChanges() *api.Changes {
 	m := &api.Changes{Events: map[string]int64{}, Changed: map[string][]string{}}
 	for t, n := range c.countsByType {
 		if n > 0 {
 			m.Events[job.EventType(t).String()] = n //nolint:gosec // an index of 256
 		}
 	}
-	for kind, of := range c.changedByKind {
-		m.Changed[kind] = of.order
-		if of.truncated {
+	for kind, set := range c.changedByKind {
+		m.Changed[kind] = set.orderedKeys
+		if set.truncated {
 			m.Partial = append(m.Partial, kind)
 		}
 	}

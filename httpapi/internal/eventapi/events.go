@@ -83,13 +83,13 @@ func (h *Handler) eventRoutes() []rest.Route {
 			Media: map[string]string{rest.MediaSSE: "One server-sent event each: id, event = its type, data = the event.", rest.MediaNDJSON: "One event on each line; empty lines keep the connection alive."},
 		}},
 		ErrorStatuses: []int{http.StatusNotFound},
-		Curl:          `-N -H 'Accept: text/event-stream' "$ORRERY/v1/events?types=job.*"`,
+		CurlExample:   `-N -H 'Accept: text/event-stream' "$ORRERY/v1/events?types=job.*"`,
 		Handle:        h.listEvents,
 	}}
 }
 
-// startPosition reads where to begin.
-func (h *Handler) startPosition(r *http.Request, q *rest.Query, follow bool) (job.EventID, error) {
+// parseStartEventID reads where to begin.
+func (h *Handler) parseStartEventID(r *http.Request, q *rest.Query, follow bool) (job.EventID, error) {
 	if text := r.Header.Get("Last-Event-ID"); text != "" {
 		id, err := job.ParseEventID(text)
 		if err != nil {
@@ -134,14 +134,14 @@ func (h *Handler) listEvents(w *rest.Response, r *http.Request, q *rest.Query) e
 	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
 		return err
 	}
-	after, err := h.startPosition(r, q, follow)
+	after, err := h.parseStartEventID(r, q, follow)
 	if err != nil {
 		return err
 	}
 	if err := q.Err(); err != nil {
 		return err
 	}
-	if err := h.checkEventID(r.Context(), after); err != nil {
+	if err := h.rejectFutureEventID(r.Context(), after); err != nil {
 		return err
 	}
 	if follow {
@@ -164,16 +164,16 @@ func (h *Handler) listEvents(w *rest.Response, r *http.Request, q *rest.Query) e
 	return h.streamStoredEvents(w, r, format, after, filter, limit)
 }
 
-// checkEventID rejects an event ID that is beyond the end of the log. Such an ID is from another
+// rejectFutureEventID rejects an event ID that is beyond the end of the log. Such an ID is from another
 // cluster, and a consumer that waited for it would silently miss events.
-func (h *Handler) checkEventID(ctx context.Context, after job.EventID) error {
-	if applied, _ := h.Machine.Applied(); after.Index <= applied {
+func (h *Handler) rejectFutureEventID(ctx context.Context, after job.EventID) error {
+	if applied, _ := h.Machine.AppliedPosition(); after.Index <= applied {
 		return nil
 	}
 	if err := h.Backend.CatchUp(ctx); err != nil {
 		return err
 	}
-	if applied, _ := h.Machine.Applied(); after.Index > applied {
+	if applied, _ := h.Machine.AppliedPosition(); after.Index > applied {
 		return job.Errorf(job.NotFound, "events_trimmed", "event %s is not from this cluster, whose log ends at %d", formatEventPosition(after), applied).
 			WithHint("read the current state, and begin again with after=oldest or after=latest")
 	}
@@ -182,7 +182,7 @@ func (h *Handler) checkEventID(ctx context.Context, after job.EventID) error {
 
 // streamStoredEvents streams what there is now.
 func (h *Handler) streamStoredEvents(w *rest.Response, r *http.Request, format string, after job.EventID, filter eventFilter, limit int) error {
-	ctx, stop, err := w.OpenStream(r, rest.StreamMemory)
+	ctx, stop, err := w.RegisterStream(r, rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
@@ -192,13 +192,13 @@ func (h *Handler) streamStoredEvents(w *rest.Response, r *http.Request, format s
 	next, err := h.forEachEvent(ctx, after, filter, limit, func(e *job.Event) error {
 		if s == nil {
 			if s = rest.NewStream(w, r, format); s == nil {
-				return errHeadersOnly
+				return errHeadRequest
 			}
 		}
-		return s.Event(e.ID.String(), e.Type.String(), e)
+		return s.WriteEvent(e.ID.String(), e.Type.String(), e)
 	})
 	switch {
-	case errors.Is(err, errHeadersOnly):
+	case errors.Is(err, errHeadRequest):
 		return nil
 	case err != nil && s == nil:
 		return err
@@ -211,7 +211,7 @@ func (h *Handler) streamStoredEvents(w *rest.Response, r *http.Request, format s
 		}
 	}
 	if format == rest.MediaSSE {
-		if err := s.Event("", "end", struct {
+		if err := s.WriteEvent("", "end", struct {
 			Next string `json:"next"`
 		}{next}); err != nil {
 			return err
@@ -220,11 +220,11 @@ func (h *Handler) streamStoredEvents(w *rest.Response, r *http.Request, format s
 	return s.Flush()
 }
 
-var errHeadersOnly = errors.New("only headers were asked for")
+var errHeadRequest = errors.New("only headers were asked for")
 
 // followEvents streams until the client leaves or the API closes.
 func (h *Handler) followEvents(w *rest.Response, r *http.Request, format string, after job.EventID, filter eventFilter) error {
-	ctx, stop, err := w.OpenStream(r, rest.StreamMemory)
+	ctx, stop, err := w.RegisterStream(r, rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
@@ -239,7 +239,7 @@ func (h *Handler) followEvents(w *rest.Response, r *http.Request, format string,
 		if !filter.matches(e) {
 			return true, nil
 		}
-		return true, s.Event(e.ID.String(), e.Type.String(), e)
+		return true, s.WriteEvent(e.ID.String(), e.Type.String(), e)
 	})
 	if err != nil {
 		s.Fail(ctx, err)
@@ -253,7 +253,7 @@ const pageWaitTimeout = 250 * time.Millisecond
 
 // forEachEvent calls each for up to limit events that there are now, and returns where
 // to go on.
-func (h *Handler) forEachEvent(ctx context.Context, after job.EventID, filter eventFilter, limit int, each func(*job.Event) error) (place string, err error) {
+func (h *Handler) forEachEvent(ctx context.Context, after job.EventID, filter eventFilter, limit int, each func(*job.Event) error) (position string, err error) {
 	end := h.Machine.Feed().LastEvent()
 	sub := h.Machine.Feed().SubscribeWithoutRows(after)
 	for n := 0; after.Less(end); {

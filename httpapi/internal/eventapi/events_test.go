@@ -23,7 +23,7 @@ func TestChangesAreTruncated(t *testing.T) {
 	}
 	c.add(&job.Event{Type: job.QueuePaused, Subject: job.Subject{Kind: job.KindQueue, Name: "mail"}})
 	c.add(&job.Event{Type: job.RunEnded, Subject: job.Subject{Kind: job.KindRun, Name: "nightly", ID: 7}})
-	m := c.flush()
+	m := c.takeChanges()
 	if !slices.Equal(m.Changed["queue"], []string{"mail"}) || !slices.Equal(m.Changed["run"], []string{"7"}) {
 		t.Errorf("changed are %v and %v", m.Changed["queue"], m.Changed["run"])
 	}
@@ -46,7 +46,7 @@ func TestSubscriptionStreamSendsKeepAlives(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() {
-			done <- streamSubscription(ctx, s, resttest.Feed(feed), func(*job.Event) (bool, error) { return true, nil })
+			done <- streamSubscription(ctx, s, resttest.FakeSubscription(feed), func(*job.Event) (bool, error) { return true, nil })
 		}()
 		time.Sleep(rest.KeepAliveInterval + time.Second) // of the bubble
 		feed <- []job.Event{{ID: job.EventID{Index: 7, N: 1}}}

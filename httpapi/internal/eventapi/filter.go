@@ -12,18 +12,18 @@ import (
 
 // eventFilter selects events. The zero eventFilter selects all.
 type eventFilter struct {
-	types      []bool // by job.EventType, the kind of the subject included; nil is all
-	namespaces []string
-	subjects   []string // names
-	ids        []job.ID // of subjects that have no name
-	queues     []string
-	jobTypes   []string
-	schedules  []string
-	jobs       []job.ID
+	eventTypes   []bool // by job.EventType, the kind of the subject included; nil is all
+	namespaces   []string
+	subjectNames []string // names
+	subjectIDs   []job.ID // of subjects that have no name
+	queues       []string
+	jobTypes     []string
+	schedules    []string
+	jobs         []job.ID
 }
 
 func (f *eventFilter) matches(e *job.Event) bool {
-	if f.types != nil && (int(e.Type) >= len(f.types) || !f.types[e.Type]) {
+	if f.eventTypes != nil && (int(e.Type) >= len(f.eventTypes) || !f.eventTypes[e.Type]) {
 		return false
 	}
 	return (len(f.jobs) == 0 || slices.Contains(f.jobs, e.Job)) &&
@@ -31,7 +31,7 @@ func (f *eventFilter) matches(e *job.Event) bool {
 		(len(f.queues) == 0 || slices.Contains(f.queues, e.Queue) || subjectMatches(&e.Subject, job.KindQueue, f.queues)) &&
 		(len(f.schedules) == 0 || subjectMatches(&e.Subject, job.KindSchedule, f.schedules)) &&
 		(len(f.namespaces) == 0 || slices.Contains(f.namespaces, e.Subject.Namespace)) &&
-		(len(f.subjects) == 0 || slices.Contains(f.subjects, e.Subject.Name) || slices.Contains(f.ids, e.Subject.ID))
+		(len(f.subjectNames) == 0 || slices.Contains(f.subjectNames, e.Subject.Name) || slices.Contains(f.subjectIDs, e.Subject.ID))
 }
 
 // subjectMatches reports whether s is a resource of that kind with one of the names.
@@ -42,11 +42,11 @@ func subjectMatches(s *job.Subject, kind string, names []string) bool {
 func parseEventFilter(q *rest.Query) eventFilter {
 	f := eventFilter{
 		queues: q.Names("queue"), jobTypes: q.Names("job_type"), schedules: q.Names("schedule"),
-		namespaces: q.Names("namespace"), subjects: q.Names("subject"),
+		namespaces: q.Names("namespace"), subjectNames: q.Names("subject"),
 	}
-	for _, text := range f.subjects {
+	for _, text := range f.subjectNames {
 		if id, err := strconv.ParseInt(text, 10, 64); err == nil && id > 0 {
-			f.ids = append(f.ids, job.ID(id))
+			f.subjectIDs = append(f.subjectIDs, job.ID(id))
 		}
 	}
 	for _, text := range q.List("job") {
@@ -56,7 +56,7 @@ func parseEventFilter(q *rest.Query) eventFilter {
 		}
 		f.jobs = append(f.jobs, job.ID(id))
 	}
-	f.types = parseEventTypes(q)
+	f.eventTypes = parseEventTypes(q)
 	return f
 }
 

@@ -17,22 +17,22 @@ func jobIfMatchParam() rest.Param {
 	return rest.Param{Name: "If-Match", In: "header", Kind: "string", Doc: "Only when the job has this revision, as in the ETag of an answer; * means any. The ETag of a 412 tells the revision that it has.", Example: `"7"`}
 }
 
-// jobIfMatch reads If-Match; zero means any revision.
-func jobIfMatch(r *http.Request) (uint64, error) {
+// parseJobIfMatch reads If-Match; zero means any revision.
+func parseJobIfMatch(r *http.Request) (uint64, error) {
 	if len(r.Header.Values("If-None-Match")) > 0 {
 		return 0, rest.InvalidHeader("If-None-Match", "makes no sense here")
 	}
-	when, err := rest.ReadPrecondition(r)
-	return when.Rev, err
+	precondition, err := rest.ReadPrecondition(r)
+	return precondition.Rev, err
 }
 
-// jobAction answers requests that do one thing to one job and have no body.
-func (h *Handler) jobAction(make func(id job.ID, rev uint64) command.Command) rest.HandlerFunc {
+// jobActionHandler answers requests that do one thing to one job and have no body.
+func (h *Handler) jobActionHandler(newCommand func(id job.ID, rev uint64) command.Command) rest.HandlerFunc {
 	return func(w *rest.Response, r *http.Request, _ *rest.Query) error {
 		if err := w.RequireEmptyBody(r); err != nil {
 			return err
 		}
-		return h.proposeJobAction(w, r, make)
+		return h.proposeJobAction(w, r, newCommand)
 	}
 }
 
@@ -46,16 +46,16 @@ func (h *Handler) cancelJob(w *rest.Response, r *http.Request, _ *rest.Query) er
 	})
 }
 
-func (h *Handler) proposeJobAction(w *rest.Response, r *http.Request, make func(id job.ID, rev uint64) command.Command) error {
+func (h *Handler) proposeJobAction(w *rest.Response, r *http.Request, newCommand func(id job.ID, rev uint64) command.Command) error {
 	id, err := rest.PathJobID(r)
 	if err != nil {
 		return err
 	}
-	rev, err := jobIfMatch(r)
+	rev, err := parseJobIfMatch(r)
 	if err != nil {
 		return err
 	}
-	res, err := h.Backend.ProposeCommand(w, r, make(id, rev))
+	res, err := h.Backend.ProposeCommand(w, r, newCommand(id, rev))
 	switch {
 	case rest.IsRevisionConflict(err):
 		return h.jobRevisionConflict(r, id, rev, res.Index)
@@ -85,7 +85,7 @@ func (h *Handler) jobRevisionConflict(r *http.Request, id job.ID, rev, index uin
 }
 
 func (h *Handler) jobPauseRoutes() []rest.Route {
-	refusals := []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed}
+	errorStatuses := []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed}
 	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The job as it is now.", Body: reflect.TypeFor[job.Job]()}}
 	return []rest.Route{
 		{
@@ -95,17 +95,17 @@ func (h *Handler) jobPauseRoutes() []rest.Route {
 				"Its deadline for the first start goes on. A running job is refused: cancel it, or pause its queue or its type.",
 			Params: []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
 			Body:   reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
-			Responses: one, ErrorStatuses: refusals,
-			Curl:   `$ORRERY/v1/jobs/42/pause --json '{"reason":"the customer asked","for":"2h"}'`,
-			Handle: h.Backend.PauseHandler(true, h.setJobPaused),
+			Responses: one, ErrorStatuses: errorStatuses,
+			CurlExample: `$ORRERY/v1/jobs/42/pause --json '{"reason":"the customer asked","for":"2h"}'`,
+			Handle:      h.Backend.PauseHandler(true, h.setJobPaused),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/jobs/{id}/resume", OperationID: "resumeJob", Tag: "jobs", Permission: access.Submit,
 			Summary:   "End the pause of a job",
 			Params:    []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
-			Responses: one, ErrorStatuses: refusals,
-			Curl:   `-X POST $ORRERY/v1/jobs/42/resume`,
-			Handle: h.Backend.PauseHandler(false, h.setJobPaused),
+			Responses: one, ErrorStatuses: errorStatuses,
+			CurlExample: `-X POST $ORRERY/v1/jobs/42/resume`,
+			Handle:      h.Backend.PauseHandler(false, h.setJobPaused),
 		},
 	}
 }
@@ -125,7 +125,7 @@ func (h *Handler) signalRoutes() []rest.Route {
 		Body:    reflect.TypeFor[rest.SignalPayloadSchema](), BodyOptional: true,
 		Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The job as it is now.", Body: reflect.TypeFor[job.Job]()}},
 		ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed, http.StatusUnsupportedMediaType},
-		Curl:          `-X POST $ORRERY/v1/jobs/42/signals/approved --json '{"by":"ann"}'`,
+		CurlExample:   `-X POST $ORRERY/v1/jobs/42/signals/approved --json '{"by":"ann"}'`,
 		Handle:        h.signalJob,
 	}}
 }
@@ -135,7 +135,7 @@ func (h *Handler) signalJob(w *rest.Response, r *http.Request, _ *rest.Query) er
 	if err != nil {
 		return err
 	}
-	payload, err := w.ReadSignal(r)
+	payload, err := w.ReadSignalPayload(r)
 	if err != nil {
 		return err
 	}

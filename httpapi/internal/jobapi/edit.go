@@ -30,7 +30,7 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 			Body:   reflect.TypeFor[api.JobPatch](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
 			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The job as it is now.", Body: reflect.TypeFor[job.Job]()}},
 			ErrorStatuses: []int{http.StatusBadRequest, http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-			Curl:          `-X PATCH $ORRERY/v1/jobs/42 --json '{"priority":9,"run_at":null}'`,
+			CurlExample:   `-X PATCH $ORRERY/v1/jobs/42 --json '{"priority":9,"run_at":null}'`,
 			Handle:        h.patchJob,
 		},
 		{
@@ -39,8 +39,8 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 			Doc:       "With its attempts, its log and its idempotency key.",
 			Params:    []rest.Param{rest.RequestIDParam()},
 			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
-			Curl:   `-X DELETE $ORRERY/v1/jobs/42`,
-			Handle: h.deleteJob,
+			CurlExample: `-X DELETE $ORRERY/v1/jobs/42`,
+			Handle:      h.deleteJob,
 		},
 	}
 }
@@ -48,7 +48,7 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 // DecodePatch decodes a job edit. A null run_at or delay means "immediately"; other fields may not be
 // null.
 func DecodePatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.Change) {
-	faults := len(d.FieldErrors)
+	errorsBefore := len(d.FieldErrors)
 	d.Fields(p, raw, jobPatchFields, func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "priority":
@@ -69,7 +69,7 @@ func DecodePatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.Change) {
 			c.PayloadBytes = d.Base64(at, value)
 		}
 	})
-	if len(d.FieldErrors) > faults {
+	if len(d.FieldErrors) > errorsBefore {
 		return c
 	}
 	for key, value := range jsonscan.Members(jsonscan.Trim(raw)) {
@@ -109,9 +109,9 @@ func (h *Handler) patchJob(w *rest.Response, r *http.Request, _ *rest.Query) err
 	// A job's type never changes, so the result still holds when the command is applied.
 	j, err := h.Backend.FindJob(r.Context(), w, id)
 	if err == nil {
-		err = submission.AdmitEdit(h.Admitter.Edit(&c), j)
+		err = submission.AdmitEdit(h.Admitter.NewEdit(&c), j)
 	}
-	if err != nil && !h.Backend.AlreadyRecorded(w, r, 0, "") {
+	if err != nil && !h.Backend.RequestAlreadyRecorded(w, r, 0, "") {
 		return backend.WrapJobNotFound(id, err)
 	}
 	return h.proposeJobAction(w, r, func(id job.ID, rev uint64) command.Command { return &command.SetJob{Job: id, Rev: rev, Set: c} })
@@ -125,20 +125,20 @@ func (h *Handler) deleteJob(w *rest.Response, r *http.Request, _ *rest.Query) er
 	if err := w.RequireEmptyBody(r); err != nil {
 		return err
 	}
-	item, err := w.CommandItem(r, &command.Delete{Jobs: []job.ID{id}})
+	item, err := w.NewCommandItem(r, &command.Delete{Jobs: []job.ID{id}})
 	if err != nil {
 		return err
 	}
 	// The command itself is for jobs of all namespaces. Whoever repeats the request finds
 	// none any more, and gets the first answer.
-	if _, err := h.Backend.FindJob(r.Context(), w, id); err != nil && !h.Backend.AlreadyRecorded(w, r, 0, "") {
+	if _, err := h.Backend.FindJob(r.Context(), w, id); err != nil && !h.Backend.RequestAlreadyRecorded(w, r, 0, "") {
 		return backend.WrapJobNotFound(id, err)
 	}
 	res, err := h.Backend.ProposeOne(r.Context(), w, item)
 	if err != nil {
 		return err
 	}
-	if res.Count == 0 {
+	if res.AffectedCount == 0 {
 		j, err := h.Machine.Job(r.Context(), id)
 		if err != nil {
 			return backend.WrapJobNotFound(id, err)

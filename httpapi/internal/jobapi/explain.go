@@ -24,8 +24,8 @@ func (h *Handler) explainRoutes() []rest.Route {
 		Doc:       "Any node answers. Why a job that is ready is not dispatched the leader says: what holds up its queue, and for each agent that could have it why it does not get it.",
 		Params:    backend.ConsistencyParams(),
 		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In sentences.", Body: reflect.TypeFor[api.Explanation]()}}, ErrorStatuses: []int{http.StatusNotFound},
-		Curl:   `$ORRERY/v1/jobs/42/explain`,
-		Handle: h.explainJob,
+		CurlExample: `$ORRERY/v1/jobs/42/explain`,
+		Handle:      h.explainJob,
 	}}
 }
 
@@ -58,8 +58,8 @@ func (x *Explainer) addNextStep(format string, args ...any) {
 	x.Next = append(x.Next, fmt.Sprintf(format, args...))
 }
 
-// explainStep is about a job of which a step waits.
-func (x *Explainer) explainStep(j *job.Job, now job.Time) {
+// explainStepWait is about a job of which a step waits.
+func (x *Explainer) explainStepWait(j *job.Job, now job.Time) {
 	w, until := j.Steps.Wait, ""
 	if j.ReadyAt != 0 { // differs from w.Until if the job was rescheduled
 		until = fmt.Sprintf(" until %s, for %s", j.ReadyAt, j.ReadyAt.Sub(now).Short())
@@ -84,7 +84,7 @@ func (h *Handler) ExplainJobState(ctx context.Context, x *Explainer, j *job.Job,
 	case j.State.Active() && j.CancelRequested:
 		x.AddReason("agent %s was asked to stop it", j.Agent)
 	case j.State.Active():
-		x.AddReason("agent %s has it, in attempt %d, for %s", j.Agent, j.Attempt(), now.Sub(j.StartedAt))
+		x.AddReason("agent %s has it, in attempt %d, for %s", j.Agent, j.LatestAttemptNumber(), now.Sub(j.StartedAt))
 		if h.DiskLow != nil && h.DiskLow() {
 			reasons, _ := h.Scheduler.Explain(ctx, j.ID) // the reasons are optional
 			for i := range reasons {
@@ -94,18 +94,18 @@ func (h *Handler) ExplainJobState(ctx context.Context, x *Explainer, j *job.Job,
 	case j.Paused != nil:
 		x.explainPause(j)
 	case j.State == job.Scheduled && j.Steps.Waiting():
-		x.explainStep(j, now)
+		x.explainStepWait(j, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
 		h.explainDependencies(ctx, x, j)
-	case j.State == job.Scheduled && j.ReadyAt > now && (j.Debounce != nil || j.Collected != nil) && j.Attempt() == 0:
+	case j.State == job.Scheduled && j.ReadyAt > now && (j.Debounce != nil || j.Collected != nil) && j.LatestAttemptNumber() == 0:
 		explainDebounceOrCollect(x, j, now)
 	case j.State == job.Scheduled && j.ReadyAt > now:
-		what := "its time has not come"
-		if j.Attempt() > 0 {
-			what = describeLastAttempt(j) + ", and the next one has not come"
+		reason := "its time has not come"
+		if j.LatestAttemptNumber() > 0 {
+			reason = describeLastAttempt(j) + ", and the next one has not come"
 		}
-		x.AddReason("%s: it is ready at %s, in %s", what, j.ReadyAt, j.ReadyAt.Sub(now).Short())
-		if j.Attempt() > 0 {
+		x.AddReason("%s: it is ready at %s, in %s", reason, j.ReadyAt, j.ReadyAt.Sub(now).Short())
+		if j.LatestAttemptNumber() > 0 {
 			x.suggestAction(j, "retry", "runs it now")
 		} else {
 			x.suggestAction(j, "promote", "runs it now")
@@ -113,27 +113,27 @@ func (h *Handler) ExplainJobState(ctx context.Context, x *Explainer, j *job.Job,
 	default:
 		// The leader knows why it is not dispatched.
 		reasons, err := h.Scheduler.Explain(ctx, j.ID)
-		x.ExplainWaiting(j, reasons, err)
+		x.ExplainPending(j, reasons, err)
 	}
 }
 
 // suggestAction names what can be done to the job; that is nothing for one which is not there yet.
-func (x *Explainer) suggestAction(j *job.Job, verb, what string) {
+func (x *Explainer) suggestAction(j *job.Job, verb, effect string) {
 	if j.ID != 0 {
-		x.addNextStep("POST /v1/jobs/%d/%s %s", j.ID, verb, what)
+		x.addNextStep("POST /v1/jobs/%d/%s %s", j.ID, verb, effect)
 	}
 }
 
 // describeLastAttempt says what became of it.
 func describeLastAttempt(j *job.Job) string {
 	if n := len(j.Attempts); n > 0 && j.Attempts[n-1].Outcome == job.OutcomeSnoozed {
-		text := fmt.Sprintf("attempt %d was put off, as %d have been so far", j.Attempt(), j.Snoozed)
+		text := fmt.Sprintf("attempt %d was put off, as %d have been so far", j.LatestAttemptNumber(), j.Snoozed)
 		if e := j.Attempts[n-1].Error; e != nil {
 			text += " (" + e.Message + ")"
 		}
 		return text
 	}
-	return fmt.Sprintf("attempt %d has failed", j.Attempt())
+	return fmt.Sprintf("attempt %d has failed", j.LatestAttemptNumber())
 }
 
 // explainPause is about a job that somebody keeps from being started.
@@ -153,8 +153,8 @@ func (x *Explainer) explainPause(j *job.Job) {
 	x.Stuck = j.Paused.Until == 0
 }
 
-// ExplainWaiting explains a job that is ready to run, given the scheduler's reasons or its error.
-func (x *Explainer) ExplainWaiting(j *job.Job, reasons []scheduler.Reason, err error) {
+// ExplainPending explains a job that is ready to run, given the scheduler's reasons or its error.
+func (x *Explainer) ExplainPending(j *job.Job, reasons []scheduler.Reason, err error) {
 	switch {
 	case err != nil && job.KindOf(err) == job.Invalid:
 		x.AddReason("the cause can't be determined: %s", err)
@@ -176,7 +176,7 @@ func (x *Explainer) ExplainWaiting(j *job.Job, reasons []scheduler.Reason, err e
 		case scheduler.LimitFull:
 			wait = true
 			x.addNextStep(`PATCH /v1/limits/%s {"concurrency":N} lets more run at once`, url.PathEscape(r.Key))
-		case scheduler.RateFull:
+		case scheduler.RateLimited:
 			wait = true
 			x.addNextStep(`PATCH /v1/limits/%s {"rate":{"n":N,"per":"1s"}} lets more start`, url.PathEscape(r.Key))
 		case scheduler.FairnessWait:

@@ -35,8 +35,8 @@ func jobFilterNames() []string {
 	return names
 }
 
-// noIndexNote ends the documentation of what no index answers.
-const noIndexNote = " No index answers for it: jobs are looked at one by one, see scanned in the answer."
+// unindexedFilterDoc ends the documentation of what no index answers.
+const unindexedFilterDoc = " No index answers for it: jobs are looked at one by one, see scanned in the answer."
 
 // FilterParams documents the query parameters of a job filter.
 func FilterParams() []rest.Param {
@@ -44,19 +44,19 @@ func FilterParams() []rest.Param {
 		{Name: "state", Kind: "list", Doc: "Only jobs in one of these states.", Enum: rest.EnumNames[job.State](), Example: "failed,timed_out"},
 		{Name: "queue", Kind: "list", Doc: "Only jobs of one of these queues."},
 		{Name: "type", Kind: "list", Doc: "Only jobs of one of these types."},
-		{Name: "tag", Kind: "list", Doc: "Only jobs with all of these tags." + noIndexNote},
-		{Name: "agent", Kind: "list", Doc: "Only jobs that one of these agents has, or had last." + noIndexNote},
+		{Name: "tag", Kind: "list", Doc: "Only jobs with all of these tags." + unindexedFilterDoc},
+		{Name: "agent", Kind: "list", Doc: "Only jobs that one of these agents has, or had last." + unindexedFilterDoc},
 		{Name: "schedule", Kind: "list", Doc: "Only jobs that one of these schedules made."},
 		{Name: "batch", Kind: "list", Doc: "Only jobs that one of these batches counts."},
-		{Name: "error_kind", Kind: "list", Doc: "Only jobs whose last error is of one of these kinds." + noIndexNote},
+		{Name: "error_kind", Kind: "list", Doc: "Only jobs whose last error is of one of these kinds." + unindexedFilterDoc},
 		{Name: "error_group", Kind: "string", Doc: "Only dead letters that failed alike: error_group of one of them, as GET /v1/dead-letters has it for each group."},
-		{Name: metaPrefix + "*", Kind: "string", Doc: "Only jobs whose metadata has this value under the key that follows the dot, as in meta.env=prod." + noIndexNote},
+		{Name: metaPrefix + "*", Kind: "string", Doc: "Only jobs whose metadata has this value under the key that follows the dot, as in meta.env=prod." + unindexedFilterDoc},
 		{Name: "correlation_id", Kind: "string", Doc: "Only jobs with this correlation id."},
-		{Name: "text", Kind: "string", Doc: "Only jobs in which this text occurs: in type, queue, tags, metadata, correlation id, error or payload." + noIndexNote},
+		{Name: "text", Kind: "string", Doc: "Only jobs in which this text occurs: in type, queue, tags, metadata, correlation id, error or payload." + unindexedFilterDoc},
 		{Name: "created_after", Kind: "moment", Doc: "Only jobs submitted at or after this time; a duration such as 24h counts back from now."},
 		{Name: "created_before", Kind: "moment", Doc: "Only jobs submitted before this time."},
-		{Name: "finished_after", Kind: "moment", Doc: "Only jobs that ended at or after this time." + noIndexNote},
-		{Name: "finished_before", Kind: "moment", Doc: "Only jobs that ended before this time." + noIndexNote},
+		{Name: "finished_after", Kind: "moment", Doc: "Only jobs that ended at or after this time." + unindexedFilterDoc},
+		{Name: "finished_before", Kind: "moment", Doc: "Only jobs that ended before this time." + unindexedFilterDoc},
 	}
 }
 
@@ -80,7 +80,7 @@ func ParseFilter(q *rest.Query, now job.Time) (f model.Filter) {
 	f.Metadata = parseMetadataFilter(q)
 	f.ErrorGroup = q.NonEmptyString("error_group", job.MaxKeyBytes)
 	f.CorrelationID = q.NonEmptyString("correlation_id", job.MaxKeyBytes)
-	f.Text = q.NonEmptyString("text", rest.MaxSearchText)
+	f.Text = q.NonEmptyString("text", rest.MaxSearchTextBytes)
 	f.CreatedAfter = q.Timestamp("created_after", now)
 	f.CreatedBefore = q.Timestamp("created_before", now)
 	f.FinishedAfter = q.Timestamp("finished_after", now)
@@ -129,12 +129,12 @@ func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) m
 		f = ParseFilter(q, now)
 		err = q.Err()
 	}
-	if wrong, ok := errors.AsType[*rest.HTTPError](err); ok {
-		if len(wrong.Fields) == 0 {
-			d.Fail(wrong.Cause.Code, p, "%s", wrong.Cause.Message)
+	if httpErr, ok := errors.AsType[*rest.HTTPError](err); ok {
+		if len(httpErr.Fields) == 0 {
+			d.Fail(httpErr.Cause.Code, p, "%s", httpErr.Cause.Message)
 		}
-		for _, e := range wrong.Fields {
-			d.Fail(wrong.Cause.Code, rest.FieldAt(p.String(), e.Pointer[1:]), "%s", e.Detail)
+		for _, e := range httpErr.Fields {
+			d.Fail(httpErr.Cause.Code, rest.FieldAt(p.String(), e.Pointer[1:]), "%s", e.Detail)
 		}
 	}
 	return f

@@ -59,7 +59,7 @@ const builtinHandlersDoc = `Agents that come with Orrery handle the type "echo",
 	"Other fields fail the job. docs/handlers.md says more."
 
 func (h *Handler) jobRoutes() []rest.Route {
-	actRefusals := []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed}
+	actionErrorStatuses := []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed}
 	oneJob := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The job as it is now.", Body: reflect.TypeFor[job.Job]()}}
 	return []rest.Route{
 		{
@@ -69,9 +69,9 @@ func (h *Handler) jobRoutes() []rest.Route {
 			Params: slices.Concat(FilterParams(), []rest.Param{
 				{Name: "brief", Kind: "boolean", DefaultValue: false, Doc: "Leave out what is long: payloads, results, attempts, steps, and where errors happened."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.JobList]()}},
-			Curl:      `"$ORRERY/v1/jobs?state=failed,timed_out&created_after=24h&limit=20"`,
-			Handle:    h.listJobs,
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.JobList]()}},
+			CurlExample: `"$ORRERY/v1/jobs?state=failed,timed_out&created_after=24h&limit=20"`,
+			Handle:      h.listJobs,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/jobs/{id}", OperationID: "getJob", Tag: "jobs", Permission: access.View,
@@ -82,8 +82,8 @@ func (h *Handler) jobRoutes() []rest.Route {
 				rest.IfNoneMatchParam(),
 			}, backend.ConsistencyParams()),
 			Responses: append(slices.Clone(oneJob), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
-			Curl:   `"$ORRERY/v1/jobs/42?wait=30s"`,
-			Handle: h.getJob,
+			CurlExample: `"$ORRERY/v1/jobs/42?wait=30s"`,
+			Handle:      h.getJob,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/jobs/{id}/cancel", OperationID: "cancelJob", Tag: "jobs", Permission: access.Submit,
@@ -91,26 +91,26 @@ func (h *Handler) jobRoutes() []rest.Route {
 			Doc:     "A waiting job is cancelled at once. For a running one the agent is asked to stop: cancel_requested is set, and the job ends as cancelled when the agent has stopped, or its time for that has passed.",
 			Params:  []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
 			Body:    reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
-			Responses: oneJob, ErrorStatuses: actRefusals,
-			Curl:   `$ORRERY/v1/jobs/42/cancel --json '{"reason":"not needed any more"}'`,
-			Handle: h.cancelJob,
+			Responses: oneJob, ErrorStatuses: actionErrorStatuses,
+			CurlExample: `$ORRERY/v1/jobs/42/cancel --json '{"reason":"not needed any more"}'`,
+			Handle:      h.cancelJob,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/jobs/{id}/retry", OperationID: "retryJob", Tag: "jobs", Permission: access.Submit,
 			Summary:   "Run an ended job again, or the next attempt now",
 			Doc:       "A job that has exhausted its attempts gets a full set again. Returns 409 schedule_mismatch for a job of a local schedule whose type or payload differs from the schedule's template.",
 			Params:    []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
-			Responses: oneJob, ErrorStatuses: actRefusals,
-			Curl:   `-X POST $ORRERY/v1/jobs/42/retry`,
-			Handle: h.jobAction(func(id job.ID, rev uint64) command.Command { return &command.Retry{Job: id, Rev: rev} }),
+			Responses: oneJob, ErrorStatuses: actionErrorStatuses,
+			CurlExample: `-X POST $ORRERY/v1/jobs/42/retry`,
+			Handle:      h.jobActionHandler(func(id job.ID, rev uint64) command.Command { return &command.Retry{Job: id, Rev: rev} }),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/jobs/{id}/promote", OperationID: "promoteJob", Tag: "jobs", Permission: access.Submit,
 			Summary:   "Run a delayed job now",
 			Params:    []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
-			Responses: oneJob, ErrorStatuses: actRefusals,
-			Curl:   `-X POST $ORRERY/v1/jobs/42/promote`,
-			Handle: h.jobAction(func(id job.ID, rev uint64) command.Command { return &command.Promote{Job: id, Rev: rev} }),
+			Responses: oneJob, ErrorStatuses: actionErrorStatuses,
+			CurlExample: `-X POST $ORRERY/v1/jobs/42/promote`,
+			Handle:      h.jobActionHandler(func(id job.ID, rev uint64) command.Command { return &command.Promote{Job: id, Rev: rev} }),
 		},
 	}
 }

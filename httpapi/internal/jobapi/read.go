@@ -19,11 +19,11 @@ func (h *Handler) getJob(w *rest.Response, r *http.Request, q *rest.Query) error
 		return err
 	}
 	wait := q.Wait()
-	least := uint64(q.Integer("min_index", 0, 0, 1<<62)) //nolint:gosec // not negative
+	minIndex := uint64(q.Integer("min_index", 0, 0, 1<<62)) //nolint:gosec // not negative
 	if err := q.Err(); err != nil {
 		return err
 	}
-	if wait > 0 && least > 0 {
+	if wait > 0 && minIndex > 0 {
 		// The wait is for the job's change, not for the node to catch up.
 		delete(q.Values, "min_index")
 	}
@@ -33,17 +33,17 @@ func (h *Handler) getJob(w *rest.Response, r *http.Request, q *rest.Query) error
 	j, err := h.Backend.FindJob(r.Context(), w, id)
 	switch {
 	case err != nil:
-	case wait > 0 && least > 0:
+	case wait > 0 && minIndex > 0:
 		j, err = h.Backend.AwaitJob(r.Context(), w, id, wait, false, func(j *job.Job) (bool, error) {
-			return backend.LastChangeIndex(j) >= least || j.State.Terminal(), nil
+			return backend.LastChangeIndex(j) >= minIndex || j.State.Terminal(), nil
 		})
 	case wait > 0 && !j.State.Terminal():
-		j, err = h.Backend.AwaitJobEnd(r.Context(), w, id, wait)
+		j, err = h.Backend.AwaitJobFinished(r.Context(), w, id, wait)
 	}
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
-	if j, err = h.Backend.ReserveJobResponse(r.Context(), w, j); err != nil {
+	if j, err = h.Backend.ReserveJobResponseMemory(r.Context(), w, j); err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
 	if wait > 0 {
@@ -61,16 +61,16 @@ func (h *Handler) listJobs(w *rest.Response, r *http.Request, q *rest.Query) err
 	if err := h.Backend.PrepareList(w, r, q); err != nil {
 		return err
 	}
-	began := time.Now()
+	start := time.Now()
 	found, err := h.Machine.Query().ListJobs(r.Context(), f, p.After, p.Limit, rest.MaxScanTime)
 	if err != nil {
 		return err
 	}
-	rest.SetSearchTiming(w, began)
+	rest.SetSearchTiming(w, start)
 	list := api.JobList{Jobs: append([]*job.Job{}, found.Jobs...), Scanned: found.Scanned}
 	if brief {
 		for i, j := range list.Jobs {
-			list.Jobs[i] = briefJob(j)
+			list.Jobs[i] = withoutLargeFields(j)
 		}
 	}
 	if found.Next != 0 {
@@ -79,16 +79,16 @@ func (h *Handler) listJobs(w *rest.Response, r *http.Request, q *rest.Query) err
 	return w.WriteJSON(http.StatusOK, &list)
 }
 
-// briefJob returns the job without what may be long.
-func briefJob(j *job.Job) *job.Job {
+// withoutLargeFields returns the job without what may be long.
+func withoutLargeFields(j *job.Job) *job.Job {
 	short, spec := *j, *j.Spec
 	spec.Payload, spec.PayloadBytes = nil, nil
 	short.Spec, short.Result, short.ResultBytes = &spec, nil, nil
 	short.Attempts, short.Steps, short.Collected, short.WaitingFor = nil, nil, nil, nil
 	if e := j.Error; e != nil && e.Stack != "" {
-		without := *e
-		without.Stack = ""
-		short.Error = &without
+		trimmed := *e
+		trimmed.Stack = ""
+		short.Error = &trimmed
 	}
 	return &short
 }

@@ -97,7 +97,7 @@ func limitIfMatchParam() rest.Param {
 }
 
 func (h *Handler) limitRoutes() []rest.Route {
-	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The limit as it is now. ETag begins with the revision.", Body: reflect.TypeFor[api.Limit]()}}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The limit as it is now. ETag begins with the revision.", Body: reflect.TypeFor[api.Limit]()}}
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/limits", OperationID: "listLimits", Tag: "limits", Permission: access.View,
@@ -107,17 +107,17 @@ func (h *Handler) limitRoutes() []rest.Route {
 				{Name: "prefix", Kind: "string", Doc: "Only keys that begin with it.", Example: "tenant:"},
 				{Name: "keys", Kind: "integer", DefaultValue: 100, Doc: "How many keys that are not declared at most, 0 to 1000."},
 			}, backend.ConsistencyParams()...),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "By key.", Body: reflect.TypeFor[api.LimitList]()}},
-			Curl:      `"$ORRERY/v1/limits?prefix=tenant:"`,
-			Handle:    h.listLimits,
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "By key.", Body: reflect.TypeFor[api.LimitList]()}},
+			CurlExample: `"$ORRERY/v1/limits?prefix=tenant:"`,
+			Handle:      h.listLimits,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/limits/{key}", OperationID: "getLimit", Tag: "limits", Permission: access.View,
 			Summary:   "See a limit, and what is going on with its key",
 			Params:    append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
-			Responses: append(slices.Clone(one), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
-			Curl:   `$ORRERY/v1/limits/tenant:acme`,
-			Handle: h.getLimit,
+			Responses: append(slices.Clone(okResponses), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
+			CurlExample: `$ORRERY/v1/limits/tenant:acme`,
+			Handle:      h.getLimit,
 		},
 		{
 			Method: http.MethodPut, Path: "/v1/limits/{key}", OperationID: "putLimit", Tag: "limits", Permission: access.Operate,
@@ -125,9 +125,9 @@ func (h *Handler) limitRoutes() []rest.Route {
 			Doc:           "It wins over what jobs carry, and is in force at once, for those that wait already too. A key that ends with * is a pattern: each key that begins so has the limit for itself.",
 			Params:        []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
 			Body:          reflect.TypeFor[api.LimitRequest](),
-			Responses:     append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "It was declared.", Body: reflect.TypeFor[api.Limit]()}}, one...),
+			Responses:     append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "It was declared.", Body: reflect.TypeFor[api.Limit]()}}, okResponses...),
 			ErrorStatuses: []int{http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusUnsupportedMediaType},
-			Curl:          `-X PUT $ORRERY/v1/limits/tenant:acme --json '{"concurrency":10,"rate":{"n":100,"per":"1m"}}'`,
+			CurlExample:   `-X PUT $ORRERY/v1/limits/tenant:acme --json '{"concurrency":10,"rate":{"n":100,"per":"1m"}}'`,
 			Handle:        h.putLimit,
 		},
 		{
@@ -136,9 +136,9 @@ func (h *Handler) limitRoutes() []rest.Route {
 			Doc:     "What is named is declared, null leaves it to the jobs again, and the rest stays. A limit that is not declared yet begins with what is named.",
 			Params:  []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
 			Body:    reflect.TypeFor[limitPatchSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
-			Responses:     append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "It was declared.", Body: reflect.TypeFor[api.Limit]()}}, one...),
+			Responses:     append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "It was declared.", Body: reflect.TypeFor[api.Limit]()}}, okResponses...),
 			ErrorStatuses: []int{http.StatusConflict, http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusUnsupportedMediaType},
-			Curl:          `-X PATCH $ORRERY/v1/limits/tenant:acme --json '{"weight":3}'`,
+			CurlExample:   `-X PATCH $ORRERY/v1/limits/tenant:acme --json '{"weight":3}'`,
 			Handle:        h.patchLimit,
 		},
 		{
@@ -147,20 +147,20 @@ func (h *Handler) limitRoutes() []rest.Route {
 			Doc:       "What jobs carry themselves counts again. A pause stays.",
 			Params:    []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
 			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
-			Curl:   `-X DELETE $ORRERY/v1/limits/tenant:acme`,
-			Handle: h.deleteLimit,
+			CurlExample: `-X DELETE $ORRERY/v1/limits/tenant:acme`,
+			Handle:      h.deleteLimit,
 		},
 	}
 }
 
 func (h *Handler) listLimits(w *rest.Response, r *http.Request, q *rest.Query) error {
 	prefix, _ := q.String("prefix")
-	most := int(q.Integer("keys", 100, 0, 1000))
+	maxKeys := int(q.Integer("keys", 100, 0, 1000))
 	if err := h.Backend.PrepareRead(w, r, q); err != nil {
 		return err
 	}
 	list := api.LimitList{Limits: []api.Limit{}}
-	uses, all, err := h.Scheduler.KeyUsage(r.Context(), w.Namespace, prefix, most)
+	uses, all, err := h.Scheduler.KeyUsage(r.Context(), w.Namespace, prefix, maxKeys)
 	if err != nil && !errors.Is(err, job.ErrNotLeader) {
 		return err // without a leader nothing runs or waits for a limit
 	}
@@ -196,8 +196,8 @@ func pathLimitKey(r *http.Request) (string, error) {
 	if key == "system" {
 		return "", rest.Invalid("invalid_name", "system is no key of a limit here: /v1/limits/system has the limits that nobody can change")
 	}
-	if faults := model.ValidateLimit(&job.Limit{Key: key}); len(faults) > 0 {
-		return "", rest.Invalid("invalid_name", "%q is not the key of a limit: it %s", textutil.Excerpt(key), faults[0].Detail)
+	if fieldErrs := model.ValidateLimit(&job.Limit{Key: key}); len(fieldErrs) > 0 {
+		return "", rest.Invalid("invalid_name", "%q is not the key of a limit: it %s", textutil.Excerpt(key), fieldErrs[0].Detail)
 	}
 	return key, nil
 }
@@ -241,8 +241,8 @@ func (h *Handler) limitView(ctx context.Context, w *rest.Response, key string) (
 	return view, nil
 }
 
-// limitIfMatch reads If-Match; zero means any revision.
-func limitIfMatch(r *http.Request) (uint64, error) {
+// parseLimitIfMatch reads If-Match; zero means any revision.
+func parseLimitIfMatch(r *http.Request) (uint64, error) {
 	match := r.Header.Values("If-Match")
 	if len(match) == 0 || len(match) == 1 && strings.TrimSpace(match[0]) == "*" {
 		return 0, nil
@@ -260,7 +260,7 @@ func (h *Handler) putLimit(w *rest.Response, r *http.Request, _ *rest.Query) err
 		return err
 	}
 	c := &command.SetLimit{Limit: job.Limit{Key: key}}
-	if c.Rev, err = limitIfMatch(r); err != nil {
+	if c.Rev, err = parseLimitIfMatch(r); err != nil {
 		return err
 	}
 	err = w.DecodeBody(r, rest.MaxSmallBody, false, limitFields, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
@@ -280,19 +280,19 @@ func decodeLimitField(d *rest.Decoder, p rest.FieldPath, name string, value []by
 	case "description":
 		l.Description = d.String(p, value)
 	case "concurrency":
-		l.Concurrency = int(d.Integer(p, value, 1, job.MaxUnits))
+		l.Concurrency = int(d.Integer(p, value, 1, job.MaxLimitUnits))
 	case "rate":
-		l.Rate = new(submission.DecodePace(d, p, value))
+		l.Rate = new(submission.DecodeRateLimit(d, p, value))
 	case "weight":
-		l.Weight = int(d.Integer(p, value, 1, job.MaxWeight))
+		l.Weight = int(d.Integer(p, value, 1, job.MaxFairnessWeight))
 	}
 }
 
 // setLimit records what is declared, and answers with it. rev is the revision that the
 // request asked for, 0 for any.
 func (h *Handler) setLimit(w *rest.Response, r *http.Request, c *command.SetLimit, rev uint64) error {
-	if faults := model.ValidateLimit(&c.Limit); len(faults) > 0 {
-		return rest.InvalidFields("invalid_value", faults)
+	if fieldErrs := model.ValidateLimit(&c.Limit); len(fieldErrs) > 0 {
+		return rest.InvalidFields("invalid_value", fieldErrs)
 	}
 	res, err := h.proposeLimit(r, w, c, rev)
 	if err != nil {
@@ -314,7 +314,7 @@ func (h *Handler) deleteLimit(w *rest.Response, r *http.Request, _ *rest.Query) 
 		return err
 	}
 	c := &command.DeleteLimit{Key: key}
-	if c.Rev, err = limitIfMatch(r); err != nil {
+	if c.Rev, err = parseLimitIfMatch(r); err != nil {
 		return err
 	}
 	if _, err := h.proposeLimit(r, w, c, c.Rev); err != nil {

@@ -35,7 +35,7 @@ func (h *Handler) patchLimit(w *rest.Response, r *http.Request, _ *rest.Query) e
 	if err != nil {
 		return err
 	}
-	rev, err := limitIfMatch(r)
+	rev, err := parseLimitIfMatch(r)
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (h *Handler) patchLimit(w *rest.Response, r *http.Request, _ *rest.Query) e
 	if f := rest.CheckJSON("the body", b.Bytes()); f != nil {
 		return f
 	}
-	for try := 1; ; try++ {
+	for attempt := 1; ; attempt++ {
 		if err := h.Backend.CatchUp(r.Context()); err != nil {
 			return err
 		}
@@ -56,7 +56,7 @@ func (h *Handler) patchLimit(w *rest.Response, r *http.Request, _ *rest.Query) e
 			return err
 		}
 		c.Rev = cmp.Or(rev, c.Rev)
-		if err := h.setLimit(w, r, c, rev); !rest.IsRevisionConflict(err) || rev != 0 || try == maxPatchAttempts {
+		if err := h.setLimit(w, r, c, rev); !rest.IsRevisionConflict(err) || rev != 0 || attempt == maxPatchAttempts {
 			return err
 		}
 	}
@@ -69,15 +69,15 @@ func (h *Handler) applyLimitPatch(id job.Key, key string, patch []byte) (*comman
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	c, said := &command.SetLimit{Limit: job.Limit{Key: key}}, []byte("{}")
+	c, current := &command.SetLimit{Limit: job.Limit{Key: key}}, []byte("{}")
 	if l, ok := h.Machine.Limit(id); ok {
 		var err error
-		if said, err = json.Marshal(api.LimitRequest{l.Description, l.Concurrency, l.Rate, l.Weight}); err != nil {
+		if current, err = json.Marshal(api.LimitRequest{l.Description, l.Concurrency, l.Rate, l.Weight}); err != nil {
 			return nil, err
 		}
 		c.Rev = l.Rev
 	}
-	d.Fields(rest.FieldPath{}, job.JSON(said).MergePatch(patch), limitFields, func(p rest.FieldPath, value []byte) {
+	d.Fields(rest.FieldPath{}, job.JSON(current).MergePatch(patch), limitFields, func(p rest.FieldPath, value []byte) {
 		decodeLimitField(&d, p, p.Name, value, &c.Limit)
 	})
 	return c, d.Err()

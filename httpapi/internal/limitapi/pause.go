@@ -12,7 +12,7 @@ import (
 )
 
 func (h *Handler) limitPauseRoutes() []rest.Route {
-	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The limit as it is now.", Body: reflect.TypeFor[api.Limit]()}}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The limit as it is now.", Body: reflect.TypeFor[api.Limit]()}}
 	return []rest.Route{
 		{
 			Method: http.MethodPost, Path: "/v1/limits/{key}/pause", OperationID: "pauseLimit", Tag: "limits", Permission: access.Operate,
@@ -21,18 +21,18 @@ func (h *Handler) limitPauseRoutes() []rest.Route {
 				"A pattern such as tenant:* pauses all keys that begin so. Nothing need be declared for the key. Of one that is paused already, reason and end are changed.",
 			Params: []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
 			Body:   reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
-			Responses: one, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
-			Curl:   `$ORRERY/v1/limits/tenant:acme/pause --json '{"reason":"their API is down","for":"2h"}'`,
-			Handle: h.Backend.PauseHandler(true, h.setLimitPaused),
+			Responses: okResponses, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			CurlExample: `$ORRERY/v1/limits/tenant:acme/pause --json '{"reason":"their API is down","for":"2h"}'`,
+			Handle:      h.Backend.PauseHandler(true, h.setLimitPaused),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/limits/{key}/resume", OperationID: "resumeLimit", Tag: "limits", Permission: access.Operate,
 			Summary:   "Resume what names a key",
 			Doc:       "A pattern that is paused as well, and fits the key, goes on holding it up.",
 			Params:    []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
-			Responses: one, ErrorStatuses: []int{http.StatusPreconditionFailed},
-			Curl:   `-X POST $ORRERY/v1/limits/tenant:acme/resume`,
-			Handle: h.Backend.PauseHandler(false, h.setLimitPaused),
+			Responses: okResponses, ErrorStatuses: []int{http.StatusPreconditionFailed},
+			CurlExample: `-X POST $ORRERY/v1/limits/tenant:acme/resume`,
+			Handle:      h.Backend.PauseHandler(false, h.setLimitPaused),
 		},
 	}
 }
@@ -42,7 +42,7 @@ func (h *Handler) setLimitPaused(w *rest.Response, r *http.Request, p backend.Pa
 	if c.Key, err = pathLimitKey(r); err != nil {
 		return err
 	}
-	if c.Rev, err = limitIfMatch(r); err != nil {
+	if c.Rev, err = parseLimitIfMatch(r); err != nil {
 		return err
 	}
 	if _, err := h.proposeLimit(r, w, c, c.Rev); err != nil {

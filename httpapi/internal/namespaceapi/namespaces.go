@@ -24,7 +24,7 @@ type Handler struct {
 
 // Resource returns the routes and documentation for namespaces.
 func (h *Handler) Resource() rest.Resource {
-	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The namespace as it is now.", Body: reflect.TypeFor[api.Namespace]()}}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The namespace as it is now.", Body: reflect.TypeFor[api.Namespace]()}}
 	return rest.Resource{
 		Tag: "namespaces", Clusterwide: true,
 		Doc: "What jobs, queues, schedules and agents belong to. Nothing reaches from one into another.",
@@ -36,19 +36,19 @@ func (h *Handler) Resource() rest.Resource {
 		Routes: append([]rest.Route{
 			{
 				Method: http.MethodGet, Path: "/v1/namespaces", OperationID: "listNamespaces", Tag: "namespaces", Permission: access.View,
-				Summary:   "List namespaces with what they hold",
-				Params:    backend.ConsistencyParams(),
-				Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All of them.", Body: reflect.TypeFor[api.NamespaceList]()}},
-				Curl:      `$ORRERY/v1/namespaces`,
-				Handle:    h.listNamespaces,
+				Summary:     "List namespaces with what they hold",
+				Params:      backend.ConsistencyParams(),
+				Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All of them.", Body: reflect.TypeFor[api.NamespaceList]()}},
+				CurlExample: `$ORRERY/v1/namespaces`,
+				Handle:      h.listNamespaces,
 			},
 			{
 				Method: http.MethodGet, Path: "/v1/namespaces/{name}", OperationID: "getNamespace", Tag: "namespaces", Permission: access.View,
 				Summary:   "Get a namespace with what it holds",
 				Params:    backend.ConsistencyParams(),
-				Responses: one, ErrorStatuses: []int{http.StatusNotFound},
-				Curl:   `$ORRERY/v1/namespaces/default`,
-				Handle: h.getNamespace,
+				Responses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
+				CurlExample: `$ORRERY/v1/namespaces/default`,
+				Handle:      h.getNamespace,
 			},
 			{
 				Method: http.MethodPut, Path: "/v1/namespaces/{name}", OperationID: "setNamespace", Tag: "namespaces", Permission: access.Admin,
@@ -56,9 +56,9 @@ func (h *Handler) Resource() rest.Resource {
 				Doc:     "Names are up to 63 lower case letters, digits and hyphens. A description that is left out stays as it is.",
 				Params:  []rest.Param{rest.RequestIDParam()},
 				Body:    reflect.TypeFor[api.NamespaceRequest](), BodyOptional: true,
-				Responses:     append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "It was made.", Body: reflect.TypeFor[api.Namespace]()}}, one...),
+				Responses:     append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "It was made.", Body: reflect.TypeFor[api.Namespace]()}}, okResponses...),
 				ErrorStatuses: []int{http.StatusConflict},
-				Curl:          `-X PUT $ORRERY/v1/namespaces/team-a --json '{"description":"everything of team A"}'`,
+				CurlExample:   `-X PUT $ORRERY/v1/namespaces/team-a --json '{"description":"everything of team A"}'`,
 				Handle:        h.setNamespace,
 			},
 			{
@@ -67,8 +67,8 @@ func (h *Handler) Resource() rest.Resource {
 				Doc:       "It is refused, and says why, while the namespace holds jobs, also ended ones, schedules, workflows, types, or agents that are connected.",
 				Params:    []rest.Param{rest.RequestIDParam()},
 				Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
-				Curl:   `-X DELETE $ORRERY/v1/namespaces/team-a`,
-				Handle: h.deleteNamespace,
+				CurlExample: `-X DELETE $ORRERY/v1/namespaces/team-a`,
+				Handle:      h.deleteNamespace,
 			},
 		}, h.namespaceRetentionRoutes()...),
 	}
@@ -108,8 +108,8 @@ func (h *Handler) getNamespace(w *rest.Response, r *http.Request, q *rest.Query)
 
 func pathNamespace(r *http.Request) (string, error) {
 	name := r.PathValue("name")
-	if wrong := model.ValidateNamespace(name); wrong != "" {
-		return "", rest.Invalid("invalid_name", "%q is not the name of a namespace: it %s", textutil.Excerpt(name), wrong)
+	if problem := model.ValidateNamespace(name); problem != "" {
+		return "", rest.Invalid("invalid_name", "%q is not the name of a namespace: it %s", textutil.Excerpt(name), problem)
 	}
 	return name, nil
 }
@@ -135,8 +135,8 @@ func (h *Handler) setNamespace(w *rest.Response, r *http.Request, _ *rest.Query)
 		}
 	}
 	err = w.DecodeBody(r, rest.MaxSmallBody, true, []string{"description"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
-		if c.Description = d.String(p, value); len(c.Description) > job.MaxDescription {
-			d.Fail("invalid_value", p, "is %d bytes long; the limit is %d", len(c.Description), job.MaxDescription)
+		if c.Description = d.String(p, value); len(c.Description) > job.MaxDescriptionBytes {
+			d.Fail("invalid_value", p, "is %d bytes long; the limit is %d", len(c.Description), job.MaxDescriptionBytes)
 		}
 	})
 	if err != nil {
@@ -169,8 +169,8 @@ func (h *Handler) namespaceRetentionRoutes() []rest.Route {
 		Params:    []rest.Param{rest.RequestIDParam()},
 		Body:      reflect.TypeFor[rest.RetentionSchema](),
 		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The namespace as it is now.", Body: reflect.TypeFor[api.Namespace]()}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
-		Curl:   `-X PUT $ORRERY/v1/namespaces/team-a/retention --json '{"completed":"1h"}'`,
-		Handle: h.setNamespaceRetention,
+		CurlExample: `-X PUT $ORRERY/v1/namespaces/team-a/retention --json '{"completed":"1h"}'`,
+		Handle:      h.setNamespaceRetention,
 	}}
 }
 
@@ -179,11 +179,11 @@ func (h *Handler) setNamespaceRetention(w *rest.Response, r *http.Request, _ *re
 	if err != nil {
 		return err
 	}
-	keep, err := w.ReadRetention(r)
+	retention, err := w.ReadRetention(r)
 	if err != nil {
 		return err
 	}
-	item, err := w.CommandItem(r, &command.SetRetention{Retention: keep})
+	item, err := w.NewCommandItem(r, &command.SetRetention{Retention: retention})
 	if err != nil {
 		return err
 	}

@@ -35,8 +35,8 @@ type Handler struct {
 	BootstrapStatus func() string
 	// Draining reports whether the node is handing its agents to other nodes.
 	Draining func() bool
-	// ReadOnly returns an error while the node must reject writes. It may be nil.
-	ReadOnly func() error
+	// CheckWritable returns an error while the node must reject writes. It may be nil.
+	CheckWritable func() error
 }
 
 // docsPage shows the OpenAPI document without anything from elsewhere.
@@ -58,9 +58,9 @@ func (h *Handler) nodeRoutes() []rest.Route {
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/healthz", OperationID: "health", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
-			Summary:   "Ask whether the process lives",
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "It does.", Body: reflect.TypeFor[api.Health]()}},
-			Curl:      `$ORRERY/healthz`,
+			Summary:     "Ask whether the process lives",
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "It does.", Body: reflect.TypeFor[api.Health]()}},
+			CurlExample: `$ORRERY/healthz`,
 			Handle: func(w *rest.Response, _ *http.Request, _ *rest.Query) error {
 				return w.WriteJSON(http.StatusOK, &api.Health{Status: "ok", Version: h.Version})
 			},
@@ -70,14 +70,14 @@ func (h *Handler) nodeRoutes() []rest.Route {
 			Summary:   "Ask whether the node can do its work",
 			Doc:       "A node is ready when it is a voter, knows a leader that a majority follows, and can catch up with it within two seconds. It is not ready while it is being drained or its write path is stuck. A node that has just joined becomes ready only when it is safe to replace the next one. Use this for load balancers and rolling restarts; a node that is not ready still serves what it can.",
 			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "It can.", Body: reflect.TypeFor[api.Health]()}}, ErrorStatuses: []int{http.StatusServiceUnavailable},
-			Curl:   `$ORRERY/readyz`,
-			Handle: h.checkReadiness,
+			CurlExample: `$ORRERY/readyz`,
+			Handle:      h.checkReadiness,
 		},
 		{
 			Method: http.MethodGet, Path: "/metrics", OperationID: "metrics", Tag: "node", Permission: access.View, ServedWithoutCluster: true,
-			Summary:   "Get metrics for Prometheus",
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All metrics of the node.", Media: map[string]string{rest.MediaText: "The text format of Prometheus."}}},
-			Curl:      `$ORRERY/metrics`,
+			Summary:     "Get metrics for Prometheus",
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All metrics of the node.", Media: map[string]string{rest.MediaText: "The text format of Prometheus."}}},
+			CurlExample: `$ORRERY/metrics`,
 			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
 				metrics.ServeHTTP(w, r)
 				return nil
@@ -85,15 +85,15 @@ func (h *Handler) nodeRoutes() []rest.Route {
 		},
 		{
 			Method: http.MethodGet, Path: "/openapi.json", OperationID: "openapi", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
-			Summary:   "Get this document",
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "OpenAPI 3.1.", Body: reflect.TypeFor[map[string]any]()}, rest.NotModifiedResponse()},
-			Curl:      `$ORRERY/openapi.json`,
+			Summary:     "Get this document",
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "OpenAPI 3.1.", Body: reflect.TypeFor[map[string]any]()}, rest.NotModifiedResponse()},
+			CurlExample: `$ORRERY/openapi.json`,
 			Handle: func(w *rest.Response, _ *http.Request, _ *rest.Query) error {
 				b, err := h.OpenAPIDocument()
 				if err != nil {
 					return err
 				}
-				if !w.WriteNotModified(b) {
+				if !w.WriteIfNotModified(b) {
 					w.Header().Set("Content-Type", rest.MediaJSON)
 					_, _ = w.Write(b)
 				}
@@ -106,7 +106,7 @@ func (h *Handler) nodeRoutes() []rest.Route {
 			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A page that needs no network.", Media: map[string]string{"text/html": "The page."}}, rest.NotModifiedResponse()},
 			Handle: func(w *rest.Response, _ *http.Request, _ *rest.Query) error {
 				header := w.Header()
-				if w.WriteNotModified(docsPage) {
+				if w.WriteIfNotModified(docsPage) {
 					return nil
 				}
 				header.Set("Content-Type", "text/html; charset=utf-8")
@@ -134,7 +134,7 @@ func (h *Handler) checkReadiness(w *rest.Response, r *http.Request, _ *rest.Quer
 		return job.Errorf(job.Unavailable, "write_path_stuck", "the write path of this node is stuck: %s", st.Stuck).
 			WithHint("use another node; the log of this one has goroutine stacks; restart it if it does not recover")
 	case st.Installing != nil, st.Leader == "" && st.Refetching, st.Leader == "" && st.ClusterID == "":
-		return h.errNoState(&st)
+		return h.noDatabaseError(&st)
 	case st.Leader == "":
 		return job.ErrNotLeader
 	case st.Joining != "":
@@ -158,27 +158,27 @@ func (h *Handler) checkReadiness(w *rest.Response, r *http.Request, _ *rest.Quer
 	return w.WriteJSON(http.StatusOK, &api.Health{Status: "ready", Version: h.Version})
 }
 
-// CheckAvailable returns an error if this node cannot currently serve rt.
-func (h *Handler) CheckAvailable(rt *rest.Route) error {
+// CheckRouteAvailable returns an error if this node cannot currently serve rt.
+func (h *Handler) CheckRouteAvailable(rt *rest.Route) error {
 	if rt.ServedWithoutCluster {
 		return nil
 	}
-	if err := h.checkHasState(); err != nil || rt.Method == http.MethodGet || rt.Tag == "cluster" {
+	if err := h.checkHasDatabase(); err != nil || rt.Method == http.MethodGet || rt.Tag == "cluster" {
 		return err
 	}
 	return h.checkWritable()
 }
 
 func (h *Handler) checkWritable() error {
-	if h.ReadOnly == nil {
+	if h.CheckWritable == nil {
 		return nil
 	}
-	return h.ReadOnly()
+	return h.CheckWritable()
 }
 
-// checkHasState returns why this node has nothing to show or to change, nil when it has: a
+// checkHasDatabase returns why this node has nothing to show or to change, nil when it has: a
 // node that belongs to no cluster yet must not say that there is nothing.
-func (h *Handler) checkHasState() error {
+func (h *Handler) checkHasDatabase() error {
 	if h.BootstrapStatus == nil || h.Machine.ClusterID() != "" {
 		return nil // a node alone begins its cluster by itself
 	}
@@ -186,11 +186,11 @@ func (h *Handler) checkHasState() error {
 	if st.ClusterID != "" {
 		return nil
 	}
-	return h.errNoState(&st)
+	return h.noDatabaseError(&st)
 }
 
-// errNoState says what a node waits for that has no database.
-func (h *Handler) errNoState(st *cluster.Status) error {
+// noDatabaseError says what a node waits for that has no database.
+func (h *Handler) noDatabaseError(st *cluster.Status) error {
 	switch {
 	case st.Installing != nil:
 		return job.Errorf(job.Unavailable, "receiving_database", "this node is receiving a copy of the database: %s", formatInstallProgress(st.Installing)).

@@ -64,8 +64,8 @@ func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool)
 		Responses:  map[string]*huma.Response{},
 		Extensions: map[string]any{},
 	}
-	if rt.Curl != "" {
-		op.Extensions["x-curl"] = rt.Curl
+	if rt.CurlExample != "" {
+		op.Extensions["x-curl"] = rt.CurlExample
 	}
 	op.Extensions["x-permission"] = rt.Permission.String()
 	if rt.Permission == access.Public {
@@ -103,39 +103,39 @@ func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool)
 		}
 	}
 	repeatable := slices.ContainsFunc(rt.Params, func(p rest.Param) bool { return p.Name == rest.RequestIDHeader })
-	for _, ans := range rt.Responses {
-		r := &huma.Response{Description: ans.Doc}
+	for _, resp := range rt.Responses {
+		r := &huma.Response{Description: resp.Doc}
 		if rt.Tag != "node" {
 			r.Headers = map[string]*huma.Header{"Orrery-Index": {Description: "A log index that the answer includes.", Schema: &huma.Schema{Type: huma.TypeInteger, Format: "int64"}}}
 		}
 		if repeatable {
 			r.Headers[rest.RepeatedHeader] = &huma.Header{Description: "true when the request was recorded before with this Orrery-Request-Id: nothing happened now.", Schema: &huma.Schema{Type: huma.TypeBoolean}}
 		}
-		if ans.Body != nil || len(ans.Media) > 0 {
+		if resp.Body != nil || len(resp.Media) > 0 {
 			r.Content = map[string]*huma.MediaType{}
 		}
-		if ans.Body != nil {
-			r.Content[rest.MediaJSON] = &huma.MediaType{Schema: reg.Schema(ans.Body, true, rt.OperationID+"Answer")}
+		if resp.Body != nil {
+			r.Content[rest.MediaJSON] = &huma.MediaType{Schema: reg.Schema(resp.Body, true, rt.OperationID+"Answer")}
 		}
-		for m, what := range ans.Media {
-			s := &huma.Schema{Type: huma.TypeString, Description: what}
+		for m, description := range resp.Media {
+			s := &huma.Schema{Type: huma.TypeString, Description: description}
 			if m == rest.MediaJSON {
 				s.Type = "" // any JSON value, such as a payload
 			}
 			r.Content[m] = &huma.MediaType{Schema: s}
 		}
-		op.Responses[strconv.Itoa(ans.Status)] = r
+		op.Responses[strconv.Itoa(resp.Status)] = r
 	}
 	problem := reg.Schema(reflect.TypeFor[api.Problem](), true, "Problem")
-	refuse := func(key, text string) {
+	addErrorResponse := func(key, text string) {
 		op.Responses[key] = &huma.Response{
 			Description: text,
 			Content:     map[string]*huma.MediaType{"application/problem+json": {Schema: problem}},
 		}
 	}
-	refuse("default", "What went wrong.")
+	addErrorResponse("default", "What went wrong.")
 	for _, status := range allErrorStatuses(rt) {
-		refuse(strconv.Itoa(status), errorDescription(status))
+		addErrorResponse(strconv.Itoa(status), errorDescription(status))
 	}
 	return op
 }
@@ -266,11 +266,11 @@ func describeDefault(text string, def any) string {
 	if def == nil {
 		return text
 	}
-	word := fmt.Sprint(reflect.Indirect(reflect.ValueOf(def)))
+	formatted := fmt.Sprint(reflect.Indirect(reflect.ValueOf(def)))
 	if s, ok := def.(string); ok {
-		word = strconv.Quote(s)
+		formatted = strconv.Quote(s)
 	}
-	return strings.TrimSpace(text + " " + word + " by default.")
+	return strings.TrimSpace(text + " " + formatted + " by default.")
 }
 
 // problemDocs documents what is part of a Problem.

@@ -14,7 +14,7 @@ import (
 // newSchemaRegistry returns a registry of schemas that knows the types of package job, those of
 // resources included.
 func newSchemaRegistry(resources []rest.Resource) huma.Registry {
-	template := submission.TemplateStruct()
+	template := submission.TemplateSchemaType()
 	reg := huma.NewMapRegistry("#/components/schemas/", func(t reflect.Type, hint string) string {
 		switch t {
 		case template:

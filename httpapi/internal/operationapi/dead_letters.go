@@ -24,35 +24,35 @@ func (h *Handler) DeadLetterResource() rest.Resource {
 }
 
 func (h *Handler) deadLetterRoutes() []rest.Route {
-	dry := []rest.Param{{Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Only count what would happen."}, rest.RequestIDParam()}
-	answers := []rest.ResponseSpec{
+	dryRunParams := []rest.Param{{Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Only count what would happen."}, rest.RequestIDParam()}
+	responses := []rest.ResponseSpec{
 		{Status: http.StatusOK, Doc: "How many were selected and changed.", Body: reflect.TypeFor[api.DeadLetterResult]()},
 		{Status: http.StatusAccepted, Doc: "The filter selects more than 2000: an operation has begun that does it.", Body: reflect.TypeFor[api.DeadLetterResult]()},
 	}
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/dead-letters", OperationID: "listDeadLetters", Tag: "dead-letters", Permission: access.View,
-			Summary:   "List dead letters, grouped and one by one",
-			Doc:       "Dead letters are jobs that failed or timed out with no attempts left.",
-			Params:    slices.Concat(jobapi.FilterParams(), rest.PageParams(), backend.ConsistencyParams()),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The groups, and one page of jobs.", Body: reflect.TypeFor[api.DeadLetters]()}},
-			Curl:      `"$ORRERY/v1/dead-letters?queue=default"`,
-			Handle:    h.listDeadLetters,
+			Summary:     "List dead letters, grouped and one by one",
+			Doc:         "Dead letters are jobs that failed or timed out with no attempts left.",
+			Params:      slices.Concat(jobapi.FilterParams(), rest.PageParams(), backend.ConsistencyParams()),
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The groups, and one page of jobs.", Body: reflect.TypeFor[api.DeadLetters]()}},
+			CurlExample: `"$ORRERY/v1/dead-letters?queue=default"`,
+			Handle:      h.listDeadLetters,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/dead-letters/redrive", OperationID: "redriveDeadLetters", Tag: "dead-letters", Permission: access.Operate,
 			Summary: "Run dead letters again",
 			Doc:     "They become pending with a full set of attempts; payload and queue can be replaced on the way.",
-			Params:  dry, Body: reflect.TypeFor[api.RedriveRequest](), Responses: answers,
-			Curl:   `"$ORRERY/v1/dead-letters/redrive?dry_run=true" --json '{"filter":{"type":"email.send"}}'`,
-			Handle: h.redrive,
+			Params:  dryRunParams, Body: reflect.TypeFor[api.RedriveRequest](), Responses: responses,
+			CurlExample: `"$ORRERY/v1/dead-letters/redrive?dry_run=true" --json '{"filter":{"type":"email.send"}}'`,
+			Handle:      h.redrive,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/dead-letters/purge", OperationID: "purgeDeadLetters", Tag: "dead-letters", Permission: access.Operate,
 			Summary: "Remove dead letters for good",
-			Params:  dry, Body: reflect.TypeFor[api.PurgeRequest](), Responses: answers,
-			Curl:   `$ORRERY/v1/dead-letters/purge --json '{"ids":[42]}'`,
-			Handle: h.purge,
+			Params:  dryRunParams, Body: reflect.TypeFor[api.PurgeRequest](), Responses: responses,
+			CurlExample: `$ORRERY/v1/dead-letters/purge --json '{"ids":[42]}'`,
+			Handle:      h.purge,
 		},
 	}
 }
@@ -81,12 +81,12 @@ func (h *Handler) listDeadLetters(w *rest.Response, r *http.Request, q *rest.Que
 	if err := h.Backend.PrepareList(w, r, q); err != nil {
 		return err
 	}
-	began := time.Now()
+	start := time.Now()
 	groups, err := h.Machine.Query().DeadLetterGroups(r.Context(), f, rest.MaxScanTime)
 	if err != nil {
 		return err
 	}
-	list := api.DeadLetters{Total: groups.Total, AtLeast: groups.AtLeast, Groups: []api.DeadLetterGroup{}, Scanned: groups.Scanned}
+	list := api.DeadLetters{Total: groups.Total, AtLeast: groups.TotalIsLowerBound, Groups: []api.DeadLetterGroup{}, Scanned: groups.Scanned}
 	shown := groups.Groups[:min(len(groups.Groups), maxDeadLetterGroups)]
 	list.MoreGroups = len(groups.Groups) - len(shown)
 	for _, g := range shown {
@@ -98,7 +98,7 @@ func (h *Handler) listDeadLetters(w *rest.Response, r *http.Request, q *rest.Que
 	if err != nil {
 		return err
 	}
-	rest.SetSearchTiming(w, began)
+	rest.SetSearchTiming(w, start)
 	list.Jobs, list.Scanned = append([]*job.Job{}, found.Jobs...), max(list.Scanned, found.Scanned)
 	if found.Next != 0 {
 		list.NextCursor = w.LinkNextPage(r, found.Next, p.Scope)

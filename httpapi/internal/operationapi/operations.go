@@ -68,16 +68,16 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) operationRoutes() []rest.Route {
-	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The operation as it is now.", Body: reflect.TypeFor[api.Operation]()}}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The operation as it is now.", Body: reflect.TypeFor[api.Operation]()}}
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/operations", OperationID: "listOperations", Tag: "operations", Permission: access.View,
-			Summary:   "List operations, newest first",
-			Doc:       "Those that have ended are kept for a week, the newest 1000 of them. The list omits `set.payload`.",
-			Params:    backend.ConsistencyParams(),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All of them.", Body: reflect.TypeFor[api.OperationList]()}},
-			Curl:      `$ORRERY/v1/operations`,
-			Handle:    h.listOperations,
+			Summary:     "List operations, newest first",
+			Doc:         "Those that have ended are kept for a week, the newest 1000 of them. The list omits `set.payload`.",
+			Params:      backend.ConsistencyParams(),
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All of them.", Body: reflect.TypeFor[api.OperationList]()}},
+			CurlExample: `$ORRERY/v1/operations`,
+			Handle:      h.listOperations,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/operations", OperationID: "startOperation", Tag: "operations", Permission: access.Operate,
@@ -92,25 +92,25 @@ func (h *Handler) operationRoutes() []rest.Route {
 				{Status: http.StatusOK, Doc: "How many jobs fit, for dry_run.", Body: reflect.TypeFor[api.OperationPreview]()},
 			},
 			ErrorStatuses: []int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
-			Curl:          `"$ORRERY/v1/operations?dry_run=true" --json '{"action":"cancel","filter":{"type":"echo","state":"pending"}}'`,
+			CurlExample:   `"$ORRERY/v1/operations?dry_run=true" --json '{"action":"cancel","filter":{"type":"echo","state":"pending"}}'`,
 			Handle:        h.startOperation,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/operations/{id}", OperationID: "getOperation", Tag: "operations", Permission: access.View,
 			Summary:   "Get an operation, now or when it has ended",
 			Params:    slices.Concat([]rest.Param{{Name: "wait", Kind: "duration", Doc: "Wait for its end for up to this long, at most 10m.", Example: "30s"}}, backend.ConsistencyParams()),
-			Responses: one, ErrorStatuses: []int{http.StatusNotFound},
-			Curl:   `"$ORRERY/v1/operations/42?wait=30s"`,
-			Handle: h.getOperation,
+			Responses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
+			CurlExample: `"$ORRERY/v1/operations/42?wait=30s"`,
+			Handle:      h.getOperation,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/operations/{id}/cancel", OperationID: "cancelOperation", Tag: "operations", Permission: access.Operate,
 			Summary:   "Stop an operation",
 			Doc:       "What it has done stays done.",
 			Params:    []rest.Param{rest.RequestIDParam()},
-			Responses: one, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
-			Curl:   `-X POST $ORRERY/v1/operations/42/cancel`,
-			Handle: h.cancelOperation,
+			Responses: okResponses, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			CurlExample: `-X POST $ORRERY/v1/operations/42/cancel`,
+			Handle:      h.cancelOperation,
 		},
 	}
 }
@@ -180,7 +180,7 @@ func (h *Handler) getOperation(w *rest.Response, r *http.Request, q *rest.Query)
 // passed or the node closes.
 func (h *Handler) awaitOperation(ctx context.Context, w *rest.Response, o *job.Operation, d time.Duration) (*job.Operation, error) {
 	ended := h.Machine.Feed().SubscribeTypes(h.Machine.Feed().LastEvent(), job.OperationEnded)
-	waiting, stop, err := w.OpenLongRequest(ctx, rest.WaitMemory)
+	waiting, stop, err := w.RegisterLongRequest(ctx, rest.WaitMemoryBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -224,8 +224,8 @@ func (h *Handler) startOperation(w *rest.Response, r *http.Request, q *rest.Quer
 	return h.countAndStartOperation(w, r, c, f, dryRun)
 }
 
-// maxCountTime bounds how long the jobs are counted that an operation is about.
-const maxCountTime = 2 * time.Second
+// countJobsTimeout bounds how long the jobs are counted that an operation is about.
+const countJobsTimeout = 2 * time.Second
 
 // countAndStartOperation counts the jobs that an operation is about, and records it unless it is only asked.
 func (h *Handler) countAndStartOperation(w *rest.Response, r *http.Request, c *command.StartOperation, f *model.Filter, dryRun bool) error {
@@ -235,11 +235,11 @@ func (h *Handler) countAndStartOperation(w *rest.Response, r *http.Request, c *c
 	if err := h.Machine.Flush(r.Context()); err != nil {
 		return err
 	}
-	n, all, err := h.Machine.Query().CountJobsWithin(r.Context(), *f, maxCountTime)
+	n, all, err := h.Machine.Query().CountJobsWithin(r.Context(), *f, countJobsTimeout)
 	if err != nil {
 		return err
 	}
-	c.Filter, c.Total, c.AtLeast = f.String(), n, !all
+	c.Filter, c.Total, c.TotalIsLowerBound = f.String(), n, !all
 	if len(c.Filter) > job.MaxFilterBytes {
 		return rest.TooLarge("/filter", fmt.Sprintf("is %d bytes long; the limit is %d", len(c.Filter), job.MaxFilterBytes))
 	}
@@ -298,12 +298,12 @@ func (h *Handler) readOperation(w *rest.Response, r *http.Request, q *rest.Query
 	if full && c.Action != job.BulkCancel && c.Action != job.BulkDelete {
 		return nil, false, rest.ErrNoMemory
 	}
-	return f, dryRun, checkOperation(c, f, w.Namespace)
+	return f, dryRun, validateAndRestrictOperation(c, f, w.Namespace)
 }
 
-// checkOperation says what is wrong with an operation, and narrows its filter to the states
+// validateAndRestrictOperation says what is wrong with an operation, and narrows its filter to the states
 // for which it is meant.
-func checkOperation(c *command.StartOperation, f *model.Filter, namespace string) error {
+func validateAndRestrictOperation(c *command.StartOperation, f *model.Filter, namespace string) error {
 	bad := func(pointer, format string, args ...any) error {
 		return rest.InvalidField("invalid_value", pointer, fmt.Sprintf(format, args...))
 	}
@@ -322,7 +322,7 @@ func checkOperation(c *command.StartOperation, f *model.Filter, namespace string
 		return bad("/set", "makes no sense with %s", c.Action)
 	}
 	f.Namespace = namespace
-	if err := model.RestrictFilter(c.Action, f); err != nil {
+	if err := model.RestrictFilterStates(c.Action, f); err != nil {
 		return bad("/filter/state", "does not go with %s: %v", c.Action, err)
 	}
 	return nil

@@ -22,20 +22,20 @@ import (
 
 // deadLetterSelection is which dead letters a request is about, and what to do to them.
 type deadLetterSelection struct {
-	ids       []job.ID
-	filter    model.Filter
-	hasIDs    bool
-	hasFilter bool
-	dryRun    bool
-	payload   job.JSON
-	queue     string
+	ids        []job.ID
+	filter     model.Filter
+	hasIDs     bool
+	hasFilter  bool
+	dryRun     bool
+	newPayload job.JSON
+	newQueue   string
 	// edit admits the new payload for each selected job. It is nil if the payload is unchanged.
 	edit *admission.Edit
 }
 
-// admit returns an error if the request may not be applied to j.
-func (s *deadLetterSelection) admit(j *job.Job) error {
-	if s.edit == nil || j.RunStep != nil || j.Unadmitted { // these jobs are never redriven
+// admitEdit returns an error if the request may not be applied to j.
+func (s *deadLetterSelection) admitEdit(j *job.Job) error {
+	if s.edit == nil || j.RunStep != nil || j.UnvalidatedInput { // these jobs are never redriven
 		return nil
 	}
 	return submission.AdmitEdit(s.edit, j)
@@ -44,14 +44,14 @@ func (s *deadLetterSelection) admit(j *job.Job) error {
 // MaxSelectedIDs bounds ids in one request.
 const MaxSelectedIDs = 10_000
 
-// readSelection reads the body of redrive and purge.
-func (h *Handler) readSelection(w *rest.Response, r *http.Request, q *rest.Query, names ...string) (*deadLetterSelection, error) {
+// readDeadLetterSelection reads the body of redrive and purge.
+func (h *Handler) readDeadLetterSelection(w *rest.Response, r *http.Request, q *rest.Query, names ...string) (*deadLetterSelection, error) {
 	s := &deadLetterSelection{dryRun: q.Boolean("dry_run", false)}
 	if err := q.Err(); err != nil {
 		return nil, err
 	}
 	now := job.TimeOf(time.Now())
-	large := 0
+	payloadSize := 0
 	err := w.DecodeBody(r, rest.MaxSubmissionBody, false, names, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
 		case "ids":
@@ -63,16 +63,16 @@ func (h *Handler) readSelection(w *rest.Response, r *http.Request, q *rest.Query
 			s.hasFilter = true
 			s.filter = jobapi.DecodeFilter(d, p, value, now)
 		case "payload":
-			if large = len(value); large <= job.MaxPayload {
-				s.payload = append(job.JSON(nil), value...)
+			if payloadSize = len(value); payloadSize <= job.MaxPayloadBytes {
+				s.newPayload = append(job.JSON(nil), value...)
 			}
-			check := job.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: s.payload}
+			check := job.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: s.newPayload}
 			for _, e := range model.ValidateSpec(&check) {
 				d.Fail("invalid_value", rest.FieldAt(e.Pointer, ""), "%s", e.Detail)
 			}
 		case "queue":
-			if s.queue = d.String(p, value); s.queue != "" || value[0] == '"' {
-				if detail := job.ValidateName(s.queue); detail != "" {
+			if s.newQueue = d.String(p, value); s.newQueue != "" || value[0] == '"' {
+				if detail := job.ValidateName(s.newQueue); detail != "" {
 					d.Fail("invalid_value", p, "%s", detail)
 				}
 			}
@@ -84,8 +84,8 @@ func (h *Handler) readSelection(w *rest.Response, r *http.Request, q *rest.Query
 	switch {
 	case err != nil:
 		return nil, err
-	case large > job.MaxPayload:
-		return nil, rest.TooLarge("/payload", fmt.Sprintf("is %d bytes; the limit is %d", large, job.MaxPayload))
+	case payloadSize > job.MaxPayloadBytes:
+		return nil, rest.TooLarge("/payload", fmt.Sprintf("is %d bytes; the limit is %d", payloadSize, job.MaxPayloadBytes))
 	case s.hasIDs == s.hasFilter:
 		return nil, rest.InvalidField("invalid_value", "", `give ids or filter, one of them; {"filter":{}} selects all dead letters`)
 	case s.hasFilter && !restrictToDeadLetters(&s.filter):
@@ -95,31 +95,31 @@ func (h *Handler) readSelection(w *rest.Response, r *http.Request, q *rest.Query
 }
 
 func (h *Handler) redrive(w *rest.Response, r *http.Request, q *rest.Query) error {
-	s, err := h.readSelection(w, r, q, "ids", "filter", "payload", "queue", "dry_run")
+	s, err := h.readDeadLetterSelection(w, r, q, "ids", "filter", "payload", "queue", "dry_run")
 	if err != nil {
 		return err
 	}
-	if many, err := h.startBulkIfLarge(w, r, s, job.BulkRedrive); many || err != nil {
+	if started, err := h.startOperationIfLarge(w, r, s, job.BulkRedrive); started || err != nil {
 		return err
 	}
-	if c := (&job.Change{Payload: s.payload, Queue: s.queue}); c.MayChangeKeys() {
-		s.edit = h.Admitter.Edit(c)
+	if c := (&job.Change{Payload: s.newPayload, Queue: s.newQueue}); c.MayChangeKeys() {
+		s.edit = h.Admitter.NewEdit(c)
 	}
 	return h.updateDeadLetters(w, r, s, func(ids []job.ID) command.Command {
-		return &command.Redrive{Jobs: ids, Payload: s.payload, Queue: s.queue}
+		return &command.Redrive{Jobs: ids, Payload: s.newPayload, Queue: s.newQueue}
 	})
 }
 
 func (h *Handler) purge(w *rest.Response, r *http.Request, q *rest.Query) error {
-	s, err := h.readSelection(w, r, q, "ids", "filter", "dry_run")
+	s, err := h.readDeadLetterSelection(w, r, q, "ids", "filter", "dry_run")
 	if err != nil {
 		return err
 	}
-	if many, err := h.startBulkIfLarge(w, r, s, job.BulkDelete); many || err != nil {
+	if started, err := h.startOperationIfLarge(w, r, s, job.BulkDelete); started || err != nil {
 		return err
 	}
 	return h.updateDeadLetters(w, r, s, func(ids []job.ID) command.Command {
-		return &command.Delete{Jobs: ids, OnlyDead: true}
+		return &command.Delete{Jobs: ids, OnlyDeadLetters: true}
 	})
 }
 
@@ -136,10 +136,10 @@ type deadLetterUpdate struct {
 	selection  *deadLetterSelection
 	newCommand func([]job.ID) command.Command
 	request    *command.Request
-	part       uint32 // of the next command
-	// after is the last job that was looked at; zero at the beginning.
-	after    job.ID
-	response api.DeadLetterResult
+	nextPart   uint32 // of the next command
+	// lastJobID is the last job that was looked at; zero at the beginning.
+	lastJobID job.ID
+	response  api.DeadLetterResult
 }
 
 // errConcurrentRetry says that another try of the same request was faster.
@@ -147,23 +147,23 @@ var errConcurrentRetry = errors.New("the same request is being carried out by an
 
 // updateDeadLetters does to all that are selected what make says. Each chunk is a part of the
 // request, and an empty one ends it: one that is repeated goes on where it ended.
-func (h *Handler) updateDeadLetters(w *rest.Response, r *http.Request, s *deadLetterSelection, make func([]job.ID) command.Command) error {
-	q, err := w.DedupRequest(r)
+func (h *Handler) updateDeadLetters(w *rest.Response, r *http.Request, s *deadLetterSelection, newCommand func([]job.ID) command.Command) error {
+	q, err := w.DedupKey(r)
 	if err != nil {
 		return err
 	}
 	// What is selected is what is dead in the cluster, not what this node has heard of.
-	limit, cancel := context.WithTimeout(r.Context(), backend.ProposeTimeout)
+	timeoutCtx, cancel := context.WithTimeout(r.Context(), backend.ProposeTimeout)
 	defer cancel()
-	if _, err := h.Node.ReadIndex(limit); err != nil {
+	if _, err := h.Node.ReadIndex(timeoutCtx); err != nil {
 		return err
 	}
 	for {
-		c := &deadLetterUpdate{selection: s, newCommand: make, request: q}
+		c := &deadLetterUpdate{selection: s, newCommand: newCommand, request: q}
 		c.response = api.DeadLetterResult{DryRun: s.dryRun, IDs: []job.ID{}}
 		done, err := h.resumeDeadLetterUpdate(c)
 		if done {
-			w.MarkRepeated()
+			w.SetRepeatedHeader()
 		} else if err == nil {
 			err = h.applyDeadLetterUpdate(r.Context(), w, c)
 		}
@@ -184,7 +184,7 @@ func (h *Handler) updateDeadLetters(w *rest.Response, r *http.Request, s *deadLe
 // was everything.
 func (h *Handler) resumeDeadLetterUpdate(c *deadLetterUpdate) (done bool, err error) {
 	for c.request != nil && !c.selection.dryRun {
-		res, found, err := h.Machine.RecordedResult(c.request, c.part)
+		res, found, err := h.Machine.RecordedResult(c.request, c.nextPart)
 		if err == nil {
 			err = res.Error()
 		}
@@ -194,7 +194,7 @@ func (h *Handler) resumeDeadLetterUpdate(c *deadLetterUpdate) (done bool, err er
 		if len(res.Jobs) == 0 {
 			return true, nil
 		}
-		c.recordChunk(res.Jobs, res.Count)
+		c.recordChunk(res.Jobs, res.AffectedCount)
 	}
 	return false, nil
 }
@@ -204,14 +204,14 @@ func (c *deadLetterUpdate) recordChunk(ids []job.ID, changed int) {
 	c.response.Matched += int64(len(ids))
 	c.response.IDs = append(c.response.IDs, ids[:min(len(ids), MaxReportedIDs-len(c.response.IDs))]...)
 	c.response.Changed += int64(changed)
-	c.part++
-	c.after = ids[len(ids)-1]
+	c.nextPart++
+	c.lastJobID = ids[len(ids)-1]
 }
 
 // applyDeadLetterUpdate does what is left.
 func (h *Handler) applyDeadLetterUpdate(ctx context.Context, w *rest.Response, c *deadLetterUpdate) error {
 	record := func(ids []job.ID) (command.Result, error) {
-		res, err := h.Backend.ProposeOne(ctx, w, command.Item{Request: c.request, Part: c.part, Command: c.newCommand(ids)})
+		res, err := h.Backend.ProposeOne(ctx, w, command.Item{Request: c.request, RequestPart: c.nextPart, Command: c.newCommand(ids)})
 		if err == nil && res.Replayed {
 			err = errConcurrentRetry
 		}
@@ -219,14 +219,14 @@ func (h *Handler) applyDeadLetterUpdate(ctx context.Context, w *rest.Response, c
 	}
 	change := func(ids []job.ID) error {
 		// Each job receives a copy of the new payload.
-		for chunk := range slices.Chunk(ids, max(1, rest.MaxPageBytes/max(1, len(c.selection.payload)))) {
+		for chunk := range slices.Chunk(ids, max(1, rest.MaxPageBytes/max(1, len(c.selection.newPayload)))) {
 			changed := 0
 			if !c.selection.dryRun {
 				res, err := record(chunk)
 				if err != nil {
 					return err
 				}
-				changed = res.Count
+				changed = res.AffectedCount
 			}
 			c.recordChunk(chunk, changed)
 		}
@@ -238,11 +238,11 @@ func (h *Handler) applyDeadLetterUpdate(ctx context.Context, w *rest.Response, c
 	}
 	if c.selection.edit != nil {
 		// Admit the edit for the whole selection first, so that a rejection changes nothing.
-		if err := each(ctx, c.selection, c.after, func([]job.ID) error { return nil }); err != nil {
+		if err := each(ctx, c.selection, c.lastJobID, func([]job.ID) error { return nil }); err != nil {
 			return err
 		}
 	}
-	err := each(ctx, c.selection, c.after, change)
+	err := each(ctx, c.selection, c.lastJobID, change)
 	if err == nil && c.request != nil && !c.selection.dryRun {
 		_, err = record(nil)
 	}
@@ -270,7 +270,7 @@ func (h *Handler) forEachDeadLetterByID(ctx context.Context, s *deadLetterSelect
 				return err
 			}
 			if j.State.DeadLetter() && j.Namespace == s.filter.Namespace {
-				if err := s.admit(j); err != nil {
+				if err := s.admitEdit(j); err != nil {
 					return err
 				}
 				dead = append(dead, id)
@@ -303,7 +303,7 @@ func (h *Handler) forEachDeadLetterByFilter(ctx context.Context, s *deadLetterSe
 		}
 		ids := make([]job.ID, len(jobs))
 		for i, j := range jobs {
-			if err := s.admit(j); err != nil {
+			if err := s.admitEdit(j); err != nil {
 				return err
 			}
 			ids[i] = j.ID
@@ -322,13 +322,13 @@ func (h *Handler) forEachDeadLetterByFilter(ctx context.Context, s *deadLetterSe
 // background operation instead.
 const MaxInlineDeadLetters = 2000
 
-// startBulkIfLarge begins an operation when the filter selects many dead letters, or has been
+// startOperationIfLarge begins an operation when the filter selects many dead letters, or has been
 // begun by this request before, and reports whether that was the answer.
-func (h *Handler) startBulkIfLarge(w *rest.Response, r *http.Request, s *deadLetterSelection, action job.BulkAction) (done bool, err error) {
+func (h *Handler) startOperationIfLarge(w *rest.Response, r *http.Request, s *deadLetterSelection, action job.BulkAction) (done bool, err error) {
 	if !s.hasFilter || s.dryRun {
 		return false, nil
 	}
-	q, err := w.DedupRequest(r)
+	q, err := w.DedupKey(r)
 	if err != nil {
 		return false, err
 	}
@@ -338,7 +338,7 @@ func (h *Handler) startBulkIfLarge(w *rest.Response, r *http.Request, s *deadLet
 	if err := h.Machine.Flush(r.Context()); err != nil {
 		return false, err
 	}
-	n, all, err := h.Machine.Query().CountJobsWithin(r.Context(), s.filter, maxCountTime)
+	n, all, err := h.Machine.Query().CountJobsWithin(r.Context(), s.filter, countJobsTimeout)
 	if err != nil {
 		return false, err
 	}
@@ -355,7 +355,7 @@ func (h *Handler) startBulkIfLarge(w *rest.Response, r *http.Request, s *deadLet
 		return false, nil
 	}
 	o, err := h.proposeOperation(w, r, &command.StartOperation{
-		Action: action, Filter: s.filter.String(), Set: job.Change{Payload: s.payload, Queue: s.queue}, Total: n, AtLeast: !all,
+		Action: action, Filter: s.filter.String(), Set: job.Change{Payload: s.newPayload, Queue: s.newQueue}, Total: n, TotalIsLowerBound: !all,
 	})
 	if err != nil {
 		return false, err

@@ -15,7 +15,7 @@ import (
 
 // jobBlob is what can be read of a job alone, as the bytes that it is.
 type jobBlob struct {
-	name, operation, doc string
+	name, operationID, doc string
 	// extract returns JSON or raw bytes; both are empty when the job has no such part.
 	extract func(j *job.Job) (job.JSON, []byte)
 }
@@ -30,7 +30,7 @@ func (h *Handler) blobRoutes() []rest.Route {
 	var all []rest.Route
 	for _, p := range jobBlobs {
 		all = append(all, rest.Route{
-			Method: http.MethodGet, Path: "/v1/jobs/{id}/" + p.name, OperationID: p.operation, Tag: "jobs", Permission: access.View,
+			Method: http.MethodGet, Path: "/v1/jobs/{id}/" + p.name, OperationID: p.operationID, Tag: "jobs", Permission: access.View,
 			Summary: "Read the " + p.name + " of a job alone, all of it or a range",
 			Doc:     "The bytes are " + p.doc + ": JSON as it was written, or raw bytes without base64. Range has a part of them sent, with 206.",
 			Params: append([]rest.Param{
@@ -43,7 +43,7 @@ func (h *Handler) blobRoutes() []rest.Route {
 				rest.NotModifiedResponse(),
 			},
 			ErrorStatuses: []int{http.StatusNotFound, http.StatusRequestedRangeNotSatisfiable},
-			Curl:          fmt.Sprintf("-r 0-1023 $ORRERY/v1/jobs/42/%s", p.name),
+			CurlExample:   fmt.Sprintf("-r 0-1023 $ORRERY/v1/jobs/42/%s", p.name),
 			Handle:        func(w *rest.Response, r *http.Request, q *rest.Query) error { return h.getBlob(w, r, q, &p) },
 		})
 	}
@@ -60,7 +60,7 @@ func (h *Handler) getBlob(w *rest.Response, r *http.Request, q *rest.Query, p *j
 	}
 	j, err := h.Backend.FindJob(r.Context(), w, id)
 	if err == nil {
-		j, err = h.Backend.ReserveJobResponse(r.Context(), w, j)
+		j, err = h.Backend.ReserveJobResponseMemory(r.Context(), w, j)
 	}
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)

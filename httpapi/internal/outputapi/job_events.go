@@ -53,7 +53,7 @@ func (h *Handler) getJobEvents(w *rest.Response, r *http.Request, q *rest.Query)
 	if format == rest.MediaJSON {
 		return w.WriteJSON(http.StatusOK, &api.JobEvents{Events: append([]job.Event{}, events...)})
 	}
-	ctx, stop, err := w.OpenStream(r, rest.StreamMemory)
+	ctx, stop, err := w.RegisterStream(r, rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (h *Handler) getJobEvents(w *rest.Response, r *http.Request, q *rest.Query)
 	if s == nil {
 		return nil
 	}
-	h.Backend.EndOnRestore(s)
+	h.Backend.AbortStreamOnRestore(s)
 	s.SendRetryHint()
 	if err := h.streamJobEvents(ctx, s, id, last, follow); err != nil {
 		s.Fail(ctx, err)
@@ -73,8 +73,8 @@ func (h *Handler) getJobEvents(w *rest.Response, r *http.Request, q *rest.Query)
 func (h *Handler) streamJobEvents(ctx context.Context, s *rest.Stream, id job.ID, last job.EventID, follow bool) error {
 	watch := h.Backend.Watch(id, false)
 	defer watch.Close()
-	alive := rest.NewKeepAliveTicker()
-	defer alive.Stop()
+	keepAlive := rest.NewKeepAliveTicker()
+	defer keepAlive.Stop()
 	for {
 		// The state is looked at first: events of what comes after it are at worst
 		// sent before it is shown.
@@ -95,13 +95,13 @@ func (h *Handler) streamJobEvents(ctx context.Context, s *rest.Stream, id job.ID
 				continue
 			}
 			last = e.ID
-			if err := s.Event(e.ID.String(), e.Type.String(), e); err != nil {
+			if err := s.WriteEvent(e.ID.String(), e.Type.String(), e); err != nil {
 				return err
 			}
 		}
 		if j.State.Terminal() || !follow {
 			if s.Format == rest.MediaSSE {
-				if err := s.Event("", "end", endEvent{id, j.State}); err != nil {
+				if err := s.WriteEvent("", "end", endEvent{id, j.State}); err != nil {
 					return err
 				}
 			}
@@ -110,7 +110,7 @@ func (h *Handler) streamJobEvents(ctx context.Context, s *rest.Stream, id job.ID
 		if err := s.Flush(); err != nil {
 			return err
 		}
-		if more, err := rest.WaitWithKeepAlive(ctx, s, watch.Wake, alive.C, last.String()); !more || err != nil {
+		if more, err := rest.WaitWithKeepAlive(ctx, s, watch.Wake, keepAlive.C, last.String()); !more || err != nil {
 			return err
 		}
 	}

@@ -48,7 +48,7 @@ func (h *Handler) jobStreamRoute() rest.Route {
 			rest.MediaBinary: "The output of one attempt alone: bytes as they are, JSON a line each. It breaks off where something is missing.",
 		}}},
 		ErrorStatuses: []int{http.StatusNotFound},
-		Curl:          `-N "$ORRERY/v1/jobs/42/stream"`,
+		CurlExample:   `-N "$ORRERY/v1/jobs/42/stream"`,
 		Handle:        h.streamJob,
 	}
 }
@@ -63,9 +63,9 @@ func (h *Handler) streamJob(w *rest.Response, r *http.Request, q *rest.Query) er
 		return err
 	}
 	f := &jobStream{h: h, skipWhenSlow: q.Boolean("skip", false)}
-	f.logs = logFollower{h: h, id: id, attempt: int(q.Integer("attempt", 0, 1, 1<<30)), sink: f}
+	f.logs = logTailer{h: h, jobID: id, attempt: int(q.Integer("attempt", 0, 1, 1<<30)), sink: f}
 	if text := r.Header.Get("Last-Event-ID"); text != "" {
-		if err := f.resume(text); err != nil {
+		if err := f.parseLastEventID(text); err != nil {
 			return err
 		}
 	}
@@ -76,22 +76,22 @@ func (h *Handler) streamJob(w *rest.Response, r *http.Request, q *rest.Query) er
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
-	if f.logs.attempt > j.Attempt() {
-		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; it had %d", id, f.logs.attempt, j.Attempt())
+	if f.logs.attempt > j.LatestAttemptNumber() {
+		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; it had %d", id, f.logs.attempt, j.LatestAttemptNumber())
 	}
-	ctx, stop, err := w.OpenStream(r, rest.FollowMemory)
+	ctx, stop, err := w.RegisterStream(r, rest.LogStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	f.live = h.Hub.FollowLog(id)
-	defer f.live.Close()
-	f.watch = h.Backend.Watch(id, false)
-	defer f.watch.Close()
+	f.liveLogs = h.Hub.SubscribeLog(id)
+	defer f.liveLogs.Close()
+	f.watcher = h.Backend.Watch(id, false)
+	defer f.watcher.Close()
 	if f.stream = rest.NewStream(w, r, format); f.stream == nil {
 		return nil
 	}
-	h.Backend.EndOnRestore(f.stream)
+	h.Backend.AbortStreamOnRestore(f.stream)
 	f.stream.SendRetryHint()
 	err = f.run(ctx)
 	if format == rest.MediaBinary && (err != nil || ctx.Err() != nil) {
@@ -108,27 +108,27 @@ func (h *Handler) streamJob(w *rest.Response, r *http.Request, q *rest.Query) er
 type jobStream struct {
 	h            *Handler
 	stream       *rest.Stream
-	logs         logFollower
-	live         *agentconn.LogFollower
-	watch        *backend.Watcher
+	logs         logTailer
+	liveLogs     *agentconn.LogSubscriber
+	watcher      *backend.Watcher
 	skipWhenSlow bool
-	// state is the one that was shown last, at how much of the attempt's output was. resumed means
+	// lastSentState is the one that was shown last, at how much of the attempt's output was. resumed means
 	// that the client has what is before.
-	state        job.State
-	outputOffset int64
-	resumed      bool
+	lastSentState          job.State
+	outputOffset           int64
+	clientHasEarlierOutput bool
 	// pendingChunk is a part that waits for the lines before it, since so many looks at the kept log.
-	pendingChunk *wire.Chunk
-	pollsWaited  int
+	pendingChunk      *wire.Chunk
+	pendingChunkPolls int
 }
 
 // lastEventID is that of the last part: attempt, line and length of the output.
 func (f *jobStream) lastEventID() string {
-	return strconv.Itoa(f.logs.attempt) + "." + strconv.FormatInt(f.logs.lastSeq, 10) + "." + strconv.FormatInt(f.outputOffset, 10) + f.stream.IDSuffix
+	return strconv.Itoa(f.logs.attempt) + "." + strconv.FormatInt(f.logs.lastSeq, 10) + "." + strconv.FormatInt(f.outputOffset, 10) + f.stream.EventIDSuffix
 }
 
-func (f *jobStream) resume(text string) error {
-	text, err := f.h.Backend.CutRestoreSuffix(text)
+func (f *jobStream) parseLastEventID(text string) error {
+	text, err := f.h.Backend.CutRestoreIndexSuffix(text)
 	if err != nil {
 		return err
 	}
@@ -140,16 +140,16 @@ func (f *jobStream) resume(text string) error {
 	if errors.Join(err1, err2, err3) != nil || min(int64(n), after, length) < 0 {
 		return rest.InvalidHeader("Last-Event-ID", "is not an id of this stream, such as 1.42.4096")
 	}
-	f.logs.attempt, f.logs.lastSeq, f.outputOffset, f.resumed = n, after, length, true
+	f.logs.attempt, f.logs.lastSeq, f.outputOffset, f.clientHasEarlierOutput = n, after, length, true
 	return nil
 }
 
 // run shows one attempt after the other until the job has ended.
 func (f *jobStream) run(ctx context.Context) error {
-	alive := rest.NewKeepAliveTicker()
-	defer alive.Stop()
+	keepAlive := rest.NewKeepAliveTicker()
+	defer keepAlive.Stop()
 	for {
-		j, err := f.h.Machine.Job(ctx, f.logs.id)
+		j, err := f.h.Machine.Job(ctx, f.logs.jobID)
 		if errors.Is(err, job.ErrJobNotFound) {
 			return f.stream.Flush() // deleted meanwhile
 		}
@@ -157,18 +157,18 @@ func (f *jobStream) run(ctx context.Context) error {
 			return err
 		}
 		if f.logs.attempt == 0 {
-			f.logs.attempt = j.Attempt()
+			f.logs.attempt = j.LatestAttemptNumber()
 		}
 		if err := f.sendState(j); err != nil {
 			return err
 		}
 		if f.logs.attempt > 0 && f.logs.onlyAttempt < f.logs.attempt {
-			if err := f.streamAttempt(ctx, j, alive.C); err != nil || ctx.Err() != nil || f.stream.Format == rest.MediaBinary {
+			if err := f.streamAttempt(ctx, j, keepAlive.C); err != nil || ctx.Err() != nil || f.stream.Format == rest.MediaBinary {
 				return errors.Join(err, f.stream.Flush())
 			}
 			continue
 		}
-		if f.logs.attempt < j.Attempt() {
+		if f.logs.attempt < j.LatestAttemptNumber() {
 			f.logs.attempt, f.logs.lastSeq, f.outputOffset = f.logs.attempt+1, 0, 0
 			continue
 		}
@@ -178,38 +178,38 @@ func (f *jobStream) run(ctx context.Context) error {
 		if err := f.stream.Flush(); err != nil {
 			return err
 		}
-		if more, err := rest.WaitWithKeepAlive(ctx, f.stream, f.watch.Wake, alive.C, ""); !more || err != nil {
+		if more, err := rest.WaitWithKeepAlive(ctx, f.stream, f.watcher.Wake, keepAlive.C, ""); !more || err != nil {
 			return err
 		}
 	}
 }
 
 // streamAttempt shows what comes of the present attempt until it is over.
-func (f *jobStream) streamAttempt(ctx context.Context, j *job.Job, alive <-chan time.Time) error {
+func (f *jobStream) streamAttempt(ctx context.Context, j *job.Job, keepAlive <-chan time.Time) error {
 	f.logs.onlyAttempt = f.logs.attempt
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	recorded, over := context.WithCancel(ctx)
-	defer over()
+	recordedCtx, markRecorded := context.WithCancel(ctx)
+	defer markRecorded()
 	parts := make(chan *wire.Chunk)
 	go func(j *job.Job, attempt int, at int64) {
 		defer close(parts)
-		f.h.fetchOutput(ctx, recorded, j, attempt, agentconn.OutputOptions{Job: j.ID, Offset: at, Lossy: f.skipWhenSlow}, parts)
+		f.h.fetchOutput(ctx, recordedCtx, j, attempt, agentconn.OutputOptions{Job: j.ID, Offset: at, Lossy: f.skipWhenSlow}, parts)
 	}(j, f.logs.attempt, f.outputOffset)
-	look := time.NewTicker(logPollInterval)
-	defer look.Stop()
-	live := f.live.C
+	pollTicker := time.NewTicker(logPollInterval)
+	defer pollTicker.Stop()
+	live := f.liveLogs.C
 	j, ended, err := f.logs.catchUp(ctx)
 	for err == nil && ctx.Err() == nil {
 		if ended {
-			over()
+			markRecorded()
 			if parts == nil && f.pendingChunk == nil {
 				return f.reportMissingTail(j)
 			}
 		}
-		if f.pendingChunk != nil && (ended || f.pendingChunk.LogSeq <= f.logs.lastSeq || f.pollsWaited > 1) {
+		if f.pendingChunk != nil && (ended || f.pendingChunk.LogSeq <= f.logs.lastSeq || f.pendingChunkPolls > 1) {
 			err = f.sendChunk(f.pendingChunk)
-			f.pendingChunk, f.pollsWaited = nil, 0
+			f.pendingChunk, f.pendingChunkPolls = nil, 0
 			continue
 		}
 		from := parts
@@ -238,14 +238,14 @@ func (f *jobStream) streamAttempt(ctx context.Context, j *job.Job, alive <-chan 
 				continue
 			}
 			j, ended, err = f.logs.handleLiveUpdate(ctx, j, u)
-		case <-f.watch.Wake:
+		case <-f.watcher.Wake:
 			if j, ended, err = f.logs.catchUp(ctx); err == nil && !ended {
 				err = f.sendState(j)
 			}
-		case <-look.C:
-			f.pollsWaited++
+		case <-pollTicker.C:
+			f.pendingChunkPolls++
 			j, ended, err = f.logs.catchUp(ctx)
-		case <-alive:
+		case <-keepAlive:
 			err = f.stream.KeepAlive("")
 		}
 	}
@@ -260,13 +260,13 @@ func (f *jobStream) receiveChunk(parts chan *wire.Chunk, c *wire.Chunk, more boo
 	if c.LogSeq <= f.logs.lastSeq {
 		return parts, f.sendChunk(c)
 	}
-	f.pendingChunk, f.pollsWaited = c, 0
+	f.pendingChunk, f.pendingChunkPolls = c, 0
 	return parts, nil
 }
 
 // fetchOutput puts what an attempt sends into parts, wherever its agent is, until there is no more.
 // recorded ends when the end of the attempt is.
-func (h *Handler) fetchOutput(ctx, recorded context.Context, j *job.Job, number int, opts agentconn.OutputOptions, parts chan<- *wire.Chunk) {
+func (h *Handler) fetchOutput(ctx, recordedCtx context.Context, j *job.Job, number int, opts agentconn.OutputOptions, parts chan<- *wire.Chunk) {
 	var at job.Attempt
 	for i := range j.Attempts {
 		if j.Attempts[i].Number == number {
@@ -276,49 +276,49 @@ func (h *Handler) fetchOutput(ctx, recorded context.Context, j *job.Job, number 
 	if opts.Fence, opts.AttemptEnded = at.Fence, at.FinishedAt != 0; at.Fence == 0 {
 		return // so old that it is no longer kept
 	}
-	for tries := 0; ctx.Err() == nil; {
+	for retries := 0; ctx.Err() == nil; {
 		if x, err := h.Machine.Agent(job.KeyOf(j.Namespace, at.Agent)); err == nil && x.Node != "" && (!opts.AttemptEnded || at.FinishedAt != 0) {
 			at.Node = x.Node
 		}
-		err := h.fetchOutputFromNode(ctx, recorded, at.Node, &opts, parts)
+		err := h.fetchOutputFromNode(ctx, recordedCtx, at.Node, &opts, parts)
 		e, _ := errors.AsType[*job.Error](err)
-		if err == nil || opts.AttemptEnded && (tries == maxOutputRetries || e == nil || e.Code != "too_many_streams") {
+		if err == nil || opts.AttemptEnded && (retries == maxOutputRetries || e == nil || e.Code != "too_many_streams") {
 			return
 		}
-		next := recorded
+		next := recordedCtx
 		if opts.AttemptEnded {
-			next, tries = ctx, tries+1
+			next, retries = ctx, retries+1
 		}
-		again := time.NewTimer(outputRetryInterval)
+		retryTimer := time.NewTimer(outputRetryInterval)
 		select {
 		case <-next.Done():
 			opts.AttemptEnded = true
-		case <-again.C:
+		case <-retryTimer.C:
 		}
-		again.Stop()
+		retryTimer.Stop()
 	}
 }
 
 // fetchOutputFromNode is fetchOutput for one node. When the end of the attempt is recorded the node ends the stream; one that does
 // not know of it has outputGracePeriod for that after the last part.
-func (h *Handler) fetchOutputFromNode(ctx, recorded context.Context, node string, opts *agentconn.OutputOptions, parts chan<- *wire.Chunk) error {
+func (h *Handler) fetchOutputFromNode(ctx, recordedCtx context.Context, node string, opts *agentconn.OutputOptions, parts chan<- *wire.Chunk) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	silent := time.AfterFunc(outputGracePeriod, stop)
-	silent.Stop()
-	defer silent.Stop()
+	idleTimer := time.AfterFunc(outputGracePeriod, stop)
+	idleTimer.Stop()
+	defer idleTimer.Stop()
 	if !opts.AttemptEnded {
-		defer context.AfterFunc(recorded, func() { silent.Reset(outputGracePeriod) })()
+		defer context.AfterFunc(recordedCtx, func() { idleTimer.Reset(outputGracePeriod) })()
 	}
-	return h.Hub.Output(ctx, node, *opts, func(c *wire.Chunk) error {
+	return h.Hub.StreamOutput(ctx, node, *opts, func(c *wire.Chunk) error {
 		select {
 		case parts <- c:
 			opts.Offset = c.At + c.OutputLength()
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if recorded.Err() != nil && !opts.AttemptEnded {
-			silent.Reset(outputGracePeriod)
+		if recordedCtx.Err() != nil && !opts.AttemptEnded {
+			idleTimer.Reset(outputGracePeriod)
 		}
 		return nil
 	})
@@ -326,20 +326,20 @@ func (h *Handler) fetchOutputFromNode(ctx, recorded context.Context, node string
 
 // sendState shows the job's state when it is another one.
 func (f *jobStream) sendState(j *job.Job) error {
-	if j.State == f.state || j.State.Terminal() {
+	if j.State == f.lastSentState || j.State.Terminal() {
 		return nil // the end says it
 	}
-	f.state = j.State
+	f.lastSentState = j.State
 	return f.sendEvent("state", &api.JobPart{State: j.State})
 }
 
-// line implements logSink.
-func (f *jobStream) line(l api.LogLine) error {
+// sendLine implements logSink.
+func (f *jobStream) sendLine(l api.LogLine) error {
 	return f.sendEvent("line", &api.JobPart{Line: &l.LogLine})
 }
 
-// progress implements logSink.
-func (f *jobStream) progress(p *job.Progress) error {
+// sendProgress implements logSink.
+func (f *jobStream) sendProgress(p *job.Progress) error {
 	return f.sendEvent("progress", &api.JobPart{Progress: p})
 }
 
@@ -362,14 +362,14 @@ func (f *jobStream) sendChunk(c *wire.Chunk) error {
 	missing := c.At - f.outputOffset
 	f.outputOffset = c.At
 	if missing > 0 {
-		if f.stream.Format == rest.MediaBinary && f.resumed {
+		if f.stream.Format == rest.MediaBinary && f.clientHasEarlierOutput {
 			return errOutputGap
 		}
 		if err := f.sendEvent("missing", &api.JobPart{Missing: missing}); err != nil {
 			return err
 		}
 	}
-	f.resumed = true
+	f.clientHasEarlierOutput = true
 	f.outputOffset += c.OutputLength()
 	if f.stream.Format == rest.MediaBinary {
 		return f.stream.WriteChunk(c)
@@ -382,5 +382,5 @@ func (f *jobStream) sendEvent(name string, p *api.JobPart) error {
 		return nil
 	}
 	p.ID, p.Attempt = f.lastEventID(), f.logs.attempt
-	return f.stream.Event(p.ID, name, p)
+	return f.stream.WriteEvent(p.ID, name, p)
 }

@@ -21,64 +21,64 @@ const logPollInterval = time.Second
 // beyond come from the kept log.
 const maxOutOfOrderBytes = 256 << 10
 
-// logFollower writes the log of a job as it grows. Lines come twice, live from the
+// logTailer writes the log of a job as it grows. Lines come twice, live from the
 // hub and kept from the machine; what was shown is remembered by attempt and line.
-type logFollower struct {
-	h  *Handler
-	id job.ID
+type logTailer struct {
+	h     *Handler
+	jobID job.ID
 	// sink is whom lines and progress are shown.
 	sink logSink
 	// onlyAttempt is the one attempt that was asked for; 0 means all from the newest on.
 	onlyAttempt int
 	// attempt is the one being shown, after its last line that was.
-	attempt int
-	lastSeq int64
-	tail    int
-	// outOfOrder are live lines that came before those in front of them.
-	outOfOrder      []api.LogLine
+	attempt   int
+	lastSeq   int64
+	tailLines int
+	// outOfOrderLines are live lines that came before those in front of them.
+	outOfOrderLines []api.LogLine
 	outOfOrderBytes int
 }
 
 // logSink is shown what a job logs, in order, and how far its handler is.
 type logSink interface {
-	line(l api.LogLine) error
-	progress(p *job.Progress) error
+	sendLine(l api.LogLine) error
+	sendProgress(p *job.Progress) error
 }
 
 // followLog streams lines until the job ends.
 func (h *Handler) followLog(w *rest.Response, r *http.Request, format string, req logRequest) error {
-	ctx, stop, err := w.OpenStream(r, rest.FollowMemory)
+	ctx, stop, err := w.RegisterStream(r, rest.LogStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
 	defer stop()
 	// Live lines first, so that none is lost between the two.
-	live := h.Hub.FollowLog(req.id)
+	live := h.Hub.SubscribeLog(req.jobID)
 	defer live.Close()
-	watch := h.Backend.Watch(req.id, false)
+	watch := h.Backend.Watch(req.jobID, false)
 	defer watch.Close()
 	s := rest.NewStream(w, r, format)
 	if s == nil {
 		return nil
 	}
-	h.Backend.EndOnRestore(s)
+	h.Backend.AbortStreamOnRestore(s)
 	s.SendRetryHint()
-	f := &logFollower{h: h, sink: logStream{s}, id: req.id, attempt: req.attempt, lastSeq: req.after, tail: req.tail}
+	f := &logTailer{h: h, sink: logStream{s}, jobID: req.jobID, attempt: req.attempt, lastSeq: req.afterSeq, tailLines: req.tailLines}
 	if req.singleAttempt {
 		f.onlyAttempt = req.attempt
 	}
-	if err := f.run(ctx, s, live.C, watch.Wake); err != nil && (!errors.Is(err, job.ErrJobNotFound) || s.Restored()) {
+	if err := f.run(ctx, s, live.C, watch.Wake); err != nil && (!errors.Is(err, job.ErrJobNotFound) || s.ClusterRestored()) {
 		s.Fail(ctx, err)
 	}
 	return nil
 }
 
-func (f *logFollower) run(ctx context.Context, s *rest.Stream, live <-chan agentconn.LogUpdate, wake <-chan struct{}) error {
-	alive, look := rest.NewKeepAliveTicker(), time.NewTicker(logPollInterval)
-	defer alive.Stop()
-	defer look.Stop()
-	j, over, err := f.catchUp(ctx)
-	for err == nil && !over {
+func (f *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentconn.LogUpdate, wake <-chan struct{}) error {
+	keepAlive, pollTicker := rest.NewKeepAliveTicker(), time.NewTicker(logPollInterval)
+	defer keepAlive.Stop()
+	defer pollTicker.Stop()
+	j, finished, err := f.catchUp(ctx)
+	for err == nil && !finished {
 		if err = s.Flush(); err != nil {
 			return err
 		}
@@ -90,12 +90,12 @@ func (f *logFollower) run(ctx context.Context, s *rest.Stream, live <-chan agent
 				live = nil // the hub has ended; what is kept goes on
 				continue
 			}
-			j, over, err = f.handleLiveUpdate(ctx, j, u)
+			j, finished, err = f.handleLiveUpdate(ctx, j, u)
 		case <-wake:
-			j, over, err = f.catchUp(ctx)
-		case <-look.C:
-			j, over, err = f.catchUp(ctx)
-		case <-alive.C:
+			j, finished, err = f.catchUp(ctx)
+		case <-pollTicker.C:
+			j, finished, err = f.catchUp(ctx)
+		case <-keepAlive.C:
 			err = s.KeepAlive("")
 		}
 	}
@@ -103,7 +103,7 @@ func (f *logFollower) run(ctx context.Context, s *rest.Stream, live <-chan agent
 		return err
 	}
 	if s.Format == rest.MediaSSE {
-		if err := s.Event("", "end", endEvent{f.id, j.State}); err != nil {
+		if err := s.WriteEvent("", "end", endEvent{f.jobID, j.State}); err != nil {
 			return err
 		}
 	}
@@ -112,12 +112,12 @@ func (f *logFollower) run(ctx context.Context, s *rest.Stream, live <-chan agent
 
 // catchUp shows what is kept and was not shown, and reports whether there can be
 // no more.
-func (f *logFollower) catchUp(ctx context.Context) (j *job.Job, over bool, err error) {
+func (f *logTailer) catchUp(ctx context.Context) (j *job.Job, finished bool, err error) {
 	// The job first: the lines of an attempt are recorded before its end is.
-	if j, err = f.h.Machine.Job(ctx, f.id); err != nil {
+	if j, err = f.h.Machine.Job(ctx, f.jobID); err != nil {
 		return nil, false, err
 	}
-	newest := j.Attempt()
+	newest := j.LatestAttemptNumber()
 	if f.attempt == 0 {
 		f.attempt = newest
 	}
@@ -133,18 +133,18 @@ func (f *logFollower) catchUp(ctx context.Context) (j *job.Job, over bool, err e
 	if err := f.flushOutOfOrder(); err != nil {
 		return j, false, err
 	}
-	over = j.State.Terminal() || f.onlyAttempt != 0 && (f.onlyAttempt < newest || attemptFinished(j, f.onlyAttempt))
-	return jobSkeleton(j), over, nil
+	finished = j.State.Terminal() || f.onlyAttempt != 0 && (f.onlyAttempt < newest || attemptFinished(j, f.onlyAttempt))
+	return jobSkeleton(j), finished, nil
 }
 
 // jobSkeleton is what a follower keeps of a job while it waits: not what may be large.
 func jobSkeleton(j *job.Job) *job.Job {
-	small := &job.Job{ID: j.ID, State: j.State, Attempts: make([]job.Attempt, len(j.Attempts))}
+	skeleton := &job.Job{ID: j.ID, State: j.State, Attempts: make([]job.Attempt, len(j.Attempts))}
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
-		small.Attempts[i] = job.Attempt{Number: at.Number, Fence: at.Fence, FinishedAt: at.FinishedAt, OutputBytes: at.OutputBytes}
+		skeleton.Attempts[i] = job.Attempt{Number: at.Number, Fence: at.Fence, FinishedAt: at.FinishedAt, OutputBytes: at.OutputBytes}
 	}
-	return small
+	return skeleton
 }
 
 func attemptFinished(j *job.Job, number int) bool {
@@ -157,13 +157,13 @@ func attemptFinished(j *job.Job, number int) bool {
 }
 
 // sendStoredLines shows the kept lines of the current attempt, page by page.
-func (f *logFollower) sendStoredLines(ctx context.Context, j *job.Job) error {
+func (f *logTailer) sendStoredLines(ctx context.Context, j *job.Job) error {
 	for {
-		page, err := f.h.logPage(ctx, j, logRequest{id: f.id, attempt: f.attempt, after: f.lastSeq, tail: f.tail, limit: 1000}, streamPageBytes)
+		page, err := f.h.readLogPage(ctx, j, logRequest{jobID: f.jobID, attempt: f.attempt, afterSeq: f.lastSeq, tailLines: f.tailLines, limit: 1000}, streamPageBytes)
 		if err != nil {
 			return err
 		}
-		f.tail = 0
+		f.tailLines = 0
 		for _, l := range page.Lines {
 			if err := f.sendLine(l); err != nil {
 				return err
@@ -177,37 +177,37 @@ func (f *logFollower) sendStoredLines(ctx context.Context, j *job.Job) error {
 
 // handleLiveUpdate takes a live update. Lines that do not follow what was shown wait until the
 // kept log has closed the gap.
-func (f *logFollower) handleLiveUpdate(ctx context.Context, j *job.Job, u agentconn.LogUpdate) (*job.Job, bool, error) {
-	number, over := attemptForFence(j, u.Fence), false
+func (f *logTailer) handleLiveUpdate(ctx context.Context, j *job.Job, u agentconn.LogUpdate) (*job.Job, bool, error) {
+	number, finished := attemptForFence(j, u.Fence), false
 	if number == 0 || f.onlyAttempt == 0 && number > f.attempt {
 		var err error
-		if j, over, err = f.catchUp(ctx); err != nil || over {
-			return j, over, err
+		if j, finished, err = f.catchUp(ctx); err != nil || finished {
+			return j, finished, err
 		}
 		number = attemptForFence(j, u.Fence)
 	}
 	if number == 0 || number != f.attempt {
-		return j, over, nil
+		return j, finished, nil
 	}
 	if u.Progress != nil {
-		if err := f.sink.progress(u.Progress); err != nil {
-			return j, over, err
+		if err := f.sink.sendProgress(u.Progress); err != nil {
+			return j, finished, err
 		}
 	}
 	if u.Dropped > 0 {
-		f.outOfOrder, f.outOfOrderBytes = nil, 0 // what was dropped comes from the kept log
+		f.outOfOrderLines, f.outOfOrderBytes = nil, 0 // what was dropped comes from the kept log
 	}
 	for _, l := range u.Lines {
-		f.outOfOrder = append(f.outOfOrder, api.LogLine{Attempt: number, Fence: u.Fence, LogLine: l})
-		f.outOfOrderBytes += lineMemory(l)
+		f.outOfOrderLines = append(f.outOfOrderLines, api.LogLine{Attempt: number, Fence: u.Fence, LogLine: l})
+		f.outOfOrderBytes += logLineBytes(l)
 	}
-	return j, over, f.flushOutOfOrder()
+	return j, finished, f.flushOutOfOrder()
 }
 
 // flushOutOfOrder shows the early lines that follow what was shown.
-func (f *logFollower) flushOutOfOrder() error {
+func (f *logTailer) flushOutOfOrder() error {
 	n := 0
-	for _, l := range f.outOfOrder {
+	for _, l := range f.outOfOrderLines {
 		if l.Attempt == f.attempt && l.Seq-l.DroppedLines > f.lastSeq+1 {
 			break
 		}
@@ -219,21 +219,21 @@ func (f *logFollower) flushOutOfOrder() error {
 			return err
 		}
 	}
-	for i := range f.outOfOrder {
+	for i := range f.outOfOrderLines {
 		if i >= n && f.outOfOrderBytes <= maxOutOfOrderBytes {
 			break
 		}
 		n = max(n, i+1)
-		f.outOfOrderBytes -= lineMemory(f.outOfOrder[i].LogLine)
+		f.outOfOrderBytes -= logLineBytes(f.outOfOrderLines[i].LogLine)
 	}
 	if n > 0 {
-		f.outOfOrder = slices.Delete(f.outOfOrder, 0, n)
+		f.outOfOrderLines = slices.Delete(f.outOfOrderLines, 0, n)
 	}
 	return nil
 }
 
-// lineMemory is about what a line keeps in memory.
-func lineMemory(l job.LogLine) int { return 64 + len(l.Text) }
+// logLineBytes is about what a line keeps in memory.
+func logLineBytes(l job.LogLine) int { return 64 + len(l.Text) }
 
 // attemptForFence is the number of the attempt with that fence, 0 when there is none.
 func attemptForFence(j *job.Job, fence job.Fence) int {
@@ -245,7 +245,7 @@ func attemptForFence(j *job.Job, fence job.Fence) int {
 	return 0
 }
 
-func (f *logFollower) sendLine(l api.LogLine) error {
+func (f *logTailer) sendLine(l api.LogLine) error {
 	if l.Seq <= f.lastSeq {
 		return nil
 	}
@@ -256,26 +256,26 @@ func (f *logFollower) sendLine(l api.LogLine) error {
 		}
 	}
 	f.lastSeq = l.Seq
-	return f.sink.line(l)
+	return f.sink.sendLine(l)
 }
 
 // logStream is a logSink that writes the format of GET /v1/jobs/{id}/logs.
 type logStream struct{ *rest.Stream }
 
-// line adds a line of a job's log, and before it what is missing in front of it.
-func (s logStream) line(l api.LogLine) error {
+// sendLine adds a line of a job's log, and before it what is missing in front of it.
+func (s logStream) sendLine(l api.LogLine) error {
 	if gap := l.GapBefore(); gap != nil && s.Format == rest.MediaSSE {
-		if err := s.Event("", "cut", gap); err != nil {
+		if err := s.WriteEvent("", "cut", gap); err != nil {
 			return err
 		}
 	}
-	return s.Event(lineID(l)+s.IDSuffix, "log", l)
+	return s.WriteEvent(logLineEventID(l)+s.EventIDSuffix, "log", l)
 }
 
-// progress adds how far a handler is, where the format has a place for it.
-func (s logStream) progress(p *job.Progress) error {
+// sendProgress adds how far a handler is, where the format has a place for it.
+func (s logStream) sendProgress(p *job.Progress) error {
 	if s.Format != rest.MediaSSE {
 		return nil
 	}
-	return s.Event("", "progress", p)
+	return s.WriteEvent("", "progress", p)
 }

@@ -22,11 +22,11 @@ import (
 
 // Hub provides live logs and output from the agents that run jobs.
 type Hub interface {
-	// FollowLog subscribes to the live log lines and progress of a job.
-	FollowLog(id job.ID) *agentconn.LogFollower
-	// Output calls each for every output chunk of an attempt whose agent is connected to node, until
+	// SubscribeLog subscribes to the live log lines and progress of a job.
+	SubscribeLog(id job.ID) *agentconn.LogSubscriber
+	// StreamOutput calls each for every output chunk of an attempt whose agent is connected to node, until
 	// the attempt ends. It returns the error from each, or the reason why no more output is available.
-	Output(ctx context.Context, node string, opts agentconn.OutputOptions, each func(c *wire.Chunk) error) error
+	StreamOutput(ctx context.Context, node string, opts agentconn.OutputOptions, each func(c *wire.Chunk) error) error
 }
 
 // Handler serves the logs, events, live output and stored results of jobs.
@@ -62,7 +62,7 @@ func (h *Handler) logRoutes() []rest.Route {
 				},
 			}},
 			ErrorStatuses: []int{http.StatusNotFound},
-			Curl:          `-N -H 'Accept: text/plain' "$ORRERY/v1/jobs/42/logs?follow=true"`,
+			CurlExample:   `-N -H 'Accept: text/plain' "$ORRERY/v1/jobs/42/logs?follow=true"`,
 			Handle:        h.getLogs,
 		},
 		{
@@ -77,7 +77,7 @@ func (h *Handler) logRoutes() []rest.Route {
 				},
 			}},
 			ErrorStatuses: []int{http.StatusNotFound},
-			Curl:          `$ORRERY/v1/jobs/42/events`,
+			CurlExample:   `$ORRERY/v1/jobs/42/events`,
 			Handle:        h.getJobEvents,
 		},
 	}
@@ -94,12 +94,12 @@ const maxLogLines = 10_000
 
 // logRequest is which lines are asked for.
 type logRequest struct {
-	id      job.ID
-	attempt int
-	after   int64
-	before  int64
-	tail    int
-	limit   int
+	jobID     job.ID
+	attempt   int
+	afterSeq  int64
+	beforeSeq int64
+	tailLines int
+	limit     int
 	// singleAttempt means that the attempts after it are not followed.
 	singleAttempt bool
 }
@@ -114,12 +114,12 @@ func (h *Handler) getLogs(w *rest.Response, r *http.Request, q *rest.Query) erro
 		return err
 	}
 	req := logRequest{
-		id:      id,
-		attempt: int(q.Integer("attempt", 0, 1, math.MaxInt32)),
-		after:   q.Integer("after", 0, 0, math.MaxInt64),
-		before:  q.Integer("before", 0, 1, math.MaxInt64),
-		tail:    int(q.Integer("tail", 0, 1, maxLogLines)),
-		limit:   int(q.Integer("limit", 1000, 1, maxLogLines)),
+		jobID:     id,
+		attempt:   int(q.Integer("attempt", 0, 1, math.MaxInt32)),
+		afterSeq:  q.Integer("after", 0, 0, math.MaxInt64),
+		beforeSeq: q.Integer("before", 0, 1, math.MaxInt64),
+		tailLines: int(q.Integer("tail", 0, 1, maxLogLines)),
+		limit:     int(q.Integer("limit", 1000, 1, maxLogLines)),
 	}
 	req.singleAttempt = req.attempt != 0
 	follow := q.Boolean("follow", format == rest.MediaSSE)
@@ -129,22 +129,22 @@ func (h *Handler) getLogs(w *rest.Response, r *http.Request, q *rest.Query) erro
 	if _, ok := q.Values["limit"]; ok && follow {
 		q.Fail("invalid_value", "limit", "is for pages; a stream that is followed has none")
 	}
-	if req.before > 0 && follow {
+	if req.beforeSeq > 0 && follow {
 		q.Fail("invalid_value", "before", "is for pages; a stream that is followed has no end")
 	}
 	if text := r.Header.Get("Last-Event-ID"); text != "" {
-		text, err := h.Backend.CutRestoreSuffix(text)
+		text, err := h.Backend.CutRestoreIndexSuffix(text)
 		if err != nil {
 			return err
 		}
-		attempt, after, err := parseLineID(text)
+		attempt, after, err := parseLogLineEventID(text)
 		if err != nil {
 			return err
 		}
 		if req.singleAttempt && attempt != req.attempt {
 			return rest.InvalidHeader("Last-Event-ID", "is of another attempt than the one asked for")
 		}
-		req.attempt, req.after, req.tail = attempt, after, 0
+		req.attempt, req.afterSeq, req.tailLines = attempt, after, 0
 	}
 	if err := q.Err(); err != nil {
 		return err
@@ -156,8 +156,8 @@ func (h *Handler) getLogs(w *rest.Response, r *http.Request, q *rest.Query) erro
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
-	if req.attempt > j.Attempt() {
-		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; it had %d", id, req.attempt, j.Attempt())
+	if req.attempt > j.LatestAttemptNumber() {
+		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; it had %d", id, req.attempt, j.LatestAttemptNumber())
 	}
 	if follow {
 		return h.followLog(w, r, format, req)
@@ -165,7 +165,7 @@ func (h *Handler) getLogs(w *rest.Response, r *http.Request, q *rest.Query) erro
 	if format != rest.MediaJSON {
 		return h.streamLog(w, r, format, jobSkeleton(j), req)
 	}
-	page, err := h.logPage(r.Context(), j, req, rest.MaxPageBytes)
+	page, err := h.readLogPage(r.Context(), j, req, rest.MaxPageBytes)
 	if err != nil {
 		return err
 	}
@@ -174,12 +174,12 @@ func (h *Handler) getLogs(w *rest.Response, r *http.Request, q *rest.Query) erro
 
 // streamLog sends up to req.limit stored lines, reading one small page at a time.
 func (h *Handler) streamLog(w *rest.Response, r *http.Request, format string, j *job.Job, req logRequest) error {
-	ctx, stop, err := w.OpenStream(r, rest.StreamMemory)
+	ctx, stop, err := w.RegisterStream(r, rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	page, err := h.logPage(ctx, j, req, streamPageBytes)
+	page, err := h.readLogPage(ctx, j, req, streamPageBytes)
 	if err != nil {
 		return err
 	}
@@ -187,25 +187,25 @@ func (h *Handler) streamLog(w *rest.Response, r *http.Request, format string, j 
 	if s == nil {
 		return nil
 	}
-	h.Backend.EndOnRestore(s)
+	h.Backend.AbortStreamOnRestore(s)
 	for {
 		for _, l := range page.Lines {
-			if err := (logStream{s}).line(l); err != nil {
+			if err := (logStream{s}).sendLine(l); err != nil {
 				s.Fail(ctx, err)
 				return nil
 			}
 		}
-		req.after, req.tail, req.limit = page.NextAfter, 0, req.limit-len(page.Lines)
-		if req.after == 0 || req.limit == 0 {
+		req.afterSeq, req.tailLines, req.limit = page.NextAfter, 0, req.limit-len(page.Lines)
+		if req.afterSeq == 0 || req.limit == 0 {
 			break
 		}
-		if page, err = h.logPage(ctx, j, req, streamPageBytes); err != nil {
+		if page, err = h.readLogPage(ctx, j, req, streamPageBytes); err != nil {
 			s.Fail(ctx, err)
 			panic(http.ErrAbortHandler) // shows the client that the response is incomplete
 		}
 	}
 	if format == rest.MediaSSE {
-		if err := s.Event("", "end", endEvent{j.ID, j.State}); err != nil {
+		if err := s.WriteEvent("", "end", endEvent{j.ID, j.State}); err != nil {
 			return err
 		}
 	}
@@ -215,12 +215,12 @@ func (h *Handler) streamLog(w *rest.Response, r *http.Request, format string, j 
 	return nil
 }
 
-// lineID is the id of a line in a stream: "attempt.seq".
-func lineID(l api.LogLine) string {
+// logLineEventID is the id of a line in a stream: "attempt.seq".
+func logLineEventID(l api.LogLine) string {
 	return strconv.Itoa(l.Attempt) + "." + strconv.FormatInt(l.Seq, 10)
 }
 
-func parseLineID(text string) (attempt int, seq int64, err error) {
+func parseLogLineEventID(text string) (attempt int, seq int64, err error) {
 	before, after, _ := strings.Cut(text, ".")
 	attempt, err1 := strconv.Atoi(before)
 	seq, err2 := strconv.ParseInt(after, 10, 64)
@@ -233,17 +233,17 @@ func parseLineID(text string) (attempt int, seq int64, err error) {
 // streamPageBytes is how much log text a stream reads at a time.
 const streamPageBytes = 128 << 10
 
-// logPage reads stored lines of one attempt. The page ends early once their text exceeds maxBytes as JSON.
-func (h *Handler) logPage(ctx context.Context, j *job.Job, req logRequest, maxBytes int) (*api.JobLog, error) {
+// readLogPage reads stored lines of one attempt. The page ends early once their text exceeds maxBytes as JSON.
+func (h *Handler) readLogPage(ctx context.Context, j *job.Job, req logRequest, maxBytes int) (*api.JobLog, error) {
 	page := &api.JobLog{Job: j.ID, Attempt: req.attempt, State: j.State, Lines: []api.LogLine{}}
 	if page.Attempt == 0 {
-		page.Attempt = j.Attempt()
+		page.Attempt = j.LatestAttemptNumber()
 	}
 	if page.Attempt == 0 {
 		return page, nil
 	}
 	rows, err := h.Machine.Query().JobLog(ctx, j.ID, query.LogQuery{
-		Attempt: page.Attempt, After: req.after, Before: req.before, Tail: req.tail, Limit: req.limit + 1, MaxBytes: maxBytes,
+		Attempt: page.Attempt, After: req.afterSeq, Before: req.beforeSeq, Tail: req.tailLines, Limit: req.limit + 1, MaxBytes: maxBytes,
 	})
 	if err != nil {
 		return nil, err

@@ -23,13 +23,13 @@ const (
 // approvalCache has the latest scan of each namespace until it expires or the state is replaced.
 // Safe for concurrent use.
 type approvalCache struct {
-	mu    sync.Mutex
-	scans map[string]approvalScan
-	loads uint64 // fsm.Machine.LoadCount before the scans
+	mu               sync.Mutex
+	scansByNamespace map[string]approvalScan
+	stateLoadCount   uint64 // fsm.Machine.StateLoadCount before the scans
 }
 
 type approvalScan struct {
-	found   []api.AttentionItem
+	items   []api.AttentionItem
 	expires time.Time
 }
 
@@ -38,13 +38,13 @@ func (h *Handler) pendingApprovals(ctx context.Context, namespace string) ([]api
 	c := &h.approvals
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if loads := h.Machine.LoadCount(); loads != c.loads {
-		c.scans, c.loads = nil, loads
+	if loads := h.Machine.StateLoadCount(); loads != c.stateLoadCount {
+		c.scansByNamespace, c.stateLoadCount = nil, loads
 	}
 	now := time.Now()
-	maps.DeleteFunc(c.scans, func(_ string, s approvalScan) bool { return !now.Before(s.expires) })
-	if s, ok := c.scans[namespace]; ok {
-		return s.found, nil
+	maps.DeleteFunc(c.scansByNamespace, func(_ string, s approvalScan) bool { return !now.Before(s.expires) })
+	if s, ok := c.scansByNamespace[namespace]; ok {
+		return s.items, nil
 	}
 	filter := query.RunFilter{Namespace: namespace, States: []job.RunState{job.RunRunning}}
 	running, next, err := h.Machine.Query().Runs(ctx, filter, 0, maxApprovalScanRuns)
@@ -61,11 +61,11 @@ func (h *Handler) pendingApprovals(ctx context.Context, namespace string) ([]api
 	if next != 0 {
 		read = maxApprovalScanRuns
 	}
-	if c.scans == nil {
-		c.scans = map[string]approvalScan{}
+	if c.scansByNamespace == nil {
+		c.scansByNamespace = map[string]approvalScan{}
 	}
 	found := slices.Collect(maps.Values(byWorkflow))
-	c.scans[namespace] = approvalScan{found: found, expires: now.Add(time.Duration(read) * approvalCacheTimePerRun)}
+	c.scansByNamespace[namespace] = approvalScan{items: found, expires: now.Add(time.Duration(read) * approvalCacheTimePerRun)}
 	return found, nil
 }
 

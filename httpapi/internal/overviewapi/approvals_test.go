@@ -28,11 +28,11 @@ func TestRestoreDropsCachedApprovals(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantApprovals("without runs", 0)
-	h.approvals.scans[job.DefaultNamespace] = approvalScan{found: []api.AttentionItem{{Kind: "approvals"}}, expires: time.Now().Add(time.Hour)}
+	h.approvals.scansByNamespace[job.DefaultNamespace] = approvalScan{items: []api.AttentionItem{{Kind: "approvals"}}, expires: time.Now().Add(time.Hour)}
 	wantApprovals("while cached", 1)
 
-	index, term := m.Applied()
-	if _, err := m.Install(ctx, backup, fsm.SnapshotMarker{Index: index + 1, Term: term}); err != nil {
+	index, term := m.AppliedPosition()
+	if _, err := m.InstallSnapshot(ctx, backup, fsm.SnapshotMarker{Index: index + 1, Term: term}); err != nil {
 		t.Fatal(err)
 	}
 	wantApprovals("after the restore", 0)
@@ -58,7 +58,7 @@ func openMachine(t *testing.T) *fsm.Machine {
 		}
 	})
 	e := command.Entry{Time: job.TimeOf(time.Now()), Version: "test", Items: []command.Item{
-		{Command: &command.Migrate{To: schema.Newest}}, {Command: &command.Init{ClusterID: "c1"}},
+		{Command: &command.Migrate{To: schema.NewestVersion}}, {Command: &command.Init{ClusterID: "c1"}},
 	}}
 	data, err := e.Append(nil)
 	if err != nil {

@@ -37,12 +37,12 @@ const CertificateWarningPeriod = 14 * 24 * time.Hour
 func (h *Handler) Route() rest.Route {
 	return rest.Route{
 		Method: http.MethodGet, Path: "/v1/overview", OperationID: "getOverview", Tag: "stats", Permission: access.View,
-		Summary:   "See the last hour, and what needs a person",
-		Doc:       "It costs the same however many jobs there are.",
-		Params:    backend.ConsistencyParams(),
-		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "How things stand.", Body: reflect.TypeFor[api.Overview]()}},
-		Curl:      `$ORRERY/v1/overview`,
-		Handle:    h.getOverview,
+		Summary:     "See the last hour, and what needs a person",
+		Doc:         "It costs the same however many jobs there are.",
+		Params:      backend.ConsistencyParams(),
+		Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "How things stand.", Body: reflect.TypeFor[api.Overview]()}},
+		CurlExample: `$ORRERY/v1/overview`,
+		Handle:      h.getOverview,
 	}
 }
 
@@ -51,19 +51,19 @@ func (h *Handler) getOverview(w *rest.Response, r *http.Request, q *rest.Query) 
 		return err
 	}
 	o := api.Overview{Attention: []api.AttentionItem{}}
-	for _, m := range h.Machine.LastHour(w.Namespace, job.TimeOf(time.Now())) {
-		one := api.MinuteStats{At: m.Start, Submitted: m.Submitted, Completed: m.Completed, Failed: m.Failed, Started: m.Started, LongestWait: m.MaxWait}
+	for _, m := range h.Machine.LastHourStats(w.Namespace, job.TimeOf(time.Now())) {
+		minute := api.MinuteStats{At: m.Start, Submitted: m.Submitted, Completed: m.Completed, Failed: m.Failed, Started: m.Started, LongestWait: m.MaxWait}
 		if m.Started > 0 {
-			one.Waited = m.TotalWait / job.Duration(m.Started)
+			minute.Waited = m.TotalWait / job.Duration(m.Started)
 		}
-		o.Minutes = append(o.Minutes, one)
+		o.Minutes = append(o.Minutes, minute)
 	}
 	agents := h.Backend.AgentsInNamespace(w.Namespace)
 	o.Agents = agentTotals(agents)
 	if o.Agents.Away > 0 {
 		o.Attention = append(o.Attention, api.AttentionItem{Kind: "agents_away", Count: int64(o.Agents.Away)})
 	}
-	o.Attention = append(o.Attention, h.blockedWork(w.Namespace, agents)...)
+	o.Attention = append(o.Attention, h.blockedJobItems(w.Namespace, agents)...)
 	approvals, err := h.pendingApprovals(r.Context(), w.Namespace)
 	if err != nil {
 		return err
@@ -99,8 +99,8 @@ func agentTotals(agents []*job.Agent) (t api.AgentTotals) {
 	return t
 }
 
-// blockedWork lists what keeps the jobs of a namespace from being done.
-func (h *Handler) blockedWork(namespace string, agents []*job.Agent) []api.AttentionItem {
+// blockedJobItems lists what keeps the jobs of a namespace from being done.
+func (h *Handler) blockedJobItems(namespace string, agents []*job.Agent) []api.AttentionItem {
 	var dead int64
 	var list []api.AttentionItem
 	paused := map[string]bool{}
@@ -109,8 +109,8 @@ func (h *Handler) blockedWork(namespace string, agents []*job.Agent) []api.Atten
 			continue
 		}
 		dead += info.Counts[job.Failed] + info.Counts[job.TimedOut]
-		if paused[info.Name] = info.Paused; info.Paused && info.Waiting() > 0 {
-			list = append(list, api.AttentionItem{Kind: "queue_paused", Queue: info.Name, Count: info.Waiting(), Since: info.PausedAt})
+		if paused[info.Name] = info.Paused; info.Paused && info.PendingCount() > 0 {
+			list = append(list, api.AttentionItem{Kind: "queue_paused", Queue: info.Name, Count: info.PendingCount(), Since: info.PausedAt})
 		}
 	}
 	if dead > 0 {
@@ -137,7 +137,7 @@ func (h *Handler) blockedWork(namespace string, agents []*job.Agent) []api.Atten
 			list = append(list, api.AttentionItem{Kind: "type_paused", Type: t.Name, Count: n, Since: t.PausedAt})
 		}
 	}
-	for w, n := range withoutAgent(waiting, agents) {
+	for w, n := range filterUnhandled(waiting, agents) {
 		list = append(list, api.AttentionItem{Kind: "no_agent", Type: w.typ, Queue: w.queue, Count: n})
 	}
 	return list
@@ -146,8 +146,8 @@ func (h *Handler) blockedWork(namespace string, agents []*job.Agent) []api.Atten
 // queueAndType is what agents offer: to take jobs of a type from a queue.
 type queueAndType struct{ queue, typ string }
 
-// withoutAgent leaves of what waits what no connected agent takes.
-func withoutAgent(waiting map[queueAndType]int64, agents []*job.Agent) map[queueAndType]int64 {
+// filterUnhandled leaves of what waits what no connected agent takes.
+func filterUnhandled(waiting map[queueAndType]int64, agents []*job.Agent) map[queueAndType]int64 {
 	for _, x := range agents {
 		if len(waiting) == 0 {
 			break

@@ -51,23 +51,23 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) queueRoutes() []rest.Route {
-	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The queue as it is now.", Body: reflect.TypeFor[api.Queue]()}}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The queue as it is now.", Body: reflect.TypeFor[api.Queue]()}}
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/queues", OperationID: "listQueues", Tag: "queues", Permission: access.View,
-			Summary:   "List queues with their counts",
-			Params:    backend.ConsistencyParams(),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All queues, by name.", Body: reflect.TypeFor[api.QueueList]()}},
-			Curl:      `$ORRERY/v1/queues`,
-			Handle:    h.listQueues,
+			Summary:     "List queues with their counts",
+			Params:      backend.ConsistencyParams(),
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All queues, by name.", Body: reflect.TypeFor[api.QueueList]()}},
+			CurlExample: `$ORRERY/v1/queues`,
+			Handle:      h.listQueues,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/queues/{name}", OperationID: "getQueue", Tag: "queues", Permission: access.View,
 			Summary:   "Get a queue with its counts, types and tenants",
 			Params:    backend.ConsistencyParams(),
-			Responses: one, ErrorStatuses: []int{http.StatusNotFound},
-			Curl:   `$ORRERY/v1/queues/default`,
-			Handle: h.getQueue,
+			Responses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
+			CurlExample: `$ORRERY/v1/queues/default`,
+			Handle:      h.getQueue,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/queues/{name}/pause", OperationID: "pauseQueue", Tag: "queues", Permission: access.Operate,
@@ -75,17 +75,17 @@ func (h *Handler) queueRoutes() []rest.Route {
 			Doc:     "Nothing of the queue is given to agents until it is resumed, or until the time that is given; what runs goes on. The queue need not exist yet. Of one that is paused already, reason and end are changed.",
 			Params:  []rest.Param{rest.RequestIDParam()},
 			Body:    reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
-			Responses: one,
-			Curl:      `$ORRERY/v1/queues/default/pause --json '{"reason":"maintenance","for":"2h"}'`,
-			Handle:    h.setQueuePaused(true),
+			Responses:   okResponses,
+			CurlExample: `$ORRERY/v1/queues/default/pause --json '{"reason":"maintenance","for":"2h"}'`,
+			Handle:      h.setQueuePaused(true),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/queues/{name}/resume", OperationID: "resumeQueue", Tag: "queues", Permission: access.Operate,
 			Summary:   "Resume a queue",
 			Params:    []rest.Param{rest.RequestIDParam()},
-			Responses: one, ErrorStatuses: []int{http.StatusNotFound},
-			Curl:   `-X POST $ORRERY/v1/queues/default/resume`,
-			Handle: h.setQueuePaused(false),
+			Responses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
+			CurlExample: `-X POST $ORRERY/v1/queues/default/resume`,
+			Handle:      h.setQueuePaused(false),
 		},
 		{
 			Method: http.MethodDelete, Path: "/v1/queues/{name}", OperationID: "deleteQueue", Tag: "queues", Permission: access.Operate,
@@ -94,8 +94,8 @@ func (h *Handler) queueRoutes() []rest.Route {
 				"The queue leaves lists and metrics, and its pause ends. The next job makes it anew, also one of a schedule.",
 			Params:    []rest.Param{rest.RequestIDParam()},
 			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
-			Curl:   `-X DELETE $ORRERY/v1/queues/default`,
-			Handle: h.deleteQueue,
+			CurlExample: `-X DELETE $ORRERY/v1/queues/default`,
+			Handle:      h.deleteQueue,
 		},
 	}
 }
@@ -107,45 +107,45 @@ func queueView(info *record.QueueInfo) api.Queue {
 // queueDetailView shows a queue with its types, its tenants, and how much gets done.
 func (h *Handler) queueDetailView(ctx context.Context, info *record.QueueInfo) (api.Queue, error) {
 	q := queueView(info)
-	seeks := &oldestJobFinder{h: h, remaining: maxAgeLookups}
-	q.OldestWaitingAt = seeks.inQueue(ctx, info)
+	finder := &oldestJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
+	q.OldestWaitingAt = finder.inQueue(ctx, info)
 	types := slices.DeleteFunc(h.Machine.TypeCounts(info.Namespace), func(x record.TypeCounts) bool { return x.Queue != info.Name })
-	q.Types, q.MoreTypes, q.QueueActivity = h.typeStats(ctx, types, seeks, q.QueueActivity)
+	q.Types, q.MoreTypes, q.QueueActivity = h.typeStats(ctx, types, finder, q.QueueActivity)
 	// Without a leader nobody has a turn.
-	if turns, all, err := h.Scheduler.Tenants(ctx, job.KeyOf(info.Namespace, info.Name), maxTenants); err == nil {
-		q.Turns, q.MoreTurns = turns, all-len(turns)
+	if tenants, all, err := h.Scheduler.Tenants(ctx, job.KeyOf(info.Namespace, info.Name), maxTenants); err == nil {
+		q.Turns, q.MoreTurns = tenants, all-len(tenants)
 	}
-	return q, seeks.err
+	return q, finder.err
 }
 
 func (h *Handler) listQueues(w *rest.Response, r *http.Request, q *rest.Query) error {
 	if err := h.Backend.PrepareRead(w, r, q); err != nil {
 		return err
 	}
-	flows, now := map[string]*api.QueueActivity{}, job.TimeOf(time.Now())
+	activityByQueue, now := map[string]*api.QueueActivity{}, job.TimeOf(time.Now())
 	types := h.Machine.TypeCounts(w.Namespace)
 	for i := range types {
 		x := &types[i]
-		if flows[x.Queue] == nil {
-			flows[x.Queue] = new(api.QueueActivity)
+		if activityByQueue[x.Queue] == nil {
+			activityByQueue[x.Queue] = new(api.QueueActivity)
 		}
-		addActivity(flows[x.Queue], x, now)
+		addActivity(activityByQueue[x.Queue], x, now)
 	}
 	list := api.QueueList{Queues: []api.Queue{}}
-	seeks := &oldestJobFinder{h: h, remaining: maxAgeLookups}
+	finder := &oldestJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	for _, info := range h.Machine.Queues() {
 		if info.Namespace != w.Namespace {
 			continue
 		}
 		one := queueView(&info)
-		if f := flows[info.Name]; f != nil {
+		if f := activityByQueue[info.Name]; f != nil {
 			one.QueueActivity = *f
 		}
-		one.OldestWaitingAt = seeks.inQueue(r.Context(), &info)
+		one.OldestWaitingAt = finder.inQueue(r.Context(), &info)
 		list.Queues = append(list.Queues, one)
 	}
-	if seeks.err != nil {
-		return seeks.err
+	if finder.err != nil {
+		return finder.err
 	}
 	return w.WriteJSON(http.StatusOK, &list)
 }
@@ -165,11 +165,11 @@ func (h *Handler) getQueue(w *rest.Response, r *http.Request, q *rest.Query) err
 	if err != nil {
 		return err
 	}
-	whole, err := h.queueDetailView(r.Context(), &info)
+	view, err := h.queueDetailView(r.Context(), &info)
 	if err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, &whole)
+	return w.WriteJSON(http.StatusOK, &view)
 }
 
 func (h *Handler) setQueuePaused(paused bool) rest.HandlerFunc {
@@ -178,7 +178,7 @@ func (h *Handler) setQueuePaused(paused bool) rest.HandlerFunc {
 		if err != nil {
 			return err
 		}
-		p, err := h.Backend.ReadPause(w, r, paused)
+		p, err := h.Backend.ReadPauseRequest(w, r, paused)
 		if err != nil {
 			return err
 		}
@@ -196,11 +196,11 @@ func (h *Handler) setQueuePaused(paused bool) rest.HandlerFunc {
 		if err != nil {
 			return err
 		}
-		whole, err := h.queueDetailView(r.Context(), &info)
+		view, err := h.queueDetailView(r.Context(), &info)
 		if err != nil {
 			return err
 		}
-		return w.WriteJSON(http.StatusOK, &whole)
+		return w.WriteJSON(http.StatusOK, &view)
 	}
 }
 
@@ -227,8 +227,8 @@ func (h *Handler) queueRetentionRoutes() []rest.Route {
 		Params:    []rest.Param{rest.RequestIDParam()},
 		Body:      reflect.TypeFor[rest.RetentionSchema](),
 		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The queue as it is now.", Body: reflect.TypeFor[api.Queue]()}}, ErrorStatuses: []int{http.StatusNotFound},
-		Curl:   `-X PUT $ORRERY/v1/queues/default/retention --json '{"completed":"1h","failed":"90d"}'`,
-		Handle: h.setQueueRetention,
+		CurlExample: `-X PUT $ORRERY/v1/queues/default/retention --json '{"completed":"1h","failed":"90d"}'`,
+		Handle:      h.setQueueRetention,
 	}}
 }
 
@@ -237,11 +237,11 @@ func (h *Handler) setQueueRetention(w *rest.Response, r *http.Request, _ *rest.Q
 	if err != nil {
 		return err
 	}
-	keep, err := w.ReadRetention(r)
+	retention, err := w.ReadRetention(r)
 	if err != nil {
 		return err
 	}
-	if _, err := h.Backend.ProposeCommand(w, r, &command.SetRetention{Queue: name, Retention: keep}); err != nil {
+	if _, err := h.Backend.ProposeCommand(w, r, &command.SetRetention{Queue: name, Retention: retention}); err != nil {
 		return err
 	}
 	info, err := h.Machine.Queue(w.NamespacedKey(name))

@@ -19,8 +19,8 @@ import (
 
 // addActivity adds the recently finished jobs of x to f.
 func addActivity(f *api.QueueActivity, x *record.TypeCounts, now job.Time) {
-	f.CompletedLastMinute += record.RecentCounts(x.Completed).LastMinute(now)
-	f.FailedLastMinute += record.RecentCounts(x.Failed).LastMinute(now)
+	f.CompletedLastMinute += record.RecentCounts(x.RecentCompleted).LastMinute(now)
+	f.FailedLastMinute += record.RecentCounts(x.RecentFailed).LastMinute(now)
 }
 
 // maxTypeStats is how many types an answer has.
@@ -32,12 +32,12 @@ func (h *Handler) StatsResource() rest.Resource {
 		Tag: "stats", Doc: "How much waits, how long, and how much gets done.",
 		Routes: []rest.Route{{
 			Method: http.MethodGet, Path: "/v1/stats", OperationID: "getStats", Tag: "stats", Permission: access.View,
-			Summary:   "See how the jobs stand, by type",
-			Doc:       "From counters that are kept as jobs go their way: it costs the same however many jobs there are.",
-			Params:    backend.ConsistencyParams(),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Counts, and what has ended in the last minute.", Body: reflect.TypeFor[api.Stats]()}},
-			Curl:      `$ORRERY/v1/stats`,
-			Handle:    h.getStats,
+			Summary:     "See how the jobs stand, by type",
+			Doc:         "From counters that are kept as jobs go their way: it costs the same however many jobs there are.",
+			Params:      backend.ConsistencyParams(),
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Counts, and what has ended in the last minute.", Body: reflect.TypeFor[api.Stats]()}},
+			CurlExample: `$ORRERY/v1/stats`,
+			Handle:      h.getStats,
 		}},
 	}
 }
@@ -59,7 +59,7 @@ func (h *Handler) getStats(w *rest.Response, r *http.Request, q *rest.Query) err
 	}
 	var counts [10]int64
 	var s api.Stats
-	seeks := &oldestJobFinder{h: h, remaining: maxAgeLookups}
+	finder := &oldestJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	for _, info := range h.Machine.AllQueues() {
 		if info.Namespace != w.Namespace {
 			continue
@@ -71,7 +71,7 @@ func (h *Handler) getStats(w *rest.Response, r *http.Request, q *rest.Query) err
 			counts[state] += n
 			s.Uncounted += n
 		}
-		s.OldestWaitingAt = earliest(s.OldestWaitingAt, seeks.inQueue(r.Context(), &info))
+		s.OldestWaitingAt = earliest(s.OldestWaitingAt, finder.inQueue(r.Context(), &info))
 	}
 	s.Counts = countsByState(&counts)
 	types := h.Machine.TypeCounts(w.Namespace)
@@ -82,15 +82,15 @@ func (h *Handler) getStats(w *rest.Response, r *http.Request, q *rest.Query) err
 	}
 	// Both were read one after the other, while jobs came and went.
 	s.Uncounted = max(0, s.Uncounted)
-	s.Types, s.MoreTypes, s.QueueActivity = h.typeStats(r.Context(), types, seeks, s.QueueActivity)
-	if seeks.err != nil {
-		return seeks.err
+	s.Types, s.MoreTypes, s.QueueActivity = h.typeStats(r.Context(), types, finder, s.QueueActivity)
+	if finder.err != nil {
+		return finder.err
 	}
 	return w.WriteJSON(http.StatusOK, &s)
 }
 
 // typeStats adds up the counters of types over their queues, and into a sum of all.
-func (h *Handler) typeStats(ctx context.Context, types []record.TypeCounts, seeks *oldestJobFinder, sum api.QueueActivity) (list []api.TypeStats, more int, _ api.QueueActivity) {
+func (h *Handler) typeStats(ctx context.Context, types []record.TypeCounts, finder *oldestJobFinder, sum api.QueueActivity) (list []api.TypeStats, more int, _ api.QueueActivity) {
 	now := job.TimeOf(time.Now())
 	slices.SortStableFunc(types, func(a, b record.TypeCounts) int { return cmp.Compare(a.Type, b.Type) })
 	type total struct {
@@ -120,7 +120,7 @@ func (h *Handler) typeStats(ctx context.Context, types []record.TypeCounts, seek
 		one := api.TypeStats{Type: t.from[0].Type, Counts: countsByState(&t.counts)}
 		for i := range t.from {
 			addActivity(&one.QueueActivity, &t.from[i], now)
-			one.OldestWaitingAt = earliest(one.OldestWaitingAt, seeks.ofType(ctx, &t.from[i]))
+			one.OldestWaitingAt = earliest(one.OldestWaitingAt, finder.ofType(ctx, &t.from[i]))
 		}
 		list = append(list, one)
 	}
@@ -134,21 +134,21 @@ func earliest(a, b job.Time) job.Time {
 	return a
 }
 
-// maxAgeLookups is how many queues, or types of queues, an answer finds the oldest job of.
-const maxAgeLookups = 200
+// maxOldestJobLookups is how many queues, or types of queues, an answer finds the oldest job of.
+const maxOldestJobLookups = 200
 
 // oldestJobFinder looks up how old what waits is, while there are looks left. The first error stays.
 type oldestJobFinder struct {
-	h         *Handler
-	remaining int
-	err       error
+	h           *Handler
+	lookupsLeft int
+	err         error
 }
 
 func (g *oldestJobFinder) lookup(waiting int64, f func() (job.Time, error)) job.Time {
-	if g.err != nil || g.remaining == 0 || waiting == 0 {
+	if g.err != nil || g.lookupsLeft == 0 || waiting == 0 {
 		return 0
 	}
-	g.remaining--
+	g.lookupsLeft--
 	at, err := f()
 	if err != nil && !errors.Is(err, context.Canceled) {
 		g.err = err
@@ -156,15 +156,15 @@ func (g *oldestJobFinder) lookup(waiting int64, f func() (job.Time, error)) job.
 	return at
 }
 
-// maxOldestSeeks bounds what the question costs how old the oldest job of a queue or a type is.
-const maxOldestSeeks = 100
+// maxSeeksPerLookup bounds what the question costs how old the oldest job of a queue or a type is.
+const maxSeeksPerLookup = 100
 
 func (g *oldestJobFinder) inQueue(ctx context.Context, q *record.QueueInfo) job.Time {
-	return g.lookup(q.Waiting(), func() (job.Time, error) { return g.h.Machine.Query().OldestReady(ctx, q.Key(), maxOldestSeeks) })
+	return g.lookup(q.PendingCount(), func() (job.Time, error) { return g.h.Machine.Query().OldestReadyTime(ctx, q.Key(), maxSeeksPerLookup) })
 }
 
 func (g *oldestJobFinder) ofType(ctx context.Context, x *record.TypeCounts) job.Time {
 	return g.lookup(x.Counts[job.Pending], func() (job.Time, error) {
-		return g.h.Machine.Query().OldestOfType(ctx, job.KeyOf(x.Namespace, x.Queue), x.Type, maxOldestSeeks)
+		return g.h.Machine.Query().OldestReadyTimeOfType(ctx, job.KeyOf(x.Namespace, x.Queue), x.Type, maxSeeksPerLookup)
 	})
 }

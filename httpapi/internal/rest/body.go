@@ -17,9 +17,9 @@ import (
 const (
 	// MaxSmallBody is for bodies of a few fields.
 	MaxSmallBody = 64 << 10
-	// MaxSubmissionBody lets a payload of job.MaxPayload through, in base64 too, with
+	// MaxSubmissionBody lets a payload of job.MaxPayloadBytes through, in base64 too, with
 	// everything around it.
-	MaxSubmissionBody = job.MaxPayload*4/3 + 256<<10
+	MaxSubmissionBody = job.MaxPayloadBytes*4/3 + 256<<10
 	// MaxBatchBody is for many submissions.
 	MaxBatchBody = 16 << 20
 	// MaxAtomicBody is for those that become one command, and so one entry of the log.
@@ -45,13 +45,13 @@ func (w *Response) ReadBody(r *http.Request, limit int64) (*bytes.Buffer, error)
 		b.Grow(int(r.ContentLength) + bytes.MinRead)
 		_, err = b.ReadFrom(body)
 	} else {
-		b, err = w.readMetered(b, body, r.ContentLength, limit)
+		b, err = w.readWithReservation(b, body, r.ContentLength, limit)
 	}
 	switch n := int64(b.Len()); {
 	case errors.Is(err, ErrNoMemory):
 	case err != nil && errors.Is(err, os.ErrDeadlineExceeded):
 		timeout := BodyTimeout
-		if w.Anonymous != nil {
+		if w.AnonymousBudget != nil {
 			timeout = AnonymousBodyTimeout
 		}
 		err = Invalid("slow_body", "the body did not arrive within %s", timeout)

@@ -30,8 +30,8 @@ func DecodeReason(d *Decoder, p FieldPath, value []byte) string {
 	return text
 }
 
-// ReadSignal returns the payload of a signal, which is JSON null if there is no body.
-func (w *Response) ReadSignal(r *http.Request) (job.JSON, error) {
+// ReadSignalPayload returns the payload of a signal, which is JSON null if there is no body.
+func (w *Response) ReadSignalPayload(r *http.Request) (job.JSON, error) {
 	if r.ContentLength == 0 {
 		return job.JSON("null"), nil
 	}
@@ -41,13 +41,13 @@ func (w *Response) ReadSignal(r *http.Request) (job.JSON, error) {
 	}
 	defer PutBuffer(b)
 	payload := job.JSON(bytes.Clone(jsonscan.Trim(b.Bytes())))
-	if payload.Depth() > job.MaxDepth {
-		return nil, Invalid("too_deep", "the body is nested more than %d levels deep", job.MaxDepth)
+	if payload.Depth() > job.MaxJSONDepth {
+		return nil, Invalid("too_deep", "the body is nested more than %d levels deep", job.MaxJSONDepth)
 	}
 	return payload, nil
 }
 
-// SignalPayloadSchema documents the body that ReadSignal reads.
+// SignalPayloadSchema documents the body that ReadSignalPayload reads.
 type SignalPayloadSchema struct{}
 
 // Schema implements huma.SchemaProvider.
@@ -69,11 +69,11 @@ func (w *Response) ReadRetention(r *http.Request) (*job.Retention, error) {
 	}
 	defer PutBuffer(b)
 	var d Decoder
-	keep := DecodeRetention(&d, FieldPath{}, jsonscan.Trim(b.Bytes()))
-	for _, f := range model.ValidateRetention(keep, "") {
+	retention := DecodeRetention(&d, FieldPath{}, jsonscan.Trim(b.Bytes()))
+	for _, f := range model.ValidateRetention(retention, "") {
 		d.AddError("invalid_value", f)
 	}
-	return keep, d.Err()
+	return retention, d.Err()
 }
 
 // DecodeRetention decodes a retention policy: one duration, or an object with a duration for each
@@ -81,9 +81,9 @@ func (w *Response) ReadRetention(r *http.Request) (*job.Retention, error) {
 func DecodeRetention(d *Decoder, p FieldPath, raw []byte) *job.Retention {
 	r := new(job.Retention)
 	if raw[0] == '"' {
-		keep := d.Duration(p, raw, false)
+		period := d.Duration(p, raw, false)
 		for _, s := range TerminalStates {
-			*r.Field(s) = keep
+			*r.FieldForState(s) = period
 		}
 		return r.OrNil()
 	}
@@ -93,7 +93,7 @@ func DecodeRetention(d *Decoder, p FieldPath, raw []byte) *job.Retention {
 	}
 	parent := p.String()
 	d.Object(p, raw, names, func(n int, value []byte) {
-		*r.Field(TerminalStates[n]) = d.Duration(FieldAt(parent, names[n]), value, false)
+		*r.FieldForState(TerminalStates[n]) = d.Duration(FieldAt(parent, names[n]), value, false)
 	})
 	return r.OrNil()
 }

@@ -50,7 +50,7 @@ func FuzzDecodeCursor(f *testing.F) {
 
 func TestNameCursor(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"a", "a/b:c", strings.Repeat("x", job.MaxName)} {
+	for _, name := range []string{"a", "a/b:c", strings.Repeat("x", job.MaxNameBytes)} {
 		text := EncodeNameCursor(name, "schedules?")
 		if got, ok := decodeNameCursor(text, "schedules?"); !ok || got != name {
 			t.Errorf("%s comes back as %s, %v", name, got, ok)

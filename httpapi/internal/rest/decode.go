@@ -128,14 +128,14 @@ func (d *Decoder) Fields(p FieldPath, raw []byte, names []string, set func(at Fi
 // unknownFieldMessage returns the error text for an unknown field. If FieldNoun is set and no name is
 // similar, the text lists all names.
 func (d *Decoder) unknownFieldMessage(name string, names []string) string {
-	near := SpellingHint(d.FieldErrors, name, names)
+	suggestion := SpellingHint(d.FieldErrors, name, names)
 	switch {
 	case d.FieldNoun == "":
-		return "is not a field here" + near
-	case near == "":
-		near = fmt.Sprintf("; the %ss are %s", d.FieldNoun, strings.Join(names, ", "))
+		return "is not a field here" + suggestion
+	case suggestion == "":
+		suggestion = fmt.Sprintf("; the %ss are %s", d.FieldNoun, strings.Join(names, ", "))
 	}
-	return "is not a " + d.FieldNoun + near
+	return "is not a " + d.FieldNoun + suggestion
 }
 
 // indexOfQuoted returns the index in names of a key that still has its quotes, or -1.
@@ -166,10 +166,10 @@ func (d *Decoder) String(p FieldPath, raw []byte) string {
 }
 
 // Integer decodes an integer between least and most, inclusive.
-func (d *Decoder) Integer(p FieldPath, raw []byte, least, most int64) int64 {
+func (d *Decoder) Integer(p FieldPath, raw []byte, minimum, maximum int64) int64 {
 	if JSONTypeName(raw) != "a number" {
 		d.WrongType(p, "a whole number", raw)
-		return least
+		return minimum
 	}
 	n, err := strconv.ParseInt(string(raw), 10, 64)
 	if err != nil {
@@ -177,16 +177,16 @@ func (d *Decoder) Integer(p FieldPath, raw []byte, least, most int64) int64 {
 		switch {
 		case ferr == nil && f != math.Trunc(f):
 			d.Fail("wrong_type", p, "is %s; it must be a whole number", textutil.Excerpt(string(raw)))
-			return least
-		case ferr != nil || f < float64(least) || f > float64(most):
-			d.Fail("out_of_range", p, "is %s; it must be %d to %d", textutil.Excerpt(string(raw)), least, most)
-			return least
+			return minimum
+		case ferr != nil || f < float64(minimum) || f > float64(maximum):
+			d.Fail("out_of_range", p, "is %s; it must be %d to %d", textutil.Excerpt(string(raw)), minimum, maximum)
+			return minimum
 		}
 		n = int64(f) // 1e2, 4.0
 	}
-	if n < least || n > most {
-		d.Fail("out_of_range", p, "is %d; it must be %d to %d", n, least, most)
-		return least
+	if n < minimum || n > maximum {
+		d.Fail("out_of_range", p, "is %d; it must be %d to %d", n, minimum, maximum)
+		return minimum
 	}
 	return n
 }
@@ -214,7 +214,7 @@ func (d *Decoder) Boolean(p FieldPath, raw []byte) bool {
 }
 
 // Duration decodes a string such as "1h30m". It rejects a zero duration unless zero is true.
-func (d *Decoder) Duration(p FieldPath, raw []byte, zero bool) job.Duration {
+func (d *Decoder) Duration(p FieldPath, raw []byte, allowZero bool) job.Duration {
 	if raw[0] != '"' {
 		d.WrongType(p, `a duration such as "250ms", "30s" or "1h30m"`, raw)
 		return 0
@@ -223,7 +223,7 @@ func (d *Decoder) Duration(p FieldPath, raw []byte, zero bool) job.Duration {
 	switch {
 	case err != nil:
 		d.Fail("invalid_value", p, "%v", err)
-	case v == 0 && !zero:
+	case v == 0 && !allowZero:
 		d.Fail("out_of_range", p, "must be longer than zero")
 	}
 	return v
@@ -255,7 +255,7 @@ func (d *Decoder) ParseText(p FieldPath, raw []byte, to encoding.TextUnmarshaler
 // one.
 func ErrorWithSuggestion(err error) string {
 	if e, ok := errors.AsType[*job.EnumError](err); ok {
-		return e.MessageWithSuggestion(textutil.Nearest(e.Value, e.Known))
+		return e.MessageWithSuggestion(textutil.ClosestMatch(e.Value, e.Known))
 	}
 	return err.Error()
 }
@@ -276,24 +276,24 @@ func (d *Decoder) Base64(p FieldPath, raw []byte) []byte {
 
 // Array calls each for every element of an array with at most most elements. Error messages call the
 // elements what.
-func (d *Decoder) Array(p FieldPath, raw []byte, what string, most int, each func(p FieldPath, raw []byte)) {
+func (d *Decoder) Array(p FieldPath, raw []byte, noun string, maxItems int, each func(p FieldPath, raw []byte)) {
 	if raw[0] != '[' {
-		d.WrongType(p, "an array of "+what, raw)
+		d.WrongType(p, "an array of "+noun, raw)
 		return
 	}
 	count := 0
 	for range jsonscan.Elements(raw) {
 		count++
 	}
-	if count > most {
-		d.Fail("out_of_range", p, "has %d entries; the limit is %d", count, most)
+	if count > maxItems {
+		d.Fail("out_of_range", p, "has %d entries; the limit is %d", count, maxItems)
 		return
 	}
 	parent := p.String()
 	for n, value := range jsonscan.Elements(raw) {
 		at := FieldAt(parent, strconv.Itoa(n))
 		if IsNull(value) {
-			d.WrongType(at, "one of the "+what, value)
+			d.WrongType(at, "one of the "+noun, value)
 			continue
 		}
 		each(at, value)
@@ -301,9 +301,9 @@ func (d *Decoder) Array(p FieldPath, raw []byte, what string, most int, each fun
 }
 
 // Strings reads an array of strings.
-func (d *Decoder) Strings(p FieldPath, raw []byte, most int) []string {
+func (d *Decoder) Strings(p FieldPath, raw []byte, maxItems int) []string {
 	var out []string
-	d.Array(p, raw, "strings", most, func(p FieldPath, raw []byte) { out = append(out, d.String(p, raw)) })
+	d.Array(p, raw, "strings", maxItems, func(p FieldPath, raw []byte) { out = append(out, d.String(p, raw)) })
 	return out
 }
 
@@ -330,7 +330,7 @@ func (d *Decoder) Labels(p FieldPath, raw []byte) job.Labels {
 			continue
 		}
 		at := FieldAt(parent, name)
-		if _, twice := m[name]; twice {
+		if _, duplicate := m[name]; duplicate {
 			d.Fail("duplicate_field", at, "is there twice")
 			continue
 		}

@@ -12,9 +12,9 @@ import (
 const (
 	// maxDrainBytes lets the largest body through that a client sends in good faith.
 	maxDrainBytes = MaxBatchBody + 1<<20
-	// DefaultDrainTimeout is also how long a client may hold its connection by announcing a body
+	// DefaultBodyDrainTimeout is also how long a client may hold its connection by announcing a body
 	// that does not come.
-	DefaultDrainTimeout = 5 * time.Second
+	DefaultBodyDrainTimeout = 5 * time.Second
 )
 
 // drainBody discards the rest of the request body. The caller has written the response and set a read

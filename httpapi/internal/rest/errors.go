@@ -24,8 +24,8 @@ type HTTPError struct {
 	// Status, if not zero, overrides the status for the kind of Cause.
 	Status int
 	Fields []job.FieldError
-	// allow is the value of the Allow header.
-	allow string
+	// allowedMethods is the value of the Allow header.
+	allowedMethods string
 	// Revision, if not zero, is sent as the ETag after a failed precondition.
 	Revision uint64
 }
@@ -108,9 +108,9 @@ func InvalidFields(code string, fields []job.FieldError) *HTTPError {
 
 // FormatFieldError prefixes a validation error with its field: "priority is 10; it must be 0 to 9".
 func FormatFieldError(e job.FieldError) string {
-	switch place := strings.TrimLeft(e.Pointer, "/?"); {
-	case place != "":
-		return place + " " + e.Detail
+	switch field := strings.TrimLeft(e.Pointer, "/?"); {
+	case field != "":
+		return field + " " + e.Detail
 	case strings.HasPrefix(e.Detail, "must be "), strings.HasPrefix(e.Detail, "has "):
 		return "the body " + e.Detail
 	}
@@ -126,10 +126,10 @@ func TooLarge(pointer, detail string) *HTTPError {
 }
 
 // NoRoute returns the 404 error for an unknown path. It suggests near unless that is empty.
-func NoRoute(method, path, near string) *HTTPError {
+func NoRoute(method, path, suggestion string) *HTTPError {
 	e := job.Errorf(job.NotFound, "no_such_route", "there is no %s %s", method, textutil.Excerpt(path))
-	if near != "" {
-		e = e.WithHint("did you mean %s? GET /openapi.json lists every route", near)
+	if suggestion != "" {
+		e = e.WithHint("did you mean %s? GET /openapi.json lists every route", suggestion)
 	} else {
 		e = e.WithHint("GET /openapi.json lists every route, /docs shows them")
 	}
@@ -139,9 +139,9 @@ func NoRoute(method, path, near string) *HTTPError {
 // MethodNotAllowed returns a 405 error with the Allow header allow.
 func MethodNotAllowed(method, path, allow string) *HTTPError {
 	return &HTTPError{
-		Cause:  job.Errorf(job.Invalid, "method_not_allowed", "%s cannot be used with %s", textutil.Excerpt(method), textutil.Excerpt(path)).WithHint("allowed: %s", allow),
-		Status: http.StatusMethodNotAllowed,
-		allow:  allow,
+		Cause:          job.Errorf(job.Invalid, "method_not_allowed", "%s cannot be used with %s", textutil.Excerpt(method), textutil.Excerpt(path)).WithHint("allowed: %s", allow),
+		Status:         http.StatusMethodNotAllowed,
+		allowedMethods: allow,
 	}
 }
 
@@ -174,7 +174,7 @@ func errEncoding(got string) *HTTPError {
 // must not reach a client.
 func PublicProblem(err error) (*api.Problem, bool) {
 	p := &api.Problem{}
-	f, isFault := errors.AsType[*HTTPError](err)
+	f, isHTTPError := errors.AsType[*HTTPError](err)
 	e, ok := errors.AsType[*job.Error](err)
 	switch {
 	case ok:
@@ -187,7 +187,7 @@ func PublicProblem(err error) (*api.Problem, bool) {
 		return nil, false
 	}
 	p.Status, p.Code, p.Detail, p.Hint, p.Job = statusForKind(e.Kind), e.Code, e.Message, e.Hint, e.Job
-	if isFault {
+	if isHTTPError {
 		p.Errors = f.Fields
 		if f.Status != 0 {
 			p.Status = f.Status
@@ -260,9 +260,9 @@ func (w *Response) WriteError(r *http.Request, err error) {
 	for _, name := range []string{"Content-Encoding", "Cache-Control", "ETag", "Last-Modified"} {
 		h.Del(name)
 	}
-	if f, isFault := errors.AsType[*HTTPError](err); isFault {
-		if f.allow != "" {
-			h.Set("Allow", f.allow)
+	if f, isHTTPError := errors.AsType[*HTTPError](err); isHTTPError {
+		if f.allowedMethods != "" {
+			h.Set("Allow", f.allowedMethods)
 		}
 		if f.Revision != 0 {
 			h.Set("ETag", fmt.Sprintf(`"%d"`, f.Revision))
@@ -278,7 +278,7 @@ func (w *Response) WriteError(r *http.Request, err error) {
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	unread := w.hasUnreadBody(r)
 	if unread { // the server itself reads on before it sends the header
-		_ = http.NewResponseController(w.ResponseWriter).SetReadDeadline(time.Now().Add(w.server.DrainTimeout))
+		_ = http.NewResponseController(w.ResponseWriter).SetReadDeadline(time.Now().Add(w.server.BodyDrainTimeout))
 	}
 	w.WriteHeader(p.Status)
 	_, _ = w.Write(body)

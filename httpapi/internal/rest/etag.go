@@ -17,9 +17,9 @@ var Castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // checksum of the body, which If-None-Match needs because a body can change without its revision.
 func (w *Response) SetRevision(rev uint64) { w.revision, w.hasRevision = rev, true }
 
-// WriteNotModified sets the ETag for body. If that matches If-None-Match, it responds with 304 and
+// WriteIfNotModified sets the ETag for body. If that matches If-None-Match, it responds with 304 and
 // reports true.
-func (w *Response) WriteNotModified(body []byte) bool {
+func (w *Response) WriteIfNotModified(body []byte) bool {
 	tag := fmt.Sprintf(`"%d-%08x"`, w.revision, crc32.Checksum(body, Castagnoli))
 	w.Header().Set("ETag", tag)
 	for _, line := range w.IfNoneMatch {

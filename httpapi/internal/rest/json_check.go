@@ -11,12 +11,12 @@ import (
 
 // CheckJSON returns an error unless b is one JSON value in valid UTF-8. The message calls the text
 // what. Check the result for nil before converting it to an error.
-func CheckJSON(what string, b []byte) *HTTPError {
+func CheckJSON(subject string, b []byte) *HTTPError {
 	if job.JSON(b).Valid() {
 		return nil
 	}
 	if len(jsonscan.Trim(b)) == 0 {
-		return Invalid("invalid_json", "%s is empty; it must be JSON", what)
+		return Invalid("invalid_json", "%s is empty; it must be JSON", subject)
 	}
 	if !utf8.Valid(b) {
 		at := 0
@@ -27,15 +27,15 @@ func CheckJSON(what string, b []byte) *HTTPError {
 			}
 			at += n
 		}
-		return Invalid("invalid_utf8", "%s is not valid UTF-8 at byte %d", what, at)
+		return Invalid("invalid_utf8", "%s is not valid UTF-8 at byte %d", subject, at)
 	}
 	var ignored json.RawMessage
 	err := json.Unmarshal(b, &ignored)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		line, column := lineAndColumn(b, int(syntax.Offset))
-		return Invalid("invalid_json", "%s is not valid JSON at line %d, column %d: %s", what, line, column, syntax.Error())
+		return Invalid("invalid_json", "%s is not valid JSON at line %d, column %d: %s", subject, line, column, syntax.Error())
 	}
-	return Invalid("invalid_json", "%s is not valid JSON: %v", what, err)
+	return Invalid("invalid_json", "%s is not valid JSON: %v", subject, err)
 }
 
 // lineAndColumn turns an offset into line and column, counted from 1.

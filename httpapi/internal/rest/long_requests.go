@@ -9,53 +9,53 @@ import (
 	"github.com/orrery-io/orrery/internal/token"
 )
 
-// OpenLongRequest reserves room bytes for a request that waits or streams. The returned context ends
+// RegisterLongRequest reserves room bytes for a request that waits or streams. The returned context ends
 // with ctx or when the Server closes. The caller must call stop.
-func (w *Response) OpenLongRequest(ctx context.Context, room int64) (_ context.Context, stop func(), err error) {
-	if !w.server.Memory.Streams.Acquire(room) {
+func (w *Response) RegisterLongRequest(ctx context.Context, memoryBytes int64) (_ context.Context, stop func(), err error) {
+	if !w.server.Memory.Streams.Acquire(memoryBytes) {
 		return nil, nil, errTooManyStreams
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	forget := w.server.longRequests.add(cancel)
+	unregister := w.server.longRequests.add(cancel)
 	return ctx, func() {
-		forget()
+		unregister()
 		cancel(nil)
-		w.server.Memory.Streams.Release(room)
+		w.server.Memory.Streams.Release(memoryBytes)
 	}, nil
 }
 
-// OpenStream is OpenLongRequest for a streamed response. The context also ends when the client's token
+// RegisterStream is RegisterLongRequest for a streamed response. The context also ends when the client's token
 // is revoked.
-func (w *Response) OpenStream(r *http.Request, room int64) (_ context.Context, stop func(), _ error) {
-	ctx, shut, err := w.OpenLongRequest(r.Context(), room)
-	if err != nil || w.Grant == nil {
-		return ctx, shut, err
+func (w *Response) RegisterStream(r *http.Request, memoryBytes int64) (_ context.Context, stop func(), _ error) {
+	ctx, release, err := w.RegisterLongRequest(r.Context(), memoryBytes)
+	if err != nil || w.TokenGrant == nil {
+		return ctx, release, err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	forget := context.AfterFunc(w.Grant.Valid, func() { cancel(token.ErrRevoked) })
+	stopRevokeWatch := context.AfterFunc(w.TokenGrant.Lifetime, func() { cancel(token.ErrRevoked) })
 	return ctx, func() {
-		forget()
+		stopRevokeWatch()
 		cancel(nil)
-		shut()
+		release()
 	}, nil
 }
 
-// OpenCall is OpenStream for a call to agents. It also returns a function that ends the context with a
+// RegisterCall is RegisterStream for a call to agents. It also returns a function that ends the context with a
 // cause.
-func (w *Response) OpenCall(r *http.Request, room int64) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
-	if !w.server.Memory.Streams.Acquire(room) {
+func (w *Response) RegisterCall(r *http.Request, memoryBytes int64) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
+	if !w.server.Memory.Streams.Acquire(memoryBytes) {
 		return nil, nil, nil, errTooManyStreams
 	}
 	ctx, end := context.WithCancelCause(r.Context())
-	forget, keep := w.server.longRequests.add(end), func() bool { return true }
-	if w.Grant != nil {
-		keep = context.AfterFunc(w.Grant.Valid, func() { end(token.ErrRevoked) })
+	unregister, stopRevokeWatch := w.server.longRequests.add(end), func() bool { return true }
+	if w.TokenGrant != nil {
+		stopRevokeWatch = context.AfterFunc(w.TokenGrant.Lifetime, func() { end(token.ErrRevoked) })
 	}
 	return ctx, end, func() {
-		keep()
-		forget()
+		stopRevokeWatch()
+		unregister()
 		end(nil)
-		w.server.Memory.Streams.Release(room)
+		w.server.Memory.Streams.Release(memoryBytes)
 	}, nil
 }
 
@@ -69,7 +69,7 @@ type longRequests struct {
 }
 
 // add registers cancel until forget is called. If the set is closed, it calls cancel immediately.
-func (l *longRequests) add(cancel context.CancelCauseFunc) (forget func()) {
+func (l *longRequests) add(cancel context.CancelCauseFunc) (unregister func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {

@@ -35,12 +35,12 @@ const (
 	// Bodies and responses up to these sizes need no reservation, because the connection limit bounds
 	// their total.
 	UnmeteredBodyBytes, UnmeteredResponseBytes = 32 << 10, 32 << 10
-	// ListMemory covers one page: its rows, their JSON and the encoder's copy.
-	ListMemory = 4 * MaxPageBytes
-	// StreamMemory covers the buffers of an event stream, and FollowMemory those of a log stream.
-	StreamMemory, FollowMemory = 256 << 10, 2 << 20
-	// WaitMemory covers a request that waits for a result.
-	WaitMemory = 16 << 10
+	// ListMemoryBytes covers one page: its rows, their JSON and the encoder's copy.
+	ListMemoryBytes = 4 * MaxPageBytes
+	// EventStreamMemoryBytes covers the buffers of an event stream, and LogStreamMemoryBytes those of a log stream.
+	EventStreamMemoryBytes, LogStreamMemoryBytes = 256 << 10, 2 << 20
+	// WaitMemoryBytes covers a request that waits for a result.
+	WaitMemoryBytes = 16 << 10
 	// responseMemoryTimeout limits how long a request waits for response memory.
 	responseMemoryTimeout = 5 * time.Second
 )
@@ -58,24 +58,24 @@ func (w *Response) MemoryExhausted() bool {
 	return w.server.Memory.Exhausted != nil && w.server.Memory.Exhausted()
 }
 
-// reservation is one request's share of the MemoryBudget.
-type reservation struct {
+// memoryReservation is one request's share of the MemoryBudget.
+type memoryReservation struct {
 	budget                   *MemoryBudget
 	bodyBytes, responseBytes int64
-	// Anonymous is set for an unauthenticated request, whose body is charged to it instead of room.
-	Anonymous *connlimit.Request
+	// AnonymousBudget is set for an unauthenticated request, whose body is charged to it instead of room.
+	AnonymousBudget *connlimit.RequestReservation
 }
 
 // ReserveBody raises the reservation for the request body to n bytes and reports whether it succeeded.
-func (h *reservation) ReserveBody(n int64) bool {
+func (h *memoryReservation) ReserveBody(n int64) bool {
 	if h.budget == nil || n <= h.bodyBytes {
 		return true
 	}
-	take := h.budget.Bodies.Acquire
-	if h.Anonymous != nil {
-		take = h.Anonymous.Grow
+	acquire := h.budget.Bodies.Acquire
+	if h.AnonymousBudget != nil {
+		acquire = h.AnonymousBudget.Grow
 	}
-	if !take(n - h.bodyBytes) {
+	if !acquire(n - h.bodyBytes) {
 		return false
 	}
 	h.bodyBytes = n
@@ -83,15 +83,15 @@ func (h *reservation) ReserveBody(n int64) bool {
 }
 
 // ReleaseBody releases the reservation for the request body.
-func (h *reservation) ReleaseBody() {
-	if h.budget != nil && h.Anonymous == nil {
+func (h *memoryReservation) ReleaseBody() {
+	if h.budget != nil && h.AnonymousBudget == nil {
 		h.budget.Bodies.Release(h.bodyBytes)
 	}
 	h.bodyBytes = 0
 }
 
 // TryReserveResponse raises the reservation for the response to n bytes if they are available now.
-func (h *reservation) TryReserveResponse(n int64) bool {
+func (h *memoryReservation) TryReserveResponse(n int64) bool {
 	if h.budget == nil || n <= h.responseBytes {
 		return true
 	}
@@ -104,13 +104,13 @@ func (h *reservation) TryReserveResponse(n int64) bool {
 
 // WaitForResponseMemory raises the reservation for the response to n bytes. It returns ErrNoMemory if
 // they do not become available within responseMemoryTimeout.
-func (h *reservation) WaitForResponseMemory(ctx context.Context, n int64) error {
+func (h *memoryReservation) WaitForResponseMemory(ctx context.Context, n int64) error {
 	if h.budget == nil || n <= h.responseBytes {
 		return nil
 	}
-	limit, cancel := context.WithTimeout(ctx, responseMemoryTimeout)
+	timeoutCtx, cancel := context.WithTimeout(ctx, responseMemoryTimeout)
 	defer cancel()
-	if err := h.budget.Responses.AcquireWait(limit, n-h.responseBytes); err != nil {
+	if err := h.budget.Responses.AcquireWait(timeoutCtx, n-h.responseBytes); err != nil {
 		if ctx.Err() == nil {
 			return ErrNoMemory
 		}
@@ -123,7 +123,7 @@ func (h *reservation) WaitForResponseMemory(ctx context.Context, n int64) error 
 // ReserveResponse waits for the memory to encode a response of about the given size in bytes, in place
 // of any that the request holds. A write has already been committed, so it waits without a limit
 // instead of being rejected.
-func (h *reservation) ReserveResponse(r *http.Request, size int) error {
+func (h *memoryReservation) ReserveResponse(r *http.Request, size int) error {
 	n := 3 * int64(size)
 	if h.budget == nil || size <= UnmeteredResponseBytes || n <= h.responseBytes {
 		return nil
@@ -140,7 +140,7 @@ func (h *reservation) ReserveResponse(r *http.Request, size int) error {
 }
 
 // ShrinkResponse lowers the reservation for the response to n bytes.
-func (h *reservation) ShrinkResponse(n int64) {
+func (h *memoryReservation) ShrinkResponse(n int64) {
 	if h.budget != nil && n < h.responseBytes {
 		h.budget.Responses.Release(h.responseBytes - n)
 		h.responseBytes = n
@@ -148,19 +148,19 @@ func (h *reservation) ShrinkResponse(n int64) {
 }
 
 // ReleaseAll releases the reservations for the body and the response.
-func (h *reservation) ReleaseAll() {
+func (h *memoryReservation) ReleaseAll() {
 	h.ReleaseBody()
 	h.ShrinkResponse(0)
 }
 
-// readMetered reads src into b, or into a larger buffer that it returns instead. It reserves memory as
+// readWithReservation reads src into b, or into a larger buffer that it returns instead. It reserves memory as
 // data arrives, because a client can announce a large body and send little.
-func (h *reservation) readMetered(b *bytes.Buffer, src io.Reader, announced, limit int64) (*bytes.Buffer, error) {
+func (h *memoryReservation) readWithReservation(b *bytes.Buffer, src io.Reader, contentLength, limit int64) (*bytes.Buffer, error) {
 	for {
 		if b.Available() == 0 {
 			want := min(int64(4*b.Cap()), limit+bytes.MinRead)
-			if announced > 0 {
-				want = min(want, announced+bytes.MinRead)
+			if contentLength > 0 {
+				want = min(want, contentLength+bytes.MinRead)
 			}
 			want = max(want, int64(b.Len()+bytes.MinRead))
 			if want > UnmeteredBodyBytes && !h.ReserveBody(2*want) {
@@ -169,9 +169,9 @@ func (h *reservation) readMetered(b *bytes.Buffer, src io.Reader, announced, lim
 			larger := append(make([]byte, 0, want), b.Bytes()...)
 			b = bytes.NewBuffer(larger)
 		}
-		room := b.AvailableBuffer()
-		n, err := src.Read(room[:cap(room)])
-		_, _ = b.Write(room[:n])
+		buf := b.AvailableBuffer()
+		n, err := src.Read(buf[:cap(buf)])
+		_, _ = b.Write(buf[:n])
 		switch {
 		case errors.Is(err, io.EOF):
 			return b, nil
@@ -181,5 +181,5 @@ func (h *reservation) readMetered(b *bytes.Buffer, src io.Reader, announced, lim
 	}
 }
 
-// StreamPool returns the memory pool for streams, calls and waiting requests.
-func (w *Response) StreamPool() *memory.Pool { return w.server.Memory.Streams }
+// StreamMemoryPool returns the memory pool for streams, calls and waiting requests.
+func (w *Response) StreamMemoryPool() *memory.Pool { return w.server.Memory.Streams }

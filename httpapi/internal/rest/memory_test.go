@@ -17,15 +17,15 @@ import (
 func TestBodyMemoryIsReservedIncrementally(t *testing.T) {
 	t.Parallel()
 	pool := memory.NewPool("bodies", 4<<20)
-	h := reservation{budget: &MemoryBudget{Bodies: pool}}
+	h := memoryReservation{budget: &MemoryBudget{Bodies: pool}}
 	src := io.MultiReader(strings.NewReader(strings.Repeat("x", 1000)), iotest.ErrReader(errors.New("broken")))
-	b, err := h.readMetered(bytes.NewBuffer(make([]byte, 0, 2048)), src, 1<<20, 1<<20)
+	b, err := h.readWithReservation(bytes.NewBuffer(make([]byte, 0, 2048)), src, 1<<20, 1<<20)
 	if err == nil || b.Len() != 1000 || b.Cap() > 4096 || pool.Used() != 0 {
 		t.Errorf("%d of %d bytes, %d taken, %v", b.Len(), b.Cap(), pool.Used(), err)
 	}
 	text := strings.Repeat("y", 1<<20)
-	for _, announced := range []int64{-1, 1 << 20} {
-		b, err = h.readMetered(bytes.NewBuffer(make([]byte, 0, 2048)), iotest.HalfReader(strings.NewReader(text)), announced, 2<<20)
+	for _, contentLength := range []int64{-1, 1 << 20} {
+		b, err = h.readWithReservation(bytes.NewBuffer(make([]byte, 0, 2048)), iotest.HalfReader(strings.NewReader(text)), contentLength, 2<<20)
 		if err != nil || b.String() != text || h.bodyBytes < 2<<20 {
 			t.Errorf("%d bytes, %d held, %v", b.Len(), h.bodyBytes, err)
 		}
@@ -55,7 +55,7 @@ func TestWaitForResponseMemoryTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := memory.NewPool("answers", 100)
 		p.Acquire(100)
-		h := reservation{budget: &MemoryBudget{Responses: p}}
+		h := memoryReservation{budget: &MemoryBudget{Responses: p}}
 		if err := h.WaitForResponseMemory(t.Context(), 1); !errors.Is(err, ErrNoMemory) {
 			t.Errorf("got %v", err)
 		}

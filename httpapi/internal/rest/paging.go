@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// MaxPageSize is the largest value of the limit parameter.
-const MaxPageSize = 500
+// MaxPageItems is the largest value of the limit parameter.
+const MaxPageItems = 500
 
 // MaxPageBytes is the approximate size at which a page ends early.
 const MaxPageBytes = 1 << 20
@@ -35,11 +35,11 @@ type PageRequest struct {
 
 // Page parses the limit and cursor parameters for the named list.
 func (q *Query) Page(list string) PageRequest {
-	p := PageRequest{Limit: int(q.Integer("limit", 50, 1, MaxPageSize)), Scope: q.CursorScope(list)}
+	p := PageRequest{Limit: int(q.Integer("limit", 50, 1, MaxPageItems)), Scope: q.CursorScope(list)}
 	if text, ok := q.String("cursor"); ok {
-		id, good := decodeCursor(text, p.Scope)
-		if !good {
-			q.badCursor()
+		id, valid := decodeCursor(text, p.Scope)
+		if !valid {
+			q.failInvalidCursor()
 		}
 		p.After = id
 	}
@@ -64,14 +64,14 @@ func (q *Query) CursorScope(list string) string {
 func (q *Query) NameCursor(scope string) (after string) {
 	if text, ok := q.String("cursor"); ok {
 		if after, ok = decodeNameCursor(text, scope); !ok {
-			q.badCursor()
+			q.failInvalidCursor()
 		}
 	}
 	return after
 }
 
-// badCursor records that the cursor does not belong to this list.
-func (q *Query) badCursor() {
+// failInvalidCursor records that the cursor does not belong to this list.
+func (q *Query) failInvalidCursor() {
 	q.Fail("invalid_cursor", "cursor", "is not a cursor of this list with these parameters; leave it out to begin at the top")
 }
 
@@ -101,6 +101,6 @@ func (w *Response) setNextLink(r *http.Request, cursor string) {
 
 // SetSearchTiming reports the duration of a search in the Server-Timing header, so that polling
 // clients can repeat expensive searches less often.
-func SetSearchTiming(w *Response, began time.Time) {
-	w.Header().Set("Server-Timing", fmt.Sprintf("search;dur=%.1f", time.Since(began).Seconds()*1000))
+func SetSearchTiming(w *Response, start time.Time) {
+	w.Header().Set("Server-Timing", fmt.Sprintf("search;dur=%.1f", time.Since(start).Seconds()*1000))
 }

@@ -10,11 +10,11 @@ import (
 
 // PathID parses the path parameter id. In the error message, what describes the expected value,
 // such as "a job's id".
-func PathID(r *http.Request, what string) (job.ID, error) {
+func PathID(r *http.Request, description string) (job.ID, error) {
 	text := r.PathValue("id")
 	id, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || id <= 0 || text[0] == '+' {
-		return 0, Invalid("invalid_id", "%q is not %s; ids are whole numbers such as 42", textutil.Excerpt(text), what)
+		return 0, Invalid("invalid_id", "%q is not %s; ids are whole numbers such as 42", textutil.Excerpt(text), description)
 	}
 	return job.ID(id), nil
 }
@@ -24,10 +24,10 @@ func PathJobID(r *http.Request) (job.ID, error) { return PathID(r, "a job's id")
 
 // PathName returns a path parameter that must be a valid name. In the error message, what describes
 // the resource, such as "a queue".
-func PathName(r *http.Request, param, what string) (string, error) {
+func PathName(r *http.Request, param, description string) (string, error) {
 	name := r.PathValue(param)
 	if detail := job.ValidateName(name); detail != "" {
-		return "", Invalid("invalid_name", "%q is not the name of %s: it %s", textutil.Excerpt(name), what, detail)
+		return "", Invalid("invalid_name", "%q is not the name of %s: it %s", textutil.Excerpt(name), description, detail)
 	}
 	return name, nil
 }

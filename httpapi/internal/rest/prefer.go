@@ -39,8 +39,8 @@ func RequestedWait(r *http.Request, q *Query) (wait time.Duration, fromHeader bo
 	return preferredWait(r)
 }
 
-// ConfirmWait reports in the Preference-Applied header that "Prefer: wait" was honored.
-func (w *Response) ConfirmWait(wait time.Duration) {
+// SetWaitPreferenceApplied reports in the Preference-Applied header that "Prefer: wait" was honored.
+func (w *Response) SetWaitPreferenceApplied(wait time.Duration) {
 	w.Header().Set("Preference-Applied", "wait="+strconv.Itoa(int(wait/time.Second)))
 }
 

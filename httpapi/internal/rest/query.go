@@ -111,24 +111,24 @@ const MaxListValues = 100
 
 // Integer returns an integer between least and most, inclusive. If the parameter is absent, it returns
 // or.
-func (q *Query) Integer(name string, or, least, most int64) int64 {
+func (q *Query) Integer(name string, fallback, minimum, maximum int64) int64 {
 	v, ok := q.String(name)
 	if !ok {
-		return or
+		return fallback
 	}
 	n, err := strconv.ParseInt(v, 10, 64)
-	if err != nil || n < least || n > most {
-		q.Fail("out_of_range", name, "is %q; it must be a whole number from %d to %d", textutil.Excerpt(v), least, most)
-		return or
+	if err != nil || n < minimum || n > maximum {
+		q.Fail("out_of_range", name, "is %q; it must be a whole number from %d to %d", textutil.Excerpt(v), minimum, maximum)
+		return fallback
 	}
 	return n
 }
 
 // Boolean returns true or false; "?name" alone is true.
-func (q *Query) Boolean(name string, or bool) bool {
+func (q *Query) Boolean(name string, fallback bool) bool {
 	v, ok := q.String(name)
 	if !ok {
-		return or
+		return fallback
 	}
 	switch v {
 	case "true", "1", "":
@@ -137,11 +137,11 @@ func (q *Query) Boolean(name string, or bool) bool {
 		return false
 	}
 	q.Fail("invalid_value", name, "is %q; it must be true or false", textutil.Excerpt(v))
-	return or
+	return fallback
 }
 
-// MaxSearchText limits the length of a search string, in bytes.
-const MaxSearchText = 200
+// MaxSearchTextBytes limits the length of a search string, in bytes.
+const MaxSearchTextBytes = 200
 
 // Names returns a list of names of queues, types or agents.
 func (q *Query) Names(name string) []string {
@@ -156,11 +156,11 @@ func (q *Query) Names(name string) []string {
 }
 
 // IDs returns a list of IDs. In error messages, what describes the resource, such as "a batch".
-func (q *Query) IDs(name, what string) (ids []job.ID) {
+func (q *Query) IDs(name, description string) (ids []job.ID) {
 	for _, text := range q.List(name) {
 		id, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || id <= 0 {
-			q.Fail("invalid_value", name, "%q is not the id of %s", textutil.Excerpt(text), what)
+			q.Fail("invalid_value", name, "%q is not the id of %s", textutil.Excerpt(text), description)
 			return nil
 		}
 		ids = append(ids, job.ID(id))
@@ -169,13 +169,13 @@ func (q *Query) IDs(name, what string) (ids []job.ID) {
 }
 
 // NonEmptyString returns a parameter of 1 to most bytes, or "" if it is absent.
-func (q *Query) NonEmptyString(name string, most int) string {
+func (q *Query) NonEmptyString(name string, maxBytes int) string {
 	v, ok := q.String(name)
 	switch {
 	case ok && v == "":
 		q.Fail("invalid_value", name, "is empty")
-	case len(v) > most:
-		q.Fail("out_of_range", name, "is %d bytes long; the limit is %d", len(v), most)
+	case len(v) > maxBytes:
+		q.Fail("out_of_range", name, "is %d bytes long; the limit is %d", len(v), maxBytes)
 		return ""
 	}
 	return v

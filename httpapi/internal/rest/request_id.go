@@ -39,9 +39,9 @@ func requestID(r *http.Request) (string, error) {
 	return id, nil
 }
 
-// DedupRequest returns the request's ID and fingerprint, or nil if it has no ID. The body must have
+// DedupKey returns the request's ID and fingerprint, or nil if it has no ID. The body must have
 // been read. The fingerprint ignores white space, field order and the wait parameter.
-func (w *Response) DedupRequest(r *http.Request) (*command.Request, error) {
+func (w *Response) DedupKey(r *http.Request) (*command.Request, error) {
 	id, err := requestID(r)
 	if id == "" || err != nil {
 		return nil, err
@@ -53,16 +53,16 @@ func (w *Response) DedupRequest(r *http.Request) (*command.Request, error) {
 		q.Del("namespace") // it belongs to the id
 		query = q.Encode() // sorted
 	}
-	asks := [][]byte{[]byte(r.Method), []byte(r.URL.Path), []byte(query), w.bodyDigest[:]}
+	parts := [][]byte{[]byte(r.Method), []byte(r.URL.Path), []byte(query), w.bodyDigest[:]}
 	for _, name := range [...]string{"Idempotency-Key", "If-Match", "If-None-Match"} {
 		if values := r.Header[name]; len(values) > 0 {
-			asks = append(asks, []byte(name), []byte(strings.Join(values, ",")))
+			parts = append(parts, []byte(name), []byte(strings.Join(values, ",")))
 		}
 	}
-	return command.NewRequest(string(w.NamespacedKey(id)), asks...), nil
+	return command.NewRequest(string(w.NamespacedKey(id)), parts...), nil
 }
 
-// hashBody stores the digest of the body for DedupRequest.
+// hashBody stores the digest of the body for DedupKey.
 func (w *Response) hashBody(r *http.Request, body []byte) {
 	if r.Header.Get(RequestIDHeader) == "" {
 		return
@@ -83,13 +83,13 @@ func (w *Response) hashBody(r *http.Request, body []byte) {
 	w.bodyDigest = sha256.Sum256(text)
 }
 
-// MarkRepeated tells the client that the response is the result of an earlier request with the same
+// SetRepeatedHeader tells the client that the response is the result of an earlier request with the same
 // ID.
-func (w *Response) MarkRepeated() { w.Header().Set(RepeatedHeader, "true") }
+func (w *Response) SetRepeatedHeader() { w.Header().Set(RepeatedHeader, "true") }
 
-// CommandItem pairs a command with the request's ID.
-func (w *Response) CommandItem(r *http.Request, c command.Command) (command.Item, error) {
-	q, err := w.DedupRequest(r)
+// NewCommandItem pairs a command with the request's ID.
+func (w *Response) NewCommandItem(r *http.Request, c command.Command) (command.Item, error) {
+	q, err := w.DedupKey(r)
 	return command.Item{Request: q, Command: c}, err
 }
 
@@ -99,11 +99,11 @@ func IsRequestIDError(err error) bool {
 	return ok && (e.Code == "request_id_reused" || e.Code == "request_ids_full")
 }
 
-// RequestPart returns the part number under which the item at index place of a bulk request is
+// DedupPartNumber returns the part number under which the item at index place of a bulk request is
 // deduplicated.
-func RequestPart(atomic bool, place int) uint32 {
+func DedupPartNumber(atomic bool, index int) uint32 {
 	if atomic {
 		return 0
 	}
-	return uint32(place) //nolint:gosec // at most job.MaxBatch
+	return uint32(index) //nolint:gosec // at most job.MaxBatchJobs
 }

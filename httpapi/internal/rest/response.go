@@ -21,11 +21,11 @@ import (
 // namespace and memory reservation. Only the request's goroutine may use it.
 type Response struct {
 	http.ResponseWriter
-	reservation
+	memoryReservation
 	server *Server
 	// Status is 0 until the response starts.
-	Status int
-	size   int64
+	Status       int
+	bytesWritten int64
 	// Streaming excludes the request from the duration metric.
 	Streaming bool
 	// appliedIndex is the value of the Orrery-Index header, or zero.
@@ -36,8 +36,8 @@ type Response struct {
 	Principal access.Principal
 	// Namespace is the request's namespace. It is "" for the default one.
 	Namespace string
-	// Grant is the client's token, or nil.
-	Grant *token.Grant
+	// TokenGrant is the client's token, or nil.
+	TokenGrant *token.Grant
 	// revision is part of the ETag, which is sent only if hasRevision is set.
 	revision    uint64
 	hasRevision bool
@@ -69,7 +69,7 @@ func (w *Response) Write(b []byte) (int, error) {
 		w.Status = http.StatusOK
 	}
 	n, err := w.ResponseWriter.Write(b)
-	w.size += int64(n)
+	w.bytesWritten += int64(n)
 	return n, err
 }
 
@@ -80,9 +80,9 @@ func (w *Response) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 // revoked.
 func (w *Response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, rw, err := http.NewResponseController(w.ResponseWriter).Hijack()
-	if err == nil && w.Grant != nil {
-		c := &revocableConn{Conn: conn, valid: w.Grant.Valid}
-		c.stop = context.AfterFunc(w.Grant.Valid, func() { _ = c.Conn.Close() })
+	if err == nil && w.TokenGrant != nil {
+		c := &revocableConn{Conn: conn, tokenCtx: w.TokenGrant.Lifetime}
+		c.stop = context.AfterFunc(w.TokenGrant.Lifetime, func() { _ = c.Conn.Close() })
 		conn = c
 	}
 	return conn, rw, err
@@ -91,16 +91,16 @@ func (w *Response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 // revocableConn is a connection that is closed when its token is revoked.
 type revocableConn struct {
 	net.Conn
-	valid context.Context //nolint:containedctx // it is the life of the token
-	stop  func() bool
+	tokenCtx context.Context //nolint:containedctx // it is the life of the token
+	stop     func() bool
 }
 
 // Read implements net.Conn. Its error is token.ErrRevoked when that is why nothing more
 // comes.
 func (c *revocableConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if err != nil && c.valid.Err() != nil {
-		err = context.Cause(c.valid)
+	if err != nil && c.tokenCtx.Err() != nil {
+		err = context.Cause(c.tokenCtx)
 	}
 	return n, err
 }
@@ -143,7 +143,7 @@ func (w *Response) WriteBody(status int, media string, b *bytes.Buffer) {
 	w.ReleaseBody()
 	w.ShrinkResponse(int64(b.Cap()))
 	h := w.Header()
-	if w.hasRevision && w.WriteNotModified(b.Bytes()) {
+	if w.hasRevision && w.WriteIfNotModified(b.Bytes()) {
 		return
 	}
 	h.Set("Content-Type", media)

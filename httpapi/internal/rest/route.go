@@ -32,9 +32,9 @@ type Route struct {
 	// that any route can return.
 	Responses     []ResponseSpec
 	ErrorStatuses []int
-	// Curl holds the arguments of an example curl command, with $ORRERY for the node's address.
-	Curl   string
-	Handle HandlerFunc
+	// CurlExample holds the arguments of an example curl command, with $ORRERY for the node's address.
+	CurlExample string
+	Handle      HandlerFunc
 }
 
 // Resource is a group of routes with their documentation. It corresponds to an OpenAPI tag.
@@ -88,10 +88,10 @@ func (rt *Route) QueryNames() []string {
 	return names
 }
 
-// ReservesMemory reports whether a request gets ListMemory before its handler runs. That is the default
+// ReservesListMemory reports whether a request gets ListMemoryBytes before its handler runs. That is the default
 // for reads, so that a new route cannot forget it. A route that can wait or stream would hold the
 // memory for too long, so it must call ReserveResponse or TryReserveResponse itself.
-func (rt *Route) ReservesMemory() bool {
+func (rt *Route) ReservesListMemory() bool {
 	names := rt.QueryNames()
 	switch {
 	case rt.Method != http.MethodGet || rt.ServedWithoutCluster || slices.Contains(names, "wait"):
@@ -114,14 +114,14 @@ func (rt *Route) PathParams() []string {
 }
 
 // FillPathParams replaces the parameters in a route's path with the corresponding segments of asked.
-func FillPathParams(route, asked string) string {
-	parts, given := strings.Split(route, "/"), strings.Split(asked, "/")
-	if len(given) == len(parts)-1 && parts[1] == "v1" {
-		given = append([]string{"", "v1"}, given[1:]...) // the prefix is what people forget
+func FillPathParams(route, requestPath string) string {
+	parts, segments := strings.Split(route, "/"), strings.Split(requestPath, "/")
+	if len(segments) == len(parts)-1 && parts[1] == "v1" {
+		segments = append([]string{"", "v1"}, segments[1:]...) // the prefix is what people forget
 	}
 	for i, part := range parts {
-		if strings.HasPrefix(part, "{") && i < len(given) && given[i] != "" {
-			parts[i] = given[i]
+		if strings.HasPrefix(part, "{") && i < len(segments) && segments[i] != "" {
+			parts[i] = segments[i]
 		}
 	}
 	return strings.Join(parts, "/")

@@ -10,8 +10,8 @@ import (
 type Server struct {
 	// Memory limits the memory of requests in flight.
 	Memory MemoryBudget
-	// DrainTimeout limits how long the unread body of a rejected request is discarded.
-	DrainTimeout time.Duration
+	// BodyDrainTimeout limits how long the unread body of a rejected request is discarded.
+	BodyDrainTimeout time.Duration
 
 	log          *slog.Logger
 	longRequests longRequests
@@ -19,16 +19,16 @@ type Server struct {
 
 // NewServer returns a Server that logs internal errors to log.
 func NewServer(memory MemoryBudget, log *slog.Logger) *Server {
-	return &Server{Memory: memory, DrainTimeout: DefaultDrainTimeout, log: log}
+	return &Server{Memory: memory, BodyDrainTimeout: DefaultBodyDrainTimeout, log: log}
 }
 
 // NewResponse wraps the writer of one request. Call ReleaseAll on the result when the request ends.
 func (s *Server) NewResponse(rw http.ResponseWriter) *Response {
-	return &Response{ResponseWriter: rw, reservation: reservation{budget: &s.Memory}, server: s}
+	return &Response{ResponseWriter: rw, memoryReservation: memoryReservation{budget: &s.Memory}, server: s}
 }
 
-// OpenRequests returns the number of open streams, calls and waiting requests.
-func (s *Server) OpenRequests() int { return s.longRequests.count() }
+// LongRequestCount returns the number of open streams, calls and waiting requests.
+func (s *Server) LongRequestCount() int { return s.longRequests.count() }
 
 // Close cancels all streams, calls and waiting requests, including those that start later.
 func (s *Server) Close() { s.longRequests.close() }

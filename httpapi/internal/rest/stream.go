@@ -25,8 +25,8 @@ const (
 	StreamBufferBytes = 64 << 10
 )
 
-// ErrStuckClient wraps the error of a failed write to a client.
-var ErrStuckClient = errors.New("the client does not read")
+// ErrClientWriteFailed wraps the error of a failed write to a client.
+var ErrClientWriteFailed = errors.New("the client does not read")
 
 // Stream writes a response as server-sent events, NDJSON or lines of text. It buffers them until
 // Flush. Only the request's goroutine may use it.
@@ -36,14 +36,14 @@ type Stream struct {
 	Format string
 	Buf    bytes.Buffer
 	enc    *json.Encoder
-	// IDSuffix ends the IDs of log lines and output: see RestoreSuffix.
-	IDSuffix string
-	// Restored reports whether the cluster was restored since the stream began. It may be nil.
-	Restored func() bool
+	// EventIDSuffix ends the IDs of log lines and output: see RestoreIndexSuffix.
+	EventIDSuffix string
+	// ClusterRestored reports whether the cluster was restored since the stream began. It may be nil.
+	ClusterRestored func() bool
 }
 
-// errRestored ends a stream about a job, whose attempt and line numbers repeat after a restore.
-var errRestored = job.Errorf(job.NotFound, "events_trimmed", "the cluster was restored while this stream was open, so what it has sent may have been rolled back").
+// errClusterRestored ends a stream about a job, whose attempt and line numbers repeat after a restore.
+var errClusterRestored = job.Errorf(job.NotFound, "events_trimmed", "the cluster was restored while this stream was open, so what it has sent may have been rolled back").
 	WithHint("read the stream again from the start")
 
 // NewStream sends the headers of a streamed response in the media type format. It returns nil for a
@@ -73,9 +73,9 @@ func NewStream(w *Response, r *http.Request, format string) *Stream {
 	return s
 }
 
-// Event writes v as one event or line. Only server-sent events use id and name; an empty id keeps the
+// WriteEvent writes v as one event or line. Only server-sent events use id and name; an empty id keeps the
 // client's last one.
-func (s *Stream) Event(id, name string, v any) error {
+func (s *Stream) WriteEvent(id, name string, v any) error {
 	switch s.Format {
 	case MediaSSE:
 		if id != "" {
@@ -152,9 +152,9 @@ func (s *Stream) KeepAlive(id string) error {
 // Flush writes the buffer, which the client must read within streamWriteTimeout. It releases a buffer that
 // a large event has grown, because an idle stream is not charged for that.
 func (s *Stream) Flush() error {
-	if s.Restored != nil && s.Restored() {
+	if s.ClusterRestored != nil && s.ClusterRestored() {
 		s.Buf.Reset()
-		return errRestored
+		return errClusterRestored
 	}
 	if s.Buf.Len() == 0 {
 		return nil
@@ -173,7 +173,7 @@ func (s *Stream) write(b []byte) error {
 		err = s.rc.Flush()
 	}
 	if err != nil {
-		return errors.Join(ErrStuckClient, err)
+		return errors.Join(ErrClientWriteFailed, err)
 	}
 	return nil
 }
@@ -187,18 +187,18 @@ func (s *Stream) SendRetryHint() {
 
 // Fail ends the stream, and sends err if the format can represent errors.
 func (s *Stream) Fail(ctx context.Context, err error) {
-	if errors.Is(err, ErrStuckClient) || ctx.Err() != nil {
+	if errors.Is(err, ErrClientWriteFailed) || ctx.Err() != nil {
 		s.w.server.log.DebugContext(ctx, "stream ended", obs.Err(err))
 		return
 	}
-	restored := s.Restored != nil && s.Restored()
+	restored := s.ClusterRestored != nil && s.ClusterRestored()
 	if restored {
-		err, s.Restored = errRestored, nil
+		err, s.ClusterRestored = errClusterRestored, nil
 		s.Buf.Reset()
 	}
 	p := s.w.ToProblem(ctx, err)
 	if s.Format == MediaSSE {
-		_ = s.Event("", "error", p)
+		_ = s.WriteEvent("", "error", p)
 		_ = s.Flush()
 	} else if restored {
 		panic(http.ErrAbortHandler) // shows the client that the response is incomplete
@@ -209,14 +209,14 @@ func (s *Stream) Fail(ctx context.Context, err error) {
 func NewKeepAliveTicker() *time.Ticker { return time.NewTicker(KeepAliveInterval) }
 
 // WaitWithKeepAlive waits for wake while it keeps s alive. It reports false if the stream must end.
-func WaitWithKeepAlive(ctx context.Context, s *Stream, wake <-chan struct{}, alive <-chan time.Time, id string) (more bool, err error) {
+func WaitWithKeepAlive(ctx context.Context, s *Stream, wake <-chan struct{}, keepAlive <-chan time.Time, id string) (more bool, err error) {
 	for {
 		select {
 		case <-ctx.Done():
 			return false, nil
 		case <-wake:
 			return true, nil
-		case <-alive:
+		case <-keepAlive:
 			if err := s.KeepAlive(id); err != nil {
 				return false, err
 			}

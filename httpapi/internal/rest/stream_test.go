@@ -15,8 +15,8 @@ import (
 func TestStreamReleasesLargeBuffer(t *testing.T) {
 	t.Parallel()
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil)
-	s := NewStream(&Response{ResponseWriter: httptest.NewRecorder(), reservation: reservation{budget: new(MemoryBudget)}}, r, MediaNDJSON)
-	if err := s.Event("", "data", strings.Repeat("x", 1<<20)); err != nil {
+	s := NewStream(&Response{ResponseWriter: httptest.NewRecorder(), memoryReservation: memoryReservation{budget: new(MemoryBudget)}}, r, MediaNDJSON)
+	if err := s.WriteEvent("", "data", strings.Repeat("x", 1<<20)); err != nil {
 		t.Fatal(err)
 	}
 	if s.Buf.Cap() > 4*StreamBufferBytes {
@@ -44,11 +44,11 @@ func TestStreamStuckClient(t *testing.T) {
 	s := NewStream(&Response{ResponseWriter: w}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody), MediaSSE)
 	var err error
 	for n := 0; err == nil; n++ {
-		if err = s.Event("1.0", "x", strings.Repeat("x", 1000)); n > 1000 {
+		if err = s.WriteEvent("1.0", "x", strings.Repeat("x", 1000)); n > 1000 {
 			t.Fatal("what is not read is gathered without bound")
 		}
 	}
-	if !errors.Is(err, ErrStuckClient) || w.deadlines == 0 {
+	if !errors.Is(err, ErrClientWriteFailed) || w.deadlines == 0 {
 		t.Errorf("%v, %d deadlines", err, w.deadlines)
 	}
 }

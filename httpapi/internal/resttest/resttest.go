@@ -9,11 +9,11 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// Feed is an event subscription that a test writes to. Closing the channel makes Next fail.
-type Feed chan []job.Event
+// FakeSubscription is an event subscription that a test writes to. Closing the channel makes Next fail.
+type FakeSubscription chan []job.Event
 
 // Next returns the next batch of events.
-func (f Feed) Next(ctx context.Context) ([]job.Event, error) {
+func (f FakeSubscription) Next(ctx context.Context) ([]job.Event, error) {
 	select {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
@@ -25,13 +25,13 @@ func (f Feed) Next(ctx context.Context) ([]job.Event, error) {
 	}
 }
 
-// FieldNames returns the JSON names of the fields of a struct type, including embedded ones.
-func FieldNames(t reflect.Type) (names []string) {
+// JSONFieldNames returns the JSON names of the fields of a struct type, including embedded ones.
+func JSONFieldNames(t reflect.Type) (names []string) {
 	for f := range t.Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		switch {
 		case f.Anonymous && name == "":
-			names = append(names, FieldNames(f.Type)...)
+			names = append(names, JSONFieldNames(f.Type)...)
 		case name != "-":
 			names = append(names, name)
 		}

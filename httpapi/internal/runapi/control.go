@@ -21,58 +21,58 @@ import (
 const runMessageTimeout = 2 * time.Second
 
 func (h *Handler) runControlRoutes() []rest.Route {
-	refusals := []int{http.StatusNotFound, http.StatusConflict, http.StatusUnsupportedMediaType}
-	one := func(word job.RunMessageKind, path, id, summary, doc, curl string) rest.Route {
+	errorStatuses := []int{http.StatusNotFound, http.StatusConflict, http.StatusUnsupportedMediaType}
+	newRoute := func(kind job.RunMessageKind, path, id, summary, doc, curl string) rest.Route {
 		return rest.Route{
 			Method: http.MethodPost, Path: "/v1/runs/{id}/" + path, OperationID: id, Tag: "runs", Permission: access.Submit,
 			Summary: summary, Doc: doc, Params: []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
-			Responses: runResponses(), ErrorStatuses: refusals, Curl: curl,
+			Responses: runResponses(), ErrorStatuses: errorStatuses, CurlExample: curl,
 			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
 				reason, err := w.ReadReason(r)
 				if err != nil {
 					return err
 				}
-				return h.sendRunMessage(w, r, &job.RunMessage{Kind: word, Text: reason})
+				return h.sendRunMessage(w, r, &job.RunMessage{Kind: kind, Text: reason})
 			},
 		}
 	}
 	return []rest.Route{
-		one(job.RunPause, "pause", "pauseRun", "Pause a run", "It begins no steps until it is resumed; what runs goes on. Times that pass meanwhile count from then.",
+		newRoute(job.RunPause, "pause", "pauseRun", "Pause a run", "It begins no steps until it is resumed; what runs goes on. Times that pass meanwhile count from then.",
 			`$ORRERY/v1/runs/42/pause --json '{"reason":"wrong night"}'`),
-		one(job.RunResume, "resume", "resumeRun", "Resume a run that is paused", "", `-X POST $ORRERY/v1/runs/42/resume`),
-		one(job.RunCancel, "cancel", "cancelRun", "Cancel a run", "What it has begun is asked to stop. Then it undoes what it did, if its definition says so, and does what is to be done finally.",
+		newRoute(job.RunResume, "resume", "resumeRun", "Resume a run that is paused", "", `-X POST $ORRERY/v1/runs/42/resume`),
+		newRoute(job.RunCancel, "cancel", "cancelRun", "Cancel a run", "What it has begun is asked to stop. Then it undoes what it did, if its definition says so, and does what is to be done finally.",
 			`$ORRERY/v1/runs/42/cancel --json '{"reason":"wrong version"}'`),
 		{
 			Method: http.MethodPost, Path: "/v1/runs/{id}/retry", OperationID: "retryRun", Tag: "runs", Permission: access.Submit,
 			Summary: "Have a run go on where it failed",
 			Doc:     "Steps and items that have completed keep their results; only the others are done again. A descendant of a deleted run returns 404 parent_deleted.",
 			Params:  []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[api.RetryRunRequest](), BodyOptional: true,
-			Responses: runResponses(), ErrorStatuses: refusals,
-			Curl:   `-X POST $ORRERY/v1/runs/42/retry`,
-			Handle: h.retryRun,
+			Responses: runResponses(), ErrorStatuses: errorStatuses,
+			CurlExample: `-X POST $ORRERY/v1/runs/42/retry`,
+			Handle:      h.retryRun,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/runs/{id}/signals/{name}", OperationID: "signalRun", Tag: "runs", Permission: access.Submit,
 			Summary: "Send a signal to a run",
 			Doc:     "The first step that waits for a signal of this name gets the body, also when it begins to wait later.",
 			Params:  []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[rest.SignalPayloadSchema](), BodyOptional: true,
-			Responses: runResponses(), ErrorStatuses: refusals,
-			Curl:   `-X POST $ORRERY/v1/runs/42/signals/ready --json '{"by":"ann"}'`,
-			Handle: h.signalRun,
+			Responses: runResponses(), ErrorStatuses: errorStatuses,
+			CurlExample: `-X POST $ORRERY/v1/runs/42/signals/ready --json '{"by":"ann"}'`,
+			Handle:      h.signalRun,
 		},
-		h.voteRoute("approve", true, "Approve a step that waits for that"),
-		h.voteRoute("reject", false, "Reject a step that waits for an approval"),
+		h.approvalRoute("approve", true, "Approve a step that waits for that"),
+		h.approvalRoute("reject", false, "Reject a step that waits for an approval"),
 	}
 }
 
-func (h *Handler) voteRoute(word string, yes bool, summary string) rest.Route {
+func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.Route {
 	return rest.Route{
-		Method: http.MethodPost, Path: "/v1/runs/{id}/steps/{step}/" + word, OperationID: word + "Step", Tag: "runs", Permission: access.Submit,
+		Method: http.MethodPost, Path: "/v1/runs/{id}/steps/{step}/" + verb, OperationID: verb + "Step", Tag: "runs", Permission: access.Submit,
 		Summary: summary, Params: []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[api.VoteRequest](), BodyOptional: true,
 		Responses: runResponses(), ErrorStatuses: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-		Curl: `$ORRERY/v1/runs/42/steps/verify/` + word + ` --json '{"reason":"looks good"}'`,
+		CurlExample: `$ORRERY/v1/runs/42/steps/verify/` + verb + ` --json '{"reason":"looks good"}'`,
 		Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
-			m := &job.RunMessage{Kind: job.RunVote, Step: r.PathValue("step"), Approve: yes, By: w.Principal.Name}
+			m := &job.RunMessage{Kind: job.RunVote, Step: r.PathValue("step"), Approve: approve, By: w.Principal.Name}
 			err := w.DecodeBody(r, rest.MaxSmallBody, true, []string{"reason", "form"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 				if name == "reason" {
 					m.Text = d.String(p, value)
@@ -83,8 +83,8 @@ func (h *Handler) voteRoute(word string, yes bool, summary string) rest.Route {
 			if err != nil {
 				return err
 			}
-			if m.Payload.Depth() > job.MaxDepth {
-				return rest.Invalid("too_deep", "the form is nested more than %d levels deep", job.MaxDepth)
+			if m.Payload.Depth() > job.MaxJSONDepth {
+				return rest.Invalid("too_deep", "the form is nested more than %d levels deep", job.MaxJSONDepth)
 			}
 			return h.sendRunMessage(w, r, m)
 		},
@@ -97,12 +97,12 @@ func (h *Handler) retryRun(w *rest.Response, r *http.Request, _ *rest.Query) err
 	if err != nil {
 		return err
 	}
-	if m.Payload.Depth() > job.MaxDepth {
-		return rest.Invalid("too_deep", "the input is nested more than %d levels deep", job.MaxDepth)
+	if m.Payload.Depth() > job.MaxJSONDepth {
+		return rest.Invalid("too_deep", "the input is nested more than %d levels deep", job.MaxJSONDepth)
 	}
 	err = h.sendRunMessage(w, r, m)
-	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
-		return rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt("", "input"), wrong.Fields))
+	if inputErr, ok := errors.AsType[*runs.InputError](err); ok {
+		return rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt("", "input"), inputErr.Fields))
 	}
 	return err
 }
@@ -112,7 +112,7 @@ func (h *Handler) signalRun(w *rest.Response, r *http.Request, _ *rest.Query) er
 	if err != nil {
 		return err
 	}
-	payload, err := w.ReadSignal(r)
+	payload, err := w.ReadSignalPayload(r)
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (h *Handler) sendRunMessage(w *rest.Response, r *http.Request, m *job.RunMe
 	if err != nil {
 		return err
 	}
-	if h.Definitions.CheckMessage(r.Context(), run, m) != nil {
+	if h.Definitions.ValidateRunMessage(r.Context(), run, m) != nil {
 		// This node may know less than whoever asks.
 		if err := h.Backend.CatchUp(r.Context()); err != nil {
 			return err
@@ -138,7 +138,7 @@ func (h *Handler) sendRunMessage(w *rest.Response, r *http.Request, m *job.RunMe
 		if run, err = h.findRun(r.Context(), w, id); err != nil {
 			return err
 		}
-		if err := h.Definitions.CheckMessage(r.Context(), run, m); err != nil {
+		if err := h.Definitions.ValidateRunMessage(r.Context(), run, m); err != nil {
 			return err
 		}
 	}
@@ -149,7 +149,7 @@ func (h *Handler) sendRunMessage(w *rest.Response, r *http.Request, m *job.RunMe
 	if err != nil {
 		return err
 	}
-	applied, _ := h.Machine.Applied()
+	applied, _ := h.Machine.AppliedPosition()
 	w.RaiseIndex(applied)
 	return h.WriteRun(w, r, http.StatusOK, run, false)
 }

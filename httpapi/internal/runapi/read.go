@@ -20,9 +20,9 @@ import (
 
 // RunView converts a run to its API form, with the input of its latest retry.
 func RunView(r *job.Run) *api.Run {
-	shown := &api.Run{Run: *r}
-	shown.RunSpec.Input = r.EffectiveInput()
-	return shown
+	view := &api.Run{Run: *r}
+	view.RunSpec.Input = r.EffectiveInput()
+	return view
 }
 
 func (h *Handler) runReadRoutes() []rest.Route {
@@ -37,9 +37,9 @@ func (h *Handler) runReadRoutes() []rest.Route {
 				{Name: "tag", Kind: "list", Doc: "Only runs with all of these tags."},
 				{Name: "parent", Kind: "integer", Doc: "Only runs that this run has begun."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.RunList]()}},
-			Curl:      `"$ORRERY/v1/runs?workflow=deploy-app&state=running,failed"`,
-			Handle:    h.listRuns,
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.RunList]()}},
+			CurlExample: `"$ORRERY/v1/runs?workflow=deploy-app&state=running,failed"`,
+			Handle:      h.listRuns,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/runs/{id}", OperationID: "getRun", Tag: "runs", Permission: access.View,
@@ -49,8 +49,8 @@ func (h *Handler) runReadRoutes() []rest.Route {
 				{Name: "graph", Kind: "boolean", DefaultValue: false, Doc: "With all steps of the definition, also those that have not begun."},
 			}, backend.ConsistencyParams()),
 			Responses: runResponses(), ErrorStatuses: []int{http.StatusNotFound},
-			Curl:   `"$ORRERY/v1/runs/42?wait=30s"`,
-			Handle: h.getRun,
+			CurlExample: `"$ORRERY/v1/runs/42?wait=30s"`,
+			Handle:      h.getRun,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/runs/{id}/steps/{step}/items", OperationID: "listRunItems", Tag: "runs", Permission: access.View,
@@ -61,16 +61,16 @@ func (h *Handler) runReadRoutes() []rest.Route {
 				{Name: "limit", Kind: "integer", Doc: "How many items a page has at most, 1 to 1000; 50 by default."},
 			}, backend.ConsistencyParams()),
 			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page, in the order of the items.", Body: reflect.TypeFor[api.RunItems]()}}, ErrorStatuses: []int{http.StatusNotFound},
-			Curl:   `"$ORRERY/v1/runs/42/steps/install/items?state=failed"`,
-			Handle: h.listRunItems,
+			CurlExample: `"$ORRERY/v1/runs/42/steps/install/items?state=failed"`,
+			Handle:      h.listRunItems,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/runs/{id}/explain", OperationID: "explainRun", Tag: "runs", Permission: access.View,
 			Summary:   "Say why a run has not ended",
 			Params:    backend.ConsistencyParams(),
 			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In sentences.", Body: reflect.TypeFor[api.RunExplanation]()}}, ErrorStatuses: []int{http.StatusNotFound},
-			Curl:   `$ORRERY/v1/runs/42/explain`,
-			Handle: h.explainRun,
+			CurlExample: `$ORRERY/v1/runs/42/explain`,
+			Handle:      h.explainRun,
 		},
 	}
 }
@@ -81,7 +81,7 @@ func runResponses() []rest.ResponseSpec {
 
 func (h *Handler) listRuns(w *rest.Response, r *http.Request, q *rest.Query) error {
 	f := query.RunFilter{
-		Namespace: w.Namespace, Workflow: q.NonEmptyString("workflow", job.MaxName), Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"),
+		Namespace: w.Namespace, Workflow: q.NonEmptyString("workflow", job.MaxNameBytes), Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"),
 	}
 	f.States = rest.EnumList[job.RunState](q, "state")
 	p := q.Page("runs")
@@ -95,7 +95,7 @@ func (h *Handler) listRuns(w *rest.Response, r *http.Request, q *rest.Query) err
 	list := api.RunList{Runs: make([]*api.Run, len(rows))}
 	for i, row := range rows {
 		list.Runs[i] = RunView(row)
-		list.Runs[i].Steps = BriefSteps(row.Steps)
+		list.Runs[i].Steps = StepsWithoutOutputs(row.Steps)
 	}
 	if next != 0 {
 		list.NextCursor = w.LinkNextPage(r, next, p.Scope)
@@ -103,8 +103,8 @@ func (h *Handler) listRuns(w *rest.Response, r *http.Request, q *rest.Query) err
 	return w.WriteJSON(http.StatusOK, &list)
 }
 
-// BriefSteps returns the steps without their outputs and forms, for lists.
-func BriefSteps(steps []job.RunStep) []job.RunStep {
+// StepsWithoutOutputs returns the steps without their outputs and forms, for lists.
+func StepsWithoutOutputs(steps []job.RunStep) []job.RunStep {
 	short := append([]job.RunStep{}, steps...) // never nil, which would be encoded as null
 	for i := range short {
 		short[i].Output, short[i].Votes = nil, slices.Clone(short[i].Votes)
@@ -121,12 +121,12 @@ func pathRunID(r *http.Request) (job.ID, error) { return rest.PathID(r, "a run's
 // findRun returns a run as this node knows it. That there is none is said only after the leader was
 // asked how far the log has come.
 func (h *Handler) findRun(ctx context.Context, w *rest.Response, id job.ID) (*job.Run, error) {
-	for asked := false; ; asked = true {
+	for caughtUp := false; ; caughtUp = true {
 		run, err := h.Machine.WorkflowRun(ctx, id)
 		if err == nil && run.Namespace != w.Namespace {
 			err = fsm.ErrNoRun(id)
 		}
-		if job.KindOf(err) != job.NotFound || asked {
+		if job.KindOf(err) != job.NotFound || caughtUp {
 			return run, err
 		}
 		if err := h.Backend.CatchUp(ctx); err != nil {
@@ -135,8 +135,8 @@ func (h *Handler) findRun(ctx context.Context, w *rest.Response, id job.ID) (*jo
 	}
 }
 
-// requestedRun returns the run that a request to read names.
-func (h *Handler) requestedRun(w *rest.Response, r *http.Request, q *rest.Query) (*job.Run, error) {
+// runFromRequest returns the run that a request to read names.
+func (h *Handler) runFromRequest(w *rest.Response, r *http.Request, q *rest.Query) (*job.Run, error) {
 	id, err := pathRunID(r)
 	if err != nil {
 		return nil, err
@@ -149,7 +149,7 @@ func (h *Handler) requestedRun(w *rest.Response, r *http.Request, q *rest.Query)
 
 func (h *Handler) getRun(w *rest.Response, r *http.Request, q *rest.Query) error {
 	wait, graph := q.Wait(), q.Boolean("graph", false)
-	run, err := h.requestedRun(w, r, q)
+	run, err := h.runFromRequest(w, r, q)
 	if err == nil && wait > 0 {
 		run, err = h.AwaitRun(r.Context(), w, run.ID, wait)
 	}
@@ -162,7 +162,7 @@ func (h *Handler) getRun(w *rest.Response, r *http.Request, q *rest.Query) error
 // AwaitRun returns the run when it finishes, or its current state after wait.
 func (h *Handler) AwaitRun(ctx context.Context, w *rest.Response, id job.ID, wait time.Duration) (*job.Run, error) {
 	run, err := backend.AwaitRow(ctx, h.Backend, w, id, wait, true, h.Machine.WorkflowRun, func(r *job.Run) (bool, error) { return r.State.Ended() && len(r.Inbox) == 0, nil })
-	applied, _ := h.Machine.Applied()
+	applied, _ := h.Machine.AppliedPosition()
 	w.SetIndex(applied)
 	return run, err
 }
@@ -177,13 +177,13 @@ func (h *Handler) WriteRun(w *rest.Response, r *http.Request, status int, run *j
 		if err := w.ReserveResponse(r, size); err != nil {
 			return err
 		}
-		again, err := h.Machine.WorkflowRun(r.Context(), id)
+		reloaded, err := h.Machine.WorkflowRun(r.Context(), id)
 		if err != nil {
 			return err
 		}
-		applied, _ := h.Machine.Applied()
+		applied, _ := h.Machine.AppliedPosition()
 		w.RaiseIndex(applied)
-		return h.WriteRun(w, r, status, again, graph)
+		return h.WriteRun(w, r, status, reloaded, graph)
 	}
 	if graph {
 		if d, err := h.Definitions.ForRun(r.Context(), run); err == nil {
@@ -209,7 +209,7 @@ func (h *Handler) withDurableSteps(steps []job.RunStep) []job.RunStep {
 func (h *Handler) listRunItems(w *rest.Response, r *http.Request, q *rest.Query) error {
 	step := r.PathValue("step")
 	states, after, limit := rest.EnumList[job.RunStepState](q, "state"), q.Integer("after", 0, 0, 1<<62), int(q.Integer("limit", 50, 1, 1000))
-	run, err := h.requestedRun(w, r, q)
+	run, err := h.runFromRequest(w, r, q)
 	if err != nil {
 		return err
 	}
@@ -236,11 +236,11 @@ func errNoStep(run *job.Run, step string) error {
 }
 
 func (h *Handler) explainRun(w *rest.Response, r *http.Request, q *rest.Query) error {
-	run, err := h.requestedRun(w, r, q)
+	run, err := h.runFromRequest(w, r, q)
 	if err != nil {
 		return err
 	}
-	reasons, err := h.Definitions.Explain(r.Context(), run)
+	reasons, err := h.Definitions.ExplainRun(r.Context(), run)
 	if err != nil {
 		return err
 	}

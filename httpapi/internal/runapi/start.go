@@ -41,7 +41,7 @@ func (h *Handler) runWriteRoutes() []rest.Route {
 				{Status: http.StatusOK, Doc: "The run that the idempotency key stands for.", Body: reflect.TypeFor[api.Run]()},
 			},
 			ErrorStatuses: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
-			Curl:          `$ORRERY/v1/workflows/deploy-app/runs --json '{"input":{"version":"1.4.2"}}'`,
+			CurlExample:   `$ORRERY/v1/workflows/deploy-app/runs --json '{"input":{"version":"1.4.2"}}'`,
 			Handle:        h.startRun,
 		},
 		{
@@ -50,14 +50,14 @@ func (h *Handler) runWriteRoutes() []rest.Route {
 			Doc:       "Its child runs and their descendants are deleted in the background. Its jobs stay. A child run cannot be deleted while its parent exists.",
 			Params:    []rest.Param{rest.RequestIDParam()},
 			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is there no more."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
-			Curl:   `-X DELETE $ORRERY/v1/runs/42`,
-			Handle: h.deleteRun,
+			CurlExample: `-X DELETE $ORRERY/v1/runs/42`,
+			Handle:      h.deleteRun,
 		},
 	}
 }
 
-// decodeRun reads what a run is asked for with, at p; nothing is as good as an empty object.
-func (h *Handler) decodeRun(ctx context.Context, w *rest.Response, name string, p rest.FieldPath, raw []byte) (*command.StartRun, error) {
+// decodeStartRun reads what a run is asked for with, at p; nothing is as good as an empty object.
+func (h *Handler) decodeStartRun(ctx context.Context, w *rest.Response, name string, p rest.FieldPath, raw []byte) (*command.StartRun, error) {
 	c, version, parent := new(command.StartRun), 0, p.String()
 	var input job.JSON
 	var tags []string
@@ -68,7 +68,7 @@ func (h *Handler) decodeRun(ctx context.Context, w *rest.Response, name string, 
 			case "input":
 				input = bytes.Clone(value)
 			case "version":
-				version = int(d.Integer(at, value, 1, job.HighestVersion))
+				version = int(d.Integer(at, value, 1, job.MaxWorkflowVersion))
 			case "tags":
 				tags = d.Strings(at, value, job.MaxTags)
 			case "idempotency_key":
@@ -83,8 +83,8 @@ func (h *Handler) decodeRun(ctx context.Context, w *rest.Response, name string, 
 		return nil, err
 	}
 	spec, err := h.Definitions.NewRunSpecWithin(ctx, w.Namespace, name, version, input, w.WorkBudget)
-	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
-		return nil, rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt(parent, "input"), wrong.Fields))
+	if inputErr, ok := errors.AsType[*runs.InputError](err); ok {
+		return nil, rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt(parent, "input"), inputErr.Fields))
 	}
 	if err != nil {
 		return nil, err
@@ -101,8 +101,8 @@ func (h *Handler) decodeRun(ctx context.Context, w *rest.Response, name string, 
 	return c, nil
 }
 
-// ReadRun decodes the body and the idempotency key of a request to start the named workflow.
-func (h *Handler) ReadRun(w *rest.Response, r *http.Request, name string) (*command.StartRun, error) {
+// ReadStartRunRequest decodes the body and the idempotency key of a request to start the named workflow.
+func (h *Handler) ReadStartRunRequest(w *rest.Response, r *http.Request, name string) (*command.StartRun, error) {
 	var raw []byte
 	if r.ContentLength != 0 {
 		if _, err := rest.CheckContentType(r, rest.MediaJSON); err != nil {
@@ -125,13 +125,13 @@ func (h *Handler) ReadRun(w *rest.Response, r *http.Request, name string) (*comm
 		if err != nil || len(raw) > 0 && raw[0] != '{' {
 			return nil, rest.InvalidHeader("Idempotency-Key", "goes with a body that is an object")
 		}
-		raw = prependField(raw, "idempotency_key", text)
+		raw = prependJSONField(raw, "idempotency_key", text)
 	}
-	return h.decodeRun(r.Context(), w, name, rest.FieldPath{}, raw)
+	return h.decodeStartRun(r.Context(), w, name, rest.FieldPath{}, raw)
 }
 
-// prependField adds a field to an object, or makes one.
-func prependField(raw []byte, name string, value []byte) []byte {
+// prependJSONField adds a field to an object, or makes one.
+func prependJSONField(raw []byte, name string, value []byte) []byte {
 	members := bytes.TrimSpace(bytes.TrimPrefix(raw, []byte("{")))
 	out := slices.Concat([]byte(`{"`), []byte(name), []byte(`":`), value)
 	if len(members) == 0 || members[0] == '}' {
@@ -159,7 +159,7 @@ func (h *Handler) startRun(w *rest.Response, r *http.Request, q *rest.Query) err
 	if err != nil {
 		return err
 	}
-	c, err := h.ReadRun(w, r, name)
+	c, err := h.ReadStartRunRequest(w, r, name)
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func (h *Handler) startRun(w *rest.Response, r *http.Request, q *rest.Query) err
 		return err
 	}
 	if prefer {
-		w.ConfirmWait(wait)
+		w.SetWaitPreferenceApplied(wait)
 	}
 	location, status := w.NamespacedURL("/v1/runs/"+res.Job.String()), http.StatusCreated
 	if res.Existing {
@@ -202,7 +202,7 @@ func (h *Handler) deleteRun(w *rest.Response, r *http.Request, _ *rest.Query) er
 	if err != nil {
 		return err
 	}
-	if res.Count == 0 {
+	if res.AffectedCount == 0 {
 		run, err := h.findRun(r.Context(), w, id)
 		if err != nil {
 			return err
@@ -211,8 +211,8 @@ func (h *Handler) deleteRun(w *rest.Response, r *http.Request, _ *rest.Query) er
 			return job.Errorf(job.Conflict, "run_needed", "run %d does a step of run %d, which may still ask it to undo that", id, run.Parent.Run).
 				WithHint("delete run %d first", run.Parent.Run)
 		}
-		if run.State.Ended() && run.ChainTotals != nil && run.ChainTotals.Open > 0 {
-			return job.Errorf(job.Conflict, "run_needed", "run %d caused %d runs that have not ended", id, run.ChainTotals.Open).
+		if run.State.Ended() && run.ChainTotals != nil && run.ChainTotals.OpenRuns > 0 {
+			return job.Errorf(job.Conflict, "run_needed", "run %d caused %d runs that have not ended", id, run.ChainTotals.OpenRuns).
 				WithHint("wait for those runs, or cancel them first")
 		}
 		return job.Errorf(job.Conflict, "run_not_ended", "run %d is %s", id, run.State).WithHint("wait for its end, or cancel it first")

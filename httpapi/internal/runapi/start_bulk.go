@@ -25,7 +25,7 @@ func (h *Handler) runBatchRoute() rest.Route {
 		Params:  []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[[]api.RunRequest](),
 		Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What became of each run.", Body: reflect.TypeFor[api.StartRunsResult]()}},
 		ErrorStatuses: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests, http.StatusGatewayTimeout},
-		Curl:          `$ORRERY/v1/workflows/deploy-app/runs/batch --json '[{"input":{"version":"1.4.2"}},{"input":{"version":"1.4.3"}}]'`,
+		CurlExample:   `$ORRERY/v1/workflows/deploy-app/runs/batch --json '[{"input":{"version":"1.4.2"}},{"input":{"version":"1.4.3"}}]'`,
 		Handle:        h.startRuns,
 	}
 }
@@ -40,32 +40,32 @@ func (h *Handler) startRuns(w *rest.Response, r *http.Request, _ *rest.Query) er
 		return err
 	}
 	defer rest.PutBuffer(b)
-	request, err := w.DedupRequest(r)
+	request, err := w.DedupKey(r)
 	if err != nil {
 		return err
 	}
 	var d rest.Decoder
-	answer := api.StartRunsResult{Runs: []api.StartRunResult{}}
+	resp := api.StartRunsResult{Runs: []api.StartRunResult{}}
 	var items []command.Item
-	expanded := h.Submissions.NewExpansionBudget(r.Context(), w, "runs", maxRunBatchBody)
-	var stopped error
+	budget := h.Submissions.NewExpansionBudget(r.Context(), w, "runs", maxRunBatchBody)
+	var stopErr error
 	d.Array(rest.FieldPath{}, b.Bytes(), "runs", MaxRunsPerRequest, func(p rest.FieldPath, raw []byte) {
-		if stopped = cmp.Or(stopped, r.Context().Err()); stopped != nil {
+		if stopErr = cmp.Or(stopErr, r.Context().Err()); stopErr != nil {
 			return
 		}
-		place := len(answer.Runs)
-		answer.Runs = append(answer.Runs, api.StartRunResult{})
-		c, err := h.decodeRun(r.Context(), w, name, p, raw)
-		if stopped = expanded.AddRun(c, err); stopped != nil {
+		index := len(resp.Runs)
+		resp.Runs = append(resp.Runs, api.StartRunResult{})
+		c, err := h.decodeStartRun(r.Context(), w, name, p, raw)
+		if stopErr = budget.AddRun(c, err); stopErr != nil {
 			return
 		}
 		if err != nil {
-			answer.Runs[place].Problem = w.ToProblem(r.Context(), err)
+			resp.Runs[index].Problem = w.ToProblem(r.Context(), err)
 			return
 		}
-		items = append(items, command.Item{Request: request, Part: rest.RequestPart(false, place), Command: c})
+		items = append(items, command.Item{Request: request, RequestPart: rest.DedupPartNumber(false, index), Command: c})
 	})
-	if err := cmp.Or(stopped, d.Err()); err != nil {
+	if err := cmp.Or(stopErr, d.Err()); err != nil {
 		return err
 	}
 	results, err := h.Backend.Propose(r.Context(), w, items...)
@@ -73,14 +73,14 @@ func (h *Handler) startRuns(w *rest.Response, r *http.Request, _ *rest.Query) er
 		return err
 	}
 	for i := range results {
-		x := &answer.Runs[items[i].Part]
+		x := &resp.Runs[items[i].RequestPart]
 		if e := results[i].Err; e != nil {
 			x.Problem = w.ToProblem(r.Context(), e)
 			continue
 		}
 		x.ID, x.Existing = results[i].Job, results[i].Existing
 	}
-	applied, _ := h.Machine.Applied()
+	applied, _ := h.Machine.AppliedPosition()
 	w.RaiseIndex(applied)
-	return w.WriteJSON(http.StatusOK, &answer)
+	return w.WriteJSON(http.StatusOK, &resp)
 }

@@ -44,7 +44,7 @@ func (h *Handler) webhookRoute() rest.Route {
 		Body:          reflect.TypeFor[job.JSON](),
 		Responses:     []rest.ResponseSpec{{Status: http.StatusAccepted, Doc: "The run was recorded.", Body: reflect.TypeFor[api.WebhookResult]()}},
 		ErrorStatuses: []int{http.StatusUnauthorized, http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-		Curl:          `$ORRERY/v1/hooks/github --json '{"ref":"refs/heads/main"}'`,
+		CurlExample:   `$ORRERY/v1/hooks/github --json '{"ref":"refs/heads/main"}'`,
 		Handle:        h.receiveWebhook,
 	}
 }
@@ -54,12 +54,12 @@ func (h *Handler) receiveWebhook(w *rest.Response, r *http.Request, _ *rest.Quer
 	if err != nil {
 		return err
 	}
-	owner, of := h.findWebhookTrigger(r.Context(), w.Namespace, name)
-	if of == nil || of.Webhook.Secret == "" {
+	owner, trigger := h.findWebhookTrigger(r.Context(), w.Namespace, name)
+	if trigger == nil || trigger.Webhook.Secret == "" {
 		if err := h.Auth.Authorize(w, r, access.Submit); err != nil {
 			return err // a stranger does not learn which there are
 		}
-		if of == nil {
+		if trigger == nil {
 			return job.Errorf(job.NotFound, "webhook_not_found", "no workflow has a trigger with the webhook %q", name)
 		}
 	}
@@ -71,22 +71,22 @@ func (h *Handler) receiveWebhook(w *rest.Response, r *http.Request, _ *rest.Quer
 		return err
 	}
 	defer rest.PutBuffer(b)
-	if of.Webhook.Secret != "" {
-		if err := h.verifySignature(r, of.Webhook.Secret, b.Bytes()); err != nil {
+	if trigger.Webhook.Secret != "" {
+		if err := h.verifySignature(r, trigger.Webhook.Secret, b.Bytes()); err != nil {
 			return err
 		}
 	}
 	if f := rest.CheckJSON("the body", b.Bytes()); f != nil {
 		return f
 	}
-	spec, err := h.Definitions.TriggeredRunSpec(r.Context(), w.Namespace, owner, of, bytes.Clone(jsonscan.Trim(b.Bytes())), nil)
+	spec, err := h.Definitions.TriggeredRunSpec(r.Context(), w.Namespace, owner, trigger, bytes.Clone(jsonscan.Trim(b.Bytes())), nil)
 	if err != nil {
 		return rest.Invalid("invalid_webhook", "workflow %s can't begin with this body: %s", owner, err)
 	}
 	delivery := deliveryID(r.Header)
 	spec.Cause = job.RunCause{Kind: "webhook", Name: name, ID: textutil.Excerpt(delivery)}
 	c := &command.StartRun{Spec: *spec}
-	if of.Webhook.Secret != "" && strings.HasPrefix(r.Header.Get("X-Hub-Signature-256"), "sha256=") {
+	if trigger.Webhook.Secret != "" && strings.HasPrefix(r.Header.Get("X-Hub-Signature-256"), "sha256=") {
 		delivery = b.String() // nothing else is signed: who replays it can make up an id
 	}
 	if delivery != "" {
@@ -125,7 +125,7 @@ func (h *Handler) CheckWebhooksUnique(ctx context.Context, namespace string, d *
 		if x.Webhook == nil {
 			continue
 		}
-		if owner, of := h.findWebhookTrigger(ctx, namespace, x.Webhook.Name); of != nil && owner != d.Name {
+		if owner, trigger := h.findWebhookTrigger(ctx, namespace, x.Webhook.Name); trigger != nil && owner != d.Name {
 			return job.Errorf(job.Conflict, "webhook_taken", "workflow %s has the webhook %q already", owner, x.Webhook.Name).
 				WithHint("give this one another name")
 		}
@@ -145,8 +145,8 @@ func deliveryID(h http.Header) string {
 
 // verifySignature refuses a body that isn't signed with a secret.
 func (h *Handler) verifySignature(r *http.Request, name string, body []byte) error {
-	no := func(why string) error {
-		return job.Errorf(job.Unauthorized, "bad_signature", "the webhook is not signed as it must be: %s", why)
+	reject := func(reason string) error {
+		return job.Errorf(job.Unauthorized, "bad_signature", "the webhook is not signed as it must be: %s", reason)
 	}
 	secret, err := h.WebhookSecret(name)
 	if err != nil {
@@ -154,19 +154,19 @@ func (h *Handler) verifySignature(r *http.Request, name string, body []byte) err
 			WithHint("start every node with --webhook-secrets FILE, which has a line %s=SECRET", name)
 	}
 	if hub, ok := strings.CutPrefix(r.Header.Get("X-Hub-Signature-256"), "sha256="); ok {
-		given, err := hex.DecodeString(hub)
-		if err != nil || !hmac.Equal(given, hmacSHA256(secret, body)) {
-			return no("X-Hub-Signature-256 is that of another body or secret")
+		signature, err := hex.DecodeString(hub)
+		if err != nil || !hmac.Equal(signature, hmacSHA256(secret, body)) {
+			return reject("X-Hub-Signature-256 is that of another body or secret")
 		}
 		return nil
 	}
 	id, at := r.Header.Get("Webhook-Id"), r.Header.Get("Webhook-Timestamp")
 	seconds, err := strconv.ParseInt(at, 10, 64)
 	if err != nil || id == "" {
-		return no("webhook-id, webhook-timestamp and webhook-signature are needed, or X-Hub-Signature-256")
+		return reject("webhook-id, webhook-timestamp and webhook-signature are needed, or X-Hub-Signature-256")
 	}
-	if off := time.Since(time.Unix(seconds, 0)); off > maxWebhookClockSkew || off < -maxWebhookClockSkew {
-		return no("webhook-timestamp is more than five minutes off")
+	if skew := time.Since(time.Unix(seconds, 0)); skew > maxWebhookClockSkew || skew < -maxWebhookClockSkew {
+		return reject("webhook-timestamp is more than five minutes off")
 	}
 	if text, ok := strings.CutPrefix(string(secret), "whsec_"); ok {
 		if key, err := base64.StdEncoding.DecodeString(text); err == nil {
@@ -176,12 +176,12 @@ func (h *Handler) verifySignature(r *http.Request, name string, body []byte) err
 	want := hmacSHA256(secret, []byte(id+"."+at+"."), body)
 	for one := range strings.FieldsSeq(r.Header.Get("Webhook-Signature")) {
 		if text, ok := strings.CutPrefix(one, "v1,"); ok {
-			if given, err := base64.StdEncoding.DecodeString(text); err == nil && hmac.Equal(given, want) {
+			if signature, err := base64.StdEncoding.DecodeString(text); err == nil && hmac.Equal(signature, want) {
 				return nil
 			}
 		}
 	}
-	return no("webhook-signature is that of another body or secret")
+	return reject("webhook-signature is that of another body or secret")
 }
 
 func hmacSHA256(secret []byte, parts ...[]byte) []byte {

@@ -14,7 +14,7 @@ import (
 )
 
 func (h *Handler) scheduleActionRoutes() []rest.Route {
-	refusals := []int{http.StatusNotFound, http.StatusPreconditionFailed}
+	errorStatuses := []int{http.StatusNotFound, http.StatusPreconditionFailed}
 	return []rest.Route{
 		{
 			Method: http.MethodPost, Path: "/v1/schedules/preview", OperationID: "previewSchedule", Tag: "schedules", Permission: access.View,
@@ -23,7 +23,7 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			Body:          reflect.TypeFor[api.SchedulePreviewRequest](),
 			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In words, with warnings, and the next planned times.", Body: reflect.TypeFor[api.SchedulePreview]()}},
 			ErrorStatuses: []int{http.StatusBadRequest, http.StatusUnprocessableEntity},
-			Curl:          `$ORRERY/v1/schedules/preview --json '{"expressions":"0 0 31 * *","n":3,"template":{"type":"report"}}'`,
+			CurlExample:   `$ORRERY/v1/schedules/preview --json '{"expressions":"0 0 31 * *","n":3,"template":{"type":"report"}}'`,
 			Handle:        h.previewSchedule,
 		},
 		{
@@ -38,7 +38,7 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			Body: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
 			Responses:     []rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The job; the run, for a schedule that names a workflow. Location says where it is.", Body: reflect.TypeFor[job.Job]()}},
 			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
-			Curl:          `-X POST $ORRERY/v1/schedules/nightly/run`,
+			CurlExample:   `-X POST $ORRERY/v1/schedules/nightly/run`,
 			Handle:        h.runSchedule,
 		},
 		{
@@ -47,27 +47,27 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			Doc:     "Nothing fires until it is resumed, or until the time that is given. What was planned meanwhile does not fire afterwards; the history says how much that was. Of one that is paused already, reason and end are changed.",
 			Params:  []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
 			Body:    reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
-			Responses: scheduleResponses("The schedule as it is now."), ErrorStatuses: refusals,
-			Curl:   `$ORRERY/v1/schedules/nightly/pause --json '{"reason":"migration","for":"2h"}'`,
-			Handle: h.Backend.PauseHandler(true, h.setSchedulePaused),
+			Responses: scheduleResponses("The schedule as it is now."), ErrorStatuses: errorStatuses,
+			CurlExample: `$ORRERY/v1/schedules/nightly/pause --json '{"reason":"migration","for":"2h"}'`,
+			Handle:      h.Backend.PauseHandler(true, h.setSchedulePaused),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/schedules/{name}/resume", OperationID: "resumeSchedule", Tag: "schedules", Permission: access.Operate,
 			Summary:   "Resume a schedule",
 			Params:    []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
-			Responses: scheduleResponses("The schedule as it is now."), ErrorStatuses: refusals,
-			Curl:   `-X POST $ORRERY/v1/schedules/nightly/resume`,
-			Handle: h.Backend.PauseHandler(false, h.setSchedulePaused),
+			Responses: scheduleResponses("The schedule as it is now."), ErrorStatuses: errorStatuses,
+			CurlExample: `-X POST $ORRERY/v1/schedules/nightly/resume`,
+			Handle:      h.Backend.PauseHandler(false, h.setSchedulePaused),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/schedules/{name}/backfill", OperationID: "backfillSchedule", Tag: "schedules", Permission: access.Operate,
 			Summary:       "Make the jobs of a range of the past",
-			Doc:           fmt.Sprintf("Atomically creates one job for each planned time in the range, up to %d, including times that have already fired. The overlap policy is ignored. Returns 422 range_too_expensive if finding the planned times takes too long.", job.MaxBackfill),
+			Doc:           fmt.Sprintf("Atomically creates one job for each planned time in the range, up to %d, including times that have already fired. The overlap policy is ignored. Returns 422 range_too_expensive if finding the planned times takes too long.", job.MaxBackfillJobs),
 			Params:        []rest.Param{rest.RequestIDParam()},
 			Body:          reflect.TypeFor[api.BackfillRequest](),
 			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "How many, and which jobs.", Body: reflect.TypeFor[api.BackfillResult]()}},
 			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusUnprocessableEntity},
-			Curl:          `$ORRERY/v1/schedules/nightly/backfill --json '{"from":"2026-01-01T00:00:00Z","to":"2026-01-08T00:00:00Z","dry_run":true}'`,
+			CurlExample:   `$ORRERY/v1/schedules/nightly/backfill --json '{"from":"2026-01-01T00:00:00Z","to":"2026-01-08T00:00:00Z","dry_run":true}'`,
 			Handle:        h.backfill,
 		},
 	}
@@ -93,10 +93,10 @@ func (h *Handler) runSchedule(w *rest.Response, r *http.Request, q *rest.Query) 
 	var c *command.RunSchedule
 	row, err := h.Machine.Schedule(w.NamespacedKey(name))
 	if err == nil {
-		c, err = h.runScheduleCommand(r.Context(), w, row, reason)
+		c, err = h.newRunScheduleCommand(r.Context(), w, row, reason)
 	}
 	if err != nil {
-		if !h.Backend.AlreadyRecorded(w, r, 0, "") {
+		if !h.Backend.RequestAlreadyRecorded(w, r, 0, "") {
 			return wrapScheduleNotFound(name, err)
 		}
 		c = &command.RunSchedule{Schedule: name} // not applied: the request has a recorded result
@@ -111,14 +111,14 @@ func (h *Handler) runSchedule(w *rest.Response, r *http.Request, q *rest.Query) 
 	}
 	j, err := h.Machine.Job(r.Context(), res.Job)
 	if err == nil && wait > 0 {
-		j, err = h.Backend.AwaitJobEnd(r.Context(), w, res.Job, wait)
+		j, err = h.Backend.AwaitJobFinished(r.Context(), w, res.Job, wait)
 	}
 	if err != nil {
-		return backend.WrapDeletedSince(&res, err)
+		return backend.WrapReplayedJobDeleted(&res, err)
 	}
 	header := w.Header()
 	if prefer {
-		w.ConfirmWait(wait)
+		w.SetWaitPreferenceApplied(wait)
 	}
 	header.Set("Location", w.NamespacedURL("/v1/jobs/"+res.Job.String()))
 	return h.Backend.WriteJob(r.Context(), w, http.StatusCreated, j)

@@ -18,12 +18,12 @@ func (h *Handler) admitSchedule(ctx context.Context, w *rest.Response, s *job.Sc
 	if s.Workflow == "" {
 		return nil, h.Submissions.AdmitTemplate(w, &s.Template, rest.FieldPath{Parent: "/template"})
 	}
-	return h.scheduledRun(ctx, w.Namespace, s)
+	return h.runSpecForSchedule(ctx, w.Namespace, s)
 }
 
-// runScheduleCommand admits the job or run that a stored schedule would start now, and returns the
+// newRunScheduleCommand admits the job or run that a stored schedule would start now, and returns the
 // command that starts it.
-func (h *Handler) runScheduleCommand(ctx context.Context, w *rest.Response, row *job.Schedule, reason string) (*command.RunSchedule, error) {
+func (h *Handler) newRunScheduleCommand(ctx context.Context, w *rest.Response, row *job.Schedule, reason string) (*command.RunSchedule, error) {
 	spec := row.ScheduleSpec
 	run, err := h.admitSchedule(ctx, w, &spec)
 	if err != nil {
@@ -32,14 +32,14 @@ func (h *Handler) runScheduleCommand(ctx context.Context, w *rest.Response, row 
 	return &command.RunSchedule{Schedule: row.Name, Rev: row.Rev, Reason: reason, Run: run, Keys: command.ChangedKeys(&row.Template, &spec.Template)}, nil
 }
 
-// scheduledRun is what a tick of a schedule begins now; nil for one that makes jobs.
-func (h *Handler) scheduledRun(ctx context.Context, namespace string, s *job.ScheduleSpec) (*job.RunSpec, error) {
+// runSpecForSchedule is what a tick of a schedule begins now; nil for one that makes jobs.
+func (h *Handler) runSpecForSchedule(ctx context.Context, namespace string, s *job.ScheduleSpec) (*job.RunSpec, error) {
 	if s.Workflow == "" {
 		return nil, nil //nolint:nilnil // it makes a job
 	}
 	spec, err := h.Definitions.NewRunSpec(ctx, namespace, s.Workflow, 0, s.Input)
-	if wrong, ok := errors.AsType[*runs.InputError](err); ok {
-		return nil, rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt("", "input"), wrong.Fields))
+	if inputErr, ok := errors.AsType[*runs.InputError](err); ok {
+		return nil, rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt("", "input"), inputErr.Fields))
 	}
 	if job.KindOf(err) == job.NotFound {
 		return nil, rest.InvalidField("invalid_value", "/workflow", "is "+s.Workflow+", and there is no such workflow")

@@ -19,8 +19,8 @@ const (
 	maxBackfillBytes = 16 << 20
 	// maxTicksCounted is how far the ticks of a range that is too long are counted.
 	maxTicksCounted = 100_000
-	// maxBackfillSearch bounds the time spent finding the ticks of one backfill.
-	maxBackfillSearch = 2 * time.Second
+	// backfillSearchTimeout bounds the time spent finding the ticks of one backfill.
+	backfillSearchTimeout = 2 * time.Second
 )
 
 func (h *Handler) backfill(w *rest.Response, r *http.Request, _ *rest.Query) error {
@@ -43,11 +43,11 @@ func (h *Handler) backfill(w *rest.Response, r *http.Request, _ *rest.Query) err
 	if err != nil {
 		return wrapScheduleNotFound(name, err)
 	}
-	rule, err := cronRule(row)
+	rule, err := compileCronRule(row)
 	if err != nil {
 		return err
 	}
-	c, err := h.runScheduleCommand(r.Context(), w, row, b.reason)
+	c, err := h.newRunScheduleCommand(r.Context(), w, row, b.reason)
 	if err != nil {
 		return err
 	}
@@ -57,13 +57,13 @@ func (h *Handler) backfill(w *rest.Response, r *http.Request, _ *rest.Query) err
 	} else if defaults := h.typeDefaults(w.Namespace, row.Template.Type); defaults != nil {
 		size += defaults.Msgsize()
 	}
-	times, err := ticksBetween(r.Context(), rule, b.from, b.to, min(job.MaxBackfill, max(1, maxBackfillBytes/size)), maxBackfillSearch)
+	times, err := ticksBetween(r.Context(), rule, b.from, b.to, min(job.MaxBackfillJobs, max(1, maxBackfillBytes/size)), backfillSearchTimeout)
 	if err != nil {
 		return err
 	}
-	ans := api.BackfillResult{Count: len(times), Jobs: []job.ID{}, DryRun: b.dryRun}
+	resp := api.BackfillResult{Count: len(times), Jobs: []job.ID{}, DryRun: b.dryRun}
 	if len(times) > 0 {
-		ans.First, ans.Last = times[0], times[len(times)-1]
+		resp.First, resp.Last = times[0], times[len(times)-1]
 	}
 	if !b.dryRun && len(times) > 0 {
 		c.Times = times
@@ -71,15 +71,15 @@ func (h *Handler) backfill(w *rest.Response, r *http.Request, _ *rest.Query) err
 		if err != nil {
 			return wrapScheduleNotFound(name, err)
 		}
-		ans.Jobs = res.Jobs
+		resp.Jobs = res.Jobs
 	}
-	return w.WriteJSON(http.StatusOK, &ans)
+	return w.WriteJSON(http.StatusOK, &resp)
 }
 
 // replayBackfill answers a request that was recorded before: what is planned in its range
 // may be more by now.
 func (h *Handler) replayBackfill(w *rest.Response, r *http.Request, b *backfillRequest) (bool, error) {
-	request, err := w.DedupRequest(r)
+	request, err := w.DedupKey(r)
 	if request == nil || err != nil || b.dryRun {
 		return false, err
 	}
@@ -90,8 +90,8 @@ func (h *Handler) replayBackfill(w *rest.Response, r *http.Request, b *backfillR
 	if err != nil || !found {
 		return false, err
 	}
-	w.MarkRepeated()
-	ans := api.BackfillResult{Count: len(res.Jobs), Jobs: res.Jobs}
+	w.SetRepeatedHeader()
+	resp := api.BackfillResult{Count: len(res.Jobs), Jobs: res.Jobs}
 	for _, id := range res.Jobs {
 		j, err := h.Machine.Job(r.Context(), id)
 		if errors.Is(err, job.ErrJobNotFound) {
@@ -100,12 +100,12 @@ func (h *Handler) replayBackfill(w *rest.Response, r *http.Request, b *backfillR
 		if err != nil {
 			return false, err
 		}
-		if ans.First == 0 {
-			ans.First = j.Tick
+		if resp.First == 0 {
+			resp.First = j.Tick
 		}
-		ans.Last = j.Tick
+		resp.Last = j.Tick
 	}
-	return true, w.WriteJSON(http.StatusOK, &ans)
+	return true, w.WriteJSON(http.StatusOK, &resp)
 }
 
 // backfillRequest is a decoded body.
@@ -147,35 +147,35 @@ func (h *Handler) readBackfill(w *rest.Response, r *http.Request) (*backfillRequ
 // ticksBetween returns the planned times from one moment up to another, itself not
 // included. More than most of them are refused.
 // The search stops when ctx is canceled or after timeout.
-func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, most int, timeout time.Duration) ([]job.Time, error) {
+func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTicks int, timeout time.Duration) ([]job.Time, error) {
 	var times []job.Time
 	n := 0
-	var over job.Time // the first one too many
+	var firstExcess job.Time // the first one too many
 	start, partial := time.Now(), false
 	for t := due.Next(rule, from-1); t != 0 && t < to; t = due.Next(rule, t) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		late := n > 0 && time.Since(start) >= timeout
-		if late && over == 0 {
+		timedOut := n > 0 && time.Since(start) >= timeout
+		if timedOut && firstExcess == 0 {
 			return nil, &rest.HTTPError{
 				Cause: job.Errorf(job.Invalid, "range_too_expensive", "finding the planned times in this range takes longer than %s", timeout).
 					WithHint("split the range at %q or earlier, or simplify the schedule's expressions and exclusions", t),
 				Status: http.StatusUnprocessableEntity,
 			}
 		}
-		if partial = late || n == maxTicksCounted; partial {
+		if partial = timedOut || n == maxTicksCounted; partial {
 			break
 		}
 		switch {
-		case n < most:
+		case n < maxTicks:
 			times = append(times, t)
-		case n == most:
-			over = t
+		case n == maxTicks:
+			firstExcess = t
 		}
 		n++
 	}
-	if over == 0 {
+	if firstExcess == 0 {
 		return times, nil
 	}
 	count := strconv.Itoa(n)
@@ -183,8 +183,8 @@ func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, most 
 		count = "more than " + count
 	}
 	return nil, &rest.HTTPError{
-		Cause: job.Errorf(job.Invalid, "too_many_ticks", "there are %s planned times in this range; one backfill makes at most %d jobs of this schedule", count, most).
-			WithHint("divide the range: with \"to\": %q it has %d, and the next one begins there", over, most),
+		Cause: job.Errorf(job.Invalid, "too_many_ticks", "there are %s planned times in this range; one backfill makes at most %d jobs of this schedule", count, maxTicks).
+			WithHint("divide the range: with \"to\": %q it has %d, and the next one begins there", firstExcess, maxTicks),
 		Status: http.StatusUnprocessableEntity,
 	}
 }

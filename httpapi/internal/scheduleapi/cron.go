@@ -15,20 +15,20 @@ import (
 	"github.com/orrery-io/orrery/internal/due"
 )
 
-// cronRule makes the rule of a schedule, of which name, anchor and definition count. The
+// compileCronRule makes the rule of a schedule, of which name, anchor and definition count. The
 // error says what is wrong at which place of which expression.
-func cronRule(row *job.Schedule) (*cron.Rule, error) {
+func compileCronRule(row *job.Schedule) (*cron.Rule, error) {
 	rule, err := due.CompileRule(row)
-	if wrong, ok := errors.AsType[*cron.Error](err); ok {
-		return nil, rest.InvalidFields("invalid_schedule", cronFieldErrors(wrong, &row.ScheduleSpec))
+	if cronErr, ok := errors.AsType[*cron.Error](err); ok {
+		return nil, rest.InvalidFields("invalid_schedule", cronFieldErrors(cronErr, &row.ScheduleSpec))
 	}
 	return rule, err
 }
 
 // cronFieldErrors turns the faults of a rule into those of fields of the body.
-func cronFieldErrors(wrong *cron.Error, s *job.ScheduleSpec) []job.FieldError {
+func cronFieldErrors(cronErr *cron.Error, s *job.ScheduleSpec) []job.FieldError {
 	var fields []job.FieldError
-	for _, f := range wrong.Faults {
+	for _, f := range cronErr.FieldErrors {
 		var list []string
 		pointer := "/" + f.Field
 		switch f.Field {
@@ -59,8 +59,8 @@ func runePosition(text string, offset int) int {
 	return utf8.RuneCountInString(text[:max(0, min(offset, len(text)))]) + 1
 }
 
-// maxPlannedSearch limits the search for the planned times of one response.
-const maxPlannedSearch = 500 * time.Millisecond
+// nextTicksSearchTimeout limits the search for the planned times of one response.
+const nextTicksSearchTimeout = 500 * time.Millisecond
 
 // nextTicks lists up to n planned times after a timestamp. It fails if that takes longer than timeout.
 func nextTicks(rule *cron.Rule, key job.Key, s *job.ScheduleSpec, after time.Time, n int, timeout time.Duration) ([]api.PlannedTime, error) {

@@ -30,19 +30,19 @@ func TestBackfillSearchIsBounded(t *testing.T) {
 	from := job.TimeOf(time.Date(1971, 1, 1, 0, 0, 0, 0, time.UTC))
 	to := job.TimeOf(time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC))
 	for timeout, want := range map[time.Duration]string{time.Minute: "more than 100000 planned times", 0: "takes longer than"} {
-		_, err := ticksBetween(t.Context(), rule, from, to, job.MaxBackfill, timeout)
+		_, err := ticksBetween(t.Context(), rule, from, to, job.MaxBackfillJobs, timeout)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("timeout %s: got %v, want %q", timeout, err, want)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := ticksBetween(ctx, rule, from, to, job.MaxBackfill, time.Minute); !errors.Is(err, context.Canceled) {
+	if _, err := ticksBetween(ctx, rule, from, to, job.MaxBackfillJobs, time.Minute); !errors.Is(err, context.Canceled) {
 		t.Errorf("after a disconnect: got %v", err)
 	}
 }
 
-func TestPlannedTimesSearchIsBounded(t *testing.T) {
+func TestNextTicksSearchIsBounded(t *testing.T) {
 	t.Parallel()
 	rule, err := cron.New(cron.Config{Expressions: []string{"* * * * *"}})
 	if err != nil {

@@ -30,17 +30,17 @@ func catchUpFields() []string { return []string{"policy", "window", "max"} }
 // DecodeSchedule decodes, normalizes and validates a schedule definition. raw must have passed
 // rest.CheckJSON. The result shares no memory with it.
 func DecodeSchedule(raw []byte) (*job.ScheduleSpec, error) {
-	return decodeScheduleWith(raw, nil, nil)
+	return decodeScheduleWithExtraFields(raw, nil, nil)
 }
 
-// decodeScheduleWith does the same with fields besides, which it hands to set.
-func decodeScheduleWith(raw []byte, more []string, set func(d *rest.Decoder, p rest.FieldPath, value []byte)) (*job.ScheduleSpec, error) {
+// decodeScheduleWithExtraFields does the same with fields besides, which it hands to set.
+func decodeScheduleWithExtraFields(raw []byte, more []string, set func(d *rest.Decoder, p rest.FieldPath, value []byte)) (*job.ScheduleSpec, error) {
 	var d rest.Decoder
 	s := &job.ScheduleSpec{}
 	var inner error // what is wrong with the template
 	known := append(scheduleFields(), more...)
 	names := append(known, readOnlyScheduleFields()...)
-	has := false
+	hasTemplate := false
 	d.Object(rest.FieldPath{}, raw, names, func(n int, value []byte) {
 		p := rest.FieldAt("", names[n])
 		switch {
@@ -49,13 +49,13 @@ func decodeScheduleWith(raw []byte, more []string, set func(d *rest.Decoder, p r
 		case n >= len(known):
 			d.Fail("read_only_field", p, "is not for you to set; leave it out%s", rest.ReadOnlyFieldHint(names[n]))
 		case names[n] == "template":
-			has = true
+			hasTemplate = true
 			s.Template, inner = submission.DecodeTemplate(p, value)
 		default:
 			decodeScheduleField(&d, s, p, value)
 		}
 	})
-	if !has && s.Workflow == "" && (len(d.FieldErrors) == 0 || d.FieldErrors[0].Pointer != "") {
+	if !hasTemplate && s.Workflow == "" && (len(d.FieldErrors) == 0 || d.FieldErrors[0].Pointer != "") {
 		d.Fail("missing_field", rest.FieldAt("", "template"), "is required: the job that each tick makes, such as {\"type\":\"report\"}")
 	}
 	model.NormalizeScheduleSpec(s)
@@ -74,18 +74,18 @@ func decodeScheduleWith(raw []byte, more []string, set func(d *rest.Decoder, p r
 // checkScheduleTimes adds what is wrong with the times of a schedule, but for fields of which
 // something is known already.
 func checkScheduleTimes(d *rest.Decoder, s *job.ScheduleSpec) {
-	_, err := cronRule(&job.Schedule{ScheduleSpec: *s})
-	wrong, ok := err.(*rest.HTTPError) //nolint:errorlint // made by cronRule, never wrapped
+	_, err := compileCronRule(&job.Schedule{ScheduleSpec: *s})
+	httpErr, ok := err.(*rest.HTTPError) //nolint:errorlint // made by compileCronRule, never wrapped
 	if !ok {
 		return
 	}
 	before := d.FieldErrors
-	for _, f := range wrong.Fields {
+	for _, f := range httpErr.Fields {
 		known := slices.ContainsFunc(before, func(b job.FieldError) bool {
 			return b.Pointer == f.Pointer || strings.HasPrefix(b.Pointer, f.Pointer+"/") || strings.HasPrefix(f.Pointer, b.Pointer+"/")
 		})
 		if !known {
-			d.AddError(wrong.Cause.Code, f)
+			d.AddError(httpErr.Cause.Code, f)
 		}
 	}
 }
@@ -135,7 +135,7 @@ func decodeCatchUp(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.CatchUp
 		case "window":
 			c.Window = d.Duration(at, value, false)
 		case "max":
-			c.Max = int(d.Integer(at, value, 1, job.MaxCatchUp))
+			c.Max = int(d.Integer(at, value, 1, job.MaxCatchUpTicks))
 		}
 	})
 	return c

@@ -18,24 +18,24 @@ import (
 // says, and with what answers have.
 func TestScheduleFields(t *testing.T) {
 	t.Parallel()
-	if got := resttest.FieldNames(reflect.TypeFor[api.ScheduleDefinition]()); !slices.Equal(got, scheduleFields()) {
+	if got := resttest.JSONFieldNames(reflect.TypeFor[api.ScheduleDefinition]()); !slices.Equal(got, scheduleFields()) {
 		t.Errorf("ScheduleBody has %q, the decoder reads %q", got, scheduleFields())
 	}
-	if got := resttest.FieldNames(reflect.TypeFor[api.CatchUpConfig]()); !slices.Equal(got, catchUpFields()) {
+	if got := resttest.JSONFieldNames(reflect.TypeFor[api.CatchUpConfig]()); !slices.Equal(got, catchUpFields()) {
 		t.Errorf("CatchUpBody has %q, the decoder reads %q", got, catchUpFields())
 	}
-	shown := resttest.FieldNames(reflect.TypeFor[api.Schedule]())
+	view := resttest.JSONFieldNames(reflect.TypeFor[api.Schedule]())
 	for _, name := range append(scheduleFields(), readOnlyScheduleFields()...) {
-		if !slices.Contains(shown, name) {
+		if !slices.Contains(view, name) {
 			t.Errorf("no answer has %s", name)
 		}
 	}
-	for _, name := range shown {
+	for _, name := range view {
 		if !slices.Contains(append(scheduleFields(), readOnlyScheduleFields()...), name) {
 			t.Errorf("the decoder does not know %s, which answers have", name)
 		}
 	}
-	body, fields := resttest.FieldNames(reflect.TypeFor[api.SchedulePreviewRequest]()), append(scheduleFields(), previewFields()...)
+	body, fields := resttest.JSONFieldNames(reflect.TypeFor[api.SchedulePreviewRequest]()), append(scheduleFields(), previewFields()...)
 	if !slices.Equal(body, fields) {
 		t.Errorf("Preview has %q, the decoder reads %q", body, fields)
 	}
@@ -74,7 +74,7 @@ func FuzzDecodeSchedule(f *testing.F) {
 		if err := rest.EncodeJSON(&b, spec); err != nil {
 			t.Fatal(err)
 		}
-		again, err := DecodeSchedule(job.JSON(b.Bytes()).MergePatch(submission.ClearInheritedPatch(spec.Template.Omitted)))
+		again, err := DecodeSchedule(job.JSON(b.Bytes()).MergePatch(submission.PatchRemovingInheritedFields(spec.Template.OmittedFields)))
 		if err != nil {
 			t.Fatalf("%q: %v", b.Bytes(), err)
 		}
@@ -82,7 +82,7 @@ func FuzzDecodeSchedule(f *testing.F) {
 		if !model.ScheduleSpecsEqual(spec, again) {
 			t.Fatalf("%q comes back as %q", raw, b.Bytes())
 		}
-		if rest.CheckJSON("the body", patch) == nil && checkSchedulePatch(patch) == nil {
+		if rest.CheckJSON("the body", patch) == nil && rejectUnknownPatchFields(patch) == nil {
 			if _, err := applySchedulePatch(spec, patch); err != nil && job.KindOf(err) != job.Invalid && job.KindOf(err) != job.TooLarge {
 				t.Fatalf("%q: %v", patch, err)
 			}
@@ -134,7 +134,7 @@ func TestScheduleDocument(t *testing.T) {
 			t.Fatalf("%s: %v", b.String(), err)
 		}
 		if spec.Agent != "" {
-			spec.Template.Omitted = got.Template.Omitted // what it can't have is left unsaid
+			spec.Template.OmittedFields = got.Template.OmittedFields // what it can't have is left unsaid
 		}
 		if spec.Template.Unique != nil {
 			spec.Template.Unique.Digest = "" // admission computes it

@@ -120,6 +120,6 @@ type expressionsSchema struct{}
 
 // Schema implements huma.SchemaProvider.
 func (expressionsSchema) Schema(huma.Registry) *huma.Schema {
-	one := &huma.Schema{Type: huma.TypeString, MaxLength: new(job.MaxExpression), Examples: []any{"0 3 * * *"}}
+	one := &huma.Schema{Type: huma.TypeString, MaxLength: new(job.MaxExpressionBytes), Examples: []any{"0 3 * * *"}}
 	return &huma.Schema{OneOf: []*huma.Schema{one, {Type: huma.TypeArray, Items: one, MinItems: new(1), MaxItems: new(job.MaxExpressions)}}}
 }

@@ -36,7 +36,7 @@ func (h *Handler) patchSchedule(w *rest.Response, r *http.Request, _ *rest.Query
 	if f := rest.CheckJSON("the body", patch); f != nil {
 		return f
 	}
-	if err := checkSchedulePatch(patch); err != nil {
+	if err := rejectUnknownPatchFields(patch); err != nil {
 		return err
 	}
 	name := r.PathValue("name")
@@ -57,9 +57,9 @@ func (h *Handler) patchSchedule(w *rest.Response, r *http.Request, _ *rest.Query
 	})
 }
 
-// checkSchedulePatch refuses names that no schedule has: a null for one of them would go
+// rejectUnknownPatchFields refuses names that no schedule has: a null for one of them would go
 // unnoticed otherwise.
-func checkSchedulePatch(patch []byte) error {
+func rejectUnknownPatchFields(patch []byte) error {
 	var d rest.Decoder
 	top := scheduleFields()
 	none := func(int, []byte) {}
@@ -87,8 +87,8 @@ func applySchedulePatch(old *job.ScheduleSpec, patch []byte) (*job.ScheduleSpec,
 	if err := rest.EncodeJSON(&b, old); err != nil {
 		return nil, err
 	}
-	said := job.JSON(b.Bytes()).MergePatch(submission.ClearInheritedPatch(old.Template.Omitted))
-	spec, err := DecodeSchedule(said.MergePatch(patch))
+	current := job.JSON(b.Bytes()).MergePatch(submission.PatchRemovingInheritedFields(old.Template.OmittedFields))
+	spec, err := DecodeSchedule(current.MergePatch(patch))
 	if err != nil {
 		return nil, err
 	}

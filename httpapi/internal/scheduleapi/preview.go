@@ -31,7 +31,7 @@ func (h *Handler) previewSchedule(w *rest.Response, r *http.Request, _ *rest.Que
 		anchor = row.IntervalAnchor // what PUT would keep
 	}
 	preview := &job.Schedule{Namespace: w.Namespace, Name: p.name, IntervalAnchor: anchor, ScheduleSpec: *p.spec}
-	rule, err := cronRule(preview)
+	rule, err := compileCronRule(preview)
 	if err != nil {
 		return err
 	}
@@ -39,28 +39,28 @@ func (h *Handler) previewSchedule(w *rest.Response, r *http.Request, _ *rest.Que
 	if p.from != 0 {
 		after = p.from - 1 // a tick at this very time counts
 	}
-	ans := api.SchedulePreview{Summary: rule.Describe(), Plain: rule.Expressions(), Warnings: h.scheduleWarnings(rule, preview, now)}
-	if ans.Warnings == nil {
-		ans.Warnings = []string{}
+	resp := api.SchedulePreview{Summary: rule.Describe(), Plain: rule.Expressions(), Warnings: h.scheduleWarnings(rule, preview, now)}
+	if resp.Warnings == nil {
+		resp.Warnings = []string{}
 	}
-	if ans.Next, err = nextTicks(rule, preview.Key(), p.spec, after.Time(), p.n, maxPlannedSearch); err != nil {
+	if resp.Next, err = nextTicks(rule, preview.Key(), p.spec, after.Time(), p.count, nextTicksSearchTimeout); err != nil {
 		return err
 	}
-	return w.WriteJSON(http.StatusOK, &ans)
+	return w.WriteJSON(http.StatusOK, &resp)
 }
 
 // previewRequest is a decoded body.
 type previewRequest struct {
-	spec *job.ScheduleSpec
-	name string
-	n    int
-	from job.Time
+	spec  *job.ScheduleSpec
+	name  string
+	count int
+	from  job.Time
 }
 
 func decodePreview(raw []byte) (*previewRequest, error) {
-	p := &previewRequest{n: 10}
+	p := &previewRequest{count: 10}
 	var err error
-	p.spec, err = decodeScheduleWith(raw, previewFields(), func(d *rest.Decoder, at rest.FieldPath, value []byte) {
+	p.spec, err = decodeScheduleWithExtraFields(raw, previewFields(), func(d *rest.Decoder, at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "name":
 			p.name = d.String(at, value)
@@ -68,7 +68,7 @@ func decodePreview(raw []byte) (*previewRequest, error) {
 				d.Fail("invalid_value", at, "%s", detail)
 			}
 		case "n":
-			p.n = int(d.Integer(at, value, 1, maxNextTicks))
+			p.count = int(d.Integer(at, value, 1, maxNextTicks))
 		case "from":
 			p.from = d.Timestamp(at, value)
 		}

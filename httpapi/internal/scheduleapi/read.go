@@ -31,17 +31,17 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 				{Name: "queue", Kind: "list", Doc: "Only schedules that make jobs in one of these queues."},
 				{Name: "tag", Kind: "list", Doc: "Only schedules whose jobs have all of these tags."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.ScheduleList]()}},
-			Curl:      `"$ORRERY/v1/schedules?state=paused"`,
-			Handle:    h.listSchedules,
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.ScheduleList]()}},
+			CurlExample: `"$ORRERY/v1/schedules?state=paused"`,
+			Handle:      h.listSchedules,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/schedules/{name}", OperationID: "getSchedule", Tag: "schedules", Permission: access.View,
 			Summary:   "Get a schedule",
 			Params:    append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
 			Responses: append(scheduleResponses("The schedule. ETag begins with its revision."), rest.NotModifiedResponse()), ErrorStatuses: notFound,
-			Curl:   `$ORRERY/v1/schedules/nightly`,
-			Handle: h.getSchedule,
+			CurlExample: `$ORRERY/v1/schedules/nightly`,
+			Handle:      h.getSchedule,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/schedules/{name}/next", OperationID: "getNextTicks", Tag: "schedules", Permission: access.View,
@@ -51,8 +51,8 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 				{Name: "from", Kind: "moment", Doc: "Begin at this time instead of now; a duration such as 24h counts from now on.", Example: "2027-03-27T00:00:00Z"},
 			}, backend.ConsistencyParams()),
 			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The planned times.", Body: reflect.TypeFor[api.NextTicks]()}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusUnprocessableEntity},
-			Curl:   `"$ORRERY/v1/schedules/nightly/next?n=3"`,
-			Handle: h.getNextTicks,
+			CurlExample: `"$ORRERY/v1/schedules/nightly/next?n=3"`,
+			Handle:      h.getNextTicks,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/schedules/{name}/ticks", OperationID: "listTicks", Tag: "schedules", Permission: access.View,
@@ -60,8 +60,8 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 			Doc:       "The newest 200 entries are kept. Ticks in a row that came to the same are one entry.",
 			Params:    slices.Concat(rest.PageParams(), backend.ConsistencyParams()),
 			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.TickList]()}}, ErrorStatuses: notFound,
-			Curl:   `"$ORRERY/v1/schedules/nightly/ticks?limit=10"`,
-			Handle: h.listTicks,
+			CurlExample: `"$ORRERY/v1/schedules/nightly/ticks?limit=10"`,
+			Handle:      h.listTicks,
 		},
 	}
 }
@@ -94,22 +94,22 @@ func parseScheduleFilter(q *rest.Query) (f scheduleFilter) {
 		}
 		f.states = append(f.states, s)
 	}
-	f.prefix = q.NonEmptyString("prefix", job.MaxName)
-	f.text = strings.ToLower(q.NonEmptyString("text", rest.MaxSearchText))
+	f.prefix = q.NonEmptyString("prefix", job.MaxNameBytes)
+	f.text = strings.ToLower(q.NonEmptyString("text", rest.MaxSearchTextBytes))
 	f.types, f.queues, f.tags = q.Names("type"), q.Names("queue"), q.List("tag")
 	return f
 }
 
 func (f *scheduleFilter) matches(s *job.Schedule) bool {
 	t := &s.Template
-	any := func(list []string, v string) bool { return len(list) == 0 || slices.Contains(list, v) }
+	allows := func(list []string, v string) bool { return len(list) == 0 || slices.Contains(list, v) }
 	for _, tag := range f.tags {
 		if !slices.Contains(t.Tags, tag) {
 			return false
 		}
 	}
 	in := func(s string) bool { return strings.Contains(strings.ToLower(s), f.text) }
-	return strings.HasPrefix(s.Name, f.prefix) && any(f.types, t.Type) && any(f.queues, t.Queue) &&
+	return strings.HasPrefix(s.Name, f.prefix) && allows(f.types, t.Type) && allows(f.queues, t.Queue) &&
 		(len(f.states) == 0 || slices.Contains(f.states, scheduleState(s))) &&
 		(f.text == "" || in(s.Name) || in(s.Description) || in(t.Type))
 }
@@ -119,7 +119,7 @@ var emptyScheduleSize = new(job.Schedule).Msgsize()
 
 func (h *Handler) listSchedules(w *rest.Response, r *http.Request, q *rest.Query) error {
 	f := parseScheduleFilter(q)
-	limit, scope := int(q.Integer("limit", 50, 1, rest.MaxPageSize)), q.CursorScope("schedules")
+	limit, scope := int(q.Integer("limit", 50, 1, rest.MaxPageItems)), q.CursorScope("schedules")
 	after := q.NameCursor(scope)
 	if err := h.Backend.PrepareRead(w, r, q); err != nil {
 		return err
@@ -137,9 +137,9 @@ func (h *Handler) listSchedules(w *rest.Response, r *http.Request, q *rest.Query
 			list.NextCursor = w.LinkNextNamePage(r, list.Schedules[n-1].Name, scope)
 			break
 		}
-		shown := h.scheduleView(row, now, false)
-		list.Schedules = append(list.Schedules, shown)
-		size += 1024 + shown.Msgsize() - emptyScheduleSize
+		view := h.scheduleView(row, now, false)
+		list.Schedules = append(list.Schedules, view)
+		size += 1024 + view.Msgsize() - emptyScheduleSize
 	}
 	return w.WriteJSON(http.StatusOK, &list)
 }
@@ -161,11 +161,11 @@ func (h *Handler) getNextTicks(w *rest.Response, r *http.Request, q *rest.Query)
 	if err != nil {
 		return err
 	}
-	rule, err := cronRule(row)
+	rule, err := compileCronRule(row)
 	if err != nil {
 		return err
 	}
-	after := max(now, row.Cursor)
+	after := max(now, row.TickCursor)
 	if from != 0 {
 		after = from - 1 // a tick at this very time counts
 	}
@@ -173,7 +173,7 @@ func (h *Handler) getNextTicks(w *rest.Response, r *http.Request, q *rest.Query)
 	if row.Paused {
 		after = max(after, row.PausedUntil)
 	}
-	if list.Next, err = nextTicks(rule, row.Key(), &row.ScheduleSpec, after.Time(), n, maxPlannedSearch); err != nil {
+	if list.Next, err = nextTicks(rule, row.Key(), &row.ScheduleSpec, after.Time(), n, nextTicksSearchTimeout); err != nil {
 		return err
 	}
 	return w.WriteJSON(http.StatusOK, &list)
@@ -194,7 +194,7 @@ func (h *Handler) listTicks(w *rest.Response, r *http.Request, q *rest.Query) er
 	if err != nil {
 		return err
 	}
-	p := q.Page("ticks/" + name + h.Backend.RestoreSuffix()) // a restore reuses the sequence numbers of ticks
+	p := q.Page("ticks/" + name + h.Backend.RestoreIndexSuffix()) // a restore reuses the sequence numbers of ticks
 	if err := h.Backend.PrepareList(w, r, q); err != nil {
 		return err
 	}

@@ -35,13 +35,13 @@ func (h *Handler) scheduleView(row *job.Schedule, now job.Time, warn bool) *api.
 	// As its next job has them.
 	defaults := h.typeDefaults(row.Namespace, row.Template.Type)
 	s.Template.Spec = model.TemplateSpec(&row.Template, defaults)
-	if row.Template.Omitted&job.FieldFairness != 0 {
+	if row.Template.OmittedFields&job.FieldFairness != 0 {
 		s.Template.FairnessKeyFrom = ""
 		if defaults != nil {
 			s.Template.FairnessKeyFrom = defaults.FairnessKeyFrom
 		}
 	}
-	rule, err := cronRule(row)
+	rule, err := compileCronRule(row)
 	if err != nil {
 		// It was recorded by a version that could read it.
 		s.Warnings = []string{"this version of Orrery cannot read when it fires: " + err.Error()}
@@ -53,7 +53,7 @@ func (h *Handler) scheduleView(row *job.Schedule, now job.Time, warn bool) *api.
 	case row.PausedUntil == 0:
 		s.NextAt = 0
 	default:
-		s.NextAt = due.Next(rule, max(row.PausedUntil, row.Cursor))
+		s.NextAt = due.Next(rule, max(row.PausedUntil, row.TickCursor))
 	}
 	if warn {
 		s.Warnings = h.scheduleWarnings(rule, &s.Schedule, now)
@@ -76,7 +76,7 @@ func (h *Handler) writeSchedule(w *rest.Response, r *http.Request, status int, n
 		return wrapScheduleNotFound(name, err)
 	}
 	// The row is not newer than what is applied now.
-	applied, _ := h.Machine.Applied()
+	applied, _ := h.Machine.AppliedPosition()
 	w.RaiseIndex(applied)
 	if err := w.ReserveResponse(r, row.Msgsize()); err != nil {
 		return err
@@ -90,17 +90,17 @@ func (h *Handler) writeSchedule(w *rest.Response, r *http.Request, status int, n
 func (h *Handler) scheduleWarnings(rule *cron.Rule, s *job.Schedule, now job.Time) []string {
 	list := rule.Warnings(now.Time())
 	if s.Workflow != "" {
-		if _, err := h.scheduledRun(context.Background(), s.Namespace, &s.ScheduleSpec); err != nil {
+		if _, err := h.runSpecForSchedule(context.Background(), s.Namespace, &s.ScheduleSpec); err != nil {
 			list = append(list, "its workflow can't run any more: "+err.Error())
 		}
 		return list
 	}
 	if s.Agent != "" {
-		list = append(list, h.localScheduleWarnings(s, now)...)
-	} else if text := scheduler.ExplainUnhandled(h.Machine.Agents(), s.Namespace, &s.Template.Spec); text != "" {
+		list = append(list, h.agentLocalScheduleWarnings(s, now)...)
+	} else if text := scheduler.ExplainMissingHandler(h.Machine.Agents(), s.Namespace, &s.Template.Spec); text != "" {
 		list = append(list, text)
 	}
-	if _, rejection := h.Admitter.Job(s.Namespace, &s.Template, now); rejection != nil {
+	if _, rejection := h.Admitter.AdmitJob(s.Namespace, &s.Template, now); rejection != nil {
 		problem := "its job is no longer valid: "
 		if rejection.Code == admission.CodeInvalidPayload {
 			problem = "its payload does not fit the schema of type " + s.Template.Type + " any more: "
@@ -112,16 +112,16 @@ func (h *Handler) scheduleWarnings(rule *cron.Rule, s *job.Schedule, now job.Tim
 	return list
 }
 
-// localScheduleWarnings say what the agent of a local schedule doesn't know, or has not told.
-func (h *Handler) localScheduleWarnings(s *job.Schedule, now job.Time) []string {
-	const soon = 5 * job.Second // by then an agent that is connected has a change
+// agentLocalScheduleWarnings say what the agent of a local schedule doesn't know, or has not told.
+func (h *Handler) agentLocalScheduleWarnings(s *job.Schedule, now job.Time) []string {
+	const syncGrace = 5 * job.Second // by then an agent that is connected has a change
 	var list []string
 	agent, err := h.Machine.Agent(job.KeyOf(s.Namespace, s.Agent))
-	away := err != nil || agent.Status != job.AgentReady
-	switch unheard := away || s.Rev != 0 && now.Sub(s.UpdatedAt) > soon; {
-	case unheard && s.AgentRev == 0:
+	offline := err != nil || agent.Status != job.AgentReady
+	switch maybeUnsynced := offline || s.Rev != 0 && now.Sub(s.UpdatedAt) > syncGrace; {
+	case maybeUnsynced && s.AgentRev == 0:
 		list = append(list, "agent "+s.Agent+" does not have it yet: it has to connect, with a folder (--outbox)")
-	case unheard && s.AgentRev != s.Rev:
+	case maybeUnsynced && s.AgentRev != s.Rev:
 		list = append(list, "agent "+s.Agent+" has not heard of the last change, and goes on as before until it does")
 	case !s.Paused && s.Next != 0 && now.Sub(s.Next) > s.Jitter+job.TickGracePeriod:
 		list = append(list, "agent "+s.Agent+" has not reported the ticks from "+s.Next.String()+" on")

@@ -22,7 +22,7 @@ func (h *Handler) scheduleWriteRoutes() []rest.Route {
 		{Status: http.StatusOK, Doc: "It was there and is now as the body says. ETag begins with its revision.", Body: reflect.TypeFor[api.Schedule]()},
 		{Status: http.StatusCreated, Doc: "It was made.", Body: reflect.TypeFor[api.Schedule]()},
 	}
-	refusals := []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
+	errorStatuses := []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
 	return []rest.Route{
 		{
 			Method: http.MethodPut, Path: "/v1/schedules/{name}", OperationID: "putSchedule", Tag: "schedules", Permission: access.Operate,
@@ -33,9 +33,9 @@ func (h *Handler) scheduleWriteRoutes() []rest.Route {
 				{Name: "If-None-Match", In: "header", Kind: "string", Doc: "* creates only: a schedule that is there already is left as it is.", Enum: []string{"*"}},
 				rest.RequestIDParam(),
 			},
-			Body: reflect.TypeFor[api.ScheduleDefinition](), Responses: put, ErrorStatuses: refusals,
-			Curl:   `-X PUT $ORRERY/v1/schedules/nightly --json '{"expressions":"0 3 * * *","timezone":"Europe/Berlin","template":{"type":"report"}}'`,
-			Handle: h.putSchedule,
+			Body: reflect.TypeFor[api.ScheduleDefinition](), Responses: put, ErrorStatuses: errorStatuses,
+			CurlExample: `-X PUT $ORRERY/v1/schedules/nightly --json '{"expressions":"0 3 * * *","timezone":"Europe/Berlin","template":{"type":"report"}}'`,
+			Handle:      h.putSchedule,
 		},
 		{
 			Method: http.MethodPatch, Path: "/v1/schedules/{name}", OperationID: "patchSchedule", Tag: "schedules", Permission: access.Operate,
@@ -43,9 +43,9 @@ func (h *Handler) scheduleWriteRoutes() []rest.Route {
 			Doc:     "A JSON merge patch (RFC 7396) on the body of PUT: what is named changes, null takes it away.",
 			Params:  []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
 			Body:    reflect.TypeFor[schedulePatchSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
-			Responses: scheduleResponses("The schedule as it is now."), ErrorStatuses: append([]int{http.StatusNotFound}, refusals...),
-			Curl:   `-X PATCH $ORRERY/v1/schedules/nightly --json '{"overlap":"skip"}'`,
-			Handle: h.patchSchedule,
+			Responses: scheduleResponses("The schedule as it is now."), ErrorStatuses: append([]int{http.StatusNotFound}, errorStatuses...),
+			CurlExample: `-X PATCH $ORRERY/v1/schedules/nightly --json '{"overlap":"skip"}'`,
+			Handle:      h.patchSchedule,
 		},
 		{
 			Method: http.MethodDelete, Path: "/v1/schedules/{name}", OperationID: "deleteSchedule", Tag: "schedules", Permission: access.Operate,
@@ -53,8 +53,8 @@ func (h *Handler) scheduleWriteRoutes() []rest.Route {
 			Doc:       "Jobs that it made stay and go on.",
 			Params:    []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
 			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
-			Curl:   `-X DELETE $ORRERY/v1/schedules/nightly`,
-			Handle: h.deleteSchedule,
+			CurlExample: `-X DELETE $ORRERY/v1/schedules/nightly`,
+			Handle:      h.deleteSchedule,
 		},
 	}
 }
@@ -75,31 +75,31 @@ func (h *Handler) putSchedule(w *rest.Response, r *http.Request, _ *rest.Query) 
 const maxSetAttempts = 10
 
 // setSchedule records a definition and answers with it.
-func (h *Handler) setSchedule(w *rest.Response, r *http.Request, make scheduleSpecFunc) error {
+func (h *Handler) setSchedule(w *rest.Response, r *http.Request, buildSpec scheduleSpecFunc) error {
 	name, err := rest.PathName(r, "name", "a schedule")
 	if err != nil {
 		return err
 	}
-	request, err := w.DedupRequest(r)
+	request, err := w.DedupKey(r)
 	if err != nil {
 		return err
 	}
-	when, err := rest.ReadPrecondition(r)
+	precondition, err := rest.ReadPrecondition(r)
 	if err != nil {
 		return err
 	}
-	for try := range uint32(maxSetAttempts) {
-		part := command.Item{Request: request, Part: try}
+	for attempt := range uint32(maxSetAttempts) {
+		part := command.Item{Request: request, RequestPart: attempt}
 		if known, done, err := h.replaySetSchedule(w, r, name, &part); done || err != nil {
 			return err
 		} else if known {
 			continue
 		}
-		old, err := h.findScheduleMatching(r.Context(), w, name, when)
+		old, err := h.findScheduleWithPrecondition(r.Context(), w, name, precondition)
 		var spec *job.ScheduleSpec
 		var run *job.RunSpec
 		if err == nil {
-			spec, err = make(old)
+			spec, err = buildSpec(old)
 		}
 		if err == nil {
 			run, err = h.admitSchedule(r.Context(), w, spec)
@@ -163,7 +163,7 @@ func (h *Handler) replaySetSchedule(w *rest.Response, r *http.Request, name stri
 	if part.Request == nil {
 		return false, false, nil
 	}
-	res, known, err := h.Machine.RecordedResult(part.Request, part.Part)
+	res, known, err := h.Machine.RecordedResult(part.Request, part.RequestPart)
 	if err != nil || !known {
 		return false, err != nil, err
 	}
@@ -171,7 +171,7 @@ func (h *Handler) replaySetSchedule(w *rest.Response, r *http.Request, name stri
 	if rest.IsRevisionConflict(err) || errors.Is(err, job.ErrScheduleNotFound) {
 		return true, false, nil
 	}
-	w.MarkRepeated()
+	w.SetRepeatedHeader()
 	if err == nil {
 		if err = h.Machine.WaitApplied(r.Context(), res.Index); err == nil {
 			w.SetIndex(res.Index)
@@ -190,14 +190,14 @@ func NewSetScheduleCommand(name string, old *job.Schedule, spec *job.ScheduleSpe
 	if old != nil {
 		c.Rev, c.Anchor = old.Rev, old.IntervalAnchor
 	}
-	rule, err := cronRule(&job.Schedule{Name: name, IntervalAnchor: c.Anchor, ScheduleSpec: *spec})
+	rule, err := compileCronRule(&job.Schedule{Name: name, IntervalAnchor: c.Anchor, ScheduleSpec: *spec})
 	if err != nil {
 		return nil, err
 	}
 	if old == nil || !model.SameTickTimes(&old.ScheduleSpec, spec) {
 		c.Cursor = now
 		if old != nil {
-			c.Cursor = max(now, old.Cursor)
+			c.Cursor = max(now, old.TickCursor)
 		}
 		c.Next = due.Next(rule, c.Cursor)
 	}
@@ -206,26 +206,26 @@ func NewSetScheduleCommand(name string, old *job.Schedule, spec *job.ScheduleSpe
 
 // preconditionHolds reports whether a schedule satisfies If-Match and If-None-Match. row is nil if the
 // schedule does not exist.
-func preconditionHolds(when command.Condition, row *job.Schedule) bool {
+func preconditionHolds(precondition command.Condition, row *job.Schedule) bool {
 	switch {
 	case row == nil:
-		return !when.Exists
-	case when.Rev != 0 && when.Rev != row.Rev:
+		return !precondition.Exists
+	case precondition.Rev != 0 && precondition.Rev != row.Rev:
 		return false
 	}
-	return !when.Absent
+	return !precondition.Absent
 }
 
 // preconditionError returns the 412 error for a schedule that does not satisfy when.
-func preconditionError(when command.Condition, name string, row *job.Schedule) error {
+func preconditionError(precondition command.Condition, name string, row *job.Schedule) error {
 	var e *job.Error
 	switch {
 	case row == nil:
 		e = job.Errorf(job.Conflict, "precondition_failed", "there is no schedule %q", name).WithHint("leave If-Match out to create it")
-	case when.Absent:
+	case precondition.Absent:
 		e = job.Errorf(job.Conflict, "precondition_failed", "schedule %s is there already", name).WithHint("leave If-None-Match out to replace it")
 	default:
-		e = job.Errorf(job.Conflict, "precondition_failed", "schedule %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, when.Rev).
+		e = job.Errorf(job.Conflict, "precondition_failed", "schedule %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, precondition.Rev).
 			WithHint("read it again, and repeat your change on what it is now")
 	}
 	f := &rest.HTTPError{Cause: e, Status: http.StatusPreconditionFailed}
@@ -235,19 +235,19 @@ func preconditionError(when command.Condition, name string, row *job.Schedule) e
 	return f
 }
 
-// findScheduleMatching returns the schedule that a condition is about, nil when there is none and
+// findScheduleWithPrecondition returns the schedule that a condition is about, nil when there is none and
 // there need not be. A broken condition is said only after the leader was asked.
-func (h *Handler) findScheduleMatching(ctx context.Context, w *rest.Response, name string, when command.Condition) (*job.Schedule, error) {
-	for asked := false; ; asked = true {
+func (h *Handler) findScheduleWithPrecondition(ctx context.Context, w *rest.Response, name string, precondition command.Condition) (*job.Schedule, error) {
+	for caughtUp := false; ; caughtUp = true {
 		row, err := h.Machine.Schedule(w.NamespacedKey(name))
 		if err != nil && !errors.Is(err, job.ErrScheduleNotFound) {
 			return nil, err
 		}
-		if preconditionHolds(when, row) {
+		if preconditionHolds(precondition, row) {
 			return row, nil
 		}
-		if asked {
-			return nil, preconditionError(when, name, row)
+		if caughtUp {
+			return nil, preconditionError(precondition, name, row)
 		}
 		if err := h.Backend.CatchUp(ctx); err != nil {
 			return nil, err
@@ -257,19 +257,19 @@ func (h *Handler) findScheduleMatching(ctx context.Context, w *rest.Response, na
 
 // proposeScheduleChange proposes a command about a schedule that is there, for the revision that the
 // request names, and returns the schedule's name.
-func (h *Handler) proposeScheduleChange(w *rest.Response, r *http.Request, make func(name string, rev uint64) command.Command) (string, error) {
+func (h *Handler) proposeScheduleChange(w *rest.Response, r *http.Request, newCommand func(name string, rev uint64) command.Command) (string, error) {
 	name, err := rest.PathName(r, "name", "a schedule")
 	if err != nil {
 		return "", err
 	}
-	when, err := rest.ReadPrecondition(r)
+	precondition, err := rest.ReadPrecondition(r)
 	if err != nil {
 		return "", err
 	}
-	if when.Absent {
+	if precondition.Absent {
 		return "", rest.InvalidHeader("If-None-Match", "makes no sense here")
 	}
-	res, err := h.Backend.ProposeCommand(w, r, make(name, when.Rev))
+	res, err := h.Backend.ProposeCommand(w, r, newCommand(name, precondition.Rev))
 	if !rest.IsRevisionConflict(err) {
 		return name, wrapScheduleNotFound(name, err)
 	}
@@ -280,7 +280,7 @@ func (h *Handler) proposeScheduleChange(w *rest.Response, r *http.Request, make 
 	if err != nil {
 		return "", wrapScheduleNotFound(name, err)
 	}
-	return "", preconditionError(when, name, row)
+	return "", preconditionError(precondition, name, row)
 }
 
 func (h *Handler) deleteSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {

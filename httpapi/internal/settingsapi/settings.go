@@ -38,7 +38,7 @@ func (settingsPatchSchema) Schema(huma.Registry) *huma.Schema {
 		Examples:             []any{map[string]any{"retention_completed": "7d", "cancel_grace": nil}},
 	}
 	for _, x := range model.AllSettings() {
-		s.Properties[x.Name] = &huma.Schema{Type: huma.TypeString, Nullable: true, Description: x.Doc + " " + x.Range() + "; " + x.Format(x.Default) + " when it is not set."}
+		s.Properties[x.Name] = &huma.Schema{Type: huma.TypeString, Nullable: true, Description: x.Doc + " " + x.DescribeRange() + "; " + x.Format(x.Default) + " when it is not set."}
 	}
 	return s
 }
@@ -59,17 +59,17 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) settingsRoutes() []rest.Route {
-	now := func(doc string) []rest.ResponseSpec {
+	okResponses := func(doc string) []rest.ResponseSpec {
 		return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, Body: reflect.TypeFor[api.Settings]()}}
 	}
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/settings", OperationID: "getSettings", Tag: "settings", Permission: access.View,
-			Summary:   "See the settings of the cluster",
-			Params:    append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
-			Responses: append(now("All settings, with what they mean. ETag begins with the revision."), rest.NotModifiedResponse()),
-			Curl:      `$ORRERY/v1/settings`,
-			Handle:    h.getSettings,
+			Summary:     "See the settings of the cluster",
+			Params:      append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
+			Responses:   append(okResponses("All settings, with what they mean. ETag begins with the revision."), rest.NotModifiedResponse()),
+			CurlExample: `$ORRERY/v1/settings`,
+			Handle:      h.getSettings,
 		},
 		{
 			Method: http.MethodPatch, Path: "/v1/settings", OperationID: "patchSettings", Tag: "settings", Permission: access.Admin,
@@ -80,9 +80,9 @@ func (h *Handler) settingsRoutes() []rest.Route {
 				rest.RequestIDParam(),
 			},
 			Body: reflect.TypeFor[settingsPatchSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
-			Responses:     now("The settings as they are now."),
+			Responses:     okResponses("The settings as they are now."),
 			ErrorStatuses: []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-			Curl:          `-X PATCH $ORRERY/v1/settings --json '{"retention_completed":"7d"}'`,
+			CurlExample:   `-X PATCH $ORRERY/v1/settings --json '{"retention_completed":"7d"}'`,
 			Handle:        h.patchSettings,
 		},
 	}
@@ -97,7 +97,7 @@ func (h *Handler) getSettings(w *rest.Response, r *http.Request, q *rest.Query) 
 
 func (h *Handler) writeSettings(w *rest.Response) error {
 	row := h.Machine.Settings()
-	applied, _ := h.Machine.Applied()
+	applied, _ := h.Machine.AppliedPosition()
 	w.RaiseIndex(applied)
 	w.SetRevision(row.Rev)
 	s := &api.Settings{Revision: row.Rev, UpdatedAt: row.UpdatedAt, UpdatedBy: row.UpdatedBy}
@@ -108,7 +108,7 @@ func (h *Handler) writeSettings(w *rest.Response) error {
 		}
 		s.Settings = append(s.Settings, api.Setting{
 			Name: x.Name, Value: x.Format(v), Default: x.Format(x.Default), Set: set,
-			Unit: x.Unit.String(), Range: x.Range(), Description: x.Doc,
+			Unit: x.Unit.String(), Range: x.DescribeRange(), Description: x.Doc,
 		})
 	}
 	return w.WriteJSON(http.StatusOK, s)
@@ -118,7 +118,7 @@ func (h *Handler) patchSettings(w *rest.Response, r *http.Request, _ *rest.Query
 	if _, err := rest.CheckContentType(r, rest.MediaMergePatch, rest.MediaJSON); err != nil {
 		return err
 	}
-	c, err := settingsCondition(r)
+	c, err := newSetSettingsCommand(r)
 	if err != nil {
 		return err
 	}
@@ -145,8 +145,8 @@ func (h *Handler) patchSettings(w *rest.Response, r *http.Request, _ *rest.Query
 	return h.writeSettings(w)
 }
 
-// settingsCondition makes the command for a request, still without changes.
-func settingsCondition(r *http.Request) (*command.SetSettings, error) {
+// newSetSettingsCommand makes the command for a request, still without changes.
+func newSetSettingsCommand(r *http.Request) (*command.SetSettings, error) {
 	c := new(command.SetSettings)
 	if len(r.Header.Values("If-None-Match")) > 0 {
 		return nil, rest.InvalidHeader("If-None-Match", "makes no sense here")

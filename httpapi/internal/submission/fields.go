@@ -18,10 +18,10 @@ type submissionField struct {
 	api.SubmissionField
 	// min and max bound a number or the length of a list. A duration may be zero if min is zero.
 	min, max int64
-	// typeDefault identifies the field in a job type's defaults. It is zero if there can be no default.
-	typeDefault job.FieldSet
-	// target returns a pointer to the field's destination, whose Go type selects the decoder.
-	target func(*Submission) any
+	// typeDefaultBit identifies the field in a job type's defaults. It is zero if there can be no default.
+	typeDefaultBit job.FieldSet
+	// fieldPointer returns a pointer to the field's destination, whose Go type selects the decoder.
+	fieldPointer func(*Submission) any
 }
 
 // submissionFields is derived from the struct tags of api.Submission.
@@ -33,11 +33,11 @@ var submissionFields = func() (fields []submissionField) {
 		"requires": job.FieldRequires, "placement": job.FieldPlacement,
 	}
 	for _, f := range api.SubmissionFields() {
-		field := submissionField{SubmissionField: f, typeDefault: typeDefaults[f.Name], target: submissionTarget(f.Name)}
+		field := submissionField{SubmissionField: f, typeDefaultBit: typeDefaults[f.Name], fieldPointer: fieldPointerFunc(f.Name)}
 		tag := f.Field.Tag
 		field.min, _ = strconv.ParseInt(tag.Get("minimum"), 10, 64) // zero without the tag
 		field.max, _ = strconv.ParseInt(cmp.Or(tag.Get("maximum"), tag.Get("maxItems"), tag.Get("maxLength")), 10, 64)
-		if _, ok := field.target(new(Submission)).(*job.Duration); ok && f.Name != "delay" {
+		if _, ok := field.fieldPointer(new(Submission)).(*job.Duration); ok && f.Name != "delay" {
 			field.min = 1
 		}
 		fields = append(fields, field)
@@ -45,9 +45,9 @@ var submissionFields = func() (fields []submissionField) {
 	return fields
 }()
 
-// submissionTarget returns submissionField.target for the named field. With four exceptions, that
+// fieldPointerFunc returns submissionField.target for the named field. With four exceptions, that
 // is the job.Spec field with the same JSON name.
-func submissionTarget(name string) func(*Submission) any {
+func fieldPointerFunc(name string) func(*Submission) any {
 	switch name {
 	case "delay":
 		return func(s *Submission) any { return &s.delay }
@@ -76,11 +76,11 @@ var FieldNames = func() (names []string) {
 
 // Fields of which only one can be given, as bits by their places in the table.
 var (
-	bothStartFields  = submissionBits("run_at", "delay")
-	bothExpiryFields = submissionBits("start_by", "expires_in")
+	runAtAndDelayMask       = fieldMask("run_at", "delay")
+	startByAndExpiresInMask = fieldMask("start_by", "expires_in")
 )
 
-func submissionBits(names ...string) (bits uint64) {
+func fieldMask(names ...string) (bits uint64) {
 	for _, name := range names {
 		bits |= 1 << slices.Index(FieldNames, name)
 	}
@@ -125,9 +125,9 @@ func (f *submissionField) decode(d *rest.Decoder, p rest.FieldPath, value []byte
 	}
 }
 
-// TemplateStruct returns the type that documents api.ScheduleTemplate: a struct with only the
+// TemplateSchemaType returns the type that documents api.ScheduleTemplate: a struct with only the
 // fields that a template may have.
-func TemplateStruct() reflect.Type {
+func TemplateSchemaType() reflect.Type {
 	var fields []reflect.StructField
 	for _, f := range api.SubmissionFields() {
 		if !f.NotInTemplate {
@@ -141,14 +141,14 @@ func TemplateStruct() reflect.Type {
 
 // FieldDocs returns the descriptions of the submission or template fields, overridden and
 // extended by own. It documents responses that repeat those fields.
-func FieldDocs(template bool, own map[string]string) map[string]string {
+func FieldDocs(template bool, overrides map[string]string) map[string]string {
 	docs := map[string]string{}
 	for _, f := range api.SubmissionFields() {
 		if docs[f.Name] = f.Doc; template {
 			docs[f.Name] = f.TemplateDoc
 		}
 	}
-	maps.Copy(docs, own)
+	maps.Copy(docs, overrides)
 	return docs
 }
 

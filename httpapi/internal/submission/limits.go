@@ -8,7 +8,7 @@ import (
 var (
 	concurrencyFields = []string{"key", "key_from", "limit", "units", "when_full"}
 	rateFields        = []string{"key", "key_from", "n", "per", "burst", "units", "when_full"}
-	paceFields        = []string{"n", "per", "burst"}
+	rateLimitFields   = []string{"n", "per", "burst"}
 )
 
 func decodeConcurrency(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []job.Concurrency) {
@@ -21,9 +21,9 @@ func decodeConcurrency(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []jo
 			case "key_from":
 				c.KeyFrom = d.String(at, value)
 			case "limit":
-				c.Limit = int(d.Integer(at, value, 1, job.MaxUnits))
+				c.Limit = int(d.Integer(at, value, 1, job.MaxLimitUnits))
 			case "units":
-				c.Units = int(d.Integer(at, value, 1, job.MaxUnits))
+				c.Units = int(d.Integer(at, value, 1, job.MaxLimitUnits))
 			case "when_full":
 				d.ParseText(at, value, &c.WhenFull)
 			}
@@ -36,7 +36,7 @@ func decodeConcurrency(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []jo
 func decodeRates(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []job.Rate) {
 	d.Array(p, raw, "objects", job.MaxLimitKeysPerJob, func(p rest.FieldPath, raw []byte) {
 		var r job.Rate
-		var pace job.RateLimit
+		var rateLimit job.RateLimit
 		d.Fields(p, raw, rateFields, func(at rest.FieldPath, value []byte) {
 			switch at.Name {
 			case "key":
@@ -44,32 +44,32 @@ func decodeRates(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []job.Rate
 			case "key_from":
 				r.KeyFrom = d.String(at, value)
 			case "units":
-				r.Units = int(d.Integer(at, value, 1, job.MaxUnits))
+				r.Units = int(d.Integer(at, value, 1, job.MaxLimitUnits))
 			case "when_full":
 				d.ParseText(at, value, &r.WhenFull)
 			default:
-				decodePaceField(d, at, value, &pace)
+				decodeRateLimitField(d, at, value, &rateLimit)
 			}
 		})
-		r.N, r.Per, r.Burst = pace.N, pace.Per, pace.Burst
+		r.N, r.Per, r.Burst = rateLimit.N, rateLimit.Per, rateLimit.Burst
 		list = append(list, r)
 	})
 	return list
 }
 
-// DecodePace decodes a rate limit without a key.
-func DecodePace(d *rest.Decoder, p rest.FieldPath, raw []byte) (pace job.RateLimit) {
-	d.Fields(p, raw, paceFields, func(at rest.FieldPath, value []byte) { decodePaceField(d, at, value, &pace) })
-	return pace
+// DecodeRateLimit decodes a rate limit without a key.
+func DecodeRateLimit(d *rest.Decoder, p rest.FieldPath, raw []byte) (rateLimit job.RateLimit) {
+	d.Fields(p, raw, rateLimitFields, func(at rest.FieldPath, value []byte) { decodeRateLimitField(d, at, value, &rateLimit) })
+	return rateLimit
 }
 
-func decodePaceField(d *rest.Decoder, at rest.FieldPath, value []byte, pace *job.RateLimit) {
+func decodeRateLimitField(d *rest.Decoder, at rest.FieldPath, value []byte, rateLimit *job.RateLimit) {
 	switch at.Name {
 	case "n":
-		pace.N = int(d.Integer(at, value, 1, job.MaxUnits))
+		rateLimit.N = int(d.Integer(at, value, 1, job.MaxLimitUnits))
 	case "per":
-		pace.Per = d.Duration(at, value, false)
+		rateLimit.Per = d.Duration(at, value, false)
 	case "burst":
-		pace.Burst = int(d.Integer(at, value, 1, job.MaxUnits))
+		rateLimit.Burst = int(d.Integer(at, value, 1, job.MaxLimitUnits))
 	}
 }

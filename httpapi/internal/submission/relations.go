@@ -32,7 +32,7 @@ func decodeUnique(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Unique {
 	d.Fields(p, raw, uniqueFields[:], func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "by":
-			u.By = d.Strings(at, value, job.MaxUniqueBy)
+			u.By = d.Strings(at, value, job.MaxUniqueByFields)
 		case "states":
 			d.Array(at, value, "states", len(job.States), func(p rest.FieldPath, raw []byte) {
 				var s job.State
@@ -64,13 +64,13 @@ func decodeDebounce(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Debounce
 }
 
 func decodeCollect(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Collect {
-	x := &job.Collect{Max: job.DefaultCollect}
+	x := &job.Collect{Max: job.DefaultCollectedPayloads}
 	d.Fields(p, raw, collectFields[:], func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "key":
 			x.Key = d.String(at, value)
 		case "max":
-			x.Max = int(d.Integer(at, value, 2, job.MaxCollect))
+			x.Max = int(d.Integer(at, value, 2, job.MaxCollectedPayloads))
 		case "wait":
 			x.Wait = d.Duration(at, value, false)
 		}
@@ -96,7 +96,7 @@ func decodeDependsOn(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Depends
 			ids(at, value)
 		case "items":
 			d.Array(at, value, "places", job.MaxDependencies, func(p rest.FieldPath, raw []byte) {
-				x.Items = append(x.Items, int(d.Integer(p, raw, 0, job.MaxBatch-1)))
+				x.Items = append(x.Items, int(d.Integer(p, raw, 0, job.MaxBatchJobs-1)))
 			})
 		case "on_failure":
 			d.ParseText(at, value, &x.OnFailure)

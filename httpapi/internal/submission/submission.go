@@ -25,15 +25,15 @@ type Submission struct {
 
 // inheritedFields are the fields that it leaves to its type.
 func (s *Submission) inheritedFields() job.FieldSet {
-	var fields, said job.FieldSet
+	var fields, specified job.FieldSet
 	for i := range submissionFields {
 		if s.presentFields&(1<<i) == 0 {
-			fields |= submissionFields[i].typeDefault
+			fields |= submissionFields[i].typeDefaultBit
 		} else {
-			said |= submissionFields[i].typeDefault
+			specified |= submissionFields[i].typeDefaultBit
 		}
 	}
-	return fields &^ said
+	return fields &^ specified
 }
 
 // Decode decodes the submission at p. raw must have passed rest.CheckJSON. The result shares no memory
@@ -57,22 +57,22 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 	d.Object(p, raw, FieldNames, func(n int, value []byte) {
 		s.presentFields |= 1 << n
 		f := &submissionFields[n]
-		switch to := f.target(s).(type) {
+		switch to := f.fieldPointer(s).(type) {
 		case *job.JSON:
-			if payload = len(value); payload <= job.MaxPayload {
+			if payload = len(value); payload <= job.MaxPayloadBytes {
 				*to = append(job.JSON(nil), value...)
 			}
 		default:
 			f.decode(&d, rest.FieldAt(parent, f.Name), value, to)
 		}
 	})
-	if n := max(payload, len(s.Spec.PayloadBytes)); n > job.MaxPayload {
-		return rest.TooLarge(rest.FieldAt(parent, "payload").String(), fmt.Sprintf("is %d bytes; the limit is %d", n, job.MaxPayload))
+	if n := max(payload, len(s.Spec.PayloadBytes)); n > job.MaxPayloadBytes {
+		return rest.TooLarge(rest.FieldAt(parent, "payload").String(), fmt.Sprintf("is %d bytes; the limit is %d", n, job.MaxPayloadBytes))
 	}
-	if s.presentFields&bothStartFields == bothStartFields {
+	if s.presentFields&runAtAndDelayMask == runAtAndDelayMask {
 		d.Fail("invalid_value", rest.FieldAt(parent, "delay"), "can't stand beside run_at: give one of them, not both")
 	}
-	if s.presentFields&bothExpiryFields == bothExpiryFields {
+	if s.presentFields&startByAndExpiresInMask == startByAndExpiresInMask {
 		d.Fail("invalid_value", rest.FieldAt(parent, "expires_in"), "can't stand beside start_by: give one of them, not both")
 	}
 	return d.Err()
@@ -102,7 +102,7 @@ func decodeRetry(d *rest.Decoder, p rest.FieldPath, raw []byte) (r job.Retry) {
 
 // Template returns the submission in the form that admission takes.
 func (s *Submission) Template() job.Template {
-	return job.Template{Spec: s.Spec, Delay: s.delay, ExpiresIn: s.expiresIn, FairnessKeyFrom: s.fairnessKeyFrom, Omitted: s.inheritedFields()}
+	return job.Template{Spec: s.Spec, Delay: s.delay, ExpiresIn: s.expiresIn, FairnessKeyFrom: s.fairnessKeyFrom, OmittedFields: s.inheritedFields()}
 }
 
 // Hash identifies the content of a submission, to detect a reused idempotency key. It ignores white

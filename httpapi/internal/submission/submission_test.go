@@ -22,7 +22,7 @@ func (noTypes) Type(job.Key) *job.Type { return nil }
 // admitUntyped admits a submission whose type has no definition.
 func admitUntyped(s *Submission, now job.Time) (*command.Submit, error) {
 	t := s.Template()
-	c, rejection := admission.New(noTypes{}).Job("", &t, now)
+	c, rejection := admission.New(noTypes{}).AdmitJob("", &t, now)
 	return c, RejectionError(rest.FieldPath{}, rejection)
 }
 
@@ -123,20 +123,20 @@ func TestSubmissionFields(t *testing.T) {
 	}
 	for i := range submissionFields {
 		f := &submissionFields[i]
-		empty := reflect.ValueOf(f.target(new(Submission))).Elem()
+		empty := reflect.ValueOf(f.fieldPointer(new(Submission))).Elem()
 		s, err := Decode(rest.FieldPath{}, []byte(`{"`+f.Name+`":`+values[empty.Type()]+`}`))
 		if err != nil {
 			t.Errorf("%s: %v", f.Name, err)
-		} else if got := reflect.ValueOf(f.target(s)).Elem(); reflect.DeepEqual(got.Interface(), empty.Interface()) {
+		} else if got := reflect.ValueOf(f.fieldPointer(s)).Elem(); reflect.DeepEqual(got.Interface(), empty.Interface()) {
 			t.Errorf("%s is not read", f.Name)
 		}
 	}
 	for documented, read := range map[reflect.Type][]string{
 		reflect.TypeFor[api.RetryPolicy](): retryFields[:], reflect.TypeFor[api.UniquePolicy](): uniqueFields[:], reflect.TypeFor[api.DebouncePolicy](): debounceFields[:],
 		reflect.TypeFor[api.CollectPolicy](): collectFields[:], reflect.TypeFor[Dependencies](): dependsOnFields[:],
-		reflect.TypeFor[job.Concurrency](): concurrencyFields, reflect.TypeFor[job.Rate](): rateFields, reflect.TypeFor[job.RateLimit](): paceFields,
+		reflect.TypeFor[job.Concurrency](): concurrencyFields, reflect.TypeFor[job.Rate](): rateFields, reflect.TypeFor[job.RateLimit](): rateLimitFields,
 	} {
-		if got := resttest.FieldNames(documented); !slices.Equal(got, read) {
+		if got := resttest.JSONFieldNames(documented); !slices.Equal(got, read) {
 			t.Errorf("%s has %q, read are %q", documented, got, read)
 		}
 	}

@@ -21,11 +21,11 @@ func DecodeTemplate(p rest.FieldPath, raw []byte) (job.Template, error) {
 // an absolute time or relate the job to other jobs.
 func DecodeStepTemplate(raw []byte) (*job.Template, []job.FieldError) {
 	if f := rest.CheckJSON("the step", raw); f != nil {
-		return nil, errorFields(f)
+		return nil, fieldErrorsOf(f)
 	}
 	t, err := DecodeTemplate(rest.FieldPath{}, raw)
 	if err != nil {
-		return nil, errorFields(err)
+		return nil, fieldErrorsOf(err)
 	}
 	model.NormalizeSpec(&t.Spec)
 	for _, x := range []struct {
@@ -45,14 +45,14 @@ func DecodeStepTemplate(raw []byte) (*job.Template, []job.FieldError) {
 			return nil, []job.FieldError{{Pointer: x.pointer, Detail: x.detail}}
 		}
 	}
-	if wrong := model.ValidateSpec(&t.Spec); len(wrong) > 0 {
-		return nil, wrong
+	if fieldErrs := model.ValidateSpec(&t.Spec); len(fieldErrs) > 0 {
+		return nil, fieldErrs
 	}
 	return &t, nil
 }
 
-// errorFields are the fields that an error of this package is about.
-func errorFields(err error) []job.FieldError {
+// fieldErrorsOf are the fields that an error of this package is about.
+func fieldErrorsOf(err error) []job.FieldError {
 	if f, ok := errors.AsType[*rest.HTTPError](err); ok && len(f.Fields) > 0 {
 		return f.Fields
 	}

@@ -11,7 +11,7 @@ import (
 // typeDefaultFields are the fields of a submission for which a type may have a default.
 var typeDefaultFields, TypeDefaultNames = func() (fields []*submissionField, names []string) {
 	for i := range submissionFields {
-		if f := &submissionFields[i]; f.typeDefault != 0 {
+		if f := &submissionFields[i]; f.typeDefaultBit != 0 {
 			fields, names = append(fields, f), append(names, f.Name)
 		}
 	}
@@ -25,8 +25,8 @@ func DecodeTypeDefaults(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Defa
 	parent := p.String()
 	d.Object(p, raw, TypeDefaultNames, func(n int, value []byte) {
 		f := typeDefaultFields[n]
-		named |= f.typeDefault
-		f.decode(d, rest.FieldAt(parent, f.Name), value, f.target(&s))
+		named |= f.typeDefaultBit
+		f.decode(d, rest.FieldAt(parent, f.Name), value, f.fieldPointer(&s))
 	})
 	out := model.DefaultsOf(&s.Spec, named)
 	if out != nil {
@@ -35,15 +35,15 @@ func DecodeTypeDefaults(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Defa
 	return out
 }
 
-// ClearInheritedPatch returns a merge patch that removes the given fields from a schedule's template,
+// PatchRemovingInheritedFields returns a merge patch that removes the given fields from a schedule's template,
 // so that they are still inherited from the job type.
-func ClearInheritedPatch(fields job.FieldSet) []byte {
+func PatchRemovingInheritedFields(fields job.FieldSet) []byte {
 	if fields == 0 {
 		return []byte("{}")
 	}
 	patch := []byte(`{"template":{`)
 	for _, f := range typeDefaultFields {
-		if f.typeDefault&fields != 0 {
+		if f.typeDefaultBit&fields != 0 {
 			patch = append(patch, `"`+f.Name+`":null,`...)
 		}
 	}

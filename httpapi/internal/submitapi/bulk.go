@@ -23,16 +23,16 @@ import (
 type bulkSubmission struct {
 	response api.BatchResult
 	// submits are the good ones, places where they stand in the answer.
-	submits      []*command.Submit
-	indexes      []int
-	target       BatchTarget
-	decodeBuffer submission.Submission // one job after the other
+	submits         []*command.Submit
+	responseIndexes []int
+	batchTarget     BatchTarget
+	decodeBuffer    submission.Submission // one job after the other
 	// needsJSONCheck means that the text of a job may not be JSON.
 	needsJSONCheck bool
 }
 
-func (b *bulkSubmission) rejectItem(place int, p *api.Problem) {
-	b.response.Items[place] = api.BatchItem{Index: place, Status: p.Status, Problem: p}
+func (b *bulkSubmission) rejectItem(index int, p *api.Problem) {
+	b.response.Items[index] = api.BatchItem{Index: index, Status: p.Status, Problem: p}
 	b.response.Refused++
 }
 
@@ -74,7 +74,7 @@ func (h *Handler) SubmitBulk(w *rest.Response, r *http.Request, q *rest.Query, t
 	if err != nil {
 		return err
 	}
-	request, err := w.DedupRequest(r)
+	request, err := w.DedupKey(r)
 	if err != nil {
 		return err
 	}
@@ -130,20 +130,20 @@ type bulkBody struct {
 
 // decodeBulk makes the commands of a batch, which share no memory with its text.
 func (h *Handler) decodeBulk(w *rest.Response, r *http.Request, body bulkBody, to BatchTarget) (*bulkSubmission, error) {
-	raw, err := body.split()
+	raw, err := body.splitItems()
 	if err != nil {
 		return nil, err
 	}
 	if len(raw) == 0 {
 		return nil, rest.Invalid("empty_batch", "the batch has no jobs")
 	}
-	b := &bulkSubmission{target: to, needsJSONCheck: body.ndjson, submits: make([]*command.Submit, 0, len(raw)), indexes: make([]int, 0, len(raw))}
+	b := &bulkSubmission{batchTarget: to, needsJSONCheck: body.ndjson, submits: make([]*command.Submit, 0, len(raw)), responseIndexes: make([]int, 0, len(raw))}
 	b.response.Items = make([]api.BatchItem, len(raw))
 	now := job.TimeOf(time.Now())
-	var wrong []job.FieldError
+	var fieldErrs []job.FieldError
 	var first error
 	states := map[job.ID]job.State{}
-	expanded := h.NewExpansionBudget(r.Context(), w, "jobs", batchBodyLimit(body.atomic))
+	expansion := h.NewExpansionBudget(r.Context(), w, "jobs", batchBodyLimit(body.atomic))
 	for i := range raw {
 		// Each job may evaluate a schema and expressions.
 		if err := r.Context().Err(); err != nil {
@@ -157,31 +157,31 @@ func (h *Handler) decodeBulk(w *rest.Response, r *http.Request, body bulkBody, t
 		}
 		submit, err := h.decodeBatchItem(w, b, p, raw[i], now)
 		if err == nil && !body.atomic {
-			err = checkNoBatchItems(p, submit)
+			err = rejectItemDependencies(p, submit)
 		}
 		if err == nil {
 			err = h.ResolveDependencies(r.Context(), w, p, submit, states)
 		}
-		if err != nil && submit != nil && h.Backend.AlreadyRecorded(w, r, rest.RequestPart(body.atomic, i), submit.Spec.IdempotencyKey) {
+		if err != nil && submit != nil && h.Backend.RequestAlreadyRecorded(w, r, rest.DedupPartNumber(body.atomic, i), submit.Spec.IdempotencyKey) {
 			err = nil
 		}
-		if err := expanded.AddJob(submit, err); err != nil {
+		if err := expansion.AddJob(submit, err); err != nil {
 			return nil, err
 		}
 		switch {
 		case err == nil:
-			b.submits, b.indexes = append(b.submits, submit), append(b.indexes, i)
+			b.submits, b.responseIndexes = append(b.submits, submit), append(b.responseIndexes, i)
 		case body.atomic:
 			if first == nil {
 				first = err
 			}
-			wrong = append(wrong, fieldErrorsOf(err, p)...)
+			fieldErrs = append(fieldErrs, fieldErrorsOf(err, p)...)
 		default:
 			b.rejectItem(i, w.ToProblem(r.Context(), err))
 		}
 	}
 	if first != nil {
-		return nil, atomicBatchError(first, wrong)
+		return nil, atomicBatchError(first, fieldErrs)
 	}
 	if err := CheckDependencyCount(b.submits); err != nil {
 		return nil, err
@@ -191,11 +191,11 @@ func (h *Handler) decodeBulk(w *rest.Response, r *http.Request, body bulkBody, t
 
 // attachJobs puts the jobs beside their ids, as far as there is room. Without a job the client
 // has to ask for it.
-func (h *Handler) attachJobs(ctx context.Context, w *rest.Response, answer *api.BatchResult) {
+func (h *Handler) attachJobs(ctx context.Context, w *rest.Response, resp *api.BatchResult) {
 	w.ReleaseBody()
 	size := 0
-	for i := range answer.Items {
-		item := &answer.Items[i]
+	for i := range resp.Items {
+		item := &resp.Items[i]
 		if item.ID == 0 {
 			continue
 		}
@@ -219,7 +219,7 @@ func (h *Handler) decodeBatchItem(w *rest.Response, b *bulkSubmission, p rest.Fi
 			return nil, f
 		}
 	}
-	s, to := &b.decodeBuffer, &b.target
+	s, to := &b.decodeBuffer, &b.batchTarget
 	err := s.Decode(p, raw)
 	if err == nil {
 		err = to.assign(p, s)
@@ -229,18 +229,18 @@ func (h *Handler) decodeBatchItem(w *rest.Response, b *bulkSubmission, p rest.Fi
 	}
 	c, err := h.AdmitSubmission(w, s, p, now)
 	if c != nil {
-		c.Caller = to.From
+		c.Caller = to.CallerAttempt
 	}
 	return c, err
 }
 
-// split returns the text of each job. Those of an array are valid JSON.
-func (m bulkBody) split() (items [][]byte, _ error) {
+// splitItems returns the text of each job. Those of an array are valid JSON.
+func (m bulkBody) splitItems() (items [][]byte, _ error) {
 	body := m.raw
 	if m.ndjson {
 		for line := range bytes.Lines(body) {
 			if line = jsonscan.Trim(line); len(line) > 0 {
-				if items = append(items, line); len(items) > job.MaxBatch {
+				if items = append(items, line); len(items) > job.MaxBatchJobs {
 					return nil, errTooManyJobs()
 				}
 			}
@@ -255,7 +255,7 @@ func (m bulkBody) split() (items [][]byte, _ error) {
 		return nil, rest.InvalidField("wrong_type", "", "must be an array of jobs, not "+rest.JSONTypeName(body))
 	}
 	for _, item := range jsonscan.Elements(body) {
-		if items = append(items, item); len(items) > job.MaxBatch {
+		if items = append(items, item); len(items) > job.MaxBatchJobs {
 			return nil, errTooManyJobs()
 		}
 	}
@@ -263,7 +263,7 @@ func (m bulkBody) split() (items [][]byte, _ error) {
 }
 
 func errTooManyJobs() error {
-	return rest.TooLarge("", fmt.Sprintf("has more than %d jobs, which is the limit", job.MaxBatch))
+	return rest.TooLarge("", fmt.Sprintf("has more than %d jobs, which is the limit", job.MaxBatchJobs))
 }
 
 // fieldErrorsOf makes entries for the answer to an atomic batch of what is wrong with
@@ -280,15 +280,15 @@ func fieldErrorsOf(err error, p rest.FieldPath) []job.FieldError {
 }
 
 // atomicBatchError refuses a batch as a whole. Its kind is that of the first mistake.
-func atomicBatchError(first error, wrong []job.FieldError) error {
+func atomicBatchError(first error, fieldErrs []job.FieldError) error {
 	problem, ok := rest.PublicProblem(first)
 	if !ok {
 		return first
 	}
-	n := len(wrong)
-	wrong = wrong[:min(n, rest.MaxFieldErrors)]
-	e := job.Errorf(job.KindOf(first), problem.Code, "%s; %d mistakes in the batch, of which nothing was recorded", rest.FormatFieldError(wrong[0]), n)
-	return &rest.HTTPError{Cause: e, Fields: wrong}
+	n := len(fieldErrs)
+	fieldErrs = fieldErrs[:min(n, rest.MaxFieldErrors)]
+	e := job.Errorf(job.KindOf(first), problem.Code, "%s; %d mistakes in the batch, of which nothing was recorded", rest.FormatFieldError(fieldErrs[0]), n)
+	return &rest.HTTPError{Cause: e, Fields: fieldErrs}
 }
 
 // proposeAtomic records all jobs in one command, or none.
@@ -318,37 +318,37 @@ func (h *Handler) proposeEach(ctx context.Context, w *rest.Response, b *bulkSubm
 	}
 	items := make([]command.Item, len(b.submits))
 	for i, s := range b.submits {
-		items[i] = command.Item{Request: request, Part: rest.RequestPart(false, b.indexes[i]), Command: s}
+		items[i] = command.Item{Request: request, RequestPart: rest.DedupPartNumber(false, b.responseIndexes[i]), Command: s}
 	}
 	results, err := h.Backend.Propose(ctx, w, items...)
 	if err != nil {
 		return err
 	}
 	var last uint64
-	again := true
+	allReplayed := true
 	for i, res := range results {
-		place := b.indexes[i]
-		again = again && res.Replayed
+		index := b.responseIndexes[i]
+		allReplayed = allReplayed && res.Replayed
 		if err := res.Error(); err != nil {
-			if rest.IsRequestIDError(err) || b.response.Accepted == 0 && b.target.rejectsRequest(err) {
+			if rest.IsRequestIDError(err) || b.response.Accepted == 0 && b.batchTarget.isRequestLevelError(err) {
 				return err
 			}
-			b.rejectItem(place, w.ToProblem(ctx, err))
+			b.rejectItem(index, w.ToProblem(ctx, err))
 			continue
 		}
-		item := api.BatchItem{Index: place, Status: http.StatusCreated, ID: res.Job, Existing: res.Existing}
+		item := api.BatchItem{Index: index, Status: http.StatusCreated, ID: res.Job, Existing: res.Existing}
 		if res.Existing {
 			item.Status = http.StatusOK
 		}
-		if res.Joined != 0 {
-			item.Joined = res.Joined
+		if res.DedupOutcome != 0 {
+			item.Joined = res.DedupOutcome
 		}
-		b.response.Items[place] = item
+		b.response.Items[index] = item
 		b.response.Accepted++
 		last = max(last, res.Index)
 	}
-	if again {
-		w.MarkRepeated()
+	if allReplayed {
+		w.SetRepeatedHeader()
 	}
 	if last > 0 {
 		w.SetIndex(last)
@@ -364,16 +364,16 @@ func CheckDependencyCount(submits []*command.Submit) error {
 			n += len(d.Jobs) + len(d.Items)
 		}
 	}
-	if n <= job.MaxBatch {
+	if n <= job.MaxBatchJobs {
 		return nil
 	}
-	return rest.TooLarge("", fmt.Sprintf("has %d dependencies together, and the limit is %d", n, job.MaxBatch))
+	return rest.TooLarge("", fmt.Sprintf("has %d dependencies together, and the limit is %d", n, job.MaxBatchJobs))
 }
 
 // BatchTarget is the batch that a bulk submission adds its jobs to. The zero value means no batch.
 type BatchTarget struct {
-	Batch job.ID
-	From  *command.Attempt
+	Batch         job.ID
+	CallerAttempt *command.Attempt
 }
 
 // assign puts a submission that stood at p into the batch.
@@ -390,8 +390,8 @@ func (x *BatchTarget) assign(p rest.FieldPath, s *submission.Submission) error {
 	return nil
 }
 
-// rejectsRequest reports whether a whole request is refused because its batch takes nothing.
-func (x *BatchTarget) rejectsRequest(err error) bool {
+// isRequestLevelError reports whether a whole request is refused because its batch takes nothing.
+func (x *BatchTarget) isRequestLevelError(err error) bool {
 	e, ok := rest.PublicProblem(err)
 	codes := []string{job.ErrBatchNotFound.Code, "batch_closed", "batch_cancelled", job.ErrJobNotFound.Code, job.ErrStaleFence.Code}
 	return ok && x.Batch != 0 && slices.Contains(codes, e.Code)

@@ -45,10 +45,10 @@ func (h *Handler) dryRunSubmission(r *http.Request, w *rest.Response, body []byt
 	}
 	c, err := h.admitSingle(r.Context(), w, s, now)
 	if err == nil {
-		err = h.Backend.CheckSupported(r.Context(), c)
+		err = h.Backend.CheckCommandSupported(r.Context(), c)
 	}
 	if err == nil {
-		err = h.Backend.CheckRelatedJobs(command.Item{Namespace: w.Namespace, Command: c})
+		err = h.Backend.CheckRelatedJobsSize(command.Item{Namespace: w.Namespace, Command: c})
 	}
 	if err != nil {
 		return nil, err
@@ -57,23 +57,23 @@ func (h *Handler) dryRunSubmission(r *http.Request, w *rest.Response, body []byt
 	if err != nil {
 		return nil, err
 	}
-	x := &api.SubmissionDryRun{Outcome: "joins", Reasons: []string{}, Next: []string{}, Job: p.Existing}
+	x := &api.SubmissionDryRun{Outcome: "joins", Reasons: []string{}, Next: []string{}, Job: p.ExistingJob}
 	if p.Job != nil {
 		h.dryRunNewJob(r.Context(), x, p.Job, now)
 		return x, nil
 	}
-	if p.Joined != 0 {
-		x.Joined = p.Joined
+	if p.DedupOutcome != 0 {
+		x.Joined = p.DedupOutcome
 	}
-	x.Reasons = append(x.Reasons, describeJoin(p.Existing, p.Joined))
-	x.Next = append(x.Next, "GET /v1/jobs/"+p.Existing.String()+"/explain says where that one stands")
+	x.Reasons = append(x.Reasons, describeDeduplication(p.ExistingJob, p.DedupOutcome))
+	x.Next = append(x.Next, "GET /v1/jobs/"+p.ExistingJob.String()+"/explain says where that one stands")
 	return x, nil
 }
 
-// describeJoin says how a submission becomes a part of a job.
-func describeJoin(id job.ID, how job.DedupOutcome) string {
+// describeDeduplication says how a submission becomes a part of a job.
+func describeDeduplication(id job.ID, outcome job.DedupOutcome) string {
 	it := "job " + id.String()
-	switch how {
+	switch outcome {
 	case job.DedupReturned:
 		return it + " is the same, and would be the answer"
 	case job.DedupReplaced:
@@ -98,23 +98,23 @@ func (h *Handler) dryRunNewJob(ctx context.Context, x *api.SubmissionDryRun, j *
 		x.Next = append(x.Next, "depends_on.on_failure says what becomes of the job then: wait and go_on keep it from failing")
 		return
 	}
-	why := &jobapi.Explainer{Reasons: x.Reasons, Next: x.Next}
-	outlook, err := h.Scheduler.DryRun(ctx, j.Namespace, &spec)
+	explainer := &jobapi.Explainer{Reasons: x.Reasons, Next: x.Next}
+	prediction, err := h.Scheduler.DryRun(ctx, j.Namespace, &spec)
 	if x.Outcome = "waits"; j.State == job.Pending {
-		why.ExplainWaiting(j, outlook.Reasons, err)
-		if x.Agent = outlook.Agent; x.Agent != "" {
-			x.Outcome, why.Reasons = "starts", []string{"agent " + x.Agent + " is free"}
-			if outlook.Placed != "" {
-				why.Reasons[0] += ", and " + outlook.Placed
+		explainer.ExplainPending(j, prediction.Reasons, err)
+		if x.Agent = prediction.Agent; x.Agent != "" {
+			x.Outcome, explainer.Reasons = "starts", []string{"agent " + x.Agent + " is free"}
+			if prediction.PlacementReason != "" {
+				explainer.Reasons[0] += ", and " + prediction.PlacementReason
 			}
 		}
 	} else {
-		h.Jobs.ExplainJobState(ctx, why, j, now)
-		for _, r := range outlook.Reasons {
+		h.Jobs.ExplainJobState(ctx, explainer, j, now)
+		for _, r := range prediction.Reasons {
 			if r.IsPersistent() {
-				why.AddReason("as things are, it would not begin then either: %s", r.Text)
+				explainer.AddReason("as things are, it would not begin then either: %s", r.Text)
 			}
 		}
 	}
-	x.Stuck, x.Reasons, x.Next = why.Stuck, why.Reasons, why.Next
+	x.Stuck, x.Reasons, x.Next = explainer.Stuck, explainer.Reasons, explainer.Next
 }

@@ -25,16 +25,16 @@ type ExpansionBudget struct {
 	h        *Handler
 	w        *rest.Response
 	itemNoun string // "jobs" or "runs"
-	limit    int64
+	maxBytes int64
 
-	size  int64
-	items int
+	usedBytes int64
+	itemCount int
 
 	// selectors has the distinct selectors so far, and members estimates the agents that they match.
 	selectors  map[selectorKey]bool
 	matchCount int
-	// agentsByFact counts the namespace's agents by fact. The zero fact counts all of them.
-	agentsByFact map[selector.IndexKey]int
+	// agentCountByIndexKey counts the namespace's agents by fact. The zero fact counts all of them.
+	agentCountByIndexKey map[selector.IndexKey]int
 }
 
 // MaxSelectorMatches limits the matches of agents and distinct selectors in one request. The scheduler
@@ -48,7 +48,7 @@ type selectorKey struct{ queue, jobType, requires string }
 // when ctx is canceled.
 func (h *Handler) NewExpansionBudget(ctx context.Context, w *rest.Response, noun string, bodyLimit int64) *ExpansionBudget {
 	w.WorkBudget = budget.New(ctx, admission.MaxRequestSteps)
-	return &ExpansionBudget{h: h, w: w, itemNoun: noun, limit: expansionFactor * bodyLimit}
+	return &ExpansionBudget{h: h, w: w, itemNoun: noun, maxBytes: expansionFactor * bodyLimit}
 }
 
 // AddJob counts one job. Either c or rejection may be nil.
@@ -73,22 +73,22 @@ func (e *ExpansionBudget) addSelector(spec *job.Spec) {
 	if e.selectors[key] = true; len(e.selectors) == 1 {
 		return // the common case of one selector does not need the agents
 	}
-	if e.agentsByFact == nil {
+	if e.agentCountByIndexKey == nil {
 		agents := e.h.Backend.AgentsInNamespace(e.w.Namespace)
-		e.agentsByFact = map[selector.IndexKey]int{{}: len(agents)}
+		e.agentCountByIndexKey = map[selector.IndexKey]int{{}: len(agents)}
 		for _, agent := range agents {
-			selector.EachIndexKey(agent, func(f selector.IndexKey) { e.agentsByFact[f]++ })
+			selector.EachIndexKey(agent, func(f selector.IndexKey) { e.agentCountByIndexKey[f]++ })
 		}
 	}
-	s, err := e.h.Admitter.WithBudget(e.w.WorkBudget).Selector(spec.Requires)
+	s, err := e.h.Admitter.WithBudget(e.w.WorkBudget).CompileSelector(spec.Requires)
 	if err != nil {
 		return // the budget is exhausted, which add reports
 	}
-	members := e.agentsByFact[selector.IndexKey{}]
+	matches := e.agentCountByIndexKey[selector.IndexKey{}]
 	for _, f := range s.IndexKeys() {
-		members = min(members, e.agentsByFact[f])
+		matches = min(matches, e.agentCountByIndexKey[f])
 	}
-	e.matchCount += members
+	e.matchCount += matches
 }
 
 // AddRun counts one run. Either c or rejection may be nil.
@@ -109,25 +109,25 @@ func (e *ExpansionBudget) add(size int, rejection error) error {
 			size += len(field.Pointer) + len(field.Detail)
 		}
 	}
-	e.items++
-	e.size += int64(size)
+	e.itemCount++
+	e.usedBytes += int64(size)
 	switch err := e.w.WorkBudget.Err(); {
 	case errors.Is(err, budget.ErrExceeded):
-		return e.tooLarge(fmt.Sprintf("%d work units for one request", admission.MaxRequestSteps), "simplify their schemas, key expressions and selectors")
+		return e.tooLargeError(fmt.Sprintf("%d work units for one request", admission.MaxRequestSteps), "simplify their schemas, key expressions and selectors")
 	case err != nil:
 		return err
 	case e.matchCount > MaxSelectorMatches:
-		return e.tooLarge(fmt.Sprintf("%d matches of agents and distinct selectors for one request", MaxSelectorMatches), "use fewer distinct selectors")
-	case e.size > e.limit:
-		return e.tooLarge(fmt.Sprintf("%d MiB for one request, including their defaults and validation errors", e.limit>>20), "make the defaults smaller")
-	case e.size > rest.UnmeteredBodyBytes && !e.w.ReserveBody(e.size):
+		return e.tooLargeError(fmt.Sprintf("%d matches of agents and distinct selectors for one request", MaxSelectorMatches), "use fewer distinct selectors")
+	case e.usedBytes > e.maxBytes:
+		return e.tooLargeError(fmt.Sprintf("%d MiB for one request, including their defaults and validation errors", e.maxBytes>>20), "make the defaults smaller")
+	case e.usedBytes > rest.UnmeteredBodyBytes && !e.w.ReserveBody(e.usedBytes):
 		return rest.ErrNoMemory
 	}
 	return nil
 }
 
-func (e *ExpansionBudget) tooLarge(limit, fix string) error {
-	f := rest.TooLarge("", fmt.Sprintf("the first %d %s exceed the limit of %s", e.items, e.itemNoun, limit))
-	f.Cause = f.Cause.WithHint("nothing was created; send at most %d of these %s per request, or %s", max(1, e.items-1), e.itemNoun, fix)
+func (e *ExpansionBudget) tooLargeError(limit, fix string) error {
+	f := rest.TooLarge("", fmt.Sprintf("the first %d %s exceed the limit of %s", e.itemCount, e.itemNoun, limit))
+	f.Cause = f.Cause.WithHint("nothing was created; send at most %d of these %s per request, or %s", max(1, e.itemCount-1), e.itemNoun, fix)
 	return f
 }

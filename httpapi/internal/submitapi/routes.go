@@ -19,7 +19,7 @@ import (
 // Scheduler is the part of the scheduler that this package uses.
 type Scheduler interface {
 	// DryRun predicts whether a job with this spec would be dispatched now, and to which agent.
-	DryRun(ctx context.Context, namespace string, s *job.Spec) (scheduler.Outlook, error)
+	DryRun(ctx context.Context, namespace string, s *job.Spec) (scheduler.DryRunResult, error)
 }
 
 // Handler serves job submissions, and admits jobs for the other handlers that create them.
@@ -48,9 +48,9 @@ func (h *Handler) submitRoutes() []rest.Route {
 			Body: reflect.TypeFor[api.Submission](),
 			Responses: append([]rest.ResponseSpec{
 				{Status: http.StatusCreated, Doc: "The job was recorded. Location says where it is.", Body: reflect.TypeFor[job.Job]()},
-			}, joinedResponses()...),
+			}, deduplicatedResponses()...),
 			ErrorStatuses: []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
-			Curl:          `$ORRERY/v1/jobs -H 'Prefer: wait=30' --json '{"type":"echo","payload":{"hello":"world"}}'`,
+			CurlExample:   `$ORRERY/v1/jobs -H 'Prefer: wait=30' --json '{"type":"echo","payload":{"hello":"world"}}'`,
 			Handle:        h.submitJob,
 		},
 		{
@@ -67,7 +67,7 @@ func (h *Handler) submitRoutes() []rest.Route {
 				job.RowsMediaType: "Only the jobs, as the Go client reads them: when Accept lists this type first and JSON after it, Prefer asks for the jobs, and each submission has made a new one.",
 			}}},
 			ErrorStatuses: []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
-			Curl:          `$ORRERY/v1/jobs/batch --json '[{"type":"echo","payload":1},{"type":"echo","payload":2}]'`,
+			CurlExample:   `$ORRERY/v1/jobs/batch --json '[{"type":"echo","payload":1},{"type":"echo","payload":2}]'`,
 			Handle:        h.submitBatch,
 		},
 	}
@@ -76,8 +76,8 @@ func (h *Handler) submitRoutes() []rest.Route {
 // JoinedHeader reports how a submission was merged into an existing job.
 const JoinedHeader = "Orrery-Joined"
 
-// joinedResponses document the answers of a submission that found a job.
-func joinedResponses() []rest.ResponseSpec {
+// deduplicatedResponses document the answers of a submission that found a job.
+func deduplicatedResponses() []rest.ResponseSpec {
 	return []rest.ResponseSpec{{
 		Status: http.StatusOK, Body: reflect.TypeFor[job.Job](),
 		Doc: "No new job was made: Content-Location says where the one is that the submission has found. " + JoinedHeader + " says how: " +
@@ -97,7 +97,7 @@ func (h *Handler) dryRunRoutes() []rest.Route {
 		Body:          reflect.TypeFor[api.Submission](),
 		Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In sentences.", Body: reflect.TypeFor[api.SubmissionDryRun]()}},
 		ErrorStatuses: []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-		Curl:          `$ORRERY/v1/explain --json '{"type":"echo","payload":{"hello":"world"}}'`,
+		CurlExample:   `$ORRERY/v1/explain --json '{"type":"echo","payload":{"hello":"world"}}'`,
 		Handle:        h.explainSubmission,
 	}}
 }

@@ -27,7 +27,7 @@ func (h *Handler) submitJob(w *rest.Response, r *http.Request, q *rest.Query) er
 		return err
 	}
 	submit, err := h.admitSingle(r.Context(), w, s, job.TimeOf(time.Now()))
-	if err != nil && (submit == nil || !h.Backend.AlreadyRecorded(w, r, 0, submit.Spec.IdempotencyKey)) {
+	if err != nil && (submit == nil || !h.Backend.RequestAlreadyRecorded(w, r, 0, submit.Spec.IdempotencyKey)) {
 		return err
 	}
 	res, err := h.Backend.ProposeCommand(w, r, submit)
@@ -44,24 +44,24 @@ func (h *Handler) writeSubmitted(w *rest.Response, r *http.Request, res *command
 	var j *job.Job
 	var err error
 	if wait > 0 {
-		j, err = h.Backend.AwaitJobEnd(r.Context(), w, res.Job, wait)
+		j, err = h.Backend.AwaitJobFinished(r.Context(), w, res.Job, wait)
 	} else {
 		j, err = h.Machine.Job(r.Context(), res.Job)
 	}
 	if err != nil {
-		return backend.WrapDeletedSince(res, err)
+		return backend.WrapReplayedJobDeleted(res, err)
 	}
 	header := w.Header()
 	if prefer {
-		w.ConfirmWait(wait)
+		w.SetWaitPreferenceApplied(wait)
 	}
 	location := w.NamespacedURL("/v1/jobs/" + res.Job.String())
 	code := http.StatusCreated
 	if res.Existing {
 		code = http.StatusOK
 		header.Set("Content-Location", location)
-		if res.Joined != 0 {
-			header.Set(JoinedHeader, res.Joined.String())
+		if res.DedupOutcome != 0 {
+			header.Set(JoinedHeader, res.DedupOutcome.String())
 		}
 	} else {
 		header.Set("Location", location)
@@ -95,7 +95,7 @@ func (h *Handler) readSubmissionBody(w *rest.Response, r *http.Request) (*bytes.
 func (h *Handler) admitSingle(ctx context.Context, w *rest.Response, s *submission.Submission, now job.Time) (*command.Submit, error) {
 	c, err := h.AdmitSubmission(w, s, rest.FieldPath{}, now)
 	if err == nil {
-		err = checkNoBatchItems(rest.FieldPath{}, c)
+		err = rejectItemDependencies(rest.FieldPath{}, c)
 	}
 	if err == nil {
 		err = h.ResolveDependencies(ctx, w, rest.FieldPath{}, c, nil)
@@ -105,10 +105,10 @@ func (h *Handler) admitSingle(ctx context.Context, w *rest.Response, s *submissi
 
 // AdmitSubmission applies defaults to the submission at p, validates it and returns its command. If
 // only a deadline has passed, it returns the command together with an error, so that the caller can
-// still propose a repeated request; see backend.Backend.AlreadyRecorded.
+// still propose a repeated request; see backend.Backend.RequestAlreadyRecorded.
 func (h *Handler) AdmitSubmission(w *rest.Response, s *submission.Submission, p rest.FieldPath, now job.Time) (*command.Submit, error) {
 	t := s.Template()
-	c, rejection := h.Admitter.WithBudget(w.WorkBudget).Job(w.Namespace, &t, now)
+	c, rejection := h.Admitter.WithBudget(w.WorkBudget).AdmitJob(w.Namespace, &t, now)
 	if c != nil && s.Spec.IdempotencyKey != "" {
 		c.BodyHash = s.Hash()
 	}
@@ -121,14 +121,14 @@ func (h *Handler) ResolveDependencies(ctx context.Context, w *rest.Response, p r
 	if c.Spec.DependsOn == nil {
 		return nil
 	}
-	var wrong []job.FieldError
+	var fieldErrs []job.FieldError
 	for i, id := range c.Spec.DependsOn.Jobs {
 		state, ok := states[id]
 		if !ok {
 			j, err := h.Backend.FindJob(ctx, w, id)
 			if errors.Is(err, job.ErrJobNotFound) {
 				pointer := p.String() + "/depends_on/jobs/" + strconv.Itoa(i)
-				wrong = append(wrong, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf("is %d, and there is no such job", id)})
+				fieldErrs = append(fieldErrs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf("is %d, and there is no such job", id)})
 				continue
 			}
 			if err != nil {
@@ -142,14 +142,14 @@ func (h *Handler) ResolveDependencies(ctx context.Context, w *rest.Response, p r
 			c.CompletedDeps = append(c.CompletedDeps, id)
 		}
 	}
-	if len(wrong) > 0 {
-		return rest.InvalidFields("unknown_dependency", wrong[:min(len(wrong), rest.MaxFieldErrors)])
+	if len(fieldErrs) > 0 {
+		return rest.InvalidFields("unknown_dependency", fieldErrs[:min(len(fieldErrs), rest.MaxFieldErrors)])
 	}
 	return nil
 }
 
-// checkNoBatchItems rejects depends_on.items, which only an atomic bulk request may use.
-func checkNoBatchItems(p rest.FieldPath, c *command.Submit) error {
+// rejectItemDependencies rejects depends_on.items, which only an atomic bulk request may use.
+func rejectItemDependencies(p rest.FieldPath, c *command.Submit) error {
 	if d := c.Spec.DependsOn; d == nil || len(d.Items) == 0 {
 		return nil
 	}

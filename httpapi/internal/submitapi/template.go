@@ -14,7 +14,7 @@ const typePoliciesSchemaVersion = 6
 // AdmitTemplate admits the template at p and stores its computed keys in it.
 func (h *Handler) AdmitTemplate(w *rest.Response, t *job.Template, p rest.FieldPath) error {
 	if h.Machine.SchemaVersion() < typePoliciesSchemaVersion {
-		t.Omitted = 0
+		t.OmittedFields = 0
 	}
-	return submission.RejectionError(p, h.Admitter.Template(w.Namespace, t, job.TimeOf(time.Now())))
+	return submission.RejectionError(p, h.Admitter.AdmitTemplate(w.Namespace, t, job.TimeOf(time.Now())))
 }

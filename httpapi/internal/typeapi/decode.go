@@ -44,7 +44,7 @@ func readOnlyTypeFields() []string {
 
 // readType reads what is said of a type.
 func (h *Handler) readType(w *rest.Response, r *http.Request) (*job.TypeSpec, error) {
-	b, err := w.ReadJSON(r, 4*job.MaxSchema, rest.MediaJSON)
+	b, err := w.ReadJSON(r, 4*job.MaxSchemaBytes, rest.MediaJSON)
 	if err != nil {
 		return nil, err
 	}
@@ -53,8 +53,8 @@ func (h *Handler) readType(w *rest.Response, r *http.Request) (*job.TypeSpec, er
 	if err != nil {
 		return nil, err
 	}
-	if faults := h.Admitter.CheckDefaults(s.Defaults); len(faults) > 0 {
-		return nil, rest.InvalidFields("invalid_value", rest.PrefixPointers(rest.FieldPath{Parent: "/defaults"}, faults))
+	if fieldErrs := h.Admitter.CheckDefaults(s.Defaults); len(fieldErrs) > 0 {
+		return nil, rest.InvalidFields("invalid_value", rest.PrefixPointers(rest.FieldPath{Parent: "/defaults"}, fieldErrs))
 	}
 	return s, nil
 }
@@ -88,8 +88,8 @@ func decodeType(raw []byte) (*job.TypeSpec, error) {
 		}
 	}
 	if len(d.FieldErrors) == 0 && len(s.Schema) > 0 {
-		_, faults := schema.New(s.Schema)
-		for _, f := range faults {
+		_, fieldErrs := schema.New(s.Schema)
+		for _, f := range fieldErrs {
 			d.AddError("invalid_schema", job.FieldError{Pointer: "/schema" + f.Pointer, Detail: f.Detail})
 		}
 	}

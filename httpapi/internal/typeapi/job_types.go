@@ -62,8 +62,8 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) typeRoutes() []rest.Route {
-	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The type as it is now. ETag begins with its revision.", Body: reflect.TypeFor[api.JobType]()}}
-	refusals := []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The type as it is now. ETag begins with its revision.", Body: reflect.TypeFor[api.JobType]()}}
+	errorStatuses := []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/types", OperationID: "listTypes", Tag: "types", Permission: access.View,
@@ -72,17 +72,17 @@ func (h *Handler) typeRoutes() []rest.Route {
 				{Name: "prefix", Kind: "string", Doc: "Only types whose name begins so."},
 				{Name: "paused", Kind: "boolean", Doc: "Only types that are paused, or only those that are not."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.JobTypeList]()}},
-			Curl:      `$ORRERY/v1/types`,
-			Handle:    h.listTypes,
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.JobTypeList]()}},
+			CurlExample: `$ORRERY/v1/types`,
+			Handle:      h.listTypes,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/types/{name}", OperationID: "getType", Tag: "types", Permission: access.View,
 			Summary:   "Get what is said of a type",
 			Params:    append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
-			Responses: append(slices.Clone(one), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
-			Curl:   `$ORRERY/v1/types/email.send`,
-			Handle: h.getType,
+			Responses: append(slices.Clone(okResponses), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
+			CurlExample: `$ORRERY/v1/types/email.send`,
+			Handle:      h.getType,
 		},
 		{
 			Method: http.MethodPut, Path: "/v1/types/{name}", OperationID: "putType", Tag: "types", Permission: access.Operate,
@@ -95,9 +95,9 @@ func (h *Handler) typeRoutes() []rest.Route {
 				rest.RequestIDParam(),
 			},
 			Body:          reflect.TypeFor[api.JobTypeDefinition](),
-			Responses:     append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "Nothing was said of it before.", Body: reflect.TypeFor[api.JobType]()}}, one...),
-			ErrorStatuses: refusals,
-			Curl:          `-X PUT $ORRERY/v1/types/email.send --json '{"schema":{"type":"object","required":["to"]},"defaults":{"timeout":"30s"},"errors":[{"match":"smtp: 4*","do":"snooze","delay":"5m"}]}'`,
+			Responses:     append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "Nothing was said of it before.", Body: reflect.TypeFor[api.JobType]()}}, okResponses...),
+			ErrorStatuses: errorStatuses,
+			CurlExample:   `-X PUT $ORRERY/v1/types/email.send --json '{"schema":{"type":"object","required":["to"]},"defaults":{"timeout":"30s"},"errors":[{"match":"smtp: 4*","do":"snooze","delay":"5m"}]}'`,
 			Handle:        h.putType,
 		},
 		{
@@ -106,14 +106,14 @@ func (h *Handler) typeRoutes() []rest.Route {
 			Doc:       "Its jobs stay, and there can be new ones. A pause of the type ends.",
 			Params:    []rest.Param{typeIfMatchParam(), rest.RequestIDParam()},
 			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "Nothing is said of it any more."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
-			Curl:   `-X DELETE $ORRERY/v1/types/email.send`,
-			Handle: h.deleteType,
+			CurlExample: `-X DELETE $ORRERY/v1/types/email.send`,
+			Handle:      h.deleteType,
 		},
 	}
 }
 
 func (h *Handler) typePauseRoutes() []rest.Route {
-	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The type as it is now.", Body: reflect.TypeFor[api.JobType]()}}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The type as it is now.", Body: reflect.TypeFor[api.JobType]()}}
 	return []rest.Route{
 		{
 			Method: http.MethodPost, Path: "/v1/types/{name}/pause", OperationID: "pauseType", Tag: "types", Permission: access.Operate,
@@ -121,17 +121,17 @@ func (h *Handler) typePauseRoutes() []rest.Route {
 			Doc:     "No job of the type is given to an agent until it is resumed, or until the time that is given; what runs goes on. There need not be such jobs yet. Of one that is paused already, reason and end are changed.",
 			Params:  []rest.Param{typeIfMatchParam(), rest.RequestIDParam()},
 			Body:    reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
-			Responses: one, ErrorStatuses: []int{http.StatusPreconditionFailed},
-			Curl:   `$ORRERY/v1/types/email.send/pause --json '{"reason":"wrong template","for":"2h"}'`,
-			Handle: h.Backend.PauseHandler(true, h.setTypePaused),
+			Responses: okResponses, ErrorStatuses: []int{http.StatusPreconditionFailed},
+			CurlExample: `$ORRERY/v1/types/email.send/pause --json '{"reason":"wrong template","for":"2h"}'`,
+			Handle:      h.Backend.PauseHandler(true, h.setTypePaused),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/types/{name}/resume", OperationID: "resumeType", Tag: "types", Permission: access.Operate,
 			Summary:   "Resume a type",
 			Params:    []rest.Param{typeIfMatchParam(), rest.RequestIDParam()},
-			Responses: one, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
-			Curl:   `-X POST $ORRERY/v1/types/email.send/resume`,
-			Handle: h.Backend.PauseHandler(false, h.setTypePaused),
+			Responses: okResponses, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			CurlExample: `-X POST $ORRERY/v1/types/email.send/resume`,
+			Handle:      h.Backend.PauseHandler(false, h.setTypePaused),
 		},
 	}
 }
@@ -152,8 +152,8 @@ func (h *Handler) typeView(row *job.Type) *api.JobType {
 }
 
 func (h *Handler) listTypes(w *rest.Response, r *http.Request, q *rest.Query) error {
-	prefix, limit, scope := q.NonEmptyString("prefix", job.MaxName), int(q.Integer("limit", 50, 1, rest.MaxPageSize)), q.CursorScope("types")
-	_, only := q.String("paused")
+	prefix, limit, scope := q.NonEmptyString("prefix", job.MaxNameBytes), int(q.Integer("limit", 50, 1, rest.MaxPageItems)), q.CursorScope("types")
+	_, filterByPaused := q.String("paused")
 	paused := q.Boolean("paused", false)
 	after := q.NameCursor(scope)
 	if err := h.Backend.PrepareRead(w, r, q); err != nil {
@@ -161,7 +161,7 @@ func (h *Handler) listTypes(w *rest.Response, r *http.Request, q *rest.Query) er
 	}
 	list, size := api.JobTypeList{Types: []*api.JobType{}}, 0
 	for _, row := range h.Machine.Types() {
-		if row.Namespace != w.Namespace || row.Name <= after || !strings.HasPrefix(row.Name, prefix) || only && row.Paused != paused {
+		if row.Namespace != w.Namespace || row.Name <= after || !strings.HasPrefix(row.Name, prefix) || filterByPaused && row.Paused != paused {
 			continue
 		}
 		if n := len(list.Types); n == limit || size >= rest.MaxPageBytes {
@@ -196,7 +196,7 @@ func (h *Handler) writeType(w *rest.Response, status int, name string) error {
 	if row == nil {
 		return fsm.ErrNoType(name)
 	}
-	applied, _ := h.Machine.Applied()
+	applied, _ := h.Machine.AppliedPosition()
 	w.RaiseIndex(applied)
 	w.SetRevision(row.Rev)
 	return w.WriteJSON(status, h.typeView(row))
@@ -207,8 +207,8 @@ func (h *Handler) putType(w *rest.Response, r *http.Request, _ *rest.Query) erro
 	if err != nil {
 		return err
 	}
-	res, name, err := h.proposeTypeChange(w, r, func(name string, when command.Condition) command.Command {
-		return &command.SetType{Name: name, Precondition: when, Spec: *spec}
+	res, name, err := h.proposeTypeChange(w, r, func(name string, precondition command.Condition) command.Command {
+		return &command.SetType{Name: name, Precondition: precondition, Spec: *spec}
 	})
 	if err != nil {
 		return err
@@ -225,8 +225,8 @@ func (h *Handler) deleteType(w *rest.Response, r *http.Request, _ *rest.Query) e
 	if err := w.RequireEmptyBody(r); err != nil {
 		return err
 	}
-	_, _, err := h.proposeTypeChange(w, r, func(name string, when command.Condition) command.Command {
-		return &command.DeleteType{Name: name, Precondition: when}
+	_, _, err := h.proposeTypeChange(w, r, func(name string, precondition command.Condition) command.Command {
+		return &command.DeleteType{Name: name, Precondition: precondition}
 	})
 	if err == nil {
 		w.WriteHeader(http.StatusNoContent)
@@ -235,8 +235,8 @@ func (h *Handler) deleteType(w *rest.Response, r *http.Request, _ *rest.Query) e
 }
 
 func (h *Handler) setTypePaused(w *rest.Response, r *http.Request, p backend.PauseRequest) error {
-	_, name, err := h.proposeTypeChange(w, r, func(name string, when command.Condition) command.Command {
-		return &command.PauseType{Name: name, Precondition: when, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
+	_, name, err := h.proposeTypeChange(w, r, func(name string, precondition command.Condition) command.Command {
+		return &command.PauseType{Name: name, Precondition: precondition, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
 	})
 	if err != nil {
 		return err
@@ -246,35 +246,35 @@ func (h *Handler) setTypePaused(w *rest.Response, r *http.Request, p backend.Pau
 
 // proposeTypeChange proposes a command about the type that a request names, on the request's
 // condition.
-func (h *Handler) proposeTypeChange(w *rest.Response, r *http.Request, make func(name string, when command.Condition) command.Command) (res command.Result, name string, err error) {
+func (h *Handler) proposeTypeChange(w *rest.Response, r *http.Request, newCommand func(name string, precondition command.Condition) command.Command) (res command.Result, name string, err error) {
 	if name, err = rest.PathName(r, "name", "a type"); err != nil {
 		return res, name, err
 	}
-	when, err := rest.ReadPrecondition(r)
+	precondition, err := rest.ReadPrecondition(r)
 	if err != nil {
 		return res, name, err
 	}
-	res, err = h.Backend.ProposeCommand(w, r, make(name, when))
-	if rest.IsRevisionConflict(err) || when.Exists && errors.Is(err, job.ErrTypeNotFound) {
+	res, err = h.Backend.ProposeCommand(w, r, newCommand(name, precondition))
+	if rest.IsRevisionConflict(err) || precondition.Exists && errors.Is(err, job.ErrTypeNotFound) {
 		if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {
 			return res, name, err
 		}
-		err = typePreconditionError(name, h.Machine.Type(w.NamespacedKey(name)), when)
+		err = typePreconditionError(name, h.Machine.Type(w.NamespacedKey(name)), precondition)
 	}
 	return res, name, err
 }
 
 // typePreconditionError refuses a change of a type that is not as the request wants it.
-func typePreconditionError(name string, row *job.Type, when command.Condition) error {
+func typePreconditionError(name string, row *job.Type, precondition command.Condition) error {
 	f := &rest.HTTPError{Status: http.StatusPreconditionFailed}
 	switch {
 	case row == nil:
 		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "nothing is said of the type %q", name).WithHint("leave If-Match out to describe it")
 		return f
-	case when.Absent:
+	case precondition.Absent:
 		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "something is said of the type %s already", name).WithHint("leave If-None-Match out to replace it")
 	default:
-		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "type %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, when.Rev).
+		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "type %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, precondition.Rev).
 			WithHint("read it again, and repeat your change on what it is now")
 	}
 	f.Revision = row.Rev

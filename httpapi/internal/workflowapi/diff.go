@@ -25,14 +25,14 @@ func (h *Handler) workflowDiffRoute() rest.Route {
 			{Name: "to", Kind: "integer", Doc: "The newer version; the newest by default."},
 		}, backend.ConsistencyParams()...),
 		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What changed.", Body: reflect.TypeFor[api.WorkflowDiff]()}}, ErrorStatuses: []int{http.StatusNotFound},
-		Curl:   `"$ORRERY/v1/workflows/deploy-app/diff?from=1&to=3"`,
-		Handle: h.diffWorkflow,
+		CurlExample: `"$ORRERY/v1/workflows/deploy-app/diff?from=1&to=3"`,
+		Handle:      h.diffWorkflow,
 	}
 }
 
 func (h *Handler) diffWorkflow(w *rest.Response, r *http.Request, q *rest.Query) error {
-	from, to := int(q.Integer("from", 0, 1, job.HighestVersion)), int(q.Integer("to", 0, 1, job.HighestVersion))
-	row, err := h.requestedWorkflow(w, r, q)
+	from, to := int(q.Integer("from", 0, 1, job.MaxWorkflowVersion)), int(q.Integer("to", 0, 1, job.MaxWorkflowVersion))
+	row, err := h.workflowFromRequest(w, r, q)
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (h *Handler) diffVersions(r *http.Request, row *job.Workflow, from, to int)
 
 // workflowVersion returns a definition that a workflow has had.
 func (h *Handler) workflowVersion(r *http.Request, row *job.Workflow, version int) (*job.WorkflowVersion, error) {
-	v, err := h.Machine.Definition(r.Context(), row.Key(), version)
+	v, err := h.Machine.WorkflowVersion(r.Context(), row.Key(), version)
 	if err == nil && v == nil {
 		err = fsm.ErrNoVersion(row, version)
 	}

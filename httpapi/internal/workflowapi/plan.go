@@ -21,14 +21,14 @@ func (h *Handler) workflowPlanRoutes() []rest.Route {
 			Body:    reflect.TypeFor[api.RunRequest](), BodyOptional: true,
 			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What there is to say.", Body: reflect.TypeFor[api.WorkflowPlan]()}},
 			ErrorStatuses: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-			Curl:          `$ORRERY/v1/workflows/deploy-app/plan --json '{"input":{"version":"1.4.2"}}'`,
+			CurlExample:   `$ORRERY/v1/workflows/deploy-app/plan --json '{"input":{"version":"1.4.2"}}'`,
 			Handle:        h.planRun,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/schemas/workflow.json", OperationID: "getWorkflowSchema", Tag: "workflows", Permission: access.View,
-			Summary:   "Get the JSON Schema of definitions, for editors",
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The schema.", Body: reflect.TypeFor[api.JSONObject]()}},
-			Curl:      `$ORRERY/v1/schemas/workflow.json`,
+			Summary:     "Get the JSON Schema of definitions, for editors",
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The schema.", Body: reflect.TypeFor[api.JSONObject]()}},
+			CurlExample: `$ORRERY/v1/schemas/workflow.json`,
 			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
 				if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
 					return err
@@ -44,7 +44,7 @@ func (h *Handler) planRun(w *rest.Response, r *http.Request, _ *rest.Query) erro
 	if err != nil {
 		return err
 	}
-	c, err := h.Runs.ReadRun(w, r, name)
+	c, err := h.Runs.ReadStartRunRequest(w, r, name)
 	if err != nil {
 		return err
 	}
@@ -56,13 +56,13 @@ func (h *Handler) planRun(w *rest.Response, r *http.Request, _ *rest.Query) erro
 }
 
 // planForInput checks an input, and returns what a run of d would do with it.
-func planForInput(ctx context.Context, d *workflow.Definition, given []byte) ([]api.PlannedStep, error) {
-	if f := rest.CheckJSON("the input", given); f != nil {
+func planForInput(ctx context.Context, d *workflow.Definition, rawInput []byte) ([]api.PlannedStep, error) {
+	if f := rest.CheckJSON("the input", rawInput); f != nil {
 		return nil, f
 	}
-	input, faults := d.ValidateInput(job.JSON(given))
-	if len(faults) > 0 {
-		return nil, rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt("", "input"), faults))
+	input, fieldErrs := d.ValidateInput(job.JSON(rawInput))
+	if len(fieldErrs) > 0 {
+		return nil, rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt("", "input"), fieldErrs))
 	}
 	return plannedSteps(ctx, d, input), nil
 }

@@ -32,7 +32,7 @@ type Handler struct {
 	Runs        *runapi.Handler
 }
 
-func workflowProblems(problems []api.WorkflowProblem) []api.WorkflowProblem {
+func nonNilProblems(problems []api.WorkflowProblem) []api.WorkflowProblem {
 	return append([]api.WorkflowProblem{}, problems...) // never nil, so that it encodes as []
 }
 
@@ -95,7 +95,7 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) workflowReadRoutes() []rest.Route {
-	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The workflow. ETag begins with its revision.", Body: reflect.TypeFor[api.Workflow]()}}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The workflow. ETag begins with its revision.", Body: reflect.TypeFor[api.Workflow]()}}
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/workflows", OperationID: "listWorkflows", Tag: "workflows", Permission: access.View,
@@ -103,9 +103,9 @@ func (h *Handler) workflowReadRoutes() []rest.Route {
 			Params: slices.Concat([]rest.Param{
 				{Name: "prefix", Kind: "string", Doc: "Only workflows whose name begins so."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.WorkflowList]()}},
-			Curl:      `$ORRERY/v1/workflows`,
-			Handle:    h.listWorkflows,
+			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.WorkflowList]()}},
+			CurlExample: `$ORRERY/v1/workflows`,
+			Handle:      h.listWorkflows,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/workflows/{name}", OperationID: "getWorkflow", Tag: "workflows", Permission: access.View,
@@ -113,17 +113,17 @@ func (h *Handler) workflowReadRoutes() []rest.Route {
 			Params: slices.Concat([]rest.Param{
 				{Name: "version", Kind: "integer", Doc: "That of the definition; the newest by default."},
 			}, backend.ConsistencyParams(), []rest.Param{rest.IfNoneMatchParam()}),
-			Responses: append(one, rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
-			Curl:   `$ORRERY/v1/workflows/deploy-app`,
-			Handle: h.getWorkflow,
+			Responses: append(okResponses, rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
+			CurlExample: `$ORRERY/v1/workflows/deploy-app`,
+			Handle:      h.getWorkflow,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/workflows/{name}/versions", OperationID: "listWorkflowVersions", Tag: "workflows", Permission: access.View,
 			Summary:   "List the definitions that a workflow has had",
 			Params:    backend.ConsistencyParams(),
 			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The newest hundred.", Body: reflect.TypeFor[api.WorkflowVersions]()}}, ErrorStatuses: []int{http.StatusNotFound},
-			Curl:   `$ORRERY/v1/workflows/deploy-app/versions`,
-			Handle: h.listVersions,
+			CurlExample: `$ORRERY/v1/workflows/deploy-app/versions`,
+			Handle:      h.listVersions,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/workflows/validate", OperationID: "validateWorkflow", Tag: "workflows", Permission: access.View,
@@ -133,14 +133,14 @@ func (h *Handler) workflowReadRoutes() []rest.Route {
 			BodyTypes:     definitionMediaTypes,
 			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What there is to say.", Body: reflect.TypeFor[api.WorkflowCheck]()}},
 			ErrorStatuses: []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-			Curl:          `$ORRERY/v1/workflows/validate -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
+			CurlExample:   `$ORRERY/v1/workflows/validate -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
 			Handle:        h.validateWorkflow,
 		},
 	}
 }
 
 func (h *Handler) workflowWriteRoutes() []rest.Route {
-	refusals := []int{http.StatusBadRequest, http.StatusConflict, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
+	errorStatuses := []int{http.StatusBadRequest, http.StatusConflict, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
 	match := rest.Param{Name: "If-Match", In: "header", Kind: "string", Doc: "Only when the workflow has this revision, as in the ETag of an answer; * means any.", Example: `"1234"`}
 	return []rest.Route{
 		{
@@ -157,8 +157,8 @@ func (h *Handler) workflowWriteRoutes() []rest.Route {
 				{Status: http.StatusCreated, Doc: "There was none of this name before.", Body: reflect.TypeFor[api.Workflow]()},
 				{Status: http.StatusOK, Doc: "The workflow as it is now.", Body: reflect.TypeFor[api.Workflow]()},
 			},
-			ErrorStatuses: refusals,
-			Curl:          `-X PUT $ORRERY/v1/workflows/deploy-app -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
+			ErrorStatuses: errorStatuses,
+			CurlExample:   `-X PUT $ORRERY/v1/workflows/deploy-app -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
 			Handle:        h.putWorkflow,
 		},
 		{
@@ -167,14 +167,14 @@ func (h *Handler) workflowWriteRoutes() []rest.Route {
 			Doc:       "It must have no open runs, including child runs of other runs. Finished runs are kept.",
 			Params:    []rest.Param{match, rest.RequestIDParam()},
 			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is there no more."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed},
-			Curl:   `-X DELETE $ORRERY/v1/workflows/deploy-app`,
-			Handle: h.deleteWorkflow,
+			CurlExample: `-X DELETE $ORRERY/v1/workflows/deploy-app`,
+			Handle:      h.deleteWorkflow,
 		},
 	}
 }
 
 func (h *Handler) listWorkflows(w *rest.Response, r *http.Request, q *rest.Query) error {
-	prefix, limit, scope := q.NonEmptyString("prefix", job.MaxName), int(q.Integer("limit", 50, 1, rest.MaxPageSize)), q.CursorScope("workflows")
+	prefix, limit, scope := q.NonEmptyString("prefix", job.MaxNameBytes), int(q.Integer("limit", 50, 1, rest.MaxPageItems)), q.CursorScope("workflows")
 	after := q.NameCursor(scope)
 	if err := h.Backend.PrepareRead(w, r, q); err != nil {
 		return err
@@ -193,8 +193,8 @@ func (h *Handler) listWorkflows(w *rest.Response, r *http.Request, q *rest.Query
 	return w.WriteJSON(http.StatusOK, &list)
 }
 
-// requestedWorkflow returns the workflow that a request to read names.
-func (h *Handler) requestedWorkflow(w *rest.Response, r *http.Request, q *rest.Query) (*job.Workflow, error) {
+// workflowFromRequest returns the workflow that a request to read names.
+func (h *Handler) workflowFromRequest(w *rest.Response, r *http.Request, q *rest.Query) (*job.Workflow, error) {
 	name, err := rest.PathName(r, "name", "a workflow")
 	if err == nil {
 		err = h.Backend.PrepareRead(w, r, q)
@@ -215,8 +215,8 @@ func (h *Handler) requestedWorkflow(w *rest.Response, r *http.Request, q *rest.Q
 }
 
 func (h *Handler) getWorkflow(w *rest.Response, r *http.Request, q *rest.Query) error {
-	version := int(q.Integer("version", 0, 1, job.HighestVersion))
-	row, err := h.requestedWorkflow(w, r, q)
+	version := int(q.Integer("version", 0, 1, job.MaxWorkflowVersion))
+	row, err := h.workflowFromRequest(w, r, q)
 	if err != nil {
 		return err
 	}
@@ -237,20 +237,20 @@ func (h *Handler) writeWorkflow(w *rest.Response, r *http.Request, status int, r
 	if d, err := h.Definitions.Get(r.Context(), row.Key(), version); err == nil {
 		x.Steps, x.Input = d.Graph(), api.JSONObject(d.InputSchema())
 	}
-	applied, _ := h.Machine.Applied()
+	applied, _ := h.Machine.AppliedPosition()
 	w.RaiseIndex(applied)
 	w.SetRevision(row.Rev)
 	return w.WriteJSON(status, x)
 }
 
 func (h *Handler) listVersions(w *rest.Response, r *http.Request, q *rest.Query) error {
-	row, err := h.requestedWorkflow(w, r, q)
+	row, err := h.workflowFromRequest(w, r, q)
 	if err != nil {
 		return err
 	}
 	list := api.WorkflowVersions{Versions: []*job.WorkflowVersion{}}
 	for n := row.Version; n > 0 && len(list.Versions) < 100; n = row.VersionBefore(n) {
-		v, err := h.Machine.Definition(r.Context(), row.Key(), n)
+		v, err := h.Machine.WorkflowVersion(r.Context(), row.Key(), n)
 		if err != nil {
 			return err
 		}
@@ -268,7 +268,7 @@ func (h *Handler) readDefinition(w *rest.Response, r *http.Request) ([]byte, err
 	if _, err := rest.CheckContentType(r, definitionMediaTypes...); err != nil {
 		return nil, err
 	}
-	b, err := w.ReadBody(r, job.MaxDefinition)
+	b, err := w.ReadBody(r, job.MaxDefinitionBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -277,7 +277,7 @@ func (h *Handler) readDefinition(w *rest.Response, r *http.Request) ([]byte, err
 }
 
 func (h *Handler) validateWorkflow(w *rest.Response, r *http.Request, q *rest.Query) error {
-	input, dry := q.String("input")
+	input, dryRun := q.String("input")
 	if err := q.Err(); err != nil {
 		return err
 	}
@@ -286,11 +286,11 @@ func (h *Handler) validateWorkflow(w *rest.Response, r *http.Request, q *rest.Qu
 		return err
 	}
 	d, problems := h.Definitions.Parse(r.Context(), source)
-	check := api.WorkflowCheck{Valid: d != nil, Problems: workflowProblems(problems)}
+	check := api.WorkflowCheck{Valid: d != nil, Problems: nonNilProblems(problems)}
 	if d != nil {
 		check.Steps, check.Input = d.Graph(), api.JSONObject(d.InputSchema())
 	}
-	if d != nil && dry {
+	if d != nil && dryRun {
 		if check.Plan, err = planForInput(r.Context(), d, []byte(input)); err != nil {
 			return err
 		}
@@ -321,7 +321,7 @@ func (h *Handler) putWorkflow(w *rest.Response, r *http.Request, _ *rest.Query) 
 	if err != nil {
 		return err
 	}
-	when, err := rest.ReadPrecondition(r)
+	precondition, err := rest.ReadPrecondition(r)
 	if err != nil {
 		return err
 	}
@@ -340,15 +340,15 @@ func (h *Handler) putWorkflow(w *rest.Response, r *http.Request, _ *rest.Query) 
 		return err
 	}
 	set := command.SetWorkflow{
-		Name: name, Description: d.Description, Source: source, Triggered: len(d.Triggers) > 0, TriggerBytes: d.TriggerBytes(),
-		Precondition: when,
+		Name: name, Description: d.Description, Source: source, HasTriggers: len(d.Triggers) > 0, TriggerMemoryBytes: d.TriggerBytes(),
+		Precondition: precondition,
 	}
-	res, err := h.proposeWorkflowChange(w, r, name, when, new(set))
-	if errors.Is(err, command.ErrDiskFull) && !set.Triggered && !when.Exists && !when.Absent {
+	res, err := h.proposeWorkflowChange(w, r, name, precondition, new(set))
+	if errors.Is(err, command.ErrDiskFull) && !set.HasTriggers && !precondition.Exists && !precondition.Absent {
 		// Removing triggers is allowed at every disk level, if the command cannot create a workflow.
 		if old := h.Machine.Workflow(w.NamespacedKey(name)); old != nil && old.HasTriggers {
 			set.Precondition.Exists = true
-			res, err = h.proposeWorkflowChange(w, r, name, when, &set)
+			res, err = h.proposeWorkflowChange(w, r, name, precondition, &set)
 		}
 	}
 	if err != nil {
@@ -374,14 +374,14 @@ func (h *Handler) deleteWorkflow(w *rest.Response, r *http.Request, _ *rest.Quer
 	if err != nil {
 		return err
 	}
-	when, err := rest.ReadPrecondition(r)
+	precondition, err := rest.ReadPrecondition(r)
 	if err != nil {
 		return err
 	}
-	c := &command.DeleteWorkflow{Name: name, Precondition: when}
-	if _, err := h.proposeWorkflowChange(w, r, name, when, c); err != nil {
+	c := &command.DeleteWorkflow{Name: name, Precondition: precondition}
+	if _, err := h.proposeWorkflowChange(w, r, name, precondition, c); err != nil {
 		if e, ok := errors.AsType[*job.Error](err); ok && e.Code == "runs_open" {
-			return h.withOpenRuns(r.Context(), e, job.KeyOf(w.Namespace, name))
+			return h.addOpenRunsHint(r.Context(), e, job.KeyOf(w.Namespace, name))
 		}
 		return err
 	}
@@ -389,9 +389,9 @@ func (h *Handler) deleteWorkflow(w *rest.Response, r *http.Request, _ *rest.Quer
 	return nil
 }
 
-// withOpenRuns adds a few open runs of a workflow to the hint of e, because run lists omit child
+// addOpenRunsHint adds a few open runs of a workflow to the hint of e, because run lists omit child
 // runs. It returns e unchanged if it finds none.
-func (h *Handler) withOpenRuns(ctx context.Context, e *job.Error, workflow job.Key) *job.Error {
+func (h *Handler) addOpenRunsHint(ctx context.Context, e *job.Error, workflow job.Key) *job.Error {
 	const examples = 5
 	open, err := h.Machine.Query().OpenRuns(ctx, workflow, examples)
 	if err != nil || len(open) == 0 {
@@ -415,10 +415,10 @@ func (h *Handler) withOpenRuns(ctx context.Context, e *job.Error, workflow job.K
 }
 
 // proposeWorkflowChange proposes a command about a workflow, on the request's condition.
-func (h *Handler) proposeWorkflowChange(w *rest.Response, r *http.Request, name string, when command.Condition, c command.Command) (command.Result, error) {
+func (h *Handler) proposeWorkflowChange(w *rest.Response, r *http.Request, name string, precondition command.Condition, c command.Command) (command.Result, error) {
 	res, err := h.Backend.ProposeCommand(w, r, c)
 	e, ok := rest.PublicProblem(err)
-	if !ok || e.Code != "revision_conflict" && !(when.Exists && e.Code == "workflow_not_found") {
+	if !ok || e.Code != "revision_conflict" && !(precondition.Exists && e.Code == "workflow_not_found") {
 		return res, err
 	}
 	if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {

@@ -22,9 +22,9 @@ type Timer struct {
 // Queue is a heap of timers. It is not safe for concurrent use, except for Wake.
 type Queue struct {
 	heap []*Timer
-	// armed is when the consumer will call PopDue next.
-	armed time.Duration
-	wake  chan struct{}
+	// nextWakeAt is when the consumer will call PopDue next.
+	nextWakeAt time.Duration
+	wake       chan struct{}
 }
 
 // New returns an empty Queue. It signals Wake only after the first call to Rearm.
@@ -38,8 +38,8 @@ func (h *Queue) Wake() <-chan struct{} { return h.wake }
 func (h *Queue) Set(tm *Timer, at time.Duration) {
 	tm.at = at
 	minheap.Put(&h.heap, tm, dueBefore)
-	if at < h.armed {
-		h.armed = at
+	if at < h.nextWakeAt {
+		h.nextWakeAt = at
 		select {
 		case h.wake <- struct{}{}:
 		default:
@@ -63,11 +63,11 @@ func (h *Queue) PopDue(now time.Duration) *Timer {
 // Rearm returns how long the consumer may sleep, unless Wake is signaled.
 func (h *Queue) Rearm(now time.Duration) time.Duration {
 	if len(h.heap) == 0 {
-		h.armed = never
+		h.nextWakeAt = never
 		return never
 	}
-	h.armed = h.heap[0].at
-	return h.armed - now
+	h.nextWakeAt = h.heap[0].at
+	return h.nextWakeAt - now
 }
 
 func dueBefore(a, b *Timer) bool { return a.at < b.at }

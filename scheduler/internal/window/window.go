@@ -11,15 +11,15 @@ import (
 // truncated when it grows to twice as much. A job beyond the window costs several times as much as
 // one inside it, because it is written, read and written again.
 const (
-	// MaxSize is the largest capacity of one window.
-	MaxSize = 32 << 10
-	// TotalSize is the approximate limit for all windows together. When many groups have a backlog,
-	// each window gets less, but at least minSize.
-	TotalSize = 256 << 10
-	minSize   = 16
+	// MaxCapacity is the largest capacity of one window.
+	MaxCapacity = 32 << 10
+	// MaxTotalJobs is the approximate limit for all windows together. When many groups have a backlog,
+	// each window gets less, but at least minCapacity.
+	MaxTotalJobs = 256 << 10
+	minCapacity  = 16
 )
 
-// Usage counts the jobs in all windows that share TotalSize.
+// Usage counts the jobs in all windows that share MaxTotalJobs.
 type Usage struct {
 	Jobs int // jobs in all of them
 }
@@ -60,46 +60,46 @@ func (e Job) compare(o Job) int {
 // KiB returns the size of the job, at least 1.
 func (e Job) KiB() int { return max(1, int(e.SizeKiB)) }
 
-// position distinguishes the entries of one job by its ready time and priority.
-type position int64
+// sortPosition distinguishes the entries of one job by its ready time and priority.
+type sortPosition int64
 
-func (e Job) position() position {
-	return position(e.ReadyAt)<<4 | position(e.Priority)
+func (e Job) position() sortPosition {
+	return sortPosition(e.ReadyAt)<<4 | sortPosition(e.Priority)
 }
 
-// Start sorts before every job. A window through Start covers nothing.
-var Start = Job{Priority: job.MaxPriority + 1}
+// BeforeFirst sorts before every job. A window through Start covers nothing.
+var BeforeFirst = Job{Priority: job.MaxPriority + 1}
 
 // Window holds exactly the pending jobs of a group that do not sort after Through, or all of them
 // if it is Complete. It is not safe for concurrent use.
 type Window struct {
 	heap []Job
-	// live has the position of every job in the window. A heap entry with another position is
+	// positions has the position of every job in the window. A heap entry with another position is
 	// stale, and is skipped when it reaches the top.
-	live map[job.ID]position
+	positions map[job.ID]sortPosition
 	// Complete is set if the window holds all jobs of the group.
 	Complete bool
-	// Through is the last position that an incomplete window covers.
-	Through Job
+	// CoveredThrough is the last position that an incomplete window covers.
+	CoveredThrough Job
 	// Usage is shared with other windows. It may be nil.
 	Usage *Usage
 }
 
 // Len returns the number of jobs in the window.
-func (w *Window) Len() int { return len(w.live) }
+func (w *Window) Len() int { return len(w.positions) }
 
 // Capacity returns how many jobs the window may hold: half of the space that other windows leave.
 // A new window therefore gets a share, which the others give up as their jobs are dispatched.
 func (w *Window) Capacity() int {
 	if w.Usage == nil {
-		return MaxSize
+		return MaxCapacity
 	}
-	free := TotalSize - w.Usage.Jobs + len(w.live)
-	return min(MaxSize, max(minSize, free/2))
+	free := MaxTotalJobs - w.Usage.Jobs + len(w.positions)
+	return min(MaxCapacity, max(minCapacity, free/2))
 }
 
-// OverBudget reports whether all windows together exceed TotalSize.
-func (w *Window) OverBudget() bool { return w.Usage != nil && w.Usage.Jobs > TotalSize }
+// OverBudget reports whether all windows together exceed MaxTotalJobs.
+func (w *Window) OverBudget() bool { return w.Usage != nil && w.Usage.Jobs > MaxTotalJobs }
 
 // addUsage adds n jobs to the shared count.
 func (w *Window) addUsage(n int) {
@@ -109,7 +109,7 @@ func (w *Window) addUsage(n int) {
 }
 
 // covers reports whether e sorts into the part of the group that the window holds.
-func (w *Window) covers(e Job) bool { return w.Complete || !w.Through.Before(e) }
+func (w *Window) covers(e Job) bool { return w.Complete || !w.CoveredThrough.Before(e) }
 
 // Add inserts e and returns true, unless e sorts after the end of the window.
 func (w *Window) Add(e Job) bool {
@@ -117,53 +117,53 @@ func (w *Window) Add(e Job) bool {
 		return false
 	}
 	w.put(e)
-	most := 2 * w.Capacity()
+	maxLen := 2 * w.Capacity()
 	if w.OverBudget() {
-		most = w.Capacity() * 5 / 4
+		maxLen = w.Capacity() * 5 / 4
 	}
-	if len(w.live) > most {
+	if len(w.positions) > maxLen {
 		w.truncate()
 	}
 	return true
 }
 
 func (w *Window) put(e Job) {
-	if at, ok := w.live[e.ID]; ok && at == e.position() {
+	if at, ok := w.positions[e.ID]; ok && at == e.position() {
 		return
 	}
-	if w.live == nil {
-		w.live = make(map[job.ID]position)
+	if w.positions == nil {
+		w.positions = make(map[job.ID]sortPosition)
 	}
-	before := len(w.live)
-	w.live[e.ID] = e.position()
-	w.addUsage(len(w.live) - before)
+	before := len(w.positions)
+	w.positions[e.ID] = e.position()
+	w.addUsage(len(w.positions) - before)
 	w.heap = append(w.heap, e)
 	w.up(len(w.heap) - 1)
 }
 
 // Remove deletes a job, if the window has it.
 func (w *Window) Remove(id job.ID) {
-	before := len(w.live)
+	before := len(w.positions)
 	if before == 0 {
 		return
 	}
-	delete(w.live, id)
-	w.addUsage(len(w.live) - before)
-	if len(w.heap) > 2*len(w.live)+64 {
-		w.heap = slices.DeleteFunc(w.heap, func(e Job) bool { return !w.has(e) })
+	delete(w.positions, id)
+	w.addUsage(len(w.positions) - before)
+	if len(w.heap) > 2*len(w.positions)+64 {
+		w.heap = slices.DeleteFunc(w.heap, func(e Job) bool { return !w.isLiveEntry(e) })
 		w.heapify()
 	}
 }
 
-func (w *Window) has(e Job) bool {
-	at, ok := w.live[e.ID]
+func (w *Window) isLiveEntry(e Job) bool {
+	at, ok := w.positions[e.ID]
 	return ok && at == e.position()
 }
 
 // Head returns the first job.
 func (w *Window) Head() (Job, bool) {
 	for len(w.heap) > 0 {
-		if w.has(w.heap[0]) {
+		if w.isLiveEntry(w.heap[0]) {
 			return w.heap[0], true
 		}
 		w.dropHead()
@@ -175,7 +175,7 @@ func (w *Window) Head() (Job, bool) {
 func (w *Window) Pop() (Job, bool) {
 	e, ok := w.Head()
 	if ok {
-		delete(w.live, e.ID)
+		delete(w.positions, e.ID)
 		w.addUsage(-1)
 		w.dropHead()
 	}
@@ -185,7 +185,7 @@ func (w *Window) Pop() (Job, bool) {
 // HasJobAhead reports whether a new job with this priority would have to wait for others in its
 // group.
 func (w *Window) HasJobAhead(priority int) bool {
-	if !w.Complete && int(w.Through.Priority) >= priority {
+	if !w.Complete && int(w.CoveredThrough.Priority) >= priority {
 		return true
 	}
 	e, ok := w.Head()
@@ -193,40 +193,40 @@ func (w *Window) HasJobAhead(priority int) bool {
 }
 
 // NeedsRefill reports whether more jobs should be read from the database.
-func (w *Window) NeedsRefill() bool { return !w.Complete && len(w.live) <= w.Capacity()/2 }
+func (w *Window) NeedsRefill() bool { return !w.Complete && len(w.positions) <= w.Capacity()/2 }
 
 // Fill inserts jobs that were read from the database, and extends the window to reached, or to the
 // whole group if all is set. A job that is already in the window keeps its newer position.
 func (w *Window) Fill(rows []Job, reached Job, all bool) {
 	for _, e := range rows {
-		if _, ok := w.live[e.ID]; !ok {
+		if _, ok := w.positions[e.ID]; !ok {
 			w.put(e)
 		}
 	}
 	w.Complete = all
 	if !all {
-		w.Through = reached
+		w.CoveredThrough = reached
 	}
 }
 
 // Clear empties the window and leaves all jobs to the database.
 func (w *Window) Clear() {
-	w.addUsage(-len(w.live))
-	*w = Window{Through: Start, Usage: w.Usage}
+	w.addUsage(-len(w.positions))
+	*w = Window{CoveredThrough: BeforeFirst, Usage: w.Usage}
 }
 
 // truncate leaves the jobs beyond the capacity to the database.
 func (w *Window) truncate() {
-	w.heap = slices.DeleteFunc(w.heap, func(e Job) bool { return !w.has(e) })
+	w.heap = slices.DeleteFunc(w.heap, func(e Job) bool { return !w.isLiveEntry(e) })
 	slices.SortFunc(w.heap, Job.compare)
 	w.heap = slices.CompactFunc(w.heap, func(a, b Job) bool { return a.ID == b.ID })
 	size := w.Capacity()
 	for _, e := range w.heap[size:] {
-		delete(w.live, e.ID)
+		delete(w.positions, e.ID)
 	}
 	w.addUsage(size - len(w.heap))
 	w.heap = slices.Clip(w.heap[:size])
-	w.Through, w.Complete = w.heap[size-1], false
+	w.CoveredThrough, w.Complete = w.heap[size-1], false
 }
 
 func (w *Window) dropHead() {
@@ -235,8 +235,8 @@ func (w *Window) dropHead() {
 	w.heap = w.heap[:last]
 	if last > 0 {
 		w.down(0)
-	} else if cap(w.heap) > minSize {
-		w.heap, w.live = nil, nil
+	} else if cap(w.heap) > minCapacity {
+		w.heap, w.positions = nil, nil
 	}
 }
 
@@ -279,4 +279,4 @@ func (w *Window) down(i int) {
 }
 
 // IDs returns the IDs of the jobs in the window, in ascending order.
-func (w *Window) IDs() []job.ID { return slices.Sorted(maps.Keys(w.live)) }
+func (w *Window) IDs() []job.ID { return slices.Sorted(maps.Keys(w.positions)) }

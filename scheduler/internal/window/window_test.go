@@ -60,7 +60,7 @@ func TestWindow(t *testing.T) {
 	})
 
 	t.Run("what was read before a job got another place does not undo that", func(t *testing.T) {
-		w := Window{Through: Job{ID: 9, ReadyAt: 5, Priority: 5}}
+		w := Window{CoveredThrough: Job{ID: 9, ReadyAt: 5, Priority: 5}}
 		w.Add(Job{ID: 1, ReadyAt: 1, Priority: 9})
 		w.Fill([]Job{{ID: 1, ReadyAt: 1, Priority: 2}, {ID: 2, ReadyAt: 1, Priority: 4}}, Job{}, true)
 		if e, _ := w.Head(); e.ID != 1 || e.Priority != 9 || w.Len() != 2 {
@@ -81,17 +81,17 @@ func TestWindow(t *testing.T) {
 
 	t.Run("it is cut when it grows too large, and leaves the rest to the database", func(t *testing.T) {
 		w := Window{Complete: true}
-		perm := rand.New(rand.NewPCG(1, 2)).Perm(6 * MaxSize) //nolint:gosec // not a secret
+		perm := rand.New(rand.NewPCG(1, 2)).Perm(6 * MaxCapacity) //nolint:gosec // not a secret
 		for _, n := range perm {
 			w.Add(Job{ID: job.ID(n + 1), ReadyAt: job.Time(n + 1)})
 		}
-		if w.Complete || w.Len() > 2*MaxSize || w.Len() < MaxSize {
+		if w.Complete || w.Len() > 2*MaxCapacity || w.Len() < MaxCapacity {
 			t.Fatalf("complete %v, len %d", w.Complete, w.Len())
 		}
-		if w.Add(Job{ID: 1 << 40, ReadyAt: w.Through.ReadyAt + 1}) {
+		if w.Add(Job{ID: 1 << 40, ReadyAt: w.CoveredThrough.ReadyAt + 1}) {
 			t.Error("took a job from behind its end")
 		}
-		through := int(w.Through.ID)
+		through := int(w.CoveredThrough.ID)
 		got := drain(&w)
 		for i, id := range got {
 			if id != job.ID(i+1) {
@@ -104,21 +104,21 @@ func TestWindow(t *testing.T) {
 	})
 
 	t.Run("where others have much it holds less, but some", func(t *testing.T) {
-		for others, want := range map[int]int{0: MaxSize, TotalSize - MaxSize: MaxSize, TotalSize - 1000: 1000, 2 * TotalSize: minSize} {
-			room := &Usage{Jobs: others}
-			w := Window{Complete: true, Usage: room}
-			for i := range 2*MaxSize + 1 {
+		for others, want := range map[int]int{0: MaxCapacity, MaxTotalJobs - MaxCapacity: MaxCapacity, MaxTotalJobs - 1000: 1000, 2 * MaxTotalJobs: minCapacity} {
+			usage := &Usage{Jobs: others}
+			w := Window{Complete: true, Usage: usage}
+			for i := range 2*MaxCapacity + 1 {
 				w.Add(Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1)})
 			}
-			if w.Complete || w.Len() > 2*want || w.Len() < want/2 || room.Jobs != others+w.Len() {
-				t.Errorf("where others have %d it holds %d jobs, want about %d, and all have %d", others, w.Len(), want, room.Jobs)
+			if w.Complete || w.Len() > 2*want || w.Len() < want/2 || usage.Jobs != others+w.Len() {
+				t.Errorf("where others have %d it holds %d jobs, want about %d, and all have %d", others, w.Len(), want, usage.Jobs)
 			}
 		}
 	})
 
 	t.Run("what leaves it makes room", func(t *testing.T) {
-		room := new(Usage)
-		w := Window{Complete: true, Usage: room}
+		usage := new(Usage)
+		w := Window{Complete: true, Usage: usage}
 		for i := range 10 {
 			w.Add(Job{ID: job.ID(i + 1), ReadyAt: job.Time(i + 1)})
 		}
@@ -126,24 +126,24 @@ func TestWindow(t *testing.T) {
 		w.Remove(2)
 		w.Remove(2)
 		w.Pop()
-		if room.Jobs != 8 {
-			t.Errorf("counted %d", room.Jobs)
+		if usage.Jobs != 8 {
+			t.Errorf("counted %d", usage.Jobs)
 		}
 		w.Clear()
-		if room.Jobs != 0 {
-			t.Errorf("counted %d after clear", room.Jobs)
+		if usage.Jobs != 0 {
+			t.Errorf("counted %d after clear", usage.Jobs)
 		}
 	})
 
 	t.Run("a higher priority is never behind the end", func(t *testing.T) {
-		w := Window{Through: Job{ID: 5, ReadyAt: 5, Priority: 4}}
+		w := Window{CoveredThrough: Job{ID: 5, ReadyAt: 5, Priority: 4}}
 		if !w.Add(Job{ID: 9, ReadyAt: 9, Priority: 5}) || w.Add(Job{ID: 10, ReadyAt: 9, Priority: 4}) {
 			t.Error("wrong side of the end")
 		}
 	})
 
 	t.Run("one that knows nothing takes nothing and is hungry", func(t *testing.T) {
-		w := Window{Through: Start}
+		w := Window{CoveredThrough: BeforeFirst}
 		if w.Add(Job{ID: 1, ReadyAt: 1, Priority: job.MaxPriority}) || !w.NeedsRefill() {
 			t.Error("took a job before the first read")
 		}
@@ -160,9 +160,9 @@ func TestWindow(t *testing.T) {
 			{"nobody waits", Window{Complete: true}, nil, 0, false},
 			{"one of the same priority waits", Window{Complete: true}, []Job{{ID: 1, ReadyAt: 1, Priority: 4}}, 4, true},
 			{"one of a lower priority waits", Window{Complete: true}, []Job{{ID: 1, ReadyAt: 1, Priority: 3}}, 4, false},
-			{"more wait in the database", Window{Through: Job{Priority: 4}}, nil, 4, true},
-			{"lower ones wait in the database", Window{Through: Job{Priority: 4}}, nil, 5, false},
-			{"nothing is known", Window{Through: Start}, nil, job.MaxPriority, true},
+			{"more wait in the database", Window{CoveredThrough: Job{Priority: 4}}, nil, 4, true},
+			{"lower ones wait in the database", Window{CoveredThrough: Job{Priority: 4}}, nil, 5, false},
+			{"nothing is known", Window{CoveredThrough: BeforeFirst}, nil, job.MaxPriority, true},
 		}
 		for _, tt := range tests {
 			t.Run(tt.name, func(t *testing.T) {
@@ -186,7 +186,7 @@ func TestWindowAgreesWithSortedList(t *testing.T) {
 		switch rnd.IntN(5) {
 		case 0, 1:
 			e := Job{ID: job.ID(rnd.IntN(500) + 1), ReadyAt: job.Time(rnd.IntN(100) + 1), Priority: int8(rnd.IntN(10))}
-			if _, there := model[e.ID]; there {
+			if _, exists := model[e.ID]; exists {
 				continue // a waiting job changes its place only by leaving first
 			}
 			w.Add(e)
@@ -229,7 +229,7 @@ func BenchmarkWindow(b *testing.B) {
 		}
 	})
 	b.Run("a job behind a full window", func(b *testing.B) {
-		w := Window{Through: Job{ID: 5, ReadyAt: 5, Priority: 4}}
+		w := Window{CoveredThrough: Job{ID: 5, ReadyAt: 5, Priority: 4}}
 		id := job.ID(5000)
 		for b.Loop() {
 			id++

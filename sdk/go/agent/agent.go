@@ -30,15 +30,15 @@ const goodbyeTimeout = 2 * time.Second
 // Agent executes jobs. Make one with New, give it handlers with Handle, and call
 // Run once.
 type Agent struct {
-	cfg       Config
-	log       *slog.Logger
-	executor  *executor
-	calls     callRegistry
-	inbox     messageInbox
-	twin      twinState
-	nodeAddrs *nodeList
-	logQueue  *logqueue.Queue
-	tokens    *tokenSource
+	cfg          Config
+	log          *slog.Logger
+	executor     *executor
+	calls        callRegistry
+	messageInbox messageInbox
+	twin         twinState
+	nodeAddrs    *nodeList
+	logQueue     *logqueue.Queue
+	tokens       *tokenSource
 	// localSchedules is nil without Config.Outbox.
 	localSchedules *local.Runner
 	// outboxLock pins the lock file of Config.Outbox.
@@ -49,8 +49,8 @@ type Agent struct {
 	session      atomic.Pointer[session]
 	// byeSent is set when the goodbye has been sent.
 	byeSent atomic.Bool
-	// wakeTicker has room for one token; it has the next tick of runHeartbeats come at once.
-	wakeTicker chan struct{}
+	// tickNow has room for one token; it has the next tick of runHeartbeats come at once.
+	tickNow chan struct{}
 
 	// closing is closed by Close, leaving when a node wants the agent to go, and
 	// done when Run has returned.
@@ -80,7 +80,7 @@ func New(cfg Config) (*Agent, error) {
 		logQueue:       queue,
 		tokens:         newTokenSource(cfg.Token, cfg.TokenFile),
 		nodeAddrs:      newNodeList(cfg.Addrs),
-		wakeTicker:     make(chan struct{}, 1),
+		tickNow:        make(chan struct{}, 1),
 		closing:        make(chan struct{}),
 		drainRequested: make(chan struct{}),
 		done:           make(chan struct{}),
@@ -135,30 +135,30 @@ func (a *Agent) Run(ctx context.Context) error {
 		return err
 	}
 	if a.cfg.Outbox != "" {
-		claim, err := a.openOutboxDir()
+		lock, err := a.openOutboxDir()
 		if err != nil {
 			return fmt.Errorf("agent: folder %s: %w", a.cfg.Outbox, err)
 		}
-		defer claim.Close()
+		defer lock.Close()
 	}
 	// Handlers and the connection outlive ctx by the time that draining takes.
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	var running, storing sync.WaitGroup
-	defer a.flushSpool(&storing)
+	runCtx, end := context.WithCancel(context.WithoutCancel(ctx))
+	var running, diskWriters sync.WaitGroup
+	defer a.flushSpool(&diskWriters)
 	defer running.Wait()
 	defer end()
-	running.Go(func() { a.runHeartbeats(life) })
+	running.Go(func() { a.runHeartbeats(runCtx) })
 	if a.twin.handler != nil {
-		running.Go(func() { a.runTwin(life) })
+		running.Go(func() { a.runTwin(runCtx) })
 	}
 	lost := make(chan error, 1)
 	if a.localSchedules != nil {
-		storing.Go(func() { lost <- a.watchOutboxDir(life) })
-		storing.Go(func() { a.localSchedules.Run(life) })
-		storing.Go(func() { a.executor.runSpool(life) })
+		diskWriters.Go(func() { lost <- a.watchOutboxDir(runCtx) })
+		diskWriters.Go(func() { a.localSchedules.Run(runCtx) })
+		diskWriters.Go(func() { a.executor.runSpool(runCtx) })
 	}
 	refused := make(chan error, 1)
-	running.Go(func() { refused <- a.reconnectLoop(life) })
+	running.Go(func() { refused <- a.reconnectLoop(runCtx) })
 
 	var err, reason error // reason is returned after a successful drain
 	select {
@@ -181,14 +181,14 @@ func (a *Agent) Run(ctx context.Context) error {
 
 // flushSpool waits for the goroutines that write to Config.Outbox, and then brings the stored
 // results up to date. It gives up after handlerStopTimeout.
-func (a *Agent) flushSpool(storing *sync.WaitGroup) {
+func (a *Agent) flushSpool(diskWriters *sync.WaitGroup) {
 	if a.localSchedules == nil {
 		return
 	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		storing.Wait()
+		diskWriters.Wait()
 		a.executor.spoolResults()
 		a.executor.removeObsoleteFiles()
 	}()
@@ -236,7 +236,7 @@ func (a *Agent) drain(refused <-chan error) error {
 	a.executor.drain("the agent is stopping")
 	timeout := time.NewTimer(a.cfg.DrainTimeout) // fires at once when negative
 	defer timeout.Stop()
-	awaited := append(a.calls.doneChannels(), a.executor.whenEmpty())
+	awaited := append(a.calls.doneChannels(), a.executor.whenNoAttempts())
 	if a.localSchedules != nil {
 		go a.localSchedules.Drain() // it may be waiting for the disk
 		awaited = append(awaited, a.localSchedules.Idle())
@@ -279,9 +279,9 @@ func (a *Agent) stopHandlers() {
 }
 
 // shutdown stops the handlers and says goodbye.
-func (a *Agent) shutdown(polite bool) {
+func (a *Agent) shutdown(graceful bool) {
 	a.stopHandlers()
-	if !polite {
+	if !graceful {
 		return
 	}
 	// What ended well at the last moment should still be recorded, and the leader
@@ -289,7 +289,7 @@ func (a *Agent) shutdown(polite bool) {
 	last := time.NewTimer(goodbyeTimeout)
 	defer last.Stop()
 	select {
-	case <-a.executor.whenDelivered():
+	case <-a.executor.whenResultsAcked():
 	case <-last.C:
 	}
 	s := a.session.Load()
@@ -299,7 +299,7 @@ func (a *Agent) shutdown(polite bool) {
 	a.executor.sendHeartbeat(nil)
 	a.executor.sendQueue.send(wire.Message{Bye: &wire.Bye{Reason: "the agent is stopping"}})
 	select {
-	case <-a.executor.sendQueue.flushed():
+	case <-a.executor.sendQueue.whenFlushed():
 		a.byeSent.Store(true)
 		s.conn.closeGracefully()
 	case <-last.C:
@@ -340,4 +340,4 @@ func (a *Agent) handleDrain(d *wire.Drain) {
 }
 
 // triggerTick has the next tick of runHeartbeats come at once.
-func (a *Agent) triggerTick() { notifyNonBlocking(a.wakeTicker) }
+func (a *Agent) triggerTick() { notifyNonBlocking(a.tickNow) }

@@ -44,19 +44,19 @@ type attempt struct {
 	// leaseLost means that the handler was told to stop because the lease has ended.
 	leaseLost bool
 	cancel    context.CancelCauseFunc
-	// previous is another attempt of the same job that is still here; successor waits
+	// olderAttempt is another attempt of the same job that is still here; successor waits
 	// for the end of this one.
-	previous, successor *attempt
+	olderAttempt, successor *attempt
 	resultDelivery
 	// revoked means that nothing more is reported about the attempt; revokedAt is since when.
 	revoked   atomic.Bool
 	revokedAt time.Time
 
 	// ctx is that of the handler, written before it is called.
-	ctx         context.Context //nolint:containedctx // it is the attempt's own, and the log of the attempt has to end with it
-	log         logBuffer
-	checkpoints checkpointState
-	output      outputStream
+	ctx          context.Context //nolint:containedctx // it is the attempt's own, and the log of the attempt has to end with it
+	log          logBuffer
+	checkpoints  checkpointState
+	outputStream outputStream
 	// handlerCtx is ctx as the handler gets it.
 	handlerCtx attemptContext
 	steps      stepState
@@ -75,8 +75,8 @@ type resultDelivery struct {
 }
 
 func newAttempt(d *wire.Dispatch, e *executor) *attempt {
-	at := &attempt{executor: e, sendQueue: e.sendQueue, lease: milliseconds(d.Lease), ack: wire.Ack{Job: d.Job, Fence: d.Fence}}
-	at.steps.dispatched = d.Steps
+	at := &attempt{executor: e, sendQueue: e.sendQueue, lease: durationFromMillis(d.Lease), ack: wire.Ack{Job: d.Job, Fence: d.Fence}}
+	at.steps.priorSteps = d.Steps
 	at.rawJob = newRawJob(d, at)
 	return at
 }
@@ -135,7 +135,7 @@ func buildResult(out any, err, cause error) *wire.Result {
 		// Work that was done is reported as done, also when it was told to stop
 		// in the meantime: whether it still counts is for the fence to decide.
 		r.Outcome = "completed"
-		if err = encodeSafely(r, out); err == nil {
+		if err = encodeResultWithRecover(r, out); err == nil {
 			return r
 		}
 		r.Outcome = "failed"
@@ -148,8 +148,8 @@ func buildResult(out any, err, cause error) *wire.Result {
 	return r
 }
 
-// encodeSafely is encodeResult with the panics of the user's marshalers caught.
-func encodeSafely(r *wire.Result, out any) (err error) {
+// encodeResultWithRecover is encodeResult with the panics of the user's marshalers caught.
+func encodeResultWithRecover(r *wire.Result, out any) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = &panicError{value: fmt.Sprintf("encoding the result: %v", v), stack: debug.Stack()}

@@ -28,9 +28,9 @@ func (q *attemptQueue) pushFront(at *attempt) {
 }
 
 // takeFirst removes the first attempt that may begin; nil when there is none.
-func (q *attemptQueue) takeFirst(may func(*attempt) bool) *attempt {
+func (q *attemptQueue) takeFirst(canStart func(*attempt) bool) *attempt {
 	for i := q.head; i < len(q.items); i++ {
-		if at := q.items[i]; may(at) {
+		if at := q.items[i]; canStart(at) {
 			q.removeAt(i)
 			return at
 		}

@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// inputWindow is how much of a caller's input may wait for its handler, in bytes, apart from the
+// inputWindowBytes is how much of a caller's input may wait for its handler, in bytes, apart from the
 // last chunk.
-const inputWindow = 256 << 10
+const inputWindowBytes = 256 << 10
 
 // callInput is what a caller sends while the handler runs. Nothing comes before the handler reads.
 type callInput struct {
@@ -25,7 +25,7 @@ type callInput struct {
 	// readMu is held by who reads.
 	readMu      sync.Mutex
 	unread      []byte // of the chunk that is being read
-	isLastChunk bool   // rest is of the last chunk
+	atLastChunk bool   // rest is of the last chunk
 	// grantedBytes is how much the node was allowed to send in all, read how much of it was read.
 	grantedBytes, consumedBytes int64
 
@@ -41,7 +41,7 @@ func (in *callInput) Read(p []byte) (int, error) {
 		return 0, nil
 	}
 	for len(in.unread) == 0 {
-		if in.isLastChunk {
+		if in.atLastChunk {
 			return 0, io.EOF
 		}
 		if err := in.waitForChunk(); err != nil {
@@ -65,7 +65,7 @@ func (in *callInput) WriteTo(w io.Writer) (n int64, err error) {
 				return n, err
 			}
 		}
-		if in.isLastChunk {
+		if in.atLastChunk {
 			return n, nil
 		}
 		if err := in.waitForChunk(); err != nil {
@@ -76,8 +76,8 @@ func (in *callInput) WriteTo(w io.Writer) (n int64, err error) {
 
 // waitForChunk waits for a chunk, and gives credit for more when half of it was read.
 func (in *callInput) waitForChunk() error {
-	if in.grantedBytes-in.consumedBytes <= inputWindow/2 {
-		more := inputWindow - (in.grantedBytes - in.consumedBytes)
+	if in.grantedBytes-in.consumedBytes <= inputWindowBytes/2 {
+		more := inputWindowBytes - (in.grantedBytes - in.consumedBytes)
 		in.grantedBytes += more
 		in.call.sendQueue.send(wire.Message{Credit: &wire.Credit{Call: in.call.id, Bytes: more}})
 	}
@@ -89,7 +89,7 @@ func (in *callInput) waitForChunk() error {
 			in.chunks = in.chunks[1:]
 			in.mu.Unlock()
 			in.consumedBytes += c.CreditCost()
-			in.isLastChunk = c.End
+			in.atLastChunk = c.End
 			if in.unread = c.Bytes; len(c.Data) > 0 {
 				in.unread = append(c.Data, '\n')
 			}

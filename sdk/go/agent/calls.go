@@ -34,14 +34,14 @@ type activeCall struct {
 	creditAdded chan struct{} // capacity 1; there is new credit
 	input       *callInput    // nil when the caller sends nothing
 
-	mu      sync.Mutex
-	credit  int64
-	replied bool
+	mu          sync.Mutex
+	creditBytes int64
+	replied     bool
 }
 
 // start has the handler of a call's type answer it.
 func (cs *callRegistry) start(m *wire.Call) {
-	c := &activeCall{id: m.Call, noReply: m.Forget, sendQueue: cs.executor.sendQueue, credit: m.Credit, creditAdded: make(chan struct{}, 1)}
+	c := &activeCall{id: m.Call, noReply: m.Forget, sendQueue: cs.executor.sendQueue, creditBytes: m.Credit, creditAdded: make(chan struct{}, 1)}
 	h := cs.executor.handlers[m.Type]
 	switch {
 	case h == nil:
@@ -54,7 +54,7 @@ func (cs *callRegistry) start(m *wire.Call) {
 	ctx, cancel := context.WithCancelCause(cs.executor.baseCtx)
 	c.cancel = cancel
 	stop := func() {}
-	if timeout := milliseconds(m.Timeout); timeout > 0 {
+	if timeout := durationFromMillis(m.Timeout); timeout > 0 {
 		ctx, stop = context.WithTimeoutCause(ctx, timeout, ErrTimeout)
 	}
 	c.ctx = ctx
@@ -69,7 +69,7 @@ func (cs *callRegistry) start(m *wire.Call) {
 	cs.mu.Unlock()
 	raw := &RawJob{
 		Type: m.Type, Attempt: 1, MaxAttempts: 1, Payload: m.Payload, PayloadBytes: m.PayloadBytes,
-		CreatedAt: time.Now(), Timeout: milliseconds(m.Timeout), Traceparent: m.Traceparent, sink: c,
+		CreatedAt: time.Now(), Timeout: durationFromMillis(m.Timeout), Traceparent: m.Traceparent, sink: c,
 	}
 	go func() {
 		defer func() {
@@ -170,8 +170,8 @@ func (c *activeCall) sendChunk(m *wire.Chunk) error {
 		case c.replied:
 			c.mu.Unlock()
 			return errors.New("agent: the call was answered")
-		case c.credit > 0:
-			c.credit -= m.CreditCost()
+		case c.creditBytes > 0:
+			c.creditBytes -= m.CreditCost()
 			c.sendQueue.send(wire.Message{Chunk: m})
 			c.mu.Unlock()
 			return nil
@@ -194,8 +194,8 @@ func (c *activeCall) logLines(now time.Time, level, text string) {
 
 // logFragment implements told.
 func (c *activeCall) logFragment(now time.Time, level, text string, more bool) {
-	for piece, rest := range splitLongLine(text) {
-		_ = c.sendChunk(&wire.Chunk{Line: &wire.LogLine{Time: int64(job.TimeOf(now)), Level: level, Text: piece, More: rest || more}})
+	for fragment, rest := range splitLongLine(text) {
+		_ = c.sendChunk(&wire.Chunk{Line: &wire.LogLine{Time: int64(job.TimeOf(now)), Level: level, Text: fragment, More: rest || more}})
 	}
 }
 
@@ -203,10 +203,10 @@ func (c *activeCall) logFragment(now time.Time, level, text string, more bool) {
 // out.
 func (c *activeCall) reportProgress(p wire.Progress) {
 	c.mu.Lock()
-	free := c.credit > 0
+	free := c.creditBytes > 0
 	c.mu.Unlock()
 	if free {
-		p.Message = truncateText(p.Message, maxProgressBytes)
+		p.Message = truncateText(p.Message, maxProgressMessageBytes)
 		_ = c.sendChunk(&wire.Chunk{Progress: &p})
 	}
 }
@@ -220,7 +220,7 @@ func (cs *callRegistry) handleCredit(m *wire.Credit) {
 		return
 	}
 	c.mu.Lock()
-	c.credit += m.Bytes
+	c.creditBytes += m.Bytes
 	c.mu.Unlock()
 	select {
 	case c.creditAdded <- struct{}{}:
@@ -263,7 +263,7 @@ func (j *RawJob) Send(part any) error {
 		return nil
 	}
 	var r wire.Result
-	if err := encodeSafely(&r, part); err != nil {
+	if err := encodeResultWithRecover(&r, part); err != nil {
 		return err
 	}
 	if len(r.Result)+len(r.ResultBytes) == 0 {

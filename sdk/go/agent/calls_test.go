@@ -17,10 +17,10 @@ func TestCallAfterReconnect(t *testing.T) {
 		free := make(chan string)
 		n := startAgent(t, Config{Slots: 1}, func(a *Agent) {
 			Handle(a, "slow", func(_ context.Context, j *Job[job.JSON]) (string, error) {
-				answer := <-free // whatever it is told
-				_ = j.Send("part of " + answer)
-				j.Logf("log of %s", answer)
-				return answer, nil
+				reply := <-free // whatever it is told
+				_ = j.Send("part of " + reply)
+				j.Logf("log of %s", reply)
+				return reply, nil
 			})
 		})
 		call := wire.Message{Call: &wire.Call{Call: 1, Type: "slow", Credit: 1 << 10}}

@@ -31,8 +31,8 @@ type checkpointState struct {
 // An error means that the next attempt may get an older one; when ctx or the attempt has ended
 // it is the cause of that.
 func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
-	if len(data) > job.MaxCheckpoint {
-		return fmt.Errorf("agent: the checkpoint has %d bytes; the limit is %d", len(data), job.MaxCheckpoint)
+	if len(data) > job.MaxCheckpointBytes {
+		return fmt.Errorf("agent: the checkpoint has %d bytes; the limit is %d", len(data), job.MaxCheckpointBytes)
 	}
 	if at := j.asLocalAttempt(); at != nil {
 		return at.Checkpoint(data)
@@ -44,18 +44,18 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 	c := &at.checkpoints
 	c.saveMu.Lock()
 	defer c.saveMu.Unlock()
-	answers := make(chan *wire.CheckpointAck, 1)
+	acks := make(chan *wire.CheckpointAck, 1)
 	c.mu.Lock()
 	c.seq++
-	c.acks = answers
+	c.acks = acks
 	m := wire.Message{Checkpoint: &wire.Checkpoint{Job: j.ID, Fence: j.Fence, Seq: c.seq, Data: data}}
 	c.mu.Unlock()
-	again := time.NewTicker(saveRetryInterval)
-	defer again.Stop()
+	retry := time.NewTicker(saveRetryInterval)
+	defer retry.Stop()
 	for {
 		at.sendQueue.send(m)
 		select {
-		case ack := <-answers:
+		case ack := <-acks:
 			if ack.Reason != "" {
 				return errors.New("agent: the checkpoint was refused: " + ack.Reason)
 			}
@@ -64,7 +64,7 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 			return context.Cause(ctx)
 		case <-at.ctx.Done():
 			return context.Cause(at.ctx)
-		case <-again.C:
+		case <-retry.C:
 		}
 	}
 }

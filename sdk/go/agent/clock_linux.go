@@ -6,10 +6,10 @@ import (
 	"unsafe"
 )
 
-// suspended returns for how long the machine has been suspended since it was
+// totalSuspendedTime returns for how long the machine has been suspended since it was
 // started: what CLOCK_BOOTTIME counts and CLOCK_MONOTONIC doesn't (clock_gettime(2)).
 // The former is read first, so that a pause between the two can't make it more.
-func suspended() time.Duration {
+func totalSuspendedTime() time.Duration {
 	const monotonic, boottime = 1, 7
 	boot, ok := clockGettime(boottime)
 	mono, ok2 := clockGettime(monotonic)

@@ -4,6 +4,6 @@ package agent
 
 import "time"
 
-// suspended is not known here: a lease may be thought to last longer by the time
+// totalSuspendedTime is not known here: a lease may be thought to last longer by the time
 // for which the machine sleeps.
-func suspended() time.Duration { return 0 }
+func totalSuspendedTime() time.Duration { return 0 }

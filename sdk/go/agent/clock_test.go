@@ -34,7 +34,7 @@ func TestLeaseClock(t *testing.T) {
 	if d := time.Until(newLeaseClock(suspended).now()); d > time.Second || d < -time.Second {
 		t.Errorf("a new clock differs by %s", d)
 	}
-	if a, b := suspended(), suspended(); a < 0 || b < a-time.Second {
+	if a, b := totalSuspendedTime(), suspended(); a < 0 || b < a-time.Second {
 		t.Errorf("suspended for %s, then %s", a, b)
 	}
 }

@@ -186,7 +186,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.DrainTimeout = cmp.Or(c.DrainTimeout, defaultDrainTimeout)
 	if c.Token+c.TokenFile != "" && !c.Insecure {
 		for _, addr := range c.Addrs {
-			if err := trust.CheckPlaintext(addr); err != nil {
+			if err := trust.RejectRemotePlaintext(addr); err != nil {
 				bad("%w", err)
 			}
 		}
@@ -227,12 +227,12 @@ func (c *Config) httpClient() (*http.Client, error) {
 // may be connected to. What was told over https is https, and in a cluster of which any
 // address is given as https nothing else is listened to: the scheme never falls. A token
 // goes over plain http only to this machine, or where that was allowed.
-func (c *Config) trustsAddr(told, over string) bool {
+func (c *Config) trustsAddr(advertised, via string) bool {
 	isTLS := func(addr string) bool { return strings.HasPrefix(addr, "https://") }
-	if isTLS(over) || slices.ContainsFunc(c.Addrs, isTLS) {
-		return isTLS(told) && isTLS(over)
+	if isTLS(via) || slices.ContainsFunc(c.Addrs, isTLS) {
+		return isTLS(advertised) && isTLS(via)
 	}
-	return isTLS(told) || c.Token+c.TokenFile == "" || c.Insecure || trust.CheckPlaintext(told) == nil
+	return isTLS(advertised) || c.Token+c.TokenFile == "" || c.Insecure || trust.RejectRemotePlaintext(advertised) == nil
 }
 
 // normalizeAddr turns what a person writes into the base address of a node. Nodes
@@ -281,5 +281,5 @@ func sanitizeName(host string) string {
 		}
 		return r
 	}, host)
-	return host[:min(len(host), job.MaxName/2)]
+	return host[:min(len(host), job.MaxNameBytes/2)]
 }

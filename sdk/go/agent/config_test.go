@@ -76,7 +76,7 @@ func TestHandlePanics(t *testing.T) {
 	}
 }
 
-func TestFailures(t *testing.T) {
+func TestErrorWrappers(t *testing.T) {
 	if Permanent(nil) != nil || RetryAfter(nil, 1) != nil {
 		t.Error("nil did not stay nil")
 	}

@@ -26,13 +26,13 @@ func TestQueuedAttemptsAreRejected(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Second)
-		var back []job.ID
+		var rejected []job.ID
 		for _, m := range l.takeMessages() {
 			if m.Reject != nil {
-				back = append(back, m.Reject.Job)
+				rejected = append(rejected, m.Reject.Job)
 			}
 		}
-		expectAll(t, "handed back behind long jobs", back, 3)
+		expectAll(t, "handed back behind long jobs", rejected, 3)
 		h.release <- nil
 		expect(t, "outcome", l.result().Outcome, "completed")
 		expect(t, "begun after a slot came free", len(h.startedJobs()), 0)
@@ -54,13 +54,13 @@ func TestStartDeadline(t *testing.T) {
 		time.Sleep(2100 * time.Millisecond)
 		l.send(dispatchMessage(2, 11, "hold", within), dispatchMessage(3, 12, "hold"))
 		expectAll(t, "begun when it is late for one of them", h.startedJobs(), 3)
-		var back []job.ID
+		var rejected []job.ID
 		for _, m := range l.takeMessages() {
 			if m.Reject != nil {
-				back = append(back, m.Reject.Job)
+				rejected = append(rejected, m.Reject.Job)
 			}
 		}
-		expectAll(t, "handed back", back, 2)
+		expectAll(t, "handed back", rejected, 2)
 		l.send(dispatchMessage(2, 13, "hold"))
 		h.release <- nil
 		expectAll(t, "begun the next time", h.startedJobs(), 2)
@@ -82,11 +82,11 @@ func TestStartDeadlineWhileDisconnected(t *testing.T) {
 		expectAll(t, "begun too late", h.startedJobs())
 		l = n.acceptAndWelcome()
 		synctest.Wait()
-		back := false
+		rejected := false
 		for _, m := range l.takeMessages() {
-			back = back || m.Reject != nil && m.Reject.Job == 2
+			rejected = rejected || m.Reject != nil && m.Reject.Job == 2
 		}
-		expect(t, "handed back over the next connection", back, true)
+		expect(t, "handed back over the next connection", rejected, true)
 	})
 }
 
@@ -126,10 +126,10 @@ func TestDrain(t *testing.T) {
 	t.Run("what takes too long is told to stop and not reported", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h, n, l := setup(t, Config{DrainTimeout: 7 * time.Second})
-			began := time.Now()
+			start := time.Now()
 			n.stop()
 			expect(t, "Run", n.waitForRun(), nil)
-			expect(t, "after", time.Since(began), 7*time.Second)
+			expect(t, "after", time.Since(start), 7*time.Second)
 			expectCause(t, h, ErrStopped)
 			expectAll(t, "messages", l.messageKinds(), "drain", "reject", "start", "bye")
 			expect(t, "held at last", len(l.lastHeartbeat().Held), 0)
@@ -175,9 +175,9 @@ func TestDrain(t *testing.T) {
 			l.closeNow()
 			synctest.Wait()
 			n.stop()
-			began := time.Now()
+			start := time.Now()
 			expect(t, "Run", n.waitForRun(), nil)
-			expect(t, "after", time.Since(began), 0)
+			expect(t, "after", time.Since(start), 0)
 		})
 	})
 	t.Run("a node can ask for it", func(t *testing.T) {

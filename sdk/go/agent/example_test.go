@@ -37,7 +37,7 @@ func Example() {
 		fmt.Println(err)
 		return
 	}
-	a.Use(timed)
+	a.Use(logOutcome)
 	agent.Handle(a, "email.send", func(ctx context.Context, j *agent.Job[Email]) (Receipt, error) {
 		j.Logf("sending %q to %s", j.Args.Subject, j.Args.To)
 		if !strings.Contains(j.Args.To, "@") {
@@ -59,8 +59,8 @@ func Example() {
 	// job 42: completed {"ID":"mail-42-1"}
 }
 
-// timed is a middleware that writes into the job's log how the attempt ended.
-func timed(next agent.HandlerFunc) agent.HandlerFunc {
+// logOutcome is a middleware that writes into the job's log how the attempt ended.
+func logOutcome(next agent.HandlerFunc) agent.HandlerFunc {
 	return func(ctx context.Context, j *agent.RawJob) (any, error) {
 		out, err := next(ctx, j)
 		j.Log().Debug("done", "type", j.Type, "failed", err != nil)
@@ -118,7 +118,7 @@ func exampleNode(typ, payload string) *httptest.Server {
 			return
 		}
 		defer ws.CloseNow()
-		answer := func(msgs ...wire.Message) {
+		reply := func(msgs ...wire.Message) {
 			if frame, err := wire.AppendFrame(nil, wire.Msgpack, msgs); err == nil {
 				_ = ws.Write(r.Context(), websocket.MessageBinary, frame)
 			}
@@ -135,7 +135,7 @@ func exampleNode(typ, payload string) *httptest.Server {
 			for _, m := range msgs {
 				switch {
 				case m.Hello != nil:
-					answer(wire.Message{Welcome: &wire.Welcome{Session: "s", Lease: 15_000, Margin: 3000, Heartbeat: 5000}},
+					reply(wire.Message{Welcome: &wire.Welcome{Session: "s", Lease: 15_000, Margin: 3000, Heartbeat: 5000}},
 						wire.Message{Dispatch: &wire.Dispatch{
 							Job: 42, Fence: 1, Type: typ, Attempt: 1, MaxAttempts: 5, Payload: job.JSON(payload),
 							Traceparent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
@@ -146,7 +146,7 @@ func exampleNode(typ, payload string) *httptest.Server {
 					}
 				case m.Result != nil:
 					fmt.Printf("job %d: %s %s\n", m.Result.Job, m.Result.Outcome, m.Result.Result)
-					answer(wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
+					reply(wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
 				}
 			}
 		}

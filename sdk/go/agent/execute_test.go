@@ -21,7 +21,7 @@ type greetingPayload struct {
 }
 
 func TestAttempt(t *testing.T) {
-	huge := strings.Repeat("x", job.MaxPayload)
+	huge := strings.Repeat("x", job.MaxPayloadBytes)
 	exit := 3
 	for _, tt := range []struct {
 		name    string

@@ -42,14 +42,14 @@ type executor struct {
 	outbox      resultOutbox
 	spool       resultSpool
 	// obsoleteFiles lists stored results that runSpool has yet to delete. It is guarded by mu.
-	obsoleteFiles []string
-	recent        recentAttempts
-	lease         sessionLease
-	// leaseChange is closed when a lease may have changed; nil when nobody waits for that.
-	leaseChange    chan struct{}
+	obsoleteFiles  []string
+	recentAttempts recentAttempts
+	lease          sessionLease
+	// leaseChanged is closed when a lease may have changed; nil when nobody waits for that.
+	leaseChanged   chan struct{}
 	heartbeatState heartbeatState
-	// lastMessageNumber is the greatest number that a node has sent, over all connections.
-	lastMessageNumber uint64
+	// lastSeenSeq is the greatest number that a node has sent, over all connections.
+	lastSeenSeq uint64
 	// connected is true between a welcome and the loss of that connection.
 	connected bool
 	// draining means that no dispatch is accepted, closed that no handler begins any more.
@@ -62,35 +62,35 @@ type executor struct {
 func (e *executor) handleDispatch(d *wire.Dispatch) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.lastMessageNumber = max(e.lastMessageNumber, d.Number)
+	e.lastSeenSeq = max(e.lastSeenSeq, d.Number)
 	ack := wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}
 	newest := e.attempts[d.Job]
 	switch {
-	case e.find(d.Job, d.Fence) != nil, e.recent.has(d.Job, d.Fence):
+	case e.find(d.Job, d.Fence) != nil, e.recentAttempts.has(d.Job, d.Fence):
 		e.sendQueue.send(ack)
 		return
 	case newest != nil && newest.fence() > d.Fence:
 		return // overtaken by a newer attempt
 	case e.draining || e.closed:
-		e.reject(d.Job, d.Fence, "the agent is draining")
+		e.sendReject(d.Job, d.Fence, "the agent is draining")
 		return
 	case e.handlers[d.Type] == nil:
-		e.reject(d.Job, d.Fence, fmt.Sprintf("the agent has no handler for the type %q", d.Type))
+		e.sendReject(d.Job, d.Fence, fmt.Sprintf("the agent has no handler for the type %q", d.Type))
 		return
 	}
 	at := newAttempt(d, e)
 	at.receivedAt = e.now()
 	if d.StartWithin > 0 {
-		at.startDeadline = e.lease.renewedAt.Add(milliseconds(d.StartWithin))
+		at.startDeadline = e.lease.renewedAt.Add(durationFromMillis(d.StartWithin))
 	}
 	// The cluster has given up on every older attempt. One whose handler still
 	// runs has to end first: a job is never executed twice at the same time.
-	var ahead *attempt
+	var stillRunning *attempt
 	for old := newest; old != nil; {
-		next := old.previous
+		next := old.olderAttempt
 		switch old.phase {
 		case phaseRunning:
-			ahead = old
+			stillRunning = old
 			e.revoke(old)
 		case phaseQueued:
 			e.revoke(old)
@@ -98,19 +98,19 @@ func (e *executor) handleDispatch(d *wire.Dispatch) {
 		}
 		old = next
 	}
-	at.previous = e.attempts[d.Job]
+	at.olderAttempt = e.attempts[d.Job]
 	e.attempts[d.Job] = at
 	e.sendQueue.send(wire.Message{Ack: &at.ack})
-	if ahead != nil {
-		ahead.successor = at
+	if stillRunning != nil {
+		stillRunning.successor = at
 		return
 	}
 	e.queue.push(at)
-	e.fillSlots()
+	e.startQueuedAttempts()
 }
 
-// fillSlots begins what can be begun.
-func (e *executor) fillSlots() {
+// startQueuedAttempts begins what can be begun.
+func (e *executor) startQueuedAttempts() {
 	for e.running < e.slots {
 		at := e.startNext()
 		if at == nil {
@@ -139,7 +139,7 @@ func (e *executor) startNext() *attempt {
 	if late(at) {
 		// This process stood still, or the node did: others may have begun at the rate of this
 		// job since.
-		e.reject(at.id(), at.fence(), "it came too late for its rate")
+		e.sendReject(at.id(), at.fence(), "it came too late for its rate")
 		e.revoke(at)
 		return e.startNext()
 	}
@@ -182,9 +182,9 @@ func (e *executor) runWorker(at *attempt) {
 // finish ends an attempt. A nil result means that there is nothing to report.
 func (e *executor) finish(at *attempt, result *wire.Result) {
 	at.log.close()
-	at.output.close()
+	at.outputStream.close()
 	if result != nil {
-		result.LogSeq, result.Sent = at.log.seq, at.output.offset
+		result.LogSeq, result.Sent = at.log.seq, at.outputStream.offset
 	}
 	at.cancel(nil)
 	e.mu.Lock()
@@ -192,10 +192,10 @@ func (e *executor) finish(at *attempt, result *wire.Result) {
 	e.running--
 	next := at.successor
 	at.successor = nil
-	e.queueResult(at, result)
+	e.addResultToOutbox(at, result)
 	if next != nil {
 		e.queue.pushFront(next)
-		e.fillSlots()
+		e.startQueuedAttempts()
 	}
 }
 
@@ -251,7 +251,7 @@ func (e *executor) handleCancel(c *wire.Cancel) {
 		r := &wire.Result{Job: c.Job, Fence: c.Fence}
 		cause := &stopCause{err: ErrCancelled, reason: c.Reason}
 		setErrorOutcome(r, cause, cause)
-		e.queueResult(at, r)
+		e.addResultToOutbox(at, r)
 	}
 }
 
@@ -291,7 +291,7 @@ func (e *executor) revoke(at *attempt) {
 // has to end before it.
 func (e *executor) removeFromQueue(at *attempt) {
 	e.queue.remove(at)
-	for old := at.previous; old != nil; old = old.previous {
+	for old := at.olderAttempt; old != nil; old = old.olderAttempt {
 		if old.successor == at {
 			old.successor = nil
 		}
@@ -308,19 +308,19 @@ func (e *executor) removeAttempt(at *attempt) {
 	}
 	at.phase = phaseFinished
 	at.detachLog(false)
-	e.recent.add(at.id(), at.fence())
+	e.recentAttempts.add(at.id(), at.fence())
 	newest := e.attempts[at.id()]
 	if newest == at {
-		if at.previous == nil {
+		if at.olderAttempt == nil {
 			delete(e.attempts, at.id())
 		} else {
-			e.attempts[at.id()] = at.previous
+			e.attempts[at.id()] = at.olderAttempt
 		}
 		return
 	}
-	for n := newest; n != nil; n = n.previous {
-		if n.previous == at {
-			n.previous = at.previous
+	for n := newest; n != nil; n = n.olderAttempt {
+		if n.olderAttempt == at {
+			n.olderAttempt = at.olderAttempt
 			return
 		}
 	}
@@ -328,7 +328,7 @@ func (e *executor) removeAttempt(at *attempt) {
 
 // find returns the attempt, nil when it is not here.
 func (e *executor) find(id job.ID, fence job.Fence) *attempt {
-	for at := e.attempts[id]; at != nil; at = at.previous {
+	for at := e.attempts[id]; at != nil; at = at.olderAttempt {
 		if at.fence() == fence {
 			return at
 		}
@@ -339,7 +339,7 @@ func (e *executor) find(id job.ID, fence job.Fence) *attempt {
 // forEachAttempt calls f for every attempt.
 func (e *executor) forEachAttempt(f func(*attempt)) {
 	for _, newest := range e.attempts {
-		for at := newest; at != nil; at = at.previous {
+		for at := newest; at != nil; at = at.olderAttempt {
 			f(at)
 		}
 	}
@@ -369,8 +369,8 @@ func (e *executor) heldAttempts() (held, outbox []wire.HeldAttempt) {
 	return held, outbox
 }
 
-// reject hands a dispatch back.
-func (e *executor) reject(id job.ID, fence job.Fence, reason string) {
+// sendReject hands a dispatch back.
+func (e *executor) sendReject(id job.ID, fence job.Fence, reason string) {
 	e.sendQueue.send(wire.Message{Reject: &wire.Reject{Job: id, Fence: fence, Reason: reason}})
 }
 
@@ -385,14 +385,14 @@ func (e *executor) whenIdle() <-chan struct{} {
 	return e.notifyWhen(func() bool { return e.running == 0 })
 }
 
-// whenEmpty returns a channel that is closed as soon as nothing is held.
-func (e *executor) whenEmpty() <-chan struct{} {
+// whenNoAttempts returns a channel that is closed as soon as nothing is held.
+func (e *executor) whenNoAttempts() <-chan struct{} {
 	return e.notifyWhen(func() bool { return len(e.attempts) == 0 })
 }
 
-// whenDelivered returns a channel that is closed as soon as every result has been
+// whenResultsAcked returns a channel that is closed as soon as every result has been
 // acknowledged, or there is no connection.
-func (e *executor) whenDelivered() <-chan struct{} {
+func (e *executor) whenResultsAcked() <-chan struct{} {
 	return e.notifyWhen(func() bool { return e.outbox.count == 0 || !e.connected })
 }
 

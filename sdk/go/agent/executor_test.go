@@ -80,7 +80,7 @@ func serveBenchmark(b *testing.B, w http.ResponseWriter, r *http.Request, format
 	ws.SetReadLimit(wire.MaxFrameSize)
 	ctx := context.Background() //nolint:usetesting // must not end before the agent has said goodbye
 	typ := websocket.MessageText
-	if format.Binary() {
+	if format.IsBinary() {
 		typ = websocket.MessageBinary
 	}
 	out := make(chan []wire.Message, 1000)
@@ -145,7 +145,7 @@ func serveBenchmark(b *testing.B, w http.ResponseWriter, r *http.Request, format
 func TestOutbox(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const slots, given = 8, 200
-		large := job.JSON(`"` + strings.Repeat("x", job.MaxPayload-2) + `"`)
+		large := job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`)
 		n := startAgent(t, Config{Slots: slots}, func(a *Agent) {
 			Handle(a, "large", func(context.Context, *Job[job.JSON]) (job.JSON, error) { return large, nil })
 		})
@@ -154,18 +154,18 @@ func TestOutbox(t *testing.T) {
 			l.send(dispatchMessage(job.ID(i+1), 10, "large"))
 		}
 		synctest.Wait()
-		done, most := map[job.ID]bool{}, 0
-		back := 0
-		for until := time.Now().Add(time.Minute); len(done)+back < given && time.Now().Before(until); time.Sleep(time.Second) {
+		done, peak := map[job.ID]bool{}, 0
+		rejected := 0
+		for until := time.Now().Add(time.Minute); len(done)+rejected < given && time.Now().Before(until); time.Sleep(time.Second) {
 			b := n.agent.executor
 			b.mu.Lock()
-			most = max(most, b.outbox.bytes)
+			peak = max(peak, b.outbox.bytes)
 			b.mu.Unlock()
 			var acks []wire.Message
 			for _, m := range l.takeMessages() {
 				switch {
 				case m.Reject != nil:
-					back++
+					rejected++
 				case m.Result != nil && time.Until(until) < 30*time.Second: // nothing is acknowledged before
 					done[m.Result.Job] = true
 					acks = append(acks, resultAckMessage(m.Result.Job, 10))
@@ -175,11 +175,11 @@ func TestOutbox(t *testing.T) {
 				l.send(acks...)
 			}
 		}
-		if most > maxOutboxBytes+slots*(job.MaxPayload+1024) || most < maxOutboxBytes {
-			t.Errorf("the outbox kept %d MiB", most>>20)
+		if peak > maxOutboxBytes+slots*(job.MaxPayloadBytes+1024) || peak < maxOutboxBytes {
+			t.Errorf("the outbox kept %d MiB", peak>>20)
 		}
-		if len(done)+back != given || back == 0 {
-			t.Errorf("%d results, %d handed back of %d", len(done), back, given)
+		if len(done)+rejected != given || rejected == 0 {
+			t.Errorf("%d results, %d handed back of %d", len(done), rejected, given)
 		}
 		synctest.Wait()
 		expect(t, "outbox in the end", n.agent.executor.outbox.bytes, 0)

@@ -145,10 +145,10 @@ func (l *fakeConn) lastHeartbeat() wire.Heartbeat {
 	return l.heartbeats[len(l.heartbeats)-1]
 }
 
-func (l *fakeConn) setIgnoreHeartbeats(mute bool) {
+func (l *fakeConn) setIgnoreHeartbeats(ignore bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.ignoreHeartbeats = mute
+	l.ignoreHeartbeats = ignore
 }
 
 // result waits for quiet and returns the only result that came, without the acks.
@@ -225,8 +225,8 @@ func (n *fakeNode) failDialsWith(err error) {
 	n.dialErr = err
 }
 
-// dialAttempts returns when the agent tried to connect.
-func (n *fakeNode) dialAttempts() []time.Time {
+// recordedDialTimes returns when the agent tried to connect.
+func (n *fakeNode) recordedDialTimes() []time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Clone(n.dialTimes)
@@ -320,17 +320,17 @@ func (h *blockingHandler) startedJobs() []job.ID {
 	}
 }
 
-func expect[T comparable](t *testing.T, what string, got, want T) {
+func expect[T comparable](t *testing.T, description string, got, want T) {
 	t.Helper()
 	if got != want {
-		t.Fatalf("%s: got %v, want %v", what, got, want)
+		t.Fatalf("%s: got %v, want %v", description, got, want)
 	}
 }
 
-func expectAll[T comparable](t *testing.T, what string, got []T, want ...T) {
+func expectAll[T comparable](t *testing.T, description string, got []T, want ...T) {
 	t.Helper()
 	if !slices.Equal(got, want) {
-		t.Fatalf("%s: got %v, want %v", what, got, want)
+		t.Fatalf("%s: got %v, want %v", description, got, want)
 	}
 }
 

@@ -76,7 +76,7 @@ func decodePayload(j *RawJob, args any) error {
 		*p = json.RawMessage(j.Payload)
 	default:
 		if len(j.Payload) > 0 {
-			if err := jsonscan.CheckKeys(j.Payload, reflect.TypeOf(args)); err != nil {
+			if err := jsonscan.RejectAmbiguousKeys(j.Payload, reflect.TypeOf(args)); err != nil {
 				return err
 			}
 			if err := json.Unmarshal(j.Payload, args); err != nil {
@@ -140,9 +140,9 @@ func encodeResult(r *wire.Result, out any) error {
 		}
 		r.Result = bytes.TrimSuffix(buf.Bytes(), []byte("\n"))
 	}
-	if n := len(r.Result) + len(r.ResultBytes); n > job.MaxPayload {
+	if n := len(r.Result) + len(r.ResultBytes); n > job.MaxPayloadBytes {
 		r.Result, r.ResultBytes = nil, nil
-		return Permanent(&Error{Kind: "result_too_large", Message: fmt.Sprintf("the result is %d bytes; the limit is %d", n, job.MaxPayload)})
+		return Permanent(&Error{Kind: "result_too_large", Message: fmt.Sprintf("the result is %d bytes; the limit is %d", n, job.MaxPayloadBytes)})
 	}
 	if len(r.Result) == 0 {
 		return nil
@@ -154,9 +154,9 @@ func encodeResult(r *wire.Result, out any) error {
 		r.Result = nil
 		return Permanent(&Error{Kind: "bad_result", Message: "the result is not valid JSON in UTF-8"})
 	}
-	if d := r.Result.Depth(); d > job.MaxDepth {
+	if d := r.Result.Depth(); d > job.MaxJSONDepth {
 		r.Result = nil
-		return Permanent(&Error{Kind: "bad_result", Message: fmt.Sprintf("the result is nested %d levels deep; the limit is %d", d, job.MaxDepth)})
+		return Permanent(&Error{Kind: "bad_result", Message: fmt.Sprintf("the result is nested %d levels deep; the limit is %d", d, job.MaxJSONDepth)})
 	}
 	return nil
 }

@@ -61,13 +61,13 @@ func (e *executor) requestHeartbeat() {
 func (a *Agent) runHeartbeats(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	var givingUp sync.WaitGroup
-	defer givingUp.Wait()
+	var closers sync.WaitGroup
+	defer closers.Wait()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-a.wakeTicker:
+		case <-a.tickNow:
 		case <-timer.C:
 		}
 		s, t := a.session.Load(), a.executor.tick()
@@ -75,7 +75,7 @@ func (a *Agent) runHeartbeats(ctx context.Context) {
 			a.executor.sendHeartbeat(a.collectGauges())
 		}
 		if s != nil && !s.unresponsive.Swap(t.nodeUnresponsive) && t.nodeUnresponsive {
-			givingUp.Go(func() { s.closeIfUnresponsive(ctx) })
+			closers.Go(func() { s.closeIfUnresponsive(ctx) })
 		}
 		timer.Reset(t.nextTickIn)
 	}
@@ -117,7 +117,7 @@ func (e *executor) tick() tickResult {
 			e.checkRunningAttempt(at, now)
 		case phaseFinished:
 			if !at.spooled && now.Sub(at.sentAt) >= spoolAfter {
-				notifyNonBlocking(e.spool.overdue)
+				notifyNonBlocking(e.spool.writeKick)
 			}
 			// The answer may have been lost with a leader. Because of the fence a result
 			// that is sent twice counts once.
@@ -130,8 +130,8 @@ func (e *executor) tick() tickResult {
 		}
 	})
 	if e.connected && !e.queue.empty() {
-		e.fillSlots()
-		if stuck := e.blockedReason(); stuck != "" && e.lease.valid(0, now) {
+		e.startQueuedAttempts()
+		if stuck := e.startBlockedReason(); stuck != "" && e.lease.valid(0, now) {
 			all := now.Sub(e.lastStartAt) >= rejectQueuedAfter
 			e.rejectQueued(stuck, func(at *attempt) bool {
 				return (all || now.Sub(at.receivedAt) >= rejectQueuedAfter) && e.queue.has(at)
@@ -146,8 +146,8 @@ func (e *executor) tick() tickResult {
 	return e.planNextTick(now)
 }
 
-// blockedReason returns why nothing can begin, "" when something can.
-func (e *executor) blockedReason() string {
+// startBlockedReason returns why nothing can begin, "" when something can.
+func (e *executor) startBlockedReason() string {
 	switch {
 	case e.running >= e.slots:
 		return "every slot has been taken for long"
@@ -179,12 +179,12 @@ func (e *executor) checkRunningAttempt(at *attempt, now time.Time) {
 func (e *executor) planNextTick(now time.Time) tickResult {
 	t := tickResult{nextTickIn: idleTickInterval}
 	if e.connected {
-		pace := e.lease.heartbeatInterval
-		t.nextTickIn = pace
+		interval := e.lease.heartbeatInterval
+		t.nextTickIn = interval
 		since := now.Sub(e.lease.lastSentAt)
-		t.sendHeartbeat = since >= pace || e.heartbeatState.sendSoon && since >= minHeartbeatInterval || e.heartbeatState.sendNow
+		t.sendHeartbeat = since >= interval || e.heartbeatState.sendSoon && since >= minHeartbeatInterval || e.heartbeatState.sendNow
 		if !t.sendHeartbeat {
-			t.nextTickIn = pace - since
+			t.nextTickIn = interval - since
 		}
 		if sent, ok := e.lease.oldestUnacked(); ok {
 			t.nodeUnresponsive = e.heartbeatTimedOut(now, now.Sub(sent) >= max(e.lease.heartbeatInterval, time.Second))
@@ -223,39 +223,39 @@ func (e *executor) sendHeartbeat(gauges map[string]float64) {
 	// believes, but never shorter.
 	seq := e.lease.recordHeartbeat(e.now())
 	held, outbox := e.heldAttempts()
-	e.sendQueue.send(wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq, Held: held, Outbox: outbox, Seen: e.lastMessageNumber, Gauges: gauges}})
+	e.sendQueue.send(wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq, Held: held, Outbox: outbox, Seen: e.lastSeenSeq, Gauges: gauges}})
 }
 
 // handleHeartbeatAck handles the leader's answer to a heartbeat.
 func (e *executor) handleHeartbeatAck(beat *wire.Beat) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.lastMessageNumber = max(e.lastMessageNumber, beat.Number)
+	e.lastSeenSeq = max(e.lastSeenSeq, beat.Number)
 	e.revokeAll(beat.Drop) // before any of them can begin
 	if now := e.now(); !e.lease.valid(0, now) {
 		e.lastStartAt = now // nothing could begin until now, however many slots were free
 	}
 	e.lease.handleAck(beat.Seq)
 	e.notifyLeaseChange()
-	e.fillSlots()
+	e.startQueuedAttempts()
 }
 
 // handleWelcome begins a session whose hello was sent at the given time.
 func (e *executor) handleWelcome(w *wire.Welcome, sent time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.lastMessageNumber = max(e.lastMessageNumber, w.Number)
+	e.lastSeenSeq = max(e.lastSeenSeq, w.Number)
 	e.revokeAll(w.Drop)
 	length, margin, heartbeat := leaseFromWelcome(w)
-	e.lease.renew(length, margin, heartbeat, sent)
+	e.lease.startSession(length, margin, heartbeat, sent)
 	e.notifyLeaseChange()
 	e.connected, e.heartbeatState.sendSoon = true, false
 	e.heartbeatState.sendNow = true // the leader waits for what a heartbeat over this connection lists
-	e.sendQueue.startSession(e.resendAll())
+	e.sendQueue.startSession(e.prepareResend())
 	if e.draining {
 		e.sendQueue.send(wire.Message{Drain: &wire.Drain{}})
 	}
-	e.fillSlots()
+	e.startQueuedAttempts()
 	e.triggerTick()
 }
 
@@ -264,25 +264,25 @@ func (e *executor) handleWelcome(w *wire.Welcome, sent time.Time) {
 func (e *executor) handleNewLeader(w *wire.Welcome) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.lastMessageNumber = max(e.lastMessageNumber, w.Number)
+	e.lastSeenSeq = max(e.lastSeenSeq, w.Number)
 	e.revokeAll(w.Drop)
-	e.lease.updateTerms(leaseFromWelcome(w))
+	e.lease.updateDurations(leaseFromWelcome(w))
 	e.notifyLeaseChange()
-	e.sendQueue.requeueResults(e.resendAll())
-	e.fillSlots()
+	e.sendQueue.requeueResults(e.prepareResend())
+	e.startQueuedAttempts()
 	e.requestHeartbeat()
 }
 
 // leaseFromWelcome returns the times of a welcome. A heartbeat interval of zero would mean heartbeats
 // without a pause.
 func leaseFromWelcome(w *wire.Welcome) (length, margin, heartbeat time.Duration) {
-	length, margin = milliseconds(w.Lease), milliseconds(w.Margin)
-	return length, margin, cmp.Or(milliseconds(w.Heartbeat), max(length/3, tickInterval))
+	length, margin = durationFromMillis(w.Lease), durationFromMillis(w.Margin)
+	return length, margin, cmp.Or(durationFromMillis(w.Heartbeat), max(length/3, tickInterval))
 }
 
-// resendAll has everything reported again that the leader may not know: it returns the
+// prepareResend has everything reported again that the leader may not know: it returns the
 // outbox in order, and marks lines and starts as not sent.
-func (e *executor) resendAll() (outbox []*attempt) {
+func (e *executor) prepareResend() (outbox []*attempt) {
 	now := e.now()
 	e.forEachAttempt(func(at *attempt) {
 		at.startSent = false
@@ -321,14 +321,14 @@ func (e *executor) drain(reason string) {
 
 // rejectQueued rejects the chosen attempts, if they have not begun.
 func (e *executor) rejectQueued(reason string, which func(*attempt) bool) {
-	var back []*attempt
+	var rejected []*attempt
 	e.forEachAttempt(func(at *attempt) {
 		if at.phase == phaseQueued && which(at) {
-			back = append(back, at)
+			rejected = append(rejected, at)
 		}
 	})
-	for _, at := range back {
-		e.reject(at.id(), at.fence(), reason)
+	for _, at := range rejected {
+		e.sendReject(at.id(), at.fence(), reason)
 		e.revoke(at)
 	}
 }

@@ -14,18 +14,18 @@ import (
 // and of every result that was answered for.
 func TestHooks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told []string
-		say := func(format string, args ...any) { told = append(told, fmt.Sprintf(format, args...)) }
+		var calls []string
+		record := func(format string, args ...any) { calls = append(calls, fmt.Sprintf(format, args...)) }
 		h := newBlockingHandler()
 		n := startAgent(t, Config{Slots: 2, Hooks: Hooks{
-			Connected:    func(string) { say("connected") },
-			Disconnected: func(_ string, why error) { say("disconnected, as expected: %v", errors.Is(why, io.EOF)) },
-			Recorded:     func(j *RawJob, accepted bool) { say("job %d with %q: %v", j.ID, j.Payload, accepted) },
-			Dropped:      func(j *RawJob) { say("job %d is dropped", j.ID) },
+			Connected:    func(string) { record("connected") },
+			Disconnected: func(_ string, cause error) { record("disconnected, as expected: %v", errors.Is(cause, io.EOF)) },
+			Recorded:     func(j *RawJob, accepted bool) { record("job %d with %q: %v", j.ID, j.Payload, accepted) },
+			Dropped:      func(j *RawJob) { record("job %d is dropped", j.ID) },
 		}}, func(a *Agent) { Handle(a, "hold", h.run) })
 		l, _ := n.nextConn()
 		synctest.Wait()
-		expectAll(t, "told before the welcome", told)
+		expectAll(t, "told before the welcome", calls)
 		l.send(wire.Message{Welcome: newWelcome()})
 		l.send(dispatchMessage(1, 10, "hold", withPayload(`"a"`)), dispatchMessage(2, 11, "hold"))
 		synctest.Wait()
@@ -49,7 +49,7 @@ func TestHooks(t *testing.T) {
 		l.closeNow()
 		n.acceptAndWelcome()
 		synctest.Wait()
-		expectAll(t, "told", told, "connected", `job 1 with "\"a\"": true`, `job 2 with "": false`,
+		expectAll(t, "told", calls, "connected", `job 1 with "\"a\"": true`, `job 2 with "": false`,
 			"job 3 is dropped", "disconnected, as expected: true", "connected")
 	})
 }

@@ -75,7 +75,7 @@ func newRawJob(d *wire.Dispatch, at *attempt) RawJob {
 		ID: d.Job, Fence: d.Fence, Type: d.Type, Queue: d.Queue,
 		Attempt: d.Attempt, MaxAttempts: d.MaxAttempts, Snoozed: d.Snoozed, Priority: d.Priority,
 		Payload: d.Payload, PayloadBytes: d.PayloadBytes, LastCheckpoint: d.Checkpoint,
-		CreatedAt: job.Time(d.CreatedAt).Time(), Timeout: milliseconds(d.Timeout),
+		CreatedAt: job.Time(d.CreatedAt).Time(), Timeout: durationFromMillis(d.Timeout),
 		Metadata: d.Metadata, Tags: d.Tags, CorrelationID: d.CorrelationID, Traceparent: d.Traceparent,
 		Schedule: d.Schedule, Tick: job.Time(d.Tick).Time(), Batch: d.Batch, CallbackOf: d.CallbackOf,
 		attempt: at, sink: at,
@@ -153,7 +153,7 @@ func (j *RawJob) reportProgress(p wire.Progress) {
 	}
 }
 
-// milliseconds converts a length from the wire. Absurd ones are bounded.
-func milliseconds(ms int64) time.Duration {
+// durationFromMillis converts a length from the wire. Absurd ones are bounded.
+func durationFromMillis(ms int64) time.Duration {
 	return time.Duration(min(max(ms, 0), int64(job.MaxDuration))) * time.Millisecond
 }

@@ -12,13 +12,13 @@ type sessionLease struct {
 	// renewedAt is when the last heartbeat that was answered was sent; the zero Time
 	// before the first welcome.
 	renewedAt time.Time
-	// previous is what was granted before, if a shorter lease has taken its place: it holds
+	// previousGrant is what was granted before, if a shorter lease has taken its place: it holds
 	// until it is over.
-	previous leaseGrant
-	// seq is that of the last heartbeat; sent are those without an answer.
-	seq        uint64
-	unacked    []sentHeartbeat
-	lastSentAt time.Time
+	previousGrant leaseGrant
+	// heartbeatSeq is that of the last heartbeat; sent are those without an answer.
+	heartbeatSeq      uint64
+	unackedHeartbeats []sentHeartbeat
+	lastSentAt        time.Time
 }
 
 // leaseGrant is a lease that began at a moment.
@@ -43,10 +43,10 @@ type sentHeartbeat struct {
 // nothing.
 const maxUnackedHeartbeats = 64
 
-// renew begins a session: the hello, sent at the given time, was answered.
-func (l *sessionLease) renew(length, margin, heartbeat time.Duration, sent time.Time) {
+// startSession begins a session: the hello, sent at the given time, was answered.
+func (l *sessionLease) startSession(length, margin, heartbeat time.Duration, sent time.Time) {
 	l.duration, l.margin, l.heartbeatInterval = length, margin, heartbeat
-	l.unacked = l.unacked[:0]
+	l.unackedHeartbeats = l.unackedHeartbeats[:0]
 	l.lastSentAt = sent
 	if sent.After(l.renewedAt) {
 		l.renewedAt = sent
@@ -55,24 +55,24 @@ func (l *sessionLease) renew(length, margin, heartbeat time.Duration, sent time.
 
 // recordHeartbeat numbers a heartbeat that is about to be sent.
 func (l *sessionLease) recordHeartbeat(now time.Time) uint64 {
-	l.seq++
-	if len(l.unacked) == maxUnackedHeartbeats {
-		l.unacked = l.unacked[:copy(l.unacked, l.unacked[1:])]
+	l.heartbeatSeq++
+	if len(l.unackedHeartbeats) == maxUnackedHeartbeats {
+		l.unackedHeartbeats = l.unackedHeartbeats[:copy(l.unackedHeartbeats, l.unackedHeartbeats[1:])]
 	}
-	l.unacked = append(l.unacked, sentHeartbeat{l.seq, now})
+	l.unackedHeartbeats = append(l.unackedHeartbeats, sentHeartbeat{l.heartbeatSeq, now})
 	l.lastSentAt = now
-	return l.seq
+	return l.heartbeatSeq
 }
 
 // handleAck takes the answer to heartbeat seq. One that was never sent in this
 // session changes nothing.
 func (l *sessionLease) handleAck(seq uint64) {
-	for i, b := range l.unacked {
+	for i, b := range l.unackedHeartbeats {
 		if b.seq == seq {
 			if b.sentAt.After(l.renewedAt) {
 				l.renewedAt = b.sentAt
 			}
-			l.unacked = l.unacked[:copy(l.unacked, l.unacked[i+1:])]
+			l.unackedHeartbeats = l.unackedHeartbeats[:copy(l.unackedHeartbeats, l.unackedHeartbeats[i+1:])]
 			return
 		}
 	}
@@ -80,21 +80,21 @@ func (l *sessionLease) handleAck(seq uint64) {
 
 // oldestUnacked returns when the oldest heartbeat without an answer was sent.
 func (l *sessionLease) oldestUnacked() (time.Time, bool) {
-	if len(l.unacked) == 0 {
+	if len(l.unackedHeartbeats) == 0 {
 		return time.Time{}, false
 	}
-	return l.unacked[0].sentAt, true
+	return l.unackedHeartbeats[0].sentAt, true
 }
 
-// updateTerms takes a further welcome on the same connection: the leader has changed, or the
+// updateDurations takes a further welcome on the same connection: the leader has changed, or the
 // lease. A new leader may not answer the heartbeats that went to the old one. A shorter
 // lease counts from the next heartbeat on that is answered.
-func (l *sessionLease) updateTerms(length, margin, heartbeat time.Duration) {
-	if now := l.currentGrant(); length < l.duration && now.expiresAt(0).After(l.previous.expiresAt(0)) {
-		l.previous = now
+func (l *sessionLease) updateDurations(length, margin, heartbeat time.Duration) {
+	if now := l.currentGrant(); length < l.duration && now.expiresAt(0).After(l.previousGrant.expiresAt(0)) {
+		l.previousGrant = now
 	}
 	l.duration, l.margin, l.heartbeatInterval = length, margin, heartbeat
-	l.unacked = l.unacked[:0]
+	l.unackedHeartbeats = l.unackedHeartbeats[:0]
 }
 
 // currentGrant is what was granted last.
@@ -106,7 +106,7 @@ func (l *sessionLease) currentGrant() leaseGrant {
 func (l *sessionLease) expiresAt(own time.Duration) time.Time {
 	now := l.currentGrant()
 	end := now.expiresAt(own)
-	if was := l.previous.expiresAt(own); !l.previous.start.IsZero() && was.After(end) {
+	if was := l.previousGrant.expiresAt(own); !l.previousGrant.start.IsZero() && was.After(end) {
 		end = was
 	}
 	return end
@@ -122,19 +122,19 @@ func (l *sessionLease) valid(own time.Duration, now time.Time) bool {
 func (e *executor) leaseRemaining(at *attempt) (time.Duration, <-chan struct{}) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.leaseChange == nil {
-		e.leaseChange = make(chan struct{})
+	if e.leaseChanged == nil {
+		e.leaseChanged = make(chan struct{})
 	}
 	if at.leaseLost || at.revoked.Load() {
-		return 0, e.leaseChange
+		return 0, e.leaseChanged
 	}
-	return max(e.lease.expiresAt(at.lease).Sub(e.now()), 0), e.leaseChange
+	return max(e.lease.expiresAt(at.lease).Sub(e.now()), 0), e.leaseChanged
 }
 
 // notifyLeaseChange tells those who wait for a change of a lease.
 func (e *executor) notifyLeaseChange() {
-	if e.leaseChange != nil {
-		close(e.leaseChange)
-		e.leaseChange = nil
+	if e.leaseChanged != nil {
+		close(e.leaseChanged)
+		e.leaseChanged = nil
 	}
 }

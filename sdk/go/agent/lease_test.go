@@ -110,7 +110,7 @@ func TestLease(t *testing.T) {
 		})
 	})
 	t.Run("what was dropped is listed until its handler has returned, for the margin at most", func(t *testing.T) {
-		for _, deaf := range []bool{false, true} {
+		for _, ignoreHeartbeats := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
 				returns := make(chan struct{})
 				n := startAgent(t, Config{Slots: 1}, func(a *Agent) {
@@ -133,7 +133,7 @@ func TestLease(t *testing.T) {
 					return len(held)
 				}
 				expect(t, "held while the handler ends", listed(), 1)
-				if deaf {
+				if ignoreHeartbeats {
 					time.Sleep(testMargin)
 					expect(t, "held after the margin", listed(), 0)
 					close(returns)
@@ -199,7 +199,7 @@ func TestLease(t *testing.T) {
 		t0 := time.Now()
 		at := func(s int) time.Time { return t0.Add(time.Duration(s) * time.Second) }
 		expect(t, "valid before a welcome", l.valid(0, t0), false)
-		l.renew(testLease, testMargin, testHeartbeat, t0)
+		l.startSession(testLease, testMargin, testHeartbeat, t0)
 		expect(t, "valid", l.valid(0, at(11)), true)
 		expect(t, "valid at the end", l.valid(0, at(12)), false)
 		first := l.recordHeartbeat(at(5))
@@ -213,18 +213,18 @@ func TestLease(t *testing.T) {
 		expect(t, "end of a longer lease", l.expiresAt(time.Minute), at(10+57))
 		expect(t, "end of a shorter lease", l.expiresAt(time.Second), at(22))
 		late := l.recordHeartbeat(at(15))
-		l.updateTerms(testLease, testMargin, testHeartbeat)
+		l.updateDurations(testLease, testMargin, testHeartbeat)
 		l.handleAck(late)
 		expect(t, "end after an old leader's answer", l.expiresAt(0), at(22))
-		l.renew(testLease, testMargin, testHeartbeat, at(1))
+		l.startSession(testLease, testMargin, testHeartbeat, at(1))
 		expect(t, "end after an older hello", l.expiresAt(0), at(22))
 	})
 	t.Run("a shorter lease counts from the next answer on", func(t *testing.T) {
 		var l sessionLease
 		t0 := time.Now()
 		at := func(s int) time.Time { return t0.Add(time.Duration(s) * time.Second) }
-		l.renew(15*time.Second, 3*time.Second, 5*time.Second, t0)
-		l.updateTerms(3*time.Second, 600*time.Millisecond, time.Second)
+		l.startSession(15*time.Second, 3*time.Second, 5*time.Second, t0)
+		l.updateDurations(3*time.Second, 600*time.Millisecond, time.Second)
 		expect(t, "valid after four seconds", l.valid(0, at(4)), true)
 		expect(t, "end as it was granted", l.expiresAt(0), at(12))
 		expect(t, "end of a longer one of a job", l.expiresAt(time.Minute), at(60).Add(-600*time.Millisecond))
@@ -232,7 +232,7 @@ func TestLease(t *testing.T) {
 		expect(t, "end after the answer", l.expiresAt(0), at(12))
 		l.handleAck(l.recordHeartbeat(at(11)))
 		expect(t, "end by the new one", l.expiresAt(0), at(14).Add(-600*time.Millisecond))
-		l.updateTerms(15*time.Second, 3*time.Second, 5*time.Second)
+		l.updateDurations(15*time.Second, 3*time.Second, 5*time.Second)
 		expect(t, "end of a longer one", l.expiresAt(0), at(23))
 	})
 	t.Run("a shorter lease in the same session ends no work", func(t *testing.T) {
@@ -255,17 +255,17 @@ func TestLease(t *testing.T) {
 			h := newBlockingHandler()
 			n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
 			l := n.acceptAndWelcome()
-			began := time.Now()
+			start := time.Now()
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold", func(d *wire.Dispatch) { d.Lease = time.Minute.Milliseconds() }))
 			synctest.Wait()
 			n.failDialsWith(errors.New("no route"))
 			l.closeNow()
 			<-h.stopCauses
-			if after := time.Since(began); after > testLease {
+			if after := time.Since(start); after > testLease {
 				t.Errorf("the ordinary one was told after %s", after)
 			}
 			<-h.stopCauses
-			if after := time.Since(began); after < 50*time.Second || after > time.Minute {
+			if after := time.Since(start); after < 50*time.Second || after > time.Minute {
 				t.Errorf("the one with the longer lease was told after %s", after)
 			}
 		})

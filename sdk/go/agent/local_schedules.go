@@ -20,11 +20,11 @@ const maxLocalLogBytes = 64 << 10
 // and the local schedules in it.
 func (a *Agent) openOutboxDir() (io.Closer, error) {
 	dir := a.cfg.Outbox
-	claim, err := atomicfs.LockDir(dir, cmp.Or(a.cfg.Namespace, job.DefaultNamespace)+"/"+a.cfg.ID)
+	lock, err := atomicfs.LockDir(dir, cmp.Or(a.cfg.Namespace, job.DefaultNamespace)+"/"+a.cfg.ID)
 	if err != nil {
 		return nil, err
 	}
-	a.outboxLock.Set("lock", atomicfs.LockPath(dir))
+	a.outboxLock.SetGroup("lock", atomicfs.LockPath(dir))
 	if err = a.executor.loadSpool(dir); err == nil {
 		a.localSchedules, err = local.Open(local.Config{
 			Dir: dir, MaxBytes: a.cfg.OutboxSize, Slots: a.cfg.Slots, Execute: a.executeLocal, Send: a.executor.sendQueue.send, Log: a.log,
@@ -32,10 +32,10 @@ func (a *Agent) openOutboxDir() (io.Closer, error) {
 		})
 	}
 	if err != nil {
-		_ = claim.Close()
+		_ = lock.Close()
 		return nil, err
 	}
-	return claim, nil
+	return lock, nil
 }
 
 // watchOutboxDir returns an error when the directory of Config.Outbox is no longer the one that the
@@ -60,8 +60,8 @@ type localAttempt struct {
 	log logBuffer
 }
 
-// localAttemptKey marks the context of a localAttempt.
-type localAttemptKey struct{}
+// localAttemptContextKey marks the context of a localAttempt.
+type localAttemptContextKey struct{}
 
 // executeLocal calls the handler of a tick's job.
 func (a *Agent) executeLocal(ctx context.Context, of *local.Attempt) {
@@ -89,7 +89,7 @@ func (a *Agent) executeLocal(ctx context.Context, of *local.Attempt) {
 		of.Finish(buildResult(out, err, context.Cause(ctx)), at.log.unackedLines())
 	}()
 	if h := a.executor.handlers[spec.Type]; h != nil {
-		out, err = h(context.WithValue(ctx, localAttemptKey{}, true), raw)
+		out, err = h(context.WithValue(ctx, localAttemptContextKey{}, true), raw)
 	} else {
 		err = Permanent(&Error{Kind: "no_handler", Message: fmt.Sprintf("the agent has no handler for the type %q", spec.Type)})
 	}
@@ -108,9 +108,9 @@ func (at *localAttempt) logFragment(now time.Time, level, text string, more bool
 	b := &at.log
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for piece, rest := range splitLongLine(text) {
+	for fragment, rest := range splitLongLine(text) {
 		b.seq++
-		l := wire.LogLine{Seq: b.seq, Time: int64(job.TimeOf(now)), Level: level, Text: piece, More: rest || more}
+		l := wire.LogLine{Seq: b.seq, Time: int64(job.TimeOf(now)), Level: level, Text: fragment, More: rest || more}
 		b.lines = append(b.lines, l)
 		if b.totalBytes += logLineSize(&l); b.totalBytes > maxLocalLogBytes {
 			_, freed := b.dropMiddleLines(0, len(b.lines), b.totalBytes-maxLocalLogBytes/4*3)

@@ -26,8 +26,8 @@ const (
 	logLineOverhead    = 64
 	// progressInterval is the least time between two progress messages of an attempt.
 	progressInterval = 100 * time.Millisecond
-	// maxProgressBytes bounds the message of a progress, in bytes.
-	maxProgressBytes = 1 << 10
+	// maxProgressMessageBytes bounds the message of a progress, in bytes.
+	maxProgressMessageBytes = 1 << 10
 )
 
 // logBuffer keeps an attempt's log lines until they are recorded, and its progress until it
@@ -92,8 +92,8 @@ func splitLongLine(text string) iter.Seq2[string, bool] {
 // logFragment adds one line, or several when it is too long for one. more means that it
 // goes on with what is added next.
 func (at *attempt) logFragment(now time.Time, level, text string, more bool) {
-	for piece, rest := range splitLongLine(text) {
-		at.appendLogLine(wire.LogLine{Time: int64(job.TimeOf(now)), Level: level, Text: piece, More: rest || more})
+	for fragment, rest := range splitLongLine(text) {
+		at.appendLogLine(wire.LogLine{Time: int64(job.TimeOf(now)), Level: level, Text: fragment, More: rest || more})
 	}
 }
 
@@ -112,11 +112,11 @@ func (at *attempt) appendLogLine(l wire.LogLine) {
 	b.totalBytes += cost
 	b.unsentBytes += cost
 	freed := b.enforceLimits(at.sendQueue.bufferedLogBytes.Load()+int64(cost) > maxTotalLogBytes)
-	touch := !b.queued
+	needsQueue := !b.queued
 	b.queued = true
 	b.mu.Unlock()
 	at.sendQueue.bufferedLogBytes.Add(int64(cost - freed))
-	if touch {
+	if needsQueue {
 		at.sendQueue.queueLogs(at)
 	}
 }
@@ -127,20 +127,20 @@ func logLineSize(l *wire.LogLine) int { return len(l.Text) + logLineOverhead }
 // waiting is useless: there is no connection, or the attempt was told to stop.
 func (at *attempt) waitForLogSpace() bool {
 	b := &at.log
-	gone := at.sendQueue.disconnected()
-	if gone == nil || at.ctx.Err() != nil {
+	disconnected := at.sendQueue.disconnected()
+	if disconnected == nil || at.ctx.Err() != nil {
 		return false
 	}
 	if b.spaceFreed == nil {
 		b.spaceFreed = make(chan struct{})
 	}
-	room := b.spaceFreed
+	spaceFreed := b.spaceFreed
 	b.mu.Unlock()
 	defer b.mu.Lock()
 	select {
-	case <-room:
+	case <-spaceFreed:
 		return true
-	case <-gone:
+	case <-disconnected:
 		return true // look again: there may be another connection
 	case <-at.ctx.Done():
 		return false
@@ -149,9 +149,9 @@ func (at *attempt) waitForLogSpace() bool {
 
 // enforceLimits leaves lines out when there are too many, and returns how many bytes that has
 // freed. The buffer is locked.
-func (b *logBuffer) enforceLimits(scarce bool) (freed int) {
+func (b *logBuffer) enforceLimits(overTotalLimit bool) (freed int) {
 	sent, unsent := maxUnackedLogBytes, maxUnsentLogBytes
-	if scarce {
+	if overTotalLimit {
 		sent, unsent = minAttemptLogBytes, minAttemptLogBytes
 	}
 	if b.totalBytes-b.unsentBytes > sent {
@@ -201,7 +201,7 @@ func (b *logBuffer) dropMiddleLines(from, to, bytes int) (n, freed int) {
 // reportProgress replaces what has not been sent yet.
 func (at *attempt) reportProgress(p wire.Progress) {
 	p.Job, p.Fence = at.id(), at.fence()
-	p.Message = truncateText(p.Message, maxProgressBytes)
+	p.Message = truncateText(p.Message, maxProgressMessageBytes)
 	b := &at.log
 	b.mu.Lock()
 	if b.closed {
@@ -209,10 +209,10 @@ func (at *attempt) reportProgress(p wire.Progress) {
 		return
 	}
 	b.pendingProgress = &p
-	touch := !b.queued && time.Since(b.progressSentAt) >= progressInterval
-	b.queued = b.queued || touch
+	needsQueue := !b.queued && time.Since(b.progressSentAt) >= progressInterval
+	b.queued = b.queued || needsQueue
 	b.mu.Unlock()
-	if touch {
+	if needsQueue {
 		at.sendQueue.queueLogs(at)
 	}
 }
@@ -221,10 +221,10 @@ func (at *attempt) reportProgress(p wire.Progress) {
 func (at *attempt) queueProgress() {
 	b := &at.log
 	b.mu.Lock()
-	touch := b.pendingProgress != nil && !b.queued
-	b.queued = b.queued || touch
+	needsQueue := b.pendingProgress != nil && !b.queued
+	b.queued = b.queued || needsQueue
 	b.mu.Unlock()
-	if touch {
+	if needsQueue {
 		at.sendQueue.queueLogs(at)
 	}
 }
@@ -240,28 +240,28 @@ func (b *logBuffer) close() {
 // detachLog is for an attempt that is being forgotten, so that no acknowledgement will reach
 // it: lines that were not sent are sent once, the others are forgotten. With again those
 // that are not known to be recorded are sent once more.
-func (at *attempt) detachLog(again bool) {
+func (at *attempt) detachLog(resend bool) {
 	b := &at.log
 	b.mu.Lock()
 	b.closed, b.detached, b.pendingProgress = true, true, nil
-	if again {
+	if resend {
 		b.markAllUnsent()
 	}
-	freed := b.removeFirst(b.sentCount)
-	touch := !b.queued && len(b.lines) > 0
-	b.queued = b.queued || touch
+	freed := b.removeSentLines(b.sentCount)
+	needsQueue := !b.queued && len(b.lines) > 0
+	b.queued = b.queued || needsQueue
 	b.signalSpace()
 	b.mu.Unlock()
 	if freed > 0 {
 		at.sendQueue.bufferedLogBytes.Add(int64(-freed))
 	}
-	if touch {
+	if needsQueue {
 		at.sendQueue.queueLogs(at)
 	}
 }
 
-// removeFirst removes the first n lines, which were sent, and returns what they counted.
-func (b *logBuffer) removeFirst(n int) (freed int) {
+// removeSentLines removes the first n lines, which were sent, and returns what they counted.
+func (b *logBuffer) removeSentLines(n int) (freed int) {
 	for i := range n {
 		freed += logLineSize(&b.lines[i])
 	}
@@ -286,7 +286,7 @@ func (at *attempt) ackLogLines(seq int64, resend bool) {
 	for n < b.sentCount && b.lines[n].Seq <= seq {
 		n++
 	}
-	freed := b.removeFirst(n)
+	freed := b.removeSentLines(n)
 	if n > 0 {
 		b.sentAt = time.Now()
 	}
@@ -302,14 +302,14 @@ func (at *attempt) ackLogLines(seq int64, resend bool) {
 func (at *attempt) resendLogLines(after time.Duration) {
 	b := &at.log
 	b.mu.Lock()
-	touch := false
+	needsQueue := false
 	if b.sentCount > 0 && time.Since(b.sentAt) >= after {
 		b.markAllUnsent()
-		touch = !b.queued
+		needsQueue = !b.queued
 		b.queued = true
 	}
 	b.mu.Unlock()
-	if touch {
+	if needsQueue {
 		at.sendQueue.queueLogs(at)
 	}
 }
@@ -341,7 +341,7 @@ func (b *logBuffer) takeUnsent(budget int, logged *atomic.Int64) (lines []wire.L
 		b.unsentBytes -= size
 		b.signalSpace()
 		if b.detached {
-			logged.Add(int64(-b.removeFirst(n)))
+			logged.Add(int64(-b.removeSentLines(n)))
 		}
 	}
 	if report = b.pendingProgress; report != nil {
@@ -358,8 +358,8 @@ func (b *logBuffer) unackedLines() []wire.LogLine {
 	return slices.Clone(b.lines)
 }
 
-// restore gives the log of an attempt that has ended the lines that were not recorded.
-func (b *logBuffer) restore(lines []wire.LogLine, out *sendQueue) {
+// loadSpooledLines gives the log of an attempt that has ended the lines that were not recorded.
+func (b *logBuffer) loadSpooledLines(lines []wire.LogLine, out *sendQueue) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.lines = lines

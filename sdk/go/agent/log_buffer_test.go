@@ -23,16 +23,16 @@ func runAndCollectMessages(t *testing.T, fn func(context.Context, *Job[job.JSON]
 	l := n.acceptAndWelcome()
 	l.send(dispatchMessage(1, 7, "t"))
 	time.Sleep(time.Minute)
-	var about []wire.Message
+	var jobMessages []wire.Message
 	for _, m := range l.takeMessages() {
 		if m.Log != nil || m.Progress != nil || m.Result != nil {
-			about = append(about, m)
+			jobMessages = append(jobMessages, m)
 			if m.Result != nil {
 				break // it comes again without an answer
 			}
 		}
 	}
-	return about
+	return jobMessages
 }
 
 func extractLogLines(msgs []wire.Message) []wire.LogLine {
@@ -48,14 +48,14 @@ func extractLogLines(msgs []wire.Message) []wire.LogLine {
 func TestLog(t *testing.T) {
 	t.Run("lines have numbers, levels and attributes, and come before the result", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
+			start := time.Now()
 			msgs := runAndCollectMessages(t, func(_ context.Context, j *Job[job.JSON]) (int, error) {
 				j.Logf("hello %d", 1)
 				log := j.Log().With("user", "Ann Lee").WithGroup("req")
 				log.Warn("slow", "took", 3*time.Second, "size", 7, slog.Group("from", "host", "h"))
 				time.Sleep(time.Second)
 				log.Debug("two\nlines")
-				log.Error("bad", "err", errors.New("broken"), "when", began)
+				log.Error("bad", "err", errors.New("broken"), "when", start)
 				j.Line("stderr", "with an end\r\n")
 				j.Line("stdout", "")
 				return 0, nil
@@ -68,7 +68,7 @@ func TestLog(t *testing.T) {
 				{"warn", `slow user="Ann Lee" req.took=3s req.size=7 req.from.host=h`},
 				{"debug", "two"},
 				{"debug", `lines user="Ann Lee"`},
-				{"error", `bad user="Ann Lee" req.err=broken req.when=` + began.Format(time.RFC3339Nano)},
+				{"error", `bad user="Ann Lee" req.err=broken req.when=` + start.Format(time.RFC3339Nano)},
 				{"stderr", "with an end"},
 				{"stdout", ""},
 			}
@@ -79,7 +79,7 @@ func TestLog(t *testing.T) {
 				expect(t, "level", l.Level, want[i].level)
 				expect(t, "text", l.Text, want[i].text)
 			}
-			expect(t, "time", lines[2].Time, began.Add(time.Second).UnixMilli())
+			expect(t, "time", lines[2].Time, start.Add(time.Second).UnixMilli())
 		})
 	})
 	t.Run("a long line goes on in the next, and bytes that are not text are replaced", func(t *testing.T) {
@@ -281,7 +281,7 @@ func TestProgress(t *testing.T) {
 				return 0, nil
 			})
 			expect(t, "percent", msgs[0].Progress.Percent, 100)
-			if n := len(msgs[0].Progress.Message); n > maxProgressBytes {
+			if n := len(msgs[0].Progress.Message); n > maxProgressMessageBytes {
 				t.Errorf("a message of %d bytes", n)
 			}
 			expect(t, "step", msgs[1].Progress.Step, 0)

@@ -35,7 +35,7 @@ func (a *Agent) OnMessage(do func(ctx context.Context, m Message)) {
 	if a.started {
 		panic("agent: OnMessage after Run")
 	}
-	a.inbox.handler = do
+	a.messageInbox.handler = do
 }
 
 // Publish sends a message to whoever listens to the agent at the moment: part is JSON or raw bytes as
@@ -43,7 +43,7 @@ func (a *Agent) OnMessage(do func(ctx context.Context, m Message)) {
 // is ErrNotConnected, or that part cannot be encoded.
 func (a *Agent) Publish(topic string, part any) error {
 	var r wire.Result
-	if err := encodeSafely(&r, part); err != nil {
+	if err := encodeResultWithRecover(&r, part); err != nil {
 		return err
 	}
 	if detail := job.ValidateName(topic); topic != "" && detail != "" {
@@ -61,25 +61,25 @@ func (a *Agent) Publish(topic string, part any) error {
 type messageInbox struct {
 	handler func(ctx context.Context, m Message)
 
-	mu         sync.Mutex
-	posts      []*wire.Post
-	bytes      int
-	delivering bool
+	mu          sync.Mutex
+	messages    []*wire.Post
+	queuedBytes int
+	delivering  bool
 }
 
-func (a *Agent) handlePost(p *wire.Post) {
-	b := &a.inbox
+func (a *Agent) handleUserMessage(p *wire.Post) {
+	b := &a.messageInbox
 	if b.handler == nil {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	size := len(p.Data) + len(p.Bytes) + wire.ChunkOverhead
-	if b.bytes > 0 && b.bytes+size > maxInboxBytes {
+	if b.queuedBytes > 0 && b.queuedBytes+size > maxInboxBytes {
 		a.log.Warn("message dropped, as too many wait", "topic", p.Topic)
 		return
 	}
-	b.posts, b.bytes = append(b.posts, p), b.bytes+size
+	b.messages, b.queuedBytes = append(b.messages, p), b.queuedBytes+size
 	if !b.delivering {
 		b.delivering = true
 		go a.deliverMessages()
@@ -87,7 +87,7 @@ func (a *Agent) handlePost(p *wire.Post) {
 }
 
 func (a *Agent) deliverMessages() {
-	b := &a.inbox
+	b := &a.messageInbox
 	ctx, cancel := context.WithCancel(a.executor.baseCtx)
 	defer cancel()
 	go func() {
@@ -99,14 +99,14 @@ func (a *Agent) deliverMessages() {
 	}()
 	for {
 		b.mu.Lock()
-		if len(b.posts) == 0 || ctx.Err() != nil {
-			b.posts, b.bytes, b.delivering = nil, 0, false
+		if len(b.messages) == 0 || ctx.Err() != nil {
+			b.messages, b.queuedBytes, b.delivering = nil, 0, false
 			b.mu.Unlock()
 			return
 		}
-		p := b.posts[0]
-		b.posts = b.posts[1:]
-		b.bytes -= len(p.Data) + len(p.Bytes) + wire.ChunkOverhead
+		p := b.messages[0]
+		b.messages = b.messages[1:]
+		b.queuedBytes -= len(p.Data) + len(p.Bytes) + wire.ChunkOverhead
 		b.mu.Unlock()
 		b.handler(ctx, Message{Topic: p.Topic, Data: p.Data, Bytes: p.Bytes})
 	}

@@ -31,12 +31,12 @@ type HandlerOutcome struct {
 func Observe(fn func(ctx context.Context, j *RawJob, e HandlerOutcome)) Middleware {
 	return func(next HandlerFunc) HandlerFunc {
 		return func(ctx context.Context, j *RawJob) (out any, err error) {
-			began, returned := time.Now(), false
+			start, returned := time.Now(), false
 			defer func() {
 				if !returned {
 					out, err = nil, errorFromPanic(recover())
 				}
-				e := HandlerOutcome{Outcome: "completed", Err: err, Duration: time.Since(began)}
+				e := HandlerOutcome{Outcome: "completed", Err: err, Duration: time.Since(start)}
 				if r := new(wire.Result); err != nil {
 					setErrorOutcome(r, context.Cause(ctx), err)
 					e.Outcome = r.Outcome

@@ -39,9 +39,9 @@ func sortByOutboxSeq(ended []*attempt) {
 	slices.SortFunc(ended, func(x, y *attempt) int { return cmp.Compare(x.outboxSeq, y.outboxSeq) })
 }
 
-// queueResult puts the result into the outbox. Without one the attempt is forgotten;
+// addResultToOutbox puts the result into the outbox. Without one the attempt is forgotten;
 // what its handler logged is still sent, unless the attempt was dropped.
-func (e *executor) queueResult(at *attempt, result *wire.Result) {
+func (e *executor) addResultToOutbox(at *attempt, result *wire.Result) {
 	at.phase = phaseFinished
 	switch {
 	case at.revoked.Load():
@@ -80,7 +80,7 @@ func (e *executor) removeResult(ack *wire.ResultAck) *attempt {
 	e.removeAttempt(at)
 	e.notifyWaiters()
 	if full && !e.outbox.full() {
-		e.fillSlots()
+		e.startQueuedAttempts()
 	}
 	return at
 }

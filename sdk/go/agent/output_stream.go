@@ -17,10 +17,10 @@ type outputStream struct {
 	creditAdded chan struct{}
 	// offset is how long all parts so far are, in bytes.
 	offset int64
-	// credit is how much may be sent over the connection that link names.
-	credit     int64
-	creditConn *chan struct{}
-	closed     bool
+	// creditBytes is how much may be sent over the connection that link names.
+	creditBytes        int64
+	creditDisconnectCh *chan struct{}
+	closed             bool
 }
 
 // sendChunk sends a part as soon as there is credit for it. Without a connection nobody follows, and the
@@ -30,21 +30,21 @@ func (at *attempt) sendChunk(m *wire.Chunk) error {
 	at.log.mu.Lock()
 	m.LogSeq = at.log.seq
 	at.log.mu.Unlock()
-	p := &at.output
+	p := &at.outputStream
 	for {
 		link := at.sendQueue.disconnectCh.Load()
 		p.mu.Lock()
-		if link != p.creditConn {
-			p.creditConn, p.credit = link, wire.InitialOutputCredit
+		if link != p.creditDisconnectCh {
+			p.creditDisconnectCh, p.creditBytes = link, wire.InitialOutputCredit
 		}
 		switch {
 		case p.closed:
 			p.mu.Unlock()
 			return errHandlerReturned
-		case link == nil || p.credit > 0:
+		case link == nil || p.creditBytes > 0:
 			m.At = p.offset
 			p.offset += m.OutputLength()
-			p.credit -= m.CreditCost()
+			p.creditBytes -= m.CreditCost()
 			if !at.revoked.Load() {
 				at.sendQueue.send(wire.Message{Chunk: m})
 			}
@@ -73,11 +73,11 @@ func (e *executor) handleCredit(m *wire.Credit) {
 	if at == nil {
 		return
 	}
-	at.output.mu.Lock()
-	defer at.output.mu.Unlock()
-	at.output.credit += m.Bytes
+	at.outputStream.mu.Lock()
+	defer at.outputStream.mu.Unlock()
+	at.outputStream.creditBytes += m.Bytes
 	select {
-	case at.output.creditAdded <- struct{}{}:
+	case at.outputStream.creditAdded <- struct{}{}:
 	default: // it says so already, or nobody waits
 	}
 }

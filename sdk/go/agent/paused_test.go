@@ -51,12 +51,12 @@ func TestPausedProcess(t *testing.T) {
 	}
 	l.send(wire.Message{Welcome: short})
 	l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
-	for begun := false; !begun; {
+	for started := false; !started; {
 		m := l.next()
 		if m.Heartbeat != nil {
 			l.send(wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}})
 		}
-		begun = m.Log != nil && m.Log.Job == 1
+		started = m.Log != nil && m.Log.Job == 1
 	}
 
 	if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
@@ -73,21 +73,21 @@ func TestPausedProcess(t *testing.T) {
 	}
 
 	// Heartbeats get no answer until the handler has been told.
-	told := false
+	notified := false
 	for {
 		switch m := l.next(); {
 		case m.Log != nil && m.Log.Job == 1:
 			if text := m.Log.Lines[0].Text; text != "ended: "+ErrLeaseLost.Error() {
 				t.Errorf("the handler logged %q", text)
 			}
-			told = true
-		case m.Log != nil && (!told || m.Log.Job == 2):
+			notified = true
+		case m.Log != nil && (!notified || m.Log.Job == 2):
 			t.Fatalf("job %d has begun", m.Log.Job)
 		case m.Log != nil:
 			return // job 3 begins: the answer said that it is still ours
 		case m.Result != nil:
 			t.Fatalf("a result was reported: %+v", m.Result)
-		case m.Heartbeat != nil && told:
+		case m.Heartbeat != nil && notified:
 			l.send(wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq, Drop: []wire.HeldAttempt{{Job: 2, Fence: 11}}}})
 		}
 	}

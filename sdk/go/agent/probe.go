@@ -20,7 +20,7 @@ const probeTimeout = time.Second
 // closeIfUnresponsive ends a session whose heartbeats are not answered. While the cluster has no leader it stays: no other node
 // could welcome the agent, and this one still brings it calls.
 func (s *session) closeIfUnresponsive(ctx context.Context) {
-	for pause := minBackoff; s.unresponsive.Load() && s.agent.isLeaderless(ctx); pause = nextBackoff(pause) {
+	for pause := minReconnectBackoff; s.unresponsive.Load() && s.agent.isLeaderless(ctx); pause = nextBackoff(pause) {
 		select {
 		case <-s.ended:
 			return
@@ -37,9 +37,9 @@ func (a *Agent) probeLeaderless(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var ready, leaderless atomic.Bool
-	var asking sync.WaitGroup
+	var probes sync.WaitGroup
 	for _, addr := range a.nodeAddrs.list() {
-		asking.Go(func() {
+		probes.Go(func() {
 			switch status, code := a.probeReadiness(ctx, addr); {
 			case status == http.StatusOK:
 				ready.Store(true)
@@ -49,7 +49,7 @@ func (a *Agent) probeLeaderless(ctx context.Context) bool {
 			}
 		})
 	}
-	asking.Wait()
+	probes.Wait()
 	return leaderless.Load() && !ready.Load()
 }
 

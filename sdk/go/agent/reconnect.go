@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// minBackoff and maxBackoff bound the pause before a new connection.
-	minBackoff = 100 * time.Millisecond
-	maxBackoff = 10 * time.Second
+	// minReconnectBackoff and maxReconnectBackoff bound the pause before a new connection.
+	minReconnectBackoff = 100 * time.Millisecond
+	maxReconnectBackoff = 10 * time.Second
 	// An agent whose connection another process has ended waits for duplicateIDMinBackoff, doubled
 	// each time up to duplicateIDMaxBackoff, so that the two don't take turns for ever. After a session of
 	// duplicateIDResetAfter the other seems to be gone.
@@ -38,13 +38,13 @@ func (e duplicateIDError) Unwrap() error { return e.error }
 // ends or a node refuses the agent for good. When a good connection is lost, or a
 // node sends the agent away, the next one is tried at once.
 func (a *Agent) reconnectLoop(ctx context.Context) error {
-	pause := minBackoff
+	pause := minReconnectBackoff
 	known := false  // a node has welcomed this agent
-	refusals := 0   // in a row, by nodes that take no agents
+	rejections := 0 // in a row, by nodes that take no agents
 	duplicates := 0 // in a row, connections that another process has ended
 	for {
 		addr := a.nodeAddrs.next()
-		began := time.Now()
+		start := time.Now()
 		welcomed, err := a.connect(ctx, addr)
 		if ctx.Err() != nil || a.byeSent.Load() {
 			return nil //nolint:nilerr // the end was asked for, and err is only how it came
@@ -56,7 +56,7 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 		if refused, ok := errors.AsType[*RefusedError](err); ok && (!known || welcomed) {
 			return refused
 		}
-		if time.Since(began) >= duplicateIDResetAfter {
+		if time.Since(start) >= duplicateIDResetAfter {
 			duplicates = 0
 		}
 		if _, ok := errors.AsType[duplicateIDError](err); ok {
@@ -72,16 +72,16 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 			}
 			continue
 		}
-		steadily := welcomed && time.Since(began) >= stableSessionDuration
-		if steadily {
-			pause = minBackoff
+		stable := welcomed && time.Since(start) >= stableSessionDuration
+		if stable {
+			pause = minReconnectBackoff
 		}
-		_, sentAway := errors.AsType[tryOtherNodeError](err)
-		if refusals++; welcomed || !sentAway {
-			refusals = 0
+		_, redirected := errors.AsType[tryOtherNodeError](err)
+		if rejections++; welcomed || !redirected {
+			rejections = 0
 		}
 		// With each node at most once in a row, lest they pass the agent round.
-		if others := a.nodeAddrs.count() - 1; others > 0 && (steadily || sentAway && refusals <= others) {
+		if others := a.nodeAddrs.count() - 1; others > 0 && (stable || redirected && rejections <= others) {
 			a.log.Info("connecting to another node", "addr", addr, "error", err)
 			continue
 		}
@@ -108,25 +108,25 @@ func (a *Agent) connect(ctx context.Context, addr string) (welcomed bool, err er
 // jitter, so that agents that lost the same node don't come back together.
 // (Marc Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog, 2015.)
 func nextBackoff(last time.Duration) time.Duration {
-	return min(maxBackoff, minBackoff+rand.N(3*last-minBackoff))
+	return min(maxReconnectBackoff, minReconnectBackoff+rand.N(3*last-minReconnectBackoff))
 }
 
 // updateNodeAddrs takes the addresses of nodes that the node at over told, but for those that it
 // may not be believed.
-func (a *Agent) updateNodeAddrs(addrs []string, over string) {
-	believed := make([]string, 0, len(addrs))
+func (a *Agent) updateNodeAddrs(addrs []string, via string) {
+	trusted := make([]string, 0, len(addrs))
 	for _, raw := range addrs {
 		addr, err := normalizeAddr(raw)
 		switch {
 		case err != nil:
-		case a.cfg.trustsAddr(addr, over):
-			believed = append(believed, addr)
+		case a.cfg.trustsAddr(addr, via):
+			trusted = append(trusted, addr)
 		default:
-			a.log.Debug("an address is passed over: the token would be less safe there", "addr", addr, "told_by", over)
+			a.log.Debug("an address is passed over: the token would be less safe there", "addr", addr, "told_by", via)
 		}
 	}
 	if len(addrs) > 0 {
-		a.nodeAddrs.update(believed)
+		a.nodeAddrs.update(trusted)
 	}
 }
 
@@ -140,8 +140,8 @@ type nodeList struct {
 	nextIndex int
 }
 
-func newNodeList(given []string) *nodeList {
-	n := &nodeList{configured: given, addrs: slices.Clone(given)}
+func newNodeList(addrs []string) *nodeList {
+	n := &nodeList{configured: addrs, addrs: slices.Clone(addrs)}
 	n.shuffle()
 	return n
 }
@@ -173,8 +173,8 @@ func (n *nodeList) count() int {
 	return len(n.addrs)
 }
 
-// maxNodes bounds the list; a cluster has a handful.
-const maxNodes = 100
+// maxNodeAddrs bounds the list; a cluster has a handful.
+const maxNodeAddrs = 100
 
 // update replaces what was learnt before. What is not an address is passed over. The
 // node that the agent is connected to, which next returned last, becomes the last to
@@ -185,20 +185,20 @@ func (n *nodeList) update(addrs []string) {
 	all := slices.Clone(n.configured)
 	for _, raw := range addrs {
 		addr, err := normalizeAddr(raw)
-		if err == nil && !slices.Contains(all, addr) && len(all) < maxNodes {
+		if err == nil && !slices.Contains(all, addr) && len(all) < maxNodeAddrs {
 			all = append(all, addr)
 		}
 	}
 	if len(all) == len(n.addrs) && !slices.ContainsFunc(all, func(addr string) bool { return !slices.Contains(n.addrs, addr) }) {
 		return // the same; the order stays
 	}
-	present := ""
+	current := ""
 	if n.nextIndex > 0 {
-		present = n.addrs[n.nextIndex-1]
+		current = n.addrs[n.nextIndex-1]
 	}
 	n.addrs = all
 	n.shuffle()
-	if i := slices.Index(n.addrs, present); i >= 0 {
-		n.addrs = append(slices.Delete(n.addrs, i, i+1), present)
+	if i := slices.Index(n.addrs, current); i >= 0 {
+		n.addrs = append(slices.Delete(n.addrs, i, i+1), current)
 	}
 }

@@ -22,10 +22,10 @@ type sendQueue struct {
 	// disconnectCh is closed when the present connection is gone; nil without one.
 	disconnectCh atomic.Pointer[chan struct{}]
 
-	mu          sync.Mutex
-	control     []wire.Message
-	results     []*attempt
-	pendingLogs []*attempt
+	mu              sync.Mutex
+	controlMessages []wire.Message
+	results         []*attempt
+	pendingLogs     []*attempt
 	// writing means that the writer is sending a frame. The channels of flushWaiters are closed
 	// when it isn't, and nothing is queued.
 	writing      bool
@@ -52,7 +52,7 @@ func (o *sendQueue) startSession(results []*attempt) {
 	defer o.mu.Unlock()
 	link := make(chan struct{})
 	o.disconnectCh.Store(&link)
-	o.control, o.results = nil, results
+	o.controlMessages, o.results = nil, results
 	o.wakeWriter()
 }
 
@@ -73,8 +73,8 @@ func (o *sendQueue) endSession() {
 	if p := o.disconnectCh.Swap(nil); p != nil {
 		close(*p)
 	}
-	o.control, o.results, o.writing = nil, nil, false
-	o.checkFlushed()
+	o.controlMessages, o.results, o.writing = nil, nil, false
+	o.notifyIfFlushed()
 }
 
 // send queues control messages. Without a connection they are dropped.
@@ -84,7 +84,7 @@ func (o *sendQueue) send(msgs ...wire.Message) {
 	if o.offline() {
 		return
 	}
-	o.control = append(o.control, msgs...)
+	o.controlMessages = append(o.controlMessages, msgs...)
 	o.wakeWriter()
 }
 
@@ -117,18 +117,18 @@ func (o *sendQueue) wakeWriter() {
 
 // frameBuilder is what goes into one WebSocket message.
 type frameBuilder struct {
-	msgs []wire.Message
-	size int
+	msgs      []wire.Message
+	sizeBytes int
 }
 
 func (f *frameBuilder) reset() {
 	clear(f.msgs)
-	f.msgs, f.size = f.msgs[:0], 0
+	f.msgs, f.sizeBytes = f.msgs[:0], 0
 }
 
-// full reports whether another n bytes belong into the next frame.
-func (f *frameBuilder) full(n int) bool {
-	return len(f.msgs) > 0 && (f.size+n > wire.TargetFrameSize || len(f.msgs) >= maxFrameMessages)
+// wouldOverflow reports whether another n bytes belong into the next frame.
+func (f *frameBuilder) wouldOverflow(n int) bool {
+	return len(f.msgs) > 0 && (f.sizeBytes+n > wire.TargetFrameSize || len(f.msgs) >= maxFrameMessages)
 }
 
 // maxFrameMessages is well below what a node takes.
@@ -136,16 +136,16 @@ const maxFrameMessages = 2000
 
 func (f *frameBuilder) add(m wire.Message, size int) {
 	f.msgs = append(f.msgs, m)
-	f.size += size
+	f.sizeBytes += size
 }
 
 // addLogLines adds lines and progress of an attempt, as far as the frame has room. It reports
 // whether more is left.
 func (f *frameBuilder) addLogLines(at *attempt) (more bool) {
-	if f.full(1) {
+	if f.wouldOverflow(1) {
 		return true
 	}
-	lines, report, more := at.log.takeUnsent(wire.TargetFrameSize-f.size, &at.sendQueue.bufferedLogBytes)
+	lines, report, more := at.log.takeUnsent(wire.TargetFrameSize-f.sizeBytes, &at.sendQueue.bufferedLogBytes)
 	if len(lines) > 0 {
 		m := wire.Message{Log: &wire.Log{Job: at.id(), Fence: at.fence(), Lines: lines}}
 		f.add(m, m.Log.Msgsize())
@@ -164,22 +164,22 @@ func (o *sendQueue) nextFrame(f *frameBuilder) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	n := 0
-	for ; n < len(o.control); n++ {
-		m, size := &o.control[n], 32
+	for ; n < len(o.controlMessages); n++ {
+		m, size := &o.controlMessages[n], 32
 		if m.Heartbeat != nil || m.Checkpoint != nil || m.Chunk != nil || m.Reply != nil || m.Post != nil || m.Twin != nil || m.Step != nil || m.Ticks != nil {
 			size = m.Msgsize()
 		}
-		if f.full(size) {
+		if f.wouldOverflow(size) {
 			break
 		}
 		f.add(*m, size)
 	}
-	o.control = slices.Delete(o.control, 0, n)
+	o.controlMessages = slices.Delete(o.controlMessages, 0, n)
 
 	n = 0
 	for _, at := range o.results {
 		size := at.result.Msgsize()
-		if o.hasQueuedOutput(at.result) || f.addLogLines(at) || f.full(size) {
+		if o.hasQueuedOutput(at.result) || f.addLogLines(at) || f.wouldOverflow(size) {
 			break
 		}
 		if !at.revoked.Load() {
@@ -191,14 +191,14 @@ func (o *sendQueue) nextFrame(f *frameBuilder) bool {
 
 	logging := len(o.pendingLogs)
 	n = 0
-	for ; n < logging && !f.full(1); n++ {
+	for ; n < logging && !f.wouldOverflow(1); n++ {
 		if at := o.pendingLogs[n]; f.addLogLines(at) {
 			o.pendingLogs = append(o.pendingLogs, at) // behind the others
 		}
 	}
 	o.pendingLogs = slices.Delete(o.pendingLogs, 0, n)
 	if o.writing = len(f.msgs) > 0; !o.writing {
-		o.checkFlushed()
+		o.notifyIfFlushed()
 	}
 	return o.writing
 }
@@ -206,24 +206,24 @@ func (o *sendQueue) nextFrame(f *frameBuilder) bool {
 // hasQueuedOutput reports whether output of a result's job is still queued: the node takes none after
 // the result. o.mu is held.
 func (o *sendQueue) hasQueuedOutput(r *wire.Result) bool {
-	return r.Sent > 0 && slices.ContainsFunc(o.control, func(m wire.Message) bool { return m.Chunk != nil && m.Chunk.Job == r.Job })
+	return r.Sent > 0 && slices.ContainsFunc(o.controlMessages, func(m wire.Message) bool { return m.Chunk != nil && m.Chunk.Job == r.Job })
 }
 
-// flushed returns a channel that is closed as soon as everything queued has been
+// whenFlushed returns a channel that is closed as soon as everything queued has been
 // written, or the connection is gone.
-func (o *sendQueue) flushed() <-chan struct{} {
+func (o *sendQueue) whenFlushed() <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	ch := make(chan struct{})
 	o.flushWaiters = append(o.flushWaiters, ch)
-	o.checkFlushed()
+	o.notifyIfFlushed()
 	return ch
 }
 
-// checkFlushed closes the channels of flushWaiters if everything has been written; o.mu is
+// notifyIfFlushed closes the channels of flushWaiters if everything has been written; o.mu is
 // held.
-func (o *sendQueue) checkFlushed() {
-	if !o.offline() && (o.writing || len(o.control)+len(o.results)+len(o.pendingLogs) > 0) {
+func (o *sendQueue) notifyIfFlushed() {
+	if !o.offline() && (o.writing || len(o.controlMessages)+len(o.results)+len(o.pendingLogs) > 0) {
 		return
 	}
 	for _, ch := range o.flushWaiters {

@@ -33,9 +33,9 @@ type session struct {
 }
 
 // fail ends the session for the first reason given.
-func (s *session) fail(why error) {
+func (s *session) fail(cause error) {
 	s.once.Do(func() {
-		s.err = why
+		s.err = cause
 		close(s.ended)
 		s.conn.closeNow()
 	})
@@ -60,8 +60,8 @@ func (a *Agent) runSession(ctx context.Context, addr string, c frameConn) (welco
 	notifyNonBlocking(a.twin.reconnected)
 	a.forwardToLocalSchedules(&wire.Message{Welcome: welcome})
 	a.log.Info("connected", "addr", addr, "node", welcome.Node, "session", welcome.Session)
-	if told := a.cfg.Hooks.Connected; told != nil {
-		told(addr)
+	if hook := a.cfg.Hooks.Connected; hook != nil {
+		hook(addr)
 	}
 	var writing sync.WaitGroup
 	writing.Go(s.writeLoop)
@@ -78,10 +78,10 @@ func (a *Agent) runSession(ctx context.Context, addr string, c frameConn) (welco
 	writing.Wait()
 	a.session.Store(nil)
 	a.executor.handleDisconnect()
-	notifyNonBlocking(a.executor.spool.overdue) // reconnecting must not wait for the disk
+	notifyNonBlocking(a.executor.spool.writeKick) // reconnecting must not wait for the disk
 	a.calls.handleDisconnect()
-	if told := a.cfg.Hooks.Disconnected; told != nil {
-		told(addr, s.err)
+	if hook := a.cfg.Hooks.Disconnected; hook != nil {
+		hook(addr, s.err)
 	}
 	return true, s.err
 }
@@ -150,7 +150,7 @@ func (s *session) handleMessage(m *wire.Message) {
 	case m.Call != nil:
 		s.agent.calls.start(m.Call)
 	case m.Post != nil:
-		s.agent.handlePost(m.Post)
+		s.agent.handleUserMessage(m.Post)
 	case m.Chunk != nil:
 		s.agent.calls.handleChunk(m.Chunk)
 	case m.Credit != nil && m.Credit.Job != 0:
@@ -259,12 +259,12 @@ func (s *session) encodeFrame(b []byte, msgs []wire.Message) ([]byte, error) {
 func (a *Agent) buildHello() *wire.Hello {
 	h := &wire.Hello{
 		Protocol: wire.ProtocolVersion, ID: a.cfg.ID, Name: a.cfg.Name, Group: a.cfg.Group, Labels: a.cfg.Labels,
-		Capabilities: a.capabilities, Queues: a.cfg.Queues, Slots: a.cfg.Slots, Version: a.cfg.Version, SDK: sdkName, Posts: a.inbox.handler != nil,
+		Capabilities: a.capabilities, Queues: a.cfg.Queues, Slots: a.cfg.Slots, Version: a.cfg.Version, SDK: sdkName, Posts: a.messageInbox.handler != nil,
 		Twin: a.twin.seenVersion(),
 	}
 	a.executor.mu.Lock()
 	defer a.executor.mu.Unlock()
 	h.Held, h.Outbox = a.executor.heldAttempts()
-	h.Draining, h.Seen = a.executor.draining, a.executor.lastMessageNumber
+	h.Draining, h.Seen = a.executor.draining, a.executor.lastSeenSeq
 	return h
 }

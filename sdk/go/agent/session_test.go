@@ -138,8 +138,8 @@ func TestReconnect(t *testing.T) {
 	})
 	t.Run("two processes with one id do not take turns for ever, and the log says so", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			var said bytes.Buffer
-			n := startAgent(t, Config{Addrs: []string{"two:1"}, Log: slog.New(slog.NewTextHandler(&said, nil))}, func(*Agent) {})
+			var logs bytes.Buffer
+			n := startAgent(t, Config{Addrs: []string{"two:1"}, Log: slog.New(slog.NewTextHandler(&logs, nil))}, func(*Agent) {})
 			var last time.Time
 			for i := range 8 {
 				l := n.acceptAndWelcome()
@@ -151,7 +151,7 @@ func TestReconnect(t *testing.T) {
 				synctest.Wait()
 				last = time.Now()
 			}
-			if c := strings.Count(said.String(), "another process connects with the id of this agent"); c != 8 {
+			if c := strings.Count(logs.String(), "another process connects with the id of this agent"); c != 8 {
 				t.Errorf("the log says it %d times", c)
 			}
 		})
@@ -166,12 +166,12 @@ func TestReconnect(t *testing.T) {
 			}
 			n.failDialsWith(nil)
 			l := n.acceptAndWelcome()
-			tries := n.dialAttempts()
+			tries := n.recordedDialTimes()
 			longest := time.Duration(0)
 			for i := 2; i < len(tries); i++ {
 				pause := tries[i].Sub(tries[i-1])
 				longest = max(longest, pause)
-				if pause < minBackoff || pause > maxBackoff {
+				if pause < minReconnectBackoff || pause > maxReconnectBackoff {
 					t.Fatalf("pause %d is %s", i, pause)
 				}
 			}
@@ -180,9 +180,9 @@ func TestReconnect(t *testing.T) {
 			}
 			time.Sleep(stableSessionDuration)
 			l.closeNow()
-			began := time.Now()
+			start := time.Now()
 			n.nextConn()
-			if pause := time.Since(began); pause > 3*minBackoff {
+			if pause := time.Since(start); pause > 3*minReconnectBackoff {
 				t.Errorf("the pause after a steady session is %s", pause)
 			}
 		})

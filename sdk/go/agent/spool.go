@@ -20,10 +20,10 @@ import (
 // recorded, and the result. The zero value keeps nothing.
 type resultSpool struct {
 	dir string
-	// overdue has room for one token: a result has waited for spoolAfter.
-	overdue chan struct{}
-	// cleanup has room for one token: executor.obsolete is not empty.
-	cleanup chan struct{}
+	// writeKick has room for one token: a result has waited for spoolAfter.
+	writeKick chan struct{}
+	// cleanupKick has room for one token: executor.obsolete is not empty.
+	cleanupKick chan struct{}
 }
 
 const (
@@ -73,7 +73,7 @@ func (s resultSpool) read(name string, e *executor) (*attempt, error) {
 		return nil, errors.New("it has the result of another attempt")
 	}
 	if len(msgs) > 2 && msgs[2].Log != nil {
-		at.log.restore(msgs[2].Log.Lines, e.sendQueue)
+		at.log.loadSpooledLines(msgs[2].Log.Lines, e.sendQueue)
 	}
 	at.log.close()
 	return at, nil
@@ -81,8 +81,8 @@ func (s resultSpool) read(name string, e *executor) (*attempt, error) {
 
 // loadSpool puts what is on the shelf into the outbox. It is called before there is a connection.
 func (e *executor) loadSpool(dir string) error {
-	e.spool = resultSpool{dir: dir, overdue: make(chan struct{}, 1), cleanup: make(chan struct{}, 1)}
-	files, err := atomicfs.List(dir, spoolFileSuffix)
+	e.spool = resultSpool{dir: dir, writeKick: make(chan struct{}, 1), cleanupKick: make(chan struct{}, 1)}
+	files, err := atomicfs.ListCompleteFiles(dir, spoolFileSuffix)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (e *executor) loadSpool(dir string) error {
 			e.log.Warn("a result on disk can't be read, and is left there", "file", name, "error", err)
 			continue
 		}
-		at.previous = e.attempts[at.id()]
+		at.olderAttempt = e.attempts[at.id()]
 		e.attempts[at.id()] = at
 		e.outbox.add(at)
 	}
@@ -115,7 +115,7 @@ func (e *executor) spoolIfOffline() {
 // need, so it must not wait for the disk. A file that survives a crash is only delivered again.
 func (e *executor) markFileObsolete(at *attempt) {
 	e.obsoleteFiles = append(e.obsoleteFiles, e.spool.path(at))
-	notifyNonBlocking(e.spool.cleanup)
+	notifyNonBlocking(e.spool.cleanupKick)
 }
 
 // removeObsoleteFiles deletes the files passed to markFileObsolete.
@@ -136,10 +136,10 @@ func (e *executor) runSpool(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-e.spool.cleanup:
+		case <-e.spool.cleanupKick:
 			e.removeObsoleteFiles()
 			continue
-		case <-e.spool.overdue:
+		case <-e.spool.writeKick:
 		}
 		if !e.spoolResults() {
 			select { // the disk is full, and will not have room at once
@@ -154,15 +154,15 @@ func (e *executor) runSpool(ctx context.Context) {
 func (e *executor) spoolResults() bool {
 	ok := true
 	e.mu.Lock()
-	var fresh []*attempt
+	var unspooled []*attempt
 	e.forEachAttempt(func(at *attempt) {
 		if at.phase == phaseFinished && at.result != nil && !at.spooled && !at.revoked.Load() {
 			at.spooled = true
-			fresh = append(fresh, at)
+			unspooled = append(unspooled, at)
 		}
 	})
 	e.mu.Unlock()
-	for _, at := range fresh {
+	for _, at := range unspooled {
 		err := e.spool.write(at)
 		e.mu.Lock()
 		if e.find(at.id(), at.fence()) != at {

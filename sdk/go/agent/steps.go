@@ -25,7 +25,7 @@ const maxInProcessSleep = time.Second
 
 // stepState are those of an attempt. The zero value has none.
 type stepState struct {
-	dispatched []wire.CompletedStep // what came with the dispatch
+	priorSteps []wire.CompletedStep // what came with the dispatch
 
 	mu        sync.Mutex // guards the fields below
 	completed map[string]job.JSON
@@ -34,8 +34,8 @@ type stepState struct {
 	// lastStep is the step that was called last, and counts how often each other kind of wait was.
 	lastStep   string
 	waitCounts map[string]int
-	// suspended is set when the handler is to return: the job waits.
-	suspended *suspendError
+	// suspendErr is set when the handler is to return: the job waits.
+	suspendErr *suspendError
 }
 
 // suspendError is the error with which a handler returns whose job waits.
@@ -89,13 +89,13 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 	var out T
 	at := attemptFromContext(ctx)
 	if at == nil {
-		if ctx.Value(localAttemptKey{}) != nil {
+		if ctx.Value(localAttemptContextKey{}) != nil {
 			return out, Permanent(errors.New("agent: the job of a local schedule has no steps; use Checkpoint"))
 		}
 		return fn(ctx)
 	}
-	if wrong := model.ValidateStepName(name); wrong != "" {
-		return out, Permanent(errors.New("agent: the name of a step " + wrong))
+	if problem := model.ValidateStepName(name); problem != "" {
+		return out, Permanent(errors.New("agent: the name of a step " + problem))
 	}
 	result, done, err := at.steps.lookup(name)
 	if err != nil {
@@ -120,8 +120,8 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 	if len(result) > job.MaxStepsSize {
 		return out, Permanent(fmt.Errorf("agent: the result of step %s has %d bytes, and the limit is %d; store it elsewhere and return a reference", name, len(result), job.MaxStepsSize))
 	}
-	if !result.Valid() || result.Depth() > job.MaxDepth {
-		return out, Permanent(fmt.Errorf("agent: the result of step %s must be valid UTF-8 and nested at most %d levels deep", name, job.MaxDepth))
+	if !result.Valid() || result.Depth() > job.MaxJSONDepth {
+		return out, Permanent(fmt.Errorf("agent: the result of step %s must be valid UTF-8 and nested at most %d levels deep", name, job.MaxJSONDepth))
 	}
 	return out, at.saveStep(ctx, name, result)
 }
@@ -142,7 +142,7 @@ func Sleep(ctx context.Context, d time.Duration) error {
 			return context.Cause(ctx)
 		}
 	}
-	_, err := at.steps.wait("sleep", "", d)
+	_, err := at.steps.resultOrSuspend("sleep", "", d)
 	return err
 }
 
@@ -159,10 +159,10 @@ func WaitForTimeout(ctx context.Context, signal string, d time.Duration) (job.JS
 	if at == nil {
 		return nil, errors.New("agent: only the handler of a job can wait for a signal")
 	}
-	if wrong := job.ValidateName(signal); wrong != "" {
-		return nil, Permanent(errors.New("agent: the name of a signal " + wrong))
+	if problem := job.ValidateName(signal); problem != "" {
+		return nil, Permanent(errors.New("agent: the name of a signal " + problem))
 	}
-	payload, err := at.steps.wait("signal "+signal, signal, d)
+	payload, err := at.steps.resultOrSuspend("signal "+signal, signal, d)
 	if err == nil && payload == nil {
 		err = ErrNoSignal
 	}
@@ -174,8 +174,8 @@ func (s *stepState) load() {
 	if s.completed != nil {
 		return
 	}
-	s.completed, s.waitCounts = make(map[string]job.JSON, len(s.dispatched)), make(map[string]int)
-	for _, d := range s.dispatched {
+	s.completed, s.waitCounts = make(map[string]job.JSON, len(s.priorSteps)), make(map[string]int)
+	for _, d := range s.priorSteps {
 		s.completed[d.Name] = d.Result
 	}
 }
@@ -186,62 +186,62 @@ func (s *stepState) lookup(name string) (result job.JSON, ended bool, err error)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.load()
-	if s.suspended != nil {
-		return nil, false, s.suspended
+	if s.suspendErr != nil {
+		return nil, false, s.suspendErr
 	}
 	s.lastStep = name
 	result, ended = s.completed[name]
 	return result, ended, nil
 }
 
-// wait returns what a wait has given that is over, and else the error that ends the attempt.
-func (s *stepState) wait(what, signal string, d time.Duration) (job.JSON, error) {
+// resultOrSuspend returns what a wait has given that is over, and else the error that ends the attempt.
+func (s *stepState) resultOrSuspend(label, signal string, d time.Duration) (job.JSON, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.load()
-	if s.suspended != nil {
-		return nil, s.suspended
+	if s.suspendErr != nil {
+		return nil, s.suspendErr
 	}
 	if signal == "" && s.lastStep != "" {
-		what += " after " + s.lastStep
+		label += " after " + s.lastStep
 	}
-	s.waitCounts[what]++
-	name := waitStepName(what, s.waitCounts[what])
+	s.waitCounts[label]++
+	name := waitStepName(label, s.waitCounts[label])
 	if result, ended := s.completed[name]; ended {
 		return result, nil
 	}
-	s.suspended = &suspendError{wait: wire.StepWait{Step: name, Signal: signal}, timeout: d}
-	return nil, s.suspended
+	s.suspendErr = &suspendError{wait: wire.StepWait{Step: name, Signal: signal}, timeout: d}
+	return nil, s.suspendErr
 }
 
 // waitStepName is the name of the step in which a job waits. One that is too long ends with a digest:
 // another wait must never have the same.
-func waitStepName(what string, n int) string {
-	name := fmt.Sprintf("%s %d", what, n)
-	if len(name) <= job.MaxName {
+func waitStepName(label string, n int) string {
+	name := fmt.Sprintf("%s %d", label, n)
+	if len(name) <= job.MaxNameBytes {
 		return name
 	}
 	const digest = 16
 	sum := sha256.Sum256([]byte(name))
-	return strings.ToValidUTF8(name[:job.MaxName-digest-1], "") + " " + hex.EncodeToString(sum[:digest/2])
+	return strings.ToValidUTF8(name[:job.MaxNameBytes-digest-1], "") + " " + hex.EncodeToString(sum[:digest/2])
 }
 
 // saveStep has a result recorded.
 func (at *attempt) saveStep(ctx context.Context, name string, result job.JSON) error {
 	s := &at.steps
-	answers := make(chan *wire.StepAck, 1)
-	again := time.NewTicker(saveRetryInterval)
-	defer again.Stop()
+	acks := make(chan *wire.StepAck, 1)
+	retry := time.NewTicker(saveRetryInterval)
+	defer retry.Stop()
 	for {
 		s.mu.Lock()
 		if s.acks == nil {
 			s.acks = make(map[string]chan *wire.StepAck)
 		}
-		s.acks[name] = answers // also after a step of the same name has taken its place
+		s.acks[name] = acks // also after a step of the same name has taken its place
 		s.mu.Unlock()
 		at.sendQueue.send(wire.Message{Step: &wire.Step{Job: at.id(), Fence: at.fence(), Name: name, Result: result}})
 		select {
-		case ack := <-answers:
+		case ack := <-acks:
 			if ack.Reason != "" {
 				return Permanent(fmt.Errorf("agent: step %s was not recorded: %s", name, ack.Reason))
 			}
@@ -253,7 +253,7 @@ func (at *attempt) saveStep(ctx context.Context, name string, result job.JSON) e
 			return context.Cause(ctx)
 		case <-at.ctx.Done():
 			return context.Cause(at.ctx)
-		case <-again.C:
+		case <-retry.C:
 		}
 	}
 }
@@ -262,9 +262,9 @@ func (at *attempt) saveStep(ctx context.Context, name string, result job.JSON) e
 func (s *stepState) handleAck(ack *wire.StepAck) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if answers := s.acks[ack.Name]; answers != nil {
+	if acks := s.acks[ack.Name]; acks != nil {
 		select {
-		case answers <- ack:
+		case acks <- ack:
 		default: // it has one
 		}
 		delete(s.acks, ack.Name)
@@ -275,5 +275,5 @@ func (s *stepState) handleAck(ack *wire.StepAck) {
 func (s *stepState) pendingSuspension() *suspendError {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.suspended
+	return s.suspendErr
 }

@@ -14,24 +14,24 @@ import (
 // TestWaitStepNamesAreUnique, however long the name of the step before them is: a job would
 // not wait for a second one that has the name of the first.
 func TestWaitStepNamesAreUnique(t *testing.T) {
-	for _, before := range []string{"charge", strings.Repeat("é", job.MaxName/2)} {
+	for _, before := range []string{"charge", strings.Repeat("é", job.MaxNameBytes/2)} {
 		var done []wire.CompletedStep
 		for n := range 3 {
-			s := &stepState{dispatched: done}
+			s := &stepState{priorSteps: done}
 			if _, _, err := s.lookup(before); err != nil {
 				t.Fatal(err)
 			}
 			for range n {
-				if _, err := s.wait("sleep", "", time.Hour); err != nil {
+				if _, err := s.resultOrSuspend("sleep", "", time.Hour); err != nil {
 					t.Fatalf("a wait that is over begins again: %v", err)
 				}
 			}
-			if _, err := s.wait("sleep", "", time.Hour); err == nil {
+			if _, err := s.resultOrSuspend("sleep", "", time.Hour); err == nil {
 				t.Fatalf("wait %d after %.20s does not begin", n+1, before)
 			}
 			name := s.pendingSuspension().wait.Step
-			if wrong := model.ValidateStepName(name); wrong != "" {
-				t.Errorf("%q %s", name, wrong)
+			if problem := model.ValidateStepName(name); problem != "" {
+				t.Errorf("%q %s", name, problem)
 			}
 			done = append(done, wire.CompletedStep{Name: name})
 		}
@@ -42,7 +42,7 @@ func TestWaitStepNamesAreUnique(t *testing.T) {
 // delivers without a result.
 func TestStepReplaysNullResult(t *testing.T) {
 	at := new(attempt)
-	at.steps.dispatched = []wire.CompletedStep{{Name: "send"}}
+	at.steps.priorSteps = []wire.CompletedStep{{Name: "send"}}
 	ctx := context.WithValue(t.Context(), attemptContextKey{}, at)
 	out, err := Step(ctx, "send", func(context.Context) (*int, error) { return new(1), nil })
 	if out != nil || err != nil {
@@ -53,7 +53,7 @@ func TestStepReplaysNullResult(t *testing.T) {
 func TestStepRejectsResultThatNodeWouldReject(t *testing.T) {
 	for want, result := range map[string]string{
 		"the limit is": `"` + strings.Repeat("x", job.MaxStepsSize) + `"`,
-		"levels deep":  strings.Repeat("[", job.MaxDepth+1) + strings.Repeat("]", job.MaxDepth+1),
+		"levels deep":  strings.Repeat("[", job.MaxJSONDepth+1) + strings.Repeat("]", job.MaxJSONDepth+1),
 		"UTF-8":        "\"\xff\"",
 	} {
 		ctx := context.WithValue(t.Context(), attemptContextKey{}, new(attempt))

@@ -11,34 +11,34 @@ import (
 	"github.com/orrery-io/orrery/internal/token"
 )
 
-// tokenTimeout is how long a connection attempt waits for the token file. It is short because
+// tokenFileReadTimeout is how long a connection attempt waits for the token file. It is short because
 // leases expire while the agent is disconnected.
-const tokenTimeout = 500 * time.Millisecond
+const tokenFileReadTimeout = 500 * time.Millisecond
 
 // tokenSource provides the token for each connection. It is safe for concurrent use.
 type tokenSource struct {
-	file  string // "" if the token is fixed
-	guard *blocking.Guard
-	last  atomic.Pointer[string]
+	file      string // "" if the token is fixed
+	guard     *blocking.Guard
+	lastToken atomic.Pointer[string]
 }
 
 func newTokenSource(initial, file string) *tokenSource {
-	s := &tokenSource{file: file, guard: blocking.NewGuard(tokenTimeout)}
-	s.last.Store(&initial)
+	s := &tokenSource{file: file, guard: blocking.NewGuard(tokenFileReadTimeout)}
+	s.lastToken.Store(&initial)
 	return s
 }
 
 // get returns the token, or "" if there is none. If reading the file would block, it returns the
 // previous token.
 func (s *tokenSource) get(ctx context.Context, log *slog.Logger) (string, error) {
-	last := *s.last.Load()
+	last := *s.lastToken.Load()
 	if s.file == "" {
 		return last, nil
 	}
 	read := func() (string, error) {
-		secret, err := token.ReadFirst(s.file)
+		secret, err := token.ReadFirstSecret(s.file)
 		if err == nil {
-			s.last.Store(&secret) // a late result still serves the next attempt
+			s.lastToken.Store(&secret) // a late result still serves the next attempt
 		}
 		return secret, err
 	}
@@ -46,7 +46,7 @@ func (s *tokenSource) get(ctx context.Context, log *slog.Logger) (string, error)
 		return blocking.Call(ctx, s.guard, read)
 	}
 	secret, err := blocking.Reread(ctx, s.guard, read, s.file)
-	if errors.Is(err, blocking.ErrTimeout) || errors.Is(err, blocking.ErrPipe) {
+	if errors.Is(err, blocking.ErrTimeout) || errors.Is(err, blocking.ErrNamedPipe) {
 		log.Warn("cannot read the token file; using the previous token", "error", err)
 		return last, nil
 	}

@@ -90,8 +90,8 @@ func TestRedirect(t *testing.T) {
 		http.Redirect(w, r, other.URL+r.URL.Path, http.StatusTemporaryRedirect)
 	}))
 	defer node.Close()
-	for _, given := range []*http.Client{nil, {}} {
-		a, err := New(Config{Addrs: []string{node.URL}, Token: "secret", HTTP: given, Log: slog.New(slog.DiscardHandler)})
+	for _, httpClient := range []*http.Client{nil, {}} {
+		a, err := New(Config{Addrs: []string{node.URL}, Token: "secret", HTTP: httpClient, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -88,8 +88,8 @@ func encodeTwin(fields any) (job.JSON, error) {
 	if err != nil {
 		return nil, fmt.Errorf("agent: encode what the twin reports: %w", err)
 	}
-	if wrong := model.ValidateTwinState(state); wrong != "" {
-		return nil, errors.New("agent: what the twin reports " + wrong)
+	if problem := model.ValidateTwinState(state); problem != "" {
+		return nil, errors.New("agent: what the twin reports " + problem)
 	}
 	return state, nil
 }
@@ -98,17 +98,17 @@ func encodeTwin(fields any) (job.JSON, error) {
 func (t *twinState) report(ctx context.Context, done <-chan struct{}, m wire.Twin) error {
 	t.reportMu.Lock()
 	defer t.reportMu.Unlock()
-	answers := make(chan *wire.TwinAck, 1)
+	acks := make(chan *wire.TwinAck, 1)
 	t.mu.Lock()
 	t.seq++
-	t.acks, m.Seq = answers, t.seq
+	t.acks, m.Seq = acks, t.seq
 	t.mu.Unlock()
-	again := time.NewTicker(saveRetryInterval)
-	defer again.Stop()
+	retry := time.NewTicker(saveRetryInterval)
+	defer retry.Stop()
 	for {
 		t.sendQueue.send(wire.Message{Twin: &m})
 		select {
-		case ack := <-answers:
+		case ack := <-acks:
 			if ack.Reason != "" {
 				return errors.New("agent: the report was refused: " + ack.Reason)
 			}
@@ -117,7 +117,7 @@ func (t *twinState) report(ctx context.Context, done <-chan struct{}, m wire.Twi
 			return context.Cause(ctx)
 		case <-done:
 			return ErrStopped
-		case <-again.C:
+		case <-retry.C:
 		case <-t.reconnected:
 		}
 	}
@@ -192,7 +192,7 @@ func (a *Agent) runTwin(ctx context.Context) {
 		}
 		if err != nil {
 			a.log.Warn("the agent could not become as desired", "version", version, "error", err, "next_try", pause)
-			m.Error = truncateText(err.Error(), job.MaxTwinError/2)
+			m.Error = truncateText(err.Error(), job.MaxTwinErrorBytes/2)
 			retry = time.After(pause)
 			pause = min(2*pause, maxTwinBackoff)
 		}

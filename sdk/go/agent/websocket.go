@@ -120,33 +120,33 @@ func handshakeError(addr string, resp *http.Response, err error) error {
 		Detail string `json:"detail"`
 		Hint   string `json:"hint"`
 	}
-	said := resp.Status
+	message := resp.Status
 	if resp.Body != nil {
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
 		if trust.RequiresTLS(resp.StatusCode, body) {
 			return fmt.Errorf("%s speaks https; use https%s", addr, strings.TrimPrefix(addr, "http"))
 		}
 		if json.Unmarshal(body, &problem) == nil && problem.Title+problem.Detail != "" {
-			said = strings.Trim(problem.Title+": "+problem.Detail, ": ")
+			message = strings.Trim(problem.Title+": "+problem.Detail, ": ")
 			if problem.Hint != "" {
-				said += "; " + problem.Hint
+				message += "; " + problem.Hint
 			}
-		} else if words := trust.ResponseSummary(resp.Header.Get("Content-Type"), body); words != "" {
-			said += ", not as a node does: " + words
+		} else if summary := trust.ResponseSummary(resp.Header.Get("Content-Type"), body); summary != "" {
+			message += ", not as a node does: " + summary
 		}
 	}
-	said = truncateText(said, maxErrorMessageBytes)
+	message = truncateText(message, maxErrorMessageBytes)
 	switch resp.StatusCode {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		code := problem.Code
 		if code == "" {
 			code = strings.ToLower(strings.ReplaceAll(http.StatusText(resp.StatusCode), " ", "_"))
 		}
-		return &RefusedError{Addr: addr, Code: code, Message: said}
+		return &RefusedError{Addr: addr, Code: code, Message: message}
 	case http.StatusServiceUnavailable:
-		return tryOtherNodeError{fmt.Errorf("connect to %s: the answer is %d, %s", addr, resp.StatusCode, said)}
+		return tryOtherNodeError{fmt.Errorf("connect to %s: the answer is %d, %s", addr, resp.StatusCode, message)}
 	default:
-		return fmt.Errorf("connect to %s: the answer is %d, %s", addr, resp.StatusCode, said)
+		return fmt.Errorf("connect to %s: the answer is %d, %s", addr, resp.StatusCode, message)
 	}
 }
 
@@ -162,13 +162,13 @@ func (c *webSocketConn) read() ([]byte, error) {
 	if cap(c.readBuf) > 4*wire.TargetFrameSize {
 		c.readBuf = nil // don't keep what one large payload needed
 	}
-	c.readBuf, err = appendAll(c.readBuf[:0], r)
+	c.readBuf, err = readAllInto(c.readBuf[:0], r)
 	return c.readBuf, err
 }
 
 func (c *webSocketConn) write(frame []byte) error {
 	typ := websocket.MessageText
-	if c.wireFormat.Binary() {
+	if c.wireFormat.IsBinary() {
 		typ = websocket.MessageBinary
 	}
 	return c.coalescer.Batch(len(frame), func() error { return c.ws.Write(context.Background(), typ, frame) })
@@ -182,8 +182,8 @@ func (c *webSocketConn) closeGracefully() {
 
 func (c *webSocketConn) closeNow() { _ = c.ws.CloseNow() }
 
-// appendAll reads r to its end.
-func appendAll(b []byte, r io.Reader) ([]byte, error) {
+// readAllInto reads r to its end.
+func readAllInto(b []byte, r io.Reader) ([]byte, error) {
 	for {
 		if len(b) == cap(b) {
 			b = append(b, 0)[:len(b)]

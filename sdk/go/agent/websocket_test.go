@@ -84,7 +84,7 @@ func (l *wsConn) next() wire.Message {
 		if err != nil {
 			l.t.Fatalf("read: %v", err)
 		}
-		if (typ == websocket.MessageBinary) != l.format.Binary() {
+		if (typ == websocket.MessageBinary) != l.format.IsBinary() {
 			l.t.Errorf("a frame of %s is a %s message", l.format, typ)
 		}
 		if l.buffered, err = wire.DecodeFrame(l.format, b, wire.DecodeLimits{}); err != nil {
@@ -113,7 +113,7 @@ func (l *wsConn) send(msgs ...wire.Message) {
 		l.t.Fatal(err)
 	}
 	typ := websocket.MessageText
-	if l.format.Binary() {
+	if l.format.IsBinary() {
 		typ = websocket.MessageBinary
 	}
 	if err := l.ws.Write(context.Background(), typ, b); err != nil { //nolint:usetesting // used in cleanups
@@ -192,12 +192,12 @@ func TestWebSocket(t *testing.T) {
 			runAgent(t, Config{Addrs: []string{n.URL}, Format: format}, echoHandler)
 			l, _ := n.acceptAndWelcome()
 			defer l.closeNow()
-			raw := bytes.Repeat([]byte{0xff}, job.MaxPayload)
+			raw := bytes.Repeat([]byte{0xff}, job.MaxPayloadBytes)
 			l.send(dispatchMessage(1, 7, "echo", func(d *wire.Dispatch) { d.PayloadBytes = raw }))
 			if r := l.result(); !bytes.Equal(r.ResultBytes, raw) {
 				t.Errorf("%d bytes came back", len(r.ResultBytes))
 			}
-			text := `"` + strings.Repeat("x", job.MaxPayload-2) + `"`
+			text := `"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`
 			l.send(dispatchMessage(2, 8, "echo", withPayload(text)))
 			if r := l.result(); string(r.Result) != text {
 				t.Errorf("%d bytes came back", len(r.Result))

@@ -21,7 +21,7 @@ func (c *Client) SelectAgents(ctx context.Context, selector string) ([]api.Agent
 		r.query.Set("selector", selector)
 	}
 	var page api.AgentList
-	err := c.call(ctx, r, &page)
+	err := c.doAndDecode(ctx, r, &page)
 	return page.Agents, err
 }
 
@@ -33,7 +33,7 @@ func (c *Client) Agent(ctx context.Context, id string) (*api.Agent, error) {
 // AgentHistory returns what has happened to an agent, oldest first.
 func (c *Client) AgentHistory(ctx context.Context, id string) ([]job.AgentChange, error) {
 	var h api.AgentHistory
-	err := c.call(ctx, request{method: http.MethodGet, path: "/v1/agents/" + url.PathEscape(id) + "/history"}, &h)
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/agents/" + url.PathEscape(id) + "/history"}, &h)
 	return h.Changes, err
 }
 
@@ -71,7 +71,7 @@ func (c *Client) changeAgent(ctx context.Context, method, id, verb string, body 
 // SelectedAgents are those that a selector takes at the moment of a call; "id=*" takes all. Their
 // methods are those of Client for one agent.
 type SelectedAgents struct {
-	c        *Client
+	client   *Client
 	selector string
 	// DryRun changes nothing, and only says which agents it would be.
 	DryRun bool
@@ -79,7 +79,7 @@ type SelectedAgents struct {
 
 // AgentsBy returns the agents that a selector takes.
 func (c *Client) AgentsBy(selector string) *SelectedAgents {
-	return &SelectedAgents{c: c, selector: selector}
+	return &SelectedAgents{client: c, selector: selector}
 }
 
 // Label is LabelAgent for all of them.
@@ -111,10 +111,10 @@ func (s *SelectedAgents) send(ctx context.Context, method, path string, body any
 	if s.DryRun {
 		r.query.Set("dry_run", "true")
 	}
-	return fetch[api.AgentActionResult](ctx, s.c, r)
+	return fetch[api.AgentActionResult](ctx, s.client, r)
 }
 
 // DeleteAgent removes an agent that is gone, with what operators have said of it.
 func (c *Client) DeleteAgent(ctx context.Context, id string) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: "/v1/agents/" + url.PathEscape(id), idempotent: true}, nil)
+	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: "/v1/agents/" + url.PathEscape(id), idempotent: true}, nil)
 }

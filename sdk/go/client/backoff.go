@@ -16,7 +16,7 @@ type reconnectBackoff struct {
 }
 
 const (
-	reconnectWindow       = time.Minute
+	reconnectTimeout      = time.Minute
 	initialReconnectDelay = 50 * time.Millisecond
 	maxReconnectDelay     = 2 * time.Second
 )
@@ -29,7 +29,7 @@ func (p *reconnectBackoff) wait(ctx context.Context, err error) bool {
 		return false
 	}
 	if p.deadline.IsZero() {
-		p.deadline, p.nextDelay = time.Now().Add(reconnectWindow), initialReconnectDelay
+		p.deadline, p.nextDelay = time.Now().Add(reconnectTimeout), initialReconnectDelay
 	}
 	if time.Now().After(p.deadline) {
 		return false

@@ -89,8 +89,8 @@ func syncDir(dir string) error {
 func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress ProgressFunc) (info BackupInfo, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	resp, err := c.do(ctx, request{
-		method: http.MethodPost, path: "/v1/cluster/backup", wait: backupTimeout, stream: true,
+	resp, err := c.doWithRetry(ctx, request{
+		method: http.MethodPost, path: "/v1/cluster/backup", longPollWait: backupTimeout, streamsResponse: true,
 		header: http.Header{"Accept": {"application/octet-stream"}},
 	})
 	if err != nil {
@@ -101,7 +101,7 @@ func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress ProgressFun
 	stalled := time.AfterFunc(backupStallTimeout, func() { cancel(errTimeout) })
 	defer stalled.Stop()
 	sum := sha256.New()
-	from := &progressReader{r: resp.Body, total: resp.ContentLength, report: func(done, total int64) {
+	from := &progressReader{r: resp.Body, totalBytes: resp.ContentLength, onProgress: func(done, total int64) {
 		stalled.Reset(backupStallTimeout)
 		if progress != nil {
 			progress(done, total)
@@ -121,7 +121,7 @@ func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress ProgressFun
 	case !digestMatches(resp.Header.Get("Repr-Digest"), sum):
 		return info, &Error{
 			Status: resp.StatusCode, Code: CodeBadResponse,
-			Detail: fmt.Sprintf("the backup arrived with another checksum than %s gave: it was changed on the way", responseOrigin(resp)),
+			Detail: fmt.Sprintf("the backup arrived with another checksum than %s gave: it was changed on the way", responseNodeAddr(resp)),
 			Hint:   "try again, and look at what is between here and the node",
 		}
 	}
@@ -131,7 +131,7 @@ func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress ProgressFun
 func interruptedBackupError(resp *http.Response, size int64, err error) *Error {
 	return &Error{
 		Code: CodeNoResponse, cause: err,
-		Detail: fmt.Sprintf("the backup broke off after %d of %d bytes from %s", size, resp.ContentLength, responseOrigin(resp)),
+		Detail: fmt.Sprintf("the backup broke off after %d of %d bytes from %s", size, resp.ContentLength, responseNodeAddr(resp)),
 		Hint:   "try again; the node's log may say why",
 	}
 }
@@ -175,7 +175,7 @@ func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) 
 		query.Set("pause_schedules", "true")
 	}
 	r := request{
-		method: http.MethodPost, path: "/v1/cluster/restore", wait: restoreTimeout, query: query,
+		method: http.MethodPost, path: "/v1/cluster/restore", longPollWait: restoreTimeout, query: query,
 		header: http.Header{
 			"Content-Type": {"application/octet-stream"},
 			"Repr-Digest":  {"sha-256=:" + base64.StdEncoding.EncodeToString(sum.Sum(nil)) + ":"},
@@ -184,7 +184,7 @@ func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) 
 		},
 		bodySize: size,
 		openBody: func() io.Reader {
-			return &progressReader{r: io.NewSectionReader(file, 0, size), total: size, report: opts.Progress}
+			return &progressReader{r: io.NewSectionReader(file, 0, size), totalBytes: size, onProgress: opts.Progress}
 		},
 	}
 	return fetch[api.ClusterInfo](ctx, c, r)
@@ -192,17 +192,17 @@ func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) 
 
 // progressReader tells how much of it was read.
 type progressReader struct {
-	r           io.Reader
-	done, total int64
-	report      ProgressFunc
+	r                     io.Reader
+	bytesRead, totalBytes int64
+	onProgress            ProgressFunc
 }
 
 // Read implements io.Reader.
 func (c *progressReader) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
-	c.done += int64(n)
-	if n > 0 && c.report != nil {
-		c.report(c.done, c.total)
+	c.bytesRead += int64(n)
+	if n > 0 && c.onProgress != nil {
+		c.onProgress(c.bytesRead, c.totalBytes)
 	}
 	return n, err
 }

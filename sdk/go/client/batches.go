@@ -49,7 +49,7 @@ type AddOptions struct {
 	From Attempt
 }
 
-// AddToBatch adds up to job.MaxBatch jobs to a batch. The error is about all of them; a job
+// AddToBatch adds up to job.MaxBatchJobs jobs to a batch. The error is about all of them; a job
 // that was refused on its own has a Problem in its item.
 func (c *Client) AddToBatch(ctx context.Context, id job.ID, jobs []api.Submission, opts AddOptions) (*api.BatchResult, error) {
 	if len(jobs) == 0 {
@@ -80,7 +80,7 @@ func (c *Client) CancelBatch(ctx context.Context, id job.ID, reason string) (*ap
 
 // DeleteBatch forgets a batch that has ended. Its jobs stay.
 func (c *Client) DeleteBatch(ctx context.Context, id job.ID) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: batchPath(id), idempotent: true}, nil)
+	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: batchPath(id), idempotent: true}, nil)
 }
 
 // Batch returns a batch as it is now.
@@ -91,8 +91,8 @@ func (c *Client) Batch(ctx context.Context, id job.ID) (*api.Batch, error) {
 // WaitBatch returns the batch once it has ended, well or badly; look at its State. It goes on
 // through the restart of a node as Wait does, and returns what that would.
 func (c *Client) WaitBatch(ctx context.Context, id job.ID) (*api.Batch, error) {
-	return pollUntilEnded(ctx, func(poll time.Duration) (*api.Batch, error) {
-		return fetch[api.Batch](ctx, c, request{method: http.MethodGet, path: batchPath(id), query: url.Values{"wait": {poll.String()}}, wait: poll})
+	return pollUntilFinished(ctx, func(poll time.Duration) (*api.Batch, error) {
+		return fetch[api.Batch](ctx, c, request{method: http.MethodGet, path: batchPath(id), query: url.Values{"wait": {poll.String()}}, longPollWait: poll})
 	}, func(b *api.Batch) bool { return b.State.Ended() })
 }
 
@@ -128,7 +128,7 @@ func (c *Client) Batches(ctx context.Context, opts BatchListOptions) iter.Seq2[*
 	}
 	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*api.Batch, string, error) {
 		var p api.BatchList
-		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/batches", query: q}, &p)
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/batches", query: q}, &p)
 		return p.Batches, p.NextCursor, err
 	})
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestCreateBatch(t *testing.T) {
-	b := setup(t, respondWith(201, `{"id":7,"state":"running","jobs":{"pending":2},"progress":{"total":2},"job_ids":[8,9]}`))
+	b := newFakeServer(t, respondWith(201, `{"id":7,"state":"running","jobs":{"pending":2},"progress":{"total":2},"job_ids":[8,9]}`))
 	x, err := b.client.CreateBatch(t.Context(), api.BatchDefinition{
 		Description: "d", Parent: 3, Jobs: []api.Submission{{Type: "a", Delay: time.Second}, {Type: "b"}},
 		OnSuccess: &api.ScheduleTemplate{Type: "c", ExpiresIn: time.Hour},
@@ -26,7 +26,7 @@ func TestCreateBatch(t *testing.T) {
 }
 
 func TestAddToBatch(t *testing.T) {
-	b := setup(t, respondWith(200, `{"items":[{"status":201,"id":8}],"accepted":1}`))
+	b := newFakeServer(t, respondWith(200, `{"items":[{"status":201,"id":8}],"accepted":1}`))
 	res, err := b.client.AddToBatch(t.Context(), 7, []api.Submission{{Type: "a"}}, client.AddOptions{Atomic: true})
 	if err != nil || res.Items[0].ID != 8 {
 		t.Errorf("got %+v, %v", res, err)
@@ -40,7 +40,7 @@ func TestAddToBatch(t *testing.T) {
 }
 
 func TestWaitBatch(t *testing.T) {
-	b := setup(t, respondWith(200, `{"id":7,"state":"running"}`), dropConnection, dropConnection, respondWith(200, `{"id":7,"state":"failed"}`))
+	b := newFakeServer(t, respondWith(200, `{"id":7,"state":"running"}`), dropConnection, dropConnection, respondWith(200, `{"id":7,"state":"failed"}`))
 	x, err := b.client.WaitBatch(t.Context(), 7)
 	if err != nil || x.State != job.BatchFailed {
 		t.Errorf("got %+v, %v", x, err)

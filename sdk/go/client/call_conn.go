@@ -19,14 +19,14 @@ import (
 // is lost. Many goroutines may share it: a call costs a node much less than a request of its own.
 // Payloads and results have at most 32 KiB.
 type CallConn struct {
-	c *Client
+	client *Client
 
-	mu   sync.Mutex
-	conn *callStream // nil when there is none
+	mu     sync.Mutex
+	stream *callStream // nil when there is none
 }
 
 // NewCallConn returns a line for calls. The caller closes it.
-func (c *Client) NewCallConn() *CallConn { return &CallConn{c: c} }
+func (c *Client) NewCallConn() *CallConn { return &CallConn{client: c} }
 
 // callStream is one connection of a MultiplexedCall.
 type callStream struct {
@@ -60,13 +60,13 @@ func (l *CallConn) Ask(ctx context.Context, agent, typ string, args any, timeout
 		}
 		call.Payload = job.JSON(payload)
 	}
-	conn := l.connection()
-	answer := make(chan callReply, 1)
-	if err := conn.startCall(&call, answer); err != nil {
+	conn := l.getOrOpenStream()
+	replyCh := make(chan callReply, 1)
+	if err := conn.startCall(&call, replyCh); err != nil {
 		return nil, err
 	}
 	select {
-	case r := <-answer:
+	case r := <-replyCh:
 		if r.err != nil {
 			return nil, r.err
 		}
@@ -81,23 +81,23 @@ func (l *CallConn) Ask(ctx context.Context, agent, typ string, args any, timeout
 func (l *CallConn) Close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.conn != nil {
-		l.conn.fail(errors.New("the line is closed"))
-		l.conn = nil
+	if l.stream != nil {
+		l.stream.fail(errors.New("the line is closed"))
+		l.stream = nil
 	}
 }
 
-// connection returns the connection, a new one when there is none.
-func (l *CallConn) connection() *callStream {
+// getOrOpenStream returns the connection, a new one when there is none.
+func (l *CallConn) getOrOpenStream() *callStream {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.conn != nil && l.conn.alive() {
-		return l.conn
+	if l.stream != nil && l.stream.alive() {
+		return l.stream
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
 	conn := &callStream{cancel: cancel, wake: make(chan struct{}, 1), pending: make(map[uint64]chan callReply)}
-	l.conn = conn
-	go func() { conn.fail(conn.run(ctx, l.c)) }()
+	l.stream = conn
+	go func() { conn.fail(conn.run(ctx, l.client)) }()
 	return conn
 }
 
@@ -109,11 +109,11 @@ func (x *callStream) alive() bool {
 
 // run sends what is there, and passes on what comes, until the connection ends.
 func (x *callStream) run(ctx context.Context, c *Client) error {
-	body := &callStreamBody{conn: x}
-	r := request{method: http.MethodPost, path: "/v1/calls", stream: true, header: http.Header{}, openBody: func() io.Reader { return body }, bodySize: -1, bodyConsumed: body.hasStarted}
+	body := &callStreamBody{stream: x}
+	r := request{method: http.MethodPost, path: "/v1/calls", streamsResponse: true, header: http.Header{}, openBody: func() io.Reader { return body }, bodySize: -1, bodyConsumed: body.hasStarted}
 	r.header.Set("Content-Type", "application/x-ndjson")
 	r.header.Set("Accept", "application/x-ndjson")
-	resp, err := c.do(ctx, r)
+	resp, err := c.doWithRetry(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -135,17 +135,17 @@ func (x *callStream) run(ctx context.Context, c *Client) error {
 			return &Error{Code: r.Error.Kind, Detail: r.Error.Message}
 		}
 		x.mu.Lock()
-		answer := x.pending[r.ID]
+		replyCh := x.pending[r.ID]
 		delete(x.pending, r.ID)
 		x.mu.Unlock()
-		if answer != nil {
-			answer <- r
+		if replyCh != nil {
+			replyCh <- r
 		}
 	}
 }
 
 // startCall sends a call, whose number it fills in.
-func (x *callStream) startCall(c *api.MultiplexedCall, answer chan callReply) error {
+func (x *callStream) startCall(c *api.MultiplexedCall, replyCh chan callReply) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.err != nil {
@@ -156,7 +156,7 @@ func (x *callStream) startCall(c *api.MultiplexedCall, answer chan callReply) er
 	if err := x.send(c); err != nil {
 		return err
 	}
-	x.pending[c.ID] = answer
+	x.pending[c.ID] = replyCh
 	return nil
 }
 
@@ -190,8 +190,8 @@ func (x *callStream) fail(err error) {
 	}
 	x.err = err
 	x.cancel(err)
-	for _, answer := range x.pending {
-		answer <- callReply{err: err}
+	for _, replyCh := range x.pending {
+		replyCh <- callReply{err: err}
 	}
 	x.pending = nil
 	x.wakeWriter()
@@ -206,7 +206,7 @@ func (x *callStream) wakeWriter() {
 
 // callStreamBody is what a connection sends: all that is there at the moment at which it is read.
 type callStreamBody struct {
-	conn   *callStream
+	stream *callStream
 	unread []byte
 
 	mu      sync.Mutex
@@ -222,17 +222,17 @@ func (b *callStreamBody) hasStarted() bool {
 // Read implements io.Reader.
 func (b *callStreamBody) Read(p []byte) (int, error) {
 	for len(b.unread) == 0 {
-		b.conn.mu.Lock()
-		b.unread, b.conn.sendBuffer = b.conn.sendBuffer, nil
-		err := b.conn.err
-		b.conn.mu.Unlock()
+		b.stream.mu.Lock()
+		b.unread, b.stream.sendBuffer = b.stream.sendBuffer, nil
+		err := b.stream.err
+		b.stream.mu.Unlock()
 		if len(b.unread) > 0 {
 			break
 		}
 		if err != nil {
 			return 0, io.EOF
 		}
-		<-b.conn.wake
+		<-b.stream.wake
 		runtime.Gosched() // calls that are about to be made go into the same write
 	}
 	b.mu.Lock()

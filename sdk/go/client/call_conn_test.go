@@ -64,13 +64,13 @@ func TestCallConn(t *testing.T) {
 		})
 	}
 	all.Wait()
-	enough := errors.New("enough")
+	errStop := errors.New("enough")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	go func() {
 		_, _ = line.Ask(t.Context(), "a", "echo", 1, 0) // the other call is there then, or about to be
-		cancel(enough)
+		cancel(errStop)
 	}()
-	if _, err := line.Ask(ctx, "a", "never", nil, 0); !errors.Is(err, enough) {
+	if _, err := line.Ask(ctx, "a", "never", nil, 0); !errors.Is(err, errStop) {
 		t.Errorf("who left got %v", err)
 	}
 	<-hungUp

@@ -20,10 +20,10 @@ func Stream[P any](ctx context.Context, c *Client, typ string, args any, opts Ca
 			case err != nil:
 			case p.Answer != nil && p.Answer.Outcome != job.Completed.String():
 				err = &CallError{Answer: p.Answer}
-			case p.End != nil && p.End.Expired():
+			case p.End != nil && p.End.TimedOut():
 				err = &CallError{End: p.End}
 			case len(p.Data)+len(p.DataBytes) > 0:
-				err = decodeAnswer(&api.CallAnswer{Agent: p.Agent, Result: p.Data, ResultBytes: p.DataBytes}, &part)
+				err = decodeCallReply(&api.CallAnswer{Agent: p.Agent, Result: p.Data, ResultBytes: p.DataBytes}, &part)
 			default:
 				continue
 			}
@@ -59,7 +59,7 @@ func Broadcast[R any](ctx context.Context, c *Client, typ string, args any, opts
 			all.Failures[p.Agent] = &CallError{Answer: p.Answer}
 		default:
 			var r R
-			if err := decodeAnswer(p.Answer, &r); err != nil {
+			if err := decodeCallReply(p.Answer, &r); err != nil {
 				all.Failures[p.Agent] = err
 			} else {
 				all.Results[p.Agent] = r

@@ -93,14 +93,14 @@ func (u *readTracker) Read(p []byte) (int, error) {
 // ends the handlers.
 func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOptions) iter.Seq2[api.CallPart, error] {
 	return func(yield func(api.CallPart, error) bool) {
-		r, err := callRequest(typ, args, opts)
+		r, err := newCallRequest(typ, args, opts)
 		if err != nil {
 			yield(api.CallPart{}, err)
 			return
 		}
-		r.stream = true
+		r.streamsResponse = true
 		r.header.Set("Accept", "application/x-ndjson")
-		resp, err := c.do(ctx, r)
+		resp, err := c.doWithRetry(ctx, r)
 		if err != nil {
 			yield(api.CallPart{}, err)
 			return
@@ -128,14 +128,14 @@ func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOption
 	}
 }
 
-// callRequest is a call as a request.
-func callRequest(typ string, args any, opts CallOptions) (request, error) {
-	r := request{method: http.MethodPost, path: "/v1/call/" + url.PathEscape(typ), query: url.Values{}, header: http.Header{}, wait: opts.Timeout}
+// newCallRequest is a call as a request.
+func newCallRequest(typ string, args any, opts CallOptions) (request, error) {
+	r := request{method: http.MethodPost, path: "/v1/call/" + url.PathEscape(typ), query: url.Values{}, header: http.Header{}, longPollWait: opts.Timeout}
 	if opts.Agent != "" {
 		r.path = "/v1/agents/" + url.PathEscape(opts.Agent) + "/call/" + url.PathEscape(typ)
 	}
-	set := func(name, value string, given bool) {
-		if given {
+	set := func(name, value string, isSet bool) {
+		if isSet {
 			r.query.Set(name, value)
 		}
 	}
@@ -147,11 +147,11 @@ func callRequest(typ string, args any, opts CallOptions) (request, error) {
 	set("mode", "forget", opts.FireAndForget)
 	set("sentinel", string(opts.Sentinel), len(opts.Sentinel) > 0)
 	if opts.Input != nil {
-		return withInput(r, args, opts.Input)
+		return withStreamingInput(r, args, opts.Input)
 	}
 	if raw, ok := args.([]byte); ok {
 		r.header.Set("Content-Type", "application/octet-stream")
-		r.body = rawBody(raw)
+		r.body = rawJSONBody(raw)
 		return r, nil
 	}
 	if args != nil {
@@ -164,8 +164,8 @@ func callRequest(typ string, args any, opts CallOptions) (request, error) {
 	return r, nil
 }
 
-// withInput makes the payload a header, and the input the body.
-func withInput(r request, args any, input io.Reader) (request, error) {
+// withStreamingInput makes the payload a header, and the input the body.
+func withStreamingInput(r request, args any, input io.Reader) (request, error) {
 	r.query.Set("input", "true")
 	if args != nil {
 		payload, err := encodeJSON(args)
@@ -204,21 +204,21 @@ func escapeNonASCII(text []byte) string {
 // answer that is not a good one is a *CallError.
 func Ask[R any](ctx context.Context, c *Client, typ string, args any, opts CallOptions) (R, error) {
 	var r R
-	answer, end, err := c.firstAnswer(ctx, typ, args, opts)
+	reply, end, err := c.firstCallReply(ctx, typ, args, opts)
 	switch {
 	case err != nil:
 		return r, err
-	case answer == nil:
+	case reply == nil:
 		return r, &CallError{End: end}
-	case answer.Outcome != job.Completed.String():
-		return r, &CallError{Answer: answer}
+	case reply.Outcome != job.Completed.String():
+		return r, &CallError{Answer: reply}
 	}
-	return r, decodeAnswer(answer, &r)
+	return r, decodeCallReply(reply, &r)
 }
 
-// firstAnswer returns the first answer or, when there is none, how the call has ended. One that streams
+// firstCallReply returns the first answer or, when there is none, how the call has ended. One that streams
 // nothing has a plain answer, after which the connection serves others.
-func (c *Client) firstAnswer(ctx context.Context, typ string, args any, opts CallOptions) (*api.CallAnswer, *api.CallEnd, error) {
+func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts CallOptions) (*api.CallAnswer, *api.CallEnd, error) {
 	if opts.Input != nil {
 		for p, err := range c.Call(ctx, typ, args, opts) {
 			if err != nil || p.Answer != nil || p.End != nil {
@@ -231,18 +231,18 @@ func (c *Client) firstAnswer(ctx context.Context, typ string, args any, opts Cal
 		opts.Selector, opts.Target, opts.Agent = "id="+opts.Agent, "1", ""
 	}
 	opts.Enough = 1
-	r, err := callRequest(typ, args, opts)
+	r, err := newCallRequest(typ, args, opts)
 	if err != nil {
 		return nil, nil, err
 	}
 	var all api.CallResult
-	if err := c.call(ctx, r, &all); err != nil || len(all.Answers) == 0 {
+	if err := c.doAndDecode(ctx, r, &all); err != nil || len(all.Answers) == 0 {
 		return nil, &all.CallEnd, err
 	}
 	return &all.Answers[0], nil, nil
 }
 
-func decodeAnswer(a *api.CallAnswer, into any) error {
+func decodeCallReply(a *api.CallAnswer, into any) error {
 	if raw, ok := into.(*[]byte); ok {
 		if *raw = a.ResultBytes; *raw == nil {
 			*raw = a.Result

@@ -57,8 +57,8 @@ type Client struct {
 	userAgent string
 	// namespace is sent with every request, unless it is empty.
 	namespace string
-	// current is the index in addrs of the node that answered last.
-	current atomic.Int64
+	// currentAddrIndex is the index in addrs of the node that answered last.
+	currentAddrIndex atomic.Int64
 	// batcher are the submissions under way.
 	batcher submitBatcher
 }
@@ -66,7 +66,7 @@ type Client struct {
 // New checks the configuration. It does not connect.
 func New(cfg Config) (*Client, error) {
 	c := &Client{token: cfg.Token, http: cfg.HTTP, timeout: cfg.Timeout, userAgent: cfg.UserAgent, namespace: cfg.Namespace}
-	c.batcher.c = c
+	c.batcher.client = c
 	for _, a := range slices.Concat([]string{cfg.Addr}, cfg.Addrs) {
 		if a == "" {
 			continue
@@ -93,7 +93,7 @@ func New(cfg Config) (*Client, error) {
 	}
 	if c.token != "" && !cfg.Insecure {
 		for _, addr := range c.addrs {
-			if err := trust.CheckPlaintext(addr); err != nil {
+			if err := trust.RejectRemotePlaintext(addr); err != nil {
 				return nil, err
 			}
 		}

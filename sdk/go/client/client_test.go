@@ -37,9 +37,9 @@ func (b *fakeServer) requests() []recordedRequest {
 	return b.calls
 }
 
-// setup starts a node that answers the nth request with answers[n], and every
+// newFakeServer starts a node that answers the nth request with answers[n], and every
 // further one with the last.
-func setup(t *testing.T, answers ...http.HandlerFunc) *fakeServer {
+func newFakeServer(t *testing.T, responses ...http.HandlerFunc) *fakeServer {
 	t.Helper()
 	b := &fakeServer{}
 	b.server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -48,7 +48,7 @@ func setup(t *testing.T, answers ...http.HandlerFunc) *fakeServer {
 		n := len(b.calls)
 		b.calls = append(b.calls, recordedRequest{r.Method, r.URL.EscapedPath(), r.URL.Query(), r.Header.Clone(), string(body)})
 		b.mu.Unlock()
-		answers[min(n, len(answers)-1)](w, r)
+		responses[min(n, len(responses)-1)](w, r)
 	}))
 	t.Cleanup(b.server.Close)
 	var err error
@@ -128,7 +128,7 @@ func TestNew(t *testing.T) {
 }
 
 func TestQueue(t *testing.T) {
-	b := setup(t, respondWith(200, `{"name":"a/b","counts":{"completed":3}}`), respondWith(200, `{"name":"c"}`))
+	b := newFakeServer(t, respondWith(200, `{"name":"a/b","counts":{"completed":3}}`), respondWith(200, `{"name":"c"}`))
 	if q, err := b.client.Queue(t.Context(), "a/b", true); err != nil || q.Name != "a/b" || q.Counts[job.Completed] != 3 {
 		t.Fatalf("queue %+v, %v", q, err)
 	}
@@ -142,7 +142,7 @@ func TestQueue(t *testing.T) {
 }
 
 func TestQueuesAndDeadLetters(t *testing.T) {
-	b := setup(t,
+	b := newFakeServer(t,
 		respondWith(200, `{"queues":[{"name":"a/b","paused":true,"reason":"r","counts":{"pending":3,"failed":1}}]}`),
 		respondWith(200, `{}`),
 		respondWith(204, ``),
@@ -188,7 +188,7 @@ func TestQueuesAndDeadLetters(t *testing.T) {
 }
 
 func TestAgents(t *testing.T) {
-	b := setup(t,
+	b := newFakeServer(t,
 		respondWith(200, `{"agents":[{"id":"a1","name":"n","slots":4,"status":"ready","load":{"held":2,"slots":4}},{"id":"a2","status":"lost"}]}`),
 		respondWith(200, `{"id":"x/y","status":"draining"}`),
 	)

@@ -57,34 +57,34 @@ func (c *Client) Drain(ctx context.Context, id string, on bool) (*api.ClusterInf
 }
 
 func (c *Client) changeMembership(ctx context.Context, verb string, body any, repeat bool) (*api.ClusterInfo, error) {
-	r := request{method: http.MethodPost, path: "/v1/cluster/" + verb, body: body, wait: membershipChangeTimeout, idempotent: repeat}
+	r := request{method: http.MethodPost, path: "/v1/cluster/" + verb, body: body, longPollWait: membershipChangeTimeout, idempotent: repeat}
 	return fetch[api.ClusterInfo](ctx, c, r)
 }
 
 // TransferLeadership makes another server the leader, any when to is "", and
 // returns which.
 func (c *Client) TransferLeadership(ctx context.Context, to string) (leader string, err error) {
-	var answer api.TransferResult
-	r := request{method: http.MethodPost, path: "/v1/cluster/transfer", wait: membershipChangeTimeout}
+	var result api.TransferResult
+	r := request{method: http.MethodPost, path: "/v1/cluster/transfer", longPollWait: membershipChangeTimeout}
 	if to != "" {
 		r.body = api.TransferRequest{To: to}
 	}
-	err = c.call(ctx, r, &answer)
-	return answer.Leader, err
+	err = c.doAndDecode(ctx, r, &result)
+	return result.Leader, err
 }
 
 // Verify compares the rows of all servers. Look at Equal: that they differ is no
 // error.
 func (c *Client) Verify(ctx context.Context) (*api.Verification, error) {
-	r := request{method: http.MethodPost, path: "/v1/cluster/verify", wait: verifyTimeout, idempotent: true}
+	r := request{method: http.MethodPost, path: "/v1/cluster/verify", longPollWait: verifyTimeout, idempotent: true}
 	return fetch[api.Verification](ctx, c, r)
 }
 
 // Snapshot makes the node that answers sync its database and cut its log, and
 // returns the index up to which it did.
 func (c *Client) Snapshot(ctx context.Context) (index uint64, err error) {
-	var answer api.SnapshotResult
-	r := request{method: http.MethodPost, path: "/v1/cluster/snapshot", wait: snapshotTimeout, idempotent: true}
-	err = c.call(ctx, r, &answer)
-	return answer.Index, err
+	var result api.SnapshotResult
+	r := request{method: http.MethodPost, path: "/v1/cluster/snapshot", longPollWait: snapshotTimeout, idempotent: true}
+	err = c.doAndDecode(ctx, r, &result)
+	return result.Index, err
 }

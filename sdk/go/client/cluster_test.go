@@ -23,7 +23,7 @@ const clusterResponse = `{"cluster_id":"c1","version":"v1","node":"n2","leader":
 	`{"id":"n2","alive":true,"lag":4,"last_contact":"2027-01-31T08:00:00Z","installing":{"bytes":1,"size":4},"draining":true}]}`
 
 func TestCluster(t *testing.T) {
-	b := setup(t, respondWith(200, clusterResponse))
+	b := newFakeServer(t, respondWith(200, clusterResponse))
 	cl, err := b.client.Cluster(t.Context())
 	if err != nil || cl.Leader != "n1" || cl.Term != 3 || !cl.Servers[0].Voter || len(cl.Members) != 2 {
 		t.Fatalf("cluster %+v, %v", cl, err)
@@ -35,14 +35,14 @@ func TestCluster(t *testing.T) {
 	if err != nil || len(members) != 2 || !members[0].Leader || members[0].ID != "n1" {
 		t.Errorf("members %+v, %v", members, err)
 	}
-	b = setup(t, respondWith(200, `{"node":"n2","servers":[],"members_error":"the cluster has no leader at the moment"}`))
+	b = newFakeServer(t, respondWith(200, `{"node":"n2","servers":[],"members_error":"the cluster has no leader at the moment"}`))
 	if _, err := b.client.Members(t.Context()); !errors.Is(err, job.ErrNotLeader) || !strings.Contains(err.Error(), "no leader at the moment") {
 		t.Errorf("error %v", err)
 	}
 }
 
 func TestMembershipChanges(t *testing.T) {
-	b := setup(t,
+	b := newFakeServer(t,
 		respondWith(200, clusterResponse), respondWith(200, clusterResponse), respondWith(200, clusterResponse), respondWith(200, clusterResponse),
 		respondWith(200, `{"leader":"n2"}`), respondWith(200, `{"leader":"n3"}`),
 		respondWith(200, `{"index":7,"equal":false,"hashes":{"n1":"a","n2":"b"},"missing":["n3"]}`), respondWith(200, `{"index":8}`),
@@ -81,13 +81,13 @@ func TestMembershipChanges(t *testing.T) {
 	}
 }
 
-func digest(b []byte) string {
+func reprDigestHeader(b []byte) string {
 	sum := sha256.Sum256(b)
 	return "sha-256=:" + base64.StdEncoding.EncodeToString(sum[:]) + ":"
 }
 
-// backupNode answers with content, and says that it has the digest given.
-func backupNode(content []byte, digest string) http.HandlerFunc {
+// backupHandler answers with content, and says that it has the digest given.
+func backupHandler(content []byte, digest string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Repr-Digest", digest)
 		w.Header().Set("Content-Length", fmt.Sprint(len(content)))
@@ -127,11 +127,11 @@ func TestBackup(t *testing.T) {
 		want   string
 	}{
 		{"it breaks off", breaks, "the backup broke off after 1000 of 1000000 bytes from http://"},
-		{"it was changed on the way", backupNode(content, digest([]byte("x"))), "another checksum"},
+		{"it was changed on the way", backupHandler(content, reprDigestHeader([]byte("x"))), "another checksum"},
 		{"it is refused", respondWith(409, `{"code":"c","detail":"not now"}`), "not now"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			_, err := setup(t, tt.answer).client.Backup(t.Context(), path, nil)
+			_, err := newFakeServer(t, tt.answer).client.Backup(t.Context(), path, nil)
 			if err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("error %v, want %q", err, tt.want)
 			}
@@ -142,7 +142,7 @@ func TestBackup(t *testing.T) {
 		})
 	}
 
-	b := setup(t, backupNode(content, digest(content)))
+	b := newFakeServer(t, backupHandler(content, reprDigestHeader(content)))
 	last, total := int64(0), int64(0)
 	got, err := b.client.Backup(t.Context(), path, func(done, all int64) { last, total = done, all })
 	size := got.Size
@@ -180,7 +180,7 @@ func TestRestore(t *testing.T) {
 	if err := os.WriteFile(path, content, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b := setup(t, respondWith(200, clusterResponse))
+	b := newFakeServer(t, respondWith(200, clusterResponse))
 	last := int64(0)
 	cl, err := b.client.Restore(t.Context(), path, client.RestoreOptions{PauseSchedules: true, Progress: func(done, _ int64) { last = done }})
 	if err != nil || cl.ClusterID != "c1" || last != int64(len(content)) {
@@ -188,13 +188,13 @@ func TestRestore(t *testing.T) {
 	}
 	got := b.requests()[0]
 	if got.path != "/v1/cluster/restore" || got.query.Get("confirm") != "true" || got.body != string(content) ||
-		got.header.Get("Repr-Digest") != digest(content) || got.header.Get("Content-Type") != "application/octet-stream" ||
+		got.header.Get("Repr-Digest") != reprDigestHeader(content) || got.header.Get("Content-Type") != "application/octet-stream" ||
 		got.header.Get("Content-Length") != "500000" {
 		t.Errorf("%s %v %v, %d bytes", got.path, got.query, got.header, len(got.body))
 	}
 
 	// It is not sent twice when nobody knows what became of it.
-	b = setup(t, dropConnection)
+	b = newFakeServer(t, dropConnection)
 	if _, err := b.client.Restore(t.Context(), path, client.RestoreOptions{}); err == nil || len(b.requests()) != 1 {
 		t.Errorf("%v after %d requests", err, len(b.requests()))
 	}

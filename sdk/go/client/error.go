@@ -184,8 +184,8 @@ func errorFromResponse(addr string, resp *http.Response) *Error {
 			Detail: fmt.Sprintf("%s answered %s, not as a node does", addr, resp.Status),
 			Hint:   "check that the address is that of an Orrery node",
 		}
-		if said := trust.ResponseSummary(resp.Header.Get("Content-Type"), body); said != "" {
-			e.Detail += ": " + said
+		if summary := trust.ResponseSummary(resp.Header.Get("Content-Type"), body); summary != "" {
+			e.Detail += ": " + summary
 		}
 	}
 	e.Status = resp.StatusCode

@@ -55,7 +55,7 @@ func TestRetriesIdempotentRequests(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := setup(t, tt.answers...)
+			b := newFakeServer(t, tt.answers...)
 			err := tt.do(t.Context(), b.client)
 			e, _ := errors.AsType[*client.Error](err)
 			switch {
@@ -78,7 +78,7 @@ func TestRetriesIdempotentRequests(t *testing.T) {
 }
 
 func TestFailsOverToNextNode(t *testing.T) {
-	b := setup(t, respondWith(200, `{"id":7,"state":"cancelled"}`))
+	b := newFakeServer(t, respondWith(200, `{"id":7,"state":"cancelled"}`))
 	c, err := client.New(client.Config{Addrs: []string{closedAddr(t), closedAddr(t), b.server.URL}})
 	if err != nil {
 		t.Fatal(err)
@@ -124,7 +124,7 @@ func TestErrors(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := setup(t, tt.answer)
+			b := newFakeServer(t, tt.answer)
 			_, err := b.client.Get(t.Context(), 7)
 			e, ok := errors.AsType[*client.Error](err)
 			if !ok {
@@ -138,7 +138,7 @@ func TestErrors(t *testing.T) {
 }
 
 func TestErrors_matchSentinels(t *testing.T) {
-	b := setup(t, respondWith(404, `{"code":"job_not_found","detail":"there is no job 7"}`))
+	b := newFakeServer(t, respondWith(404, `{"code":"job_not_found","detail":"there is no job 7"}`))
 	_, err := b.client.Get(t.Context(), 7)
 	if !errors.Is(err, job.ErrJobNotFound) || errors.Is(err, job.ErrQueueNotFound) {
 		t.Errorf("%v does not match the sentinel", err)
@@ -155,7 +155,7 @@ func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-func overloaded(seconds string) *httptest.ResponseRecorder {
+func overloadedResponse(seconds string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	w.Header().Set("Retry-After", seconds)
 	respondWith(429, `{"code":"overloaded","detail":"a follower is far behind"}`)(w, nil)
@@ -168,11 +168,11 @@ func TestOverloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var at []time.Duration
 		var ids []string
-		began := time.Now()
+		start := time.Now()
 		node := roundTripFunc(func(r *http.Request) *httptest.ResponseRecorder {
-			at, ids = append(at, time.Since(began)), append(ids, r.Header.Get("Orrery-Request-Id"))
+			at, ids = append(at, time.Since(start)), append(ids, r.Header.Get("Orrery-Request-Id"))
 			if len(at) < 4 {
-				return overloaded("1")
+				return overloadedResponse("1")
 			}
 			w := httptest.NewRecorder()
 			respondWith(200, `{"matched":1,"changed":1}`)(w, r)
@@ -195,8 +195,8 @@ func TestOverloaded(t *testing.T) {
 
 func TestOverloadedUntilTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
-		node := roundTripFunc(func(*http.Request) *httptest.ResponseRecorder { return overloaded("3") })
+		start := time.Now()
+		node := roundTripFunc(func(*http.Request) *httptest.ResponseRecorder { return overloadedResponse("3") })
 		c, err := client.New(client.Config{HTTP: &http.Client{Transport: node}})
 		if err != nil {
 			t.Fatal(err)
@@ -205,7 +205,7 @@ func TestOverloadedUntilTimeout(t *testing.T) {
 		if e, ok := errors.AsType[*client.Error](err); !ok || e.RetryAfter != 3*time.Second || e.Code != "overloaded" {
 			t.Errorf("error %#v", err)
 		}
-		if d := time.Since(began); d > 30*time.Second || d < 20*time.Second {
+		if d := time.Since(start); d > 30*time.Second || d < 20*time.Second {
 			t.Errorf("gave up after %s", d)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -219,7 +219,7 @@ func TestOverloadedUntilTimeout(t *testing.T) {
 // TestShuttingDown: a node that stops sends clients to another one at once.
 func TestShuttingDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
+		start := time.Now()
 		node := roundTripFunc(func(r *http.Request) *httptest.ResponseRecorder {
 			w := httptest.NewRecorder()
 			if r.URL.Host == "a:1" {
@@ -234,8 +234,8 @@ func TestShuttingDown(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if j, err := c.Submit(t.Context(), api.Submission{Type: "echo"}); err != nil || j.ID != 7 || time.Since(began) != 0 {
-			t.Errorf("%v %v after %s", j, err, time.Since(began))
+		if j, err := c.Submit(t.Context(), api.Submission{Type: "echo"}); err != nil || j.ID != 7 || time.Since(start) != 0 {
+			t.Errorf("%v %v after %s", j, err, time.Since(start))
 		}
 	})
 }
@@ -255,7 +255,7 @@ func TestConnectionRefused(t *testing.T) {
 
 func TestErrors_slowNode(t *testing.T) {
 	release := make(chan struct{})
-	b := setup(t, func(http.ResponseWriter, *http.Request) { <-release })
+	b := newFakeServer(t, func(http.ResponseWriter, *http.Request) { <-release })
 	defer close(release)
 	c, err := client.New(client.Config{Addr: b.server.URL, Timeout: 10 * time.Millisecond})
 	if err != nil {
@@ -270,7 +270,7 @@ func TestErrors_slowNode(t *testing.T) {
 func TestErrors_cancelled(t *testing.T) {
 	cause := errors.New("enough")
 	ctx, cancel := context.WithCancelCause(t.Context())
-	b := setup(t, func(_ http.ResponseWriter, r *http.Request) {
+	b := newFakeServer(t, func(_ http.ResponseWriter, r *http.Request) {
 		cancel(cause)
 		<-r.Context().Done()
 	})

@@ -86,7 +86,7 @@ func (c *Client) Events(ctx context.Context, opts EventOptions) iter.Seq2[job.Ev
 func (c *Client) latestEventCursor(ctx context.Context, q url.Values) (events []job.Event, next string, err error) {
 	q.Set("after", cursorLatest)
 	var page api.EventList
-	err = c.call(ctx, request{method: http.MethodGet, path: "/v1/events", query: q}, &page)
+	err = c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/events", query: q}, &page)
 	return page.Events, page.Next, err
 }
 
@@ -112,7 +112,7 @@ func (c *Client) followEvents(ctx context.Context, opts EventOptions, yield func
 		last = *opts.After
 		q.Set("after", eventCursor(last))
 	}
-	each := func(ev sseEvent) (bool, error) {
+	onEvent := func(ev sseEvent) (bool, error) {
 		switch ev.Name {
 		case "error":
 			return false, decodeStreamError(ev.Data)
@@ -129,8 +129,8 @@ func (c *Client) followEvents(ctx context.Context, opts EventOptions, yield func
 		last = e.ID
 		return yield(e, nil), nil
 	}
-	r := request{method: http.MethodGet, path: "/v1/events", query: q, stream: true}
-	return c.follow(ctx, r, each)
+	r := request{method: http.MethodGet, path: "/v1/events", query: q, streamsResponse: true}
+	return c.followSSE(ctx, r, onEvent)
 }
 
 // eventCursor writes where to begin.

@@ -52,7 +52,7 @@ func ExampleWait() {
 	}
 	_, err = client.Wait[Receipt](ctx, c, j.ID)
 	if ended, ok := errors.AsType[*client.NoResultError](err); ok {
-		fmt.Println(ended.Job.State, "after attempt", ended.Job.Attempt())
+		fmt.Println(ended.Job.State, "after attempt", ended.Job.LatestAttemptNumber())
 		fmt.Println(ended.Job.Error.Kind, "-", ended.Job.Error.Message)
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestExplainSubmission(t *testing.T) {
-	b := setup(t, respondWith(200, `{"outcome":"joins","reasons":["job 7 is the same"],"next":[],"job":7,"joined":"returned"}`),
+	b := newFakeServer(t, respondWith(200, `{"outcome":"joins","reasons":["job 7 is the same"],"next":[],"job":7,"joined":"returned"}`),
 		respondWith(200, `{"outcome":"refused","reasons":["no"],"next":[],"problem":{"status":400,"code":"invalid_value","detail":"no"}}`))
 	x, err := b.client.ExplainSubmission(t.Context(), api.Submission{Type: "a", Delay: time.Second, Unique: &api.UniquePolicy{}})
 	if err != nil || x.Outcome != "joins" || x.Job != 7 || x.Joined != job.DedupReturned {
@@ -24,7 +24,7 @@ func TestExplainSubmission(t *testing.T) {
 }
 
 func TestPauseLimit(t *testing.T) {
-	b := setup(t, respondWith(200, `{"key":"tenant:*","paused":{"at":"2027-01-31T08:00:00.000Z","reason":"r"}}`), respondWith(200, `{"key":"tenant:*"}`))
+	b := newFakeServer(t, respondWith(200, `{"key":"tenant:*","paused":{"at":"2027-01-31T08:00:00.000Z","reason":"r"}}`), respondWith(200, `{"key":"tenant:*"}`))
 	l, err := b.client.PauseLimit(t.Context(), "tenant:*", "r", time.UnixMilli(1_800_000_000_000).UTC())
 	if err != nil || l.Paused.Reason != "r" {
 		t.Errorf("got %+v, %v", l, err)

@@ -16,45 +16,45 @@ var errStreamDone = errors.New("done")
 // was good, and that something on the way cut because nothing was said on it.
 const minHealthyStreamAge = time.Second
 
-// follow reads a stream of server-sent events and takes an interrupted one up
+// followSSE reads a stream of server-sent events and takes an interrupted one up
 // again with Last-Event-ID, until each reports that it wants no more (errStreamDone), or
 // a cause remains that does not pass. A stream that cannot even be begun is an
 // error at once.
-func (c *Client) follow(ctx context.Context, r request, each func(sseEvent) (more bool, err error)) error {
-	patience := newReconnectBackoff()
-	lastID, begun := r.lastEventID, false
+func (c *Client) followSSE(ctx context.Context, r request, onEvent func(sseEvent) (more bool, err error)) error {
+	backoff := newReconnectBackoff()
+	lastID, connected := r.lastEventID, false
 	for {
-		began := time.Now()
-		answered, events, err := c.followOnce(ctx, r, &lastID, each)
-		begun = begun || answered
+		start := time.Now()
+		answered, events, err := c.readSSEStream(ctx, r, &lastID, onEvent)
+		connected = connected || answered
 		switch {
-		case ctx.Err() != nil, !begun, !isTransient(err):
+		case ctx.Err() != nil, !connected, !isTransient(err):
 			return err
-		case events > 0, answered && time.Since(began) >= minHealthyStreamAge:
-			patience = newReconnectBackoff()
+		case events > 0, answered && time.Since(start) >= minHealthyStreamAge:
+			backoff = newReconnectBackoff()
 		}
-		if !patience.wait(ctx, err) {
+		if !backoff.wait(ctx, err) {
 			return err
 		}
 	}
 }
 
-// followOnce reads one connection's worth of a stream. It reports whether the node
+// readSSEStream reads one connection's worth of a stream. It reports whether the node
 // had answered, and how many events came. The error is never nil.
-func (c *Client) followOnce(ctx context.Context, r request, lastID *string, each func(sseEvent) (bool, error)) (answered bool, n int, err error) {
+func (c *Client) readSSEStream(ctx context.Context, r request, lastID *string, onEvent func(sseEvent) (bool, error)) (connected bool, n int, err error) {
 	r.header = http.Header{"Accept": {"text/event-stream"}}
 	if *lastID != "" {
 		r.header.Set("Last-Event-Id", *lastID)
 	}
-	resp, err := c.do(ctx, r)
+	resp, err := c.doWithRetry(ctx, r)
 	if err != nil {
 		return false, 0, err
 	}
 	defer resp.Body.Close()
 	events := newSSEReader(resp.Body)
-	events.id = *lastID
+	events.lastEventID = *lastID
 	// An id may come alone, to say how far a filter has looked.
-	defer func() { *lastID = events.id }()
+	defer func() { *lastID = events.lastEventID }()
 	for {
 		ev, err := events.Next()
 		switch {
@@ -63,12 +63,12 @@ func (c *Client) followOnce(ctx context.Context, r request, lastID *string, each
 		case err != nil && ctx.Err() != nil:
 			return true, n, context.Cause(ctx)
 		case errors.Is(err, io.EOF):
-			return true, n, &Error{Code: CodeNoResponse, Detail: responseOrigin(resp) + " ended the stream"}
+			return true, n, &Error{Code: CodeNoResponse, Detail: responseNodeAddr(resp) + " ended the stream"}
 		case err != nil:
-			return true, n, transportError(responseOrigin(resp), err)
+			return true, n, transportError(responseNodeAddr(resp), err)
 		}
 		n++
-		more, err := each(ev)
+		more, err := onEvent(ev)
 		switch {
 		case err != nil:
 			return true, n, err

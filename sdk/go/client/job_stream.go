@@ -39,8 +39,8 @@ func (o *WatchOptions) query() url.Values {
 // connection is taken up again where it broke off, at another node if need be.
 func (c *Client) Watch(ctx context.Context, id job.ID, opts WatchOptions) iter.Seq2[api.JobPart, error] {
 	return func(yield func(api.JobPart, error) bool) {
-		r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.query(), stream: true, lastEventID: opts.After}
-		err := c.follow(ctx, r, func(ev sseEvent) (more bool, err error) {
+		r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.query(), streamsResponse: true, lastEventID: opts.After}
+		err := c.followSSE(ctx, r, func(ev sseEvent) (more bool, err error) {
 			if ev.Name == "error" {
 				return false, decodeStreamError(ev.Data)
 			}
@@ -60,12 +60,12 @@ func (c *Client) Watch(ctx context.Context, id job.ID, opts WatchOptions) iter.S
 // ended. What was sent before and is not kept any more is missing at the beginning; reading fails
 // when something is missing after that. The caller closes it.
 func (c *Client) Output(ctx context.Context, id job.ID, opts WatchOptions) (io.ReadCloser, error) {
-	r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.query(), stream: true, header: http.Header{}}
+	r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.query(), streamsResponse: true, header: http.Header{}}
 	r.header.Set("Accept", "application/octet-stream")
 	if opts.After != "" {
 		r.header.Set("Last-Event-Id", opts.After)
 	}
-	resp, err := c.do(ctx, r)
+	resp, err := c.doWithRetry(ctx, r)
 	if err != nil {
 		return nil, err
 	}

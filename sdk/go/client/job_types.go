@@ -41,7 +41,7 @@ func (c *Client) Types(ctx context.Context, opts TypeOptions) iter.Seq2[*api.Job
 	}
 	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*api.JobType, string, error) {
 		var p api.JobTypeList
-		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/types", query: q}, &p)
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/types", query: q}, &p)
 		return p.Types, p.NextCursor, err
 	})
 }
@@ -65,7 +65,7 @@ func (c *Client) PutTypeBody(ctx context.Context, name string, body any, when Pr
 
 // DeleteType forgets what is said of a type, with its pause. Its jobs stay.
 func (c *Client) DeleteType(ctx context.Context, name string, when Precondition) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: typePath(name, ""), header: when.header(), idempotent: true}, nil)
+	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: typePath(name, ""), header: when.header(), idempotent: true}, nil)
 }
 
 // PauseType has no job of a type started until the type is resumed or, unless it is zero,
@@ -83,6 +83,6 @@ func (c *Client) ResumeType(ctx context.Context, name string) (*api.JobType, err
 // SystemLimits returns the limits that hold for everybody and that nobody can change, by name.
 func (c *Client) SystemLimits(ctx context.Context) ([]job.SystemLimit, error) {
 	var all api.SystemLimits
-	err := c.call(ctx, request{method: http.MethodGet, path: "/v1/limits/system"}, &all)
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/limits/system"}, &all)
 	return all.Limits, err
 }

@@ -27,12 +27,12 @@ func (c *Client) Explain(ctx context.Context, id job.ID) (*api.Explanation, erro
 func emptyJob() *job.Job { return &job.Job{Spec: new(job.Spec)} }
 
 func (c *Client) getJob(ctx context.Context, id job.ID, wait time.Duration) (*job.Job, error) {
-	r := request{method: http.MethodGet, path: jobPath(id), wait: wait}
+	r := request{method: http.MethodGet, path: jobPath(id), longPollWait: wait}
 	if wait > 0 {
 		r.query = url.Values{"wait": {wait.String()}}
 	}
 	j := emptyJob()
-	if err := c.call(ctx, r, j); err != nil {
+	if err := c.doAndDecode(ctx, r, j); err != nil {
 		return nil, err
 	}
 	return j, nil
@@ -43,22 +43,22 @@ func (c *Client) getJob(ctx context.Context, id job.ID, wait time.Duration) (*jo
 // behind a proxy that cuts connections on which nothing is said. When it ends with an
 // error, the returned job is as it was last seen, nil when it never was.
 func (c *Client) Wait(ctx context.Context, id job.ID) (*job.Job, error) {
-	return pollUntilEnded(ctx, func(poll time.Duration) (*job.Job, error) { return c.getJob(ctx, id, poll) }, func(j *job.Job) bool { return j.State.Terminal() })
+	return pollUntilFinished(ctx, func(poll time.Duration) (*job.Job, error) { return c.getJob(ctx, id, poll) }, func(j *job.Job) bool { return j.State.Terminal() })
 }
 
-// pollUntilEnded asks for something until it has ended. get waits for that for up to so long. With an
+// pollUntilFinished asks for something until it has ended. get waits for that for up to so long. With an
 // error comes what was seen last.
-func pollUntilEnded[T any](ctx context.Context, get func(poll time.Duration) (*T, error), ended func(*T) bool) (*T, error) {
+func pollUntilFinished[T any](ctx context.Context, get func(poll time.Duration) (*T, error), ended func(*T) bool) (*T, error) {
 	var last *T
-	patience, poll := newReconnectBackoff(), maxPollWait
+	backoff, poll := newReconnectBackoff(), maxPollWait
 	for {
-		began := time.Now()
+		start := time.Now()
 		x, err := get(poll)
 		if err != nil {
-			if time.Since(began) >= minPollWait && isProxyTimeout(err) {
+			if time.Since(start) >= minPollWait && isProxyTimeout(err) {
 				poll = max(poll/2, minPollWait)
 			}
-			if !patience.wait(ctx, err) {
+			if !backoff.wait(ctx, err) {
 				return last, err
 			}
 			continue
@@ -67,9 +67,9 @@ func pollUntilEnded[T any](ctx context.Context, get func(poll time.Duration) (*T
 		if ended(x) {
 			return x, nil
 		}
-		patience = newReconnectBackoff()
+		backoff = newReconnectBackoff()
 		// A node that answers early must not be asked in a tight loop.
-		if time.Since(began) < time.Second {
+		if time.Since(start) < time.Second {
 			if err := sleep(ctx, 100*time.Millisecond); err != nil {
 				return last, err
 			}
@@ -124,7 +124,7 @@ func (c *Client) jobAction(ctx context.Context, id job.ID, verb string, body any
 		o(&when)
 	}
 	r := request{method: http.MethodPost, path: jobPath(id) + "/" + verb, body: body, header: when.header(), idempotent: true}
-	if err := c.call(ctx, r, j); err != nil {
+	if err := c.doAndDecode(ctx, r, j); err != nil {
 		return nil, err
 	}
 	return j, nil
@@ -143,7 +143,7 @@ const (
 // ReadPart returns a part of a job: JSON as text, or raw bytes. A job without it is an error
 // with the code "no_" and the part.
 func (c *Client) ReadPart(ctx context.Context, id job.ID, part Part) ([]byte, error) {
-	resp, err := c.do(ctx, request{
+	resp, err := c.doWithRetry(ctx, request{
 		method: http.MethodGet, path: jobPath(id) + "/" + string(part), header: http.Header{"Accept": {"*/*"}},
 	})
 	if err != nil {
@@ -156,7 +156,7 @@ func (c *Client) ReadPart(ctx context.Context, id job.ID, part Part) ([]byte, er
 // JobEvents returns what happened to one job, oldest first.
 func (c *Client) JobEvents(ctx context.Context, id job.ID) ([]job.Event, error) {
 	var page api.JobEvents
-	err := c.call(ctx, request{method: http.MethodGet, path: jobPath(id) + "/events"}, &page)
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: jobPath(id) + "/events"}, &page)
 	return page.Events, err
 }
 
@@ -181,7 +181,7 @@ func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[*job.Job,
 	}
 	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*job.Job, string, error) {
 		var p api.JobList
-		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/jobs", query: q}, &p)
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/jobs", query: q}, &p)
 		return p.Jobs, p.NextCursor, err
 	})
 }

@@ -15,7 +15,7 @@ import (
 )
 
 func TestSubmit(t *testing.T) {
-	b := setup(t, respondWith(201, `{"id":7,"type":"echo","queue":"default","state":"pending"}`))
+	b := newFakeServer(t, respondWith(201, `{"id":7,"type":"echo","queue":"default","state":"pending"}`))
 	j, err := b.client.Submit(t.Context(), api.Submission{
 		Type: "echo", Payload: json.RawMessage(`{"a":"<&>"}`), Priority: new(0), Delay: 90 * time.Second,
 		RunAt: time.Unix(1, 0).UTC(), Tags: []string{"x"},
@@ -40,7 +40,7 @@ func TestSubmit(t *testing.T) {
 }
 
 func TestSubmit_bareTypeSendsNothingElse(t *testing.T) {
-	b := setup(t, respondWith(201, `{"id":1}`))
+	b := newFakeServer(t, respondWith(201, `{"id":1}`))
 	if _, err := b.client.Submit(t.Context(), api.Submission{Type: "echo"}); err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestSubmit_bareTypeSendsNothingElse(t *testing.T) {
 }
 
 func TestSubmit_unencodablePayload(t *testing.T) {
-	b := setup(t, respondWith(201, `{}`))
+	b := newFakeServer(t, respondWith(201, `{}`))
 	_, err := b.client.Submit(t.Context(), api.Submission{Type: "echo", Payload: func() {}})
 	if err == nil || !strings.Contains(err.Error(), "encode") || len(b.requests()) != 0 {
 		t.Errorf("error %v after %d requests", err, len(b.requests()))
@@ -58,7 +58,7 @@ func TestSubmit_unencodablePayload(t *testing.T) {
 }
 
 func TestSubmitAndWait(t *testing.T) {
-	b := setup(t,
+	b := newFakeServer(t,
 		respondWith(201, `{"id":7,"state":"running"}`),
 		respondWith(200, `{"id":7,"state":"running"}`),
 		dropConnection, dropConnection, // one try and its repetition
@@ -82,7 +82,7 @@ func TestSubmitAndWait(t *testing.T) {
 
 func TestSubmitAndWait_endsWithContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	b := setup(t, respondWith(201, `{"id":7,"state":"running"}`), func(_ http.ResponseWriter, r *http.Request) {
+	b := newFakeServer(t, respondWith(201, `{"id":7,"state":"running"}`), func(_ http.ResponseWriter, r *http.Request) {
 		cancel()
 		<-r.Context().Done()
 	})
@@ -93,7 +93,7 @@ func TestSubmitAndWait_endsWithContext(t *testing.T) {
 }
 
 func TestWait_unknownJob(t *testing.T) {
-	b := setup(t, respondWith(404, `{"code":"job_not_found"}`))
+	b := newFakeServer(t, respondWith(404, `{"code":"job_not_found"}`))
 	if _, err := b.client.Wait(t.Context(), 7); !errors.Is(err, job.ErrJobNotFound) || len(b.requests()) != 1 {
 		t.Errorf("error %v after %d requests", err, len(b.requests()))
 	}
@@ -101,7 +101,7 @@ func TestWait_unknownJob(t *testing.T) {
 
 func TestActionsAtRevision(t *testing.T) {
 	refused := respondWith(412, `{"code":"precondition_failed","detail":"job 7 was changed meanwhile"}`)
-	b := setup(t, respondWith(200, `{"id":7}`), refused, refused)
+	b := newFakeServer(t, respondWith(200, `{"id":7}`), refused, refused)
 	if _, err := b.client.Cancel(t.Context(), 7, "no"); err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func TestActionsAtRevision(t *testing.T) {
 }
 
 func TestSubmitBatch(t *testing.T) {
-	b := setup(t, respondWith(200, `{"items":[{"status":201,"job":{"id":7,"state":"pending"}},{"status":200,"id":3},`+
+	b := newFakeServer(t, respondWith(200, `{"items":[{"status":201,"job":{"id":7,"state":"pending"}},{"status":200,"id":3},`+
 		`{"status":422,"problem":{"status":422,"code":"invalid","detail":"no"}}],"accepted":2,"refused":1}`))
 	jobs := []api.Submission{{Type: "a"}, {Type: "b"}, {Type: "?"}}
 	res, err := b.client.SubmitBatch(t.Context(), jobs, client.BatchOptions{Atomic: true})
@@ -140,7 +140,7 @@ func TestSubmitBatch(t *testing.T) {
 }
 
 func TestList(t *testing.T) {
-	b := setup(t,
+	b := newFakeServer(t,
 		respondWith(200, `{"jobs":[{"id":9,"state":"failed"},{"id":8,"state":"failed"}],"next_cursor":"c1"}`),
 		respondWith(200, `{"jobs":[{"id":7,"state":"failed"}],"next_cursor":"c2"}`),
 	)
@@ -176,7 +176,7 @@ func TestList(t *testing.T) {
 }
 
 func TestList_endsWithAnError(t *testing.T) {
-	b := setup(t, respondWith(200, `{"jobs":[{"id":9}],"next_cursor":"c1"}`), respondWith(400, `{"code":"bad_cursor"}`))
+	b := newFakeServer(t, respondWith(200, `{"jobs":[{"id":9}],"next_cursor":"c1"}`), respondWith(400, `{"code":"bad_cursor"}`))
 	n, last := 0, error(nil)
 	for _, err := range b.client.List(t.Context(), client.ListOptions{}) {
 		n, last = n+1, err

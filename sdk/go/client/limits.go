@@ -19,7 +19,7 @@ func (c *Client) Limits(ctx context.Context, prefix string) (limits []api.Limit,
 	if prefix != "" {
 		r.query = url.Values{"prefix": {prefix}}
 	}
-	err = c.call(ctx, r, &page)
+	err = c.doAndDecode(ctx, r, &page)
 	return page.Limits, page.More, err
 }
 
@@ -85,7 +85,7 @@ func (c *Client) ResumeLimit(ctx context.Context, key string) (*api.Limit, error
 
 // DeleteLimit takes back a declaration.
 func (c *Client) DeleteLimit(ctx context.Context, key string) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: limitPath(key), idempotent: true}, nil)
+	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: limitPath(key), idempotent: true}, nil)
 }
 
 func limitPath(key string) string { return "/v1/limits/" + url.PathEscape(key) }

@@ -84,7 +84,7 @@ func (c *Client) readLog(ctx context.Context, id job.ID, opts LogOptions, yield 
 		}
 		q.Set("limit", strconv.Itoa(size))
 		var page api.JobLog
-		if err := c.call(ctx, request{method: http.MethodGet, path: jobPath(id) + "/logs", query: q}, &page); err != nil {
+		if err := c.doAndDecode(ctx, request{method: http.MethodGet, path: jobPath(id) + "/logs", query: q}, &page); err != nil {
 			yield(api.LogLine{}, err)
 			return
 		}
@@ -110,7 +110,7 @@ func (c *Client) followLog(ctx context.Context, id job.ID, opts LogOptions, yiel
 	q := opts.query()
 	q.Set("follow", "true")
 	var seen api.LogLine
-	each := func(ev sseEvent) (more bool, err error) {
+	onEvent := func(ev sseEvent) (more bool, err error) {
 		switch ev.Name {
 		case "log":
 			var l api.LogLine
@@ -139,8 +139,8 @@ func (c *Client) followLog(ctx context.Context, id job.ID, opts LogOptions, yiel
 		}
 		return true, nil
 	}
-	r := request{method: http.MethodGet, path: jobPath(id) + "/logs", query: q, stream: true}
-	if err := c.follow(ctx, r, each); err != nil && err != errStreamDone { //nolint:errorlint // it is never wrapped
+	r := request{method: http.MethodGet, path: jobPath(id) + "/logs", query: q, streamsResponse: true}
+	if err := c.followSSE(ctx, r, onEvent); err != nil && err != errStreamDone { //nolint:errorlint // it is never wrapped
 		yield(api.LogLine{}, err)
 	}
 }

@@ -19,17 +19,17 @@ func (c *Client) SendMessage(ctx context.Context, agent, topic string, message a
 	}
 	if raw, ok := message.([]byte); ok {
 		r.header.Set("Content-Type", "application/octet-stream")
-		r.body = rawBody(raw)
+		r.body = rawJSONBody(raw)
 	}
-	return c.call(ctx, r, nil)
+	return c.doAndDecode(ctx, r, nil)
 }
 
 // Messages yields what an agent sends from now on, on whichever node it is, until ctx ends. An
 // interrupted connection is made again; what the agent sends meanwhile is missing.
 func (c *Client) Messages(ctx context.Context, agent string) iter.Seq2[api.AgentMessage, error] {
 	return func(yield func(api.AgentMessage, error) bool) {
-		r := request{method: http.MethodGet, path: "/v1/agents/" + url.PathEscape(agent) + "/messages", stream: true}
-		err := c.follow(ctx, r, func(ev sseEvent) (more bool, err error) {
+		r := request{method: http.MethodGet, path: "/v1/agents/" + url.PathEscape(agent) + "/messages", streamsResponse: true}
+		err := c.followSSE(ctx, r, func(ev sseEvent) (more bool, err error) {
 			var m api.AgentMessage
 			if err := json.Unmarshal(ev.Data, &m); err != nil {
 				return false, streamDecodeError(err)

@@ -12,9 +12,9 @@ import (
 
 // A name that means another place in a URL is refused before anything is sent.
 func TestInvalidNamesAreRejected(t *testing.T) {
-	b := setup(t, respondWith(200, `{}`))
+	b := newFakeServer(t, respondWith(200, `{}`))
 	c := b.client
-	for what, do := range map[string]func(context.Context, string) error{
+	for description, do := range map[string]func(context.Context, string) error{
 		"a queue, read":     func(ctx context.Context, n string) error { _, err := c.Queue(ctx, n, false); return err },
 		"a queue, paused":   func(ctx context.Context, n string) error { return c.PauseQueue(ctx, n, "") },
 		"a queue, removed":  c.DeleteQueue,
@@ -26,13 +26,13 @@ func TestInvalidNamesAreRejected(t *testing.T) {
 		for _, name := range []string{".", "..", "", "a/../b", "a b"} {
 			err := do(t.Context(), name)
 			e, ok := errors.AsType[*client.Error](err)
-			noun, _, _ := strings.Cut(what, ",")
+			noun, _, _ := strings.Cut(description, ",")
 			if !ok || e.Code != client.CodeInvalidName || e.Kind() != job.Invalid || !strings.Contains(e.Detail, "is not the name of "+noun+": it ") {
-				t.Errorf("%s, %q: %v", what, name, err)
+				t.Errorf("%s, %q: %v", description, name, err)
 			}
 		}
 		if err := do(t.Context(), "a/b:c@d"); err != nil {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", description, err)
 		}
 	}
 	if n := len(b.requests()); n != 7 {

@@ -11,7 +11,7 @@ import (
 // Namespaces returns all namespaces, the default one first, then by name.
 func (c *Client) Namespaces(ctx context.Context) ([]api.Namespace, error) {
 	var page api.NamespaceList
-	err := c.call(ctx, request{method: http.MethodGet, path: "/v1/namespaces"}, &page)
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/namespaces"}, &page)
 	return page.Namespaces, err
 }
 
@@ -29,7 +29,7 @@ func (c *Client) SetNamespace(ctx context.Context, name, description string) (*a
 // DeleteNamespace removes a namespace that holds no jobs, schedules, workflows, types or connected
 // agents. The code of the error is namespace_not_empty when it does.
 func (c *Client) DeleteNamespace(ctx context.Context, name string) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: namespacePath(name), idempotent: true}, nil)
+	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: namespacePath(name), idempotent: true}, nil)
 }
 
 // SetNamespaceRetention says how long jobs of a namespace are kept after they ended, also

@@ -13,14 +13,14 @@ import (
 
 // Set changes a job that waits, and returns it as it is then. One that an agent has, or that
 // has ended, is refused with the code wrong_state.
-func (c *Client) Set(ctx context.Context, id job.ID, what api.JobPatch, opts ...ActionOption) (*job.Job, error) {
+func (c *Client) Set(ctx context.Context, id job.ID, patch api.JobPatch, opts ...ActionOption) (*job.Job, error) {
 	var when Precondition
 	for _, o := range opts {
 		o(&when)
 	}
 	j := emptyJob()
-	r := request{method: http.MethodPatch, path: jobPath(id), body: what, header: when.header(), idempotent: true}
-	if err := c.call(ctx, r, j); err != nil {
+	r := request{method: http.MethodPatch, path: jobPath(id), body: patch, header: when.header(), idempotent: true}
+	if err := c.doAndDecode(ctx, r, j); err != nil {
 		return nil, err
 	}
 	return j, nil
@@ -28,7 +28,7 @@ func (c *Client) Set(ctx context.Context, id job.ID, what api.JobPatch, opts ...
 
 // Delete removes a job that has ended, with its log.
 func (c *Client) Delete(ctx context.Context, id job.ID) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: jobPath(id), idempotent: true}, nil)
+	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: jobPath(id), idempotent: true}, nil)
 }
 
 // Bulk says what an operation does, and to which jobs.
@@ -65,14 +65,14 @@ func (c *Client) StartOperation(ctx context.Context, b Bulk) (*api.Operation, er
 // Operations returns all operations, the newest first. Those that ended a week ago are gone.
 func (c *Client) Operations(ctx context.Context) ([]api.Operation, error) {
 	var page api.OperationList
-	err := c.call(ctx, request{method: http.MethodGet, path: "/v1/operations"}, &page)
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/operations"}, &page)
 	return page.Operations, err
 }
 
 // Operation returns an operation as it is now, or, when wait is not zero, once it has ended
 // or that time has passed.
 func (c *Client) Operation(ctx context.Context, id job.ID, wait time.Duration) (*api.Operation, error) {
-	r := request{method: http.MethodGet, path: operationPath(id), wait: wait}
+	r := request{method: http.MethodGet, path: operationPath(id), longPollWait: wait}
 	if wait > 0 {
 		r.query = url.Values{"wait": {job.DurationOf(wait).String()}}
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-func TestChange(t *testing.T) {
-	b := setup(t, respondWith(200, `{"id":7,"state":"pending","priority":0}`), respondWith(204, ``))
+func TestEditAndDeleteJob(t *testing.T) {
+	b := newFakeServer(t, respondWith(200, `{"id":7,"state":"pending","priority":0}`), respondWith(204, ``))
 	at := time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
 	j, err := b.client.Set(t.Context(), 7, api.JobPatch{Priority: new(0), Queue: "q", RunAt: at, Payload: []int{1}}, client.AtRevision(3))
 	if err != nil || j.ID != 7 {
@@ -31,18 +31,18 @@ func TestChange(t *testing.T) {
 }
 
 func TestOperations(t *testing.T) {
-	b := setup(t,
+	b := newFakeServer(t,
 		respondWith(200, `{"dry_run":true,"filter":"state=failed","matched":12,"at_least":true}`),
 		respondWith(202, `{"id":9,"action":"redrive","filter":"state=failed","state":"running","total":12,"progress":0}`),
 		respondWith(200, `{"operations":[{"id":9,"action":"redrive","state":"running","done":6,"progress":50}]}`),
 		respondWith(200, `{"id":9,"action":"redrive","state":"completed","done":11,"failed":1,"errors":[{"job":3,"message":"no"}],"progress":100}`),
 		respondWith(200, `{"id":9,"action":"redrive","state":"cancelled"}`),
 	)
-	what := client.Bulk{Action: job.BulkRedrive, Filter: client.Filter{States: []job.State{job.Failed}}, Set: api.JobPatch{Queue: "again"}, PerSecond: 100}
-	if p, err := b.client.PreviewOperation(t.Context(), what); err != nil || p.Matched != 12 || !p.AtLeast {
+	bulk := client.Bulk{Action: job.BulkRedrive, Filter: client.Filter{States: []job.State{job.Failed}}, Set: api.JobPatch{Queue: "again"}, PerSecond: 100}
+	if p, err := b.client.PreviewOperation(t.Context(), bulk); err != nil || p.Matched != 12 || !p.AtLeast {
 		t.Fatalf("preview %+v, %v", p, err)
 	}
-	if o, err := b.client.StartOperation(t.Context(), what); err != nil || o.ID != 9 || o.State != job.OperationRunning || o.Total != 12 {
+	if o, err := b.client.StartOperation(t.Context(), bulk); err != nil || o.ID != 9 || o.State != job.OperationRunning || o.Total != 12 {
 		t.Fatalf("operation %+v, %v", o, err)
 	}
 	if all, err := b.client.Operations(t.Context()); err != nil || len(all) != 1 || all[0].Progress != 50 || all[0].Done != 6 {
@@ -67,7 +67,7 @@ func TestOperations(t *testing.T) {
 }
 
 func TestFilterText(t *testing.T) {
-	b := setup(t, respondWith(200, `{"jobs":[]}`), respondWith(200, `{"matched":0}`))
+	b := newFakeServer(t, respondWith(200, `{"jobs":[]}`), respondWith(200, `{"matched":0}`))
 	f := client.Filter{Query: "state=failed&tag=a", Tags: []string{"b"}, ErrorGroup: "x-1"}
 	for _, err := range b.client.List(t.Context(), client.ListOptions{Filter: f}) {
 		t.Fatal(err)
@@ -84,7 +84,7 @@ func TestFilterText(t *testing.T) {
 }
 
 func TestStats(t *testing.T) {
-	b := setup(t, respondWith(200, `{"counts":{"pending":3},"completed_last_minute":60,"failed_last_minute":1,"queues":2,
+	b := newFakeServer(t, respondWith(200, `{"counts":{"pending":3},"completed_last_minute":60,"failed_last_minute":1,"queues":2,
 		"types":[{"type":"mail","counts":{"pending":3},"oldest_waiting_at":"2030-01-02T03:04:05Z","completed_last_minute":60,"failed_last_minute":1}]}`))
 	s, err := b.client.Stats(t.Context())
 	if err != nil || s.Counts[job.Pending] != 3 || s.CompletedLastMinute != 60 || s.Types[0].OldestWaitingAt == 0 {

@@ -24,7 +24,7 @@ func (c *Client) Overview(ctx context.Context) (*api.Overview, error) {
 func (c *Client) Changes(ctx context.Context, every time.Duration) iter.Seq2[api.Changes, error] {
 	return func(yield func(api.Changes, error) bool) {
 		q := url.Values{"every": {job.DurationOf(every).String()}, "namespace": {cmp.Or(c.namespace, job.DefaultNamespace)}}
-		err := c.follow(ctx, request{method: http.MethodGet, path: "/v1/changes", query: q, stream: true}, func(ev sseEvent) (bool, error) {
+		err := c.followSSE(ctx, request{method: http.MethodGet, path: "/v1/changes", query: q, streamsResponse: true}, func(ev sseEvent) (bool, error) {
 			if ev.Name == "error" {
 				return false, decodeStreamError(ev.Data)
 			}

@@ -14,7 +14,7 @@ import (
 // Queues returns all queues, by name.
 func (c *Client) Queues(ctx context.Context) ([]api.Queue, error) {
 	var page api.QueueList
-	err := c.call(ctx, request{method: http.MethodGet, path: "/v1/queues"}, &page)
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/queues"}, &page)
 	return page.Queues, err
 }
 
@@ -50,7 +50,7 @@ func (c *Client) SetQueueRetention(ctx context.Context, name string, keep api.Re
 // its pause. The next job makes it anew. The error is job.ErrQueueNotFound when there is
 // none.
 func (c *Client) DeleteQueue(ctx context.Context, name string) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: "/v1/queues/" + url.PathEscape(name), idempotent: true}, nil)
+	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: "/v1/queues/" + url.PathEscape(name), idempotent: true}, nil)
 }
 
 // ResumeQueue undoes PauseQueue.
@@ -60,7 +60,7 @@ func (c *Client) ResumeQueue(ctx context.Context, name string) error {
 
 func (c *Client) queueAction(ctx context.Context, name, verb string, body any) error {
 	path := "/v1/queues/" + url.PathEscape(name) + "/" + verb
-	return c.call(ctx, request{method: http.MethodPost, path: path, body: body, idempotent: true}, nil)
+	return c.doAndDecode(ctx, request{method: http.MethodPost, path: path, body: body, idempotent: true}, nil)
 }
 
 // DeadLetterOptions says which dead letters to look at.
@@ -119,6 +119,6 @@ func (c *Client) deadLetterAction(ctx context.Context, verb string, s DeadLetter
 		r.query = url.Values{"dry_run": {"true"}}
 	}
 	var a api.DeadLetterResult
-	err := c.call(ctx, r, &a)
+	err := c.doAndDecode(ctx, r, &a)
 	return a, err
 }

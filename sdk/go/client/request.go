@@ -42,29 +42,29 @@ type request struct {
 	// bodyConsumed reports whether what open returns was begun to be read, and can't be sent again; nil
 	// means never. A size of -1 is one that is not known.
 	bodyConsumed func() bool
-	// wait is how long the node is asked to wait before it answers.
-	wait time.Duration
+	// longPollWait is how long the node is asked to wait before it answers.
+	longPollWait time.Duration
 	// idempotent means that sending it a second time does no harm. It is implied by
 	// GET.
 	idempotent bool
-	// stream means that the answer is read for as long as it lasts; after is the id of the event
+	// streamsResponse means that the answer is read for as long as it lasts; after is the id of the event
 	// that a followed one goes on after.
-	stream      bool
-	lastEventID string
+	streamsResponse bool
+	lastEventID     string
 }
 
 // fetch sends a request and decodes the response into a new T.
 func fetch[T any](ctx context.Context, c *Client, r request) (*T, error) {
 	out := new(T)
-	if err := c.call(ctx, r, out); err != nil {
+	if err := c.doAndDecode(ctx, r, out); err != nil {
 		return nil, err
 	}
 	return out, nil
 }
 
-// call does a request and decodes the answer into out, unless that is nil.
-func (c *Client) call(ctx context.Context, r request, out any) error {
-	resp, err := c.do(ctx, r)
+// doAndDecode does a request and decodes the answer into out, unless that is nil.
+func (c *Client) doAndDecode(ctx context.Context, r request, out any) error {
+	resp, err := c.doWithRetry(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (c *Client) call(ctx context.Context, r request, out any) error {
 	if err := decodeResponse(resp.Header.Get("Content-Type"), data, out); err != nil {
 		return &Error{
 			Status: resp.StatusCode, Code: CodeBadResponse, cause: err,
-			Detail: fmt.Sprintf("the answer of %s to %s %s cannot be read: %v", responseOrigin(resp), r.method, r.path, err),
+			Detail: fmt.Sprintf("the answer of %s to %s %s cannot be read: %v", responseNodeAddr(resp), r.method, r.path, err),
 			Hint:   "check that the address is that of an Orrery node, and that its version fits",
 		}
 	}
@@ -109,20 +109,20 @@ func readBody(ctx context.Context, resp *http.Response) ([]byte, error) {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case errors.Is(err, context.Canceled):
-		return nil, transportError(responseOrigin(resp), errTimeout)
+		return nil, transportError(responseNodeAddr(resp), errTimeout)
 	}
-	return nil, transportError(responseOrigin(resp), err)
+	return nil, transportError(responseNodeAddr(resp), err)
 }
 
-// responseOrigin is the address of the node that answered.
-func responseOrigin(resp *http.Response) string {
+// responseNodeAddr is the address of the node that answered.
+func responseNodeAddr(resp *http.Response) string {
 	return resp.Request.URL.Scheme + "://" + resp.Request.URL.Host
 }
 
-// do sends a request until a node has answered: to the node that answered last,
+// doWithRetry sends a request until a node has answered: to the node that answered last,
 // then to the others, and at least a second time when repeating is harmless. The
 // caller closes the body of a successful answer.
-func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
+func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, error) {
 	if err := validatePathName(r.path); err != nil {
 		return nil, err
 	}
@@ -143,11 +143,11 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 	r.idempotent = r.idempotent || r.method == http.MethodGet
 	var outcome error // of the last try that has come through: it may have been recorded
 	tries := max(2, len(c.addrs))
-	began := time.Now()
+	start := time.Now()
 	unreachable := 0
 	for try := 1; ; try++ {
-		at := c.current.Load()
-		resp, err := c.send(ctx, c.addrs[at], r, body)
+		at := c.currentAddrIndex.Load()
+		resp, err := c.sendOnce(ctx, c.addrs[at], r, body)
 		if err == nil {
 			return resp, nil
 		}
@@ -162,7 +162,7 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 			// The cluster asks everybody to be slower: nothing was recorded, and
 			// another node would say the same.
 			d := overloadDelay(e.RetryAfter)
-			if time.Since(began)+d > c.timeout {
+			if time.Since(start)+d > c.timeout {
 				return nil, cmp.Or(outcome, err)
 			}
 			if err := sleep(ctx, d); err != nil {
@@ -180,7 +180,7 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 			}
 			return nil, cmp.Or(outcome, err)
 		}
-		c.current.CompareAndSwap(at, (at+1)%int64(len(c.addrs)))
+		c.currentAddrIndex.CompareAndSwap(at, (at+1)%int64(len(c.addrs)))
 		if len(c.addrs) > 1 && (e.Status == 0 || e.Code == job.ErrClosed.Code) {
 			continue
 		}
@@ -195,16 +195,16 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 // for all that a path goes through.
 func validatePathName(path string) error {
 	collection, rest, named := strings.Cut(strings.TrimPrefix(path, "/v1/"), "/")
-	what := ""
+	kind := ""
 	switch collection {
 	case "queues":
-		what = "a queue"
+		kind = "a queue"
 	case "schedules":
-		what = "a schedule"
+		kind = "a schedule"
 	case "agents":
-		what = "an agent"
+		kind = "an agent"
 	}
-	if !named || what == "" {
+	if !named || kind == "" {
 		return nil
 	}
 	escaped, _, _ := strings.Cut(rest, "/")
@@ -212,35 +212,35 @@ func validatePathName(path string) error {
 	if err != nil {
 		return fmt.Errorf("path %s: %w", path, err)
 	}
-	if fault := job.ValidateName(name); fault != "" {
-		return &Error{Code: CodeInvalidName, Detail: fmt.Sprintf("%q is not the name of %s: it %s", name, what, fault)}
+	if problem := job.ValidateName(name); problem != "" {
+		return &Error{Code: CodeInvalidName, Detail: fmt.Sprintf("%q is not the name of %s: it %s", name, kind, problem)}
 	}
 	return nil
 }
 
 // overloadDelay is how long to wait when many were asked to come back after the same
 // time: up to half as long again, so that they don't all come at once.
-func overloadDelay(asked time.Duration) time.Duration {
-	asked = min(max(asked, 100*time.Millisecond), 10*time.Second)
-	return asked + mathrand.N(asked/2)
+func overloadDelay(retryAfter time.Duration) time.Duration {
+	retryAfter = min(max(retryAfter, 100*time.Millisecond), 10*time.Second)
+	return retryAfter + mathrand.N(retryAfter/2)
 }
 
 // canRetry reports whether a request that failed like this may be sent once more.
-func canRetry(e *Error, harmless bool) bool {
+func canRetry(e *Error, idempotent bool) bool {
 	switch {
 	case e.neverSent():
 		return true
-	case !harmless:
+	case !idempotent:
 		return false
 	}
 	return e.Code == CodeNoResponse && !errors.Is(e, errTimeout) ||
 		e.Status == http.StatusServiceUnavailable || e.Code == job.ErrOutcomeUnknown.Code
 }
 
-// send does one try. The error is an *Error, or why ctx ended.
-func (c *Client) send(ctx context.Context, addr string, r request, body []byte) (*http.Response, error) {
+// sendOnce does one try. The error is an *Error, or why ctx ended.
+func (c *Client) sendOnce(ctx context.Context, addr string, r request, body []byte) (*http.Response, error) {
 	inner, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(c.timeout+r.wait, func() { cancel(errTimeout) })
+	timer := time.AfterFunc(c.timeout+r.longPollWait, func() { cancel(errTimeout) })
 	stop := func() {
 		timer.Stop()
 		cancel(nil)
@@ -288,32 +288,32 @@ func (c *Client) send(ctx context.Context, addr string, r request, body []byte) 
 		defer resp.Body.Close()
 		return nil, errorFromResponse(addr, resp)
 	}
-	if r.stream {
+	if r.streamsResponse {
 		timer.Stop()
 	}
-	resp.Body = &cancelOnClose{ReadCloser: resp.Body, release: stop}
+	resp.Body = &cancelOnCloseBody{ReadCloser: resp.Body, release: stop}
 	return resp, nil
 }
 
-// cancelOnClose frees the request's timer and context together with the body.
-type cancelOnClose struct {
+// cancelOnCloseBody frees the request's timer and context together with the body.
+type cancelOnCloseBody struct {
 	io.ReadCloser
 	release func()
 }
 
 // Close closes the body.
-func (b *cancelOnClose) Close() error {
+func (b *cancelOnCloseBody) Close() error {
 	err := b.ReadCloser.Close()
 	b.release()
 	return err
 }
 
-// rawBody is a body that is JSON already.
-type rawBody []byte
+// rawJSONBody is a body that is JSON already.
+type rawJSONBody []byte
 
 // encodeJSON returns the body of a request.
-func encodeJSON(v any) (rawBody, error) {
-	if text, ok := v.(rawBody); ok {
+func encodeJSON(v any) (rawJSONBody, error) {
+	if text, ok := v.(rawJSONBody); ok {
 		return text, nil
 	}
 	var buf bytes.Buffer

@@ -40,7 +40,7 @@ func (c *Client) StartRun(ctx context.Context, workflow string, input any, opts 
 func (c *Client) PlanRun(ctx context.Context, workflow string, input any, version int) ([]api.PlannedStep, error) {
 	body := api.RunRequest{Input: input, Version: version}
 	var x api.WorkflowPlan
-	err := c.call(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/plan", body: body, idempotent: true}, &x)
+	err := c.doAndDecode(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/plan", body: body, idempotent: true}, &x)
 	return x.Steps, err
 }
 
@@ -52,14 +52,14 @@ func (c *Client) Run(ctx context.Context, id job.ID) (*api.Run, error) {
 // WaitRun returns the run once it has ended, well or badly; look at its State. It goes on through the
 // restart of a node as Wait does, and returns what that would.
 func (c *Client) WaitRun(ctx context.Context, id job.ID) (*api.Run, error) {
-	return pollUntilEnded(ctx, func(poll time.Duration) (*api.Run, error) {
-		return fetch[api.Run](ctx, c, request{method: http.MethodGet, path: runPath(id), query: url.Values{"wait": {poll.String()}}, wait: poll})
+	return pollUntilFinished(ctx, func(poll time.Duration) (*api.Run, error) {
+		return fetch[api.Run](ctx, c, request{method: http.MethodGet, path: runPath(id), query: url.Values{"wait": {poll.String()}}, longPollWait: poll})
 	}, func(r *api.Run) bool { return r.State.Ended() })
 }
 
 // runAction says something to a run, and returns it as it stands once that was heard.
-func (c *Client) runAction(ctx context.Context, id job.ID, what string, body any) (*api.Run, error) {
-	return fetch[api.Run](ctx, c, request{method: http.MethodPost, path: runPath(id) + "/" + what, body: body, idempotent: true})
+func (c *Client) runAction(ctx context.Context, id job.ID, action string, body any) (*api.Run, error) {
+	return fetch[api.Run](ctx, c, request{method: http.MethodPost, path: runPath(id) + "/" + action, body: body, idempotent: true})
 }
 
 // PauseRun has a run begin no steps until it is resumed; what runs goes on.
@@ -101,13 +101,13 @@ func (c *Client) Reject(ctx context.Context, id job.ID, step string, v api.VoteR
 
 // DeleteRun deletes a finished run. Its child runs are deleted in the background. Its jobs stay.
 func (c *Client) DeleteRun(ctx context.Context, id job.ID) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: runPath(id), idempotent: true}, nil)
+	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: runPath(id), idempotent: true}, nil)
 }
 
 // ExplainRun says in sentences why a run has not ended, and what to do next.
 func (c *Client) ExplainRun(ctx context.Context, id job.ID) ([]string, error) {
 	var x api.RunExplanation
-	err := c.call(ctx, request{method: http.MethodGet, path: runPath(id) + "/explain"}, &x)
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: runPath(id) + "/explain"}, &x)
 	return x.Reasons, err
 }
 
@@ -121,7 +121,7 @@ func (c *Client) RunItems(ctx context.Context, id job.ID, step string, states ..
 		}
 		for {
 			var page api.RunItems
-			if err := c.call(ctx, request{method: http.MethodGet, path: runPath(id) + "/steps/" + url.PathEscape(step) + "/items", query: q}, &page); err != nil {
+			if err := c.doAndDecode(ctx, request{method: http.MethodGet, path: runPath(id) + "/steps/" + url.PathEscape(step) + "/items", query: q}, &page); err != nil {
 				yield(nil, err)
 				return
 			}
@@ -162,7 +162,7 @@ func (c *Client) Runs(ctx context.Context, opts RunListOptions) iter.Seq2[*api.R
 	}
 	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*api.Run, string, error) {
 		var p api.RunList
-		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/runs", query: q}, &p)
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/runs", query: q}, &p)
 		return p.Runs, p.NextCursor, err
 	})
 }
@@ -170,6 +170,6 @@ func (c *Client) Runs(ctx context.Context, opts RunListOptions) iter.Seq2[*api.R
 // StartRuns begins up to 1000 runs of a workflow, each on its own. The error is about all of them.
 func (c *Client) StartRuns(ctx context.Context, workflow string, runs []api.RunRequest) ([]api.StartRunResult, error) {
 	var x api.StartRunsResult
-	err := c.call(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/runs/batch", body: runs, idempotent: true}, &x)
+	err := c.doAndDecode(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/runs/batch", body: runs, idempotent: true}, &x)
 	return x.Runs, err
 }

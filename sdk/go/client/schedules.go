@@ -49,7 +49,7 @@ func (o *ScheduleOptions) query() url.Values {
 func (c *Client) Schedules(ctx context.Context, opts ScheduleOptions) iter.Seq2[*api.Schedule, error] {
 	return paginate(opts.Limit, opts.PageSize, opts.query(), func(q url.Values) ([]*api.Schedule, string, error) {
 		var p api.ScheduleList
-		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/schedules", query: q}, &p)
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/schedules", query: q}, &p)
 		return p.Schedules, p.NextCursor, err
 	})
 }
@@ -102,7 +102,7 @@ func (c *Client) PatchSchedule(ctx context.Context, name string, patch any, when
 
 // DeleteSchedule removes a schedule with its history. Jobs that it made stay.
 func (c *Client) DeleteSchedule(ctx context.Context, name string, when Precondition) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: schedulePath(name, ""), header: when.header(), idempotent: true}, nil)
+	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: schedulePath(name, ""), header: when.header(), idempotent: true}, nil)
 }
 
 // RunSchedule makes a job of a schedule now, beside the planned ones, and returns it
@@ -110,7 +110,7 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string, when Precondit
 func (c *Client) RunSchedule(ctx context.Context, name, reason string) (*job.Job, error) {
 	j := emptyJob()
 	r := request{method: http.MethodPost, path: schedulePath(name, "run"), body: api.ReasonRequest{Reason: reason}, idempotent: true}
-	if err := c.call(ctx, r, j); err != nil {
+	if err := c.doAndDecode(ctx, r, j); err != nil {
 		return nil, err
 	}
 	return j, nil
@@ -128,7 +128,7 @@ func (c *Client) ResumeSchedule(ctx context.Context, name string) (*api.Schedule
 }
 
 // BackfillSchedule makes one job for each planned time of a range of the past, up to
-// job.MaxBackfill, all of them or none.
+// job.MaxBackfillJobs, all of them or none.
 func (c *Client) BackfillSchedule(ctx context.Context, name string, b api.BackfillRequest) (*api.BackfillResult, error) {
 	r := request{method: http.MethodPost, path: schedulePath(name, "backfill"), body: b, idempotent: true}
 	return fetch[api.BackfillResult](ctx, c, r)
@@ -188,7 +188,7 @@ type TickOptions struct {
 func (c *Client) Ticks(ctx context.Context, name string, opts TickOptions) iter.Seq2[*api.Tick, error] {
 	return paginate(opts.Limit, opts.PageSize, listQuery(opts.Linearizable, nil), func(q url.Values) ([]*api.Tick, string, error) {
 		var p api.TickList
-		err := c.call(ctx, request{method: http.MethodGet, path: schedulePath(name, "ticks"), query: q}, &p)
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: schedulePath(name, "ticks"), query: q}, &p)
 		return p.Ticks, p.NextCursor, err
 	})
 }

@@ -19,7 +19,7 @@ const nightlyScheduleJSON = `{"id":3,"name":"nightly","expressions":["0 3 * * *"
 	`"ticks":{"fired":4,"missed":1,"skipped":0,"paused":0},"open":1,"open_jobs":[9],"state":"paused","next_at":"2027-02-01T02:00:00.000Z","summary":"at 03:00 every day","warnings":["w"]}`
 
 func TestPutSchedule(t *testing.T) {
-	b := setup(t, respondWith(201, nightlyScheduleJSON))
+	b := newFakeServer(t, respondWith(201, nightlyScheduleJSON))
 	s, err := b.client.PutSchedule(t.Context(), "a/b", api.ScheduleDefinition{
 		Expressions: []string{"0 3 * * *"}, Timezone: "Europe/Berlin", Overlap: job.OverlapSkip, Exclude: []string{"12-24"}, Jitter: time.Minute,
 		CatchUp:  api.CatchUpConfig{Policy: job.CatchUpAll, Max: 5},
@@ -41,7 +41,7 @@ func TestPutSchedule(t *testing.T) {
 }
 
 func TestPutSchedule_bareDefinitionSendsNothingElse(t *testing.T) {
-	b := setup(t, respondWith(200, nightlyScheduleJSON))
+	b := newFakeServer(t, respondWith(200, nightlyScheduleJSON))
 	if _, err := b.client.PutSchedule(t.Context(), "s", api.ScheduleDefinition{Expressions: []string{"@daily"}, Template: api.ScheduleTemplate{Type: "x"}}, client.Precondition{Revision: 17}); err != nil {
 		t.Fatal(err)
 	}
@@ -50,8 +50,8 @@ func TestPutSchedule_bareDefinitionSendsNothingElse(t *testing.T) {
 	}
 }
 
-func TestPutSchedule_refused(t *testing.T) {
-	b := setup(t, respondWith(400, `{"code":"invalid_schedule","detail":"one thing in the request is wrong","errors":[{"pointer":"/expressions/0","detail":"at position 3: 25 is no hour","position":3}]}`),
+func TestPutSchedule_rejected(t *testing.T) {
+	b := newFakeServer(t, respondWith(400, `{"code":"invalid_schedule","detail":"one thing in the request is wrong","errors":[{"pointer":"/expressions/0","detail":"at position 3: 25 is no hour","position":3}]}`),
 		respondWith(412, `{"code":"precondition_failed","detail":"schedule s is there already"}`))
 	_, err := b.client.PutSchedule(t.Context(), "s", api.ScheduleDefinition{}, client.Precondition{})
 	if e, ok := errors.AsType[*client.Error](err); !ok || e.Errors[0].Position != 3 || !strings.Contains(err.Error(), "expressions/0 at position 3: 25 is no hour") {
@@ -64,7 +64,7 @@ func TestPutSchedule_refused(t *testing.T) {
 }
 
 func TestSchedules(t *testing.T) {
-	b := setup(t,
+	b := newFakeServer(t,
 		respondWith(200, `{"schedules":[{"name":"a","summary":"x"},{"name":"b"}],"next_cursor":"c1"}`),
 		respondWith(200, `{"schedules":[{"name":"c"}]}`),
 	)
@@ -89,7 +89,7 @@ func TestSchedules(t *testing.T) {
 
 func TestScheduleActions(t *testing.T) {
 	until := time.UnixMilli(1801382400000).UTC()
-	b := setup(t, respondWith(200, nightlyScheduleJSON))
+	b := newFakeServer(t, respondWith(200, nightlyScheduleJSON))
 	for _, do := range []func() error{
 		func() error { _, err := b.client.Schedule(t.Context(), "s"); return err },
 		func() error { _, err := b.client.PauseSchedule(t.Context(), "s", "why", until); return err },
@@ -124,7 +124,7 @@ func TestScheduleActions(t *testing.T) {
 }
 
 func TestRunAndBackfillSchedule(t *testing.T) {
-	b := setup(t,
+	b := newFakeServer(t,
 		respondWith(201, `{"id":9,"schedule":"s","state":"pending"}`),
 		respondWith(200, `{"count":2,"first":"2027-01-31T08:00:00.000Z","last":"2027-01-31T09:00:00.000Z","jobs":[10,11]}`),
 		respondWith(422, `{"code":"too_many_ticks","detail":"there are 25000"}`),
@@ -150,7 +150,7 @@ func TestRunAndBackfillSchedule(t *testing.T) {
 
 func TestNextTicksAndPreview(t *testing.T) {
 	const planned = `"next":[{"planned_at":"2027-03-28T01:00:00.000Z","fires_at":"2027-03-28T01:00:05.000Z","local":"2027-03-28T03:00:00+02:00","zone":"CEST"}]`
-	b := setup(t, respondWith(200, `{`+planned+`,"paused":true}`), respondWith(200, `{`+planned+`}`), respondWith(200, `{"summary":"s","plain":["0 3 * * *"],"warnings":["w"],`+planned+`}`))
+	b := newFakeServer(t, respondWith(200, `{`+planned+`,"paused":true}`), respondWith(200, `{`+planned+`}`), respondWith(200, `{"summary":"s","plain":["0 3 * * *"],"warnings":["w"],`+planned+`}`))
 	next, err := b.client.NextTicks(t.Context(), "s", 3, time.UnixMilli(1801382400000))
 	if err != nil || !next.Paused || next.Next[0].Zone != "CEST" || next.Next[0].FiresAt.Sub(next.Next[0].PlannedAt) != 5*job.Second {
 		t.Errorf("%+v, %v", next, err)
@@ -175,7 +175,7 @@ func TestNextTicksAndPreview(t *testing.T) {
 }
 
 func TestTicks(t *testing.T) {
-	b := setup(t,
+	b := newFakeServer(t,
 		respondWith(200, `{"ticks":[{"seq":2,"planned_at":"2027-01-31T08:00:00.000Z","count":3,"at_least":true,"action":"missed","reason":"late"}],"next_cursor":"c"}`),
 		respondWith(200, `{"ticks":[{"seq":1,"action":"caught_up","job":4,"late":"1m30s"}],"next_cursor":"d"}`),
 	)
@@ -195,7 +195,7 @@ func TestTicks(t *testing.T) {
 }
 
 func TestScheduleFilters(t *testing.T) {
-	b := setup(t, respondWith(200, `{"jobs":[]}`))
+	b := newFakeServer(t, respondWith(200, `{"jobs":[]}`))
 	for range b.client.List(t.Context(), client.ListOptions{Filter: client.Filter{Schedules: []string{"a", "b"}}}) {
 		t.Error("a job")
 	}

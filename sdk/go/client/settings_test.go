@@ -10,7 +10,7 @@ import (
 
 func TestSettings(t *testing.T) {
 	const body = `{"revision":17,"updated_at":"2027-01-31T08:00:00.000Z","settings":[{"name":"max_lost","value":"2","default":"5","set":true,"unit":"count","range":"0 to 100","description":"d"}]}`
-	b := setup(t, respondWith(200, body), respondWith(200, body))
+	b := newFakeServer(t, respondWith(200, body), respondWith(200, body))
 	s, err := b.client.Settings(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -32,9 +32,9 @@ type sseEvent struct {
 // the stream too.
 type sseReader struct {
 	r *bufio.Reader
-	// id is the last one that a finished event had, with or without data.
-	id    string
-	limit int
+	// lastEventID is the last one that a finished event had, with or without data.
+	lastEventID   string
+	maxEventBytes int
 	// afterCR means that a LF that follows belongs to the line before.
 	afterCR    bool
 	checkedBOM bool
@@ -42,28 +42,28 @@ type sseReader struct {
 }
 
 func newSSEReader(r io.Reader) *sseReader {
-	return &sseReader{r: bufio.NewReaderSize(r, 32<<10), limit: maxSSEEventBytes}
+	return &sseReader{r: bufio.NewReaderSize(r, 32<<10), maxEventBytes: maxSSEEventBytes}
 }
 
 // Next returns the next event. It returns io.EOF at the end of the stream.
 func (s *sseReader) Next() (sseEvent, error) {
 	ev := sseEvent{}
-	hasData, size, id := false, 0, s.id
+	hasData, size, id := false, 0, s.lastEventID
 	for {
 		line, err := s.readLine()
 		if err != nil {
 			return sseEvent{}, err
 		}
-		if size += len(line); size > s.limit {
+		if size += len(line); size > s.maxEventBytes {
 			return sseEvent{}, errEventTooLong
 		}
 		if len(line) == 0 {
-			s.id = id
+			s.lastEventID = id
 			if !hasData {
 				ev.Name, size = "", 0
 				continue
 			}
-			ev.ID = s.id
+			ev.ID = s.lastEventID
 			if ev.Name == "" {
 				ev.Name = "message"
 			}
@@ -111,7 +111,7 @@ func (s *sseReader) readLine() ([]byte, error) {
 				s.line = bytes.TrimPrefix(s.line, []byte("\ufeff"))
 			}
 			return s.line, nil
-		case len(s.line) >= s.limit:
+		case len(s.line) >= s.maxEventBytes:
 			return nil, errEventTooLong
 		}
 		s.line = append(s.line, b)

@@ -12,7 +12,7 @@ import (
 
 func readAllSSE(r io.Reader, limit int) ([]sseEvent, error) {
 	s := newSSEReader(r)
-	s.limit = limit
+	s.maxEventBytes = limit
 	var all []sseEvent
 	for {
 		ev, err := s.Next()
@@ -85,7 +85,7 @@ func TestSSE_idOfAnUnfinishedEvent(t *testing.T) {
 	for range 2 {
 		_, _ = s.Next()
 	}
-	if s.id != "1" {
-		t.Errorf("last id %q, want that of the last whole event", s.id)
+	if s.lastEventID != "1" {
+		t.Errorf("last id %q, want that of the last whole event", s.lastEventID)
 	}
 }

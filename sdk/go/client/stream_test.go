@@ -28,7 +28,7 @@ func sseEventText(index int, kind string) string {
 }
 
 func TestEvents(t *testing.T) {
-	b := setup(t,
+	b := newFakeServer(t,
 		respondWithSSE(": hello\n\n"+sseEventText(4, "job.submitted")+sseEventText(5, "job.dispatched")+"id: 6.0\ndata: {\"id\":\"6"),
 		respondWith(503, `{"code":"no_leader"}`),
 		dropConnection,
@@ -67,7 +67,7 @@ func TestEvents(t *testing.T) {
 }
 
 func TestEventsStopsOnBreak(t *testing.T) {
-	b := setup(t, respondWithSSE(sseEventText(4, "job.submitted")+sseEventText(5, "job.dispatched")))
+	b := newFakeServer(t, respondWithSSE(sseEventText(4, "job.submitted")+sseEventText(5, "job.dispatched")))
 	n := 0
 	for range b.client.Events(t.Context(), client.EventOptions{After: &job.EventID{}}) {
 		n++
@@ -80,8 +80,8 @@ func TestEventsStopsOnBreak(t *testing.T) {
 
 // Without After the place is fetched first, so that nothing is missed when the
 // stream breaks off before its first event.
-func TestEvents_fromNowOn(t *testing.T) {
-	b := setup(t,
+func TestEvents_startsAtLatest(t *testing.T) {
+	b := newFakeServer(t,
 		respondWith(200, `{"events":[{"id":"8.0","type":"job.submitted"}],"next":"8.0"}`),
 		dropConnection,
 		respondWithSSE(sseEventText(9, "job.completed")),
@@ -107,8 +107,8 @@ func TestEvents_fromNowOn(t *testing.T) {
 	}
 }
 
-func TestEvents_stored(t *testing.T) {
-	b := setup(t, respondWithSSE(sseEventText(4, "job.submitted")), respondWithSSE(sseEventText(9, "job.completed")+"event: end\ndata: {\"next\":\"9.0\"}\n\n"))
+func TestEvents_noFollow(t *testing.T) {
+	b := newFakeServer(t, respondWithSSE(sseEventText(4, "job.submitted")), respondWithSSE(sseEventText(9, "job.completed")+"event: end\ndata: {\"next\":\"9.0\"}\n\n"))
 	var got []uint64
 	for e, err := range b.client.Events(t.Context(), client.EventOptions{After: &job.EventID{Index: 3}, NoFollow: true}) {
 		if err != nil {
@@ -125,8 +125,8 @@ func TestEvents_stored(t *testing.T) {
 	}
 }
 
-func TestEvents_problemInTheStream(t *testing.T) {
-	b := setup(t, respondWithSSE(sseEventText(4, "job.submitted")+"event: error\ndata: {\"status\":404,\"code\":\"events_trimmed\",\"detail\":\"gone\"}\n\n"))
+func TestEvents_errorEvent(t *testing.T) {
+	b := newFakeServer(t, respondWithSSE(sseEventText(4, "job.submitted")+"event: error\ndata: {\"status\":404,\"code\":\"events_trimmed\",\"detail\":\"gone\"}\n\n"))
 	n, last := 0, error(nil)
 	for _, err := range b.client.Events(t.Context(), client.EventOptions{After: &job.EventID{}}) {
 		n, last = n+1, err
@@ -163,7 +163,7 @@ func withDroppedLines(line string, n int) string {
 }
 
 func TestLogs_follow(t *testing.T) {
-	b := setup(t,
+	b := newFakeServer(t,
 		respondWithSSE("event: cut\ndata: {\"lines\":3}\n\nevent: log\ndata: "+withDroppedLines(sseLogLine(1, 10, 4), 3)+"\n\nevent: progress\ndata: {\"percent\":50}\n\n"),
 		respondWithSSE("event: log\ndata: "+sseLogLine(1, 10, 4)+"\n\nevent: log\ndata: "+sseLogLine(2, 20, 1)+"\n\nevent: end\ndata: {}\n\n"),
 	)
@@ -190,7 +190,7 @@ func TestLogs_follow(t *testing.T) {
 }
 
 func TestLogs_read(t *testing.T) {
-	b := setup(t, respondWith(200, `{"lines":[`+sseLogLine(2, 20, 1)+`,`+withDroppedLines(sseLogLine(2, 20, 11), 9)+`],"cut":{"lines":9},"attempt":2}`))
+	b := newFakeServer(t, respondWith(200, `{"lines":[`+sseLogLine(2, 20, 1)+`,`+withDroppedLines(sseLogLine(2, 20, 11), 9)+`],"cut":{"lines":9},"attempt":2}`))
 	n, cut := 0, int64(0)
 	for l, err := range b.client.Logs(t.Context(), 7, client.LogOptions{Attempt: 2, OnGap: func(c api.LogGap) { cut = c.Lines + c.After }}) {
 		if err != nil || l.Attempt != 2 || l.Level != "info" {
@@ -204,7 +204,7 @@ func TestLogs_read(t *testing.T) {
 }
 
 func TestLogs_pages(t *testing.T) {
-	b := setup(t,
+	b := newFakeServer(t,
 		respondWith(200, `{"attempt":2,"lines":[`+sseLogLine(2, 20, 5)+`],"next_after":5}`),
 		respondWith(200, `{"attempt":2,"lines":[`+sseLogLine(2, 20, 6)+`]}`),
 	)
@@ -221,8 +221,8 @@ func TestLogs_pages(t *testing.T) {
 	}
 }
 
-func TestLogs_streamThatCannotBeRead(t *testing.T) {
-	b := setup(t, respondWithSSE("event: log\ndata: {nonsense\n\n"))
+func TestLogs_malformedStream(t *testing.T) {
+	b := newFakeServer(t, respondWithSSE("event: log\ndata: {nonsense\n\n"))
 	for _, err := range b.client.Logs(t.Context(), 7, client.LogOptions{Follow: true}) {
 		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != client.CodeBadResponse {
 			t.Errorf("error %v", err)

@@ -35,22 +35,22 @@ func (c *Client) Submit(ctx context.Context, s api.Submission) (*job.Job, error)
 // for one that its idempotency key found.
 func (c *Client) SubmitWithOutcome(ctx context.Context, s api.Submission) (*job.Job, job.DedupOutcome, error) {
 	var heads http.Header
-	var how job.DedupOutcome
+	var outcome job.DedupOutcome
 	j := emptyJob()
-	err := c.call(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: s, idempotent: true, responseHeader: &heads}, j)
+	err := c.doAndDecode(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: s, idempotent: true, responseHeader: &heads}, j)
 	if err != nil {
 		return nil, 0, err
 	}
 	if text := heads.Get("Orrery-Joined"); text != "" {
-		_ = how.UnmarshalText([]byte(text)) // a way that this version doesn't know is left out
+		_ = outcome.UnmarshalText([]byte(text)) // a way that this version doesn't know is left out
 	}
-	return j, how, nil
+	return j, outcome, nil
 }
 
-// submitAlone submits one job in a request of its own.
-func (c *Client) submitAlone(ctx context.Context, body rawBody) (*job.Job, error) {
+// submitUnbatched submits one job in a request of its own.
+func (c *Client) submitUnbatched(ctx context.Context, body rawJSONBody) (*job.Job, error) {
 	j := emptyJob()
-	if err := c.call(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: body, idempotent: true}, j); err != nil {
+	if err := c.doAndDecode(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: body, idempotent: true}, j); err != nil {
 		return nil, err
 	}
 	return j, nil
@@ -89,7 +89,7 @@ func decodeRows(r *api.BatchResult, data []byte) error {
 	return err
 }
 
-// SubmitBatch submits up to job.MaxBatch jobs at once. The error is about the
+// SubmitBatch submits up to job.MaxBatchJobs jobs at once. The error is about the
 // batch as a whole; a job that was refused on its own has a Problem in its item.
 func (c *Client) SubmitBatch(ctx context.Context, jobs []api.Submission, opts BatchOptions) (*api.BatchResult, error) {
 	if len(jobs) == 0 {
@@ -109,7 +109,7 @@ func (c *Client) SubmitBatch(ctx context.Context, jobs []api.Submission, opts Ba
 // submitBatch sends a batch of n jobs.
 func (c *Client) submitBatch(ctx context.Context, n int, r request) (*api.BatchResult, error) {
 	res := new(api.BatchResult)
-	if err := c.call(ctx, r, res); err != nil {
+	if err := c.doAndDecode(ctx, r, res); err != nil {
 		return nil, err
 	}
 	if len(res.Items) != n {
@@ -128,7 +128,7 @@ func (c *Client) submitBatch(ctx context.Context, n int, r request) (*api.BatchR
 }
 
 // encodeSubmission calls MarshalJSON directly, so that the result is not scanned a second time.
-func encodeSubmission(s *api.Submission) (rawBody, error) {
+func encodeSubmission(s *api.Submission) (rawJSONBody, error) {
 	body, err := s.MarshalJSON()
 	if err != nil {
 		return nil, fmt.Errorf("encode the request: %w", err)
@@ -137,8 +137,8 @@ func encodeSubmission(s *api.Submission) (rawBody, error) {
 }
 
 // encodeSubmissions returns a JSON array.
-func encodeSubmissions(jobs []api.Submission) (rawBody, error) {
-	body := rawBody("[")
+func encodeSubmissions(jobs []api.Submission) (rawJSONBody, error) {
+	body := rawJSONBody("[")
 	for i := range jobs {
 		one, err := encodeSubmission(&jobs[i])
 		if err != nil {

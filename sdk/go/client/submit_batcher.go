@@ -30,11 +30,11 @@ const (
 // submitBatcher brings submissions that are made at the same time into one request: for a node a
 // request costs several times as much as a job.
 type submitBatcher struct {
-	c *Client
+	client *Client
 
-	mu       sync.Mutex
-	inflight int // requests under way
-	waiting  []*pendingSubmit
+	mu               sync.Mutex
+	inflightRequests int // requests under way
+	waiting          []*pendingSubmit
 	// oldestAt is when the first of them came; patience calls another batchMaxDelay later.
 	oldestAt   time.Time
 	flushTimer *time.Timer
@@ -43,23 +43,23 @@ type submitBatcher struct {
 // pendingSubmit is a call of Submit that shares a request with others.
 type pendingSubmit struct {
 	ctx  context.Context //nolint:containedctx // of the caller, who may leave
-	body rawBody
+	body rawJSONBody
 	done chan struct{} // closed when there is a job or an error
 	job  *job.Job
 	err  error
 }
 
 // submit submits a job alone, or with others while other requests are under way.
-func (s *submitBatcher) submit(ctx context.Context, body rawBody) (*job.Job, error) {
+func (s *submitBatcher) submit(ctx context.Context, body rawJSONBody) (*job.Job, error) {
 	if len(body) > maxBatchedJobBytes {
-		return s.c.submitAlone(ctx, body)
+		return s.client.submitUnbatched(ctx, body)
 	}
 	s.mu.Lock()
-	if s.inflight == 0 {
-		s.inflight++
+	if s.inflightRequests == 0 {
+		s.inflightRequests++
 		s.mu.Unlock()
 		defer s.finishRequest()
-		return s.c.submitAlone(ctx, body)
+		return s.client.submitUnbatched(ctx, body)
 	}
 	x := &pendingSubmit{ctx: ctx, body: body, done: make(chan struct{})}
 	s.waiting = append(s.waiting, x)
@@ -83,8 +83,8 @@ func (s *submitBatcher) submit(ctx context.Context, body rawBody) (*job.Job, err
 func (s *submitBatcher) startSender() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.waiting) > 0 && s.inflight < maxInflightBatches {
-		s.inflight++
+	if len(s.waiting) > 0 && s.inflightRequests < maxInflightBatches {
+		s.inflightRequests++
 		go s.sendLoop()
 	}
 }
@@ -94,7 +94,7 @@ func (s *submitBatcher) finishRequest() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.waiting) == 0 {
-		s.inflight--
+		s.inflightRequests--
 		return
 	}
 	go s.sendLoop()
@@ -127,8 +127,8 @@ func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.yieldToSubmitters()
-	if s.inflight > 1 && len(s.waiting) < batchFlushCount && time.Since(s.oldestAt) < batchMaxDelay {
-		s.inflight-- // another request is under way, and they can wait for it
+	if s.inflightRequests > 1 && len(s.waiting) < batchFlushCount && time.Since(s.oldestAt) < batchMaxDelay {
+		s.inflightRequests-- // another request is under way, and they can wait for it
 		return nil
 	}
 	batch = make([]*pendingSubmit, 0, min(len(s.waiting), maxBatchJobs))
@@ -148,7 +148,7 @@ func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
 		s.flushTimer.Reset(0) // the rest need not wait for this request
 	}
 	if len(batch) == 0 {
-		s.inflight--
+		s.inflightRequests--
 	}
 	return batch
 }
@@ -156,12 +156,12 @@ func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
 // send submits a batch, and answers everybody.
 func (s *submitBatcher) send(batch []*pendingSubmit) {
 	if len(batch) == 1 {
-		s.sendAlone(batch[0], 0)
+		s.sendUnbatched(batch[0], 0)
 		return
 	}
 	ctx, cancel := mergedContext(batch)
 	defer cancel()
-	res, err := s.c.submitCoalesced(ctx, batch)
+	res, err := s.client.submitCoalesced(ctx, batch)
 	var rest sync.WaitGroup
 	for i, x := range batch {
 		var item api.BatchItem
@@ -177,7 +177,7 @@ func (s *submitBatcher) send(batch []*pendingSubmit) {
 			x.err = ProblemError(item.Problem)
 		default:
 			// Nothing of it was recorded, and alone it may be; or only its id came back.
-			rest.Go(func() { s.sendAlone(x, item.ID) })
+			rest.Go(func() { s.sendUnbatched(x, item.ID) })
 			continue
 		}
 		close(x.done)
@@ -185,12 +185,12 @@ func (s *submitBatcher) send(batch []*pendingSubmit) {
 	rest.Wait()
 }
 
-// sendAlone answers one of a batch with a request of its own: for its job, if that has an id.
-func (s *submitBatcher) sendAlone(x *pendingSubmit, id job.ID) {
+// sendUnbatched answers one of a batch with a request of its own: for its job, if that has an id.
+func (s *submitBatcher) sendUnbatched(x *pendingSubmit, id job.ID) {
 	if id != 0 {
-		x.job, x.err = s.c.Get(x.ctx, id)
+		x.job, x.err = s.client.Get(x.ctx, id)
 	} else {
-		x.job, x.err = s.c.submitAlone(x.ctx, x.body)
+		x.job, x.err = s.client.submitUnbatched(x.ctx, x.body)
 	}
 	close(x.done)
 }
@@ -214,7 +214,7 @@ func (c *Client) submitCoalesced(ctx context.Context, batch []*pendingSubmit) (*
 	}
 	body[len(body)-1] = ']'
 	return c.submitBatch(ctx, len(batch), request{
-		method: http.MethodPost, path: "/v1/jobs/batch", body: rawBody(body), idempotent: true,
+		method: http.MethodPost, path: "/v1/jobs/batch", body: rawJSONBody(body), idempotent: true,
 		header: http.Header{"Prefer": {"return=representation"}, "Accept": {job.RowsMediaType + ", application/json"}},
 	})
 }

@@ -22,11 +22,11 @@ import (
 
 // batchingServer answers submissions in this process, the first ones only when it is let.
 type batchingServer struct {
-	t        *testing.T
-	hold     chan struct{} // closed when it may answer
-	requests atomic.Int64
-	ids      atomic.Int64
-	whole    bool // it refuses batches as a whole
+	t             *testing.T
+	release       chan struct{} // closed when it may answer
+	requests      atomic.Int64
+	ids           atomic.Int64
+	rejectBatches bool // it refuses batches as a whole
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -37,7 +37,7 @@ func (n *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	select {
-	case <-n.hold:
+	case <-n.release:
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
 	}
@@ -52,7 +52,7 @@ func (n *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
 		} else {
 			_ = json.NewEncoder(w).Encode(item.Job)
 		}
-	case n.whole:
+	case n.rejectBatches:
 		w.WriteHeader(http.StatusBadRequest)
 	default:
 		var list []json.RawMessage
@@ -114,7 +114,7 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := &batchingServer{t: t, hold: make(chan struct{}), whole: tt.whole}
+				n := &batchingServer{t: t, release: make(chan struct{}), rejectBatches: tt.whole}
 				c := n.client()
 				var wg sync.WaitGroup
 				for i := range callers {
@@ -128,7 +128,7 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 					})
 				}
 				synctest.Wait()
-				close(n.hold)
+				close(n.release)
 				wg.Wait()
 				if got := n.requests.Load(); got > tt.most {
 					t.Errorf("%d requests, want %d at most", got, tt.most)
@@ -138,7 +138,7 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 	}
 	t.Run("a slow request holds others up for a moment only, and ends when all have left", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			n := &batchingServer{t: t, hold: make(chan struct{})}
+			n := &batchingServer{t: t, release: make(chan struct{})}
 			c := n.client()
 			for round := range int64(3) {
 				for range 5 {
@@ -154,14 +154,14 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 	})
 	t.Run("who leaves does not take the others along", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			n := &batchingServer{t: t, hold: make(chan struct{})}
+			n := &batchingServer{t: t, release: make(chan struct{})}
 			c := n.client()
-			impatient, leave := context.WithCancel(t.Context())
+			cancelCtx, leave := context.WithCancel(t.Context())
 			var wg sync.WaitGroup
 			for i := range callers {
 				ctx, leaves := t.Context(), i%2 == 0
 				if leaves {
-					ctx = impatient
+					ctx = cancelCtx
 				}
 				wg.Go(func() {
 					if _, err := c.Submit(ctx, api.Submission{Type: "a"}); (err != nil) != leaves {
@@ -172,7 +172,7 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 			synctest.Wait()
 			leave()
 			synctest.Wait()
-			close(n.hold)
+			close(n.release)
 			wg.Wait()
 		})
 	})

@@ -82,14 +82,14 @@ func (a *testCA) startServer(t *testing.T, tmpl *x509.Certificate, expires time.
 
 func TestTLSVerification(t *testing.T) {
 	ca, other := newTestCA(t), newTestCA(t)
-	here := func() *x509.Certificate {
+	localCert := func() *x509.Certificate {
 		return &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: []string{"localhost"}}
 	}
 	named := func(url string) string { return strings.Replace(url, "127.0.0.1", "localhost", 1) }
-	there := func() *x509.Certificate { return &x509.Certificate{DNSNames: []string{"there.example"}} }
-	good, cert := ca.startServer(t, here(), time.Hour, true)
-	expired, _ := ca.startServer(t, here(), -time.Hour, false)
-	misnamed, misnamedCert := ca.startServer(t, there(), time.Hour, true)
+	otherHostCert := func() *x509.Certificate { return &x509.Certificate{DNSNames: []string{"there.example"}} }
+	good, cert := ca.startServer(t, localCert(), time.Hour, true)
+	expired, _ := ca.startServer(t, localCert(), -time.Hour, false)
+	misnamed, misnamedCert := ca.startServer(t, otherHostCert(), time.Hour, true)
 	plain := httptest.NewServer(http.NotFoundHandler())
 	defer plain.Close()
 	for _, tt := range []struct {
@@ -98,16 +98,16 @@ func TestTLSVerification(t *testing.T) {
 		says       []string // nothing means that the request succeeds
 	}{
 		{"the authority", good, client.Config{CAFile: ca.file}, nil},
-		{"the authority and the key", good, client.Config{CAFile: ca.file, Pins: []string{trust.Pin(cert)}}, nil},
-		{"the key", good, client.Config{Pins: []string{trust.Pin(cert)}}, nil},
-		{"one of two keys", good, client.Config{Pins: []string{trust.Pin(other.cert), trust.Pin(cert)}}, nil},
-		{"the authority's key", named(good), client.Config{Pins: []string{trust.Pin(ca.cert)}}, nil},
-		{"the key, whatever the name", misnamed, client.Config{Pins: []string{trust.Pin(misnamedCert)}}, nil},
+		{"the authority and the key", good, client.Config{CAFile: ca.file, Pins: []string{trust.PublicKeyPin(cert)}}, nil},
+		{"the key", good, client.Config{Pins: []string{trust.PublicKeyPin(cert)}}, nil},
+		{"one of two keys", good, client.Config{Pins: []string{trust.PublicKeyPin(other.cert), trust.PublicKeyPin(cert)}}, nil},
+		{"the authority's key", named(good), client.Config{Pins: []string{trust.PublicKeyPin(ca.cert)}}, nil},
+		{"the key, whatever the name", misnamed, client.Config{Pins: []string{trust.PublicKeyPin(misnamedCert)}}, nil},
 		{"another authority", good, client.Config{CAFile: other.file}, []string{"not known here", "--ca-file", "--pin sha256/"}},
-		{"another key", good, client.Config{Pins: []string{trust.Pin(other.cert)}}, []string{"not pinned", "somebody else"}},
-		{"the authority and another key", good, client.Config{CAFile: ca.file, Pins: []string{trust.Pin(other.cert)}}, []string{"not pinned"}},
-		{"the authority's key for an address", good, client.Config{Pins: []string{trust.Pin(ca.cert)}}, []string{"use its name"}},
-		{"the authority's key for another name", named(misnamed), client.Config{Pins: []string{trust.Pin(ca.cert)}}, []string{"other names: there.example"}},
+		{"another key", good, client.Config{Pins: []string{trust.PublicKeyPin(other.cert)}}, []string{"not pinned", "somebody else"}},
+		{"the authority and another key", good, client.Config{CAFile: ca.file, Pins: []string{trust.PublicKeyPin(other.cert)}}, []string{"not pinned"}},
+		{"the authority's key for an address", good, client.Config{Pins: []string{trust.PublicKeyPin(ca.cert)}}, []string{"use its name"}},
+		{"the authority's key for another name", named(misnamed), client.Config{Pins: []string{trust.PublicKeyPin(ca.cert)}}, []string{"other names: there.example"}},
 		{"expired", expired, client.Config{CAFile: ca.file}, []string{"expired at", "renew"}},
 		{"another name", misnamed, client.Config{CAFile: ca.file}, []string{"other names: there.example", "subjectAltName"}},
 		{"plain to TLS", "http" + strings.TrimPrefix(good, "https"), client.Config{}, []string{"speaks https", "use " + good}},
@@ -139,7 +139,7 @@ func TestTLSVerification(t *testing.T) {
 }
 
 // startRawServer answers every request with the same bytes.
-func startRawServer(t *testing.T, answer string) (url string) {
+func startRawServer(t *testing.T, response string) (url string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -153,7 +153,7 @@ func startRawServer(t *testing.T, answer string) (url string) {
 				return
 			}
 			_, _ = conn.Read(make([]byte, 4096))
-			_, _ = io.WriteString(conn, answer)
+			_, _ = io.WriteString(conn, response)
 			_ = conn.Close()
 		}
 	}()

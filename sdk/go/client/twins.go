@@ -13,7 +13,7 @@ func (c *Client) Twins(ctx context.Context) ([]api.TwinSummary, error) {
 	var all []api.TwinSummary
 	for t, err := range paginate(0, 0, url.Values{}, func(q url.Values) ([]api.TwinSummary, string, error) {
 		var p api.TwinList
-		err := c.call(ctx, request{method: http.MethodGet, path: "/v1/twins", query: q}, &p)
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/twins", query: q}, &p)
 		return p.Twins, p.NextCursor, err
 	}) {
 		if err != nil {
@@ -53,7 +53,7 @@ func (c *Client) PatchReported(ctx context.Context, agent string, patch any, whe
 
 // DeleteTwin forgets what an agent should be, and what it says it is.
 func (c *Client) DeleteTwin(ctx context.Context, agent string) error {
-	return c.call(ctx, request{method: http.MethodDelete, path: twinPath(agent), idempotent: true}, nil)
+	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: twinPath(agent), idempotent: true}, nil)
 }
 
 func twinPath(agent string) string { return "/v1/agents/" + url.PathEscape(agent) + "/twin" }

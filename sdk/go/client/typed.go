@@ -65,8 +65,8 @@ type NoResultError struct {
 // Error names the job and its state, and says why it failed.
 func (e *NoResultError) Error() string {
 	text := fmt.Sprintf("job %d is %s, so there is no result", e.Job.ID, e.Job.State)
-	if why := e.Job.Error; why != nil && why.Message != "" {
-		text += ": " + why.Message
+	if failure := e.Job.Error; failure != nil && failure.Message != "" {
+		text += ": " + failure.Message
 	}
 	return text
 }

@@ -34,7 +34,7 @@ func TestUnreachableErrorListsAllNodes(t *testing.T) {
 }
 
 func TestBackupErrorNamesTargetFile(t *testing.T) {
-	b := setup(t, respondWith(200, `{}`))
+	b := newFakeServer(t, respondWith(200, `{}`))
 	path := filepath.Join(t.TempDir(), "no", "such.db")
 	_, err := b.client.Backup(t.Context(), path, nil)
 	if err == nil || !strings.Contains(err.Error(), " "+path+": ") || !errors.Is(err, fs.ErrNotExist) {
@@ -44,8 +44,8 @@ func TestBackupErrorNamesTargetFile(t *testing.T) {
 
 // What one node may have recorded is not said to have failed because the next one can't tell.
 func TestUnknownOutcomeSurvivesRetry(t *testing.T) {
-	dies := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
-	defer dies.Close()
+	crashing := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	defer crashing.Close()
 	const nobody = 0
 	for status, want := range map[int]job.ErrorKind{
 		nobody: job.Unknown, 401: job.Unknown, 403: job.Unknown, 429: job.Unknown, 503: job.Unknown,
@@ -61,7 +61,7 @@ func TestUnknownOutcomeSurvivesRetry(t *testing.T) {
 		if status == nobody {
 			next.Close()
 		}
-		c, err := client.New(client.Config{Addrs: []string{dies.URL, next.URL}, Timeout: 9 * time.Second})
+		c, err := client.New(client.Config{Addrs: []string{crashing.URL, next.URL}, Timeout: 9 * time.Second})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -103,8 +103,8 @@ func (s StepDefinition) MarshalJSON() ([]byte, error) {
 // definitionObject is an object of a definition.
 type definitionObject map[string]any
 
-func (d definitionObject) putIf(name string, value any, there bool) {
-	if there {
+func (d definitionObject) putIf(name string, value any, present bool) {
+	if present {
 		d[name] = value
 	}
 }

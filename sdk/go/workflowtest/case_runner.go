@@ -19,12 +19,12 @@ const maxEvents = 1_000_000
 // Run runs a case. others are workflows that steps can begin, by name.
 func (c *Case) Run(d *workflow.Definition, others map[string]*workflow.Definition) Result {
 	res := Result{Name: c.Name}
-	wrong := func(format string, args ...any) { res.Failures = append(res.Failures, fmt.Sprintf(format, args...)) }
-	in, faults := d.ValidateInput(toJSON(c.Input))
-	if len(faults) > 0 {
-		for _, f := range faults {
+	failf := func(format string, args ...any) { res.Failures = append(res.Failures, fmt.Sprintf(format, args...)) }
+	in, fieldErrs := d.ValidateInput(toJSON(c.Input))
+	if len(fieldErrs) > 0 {
+		for _, f := range fieldErrs {
 			if c.Want.State != "refused" || !strings.Contains(f.Error(), c.Want.Error) {
-				wrong("the input is refused: %s", f.Error())
+				failf("the input is refused: %s", f.Error())
 			}
 		}
 		return res
@@ -37,26 +37,26 @@ func (c *Case) Run(d *workflow.Definition, others map[string]*workflow.Definitio
 		if t.Approve == "" && t.Reject == "" && t.After == "" {
 			p.sim.ScheduleAt(StartTime.Add(t.At), func() { p.sendCommand(t) })
 		} else {
-			p.deferred = append(p.deferred, t)
+			p.deferredCommands = append(p.deferredCommands, t)
 		}
 	}
 	if p.sim.RunEvents(maxEvents) == maxEvents {
-		wrong("the run never ends: %d things have happened", maxEvents)
+		failf("the run never ends: %d things have happened", maxEvents)
 	}
 	res.Run, res.Started = p.sim.Run(p.runID), p.sim.Started()
-	for _, t := range p.deferred {
-		wrong("nothing came of %s: its step never waited for it", strings.TrimSpace(t.Approve+t.Reject+" "+t.After))
+	for _, t := range p.deferredCommands {
+		failf("nothing came of %s: its step never waited for it", strings.TrimSpace(t.Approve+t.Reject+" "+t.After))
 	}
-	c.checkExpectations(&res, p.sim, p.runID, wrong)
+	c.checkExpectations(&res, p.sim, p.runID, failf)
 	return res
 }
 
 // caseRunner plays the jobs of a case.
 type caseRunner struct {
-	testCase *Case
-	sim      *Simulator
-	runID    job.ID
-	deferred []*Command
+	testCase         *Case
+	sim              *Simulator
+	runID            job.ID
+	deferredCommands []*Command
 	// stubUses counts what each stub has played.
 	stubUses map[string]int
 }
@@ -89,7 +89,7 @@ func (p *caseRunner) onTransition(_ *workflow.Definition, _, after *job.Run, _ *
 	if after.ID != p.runID {
 		return
 	}
-	p.deferred = slices.DeleteFunc(p.deferred, func(t *Command) bool {
+	p.deferredCommands = slices.DeleteFunc(p.deferredCommands, func(t *Command) bool {
 		id := t.Approve + t.Reject
 		s := after.Step(id + t.After)
 		if s == nil || id != "" && s.State != job.StepWaiting {
@@ -125,47 +125,47 @@ func (p *caseRunner) sendCommand(t *Command) {
 }
 
 // checkExpectations says what is not as wanted.
-func (c *Case) checkExpectations(res *Result, m *Simulator, id job.ID, wrong func(string, ...any)) {
+func (c *Case) checkExpectations(res *Result, m *Simulator, id job.ID, failf func(string, ...any)) {
 	r, want := res.Run, c.Want
-	because := ""
+	suffix := ""
 	if r.Error != nil {
-		because = ": " + r.Error.Message
+		suffix = ": " + r.Error.Message
 	}
 	if want.State != "" && r.State.String() != want.State {
-		wrong("the run is %s%s; it should be %s", r.State, because, want.State)
+		failf("the run is %s%s; it should be %s", r.State, suffix, want.State)
 	}
 	if want.Output != nil && !jsonEqual(r.Output, toJSON(want.Output)) {
-		wrong("the output is %s; it should be %s", r.Output, toJSON(want.Output))
+		failf("the output is %s; it should be %s", r.Output, toJSON(want.Output))
 	}
-	if want.Error != "" && !strings.Contains(because, want.Error) {
-		wrong("the error is %q; it should have %q", strings.TrimPrefix(because, ": "), want.Error)
+	if want.Error != "" && !strings.Contains(suffix, want.Error) {
+		failf("the error is %q; it should have %q", strings.TrimPrefix(suffix, ": "), want.Error)
 	}
 	for _, step := range slices.Sorted(maps.Keys(want.Steps)) {
-		state, why := "none", ""
+		state, detail := "none", ""
 		if s := r.Step(step); s != nil {
 			state = s.State.String()
 			if s.Error != nil {
-				why = ": " + s.Error.Message
+				detail = ": " + s.Error.Message
 			}
 		}
 		if state != want.Steps[step] {
-			wrong("step %s is %s%s; it should be %s", step, state, why, want.Steps[step])
+			failf("step %s is %s%s; it should be %s", step, state, detail, want.Steps[step])
 		}
 	}
 	if want.Order != nil {
-		did := make([]string, 0, len(res.Started))
+		startedSteps := make([]string, 0, len(res.Started))
 		for _, b := range res.Started {
-			did = append(did, b.String())
+			startedSteps = append(startedSteps, b.String())
 		}
-		if !slices.Equal(did, want.Order) {
-			wrong("it did %s; it should do %s", strings.Join(did, ", "), strings.Join(want.Order, ", "))
+		if !slices.Equal(startedSteps, want.Order) {
+			failf("it did %s; it should do %s", strings.Join(startedSteps, ", "), strings.Join(want.Order, ", "))
 		}
 	}
 	if took := r.EndedAt.Sub(r.StartedAt); want.Duration > 0 && took != want.Duration {
-		wrong("it took %s; it should take %s", took, want.Duration)
+		failf("it took %s; it should take %s", took, want.Duration)
 	}
-	if said := strings.Join(m.Explain(id), " "); want.Explain != "" && !strings.Contains(said, want.Explain) {
-		wrong("it explains %q; that should have %q", said, want.Explain)
+	if explanation := strings.Join(m.Explain(id), " "); want.Explain != "" && !strings.Contains(explanation, want.Explain) {
+		failf("it explains %q; that should have %q", explanation, want.Explain)
 	}
 }
 

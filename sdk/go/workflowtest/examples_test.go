@@ -9,11 +9,11 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
-const examples = "../../../examples/workflows"
+const examplesDir = "../../../examples/workflows"
 
 // TestExamples runs the cases of all examples. Each has some, with a stated outcome.
 func TestExamples(t *testing.T) {
-	files, err := filepath.Glob(examples + "/*.yaml")
+	files, err := filepath.Glob(examplesDir + "/*.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -118,18 +118,18 @@ func (w *workflowGenerator) definition() string {
 // TestRandomRuns runs random definitions with random failures, pauses and cancels, and messages that come twice.
 // Every run ends; each step is done once; what has to be undone is, in reverse order.
 func TestRandomRuns(t *testing.T) {
-	count := testenv.Size(200, 1000)
+	count := testenv.ShortOrLong(200, 1000)
 	states := make(map[job.RunState]int)
-	undone := 0
+	compensated := 0
 	for seed := range uint64(count) {
 		state, n := runRandom(t, seed)
 		states[state]++
-		undone += n
+		compensated += n
 		if t.Failed() {
 			return
 		}
 	}
-	t.Logf("%v, %d steps undone; after another try %v", states, undone, retriedRunStates)
+	t.Logf("%v, %d steps undone; after another try %v", states, compensated, retriedRunStates)
 	for _, s := range []job.RunState{job.RunCompleted, job.RunFailed, job.RunCancelled, job.RunTimedOut} {
 		if states[s] == 0 {
 			t.Errorf("no run has ended as %s", s)
@@ -160,14 +160,14 @@ func runRandom(t *testing.T, seed uint64) (job.RunState, int) {
 		return o
 	}
 	var id job.ID
-	m.OnTransition = func(_ *workflow.Definition, before, after *job.Run, turn *workflow.Transition) {
+	m.OnTransition = func(_ *workflow.Definition, before, after *job.Run, transition *workflow.Transition) {
 		if !after.State.Ended() && len(m.Explain(after.ID)) == 0 {
 			t.Errorf("seed %d: nothing explains why run %d has not ended", seed, after.ID)
 		}
-		for _, it := range turn.Items {
+		for _, it := range transition.EndedItems {
 			done[it.StepRef] = it.State == job.StepCompleted
 		}
-		for _, s := range turn.Steps {
+		for _, s := range transition.Steps {
 			if s.State == job.StepCompleted && s.Loop == nil {
 				done[job.StepRef{Run: after.ID, Step: s.ID}] = s.ID != "last"
 			}
@@ -178,9 +178,9 @@ func runRandom(t *testing.T, seed uint64) (job.RunState, int) {
 	}
 	in := fmt.Appendf(nil, `{"n":%d}`, random.IntN(10))
 	id = m.Start(d, in)
-	for _, word := range []job.RunMessageKind{job.RunPause, job.RunResume, job.RunCancel} {
+	for _, kind := range []job.RunMessageKind{job.RunPause, job.RunResume, job.RunCancel} {
 		if at := job.Duration(random.IntN(60_000)); random.IntN(5) == 0 {
-			m.ScheduleAt(m.Now().Add(at), func() { m.Send(id, job.RunMessage{Kind: word}) })
+			m.ScheduleAt(m.Now().Add(at), func() { m.Send(id, job.RunMessage{Kind: kind}) })
 		}
 	}
 	m.ScheduleAt(m.Now().Add(2*job.Hour), func() { m.Send(id, job.RunMessage{Kind: job.RunResume}) })
@@ -192,8 +192,8 @@ func runRandom(t *testing.T, seed uint64) (job.RunState, int) {
 	if !r.State.Ended() {
 		t.Fatalf("seed %d: the run is %s: %q\n%s\n%s", seed, r.State, m.Explain(id), formatRun(r), text)
 	}
-	checkEffects(t, seed, m, text)
-	state, undone := r.State, countCompensated(m)
+	checkStartedSteps(t, seed, m, text)
+	state, compensated := r.State, countCompensated(m)
 	// What has failed goes on, and now nothing fails.
 	if failing = 0; d.CheckRetry(r) == nil {
 		m.Send(id, job.RunMessage{Kind: job.RunRetry})
@@ -202,7 +202,7 @@ func runRandom(t *testing.T, seed uint64) (job.RunState, int) {
 		}
 		retriedRunStates[m.Run(id).State]++
 	}
-	return state, undone
+	return state, compensated
 }
 
 // retriedRunStates counts how runs have ended that went on where they had failed.
@@ -225,8 +225,8 @@ func countCompensated(m *workflowtest.Simulator) (n int) {
 	return n
 }
 
-// checkEffects looks at what all runs have begun.
-func checkEffects(t *testing.T, seed uint64, m *workflowtest.Simulator, text string) {
+// checkStartedSteps looks at what all runs have begun.
+func checkStartedSteps(t *testing.T, seed uint64, m *workflowtest.Simulator, text string) {
 	t.Helper()
 	seen := make(map[string]bool)
 	for _, b := range m.Started() {
@@ -251,12 +251,12 @@ func checkEffects(t *testing.T, seed uint64, m *workflowtest.Simulator, text str
 // checkCompensated compares what a run had to undo with what it did.
 func checkCompensated(t *testing.T, seed uint64, r *job.Run, text string) {
 	t.Helper()
-	var undid, must []string
+	var compensated, must []string
 	steps := slices.Clone(r.Steps)
 	slices.SortFunc(steps, func(a, b job.RunStep) int { return b.EndOrder - a.EndOrder })
 	for _, s := range r.Steps {
 		if of, ok := strings.CutPrefix(s.ID, job.CompensationPrefix); ok {
-			undid = append(undid, of)
+			compensated = append(compensated, of)
 			if s.State != job.StepCompleted {
 				t.Errorf("seed %d: %s of run %d is %s: %+v\n%s", seed, s.ID, r.ID, s.State, s.Error, text)
 			}
@@ -268,17 +268,17 @@ func checkCompensated(t *testing.T, seed uint64, r *job.Run, text string) {
 			continue
 		}
 		done := s.State == job.StepCompleted || s.Loop != nil && s.Loop.Completed > 0
-		if done && strings.Contains(text, "id: "+s.ID+"\n") && hasUndo(text, s.ID) {
+		if done && strings.Contains(text, "id: "+s.ID+"\n") && hasCompensation(text, s.ID) {
 			must = append(must, s.ID)
 		}
 	}
-	if !slices.Equal(undid, must) {
-		t.Errorf("seed %d: run %d (%s) undid %q, and had to undo %q\n%s\n%s", seed, r.ID, r.State, undid, must, formatRun(r), text)
+	if !slices.Equal(compensated, must) {
+		t.Errorf("seed %d: run %d (%s) undid %q, and had to undo %q\n%s\n%s", seed, r.ID, r.State, compensated, must, formatRun(r), text)
 	}
 }
 
-// hasUndo finds out from the text of a definition whether a step can be undone.
-func hasUndo(text, id string) bool {
+// hasCompensation finds out from the text of a definition whether a step can be undone.
+func hasCompensation(text, id string) bool {
 	_, rest, _ := strings.Cut(text, "- id: "+id+"\n")
 	at := strings.Index(text, "- id: "+id+"\n")
 	indent := at - strings.LastIndexByte(text[:at], '\n') - 1

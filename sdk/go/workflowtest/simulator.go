@@ -33,7 +33,7 @@ type Simulator struct {
 	now         job.Time
 	lastID      job.ID
 	runs        map[job.ID]*simulatedRun
-	pending     eventHeap
+	eventQueue  eventHeap
 	seq         int
 	started     []StartedStep
 	transitions int
@@ -80,13 +80,13 @@ func (b StartedStep) String() string {
 
 // simulatedRun is a run with what belongs to it.
 type simulatedRun struct {
-	sim        *Simulator
-	definition *workflow.Definition
-	row        *job.Run
-	items      map[string]map[int64]*job.RunItem
-	lists      map[string]job.JSON
-	memory     workflow.LoopCache
-	attempts   map[string]int
+	sim          *Simulator
+	definition   *workflow.Definition
+	row          *job.Run
+	items        map[string]map[int64]*job.RunItem
+	foreachLists map[string]job.JSON
+	loopCache    workflow.LoopCache
+	attempts     map[string]int
 	// openJobs are jobs that end when they are asked to.
 	openJobs map[job.ID]job.StepRef
 	// performedActions are the tries that the machine has done itself.
@@ -95,9 +95,9 @@ type simulatedRun struct {
 
 // timedEvent happens at a time.
 type timedEvent struct {
-	at  job.Time
-	seq int
-	do  func()
+	at       job.Time
+	seq      int
+	callback func()
 }
 
 type eventHeap []timedEvent
@@ -121,7 +121,7 @@ func (m *Simulator) Now() job.Time { return cmp.Or(m.now, StartTime) }
 // ScheduleAt has something done at a time, after what was asked for before.
 func (m *Simulator) ScheduleAt(at job.Time, do func()) {
 	m.seq++
-	heap.Push(&m.pending, timedEvent{max(at, m.Now()), m.seq, do})
+	heap.Push(&m.eventQueue, timedEvent{max(at, m.Now()), m.seq, do})
 }
 
 // Start begins a run. The input must have been checked by Definition.ValidateInput.
@@ -138,7 +138,7 @@ func (m *Simulator) start(d *workflow.Definition, spec job.RunSpec) job.ID {
 	r.State = job.RunRunning
 	m.runs[r.ID] = &simulatedRun{
 		sim: m, definition: d, row: r, items: make(map[string]map[int64]*job.RunItem), attempts: make(map[string]int),
-		openJobs: make(map[job.ID]job.StepRef), performedActions: make(map[string]bool), lists: make(map[string]job.JSON),
+		openJobs: make(map[job.ID]job.StepRef), performedActions: make(map[string]bool), foreachLists: make(map[string]job.JSON),
 	}
 	m.wake(r.ID)
 	return r.ID
@@ -196,18 +196,18 @@ func (m *Simulator) wake(id job.ID) { m.ScheduleAt(m.Now(), func() { m.advance(m
 
 // RunUntil lets time pass until a time has come.
 func (m *Simulator) RunUntil(end job.Time) {
-	for m.pending.Len() > 0 && m.pending[0].at <= end {
+	for m.eventQueue.Len() > 0 && m.eventQueue[0].at <= end {
 		m.RunEvents(1)
 	}
 	m.now = max(m.Now(), end)
 }
 
 // RunEvents lets time pass until nothing happens any more, or so many things have happened. It returns how many have.
-func (m *Simulator) RunEvents(most int) (n int) {
-	for ; m.pending.Len() > 0 && n < most; n++ {
-		e := heap.Pop(&m.pending).(timedEvent)
+func (m *Simulator) RunEvents(limit int) (n int) {
+	for ; m.eventQueue.Len() > 0 && n < limit; n++ {
+		e := heap.Pop(&m.eventQueue).(timedEvent)
 		m.now = max(m.Now(), e.at)
-		e.do()
+		e.callback()
 	}
 	return n
 }
@@ -227,11 +227,11 @@ func (m *Simulator) advance(r *simulatedRun) {
 	}
 	next := model.ApplyTransition(row, &t.RunTransition)
 	r.row = next
-	for i := range t.Items {
-		r.setItem(t.Items[i].Step, t.Items[i].Item, &t.Items[i])
+	for i := range t.EndedItems {
+		r.setItem(t.EndedItems[i].Step, t.EndedItems[i].Item, &t.EndedItems[i])
 	}
-	for _, l := range t.Lists {
-		r.lists[l.Step] = l.Items
+	for _, l := range t.ItemLists {
+		r.foreachLists[l.Step] = l.Items
 	}
 	for _, s := range t.Steps {
 		if s.WaitIndex == 0 && s.State == job.StepWaiting {
@@ -264,7 +264,7 @@ func (r *simulatedRun) applyEffects(t *workflow.Transition) {
 	}
 	for _, o := range t.Reopen {
 		r.recordStart(o.Step, o.Item, 0, o.Run)
-		r.sim.Send(o.Run, job.RunMessage{Kind: o.Word})
+		r.sim.Send(o.Run, job.RunMessage{Kind: o.MessageKind})
 	}
 	for _, s := range t.Cancel {
 		r.cancel(s)
@@ -333,8 +333,8 @@ func (r *simulatedRun) startChild(c workflow.ChildRun) {
 	if c.Body == "" {
 		if d = r.sim.Workflows[c.Workflow]; d == nil {
 			fail = "there is no workflow " + c.Workflow
-		} else if in, faults := d.ValidateInput(c.Input); len(faults) > 0 {
-			fail = "the input is refused: " + faults[0].Error()
+		} else if in, fieldErrs := d.ValidateInput(c.Input); len(fieldErrs) > 0 {
+			fail = "the input is refused: " + fieldErrs[0].Error()
 		} else {
 			spec.Input = in
 		}
@@ -448,7 +448,7 @@ func (m *Simulator) PublishEvent(e job.JSON) {
 			if a.Event == nil {
 				continue
 			}
-			if yes, wrong := a.Event.Matches(e, nil); yes && wrong == nil {
+			if matched, matchErr := a.Event.Matches(e, nil); matched && matchErr == nil {
 				m.Send(id, job.RunMessage{Kind: job.RunEvent, Step: a.Step, Payload: e})
 			}
 		}
@@ -461,7 +461,7 @@ func (m *Simulator) PublishEvent(e job.JSON) {
 func (r *simulatedRun) Now() job.Time { return r.sim.Now() }
 
 // LoopCache implements workflow.Env.
-func (r *simulatedRun) LoopCache() *workflow.LoopCache { return &r.memory }
+func (r *simulatedRun) LoopCache() *workflow.LoopCache { return &r.loopCache }
 
 // Parent implements workflow.Env.
 func (r *simulatedRun) Parent() (*workflow.Definition, *job.Run, workflow.Env) {
@@ -490,7 +490,7 @@ func (r *simulatedRun) Outputs(step string) (job.JSON, *job.RunError) {
 		} else {
 			b.WriteString("null")
 		}
-		if b.Len() > job.MaxOutput {
+		if b.Len() > job.MaxStepOutputBytes {
 			return nil, workflow.OutputTooLargeError(step)
 		}
 	}
@@ -515,7 +515,7 @@ func (r *simulatedRun) Items(step string, state job.RunStepState, from int64, n 
 
 // Item implements workflow.Env.
 func (r *simulatedRun) Item(step string, item int64) *job.RunItem {
-	if list := r.lists[step]; item == model.ListItem && list != nil {
+	if list := r.foreachLists[step]; item == model.ItemListNumber && list != nil {
 		return &job.RunItem{Output: list}
 	}
 	return r.items[step][item]

@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
-const deploy = `
+const deployWorkflowYAML = `
 workflow: deploy-app
 input:
   version: {type: string}
@@ -31,13 +31,13 @@ steps:
 
 // TestSimulator runs a workflow whose approval never comes, so that it is undone.
 func TestSimulator(t *testing.T) {
-	d, problems := workflow.Parse([]byte(deploy), workflow.Options{})
+	d, problems := workflow.Parse([]byte(deployWorkflowYAML), workflow.Options{})
 	if d == nil {
 		t.Fatal(problems)
 	}
-	in, faults := d.ValidateInput(job.JSON(`{"version":"1.2"}`))
-	if len(faults) > 0 {
-		t.Fatal(faults)
+	in, fieldErrs := d.ValidateInput(job.JSON(`{"version":"1.2"}`))
+	if len(fieldErrs) > 0 {
+		t.Fatal(fieldErrs)
 	}
 	m := &workflowtest.Simulator{Execute: func(w workflowtest.Work) workflowtest.Outcome {
 		if w.Step == "fetch" {
@@ -51,12 +51,12 @@ func TestSimulator(t *testing.T) {
 	if r.State != job.RunFailed || r.Error == nil || r.Error.Kind != "rejected" {
 		t.Errorf("%s, %+v", r.State, r.Error)
 	}
-	var did []string
+	var startedSteps []string
 	for _, b := range m.Started() {
-		did = append(did, b.String())
+		startedSteps = append(startedSteps, b.String())
 	}
-	if want := []string{"fetch", "install[1]", "install[2]", "install[3]", "~install[3]", "~install[2]", "~install[1]"}; !slices.Equal(did, want) {
-		t.Errorf("did %q, want %q", did, want)
+	if want := []string{"fetch", "install[1]", "install[2]", "install[3]", "~install[3]", "~install[2]", "~install[1]"}; !slices.Equal(startedSteps, want) {
+		t.Errorf("did %q, want %q", startedSteps, want)
 	}
 	if took := r.EndedAt.Sub(r.StartedAt); took < job.Hour || took > job.Hour+10*job.Second {
 		t.Errorf("took %s", took)

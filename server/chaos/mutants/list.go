@@ -62,7 +62,7 @@ var mutants = []mutant{
 	},
 	{
 		name: "index", removedSafeguard: "a linearizable read waits for the applied index, not the commit index",
-		pkg: "./cluster", test: "TestThreeNodes",
+		pkg: "./cluster", testPrefix: "TestThreeNodes",
 		edits: []edit{{"cluster/read_index.go", `for i := r.CommitIndex(); i > q`, `for i := uint64(0); i > q`}},
 	},
 	{
@@ -90,7 +90,7 @@ var mutants = []mutant{
 	},
 	{
 		name: "callback", removedSafeguard: "a batch fires its callbacks again when it ends a second time",
-		pkg: "./fsm", test: "TestBatchEndsAgainAfterRetry",
+		pkg: "./fsm", testPrefix: "TestBatchEndsAgainAfterRetry",
 		edits: []edit{{"fsm/apply_batch_completion.go", "	first := !old.State.Ended()\n", "	first := true\n"}},
 	},
 	{
@@ -105,7 +105,7 @@ var mutants = []mutant{
 	},
 	{
 		name: "turn", removedSafeguard: "apply accepts a stale transition of a run",
-		pkg: "./scheduler/runs", test: "TestTurn_again",
+		pkg: "./scheduler/runs", testPrefix: "TestOnlyOneConcurrentTransitionCommits",
 		edits: []edit{{"fsm/apply_run.go", `if old.TransitionCount != c.ExpectedTransition {`, `if false {`}},
 	},
 	{
@@ -127,18 +127,18 @@ var mutants = []mutant{
 	},
 	{
 		name: "list", removedSafeguard: "a stale heartbeat marks newer attempts as missing",
-		pkg: "./scheduler", test: "TestSequenceNumbers",
+		pkg: "./scheduler", testPrefix: "TestSequenceNumbers",
 		edits: []edit{{"scheduler/attempt_table.go", `return att.seq != 0 && att.seq <= seen`, `return true`}},
 	},
 	{
 		name: "confirm", removedSafeguard: "a heartbeat is acknowledged without confirming a quorum",
-		pkg: "./scheduler", test: "TestConfirm",
+		pkg: "./scheduler", testPrefix: "TestConfirm",
 		edits: []edit{{"scheduler/confirm.go", "			if err == nil {\n", "			if true {\n"}},
 	},
 	{
 		name: "grace", removedSafeguard: "a command gets its grace period after its lease has expired",
 		invariants: "12", faults: "agent-pause", duration: "25s",
-		needsRootFor: "to run commands on agents",
+		rootReason: "to run commands on agents",
 		edits: []edit{
 			{"sdk/go/agent/builtin/exec.go", "			left, changed := p.job.Lease()\n", "			left, changed := p.job.Lease()\n			left += r.cfg.Grace\n"},
 			{"sdk/go/agent/builtin/exec.go", "if errors.Is(cause, agent.ErrLeaseLost) || errors.Is(cause, agent.ErrDropped) {\n		return 0\n", "if false {\n		return 0\n"},
@@ -147,8 +147,8 @@ var mutants = []mutant{
 	{
 		name: "overdue", removedSafeguard: "an overdue attempt is finished before its agent has stopped it",
 		invariants: "12", faults: "agent-pause", duration: "40s",
-		needsRootFor: "to run commands on agents",
-		edits:        []edit{{"scheduler/cancel.go", "	t.sendDrop(att, why, fx)\n}\n", "	t.sendDrop(att, why, fx)\n	t.finishIfOverdue(att, fx)\n}\n"}},
+		rootReason: "to run commands on agents",
+		edits:      []edit{{"scheduler/cancel.go", "	t.sendDrop(att, why, fx)\n}\n", "	t.sendDrop(att, why, fx)\n	t.finishIfOverdue(att, fx)\n}\n"}},
 	},
 	{
 		name: "answer", removedSafeguard: "all calls to an agent have the same ID",
@@ -157,7 +157,7 @@ var mutants = []mutant{
 	},
 	{
 		name: "again", removedSafeguard: "a call is retried after its agent disconnected while handling it",
-		pkg: "./httpapi", test: "TestCallAgents",
+		pkg: "./httpapi", testPrefix: "TestCallAgents",
 		edits: []edit{{"httpapi/internal/callapi/execute.go", `[]string{"agent_not_connected",`, `[]string{"agent_gone", "agent_not_connected",`}},
 	},
 	{
@@ -183,7 +183,7 @@ var mutants = []mutant{
 	{
 		name: "nosync", removedSafeguard: "the Raft log is not synced to disk",
 		invariants: "0 1 7", faults: "power-all", duration: "20s",
-		needsRootFor: "to simulate a power failure",
+		rootReason: "to simulate a power failure",
 		edits: []edit{
 			{"cluster/logstore/file.go", "	return raftboltdb.New(raftboltdb.Options{\n", "	return raftboltdb.New(raftboltdb.Options{\n		NoSync: true,\n"},
 			{"cluster/logstore/datasync_linux.go", "	for {\n", "	for {\n		if f != nil {\n			return nil\n		}\n"},
@@ -191,7 +191,7 @@ var mutants = []mutant{
 	},
 	{
 		name: "schedule-edit", removedSafeguard: "a queued tick ignores an edit of its schedule's target",
-		pkg: "./server/simulation", test: "TestSimulation",
+		pkg: "./server/simulation", testPrefix: "TestSimulation",
 		edits: []edit{
 			{"fsm/apply_schedule.go", "	if next.Queued != 0 {\n		next.QueuedRun = c.Run", "	if false {\n		next.QueuedRun = c.Run"},
 			{"fsm/apply_tick.go", `if !matchesTarget(s, run) {`, `if false {`},
@@ -199,7 +199,7 @@ var mutants = []mutant{
 	},
 	{
 		name: "empty-checkpoint", removedSafeguard: "an empty checkpoint is encoded differently from a nil one",
-		pkg: "./server/simulation", test: "TestSimulation",
+		pkg: "./server/simulation", testPrefix: "TestSimulation",
 		edits: []edit{
 			{"fsm/command/job_gen.go", `if len(z.Data) == 0 {`, `if z.Data == nil {`},
 			{"api/job/checkpoint_gen.go", `if len(z.Data) == 0 {`, `if z.Data == nil {`},
@@ -207,7 +207,7 @@ var mutants = []mutant{
 	},
 	{
 		name: "stale-definition", removedSafeguard: "a cached workflow definition survives the deletion of its workflow",
-		pkg: "./scheduler/runs", test: "TestDefinitionIsNotStaleAfterRecreate",
+		pkg: "./scheduler/runs", testPrefix: "TestDefinitionIsNotStaleAfterRecreate",
 		edits: []edit{
 			// Pruning would evict most stale entries before they are used.
 			{"scheduler/runs/definitions.go", "return w == nil || !w.HasVersion(key.version)", "return w != nil && key.version < 0"},

@@ -24,10 +24,10 @@ type mutant struct {
 	// the given faults and duration. They are empty if a package test detects it instead.
 	invariants, faults, duration string
 	// pkg and test name the package and the prefix of the tests that must fail.
-	pkg, test string
-	// needsRootFor is the reason why the run requires root, or empty.
-	needsRootFor string
-	edits        []edit
+	pkg, testPrefix string
+	// rootReason is the reason why the run requires root, or empty.
+	rootReason string
+	edits      []edit
 }
 
 // edit replaces a fragment that must occur exactly once in a file.
@@ -80,7 +80,7 @@ func run(args []string) error {
 	case len(args) == 1 && args[0] == "list":
 		for i := range mutants {
 			m := &mutants[i]
-			fmt.Println(strings.Join([]string{m.name, m.removedSafeguard, m.invariants, m.faults, m.duration, m.pkg, m.test, m.needsRootFor}, "|"))
+			fmt.Println(strings.Join([]string{m.name, m.removedSafeguard, m.invariants, m.faults, m.duration, m.pkg, m.testPrefix, m.rootReason}, "|"))
 		}
 		return nil
 	case len(args) == 3 && args[0] == "make":

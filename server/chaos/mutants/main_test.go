@@ -21,7 +21,7 @@ const repoRoot = "../../.."
 // TestMutants checks that each mutant's edits still apply to the source, and type-checks the
 // result. The default run type-checks only the first mutant.
 func TestMutants(t *testing.T) {
-	typeChecked := testenv.Size(1, len(mutants))
+	typeChecked := testenv.ShortOrLong(1, len(mutants))
 	dirs := map[string]bool{}
 	for i := range typeChecked {
 		for _, e := range mutants[i].edits {
@@ -37,11 +37,11 @@ func TestMutants(t *testing.T) {
 				t.Error("duplicate mutant name")
 			}
 			seen[m.name] = true
-			if (m.invariants == "") == (m.test == "") {
+			if (m.invariants == "") == (m.testPrefix == "") {
 				t.Error("set either invariants or test, but not both")
 			}
-			if m.test != "" && !hasTest(t, m.pkg, m.test) {
-				t.Errorf("%s has no test that starts with %s", m.pkg, m.test)
+			if m.testPrefix != "" && !hasTest(t, m.pkg, m.testPrefix) {
+				t.Errorf("%s has no test that starts with %s", m.pkg, m.testPrefix)
 			}
 			changed, err := m.mutatedFiles(repoRoot)
 			if err != nil {

@@ -38,9 +38,9 @@ type Dir struct {
 	// pins holds every file that a restart needs.
 	pins atomicfs.Pins
 
-	mu      sync.Mutex   // guards unsaved and id
-	unsaved bool         // the last save failed
-	id      nodeIdentity // Node never changes
+	mu             sync.Mutex   // guards unsaved and id
+	lastSaveFailed bool         // the last save failed
+	identity       nodeIdentity // Node never changes
 }
 
 // Open creates the directory if it is missing, locks it, and reads or creates the node's
@@ -54,8 +54,8 @@ func Open(path, version string) (*Dir, error) {
 		_ = d.Close()
 		return nil, err
 	}
-	d.pins.Set("lock", d.lock.Name())
-	d.pins.Set("identity", d.Join(IdentityFile))
+	d.pins.SetGroup("lock", d.lock.Name())
+	d.pins.SetGroup("identity", d.Join(IdentityFile))
 	return d, nil
 }
 
@@ -71,7 +71,7 @@ func OpenForRecovery(path, version string, logOwner func(raftDir string) string)
 	}
 	err = d.loadIdentity()
 	if _, identityLost = errors.AsType[*identityError](err); identityLost {
-		d.id = nodeIdentity{Layout: layoutVersion, Node: cmp.Or(logOwner(d.Join(RaftDir)), newNodeID()), Version: version}
+		d.identity = nodeIdentity{Layout: layoutVersion, Node: cmp.Or(logOwner(d.Join(RaftDir)), newNodeID()), Version: version}
 	} else if err != nil {
 		_ = d.Close()
 		return nil, false, err
@@ -104,7 +104,7 @@ func lockDir(path, version string) (*Dir, error) {
 	}
 	d := &Dir{path: abs, version: version, lock: lock}
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		holder := d.lockHolder()
+		holder := d.describeLockHolder()
 		_ = lock.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
 			return nil, fmt.Errorf("the data folder %s is in use by another node%s; stop that one, or give this one another folder with --data DIR", abs, holder)
@@ -118,8 +118,8 @@ func lockDir(path, version string) (*Dir, error) {
 	return d, nil
 }
 
-// lockHolder describes the process that holds the lock, for an error message.
-func (d *Dir) lockHolder() string {
+// describeLockHolder describes the process that holds the lock, for an error message.
+func (d *Dir) describeLockHolder() string {
 	b, err := os.ReadFile(d.lock.Name())
 	if pid := strings.TrimSpace(string(b)); err == nil && pid != "" {
 		return " (process " + pid + ")"

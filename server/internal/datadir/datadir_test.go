@@ -33,7 +33,7 @@ func TestDataDir(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		first := d.id.Node
+		first := d.identity.Node
 		if err := d.SetClusterID("c-1"); err != nil {
 			t.Fatal(err)
 		}
@@ -44,8 +44,8 @@ func TestDataDir(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer d.Close()
-		if d.id.Node != first || d.id.Cluster != "c-1" {
-			t.Fatalf("got %+v, want node %s of cluster c-1", d.id, first)
+		if d.identity.Node != first || d.identity.Cluster != "c-1" {
+			t.Fatalf("got %+v, want node %s of cluster c-1", d.identity, first)
 		}
 	})
 	t.Run("a folder in use is refused", func(t *testing.T) {

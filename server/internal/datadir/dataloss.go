@@ -11,7 +11,7 @@ import (
 // save it outside the directory.
 func (d *Dir) ExplainLostFiles(lost error, standalone bool, backup func(path string) error) error {
 	advice := "If the files still exist, put them back or mount the volume, and start the node again"
-	path, err := d.rescue(backup)
+	path, err := d.saveRescueBackup(backup)
 	switch {
 	case err != nil:
 		advice += fmt.Sprintf(". Otherwise use another node's data or a backup, because the open database could not be saved (%v)", err)
@@ -23,9 +23,9 @@ func (d *Dir) ExplainLostFiles(lost error, standalone bool, backup func(path str
 	return fmt.Errorf("the node stopped because it can no longer keep its data: %w. %s", lost, advice)
 }
 
-// rescue saves a backup next to the data directory, or else in the temporary directory, and
+// saveRescueBackup saves a backup next to the data directory, or else in the temporary directory, and
 // returns its path. It avoids the data directory, which may be about to be deleted or mounted over.
-func (d *Dir) rescue(backup func(path string) error) (path string, err error) {
+func (d *Dir) saveRescueBackup(backup func(path string) error) (path string, err error) {
 	for _, parent := range []string{filepath.Dir(d.path), os.TempDir()} {
 		var dir string
 		if dir, err = os.MkdirTemp(parent, "orrery-rescue-"); err != nil {

@@ -47,17 +47,17 @@ func (d *Dir) loadIdentity() error {
 	case errors.Is(err, fs.ErrNotExist) && hasData(d.path):
 		return &identityError{fmt.Sprintf("the data directory %s has a db or raft directory but no node.json", d.path), d.path}
 	case errors.Is(err, fs.ErrNotExist):
-		d.id = nodeIdentity{Layout: layoutVersion, Node: newNodeID(), Version: d.version}
+		d.identity = nodeIdentity{Layout: layoutVersion, Node: newNodeID(), Version: d.version}
 		d.created = true
-		return d.save()
+		return d.saveIdentity()
 	case err != nil:
 		return explainPathError(file, err)
 	}
-	if err := json.Unmarshal(b, &d.id); err != nil || d.id.Node == "" || d.id.Layout == 0 {
+	if err := json.Unmarshal(b, &d.identity); err != nil || d.identity.Node == "" || d.identity.Layout == 0 {
 		return &identityError{file + " is damaged", d.path}
 	}
-	if d.id.Layout > layoutVersion {
-		return fmt.Errorf("the data folder %s was written by Orrery %s with layout %d, and this version (%s) knows only layout %d; start it with that version or a newer one", d.path, d.id.Version, d.id.Layout, d.version, layoutVersion)
+	if d.identity.Layout > layoutVersion {
+		return fmt.Errorf("the data folder %s was written by Orrery %s with layout %d, and this version (%s) knows only layout %d; start it with that version or a newer one", d.path, d.identity.Version, d.identity.Layout, d.version, layoutVersion)
 	}
 	return nil
 }
@@ -65,13 +65,13 @@ func (d *Dir) loadIdentity() error {
 func newNodeID() string { return "n-" + strings.ToLower(rand.Text()[:10]) }
 
 // NodeID returns the ID of the node.
-func (d *Dir) NodeID() string { return d.id.Node }
+func (d *Dir) NodeID() string { return d.identity.Node }
 
 // ClusterID returns the ID of the directory's cluster, or "" if it has none yet.
 func (d *Dir) ClusterID() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.id.Cluster
+	return d.identity.Cluster
 }
 
 // SetClusterID records the directory's cluster. It returns an error if the directory belongs to
@@ -79,30 +79,30 @@ func (d *Dir) ClusterID() string {
 func (d *Dir) SetClusterID(id string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if id == "" || d.id.Cluster == id {
-		if d.unsaved {
-			return d.save()
+	if id == "" || d.identity.Cluster == id {
+		if d.lastSaveFailed {
+			return d.saveIdentity()
 		}
 		return nil
 	}
-	if d.id.Cluster != "" {
+	if d.identity.Cluster != "" {
 		return fmt.Errorf("%s; put the original db directory back if you have it; %s", d.ClusterMismatchMessage(id), remedy.RejoinOrRecover(d.path))
 	}
-	d.id.Cluster, d.id.Version = id, d.version
-	return d.save()
+	d.identity.Cluster, d.identity.Version = id, d.version
+	return d.saveIdentity()
 }
 
 // ClusterMismatchMessage describes a database that belongs to another cluster than the data directory.
 func (d *Dir) ClusterMismatchMessage(database string) string {
-	return fmt.Sprintf("parts of two clusters were mixed: the data directory %s belongs to cluster %s, but its database belongs to cluster %s", d.path, d.id.Cluster, database)
+	return fmt.Sprintf("parts of two clusters were mixed: the data directory %s belongs to cluster %s, but its database belongs to cluster %s", d.path, d.identity.Cluster, database)
 }
 
 // LeaveCluster clears the cluster ID and the list of members.
 func (d *Dir) LeaveCluster() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.id.Cluster, d.id.Peers, d.id.Members = "", nil, nil
-	return d.save()
+	d.identity.Cluster, d.identity.Peers, d.identity.Members = "", nil, nil
+	return d.saveIdentity()
 }
 
 // SetPeers stores the addresses of the other members, and adds their IDs to those seen before.
@@ -110,31 +110,31 @@ func (d *Dir) SetPeers(ids, addrs []string) error {
 	addrs = slices.Sorted(slices.Values(addrs))
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	ids = slices.Compact(slices.Sorted(slices.Values(slices.Concat(ids, d.id.Members))))
-	if slices.Equal(d.id.Peers, addrs) && slices.Equal(d.id.Members, ids) {
+	ids = slices.Compact(slices.Sorted(slices.Values(slices.Concat(ids, d.identity.Members))))
+	if slices.Equal(d.identity.Peers, addrs) && slices.Equal(d.identity.Members, ids) {
 		return nil
 	}
-	d.id.Peers, d.id.Members = addrs, ids
-	return d.save()
+	d.identity.Peers, d.identity.Members = addrs, ids
+	return d.saveIdentity()
 }
 
 // PeerAddresses returns the addresses that SetPeers last stored.
 func (d *Dir) PeerAddresses() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return slices.Clone(d.id.Peers)
+	return slices.Clone(d.identity.Peers)
 }
 
-// HasSeen reports whether this node has ever seen the given one as a member.
-func (d *Dir) HasSeen(node string) bool {
+// HasSeenMember reports whether this node has ever seen the given one as a member.
+func (d *Dir) HasSeenMember(node string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return slices.Contains(d.id.Members, node)
+	return slices.Contains(d.identity.Members, node)
 }
 
-// save replaces node.json atomically. If it fails, the next call of SetClusterID retries.
-func (d *Dir) save() error {
-	b, err := json.MarshalIndent(d.id, "", "  ")
+// saveIdentity replaces node.json atomically. If it fails, the next call of SetClusterID retries.
+func (d *Dir) saveIdentity() error {
+	b, err := json.MarshalIndent(d.identity, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode node.json: %w", err)
 	}
@@ -142,10 +142,10 @@ func (d *Dir) save() error {
 	if err := d.pins.Check(); err != nil {
 		return err // the path may now belong to another node
 	}
-	d.pins.Set("identity")
+	d.pins.SetGroup("identity")
 	err = atomicfs.WriteFile(file, append(b, '\n'))
-	d.pins.Set("identity", file)
-	if d.unsaved = err != nil; err != nil {
+	d.pins.SetGroup("identity", file)
+	if d.lastSaveFailed = err != nil; err != nil {
 		return explainPathError(file, err)
 	}
 	return nil

@@ -36,9 +36,9 @@ type Limits struct {
 	Anonymous int
 }
 
-// divide derives the socket limits from the memory budget and from the open file
+// allocateDescriptors derives the socket limits from the memory budget and from the open file
 // limit, of which inUse descriptors are taken. clients is the desired number of connections.
-func divide(b *memory.Budget, limit, inUse, clients int) (Limits, error) {
+func allocateDescriptors(b *memory.Budget, limit, inUse, clients int) (Limits, error) {
 	shared := limit - inUse - reservedDescriptors
 	if shared < minSharedDescriptors {
 		return Limits{}, fmt.Errorf("the limit on open files is %d, and a node needs at least %d; raise it with `ulimit -n %[3]d`, or with LimitNOFILE=%[3]d in a systemd unit",
@@ -65,7 +65,7 @@ func Compute(ctx context.Context, b *memory.Budget, requested int, log *slog.Log
 	limit := int(min(rlimit.Cur, 1<<30))
 	open, _ := os.ReadDir("/dev/fd") // inherited, or opened by a program that embeds the node
 	desired := cmp.Or(requested, maxConnections(b))
-	if l, err = divide(b, limit, len(open), desired); err != nil {
+	if l, err = allocateDescriptors(b, limit, len(open), desired); err != nil {
 		return l, err
 	}
 	attrs := []any{slog.Int("open_file_limit", limit), slog.Int("max_connections", l.Clients)}
@@ -91,8 +91,10 @@ func maxConnections(b *memory.Budget) int {
 
 // maxAnonymousConnections is how many unauthenticated connections each port may have.
 func maxAnonymousConnections(b *memory.Budget) int {
-	return int(b.Share(32, 8*mib, 64*mib)) / connlimit.ConnBytes
+	return int(b.ClampedShare(32, 8*mib, 64*mib)) / connlimit.ConnBytes
 }
 
 // maxNotifyRequests is how many requests of notify steps may be in flight, at 64 KiB per connection.
-func maxNotifyRequests(b *memory.Budget) int { return int(b.Share(16, 8*mib, 256*mib)) / (64 << 10) }
+func maxNotifyRequests(b *memory.Budget) int {
+	return int(b.ClampedShare(16, 8*mib, 256*mib)) / (64 << 10)
+}

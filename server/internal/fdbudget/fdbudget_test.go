@@ -11,7 +11,7 @@ func TestSocketLimitsFitTheOpenFileLimit(t *testing.T) {
 	for _, bytes := range []int64{256 * mib, 64 << 30} {
 		for _, limit := range []int{256, 1024, 4096, 65536, 1 << 20} {
 			const inUse = 10
-			l, err := divide(memory.New(bytes), limit, inUse, 1_000_000)
+			l, err := allocateDescriptors(memory.New(bytes), limit, inUse, 1_000_000)
 			total := inUse + reservedDescriptors + l.Clients + l.Spare + l.Handshakes + l.Notify*notifyDescriptors
 			if err != nil || total > limit || min(l.Clients, l.Spare, l.Handshakes, l.Notify) < 4 {
 				t.Errorf("limit %d, memory %d: %+v, %v", limit, bytes, l, err)

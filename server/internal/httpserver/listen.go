@@ -18,9 +18,9 @@ import (
 
 // Security describes how a listener is protected.
 type Security struct {
-	Token    bool // requests need a token
-	TLS      bool
-	Insecure bool // the operator allows plain HTTP on a public address
+	RequiresToken bool // requests need a token
+	TLS           bool
+	Insecure      bool // the operator allows plain HTTP on a public address
 }
 
 // Listen opens the address of the HTTP API. An address other than loopback requires a token, and
@@ -30,7 +30,7 @@ func Listen(ctx context.Context, addr string, a Security) (net.Listener, error) 
 	if err != nil {
 		return nil, configerr.Errorf("%q is not an address such as 127.0.0.1:7700 or :7700; give one with --http", addr)
 	}
-	if !a.Token && !trust.IsLoopback(host) {
+	if !a.RequiresToken && !trust.IsLoopback(host) {
 		return nil, configerr.Errorf("--http %s can be reached from other machines, and no token is set: anyone could run jobs here. Make a token and name its file, for example: head -c 24 /dev/urandom | base64 > token && orrery server --http %s --token-file token --tls-cert FILE --tls-key FILE; or listen on 127.0.0.1 only", addr, addr)
 	}
 	if !a.TLS && !a.Insecure && !trust.IsLoopback(host) {

@@ -46,19 +46,19 @@ type Config struct {
 
 // Service writes and prunes a node's automatic backups.
 type Service struct {
-	cfg     Config
-	backups *backup.Service
-	pruning *blocking.Guard
+	cfg        Config
+	backups    *backup.Service
+	pruneGuard *blocking.Guard
 }
 
 // New returns a service that does nothing until Run is called.
 func New(cfg Config) (s *Service, err error) {
-	s = &Service{cfg: cfg, pruning: blocking.NewGuard(pruneTimeout)}
+	s = &Service{cfg: cfg, pruneGuard: blocking.NewGuard(pruneTimeout)}
 	s.backups, err = backup.New(backup.Config{
 		Dir:           s.cfg.Data.Join(datadir.BackupsDir),
-		Write:         s.Write,
+		WriteBackup:   s.Write,
 		Interval:      s.cfg.Interval,
-		Keep:          s.cfg.Keep,
+		KeepCount:     s.cfg.Keep,
 		RequiredSpace: s.requiredSpace,
 		Log:           s.cfg.Log,
 		Registerer:    cfg.Registerer,
@@ -70,7 +70,7 @@ func New(cfg Config) (s *Service, err error) {
 // without a database keeps its backups, because they may be the last copy.
 func (s *Service) Prune(ctx context.Context, target int64) {
 	// After a timeout, the next disk check finds the space that was freed in the meantime.
-	_, _ = blocking.Call(ctx, s.pruning, func() (struct{}, error) {
+	_, _ = blocking.Call(ctx, s.pruneGuard, func() (struct{}, error) {
 		if s.cfg.Machine.ClusterID() != "" {
 			s.backups.Prune(ctx, target)
 		}
@@ -105,7 +105,7 @@ func (s *Service) Write(ctx context.Context, path string, madeAt time.Time) (bac
 	if sameFileSystem(scratch, filepath.Dir(path)) || backupfile.CheckFreeSpace(staged, s.requiredSpace(), s.cfg.Disk.Reserve()) != nil {
 		return s.cfg.Machine.Backup(ctx, path, madeAt, s.cfg.Version)
 	}
-	ctx, stop := disk.Watch(ctx, scratch, s.cfg.Disk.Reserve)
+	ctx, stop := disk.CancelWhenLow(ctx, scratch, s.cfg.Disk.Reserve)
 	defer stop()
 	info, err := s.cfg.Machine.Backup(ctx, staged, madeAt, s.cfg.Version)
 	if err != nil {

@@ -110,7 +110,7 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.Notify) (jo
 		return nil, err
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, job.MaxOutput/2))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, job.MaxStepOutputBytes/2))
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.Notify) (jo
 		Status int `json:"status"`
 		Body   any `json:"body"`
 	}{resp.StatusCode, string(body)}
-	if raw := job.JSON(body); raw.Valid() && raw.Depth() <= job.MaxDepth {
+	if raw := job.JSON(body); raw.Valid() && raw.Depth() <= job.MaxJSONDepth {
 		output.Body = json.RawMessage(body)
 	}
 	return json.Marshal(output)

@@ -39,7 +39,7 @@ func (n *Network) SyncMembers(ctx context.Context) error {
 	var linked []string
 	warned := false
 	for {
-		if err := n.outdated.Load(); err != nil {
+		if err := n.outdatedErr.Load(); err != nil {
 			return *err
 		}
 		nodes := n.PeerIDs()

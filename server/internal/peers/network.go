@@ -65,19 +65,19 @@ type Node interface {
 
 // Network is the cluster port and the protocols that run over it.
 type Network struct {
-	cfg       Config
-	id        string // of this node
-	node      Node   // nil until Attach
-	ring      *keyring.Ring
-	port      *port.Port
-	mesh      *link.Mesh
-	gossip    *gossip.Gossip
-	bootstrap *bootstrap.Bootstrapper
-	transport *transport.Transport
-	conflicts *membership.Conflicts
-	opened    time.Time
-	outdated  atomic.Pointer[error] // see admitPeer
-	claim     addressClaim
+	cfg          Config
+	id           string // of this node
+	node         Node   // nil until Attach
+	keyring      *keyring.Ring
+	port         *port.Port
+	mesh         *link.Mesh
+	gossip       *gossip.Gossip
+	bootstrap    *bootstrap.Bootstrapper
+	transport    *transport.Transport
+	conflicts    *membership.Conflicts
+	openedAt     time.Time
+	outdatedErr  atomic.Pointer[error] // see admitPeer
+	addressClaim addressClaim
 }
 
 // Open validates cfg and opens the cluster port. It starts nothing.
@@ -85,7 +85,7 @@ func Open(cfg Config) (*Network, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	n := &Network{cfg: cfg, id: cfg.Data.NodeID(), opened: time.Now(), conflicts: membership.NewConflicts(cfg.Log)}
+	n := &Network{cfg: cfg, id: cfg.Data.NodeID(), openedAt: time.Now(), conflicts: membership.NewConflicts(cfg.Log)}
 	if err := n.open(); err != nil {
 		n.Close()
 		return nil, err
@@ -95,19 +95,19 @@ func Open(cfg Config) (*Network, error) {
 
 func (n *Network) open() (err error) {
 	cfg := &n.cfg
-	if n.ring, err = keyring.Load(cfg.KeyFile); err != nil {
+	if n.keyring, err = keyring.Load(cfg.KeyFile); err != nil {
 		return err
 	}
-	cfg.Reloader.Add("cluster key", n.ring.Reload, cfg.KeyFile)
+	cfg.Reloader.Add("cluster key", n.keyring.Reload, cfg.KeyFile)
 	id := n.id
 	if n.port, err = port.Listen(port.Config{
 		Listen:        cfg.Listen,
 		Advertise:     cfg.Advertise,
-		Node:          id,
+		NodeID:        id,
 		Version:       cfg.Version,
-		Cluster:       n.clusterID,
-		Ring:          n.ring,
-		Admit:         n.admitPeer,
+		ClusterID:     n.clusterID,
+		Keyring:       n.keyring,
+		AllowPeer:     n.admitPeer,
 		OnClone:       n.onClone,
 		OnMismatch:    n.onMismatch,
 		MaxHandshakes: cfg.MaxHandshakes,
@@ -117,9 +117,9 @@ func (n *Network) open() (err error) {
 		return err
 	}
 	n.mesh = link.New(link.Config{
-		QueueBytes:      cfg.LinkQueueBytes,
+		MaxQueueBytes:   cfg.LinkQueueBytes,
 		MaxRequestBytes: cfg.LinkRequestBytes,
-		Node:            id,
+		NodeID:          id,
 		Dial:            n.dialLink,
 		Listener:        n.port.Listener(port.ProtoLink),
 		PeerID:          peerNodeID,
@@ -127,38 +127,38 @@ func (n *Network) open() (err error) {
 		Registerer:      cfg.Registerer,
 	})
 	n.transport = transport.New(transport.Config{
-		Listener: n.port.Listener(port.ProtoRaft),
-		Dial:     n.dialRaft,
-		Address:  n.addressOf,
-		Log:      cfg.Log,
+		Listener:      n.port.Listener(port.ProtoRaft),
+		Dial:          n.dialRaft,
+		LookupAddress: n.addressOf,
+		Log:           cfg.Log,
 	})
 	if n.gossip, err = gossip.New(gossip.Config{
-		Node:           id,
+		NodeID:         id,
 		Advertise:      n.port.Advertise(),
 		PacketConn:     n.port.PacketConn(),
 		Listener:       n.port.Listener(port.ProtoGossip),
 		Dial:           n.dialGossip,
-		Keys:           n.ring.GossipKeys,
+		Keys:           n.keyring.GossipKeys,
 		Meta:           n.gossipMeta,
-		Join:           cfg.Join,
+		SeedAddresses:  cfg.Join,
 		KnownAddresses: n.cfg.Data.PeerAddresses,
-		OnDuplicate:    n.conflicts.DuplicateID,
+		OnDuplicateID:  n.conflicts.RecordDuplicateID,
 		Log:            cfg.Log,
 		Registerer:     cfg.Registerer,
 	}); err != nil {
 		return err
 	}
 	n.bootstrap, err = bootstrap.New(bootstrap.Config{
-		Node:       id,
-		Address:    n.port.Advertise(),
-		File:       n.cfg.Data.Join(datadir.BootstrapFile),
-		Expect:     cfg.BootstrapExpect,
-		Cluster:    n.storedClusterID,
-		HoldReason: n.bootstrapDelayReason,
-		Peers:      n.gossip.Peers,
-		OnChange:   n.gossip.OnChange,
-		Call:       n.mesh.Call,
-		Log:        cfg.Log,
+		NodeID:        id,
+		Address:       n.port.Advertise(),
+		StateFile:     n.cfg.Data.Join(datadir.BootstrapFile),
+		ExpectedNodes: cfg.BootstrapExpect,
+		ClusterID:     n.storedClusterID,
+		HoldReason:    n.bootstrapDelayReason,
+		Peers:         n.gossip.Peers,
+		OnPeersChange: n.gossip.OnChange,
+		Call:          n.mesh.Call,
+		Log:           cfg.Log,
 	})
 	if err == nil {
 		n.bootstrap.OnChange(n.gossip.UpdateMeta)
@@ -227,10 +227,10 @@ func (n *Network) clusterID() string {
 
 // gossipMeta returns the metadata that this node gossips about itself.
 func (n *Network) gossipMeta() gossip.Meta {
-	fresh := n.bootstrap != nil && n.bootstrap.Undecided()
+	undecided := n.bootstrap != nil && n.bootstrap.Undecided()
 	return gossip.Meta{
 		Cluster: n.clusterID(), HTTP: n.cfg.HTTPURL(), Version: n.cfg.Version,
-		Expect: n.cfg.BootstrapExpect, Fresh: fresh, Draining: n.cfg.Draining(),
+		Expect: n.cfg.BootstrapExpect, Fresh: undecided, Draining: n.cfg.Draining(),
 	}
 }
 
@@ -244,18 +244,18 @@ func (n *Network) addressOf(node string) string {
 		return n.port.Advertise() // raft asks for it with each message
 	}
 	p, _ := n.gossip.Peer(node)
-	if p.Address != "" && !p.Ambiguous {
+	if p.Address != "" && !p.AliveAtOtherAddress {
 		return p.Address
 	}
 	member, _ := membership.FindServer(n.node.Status().Servers, node)
 	return cmp.Or(membership.KnownAddress(member), p.Address)
 }
 
-// Start passes the network's components to start, in dependency order.
-func (n *Network) Start(start func(name string, run func(context.Context) error)) {
+// StartComponents passes the network's components to start, in dependency order.
+func (n *Network) StartComponents(start func(name string, run func(context.Context) error)) {
 	start("cluster port", n.port.Run)
 	start("cluster key", func(ctx context.Context) error {
-		n.ring.Watch(ctx, n.cfg.Log)
+		n.keyring.Watch(ctx, n.cfg.Log)
 		return nil
 	})
 	start("links", n.mesh.Run)
@@ -276,13 +276,13 @@ func (n *Network) Close() {
 func (n *Network) Configure(cfg *cluster.Config) {
 	cfg.Transport, cfg.SnapshotProgress = n.transport, n.transport.SnapshotProgress
 	cfg.Bootstrap, cfg.SeedNodes = n.bootstrap.Run, n.bootstrap.SeedNodes
-	cfg.WasMember = n.cfg.Data.HasSeen
+	cfg.WasMember = n.cfg.Data.HasSeenMember
 	cfg.Peers, cfg.Address, cfg.Conflicts = n.mesh, n.port.Advertise(), n.conflicts
 }
 
-// Attach connects the Raft node that was created after Configure, and registers the RPC handlers.
+// AttachNode connects the Raft node that was created after Configure, and registers the RPC handlers.
 // Call it before Start.
-func (n *Network) Attach(node Node) {
+func (n *Network) AttachNode(node Node) {
 	n.node = node
 	for method, h := range node.Handlers() {
 		n.mesh.Handle(method, h)

@@ -19,57 +19,57 @@ const (
 	// soloBootstrapDelay is how long a node with --bootstrap-expect 1 listens for an existing cluster.
 	// Members reconnect at least every two seconds.
 	soloBootstrapDelay = 5 * time.Second
-	// cloneSearchLimit is how long a one-node cluster rejects writes while it checks the --join
+	// cloneSearchTimeout is how long a one-node cluster rejects writes while it checks the --join
 	// addresses for the node that it was cloned from.
-	cloneSearchLimit = 3 * time.Second
-	// claimLifetime is how long a claim counts after the last connection attempt.
-	claimLifetime = 30 * time.Second
+	cloneSearchTimeout = 3 * time.Second
+	// addressClaimTTL is how long a claim counts after the last connection attempt.
+	addressClaimTTL = 30 * time.Second
 )
 
 // addressClaim is the latest node that connected to this address looking for a member of its cluster.
 type addressClaim struct {
 	mu   sync.Mutex
-	peer port.Mismatch
+	peer port.PeerMismatch
 	at   time.Time
 }
 
-func (c *addressClaim) set(peer port.Mismatch) {
+func (c *addressClaim) set(peer port.PeerMismatch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.peer, c.at = peer, time.Now()
 }
 
-func (c *addressClaim) get() (port.Mismatch, bool) {
+func (c *addressClaim) get() (port.PeerMismatch, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.peer, !c.at.IsZero() && time.Since(c.at) < claimLifetime
+	return c.peer, !c.at.IsZero() && time.Since(c.at) < addressClaimTTL
 }
 
 // onMismatch handles a connection that the cluster port rejected although the peer has the key.
-func (n *Network) onMismatch(peer port.Mismatch) {
-	mine := n.clusterID()
-	if peer.Cluster == "" || peer.Cluster == mine {
+func (n *Network) onMismatch(peer port.PeerMismatch) {
+	ownClusterID := n.clusterID()
+	if peer.Cluster == "" || peer.Cluster == ownClusterID {
 		return
 	}
-	if peer.Expected != "" {
-		n.claim.set(peer)
+	if peer.ExpectedNodeID != "" {
+		n.addressClaim.set(peer)
 	}
-	if mine == "" {
-		n.gossip.Discover(peer.Address)
+	if ownClusterID == "" {
+		n.gossip.JoinInBackground(peer.Address)
 		return
 	}
-	n.conflicts.ForeignNode(peer.Node, peer.Address, peer.Cluster)
+	n.conflicts.RecordForeignNode(peer.Node, peer.Address, peer.Cluster)
 }
 
 func (n *Network) onClone(address string, older bool) {
-	n.conflicts.Clone(n.id, n.port.Advertise(), address, older)
+	n.conflicts.RecordClone(n.id, n.port.Advertise(), address, older)
 }
 
 // admitPeer rejects a node of this cluster if this node is the only member and has never seen it. The data
 // directory is then a copy from before that node joined. It would lead alone, reject the real members as
 // removed, and write entries that Raft cannot tell from theirs, so this node has to stop.
 func (n *Network) admitPeer(node, address string) bool {
-	if n.cfg.Data.HasSeen(node) {
+	if n.cfg.Data.HasSeenMember(node) {
 		return true
 	}
 	servers := n.node.Status().Servers
@@ -82,14 +82,14 @@ func (n *Network) admitPeer(node, address string) bool {
 	}
 	err := fmt.Errorf("this data directory is a copy from before node %s at %s joined the cluster; "+
 		"any jobs that this node has accepted since it started exist only here; %s", node, address, remedy.Rejoin)
-	n.outdated.Store(&err)
+	n.outdatedErr.Store(&err)
 	return false
 }
 
 // bootstrapDelayReason returns why this node may not bootstrap a cluster yet, or "" if it may. waited is the
 // time since it started looking for other nodes.
 func (n *Network) bootstrapDelayReason(waited time.Duration) string {
-	if peer, ok := n.claim.get(); ok {
+	if peer, ok := n.addressClaim.get(); ok {
 		return fmt.Sprintf("cluster %s has a member at this address; contacting node %s at %s to join it", peer.Cluster, peer.Node, peer.Address)
 	}
 	switch {
@@ -104,13 +104,13 @@ func (n *Network) bootstrapDelayReason(waited time.Duration) string {
 // CheckSplitBrain returns an error while this node is a cluster of one that may duplicate another cluster.
 func (n *Network) CheckSplitBrain() error {
 	// Check the search first: when it has finished, its result has been recorded.
-	if !n.gossip.TriedAllSeeds() && time.Since(n.opened) < cloneSearchLimit && len(n.PeerIDs()) == 0 {
+	if !n.gossip.TriedAllSeeds() && time.Since(n.openedAt) < cloneSearchTimeout && len(n.PeerIDs()) == 0 {
 		return job.Errorf(job.Unavailable, "joining", "this node is starting and has not tried its --join addresses yet").WithHint("try again in a few seconds")
 	}
 	if n.conflicts.HasOlderClone() && len(n.PeerIDs()) == 0 {
 		return job.Errorf(job.Unavailable, "duplicate_node", "this node is a copy of another running node, and is about to stop").WithHint("use the other node")
 	}
-	if err := n.outdated.Load(); err != nil {
+	if err := n.outdatedErr.Load(); err != nil {
 		return job.Errorf(job.Unavailable, "second_cluster", "%s", *err)
 	}
 	return n.checkSecondCluster()
@@ -119,14 +119,14 @@ func (n *Network) CheckSplitBrain() error {
 // checkSecondCluster returns an error if this node is a cluster of its own at the address of another cluster's
 // member. That happens if it started empty without --cluster, or while the other cluster was unreachable.
 func (n *Network) checkSecondCluster() error {
-	peer, ok := n.claim.get()
+	peer, ok := n.addressClaim.get()
 	if !ok {
 		return nil
 	}
-	if mine := n.clusterID(); mine == "" || mine == peer.Cluster || len(n.PeerIDs()) > 0 {
+	if ownClusterID := n.clusterID(); ownClusterID == "" || ownClusterID == peer.Cluster || len(n.PeerIDs()) > 0 {
 		return nil
 	}
 	return job.Errorf(job.Unavailable, "second_cluster", "this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address",
-		peer.Node, peer.Address, peer.Expected, peer.Cluster).
+		peer.Node, peer.Address, peer.ExpectedNodeID, peer.Cluster).
 		WithHint("to rejoin that cluster, note this node's jobs (`orrery job ls`), stop it, move its data directory aside and start it with --join %s and without --bootstrap-expect 1; to keep the new cluster, stop the other one", peer.Address)
 }

@@ -27,7 +27,7 @@ type Node interface {
 	IsLeader() bool
 	Leader() string
 	OnLeaderChange(f func(id string))
-	Transfer(ctx context.Context, to string) (leader string, err error)
+	TransferLeadership(ctx context.Context, to string) (leader string, err error)
 
 	Handlers() map[string]cluster.Handler
 	Members(ctx context.Context) ([]api.Member, error)
@@ -39,8 +39,8 @@ type Node interface {
 	Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error)
 }
 
-// Parts holds the replacements. A nil field selects the real implementation.
-type Parts struct {
+// Overrides holds the replacements. A nil field selects the real implementation.
+type Overrides struct {
 	// Listener replaces the TCP listener of the HTTP API.
 	Listener net.Listener
 	// NewNode replaces cluster.New.

@@ -18,19 +18,19 @@ import (
 type Certificate struct {
 	certFile, keyFile string
 	mu                sync.Mutex
-	pair              atomic.Pointer[tls.Certificate]
-	failures          prometheus.Counter
+	keyPair           atomic.Pointer[tls.Certificate]
+	reloadFailures    prometheus.Counter
 }
 
 // NewCertificate registers the certificate's metrics. It does not read the files.
 func NewCertificate(certFile, keyFile string, reg prometheus.Registerer) *Certificate {
-	c := &Certificate{certFile: certFile, keyFile: keyFile, failures: prometheus.NewCounter(prometheus.CounterOpts{
+	c := &Certificate{certFile: certFile, keyFile: keyFile, reloadFailures: prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "orrery_server_certificate_reload_failures_total", Help: "How often the files of the certificate were there and could not be used, so that the old one stayed.",
 	})}
-	reg.MustRegister(c.failures, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+	reg.MustRegister(c.reloadFailures, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "orrery_server_certificate_expiry_timestamp_seconds", Help: "When the certificate of the API expires, in seconds since 1970.",
 	}, func() float64 {
-		if p := c.pair.Load(); p != nil {
+		if p := c.keyPair.Load(); p != nil {
 			return float64(p.Leaf.NotAfter.Unix())
 		}
 		return 0
@@ -44,18 +44,18 @@ func (c *Certificate) reload() (changed bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
-	old := c.pair.Load()
+	old := c.keyPair.Load()
 	if err == nil && old != nil {
 		err = validateCertificate(pair.Leaf, time.Now())
 	}
 	if err != nil {
-		c.failures.Inc()
+		c.reloadFailures.Inc()
 		return false, fmt.Errorf("the certificate %s with the key %s can't be used: %w", c.certFile, c.keyFile, err)
 	}
 	if old != nil && slices.EqualFunc(old.Certificate, pair.Certificate, bytes.Equal) {
 		return false, nil
 	}
-	c.pair.Store(&pair)
+	c.keyPair.Store(&pair)
 	return true, nil
 }
 
@@ -76,9 +76,9 @@ func (c *Certificate) TLSConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion:     tls.VersionTLS12,
 		NextProtos:     []string{"h2", "http/1.1"},
-		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.pair.Load(), nil },
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.keyPair.Load(), nil },
 	}
 }
 
 // Expiry returns when the current certificate expires.
-func (c *Certificate) Expiry() time.Time { return c.pair.Load().Leaf.NotAfter }
+func (c *Certificate) Expiry() time.Time { return c.keyPair.Load().Leaf.NotAfter }

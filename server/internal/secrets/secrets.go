@@ -66,8 +66,8 @@ func (s *Secrets) load(ctx context.Context) (err error) {
 	}
 	s.Certificate = c
 	s.warnIfWorldAccessible(ctx, "the key of the certificate", cfg.TLSKey)
-	leaf := c.pair.Load().Leaf
-	s.cfg.Log.InfoContext(ctx, "the API speaks https", obs.Path(cfg.TLSCert), obs.Pin(trust.Pin(leaf)), obs.Expires(leaf.NotAfter))
+	leaf := c.keyPair.Load().Leaf
+	s.cfg.Log.InfoContext(ctx, "the API speaks https", obs.Path(cfg.TLSCert), obs.CertificatePin(trust.PublicKeyPin(leaf)), obs.Expires(leaf.NotAfter))
 	if err := validateCertificate(leaf, time.Now()); err != nil {
 		// Start anyway: the cluster still needs this node.
 		s.cfg.Log.ErrorContext(ctx, "nobody will accept the certificate", obs.Path(cfg.TLSCert), obs.Err(err))
@@ -79,14 +79,14 @@ func (s *Secrets) load(ctx context.Context) (err error) {
 // reloadTokens reads the token file again, and logs the token names if they have changed.
 func (s *Secrets) reloadTokens() (changed bool, err error) {
 	if changed, err = s.Tokens.Reload(); changed {
-		s.cfg.Log.Info("tokens changed", obs.Tokens(s.Tokens.Names()))
+		s.cfg.Log.Info("tokens changed", obs.TokenNames(s.Tokens.Names()))
 		s.warnIfWorldAccessible(context.Background(), "the token file", s.cfg.TokenFile)
 	}
 	return changed, err
 }
 
-func (s *Secrets) warnIfWorldAccessible(ctx context.Context, what, path string) {
+func (s *Secrets) warnIfWorldAccessible(ctx context.Context, description, path string) {
 	if token.IsWorldAccessible(path) {
-		s.cfg.Log.WarnContext(ctx, "everybody on this machine may read "+what+", or write it; take that away with chmod 600", obs.Path(path)) //nolint:sloglint // one sentence for each kind of file
+		s.cfg.Log.WarnContext(ctx, "everybody on this machine may read "+description+", or write it; take that away with chmod 600", obs.Path(path)) //nolint:sloglint // one sentence for each kind of file
 	}
 }

@@ -147,9 +147,9 @@ type Attempt struct {
 	t     testing.TB
 	agent *agent.Agent
 	node  *fakeNode
-	// started is closed when the handler is called, returned when it has returned.
-	started, returned         chan struct{}
-	startedOnce, returnedOnce sync.Once
+	// handlerStarted is closed when the handler is called, returned when it has returned.
+	handlerStarted, handlerReturned chan struct{}
+	startedOnce, returnedOnce       sync.Once
 	// drain ends the agent's Run, which closes ended.
 	drain     context.CancelFunc
 	agentDone chan struct{}
@@ -174,7 +174,7 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	}
 	at := &Attempt{
 		t: t, node: newFakeNode(d, j.IsCall, cmp.Or(j.Lease, 15*time.Second)),
-		started: make(chan struct{}), returned: make(chan struct{}), agentDone: make(chan struct{}),
+		handlerStarted: make(chan struct{}), handlerReturned: make(chan struct{}), agentDone: make(chan struct{}),
 	}
 	cfg.Addrs = []string{"http://agenttest"}
 	cfg.ID = cmp.Or(cfg.ID, "agenttest")
@@ -185,7 +185,7 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	if at.agent, err = agent.New(cfg); err != nil {
 		t.Fatalf("agenttest: %v", err)
 	}
-	at.agent.Use(at.observe)
+	at.agent.Use(at.trackHandler)
 	register(at.agent)
 	ctx, cancel := context.WithCancel(t.Context())
 	at.drain = cancel
@@ -204,17 +204,17 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	return at
 }
 
-// observe is the outermost middleware.
-func (at *Attempt) observe(next agent.HandlerFunc) agent.HandlerFunc {
+// trackHandler is the outermost middleware.
+func (at *Attempt) trackHandler(next agent.HandlerFunc) agent.HandlerFunc {
 	return func(ctx context.Context, j *agent.RawJob) (any, error) {
-		at.startedOnce.Do(func() { close(at.started) })
-		defer at.returnedOnce.Do(func() { close(at.returned) })
+		at.startedOnce.Do(func() { close(at.handlerStarted) })
+		defer at.returnedOnce.Do(func() { close(at.handlerReturned) })
 		return next(ctx, j)
 	}
 }
 
 // Started is closed when the handler has been called.
-func (at *Attempt) Started() <-chan struct{} { return at.started }
+func (at *Attempt) Started() <-chan struct{} { return at.handlerStarted }
 
 // Cancel asks for the job to be cancelled, or hangs up on a call: the handler's context ends
 // with agent.ErrCancelled. The reason may be empty. Like Drop, LoseLease and Stop it waits until
@@ -227,7 +227,7 @@ func (at *Attempt) Cancel(reason string) {
 // waitForStart waits until the handler has been called, or will never be.
 func (at *Attempt) waitForStart() {
 	select {
-	case <-at.started:
+	case <-at.handlerStarted:
 	case <-at.node.rejected:
 	case <-at.agentDone:
 	}
@@ -260,7 +260,7 @@ func (at *Attempt) Stop() {
 func (at *Attempt) Wait() Outcome {
 	at.t.Helper()
 	select {
-	case <-at.returned:
+	case <-at.handlerReturned:
 	case <-at.node.rejected:
 		at.t.Fatalf("agenttest: the agent refuses the job: %s", at.node.rejection())
 	case <-at.agentDone:
@@ -272,7 +272,7 @@ func (at *Attempt) Wait() Outcome {
 		}
 	}
 	select {
-	case <-at.node.reconnect():
+	case <-at.node.allowConnections():
 		at.drain()
 	case <-at.agentDone:
 	}

@@ -86,7 +86,7 @@ func TestRunWithCheckpoint(t *testing.T) {
 				return 0, errors.New("broken off")
 			}
 		}
-		return len(j.LastCheckpoint), j.Checkpoint(ctx, make([]byte, job.MaxCheckpoint+1))
+		return len(j.LastCheckpoint), j.Checkpoint(ctx, make([]byte, job.MaxCheckpointBytes+1))
 	}
 	first := agenttest.Run(t, count, agenttest.Job{})
 	if first.State != "failed" || string(first.Checkpoint) != "xx" {
@@ -122,13 +122,13 @@ func TestAttemptInterruptions(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				began := time.Now()
+				start := time.Now()
 				var cause error
 				var after time.Duration
 				at := agenttest.Start(t, func(ctx context.Context, j *agent.Job[email]) (string, error) {
 					j.Logf("begun")
 					<-ctx.Done()
-					cause, after = context.Cause(ctx), time.Since(began)
+					cause, after = context.Cause(ctx), time.Since(start)
 					return "", ctx.Err()
 				}, tt.job)
 				tt.stop(at)

@@ -16,8 +16,8 @@ type (
 	Receipt struct{ Number string }
 )
 
-// ship is the handler under test.
-func ship(ctx context.Context, j *agent.Job[Order]) (Receipt, error) {
+// shipOrder is the handler under test.
+func shipOrder(ctx context.Context, j *agent.Job[Order]) (Receipt, error) {
 	j.Logf("shipping %s", j.Args.Item)
 	if j.Args.Item == "" {
 		return Receipt{}, agent.Permanent(&agent.Error{Kind: "order", Message: "nothing was ordered"})
@@ -34,12 +34,12 @@ func ExampleRun() {
 	t, end := exampleT() // func TestShip(t *testing.T)
 	defer end()
 
-	got := agenttest.Run(t, ship, agenttest.Job{Payload: Order{Item: "lamp"}, Attempt: 2})
+	got := agenttest.Run(t, shipOrder, agenttest.Job{Payload: Order{Item: "lamp"}, Attempt: 2})
 	receipt, err := agenttest.Result[Receipt](got)
 	fmt.Println(got.State, receipt.Number, err)
 	fmt.Println(got.Logs[0].Level, got.Logs[0].Text)
 
-	got = agenttest.Run(t, ship, agenttest.Job{Payload: Order{}})
+	got = agenttest.Run(t, shipOrder, agenttest.Job{Payload: Order{}})
 	fmt.Println(got.State, got.Failure.Kind, got.Failure.Message, got.Failure.Permanent)
 	// Output:
 	// completed lamp-2 <nil>
@@ -52,7 +52,7 @@ func ExampleStart() {
 	t, end := exampleT() // func TestShip_cancelled(t *testing.T)
 	defer end()
 
-	at := agenttest.Start(t, ship, agenttest.Job{Payload: Order{Item: "piano"}, Timeout: time.Hour})
+	at := agenttest.Start(t, shipOrder, agenttest.Job{Payload: Order{Item: "piano"}, Timeout: time.Hour})
 	at.Cancel("the customer has moved")
 	got := at.Wait()
 	_, err := agenttest.Result[Receipt](got)

@@ -18,8 +18,8 @@ import (
 // fakeNode is the cluster's side of the protocol, for one job. It is the transport of the
 // agent's HTTP client.
 type fakeNode struct {
-	job   *wire.Dispatch
-	lease time.Duration
+	dispatch *wire.Dispatch
+	lease    time.Duration
 	// isCall means that the job is given as a call; answered is closed when
 	// there is a result, or none will come.
 	isCall      bool
@@ -42,11 +42,11 @@ type fakeNode struct {
 	dispatched, hasResult bool
 	rejectReason          string
 	lastLogSeq            int64
-	recorded              Outcome
+	recordedOutcome       Outcome
 }
 
-func newFakeNode(d *wire.Dispatch, called bool, lease time.Duration) *fakeNode {
-	n := &fakeNode{job: d, isCall: called, resultReady: make(chan struct{}), lease: lease, rejected: make(chan struct{}), connected: make(chan struct{})}
+func newFakeNode(d *wire.Dispatch, isCall bool, lease time.Duration) *fakeNode {
+	n := &fakeNode{dispatch: d, isCall: isCall, resultReady: make(chan struct{}), lease: lease, rejected: make(chan struct{}), connected: make(chan struct{})}
 	n.ctx, n.cancelCtx = context.WithCancel(context.Background())
 	return n
 }
@@ -60,8 +60,8 @@ func (n *fakeNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	if n.partitioned || n.ctx.Err() != nil {
 		return nil, errPartitioned
 	}
-	near, far := net.Pipe()
-	w := &upgradeRecorder{conn: near, header: http.Header{}}
+	serverConn, clientConn := net.Pipe()
+	w := &upgradeRecorder{conn: serverConn, header: http.Header{}}
 	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: wire.Subprotocols()})
 	if err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func (n *fakeNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	n.connWG.Go(func() { n.serve(ws) })
 	return &http.Response{
 		StatusCode: w.status, Status: http.StatusText(w.status), Header: w.header,
-		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Body: far, Request: r,
+		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Body: clientConn, Request: r,
 	}, nil
 }
 
@@ -104,12 +104,12 @@ func (n *fakeNode) serve(ws *websocket.Conn) {
 		if err != nil {
 			return
 		}
-		var answers []wire.Message
+		var replies []wire.Message
 		for i := range msgs {
-			answers = n.handleMessage(answers, &msgs[i])
+			replies = n.handleMessage(replies, &msgs[i])
 		}
-		if len(answers) > 0 {
-			n.send(ws, answers...)
+		if len(replies) > 0 {
+			n.send(ws, replies...)
 		}
 		for i := range msgs {
 			if msgs[i].Hello != nil {
@@ -135,39 +135,39 @@ func (n *fakeNode) send(ws *websocket.Conn, msgs ...wire.Message) {
 }
 
 // handleMessage records a message and adds what a node answers.
-func (n *fakeNode) handleMessage(answers []wire.Message, m *wire.Message) []wire.Message {
+func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire.Message {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
 	case m.Hello != nil:
 		ms := n.lease.Milliseconds()
-		answers = append(answers, wire.Message{Welcome: &wire.Welcome{
+		replies = append(replies, wire.Message{Welcome: &wire.Welcome{
 			Session: "agenttest", Node: "agenttest", Cluster: "agenttest",
 			Lease: ms, Margin: ms / 5, Heartbeat: max(ms/3, 1),
 		}})
 		if !n.dispatched {
 			n.dispatched = true
-			answers = append(answers, n.startMessage())
+			replies = append(replies, n.dispatchOrCallMessage())
 		}
 	case m.Heartbeat != nil:
-		answers = append(answers, wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}})
+		replies = append(replies, wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}})
 	case m.Log != nil:
 		n.recordLogLines(m.Log.Lines)
-		answers = append(answers, wire.Message{LogAck: &wire.LogAck{Job: m.Log.Job, Fence: m.Log.Fence, Seq: n.lastLogSeq}})
+		replies = append(replies, wire.Message{LogAck: &wire.LogAck{Job: m.Log.Job, Fence: m.Log.Fence, Seq: n.lastLogSeq}})
 	case m.Checkpoint != nil:
-		n.recorded.Checkpoint = m.Checkpoint.Data
-		answers = append(answers, wire.Message{CheckpointAck: &wire.CheckpointAck{Job: m.Checkpoint.Job, Fence: m.Checkpoint.Fence, Seq: m.Checkpoint.Seq}})
+		n.recordedOutcome.Checkpoint = m.Checkpoint.Data
+		replies = append(replies, wire.Message{CheckpointAck: &wire.CheckpointAck{Job: m.Checkpoint.Job, Fence: m.Checkpoint.Fence, Seq: m.Checkpoint.Seq}})
 	case m.Step != nil:
-		n.recorded.Steps = append(n.recorded.Steps, m.Step.Name)
-		answers = append(answers, wire.Message{StepAck: &wire.StepAck{Job: m.Step.Job, Fence: m.Step.Fence, Name: m.Step.Name}})
+		n.recordedOutcome.Steps = append(n.recordedOutcome.Steps, m.Step.Name)
+		replies = append(replies, wire.Message{StepAck: &wire.StepAck{Job: m.Step.Job, Fence: m.Step.Fence, Name: m.Step.Name}})
 	case m.Progress != nil:
 		n.recordProgress(m.Progress)
 	case m.Result != nil:
 		n.recordResult(m.Result)
-		answers = append(answers, wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
+		replies = append(replies, wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
 	case m.Chunk != nil:
 		n.recordChunk(m.Chunk)
-		answers = append(answers, wire.Message{Credit: &wire.Credit{Call: m.Chunk.Call, Bytes: m.Chunk.CreditCost()}})
+		replies = append(replies, wire.Message{Credit: &wire.Credit{Call: m.Chunk.Call, Bytes: m.Chunk.CreditCost()}})
 	case m.Reply != nil:
 		r := m.Reply
 		n.recordResult(&wire.Result{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error})
@@ -177,17 +177,17 @@ func (n *fakeNode) handleMessage(answers []wire.Message, m *wire.Message) []wire
 			close(n.rejected)
 		}
 	}
-	return answers
+	return replies
 }
 
-// startMessage is the message that gives the job to the agent.
-func (n *fakeNode) startMessage() wire.Message {
+// dispatchOrCallMessage is the message that gives the job to the agent.
+func (n *fakeNode) dispatchOrCallMessage() wire.Message {
 	if !n.isCall {
-		return wire.Message{Dispatch: n.job}
+		return wire.Message{Dispatch: n.dispatch}
 	}
 	return wire.Message{Call: &wire.Call{
-		Call: 1, Type: n.job.Type, Payload: n.job.Payload, PayloadBytes: n.job.PayloadBytes,
-		Timeout: n.job.Timeout, Traceparent: n.job.Traceparent, Credit: 256 << 10,
+		Call: 1, Type: n.dispatch.Type, Payload: n.dispatch.Payload, PayloadBytes: n.dispatch.PayloadBytes,
+		Timeout: n.dispatch.Timeout, Traceparent: n.dispatch.Traceparent, Credit: 256 << 10,
 	}}
 }
 
@@ -201,12 +201,12 @@ func (n *fakeNode) recordChunk(c *wire.Chunk) {
 	case c.Progress != nil:
 		n.recordProgress(c.Progress)
 	default:
-		n.recorded.Parts = append(n.recorded.Parts, Part{Data: c.Data, Bytes: c.Bytes})
+		n.recordedOutcome.Parts = append(n.recordedOutcome.Parts, Part{Data: c.Data, Bytes: c.Bytes})
 	}
 }
 
 func (n *fakeNode) recordProgress(p *wire.Progress) {
-	n.recorded.Progress = append(n.recorded.Progress, job.Progress{Percent: p.Percent, Step: p.Step, Steps: p.Steps, Message: p.Message})
+	n.recordedOutcome.Progress = append(n.recordedOutcome.Progress, job.Progress{Percent: p.Percent, Step: p.Step, Steps: p.Steps, Message: p.Message})
 }
 
 // recordLogLines keeps lines that are new.
@@ -216,7 +216,7 @@ func (n *fakeNode) recordLogLines(lines []wire.LogLine) {
 			continue
 		}
 		n.lastLogSeq = l.Seq
-		n.recorded.Logs = append(n.recorded.Logs, job.LogLine{
+		n.recordedOutcome.Logs = append(n.recordedOutcome.Logs, job.LogLine{
 			Seq: l.Seq, Time: job.Time(l.Time), Level: l.Level, Text: l.Text, Continued: l.More, DroppedLines: l.Cut, DroppedBytes: l.CutBytes,
 		})
 	}
@@ -229,10 +229,10 @@ func (n *fakeNode) recordResult(r *wire.Result) {
 	}
 	n.hasResult = true
 	close(n.resultReady)
-	n.recorded.State, n.recorded.Result, n.recorded.ResultBytes = r.Outcome, r.Result, r.ResultBytes
-	n.recorded.Snooze = time.Duration(r.Snooze) * time.Millisecond
+	n.recordedOutcome.State, n.recordedOutcome.Result, n.recordedOutcome.ResultBytes = r.Outcome, r.Result, r.ResultBytes
+	n.recordedOutcome.Snooze = time.Duration(r.Snooze) * time.Millisecond
 	if f := r.Error; f != nil {
-		n.recorded.Failure = &Failure{
+		n.recordedOutcome.Failure = &Failure{
 			Kind: f.Kind, Message: f.Message, Stack: f.Stack, ExitCode: f.ExitCode,
 			Permanent: f.Permanent, RetryAfter: time.Duration(f.RetryAfter) * time.Millisecond,
 		}
@@ -277,7 +277,7 @@ func (n *fakeNode) markDisconnected() {
 // sendCancel sends one, once there is a connection.
 func (n *fakeNode) sendCancel(reason string, drop bool) {
 	select {
-	case <-n.reconnect():
+	case <-n.allowConnections():
 	case <-n.ctx.Done():
 		return
 	}
@@ -289,7 +289,7 @@ func (n *fakeNode) sendCancel(reason string, drop bool) {
 	case n.isCall:
 		n.send(ws, wire.Message{Hangup: &wire.Hangup{Call: 1, Reason: reason}})
 	default:
-		n.send(ws, wire.Message{Cancel: &wire.Cancel{Job: n.job.Job, Fence: n.job.Fence, Reason: reason, Drop: drop}})
+		n.send(ws, wire.Message{Cancel: &wire.Cancel{Job: n.dispatch.Job, Fence: n.dispatch.Fence, Reason: reason, Drop: drop}})
 	}
 }
 
@@ -305,8 +305,8 @@ func (n *fakeNode) partition() {
 	}
 }
 
-// reconnect takes connections, and returns a channel that is closed when there is one.
-func (n *fakeNode) reconnect() <-chan struct{} {
+// allowConnections takes connections, and returns a channel that is closed when there is one.
+func (n *fakeNode) allowConnections() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.partitioned = false
@@ -322,7 +322,7 @@ func (n *fakeNode) rejection() string {
 func (n *fakeNode) outcome() Outcome {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.recorded
+	return n.recordedOutcome
 }
 
 // close ends what is served and waits for it.

@@ -64,8 +64,8 @@ var (
 	// globalUnicastIPv6 is the part of IPv6 that is given out for the internet.
 	globalUnicastIPv6 = netip.MustParsePrefix("2000::/3")
 	// An address of these has one of IPv4 in it, at which the way ends (RFC 6052, RFC 3056).
-	nat64     = netip.MustParsePrefix("64:ff9b::/96")
-	sixToFour = netip.MustParsePrefix("2002::/16")
+	nat64Prefix     = netip.MustParsePrefix("64:ff9b::/96")
+	sixToFourPrefix = netip.MustParsePrefix("2002::/16")
 )
 
 func mustParsePrefixes(texts ...string) []netip.Prefix {
@@ -81,9 +81,9 @@ func isPublicAddr(addr netip.Addr) bool {
 	b := addr.As16()
 	switch {
 	case addr.Is4():
-	case nat64.Contains(addr):
+	case nat64Prefix.Contains(addr):
 		return isPublicAddr(netip.AddrFrom4([4]byte(b[12:])))
-	case sixToFour.Contains(addr):
+	case sixToFourPrefix.Contains(addr):
 		return isPublicAddr(netip.AddrFrom4([4]byte(b[2:6])))
 	case !globalUnicastIPv6.Contains(addr):
 		return false

@@ -4,7 +4,7 @@ import "testing"
 
 // BenchmarkExec runs a command that does nothing, with four slots.
 func BenchmarkExec(b *testing.B) {
-	n := setup(b)
+	n := startDefaultAgent(b)
 	for range 4 {
 		n.submit("exec", `{"argv":["true"]}`)
 	}

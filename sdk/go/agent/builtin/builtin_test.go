@@ -19,7 +19,7 @@ func withRawPayload(b string) func(*wire.Dispatch) {
 
 func TestHandlers(t *testing.T) {
 	t.Parallel()
-	n := setup(t)
+	n := startDefaultAgent(t)
 	for _, tt := range []struct {
 		name, typ, payload string
 		mod                func(*wire.Dispatch)
@@ -50,7 +50,7 @@ func TestHandlers(t *testing.T) {
 				mod = func(*wire.Dispatch) {}
 			}
 			n.t = t
-			o := n.run(tt.typ, tt.payload, mod)
+			o := n.runJob(tt.typ, tt.payload, mod)
 			if tt.kind == "" {
 				if o.Error != nil {
 					t.Fatalf("failure: %+v", o.Error)
@@ -72,20 +72,20 @@ func TestHandlers(t *testing.T) {
 
 func TestSleepReportsProgressAndStops(t *testing.T) {
 	t.Parallel()
-	n := setup(t)
+	n := startDefaultAgent(t)
 	id := n.submit("sleep", `{"for":"1h"}`)
-	asked := false
+	requested := false
 	// An hour's progress comes every 36 s; the start is told after one second.
 	o := n.waitForOutcome(func(m wire.Message) {
-		if m.Ack != nil && !asked {
-			asked = true
+		if m.Ack != nil && !requested {
+			requested = true
 			n.cancel(id)
 		}
 	})
 	if o.Outcome != "cancelled" || o.Error.Message != "the job was cancelled: enough" {
 		t.Errorf("got %s, %+v", o.Outcome, o.Error)
 	}
-	o = n.run("sleep", `{"for":"250ms"}`)
+	o = n.runJob("sleep", `{"for":"250ms"}`)
 	if len(o.progress) == 0 || o.progress[len(o.progress)-1].Percent != 100 {
 		t.Errorf("progress: %+v", o.progress)
 	}

@@ -43,7 +43,7 @@ func handleSleep(ctx context.Context, j *agent.Job[job.JSON]) (sleepResult, erro
 		return sleepResult{}, badPayloadError("must say for how long, as in {\"for\":\"2s\"}")
 	}
 	length := p.For.Duration()
-	began := time.Now()
+	start := time.Now()
 	done := time.NewTimer(length)
 	defer done.Stop()
 	tick := time.NewTicker(max(length/100, 100*time.Millisecond))
@@ -54,7 +54,7 @@ func handleSleep(ctx context.Context, j *agent.Job[job.JSON]) (sleepResult, erro
 			j.Progress(100, "slept "+p.For.String())
 			return sleepResult{*p.For}, nil
 		case <-tick.C:
-			j.Progress(100*float64(time.Since(began))/float64(length), "sleeping")
+			j.Progress(100*float64(time.Since(start))/float64(length), "sleeping")
 		case <-ctx.Done():
 			return sleepResult{}, context.Cause(ctx)
 		}

@@ -101,7 +101,7 @@ func RegisterExec(a *agent.Agent, cfg ExecConfig) {
 	if err := supervise.HideProcess("ORRERY_TOKEN"); err != nil {
 		r.cfg.Log.Warn("programs of jobs can look into the agent's process", "error", err)
 	}
-	waitForPreviousAgent(a, &r.pool, cfg.Log)
+	waitForPreviousAgent(a, &r.supervisorPool, cfg.Log)
 	agent.Handle(a, "exec", r.run)
 }
 
@@ -124,9 +124,9 @@ type execResult struct {
 
 // execHandler runs programs for exec.
 type execHandler struct {
-	cfg        ExecConfig
-	pool       supervise.Pool
-	clusterEnv []string // variables for every program
+	cfg            ExecConfig
+	supervisorPool supervise.Pool
+	clusterEnv     []string // variables for every program
 	// cgroups is nil when there are none; cgroupsErr says why.
 	cgroups    *supervise.Cgroups
 	cgroupsErr error
@@ -198,7 +198,7 @@ func (r *execHandler) prepare(c *execPayload, p *execProcess) (err error) {
 		return err
 	}
 	if p.workdir, err = newWorkdir(c.Files, p.user); err != nil {
-		return jobError("not_started", "the program's folder cannot be made: %s", err)
+		return newHandlerError("not_started", "the program's folder cannot be made: %s", err)
 	}
 	return nil
 }
@@ -226,19 +226,19 @@ func (r *execHandler) supervise(ctx context.Context, c *execPayload, p *execProc
 	if err != nil {
 		return err
 	}
-	p.exit, err = r.pool.Run(cmd, supervise.Lifetime{
+	p.exit, err = r.supervisorPool.Run(cmd, supervise.Lifetime{
 		Deadline: func() (supervise.Time, <-chan struct{}) {
 			now := supervise.Now()
 			left, changed := p.job.Lease()
 			return now.Add(left), changed
 		},
-		Stop:    ctx.Done(),
-		Grace:   func() time.Duration { return gracePeriodFor(context.Cause(ctx), r.cfg.Grace) },
-		Started: pipes.closeChildEnds,
-		Drained: pipes.drained,
-		Linger:  r.cfg.Grace + time.Second,
+		Stop:          ctx.Done(),
+		Grace:         func() time.Duration { return gracePeriodFor(context.Cause(ctx), r.cfg.Grace) },
+		OnStarted:     pipes.closeChildEnds,
+		OutputDrained: pipes.drained,
+		Linger:        r.cfg.Grace + time.Second,
 	})
-	pipes.close(r.cfg.Grace + time.Second)
+	pipes.drainAndClose(r.cfg.Grace + time.Second)
 	p.stdout.flush()
 	p.stderr.flush()
 	return err
@@ -304,28 +304,28 @@ func (r *execHandler) buildResult(ctx context.Context, c *execPayload, p *execPr
 }
 
 // failureMessage is the message of one: the last words of the program, then how it ended.
-func (p *execProcess) failureMessage(how string) string {
+func (p *execProcess) failureMessage(exitText string) string {
 	if last := p.stderr.lastLines(); last != "" {
-		return last + "\n" + how
+		return last + "\n" + exitText
 	}
-	return how
+	return exitText
 }
 
 // encode makes the result, with less output when it would become too large by the
 // escapes of JSON, or by the files.
-func (o execResult) encode(most int, stdout, stderr *outputCapture) (job.JSON, error) {
+func (o execResult) encode(maxBytes int, stdout, stderr *outputCapture) (job.JSON, error) {
 	for {
 		var b bytes.Buffer
 		enc := json.NewEncoder(&b)
 		enc.SetEscapeHTML(false)
-		o.Stdout, o.Stderr = stdout.text(most), stderr.text(most)
+		o.Stdout, o.Stderr = stdout.truncatedText(maxBytes), stderr.truncatedText(maxBytes)
 		err := enc.Encode(o)
-		if err != nil || b.Len() <= job.MaxPayload {
+		if err != nil || b.Len() <= job.MaxPayloadBytes {
 			return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
 		}
-		if most < 1<<10 {
-			return nil, jobError("too_large", "the outputs have more than the %s that a result may have", Size(job.MaxPayload))
+		if maxBytes < 1<<10 {
+			return nil, newHandlerError("too_large", "the outputs have more than the %s that a result may have", Size(job.MaxPayloadBytes))
 		}
-		most /= 2
+		maxBytes /= 2
 	}
 }

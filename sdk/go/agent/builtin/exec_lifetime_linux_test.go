@@ -19,8 +19,8 @@ import (
 type agentProcess struct {
 	*fakeNode
 	cmd *exec.Cmd
-	// marker stands in the arguments of every process that its programs start.
-	marker string
+	// argvMarker stands in the arguments of every process that its programs start.
+	argvMarker string
 }
 
 // startAgent runs an agent with a lease of 5 s, which it counts as 2 s.
@@ -30,7 +30,7 @@ func startAgent(t *testing.T, change func(*exec.Cmd)) *agentProcess {
 	n.mu.Lock()
 	n.welcome.Lease, n.welcome.Margin, n.welcome.Heartbeat = 5000, 3000, 400
 	n.mu.Unlock()
-	p := &agentProcess{fakeNode: n, marker: fmt.Sprintf("3600.%09d", rand.IntN(1e9))}
+	p := &agentProcess{fakeNode: n, argvMarker: fmt.Sprintf("3600.%09d", rand.IntN(1e9))}
 	p.cmd = exec.Command("/proc/self/exe", "play", "agent", url)
 	p.cmd.Stderr = os.Stderr
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -54,7 +54,7 @@ func startAgent(t *testing.T, change func(*exec.Cmd)) *agentProcess {
 // script makes the payload of a shell script, in which MARK is a number of seconds, and $0
 // the script itself.
 func (p *agentProcess) script(text string) string {
-	text = strings.ReplaceAll(text, "MARK", p.marker)
+	text = strings.ReplaceAll(text, "MARK", p.argvMarker)
 	return fmt.Sprintf(`{"argv":["sh","-c",%q,%q]}`, text, text)
 }
 
@@ -66,7 +66,7 @@ func (p *agentProcess) livePIDs() (pids []int) {
 		if _, err := fmt.Sscanf(f, "/proc/%d/", &pid); err != nil {
 			continue
 		}
-		if b, err := os.ReadFile(f); err == nil && strings.Contains(string(b), p.marker) && processAlive(pid) {
+		if b, err := os.ReadFile(f); err == nil && strings.Contains(string(b), p.argvMarker) && processAlive(pid) {
 			pids = append(pids, pid)
 		}
 	}
@@ -156,7 +156,7 @@ func TestExecCannotReadAgentSecrets(t *testing.T) {
 			cmd.SysProcAttr.Credential = user
 			cmd.Dir = "/"
 		})
-		return execResultOf(t, p.run("exec", strings.Replace(p.script(script), "{", fmt.Sprintf(`{"env":{"AGENT":"%d"},`, p.cmd.Process.Pid), 1)))
+		return execResultOf(t, p.runJob("exec", strings.Replace(p.script(script), "{", fmt.Sprintf(`{"env":{"AGENT":"%d"},`, p.cmd.Process.Pid), 1)))
 	}
 	users := map[string]*syscall.Credential{"as the test's user": nil}
 	if os.Geteuid() == 0 {
@@ -220,13 +220,13 @@ func TestExecEndsWhenItsSupervisorIsKilled(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := startAgent(t, nil)
-			if o := p.run("exec", p.script(script)); o.Error == nil || o.Error.Kind != "unsupervised" || strings.Contains(o.Error.Message, "may live on") {
+			if o := p.runJob("exec", p.script(script)); o.Error == nil || o.Error.Kind != "unsupervised" || strings.Contains(o.Error.Message, "may live on") {
 				t.Errorf("got %+v", o.Error)
 			}
 			if left := p.livePIDs(); len(left) > 0 {
 				t.Errorf("%d processes live on", len(left))
 			}
-			if out := execResultOf(t, p.run("exec", `{"argv":["echo","again"]}`)); out.Stdout != "again\n" {
+			if out := execResultOf(t, p.runJob("exec", `{"argv":["echo","again"]}`)); out.Stdout != "again\n" {
 				t.Errorf("the next one: %+v", out)
 			}
 		})

@@ -12,12 +12,12 @@ import (
 )
 
 func TestExecFiles(t *testing.T) {
-	folders := t.TempDir()
-	t.Setenv("TMPDIR", folders)
-	n := setup(t)
+	tempDir := t.TempDir()
+	t.Setenv("TMPDIR", tempDir)
+	n := startDefaultAgent(t)
 	t.Run("are put in before and taken out after", func(t *testing.T) {
 		n.t = t
-		out := execResultOf(t, n.run("exec", `{"argv":["sh","-c","./up.sh <src/a.txt >b.txt; printf '\\377' >c.bin; mkdir -p out; echo 1 >out/1; echo 2 >out/2; cat raw"],
+		out := execResultOf(t, n.runJob("exec", `{"argv":["sh","-c","./up.sh <src/a.txt >b.txt; printf '\\377' >c.bin; mkdir -p out; echo 1 >out/1; echo 2 >out/2; cat raw"],
 			"files":{"src/a.txt":"hello","up.sh":"#!/bin/sh\ntr a-z A-Z","raw":{"base64":"aGk="}},"outputs":["b.txt","c.bin","out/*","none*"]}`))
 		got, _ := json.Marshal(out.Files)
 		if want := `{"b.txt":"HELLO","c.bin":{"base64":"/w=="},"out/1":"1\n","out/2":"2\n"}`; string(got) != want || out.Stdout != "hi" {
@@ -26,7 +26,7 @@ func TestExecFiles(t *testing.T) {
 	})
 	t.Run("dir is below the folder", func(t *testing.T) {
 		n.t = t
-		if out := execResultOf(t, n.run("exec", `{"argv":["cat","f"],"dir":"sub","files":{"sub/f":"x"}}`)); out.Stdout != "x" {
+		if out := execResultOf(t, n.runJob("exec", `{"argv":["cat","f"],"dir":"sub","files":{"sub/f":"x"}}`)); out.Stdout != "x" {
 			t.Errorf("got %+v", out)
 		}
 	})
@@ -46,27 +46,27 @@ func TestExecFiles(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			n.t = t
-			assertFailure(t, n.run("exec", tt.payload), tt.kind, tt.words)
+			assertFailure(t, n.runJob("exec", tt.payload), tt.kind, tt.words)
 		})
 	}
 	t.Run("a pipe holds nobody up", func(t *testing.T) {
 		n.t = t
-		if out := execResultOf(t, n.run("exec", `{"argv":["mkfifo","x"],"outputs":["x"]}`)); len(out.Files) != 0 {
+		if out := execResultOf(t, n.runJob("exec", `{"argv":["mkfifo","x"],"outputs":["x"]}`)); len(out.Files) != 0 {
 			t.Errorf("got %+v", out)
 		}
 	})
-	if left, _ := filepath.Glob(filepath.Join(folders, "*")); len(left) > 0 {
+	if left, _ := filepath.Glob(filepath.Join(tempDir, "*")); len(left) > 0 {
 		t.Errorf("folders were left behind: %s", left)
 	}
 }
 
 func TestExecLimits(t *testing.T) {
-	n := setupWith(t, func(a *agent.Agent) {
+	n := startAgentWithHandlers(t, func(a *agent.Agent) {
 		RegisterExec(a, ExecConfig{Limits: Limits{OpenFiles: 50, FileSize: 1 << 20}})
 	})
 	t.Run("hold for the program and what it starts", func(t *testing.T) {
 		n.t = t
-		out := execResultOf(t, n.run("exec", `{"argv":["sh","-c","ulimit -n; ulimit -Hn; sh -c 'ulimit -n 51' || ulimit -f; ulimit -t"],"limits":{"cpu_time":"1500ms","open_files":40}}`))
+		out := execResultOf(t, n.runJob("exec", `{"argv":["sh","-c","ulimit -n; ulimit -Hn; sh -c 'ulimit -n 51' || ulimit -f; ulimit -t"],"limits":{"cpu_time":"1500ms","open_files":40}}`))
 		if out.Stdout != "40\n40\n2048\n2\n" {
 			t.Errorf("got %+v", out)
 		}
@@ -74,16 +74,16 @@ func TestExecLimits(t *testing.T) {
 	t.Run("memory", func(t *testing.T) {
 		n.t = t
 		payload := `{"argv":["sh","-c","x=$(head -c 40000000 /dev/zero | tr '\\0' x); echo ${#x}"]%s}`
-		if out := execResultOf(t, n.run("exec", fmt.Sprintf(payload, ""))); out.Stdout != "40000000\n" {
+		if out := execResultOf(t, n.runJob("exec", fmt.Sprintf(payload, ""))); out.Stdout != "40000000\n" {
 			t.Errorf("got %+v", out)
 		}
-		if o := n.run("exec", fmt.Sprintf(payload, `,"limits":{"memory":"20MiB"}`)); o.Error == nil {
+		if o := n.runJob("exec", fmt.Sprintf(payload, `,"limits":{"memory":"20MiB"}`)); o.Error == nil {
 			t.Errorf("got %s", o.Result.Result)
 		}
 	})
 	t.Run("processor time", func(t *testing.T) {
 		n.t = t
-		assertFailure(t, n.run("exec", `{"argv":["sh","-c","while :; do :; done"],"limits":{"cpu_time":"1s"}}`), "exit", "CPU time limit exceeded")
+		assertFailure(t, n.runJob("exec", `{"argv":["sh","-c","while :; do :; done"],"limits":{"cpu_time":"1s"}}`), "exit", "CPU time limit exceeded")
 	})
 	for _, tt := range []struct{ name, payload, kind, words string }{
 		{"a program that there is not", `{"argv":["/no/such"]}`, "not_started", "no such file"},
@@ -93,7 +93,7 @@ func TestExecLimits(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			n.t = t
-			assertFailure(t, n.run("exec", tt.payload), tt.kind, tt.words)
+			assertFailure(t, n.runJob("exec", tt.payload), tt.kind, tt.words)
 		})
 	}
 }
@@ -105,12 +105,12 @@ func TestExecAsAnotherUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	if own.Uid != "0" {
-		n := setup(t)
-		assertFailure(t, n.run("exec", `{"argv":["id"],"user":"root"}`), "not_allowed", "only one that runs as root can")
+		n := startDefaultAgent(t)
+		assertFailure(t, n.runJob("exec", `{"argv":["id"],"user":"root"}`), "not_allowed", "only one that runs as root can")
 		return
 	}
-	n := setupWith(t, func(a *agent.Agent) { RegisterExec(a, ExecConfig{Users: []string{"nobody", "daemon"}}) })
-	out := execResultOf(t, n.run("exec", `{"argv":["sh","-c","id -un; id -Gn; echo $USER $HOME; cat in; echo out >out; test -r /etc/shadow || echo closed"],"files":{"in":"in\n"},"outputs":["out"]}`))
+	n := startAgentWithHandlers(t, func(a *agent.Agent) { RegisterExec(a, ExecConfig{Users: []string{"nobody", "daemon"}}) })
+	out := execResultOf(t, n.runJob("exec", `{"argv":["sh","-c","id -un; id -Gn; echo $USER $HOME; cat in; echo out >out; test -r /etc/shadow || echo closed"],"files":{"in":"in\n"},"outputs":["out"]}`))
 	nobody, err := user.Lookup("nobody")
 	if err != nil {
 		t.Fatal(err)
@@ -118,11 +118,11 @@ func TestExecAsAnotherUser(t *testing.T) {
 	if want := "nobody\nnogroup\nnobody " + nobody.HomeDir + "\nin\nclosed\n"; out.Stdout != want || string(out.Files["out"]) != "out\n" {
 		t.Errorf("got %+v, want %q", out, want)
 	}
-	if out := execResultOf(t, n.run("exec", `{"argv":["id","-un"],"user":"daemon","limits":{"open_files":30}}`)); out.Stdout != "daemon\n" {
+	if out := execResultOf(t, n.runJob("exec", `{"argv":["id","-un"],"user":"daemon","limits":{"open_files":30}}`)); out.Stdout != "daemon\n" {
 		t.Errorf("got %+v", out)
 	}
-	assertFailure(t, n.run("exec", `{"argv":["id"],"user":"root"}`), "not_allowed", "programs run as nobody or daemon on this agent, not as root")
-	assertFailure(t, n.run("exec", `{"argv":["id"],"group":"root"}`), "not_allowed", "nobody is not in the group root")
+	assertFailure(t, n.runJob("exec", `{"argv":["id"],"user":"root"}`), "not_allowed", "programs run as nobody or daemon on this agent, not as root")
+	assertFailure(t, n.runJob("exec", `{"argv":["id"],"group":"root"}`), "not_allowed", "nobody is not in the group root")
 	// What the agent could read and the program could not.
-	assertFailure(t, n.run("exec", `{"argv":["sh","-c","ln /etc/shadow x || : >x; exit 0"],"outputs":["y"]}`), "no_output", "y")
+	assertFailure(t, n.runJob("exec", `{"argv":["sh","-c","ln /etc/shadow x || : >x; exit 0"],"outputs":["y"]}`), "no_output", "y")
 }

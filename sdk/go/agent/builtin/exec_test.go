@@ -105,10 +105,10 @@ func execResultOf(t *testing.T, o jobOutcome) execResult {
 }
 
 func TestExec(t *testing.T) {
-	n := setup(t)
+	n := startDefaultAgent(t)
 	t.Run("output comes as result and as lines", func(t *testing.T) {
 		n.t = t
-		o := n.run("exec", `{"argv":["/bin/sh","-c","echo out; echo err >&2; cat; exit 0"],"stdin":"in\nput"}`)
+		o := n.runJob("exec", `{"argv":["/bin/sh","-c","echo out; echo err >&2; cat; exit 0"],"stdin":"in\nput"}`)
 		out := execResultOf(t, o)
 		if out.ExitCode != 0 || out.Stdout != "out\nin\nput" || out.Stderr != "err\n" {
 			t.Errorf("got %+v", out)
@@ -125,7 +125,7 @@ func TestExec(t *testing.T) {
 	})
 	t.Run("arguments are given to no shell", func(t *testing.T) {
 		n.t = t
-		out := execResultOf(t, n.run("exec", helperPayload("args", "$HOME; `id` *", "", `"'`)))
+		out := execResultOf(t, n.runJob("exec", helperPayload("args", "$HOME; `id` *", "", `"'`)))
 		if out.Stdout != `["$HOME; `+"`id`"+` *","","\"'"]`+"\n" {
 			t.Errorf("got %s", out.Stdout)
 		}
@@ -137,7 +137,7 @@ func TestExec(t *testing.T) {
 		t.Setenv("PASSED_ON", "yes")
 		n.t = t
 		payload := strings.Replace(helperPayload("env"), "{", `{"env":{"ADDED":"a=b","HOME":"/nowhere"},`, 1)
-		out := execResultOf(t, n.run("exec", payload, withAttempt(2)))
+		out := execResultOf(t, n.runJob("exec", payload, withAttempt(2)))
 		for _, want := range []string{"LC_TIME=de_DE\n", "PASSED_ON=yes\n", "ADDED=a=b\n", "HOME=/nowhere\n", "ORRERY_ATTEMPT=2\n", "ORRERY_FENCE=5\n", fmt.Sprintf("ORRERY_JOB_ID=%d\n", n.lastJobID)} {
 			if !strings.Contains("\n"+out.Stdout, "\n"+want) {
 				t.Errorf("%q is missing in %q", want, out.Stdout)
@@ -146,11 +146,11 @@ func TestExec(t *testing.T) {
 		if strings.Contains(out.Stdout, "secret") || strings.Contains(out.Stdout, "ORRERY_SCHEDULE") || strings.Contains(out.Stdout, "ORRERY_TICK") {
 			t.Errorf("the agent's token was passed on, or a schedule that there is not: %s", out.Stdout)
 		}
-		out = execResultOf(t, n.run("exec", payload, withSchedule("nightly", 1798761600000)))
+		out = execResultOf(t, n.runJob("exec", payload, withSchedule("nightly", 1798761600000)))
 		if !strings.Contains(out.Stdout, "\nORRERY_SCHEDULE=nightly\nORRERY_TICK=2027-01-01T00:00:00Z\n") {
 			t.Errorf("the schedule is missing in %s", out.Stdout)
 		}
-		out = execResultOf(t, n.run("exec", payload, withSchedule("nightly", 0)))
+		out = execResultOf(t, n.runJob("exec", payload, withSchedule("nightly", 0)))
 		if !strings.Contains(out.Stdout, "\nORRERY_SCHEDULE=nightly\n") || strings.Contains(out.Stdout, "ORRERY_TICK") {
 			t.Errorf("a job made by hand has %s", out.Stdout)
 		}
@@ -161,7 +161,7 @@ func TestExec(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		out := execResultOf(t, n.run("exec", fmt.Sprintf(`{"argv":["pwd"],"dir":%q}`, dir)))
+		out := execResultOf(t, n.runJob("exec", fmt.Sprintf(`{"argv":["pwd"],"dir":%q}`, dir)))
 		if out.Stdout != dir+"\n" {
 			t.Errorf("got %s", out.Stdout)
 		}
@@ -177,7 +177,7 @@ func TestExec(t *testing.T) {
 			strings.Replace(helperPayload("env"), "{", `{"dir":"..",`, 1):                                                      filepath.Dir(wd),
 			strings.Replace(helperPayload("env"), "{", fmt.Sprintf(`{"dir":%q,"env":{"PWD":"/as/the/payload/says"},`, dir), 1): "/as/the/payload/says",
 		} {
-			out := execResultOf(t, n.run("exec", payload))
+			out := execResultOf(t, n.runJob("exec", payload))
 			if !strings.Contains("\n"+out.Stdout, "\nPWD="+want+"\n") || strings.Count("\n"+out.Stdout, "\nPWD=") != 1 || strings.Contains(out.Stdout, "OLDPWD") {
 				t.Errorf("want PWD=%s in\n%s", want, out.Stdout)
 			}
@@ -185,40 +185,40 @@ func TestExec(t *testing.T) {
 	})
 	t.Run("another exit code is a failure with the last lines", func(t *testing.T) {
 		n.t = t
-		o := n.run("exec", `{"argv":["sh","-c","echo no >&2; echo luck >&2; exit 3"]}`)
+		o := n.runJob("exec", `{"argv":["sh","-c","echo no >&2; echo luck >&2; exit 3"]}`)
 		if o.Outcome != "failed" || o.Error.Kind != "exit" || *o.Error.ExitCode != 3 || o.Error.Message != "no\nluck\nexit status 3" || o.Error.Permanent {
 			t.Errorf("got %s, %+v", o.Outcome, o.Error)
 		}
 	})
 	t.Run("the last lines are bounded, and cut at characters", func(t *testing.T) {
 		n.t = t
-		o := n.run("exec", `{"argv":["sh","-c","i=0; while [ $i -lt 900 ]; do printf äöü; i=$((i+1)); done >&2; exit 3"]}`)
-		last, how, _ := strings.Cut(o.Error.Message, "\n")
-		if how != "exit status 3" || len(last) > stderrTailBytes || len(last) < stderrTailBytes-4 || strings.Trim(last, "äöü") != "" {
+		o := n.runJob("exec", `{"argv":["sh","-c","i=0; while [ $i -lt 900 ]; do printf äöü; i=$((i+1)); done >&2; exit 3"]}`)
+		last, exitText, _ := strings.Cut(o.Error.Message, "\n")
+		if exitText != "exit status 3" || len(last) > stderrTailBytes || len(last) < stderrTailBytes-4 || strings.Trim(last, "äöü") != "" {
 			t.Errorf("got %d bytes, %q", len(last), o.Error.Message)
 		}
 	})
 	t.Run("a timeout has them too", func(t *testing.T) {
 		n.t = t
-		o := n.run("exec", `{"argv":["sh","-c","echo stuck >&2; sleep 100"]}`, func(d *wire.Dispatch) { d.Timeout = 300 })
+		o := n.runJob("exec", `{"argv":["sh","-c","echo stuck >&2; sleep 100"]}`, func(d *wire.Dispatch) { d.Timeout = 300 })
 		if o.Outcome != "timed_out" || o.Error.Message != "the attempt took longer than its timeout: stuck" {
 			t.Errorf("got %s, %+v", o.Outcome, o.Error)
 		}
-		o = n.run("exec", `{"timeout":"300ms","argv":["sh","-c","echo stuck >&2; sleep 100"]}`)
+		o = n.runJob("exec", `{"timeout":"300ms","argv":["sh","-c","echo stuck >&2; sleep 100"]}`)
 		if o.Outcome != "failed" || o.Error.Kind != "timeout" || o.Error.Message != "stuck\nthe program took longer than the payload's timeout" {
 			t.Errorf("got %s, %+v", o.Outcome, o.Error)
 		}
 	})
 	t.Run("so is a signal", func(t *testing.T) {
 		n.t = t
-		o := n.run("exec", `{"argv":["sh","-c","kill -9 $$"]}`)
+		o := n.runJob("exec", `{"argv":["sh","-c","kill -9 $$"]}`)
 		if o.Error == nil || *o.Error.ExitCode != 137 || o.Error.Message != "ended by signal 9 (killed)" {
 			t.Errorf("got %+v", o.Error)
 		}
 	})
 	t.Run("large output is cut in the result and whole in the log", func(t *testing.T) {
 		n.t = t
-		o := n.run("exec", `{"argv":["sh","-c","i=0; while [ $i -lt 10000 ]; do echo line $i of a rather long output that goes on; i=$((i+1)); done"]}`)
+		o := n.runJob("exec", `{"argv":["sh","-c","i=0; while [ $i -lt 10000 ]; do echo line $i of a rather long output that goes on; i=$((i+1)); done"]}`)
 		out := execResultOf(t, o)
 		if len(o.lines) != 10_000 || len(out.Stdout) > 257<<10 || !strings.Contains(out.Stdout, "bytes left out") {
 			t.Errorf("%d lines, %d bytes", len(o.lines), len(out.Stdout))
@@ -231,7 +231,7 @@ func TestExec(t *testing.T) {
 	})
 	t.Run("numbers are texts as they are written", func(t *testing.T) {
 		n.t = t
-		out := execResultOf(t, n.run("exec", `{"argv":["sh","-c","echo $N $1 $2 $3","sh",5,-1.50,1e3],"env":{"N":12345678901234567890}}`))
+		out := execResultOf(t, n.runJob("exec", `{"argv":["sh","-c","echo $N $1 $2 $3","sh",5,-1.50,1e3],"env":{"N":12345678901234567890}}`))
 		if want := "12345678901234567890 5 -1.50 1e3\n"; out.Stdout != want {
 			t.Errorf("got %q, want %q", out.Stdout, want)
 		}
@@ -253,7 +253,7 @@ func TestExec(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			n.t = t
-			o := n.run("exec", tt.payload)
+			o := n.runJob("exec", tt.payload)
 			if o.Error == nil || o.Error.Kind != tt.kind || !strings.Contains(o.Error.Message, tt.message) || o.Error.Permanent != (tt.kind == "bad_payload") {
 				t.Errorf("got %+v", o.Error)
 			}
@@ -316,7 +316,7 @@ func processAlive(id int) bool {
 func TestExecKillsProcessGroup(t *testing.T) {
 	t.Parallel()
 	t.Run("on cancel, with children that ignore SIGTERM", func(t *testing.T) {
-		n := setup(t)
+		n := startDefaultAgent(t)
 		id := n.submit("exec", helperPayload("parent", "2"))
 		ids, seen := collectPIDs(3, func() { n.cancel(id) })
 		o := n.waitForOutcome(seen)
@@ -326,7 +326,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 		expectDead(t, *ids)
 	})
 	t.Run("on the payload's timeout", func(t *testing.T) {
-		n := setup(t)
+		n := startDefaultAgent(t)
 		n.submit("exec", strings.Replace(helperPayload("parent", "1"), "{", `{"timeout":"500ms",`, 1))
 		ids, seen := collectPIDs(2, func() {})
 		o := n.waitForOutcome(seen)
@@ -336,7 +336,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 		expectDead(t, *ids)
 	})
 	t.Run("on the job's timeout", func(t *testing.T) {
-		n := setup(t)
+		n := startDefaultAgent(t)
 		n.submit("exec", helperPayload("parent", "1"), func(d *wire.Dispatch) { d.Timeout = 500 })
 		ids, seen := collectPIDs(2, func() {})
 		o := n.waitForOutcome(seen)
@@ -346,7 +346,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 		expectDead(t, *ids)
 	})
 	t.Run("after its own good end, when it leaves a child that holds the output", func(t *testing.T) {
-		n := setup(t)
+		n := startDefaultAgent(t)
 		n.submit("exec", helperPayload("leave"))
 		ids, seen := collectPIDs(1, func() {})
 		o := n.waitForOutcome(seen)
@@ -359,7 +359,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 		expectDead(t, *ids)
 	})
 	t.Run("a program that obeys SIGTERM may finish", func(t *testing.T) {
-		n := setup(t)
+		n := startDefaultAgent(t)
 		id := n.submit("exec", helperPayload("polite"))
 		ids, seen := collectPIDs(1, func() { n.cancel(id) })
 		o := n.waitForOutcome(seen)

@@ -69,17 +69,17 @@ func (n *fakeNode) leaseExpiry() time.Time {
 	return n.leaseRenewedAt.Add(time.Duration(n.welcome.Lease) * time.Millisecond)
 }
 
-// setup runs an agent with the handlers to try things out with and exec.
-func setup(t testing.TB) *fakeNode {
+// startDefaultAgent runs an agent with the handlers to try things out with and exec.
+func startDefaultAgent(t testing.TB) *fakeNode {
 	t.Helper()
-	return setupWith(t, func(a *agent.Agent) {
+	return startAgentWithHandlers(t, func(a *agent.Agent) {
 		Register(a)
 		RegisterExec(a, ExecConfig{Grace: 300 * time.Millisecond, Env: []string{"PASSED_*"}})
 	})
 }
 
-// setupWith runs an agent with other handlers.
-func setupWith(t testing.TB, register func(*agent.Agent)) *fakeNode {
+// startAgentWithHandlers runs an agent with other handlers.
+func startAgentWithHandlers(t testing.TB, register func(*agent.Agent)) *fakeNode {
 	t.Helper()
 	n, url := newFakeNode(t)
 	a, err := agent.New(agent.Config{Addrs: []string{url}, Slots: 4, Log: slog.New(slog.DiscardHandler)})
@@ -103,9 +103,9 @@ func setupWith(t testing.TB, register func(*agent.Agent)) *fakeNode {
 
 func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	n.mu.Lock()
-	mute := n.ignoreHeartbeats
+	ignore := n.ignoreHeartbeats
 	n.mu.Unlock()
-	if mute {
+	if ignore {
 		http.Error(w, "no answer", http.StatusBadGateway)
 		return
 	}
@@ -214,15 +214,15 @@ func decodeResult[R any](t *testing.T, o jobOutcome) (r R) {
 }
 
 // assertFailure fails unless the outcome is a failure of this kind with these words.
-func assertFailure(t *testing.T, o jobOutcome, kind, words string) {
+func assertFailure(t *testing.T, o jobOutcome, kind, substring string) {
 	t.Helper()
-	if o.Error == nil || o.Error.Kind != kind || !strings.Contains(o.Error.Message, words) {
-		t.Errorf("got %s %+v, want %s with %q", o.Outcome, o.Error, kind, words)
+	if o.Error == nil || o.Error.Kind != kind || !strings.Contains(o.Error.Message, substring) {
+		t.Errorf("got %s %+v, want %s with %q", o.Outcome, o.Error, kind, substring)
 	}
 }
 
-// run is submit and wait.
-func (n *fakeNode) run(typ, payload string, mods ...func(*wire.Dispatch)) jobOutcome {
+// runJob is submit and wait.
+func (n *fakeNode) runJob(typ, payload string, mods ...func(*wire.Dispatch)) jobOutcome {
 	n.t.Helper()
 	n.submit(typ, payload, mods...)
 	return n.waitForOutcome(nil)

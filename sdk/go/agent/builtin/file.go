@@ -41,12 +41,12 @@ func RegisterFile(a *agent.Agent, cfg FileConfig) error {
 		return err
 	}
 	f := &fileHandler{root: root, syncDir: syncDir}
-	agent.Handle(a, "file.info", f.info)
-	agent.Handle(a, "file.list", f.list)
-	agent.Handle(a, "file.get", f.get)
+	agent.Handle(a, "file.info", f.handleInfo)
+	agent.Handle(a, "file.list", f.handleList)
+	agent.Handle(a, "file.get", f.handleGet)
 	if !cfg.ReadOnly {
-		agent.Handle(a, "file.put", f.put)
-		agent.Handle(a, "file.delete", f.remove)
+		agent.Handle(a, "file.put", f.handlePut)
+		agent.Handle(a, "file.delete", f.handleDelete)
 	}
 	return nil
 }
@@ -83,10 +83,10 @@ func fileError(name string, err error) error {
 	if _, ok := errors.AsType[*agent.Error](err); ok {
 		return err
 	}
-	f := jobError("file", "%s: %s", name, unwrapPathError(err))
+	f := newHandlerError("file", "%s: %s", name, unwrapPathError(err))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return agent.Permanent(jobError("not_found", "there is no file %s in the agent's folder", name))
+		return agent.Permanent(newHandlerError("not_found", "there is no file %s in the agent's folder", name))
 	case errors.Is(err, fs.ErrPermission):
 		return agent.Permanent(f)
 	}
@@ -117,13 +117,13 @@ func (f *fileHandler) stat(ctx context.Context, name string, sum bool) (*FileInf
 
 // openRegular opens a regular file; a pipe has nobody at its other end.
 func (f *fileHandler) openRegular(name string) (*os.File, error) {
-	file, err := f.root.OpenFile(name, os.O_RDONLY|nonblock, 0)
+	file, err := f.root.OpenFile(name, os.O_RDONLY|openNonblockFlag, 0)
 	if err != nil {
 		return nil, err
 	}
 	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() {
 		_ = file.Close()
-		return nil, errors.Join(err, agent.Permanent(jobError("not_a_file", "%s is not a regular file", name)))
+		return nil, errors.Join(err, agent.Permanent(newHandlerError("not_a_file", "%s is not a regular file", name)))
 	}
 	return file, nil
 }
@@ -152,7 +152,7 @@ func checksum(ctx context.Context, r io.Reader) (string, error) {
 	}
 }
 
-func (f *fileHandler) info(ctx context.Context, j *agent.Job[job.JSON]) (*FileInfo, error) {
+func (f *fileHandler) handleInfo(ctx context.Context, j *agent.Job[job.JSON]) (*FileInfo, error) {
 	var p struct {
 		Path string `json:"path"`
 		Sum  bool   `json:"sum"`
@@ -182,10 +182,10 @@ const (
 	// maxListEntries bounds one list. A name and a link have up to 4 KiB each, but a megabyte of
 	// results is the bound that counts.
 	maxListEntries = 1000
-	maxListBytes   = job.MaxPayload / 4
+	maxListBytes   = job.MaxPayloadBytes / 4
 )
 
-func (f *fileHandler) list(ctx context.Context, j *agent.Job[job.JSON]) (*FileList, error) {
+func (f *fileHandler) handleList(ctx context.Context, j *agent.Job[job.JSON]) (*FileList, error) {
 	var p struct {
 		Path      string `json:"path"`
 		Recursive bool   `json:"recursive"`
@@ -243,16 +243,16 @@ func sortsAfter(name, after string) bool {
 }
 
 // isInsideDir reports whether a path is in a folder.
-func isInsideDir(name, folder string) bool {
-	a, b := splitPath(name), splitPath(folder)
+func isInsideDir(name, dir string) bool {
+	a, b := splitPath(name), splitPath(dir)
 	return len(a) > len(b) && slices.Equal(a[:len(b)], b)
 }
 
 // downloadChunkSize is how much of a file goes in one part of an answer.
 const downloadChunkSize = 256 << 10
 
-// get returns a file from a place on: to a caller in parts, as long as it is.
-func (f *fileHandler) get(ctx context.Context, j *agent.Job[job.JSON]) ([]byte, error) {
+// handleGet returns a file from a place on: to a caller in parts, as long as it is.
+func (f *fileHandler) handleGet(ctx context.Context, j *agent.Job[job.JSON]) ([]byte, error) {
 	var p struct {
 		Path   string `json:"path"`
 		Offset int64  `json:"offset"`
@@ -281,9 +281,9 @@ func (f *fileHandler) get(ctx context.Context, j *agent.Job[job.JSON]) ([]byte, 
 	if p.Size > 0 {
 		left = min(left, int64(p.Size))
 	}
-	if !j.IsCall() && left > job.MaxPayload {
-		return nil, agent.Permanent(jobError("too_large", "%s has %s, and the result of a job has room for %s: ask for a part with offset and size, or make a call",
-			name, Size(left), Size(job.MaxPayload)))
+	if !j.IsCall() && left > job.MaxPayloadBytes {
+		return nil, agent.Permanent(newHandlerError("too_large", "%s has %s, and the result of a job has room for %s: ask for a part with offset and size, or make a call",
+			name, Size(left), Size(job.MaxPayloadBytes)))
 	}
 	from := io.NewSectionReader(file, p.Offset, left)
 	if !j.IsCall() {
@@ -308,7 +308,7 @@ func (f *fileHandler) get(ctx context.Context, j *agent.Job[job.JSON]) ([]byte, 
 	}
 }
 
-func (f *fileHandler) remove(_ context.Context, j *agent.Job[job.JSON]) (any, error) {
+func (f *fileHandler) handleDelete(_ context.Context, j *agent.Job[job.JSON]) (any, error) {
 	var p struct {
 		Path      string `json:"path"`
 		Recursive bool   `json:"recursive"`

@@ -15,8 +15,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// putPayload is the payload of file.put: a whole file, or a part of one.
-type putPayload struct {
+// filePutPayload is the payload of file.put: a whole file, or a part of one.
+type filePutPayload struct {
 	Path string      `json:"path"`
 	Data fileContent `json:"data"`
 	// Folder makes an empty folder instead.
@@ -43,26 +43,26 @@ type FilePutResult struct {
 
 // The name of a file whose parts are not all there: next to where it will be, so that it can be renamed.
 const (
-	partPrefix = ".orrery-"
-	partSuffix = ".part"
+	partFileNamePrefix = ".orrery-"
+	partFileSuffix     = ".part"
 	// partFileTTL is for how long parts wait for the next when others of the same file begin.
 	partFileTTL = 24 * time.Hour
 )
 
 func isPartFile(base string) bool {
-	return strings.HasPrefix(base, partPrefix) && strings.HasSuffix(base, partSuffix)
+	return strings.HasPrefix(base, partFileNamePrefix) && strings.HasSuffix(base, partFileSuffix)
 }
 
 func splitPath(name string) []string { return strings.Split(name, "/") }
 
-// partFilePrefix begins the names for the parts of all versions of a file; a name may be too long for more.
-func partFilePrefix(name string) string {
+// partFilePrefixFor begins the names for the parts of all versions of a file; a name may be too long for more.
+func partFilePrefixFor(name string) string {
 	sum := sha256.Sum256([]byte(path.Base(name)))
-	return partPrefix + hex.EncodeToString(sum[:8]) + "-"
+	return partFileNamePrefix + hex.EncodeToString(sum[:8]) + "-"
 }
 
-func (f *fileHandler) put(ctx context.Context, j *agent.Job[job.JSON]) (*FilePutResult, error) {
-	var p putPayload
+func (f *fileHandler) handlePut(ctx context.Context, j *agent.Job[job.JSON]) (*FilePutResult, error) {
+	var p filePutPayload
 	if err := decodePayload(j, &p, `{"path":"hello.txt","data":"hello"}`); err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (f *fileHandler) put(ctx context.Context, j *agent.Job[job.JSON]) (*FilePut
 }
 
 // validate completes the payload. A file without size and checksum is whole.
-func (p *putPayload) validate() (fs.FileMode, error) {
+func (p *filePutPayload) validate() (fs.FileMode, error) {
 	name, err := cleanPath(p.Path)
 	if err != nil {
 		return 0, err
@@ -93,15 +93,15 @@ func (p *putPayload) validate() (fs.FileMode, error) {
 	}
 	p.Path = name
 	sum := sha256.Sum256(p.Data)
-	whole := hex.EncodeToString(sum[:])
-	if p.DataSHA256 != "" && p.DataSHA256 != whole {
-		return 0, jobError("checksum", "the data has another checksum than data_sha256 says")
+	dataSum := hex.EncodeToString(sum[:])
+	if p.DataSHA256 != "" && p.DataSHA256 != dataSum {
+		return 0, newHandlerError("checksum", "the data has another checksum than data_sha256 says")
 	}
 	if p.Size == nil && p.Offset == 0 {
 		size := int64(len(p.Data))
 		p.Size = &size
 		if p.SHA256 == "" {
-			p.SHA256 = whole
+			p.SHA256 = dataSum
 		}
 	}
 	if _, err := hex.DecodeString(p.SHA256); err != nil || len(p.SHA256) != 2*sha256.Size || p.Size == nil {
@@ -122,7 +122,7 @@ func (p *putPayload) validate() (fs.FileMode, error) {
 }
 
 // writePart writes a part, and gives the file its name when nothing is missing.
-func (f *fileHandler) writePart(ctx context.Context, p *putPayload, mode fs.FileMode) (*FilePutResult, error) {
+func (f *fileHandler) writePart(ctx context.Context, p *filePutPayload, mode fs.FileMode) (*FilePutResult, error) {
 	if p.Folder {
 		return &FilePutResult{Path: p.Path, Done: true}, f.mkdirAll(p.Path)
 	}
@@ -130,12 +130,12 @@ func (f *fileHandler) writePart(ctx context.Context, p *putPayload, mode fs.File
 	if err := f.mkdirAll(dir); err != nil {
 		return nil, err
 	}
-	name := path.Join(dir, partFilePrefix(p.Path)+p.SHA256[:32]+partSuffix)
+	name := path.Join(dir, partFilePrefixFor(p.Path)+p.SHA256[:32]+partFileSuffix)
 	if p.Offset == 0 {
-		f.removeStaleParts(dir, partFilePrefix(p.Path), path.Base(name))
+		f.removeStaleParts(dir, partFilePrefixFor(p.Path), path.Base(name))
 	}
 	// It may be there, also as a link that others have made.
-	file, err := f.root.OpenFile(name, os.O_RDWR|os.O_CREATE|nonblock, 0o600)
+	file, err := f.root.OpenFile(name, os.O_RDWR|os.O_CREATE|openNonblockFlag, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +145,7 @@ func (f *fileHandler) writePart(ctx context.Context, p *putPayload, mode fs.File
 		return nil, err
 	}
 	if named, err := f.root.Lstat(name); err != nil || !info.Mode().IsRegular() || !os.SameFile(info, named) {
-		return nil, jobError("file", "%s is in the way", name)
+		return nil, newHandlerError("file", "%s is in the way", name)
 	}
 	r := &FilePutResult{Path: p.Path, Received: min(info.Size(), *p.Size)}
 	if p.Offset > r.Received {
@@ -190,7 +190,7 @@ func syncDir(root *os.Root, name string) {
 }
 
 // commitUpload checks a file whose parts are all there, and puts it in place of the one before.
-func (f *fileHandler) commitUpload(ctx context.Context, p *putPayload, file *os.File, name string, mode fs.FileMode, r *FilePutResult) error {
+func (f *fileHandler) commitUpload(ctx context.Context, p *filePutPayload, file *os.File, name string, mode fs.FileMode, r *FilePutResult) error {
 	if err := file.Truncate(*p.Size); err != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func (f *fileHandler) commitUpload(ctx context.Context, p *putPayload, file *os.
 	}
 	if sum != p.SHA256 {
 		_ = f.root.Remove(name)
-		return jobError("checksum", "%s has arrived with the checksum %s instead of %s; all of it has to be sent again", p.Path, sum, p.SHA256)
+		return newHandlerError("checksum", "%s has arrived with the checksum %s instead of %s; all of it has to be sent again", p.Path, sum, p.SHA256)
 	}
 	if mode == 0 {
 		mode = 0o644
@@ -223,7 +223,7 @@ func (f *fileHandler) commitUpload(ctx context.Context, p *putPayload, file *os.
 }
 
 // removeStaleParts removes parts of other versions of a file that nobody goes on with.
-func (f *fileHandler) removeStaleParts(dir, prefix, but string) {
+func (f *fileHandler) removeStaleParts(dir, prefix, except string) {
 	d, err := f.root.Open(dir)
 	if err != nil {
 		return
@@ -231,7 +231,7 @@ func (f *fileHandler) removeStaleParts(dir, prefix, but string) {
 	defer d.Close()
 	names, _ := d.Readdirnames(-1)
 	for _, name := range names {
-		if !strings.HasPrefix(name, prefix) || name == but {
+		if !strings.HasPrefix(name, prefix) || name == except {
 			continue
 		}
 		if info, err := f.root.Lstat(path.Join(dir, name)); err == nil && time.Since(info.ModTime()) > partFileTTL {

@@ -32,7 +32,7 @@ func setupFileHandlers(t *testing.T) (n *fakeNode, jail, outside string) {
 	if err := os.WriteFile(filepath.Join(outside, "secret"), []byte("orr_secret"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	n = setupWith(t, func(a *agent.Agent) {
+	n = startAgentWithHandlers(t, func(a *agent.Agent) {
 		if err := RegisterFile(a, FileConfig{Dir: jail}); err != nil {
 			t.Fatal(err)
 		}
@@ -45,7 +45,7 @@ func TestFilePathsCannotEscapeRoot(t *testing.T) {
 	n, jail, outside := setupFileHandlers(t)
 	for _, name := range []string{"../outside/secret", "/etc/passwd", "abs/secret", "up/outside/secret", "file", "a/../../outside/secret", "..", "a\x00b", `..\outside`} {
 		for _, typ := range []string{"file.get", "file.put", "file.list", "file.delete", "file.info"} {
-			o := n.run(typ, fmt.Sprintf(`{"path":%q%s}`, strings.ReplaceAll(name, "\x00", "\\u0000"), map[bool]string{true: `,"data":"x"`}[typ == "file.put"]))
+			o := n.runJob(typ, fmt.Sprintf(`{"path":%q%s}`, strings.ReplaceAll(name, "\x00", "\\u0000"), map[bool]string{true: `,"data":"x"`}[typ == "file.put"]))
 			if strings.Contains(string(o.Result.Result)+string(o.ResultBytes), "orr_secret") {
 				t.Errorf("%s of %q got out", typ, name)
 			}
@@ -82,7 +82,7 @@ func TestFileChunkedTransfer(t *testing.T) {
 		if _, err := os.Stat(filepath.Join(jail, "a", "b")); err == nil {
 			t.Errorf("%s: the file is there before all of it is", step.name)
 		}
-		if o := n.run("file.put", step.payload); o.Error != nil || !strings.Contains(string(o.Result.Result), step.want) {
+		if o := n.runJob("file.put", step.payload); o.Error != nil || !strings.Contains(string(o.Result.Result), step.want) {
 			t.Errorf("%s: got %s %+v", step.name, o.Result.Result, o.Error)
 		}
 	}
@@ -90,14 +90,14 @@ func TestFileChunkedTransfer(t *testing.T) {
 	if err != nil || info.Size() != 100 || info.Mode().Perm() != 0o750 {
 		t.Errorf("got %+v, %v", info, err)
 	}
-	assertFailure(t, n.run("file.put", strings.Replace(part(0, strings.Repeat("x", 100)), "a/b", "a/c", 1)), "checksum", "has to be sent again")
+	assertFailure(t, n.runJob("file.put", strings.Replace(part(0, strings.Repeat("x", 100)), "a/b", "a/c", 1)), "checksum", "has to be sent again")
 	if all, _ := os.ReadDir(filepath.Join(jail, "a")); len(all) != 1 {
 		t.Errorf("something is left: %v", all)
 	}
-	assertFailure(t, n.run("file.put", part(90, data)), "bad_payload", "outside of the file's size")
-	assertFailure(t, n.run("file.put", `{"path":"x","offset":5,"data":"y"}`), "bad_payload", "must be those of the whole")
-	assertFailure(t, n.run("file.put", `{"path":"x","data":"y","data_sha256":"00"}`), "checksum", "data_sha256")
-	assertFailure(t, n.run("file.put", `{"path":"x","data":"y","mode":"u+s"}`), "bad_payload", "644")
+	assertFailure(t, n.runJob("file.put", part(90, data)), "bad_payload", "outside of the file's size")
+	assertFailure(t, n.runJob("file.put", `{"path":"x","offset":5,"data":"y"}`), "bad_payload", "must be those of the whole")
+	assertFailure(t, n.runJob("file.put", `{"path":"x","data":"y","data_sha256":"00"}`), "checksum", "data_sha256")
+	assertFailure(t, n.runJob("file.put", `{"path":"x","data":"y","mode":"u+s"}`), "bad_payload", "644")
 }
 
 func TestFileListPagination(t *testing.T) {
@@ -118,7 +118,7 @@ func TestFileListPagination(t *testing.T) {
 	}
 	seen, after := map[string]bool{}, ""
 	for range 3 {
-		o := n.run("file.list", fmt.Sprintf(`{"recursive":true,"after":%q}`, after))
+		o := n.runJob("file.list", fmt.Sprintf(`{"recursive":true,"after":%q}`, after))
 		if o.Error != nil {
 			t.Fatal(o.Error)
 		}
@@ -147,12 +147,12 @@ func TestFilePutSyncsNewDirectories(t *testing.T) {
 	var synced []string
 	f := &fileHandler{root: root, syncDir: func(_ *os.Root, name string) { synced = append(synced, name) }}
 	for _, tt := range []struct {
-		put  putPayload
+		put  filePutPayload
 		want string
 	}{
-		{putPayload{Path: "a/b/file"}, "[. a a/b]"},
-		{putPayload{Path: "a/b/other"}, "[a/b]"},
-		{putPayload{Path: "a/c/d", Folder: true}, "[a a/c]"},
+		{filePutPayload{Path: "a/b/file"}, "[. a a/b]"},
+		{filePutPayload{Path: "a/b/other"}, "[a/b]"},
+		{filePutPayload{Path: "a/c/d", Folder: true}, "[a a/c]"},
 	} {
 		synced = nil
 		mode, err := tt.put.validate()

@@ -28,14 +28,14 @@ type HTTPConfig struct {
 }
 
 const (
-	// requestTimeout bounds a request unless the payload says otherwise.
-	requestTimeout = time.Minute
-	// maxRedirects is how many redirects are followed unless the payload says otherwise.
-	maxRedirects = 10
+	// defaultHTTPTimeout bounds a request unless the payload says otherwise.
+	defaultHTTPTimeout = time.Minute
+	// defaultMaxRedirects is how many redirects are followed unless the payload says otherwise.
+	defaultMaxRedirects = 10
 	// maxHeaderBytes bounds the headers of an answer, in bytes.
 	maxHeaderBytes = 64 << 10
 	// maxResponseBytes bounds its body in a result, which has to leave room for the rest.
-	maxResponseBytes = job.MaxPayload / 2
+	maxResponseBytes = job.MaxPayloadBytes / 2
 	// All requests together read no more than maxConcurrentLargeResponses bodies beyond smallResponseBytes bytes at once:
 	// 32 MiB. The others wait, and their servers with them.
 	smallResponseBytes          = 16 << 10
@@ -103,7 +103,7 @@ func (r *httpHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*httpRes
 	if p.MaxBody < 0 || p.MaxBody > maxResponseBytes {
 		return nil, badPayloadError("has %s as max_body; a result has room for %s", p.MaxBody, Size(maxResponseBytes))
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(p.Timeout.Duration(), requestTimeout), errRequestTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(p.Timeout.Duration(), defaultHTTPTimeout), errRequestTimeout)
 	defer cancel()
 	req, err := p.buildRequest(ctx, j)
 	if err != nil {
@@ -115,16 +115,16 @@ func (r *httpHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*httpRes
 		return nil, transportError(ctx, req, err)
 	}
 	defer resp.Body.Close()
-	most := cmp.Or(p.MaxBody, maxResponseBytes)
-	body, err := r.readBody(ctx, io.LimitReader(resp.Body, int64(most)+1))
+	maxBytes := cmp.Or(p.MaxBody, maxResponseBytes)
+	body, err := r.readBody(ctx, io.LimitReader(resp.Body, int64(maxBytes)+1))
 	if err != nil {
 		return nil, transportError(ctx, req, err)
 	}
 	if !expected(resp.StatusCode) {
 		return nil, statusError(resp, body)
 	}
-	if Size(len(body)) > most {
-		return nil, agent.Permanent(jobError("too_large", "%s answers with more than %s", redactURL(resp.Request.URL), most))
+	if Size(len(body)) > maxBytes {
+		return nil, agent.Permanent(newHandlerError("too_large", "%s answers with more than %s", redactURL(resp.Request.URL), maxBytes))
 	}
 	return newHTTPResult(resp, body), nil
 }
@@ -200,15 +200,15 @@ func validHeader(name, value string) bool {
 // checkRedirect decides about following one. Another host gets nothing that was meant for the first, which
 // may be a key.
 func (p *httpPayload) checkRedirect(next *http.Request, before []*http.Request) error {
-	most := maxRedirects
+	limit := defaultMaxRedirects
 	if p.Redirects != nil {
-		most = *p.Redirects
+		limit = *p.Redirects
 	}
-	if len(before) > most {
+	if len(before) > limit {
 		if p.Redirects != nil {
 			return http.ErrUseLastResponse
 		}
-		return jobError("redirects", "more than %d redirects", most)
+		return newHandlerError("redirects", "more than %d redirects", limit)
 	}
 	if first := before[0].URL; next.URL.Host != first.Host || next.URL.Scheme != first.Scheme && next.URL.Scheme != "https" {
 		for name := range p.Headers {
@@ -253,14 +253,14 @@ func transportError(ctx context.Context, req *http.Request, err error) error {
 	}
 	if cause := context.Cause(ctx); cause != nil {
 		if errors.Is(cause, errRequestTimeout) {
-			return jobError("timeout", "%s: %s", redactURL(req.URL), cause)
+			return newHandlerError("timeout", "%s: %s", redactURL(req.URL), cause)
 		}
 		return cause
 	}
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err // without the address, which may have a key in it
 	}
-	return jobError("unreachable", "%s: %s", redactURL(req.URL), err)
+	return newHandlerError("unreachable", "%s: %s", redactURL(req.URL), err)
 }
 
 // redactURL is an address without what may be secret in it.

@@ -54,7 +54,7 @@ func setupHTTPServers(t *testing.T, h http.HandlerFunc) (n *fakeNode, allowed, f
 	server, other := httptest.NewServer(h), httptest.NewServer(h)
 	t.Cleanup(server.Close)
 	t.Cleanup(other.Close)
-	n = setupWith(t, func(a *agent.Agent) {
+	n = startAgentWithHandlers(t, func(a *agent.Agent) {
 		if err := RegisterHTTP(a, HTTPConfig{Allow: []string{strings.TrimPrefix(server.URL, "http://")}}); err != nil {
 			t.Fatal(err)
 		}
@@ -99,7 +99,7 @@ func TestHTTP(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			n.t = t
-			o := n.run("http", strings.ReplaceAll(tt.payload, "BASE", base))
+			o := n.runJob("http", strings.ReplaceAll(tt.payload, "BASE", base))
 			if o.Error != nil || !strings.Contains(string(o.Result.Result), tt.want) {
 				t.Errorf("got %s %+v", o.Result.Result, o.Error)
 			}
@@ -127,7 +127,7 @@ func TestHTTP(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			n.t = t
-			o := n.run("http", strings.NewReplacer("BASE", base, "FORBIDDEN", forbidden).Replace(tt.payload))
+			o := n.runJob("http", strings.NewReplacer("BASE", base, "FORBIDDEN", forbidden).Replace(tt.payload))
 			if o.Error == nil || tt.kind != "" && o.Error.Kind != tt.kind || !strings.Contains(o.Error.Message, tt.words) || tt.kind != "" && o.Error.Permanent != tt.permanent ||
 				o.Error.RetryAfter != tt.after || strings.Contains(o.Error.Message, "secret") {
 				t.Errorf("got %s %+v", o.Result.Result, o.Error)

@@ -60,54 +60,54 @@ func (l *Limits) validate() error {
 
 // boundedBy returns the limits with those of most where there are none. It refuses what lies above
 // these.
-func (l Limits) boundedBy(most Limits) (Limits, error) {
+func (l Limits) boundedBy(ceiling Limits) (Limits, error) {
 	var err error
-	refuse := func(name string, asked, allowed any) {
-		err = notAllowedError("limits.%s is %v, and this agent allows %v at most", name, asked, allowed)
+	reject := func(name string, requested, allowed any) {
+		err = notAllowedError("limits.%s is %v, and this agent allows %v at most", name, requested, allowed)
 	}
-	applyCeiling(&l.Memory, most.Memory, "memory", refuse)
-	applyCeiling(&l.CPUs, most.CPUs, "cpus", refuse)
-	applyCeiling(&l.Processes, most.Processes, "processes", refuse)
-	applyCeiling(&l.CPUTime, most.CPUTime, "cpu_time", refuse)
-	applyCeiling(&l.OpenFiles, most.OpenFiles, "open_files", refuse)
-	applyCeiling(&l.FileSize, most.FileSize, "file_size", refuse)
+	applyCeiling(&l.Memory, ceiling.Memory, "memory", reject)
+	applyCeiling(&l.CPUs, ceiling.CPUs, "cpus", reject)
+	applyCeiling(&l.Processes, ceiling.Processes, "processes", reject)
+	applyCeiling(&l.CPUTime, ceiling.CPUTime, "cpu_time", reject)
+	applyCeiling(&l.OpenFiles, ceiling.OpenFiles, "open_files", reject)
+	applyCeiling(&l.FileSize, ceiling.FileSize, "file_size", reject)
 	return l, err
 }
 
-func applyCeiling[T Size | float64 | int64 | job.Duration](asked *T, most T, name string, refuse func(name string, asked, allowed any)) {
+func applyCeiling[T Size | float64 | int64 | job.Duration](requested *T, ceiling T, name string, reject func(name string, requested, allowed any)) {
 	switch {
-	case most == 0:
-	case *asked == 0:
-		*asked = most
-	case *asked > most:
-		refuse(name, *asked, most)
+	case ceiling == 0:
+	case *requested == 0:
+		*requested = ceiling
+	case *requested > ceiling:
+		reject(name, *requested, ceiling)
 	}
 }
 
 // apply gives the command its limits, and a control group if there can be one. The group is to be
 // removed afterwards.
-func (l Limits) apply(c *supervise.Command, groups *supervise.Cgroups, none error) error {
+func (l Limits) apply(c *supervise.Command, groups *supervise.Cgroups, cgroupsErr error) error {
 	all := supervise.CgroupLimits{Memory: int64(l.Memory), CPUs: l.CPUs, Processes: l.Processes}
 	c.Limits = make(map[string]uint64)
-	each := func(name string, most int64) {
-		if most > 0 {
-			c.Limits[name] = uint64(most)
+	setRlimit := func(name string, limit int64) {
+		if limit > 0 {
+			c.Limits[name] = uint64(limit)
 		}
 	}
 	if groups.MissingController(supervise.CgroupLimits{Memory: all.Memory}) != "" {
-		each("data", all.Memory)
+		setRlimit("data", all.Memory)
 		all.Memory = 0
 	}
-	if lacks := groups.MissingController(all); lacks != "" {
-		why := "the agent's control group doesn't have it"
-		if none != nil {
-			why = none.Error()
+	if missing := groups.MissingController(all); missing != "" {
+		reason := "the agent's control group doesn't have it"
+		if cgroupsErr != nil {
+			reason = cgroupsErr.Error()
 		}
-		return fmt.Errorf("its limits need the controller %s of control groups, version 2: %s", lacks, why)
+		return fmt.Errorf("its limits need the controller %s of control groups, version 2: %s", missing, reason)
 	}
-	each("cpu", int64((l.CPUTime+job.Second-1)/job.Second))
-	each("nofile", l.OpenFiles)
-	each("fsize", int64(l.FileSize))
+	setRlimit("cpu", int64((l.CPUTime+job.Second-1)/job.Second))
+	setRlimit("nofile", l.OpenFiles)
+	setRlimit("fsize", int64(l.FileSize))
 	if groups == nil {
 		return nil
 	}

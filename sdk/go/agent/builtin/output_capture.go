@@ -37,8 +37,8 @@ type outputCapture struct {
 	totalBytes int
 }
 
-func newOutputCapture(most int, log io.WriteCloser) *outputCapture {
-	return &outputCapture{log: log, halfLimit: most / 2}
+func newOutputCapture(maxBytes int, log io.WriteCloser) *outputCapture {
+	return &outputCapture{log: log, halfLimit: maxBytes / 2}
 }
 
 // Write implements io.Writer; it never fails.
@@ -61,10 +61,10 @@ func (s *outputCapture) capture(p []byte) {
 	}
 }
 
-// text returns what was written, at most about so many bytes of it and saying what
+// truncatedText returns what was written, at most about so many bytes of it and saying what
 // was left out, as valid UTF-8.
-func (s *outputCapture) text(most int) string {
-	half := min(most/2, s.halfLimit)
+func (s *outputCapture) truncatedText(maxBytes int) string {
+	half := min(maxBytes/2, s.halfLimit)
 	if s.totalBytes <= 2*half {
 		return toValidUTF8(string(s.head) + string(s.tail))
 	}

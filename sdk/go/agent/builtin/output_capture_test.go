@@ -23,9 +23,9 @@ func (w *closeRecorder) Close() error {
 
 func TestOutputCapture(t *testing.T) {
 	t.Parallel()
-	write := func(most int, parts ...string) (s *outputCapture, log *closeRecorder) {
+	write := func(maxBytes int, parts ...string) (s *outputCapture, log *closeRecorder) {
 		log = new(closeRecorder)
-		s = newOutputCapture(most, log)
+		s = newOutputCapture(maxBytes, log)
 		for _, p := range parts {
 			if n, err := s.Write([]byte(p)); n != len(p) || err != nil {
 				t.Fatalf("Write: %d, %v", n, err)
@@ -39,7 +39,7 @@ func TestOutputCapture(t *testing.T) {
 		if got := log.String(); got != "one\ntwo\n\nlast" || !log.closed {
 			t.Errorf("the log has %q, closed %v", got, log.closed)
 		}
-		if got := s.text(1000); got != "one\nt\n[… 3 bytes left out …]\n\nlast" {
+		if got := s.truncatedText(1000); got != "one\nt\n[… 3 bytes left out …]\n\nlast" {
 			t.Errorf("text: %q", got)
 		}
 	})
@@ -55,11 +55,11 @@ func TestOutputCapture(t *testing.T) {
 				parts, s = append(parts, s[:n]), s[n:]
 			}
 			s, _ := write(100, parts...)
-			got := s.text(100)
+			got := s.truncatedText(100)
 			if !strings.HasPrefix(got, "0000\n0001\n") || !strings.HasSuffix(got, "1998\n1999\n") || !strings.Contains(got, "[… 9900 bytes left out …]") {
 				t.Errorf("in steps of %d: %q", step, got)
 			}
-			if got := s.text(20); !strings.HasPrefix(got, "0000\n0001\n\n[… 9980") || !strings.HasSuffix(got, "1998\n1999\n") {
+			if got := s.truncatedText(20); !strings.HasPrefix(got, "0000\n0001\n\n[… 9980") || !strings.HasSuffix(got, "1998\n1999\n") {
 				t.Errorf("with less: %q", got)
 			}
 			if got := s.lastLines(); !strings.HasSuffix(got, "1998\n1999") || strings.Count(got, "\n") != stderrTailLines-1 {
@@ -68,25 +68,25 @@ func TestOutputCapture(t *testing.T) {
 		}
 	})
 	t.Run("characters are not cut", func(t *testing.T) {
-		for most := 20; most < 30; most++ {
-			s, _ := write(most, strings.Repeat("ä€", 100))
-			for _, got := range []string{s.text(most), s.text(most - 7)} {
+		for maxBytes := 20; maxBytes < 30; maxBytes++ {
+			s, _ := write(maxBytes, strings.Repeat("ä€", 100))
+			for _, got := range []string{s.truncatedText(maxBytes), s.truncatedText(maxBytes - 7)} {
 				if strings.ContainsRune(got, '\uFFFD') || strings.Count(got, "left out") != 1 {
-					t.Errorf("of %d bytes: %q", most, got)
+					t.Errorf("of %d bytes: %q", maxBytes, got)
 				}
 			}
 		}
 	})
 	t.Run("what fits exactly is not cut", func(t *testing.T) {
 		s, _ := write(10, "0123456789")
-		if got := s.text(10); got != "0123456789" {
+		if got := s.truncatedText(10); got != "0123456789" {
 			t.Errorf("got %q", got)
 		}
 	})
 	t.Run("output that grows when it is encoded is cut further", func(t *testing.T) {
 		s, _ := write(256<<10, strings.Repeat("\x01", 300<<10))
 		b, err := execResult{}.encode(256<<10, s, s)
-		if err != nil || len(b) > job.MaxPayload || !strings.Contains(string(b), "bytes left out") {
+		if err != nil || len(b) > job.MaxPayloadBytes || !strings.Contains(string(b), "bytes left out") {
 			t.Errorf("%d bytes, %v", len(b), err)
 		}
 	})

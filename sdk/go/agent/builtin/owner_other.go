@@ -4,6 +4,6 @@ package builtin
 
 import "io/fs"
 
-const nonblock = 0
+const openNonblockFlag = 0
 
-func belongs(fs.FileInfo, uint32) bool { return true }
+func isOwnedBy(fs.FileInfo, uint32) bool { return true }

@@ -22,7 +22,7 @@ func decodeStrict(payload job.JSON, v any) error {
 	if len(payload) == 0 {
 		return nil
 	}
-	if err := jsonscan.CheckKeys(payload, reflect.TypeOf(v)); err != nil {
+	if err := jsonscan.RejectAmbiguousKeys(payload, reflect.TypeOf(v)); err != nil {
 		return badPayloadError("%v", err)
 	}
 	fields := jsonFieldNames(reflect.TypeOf(v).Elem())
@@ -45,8 +45,8 @@ func decodeStrict(payload job.JSON, v any) error {
 		return badPayloadError("has a %s as %q, which does not fit", t.Value, t.Field)
 	}
 	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
-		if near := textutil.Nearest(strings.Trim(name, `"`), fields); near != "" {
-			name += " (did you mean " + strconv.Quote(near) + "?)"
+		if suggestion := textutil.ClosestMatch(strings.Trim(name, `"`), fields); suggestion != "" {
+			name += " (did you mean " + strconv.Quote(suggestion) + "?)"
 		}
 		return badPayloadError("has the unknown field %s; the fields are %s", name, strings.Join(fields, ", "))
 	}
@@ -71,14 +71,14 @@ func decodePayload(j *agent.Job[job.JSON], v any, example string) error {
 	return decodeStrict(j.Args, v)
 }
 
-// jobError is one of a kind, which another attempt may not have.
-func jobError(kind, format string, args ...any) error {
+// newHandlerError is one of a kind, which another attempt may not have.
+func newHandlerError(kind, format string, args ...any) error {
 	return &agent.Error{Kind: kind, Message: fmt.Sprintf(format, args...)}
 }
 
 // notAllowedError is the failure of a job that asks for what the agent doesn't do.
 func notAllowedError(format string, args ...any) error {
-	return agent.Permanent(jobError("not_allowed", format, args...))
+	return agent.Permanent(newHandlerError("not_allowed", format, args...))
 }
 
 // badPayloadError is the failure of a job that can never succeed.

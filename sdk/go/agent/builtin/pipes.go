@@ -87,11 +87,11 @@ func (p *stdioPipes) closeChildEnds() {
 	}
 }
 
-// close waits for the rest of the output, and closes the pipes. Somebody who is no
+// drainAndClose waits for the rest of the output, and closes the pipes. Somebody who is no
 // child of the program may hold them: that is waited for no longer than most.
-func (p *stdioPipes) close(most time.Duration) {
+func (p *stdioPipes) drainAndClose(timeout time.Duration) {
 	p.closeChildEnds()
-	timer := time.NewTimer(most)
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-p.drained:

@@ -44,7 +44,7 @@ func RegisterService(a *agent.Agent, cfg ServiceConfig) error {
 		if _, err := path.Match(pattern, ""); err != nil || pattern == "" || strings.Contains(pattern, "/") {
 			return fmt.Errorf("%q is no pattern such as nginx or app-*.timer", pattern)
 		}
-		s.allowedUnits = append(s.allowedUnits, unitName(pattern))
+		s.allowedUnits = append(s.allowedUnits, normalizeUnitName(pattern))
 	}
 	agent.Handle(a, "service.status", func(ctx context.Context, j *agent.Job[job.JSON]) (*ServiceStatus, error) {
 		return s.run(ctx, j, "")
@@ -57,8 +57,8 @@ func RegisterService(a *agent.Agent, cfg ServiceConfig) error {
 	return nil
 }
 
-// unitName completes a name as systemctl does.
-func unitName(name string) string {
+// normalizeUnitName completes a name as systemctl does.
+func normalizeUnitName(name string) string {
 	if slices.Contains(unitSuffixes, path.Ext(name)) {
 		return name
 	}
@@ -92,13 +92,13 @@ func (s *serviceHandler) run(ctx context.Context, j *agent.Job[job.JSON], action
 	if p.Unit == "" || strings.ContainsAny(p.Unit, "/*?[] \x00") {
 		return nil, badPayloadError("must name a unit, as in {\"unit\":\"nginx\"}")
 	}
-	unit := unitName(p.Unit)
+	unit := normalizeUnitName(p.Unit)
 	if !slices.ContainsFunc(s.allowedUnits, func(pattern string) bool { ok, _ := path.Match(pattern, unit); return ok }) {
 		return nil, notAllowedError("this agent works with the units %s, not with %s", strings.Join(s.allowedUnits, ", "), unit)
 	}
 	conn, err := dbus.NewWithContext(ctx)
 	if err != nil {
-		return nil, agent.Permanent(jobError("no_systemd", "this machine has no systemd that the agent can reach (%s); service.… works only with it", err))
+		return nil, agent.Permanent(newHandlerError("no_systemd", "this machine has no systemd that the agent can reach (%s); service.… works only with it", err))
 	}
 	defer conn.Close()
 	result := ""
@@ -112,7 +112,7 @@ func (s *serviceHandler) run(ctx context.Context, j *agent.Job[job.JSON], action
 		return nil, systemdError(unit, err)
 	}
 	if result != "" && result != "done" {
-		return nil, jobError("service", "%s of %s has ended as %q; the unit is %s (%s): `journalctl -u %s` on the machine says more", action, unit, result, st.Active, st.Result, unit)
+		return nil, newHandlerError("service", "%s of %s has ended as %q; the unit is %s (%s): `journalctl -u %s` on the machine says more", action, unit, result, st.Active, st.Result, unit)
 	}
 	return st, nil
 }
@@ -135,19 +135,19 @@ func runUnitAction(ctx context.Context, conn *dbus.Conn, unit, action string) (s
 func systemdError(unit string, err error) error {
 	e, ok := errors.AsType[godbus.Error](err)
 	if !ok {
-		return jobError("service", "%s: %s", unit, err)
+		return newHandlerError("service", "%s: %s", unit, err)
 	}
 	switch e.Name {
 	case "org.freedesktop.systemd1.NoSuchUnit":
-		return agent.Permanent(jobError("not_found", "there is no unit %s", unit))
+		return agent.Permanent(newHandlerError("not_found", "there is no unit %s", unit))
 	case "org.freedesktop.DBus.Error.AccessDenied", "org.freedesktop.DBus.Error.InteractiveAuthorizationRequired":
-		who := "the agent's user"
+		username := "the agent's user"
 		if u, err := user.Current(); err == nil {
-			who = u.Username
+			username = u.Username
 		}
-		return notAllowedError("systemd doesn't let %s do this: run the agent as root, or allow it org.freedesktop.systemd1.manage-units in polkit", who)
+		return notAllowedError("systemd doesn't let %s do this: run the agent as root, or allow it org.freedesktop.systemd1.manage-units in polkit", username)
 	}
-	return jobError("service", "%s: %s", unit, e.Error())
+	return newHandlerError("service", "%s: %s", unit, e.Error())
 }
 
 func unitStatus(ctx context.Context, conn *dbus.Conn, unit string) (*ServiceStatus, error) {

@@ -90,16 +90,16 @@ func authenticateDBus(c net.Conn) io.Reader {
 		if err != nil {
 			return in
 		}
-		answer := "ERROR"
-		switch word := strings.Fields(line); {
-		case word[0] == "BEGIN":
+		reply := "ERROR"
+		switch fields := strings.Fields(line); {
+		case fields[0] == "BEGIN":
 			return in
-		case len(word) == 1 && word[0] == "AUTH":
-			answer = "REJECTED EXTERNAL"
-		case word[0] == "AUTH", word[0] == "DATA":
-			answer = "OK 00112233445566778899aabbccddeeff"
+		case len(fields) == 1 && fields[0] == "AUTH":
+			reply = "REJECTED EXTERNAL"
+		case fields[0] == "AUTH", fields[0] == "DATA":
+			reply = "OK 00112233445566778899aabbccddeeff"
 		}
-		if _, err := io.WriteString(c, answer+"\r\n"); err != nil {
+		if _, err := io.WriteString(c, reply+"\r\n"); err != nil {
 			return in
 		}
 	}
@@ -163,13 +163,13 @@ func (s *fakeSystemd) GetAll(m dbus.Message, kind string) (map[string]dbus.Varia
 
 func TestService(t *testing.T) {
 	newFakeSystemd(t)
-	n := setupWith(t, func(a *agent.Agent) {
+	n := startAgentWithHandlers(t, func(a *agent.Agent) {
 		if err := RegisterService(a, ServiceConfig{Units: []string{"nginx", "b*", "app-*.timer"}}); err != nil {
 			t.Fatal(err)
 		}
 	})
 	for _, step := range []struct{ typ, state string }{{"status", "inactive"}, {"start", "active"}, {"status", "active"}, {"stop", "inactive"}} {
-		if s := decodeResult[ServiceStatus](t, n.run("service."+step.typ, `{"unit":"nginx"}`)); s.Active != step.state || s.Unit != "nginx.service" || s.PID != 42 || s.Since.Year() != 2001 {
+		if s := decodeResult[ServiceStatus](t, n.runJob("service."+step.typ, `{"unit":"nginx"}`)); s.Active != step.state || s.Unit != "nginx.service" || s.PID != 42 || s.Since.Year() != 2001 {
 			t.Errorf("%s: got %+v", step.typ, s)
 		}
 	}
@@ -185,20 +185,20 @@ func TestService(t *testing.T) {
 	} {
 		t.Run(tt.typ+" "+tt.unit, func(t *testing.T) {
 			n.t = t
-			assertFailure(t, n.run("service."+tt.typ, `{"unit":"`+tt.unit+`"}`), tt.kind, tt.words)
+			assertFailure(t, n.runJob("service."+tt.typ, `{"unit":"`+tt.unit+`"}`), tt.kind, tt.words)
 		})
 	}
 }
 
 func TestServiceWithoutSystemd(t *testing.T) {
 	t.Setenv("DBUS_SYSTEM_BUS_ADDRESS", "unix:path="+filepath.Join(t.TempDir(), "none"))
-	n := setupWith(t, func(a *agent.Agent) {
+	n := startAgentWithHandlers(t, func(a *agent.Agent) {
 		if err := RegisterService(a, ServiceConfig{Units: []string{"b*"}}); err != nil {
 			t.Fatal(err)
 		}
 	})
 	// As root the library also asks systemd itself, which may be there.
-	o := n.run("service.start", `{"unit":"b-no-such-unit"}`)
+	o := n.runJob("service.start", `{"unit":"b-no-such-unit"}`)
 	if o.Error == nil || o.Error.Kind != "no_systemd" && o.Error.Kind != "not_found" || !o.Error.Permanent {
 		t.Errorf("got %+v", o.Error)
 	}

@@ -23,8 +23,8 @@ import (
 // RegisterSystem gives a the handlers system.info, system.metrics and system.ping, which tell about
 // its machine. They take no payload.
 func RegisterSystem(a *agent.Agent) {
-	agent.Handle(a, "system.info", systemInfo)
-	agent.Handle(a, "system.metrics", systemMetrics)
+	agent.Handle(a, "system.info", handleSystemInfo)
+	agent.Handle(a, "system.metrics", handleSystemMetrics)
 	agent.Handle(a, "system.ping", handlePing)
 }
 
@@ -57,7 +57,7 @@ type Disk struct {
 
 func requireEmptyPayload(j *agent.Job[job.JSON]) error { return decodePayload(j, new(struct{}), "{}") }
 
-func systemInfo(ctx context.Context, j *agent.Job[job.JSON]) (*SystemInfo, error) {
+func handleSystemInfo(ctx context.Context, j *agent.Job[job.JSON]) (*SystemInfo, error) {
 	if err := requireEmptyPayload(j); err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ type SystemMetrics struct {
 // cpuSampleDuration is how long the processors are looked at for system.metrics.
 const cpuSampleDuration = 250 * time.Millisecond
 
-func systemMetrics(ctx context.Context, j *agent.Job[job.JSON]) (*SystemMetrics, error) {
+func handleSystemMetrics(ctx context.Context, j *agent.Job[job.JSON]) (*SystemMetrics, error) {
 	if err := requireEmptyPayload(j); err != nil {
 		return nil, err
 	}
@@ -182,12 +182,12 @@ func (b *cpuSampler) sample() float64 {
 	t := times[0]
 	idle := t.Idle + t.Iowait
 	total := t.User + t.System + t.Nice + t.Irq + t.Softirq + t.Steal + idle
-	spent, rested := total-b.total, idle-b.idle
+	spent, idleDelta := total-b.total, idle-b.idle
 	b.total, b.idle = total, idle
 	if spent <= 0 {
 		return 0
 	}
-	return roundToHundredths(min(max(1-rested/spent, 0), 1))
+	return roundToHundredths(min(max(1-idleDelta/spent, 0), 1))
 }
 
 func roundToHundredths(f float64) float64 { return math.Round(f*100) / 100 }

@@ -8,21 +8,21 @@ import (
 
 func TestSystem(t *testing.T) {
 	t.Parallel()
-	n := setupWith(t, RegisterSystem)
+	n := startAgentWithHandlers(t, RegisterSystem)
 	host, err := os.Hostname()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if i := decodeResult[SystemInfo](t, n.run("system.info", "")); i.Hostname != host || i.OS != runtime.GOOS || i.CPUs < 1 || i.Memory < 1<<20 || i.Kernel == "" || i.Booted.IsZero() {
+	if i := decodeResult[SystemInfo](t, n.runJob("system.info", "")); i.Hostname != host || i.OS != runtime.GOOS || i.CPUs < 1 || i.Memory < 1<<20 || i.Kernel == "" || i.Booted.IsZero() {
 		t.Errorf("got %+v", i)
 	}
-	if m := decodeResult[SystemMetrics](t, n.run("system.metrics", "{}")); m.CPU < 0 || m.CPU > 1 || m.MemoryAvailable == 0 || m.MemoryUsed == 0 || m.UptimeSeconds == 0 {
+	if m := decodeResult[SystemMetrics](t, n.runJob("system.metrics", "{}")); m.CPU < 0 || m.CPU > 1 || m.MemoryAvailable == 0 || m.MemoryUsed == 0 || m.UptimeSeconds == 0 {
 		t.Errorf("got %+v", m)
 	}
-	if p := decodeResult[pingResult](t, n.run("system.ping", "")); p.Hostname != host || p.Time.IsZero() {
+	if p := decodeResult[pingResult](t, n.runJob("system.ping", "")); p.Hostname != host || p.Time.IsZero() {
 		t.Errorf("got %+v", p)
 	}
-	assertFailure(t, n.run("system.info", `{"all":true}`), "bad_payload", "all")
+	assertFailure(t, n.runJob("system.info", `{"all":true}`), "bad_payload", "all")
 }
 
 func TestGauges(t *testing.T) {

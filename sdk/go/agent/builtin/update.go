@@ -42,8 +42,8 @@ type UpdateConfig struct {
 const (
 	// maxBinaryBytes bounds a new version, in bytes. It is in memory while its signature is checked.
 	maxBinaryBytes = 256 << 20
-	// restartWait is when a job looks again whether the new version runs.
-	restartWait = 10 * time.Second
+	// restartRecheckDelay is when a job looks again whether the new version runs.
+	restartRecheckDelay = 10 * time.Second
 )
 
 // ParseUpdateKey reads a public key of Ed25519 in PEM, as openssl writes it.
@@ -113,7 +113,7 @@ func (u *updateHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*updat
 		}
 	}
 	if !ed25519.Verify(u.cfg.Key, program, p.Signature) {
-		return nil, agent.Permanent(jobError("signature", "the signature of %s is not by the key that this agent trusts", p.URL))
+		return nil, agent.Permanent(newHandlerError("signature", "the signature of %s is not by the key that this agent trusts", p.URL))
 	}
 	sum := sha256.Sum256(program)
 	r := &updateResult{SHA256: hex.EncodeToString(sum[:])}
@@ -122,28 +122,28 @@ func (u *updateHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*updat
 		r.Running = true
 		return r, nil
 	}
-	if fileHasContent(updater.RejectedPath(path), program) {
-		return nil, agent.Permanent(jobError("rolled_back", "this version was tried on this agent and did not connect in time; the one before runs again, and %s has the other", updater.RejectedPath(path)))
+	if fileHasContent(updater.RejectedVersionPath(path), program) {
+		return nil, agent.Permanent(newHandlerError("rolled_back", "this version was tried on this agent and did not connect in time; the one before runs again, and %s has the other", updater.RejectedVersionPath(path)))
 	}
-	if err := writeExecutable(updater.NextPath(path), program); err != nil {
-		return nil, jobError("update", "the new version cannot be written: %s; the agent's user needs a program in a folder that it may write", err)
+	if err := writeExecutable(updater.NextVersionPath(path), program); err != nil {
+		return nil, newHandlerError("update", "the new version cannot be written: %s; the agent's user needs a program in a folder that it may write", err)
 	}
 	if u.cfg.CheckDowngrade != nil && !p.Older {
-		if err := u.cfg.CheckDowngrade(ctx, updater.NextPath(path)); err != nil {
-			return nil, errors.Join(agent.Permanent(jobError("older", "%s; \"older\":true in the payload installs it all the same", err)), os.Remove(updater.NextPath(path)))
+		if err := u.cfg.CheckDowngrade(ctx, updater.NextVersionPath(path)); err != nil {
+			return nil, errors.Join(agent.Permanent(newHandlerError("older", "%s; \"older\":true in the payload installs it all the same", err)), os.Remove(updater.NextVersionPath(path)))
 		}
 	}
 	if err := u.cfg.Restart(); err != nil {
-		return nil, jobError("update", "%s", err)
+		return nil, newHandlerError("update", "%s", err)
 	}
 	if j.IsCall() {
 		return r, nil
 	}
-	return nil, fmt.Errorf("the agent restarts with the new version: %w", agent.Snooze(restartWait))
+	return nil, fmt.Errorf("the agent restarts with the new version: %w", agent.Snooze(restartRecheckDelay))
 }
 
 // download reads what is at an address.
-func (u *updateHandler) download(ctx context.Context, url string, most int64) ([]byte, error) {
+func (u *updateHandler) download(ctx context.Context, url string, maxBytes int64) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, badPayloadError("has no address as \"url\"")
@@ -153,14 +153,14 @@ func (u *updateHandler) download(ctx context.Context, url string, most int64) ([
 		return nil, transportError(ctx, req, err)
 	}
 	defer resp.Body.Close()
-	data, err := io.ReadAll(io.LimitReader(resp.Body, most+1))
+	data, err := io.ReadAll(io.LimitReader(resp.Body, maxBytes+1))
 	switch {
 	case err != nil:
 		return nil, transportError(ctx, req, err)
 	case resp.StatusCode != http.StatusOK:
 		return nil, statusError(resp, data)
-	case int64(len(data)) > most:
-		return nil, agent.Permanent(jobError("too_large", "%s has more than %s", req.URL.Redacted(), Size(most)))
+	case int64(len(data)) > maxBytes:
+		return nil, agent.Permanent(newHandlerError("too_large", "%s has more than %s", req.URL.Redacted(), Size(maxBytes)))
 	}
 	return data, nil
 }

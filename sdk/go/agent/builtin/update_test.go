@@ -43,7 +43,7 @@ func TestUpdate(t *testing.T) {
 		}
 	}
 	restarts := 0
-	n := setupWith(t, func(a *agent.Agent) {
+	n := startAgentWithHandlers(t, func(a *agent.Agent) {
 		if err := RegisterUpdate(a, UpdateConfig{
 			Key: public, Path: path, Restart: func() error { restarts++; return nil },
 			Allow: []string{strings.TrimPrefix(server.URL, "http://")},
@@ -57,12 +57,12 @@ func TestUpdate(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	update := func(name string) jobOutcome { return n.run("agent.update", `{"url":"`+server.URL+`/`+name+`"}`) }
+	update := func(name string) jobOutcome { return n.runJob("agent.update", `{"url":"`+server.URL+`/`+name+`"}`) }
 	assertFailure(t, update("forged"), "signature", "not by the key")
 	assertFailure(t, update("unsigned"), "status", "404")
 	assertFailure(t, update("v0"), "rolled_back", "did not connect in time")
-	assertFailure(t, n.run("agent.update", `{}`), "bad_payload", "where the new version is")
-	assertFailure(t, n.run("agent.update", `{"url":"http://127.0.0.1:1/x"}`), "not_allowed", "public")
+	assertFailure(t, n.runJob("agent.update", `{}`), "bad_payload", "where the new version is")
+	assertFailure(t, n.runJob("agent.update", `{"url":"http://127.0.0.1:1/x"}`), "not_allowed", "public")
 	if !decodeResult[updateResult](t, update("v1")).Running {
 		t.Error("what runs is not known")
 	}
@@ -73,7 +73,7 @@ func TestUpdate(t *testing.T) {
 	if _, err := os.Stat(path + ".next"); err == nil || restarts != 0 {
 		t.Errorf("an older version was installed; %d restarts", restarts)
 	}
-	if o := n.run("agent.update", `{"url":"`+server.URL+`/v0.5","older":true}`); o.Outcome != "snoozed" || restarts != 1 {
+	if o := n.runJob("agent.update", `{"url":"`+server.URL+`/v0.5","older":true}`); o.Outcome != "snoozed" || restarts != 1 {
 		t.Errorf("asked for, it is not installed: %s %+v", o.Outcome, o.Error)
 	}
 	restarts = 0

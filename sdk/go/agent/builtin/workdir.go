@@ -29,7 +29,7 @@ func (c fileContent) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON implements json.Unmarshaler.
 func (c *fileContent) UnmarshalJSON(b []byte) error {
 	if len(b) > 0 && b[0] == '"' {
-		return json.Unmarshal(b, (*textBytes)(c))
+		return json.Unmarshal(b, (*jsonStringBytes)(c))
 	}
 	var raw struct {
 		Base64 *[]byte `json:"base64"`
@@ -41,14 +41,14 @@ func (c *fileContent) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// textBytes are the bytes of a text.
-type textBytes []byte
+// jsonStringBytes are the bytes of a text.
+type jsonStringBytes []byte
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (t *textBytes) UnmarshalJSON(b []byte) error {
+func (t *jsonStringBytes) UnmarshalJSON(b []byte) error {
 	var s string
 	err := json.Unmarshal(b, &s)
-	*t = textBytes(s)
+	*t = jsonStringBytes(s)
 	return err
 }
 
@@ -60,12 +60,12 @@ type workdir struct {
 }
 
 // newWorkdir makes one with these files. They belong to who the program runs as.
-func newWorkdir(files map[string]fileContent, who *processUser) (w *workdir, err error) {
+func newWorkdir(files map[string]fileContent, owner *processUser) (w *workdir, err error) {
 	dir, err := os.MkdirTemp("", "orrery-exec-")
 	if err != nil {
 		return nil, err
 	}
-	w = &workdir{path: dir, owner: who}
+	w = &workdir{path: dir, owner: owner}
 	defer func() {
 		if err != nil {
 			w.remove()
@@ -122,14 +122,14 @@ func escapesDir(name string) bool {
 // leads out of the folder, and only what belongs to its user is read.
 func (w *workdir) collectOutputs(patterns []string) (map[string]fileContent, error) {
 	files := make(map[string]fileContent)
-	left := int64(job.MaxPayload)
+	left := int64(job.MaxPayloadBytes)
 	for _, pattern := range patterns {
 		names, err := fs.Glob(w.root.FS(), pattern)
 		if err != nil {
 			return nil, badPayloadError("has the pattern %q in outputs, which cannot be read", pattern)
 		}
 		if len(names) == 0 && !strings.ContainsAny(pattern, `*?[`) {
-			return nil, jobError("no_output", "the program has not made the file %s", pattern)
+			return nil, newHandlerError("no_output", "the program has not made the file %s", pattern)
 		}
 		for _, name := range names {
 			data, err := w.readFile(name, left)
@@ -146,27 +146,27 @@ func (w *workdir) collectOutputs(patterns []string) (map[string]fileContent, err
 }
 
 // readFile returns what is in a file, nil when it is none.
-func (w *workdir) readFile(name string, most int64) ([]byte, error) {
+func (w *workdir) readFile(name string, maxBytes int64) ([]byte, error) {
 	// A pipe has nobody at its other end.
-	f, err := w.root.OpenFile(name, os.O_RDONLY|nonblock, 0)
+	f, err := w.root.OpenFile(name, os.O_RDONLY|openNonblockFlag, 0)
 	if err != nil {
-		return nil, jobError("no_output", "the file %s cannot be read: %s", name, unwrapPathError(err))
+		return nil, newHandlerError("no_output", "the file %s cannot be read: %s", name, unwrapPathError(err))
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil || !info.Mode().IsRegular() {
 		return nil, err
 	}
-	if w.owner != nil && !belongs(info, w.owner.UID) {
-		return nil, jobError("no_output", "the file %s doesn't belong to %s", name, w.owner.name)
+	if w.owner != nil && !isOwnedBy(info, w.owner.UID) {
+		return nil, newHandlerError("no_output", "the file %s doesn't belong to %s", name, w.owner.name)
 	}
-	data, err := io.ReadAll(io.LimitReader(f, most+1))
+	data, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
 	if err != nil {
 		return nil, err
 	}
-	if int64(len(data)) > most {
-		return nil, jobError("too_large", "the outputs have more than the %s that a result may have; %s is one of %s",
-			Size(job.MaxPayload), name, Size(info.Size()))
+	if int64(len(data)) > maxBytes {
+		return nil, newHandlerError("too_large", "the outputs have more than the %s that a result may have; %s is one of %s",
+			Size(job.MaxPayloadBytes), name, Size(info.Size()))
 	}
 	if data == nil {
 		data = []byte{}

@@ -33,25 +33,25 @@ type WorkerConfig struct {
 // workerHelloTimeout bounds how long a worker may take to say what it handles.
 const workerHelloTimeout = 30 * time.Second
 
-// crashLoopThreshold is that of a process that ends because something is wrong with it.
-const crashLoopThreshold = 10 * time.Second
+// minStableUptime is that of a process that ends because something is wrong with it.
+const minStableUptime = 10 * time.Second
 
 // Worker is a program in any language that handles jobs: it reads them from its standard input and
 // writes what becomes of them to its standard output, one line of JSON each. docs/workers.md
 // describes the lines.
 type Worker struct {
-	cfg   WorkerConfig
-	env   []string
-	pool  supervise.Pool
-	slots chan struct{} // one for each process that has a job; full when all have
+	cfg            WorkerConfig
+	env            []string
+	supervisorPool supervise.Pool
+	slots          chan struct{} // one for each process that has a job; full when all have
 
 	mu     sync.Mutex
 	idle   []*workerProcess
 	closed bool
-	// crashes counts processes in a row that have ended without having done anything; the next
-	// one starts at notBefore.
-	crashes   int
-	notBefore time.Time
+	// consecutiveCrashes counts processes in a row that have ended without having done anything; the next
+	// one starts at nextStartAt.
+	consecutiveCrashes int
+	nextStartAt        time.Time
 }
 
 // RegisterWorker starts a program, and gives a a handler for each type of jobs that it says it
@@ -64,7 +64,7 @@ func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (w *Worker, err error) {
 	cfg.Processes, cfg.Grace = cmp.Or(cfg.Processes, runtime.NumCPU()), cmp.Or(cfg.Grace, 5*time.Second)
 	cfg.Log = cmp.Or(cfg.Log, slog.Default()).With("worker", filepath.Base(cfg.Argv[0]))
 	w = &Worker{cfg: cfg, env: clusterEnv(a), slots: make(chan struct{}, cfg.Processes)}
-	waitForPreviousAgent(a, &w.pool, cfg.Log)
+	waitForPreviousAgent(a, &w.supervisorPool, cfg.Log)
 	ctx, cancel := context.WithTimeoutCause(context.Background(), workerHelloTimeout, errNoHello)
 	defer cancel()
 	p, err := w.startProcess(ctx)
@@ -78,7 +78,7 @@ func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (w *Worker, err error) {
 			w, err = nil, fmt.Errorf("%v", v)
 		}
 	}()
-	for _, typ := range p.types {
+	for _, typ := range p.jobTypes {
 		if detail := job.ValidateName(typ); detail != "" {
 			w.Close()
 			return nil, fmt.Errorf("it handles the type %q, which %s", typ, detail)
@@ -126,7 +126,7 @@ func (w *Worker) acquire(ctx context.Context) (*workerProcess, error) {
 			return p, nil
 		}
 	}
-	wait := time.Until(w.notBefore)
+	wait := time.Until(w.nextStartAt)
 	w.mu.Unlock()
 	if wait > 0 {
 		select {
@@ -140,7 +140,7 @@ func (w *Worker) acquire(ctx context.Context) (*workerProcess, error) {
 	p, err := w.startProcess(ctx)
 	if err != nil {
 		w.recordCrash(true)
-		return nil, jobError("worker", "%s", err)
+		return nil, newHandlerError("worker", "%s", err)
 	}
 	return p, nil
 }
@@ -152,11 +152,11 @@ func (w *Worker) release(p *workerProcess) {
 	case w.closed:
 		p.terminate()
 	case p.alive():
-		w.crashes = 0
+		w.consecutiveCrashes = 0
 		w.idle = append(w.idle, p)
 	default:
 		defer func() {
-			time.AfterFunc(w.recordCrash(time.Since(p.startedAt) < crashLoopThreshold), w.ensureIdleProcess)
+			time.AfterFunc(w.recordCrash(time.Since(p.startedAt) < minStableUptime), w.ensureIdleProcess)
 		}()
 	}
 	w.mu.Unlock()
@@ -178,7 +178,7 @@ func (w *Worker) handleIdleExit(p *workerProcess) {
 	if closed || !last {
 		return
 	}
-	wait := w.recordCrash(time.Since(p.startedAt) < crashLoopThreshold)
+	wait := w.recordCrash(time.Since(p.startedAt) < minStableUptime)
 	w.cfg.Log.Warn("the worker has ended and is started again", "exit", describeExit(p.exit), "wait", wait, "stderr", p.stderr.lastLines())
 	time.AfterFunc(wait, w.ensureIdleProcess)
 }
@@ -192,9 +192,9 @@ func (w *Worker) ensureIdleProcess() {
 	}
 	defer func() { <-w.slots }()
 	w.mu.Lock()
-	enough := w.closed || len(w.idle) > 0
+	skip := w.closed || len(w.idle) > 0
 	w.mu.Unlock()
-	if enough {
+	if skip {
 		return
 	}
 	ctx, cancel := context.WithTimeoutCause(context.Background(), workerHelloTimeout, errNoHello)
@@ -210,15 +210,15 @@ func (w *Worker) ensureIdleProcess() {
 }
 
 // recordCrash returns how long the next start has to wait: up to half a minute when processes end at once.
-func (w *Worker) recordCrash(atOnce bool) time.Duration {
+func (w *Worker) recordCrash(crashedEarly bool) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !atOnce {
-		w.crashes = 0
+	if !crashedEarly {
+		w.consecutiveCrashes = 0
 	}
-	wait := min(250*time.Millisecond<<min(w.crashes, 10), 30*time.Second)
-	w.crashes++
-	w.notBefore = time.Now().Add(wait)
+	wait := min(250*time.Millisecond<<min(w.consecutiveCrashes, 10), 30*time.Second)
+	w.consecutiveCrashes++
+	w.nextStartAt = time.Now().Add(wait)
 	return wait
 }
 

@@ -19,14 +19,14 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// termGrace is how long a worker has to end after SIGTERM: it was asked before, or has nothing to do.
-const termGrace = time.Second
+// sigtermGracePeriod is how long a worker has to end after SIGTERM: it was asked before, or has nothing to do.
+const sigtermGracePeriod = time.Second
 
 // workerProcess is a process of a worker. It has one job at a time.
 type workerProcess struct {
 	worker    *Worker
 	startedAt time.Time
-	types     []string
+	jobTypes  []string
 	stdin     *os.File
 	// stderr keeps the last lines; read after ended.
 	stderr *outputCapture
@@ -38,10 +38,10 @@ type workerProcess struct {
 	mu sync.Mutex
 	// job is what it is doing, nil for nothing. words get what it says meanwhile, and moved is closed
 	// when the job is another, because then another lease counts.
-	job        *agent.RawJob
-	messages   chan workerMessage
-	jobChanged chan struct{}
-	stopped    bool
+	job           *agent.RawJob
+	messages      chan workerMessage
+	jobChanged    chan struct{}
+	stopRequested bool
 }
 
 // startProcess starts a process, and waits until it has said what it handles.
@@ -71,18 +71,18 @@ func (w *Worker) startProcess(ctx context.Context) (*workerProcess, error) {
 	}()
 	failed := make(chan error, 1)
 	go func() {
-		exit, err := w.pool.Run(cmd, supervise.Lifetime{
-			Deadline: p.leaseDeadline, Stop: p.stop, Grace: func() time.Duration { return termGrace },
-			Started: pipes.closeChildEnds, Drained: pipes.drained, Linger: time.Second,
+		exit, err := w.supervisorPool.Run(cmd, supervise.Lifetime{
+			Deadline: p.leaseDeadline, Stop: p.stop, Grace: func() time.Duration { return sigtermGracePeriod },
+			OnStarted: pipes.closeChildEnds, OutputDrained: pipes.drained, Linger: time.Second,
 		})
-		pipes.close(time.Second)
+		pipes.drainAndClose(time.Second)
 		p.exit = exit
 		failed <- err
 		close(p.exited)
 		w.handleIdleExit(p)
 	}()
 	select {
-	case p.types = <-hello:
+	case p.jobTypes = <-hello:
 		return p, nil
 	case <-p.exited:
 		if err := <-failed; err != nil {
@@ -123,8 +123,8 @@ func (w *Worker) buildCommand() (*supervise.Command, error) {
 func (p *workerProcess) terminate() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.stopped {
-		p.stopped = true
+	if !p.stopRequested {
+		p.stopRequested = true
 		close(p.stop)
 	}
 }
@@ -172,7 +172,7 @@ func (p *workerProcess) alive() bool {
 	case <-p.exited:
 		return false
 	default:
-		return !p.stopped
+		return !p.stopRequested
 	}
 }
 
@@ -191,15 +191,15 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) (any, error
 	p.swapJob(j)
 	defer p.swapJob(nil)
 	go func() { _, _ = p.stdin.Write(line) }() // a program that doesn't read holds nobody up
-	done, late := ctx.Done(), (<-chan time.Time)(nil)
+	done, graceExpired := ctx.Done(), (<-chan time.Time)(nil)
 	for {
 		select {
-		case word := <-p.messages:
-			if !word.isFinal() {
-				word.forwardTo(j)
+		case msg := <-p.messages:
+			if !msg.isFinal() {
+				msg.forwardTo(j)
 				continue
 			}
-			return word.outcome()
+			return msg.outcome()
 		case <-p.exited:
 			if p.exit.DeadlineExceeded {
 				return nil, fmt.Errorf("the worker was stopped: %w", agent.ErrLeaseLost)
@@ -207,14 +207,14 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) (any, error
 			if cause := context.Cause(ctx); cause != nil {
 				return nil, cause
 			}
-			return nil, jobError("worker", "%s", strings.TrimSpace(p.stderr.lastLines()+"\nthe worker has ended: "+describeExit(p.exit)))
+			return nil, newHandlerError("worker", "%s", strings.TrimSpace(p.stderr.lastLines()+"\nthe worker has ended: "+describeExit(p.exit)))
 		case <-done:
 			done = nil
 			grace := gracePeriodFor(context.Cause(ctx), p.worker.cfg.Grace)
-			late = time.After(grace)
-			why, _ := json.Marshal(map[string]string{"cancel": context.Cause(ctx).Error()})
-			go func() { _, _ = p.stdin.Write(append(why, '\n')) }()
-		case <-late:
+			graceExpired = time.After(grace)
+			cancelLine, _ := json.Marshal(map[string]string{"cancel": context.Cause(ctx).Error()})
+			go func() { _, _ = p.stdin.Write(append(cancelLine, '\n')) }()
+		case <-graceExpired:
 			p.terminate()
 		}
 	}
@@ -237,23 +237,23 @@ func (p *workerProcess) readStdout(stdout io.Reader, hello chan<- []string) {
 	lines := bufio.NewScanner(stdout)
 	lines.Buffer(make([]byte, 0, 64<<10), maxWorkerLineBytes)
 	for lines.Scan() {
-		word := parseWorkerMessage(lines.Bytes())
+		msg := parseWorkerMessage(lines.Bytes())
 		switch {
-		case word.Types != nil:
+		case msg.Types != nil:
 			select {
-			case hello <- word.Types:
+			case hello <- msg.Types:
 			default:
 			}
-		case word.isFinal() && word.Fence != 0 && !p.hasAttempt(word.Fence):
-			p.worker.cfg.Log.Warn("the worker answers a job that it has not, which doesn't count", "fence", word.Fence)
-		case word.isFinal() && p.swapJob(nil) == nil:
+		case msg.isFinal() && msg.Fence != 0 && !p.hasAttempt(msg.Fence):
+			p.worker.cfg.Log.Warn("the worker answers a job that it has not, which doesn't count", "fence", msg.Fence)
+		case msg.isFinal() && p.swapJob(nil) == nil:
 			// It could be taken for the next job's.
 			p.worker.cfg.Log.Error("the worker answers without a job and is started again")
 			p.terminate()
-		case word.isFinal() || p.currentJob() != nil:
-			p.messages <- word
-		case word.Log != nil:
-			p.worker.cfg.Log.Info("the worker says", "text", *word.Log)
+		case msg.isFinal() || p.currentJob() != nil:
+			p.messages <- msg
+		case msg.Log != nil:
+			p.worker.cfg.Log.Info("the worker says", "text", *msg.Log)
 		}
 	}
 	if lines.Err() != nil {

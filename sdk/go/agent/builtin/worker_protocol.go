@@ -8,7 +8,7 @@ import (
 )
 
 // maxWorkerLineBytes bounds a line of a worker, in bytes: a result with room for its escapes.
-const maxWorkerLineBytes = 4 * job.MaxPayload
+const maxWorkerLineBytes = 4 * job.MaxPayloadBytes
 
 // workerJob is what a worker reads of a job.
 type workerJob struct {
@@ -71,7 +71,7 @@ func (w *workerMessage) outcome() (any, error) {
 	if w.Error == nil {
 		return job.JSON(w.Result), nil
 	}
-	err := jobError(w.Kind, "%s", *w.Error)
+	err := newHandlerError(w.Kind, "%s", *w.Error)
 	if w.RetryAfter != nil {
 		err = agent.RetryAfter(err, w.RetryAfter.Duration())
 	}

@@ -48,7 +48,7 @@ func runHelperWorker() {
 // setupWorker runs an agent with a worker.
 func setupWorker(t *testing.T, argv ...string) *fakeNode {
 	t.Helper()
-	return setupWith(t, func(a *agent.Agent) {
+	return startAgentWithHandlers(t, func(a *agent.Agent) {
 		w, err := RegisterWorker(a, WorkerConfig{Argv: argv, Processes: 1, Grace: 300 * time.Millisecond, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
@@ -65,32 +65,32 @@ func workerOutputPayload(lines ...string) string {
 func TestWorker(t *testing.T) {
 	t.Parallel()
 	n := setupWorker(t, os.Args[0], "play", "worker")
-	pid := decodeResult[int](t, n.run("play", workerOutputPayload("pid")))
+	pid := decodeResult[int](t, n.runJob("play", workerOutputPayload("pid")))
 	t.Run("says what it does, and the result", func(t *testing.T) {
 		n.t = t
-		o := n.run("play", workerOutputPayload(`{"log":"careful","level":"warn"}`, "printed for people", `{"progress":50,"message":"half"}`, `{"result":{"a":[1]}}`))
+		o := n.runJob("play", workerOutputPayload(`{"log":"careful","level":"warn"}`, "printed for people", `{"progress":50,"message":"half"}`, `{"result":{"a":[1]}}`))
 		if o.Error != nil || string(o.Result.Result) != `{"a":[1]}` || len(o.lines) != 2 || o.lines[0].Level != "warn" || o.lines[1].Text != "printed for people" || o.lines[1].Level != "stdout" {
 			t.Errorf("got %s %+v, lines %+v", o.Result.Result, o.Error, o.lines)
 		}
 	})
 	t.Run("fails", func(t *testing.T) {
 		n.t = t
-		o := n.run("play", workerOutputPayload(`{"error":"no disk","kind":"disk","permanent":true}`))
+		o := n.runJob("play", workerOutputPayload(`{"error":"no disk","kind":"disk","permanent":true}`))
 		assertFailure(t, o, "disk", "no disk")
 		if !o.Error.Permanent {
 			t.Error("it is tried again")
 		}
-		if o := n.run("play", workerOutputPayload(`{"error":"busy","retry_after":"7s"}`)); o.Error.RetryAfter != 7000 {
+		if o := n.runJob("play", workerOutputPayload(`{"error":"busy","retry_after":"7s"}`)); o.Error.RetryAfter != 7000 {
 			t.Errorf("got %+v", o.Error)
 		}
 	})
-	if again := decodeResult[int](t, n.run("play", workerOutputPayload("pid"))); again != pid {
+	if again := decodeResult[int](t, n.runJob("play", workerOutputPayload("pid"))); again != pid {
 		t.Errorf("process %d has become %d", pid, again)
 	}
 	t.Run("crashes, and is started again", func(t *testing.T) {
 		n.t = t
-		assertFailure(t, n.run("play", workerOutputPayload("exit")), "worker", "out of luck\nthe worker has ended: exit status 3")
-		if again := decodeResult[int](t, n.run("play", workerOutputPayload("pid"))); again == pid {
+		assertFailure(t, n.runJob("play", workerOutputPayload("exit")), "worker", "out of luck\nthe worker has ended: exit status 3")
+		if again := decodeResult[int](t, n.runJob("play", workerOutputPayload("pid"))); again == pid {
 			t.Errorf("it is still process %d", pid)
 		}
 	})
@@ -105,14 +105,14 @@ func TestWorker(t *testing.T) {
 		if o.Outcome != "cancelled" {
 			t.Errorf("got %s %+v", o.Outcome, o.Error)
 		}
-		decodeResult[int](t, n.run("play", workerOutputPayload("pid")))
+		decodeResult[int](t, n.runJob("play", workerOutputPayload("pid")))
 	})
 	t.Run("two answers don't count for two jobs", func(t *testing.T) {
 		n.t = t
-		if o := n.run("play", workerOutputPayload(`{"result":"mine"}`, `{"result":"too much","fence":999999}`)); string(o.Result.Result) != `"mine"` {
+		if o := n.runJob("play", workerOutputPayload(`{"result":"mine"}`, `{"result":"too much","fence":999999}`)); string(o.Result.Result) != `"mine"` {
 			t.Errorf("got %s", o.Result.Result)
 		}
-		if o := n.run("play", workerOutputPayload(`{"result":"next"}`)); o.Error == nil && string(o.Result.Result) != `"next"` {
+		if o := n.runJob("play", workerOutputPayload(`{"result":"next"}`)); o.Error == nil && string(o.Result.Result) != `"next"` {
 			t.Errorf("got %s", o.Result.Result)
 		}
 	})
@@ -146,10 +146,10 @@ func TestExampleWorkers(t *testing.T) {
 				t.Skip(err)
 			}
 			n := setupWorker(t, tt.program, filepath.Join("..", "..", "..", "..", "examples", "workers", tt.file))
-			if o := n.run(tt.typ, tt.payload); o.Error != nil || strings.ReplaceAll(string(o.Result.Result), " ", "") != tt.want {
+			if o := n.runJob(tt.typ, tt.payload); o.Error != nil || strings.ReplaceAll(string(o.Result.Result), " ", "") != tt.want {
 				t.Errorf("got %s %+v", o.Result.Result, o.Error)
 			}
-			if o := n.run(tt.typ, tt.bad); o.Error == nil {
+			if o := n.runJob(tt.typ, tt.bad); o.Error == nil {
 				t.Errorf("got %s", o.Result.Result)
 			}
 		})

@@ -76,8 +76,8 @@ func (r *Runner) fillSlots(ctx context.Context) error {
 // nextRunnable returns the first tick of a schedule whose job may begin, nil for none. In a full folder
 // that is only the head of the queue, because nothing can be reported before it.
 func (r *Runner) nextRunnable(s *schedule, now job.Time) *tickEntry {
-	for _, e := range s.unfinished {
-		if r.running[e] == nil && e.NotBefore <= now && (!r.diskFull() || e == s.queue[0]) {
+	for _, e := range s.unfinishedTicks {
+		if r.running[e] == nil && e.NotBefore <= now && (!r.quotaExceeded() || e == s.unackedTicks[0]) {
 			return e
 		}
 		if s.Row.Overlap != job.OverlapAllow {
@@ -133,13 +133,13 @@ func (r *Runner) finishAttempt(e *tickEntry, result *wire.Result) {
 // nextRetry counts an outcome, and returns whether there is another attempt, and after how long. Lost
 // and snoozed attempts are bounded as in a cluster with the default settings.
 func (e *tickEntry) nextRetry(result *wire.Result) (job.Duration, bool) {
-	bounds := (*model.SettingsRow)(nil).Settings()
+	bounds := (*model.SettingsRow)(nil).EffectiveSettings()
 	switch outcome := result.Outcome; {
 	case outcome == job.OutcomeCompleted.String():
 		return 0, false
 	case outcome == job.OutcomeLost.String():
 		e.Lost++
-		return 0, e.Spec.MaxAttempts > 1 && int64(e.Lost) <= bounds.MaxLost
+		return 0, e.Spec.MaxAttempts > 1 && int64(e.Lost) <= bounds.MaxLostAttempts
 	case outcome == job.OutcomeSnoozed.String() && int64(e.Snoozed) < bounds.MaxSnoozes:
 		e.Snoozed++
 		return max(job.Duration(result.Snooze), job.Second), true
@@ -164,11 +164,11 @@ func (r *Runner) supersede(e *tickEntry) {
 		cancel(r.cfg.SupersededCause)
 		return
 	}
-	r.abandon(e, job.TickSkipped, "a newer tick took its place while it waited")
+	r.finishWithoutRunning(e, job.TickSkipped, "a newer tick took its place while it waited")
 }
 
-// abandon ends a job that does not run. The tick of one that never began gets the action instead.
-func (r *Runner) abandon(e *tickEntry, action job.TickAction, reason string) {
+// finishWithoutRunning ends a job that does not run. The tick of one that never began gets the action instead.
+func (r *Runner) finishWithoutRunning(e *tickEntry, action job.TickAction, reason string) {
 	if e.lastAttempt() == nil {
 		e.Tick.Job, e.Tick.Action, e.Tick.Reason = nil, action.String(), reason
 	}

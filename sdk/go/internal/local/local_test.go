@@ -29,12 +29,12 @@ type runnerFixture struct {
 	runner    *Runner
 	kill      func()
 	// An attempt takes so long, and the first ones of each job fail.
-	jobDuration time.Duration
-	fails       int
+	jobDuration    time.Duration
+	failuresPerJob int
 
-	mu       sync.Mutex
-	executed []string
-	sent     *wire.Ticks
+	mu         sync.Mutex
+	executed   []string
+	lastReport *wire.Ticks
 }
 
 func (b *runnerFixture) must(err error) {
@@ -44,7 +44,7 @@ func (b *runnerFixture) must(err error) {
 	}
 }
 
-func (b *runnerFixture) minute(ms int64) int64 { return (ms - int64(b.startedAt)) / 60_000 }
+func (b *runnerFixture) minutesSinceStart(ms int64) int64 { return (ms - int64(b.startedAt)) / 60_000 }
 
 // start runs a process. Nothing that it does after kill reaches the disk.
 func (b *runnerFixture) start() {
@@ -57,7 +57,7 @@ func (b *runnerFixture) start() {
 
 func (b *runnerFixture) execute(ctx context.Context, a *Attempt) {
 	b.mu.Lock()
-	b.executed = append(b.executed, fmt.Sprint(b.minute(int64(a.Planned)))+string(a.LastCheckpoint))
+	b.executed = append(b.executed, fmt.Sprint(b.minutesSinceStart(int64(a.Planned)))+string(a.LastCheckpoint))
 	b.mu.Unlock()
 	_ = a.Checkpoint([]byte("+"))
 	select {
@@ -67,7 +67,7 @@ func (b *runnerFixture) execute(ctx context.Context, a *Attempt) {
 		}
 	case <-time.After(b.jobDuration):
 		outcome := "completed"
-		if a.Number <= b.fails {
+		if a.Number <= b.failuresPerJob {
 			outcome = "failed"
 		}
 		a.Finish(&wire.Result{Outcome: outcome}, nil)
@@ -78,7 +78,7 @@ func (b *runnerFixture) send(msgs ...wire.Message) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if m := msgs[0].Ticks; m != nil {
-		b.sent = m
+		b.lastReport = m
 	}
 }
 
@@ -108,24 +108,24 @@ func (b *runnerFixture) expectReports(want string) {
 	b.receive(wire.Message{Welcome: new(wire.Welcome)})
 	for {
 		b.mu.Lock()
-		m := b.sent
-		b.sent = nil
+		m := b.lastReport
+		b.lastReport = nil
 		b.mu.Unlock()
 		if m == nil {
 			break
 		}
 		for _, t := range m.Ticks {
-			words := []string{fmt.Sprint(b.minute(t.Planned)), t.Action}
+			fields := []string{fmt.Sprint(b.minutesSinceStart(t.Planned)), t.Action}
 			if t.Through != 0 {
-				words[0] += fmt.Sprint("-", b.minute(t.Through))
+				fields[0] += fmt.Sprint("-", b.minutesSinceStart(t.Through))
 			}
 			if t.Job != nil {
-				words = words[:1]
+				fields = fields[:1]
 				for _, at := range t.Job.Attempts {
-					words = append(words, at.Outcome)
+					fields = append(fields, at.Outcome)
 				}
 			}
-			got = append(got, strings.Join(words, " "))
+			got = append(got, strings.Join(fields, " "))
 		}
 		b.receive(wire.Message{TicksAck: &wire.TicksAck{Seq: m.Seq}})
 	}
@@ -182,7 +182,7 @@ func TestRunner(t *testing.T) {
 		},
 		{
 			name:  "failures are tried again up to max_attempts",
-			setup: func(b *runnerFixture) { b.fails, b.row.Template.MaxAttempts = 9, 2 }, play: func(b *runnerFixture) { b.advanceTo(1) },
+			setup: func(b *runnerFixture) { b.failuresPerJob, b.row.Template.MaxAttempts = 9, 2 }, play: func(b *runnerFixture) { b.advanceTo(1) },
 			executed: "1 1+", reported: "1 failed failed",
 		},
 		{name: "overlap allow", setup: overlap(job.OverlapAllow), play: wait, executed: "1 2 3", reported: "1 completed, 2 completed, 3 completed"},
@@ -222,7 +222,7 @@ func TestRunner(t *testing.T) {
 			play: func(b *runnerFixture) {
 				b.advanceTo(2)
 				b.kill()
-				b.must(errors.Join(os.Truncate(b.files(tickSuffix)[1], 30), os.Truncate(b.files(scheduleSuffix)[0], 0)))
+				b.must(errors.Join(os.Truncate(b.files(tickFileSuffix)[1], 30), os.Truncate(b.files(scheduleFileSuffix)[0], 0)))
 				b.start()
 				b.sendSchedules()
 			},

@@ -26,11 +26,11 @@ type tickReport struct {
 	scheduleIndex int
 }
 
-// sendPending asks for the schedules and reports ticks, when it is time to.
-func (r *Runner) sendPending() {
-	if time.Since(r.listRequestedAt) >= scheduleRefreshInterval {
-		r.listRequestedAt = time.Now()
-		r.cfg.Send(wire.Message{Schedules: &wire.Schedules{Version: r.listVersion}})
+// sendRequestsAndReports asks for the schedules and reports ticks, when it is time to.
+func (r *Runner) sendRequestsAndReports() {
+	if time.Since(r.schedulesRequestedAt) >= scheduleRefreshInterval {
+		r.schedulesRequestedAt = time.Now()
+		r.cfg.Send(wire.Message{Schedules: &wire.Schedules{Version: r.schedulesVersion}})
 	}
 	p := &r.report
 	for i := 0; i < len(r.schedules) && p.message == nil; i++ {
@@ -49,7 +49,7 @@ func (r *Runner) sendPending() {
 func (r *Runner) nextReport(s *schedule) *wire.Ticks {
 	m := &wire.Ticks{Schedule: s.Row.Name, ID: s.Row.ID, Revision: s.Row.Rev}
 	size := 0
-	for _, e := range s.queue {
+	for _, e := range s.unackedTicks {
 		if !e.finished() || len(m.Ticks) == wire.MaxTicks {
 			break
 		}
@@ -68,8 +68,8 @@ func (r *Runner) nextReport(s *schedule) *wire.Ticks {
 	switch n := len(m.Ticks); {
 	case n == 0 && s.ackedRevision == s.Row.Rev:
 		return nil
-	case n < len(s.queue):
-		m.Next = int64(s.queue[n].planned)
+	case n < len(s.unackedTicks):
+		m.Next = int64(s.unackedTicks[n].planned)
 	default:
 		m.Next = int64(due.Next(s.rule, s.decidedThrough()))
 	}

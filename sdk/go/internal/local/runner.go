@@ -17,9 +17,9 @@ const (
 	// scheduleRefreshInterval is how often the agent asks whether its schedules have changed. The leader says so
 	// by itself, but that may be lost.
 	scheduleRefreshInterval = 30 * time.Second
-	// startupWait is how long a new process waits for its schedules before it goes by those on its
+	// initialSyncTimeout is how long a new process waits for its schedules before it goes by those on its
 	// disk: they may have been paused or changed while it did not run.
-	startupWait = time.Second
+	initialSyncTimeout = time.Second
 )
 
 // Config is what a Runner is made of. Everything must be set.
@@ -42,23 +42,23 @@ type Config struct {
 // Runner executes the local schedules of one agent.
 type Runner struct {
 	cfg Config
-	// calls are run by Run's goroutine, until done is closed.
-	calls chan func()
-	done  chan struct{}
+	// loopFuncs are run by Run's goroutine, until done is closed.
+	loopFuncs chan func()
+	done      chan struct{}
 	// The connection leaves the newest of each kind here, and a token in wake, which has room for
 	// one: it never waits for the disk.
-	pendingList atomic.Pointer[wire.Schedules]
-	pendingAck  atomic.Pointer[wire.TicksAck]
-	welcomed    atomic.Bool
-	wake        chan struct{}
+	pendingSchedules atomic.Pointer[wire.Schedules]
+	pendingAck       atomic.Pointer[wire.TicksAck]
+	welcomed         atomic.Bool
+	wake             chan struct{}
 
 	schedules []*schedule
-	// listVersion is that of the list that they are from; "" before this process has got one.
-	listVersion     string
-	listRequestedAt time.Time
-	openedAt        time.Time
-	usedBytes       int64 // bytes of ticks on disk
-	running         map[*tickEntry]context.CancelCauseFunc
+	// schedulesVersion is that of the list that they are from; "" before this process has got one.
+	schedulesVersion     string
+	schedulesRequestedAt time.Time
+	openedAt             time.Time
+	usedBytes            int64 // bytes of ticks on disk
+	running              map[*tickEntry]context.CancelCauseFunc
 	// draining means that nothing is decided or begun. idle is closed once nothing runs then.
 	draining bool
 	idle     chan struct{}
@@ -70,7 +70,7 @@ type Runner struct {
 // Open reads what an earlier process has left in the folder. It starts nothing.
 func Open(cfg Config) (*Runner, error) {
 	r := &Runner{
-		cfg: cfg, calls: make(chan func()), done: make(chan struct{}), wake: make(chan struct{}, 1),
+		cfg: cfg, loopFuncs: make(chan func()), done: make(chan struct{}), wake: make(chan struct{}, 1),
 		running: make(map[*tickEntry]context.CancelCauseFunc), idle: make(chan struct{}), openedAt: time.Now(),
 	}
 	if err := r.load(); err != nil {
@@ -89,13 +89,13 @@ func (r *Runner) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case f := <-r.calls:
+		case f := <-r.loopFuncs:
 			f()
 		case <-r.wake:
 		case <-timer.C:
 		}
-		r.logErrorOnce(errors.Join(r.processReceived(), r.advance(ctx)))
-		r.sendPending()
+		r.logErrorOnce(errors.Join(r.processReceived(), r.processDueTicks(ctx)))
+		r.sendRequestsAndReports()
 		if r.draining && len(r.running) == 0 && idle != nil {
 			close(idle)
 			idle = nil
@@ -104,9 +104,9 @@ func (r *Runner) Run(ctx context.Context) {
 	}
 }
 
-// advance decides the ticks that are due, and begins the attempts that may.
-func (r *Runner) advance(ctx context.Context) error {
-	if r.draining || r.startupWaitLeft() > 0 {
+// processDueTicks decides the ticks that are due, and begins the attempts that may.
+func (r *Runner) processDueTicks(ctx context.Context) error {
+	if r.draining || r.initialSyncRemaining() > 0 {
 		return nil
 	}
 	var errs []error
@@ -116,12 +116,12 @@ func (r *Runner) advance(ctx context.Context) error {
 	return errors.Join(append(errs, r.fillSlots(ctx))...)
 }
 
-// startupWaitLeft returns how much longer this process waits for its schedules.
-func (r *Runner) startupWaitLeft() time.Duration {
-	if r.listVersion != "" {
+// initialSyncRemaining returns how much longer this process waits for its schedules.
+func (r *Runner) initialSyncRemaining() time.Duration {
+	if r.schedulesVersion != "" {
 		return 0
 	}
-	return startupWait - time.Since(r.openedAt)
+	return initialSyncTimeout - time.Since(r.openedAt)
 }
 
 // nextWakeIn returns how long there is nothing to do.
@@ -129,7 +129,7 @@ func (r *Runner) nextWakeIn() time.Duration {
 	if len(r.schedules) == 0 {
 		return scheduleRefreshInterval
 	}
-	if left := r.startupWaitLeft(); left > 0 {
+	if left := r.initialSyncRemaining(); left > 0 {
 		return left
 	}
 	wait, from := maxSleep, now()
@@ -140,7 +140,7 @@ func (r *Runner) nextWakeIn() time.Duration {
 		if at := s.nextFireTime(); at != 0 {
 			wait = min(wait, min(max(at.Sub(from), 0), job.Minute).Duration())
 		}
-		for _, e := range s.unfinished {
+		for _, e := range s.unfinishedTicks {
 			if e.NotBefore > from {
 				wait = min(wait, min(e.NotBefore.Sub(from), job.Minute).Duration())
 			}
@@ -160,7 +160,7 @@ func (r *Runner) logErrorOnce(err error) {
 func (r *Runner) runOnLoop(f func()) {
 	ran := make(chan struct{})
 	select {
-	case r.calls <- func() { f(); close(ran) }:
+	case r.loopFuncs <- func() { f(); close(ran) }:
 		<-ran
 	case <-r.done:
 	}
@@ -192,7 +192,7 @@ func (r *Runner) Receive(m *wire.Message) {
 	case m.Welcome != nil:
 		r.welcomed.Store(true)
 	case m.Schedules != nil:
-		r.pendingList.Store(m.Schedules)
+		r.pendingSchedules.Store(m.Schedules)
 	case m.TicksAck != nil:
 		r.pendingAck.Store(m.TicksAck)
 	}
@@ -205,12 +205,12 @@ func (r *Runner) Receive(m *wire.Message) {
 // processReceived handles what Receive has left.
 func (r *Runner) processReceived() error {
 	if r.welcomed.Swap(false) {
-		r.listRequestedAt, r.report.backoff = time.Time{}, 0
+		r.schedulesRequestedAt, r.report.backoff = time.Time{}, 0
 	}
 	if ack := r.pendingAck.Swap(nil); ack != nil {
 		r.handleAck(ack)
 	}
-	if list := r.pendingList.Swap(nil); list != nil {
+	if list := r.pendingSchedules.Swap(nil); list != nil {
 		return r.replaceSchedules(list)
 	}
 	return nil

@@ -18,28 +18,28 @@ type storedSchedule struct {
 	Row job.Schedule `json:"schedule"`
 	// Cursor is the last planned time that was decided.
 	Cursor job.Time `json:"cursor,omitzero"`
-	// Adopted is when the folder got the schedule, by the leader's clock. Earlier ticks may have
+	// ReceivedAt is when the folder got the schedule, by the leader's clock. Earlier ticks may have
 	// been executed from a folder that is lost, so none of them fires.
-	Adopted job.Time `json:"adopted,omitzero"`
-	// Resumed is when a pause ended, Changed when the schedule got its times.
-	Resumed job.Time `json:"resumed,omitzero"`
-	Changed job.Time `json:"changed,omitzero"`
+	ReceivedAt job.Time `json:"adopted,omitzero"`
+	// ResumedAt is when a pause ended, Changed when the schedule got its times.
+	ResumedAt      job.Time `json:"resumed,omitzero"`
+	TimesChangedAt job.Time `json:"changed,omitzero"`
 }
 
 // schedule is a local schedule with its queue.
 type schedule struct {
 	storedSchedule
 	rule *cron.Rule
-	// queue has the ticks that are not acknowledged, open those of them whose jobs have not
+	// unackedTicks has the ticks that are not acknowledged, open those of them whose jobs have not
 	// ended; the oldest first.
-	queue, unfinished []*tickEntry
+	unackedTicks, unfinishedTicks []*tickEntry
 	// ackedRevision is the revision that the cluster knows to be here.
 	ackedRevision uint64
 	removed       bool
 }
 
 // decidedThrough returns the moment after which ticks are still to be decided.
-func (s *schedule) decidedThrough() job.Time { return max(s.Cursor, s.Changed) }
+func (s *schedule) decidedThrough() job.Time { return max(s.Cursor, s.TimesChangedAt) }
 
 // nextFireTime returns when there is something to decide, zero for never.
 func (s *schedule) nextFireTime() job.Time {
@@ -56,30 +56,30 @@ func (s *schedule) nextFireTime() job.Time {
 // dueTicks returns the ticks that can be decided now.
 func (s *schedule) dueTicks(now job.Time) []job.Tick {
 	const reason = "it was planned before the agent had the schedule in its present folder"
-	if before := due.SkippedRange(s.rule, s.decidedThrough(), s.Adopted, job.TickUnknown, reason); before != nil {
+	if before := due.SkippedRange(s.rule, s.decidedThrough(), s.ReceivedAt, job.TickUnknown, reason); before != nil {
 		return before
 	}
 	if until := s.Row.PausedUntil; s.Row.Paused && until != 0 && until <= now {
-		s.Row.Paused, s.Resumed = false, until
+		s.Row.Paused, s.ResumedAt = false, until
 	}
 	if s.Row.Paused {
 		return nil
 	}
 	row := s.Row
-	row.Cursor, row.PausedThrough = s.decidedThrough(), s.Resumed
-	return due.Ticks(&row, s.rule, now)
+	row.TickCursor, row.PausedThrough = s.decidedThrough(), s.ResumedAt
+	return due.DecideTicks(&row, s.rule, now)
 }
 
 // enqueueDueTicks puts the ticks that are due into the queue.
 func (r *Runner) enqueueDueTicks(s *schedule, now job.Time) error {
 	for _, t := range s.dueTicks(now) {
-		if r.diskFull() {
+		if r.quotaExceeded() {
 			return fmt.Errorf("ticks that are not reported take the %d bytes that the folder has for them", r.cfg.MaxBytes)
 		}
-		if t.Action.Fires() && len(s.unfinished) > 0 {
+		if t.Action.Fires() && len(s.unfinishedTicks) > 0 {
 			r.applyOverlapPolicy(s, &t)
 		}
-		if err := r.enqueue(s, t); err != nil {
+		if err := r.enqueueTick(s, t); err != nil {
 			return err
 		}
 	}
@@ -88,24 +88,24 @@ func (r *Runner) enqueueDueTicks(s *schedule, now job.Time) error {
 
 // applyOverlapPolicy applies the policy to a tick that would fire while jobs have not ended.
 func (r *Runner) applyOverlapPolicy(s *schedule, t *job.Tick) {
-	newest := s.unfinished[len(s.unfinished)-1].planned.String()
+	newest := s.unfinishedTicks[len(s.unfinishedTicks)-1].planned.String()
 	switch s.Row.Overlap {
 	case job.OverlapAllow:
 	case job.OverlapSkip:
 		t.Action, t.Reason = job.TickSkipped, "the job of "+newest+" has not ended"
 	case job.OverlapQueueOne:
-		if len(s.unfinished) > 1 {
+		if len(s.unfinishedTicks) > 1 {
 			t.Action, t.Reason = job.TickSkipped, "the tick of "+newest+" waits already"
 		}
 	case job.OverlapCancelRunning:
-		for _, e := range slices.Clone(s.unfinished) {
+		for _, e := range slices.Clone(s.unfinishedTicks) {
 			r.supersede(e)
 		}
 	}
 }
 
-// enqueue writes a tick to disk, which decides it.
-func (r *Runner) enqueue(s *schedule, t job.Tick) error {
+// enqueueTick writes a tick to disk, which decides it.
+func (r *Runner) enqueueTick(s *schedule, t job.Tick) error {
 	e := &tickEntry{schedule: s, planned: t.Planned, storedTick: &storedTick{Tick: wire.Tick{
 		After: int64(s.Cursor), Planned: int64(t.Planned), Through: int64(t.Through), Count: t.Count, AtLeast: t.AtLeast,
 		Action: t.Action.String(), Reason: t.Reason,
@@ -125,21 +125,21 @@ func (r *Runner) enqueue(s *schedule, t job.Tick) error {
 // appendTick appends a tick that is on disk, and moves the cursor to its last planned time.
 func (s *schedule) appendTick(e *tickEntry, through job.Time) {
 	s.Cursor = max(s.Cursor, through)
-	s.queue = append(s.queue, e)
+	s.unackedTicks = append(s.unackedTicks, e)
 	if !e.finished() {
-		s.unfinished = append(s.unfinished, e)
+		s.unfinishedTicks = append(s.unfinishedTicks, e)
 	}
 }
 
 // replaceSchedules makes the schedules those of a list. After an error the list is asked for again.
 func (r *Runner) replaceSchedules(m *wire.Schedules) error {
-	r.listVersion = ""
+	r.schedulesVersion = ""
 	rows := make([]job.Schedule, len(m.List))
 	for i, x := range m.List {
 		if err := json.Unmarshal(x.Schedule, &rows[i]); err != nil {
 			return fmt.Errorf("read a schedule: %w", err)
 		}
-		rows[i].Cursor = job.Time(x.Cursor)
+		rows[i].TickCursor = job.Time(x.Cursor)
 	}
 	r.schedules = slices.DeleteFunc(r.schedules, func(s *schedule) bool {
 		// After a restore the cluster may give an id a second time.
@@ -150,12 +150,12 @@ func (r *Runner) replaceSchedules(m *wire.Schedules) error {
 	})
 	var err error
 	for i := range rows {
-		if wrong := r.upsertSchedule(&rows[i], job.Time(m.Now)); wrong != nil {
-			err = errors.Join(err, fmt.Errorf("schedule %s: %w", rows[i].Name, wrong))
+		if upsertErr := r.upsertSchedule(&rows[i], job.Time(m.Now)); upsertErr != nil {
+			err = errors.Join(err, fmt.Errorf("schedule %s: %w", rows[i].Name, upsertErr))
 		}
 	}
 	if err == nil {
-		r.listVersion = m.Version
+		r.schedulesVersion = m.Version
 	}
 	return err
 }
@@ -168,8 +168,8 @@ func (r *Runner) upsertSchedule(row *job.Schedule, sent job.Time) error {
 	}
 	s := r.findSchedule(row.ID)
 	if s == nil {
-		s = &schedule{storedSchedule: storedSchedule{Row: *row, Cursor: row.Cursor, Adopted: sent}, rule: rule}
-		if err := r.saveDefinition(&s.storedSchedule); err != nil {
+		s = &schedule{storedSchedule: storedSchedule{Row: *row, Cursor: row.TickCursor, ReceivedAt: sent}, rule: rule}
+		if err := r.saveSchedule(&s.storedSchedule); err != nil {
 			return err
 		}
 		if err := r.loadQueue(s); err != nil { // it has one when its own file was damaged
@@ -179,11 +179,11 @@ func (r *Runner) upsertSchedule(row *job.Schedule, sent job.Time) error {
 		r.cfg.Log.Info("local schedule added", "schedule", row.Name, "when", rule.Describe())
 		return nil
 	}
-	s.Cursor = max(s.Cursor, row.Cursor) // the folder may be an old copy
+	s.Cursor = max(s.Cursor, row.TickCursor) // the folder may be an old copy
 	changed := !model.SameTickTimes(&s.Row.ScheduleSpec, &row.ScheduleSpec)
 	if changed {
 		for _, t := range due.SkippedRange(s.rule, s.decidedThrough(), sent, job.TickChanged, "the schedule got other times before it fired") {
-			if err := r.enqueue(s, t); err != nil {
+			if err := r.enqueueTick(s, t); err != nil {
 				return err
 			}
 		}
@@ -191,17 +191,17 @@ func (r *Runner) upsertSchedule(row *job.Schedule, sent job.Time) error {
 	next := s.storedSchedule
 	next.Row = *row
 	if changed {
-		next.Changed = sent
+		next.TimesChangedAt = sent
 	}
 	if s.Row.Paused && !row.Paused {
-		next.Resumed = sent
+		next.ResumedAt = sent
 	}
-	if err := r.saveDefinition(&next); err != nil {
+	if err := r.saveSchedule(&next); err != nil {
 		return err
 	}
 	s.storedSchedule, s.rule, s.ackedRevision = next, rule, 0
-	if n := len(s.unfinished); row.Paused && row.Overlap == job.OverlapQueueOne && n > 1 && s.unfinished[n-1].lastAttempt() == nil {
-		r.abandon(s.unfinished[n-1], job.TickPaused, "the schedule was paused while it waited")
+	if n := len(s.unfinishedTicks); row.Paused && row.Overlap == job.OverlapQueueOne && n > 1 && s.unfinishedTicks[n-1].lastAttempt() == nil {
+		r.finishWithoutRunning(s.unfinishedTicks[n-1], job.TickPaused, "the schedule was paused while it waited")
 	}
 	return nil
 }

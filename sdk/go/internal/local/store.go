@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	scheduleSuffix, tickSuffix = ".schedule", ".tick"
+	scheduleFileSuffix, tickFileSuffix = ".schedule", ".tick"
 	// diskBlockSize is the unit in which files take room on a disk, in bytes.
 	diskBlockSize = 4 << 10
 )
@@ -42,7 +42,7 @@ type tickEntry struct {
 	*storedTick
 	schedule   *schedule
 	planned    job.Time
-	size       int64 // bytes on disk
+	diskBytes  int64 // bytes on disk
 	superseded bool
 }
 
@@ -50,7 +50,7 @@ func (e *tickEntry) finished() bool { return e.storedTick == nil || e.Spec == ni
 
 func (e *tickEntry) markFinished() {
 	e.Spec, e.Checkpoint = nil, nil
-	e.schedule.unfinished = slices.DeleteFunc(e.schedule.unfinished, func(x *tickEntry) bool { return x == e })
+	e.schedule.unfinishedTicks = slices.DeleteFunc(e.schedule.unfinishedTicks, func(x *tickEntry) bool { return x == e })
 }
 
 // lastAttempt returns the newest attempt of the tick's job, nil before the first.
@@ -61,18 +61,18 @@ func (e *tickEntry) lastAttempt() *wire.TickAttempt {
 	return nil
 }
 
-func (r *Runner) diskFull() bool { return r.usedBytes >= r.cfg.MaxBytes }
+func (r *Runner) quotaExceeded() bool { return r.usedBytes >= r.cfg.MaxBytes }
 
 func (r *Runner) scheduleFile(id job.ID) string {
-	return filepath.Join(r.cfg.Dir, id.String()+scheduleSuffix)
+	return filepath.Join(r.cfg.Dir, id.String()+scheduleFileSuffix)
 }
 
 // tickFile returns a name that sorts by the planned time.
 func (r *Runner) tickFile(e *tickEntry) string {
-	return filepath.Join(r.cfg.Dir, fmt.Sprintf("%d-%015d%s", e.schedule.Row.ID, int64(e.planned), tickSuffix))
+	return filepath.Join(r.cfg.Dir, fmt.Sprintf("%d-%015d%s", e.schedule.Row.ID, int64(e.planned), tickFileSuffix))
 }
 
-func (r *Runner) saveDefinition(d *storedSchedule) error {
+func (r *Runner) saveSchedule(d *storedSchedule) error {
 	_, err := writeChecksummed(r.scheduleFile(d.Row.ID), d)
 	return err
 }
@@ -98,9 +98,9 @@ func (r *Runner) saveTickOrWarn(e *tickEntry) {
 
 // accountTickFile counts the file of a tick.
 func (r *Runner) accountTickFile(e *tickEntry, size int) {
-	r.usedBytes -= e.size
-	e.size = int64(size+diskBlockSize-1) / diskBlockSize * diskBlockSize
-	r.usedBytes += e.size
+	r.usedBytes -= e.diskBytes
+	e.diskBytes = int64(size+diskBlockSize-1) / diskBlockSize * diskBlockSize
+	r.usedBytes += e.diskBytes
 	if e.finished() {
 		e.storedTick = nil
 	}
@@ -109,28 +109,28 @@ func (r *Runner) accountTickFile(e *tickEntry, size int) {
 // removeTicks removes the first n ticks of a queue. A file that stays is reported once more by the next
 // process, which does no harm.
 func (r *Runner) removeTicks(s *schedule, n int) {
-	for i, e := range s.queue[:n] {
-		r.usedBytes -= e.size
-		if s.removed || i < len(s.queue)-1 || r.saveDefinition(&s.storedSchedule) == nil {
+	for i, e := range s.unackedTicks[:n] {
+		r.usedBytes -= e.diskBytes
+		if s.removed || i < len(s.unackedTicks)-1 || r.saveSchedule(&s.storedSchedule) == nil {
 			_ = os.Remove(r.tickFile(e))
 		}
 	}
-	s.queue = slices.Delete(s.queue, 0, n)
+	s.unackedTicks = slices.Delete(s.unackedTicks, 0, n)
 }
 
 // removeSchedule forgets a schedule that the cluster no longer has. Attempts that run go on.
 func (r *Runner) removeSchedule(s *schedule) {
-	r.cfg.Log.Warn("local schedule removed", "schedule", s.Row.Name, "unreported_ticks", len(s.queue))
+	r.cfg.Log.Warn("local schedule removed", "schedule", s.Row.Name, "unreported_ticks", len(s.unackedTicks))
 	s.removed = true
 	// Without its ticks the schedule would fire them again, so they stay if it does.
 	if err := os.Remove(r.scheduleFile(s.Row.ID)); err == nil || errors.Is(err, os.ErrNotExist) {
-		r.removeTicks(s, len(s.queue))
+		r.removeTicks(s, len(s.unackedTicks))
 	}
 }
 
 // load reads the folder.
 func (r *Runner) load() error {
-	names, err := atomicfs.List(r.cfg.Dir, scheduleSuffix)
+	names, err := atomicfs.ListCompleteFiles(r.cfg.Dir, scheduleFileSuffix)
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (r *Runner) load() error {
 
 // loadQueue reads the ticks of a schedule, and ends the attempts that ran when a process ended.
 func (r *Runner) loadQueue(s *schedule) error {
-	names, err := atomicfs.List(r.cfg.Dir, tickSuffix)
+	names, err := atomicfs.ListCompleteFiles(r.cfg.Dir, tickFileSuffix)
 	if err != nil {
 		return err
 	}

@@ -12,8 +12,8 @@ import (
 
 // Bounds of a follower: how many updates wait for it, and how large each is.
 const (
-	followerQueueLen = 16
-	maxUpdateBytes   = 16 << 10
+	logSubscriberQueueLen = 16
+	maxLogUpdateBytes     = 16 << 10
 )
 
 // LogUpdate is what a follower of a job is shown: lines, or progress.
@@ -30,7 +30,7 @@ type LogUpdate struct {
 }
 
 // LogUpdateFromMessage returns what followers are shown of a message whose kind is for them
-// (wire.ToFollowers).
+// (wire.ToJobSubscribers).
 func LogUpdateFromMessage(m *wire.Message) LogUpdate {
 	if p := m.Progress; p != nil {
 		return LogUpdate{Job: p.Job, Fence: p.Fence, Progress: &job.Progress{
@@ -62,37 +62,37 @@ func (u LogUpdate) Message() wire.Message {
 	return wire.Message{Log: l}
 }
 
-// LogFollower gets what a job logs, live.
-type LogFollower struct {
+// LogSubscriber gets what a job logs, live.
+type LogSubscriber struct {
 	// C carries the updates; up to 16 of at most about 16 KiB, or one line, wait in it. When it is
 	// full the oldest is dropped and counted in a later Update.Dropped. It is closed
 	// by Close, and when the Hub ends.
 	C <-chan LogUpdate
 
-	registry *followerRegistry
+	registry *logSubscriberRegistry
 	jobID    job.ID
 	// done is closed with the follower.
 	done chan struct{}
 
-	mu      sync.Mutex
-	updates chan LogUpdate
-	dropped int
-	closed  bool
+	mu           sync.Mutex
+	updates      chan LogUpdate
+	droppedLines int
+	closed       bool
 }
 
-// Done is closed when the LogFollower is.
-func (f *LogFollower) Done() <-chan struct{} { return f.done }
+// Done is closed when the LogSubscriber is.
+func (f *LogSubscriber) Done() <-chan struct{} { return f.done }
 
 // Publish adds an update that comes from another node. It does not block.
-func (f *LogFollower) Publish(u LogUpdate) {
+func (f *LogSubscriber) Publish(u LogUpdate) {
 	f.mu.Lock()
-	f.dropped += u.Dropped
+	f.droppedLines += u.Dropped
 	f.mu.Unlock()
-	f.send(u, f.registry.dropped)
+	f.send(u, f.registry.droppedLinesMetric)
 }
 
 // Close ends the following. It may be called again.
-func (f *LogFollower) Close() {
+func (f *LogSubscriber) Close() {
 	f.registry.remove(f)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -104,42 +104,42 @@ func (f *LogFollower) Close() {
 }
 
 // send never blocks.
-func (f *LogFollower) send(u LogUpdate, dropped prometheus.Counter) {
+func (f *LogSubscriber) send(u LogUpdate, dropped prometheus.Counter) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {
 		return
 	}
 	for {
-		u.Dropped = f.dropped
+		u.Dropped = f.droppedLines
 		select {
 		case f.updates <- u:
-			f.dropped = 0
+			f.droppedLines = 0
 			return
 		default:
 		}
 		select {
 		case old := <-f.updates:
-			f.dropped += old.Dropped + len(old.Lines)
+			f.droppedLines += old.Dropped + len(old.Lines)
 			dropped.Add(float64(len(old.Lines)))
 		default:
 		}
 	}
 }
 
-// followerRegistry are all of a Hub, by job.
-type followerRegistry struct {
-	dropped prometheus.Counter
-	count   atomic.Int64 // so that looking costs nothing when there are none
+// logSubscriberRegistry are all of a Hub, by job.
+type logSubscriberRegistry struct {
+	droppedLinesMetric prometheus.Counter
+	count              atomic.Int64 // so that looking costs nothing when there are none
 
 	mu     sync.RWMutex
-	byJob  map[job.ID][]*LogFollower
+	byJob  map[job.ID][]*LogSubscriber
 	closed bool
 }
 
-func (l *followerRegistry) add(id job.ID) *LogFollower {
-	c := make(chan LogUpdate, followerQueueLen)
-	f := &LogFollower{C: c, updates: c, registry: l, jobID: id, done: make(chan struct{})}
+func (l *logSubscriberRegistry) add(id job.ID) *LogSubscriber {
+	c := make(chan LogUpdate, logSubscriberQueueLen)
+	f := &LogSubscriber{C: c, updates: c, registry: l, jobID: id, done: make(chan struct{})}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -149,14 +149,14 @@ func (l *followerRegistry) add(id job.ID) *LogFollower {
 		return f
 	}
 	if l.byJob == nil {
-		l.byJob = make(map[job.ID][]*LogFollower)
+		l.byJob = make(map[job.ID][]*LogSubscriber)
 	}
 	l.byJob[id] = append(slices.Clip(l.byJob[id]), f)
 	l.count.Add(1)
 	return f
 }
 
-func (l *followerRegistry) remove(f *LogFollower) {
+func (l *logSubscriberRegistry) remove(f *LogSubscriber) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := slices.Index(l.byJob[f.jobID], f)
@@ -171,16 +171,16 @@ func (l *followerRegistry) remove(f *LogFollower) {
 	l.byJob[f.jobID] = slices.Delete(slices.Clone(l.byJob[f.jobID]), i, i+1)
 }
 
-func (l *followerRegistry) forJob(id job.ID) []*LogFollower {
+func (l *logSubscriberRegistry) forJob(id job.ID) []*LogSubscriber {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.byJob[id]
 }
 
-func (l *followerRegistry) closeAll() {
+func (l *logSubscriberRegistry) closeAll() {
 	l.mu.Lock()
 	l.closed = true
-	var all []*LogFollower
+	var all []*LogSubscriber
 	for _, fs := range l.byJob {
 		all = append(all, fs...)
 	}
@@ -190,31 +190,31 @@ func (l *followerRegistry) closeAll() {
 	}
 }
 
-// publishToFollowers shows followers what of msgs concerns them and is of attempts that the leader
+// publishToLogSubscribers shows followers what of msgs concerns them and is of attempts that the leader
 // has given to the agent.
-func (s *session) publishToFollowers(msgs []wire.Message) {
-	if s.hub.followers.count.Load() == 0 {
+func (s *session) publishToLogSubscribers(msgs []wire.Message) {
+	if s.hub.logSubscribers.count.Load() == 0 {
 		return
 	}
-	given := make([]wire.Message, 0, len(msgs))
+	assigned := make([]wire.Message, 0, len(msgs))
 	s.mu.Lock()
 	for i := range msgs {
 		switch m := &msgs[i]; {
 		case !s.welcomed:
 		case m.Log != nil && s.attempts.isAssigned(attemptKey{m.Log.Job, m.Log.Fence}),
 			m.Progress != nil && s.attempts.isAssigned(attemptKey{m.Progress.Job, m.Progress.Fence}):
-			given = append(given, *m)
+			assigned = append(assigned, *m)
 		}
 	}
 	s.mu.Unlock()
-	s.hub.followers.publish(given)
+	s.hub.logSubscribers.publish(assigned)
 }
 
 // publish shows followers what of msgs concerns them.
-func (l *followerRegistry) publish(msgs []wire.Message) {
+func (l *logSubscriberRegistry) publish(msgs []wire.Message) {
 	for i := range msgs {
 		m := &msgs[i]
-		var to []*LogFollower
+		var to []*LogSubscriber
 		switch {
 		case m.Log != nil:
 			to = l.forJob(m.Log.Job)
@@ -228,16 +228,16 @@ func (l *followerRegistry) publish(msgs []wire.Message) {
 }
 
 // send shows an update, its lines in pieces of a good size.
-func (l *followerRegistry) send(to []*LogFollower, u LogUpdate) {
+func (l *logSubscriberRegistry) send(to []*LogSubscriber, u LogUpdate) {
 	for lines := u.Lines; ; {
 		n, size := 0, 0
-		for n < len(lines) && (n == 0 || size+len(lines[n].Text)+lineOverhead <= maxUpdateBytes) {
-			size += len(lines[n].Text) + lineOverhead
+		for n < len(lines) && (n == 0 || size+len(lines[n].Text)+logLineOverheadBytes <= maxLogUpdateBytes) {
+			size += len(lines[n].Text) + logLineOverheadBytes
 			n++
 		}
 		u.Lines, lines = lines[:n:n], lines[n:]
 		for _, f := range to {
-			f.send(u, l.dropped)
+			f.send(u, l.droppedLinesMetric)
 		}
 		if len(lines) == 0 {
 			return

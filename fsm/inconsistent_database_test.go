@@ -25,10 +25,10 @@ func TestInconsistentDatabaseIsReported(t *testing.T) {
 		"UPDATE segments SET types = '|x|'",
 	} {
 		t.Run(change, func(t *testing.T) {
-			b := setupNewest(t)
+			b := newHarnessWithLatestSchema(t)
 			b.m.cfg.OnDamage = func(err error) { t.Errorf("the node would give up its database: %v", err) }
-			b.completeJobs(segment.MinJobs)
-			b.mustApply(keyedSubmit("k", "h"))
+			b.completeJobs(segment.MinJobsPerSegment)
+			b.mustApply(idempotentSubmit("k", "h"))
 			b.verify()
 			db, err := sql.Open("sqlite", b.m.live.DB.Path)
 			if err != nil {
@@ -38,7 +38,7 @@ func TestInconsistentDatabaseIsReported(t *testing.T) {
 			execMutation(t, db, change)
 
 			path := filepath.Join(t.TempDir(), "backup")
-			_, verified := b.m.Hash(t.Context(), b.mustApply(&command.Verify{}).Index)
+			_, verified := b.m.WaitForStateHash(t.Context(), b.mustApply(&command.Verify{}).Index)
 			_, saved := b.m.Backup(t.Context(), path, time.Now(), "v")
 			for _, err := range []error{verified, saved} {
 				if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != integrity.CodeInconsistent {

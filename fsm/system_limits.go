@@ -6,8 +6,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 )
 
-// Bounds lists the limits on the state that a node holds in memory.
-func Bounds() []job.SystemLimit {
+// SystemLimits lists the limits on the state that a node holds in memory.
+func SystemLimits() []job.SystemLimit {
 	return []job.SystemLimit{
 		{Name: "namespaces", Value: maxNamespaces, Unit: job.UnitCount, Description: "Namespaces besides the default one."},
 		{Name: "limits", Value: maxLimits, Unit: job.UnitCount, Description: "Limits that are declared, in all namespaces together."},

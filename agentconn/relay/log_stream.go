@@ -12,38 +12,38 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// followRetryInterval is how often a follower subscribes to new nodes and retries unreachable ones.
-const followRetryInterval = time.Second
+// logSubscribeRetryInterval is how often a follower subscribes to new nodes and retries unreachable ones.
+const logSubscribeRetryInterval = time.Second
 
 // streamMemoryBytes is the memory charged for the buffers of one stream to another node.
 const streamMemoryBytes = 256 << 10
 
-// FollowLog streams a job's log lines and progress from now on, whichever node its agent is
+// SubscribeLog streams a job's log lines and progress from now on, whichever node its agent is
 // connected to. The caller must close the follower.
-func (r *Relay) FollowLog(id job.ID) *agentconn.LogFollower {
-	f := r.hub.FollowLog(id)
+func (r *Relay) SubscribeLog(id job.ID) *agentconn.LogSubscriber {
+	f := r.hub.SubscribeLog(id)
 	if r.mesh != nil {
-		go r.followRemoteNodes(f, id)
+		go r.subscribeToRemoteLogs(f, id)
 	}
 	return f
 }
 
-// followRemoteNodes publishes the updates from all other nodes to f, until f is closed.
-func (r *Relay) followRemoteNodes(f *agentconn.LogFollower, id job.ID) {
+// subscribeToRemoteLogs publishes the updates from all other nodes to f, until f is closed.
+func (r *Relay) subscribeToRemoteLogs(f *agentconn.LogSubscriber, id job.ID) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	following := make(map[string]bool)
+	subscribed := make(map[string]bool)
 	ended := make(chan string)
-	look := time.NewTicker(followRetryInterval)
-	defer look.Stop()
+	retry := time.NewTicker(logSubscribeRetryInterval)
+	defer retry.Stop()
 	for {
 		for _, node := range r.peerIDs() {
-			if node == r.node || following[node] {
+			if node == r.nodeID || subscribed[node] {
 				continue
 			}
-			following[node] = true
+			subscribed[node] = true
 			go func() {
-				r.followNode(ctx, f, node, id)
+				r.streamLogFromNode(ctx, f, node, id)
 				select {
 				case ended <- node:
 				case <-ctx.Done():
@@ -55,17 +55,17 @@ func (r *Relay) followRemoteNodes(f *agentconn.LogFollower, id job.ID) {
 			case <-f.Done():
 				return
 			case node := <-ended:
-				delete(following, node) // again at the next look
-			case <-look.C:
+				delete(subscribed, node) // again at the next look
+			case <-retry.C:
 				waiting = false
 			}
 		}
 	}
 }
 
-// followNode publishes the updates from one node to f, until the stream ends.
-func (r *Relay) followNode(ctx context.Context, f *agentconn.LogFollower, node string, id job.ID) {
-	for b, err := range r.mesh.Stream(ctx, node, methodFollowLog, binary.AppendVarint(nil, int64(id))) {
+// streamLogFromNode publishes the updates from one node to f, until the stream ends.
+func (r *Relay) streamLogFromNode(ctx context.Context, f *agentconn.LogSubscriber, node string, id job.ID) {
+	for b, err := range r.mesh.Stream(ctx, node, methodLogStream, binary.AppendVarint(nil, int64(id))) {
 		if err != nil {
 			if ctx.Err() == nil {
 				r.log.DebugContext(ctx, "log of a job not followed", obs.Node(node), obs.JobID(id), obs.Err(err))
@@ -83,17 +83,17 @@ func (r *Relay) followNode(ctx context.Context, f *agentconn.LogFollower, node s
 	}
 }
 
-// serveFollow streams the log of a job on this node's agents to another node.
-func (r *Relay) serveFollow(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
+// serveLogStream streams the log of a job on this node's agents to another node.
+func (r *Relay) serveLogStream(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
 	id, n := binary.Varint(body)
 	if n <= 0 {
 		return job.Errorf(job.Invalid, "invalid_request", "the request names no job")
 	}
 	if !r.streamMemory.Acquire(streamMemoryBytes) {
-		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.node)
+		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.nodeID)
 	}
 	defer r.streamMemory.Release(streamMemoryBytes)
-	f := r.hub.FollowLog(job.ID(id))
+	f := r.hub.SubscribeLog(job.ID(id))
 	defer f.Close()
 	for {
 		select {
@@ -131,7 +131,7 @@ func decodeLogUpdates(b []byte) ([]agentconn.LogUpdate, error) {
 	}
 	var updates []agentconn.LogUpdate
 	for i := range msgs {
-		if msgs[i].Kind().Route()&wire.ToFollowers != 0 {
+		if msgs[i].Kind().Route()&wire.ToJobSubscribers != 0 {
 			updates = append(updates, agentconn.LogUpdateFromMessage(&msgs[i]))
 		}
 	}

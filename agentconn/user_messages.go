@@ -1,0 +1,160 @@
+package agentconn
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// Bounds of a listener: how many messages wait for it, and how long they are together, in bytes.
+const (
+	maxListenerMessages = 1000
+	maxListenerBytes    = 256 << 10
+)
+
+// SendUserMessage gives a message to an agent that is connected here. Errors are of kind job.Unavailable,
+// job.Conflict or job.Overloaded, and mean that the agent does not get it; without one it was put on
+// its way. A large message may wait for memory until ctx ends.
+func (h *Hub) SendUserMessage(ctx context.Context, agent job.Key, p *wire.Post) (err error) {
+	cancel, err := h.payloadBudget.reserveCopy(ctx, p.Data, p.Bytes)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			cancel()
+		}
+	}()
+	_, id := agent.Split()
+	h.mu.RLock()
+	s := h.sessionsByAgent[string(agent)]
+	h.mu.RUnlock()
+	if s == nil {
+		return job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
+	}
+	s.upstreamMu.Lock()
+	acceptsMessages := s.hello != nil && s.hello.Posts
+	s.upstreamMu.Unlock()
+	if !acceptsMessages {
+		return job.Errorf(job.Conflict, "takes_no_messages", "agent %q has nothing that takes messages", id)
+	}
+	m := wire.Message{Post: p}
+	s.mu.Lock()
+	size := m.Msgsize()
+	connected, full := s.closeReason == nil && s.welcomed, s.sendQueue.bytes > 0 && s.sendQueue.bytes+size > h.cfg.MaxSendQueueBytes
+	acquired := connected && !full && h.payloadBudget.acquire(&s.queuedPayloads, p.Data, p.Bytes, h.cfg.MaxQueuedPayloadBytes)
+	s.mu.Unlock()
+	switch {
+	case !connected:
+		return job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
+	case full:
+		return job.Errorf(job.Overloaded, "agent_busy", "agent %q does not read as fast as it is written to", id)
+	case !acquired:
+		return errPayloadsFull
+	}
+	s.sendToAgent([]wire.Message{m})
+	return nil
+}
+
+// UserMessageListener gets the messages that an agent sends.
+type UserMessageListener struct {
+	agent string
+	wake  chan struct{} // capacity 1
+
+	mu            sync.Mutex
+	messages      []*wire.Post
+	bufferedBytes int
+	dropped       int
+}
+
+// Ready returns a channel that has a token when there is something to take.
+func (l *UserMessageListener) Ready() <-chan struct{} { return l.wake }
+
+// Take returns the messages that have come, and how many before them were dropped because this was
+// called too rarely.
+func (l *UserMessageListener) Take() (messages []*wire.Post, dropped int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	messages, dropped = l.messages, l.dropped
+	l.messages, l.bufferedBytes, l.dropped = nil, 0, 0
+	return messages, dropped
+}
+
+// add returns how many older messages were dropped for it.
+func (l *UserMessageListener) add(p *wire.Post) (dropped int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.messages = append(l.messages, p)
+	l.bufferedBytes += userMessageSize(p)
+	for len(l.messages) > maxListenerMessages || l.bufferedBytes > maxListenerBytes && len(l.messages) > 1 {
+		l.bufferedBytes -= userMessageSize(l.messages[0])
+		l.messages[0] = nil
+		l.messages = l.messages[1:]
+		l.dropped++
+		dropped++
+	}
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+	return dropped
+}
+
+func userMessageSize(p *wire.Post) int {
+	return len(p.Topic) + len(p.Data) + len(p.Bytes) + wire.ChunkOverhead
+}
+
+// listenerRegistry are all of a Hub, by agent.
+type listenerRegistry struct {
+	count atomic.Int64
+
+	mu      sync.RWMutex
+	byAgent map[string][]*UserMessageListener
+}
+
+// ListenForUserMessages returns what an agent sends from now on while it is connected here. The caller ends it with
+// StopListening.
+func (h *Hub) ListenForUserMessages(agent job.Key) *UserMessageListener {
+	l := &UserMessageListener{agent: string(agent), wake: make(chan struct{}, 1)}
+	h.messageListeners.mu.Lock()
+	defer h.messageListeners.mu.Unlock()
+	if h.messageListeners.byAgent == nil {
+		h.messageListeners.byAgent = make(map[string][]*UserMessageListener)
+	}
+	h.messageListeners.byAgent[l.agent] = append(slices.Clip(h.messageListeners.byAgent[l.agent]), l)
+	h.messageListeners.count.Add(1)
+	return l
+}
+
+// StopListening ends a listener.
+func (h *Hub) StopListening(l *UserMessageListener) {
+	h.messageListeners.mu.Lock()
+	defer h.messageListeners.mu.Unlock()
+	left := slices.DeleteFunc(slices.Clone(h.messageListeners.byAgent[l.agent]), func(x *UserMessageListener) bool { return x == l })
+	if len(left) == 0 {
+		delete(h.messageListeners.byAgent, l.agent)
+	} else {
+		h.messageListeners.byAgent[l.agent] = left
+	}
+	h.messageListeners.count.Add(-1)
+}
+
+// handleUserMessage gives a message of the agent to who listens; without anybody it is gone.
+func (s *session) handleUserMessage(p *wire.Post) {
+	if s.hub.messageListeners.count.Load() == 0 {
+		return
+	}
+	p.Topic = sanitizeText(p.Topic, maxReasonBytes)
+	if len(p.Data) > 0 && !p.Data.Valid() {
+		p.Data, p.Bytes = nil, p.Data
+	}
+	s.hub.messageListeners.mu.RLock()
+	defer s.hub.messageListeners.mu.RUnlock()
+	for _, l := range s.hub.messageListeners.byAgent[s.agent] {
+		s.hub.metrics.userMessagesDropped.Add(float64(l.add(p)))
+	}
+}

@@ -1,0 +1,89 @@
+package fsm
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/tinylib/msgp/msgp"
+)
+
+// checkRowsRoundTrip proves, after each entry of each test, that the newest rows are the same when they are read back. Else the
+// next version depends on whether a node had the row in memory. An empty list is read back as none, for one.
+func (b *harness) checkRowsRoundTrip() {
+	b.m.live.ApplyMu.Lock()
+	defer b.m.live.ApplyMu.Unlock()
+	s := b.m.live.Tables
+	checkDirtyRowsRoundTrip(b.t, "jobs", s.Jobs.Table)
+	checkDirtyRowsRoundTrip(b.t, "keys", s.Keys)
+	checkDirtyRowsRoundTrip(b.t, "logHeads", s.LogHeads)
+	checkDirtyRowsRoundTrip(b.t, "logChunks", s.LogChunks)
+	checkDirtyRowsRoundTrip(b.t, "agents", s.Agents.Table)
+	checkDirtyRowsRoundTrip(b.t, "schedules", s.Schedules.Table)
+	checkDirtyRowsRoundTrip(b.t, "ticks", s.Ticks)
+	checkDirtyRowsRoundTrip(b.t, "namespaces", s.Namespaces)
+	checkDirtyRowsRoundTrip(b.t, "limits", s.Limits)
+	checkDirtyRowsRoundTrip(b.t, "rates", s.Rates)
+	checkDirtyRowsRoundTrip(b.t, "types", s.Types)
+	checkDirtyRowsRoundTrip(b.t, "settings", s.Settings)
+	checkDirtyRowsRoundTrip(b.t, "batches", s.Batches.Table)
+	checkDirtyRowsRoundTrip(b.t, "operations", s.Operations)
+	checkDirtyRowsRoundTrip(b.t, "errorGroups", s.ErrorGroups.Table)
+	checkDirtyRowsRoundTrip(b.t, "workflows", s.Workflows)
+	checkDirtyRowsRoundTrip(b.t, "workflowVersions", s.WorkflowVersions)
+	checkDirtyRowsRoundTrip(b.t, "runs", s.Runs)
+	checkDirtyRowsRoundTrip(b.t, "runItems", s.RunItems.Table)
+	checkDirtyRowsRoundTrip(b.t, "twins", s.Twins)
+	checkDirtyRowsRoundTrip(b.t, "sticky", s.StickyKeys)
+}
+
+func checkDirtyRowsRoundTrip[K comparable, V any](t testing.TB, name string, table *rowcache.Table[K, V]) {
+	skip, _ := table.Stats.Dirty()
+	skip -= 4
+	table.EachDirty(func(c rowcache.Change[K, V]) {
+		if skip--; skip >= 0 || c.Row == nil {
+			return
+		}
+		row, ok := any(c.Row).(msgp.Marshaler)
+		if size, _ := table.SizeOf(c.Key); !ok || size > segment.MaxPackedJobBytes {
+			return
+		}
+		doc, _ := row.MarshalMsg(nil)
+		again := any(new(V))
+		_, err := again.(msgp.Unmarshaler).UnmarshalMsg(doc)
+		if read, _ := again.(msgp.Marshaler).MarshalMsg(nil); err != nil || !bytes.Equal(doc, read) {
+			t.Errorf("row %v of %s is\n%q, and read back\n%q; %v", c.Key, name, doc, read, err)
+		}
+	})
+}
+
+// TestRunRowIsIdenticalAfterRestart has a turn take all that a run was told, and the next one nothing, as at the end of
+// a foreach.
+func TestRunRowIsIdenticalAfterRestart(t *testing.T) {
+	t.Parallel()
+	ended := func(restart bool) []byte {
+		b := newHarnessWithLatestSchema(t)
+		b.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		id := b.mustApply(&command.StartRun{Spec: job.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
+		b.mustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunCancel}})
+		b.mustApply(&command.AdvanceRun{Run: id, Transition: model.RunTransition{ConsumedMessages: 1, Status: job.RunStatus{State: job.RunRunning}}})
+		if restart {
+			b.close()
+			b.open()
+		}
+		b.mustApply(&command.AdvanceRun{Run: id, ExpectedTransition: 1, Transition: model.RunTransition{Status: job.RunStatus{State: job.RunCancelled}, Ended: true}})
+		r, err := b.m.WorkflowRun(t.Context(), id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		doc, _ := r.MarshalMsg(nil)
+		return doc
+	}
+	if with, without := ended(true), ended(false); !bytes.Equal(with, without) {
+		t.Errorf("with a restart the run is\n%q, without\n%q", with, without)
+	}
+}

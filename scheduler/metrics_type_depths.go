@@ -1,0 +1,106 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// labeledKeySet are the queues or types that have series of their own.
+type labeledKeySet map[job.Key]struct{}
+
+// selectBusiest divides all into those that are named, at most so many, and the others.
+func (b *labeledKeySet) selectBusiest(all []record.QueueInfo, limit int) (named, others []record.QueueInfo) {
+	weight := func(x *record.QueueInfo) (n int64) {
+		if x.Key() == otherLabel {
+			return -1 // it would have the series of the others
+		}
+		for s := job.Scheduled; s <= job.Running; s++ {
+			n += x.Counts[s]
+		}
+		if _, ok := (*b)[x.Key()]; ok {
+			n *= 2
+		}
+		return n
+	}
+	if len(all) > limit {
+		weights := make(map[job.Key]int64, len(all))
+		for i := range all {
+			weights[all[i].Key()] = weight(&all[i])
+		}
+		unnamed := func(key job.Key) int {
+			if _, ok := (*b)[key]; ok {
+				return 0
+			}
+			return 1
+		}
+		slices.SortFunc(all, func(a, b record.QueueInfo) int {
+			return cmp.Or(cmp.Compare(weights[b.Key()], weights[a.Key()]), unnamed(a.Key())-unnamed(b.Key()), a.Key().Compare(b.Key()))
+		})
+	}
+	n := min(len(all), limit)
+	if i := slices.IndexFunc(all[:n], func(x record.QueueInfo) bool { return x.Key() == otherLabel }); i >= 0 {
+		last := len(all) - 1
+		all[i], all[last] = all[last], all[i]
+		n = min(n, last)
+	}
+	named, others = all[:n:n], all[n:]
+	*b = make(labeledKeySet, n)
+	for i := range named {
+		(*b)[named[i].Key()] = struct{}{}
+	}
+	return named, others
+}
+
+// typeDepthCollector collects how many jobs of each type have not ended, in all queues, as
+// queueMetrics does by queue.
+type typeDepthCollector struct {
+	scheduler                *Scheduler
+	jobsDesc, otherCountDesc *prometheus.Desc
+
+	mu           sync.Mutex
+	labeledTypes labeledKeySet
+}
+
+func newTypeDepthCollector(s *Scheduler) *typeDepthCollector {
+	return &typeDepthCollector{
+		scheduler:      s,
+		jobsDesc:       prometheus.NewDesc("orrery_scheduler_type_jobs", "Jobs that have not ended, by type and state. The types with the most are named, as many as --metric-names says; the others are summed as _other.", []string{"type", "state"}, nil),
+		otherCountDesc: prometheus.NewDesc("orrery_scheduler_types_unnamed", "Types without series of their own among orrery_scheduler_type_jobs, which are summed as _other.", nil, nil),
+	}
+}
+
+// Describe implements prometheus.Collector.
+func (d *typeDepthCollector) Describe(c chan<- *prometheus.Desc) {
+	c <- d.jobsDesc
+	c <- d.otherCountDesc
+}
+
+// Collect implements prometheus.Collector.
+func (d *typeDepthCollector) Collect(c chan<- prometheus.Metric) {
+	if d.scheduler.currentTerm() == nil {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	named, others := d.labeledTypes.selectBusiest(d.scheduler.machine.TypeTotals(), d.scheduler.cfg.MaxMetricLabels)
+	c <- prometheus.MustNewConstMetric(d.otherCountDesc, prometheus.GaugeValue, float64(len(others)))
+	if len(others) > 0 {
+		rest := record.QueueInfo{Queue: job.Queue{Name: otherLabel}}
+		for i := range others {
+			for s := job.Scheduled; s <= job.Running; s++ {
+				rest.Counts[s] += others[i].Counts[s]
+			}
+		}
+		named = append(named, rest)
+	}
+	for i := range named {
+		for s := job.Scheduled; s <= job.Running; s++ {
+			c <- prometheus.MustNewConstMetric(d.jobsDesc, prometheus.GaugeValue, float64(named[i].Counts[s]), named[i].Name, s.String())
+		}
+	}
+}

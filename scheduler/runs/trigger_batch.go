@@ -1,0 +1,96 @@
+package runs
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+// triggerFiring is one event that matched one trigger.
+type triggerFiring struct {
+	workflow job.Key
+	trigger  string
+	event    job.EventID
+	// originRunID and afterTriggerError are as in command.StartRun.
+	originRunID       job.ID
+	afterTriggerError bool
+}
+
+// triggerBatch buffers the runs that triggers start, and their errors, until they are proposed.
+type triggerBatch struct {
+	term          *term
+	starts        []command.Item
+	firings       []triggerFiring // of starts
+	triggerErrors []command.TriggerError
+	sizeBytes     int // of starts and faults, in bytes
+	// dirty is set if there was output since the position in the feed was last recorded.
+	dirty bool
+	// lastChainLimitMessages has the last chain limit that was reported for each workflow.
+	lastChainLimitMessages map[job.Key]string
+}
+
+func (o *triggerBatch) addStart(f triggerFiring, c *command.StartRun) {
+	namespace, _ := f.workflow.Split()
+	o.starts, o.firings = append(o.starts, command.Item{Namespace: namespace, Command: c}), append(o.firings, f)
+	o.sizeBytes, o.dirty = o.sizeBytes+c.Msgsize(), true
+}
+
+func (o *triggerBatch) addFiringError(f triggerFiring, err error) {
+	text := fmt.Sprintf("trigger %s, event %s: %.1000s", f.trigger, f.event, err)
+	o.addError(command.TriggerError{Workflow: f.workflow, Text: text, SuppressEvent: f.afterTriggerError})
+}
+
+// handleRejectedStart reports a start that the state machine rejected. Repeats of a chain limit are only counted.
+func (o *triggerBatch) handleRejectedStart(ctx context.Context, f triggerFiring, err *job.Error) {
+	if err.Code == job.CodeChainLimit {
+		o.term.reportChainLimit(ctx, err.Message)
+		if o.lastChainLimitMessages[f.workflow] == err.Message {
+			return
+		}
+		o.lastChainLimitMessages[f.workflow] = err.Message
+	}
+	o.addFiringError(f, err)
+}
+
+func (o *triggerBatch) addError(x command.TriggerError) {
+	o.triggerErrors = append(o.triggerErrors, x)
+	o.sizeBytes, o.dirty = o.sizeBytes+x.Msgsize(), true
+}
+
+// reportFeedGap reports that the events after from, up to and including to, were deleted unprocessed.
+func (o *triggerBatch) reportFeedGap(ctx context.Context, list []trigger, from, to job.EventID) {
+	before := len(o.triggerErrors)
+	for _, x := range list {
+		if x.startIndex < to.Index {
+			o.addError(command.TriggerError{Workflow: x.workflow, Text: fmt.Sprintf(
+				"trigger %s fell behind and may have missed events between %d and %d; consider raising event_feed_size", x.name, from.Index, to.Index)})
+		}
+	}
+	if len(o.triggerErrors) > before {
+		o.term.metrics.triggerGaps.Inc()
+		o.term.log.ErrorContext(ctx, "events were trimmed before triggers processed them", obs.LogIndex(to.Index))
+	}
+}
+
+// flush starts the buffered runs, then records the errors and that the feed was processed up to
+// the log index through. Zero leaves the position unchanged. It returns false if ctx ends first.
+func (o *triggerBatch) flush(ctx context.Context, through uint64) bool {
+	// Two proposals: an overloaded node rejects new runs, but would record the position.
+	results, ok := o.term.proposeIdempotent(ctx, o.starts...)
+	if !ok {
+		return false
+	}
+	for i := range results {
+		if err := results[i].Err; err != nil {
+			o.handleRejectedStart(ctx, o.firings[i], err)
+		}
+	}
+	if through > 0 || len(o.triggerErrors) > 0 {
+		_, ok = o.term.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{Through: through, Errors: o.triggerErrors}})
+	}
+	o.starts, o.firings, o.triggerErrors, o.sizeBytes, o.dirty = nil, nil, nil, 0, through == 0
+	return ok
+}
