@@ -2,7 +2,9 @@
 
 package job
 
-import "github.com/tinylib/msgp/msgp"
+import (
+	"github.com/tinylib/msgp/msgp"
+)
 
 // MarshalMsg implements msgp.Marshaler
 func (z *Attempt) MarshalMsg(b []byte) (o []byte, err error) {
@@ -1253,7 +1255,7 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "ua":
 			z.UnvalidatedInput, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Unadmitted")
+				err = msgp.WrapError(err, "UnvalidatedInput")
 				return
 			}
 		case "tr":

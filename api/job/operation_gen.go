@@ -2,7 +2,9 @@
 
 package job
 
-import "github.com/tinylib/msgp/msgp"
+import (
+	"github.com/tinylib/msgp/msgp"
+)
 
 // MarshalMsg implements msgp.Marshaler
 func (z BulkAction) MarshalMsg(b []byte) (o []byte, err error) {
@@ -594,7 +596,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0009 uint32
 			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Revisit")
+				err = msgp.WrapError(err, "JobsToRevisit")
 				return
 			}
 			if cap(z.JobsToRevisit) >= int(zb0009) {
@@ -607,7 +609,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					var zb0010 int64
 					zb0010, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Revisit", za0001)
+						err = msgp.WrapError(err, "JobsToRevisit", za0001)
 						return
 					}
 					z.JobsToRevisit[za0001] = ID(zb0010)

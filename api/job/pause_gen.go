@@ -2,7 +2,9 @@
 
 package job
 
-import "github.com/tinylib/msgp/msgp"
+import (
+	"github.com/tinylib/msgp/msgp"
+)
 
 // MarshalMsg implements msgp.Marshaler
 func (z *Pause) MarshalMsg(b []byte) (o []byte, err error) {

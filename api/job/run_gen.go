@@ -2,7 +2,9 @@
 
 package job
 
-import "github.com/tinylib/msgp/msgp"
+import (
+	"github.com/tinylib/msgp/msgp"
+)
 
 // MarshalMsg implements msgp.Marshaler
 func (z *ChainTotals) MarshalMsg(b []byte) (o []byte, err error) {
@@ -83,13 +85,13 @@ func (z *ChainTotals) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "r":
 			z.RecursiveRuns, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Recursive")
+				err = msgp.WrapError(err, "RecursiveRuns")
 				return
 			}
 		case "o":
 			z.OpenRuns, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Open")
+				err = msgp.WrapError(err, "OpenRuns")
 				return
 			}
 		case "s":
@@ -783,7 +785,7 @@ func (z *RunChain) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0003 uint32
 			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Workflows")
+				err = msgp.WrapError(err, "AncestorWorkflows")
 				return
 			}
 			if cap(z.AncestorWorkflows) >= int(zb0003) {
@@ -794,7 +796,7 @@ func (z *RunChain) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0001 := range z.AncestorWorkflows {
 				z.AncestorWorkflows[za0001], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Workflows", za0001)
+					err = msgp.WrapError(err, "AncestorWorkflows", za0001)
 					return
 				}
 			}
@@ -1441,7 +1443,7 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "sl":
 			z.SpillNumber, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Spilled")
+				err = msgp.WrapError(err, "SpillNumber")
 				return
 			}
 		default:

@@ -2,7 +2,9 @@
 
 package job
 
-import "github.com/tinylib/msgp/msgp"
+import (
+	"github.com/tinylib/msgp/msgp"
+)
 
 // MarshalMsg implements msgp.Marshaler
 func (z CatchUp) MarshalMsg(b []byte) (o []byte, err error) {
@@ -512,7 +514,7 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0009 int64
 				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Cursor")
+					err = msgp.WrapError(err, "TickCursor")
 					return
 				}
 				z.TickCursor = Time(zb0009)
@@ -612,7 +614,7 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "sq":
 			z.LastHistorySeq, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Seq")
+				err = msgp.WrapError(err, "LastHistorySeq")
 				return
 			}
 		default:
@@ -1044,7 +1046,7 @@ func (z *Template) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0004 uint16
 				zb0004, bts, err = msgp.ReadUint16Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Omitted")
+					err = msgp.WrapError(err, "OmittedFields")
 					return
 				}
 				z.OmittedFields = FieldSet(zb0004)

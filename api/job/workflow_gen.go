@@ -2,7 +2,9 @@
 
 package job
 
-import "github.com/tinylib/msgp/msgp"
+import (
+	"github.com/tinylib/msgp/msgp"
+)
 
 // MarshalMsg implements msgp.Marshaler
 func (z *RunCounts) MarshalMsg(b []byte) (o []byte, err error) {
@@ -295,7 +297,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Gaps")
+				err = msgp.WrapError(err, "VersionGaps")
 				return
 			}
 			if cap(z.VersionGaps) >= int(zb0002) {
@@ -307,33 +309,33 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0003 uint32
 				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Gaps", za0001)
+					err = msgp.WrapError(err, "VersionGaps", za0001)
 					return
 				}
 				for zb0003 > 0 {
 					zb0003--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Gaps", za0001)
+						err = msgp.WrapError(err, "VersionGaps", za0001)
 						return
 					}
 					switch msgp.UnsafeString(field) {
 					case "a":
 						z.VersionGaps[za0001].After, bts, err = msgp.ReadIntBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Gaps", za0001, "After")
+							err = msgp.WrapError(err, "VersionGaps", za0001, "After")
 							return
 						}
 					case "n":
 						z.VersionGaps[za0001].Next, bts, err = msgp.ReadIntBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Gaps", za0001, "Next")
+							err = msgp.WrapError(err, "VersionGaps", za0001, "Next")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Gaps", za0001)
+							err = msgp.WrapError(err, "VersionGaps", za0001)
 							return
 						}
 					}
@@ -380,13 +382,13 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "tb":
 			z.TriggerMemoryBytes, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "TriggerBytes")
+				err = msgp.WrapError(err, "TriggerMemoryBytes")
 				return
 			}
 		case "se":
 			z.TriggerCursor, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "TriggerIndex")
+				err = msgp.WrapError(err, "TriggerCursor")
 				return
 			}
 		case "f":

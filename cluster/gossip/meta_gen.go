@@ -2,7 +2,9 @@
 
 package gossip
 
-import "github.com/tinylib/msgp/msgp"
+import (
+	"github.com/tinylib/msgp/msgp"
+)
 
 // MarshalMsg implements msgp.Marshaler
 func (z *Meta) MarshalMsg(b []byte) (o []byte, err error) {

@@ -2,7 +2,9 @@
 
 package command
 
-import "github.com/tinylib/msgp/msgp"
+import (
+	"github.com/tinylib/msgp/msgp"
+)
 
 // Size limits for msgp deserialization
 const (
@@ -238,7 +240,7 @@ func (z *Init) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "r":
 			z.PreviousClusterID, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Replaces")
+				err = msgp.WrapError(err, "PreviousClusterID")
 				return
 			}
 		case "b":

@@ -284,7 +284,7 @@ func (z *Assign) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "n":
 						z.Rates[za0001].DelayMicros, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Rates", za0001, "After")
+							err = msgp.WrapError(err, "Rates", za0001, "DelayMicros")
 							return
 						}
 					default:
@@ -590,7 +590,7 @@ func (z *Delete) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "d":
 			z.OnlyDeadLetters, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "OnlyDead")
+				err = msgp.WrapError(err, "OnlyDeadLetters")
 				return
 			}
 		default:
@@ -1098,7 +1098,7 @@ func (z *Finish) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "ls":
 			z.LastLogLineSeq, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "LogSeq")
+				err = msgp.WrapError(err, "LastLogLineSeq")
 				return
 			}
 		case "s":
@@ -1400,7 +1400,7 @@ func (z *RateCharge) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "n":
 			z.DelayMicros, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "After")
+				err = msgp.WrapError(err, "DelayMicros")
 				return
 			}
 		default:

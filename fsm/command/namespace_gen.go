@@ -2,7 +2,9 @@
 
 package command
 
-import "github.com/tinylib/msgp/msgp"
+import (
+	"github.com/tinylib/msgp/msgp"
+)
 
 // MarshalMsg implements msgp.Marshaler
 func (z DeleteNamespace) MarshalMsg(b []byte) (o []byte, err error) {

@@ -412,7 +412,7 @@ func (z *StartOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "al":
 			z.TotalIsLowerBound, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "AtLeast")
+				err = msgp.WrapError(err, "TotalIsLowerBound")
 				return
 			}
 		default:
@@ -640,7 +640,7 @@ func (z *StepOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "l":
 			z.IsLastStep, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Last")
+				err = msgp.WrapError(err, "IsLastStep")
 				return
 			}
 		default:

@@ -204,7 +204,7 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0005 uint8
 				zb0005, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Joined")
+					err = msgp.WrapError(err, "DedupOutcome")
 					return
 				}
 				z.DedupOutcome = job.DedupOutcome(zb0005)
@@ -240,13 +240,13 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "c":
 			z.AffectedCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Count")
+				err = msgp.WrapError(err, "AffectedCount")
 				return
 			}
 		case "ls":
 			z.LastLogLineSeq, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "LogSeq")
+				err = msgp.WrapError(err, "LastLogLineSeq")
 				return
 			}
 		case "e":

@@ -59,7 +59,7 @@ func (z *AdvanceRun) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x63)
 		o, err = z.Transition.MarshalMsg(o)
 		if err != nil {
-			err = msgp.WrapError(err, "Change")
+			err = msgp.WrapError(err, "Transition")
 			return
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
@@ -203,7 +203,7 @@ func (z *AdvanceRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "c":
 			bts, err = z.Transition.UnmarshalMsg(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Change")
+				err = msgp.WrapError(err, "Transition")
 				return
 			}
 		case "j":
@@ -917,7 +917,7 @@ func (z *SeenEvents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					case "q":
 						z.Errors[za0001].SuppressEvent, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Errors", za0001, "Quiet")
+							err = msgp.WrapError(err, "Errors", za0001, "SuppressEvent")
 							return
 						}
 					default:
@@ -1045,13 +1045,13 @@ func (z *SetWorkflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "t":
 			z.HasTriggers, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Triggered")
+				err = msgp.WrapError(err, "HasTriggers")
 				return
 			}
 		case "tb":
 			z.TriggerMemoryBytes, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "TriggerBytes")
+				err = msgp.WrapError(err, "TriggerMemoryBytes")
 				return
 			}
 		case "w":
@@ -1195,7 +1195,7 @@ func (z *StartRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0002 int64
 				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Origin")
+					err = msgp.WrapError(err, "OriginRun")
 					return
 				}
 				z.OriginRun = job.ID(zb0002)
@@ -1383,7 +1383,7 @@ func (z *TriggerError) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "q":
 			z.SuppressEvent, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Quiet")
+				err = msgp.WrapError(err, "SuppressEvent")
 				return
 			}
 		default:

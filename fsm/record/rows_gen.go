@@ -89,13 +89,13 @@ func (z *ChunkRef) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "c":
 			z.DroppedLines, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Cut")
+				err = msgp.WrapError(err, "DroppedLines")
 				return
 			}
 		case "cb":
 			z.DroppedBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "CutBytes")
+				err = msgp.WrapError(err, "DroppedBytes")
 				return
 			}
 		default:
@@ -245,7 +245,7 @@ func (z *ErrorGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0002 int64
 				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "First")
+					err = msgp.WrapError(err, "FirstFailedAt")
 					return
 				}
 				z.FirstFailedAt = job.Time(zb0002)
@@ -255,7 +255,7 @@ func (z *ErrorGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0003 int64
 				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Last")
+					err = msgp.WrapError(err, "LastFailedAt")
 					return
 				}
 				z.LastFailedAt = job.Time(zb0003)
@@ -265,7 +265,7 @@ func (z *ErrorGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0004 int64
 				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Newest")
+					err = msgp.WrapError(err, "NewestJob")
 					return
 				}
 				z.NewestJob = job.ID(zb0004)
@@ -497,7 +497,7 @@ func (z *LogHead) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "h":
 			z.HeadChunkCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Head")
+				err = msgp.WrapError(err, "HeadChunkCount")
 				return
 			}
 		case "hb":
@@ -527,13 +527,13 @@ func (z *LogHead) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "cl":
 			z.DroppedLines, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "CutLines")
+				err = msgp.WrapError(err, "DroppedLines")
 				return
 			}
 		case "cb":
 			z.DroppedBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "CutBytes")
+				err = msgp.WrapError(err, "DroppedBytes")
 				return
 			}
 		default:
@@ -693,7 +693,7 @@ func (z *RateRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "n":
 			z.NextStartMicros, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Next")
+				err = msgp.WrapError(err, "NextStartMicros")
 				return
 			}
 		default:
@@ -895,7 +895,7 @@ func (z *TypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0003 uint32
 			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Completed")
+				err = msgp.WrapError(err, "RecentCompleted")
 				return
 			}
 			if zb0003 != uint32(7) {
@@ -905,7 +905,7 @@ func (z *TypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0002 := range z.RecentCompleted {
 				z.RecentCompleted[za0002], bts, err = msgp.ReadUint64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Completed", za0002)
+					err = msgp.WrapError(err, "RecentCompleted", za0002)
 					return
 				}
 			}
@@ -913,7 +913,7 @@ func (z *TypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0004 uint32
 			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Failed")
+				err = msgp.WrapError(err, "RecentFailed")
 				return
 			}
 			if zb0004 != uint32(7) {
@@ -923,7 +923,7 @@ func (z *TypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0003 := range z.RecentFailed {
 				z.RecentFailed[za0003], bts, err = msgp.ReadUint64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Failed", za0003)
+					err = msgp.WrapError(err, "RecentFailed", za0003)
 					return
 				}
 			}
@@ -932,7 +932,7 @@ func (z *TypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0005 int64
 				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "After")
+					err = msgp.WrapError(err, "CountedAfterID")
 					return
 				}
 				z.CountedAfterID = job.ID(zb0005)

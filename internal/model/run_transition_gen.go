@@ -135,7 +135,7 @@ func (z *RunTransition) MarshalMsg(b []byte) (o []byte, err error) {
 			for za0002 := range z.EndedItems {
 				o, err = z.EndedItems[za0002].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Items", za0002)
+					err = msgp.WrapError(err, "EndedItems", za0002)
 					return
 				}
 			}
@@ -184,7 +184,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "n":
 			z.ConsumedMessages, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Consumed")
+				err = msgp.WrapError(err, "ConsumedMessages")
 				return
 			}
 		case "h":
@@ -216,7 +216,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0003 uint32
 			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Items")
+				err = msgp.WrapError(err, "EndedItems")
 				return
 			}
 			if cap(z.EndedItems) >= int(zb0003) {
@@ -227,7 +227,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0002 := range z.EndedItems {
 				bts, err = z.EndedItems[za0002].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Items", za0002)
+					err = msgp.WrapError(err, "EndedItems", za0002)
 					return
 				}
 			}
@@ -235,7 +235,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0004 uint32
 			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Lists")
+				err = msgp.WrapError(err, "ItemLists")
 				return
 			}
 			if cap(z.ItemLists) >= int(zb0004) {
@@ -247,21 +247,21 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0005 uint32
 				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Lists", za0003)
+					err = msgp.WrapError(err, "ItemLists", za0003)
 					return
 				}
 				for zb0005 > 0 {
 					zb0005--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Lists", za0003)
+						err = msgp.WrapError(err, "ItemLists", za0003)
 						return
 					}
 					switch msgp.UnsafeString(field) {
 					case "s":
 						z.ItemLists[za0003].Step, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Lists", za0003, "Step")
+							err = msgp.WrapError(err, "ItemLists", za0003, "Step")
 							return
 						}
 					case "i":
@@ -269,7 +269,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0006 []byte
 							zb0006, bts, err = msgp.ReadBytesBytes(bts, []byte(z.ItemLists[za0003].Items))
 							if err != nil {
-								err = msgp.WrapError(err, "Lists", za0003, "Items")
+								err = msgp.WrapError(err, "ItemLists", za0003, "Items")
 								return
 							}
 							z.ItemLists[za0003].Items = job.JSON(zb0006)
@@ -277,7 +277,7 @@ func (z *RunTransition) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "Lists", za0003)
+							err = msgp.WrapError(err, "ItemLists", za0003)
 							return
 						}
 					}

@@ -2,7 +2,9 @@
 
 package wire
 
-import "github.com/tinylib/msgp/msgp"
+import (
+	"github.com/tinylib/msgp/msgp"
+)
 
 // MarshalMsg implements msgp.Marshaler
 func (z capability) MarshalMsg(b []byte) (o []byte, err error) {

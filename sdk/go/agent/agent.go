@@ -88,7 +88,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a.dial, a.isLeaderless = a.dialWebSocket, a.probeLeaderless
 	a.executor = &executor{
-		slots: cfg.Slots, sendQueue: newSendQueue(), now: newLeaseClock(suspended).now, triggerTick: a.triggerTick, log: a.log,
+		slots: cfg.Slots, sendQueue: newSendQueue(), now: newLeaseClock(totalSuspendedTime).now, triggerTick: a.triggerTick, log: a.log,
 		hooks: cfg.Hooks, attempts: make(map[job.ID]*attempt),
 	}
 	a.calls.executor = a.executor

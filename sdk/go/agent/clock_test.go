@@ -31,10 +31,10 @@ func TestLeaseClock(t *testing.T) {
 		expect(t, tt.name, c.suspendedTime(tt.wall, tt.monotonic), tt.want)
 		expect(t, tt.name+": asked", asked > before, tt.asked)
 	}
-	if d := time.Until(newLeaseClock(suspended).now()); d > time.Second || d < -time.Second {
+	if d := time.Until(newLeaseClock(totalSuspendedTime).now()); d > time.Second || d < -time.Second {
 		t.Errorf("a new clock differs by %s", d)
 	}
-	if a, b := totalSuspendedTime(), suspended(); a < 0 || b < a-time.Second {
+	if a, b := totalSuspendedTime(), totalSuspendedTime(); a < 0 || b < a-time.Second {
 		t.Errorf("suspended for %s, then %s", a, b)
 	}
 }
