@@ -68,118 +68,118 @@ func (s *session) trackAttempts(msgs []wire.Message) bool {
 	return len(s.attempts.states) <= maxTrackedAttempts
 }
 
-func (l *attemptTracker) track(m *wire.Message) {
-	if l.states == nil {
-		l.states = make(map[attemptKey]attemptState)
+func (t *attemptTracker) track(m *wire.Message) {
+	if t.states == nil {
+		t.states = make(map[attemptKey]attemptState)
 	}
 	switch {
 	case m.Ack != nil:
 		a := attemptKey{m.Ack.Job, m.Ack.Fence}
-		l.markUnverified(a)
-		if h := l.states[a]; h == 0 || h == attemptDispatched {
-			l.states[a] = attemptQueued
+		t.markUnverified(a)
+		if h := t.states[a]; h == 0 || h == attemptDispatched {
+			t.states[a] = attemptQueued
 		}
 	case m.Result != nil:
 		a := attemptKey{m.Result.Job, m.Result.Fence}
-		l.markUnverified(a)
-		l.states[a] = attemptResultPending
+		t.markUnverified(a)
+		t.states[a] = attemptResultPending
 	case m.Start != nil:
 		a := attemptKey{m.Start.Job, m.Start.Fence}
-		l.markUnverified(a)
-		if l.states[a] != attemptResultPending {
-			l.states[a] = attemptRunning
+		t.markUnverified(a)
+		if t.states[a] != attemptResultPending {
+			t.states[a] = attemptRunning
 		}
 	case m.Reject != nil:
-		l.release(wire.HeldAttempt{Job: m.Reject.Job, Fence: m.Reject.Fence})
+		t.release(wire.HeldAttempt{Job: m.Reject.Job, Fence: m.Reject.Fence})
 	case m.Heartbeat != nil:
-		for a, h := range l.states {
+		for a, h := range t.states {
 			if h == attemptQueued || h == attemptRunning {
-				l.states[a] = attemptUnlisted // until the leader has drawn its conclusions
+				t.states[a] = attemptUnlisted // until the leader has drawn its conclusions
 			}
 		}
 		for _, h := range m.Heartbeat.Held {
-			l.markUnverified(attemptKey{h.Job, h.Fence})
+			t.markUnverified(attemptKey{h.Job, h.Fence})
 		}
-		l.markHeld(m.Heartbeat.Held)
-		l.markResultsPending(m.Heartbeat.Outbox)
+		t.markHeld(m.Heartbeat.Held)
+		t.markResultsPending(m.Heartbeat.Outbox)
 	case m.Hello != nil:
-		l.markHeld(m.Hello.Held)
-		l.markResultsPending(m.Hello.Outbox)
+		t.markHeld(m.Hello.Held)
+		t.markResultsPending(m.Hello.Outbox)
 	}
 }
 
 // markResultsPending adds attempts whose results the agent lists. The leader does not deny those
 // that are not the agent's, but refuses their results.
-func (l *attemptTracker) markResultsPending(list []wire.HeldAttempt) {
+func (t *attemptTracker) markResultsPending(list []wire.HeldAttempt) {
 	for _, h := range list {
 		a := attemptKey{h.Job, h.Fence}
-		l.markUnverified(a)
-		l.states[a] = attemptResultPending
+		t.markUnverified(a)
+		t.states[a] = attemptResultPending
 	}
 }
 
 // markUnverified marks an attempt as claimed if it is not known yet.
-func (l *attemptTracker) markUnverified(a attemptKey) {
-	if l.states[a] == 0 {
-		if l.unverified == nil {
-			l.unverified = make(map[attemptKey]struct{})
+func (t *attemptTracker) markUnverified(a attemptKey) {
+	if t.states[a] == 0 {
+		if t.unverified == nil {
+			t.unverified = make(map[attemptKey]struct{})
 		}
-		l.unverified[a] = struct{}{}
-		if !slices.Contains(l.recentlyReleased, a) {
-			l.unknownAttemptCount++
+		t.unverified[a] = struct{}{}
+		if !slices.Contains(t.recentlyReleased, a) {
+			t.unknownAttemptCount++
 		}
 	}
 }
 
 // isAssigned reports whether the attempt was given to the agent: in this session, or the leader
 // has not denied it since the agent listed it in its hello.
-func (l *attemptTracker) isAssigned(a attemptKey) bool {
-	_, unverified := l.unverified[a]
-	return l.states[a] != 0 && !unverified
+func (t *attemptTracker) isAssigned(a attemptKey) bool {
+	_, unverified := t.unverified[a]
+	return t.states[a] != 0 && !unverified
 }
 
 // markDispatched marks an attempt whose dispatch is about to be written to the agent.
-func (l *attemptTracker) markDispatched(a attemptKey) {
-	delete(l.unverified, a)
-	if l.states[a] == 0 {
-		l.states[a] = attemptDispatched
+func (t *attemptTracker) markDispatched(a attemptKey) {
+	delete(t.unverified, a)
+	if t.states[a] == 0 {
+		t.states[a] = attemptDispatched
 	}
 }
 
 // markHeld adds attempts that the agent lists. Some may be there with their results already.
-func (l *attemptTracker) markHeld(list []wire.HeldAttempt) {
+func (t *attemptTracker) markHeld(list []wire.HeldAttempt) {
 	for _, h := range list {
 		a := attemptKey{h.Job, h.Fence}
 		switch {
-		case l.states[a] == attemptResultPending:
+		case t.states[a] == attemptResultPending:
 		case h.Waiting:
-			l.states[a] = attemptQueued
+			t.states[a] = attemptQueued
 		default:
-			l.states[a] = attemptRunning
+			t.states[a] = attemptRunning
 		}
 	}
 }
 
 // release removes attempts that the agent no longer has.
-func (l *attemptTracker) release(list ...wire.HeldAttempt) {
+func (t *attemptTracker) release(list ...wire.HeldAttempt) {
 	for _, h := range list {
 		a := attemptKey{h.Job, h.Fence}
-		if _, unverified := l.unverified[a]; !unverified && l.states[a] == attemptResultPending {
-			l.rememberReleased(a)
+		if _, unverified := t.unverified[a]; !unverified && t.states[a] == attemptResultPending {
+			t.rememberReleased(a)
 		}
-		delete(l.states, a)
-		delete(l.unverified, a)
+		delete(t.states, a)
+		delete(t.unverified, a)
 	}
 }
 
 // rememberReleased keeps an attempt whose result the agent may send once more.
-func (l *attemptTracker) rememberReleased(a attemptKey) {
-	if len(l.recentlyReleased) < maxRecentlyReleased {
-		l.recentlyReleased = append(l.recentlyReleased, a)
+func (t *attemptTracker) rememberReleased(a attemptKey) {
+	if len(t.recentlyReleased) < maxRecentlyReleased {
+		t.recentlyReleased = append(t.recentlyReleased, a)
 		return
 	}
-	l.recentlyReleased[l.nextReleasedSlot] = a
-	l.nextReleasedSlot = (l.nextReleasedSlot + 1) % maxRecentlyReleased
+	t.recentlyReleased[t.nextReleasedSlot] = a
+	t.nextReleasedSlot = (t.nextReleasedSlot + 1) % maxRecentlyReleased
 }
 
 // attemptSnapshot is what the agent has, for a leader that doesn't know.

@@ -12,14 +12,14 @@ import (
 )
 
 // connectWelcomed connects an agent that holds attempt 2 of job 1, as a leader that agrees.
-func (b *hubFixture) connectWelcomed(t *testing.T, id string) *fakeAgent {
+func (hf *hubFixture) connectWelcomed(t *testing.T, id string) *fakeAgent {
 	t.Helper()
-	p := b.dial(t, wire.Msgpack)
+	p := hf.dial(t, wire.Msgpack)
 	h := newHello(id)
 	h.Held, h.Posts = []wire.HeldAttempt{{Job: 1, Fence: 2}}, true
 	p.send(t, wire.Message{Hello: h})
-	up := b.leader.waitSessionUp(t)
-	b.hub.Deliver([]wire.Envelope{{Session: up.Session, Messages: []wire.Message{{Welcome: &wire.Welcome{Lease: 15000, Heartbeat: 60000}}}}})
+	up := hf.leader.waitSessionUp(t)
+	hf.hub.Deliver([]wire.Envelope{{Session: up.Session, Messages: []wire.Message{{Welcome: &wire.Welcome{Lease: 15000, Heartbeat: 60000}}}}})
 	if got := p.receive(t); len(got) != 1 || got[0].Welcome == nil {
 		t.Fatalf("got %s, want a welcome", formatValue(got))
 	}
@@ -27,9 +27,9 @@ func (b *hubFixture) connectWelcomed(t *testing.T, id string) *fakeAgent {
 }
 
 // startCall has an agent called, and returns the exchange and the call's number.
-func (b *hubFixture) startCall(t *testing.T, p *fakeAgent, id job.Key) (*ActiveCall, uint64) {
+func (hf *hubFixture) startCall(t *testing.T, p *fakeAgent, id job.Key) (*ActiveCall, uint64) {
 	t.Helper()
-	x, err := b.hub.Call(t.Context(), id, wire.Call{Type: "echo"})
+	x, err := hf.hub.Call(t.Context(), id, wire.Call{Type: "echo"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,10 +37,10 @@ func (b *hubFixture) startCall(t *testing.T, p *fakeAgent, id job.Key) (*ActiveC
 }
 
 // waitUntilRead waits until the node has read all that an agent has sent.
-func (b *hubFixture) waitUntilRead(t *testing.T, p *fakeAgent) {
+func (hf *hubFixture) waitUntilRead(t *testing.T, p *fakeAgent) {
 	t.Helper()
 	p.send(t, wire.Message{Ack: &wire.Ack{Job: 1, Fence: 2}})
-	if env := b.leader.next(t); len(env.Messages) != 1 || env.Messages[0].Ack == nil {
+	if env := hf.leader.next(t); len(env.Messages) != 1 || env.Messages[0].Ack == nil {
 		t.Fatalf("the leader was told %s", formatValue(env))
 	}
 }

@@ -171,23 +171,23 @@ func (in *CallInput) dropConsumedChunks() {
 
 // SendInput passes on to the handler what r reads, as fast as the handler takes it, until that was
 // all, the handler has answered, or ctx ends. Nothing is read for a handler that wants nothing.
-func (x *ActiveCall) SendInput(ctx context.Context, r *CallInputReader) {
-	for x.waitForInputCredit(ctx) {
+func (a *ActiveCall) SendInput(ctx context.Context, r *CallInputReader) {
+	for a.waitForInputCredit(ctx) {
 		c, err := r.Next(ctx)
 		if err == io.EOF { //nolint:errorlint // Next returns io.EOF itself
 			c.End = true
 		} else if err != nil {
 			return
 		}
-		x.mu.Lock()
-		x.inputCredit -= c.CreditCost()
-		finished := x.finished
-		x.mu.Unlock()
+		a.mu.Lock()
+		a.inputCredit -= c.CreditCost()
+		finished := a.finished
+		a.mu.Unlock()
 		if finished {
 			return
 		}
-		c.Call = x.id
-		x.session.sendToAgent([]wire.Message{{Chunk: &c}})
+		c.Call = a.id
+		a.session.sendToAgent([]wire.Message{{Chunk: &c}})
 		if c.End {
 			return
 		}
@@ -195,16 +195,16 @@ func (x *ActiveCall) SendInput(ctx context.Context, r *CallInputReader) {
 }
 
 // waitForInputCredit waits until the agent has given credit, and reports whether it still matters.
-func (x *ActiveCall) waitForInputCredit(ctx context.Context) bool {
+func (a *ActiveCall) waitForInputCredit(ctx context.Context) bool {
 	for {
-		x.mu.Lock()
-		finished, credit := x.finished, x.inputCredit > 0
-		x.mu.Unlock()
+		a.mu.Lock()
+		finished, credit := a.finished, a.inputCredit > 0
+		a.mu.Unlock()
 		if finished || credit {
 			return !finished
 		}
 		select {
-		case <-x.creditAvailable:
+		case <-a.creditAvailable:
 		case <-ctx.Done():
 			return false
 		}
@@ -212,10 +212,10 @@ func (x *ActiveCall) waitForInputCredit(ctx context.Context) bool {
 }
 
 // addInputCredit takes credit that the agent gives for the caller's input; x.mu is held.
-func (x *ActiveCall) addInputCredit(c *wire.Credit) {
-	x.inputCredit = min(x.inputCredit+min(max(c.Bytes, 0), callWindowBytes), callWindowBytes)
+func (a *ActiveCall) addInputCredit(c *wire.Credit) {
+	a.inputCredit = min(a.inputCredit+min(max(c.Bytes, 0), callWindowBytes), callWindowBytes)
 	select {
-	case x.creditAvailable <- struct{}{}:
+	case a.creditAvailable <- struct{}{}:
 	default:
 	}
 }

@@ -102,30 +102,30 @@ func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCa
 // Next returns the next chunk or, as the last, the reply. The error is the cause of ctx's end,
 // or of kind job.Unavailable when the agent has gone: whether the handler did its work nobody
 // knows then. An error of kind job.Overloaded means that the rest of the reply was discarded.
-func (x *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
+func (a *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 	for {
-		x.mu.Lock()
-		x.setUnreadBytes(x.unreadBytes - x.lastReturnedBytes)
-		x.lastReturnedBytes = 0
-		if len(x.unreadMessages) > 0 {
-			m := x.unreadMessages[0]
-			x.unreadMessages[0] = wire.Message{}
-			x.unreadMessages = x.unreadMessages[1:]
-			x.lastReturnedBytes = callMessageSize(&m)
+		a.mu.Lock()
+		a.setUnreadBytes(a.unreadBytes - a.lastReturnedBytes)
+		a.lastReturnedBytes = 0
+		if len(a.unreadMessages) > 0 {
+			m := a.unreadMessages[0]
+			a.unreadMessages[0] = wire.Message{}
+			a.unreadMessages = a.unreadMessages[1:]
+			a.lastReturnedBytes = callMessageSize(&m)
 			if m.Chunk != nil {
-				x.chunkBytes -= m.Chunk.CreditCost()
+				a.chunkBytes -= m.Chunk.CreditCost()
 			}
-			x.mu.Unlock()
-			x.grantCredit(&m)
+			a.mu.Unlock()
+			a.grantCredit(&m)
 			return m, nil
 		}
-		finished, err := x.finished, x.err
-		x.mu.Unlock()
+		finished, err := a.finished, a.err
+		a.mu.Unlock()
 		if finished {
 			return wire.Message{}, err
 		}
 		select {
-		case <-x.readable:
+		case <-a.readable:
 		case <-ctx.Done():
 			return wire.Message{}, context.Cause(ctx)
 		}
@@ -133,30 +133,30 @@ func (x *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 }
 
 // grantCredit gives the agent new credit once half of it was read.
-func (x *ActiveCall) grantCredit(m *wire.Message) {
+func (a *ActiveCall) grantCredit(m *wire.Message) {
 	if m.Chunk == nil {
 		return
 	}
-	if x.bytesReadSinceCredit += m.Chunk.CreditCost(); x.bytesReadSinceCredit >= callWindowBytes/2 {
-		x.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{Call: x.id, Bytes: x.bytesReadSinceCredit}}})
-		x.bytesReadSinceCredit = 0
+	if a.bytesReadSinceCredit += m.Chunk.CreditCost(); a.bytesReadSinceCredit >= callWindowBytes/2 {
+		a.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{Call: a.id, Bytes: a.bytesReadSinceCredit}}})
+		a.bytesReadSinceCredit = 0
 	}
 }
 
 // Close ends the exchange; a handler that has not answered is told to stop.
-func (x *ActiveCall) Close(reason string) {
-	x.session.mu.Lock()
-	delete(x.session.calls.open, x.id)
-	x.session.mu.Unlock()
-	x.mu.Lock()
-	finished := x.finished && !x.chunkDropped
-	x.chunkDropped = false
-	x.finished, x.unreadMessages, x.lastReturnedBytes = true, nil, 0
-	x.setUnreadBytes(0)
-	x.wakeWaiters()
-	x.mu.Unlock()
+func (a *ActiveCall) Close(reason string) {
+	a.session.mu.Lock()
+	delete(a.session.calls.open, a.id)
+	a.session.mu.Unlock()
+	a.mu.Lock()
+	finished := a.finished && !a.chunkDropped
+	a.chunkDropped = false
+	a.finished, a.unreadMessages, a.lastReturnedBytes = true, nil, 0
+	a.setUnreadBytes(0)
+	a.wakeWaiters()
+	a.mu.Unlock()
 	if !finished {
-		x.session.sendToAgent([]wire.Message{{Hangup: &wire.Hangup{Call: x.id, Reason: reason}}})
+		a.session.sendToAgent([]wire.Message{{Hangup: &wire.Hangup{Call: a.id, Reason: reason}}})
 	}
 }
 
@@ -213,16 +213,16 @@ func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 }
 
 // wakeWaiters wakes who reads and, when it is over, who sends input; x.mu is held.
-func (x *ActiveCall) wakeWaiters() {
+func (a *ActiveCall) wakeWaiters() {
 	select {
-	case x.readable <- struct{}{}:
+	case a.readable <- struct{}{}:
 	default:
 	}
-	if !x.finished {
+	if !a.finished {
 		return
 	}
 	select {
-	case x.creditAvailable <- struct{}{}:
+	case a.creditAvailable <- struct{}{}:
 	default:
 	}
 }

@@ -129,9 +129,9 @@ type fakeAgent struct {
 	format wire.Format
 }
 
-func (b *hubFixture) dial(t testing.TB, f wire.Format) *fakeAgent {
+func (hf *hubFixture) dial(t testing.TB, f wire.Format) *fakeAgent {
 	t.Helper()
-	conn, _, err := websocket.Dial(t.Context(), b.url, &websocket.DialOptions{Subprotocols: []string{f.Subprotocol()}})
+	conn, _, err := websocket.Dial(t.Context(), hf.url, &websocket.DialOptions{Subprotocols: []string{f.Subprotocol()}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,64 +141,64 @@ func (b *hubFixture) dial(t testing.TB, f wire.Format) *fakeAgent {
 }
 
 // connect dials, says hello, and returns when the leader knows.
-func (b *hubFixture) connect(t testing.TB, f wire.Format, id string) (*fakeAgent, wire.Envelope) {
+func (hf *hubFixture) connect(t testing.TB, f wire.Format, id string) (*fakeAgent, wire.Envelope) {
 	t.Helper()
-	p := b.dial(t, f)
+	p := hf.dial(t, f)
 	p.send(t, wire.Message{Hello: newHello(id)})
-	return p, b.leader.waitSessionUp(t)
+	return p, hf.leader.waitSessionUp(t)
 }
 
 func newHello(id string) *wire.Hello {
 	return &wire.Hello{Protocol: 1, ID: id, Capabilities: []job.Capability{{Type: "echo"}}, Slots: 2}
 }
 
-func (p *fakeAgent) send(t testing.TB, msgs ...wire.Message) {
+func (a *fakeAgent) send(t testing.TB, msgs ...wire.Message) {
 	t.Helper()
-	b, err := wire.AppendFrame(nil, p.format, msgs)
+	b, err := wire.AppendFrame(nil, a.format, msgs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.sendRaw(t, p.format.IsBinary(), b)
+	a.sendRaw(t, a.format.IsBinary(), b)
 }
 
-func (p *fakeAgent) sendRaw(t testing.TB, binary bool, b []byte) {
+func (a *fakeAgent) sendRaw(t testing.TB, binary bool, b []byte) {
 	t.Helper()
 	typ := websocket.MessageText
 	if binary {
 		typ = websocket.MessageBinary
 	}
-	if err := p.conn.Write(t.Context(), typ, b); err != nil {
+	if err := a.conn.Write(t.Context(), typ, b); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // receive returns the messages of the next frame.
-func (p *fakeAgent) receive(t testing.TB) []wire.Message {
+func (a *fakeAgent) receive(t testing.TB) []wire.Message {
 	t.Helper()
-	msgs, err := p.read(t.Context())
+	msgs, err := a.read(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	return msgs
 }
 
-func (p *fakeAgent) read(ctx context.Context) ([]wire.Message, error) {
-	typ, b, err := p.conn.Read(ctx)
+func (a *fakeAgent) read(ctx context.Context) ([]wire.Message, error) {
+	typ, b, err := a.conn.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if (typ == websocket.MessageBinary) != p.format.IsBinary() {
+	if (typ == websocket.MessageBinary) != a.format.IsBinary() {
 		return nil, errors.New("a frame of the wrong type")
 	}
-	return wire.DecodeFrame(p.format, b, wire.DecodeLimits{})
+	return wire.DecodeFrame(a.format, b, wire.DecodeLimits{})
 }
 
 // waitForError waits for the error with which the node closes.
-func (p *fakeAgent) waitForError(t testing.TB) (*wire.Error, websocket.StatusCode) {
+func (a *fakeAgent) waitForError(t testing.TB) (*wire.Error, websocket.StatusCode) {
 	t.Helper()
 	var last *wire.Error
 	for {
-		msgs, err := p.read(t.Context())
+		msgs, err := a.read(t.Context())
 		if err != nil {
 			return last, websocket.CloseStatus(err)
 		}
@@ -233,19 +233,19 @@ func forEachFormat(t *testing.T, run func(t *testing.T, f wire.Format)) {
 
 // assignAttempts has the leader welcome the agent and give it attempts, and waits until the agent
 // has them.
-func (b *hubFixture) assignAttempts(t testing.TB, p *fakeAgent, env wire.Envelope, attempts ...wire.HeldAttempt) {
+func (hf *hubFixture) assignAttempts(t testing.TB, p *fakeAgent, env wire.Envelope, attempts ...wire.HeldAttempt) {
 	t.Helper()
 	msgs := []wire.Message{{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000}}}
 	for _, a := range attempts {
 		msgs = append(msgs, wire.Message{Dispatch: &wire.Dispatch{Job: a.Job, Fence: a.Fence, Type: "echo", Queue: "default", Attempt: 1}})
 	}
-	b.deliverTo(env, msgs...)
+	hf.deliverTo(env, msgs...)
 	for n := len(msgs); n > 0; {
 		n -= len(p.receive(t))
 	}
 }
 
 // deliverTo delivers messages to the session of env.
-func (b *hubFixture) deliverTo(env wire.Envelope, msgs ...wire.Message) {
-	b.hub.Deliver([]wire.Envelope{{Session: env.Session, Node: env.Node, Agent: env.Agent, Messages: msgs}})
+func (hf *hubFixture) deliverTo(env wire.Envelope, msgs ...wire.Message) {
+	hf.hub.Deliver([]wire.Envelope{{Session: env.Session, Node: env.Node, Agent: env.Agent, Messages: msgs}})
 }

@@ -60,16 +60,16 @@ type attemptOutput struct {
 }
 
 // getOrCreate returns the output of an attempt, a new one when there is none; l.mu is held.
-func (l *outputRegistry) getOrCreate(a attemptKey) *attemptOutput {
-	o := l.byAttempt[a]
+func (r *outputRegistry) getOrCreate(a attemptKey) *attemptOutput {
+	o := r.byAttempt[a]
 	if o == nil {
-		if l.byAttempt == nil {
-			l.byAttempt = make(map[attemptKey]*attemptOutput)
+		if r.byAttempt == nil {
+			r.byAttempt = make(map[attemptKey]*attemptOutput)
 		}
 		o = &attemptOutput{attemptKey: a, readers: make(map[*OutputReader]struct{}), readerPositions: make(map[int]int), changed: make(chan struct{})}
-		l.byAttempt[a] = o
-		l.totalBytes += outputOverhead
-		l.count.Add(1)
+		r.byAttempt[a] = o
+		r.totalBytes += outputOverhead
+		r.count.Add(1)
 	}
 	return o
 }
@@ -123,8 +123,8 @@ func (o *attemptOutput) wakeReaders() {
 
 // grantCreditAndTrim gives the agent credit for what all who follow have read, half the first window at a time, and more
 // when they wait for it; and forgets what need not be kept; l.mu is held.
-func (l *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
-	if l.byAttempt[o.attemptKey] != o {
+func (r *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
+	if r.byAttempt[o.attemptKey] != o {
 		return // it was removed, and no longer counts
 	}
 	read := o.endIndex()
@@ -135,10 +135,10 @@ func (l *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
 	for i := max(o.creditedIndex, o.firstChunkIndex); i < read; i++ {
 		more += o.chunks[i-o.firstChunkIndex].CreditCost()
 	}
-	if more >= wire.InitialOutputCredit/2 || l.totalBytes > l.maxTotalBytes || o.ended {
+	if more >= wire.InitialOutputCredit/2 || r.totalBytes > r.maxTotalBytes || o.ended {
 		o.creditedIndex = max(o.creditedIndex, read)
 		if o.creditUsed -= more; more > 0 && o.session != nil && !o.ended {
-			if read == o.endIndex() && len(o.readers) > 0 && o.creditWindow < maxOutputWindow && l.totalBytes < l.maxTotalBytes/2 {
+			if read == o.endIndex() && len(o.readers) > 0 && o.creditWindow < maxOutputWindow && r.totalBytes < r.maxTotalBytes/2 {
 				more += o.creditWindow
 				o.creditWindow *= 2
 			}
@@ -146,10 +146,10 @@ func (l *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
 		}
 	}
 	n := 0
-	for ; o.firstChunkIndex+n < min(read, o.creditedIndex) && (o.bufferedBytes > outputRetainedBytes || l.totalBytes > l.maxTotalBytes); n++ {
+	for ; o.firstChunkIndex+n < min(read, o.creditedIndex) && (o.bufferedBytes > outputRetainedBytes || r.totalBytes > r.maxTotalBytes); n++ {
 		cost := o.chunks[n].CreditCost()
 		o.bufferedBytes -= cost
-		l.totalBytes -= cost + chunkOverhead
+		r.totalBytes -= cost + chunkOverhead
 	}
 	if n > 0 {
 		clear(o.chunks[:n])
@@ -160,67 +160,67 @@ func (l *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
 }
 
 // finish says that an attempt sends nothing more.
-func (l *outputRegistry) finish(a attemptKey) {
-	if l.count.Load() == 0 {
+func (r *outputRegistry) finish(a attemptKey) {
+	if r.count.Load() == 0 {
 		return
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	o := l.byAttempt[a]
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	o := r.byAttempt[a]
 	if o == nil || o.ended {
 		return
 	}
 	o.ended = true
 	o.wakeReaders()
-	if l.totalBytes > l.maxTotalBytes && len(o.readers) == 0 {
-		l.remove(o)
+	if r.totalBytes > r.maxTotalBytes && len(o.readers) == 0 {
+		r.remove(o)
 		return
 	}
-	time.AfterFunc(outputLinger, func() { l.expire(o) })
+	time.AfterFunc(outputLinger, func() { r.expire(o) })
 }
 
 // detachSession says that a session has ended. Its agent may come back, to this node or another.
-func (l *outputRegistry) detachSession(s *session) {
-	if l.count.Load() == 0 {
+func (r *outputRegistry) detachSession(s *session) {
+	if r.count.Load() == 0 {
 		return
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, o := range l.byAttempt {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, o := range r.byAttempt {
 		if o.session != s {
 			continue
 		}
 		o.session = nil
 		o.wakeReaders()
-		time.AfterFunc(outputLinger, func() { l.expireIfDetached(o) })
+		time.AfterFunc(outputLinger, func() { r.expireIfDetached(o) })
 	}
 }
 
 // expireIfDetached forgets an output whose agent has not come back.
-func (l *outputRegistry) expireIfDetached(o *attemptOutput) {
-	l.mu.Lock()
+func (r *outputRegistry) expireIfDetached(o *attemptOutput) {
+	r.mu.Lock()
 	reattached := o.session != nil
-	l.mu.Unlock()
+	r.mu.Unlock()
 	if !reattached {
-		l.expire(o)
+		r.expire(o)
 	}
 }
 
 // expire ends an output for good.
-func (l *outputRegistry) expire(o *attemptOutput) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (r *outputRegistry) expire(o *attemptOutput) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	o.ended = true
 	o.wakeReaders()
-	l.remove(o)
+	r.remove(o)
 }
 
 // remove takes an output out; l.mu is held.
-func (l *outputRegistry) remove(o *attemptOutput) {
-	if l.byAttempt[o.attemptKey] == o {
-		delete(l.byAttempt, o.attemptKey)
-		l.totalBytes -= o.bufferedBytes + outputOverhead + chunkOverhead*int64(len(o.chunks))
-		l.count.Add(-1)
+func (r *outputRegistry) remove(o *attemptOutput) {
+	if r.byAttempt[o.attemptKey] == o {
+		delete(r.byAttempt, o.attemptKey)
+		r.totalBytes -= o.bufferedBytes + outputOverhead + chunkOverhead*int64(len(o.chunks))
+		r.count.Add(-1)
 	}
 }
 

@@ -81,46 +81,46 @@ type LogSubscriber struct {
 }
 
 // Done is closed when the LogSubscriber is.
-func (f *LogSubscriber) Done() <-chan struct{} { return f.done }
+func (s *LogSubscriber) Done() <-chan struct{} { return s.done }
 
 // Publish adds an update that comes from another node. It does not block.
-func (f *LogSubscriber) Publish(u LogUpdate) {
-	f.mu.Lock()
-	f.droppedLines += u.Dropped
-	f.mu.Unlock()
-	f.send(u, f.registry.droppedLinesMetric)
+func (s *LogSubscriber) Publish(u LogUpdate) {
+	s.mu.Lock()
+	s.droppedLines += u.Dropped
+	s.mu.Unlock()
+	s.send(u, s.registry.droppedLinesMetric)
 }
 
 // Close ends the following. It may be called again.
-func (f *LogSubscriber) Close() {
-	f.registry.remove(f)
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !f.closed {
-		f.closed = true
-		close(f.updates)
-		close(f.done)
+func (s *LogSubscriber) Close() {
+	s.registry.remove(s)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.closed {
+		s.closed = true
+		close(s.updates)
+		close(s.done)
 	}
 }
 
 // send never blocks.
-func (f *LogSubscriber) send(u LogUpdate, dropped prometheus.Counter) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.closed {
+func (s *LogSubscriber) send(u LogUpdate, dropped prometheus.Counter) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
 		return
 	}
 	for {
-		u.Dropped = f.droppedLines
+		u.Dropped = s.droppedLines
 		select {
-		case f.updates <- u:
-			f.droppedLines = 0
+		case s.updates <- u:
+			s.droppedLines = 0
 			return
 		default:
 		}
 		select {
-		case old := <-f.updates:
-			f.droppedLines += old.Dropped + len(old.Lines)
+		case old := <-s.updates:
+			s.droppedLines += old.Dropped + len(old.Lines)
 			dropped.Add(float64(len(old.Lines)))
 		default:
 		}

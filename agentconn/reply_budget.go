@@ -41,12 +41,12 @@ func (b *replyBudget) add(namespace string, n, limit int64) bool {
 }
 
 // setUnreadBytes sets x.unread, and reports false if the hub's budget does not allow it. x.mu must be held.
-func (x *ActiveCall) setUnreadBytes(unread int64) bool {
-	n, h := max(unread, exemptReplyBytes)-max(x.unreadBytes, exemptReplyBytes), x.session.hub
-	if n != 0 && !h.replyBudget.add(x.session.namespace, n, int64(h.cfg.MaxUnreadReplyBytes)) {
+func (a *ActiveCall) setUnreadBytes(unread int64) bool {
+	n, h := max(unread, exemptReplyBytes)-max(a.unreadBytes, exemptReplyBytes), a.session.hub
+	if n != 0 && !h.replyBudget.add(a.session.namespace, n, int64(h.cfg.MaxUnreadReplyBytes)) {
 		return false
 	}
-	x.unreadBytes = unread
+	a.unreadBytes = unread
 	return true
 }
 

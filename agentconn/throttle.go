@@ -42,10 +42,10 @@ type abuseThrottle struct {
 }
 
 // addPenalty counts n messages, and returns for how long nothing more shall be read from the agent.
-func (l *abuseThrottle) addPenalty(now time.Time, agent string, n int) time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	until, hasDebt := l.debtUntil[agent]
+func (t *abuseThrottle) addPenalty(now time.Time, agent string, n int) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	until, hasDebt := t.debtUntil[agent]
 	if n == 0 && !hasDebt {
 		return 0
 	}
@@ -56,17 +56,17 @@ func (l *abuseThrottle) addPenalty(now time.Time, agent string, n int) time.Dura
 	if maxUntil := now.Add(maxPenaltyDebt); until.After(maxUntil) {
 		until = maxUntil
 	}
-	if len(l.debtUntil) >= throttleSweepThreshold {
-		for other, at := range l.debtUntil {
+	if len(t.debtUntil) >= throttleSweepThreshold {
+		for other, at := range t.debtUntil {
 			if at.Before(now) {
-				delete(l.debtUntil, other)
+				delete(t.debtUntil, other)
 			}
 		}
 	}
-	if l.debtUntil == nil {
-		l.debtUntil = make(map[string]time.Time)
+	if t.debtUntil == nil {
+		t.debtUntil = make(map[string]time.Time)
 	}
-	l.debtUntil[agent] = until
+	t.debtUntil[agent] = until
 	return min(max(until.Sub(now)-penaltyBurst*time.Second/penaltyRate, 0), maxThrottlePause)
 }
 
@@ -108,12 +108,12 @@ func (h *Hub) delayAbusiveHost(remote string) {
 }
 
 // penalizeProtocolError counts a connection that has ended with an error.
-func (l *abuseThrottle) penalizeProtocolError(agent, remote string, e *wire.Error) {
+func (t *abuseThrottle) penalizeProtocolError(agent, remote string, e *wire.Error) {
 	if agent != "" {
-		l.addPenalty(time.Now(), agent, protocolErrorPenalty)
+		t.addPenalty(time.Now(), agent, protocolErrorPenalty)
 	}
 	if e.Fatal {
-		l.addPenalty(time.Now(), hostThrottleKey(remote), protocolErrorPenalty)
+		t.addPenalty(time.Now(), hostThrottleKey(remote), protocolErrorPenalty)
 	}
 }
 
@@ -123,9 +123,9 @@ func (l *abuseThrottle) penalizeProtocolError(agent, remote string, e *wire.Erro
 const droppedLogReadRate = 16 << 20
 
 // throttleLogs waits for as long as the lines that were left out may take. Their handler waits in turn, as at a slow pipe.
-func (h *throttleState) throttleLogs(ended <-chan struct{}) {
-	if pause := time.Duration(h.droppedLogBytes) * time.Second / droppedLogReadRate; pause >= time.Millisecond {
-		h.droppedLogBytes = 0
+func (s *throttleState) throttleLogs(ended <-chan struct{}) {
+	if pause := time.Duration(s.droppedLogBytes) * time.Second / droppedLogReadRate; pause >= time.Millisecond {
+		s.droppedLogBytes = 0
 		sleepUnlessDone(ended, pause)
 	}
 }

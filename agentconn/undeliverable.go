@@ -64,10 +64,10 @@ func (s *session) rejectUnwritable(d *wire.Dispatch) {
 
 // pruneBefore forgets what was refused before a heartbeat that the leader has answered: the
 // rejects were sent before it.
-func (r *undeliverableDispatches) pruneBefore(seq uint64) {
-	for a, beat := range r.heartbeatSeq {
+func (d *undeliverableDispatches) pruneBefore(seq uint64) {
+	for a, beat := range d.heartbeatSeq {
 		if beat < seq {
-			delete(r.heartbeatSeq, a)
+			delete(d.heartbeatSeq, a)
 		}
 	}
 }
@@ -113,42 +113,42 @@ type closedSession struct {
 	closedAt      time.Time
 }
 
-func (f *closedSession) entryCount() int {
-	return len(f.finalEnvelope.UnackedDispatches) + len(f.finalEnvelope.Messages)
+func (s *closedSession) entryCount() int {
+	return len(s.finalEnvelope.UnackedDispatches) + len(s.finalEnvelope.Messages)
 }
 
 // add remembers the last envelope of a session.
-func (e *closedSessionCache) add(env wire.Envelope, now time.Time) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+func (c *closedSessionCache) add(env wire.Envelope, now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	f := closedSession{env, now}
-	e.list = append(e.list, f)
-	e.totalEntryCount += f.entryCount()
-	e.trim(now)
+	c.list = append(c.list, f)
+	c.totalEntryCount += f.entryCount()
+	c.trim(now)
 }
 
 // trim forgets what is old or too much.
-func (e *closedSessionCache) trim(now time.Time) {
+func (c *closedSessionCache) trim(now time.Time) {
 	n := 0
-	for rest := len(e.list); rest > 0; rest-- {
-		if old := &e.list[n]; now.Sub(old.closedAt) < closedSessionTTL && rest <= maxClosedSessions && (e.totalEntryCount <= maxClosedSessionEntries || rest == 1) {
+	for rest := len(c.list); rest > 0; rest-- {
+		if old := &c.list[n]; now.Sub(old.closedAt) < closedSessionTTL && rest <= maxClosedSessions && (c.totalEntryCount <= maxClosedSessionEntries || rest == 1) {
 			break
 		}
-		e.totalEntryCount -= e.list[n].entryCount()
+		c.totalEntryCount -= c.list[n].entryCount()
 		n++
 	}
-	clear(e.list[:n])
-	e.list = e.list[n:]
+	clear(c.list[:n])
+	c.list = c.list[n:]
 }
 
 // all returns those that are remembered, oldest first.
-func (e *closedSessionCache) all(now time.Time) []wire.Envelope {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.trim(now)
+func (c *closedSessionCache) all(now time.Time) []wire.Envelope {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.trim(now)
 	var all []wire.Envelope
-	for i := range e.list {
-		all = append(all, e.list[i].finalEnvelope)
+	for i := range c.list {
+		all = append(all, c.list[i].finalEnvelope)
 	}
 	return all
 }

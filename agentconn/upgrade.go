@@ -120,12 +120,12 @@ type socket struct {
 const maxDiscardedBytes = 2 * wire.MaxFrameSize
 
 // Read implements io.Reader.
-func (c *socket) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	if !c.discarding.Load() {
+func (s *socket) Read(p []byte) (int, error) {
+	n, err := s.Conn.Read(p)
+	if !s.discarding.Load() {
 		return n, err
 	}
-	all := c.discardedBytes.Add(int64(n))
+	all := s.discardedBytes.Add(int64(n))
 	if all > maxDiscardedBytes {
 		return 0, net.ErrClosed
 	}
@@ -140,16 +140,16 @@ func (c *socket) Read(p []byte) (int, error) {
 const socketBufferSize = 1 << 10
 
 // Hijack implements http.Hijacker.
-func (w *hijackRecorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	conn, rw, err := http.NewResponseController(w.ResponseWriter).Hijack()
+func (r *hijackRecorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	conn, rw, err := http.NewResponseController(r.ResponseWriter).Hijack()
 	if err != nil {
 		return nil, nil, err
 	}
-	w.conn = &socket{Conn: conn}
+	r.conn = &socket{Conn: conn}
 	if rw.Reader.Buffered()+rw.Writer.Buffered() == 0 {
-		rw = bufio.NewReadWriter(bufio.NewReaderSize(w.conn, socketBufferSize), bufio.NewWriterSize(conn, socketBufferSize))
+		rw = bufio.NewReadWriter(bufio.NewReaderSize(r.conn, socketBufferSize), bufio.NewWriterSize(conn, socketBufferSize))
 	}
-	return w.conn, rw, nil
+	return r.conn, rw, nil
 }
 
 // enableTCPKeepAlive lets the system notice a peer that vanished without a word even before

@@ -65,9 +65,9 @@ func (f *batchInputFlags) open(a *app, args []string) (*submissionReader, error)
 	return x, nil
 }
 
-func (x *submissionReader) close() {
-	if x.file != nil {
-		_ = x.file.Close()
+func (r *submissionReader) close() {
+	if r.file != nil {
+		_ = r.file.Close()
 	}
 }
 
@@ -78,24 +78,24 @@ const (
 )
 
 // nextChunk reads as many jobs as one request has.
-func (x *submissionReader) nextChunk() (jobs []api.Submission, err error) {
-	for size := 0; !x.eof && len(jobs) < maxJobsPerRequest && size < maxJobBytesPerRequest; {
-		text, err := x.reader.ReadBytes('\n')
-		if x.eof = errors.Is(err, io.EOF); err != nil && !x.eof {
+func (r *submissionReader) nextChunk() (jobs []api.Submission, err error) {
+	for size := 0; !r.eof && len(jobs) < maxJobsPerRequest && size < maxJobBytesPerRequest; {
+		text, err := r.reader.ReadBytes('\n')
+		if r.eof = errors.Is(err, io.EOF); err != nil && !r.eof {
 			return nil, exit.Failuref("", "read the jobs: %s", err)
 		}
-		x.lineNumber++
+		r.lineNumber++
 		size += len(text)
 		if text = bytes.TrimSpace(text); len(text) == 0 {
 			continue
 		}
-		s, err := x.flags.parseLine(text)
+		s, err := r.flags.parseLine(text)
 		if err != nil {
-			return nil, exit.Usagef("line %d: %s", x.lineNumber, err)
+			return nil, exit.Usagef("line %d: %s", r.lineNumber, err)
 		}
 		jobs = append(jobs, s)
 	}
-	x.jobsRead += len(jobs)
+	r.jobsRead += len(jobs)
 	return jobs, nil
 }
 

@@ -186,52 +186,52 @@ type callPrinter struct {
 	callEnd        api.CallEnd
 }
 
-func (s *callPrinter) printPart(p *api.CallPart) {
+func (c *callPrinter) printPart(p *api.CallPart) {
 	switch {
 	case p.Answer != nil && p.Answer.Outcome != job.Completed.String():
-		s.failedReplies = append(s.failedReplies, p.Answer)
+		c.failedReplies = append(c.failedReplies, p.Answer)
 	case p.Answer != nil:
-		s.successCount++
-		if !s.isExec {
-			s.printData(p.Agent, p.Answer.Result, p.Answer.ResultBytes)
+		c.successCount++
+		if !c.isExec {
+			c.printData(p.Agent, p.Answer.Result, p.Answer.ResultBytes)
 			break
 		}
 		var out struct {
 			Files json.RawMessage `json:"files"`
 		}
 		if json.Unmarshal(p.Answer.Result, &out) == nil {
-			s.printLines(p.Agent, string(out.Files), false)
+			c.printLines(p.Agent, string(out.Files), false)
 		}
 	case p.End != nil:
-		s.callEnd = *p.End
+		c.callEnd = *p.End
 	case p.Line != nil:
-		s.printLines(p.Agent, p.Line.Text+"\n", p.Line.Level == "stderr" || !s.isExec)
+		c.printLines(p.Agent, p.Line.Text+"\n", p.Line.Level == "stderr" || !c.isExec)
 	case p.Progress != nil:
 	default:
-		s.printData(p.Agent, p.Data, p.DataBytes)
+		c.printData(p.Agent, p.Data, p.DataBytes)
 	}
 }
 
 // printData shows JSON as a line, and the raw bytes of a single agent as they are.
-func (s *callPrinter) printData(agent string, text job.JSON, raw []byte) {
-	if len(raw) > 0 && !s.multipleAgents && !s.a.out.JSON {
-		s.a.out.Printf("%s", raw)
+func (c *callPrinter) printData(agent string, text job.JSON, raw []byte) {
+	if len(raw) > 0 && !c.multipleAgents && !c.a.out.JSON {
+		c.a.out.Printf("%s", raw)
 		return
 	}
-	s.printLines(agent, string(text)+string(raw), false)
+	c.printLines(agent, string(text)+string(raw), false)
 }
 
 // printLines shows lines of an agent; aside means that they are not what was asked for.
-func (s *callPrinter) printLines(agent, text string, toStderr bool) {
-	if s.a.out.JSON || text == "" {
+func (c *callPrinter) printLines(agent, text string, toStderr bool) {
+	if c.a.out.JSON || text == "" {
 		return
 	}
-	printf := s.a.out.Printf
+	printf := c.a.out.Printf
 	if toStderr {
-		printf = s.a.out.Notef
+		printf = c.a.out.Notef
 	}
 	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
-		if s.multipleAgents {
+		if c.multipleAgents {
 			printf("%s  %s\n", agent, output.Sanitize(line))
 		} else {
 			printf("%s\n", line)
@@ -240,32 +240,32 @@ func (s *callPrinter) printLines(agent, text string, toStderr bool) {
 }
 
 // reportFailures says what has gone wrong.
-func (s *callPrinter) reportFailures() error {
-	if !s.callEnd.TimedOut() {
-		s.callEnd.Silent = nil // they were not waited for
+func (c *callPrinter) reportFailures() error {
+	if !c.callEnd.TimedOut() {
+		c.callEnd.Silent = nil // they were not waited for
 	}
-	if len(s.failedReplies) == 0 && len(s.callEnd.Silent) == 0 {
+	if len(c.failedReplies) == 0 && len(c.callEnd.Silent) == 0 {
 		return nil
 	}
-	if !s.multipleAgents && len(s.failedReplies) == 1 {
-		f := s.failedReplies[0]
-		if f.Error != nil && f.Error.ExitCode != nil && s.isExec {
+	if !c.multipleAgents && len(c.failedReplies) == 1 {
+		f := c.failedReplies[0]
+		if f.Error != nil && f.Error.ExitCode != nil && c.isExec {
 			return &exit.Error{Code: *f.Error.ExitCode} // what it has written says why
 		}
 		return exit.Failuref("", "%s", (&client.CallError{Answer: f}).Error())
 	}
-	if !s.a.out.JSON {
-		for _, f := range s.failedReplies {
-			s.a.out.Notef("%s\n", (&client.CallError{Answer: f}).Error())
+	if !c.a.out.JSON {
+		for _, f := range c.failedReplies {
+			c.a.out.Notef("%s\n", (&client.CallError{Answer: f}).Error())
 		}
 	}
-	if n := len(s.callEnd.Silent); n > 0 {
-		shown := s.callEnd.Silent[:min(n, 10)]
+	if n := len(c.callEnd.Silent); n > 0 {
+		shown := c.callEnd.Silent[:min(n, 10)]
 		more := ""
 		if n > len(shown) {
 			more = " and " + strconv.Itoa(n-len(shown)) + " others"
 		}
-		s.a.out.Notef("no answer (%s) of %s%s\n", s.callEnd.Reason, strings.Join(slices.Clone(shown), ", "), more)
+		c.a.out.Notef("no answer (%s) of %s%s\n", c.callEnd.Reason, strings.Join(slices.Clone(shown), ", "), more)
 	}
-	return exit.Failuref("", "%d of %d agents have answered well", s.successCount, s.callEnd.Asked)
+	return exit.Failuref("", "%d of %d agents have answered well", c.successCount, c.callEnd.Asked)
 }

@@ -51,21 +51,21 @@ func newFixture(t *testing.T) *fixture {
 }
 
 // requests are the requests so far; forget begins anew.
-func (b *fixture) requests() []string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.Clone(b.requestLog)
+func (f *fixture) requests() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.requestLog)
 }
 
-func (b *fixture) resetRequests() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.requestLog = nil
+func (f *fixture) resetRequests() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.requestLog = nil
 }
 
 // stubResponse makes the node answer a pattern of http.ServeMux.
-func (b *fixture) stubResponse(pattern string, status int, body string) {
-	b.mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) {
+func (f *fixture) stubResponse(pattern string, status int, body string) {
+	f.mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) {
 		kind := "application/json"
 		switch {
 		case status >= 400:
@@ -80,10 +80,10 @@ func (b *fixture) stubResponse(pattern string, status int, body string) {
 }
 
 // runCLI runs a command line.
-func (b *fixture) runCLI(args ...string) (code int, out, errs string) {
-	b.t.Helper()
+func (f *fixture) runCLI(args ...string) (code int, out, errs string) {
+	f.t.Helper()
 	var o, e bytes.Buffer
-	code = Run(b.t.Context(), Env{In: b.stdin, Out: &o, Err: &e, Getenv: func(k string) string { return b.env[k] }}, args)
+	code = Run(f.t.Context(), Env{In: f.stdin, Out: &o, Err: &e, Getenv: func(k string) string { return f.env[k] }}, args)
 	return code, o.String(), e.String()
 }
 

@@ -11,12 +11,12 @@ import (
 )
 
 // runInterrupted runs a command line that is interrupted as soon as a request waits.
-func (b *fixture) runInterrupted(stdin string, args ...string) (code int, out, errs string) {
-	b.t.Helper()
-	ctx, cancel := context.WithCancelCause(b.t.Context())
+func (f *fixture) runInterrupted(stdin string, args ...string) (code int, out, errs string) {
+	f.t.Helper()
+	ctx, cancel := context.WithCancelCause(f.t.Context())
 	defer cancel(nil)
-	b.interrupt.Store(func() { cancel(exit.ErrInterrupted) })
-	b.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+	f.interrupt.Store(func() { cancel(exit.ErrInterrupted) })
+	f.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/logs") || r.URL.Path == "/v1/events" {
 			w.Header().Set("Content-Type", "text/event-stream")
 			w.WriteHeader(http.StatusOK)
@@ -26,7 +26,7 @@ func (b *fixture) runInterrupted(stdin string, args ...string) (code int, out, e
 		<-r.Context().Done()
 	})
 	var o, e bytes.Buffer
-	env := Env{In: strings.NewReader(stdin), Out: &o, Err: &e, Getenv: func(k string) string { return b.env[k] }}
+	env := Env{In: strings.NewReader(stdin), Out: &o, Err: &e, Getenv: func(k string) string { return f.env[k] }}
 	code = Run(ctx, env, args)
 	return code, o.String(), e.String()
 }

@@ -399,28 +399,28 @@ func (a *admissionControl) currentFilter(service bool, size, unmeasured int64) (
 }
 
 // check returns the error that rejects the item, or nil if it may be proposed.
-func (s commandFilter) check(it *command.Item) *job.Error {
+func (f commandFilter) check(it *command.Item) *job.Error {
 	if it.Command == nil {
 		return nil // the proposer refuses it
 	}
-	if s.triggerChecker != nil {
-		if err := s.triggerChecker.CostEstimator().CheckTriggerMemory(it); err != nil {
+	if f.triggerChecker != nil {
+		if err := f.triggerChecker.CostEstimator().CheckTriggerMemory(it); err != nil {
 			return err
 		}
 	}
 	switch k := it.Command.Kind(); {
-	case s.clusterSchema != 0 && command.MinSchemaVersion(it.Command) > s.clusterSchema:
+	case f.clusterSchema != 0 && command.MinSchemaVersion(it.Command) > f.clusterSchema:
 		return command.ErrTooNew(k)
-	case s.residentMemoryChecker != nil && s.residentMemoryChecker.CostEstimator().GrowsResidentMemory(it):
+	case f.residentMemoryChecker != nil && f.residentMemoryChecker.CostEstimator().GrowsResidentMemory(it):
 		return errResidentMemoryFull
-	case s.cleanupBytesUsed != nil && command.ConfiguresCleanup(it.Command) && (s.diskFullChecker != nil || k.CreatesRows()):
-		return s.chargeCleanup(it.Command)
-	case s.diskFullChecker != nil && !s.allowedOnFullDisk(it):
-		return s.newWorkErr
-	case s.newWorkErr != nil && k.CreatesRows():
-		return s.newWorkErr
-	case s.diskLow && attachedPayloadSize(it.Command) > maxPayloadOnLowDisk:
-		return s.newWorkErr
+	case f.cleanupBytesUsed != nil && command.ConfiguresCleanup(it.Command) && (f.diskFullChecker != nil || k.CreatesRows()):
+		return f.chargeCleanup(it.Command)
+	case f.diskFullChecker != nil && !f.allowedOnFullDisk(it):
+		return f.newWorkErr
+	case f.newWorkErr != nil && k.CreatesRows():
+		return f.newWorkErr
+	case f.diskLow && attachedPayloadSize(it.Command) > maxPayloadOnLowDisk:
+		return f.newWorkErr
 	}
 	return nil
 }

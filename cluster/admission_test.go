@@ -34,14 +34,14 @@ func newAdmissionHarness() *admissionHarness {
 }
 
 // tick lets a moment pass in which the follower applies some entries.
-func (w *admissionHarness) tick(applies uint64) {
-	w.currentSample.at = w.currentSample.at.Add(admissionCheckInterval)
-	w.currentSample.lastIndex += 100
-	w.currentSample.totalLogBytes += 100 * 10_000
-	w.followerApplied = min(w.followerApplied+applies, w.currentSample.lastIndex)
-	w.admissionControl.updateThrottle(w.currentSample, w.queuedCommands, []membership.Follower{{
-		Server: api.Server{ID: "n2", Voter: true}, Alive: w.followerAlive, LastContact: w.currentSample.at, Report: membership.StatusReport{Applied: w.followerApplied, Stopping: w.followerStopping},
-	}}, w.limits)
+func (h *admissionHarness) tick(applies uint64) {
+	h.currentSample.at = h.currentSample.at.Add(admissionCheckInterval)
+	h.currentSample.lastIndex += 100
+	h.currentSample.totalLogBytes += 100 * 10_000
+	h.followerApplied = min(h.followerApplied+applies, h.currentSample.lastIndex)
+	h.admissionControl.updateThrottle(h.currentSample, h.queuedCommands, []membership.Follower{{
+		Server: api.Server{ID: "n2", Voter: true}, Alive: h.followerAlive, LastContact: h.currentSample.at, Report: membership.StatusReport{Applied: h.followerApplied, Stopping: h.followerStopping},
+	}}, h.limits)
 }
 
 func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {

@@ -123,27 +123,27 @@ type restoreRequest struct {
 }
 
 // restoreOnLeader restores a file on the leader, deletes it, and returns its number of anomalies.
-func (s *restorer) restoreOnLeader(ctx context.Context, path string, opts RestoreOptions) (anomalies int, err error) {
+func (re *restorer) restoreOnLeader(ctx context.Context, path string, opts RestoreOptions) (anomalies int, err error) {
 	info, err := backupfile.Check(ctx, path)
 	if err == nil {
-		err = s.checkDiskSpace(info.Size)
+		err = re.checkDiskSpace(info.Size)
 	}
 	if err == nil && opts.PauseSchedules {
 		_, err = backupfile.PauseSchedules(ctx, path, "restored from a backup")
 	}
 	if err == nil {
 		info.Anomalies, err = fsm.DryRunRestore(ctx, path, info)
-		integrity.LogAnomalies(ctx, s.log, info.Anomalies)
+		integrity.LogAnomalies(ctx, re.log, info.Anomalies)
 	}
 	if err != nil {
 		return 0, errors.Join(err, os.Remove(path))
 	}
 	req := &restoreRequest{path: path, info: info, done: make(chan error, 1)}
 	select {
-	case s.requests <- req:
+	case re.requests <- req:
 	case <-ctx.Done():
 		return 0, errors.Join(context.Cause(ctx), os.Remove(path))
-	case <-s.node.lifecycle.done:
+	case <-re.node.lifecycle.done:
 		return 0, job.ErrClosed
 	}
 	select {
@@ -151,18 +151,18 @@ func (s *restorer) restoreOnLeader(ctx context.Context, path string, opts Restor
 		return info.Anomalies.Count, err
 	case <-ctx.Done():
 		return 0, fmt.Errorf("%w: %w", job.ErrOutcomeUnknown, context.Cause(ctx))
-	case <-s.node.lifecycle.done:
+	case <-re.node.lifecycle.done:
 		return 0, job.ErrOutcomeUnknown
 	}
 }
 
 // restore replaces the state. It is called between two terms. When ctx ends it waits no
 // longer for the others to get what was restored here: from a node that stops they won't.
-func (s *restorer) restore(ctx context.Context, r *raft.Raft, req *restoreRequest) error {
+func (re *restorer) restore(ctx context.Context, r *raft.Raft, req *restoreRequest) error {
 	var f *os.File
 	err := error(job.ErrNotLeader)
-	if s.node.leaderLoop.awaitBarrier(ctx, r) {
-		err = s.cfg.failpoint("restore")
+	if re.node.leaderLoop.awaitBarrier(ctx, r) {
+		err = re.cfg.failpoint("restore")
 	}
 	if err == nil {
 		f, err = os.Open(req.path)
@@ -171,10 +171,10 @@ func (s *restorer) restore(ctx context.Context, r *raft.Raft, req *restoreReques
 		return errors.Join(err, os.Remove(req.path))
 	}
 	done, before := make(chan error, 1), r.LastIndex()
-	s.node.applier.SetRestoring(true)
+	re.node.applier.SetRestoring(true)
 	go func() { // ends with raft at the latest
-		err := s.restoreFile(ctx, r, req, f)
-		s.node.applier.SetRestoring(false)
+		err := re.restoreFile(ctx, r, req, f)
+		re.node.applier.SetRestoring(false)
 		_ = f.Close()
 		_ = os.Remove(req.path) // gone when it was used
 		done <- err
@@ -195,29 +195,29 @@ func (s *restorer) restore(ctx context.Context, r *raft.Raft, req *restoreReques
 	return job.ErrOutcomeUnknown
 }
 
-func (s *restorer) restoreFile(ctx context.Context, r *raft.Raft, req *restoreRequest, f *os.File) error {
-	before, _ := s.cfg.Machine.AppliedPosition()
-	base, err := s.cfg.nextBaseIndex(max(r.LastIndex(), req.info.Index, uint64(req.info.LastID))) //nolint:gosec // IDs are positive
+func (re *restorer) restoreFile(ctx context.Context, r *raft.Raft, req *restoreRequest, f *os.File) error {
+	before, _ := re.cfg.Machine.AppliedPosition()
+	base, err := re.cfg.nextBaseIndex(max(r.LastIndex(), req.info.Index, uint64(req.info.LastID))) //nolint:gosec // IDs are positive
 	if err != nil {
 		return err
 	}
 	p := snapshot.NewBackupFile(f, req.path)
-	if s.cfg.Peers != nil {
+	if re.cfg.Peers != nil {
 		monitorCtx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		go s.monitorReplication(monitorCtx, r)
+		go re.monitorReplication(monitorCtx, r)
 	}
-	s.log.InfoContext(ctx, "restoring a backup", obs.LogIndex(before))
+	re.log.InfoContext(ctx, "restoring a backup", obs.LogIndex(before))
 	// Raft installs the snapshot at the index after the given one.
 	err = r.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: base - 1, Term: req.info.Term, Size: req.info.Size}, p, 0)
-	applied, _ := s.cfg.Machine.AppliedPosition()
+	applied, _ := re.cfg.Machine.AppliedPosition()
 	switch {
 	case err == nil:
-		s.metrics.restores.Inc()
-		s.log.WarnContext(ctx, "a backup was restored: what was recorded since it was made is gone", obs.LogIndex(applied))
+		re.metrics.restores.Inc()
+		re.log.WarnContext(ctx, "a backup was restored: what was recorded since it was made is gone", obs.LogIndex(applied))
 		return nil
 	case p.MovedToSink():
-		s.log.ErrorContext(ctx, "a backup was restored here, but the others may not have it", obs.LogIndex(applied), obs.Err(err))
+		re.log.ErrorContext(ctx, "a backup was restored here, but the others may not have it", obs.LogIndex(applied), obs.Err(err))
 		return job.ErrOutcomeUnknown
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return job.ErrNotLeader
@@ -234,13 +234,13 @@ func (cfg *Config) nextBaseIndex(known uint64) (uint64, error) {
 }
 
 // copyBackup copies a file to where the sink can take it.
-func (s *restorer) copyBackup(ctx context.Context, path string, size int64) (_ string, err error) {
+func (re *restorer) copyBackup(ctx context.Context, path string, size int64) (_ string, err error) {
 	from, err := os.Open(path)
 	if err != nil {
 		return "", job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%v)", path, err)
 	}
 	defer from.Close()
-	to, err := s.node.snapshots.CreateBackupFile(size)
+	to, err := re.node.snapshots.CreateBackupFile(size)
 	if err != nil {
 		return "", err
 	}

@@ -60,65 +60,65 @@ func newCommitNotifier(deps nodeDeps) *commitNotifier {
 	return &commitNotifier{nodeDeps: deps, wake: make(chan struct{}, 1), followers: map[string]*followerNotifyState{}}
 }
 
-func (s *commitNotifier) commitHandlers() map[string]Handler {
-	return map[string]Handler{methodNotifyCommit: s.handleCommit}
+func (n *commitNotifier) commitHandlers() map[string]Handler {
+	return map[string]Handler{methodNotifyCommit: n.handleCommit}
 }
 
 // onCommit takes note that an entry of this leader was committed.
-func (s *commitNotifier) onCommit() {
+func (n *commitNotifier) onCommit() {
 	select {
-	case s.wake <- struct{}{}:
+	case n.wake <- struct{}{}:
 	default:
 	}
 }
 
 // run sends notifications until ctx ends.
-func (s *commitNotifier) run(ctx context.Context, r *raft.Raft) {
+func (n *commitNotifier) run(ctx context.Context, r *raft.Raft) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.wake:
+		case <-n.wake:
 		}
 		for range 4 { // callers that have just got their answer may have the next entry
 			runtime.Gosched()
 		}
-		now := s.commitPosition(r)
+		now := n.commitPosition(r)
 		if now.Term == 0 || now.Index != r.LastIndex() {
 			continue // raft sends what is committed with the next entry
 		}
 		for _, other := range membership.Servers(r) {
-			if other.ID != s.cfg.ID && s.beginSend(other.ID, now) {
-				sending.Go(func() { s.send(ctx, r, other.ID, now) })
+			if other.ID != n.cfg.ID && n.beginSend(other.ID, now) {
+				sending.Go(func() { n.send(ctx, r, other.ID, now) })
 			}
 		}
 	}
 }
 
 // commitPosition returns the newest entry that is committed, zero when this node doesn't lead.
-func (s *commitNotifier) commitPosition(r *raft.Raft) commitNotification {
-	now := commitNotification{Term: s.node.leaderTerm.Load(), Index: r.CommitIndex()}
-	if now.Term == 0 || r.CurrentTerm() != now.Term || s.node.leaderTerm.Load() != now.Term {
+func (n *commitNotifier) commitPosition(r *raft.Raft) commitNotification {
+	now := commitNotification{Term: n.node.leaderTerm.Load(), Index: r.CommitIndex()}
+	if now.Term == 0 || r.CurrentTerm() != now.Term || n.node.leaderTerm.Load() != now.Term {
 		return commitNotification{}
 	}
 	return now
 }
 
 // updateFollowerState changes what is known of a server.
-func (s *commitNotifier) updateFollowerState(id string, change func(*followerNotifyState)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.followers[id] == nil {
-		s.followers[id] = new(followerNotifyState)
+func (n *commitNotifier) updateFollowerState(id string, change func(*followerNotifyState)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.followers[id] == nil {
+		n.followers[id] = new(followerNotifyState)
 	}
-	change(s.followers[id])
+	change(n.followers[id])
 }
 
 // beginSend reports whether a server needs a notification of its own, which the caller sends then.
-func (s *commitNotifier) beginSend(id string, now commitNotification) (needs bool) {
-	s.updateFollowerState(id, func(f *followerNotifyState) {
+func (n *commitNotifier) beginSend(id string, now commitNotification) (needs bool) {
+	n.updateFollowerState(id, func(f *followerNotifyState) {
 		if needs = !f.sending && f.pendingForwards == 0 && f.lastSent.Before(now); needs {
 			f.sending, f.lastSent = true, now
 		}
@@ -127,30 +127,30 @@ func (s *commitNotifier) beginSend(id string, now commitNotification) (needs boo
 }
 
 // send notifies one server.
-func (s *commitNotifier) send(ctx context.Context, r *raft.Raft, id string, now commitNotification) {
+func (n *commitNotifier) send(ctx context.Context, r *raft.Raft, id string, now commitNotification) {
 	ctx, cancel := context.WithTimeout(ctx, commitNotifyTimeout)
 	defer cancel()
-	_, err := s.cfg.Peers.Call(ctx, id, methodNotifyCommit, appendNotification(nil, now))
-	s.updateFollowerState(id, func(f *followerNotifyState) { f.sending = false })
-	if err == nil && now.Before(s.commitPosition(r)) {
-		s.onCommit() // it was left out meanwhile
+	_, err := n.cfg.Peers.Call(ctx, id, methodNotifyCommit, appendNotification(nil, now))
+	n.updateFollowerState(id, func(f *followerNotifyState) { f.sending = false })
+	if err == nil && now.Before(n.commitPosition(r)) {
+		n.onCommit() // it was left out meanwhile
 	}
 }
 
 // withPiggybackedCommit puts a notification before the answers of h, for callWithPiggyback.
-func (s *commitNotifier) withPiggybackedCommit(h Handler) Handler {
+func (n *commitNotifier) withPiggybackedCommit(h Handler) Handler {
 	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
-		s.updateFollowerState(from, func(f *followerNotifyState) { f.pendingForwards++ })
+		n.updateFollowerState(from, func(f *followerNotifyState) { f.pendingForwards++ })
 		resp, err := h(ctx, from, body)
 		var now commitNotification
-		s.updateFollowerState(from, func(f *followerNotifyState) {
+		n.updateFollowerState(from, func(f *followerNotifyState) {
 			if f.pendingForwards--; err == nil {
-				now = s.commitPosition(s.node.raft.Load())
+				now = n.commitPosition(n.node.raft.Load())
 				f.lastSent = now
 			}
 		})
 		if err != nil {
-			s.onCommit() // it may have been left out meanwhile
+			n.onCommit() // it may have been left out meanwhile
 			return nil, err
 		}
 		return append(appendNotification(nil, now), resp...), nil
@@ -158,30 +158,30 @@ func (s *commitNotifier) withPiggybackedCommit(h Handler) Handler {
 }
 
 // callWithPiggyback is Peers.Call for a method whose handler is wrapped by piggyback.
-func (s *commitNotifier) callWithPiggyback(ctx context.Context, leader, method string, body []byte) ([]byte, error) {
-	resp, err := s.cfg.Peers.Call(ctx, leader, method, body)
+func (n *commitNotifier) callWithPiggyback(ctx context.Context, leader, method string, body []byte) ([]byte, error) {
+	resp, err := n.cfg.Peers.Call(ctx, leader, method, body)
 	if err != nil {
 		return nil, err
 	}
-	if resp, err = s.receiveNotification(leader, resp); err != nil {
+	if resp, err = n.receiveNotification(leader, resp); err != nil {
 		return nil, job.ErrOutcomeUnknown
 	}
 	return resp, nil
 }
 
 // handleCommit takes a notification that came alone.
-func (s *commitNotifier) handleCommit(_ context.Context, from string, body []byte) ([]byte, error) {
-	_, err := s.receiveNotification(from, body)
+func (n *commitNotifier) handleCommit(_ context.Context, from string, body []byte) ([]byte, error) {
+	_, err := n.receiveNotification(from, body)
 	return nil, err
 }
 
 // receiveNotification takes the notification of the leader with which b begins, and returns the rest.
-func (s *commitNotifier) receiveNotification(from string, b []byte) (rest []byte, err error) {
+func (n *commitNotifier) receiveNotification(from string, b []byte) (rest []byte, err error) {
 	var got commitNotification
 	if got.Term, b, err = msgp.ReadUint64Bytes(b); err == nil {
 		got.Index, rest, err = msgp.ReadUint64Bytes(b)
 	}
-	r := s.node.raft.Load()
+	r := n.node.raft.Load()
 	switch {
 	case err != nil:
 		return nil, job.Errorf(job.Invalid, "malformed_notice", "the notice of what is committed can't be read")
@@ -191,30 +191,30 @@ func (s *commitNotifier) receiveNotification(from string, b []byte) (rest []byte
 	if addr, id := r.LeaderWithID(); string(id) != from || addr == "" {
 		return rest, nil
 	}
-	s.mu.Lock()
-	if s.latestReceived.Before(got) {
-		s.latestReceived, s.awaitingLogEntry = got, true
+	n.mu.Lock()
+	if n.latestReceived.Before(got) {
+		n.latestReceived, n.awaitingLogEntry = got, true
 	}
-	s.mu.Unlock()
-	s.onLogStored(s.node.logStore.LastPosition().Index) // raft gets it after a write that is under way
+	n.mu.Unlock()
+	n.onLogStored(n.node.logStore.LastPosition().Index) // raft gets it after a write that is under way
 	return rest, nil
 }
 
 // onLogStored hands what is pending to raft when the log reaches so far. Raft's own
 // goroutine calls it too.
-func (s *commitNotifier) onLogStored(last uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	got := s.latestReceived
-	if !s.awaitingLogEntry || got.Index > last {
+func (n *commitNotifier) onLogStored(last uint64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	got := n.latestReceived
+	if !n.awaitingLogEntry || got.Index > last {
 		return
 	}
-	s.awaitingLogEntry = false
-	addr, id := s.node.raft.Load().LeaderWithID()
-	if addr == "" || string(id) == s.cfg.ID || s.node.guardedTransport == nil {
+	n.awaitingLogEntry = false
+	addr, id := n.node.raft.Load().LeaderWithID()
+	if addr == "" || string(id) == n.cfg.ID || n.node.guardedTransport == nil {
 		return
 	}
-	s.node.guardedTransport.inject(&raft.AppendEntriesRequest{
+	n.node.guardedTransport.inject(&raft.AppendEntriesRequest{
 		RPCHeader:    raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(addr)},
 		Term:         got.Term,
 		PrevLogEntry: got.Index, PrevLogTerm: got.Term, LeaderCommitIndex: got.Index,

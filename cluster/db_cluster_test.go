@@ -58,12 +58,12 @@ type dbPeers struct {
 	from int
 }
 
-func (v dbPeers) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
-	for i := range v.c.nodes {
+func (p dbPeers) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
+	for i := range p.c.nodes {
 		if string(dbNodeID(i)) != node {
 			continue
 		}
-		n := v.c.node(i)
+		n := p.c.node(i)
 		if n == nil {
 			break
 		}
@@ -71,7 +71,7 @@ func (v dbPeers) Call(ctx context.Context, node, method string, body []byte) ([]
 		if h == nil {
 			return nil, fmt.Errorf("no handler for %s", method)
 		}
-		return h(ctx, string(dbNodeID(v.from)), bytes.Clone(body))
+		return h(ctx, string(dbNodeID(p.from)), bytes.Clone(body))
 	}
 	return nil, job.Errorf(job.Unavailable, codeUnreachable, "node %s can't be reached", node)
 }

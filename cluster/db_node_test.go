@@ -90,12 +90,12 @@ func startDBNode(t testing.TB, dir string, change func(*Config)) *dbNode {
 	return w
 }
 
-func (w *dbNode) awaitLeadership(t testing.TB) {
+func (n *dbNode) awaitLeadership(t testing.TB) {
 	t.Helper()
 	select {
-	case <-w.becameLeader:
-	case <-w.done:
-		t.Fatal(w.stop())
+	case <-n.becameLeader:
+	case <-n.done:
+		t.Fatal(n.stop())
 	}
 }
 

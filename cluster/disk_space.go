@@ -37,10 +37,10 @@ const (
 )
 
 // chargeCleanup counts c toward cleanupAllowanceBytes, or returns an error if it does not fit.
-func (s commandFilter) chargeCleanup(c command.Command) *job.Error {
+func (f commandFilter) chargeCleanup(c command.Command) *job.Error {
 	size := int64(c.Msgsize() + cleanupOverheadBytes)
-	if s.cleanupBytesUsed.Add(size) > cleanupAllowanceBytes {
-		s.cleanupBytesUsed.Add(-size)
+	if f.cleanupBytesUsed.Add(size) > cleanupAllowanceBytes {
+		f.cleanupBytesUsed.Add(-size)
 		return errCleanupLimit
 	}
 	return nil
@@ -142,10 +142,10 @@ func (a *admissionControl) estimateWriteBytes(items []command.Item) (size int64)
 }
 
 // allowedOnFullDisk reports whether the item is on the allow-list for a full disk.
-func (s commandFilter) allowedOnFullDisk(it *command.Item) bool {
-	from := command.Origin{FromLeaderService: s.fromLeaderService}
+func (f commandFilter) allowedOnFullDisk(it *command.Item) bool {
+	from := command.Origin{FromLeaderService: f.fromLeaderService}
 	if c, ok := it.Command.(*command.StepOperation); ok {
-		if o, err := s.diskFullChecker.Operation(job.OperationKey(it.Namespace, c.Operation)); err == nil {
+		if o, err := f.diskFullChecker.Operation(job.OperationKey(it.Namespace, c.Operation)); err == nil {
 			from.BulkAction = o.Action
 		}
 	}

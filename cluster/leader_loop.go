@@ -19,7 +19,7 @@ type leaderLoop struct{ nodeDeps }
 
 // run follows the leadership until ctx ends: one term at a time, each over before
 // the next begins.
-func (t *leaderLoop) run(ctx context.Context, r *raft.Raft) {
+func (l *leaderLoop) run(ctx context.Context, r *raft.Raft) {
 	end, isLeader := func() {}, false
 	defer func() { end() }()
 	for {
@@ -28,71 +28,71 @@ func (t *leaderLoop) run(ctx context.Context, r *raft.Raft) {
 		case <-ctx.Done():
 			return
 		case isLeader = <-r.LeaderCh():
-		case req = <-t.node.restorer.requests:
+		case req = <-l.node.restorer.requests:
 		}
 		// True after true means lost and won again in between.
 		end()
 		end = func() {}
 		if req != nil {
-			t.node.restorer.running.Store(true)
-			err := t.node.restorer.restore(ctx, r, req)
-			t.node.restorer.running.Store(false)
+			l.node.restorer.running.Store(true)
+			err := l.node.restorer.restore(ctx, r, req)
+			l.node.restorer.running.Store(false)
 			req.done <- err
 		}
 		if isLeader {
-			end = t.startTerm(ctx, r)
+			end = l.startTerm(ctx, r)
 		}
 	}
 }
 
 // startTerm runs a term beside the caller, and returns what ends it and waits.
-func (t *leaderLoop) startTerm(ctx context.Context, r *raft.Raft) (end func()) {
+func (l *leaderLoop) startTerm(ctx context.Context, r *raft.Raft) (end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if err := t.runTerm(ctx, r); err != nil && ctx.Err() == nil {
-			t.node.lifecycle.fail(err)
+		if err := l.runTerm(ctx, r); err != nil && ctx.Err() == nil {
+			l.node.lifecycle.fail(err)
 		}
 	}()
 	return func() {
 		cancel(job.ErrNotLeader)
-		t.stopAcceptingProposals()
-		t.node.lifecycle.stallDetector.endingTerm.enter()
+		l.stopAcceptingProposals()
+		l.node.lifecycle.stallDetector.endingTerm.enter()
 		<-done
-		t.node.lifecycle.stallDetector.endingTerm.leave()
+		l.node.lifecycle.stallDetector.endingTerm.leave()
 	}
 }
 
-func (t *leaderLoop) runTerm(ctx context.Context, r *raft.Raft) error {
-	if !t.node.restorer.awaitRestoreCommitted(ctx, r) {
+func (l *leaderLoop) runTerm(ctx context.Context, r *raft.Raft) error {
+	if !l.node.restorer.awaitRestoreCommitted(ctx, r) {
 		return nil
 	}
 	term := r.CurrentTerm()
-	if err := t.initializeCluster(ctx, r); err != nil {
+	if err := l.initializeCluster(ctx, r); err != nil {
 		return err
 	}
-	t.metrics.leaderTermsStarted.Inc()
-	t.log.InfoContext(ctx, "this node leads", obs.Term(term))
-	defer t.node.membership.StartReconciler(ctx, r)()
-	if t.startAcceptingProposals(ctx, term) {
-		err := t.cfg.OnLeadership(context.WithValue(ctx, termContextKey{}, term), term)
+	l.metrics.leaderTermsStarted.Inc()
+	l.log.InfoContext(ctx, "this node leads", obs.Term(term))
+	defer l.node.membership.StartReconciler(ctx, r)()
+	if l.startAcceptingProposals(ctx, term) {
+		err := l.cfg.OnLeadership(context.WithValue(ctx, termContextKey{}, term), term)
 		if err != nil && ctx.Err() == nil {
 			return fmt.Errorf("lead term %d: %w", term, err)
 		}
 	}
 	<-ctx.Done()
-	t.log.InfoContext(context.WithoutCancel(ctx), "this node leads no longer", obs.Term(term))
+	l.log.InfoContext(context.WithoutCancel(ctx), "this node leads no longer", obs.Term(term))
 	return nil
 }
 
 // startAcceptingProposals opens the proposer, unless the term is over already.
-func (t *leaderLoop) startAcceptingProposals(ctx context.Context, term uint64) bool {
-	t.node.leaderTerm.Store(term)
-	t.node.proposer.Open()
-	t.node.leaderTracker.notifyWaiters()
+func (l *leaderLoop) startAcceptingProposals(ctx context.Context, term uint64) bool {
+	l.node.leaderTerm.Store(term)
+	l.node.proposer.Open()
+	l.node.leaderTracker.notifyWaiters()
 	if ctx.Err() != nil {
-		t.stopAcceptingProposals()
+		l.stopAcceptingProposals()
 		return false
 	}
 	return true
@@ -100,15 +100,15 @@ func (t *leaderLoop) startAcceptingProposals(ctx context.Context, term uint64) b
 
 // stopAcceptingProposals refuses proposals. Whoever ends a term cancels its context first, so that
 // startAcceptingProposals cannot open the proposer behind it.
-func (t *leaderLoop) stopAcceptingProposals() {
-	t.node.leaderTerm.Store(0)
-	t.node.proposer.Close(job.ErrNotLeader)
-	t.node.leaderTracker.notifyWaiters()
+func (l *leaderLoop) stopAcceptingProposals() {
+	l.node.leaderTerm.Store(0)
+	l.node.proposer.Close(job.ErrNotLeader)
+	l.node.leaderTracker.notifyWaiters()
 }
 
 // awaitBarrier waits until everything committed in earlier terms is applied. It reports
 // false when the leadership has gone.
-func (t *leaderLoop) awaitBarrier(ctx context.Context, r *raft.Raft) bool {
+func (l *leaderLoop) awaitBarrier(ctx context.Context, r *raft.Raft) bool {
 	const pause = 10 * time.Millisecond
 	for ctx.Err() == nil {
 		err := r.Barrier(0).Error()
@@ -130,15 +130,15 @@ func (t *leaderLoop) awaitBarrier(ctx context.Context, r *raft.Raft) bool {
 // initializeCluster gives an empty cluster its schema and its id, before anything else
 // is recorded. A node alone also brings an older schema to its own version; with
 // others that waits until all of them know it.
-func (t *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error {
+func (l *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error {
 	var items []command.Item
-	empty := t.cfg.Machine.ClusterID() == ""
+	empty := l.cfg.Machine.ClusterID() == ""
 	single := len(r.GetConfiguration().Configuration().Servers) == 1
-	if t.cfg.Machine.SchemaVersion() < t.cfg.newestSchema && (empty || single) {
-		items = append(items, command.Item{Command: &command.Migrate{To: t.cfg.newestSchema}})
+	if l.cfg.Machine.SchemaVersion() < l.cfg.newestSchema && (empty || single) {
+		items = append(items, command.Item{Command: &command.Migrate{To: l.cfg.newestSchema}})
 	}
 	if empty {
-		id, err := t.node.startup.initialClusterID()
+		id, err := l.node.startup.initialClusterID()
 		if err != nil {
 			return err
 		}
@@ -147,7 +147,7 @@ func (t *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error 
 	if len(items) == 0 {
 		return nil
 	}
-	e := command.Entry{Time: job.TimeOf(wallclock.Now()), Version: t.cfg.Version, Items: items}
+	e := command.Entry{Time: job.TimeOf(wallclock.Now()), Version: l.cfg.Version, Items: items}
 	data, err := e.Append(nil)
 	if err != nil {
 		return err
@@ -155,7 +155,7 @@ func (t *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error 
 	results, err := proposer.AwaitApply(r.Apply(data, 0))
 	if err != nil {
 		// The next term sees what became of it.
-		t.log.DebugContext(ctx, "cluster not prepared in this term", obs.Err(err))
+		l.log.DebugContext(ctx, "cluster not prepared in this term", obs.Err(err))
 		<-ctx.Done()
 		return nil
 	}

@@ -83,26 +83,26 @@ func newMemCluster(t *testing.T, initialVoters int, change func(*Config)) *memCl
 }
 
 // addNode makes the folder of a node, which isn't started yet.
-func (w *memCluster) addNode(id string, change func(*Config)) *memNode {
-	w.t.Helper()
+func (mc *memCluster) addNode(id string, change func(*Config)) *memNode {
+	mc.t.Helper()
 	h := &memNode{addr: raft.ServerAddress(id + ":1"), cfg: Config{
-		ID: id, Dir: w.t.TempDir(), Machine: machinetest.New(nil), Address: id + ":1", HTTPAddress: "http://" + id, Version: "v1",
-		Peers: memPeers{w, id}, SeedNodes: func() []string { return w.otherIDs(id) },
-		Log: slog.New(slog.NewTextHandler(io.MultiWriter(&w.logs, w.t.Output()), &slog.HandlerOptions{Level: slog.LevelDebug})),
+		ID: id, Dir: mc.t.TempDir(), Machine: machinetest.New(nil), Address: id + ":1", HTTPAddress: "http://" + id, Version: "v1",
+		Peers: memPeers{mc, id}, SeedNodes: func() []string { return mc.otherIDs(id) },
+		Log: slog.New(slog.NewTextHandler(io.MultiWriter(&mc.logs, mc.t.Output()), &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}}
 	if change != nil {
 		change(&h.cfg)
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.nodes[id] = h
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
+	mc.nodes[id] = h
 	return h
 }
 
-func (w *memCluster) otherIDs(id string) (ids []string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for other := range w.nodes {
+func (mc *memCluster) otherIDs(id string) (ids []string) {
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
+	for other := range mc.nodes {
 		if other != id {
 			ids = append(ids, other)
 		}
@@ -112,36 +112,36 @@ func (w *memCluster) otherIDs(id string) (ids []string) {
 }
 
 // start starts a node on what it has, at the address that its configuration says.
-func (w *memCluster) start(id string) *testNode {
-	w.t.Helper()
-	h := w.memNode(id)
-	w.attachTransport(h)
-	n := startNode(w.t, h.cfg)
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (mc *memCluster) start(id string) *testNode {
+	mc.t.Helper()
+	h := mc.memNode(id)
+	mc.attachTransport(h)
+	n := startNode(mc.t, h.cfg)
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
 	h.node = n
 	return n
 }
 
 // attachTransport gives a node a new transport, at its address.
-func (w *memCluster) attachTransport(h *memNode) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (mc *memCluster) attachTransport(h *memNode) {
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
 	h.addr = raft.ServerAddress(h.cfg.Address)
-	_, h.trans = raft.NewInmemTransportWithTimeout(h.addr, cmp.Or(w.rpcTimeout, 200*time.Millisecond))
-	h.cfg.Transport = &memTransport{InmemTransport: h.trans, cluster: w, from: h.cfg.ID}
-	w.applyPartitions()
+	_, h.trans = raft.NewInmemTransportWithTimeout(h.addr, cmp.Or(mc.rpcTimeout, 200*time.Millisecond))
+	h.cfg.Transport = &memTransport{InmemTransport: h.trans, cluster: mc, from: h.cfg.ID}
+	mc.applyPartitions()
 }
 
 // applyPartitions makes every transport reach exactly those that it should. The caller holds mu.
-func (w *memCluster) applyPartitions() {
-	for _, a := range w.nodes {
-		for _, b := range w.nodes {
+func (mc *memCluster) applyPartitions() {
+	for _, a := range mc.nodes {
+		for _, b := range mc.nodes {
 			if a == b || a.trans == nil {
 				continue
 			}
 			a.trans.Disconnect(raft.ServerAddress(b.cfg.ID))
-			if b.trans != nil && !w.raftBlocked[a.cfg.ID] && !w.raftBlocked[b.cfg.ID] && !w.partitioned[[2]string{a.cfg.ID, b.cfg.ID}] {
+			if b.trans != nil && !mc.raftBlocked[a.cfg.ID] && !mc.raftBlocked[b.cfg.ID] && !mc.partitioned[[2]string{a.cfg.ID, b.cfg.ID}] {
 				a.trans.Connect(raft.ServerAddress(b.cfg.ID), b.trans)
 			}
 		}
@@ -149,57 +149,59 @@ func (w *memCluster) applyPartitions() {
 }
 
 // stop stops a node and returns what its Run returned.
-func (w *memCluster) stop(id string) error {
-	h := w.memNode(id)
+func (mc *memCluster) stop(id string) error {
+	h := mc.memNode(id)
 	err := h.node.stop()
 	h.node.machine.Flush()
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
 	h.cfg.Machine = machinetest.New(h.node.machine.Disk)
 	h.node, h.trans = nil, nil
-	w.applyPartitions()
+	mc.applyPartitions()
 	return err
 }
 
 // setIsolated isolates a node, or connects it again.
-func (w *memCluster) setIsolated(id string, cut bool) { w.setPartitioned(cut, id, w.otherIDs(id)...) }
+func (mc *memCluster) setIsolated(id string, cut bool) {
+	mc.setPartitioned(cut, id, mc.otherIDs(id)...)
+}
 
 // setPartitioned cuts the lines between a node and others, both ways, or mends them.
-func (w *memCluster) setPartitioned(cut bool, id string, others ...string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (mc *memCluster) setPartitioned(cut bool, id string, others ...string) {
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
 	for _, other := range others {
-		w.partitioned[[2]string{id, other}], w.partitioned[[2]string{other, id}] = cut, cut
+		mc.partitioned[[2]string{id, other}], mc.partitioned[[2]string{other, id}] = cut, cut
 	}
-	w.applyPartitions()
+	mc.applyPartitions()
 }
 
-func (w *memCluster) memNode(id string) *memNode {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.nodes[id]
+func (mc *memCluster) memNode(id string) *memNode {
+	mc.mu.Lock()
+	defer mc.mu.Unlock()
+	return mc.nodes[id]
 }
 
-func (w *memCluster) node(id string) *testNode { return w.memNode(id).node }
+func (mc *memCluster) node(id string) *testNode { return mc.memNode(id).node }
 
 // await waits until something is true.
-func (w *memCluster) await(description string, is func() bool) {
-	w.t.Helper()
+func (mc *memCluster) await(description string, is func() bool) {
+	mc.t.Helper()
 	for limit := time.Now().Add(10 * time.Minute); !is(); {
 		if time.Now().After(limit) {
-			w.t.Fatalf("waited in vain: %s", description)
+			mc.t.Fatalf("waited in vain: %s", description)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
 }
 
 // leader waits for a node that leads, other than those given.
-func (w *memCluster) leader(except ...string) *testNode {
-	w.t.Helper()
+func (mc *memCluster) leader(except ...string) *testNode {
+	mc.t.Helper()
 	var found *testNode
-	w.await("a leader", func() bool {
-		for _, id := range w.otherIDs("") {
-			if h := w.memNode(id); h.node != nil && !slices.Contains(except, id) && h.node.IsLeader() {
+	mc.await("a leader", func() bool {
+		for _, id := range mc.otherIDs("") {
+			if h := mc.memNode(id); h.node != nil && !slices.Contains(except, id) && h.node.IsLeader() {
 				found = h.node
 			}
 		}
@@ -209,19 +211,19 @@ func (w *memCluster) leader(except ...string) *testNode {
 }
 
 // submitJob records a payload through whoever leads.
-func (w *memCluster) submitJob(payload string) {
-	w.t.Helper()
-	w.await("record "+payload, func() bool {
-		_, err := w.leader().Propose(w.t.Context(), newSubmitItem(payload))
+func (mc *memCluster) submitJob(payload string) {
+	mc.t.Helper()
+	mc.await("record "+payload, func() bool {
+		_, err := mc.leader().Propose(mc.t.Context(), newSubmitItem(payload))
 		return err == nil
 	})
 }
 
 // awaitVoters waits until the leader has exactly these voters and nobody else.
-func (w *memCluster) awaitVoters(ids ...string) {
-	w.t.Helper()
-	w.await(fmt.Sprintf("voters %s", ids), func() bool {
-		r := w.leader().raft.Load()
+func (mc *memCluster) awaitVoters(ids ...string) {
+	mc.t.Helper()
+	mc.await(fmt.Sprintf("voters %s", ids), func() bool {
+		r := mc.leader().raft.Load()
 		var have []string
 		for _, s := range membership.Servers(r) {
 			if !s.Voter {
@@ -235,16 +237,16 @@ func (w *memCluster) awaitVoters(ids ...string) {
 }
 
 // awaitMember waits until the leader has a server in a certain way.
-func (w *memCluster) awaitMember(id string, is func(api.Member) bool) {
-	w.t.Helper()
-	w.await("member "+id, func() bool {
-		m, ok := w.member(id)
+func (mc *memCluster) awaitMember(id string, is func(api.Member) bool) {
+	mc.t.Helper()
+	mc.await("member "+id, func() bool {
+		m, ok := mc.member(id)
 		return ok && is(m)
 	})
 }
 
-func (w *memCluster) member(id string) (api.Member, bool) {
-	list, err := w.leader().Members(w.t.Context())
+func (mc *memCluster) member(id string) (api.Member, bool) {
+	list, err := mc.leader().Members(mc.t.Context())
 	if err != nil {
 		return api.Member{}, false
 	}
@@ -256,17 +258,17 @@ func (w *memCluster) member(id string) (api.Member, bool) {
 }
 
 // awaitConvergence waits until all nodes have what the leader has.
-func (w *memCluster) awaitConvergence(ids ...string) {
-	w.t.Helper()
-	l := w.leader()
+func (mc *memCluster) awaitConvergence(ids ...string) {
+	mc.t.Helper()
+	l := mc.leader()
 	want := l.machine.RecordedJobs()
 	for _, id := range ids {
-		n := w.node(id)
-		if err := n.machine.WaitApplied(w.t.Context(), l.applier.LastCommandIndex()); err != nil {
-			w.t.Fatal(err)
+		n := mc.node(id)
+		if err := n.machine.WaitApplied(mc.t.Context(), l.applier.LastCommandIndex()); err != nil {
+			mc.t.Fatal(err)
 		}
 		if got := n.machine.RecordedJobs(); !slices.Equal(got, want) {
-			w.t.Errorf("%s has %d jobs, the leader %d", id, len(got), len(want))
+			mc.t.Errorf("%s has %d jobs, the leader %d", id, len(got), len(want))
 		}
 	}
 }
@@ -302,26 +304,26 @@ type memTransport struct {
 	from    string
 }
 
-func (r *memTransport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress) (raft.AppendPipeline, error) {
-	return r.InmemTransport.AppendEntriesPipeline(id, raft.ServerAddress(id))
+func (t *memTransport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress) (raft.AppendPipeline, error) {
+	return t.InmemTransport.AppendEntriesPipeline(id, raft.ServerAddress(id))
 }
 
-func (r *memTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	return r.InmemTransport.AppendEntries(id, raft.ServerAddress(id), q, a)
+func (t *memTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+	return t.InmemTransport.AppendEntries(id, raft.ServerAddress(id), q, a)
 }
 
-func (r *memTransport) RequestVote(id raft.ServerID, _ raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
-	return r.InmemTransport.RequestVote(id, raft.ServerAddress(id), q, a)
+func (t *memTransport) RequestVote(id raft.ServerID, _ raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+	return t.InmemTransport.RequestVote(id, raft.ServerAddress(id), q, a)
 }
 
-func (r *memTransport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
-	return r.InmemTransport.RequestPreVote(id, raft.ServerAddress(id), q, a)
+func (t *memTransport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
+	return t.InmemTransport.RequestPreVote(id, raft.ServerAddress(id), q, a)
 }
 
-func (r *memTransport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
-	return r.InmemTransport.InstallSnapshot(id, raft.ServerAddress(id), q, a, data)
+func (t *memTransport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
+	return t.InmemTransport.InstallSnapshot(id, raft.ServerAddress(id), q, a, data)
 }
 
-func (r *memTransport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
-	return r.InmemTransport.TimeoutNow(id, raft.ServerAddress(id), q, a)
+func (t *memTransport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
+	return t.InmemTransport.TimeoutNow(id, raft.ServerAddress(id), q, a)
 }

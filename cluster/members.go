@@ -97,42 +97,42 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) (leader string
 type membershipAdapter struct{ *Node }
 
 // Raft implements membership.Node.
-func (h membershipAdapter) Raft() *raft.Raft { return h.raft.Load() }
+func (a membershipAdapter) Raft() *raft.Raft { return a.raft.Load() }
 
 // Term implements membership.Node.
-func (h membershipAdapter) Term() uint64 { return h.leaderTerm.Load() }
+func (a membershipAdapter) Term() uint64 { return a.leaderTerm.Load() }
 
 // CurrentLeader implements membership.Node.
-func (h membershipAdapter) CurrentLeader() (string, <-chan struct{}) {
-	return h.leaderTracker.current()
+func (a membershipAdapter) CurrentLeader() (string, <-chan struct{}) {
+	return a.leaderTracker.current()
 }
 
 // LeaderlessDuration implements membership.Node.
-func (h membershipAdapter) LeaderlessDuration() (time.Duration, bool) {
-	return h.leaderTracker.leaderlessDuration()
+func (a membershipAdapter) LeaderlessDuration() (time.Duration, bool) {
+	return a.leaderTracker.leaderlessDuration()
 }
 
 // UnavailableError implements membership.Node.
-func (h membershipAdapter) UnavailableError() error { return h.lifecycle.unavailableError() }
+func (a membershipAdapter) UnavailableError() error { return a.lifecycle.unavailableError() }
 
 // Fail implements membership.Node.
-func (h membershipAdapter) Fail(err error) { h.lifecycle.fail(err) }
+func (a membershipAdapter) Fail(err error) { a.lifecycle.fail(err) }
 
 // Applied implements membership.Node.
-func (h membershipAdapter) Applied() uint64 { return h.applier.LastCommandIndex() }
+func (a membershipAdapter) Applied() uint64 { return a.applier.LastCommandIndex() }
 
 // LastEntry implements membership.Node.
-func (h membershipAdapter) LastEntry(ctx context.Context, id string) (uint64, error) {
-	_, last, err := h.readIndexBatcher.fetchPeerTerm(ctx, id)
+func (a membershipAdapter) LastEntry(ctx context.Context, id string) (uint64, error) {
+	_, last, err := a.readIndexBatcher.fetchPeerTerm(ctx, id)
 	return last, err
 }
 
 // Report implements membership.Node.
-func (h membershipAdapter) Report() membership.StatusReport { return h.statusReport() }
+func (a membershipAdapter) Report() membership.StatusReport { return a.statusReport() }
 
 // Migrate implements membership.Node.
-func (h membershipAdapter) Migrate(ctx context.Context, to int) error {
-	results, err := h.proposer.Propose(ctx, []command.Item{{Command: &command.Migrate{To: to}}})
+func (a membershipAdapter) Migrate(ctx context.Context, to int) error {
+	results, err := a.proposer.Propose(ctx, []command.Item{{Command: &command.Migrate{To: to}}})
 	if err == nil {
 		err = results[0].Error()
 	}

@@ -37,31 +37,31 @@ type portNode struct {
 }
 
 // openPort gives a node a new port.
-func (h *portCluster) openPort(id string) *port.Port {
-	h.t.Helper()
-	p, err := port.Listen(port.Config{Listen: "127.0.0.1:0", NodeID: id, Keyring: h.ring, Log: newTestLogger(h.t)})
+func (po *portCluster) openPort(id string) *port.Port {
+	po.t.Helper()
+	p, err := port.Listen(port.Config{Listen: "127.0.0.1:0", NodeID: id, Keyring: po.ring, Log: newTestLogger(po.t)})
 	if err != nil {
-		h.t.Fatal(err)
+		po.t.Fatal(err)
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.ports[id] = p
+	po.mu.Lock()
+	defer po.mu.Unlock()
+	po.ports[id] = p
 	return p
 }
 
-func (h *portCluster) address(id string) string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if p := h.ports[id]; p != nil {
+func (po *portCluster) address(id string) string {
+	po.mu.Lock()
+	defer po.mu.Unlock()
+	if p := po.ports[id]; p != nil {
 		return p.Advertise()
 	}
 	return ""
 }
 
-func (h *portCluster) otherIDs(id string) (ids []string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for other := range h.ports {
+func (po *portCluster) otherIDs(id string) (ids []string) {
+	po.mu.Lock()
+	defer po.mu.Unlock()
+	for other := range po.ports {
 		if other != id {
 			ids = append(ids, other)
 		}
@@ -70,18 +70,18 @@ func (h *portCluster) otherIDs(id string) (ids []string) {
 }
 
 // startNode starts a node on its port.
-func (h *portCluster) startNode(id, dir string, initialVoters []raft.Server) *portNode {
-	h.t.Helper()
-	h.mu.Lock()
-	p := h.ports[id]
-	h.mu.Unlock()
+func (po *portCluster) startNode(id, dir string, initialVoters []raft.Server) *portNode {
+	po.t.Helper()
+	po.mu.Lock()
+	p := po.ports[id]
+	po.mu.Unlock()
 	dial := func(proto string) func(context.Context, string) (net.Conn, error) {
 		return func(ctx context.Context, node string) (net.Conn, error) {
-			return p.Dial(ctx, proto, h.address(node), node)
+			return p.Dial(ctx, proto, po.address(node), node)
 		}
 	}
 	mesh := link.New(link.Config{
-		NodeID: id, Dial: dial(port.ProtoLink), Listener: p.Listener(port.ProtoLink), Log: newTestLogger(h.t),
+		NodeID: id, Dial: dial(port.ProtoLink), Listener: p.Listener(port.ProtoLink), Log: newTestLogger(po.t),
 		PeerID: func(c net.Conn) string {
 			if pc, ok := c.(*port.Conn); ok {
 				return pc.Peer().Node
@@ -90,32 +90,32 @@ func (h *portCluster) startNode(id, dir string, initialVoters []raft.Server) *po
 		},
 	})
 	trans := transport.New(transport.Config{
-		Listener: p.Listener(port.ProtoRaft), LookupAddress: h.address, Log: newTestLogger(h.t),
+		Listener: p.Listener(port.ProtoRaft), LookupAddress: po.address, Log: newTestLogger(po.t),
 		Dial: func(ctx context.Context, node, addr string) (net.Conn, error) {
 			return p.Dial(ctx, port.ProtoRaft, addr, node)
 		},
 	})
-	ctx, endPort := context.WithCancel(context.WithoutCancel(h.t.Context()))
+	ctx, endPort := context.WithCancel(context.WithoutCancel(po.t.Context()))
 	linked, endLinks := context.WithCancel(ctx)
 	var ports, links sync.WaitGroup
 	ports.Go(func() {
 		if err := p.Run(ctx); err != nil {
-			h.t.Errorf("port of %s: %v", id, err)
+			po.t.Errorf("port of %s: %v", id, err)
 		}
 	})
-	w := startDBNode(h.t, dir, func(cfg *Config) {
+	w := startDBNode(po.t, dir, func(cfg *Config) {
 		cfg.ID, cfg.Transport, cfg.InitialVoters, cfg.Peers = id, trans, initialVoters, mesh
 		cfg.Address, cfg.HTTPAddress, cfg.SnapshotProgress = p.Advertise(), "http://"+id, trans.SnapshotProgress
-		cfg.SeedNodes = func() []string { return h.otherIDs(id) }
+		cfg.SeedNodes = func() []string { return po.otherIDs(id) }
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaseTimeout = 2*time.Second, 2*time.Second, 1500*time.Millisecond
-		cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.Log = 1, 1<<40, newTestLogger(h.t)
+		cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.Log = 1, 1<<40, newTestLogger(po.t)
 	})
 	for method, f := range w.Handlers() {
 		mesh.Handle(method, f)
 	}
 	links.Go(func() {
 		if err := mesh.Run(linked); err != nil {
-			h.t.Errorf("links of %s: %v", id, err)
+			po.t.Errorf("links of %s: %v", id, err)
 		}
 	})
 	s := &portNode{id: id, dir: dir, dbNode: w}
@@ -128,31 +128,31 @@ func (h *portCluster) startNode(id, dir string, initialVoters []raft.Server) *po
 		ports.Wait()
 		return err
 	})
-	h.t.Cleanup(func() {
+	po.t.Cleanup(func() {
 		if err := s.stop(); err != nil {
-			h.t.Errorf("%s: %v", id, err)
+			po.t.Errorf("%s: %v", id, err)
 		}
 	})
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.nodes[id] = s
+	po.mu.Lock()
+	defer po.mu.Unlock()
+	po.nodes[id] = s
 	return s
 }
 
-func (h *portCluster) await(description string, is func() bool) {
-	h.t.Helper()
+func (po *portCluster) await(description string, is func() bool) {
+	po.t.Helper()
 	for limit := time.Now().Add(2 * time.Minute); !is(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(limit) {
-			h.t.Fatalf("waited in vain: %s", description)
+			po.t.Fatalf("waited in vain: %s", description)
 		}
 	}
 }
 
 // awaitMember waits until a node is told of a member that is as it should be.
-func (h *portCluster) awaitMember(by *portNode, id string, is func(api.Member) bool) {
-	h.t.Helper()
-	h.await("member "+id, func() bool {
-		list, err := by.Members(h.t.Context())
+func (po *portCluster) awaitMember(by *portNode, id string, is func(api.Member) bool) {
+	po.t.Helper()
+	po.await("member "+id, func() bool {
+		list, err := by.Members(po.t.Context())
 		for _, m := range list {
 			if err == nil && !m.Stale && m.ID == id && is(m) {
 				return true
@@ -163,10 +163,10 @@ func (h *portCluster) awaitMember(by *portNode, id string, is func(api.Member) b
 }
 
 // submitJob records jobs at a node until they are recorded.
-func (h *portCluster) submitJob(by *portNode, payload string) (id job.ID) {
-	h.t.Helper()
-	h.await("record "+payload, func() bool {
-		results, err := by.Propose(h.t.Context(), validSubmitItem(payload))
+func (po *portCluster) submitJob(by *portNode, payload string) (id job.ID) {
+	po.t.Helper()
+	po.await("record "+payload, func() bool {
+		results, err := by.Propose(po.t.Context(), validSubmitItem(payload))
 		if err == nil {
 			id = results[0].Job
 		}

@@ -61,172 +61,172 @@ func testRandomMembershipChanges(t *testing.T, seed uint64) {
 	w.healAndVerify()
 }
 
-func (w *membershipFuzzer) pickRandomNode(is func(*memNode) bool) string {
+func (f *membershipFuzzer) pickRandomNode(is func(*memNode) bool) string {
 	var ids []string
-	for _, id := range w.otherIDs("") {
-		if is(w.memNode(id)) {
+	for _, id := range f.otherIDs("") {
+		if is(f.memNode(id)) {
 			ids = append(ids, id)
 		}
 	}
 	if len(ids) == 0 {
 		return ""
 	}
-	return ids[w.rnd.IntN(len(ids))]
+	return ids[f.rnd.IntN(len(ids))]
 }
 
 func isRunning(h *memNode) bool { return h.node != nil && h.node.lifecycle.failureCtx.Err() == nil }
 
 // randomAction does one thing.
-func (w *membershipFuzzer) randomAction() {
-	w.t.Helper()
-	id := w.pickRandomNode(isRunning)
+func (f *membershipFuzzer) randomAction() {
+	f.t.Helper()
+	id := f.pickRandomNode(isRunning)
 	if id == "" {
-		w.restartRandomNode()
+		f.restartRandomNode()
 		return
 	}
-	n := w.node(id)
-	ctx, cancel := context.WithTimeout(w.t.Context(), 8*time.Second)
+	n := f.node(id)
+	ctx, cancel := context.WithTimeout(f.t.Context(), 8*time.Second)
 	defer cancel()
-	switch w.rnd.IntN(9) {
+	switch f.rnd.IntN(9) {
 	case 0:
-		if len(w.otherIDs("")) < 9 {
-			fresh := fmt.Sprintf("n%d", len(w.otherIDs(""))+1)
-			w.addNode(fresh, w.configure)
-			w.start(fresh)
+		if len(f.otherIDs("")) < 9 {
+			fresh := fmt.Sprintf("n%d", len(f.otherIDs(""))+1)
+			f.addNode(fresh, f.configure)
+			f.start(fresh)
 		}
 	case 1:
-		w.stopNode(id)
+		f.stopNode(id)
 	case 2, 3:
-		w.restartRandomNode()
+		f.restartRandomNode()
 	case 4:
-		w.stopNode(id)
-		if w.addressChanges++; !raceDetector {
-			w.memNode(id).cfg.Address = "moved:" + strconv.Itoa(w.addressChanges)
+		f.stopNode(id)
+		if f.addressChanges++; !raceDetector {
+			f.memNode(id).cfg.Address = "moved:" + strconv.Itoa(f.addressChanges)
 		}
-		w.start(id)
+		f.start(id)
 	case 5:
-		w.setIsolated(id, true)
+		f.setIsolated(id, true)
 	case 6:
-		w.healPartitions()
+		f.healPartitions()
 	case 7:
-		to := w.pickRandomNode(isRunning)
+		to := f.pickRandomNode(isRunning)
 		if _, err := n.TransferLeadership(ctx, to); err != nil {
-			w.t.Logf("transfer to %s: %v", to, err)
+			f.t.Logf("transfer to %s: %v", to, err)
 		}
 	case 8:
-		victim := w.pickRandomNode(func(h *memNode) bool { return !w.removed[h.cfg.ID] })
+		victim := f.pickRandomNode(func(h *memNode) bool { return !f.removed[h.cfg.ID] })
 		err := n.Remove(ctx, victim, false)
-		w.t.Logf("%s removes %s: %v", id, victim, err)
+		f.t.Logf("%s removes %s: %v", id, victim, err)
 		if err == nil {
-			w.removed[victim] = true
+			f.removed[victim] = true
 		}
 	}
 }
 
 // stopNode stops a node.
-func (w *membershipFuzzer) stopNode(id string) {
-	w.t.Helper()
-	if err := w.stop(id); err != nil && !errors.Is(err, ErrRemoved) {
-		w.t.Errorf("%s: %v", id, err)
+func (f *membershipFuzzer) stopNode(id string) {
+	f.t.Helper()
+	if err := f.stop(id); err != nil && !errors.Is(err, ErrRemoved) {
+		f.t.Errorf("%s: %v", id, err)
 	}
 }
 
 // restartRandomNode starts a node that has stopped, if it wasn't removed.
-func (w *membershipFuzzer) restartRandomNode() {
-	w.t.Helper()
-	id := w.pickRandomNode(func(h *memNode) bool { return h.node == nil && !w.wasRemoved(h) })
+func (f *membershipFuzzer) restartRandomNode() {
+	f.t.Helper()
+	id := f.pickRandomNode(func(h *memNode) bool { return h.node == nil && !f.wasRemoved(h) })
 	if id != "" {
-		w.start(id)
+		f.start(id)
 	}
 }
 
 // wasRemoved reports whether a node that is stopped knows that it was removed.
-func (w *membershipFuzzer) wasRemoved(h *memNode) bool {
-	w.t.Helper()
+func (f *membershipFuzzer) wasRemoved(h *memNode) bool {
+	f.t.Helper()
 	n, err := New(h.cfg)
 	if errors.Is(err, ErrRemoved) {
 		return true
 	}
 	if err != nil {
-		w.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 	n.Close()
 	return false
 }
 
-func (w *membershipFuzzer) healPartitions() {
-	for _, id := range w.otherIDs("") {
-		w.setIsolated(id, false)
+func (f *membershipFuzzer) healPartitions() {
+	for _, id := range f.otherIDs("") {
+		f.setIsolated(id, false)
 	}
 }
 
 // submitToRandomNode records something at any node.
-func (w *membershipFuzzer) submitToRandomNode() {
-	id := w.pickRandomNode(isRunning)
+func (f *membershipFuzzer) submitToRandomNode() {
+	id := f.pickRandomNode(isRunning)
 	if id == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(w.t.Context(), time.Second)
+	ctx, cancel := context.WithTimeout(f.t.Context(), time.Second)
 	defer cancel()
-	w.submitted++
-	payload := strconv.Itoa(w.submitted)
-	if _, err := w.node(id).Propose(ctx, newSubmitItem(payload)); err == nil {
-		w.acked = append(w.acked, payload)
+	f.submitted++
+	payload := strconv.Itoa(f.submitted)
+	if _, err := f.node(id).Propose(ctx, newSubmitItem(payload)); err == nil {
+		f.acked = append(f.acked, payload)
 	}
 }
 
 // healAndVerify brings everybody back, and checks what must be true then.
-func (w *membershipFuzzer) healAndVerify() {
-	t := w.t
+func (f *membershipFuzzer) healAndVerify() {
+	t := f.t
 	t.Helper()
-	w.healPartitions()
-	for _, id := range w.otherIDs("") {
-		if h := w.memNode(id); h.node != nil && !isRunning(h) {
-			w.stopNode(id)
+	f.healPartitions()
+	for _, id := range f.otherIDs("") {
+		if h := f.memNode(id); h.node != nil && !isRunning(h) {
+			f.stopNode(id)
 		}
-		if h := w.memNode(id); h.node == nil && !w.wasRemoved(h) {
-			w.start(id)
+		if h := f.memNode(id); h.node == nil && !f.wasRemoved(h) {
+			f.start(id)
 		}
 	}
-	w.submitJob("end")
+	f.submitJob("end")
 	var here []string
-	w.await("those who run are the voters, at their addresses", func() bool {
+	f.await("those who run are the voters, at their addresses", func() bool {
 		here = nil
-		for _, id := range w.otherIDs("") {
-			if isRunning(w.memNode(id)) {
+		for _, id := range f.otherIDs("") {
+			if isRunning(f.memNode(id)) {
 				here = append(here, id)
 			}
 		}
-		list, err := w.leader().Members(t.Context())
+		list, err := f.leader().Members(t.Context())
 		if err != nil || len(list) != len(here) {
 			return false
 		}
 		for _, m := range list {
-			if !m.Voter || !m.Alive || m.Stale || !slices.Contains(here, m.ID) || m.Address != w.memNode(m.ID).cfg.Address {
+			if !m.Voter || !m.Alive || m.Stale || !slices.Contains(here, m.ID) || m.Address != f.memNode(m.ID).cfg.Address {
 				return false
 			}
 		}
 		return true
 	})
-	for id := range w.removed {
+	for id := range f.removed {
 		if slices.Contains(here, id) {
 			t.Errorf("%s was removed and is a member", id)
 		}
 	}
-	w.awaitConvergence(here...)
+	f.awaitConvergence(here...)
 	have := map[string]int{}
-	for _, p := range w.leader().machine.RecordedJobs() {
+	for _, p := range f.leader().machine.RecordedJobs() {
 		have[p]++
 	}
-	for _, p := range w.acked {
+	for _, p := range f.acked {
 		if have[p] != 1 {
 			t.Errorf("%s was acknowledged and is there %d times", p, have[p])
 		}
 	}
-	for _, id := range w.otherIDs("") {
-		if w.memNode(id).node != nil {
-			w.stopNode(id)
+	for _, id := range f.otherIDs("") {
+		if f.memNode(id).node != nil {
+			f.stopNode(id)
 		}
 	}
-	t.Logf("%d of %d acknowledged, members %s, removed %d", len(w.acked), w.submitted, here, len(w.removed))
+	t.Logf("%d of %d acknowledged, members %s, removed %d", len(f.acked), f.submitted, here, len(f.removed))
 }

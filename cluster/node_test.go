@@ -84,24 +84,24 @@ func startNode(t testing.TB, cfg Config) *testNode {
 }
 
 // awaitLeadership waits until the node leads.
-func (r *testNode) awaitLeadership(t testing.TB) uint64 {
+func (tn *testNode) awaitLeadership(t testing.TB) uint64 {
 	t.Helper()
 	select {
-	case term := <-r.leaderTerms:
+	case term := <-tn.leaderTerms:
 		return term
 	case <-t.Context().Done():
 		t.Fatal("the test ended before the node led")
 		return 0
-	case <-r.lifecycle.done:
+	case <-tn.lifecycle.done:
 		t.Fatal("the node ended before it led")
 		return 0
 	}
 }
 
 // mustPropose proposes and expects success.
-func (r *testNode) mustPropose(t testing.TB, items ...command.Item) []command.Result {
+func (tn *testNode) mustPropose(t testing.TB, items ...command.Item) []command.Result {
 	t.Helper()
-	results, err := r.Propose(t.Context(), items...)
+	results, err := tn.Propose(t.Context(), items...)
 	if err != nil {
 		t.Fatal(err)
 	}

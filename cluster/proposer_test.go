@@ -16,10 +16,10 @@ import (
 )
 
 // proposeAsync starts a Propose and returns where its outcome comes.
-func (r *testNode) proposeAsync(ctx context.Context, items ...command.Item) <-chan proposeResult {
+func (tn *testNode) proposeAsync(ctx context.Context, items ...command.Item) <-chan proposeResult {
 	ch := make(chan proposeResult, 1)
 	go func() {
-		results, err := r.Propose(ctx, items...)
+		results, err := tn.Propose(ctx, items...)
 		ch <- proposeResult{results, err}
 	}()
 	return ch
@@ -31,22 +31,22 @@ type proposeResult struct {
 }
 
 // awaitQueued waits until n items wait for the proposer.
-func (r *testNode) awaitQueued(t testing.TB, n int) {
+func (tn *testNode) awaitQueued(t testing.TB, n int) {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); r.proposer.QueuedItems() != n; {
+	for deadline := time.Now().Add(2 * time.Minute); tn.proposer.QueuedItems() != n; {
 		if time.Now().After(deadline) {
-			t.Fatalf("%d items are queued, want %d", r.proposer.QueuedItems(), n)
+			t.Fatalf("%d items are queued, want %d", tn.proposer.QueuedItems(), n)
 		}
 		runtime.Gosched()
 	}
 }
 
 // awaitInFlight waits until n entries are in flight.
-func (r *testNode) awaitInFlight(t testing.TB, n int) {
+func (tn *testNode) awaitInFlight(t testing.TB, n int) {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); r.proposer.InFlight() != n; {
+	for deadline := time.Now().Add(2 * time.Minute); tn.proposer.InFlight() != n; {
 		if time.Now().After(deadline) {
-			t.Fatalf("%d entries are in flight, want %d", r.proposer.InFlight(), n)
+			t.Fatalf("%d entries are in flight, want %d", tn.proposer.InFlight(), n)
 		}
 		runtime.Gosched()
 	}

@@ -53,28 +53,28 @@ const (
 	methodGetTerm   = "cluster.confirm"
 )
 
-func (q *readIndexBatcher) readHandlers() map[string]Handler {
-	return map[string]Handler{methodReadIndex: q.handleReadIndex, methodGetTerm: q.handleGetTerm}
+func (rib *readIndexBatcher) readHandlers() map[string]Handler {
+	return map[string]Handler{methodReadIndex: rib.handleReadIndex, methodGetTerm: rib.handleGetTerm}
 }
 
 // readIndexRoundTimeout bounds one question to other nodes: it can be put again.
 const readIndexRoundTimeout = time.Second
 
 // readIndexViaLeader returns an index as ReadIndex does, which need not be applied here.
-func (q *readIndexBatcher) readIndexViaLeader(ctx context.Context) (index uint64, err error) {
-	if q.cfg.Peers == nil {
-		if q.node.leaderTerm.Load() == 0 {
-			return 0, q.node.lifecycle.unavailableError()
+func (rib *readIndexBatcher) readIndexViaLeader(ctx context.Context) (index uint64, err error) {
+	if rib.cfg.Peers == nil {
+		if rib.node.leaderTerm.Load() == 0 {
+			return 0, rib.node.lifecycle.unavailableError()
 		}
-		index, _, err = q.joinRound(ctx)
+		index, _, err = rib.joinRound(ctx)
 		return index, err
 	}
-	if !q.node.lifecycle.beginCall() {
+	if !rib.node.lifecycle.beginCall() {
 		return 0, job.ErrClosed
 	}
-	defer q.node.lifecycle.inflightCalls.Done()
-	err = q.node.retryWithLeader(ctx, q.cfg.LeaderWaitTimeout, func(string) (err error) {
-		index, _, err = q.joinRound(ctx)
+	defer rib.node.lifecycle.inflightCalls.Done()
+	err = rib.node.retryWithLeader(ctx, rib.cfg.LeaderWaitTimeout, func(string) (err error) {
+		index, _, err = rib.joinRound(ctx)
 		return err
 	})
 	return index, err
@@ -95,13 +95,13 @@ func (n *Node) ConfirmLeadership(ctx context.Context, term uint64) error {
 }
 
 // joinRound takes part in the next question.
-func (q *readIndexBatcher) joinRound(ctx context.Context) (index, term uint64, err error) {
+func (rib *readIndexBatcher) joinRound(ctx context.Context) (index, term uint64, err error) {
 	r := &readIndexRequest{done: make(chan struct{})}
 	select {
-	case q.requests <- r:
+	case rib.requests <- r:
 	case <-ctx.Done():
 		return 0, 0, context.Cause(ctx)
-	case <-q.node.lifecycle.done:
+	case <-rib.node.lifecycle.done:
 		return 0, 0, job.ErrClosed
 	}
 	select {
@@ -113,24 +113,24 @@ func (q *readIndexBatcher) joinRound(ctx context.Context) (index, term uint64, e
 }
 
 // run puts one question at a time, for all who have joined by then.
-func (q *readIndexBatcher) run(ctx context.Context, r *raft.Raft) {
+func (rib *readIndexBatcher) run(ctx context.Context, r *raft.Raft) {
 	var waiting []*readIndexRequest
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case req := <-q.requests:
+		case req := <-rib.requests:
 			waiting = append(waiting[:0], req)
 		}
 		for more := true; more; {
 			select {
-			case req := <-q.requests:
+			case req := <-rib.requests:
 				waiting = append(waiting, req)
 			default:
 				more = false
 			}
 		}
-		index, term, err := q.runRound(ctx, r)
+		index, term, err := rib.runRound(ctx, r)
 		if err != nil && ctx.Err() != nil {
 			err = job.ErrClosed
 		}
@@ -145,26 +145,26 @@ func (q *readIndexBatcher) run(ctx context.Context, r *raft.Raft) {
 // runRound finds an index for readers who are waiting already: here when this node
 // leads, else from the leader. Nothing is lost when it goes wrong: every error that
 // another attempt may not meet is job.ErrNotLeader.
-func (q *readIndexBatcher) runRound(ctx context.Context, r *raft.Raft) (index, confirmedTerm uint64, err error) {
-	if term := q.node.leaderTerm.Load(); term != 0 {
-		index, err := q.lastCommittedCommand(r)
+func (rib *readIndexBatcher) runRound(ctx context.Context, r *raft.Raft) (index, confirmedTerm uint64, err error) {
+	if term := rib.node.leaderTerm.Load(); term != 0 {
+		index, err := rib.lastCommittedCommand(r)
 		if err != nil {
 			return 0, 0, err
 		}
-		if err := q.confirmQuorum(ctx, r, term); err != nil {
+		if err := rib.confirmQuorum(ctx, r, term); err != nil {
 			return 0, 0, err
 		}
 		return index, term, nil
 	}
-	leader := q.node.Leader()
-	if leader == "" || leader == q.cfg.ID || q.cfg.Peers == nil {
-		return 0, 0, q.node.lifecycle.unavailableError()
+	leader := rib.node.Leader()
+	if leader == "" || leader == rib.cfg.ID || rib.cfg.Peers == nil {
+		return 0, 0, rib.node.lifecycle.unavailableError()
 	}
 	ctx, cancel := context.WithTimeout(ctx, readIndexRoundTimeout)
 	defer cancel()
-	resp, err := q.cfg.Peers.Call(ctx, leader, methodReadIndex, msgp.AppendUint64(nil, r.CurrentTerm()))
+	resp, err := rib.cfg.Peers.Call(ctx, leader, methodReadIndex, msgp.AppendUint64(nil, r.CurrentTerm()))
 	if err != nil {
-		q.log.DebugContext(ctx, "the leader gives no read index", obs.Node(leader), obs.Err(err))
+		rib.log.DebugContext(ctx, "the leader gives no read index", obs.Node(leader), obs.Err(err))
 		return 0, 0, job.ErrNotLeader
 	}
 	index, _, err = msgp.ReadUint64Bytes(resp)
@@ -179,11 +179,11 @@ func (q *readIndexBatcher) runRound(ctx context.Context, r *raft.Raft) (index, c
 // though it is all that was acknowledged: a reader at a node that is quicker, or here
 // while an entry is being applied, has seen more. Everything of earlier terms is behind
 // the barrier with which the term began.
-func (q *readIndexBatcher) lastCommittedCommand(r *raft.Raft) (uint64, error) {
-	for i := r.CommitIndex(); i > q.node.applier.LastCommandIndex(); i-- {
+func (rib *readIndexBatcher) lastCommittedCommand(r *raft.Raft) (uint64, error) {
+	for i := r.CommitIndex(); i > rib.node.applier.LastCommandIndex(); i-- {
 		// The machine, and so whoever waits for an index, sees commands only.
 		var l raft.Log
-		err := q.node.logCache.GetLog(i, &l)
+		err := rib.node.logCache.GetLog(i, &l)
 		if errors.Is(err, raft.ErrLogNotFound) {
 			break // the log begins after it: it is applied and stored
 		}
@@ -194,16 +194,16 @@ func (q *readIndexBatcher) lastCommittedCommand(r *raft.Raft) (uint64, error) {
 			return i, nil
 		}
 	}
-	return q.node.applier.LastCommandIndex(), nil
+	return rib.node.applier.LastCommandIndex(), nil
 }
 
 // confirmQuorum makes sure that no other node has led since it was called: a majority of the
 // voters says, after that, that it knows no later term. Raft's own VerifyLeader asks
 // for less: it counts nodes without a vote, and answers to what was sent before.
-func (q *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, term uint64) error {
-	if q.cfg.Peers == nil {
-		if err := r.VerifyLeader().Error(); err != nil || q.node.leaderTerm.Load() != term {
-			return q.node.lifecycle.unavailableError()
+func (rib *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, term uint64) error {
+	if rib.cfg.Peers == nil {
+		if err := r.VerifyLeader().Error(); err != nil || rib.node.leaderTerm.Load() != term {
+			return rib.node.lifecycle.unavailableError()
 		}
 		return nil
 	}
@@ -211,10 +211,10 @@ func (q *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, term
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	others, need := q.otherVoters(r)
+	others, need := rib.otherVoters(r)
 	confirmations := make(chan bool, len(others))
 	for _, id := range others {
-		wg.Go(func() { confirmations <- q.peerConfirmsTerm(ctx, id, term) })
+		wg.Go(func() { confirmations <- rib.peerConfirmsTerm(ctx, id, term) })
 	}
 	for range others {
 		if need <= 0 {
@@ -224,19 +224,19 @@ func (q *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, term
 			need--
 		}
 	}
-	if need > 0 || q.node.leaderTerm.Load() != term || r.CurrentTerm() != term {
-		return q.node.lifecycle.unavailableError()
+	if need > 0 || rib.node.leaderTerm.Load() != term || r.CurrentTerm() != term {
+		return rib.node.lifecycle.unavailableError()
 	}
 	return nil
 }
 
 // otherVoters returns the other voters, and how many of them make a majority with this node.
-func (q *readIndexBatcher) otherVoters(r *raft.Raft) (others []string, need int) {
+func (rib *readIndexBatcher) otherVoters(r *raft.Raft) (others []string, need int) {
 	all, selfVote := 0, 0
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		switch {
 		case s.Suffrage != raft.Voter:
-		case s.ID == raft.ServerID(q.cfg.ID):
+		case s.ID == raft.ServerID(rib.cfg.ID):
 			all, selfVote = all+1, 1
 		default:
 			all++
@@ -246,26 +246,26 @@ func (q *readIndexBatcher) otherVoters(r *raft.Raft) (others []string, need int)
 	return others, all/2 + 1 - selfVote
 }
 
-func (q *readIndexBatcher) peerConfirmsTerm(ctx context.Context, id string, term uint64) bool {
-	remote, _, err := q.fetchPeerTerm(ctx, id)
+func (rib *readIndexBatcher) peerConfirmsTerm(ctx context.Context, id string, term uint64) bool {
+	remote, _, err := rib.fetchPeerTerm(ctx, id)
 	return err == nil && remote <= term
 }
 
 // fetchPeerTerm asks another node for its term, in a later one of which it has not voted,
 // and the last entry of its log.
-func (q *readIndexBatcher) fetchPeerTerm(ctx context.Context, id string) (term, last uint64, err error) {
-	term, last, _, err = q.fetchPeerEntryTerm(ctx, id, 0)
+func (rib *readIndexBatcher) fetchPeerTerm(ctx context.Context, id string) (term, last uint64, err error) {
+	term, last, _, err = rib.fetchPeerEntryTerm(ctx, id, 0)
 	return term, last, err
 }
 
 // fetchPeerEntryTerm asks what fetchPeerTerm asks, and for the term of the entry at index; that is 0 when
 // the other node doesn't know it (any more).
-func (q *readIndexBatcher) fetchPeerEntryTerm(ctx context.Context, id string, index uint64) (term, last, at uint64, err error) {
+func (rib *readIndexBatcher) fetchPeerEntryTerm(ctx context.Context, id string, index uint64) (term, last, at uint64, err error) {
 	var req []byte
 	if index > 0 {
 		req = msgp.AppendUint64(nil, index)
 	}
-	resp, err := q.cfg.Peers.Call(ctx, id, methodGetTerm, req)
+	resp, err := rib.cfg.Peers.Call(ctx, id, methodGetTerm, req)
 	if err != nil {
 		return 0, 0, 0, err
 	}
@@ -278,10 +278,10 @@ func (q *readIndexBatcher) fetchPeerEntryTerm(ctx context.Context, id string, in
 	return term, last, at, err
 }
 
-func (q *readIndexBatcher) handleGetTerm(_ context.Context, _ string, req []byte) ([]byte, error) {
-	r := q.node.raft.Load()
-	if r == nil || q.node.lifecycle.isClosed() {
-		return nil, q.node.lifecycle.unavailableError()
+func (rib *readIndexBatcher) handleGetTerm(_ context.Context, _ string, req []byte) ([]byte, error) {
+	r := rib.node.raft.Load()
+	if r == nil || rib.node.lifecycle.isClosed() {
+		return nil, rib.node.lifecycle.unavailableError()
 	}
 	b := msgp.AppendUint64(nil, r.CurrentTerm())
 	b = msgp.AppendUint64(b, r.LastIndex())
@@ -293,7 +293,7 @@ func (q *readIndexBatcher) handleGetTerm(_ context.Context, _ string, req []byte
 		return nil, job.Errorf(job.Invalid, "malformed_read", "the question for an entry can't be read")
 	}
 	var l raft.Log
-	if err := q.node.logCache.GetLog(index, &l); err != nil && !errors.Is(err, raft.ErrLogNotFound) {
+	if err := rib.node.logCache.GetLog(index, &l); err != nil && !errors.Is(err, raft.ErrLogNotFound) {
 		return nil, err
 	}
 	return msgp.AppendUint64(b, l.Term), nil
@@ -301,26 +301,26 @@ func (q *readIndexBatcher) handleGetTerm(_ context.Context, _ string, req []byte
 
 // handleReadIndex gives another node an index for its readers. With that node, which knew no
 // later term after they had begun to wait, three voters have their majority.
-func (q *readIndexBatcher) handleReadIndex(ctx context.Context, from string, body []byte) ([]byte, error) {
+func (rib *readIndexBatcher) handleReadIndex(ctx context.Context, from string, body []byte) ([]byte, error) {
 	remote, _, err := msgp.ReadUint64Bytes(body)
 	if err != nil {
 		return nil, job.Errorf(job.Invalid, "malformed_read", "the request for a read index can't be read")
 	}
-	if err := q.node.awaitLeaderReady(ctx); err != nil {
+	if err := rib.node.awaitLeaderReady(ctx); err != nil {
 		return nil, err
 	}
-	r, term := q.node.raft.Load(), q.node.leaderTerm.Load()
-	if others, need := q.otherVoters(r); need <= 1 && slices.Contains(others, from) && remote <= term {
-		index, err := q.lastCommittedCommand(r)
+	r, term := rib.node.raft.Load(), rib.node.leaderTerm.Load()
+	if others, need := rib.otherVoters(r); need <= 1 && slices.Contains(others, from) && remote <= term {
+		index, err := rib.lastCommittedCommand(r)
 		if err != nil {
 			return nil, err
 		}
-		if r.CurrentTerm() != term || q.node.leaderTerm.Load() != term {
-			return nil, q.node.lifecycle.unavailableError()
+		if r.CurrentTerm() != term || rib.node.leaderTerm.Load() != term {
+			return nil, rib.node.lifecycle.unavailableError()
 		}
 		return msgp.AppendUint64(nil, index), nil
 	}
-	index, _, err := q.joinRound(ctx)
+	index, _, err := rib.joinRound(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -193,9 +193,9 @@ func TestMembershipChangeIsVisibleToCaller(t *testing.T) {
 }
 
 // pickOther returns a node that runs and isn't id.
-func (w *memCluster) pickOther(id string) string {
-	for _, other := range w.otherIDs(id) {
-		if w.node(other) != nil {
+func (mc *memCluster) pickOther(id string) string {
+	for _, other := range mc.otherIDs(id) {
+		if mc.node(other) != nil {
 			return other
 		}
 	}

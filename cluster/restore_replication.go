@@ -23,17 +23,17 @@ import (
 
 // checkDiskSpace rejects a backup of the given size if a live node has no space for one more copy.
 // Followers need the space to receive the backup, and the leader needs it for the trial copy.
-func (s *restorer) checkDiskSpace(size int64) error {
+func (re *restorer) checkDiskSpace(size int64) error {
 	var full []string
 	check := func(id string, free, reserve int64) {
 		if need := backupfile.SpaceNeeded(size, reserve); free < need {
 			full = append(full, fmt.Sprintf("%s (%d MiB free) needs %d MiB", id, free>>20, disk.CeilMiB(need)))
 		}
 	}
-	if free, err := s.cfg.diskFree(s.cfg.Dir); err == nil {
-		check(s.cfg.ID, free, s.cfg.DiskReserve())
+	if free, err := re.cfg.diskFree(re.cfg.Dir); err == nil {
+		check(re.cfg.ID, free, re.cfg.DiskReserve())
 	}
-	for _, f := range s.node.membership.Followers() {
+	for _, f := range re.node.membership.Followers() {
 		if f.Alive && f.Report.DiskFree > 0 {
 			check(f.ID, f.Report.DiskFree, f.Report.DiskReserve)
 		}
@@ -54,7 +54,7 @@ const (
 
 // monitorReplication watches how the others take what this node has restored until ctx ends, which it
 // does when a majority has it or another node leads, and gives it up when they don't.
-func (s *restorer) monitorReplication(ctx context.Context, r *raft.Raft) {
+func (re *restorer) monitorReplication(ctx context.Context, r *raft.Raft) {
 	maxReceived, last := map[string]int64{}, time.Now() // how much each has had at best
 	tick := time.NewTicker(membership.PollInterval)
 	defer tick.Stop()
@@ -64,16 +64,16 @@ func (s *restorer) monitorReplication(ctx context.Context, r *raft.Raft) {
 			return
 		case <-tick.C:
 		}
-		marker := s.node.snapshots.MarkerPosition()
-		restored, size := s.node.logStore.PendingRestore()
+		marker := re.node.snapshots.MarkerPosition()
+		restored, size := re.node.logStore.PendingRestore()
 		if restored == 0 || restored != marker.Index {
 			last = time.Now() // it is being put in place here
 			continue
 		}
-		voters, _ := s.node.readIndexBatcher.otherVoters(r)
+		voters, _ := re.node.readIndexBatcher.otherVoters(r)
 		for _, id := range voters {
 			timeoutCtx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
-			rep, err := peers.CallJSON[membership.StatusReport](timeoutCtx, s.cfg.Peers, id, membership.MethodStatus, struct{}{})
+			rep, err := peers.CallJSON[membership.StatusReport](timeoutCtx, re.cfg.Peers, id, membership.MethodStatus, struct{}{})
 			cancel()
 			if err == nil && rep.Installing != nil && rep.Installing.Bytes > maxReceived[id] {
 				maxReceived[id], last = rep.Installing.Bytes, time.Now()
@@ -82,23 +82,23 @@ func (s *restorer) monitorReplication(ctx context.Context, r *raft.Raft) {
 		if time.Since(last) < restoreStallTimeout+time.Duration(size/restoreCheckBytesPerSecond)*time.Second || ctx.Err() != nil || r.State() != raft.Leader {
 			continue
 		}
-		s.log.ErrorContext(ctx, "no majority takes the backup that was restored here, it is given up", obs.LogIndex(marker.Index), obs.Elapsed(time.Since(last)))
-		s.node.stopAndResyncOnRestart(marker)
+		re.log.ErrorContext(ctx, "no majority takes the backup that was restored here, it is given up", obs.LogIndex(marker.Index), obs.Elapsed(time.Since(last)))
+		re.node.stopAndResyncOnRestart(marker)
 		return
 	}
 }
 
 // awaitRestoreCommitted waits for the barrier of a new term. When this node has restored a backup
 // that the others may not have, it leads only as long as they take it.
-func (s *restorer) awaitRestoreCommitted(ctx context.Context, r *raft.Raft) bool {
-	if restored, _ := s.node.logStore.PendingRestore(); restored == 0 || s.cfg.Peers == nil {
-		return s.node.leaderLoop.awaitBarrier(ctx, r)
+func (re *restorer) awaitRestoreCommitted(ctx context.Context, r *raft.Raft) bool {
+	if restored, _ := re.node.logStore.PendingRestore(); restored == 0 || re.cfg.Peers == nil {
+		return re.node.leaderLoop.awaitBarrier(ctx, r)
 	}
 	monitorCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go s.monitorReplication(monitorCtx, r)
-	if !s.node.leaderLoop.awaitBarrier(ctx, r) {
+	go re.monitorReplication(monitorCtx, r)
+	if !re.node.leaderLoop.awaitBarrier(ctx, r) {
 		return false
 	}
-	return s.node.logStore.SetUint64(logstore.KeyPendingRestore, 0) == nil
+	return re.node.logStore.SetUint64(logstore.KeyPendingRestore, 0) == nil
 }

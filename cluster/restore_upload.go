@@ -62,13 +62,13 @@ type backupUpload struct {
 	idleTimer *time.Timer
 }
 
-func (s *restorer) restoreHandlers() map[string]Handler {
-	return map[string]Handler{methodRestore: peers.JSONHandler(s.handleUploadChunk)}
+func (re *restorer) restoreHandlers() map[string]Handler {
+	return map[string]Handler{methodRestore: peers.JSONHandler(re.handleUploadChunk)}
 }
 
 // sendBackup sends a backup to the leader and has it restored. It returns the index
 // behind it.
-func (s *restorer) sendBackup(ctx context.Context, leader, path string, info backupfile.Info, opts RestoreOptions) (uploadReply, error) {
+func (re *restorer) sendBackup(ctx context.Context, leader, path string, info backupfile.Info, opts RestoreOptions) (uploadReply, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return uploadReply{}, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%v)", path, err)
@@ -84,7 +84,7 @@ func (s *restorer) sendBackup(ctx context.Context, leader, path string, info bac
 		}
 		p.Data = buffer[:k]
 		sum.Write(p.Data)
-		if _, err := peers.CallJSON[uploadReply](ctx, s.cfg.Peers, leader, methodRestore, p); err != nil {
+		if _, err := peers.CallJSON[uploadReply](ctx, re.cfg.Peers, leader, methodRestore, p); err != nil {
 			if job.KindOf(err) == job.Unknown { // nothing was restored by a piece alone
 				err = job.Errorf(job.Unavailable, codeUnreachable, "the leader was lost while the backup was sent to it")
 			}
@@ -94,26 +94,26 @@ func (s *restorer) sendBackup(ctx context.Context, leader, path string, info bac
 	}
 	p.Options = opts
 	p.Data, p.SHA256 = nil, hex.EncodeToString(sum.Sum(nil))
-	return peers.CallJSON[uploadReply](ctx, s.cfg.Peers, leader, methodRestore, p)
+	return peers.CallJSON[uploadReply](ctx, re.cfg.Peers, leader, methodRestore, p)
 }
 
 // handleUploadChunk takes a piece of a backup from another node.
-func (s *restorer) handleUploadChunk(ctx context.Context, _ string, p uploadChunk) (uploadReply, error) {
-	if s.node.leaderTerm.Load() == 0 {
+func (re *restorer) handleUploadChunk(ctx context.Context, _ string, p uploadChunk) (uploadReply, error) {
+	if re.node.leaderTerm.Load() == 0 {
 		return uploadReply{}, job.ErrNotLeader
 	}
 	if p.SHA256 == "" {
-		return uploadReply{}, s.upload.writeChunk(s.node.snapshots, &p)
+		return uploadReply{}, re.upload.writeChunk(re.node.snapshots, &p)
 	}
-	path, err := s.upload.finish(&p)
+	path, err := re.upload.finish(&p)
 	if err != nil {
 		return uploadReply{}, err
 	}
-	anomalies, err := s.restoreOnLeader(ctx, path, p.Options)
+	anomalies, err := re.restoreOnLeader(ctx, path, p.Options)
 	if err != nil {
 		return uploadReply{}, err
 	}
-	applied, _ := s.cfg.Machine.AppliedPosition()
+	applied, _ := re.cfg.Machine.AppliedPosition()
 	return uploadReply{Index: applied, Anomalies: anomalies}, nil
 }
 

@@ -113,9 +113,9 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 	})
 }
 
-func (w *memCluster) snapshotCopies(ids ...string) (c int) {
+func (mc *memCluster) snapshotCopies(ids ...string) (c int) {
 	for _, id := range ids {
-		m := w.node(id).machine
+		m := mc.node(id).machine
 		m.Mu.Lock()
 		c += m.Copies
 		m.Mu.Unlock()

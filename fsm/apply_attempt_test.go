@@ -10,27 +10,27 @@ import (
 )
 
 // finish ends the current attempt of a job.
-func (b *harness) finish(id job.ID, o job.Outcome, next job.State, change func(*command.Finish)) {
-	b.t.Helper()
-	c := &command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: o, NextState: next}
+func (ha *harness) finish(id job.ID, o job.Outcome, next job.State, change func(*command.Finish)) {
+	ha.t.Helper()
+	c := &command.Finish{Job: id, Fence: ha.job(id).Fence, Outcome: o, NextState: next}
 	if change != nil {
 		change(c)
 	}
-	b.mustApply(c)
+	ha.mustApply(c)
 }
 
-func (b *harness) dispatch(id job.ID) job.Fence {
-	b.t.Helper()
-	b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
-	return b.job(id).Fence
+func (ha *harness) dispatch(id job.ID) job.Fence {
+	ha.t.Helper()
+	ha.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
+	return ha.job(id).Fence
 }
 
 // lastEvent is the newest event about a job.
-func (b *harness) lastEvent(id job.ID) job.Event {
-	b.t.Helper()
-	events, err := b.m.JobEvents(b.t.Context(), id)
+func (ha *harness) lastEvent(id job.ID) job.Event {
+	ha.t.Helper()
+	events, err := ha.m.JobEvents(ha.t.Context(), id)
 	if err != nil || len(events) == 0 {
-		b.t.Fatalf("events %v, %v", events, err)
+		ha.t.Fatalf("events %v, %v", events, err)
 	}
 	return events[len(events)-1]
 }

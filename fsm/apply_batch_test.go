@@ -27,27 +27,27 @@ func createBatchCommand(n int) *command.CreateBatch {
 	return c
 }
 
-func (b *harness) batch(id job.ID) *job.Batch {
-	b.t.Helper()
-	x, err := b.m.Batch(b.t.Context(), id)
+func (ha *harness) batch(id job.ID) *job.Batch {
+	ha.t.Helper()
+	x, err := ha.m.Batch(ha.t.Context(), id)
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
 	return x
 }
 
 // failJob ends a job badly.
-func (b *harness) failJob(id job.ID) {
-	b.t.Helper()
-	b.dispatch(id)
-	b.mustApply(&command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: job.OutcomeFailed, NextState: job.Failed})
+func (ha *harness) failJob(id job.ID) {
+	ha.t.Helper()
+	ha.dispatch(id)
+	ha.mustApply(&command.Finish{Job: id, Fence: ha.job(id).Fence, Outcome: job.OutcomeFailed, NextState: job.Failed})
 }
 
 // callbackJobTypes returns the types of the jobs that batches have made at their end, in order.
-func (b *harness) callbackJobTypes(of job.ID) (types []string) {
-	b.t.Helper()
-	for id := job.ID(1); id <= b.m.state.lastID; id++ {
-		if j, err := b.m.Job(b.t.Context(), id); err == nil && j.CallbackOf == of {
+func (ha *harness) callbackJobTypes(of job.ID) (types []string) {
+	ha.t.Helper()
+	for id := job.ID(1); id <= ha.m.state.lastID; id++ {
+		if j, err := ha.m.Job(ha.t.Context(), id); err == nil && j.CallbackOf == of {
 			types = append(types, j.Type)
 		}
 	}
@@ -55,14 +55,14 @@ func (b *harness) callbackJobTypes(of job.ID) (types []string) {
 }
 
 // wantBatch fails the test when a batch is in another state, or has made other callbacks.
-func (b *harness) wantBatch(id job.ID, state job.BatchState, callbacks ...string) {
-	b.t.Helper()
-	x := b.batch(id)
-	if got := b.callbackJobTypes(id); x.State != state || !slices.Equal(got, callbacks) {
-		b.t.Errorf("batch %d is %s with %+v and has made %q, want %s and %q", id, x.State, x.Jobs, got, state, callbacks)
+func (ha *harness) wantBatch(id job.ID, state job.BatchState, callbacks ...string) {
+	ha.t.Helper()
+	x := ha.batch(id)
+	if got := ha.callbackJobTypes(id); x.State != state || !slices.Equal(got, callbacks) {
+		ha.t.Errorf("batch %d is %s with %+v and has made %q, want %s and %q", id, x.State, x.Jobs, got, state, callbacks)
 	}
 	if x.State.Ended() != (x.EndedAt != 0) {
-		b.t.Errorf("batch %d is %s and ended at %q", id, x.State, x.EndedAt)
+		ha.t.Errorf("batch %d is %s and ended at %q", id, x.State, x.EndedAt)
 	}
 }
 

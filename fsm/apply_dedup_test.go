@@ -28,11 +28,11 @@ func onConflict(x job.OnConflict) func(*job.Unique) {
 }
 
 // checkConsistency checks that the rows of keys and jobs agree, as those of a backup must.
-func (b *harness) checkConsistency() {
-	b.t.Helper()
-	b.flush()
-	if err := inspectStrictly(b.t.Context(), b.m.live.DB, b.index); err != nil {
-		b.t.Error(err)
+func (ha *harness) checkConsistency() {
+	ha.t.Helper()
+	ha.flush()
+	if err := inspectStrictly(ha.t.Context(), ha.m.live.DB, ha.index); err != nil {
+		ha.t.Error(err)
 	}
 }
 

@@ -19,10 +19,10 @@ func dependentSubmitWithPolicy(f job.DependencyFailurePolicy, on ...job.ID) *com
 }
 
 // wantJobState checks the state of a job, and for whom it waits.
-func (b *harness) wantJobState(id job.ID, want job.State, on ...job.ID) {
-	b.t.Helper()
-	if j := b.job(id); j.State != want || !slices.Equal(j.WaitingFor, on) {
-		b.t.Errorf("job %d is %s and waits for %v, want %s and %v", id, j.State, j.WaitingFor, want, on)
+func (ha *harness) wantJobState(id job.ID, want job.State, on ...job.ID) {
+	ha.t.Helper()
+	if j := ha.job(id); j.State != want || !slices.Equal(j.WaitingFor, on) {
+		ha.t.Errorf("job %d is %s and waits for %v, want %s and %v", id, j.State, j.WaitingFor, want, on)
 	}
 }
 
@@ -272,9 +272,9 @@ func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 }
 
 // lastReleasingDependentsJob is the job of the newest event of that type.
-func (b *harness) lastReleasingDependentsJob() (id job.ID) {
-	b.t.Helper()
-	for _, e := range allFeedEvents(b.t, b.m) {
+func (ha *harness) lastReleasingDependentsJob() (id job.ID) {
+	ha.t.Helper()
+	for _, e := range allFeedEvents(ha.t, ha.m) {
 		if e.Type == job.JobReleasingDependents {
 			id = e.Job
 		}

@@ -44,9 +44,9 @@ type digestSum uint64
 
 // add is a bijection for each x, so two different checksums stay different while the same values
 // are added to both.
-func (c digestSum) add(x uint64) digestSum {
-	c = ((c ^ digestSum(x)) + 1) * 0x9e3779b97f4a7c15
-	return c ^ c>>32
+func (s digestSum) add(x uint64) digestSum {
+	s = ((s ^ digestSum(x)) + 1) * 0x9e3779b97f4a7c15
+	return s ^ s>>32
 }
 
 func boolBit(b bool) uint64 {

@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-func (b *harness) digest() Digest { return b.m.Digest(math.MaxUint64) }
+func (ha *harness) digest() Digest { return ha.m.Digest(math.MaxUint64) }
 
 // See TestReplicasConverge for equal digests across flushes, restarts and snapshots.
 func TestDigest(t *testing.T) {

@@ -21,11 +21,11 @@ func logLines(from, n int, size int) []job.LogLine {
 	return list
 }
 
-func (b *harness) readJobLog(id job.ID, q query.LogQuery) []query.LogRow {
-	b.t.Helper()
-	rows, err := b.m.Query().JobLog(b.t.Context(), id, q)
+func (ha *harness) readJobLog(id job.ID, q query.LogQuery) []query.LogRow {
+	ha.t.Helper()
+	rows, err := ha.m.Query().JobLog(ha.t.Context(), id, q)
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
 	return rows
 }
@@ -171,11 +171,11 @@ func TestLog(t *testing.T) {
 	})
 }
 
-func (b *harness) logHead(id job.ID, f job.Fence) *record.LogHead {
-	b.t.Helper()
-	h, err := b.m.live.Tables.LogHeads.Get(b.t.Context(), record.AttemptKey{Job: id, Fence: f})
+func (ha *harness) logHead(id job.ID, f job.Fence) *record.LogHead {
+	ha.t.Helper()
+	h, err := ha.m.live.Tables.LogHeads.Get(ha.t.Context(), record.AttemptKey{Job: id, Fence: f})
 	if err != nil || h == nil {
-		b.t.Fatalf("head %v, %v", h, err)
+		ha.t.Fatalf("head %v, %v", h, err)
 	}
 	return h
 }

@@ -17,11 +17,11 @@ func nightlySchedule() *command.SetSchedule {
 }
 
 // applyInNamespace does something in a namespace.
-func (b *harness) applyInNamespace(namespace string, c command.Command) command.Result {
-	b.t.Helper()
-	r := b.applyItems(command.Item{Namespace: namespace, Command: c})[0]
+func (ha *harness) applyInNamespace(namespace string, c command.Command) command.Result {
+	ha.t.Helper()
+	r := ha.applyItems(command.Item{Namespace: namespace, Command: c})[0]
 	if r.Err != nil {
-		b.t.Fatalf("%s in %q: %v", c.Kind(), namespace, r.Err)
+		ha.t.Fatalf("%s in %q: %v", c.Kind(), namespace, r.Err)
 	}
 	return r
 }

@@ -8,22 +8,22 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func (b *harness) operation(id job.ID) *job.Operation {
-	b.t.Helper()
-	o, err := b.m.Operation(job.OperationKey("", id))
+func (ha *harness) operation(id job.ID) *job.Operation {
+	ha.t.Helper()
+	o, err := ha.m.Operation(job.OperationKey("", id))
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
 	return o
 }
 
 // stepOperationCommand is a step with jobs as they are now.
-func (b *harness) stepOperationCommand(id job.ID, jobs ...job.ID) *command.StepOperation {
-	b.t.Helper()
-	o := b.operation(id)
+func (ha *harness) stepOperationCommand(id job.ID, jobs ...job.ID) *command.StepOperation {
+	ha.t.Helper()
+	o := ha.operation(id)
 	c := &command.StepOperation{Operation: id, Rev: o.Rev, Jobs: jobs, Position: o.Position}
 	for _, j := range jobs {
-		c.Revs, c.Position = append(c.Revs, b.job(j).Rev), max(c.Position, j)
+		c.Revs, c.Position = append(c.Revs, ha.job(j).Rev), max(c.Position, j)
 	}
 	return c
 }

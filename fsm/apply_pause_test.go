@@ -9,12 +9,12 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-func (b *harness) readyJobs() (ids []job.ID) {
-	b.t.Helper()
-	b.flush()
-	rows, err := b.m.Query().ReadyJobs(b.t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 10)
+func (ha *harness) readyJobs() (ids []job.ID) {
+	ha.t.Helper()
+	ha.flush()
+	rows, err := ha.m.Query().ReadyJobs(ha.t.Context(), query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyPos{}, 10)
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
 	for _, r := range rows {
 		ids = append(ids, r.ID)
@@ -22,12 +22,12 @@ func (b *harness) readyJobs() (ids []job.ID) {
 	return ids
 }
 
-func (b *harness) dueJobs() (due []job.ID, next job.Time) {
-	b.t.Helper()
-	b.flush()
-	due, next, err := b.m.Query().DueJobs(b.t.Context(), b.now, 10)
+func (ha *harness) dueJobs() (due []job.ID, next job.Time) {
+	ha.t.Helper()
+	ha.flush()
+	due, next, err := ha.m.Query().DueJobs(ha.t.Context(), ha.now, 10)
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
 	return due, next
 }

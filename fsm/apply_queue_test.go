@@ -12,9 +12,9 @@ import (
 )
 
 // submitToMailQueue submits a job to the queue of the tests.
-func (b *harness) submitToMailQueue(change func(*job.Spec)) job.ID {
-	b.t.Helper()
-	return b.mustApply(submitCommand(func(x *job.Spec) {
+func (ha *harness) submitToMailQueue(change func(*job.Spec)) job.ID {
+	ha.t.Helper()
+	return ha.mustApply(submitCommand(func(x *job.Spec) {
 		x.Queue = "mail"
 		if change != nil {
 			change(x)
@@ -23,29 +23,29 @@ func (b *harness) submitToMailQueue(change func(*job.Spec)) job.ID {
 }
 
 // finishJobAs ends a job.
-func (b *harness) finishJobAs(id job.ID, outcome job.Outcome, next job.State) {
-	b.t.Helper()
-	b.mustApply(&command.Finish{Job: id, Fence: b.dispatch(id), Outcome: outcome, NextState: next})
+func (ha *harness) finishJobAs(id job.ID, outcome job.Outcome, next job.State) {
+	ha.t.Helper()
+	ha.mustApply(&command.Finish{Job: id, Fence: ha.dispatch(id), Outcome: outcome, NextState: next})
 }
 
 // queueRowCount is what SQLite has of queues.
-func (b *harness) queueRowCount() (n int) {
-	b.t.Helper()
-	b.flush()
-	if err := b.m.live.DB.ScanPool.QueryRowContext(b.t.Context(), "SELECT count(*) FROM queues").Scan(&n); err != nil {
-		b.t.Fatal(err)
+func (ha *harness) queueRowCount() (n int) {
+	ha.t.Helper()
+	ha.flush()
+	if err := ha.m.live.DB.ScanPool.QueryRowContext(ha.t.Context(), "SELECT count(*) FROM queues").Scan(&n); err != nil {
+		ha.t.Fatal(err)
 	}
 	return n
 }
 
 // wantNoQueue wants that there is no queue to be seen.
-func (b *harness) wantNoQueue() {
-	b.t.Helper()
-	if q, err := b.m.Queue("mail"); err == nil {
-		b.t.Errorf("there is the queue %+v", q)
+func (ha *harness) wantNoQueue() {
+	ha.t.Helper()
+	if q, err := ha.m.Queue("mail"); err == nil {
+		ha.t.Errorf("there is the queue %+v", q)
 	}
-	if n := len(b.m.Queues()); n != 0 || b.m.Stats().Queues != 0 {
-		b.t.Errorf("%d queues are listed, and %d counted", n, b.m.Stats().Queues)
+	if n := len(ha.m.Queues()); n != 0 || ha.m.Stats().Queues != 0 {
+		ha.t.Errorf("%d queues are listed, and %d counted", n, ha.m.Stats().Queues)
 	}
 }
 

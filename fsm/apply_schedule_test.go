@@ -19,51 +19,51 @@ func harnessWithSchedule(t *testing.T, overlap job.OverlapPolicy) *harness {
 }
 
 // setSchedule records a schedule, from what it is now.
-func (b *harness) setSchedule(name string, overlap job.OverlapPolicy) *job.Schedule {
-	b.t.Helper()
+func (ha *harness) setSchedule(name string, overlap job.OverlapPolicy) *job.Schedule {
+	ha.t.Helper()
 	c := &command.SetSchedule{Name: name, Anchor: 1000, Spec: job.ScheduleSpec{
 		Expressions: []string{"@daily"}, Overlap: overlap, Template: job.Template{Spec: submitCommand(nil).Spec},
 	}}
-	if old, err := b.m.Schedule(job.Key(name)); err == nil {
+	if old, err := ha.m.Schedule(job.Key(name)); err == nil {
 		c.Rev = old.Rev
 	} else {
-		c.Cursor, c.Next = b.now, b.now+100
+		c.Cursor, c.Next = ha.now, ha.now+100
 	}
-	b.mustApply(c)
-	return b.scheduleRow(name)
+	ha.mustApply(c)
+	return ha.scheduleRow(name)
 }
 
-func (b *harness) scheduleRow(name string) *job.Schedule {
-	b.t.Helper()
-	s, err := b.m.Schedule(job.Key(name))
+func (ha *harness) scheduleRow(name string) *job.Schedule {
+	ha.t.Helper()
+	s, err := ha.m.Schedule(job.Key(name))
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
 	return s
 }
 
 // tickCommand is a decision about the planned time that comes n milliseconds behind the
 // cursor.
-func (b *harness) tickCommand(name string, n job.Time, action job.TickAction) *command.Tick {
-	b.t.Helper()
-	s := b.scheduleRow(name)
+func (ha *harness) tickCommand(name string, n job.Time, action job.TickAction) *command.Tick {
+	ha.t.Helper()
+	s := ha.scheduleRow(name)
 	return &command.Tick{Schedule: name, Rev: s.Rev, Planned: s.TickCursor + n, Count: 1, Action: action, Next: s.TickCursor + n + 50}
 }
 
 // completeJob ends a job well.
-func (b *harness) completeJob(id job.ID) {
-	b.t.Helper()
-	b.dispatch(id)
-	b.mustApply(&command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+func (ha *harness) completeJob(id job.ID) {
+	ha.t.Helper()
+	ha.dispatch(id)
+	ha.mustApply(&command.Finish{Job: id, Fence: ha.job(id).Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 }
 
 // tickActions returns the actions of a schedule's history, oldest first.
-func (b *harness) tickActions(name string) (all []job.TickAction) {
-	b.t.Helper()
-	b.flush()
-	list, err := b.m.Query().Ticks(b.t.Context(), job.Key(name), 0, 1000)
+func (ha *harness) tickActions(name string) (all []job.TickAction) {
+	ha.t.Helper()
+	ha.flush()
+	list, err := ha.m.Query().Ticks(ha.t.Context(), job.Key(name), 0, 1000)
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
 	for _, x := range slices.Backward(list) {
 		all = append(all, x.Action)

@@ -54,30 +54,30 @@ func populatedHarness(t *testing.T, seed uint64) *harness {
 }
 
 // completeJobs takes so many jobs to their end at once.
-func (b *harness) completeJobs(n int) (ids []job.ID) {
-	b.t.Helper()
+func (ha *harness) completeJobs(n int) (ids []job.ID) {
+	ha.t.Helper()
 	submits, dispatches, ends := make([]command.Command, n), make([]command.Command, n), make([]command.Command, n)
 	for i := range submits {
 		submits[i] = submitCommand(nil)
 	}
-	for i, r := range b.apply(submits...) {
+	for i, r := range ha.apply(submits...) {
 		ids = append(ids, r.Job)
 		dispatches[i] = &command.Dispatch{Job: r.Job, Assign: testAssignment()}
 	}
-	fence := job.Fence(b.apply(dispatches...)[0].Index)
+	fence := job.Fence(ha.apply(dispatches...)[0].Index)
 	for i, id := range ids {
 		ends[i] = &command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
 	}
-	b.apply(ends...)
-	b.flush()
+	ha.apply(ends...)
+	ha.flush()
 	return ids
 }
 
-func (b *harness) logSeq(id job.ID, fence job.Fence) int64 {
-	b.t.Helper()
-	n, err := b.m.LastLogLineSeq(b.t.Context(), id, fence)
+func (ha *harness) logSeq(id job.ID, fence job.Fence) int64 {
+	ha.t.Helper()
+	n, err := ha.m.LastLogLineSeq(ha.t.Context(), id, fence)
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
 	return n
 }

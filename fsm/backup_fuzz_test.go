@@ -49,40 +49,40 @@ var mutableTables = []struct {
 }
 
 // boundaryNumber is one that is likely to be at a bound.
-func (a *rowMutator) boundaryNumber() int64 {
+func (m *rowMutator) boundaryNumber() int64 {
 	list := []int64{0, 1, -1, 2, 5, 9, 10, 200, 255, 1 << 31, 1<<32 - 1, 1 << 47, 1 << 62, 1<<63 - 1, -1 << 63}
-	if a.r.IntN(3) == 0 {
-		return a.r.Int64N(1000)
+	if m.r.IntN(3) == 0 {
+		return m.r.Int64N(1000)
 	}
-	return list[a.r.IntN(len(list))]
+	return list[m.r.IntN(len(list))]
 }
 
 // randomColumnValue is what may stand in a column.
-func (a *rowMutator) randomColumnValue() any {
-	switch a.r.IntN(6) {
+func (m *rowMutator) randomColumnValue() any {
+	switch m.r.IntN(6) {
 	case 0:
 		return nil
 	case 1:
 		return []byte("queue-1")
 	case 2:
-		return []string{"", "queue-1", "agent-1", "every", "k1", "x/../y", "\xff"}[a.r.IntN(7)]
+		return []string{"", "queue-1", "agent-1", "every", "k1", "x/../y", "\xff"}[m.r.IntN(7)]
 	default:
-		return a.boundaryNumber()
+		return m.boundaryNumber()
 	}
 }
 
 // mutateRandomRow changes one row of one table, and says how. What SQLite doesn't allow (NULL, two
 // rows of one key) is left as it was.
-func (a *rowMutator) mutateRandomRow() string {
-	x := mutableTables[a.r.IntN(len(mutableTables))]
-	column := x.columns[a.r.IntN(len(x.columns))]
+func (m *rowMutator) mutateRandomRow() string {
+	x := mutableTables[m.r.IntN(len(mutableTables))]
+	column := x.columns[m.r.IntN(len(x.columns))]
 	key := x.columns[0]
 	where := fmt.Sprintf("(%s) = (SELECT %[1]s FROM %s ORDER BY random() LIMIT 1)", key, x.table)
 	run := func(query string, args ...any) string {
-		_, err := a.db.ExecContext(a.t.Context(), query, args...)
+		_, err := m.db.ExecContext(m.t.Context(), query, args...)
 		return fmt.Sprintf("%s %v: %v", query, args, err)
 	}
-	switch kind := a.r.IntN(8); {
+	switch kind := m.r.IntN(8); {
 	case kind == 0:
 		return run("DELETE FROM " + x.table + " WHERE " + where)
 	case kind == 1:
@@ -90,26 +90,26 @@ func (a *rowMutator) mutateRandomRow() string {
 	case column == "doc":
 		var id any
 		var sealed []byte
-		if err := a.db.QueryRowContext(a.t.Context(), fmt.Sprintf("SELECT %s, doc FROM %s ORDER BY random() LIMIT 1", key, x.table)).Scan(&id, &sealed); err != nil {
+		if err := m.db.QueryRowContext(m.t.Context(), fmt.Sprintf("SELECT %s, doc FROM %s ORDER BY random() LIMIT 1", key, x.table)).Scan(&id, &sealed); err != nil {
 			return err.Error()
 		}
-		doc := a.mutateDocument(sealed[:len(sealed)-record.ChecksumSize])
+		doc := m.mutateDocument(sealed[:len(sealed)-record.ChecksumSize])
 		run(fmt.Sprintf("UPDATE %s SET doc = ? WHERE %s = ?", x.table, key), record.AppendChecksum(doc), id)
 		return fmt.Sprintf("%s of %v becomes %s", x.table, id, hex.EncodeToString(doc))
 	default:
-		return run(fmt.Sprintf("UPDATE %s SET %s = ? WHERE %s", x.table, column, where), a.randomColumnValue())
+		return run(fmt.Sprintf("UPDATE %s SET %s = ? WHERE %s", x.table, column, where), m.randomColumnValue())
 	}
 }
 
 // mutateDocument changes a document: a value of it, or some bytes.
-func (a *rowMutator) mutateDocument(doc []byte) []byte {
-	if tree, rest, err := msgp.ReadIntfBytes(doc); err == nil && len(rest) == 0 && a.r.IntN(4) > 0 {
+func (m *rowMutator) mutateDocument(doc []byte) []byte {
+	if tree, rest, err := msgp.ReadIntfBytes(doc); err == nil && len(rest) == 0 && m.r.IntN(4) > 0 {
 		leaves := 0
-		a.visit(tree, func(any) any { leaves++; return nil })
-		chosen := a.r.IntN(max(1, leaves))
-		tree = a.visit(tree, func(any) any {
+		m.visit(tree, func(any) any { leaves++; return nil })
+		chosen := m.r.IntN(max(1, leaves))
+		tree = m.visit(tree, func(any) any {
 			if chosen--; chosen == -1 {
-				return a.randomColumnValue()
+				return m.randomColumnValue()
 			}
 			return nil
 		})
@@ -118,24 +118,24 @@ func (a *rowMutator) mutateDocument(doc []byte) []byte {
 		}
 	}
 	b := append([]byte(nil), doc...)
-	for range 1 + a.r.IntN(3) {
+	for range 1 + m.r.IntN(3) {
 		if len(b) > 0 {
-			b[a.r.IntN(len(b))] ^= 1 << a.r.IntN(8)
+			b[m.r.IntN(len(b))] ^= 1 << m.r.IntN(8)
 		}
 	}
 	return b
 }
 
 // visit calls f for every value, which replaces it unless it returns nil.
-func (a *rowMutator) visit(x any, f func(any) any) any {
+func (m *rowMutator) visit(x any, f func(any) any) any {
 	switch x := x.(type) {
 	case map[string]any:
 		for _, k := range slices.Sorted(maps.Keys(x)) {
-			x[k] = a.visit(x[k], f)
+			x[k] = m.visit(x[k], f)
 		}
 	case []any:
 		for i := range x {
-			x[i] = a.visit(x[i], f)
+			x[i] = m.visit(x[i], f)
 		}
 	}
 	if y := f(x); y != nil {

@@ -20,21 +20,21 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func (b *harness) backup() string {
-	b.t.Helper()
-	path := filepath.Join(b.t.TempDir(), "backup.db")
-	if _, err := b.m.Backup(b.t.Context(), path, time.UnixMilli(int64(b.now)), "v9"); err != nil {
-		b.t.Fatal(err)
+func (ha *harness) backup() string {
+	ha.t.Helper()
+	path := filepath.Join(ha.t.TempDir(), "backup.db")
+	if _, err := ha.m.Backup(ha.t.Context(), path, time.UnixMilli(int64(ha.now)), "v9"); err != nil {
+		ha.t.Fatal(err)
 	}
 	return path
 }
 
 // logicalRows returns what a backup and what came of it must have in common.
-func (b *harness) logicalRows() (all []string) {
-	b.t.Helper()
-	b.flush()
-	for _, query := range integrity.ReplicatedRowQueries(b.m.SchemaVersion())[2:] { // neither meta nor the feed
-		err := b.m.live.DB.EachRow(b.t.Context(), query, func(r database.Row) error {
+func (ha *harness) logicalRows() (all []string) {
+	ha.t.Helper()
+	ha.flush()
+	for _, query := range integrity.ReplicatedRowQueries(ha.m.SchemaVersion())[2:] { // neither meta nor the feed
+		err := ha.m.live.DB.EachRow(ha.t.Context(), query, func(r database.Row) error {
 			cols, err := r.Columns()
 			if err != nil {
 				return err
@@ -48,7 +48,7 @@ func (b *harness) logicalRows() (all []string) {
 			return err
 		})
 		if err != nil {
-			b.t.Fatal(err)
+			ha.t.Fatal(err)
 		}
 	}
 	return all

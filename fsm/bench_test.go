@@ -32,34 +32,34 @@ type lifecycleGenerator struct {
 	now   job.Time
 }
 
-func (c *lifecycleGenerator) entry(b testing.TB, items []command.Item) Entry {
-	c.index++
-	c.now++
-	e := command.Entry{Time: c.now, Version: "test", Items: items}
+func (g *lifecycleGenerator) entry(b testing.TB, items []command.Item) Entry {
+	g.index++
+	g.now++
+	e := command.Entry{Time: g.now, Version: "test", Items: items}
 	data, err := e.Append(nil)
 	if err != nil {
 		b.Fatal(err)
 	}
-	return Entry{Index: c.index, Term: 1, Data: data}
+	return Entry{Index: g.index, Term: 1, Data: data}
 }
 
-func (c *lifecycleGenerator) next(b testing.TB) []Entry {
-	return c.nextWithPayload(b, func() job.JSON { return payload200 })
+func (g *lifecycleGenerator) next(b testing.TB) []Entry {
+	return g.nextWithPayload(b, func() job.JSON { return payload200 })
 }
 
 // nextWithPayload is next for jobs with payloads of their own.
-func (c *lifecycleGenerator) nextWithPayload(b testing.TB, payload func() job.JSON) []Entry {
+func (g *lifecycleGenerator) nextWithPayload(b testing.TB, payload func() job.JSON) []Entry {
 	submit := make([]command.Item, jobsPerEntry)
 	dispatch := make([]command.Item, jobsPerEntry)
 	finish := make([]command.Item, jobsPerEntry)
 	for i := range submit {
-		id := c.id + job.ID(i) + 1
+		id := g.id + job.ID(i) + 1
 		submit[i].Command = &command.Submit{Spec: job.Spec{Type: "email.send", Queue: "default", Payload: payload(), Priority: 4, MaxAttempts: 5}}
 		dispatch[i].Command = &command.Dispatch{Job: id, Assign: command.Assign{Agent: "agent-1", Session: "01J9ZQ3", Node: "node-1"}}
-		finish[i].Command = &command.Finish{Job: id, Fence: job.Fence(c.index + 2), Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON("null")}
+		finish[i].Command = &command.Finish{Job: id, Fence: job.Fence(g.index + 2), Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON("null")}
 	}
-	c.id += jobsPerEntry
-	return []Entry{c.entry(b, submit), c.entry(b, dispatch), c.entry(b, finish)}
+	g.id += jobsPerEntry
+	return []Entry{g.entry(b, submit), g.entry(b, dispatch), g.entry(b, finish)}
 }
 
 // benchMachine is a machine without the bundle's bookkeeping.
@@ -88,21 +88,21 @@ type benchTimer struct {
 	jobs       int
 }
 
-func (m *benchTimer) start() {
-	m.cpuAtStart = cpuTime()
-	m.b.StartTimer()
+func (t *benchTimer) start() {
+	t.cpuAtStart = cpuTime()
+	t.b.StartTimer()
 }
 
-func (m *benchTimer) stop() {
-	m.b.StopTimer()
-	m.cpu += cpuTime() - m.cpuAtStart
+func (t *benchTimer) stop() {
+	t.b.StopTimer()
+	t.cpu += cpuTime() - t.cpuAtStart
 }
 
-func (m *benchTimer) report() {
-	m.b.ReportMetric(0, "ns/op") // an op is many jobs
-	m.b.ReportMetric(float64(m.b.Elapsed().Nanoseconds())/float64(m.jobs), "ns/job")
-	m.b.ReportMetric(float64(m.cpu.Nanoseconds())/float64(m.jobs), "cpu-ns/job")
-	m.b.ReportMetric(float64(m.jobs)/m.b.Elapsed().Seconds(), "jobs/s")
+func (t *benchTimer) report() {
+	t.b.ReportMetric(0, "ns/op") // an op is many jobs
+	t.b.ReportMetric(float64(t.b.Elapsed().Nanoseconds())/float64(t.jobs), "ns/job")
+	t.b.ReportMetric(float64(t.cpu.Nanoseconds())/float64(t.jobs), "cpu-ns/job")
+	t.b.ReportMetric(float64(t.jobs)/t.b.Elapsed().Seconds(), "jobs/s")
 }
 
 // BenchmarkApply takes jobs from submission to their end while the flusher writes

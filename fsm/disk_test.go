@@ -9,11 +9,11 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-func (b *harness) diskUsage() disk.DatabaseUsage {
-	b.t.Helper()
-	d, err := b.m.DiskUsage(b.t.Context())
+func (ha *harness) diskUsage() disk.DatabaseUsage {
+	ha.t.Helper()
+	d, err := ha.m.DiskUsage(ha.t.Context())
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
 	return d
 }
@@ -52,12 +52,12 @@ func TestShrinkReturnsFreePages(t *testing.T) {
 }
 
 // createBatchesWithLargeCallbacks creates n batches whose only job depends on gate.
-func (b *harness) createBatchesWithLargeCallbacks(n int, gate job.ID) (jobs []job.ID) {
+func (ha *harness) createBatchesWithLargeCallbacks(n int, gate job.ID) (jobs []job.ID) {
 	large := callbackTemplate("large")
 	large.PayloadBytes = make([]byte, 512<<10)
 	for range n {
 		c := &command.CreateBatch{Spec: job.BatchSpec{OnComplete: large}, Jobs: []command.Submit{*dependentSubmit(gate)}}
-		jobs = append(jobs, b.mustApply(c).Jobs...)
+		jobs = append(jobs, ha.mustApply(c).Jobs...)
 	}
 	return jobs
 }

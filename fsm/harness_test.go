@@ -38,34 +38,34 @@ type rowSnapshot struct {
 const maxRowSnapshots = 2000
 
 // snapshotRows keeps the rows that the newest entry has made.
-func (b *harness) snapshotRows() {
-	events, err := b.m.feed.SubscribeIncludingTrimmed(lastEventIDOfEntry(b.index - 1)).Poll(context.Background())
+func (ha *harness) snapshotRows() {
+	events, err := ha.m.feed.SubscribeIncludingTrimmed(lastEventIDOfEntry(ha.index - 1)).Poll(context.Background())
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
-	for i := 0; i < len(events) && len(b.rowSnapshots) < maxRowSnapshots; i++ {
+	for i := 0; i < len(events) && len(ha.rowSnapshots) < maxRowSnapshots; i++ {
 		if row := events[i].Row; row != nil {
-			b.rowSnapshots = append(b.rowSnapshots, rowSnapshot{row, b.encodeJob(row)})
+			ha.rowSnapshots = append(ha.rowSnapshots, rowSnapshot{row, ha.encodeJob(row)})
 		}
 	}
 }
 
-func (b *harness) encodeJob(row *job.Job) []byte {
+func (ha *harness) encodeJob(row *job.Job) []byte {
 	doc, err := row.MarshalMsg(nil)
 	if err != nil {
-		b.t.Error(err)
+		ha.t.Error(err)
 	}
 	return doc
 }
 
 // checkRowsImmutable proves that rows are immutable: whoever reads one does so without a lock.
-func (b *harness) checkRowsImmutable() {
-	for _, x := range b.rowSnapshots {
-		if !bytes.Equal(x.encoded, b.encodeJob(x.row)) {
-			b.t.Errorf("job %d was changed after revision %d had been stored", x.row.ID, x.row.Rev)
+func (ha *harness) checkRowsImmutable() {
+	for _, x := range ha.rowSnapshots {
+		if !bytes.Equal(x.encoded, ha.encodeJob(x.row)) {
+			ha.t.Errorf("job %d was changed after revision %d had been stored", x.row.ID, x.row.Rev)
 		}
 	}
-	b.rowSnapshots = nil
+	ha.rowSnapshots = nil
 }
 
 func newHarness(t testing.TB, cfg Config) *harness {
@@ -95,117 +95,117 @@ func newHarnessWithLatestSchema(t testing.TB) *harness {
 	return b
 }
 
-func (b *harness) open() {
-	b.t.Helper()
-	m, err := Open(context.Background(), b.cfg)
+func (ha *harness) open() {
+	ha.t.Helper()
+	m, err := Open(context.Background(), ha.cfg)
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx) }()
-	b.m = m
-	b.stop = func() {
+	ha.m = m
+	ha.stop = func() {
 		cancel()
 		if err := <-done; err != nil {
-			b.t.Errorf("run: %v", err)
+			ha.t.Errorf("run: %v", err)
 		}
 	}
 }
 
-func (b *harness) close() {
-	if b.m == nil {
+func (ha *harness) close() {
+	if ha.m == nil {
 		return
 	}
-	b.checkRowsImmutable()
-	b.stop()
-	if err := b.m.Close(); err != nil {
-		b.t.Error(err)
+	ha.checkRowsImmutable()
+	ha.stop()
+	if err := ha.m.Close(); err != nil {
+		ha.t.Error(err)
 	}
-	b.m = nil
+	ha.m = nil
 }
 
 // reopen stops the machine in good order and opens the database again.
-func (b *harness) reopen() {
-	b.t.Helper()
-	b.close()
-	b.open()
+func (ha *harness) reopen() {
+	ha.t.Helper()
+	ha.close()
+	ha.open()
 }
 
 // apply applies commands as one entry, a millisecond later than the one before.
-func (b *harness) apply(commands ...command.Command) []command.Result {
-	b.t.Helper()
+func (ha *harness) apply(commands ...command.Command) []command.Result {
+	ha.t.Helper()
 	items := make([]command.Item, len(commands))
 	for i, c := range commands {
 		items[i].Command = c
 	}
-	return b.applyItems(items...)
+	return ha.applyItems(items...)
 }
 
-func (b *harness) applyItems(items ...command.Item) []command.Result {
-	b.t.Helper()
-	b.now++
-	b.index++
-	e := command.Entry{Time: b.now, Version: "test", Items: items}
+func (ha *harness) applyItems(items ...command.Item) []command.Result {
+	ha.t.Helper()
+	ha.now++
+	ha.index++
+	e := command.Entry{Time: ha.now, Version: "test", Items: items}
 	data, err := e.Append(nil)
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
-	entry := Entry{Index: b.index, Term: 1, Data: data}
-	b.log = append(b.log, entry)
-	all, err := b.m.Apply([]Entry{entry})
+	entry := Entry{Index: ha.index, Term: 1, Data: data}
+	ha.log = append(ha.log, entry)
+	all, err := ha.m.Apply([]Entry{entry})
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
-	b.results = append(b.results, all[0])
-	b.snapshotRows()
-	b.checkRowsRoundTrip()
+	ha.results = append(ha.results, all[0])
+	ha.snapshotRows()
+	ha.checkRowsRoundTrip()
 	return all[0]
 }
 
 // mustApply applies one command that must not be refused.
-func (b *harness) mustApply(c command.Command) command.Result {
-	b.t.Helper()
-	r := b.apply(c)[0]
+func (ha *harness) mustApply(c command.Command) command.Result {
+	ha.t.Helper()
+	r := ha.apply(c)[0]
 	if r.Err != nil {
-		b.t.Fatalf("%T: %v", c, r.Err)
+		ha.t.Fatalf("%T: %v", c, r.Err)
 	}
 	return r
 }
 
 // setSetting sets a setting of the cluster.
-func (b *harness) setSetting(name string, value int64) {
-	b.t.Helper()
-	b.mustApply(&command.Migrate{To: schema.NewestVersion})
-	b.mustApply(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: value}}})
+func (ha *harness) setSetting(name string, value int64) {
+	ha.t.Helper()
+	ha.mustApply(&command.Migrate{To: schema.NewestVersion})
+	ha.mustApply(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: value}}})
 }
 
 // mustReject applies one command that must be refused with the given code.
-func (b *harness) mustReject(c command.Command, code string) *job.Error {
-	b.t.Helper()
-	r := b.apply(c)[0]
+func (ha *harness) mustReject(c command.Command, code string) *job.Error {
+	ha.t.Helper()
+	r := ha.apply(c)[0]
 	if r.Err == nil {
-		b.t.Fatalf("%T was not refused", c)
+		ha.t.Fatalf("%T was not refused", c)
 	}
 	if r.Err.Code != code {
-		b.t.Fatalf("%T: refused with %q (%v), want %q", c, r.Err.Code, r.Err, code)
+		ha.t.Fatalf("%T: refused with %q (%v), want %q", c, r.Err.Code, r.Err, code)
 	}
 	return r.Err
 }
 
-func (b *harness) job(id job.ID) *job.Job {
-	b.t.Helper()
-	j, err := b.m.Job(b.t.Context(), id)
+func (ha *harness) job(id job.ID) *job.Job {
+	ha.t.Helper()
+	j, err := ha.m.Job(ha.t.Context(), id)
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
 	return j
 }
 
-func (b *harness) flush() {
-	b.t.Helper()
-	if err := b.m.Flush(b.t.Context()); err != nil {
-		b.t.Fatal(err)
+func (ha *harness) flush() {
+	ha.t.Helper()
+	if err := ha.m.Flush(ha.t.Context()); err != nil {
+		ha.t.Fatal(err)
 	}
 }
 

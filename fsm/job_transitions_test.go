@@ -12,29 +12,29 @@ import (
 )
 
 // jobInState takes a new job to a state, through commands only.
-func (b *harness) jobInState(s job.State) *job.Job {
-	b.t.Helper()
+func (ha *harness) jobInState(s job.State) *job.Job {
+	ha.t.Helper()
 	spec := submitCommand(func(x *job.Spec) {
 		switch s {
 		case job.Scheduled:
-			x.RunAt = b.now.Add(job.Hour)
+			x.RunAt = ha.now.Add(job.Hour)
 		case job.Expired:
-			x.ExpiresAt = b.now + 2
+			x.ExpiresAt = ha.now + 2
 		default:
 		}
 	})
-	id := b.mustApply(spec).Job
+	id := ha.mustApply(spec).Job
 	end := func(o job.Outcome) {
-		b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
-		b.mustApply(&command.Finish{Job: id, Fence: b.job(id).Fence, Outcome: o, NextState: s})
+		ha.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
+		ha.mustApply(&command.Finish{Job: id, Fence: ha.job(id).Fence, Outcome: o, NextState: s})
 	}
 	switch s {
 	case job.Scheduled, job.Pending:
 	case job.Dispatched:
-		b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
+		ha.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
 	case job.Running:
-		b.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
-		b.mustApply(&command.Start{Job: id, Fence: b.job(id).Fence})
+		ha.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()})
+		ha.mustApply(&command.Start{Job: id, Fence: ha.job(id).Fence})
 	case job.Completed:
 		end(job.OutcomeCompleted)
 	case job.Failed:
@@ -42,14 +42,14 @@ func (b *harness) jobInState(s job.State) *job.Job {
 	case job.TimedOut:
 		end(job.OutcomeTimedOut)
 	case job.Cancelled:
-		b.mustApply(&command.Cancel{Job: id})
+		ha.mustApply(&command.Cancel{Job: id})
 	case job.Expired:
-		b.apply(&command.Verify{})
-		b.mustApply(&command.Expire{Job: id})
+		ha.apply(&command.Verify{})
+		ha.mustApply(&command.Expire{Job: id})
 	}
-	j := b.job(id)
+	j := ha.job(id)
 	if j.State != s {
-		b.t.Fatalf("job is %s, want %s", j.State, s)
+		ha.t.Fatalf("job is %s, want %s", j.State, s)
 	}
 	return j
 }
@@ -142,66 +142,66 @@ func TestJobStateTransitions(t *testing.T) {
 	}
 }
 
-func (b *harness) checkTransition(s job.State, a model.Action, next job.State) {
-	b.t.Helper()
-	j := b.jobInState(s)
+func (ha *harness) checkTransition(s job.State, a model.Action, next job.State) {
+	ha.t.Helper()
+	j := ha.jobInState(s)
 	if a == model.ActExpire && s.Waiting() {
-		j = b.jobPastStartDeadline(s)
+		j = ha.jobPastStartDeadline(s)
 	}
 	if a == model.ActResume && s == job.Scheduled {
-		b.mustApply(&command.PauseJob{Job: j.ID, Paused: true})
-		j = b.job(j.ID)
+		ha.mustApply(&command.PauseJob{Job: j.ID, Paused: true})
+		j = ha.job(j.ID)
 	}
-	r := b.apply(commandForAction(b, a, j, next))[0]
+	r := ha.apply(commandForAction(ha, a, j, next))[0]
 	allowed := model.ActionAllowed(s, a)
 	if next != 0 {
 		allowed = model.TransitionAllowed(s, a, next)
 	}
-	after, err := b.m.Job(b.t.Context(), j.ID)
+	after, err := ha.m.Job(ha.t.Context(), j.ID)
 	if !allowed {
 		if errors.Is(err, job.ErrJobNotFound) || after.State != s || after.Rev != j.Rev {
-			b.t.Errorf("a refused action changed the job: %+v, %v", after, err)
+			ha.t.Errorf("a refused action changed the job: %+v, %v", after, err)
 		}
 		many := a == model.ActMakeReady || a == model.ActRedrive || a == model.ActDelete || a == model.ActResume && s == job.Pending
 		switch {
 		case many && r.AffectedCount != 0:
-			b.t.Errorf("counted %d jobs", r.AffectedCount)
+			ha.t.Errorf("counted %d jobs", r.AffectedCount)
 		case !many && r.Err == nil:
-			b.t.Error("was not refused")
+			ha.t.Error("was not refused")
 		case !many && r.Err.Kind != job.Conflict:
-			b.t.Errorf("refused with %v", r.Err)
+			ha.t.Errorf("refused with %v", r.Err)
 		}
 		return
 	}
 	if r.Err != nil {
-		b.t.Fatalf("refused: %v", r.Err)
+		ha.t.Fatalf("refused: %v", r.Err)
 	}
 	if a == model.ActDelete {
 		if !errors.Is(err, job.ErrJobNotFound) {
-			b.t.Errorf("the job is still there: %v", err)
+			ha.t.Errorf("the job is still there: %v", err)
 		}
 		return
 	}
 	if after.Rev != j.Rev+1 {
-		b.t.Errorf("revision %d after %d", after.Rev, j.Rev)
+		ha.t.Errorf("revision %d after %d", after.Rev, j.Rev)
 	}
 	if !model.TransitionAllowed(s, a, after.State) || next != 0 && after.State != next {
-		b.t.Errorf("ended up %s", after.State)
+		ha.t.Errorf("ended up %s", after.State)
 	}
 	if after.State.Terminal() != (after.FinishedAt != 0) {
-		b.t.Errorf("is %s with finished_at %q", after.State, after.FinishedAt)
+		ha.t.Errorf("is %s with finished_at %q", after.State, after.FinishedAt)
 	}
 }
 
 // jobPastStartDeadline is a waiting job whose deadline for the first start has
 // passed.
-func (b *harness) jobPastStartDeadline(s job.State) *job.Job {
-	id := b.mustApply(submitCommand(func(x *job.Spec) {
-		x.ExpiresAt = b.now + 2
+func (ha *harness) jobPastStartDeadline(s job.State) *job.Job {
+	id := ha.mustApply(submitCommand(func(x *job.Spec) {
+		x.ExpiresAt = ha.now + 2
 		if s == job.Scheduled {
-			x.RunAt = b.now.Add(job.Hour)
+			x.RunAt = ha.now.Add(job.Hour)
 		}
 	})).Job
-	b.now += 10
-	return b.job(id)
+	ha.now += 10
+	return ha.job(id)
 }

@@ -67,16 +67,16 @@ func newMetrics(m *Machine, r prometheus.Registerer) *metrics {
 	return x
 }
 
-func (x *metrics) observeFlush(rows int, elapsed time.Duration) {
-	x.flushDuration.Observe(elapsed.Seconds())
-	x.flushRows.Add(float64(rows))
+func (m *metrics) observeFlush(rows int, elapsed time.Duration) {
+	m.flushDuration.Observe(elapsed.Seconds())
+	m.flushRows.Add(float64(rows))
 }
 
-func (x *metrics) unregister(r prometheus.Registerer) {
+func (m *metrics) unregister(r prometheus.Registerer) {
 	if r == nil {
 		return
 	}
-	for _, c := range x.collectors {
+	for _, c := range m.collectors {
 		r.Unregister(c)
 	}
 }

@@ -21,37 +21,37 @@ import (
 
 // kill stops the machine as the end of its process would: nothing more is
 // flushed.
-func (b *harness) kill() {
-	b.t.Helper()
-	if err := b.m.Close(); err != nil {
-		b.t.Error(err)
+func (ha *harness) kill() {
+	ha.t.Helper()
+	if err := ha.m.Close(); err != nil {
+		ha.t.Error(err)
 	}
-	b.stop = func() {}
-	b.m = nil
+	ha.stop = func() {}
+	ha.m = nil
 }
 
 // reopenAndReplay opens the database again, and gives it what it has missed.
-func (b *harness) reopenAndReplay() {
-	b.t.Helper()
-	m, err := Open(context.Background(), b.cfg)
+func (ha *harness) reopenAndReplay() {
+	ha.t.Helper()
+	m, err := Open(context.Background(), ha.cfg)
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
 	done := make(chan error, 1)
 	go func() { done <- m.Run(context.Background()) }()
-	b.m = m
-	b.stop = func() {
+	ha.m = m
+	ha.stop = func() {
 		if err := m.flushNow(flushOptions{sync: true, force: true}); err != nil {
-			b.t.Error(err)
+			ha.t.Error(err)
 		}
 		if err := m.Close(); err != nil {
-			b.t.Error(err)
+			ha.t.Error(err)
 		}
 		if err := <-done; !errors.Is(err, job.ErrClosed) {
-			b.t.Errorf("run: %v", err)
+			ha.t.Errorf("run: %v", err)
 		}
 	}
-	b.index, _ = m.AppliedPosition()
+	ha.index, _ = m.AppliedPosition()
 }
 
 // everything that is in a feed.

@@ -28,22 +28,22 @@ func requestBatch(id string, n int) []command.Item {
 }
 
 // requestRowCount is how many rows SQLite has.
-func (b *harness) requestRowCount() (n int) {
-	b.t.Helper()
-	b.flush()
-	if err := b.m.live.DB.ScanPool.QueryRowContext(b.t.Context(), "SELECT count(*) FROM requests").Scan(&n); err != nil {
-		b.t.Fatal(err)
+func (ha *harness) requestRowCount() (n int) {
+	ha.t.Helper()
+	ha.flush()
+	if err := ha.m.live.DB.ScanPool.QueryRowContext(ha.t.Context(), "SELECT count(*) FROM requests").Scan(&n); err != nil {
+		ha.t.Fatal(err)
 	}
 	return n
 }
 
 // advanceRequestClock lets time pass as the clock of requests has it, with an id now and then.
-func (b *harness) advanceRequestClock(d job.Duration) {
+func (ha *harness) advanceRequestClock(d job.Duration) {
 	for d > 0 {
 		step := min(d, requestlog.MaxClockStep)
-		b.now += job.Time(step)
+		ha.now += job.Time(step)
 		d -= step
-		b.applyItems(requestItem(fmt.Sprint("at ", b.now)))
+		ha.applyItems(requestItem(fmt.Sprint("at ", ha.now)))
 	}
 }
 

@@ -14,31 +14,31 @@ import (
 
 // checkRowsRoundTrip proves, after each entry of each test, that the newest rows are the same when they are read back. Else the
 // next version depends on whether a node had the row in memory. An empty list is read back as none, for one.
-func (b *harness) checkRowsRoundTrip() {
-	b.m.live.ApplyMu.Lock()
-	defer b.m.live.ApplyMu.Unlock()
-	s := b.m.live.Tables
-	checkDirtyRowsRoundTrip(b.t, "jobs", s.Jobs.Table)
-	checkDirtyRowsRoundTrip(b.t, "keys", s.Keys)
-	checkDirtyRowsRoundTrip(b.t, "logHeads", s.LogHeads)
-	checkDirtyRowsRoundTrip(b.t, "logChunks", s.LogChunks)
-	checkDirtyRowsRoundTrip(b.t, "agents", s.Agents.Table)
-	checkDirtyRowsRoundTrip(b.t, "schedules", s.Schedules.Table)
-	checkDirtyRowsRoundTrip(b.t, "ticks", s.Ticks)
-	checkDirtyRowsRoundTrip(b.t, "namespaces", s.Namespaces)
-	checkDirtyRowsRoundTrip(b.t, "limits", s.Limits)
-	checkDirtyRowsRoundTrip(b.t, "rates", s.Rates)
-	checkDirtyRowsRoundTrip(b.t, "types", s.Types)
-	checkDirtyRowsRoundTrip(b.t, "settings", s.Settings)
-	checkDirtyRowsRoundTrip(b.t, "batches", s.Batches.Table)
-	checkDirtyRowsRoundTrip(b.t, "operations", s.Operations)
-	checkDirtyRowsRoundTrip(b.t, "errorGroups", s.ErrorGroups.Table)
-	checkDirtyRowsRoundTrip(b.t, "workflows", s.Workflows)
-	checkDirtyRowsRoundTrip(b.t, "workflowVersions", s.WorkflowVersions)
-	checkDirtyRowsRoundTrip(b.t, "runs", s.Runs)
-	checkDirtyRowsRoundTrip(b.t, "runItems", s.RunItems.Table)
-	checkDirtyRowsRoundTrip(b.t, "twins", s.Twins)
-	checkDirtyRowsRoundTrip(b.t, "sticky", s.StickyKeys)
+func (ha *harness) checkRowsRoundTrip() {
+	ha.m.live.ApplyMu.Lock()
+	defer ha.m.live.ApplyMu.Unlock()
+	s := ha.m.live.Tables
+	checkDirtyRowsRoundTrip(ha.t, "jobs", s.Jobs.Table)
+	checkDirtyRowsRoundTrip(ha.t, "keys", s.Keys)
+	checkDirtyRowsRoundTrip(ha.t, "logHeads", s.LogHeads)
+	checkDirtyRowsRoundTrip(ha.t, "logChunks", s.LogChunks)
+	checkDirtyRowsRoundTrip(ha.t, "agents", s.Agents.Table)
+	checkDirtyRowsRoundTrip(ha.t, "schedules", s.Schedules.Table)
+	checkDirtyRowsRoundTrip(ha.t, "ticks", s.Ticks)
+	checkDirtyRowsRoundTrip(ha.t, "namespaces", s.Namespaces)
+	checkDirtyRowsRoundTrip(ha.t, "limits", s.Limits)
+	checkDirtyRowsRoundTrip(ha.t, "rates", s.Rates)
+	checkDirtyRowsRoundTrip(ha.t, "types", s.Types)
+	checkDirtyRowsRoundTrip(ha.t, "settings", s.Settings)
+	checkDirtyRowsRoundTrip(ha.t, "batches", s.Batches.Table)
+	checkDirtyRowsRoundTrip(ha.t, "operations", s.Operations)
+	checkDirtyRowsRoundTrip(ha.t, "errorGroups", s.ErrorGroups.Table)
+	checkDirtyRowsRoundTrip(ha.t, "workflows", s.Workflows)
+	checkDirtyRowsRoundTrip(ha.t, "workflowVersions", s.WorkflowVersions)
+	checkDirtyRowsRoundTrip(ha.t, "runs", s.Runs)
+	checkDirtyRowsRoundTrip(ha.t, "runItems", s.RunItems.Table)
+	checkDirtyRowsRoundTrip(ha.t, "twins", s.Twins)
+	checkDirtyRowsRoundTrip(ha.t, "sticky", s.StickyKeys)
 }
 
 func checkDirtyRowsRoundTrip[K comparable, V any](t testing.TB, name string, table *rowcache.Table[K, V]) {

@@ -141,12 +141,12 @@ func TestSearch(t *testing.T) {
 }
 
 // listAllPages lists jobs page by page.
-func (b *harness) listAllPages(f model.Filter, timeout time.Duration) (ids []job.ID) {
-	b.t.Helper()
+func (ha *harness) listAllPages(f model.Filter, timeout time.Duration) (ids []job.ID) {
+	ha.t.Helper()
 	for after, pages := job.ID(0), 0; ; pages++ {
-		page, err := b.m.Query().ListJobs(b.t.Context(), f, after, 97, timeout)
+		page, err := ha.m.Query().ListJobs(ha.t.Context(), f, after, 97, timeout)
 		if err != nil || len(page.Jobs) > 97 || pages > 10_000 {
-			b.t.Fatalf("page %d has %d jobs, %v", pages, len(page.Jobs), err)
+			ha.t.Fatalf("page %d has %d jobs, %v", pages, len(page.Jobs), err)
 		}
 		for _, j := range page.Jobs {
 			ids = append(ids, j.ID)
@@ -155,24 +155,24 @@ func (b *harness) listAllPages(f model.Filter, timeout time.Duration) (ids []job
 			return ids
 		}
 		if after != 0 && page.Next >= after {
-			b.t.Fatalf("after %d the list goes on at %d", after, page.Next)
+			ha.t.Fatalf("after %d the list goes on at %d", after, page.Next)
 		}
 		after = page.Next
 	}
 }
 
 // selectAll selects jobs as an operation does.
-func (b *harness) selectAll(f model.Filter) (ids []job.ID) {
-	b.t.Helper()
-	through := b.m.state.lastID
+func (ha *harness) selectAll(f model.Filter) (ids []job.ID) {
+	ha.t.Helper()
+	through := ha.m.state.lastID
 	for after := job.ID(0); after < through; {
-		jobs, reached, err := b.m.Query().SelectJobs(b.t.Context(), f, after, through, 101, time.Millisecond)
+		jobs, reached, err := ha.m.Query().SelectJobs(ha.t.Context(), f, after, through, 101, time.Millisecond)
 		if err != nil || reached <= after {
-			b.t.Fatalf("after %d it reached %d, %v", after, reached, err)
+			ha.t.Fatalf("after %d it reached %d, %v", after, reached, err)
 		}
 		for _, j := range jobs {
-			if j.Rev != b.job(j.ID).Rev {
-				b.t.Errorf("job %d has revision %d", j.ID, j.Rev)
+			if j.Rev != ha.job(j.ID).Rev {
+				ha.t.Errorf("job %d has revision %d", j.ID, j.Rev)
 			}
 			ids = append(ids, j.ID)
 		}

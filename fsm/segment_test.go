@@ -40,25 +40,25 @@ func newSegmentComparison(t *testing.T) *segmentComparison {
 	return x
 }
 
-func (x *segmentComparison) apply(commands ...command.Command) []command.Result {
-	x.t.Helper()
-	a, b := x.unpacked.apply(commands...), x.packed.apply(commands...)
+func (c *segmentComparison) apply(commands ...command.Command) []command.Result {
+	c.t.Helper()
+	a, b := c.unpacked.apply(commands...), c.packed.apply(commands...)
 	if !reflect.DeepEqual(a, b) {
-		x.t.Fatalf("%+v\n%+v", a, b)
+		c.t.Fatalf("%+v\n%+v", a, b)
 	}
 	return a
 }
 
 // runWorkload submits jobs of many kinds, and ends most of them in some order.
-func (x *segmentComparison) runWorkload(n int) {
-	x.t.Helper()
+func (c *segmentComparison) runWorkload(n int) {
+	c.t.Helper()
 	var submits []command.Command
 	for range n {
 		submits = append(submits, submitCommand(func(s *job.Spec) {
-			s.Type = fmt.Sprint("type", x.r.IntN(3))
-			s.Queue = []string{"default", "mail", "reports"}[x.r.IntN(3)]
+			s.Type = fmt.Sprint("type", c.r.IntN(3))
+			s.Queue = []string{"default", "mail", "reports"}[c.r.IntN(3)]
 			s.MaxAttempts = 1
-			switch x.r.IntN(20) {
+			switch c.r.IntN(20) {
 			case 0:
 				s.Tags = []string{"red", "blue"}
 			case 1:
@@ -66,68 +66,68 @@ func (x *segmentComparison) runWorkload(n int) {
 			case 2:
 				s.Metadata = job.Labels{{Key: "env", Value: "prod"}}
 			case 3:
-				s.Retention = job.Duration(x.r.IntN(3000)) + 1
+				s.Retention = job.Duration(c.r.IntN(3000)) + 1
 			case 4:
-				s.IdempotencyKey = fmt.Sprint("key", x.r.Int64())
+				s.IdempotencyKey = fmt.Sprint("key", c.r.Int64())
 			case 5:
 				s.Payload = job.JSON(`"` + strings.Repeat("long", 2000) + `"`)
 			}
 		}))
 	}
-	for _, r := range x.apply(submits...) {
-		x.lastID = r.Job
-		x.waiting = append(x.waiting, r.Job)
+	for _, r := range c.apply(submits...) {
+		c.lastID = r.Job
+		c.waiting = append(c.waiting, r.Job)
 	}
-	x.r.Shuffle(len(x.waiting), func(i, k int) { x.waiting[i], x.waiting[k] = x.waiting[k], x.waiting[i] })
-	keep := len(x.waiting) / 10
+	c.r.Shuffle(len(c.waiting), func(i, k int) { c.waiting[i], c.waiting[k] = c.waiting[k], c.waiting[i] })
+	keep := len(c.waiting) / 10
 	var dispatches, ends []command.Command
-	for _, id := range x.waiting[keep:] {
+	for _, id := range c.waiting[keep:] {
 		dispatches = append(dispatches, &command.Dispatch{Job: id, Assign: testAssignment()})
 	}
-	fence := job.Fence(x.apply(dispatches...)[0].Index)
-	for _, id := range x.waiting[keep:] {
-		if x.r.IntN(30) == 0 {
-			x.apply(&command.AppendLog{Job: id, Fence: fence, Lines: []job.LogLine{{Seq: 1, Text: "line"}}})
+	fence := job.Fence(c.apply(dispatches...)[0].Index)
+	for _, id := range c.waiting[keep:] {
+		if c.r.IntN(30) == 0 {
+			c.apply(&command.AppendLog{Job: id, Fence: fence, Lines: []job.LogLine{{Seq: 1, Text: "line"}}})
 		}
 		outcome, next := job.OutcomeCompleted, job.Completed
-		if x.r.IntN(15) == 0 {
+		if c.r.IntN(15) == 0 {
 			outcome, next = job.OutcomeFailed, job.Failed
 		}
 		ends = append(ends, &command.Finish{Job: id, Fence: fence, Outcome: outcome, NextState: next, Result: job.JSON(`{"n":1}`)})
 	}
-	x.apply(ends...)
-	if x.r.IntN(2) == 0 {
-		x.packed.flush()
+	c.apply(ends...)
+	if c.r.IntN(2) == 0 {
+		c.packed.flush()
 	}
 	// Lines may come when a job has ended, and be the first of its log.
 	for range 5 {
-		id := x.waiting[keep+x.r.IntN(len(x.waiting)-keep)]
-		x.apply(&command.AppendLog{Job: id, Fence: fence, Agent: testAssignment().Agent, Lines: []job.LogLine{{Seq: 1, Text: "late"}}})
+		id := c.waiting[keep+c.r.IntN(len(c.waiting)-keep)]
+		c.apply(&command.AppendLog{Job: id, Fence: fence, Agent: testAssignment().Agent, Lines: []job.LogLine{{Seq: 1, Text: "late"}}})
 	}
-	x.waiting = x.waiting[:keep]
+	c.waiting = c.waiting[:keep]
 }
 
 // countSegments counts those of the twin that has them, and the completed jobs outside.
-func (x *segmentComparison) countSegments() (segments, loose int) {
-	x.t.Helper()
-	x.packed.flush()
-	err := x.packed.m.live.DB.ScanPool.QueryRowContext(x.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
+func (c *segmentComparison) countSegments() (segments, loose int) {
+	c.t.Helper()
+	c.packed.flush()
+	err := c.packed.m.live.DB.ScanPool.QueryRowContext(c.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
 	if err != nil {
-		x.t.Fatal(err)
+		c.t.Fatal(err)
 	}
 	return segments, loose
 }
 
 // compare asks both twins everything that can be asked about many jobs.
-func (x *segmentComparison) compare() {
-	x.t.Helper()
-	x.unpacked.flush()
-	x.packed.flush()
-	index := x.apply(&command.Verify{})[0].Index
-	if !bytes.Equal(x.unpacked.stateHashAt(index), x.packed.stateHashAt(index)) {
-		x.t.Error("their rows have different hashes")
+func (c *segmentComparison) compare() {
+	c.t.Helper()
+	c.unpacked.flush()
+	c.packed.flush()
+	index := c.apply(&command.Verify{})[0].Index
+	if !bytes.Equal(c.unpacked.stateHashAt(index), c.packed.stateHashAt(index)) {
+		c.t.Error("their rows have different hashes")
 	}
-	mid := x.unpacked.now - 5
+	mid := c.unpacked.now - 5
 	for _, f := range []model.Filter{
 		{},
 		{States: []job.State{job.Completed}},
@@ -152,16 +152,16 @@ func (x *segmentComparison) compare() {
 		{Text: "LONGLONG"},
 		{Text: "type0", States: []job.State{job.Completed}},
 	} {
-		a, err := x.unpacked.m.Query().CountJobs(x.t.Context(), f)
-		b, err2 := x.packed.m.Query().CountJobs(x.t.Context(), f)
+		a, err := c.unpacked.m.Query().CountJobs(c.t.Context(), f)
+		b, err2 := c.packed.m.Query().CountJobs(c.t.Context(), f)
 		if a != b || err != nil || err2 != nil {
-			x.t.Errorf("%+v: %d and %d jobs, %v, %v", f, a, b, err, err2)
+			c.t.Errorf("%+v: %d and %d jobs, %v, %v", f, a, b, err, err2)
 		}
 		for after, page := job.ID(0), 0; page < 4; page++ {
-			a, nextA, err := x.unpacked.m.Query().Jobs(x.t.Context(), f, after, 300)
-			b, nextB, err2 := x.packed.m.Query().Jobs(x.t.Context(), f, after, 300)
+			a, nextA, err := c.unpacked.m.Query().Jobs(c.t.Context(), f, after, 300)
+			b, nextB, err2 := c.packed.m.Query().Jobs(c.t.Context(), f, after, 300)
 			if err != nil || err2 != nil || !reflect.DeepEqual(a, b) || nextA != nextB {
-				x.t.Errorf("%+v after %d: %d and %d jobs, then %d and %d, %v, %v", f, after, len(a), len(b), nextA, nextB, err, err2)
+				c.t.Errorf("%+v after %d: %d and %d jobs, then %d and %d, %v, %v", f, after, len(a), len(b), nextA, nextB, err, err2)
 			}
 			if after = nextA; after == 0 {
 				break
@@ -169,28 +169,28 @@ func (x *segmentComparison) compare() {
 		}
 	}
 	for range 20 {
-		after, through := job.ID(x.r.Int64N(int64(x.lastID))), 1+job.ID(x.r.Int64N(int64(x.lastID)))
-		f := model.Filter{CreatedAfter: 1 + job.Time(x.r.Int64N(int64(x.unpacked.now))), CreatedBefore: 1 + job.Time(x.r.Int64N(int64(x.unpacked.now)))}
-		if x.r.IntN(2) == 0 {
+		after, through := job.ID(c.r.Int64N(int64(c.lastID))), 1+job.ID(c.r.Int64N(int64(c.lastID)))
+		f := model.Filter{CreatedAfter: 1 + job.Time(c.r.Int64N(int64(c.unpacked.now))), CreatedBefore: 1 + job.Time(c.r.Int64N(int64(c.unpacked.now)))}
+		if c.r.IntN(2) == 0 {
 			f.CreatedBefore = 0
 		}
-		a, _, err := x.unpacked.m.Query().SelectJobs(x.t.Context(), f, after, through, 300, time.Minute)
-		b, _, err2 := x.packed.m.Query().SelectJobs(x.t.Context(), f, after, through, 300, time.Minute)
+		a, _, err := c.unpacked.m.Query().SelectJobs(c.t.Context(), f, after, through, 300, time.Minute)
+		b, _, err2 := c.packed.m.Query().SelectJobs(c.t.Context(), f, after, through, 300, time.Minute)
 		if err != nil || err2 != nil || !slices.Equal(a, b) {
-			x.t.Errorf("%+v after %d through %d: %d and %d jobs, %v, %v", f, after, through, len(a), len(b), err, err2)
+			c.t.Errorf("%+v after %d through %d: %d and %d jobs, %v, %v", f, after, through, len(a), len(b), err, err2)
 		}
 	}
 	for _, keep := range []job.Duration{0, 10, 1e9} {
-		if a, b := expiredJobs(x.unpacked, keep), expiredJobs(x.packed, keep); !slices.Equal(a, b) {
-			x.t.Errorf("kept for %d: %d and %d jobs are to be forgotten", keep, len(a), len(b))
+		if a, b := expiredJobs(c.unpacked, keep), expiredJobs(c.packed, keep); !slices.Equal(a, b) {
+			c.t.Errorf("kept for %d: %d and %d jobs are to be forgotten", keep, len(a), len(b))
 		}
 	}
 	for range 300 {
-		id := 1 + job.ID(x.r.Int64N(int64(x.lastID)))
-		a, err := x.unpacked.m.Job(x.t.Context(), id)
-		b, err2 := x.packed.m.Job(x.t.Context(), id)
+		id := 1 + job.ID(c.r.Int64N(int64(c.lastID)))
+		a, err := c.unpacked.m.Job(c.t.Context(), id)
+		b, err2 := c.packed.m.Job(c.t.Context(), id)
 		if !reflect.DeepEqual(a, b) || (err == nil) != (err2 == nil) {
-			x.t.Errorf("job %d: %+v, %v\n%+v, %v", id, a, err, b, err2)
+			c.t.Errorf("job %d: %+v, %v\n%+v, %v", id, a, err, b, err2)
 		}
 	}
 }

@@ -17,54 +17,54 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-func (b *harness) markSnapshot(index uint64) SnapshotMarker {
-	b.t.Helper()
+func (ha *harness) markSnapshot(index uint64) SnapshotMarker {
+	ha.t.Helper()
 	m := SnapshotMarker{Index: index, Term: 1, ConfigurationIndex: 1, Configuration: []byte("conf")}
-	if err := b.m.MarkSnapshot(b.t.Context(), m); err != nil {
-		b.t.Fatal(err)
+	if err := ha.m.MarkSnapshot(ha.t.Context(), m); err != nil {
+		ha.t.Fatal(err)
 	}
 	return m
 }
 
-func (b *harness) copyDatabase() (path string) {
-	b.t.Helper()
-	path = filepath.Join(b.t.TempDir(), "copy.db")
-	size, err := b.m.CopyDatabaseTo(b.t.Context(), path)
+func (ha *harness) copyDatabase() (path string) {
+	ha.t.Helper()
+	path = filepath.Join(ha.t.TempDir(), "copy.db")
+	size, err := ha.m.CopyDatabaseTo(ha.t.Context(), path)
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
 	info, err := os.Stat(path)
 	if err != nil || info.Size() != size || size == 0 {
-		b.t.Fatalf("copied %d bytes, the file: %v, %v", size, info, err)
+		ha.t.Fatalf("copied %d bytes, the file: %v, %v", size, info, err)
 	}
 	return path
 }
 
-func (b *harness) verify() []byte {
-	b.t.Helper()
-	return b.stateHashAt(b.mustApply(&command.Verify{}).Index)
+func (ha *harness) verify() []byte {
+	ha.t.Helper()
+	return ha.stateHashAt(ha.mustApply(&command.Verify{}).Index)
 }
 
-func (b *harness) stateHashAt(index uint64) []byte {
-	b.t.Helper()
-	sum, err := b.m.WaitForStateHash(b.t.Context(), index)
+func (ha *harness) stateHashAt(index uint64) []byte {
+	ha.t.Helper()
+	sum, err := ha.m.WaitForStateHash(ha.t.Context(), index)
 	if err != nil || len(sum) == 0 {
-		b.t.Fatalf("hash %x, %v", sum, err)
+		ha.t.Fatalf("hash %x, %v", sum, err)
 	}
-	if found := b.m.Anomalies(index); found.Count > 0 && !b.allowAnomalies {
-		b.t.Fatalf("anomalies: %+v", found)
+	if found := ha.m.Anomalies(index); found.Count > 0 && !ha.allowAnomalies {
+		ha.t.Fatalf("anomalies: %+v", found)
 	}
 	return sum
 }
 
 // replay applies log entries from another bundle.
-func (b *harness) replay(log []Entry) {
-	b.t.Helper()
-	if _, err := b.m.Apply(log); err != nil {
-		b.t.Fatal(err)
+func (ha *harness) replay(log []Entry) {
+	ha.t.Helper()
+	if _, err := ha.m.Apply(log); err != nil {
+		ha.t.Fatal(err)
 	}
 	if len(log) > 0 {
-		b.index = log[len(log)-1].Index
+		ha.index = log[len(log)-1].Index
 	}
 }
 

@@ -11,22 +11,22 @@ import (
 )
 
 // copyDirAsAfterCrash is a folder as it is when the process is killed now, with everything flushed.
-func (b *harness) copyDirAsAfterCrash() (dir string) {
-	b.t.Helper()
-	b.flush()
-	dir = b.t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(b.cfg.Dir)); err != nil {
-		b.t.Fatal(err)
+func (ha *harness) copyDirAsAfterCrash() (dir string) {
+	ha.t.Helper()
+	ha.flush()
+	dir = ha.t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(ha.cfg.Dir)); err != nil {
+		ha.t.Fatal(err)
 	}
-	if info, err := os.Stat(b.databasePathIn(dir) + "-wal"); err != nil || info.Size() == 0 {
-		b.t.Fatalf("no write-ahead log was left: %v", err)
+	if info, err := os.Stat(ha.databasePathIn(dir) + "-wal"); err != nil || info.Size() == 0 {
+		ha.t.Fatalf("no write-ahead log was left: %v", err)
 	}
 	return dir
 }
 
 // databasePathIn is the database of b in a copy of its folder.
-func (b *harness) databasePathIn(dir string) string {
-	return filepath.Join(dir, b.m.generation.Name(), database.FileName)
+func (ha *harness) databasePathIn(dir string) string {
+	return filepath.Join(dir, ha.m.generation.Name(), database.FileName)
 }
 
 func fileContent(t *testing.T, path string) string {

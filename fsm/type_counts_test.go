@@ -16,18 +16,18 @@ import (
 
 // compareCounters compares the counters of types and of groups of dead letters with all
 // jobs that there are.
-func (b *harness) compareCounters() {
-	b.t.Helper()
-	b.flush()
+func (ha *harness) compareCounters() {
+	ha.t.Helper()
+	ha.flush()
 	types, groups := map[record.QueueTypeKey]*[10]int64{}, map[job.Key]int64{}
-	err := integrity.EachJob(b.t.Context(), b.m.live.DB, func(j *job.Job) error {
+	err := integrity.EachJob(ha.t.Context(), ha.m.live.DB, func(j *job.Job) error {
 		key := record.QueueTypeKey{Queue: j.QueueKey(), Type: j.Type}
 		if types[key] == nil {
 			types[key] = new([10]int64)
 		}
 		types[key][j.State]++
 		if j.State.DeadLetter() != (j.ErrorGroup != "") {
-			b.t.Errorf("job %d is %s, in group %q", j.ID, j.State, j.ErrorGroup)
+			ha.t.Errorf("job %d is %s, in group %q", j.ID, j.State, j.ErrorGroup)
 		}
 		if j.ErrorGroup != "" {
 			groups[record.ErrorGroupKey(j.QueueKey(), j.ErrorGroup)]++
@@ -35,33 +35,33 @@ func (b *harness) compareCounters() {
 		return nil
 	})
 	if err != nil {
-		b.t.Fatal(err)
+		ha.t.Fatal(err)
 	}
 	n := 0
-	for _, namespace := range b.m.Namespaces() {
+	for _, namespace := range ha.m.Namespaces() {
 		name := namespace.Name
 		if name == job.DefaultNamespace {
 			name = ""
 		}
-		for _, x := range b.m.TypeCounts(name) {
+		for _, x := range ha.m.TypeCounts(name) {
 			n++
 			if want := types[record.QueueTypeKey{Queue: job.KeyOf(x.Namespace, x.Queue), Type: x.Type}]; want == nil || x.Counts != *want {
-				b.t.Errorf("%s in %s counts %v, want %v", x.Type, x.Queue, x.Counts, want)
+				ha.t.Errorf("%s in %s counts %v, want %v", x.Type, x.Queue, x.Counts, want)
 			}
 		}
 	}
 	if n != len(types) {
-		b.t.Errorf("%d types are counted, there are %d", n, len(types))
+		ha.t.Errorf("%d types are counted, there are %d", n, len(types))
 	}
 	n = 0
-	b.m.live.Tables.ErrorGroups.Each(func(key job.Key, g *record.ErrorGroup) {
+	ha.m.live.Tables.ErrorGroups.Each(func(key job.Key, g *record.ErrorGroup) {
 		n++
 		if g.Count != groups[key] {
-			b.t.Errorf("group %s counts %d dead letters, there are %d", key, g.Count, groups[key])
+			ha.t.Errorf("group %s counts %d dead letters, there are %d", key, g.Count, groups[key])
 		}
 	})
-	if n != len(groups) || n != b.m.live.Tables.ErrorGroups.GroupCount {
-		b.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, b.m.live.Tables.ErrorGroups.GroupCount, len(groups))
+	if n != len(groups) || n != ha.m.live.Tables.ErrorGroups.GroupCount {
+		ha.t.Errorf("%d groups are counted, and %d kept in mind; there are %d", n, ha.m.live.Tables.ErrorGroups.GroupCount, len(groups))
 	}
 }
 

@@ -115,8 +115,8 @@ func (l fakeAgentLoads) AgentLoad(id job.Key) (api.AgentLoad, bool) {
 // fakeExplainer are why jobs wait; there is no leader to ask about the others.
 type fakeExplainer map[job.ID][]scheduler.Reason
 
-func (m fakeExplainer) Explain(_ context.Context, id job.ID) ([]scheduler.Reason, error) {
-	reasons, ok := m[id]
+func (e fakeExplainer) Explain(_ context.Context, id job.ID) ([]scheduler.Reason, error) {
+	reasons, ok := e[id]
 	if !ok {
 		return nil, job.ErrNotLeader
 	}
@@ -124,8 +124,8 @@ func (m fakeExplainer) Explain(_ context.Context, id job.ID) ([]scheduler.Reason
 }
 
 // DryRun gives the reasons of job 0. Without any, agent a1 is free.
-func (m fakeExplainer) DryRun(context.Context, string, *job.Spec) (scheduler.DryRunResult, error) {
-	reasons, ok := m[0]
+func (e fakeExplainer) DryRun(context.Context, string, *job.Spec) (scheduler.DryRunResult, error) {
+	reasons, ok := e[0]
 	switch {
 	case !ok:
 		return scheduler.DryRunResult{}, job.ErrNotLeader
@@ -213,19 +213,19 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 }
 
 // reconfigure replaces the API with one that has a changed Config and the same state machine.
-func (b *testAPI) reconfigure(change func(*Config)) {
-	b.Close()
-	b.cfg.Registerer = nil // the metrics are already registered
-	change(&b.cfg)
-	b.API = New(b.cfg)
+func (p *testAPI) reconfigure(change func(*Config)) {
+	p.Close()
+	p.cfg.Registerer = nil // the metrics are already registered
+	change(&p.cfg)
+	p.API = New(p.cfg)
 }
 
 // setNode makes the API propose commands through node.
-func (b *testAPI) setNode(node Node) { b.reconfigure(func(c *Config) { c.Node = node }) }
+func (p *testAPI) setNode(node Node) { p.reconfigure(func(c *Config) { c.Node = node }) }
 
 // propose records commands and fails the test when one is refused.
-func (b *testAPI) propose(commands ...command.Command) []command.Result {
-	b.t.Helper()
+func (p *testAPI) propose(commands ...command.Command) []command.Result {
+	p.t.Helper()
 	items := make([]command.Item, len(commands))
 	for i, c := range commands {
 		items[i].Command = c
@@ -237,42 +237,42 @@ func (b *testAPI) propose(commands ...command.Command) []command.Result {
 			c.Anchor = cmp.Or(c.Anchor, job.TimeOf(time.Now()))
 		}
 	}
-	results, err := b.node.Propose(b.t.Context(), items...)
+	results, err := p.node.Propose(p.t.Context(), items...)
 	if err != nil {
-		b.t.Fatal(err)
+		p.t.Fatal(err)
 	}
 	for i, r := range results {
 		if r.Err != nil {
-			b.t.Fatalf("%T: %v", commands[i], r.Err)
+			p.t.Fatalf("%T: %v", commands[i], r.Err)
 		}
 	}
 	return results
 }
 
 // submit records a job.
-func (b *testAPI) submit(change ...func(*job.Spec)) job.ID {
-	b.t.Helper()
+func (p *testAPI) submit(change ...func(*job.Spec)) job.ID {
+	p.t.Helper()
 	s := job.Spec{Type: "echo", Priority: job.DefaultPriority}
 	model.NormalizeSpec(&s)
 	for _, c := range change {
 		c(&s)
 	}
-	return b.propose(&command.Submit{Spec: s})[0].Job
+	return p.propose(&command.Submit{Spec: s})[0].Job
 }
 
 // dispatch gives a job to an agent and returns the fence.
-func (b *testAPI) dispatch(id job.ID) job.Fence {
-	b.t.Helper()
-	b.propose(&command.SetAgent{Agent: job.Agent{
+func (p *testAPI) dispatch(id job.ID) job.Fence {
+	p.t.Helper()
+	p.propose(&command.SetAgent{Agent: job.Agent{
 		ID: "a1", Name: "a1", Slots: 4, Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "echo"}},
 		Status: job.AgentReady, Session: "s1", Node: "n1",
 	}})
-	return job.Fence(b.propose(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a1", Session: "s1", Node: "n1"}})[0].Index)
+	return job.Fence(p.propose(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a1", Session: "s1", Node: "n1"}})[0].Index)
 }
 
 // finishJob ends a job.
-func (b *testAPI) finishJob(id job.ID, fence job.Fence, state job.State) {
-	b.t.Helper()
+func (p *testAPI) finishJob(id job.ID, fence job.Fence, state job.State) {
+	p.t.Helper()
 	c := &command.Finish{Job: id, Fence: fence, NextState: state}
 	switch state {
 	case job.Completed:
@@ -282,14 +282,14 @@ func (b *testAPI) finishJob(id job.ID, fence job.Fence, state job.State) {
 	default:
 		c.Outcome, c.Error = job.OutcomeFailed, &job.Failure{Kind: "error", Message: "it broke"}
 	}
-	b.propose(c)
+	p.propose(c)
 }
 
 // createDeadLetter makes a dead letter.
-func (b *testAPI) createDeadLetter(change ...func(*job.Spec)) job.ID {
-	b.t.Helper()
-	id := b.submit(change...)
-	b.finishJob(id, b.dispatch(id), job.Failed)
+func (p *testAPI) createDeadLetter(change ...func(*job.Spec)) job.ID {
+	p.t.Helper()
+	id := p.submit(change...)
+	p.finishJob(id, p.dispatch(id), job.Failed)
 	return id
 }
 
@@ -302,9 +302,9 @@ type testResponse struct {
 }
 
 // send does a request. Headers are given as pairs.
-func (b *testAPI) send(method, target, body string, headers ...string) *testResponse {
-	b.t.Helper()
-	r := httptest.NewRequestWithContext(b.t.Context(), method, target, strings.NewReader(body))
+func (p *testAPI) send(method, target, body string, headers ...string) *testResponse {
+	p.t.Helper()
+	r := httptest.NewRequestWithContext(p.t.Context(), method, target, strings.NewReader(body))
 	r.Host = "127.0.0.1:7700"
 	if body != "" {
 		r.Header.Set("Content-Type", "application/json")
@@ -323,18 +323,18 @@ func (b *testAPI) send(method, target, body string, headers ...string) *testResp
 		}
 	}
 	w := httptest.NewRecorder()
-	b.ServeHTTP(w, r)
-	return &testResponse{b.t, w.Code, w.Header(), w.Body.Bytes()}
+	p.ServeHTTP(w, r)
+	return &testResponse{p.t, w.Code, w.Header(), w.Body.Bytes()}
 }
 
-func (b *testAPI) get(target string, headers ...string) *testResponse {
-	b.t.Helper()
-	return b.send(http.MethodGet, target, "", headers...)
+func (p *testAPI) get(target string, headers ...string) *testResponse {
+	p.t.Helper()
+	return p.send(http.MethodGet, target, "", headers...)
 }
 
-func (b *testAPI) post(target, body string, headers ...string) *testResponse {
-	b.t.Helper()
-	return b.send(http.MethodPost, target, body, headers...)
+func (p *testAPI) post(target, body string, headers ...string) *testResponse {
+	p.t.Helper()
+	return p.send(http.MethodPost, target, body, headers...)
 }
 
 // wantStatus fails the test when the status is another one.

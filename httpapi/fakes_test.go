@@ -109,28 +109,28 @@ func newTextLogger(w *strings.Builder) *slog.Logger {
 
 // waitForOpenStreams waits until so many streams and waiting requests are open. It watches
 // the API's own count, whose changes nothing else announces.
-func (b *testAPI) waitForOpenStreams(n int) {
-	b.t.Helper()
+func (p *testAPI) waitForOpenStreams(n int) {
+	p.t.Helper()
 	for {
-		if b.server.LongRequestCount() >= n {
+		if p.server.LongRequestCount() >= n {
 			return
 		}
-		if err := b.t.Context().Err(); err != nil {
-			b.t.Fatal(err)
+		if err := p.t.Context().Err(); err != nil {
+			p.t.Fatal(err)
 		}
 		runtime.Gosched()
 	}
 }
 
 // waitForClosedStreams waits until no streams are open.
-func (b *testAPI) waitForClosedStreams() {
-	b.t.Helper()
+func (p *testAPI) waitForClosedStreams() {
+	p.t.Helper()
 	for {
-		if b.server.LongRequestCount() == 0 {
+		if p.server.LongRequestCount() == 0 {
 			return
 		}
-		if err := b.t.Context().Err(); err != nil {
-			b.t.Fatal(err)
+		if err := p.t.Context().Err(); err != nil {
+			p.t.Fatal(err)
 		}
 		runtime.Gosched()
 	}

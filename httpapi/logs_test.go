@@ -116,54 +116,54 @@ func TestLogsReportGaps(t *testing.T) {
 }
 
 // connectTestAgent connects to the API as an agent does, and records what it logs.
-func (b *testAPI) connectTestAgent(url string) *websocket.Conn {
-	b.t.Helper()
-	ctx, stop := context.WithCancel(context.WithoutCancel(b.t.Context()))
+func (p *testAPI) connectTestAgent(url string) *websocket.Conn {
+	p.t.Helper()
+	ctx, stop := context.WithCancel(context.WithoutCancel(p.t.Context()))
 	done := make(chan error)
-	go func() { done <- b.hub.Run(ctx) }()
-	b.t.Cleanup(func() {
+	go func() { done <- p.hub.Run(ctx) }()
+	p.t.Cleanup(func() {
 		stop()
 		<-done
 	})
 	var c *websocket.Conn
 	for {
 		// The hub takes connections as soon as Run has begun.
-		conn, resp, err := websocket.Dial(b.t.Context(), url+wire.ConnectPath, &websocket.DialOptions{Subprotocols: []string{wire.SubprotocolJSON}})
+		conn, resp, err := websocket.Dial(p.t.Context(), url+wire.ConnectPath, &websocket.DialOptions{Subprotocols: []string{wire.SubprotocolJSON}})
 		if err == nil {
 			c = conn
 			break
 		}
 		if resp == nil || resp.StatusCode != http.StatusServiceUnavailable {
-			b.t.Fatal(err)
+			p.t.Fatal(err)
 		}
 	}
-	b.t.Cleanup(func() { _ = c.CloseNow() })
-	b.sendAgentMessage(c, wire.Message{Hello: &wire.Hello{Protocol: wire.ProtocolVersion, ID: "a1", Slots: 4, Capabilities: []job.Capability{{Type: "echo"}}}})
+	p.t.Cleanup(func() { _ = c.CloseNow() })
+	p.sendAgentMessage(c, wire.Message{Hello: &wire.Hello{Protocol: wire.ProtocolVersion, ID: "a1", Slots: 4, Capabilities: []job.Capability{{Type: "echo"}}}})
 	return c
 }
 
-func (b *testAPI) sendAgentMessage(c *websocket.Conn, m wire.Message) {
-	b.t.Helper()
+func (p *testAPI) sendAgentMessage(c *websocket.Conn, m wire.Message) {
+	p.t.Helper()
 	data, err := json.Marshal([]wire.Message{m})
 	if err != nil {
-		b.t.Fatal(err)
+		p.t.Fatal(err)
 	}
-	if err := c.Write(b.t.Context(), websocket.MessageText, data); err != nil {
-		b.t.Fatal(err)
+	if err := c.Write(p.t.Context(), websocket.MessageText, data); err != nil {
+		p.t.Fatal(err)
 	}
 }
 
 // dispatchToAgent has the agent get an attempt, as from the leader, and waits until it has.
-func (b *testAPI) dispatchToAgent(c *websocket.Conn, session string, id job.ID, fence job.Fence) {
-	b.t.Helper()
-	b.hub.Deliver([]wire.Envelope{{Session: session, Node: "n1", Agent: "a1", Messages: []wire.Message{
+func (p *testAPI) dispatchToAgent(c *websocket.Conn, session string, id job.ID, fence job.Fence) {
+	p.t.Helper()
+	p.hub.Deliver([]wire.Envelope{{Session: session, Node: "n1", Agent: "a1", Messages: []wire.Message{
 		{Welcome: &wire.Welcome{Lease: 15000, Margin: 3000, Heartbeat: 5000}},
 		{Dispatch: &wire.Dispatch{Job: id, Fence: fence, Type: "echo", Queue: "default", Attempt: 1}},
 	}}})
 	for {
-		_, data, err := c.Read(b.t.Context())
+		_, data, err := c.Read(p.t.Context())
 		if err != nil {
-			b.t.Fatal(err)
+			p.t.Fatal(err)
 		}
 		if strings.Contains(string(data), fmt.Sprintf(`"fence":%d`, fence)) {
 			return

@@ -15,18 +15,18 @@ import (
 )
 
 // ServeHTTP serves a request and fails the test if the response does not match the OpenAPI document.
-func (b *testAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if _, benchmark := b.t.(*testing.B); benchmark {
-		b.API.ServeHTTP(w, r)
+func (p *testAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if _, benchmark := p.t.(*testing.B); benchmark {
+		p.API.ServeHTTP(w, r)
 		return
 	}
 	rec := &recordingWriter{ResponseWriter: w}
-	b.API.ServeHTTP(rec, r)
+	p.API.ServeHTTP(rec, r)
 	if rec.status == 0 || rec.writeFailed || r.Method == http.MethodHead {
 		return
 	}
-	if err := sharedValidator.check(b.API, r.Pattern, rec.status, rec.mediaType, rec.body.Bytes()); err != nil {
-		b.t.Errorf("%s %.100s: the response violates the OpenAPI document: %v\n%.500s", r.Method, r.URL, err, rec.body.Bytes())
+	if err := sharedValidator.check(p.API, r.Pattern, rec.status, rec.mediaType, rec.body.Bytes()); err != nil {
+		p.t.Errorf("%s %.100s: the response violates the OpenAPI document: %v\n%.500s", r.Method, r.URL, err, rec.body.Bytes())
 	}
 }
 
@@ -39,26 +39,26 @@ type recordingWriter struct {
 	writeFailed bool // a write failed, so the body is incomplete
 }
 
-func (c *recordingWriter) Unwrap() http.ResponseWriter { return c.ResponseWriter }
+func (w *recordingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-func (c *recordingWriter) record(status int) {
-	if c.status == 0 && status >= http.StatusOK {
-		c.status = status
-		c.mediaType, _, _ = mime.ParseMediaType(c.Header().Get("Content-Type"))
+func (w *recordingWriter) record(status int) {
+	if w.status == 0 && status >= http.StatusOK {
+		w.status = status
+		w.mediaType, _, _ = mime.ParseMediaType(w.Header().Get("Content-Type"))
 	}
 }
 
-func (c *recordingWriter) WriteHeader(status int) {
-	c.record(status)
-	c.ResponseWriter.WriteHeader(status)
+func (w *recordingWriter) WriteHeader(status int) {
+	w.record(status)
+	w.ResponseWriter.WriteHeader(status)
 }
 
-func (c *recordingWriter) Write(p []byte) (int, error) {
-	if c.record(http.StatusOK); isJSONMedia(c.mediaType) {
-		c.body.Write(p)
+func (w *recordingWriter) Write(p []byte) (int, error) {
+	if w.record(http.StatusOK); isJSONMedia(w.mediaType) {
+		w.body.Write(p)
 	}
-	n, err := c.ResponseWriter.Write(p)
-	c.writeFailed = c.writeFailed || err != nil
+	n, err := w.ResponseWriter.Write(p)
+	w.writeFailed = w.writeFailed || err != nil
 	return n, err
 }
 
@@ -84,40 +84,40 @@ func lookupJSONPath(v any, keys ...string) map[string]any {
 	return object
 }
 
-func (c *responseValidator) load(a *API) error {
+func (r *responseValidator) load(a *API) error {
 	text, err := a.openAPIDocument()
 	if err != nil {
 		return err
 	}
-	if c.document, err = jsonschema.UnmarshalJSON(bytes.NewReader(text)); err != nil {
+	if r.document, err = jsonschema.UnmarshalJSON(bytes.NewReader(text)); err != nil {
 		return err
 	}
 	// Clients must tolerate new fields, but the server must document every field that it sends.
-	for _, s := range lookupJSONPath(c.document, "components", "schemas") {
+	for _, s := range lookupJSONPath(r.document, "components", "schemas") {
 		if s := lookupJSONPath(s); s["properties"] != nil && s["additionalProperties"] == nil {
 			s["additionalProperties"] = false
 		}
 	}
-	c.compiler = jsonschema.NewCompiler()
-	c.compiler.AssertFormat()
-	return c.compiler.AddResource("urn:openapi", c.document)
+	r.compiler = jsonschema.NewCompiler()
+	r.compiler.AssertFormat()
+	return r.compiler.AddResource("urn:openapi", r.document)
 }
 
 // schema returns the schema of a response, or nil if its body is not JSON or is not described.
-func (c *responseValidator) schema(a *API, pattern string, status int, media string) (*jsonschema.Schema, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.compiler == nil {
-		if err := c.load(a); err != nil {
+func (r *responseValidator) schema(a *API, pattern string, status int, media string) (*jsonschema.Schema, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.compiler == nil {
+		if err := r.load(a); err != nil {
 			return nil, err
 		}
 	}
 	method, route, _ := strings.Cut(pattern, " ")
 	method = strings.ToLower(method)
-	responses := lookupJSONPath(c.document, "paths", route, method, "responses")
+	responses := lookupJSONPath(r.document, "paths", route, method, "responses")
 	if responses == nil { // the dashboard, or an unknown route
 		if media == "application/problem+json" {
-			return c.compiler.Compile("urn:openapi#/components/schemas/Problem")
+			return r.compiler.Compile("urn:openapi#/components/schemas/Problem")
 		}
 		return nil, nil
 	}
@@ -136,14 +136,14 @@ func (c *responseValidator) schema(a *API, pattern string, status int, media str
 		return nil, nil
 	}
 	if ref, ok := lookupJSONPath(responses, key, "content", media, "schema")["$ref"].(string); ok {
-		return c.compiler.Compile("urn:openapi" + ref)
+		return r.compiler.Compile("urn:openapi" + ref)
 	}
 	escape := strings.NewReplacer("/", "~1", "{", "%7B", "}", "%7D").Replace
-	return c.compiler.Compile(fmt.Sprintf("urn:openapi#/paths/%s/%s/responses/%s/content/%s/schema", escape(route), method, key, escape(media)))
+	return r.compiler.Compile(fmt.Sprintf("urn:openapi#/paths/%s/%s/responses/%s/content/%s/schema", escape(route), method, key, escape(media)))
 }
 
-func (c *responseValidator) check(a *API, pattern string, status int, media string, body []byte) error {
-	s, err := c.schema(a, pattern, status, media)
+func (r *responseValidator) check(a *API, pattern string, status int, media string, body []byte) error {
+	s, err := r.schema(a, pattern, status, media)
 	if s == nil || err != nil {
 		return err
 	}

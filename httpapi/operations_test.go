@@ -17,19 +17,19 @@ import (
 )
 
 // startBulkRunner has the node carry out operations until the test ends, or stop is called.
-func (b *testAPI) startBulkRunner() (stop func()) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(b.t.Context()))
+func (p *testAPI) startBulkRunner() (stop func()) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(p.t.Context()))
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if err := operations.New(operations.Config{Machine: b.machine, Propose: b.node.Propose}).Lead(ctx, 1); err != nil {
-			b.t.Error(err)
+		if err := operations.New(operations.Config{Machine: p.machine, Propose: p.node.Propose}).Lead(ctx, 1); err != nil {
+			p.t.Error(err)
 		}
 	})
 	stop = sync.OnceFunc(func() {
 		cancel()
 		wg.Wait()
 	})
-	b.t.Cleanup(stop)
+	p.t.Cleanup(stop)
 	return stop
 }
 

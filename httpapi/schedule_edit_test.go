@@ -14,11 +14,11 @@ const (
 	workflowSchedule = `{"expressions":"@daily","overlap":"queue_one","workflow":"w"}`
 )
 
-func (b *testAPI) scheduleRow(name string) *job.Schedule {
-	b.t.Helper()
-	row, err := b.machine.Schedule(job.Key(name))
+func (p *testAPI) scheduleRow(name string) *job.Schedule {
+	p.t.Helper()
+	row, err := p.machine.Schedule(job.Key(name))
 	if err != nil {
-		b.t.Fatal(err)
+		p.t.Fatal(err)
 	}
 	return row
 }

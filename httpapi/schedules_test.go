@@ -17,14 +17,14 @@ import (
 
 const nightlySchedule = `{"expressions":"0 3 * * *","timezone":"Europe/Berlin","template":{"type":"echo","payload":{"a":1}}}`
 
-func (b *testAPI) put(target, body string, headers ...string) *testResponse {
-	b.t.Helper()
-	return b.send(http.MethodPut, target, body, headers...)
+func (p *testAPI) put(target, body string, headers ...string) *testResponse {
+	p.t.Helper()
+	return p.send(http.MethodPut, target, body, headers...)
 }
 
-func (b *testAPI) patch(target, body string, headers ...string) *testResponse {
-	b.t.Helper()
-	return b.send(http.MethodPatch, target, body, headers...)
+func (p *testAPI) patch(target, body string, headers ...string) *testResponse {
+	p.t.Helper()
+	return p.send(http.MethodPatch, target, body, headers...)
 }
 
 func (r *testResponse) schedule() *api.Schedule {
@@ -35,11 +35,11 @@ func (r *testResponse) schedule() *api.Schedule {
 }
 
 // storedSchedule is a schedule as the machine has it.
-func (b *testAPI) storedSchedule(name string) *job.Schedule {
-	b.t.Helper()
-	row, err := b.machine.Schedule(job.Key(name))
+func (p *testAPI) storedSchedule(name string) *job.Schedule {
+	p.t.Helper()
+	row, err := p.machine.Schedule(job.Key(name))
 	if err != nil {
-		b.t.Fatal(err)
+		p.t.Fatal(err)
 	}
 	return row
 }
@@ -387,8 +387,8 @@ func TestScheduleWarnsWithoutAgent(t *testing.T) {
 }
 
 // useSubtest makes requests belong to a subtest until it ends.
-func (b *testAPI) useSubtest(t *testing.T) {
-	outer := b.t
-	b.t = t
-	t.Cleanup(func() { b.t = outer })
+func (p *testAPI) useSubtest(t *testing.T) {
+	outer := p.t
+	p.t = t
+	t.Cleanup(func() { p.t = outer })
 }

@@ -19,11 +19,11 @@ import (
 )
 
 // startServer puts the API behind a real server.
-func (b *testAPI) startServer() string {
-	b.t.Helper()
-	srv := httptest.NewServer(b)
-	b.t.Cleanup(func() {
-		b.Close()
+func (p *testAPI) startServer() string {
+	p.t.Helper()
+	srv := httptest.NewServer(p)
+	p.t.Cleanup(func() {
+		p.Close()
 		srv.Close()
 	})
 	return srv.URL
@@ -61,10 +61,10 @@ func openStreamClient(t testing.TB, target string, headers ...string) *streamCli
 }
 
 // next returns the next event; false at the end of the stream.
-func (l *streamClient) next() (ev sseEvent, ok bool) {
-	l.t.Helper()
+func (c *streamClient) next() (ev sseEvent, ok bool) {
+	c.t.Helper()
 	for {
-		line, err := l.r.ReadString('\n')
+		line, err := c.r.ReadString('\n')
 		if err != nil {
 			return ev, false
 		}
@@ -85,11 +85,11 @@ func (l *streamClient) next() (ev sseEvent, ok bool) {
 	}
 }
 
-func (l *streamClient) wantEvent(name string) sseEvent {
-	l.t.Helper()
-	ev, ok := l.next()
+func (c *streamClient) wantEvent(name string) sseEvent {
+	c.t.Helper()
+	ev, ok := c.next()
 	if !ok || ev.name != name {
-		l.t.Fatalf("got %+v, %v; want %s", ev, ok, name)
+		c.t.Fatalf("got %+v, %v; want %s", ev, ok, name)
 	}
 	return ev
 }

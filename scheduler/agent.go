@@ -135,21 +135,21 @@ type typeDurations map[string]time.Duration
 // maxTrackedTypes bounds how many types are remembered; beyond it all are learned anew.
 const maxTrackedTypes = 10_000
 
-func (p typeDurations) observe(typ string, took time.Duration) {
-	p.set(typ, movingAverage(p[typ], took))
+func (d typeDurations) observe(typ string, took time.Duration) {
+	d.set(typ, movingAverage(d[typ], took))
 }
 
 // set stores the pace of a type, within maxTrackedTypes.
-func (p typeDurations) set(typ string, duration time.Duration) {
-	if _, known := p[typ]; !known && len(p) >= maxTrackedTypes {
-		clear(p)
+func (d typeDurations) set(typ string, duration time.Duration) {
+	if _, known := d[typ]; !known && len(d) >= maxTrackedTypes {
+		clear(d)
 	}
-	p[typ] = duration
+	d[typ] = duration
 }
 
 // isShort reports whether jobs of a type may wait at an agent.
-func (p typeDurations) isShort(typ string) bool {
-	took, known := p[typ]
+func (d typeDurations) isShort(typ string) bool {
+	took, known := d[typ]
 	return known && took < shortJobDuration
 }
 

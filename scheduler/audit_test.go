@@ -12,21 +12,21 @@ import (
 )
 
 // corruptTermState puts a mistake into what the leader counts.
-func (b *harness) corruptTermState(f func(t *term)) {
-	b.allowRepairs = true
-	tm := b.scheduler.term.Load()
+func (h *harness) corruptTermState(f func(t *term)) {
+	h.allowRepairs = true
+	tm := h.scheduler.term.Load()
 	tm.withLock(context.Background(), func(*effects) { f(tm) })
 }
 
-func (b *harness) wantRepairs(t *testing.T, want string) {
+func (h *harness) wantRepairs(t *testing.T, want string) {
 	t.Helper()
 	synctest.Wait()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.repairs) != 1 || !strings.Contains(b.repairs[0], want) {
-		t.Errorf("found %q, want one with %q", b.repairs, want)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.repairs) != 1 || !strings.Contains(h.repairs[0], want) {
+		t.Errorf("found %q, want one with %q", h.repairs, want)
 	}
-	b.repairs = nil
+	h.repairs = nil
 }
 
 func TestAudit(t *testing.T) {

@@ -51,26 +51,26 @@ type circuitBreaker struct {
 }
 
 // tripped reports whether the agent is held back because of failures.
-func (x *circuitBreaker) tripped() bool { return x.trips > 0 }
+func (b *circuitBreaker) tripped() bool { return b.trips > 0 }
 
 // recordFailure records a failure. It returns the pause if the breaker trips, and zero otherwise.
-func (x *circuitBreaker) recordFailure(failure deliveryFailure, now time.Duration) (pause time.Duration) {
-	x.failures++
-	x.lastFailure = failure
-	if x.failures <= maxConsecutiveFailures || now < x.pausedUntil {
+func (b *circuitBreaker) recordFailure(failure deliveryFailure, now time.Duration) (pause time.Duration) {
+	b.failures++
+	b.lastFailure = failure
+	if b.failures <= maxConsecutiveFailures || now < b.pausedUntil {
 		return 0
 	}
-	pause = min(minBreakerPause<<min(x.trips, 10), maxBreakerPause)
-	x.trips++
-	x.maxUnstartedJobs, x.pausedUntil = 1, now+pause
+	pause = min(minBreakerPause<<min(b.trips, 10), maxBreakerPause)
+	b.trips++
+	b.maxUnstartedJobs, b.pausedUntil = 1, now+pause
 	return pause
 }
 
 // recordSuccess records a success, and removes the window once it covers all slots.
-func (x *circuitBreaker) recordSuccess(slots int) {
-	x.failures = 0
-	if x.maxUnstartedJobs *= 2; x.maxUnstartedJobs >= slots {
-		x.maxUnstartedJobs, x.trips, x.pausedUntil = 0, 0, 0
+func (b *circuitBreaker) recordSuccess(slots int) {
+	b.failures = 0
+	if b.maxUnstartedJobs *= 2; b.maxUnstartedJobs >= slots {
+		b.maxUnstartedJobs, b.trips, b.pausedUntil = 0, 0, 0
 	}
 }
 

@@ -10,10 +10,10 @@ import (
 )
 
 // completeAll completes what the agent is given, until there is nothing.
-func (p *fakeAgent) completeAll() {
-	for ds := p.takeDispatches(); len(ds) > 0; ds = p.takeDispatches() {
+func (f *fakeAgent) completeAll() {
+	for ds := f.takeDispatches(); len(ds) > 0; ds = f.takeDispatches() {
 		for _, d := range ds {
-			p.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}})
+			f.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}})
 		}
 	}
 }

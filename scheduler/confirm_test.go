@@ -16,9 +16,9 @@ type fakeQuorum struct {
 	rounds      atomic.Int64
 }
 
-func (v *fakeQuorum) confirm(context.Context, uint64) error {
-	v.rounds.Add(1)
-	if v.unreachable.Load() {
+func (q *fakeQuorum) confirm(context.Context, uint64) error {
+	q.rounds.Add(1)
+	if q.unreachable.Load() {
 		return job.ErrNotLeader
 	}
 	return nil

@@ -11,8 +11,8 @@ import (
 )
 
 // lastDrainOrder returns the newest order that an agent was sent, nil when there was none.
-func (p *fakeAgent) lastDrainOrder() (d *wire.Drain) {
-	for _, m := range p.takeInbox() {
+func (f *fakeAgent) lastDrainOrder() (d *wire.Drain) {
+	for _, m := range f.takeInbox() {
 		if m.Drain != nil {
 			d = m.Drain
 		}

@@ -58,8 +58,8 @@ func (t *term) dispatchLoop(ctx context.Context) error {
 }
 
 // dispatchQueueName names the queue in a dispatch; the one that most jobs are in has no name there.
-func (d groupKey) dispatchQueueName() string {
-	if _, name := d.queue.Split(); name != job.DefaultQueue {
+func (k groupKey) dispatchQueueName() string {
+	if _, name := k.queue.Split(); name != job.DefaultQueue {
 		return name
 	}
 	return ""

@@ -71,38 +71,38 @@ type dueJobProcessor struct {
 }
 
 // dueLoop makes jobs ready when their time has come.
-func (g *dueJobProcessor) dueLoop(ctx context.Context) error {
-	return g.runWhenDue(ctx, &g.dueAlarm, g.markDueJobsReady)
+func (p *dueJobProcessor) dueLoop(ctx context.Context) error {
+	return p.runWhenDue(ctx, &p.dueAlarm, p.markDueJobsReady)
 }
 
 // expiryLoop ends jobs that were not started by their deadline.
-func (g *dueJobProcessor) expiryLoop(ctx context.Context) error {
-	return g.runWhenDue(ctx, &g.expiryAlarm, g.expireJobs)
+func (p *dueJobProcessor) expiryLoop(ctx context.Context) error {
+	return p.runWhenDue(ctx, &p.expiryAlarm, p.expireJobs)
 }
 
 // watchExpiry remembers the deadline of a job that waits for its first start.
-func (g *dueJobProcessor) watchExpiry(row *job.Job) {
+func (p *dueJobProcessor) watchExpiry(row *job.Job) {
 	if row.ExpiresAt != 0 && !row.EverStarted() {
-		g.expiryAlarm.wakeBy(row.ExpiresAt)
+		p.expiryAlarm.wakeBy(row.ExpiresAt)
 	}
 }
 
 // runWhenDue calls act at the start, and then whenever the next moment has come that
 // the database knew of or that the feed has told of since. act returns the
 // database's next moment, 0 when there is none.
-func (g *dueJobProcessor) runWhenDue(ctx context.Context, a *wallAlarm, act func(context.Context) (next job.Time, err error)) error {
+func (p *dueJobProcessor) runWhenDue(ctx context.Context, a *wallAlarm, act func(context.Context) (next job.Time, err error)) error {
 	tm := time.NewTimer(0)
 	defer tm.Stop()
 	<-tm.C
 	for {
 		// What the feed has told of up to here was applied, so the flush shows it.
 		a.take()
-		next, err := g.flushThen(ctx, act)
+		next, err := p.flushThen(ctx, act)
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the term is over
 		}
 		if err != nil {
-			g.log.ErrorContext(ctx, "due jobs not handled", obs.Err(err))
+			p.log.ErrorContext(ctx, "due jobs not handled", obs.Err(err))
 			next = job.TimeOf(time.Now().Add(time.Second))
 		}
 		for waiting := true; waiting; {
@@ -125,27 +125,27 @@ func (g *dueJobProcessor) runWhenDue(ctx context.Context, a *wallAlarm, act func
 	}
 }
 
-func (g *dueJobProcessor) flushThen(ctx context.Context, act func(context.Context) (job.Time, error)) (job.Time, error) {
-	if err := g.machine.Flush(ctx); err != nil {
+func (p *dueJobProcessor) flushThen(ctx context.Context, act func(context.Context) (job.Time, error)) (job.Time, error) {
+	if err := p.machine.Flush(ctx); err != nil {
 		return 0, err
 	}
 	return act(ctx)
 }
 
 // markDueJobsReady proposes to make everything ready that is due.
-func (g *dueJobProcessor) markDueJobsReady(ctx context.Context) (job.Time, error) {
+func (p *dueJobProcessor) markDueJobsReady(ctx context.Context) (job.Time, error) {
 	for {
-		ids, next, err := g.machine.DueJobs(ctx, wallNow(), duePageSize)
+		ids, next, err := p.machine.DueJobs(ctx, wallNow(), duePageSize)
 		if err != nil || len(ids) == 0 {
 			return next, err
 		}
 		items := make([]command.Item, 0, len(ids)/maxJobsPerReadyCommand+1)
 		for rest := ids; len(rest) > 0; {
-			n := g.readyBatchSize(rest)
+			n := p.readyBatchSize(rest)
 			items = append(items, command.Item{Command: &command.Ready{Jobs: rest[:n:n]}})
 			rest = rest[n:]
 		}
-		if err := g.proposeAndFlush(ctx, items); err != nil {
+		if err := p.proposeAndFlush(ctx, items); err != nil {
 			return 0, err
 		}
 		if len(ids) < duePageSize {
@@ -155,10 +155,10 @@ func (g *dueJobProcessor) markDueJobsReady(ctx context.Context) (job.Time, error
 }
 
 // readyBatchSize is how many of the jobs one command makes ready.
-func (g *dueJobProcessor) readyBatchSize(ids []job.ID) int {
+func (p *dueJobProcessor) readyBatchSize(ids []job.ID) int {
 	size := 0
 	for i, id := range ids[:min(len(ids), maxJobsPerReadyCommand)] {
-		if size += g.machine.JobCost(id); size > maxBytesPerReadyCommand && i > 0 {
+		if size += p.machine.JobCost(id); size > maxBytesPerReadyCommand && i > 0 {
 			return i
 		}
 	}
@@ -167,18 +167,18 @@ func (g *dueJobProcessor) readyBatchSize(ids []job.ID) int {
 
 // expireJobs proposes to end everything whose deadline has passed, and to go on telling the
 // jobs that wait for one which has ended.
-func (g *dueJobProcessor) expireJobs(ctx context.Context) (job.Time, error) {
+func (p *dueJobProcessor) expireJobs(ctx context.Context) (job.Time, error) {
 	for {
 		now := wallNow()
-		ids, next, err := g.machine.ExpiringJobs(ctx, now, duePageSize)
+		ids, next, err := p.machine.ExpiringJobs(ctx, now, duePageSize)
 		if err != nil || len(ids) == 0 {
 			return next, err
 		}
 		items := make([]command.Item, 0, len(ids))
 		for _, id := range ids {
-			row, err := g.machine.Job(ctx, id)
+			row, err := p.machine.Job(ctx, id)
 			if err != nil {
-				g.log.WarnContext(ctx, "expiring job not read", obs.JobID(id), obs.Err(err))
+				p.log.WarnContext(ctx, "expiring job not read", obs.JobID(id), obs.Err(err))
 				continue
 			}
 			if row.NotifyingDependents() {
@@ -192,7 +192,7 @@ func (g *dueJobProcessor) expireJobs(ctx context.Context) (job.Time, error) {
 		if len(items) == 0 {
 			return next, nil
 		}
-		if err := g.proposeAndFlush(ctx, items); err != nil {
+		if err := p.proposeAndFlush(ctx, items); err != nil {
 			return 0, err
 		}
 		if len(ids) < duePageSize {
@@ -202,13 +202,13 @@ func (g *dueJobProcessor) expireJobs(ctx context.Context) (job.Time, error) {
 }
 
 // proposeAndFlush makes what was recorded visible to the next list.
-func (g *dueJobProcessor) proposeAndFlush(ctx context.Context, items []command.Item) error {
+func (p *dueJobProcessor) proposeAndFlush(ctx context.Context, items []command.Item) error {
 	for rest := items; len(rest) > 0; {
 		n := min(len(rest), maxProposalItems)
-		if _, err := g.propose(ctx, rest[:n]...); err != nil {
+		if _, err := p.propose(ctx, rest[:n]...); err != nil {
 			return err
 		}
 		rest = rest[n:]
 	}
-	return g.machine.Flush(ctx)
+	return p.machine.Flush(ctx)
 }

@@ -64,11 +64,11 @@ func TestExplain(t *testing.T) {
 	})
 }
 
-func (b *harness) queue(name string) job.Queue {
-	b.t.Helper()
-	q, err := b.machine.Queue(job.Key(name))
+func (h *harness) queue(name string) job.Queue {
+	h.t.Helper()
+	q, err := h.machine.Queue(job.Key(name))
 	if err != nil {
-		b.t.Fatal(err)
+		h.t.Fatal(err)
 	}
 	return q.Queue
 }

@@ -23,19 +23,19 @@ type tenant struct {
 
 // before reports whether x is served before o: fewer jobs in flight relative to the weight, then
 // the lower virtual time. Nil comes first.
-func (x *tenant) before(o *tenant) bool {
-	if x == nil || o == nil {
-		return x == nil && o != nil
+func (t *tenant) before(o *tenant) bool {
+	if t == nil || o == nil {
+		return t == nil && o != nil
 	}
-	if a, b := x.inflight*o.weight, o.inflight*x.weight; a != b {
+	if a, b := t.inflight*o.weight, o.inflight*t.weight; a != b {
 		return a < b
 	}
-	return x.virtualTime < o.virtualTime
+	return t.virtualTime < o.virtualTime
 }
 
 // fixHeapPositions repositions the tenant in its fair queues after its counts or weight have changed.
-func (x *tenant) fixHeapPositions() {
-	for _, p := range x.lanes {
+func (t *tenant) fixHeapPositions() {
+	for _, p := range t.lanes {
 		minheap.Put(&p.owner.lanes, p, laneBefore)
 	}
 }
@@ -65,21 +65,21 @@ type tenantLane struct {
 }
 
 // push inserts m, or moves it forward if its first job is now earlier.
-func (r *fairQueue) push(m *groupLink, first window.Job) {
+func (q *fairQueue) push(m *groupLink, first window.Job) {
 	if m.lane == nil {
 		x := m.group.tenant()
-		if m.lane = r.findLane(x); m.lane == nil {
-			m.lane = r.addLane(x)
+		if m.lane = q.findLane(x); m.lane == nil {
+			m.lane = q.addLane(x)
 		}
 	}
 	m.lane.groups.push(m, first)
 }
 
-func (r *fairQueue) findLane(x *tenant) *tenantLane {
-	if r.byTenant != nil {
-		return r.byTenant[x]
+func (q *fairQueue) findLane(x *tenant) *tenantLane {
+	if q.byTenant != nil {
+		return q.byTenant[x]
 	}
-	for _, p := range r.lanes {
+	for _, p := range q.lanes {
 		if p.tenant == x {
 			return p
 		}
@@ -89,93 +89,93 @@ func (r *fairQueue) findLane(x *tenant) *tenantLane {
 
 // addLane adds a lane for a tenant. A tenant tracks only the lanes that compete with others, so
 // reordering it is cheap even if it waits for many keys of its own.
-func (r *fairQueue) addLane(x *tenant) *tenantLane {
-	p := &tenantLane{owner: r, tenant: x}
-	if len(r.lanes) == 1 {
-		r.lanes[0].addToTenant()
+func (q *fairQueue) addLane(x *tenant) *tenantLane {
+	p := &tenantLane{owner: q, tenant: x}
+	if len(q.lanes) == 1 {
+		q.lanes[0].addToTenant()
 	}
-	minheap.Put(&r.lanes, p, laneBefore)
-	if len(r.lanes) > 1 {
+	minheap.Put(&q.lanes, p, laneBefore)
+	if len(q.lanes) > 1 {
 		p.addToTenant()
 	}
-	if r.byTenant != nil {
-		r.byTenant[x] = p
-	} else if len(r.lanes) == laneMapThreshold {
-		r.byTenant = make(map[*tenant]*tenantLane)
-		for _, p := range r.lanes {
-			r.byTenant[p.tenant] = p
+	if q.byTenant != nil {
+		q.byTenant[x] = p
+	} else if len(q.lanes) == laneMapThreshold {
+		q.byTenant = make(map[*tenant]*tenantLane)
+		for _, p := range q.lanes {
+			q.byTenant[p.tenant] = p
 		}
 	}
 	return p
 }
 
 // removeLane removes an empty lane.
-func (r *fairQueue) removeLane(p *tenantLane) {
-	minheap.Remove(&r.lanes, p, laneBefore)
-	delete(r.byTenant, p.tenant)
+func (q *fairQueue) removeLane(p *tenantLane) {
+	minheap.Remove(&q.lanes, p, laneBefore)
+	delete(q.byTenant, p.tenant)
 	p.removeFromTenant()
-	if len(r.lanes) == 1 {
-		r.lanes[0].removeFromTenant()
+	if len(q.lanes) == 1 {
+		q.lanes[0].removeFromTenant()
 	}
 }
 
-func (p *tenantLane) addToTenant() {
-	if x := p.tenant; x != nil {
-		x.lanes = append(x.lanes, p)
-		p.tenantIndex = len(x.lanes)
+func (l *tenantLane) addToTenant() {
+	if x := l.tenant; x != nil {
+		x.lanes = append(x.lanes, l)
+		l.tenantIndex = len(x.lanes)
 	}
 }
 
-func (p *tenantLane) removeFromTenant() {
-	if p.tenantIndex == 0 {
+func (l *tenantLane) removeFromTenant() {
+	if l.tenantIndex == 0 {
 		return
 	}
-	x, last := p.tenant, len(p.tenant.lanes)-1
-	x.lanes[p.tenantIndex-1] = x.lanes[last]
-	x.lanes[p.tenantIndex-1].tenantIndex = p.tenantIndex
+	x, last := l.tenant, len(l.tenant.lanes)-1
+	x.lanes[l.tenantIndex-1] = x.lanes[last]
+	x.lanes[l.tenantIndex-1].tenantIndex = l.tenantIndex
 	x.lanes[last] = nil
 	x.lanes = x.lanes[:last]
-	p.tenantIndex = 0
+	l.tenantIndex = 0
 }
 
 // first returns the link of the group that is served next, or nil.
-func (r *fairQueue) first() *groupLink {
-	if len(r.lanes) == 0 {
+func (q *fairQueue) first() *groupLink {
+	if len(q.lanes) == 0 {
 		return nil
 	}
-	return r.lanes[0].groups[0]
+	return q.lanes[0].groups[0]
 }
 
-func (r *fairQueue) remove(m *groupLink) {
+func (q *fairQueue) remove(m *groupLink) {
 	p := m.lane
-	if p == nil || p.owner != r {
+	if p == nil || p.owner != q {
 		return
 	}
 	p.groups.remove(m)
 	m.lane = nil
 	if len(p.groups) == 0 {
-		r.removeLane(p)
+		q.removeLane(p)
 	}
 }
 
 // drain removes and returns all groups, in no particular order.
-func (r *fairQueue) drain() (groups []*readyGroup) {
-	for len(r.lanes) > 0 {
-		p := r.lanes[len(r.lanes)-1]
+func (q *fairQueue) drain() (groups []*readyGroup) {
+	for len(q.lanes) > 0 {
+		p := q.lanes[len(q.lanes)-1]
 		for _, m := range p.groups {
 			m.Position, m.lane = minheap.Position{}, nil
 			groups = append(groups, m.group)
 		}
 		p.groups = nil
-		r.removeLane(p)
+		q.removeLane(p)
 	}
 	return groups
 }
 
 // hasGroupBefore reports whether another group in the queue strictly precedes g. In a tie neither
 // does, or each would wait for the other.
-func (r *fairQueue) hasGroupBefore(g *readyGroup) bool {
-	m := r.first()
+func (q *fairQueue) hasGroupBefore(g *readyGroup) bool {
+	m := q.first()
 	if m == nil || m.group == g {
 		return false
 	}

@@ -38,9 +38,9 @@ func TestCriticalDiskStopsDispatchButNotResults(t *testing.T) {
 
 // rejectAgentRows makes every SetAgent fail with err. It returns the number of commands that the
 // log has accepted since then.
-func (b *harness) rejectAgentRows(err error) *atomic.Int64 {
+func (h *harness) rejectAgentRows(err error) *atomic.Int64 {
 	var accepted atomic.Int64
-	b.setProposeHook(func(items []command.Item) error {
+	h.setProposeHook(func(items []command.Item) error {
 		for _, it := range items {
 			if it.Command.Kind() == command.KindSetAgent {
 				return err
@@ -53,16 +53,16 @@ func (b *harness) rejectAgentRows(err error) *atomic.Int64 {
 }
 
 // connectExpectingRejection opens a new session and expects the leader to close it with the given code.
-func (p *fakeAgent) connectExpectingRejection(code string) {
-	p.harness.t.Helper()
-	p.newSession()
-	hello := p.hello
-	hello.Held = p.held
-	p.sendEnvelope(wire.Envelope{SessionUp: &hello})
-	if !p.sessionClosed() || p.closeErr.Code != code {
-		p.harness.t.Fatalf("the session was closed with %v, want %s", p.closeErr, code)
+func (f *fakeAgent) connectExpectingRejection(code string) {
+	f.harness.t.Helper()
+	f.newSession()
+	hello := f.hello
+	hello.Held = f.held
+	f.sendEnvelope(wire.Envelope{SessionUp: &hello})
+	if !f.sessionClosed() || f.closeErr.Code != code {
+		f.harness.t.Fatalf("the session was closed with %v, want %s", f.closeErr, code)
 	}
-	p.disconnect()
+	f.disconnect()
 }
 
 func TestReconnectingOnAFullDiskWritesNothing(t *testing.T) {

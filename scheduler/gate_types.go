@@ -13,9 +13,9 @@ func (p typePauseGate) check(g *readyGroup) *blocker {
 }
 
 // typeKey is that of the type, which belongs to the namespace of the queue.
-func (d groupKey) typeKey() job.Key {
-	namespace, _ := d.queue.Split()
-	return job.KeyOf(namespace, d.typ)
+func (k groupKey) typeKey() job.Key {
+	namespace, _ := k.queue.Split()
+	return job.KeyOf(namespace, k.typ)
 }
 
 // setTypePaused stops or resumes the groups of a type.

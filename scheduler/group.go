@@ -82,8 +82,8 @@ type agentRequirement struct {
 }
 
 // needsPool reports whether the agents for it are a pool.
-func (o *agentRequirement) needsPool() bool {
-	return o.requires != "" || o.placement != "" || o.onlyAgentID != ""
+func (r *agentRequirement) needsPool() bool {
+	return r.requires != "" || r.placement != "" || r.onlyAgentID != ""
 }
 
 // groupLink connects a group to a class. It is in the class's heap or fair queue while the group

@@ -77,36 +77,36 @@ func runTestWithMachine(t *testing.T, cfg Config, wrap func(machine) machine, f 
 	})
 }
 
-func (b *harness) recordRepair(detail string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.repairs = append(b.repairs, detail)
-	if !b.allowRepairs {
-		b.t.Errorf("the leader had counted wrong: %s", detail)
+func (h *harness) recordRepair(detail string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.repairs = append(h.repairs, detail)
+	if !h.allowRepairs {
+		h.t.Errorf("the leader had counted wrong: %s", detail)
 	}
 }
 
 // setSetting sets a setting of the cluster.
-func (b *harness) setSetting(name string, value int64) {
-	b.t.Helper()
-	b.mustApply(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: value}}})
+func (h *harness) setSetting(name string, value int64) {
+	h.t.Helper()
+	h.mustApply(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: value}}})
 }
 
 // startTerm begins a term.
-func (b *harness) startTerm() {
+func (h *harness) startTerm() {
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // stopped before the machine
 	done := make(chan struct{})
-	b.logMu.Lock()
-	b.entries.Term++
-	term := b.entries.Term
-	b.logMu.Unlock()
+	h.logMu.Lock()
+	h.entries.Term++
+	term := h.entries.Term
+	h.logMu.Unlock()
 	go func() {
 		defer close(done)
-		if b.leadErr = b.scheduler.Lead(ctx, term); b.leadErr != nil && !b.allowLeadError {
-			b.t.Errorf("lead: %v", b.leadErr)
+		if h.leadErr = h.scheduler.Lead(ctx, term); h.leadErr != nil && !h.allowLeadError {
+			h.t.Errorf("lead: %v", h.leadErr)
 		}
 	}()
-	b.stop = sync.OnceFunc(func() {
+	h.stop = sync.OnceFunc(func() {
 		cancel()
 		<-done
 	})
@@ -114,44 +114,44 @@ func (b *harness) startTerm() {
 }
 
 // lead again ends the term and begins the next, on the same node.
-func (b *harness) restartTerm() {
-	b.stop()
-	b.startTerm()
+func (h *harness) restartTerm() {
+	h.stop()
+	h.startTerm()
 }
 
 // setProposeHook has f asked before anything is recorded; nil ends that.
-func (b *harness) setProposeHook(f func(items []command.Item) error) {
-	b.logMu.Lock()
-	defer b.logMu.Unlock()
-	b.proposeHook = f
+func (h *harness) setProposeHook(f func(items []command.Item) error) {
+	h.logMu.Lock()
+	defer h.logMu.Unlock()
+	h.proposeHook = f
 }
 
-func (b *harness) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+func (h *harness) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	b.logMu.Lock()
-	defer b.logMu.Unlock()
-	if b.proposeHook != nil {
-		if err := b.proposeHook(items); err != nil {
+	h.logMu.Lock()
+	defer h.logMu.Unlock()
+	if h.proposeHook != nil {
+		if err := h.proposeHook(items); err != nil {
 			return nil, err
 		}
 	}
-	return b.entries.Apply(b.t, b.machine, b.scheduler.Prepare, items)
+	return h.entries.Apply(h.t, h.machine, h.scheduler.Prepare, items)
 }
 
 // mustApply has commands recorded, as one of the node's other parts would.
-func (b *harness) mustApply(commands ...command.Command) []command.Result {
-	b.t.Helper()
-	results := fsmtest.MustPropose(b.t, b.propose, commands...)
+func (h *harness) mustApply(commands ...command.Command) []command.Result {
+	h.t.Helper()
+	results := fsmtest.MustPropose(h.t, h.propose, commands...)
 	synctest.Wait()
 	return results
 }
 
 // submit records a job; spec may leave out what does not matter.
-func (b *harness) submit(spec job.Spec) job.ID {
-	b.t.Helper()
-	return b.mustApply(&command.Submit{Spec: normalizedSpec(spec)})[0].Job
+func (h *harness) submit(spec job.Spec) job.ID {
+	h.t.Helper()
+	return h.mustApply(&command.Submit{Spec: normalizedSpec(spec)})[0].Job
 }
 
 func normalizedSpec(spec job.Spec) job.Spec {
@@ -166,35 +166,35 @@ func normalizedSpec(spec job.Spec) job.Spec {
 }
 
 // job returns the row as it is now.
-func (b *harness) job(id job.ID) *job.Job {
-	b.t.Helper()
-	j, err := b.machine.Job(b.t.Context(), id)
+func (h *harness) job(id job.ID) *job.Job {
+	h.t.Helper()
+	j, err := h.machine.Job(h.t.Context(), id)
 	if err != nil {
-		b.t.Fatal(err)
+		h.t.Fatal(err)
 	}
 	return j
 }
 
 // wantState fails the test unless the job is in this state.
-func (b *harness) wantState(id job.ID, want job.State) *job.Job {
-	b.t.Helper()
-	j := b.job(id)
+func (h *harness) wantState(id job.ID, want job.State) *job.Job {
+	h.t.Helper()
+	j := h.job(id)
 	if j.State != want {
-		b.t.Fatalf("job %d is %s, want %s (attempts %+v)", id, j.State, want, j.Attempts)
+		h.t.Fatalf("job %d is %s, want %s (attempts %+v)", id, j.State, want, j.Attempts)
 	}
 	return j
 }
 
-func (b *harness) deliverToAgents(envelopes []wire.Envelope) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (h *harness) deliverToAgents(envelopes []wire.Envelope) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	for _, env := range envelopes {
-		p := b.sessions[env.Session]
+		p := h.sessions[env.Session]
 		if p == nil {
 			continue
 		}
 		if env.Agent != p.id || env.Node != "n1" {
-			b.t.Errorf("envelope to session %s is for agent %s on %s", env.Session, env.Agent, env.Node)
+			h.t.Errorf("envelope to session %s is for agent %s on %s", env.Session, env.Agent, env.Node)
 		}
 		for _, m := range env.Messages {
 			p.receive(m)
@@ -203,7 +203,7 @@ func (b *harness) deliverToAgents(envelopes []wire.Envelope) {
 			if p.session == env.Session {
 				p.closeErr = env.SessionDown
 			}
-			delete(b.sessions, env.Session)
+			delete(h.sessions, env.Session)
 		}
 	}
 }
@@ -238,70 +238,70 @@ type fakeAgent struct {
 }
 
 // connectAgent connects one that handles "work" in the default queue, and is welcomed.
-func (b *harness) connectAgent(id string, slots int) *fakeAgent {
-	b.t.Helper()
-	p := &fakeAgent{harness: b, id: id, hello: wire.Hello{
+func (h *harness) connectAgent(id string, slots int) *fakeAgent {
+	h.t.Helper()
+	p := &fakeAgent{harness: h, id: id, hello: wire.Hello{
 		Protocol: wire.ProtocolVersion, ID: id, Slots: slots, Queues: []string{"default"},
 		Capabilities: []job.Capability{{Type: "work"}},
 	}}
-	b.agents = append(b.agents, p)
+	h.agents = append(h.agents, p)
 	p.connect()
 	return p
 }
 
 // connect opens a new session, and returns the welcome.
-func (p *fakeAgent) connect() *wire.Welcome {
-	p.harness.t.Helper()
-	p.newSession()
-	return p.announce()
+func (f *fakeAgent) connect() *wire.Welcome {
+	f.harness.t.Helper()
+	f.newSession()
+	return f.announce()
 }
 
 // newSession switches to a new session without announcing it.
-func (p *fakeAgent) newSession() {
-	p.harness.mu.Lock()
-	p.harness.sessionCount++
-	p.session = fmt.Sprint("session-", p.harness.sessionCount)
-	p.harness.sessions[p.session] = p
-	p.inbox, p.closeErr, p.skipHeartbeats = nil, nil, false
-	p.deliveredAttempts, p.welcomed = nil, false
-	p.harness.mu.Unlock()
+func (f *fakeAgent) newSession() {
+	f.harness.mu.Lock()
+	f.harness.sessionCount++
+	f.session = fmt.Sprint("session-", f.harness.sessionCount)
+	f.harness.sessions[f.session] = f
+	f.inbox, f.closeErr, f.skipHeartbeats = nil, nil, false
+	f.deliveredAttempts, f.welcomed = nil, false
+	f.harness.mu.Unlock()
 }
 
 // announce announces the session to the leader, as a node does.
-func (p *fakeAgent) announce() *wire.Welcome {
-	p.harness.t.Helper()
-	p.harness.mu.Lock()
-	h := p.hello
-	h.Held, h.Seen = slices.Clone(p.held), p.seenSeq
-	again := p.welcomed
+func (f *fakeAgent) announce() *wire.Welcome {
+	f.harness.t.Helper()
+	f.harness.mu.Lock()
+	h := f.hello
+	h.Held, h.Seen = slices.Clone(f.held), f.seenSeq
+	again := f.welcomed
 	var sent []wire.HeldAttempt
-	for _, x := range p.deliveredAttempts {
-		if !slices.Contains(p.held, x) {
+	for _, x := range f.deliveredAttempts {
+		if !slices.Contains(f.held, x) {
 			sent = append(sent, x)
 		}
 	}
-	p.harness.mu.Unlock()
-	p.sendEnvelope(wire.Envelope{SessionUp: &h, Reannounced: again, UnackedDispatches: sent})
-	for _, m := range p.peekInbox() {
+	f.harness.mu.Unlock()
+	f.sendEnvelope(wire.Envelope{SessionUp: &h, Reannounced: again, UnackedDispatches: sent})
+	for _, m := range f.peekInbox() {
 		if m.Welcome != nil {
 			return m.Welcome
 		}
 	}
-	p.harness.t.Fatalf("agent %s is not welcomed: %+v, closed %v", p.id, p.peekInbox(), p.closeErr)
+	f.harness.t.Fatalf("agent %s is not welcomed: %+v, closed %v", f.id, f.peekInbox(), f.closeErr)
 	return nil
 }
 
 // partition takes the agent off the network, of which nobody is told.
-func (p *fakeAgent) partition() {
-	p.harness.mu.Lock()
-	defer p.harness.mu.Unlock()
-	delete(p.harness.sessions, p.session)
-	p.skipHeartbeats = true
+func (f *fakeAgent) partition() {
+	f.harness.mu.Lock()
+	defer f.harness.mu.Unlock()
+	delete(f.harness.sessions, f.session)
+	f.skipHeartbeats = true
 }
 
 // takeWelcome returns the newest that came, nil when there was none.
-func (p *fakeAgent) takeWelcome() (w *wire.Welcome) {
-	for _, m := range p.takeInbox() {
+func (f *fakeAgent) takeWelcome() (w *wire.Welcome) {
+	for _, m := range f.takeInbox() {
 		if m.Welcome != nil {
 			w = m.Welcome
 		}
@@ -310,53 +310,53 @@ func (p *fakeAgent) takeWelcome() (w *wire.Welcome) {
 }
 
 // heartbeatSeconds is the time between its heartbeats, in seconds.
-func (p *fakeAgent) heartbeatSeconds() int64 {
-	p.harness.mu.Lock()
-	defer p.harness.mu.Unlock()
-	return max(1, p.heartbeatMillis/1000)
+func (f *fakeAgent) heartbeatSeconds() int64 {
+	f.harness.mu.Lock()
+	defer f.harness.mu.Unlock()
+	return max(1, f.heartbeatMillis/1000)
 }
 
 // disconnect is the connection going away.
-func (p *fakeAgent) disconnect() {
-	p.harness.mu.Lock()
-	delete(p.harness.sessions, p.session)
-	p.skipHeartbeats = true
-	sent := slices.Concat(p.deliveredAttempts, p.held)
-	p.harness.mu.Unlock()
-	p.sendEnvelope(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}, UnackedDispatches: sent})
+func (f *fakeAgent) disconnect() {
+	f.harness.mu.Lock()
+	delete(f.harness.sessions, f.session)
+	f.skipHeartbeats = true
+	sent := slices.Concat(f.deliveredAttempts, f.held)
+	f.harness.mu.Unlock()
+	f.sendEnvelope(wire.Envelope{SessionDown: &wire.Error{Code: "gone"}, UnackedDispatches: sent})
 }
 
-func (p *fakeAgent) sendEnvelope(env wire.Envelope) {
-	env.Session, env.Node, env.Agent = p.session, "n1", p.id
-	p.harness.scheduler.Deliver([]wire.Envelope{env})
+func (f *fakeAgent) sendEnvelope(env wire.Envelope) {
+	env.Session, env.Node, env.Agent = f.session, "n1", f.id
+	f.harness.scheduler.Deliver([]wire.Envelope{env})
 	synctest.Wait()
 }
 
 // sendMessages sends messages.
-func (p *fakeAgent) sendMessages(messages ...wire.Message) {
-	p.harness.mu.Lock()
+func (f *fakeAgent) sendMessages(messages ...wire.Message) {
+	f.harness.mu.Lock()
 	for _, m := range messages {
 		if m.Reject != nil {
-			p.deliveredAttempts = slices.DeleteFunc(p.deliveredAttempts, func(h wire.HeldAttempt) bool { return h.Job == m.Reject.Job && h.Fence == m.Reject.Fence })
+			f.deliveredAttempts = slices.DeleteFunc(f.deliveredAttempts, func(h wire.HeldAttempt) bool { return h.Job == m.Reject.Job && h.Fence == m.Reject.Fence })
 		}
 	}
-	p.harness.mu.Unlock()
-	p.sendEnvelope(wire.Envelope{Messages: messages})
+	f.harness.mu.Unlock()
+	f.sendEnvelope(wire.Envelope{Messages: messages})
 }
 
-func (p *fakeAgent) receive(m wire.Message) {
-	p.inbox = append(p.inbox, m)
-	if !slices.ContainsFunc(p.inbox, func(m wire.Message) bool { return m.Dispatch != nil }) {
-		p.observeSeq(m)
+func (f *fakeAgent) receive(m wire.Message) {
+	f.inbox = append(f.inbox, m)
+	if !slices.ContainsFunc(f.inbox, func(m wire.Message) bool { return m.Dispatch != nil }) {
+		f.observeSeq(m)
 	}
 	drop := func(x wire.HeldAttempt) {
 		is := func(h wire.HeldAttempt) bool { return h.Job == x.Job && h.Fence == x.Fence }
-		p.held = slices.DeleteFunc(p.held, is)
-		p.deliveredAttempts = slices.DeleteFunc(p.deliveredAttempts, is)
+		f.held = slices.DeleteFunc(f.held, is)
+		f.deliveredAttempts = slices.DeleteFunc(f.deliveredAttempts, is)
 	}
 	switch {
 	case m.Dispatch != nil:
-		p.deliveredAttempts = append(p.deliveredAttempts, wire.HeldAttempt{Job: m.Dispatch.Job, Fence: m.Dispatch.Fence})
+		f.deliveredAttempts = append(f.deliveredAttempts, wire.HeldAttempt{Job: m.Dispatch.Job, Fence: m.Dispatch.Fence})
 	case m.ResultAck != nil:
 		drop(wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
 	case m.Cancel != nil && m.Cancel.Drop:
@@ -366,9 +366,9 @@ func (p *fakeAgent) receive(m wire.Message) {
 			drop(x)
 		}
 	case m.Welcome != nil:
-		p.welcomed = true
-		if !p.ignoresInput {
-			p.heartbeatMillis = m.Welcome.Heartbeat
+		f.welcomed = true
+		if !f.ignoresInput {
+			f.heartbeatMillis = m.Welcome.Heartbeat
 		}
 		for _, x := range m.Welcome.Drop {
 			drop(x)
@@ -377,39 +377,39 @@ func (p *fakeAgent) receive(m wire.Message) {
 }
 
 // observeSeq takes note of the number of a message.
-func (p *fakeAgent) observeSeq(m wire.Message) {
+func (f *fakeAgent) observeSeq(m wire.Message) {
 	switch {
-	case p.ignoresInput:
+	case f.ignoresInput:
 	case m.Dispatch != nil:
-		p.seenSeq = max(p.seenSeq, m.Dispatch.Number)
+		f.seenSeq = max(f.seenSeq, m.Dispatch.Number)
 	case m.Welcome != nil:
-		p.seenSeq = max(p.seenSeq, m.Welcome.Number)
+		f.seenSeq = max(f.seenSeq, m.Welcome.Number)
 	case m.Beat != nil:
-		p.seenSeq = max(p.seenSeq, m.Beat.Number)
+		f.seenSeq = max(f.seenSeq, m.Beat.Number)
 	}
 }
 
-func (p *fakeAgent) peekInbox() []wire.Message {
-	p.harness.mu.Lock()
-	defer p.harness.mu.Unlock()
-	return slices.Clone(p.inbox)
+func (f *fakeAgent) peekInbox() []wire.Message {
+	f.harness.mu.Lock()
+	defer f.harness.mu.Unlock()
+	return slices.Clone(f.inbox)
 }
 
 // takeInbox returns what came since it was called last.
-func (p *fakeAgent) takeInbox() []wire.Message {
-	p.harness.mu.Lock()
-	defer p.harness.mu.Unlock()
-	inbox := p.inbox
-	p.inbox = nil
+func (f *fakeAgent) takeInbox() []wire.Message {
+	f.harness.mu.Lock()
+	defer f.harness.mu.Unlock()
+	inbox := f.inbox
+	f.inbox = nil
 	for _, m := range inbox {
-		p.observeSeq(m)
+		f.observeSeq(m)
 	}
 	return inbox
 }
 
 // takeDispatches returns the dispatches that came since, and leaves them unacknowledged.
-func (p *fakeAgent) takeDispatches() (ds []*wire.Dispatch) {
-	for _, m := range p.takeInbox() {
+func (f *fakeAgent) takeDispatches() (ds []*wire.Dispatch) {
+	for _, m := range f.takeInbox() {
 		if m.Dispatch != nil {
 			ds = append(ds, m.Dispatch)
 		}
@@ -419,65 +419,65 @@ func (p *fakeAgent) takeDispatches() (ds []*wire.Dispatch) {
 
 // acceptOne returns the only new dispatch, acknowledged and from now on in the agent's
 // heartbeats.
-func (p *fakeAgent) acceptOne() *wire.Dispatch {
-	p.harness.t.Helper()
-	ds := p.takeDispatches()
+func (f *fakeAgent) acceptOne() *wire.Dispatch {
+	f.harness.t.Helper()
+	ds := f.takeDispatches()
 	if len(ds) != 1 {
-		p.harness.t.Fatalf("agent %s got %d dispatches, want 1", p.id, len(ds))
+		f.harness.t.Fatalf("agent %s got %d dispatches, want 1", f.id, len(ds))
 	}
-	p.hold(ds[0])
-	p.sendMessages(wire.Message{Ack: &wire.Ack{Job: ds[0].Job, Fence: ds[0].Fence}})
+	f.hold(ds[0])
+	f.sendMessages(wire.Message{Ack: &wire.Ack{Job: ds[0].Job, Fence: ds[0].Fence}})
 	return ds[0]
 }
 
 // holdAll takes in everything that has come, without a word.
-func (p *fakeAgent) holdAll() {
-	for _, d := range p.takeDispatches() {
-		p.hold(d)
+func (f *fakeAgent) holdAll() {
+	for _, d := range f.takeDispatches() {
+		f.hold(d)
 	}
 }
 
-func (p *fakeAgent) hold(d *wire.Dispatch) {
-	p.harness.mu.Lock()
-	defer p.harness.mu.Unlock()
-	p.held = append(p.held, wire.HeldAttempt{Job: d.Job, Fence: d.Fence})
+func (f *fakeAgent) hold(d *wire.Dispatch) {
+	f.harness.mu.Lock()
+	defer f.harness.mu.Unlock()
+	f.held = append(f.held, wire.HeldAttempt{Job: d.Job, Fence: d.Fence})
 }
 
 // holdsJob reports whether the agent has a job, by a fence or, when that is 0, any.
-func (p *fakeAgent) holdsJob(id job.ID, fence job.Fence) bool {
-	p.harness.mu.Lock()
-	defer p.harness.mu.Unlock()
-	return slices.ContainsFunc(p.held, func(h wire.HeldAttempt) bool { return h.Job == id && (fence == 0 || h.Fence == fence) })
+func (f *fakeAgent) holdsJob(id job.ID, fence job.Fence) bool {
+	f.harness.mu.Lock()
+	defer f.harness.mu.Unlock()
+	return slices.ContainsFunc(f.held, func(h wire.HeldAttempt) bool { return h.Job == id && (fence == 0 || h.Fence == fence) })
 }
 
 // dropAllAttempts makes the agent give up all that it has, without a word.
-func (p *fakeAgent) dropAllAttempts() {
-	p.harness.mu.Lock()
-	defer p.harness.mu.Unlock()
-	p.held = nil
+func (f *fakeAgent) dropAllAttempts() {
+	f.harness.mu.Lock()
+	defer f.harness.mu.Unlock()
+	f.held = nil
 }
 
 // sessionClosed reports whether the leader has closed the session.
-func (p *fakeAgent) sessionClosed() bool {
-	p.harness.mu.Lock()
-	defer p.harness.mu.Unlock()
-	return p.closeErr != nil
+func (f *fakeAgent) sessionClosed() bool {
+	f.harness.mu.Lock()
+	defer f.harness.mu.Unlock()
+	return f.closeErr != nil
 }
 
-func (p *fakeAgent) release(id job.ID) {
-	p.harness.mu.Lock()
-	defer p.harness.mu.Unlock()
-	p.held = slices.DeleteFunc(p.held, func(h wire.HeldAttempt) bool { return h.Job == id })
+func (f *fakeAgent) release(id job.ID) {
+	f.harness.mu.Lock()
+	defer f.harness.mu.Unlock()
+	f.held = slices.DeleteFunc(f.held, func(h wire.HeldAttempt) bool { return h.Job == id })
 }
 
 // sendResult sends the end of an attempt, and returns the answer, nil when there is
 // none.
-func (p *fakeAgent) sendResult(d *wire.Dispatch, outcome string, failure *wire.Failure) *wire.ResultAck {
-	p.harness.t.Helper()
-	p.release(d.Job)
-	p.takeInbox()
-	p.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: outcome, Error: failure}})
-	for _, m := range p.peekInbox() {
+func (f *fakeAgent) sendResult(d *wire.Dispatch, outcome string, failure *wire.Failure) *wire.ResultAck {
+	f.harness.t.Helper()
+	f.release(d.Job)
+	f.takeInbox()
+	f.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: outcome, Error: failure}})
+	for _, m := range f.peekInbox() {
 		if m.ResultAck != nil && m.ResultAck.Job == d.Job && m.ResultAck.Fence == d.Fence {
 			return m.ResultAck
 		}
@@ -486,22 +486,22 @@ func (p *fakeAgent) sendResult(d *wire.Dispatch, outcome string, failure *wire.F
 }
 
 // complete ends an attempt well.
-func (p *fakeAgent) complete(d *wire.Dispatch) {
-	p.harness.t.Helper()
-	if a := p.sendResult(d, "completed", nil); a == nil || !a.Accepted {
-		p.harness.t.Fatalf("result of job %d was answered with %+v", d.Job, a)
+func (f *fakeAgent) complete(d *wire.Dispatch) {
+	f.harness.t.Helper()
+	if a := f.sendResult(d, "completed", nil); a == nil || !a.Accepted {
+		f.harness.t.Fatalf("result of job %d was answered with %+v", d.Job, a)
 	}
 }
 
-func (p *fakeAgent) sendHeartbeat() *wire.Beat {
-	p.harness.mu.Lock()
-	p.heartbeatSeq++
-	hb := &wire.Heartbeat{Seq: p.heartbeatSeq, Held: slices.Clone(p.held), Outbox: slices.Clone(p.outbox), Seen: p.seenSeq}
-	p.harness.mu.Unlock()
-	p.sendMessages(wire.Message{Heartbeat: hb})
-	p.harness.mu.Lock()
-	defer p.harness.mu.Unlock()
-	for _, m := range slices.Backward(p.inbox) { // which may hold those of hours
+func (f *fakeAgent) sendHeartbeat() *wire.Beat {
+	f.harness.mu.Lock()
+	f.heartbeatSeq++
+	hb := &wire.Heartbeat{Seq: f.heartbeatSeq, Held: slices.Clone(f.held), Outbox: slices.Clone(f.outbox), Seen: f.seenSeq}
+	f.harness.mu.Unlock()
+	f.sendMessages(wire.Message{Heartbeat: hb})
+	f.harness.mu.Lock()
+	defer f.harness.mu.Unlock()
+	for _, m := range slices.Backward(f.inbox) { // which may hold those of hours
 		if m.Beat != nil && m.Beat.Seq == hb.Seq {
 			return m.Beat
 		}
@@ -510,13 +510,13 @@ func (p *fakeAgent) sendHeartbeat() *wire.Beat {
 }
 
 // advance lets time go by; agents that are not silent send their heartbeats.
-func (b *harness) advance(d time.Duration) {
+func (h *harness) advance(d time.Duration) {
 	for d > 0 {
 		step := min(d, time.Second)
 		time.Sleep(step)
 		synctest.Wait()
 		d -= step
-		for _, p := range b.agents {
+		for _, p := range h.agents {
 			if !p.skipHeartbeats && !p.sessionClosed() && time.Now().Unix()%p.heartbeatSeconds() == 0 {
 				p.sendHeartbeat()
 			}

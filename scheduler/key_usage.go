@@ -41,32 +41,32 @@ func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.Ke
 	return uses[:min(len(uses), limit)], len(uses), nil
 }
 
-func (x *limiters) collectUsage(namespace, prefix string, use func(name string) *api.KeyUse) {
+func (li *limiters) collectUsage(namespace, prefix string, use func(name string) *api.KeyUse) {
 	find := func(key job.Key) *api.KeyUse {
 		if in, name := key.Split(); in == namespace && strings.HasPrefix(name, prefix) {
 			return use(name)
 		}
 		return nil
 	}
-	for key, c := range x.semaphores {
+	for key, c := range li.semaphores {
 		if u := find(key); u != nil {
 			u.Concurrency = cmp.Or(c.declaredLimit, c.requestedLimit)
 			u.Running += c.runningUnits + c.reservedUnits
 			addWaitingJobs(u, &c.waiters)
 		}
 	}
-	for key, m := range x.rates {
+	for key, m := range li.rates {
 		if u := find(key); u != nil {
 			if u.Rate = m.declaredRate; u.Rate == nil && m.requestedRate.N > 0 {
 				u.Rate = new(m.requestedRate)
 			}
 			addWaitingJobs(u, &m.waiters)
 			if first := m.waiters.first(); first != nil {
-				u.StartsIn = job.DurationOf(time.Duration(max(0, m.claimOf(first.group.constraints).nextStart()-x.rateClock())) * time.Microsecond)
+				u.StartsIn = job.DurationOf(time.Duration(max(0, m.claimOf(first.group.constraints).nextStart()-li.rateClock())) * time.Microsecond)
 			}
 		}
 	}
-	for key, a := range x.tenants {
+	for key, a := range li.tenants {
 		if in, _ := key.queue.Split(); in != namespace || key.name == "" {
 			continue
 		}

@@ -139,25 +139,25 @@ type reservation struct {
 
 // rateClock returns the time for rate limits, in microseconds. It starts at the log's time when
 // the term began and is monotonic, so setting the wall clock cannot start a job early.
-func (x *limiters) rateClock() int64 { return x.clockOffset + x.clock.now().Microseconds() }
+func (li *limiters) rateClock() int64 { return li.clockOffset + li.clock.now().Microseconds() }
 
 // initRateClock initializes rateClock. It may be behind the wall clock if the log was idle, but never
 // ahead of the log.
-func (x *limiters) initRateClock(log job.Time) {
-	x.clockOffset = int64(log)*1000 - x.clock.now().Microseconds()
+func (li *limiters) initRateClock(log job.Time) {
+	li.clockOffset = int64(log)*1000 - li.clock.now().Microseconds()
 }
 
 // updateLogClockSkew returns the microseconds by which the log's clock is ahead of rateClock. That happens when
 // the term starts after an idle period or an outage, and when the wall clock is set forward. The
 // log's clock advances only with entries, so the result is the largest difference seen.
-func (x *limiters) updateLogClockSkew() int64 {
-	x.logClockSkew = max(x.logClockSkew, int64(x.store.LastEntryTime())*1000-x.rateClock())
-	return x.logClockSkew
+func (li *limiters) updateLogClockSkew() int64 {
+	li.logClockSkew = max(li.logClockSkew, int64(li.store.LastEntryTime())*1000-li.rateClock())
+	return li.logClockSkew
 }
 
 // retainConstraints returns the constraints for a group key, or nil if it has none. The caller must call unref.
-func (x *limiters) retainConstraints(d groupKey) *constraints {
-	_, fair := x.virtualTime[d.queue]
+func (li *limiters) retainConstraints(d groupKey) *constraints {
+	_, fair := li.virtualTime[d.queue]
 	if d.constraintKey == "" && !fair {
 		return nil
 	}
@@ -166,25 +166,25 @@ func (x *limiters) retainConstraints(d groupKey) *constraints {
 		return nil // it was made by ConstraintKey
 	}
 	namespace, _ := d.queue.Split()
-	s := &constraints{refs: 1, tenant: x.retainTenant(tenantKey{d.queue, c.Fairness})}
+	s := &constraints{refs: 1, tenant: li.retainTenant(tenantKey{d.queue, c.Fairness})}
 	if p, _ := model.ParsePlacement(c.Placement); p.Strategy == model.Sticky || p.Strategy == model.Spread {
-		x.placement.retain(s, d, p)
+		li.placement.retain(s, d, p)
 	}
 	for _, a := range c.Concurrency {
-		c := semaphoreClaim{x.retainSemaphore(job.KeyOf(namespace, a.Key)), max(1, a.Units), a.Limit, a.WhenFull}
+		c := semaphoreClaim{li.retainSemaphore(job.KeyOf(namespace, a.Key)), max(1, a.Units), a.Limit, a.WhenFull}
 		c.requestedLimit = a.Limit
 		s.semaphores = append(s.semaphores, c)
 		s.hasOverflowPolicy = s.hasOverflowPolicy || a.WhenFull != job.QueueWhenFull
 	}
 	if c.Fairness != "" && !slices.ContainsFunc(c.Concurrency, func(a job.Concurrency) bool { return a.Key == c.Fairness }) {
 		// A tenant's own key has the limits that are declared for it, and no others.
-		s.semaphores = append(s.semaphores, semaphoreClaim{x.retainSemaphore(job.KeyOf(namespace, c.Fairness)), 1, 0, job.QueueWhenFull})
+		s.semaphores = append(s.semaphores, semaphoreClaim{li.retainSemaphore(job.KeyOf(namespace, c.Fairness)), 1, 0, job.QueueWhenFull})
 	}
 	if c.Fairness != "" && !slices.ContainsFunc(c.Rate, func(r job.Rate) bool { return r.Key == c.Fairness }) {
-		s.rates = append(s.rates, rateClaim{x.retainRate(job.KeyOf(namespace, c.Fairness)), 1, job.RateLimit{}, job.QueueWhenFull})
+		s.rates = append(s.rates, rateClaim{li.retainRate(job.KeyOf(namespace, c.Fairness)), 1, job.RateLimit{}, job.QueueWhenFull})
 	}
 	for _, r := range c.Rate {
-		c := rateClaim{x.retainRate(job.KeyOf(namespace, r.Key)), int64(max(1, r.Units)), r.Limit(), r.WhenFull}
+		c := rateClaim{li.retainRate(job.KeyOf(namespace, r.Key)), int64(max(1, r.Units)), r.Limit(), r.WhenFull}
 		c.requestedRate = c.rate
 		if c.refs == 1 {
 			c.setRate(c.effectiveRate()) // it may have changed since the key was used last
@@ -195,35 +195,35 @@ func (x *limiters) retainConstraints(d groupKey) *constraints {
 	return s
 }
 
-func (x *limiters) retainSemaphore(key job.Key) *semaphore {
-	c := x.semaphores[key]
+func (li *limiters) retainSemaphore(key job.Key) *semaphore {
+	c := li.semaphores[key]
 	if c == nil {
 		c = &semaphore{key: key}
 		c.limiter = c
-		if l := x.declaredLimits.find(key); l != nil {
+		if l := li.declaredLimits.find(key); l != nil {
 			c.declaredLimit = l.Concurrency
 		}
-		x.semaphores[key] = c
+		li.semaphores[key] = c
 	}
 	c.refs++
 	return c
 }
 
-func (x *limiters) retainRate(key job.Key) *rateLimiter {
-	m := x.rates[key]
+func (li *limiters) retainRate(key job.Key) *rateLimiter {
+	m := li.rates[key]
 	if m == nil {
-		next, ok := x.idleRateNextStarts[key]
+		next, ok := li.idleRateNextStarts[key]
 		if !ok {
-			next = x.store.NextRateStart(key) - x.updateLogClockSkew()
+			next = li.store.NextRateStart(key) - li.updateLogClockSkew()
 		}
-		delete(x.idleRateNextStarts, key)
-		m = &rateLimiter{key: key, owner: x, nextStartMicros: next}
+		delete(li.idleRateNextStarts, key)
+		m = &rateLimiter{key: key, owner: li, nextStartMicros: next}
 		m.limiter = m
 		m.timer.Owner = m
-		if l := x.declaredLimits.find(key); l != nil {
+		if l := li.declaredLimits.find(key); l != nil {
 			m.declaredRate = l.Rate
 		}
-		x.rates[key] = m
+		li.rates[key] = m
 	}
 	m.refs++
 	return m
@@ -231,26 +231,26 @@ func (x *limiters) retainRate(key job.Key) *rateLimiter {
 
 // setRate has a meter keep another pace from now on: nothing waits for longer than that gives
 // cause to.
-func (m *rateLimiter) setRate(rate job.RateLimit) {
+func (l *rateLimiter) setRate(rate job.RateLimit) {
 	if interval := rate.IntervalMicros(); interval > 0 {
-		m.nextStartMicros = min(m.nextStartMicros, m.owner.rateClock()+rate.EffectiveBurst()*interval)
+		l.nextStartMicros = min(l.nextStartMicros, l.owner.rateClock()+rate.EffectiveBurst()*interval)
 	}
 }
 
-func (x *limiters) retainTenant(key tenantKey) *tenant {
-	a := x.tenants[key]
+func (li *limiters) retainTenant(key tenantKey) *tenant {
+	a := li.tenants[key]
 	if a == nil {
 		// It begins with the others, however long they have been at it.
-		a = &tenant{queue: key.queue, name: key.name, weight: x.tenantWeight(key), virtualTime: x.virtualTime[key.queue]}
-		x.tenants[key] = a
+		a = &tenant{queue: key.queue, name: key.name, weight: li.tenantWeight(key), virtualTime: li.virtualTime[key.queue]}
+		li.tenants[key] = a
 	}
 	a.refs++
 	return a
 }
 
-func (x *limiters) tenantWeight(key tenantKey) int {
+func (li *limiters) tenantWeight(key tenantKey) int {
 	namespace, _ := key.queue.Split()
-	if l := x.declaredLimits.find(job.KeyOf(namespace, key.name)); l != nil && key.name != "" {
+	if l := li.declaredLimits.find(job.KeyOf(namespace, key.name)); l != nil && key.name != "" {
 		return max(1, l.Weight)
 	}
 	return 1
@@ -260,38 +260,38 @@ func (x *limiters) tenantWeight(key tenantKey) int {
 const maxIdleRates = 10_000
 
 // unrefConstraints releases one reference to s, and deletes the limiters that are no longer used.
-func (x *limiters) unrefConstraints(s *constraints) {
+func (li *limiters) unrefConstraints(s *constraints) {
 	if s.refs--; s.refs > 0 {
 		return
 	}
 	for _, c := range s.semaphores {
 		if c.refs--; c.refs == 0 {
-			delete(x.semaphores, c.key)
+			delete(li.semaphores, c.key)
 		}
 	}
 	for _, c := range s.rates {
 		if c.refs--; c.refs == 0 {
-			x.timers.Stop(&c.timer)
-			delete(x.rates, c.rateLimiter.key)
-			x.updateLogClockSkew() // an entry has just been applied, so the log's clock is current
-			if c.nextStartMicros > x.rateClock() && len(x.idleRateNextStarts) < maxIdleRates {
-				x.idleRateNextStarts[c.rateLimiter.key] = c.nextStartMicros
+			li.timers.Stop(&c.timer)
+			delete(li.rates, c.rateLimiter.key)
+			li.updateLogClockSkew() // an entry has just been applied, so the log's clock is current
+			if c.nextStartMicros > li.rateClock() && len(li.idleRateNextStarts) < maxIdleRates {
+				li.idleRateNextStarts[c.rateLimiter.key] = c.nextStartMicros
 			}
 		}
 	}
 	if s.sticky != nil || s.zones != nil {
-		x.placement.unref(s)
+		li.placement.unref(s)
 	}
 	if a := s.tenant; a != nil {
 		if a.refs--; a.refs == 0 {
-			delete(x.tenants, tenantKey{a.queue, a.name})
+			delete(li.tenants, tenantKey{a.queue, a.name})
 		}
 	}
 }
 
 // reserve counts a proposed dispatch to an agent, and returns the rate charges for the log. The
 // caller must call settle once.
-func (x *limiters) reserve(s *constraints, to *agent) (res reservation, charges []command.RateCharge) {
+func (li *limiters) reserve(s *constraints, to *agent) (res reservation, charges []command.RateCharge) {
 	if s == nil {
 		return res, nil
 	}
@@ -302,15 +302,15 @@ func (x *limiters) reserve(s *constraints, to *agent) (res reservation, charges 
 	}
 	for _, c := range s.rates {
 		if interval := c.interval(); interval > 0 {
-			c.nextStartMicros = max(c.nextStartMicros, x.rateClock()) + c.units*interval
-			charges = append(charges, command.RateCharge{Key: c.rateLimiter.key, DelayMicros: c.nextStartMicros - x.rateClock()})
+			c.nextStartMicros = max(c.nextStartMicros, li.rateClock()) + c.units*interval
+			charges = append(charges, command.RateCharge{Key: c.rateLimiter.key, DelayMicros: c.nextStartMicros - li.rateClock()})
 		}
 	}
 	if a := s.tenant; a != nil {
 		a.inflight++
-		a.virtualTime = max(a.virtualTime, x.virtualTime[a.queue]-1) + 1/float64(a.weight)
-		if _, fair := x.virtualTime[a.queue]; fair {
-			x.virtualTime[a.queue] = max(x.virtualTime[a.queue], a.virtualTime)
+		a.virtualTime = max(a.virtualTime, li.virtualTime[a.queue]-1) + 1/float64(a.weight)
+		if _, fair := li.virtualTime[a.queue]; fair {
+			li.virtualTime[a.queue] = max(li.virtualTime[a.queue], a.virtualTime)
 		}
 		a.fixHeapPositions()
 	}
@@ -319,52 +319,52 @@ func (x *limiters) reserve(s *constraints, to *agent) (res reservation, charges 
 
 // settleReservation records the outcome of a proposed dispatch. index is the entry that committed it, and the
 // reservation then lasts until the feed reports that entry. Zero releases the reservation.
-func (x *limiters) settleReservation(s reservation, index uint64) {
+func (li *limiters) settleReservation(s reservation, index uint64) {
 	switch {
 	case s.constraints == nil:
-	case index > x.feed.index:
-		x.committedReservations = append(x.committedReservations, committedReservation{index, s})
+	case index > li.feed.index:
+		li.committedReservations = append(li.committedReservations, committedReservation{index, s})
 	default:
-		x.releaseReservation(s)
+		li.releaseReservation(s)
 	}
 }
 
 // releaseCommitted releases the reservations whose entries the feed has reported.
-func (x *limiters) releaseCommitted() {
-	kept := x.committedReservations[:0]
-	for _, d := range x.committedReservations {
-		if d.index > x.feed.index {
+func (li *limiters) releaseCommitted() {
+	kept := li.committedReservations[:0]
+	for _, d := range li.committedReservations {
+		if d.index > li.feed.index {
 			kept = append(kept, d)
 		} else {
-			x.releaseReservation(d.reservation)
+			li.releaseReservation(d.reservation)
 		}
 	}
-	clear(x.committedReservations[len(kept):])
-	x.committedReservations = kept
+	clear(li.committedReservations[len(kept):])
+	li.committedReservations = kept
 }
 
-func (x *limiters) releaseReservation(of reservation) {
+func (li *limiters) releaseReservation(of reservation) {
 	s := of.constraints
 	of.zone.addJobs(-1)
 	for _, c := range s.semaphores {
 		c.reservedUnits -= c.units
-		x.queueRecheck(&c.blocker)
-		x.recheckOverflow(&c)
+		li.queueRecheck(&c.blocker)
+		li.recheckOverflow(&c)
 	}
 	s.addInflight(-1)
-	x.unrefConstraints(s)
+	li.unrefConstraints(s)
 }
 
 // addInflight counts jobs of the tenant that agents have.
-func (s *constraints) addInflight(n int) {
-	if s.tenant != nil {
-		s.tenant.inflight += n
-		s.tenant.fixHeapPositions()
+func (c *constraints) addInflight(n int) {
+	if c.tenant != nil {
+		c.tenant.inflight += n
+		c.tenant.fixHeapPositions()
 	}
 }
 
 // acquire counts an attempt on an agent, until release.
-func (x *limiters) acquire(s *constraints, a *agent) *spreadZone {
+func (li *limiters) acquire(s *constraints, a *agent) *spreadZone {
 	if s.sticky != nil && s.sticky.agentID == "" {
 		s.sticky.agentID = a.id
 	}
@@ -377,23 +377,23 @@ func (x *limiters) acquire(s *constraints, a *agent) *spreadZone {
 
 // release reverses acquire. If freed is set, the tenant's count was already lowered when the
 // attempt's slot was freed.
-func (x *limiters) release(s *constraints, freed bool, zone *spreadZone) {
+func (li *limiters) release(s *constraints, freed bool, zone *spreadZone) {
 	zone.addJobs(-1)
 	for _, c := range s.semaphores {
 		c.runningUnits -= c.units
-		x.queueRecheck(&c.blocker)
+		li.queueRecheck(&c.blocker)
 	}
 	if !freed {
 		s.addInflight(-1)
 	}
-	x.unrefConstraints(s)
+	li.unrefConstraints(s)
 }
 
 // queueRecheck makes the dispatch loop check whether a limit has capacity for its waiters.
-func (x *limiters) queueRecheck(r *blocker) {
+func (li *limiters) queueRecheck(r *blocker) {
 	if !r.recheckQueued && len(r.waiters.lanes) > 0 {
 		r.recheckQueued = true
-		x.recheckQueue = append(x.recheckQueue, r)
-		kick(x.dispatchKick)
+		li.recheckQueue = append(li.recheckQueue, r)
+		kick(li.dispatchKick)
 	}
 }

@@ -24,10 +24,10 @@ type limiter interface {
 
 // pruneIdleRates deletes the idle rates that have passed. It returns the current time on the log's
 // clock, in microseconds.
-func (x *limiters) pruneIdleRates() int64 {
-	now := x.rateClock()
-	maps.DeleteFunc(x.idleRateNextStarts, func(_ job.Key, next int64) bool { return next <= now })
-	return now + x.updateLogClockSkew()
+func (li *limiters) pruneIdleRates() int64 {
+	now := li.rateClock()
+	maps.DeleteFunc(li.idleRateNextStarts, func(_ job.Key, next int64) bool { return next <= now })
+	return now + li.updateLogClockSkew()
 }
 
 // pruneRatesInterval is how often rates that no longer limit anything are deleted.
@@ -59,12 +59,12 @@ func (c *semaphoreClaim) hasCapacity() bool {
 	return b == 0 || c.runningUnits+c.reservedUnits+min(c.units, b) <= b
 }
 
-func (c *semaphore) hasCapacity(s *constraints) bool {
-	i := slices.IndexFunc(s.semaphores, func(x semaphoreClaim) bool { return x.semaphore == c })
+func (se *semaphore) hasCapacity(s *constraints) bool {
+	i := slices.IndexFunc(s.semaphores, func(x semaphoreClaim) bool { return x.semaphore == se })
 	return i < 0 || s.semaphores[i].hasCapacity()
 }
 
-func (c *semaphore) armWakeup(*constraints) {}
+func (se *semaphore) armWakeup(*constraints) {}
 
 // effectiveRate is the pace in force for the charge; one without an interval is none.
 func (c *rateClaim) effectiveRate() job.RateLimit {
@@ -85,29 +85,29 @@ func (c *rateClaim) nextStart() int64 {
 	return c.nextStartMicros + (c.units-p.EffectiveBurst())*p.IntervalMicros()
 }
 
-func (m *rateLimiter) claimOf(s *constraints) *rateClaim {
-	i := slices.IndexFunc(s.rates, func(x rateClaim) bool { return x.rateLimiter == m })
+func (l *rateLimiter) claimOf(s *constraints) *rateClaim {
+	i := slices.IndexFunc(s.rates, func(x rateClaim) bool { return x.rateLimiter == l })
 	if i < 0 {
 		return nil
 	}
 	return &s.rates[i]
 }
 
-func (m *rateLimiter) hasCapacity(s *constraints) bool {
-	c := m.claimOf(s)
-	return c == nil || c.nextStart() <= m.owner.rateClock()
+func (l *rateLimiter) hasCapacity(s *constraints) bool {
+	c := l.claimOf(s)
+	return c == nil || c.nextStart() <= l.owner.rateClock()
 }
 
-func (m *rateLimiter) armWakeup(s *constraints) {
-	if c := m.claimOf(s); c != nil {
-		in := time.Duration(max(0, c.nextStart()-m.owner.rateClock())) * time.Microsecond
-		m.owner.timers.Set(&m.timer, m.owner.clock.now()+in)
+func (l *rateLimiter) armWakeup(s *constraints) {
+	if c := l.claimOf(s); c != nil {
+		in := time.Duration(max(0, c.nextStart()-l.owner.rateClock())) * time.Microsecond
+		l.owner.timers.Set(&l.timer, l.owner.clock.now()+in)
 	}
 }
 
 // check implements gate: a group waits for the first of its limits that is full, behind those
 // that wait for it already.
-func (x *limiters) check(g *readyGroup) *blocker {
+func (li *limiters) check(g *readyGroup) *blocker {
 	s := g.constraints
 	if s == nil {
 		return nil
@@ -118,7 +118,7 @@ func (x *limiters) check(g *readyGroup) *blocker {
 		}
 	}
 	for i := range s.rates {
-		if c := &s.rates[i]; c.nextStart() > x.rateClock() || c.waiters.hasGroupBefore(g) {
+		if c := &s.rates[i]; c.nextStart() > li.rateClock() || c.waiters.hasGroupBefore(g) {
 			return &c.blocker
 		}
 	}
@@ -189,18 +189,18 @@ func (d *declaredLimits) find(key job.Key) *job.Limit {
 }
 
 // setDeclared takes over what is declared now, also for what waits already.
-func (x *limiters) setDeclared(list []*job.Limit) {
-	x.declaredLimits = indexLimits(list)
-	for key, c := range x.semaphores {
+func (li *limiters) setDeclared(list []*job.Limit) {
+	li.declaredLimits = indexLimits(list)
+	for key, c := range li.semaphores {
 		c.declaredLimit = 0
-		if l := x.declaredLimits.find(key); l != nil {
+		if l := li.declaredLimits.find(key); l != nil {
 			c.declaredLimit = l.Concurrency
 		}
-		x.queueRecheck(&c.blocker)
+		li.queueRecheck(&c.blocker)
 	}
-	for key, m := range x.rates {
+	for key, m := range li.rates {
 		m.declaredRate = nil
-		if l := x.declaredLimits.find(key); l != nil {
+		if l := li.declaredLimits.find(key); l != nil {
 			m.declaredRate = l.Rate
 		}
 		if m.declaredRate != nil {
@@ -208,10 +208,10 @@ func (x *limiters) setDeclared(list []*job.Limit) {
 		} else {
 			m.setRate(m.requestedRate)
 		}
-		x.queueRecheck(&m.blocker)
+		li.queueRecheck(&m.blocker)
 	}
-	for key, a := range x.tenants {
-		if w := x.tenantWeight(key); w != a.weight {
+	for key, a := range li.tenants {
+		if w := li.tenantWeight(key); w != a.weight {
 			a.weight = w
 			a.fixHeapPositions()
 		}

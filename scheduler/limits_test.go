@@ -18,10 +18,10 @@ func limitedSpec(key string, limit int) job.Spec {
 }
 
 // activeJobs returns the jobs that agents have, by id.
-func (b *harness) activeJobs(ids ...job.ID) (list []job.ID) {
-	b.t.Helper()
+func (h *harness) activeJobs(ids ...job.ID) (list []job.ID) {
+	h.t.Helper()
 	for _, id := range ids {
-		if b.job(id).State.Active() {
+		if h.job(id).State.Active() {
 			list = append(list, id)
 		}
 	}
@@ -29,29 +29,29 @@ func (b *harness) activeJobs(ids ...job.ID) (list []job.ID) {
 }
 
 // acceptAll acknowledges all that has come.
-func (p *fakeAgent) acceptAll() {
-	for _, d := range p.takeDispatches() {
-		p.hold(d)
-		p.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
+func (f *fakeAgent) acceptAll() {
+	for _, d := range f.takeDispatches() {
+		f.hold(d)
+		f.sendMessages(wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 	}
 }
 
-func (p *fakeAgent) heldAttempts() []wire.HeldAttempt {
-	p.harness.mu.Lock()
-	defer p.harness.mu.Unlock()
-	return slices.Clone(p.held)
+func (f *fakeAgent) heldAttempts() []wire.HeldAttempt {
+	f.harness.mu.Lock()
+	defer f.harness.mu.Unlock()
+	return slices.Clone(f.held)
 }
 
 // completeByID has the agent complete a job that it has taken.
-func (p *fakeAgent) completeByID(id job.ID) {
-	p.harness.t.Helper()
-	for _, x := range p.heldAttempts() {
+func (f *fakeAgent) completeByID(id job.ID) {
+	f.harness.t.Helper()
+	for _, x := range f.heldAttempts() {
 		if x.Job == id {
-			p.complete(&wire.Dispatch{Job: x.Job, Fence: x.Fence})
+			f.complete(&wire.Dispatch{Job: x.Job, Fence: x.Fence})
 			return
 		}
 	}
-	p.harness.t.Fatalf("agent %s does not have job %d", p.id, id)
+	f.harness.t.Fatalf("agent %s does not have job %d", f.id, id)
 }
 
 func TestConcurrency(t *testing.T) {

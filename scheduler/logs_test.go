@@ -11,11 +11,11 @@ import (
 )
 
 // storedLogSeqs returns the numbers of the kept lines.
-func (b *harness) storedLogSeqs(id job.ID) (seqs []int64) {
-	b.t.Helper()
-	rows, err := b.machine.Query().JobLog(b.t.Context(), id, query.LogQuery{})
+func (h *harness) storedLogSeqs(id job.ID) (seqs []int64) {
+	h.t.Helper()
+	rows, err := h.machine.Query().JobLog(h.t.Context(), id, query.LogQuery{})
 	if err != nil {
-		b.t.Fatal(err)
+		h.t.Fatal(err)
 	}
 	for _, r := range rows {
 		seqs = append(seqs, r.Seq)
@@ -32,8 +32,8 @@ func logMessage(d *wire.Dispatch, from, to int64) wire.Message {
 }
 
 // takeLogAcks returns the acknowledgements of lines that came since.
-func (p *fakeAgent) takeLogAcks() (acks []wire.LogAck) {
-	for _, m := range p.takeInbox() {
+func (f *fakeAgent) takeLogAcks() (acks []wire.LogAck) {
+	for _, m := range f.takeInbox() {
 		if m.LogAck != nil {
 			acks = append(acks, *m.LogAck)
 		}
@@ -41,16 +41,16 @@ func (p *fakeAgent) takeLogAcks() (acks []wire.LogAck) {
 	return acks
 }
 
-func (p *fakeAgent) wantLogAcks(description string, want ...wire.LogAck) {
-	p.harness.t.Helper()
-	got := p.takeLogAcks()
+func (f *fakeAgent) wantLogAcks(description string, want ...wire.LogAck) {
+	f.harness.t.Helper()
+	got := f.takeLogAcks()
 	if len(got) != len(want) {
-		p.harness.t.Errorf("%s: %+v, want %+v", description, got, want)
+		f.harness.t.Errorf("%s: %+v, want %+v", description, got, want)
 		return
 	}
 	for i := range want {
 		if got[i] != want[i] {
-			p.harness.t.Errorf("%s: %+v, want %+v", description, got[i], want[i])
+			f.harness.t.Errorf("%s: %+v, want %+v", description, got[i], want[i])
 		}
 	}
 }

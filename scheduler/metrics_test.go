@@ -45,10 +45,10 @@ func scrape(t *testing.T, reg *prometheus.Registry) metricValues {
 }
 
 // assertValues checks values; -1 is that there is none.
-func (s metricValues) assertValues(t *testing.T, want metricValues) {
+func (m metricValues) assertValues(t *testing.T, want metricValues) {
 	t.Helper()
 	for key, v := range want {
-		got, ok := s[key]
+		got, ok := m[key]
 		if !ok {
 			got = -1
 		}
@@ -211,9 +211,9 @@ type oldestReadyCounter struct {
 	calls int
 }
 
-func (m *oldestReadyCounter) OldestReadyTime(ctx context.Context, queue job.Key, seeks int) (job.Time, error) {
-	m.calls++
-	return m.machine.OldestReadyTime(ctx, queue, seeks)
+func (c *oldestReadyCounter) OldestReadyTime(ctx context.Context, queue job.Key, seeks int) (job.Time, error) {
+	c.calls++
+	return c.machine.OldestReadyTime(ctx, queue, seeks)
 }
 
 // BenchmarkMetrics_ended is what counting by type costs each attempt.

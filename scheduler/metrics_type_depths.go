@@ -14,7 +14,7 @@ import (
 type labeledKeySet map[job.Key]struct{}
 
 // selectBusiest divides all into those that are named, at most so many, and the others.
-func (b *labeledKeySet) selectBusiest(all []record.QueueInfo, limit int) (named, others []record.QueueInfo) {
+func (k *labeledKeySet) selectBusiest(all []record.QueueInfo, limit int) (named, others []record.QueueInfo) {
 	weight := func(x *record.QueueInfo) (n int64) {
 		if x.Key() == otherLabel {
 			return -1 // it would have the series of the others
@@ -22,7 +22,7 @@ func (b *labeledKeySet) selectBusiest(all []record.QueueInfo, limit int) (named,
 		for s := job.Scheduled; s <= job.Running; s++ {
 			n += x.Counts[s]
 		}
-		if _, ok := (*b)[x.Key()]; ok {
+		if _, ok := (*k)[x.Key()]; ok {
 			n *= 2
 		}
 		return n
@@ -33,7 +33,7 @@ func (b *labeledKeySet) selectBusiest(all []record.QueueInfo, limit int) (named,
 			weights[all[i].Key()] = weight(&all[i])
 		}
 		unnamed := func(key job.Key) int {
-			if _, ok := (*b)[key]; ok {
+			if _, ok := (*k)[key]; ok {
 				return 0
 			}
 			return 1
@@ -49,9 +49,9 @@ func (b *labeledKeySet) selectBusiest(all []record.QueueInfo, limit int) (named,
 		n = min(n, last)
 	}
 	named, others = all[:n:n], all[n:]
-	*b = make(labeledKeySet, n)
+	*k = make(labeledKeySet, n)
 	for i := range named {
-		(*b)[named[i].Key()] = struct{}{}
+		(*k)[named[i].Key()] = struct{}{}
 	}
 	return named, others
 }

@@ -74,7 +74,7 @@ const (
 var phaseEventNames = [numPhaseEvents]string{"send", "stray", "reach", "miss", "return", "ack", "queue", "take", "start", "end", "forget"}
 
 // String returns the step's name.
-func (s phaseEvent) String() string { return phaseEventNames[s] }
+func (e phaseEvent) String() string { return phaseEventNames[e] }
 
 // phaseTransitions has the phase that follows. What is not in it changes nothing.
 var phaseTransitions = [phaseFinished + 1][numPhaseEvents]phase{

@@ -15,13 +15,13 @@ import (
 )
 
 // connectLabeledAgent connects an agent with labels.
-func (b *harness) connectLabeledAgent(id string, slots int, labels map[string]string) *fakeAgent {
-	b.t.Helper()
-	p := &fakeAgent{harness: b, id: id, hello: wire.Hello{
+func (h *harness) connectLabeledAgent(id string, slots int, labels map[string]string) *fakeAgent {
+	h.t.Helper()
+	p := &fakeAgent{harness: h, id: id, hello: wire.Hello{
 		Protocol: wire.ProtocolVersion, ID: id, Slots: slots, Queues: []string{"default"}, Labels: labels,
 		Capabilities: []job.Capability{{Type: "work"}},
 	}}
-	b.agents = append(b.agents, p)
+	h.agents = append(h.agents, p)
 	p.connect()
 	return p
 }
@@ -148,10 +148,10 @@ func TestRequiresMatchesReferenceModel(t *testing.T) {
 
 // checkSelectorInvariants fails the test when a job waits that a free agent may have, or when an agent has
 // one that it may not have.
-func (b *harness) checkSelectorInvariants() {
-	b.t.Helper()
+func (h *harness) checkSelectorInvariants() {
+	h.t.Helper()
 	synctest.Wait()
-	t := b.scheduler.term.Load()
+	t := h.scheduler.term.Load()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, g := range t.ready.groups {
@@ -160,11 +160,11 @@ func (b *harness) checkSelectorInvariants() {
 		}
 		s, err := selector.Parse(g.requirement.requires)
 		if err != nil {
-			b.t.Fatal(err)
+			h.t.Fatal(err)
 		}
 		for _, a := range t.agents.byKey {
 			if a.class != nil && (g.requirement.onlyAgentID == "" || g.requirement.onlyAgentID == a.id) && s.Matches(a.selectorInput()) && t.credits.availableCredit(a) > 0 && t.credits.acceptsType(a, g.key.typ) {
-				b.t.Fatalf("a job that requires %q waits, and agent %s is free: %+v", s, a.id, a.row.Labels)
+				h.t.Fatalf("a job that requires %q waits, and agent %s is free: %+v", s, a.id, a.row.Labels)
 			}
 		}
 	}
@@ -177,14 +177,14 @@ func (b *harness) checkSelectorInvariants() {
 				in = in || p.class == c
 			}
 			if should := a.class != nil && c.isCandidate(a) && s.Matches(a.selectorInput()); in != should {
-				b.t.Fatalf("agent %s is in the pool %q: %t", a.id, o.requires, in)
+				h.t.Fatalf("agent %s is in the pool %q: %t", a.id, o.requires, in)
 			}
 			if in {
 				n++
 			}
 		}
 		if n != c.agentCount {
-			b.t.Fatalf("pool %q counts %d agents and has %d", o.requires, c.agentCount, n)
+			h.t.Fatalf("pool %q counts %d agents and has %d", o.requires, c.agentCount, n)
 		}
 	}
 }

@@ -92,8 +92,8 @@ func (s *Scheduler) Prepare(items []command.Item) func([]command.Result, error) 
 }
 
 // tryAssign assigns an agent to a submission if it may have one now.
-func (p *entryAssignments) tryAssign(item int, namespace string, sub *command.Submit) {
-	t := p.term
+func (e *entryAssignments) tryAssign(item int, namespace string, sub *command.Submit) {
+	t := e.term
 	d := groupKey{job.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, model.ConstraintKeyOf(&sub.Spec)}
 	g := t.ready.groups[d]
 	if g == nil {
@@ -112,15 +112,15 @@ func (p *entryAssignments) tryAssign(item int, namespace string, sub *command.Su
 			s, charges := t.limiters.reserve(g.constraints, a)
 			assign.Rates = charges
 			sub.Assign = &assign
-			p.assigned = append(p.assigned, assignment{item, a, s})
+			e.assigned = append(e.assigned, assignment{item, a, s})
 			t.placement.assignSticky(g, a)
 			return
 		}
 	}
-	if g.skippedBy != p {
-		g.skippedBy = p
+	if g.skippedBy != e {
+		g.skippedBy = e
 		g.unassignedProposals++
-		p.skippedGroups = append(p.skippedGroups, g)
+		e.skippedGroups = append(e.skippedGroups, g)
 	}
 }
 
@@ -136,8 +136,8 @@ func (g *readyGroup) tenantsWaiting() bool {
 }
 
 // settle settles the reservations.
-func (p *entryAssignments) settle(results []command.Result, err error) {
-	t := p.term
+func (e *entryAssignments) settle(results []command.Result, err error) {
+	t := e.term
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	// A repeated request is given its first answer again, which tells of an entry of
@@ -146,8 +146,8 @@ func (p *entryAssignments) settle(results []command.Result, err error) {
 	for i := range results {
 		entryIndex = max(entryIndex, results[i].Index)
 	}
-	for _, x := range p.assigned {
-		if err == nil && x.itemIndex < len(results) && dispatchedByEntry(&results[x.itemIndex], entryIndex, p.appliedIndex) {
+	for _, x := range e.assigned {
+		if err == nil && x.itemIndex < len(results) && dispatchedByEntry(&results[x.itemIndex], entryIndex, e.appliedIndex) {
 			t.credits.settleReservation(x.agent, entryIndex)
 			t.limiters.settleReservation(x.reservation, entryIndex)
 		} else {
@@ -155,9 +155,9 @@ func (p *entryAssignments) settle(results []command.Result, err error) {
 			t.limiters.settleReservation(x.reservation, 0)
 		}
 	}
-	for _, g := range p.skippedGroups {
+	for _, g := range e.skippedGroups {
 		g.unassignedProposals--
-		if g.skippedBy == p {
+		if g.skippedBy == e {
 			g.skippedBy = nil
 		}
 		if err == nil && len(results) > 0 {

@@ -117,8 +117,8 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 	return nil
 }
 
-func (d groupKey) toQueryGroup() query.ReadyGroup {
-	return query.ReadyGroup{Queue: d.queue, Type: d.typ, ConstraintKey: d.constraintKey}
+func (k groupKey) toQueryGroup() query.ReadyGroup {
+	return query.ReadyGroup{Queue: k.queue, Type: k.typ, ConstraintKey: k.constraintKey}
 }
 
 // readPending returns up to limit pending jobs that follow after, the last position read, and whether

@@ -10,10 +10,10 @@ import (
 )
 
 // loseDispatches makes the agent's node forget a dispatch: it was lost on its way there.
-func (p *fakeAgent) loseDispatches() {
-	p.harness.mu.Lock()
-	defer p.harness.mu.Unlock()
-	p.deliveredAttempts = nil
+func (f *fakeAgent) loseDispatches() {
+	f.harness.mu.Lock()
+	defer f.harness.mu.Unlock()
+	f.deliveredAttempts = nil
 }
 
 // TestDispatchLostInTransit is about what is lost between the leader and the agent's node.

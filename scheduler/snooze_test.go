@@ -11,12 +11,12 @@ import (
 )
 
 // snooze has an agent put a job off.
-func (p *fakeAgent) snooze(d *wire.Dispatch, wait job.Duration) *wire.ResultAck {
-	p.harness.t.Helper()
-	p.release(d.Job)
-	p.takeInbox()
-	p.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", Snooze: int64(wait)}})
-	for _, m := range p.peekInbox() {
+func (f *fakeAgent) snooze(d *wire.Dispatch, wait job.Duration) *wire.ResultAck {
+	f.harness.t.Helper()
+	f.release(d.Job)
+	f.takeInbox()
+	f.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "snoozed", Snooze: int64(wait)}})
+	for _, m := range f.peekInbox() {
 		if m.ResultAck != nil {
 			return m.ResultAck
 		}

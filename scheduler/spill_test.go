@@ -19,9 +19,9 @@ import (
 const smallGroupBudget = 50_000
 
 // groupUsage returns the charged bytes and the numbers of pools and spilled queues.
-func (b *harness) groupUsage() (bytes, pools, spilled int) {
+func (h *harness) groupUsage() (bytes, pools, spilled int) {
 	synctest.Wait()
-	t := b.scheduler.term.Load()
+	t := h.scheduler.term.Load()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.ready.budget.usedBytes, len(t.placement.pools), len(t.ready.budget.spilledQueues)

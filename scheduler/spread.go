@@ -27,23 +27,23 @@ type spreadZone struct {
 }
 
 // zoneOf returns the zone of an agent.
-func (x *spreadZones) zoneOf(a *agent) *spreadZone {
-	value, _ := a.row.Label(x.label)
-	z := x.byValue[value]
+func (s *spreadZones) zoneOf(a *agent) *spreadZone {
+	value, _ := a.row.Label(s.label)
+	z := s.byValue[value]
 	if z == nil {
-		z = &spreadZone{owner: x}
-		z.poolEntry.class, z.poolEntry.zone = x.class, z
-		x.byValue[value] = z
+		z = &spreadZone{owner: s}
+		z.poolEntry.class, z.poolEntry.zone = s.class, z
+		s.byValue[value] = z
 	}
 	return z
 }
 
 // addJob counts one more job at an agent, and returns its zone; nil when there are none.
-func (x *spreadZones) addJob(a *agent) *spreadZone {
-	if x == nil {
+func (s *spreadZones) addJob(a *agent) *spreadZone {
+	if s == nil {
 		return nil
 	}
-	z := x.zoneOf(a)
+	z := s.zoneOf(a)
 	z.addJobs(1)
 	return z
 }

@@ -19,10 +19,10 @@ type whenFullPolicy struct {
 }
 
 // queueOverflow has a group looked at that waits for a limit, if its jobs are not to wait.
-func (x *limiters) queueOverflow(g *readyGroup) {
+func (li *limiters) queueOverflow(g *readyGroup) {
 	if g.constraints.hasOverflowPolicy {
-		x.overflowingGroups = append(x.overflowingGroups, g)
-		kick(x.overflowKick)
+		li.overflowingGroups = append(li.overflowingGroups, g)
+		kick(li.overflowKick)
 	}
 }
 
@@ -155,13 +155,13 @@ func (wf *whenFullPolicy) cancelOldest(g *readyGroup, c *semaphoreClaim, waiting
 
 // recheckOverflow applies the age-based policies again to the jobs that wait for c. Those policies
 // compare against attempts, so they cannot see a job while its dispatch is being committed.
-func (x *limiters) recheckOverflow(c *semaphoreClaim) {
+func (li *limiters) recheckOverflow(c *semaphoreClaim) {
 	if c.whenFull != job.CancelOldest && c.whenFull != job.KeepNewest {
 		return
 	}
 	for _, p := range c.waiters.lanes {
 		for _, m := range p.groups {
-			x.queueOverflow(m.group)
+			li.queueOverflow(m.group)
 		}
 	}
 }

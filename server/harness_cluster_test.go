@@ -46,21 +46,21 @@ func newKeyFile(t *testing.T) string {
 }
 
 // addNodes makes n nodes, which are not started.
-func (f *testCluster) addNodes(n int) []*testNode {
-	f.t.Helper()
+func (t *testCluster) addNodes(n int) []*testNode {
+	t.t.Helper()
 	for range n {
-		f.nodes = append(f.nodes, &testNode{testCluster: f, dataDir: newDataDir(f.t), httpAddr: freeAddr(f.t), clusterAddr: freeAddr(f.t)})
+		t.nodes = append(t.nodes, &testNode{testCluster: t, dataDir: newDataDir(t.t), httpAddr: freeAddr(t.t), clusterAddr: freeAddr(t.t)})
 	}
-	return f.nodes[len(f.nodes)-n:]
+	return t.nodes[len(t.nodes)-n:]
 }
 
 // spawn starts a node with what it is told in the environment, on the addresses it has
 // now.
-func (v *testNode) spawn(env ...string) {
-	v.testCluster.t.Helper()
-	v.client = newClient(v.testCluster.t, "http://"+v.httpAddr)
-	v.childProcess = spawnChild(v.testCluster.t, "node", slices.Concat([]string{
-		dataEnv + "=" + v.dataDir, httpEnv + "=" + v.httpAddr, clusterEnv + "=" + v.clusterAddr, clusterKeyEnv + "=" + v.testCluster.keyFile, logLevelEnv + "=info",
+func (n *testNode) spawn(env ...string) {
+	n.testCluster.t.Helper()
+	n.client = newClient(n.testCluster.t, "http://"+n.httpAddr)
+	n.childProcess = spawnChild(n.testCluster.t, "node", slices.Concat([]string{
+		dataEnv + "=" + n.dataDir, httpEnv + "=" + n.httpAddr, clusterEnv + "=" + n.clusterAddr, clusterKeyEnv + "=" + n.testCluster.keyFile, logLevelEnv + "=info",
 	}, env)...)
 }
 
@@ -85,9 +85,9 @@ func joinEnvFor(list ...*testNode) string {
 func bootstrapExpectEnvFor(n int) string { return fmt.Sprintf("%s=%d", bootstrapExpectEnv, n) }
 
 // bootstrap starts n nodes, each with the same command, and waits until they are a cluster.
-func (f *testCluster) bootstrap(n int) []*testNode {
-	f.t.Helper()
-	list := f.addNodes(n)
+func (t *testCluster) bootstrap(n int) []*testNode {
+	t.t.Helper()
+	list := t.addNodes(n)
 	for _, v := range list {
 		if n == 1 {
 			v.spawn(bootstrapExpectEnvFor(n))
@@ -95,14 +95,14 @@ func (f *testCluster) bootstrap(n int) []*testNode {
 			v.spawn(joinEnvFor(list...), bootstrapExpectEnvFor(n))
 		}
 	}
-	mustBeReady(f.t, list...)
-	f.waitForAgreement(n, list...)
+	mustBeReady(t.t, list...)
+	t.waitForAgreement(n, list...)
 	return list
 }
 
 // eventually waits until ok, which is asked again and again.
-func (f *testCluster) eventually(description string, ok func() (bool, string)) {
-	f.t.Helper()
+func (t *testCluster) eventually(description string, ok func() (bool, string)) {
+	t.t.Helper()
 	limit := time.After(testTimeout)
 	for {
 		good, state := ok()
@@ -112,37 +112,37 @@ func (f *testCluster) eventually(description string, ok func() (bool, string)) {
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-limit:
-			for _, v := range f.nodes {
+			for _, v := range t.nodes {
 				if v.childProcess != nil {
-					f.t.Logf("node at %s:\n%s", v.httpAddr, v.stderr)
+					t.t.Logf("node at %s:\n%s", v.httpAddr, v.stderr)
 				}
 			}
-			f.t.Fatalf("still not: %s; %s", description, state)
+			t.t.Fatalf("still not: %s; %s", description, state)
 		}
 	}
 }
 
 // status is how a node sees the cluster.
-func (v *testNode) status() (*api.ClusterInfo, error) {
-	return v.client.Cluster(timeoutContext(v.testCluster.t))
+func (n *testNode) status() (*api.ClusterInfo, error) {
+	return n.client.Cluster(timeoutContext(n.testCluster.t))
 }
 
 // id of the node, which must answer.
-func (v *testNode) id() string {
-	v.testCluster.t.Helper()
-	c, err := v.status()
+func (n *testNode) id() string {
+	n.testCluster.t.Helper()
+	c, err := n.status()
 	if err != nil {
-		v.testCluster.t.Fatal(err)
+		n.testCluster.t.Fatal(err)
 	}
 	return c.Node
 }
 
 // waitForAgreement waits until these nodes see the same cluster with that many voters, all at
 // their addresses and alive, and the same leader.
-func (f *testCluster) waitForAgreement(voters int, list ...*testNode) *api.ClusterInfo {
-	f.t.Helper()
+func (t *testCluster) waitForAgreement(voters int, list ...*testNode) *api.ClusterInfo {
+	t.t.Helper()
 	var seen *api.ClusterInfo
-	f.eventually(fmt.Sprintf("%d voters", voters), func() (bool, string) {
+	t.eventually(fmt.Sprintf("%d voters", voters), func() (bool, string) {
 		seen = nil
 		for _, v := range list {
 			c, err := v.status()
@@ -185,29 +185,29 @@ func submitToEach(t *testing.T, list ...*testNode) {
 }
 
 // waitForJob waits until the node shows the job.
-func (v *testNode) waitForJob(id job.ID) {
-	v.testCluster.t.Helper()
-	v.testCluster.eventually(fmt.Sprintf("job %d on %s", id, v.httpAddr), func() (bool, string) {
-		_, err := v.client.Get(timeoutContext(v.testCluster.t), id)
+func (n *testNode) waitForJob(id job.ID) {
+	n.testCluster.t.Helper()
+	n.testCluster.eventually(fmt.Sprintf("job %d on %s", id, n.httpAddr), func() (bool, string) {
+		_, err := n.client.Get(timeoutContext(n.testCluster.t), id)
 		return err == nil, fmt.Sprint(err)
 	})
 }
 
 // waitForOutput waits until the process has said the text.
-func (v *testNode) waitForOutput(text string) {
-	v.testCluster.t.Helper()
-	v.testCluster.eventually(v.httpAddr+" says "+text, func() (bool, string) { return strings.Contains(v.stderr.String(), text), "" })
+func (n *testNode) waitForOutput(text string) {
+	n.testCluster.t.Helper()
+	n.testCluster.eventually(n.httpAddr+" says "+text, func() (bool, string) { return strings.Contains(n.stderr.String(), text), "" })
 }
 
 // leader is the one of these nodes that leads now.
-func (f *testCluster) leader(list ...*testNode) *testNode {
-	f.t.Helper()
-	c := f.waitForAgreement(len(list), list...)
+func (t *testCluster) leader(list ...*testNode) *testNode {
+	t.t.Helper()
+	c := t.waitForAgreement(len(list), list...)
 	for _, v := range list {
 		if v.id() == c.Leader {
 			return v
 		}
 	}
-	f.t.Fatalf("no node is the leader %s", c.Leader)
+	t.t.Fatalf("no node is the leader %s", c.Leader)
 	return nil
 }

@@ -22,10 +22,10 @@ import (
 )
 
 // readyz returns the node's response to GET /readyz, and whether it is ready.
-func (v *testNode) readyz() (bool, string) {
-	req, err := http.NewRequestWithContext(timeoutContext(v.testCluster.t), http.MethodGet, "http://"+v.httpAddr+"/readyz", nil)
+func (n *testNode) readyz() (bool, string) {
+	req, err := http.NewRequestWithContext(timeoutContext(n.testCluster.t), http.MethodGet, "http://"+n.httpAddr+"/readyz", nil)
 	if err != nil {
-		v.testCluster.t.Fatal(err)
+		n.testCluster.t.Fatal(err)
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
@@ -37,19 +37,19 @@ func (v *testNode) readyz() (bool, string) {
 }
 
 // waitUntilUnready waits until /readyz fails with text.
-func (v *testNode) waitUntilUnready(text string) {
-	v.testCluster.t.Helper()
-	v.testCluster.eventually("/readyz reports "+text, func() (bool, string) {
-		ready, body := v.readyz()
+func (n *testNode) waitUntilUnready(text string) {
+	n.testCluster.t.Helper()
+	n.testCluster.eventually("/readyz reports "+text, func() (bool, string) {
+		ready, body := n.readyz()
 		return !ready && strings.Contains(body, text), body
 	})
 }
 
 // waitForConflict waits until the node's cluster status has a conflict that contains text.
-func (v *testNode) waitForConflict(text string) {
-	v.testCluster.t.Helper()
-	v.testCluster.eventually("the status reports "+text, func() (bool, string) {
-		c, err := v.status()
+func (n *testNode) waitForConflict(text string) {
+	n.testCluster.t.Helper()
+	n.testCluster.eventually("the status reports "+text, func() (bool, string) {
+		c, err := n.status()
 		if err != nil {
 			return false, err.Error()
 		}
@@ -60,9 +60,9 @@ func (v *testNode) waitForConflict(text string) {
 }
 
 // wipe kills the node and gives it an empty data directory.
-func (v *testNode) wipe() {
-	v.kill()
-	v.dataDir = newDataDir(v.testCluster.t)
+func (n *testNode) wipe() {
+	n.kill()
+	n.dataDir = newDataDir(n.testCluster.t)
 }
 
 // submitContinuously submits jobs to any of the nodes. stop returns the payload of each acknowledged job.

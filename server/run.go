@@ -50,10 +50,10 @@ func startComponent(name string, run func(context.Context) error, fail context.C
 }
 
 // stopAndWait cancels the component, waits for it and returns its error.
-func (p *component) stopAndWait() error {
-	p.cancel()
-	<-p.done
-	return p.err
+func (c *component) stopAndWait() error {
+	c.cancel()
+	<-c.done
+	return c.err
 }
 
 // Run runs the node until ctx ends or a component fails. It then stops accepting requests, tells

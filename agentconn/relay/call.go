@@ -73,21 +73,21 @@ type nodeCall struct {
 	inputReaders []*agentconn.CallInputReader
 }
 
-func (x *nodeCall) attachInput(in *agentconn.CallInput, elsewhere bool) {
+func (c *nodeCall) attachInput(in *agentconn.CallInput, elsewhere bool) {
 	if in == nil {
 		return
 	}
-	n := len(x.agents)
+	n := len(c.agents)
 	if elsewhere {
 		n = 1
 	}
 	for range n {
-		x.inputReaders = append(x.inputReaders, in.NewReader())
+		c.inputReaders = append(c.inputReaders, in.NewReader())
 	}
 }
 
-func (x *nodeCall) close() {
-	for _, in := range x.inputReaders {
+func (c *nodeCall) close() {
+	for _, in := range c.inputReaders {
 		in.Close()
 	}
 }
@@ -104,16 +104,16 @@ type replySink struct {
 // errCallerGone stops a stream whose caller no longer reads replies.
 var errCallerGone = errors.New("the caller wants nothing more")
 
-func (t *replySink) deliver(ctx context.Context, agent job.Key, m *wire.Message) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.err != nil || ctx.Err() != nil {
+func (s *replySink) deliver(ctx context.Context, agent job.Key, m *wire.Message) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.err != nil || ctx.Err() != nil {
 		return false
 	}
-	if t.err = t.onMessage(agent, m); t.err != nil {
-		t.cancel(t.err)
+	if s.err = s.onMessage(agent, m); s.err != nil {
+		s.cancel(s.err)
 	}
-	return t.err == nil
+	return s.err == nil
 }
 
 // failureReply returns the reply that stands in for an agent that could not answer.

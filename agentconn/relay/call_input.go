@@ -18,23 +18,23 @@ type callInputRegistry struct {
 }
 
 // add registers r and returns the ID under which another node can fetch it.
-func (l *callInputRegistry) add(r *agentconn.CallInputReader) string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.byID == nil {
-		l.byID = make(map[string]*agentconn.CallInputReader)
+func (i *callInputRegistry) add(r *agentconn.CallInputReader) string {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.byID == nil {
+		i.byID = make(map[string]*agentconn.CallInputReader)
 	}
 	id := rand.Text()
-	l.byID[id] = r
+	i.byID[id] = r
 	return id
 }
 
 // take removes and returns the reader with the given ID, or nil if there is none.
-func (l *callInputRegistry) take(id string) *agentconn.CallInputReader {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	r := l.byID[id]
-	delete(l.byID, id)
+func (i *callInputRegistry) take(id string) *agentconn.CallInputReader {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	r := i.byID[id]
+	delete(i.byID, id)
 	return r
 }
 

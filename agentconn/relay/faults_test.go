@@ -19,11 +19,11 @@ import (
 )
 
 // injectFaults severs connections of all kinds now and then until ctx ends.
-func (w *simCluster) injectFaults(ctx context.Context, random *rand.Rand) {
+func (s *simCluster) injectFaults(ctx context.Context, random *rand.Rand) {
 	for ctx.Err() == nil {
 		time.Sleep(time.Duration(random.IntN(300)) * time.Millisecond)
 		from := byte("na"[random.IntN(2)]) // between nodes, or those of agents
-		w.network.sever(func(f, t string) bool { return f[0] == from && t[0] == 'n' && random.IntN(2) == 0 })
+		s.network.sever(func(f, t string) bool { return f[0] == from && t[0] == 'n' && random.IntN(2) == 0 })
 	}
 }
 
@@ -146,8 +146,8 @@ func TestOutputUnderConnectionFaults(t *testing.T) {
 }
 
 // agentNodeOr is the node that an agent is connected to, or another one when there is none.
-func (w *simCluster) agentNodeOr(id, other string) string {
-	if node := w.nodeOf(id); node != "" {
+func (s *simCluster) agentNodeOr(id, other string) string {
+	if node := s.nodeOf(id); node != "" {
 		return node
 	}
 	return other

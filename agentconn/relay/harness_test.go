@@ -91,21 +91,21 @@ func runSimCluster(t *testing.T, n int, f func(w *simCluster)) {
 	})
 }
 
-func (w *simCluster) addNode(id string) {
-	x := &simNode{sim: w, id: id, url: "http://" + id, stop: func() {}}
+func (s *simCluster) addNode(id string) {
+	x := &simNode{sim: s, id: id, url: "http://" + id, stop: func() {}}
 	log := slog.New(slog.DiscardHandler)
 	if os.Getenv("ORRERY_TEST_LOG") != "" {
 		log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("on", id)
 	}
 	x.mesh = link.New(link.Config{
-		NodeID: id, Listener: w.network.listen(id + ":link"), Log: log,
+		NodeID: id, Listener: s.network.listen(id + ":link"), Log: log,
 		Dial: func(ctx context.Context, node string) (net.Conn, error) {
-			return w.network.dial(ctx, id, node+":link")
+			return s.network.dial(ctx, id, node+":link")
 		},
 		PeerID: func(c net.Conn) string { return c.(*simConn).from },
 	})
 	others := func() (ids []string) {
-		for _, y := range w.nodes {
+		for _, y := range s.nodes {
 			if y != x {
 				ids = append(ids, y.id)
 			}
@@ -113,36 +113,36 @@ func (w *simCluster) addNode(id string) {
 		return ids
 	}
 	x.relay = New(Config{NodeID: id, Mesh: lossyMesh{x.mesh, x}, PeerIDs: others, Log: log})
-	x.sched = scheduler.New(scheduler.Config{Machine: w.machine, Propose: x.propose, Send: x.relay.Deliver, Log: log, OnRepair: func(description string) {
-		w.t.Errorf("the leader repaired its accounting: %s", description)
+	x.sched = scheduler.New(scheduler.Config{Machine: s.machine, Propose: x.propose, Send: x.relay.Deliver, Log: log, OnRepair: func(description string) {
+		s.t.Errorf("the leader repaired its accounting: %s", description)
 	}})
 	x.hub = agentconn.New(agentconn.Config{
-		NodeID: id, ClusterID: w.machine.ClusterID, SendToLeader: x.relay.SendToLeader, Log: log,
-		NodeURLs: w.urls,
+		NodeID: id, ClusterID: s.machine.ClusterID, SendToLeader: x.relay.SendToLeader, Log: log,
+		NodeURLs: s.urls,
 	})
 	x.relay.Bind(x.hub, x.sched)
-	w.nodes = append(w.nodes, x)
+	s.nodes = append(s.nodes, x)
 }
 
 // urls are the addresses of the nodes that take agents.
-func (w *simCluster) urls() (urls []string) {
-	w.drainMu.Lock()
-	defer w.drainMu.Unlock()
-	for _, x := range w.nodes {
-		if !w.drainingNodes[x.id] {
+func (s *simCluster) urls() (urls []string) {
+	s.drainMu.Lock()
+	defer s.drainMu.Unlock()
+	for _, x := range s.nodes {
+		if !s.drainingNodes[x.id] {
 			urls = append(urls, x.url)
 		}
 	}
 	return urls
 }
 
-func (w *simCluster) setDraining(id string, on bool) {
-	w.drainMu.Lock()
-	defer w.drainMu.Unlock()
-	if w.drainingNodes == nil {
-		w.drainingNodes = make(map[string]bool)
+func (s *simCluster) setDraining(id string, on bool) {
+	s.drainMu.Lock()
+	defer s.drainMu.Unlock()
+	if s.drainingNodes == nil {
+		s.drainingNodes = make(map[string]bool)
 	}
-	w.drainingNodes[id] = on
+	s.drainingNodes[id] = on
 }
 
 // lossyMesh drops what simNode.lossy tells it to.
@@ -160,27 +160,27 @@ func (m lossyMesh) Send(node, method string, body []byte) bool {
 }
 
 // run runs the node until stop is called.
-func (x *simNode) run() {
+func (n *simNode) run() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	start := func(ctx context.Context, f func(context.Context) error) {
 		wg.Go(func() {
 			if err := f(ctx); err != nil {
-				x.sim.t.Errorf("node %s: %v", x.id, err)
+				n.sim.t.Errorf("node %s: %v", n.id, err)
 			}
 		})
 	}
-	start(ctx, x.mesh.Run)
-	start(ctx, x.relay.Run)
+	start(ctx, n.mesh.Run)
+	start(ctx, n.relay.Run)
 	hubCtx, stopHub := context.WithCancel(ctx)
-	x.stopHub = stopHub
-	start(hubCtx, x.hub.Run)
-	srv := &http.Server{Handler: x.hub, ReadHeaderTimeout: time.Minute}
-	wg.Go(func() { _ = srv.Serve(x.sim.network.listen(x.id)) })
-	for _, y := range x.sim.nodes {
-		x.mesh.Connect(y.id)
+	n.stopHub = stopHub
+	start(hubCtx, n.hub.Run)
+	srv := &http.Server{Handler: n.hub, ReadHeaderTimeout: time.Minute}
+	wg.Go(func() { _ = srv.Serve(n.sim.network.listen(n.id)) })
+	for _, y := range n.sim.nodes {
+		n.mesh.Connect(y.id)
 	}
-	x.stop = sync.OnceFunc(func() {
+	n.stop = sync.OnceFunc(func() {
 		cancel()
 		_ = srv.Close()
 		wg.Wait()
@@ -188,30 +188,30 @@ func (x *simNode) run() {
 }
 
 // stopHub has a node take no agents any more, and send its own away.
-func (w *simCluster) stopHub(x *simNode) {
+func (s *simCluster) stopHub(x *simNode) {
 	x.stopHub()
 	synctest.Wait()
 }
 
 // kill takes a node away at once: nobody hears of it again.
-func (w *simCluster) kill(x *simNode) {
-	w.network.isolate(x.id)
-	if w.leader == x {
-		w.setLeader(nil)
+func (s *simCluster) kill(x *simNode) {
+	s.network.isolate(x.id)
+	if s.leader == x {
+		s.setLeader(nil)
 	}
 }
 
 // setLeader makes a node the leader, and ends the term before. Everybody hears of it after
 // a moment that differs.
-func (w *simCluster) setLeader(x *simNode) {
-	w.endTerm()
-	w.logMu.Lock()
-	w.leader = x
-	w.entries.Term++
-	term := w.entries.Term
-	w.logMu.Unlock()
+func (s *simCluster) setLeader(x *simNode) {
+	s.endTerm()
+	s.logMu.Lock()
+	s.leader = x
+	s.entries.Term++
+	term := s.entries.Term
+	s.logMu.Unlock()
 	id := ""
-	w.endTerm = func() {}
+	s.endTerm = func() {}
 	if x != nil {
 		id = x.id
 		ctx, cancel := context.WithCancel(context.Background())
@@ -220,16 +220,16 @@ func (w *simCluster) setLeader(x *simNode) {
 			defer close(done)
 			defer x.relay.BeginTerm(term)()
 			if err := x.sched.Lead(ctx, term); err != nil {
-				w.t.Errorf("lead: %v", err)
+				s.t.Errorf("lead: %v", err)
 			}
 		}()
-		w.endTerm = func() {
+		s.endTerm = func() {
 			cancel()
 			<-done
 		}
 	}
 	var notified sync.WaitGroup
-	for _, y := range w.nodes {
+	for _, y := range s.nodes {
 		notified.Go(func() {
 			time.Sleep(rand.N(20 * time.Millisecond))
 			y.relay.LeaderChanged(id)
@@ -239,53 +239,53 @@ func (w *simCluster) setLeader(x *simNode) {
 	synctest.Wait()
 }
 
-func (x *simNode) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-	w := x.sim
+func (n *simNode) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	w := n.sim
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	w.logMu.Lock()
 	defer w.logMu.Unlock()
-	if w.leader != x {
+	if w.leader != n {
 		return nil, job.ErrNotLeader
 	}
-	return w.entries.Apply(w.t, w.machine, x.sched.Prepare, items)
+	return w.entries.Apply(w.t, w.machine, n.sched.Prepare, items)
 }
 
 // commit applies commands, whether or not there is a leader.
-func (w *simCluster) commit(commands ...command.Command) []command.Result {
-	w.t.Helper()
-	return fsmtest.MustPropose(w.t, func(_ context.Context, items ...command.Item) ([]command.Result, error) {
-		w.logMu.Lock()
-		defer w.logMu.Unlock()
+func (s *simCluster) commit(commands ...command.Command) []command.Result {
+	s.t.Helper()
+	return fsmtest.MustPropose(s.t, func(_ context.Context, items ...command.Item) ([]command.Result, error) {
+		s.logMu.Lock()
+		defer s.logMu.Unlock()
 		var prepare fsmtest.PrepareFunc
-		if w.leader != nil {
-			prepare = w.leader.sched.Prepare
+		if s.leader != nil {
+			prepare = s.leader.sched.Prepare
 		}
-		return w.entries.Apply(w.t, w.machine, prepare, items)
+		return s.entries.Apply(s.t, s.machine, prepare, items)
 	}, commands...)
 }
 
-func (w *simCluster) submit(spec job.Spec) job.ID {
-	w.t.Helper()
+func (s *simCluster) submit(spec job.Spec) job.ID {
+	s.t.Helper()
 	spec.Type = "work"
 	spec.Priority = job.DefaultPriority
 	model.NormalizeSpec(&spec)
-	return w.commit(&command.Submit{Spec: spec})[0].Job
+	return s.commit(&command.Submit{Spec: spec})[0].Job
 }
 
-func (w *simCluster) job(id job.ID) *job.Job {
-	w.t.Helper()
-	j, err := w.machine.Job(w.t.Context(), id)
+func (s *simCluster) job(id job.ID) *job.Job {
+	s.t.Helper()
+	j, err := s.machine.Job(s.t.Context(), id)
 	if err != nil {
-		w.t.Fatal(err)
+		s.t.Fatal(err)
 	}
 	return j
 }
 
 // waitUntil lets time pass until something is so, at most an hour.
-func (w *simCluster) waitUntil(description string, is func() bool) {
-	w.t.Helper()
+func (s *simCluster) waitUntil(description string, is func() bool) {
+	s.t.Helper()
 	for range 36_000 {
 		synctest.Wait()
 		if is() {
@@ -293,12 +293,12 @@ func (w *simCluster) waitUntil(description string, is func() bool) {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	w.t.Fatalf("it never came to it that %s", description)
+	s.t.Fatalf("it never came to it that %s", description)
 }
 
 // nodeOf returns the node that an agent is connected to, by the record.
-func (w *simCluster) nodeOf(id string) string {
-	row, err := w.machine.Agent(job.Key(id))
+func (s *simCluster) nodeOf(id string) string {
+	row, err := s.machine.Agent(job.Key(id))
 	if err != nil || row.Status != job.AgentReady {
 		return ""
 	}
@@ -306,19 +306,19 @@ func (w *simCluster) nodeOf(id string) string {
 }
 
 // startAgent runs a real agent until the bubble ends. Handlers for "work" call do.
-func (w *simCluster) startAgent(id string, slots int, addrs []string, do func(ctx context.Context, j *agent.Job[job.JSON]) error) {
-	w.t.Helper()
+func (s *simCluster) startAgent(id string, slots int, addrs []string, do func(ctx context.Context, j *agent.Job[job.JSON]) error) {
+	s.t.Helper()
 	a, err := agent.New(agent.Config{
 		ID: id, Slots: slots, Addrs: addrs, Log: slog.New(slog.DiscardHandler),
 		HTTP: &http.Client{Transport: &http.Transport{
 			DisableKeepAlives: true,
 			DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
-				return w.network.dial(ctx, id, strings.TrimSuffix(addr, ":80"))
+				return s.network.dial(ctx, id, strings.TrimSuffix(addr, ":80"))
 			},
 		}},
 	})
 	if err != nil {
-		w.t.Fatal(err)
+		s.t.Fatal(err)
 	}
 	agent.Handle(a, "work", func(ctx context.Context, j *agent.Job[job.JSON]) (string, error) { return id, do(ctx, j) })
 	ctx, cancel := context.WithCancel(context.Background())
@@ -326,11 +326,11 @@ func (w *simCluster) startAgent(id string, slots int, addrs []string, do func(ct
 	go func() {
 		defer close(done)
 		if err := a.Run(ctx); err != nil {
-			w.t.Errorf("agent %s: %v", id, err)
+			s.t.Errorf("agent %s: %v", id, err)
 		}
 	}()
-	end := w.nodes[0].stop // the agents end before the nodes do
-	w.nodes[0].stop = sync.OnceFunc(func() {
+	end := s.nodes[0].stop // the agents end before the nodes do
+	s.nodes[0].stop = sync.OnceFunc(func() {
 		cancel()
 		go func() { _ = a.Close() }()
 		<-done
@@ -375,20 +375,20 @@ type simConn struct {
 	once     sync.Once
 }
 
-func (r *simNetwork) listen(name string) *simListener {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (n *simNetwork) listen(name string) *simListener {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	l := &simListener{conns: make(chan net.Conn), done: make(chan struct{})}
-	r.listeners[name] = l
+	n.listeners[name] = l
 	return l
 }
 
-func (r *simNetwork) dial(ctx context.Context, from, to string) (net.Conn, error) {
-	r.mu.Lock()
-	l := r.listeners[to]
+func (n *simNetwork) dial(ctx context.Context, from, to string) (net.Conn, error) {
+	n.mu.Lock()
+	l := n.listeners[to]
 	node := strings.TrimSuffix(to, ":link")
-	blocked := r.isolated[from] || r.isolated[node]
-	r.mu.Unlock()
+	blocked := n.isolated[from] || n.isolated[node]
+	n.mu.Unlock()
 	if blocked {
 		select { // as when packets vanish
 		case <-ctx.Done():
@@ -401,7 +401,7 @@ func (r *simNetwork) dial(ctx context.Context, from, to string) (net.Conn, error
 		return nil, errors.New("nobody listens")
 	}
 	a, b := net.Pipe()
-	x, y := &simConn{Conn: a, from: from, to: node, network: r, closed: make(chan struct{})}, &simConn{Conn: b, from: from, to: node, network: r, closed: make(chan struct{})}
+	x, y := &simConn{Conn: a, from: from, to: node, network: n, closed: make(chan struct{})}, &simConn{Conn: b, from: from, to: node, network: n, closed: make(chan struct{})}
 	select {
 	case l.conns <- y:
 	case <-l.done:
@@ -409,9 +409,9 @@ func (r *simNetwork) dial(ctx context.Context, from, to string) (net.Conn, error
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.openConns = append(slices.DeleteFunc(r.openConns, func(c *simConn) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.openConns = append(slices.DeleteFunc(n.openConns, func(c *simConn) bool {
 		select {
 		case <-c.closed:
 			return true
@@ -431,10 +431,10 @@ func (c *simConn) Close() error {
 	return c.Conn.Close()
 }
 
-func (r *simNetwork) isPartitioned(c *simConn) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.isolated[c.from] || r.isolated[c.to]
+func (n *simNetwork) isPartitioned(c *simConn) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.isolated[c.from] || n.isolated[c.to]
 }
 
 // Read implements net.Conn.
@@ -461,10 +461,10 @@ func (c *simConn) waitUntilClosed() error {
 }
 
 // sever breaks the connections between two, for which which returns true.
-func (r *simNetwork) sever(which func(from, to string) bool) {
-	r.mu.Lock()
-	open := slices.Clone(r.openConns)
-	r.mu.Unlock()
+func (n *simNetwork) sever(which func(from, to string) bool) {
+	n.mu.Lock()
+	open := slices.Clone(n.openConns)
+	n.mu.Unlock()
 	for _, c := range open {
 		if which(c.from, c.to) {
 			_ = c.Conn.Close()
@@ -473,19 +473,19 @@ func (r *simNetwork) sever(which func(from, to string) bool) {
 }
 
 // isolate cuts a node off without a word to anybody.
-func (r *simNetwork) isolate(name string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.isolated == nil {
-		r.isolated = make(map[string]bool)
+func (n *simNetwork) isolate(name string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.isolated == nil {
+		n.isolated = make(map[string]bool)
 	}
-	r.isolated[name] = true
+	n.isolated[name] = true
 }
 
 // rejoin ends the isolation of one. What it had open breaks.
-func (r *simNetwork) rejoin(name string) {
-	r.mu.Lock()
-	delete(r.isolated, name)
-	r.mu.Unlock()
-	r.sever(func(from, to string) bool { return from == name || to == name })
+func (n *simNetwork) rejoin(name string) {
+	n.mu.Lock()
+	delete(n.isolated, name)
+	n.mu.Unlock()
+	n.sever(func(from, to string) bool { return from == name || to == name })
 }

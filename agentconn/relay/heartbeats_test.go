@@ -16,12 +16,12 @@ type recordingScheduler struct {
 	batchSizes chan int
 }
 
-func (i *recordingScheduler) Deliver(envs []wire.Envelope) { i.batchSizes <- len(envs) }
+func (s *recordingScheduler) Deliver(envs []wire.Envelope) { s.batchSizes <- len(envs) }
 
 // takeBatchSizes returns the sizes since the last call.
-func (i *recordingScheduler) takeBatchSizes() (sizes []int) {
-	for len(i.batchSizes) > 0 {
-		sizes = append(sizes, <-i.batchSizes)
+func (s *recordingScheduler) takeBatchSizes() (sizes []int) {
+	for len(s.batchSizes) > 0 {
+		sizes = append(sizes, <-s.batchSizes)
 	}
 	return sizes
 }

@@ -15,16 +15,16 @@ import (
 
 // checkLog reads the log of a job's attempt and checks that every line is there once and
 // in order, or said to be missing. It returns how many there are and how many not.
-func (w *simCluster) checkLog(id job.ID, attempt int) (lines, missing int64) {
-	w.t.Helper()
-	rows, err := w.machine.Query().JobLog(w.t.Context(), id, query.LogQuery{Attempt: attempt})
+func (s *simCluster) checkLog(id job.ID, attempt int) (lines, missing int64) {
+	s.t.Helper()
+	rows, err := s.machine.Query().JobLog(s.t.Context(), id, query.LogQuery{Attempt: attempt})
 	if err != nil {
-		w.t.Fatal(err)
+		s.t.Fatal(err)
 	}
 	last := int64(0)
 	for _, r := range rows {
 		if r.Seq != last+r.DroppedLines+1 || r.Text != fmt.Sprint("line ", r.Seq) {
-			w.t.Errorf("line %d, %q, after line %d, with %d cut", r.Seq, r.Text, last, r.DroppedLines)
+			s.t.Errorf("line %d, %q, after line %d, with %d cut", r.Seq, r.Text, last, r.DroppedLines)
 		}
 		lines, missing, last = lines+1, missing+r.DroppedLines, r.Seq
 	}
@@ -32,13 +32,13 @@ func (w *simCluster) checkLog(id job.ID, attempt int) (lines, missing int64) {
 }
 
 // agentNode returns the node that an agent is connected to.
-func (w *simCluster) agentNode(id string) *simNode {
-	for _, x := range w.nodes {
-		if x.id == w.nodeOf(id) {
+func (s *simCluster) agentNode(id string) *simNode {
+	for _, x := range s.nodes {
+		if x.id == s.nodeOf(id) {
 			return x
 		}
 	}
-	w.t.Fatalf("agent %s is nowhere", id)
+	s.t.Fatalf("agent %s is nowhere", id)
 	return nil
 }
 

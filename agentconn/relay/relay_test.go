@@ -33,20 +33,20 @@ func newExecutionTracker(t *testing.T) *executionTracker {
 }
 
 // handler is a handler that takes a while, and writes down what else runs at that time.
-func (d *executionTracker) handler(id string, minDuration, maxDuration time.Duration) func(context.Context, *agent.Job[job.JSON]) error {
+func (t *executionTracker) handler(id string, minDuration, maxDuration time.Duration) func(context.Context, *agent.Job[job.JSON]) error {
 	return func(ctx context.Context, j *agent.Job[job.JSON]) error {
-		d.mu.Lock()
-		if other := d.running[j.ID]; other != "" {
-			d.t.Errorf("job %d is executed by %s while %s executes it", j.ID, id, other)
+		t.mu.Lock()
+		if other := t.running[j.ID]; other != "" {
+			t.t.Errorf("job %d is executed by %s while %s executes it", j.ID, id, other)
 		}
-		d.running[j.ID] = fmt.Sprintf("%s as attempt %d", id, j.Attempt)
-		d.executions[j.ID]++
-		d.started++
-		d.mu.Unlock()
+		t.running[j.ID] = fmt.Sprintf("%s as attempt %d", id, j.Attempt)
+		t.executions[j.ID]++
+		t.started++
+		t.mu.Unlock()
 		defer func() {
-			d.mu.Lock()
-			defer d.mu.Unlock()
-			delete(d.running, j.ID)
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			delete(t.running, j.ID)
 		}()
 		select {
 		case <-time.After(minDuration + rand.N(maxDuration-minDuration+1)):
@@ -58,9 +58,9 @@ func (d *executionTracker) handler(id string, minDuration, maxDuration time.Dura
 }
 
 // allFinished reports whether all of the jobs have.
-func (w *simCluster) allFinished(ids []job.ID) bool {
+func (s *simCluster) allFinished(ids []job.ID) bool {
 	for _, id := range ids {
-		if !w.job(id).State.Terminal() {
+		if !s.job(id).State.Terminal() {
 			return false
 		}
 	}

@@ -114,14 +114,14 @@ func (c *OnConflict) UnmarshalText(text []byte) error {
 }
 
 // String returns the word used in API, CLI and docs.
-func (j DedupOutcome) String() string { return enumName(dedupOutcomeNames[:], j) }
+func (o DedupOutcome) String() string { return enumName(dedupOutcomeNames[:], o) }
 
 // MarshalText implements encoding.TextMarshaler.
-func (j DedupOutcome) MarshalText() ([]byte, error) { return []byte(j.String()), nil }
+func (o DedupOutcome) MarshalText() ([]byte, error) { return []byte(o.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (j *DedupOutcome) UnmarshalText(text []byte) error {
-	return parseEnum(dedupOutcomeNames[:], "a way to join a job", text, j)
+func (o *DedupOutcome) UnmarshalText(text []byte) error {
+	return parseEnum(dedupOutcomeNames[:], "a way to join a job", text, o)
 }
 
 // unfinishedStates are the states of a job that has not ended.

@@ -85,11 +85,11 @@ func (r *Rate) Limit() RateLimit { return RateLimit{r.N, r.Per, r.Burst} }
 
 // IntervalMicros is how long one unit takes of the pace, in microseconds, rounded up; zero is no
 // bound.
-func (p RateLimit) IntervalMicros() int64 {
-	if p.N <= 0 || p.Per <= 0 {
+func (l RateLimit) IntervalMicros() int64 {
+	if l.N <= 0 || l.Per <= 0 {
 		return 0
 	}
-	return (int64(p.Per)*1000 + int64(p.N) - 1) / int64(p.N)
+	return (int64(l.Per)*1000 + int64(l.N) - 1) / int64(l.N)
 }
 
 // defaultBurstMicros is what may start at once without being asked for: less would be lost to
@@ -97,11 +97,11 @@ func (p RateLimit) IntervalMicros() int64 {
 const defaultBurstMicros = 20_000
 
 // EffectiveBurst is how many units may start at once after a pause.
-func (p RateLimit) EffectiveBurst() int64 {
-	if p.Burst > 0 {
-		return int64(p.Burst)
+func (l RateLimit) EffectiveBurst() int64 {
+	if l.Burst > 0 {
+		return int64(l.Burst)
 	}
-	return max(1, defaultBurstMicros/max(1, p.IntervalMicros()))
+	return max(1, defaultBurstMicros/max(1, l.IntervalMicros()))
 }
 
 // Limits on limits.
@@ -174,10 +174,10 @@ func (l *Limit) Summary() string {
 }
 
 // String says the pace in a few words.
-func (p RateLimit) String() string {
-	s := fmt.Sprintf("%d every %s", p.N, p.Per)
-	if p.Burst > 0 {
-		s += fmt.Sprintf(", %d at a time", p.Burst)
+func (l RateLimit) String() string {
+	s := fmt.Sprintf("%d every %s", l.N, l.Per)
+	if l.Burst > 0 {
+		s += fmt.Sprintf(", %d at a time", l.Burst)
 	}
 	return s
 }

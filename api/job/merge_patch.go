@@ -221,21 +221,21 @@ func parseJSONTree(j JSON, lists bool) *jsonNode {
 }
 
 // field returns the last field with a name, or nil.
-func (t *jsonNode) field(name string) *jsonNode {
+func (n *jsonNode) field(name string) *jsonNode {
 	const small = 8
-	if len(t.children) <= small {
-		for _, f := range slices.Backward(t.children) {
+	if len(n.children) <= small {
+		for _, f := range slices.Backward(n.children) {
 			if f.name == name {
 				return f
 			}
 		}
 		return nil
 	}
-	if t.byName == nil {
-		t.byName = make(map[string]*jsonNode, len(t.children))
-		for _, f := range t.children {
-			t.byName[f.name] = f
+	if n.byName == nil {
+		n.byName = make(map[string]*jsonNode, len(n.children))
+		for _, f := range n.children {
+			n.byName[f.name] = f
 		}
 	}
-	return t.byName[name]
+	return n.byName[name]
 }

@@ -38,7 +38,7 @@ func (s *RunStepState) UnmarshalText(text []byte) error {
 }
 
 // String returns the word used in events and logs.
-func (w RunMessageKind) String() string { return enumName(runMessageKindNames[:], w) }
+func (k RunMessageKind) String() string { return enumName(runMessageKindNames[:], k) }
 
 // HasMessage reports whether the run was told something that it has not heard yet.
 func (r *Run) HasMessage(kind RunMessageKind) bool {

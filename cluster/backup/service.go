@@ -81,18 +81,18 @@ const startupDelay = time.Minute
 
 // Run makes backups until ctx ends, and returns nil then. The first is made when the
 // newest one in the folder is old enough or there is none, but not in the first minute.
-func (b *Service) Run(ctx context.Context) error {
-	if b.cfg.Interval < 0 {
+func (s *Service) Run(ctx context.Context) error {
+	if s.cfg.Interval < 0 {
 		<-ctx.Done()
 		return nil
 	}
-	minWait := min(b.cfg.Interval, startupDelay)
+	minWait := min(s.cfg.Interval, startupDelay)
 	for {
 		wait := minWait
 		minWait = 0
-		if found, err := b.listBackups(); err == nil && len(found) > 0 {
+		if found, err := s.listBackups(); err == nil && len(found) > 0 {
 			// A clock that was ahead doesn't put it off for long.
-			wait = max(wait, min(b.cfg.Interval-time.Since(found[len(found)-1].createdAt), b.cfg.Interval))
+			wait = max(wait, min(s.cfg.Interval-time.Since(found[len(found)-1].createdAt), s.cfg.Interval))
 		}
 		for {
 			select {
@@ -100,21 +100,21 @@ func (b *Service) Run(ctx context.Context) error {
 				return nil
 			case <-time.After(wait):
 			}
-			err := b.createBackup(ctx)
+			err := s.createBackup(ctx)
 			if err == nil {
 				break
 			}
 			if ctx.Err() != nil {
 				return nil //nolint:nilerr // it was cancelled
 			}
-			wait = min(b.cfg.Interval, maxRetryDelay)
+			wait = min(s.cfg.Interval, maxRetryDelay)
 			if errors.Is(err, errNoSpace) {
-				b.skipped.Inc()
-				b.cfg.Log.WarnContext(ctx, "skipped an automatic backup because the disk is too full", obs.Path(b.cfg.Dir), slog.Duration("again_in", wait))
+				s.skipped.Inc()
+				s.cfg.Log.WarnContext(ctx, "skipped an automatic backup because the disk is too full", obs.Path(s.cfg.Dir), slog.Duration("again_in", wait))
 				continue
 			}
-			b.failed.Inc()
-			b.cfg.Log.ErrorContext(ctx, "the backup on schedule could not be made; the ones before are kept", obs.Path(b.cfg.Dir), obs.Err(err), slog.Duration("again_in", wait))
+			s.failed.Inc()
+			s.cfg.Log.ErrorContext(ctx, "the backup on schedule could not be made; the ones before are kept", obs.Path(s.cfg.Dir), obs.Err(err), slog.Duration("again_in", wait))
 		}
 	}
 }
@@ -134,8 +134,8 @@ type backupFile struct {
 }
 
 // listBackups returns the backups in the folder, oldest first.
-func (b *Service) listBackups() ([]backupFile, error) {
-	entries, err := os.ReadDir(b.cfg.Dir)
+func (s *Service) listBackups() ([]backupFile, error) {
+	entries, err := os.ReadDir(s.cfg.Dir)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (b *Service) listBackups() ([]backupFile, error) {
 			continue
 		}
 		if at, err := time.Parse(fileTimeLayout, text); err == nil {
-			found = append(found, backupFile{filepath.Join(b.cfg.Dir, e.Name()), at})
+			found = append(found, backupFile{filepath.Join(s.cfg.Dir, e.Name()), at})
 		}
 	}
 	slices.SortFunc(found, func(x, y backupFile) int { return x.createdAt.Compare(y.createdAt) })
@@ -155,26 +155,26 @@ func (b *Service) listBackups() ([]backupFile, error) {
 }
 
 // createBackup makes one backup, and removes those that are too many.
-func (b *Service) createBackup(ctx context.Context) error {
-	if err := atomicfs.MkdirAll(b.cfg.Dir); err != nil {
+func (s *Service) createBackup(ctx context.Context) error {
+	if err := atomicfs.MkdirAll(s.cfg.Dir); err != nil {
 		return err
 	}
-	if err := b.removeTempFiles(); err != nil {
+	if err := s.removeTempFiles(); err != nil {
 		return err
 	}
-	if err := b.ensureFreeSpace(ctx); err != nil {
+	if err := s.ensureFreeSpace(ctx); err != nil {
 		return err
 	}
 	now := time.Now().UTC()
-	if _, err := b.cfg.WriteBackup(ctx, filepath.Join(b.cfg.Dir, filePrefix+now.Format(fileTimeLayout)+fileSuffix), now); err != nil {
+	if _, err := s.cfg.WriteBackup(ctx, filepath.Join(s.cfg.Dir, filePrefix+now.Format(fileTimeLayout)+fileSuffix), now); err != nil {
 		return err
 	}
-	b.created.Inc()
-	found, err := b.listBackups()
+	s.created.Inc()
+	found, err := s.listBackups()
 	if err != nil {
 		return err
 	}
-	for len(found) > max(b.cfg.KeepCount, 1) {
+	for len(found) > max(s.cfg.KeepCount, 1) {
 		if err := os.Remove(found[0].path); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("remove an old backup: %w", err)
 		}
@@ -184,8 +184,8 @@ func (b *Service) createBackup(ctx context.Context) error {
 }
 
 // removeTempFiles removes what a process that was killed left behind.
-func (b *Service) removeTempFiles() error {
-	left, err := filepath.Glob(filepath.Join(b.cfg.Dir, filePrefix+"*"+fileSuffix+".part*"))
+func (s *Service) removeTempFiles() error {
+	left, err := filepath.Glob(filepath.Join(s.cfg.Dir, filePrefix+"*"+fileSuffix+".part*"))
 	if err != nil {
 		return err
 	}

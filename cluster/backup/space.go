@@ -14,35 +14,35 @@ var errNoSpace = errors.New("not enough disk space")
 
 // Prune deletes automatic backups, oldest first, until their file system has target bytes free or
 // none are left. It may be called concurrently with Run.
-func (b *Service) Prune(ctx context.Context, target int64) {
-	found, _ := b.listBackups() // the directory may not exist yet
-	b.prune(ctx, found, target)
+func (s *Service) Prune(ctx context.Context, target int64) {
+	found, _ := s.listBackups() // the directory may not exist yet
+	s.prune(ctx, found, target)
 }
 
-func (b *Service) prune(ctx context.Context, candidates []backupFile, target int64) {
+func (s *Service) prune(ctx context.Context, candidates []backupFile, target int64) {
 	for _, x := range candidates {
-		if free, err := b.cfg.diskFree(b.cfg.Dir); err != nil || free >= target {
+		if free, err := s.cfg.diskFree(s.cfg.Dir); err != nil || free >= target {
 			return
 		}
 		if err := os.Remove(x.path); err != nil {
 			continue // already deleted, or not deletable; try the next one
 		}
-		b.pruned.Inc()
-		b.cfg.Log.WarnContext(ctx, "deleted an automatic backup to free disk space", obs.Path(x.path))
+		s.pruned.Inc()
+		s.cfg.Log.WarnContext(ctx, "deleted an automatic backup to free disk space", obs.Path(x.path))
 	}
 }
 
 // ensureFreeSpace deletes old backups if that makes enough space for a new one, and returns errNoSpace
 // otherwise. It keeps the latest backup, because the new one may fail.
-func (b *Service) ensureFreeSpace(ctx context.Context) error {
-	if b.cfg.RequiredSpace == nil {
+func (s *Service) ensureFreeSpace(ctx context.Context) error {
+	if s.cfg.RequiredSpace == nil {
 		return nil
 	}
-	found, err := b.listBackups()
+	found, err := s.listBackups()
 	if err != nil {
 		return err
 	}
-	free, err := b.cfg.diskFree(b.cfg.Dir)
+	free, err := s.cfg.diskFree(s.cfg.Dir)
 	if err != nil {
 		return err
 	}
@@ -55,10 +55,10 @@ func (b *Service) ensureFreeSpace(ctx context.Context) error {
 			return err
 		}
 	}
-	need := b.cfg.RequiredSpace()
+	need := s.cfg.RequiredSpace()
 	if free < need {
 		return errNoSpace
 	}
-	b.prune(ctx, older, need)
+	s.prune(ctx, older, need)
 	return nil
 }

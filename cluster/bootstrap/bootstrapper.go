@@ -119,77 +119,77 @@ func newBootstrapper(cfg Config, s stateStore) (*Bootstrapper, error) {
 }
 
 // publicState is what the record says to others.
-func (r durableState) publicState() *publicState {
-	if p := r.Promised; p != nil && (r.Committed || r.JoinedCluster == p.Cluster) {
+func (s durableState) publicState() *publicState {
+	if p := s.Promised; p != nil && (s.Committed || s.JoinedCluster == p.Cluster) {
 		return &publicState{clusterID: p.Cluster, proposer: p.Proposer}
 	}
 	return &publicState{}
 }
 
-func (f *Bootstrapper) wake() {
+func (b *Bootstrapper) wake() {
 	select {
-	case f.changed <- struct{}{}:
+	case b.changed <- struct{}{}:
 	default:
 	}
 }
 
 // OnChange has g called when Undecided or ClusterID have changed. g must not wait.
-func (f *Bootstrapper) OnChange(g func()) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.onChange = append(f.onChange, g)
+func (b *Bootstrapper) OnChange(g func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.onChange = append(b.onChange, g)
 }
 
 // Undecided reports whether this node waits to learn whether it begins a cluster or joins
 // one.
-func (f *Bootstrapper) Undecided() bool { return f.published.Load().undecided }
+func (b *Bootstrapper) Undecided() bool { return b.published.Load().undecided }
 
 // ClusterID is the id of the cluster whose founder this node is, as soon as that has
 // begun; "" before, and for nodes that joined later.
-func (f *Bootstrapper) ClusterID() string { return f.published.Load().clusterID }
+func (b *Bootstrapper) ClusterID() string { return b.published.Load().clusterID }
 
 // WaitReason is a sentence on what this node waits for, "" when it doesn't.
-func (f *Bootstrapper) WaitReason() string { return f.published.Load().waitReason }
+func (b *Bootstrapper) WaitReason() string { return b.published.Load().waitReason }
 
 // publish brings the state up to date. The caller holds mu.
-func (f *Bootstrapper) publish(waitReason string) {
-	old := *f.published.Load()
-	s := f.durable.publicState()
-	s.undecided, s.waitReason = f.active, waitReason
-	f.published.Store(s)
+func (b *Bootstrapper) publish(waitReason string) {
+	old := *b.published.Load()
+	s := b.durable.publicState()
+	s.undecided, s.waitReason = b.active, waitReason
+	b.published.Store(s)
 	if old.undecided != s.undecided || old.clusterID != s.clusterID {
-		for _, g := range f.onChange {
+		for _, g := range b.onChange {
 			g()
 		}
 	}
 }
 
 // saveState writes a record down and makes it count. The caller holds mu.
-func (f *Bootstrapper) saveState(r durableState, err error) error {
+func (b *Bootstrapper) saveState(r durableState, err error) error {
 	if err == nil {
-		err = f.storeErr
+		err = b.storeErr
 	}
 	if err != nil {
 		return err
 	}
-	if err := f.store.save(r); err != nil {
-		f.storeErr = err // the old or the new one is on disk
-		f.wake()
+	if err := b.store.save(r); err != nil {
+		b.storeErr = err // the old or the new one is on disk
+		b.wake()
 		return err
 	}
-	f.durable = r
+	b.durable = r
 	return nil
 }
 
 // SeedNodes returns the ids of living nodes that belong to a cluster, the one that began
 // it first if this node is one of its founders.
-func (f *Bootstrapper) SeedNodes() []string {
+func (b *Bootstrapper) SeedNodes() []string {
 	var list []string
-	first := f.published.Load().proposer
-	if first != "" && first != f.cfg.NodeID {
+	first := b.published.Load().proposer
+	if first != "" && first != b.cfg.NodeID {
 		list = append(list, first)
 	}
-	for _, p := range f.cfg.Peers() {
+	for _, p := range b.cfg.Peers() {
 		if p.Alive && p.Cluster != "" && !p.Fresh && p.Node != first {
 			list = append(list, p.Node)
 		}
@@ -203,24 +203,24 @@ func (f *Bootstrapper) SeedNodes() []string {
 // same answer. It may run once at a time.
 //
 // Errors: the context's, or that the disk failed.
-func (f *Bootstrapper) Run(ctx context.Context) (initialVoters []raft.Server, clusterID string, err error) {
-	f.mu.Lock()
-	if _, pending := f.durable.openProposal(f.cfg.NodeID); pending {
+func (b *Bootstrapper) Run(ctx context.Context) (initialVoters []raft.Server, clusterID string, err error) {
+	b.mu.Lock()
+	if _, pending := b.durable.openProposal(b.cfg.NodeID); pending {
 		// This process died in the middle. Whoever has promised will ask.
-		err = f.saveState(f.durable.abort(f.cfg.NodeID))
+		err = b.saveState(b.durable.abort(b.cfg.NodeID))
 	}
-	f.active = err == nil && !f.durable.decided()
-	f.publish("")
-	f.mu.Unlock()
-	f.proposerLastSeen = time.Now()
-	defer f.finishRun()
+	b.active = err == nil && !b.durable.decided()
+	b.publish("")
+	b.mu.Unlock()
+	b.proposerLastSeen = time.Now()
+	defer b.finishRun()
 	for err == nil {
 		var rec durableState
-		if rec, err = f.currentState(); err != nil {
+		if rec, err = b.currentState(); err != nil {
 			break
 		}
 		if rec.Committed {
-			f.log.InfoContext(ctx, "this node begins the cluster", obs.Cluster(rec.Promised.Cluster), slog.String("founders", rec.Promised.String()))
+			b.log.InfoContext(ctx, "this node begins the cluster", obs.Cluster(rec.Promised.Cluster), slog.String("founders", rec.Promised.String()))
 			return rec.Promised.raftServers(), rec.Promised.Cluster, nil
 		}
 		if rec.JoinedCluster != "" {
@@ -228,13 +228,13 @@ func (f *Bootstrapper) Run(ctx context.Context) (initialVoters []raft.Server, cl
 			if rec.Promised != nil {
 				text = "the cluster has begun, with this node"
 			}
-			f.log.InfoContext(ctx, text, obs.Cluster(rec.JoinedCluster)) //nolint:sloglint // one of two sentences
+			b.log.InfoContext(ctx, text, obs.Cluster(rec.JoinedCluster)) //nolint:sloglint // one of two sentences
 			return nil, rec.JoinedCluster, nil
 		}
 		var waitReason string
-		if waitReason, err = f.step(ctx, rec); waitReason != "" && err == nil {
-			f.logWaitReason(ctx, waitReason)
-			err = f.waitForChange(ctx)
+		if waitReason, err = b.step(ctx, rec); waitReason != "" && err == nil {
+			b.logWaitReason(ctx, waitReason)
+			err = b.waitForChange(ctx)
 		}
 	}
 	if ctx.Err() != nil {
@@ -244,106 +244,106 @@ func (f *Bootstrapper) Run(ctx context.Context) (initialVoters []raft.Server, cl
 }
 
 // finishRun ends what Run has begun.
-func (f *Bootstrapper) finishRun() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.active = false
-	f.publish("")
+func (b *Bootstrapper) finishRun() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.active = false
+	b.publish("")
 }
 
 // currentState returns what counts now, or why nobody knows.
-func (f *Bootstrapper) currentState() (durableState, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.durable, f.storeErr
+func (b *Bootstrapper) currentState() (durableState, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.durable, b.storeErr
 }
 
 // logWaitReason tells people what this node waits for, at once when that is new.
-func (f *Bootstrapper) logWaitReason(ctx context.Context, waitReason string) {
-	f.mu.Lock()
-	f.publish(waitReason)
-	f.mu.Unlock()
-	if waitReason == f.lastLogged && time.Since(f.lastLoggedAt) < waitLogInterval {
+func (b *Bootstrapper) logWaitReason(ctx context.Context, waitReason string) {
+	b.mu.Lock()
+	b.publish(waitReason)
+	b.mu.Unlock()
+	if waitReason == b.lastLogged && time.Since(b.lastLoggedAt) < waitLogInterval {
 		return
 	}
-	f.lastLogged, f.lastLoggedAt = waitReason, time.Now()
-	f.log.InfoContext(ctx, "waiting for a cluster", obs.Reason(waitReason))
+	b.lastLogged, b.lastLoggedAt = waitReason, time.Now()
+	b.log.InfoContext(ctx, "waiting for a cluster", obs.Reason(waitReason))
 }
 
 // waitForChange waits until something may have changed.
-func (f *Bootstrapper) waitForChange(ctx context.Context) error {
+func (b *Bootstrapper) waitForChange(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-f.changed:
+	case <-b.changed:
 		// Let what comes together be seen together.
 		select {
 		case <-ctx.Done():
-		case <-time.After(mathrand.N(f.cfg.RetryInterval / 10)):
+		case <-time.After(mathrand.N(b.cfg.RetryInterval / 10)):
 		}
-	case <-time.After(f.cfg.RetryInterval/2 + mathrand.N(f.cfg.RetryInterval/2)):
+	case <-time.After(b.cfg.RetryInterval/2 + mathrand.N(b.cfg.RetryInterval/2)):
 	}
 	return ctx.Err()
 }
 
 // step does what can be done now. It returns what this node waits for, "" when it
 // should look again at once.
-func (f *Bootstrapper) step(ctx context.Context, rec durableState) (waitReason string, err error) {
-	hold := f.holdReason() // before the view, which then includes whatever the search has found
-	view := newPeerView(f.cfg, f.cfg.Peers())
+func (b *Bootstrapper) step(ctx context.Context, rec durableState) (waitReason string, err error) {
+	hold := b.holdReason() // before the view, which then includes whatever the search has found
+	view := newPeerView(b.cfg, b.cfg.Peers())
 	for _, cluster := range view.existingClusters {
 		if rec.Promised == nil || rec.Promised.Cluster == cluster {
-			return "", f.joinExisting(cluster)
+			return "", b.joinExisting(cluster)
 		}
 	}
 	if rec.Promised != nil {
-		return f.pollProposer(ctx, *rec.Promised)
+		return b.pollProposer(ctx, *rec.Promised)
 	}
-	if waitReason := cmp.Or(view.waitReason(f.cfg), hold); waitReason != "" {
+	if waitReason := cmp.Or(view.waitReason(b.cfg), hold); waitReason != "" {
 		return waitReason, nil
 	}
-	return f.tryPropose(ctx, view.initialVoters)
+	return b.tryPropose(ctx, view.initialVoters)
 }
 
-func (f *Bootstrapper) holdReason() string { return f.cfg.HoldReason(time.Since(f.createdAt)) }
+func (b *Bootstrapper) holdReason() string { return b.cfg.HoldReason(time.Since(b.createdAt)) }
 
 // joinExisting ends the founding: the cluster is there. A promise that was given meanwhile
 // goes first.
-func (f *Bootstrapper) joinExisting(cluster string) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	r, err := f.durable.join(cluster)
+func (b *Bootstrapper) joinExisting(cluster string) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	r, err := b.durable.join(cluster)
 	if err != nil {
-		return f.storeErr
+		return b.storeErr
 	}
-	if r.Promised == nil && f.cfg.ExpectedNodes == 0 {
-		f.durable = r // it never founds, so there is nothing to remember
-		return f.storeErr
+	if r.Promised == nil && b.cfg.ExpectedNodes == 0 {
+		b.durable = r // it never founds, so there is nothing to remember
+		return b.storeErr
 	}
-	return f.saveState(r, nil)
+	return b.saveState(r, nil)
 }
 
 // pollProposer asks what became of the proposal that this node has promised.
-func (f *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waitReason string, err error) {
-	resp, err := callPeer[statusReply](ctx, f, minRPCTimeout, p.Proposer, methodStatus, statusRequest{Number: p.Number, Cluster: p.Cluster})
+func (b *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waitReason string, err error) {
+	resp, err := callPeer[statusReply](ctx, b, minRPCTimeout, p.Proposer, methodStatus, statusRequest{Number: p.Number, Cluster: p.Cluster})
 	if err == nil {
-		f.proposerLastSeen = time.Now()
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		switch promised := f.durable.Promised; {
+		b.proposerLastSeen = time.Now()
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		switch promised := b.durable.Promised; {
 		case promised == nil || promised.Proposer != p.Proposer || promised.Number != p.Number:
 			return "", nil // it has proposed again meanwhile
 		case resp.Status == statusCommitted:
-			return "", f.saveState(f.durable.join(p.Cluster))
+			return "", b.saveState(b.durable.join(p.Cluster))
 		case resp.Status == statusAborted:
-			return "", f.saveState(f.durable.releasePromise(p), nil)
+			return "", b.saveState(b.durable.releasePromise(p), nil)
 		}
 	}
 	if ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}
 	waitReason = "this node has promised to begin a cluster with " + p.String() + ", and waits for " + p.Proposer + " to begin it"
-	if unresponsiveFor := time.Since(f.proposerLastSeen); unresponsiveFor > proposerUnresponsiveWarnAfter {
+	if unresponsiveFor := time.Since(b.proposerLastSeen); unresponsiveFor > proposerUnresponsiveWarnAfter {
 		waitReason += ", which has not answered for " + unresponsiveFor.Truncate(10*time.Second).String() +
 			": start it again; if it is gone for good and the cluster has never started, stop this node, move its data directory aside and start it again"
 	}
@@ -352,31 +352,31 @@ func (f *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waitReason
 
 // tryPropose proposes the list to its nodes. It is one try: either all promise, or the
 // proposal is given up.
-func (f *Bootstrapper) tryPropose(ctx context.Context, list []Server) (waitReason string, err error) {
-	others := slices.DeleteFunc(slices.Clone(list), func(s Server) bool { return s.ID == f.cfg.NodeID })
-	waitReason = f.requestVotes(ctx, others, methodReady, readyRequest{Servers: list, Expect: f.cfg.ExpectedNodes})
+func (b *Bootstrapper) tryPropose(ctx context.Context, list []Server) (waitReason string, err error) {
+	others := slices.DeleteFunc(slices.Clone(list), func(s Server) bool { return s.ID == b.cfg.NodeID })
+	waitReason = b.requestVotes(ctx, others, methodReady, readyRequest{Servers: list, Expect: b.cfg.ExpectedNodes})
 	if waitReason != "" || ctx.Err() != nil {
 		return waitReason, context.Cause(ctx)
 	}
-	f.mu.Lock()
-	if f.durable.decided() || f.durable.Promised != nil {
-		f.mu.Unlock()
+	b.mu.Lock()
+	if b.durable.decided() || b.durable.Promised != nil {
+		b.mu.Unlock()
 		return "", nil // somebody else was faster
 	}
-	err = f.saveState(f.durable.propose(f.cfg.NodeID, newClusterID(), list))
-	rec := f.durable
-	f.mu.Unlock()
+	err = b.saveState(b.durable.propose(b.cfg.NodeID, newClusterID(), list))
+	rec := b.durable
+	b.mu.Unlock()
 	if err != nil {
 		return "", err
 	}
 	p := *rec.Promised
-	waitReason = f.requestVotes(ctx, others, methodPromise, p)
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	waitReason = b.requestVotes(ctx, others, methodPromise, p)
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	if waitReason != "" || ctx.Err() != nil {
-		return waitReason, errors.Join(f.saveState(f.durable.abort(f.cfg.NodeID)), context.Cause(ctx))
+		return waitReason, errors.Join(b.saveState(b.durable.abort(b.cfg.NodeID)), context.Cause(ctx))
 	}
-	return "", f.saveState(f.durable.commit(f.cfg.NodeID, p.Number))
+	return "", b.saveState(b.durable.commit(b.cfg.NodeID, p.Number))
 }
 
 // newClusterID returns a random name of 26 letters and digits.
@@ -384,13 +384,13 @@ func newClusterID() string { return rand.Text() }
 
 // requestVotes puts a question to all nodes at once. It returns "" when all agree, and else
 // what to wait for.
-func (f *Bootstrapper) requestVotes(ctx context.Context, nodes []Server, method string, req any) (waitReason string) {
+func (b *Bootstrapper) requestVotes(ctx context.Context, nodes []Server, method string, req any) (waitReason string) {
 	reasons := make([]string, len(nodes))
-	start, limit := time.Now(), f.rpcTimeout
+	start, limit := time.Now(), b.rpcTimeout
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		wg.Go(func() {
-			a, err := callPeer[voteReply](ctx, f, limit, node.ID, method, req)
+			a, err := callPeer[voteReply](ctx, b, limit, node.ID, method, req)
 			switch {
 			case err != nil:
 				reasons[i] = node.ID + " at " + node.Address + " cannot be asked: " + err.Error()
@@ -401,7 +401,7 @@ func (f *Bootstrapper) requestVotes(ctx context.Context, nodes []Server, method 
 	}
 	wg.Wait()
 	if time.Since(start) >= limit {
-		f.rpcTimeout = min(2*limit, maxRPCTimeout)
+		b.rpcTimeout = min(2*limit, maxRPCTimeout)
 	}
 	reasons = slices.DeleteFunc(reasons, func(s string) bool { return s == "" })
 	return strings.Join(reasons, "; ")

@@ -9,29 +9,29 @@ import (
 )
 
 // assertSingleCluster returns the one cluster that has begun.
-func (w *simulation) assertSingleCluster() (cluster string, initialVoters []string) {
-	w.t.Helper()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if len(w.bootstrapped) != 1 {
-		w.t.Fatalf("begun: %v", w.bootstrapped)
+func (si *simulation) assertSingleCluster() (cluster string, initialVoters []string) {
+	si.t.Helper()
+	si.mu.Lock()
+	defer si.mu.Unlock()
+	if len(si.bootstrapped) != 1 {
+		si.t.Fatalf("begun: %v", si.bootstrapped)
 	}
-	for c, list := range w.bootstrapped {
+	for c, list := range si.bootstrapped {
 		return c, list
 	}
 	return "", nil
 }
 
-func (w *simulation) result(id string) string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.nodes[id].result
+func (si *simulation) result(id string) string {
+	si.mu.Lock()
+	defer si.mu.Unlock()
+	return si.nodes[id].result
 }
 
-func (w *simulation) logOf(id string) string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.nodes[id].logs.String()
+func (si *simulation) logOf(id string) string {
+	si.mu.Lock()
+	defer si.mu.Unlock()
+	return si.nodes[id].logs.String()
 }
 
 func TestThreeNodesAgree(t *testing.T) {

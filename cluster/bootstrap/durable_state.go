@@ -77,84 +77,84 @@ type durableState struct {
 }
 
 // decided reports whether this node has nothing to do with founding any longer.
-func (r durableState) decided() bool { return r.Committed || r.JoinedCluster != "" }
+func (s durableState) decided() bool { return s.Committed || s.JoinedCluster != "" }
 
 // openProposal returns this node's proposal that is neither begun nor given up.
-func (r durableState) openProposal(self string) (Proposal, bool) {
-	if r.Promised == nil || r.Promised.Proposer != self || r.decided() {
+func (s durableState) openProposal(self string) (Proposal, bool) {
+	if s.Promised == nil || s.Promised.Proposer != self || s.decided() {
 		return Proposal{}, false
 	}
-	return *r.Promised, true
+	return *s.Promised, true
 }
 
 // propose makes a proposal, which counts as promised by this node itself.
-func (r durableState) propose(self, cluster string, servers []Server) (durableState, error) {
-	if r.decided() || r.Promised != nil {
-		return r, errors.New("this node is not free to propose")
+func (s durableState) propose(self, cluster string, servers []Server) (durableState, error) {
+	if s.decided() || s.Promised != nil {
+		return s, errors.New("this node is not free to propose")
 	}
-	r.LastProposalNumber++
-	r.Promised = &Proposal{Proposer: self, Number: r.LastProposalNumber, Cluster: cluster, Servers: servers}
-	return r, nil
+	s.LastProposalNumber++
+	s.Promised = &Proposal{Proposer: self, Number: s.LastProposalNumber, Cluster: cluster, Servers: servers}
+	return s, nil
 }
 
 // abort makes sure that this node's proposal never begins.
-func (r durableState) abort(self string) (durableState, error) {
-	if _, ok := r.openProposal(self); !ok {
-		return r, errors.New("this node has no proposal to give up")
+func (s durableState) abort(self string) (durableState, error) {
+	if _, ok := s.openProposal(self); !ok {
+		return s, errors.New("this node has no proposal to give up")
 	}
-	r.Promised = nil
-	return r, nil
+	s.Promised = nil
+	return s, nil
 }
 
 // commit decides that this node's proposal begins.
-func (r durableState) commit(self string, number uint64) (durableState, error) {
-	if p, ok := r.openProposal(self); !ok || p.Number != number {
-		return r, errors.New("this proposal was given up")
+func (s durableState) commit(self string, number uint64) (durableState, error) {
+	if p, ok := s.openProposal(self); !ok || p.Number != number {
+		return s, errors.New("this proposal was given up")
 	}
-	r.Committed = true
-	return r, nil
+	s.Committed = true
+	return s, nil
 }
 
 // promise binds this node to a proposal of another node.
-func (r durableState) promise(p Proposal) (durableState, error) {
-	switch promised := r.Promised; {
-	case r.decided():
-		return r, errors.New("it belongs to a cluster already")
+func (s durableState) promise(p Proposal) (durableState, error) {
+	switch promised := s.Promised; {
+	case s.decided():
+		return s, errors.New("it belongs to a cluster already")
 	case promised == nil:
 	case promised.Proposer != p.Proposer:
-		return r, fmt.Errorf("it has promised to begin a cluster with %s, which %s proposes", promised, promised.Proposer)
+		return s, fmt.Errorf("it has promised to begin a cluster with %s, which %s proposes", promised, promised.Proposer)
 	case promised.Number > p.Number:
-		return r, errors.New("it has a later proposal of the same node")
+		return s, errors.New("it has a later proposal of the same node")
 	}
-	r.Promised = &p
-	return r, nil
+	s.Promised = &p
+	return s, nil
 }
 
 // releasePromise takes this node's promise back, because the proposer has given it up.
-func (r durableState) releasePromise(p Proposal) durableState {
-	if promised := r.Promised; promised != nil && !r.decided() && promised.Proposer == p.Proposer && promised.Number == p.Number {
-		r.Promised = nil
+func (s durableState) releasePromise(p Proposal) durableState {
+	if promised := s.Promised; promised != nil && !s.decided() && promised.Proposer == p.Proposer && promised.Number == p.Number {
+		s.Promised = nil
 	}
-	return r
+	return s
 }
 
 // join notes that a cluster has begun. Bound nodes join no other than the promised.
-func (r durableState) join(cluster string) (durableState, error) {
-	if r.Promised != nil && r.Promised.Cluster != cluster {
-		return r, errors.New("this node is bound by a promise")
+func (s durableState) join(cluster string) (durableState, error) {
+	if s.Promised != nil && s.Promised.Cluster != cluster {
+		return s, errors.New("this node is bound by a promise")
 	}
-	if !r.decided() {
-		r.JoinedCluster = cluster
+	if !s.decided() {
+		s.JoinedCluster = cluster
 	}
-	return r, nil
+	return s, nil
 }
 
 // proposalStatus says what became of a proposal of this node.
-func (r durableState) proposalStatus(self string, number uint64) proposalStatus {
+func (s durableState) proposalStatus(self string, number uint64) proposalStatus {
 	switch {
-	case r.Promised == nil || r.Promised.Proposer != self || r.Promised.Number != number:
+	case s.Promised == nil || s.Promised.Proposer != self || s.Promised.Number != number:
 		return statusAborted
-	case r.Committed:
+	case s.Committed:
 		return statusCommitted
 	}
 	return statusOpen

@@ -54,11 +54,11 @@ func callPeer[A any](ctx context.Context, f *Bootstrapper, limit time.Duration, 
 
 // Handlers returns what answers the calls of other nodes, by method. They answer as
 // long as the node runs, not only while Run does.
-func (f *Bootstrapper) Handlers() map[string]func(ctx context.Context, from string, body []byte) ([]byte, error) {
+func (b *Bootstrapper) Handlers() map[string]func(ctx context.Context, from string, body []byte) ([]byte, error) {
 	return map[string]func(context.Context, string, []byte) ([]byte, error){
-		methodReady:   jsonHandler(f.handleReady),
-		methodPromise: jsonHandler(f.handlePromise),
-		methodStatus:  jsonHandler(f.handleStatus),
+		methodReady:   jsonHandler(b.handleReady),
+		methodPromise: jsonHandler(b.handlePromise),
+		methodStatus:  jsonHandler(b.handleStatus),
 	}
 }
 
@@ -79,74 +79,74 @@ func jsonHandler[Q, A any](handle func(from string, q Q) (A, error)) func(contex
 func rejectVote(reason string) voteReply { return voteReply{Reason: reason} }
 
 // inactiveReason says why this node takes no part now, "" when it does. The caller holds mu.
-func (f *Bootstrapper) inactiveReason() string {
+func (b *Bootstrapper) inactiveReason() string {
 	switch {
-	case f.cfg.ClusterID() != "" || f.durable.decided():
+	case b.cfg.ClusterID() != "" || b.durable.decided():
 		return "it belongs to a cluster already"
-	case f.storeErr != nil:
+	case b.storeErr != nil:
 		return "its disk failed"
-	case !f.active:
+	case !b.active:
 		return "it has not started yet"
 	}
 	return ""
 }
 
 // handleReady says whether this node would promise the list, and promises nothing.
-func (f *Bootstrapper) handleReady(from string, q readyRequest) (voteReply, error) {
-	hold := f.holdReason()
-	v := newPeerView(f.cfg, f.cfg.Peers())
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if reason := f.inactiveReason(); reason != "" {
+func (b *Bootstrapper) handleReady(from string, q readyRequest) (voteReply, error) {
+	hold := b.holdReason()
+	v := newPeerView(b.cfg, b.cfg.Peers())
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if reason := b.inactiveReason(); reason != "" {
 		return rejectVote(reason), nil
 	}
-	if promised := f.durable.Promised; promised != nil && promised.Proposer != from {
-		f.wake() // to ask whether that is still so
+	if promised := b.durable.Promised; promised != nil && promised.Proposer != from {
+		b.wake() // to ask whether that is still so
 		return rejectVote("it has promised to begin a cluster with " + promised.String()), nil
 	}
 	switch {
-	case f.cfg.ExpectedNodes != q.Expect:
-		return rejectVote(fmt.Sprintf("it was started with --bootstrap-expect %d, and %s with %d: start all of them with the same number", f.cfg.ExpectedNodes, from, q.Expect)), nil
+	case b.cfg.ExpectedNodes != q.Expect:
+		return rejectVote(fmt.Sprintf("it was started with --bootstrap-expect %d, and %s with %d: start all of them with the same number", b.cfg.ExpectedNodes, from, q.Expect)), nil
 	case len(v.existingClusters) > 0:
 		return rejectVote("it sees a cluster that is there already"), nil
 	case hold != "":
 		return rejectVote(hold), nil
 	case !slices.Equal(serverIDs(v.initialVoters), serverIDs(q.Servers)):
-		return rejectVote("it sees " + v.describeNewNodes(f.cfg.NodeID)), nil
+		return rejectVote("it sees " + v.describeNewNodes(b.cfg.NodeID)), nil
 	}
 	return voteReply{OK: true}, nil
 }
 
 // handlePromise binds this node.
-func (f *Bootstrapper) handlePromise(from string, p Proposal) (voteReply, error) {
-	if err := p.validate(from, f.cfg.NodeID, f.cfg.ExpectedNodes); err != nil {
+func (b *Bootstrapper) handlePromise(from string, p Proposal) (voteReply, error) {
+	if err := p.validate(from, b.cfg.NodeID, b.cfg.ExpectedNodes); err != nil {
 		return rejectVote(err.Error()), nil //nolint:nilerr // the answer says it
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if reason := f.inactiveReason(); reason != "" {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if reason := b.inactiveReason(); reason != "" {
 		return rejectVote(reason), nil
 	}
-	r, err := f.durable.promise(p)
+	r, err := b.durable.promise(p)
 	if err != nil {
 		return rejectVote(err.Error()), nil //nolint:nilerr // the answer says it
 	}
-	if err := f.saveState(r, nil); err != nil {
+	if err := b.saveState(r, nil); err != nil {
 		return voteReply{}, err
 	}
-	f.wake()
+	b.wake()
 	return voteReply{OK: true}, nil
 }
 
 // handleStatus says what became of a proposal of this node.
-func (f *Bootstrapper) handleStatus(_ string, q statusRequest) (statusReply, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.storeErr != nil {
-		return statusReply{}, f.storeErr
+func (b *Bootstrapper) handleStatus(_ string, q statusRequest) (statusReply, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.storeErr != nil {
+		return statusReply{}, b.storeErr
 	}
-	if q.Cluster != "" && f.cfg.ClusterID() == q.Cluster {
+	if q.Cluster != "" && b.cfg.ClusterID() == q.Cluster {
 		return statusReply{Status: statusCommitted}, nil
 	}
-	return statusReply{Status: f.durable.proposalStatus(f.cfg.NodeID, q.Number)}, nil
+	return statusReply{Status: b.durable.proposalStatus(b.cfg.NodeID, q.Number)}, nil
 }

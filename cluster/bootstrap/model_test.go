@@ -74,20 +74,20 @@ func runRandomFaults(t *testing.T, seed uint64) {
 }
 
 // restart begins a new life, unless the node's last one goes on well.
-func (w *simulation) restart(id string, expect int) {
-	w.mu.Lock()
-	p := w.nodes[id]
+func (si *simulation) restart(id string, expect int) {
+	si.mu.Lock()
+	p := si.nodes[id]
 	dead := p.bootstrapper == nil || p.err != nil
 	if dead {
 		p.generation++
 	}
 	stop := p.stop
-	w.mu.Unlock()
+	si.mu.Unlock()
 	if !dead {
 		return
 	}
 	if stop != nil {
 		stop()
 	}
-	w.start(id, expect)
+	si.start(id, expect)
 }

@@ -67,21 +67,21 @@ type fakeStore struct {
 
 var errCrashed = errors.New("the process died")
 
-func (d *fakeStore) load() (durableState, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.state, nil
+func (s *fakeStore) load() (durableState, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.state, nil
 }
 
-func (d *fakeStore) save(r durableState) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.saveErr != nil {
-		return d.saveErr
+func (s *fakeStore) save(r durableState) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.saveErr != nil {
+		return s.saveErr
 	}
-	crash, written := d.tornWrite()
+	crash, written := s.tornWrite()
 	if !crash || written {
-		d.state = r
+		s.state = r
 	}
 	if crash {
 		return errCrashed
@@ -103,66 +103,66 @@ func newSimulation(t *testing.T, seed uint64) *simulation {
 	return w
 }
 
-func (w *simulation) ids() []string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.Sorted(maps.Keys(w.nodes))
+func (si *simulation) ids() []string {
+	si.mu.Lock()
+	defer si.mu.Unlock()
+	return slices.Sorted(maps.Keys(si.nodes))
 }
 
 // drawTornWrite draws whether a save is interrupted, and how far it came.
-func (w *simulation) drawTornWrite() (crash, written bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.rng.Float64() < w.tornWriteRate, w.rng.IntN(2) == 0
+func (si *simulation) drawTornWrite() (crash, written bool) {
+	si.mu.Lock()
+	defer si.mu.Unlock()
+	return si.rng.Float64() < si.tornWriteRate, si.rng.IntN(2) == 0
 }
 
-func (w *simulation) randomDelay() time.Duration {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return time.Duration(w.rng.Int64N(int64(w.maxDelay) + 1))
+func (si *simulation) randomDelay() time.Duration {
+	si.mu.Lock()
+	defer si.mu.Unlock()
+	return time.Duration(si.rng.Int64N(int64(si.maxDelay) + 1))
 }
 
 // start begins a life of a node.
-func (w *simulation) start(id string, expect int) *simNode {
-	w.t.Helper()
-	w.mu.Lock()
-	p := w.nodes[id]
+func (si *simulation) start(id string, expect int) *simNode {
+	si.t.Helper()
+	si.mu.Lock()
+	p := si.nodes[id]
 	if p == nil {
-		p = &simNode{sim: w, id: id, disk: &fakeStore{}}
-		w.nodes[id] = p
+		p = &simNode{sim: si, id: id, disk: &fakeStore{}}
+		si.nodes[id] = p
 	}
 	p.generation++
 	generation := p.generation
 	p.expect, p.result, p.err, p.logs = expect, "", nil, &logBuffer{}
-	w.mu.Unlock()
+	si.mu.Unlock()
 	p.disk.mu.Lock()
-	p.disk.tornWrite = w.drawTornWrite
+	p.disk.tornWrite = si.drawTornWrite
 	p.disk.mu.Unlock()
 
 	f, err := newBootstrapper(Config{
 		NodeID: id, Address: id + ":7701", StateFile: "unused", ExpectedNodes: expect,
-		ClusterID: func() string { w.mu.Lock(); defer w.mu.Unlock(); return p.cluster },
-		Peers:     func() []gossip.Peer { return w.view(id) },
+		ClusterID: func() string { si.mu.Lock(); defer si.mu.Unlock(); return p.cluster },
+		Peers:     func() []gossip.Peer { return si.view(id) },
 		Call: func(ctx context.Context, node, method string, body []byte) ([]byte, error) {
-			return w.call(ctx, id, generation, node, method, body)
+			return si.call(ctx, id, generation, node, method, body)
 		},
 		Log: slog.New(slog.NewTextHandler(p.logs, nil)),
 	}, p.disk)
 	if err != nil {
-		w.t.Fatal(err)
+		si.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // ends with the life
-	w.mu.Lock()
+	si.mu.Lock()
 	p.bootstrapper, p.handlers, p.stop = f, f.Handlers(), cancel
 	member := p.cluster != ""
-	w.mu.Unlock()
+	si.mu.Unlock()
 	if member {
 		return p
 	}
-	w.running.Go(func() {
+	si.running.Go(func() {
 		initialVoters, cluster, err := f.Run(ctx)
-		w.mu.Lock()
-		defer w.mu.Unlock()
+		si.mu.Lock()
+		defer si.mu.Unlock()
 		if p.generation != generation {
 			return // it died before it could do anything with the answer
 		}
@@ -172,7 +172,7 @@ func (w *simulation) start(id string, expect int) *simNode {
 		p.result = "joins " + cluster
 		if initialVoters != nil {
 			p.result = "begins " + cluster
-			w.recordBootstrap(cluster, initialVoters)
+			si.recordBootstrap(cluster, initialVoters)
 		}
 	})
 	return p
@@ -180,73 +180,73 @@ func (w *simulation) start(id string, expect int) *simNode {
 
 // recordBootstrap checks the invariant: nobody is in two lists that have begun. The caller holds
 // mu.
-func (w *simulation) recordBootstrap(cluster string, initialVoters []raft.Server) {
+func (si *simulation) recordBootstrap(cluster string, initialVoters []raft.Server) {
 	var list []string
 	for _, s := range initialVoters {
 		list = append(list, string(s.ID))
 		if string(s.Address) != string(s.ID)+":7701" || s.Suffrage != raft.Voter {
-			w.t.Errorf("founder %+v", s)
+			si.t.Errorf("founder %+v", s)
 		}
 	}
-	if old, ok := w.bootstrapped[cluster]; ok && !slices.Equal(old, list) {
-		w.t.Errorf("cluster %s has begun with %v and with %v", cluster, old, list)
+	if old, ok := si.bootstrapped[cluster]; ok && !slices.Equal(old, list) {
+		si.t.Errorf("cluster %s has begun with %v and with %v", cluster, old, list)
 	}
-	for other, members := range w.bootstrapped {
+	for other, members := range si.bootstrapped {
 		if other != cluster && slices.ContainsFunc(members, func(id string) bool { return slices.Contains(list, id) }) {
-			w.t.Errorf("two clusters with a common node have begun: %v and %v", members, list)
+			si.t.Errorf("two clusters with a common node have begun: %v and %v", members, list)
 		}
 	}
-	w.bootstrapped[cluster] = list
+	si.bootstrapped[cluster] = list
 }
 
 // markMember makes members of those that have decided: they have written their log.
-func (w *simulation) markMember(id string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if p := w.nodes[id]; p.result != "" {
+func (si *simulation) markMember(id string) {
+	si.mu.Lock()
+	defer si.mu.Unlock()
+	if p := si.nodes[id]; p.result != "" {
 		_, p.cluster, _ = strings.Cut(p.result, " ")
 	}
 }
 
 // kill ends a life at once.
-func (w *simulation) kill(id string) {
-	w.mu.Lock()
-	p := w.nodes[id]
+func (si *simulation) kill(id string) {
+	si.mu.Lock()
+	p := si.nodes[id]
 	p.generation++
 	stop := p.stop
 	p.bootstrapper, p.handlers, p.stop = nil, nil, nil
 	p.result = ""
-	w.mu.Unlock()
+	si.mu.Unlock()
 	if stop != nil {
 		stop()
 	}
 }
 
-func (w *simulation) connected(a, b string) bool {
-	return !w.partitioned[[2]string{a, b}] && !w.partitioned[[2]string{b, a}]
+func (si *simulation) connected(a, b string) bool {
+	return !si.partitioned[[2]string{a, b}] && !si.partitioned[[2]string{b, a}]
 }
 
 // view is what gossip tells a node.
-func (w *simulation) view(id string) []gossip.Peer {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (si *simulation) view(id string) []gossip.Peer {
+	si.mu.Lock()
+	defer si.mu.Unlock()
 	var peers []gossip.Peer
-	for other, p := range w.nodes {
+	for other, p := range si.nodes {
 		if other == id {
 			continue
 		}
-		if s := w.views[[2]string{id, other}]; time.Now().Before(s.until) {
+		if s := si.views[[2]string{id, other}]; time.Now().Before(s.until) {
 			peers = append(peers, s.peer)
 			continue
 		}
-		peer := gossip.Peer{Node: other, Address: other + ":7701", Alive: p.bootstrapper != nil && w.connected(id, other)}
+		peer := gossip.Peer{Node: other, Address: other + ":7701", Alive: p.bootstrapper != nil && si.connected(id, other)}
 		if peer.Alive {
 			peer.Fresh, peer.Expect, peer.Cluster = p.bootstrapper.Undecided(), p.expect, p.cluster
 			if peer.Cluster == "" {
 				peer.Cluster = p.bootstrapper.ClusterID()
 			}
 		}
-		w.views[[2]string{id, other}] = cachedPeer{peer, time.Now().Add(time.Duration(w.rng.Int64N(int64(w.maxStaleness) + 1)))}
+		si.views[[2]string{id, other}] = cachedPeer{peer, time.Now().Add(time.Duration(si.rng.Int64N(int64(si.maxStaleness) + 1)))}
 		peers = append(peers, peer)
 	}
 	return peers
@@ -261,12 +261,12 @@ type cachedPeer struct {
 var errMessageLost = errors.New("no answer")
 
 // call carries a question and its answer; either may get lost.
-func (w *simulation) call(ctx context.Context, from string, generation int, to, method string, body []byte) ([]byte, error) {
+func (si *simulation) call(ctx context.Context, from string, generation int, to, method string, body []byte) ([]byte, error) {
 	simulateNetwork := func() error {
-		time.Sleep(w.randomDelay())
-		w.mu.Lock()
-		lost := !w.connected(from, to) || w.rng.Float64() < w.lossRate || w.nodes[from] == nil || w.nodes[from].generation != generation
-		w.mu.Unlock()
+		time.Sleep(si.randomDelay())
+		si.mu.Lock()
+		lost := !si.connected(from, to) || si.rng.Float64() < si.lossRate || si.nodes[from] == nil || si.nodes[from].generation != generation
+		si.mu.Unlock()
 		if lost {
 			<-ctx.Done()
 			return errMessageLost
@@ -276,19 +276,19 @@ func (w *simulation) call(ctx context.Context, from string, generation int, to, 
 	if err := simulateNetwork(); err != nil {
 		return nil, err
 	}
-	w.mu.Lock()
-	onRequest := w.onRequest
-	w.mu.Unlock()
+	si.mu.Lock()
+	onRequest := si.onRequest
+	si.mu.Unlock()
 	if onRequest != nil {
 		onRequest(from, to, method)
 	}
-	w.mu.Lock()
-	p, alwaysReady := w.nodes[to], w.alwaysReady
+	si.mu.Lock()
+	p, alwaysReady := si.nodes[to], si.alwaysReady
 	var h func(context.Context, string, []byte) ([]byte, error)
 	if p != nil {
 		h = p.handlers[method]
 	}
-	w.mu.Unlock()
+	si.mu.Unlock()
 	if h == nil {
 		return nil, errMessageLost
 	}
@@ -306,31 +306,31 @@ func (w *simulation) call(ctx context.Context, from string, generation int, to, 
 }
 
 // runUntil lets time pass until ok, or for at most an hour.
-func (w *simulation) runUntil(description string, ok func() bool) {
-	w.t.Helper()
+func (si *simulation) runUntil(description string, ok func() bool) {
+	si.t.Helper()
 	for range 36000 {
-		w.mu.Lock()
+		si.mu.Lock()
 		done := ok()
-		w.mu.Unlock()
+		si.mu.Unlock()
 		if done {
 			return
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, id := range slices.Sorted(maps.Keys(w.nodes)) {
-		p := w.nodes[id]
+	si.mu.Lock()
+	defer si.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(si.nodes)) {
+		p := si.nodes[id]
 		logLines := strings.Split(strings.TrimSpace(p.logs.String()), "\n")
-		w.t.Logf("%s: %q, %v, %+v; it says:\n%s", id, p.result, p.err, p.disk.state, logLines[len(logLines)-1])
+		si.t.Logf("%s: %q, %v, %+v; it says:\n%s", id, p.result, p.err, p.disk.state, logLines[len(logLines)-1])
 	}
-	w.t.Fatalf("after an hour: not %s; begun: %v", description, w.bootstrapped)
+	si.t.Fatalf("after an hour: not %s; begun: %v", description, si.bootstrapped)
 }
 
 // decided reports whether all these nodes know what to do. The caller holds mu.
-func (w *simulation) decided(ids ...string) bool {
+func (si *simulation) decided(ids ...string) bool {
 	for _, id := range ids {
-		if p := w.nodes[id]; p.result == "" && p.cluster == "" {
+		if p := si.nodes[id]; p.result == "" && p.cluster == "" {
 			return false
 		}
 	}

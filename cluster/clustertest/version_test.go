@@ -23,10 +23,10 @@ func (c *futureCommand) Kind() command.Kind { return c.kind }
 // submitWithFutureField is a Submit with a field of a version to come.
 type submitWithFutureField struct{ command.Submit }
 
-func (c *submitWithFutureField) Msgsize() int { return c.Submit.Msgsize() + 100 }
+func (f *submitWithFutureField) Msgsize() int { return f.Submit.Msgsize() + 100 }
 
-func (c *submitWithFutureField) MarshalMsg(b []byte) ([]byte, error) {
-	plain, err := c.Submit.MarshalMsg(nil)
+func (f *submitWithFutureField) MarshalMsg(b []byte) ([]byte, error) {
+	plain, err := f.Submit.MarshalMsg(nil)
 	if err != nil {
 		return nil, err
 	}

@@ -39,17 +39,17 @@ type wireMeta struct {
 const maxWireMetaBytes = memberlist.MetaMaxSize
 
 // encode returns the card in at most maxWireMetaBytes bytes. What is too long loses its version.
-func (c wireMeta) encode() ([]byte, error) {
-	b, err := c.MarshalMsg(nil)
+func (m wireMeta) encode() ([]byte, error) {
+	b, err := m.MarshalMsg(nil)
 	if err == nil && len(b) > maxWireMetaBytes {
-		c.Meta.Version = ""
-		b, err = c.MarshalMsg(nil)
+		m.Meta.Version = ""
+		b, err = m.MarshalMsg(nil)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("encode what this node tells about itself: %w", err)
 	}
 	if len(b) > maxWireMetaBytes {
-		return nil, fmt.Errorf("the addresses to advertise are too long: %q and %q must fit into %d bytes together", c.Address, c.Meta.HTTP, maxWireMetaBytes-80)
+		return nil, fmt.Errorf("the addresses to advertise are too long: %q and %q must fit into %d bytes together", m.Address, m.Meta.HTTP, maxWireMetaBytes-80)
 	}
 	return b, nil
 }

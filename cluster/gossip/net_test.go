@@ -238,16 +238,16 @@ type keyCheckingListener struct {
 	dead atomic.Bool
 }
 
-func (g *keyCheckingListener) Accept() (net.Conn, error) {
+func (l *keyCheckingListener) Accept() (net.Conn, error) {
 	for {
-		conn, err := g.Listener.Accept()
+		conn, err := l.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
 		got := make([]byte, 32)
 		_ = conn.SetDeadline(time.Now().Add(waitTimeout))
-		if _, err := io.ReadFull(conn, got); err == nil && !g.dead.Load() &&
-			slices.ContainsFunc(g.keys(), func(k []byte) bool { return bytes.Equal(k, got) }) {
+		if _, err := io.ReadFull(conn, got); err == nil && !l.dead.Load() &&
+			slices.ContainsFunc(l.keys(), func(k []byte) bool { return bytes.Equal(k, got) }) {
 			if _, err := conn.Write([]byte{1}); err == nil {
 				_ = conn.SetDeadline(time.Time{})
 				return conn, nil

@@ -133,11 +133,11 @@ func (r *peerRegistry) peers(self, cluster string) []Peer {
 }
 
 // supersedes reports whether s says more about a node than t.
-func (s *incarnation) supersedes(t *incarnation) bool {
-	if s.peer.Alive != t.peer.Alive {
-		return s.peer.Alive
+func (i *incarnation) supersedes(t *incarnation) bool {
+	if i.peer.Alive != t.peer.Alive {
+		return i.peer.Alive
 	}
-	return s.startedAt > t.startedAt
+	return i.startedAt > t.startedAt
 }
 
 // duplicateNode is a node id that two processes use.

@@ -171,9 +171,9 @@ type outboundConn struct {
 }
 
 // Close implements net.Conn.
-func (d *outboundConn) Close() error {
-	d.stopCloseOnCancel()
-	return d.Conn.Close()
+func (c *outboundConn) Close() error {
+	c.stopCloseOnCancel()
+	return c.Conn.Close()
 }
 
 // trackDialErrors remembers from now on what a dial to addr fails with.

@@ -24,7 +24,7 @@ type callResult struct {
 }
 
 // complete is called once, by whoever has removed the question from conn.pendingCalls.
-func (q *pendingCall) complete(body []byte, err error) { q.reply <- callResult{body, err} }
+func (c *pendingCall) complete(body []byte, err error) { c.reply <- callResult{body, err} }
 
 // Call asks a node and returns its answer, which is the caller's to keep. It connects
 // first if there is no connection, and waits for as long as ctx allows. body must not

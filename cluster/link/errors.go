@@ -61,11 +61,11 @@ func toWireError(err error) *wireError {
 }
 
 // toJobError is the reverse.
-func (f *wireError) toJobError() error {
-	if f == nil {
+func (w *wireError) toJobError() error {
+	if w == nil {
 		return nil
 	}
-	e := &job.Error{Kind: f.Kind, Code: f.Code, Message: f.Message, Hint: f.Hint}
+	e := &job.Error{Kind: w.Kind, Code: w.Code, Message: w.Message, Hint: w.Hint}
 	if e.Kind > job.Unknown {
 		e.Kind = job.Internal // of a later version
 	}

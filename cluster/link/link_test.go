@@ -372,21 +372,21 @@ type writeBlocker struct {
 	gate chan struct{}
 }
 
-func (v *writeBlocker) block() {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.gate = make(chan struct{})
+func (b *writeBlocker) block() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.gate = make(chan struct{})
 }
 
-func (v *writeBlocker) unblock() {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	close(v.gate)
-	v.gate = nil
+func (b *writeBlocker) unblock() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	close(b.gate)
+	b.gate = nil
 }
 
-func (v *writeBlocker) wrap(c net.Conn) net.Conn {
-	return &blockableConn{Conn: c, blocker: v, closed: make(chan struct{})}
+func (b *writeBlocker) wrap(c net.Conn) net.Conn {
+	return &blockableConn{Conn: c, blocker: b, closed: make(chan struct{})}
 }
 
 type blockableConn struct {

@@ -243,7 +243,7 @@ type failingBackend struct {
 	err error
 }
 
-func (r failingBackend) StoreLogs([]*raft.Log) error { return r.err }
+func (b failingBackend) StoreLogs([]*raft.Log) error { return b.err }
 
 func BenchmarkJournal(b *testing.B) {
 	for _, size := range []int{350, 3500, 35_000} {

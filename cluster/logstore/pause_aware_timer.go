@@ -27,24 +27,24 @@ func newPauseAwareTimer(limit time.Duration, onExpire func()) *pauseAwareTimer {
 	return o
 }
 
-func (o *pauseAwareTimer) tick() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+func (t *pauseAwareTimer) tick() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	switch {
-	case o.stepsLeft == 0: // stopped at this moment
-	case o.stepsLeft == 1:
-		o.stepsLeft = 0
-		go o.onExpire()
+	case t.stepsLeft == 0: // stopped at this moment
+	case t.stepsLeft == 1:
+		t.stepsLeft = 0
+		go t.onExpire()
 	default:
-		o.stepsLeft--
-		o.timer.Reset(o.step)
+		t.stepsLeft--
+		t.timer.Reset(t.step)
 	}
 }
 
 // stop ends the waiting. It may be called more than once.
-func (o *pauseAwareTimer) stop() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.stepsLeft = 0
-	o.timer.Stop()
+func (t *pauseAwareTimer) stop() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.stepsLeft = 0
+	t.timer.Stop()
 }

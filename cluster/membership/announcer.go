@@ -61,40 +61,40 @@ func (m *Manager) RunAnnouncer(ctx context.Context, r *raft.Raft) {
 
 // announceIfNeeded announces this node if the cluster doesn't know it as it is. Its errors end the
 // node.
-func (b *announcer) announceIfNeeded(ctx context.Context) error {
-	if err := b.recordMembership(); err != nil {
+func (an *announcer) announceIfNeeded(ctx context.Context) error {
+	if err := an.recordMembership(); err != nil {
 		return err
 	}
 	// With other members, the leader decides which process is the copy: see checkDuplicateID.
-	if b.m.cfg.Conflicts.HasOlderClone() && len(Servers(b.raft)) == 1 {
-		return cmp.Or(b.m.stopPermanently(removedAsDuplicate), ErrDuplicateID)
+	if an.m.cfg.Conflicts.HasOlderClone() && len(Servers(an.raft)) == 1 {
+		return cmp.Or(an.m.stopPermanently(removedAsDuplicate), ErrDuplicateID)
 	}
-	reason := b.announceReason()
+	reason := an.announceReason()
 	if reason == "" {
-		if b.lastLogged.message != "" {
-			b.m.log.InfoContext(ctx, "this node is a member of the cluster", obs.Addr(b.m.cfg.Address))
-			b.lastLogged = loggedMessage{}
+		if an.lastLogged.message != "" {
+			an.m.log.InfoContext(ctx, "this node is a member of the cluster", obs.Addr(an.m.cfg.Address))
+			an.lastLogged = loggedMessage{}
 		}
 		return nil
 	}
-	if time.Now().Before(b.nextAnnounce) {
+	if time.Now().Before(an.nextAnnounce) {
 		return nil
 	}
-	return b.announce(ctx, reason)
+	return an.announce(ctx, reason)
 }
 
 // recordMembership notes, once and for all, that this node is a member: from then on it can't
 // join as a fresh one.
-func (b *announcer) recordMembership() error {
-	if b.joinedBefore {
+func (an *announcer) recordMembership() error {
+	if an.joinedBefore {
 		return nil
 	}
-	n := b.m
+	n := an.m
 	_, conf := n.cfg.Machine.Configuration()
 	if conf == nil || !slices.ContainsFunc(raft.DecodeConfiguration(conf).Servers, func(s raft.Server) bool { return string(s.ID) == n.cfg.ID }) {
 		return nil
 	}
-	b.joinedBefore = true
+	an.joinedBefore = true
 	if id, err := n.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember); err != nil || id != "" {
 		return err
 	}
@@ -102,12 +102,12 @@ func (b *announcer) recordMembership() error {
 }
 
 // announceReason says why this node must speak with the cluster, "" when it need not.
-func (b *announcer) announceReason() string {
-	n := b.m
+func (an *announcer) announceReason() string {
+	n := an.m
 	if leader, _ := n.node.CurrentLeader(); leader != "" {
-		b.lastLeaderSeen = time.Now()
+		an.lastLeaderSeen = time.Now()
 	}
-	s, member := FindServer(Servers(b.raft), n.cfg.ID)
+	s, member := FindServer(Servers(an.raft), n.cfg.ID)
 	if member && !s.Voter {
 		n.joinPending.CompareAndSwap(nil, new(reasonNotVoter))
 	}
@@ -116,68 +116,68 @@ func (b *announcer) announceReason() string {
 		return "it is no member yet"
 	case n.joinPending.Load() != nil:
 		return "it has not finished joining"
-	case b.raft.State() == raft.Leader:
+	case an.raft.State() == raft.Leader:
 		return "" // see updateOwnAddress
 	case s.Address != n.cfg.Address:
 		return fmt.Sprintf("the cluster knows it at %s", s.Address)
-	case time.Since(b.lastLeaderSeen) >= leaderlessCheckDelay:
+	case time.Since(an.lastLeaderSeen) >= leaderlessCheckDelay:
 		return "it hears of no leader"
 	}
 	return ""
 }
 
 // announce tells the first node that listens who and where this one is.
-func (b *announcer) announce(ctx context.Context, announceReason string) error {
-	n := b.m
-	j, err := b.joinRequest()
+func (an *announcer) announce(ctx context.Context, announceReason string) error {
+	n := an.m
+	j, err := an.joinRequest()
 	if err != nil {
 		return err
 	}
 	reason := "no other node is known: name one with --join"
-	for _, id := range b.nodesToAsk() {
+	for _, id := range an.nodesToAsk() {
 		timeoutCtx, cancel := context.WithTimeout(ctx, announceTimeout)
 		a, err := peers.CallJSON[JoinReply](timeoutCtx, n.cfg.Peers, id, MethodJoin, j)
 		cancel()
 		switch {
 		case err == nil:
-			b.handleJoinReply(ctx, a)
+			an.handleJoinReply(ctx, a)
 			return nil
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // this node stops
 		}
-		if fatal := b.fatalJoinError(j, err); fatal != nil {
+		if fatal := an.fatalJoinError(j, err); fatal != nil {
 			return fatal
 		}
 		reason = fmt.Sprintf("node %s answers: %s", id, errorWithHint(err))
 	}
-	if b.shouldLog(announceReason + reason) {
+	if an.shouldLog(announceReason + reason) {
 		n.log.InfoContext(ctx, "this node is not in touch with its cluster: "+announceReason, obs.Reason(reason)) //nolint:sloglint // one of a few sentences
 	}
 	return nil
 }
 
 // handleJoinReply handles the leader's reply. A joining node keeps asking until nothing is pending.
-func (b *announcer) handleJoinReply(ctx context.Context, reply JoinReply) {
-	n := b.m
+func (an *announcer) handleJoinReply(ctx context.Context, reply JoinReply) {
+	n := an.m
 	switch {
 	case reply.Voter && n.joinPending.Load() == nil:
-		b.nextAnnounce = time.Now().Add(postAdmitDelay)
-		if b.shouldLog("admitted by " + reply.Leader) {
+		an.nextAnnounce = time.Now().Add(postAdmitDelay)
+		if an.shouldLog("admitted by " + reply.Leader) {
 			n.log.InfoContext(ctx, "the cluster knows this node, which waits for entries", obs.Leader(reply.Leader), obs.Cluster(reply.Cluster))
 		}
 	case reply.PendingReason == "":
 		n.joinPending.Store(nil)
 	default:
 		n.joinPending.Store(&reply.PendingReason)
-		if b.shouldLog(reply.PendingReason) {
+		if an.shouldLog(reply.PendingReason) {
 			n.log.InfoContext(ctx, "this node is joining the cluster", obs.Leader(reply.Leader), obs.Cluster(reply.Cluster), obs.Reason(reply.PendingReason))
 		}
 	}
 }
 
 // joinRequest describes this node to the cluster.
-func (b *announcer) joinRequest() (JoinRequest, error) {
-	n := b.m
+func (an *announcer) joinRequest() (JoinRequest, error) {
+	n := an.m
 	memberID, err := n.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember)
 	return JoinRequest{
 		ID: n.cfg.ID, Instance: n.instanceID, Address: n.cfg.Address, HTTP: n.cfg.HTTP, Cluster: n.cfg.Machine.ClusterID(), NeverJoined: memberID == "",
@@ -187,8 +187,8 @@ func (b *announcer) joinRequest() (JoinRequest, error) {
 
 // nodesToAsk returns whom to ask: the leader, the members as this node knows them, and
 // whoever else may know the cluster.
-func (b *announcer) nodesToAsk() (ids []string) {
-	n := b.m
+func (an *announcer) nodesToAsk() (ids []string) {
+	n := an.m
 	add := func(id string) {
 		if id != "" && id != n.cfg.ID && !slices.Contains(ids, id) {
 			ids = append(ids, id)
@@ -196,7 +196,7 @@ func (b *announcer) nodesToAsk() (ids []string) {
 	}
 	leader, _ := n.node.CurrentLeader()
 	add(leader)
-	for _, s := range Servers(b.raft) {
+	for _, s := range Servers(an.raft) {
 		add(s.ID)
 	}
 	if n.cfg.SeedNodes != nil {
@@ -209,20 +209,20 @@ func (b *announcer) nodesToAsk() (ids []string) {
 
 // fatalJoinError returns the error with which this node must end after a refusal, nil when it
 // may try again.
-func (b *announcer) fatalJoinError(j JoinRequest, err error) error {
+func (an *announcer) fatalJoinError(j JoinRequest, err error) error {
 	e, ok := errors.AsType[*job.Error](err)
 	if !ok {
 		return nil
 	}
 	switch e.Code {
 	case codeRemoved:
-		if err := b.m.stopPermanently(j.Cluster); err != nil {
+		if err := an.m.stopPermanently(j.Cluster); err != nil {
 			return err
 		}
 		return ErrRemoved
 	case codeDuplicate:
 		// Permanent, or a restarted copy would take over with its stale log when the original is down.
-		return cmp.Or(b.m.stopPermanently(removedAsDuplicate), ErrDuplicateID)
+		return cmp.Or(an.m.stopPermanently(removedAsDuplicate), ErrDuplicateID)
 	case codeSchemaTooNew:
 		if j.NeverJoined {
 			return errors.New(errorWithHint(err))
@@ -240,11 +240,11 @@ func errorWithHint(err error) string {
 }
 
 // shouldLog reports whether it is time to log something.
-func (b *announcer) shouldLog(msg string) bool {
+func (an *announcer) shouldLog(msg string) bool {
 	const repeatInterval = 30 * time.Second
-	if b.lastLogged.message == msg && time.Since(b.lastLogged.at) < repeatInterval {
+	if an.lastLogged.message == msg && time.Since(an.lastLogged.at) < repeatInterval {
 		return false
 	}
-	b.lastLogged = loggedMessage{message: msg, at: time.Now()}
+	an.lastLogged = loggedMessage{message: msg, at: time.Now()}
 	return true
 }

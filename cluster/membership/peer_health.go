@@ -84,45 +84,45 @@ func (m *Manager) Followers() []Follower {
 	return c.followers(m.node.Applied())
 }
 
-func (c *peerHealth) followers(applied uint64) []Follower {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	list := make([]Follower, 0, len(c.servers))
-	for _, w := range c.servers {
+func (h *peerHealth) followers(applied uint64) []Follower {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	list := make([]Follower, 0, len(h.servers))
+	for _, w := range h.servers {
 		list = append(list, w.follower(applied))
 	}
 	slices.SortFunc(list, func(a, b Follower) int { return cmp.Compare(a.ID, b.ID) })
 	return list
 }
 
-func (w *peerState) follower(applied uint64) Follower {
-	f := Follower{Server: w.Server, Report: w.report, LastContact: w.lastContact, FirstPolled: w.firstPolled, ApplyRate: w.applyRate, Alive: w.alive()}
-	if applied > w.report.Applied {
-		f.Lag = applied - w.report.Applied
+func (s *peerState) follower(applied uint64) Follower {
+	f := Follower{Server: s.Server, Report: s.report, LastContact: s.lastContact, FirstPolled: s.firstPolled, ApplyRate: s.applyRate, Alive: s.alive()}
+	if applied > s.report.Applied {
+		f.Lag = applied - s.report.Applied
 	}
 	return f
 }
 
-func (w *peerState) alive() bool {
-	return !w.lastContact.IsZero() && time.Since(w.lastContact) < LivenessTimeout
+func (s *peerState) alive() bool {
+	return !s.lastContact.IsZero() && time.Since(s.lastContact) < LivenessTimeout
 }
 
 // alive reports whether a server has answered lately.
-func (c *peerHealth) alive(id string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	w := c.servers[id]
+func (h *peerHealth) alive(id string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	w := h.servers[id]
 	return w != nil && w.alive()
 }
 
 // unresponsiveFor returns for how long a server has said nothing, counted from the beginning of
 // the term at the earliest. Zero as long as it was asked only a few times: this node
 // may have been stopped itself.
-func (c *peerHealth) unresponsiveFor(id string) time.Duration {
+func (h *peerHealth) unresponsiveFor(id string) time.Duration {
 	const minMissedPolls = 20
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	w := c.servers[id]
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	w := h.servers[id]
 	if w == nil || w.missedPolls < minMissedPolls {
 		return 0
 	}
@@ -134,9 +134,9 @@ func (c *peerHealth) unresponsiveFor(id string) time.Duration {
 }
 
 // awaitFirstPoll waits until every server was asked once in this term.
-func (c *peerHealth) awaitFirstPoll(ctx context.Context) error {
+func (h *peerHealth) awaitFirstPoll(ctx context.Context) error {
 	select {
-	case <-c.firstPollDone:
+	case <-h.firstPollDone:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -182,25 +182,25 @@ func (m *Manager) PollAll(ctx context.Context, r *raft.Raft) []Follower {
 
 // beginPoll takes note of the configuration and of what the leader has applied, and returns
 // whom to ask now.
-func (c *peerHealth) beginPoll(conf []api.Server, self string, applied uint64) (ids []string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	copy(c.appliedHistory[:], c.appliedHistory[1:])
-	c.appliedHistory[appliedHistoryLen-1] = applied
-	c.pollCount++
-	for id := range c.servers {
+func (h *peerHealth) beginPoll(conf []api.Server, self string, applied uint64) (ids []string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	copy(h.appliedHistory[:], h.appliedHistory[1:])
+	h.appliedHistory[appliedHistoryLen-1] = applied
+	h.pollCount++
+	for id := range h.servers {
 		if !slices.ContainsFunc(conf, func(s api.Server) bool { return s.ID == id }) {
-			delete(c.servers, id)
+			delete(h.servers, id)
 		}
 	}
 	for _, s := range conf {
 		if s.ID == self {
 			continue
 		}
-		w := c.servers[s.ID]
+		w := h.servers[s.ID]
 		if w == nil {
 			w = &peerState{firstPolled: time.Now()}
-			c.servers[s.ID] = w
+			h.servers[s.ID] = w
 		}
 		w.Server = s
 		if !w.polling {
@@ -226,10 +226,10 @@ func (m *Manager) pollPeer(ctx context.Context, c *peerHealth, id string) {
 }
 
 // recordReport takes note of an answer.
-func (c *peerHealth) recordReport(id string, rep StatusReport, ok bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	w := c.servers[id]
+func (h *peerHealth) recordReport(id string, rep StatusReport, ok bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	w := h.servers[id]
 	if w == nil {
 		return // removed meanwhile
 	}

@@ -92,8 +92,8 @@ func (m *Manager) reconcile(ctx context.Context, r *raft.Raft, c *peerHealth) {
 }
 
 // withChangeLock does one thing to the members, if it is still wanted by then.
-func (t *reconciler) withChangeLock(ctx context.Context, do func() error) error {
-	release, err := t.m.lockChanges(ctx)
+func (r *reconciler) withChangeLock(ctx context.Context, do func() error) error {
+	release, err := r.m.lockChanges(ctx)
 	if err != nil {
 		return err
 	}
@@ -105,76 +105,76 @@ func (t *reconciler) withChangeLock(ctx context.Context, do func() error) error 
 }
 
 // warn logs what has gone wrong, unless it is only that the term is over.
-func (t *reconciler) warn(ctx context.Context, msg, id string, err error) {
-	if ctx.Err() == nil && t.shouldLog(id, msg+err.Error()) {
-		t.m.log.WarnContext(ctx, msg, obs.Member(id), obs.Err(err)) //nolint:sloglint // constant at every caller
+func (r *reconciler) warn(ctx context.Context, msg, id string, err error) {
+	if ctx.Err() == nil && r.shouldLog(id, msg+err.Error()) {
+		r.m.log.WarnContext(ctx, msg, obs.Member(id), obs.Err(err)) //nolint:sloglint // constant at every caller
 	}
 }
 
 // shouldLog reports whether it is time to log something of a node.
-func (t *reconciler) shouldLog(id, msg string) bool {
-	last := t.logged[id]
+func (r *reconciler) shouldLog(id, msg string) bool {
+	last := r.logged[id]
 	if since := time.Since(last.at); since < reconcilerLogInterval || last.message == msg && since < time.Minute {
 		return false
 	}
-	t.logged[id] = loggedMessage{message: msg, at: time.Now()}
+	r.logged[id] = loggedMessage{message: msg, at: time.Now()}
 	return true
 }
 
 // updateOwnAddress brings this node's own address in the configuration up to date.
-func (t *reconciler) updateOwnAddress(ctx context.Context) {
-	n := t.m
-	s, ok := FindServer(Servers(t.raft), n.cfg.ID)
+func (r *reconciler) updateOwnAddress(ctx context.Context) {
+	n := r.m
+	s, ok := FindServer(Servers(r.raft), n.cfg.ID)
 	if !ok || n.cfg.Address == "" || s.Address == n.cfg.Address {
 		return
 	}
-	err := t.withChangeLock(ctx, func() error {
+	err := r.withChangeLock(ctx, func() error {
 		oldAddress := s.Address
 		s.Address = n.cfg.Address
-		if err := n.addOrMoveServer(ctx, t.raft, t.health, s); err != nil {
+		if err := n.addOrMoveServer(ctx, r.raft, r.health, s); err != nil {
 			return err
 		}
 		n.log.InfoContext(ctx, "the address of a node has changed", obs.Member(s.ID), obs.Addr(s.Address), obs.Previous(oldAddress))
 		return nil
 	})
 	if err != nil {
-		t.warn(ctx, "the address of this node could not be recorded", s.ID, err)
+		r.warn(ctx, "the address of this node could not be recorded", s.ID, err)
 	}
 }
 
 // promote gives a node its vote that has caught up, one at a time.
-func (t *reconciler) promote(ctx context.Context) {
-	n := t.m
-	for _, s := range Servers(t.raft) {
+func (r *reconciler) promote(ctx context.Context) {
+	n := r.m
+	for _, s := range Servers(r.raft) {
 		if s.Voter {
 			continue
 		}
-		reason := t.health.promotionBlocker(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion())
+		reason := r.health.promotionBlocker(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion())
 		if reason != "" {
-			if _, known := t.logged[s.ID]; !known {
-				t.logged[s.ID] = loggedMessage{at: time.Now()} // most need only a moment
-			} else if t.shouldLog(s.ID, reason) {
+			if _, known := r.logged[s.ID]; !known {
+				r.logged[s.ID] = loggedMessage{at: time.Now()} // most need only a moment
+			} else if r.shouldLog(s.ID, reason) {
 				n.log.InfoContext(ctx, "a node catches up and has no vote yet", obs.Member(s.ID), obs.Reason(reason))
 			}
 			continue
 		}
-		err := t.withChangeLock(ctx, func() error {
-			current, ok := FindServer(Servers(t.raft), s.ID)
-			if !ok || current.Voter || t.health.promotionBlocker(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion()) != "" {
+		err := r.withChangeLock(ctx, func() error {
+			current, ok := FindServer(Servers(r.raft), s.ID)
+			if !ok || current.Voter || r.health.promotionBlocker(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion()) != "" {
 				return nil // removed, or gone, while this waited
 			}
-			if err := t.removeDisplacedServers(ctx, current.Address); err != nil {
+			if err := r.removeDisplacedServers(ctx, current.Address); err != nil {
 				return err
 			}
 			current.Voter = true
-			if err := n.writeServerConfig(t.raft, current); err != nil {
+			if err := n.writeServerConfig(r.raft, current); err != nil {
 				return err
 			}
 			n.log.InfoContext(ctx, "a node has caught up and is a voter now", obs.Member(s.ID))
 			return nil
 		})
 		if err != nil {
-			t.warn(ctx, "a node could not be made a voter", s.ID, err)
+			r.warn(ctx, "a node could not be made a voter", s.ID, err)
 		}
 		return
 	}
@@ -182,16 +182,16 @@ func (t *reconciler) promote(ctx context.Context) {
 
 // removeDisplacedServers removes the unresponsive servers that used to be at address, which now belongs to a
 // new node that has caught up. Removing them before the promotion keeps the quorum from growing.
-func (t *reconciler) removeDisplacedServers(ctx context.Context, address string) error {
-	for _, old := range Servers(t.raft) {
-		if old.Address != displacedAddress(old.ID, address) || t.health.alive(old.ID) {
+func (r *reconciler) removeDisplacedServers(ctx context.Context, address string) error {
+	for _, old := range Servers(r.raft) {
+		if old.Address != displacedAddress(old.ID, address) || r.health.alive(old.ID) {
 			continue
 		}
-		if err := t.m.checkRemovable(t.health, Servers(t.raft), RemoveRequest{ID: old.ID}); err != nil {
+		if err := r.m.checkRemovable(r.health, Servers(r.raft), RemoveRequest{ID: old.ID}); err != nil {
 			return err
 		}
-		t.m.log.InfoContext(ctx, "retiring a member because a new node has replaced it", obs.Member(old.ID), obs.Addr(address))
-		if err := t.m.removeServer(ctx, t.raft, t.health, old.ID); err != nil {
+		r.m.log.InfoContext(ctx, "retiring a member because a new node has replaced it", obs.Member(old.ID), obs.Addr(address))
+		if err := r.m.removeServer(ctx, r.raft, r.health, old.ID); err != nil {
 			return err
 		}
 	}
@@ -199,11 +199,11 @@ func (t *reconciler) removeDisplacedServers(ctx context.Context, address string)
 }
 
 // promotionBlocker says why a server can't have a vote, "" when it can.
-func (c *peerHealth) promotionBlocker(id, self string, schema int) string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	w := c.servers[id]
-	goal, now := c.appliedHistory[0], c.appliedHistory[appliedHistoryLen-1]
+func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	w := h.servers[id]
+	goal, now := h.appliedHistory[0], h.appliedHistory[appliedHistoryLen-1]
 	switch {
 	case w == nil || w.lastContact.IsZero():
 		return "it has not answered yet"
@@ -218,7 +218,7 @@ func (c *peerHealth) promotionBlocker(id, self string, schema int) string {
 		return "its disk: " + w.report.DiskProblem
 	case w.report.Schema < schema:
 		return fmt.Sprintf("its version %s knows the schema only up to %d", w.report.Version, w.report.Schema)
-	case w.report.Cluster == "" || c.pollCount < appliedHistoryLen || w.report.Applied < goal:
+	case w.report.Cluster == "" || h.pollCount < appliedHistoryLen || w.report.Applied < goal:
 		return fmt.Sprintf("applied %d %%", w.report.Applied*100/max(now, w.report.Applied, 1))
 	case w.report.Leader != self || w.report.SinceLeaderContact > LivenessTimeout:
 		return "it hears nothing of the leader"
@@ -230,29 +230,29 @@ func (c *peerHealth) promotionBlocker(id, self string, schema int) string {
 
 // removeDeadServer removes a server that has been silent for long: one at a time, while the
 // others are at work, and only as far as enough voters stay.
-func (t *reconciler) removeDeadServer(ctx context.Context) {
-	n := t.m
-	if t.deadNodeCleanupAfter() < 0 {
+func (r *reconciler) removeDeadServer(ctx context.Context) {
+	n := r.m
+	if r.deadNodeCleanupAfter() < 0 {
 		return
 	}
-	for _, s := range Servers(t.raft) {
-		if s.ID == n.cfg.ID || !t.isDead(s) {
+	for _, s := range Servers(r.raft) {
+		if s.ID == n.cfg.ID || !r.isDead(s) {
 			continue
 		}
-		err := t.withChangeLock(ctx, func() error {
-			conf := Servers(t.raft)
+		err := r.withChangeLock(ctx, func() error {
+			conf := Servers(r.raft)
 			current, ok := FindServer(conf, s.ID)
-			if !ok || !t.isDead(current) {
+			if !ok || !r.isDead(current) {
 				return nil
 			}
-			if remaining, alive, _ := n.countVotersExcluding(t.health, conf, s.ID); current.Voter && (remaining < n.cfg.MinVotersAfterCleanup || alive < quorumSize(remaining)) {
+			if remaining, alive, _ := n.countVotersExcluding(r.health, conf, s.ID); current.Voter && (remaining < n.cfg.MinVotersAfterCleanup || alive < quorumSize(remaining)) {
 				return nil
 			}
-			n.log.WarnContext(ctx, "a node has been silent for so long that it is removed", obs.Member(s.ID), obs.Elapsed(t.health.unresponsiveFor(s.ID)))
-			return n.removeServer(ctx, t.raft, t.health, s.ID)
+			n.log.WarnContext(ctx, "a node has been silent for so long that it is removed", obs.Member(s.ID), obs.Elapsed(r.health.unresponsiveFor(s.ID)))
+			return n.removeServer(ctx, r.raft, r.health, s.ID)
 		})
 		if err != nil {
-			t.warn(ctx, "a node that is gone could not be removed", s.ID, err)
+			r.warn(ctx, "a node that is gone could not be removed", s.ID, err)
 			return
 		}
 	}
@@ -260,23 +260,23 @@ func (t *reconciler) removeDeadServer(ctx context.Context) {
 
 // deadNodeCleanupAfter is how long a voter must have been silent to be removed, less than zero
 // for never.
-func (t *reconciler) deadNodeCleanupAfter() time.Duration {
-	cfg := &t.m.cfg
+func (r *reconciler) deadNodeCleanupAfter() time.Duration {
+	cfg := &r.m.cfg
 	return cmp.Or(cfg.DeadNodeCleanupAfter, cfg.Machine.Settings().EffectiveSettings().RemoveDeadNodeAfter.Duration())
 }
 
 // isDead reports whether a server has been silent for long enough to be removed.
-func (t *reconciler) isDead(s api.Server) bool {
-	limit := t.deadNodeCleanupAfter()
+func (r *reconciler) isDead(s api.Server) bool {
+	limit := r.deadNodeCleanupAfter()
 	if !s.Voter {
 		limit = min(limit, nonVoterCleanupAfter)
 	}
-	return t.health.unresponsiveFor(s.ID) >= limit
+	return r.health.unresponsiveFor(s.ID) >= limit
 }
 
 // migrateSchema brings the schema to the newest version that every server knows.
-func (t *reconciler) migrateSchema(ctx context.Context) {
-	n := t.m
+func (r *reconciler) migrateSchema(ctx context.Context) {
+	n := r.m
 	have := n.cfg.Machine.SchemaVersion()
 	to := n.cfg.NewestSchema
 	if have >= to {
@@ -285,12 +285,12 @@ func (t *reconciler) migrateSchema(ctx context.Context) {
 	for _, f := range n.Followers() {
 		switch {
 		case !f.Alive:
-			if t.shouldLog("schema", f.ID) {
+			if r.shouldLog("schema", f.ID) {
 				n.log.InfoContext(ctx, "the newer schema waits for a node that does not answer", obs.Member(f.ID))
 			}
 			return
 		case f.Report.Schema <= have:
-			if t.shouldLog("schema", f.ID) {
+			if r.shouldLog("schema", f.ID) {
 				n.log.InfoContext(ctx, "the newer schema waits for a node with an older version", obs.Member(f.ID))
 			}
 			return
@@ -298,7 +298,7 @@ func (t *reconciler) migrateSchema(ctx context.Context) {
 		to = min(to, f.Report.Schema)
 	}
 	if err := n.node.Migrate(ctx, to); err != nil {
-		t.warn(ctx, "the schema could not be brought to a newer version", n.cfg.ID, err)
+		r.warn(ctx, "the schema could not be brought to a newer version", n.cfg.ID, err)
 		return
 	}
 	n.log.InfoContext(ctx, "every node knows the newer schema, the database has it now", obs.SchemaVersion(to))

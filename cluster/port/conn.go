@@ -82,11 +82,11 @@ func (h *handshakeSizeLimiter) Read(b []byte) (int, error) {
 
 const closeNotifyTimeout = 200 * time.Millisecond
 
-func (w *tcpConn) SetWriteDeadline(t time.Time) error {
-	if deadline := time.Now().Add(closeNotifyTimeout); w.closing.Load() && t.After(deadline) {
+func (c *tcpConn) SetWriteDeadline(t time.Time) error {
+	if deadline := time.Now().Add(closeNotifyTimeout); c.closing.Load() && t.After(deadline) {
 		t = deadline
 	}
-	return w.TCPConn.SetWriteDeadline(t)
+	return c.TCPConn.SetWriteDeadline(t)
 }
 
 // Bounds after which a connection whose other side has vanished is given up.

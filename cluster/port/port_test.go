@@ -82,8 +82,8 @@ func startTestPort(t testing.TB, id string, ring *keyring.Ring, change func(*Con
 }
 
 // serveEcho answers everything on one protocol.
-func (r *testPort) serveEcho(proto string) {
-	l := r.Listener(proto)
+func (p *testPort) serveEcho(proto string) {
+	l := p.Listener(proto)
 	go func() {
 		for {
 			c, err := l.Accept()
@@ -115,9 +115,9 @@ func checkEcho(c net.Conn, word string) error {
 }
 
 // metric reads a counter or gauge; label is the value of its only label, or "".
-func (r *testPort) metric(t testing.TB, name, label string) float64 {
+func (p *testPort) metric(t testing.TB, name, label string) float64 {
 	t.Helper()
-	families, err := r.reg.Gather()
+	families, err := p.reg.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,11 +135,11 @@ func (r *testPort) metric(t testing.TB, name, label string) float64 {
 }
 
 // awaitMetric waits until a metric has reached a value.
-func (r *testPort) awaitMetric(t testing.TB, name, label string, least float64) {
+func (p *testPort) awaitMetric(t testing.TB, name, label string, least float64) {
 	t.Helper()
-	for end := time.Now().Add(testTimeout); r.metric(t, name, label) < least; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(testTimeout); p.metric(t, name, label) < least; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("%s{%s} is %g, want %g", name, label, r.metric(t, name, label), least)
+			t.Fatalf("%s{%s} is %g, want %g", name, label, p.metric(t, name, label), least)
 		}
 	}
 }

@@ -140,14 +140,14 @@ func decodeCallResults(b []byte, calls int) (applied uint64, callResults []CallR
 	return applied, callResults, nil
 }
 
-func (v *CallResult) decode(b []byte) ([]byte, error) {
+func (r *CallResult) decode(b []byte) ([]byte, error) {
 	ok, b, err := msgp.ReadBoolBytes(b)
 	if err != nil {
 		return nil, err
 	}
 	if !ok {
-		v.Err = new(job.Error)
-		return v.Err.UnmarshalMsg(b)
+		r.Err = new(job.Error)
+		return r.Err.UnmarshalMsg(b)
 	}
 	n, b, err := msgp.ReadArrayHeaderBytes(b)
 	if err != nil {
@@ -156,9 +156,9 @@ func (v *CallResult) decode(b []byte) ([]byte, error) {
 	if int64(n) > int64(len(b)) {
 		return nil, errMalformedForward
 	}
-	v.Results = make([]command.Result, n)
-	for i := range v.Results {
-		if b, err = v.Results[i].UnmarshalMsg(b); err != nil {
+	r.Results = make([]command.Result, n)
+	for i := range r.Results {
+		if b, err = r.Results[i].UnmarshalMsg(b); err != nil {
 			return nil, err
 		}
 	}

@@ -46,71 +46,71 @@ func newSnapshotTransfer(t *Transport, node string, size int64) *snapshotTransfe
 }
 
 // addBytes counts bytes. Only one goroutine may call it.
-func (p *snapshotTransfer) addBytes(n int) {
+func (t *snapshotTransfer) addBytes(n int) {
 	if n == 0 {
 		return
 	}
 	now := time.Now()
-	p.transferred.Add(int64(n))
-	p.lastProgress.Store(now.UnixNano())
+	t.transferred.Add(int64(n))
+	t.lastProgress.Store(now.UnixNano())
 	switch {
-	case p.complete():
-		p.logCompletion()
-	case now.Sub(p.lastLogged) >= progressLogInterval:
-		p.lastLogged = now
-		progress := slog.String("progress", obs.FormatBytes(p.bytes())+" of "+obs.FormatBytes(p.size))
-		if p.outbound {
-			p.log.Info("sending the database", progress)
+	case t.complete():
+		t.logCompletion()
+	case now.Sub(t.lastLogged) >= progressLogInterval:
+		t.lastLogged = now
+		progress := slog.String("progress", obs.FormatBytes(t.bytes())+" of "+obs.FormatBytes(t.size))
+		if t.outbound {
+			t.log.Info("sending the database", progress)
 		} else {
-			p.log.Info("receiving the database", progress)
+			t.log.Info("receiving the database", progress)
 		}
 	}
 }
 
 // logCompletion tells once that all of it is there, or sent.
-func (p *snapshotTransfer) logCompletion() {
-	if p.completionLogged {
+func (t *snapshotTransfer) logCompletion() {
+	if t.completionLogged {
 		return
 	}
-	p.completionLogged = true
-	took := time.Since(p.start)
-	if p.outbound {
-		p.log.Info("the database is sent, now it is installed there", obs.Bytes(p.size), obs.Elapsed(took))
+	t.completionLogged = true
+	took := time.Since(t.start)
+	if t.outbound {
+		t.log.Info("the database is sent, now it is installed there", obs.Bytes(t.size), obs.Elapsed(took))
 	} else {
-		p.log.Info("the database is here, now it is installed", obs.Bytes(p.size), obs.Elapsed(took))
+		t.log.Info("the database is here, now it is installed", obs.Bytes(t.size), obs.Elapsed(took))
 	}
 }
 
 // bytes is how much has come, or gone. What the request itself takes is not worth
 // subtracting.
-func (p *snapshotTransfer) bytes() int64 { return min(p.transferred.Load(), p.size) }
+func (t *snapshotTransfer) bytes() int64 { return min(t.transferred.Load(), t.size) }
 
-func (p *snapshotTransfer) complete() bool { return p.transferred.Load() >= p.size }
+func (t *snapshotTransfer) complete() bool { return t.transferred.Load() >= t.size }
 
 // attach says over which connection it goes. False means that it was interrupted before.
-func (p *snapshotTransfer) attach(c closer) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.conn = c
-	return !p.interrupted
+func (t *snapshotTransfer) attach(c closer) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.conn = c
+	return !t.interrupted
 }
 
 // interrupt ends it.
-func (p *snapshotTransfer) interrupt() {
-	p.mu.Lock()
-	c := p.conn
-	p.interrupted = true
-	p.mu.Unlock()
+func (t *snapshotTransfer) interrupt() {
+	t.mu.Lock()
+	c := t.conn
+	t.interrupted = true
+	t.mu.Unlock()
 	if c != nil {
 		go func() { _ = c.Close() }() // the caller holds locks that Close needs
 	}
 }
 
 // failureCause returns why it has failed: an interruption, or what it looked like.
-func (p *snapshotTransfer) failureCause(err error) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if err != nil && p.interrupted {
+func (t *snapshotTransfer) failureCause(err error) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err != nil && t.interrupted {
 		return errInterrupted
 	}
 	return err

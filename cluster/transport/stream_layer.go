@@ -143,53 +143,53 @@ type outboundConn struct {
 }
 
 // Close implements net.Conn.
-func (d *outboundConn) Close() error {
-	d.t.untrackConn(d)
-	return d.Conn.Close()
+func (c *outboundConn) Close() error {
+	c.t.untrackConn(c)
+	return c.Conn.Close()
 }
 
 // SetDeadline implements net.Conn. Raft limits the whole of a database; here, each part
 // of it has its limit.
-func (d *outboundConn) SetDeadline(at time.Time) error {
-	if d.snapshot != nil {
+func (c *outboundConn) SetDeadline(at time.Time) error {
+	if c.snapshot != nil {
 		return nil
 	}
-	return d.Conn.SetDeadline(at)
+	return c.Conn.SetDeadline(at)
 }
 
 // sendChunkBytes is how much must get through within SendStallTimeout.
 const sendChunkBytes = 16 << 10
 
 // Write implements net.Conn.
-func (d *outboundConn) Write(b []byte) (n int, err error) {
-	if d.snapshot == nil {
-		return d.Conn.Write(b)
+func (c *outboundConn) Write(b []byte) (n int, err error) {
+	if c.snapshot == nil {
+		return c.Conn.Write(b)
 	}
 	for len(b) > 0 && err == nil {
 		part := b[:min(len(b), sendChunkBytes)]
 		b = b[len(part):]
-		_ = d.Conn.SetWriteDeadline(time.Now().Add(d.t.cfg.SendStallTimeout))
+		_ = c.Conn.SetWriteDeadline(time.Now().Add(c.t.cfg.SendStallTimeout))
 		var m int
-		m, err = d.Conn.Write(part)
+		m, err = c.Conn.Write(part)
 		n += m
-		d.snapshot.addBytes(m)
+		c.snapshot.addBytes(m)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		err = fmt.Errorf("node %s takes nothing more of the database since %s: %w", d.to.node, d.t.cfg.SendStallTimeout, err)
+		err = fmt.Errorf("node %s takes nothing more of the database since %s: %w", c.to.node, c.t.cfg.SendStallTimeout, err)
 	}
 	return n, err
 }
 
 // Read implements net.Conn.
-func (d *outboundConn) Read(b []byte) (int, error) {
-	if d.snapshot == nil {
-		return d.Conn.Read(b)
+func (c *outboundConn) Read(b []byte) (int, error) {
+	if c.snapshot == nil {
+		return c.Conn.Read(b)
 	}
-	if !d.awaitingResponse {
-		d.awaitingResponse = true
-		_ = d.Conn.SetReadDeadline(time.Now().Add(installTimeout(d.snapshot.size)))
+	if !c.awaitingResponse {
+		c.awaitingResponse = true
+		_ = c.Conn.SetReadDeadline(time.Now().Add(installTimeout(c.snapshot.size)))
 	}
-	return d.Conn.Read(b)
+	return c.Conn.Read(b)
 }
 
 // installTimeout is how long the other node may take to install a database that it has:
@@ -209,51 +209,51 @@ type inboundConn struct {
 }
 
 // Close implements net.Conn.
-func (a *inboundConn) Close() error {
-	a.once.Do(func() {
-		a.t.untrackConn(a)
-		a.t.mu.Lock()
-		defer a.t.mu.Unlock()
-		for p, c := range a.t.inboundSnapshots {
-			if c == a {
-				delete(a.t.inboundSnapshots, p)
+func (i *inboundConn) Close() error {
+	i.once.Do(func() {
+		i.t.untrackConn(i)
+		i.t.mu.Lock()
+		defer i.t.mu.Unlock()
+		for p, c := range i.t.inboundSnapshots {
+			if c == i {
+				delete(i.t.inboundSnapshots, p)
 			}
 		}
 	})
-	return a.Conn.Close()
+	return i.Conn.Close()
 }
 
 // Read implements net.Conn. It is called by one goroutine at a time.
-func (a *inboundConn) Read(b []byte) (int, error) {
-	if !a.preambleRead {
-		if err := a.readPreamble(); err != nil {
+func (i *inboundConn) Read(b []byte) (int, error) {
+	if !i.preambleRead {
+		if err := i.readPreamble(); err != nil {
 			return 0, normalizeEOF(err)
 		}
-		a.preambleRead = true
+		i.preambleRead = true
 	}
-	if a.snapshot == nil {
-		n, err := a.Conn.Read(b)
+	if i.snapshot == nil {
+		n, err := i.Conn.Read(b)
 		return n, normalizeEOF(err)
 	}
 	// While raft waits here for more of the database, this node can't vote.
-	_ = a.Conn.SetReadDeadline(time.Now().Add(a.t.cfg.ReceiveStallTimeout))
-	n, err := a.Conn.Read(b)
-	a.snapshot.addBytes(n)
+	_ = i.Conn.SetReadDeadline(time.Now().Add(i.t.cfg.ReceiveStallTimeout))
+	n, err := i.Conn.Read(b)
+	i.snapshot.addBytes(n)
 	if err == nil {
 		return n, nil
 	}
-	_ = a.Close() // raft reads on after an error
-	if errors.Is(err, os.ErrDeadlineExceeded) && !a.snapshot.complete() {
+	_ = i.Close() // raft reads on after an error
+	if errors.Is(err, os.ErrDeadlineExceeded) && !i.snapshot.complete() {
 		err = fmt.Errorf("the rest of the database did not come within %s, %s of %s are here: %w",
-			a.t.cfg.ReceiveStallTimeout, obs.FormatBytes(a.snapshot.bytes()), obs.FormatBytes(a.snapshot.size), err)
+			i.t.cfg.ReceiveStallTimeout, obs.FormatBytes(i.snapshot.bytes()), obs.FormatBytes(i.snapshot.size), err)
 	}
-	return n, a.snapshot.failureCause(err)
+	return n, i.snapshot.failureCause(err)
 }
 
 // readPreamble reads what the connection is for.
-func (a *inboundConn) readPreamble() error {
+func (i *inboundConn) readPreamble() error {
 	var first [1]byte
-	if _, err := io.ReadFull(a.Conn, first[:]); err != nil {
+	if _, err := io.ReadFull(i.Conn, first[:]); err != nil {
 		return err
 	}
 	switch first[0] {
@@ -264,33 +264,33 @@ func (a *inboundConn) readPreamble() error {
 		return fmt.Errorf("a connection for raft begins with byte %d; is the other node's version another one?", first[0])
 	}
 	var length [8]byte
-	if _, err := io.ReadFull(a.Conn, length[:]); err != nil {
+	if _, err := io.ReadFull(i.Conn, length[:]); err != nil {
 		return err
 	}
 	n := int64(binary.BigEndian.Uint64(length[:])) //nolint:gosec // checked
 	if n < 0 {
 		return errors.New("a database of negative size")
 	}
-	p := newSnapshotTransfer(a.t, "", n)
-	if !p.attach(a) {
+	p := newSnapshotTransfer(i.t, "", n)
+	if !p.attach(i) {
 		return errInterrupted
 	}
-	a.t.mu.Lock()
-	defer a.t.mu.Unlock()
-	if a.t.outboundCtx.Err() != nil {
+	i.t.mu.Lock()
+	defer i.t.mu.Unlock()
+	if i.t.outboundCtx.Err() != nil {
 		return errInterrupted
 	}
-	a.t.inboundSnapshots[p] = a
-	a.snapshot = p
+	i.t.inboundSnapshots[p] = i
+	i.snapshot = p
 	return nil
 }
 
 // Write implements net.Conn: it answers.
-func (a *inboundConn) Write(b []byte) (int, error) {
-	if a.snapshot != nil {
-		_ = a.Conn.SetWriteDeadline(time.Now().Add(a.t.cfg.Timeout))
+func (i *inboundConn) Write(b []byte) (int, error) {
+	if i.snapshot != nil {
+		_ = i.Conn.SetWriteDeadline(time.Now().Add(i.t.cfg.Timeout))
 	}
-	return a.Conn.Write(b)
+	return i.Conn.Write(b)
 }
 
 // normalizeEOF makes the end of a connection what raft doesn't complain about: nodes come

@@ -25,14 +25,14 @@ type network struct {
 }
 
 // transport makes a transport at addr, closed with the test.
-func (p *network) transport(t *testing.T, addr string, change func(*Config)) *Transport {
+func (n *network) transport(t *testing.T, addr string, change func(*Config)) *Transport {
 	t.Helper()
-	l := p.Listen(addr)
-	if p.listeners == nil {
-		p.listeners = map[string]*transporttest.Listener{}
+	l := n.Listen(addr)
+	if n.listeners == nil {
+		n.listeners = map[string]*transporttest.Listener{}
 	}
-	p.listeners[addr] = l
-	cfg := Config{Listener: l, Dial: p.Dial, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	n.listeners[addr] = l
+	cfg := Config{Listener: l, Dial: n.Dial, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	if change != nil {
 		change(&cfg)
 	}

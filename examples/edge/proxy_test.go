@@ -43,23 +43,23 @@ func newTCPProxy(t *testing.T, node string) *tcpProxy {
 	return c
 }
 
-func (c *tcpProxy) url() string { return "http://" + c.listener.Addr().String() }
+func (p *tcpProxy) url() string { return "http://" + p.listener.Addr().String() }
 
 // forward passes on what both sides say until one of them has ended.
-func (c *tcpProxy) forward(near net.Conn) {
+func (p *tcpProxy) forward(near net.Conn) {
 	defer near.Close()
-	far, err := net.Dial("tcp", c.nodeAddr)
+	far, err := net.Dial("tcp", p.nodeAddr)
 	if err != nil {
 		return
 	}
 	defer far.Close()
-	c.mu.Lock()
-	if c.disconnected {
-		c.mu.Unlock()
+	p.mu.Lock()
+	if p.disconnected {
+		p.mu.Unlock()
 		return
 	}
-	c.openConns = append(c.openConns, near, far)
-	c.mu.Unlock()
+	p.openConns = append(p.openConns, near, far)
+	p.mu.Unlock()
 	go func() {
 		_, _ = io.Copy(far, near)
 		_ = far.Close()
@@ -67,18 +67,18 @@ func (c *tcpProxy) forward(near net.Conn) {
 	_, _ = io.Copy(near, far)
 }
 
-func (c *tcpProxy) disconnect() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.disconnected = true
-	for _, conn := range c.openConns {
+func (p *tcpProxy) disconnect() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.disconnected = true
+	for _, conn := range p.openConns {
 		_ = conn.Close()
 	}
-	c.openConns = nil
+	p.openConns = nil
 }
 
-func (c *tcpProxy) reconnect() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.disconnected = false
+func (p *tcpProxy) reconnect() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.disconnected = false
 }

@@ -54,6 +54,6 @@ type OrderAgents struct {
 func (*OrderAgents) Kind() Kind { return KindOrderAgents }
 
 // MinSchemaVersion implements Versioned.
-func (c *OrderAgents) MinSchemaVersion() int {
-	return schemaVersionIf(c.Action == job.OrderDrain || c.Until != 0, schema.VersionPlacement)
+func (a *OrderAgents) MinSchemaVersion() int {
+	return schemaVersionIf(a.Action == job.OrderDrain || a.Until != 0, schema.VersionPlacement)
 }

@@ -44,10 +44,10 @@ type Submit struct {
 func (*Submit) Kind() Kind { return KindSubmit }
 
 // MinSchemaVersion implements Versioned.
-func (c *Submit) MinSchemaVersion() int { return model.MinSchemaVersion(&c.Spec) }
+func (s *Submit) MinSchemaVersion() int { return model.MinSchemaVersion(&s.Spec) }
 
 // Unassign implements Assignable.
-func (c *Submit) Unassign() { c.Assign = nil }
+func (s *Submit) Unassign() { s.Assign = nil }
 
 // SubmitAll records several jobs, or none of them when one is refused.
 type SubmitAll struct {
@@ -58,17 +58,17 @@ type SubmitAll struct {
 func (*SubmitAll) Kind() Kind { return KindSubmitAll }
 
 // MinSchemaVersion implements Versioned.
-func (c *SubmitAll) MinSchemaVersion() (minVersion int) {
-	for i := range c.Jobs {
-		minVersion = max(minVersion, c.Jobs[i].MinSchemaVersion())
+func (a *SubmitAll) MinSchemaVersion() (minVersion int) {
+	for i := range a.Jobs {
+		minVersion = max(minVersion, a.Jobs[i].MinSchemaVersion())
 	}
 	return minVersion
 }
 
 // Unassign implements Assignable.
-func (c *SubmitAll) Unassign() {
-	for i := range c.Jobs {
-		c.Jobs[i].Unassign()
+func (a *SubmitAll) Unassign() {
+	for i := range a.Jobs {
+		a.Jobs[i].Unassign()
 	}
 }
 
@@ -204,11 +204,11 @@ type Finish struct {
 func (*Finish) Kind() Kind { return KindFinish }
 
 // Unassign implements Assignable.
-func (c *Finish) Unassign() { c.NextTransition = nil }
+func (f *Finish) Unassign() { f.NextTransition = nil }
 
 // MinSchemaVersion implements Versioned.
-func (c *Finish) MinSchemaVersion() int {
-	return max(schemaVersionIf(c.Outcome == job.OutcomeSnoozed, schema.VersionPolicies), schemaVersionIf(c.Wait != nil, schema.VersionSteps))
+func (f *Finish) MinSchemaVersion() int {
+	return max(schemaVersionIf(f.Outcome == job.OutcomeSnoozed, schema.VersionPolicies), schemaVersionIf(f.Wait != nil, schema.VersionSteps))
 }
 
 // Cancel ends a waiting job, and asks an active one to stop.
@@ -298,8 +298,8 @@ type SetQueue struct {
 func (*SetQueue) Kind() Kind { return KindSetQueue }
 
 // MinSchemaVersion implements Versioned.
-func (c *SetQueue) MinSchemaVersion() int {
-	return schemaVersionIf(c.Until != 0, schema.VersionPolicies)
+func (q *SetQueue) MinSchemaVersion() int {
+	return schemaVersionIf(q.Until != 0, schema.VersionPolicies)
 }
 
 // DeleteQueue removes a queue in which all jobs have ended and none is a dead letter.

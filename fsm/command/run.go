@@ -59,7 +59,7 @@ type StartRun struct {
 func (*StartRun) Kind() Kind { return KindStartRun }
 
 // Unassign implements Assignable.
-func (c *StartRun) Unassign() { c.FirstTransition = nil }
+func (r *StartRun) Unassign() { r.FirstTransition = nil }
 
 // TellRun tells a run something. Who says it and when is that of the entry.
 type TellRun struct {
@@ -111,9 +111,9 @@ type ChildRunMessage struct {
 func (*AdvanceRun) Kind() Kind { return KindAdvanceRun }
 
 // Unassign implements Assignable.
-func (c *AdvanceRun) Unassign() {
-	for i := range c.Jobs {
-		c.Jobs[i].Unassign()
+func (r *AdvanceRun) Unassign() {
+	for i := range r.Jobs {
+		r.Jobs[i].Unassign()
 	}
 }
 

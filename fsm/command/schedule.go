@@ -40,9 +40,9 @@ type SetSchedule struct {
 func (*SetSchedule) Kind() Kind { return KindSetSchedule }
 
 // MinSchemaVersion implements Versioned.
-func (c *SetSchedule) MinSchemaVersion() int {
-	return max(model.MinSchemaVersion(&c.Spec.Template.Spec), schemaVersionIf(c.Spec.Template.OmittedFields != 0, schema.VersionPolicies), schemaVersionIf(c.Spec.Workflow != "", schema.VersionRuns),
-		schemaVersionIf(c.Spec.Agent != "", schema.VersionLocalSchedules))
+func (s *SetSchedule) MinSchemaVersion() int {
+	return max(model.MinSchemaVersion(&s.Spec.Template.Spec), schemaVersionIf(s.Spec.Template.OmittedFields != 0, schema.VersionPolicies), schemaVersionIf(s.Spec.Workflow != "", schema.VersionRuns),
+		schemaVersionIf(s.Spec.Agent != "", schema.VersionLocalSchedules))
 }
 
 // PauseSchedule pauses or resumes a schedule.

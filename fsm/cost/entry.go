@@ -29,14 +29,14 @@ type EntryCost struct {
 }
 
 // markCounted reports whether w has not counted the related job yet, and marks it as counted.
-func (w *EntryCost) markCounted(id job.ID) bool {
-	if _, ok := w.countedJobs[id]; ok {
+func (c *EntryCost) markCounted(id job.ID) bool {
+	if _, ok := c.countedJobs[id]; ok {
 		return false
 	}
-	if w.countedJobs == nil {
-		w.countedJobs = map[job.ID]struct{}{}
+	if c.countedJobs == nil {
+		c.countedJobs = map[job.ID]struct{}{}
 	}
-	w.countedJobs[id] = struct{}{}
+	c.countedJobs[id] = struct{}{}
 	return true
 }
 

@@ -21,12 +21,12 @@ type ReadSnapshot struct {
 }
 
 // BeginSnapshot starts a ReadSnapshot. It does not use the pools, so it never waits for a query.
-func (s *DB) BeginSnapshot(ctx context.Context) (*ReadSnapshot, error) {
-	dsn, err := readerDSN(s.Path)
+func (d *DB) BeginSnapshot(ctx context.Context) (*ReadSnapshot, error) {
+	dsn, err := readerDSN(d.Path)
 	if err != nil {
 		return nil, err
 	}
-	r := &ReadSnapshot{path: s.Path}
+	r := &ReadSnapshot{path: d.Path}
 	if r.pool, err = sql.Open("sqlite", dsn); err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func (s *DB) BeginSnapshot(ctx context.Context) (*ReadSnapshot, error) {
 		err = r.QueryRowContext(ctx, "SELECT applied_index FROM meta").Scan(new(int64))
 	}
 	if err != nil {
-		return nil, errors.Join(ExplainError(s.Path, err), r.Close())
+		return nil, errors.Join(ExplainError(d.Path, err), r.Close())
 	}
 	return r, nil
 }
@@ -80,15 +80,15 @@ func (r *ReadSnapshot) CopyTo(ctx context.Context, path string, reserve int64) (
 
 // CopyFromWriter copies the database to path through the writer's open connection, so it works
 // after the files have been deleted. It first passes the size of the copy to checkSpace.
-func (s *DB) CopyFromWriter(ctx context.Context, path string, checkSpace func(size int64) error) error {
+func (d *DB) CopyFromWriter(ctx context.Context, path string, checkSpace func(size int64) error) error {
 	var size int64
-	if err := s.writerConn.QueryRowContext(ctx, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size").Scan(&size); err != nil {
+	if err := d.writerConn.QueryRowContext(ctx, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size").Scan(&size); err != nil {
 		return err
 	}
 	if err := checkSpace(size); err != nil {
 		return err
 	}
-	return s.writerConn.Raw(func(raw any) error { return copyDatabase(ctx, raw, path) })
+	return d.writerConn.Raw(func(raw any) error { return copyDatabase(ctx, raw, path) })
 }
 
 // pagesPerCopyStep is how many pages are copied between two looks at ctx.

@@ -44,7 +44,7 @@ type DB struct {
 }
 
 // SchemaVersion returns the schema version as of the last commit.
-func (s *DB) SchemaVersion() int { return int(s.schemaVersion.Load()) }
+func (d *DB) SchemaVersion() int { return int(d.schemaVersion.Load()) }
 
 // The shape of the pools. Lists may take long; they must not keep apply from
 // reading a row.
@@ -169,7 +169,7 @@ func checkOpenable(path string) error {
 }
 
 // checkSchema makes an empty database ours, and returns the version of its schema.
-func (s *DB) checkSchema(ctx context.Context, list []schema.Migration) (int, error) {
+func (d *DB) checkSchema(ctx context.Context, list []schema.Migration) (int, error) {
 	var app, version, objects int
 	for _, q := range []struct {
 		sql string
@@ -179,34 +179,34 @@ func (s *DB) checkSchema(ctx context.Context, list []schema.Migration) (int, err
 		{"PRAGMA user_version", &version},
 		{"SELECT count(*) FROM sqlite_schema", &objects},
 	} {
-		if err := s.writerConn.QueryRowContext(ctx, q.sql).Scan(q.to); err != nil {
+		if err := d.writerConn.QueryRowContext(ctx, q.sql).Scan(q.to); err != nil {
 			return 0, err
 		}
 	}
 	if objects == 0 && version == 0 {
-		return 1, s.create(ctx, list)
+		return 1, d.create(ctx, list)
 	}
 	if app != schema.ApplicationID {
 		return 0, job.Errorf(job.Unavailable, "database_foreign",
-			"%s is a SQLite database of another program; put the original file back if you have it; otherwise, %s", s.Path, remedy.LostDatabase)
+			"%s is a SQLite database of another program; put the original file back if you have it; otherwise, %s", d.Path, remedy.LostDatabase)
 	}
 	if version > schema.LastVersion(list) {
 		return 0, schema.ErrTooNew(version, schema.LastVersion(list))
 	}
-	detail, err := CheckSchemaObjects(ctx, s.writerConn, list)
+	detail, err := CheckSchemaObjects(ctx, d.writerConn, list)
 	switch {
 	case err != nil || detail == "":
 		return version, err
-	case IsBackup(ctx, s.Path):
-		return 0, errBackupAsDatabase(s.Path)
+	case IsBackup(ctx, d.Path):
+		return 0, errBackupAsDatabase(d.Path)
 	}
-	return 0, DamagedError(s.Path, detail)
+	return 0, DamagedError(d.Path, detail)
 }
 
 // create creates the tables of schema version 1 in one transaction.
-func (s *DB) create(ctx context.Context, list []schema.Migration) error {
+func (d *DB) create(ctx context.Context, list []schema.Migration) error {
 	exec := func(query string) error {
-		_, err := s.writerConn.ExecContext(ctx, query)
+		_, err := d.writerConn.ExecContext(ctx, query)
 		return err
 	}
 	if err := exec("BEGIN IMMEDIATE"); err != nil {
@@ -218,13 +218,13 @@ func (s *DB) create(ctx context.Context, list []schema.Migration) error {
 	}
 	if err == nil {
 		first := newStamp()
-		_, err = s.writerConn.ExecContext(ctx, sqlWriteStamp, first[:])
+		_, err = d.writerConn.ExecContext(ctx, sqlWriteStamp, first[:])
 	}
 	if err == nil {
 		err = exec("COMMIT")
 	}
 	if err != nil {
-		_, _ = s.writerConn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK") // SQLite may have rolled back already
+		_, _ = d.writerConn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK") // SQLite may have rolled back already
 	}
 	return err
 }
@@ -233,12 +233,12 @@ func (s *DB) create(ctx context.Context, list []schema.Migration) error {
 // opened. Beyond it the check would delay the start by more than it is worth.
 const maxCheckOnOpenBytes = 16 << 20
 
-func (s *DB) checkPages(ctx context.Context) error {
-	info, err := os.Stat(s.Path)
+func (d *DB) checkPages(ctx context.Context) error {
+	info, err := os.Stat(d.Path)
 	if err != nil || info.Size() > maxCheckOnOpenBytes {
 		return err
 	}
-	return IntegrityCheck(ctx, s.writerConn, s.Path)
+	return IntegrityCheck(ctx, d.writerConn, d.Path)
 }
 
 // IntegrityCheck reads every page and compares the indexes with the rows. It finds damage that the
@@ -255,21 +255,21 @@ func IntegrityCheck(ctx context.Context, c Queryer, path string) error {
 }
 
 // Close closes all connections.
-func (s *DB) Close() {
-	if s.writerConn != nil {
-		_ = s.writerConn.Raw(func(any) error {
-			for _, x := range s.statements {
+func (d *DB) Close() {
+	if d.writerConn != nil {
+		_ = d.writerConn.Raw(func(any) error {
+			for _, x := range d.statements {
 				_ = x.stmt.Close()
 			}
-			clear(s.statements)
+			clear(d.statements)
 			return nil
 		})
-		_ = s.writerConn.Close()
+		_ = d.writerConn.Close()
 	}
-	for _, stmt := range s.lookupStatements.Range {
+	for _, stmt := range d.lookupStatements.Range {
 		_ = stmt.(*sql.Stmt).Close()
 	}
-	for _, db := range []*sql.DB{s.lookupPool, s.ScanPool, s.writer} {
+	for _, db := range []*sql.DB{d.lookupPool, d.ScanPool, d.writer} {
 		if db != nil {
 			_ = db.Close()
 		}

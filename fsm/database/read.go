@@ -36,23 +36,23 @@ func DecodeRow[T any, P record.Document[T]](r Row, cols ...any) (*T, error) {
 }
 
 // EachRow calls f for every row of a query that has no parameters.
-func (s *DB) EachRow(ctx context.Context, query string, f func(Row) error) error {
-	return s.QueryRows(ctx, query, nil, func(r Row) (bool, error) { return true, f(r) })
+func (d *DB) EachRow(ctx context.Context, query string, f func(Row) error) error {
+	return d.QueryRows(ctx, query, nil, func(r Row) (bool, error) { return true, f(r) })
 }
 
 // QueryRows calls f for each row of a query until f returns false.
-func (s *DB) QueryRows(ctx context.Context, query string, args []any, f func(Row) (bool, error)) error {
-	return ExplainError(s.Path, SelectRows(ctx, s.ScanPool, query, args, f))
+func (d *DB) QueryRows(ctx context.Context, query string, args []any, f func(Row) (bool, error)) error {
+	return ExplainError(d.Path, SelectRows(ctx, d.ScanPool, query, args, f))
 }
 
 // InReadTx calls f in a read transaction, so that several queries see the same state.
-func (s *DB) InReadTx(ctx context.Context, f func(Queryer) error) error {
-	tx, err := s.ScanPool.BeginTx(ctx, nil)
+func (d *DB) InReadTx(ctx context.Context, f func(Queryer) error) error {
+	tx, err := d.ScanPool.BeginTx(ctx, nil)
 	if err == nil {
 		err = f(tx)
 		_ = tx.Rollback() // nothing was written
 	}
-	return ExplainError(s.Path, err)
+	return ExplainError(d.Path, err)
 }
 
 // SelectRows calls f for each row of a query until f returns false.
@@ -87,28 +87,28 @@ func visitRows(ctx context.Context, rows *sql.Rows, f func(Row) (bool, error)) e
 
 // LookupRow runs a query for one row and scans the row into dest. It returns sql.ErrNoRows if there
 // is none. Like LookupDoc, it never waits for a long query and is not interrupted by ctx.
-func (s *DB) LookupRow(ctx context.Context, query string, args []any, dest ...any) error {
+func (d *DB) LookupRow(ctx context.Context, query string, args []any, dest ...any) error {
 	ctx = context.WithoutCancel(ctx)
-	stmt, err := s.lookupStatement(ctx, query)
+	stmt, err := d.lookupStatement(ctx, query)
 	if err == nil {
 		err = stmt.QueryRowContext(ctx, args...).Scan(dest...)
 	}
-	return ExplainError(s.Path, err)
+	return ExplainError(d.Path, err)
 }
 
 // Lookup is like LookupRow, but calls f for each row until f returns false.
-func (s *DB) Lookup(ctx context.Context, query string, args []any, f func(Row) (bool, error)) error {
+func (d *DB) Lookup(ctx context.Context, query string, args []any, f func(Row) (bool, error)) error {
 	// A cancelable context would cost a goroutine for a query that takes a few microseconds.
 	ctx = context.WithoutCancel(ctx)
-	stmt, err := s.lookupStatement(ctx, query)
+	stmt, err := d.lookupStatement(ctx, query)
 	if err != nil {
-		return ExplainError(s.Path, err)
+		return ExplainError(d.Path, err)
 	}
 	rows, err := stmt.QueryContext(ctx, args...)
 	if err != nil {
-		return ExplainError(s.Path, err)
+		return ExplainError(d.Path, err)
 	}
-	return ExplainError(s.Path, visitRows(ctx, rows, f))
+	return ExplainError(d.Path, visitRows(ctx, rows, f))
 }
 
 // LookupDoc runs a query for one document and decodes it. It returns nil if there is none.
@@ -124,15 +124,15 @@ func LookupDoc[T any, P record.Document[T]](ctx context.Context, s *DB, query st
 }
 
 // lookupStatement prepares a query on first use, because an old schema may not have its table.
-func (s *DB) lookupStatement(ctx context.Context, query string) (*sql.Stmt, error) {
-	if stmt, ok := s.lookupStatements.Load(query); ok {
+func (d *DB) lookupStatement(ctx context.Context, query string) (*sql.Stmt, error) {
+	if stmt, ok := d.lookupStatements.Load(query); ok {
 		return stmt.(*sql.Stmt), nil
 	}
-	stmt, err := s.lookupPool.PrepareContext(ctx, query) //nolint:sqlclosecheck // closed by Close
+	stmt, err := d.lookupPool.PrepareContext(ctx, query) //nolint:sqlclosecheck // closed by Close
 	if err != nil {
 		return nil, err
 	}
-	if other, raced := s.lookupStatements.LoadOrStore(query, stmt); raced {
+	if other, raced := d.lookupStatements.LoadOrStore(query, stmt); raced {
 		return other.(*sql.Stmt), stmt.Close()
 	}
 	return stmt, nil

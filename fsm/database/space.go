@@ -20,31 +20,31 @@ const (
 
 // setCheckpointThreshold sets the size of the write-ahead log that triggers a checkpoint. Call it inside
 // withWriter.
-func (s *DB) setCheckpointThreshold(busy bool) error {
+func (d *DB) setCheckpointThreshold(busy bool) error {
 	pages := IdleCheckpointPages
 	if busy {
 		pages = busyCheckpointPages
 	}
-	if pages == s.walCheckpointPages {
+	if pages == d.walCheckpointPages {
 		return nil
 	}
-	s.walCheckpointPages = pages
-	return s.execRaw("PRAGMA wal_autocheckpoint = " + strconv.Itoa(pages))
+	d.walCheckpointPages = pages
+	return d.execRaw("PRAGMA wal_autocheckpoint = " + strconv.Itoa(pages))
 }
 
 // pagesPerShrink is the number of pages that one call of Shrink releases: 4 MiB.
 const pagesPerShrink = 1024
 
 // Shrink returns up to 4 MiB of free pages, and the write-ahead log, to the file system.
-func (s *DB) Shrink() error {
-	return s.withWriter(func() error {
+func (d *DB) Shrink() error {
+	return d.withWriter(func() error {
 		var pages int64
-		err := s.queryRaw("SELECT freelist_count FROM pragma_freelist_count, pragma_auto_vacuum WHERE auto_vacuum = 2", nil, func(row []driver.Value) error {
+		err := d.queryRaw("SELECT freelist_count FROM pragma_freelist_count, pragma_auto_vacuum WHERE auto_vacuum = 2", nil, func(row []driver.Value) error {
 			pages, _ = row[0].(int64)
 			return nil
 		})
 		if err == nil && pages > 0 {
-			err = s.transaction(WriteOptions{}, func(tx *Tx) error {
+			err = d.transaction(WriteOptions{}, func(tx *Tx) error {
 				// The pragma releases one page for each row that is read.
 				return tx.Query(fmt.Sprintf("PRAGMA incremental_vacuum(%d)", pagesPerShrink), nil, func([]driver.Value) error { return nil })
 			})
@@ -53,20 +53,20 @@ func (s *DB) Shrink() error {
 			return err
 		}
 		// The files shrink at a checkpoint. It must not wait for a long reader such as a backup.
-		return s.execRaw("PRAGMA busy_timeout = 0; PRAGMA wal_checkpoint(TRUNCATE); PRAGMA " + busyTimeoutPragma)
+		return d.execRaw("PRAGMA busy_timeout = 0; PRAGMA wal_checkpoint(TRUNCATE); PRAGMA " + busyTimeoutPragma)
 	})
 }
 
 // PageUsage returns the bytes in used pages and in free pages.
-func (s *DB) PageUsage(ctx context.Context) (used, free int64, err error) {
-	err = s.lookupPool.QueryRowContext(ctx, `SELECT (page_count - freelist_count) * page_size, freelist_count * page_size
+func (d *DB) PageUsage(ctx context.Context) (used, free int64, err error) {
+	err = d.lookupPool.QueryRowContext(ctx, `SELECT (page_count - freelist_count) * page_size, freelist_count * page_size
 FROM pragma_page_count, pragma_freelist_count, pragma_page_size`).Scan(&used, &free)
 	return used, free, err
 }
 
 // FileSizes returns the sizes of the database file and of its write-ahead log, or zero for a file
 // that is missing. It does not open the files, because closing them would drop SQLite's locks.
-func (s *DB) FileSizes() (main, wal int64) {
+func (d *DB) FileSizes() (main, wal int64) {
 	size := func(path string) int64 {
 		info, err := os.Stat(path)
 		if err != nil {
@@ -74,5 +74,5 @@ func (s *DB) FileSizes() (main, wal int64) {
 		}
 		return info.Size()
 	}
-	return size(s.Path), size(s.Path + "-wal")
+	return size(d.Path), size(d.Path + "-wal")
 }

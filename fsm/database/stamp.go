@@ -55,15 +55,15 @@ const (
 )
 
 // readStamp reads the stamp as SQLite sees it, with the log.
-func (s *DB) readStamp(ctx context.Context) error {
+func (d *DB) readStamp(ctx context.Context) error {
 	var b []byte
-	if err := s.writerConn.QueryRowContext(ctx, sqlReadStamp).Scan(&b); err != nil {
+	if err := d.writerConn.QueryRowContext(ctx, sqlReadStamp).Scan(&b); err != nil {
 		return err
 	}
 	if len(b) != stampSize {
-		return errBackupAsDatabase(s.Path)
+		return errBackupAsDatabase(d.Path)
 	}
-	s.stamp = fileStamp(b)
+	d.stamp = fileStamp(b)
 	return nil
 }
 

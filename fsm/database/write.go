@@ -36,51 +36,51 @@ type Tx struct {
 }
 
 // Write runs f in a transaction, which it commits if f returns nil.
-func (s *DB) Write(o WriteOptions, f func(*Tx) error) error {
-	return s.withWriter(func() error {
-		if err := s.setCheckpointThreshold(o.HighLoad); err != nil {
+func (d *DB) Write(o WriteOptions, f func(*Tx) error) error {
+	return d.withWriter(func() error {
+		if err := d.setCheckpointThreshold(o.HighLoad); err != nil {
 			return err
 		}
-		return s.transaction(o, f)
+		return d.transaction(o, f)
 	})
 }
 
 // SyncWAL fsyncs what a previous process may have left in the operating system's cache. A commit
 // with synchronous=FULL syncs the whole write-ahead log.
-func (s *DB) SyncWAL() error {
-	return s.withWriter(func() error {
-		return s.transaction(WriteOptions{Sync: true}, func(*Tx) error { return nil })
+func (d *DB) SyncWAL() error {
+	return d.withWriter(func() error {
+		return d.transaction(WriteOptions{Sync: true}, func(*Tx) error { return nil })
 	})
 }
 
 // withWriter calls f with exclusive use of s.raw.
-func (s *DB) withWriter(f func() error) error {
-	return ExplainError(s.Path, s.writerConn.Raw(func(any) error { return f() }))
+func (d *DB) withWriter(f func() error) error {
+	return ExplainError(d.Path, d.writerConn.Raw(func(any) error { return f() }))
 }
 
 // transaction runs f in a transaction that also advances the stamp. Call it inside withWriter.
-func (s *DB) transaction(o WriteOptions, f func(*Tx) error) (err error) {
+func (d *DB) transaction(o WriteOptions, f func(*Tx) error) (err error) {
 	if o.Sync {
-		if err := s.setSynchronous("FULL"); err != nil {
+		if err := d.setSynchronous("FULL"); err != nil {
 			return err
 		}
 		defer func() {
-			if e := s.setSynchronous("NORMAL"); err == nil {
+			if e := d.setSynchronous("NORMAL"); err == nil {
 				err = e
 			}
 		}()
 	}
-	tx := &Tx{db: s, SchemaVersion: max(s.SchemaVersion(), o.MigrateTo)}
+	tx := &Tx{db: d, SchemaVersion: max(d.SchemaVersion(), o.MigrateTo)}
 	if err := tx.Exec("BEGIN IMMEDIATE"); err != nil {
 		return err
 	}
-	if tx.SchemaVersion > s.SchemaVersion() {
-		err = schema.Migrate(s.execRaw, s.migrations, s.SchemaVersion(), tx.SchemaVersion)
+	if tx.SchemaVersion > d.SchemaVersion() {
+		err = schema.Migrate(d.execRaw, d.migrations, d.SchemaVersion(), tx.SchemaVersion)
 	}
 	if err == nil {
 		err = f(tx)
 	}
-	next := s.stamp.next()
+	next := d.stamp.next()
 	if err == nil {
 		err = tx.Exec(sqlWriteStamp, next[:])
 	}
@@ -91,10 +91,10 @@ func (s *DB) transaction(o WriteOptions, f func(*Tx) error) (err error) {
 		_ = tx.Exec("ROLLBACK") // SQLite may have rolled back already
 		return err
 	}
-	s.stamp = next
-	s.schemaVersion.Store(int64(tx.SchemaVersion))
-	if cap(s.encodeBuf) > 1<<20 {
-		s.encodeBuf = nil
+	d.stamp = next
+	d.schemaVersion.Store(int64(tx.SchemaVersion))
+	if cap(d.encodeBuf) > 1<<20 {
+		d.encodeBuf = nil
 	}
 	return nil
 }
@@ -187,23 +187,23 @@ func (s *Statement) Exec() error {
 
 // setSynchronous sets whether a commit waits for fsync. SQLite applies the pragma when it compiles
 // it, so it must not be a prepared statement. Call it inside withWriter.
-func (s *DB) setSynchronous(level string) error { return s.execRaw("PRAGMA synchronous = " + level) }
+func (d *DB) setSynchronous(level string) error { return d.execRaw("PRAGMA synchronous = " + level) }
 
 // execRaw runs one or more statements. Call it inside withWriter.
-func (s *DB) execRaw(query string) error {
-	x, ok := s.driverConn.(driver.ExecerContext)
+func (d *DB) execRaw(query string) error {
+	x, ok := d.driverConn.(driver.ExecerContext)
 	if !ok {
-		return fmt.Errorf("the SQLite driver's %T cannot execute", s.driverConn)
+		return fmt.Errorf("the SQLite driver's %T cannot execute", d.driverConn)
 	}
 	_, err := x.ExecContext(context.Background(), query, nil)
 	return err
 }
 
 // queryRaw calls f for each row of a query. f may keep the values. Call it inside withWriter.
-func (s *DB) queryRaw(query string, args []int64, f func([]driver.Value) error) error {
-	q, ok := s.driverConn.(driver.QueryerContext)
+func (d *DB) queryRaw(query string, args []int64, f func([]driver.Value) error) error {
+	q, ok := d.driverConn.(driver.QueryerContext)
 	if !ok {
-		return fmt.Errorf("the SQLite driver's %T cannot query", s.driverConn)
+		return fmt.Errorf("the SQLite driver's %T cannot query", d.driverConn)
 	}
 	named := make([]driver.NamedValue, len(args))
 	for i, x := range args {

@@ -104,31 +104,31 @@ type stringTable struct{ seen []string }
 
 const stringLookback = 8
 
-func (w *stringTable) appendString(b []byte, s string) []byte {
-	for i := len(w.seen) - 1; i >= max(0, len(w.seen)-stringLookback); i-- {
-		if w.seen[i] == s {
+func (t *stringTable) appendString(b []byte, s string) []byte {
+	for i := len(t.seen) - 1; i >= max(0, len(t.seen)-stringLookback); i-- {
+		if t.seen[i] == s {
 			return msgp.AppendInt(b, i)
 		}
 	}
-	w.seen = append(w.seen, s)
+	t.seen = append(t.seen, s)
 	return msgp.AppendString(msgp.AppendArrayHeader(b, 1), s)
 }
 
-func (w *stringTable) readString(b []byte) (string, []byte, error) {
+func (t *stringTable) readString(b []byte) (string, []byte, error) {
 	if msgp.NextType(b) == msgp.ArrayType {
 		n, b, err := msgp.ReadArrayHeaderBytes(b)
 		if err != nil || n != 1 {
 			return "", nil, errors.Join(errMalformedFeedRow, err)
 		}
 		s, b, err := msgp.ReadStringBytes(b)
-		w.seen = append(w.seen, s)
+		t.seen = append(t.seen, s)
 		return s, b, err
 	}
 	i, b, err := msgp.ReadIntBytes(b)
-	if err != nil || i < 0 || i >= len(w.seen) {
+	if err != nil || i < 0 || i >= len(t.seen) {
 		return "", nil, errors.Join(errMalformedFeedRow, err)
 	}
-	return w.seen[i], b, nil
+	return t.seen[i], b, nil
 }
 
 var errMalformedFeedRow = errors.New("feed: malformed row")

@@ -33,8 +33,8 @@ func EachJob(ctx context.Context, db *database.DB, f func(*job.Job) error) error
 }
 
 // each calls f for every row of a query.
-func (s *dbView) each(ctx context.Context, query string, f func(database.Row) error) error {
-	return database.ForEachRow(ctx, s, query, f)
+func (v *dbView) each(ctx context.Context, query string, f func(database.Row) error) error {
+	return database.ForEachRow(ctx, v, query, f)
 }
 
 // Check checks a node's own rows as of a log index, after their checksums have been verified. It

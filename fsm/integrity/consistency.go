@@ -59,9 +59,9 @@ type jobKeyPair struct {
 
 // inspect checks the rows as of a log index. It returns their anomalies, or an error if they are
 // corrupt.
-func (s *dbView) inspect(ctx context.Context, index uint64) (*Findings, error) {
+func (v *dbView) inspect(ctx context.Context, index uint64) (*Findings, error) {
 	c := &checker{lastLogIndex: index, jobCountsByQueue: make(map[job.Key]*[10]int64), schedules: make(map[job.Key]*scheduleOpenJobs), batches: make(map[job.ID]*job.StateCounts)}
-	if err := c.run(ctx, s); err != nil {
+	if err := c.run(ctx, v); err != nil {
 		return nil, err
 	}
 	return new(c.Findings), nil
@@ -93,17 +93,17 @@ func (c *checker) run(ctx context.Context, s *dbView) error {
 
 // checkKeyTypes refuses rows whose key should be a text and is none. SQLite takes it for another
 // one, and Go for the same: such a row could neither be replaced nor deleted.
-func (s *dbView) checkKeyTypes(ctx context.Context) error {
+func (v *dbView) checkKeyTypes(ctx context.Context) error {
 	for i := range tables.Specs {
 		k := &tables.Specs[i]
-		if k.SinceVersion > s.schemaVersion {
+		if k.SinceVersion > v.schemaVersion {
 			continue
 		}
 		for column := range strings.SplitSeq(k.KeyColumns, ", ") {
 			query := fmt.Sprintf(`SELECT count(*) FROM pragma_table_info('%s') AS c WHERE c.name = '%s' AND c.type = 'TEXT'
 				AND EXISTS (SELECT 1 FROM %[1]s WHERE typeof(%[2]s) <> 'text')`, k.Name, column)
 			var wrong int
-			if err := s.QueryRowContext(ctx, query).Scan(&wrong); err != nil {
+			if err := v.QueryRowContext(ctx, query).Scan(&wrong); err != nil {
 				return err
 			}
 			if wrong > 0 {

@@ -143,13 +143,13 @@ func (c *checker) tallyRelations(j *job.Job) {
 
 // checkJobColumns compares the columns of all jobs that repeat what a document says with
 // the document, and calls f for each job.
-func (s *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) error {
-	names := strings.Split(record.JobColumns(s.schemaVersion), ", ")
+func (v *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) error {
+	names := strings.Split(record.JobColumns(v.schemaVersion), ", ")
 	args := make([]driver.NamedValue, len(names))
-	if err := segment.Check(ctx, s, s.schemaVersion, f); err != nil {
+	if err := segment.Check(ctx, v, v.schemaVersion, f); err != nil {
 		return err
 	}
-	return s.each(ctx, "SELECT "+record.JobColumns(s.schemaVersion)+" FROM jobs", func(r database.Row) error {
+	return v.each(ctx, "SELECT "+record.JobColumns(v.schemaVersion)+" FROM jobs", func(r database.Row) error {
 		have, to := make([]any, len(args)), make([]any, len(args))
 		var doc sql.RawBytes
 		for i := range have {
@@ -178,11 +178,11 @@ func (s *dbView) checkJobColumns(ctx context.Context, f func(*job.Job) error) er
 }
 
 // checkNoStagedJobs refuses a backup with young jobs: none is made with them.
-func (s *dbView) checkNoStagedJobs(ctx context.Context) error {
-	if s.schemaVersion < schema.VersionStagedJobs {
+func (v *dbView) checkNoStagedJobs(ctx context.Context) error {
+	if v.schemaVersion < schema.VersionStagedJobs {
 		return nil
 	}
-	return s.each(ctx, "SELECT id FROM young", func(database.Row) error {
+	return v.each(ctx, "SELECT id FROM young", func(database.Row) error {
 		return errors.New("it has jobs outside of their table")
 	})
 }

@@ -34,10 +34,10 @@ type Verification struct {
 }
 
 // Stop cancels the running verifications and waits for them.
-func (h *Verifier) Stop() {
-	h.mu.Lock()
-	list := slices.Clone(h.verifications)
-	h.mu.Unlock()
+func (v *Verifier) Stop() {
+	v.mu.Lock()
+	list := slices.Clone(v.verifications)
+	v.mu.Unlock()
 	for _, x := range list {
 		x.cancel()
 		<-x.Done
@@ -45,10 +45,10 @@ func (h *Verifier) Stop() {
 }
 
 // Find returns the verification at a log index, or nil.
-func (h *Verifier) Find(index uint64) *Verification {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, x := range h.verifications {
+func (v *Verifier) Find(index uint64) *Verification {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, x := range v.verifications {
 		if x.index == index {
 			return x
 		}
@@ -60,7 +60,7 @@ func (h *Verifier) Find(index uint64) *Verification {
 // rows in the background, in a read transaction, so apply may continue.
 //
 // finish is called with the outcome, and returns the error to store in the Verification.
-func (h *Verifier) Start(db *database.DB, index uint64, finish func(context.Context, job.AnomalyReport, error) error) error {
+func (v *Verifier) Start(db *database.DB, index uint64, finish func(context.Context, job.AnomalyReport, error) error) error {
 	sum := sha256.New()
 	w := &rowHasher{w: bufio.NewWriterSize(sum, 64<<10)}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -70,14 +70,14 @@ func (h *Verifier) Start(db *database.DB, index uint64, finish func(context.Cont
 		return err
 	}
 	x := &Verification{index: index, Done: make(chan struct{}), cancel: cancel}
-	h.mu.Lock()
-	if len(h.verifications) == maxVerifications {
-		h.verifications[0].cancel()
-		h.verifications = h.verifications[1:]
+	v.mu.Lock()
+	if len(v.verifications) == maxVerifications {
+		v.verifications[0].cancel()
+		v.verifications = v.verifications[1:]
 	}
-	h.verifications = append(h.verifications, x)
-	h.mu.Unlock()
-	h.started.Broadcast()
+	v.verifications = append(v.verifications, x)
+	v.mu.Unlock()
+	v.started.Broadcast()
 	go func() {
 		defer close(x.Done)
 		defer cancel()
@@ -97,4 +97,4 @@ func (h *Verifier) Start(db *database.DB, index uint64, finish func(context.Cont
 }
 
 // NextStarted returns a channel that is closed when the next verification starts.
-func (h *Verifier) NextStarted() <-chan struct{} { return h.started.Wait() }
+func (v *Verifier) NextStarted() <-chan struct{} { return v.started.Wait() }

@@ -34,12 +34,12 @@ type FinishedJob struct {
 }
 
 // decodeKeyedColumn sets what a job is kept for.
-func (e *FinishedJob) decodeKeyedColumn(keyed int64) {
-	e.HasIdempotencyKey, e.UniqueUntil = keyed&1 != 0, job.Time(keyed>>1)
+func (j *FinishedJob) decodeKeyedColumn(keyed int64) {
+	j.HasIdempotencyKey, j.UniqueUntil = keyed&1 != 0, job.Time(keyed>>1)
 }
 
 // IDRangeStart returns the first ID of the range that the job is stored with.
-func (e *FinishedJob) IDRangeStart() job.ID { return segment.RangeStart(e.ID) }
+func (j *FinishedJob) IDRangeStart() job.ID { return segment.RangeStart(j.ID) }
 
 // FinishedJobsQuery holds the parameters of FinishedJobs.
 type FinishedJobsQuery struct {

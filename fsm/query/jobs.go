@@ -155,23 +155,23 @@ func (rd *Reader) CountJobsWithin(ctx context.Context, f model.Filter, timeout t
 }
 
 // count counts the next part of a source.
-func (x *jobSearch) count(ctx context.Context, s *sourceCursor) (n int64, err error) {
-	if s.segmentScan != nil || x.needsDocument() {
-		if err = x.readNext(ctx, s); err == nil {
-			err = x.scanPacked(s)
+func (js *jobSearch) count(ctx context.Context, s *sourceCursor) (n int64, err error) {
+	if s.segmentScan != nil || js.needsDocument() {
+		if err = js.readNext(ctx, s); err == nil {
+			err = js.scanPacked(s)
 		}
 		n, s.found = int64(len(s.found)), nil
 		return n, err
 	}
 	start := time.Now()
-	n, last, err := x.countIndexRange(ctx, s, s.position, s.end, s.scanLimit)
+	n, last, err := js.countIndexRange(ctx, s, s.position, s.end, s.scanLimit)
 	all := n < int64(s.scanLimit)
 	if all {
 		last = s.end
 	}
 	if err == nil && s.where != "" {
-		query := "SELECT count(*)" + s.sql + s.where + x.rangeSQL()
-		err = x.q.QueryRowContext(ctx, query, slices.Concat(s.args, s.whereArgs, []any{int64(s.position), int64(last)})...).Scan(&n)
+		query := "SELECT count(*)" + s.sql + s.where + js.rangeSQL()
+		err = js.q.QueryRowContext(ctx, query, slices.Concat(s.args, s.whereArgs, []any{int64(s.position), int64(last)})...).Scan(&n)
 	}
 	s.position, s.done = last, all
 	s.adjustScanLimit(time.Since(start))

@@ -99,110 +99,110 @@ func (rd *Reader) withSearch(ctx context.Context, x *jobSearch, f func() error) 
 }
 
 // openCursors makes the streams.
-func (x *jobSearch) openCursors(ctx context.Context) error {
-	if x.highID == 0 {
-		x.highID = math.MaxInt64
+func (js *jobSearch) openCursors(ctx context.Context) error {
+	if js.highID == 0 {
+		js.highID = math.MaxInt64
 	}
-	remaining := *x.filter
+	remaining := *js.filter
 	remaining.States = nil
-	x.filtersBeyondState = remaining.String() != ""
-	low, high, err := x.idBoundsByCreation(ctx, sqlSearchByCreationTime)
+	js.filtersBeyondState = remaining.String() != ""
+	low, high, err := js.idBoundsByCreation(ctx, sqlSearchByCreationTime)
 	if err != nil {
 		return err
 	}
-	sources, err := x.sources(ctx)
+	sources, err := js.sources(ctx)
 	for _, from := range sources {
-		s := &sourceCursor{indexSource: from, position: high, end: low + 1, readLimit: x.maxJobs/len(sources) + 1, scanLimit: minScanRows}
-		if x.ascending {
+		s := &sourceCursor{indexSource: from, position: high, end: low + 1, readLimit: js.maxJobs/len(sources) + 1, scanLimit: minScanRows}
+		if js.ascending {
 			s.position, s.end = low, high-1
 		}
 		if from.isSegments {
-			if err := x.openSegments(ctx, s); err != nil {
+			if err := js.openSegments(ctx, s); err != nil {
 				return err
 			}
 		} else {
-			s.where, s.whereArgs = x.remainingConditionsSQL(&from)
+			s.where, s.whereArgs = js.remainingConditionsSQL(&from)
 		}
-		x.cursors = append(x.cursors, s)
+		js.cursors = append(js.cursors, s)
 	}
-	x.maxBytes /= max(1, len(sources))
+	js.maxBytes /= max(1, len(sources))
 	return err
 }
 
 // openSegments has a stream read the segments that may have jobs which were created when the
 // filter says.
-func (x *jobSearch) openSegments(ctx context.Context, s *sourceCursor) error {
-	low, high, err := x.idBoundsByCreation(ctx, sqlSearchSegmentsByCreationTime)
+func (js *jobSearch) openSegments(ctx context.Context, s *sourceCursor) error {
+	low, high, err := js.idBoundsByCreation(ctx, sqlSearchSegmentsByCreationTime)
 	if err != nil {
 		return err
 	}
 	s.position = high
-	if x.ascending {
+	if js.ascending {
 		s.position = low
 	}
-	s.segmentScan = &segment.Scan{DB: x.q, Ascending: x.ascending, From: s.position, NoSegmentIndex: x.schemaVersion < schema.VersionSegmentIndex}
-	s.segmentScan.Where, s.segmentScan.Args = segment.FilterSQL(x.filter, x.schemaVersion)
+	s.segmentScan = &segment.Scan{DB: js.q, Ascending: js.ascending, From: s.position, NoSegmentIndex: js.schemaVersion < schema.VersionSegmentIndex}
+	s.segmentScan.Where, s.segmentScan.Args = segment.FilterSQL(js.filter, js.schemaVersion)
 	s.segmentScan.Where += " AND id >= ? AND id < ?"
 	s.segmentScan.Args = append(s.segmentScan.Args, int64(segment.RangeStart(low+1)), int64(high))
 	return nil
 }
 
 // startID is before the first id on the way.
-func (x *jobSearch) startID() job.ID {
-	if x.ascending {
-		return x.lowID
+func (js *jobSearch) startID() job.ID {
+	if js.ascending {
+		return js.lowID
 	}
-	return x.highID
+	return js.highID
 }
 
 // precedes reports whether a comes before b on the way.
-func (x *jobSearch) precedes(a, b job.ID) bool { return a != b && (a < b) == x.ascending }
+func (js *jobSearch) precedes(a, b job.ID) bool { return a != b && (a < b) == js.ascending }
 
 // next returns the next job. Without one it is the end, or with more, the time is over: then
 // at is up to where everything was found.
-func (x *jobSearch) next(ctx context.Context) (j *job.Job, at job.ID, more bool, err error) {
+func (js *jobSearch) next(ctx context.Context) (j *job.Job, at job.ID, more bool, err error) {
 	for {
 		var first, lagging *sourceCursor
-		for _, s := range x.cursors {
-			if err := x.scanPacked(s); err != nil {
+		for _, s := range js.cursors {
+			if err := js.scanPacked(s); err != nil {
 				return nil, 0, false, err
 			}
 			switch {
 			case len(s.found) > 0:
-				if first == nil || x.precedes(s.found[0].ID, first.found[0].ID) {
+				if first == nil || js.precedes(s.found[0].ID, first.found[0].ID) {
 					first = s
 				}
-			case !s.done && (lagging == nil || x.precedes(s.position, lagging.position)):
+			case !s.done && (lagging == nil || js.precedes(s.position, lagging.position)):
 				lagging = s
 			}
 		}
 		switch {
 		case lagging == nil && first == nil:
 			return nil, 0, false, nil
-		case lagging == nil || first != nil && !x.precedes(lagging.position, first.found[0].ID):
+		case lagging == nil || first != nil && !js.precedes(lagging.position, first.found[0].ID):
 			j, first.found = first.found[0], first.found[1:]
 			return j, j.ID, true, nil
-		case x.pastDeadline() && x.precedes(x.startID(), lagging.position):
+		case js.pastDeadline() && js.precedes(js.startID(), lagging.position):
 			return nil, lagging.position, true, nil
 		}
-		if err := x.readNext(ctx, lagging); err != nil {
+		if err := js.readNext(ctx, lagging); err != nil {
 			return nil, 0, false, err
 		}
 	}
 }
 
-func (x *jobSearch) pastDeadline() bool {
-	return !x.deadline.IsZero() && !time.Now().Before(x.deadline)
+func (js *jobSearch) pastDeadline() bool {
+	return !js.deadline.IsZero() && !time.Now().Before(js.deadline)
 }
 
 // readNext reads the next part of a source.
-func (x *jobSearch) readNext(ctx context.Context, s *sourceCursor) error {
+func (js *jobSearch) readNext(ctx context.Context, s *sourceCursor) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	s.uncheckedBytes = 0
 	if s.segmentScan == nil {
-		return x.readRows(ctx, s)
+		return js.readRows(ctx, s)
 	}
 	if len(s.packed) > 0 {
 		return nil // unpack resumes the current block
@@ -212,22 +212,22 @@ func (x *jobSearch) readNext(ctx context.Context, s *sourceCursor) error {
 	}
 	s.packed, s.segmentScan.Pending = s.segmentScan.Pending, nil
 	s.position, s.done = s.segmentScan.From, len(s.packed) == 0
-	return x.skipByCreationTime(s)
+	return js.skipByCreationTime(s)
 }
 
 // skipByCreationTime drops the jobs at the beginning of a block that were created at another time than the
 // filter says, without a look at each.
-func (x *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
+func (js *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
 	outside := func(i int) bool {
 		j, bad := s.packed[i].Decode()
 		if bad != nil {
 			err = bad
 			return false
 		}
-		if x.ascending {
-			return j.CreatedAt < x.filter.CreatedAfter
+		if js.ascending {
+			return j.CreatedAt < js.filter.CreatedAfter
 		}
-		return x.filter.CreatedBefore != 0 && j.CreatedAt >= x.filter.CreatedBefore
+		return js.filter.CreatedBefore != 0 && j.CreatedAt >= js.filter.CreatedBefore
 	}
 	if len(s.packed) > 0 && outside(0) {
 		s.packed = s.packed[sort.Search(len(s.packed), func(i int) bool { return !outside(i) }):]
@@ -237,32 +237,32 @@ func (x *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
 
 // scanPacked looks at the jobs of a segment until one is found.
 // It pauses after deadlineCheckBytes until read is called.
-func (x *jobSearch) scanPacked(s *sourceCursor) error {
+func (js *jobSearch) scanPacked(s *sourceCursor) error {
 	for len(s.found) == 0 && len(s.packed) > 0 && s.uncheckedBytes < deadlineCheckBytes {
 		p := s.packed[0]
 		s.packed, s.position = s.packed[1:], p.ID
 		if len(s.packed) == 0 {
 			s.position = s.segmentScan.From
 		}
-		if p.ID <= x.lowID || p.ID >= x.highID {
+		if p.ID <= js.lowID || p.ID >= js.highID {
 			continue
 		}
-		if x.filtersBeyondState {
-			x.scannedCount++
+		if js.filtersBeyondState {
+			js.scannedCount++
 		}
 		doc, err := p.Doc()
 		if err != nil {
 			return err
 		}
 		s.uncheckedBytes += len(doc)
-		if !x.mayMatch(doc) {
+		if !js.mayMatch(doc) {
 			continue
 		}
 		j, err := record.DecodeDoc[job.Job](doc)
 		if err != nil {
 			return err
 		}
-		if x.filter.Matches(j) {
+		if js.filter.Matches(j) {
 			s.found = append(s.found, j)
 		}
 	}
@@ -270,45 +270,45 @@ func (x *jobSearch) scanPacked(s *sourceCursor) error {
 }
 
 // needsDocument reports whether the filter needs the documents of rows.
-func (x *jobSearch) needsDocument() bool { return len(x.filter.Metadata) > 0 || x.filter.Text != "" }
+func (js *jobSearch) needsDocument() bool { return len(js.filter.Metadata) > 0 || js.filter.Text != "" }
 
 // needsScan reports whether a source may have rows that the filter does not select.
-func (x *jobSearch) needsScan(s *sourceCursor) bool { return s.where != "" || x.needsDocument() }
+func (js *jobSearch) needsScan(s *sourceCursor) bool { return s.where != "" || js.needsDocument() }
 
 // rangeSQL is the condition for what lies between two ids on the way, the first excluded, and
 // way has it in order.
-func (x *jobSearch) rangeSQL() string {
-	if x.ascending {
+func (js *jobSearch) rangeSQL() string {
+	if js.ascending {
 		return " AND id > ? AND id <= ?"
 	}
 	return " AND id < ? AND id >= ?"
 }
 
-func (x *jobSearch) orderedRangeSQL() string {
-	if x.ascending {
-		return x.rangeSQL() + " ORDER BY id"
+func (js *jobSearch) orderedRangeSQL() string {
+	if js.ascending {
+		return js.rangeSQL() + " ORDER BY id"
 	}
-	return x.rangeSQL() + " ORDER BY id DESC"
+	return js.rangeSQL() + " ORDER BY id DESC"
 }
 
 // countIndexRange returns how many rows an index has between two ids, up to most, and the last of them.
-func (x *jobSearch) countIndexRange(ctx context.Context, s *sourceCursor, from, to job.ID, limit int) (n int64, last job.ID, err error) {
+func (js *jobSearch) countIndexRange(ctx context.Context, s *sourceCursor, from, to job.ID, limit int) (n int64, last job.ID, err error) {
 	end := "min"
-	if x.ascending {
+	if js.ascending {
 		end = "max"
 	}
-	query := "SELECT count(*), coalesce(" + end + "(id), 0) FROM (SELECT id" + s.sql + x.orderedRangeSQL() + " LIMIT ?)"
-	err = x.q.QueryRowContext(ctx, query, slices.Concat(s.args, []any{int64(from), int64(to), limit})...).Scan(&n, &last)
+	query := "SELECT count(*), coalesce(" + end + "(id), 0) FROM (SELECT id" + s.sql + js.orderedRangeSQL() + " LIMIT ?)"
+	err = js.q.QueryRowContext(ctx, query, slices.Concat(s.args, []any{int64(from), int64(to), limit})...).Scan(&n, &last)
 	return n, last, err
 }
 
 // nextChunkEnd returns up to where a source is to be read in one go. all means that it ends there.
-func (x *jobSearch) nextChunkEnd(ctx context.Context, s *sourceCursor) (end job.ID, all bool, err error) {
-	if !x.needsScan(s) {
+func (js *jobSearch) nextChunkEnd(ctx context.Context, s *sourceCursor) (end job.ID, all bool, err error) {
+	if !js.needsScan(s) {
 		return s.end, true, nil
 	}
-	n, last, err := x.countIndexRange(ctx, s, s.position, s.end, s.scanLimit)
-	x.scannedCount += n
+	n, last, err := js.countIndexRange(ctx, s, s.position, s.end, s.scanLimit)
+	js.scannedCount += n
 	if err != nil || n < int64(s.scanLimit) {
 		return s.end, true, err
 	}
@@ -316,40 +316,40 @@ func (x *jobSearch) nextChunkEnd(ctx context.Context, s *sourceCursor) (end job.
 }
 
 // readRows reads the next rows of a source.
-func (x *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
+func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 	start := time.Now()
-	end, all, err := x.nextChunkEnd(ctx, s)
+	end, all, err := js.nextChunkEnd(ctx, s)
 	if err != nil {
 		return err
 	}
 	size, stopped := 0, false
 	var id job.ID // the last row scanned
-	query := "SELECT id, doc" + s.sql + s.where + x.orderedRangeSQL()
-	err = database.SelectRows(ctx, x.q, query, slices.Concat(s.args, s.whereArgs, []any{int64(s.position), int64(end)}), func(r database.Row) (bool, error) {
+	query := "SELECT id, doc" + s.sql + s.where + js.orderedRangeSQL()
+	err = database.SelectRows(ctx, js.q, query, slices.Concat(s.args, s.whereArgs, []any{int64(s.position), int64(end)}), func(r database.Row) (bool, error) {
 		if s.uncheckedBytes >= deadlineCheckBytes {
 			s.uncheckedBytes = 0
-			if stopped = x.pastDeadline() || ctx.Err() != nil; stopped {
+			if stopped = js.pastDeadline() || ctx.Err() != nil; stopped {
 				return false, context.Cause(ctx)
 			}
 		}
 		doc, err := r.ScanDoc(&id)
 		s.uncheckedBytes += len(doc)
-		if err != nil || !x.mayMatch(doc) {
+		if err != nil || !js.mayMatch(doc) {
 			return true, err
 		}
 		j, err := record.DecodeDoc[job.Job](doc)
-		if err != nil || x.needsDocument() && !x.filter.Matches(j) {
+		if err != nil || js.needsDocument() && !js.filter.Matches(j) {
 			return true, err
 		}
 		s.found = append(s.found, j)
 		size += record.JobSize(j)
-		stopped = len(s.found) >= s.readLimit || size >= x.maxBytes
+		stopped = len(s.found) >= s.readLimit || size >= js.maxBytes
 		return !stopped, nil
 	})
 	if err != nil {
 		return err
 	}
-	if s.readLimit < x.maxJobs/2 {
+	if s.readLimit < js.maxJobs/2 {
 		s.readLimit *= 2
 	}
 	if !stopped {
@@ -358,9 +358,9 @@ func (x *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 		return nil
 	}
 	s.position = id
-	if x.needsScan(s) { // the rest of the chunk was not looked at
-		left, _, err := x.countIndexRange(ctx, s, s.position, end, math.MaxInt32)
-		x.scannedCount -= left
+	if js.needsScan(s) { // the rest of the chunk was not looked at
+		left, _, err := js.countIndexRange(ctx, s, s.position, end, math.MaxInt32)
+		js.scannedCount -= left
 		return err
 	}
 	return nil
@@ -378,10 +378,10 @@ func (s *sourceCursor) adjustScanLimit(elapsed time.Duration) {
 
 // mayMatch reports whether a document may be that of a job that the filter selects. Texts
 // stand in it as they are, so most others need not be decoded.
-func (x *jobSearch) mayMatch(doc []byte) bool {
-	f := x.filter
+func (js *jobSearch) mayMatch(doc []byte) bool {
+	f := js.filter
 	has := func(text string) bool { return bytes.Contains(doc, []byte(text)) }
-	if !has(f.CorrelationID) || !x.containsFold(doc, f.Text) {
+	if !has(f.CorrelationID) || !js.containsFold(doc, f.Text) {
 		return false
 	}
 	if len(f.Types) > 0 && !slices.ContainsFunc(f.Types, has) {
@@ -402,7 +402,7 @@ func (x *jobSearch) mayMatch(doc []byte) bool {
 
 // containsFold reports whether a text may be in a document, without regard to the case of the
 // letters a to z. Of a text with others it does not know.
-func (x *jobSearch) containsFold(doc []byte, text string) bool {
+func (js *jobSearch) containsFold(doc []byte, text string) bool {
 	for i := range len(text) {
 		if text[i] >= 0x80 {
 			return true
@@ -411,11 +411,11 @@ func (x *jobSearch) containsFold(doc []byte, text string) bool {
 	if text == "" {
 		return true
 	}
-	b := append(append(x.lowerBuf[:0], text...), doc...)
+	b := append(append(js.lowerBuf[:0], text...), doc...)
 	for i, c := range b {
 		b[i] = lowerASCII(c)
 	}
-	x.lowerBuf = b
+	js.lowerBuf = b
 	return bytes.Contains(b[len(text):], b[:len(text)])
 }
 

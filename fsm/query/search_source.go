@@ -73,31 +73,31 @@ const (
 )
 
 // sources are where the filter's jobs are looked for.
-func (x *jobSearch) sources(ctx context.Context) ([]indexSource, error) {
-	f := x.filter
+func (js *jobSearch) sources(ctx context.Context) ([]indexSource, error) {
+	f := js.filter
 	switch {
 	case len(f.Schedules) > 0:
-		return x.scheduleSources(), nil
+		return js.scheduleSources(), nil
 	case len(f.Batches) > 0:
-		return x.batchSources(), nil
+		return js.batchSources(), nil
 	case f.ErrorGroup != "":
-		if x.schemaVersion < schema.VersionPolicies {
+		if js.schemaVersion < schema.VersionPolicies {
 			return nil, nil
 		}
 		return []indexSource{{sql: sqlFromErrorGroup, args: []any{string(job.KeyOf(f.Namespace, f.ErrorGroup))}, covers: coversNamespace}}, nil
 	}
-	packed := x.schemaVersion >= schema.VersionSegments && matchesAnyState(f.States, job.Completed)
+	packed := js.schemaVersion >= schema.VersionSegments && matchesAnyState(f.States, job.Completed)
 	var list []indexSource
 	switch {
-	case f.CorrelationID != "" && x.schemaVersion >= schema.VersionPolicies:
+	case f.CorrelationID != "" && js.schemaVersion >= schema.VersionPolicies:
 		list = []indexSource{{sql: sqlFromCorrelation, args: []any{f.CorrelationID}, covers: coversCorrelationID}}
-	case x.schemaVersion >= schema.VersionPolicies && (len(f.Queues)+len(f.Types) > 0 || f.Namespace != "" || !x.singleNamespace || slices.Contains(f.States, job.Pending) || slices.Contains(f.States, job.Completed)):
+	case js.schemaVersion >= schema.VersionPolicies && (len(f.Queues)+len(f.Types) > 0 || f.Namespace != "" || !js.singleNamespace || slices.Contains(f.States, job.Pending) || slices.Contains(f.States, job.Completed)):
 		var err error
-		if list, err = x.queueTypeSources(ctx); err != nil {
+		if list, err = js.queueTypeSources(ctx); err != nil {
 			return nil, err
 		}
 	default:
-		list = x.stateSources()
+		list = js.stateSources()
 	}
 	if packed {
 		list = append(list, indexSource{isSegments: true})
@@ -110,11 +110,11 @@ func matchesAnyState(list []job.State, s job.State) bool {
 }
 
 // scheduleSources walks the jobs of schedules, which there are since a version of the schema.
-func (x *jobSearch) scheduleSources() (list []indexSource) {
-	if x.schemaVersion < schema.VersionSchedules {
+func (js *jobSearch) scheduleSources() (list []indexSource) {
+	if js.schemaVersion < schema.VersionSchedules {
 		return nil
 	}
-	names := record.KeyStrings(job.KeysOf(x.filter.Namespace, x.filter.Schedules))
+	names := record.KeyStrings(job.KeysOf(js.filter.Namespace, js.filter.Schedules))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		list = append(list, indexSource{sql: sqlFromSchedule, args: []any{name}, covers: coversNamespace})
@@ -123,11 +123,11 @@ func (x *jobSearch) scheduleSources() (list []indexSource) {
 }
 
 // batchSources walks the jobs of batches, which there are since a version of the schema.
-func (x *jobSearch) batchSources() (list []indexSource) {
-	if x.schemaVersion < schema.VersionPolicies {
+func (js *jobSearch) batchSources() (list []indexSource) {
+	if js.schemaVersion < schema.VersionPolicies {
 		return nil
 	}
-	ids := slices.Clone(x.filter.Batches)
+	ids := slices.Clone(js.filter.Batches)
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		list = append(list, indexSource{sql: sqlFromBatch, args: []any{int64(id)}})
@@ -137,23 +137,23 @@ func (x *jobSearch) batchSources() (list []indexSource) {
 
 // queueTypeSources walks the jobs of each queue and type in each state, but for the few that agents
 // have: those are looked at one by one.
-func (x *jobSearch) queueTypeSources(ctx context.Context) (list []indexSource, err error) {
+func (js *jobSearch) queueTypeSources(ctx context.Context) (list []indexSource, err error) {
 	rest := job.StatesOf(job.States...)
-	if len(x.filter.States) > 0 {
-		rest = job.StatesOf(x.filter.States...)
+	if len(js.filter.States) > 0 {
+		rest = job.StatesOf(js.filter.States...)
 	}
 	for _, s := range []job.State{job.Dispatched, job.Running} {
 		if rest.Has(s) {
-			list = append(list, x.stateSource(s))
+			list = append(list, js.stateSource(s))
 			rest &^= job.StatesOf(s)
 		}
 	}
 	if rest == 0 {
 		return list, nil
 	}
-	ranges, ok, err := x.listQueueTypeStates(ctx)
+	ranges, ok, err := js.listQueueTypeStates(ctx)
 	if err != nil || !ok {
-		return x.stateSources(), err
+		return js.stateSources(), err
 	}
 	for _, p := range ranges {
 		list = append(list, indexSource{sql: sqlFromQueueType + strconv.Itoa(int(p.state)), args: []any{record.QueueTypeColumn(p.queue, p.typ)}, covers: coversQueueTypeState})
@@ -162,18 +162,18 @@ func (x *jobSearch) queueTypeSources(ctx context.Context) (list []indexSource, e
 }
 
 // stateSources walks the jobs in each state, or all of them.
-func (x *jobSearch) stateSources() (list []indexSource) {
-	states := job.StatesOf(x.filter.States...)
-	if states == 0 || states.Has(job.Completed) || states.Has(job.Pending) && x.schemaVersion >= schema.VersionPolicies {
+func (js *jobSearch) stateSources() (list []indexSource) {
+	states := job.StatesOf(js.filter.States...)
+	if states == 0 || states.Has(job.Completed) || states.Has(job.Pending) && js.schemaVersion >= schema.VersionPolicies {
 		return []indexSource{{sql: sqlFromTable}}
 	}
 	for _, s := range states.List() {
-		list = append(list, x.stateSource(s))
+		list = append(list, js.stateSource(s))
 	}
 	return list
 }
 
-func (x *jobSearch) stateSource(s job.State) indexSource {
+func (js *jobSearch) stateSource(s job.State) indexSource {
 	if s == job.Pending {
 		return indexSource{sql: sqlFromPending, covers: coversState}
 	}
@@ -189,9 +189,9 @@ type queueTypeState struct {
 
 // listQueueTypeStates lists those in which there are jobs that the filter may select; false when they
 // are too many to walk each on its own.
-func (x *jobSearch) listQueueTypeStates(ctx context.Context) (list []queueTypeState, ok bool, err error) {
-	w := queueTypeScanner{search: x, ctx: ctx, seeksLeft: maxIndexSeeks}
-	f := x.filter
+func (js *jobSearch) listQueueTypeStates(ctx context.Context) (list []queueTypeState, ok bool, err error) {
+	w := queueTypeScanner{search: js, ctx: ctx, seeksLeft: maxIndexSeeks}
+	f := js.filter
 	if len(f.Queues) > 0 {
 		queues := job.KeysOf(f.Namespace, f.Queues)
 		slices.Sort(queues)
@@ -231,79 +231,79 @@ type queueTypeScanner struct {
 	err       error
 }
 
-func (w *queueTypeScanner) withinBudget() bool {
-	return w.err == nil && w.seeksLeft > 0 && len(w.found) <= maxMergedIndexRanges
+func (s *queueTypeScanner) withinBudget() bool {
+	return s.err == nil && s.seeksLeft > 0 && len(s.found) <= maxMergedIndexRanges
 }
 
-func (w *queueTypeScanner) seek(query string, args ...any) (p queueTypeState, found bool) {
-	if !w.withinBudget() {
+func (s *queueTypeScanner) seek(query string, args ...any) (p queueTypeState, found bool) {
+	if !s.withinBudget() {
 		return p, false
 	}
-	w.seeksLeft--
-	w.err = database.SelectRows(w.ctx, w.search.q, query, args, func(r database.Row) (bool, error) {
+	s.seeksLeft--
+	s.err = database.SelectRows(s.ctx, s.search.q, query, args, func(r database.Row) (bool, error) {
 		found = true
 		var at string
 		err := r.Scan(&at, &p.state)
 		p.queue, p.typ = record.SplitQueueTypeColumn(at)
 		return false, err
 	})
-	return p, found && w.err == nil
+	return p, found && s.err == nil
 }
 
 // walkQueue finds the places of a queue.
-func (w *queueTypeScanner) walkQueue(queue job.Key) {
-	f := w.search.filter
+func (s *queueTypeScanner) walkQueue(queue job.Key) {
+	f := s.search.filter
 	if len(f.Types) > 0 {
 		types := slices.Clone(f.Types)
 		slices.Sort(types)
 		for _, t := range slices.Compact(types) {
-			w.walkStates(queueTypeState{queue: queue, typ: t})
+			s.walkStates(queueTypeState{queue: queue, typ: t})
 		}
 		return
 	}
-	p, found := w.seek(sqlNextQueueType, record.QueueTypeColumn(queue, ""), record.QueueUpperBound(queue))
+	p, found := s.seek(sqlNextQueueType, record.QueueTypeColumn(queue, ""), record.QueueUpperBound(queue))
 	for found {
-		w.add(p)
-		w.walkStates(p)
-		p, found = w.seek(sqlNextQueueType, record.QueueTypeColumn(queue, p.typ), record.QueueUpperBound(queue))
+		s.add(p)
+		s.walkStates(p)
+		p, found = s.seek(sqlNextQueueType, record.QueueTypeColumn(queue, p.typ), record.QueueUpperBound(queue))
 	}
 }
 
 // walkStates finds the places of a queue and type behind one.
-func (w *queueTypeScanner) walkStates(p queueTypeState) {
-	p, found := w.seek(sqlNextStateOfQueueType, record.QueueTypeColumn(p.queue, p.typ), int64(p.state))
+func (s *queueTypeScanner) walkStates(p queueTypeState) {
+	p, found := s.seek(sqlNextStateOfQueueType, record.QueueTypeColumn(p.queue, p.typ), int64(p.state))
 	for found {
-		w.add(p)
-		p, found = w.seek(sqlNextStateOfQueueType, record.QueueTypeColumn(p.queue, p.typ), int64(p.state))
+		s.add(p)
+		p, found = s.seek(sqlNextStateOfQueueType, record.QueueTypeColumn(p.queue, p.typ), int64(p.state))
 	}
 }
 
-func (w *queueTypeScanner) add(p queueTypeState) {
-	if matchesAnyState(w.search.filter.States, p.state) {
-		w.found = append(w.found, p)
+func (s *queueTypeScanner) add(p queueTypeState) {
+	if matchesAnyState(s.search.filter.States, p.state) {
+		s.found = append(s.found, p)
 	}
 }
 
 // idBoundsByCreation returns the bounds of the ids that were created when the filter says, both excluded.
 // query is that for rows or for segments.
-func (x *jobSearch) idBoundsByCreation(ctx context.Context, query string) (low, high job.ID, err error) {
-	low, high = x.lowID, x.highID
+func (js *jobSearch) idBoundsByCreation(ctx context.Context, query string) (low, high job.ID, err error) {
+	low, high = js.lowID, js.highID
 	around := func(t job.Time) (before, next job.ID) {
 		if t != 0 && err == nil {
-			err = x.q.QueryRowContext(ctx, query, int64(t)).Scan(&before, &next)
+			err = js.q.QueryRowContext(ctx, query, int64(t)).Scan(&before, &next)
 			return before, next
 		}
 		return low, high
 	}
-	before, _ := around(x.filter.CreatedAfter)
-	_, next := around(x.filter.CreatedBefore)
+	before, _ := around(js.filter.CreatedAfter)
+	_, next := around(js.filter.CreatedBefore)
 	return max(low, before), min(high, next), err
 }
 
 // remainingConditionsSQL are what SQL has to see to of a filter, beyond what a source does. When a job
 // was created is in the bounds of the ids.
-func (x *jobSearch) remainingConditionsSQL(s *indexSource) (text string, args []any) {
-	f := x.filter
+func (js *jobSearch) remainingConditionsSQL(s *indexSource) (text string, args []any) {
+	f := js.filter
 	var b strings.Builder
 	cond := func(on bool, text string, values ...any) {
 		if on {
@@ -317,7 +317,7 @@ func (x *jobSearch) remainingConditionsSQL(s *indexSource) (text string, args []
 		}
 	}
 	if s.covers&coversNamespace == 0 {
-		cond(f.Namespace == "" && !x.singleNamespace, "instr(place, '~') = 0") // see job.Key
+		cond(f.Namespace == "" && !js.singleNamespace, "instr(place, '~') = 0") // see job.Key
 		cond(f.Namespace != "", "place >= ? || '~' AND place < ? || x'7f'", f.Namespace, f.Namespace)
 	}
 	if s.covers&coversQueue == 0 {
@@ -342,7 +342,7 @@ func (x *jobSearch) remainingConditionsSQL(s *indexSource) (text string, args []
 	cond(f.CorrelationID != "" && s.covers&coversCorrelationID == 0, "correlation_id = ?", f.CorrelationID)
 	cond(f.FinishedAfter != 0, "finished_at >= ?", int64(f.FinishedAfter))
 	cond(f.FinishedBefore != 0, "finished_at < ?", int64(f.FinishedBefore))
-	return record.AdaptToSchema(x.schemaVersion, b.String()), args
+	return record.AdaptToSchema(js.schemaVersion, b.String()), args
 }
 
 func toAnySlice(list []string) []any {

@@ -13,9 +13,9 @@ const (
 
 // LastMinute returns the total of the six full slots before now, a minute that ended up to ten
 // seconds ago.
-func (x RecentCounts) LastMinute(now job.Time) (n int64) {
+func (c RecentCounts) LastMinute(now job.Time) (n int64) {
 	slot := uint64(now / job.Time(RecentSlotWidth)) //nolint:gosec // a time since 1970
-	for _, v := range x {
+	for _, v := range c {
 		if at := v >> 32; at < slot && at+RecentSlots > slot {
 			n += int64(v & (1<<32 - 1)) //nolint:gosec // 32 bits
 		}

@@ -151,14 +151,14 @@ func (s *Site) ServeFile(w http.ResponseWriter, r *http.Request, version, name s
 	return true
 }
 
-func (f *asset) serve(w http.ResponseWriter, r *http.Request) {
+func (a *asset) serve(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
-	h.Set("Content-Type", f.contentType)
+	h.Set("Content-Type", a.contentType)
 	h.Add("Vary", "Accept-Encoding")
-	body, tag := f.uncompressed, f.etag
+	body, tag := a.uncompressed, a.etag
 	if acceptsGzip(r.Header.Get("Accept-Encoding")) {
 		h.Set("Content-Encoding", "gzip")
-		body, tag = f.gzipped(), f.etag+"-gzip"
+		body, tag = a.gzipped(), a.etag+"-gzip"
 	}
 	h.Set("ETag", strconv.Quote(tag))
 	if strings.Contains(r.Header.Get("If-None-Match"), strconv.Quote(tag)) {

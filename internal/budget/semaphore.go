@@ -37,7 +37,7 @@ func newSemaphore() *Semaphore {
 	return g
 }
 
-func (g *Semaphore) resize(slots int64) { g.slots.Store(new(make(chan struct{}, slots))) }
+func (s *Semaphore) resize(slots int64) { s.slots.Store(new(make(chan struct{}, slots))) }
 
 // ResizeSemaphoresForHeap sizes the gates for a heap of the given number of bytes. Like debug.SetMemoryLimit, it
 // affects the whole process.
@@ -48,8 +48,8 @@ func ResizeSemaphoresForHeap(heap int64) {
 }
 
 // Acquire waits for a slot. The caller must call leave once.
-func (g *Semaphore) Acquire() (release func()) {
-	slots := *g.slots.Load()
+func (s *Semaphore) Acquire() (release func()) {
+	slots := *s.slots.Load()
 	slots <- struct{}{}
 	return func() { <-slots }
 }

@@ -75,9 +75,9 @@ func compileExclusions(parts []exclusion) exclusions {
 
 // addYearly sets the bits from one day to another, around the end of the year
 // when they are in that order.
-func (x *exclusions) addYearly(from, to monthDay) {
+func (e *exclusions) addYearly(from, to monthDay) {
 	for at := from; ; {
-		x.yearly[at.month] |= 1 << at.day
+		e.yearly[at.month] |= 1 << at.day
 		if at == to {
 			return
 		}
@@ -87,16 +87,16 @@ func (x *exclusions) addYearly(from, to monthDay) {
 	}
 }
 
-func (x *exclusions) addWindows(p exclusion) {
+func (e *exclusions) addWindows(p exclusion) {
 	from, to := int64(p.from)*60, int64(p.to)*60
 	for d := range 7 {
 		if p.days&(1<<d) == 0 {
 			continue
 		}
-		x.weekly[d] = append(x.weekly[d], timeWindow{from, min(to, secondsPerDay)})
+		e.weekly[d] = append(e.weekly[d], timeWindow{from, min(to, secondsPerDay)})
 		if to > secondsPerDay {
 			next := (d + 1) % 7
-			x.weekly[next] = append(x.weekly[next], timeWindow{0, to - secondsPerDay})
+			e.weekly[next] = append(e.weekly[next], timeWindow{0, to - secondsPerDay})
 		}
 	}
 }
@@ -115,21 +115,21 @@ func mergeWindows(list []timeWindow) []timeWindow {
 }
 
 // dateRangeEnd returns the last day of the range of dates that a numbered day is in.
-func (x *exclusions) dateRangeEnd(number int64) (last int64, ok bool) {
-	if len(x.dates) == 0 {
+func (e *exclusions) dateRangeEnd(number int64) (last int64, ok bool) {
+	if len(e.dates) == 0 {
 		return 0, false
 	}
-	i := sort.Search(len(x.dates), func(i int) bool { return x.dates[i].to >= number })
-	if i == len(x.dates) || x.dates[i].from > number {
+	i := sort.Search(len(e.dates), func(i int) bool { return e.dates[i].to >= number })
+	if i == len(e.dates) || e.dates[i].from > number {
 		return 0, false
 	}
-	return x.dates[i].to, true
+	return e.dates[i].to, true
 }
 
 // windowEnd returns the end of the window that a second of a weekday is in, or the
 // second itself.
-func (x *exclusions) windowEnd(weekday int, second int64) int64 {
-	list := x.weekly[weekday]
+func (e *exclusions) windowEnd(weekday int, second int64) int64 {
+	list := e.weekly[weekday]
 	i := sort.Search(len(list), func(i int) bool { return list[i].to > second })
 	if i < len(list) && list[i].from <= second {
 		return list[i].to
@@ -140,19 +140,19 @@ func (x *exclusions) windowEnd(weekday int, second int64) int64 {
 // skipExcluded returns the end of what c falls into, a civil time later than c, or c
 // itself when it is not excluded. What it returns may be excluded too, by
 // another part.
-func (x *exclusions) skipExcluded(c int64) int64 {
+func (e *exclusions) skipExcluded(c int64) int64 {
 	number, second := splitDayAndSecond(c)
-	if last, ok := x.dateRangeEnd(number); ok {
+	if last, ok := e.dateRangeEnd(number); ok {
 		return (last + 1) * secondsPerDay
 	}
-	if date := civilToTime(c); x.yearly[date.Month()]&(1<<date.Day()) != 0 {
+	if date := civilToTime(c); e.yearly[date.Month()]&(1<<date.Day()) != 0 {
 		return (number + 1) * secondsPerDay
 	}
-	return c - second + x.windowEnd(weekday(number), second)
+	return c - second + e.windowEnd(weekday(number), second)
 }
 
 // empty reports whether nothing is excluded.
-func (x *exclusions) empty() bool { return len(x.entries) == 0 }
+func (e *exclusions) empty() bool { return len(e.entries) == 0 }
 
 // maxDaysInMonth is how many days a month can have.
 func maxDaysInMonth(month int) int {

@@ -25,14 +25,14 @@ type searchCache struct {
 }
 
 // next returns search(after), from the cache if the last result still applies.
-func (l *searchCache) next(after int64, search func(int64) (int64, int64, bool)) (tick, planned int64, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.populated || after < l.after || l.found && after >= l.tick {
-		l.tick, l.planned, l.found = search(after)
-		l.after, l.populated = after, true
+func (c *searchCache) next(after int64, search func(int64) (int64, int64, bool)) (tick, planned int64, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.populated || after < c.after || c.found && after >= c.tick {
+		c.tick, c.planned, c.found = search(after)
+		c.after, c.populated = after, true
 	}
-	return l.tick, l.planned, l.found
+	return c.tick, c.planned, c.found
 }
 
 // maxIntervalSeconds bounds the seconds between two ticks to a hundred years.

@@ -33,24 +33,24 @@ type oracleRule struct {
 	cachedMatch bool
 }
 
-func (p *oracleRule) matches(c int64) bool {
+func (r *oracleRule) matches(c int64) bool {
 	number := (c - (c%86400+86400)%86400) / 86400
 	second := c - number*86400
 	h, m, s := int(second/3600), int(second/60%60), int(second%60)
-	if p.timeCache[second] == 0 {
-		p.timeCache[second] = 1
-		if p.matchesTime(h, m, s) {
-			p.timeCache[second] = 2
+	if r.timeCache[second] == 0 {
+		r.timeCache[second] = 1
+		if r.matchesTime(h, m, s) {
+			r.timeCache[second] = 2
 		}
 	}
-	if p.timeCache[second] == 1 {
+	if r.timeCache[second] == 1 {
 		return false
 	}
 	d := time.Unix(number*86400, 0).UTC()
-	if number != p.cachedDay {
-		p.cachedDay, p.cachedMatch = number, p.matchesDate(d)
+	if number != r.cachedDay {
+		r.cachedDay, r.cachedMatch = number, r.matchesDate(d)
 	}
-	return p.cachedMatch && (p.excluded == nil || !p.excluded(d, h, m))
+	return r.cachedMatch && (r.excluded == nil || !r.excluded(d, h, m))
 }
 
 // wallClockTrace is what a clock showed at a row of instants.

@@ -73,9 +73,9 @@ func (r *Rule) excludesAnyTick(t tickSource, x *exclusions, now int64, remaining
 
 // nextWindowStart returns the beginning of the first window later than c on its day, -1
 // when there is none.
-func (x *exclusions) nextWindowStart(c int64) int64 {
+func (e *exclusions) nextWindowStart(c int64) int64 {
 	number, second := splitDayAndSecond(c)
-	for _, w := range x.weekly[weekday(number)] {
+	for _, w := range e.weekly[weekday(number)] {
 		if w.from > second {
 			return c - second + w.from
 		}

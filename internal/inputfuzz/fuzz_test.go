@@ -266,12 +266,12 @@ type fuzzSource struct {
 	position uint64
 }
 
-func (c *fuzzSource) Uint64() uint64 {
-	c.position++
-	if c.position > uint64(len(c.data)) {
-		return rand.NewPCG(c.position, 0).Uint64()
+func (s *fuzzSource) Uint64() uint64 {
+	s.position++
+	if s.position > uint64(len(s.data)) {
+		return rand.NewPCG(s.position, 0).Uint64()
 	}
-	return rand.NewPCG(c.position, uint64(c.data[c.position-1])).Uint64()
+	return rand.NewPCG(s.position, uint64(s.data[s.position-1])).Uint64()
 }
 
 func FuzzGrammar(f *testing.F) {

@@ -19,12 +19,12 @@ type blockingWriter struct {
 	text      bytes.Buffer
 }
 
-func (s *blockingWriter) Write(p []byte) (int, error) {
-	<-s.unblocked
-	if s.err != nil {
-		return 0, s.err
+func (w *blockingWriter) Write(p []byte) (int, error) {
+	<-w.unblocked
+	if w.err != nil {
+		return 0, w.err
 	}
-	return s.text.Write(p)
+	return w.text.Write(p)
 }
 
 func TestBlockedDestinationDropsOldestLinesAndReportsThem(t *testing.T) {

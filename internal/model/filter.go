@@ -154,8 +154,8 @@ func ParseFilter(text string) (Filter, error) {
 	return f, nil
 }
 
-func (x *filterField) set(value string) error {
-	switch at := x.target.(type) {
+func (f *filterField) set(value string) error {
+	switch at := f.target.(type) {
 	case *[]job.State:
 		for name := range strings.SplitSeq(value, ",") {
 			s, err := job.ParseState(name)

@@ -187,8 +187,8 @@ func (s *Schema) spend(steps int) {
 }
 
 // Validate implements jsonschema.SchemaExt.
-func (p *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
-	s := p.owner
+func (m *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
+	s := m.owner
 	s.spend(1 + s.nesting/16)
 	switch v := v.(type) { // even for an empty subschema, the library copies a string and walks an object
 	case string:
@@ -203,29 +203,29 @@ func (p *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
 			s.spend(len(key) / 256)
 		}
 	}
-	if k := p.checkValue(v); k != nil {
-		p.reportError(ctx, k)
+	if k := m.checkValue(v); k != nil {
+		m.reportError(ctx, k)
 		return
 	}
-	if items, ok := v.([]any); ok && p.uniqueItems {
-		if k := p.findDuplicateItems(items); k != nil {
-			p.reportError(ctx, k)
+	if items, ok := v.([]any); ok && m.uniqueItems {
+		if k := m.findDuplicateItems(items); k != nil {
+			m.reportError(ctx, k)
 		}
 	}
-	if n, ok := v.(json.Number); ok && len(p.bounds) > 0 {
-		p.checkBounds(ctx, n)
+	if n, ok := v.(json.Number); ok && len(m.bounds) > 0 {
+		m.checkBounds(ctx, n)
 	}
-	if p.remainingKeywords == nil {
+	if m.remainingKeywords == nil {
 		return
 	}
 	if s.nesting++; s.nesting > maxNesting {
 		panic(budgetExhausted{})
 	}
-	cost, before := p.cost(v), s.errorWeight
+	cost, before := m.cost(v), s.errorWeight
 	s.spend(cost)
 	// This is not reported as an error, because "not" and "if" would turn it into a success.
-	s.caseVariantDetail = max(s.caseVariantDetail, p.properties.findCaseVariant(v))
-	err := ctx.Validate(cmp.Or(p.union.schemaFor(v), p.remainingKeywords), v, nil)
+	s.caseVariantDetail = max(s.caseVariantDetail, m.properties.findCaseVariant(v))
+	err := ctx.Validate(cmp.Or(m.union.schemaFor(v), m.remainingKeywords), v, nil)
 	s.nesting--
 	if err != nil {
 		s.spend(2 + len(ctx.ValueLocation())/8)
@@ -241,13 +241,13 @@ func (p *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	}
 }
 
-func (p *meteredSchema) reportError(ctx *jsonschema.ValidatorContext, k jsonschema.ErrorKind) {
-	p.owner.spend(1 + len(ctx.ValueLocation())/8)
-	if p.owner.errorWeight >= maxErrorWeight {
+func (m *meteredSchema) reportError(ctx *jsonschema.ValidatorContext, k jsonschema.ErrorKind) {
+	m.owner.spend(1 + len(ctx.ValueLocation())/8)
+	if m.owner.errorWeight >= maxErrorWeight {
 		ctx.AddErr(errOmitted)
 		return
 	}
-	p.owner.errorWeight++
+	m.owner.errorWeight++
 	ctx.AddError(k)
 }
 
@@ -260,24 +260,24 @@ type numberBound struct {
 	errorKind     jsonschema.ErrorKind
 }
 
-func (p *meteredSchema) checkBounds(ctx *jsonschema.ValidatorContext, n json.Number) {
+func (m *meteredSchema) checkBounds(ctx *jsonschema.ValidatorContext, n json.Number) {
 	var exact *big.Rat
 	integer, err := n.Int64()
-	for _, b := range p.bounds {
+	for _, b := range m.bounds {
 		var order int
 		if err == nil && b.limit.IsInt() && b.limit.Num().IsInt64() {
-			p.owner.spend(1)
+			m.owner.spend(1)
 			order = cmp.Compare(integer, b.limit.Num().Int64())
 		} else {
 			if exact == nil {
-				p.owner.spend(numberCost(n))
+				m.owner.spend(numberCost(n))
 				exact, _ = new(big.Rat).SetString(string(n)) // decode has checked it
 			}
-			p.owner.spend(2 + ratCost(b.limit) + ratCost(exact))
+			m.owner.spend(2 + ratCost(b.limit) + ratCost(exact))
 			order = exact.Cmp(b.limit)
 		}
 		if order == b.violatingSign || order == 0 && b.exclusive {
-			p.reportError(ctx, b.errorKind)
+			m.reportError(ctx, b.errorKind)
 		}
 	}
 }
@@ -285,29 +285,29 @@ func (p *meteredSchema) checkBounds(ctx *jsonschema.ValidatorContext, n json.Num
 func ratCost(r *big.Rat) int { return (r.Num().BitLen() + r.Denom().BitLen()) / 64 }
 
 // checkValue checks type, const, enum and format.
-func (p *meteredSchema) checkValue(v any) jsonschema.ErrorKind {
-	if got := typeName(v); len(p.types) > 0 && !slices.Contains(p.types, got) && !(slices.Contains(p.types, "integer") && p.isInteger(v)) {
-		return &kind.Type{Got: got, Want: p.types}
+func (m *meteredSchema) checkValue(v any) jsonschema.ErrorKind {
+	if got := typeName(v); len(m.types) > 0 && !slices.Contains(m.types, got) && !(slices.Contains(m.types, "integer") && m.isInteger(v)) {
+		return &kind.Type{Got: got, Want: m.types}
 	}
 	text, isText := v.(string)
-	if p.hasEnum {
-		if p.owner.spend(len(text) / 256); !p.inEnum(v) {
-			return &kind.Format{Err: enumError{p}}
+	if m.hasEnum {
+		if m.owner.spend(len(text) / 256); !m.inEnum(v) {
+			return &kind.Format{Err: enumError{m}}
 		}
 	}
-	if p.format == nil || !isText {
+	if m.format == nil || !isText {
 		return nil
 	}
 	var err error
-	if p.format.Name == "regex" {
-		_, err = pattern.Compile(text, p.owner.budget)
-		p.owner.spend(0)
+	if m.format.Name == "regex" {
+		_, err = pattern.Compile(text, m.owner.budget)
+		m.owner.spend(0)
 	} else {
-		p.owner.spend(5 + len(text)/2)
-		err = p.format.Validate(v)
+		m.owner.spend(5 + len(text)/2)
+		err = m.format.Validate(v)
 	}
 	if err != nil {
-		return &kind.Format{Err: formatError{p.format.Name}}
+		return &kind.Format{Err: formatError{m.format.Name}}
 	}
 	return nil
 }
@@ -328,18 +328,18 @@ func typeName(v any) string {
 	return "null"
 }
 
-func (p *meteredSchema) isInteger(v any) bool {
+func (m *meteredSchema) isInteger(v any) bool {
 	n, ok := v.(json.Number)
-	return ok && !strings.Contains(p.canonicalNumber(n), "/")
+	return ok && !strings.Contains(m.canonicalNumber(n), "/")
 }
 
 // canonicalNumber returns a text that is the same for equal numbers: an integer or a fraction.
-func (p *meteredSchema) canonicalNumber(n json.Number) string {
+func (m *meteredSchema) canonicalNumber(n json.Number) string {
 	if n != "-0" && !strings.ContainsAny(string(n), ".eE") {
-		p.owner.spend(len(n) / 64)
+		m.owner.spend(len(n) / 64)
 		return string(n)
 	}
-	p.owner.spend(numberCost(n))
+	m.owner.spend(numberCost(n))
 	r, _ := new(big.Rat).SetString(string(n)) // decode has checked it
 	return r.RatString()
 }
@@ -355,8 +355,8 @@ func length(v any) int {
 }
 
 // cost returns the cost of applying rest to v, without that of its subschemas.
-func (p *meteredSchema) cost(v any) int {
-	x, steps := p.remainingKeywords, 3
+func (m *meteredSchema) cost(v any) int {
+	x, steps := m.remainingKeywords, 3
 	switch v := v.(type) {
 	case json.Number:
 		if x.MultipleOf != nil {
@@ -373,11 +373,11 @@ func (p *meteredSchema) cost(v any) int {
 		size := 0
 		for key := range v {
 			size += len(key) + 1
-			if len(p.properties.exact) > 0 && !p.properties.exact[key] { // caseVariant folds it
-				steps += 4 + min(len(key), 3*p.properties.maxLength)/3
+			if len(m.properties.exact) > 0 && !m.properties.exact[key] { // caseVariant folds it
+				steps += 4 + min(len(key), 3*m.properties.maxLength)/3
 			}
 		}
-		steps += 2 + p.requiredNameCount + 2*len(v) + size/256
+		steps += 2 + m.requiredNameCount + 2*len(v) + size/256
 		for re := range x.PatternProperties {
 			steps += len(v) + re.(*pattern.Pattern).MatchCost(size)
 		}
@@ -386,12 +386,12 @@ func (p *meteredSchema) cost(v any) int {
 }
 
 // findDuplicateItems returns the error for the first two equal items, or nil.
-func (p *meteredSchema) findDuplicateItems(items []any) jsonschema.ErrorKind {
+func (m *meteredSchema) findDuplicateItems(items []any) jsonschema.ErrorKind {
 	seen := make(map[string]int)
 	var key []byte
 	for i, item := range items {
-		p.owner.spend(4)
-		key = p.appendKey(key[:0], item)
+		m.owner.spend(4)
+		key = m.appendKey(key[:0], item)
 		if first, ok := seen[string(key)]; ok {
 			return &kind.UniqueItems{Duplicates: [2]int{first, i}}
 		}
@@ -401,27 +401,27 @@ func (p *meteredSchema) findDuplicateItems(items []any) jsonschema.ErrorKind {
 }
 
 // appendKey appends an encoding that is the same for two values only if they are equal.
-func (p *meteredSchema) appendKey(key []byte, v any) []byte {
-	p.owner.spend(2)
+func (m *meteredSchema) appendKey(key []byte, v any) []byte {
+	m.owner.spend(2)
 	switch v := v.(type) {
 	case bool:
 		key = strconv.AppendBool(key, v)
 	case json.Number:
-		key = append(key, p.canonicalNumber(v)...)
+		key = append(key, m.canonicalNumber(v)...)
 	case string:
-		p.owner.spend(len(v) / 32)
+		m.owner.spend(len(v) / 32)
 		key = append(append(strconv.AppendInt(append(key, '"'), int64(len(v)), 10), ':'), v...)
 	case []any:
 		key = append(key, '[')
 		for _, x := range v {
-			key = p.appendKey(key, x)
+			key = m.appendKey(key, x)
 		}
 		key = append(key, ']')
 	case map[string]any:
-		p.owner.spend(5 + 3*len(v))
+		m.owner.spend(5 + 3*len(v))
 		key = append(key, '{')
 		for _, name := range slices.Sorted(maps.Keys(v)) {
-			key = p.appendKey(p.appendKey(key, name), v[name])
+			key = m.appendKey(m.appendKey(key, name), v[name])
 		}
 		key = append(key, '}')
 	}
@@ -429,12 +429,12 @@ func (p *meteredSchema) appendKey(key []byte, v any) []byte {
 }
 
 // inEnum reports whether a value is one of those that there may be.
-func (p *meteredSchema) inEnum(v any) bool {
+func (m *meteredSchema) inEnum(v any) bool {
 	if text, ok := v.(string); ok {
-		return p.enumStrings[text]
+		return m.enumStrings[text]
 	}
-	for _, x := range p.enumValues {
-		if p.equal(v, x) {
+	for _, x := range m.enumValues {
+		if m.equal(v, x) {
 			return true
 		}
 	}
@@ -442,19 +442,19 @@ func (p *meteredSchema) inEnum(v any) bool {
 }
 
 // equal compares two values; numbers by what they are, not by how they are written.
-func (p *meteredSchema) equal(a, b any) bool {
-	p.owner.spend(2)
+func (m *meteredSchema) equal(a, b any) bool {
+	m.owner.spend(2)
 	switch a := a.(type) {
 	case json.Number:
 		b, ok := b.(json.Number)
-		return ok && (a == b || p.canonicalNumber(a) == p.canonicalNumber(b))
+		return ok && (a == b || m.canonicalNumber(a) == m.canonicalNumber(b))
 	case []any:
 		b, ok := b.([]any)
 		if !ok || len(a) != len(b) {
 			return false
 		}
 		for i := range a {
-			if !p.equal(a[i], b[i]) {
+			if !m.equal(a[i], b[i]) {
 				return false
 			}
 		}
@@ -467,13 +467,13 @@ func (p *meteredSchema) equal(a, b any) bool {
 		// Compare all properties, so that the cost does not depend on the order of the map.
 		equal := true
 		for key, y := range b {
-			p.owner.spend(1 + len(key)/256)
+			m.owner.spend(1 + len(key)/256)
 			x, ok := a[key]
-			equal = ok && p.equal(x, y) && equal
+			equal = ok && m.equal(x, y) && equal
 		}
 		return equal
 	case string:
-		p.owner.spend(len(a) / 256)
+		m.owner.spend(len(a) / 256)
 		return a == b
 	default: // true, false or null
 		return a == b

@@ -273,68 +273,68 @@ func (s *Selector) parseShortForm() error {
 	}
 }
 
-func (r *termParser) skipSpaces() {
-	for r.offset < len(r.text) && strings.IndexByte(" \t\r\n", r.text[r.offset]) >= 0 {
-		r.offset++
+func (p *termParser) skipSpaces() {
+	for p.offset < len(p.text) && strings.IndexByte(" \t\r\n", p.text[p.offset]) >= 0 {
+		p.offset++
 	}
 }
 
 // readUntil returns what comes before one of the characters in stops, without blanks at the end.
-func (r *termParser) readUntil(delimiters string) string {
-	n := strings.IndexAny(r.text[r.offset:], delimiters)
+func (p *termParser) readUntil(delimiters string) string {
+	n := strings.IndexAny(p.text[p.offset:], delimiters)
 	if n < 0 {
-		n = len(r.text) - r.offset
+		n = len(p.text) - p.offset
 	}
-	s := r.text[r.offset : r.offset+n]
-	r.offset += n
+	s := p.text[p.offset : p.offset+n]
+	p.offset += n
 	return strings.TrimRight(s, " \t\r\n")
 }
 
-func (r *termParser) parseTerm() (term, error) {
-	r.skipSpaces()
-	start := r.offset
-	negated := strings.HasPrefix(r.text[r.offset:], "!")
+func (p *termParser) parseTerm() (term, error) {
+	p.skipSpaces()
+	start := p.offset
+	negated := strings.HasPrefix(p.text[p.offset:], "!")
 	if negated {
-		r.offset++
-		r.skipSpaces()
+		p.offset++
+		p.skipSpaces()
 	}
-	nameAt := r.offset
-	name := r.readUntil("=!<>,")
-	t, err := r.resolveName(name, nameAt)
+	nameAt := p.offset
+	name := p.readUntil("=!<>,")
+	t, err := p.resolveName(name, nameAt)
 	if err != nil {
 		return t, err
 	}
 	t.op = opExists
 	for _, o := range operatorTokens {
-		if strings.HasPrefix(r.text[r.offset:], o.text) {
-			r.offset += len(o.text)
+		if strings.HasPrefix(p.text[p.offset:], o.text) {
+			p.offset += len(o.text)
 			t.op = o.op
 			break
 		}
 	}
 	switch {
-	case t.op == opExists && r.offset < len(r.text) && r.text[r.offset] == '!':
-		return t, r.errorAt(r.offset, "expected != after %q", textutil.Truncate(name, maxQuotedBytes))
+	case t.op == opExists && p.offset < len(p.text) && p.text[p.offset] == '!':
+		return t, p.errorAt(p.offset, "expected != after %q", textutil.Truncate(name, maxQuotedBytes))
 	case t.op == opExists && (t.source == sourceQueue || t.source == sourceType):
-		return t, r.errorAt(start, "%s needs a value, as in %[1]s=mail", name)
+		return t, p.errorAt(start, "%s needs a value, as in %[1]s=mail", name)
 	case t.op == opExists && negated:
 		t.op = opNotExists
 		return t, nil
 	case t.op == opExists:
 		return t, nil
 	case negated:
-		return t, r.errorAt(start, "a term with a value has no ! in front; write %s!=…", textutil.Truncate(name, maxQuotedBytes))
+		return t, p.errorAt(start, "a term with a value has no ! in front; write %s!=…", textutil.Truncate(name, maxQuotedBytes))
 	}
-	return t, r.parseOperands(&t, name)
+	return t, p.parseOperands(&t, name)
 }
 
 // resolveName finds what a name means.
-func (r *termParser) resolveName(name string, at int) (t term, err error) {
+func (p *termParser) resolveName(name string, at int) (t term, err error) {
 	if name == "" {
-		return t, r.errorAt(at, "expected a name; write it as in env=prod,group!=web")
+		return t, p.errorAt(at, "expected a name; write it as in env=prod,group!=web")
 	}
 	if strings.ContainsAny(name, "\"' \t\r\n") {
-		return t, r.errorAt(at, "%q is no name; write it as in env=prod,group!=web", textutil.Truncate(name, maxQuotedBytes))
+		return t, p.errorAt(at, "%q is no name; write it as in env=prod,group!=web", textutil.Truncate(name, maxQuotedBytes))
 	}
 	if i := slices.Index(builtinFields, name); i >= 0 {
 		t.source = sourceID + termSource(i)
@@ -353,28 +353,28 @@ func (r *termParser) resolveName(name string, at int) (t term, err error) {
 		t.source, t.name = sourceGauge, rest
 		return t, nil
 	case dot && textutil.ClosestMatch(group, []string{"labels", "gauges"}) != "":
-		return t, r.errorAt(at, "%q is neither labels nor gauges%s", textutil.Truncate(group, maxQuotedBytes), textutil.DidYouMean(group, []string{"labels", "gauges"}))
+		return t, p.errorAt(at, "%q is neither labels nor gauges%s", textutil.Truncate(group, maxQuotedBytes), textutil.DidYouMean(group, []string{"labels", "gauges"}))
 	case slices.Contains([]string{"queues", "types", "groups", "names", "ids", "nodes"}, name):
-		return t, r.errorAt(at, "%q is a list%s", name, textutil.DidYouMean(name, builtinFields))
+		return t, p.errorAt(at, "%q is a list%s", name, textutil.DidYouMean(name, builtinFields))
 	}
 	t.name = name
 	return t, nil
 }
 
 // parseOperands reads what stands behind an operator.
-func (r *termParser) parseOperands(t *term, name string) error {
-	at := r.offset
+func (p *termParser) parseOperands(t *term, name string) error {
+	at := p.offset
 	for {
-		r.skipSpaces()
-		v, err := r.parseValue()
+		p.skipSpaces()
+		v, err := p.parseValue()
 		if err != nil {
 			return err
 		}
 		t.values = append(t.values, v)
-		if r.offset == len(r.text) || r.text[r.offset] != '|' {
+		if p.offset == len(p.text) || p.text[p.offset] != '|' {
 			break
 		}
-		r.offset++
+		p.offset++
 	}
 	if n, err := strconv.ParseFloat(t.values[0].text, 64); err == nil && len(t.values) == 1 {
 		t.number, t.isNumber = n, true
@@ -384,34 +384,34 @@ func (r *termParser) parseOperands(t *term, name string) error {
 	case ordering && t.source == sourceLabel && !strings.HasPrefix(name, "labels."):
 		t.source = sourceLabelOrGauge
 	case t.source == sourceGauge && !t.isNumber:
-		return r.errorAt(at, "a gauge is compared with one number, not with %q", textutil.Truncate(strings.TrimSpace(r.text[at:r.offset]), maxQuotedBytes))
+		return p.errorAt(at, "a gauge is compared with one number, not with %q", textutil.Truncate(strings.TrimSpace(p.text[at:p.offset]), maxQuotedBytes))
 	case ordering && (t.source == sourceQueue || t.source == sourceType):
-		return r.errorAt(at, "%s is compared with = and != only", name)
+		return p.errorAt(at, "%s is compared with = and != only", name)
 	}
 	if ordering && (len(t.values) > 1 || t.values[0].text == "") {
-		return r.errorAt(at, "%s is compared with one number or version", textutil.Truncate(name, maxQuotedBytes))
+		return p.errorAt(at, "%s is compared with one number or version", textutil.Truncate(name, maxQuotedBytes))
 	}
 	return nil
 }
 
 // parseValue reads one value, in quotes or up to a comma or a bar.
-func (r *termParser) parseValue() (globValue, error) {
-	if r.offset == len(r.text) || r.text[r.offset] != '"' && r.text[r.offset] != '\'' {
-		return globValue{text: r.readUntil(",|")}, nil
+func (p *termParser) parseValue() (globValue, error) {
+	if p.offset == len(p.text) || p.text[p.offset] != '"' && p.text[p.offset] != '\'' {
+		return globValue{text: p.readUntil(",|")}, nil
 	}
-	start, quote := r.offset, r.text[r.offset:r.offset+1]
-	text, _, ok := strings.Cut(r.text[r.offset+1:], quote)
+	start, quote := p.offset, p.text[p.offset:p.offset+1]
+	text, _, ok := strings.Cut(p.text[p.offset+1:], quote)
 	if !ok {
-		return globValue{}, r.errorAt(start, "the quotation mark has no second one")
+		return globValue{}, p.errorAt(start, "the quotation mark has no second one")
 	}
-	r.offset += len(text) + 2
-	r.skipSpaces()
+	p.offset += len(text) + 2
+	p.skipSpaces()
 	return globValue{text: text, quoted: true}, nil
 }
 
 // errorAt names a place, given in bytes.
-func (r *termParser) errorAt(at int, format string, args ...any) error {
-	return errorAt(1+utf8.RuneCountInString(r.text[:at]), format, args...)
+func (p *termParser) errorAt(at int, format string, args ...any) error {
+	return errorAt(1+utf8.RuneCountInString(p.text[:at]), format, args...)
 }
 
 // errorAt says what is wrong at a character, counted from 1; zero is the whole.

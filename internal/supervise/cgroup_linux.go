@@ -112,8 +112,8 @@ func ownCgroup() (string, error) {
 }
 
 // enableControllers has the controllers work in the groups below.
-func (g *Cgroups) enableControllers() error {
-	all, err := os.ReadFile(filepath.Join(g.dir, "cgroup.controllers"))
+func (cg *Cgroups) enableControllers() error {
+	all, err := os.ReadFile(filepath.Join(cg.dir, "cgroup.controllers"))
 	if err != nil {
 		return err
 	}
@@ -121,38 +121,38 @@ func (g *Cgroups) enableControllers() error {
 		if c != "memory" && c != "cpu" && c != "pids" {
 			continue
 		}
-		if err := writeCgroupFile(g.dir, "cgroup.subtree_control", "+"+c); err != nil {
+		if err := writeCgroupFile(cg.dir, "cgroup.subtree_control", "+"+c); err != nil {
 			return err
 		}
-		g.controllers[c] = true
+		cg.controllers[c] = true
 	}
 	return nil
 }
 
 // removeStale removes groups that were left behind and have no process any more.
-func (g *Cgroups) removeStale() {
-	old, _ := filepath.Glob(filepath.Join(g.dir, cgroupPrefix+"*"))
+func (cg *Cgroups) removeStale() {
+	old, _ := filepath.Glob(filepath.Join(cg.dir, cgroupPrefix+"*"))
 	for _, dir := range old {
 		_ = unix.Rmdir(dir)
 	}
 }
 
 // MissingController returns the controller that the limits need and the groups don't have, "" for none.
-func (g *Cgroups) MissingController(l CgroupLimits) string {
+func (cg *Cgroups) MissingController(l CgroupLimits) string {
 	switch {
-	case l.Memory > 0 && (g == nil || !g.controllers["memory"]):
+	case l.Memory > 0 && (cg == nil || !cg.controllers["memory"]):
 		return "memory"
-	case l.CPUs > 0 && (g == nil || !g.controllers["cpu"]):
+	case l.CPUs > 0 && (cg == nil || !cg.controllers["cpu"]):
 		return "cpu"
-	case l.Processes > 0 && (g == nil || !g.controllers["pids"]):
+	case l.Processes > 0 && (cg == nil || !cg.controllers["pids"]):
 		return "pids"
 	}
 	return ""
 }
 
 // New makes a group with these limits, for Command.Cgroup. RemoveCgroup removes it.
-func (g *Cgroups) New(l CgroupLimits) (string, error) {
-	dir, err := os.MkdirTemp(g.dir, cgroupPrefix)
+func (cg *Cgroups) New(l CgroupLimits) (string, error) {
+	dir, err := os.MkdirTemp(cg.dir, cgroupPrefix)
 	if err != nil {
 		return "", err
 	}

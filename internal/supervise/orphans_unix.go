@@ -22,31 +22,31 @@ var supervisorPIDs = struct {
 var enableSubreaper = sync.OnceValue(func() bool { return canListDescendants && becomeSubreaper() == nil })
 
 // launch starts the process of a supervisor.
-func (l *supervisorConn) launch() error {
+func (s *supervisorConn) launch() error {
 	enableSubreaper()
 	supervisorPIDs.Lock()
 	defer supervisorPIDs.Unlock()
-	l.startedAt = Now()
-	if err := l.process.Start(); err != nil {
+	s.startedAt = Now()
+	if err := s.process.Start(); err != nil {
 		return err
 	}
-	supervisorPIDs.pids[l.process.Process.Pid] = true
+	supervisorPIDs.pids[s.process.Process.Pid] = true
 	return nil
 }
 
 // waitExit waits for the end of the supervisor.
-func (l *supervisorConn) waitExit() {
-	_ = l.process.Wait()
+func (s *supervisorConn) waitExit() {
+	_ = s.process.Wait()
 	supervisorPIDs.Lock()
 	defer supervisorPIDs.Unlock()
-	delete(supervisorPIDs.pids, l.process.Process.Pid)
-	close(l.exited)
+	delete(supervisorPIDs.pids, s.process.Process.Pid)
+	close(s.exited)
 }
 
 // killOrphanedProcesses kills what the supervisor looked after, when the supervisor is gone or no longer
 // answers. The process group of the command is zero when it is not known.
-func (l *supervisorConn) killOrphanedProcesses(group int) Exit {
-	_ = l.process.Process.Kill() // it may be alive, and have sent something invalid
+func (s *supervisorConn) killOrphanedProcesses(group int) Exit {
+	_ = s.process.Process.Kill() // it may be alive, and have sent something invalid
 	if group > 0 {
 		_ = unix.Kill(-group, unix.SIGKILL)
 	}
@@ -58,13 +58,13 @@ func (l *supervisorConn) killOrphanedProcesses(group int) Exit {
 	timeout := time.NewTimer(killTimeout)
 	defer timeout.Stop()
 	select {
-	case <-l.exited:
+	case <-s.exited:
 	case <-timeout.C:
 		return exit
 	}
 	exit.MayHaveOrphans = false
 	for end := Now().Add(killTimeout); ; time.Sleep(time.Millisecond) {
-		survivors, allExited := killOrphans(l.startedAt)
+		survivors, allExited := killOrphans(s.startedAt)
 		if allExited || Now() >= end {
 			exit.Survivors = survivors
 			return exit
@@ -116,10 +116,10 @@ func (d descendant) String() string { return fmt.Sprintf("%d (%s)", d.pid, d.nam
 type processTree map[int][]descendant
 
 // withDescendants returns these processes and all below them.
-func (f processTree) withDescendants(first []descendant) []descendant {
+func (t processTree) withDescendants(first []descendant) []descendant {
 	all := append([]descendant(nil), first...)
 	for i := 0; i < len(all); i++ {
-		all = append(all, f[all[i].pid]...)
+		all = append(all, t[all[i].pid]...)
 	}
 	return all
 }

@@ -168,16 +168,16 @@ func socketPair() (a, b *os.File, err error) {
 }
 
 // readLoop receives frames until the supervisor has ended, and waits for its process.
-func (l *supervisorConn) readLoop() {
+func (s *supervisorConn) readLoop() {
 	defer func() {
-		_ = l.conn.Close()
-		l.waitExit()
+		_ = s.conn.Close()
+		s.waitExit()
 	}()
-	defer close(l.events)
+	defer close(s.events)
 	var in []byte
 	buf := make([]byte, 1<<10)
 	for {
-		n, err := l.conn.Read(buf)
+		n, err := s.conn.Read(buf)
 		in = append(in, buf[:n]...)
 		for {
 			f, rest, ok, bad := cutFrame(in)
@@ -187,7 +187,7 @@ func (l *supervisorConn) readLoop() {
 			if !ok {
 				break
 			}
-			l.events <- frame{f.kind, append([]byte(nil), f.body...)}
+			s.events <- frame{f.kind, append([]byte(nil), f.body...)}
 			in = rest
 		}
 		if err != nil {
@@ -197,11 +197,11 @@ func (l *supervisorConn) readLoop() {
 }
 
 // close closes the connection. The supervisor then kills its command and ends.
-func (l *supervisorConn) close() { _ = l.conn.Close() }
+func (s *supervisorConn) close() { _ = s.conn.Close() }
 
 // send sends a frame to the supervisor. Its end is noticed by readLoop.
-func (l *supervisorConn) send(kind byte, body []byte) error {
-	_, err := l.conn.Write(appendFrame(nil, kind, body))
+func (s *supervisorConn) send(kind byte, body []byte) error {
+	_, err := s.conn.Write(appendFrame(nil, kind, body))
 	return err
 }
 
@@ -209,7 +209,7 @@ func (l *supervisorConn) send(kind byte, body []byte) error {
 // the answer was invalid.
 var errNoResponse = errors.New("it did not answer")
 
-func (l *supervisorConn) startCommand(c *Command, deadline Time) (pid int, err error) {
+func (s *supervisorConn) startCommand(c *Command, deadline Time) (pid int, err error) {
 	files := []int{int(c.Stdout.Fd()), int(c.Stderr.Fd())}
 	if c.Stdin != nil {
 		files = append(files, int(c.Stdin.Fd()))
@@ -217,18 +217,18 @@ func (l *supervisorConn) startCommand(c *Command, deadline Time) (pid int, err e
 	for _, fd := range files {
 		_ = unix.SetNonblock(fd, false) // as programs expect it
 	}
-	_ = l.conn.SetWriteDeadline(time.Now().Add(startResponseTimeout))
-	if _, _, err := l.conn.WriteMsgUnix(appendFrame(nil, cmdFiles, nil), unix.UnixRights(files...), nil); err != nil {
+	_ = s.conn.SetWriteDeadline(time.Now().Add(startResponseTimeout))
+	if _, _, err := s.conn.WriteMsgUnix(appendFrame(nil, cmdFiles, nil), unix.UnixRights(files...), nil); err != nil {
 		return 0, err
 	}
-	if err := l.send(cmdStart, encodeStart(c, deadline)); err != nil {
+	if err := s.send(cmdStart, encodeStart(c, deadline)); err != nil {
 		return 0, err
 	}
-	_ = l.conn.SetWriteDeadline(time.Time{})
+	_ = s.conn.SetWriteDeadline(time.Time{})
 	timer := time.NewTimer(startResponseTimeout)
 	defer timer.Stop()
 	select {
-	case f, ok := <-l.events:
+	case f, ok := <-s.events:
 		if !ok {
 			return 0, errNoResponse
 		}

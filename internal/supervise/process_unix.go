@@ -18,36 +18,36 @@ type runningCommand struct {
 
 // wait waits until the supervisor reports that no process of the command is left, and passes
 // on deadlines and requests to stop meanwhile.
-func (p *runningCommand) wait() (exit Exit) {
-	stop, drained := p.lifetime.Stop, (<-chan struct{})(nil)
+func (c *runningCommand) wait() (exit Exit) {
+	stop, drained := c.lifetime.Stop, (<-chan struct{})(nil)
 	var linger, overdue <-chan time.Time
 	kill := func() {
-		_ = p.supervisor.send(cmdKill, nil)
+		_ = c.supervisor.send(cmdKill, nil)
 		if overdue == nil {
 			overdue = time.After(killTimeout + startResponseTimeout)
 		}
 		linger, drained = nil, nil
 	}
-	defer func() { exit.Stopped = p.stopRequested }()
+	defer func() { exit.Stopped = c.stopRequested }()
 	for {
 		select {
-		case f, ok := <-p.supervisor.events:
-			if !ok || !p.handleFrame(f) {
-				return p.supervisor.killOrphanedProcesses(p.pid)
+		case f, ok := <-c.supervisor.events:
+			if !ok || !c.handleFrame(f) {
+				return c.supervisor.killOrphanedProcesses(c.pid)
 			}
 			if f.kind == eventAllExited {
-				return p.exit
+				return c.exit
 			}
-			linger, drained = time.After(p.lifetime.Linger), p.lifetime.OutputDrained
-		case <-p.deadlineChanged:
-			if !p.sendDeadline() {
+			linger, drained = time.After(c.lifetime.Linger), c.lifetime.OutputDrained
+		case <-c.deadlineChanged:
+			if !c.sendDeadline() {
 				kill()
 			}
 		case <-stop:
 			stop = nil
-			p.stopRequested = !p.exited
-			if grace := p.lifetime.Grace(); grace > 0 {
-				_ = p.supervisor.send(cmdStop, []byte(formatInt(int64(grace))))
+			c.stopRequested = !c.exited
+			if grace := c.lifetime.Grace(); grace > 0 {
+				_ = c.supervisor.send(cmdStop, []byte(formatInt(int64(grace))))
 			} else {
 				kill()
 			}
@@ -57,14 +57,14 @@ func (p *runningCommand) wait() (exit Exit) {
 			kill()
 		case <-overdue:
 			// Somebody has stopped it.
-			_ = p.supervisor.process.Process.Kill()
+			_ = c.supervisor.process.Process.Kill()
 			overdue = nil
 		}
 	}
 }
 
 // handleFrame handles a frame of the supervisor. It returns false for an invalid one.
-func (p *runningCommand) handleFrame(f frame) bool {
+func (c *runningCommand) handleFrame(f frame) bool {
 	if f.kind != eventExited && f.kind != eventAllExited {
 		return false
 	}
@@ -72,17 +72,17 @@ func (p *runningCommand) handleFrame(f frame) bool {
 	if err != nil {
 		return false
 	}
-	p.exit, p.exited = exit, true
+	c.exit, c.exited = exit, true
 	return true
 }
 
 // sendDeadline sends the supervisor the new deadline. It returns false when it has passed.
-func (p *runningCommand) sendDeadline() bool {
-	deadline, deadlineChanged := p.lifetime.Deadline()
-	p.deadlineChanged = deadlineChanged
+func (c *runningCommand) sendDeadline() bool {
+	deadline, deadlineChanged := c.lifetime.Deadline()
+	c.deadlineChanged = deadlineChanged
 	if Now() >= deadline {
 		return false
 	}
-	_ = p.supervisor.send(cmdDeadline, []byte(formatInt(int64(deadline))))
+	_ = c.supervisor.send(cmdDeadline, []byte(formatInt(int64(deadline))))
 	return true
 }

@@ -33,16 +33,16 @@ func Connect(stop, onUpdaterExit func()) *Client {
 }
 
 // ReportReady says that this version does what it should.
-func (k *Client) ReportReady() { _, _ = io.WriteString(k.messagePipe, "ready\n") }
+func (c *Client) ReportReady() { _, _ = io.WriteString(c.messagePipe, "ready\n") }
 
 // RequestUpdate has the updater start the version in NextVersionPath(Path), when this one has ended.
-func (k *Client) RequestUpdate() error {
-	_, err := io.WriteString(k.messagePipe, "update\n")
+func (c *Client) RequestUpdate() error {
+	_, err := io.WriteString(c.messagePipe, "update\n")
 	return err
 }
 
 // RequestRestart has the updater start this version again, when this process has ended.
-func (k *Client) RequestRestart() error {
-	_, err := io.WriteString(k.messagePipe, "restart\n")
+func (c *Client) RequestRestart() error {
+	_, err := io.WriteString(c.messagePipe, "restart\n")
 	return err
 }

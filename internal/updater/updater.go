@@ -102,17 +102,17 @@ func Run(ctx context.Context, cfg Config) (code int, err error) {
 }
 
 // handleMessage handles what the child says.
-func (k *updater) handleMessage(message string) {
+func (u *updater) handleMessage(message string) {
 	switch {
-	case message == "ready" && k.readyDeadline != nil:
-		k.readyDeadline = nil
-		_ = os.Remove(previousVersionPath(k.Path))
-		k.Log.Info("the new version runs", "path", k.Path)
-	case message == "update" && k.readyDeadline == nil:
-		k.pendingAction = message
-		k.requestStop()
+	case message == "ready" && u.readyDeadline != nil:
+		u.readyDeadline = nil
+		_ = os.Remove(previousVersionPath(u.Path))
+		u.Log.Info("the new version runs", "path", u.Path)
+	case message == "update" && u.readyDeadline == nil:
+		u.pendingAction = message
+		u.requestStop()
 	case message == "restart":
-		k.pendingAction = cmp.Or(k.pendingAction, message) // it is ending by itself
+		u.pendingAction = cmp.Or(u.pendingAction, message) // it is ending by itself
 	}
 }
 
@@ -120,33 +120,33 @@ func (c *child) requestStop() { _, _ = io.WriteString(c.stopPipe, "stop\n") }
 
 // startNextVersion starts the version that follows the one that has ended: the new one, or the old one again. When
 // the updater is stopping it starts none, and there is no child any more.
-func (k *updater) startNextVersion(stopping bool) (err error) {
-	if k.readyDeadline != nil {
-		k.readyDeadline = nil
-		k.Log.Error("the new version has ended; the old one is put back", "path", k.Path, "exit", k.cmd.ProcessState.String())
-		if err := rollBack(k.Path); err != nil {
+func (u *updater) startNextVersion(stopping bool) (err error) {
+	if u.readyDeadline != nil {
+		u.readyDeadline = nil
+		u.Log.Error("the new version has ended; the old one is put back", "path", u.Path, "exit", u.cmd.ProcessState.String())
+		if err := rollBack(u.Path); err != nil {
 			return err
 		}
-	} else if !stopping && k.pendingAction == "update" {
-		if err := installNextVersion(k.Path); err != nil {
-			k.Log.Error("the new version cannot be put in place; the old one goes on", "error", err)
+	} else if !stopping && u.pendingAction == "update" {
+		if err := installNextVersion(u.Path); err != nil {
+			u.Log.Error("the new version cannot be put in place; the old one goes on", "error", err)
 		} else {
-			k.readyDeadline = time.After(k.ReadyTimeout)
+			u.readyDeadline = time.After(u.ReadyTimeout)
 		}
 	}
-	k.pendingAction = ""
+	u.pendingAction = ""
 	if stopping {
-		k.child = nil
+		u.child = nil
 		return nil
 	}
-	k.child, err = k.startChild()
-	if err != nil && k.readyDeadline != nil {
-		k.readyDeadline = nil
-		k.Log.Error("the new version cannot be started; the old one is put back", "path", k.Path, "error", err)
-		if err := rollBack(k.Path); err != nil {
+	u.child, err = u.startChild()
+	if err != nil && u.readyDeadline != nil {
+		u.readyDeadline = nil
+		u.Log.Error("the new version cannot be started; the old one is put back", "path", u.Path, "error", err)
+		if err := rollBack(u.Path); err != nil {
 			return err
 		}
-		k.child, err = k.startChild()
+		u.child, err = u.startChild()
 	}
 	return err
 }

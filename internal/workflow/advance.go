@@ -60,73 +60,73 @@ func AdvanceUpTo(d *Definition, r *job.Run, w Env, starts int) *Transition {
 }
 
 // startRun has the time of the run begin.
-func (t *evaluator) startRun() {
-	t.status.State, t.status.StartedAt = job.RunRunning, t.now
-	if t.def.ownerStep == nil && t.def.Timeout > 0 {
-		t.status.Deadline = t.now.Add(t.def.Timeout)
+func (ev *evaluator) startRun() {
+	ev.status.State, ev.status.StartedAt = job.RunRunning, ev.now
+	if ev.def.ownerStep == nil && ev.def.Timeout > 0 {
+		ev.status.Deadline = ev.now.Add(ev.def.Timeout)
 	}
 }
 
 // collectFailures finds out what has failed in earlier turns.
-func (t *evaluator) collectFailures() {
-	for i := range t.run.Steps {
-		if st := &t.run.Steps[i]; st.State.Unsuccessful() {
-			if s := t.def.ownStep(st.ID); s != nil {
-				t.propagateFailure(s, st)
+func (ev *evaluator) collectFailures() {
+	for i := range ev.run.Steps {
+		if st := &ev.run.Steps[i]; st.State.Unsuccessful() {
+			if s := ev.def.ownStep(st.ID); s != nil {
+				ev.propagateFailure(s, st)
 			}
 		}
 	}
 }
 
 // advanceByState does what a run in its state does.
-func (t *evaluator) advanceByState() {
-	switch t.status.State {
+func (ev *evaluator) advanceByState() {
+	switch ev.status.State {
 	case job.RunRunning:
-		t.runSteps()
+		ev.runSteps()
 	case job.RunStopping:
-		if t.scheduleSteps(false) == 0 {
-			t.startCompensation()
+		if ev.scheduleSteps(false) == 0 {
+			ev.startCompensation()
 		}
 	case job.RunCompensating:
-		t.runCompensation()
+		ev.runCompensation()
 	case job.RunFinishing:
-		if t.scheduleSteps(true) == 0 {
-			t.finishRun()
+		if ev.scheduleSteps(true) == 0 {
+			ev.finishRun()
 		}
 	case job.RunPaused:
-		t.scheduleSteps(false)
+		ev.scheduleSteps(false)
 	case job.RunPending, job.RunCompleted, job.RunFailed, job.RunCancelled, job.RunTimedOut:
 	}
 }
 
 // runSteps does steps until nothing more can begin.
-func (t *evaluator) runSteps() {
-	open := t.scheduleSteps(false)
+func (ev *evaluator) runSteps() {
+	open := ev.scheduleSteps(false)
 	switch {
-	case t.failedStep != nil && (t.def.onFailure != continueOnFailure || open == 0):
-		t.stopRun(job.RunFailed, t.failedStep.Error)
-	case open > 0 || t.hasMore:
+	case ev.failedStep != nil && (ev.def.onFailure != continueOnFailure || open == 0):
+		ev.stopRun(job.RunFailed, ev.failedStep.Error)
+	case open > 0 || ev.hasMore:
 	default:
-		out, runErr := t.computeRunOutput()
+		out, runErr := ev.computeRunOutput()
 		if runErr != nil {
-			t.stopRun(job.RunFailed, runErr)
+			ev.stopRun(job.RunFailed, runErr)
 			return
 		}
-		t.status.Outcome, t.status.Output = job.RunCompleted, out
-		t.status.State = job.RunFinishing
+		ev.status.Outcome, ev.status.Output = job.RunCompleted, out
+		ev.status.State = job.RunFinishing
 	}
 }
 
 // computeRunOutput computes what the run hands on.
-func (t *evaluator) computeRunOutput() (job.JSON, *job.RunError) {
-	if t.def.output == nil {
-		out := t.lastOutput(t.def.main.steps, 0)
+func (ev *evaluator) computeRunOutput() (job.JSON, *job.RunError) {
+	if ev.def.output == nil {
+		out := ev.lastOutput(ev.def.main.steps, 0)
 		if len(out) > job.MaxStepOutputBytes {
 			return nil, nil // nobody has asked for it
 		}
 		return out, nil
 	}
-	out, evalErr := t.def.output.render(&scope{runView: t.runView})
+	out, evalErr := ev.def.output.render(&scope{runView: ev.runView})
 	switch {
 	case evalErr != nil:
 		return nil, &job.RunError{Kind: expressionErrorKind, Message: "the output of the run: " + evalErr.text}
@@ -137,49 +137,49 @@ func (t *evaluator) computeRunOutput() (job.JSON, *job.RunError) {
 }
 
 // stopRun has a run end without completing, once what has begun has ended. What waits doesn't any more.
-func (t *evaluator) stopRun(outcome job.RunState, runErr *job.RunError) {
-	t.status.State, t.status.Outcome, t.status.Error = job.RunStopping, outcome, runErr
-	t.status.PausedAt, t.status.PausedBy = 0, ""
-	for _, s := range t.def.steps {
-		if st := t.stepStates[s.index]; st != nil && st.State == job.StepWaiting {
-			st = t.mutableStep(s)
-			t.endStep(s, st, job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: "the run stopped while it waited"})
+func (ev *evaluator) stopRun(outcome job.RunState, runErr *job.RunError) {
+	ev.status.State, ev.status.Outcome, ev.status.Error = job.RunStopping, outcome, runErr
+	ev.status.PausedAt, ev.status.PausedBy = 0, ""
+	for _, s := range ev.def.steps {
+		if st := ev.stepStates[s.index]; st != nil && st.State == job.StepWaiting {
+			st = ev.mutableStep(s)
+			ev.endStep(s, st, job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: "the run stopped while it waited"})
 		}
 	}
 }
 
 // stopOpenSteps stops all open steps and records message as their error. Child runs receive reason, which must
 // not contain user text, because every descendant stores it.
-func (t *evaluator) stopOpenSteps(message, reason string) {
-	for _, s := range t.def.steps {
-		if st := t.stepStates[s.index]; st != nil && !st.State.Ended() && s.parentGroup == nil && s.compensates == nil {
-			t.stopStep(s, t.mutableStep(s), job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: message}, reason)
+func (ev *evaluator) stopOpenSteps(message, reason string) {
+	for _, s := range ev.def.steps {
+		if st := ev.stepStates[s.index]; st != nil && !st.State.Ended() && s.parentGroup == nil && s.compensates == nil {
+			ev.stopStep(s, ev.mutableStep(s), job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: message}, reason)
 		}
 	}
 }
 
 // finishRun ends a run.
-func (t *evaluator) finishRun() {
-	if t.failedFinallyStep != nil && t.status.Outcome == job.RunCompleted {
-		t.status.Outcome, t.status.Error, t.status.Output = job.RunFailed, t.failedFinallyStep.Error, nil
+func (ev *evaluator) finishRun() {
+	if ev.failedFinallyStep != nil && ev.status.Outcome == job.RunCompleted {
+		ev.status.Outcome, ev.status.Error, ev.status.Output = job.RunFailed, ev.failedFinallyStep.Error, nil
 	}
-	t.setFinalState(t.status.Outcome)
+	ev.setFinalState(ev.status.Outcome)
 }
 
-func (t *evaluator) setFinalState(state job.RunState) {
-	t.status.State, t.status.Outcome, t.status.EndedAt, t.status.Deadline = state, state, t.now, 0
-	t.status.Signals = nil
-	t.transition.Ended = true
+func (ev *evaluator) setFinalState(state job.RunState) {
+	ev.status.State, ev.status.Outcome, ev.status.EndedAt, ev.status.Deadline = state, state, ev.now, 0
+	ev.status.Signals = nil
+	ev.transition.Ended = true
 }
 
 // setWakeTime says when the run has to be looked at if nothing happens before.
-func (t *evaluator) setWakeTime() {
-	h := t.status
+func (ev *evaluator) setWakeTime() {
+	h := ev.status
 	h.WakeAt = 0
 	if h.State.Ended() || h.State == job.RunPending {
 		return
 	}
-	if t.hasMore {
+	if ev.hasMore {
 		h.WakeAt = model.WakeImmediately
 		return
 	}
@@ -189,7 +189,7 @@ func (t *evaluator) setWakeTime() {
 	if h.State == job.RunRunning {
 		h.WakeAt = h.Deadline
 	}
-	for _, st := range t.stepStates {
+	for _, st := range ev.stepStates {
 		if st != nil && !st.State.Ended() && st.Until > 0 && (h.WakeAt == 0 || st.Until < h.WakeAt) {
 			h.WakeAt = st.Until
 		}

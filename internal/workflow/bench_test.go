@@ -28,7 +28,7 @@ func mustParseText(t testing.TB, text string) *workflow.Definition {
 // emptyEnv is a world in which nothing is found.
 type emptyEnv struct{ now job.Time }
 
-func (n emptyEnv) Now() job.Time                                        { return n.now }
+func (e emptyEnv) Now() job.Time                                        { return e.now }
 func (emptyEnv) Parent() (*workflow.Definition, *job.Run, workflow.Env) { return nil, nil, nil }
 
 func (emptyEnv) Outputs(string) (job.JSON, *job.RunError)           { return job.JSON("[]"), nil }
@@ -125,5 +125,5 @@ type singleItemEnv struct {
 	cache workflow.LoopCache
 }
 
-func (o *singleItemEnv) Item(string, int64) *job.RunItem { return o.item }
-func (o *singleItemEnv) LoopCache() *workflow.LoopCache  { return &o.cache }
+func (e *singleItemEnv) Item(string, int64) *job.RunItem { return e.item }
+func (e *singleItemEnv) LoopCache() *workflow.LoopCache  { return &e.cache }

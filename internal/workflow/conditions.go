@@ -98,8 +98,8 @@ func (c *Conditions) sharedView(d *Definition, r *job.Run, w Env) *runView {
 }
 
 // Matches is like Event.Matches.
-func (x *Condition) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) {
-	return x.event.Matches(event, b)
+func (c *Condition) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) {
+	return c.event.Matches(event, b)
 }
 
 // addCachedBytes records that a view has cached more data. c is nil for the view of a transition.

@@ -32,11 +32,11 @@ type itemQuery struct {
 const itemPageSize = 1000
 
 // Size is about how many bytes it has. What is small is found again as fast.
-func (m *LoopCache) Size() (n int) {
-	for _, l := range m.lists {
+func (lc *LoopCache) Size() (n int) {
+	for _, l := range lc.lists {
 		n += len(l.raw) + 4*len(l.offsets)
 	}
-	for _, c := range m.pages {
+	for _, c := range lc.pages {
 		n += 8 * len(c.itemNumbers)
 	}
 	return n
@@ -51,19 +51,19 @@ func (sc *scope) itemNumber() int64 {
 }
 
 // startLoop finds the items of a step, and begins the first.
-func (t *evaluator) startLoop(s *step, st *job.RunStep) {
+func (ev *evaluator) startLoop(s *step, st *job.RunStep) {
 	fail := func(kind, message string) {
-		t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: kind, Message: message})
+		ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: kind, Message: message})
 	}
 	st.Loop = &job.LoopProgress{Next: 1}
 	if s.compensates != nil {
-		of := t.stepStates[s.compensates.index].Loop
+		of := ev.stepStates[s.compensates.index].Loop
 		st.Loop.Total, st.Loop.Next = of.Completed, of.Total+1
-		t.advanceLoop(s, st)
+		ev.advanceLoop(s, st)
 		return
 	}
 	if s.loop.agents != nil {
-		text, evalErr := s.loop.agents.renderText(&scope{runView: t.runView})
+		text, evalErr := s.loop.agents.renderText(&scope{runView: ev.runView})
 		if evalErr != nil {
 			fail(expressionErrorKind, evalErr.text)
 			return
@@ -72,8 +72,8 @@ func (t *evaluator) startLoop(s *step, st *job.RunStep) {
 			fail(expressionErrorKind, fmt.Sprintf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxLength))
 			return
 		}
-		agents := t.env.Agents(text)
-		if len(agents) == 0 && inlineBudget(t.env) == nil { // an inline caller discards this transition
+		agents := ev.env.Agents(text)
+		if len(agents) == 0 && inlineBudget(ev.env) == nil { // an inline caller discards this transition
 			if _, err := selector.Parse(text); err != nil {
 				fail(expressionErrorKind, fmt.Sprintf("the selector %q is invalid: %v", text, err))
 				return
@@ -85,35 +85,35 @@ func (t *evaluator) startLoop(s *step, st *job.RunStep) {
 		}
 		agents = agents[:min(int64(len(agents)), max(s.loop.target.ceilOf(int64(len(agents))), 1))]
 		raw, err := json.Marshal(agents)
-		if err != nil || t.checkOutputSize(s, raw, len(raw)) != nil {
+		if err != nil || ev.checkOutputSize(s, raw, len(raw)) != nil {
 			fail("too_many", fmt.Sprintf("%d agents fit, which is too many for one step; narrow the selector", len(agents)))
 			return
 		}
 		st.Loop.Targets = raw
 	} else if _, fixed := s.loop.items.constantValue(); !fixed {
-		raw, evalErr := s.loop.items.render(&scope{runView: t.runView})
+		raw, evalErr := s.loop.items.render(&scope{runView: ev.runView})
 		if evalErr != nil {
 			fail(expressionErrorKind, evalErr.text)
 			return
 		}
-		t.recordItems(s, raw)
+		ev.recordItems(s, raw)
 	}
-	items, evalErr := t.loopItems(s, st)
+	items, evalErr := ev.loopItems(s, st)
 	if evalErr != nil {
 		fail(expressionErrorKind, evalErr.text)
 		return
 	}
 	st.Loop.Total = int64(len(items.offsets))
-	t.advanceLoop(s, st)
+	ev.advanceLoop(s, st)
 }
 
 // loopItems returns what a step is done for.
-func (t *evaluator) loopItems(s *step, st *job.RunStep) (*jsonArray, *evalError) {
-	m := t.env.LoopCache()
-	if m != nil && m.retries != t.status.Retries {
-		*m = LoopCache{retries: t.status.Retries}
+func (ev *evaluator) loopItems(s *step, st *job.RunStep) (*jsonArray, *evalError) {
+	m := ev.env.LoopCache()
+	if m != nil && m.retries != ev.status.Retries {
+		*m = LoopCache{retries: ev.status.Retries}
 	}
-	raw, evalErr := t.recordedItems(s, st)
+	raw, evalErr := ev.recordedItems(s, st)
 	if evalErr != nil {
 		return nil, evalErr
 	}
@@ -135,28 +135,28 @@ func (t *evaluator) loopItems(s *step, st *job.RunStep) (*jsonArray, *evalError)
 }
 
 // recordedItems returns the JSON array of a step's items as it was when the step started.
-func (t *evaluator) recordedItems(s *step, st *job.RunStep) (job.JSON, *evalError) {
+func (ev *evaluator) recordedItems(s *step, st *job.RunStep) (job.JSON, *evalError) {
 	if st.Loop.Targets != nil {
 		return st.Loop.Targets, nil
 	}
 	if raw, fixed := s.loop.items.constantValue(); fixed {
 		return raw, nil
 	}
-	for _, l := range slices.Backward(t.transition.ItemLists) {
+	for _, l := range slices.Backward(ev.transition.ItemLists) {
 		if l.Step == s.id {
 			return l.Items, nil
 		}
 	}
-	if row := t.env.Item(s.id, model.ItemListNumber); row != nil {
+	if row := ev.env.Item(s.id, model.ItemListNumber); row != nil {
 		return row.Output, nil
 	}
-	return t.recordMissingItems(s, st)
+	return ev.recordMissingItems(s, st)
 }
 
 // recordMissingItems evaluates and records the list of a step that an earlier version of Orrery
 // started. Those versions stored only the number of items.
-func (t *evaluator) recordMissingItems(s *step, st *job.RunStep) (job.JSON, *evalError) {
-	raw, evalErr := s.loop.items.render(&scope{runView: t.runView})
+func (ev *evaluator) recordMissingItems(s *step, st *job.RunStep) (job.JSON, *evalError) {
+	raw, evalErr := s.loop.items.render(&scope{runView: ev.runView})
 	if evalErr != nil {
 		return nil, evalErr
 	}
@@ -166,49 +166,49 @@ func (t *evaluator) recordMissingItems(s *step, st *job.RunStep) (job.JSON, *eva
 	case int64(len(l.offsets)) != st.Loop.Total:
 		return nil, evalErrorf("the list has %d items but had %d when the step started; retry with the original input, or start a new run", len(l.offsets), st.Loop.Total)
 	}
-	t.recordItems(s, raw)
+	ev.recordItems(s, raw)
 	return raw, nil
 }
 
 // recordItems stores the list of a foreach step with this transition.
-func (t *evaluator) recordItems(s *step, raw job.JSON) {
-	t.transition.ItemLists = append(t.transition.ItemLists, model.ItemList{Step: s.id, Items: raw})
-	t.bytesLeft -= len(raw)
+func (ev *evaluator) recordItems(s *step, raw job.JSON) {
+	ev.transition.ItemLists = append(ev.transition.ItemLists, model.ItemList{Step: s.id, Items: raw})
+	ev.bytesLeft -= len(raw)
 }
 
 // advanceLoop begins as many items as may run at once, and ends the step when there are none left.
-func (t *evaluator) advanceLoop(s *step, st *job.RunStep) {
+func (ev *evaluator) advanceLoop(s *step, st *job.RunStep) {
 	if st.Loop == nil {
 		return
 	}
 	l := st.Loop
 	spent := s.failureLimitExceeded(l)
-	if !spent && st.Stopping == 0 && t.mayStart(s) {
-		t.startItems(s, t.mutableStep(s))
-		st = t.stepStates[s.index]
+	if !spent && st.Stopping == 0 && ev.mayStart(s) {
+		ev.startItems(s, ev.mutableStep(s))
+		st = ev.stepStates[s.index]
 		l = st.Loop
 		spent = s.failureLimitExceeded(l)
 	}
 	hasUnstarted := s.hasUnstartedItems(l)
 	switch {
-	case st.State.Ended(), l.Running > 0, hasUnstarted && !spent && st.Stopping == 0 && (t.status.State == job.RunPaused || t.mayStart(s)):
+	case st.State.Ended(), l.Running > 0, hasUnstarted && !spent && st.Stopping == 0 && (ev.status.State == job.RunPaused || ev.mayStart(s)):
 		return
-	case t.itemsEndedInTransition(s):
+	case ev.itemsEndedInTransition(s):
 		// What its items have given can be read when it is recorded.
-		t.hasMore = true
+		ev.hasMore = true
 		return
 	}
-	st = t.mutableStep(s)
+	st = ev.mutableStep(s)
 	runErr := st.Error
 	switch {
 	case st.Stopping != 0:
-		t.endStep(s, st, st.Stopping, runErr)
+		ev.endStep(s, st, st.Stopping, runErr)
 	case spent, s.compensates != nil && l.Failed > 0:
-		t.endStep(s, st, job.StepFailed, runErr)
+		ev.endStep(s, st, job.StepFailed, runErr)
 	case hasUnstarted:
-		t.endStep(s, st, job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: "it was stopped before all items were done"})
+		ev.endStep(s, st, job.StepCancelled, &job.RunError{Step: s.id, Kind: "stopped", Message: "it was stopped before all items were done"})
 	default:
-		t.endStep(s, st, job.StepCompleted, nil)
+		ev.endStep(s, st, job.StepCompleted, nil)
 	}
 }
 
@@ -226,53 +226,53 @@ func (s *step) hasUnstartedItems(l *job.LoopProgress) bool {
 }
 
 // itemsEndedInTransition reports whether items of a step have ended in this turn.
-func (t *evaluator) itemsEndedInTransition(s *step) bool {
-	return slices.ContainsFunc(t.transition.EndedItems, func(it job.RunItem) bool { return it.Step == s.id })
+func (ev *evaluator) itemsEndedInTransition(s *step) bool {
+	return slices.ContainsFunc(ev.transition.EndedItems, func(it job.RunItem) bool { return it.Step == s.id })
 }
 
 // startItems begins items while there is room.
-func (t *evaluator) startItems(s *step, st *job.RunStep) {
+func (ev *evaluator) startItems(s *step, st *job.RunStep) {
 	l := st.Loop
 	source := cmp.Or(s.compensates, s)
 	limit := s.loop.maxParallel
 	batch := int64(0)
 	if source.loop.agents != nil {
-		batch = max(source.loop.batch.ceilOf(t.stepStates[source.index].Loop.Total), 1)
+		batch = max(source.loop.batch.ceilOf(ev.stepStates[source.index].Loop.Total), 1)
 		limit = batch
 	}
 	if l.Running >= limit || !s.hasUnstartedItems(l) {
 		return
 	}
-	items, evalErr := t.loopItems(source, t.stepStates[source.index])
+	items, evalErr := ev.loopItems(source, ev.stepStates[source.index])
 	if evalErr != nil {
 		st.Error = &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: evalErr.text}
 		st.Stopping = job.StepFailed
 		return
 	}
 	if s.compensates != nil {
-		t.compensateItems(s, st, items, limit)
+		ev.compensateItems(s, st, items, limit)
 		return
 	}
-	for l.Running < limit && !s.failureLimitExceeded(l) && !t.atStartLimit() {
-		n, isRetry := t.nextItem(s, l, batch)
+	for l.Running < limit && !s.failureLimitExceeded(l) && !ev.atStartLimit() {
+		n, isRetry := ev.nextItem(s, l, batch)
 		if n == 0 {
 			return
 		}
 		if isRetry {
-			if old := t.env.Item(s.id, n); old != nil && old.Child != 0 {
+			if old := ev.env.Item(s.id, n); old != nil && old.Child != 0 {
 				l.Running++
-				t.transition.Reopen = append(t.transition.Reopen, Reopen{Step: s.id, Item: n, Run: old.Child, MessageKind: job.RunRetry})
-				t.chargeStart(0)
+				ev.transition.Reopen = append(ev.transition.Reopen, Reopen{Step: s.id, Item: n, Run: old.Child, MessageKind: job.RunRetry})
+				ev.chargeStart(0)
 				continue
 			}
 		}
-		t.startItem(s, st, &scope{runView: t.runView, item: items.value(int(n - 1)), index: n - 1})
+		ev.startItem(s, st, &scope{runView: ev.runView, item: items.value(int(n - 1)), index: n - 1})
 	}
 }
 
 // nextItem takes the next item to begin, zero for none: first those that have failed before and are done again.
-func (t *evaluator) nextItem(s *step, l *job.LoopProgress, batch int64) (n int64, isRetry bool) {
-	if n = t.nextRetryItem(s, l); n > 0 {
+func (ev *evaluator) nextItem(s *step, l *job.LoopProgress, batch int64) (n int64, isRetry bool) {
+	if n = ev.nextRetryItem(s, l); n > 0 {
 		return n, true
 	}
 	if l.Next > l.Total || batch > 0 && l.Running > 0 && (l.Next-1)%batch == 0 {
@@ -283,11 +283,11 @@ func (t *evaluator) nextItem(s *step, l *job.LoopProgress, batch int64) (n int64
 }
 
 // nextRetryItem takes the next item that has ended badly and is to be done again; zero is none.
-func (t *evaluator) nextRetryItem(s *step, l *job.LoopProgress) (n int64) {
+func (ev *evaluator) nextRetryItem(s *step, l *job.LoopProgress) (n int64) {
 	if l.RetryFrom == 0 {
 		return 0
 	}
-	if n = t.findItem(s.id, l.RetryFrom-1, false, job.StepFailed, job.StepCancelled); n == 0 {
+	if n = ev.findItem(s.id, l.RetryFrom-1, false, job.StepFailed, job.StepCancelled); n == 0 {
 		l.RetryFrom = 0
 	} else {
 		l.RetryFrom = n + 1
@@ -302,8 +302,8 @@ type itemPage struct {
 }
 
 // findItem returns the next item of a step behind from that is in one of the states, or with down before from; zero is none.
-func (t *evaluator) findItem(id string, from int64, descending bool, states ...job.RunStepState) int64 {
-	m := t.env.LoopCache()
+func (ev *evaluator) findItem(id string, from int64, descending bool, states ...job.RunStepState) int64 {
+	m := ev.env.LoopCache()
 	if m == nil {
 		m = new(LoopCache)
 	}
@@ -329,7 +329,7 @@ func (t *evaluator) findItem(id string, from int64, descending bool, states ...j
 	}
 	c, last := itemPage{from: from}, int64(0) // behind last a list that was full may have others
 	for _, state := range states {
-		all := t.env.Items(id, state, from, int(sign)*itemPageSize)
+		all := ev.env.Items(id, state, from, int(sign)*itemPageSize)
 		if n := len(all); n >= itemPageSize && (last == 0 || sign*all[n-1] < sign*last) {
 			last = all[n-1]
 		}
@@ -342,23 +342,23 @@ func (t *evaluator) findItem(id string, from int64, descending bool, states ...j
 }
 
 // compensateItems undoes items, the last ones first.
-func (t *evaluator) compensateItems(s *step, st *job.RunStep, items *jsonArray, limit int64) {
+func (ev *evaluator) compensateItems(s *step, st *job.RunStep, items *jsonArray, limit int64) {
 	l := st.Loop
 	compensate := func(n int64) {
-		if done := t.env.Item(s.compensates.id, n); done != nil && n <= int64(len(items.offsets)) {
-			t.startItem(s, st, &scope{runView: t.runView, item: items.value(int(n - 1)), index: n - 1, output: done.Output})
+		if done := ev.env.Item(s.compensates.id, n); done != nil && n <= int64(len(items.offsets)) {
+			ev.startItem(s, st, &scope{runView: ev.runView, item: items.value(int(n - 1)), index: n - 1, output: done.Output})
 		}
 	}
 	for l.RetryFrom > 0 && l.Running < limit {
-		if t.atStartLimit() {
+		if ev.atStartLimit() {
 			return
 		}
-		if n := t.nextRetryItem(s, l); n > 0 {
+		if n := ev.nextRetryItem(s, l); n > 0 {
 			compensate(n)
 		}
 	}
-	for l.Running < limit && !t.atStartLimit() {
-		n := t.findItem(s.compensates.id, l.Next, true, job.StepCompleted)
+	for l.Running < limit && !ev.atStartLimit() {
+		n := ev.findItem(s.compensates.id, l.Next, true, job.StepCompleted)
 		if n == 0 { // there are no others
 			l.Total = l.Completed + l.Failed + l.Running
 			return
@@ -369,24 +369,24 @@ func (t *evaluator) compensateItems(s *step, st *job.RunStep, items *jsonArray, 
 }
 
 // startItem begins one item. One that can't has failed.
-func (t *evaluator) startItem(s *step, st *job.RunStep, sc *scope) {
-	if evalErr := s.handler.start(t, s, sc, st); evalErr != nil {
+func (ev *evaluator) startItem(s *step, st *job.RunStep, sc *scope) {
+	if evalErr := s.handler.start(ev, s, sc, st); evalErr != nil {
 		runErr := &job.RunError{Step: s.id, Item: sc.itemNumber(), Kind: expressionErrorKind, Message: evalErr.text}
-		t.recordItem(s, st, job.RunItem{State: job.StepFailed, Error: runErr}, sc.itemNumber())
-		t.chargeStart(len(evalErr.text))
+		ev.recordItem(s, st, job.RunItem{State: job.StepFailed, Error: runErr}, sc.itemNumber())
+		ev.chargeStart(len(evalErr.text))
 		return
 	}
 	st.Loop.Running++
 }
 
 // recordItem writes down how an item has ended.
-func (t *evaluator) recordItem(s *step, st *job.RunStep, it job.RunItem, n int64) {
-	it.StepRef = job.StepRef{Run: t.run.ID, Step: s.id, Item: n}
-	it.EndedAt, it.Error = t.now, truncateErrorTo(it.Error, maxTextBytes)
+func (ev *evaluator) recordItem(s *step, st *job.RunStep, it job.RunItem, n int64) {
+	it.StepRef = job.StepRef{Run: ev.run.ID, Step: s.id, Item: n}
+	it.EndedAt, it.Error = ev.now, truncateErrorTo(it.Error, maxTextBytes)
 	if it.Error != nil {
-		t.bytesLeft -= len(it.Error.Message)
+		ev.bytesLeft -= len(it.Error.Message)
 	}
-	t.transition.EndedItems = append(t.transition.EndedItems, it)
+	ev.transition.EndedItems = append(ev.transition.EndedItems, it)
 	if it.State == job.StepCompleted {
 		st.Loop.Completed++
 		return
@@ -398,21 +398,21 @@ func (t *evaluator) recordItem(s *step, st *job.RunStep, it job.RunItem, n int64
 }
 
 // handleItemEnded takes the end of an item.
-func (t *evaluator) handleItemEnded(s *step, st *job.RunStep, m *job.RunMessage) {
-	key := job.StepRef{Run: t.run.ID, Step: s.id, Item: m.Item}
-	it := t.env.Item(s.id, m.Item)
-	if st.Loop == nil || it == nil || it.State != job.StepRunning || it.Job != m.Job || it.Child != m.Run || t.endedItems[key] {
+func (ev *evaluator) handleItemEnded(s *step, st *job.RunStep, m *job.RunMessage) {
+	key := job.StepRef{Run: ev.run.ID, Step: s.id, Item: m.Item}
+	it := ev.env.Item(s.id, m.Item)
+	if st.Loop == nil || it == nil || it.State != job.StepRunning || it.Job != m.Job || it.Child != m.Run || ev.endedItems[key] {
 		return // it came twice, or late
 	}
-	if t.endedItems == nil {
-		t.endedItems = make(map[job.StepRef]bool)
+	if ev.endedItems == nil {
+		ev.endedItems = make(map[job.StepRef]bool)
 	}
-	t.endedItems[key] = true
-	st = t.mutableStep(s)
+	ev.endedItems[key] = true
+	st = ev.mutableStep(s)
 	st.Loop.Running--
-	if m.Error != nil && m.Error.Kind == compensatedErrorKind && t.mayStart(s) && st.Stopping == 0 {
-		if items, evalErr := t.loopItems(s, st); evalErr == nil {
-			t.startItem(s, st, &scope{runView: t.runView, item: items.value(int(m.Item - 1)), index: m.Item - 1})
+	if m.Error != nil && m.Error.Kind == compensatedErrorKind && ev.mayStart(s) && st.Stopping == 0 {
+		if items, evalErr := ev.loopItems(s, st); evalErr == nil {
+			ev.startItem(s, st, &scope{runView: ev.runView, item: items.value(int(m.Item - 1)), index: m.Item - 1})
 			return
 		}
 	}
@@ -425,7 +425,7 @@ func (t *evaluator) handleItemEnded(s *step, st *job.RunStep, m *job.RunMessage)
 	case m.State == job.StepTimedOut:
 		done.State = job.StepFailed
 	case m.State == job.StepCompleted:
-		if evalErr := t.checkOutput(s, m.Payload); evalErr != "" {
+		if evalErr := ev.checkOutput(s, m.Payload); evalErr != "" {
 			done.State, done.Error = job.StepFailed, &job.RunError{Kind: "output", Message: evalErr}
 		}
 	}
@@ -436,5 +436,5 @@ func (t *evaluator) handleItemEnded(s *step, st *job.RunStep, m *job.RunMessage)
 		done.Error = new(*done.Error)
 		done.Error.Step, done.Error.Item = s.id, m.Item
 	}
-	t.recordItem(s, st, done, m.Item)
+	ev.recordItem(s, st, done, m.Item)
 }

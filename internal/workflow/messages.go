@@ -9,33 +9,33 @@ import (
 )
 
 // handleMessage takes one message.
-func (t *evaluator) handleMessage(m *job.RunMessage) {
+func (ev *evaluator) handleMessage(m *job.RunMessage) {
 	switch m.Kind {
 	case job.RunStepEnded:
-		t.handleStepEnded(m)
+		ev.handleStepEnded(m)
 	case job.RunSignal:
-		t.handleSignal(m)
+		ev.handleSignal(m)
 	case job.RunVote:
-		t.handleVote(m)
+		ev.handleVote(m)
 	case job.RunEvent:
-		t.handleEvent(m)
+		ev.handleEvent(m)
 	case job.RunPause:
-		t.pause(m)
+		ev.pause(m)
 	case job.RunResume:
-		t.resume(m)
+		ev.resume(m)
 	case job.RunCancel:
-		t.cancel(m)
+		ev.cancel(m)
 	case job.RunRetry:
-		t.retry(m)
+		ev.retry(m)
 	case job.RunCompensate:
-		if t.status.State.Ended() {
-			t.status.State, t.status.Outcome, t.status.RollingBack, t.status.EndedAt = job.RunCompensating, job.RunCancelled, true, 0
-			t.status.Reason, t.status.Output = "undone by the run that began it", nil
-			t.retryCompensation()
+		if ev.status.State.Ended() {
+			ev.status.State, ev.status.Outcome, ev.status.RollingBack, ev.status.EndedAt = job.RunCompensating, job.RunCancelled, true, 0
+			ev.status.Reason, ev.status.Output = "undone by the run that began it", nil
+			ev.retryCompensation()
 		}
 	case job.RunAdmit:
-		if t.status.State == job.RunPending {
-			t.startRun()
+		if ev.status.State == job.RunPending {
+			ev.startRun()
 		}
 	}
 }
@@ -47,55 +47,55 @@ func (v *runView) isWaiting(s *step) bool {
 
 // handleStepEnded takes the end of what did a step. What comes twice, or from something that doesn't do it any more,
 // is ignored.
-func (t *evaluator) handleStepEnded(m *job.RunMessage) {
-	s := t.def.ownStep(m.Step)
+func (ev *evaluator) handleStepEnded(m *job.RunMessage) {
+	s := ev.def.ownStep(m.Step)
 	if s == nil {
 		return
 	}
 	if u := s.compensation; u != nil && m.Run != 0 { // a run undoes what it did, and still names its own step
-		if _, ok := u.handler.(*compensateChildStep); ok && t.stepStates[u.index] != nil {
+		if _, ok := u.handler.(*compensateChildStep); ok && ev.stepStates[u.index] != nil {
 			s = u
 		}
 	}
-	st := t.stepStates[s.index]
+	st := ev.stepStates[s.index]
 	if st == nil || st.State != job.StepRunning {
 		return
 	}
 	if m.Item > 0 {
-		t.handleItemEnded(s, st, m)
+		ev.handleItemEnded(s, st, m)
 		return
 	}
 	if st.Job != m.Job || st.Run != m.Run || m.StartCount != 0 && m.StartCount != st.StartCount || st.Loop != nil {
 		return
 	}
-	st = t.mutableStep(s)
-	if st.JobSteps = m.JobSteps; st.JobSteps != nil && t.size() > job.MaxRunSize/2 {
+	st = ev.mutableStep(s)
+	if st.JobSteps = m.JobSteps; st.JobSteps != nil && ev.size() > job.MaxRunSize/2 {
 		st.JobSteps = nil // it is only displayed, so it must not take the space of outputs
 	}
 	switch {
 	case m.State == job.StepCompleted, s.compensates != nil && m.Run != 0 && m.State == job.StepCancelled:
-		t.completeStep(s, st, m.Payload)
-	case m.Error != nil && m.Error.Kind == compensatedErrorKind && t.mayStart(s):
-		t.startStep(s)
+		ev.completeStep(s, st, m.Payload)
+	case m.Error != nil && m.Error.Kind == compensatedErrorKind && ev.mayStart(s):
+		ev.startStep(s)
 	default:
-		t.failStep(s, st, m.State, m.Error)
+		ev.failStep(s, st, m.State, m.Error)
 	}
 }
 
 // handleEvent ends a waiting step with the first event that matched, or with the matcher's error.
-func (t *evaluator) handleEvent(m *job.RunMessage) {
-	s := t.def.ownStep(m.Step)
-	if s == nil || !s.waitsForEvent() || !t.isWaiting(s) {
+func (ev *evaluator) handleEvent(m *job.RunMessage) {
+	s := ev.def.ownStep(m.Step)
+	if s == nil || !s.waitsForEvent() || !ev.isWaiting(s) {
 		return
 	}
-	switch st := t.stepStates[s.index]; {
+	switch st := ev.stepStates[s.index]; {
 	case m.StartCount != 0 && m.StartCount != st.StartCount:
 	case m.Error != nil:
-		t.endStep(s, t.mutableStep(s), job.StepFailed, &job.RunError{Step: s.id, Kind: m.Error.Kind, Message: m.Error.Message})
-	case t.status.State != job.RunPaused && st.Until > 0 && st.Until <= t.now && eventTime(m.Payload) > st.Until:
-		t.fireStepTimer(s, st)
+		ev.endStep(s, ev.mutableStep(s), job.StepFailed, &job.RunError{Step: s.id, Kind: m.Error.Kind, Message: m.Error.Message})
+	case ev.status.State != job.RunPaused && st.Until > 0 && st.Until <= ev.now && eventTime(m.Payload) > st.Until:
+		ev.fireStepTimer(s, st)
 	default:
-		t.completeStep(s, t.mutableStep(s), m.Payload)
+		ev.completeStep(s, ev.mutableStep(s), m.Payload)
 	}
 }
 
@@ -112,27 +112,27 @@ func eventTime(event job.JSON) (at job.Time) {
 // handleSignal delivers a signal to the first step that waits for it, or stores it. The API enforces
 // job.MaxRunSignals. Signals that were already in the inbox have been acknowledged, so they are
 // stored even beyond that limit.
-func (t *evaluator) handleSignal(m *job.RunMessage) {
-	if t.status.State.Ended() {
+func (ev *evaluator) handleSignal(m *job.RunMessage) {
+	if ev.status.State.Ended() {
 		return
 	}
-	for _, s := range t.def.steps {
-		if a, ok := s.handler.(*waitStep); ok && a.signal == m.Name && t.isWaiting(s) && (m.Step == "" || m.Step == s.id) {
-			t.completeStep(s, t.mutableStep(s), orNull(m.Payload))
+	for _, s := range ev.def.steps {
+		if a, ok := s.handler.(*waitStep); ok && a.signal == m.Name && ev.isWaiting(s) && (m.Step == "" || m.Step == s.id) {
+			ev.completeStep(s, ev.mutableStep(s), orNull(m.Payload))
 			return
 		}
 	}
-	t.status.Signals = append(slices.Clip(t.status.Signals), job.Signal{Name: m.Name, Payload: m.Payload, At: m.At, By: m.By})
+	ev.status.Signals = append(slices.Clip(ev.status.Signals), job.Signal{Name: m.Name, Payload: m.Payload, At: m.At, By: m.By})
 }
 
 // handleVote takes an answer to an approval.
-func (t *evaluator) handleVote(m *job.RunMessage) {
-	s := t.waitingApproval(m.Step)
+func (ev *evaluator) handleVote(m *job.RunMessage) {
+	s := ev.waitingApproval(m.Step)
 	if s == nil {
 		return
 	}
 	a := s.handler.(*approvalStep)
-	st := t.stepStates[s.index]
+	st := ev.stepStates[s.index]
 	if a.checkVote(st, m) != nil {
 		return
 	}
@@ -140,18 +140,18 @@ func (t *evaluator) handleVote(m *job.RunMessage) {
 		m = new(*m)
 		m.Payload = a.form.applyDefaults(a.formData(m))
 	}
-	st = t.mutableStep(s)
-	if runErr := t.checkOutputSize(s, m.Payload, len(m.Payload)); runErr != nil { // Definition.CheckVote misses concurrent answers
-		t.endStep(s, st, job.StepFailed, runErr)
+	st = ev.mutableStep(s)
+	if runErr := ev.checkOutputSize(s, m.Payload, len(m.Payload)); runErr != nil { // Definition.CheckVote misses concurrent answers
+		ev.endStep(s, st, job.StepFailed, runErr)
 		return
 	}
 	st.Votes = append(slices.Clip(st.Votes), job.Vote{By: m.By, At: m.At, Approve: m.Approve, Reason: m.Text, Form: m.Payload})
 	if !m.Approve {
-		t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "rejected", Message: "it was rejected" + describeActor(m.By, m.Text)})
+		ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "rejected", Message: "it was rejected" + describeActor(m.By, m.Text)})
 		return
 	}
 	if len(st.Votes) >= a.Count {
-		t.completeStep(s, st, approvalOutput(st.Votes))
+		ev.completeStep(s, st, approvalOutput(st.Votes))
 	}
 }
 

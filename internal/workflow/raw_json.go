@@ -124,9 +124,9 @@ func parseArray(raw job.JSON) (l jsonArray, ok bool) {
 }
 
 // value returns the nth value, from 0.
-func (l *jsonArray) value(n int) job.JSON {
-	i := int(l.offsets[n])
-	return l.raw[i:skipValue(l.raw, i)]
+func (a *jsonArray) value(n int) job.JSON {
+	i := int(a.offsets[n])
+	return a.raw[i:skipValue(a.raw, i)]
 }
 
 // jsonKind is the first letter of a value: { [ " t f n or 0 for a number.

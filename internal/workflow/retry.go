@@ -32,26 +32,26 @@ func (v *runView) compensationStatus() (compensated, incomplete bool) {
 
 // retry has a run go on where it failed: what has completed keeps its result. One that was undone only undoes what
 // is left.
-func (t *evaluator) retry(m *job.RunMessage) {
-	h := t.status
-	if h.State == job.RunCompleted && t.run.Parent != nil {
-		t.transition.Ended = true // it was retried by itself, and now its parent waits for the result
+func (ev *evaluator) retry(m *job.RunMessage) {
+	h := ev.status
+	if h.State == job.RunCompleted && ev.run.Parent != nil {
+		ev.transition.Ended = true // it was retried by itself, and now its parent waits for the result
 	}
-	if !h.State.Ended() || h.State == job.RunCompleted || model.RetryCancelled(t.run) {
+	if !h.State.Ended() || h.State == job.RunCompleted || model.RetryCancelled(ev.run) {
 		return
 	}
-	compensated, incomplete := t.compensationStatus()
+	compensated, incomplete := ev.compensationStatus()
 	if compensated && !incomplete {
-		if t.run.Parent != nil { // the run that waits for it begins another one
+		if ev.run.Parent != nil { // the run that waits for it begins another one
 			h.Error = &job.RunError{Kind: compensatedErrorKind, Message: "what it had done was undone"}
-			t.setFinalState(job.RunFailed)
+			ev.setFinalState(job.RunFailed)
 		}
 		return
 	}
 	h.Retries++
 	h.EndedAt = 0
 	if incomplete {
-		t.retryCompensation()
+		ev.retryCompensation()
 		h.State = job.RunCompensating
 		return
 	}
@@ -59,51 +59,51 @@ func (t *evaluator) retry(m *job.RunMessage) {
 		h.Input = m.Payload
 	}
 	h.State, h.Outcome, h.Error, h.Reason, h.Output = job.RunRunning, 0, nil, "", nil
-	if t.def.ownerStep == nil && t.def.Timeout > 0 {
-		h.Deadline = t.now.Add(t.def.Timeout)
+	if ev.def.ownerStep == nil && ev.def.Timeout > 0 {
+		h.Deadline = ev.now.Add(ev.def.Timeout)
 	}
-	for _, v := range t.def.visitOrder {
+	for _, v := range ev.def.visitOrder {
 		if !v.isGroupEnd {
-			t.retryStep(v.step)
+			ev.retryStep(v.step)
 		}
 	}
-	t.failedStep, t.failedFinallyStep = nil, nil
-	clear(t.failedGroups)
-	for _, s := range t.def.steps {
-		if st := t.stepStates[s.index]; st != nil && st.State.Unsuccessful() {
-			t.propagateFailure(s, st)
+	ev.failedStep, ev.failedFinallyStep = nil, nil
+	clear(ev.failedGroups)
+	for _, s := range ev.def.steps {
+		if st := ev.stepStates[s.index]; st != nil && st.State.Unsuccessful() {
+			ev.propagateFailure(s, st)
 		}
 	}
 }
 
 // retryCompensation has what could not be undone tried again.
-func (t *evaluator) retryCompensation() {
-	for _, s := range t.def.steps {
-		if st := t.stepStates[s.index]; s.compensates != nil && st != nil && st.State.Unsuccessful() {
-			t.retryStep(s)
+func (ev *evaluator) retryCompensation() {
+	for _, s := range ev.def.steps {
+		if st := ev.stepStates[s.index]; s.compensates != nil && st != nil && st.State.Unsuccessful() {
+			ev.retryStep(s)
 		}
 	}
 }
 
 // retryStep has one step done again, if it is to be.
-func (t *evaluator) retryStep(s *step) {
-	st := t.stepStates[s.index]
+func (ev *evaluator) retryStep(s *step) {
+	st := ev.stepStates[s.index]
 	if st == nil {
 		return
 	}
-	if in := s.parentGroup; in != nil && t.stepStates[in.index] != nil && t.stepStates[in.index].State.Ended() {
+	if in := s.parentGroup; in != nil && ev.stepStates[in.index] != nil && ev.stepStates[in.index].State.Ended() {
 		return // its group keeps what it has come to
 	}
 	if !s.isFinally && (st.State == job.StepCompleted || st.State.Unsuccessful() && s.continueOnError) {
 		return
 	}
-	st = t.mutableStep(s)
+	st = ev.mutableStep(s)
 	st.EndOrder, st.EndedAt, st.Error, st.ConsecutiveFailures, st.Stopping = 0, 0, nil, 0, 0
 	_, runs := s.handler.(*workflowStep)
 	_, body := s.handler.(*bodyStep)
 	switch {
 	case s.isFinally, st.State == job.StepSkipped:
-		t.resetStep(s)
+		ev.resetStep(s)
 	case len(s.branches) > 0 && st.StartedAt > 0 && (st.Branch > 0 || s.kind == "parallel"):
 		st.State = job.StepRunning // in the branch that was chosen
 	case s.loop != nil && st.Loop != nil && st.Loop.Total > 0:
@@ -112,18 +112,18 @@ func (t *evaluator) retryStep(s *step) {
 	case (runs || body) && st.Run != 0:
 		st.State = job.StepRunning
 		st.StartCount++
-		t.transition.Reopen = append(t.transition.Reopen, Reopen{Step: s.id, Run: st.Run, MessageKind: job.RunRetry})
+		ev.transition.Reopen = append(ev.transition.Reopen, Reopen{Step: s.id, Run: st.Run, MessageKind: job.RunRetry})
 	default:
-		t.resetStep(s)
+		ev.resetStep(s)
 		return
 	}
-	if s.timeout > 0 && t.stepStates[s.index] != nil {
-		st.Until = t.now.Add(s.timeout)
+	if s.timeout > 0 && ev.stepStates[s.index] != nil {
+		st.Until = ev.now.Add(s.timeout)
 	}
 }
 
 // resetStep takes a step out of the run, as if it had never begun.
-func (t *evaluator) resetStep(s *step) {
-	t.mutableStep(s)
-	t.stepStates[s.index] = nil
+func (ev *evaluator) resetStep(s *step) {
+	ev.mutableStep(s)
+	ev.stepStates[s.index] = nil
 }

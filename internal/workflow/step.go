@@ -84,18 +84,18 @@ type countOrPercent struct {
 }
 
 // floorOf and up return the number for a total, rounded.
-func (s countOrPercent) floorOf(total int64) int64 {
-	if s.percent > 0 {
-		return int64(float64(total) * s.percent / 100)
+func (p countOrPercent) floorOf(total int64) int64 {
+	if p.percent > 0 {
+		return int64(float64(total) * p.percent / 100)
 	}
-	return s.n
+	return p.n
 }
 
-func (s countOrPercent) ceilOf(total int64) int64 {
-	if s.percent > 0 {
-		return int64(math.Ceil(float64(total) * s.percent / 100))
+func (p countOrPercent) ceilOf(total int64) int64 {
+	if p.percent > 0 {
+		return int64(math.Ceil(float64(total) * p.percent / 100))
 	}
-	return s.n
+	return p.n
 }
 
 // stepVisit is a place in the order in which a turn looks at steps: a step comes behind all that it needs, and its

@@ -17,24 +17,24 @@ type callStep struct {
 }
 
 // start leaves the call to the engine, which asks Actions.
-func (a *callStep) start(_ *evaluator, _ *step, sc *scope, _ *job.RunStep) *evalError {
-	_, evalErr := a.buildCall(sc)
+func (s *callStep) start(_ *evaluator, _ *step, sc *scope, _ *job.RunStep) *evalError {
+	_, evalErr := s.buildCall(sc)
 	return evalErr
 }
 
-func (a *callStep) buildCall(sc *scope) (*Call, *evalError) {
-	c := &Call{Timeout: a.timeout}
+func (s *callStep) buildCall(sc *scope) (*Call, *evalError) {
+	c := &Call{Timeout: s.timeout}
 	var evalErr *evalError
-	if c.Type, evalErr = a.typ.renderText(sc); evalErr != nil {
+	if c.Type, evalErr = s.typ.renderText(sc); evalErr != nil {
 		return nil, evalErr
 	}
-	if a.payload != nil {
-		if c.Payload, evalErr = a.payload.render(sc); evalErr != nil {
+	if s.payload != nil {
+		if c.Payload, evalErr = s.payload.render(sc); evalErr != nil {
 			return nil, evalErr
 		}
 	}
-	if a.agents != nil {
-		if c.Agents, evalErr = a.agents.renderText(sc); evalErr != nil {
+	if s.agents != nil {
+		if c.Agents, evalErr = s.agents.renderText(sc); evalErr != nil {
 			return nil, evalErr
 		}
 	}
@@ -70,27 +70,27 @@ type header struct {
 	value *template
 }
 
-func (a *notifyStep) start(_ *evaluator, _ *step, sc *scope, _ *job.RunStep) *evalError {
-	_, evalErr := a.buildRequest(sc)
+func (s *notifyStep) start(_ *evaluator, _ *step, sc *scope, _ *job.RunStep) *evalError {
+	_, evalErr := s.buildRequest(sc)
 	return evalErr
 }
 
-func (a *notifyStep) buildRequest(sc *scope) (*Notify, *evalError) {
-	x := &Notify{Method: a.method, Timeout: a.timeout}
+func (s *notifyStep) buildRequest(sc *scope) (*Notify, *evalError) {
+	x := &Notify{Method: s.method, Timeout: s.timeout}
 	var evalErr *evalError
-	if x.URL, evalErr = a.url.renderText(sc); evalErr != nil {
+	if x.URL, evalErr = s.url.renderText(sc); evalErr != nil {
 		return nil, evalErr
 	}
 	if !strings.HasPrefix(x.URL, "http://") && !strings.HasPrefix(x.URL, "https://") {
 		return nil, evalErrorf("the address %.100q must begin with https:// or http://", x.URL)
 	}
-	if a.body != nil {
-		if x.Body, evalErr = a.body.render(sc); evalErr != nil {
+	if s.body != nil {
+		if x.Body, evalErr = s.body.render(sc); evalErr != nil {
 			return nil, evalErr
 		}
 	}
-	headers := make(map[string]string, len(a.headers))
-	for _, h := range a.headers {
+	headers := make(map[string]string, len(s.headers))
+	for _, h := range s.headers {
 		if headers[h.name], evalErr = h.value.renderText(sc); evalErr != nil {
 			return nil, evalErr
 		}

@@ -14,8 +14,8 @@ type groupStep struct {
 	isSwitch bool
 }
 
-func (a *groupStep) start(_ *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
-	if !a.isSwitch {
+func (g *groupStep) start(_ *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
+	if !g.isSwitch {
 		return nil
 	}
 	for i := range s.branches {

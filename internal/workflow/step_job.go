@@ -23,11 +23,11 @@ type jobStep struct {
 	parseSubmission   func(raw []byte) (*job.Template, []job.FieldError)
 }
 
-func (a *jobStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
-	tmpl := a.staticTemplate
+func (j *jobStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
+	tmpl := j.staticTemplate
 	switch {
-	case a.dynamicSubmission != nil:
-		raw, evalErr := a.dynamicSubmission.render(sc)
+	case j.dynamicSubmission != nil:
+		raw, evalErr := j.dynamicSubmission.render(sc)
 		if evalErr != nil {
 			return evalErr
 		}
@@ -36,21 +36,21 @@ func (a *jobStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *eval
 			return evalErrorf("the job exceeds the work limit")
 		}
 		var fieldErrs []job.FieldError
-		if tmpl, fieldErrs = a.parseSubmission(raw); len(fieldErrs) > 0 {
+		if tmpl, fieldErrs = j.parseSubmission(raw); len(fieldErrs) > 0 {
 			return evalErrorf("the job can't be submitted: %s %s", strings.TrimPrefix(fieldErrs[0].Pointer, "/"), fieldErrs[0].Detail)
 		}
-	case a.payload != nil:
-		raw, evalErr := a.payload.render(sc)
+	case j.payload != nil:
+		raw, evalErr := j.payload.render(sc)
 		if evalErr != nil {
 			return evalErr
 		}
-		tmpl = new(*a.staticTemplate)
+		tmpl = new(*j.staticTemplate)
 		tmpl.Payload = raw
 	}
 	if s.loop != nil && s.loop.perAgent {
 		id, _ := jsonString(sc.item)
-		if tmpl == a.staticTemplate {
-			tmpl = new(*a.staticTemplate)
+		if tmpl == j.staticTemplate {
+			tmpl = new(*j.staticTemplate)
 		}
 		tmpl.Requires = "id=" + strconv.Quote(id)
 	}

@@ -8,8 +8,8 @@ import (
 // setStep is a step that computes its output.
 type setStep struct{ value *template }
 
-func (a *setStep) start(_ *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
-	raw, evalErr := a.value.render(sc)
+func (s *setStep) start(_ *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
+	raw, evalErr := s.value.render(sc)
 	st.State, st.Output = job.StepCompleted, raw
 	return evalErr
 }
@@ -21,8 +21,8 @@ func (p *parser) readSet(s *step, _, v *yaml.Node, path string) stepHandler {
 // logStep is a step that says something.
 type logStep struct{ text *template }
 
-func (a *logStep) start(_ *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
-	text, evalErr := a.text.renderText(sc)
+func (s *logStep) start(_ *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
+	text, evalErr := s.text.renderText(sc)
 	st.State, st.Reason = job.StepCompleted, truncateText(text)
 	return evalErr
 }
@@ -34,8 +34,8 @@ func (p *parser) readLog(s *step, _, v *yaml.Node, path string) stepHandler {
 // failStep is a step that fails.
 type failStep struct{ text *template }
 
-func (a *failStep) start(_ *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
-	text, evalErr := a.text.renderText(sc)
+func (f *failStep) start(_ *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
+	text, evalErr := f.text.renderText(sc)
 	st.State, st.Error = job.StepFailed, &job.RunError{Step: s.id, Kind: "fail", Message: truncateText(text)}
 	return evalErr
 }
@@ -47,7 +47,7 @@ func (p *parser) readFail(s *step, _, v *yaml.Node, path string) stepHandler {
 // compensateChildStep is a step that undoes what runs have done that did another step.
 type compensateChildStep struct{}
 
-func (a *compensateChildStep) start(t *evaluator, s *step, sc *scope, _ *job.RunStep) *evalError {
+func (c *compensateChildStep) start(t *evaluator, s *step, sc *scope, _ *job.RunStep) *evalError {
 	t.reopenChildRun(s, sc, job.RunCompensate)
 	return nil
 }

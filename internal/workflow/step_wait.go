@@ -14,23 +14,23 @@ type delayStep struct {
 	until    *expression
 }
 
-func (a *delayStep) start(t *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
+func (s *delayStep) start(t *evaluator, _ *step, sc *scope, st *job.RunStep) *evalError {
 	st.State = job.StepWaiting
-	if a.until != nil {
-		raw, evalErr := a.until.evalJSON(sc)
+	if s.until != nil {
+		raw, evalErr := s.until.evalJSON(sc)
 		if evalErr != nil {
 			return evalErr
 		}
 		text, _ := jsonString(raw)
 		if err := st.Until.UnmarshalText([]byte(text)); err != nil || st.Until == 0 {
-			return evalErrorf("%s must be a time such as 2027-01-31T08:00:00Z, and is %.100s", a.until.shortText(), raw)
+			return evalErrorf("%s must be a time such as 2027-01-31T08:00:00Z, and is %.100s", s.until.shortText(), raw)
 		}
 		if st.Until <= t.now {
 			st.State = job.StepCompleted
 		}
 		return nil
 	}
-	text, evalErr := a.duration.renderText(sc)
+	text, evalErr := s.duration.renderText(sc)
 	if evalErr != nil {
 		return evalErr
 	}
@@ -71,18 +71,18 @@ type waitStep struct {
 	continueOnTimeout bool // when nothing comes in time
 }
 
-func (a *waitStep) start(t *evaluator, _ *step, _ *scope, st *job.RunStep) *evalError {
+func (w *waitStep) start(t *evaluator, _ *step, _ *scope, st *job.RunStep) *evalError {
 	st.State, st.WaitIndex = job.StepWaiting, 0
-	if a.timeout > 0 {
-		st.Until = t.now.Add(a.timeout)
+	if w.timeout > 0 {
+		st.Until = t.now.Add(w.timeout)
 	}
-	if a.event != nil {
-		st.Reason = "waits for the event " + strings.Join(a.event.Types, " or ")
+	if w.event != nil {
+		st.Reason = "waits for the event " + strings.Join(w.event.Types, " or ")
 		return nil
 	}
-	st.Reason = "waits for the signal " + a.signal
+	st.Reason = "waits for the signal " + w.signal
 	for i, s := range t.status.Signals {
-		if s.Name == a.signal {
+		if s.Name == w.signal {
 			t.status.Signals = withoutIndex(t.status.Signals, i)
 			st.State, st.Output, st.Reason = job.StepCompleted, orNull(s.Payload), ""
 			return nil
@@ -105,8 +105,8 @@ type EventEnv interface {
 }
 
 // eventMayBePending reports whether the timeout of a step must wait for the event matcher.
-func (t *evaluator) eventMayBePending(s *step, st *job.RunStep) bool {
-	w, ok := t.env.(EventEnv)
+func (ev *evaluator) eventMayBePending(s *step, st *job.RunStep) bool {
+	w, ok := ev.env.(EventEnv)
 	return ok && s.waitsForEvent() && !w.MayTimeOut(st)
 }
 

@@ -16,15 +16,15 @@ type workflowStep struct {
 	detached bool
 }
 
-func (a *workflowStep) start(t *evaluator, s *step, sc *scope, _ *job.RunStep) *evalError {
+func (w *workflowStep) start(t *evaluator, s *step, sc *scope, _ *job.RunStep) *evalError {
 	var in job.JSON
-	if a.input != nil {
+	if w.input != nil {
 		var evalErr *evalError
-		if in, evalErr = a.input.render(sc); evalErr != nil {
+		if in, evalErr = w.input.render(sc); evalErr != nil {
 			return evalErr
 		}
 	}
-	return t.startChild(s, sc, ChildRun{Workflow: a.workflow, Version: a.version, Input: in, Detached: a.detached})
+	return t.startChild(s, sc, ChildRun{Workflow: w.workflow, Version: w.version, Input: in, Detached: w.detached})
 }
 
 func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler {
@@ -50,12 +50,12 @@ func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler
 // bodyStep is a step that does others again and again, each time in a run of its own.
 type bodyStep struct{ body *Definition }
 
-func (a *bodyStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
+func (b *bodyStep) start(t *evaluator, s *step, sc *scope, st *job.RunStep) *evalError {
 	in := sc.item
 	if in == nil { // the steps are repeated
 		in = strconv.AppendInt(nil, int64(st.StartCount-1), 10)
 	}
-	return t.startChild(s, sc, ChildRun{Body: s.id, Workflow: t.run.Workflow, Version: t.run.Version, Input: in, StepCount: a.body.StepCount()})
+	return t.startChild(s, sc, ChildRun{Body: s.id, Workflow: t.run.Workflow, Version: t.run.Version, Input: in, StepCount: b.body.StepCount()})
 }
 
 // readSteps reads a list of steps: done once they are a group, otherwise a definition of their own.

@@ -39,106 +39,106 @@ type evaluator struct {
 }
 
 // mutableStep returns a step that may be changed.
-func (t *evaluator) mutableStep(s *step) *job.RunStep {
-	if t.stepCopied[s.index] && t.stepStates[s.index] != nil {
-		return t.stepStates[s.index]
+func (ev *evaluator) mutableStep(s *step) *job.RunStep {
+	if ev.stepCopied[s.index] && ev.stepStates[s.index] != nil {
+		return ev.stepStates[s.index]
 	}
 	st := &job.RunStep{ID: s.id}
-	if old := t.stepStates[s.index]; old != nil {
+	if old := ev.stepStates[s.index]; old != nil {
 		*st = *old
 		if old.Loop != nil {
 			st.Loop = new(*old.Loop)
 		}
 	}
-	t.stepStates[s.index] = st
-	if !t.stepCopied[s.index] {
-		t.stepCopied[s.index] = true
-		t.changedSteps = append(t.changedSteps, s)
+	ev.stepStates[s.index] = st
+	if !ev.stepCopied[s.index] {
+		ev.stepCopied[s.index] = true
+		ev.changedSteps = append(ev.changedSteps, s)
 	}
 	return st
 }
 
 // atStartLimit reports whether the turn has begun as much as it may; then another one follows at once.
-func (t *evaluator) atStartLimit() bool {
-	if t.bytesLeft > 0 && t.startsLeft > 0 && t.totalBudget.Used() < yieldSteps && t.totalBudget.Err() == nil {
+func (ev *evaluator) atStartLimit() bool {
+	if ev.bytesLeft > 0 && ev.startsLeft > 0 && ev.totalBudget.Used() < yieldSteps && ev.totalBudget.Err() == nil {
 		return false
 	}
-	t.hasMore = true
+	ev.hasMore = true
 	return true
 }
 
-func (t *evaluator) chargeStart(n int) {
-	t.bytesLeft -= n + 256
-	t.startsLeft--
+func (ev *evaluator) chargeStart(n int) {
+	ev.bytesLeft -= n + 256
+	ev.startsLeft--
 }
 
 // submitJob has a job do a step, or the item of the scope.
-func (t *evaluator) submitJob(s *step, sc *scope, tmpl *job.Template) {
-	t.chargeStart(len(tmpl.Payload))
-	t.transition.Jobs = append(t.transition.Jobs, StepJob{Step: s.id, Item: sc.itemNumber(), Template: tmpl})
+func (ev *evaluator) submitJob(s *step, sc *scope, tmpl *job.Template) {
+	ev.chargeStart(len(tmpl.Payload))
+	ev.transition.Jobs = append(ev.transition.Jobs, StepJob{Step: s.id, Item: sc.itemNumber(), Template: tmpl})
 }
 
 // startChild has a run do a step, or the item of the scope.
-func (t *evaluator) startChild(s *step, sc *scope, c ChildRun) *evalError {
-	if t.run.Depth >= job.MaxRunDepth {
+func (ev *evaluator) startChild(s *step, sc *scope, c ChildRun) *evalError {
+	if ev.run.Depth >= job.MaxRunDepth {
 		return evalErrorf("runs are nested more than %d deep; does a workflow begin itself?", job.MaxRunDepth)
 	}
-	t.chargeStart(len(c.Input))
+	ev.chargeStart(len(c.Input))
 	c.Step, c.Item = s.id, sc.itemNumber()
-	t.transition.Runs = append(t.transition.Runs, c)
+	ev.transition.Runs = append(ev.transition.Runs, c)
 	return nil
 }
 
 // startStep begins a step.
-func (t *evaluator) startStep(s *step) {
-	st := t.mutableStep(s)
-	*st = job.RunStep{ID: s.id, State: job.StepRunning, StartCount: st.StartCount + 1, ConsecutiveFailures: st.ConsecutiveFailures, StartedAt: t.now, Loop: st.Loop}
+func (ev *evaluator) startStep(s *step) {
+	st := ev.mutableStep(s)
+	*st = job.RunStep{ID: s.id, State: job.StepRunning, StartCount: st.StartCount + 1, ConsecutiveFailures: st.ConsecutiveFailures, StartedAt: ev.now, Loop: st.Loop}
 	if s.timeout > 0 {
-		st.Until = t.now.Add(s.timeout)
+		st.Until = ev.now.Add(s.timeout)
 	}
 	if s.loop != nil {
-		t.startLoop(s, st)
+		ev.startLoop(s, st)
 		if s.loop.agents != nil {
-			t.totalBudget.Spend(yieldSteps / 4) // Env.Agents has evaluated a selector for every agent
+			ev.totalBudget.Spend(yieldSteps / 4) // Env.Agents has evaluated a selector for every agent
 		}
 		return
 	}
-	sc := &scope{runView: t.runView}
+	sc := &scope{runView: ev.runView}
 	if s.compensates != nil {
-		sc.output = t.outputOf(s.compensates, 0)
+		sc.output = ev.outputOf(s.compensates, 0)
 	}
-	if evalErr := s.handler.start(t, s, sc, st); evalErr != nil {
-		t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: evalErr.text})
+	if evalErr := s.handler.start(ev, s, sc, st); evalErr != nil {
+		ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: evalErr.text})
 		return
 	}
-	if runErr := t.checkOutputSize(s, st.Output, 0); runErr != nil {
+	if runErr := ev.checkOutputSize(s, st.Output, 0); runErr != nil {
 		st.State, st.Output, st.Error = job.StepFailed, nil, runErr
 	}
 	if st.State.Ended() {
-		t.endStep(s, st, st.State, st.Error)
+		ev.endStep(s, st, st.State, st.Error)
 	}
 }
 
 // endStep has a step end.
-func (t *evaluator) endStep(s *step, st *job.RunStep, state job.RunStepState, runErr *job.RunError) {
+func (ev *evaluator) endStep(s *step, st *job.RunStep, state job.RunStepState, runErr *job.RunError) {
 	st.State, st.Error, st.Stopping = state, truncateErrorTo(runErr, maxTextBytes), 0
-	st.EndedAt, st.Until = t.now, 0
-	t.status.EndedSteps++
-	st.EndOrder = t.status.EndedSteps
+	st.EndedAt, st.Until = ev.now, 0
+	ev.status.EndedSteps++
+	st.EndOrder = ev.status.EndedSteps
 	if state.Unsuccessful() {
-		t.propagateFailure(s, st)
+		ev.propagateFailure(s, st)
 	}
 }
 
 // skipStep ends a step that is not done. why is the error for which it isn't, nil when that is in order.
-func (t *evaluator) skipStep(s *step, reason string, runErr *job.RunError) {
-	st := t.mutableStep(s)
-	t.endStep(s, st, job.StepSkipped, runErr)
+func (ev *evaluator) skipStep(s *step, reason string, runErr *job.RunError) {
+	st := ev.mutableStep(s)
+	ev.endStep(s, st, job.StepSkipped, runErr)
 	st.Reason = reason
 }
 
 // failStep has a step end that could not be done, or tries it again.
-func (t *evaluator) failStep(s *step, st *job.RunStep, state job.RunStepState, runErr *job.RunError) {
+func (ev *evaluator) failStep(s *step, st *job.RunStep, state job.RunStepState, runErr *job.RunError) {
 	if runErr == nil {
 		runErr = &job.RunError{Kind: "run", Message: "it ended as " + state.String()}
 	}
@@ -150,26 +150,26 @@ func (t *evaluator) failStep(s *step, st *job.RunStep, state job.RunStepState, r
 		if st.Error != nil {
 			runErr = st.Error
 		}
-		t.endStep(s, st, st.Stopping, runErr)
+		ev.endStep(s, st, st.Stopping, runErr)
 		return
 	}
-	if st.ConsecutiveFailures++; st.ConsecutiveFailures < s.maxAttempts && (t.status.State == job.RunRunning || t.status.State == job.RunPaused || t.status.State == job.RunFinishing) {
+	if st.ConsecutiveFailures++; st.ConsecutiveFailures < s.maxAttempts && (ev.status.State == job.RunRunning || ev.status.State == job.RunPaused || ev.status.State == job.RunFinishing) {
 		st.State, st.Error = job.StepWaiting, runErr
-		st.Until = t.now.Add(max(s.retry.Delay(st.ConsecutiveFailures), job.Millisecond))
+		st.Until = ev.now.Add(max(s.retry.Delay(st.ConsecutiveFailures), job.Millisecond))
 		st.Reason = "failed and is tried again: " + truncateText(runErr.Message)
 		return
 	}
-	t.endStep(s, st, state, runErr)
+	ev.endStep(s, st, state, runErr)
 }
 
 // completeStep has a step end that was done, or repeats it.
-func (t *evaluator) completeStep(s *step, st *job.RunStep, output job.JSON) {
-	if runErr := t.checkOutputSize(s, output, len(output)); runErr != nil {
-		t.endStep(s, st, job.StepFailed, runErr)
+func (ev *evaluator) completeStep(s *step, st *job.RunStep, output job.JSON) {
+	if runErr := ev.checkOutputSize(s, output, len(output)); runErr != nil {
+		ev.endStep(s, st, job.StepFailed, runErr)
 		return
 	}
-	if failure := t.checkOutput(s, output); failure != "" {
-		t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "output", Message: failure})
+	if failure := ev.checkOutput(s, output); failure != "" {
+		ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "output", Message: failure})
 		return
 	}
 	st.Output, st.ConsecutiveFailures = output, 0
@@ -177,21 +177,21 @@ func (t *evaluator) completeStep(s *step, st *job.RunStep, output job.JSON) {
 		st.Reason = ""
 	}
 	if s.repeat != nil && st.Stopping == 0 {
-		result, failure := s.repeat.until.evalBool(&scope{runView: t.runView, output: output})
+		result, failure := s.repeat.until.evalBool(&scope{runView: ev.runView, output: output})
 		switch {
 		case failure != nil:
-			t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: failure.text})
+			ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: expressionErrorKind, Message: failure.text})
 			return
 		case !result && st.StartCount >= s.repeat.maxTimes:
-			t.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "repeat", Message: "it was done " + strconv.Itoa(st.StartCount) + " times, and " + s.repeat.until.shortText() + " never came true"})
+			ev.endStep(s, st, job.StepFailed, &job.RunError{Step: s.id, Kind: "repeat", Message: "it was done " + strconv.Itoa(st.StartCount) + " times, and " + s.repeat.until.shortText() + " never came true"})
 			return
-		case !result && t.status.State != job.RunStopping:
+		case !result && ev.status.State != job.RunStopping:
 			st.State, st.Reason = job.StepWaiting, "is repeated until "+s.repeat.until.shortText()
-			st.Until = t.now.Add(s.repeat.delay)
+			st.Until = ev.now.Add(s.repeat.delay)
 			return
 		}
 	}
-	t.endStep(s, st, job.StepCompleted, nil)
+	ev.endStep(s, st, job.StepCompleted, nil)
 }
 
 // checkOutputSize returns an error if an output is too large or too deeply nested, or if the run cannot grow
@@ -213,15 +213,15 @@ func (v *runView) checkOutputSize(s *step, output job.JSON, growth int) *job.Run
 }
 
 // checkOutput says what is wrong with an output, as far as that is declared; "" is nothing.
-func (t *evaluator) checkOutput(s *step, output job.JSON) string {
+func (ev *evaluator) checkOutput(s *step, output job.JSON) string {
 	if s.outputSchema == nil {
 		return ""
 	}
 	check := s.outputSchema.schema.CheckWithin
-	if inlineBudget(t.env) != nil {
+	if inlineBudget(ev.env) != nil {
 		check = s.outputSchema.schema.TryCheck
 	}
-	fieldErrs := check(orNull(output), t.totalBudget)
+	fieldErrs := check(orNull(output), ev.totalBudget)
 	if len(fieldErrs) == 0 {
 		return ""
 	}
@@ -239,20 +239,20 @@ func (v *runView) size() (n int) {
 }
 
 // propagateFailure finds out what a step that has ended badly keeps from beginning: groups around it, or the run.
-func (t *evaluator) propagateFailure(s *step, st *job.RunStep) {
+func (ev *evaluator) propagateFailure(s *step, st *job.RunStep) {
 	for ; !s.continueOnError && s.compensates == nil; s = s.parentGroup {
 		if s.parentGroup == nil {
-			cause := &t.failedStep
+			cause := &ev.failedStep
 			if s.isFinally {
-				cause = &t.failedFinallyStep
+				cause = &ev.failedFinallyStep
 			}
 			if *cause == nil || st.EndOrder < (*cause).EndOrder {
 				*cause = st
 			}
 			return
 		}
-		t.failedGroups[s.parentGroup.index] = true
-		group := t.stepStates[s.parentGroup.index]
+		ev.failedGroups[s.parentGroup.index] = true
+		group := ev.stepStates[s.parentGroup.index]
 		if st.State == job.StepCancelled && group != nil && (group.Stopping == job.StepTimedOut || group.State == job.StepTimedOut) {
 			return // the cause is the group's timeout, which is reported when the group ends
 		}
@@ -260,39 +260,39 @@ func (t *evaluator) propagateFailure(s *step, st *job.RunStep) {
 }
 
 // stopStep asks a step to stop, with all within it. how is how it will have ended.
-func (t *evaluator) stopStep(s *step, st *job.RunStep, finalState job.RunStepState, runErr *job.RunError, reason string) {
+func (ev *evaluator) stopStep(s *step, st *job.RunStep, finalState job.RunStepState, runErr *job.RunError, reason string) {
 	if st.Stopping != 0 {
 		return
 	}
-	t.discardStarts(s, st)
+	ev.discardStarts(s, st)
 	stop := Cancellation{Step: s.id, Job: st.Job, Run: st.Run, Reason: reason}
 	switch {
 	case st.State == job.StepWaiting:
-		t.endStep(s, st, finalState, runErr)
+		ev.endStep(s, st, finalState, runErr)
 		return
 	case len(s.branches) > 0:
 		for i := range s.branches {
 			for _, inner := range s.branches[i].steps {
-				if x := t.stepStates[inner.index]; x != nil && !x.State.Ended() {
-					t.stopStep(inner, t.mutableStep(inner), job.StepCancelled, nil, reason)
+				if x := ev.stepStates[inner.index]; x != nil && !x.State.Ended() {
+					ev.stopStep(inner, ev.mutableStep(inner), job.StepCancelled, nil, reason)
 				}
 			}
 		}
 	case s.loop != nil:
 		if st.Loop != nil && st.Loop.Running > 0 {
-			t.transition.Cancel = append(t.transition.Cancel, Cancellation{Step: s.id, Reason: reason})
+			ev.transition.Cancel = append(ev.transition.Cancel, Cancellation{Step: s.id, Reason: reason})
 		}
 	case st.Job == 0 && st.Run == 0: // a call, or a request: nobody hears of its end
-		t.endStep(s, st, finalState, runErr)
+		ev.endStep(s, st, finalState, runErr)
 		return
 	default:
-		t.transition.Cancel = append(t.transition.Cancel, stop)
+		ev.transition.Cancel = append(ev.transition.Cancel, stop)
 	}
 	st.Stopping, st.Error, st.Until = finalState, runErr, 0
 }
 
 // discardStarts leaves out what this very turn was to begin for a step that is asked to stop.
-func (t *evaluator) discardStarts(s *step, st *job.RunStep) {
+func (ev *evaluator) discardStarts(s *step, st *job.RunStep) {
 	var items []int64
 	discard := func(step string, item int64) bool {
 		if step == s.id && item > 0 {
@@ -300,10 +300,10 @@ func (t *evaluator) discardStarts(s *step, st *job.RunStep) {
 		}
 		return step == s.id
 	}
-	t.transition.Jobs = slices.DeleteFunc(t.transition.Jobs, func(j StepJob) bool { return discard(j.Step, j.Item) })
-	t.transition.Runs = slices.DeleteFunc(t.transition.Runs, func(c ChildRun) bool { return discard(c.Step, c.Item) })
+	ev.transition.Jobs = slices.DeleteFunc(ev.transition.Jobs, func(j StepJob) bool { return discard(j.Step, j.Item) })
+	ev.transition.Runs = slices.DeleteFunc(ev.transition.Runs, func(c ChildRun) bool { return discard(c.Step, c.Item) })
 	for _, n := range items {
 		st.Loop.Running--
-		t.recordItem(s, st, job.RunItem{State: job.StepCancelled, Error: &job.RunError{Step: s.id, Item: n, Kind: "stopped", Message: "it was stopped before it began"}}, n)
+		ev.recordItem(s, st, job.RunItem{State: job.StepCancelled, Error: &job.RunError{Step: s.id, Item: n, Kind: "stopped", Message: "it was stopped before it began"}}, n)
 	}
 }

@@ -52,15 +52,15 @@ func truncateErrorTo(e *job.RunError, limit int) *job.RunError {
 }
 
 // truncateSteps applies the limits to the steps that the transition has changed.
-func (t *evaluator) truncateSteps() {
+func (ev *evaluator) truncateSteps() {
 	clip := func(limit int) {
-		for _, s := range t.changedSteps {
-			if st := t.stepStates[s.index]; st != nil {
+		for _, s := range ev.changedSteps {
+			if st := ev.stepStates[s.index]; st != nil {
 				st.Reason, st.Error = truncateTo(st.Reason, limit), truncateErrorTo(st.Error, limit)
 			}
 		}
 	}
-	if clip(maxTextBytes); t.size() > job.MaxRunSize {
+	if clip(maxTextBytes); ev.size() > job.MaxRunSize {
 		clip(maxShortTextBytes)
 	}
 }

@@ -126,23 +126,23 @@ type expansionCounter struct {
 	values, bytes int
 }
 
-func (m *expansionCounter) count(n *yaml.Node, depth int) error {
+func (c *expansionCounter) count(n *yaml.Node, depth int) error {
 	line := n.Line
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}
-	m.values++
-	m.bytes += len(n.Value)
+	c.values++
+	c.bytes += len(n.Value)
 	switch {
 	case depth > MaxDepth:
 		return fmt.Errorf("line %d: it is nested more than %d deep", line, MaxDepth)
-	case m.values > m.limits.Values:
-		return fmt.Errorf("line %d: it has more than %d values with its aliases expanded", line, m.limits.Values)
-	case m.bytes > m.limits.Bytes:
-		return fmt.Errorf("line %d: it has more than %d MiB with its aliases expanded", line, m.limits.Bytes>>20)
+	case c.values > c.limits.Values:
+		return fmt.Errorf("line %d: it has more than %d values with its aliases expanded", line, c.limits.Values)
+	case c.bytes > c.limits.Bytes:
+		return fmt.Errorf("line %d: it has more than %d MiB with its aliases expanded", line, c.limits.Bytes>>20)
 	}
 	for _, child := range n.Content {
-		if err := m.count(child, depth+1); err != nil {
+		if err := c.count(child, depth+1); err != nil {
 			return err
 		}
 	}

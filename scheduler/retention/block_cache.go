@@ -37,40 +37,40 @@ type blockSummary struct {
 }
 
 // startSweep begins a sweep, and forgets what other rules were the reason for.
-func (l *expiryBlockCache) startSweep(r *retentionRules, now job.Time) {
-	if l.blocks == nil || !l.rules.equal(r) {
-		l.blocks = make(map[job.ID]blockSummary)
+func (c *expiryBlockCache) startSweep(r *retentionRules, now job.Time) {
+	if c.blocks == nil || !c.rules.equal(r) {
+		c.blocks = make(map[job.ID]blockSummary)
 	}
-	for block, x := range l.blocks {
-		if x.earliestExpiry <= now && x.sweepNumber < l.sweepNumber {
-			delete(l.blocks, block) // the sweep before has found nothing of it any more
+	for block, x := range c.blocks {
+		if x.earliestExpiry <= now && x.sweepNumber < c.sweepNumber {
+			delete(c.blocks, block) // the sweep before has found nothing of it any more
 		}
 	}
 	// Of what ended later some may not be asked for.
-	l.rules, l.sweepStartedAt, l.finishedThrough = r, now, now.Add(-r.minRetention()-flushMargin)
-	l.sweepNumber++
+	c.rules, c.sweepStartedAt, c.finishedThrough = r, now, now.Add(-r.minRetention()-flushMargin)
+	c.sweepNumber++
 }
 
 // canSkip reports whether nothing is to be forgotten of jobs of a block, by its first id, of
 // which the newest has ended at a time.
-func (l *expiryBlockCache) canSkip(block job.ID, newest job.Time) bool {
-	x, ok := l.blocks[block]
-	return ok && x.sweepNumber != l.sweepNumber && newest <= x.finishedThrough && x.earliestExpiry > l.sweepStartedAt
+func (c *expiryBlockCache) canSkip(block job.ID, newest job.Time) bool {
+	x, ok := c.blocks[block]
+	return ok && x.sweepNumber != c.sweepNumber && newest <= x.finishedThrough && x.earliestExpiry > c.sweepStartedAt
 }
 
 // observe takes in a job that was read.
-func (l *expiryBlockCache) observe(row *query.FinishedJob, until job.Time) {
+func (c *expiryBlockCache) observe(row *query.FinishedJob, until job.Time) {
 	if row.State != job.Completed {
 		return // those are read with every sweep
 	}
 	block := row.IDRangeStart()
-	x, ok := l.blocks[block]
-	if !ok && len(l.blocks) >= maxCachedBlocks {
+	x, ok := c.blocks[block]
+	if !ok && len(c.blocks) >= maxCachedBlocks {
 		return
 	}
-	if x.sweepNumber != l.sweepNumber {
-		x = blockSummary{sweepNumber: l.sweepNumber, finishedThrough: l.finishedThrough, earliestExpiry: math.MaxInt64}
+	if x.sweepNumber != c.sweepNumber {
+		x = blockSummary{sweepNumber: c.sweepNumber, finishedThrough: c.finishedThrough, earliestExpiry: math.MaxInt64}
 	}
 	x.earliestExpiry = min(x.earliestExpiry, until)
-	l.blocks[block] = x
+	c.blocks[block] = x
 }

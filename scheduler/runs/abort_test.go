@@ -12,9 +12,9 @@ import (
 )
 
 // trackLargestTransition records the size of the largest transition that is proposed from now on.
-func (b *harness) trackLargestTransition() *int {
+func (h *harness) trackLargestTransition() *int {
 	largest := new(int)
-	b.SetRejectHook(func(items []command.Item) error {
+	h.SetRejectHook(func(items []command.Item) error {
 		for i := range items {
 			if _, ok := items[i].Command.(*command.AdvanceRun); ok {
 				*largest = max(*largest, items[i].Size())

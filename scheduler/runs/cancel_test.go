@@ -13,36 +13,36 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 )
 
-func (b *harness) sendRunMessage(id job.ID, kind job.RunMessageKind, text string) {
-	b.t.Helper()
-	b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: kind, Text: text}})
+func (h *harness) sendRunMessage(id job.ID, kind job.RunMessageKind, text string) {
+	h.t.Helper()
+	h.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: kind, Text: text}})
 }
 
-func (b *harness) getRunItem(id job.ID, step string, n int64) *job.RunItem {
-	b.t.Helper()
-	item, err := b.Machine.RunItem(b.t.Context(), job.StepRef{Run: id, Step: step, Item: n})
+func (h *harness) getRunItem(id job.ID, step string, n int64) *job.RunItem {
+	h.t.Helper()
+	item, err := h.Machine.RunItem(h.t.Context(), job.StepRef{Run: id, Step: step, Item: n})
 	if err != nil || item == nil {
-		b.t.Fatalf("item %d of step %s in run %d: %v, %v", n, step, id, item, err)
+		h.t.Fatalf("item %d of step %s in run %d: %v, %v", n, step, id, item, err)
 	}
 	return item
 }
 
 // finishWithLargeResults completes the pending jobs and returns their results, which are all different.
-func (b *harness) finishWithLargeResults() map[job.ID]string {
-	b.t.Helper()
-	if err := b.Machine.Flush(b.t.Context()); err != nil {
-		b.t.Fatal(err)
+func (h *harness) finishWithLargeResults() map[job.ID]string {
+	h.t.Helper()
+	if err := h.Machine.Flush(h.t.Context()); err != nil {
+		h.t.Fatal(err)
 	}
-	jobs, _, err := b.Machine.Query().Jobs(b.t.Context(), pendingJobsFilter, 0, 100)
+	jobs, _, err := h.Machine.Query().Jobs(h.t.Context(), pendingJobsFilter, 0, 100)
 	if err != nil {
-		b.t.Fatal(err)
+		h.t.Fatal(err)
 	}
 	results := make(map[job.ID]string)
 	for _, j := range jobs {
-		end := b.dispatch(j.ID)
+		end := h.dispatch(j.ID)
 		results[j.ID] = fmt.Sprintf(`"%d%s"`, j.ID, strings.Repeat("x", 200<<10))
 		end.Result = job.JSON(results[j.ID])
-		b.MustApply(end)
+		h.MustApply(end)
 	}
 	return results
 }

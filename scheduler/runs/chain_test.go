@@ -12,39 +12,39 @@ import (
 )
 
 // allRuns returns all runs once the service is idle.
-func (b *harness) allRuns() []*job.Run {
-	b.t.Helper()
+func (h *harness) allRuns() []*job.Run {
+	h.t.Helper()
 	synctest.Wait()
-	if err := b.Machine.Flush(b.t.Context()); err != nil {
-		b.t.Fatal(err)
+	if err := h.Machine.Flush(h.t.Context()); err != nil {
+		h.t.Fatal(err)
 	}
-	list, err := b.Machine.Query().AllRuns(b.t.Context(), 0, 10_000)
+	list, err := h.Machine.Query().AllRuns(h.t.Context(), 0, 10_000)
 	if err != nil {
-		b.t.Fatal(err)
+		h.t.Fatal(err)
 	}
 	return list
 }
 
 // wantChain checks the number of runs, that all have ended, and that the limit was reported.
-func (b *harness) wantChain(runs int, limit string) {
-	b.t.Helper()
-	list := b.allRuns()
+func (h *harness) wantChain(runs int, limit string) {
+	h.t.Helper()
+	list := h.allRuns()
 	if len(list) != runs {
-		b.t.Errorf("%d runs, want %d", len(list), runs)
+		h.t.Errorf("%d runs, want %d", len(list), runs)
 	}
 	var triggerErrs []string
-	for _, w := range b.Machine.Workflows() {
+	for _, w := range h.Machine.Workflows() {
 		triggerErrs = append(triggerErrs, w.TriggerError)
 	}
 	reported := strings.Contains(fmt.Sprint(triggerErrs), limit)
 	for _, r := range list {
 		if !r.State.Ended() || r.ChainTotals != nil && r.ChainTotals.OpenRuns != 0 {
-			b.t.Fatalf("run %d is %s with totals %+v", r.ID, r.State, r.ChainTotals)
+			h.t.Fatalf("run %d is %s with totals %+v", r.ID, r.State, r.ChainTotals)
 		}
 		reported = reported || r.Error != nil && r.Error.Kind == job.CodeChainLimit && strings.Contains(r.Error.Message, limit)
 	}
-	if !reported || b.service.term.Load().lastChainLimitMessage.Load() == nil {
-		b.t.Errorf("the limit of %q was not reported", limit)
+	if !reported || h.service.term.Load().lastChainLimitMessage.Load() == nil {
+		h.t.Errorf("the limit of %q was not reported", limit)
 	}
 }
 

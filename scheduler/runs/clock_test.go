@@ -10,16 +10,16 @@ import (
 )
 
 // setClockOffset lets the leader do what it can, and then has its clock be wrong by so much.
-func (b *harness) setClockOffset(offset time.Duration) {
+func (h *harness) setClockOffset(offset time.Duration) {
 	synctest.Wait()
-	b.clockOffset.Store(int64(offset))
+	h.clockOffset.Store(int64(offset))
 }
 
-func (b *harness) wantCompleted(id job.ID) {
-	b.t.Helper()
+func (h *harness) wantCompleted(id job.ID) {
+	h.t.Helper()
 	synctest.Wait()
-	if r := b.getRun(id); r.State != job.RunCompleted {
-		b.t.Errorf("the run is %s, and is to be looked at at %s; it is %s", r.State, r.WakeAt, b.service.wallNow())
+	if r := h.getRun(id); r.State != job.RunCompleted {
+		h.t.Errorf("the run is %s, and is to be looked at at %s; it is %s", r.State, r.WakeAt, h.service.wallNow())
 	}
 }
 

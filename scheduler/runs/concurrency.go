@@ -42,47 +42,47 @@ func concurrencyKeyOf(r *job.Run) concurrencyKey {
 	return concurrencyKey{job.KeyOf(r.Namespace, r.Workflow), r.Key}
 }
 
-func (k *admissionQueue) add(x concurrencyKey, needsFlush bool) {
-	k.mu.Lock()
-	k.pending[x] = struct{}{}
-	k.needsFlush = k.needsFlush || needsFlush
-	k.mu.Unlock()
-	k.wake()
+func (q *admissionQueue) add(x concurrencyKey, needsFlush bool) {
+	q.mu.Lock()
+	q.pending[x] = struct{}{}
+	q.needsFlush = q.needsFlush || needsFlush
+	q.mu.Unlock()
+	q.wake()
 }
 
 // requestRecheckAll has the keys of all runs looked at that wait for theirs.
-func (k *admissionQueue) requestRecheckAll() {
-	k.mu.Lock()
-	k.recheckAll = true
-	k.mu.Unlock()
-	k.wake()
+func (q *admissionQueue) requestRecheckAll() {
+	q.mu.Lock()
+	q.recheckAll = true
+	q.mu.Unlock()
+	q.wake()
 }
 
-func (k *admissionQueue) wake() {
+func (q *admissionQueue) wake() {
 	select {
-	case k.kick <- struct{}{}:
+	case q.kick <- struct{}{}:
 	default:
 	}
 }
 
 // takeRecheckAll reports whether all keys have to be looked at, once.
-func (k *admissionQueue) takeRecheckAll() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	all := k.recheckAll
-	k.recheckAll = false
+func (q *admissionQueue) takeRecheckAll() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	all := q.recheckAll
+	q.recheckAll = false
 	return all
 }
 
-func (k *admissionQueue) take() (list []concurrencyKey, needsFlush bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	needsFlush, k.needsFlush = k.needsFlush, false
-	list = make([]concurrencyKey, 0, len(k.pending))
-	for x := range k.pending {
+func (q *admissionQueue) take() (list []concurrencyKey, needsFlush bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	needsFlush, q.needsFlush = q.needsFlush, false
+	list = make([]concurrencyKey, 0, len(q.pending))
+	for x := range q.pending {
 		list = append(list, x)
 	}
-	clear(k.pending)
+	clear(q.pending)
 	slices.SortFunc(list, func(a, b concurrencyKey) int {
 		return cmp.Or(a.workflow.Compare(b.workflow), cmp.Compare(a.key, b.key))
 	})

@@ -10,14 +10,14 @@ import (
 )
 
 // wantRejected proposes c and checks the code of its rejection.
-func (b *harness) wantRejected(c command.Command, code string) {
-	b.t.Helper()
-	results, err := b.Propose(b.t.Context(), command.Item{Command: c})
+func (h *harness) wantRejected(c command.Command, code string) {
+	h.t.Helper()
+	results, err := h.Propose(h.t.Context(), command.Item{Command: c})
 	if err != nil {
-		b.t.Fatal(err)
+		h.t.Fatal(err)
 	}
 	if e := results[0].Err; e == nil || e.Code != code {
-		b.t.Fatalf("%T: error = %v, want %s", c, e, code)
+		h.t.Fatalf("%T: error = %v, want %s", c, e, code)
 	}
 }
 

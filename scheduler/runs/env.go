@@ -31,49 +31,49 @@ type runEnv struct {
 }
 
 // MayTimeOut implements workflow.EventEnv.
-func (w *runEnv) MayTimeOut(st *job.RunStep) bool {
-	if w.memoryOnly {
-		w.setErr(errNeedsStorage)
+func (e *runEnv) MayTimeOut(st *job.RunStep) bool {
+	if e.memoryOnly {
+		e.setErr(errNeedsStorage)
 		return false
 	}
-	ok, registered := w.term.waits.mayTimeOut(w.run.ID, st)
-	w.hasUnregisteredWait = w.hasUnregisteredWait || !registered
+	ok, registered := e.term.waits.mayTimeOut(e.run.ID, st)
+	e.hasUnregisteredWait = e.hasUnregisteredWait || !registered
 	return ok
 }
 
 // Now implements workflow.Env.
-func (w *runEnv) Now() job.Time { return w.now }
+func (e *runEnv) Now() job.Time { return e.now }
 
 // InlineBudget implements workflow.InlineEnv.
-func (w *runEnv) InlineBudget() *budget.Budget { return w.inlineBudget }
+func (e *runEnv) InlineBudget() *budget.Budget { return e.inlineBudget }
 
 // LoopCache implements workflow.Env.
-func (w *runEnv) LoopCache() *workflow.LoopCache { return w.loopCache }
+func (e *runEnv) LoopCache() *workflow.LoopCache { return e.loopCache }
 
 // Parent implements workflow.Env.
-func (w *runEnv) Parent() (*workflow.Definition, *job.Run, workflow.Env) {
-	if w.memoryOnly {
-		w.setErr(errNeedsStorage)
-		return &workflow.Definition{}, &job.Run{}, w
+func (e *runEnv) Parent() (*workflow.Definition, *job.Run, workflow.Env) {
+	if e.memoryOnly {
+		e.setErr(errNeedsStorage)
+		return &workflow.Definition{}, &job.Run{}, e
 	}
-	r, err := w.term.Machine.WorkflowRun(w.ctx, w.run.Parent.Run)
+	r, err := e.term.Machine.WorkflowRun(e.ctx, e.run.Parent.Run)
 	var d *workflow.Definition
 	if err == nil {
-		d, err = w.term.Definitions.ForRun(w.ctx, r)
+		d, err = e.term.Definitions.ForRun(e.ctx, r)
 	}
 	if err != nil {
-		w.setErr(err)
+		e.setErr(err)
 		r, d = &job.Run{}, &workflow.Definition{}
 	}
-	return d, r, &runEnv{term: w.term, ctx: w.ctx, run: r, now: w.now, errorSink: w}
+	return d, r, &runEnv{term: e.term, ctx: e.ctx, run: r, now: e.now, errorSink: e}
 }
 
-func (w *runEnv) setErr(err error) {
-	if err != nil && w.err == nil {
-		w.err = err
+func (e *runEnv) setErr(err error) {
+	if err != nil && e.err == nil {
+		e.err = err
 	}
-	if w.errorSink != nil {
-		w.errorSink.setErr(err)
+	if e.errorSink != nil {
+		e.errorSink.setErr(err)
 	}
 }
 
@@ -81,18 +81,18 @@ func (w *runEnv) setErr(err error) {
 const itemPageSize = 1000
 
 // forEachItem calls f for the items of a step, in their order or against it.
-func (w *runEnv) forEachItem(step string, states []job.RunStepState, from int64, descending bool, f func(*job.RunItem) bool) {
-	if w.memoryOnly {
-		w.setErr(errNeedsStorage)
+func (e *runEnv) forEachItem(step string, states []job.RunStepState, from int64, descending bool, f func(*job.RunItem) bool) {
+	if e.memoryOnly {
+		e.setErr(errNeedsStorage)
 		return
 	}
-	if !w.flushed {
-		w.setErr(w.term.Machine.Flush(w.ctx))
-		w.flushed = true
+	if !e.flushed {
+		e.setErr(e.term.Machine.Flush(e.ctx))
+		e.flushed = true
 	}
-	for w.err == nil {
-		list, more, err := w.term.Machine.Query().RunItems(w.ctx, w.run.ID, step, states, from, descending, itemPageSize)
-		w.setErr(err)
+	for e.err == nil {
+		list, more, err := e.term.Machine.Query().RunItems(e.ctx, e.run.ID, step, states, from, descending, itemPageSize)
+		e.setErr(err)
 		for _, x := range list {
 			if from = x.Item; !f(x) {
 				return
@@ -105,9 +105,9 @@ func (w *runEnv) forEachItem(step string, states []job.RunStepState, from int64,
 }
 
 // Items implements workflow.Env.
-func (w *runEnv) Items(step string, state job.RunStepState, from int64, n int) (list []int64) {
+func (e *runEnv) Items(step string, state job.RunStepState, from int64, n int) (list []int64) {
 	limit := max(n, -n)
-	w.forEachItem(step, []job.RunStepState{state}, from, n < 0, func(x *job.RunItem) bool {
+	e.forEachItem(step, []job.RunStepState{state}, from, n < 0, func(x *job.RunItem) bool {
 		list = append(list, x.Item)
 		return len(list) < limit
 	})
@@ -115,8 +115,8 @@ func (w *runEnv) Items(step string, state job.RunStepState, from int64, n int) (
 }
 
 // runningItems are the items of a step that are being done.
-func (w *runEnv) runningItems(step string) (list []*job.RunItem) {
-	w.forEachItem(step, []job.RunStepState{job.StepRunning}, 0, false, func(x *job.RunItem) bool {
+func (e *runEnv) runningItems(step string) (list []*job.RunItem) {
+	e.forEachItem(step, []job.RunStepState{job.StepRunning}, 0, false, func(x *job.RunItem) bool {
 		list = append(list, x)
 		return true
 	})
@@ -124,18 +124,18 @@ func (w *runEnv) runningItems(step string) (list []*job.RunItem) {
 }
 
 // Item implements workflow.Env.
-func (w *runEnv) Item(step string, item int64) *job.RunItem {
-	if w.memoryOnly {
-		w.setErr(errNeedsStorage)
+func (e *runEnv) Item(step string, item int64) *job.RunItem {
+	if e.memoryOnly {
+		e.setErr(errNeedsStorage)
 		return nil
 	}
-	x, err := w.term.Machine.RunItem(w.ctx, job.StepRef{Run: w.run.ID, Step: step, Item: item})
-	w.setErr(err)
+	x, err := e.term.Machine.RunItem(e.ctx, job.StepRef{Run: e.run.ID, Step: step, Item: item})
+	e.setErr(err)
 	return x
 }
 
 // Outputs implements workflow.Env.
-func (w *runEnv) Outputs(step string) (job.JSON, *job.RunError) {
+func (e *runEnv) Outputs(step string) (job.JSON, *job.RunError) {
 	// The outputs are valid JSON, so joining them cannot fail. A failure here would be retried forever.
 	list, count := []byte{'['}, int64(0)
 	add := func(output job.JSON) {
@@ -147,7 +147,7 @@ func (w *runEnv) Outputs(step string) (job.JSON, *job.RunError) {
 		}
 		list = append(list, output...)
 	}
-	w.forEachItem(step, nil, 0, false, func(x *job.RunItem) bool {
+	e.forEachItem(step, nil, 0, false, func(x *job.RunItem) bool {
 		for count < x.Item-1 { // items that never started
 			add(nil)
 		}
@@ -161,27 +161,27 @@ func (w *runEnv) Outputs(step string) (job.JSON, *job.RunError) {
 }
 
 // Agents implements workflow.Env.
-func (w *runEnv) Agents(selector string) []string {
-	if w.memoryOnly {
-		w.setErr(errNeedsStorage) // it evaluates the selector for every agent
+func (e *runEnv) Agents(selector string) []string {
+	if e.memoryOnly {
+		e.setErr(errNeedsStorage) // it evaluates the selector for every agent
 		return nil
 	}
-	if w.term.SelectAgents == nil {
+	if e.term.SelectAgents == nil {
 		return nil
 	}
-	return w.term.SelectAgents(w.run.Namespace, selector)
+	return e.term.SelectAgents(e.run.Namespace, selector)
 }
 
 // openChildren are the runs under way that this one waits for.
-func (w *runEnv) openChildren() (list []job.ID) {
-	for i := range w.run.Steps {
-		s := &w.run.Steps[i]
+func (e *runEnv) openChildren() (list []job.ID) {
+	for i := range e.run.Steps {
+		s := &e.run.Steps[i]
 		switch {
 		case s.State != job.StepRunning:
 		case s.Run != 0:
 			list = append(list, s.Run)
 		case s.Loop != nil && s.Loop.Running > 0:
-			for _, x := range w.runningItems(s.ID) {
+			for _, x := range e.runningItems(s.ID) {
 				if x.Child != 0 {
 					list = append(list, x.Child)
 				}

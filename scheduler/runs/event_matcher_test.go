@@ -15,11 +15,11 @@ import (
 
 const waitForPauseWorkflow = "{workflow: w, steps: [{wait: {event: {type: queue.paused, if: \"${{ event.subject.name == 'q' }}\"}, timeout: 1m}}]}"
 
-func (b *harness) wantWaitOutcome(id job.ID, state job.RunState, message string) {
-	b.t.Helper()
+func (h *harness) wantWaitOutcome(id job.ID, state job.RunState, message string) {
+	h.t.Helper()
 	synctest.Wait()
-	if r := b.getRun(id); r.State != state || message != "" && !strings.Contains(r.Error.Message, message) {
-		b.t.Errorf("run %d is %s with error %+v, want %s and %q", id, r.State, r.Error, state, message)
+	if r := h.getRun(id); r.State != state || message != "" && !strings.Contains(r.Error.Message, message) {
+		h.t.Errorf("run %d is %s with error %+v, want %s and %q", id, r.State, r.Error, state, message)
 	}
 }
 
@@ -167,11 +167,11 @@ func TestWaitFailsIfItsEventsWereTrimmed(t *testing.T) {
 	})
 }
 
-func (b *harness) startWorkflow(name string) job.ID {
-	b.t.Helper()
-	spec, err := b.defs.NewRunSpec(b.t.Context(), "", name, 0, job.JSON("{}"))
+func (h *harness) startWorkflow(name string) job.ID {
+	h.t.Helper()
+	spec, err := h.defs.NewRunSpec(h.t.Context(), "", name, 0, job.JSON("{}"))
 	if err != nil {
-		b.t.Fatal(err)
+		h.t.Fatal(err)
 	}
-	return b.MustApply(&command.StartRun{Spec: *spec})[0].Job
+	return h.MustApply(&command.StartRun{Spec: *spec})[0].Job
 }

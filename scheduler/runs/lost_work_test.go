@@ -35,12 +35,12 @@ func TestAcknowledgedSignalsAreKept(t *testing.T) {
 }
 
 // leadWithStricterParser starts a leader that cannot parse definitions with job steps.
-func (b *harness) leadWithStricterParser() {
-	b.stop()
-	b.defs = NewDefinitions(b.Machine, workflow.Options{ParseSubmission: func([]byte) (*job.Template, []job.FieldError) {
+func (h *harness) leadWithStricterParser() {
+	h.stop()
+	h.defs = NewDefinitions(h.Machine, workflow.Options{ParseSubmission: func([]byte) (*job.Template, []job.FieldError) {
 		return nil, []job.FieldError{{Pointer: "/type", Detail: "is no longer valid"}}
 	}}, 0)
-	b.startTerm()
+	h.startTerm()
 	synctest.Wait()
 }
 

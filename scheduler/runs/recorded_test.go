@@ -68,10 +68,10 @@ func TestForeachWritesItsItemsOnce(t *testing.T) {
 
 // omitFirstForeachList stores the first foreach step without its list, as earlier versions did. It returns
 // the number of lists that are written after that.
-func (b *harness) omitFirstForeachList() *atomic.Int64 {
+func (h *harness) omitFirstForeachList() *atomic.Int64 {
 	var written atomic.Int64
 	dropped := false
-	b.SetRejectHook(func(items []command.Item) error {
+	h.SetRejectHook(func(items []command.Item) error {
 		if c, ok := items[0].Command.(*command.AdvanceRun); ok && len(c.Transition.ItemLists) > 0 {
 			if !dropped {
 				c.Transition.ItemLists, dropped = nil, true

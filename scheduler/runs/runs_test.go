@@ -72,47 +72,47 @@ func runTestOnce(t *testing.T, source string, prepared bool, f func(b *harness))
 	})
 }
 
-func (b *harness) startTerm() {
-	s := New(Config{Machine: b.Machine, Propose: b.Propose, Definitions: b.defs, SelectAgents: func(string, string) []string {
-		if b.agentOffline.Load() {
+func (h *harness) startTerm() {
+	s := New(Config{Machine: h.Machine, Propose: h.Propose, Definitions: h.defs, SelectAgents: func(string, string) []string {
+		if h.agentOffline.Load() {
 			return nil
 		}
 		return []string{"a"}
 	}})
-	if b.configure != nil {
-		b.configure(&s.Config)
+	if h.configure != nil {
+		h.configure(&s.Config)
 	}
-	s.DiskLevel = func() disk.Level { return disk.Level(b.diskLevel.Load()) }
-	s.clock = func() time.Time { return time.Now().Add(time.Duration(b.clockOffset.Load())) }
-	if b.usePrepare {
-		b.SetPrepareHook(s.Prepare)
+	s.DiskLevel = func() disk.Level { return disk.Level(h.diskLevel.Load()) }
+	s.clock = func() time.Time { return time.Now().Add(time.Duration(h.clockOffset.Load())) }
+	if h.usePrepare {
+		h.SetPrepareHook(s.Prepare)
 	}
-	b.service, b.stop = s, b.StartService(s.Lead)
+	h.service, h.stop = s, h.StartService(s.Lead)
 }
 
-func (b *harness) startRun(input string) job.ID {
-	b.t.Helper()
-	spec, err := b.defs.NewRunSpec(b.t.Context(), "", "w", 0, job.JSON(input))
+func (h *harness) startRun(input string) job.ID {
+	h.t.Helper()
+	spec, err := h.defs.NewRunSpec(h.t.Context(), "", "w", 0, job.JSON(input))
 	if err != nil {
-		b.t.Fatal(err)
+		h.t.Fatal(err)
 	}
-	return b.MustApply(&command.StartRun{Spec: *spec})[0].Job
+	return h.MustApply(&command.StartRun{Spec: *spec})[0].Job
 }
 
-func (b *harness) getRun(id job.ID) *job.Run {
-	b.t.Helper()
-	r, err := b.Machine.WorkflowRun(b.t.Context(), id)
+func (h *harness) getRun(id job.ID) *job.Run {
+	h.t.Helper()
+	r, err := h.Machine.WorkflowRun(h.t.Context(), id)
 	if err != nil {
-		b.t.Fatal(err)
+		h.t.Fatal(err)
 	}
 	return r
 }
 
 // executeAllJobs does all jobs that wait, one round after the other, until there are none.
-func (b *harness) executeAllJobs() (done []string) {
-	b.t.Helper()
+func (h *harness) executeAllJobs() (done []string) {
+	h.t.Helper()
 	for {
-		jobs := b.executePendingJobs()
+		jobs := h.executePendingJobs()
 		if len(jobs) == 0 {
 			return done
 		}
@@ -123,32 +123,32 @@ func (b *harness) executeAllJobs() (done []string) {
 }
 
 // executePendingJobs does the jobs that wait now, and returns them.
-func (b *harness) executePendingJobs() []*job.Job {
-	b.t.Helper()
+func (h *harness) executePendingJobs() []*job.Job {
+	h.t.Helper()
 	synctest.Wait()
-	if err := b.Machine.Flush(b.t.Context()); err != nil {
-		b.t.Fatal(err)
+	if err := h.Machine.Flush(h.t.Context()); err != nil {
+		h.t.Fatal(err)
 	}
-	jobs, _, err := b.Machine.Query().Jobs(b.t.Context(), pendingJobsFilter, 0, 100)
+	jobs, _, err := h.Machine.Query().Jobs(h.t.Context(), pendingJobsFilter, 0, 100)
 	if err != nil {
-		b.t.Fatal(err)
+		h.t.Fatal(err)
 	}
 	slices.Reverse(jobs)
 	for _, j := range jobs {
-		end := b.dispatch(j.ID)
+		end := h.dispatch(j.ID)
 		end.Result = j.Payload
-		if b.failingTypes[j.Type] {
+		if h.failingTypes[j.Type] {
 			end.Outcome, end.NextState, end.Error = job.OutcomeFailed, job.Failed, &job.Failure{Kind: "error", Message: "no"}
 		}
-		b.MustApply(end)
+		h.MustApply(end)
 	}
 	return jobs
 }
 
 // dispatch gives a job to an agent, and returns how that completes it.
-func (b *harness) dispatch(id job.ID) *command.Finish {
-	b.t.Helper()
-	fence := job.Fence(b.MustApply(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})[0].Index)
+func (h *harness) dispatch(id job.ID) *command.Finish {
+	h.t.Helper()
+	fence := job.Fence(h.MustApply(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a", Session: "s", Node: "n"}})[0].Index)
 	return &command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
 }
 

@@ -11,30 +11,30 @@ import (
 )
 
 // setWorkflow records a version of a workflow.
-func (b *harness) setWorkflow(name, fields string) {
-	b.t.Helper()
+func (h *harness) setWorkflow(name, fields string) {
+	h.t.Helper()
 	source := "{workflow: " + name + ", " + fields + "}"
-	b.MustApply(&command.SetWorkflow{Name: name, Source: []byte(source), HasTriggers: strings.Contains(fields, "triggers")})
+	h.MustApply(&command.SetWorkflow{Name: name, Source: []byte(source), HasTriggers: strings.Contains(fields, "triggers")})
 }
 
-func (b *harness) retryRun(id job.ID) {
-	b.t.Helper()
-	b.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry}})
+func (h *harness) retryRun(id job.ID) {
+	h.t.Helper()
+	h.MustApply(&command.TellRun{Run: id, Message: job.RunMessage{Kind: job.RunRetry}})
 }
 
-func (b *harness) wantExecutedJobs(want string) {
-	b.t.Helper()
-	if got := fmt.Sprint(b.executeAllJobs()); got != want {
-		b.t.Errorf("done %s, want %s", got, want)
+func (h *harness) wantExecutedJobs(want string) {
+	h.t.Helper()
+	if got := fmt.Sprint(h.executeAllJobs()); got != want {
+		h.t.Errorf("done %s, want %s", got, want)
 	}
 }
 
 // wantRunOutcome does all jobs, and checks the state of a run and a part of its error.
-func (b *harness) wantRunOutcome(id job.ID, state job.RunState, message string) {
-	b.t.Helper()
-	b.executeAllJobs()
-	if r := b.getRun(id); r.State != state || !strings.Contains(fmt.Sprint(r.Error), message) {
-		b.t.Fatalf("run %d is %s with %+v, want %s with %q", id, r.State, r.Error, state, message)
+func (h *harness) wantRunOutcome(id job.ID, state job.RunState, message string) {
+	h.t.Helper()
+	h.executeAllJobs()
+	if r := h.getRun(id); r.State != state || !strings.Contains(fmt.Sprint(r.Error), message) {
+		h.t.Fatalf("run %d is %s with %+v, want %s with %q", id, r.State, r.Error, state, message)
 	}
 }
 

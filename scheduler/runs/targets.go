@@ -57,13 +57,13 @@ func (t *term) watchTargetAgents(ctx context.Context, a *action) {
 
 // pendingJobOfItem returns the job of an item if it waits for its agent, else zero. One that the agent has is left to
 // its lease.
-func (w *runEnv) pendingJobOfItem(step string, item int64) job.ID {
-	x := w.Item(step, item)
+func (e *runEnv) pendingJobOfItem(step string, item int64) job.ID {
+	x := e.Item(step, item)
 	if x == nil || x.State != job.StepRunning || x.Job == 0 {
 		return 0
 	}
-	j, err := w.term.Machine.Job(w.ctx, x.Job)
-	w.setErr(err)
+	j, err := e.term.Machine.Job(e.ctx, x.Job)
+	e.setErr(err)
 	if err != nil || j.State != job.Pending {
 		return 0
 	}

@@ -21,8 +21,8 @@ const (
 )
 
 // isBulk reports whether a turn goes on with a step for many items.
-func (x *transition) isBulk() bool {
-	return slices.ContainsFunc(x.command.Transition.Steps, func(s job.RunStep) bool { return s.Loop != nil && s.Loop.Total > bulkItemThreshold })
+func (t *transition) isBulk() bool {
+	return slices.ContainsFunc(t.command.Transition.Steps, func(s job.RunStep) bool { return s.Loop != nil && s.Loop.Total > bulkItemThreshold })
 }
 
 // noteSmallRun takes note of a turn for which bulk makes way. A run with a parent may be an item itself.

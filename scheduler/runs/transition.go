@@ -151,8 +151,8 @@ type transition struct {
 	isMinimalStop bool
 }
 
-func (x *transition) commandItem() command.Item {
-	return command.Item{Namespace: x.before.Namespace, Command: x.command}
+func (t *transition) commandItem() command.Item {
+	return command.Item{Namespace: t.before.Namespace, Command: t.command}
 }
 
 // afterCommit does what follows from a turn that was recorded.

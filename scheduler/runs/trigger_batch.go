@@ -32,65 +32,65 @@ type triggerBatch struct {
 	lastChainLimitMessages map[job.Key]string
 }
 
-func (o *triggerBatch) addStart(f triggerFiring, c *command.StartRun) {
+func (b *triggerBatch) addStart(f triggerFiring, c *command.StartRun) {
 	namespace, _ := f.workflow.Split()
-	o.starts, o.firings = append(o.starts, command.Item{Namespace: namespace, Command: c}), append(o.firings, f)
-	o.sizeBytes, o.dirty = o.sizeBytes+c.Msgsize(), true
+	b.starts, b.firings = append(b.starts, command.Item{Namespace: namespace, Command: c}), append(b.firings, f)
+	b.sizeBytes, b.dirty = b.sizeBytes+c.Msgsize(), true
 }
 
-func (o *triggerBatch) addFiringError(f triggerFiring, err error) {
+func (b *triggerBatch) addFiringError(f triggerFiring, err error) {
 	text := fmt.Sprintf("trigger %s, event %s: %.1000s", f.trigger, f.event, err)
-	o.addError(command.TriggerError{Workflow: f.workflow, Text: text, SuppressEvent: f.afterTriggerError})
+	b.addError(command.TriggerError{Workflow: f.workflow, Text: text, SuppressEvent: f.afterTriggerError})
 }
 
 // handleRejectedStart reports a start that the state machine rejected. Repeats of a chain limit are only counted.
-func (o *triggerBatch) handleRejectedStart(ctx context.Context, f triggerFiring, err *job.Error) {
+func (b *triggerBatch) handleRejectedStart(ctx context.Context, f triggerFiring, err *job.Error) {
 	if err.Code == job.CodeChainLimit {
-		o.term.reportChainLimit(ctx, err.Message)
-		if o.lastChainLimitMessages[f.workflow] == err.Message {
+		b.term.reportChainLimit(ctx, err.Message)
+		if b.lastChainLimitMessages[f.workflow] == err.Message {
 			return
 		}
-		o.lastChainLimitMessages[f.workflow] = err.Message
+		b.lastChainLimitMessages[f.workflow] = err.Message
 	}
-	o.addFiringError(f, err)
+	b.addFiringError(f, err)
 }
 
-func (o *triggerBatch) addError(x command.TriggerError) {
-	o.triggerErrors = append(o.triggerErrors, x)
-	o.sizeBytes, o.dirty = o.sizeBytes+x.Msgsize(), true
+func (b *triggerBatch) addError(x command.TriggerError) {
+	b.triggerErrors = append(b.triggerErrors, x)
+	b.sizeBytes, b.dirty = b.sizeBytes+x.Msgsize(), true
 }
 
 // reportFeedGap reports that the events after from, up to and including to, were deleted unprocessed.
-func (o *triggerBatch) reportFeedGap(ctx context.Context, list []trigger, from, to job.EventID) {
-	before := len(o.triggerErrors)
+func (b *triggerBatch) reportFeedGap(ctx context.Context, list []trigger, from, to job.EventID) {
+	before := len(b.triggerErrors)
 	for _, x := range list {
 		if x.startIndex < to.Index {
-			o.addError(command.TriggerError{Workflow: x.workflow, Text: fmt.Sprintf(
+			b.addError(command.TriggerError{Workflow: x.workflow, Text: fmt.Sprintf(
 				"trigger %s fell behind and may have missed events between %d and %d; consider raising event_feed_size", x.name, from.Index, to.Index)})
 		}
 	}
-	if len(o.triggerErrors) > before {
-		o.term.metrics.triggerGaps.Inc()
-		o.term.log.ErrorContext(ctx, "events were trimmed before triggers processed them", obs.LogIndex(to.Index))
+	if len(b.triggerErrors) > before {
+		b.term.metrics.triggerGaps.Inc()
+		b.term.log.ErrorContext(ctx, "events were trimmed before triggers processed them", obs.LogIndex(to.Index))
 	}
 }
 
 // flush starts the buffered runs, then records the errors and that the feed was processed up to
 // the log index through. Zero leaves the position unchanged. It returns false if ctx ends first.
-func (o *triggerBatch) flush(ctx context.Context, through uint64) bool {
+func (b *triggerBatch) flush(ctx context.Context, through uint64) bool {
 	// Two proposals: an overloaded node rejects new runs, but would record the position.
-	results, ok := o.term.proposeIdempotent(ctx, o.starts...)
+	results, ok := b.term.proposeIdempotent(ctx, b.starts...)
 	if !ok {
 		return false
 	}
 	for i := range results {
 		if err := results[i].Err; err != nil {
-			o.handleRejectedStart(ctx, o.firings[i], err)
+			b.handleRejectedStart(ctx, b.firings[i], err)
 		}
 	}
-	if through > 0 || len(o.triggerErrors) > 0 {
-		_, ok = o.term.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{Through: through, Errors: o.triggerErrors}})
+	if through > 0 || len(b.triggerErrors) > 0 {
+		_, ok = b.term.proposeIdempotent(ctx, command.Item{Command: &command.SeenEvents{Through: through, Errors: b.triggerErrors}})
 	}
-	o.starts, o.firings, o.triggerErrors, o.sizeBytes, o.dirty = nil, nil, nil, 0, through == 0
+	b.starts, b.firings, b.triggerErrors, b.sizeBytes, b.dirty = nil, nil, nil, 0, through == 0
 	return ok
 }

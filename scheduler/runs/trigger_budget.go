@@ -38,26 +38,26 @@ type triggerBudget struct {
 
 // forEvent returns the budget that the triggers of a workflow share for an event. The calls for one
 // workflow and event must be consecutive.
-func (w *triggerBudget) forEvent(workflow job.Key, e *job.Event) *budget.Budget {
-	if w.current != nil && w.workflow == workflow && w.event == e.ID {
-		return w.current
+func (b *triggerBudget) forEvent(workflow job.Key, e *job.Event) *budget.Budget {
+	if b.current != nil && b.workflow == workflow && b.event == e.ID {
+		return b.current
 	}
-	return w.newBudget(workflow, e)
+	return b.newBudget(workflow, e)
 }
 
 // newBudget charges the previous budget to its workflow's reserve, and returns a new one with triggerStepsPerEvent
 // and the rest of the reserve.
-func (w *triggerBudget) newBudget(workflow job.Key, e *job.Event) *budget.Budget {
-	if w.current != nil {
-		w.spentByWorkflow[w.workflow] += max(0, w.current.Used()-triggerStepsPerEvent-w.refundedSteps)
+func (b *triggerBudget) newBudget(workflow job.Key, e *job.Event) *budget.Budget {
+	if b.current != nil {
+		b.spentByWorkflow[b.workflow] += max(0, b.current.Used()-triggerStepsPerEvent-b.refundedSteps)
 	}
-	if w.spentByWorkflow == nil || e.Time.Sub(w.periodStart) >= triggerReservePeriod {
-		w.periodStart, w.spentByWorkflow = e.Time, make(map[job.Key]int)
+	if b.spentByWorkflow == nil || e.Time.Sub(b.periodStart) >= triggerReservePeriod {
+		b.periodStart, b.spentByWorkflow = e.Time, make(map[job.Key]int)
 	}
-	w.current, w.workflow, w.event, w.refundedSteps = budget.WithLimit(triggerStepsPerEvent+triggerReserveSteps-w.spentByWorkflow[workflow]), workflow, e.ID, 0
-	return w.current
+	b.current, b.workflow, b.event, b.refundedSteps = budget.WithLimit(triggerStepsPerEvent+triggerReserveSteps-b.spentByWorkflow[workflow]), workflow, e.ID, 0
+	return b.current
 }
 
 // refund exempts the work that is linear in the input of a started run, so that large inputs and
 // defaults alone do not use up the reserve.
-func (w *triggerBudget) refund(spec *job.RunSpec) { w.refundedSteps += len(spec.Input) }
+func (b *triggerBudget) refund(spec *job.RunSpec) { b.refundedSteps += len(spec.Input) }

@@ -107,31 +107,31 @@ func TestTriggerBacklogSurvivesARestore(t *testing.T) {
 }
 
 // growFeed stores about the given number of bytes of events that no trigger matches.
-func (b *harness) growFeed(size int64) {
-	b.t.Helper()
-	for target, n := b.Machine.Stats().FeedBytes+size, 0; b.Machine.Stats().FeedBytes < target; {
+func (h *harness) growFeed(size int64) {
+	h.t.Helper()
+	for target, n := h.Machine.Stats().FeedBytes+size, 0; h.Machine.Stats().FeedBytes < target; {
 		commands := make([]command.Command, 500)
 		for i := range commands {
 			n++
 			commands[i] = &command.SetNamespace{Name: "filler", Description: fmt.Sprintf("%0250d", n)}
 		}
-		b.MustApply(commands...)
-		if err := b.Machine.Flush(b.t.Context()); err != nil {
-			b.t.Fatal(err)
+		h.MustApply(commands...)
+		if err := h.Machine.Flush(h.t.Context()); err != nil {
+			h.t.Fatal(err)
 		}
 	}
 }
 
 // trimFeed trims the feed as the retention service does, and returns the feed's size.
-func (b *harness) trimFeed(waitsSeen uint64) int64 {
-	b.t.Helper()
-	if through, ok := b.Machine.FeedTrimIndex(waitsSeen); ok {
-		b.MustApply(&command.TrimFeed{Through: through})
+func (h *harness) trimFeed(waitsSeen uint64) int64 {
+	h.t.Helper()
+	if through, ok := h.Machine.FeedTrimIndex(waitsSeen); ok {
+		h.MustApply(&command.TrimFeed{Through: through})
 	}
-	if err := b.Machine.Flush(b.t.Context()); err != nil {
-		b.t.Fatal(err)
+	if err := h.Machine.Flush(h.t.Context()); err != nil {
+		h.t.Fatal(err)
 	}
-	return b.Machine.Stats().FeedBytes
+	return h.Machine.Stats().FeedBytes
 }
 
 func TestFeedIsKeptForLaggingTriggers(t *testing.T) {

@@ -53,33 +53,33 @@ func (w *wakeupHeap) Pop() any {
 
 // schedule has a run looked at when its time comes. The horizon alone would not do: the clock may have been set
 // forward since it was reckoned.
-func (d *wakeupQueue) schedule(when, now job.Time, id job.ID) {
-	d.mu.Lock()
+func (q *wakeupQueue) schedule(when, now job.Time, id job.ID) {
+	q.mu.Lock()
 	first := false
-	if when < max(d.horizon, now.Add(wakeupLookahead)) {
-		heap.Push(&d.heap, query.DueRun{ID: id, At: when})
-		first = d.heap[0].ID == id
+	if when < max(q.horizon, now.Add(wakeupLookahead)) {
+		heap.Push(&q.heap, query.DueRun{ID: id, At: when})
+		first = q.heap[0].ID == id
 	}
-	d.mu.Unlock()
+	q.mu.Unlock()
 	if first {
 		select {
-		case d.kick <- struct{}{}:
+		case q.kick <- struct{}{}:
 		default:
 		}
 	}
 }
 
 // popDue takes out a run whose time has come, or says how long that takes.
-func (d *wakeupQueue) popDue(now job.Time) (id job.ID, wait time.Duration) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if len(d.heap) == 0 {
+func (q *wakeupQueue) popDue(now job.Time) (id job.ID, wait time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.heap) == 0 {
 		return 0, time.Hour
 	}
-	if left := d.heap[0].At.Sub(now); left > 0 {
+	if left := q.heap[0].At.Sub(now); left > 0 {
 		return 0, min(left.Duration(), time.Second) // the wall clock may jump
 	}
-	return heap.Pop(&d.heap).(query.DueRun).ID, 0 //nolint:forcetypeassert // by this file only
+	return heap.Pop(&q.heap).(query.DueRun).ID, 0 //nolint:forcetypeassert // by this file only
 }
 
 // enqueueLater has a run looked at after retryDelay, by no clock that can be set.

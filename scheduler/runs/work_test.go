@@ -50,9 +50,9 @@ func TestCostlyTriggersLoseOnlyTheirOwnEvents(t *testing.T) {
 }
 
 // largestTransition returns a function that reports the maximum of size over all transitions.
-func (b *harness) largestTransition(size func(*command.AdvanceRun) int) func() int64 {
+func (h *harness) largestTransition(size func(*command.AdvanceRun) int) func() int64 {
 	var largest atomic.Int64
-	b.SetRejectHook(func(items []command.Item) error {
+	h.SetRejectHook(func(items []command.Item) error {
 		for _, item := range items {
 			if c, ok := item.Command.(*command.AdvanceRun); ok && c.Run == 1 {
 				largest.Store(max(largest.Load(), int64(size(c))))

@@ -34,52 +34,52 @@ func runTest(t *testing.T, f func(b *harness)) {
 }
 
 // startTerm begins a term.
-func (b *harness) startTerm() {
-	b.stop = b.StartService(b.service.Lead)
+func (h *harness) startTerm() {
+	h.stop = h.StartService(h.service.Lead)
 	synctest.Wait()
 }
 
 // restartTerm ends the term and begins the next, on the same node.
-func (b *harness) restartTerm() {
-	b.stop()
-	b.startTerm()
+func (h *harness) restartTerm() {
+	h.stop()
+	h.startTerm()
 }
 
 // advance lets time go by.
-func (b *harness) advance(d time.Duration) {
+func (h *harness) advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
 // applyCommands has commands recorded, as one of the node's other parts would.
-func (b *harness) applyCommands(commands ...command.Command) {
-	b.t.Helper()
-	b.MustApply(commands...)
+func (h *harness) applyCommands(commands ...command.Command) {
+	h.t.Helper()
+	h.MustApply(commands...)
 	synctest.Wait()
 }
 
 // wantState fails the test unless the job is in this state.
-func (b *harness) wantState(id job.ID, want job.State) *job.Job {
-	b.t.Helper()
-	j, err := b.Machine.Job(b.t.Context(), id)
+func (h *harness) wantState(id job.ID, want job.State) *job.Job {
+	h.t.Helper()
+	j, err := h.Machine.Job(h.t.Context(), id)
 	if err != nil {
-		b.t.Fatal(err)
+		h.t.Fatal(err)
 	}
 	if j.State != want {
-		b.t.Fatalf("job %d is %s, want %s", id, j.State, want)
+		h.t.Fatalf("job %d is %s, want %s", id, j.State, want)
 	}
 	return j
 }
 
 // firstPendingJob returns the first job that is pending, 0 when there is none.
-func (b *harness) firstPendingJob() job.ID {
-	b.t.Helper()
-	if err := b.Machine.Flush(b.t.Context()); err != nil {
-		b.t.Fatal(err)
+func (h *harness) firstPendingJob() job.ID {
+	h.t.Helper()
+	if err := h.Machine.Flush(h.t.Context()); err != nil {
+		h.t.Fatal(err)
 	}
-	rows, err := b.Machine.Query().ReadyJobs(b.t.Context(), query.ReadyGroup{Queue: job.DefaultQueue, Type: "work"}, query.ReadyPos{Priority: job.MaxPriority + 1}, 1)
+	rows, err := h.Machine.Query().ReadyJobs(h.t.Context(), query.ReadyGroup{Queue: job.DefaultQueue, Type: "work"}, query.ReadyPos{Priority: job.MaxPriority + 1}, 1)
 	if err != nil {
-		b.t.Fatal(err)
+		h.t.Fatal(err)
 	}
 	if len(rows) == 0 {
 		return 0
@@ -88,25 +88,25 @@ func (b *harness) firstPendingJob() job.ID {
 }
 
 // dispatchPendingJob gives the job that waits to the agent.
-func (b *harness) dispatchPendingJob() *job.Job {
-	b.t.Helper()
-	id := b.firstPendingJob()
+func (h *harness) dispatchPendingJob() *job.Job {
+	h.t.Helper()
+	id := h.firstPendingJob()
 	if id == 0 {
-		b.t.Fatal("no job waits")
+		h.t.Fatal("no job waits")
 	}
-	b.applyCommands(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
-	return b.wantState(id, job.Dispatched)
+	h.applyCommands(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "x", Session: "1", Node: "n1"}})
+	return h.wantState(id, job.Dispatched)
 }
 
 // finishAttempt records the end of an attempt.
-func (b *harness) finishAttempt(j *job.Job, outcome job.Outcome, next job.State) {
-	b.t.Helper()
-	b.applyCommands(&command.Finish{Job: j.ID, Fence: j.Fence, Outcome: outcome, NextState: next})
+func (h *harness) finishAttempt(j *job.Job, outcome job.Outcome, next job.State) {
+	h.t.Helper()
+	h.applyCommands(&command.Finish{Job: j.ID, Fence: j.Fence, Outcome: outcome, NextState: next})
 }
 
-func (b *harness) complete(j *job.Job) {
-	b.t.Helper()
-	b.finishAttempt(j, job.OutcomeCompleted, job.Completed)
+func (h *harness) complete(j *job.Job) {
+	h.t.Helper()
+	h.finishAttempt(j, job.OutcomeCompleted, job.Completed)
 }
 
 func normalizedSpec(spec job.Spec) job.Spec {

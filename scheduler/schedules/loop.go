@@ -78,8 +78,8 @@ type commandSource struct {
 	scheduledAt job.Time
 }
 
-func (r *tickBatch) full() bool {
-	return len(r.items) >= maxCommandsPerBatch || r.bytes >= maxBatchBytes
+func (b *tickBatch) full() bool {
+	return len(b.items) >= maxCommandsPerBatch || b.bytes >= maxBatchBytes
 }
 
 // nextBatch decides due schedules until the round is full. If none is due, it returns an empty
@@ -188,12 +188,12 @@ type targetAdmission struct {
 }
 
 // applyToTick completes a tick that fires or is queued, or turns it into a skipped one.
-func (x *targetAdmission) applyToTick(c *command.Tick) {
-	if x.rejectReason != "" {
-		c.Action, c.Reason = job.TickSkipped, x.rejectReason
+func (a *targetAdmission) applyToTick(c *command.Tick) {
+	if a.rejectReason != "" {
+		c.Action, c.Reason = job.TickSkipped, a.rejectReason
 		return
 	}
-	c.Run, c.Keys = x.run, x.keys
+	c.Run, c.Keys = a.run, a.keys
 }
 
 // admitTarget admits a schedule's job or run. Its type or workflow may have changed since the schedule
@@ -302,17 +302,17 @@ func (t *term) reschedule(x *scheduleEntry) {
 }
 
 // cachedRule returns the rule of a row.
-func (x *scheduleEntry) cachedRule(row *job.Schedule) (*cron.Rule, error) {
-	if x.rule != nil && x.ruleRev == row.Rev {
-		return x.rule, nil
+func (e *scheduleEntry) cachedRule(row *job.Schedule) (*cron.Rule, error) {
+	if e.rule != nil && e.ruleRev == row.Rev {
+		return e.rule, nil
 	}
 	rule, err := due.CompileRule(row)
 	if err != nil {
 		return nil, err
 	}
-	x.rule, x.ruleRev = nil, row.Rev
+	e.rule, e.ruleRev = nil, row.Rev
 	if len(row.Expressions)+len(row.Exclude) <= maxCachedRuleParts {
-		x.rule = rule
+		e.rule = rule
 	}
 	return rule, nil
 }

@@ -57,24 +57,24 @@ func newScheduleQueue() scheduleQueue {
 }
 
 // wake has a loop look at what is due.
-func (p *scheduleQueue) wake() {
+func (q *scheduleQueue) wake() {
 	select {
-	case p.kick <- struct{}{}:
+	case q.kick <- struct{}{}:
 	default:
 	}
 }
 
 // load takes in a row that the term begins with. The first moment to look at it is
 // known without its rule, which is expensive to make.
-func (p *scheduleQueue) load(row *job.Schedule) {
+func (q *scheduleQueue) load(row *job.Schedule) {
 	x := &scheduleEntry{key: row.Key(), dueAt: nextDueTime(row)}
-	p.byKey[x.key] = x
-	p.heap = append(p.heap, x)
-	x.heapIndex = len(p.heap)
+	q.byKey[x.key] = x
+	q.heap = append(q.heap, x)
+	x.heapIndex = len(q.heap)
 }
 
 // heapify puts what was loaded in order.
-func (p *scheduleQueue) heapify() { heap.Init(&p.heap) }
+func (q *scheduleQueue) heapify() { heap.Init(&q.heap) }
 
 // nextDueTime is when a schedule is to be looked at, as far as its row tells.
 func nextDueTime(row *job.Schedule) job.Time {
@@ -95,54 +95,54 @@ func nextDueTime(row *job.Schedule) job.Time {
 }
 
 // markChanged has a schedule looked at now, because it was made or changed.
-func (p *scheduleQueue) markChanged(key job.Key) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	x := p.byKey[key]
+func (q *scheduleQueue) markChanged(key job.Key) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	x := q.byKey[key]
 	switch {
 	case x == nil:
 		x = &scheduleEntry{key: key}
-		p.byKey[key] = x
-		heap.Push(&p.heap, x)
+		q.byKey[key] = x
+		heap.Push(&q.heap, x)
 	case x.heapIndex == 0:
 		x.changed = true
 	default:
 		x.dueAt = 0
-		heap.Fix(&p.heap, x.heapIndex-1)
+		heap.Fix(&q.heap, x.heapIndex-1)
 	}
-	p.wake()
+	q.wake()
 }
 
 // popDue returns the plan whose turn it is. If none is due, it returns nil and how long to wait.
-func (p *scheduleQueue) popDue(now job.Time) (x *scheduleEntry, wait time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for len(p.heap) > 0 && p.heap[0].dueAt <= now {
-		p.ready = append(p.ready, heap.Pop(&p.heap).(*scheduleEntry))
+func (q *scheduleQueue) popDue(now job.Time) (x *scheduleEntry, wait time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for len(q.heap) > 0 && q.heap[0].dueAt <= now {
+		q.ready = append(q.ready, heap.Pop(&q.heap).(*scheduleEntry))
 	}
 	wait = maxDuration
-	if len(p.diskBlocked) > 0 {
-		wait = time.Until(p.diskRetryAt)
+	if len(q.diskBlocked) > 0 {
+		wait = time.Until(q.diskRetryAt)
 	}
-	queue := &p.ready
-	if p.blockedIsNext = !p.blockedIsNext; wait <= 0 && (p.blockedIsNext || len(p.ready) == 0) {
-		queue = &p.diskBlocked
+	queue := &q.ready
+	if q.blockedIsNext = !q.blockedIsNext; wait <= 0 && (q.blockedIsNext || len(q.ready) == 0) {
+		queue = &q.diskBlocked
 	}
 	if len(*queue) > 0 {
 		x, (*queue)[0] = (*queue)[0], nil
 		*queue = (*queue)[1:]
 		return x, 0
 	}
-	if len(p.heap) > 0 && p.heap[0].dueAt != maxTime {
-		wait = min(wait, p.heap[0].dueAt.Sub(now).Duration())
+	if len(q.heap) > 0 && q.heap[0].dueAt != maxTime {
+		wait = min(wait, q.heap[0].dueAt.Sub(now).Duration())
 	}
 	return nil, wait
 }
 
 // requeue puts plans back after their turn.
-func (p *scheduleQueue) requeue(entries []*scheduleEntry) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (q *scheduleQueue) requeue(entries []*scheduleEntry) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	for _, x := range entries {
 		noSpace := x.diskFull
 		x.diskFull = false
@@ -150,24 +150,24 @@ func (p *scheduleQueue) requeue(entries []*scheduleEntry) {
 		case x.changed:
 			x.changed, x.deleted, x.dueAt = false, false, 0
 		case x.deleted:
-			delete(p.byKey, x.key)
+			delete(q.byKey, x.key)
 			continue
 		case noSpace:
-			p.diskBlocked = append(p.diskBlocked, x)
-			if now := time.Now(); !p.diskRetryAt.After(now) {
-				p.diskRetryAt = now.Add(diskRetryDelay)
+			q.diskBlocked = append(q.diskBlocked, x)
+			if now := time.Now(); !q.diskRetryAt.After(now) {
+				q.diskRetryAt = now.Add(diskRetryDelay)
 			}
 			continue
 		}
-		heap.Push(&p.heap, x)
+		heap.Push(&q.heap, x)
 	}
 }
 
 // count is how many schedules there are.
-func (p *scheduleQueue) count() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.byKey)
+func (q *scheduleQueue) count() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.byKey)
 }
 
 // entryHeap implements heap.Interface.

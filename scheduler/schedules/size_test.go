@@ -25,17 +25,17 @@ func setCatchUpAll(s *job.ScheduleSpec) { s.CatchUp.Policy = job.CatchUpAll }
 
 // restartAfter stops the service for d, and then leads with another way to propose. Every run has
 // a large input, as if from a default.
-func (b *harness) restartAfter(d time.Duration, propose leader.Propose) {
-	b.stop()
+func (h *harness) restartAfter(d time.Duration, propose leader.Propose) {
+	h.stop()
 	time.Sleep(d)
-	b.service = New(Config{Machine: b.Machine, Propose: propose, NewRunSpec: func(_ context.Context, _, name string, _ job.JSON) (*job.RunSpec, error) {
+	h.service = New(Config{Machine: h.Machine, Propose: propose, NewRunSpec: func(_ context.Context, _, name string, _ job.JSON) (*job.RunSpec, error) {
 		return &job.RunSpec{Workflow: name, Version: 1, Input: largeJSON}, nil
 	}})
-	b.startTerm()
+	h.startTerm()
 }
 
 // proposeWithDiskFull returns a Propose that rejects the ticks for which diskFull is true, and records the rest.
-func (b *harness) proposeWithDiskFull(noSpace func(*command.Tick) bool) leader.Propose {
+func (h *harness) proposeWithDiskFull(noSpace func(*command.Tick) bool) leader.Propose {
 	return func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 		var all []command.Result
 		for _, item := range items {
@@ -43,7 +43,7 @@ func (b *harness) proposeWithDiskFull(noSpace func(*command.Tick) bool) leader.P
 				all = append(all, command.Result{Err: command.ErrDiskFull})
 				continue
 			}
-			results, err := b.Propose(ctx, item)
+			results, err := h.Propose(ctx, item)
 			if err != nil {
 				return nil, err
 			}

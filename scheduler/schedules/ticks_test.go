@@ -16,8 +16,8 @@ import (
 )
 
 // putSchedule records one that makes jobs of type "work"; change may be nil.
-func (b *harness) putSchedule(name, expression string, change func(*job.ScheduleSpec)) *job.Schedule {
-	b.t.Helper()
+func (h *harness) putSchedule(name, expression string, change func(*job.ScheduleSpec)) *job.Schedule {
+	h.t.Helper()
 	s := job.ScheduleSpec{Expressions: []string{expression}, Template: job.Template{Spec: normalizedSpec(job.Spec{})}}
 	if change != nil {
 		change(&s)
@@ -25,38 +25,38 @@ func (b *harness) putSchedule(name, expression string, change func(*job.Schedule
 	model.NormalizeScheduleSpec(&s)
 	now := job.TimeOf(time.Now())
 	row := &job.Schedule{Name: name, ScheduleSpec: s, IntervalAnchor: now}
-	if old, err := b.Machine.Schedule(job.Key(name)); err == nil {
+	if old, err := h.Machine.Schedule(job.Key(name)); err == nil {
 		row = new(*old)
 		row.ScheduleSpec = s
 	}
 	rule, err := due.CompileRule(row)
 	if err != nil {
-		b.t.Fatal(err)
+		h.t.Fatal(err)
 	}
-	b.applyCommands(&command.SetSchedule{Name: name, Spec: s, Rev: row.Rev, Anchor: now, Cursor: now, Next: due.Next(rule, now)})
-	return b.getSchedule(name)
+	h.applyCommands(&command.SetSchedule{Name: name, Spec: s, Rev: row.Rev, Anchor: now, Cursor: now, Next: due.Next(rule, now)})
+	return h.getSchedule(name)
 }
 
 // getSchedule returns a schedule as it is now.
-func (b *harness) getSchedule(name string) *job.Schedule {
-	b.t.Helper()
-	s, err := b.Machine.Schedule(job.Key(name))
+func (h *harness) getSchedule(name string) *job.Schedule {
+	h.t.Helper()
+	s, err := h.Machine.Schedule(job.Key(name))
 	if err != nil {
-		b.t.Fatal(err)
+		h.t.Fatal(err)
 	}
 	return s
 }
 
 // tickHistory returns what the ticks of a schedule did, oldest first, as words such as
 // "fired 00:00:05" and "missed 00:00:05-00:00:09 5".
-func (b *harness) tickHistory(name string) (all []string) {
-	b.t.Helper()
-	if err := b.Machine.Flush(b.t.Context()); err != nil {
-		b.t.Fatal(err)
+func (h *harness) tickHistory(name string) (all []string) {
+	h.t.Helper()
+	if err := h.Machine.Flush(h.t.Context()); err != nil {
+		h.t.Fatal(err)
 	}
-	ticks, err := b.Machine.Query().Ticks(b.t.Context(), job.Key(name), 0, 1000)
+	ticks, err := h.Machine.Query().Ticks(h.t.Context(), job.Key(name), 0, 1000)
 	if err != nil {
-		b.t.Fatal(err)
+		h.t.Fatal(err)
 	}
 	for _, x := range slices.Backward(ticks) {
 		text := x.Action.String() + " " + formatTimeOfDay(x.Planned)
@@ -77,19 +77,19 @@ func (b *harness) tickHistory(name string) (all []string) {
 func formatTimeOfDay(t job.Time) string { return t.Time().Format("15:04:05") }
 
 // expectHistory fails the test unless the history of a schedule is this.
-func (b *harness) expectHistory(name string, want ...string) {
-	b.t.Helper()
-	if got := b.tickHistory(name); !slices.Equal(got, want) {
-		b.t.Errorf("the history of %s is\n\t%s\nwant\n\t%s", name, strings.Join(got, "\n\t"), strings.Join(want, "\n\t"))
+func (h *harness) expectHistory(name string, want ...string) {
+	h.t.Helper()
+	if got := h.tickHistory(name); !slices.Equal(got, want) {
+		h.t.Errorf("the history of %s is\n\t%s\nwant\n\t%s", name, strings.Join(got, "\n\t"), strings.Join(want, "\n\t"))
 	}
 }
 
 // createdJobs returns the jobs that a schedule made, by the planned time.
-func (b *harness) createdJobs(name string) map[job.Time][]*job.Job {
-	b.t.Helper()
+func (h *harness) createdJobs(name string) map[job.Time][]*job.Job {
+	h.t.Helper()
 	all := make(map[job.Time][]*job.Job)
-	for id := job.ID(1); id <= b.getSchedule(name).LastJob; id++ {
-		if j, err := b.Machine.Job(b.t.Context(), id); err == nil && j.Schedule == name {
+	for id := job.ID(1); id <= h.getSchedule(name).LastJob; id++ {
+		if j, err := h.Machine.Job(h.t.Context(), id); err == nil && j.Schedule == name {
 			all[j.Tick] = append(all[j.Tick], j)
 		}
 	}

@@ -57,27 +57,27 @@ type activityLog struct {
 	f     *os.File
 }
 
-func (b *activityLog) write(n activityRecord) {
-	n.Agent, n.PID = b.agent, os.Getpid()
+func (l *activityLog) write(n activityRecord) {
+	n.Agent, n.PID = l.agent, os.Getpid()
 	line, err := json.Marshal(n)
 	if err != nil {
 		panic(err)
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if _, err := b.f.Write(append(line, '\n')); err != nil {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, err := l.f.Write(append(line, '\n')); err != nil {
 		panic(err)
 	}
 }
 
 // registerHandlers has an agent answer calls, send output, and become what its twin desires.
-func (b *activityLog) registerHandlers(a *agent.Agent) {
+func (l *activityLog) registerHandlers(a *agent.Agent) {
 	agent.Handle(a, callJobType, func(ctx context.Context, j *agent.Job[callPayload]) (callPart, error) {
 		q := j.Args
-		b.write(activityRecord{Kind: "begin", Token: q.Token})
-		defer b.write(activityRecord{Kind: "end", Token: q.Token})
+		l.write(activityRecord{Kind: "begin", Token: q.Token})
+		defer l.write(activityRecord{Kind: "end", Token: q.Token})
 		for n := range q.Parts {
-			if err := j.Send(callPart{Token: q.Token, Agent: b.agent, N: n + 1}); err != nil {
+			if err := j.Send(callPart{Token: q.Token, Agent: l.agent, N: n + 1}); err != nil {
 				return callPart{}, err
 			}
 		}
@@ -86,7 +86,7 @@ func (b *activityLog) registerHandlers(a *agent.Agent) {
 				return callPart{}, context.Cause(ctx)
 			}
 		}
-		return callPart{Token: q.Token, Agent: b.agent}, nil
+		return callPart{Token: q.Token, Agent: l.agent}, nil
 	})
 	agent.Handle(a, outputJobType, func(ctx context.Context, j *agent.Job[outputPayload]) (struct{}, error) {
 		for line := 0; line < j.Args.Lines; {
@@ -106,15 +106,15 @@ func (b *activityLog) registerHandlers(a *agent.Agent) {
 		if err := a.Report(ctx, map[string]int{fmt.Sprint("told-", os.Getpid()): recordedNumber}); err != nil {
 			return nil, err
 		}
-		b.write(activityRecord{Kind: "told", Number: recordedNumber})
-		b.write(activityRecord{Kind: "twin", Desired: desired})
+		l.write(activityRecord{Kind: "told", Number: recordedNumber})
+		l.write(activityRecord{Kind: "twin", Desired: desired})
 		return desired, nil
 	})
 }
 
 // readActivity reads what the agents did besides their jobs.
-func (e *harness) readActivity() (out []activityRecord, err error) {
-	for _, w := range e.agents {
+func (ha *harness) readActivity() (out []activityRecord, err error) {
+	for _, w := range ha.agents {
 		f, err := os.Open(w.config.ActivityLog)
 		if err != nil {
 			return nil, err

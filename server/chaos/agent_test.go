@@ -338,38 +338,38 @@ func newAgentProcess(c *cluster, i, slots int, resource int, addrs []string) (*a
 	return w, nil
 }
 
-func (w *agentProcess) start() error {
-	text, err := json.Marshal(w.config)
+func (a *agentProcess) start() error {
+	text, err := json.Marshal(a.config)
 	if err != nil {
 		return err
 	}
-	p, err := spawn(w.netns, w.config.ID, w.logFile, []string{roleEnv + "=agent", agentEnv + "=" + string(text)}, os.Args[0])
+	p, err := spawn(a.netns, a.config.ID, a.logFile, []string{roleEnv + "=agent", agentEnv + "=" + string(text)}, os.Args[0])
 	if err != nil {
 		return err
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.proc = p
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.proc = p
 	return nil
 }
 
-func (w *agentProcess) process() *process {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.proc
+func (a *agentProcess) process() *process {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.proc
 }
 
 // pause stops the process; resume lets it go on.
-func (w *agentProcess) pause() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.pauses = append(w.pauses, timeRange{from: monotonicNow()})
-	w.proc.pause()
+func (a *agentProcess) pause() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.pauses = append(a.pauses, timeRange{from: monotonicNow()})
+	a.proc.pause()
 }
 
-func (w *agentProcess) resume() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.proc.resume()
-	w.pauses[len(w.pauses)-1].to = monotonicNow()
+func (a *agentProcess) resume() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.proc.resume()
+	a.pauses[len(a.pauses)-1].to = monotonicNow()
 }

@@ -25,24 +25,24 @@ func newAgentWorkloads(load *jobWorkload, workers []*agentProcess, f *violationL
 
 // startAgentWorkloads has agents called, followed and told what to be until ctx ends. Streams are read until
 // watching ends.
-func (e *harness) startAgentWorkloads(ctx, streamCtx context.Context, all *sync.WaitGroup) {
+func (ha *harness) startAgentWorkloads(ctx, streamCtx context.Context, all *sync.WaitGroup) {
 	for workerID := range uint64(5) {
-		all.Go(func() { e.calls.run(ctx, e.seed, workerID) })
+		all.Go(func() { ha.calls.run(ctx, ha.seed, workerID) })
 	}
 	for workerID := range uint64(3) {
-		all.Go(func() { e.twins.run(ctx, e.seed, workerID) })
+		all.Go(func() { ha.twins.run(ctx, ha.seed, workerID) })
 	}
-	all.Go(func() { e.outputs.submit(ctx, streamCtx, e.seed) })
+	all.Go(func() { ha.outputs.submit(ctx, streamCtx, ha.seed) })
 }
 
 // streamTimeout is how long streams may take to end after their jobs.
 const streamTimeout = 30 * time.Second
 
 // settleAgentWorkloads waits until all streams have ended, and all agents are as desired.
-func (e *harness) settleAgentWorkloads(ctx context.Context) {
+func (ha *harness) settleAgentWorkloads(ctx context.Context) {
 	done := make(chan struct{})
 	go func() {
-		e.outputs.streamReaders.Wait()
+		ha.outputs.streamReaders.Wait()
 		close(done)
 	}()
 	select {
@@ -50,31 +50,31 @@ func (e *harness) settleAgentWorkloads(ctx context.Context) {
 	case <-time.After(streamTimeout): // whoever still reads says so when it is ended
 	case <-ctx.Done():
 	}
-	if e.mode == "failover" {
+	if ha.mode == "failover" {
 		return
 	}
-	if err := e.changeTwinWhileOffline(ctx); err != nil {
-		e.violations.add(19, "%v", err)
+	if err := ha.changeTwinWhileOffline(ctx); err != nil {
+		ha.violations.add(19, "%v", err)
 		return
 	}
-	e.settleTwins(ctx)
+	ha.settleTwins(ctx)
 }
 
 // checkAgentWorkloads looks at what came of calls, streams and twins.
-func (e *harness) checkAgentWorkloads(ctx context.Context) {
-	if e.mode == "failover" {
+func (ha *harness) checkAgentWorkloads(ctx context.Context) {
+	if ha.mode == "failover" {
 		return
 	}
-	activity, err := e.readActivity()
+	activity, err := ha.readActivity()
 	if err != nil {
-		e.violations.add(17, "%v", err)
+		ha.violations.add(17, "%v", err)
 		return
 	}
 	live := map[int]bool{}
-	for _, w := range e.agents {
+	for _, w := range ha.agents {
 		live[w.process().pid()] = true
 	}
-	answers := checkCalls(e.calls.calls, activity, live, e.violations)
-	e.logf("%d calls with %d answers; %d streams, %d KiB read and %d KiB missing", len(e.calls.calls), answers, e.outputs.streams, e.outputs.bytesRead>>10, e.outputs.bytesMissing>>10)
-	e.checkTwins(ctx, activity)
+	answers := checkCalls(ha.calls.calls, activity, live, ha.violations)
+	ha.logf("%d calls with %d answers; %d streams, %d KiB read and %d KiB missing", len(ha.calls.calls), answers, ha.outputs.streams, ha.outputs.bytesRead>>10, ha.outputs.bytesMissing>>10)
+	ha.checkTwins(ctx, activity)
 }

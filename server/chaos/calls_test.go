@@ -53,14 +53,14 @@ type callRecord struct {
 const callTimeout = 12 * time.Second
 
 // run makes one call after the other until ctx ends.
-func (l *callWorkload) run(ctx context.Context, seed, workerID uint64) {
+func (w *callWorkload) run(ctx context.Context, seed, workerID uint64) {
 	r := rand.New(rand.NewPCG(seed, 9000+workerID))
-	c := l.jobs.client(r)
+	c := w.jobs.client(r)
 	for n := 0; ctxutil.Sleep(ctx, time.Duration(40+r.IntN(80))*time.Millisecond); n++ {
 		if n%50 == 49 {
-			c = l.jobs.client(r)
+			c = w.jobs.client(r)
 		}
-		x := l.randomCall(r, fmt.Sprintf("%d-%d", workerID, n))
+		x := w.randomCall(r, fmt.Sprintf("%d-%d", workerID, n))
 		q := callPayload{Token: x.token, Parts: x.wantParts}
 		limit := callTimeout
 		switch k := r.IntN(20); {
@@ -72,24 +72,24 @@ func (l *callWorkload) run(ctx context.Context, seed, workerID uint64) {
 		roundCtx, cancel := context.WithTimeout(ctx, limit)
 		start := time.Now()
 		if x.agent != "" && x.wantParts == 0 && r.IntN(2) == 0 {
-			l.callPlain(roundCtx, r, x, q)
+			w.callPlain(roundCtx, r, x, q)
 		} else {
-			l.callStreaming(roundCtx, c, x, q)
+			w.callStreaming(roundCtx, c, x, q)
 		}
 		x.elapsed = time.Since(start)
 		cancel()
-		l.mu.Lock()
-		l.calls = append(l.calls, x)
-		l.mu.Unlock()
+		w.mu.Lock()
+		w.calls = append(w.calls, x)
+		w.mu.Unlock()
 	}
 }
 
 // randomCall says who is asked, and when the call ends.
-func (l *callWorkload) randomCall(r *rand.Rand, token string) *callRecord {
+func (w *callWorkload) randomCall(r *rand.Rand, token string) *callRecord {
 	x := &callRecord{token: token, opts: client.CallOptions{Timeout: time.Duration(300+r.IntN(1500)) * time.Millisecond}}
 	switch r.IntN(5) {
 	case 0, 1:
-		x.agent = l.agents[r.IntN(len(l.agents))]
+		x.agent = w.agents[r.IntN(len(w.agents))]
 		x.opts.Agent = x.agent
 	case 2:
 		x.broadcast, x.opts.Target, x.opts.Enough = true, "all", r.IntN(2)
@@ -105,7 +105,7 @@ func (l *callWorkload) randomCall(r *rand.Rand, token string) *callRecord {
 }
 
 // callStreaming makes a call of which everything is heard as it comes.
-func (l *callWorkload) callStreaming(ctx context.Context, c *client.Client, x *callRecord, q callPayload) {
+func (w *callWorkload) callStreaming(ctx context.Context, c *client.Client, x *callRecord, q callPayload) {
 	for p, err := range c.Call(ctx, callJobType, q, x.opts) {
 		if err != nil {
 			x.errorCode = errorCodeOf(err)
@@ -130,12 +130,12 @@ func (l *callWorkload) callStreaming(ctx context.Context, c *client.Client, x *c
 }
 
 // callPlain makes a call of which only the answer is heard, as one does with curl.
-func (l *callWorkload) callPlain(ctx context.Context, r *rand.Rand, x *callRecord, q callPayload) {
+func (w *callWorkload) callPlain(ctx context.Context, r *rand.Rand, x *callRecord, q callPayload) {
 	body, err := json.Marshal(q)
 	if err != nil {
 		panic(err)
 	}
-	url := l.jobs.addrs[r.IntN(len(l.jobs.addrs))] + "/v1/agents/" + x.agent + "/call/" + callJobType + "?timeout=" + strconv.FormatInt(x.opts.Timeout.Milliseconds(), 10) + "ms"
+	url := w.jobs.addrs[r.IntN(len(w.jobs.addrs))] + "/v1/agents/" + x.agent + "/call/" + callJobType + "?timeout=" + strconv.FormatInt(x.opts.Timeout.Milliseconds(), 10) + "ms"
 	x.opts.IdleTimeout = 0
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
@@ -144,7 +144,7 @@ func (l *callWorkload) callPlain(ctx context.Context, r *rand.Rand, x *callRecor
 	req.GetBody = nil // net/http must not repeat it by itself
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("Authorization", "Bearer "+apiToken)
-	resp, err := l.http.Do(req)
+	resp, err := w.http.Do(req)
 	if err != nil {
 		x.errorCode = client.CodeNoResponse
 		return

@@ -59,19 +59,19 @@ func checkCalls(all []*callRecord, activity []activityRecord, live map[int]bool,
 }
 
 // executionProblems says what of the handlers' work was not asked for.
-func (x *callRecord) executionProblems(d *callExecutions, live map[int]bool) (problems []string) {
+func (r *callRecord) executionProblems(d *callExecutions, live map[int]bool) (problems []string) {
 	started := 0
 	for agent, n := range d.started {
 		started += n
-		if n > 1 || x.agent != "" && agent != x.agent {
+		if n > 1 || r.agent != "" && agent != r.agent {
 			problems = append(problems, fmt.Sprintf("agent %s has begun it %d times", agent, n))
 		}
 	}
-	if started > 1 && !x.broadcast {
+	if started > 1 && !r.broadcast {
 		problems = append(problems, fmt.Sprintf("%d agents have begun it: %v", started, d.started))
 	}
-	if started > 0 && slices.Contains(undeliveredCodes, x.errorCode) {
-		problems = append(problems, fmt.Sprintf("it was refused with %s, and %v have begun it", x.errorCode, d.started))
+	if started > 0 && slices.Contains(undeliveredCodes, r.errorCode) {
+		problems = append(problems, fmt.Sprintf("it was refused with %s, and %v have begun it", r.errorCode, d.started))
 	}
 	for run, agent := range d.unfinishedByPID {
 		if live[run] {
@@ -82,16 +82,16 @@ func (x *callRecord) executionProblems(d *callExecutions, live map[int]bool) (pr
 }
 
 // answerProblems says which answers are not those of this call.
-func (x *callRecord) answerProblems(d *callExecutions) (problems []string) {
+func (r *callRecord) answerProblems(d *callExecutions) (problems []string) {
 	parts := map[string]int{}
-	for _, s := range x.receivedParts {
-		if parts[s.Agent]++; s.Token != x.token || s.N != parts[s.Agent] {
+	for _, s := range r.receivedParts {
+		if parts[s.Agent]++; s.Token != r.token || s.N != parts[s.Agent] {
 			problems = append(problems, fmt.Sprintf("part %d of %s is %+v", parts[s.Agent], s.Agent, s))
 		}
 	}
 	received := map[string]bool{}
-	for _, a := range x.answers {
-		if received[a.Agent] || x.agent != "" && a.Agent != x.agent {
+	for _, a := range r.answers {
+		if received[a.Agent] || r.agent != "" && a.Agent != r.agent {
 			problems = append(problems, fmt.Sprintf("agent %s has answered, once more or unasked", a.Agent))
 		}
 		received[a.Agent] = true
@@ -102,40 +102,40 @@ func (x *callRecord) answerProblems(d *callExecutions) (problems []string) {
 			continue
 		}
 		var s callPart
-		if err := json.Unmarshal(a.Result, &s); err != nil || s != (callPart{Token: x.token, Agent: a.Agent}) {
+		if err := json.Unmarshal(a.Result, &s); err != nil || s != (callPart{Token: r.token, Agent: a.Agent}) {
 			problems = append(problems, fmt.Sprintf("the answer of %s is %s", a.Agent, a.Result))
 		}
-		if d.finished[a.Agent] != 1 || parts[a.Agent] != x.wantParts {
-			problems = append(problems, fmt.Sprintf("agent %s has completed it with %d of %d parts, and ended it %d times", a.Agent, parts[a.Agent], x.wantParts, d.finished[a.Agent]))
+		if d.finished[a.Agent] != 1 || parts[a.Agent] != r.wantParts {
+			problems = append(problems, fmt.Sprintf("agent %s has completed it with %d of %d parts, and ended it %d times", a.Agent, parts[a.Agent], r.wantParts, d.finished[a.Agent]))
 		}
 	}
 	return problems
 }
 
 // endProblems says what is not true of how the call is said to have ended.
-func (x *callRecord) endProblems() (problems []string) {
-	if x.end == nil {
-		if x.errorCode == "" {
+func (r *callRecord) endProblems() (problems []string) {
+	if r.end == nil {
+		if r.errorCode == "" {
 			return []string{"it has no end"}
 		}
 		return nil
 	}
 	ok := false
-	switch x.end.Reason {
+	switch r.end.Reason {
 	case "answered":
-		ok = len(x.end.Silent) == 0
+		ok = len(r.end.Silent) == 0
 	case "enough":
-		ok = x.opts.Enough > 0 && len(x.answers) >= x.opts.Enough
+		ok = r.opts.Enough > 0 && len(r.answers) >= r.opts.Enough
 	case "timeout":
-		ok = x.elapsed >= x.opts.Timeout && len(x.end.Silent) > 0
+		ok = r.elapsed >= r.opts.Timeout && len(r.end.Silent) > 0
 	case "stalled":
-		ok = x.opts.IdleTimeout > 0 && x.elapsed >= x.opts.IdleTimeout && len(x.end.Silent) > 0
+		ok = r.opts.IdleTimeout > 0 && r.elapsed >= r.opts.IdleTimeout && len(r.end.Silent) > 0
 	}
-	if !ok || len(x.answers)+len(x.end.Silent) != x.end.Asked {
-		problems = append(problems, fmt.Sprintf("it is said to have ended like this: %+v; there were %d answers", *x.end, len(x.answers)))
+	if !ok || len(r.answers)+len(r.end.Silent) != r.end.Asked {
+		problems = append(problems, fmt.Sprintf("it is said to have ended like this: %+v; there were %d answers", *r.end, len(r.answers)))
 	}
-	for _, a := range x.answers {
-		if slices.Contains(x.end.Silent, a.Agent) {
+	for _, a := range r.answers {
+		if slices.Contains(r.end.Silent, a.Agent) {
 			problems = append(problems, fmt.Sprintf("agent %s has answered, and is said to be silent", a.Agent))
 		}
 	}

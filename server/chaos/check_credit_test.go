@@ -20,23 +20,23 @@ const creditTimeout = 20 * time.Second
 
 // checkCredit looks at what the leader counts for the agents when nothing is left to do:
 // each has all of its slots, and no node has found that it had counted wrong.
-func (e *harness) checkCredit(ctx context.Context) {
+func (ha *harness) checkCredit(ctx context.Context) {
 	shortfall := "no agents could be listed"
 	for end := time.Now().Add(creditTimeout); shortfall != "" && time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 200*time.Millisecond) {
-		shortfall = e.creditShortfall(ctx)
+		shortfall = ha.creditShortfall(ctx)
 	}
 	if shortfall != "" {
-		e.violations.add(11, "%s after the last job: %s", creditTimeout, shortfall)
+		ha.violations.add(11, "%s after the last job: %s", creditTimeout, shortfall)
 	}
 	// Not the metric: leaders are killed all the time, and it with them.
-	for _, n := range e.nodes {
+	for _, n := range ha.nodes {
 		text, err := os.ReadFile(n.logFile)
 		if err != nil {
-			e.violations.add(11, "%v", err)
+			ha.violations.add(11, "%v", err)
 		}
 		for line := range strings.Lines(string(text)) {
 			if strings.Contains(line, creditRepairedLogLine) {
-				e.violations.add(11, "%s: %s", n.name, strings.TrimSpace(line))
+				ha.violations.add(11, "%s: %s", n.name, strings.TrimSpace(line))
 			}
 		}
 	}
@@ -47,8 +47,8 @@ const creditRepairedLogLine = `msg="an agent was counted wrong; repaired"`
 
 // creditShortfall says which of the suite's agents would not be given as many jobs as it
 // has slots.
-func (e *harness) creditShortfall(ctx context.Context) string {
-	c := newClient(client.Config{Addr: e.nodes[0].httpAddr})
+func (ha *harness) creditShortfall(ctx context.Context) string {
+	c := newClient(client.Config{Addr: ha.nodes[0].httpAddr})
 	agents, err := c.Agents(ctx)
 	if err != nil {
 		return err.Error()
@@ -57,7 +57,7 @@ func (e *harness) creditShortfall(ctx context.Context) string {
 	for _, a := range agents {
 		loads[a.ID] = a.Load
 	}
-	for _, w := range e.agents {
+	for _, w := range ha.agents {
 		switch l := loads[w.config.ID]; {
 		case l == nil:
 			return "the leader does not know agent " + w.config.ID

@@ -25,16 +25,16 @@ const quietPeriod = time.Minute
 var activeStates = []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
 
 // waitForJobs waits until all work has ended.
-func (e *harness) waitForJobs(ctx context.Context) time.Duration {
+func (ha *harness) waitForJobs(ctx context.Context) time.Duration {
 	start := time.Now()
 	var left []*job.Job
 	limited, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	for time.Since(start) < drainTimeout && ctx.Err() == nil {
 		var err error
-		left, err = e.listJobs(limited, e.nodes[0], client.Filter{Types: []string{"work", tickJobType, "exec", concurrencyLimitedType, rateLimitedType, outputJobType}, States: activeStates})
+		left, err = ha.listJobs(limited, ha.nodes[0], client.Filter{Types: []string{"work", tickJobType, "exec", concurrencyLimitedType, rateLimitedType, outputJobType}, States: activeStates})
 		left = slices.DeleteFunc(left, func(j *job.Job) bool {
-			return j.State == job.Scheduled && j.ReadyAt > job.TimeOf(time.Now().Add(quietPeriod)) && isInForwardJump(e.clockJumps, j.ReadyAt)
+			return j.State == job.Scheduled && j.ReadyAt > job.TimeOf(time.Now().Add(quietPeriod)) && isInForwardJump(ha.clockJumps, j.ReadyAt)
 		})
 		if err == nil && len(left) == 0 {
 			return time.Since(start)
@@ -42,16 +42,16 @@ func (e *harness) waitForJobs(ctx context.Context) time.Duration {
 		ctxutil.Sleep(ctx, 200*time.Millisecond)
 	}
 	for _, j := range left {
-		e.violations.add(2, "job %d (%s) is still %s after %s", j.ID, j.Metadata, j.State, drainTimeout)
+		ha.violations.add(2, "job %d (%s) is still %s after %s", j.ID, j.Metadata, j.State, drainTimeout)
 	}
 	if len(left) == 0 && ctx.Err() == nil {
-		e.violations.add(2, "the jobs could not be listed for %s", drainTimeout)
+		ha.violations.add(2, "the jobs could not be listed for %s", drainTimeout)
 	}
 	return time.Since(start)
 }
 
 // listJobs returns the jobs that a node has, asked directly and linearizably.
-func (e *harness) listJobs(ctx context.Context, n *node, f client.Filter) ([]*job.Job, error) {
+func (ha *harness) listJobs(ctx context.Context, n *node, f client.Filter) ([]*job.Job, error) {
 	c := newClient(client.Config{Addr: n.httpAddr})
 	var out []*job.Job
 	for j, err := range c.List(ctx, client.ListOptions{Filter: f, Linearizable: true, PageSize: 500}) {
@@ -373,8 +373,8 @@ func wasPaused(pauses []timeRange, from, to int64) bool {
 }
 
 // snapshot is what has been asked for up to now.
-func (l *jobWorkload) snapshot() submissions {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return submissions{acked: maps.Clone(l.acked), unknown: maps.Clone(l.unknownOutcomes)}
+func (jw *jobWorkload) snapshot() submissions {
+	jw.mu.Lock()
+	defer jw.mu.Unlock()
+	return submissions{acked: maps.Clone(jw.acked), unknown: maps.Clone(jw.unknownOutcomes)}
 }

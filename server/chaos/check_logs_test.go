@@ -22,13 +22,13 @@ const logReaders = 4
 
 // checkLogs reads the kept logs of the jobs that logged for long, and of every eighth
 // other, and compares them with what the agents say they logged: invariant 10.
-func (e *harness) checkLogs(ctx context.Context, jobs []*job.Job, records []executionRecord) {
+func (ha *harness) checkLogs(ctx context.Context, jobs []*job.Job, records []executionRecord) {
 	logged := map[attemptKey]int{}
 	for _, s := range records {
 		k := attemptKey{s.Job, s.Fence}
 		logged[k] = max(logged[k], s.Lines)
 	}
-	c := newClient(client.Config{Addr: e.nodes[0].httpAddr})
+	c := newClient(client.Config{Addr: ha.nodes[0].httpAddr})
 	work := make(chan *job.Job)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
@@ -40,10 +40,10 @@ func (e *harness) checkLogs(ctx context.Context, jobs []*job.Job, records []exec
 					a := &j.Attempts[i]
 					got, err := readLog(ctx, c, j.ID, a.Number)
 					if err != nil {
-						e.violations.add(10, "the log of attempt %d of job %d: %v", a.Number, j.ID, err)
+						ha.violations.add(10, "the log of attempt %d of job %d: %v", a.Number, j.ID, err)
 						continue
 					}
-					checkLog(j, a, got, logged[attemptKey{int64(j.ID), uint64(a.Fence)}], e.violations)
+					checkLog(j, a, got, logged[attemptKey{int64(j.ID), uint64(a.Fence)}], ha.violations)
 					mu.Lock()
 					attempts, lines = attempts+1, lines+len(got)
 					mu.Unlock()
@@ -62,7 +62,7 @@ func (e *harness) checkLogs(ctx context.Context, jobs []*job.Job, records []exec
 	}
 	close(work)
 	wg.Wait()
-	e.logf("%d lines in the logs of %d attempts", lines, attempts)
+	ha.logf("%d lines in the logs of %d attempts", lines, attempts)
 }
 
 func readLog(ctx context.Context, c *client.Client, id job.ID, attempt int) (lines []api.LogLine, err error) {

@@ -16,8 +16,8 @@ import (
 )
 
 // waitForRuns waits until all runs have ended: invariant 20.
-func (e *harness) waitForRuns(ctx context.Context) {
-	c := newClient(client.Config{Addr: e.nodes[0].httpAddr})
+func (ha *harness) waitForRuns(ctx context.Context) {
+	c := newClient(client.Config{Addr: ha.nodes[0].httpAddr})
 	var open []*api.Run
 	var last error
 	for start := time.Now(); time.Since(start) < drainTimeout && ctx.Err() == nil; ctxutil.Sleep(ctx, 200*time.Millisecond) {
@@ -27,7 +27,7 @@ func (e *harness) waitForRuns(ctx context.Context) {
 				last = err
 				break
 			}
-			if !e.delayedByClockJump(ctx, r) {
+			if !ha.delayedByClockJump(ctx, r) {
 				open = append(open, r)
 			}
 		}
@@ -36,61 +36,61 @@ func (e *harness) waitForRuns(ctx context.Context) {
 		}
 	}
 	if last != nil {
-		e.violations.add(20, "the runs could not be listed for %s: %v", drainTimeout, last)
+		ha.violations.add(20, "the runs could not be listed for %s: %v", drainTimeout, last)
 	}
 	for _, r := range open {
 		reason, err := c.ExplainRun(ctx, r.ID)
-		e.violations.add(20, "run %d of %s is still %s after %s: %s %v", r.ID, r.Workflow, r.State, drainTimeout, strings.Join(reason, "; "), err)
+		ha.violations.add(20, "run %d of %s is still %s after %s: %s %v", r.ID, r.Workflow, r.State, drainTimeout, strings.Join(reason, "; "), err)
 	}
 }
 
 // delayedByClockJump reports whether a run waits, or one with its key does, for a moment that was reckoned from a clock that had
 // been set forward.
-func (e *harness) delayedByClockJump(ctx context.Context, r *api.Run) bool {
-	if len(e.clockJumps) == 0 {
+func (ha *harness) delayedByClockJump(ctx context.Context, r *api.Run) bool {
+	if len(ha.clockJumps) == 0 {
 		return false
 	}
 	late := func(at job.Time) bool {
-		return at > job.TimeOf(time.Now().Add(quietPeriod)) && isInForwardJump(e.clockJumps, at)
+		return at > job.TimeOf(time.Now().Add(quietPeriod)) && isInForwardJump(ha.clockJumps, at)
 	}
-	e.workflows.mu.Lock()
-	defer e.workflows.mu.Unlock()
-	if e.workflows.delayed == nil {
-		e.workflows.delayed = map[string]bool{}
-		jobs, err := e.listJobs(ctx, e.nodes[0], client.Filter{Types: []string{workflowJobType}, States: []job.State{job.Scheduled}})
+	ha.workflows.mu.Lock()
+	defer ha.workflows.mu.Unlock()
+	if ha.workflows.delayed == nil {
+		ha.workflows.delayed = map[string]bool{}
+		jobs, err := ha.listJobs(ctx, ha.nodes[0], client.Filter{Types: []string{workflowJobType}, States: []job.State{job.Scheduled}})
 		if err != nil {
-			e.workflows.delayed = nil
+			ha.workflows.delayed = nil
 			return false
 		}
 		for _, j := range jobs {
 			var w stepPayload
 			if late(j.ReadyAt) && json.Unmarshal(j.Payload, &w) == nil {
-				e.workflows.delayed[w.Token] = true
+				ha.workflows.delayed[w.Token] = true
 			}
 		}
 	}
 	if slices.ContainsFunc(r.Steps, func(s job.RunStep) bool { return late(s.Until) }) {
-		e.workflows.delayed[r.IdempotencyKey] = true
+		ha.workflows.delayed[r.IdempotencyKey] = true
 	}
-	if e.workflows.delayed[r.IdempotencyKey] && r.Key != "" {
-		e.workflows.delayed[r.Workflow] = true
+	if ha.workflows.delayed[r.IdempotencyKey] && r.Key != "" {
+		ha.workflows.delayed[r.Workflow] = true
 	}
-	if r.Key != "" && e.workflows.delayed[r.Workflow] {
-		e.workflows.delayed[r.IdempotencyKey] = true
+	if r.Key != "" && ha.workflows.delayed[r.Workflow] {
+		ha.workflows.delayed[r.IdempotencyKey] = true
 	}
-	return e.workflows.delayed[r.IdempotencyKey]
+	return ha.workflows.delayed[r.IdempotencyKey]
 }
 
 var openRunStates = slices.DeleteFunc(slices.Clone(job.RunStates[:]), job.RunState.Ended)
 
 // checkRuns compares what became of runs with what a model says.
-func (e *harness) checkRuns(ctx context.Context) {
-	c := newClient(client.Config{Addr: e.nodes[0].httpAddr})
+func (ha *harness) checkRuns(ctx context.Context) {
+	c := newClient(client.Config{Addr: ha.nodes[0].httpAddr})
 	has := map[string][]*api.Run{}
 	counts := map[string]job.RunCounts{}
 	for r, err := range c.Runs(ctx, client.RunListOptions{Linearizable: true, PageSize: 500}) {
 		if err != nil {
-			e.violations.add(22, "list the runs: %v", err)
+			ha.violations.add(22, "list the runs: %v", err)
 			return
 		}
 		has[r.IdempotencyKey] = append(has[r.IdempotencyKey], r)
@@ -100,40 +100,40 @@ func (e *harness) checkRuns(ctx context.Context) {
 	}
 	for w, err := range c.Workflows(ctx) {
 		if err != nil {
-			e.violations.add(22, "list the workflows: %v", err)
+			ha.violations.add(22, "list the workflows: %v", err)
 			return
 		}
 		if w.Runs != counts[w.Name] {
-			e.violations.add(22, "workflow %s counts the runs %v, and there are %v", w.Name, w.Runs, counts[w.Name])
+			ha.violations.add(22, "workflow %s counts the runs %v, and there are %v", w.Name, w.Runs, counts[w.Name])
 		}
 	}
-	jobs, err := e.listJobs(ctx, e.nodes[0], client.Filter{Types: []string{workflowJobType}})
+	jobs, err := ha.listJobs(ctx, ha.nodes[0], client.Filter{Types: []string{workflowJobType}})
 	if err != nil {
-		e.violations.add(21, "%v", err)
+		ha.violations.add(21, "%v", err)
 		return
 	}
-	e.workflows.mu.Lock()
-	defer e.workflows.mu.Unlock()
-	outcomes := jobsByRun(jobs, e.workflows.delayed, e.violations)
+	ha.workflows.mu.Lock()
+	defer ha.workflows.mu.Unlock()
+	outcomes := jobsByRun(jobs, ha.workflows.delayed, ha.violations)
 	ended := map[job.RunState]int{}
-	for _, x := range e.workflows.runs {
+	for _, x := range ha.workflows.runs {
 		list := has[x.input.Token]
 		if delete(has, x.input.Token); len(list) != 1 || list[0].ID != x.id {
-			e.violations.add(22, "there are %d runs with the key %s, which was answered with run %d", len(list), x.input.Token, x.id)
+			ha.violations.add(22, "there are %d runs with the key %s, which was answered with run %d", len(list), x.input.Token, x.id)
 			continue
 		}
-		if e.workflows.delayed[x.input.Token] {
+		if ha.workflows.delayed[x.input.Token] {
 			continue // it still waits
 		}
 		ended[list[0].State]++
 		seen := outcomes[x.input.Token]
 		seen.state, seen.output = list[0].State, string(list[0].Output)
-		checkRun(x, list[0].ID, seen, e.violations)
+		checkRun(x, list[0].ID, seen, ha.violations)
 	}
 	for key := range has {
-		e.violations.add(22, "there is a run with the key %q, for which nobody has asked", key)
+		ha.violations.add(22, "there is a run with the key %q, for which nobody has asked", key)
 	}
-	e.logf("%d runs of %d workflows with %d jobs: %d completed, %d failed, %d cancelled", len(e.workflows.runs), len(e.workflows.cases), len(jobs),
+	ha.logf("%d runs of %d workflows with %d jobs: %d completed, %d failed, %d cancelled", len(ha.workflows.runs), len(ha.workflows.cases), len(jobs),
 		ended[job.RunCompleted], ended[job.RunFailed], ended[job.RunCancelled])
 }
 

@@ -88,48 +88,48 @@ type tickReplay struct {
 }
 
 // applyDecision takes a decision about planned times that nobody had decided.
-func (s *tickReplay) applyDecision(t tickEvent) {
-	counted := s.changedAt
-	s.changedAt = 0
+func (r *tickReplay) applyDecision(t tickEvent) {
+	counted := r.changedAt
+	r.changedAt = 0
 	switch {
-	case t.from < s.nextUndecided:
-		s.reportViolation("%s: what is planned up to %s was decided before", t.description, s.nextUndecided-tickInterval)
+	case t.from < r.nextUndecided:
+		r.reportViolation("%s: what is planned up to %s was decided before", t.description, r.nextUndecided-tickInterval)
 		return
-	case counted != 0 && t.from <= floorToTick(counted+s.clockSlack(counted))+tickInterval:
-	case t.from > s.nextUndecided:
-		s.reportViolation("%s: nothing was said of what was planned from %s on", t.description, s.nextUndecided)
+	case counted != 0 && t.from <= floorToTick(counted+r.clockSlack(counted))+tickInterval:
+	case t.from > r.nextUndecided:
+		r.reportViolation("%s: nothing was said of what was planned from %s on", t.description, r.nextUndecided)
 	}
 	if n := int64((t.to-t.from)/tickInterval) + 1; n != t.count && (!t.atLeast || n < t.count) {
-		s.reportViolation("%s: it counts %d planned times, and there are %d", t.description, t.count, n)
+		r.reportViolation("%s: it counts %d planned times, and there are %d", t.description, t.count, n)
 	}
-	s.nextUndecided = t.to + tickInterval
+	r.nextUndecided = t.to + tickInterval
 }
 
 // applyFired takes a job that a tick made.
-func (s *tickReplay) applyFired(t tickEvent) {
-	if before, ok := s.fired[t.from]; ok {
-		s.reportViolation("%s made job %d, and job %d was made for the same tick", t.description, t.job, before)
+func (r *tickReplay) applyFired(t tickEvent) {
+	if before, ok := r.fired[t.from]; ok {
+		r.reportViolation("%s made job %d, and job %d was made for the same tick", t.description, t.job, before)
 	}
-	s.fired[t.from] = t.job
-	s.counts.Fired++
-	if t.from == s.queuedTick && s.queuedTick != 0 {
-		s.queuedTick = 0
+	r.fired[t.from] = t.job
+	r.counts.Fired++
+	if t.from == r.queuedTick && r.queuedTick != 0 {
+		r.queuedTick = 0
 	} else {
-		s.applyDecision(t)
+		r.applyDecision(t)
 	}
-	if s.paused {
-		s.reportViolation("%s made job %d while the schedule is paused", t.description, t.job)
+	if r.paused {
+		r.reportViolation("%s made job %d while the schedule is paused", t.description, t.job)
 	}
-	if t.from <= s.earliestClock(s.pausedUntil) {
-		s.reportViolation("%s made job %d for a time of the pause that ended at %s", t.description, t.job, s.pausedUntil)
+	if t.from <= r.earliestClock(r.pausedUntil) {
+		r.reportViolation("%s made job %d for a time of the pause that ended at %s", t.description, t.job, r.pausedUntil)
 	}
-	if t.from > t.at+s.clockSlack(t.at) {
-		s.reportViolation("%s made job %d at %s, before its time", t.description, t.job, t.at)
+	if t.from > t.at+r.clockSlack(t.at) {
+		r.reportViolation("%s made job %d at %s, before its time", t.description, t.job, t.at)
 	}
-	if s.schedule.overlap != job.OverlapAllow && len(s.openJobs) > 0 {
-		s.reportViolation("%s made job %d while %v were open, and overlap is %s", t.description, t.job, keysOf(s.openJobs), s.schedule.overlap)
+	if r.schedule.overlap != job.OverlapAllow && len(r.openJobs) > 0 {
+		r.reportViolation("%s made job %d while %v were open, and overlap is %s", t.description, t.job, keysOf(r.openJobs), r.schedule.overlap)
 	}
-	s.openJobs[t.job] = true
+	r.openJobs[t.job] = true
 }
 
 func keysOf(m map[job.ID]bool) (out []job.ID) {
@@ -140,48 +140,48 @@ func keysOf(m map[job.ID]bool) (out []job.ID) {
 }
 
 // applyNotFired takes planned times of which nothing comes.
-func (s *tickReplay) applyNotFired(t tickEvent) {
-	if t.from == s.queuedTick && s.queuedTick != 0 {
-		s.queuedTick = 0
+func (r *tickReplay) applyNotFired(t tickEvent) {
+	if t.from == r.queuedTick && r.queuedTick != 0 {
+		r.queuedTick = 0
 		if t.action == job.TickPaused {
-			s.counts.Paused++
-			s.pauseLogIndex = t.logIndex
+			r.counts.Paused++
+			r.pauseLogIndex = t.logIndex
 			return
 		}
 	} else {
-		s.applyDecision(t)
+		r.applyDecision(t)
 	}
-	late := t.at + s.clockSlack(t.at)
-	switch c := s.schedule.catchUp; t.action {
+	late := t.at + r.clockSlack(t.at)
+	switch c := r.schedule.catchUp; t.action {
 	case job.TickMissed:
-		s.counts.Missed += t.count
+		r.counts.Missed += t.count
 		newer := 1 // ticks after it that were due, too, and were chosen
 		if c.Policy == job.CatchUpAll {
 			newer = c.Max
 		}
 		if t.to+job.Time(newer)*tickInterval > late {
-			s.reportViolation("%s: recorded at %s, and catch_up is %s", t.description, t.at, c.Policy)
+			r.reportViolation("%s: recorded at %s, and catch_up is %s", t.description, t.at, c.Policy)
 		}
 	case job.TickSkipped:
-		s.counts.Skipped += t.count
+		r.counts.Skipped += t.count
 		switch {
-		case s.schedule.overlap == job.OverlapAllow:
-			s.reportViolation("%s, and overlap is allow", t.description)
-		case len(s.openJobs) == 0 && s.lastJobEndedAt+maxDecisionDelay+s.clockSlack(t.at) < t.from:
-			s.reportViolation("%s, and no job was open, the last one ended at %s", t.description, s.lastJobEndedAt)
+		case r.schedule.overlap == job.OverlapAllow:
+			r.reportViolation("%s, and overlap is allow", t.description)
+		case len(r.openJobs) == 0 && r.lastJobEndedAt+maxDecisionDelay+r.clockSlack(t.at) < t.from:
+			r.reportViolation("%s, and no job was open, the last one ended at %s", t.description, r.lastJobEndedAt)
 		}
 	case job.TickPaused:
-		s.counts.Paused += t.count
-		if !s.paused && t.to > s.pausedUntil {
-			s.reportViolation("%s, and the newest pause ended at %s", t.description, s.pausedUntil)
+		r.counts.Paused += t.count
+		if !r.paused && t.to > r.pausedUntil {
+			r.reportViolation("%s, and the newest pause ended at %s", t.description, r.pausedUntil)
 		}
 	case job.TickChanged:
-		if s.schedule.action != actionReplace {
-			s.reportViolation("%s, and nobody changed the schedule", t.description)
+		if r.schedule.action != actionReplace {
+			r.reportViolation("%s, and nobody changed the schedule", t.description)
 		}
-		s.changedAt = t.at
+		r.changedAt = t.at
 	default:
-		s.reportViolation("%s is no decision to make no job", t.description)
+		r.reportViolation("%s is no decision to make no job", t.description)
 	}
 }
 
@@ -189,39 +189,39 @@ func (s *tickReplay) applyNotFired(t tickEvent) {
 func floorToTick(t job.Time) job.Time { return t - t%tickInterval }
 
 // applyEvent takes an event of this life.
-func (s *tickReplay) applyEvent(ev job.Event) {
-	if s.pauseLogIndex != 0 && (ev.Type != job.SchedulePaused || ev.ID.Index != s.pauseLogIndex) {
-		s.reportViolation("entry %d took the tick that waited away for a pause, and none began", s.pauseLogIndex)
+func (r *tickReplay) applyEvent(ev job.Event) {
+	if r.pauseLogIndex != 0 && (ev.Type != job.SchedulePaused || ev.ID.Index != r.pauseLogIndex) {
+		r.reportViolation("entry %d took the tick that waited away for a pause, and none began", r.pauseLogIndex)
 	}
-	s.pauseLogIndex = 0
+	r.pauseLogIndex = 0
 	switch ev.Type {
 	case job.SchedulePaused:
-		s.paused = true
+		r.paused = true
 		return
 	case job.ScheduleResumed:
-		s.paused, s.pausedUntil = false, ev.Time
+		r.paused, r.pausedUntil = false, ev.Time
 		return
 	default:
 	}
 	t, err := parseTickEvent(ev)
 	if err != nil {
-		s.reportViolation("%v", err)
+		r.reportViolation("%v", err)
 		return
 	}
-	s.expectedHistory = append(s.expectedHistory, t)
+	r.expectedHistory = append(r.expectedHistory, t)
 	switch {
 	case ev.Type == job.ScheduleFired && t.from == 0: // by hand
-		s.openJobs[t.job] = true
+		r.openJobs[t.job] = true
 	case ev.Type == job.ScheduleFired:
-		s.applyFired(t)
+		r.applyFired(t)
 	case ev.Type == job.ScheduleQueued:
-		s.applyDecision(t)
-		if s.queuedTick != 0 {
-			s.reportViolation("%s, and the tick of %s waited already", t.description, s.queuedTick)
+		r.applyDecision(t)
+		if r.queuedTick != 0 {
+			r.reportViolation("%s, and the tick of %s waited already", t.description, r.queuedTick)
 		}
-		s.queuedTick = t.from
+		r.queuedTick = t.from
 	default:
-		s.applyNotFired(t)
+		r.applyNotFired(t)
 	}
 }
 
@@ -307,30 +307,30 @@ func newTickReplay(x *scheduleInstance, jumps []clockJump, f *violationLog) *tic
 }
 
 // checkFinalState compares what the feed said with the row and the history at the end of the run.
-func (s *tickReplay) checkFinalState() {
-	x := s.schedule
+func (r *tickReplay) checkFinalState() {
+	x := r.schedule
 	if x.finalState == nil {
 		return
 	}
 	if x.finalState.ID != x.id {
-		s.reportViolation("its id is %d at the end", x.finalState.ID)
+		r.reportViolation("its id is %d at the end", x.finalState.ID)
 	}
-	if x.finalState.Ticks != s.counts {
-		s.reportViolation("it counts %+v, and the feed has %+v", x.finalState.Ticks, s.counts)
+	if x.finalState.Ticks != r.counts {
+		r.reportViolation("it counts %+v, and the feed has %+v", x.finalState.Ticks, r.counts)
 	}
-	if x.finalState.Queued != s.queuedTick {
-		s.reportViolation("%q waits, and by the feed %q", x.finalState.Queued, s.queuedTick)
+	if x.finalState.Queued != r.queuedTick {
+		r.reportViolation("%q waits, and by the feed %q", x.finalState.Queued, r.queuedTick)
 	}
-	if last := s.nextUndecided - tickInterval; x.finalStateReadAt.Sub(last) > maxUndecidedAge {
-		s.reportViolation("at %s nothing was said of what was planned after %s", x.finalStateReadAt, last)
+	if last := r.nextUndecided - tickInterval; x.finalStateReadAt.Sub(last) > maxUndecidedAge {
+		r.reportViolation("at %s nothing was said of what was planned after %s", x.finalStateReadAt, last)
 	}
-	n := min(len(x.ticks), len(s.expectedHistory))
-	if len(x.ticks) != min(len(s.expectedHistory), job.MaxTicksKept) {
-		s.reportViolation("its history has %d entries, and the feed %d", len(x.ticks), len(s.expectedHistory))
+	n := min(len(x.ticks), len(r.expectedHistory))
+	if len(x.ticks) != min(len(r.expectedHistory), job.MaxTicksKept) {
+		r.reportViolation("its history has %d entries, and the feed %d", len(x.ticks), len(r.expectedHistory))
 	}
 	for i := range n {
-		if h, t := x.ticks[i], s.expectedHistory[len(s.expectedHistory)-1-i]; !sameTick(&h.Tick, t) {
-			s.reportViolation("its history says %+v, and the feed: %s", h.Tick, t.description)
+		if h, t := x.ticks[i], r.expectedHistory[len(r.expectedHistory)-1-i]; !sameTick(&h.Tick, t) {
+			r.reportViolation("its history says %+v, and the feed: %s", h.Tick, t.description)
 			return
 		}
 	}

@@ -86,14 +86,14 @@ func runCommand(role string) error {
 }
 
 // commandRecordFile is the file to which all commands of a run write.
-func (e *harness) commandRecordFile() string { return filepath.Join(e.dir, "commands.jsonl") }
+func (ha *harness) commandRecordFile() string { return filepath.Join(ha.dir, "commands.jsonl") }
 
 // commandSubmission returns a job whose command runs for the given number of steps.
-func (e *harness) commandSubmission(steps int) api.Submission {
+func (ha *harness) commandSubmission(steps int) api.Submission {
 	return api.Submission{
 		Type: "exec", Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 50,
 		Payload: map[string]any{"argv": []string{os.Args[0]}, "env": map[string]any{
-			roleEnv: commandRole, commandRecordFileEnv: e.commandRecordFile(), commandStepsEnv: steps,
+			roleEnv: commandRole, commandRecordFileEnv: ha.commandRecordFile(), commandStepsEnv: steps,
 		}},
 	}
 }
@@ -101,10 +101,10 @@ func (e *harness) commandSubmission(steps int) api.Submission {
 // startOverdueCommand submits a command that will outlast its timeout and returns the agent that
 // started it, or nil if none did within two seconds. Pausing a random agent rarely hits the short
 // window in which such a command runs.
-func (e *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agentProcess {
+func (ha *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agentProcess {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	s, c := e.commandSubmission(300), e.jobs.client(r)
+	s, c := ha.commandSubmission(300), ha.jobs.client(r)
 	s.Lease, s.Timeout, s.MaxAttempts = 8*time.Second, time.Second, 4
 	j, err := c.Submit(ctx, s)
 	for err == nil && j.State != job.Running && ctxutil.Sleep(ctx, 50*time.Millisecond) {
@@ -113,7 +113,7 @@ func (e *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agentP
 	if err != nil || j.State != job.Running || !ctxutil.Sleep(ctx, 200*time.Millisecond) { // time for the process to start
 		return nil
 	}
-	for _, w := range e.agents {
+	for _, w := range ha.agents {
 		if w.config.ID == j.Attempts[len(j.Attempts)-1].Agent {
 			return w
 		}
@@ -122,13 +122,13 @@ func (e *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agentP
 }
 
 // submitCommands goes on until ctx ends.
-func (e *harness) submitCommands(ctx context.Context) {
-	r := rand.New(rand.NewPCG(e.seed, 8000))
-	c := e.jobs.client(r)
+func (ha *harness) submitCommands(ctx context.Context) {
+	r := rand.New(rand.NewPCG(ha.seed, 8000))
+	c := ha.jobs.client(r)
 	var retries sync.WaitGroup
 	defer retries.Wait()
 	for ctxutil.Sleep(ctx, time.Second) {
-		s := e.commandSubmission(50 + r.IntN(200))
+		s := ha.commandSubmission(50 + r.IntN(200))
 		how := r.IntN(4)
 		if how < 2 {
 			s.Lease = 8 * time.Second // their agent may be silent for longer than they may take
@@ -162,13 +162,13 @@ func cancelAndRetry(ctx context.Context, c *client.Client, id job.ID) {
 }
 
 // checkCommands looks at what the commands did: invariant 12.
-func (e *harness) checkCommands() {
-	f, err := os.Open(e.commandRecordFile())
+func (ha *harness) checkCommands() {
+	f, err := os.Open(ha.commandRecordFile())
 	if os.IsNotExist(err) && !inSandbox() {
 		return
 	}
 	if err != nil {
-		e.violations.add(12, "%v", err)
+		ha.violations.add(12, "%v", err)
 		return
 	}
 	defer f.Close()
@@ -179,8 +179,8 @@ func (e *harness) checkCommands() {
 			records = append(records, s)
 		}
 	}
-	commands, reruns := checkCommandOverlap(records, e.violations)
-	e.logf("%d commands ran, %d of them after another one of their job", commands, reruns)
+	commands, reruns := checkCommandOverlap(records, ha.violations)
+	ha.logf("%d commands ran, %d of them after another one of their job", commands, reruns)
 }
 
 // checkCommandOverlap demands that no two commands of a job live at the same time, whatever has
@@ -216,7 +216,7 @@ func checkCommandOverlap(records []executionRecord, f *violationLog) (commands, 
 }
 
 // killSupervisors kills the processes that look after the commands of an agent.
-func (e *harness) killSupervisors(w *agentProcess) {
+func (ha *harness) killSupervisors(w *agentProcess) {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", w.process().pid()))
 	for _, file := range lists {
 		pids, _ := os.ReadFile(file)

@@ -41,15 +41,15 @@ func checkDatabase(ctx context.Context, data string) error {
 }
 
 // saveDatabases copies the nodes' databases into the history: hashes don't say which rows differ.
-func (e *harness) saveDatabases(ctx context.Context) {
-	for _, n := range e.nodes {
+func (ha *harness) saveDatabases(ctx context.Context) {
+	for _, n := range ha.nodes {
 		db, err := openDatabase(n.dataDir())
 		if err == nil {
-			_, err = db.ExecContext(ctx, "VACUUM INTO ?", filepath.Join(e.dir, n.name+".db"))
+			_, err = db.ExecContext(ctx, "VACUUM INTO ?", filepath.Join(ha.dir, n.name+".db"))
 			err = errors.Join(err, db.Close())
 		}
 		if err != nil {
-			e.logf("the database of %s is not kept: %v", n.name, err)
+			ha.logf("the database of %s is not kept: %v", n.name, err)
 		}
 	}
 }

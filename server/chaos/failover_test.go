@@ -11,27 +11,27 @@ import (
 )
 
 // runFailovers kills the leader again and again, and nothing else.
-func (e *harness) runFailovers(ctx context.Context) error {
-	for i := range e.leaderKillCount {
+func (ha *harness) runFailovers(ctx context.Context) error {
+	for i := range ha.leaderKillCount {
 		if !ctxutil.Sleep(ctx, 2*time.Second) {
 			return context.Cause(ctx)
 		}
-		n, err := e.leader(ctx)
+		n, err := ha.leader(ctx)
 		if err != nil {
 			return err
 		}
-		e.faultCounts["kill-leader"]++
-		e.recordLeaderKill()
-		e.kill(n)
-		e.journal.write("killed", n.name)
+		ha.faultCounts["kill-leader"]++
+		ha.recordLeaderKill()
+		ha.kill(n)
+		ha.journal.write("killed", n.name)
 		if !ctxutil.Sleep(ctx, 4*time.Second) {
 			return context.Cause(ctx)
 		}
-		if err := e.healAndCheckRecovery(ctx, "the death of the leader"); err != nil {
+		if err := ha.healAndCheckRecovery(ctx, "the death of the leader"); err != nil {
 			return err
 		}
 		if (i+1)%10 == 0 {
-			e.logf("%d leaders killed", i+1)
+			ha.logf("%d leaders killed", i+1)
 		}
 	}
 	return nil
@@ -39,8 +39,8 @@ func (e *harness) runFailovers(ctx context.Context) error {
 
 // reportFailoverTimes tells how long it took from the death of a leader until an agent began a
 // job that the next one had given it.
-func (e *harness) reportFailoverTimes(events []job.Event, records []executionRecord) {
-	if len(e.leaderKills) == 0 {
+func (ha *harness) reportFailoverTimes(events []job.Event, records []executionRecord) {
+	if len(ha.leaderKills) == 0 {
 		return
 	}
 	startTimes := map[attemptKey]int64{}
@@ -51,10 +51,10 @@ func (e *harness) reportFailoverTimes(events []job.Event, records []executionRec
 		}
 	}
 	var took []time.Duration
-	for i, k := range e.leaderKills {
+	for i, k := range ha.leaderKills {
 		until := int64(1<<63 - 1)
-		if i+1 < len(e.leaderKills) {
-			until = e.leaderKills[i+1].monotonicNanos
+		if i+1 < len(ha.leaderKills) {
+			until = ha.leaderKills[i+1].monotonicNanos
 		}
 		best := int64(0)
 		for _, ev := range events {
@@ -76,8 +76,8 @@ func (e *harness) reportFailoverTimes(events []job.Event, records []executionRec
 		}
 	}
 	p50, p99 := medianAndP99(took)
-	e.logf("leader killed → an agent begins what the next one dispatched: p50 %s, p99 %s over %d of %d kills", p50, p99, len(took), len(e.leaderKills))
-	if e.mode == "failover" && (p50 > 1500*time.Millisecond || p99 > 3*time.Second) {
-		e.logf("SLOWER than the goal of 1.5 s and 3 s")
+	ha.logf("leader killed → an agent begins what the next one dispatched: p50 %s, p99 %s over %d of %d kills", p50, p99, len(took), len(ha.leaderKills))
+	if ha.mode == "failover" && (p50 > 1500*time.Millisecond || p99 > 3*time.Second) {
+		ha.logf("SLOWER than the goal of 1.5 s and 3 s")
 	}
 }

@@ -75,7 +75,7 @@ func leaseFaults() []fault {
 }
 
 // submitRepeatedly submits one job again and again under one request id, on all nodes.
-func (l *jobWorkload) submitRepeatedly(ctx context.Context, addrs []string, name string) {
+func (jw *jobWorkload) submitRepeatedly(ctx context.Context, addrs []string, name string) {
 	body, err := json.Marshal(map[string]any{
 		"type": "work", "payload": workPayload{Token: name, Kind: "quick"}, "metadata": map[string]string{"token": name},
 		"max_attempts": 20, "retry": map[string]any{"backoff": "fixed", "initial": "50ms"},
@@ -111,7 +111,7 @@ func (l *jobWorkload) submitRepeatedly(ctx context.Context, addrs []string, name
 	if first != nil {
 		last = nil
 	}
-	l.recordSubmission(ctx, name, first, last, time.Since(start), false)
+	jw.recordSubmission(ctx, name, first, last, time.Since(start), false)
 }
 
 // misbehavingAgent is an agent that obeys the protocol in nothing but its heartbeats.
@@ -128,33 +128,33 @@ type misbehavingAgent struct {
 }
 
 // run connects until ctx ends.
-func (l *misbehavingAgent) run(ctx context.Context) {
+func (a *misbehavingAgent) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		l.connect(ctx)
+		a.connect(ctx)
 		ctxutil.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 
-func (l *misbehavingAgent) connect(ctx context.Context) {
+func (a *misbehavingAgent) connect(ctx context.Context) {
 	// An expired context closes the connection, and there is something to say at the end.
 	var err error
-	l.conn, _, err = websocket.Dial(ctx, "http://"+l.addr+wire.ConnectPath, &websocket.DialOptions{
+	a.conn, _, err = websocket.Dial(ctx, "http://"+a.addr+wire.ConnectPath, &websocket.DialOptions{
 		Subprotocols: []string{wire.SubprotocolMsgpack}, HTTPHeader: http.Header{"Authorization": {"Bearer " + apiToken}},
 	})
 	if err != nil {
 		return
 	}
-	defer l.conn.CloseNow()
-	l.conn.SetReadLimit(wire.MaxFrameSize)
-	l.mu.Lock()
-	hello := &wire.Hello{Protocol: wire.ProtocolVersion, ID: l.id, Slots: 200, Capabilities: []job.Capability{{Type: "work"}}, Seen: l.seen}
-	l.mu.Unlock()
-	l.send(wire.Message{Hello: hello})
+	defer a.conn.CloseNow()
+	a.conn.SetReadLimit(wire.MaxFrameSize)
+	a.mu.Lock()
+	hello := &wire.Hello{Protocol: wire.ProtocolVersion, ID: a.id, Slots: 200, Capabilities: []job.Capability{{Type: "work"}}, Seen: a.seen}
+	a.mu.Unlock()
+	a.send(wire.Message{Hello: hello})
 	reading := make(chan struct{})
 	welcomed := make(chan struct{})
 	go func() {
 		defer close(reading)
-		l.read(welcomed)
+		a.read(welcomed)
 	}()
 	select {
 	case <-welcomed:
@@ -164,11 +164,11 @@ func (l *misbehavingAgent) connect(ctx context.Context) {
 		return
 	}
 	for {
-		l.sendHeartbeat()
+		a.sendHeartbeat()
 		select {
 		case <-ctx.Done():
-			l.sendHeartbeat()
-			l.send(wire.Message{Bye: &wire.Bye{Reason: "enough"}})
+			a.sendHeartbeat()
+			a.send(wire.Message{Bye: &wire.Bye{Reason: "enough"}})
 			select {
 			case <-reading:
 			case <-time.After(2 * time.Second):
@@ -182,10 +182,10 @@ func (l *misbehavingAgent) connect(ctx context.Context) {
 }
 
 // read takes what comes until the connection ends.
-func (l *misbehavingAgent) read(welcomed chan struct{}) {
+func (a *misbehavingAgent) read(welcomed chan struct{}) {
 	first := sync.OnceFunc(func() { close(welcomed) })
 	for {
-		_, b, err := l.conn.Read(context.Background())
+		_, b, err := a.conn.Read(context.Background())
 		if err != nil {
 			return
 		}
@@ -194,40 +194,40 @@ func (l *misbehavingAgent) read(welcomed chan struct{}) {
 			return
 		}
 		var out []wire.Message
-		l.mu.Lock()
+		a.mu.Lock()
 		for _, m := range msgs {
 			switch {
 			case m.Welcome != nil:
-				l.seen = max(l.seen, m.Welcome.Number)
+				a.seen = max(a.seen, m.Welcome.Number)
 				first()
 			case m.Beat != nil:
-				l.seen = max(l.seen, m.Beat.Number)
+				a.seen = max(a.seen, m.Beat.Number)
 			case m.Dispatch != nil:
-				l.seen = max(l.seen, m.Dispatch.Number)
-				if l.misbehavior == "rejects" {
+				a.seen = max(a.seen, m.Dispatch.Number)
+				if a.misbehavior == "rejects" {
 					out = append(out, wire.Message{Reject: &wire.Reject{Job: m.Dispatch.Job, Fence: m.Dispatch.Fence, Reason: "I would rather not"}})
 				}
 			}
 		}
-		l.mu.Unlock()
-		l.send(out...)
+		a.mu.Unlock()
+		a.send(out...)
 	}
 }
 
-func (l *misbehavingAgent) sendHeartbeat() {
-	l.mu.Lock()
-	l.seq++
-	hb := &wire.Heartbeat{Seq: l.seq, Seen: l.seen}
-	l.mu.Unlock()
-	if l.misbehavior == "invents" {
+func (a *misbehavingAgent) sendHeartbeat() {
+	a.mu.Lock()
+	a.seq++
+	hb := &wire.Heartbeat{Seq: a.seq, Seen: a.seen}
+	a.mu.Unlock()
+	if a.misbehavior == "invents" {
 		for i := range 20 {
 			hb.Held = append(hb.Held, wire.HeldAttempt{Job: job.ID(1 + i), Fence: job.Fence(1 + i)})
 		}
 	}
-	l.send(wire.Message{Heartbeat: hb})
+	a.send(wire.Message{Heartbeat: hb})
 }
 
-func (l *misbehavingAgent) send(msgs ...wire.Message) {
+func (a *misbehavingAgent) send(msgs ...wire.Message) {
 	if len(msgs) == 0 {
 		return
 	}
@@ -237,5 +237,5 @@ func (l *misbehavingAgent) send(msgs ...wire.Message) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	_ = l.conn.Write(ctx, websocket.MessageBinary, b)
+	_ = a.conn.Write(ctx, websocket.MessageBinary, b)
 }

@@ -121,14 +121,14 @@ func forceSnapshotInstall(ctx context.Context, e *harness, r *rand.Rand, duratio
 }
 
 // makeFollowerLag kills a follower and waits until the log that it would need is cut.
-func (e *harness) makeFollowerLag(ctx context.Context, r *rand.Rand, duration time.Duration) (*node, error) {
-	n, err := e.follower(ctx, r)
+func (ha *harness) makeFollowerLag(ctx context.Context, r *rand.Rand, duration time.Duration) (*node, error) {
+	n, err := ha.follower(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	e.kill(n)
+	ha.kill(n)
 	ctxutil.Sleep(ctx, duration)
-	for _, o := range e.nodes {
+	for _, o := range ha.nodes {
 		if o == n {
 			continue
 		}
@@ -138,7 +138,7 @@ func (e *harness) makeFollowerLag(ctx context.Context, r *rand.Rand, duration ti
 			_, err = c.Snapshot(attemptCtx)
 			cancel()
 			if err != nil {
-				e.logf("  no snapshot on %s: %v", o.name, err)
+				ha.logf("  no snapshot on %s: %v", o.name, err)
 			}
 			ctxutil.Sleep(ctx, 200*time.Millisecond)
 		}
@@ -184,18 +184,18 @@ func freezeLeaderDuringInstall(ctx context.Context, e *harness, r *rand.Rand, du
 }
 
 // waitCaughtUp waits until a node has applied what the leader had committed.
-func (e *harness) waitCaughtUp(ctx context.Context, n *node, limit time.Duration) error {
-	l, err := e.leader(ctx)
+func (ha *harness) waitCaughtUp(ctx context.Context, n *node, limit time.Duration) error {
+	l, err := ha.leader(ctx)
 	if err != nil {
 		return err
 	}
-	target, err := e.cluster.status(ctx, l)
+	target, err := ha.cluster.status(ctx, l)
 	if err != nil {
 		return err
 	}
 	var st clusterStatus
 	for end := time.Now().Add(limit); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 50*time.Millisecond) {
-		if st, err = e.cluster.status(ctx, n); err == nil && st.Applied >= target.Commit {
+		if st, err = ha.cluster.status(ctx, n); err == nil && st.Applied >= target.Commit {
 			return nil
 		}
 		if !n.process().alive() {
@@ -203,32 +203,32 @@ func (e *harness) waitCaughtUp(ctx context.Context, n *node, limit time.Duration
 		}
 	}
 	if ctx.Err() == nil {
-		e.violations.add(7, "%s has applied %d after %s; the leader had %d", n.name, st.Applied, limit, target.Commit)
+		ha.violations.add(7, "%s has applied %d after %s; the leader had %d", n.name, st.Applied, limit, target.Commit)
 	}
 	return nil
 }
 
 // replaceNode takes a node out of the cluster and lets an empty one come in its place.
-func (e *harness) replaceNode(ctx context.Context, n *node, id string) error {
-	e.kill(n)
-	r := rand.New(rand.NewPCG(e.seed, uint64(n.dataDirGeneration)))
+func (ha *harness) replaceNode(ctx context.Context, n *node, id string) error {
+	ha.kill(n)
+	r := rand.New(rand.NewPCG(ha.seed, uint64(n.dataDirGeneration)))
 	var last error
 	for range 20 {
-		c := newClient(client.Config{Addrs: e.shuffledAddrs(r)})
+		c := newClient(client.Config{Addrs: ha.shuffledAddrs(r)})
 		if _, last = c.RemoveMember(ctx, id, true); last == nil || !ctxutil.Sleep(ctx, 500*time.Millisecond) {
 			break
 		}
 	}
 	if last != nil && ctx.Err() == nil {
-		e.violations.add(7, "%s could not be removed: %v", n.name, last)
+		ha.violations.add(7, "%s could not be removed: %v", n.name, last)
 		return last
 	}
 	n.dataDirGeneration++
-	if err := e.start(n); err != nil {
+	if err := ha.start(n); err != nil {
 		return err
 	}
 	for end := time.Now().Add(60 * time.Second); time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 100*time.Millisecond) {
-		st, err := e.cluster.status(ctx, n)
+		st, err := ha.cluster.status(ctx, n)
 		if err != nil {
 			continue
 		}
@@ -239,7 +239,7 @@ func (e *harness) replaceNode(ctx context.Context, n *node, id string) error {
 		}
 	}
 	if ctx.Err() == nil {
-		e.violations.add(7, "%s, empty, was not made a voter within 60s", n.name)
+		ha.violations.add(7, "%s, empty, was not made a voter within 60s", n.name)
 		return fmt.Errorf("%s did not join", n.name)
 	}
 	return nil
@@ -249,13 +249,13 @@ func (e *harness) replaceNode(ctx context.Context, n *node, id string) error {
 // the others, once it has caught up. When it meets the damage it ends, and gets what it
 // needs from the others at its next start. What has no checksum, such as the keys of an
 // index, only the comparison finds: a known gap, and the node is replaced.
-func (e *harness) checkEqualAfterCorruption(ctx context.Context, n *node, id, description string) error {
-	r := rand.New(rand.NewPCG(e.seed, 3))
-	c := newClient(client.Config{Addrs: e.shuffledAddrs(r)})
+func (ha *harness) checkEqualAfterCorruption(ctx context.Context, n *node, id, description string) error {
+	r := rand.New(rand.NewPCG(ha.seed, 3))
+	c := newClient(client.Config{Addrs: ha.shuffledAddrs(r)})
 	var v *api.Verification
 	var err error
 	for range 3 {
-		if err = e.waitCaughtUp(ctx, n, 45*time.Second); err == nil {
+		if err = ha.waitCaughtUp(ctx, n, 45*time.Second); err == nil {
 			v, err = c.Verify(ctx)
 		}
 		if err == nil && slices.Contains(v.Missing, id) {
@@ -264,22 +264,22 @@ func (e *harness) checkEqualAfterCorruption(ctx context.Context, n *node, id, de
 		if n.process().alive() {
 			break
 		}
-		e.logf("  %s ends: %s", n.name, lastLines(n.logFile, 1))
-		if err := e.start(n); err != nil {
+		ha.logf("  %s ends: %s", n.name, lastLines(n.logFile, 1))
+		if err := ha.start(n); err != nil {
 			return err
 		}
 		n.allowExit()
 	}
 	switch {
 	case err != nil:
-		e.logf("  not verified: %v", err)
+		ha.logf("  not verified: %v", err)
 	case !v.Equal && strings.HasPrefix(description, bitFlipDescription):
-		e.logf("  KNOWN GAP: %s goes on with %s, which only verify finds", n.name, description)
-		e.undetectedCorruptions++
-		return e.replaceNode(ctx, n, id)
+		ha.logf("  KNOWN GAP: %s goes on with %s, which only verify finds", n.name, description)
+		ha.undetectedCorruptions++
+		return ha.replaceNode(ctx, n, id)
 	case !v.Equal:
-		e.violations.add(4, "%s went on with %s, and the rows differ (it is %s): %v %v", n.name, description, id, v.Hashes, v.Inconsistencies)
-		e.saveDatabases(ctx)
+		ha.violations.add(4, "%s went on with %s, and the rows differ (it is %s): %v %v", n.name, description, id, v.Hashes, v.Inconsistencies)
+		ha.saveDatabases(ctx)
 	}
 	return nil
 }

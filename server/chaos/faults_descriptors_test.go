@@ -34,31 +34,31 @@ func descriptorFaults() []fault {
 // floodConnections restarts the nodes with a low limit on open files, and opens more idle
 // connections than that to both ports of all nodes but one. That follower must be able to rejoin,
 // and every node must answer health checks.
-func (e *harness) floodConnections(ctx context.Context, r *rand.Rand) error {
-	for _, n := range e.nodes {
-		e.kill(n)
+func (ha *harness) floodConnections(ctx context.Context, r *rand.Rand) error {
+	for _, n := range ha.nodes {
+		ha.kill(n)
 		n.openFileLimit = lowOpenFileLimit
-		err := e.start(n)
+		err := ha.start(n)
 		n.openFileLimit = 0
 		if err == nil {
-			err = e.cluster.waitReady(ctx, n, 30*time.Second)
+			err = ha.cluster.waitReady(ctx, n, 30*time.Second)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	follower, err := e.follower(ctx, r)
+	follower, err := ha.follower(ctx, r)
 	if err != nil {
 		return err
 	}
-	e.logf("  flooding all nodes but %s", follower.name)
-	e.kill(follower)
+	ha.logf("  flooding all nodes but %s", follower.name)
+	ha.kill(follower)
 	const request = "GET /healthz HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer " + apiToken + "\r\n\r\n"
 	flood, release := context.WithCancel(ctx)
 	defer release()
 	var dials sync.WaitGroup
 	var failed atomic.Pointer[error]
-	for _, n := range e.nodes {
+	for _, n := range ha.nodes {
 		for i := 0; n != follower && i < lowOpenFileLimit; i++ {
 			for _, to := range []struct{ addr, input string }{{n.httpAddr, request}, {n.httpAddr, ""}, {n.clusterAddr, ""}} {
 				dials.Go(func() {
@@ -77,15 +77,15 @@ func (e *harness) floodConnections(ctx context.Context, r *rand.Rand) error {
 	if err := failed.Load(); err != nil && !errors.Is(*err, unix.ECONNRESET) {
 		return *err
 	}
-	e.logf("  restarting %s", follower.name)
-	if err := e.start(follower); err != nil {
+	ha.logf("  restarting %s", follower.name)
+	if err := ha.start(follower); err != nil {
 		return err
 	}
 	// A health checker opens a new connection for every probe.
 	prober := &cluster{httpClient: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
-	for _, n := range e.nodes {
+	for _, n := range ha.nodes {
 		if err := prober.waitReady(ctx, n, 30*time.Second); err != nil && ctx.Err() == nil {
-			e.violations.add(7, "while idle clients hold every connection: %v", err)
+			ha.violations.add(7, "while idle clients hold every connection: %v", err)
 		}
 	}
 	return nil
@@ -93,25 +93,25 @@ func (e *harness) floodConnections(ctx context.Context, r *rand.Rand) error {
 
 // failFileOpens makes every open and accept of a node fail with EMFILE. The node may stop, but it must
 // not conclude that its data is damaged.
-func (e *harness) failFileOpens(ctx context.Context, n *node, duration time.Duration) error {
+func (ha *harness) failFileOpens(ctx context.Context, n *node, duration time.Duration) error {
 	before, err := os.ReadFile(n.logFile)
 	if err != nil {
 		return err
 	}
-	e.logf("  %s has no file descriptors left", n.name)
+	ha.logf("  %s has no file descriptors left", n.name)
 	n.allowExit()
 	if err := unix.Prlimit(n.process().pid(), unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 3, Max: 3}, nil); err != nil {
 		return err
 	}
 	ctxutil.Sleep(ctx, duration)
-	e.kill(n)
-	if err := e.start(n); err != nil {
+	ha.kill(n)
+	if err := ha.start(n); err != nil {
 		return err
 	}
-	notReady := e.cluster.waitReady(ctx, n, 30*time.Second)
+	notReady := ha.cluster.waitReady(ctx, n, 30*time.Second)
 	after, err := os.ReadFile(n.logFile)
 	if err == nil && strings.Contains(string(after[len(before):]), "quarantined") {
-		e.violations.add(0, "%s quarantined its database after it ran out of file descriptors", n.name)
+		ha.violations.add(0, "%s quarantined its database after it ran out of file descriptors", n.name)
 	}
 	return errors.Join(notReady, err)
 }

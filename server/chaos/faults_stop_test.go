@@ -48,7 +48,7 @@ func stopFaults() []fault {
 
 // stopUnderLoad ends a node as an operator would. A process that is told to stop ends by
 // itself in bounded time, and doesn't hold up those who submit meanwhile.
-func (e *harness) stopUnderLoad(ctx context.Context, n *node) {
+func (ha *harness) stopUnderLoad(ctx context.Context, n *node) {
 	n.allowExit()
 	start := time.Now()
 	stopped, end := context.WithCancel(ctx)
@@ -56,7 +56,7 @@ func (e *harness) stopUnderLoad(ctx context.Context, n *node) {
 	var longest time.Duration
 	submitters.Go(func() {
 		for stopped.Err() == nil {
-			took, err := e.waitForCommit(ctx, maxUnavailability)
+			took, err := ha.waitForCommit(ctx, maxUnavailability)
 			longest = max(longest, took)
 			if err != nil {
 				return
@@ -65,14 +65,14 @@ func (e *harness) stopUnderLoad(ctx context.Context, n *node) {
 		}
 	})
 	if err := n.process().stop(stopTimeout); err != nil {
-		e.violations.add(0, "stopping: %v; its log says: %s", err, lastLines(n.logFile, 3))
+		ha.violations.add(0, "stopping: %v; its log says: %s", err, lastLines(n.logFile, 3))
 	}
 	took := time.Since(start)
 	end()
 	submitters.Wait()
 	if longest > maxUnavailability {
-		e.violations.add(7, "while %s stopped nobody could submit for %s", n.name, longest.Round(time.Millisecond))
+		ha.violations.add(7, "while %s stopped nobody could submit for %s", n.name, longest.Round(time.Millisecond))
 	}
-	e.logf("  %s stopped after %s; the slowest submission meanwhile took %s", n.name, took.Round(time.Millisecond), longest.Round(time.Millisecond))
-	e.journal.write("stopped", map[string]any{"node": n.name, "ms": took.Milliseconds(), "submit_ms": longest.Milliseconds()})
+	ha.logf("  %s stopped after %s; the slowest submission meanwhile took %s", n.name, took.Round(time.Millisecond), longest.Round(time.Millisecond))
+	ha.journal.write("stopped", map[string]any{"node": n.name, "ms": took.Milliseconds(), "submit_ms": longest.Milliseconds()})
 }

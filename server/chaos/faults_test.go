@@ -177,11 +177,11 @@ func processFaults() []fault {
 }
 
 // jumpClock sets the clock of a node, and later sets it back.
-func (e *harness) jumpClock(ctx context.Context, n *node, by, duration time.Duration) error {
-	e.logf("  clock of %s jumps by %s", n.name, by)
+func (ha *harness) jumpClock(ctx context.Context, n *node, by, duration time.Duration) error {
+	ha.logf("  clock of %s jumps by %s", n.name, by)
 	set := func(d time.Duration) error {
 		now := job.TimeOf(time.Now())
-		e.clockJumps = append(e.clockJumps, clockJump{at: now, forward: job.DurationOf(max(by, time.Duration(maxDecisionDelay)*time.Millisecond)), backward: job.DurationOf(max(0, -by))})
+		ha.clockJumps = append(ha.clockJumps, clockJump{at: now, forward: job.DurationOf(max(by, time.Duration(maxDecisionDelay)*time.Millisecond)), backward: job.DurationOf(max(0, -by))})
 		return n.setClockOffset(d)
 	}
 	if err := set(by); err != nil {
@@ -192,22 +192,22 @@ func (e *harness) jumpClock(ctx context.Context, n *node, by, duration time.Dura
 }
 
 // recordLeaderKill notes the moment of a leader's death.
-func (e *harness) recordLeaderKill() {
-	e.leaderKills = append(e.leaderKills, leaderKill{monotonicNanos: monotonicNow(), wallTime: time.Now()})
+func (ha *harness) recordLeaderKill() {
+	ha.leaderKills = append(ha.leaderKills, leaderKill{monotonicNanos: monotonicNow(), wallTime: time.Now()})
 }
 
 // readFromPausedNode sends linearizable reads to a node that is stopped, so that they lie
 // there when it goes on: then it must notice that it leads no longer.
-func (e *harness) readFromPausedNode(ctx context.Context, n *node, duration time.Duration) {
+func (ha *harness) readFromPausedNode(ctx context.Context, n *node, duration time.Duration) {
 	ctxutil.Sleep(ctx, duration/2)
-	e.registers.mu.Lock()
-	hot := slices.Clone(e.registers.registers)
-	e.registers.mu.Unlock()
+	ha.registers.mu.Lock()
+	hot := slices.Clone(ha.registers.registers)
+	ha.registers.mu.Unlock()
 	hot = hot[max(0, len(hot)-8):]
-	at := slices.Index(e.nodes, n)
+	at := slices.Index(ha.nodes, n)
 	for end := time.Now().Add(duration / 2); time.Now().Before(end); {
 		for _, x := range hot {
-			go e.registers.readFromNode(ctx, x, at, 10+int(nextReaderID.Add(1)))
+			go ha.registers.readFromNode(ctx, x, at, 10+int(nextReaderID.Add(1)))
 		}
 		ctxutil.Sleep(ctx, 100*time.Millisecond)
 	}

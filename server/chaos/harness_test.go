@@ -115,16 +115,16 @@ type leaderKill struct {
 	wallTime       time.Time
 }
 
-func (e *harness) logf(format string, args ...any) {
+func (ha *harness) logf(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	e.log.Print(text)
-	e.journal.write("say", text)
+	ha.log.Print(text)
+	ha.journal.write("say", text)
 }
 
 // nodeNames are those of all nodes.
-func (e *harness) nodeNames() []string {
+func (ha *harness) nodeNames() []string {
 	var out []string
-	for _, n := range e.nodes {
+	for _, n := range ha.nodes {
 		out = append(out, n.name)
 	}
 	return out
@@ -143,8 +143,8 @@ func linksBetween(a, b []string) (out []link) {
 }
 
 // otherNodeNames are the names of all nodes but n.
-func (e *harness) otherNodeNames(n *node) (out []string) {
-	for _, o := range e.nodes {
+func (ha *harness) otherNodeNames(n *node) (out []string) {
+	for _, o := range ha.nodes {
 		if o != n {
 			out = append(out, o.name)
 		}
@@ -153,17 +153,17 @@ func (e *harness) otherNodeNames(n *node) (out []string) {
 }
 
 // leader waits for one, because a fault before may have left none.
-func (e *harness) leader(ctx context.Context) (*node, error) {
-	return e.cluster.awaitLeader(ctx, 20*time.Second)
+func (ha *harness) leader(ctx context.Context) (*node, error) {
+	return ha.cluster.awaitLeader(ctx, 20*time.Second)
 }
 
 // follower is a random node that does not lead; the only node when there is one.
-func (e *harness) follower(ctx context.Context, r *rand.Rand) (*node, error) {
-	l, err := e.leader(ctx)
+func (ha *harness) follower(ctx context.Context, r *rand.Rand) (*node, error) {
+	l, err := ha.leader(ctx)
 	if err != nil {
 		return nil, err
 	}
-	rest := slices.DeleteFunc(slices.Clone(e.nodes), func(n *node) bool { return n == l })
+	rest := slices.DeleteFunc(slices.Clone(ha.nodes), func(n *node) bool { return n == l })
 	if len(rest) == 0 {
 		return l, nil
 	}
@@ -171,7 +171,7 @@ func (e *harness) follower(ctx context.Context, r *rand.Rand) (*node, error) {
 }
 
 // kill is kill -9 of a node.
-func (e *harness) kill(n *node) {
+func (ha *harness) kill(n *node) {
 	n.mu.Lock()
 	n.exitAllowed = true
 	n.mu.Unlock()
@@ -179,8 +179,8 @@ func (e *harness) kill(n *node) {
 }
 
 // start starts a node again, and watches over its end.
-func (e *harness) start(n *node) error {
-	if err := e.cluster.start(n); err != nil {
+func (ha *harness) start(n *node) error {
+	if err := ha.cluster.start(n); err != nil {
 		return err
 	}
 	p := n.process()
@@ -190,7 +190,7 @@ func (e *harness) start(n *node) error {
 		unexpected := n.proc == p && !n.exitAllowed
 		n.mu.Unlock()
 		if unexpected {
-			e.violations.add(0, "%s ended by itself: %v; its log says: %s", n.name, p.err, lastLines(n.logFile, 3))
+			ha.violations.add(0, "%s ended by itself: %v; its log says: %s", n.name, p.err, lastLines(n.logFile, 3))
 		}
 	}()
 	return nil
@@ -204,15 +204,15 @@ func (n *node) allowExit() {
 }
 
 // startAll starts all nodes and agents that are not running.
-func (e *harness) startAll() error {
-	for _, n := range e.nodes {
+func (ha *harness) startAll() error {
+	for _, n := range ha.nodes {
 		if !n.process().alive() {
-			if err := e.start(n); err != nil {
+			if err := ha.start(n); err != nil {
 				return err
 			}
 		}
 	}
-	for _, w := range e.agents {
+	for _, w := range ha.agents {
 		if !w.process().alive() {
 			if err := w.start(); err != nil {
 				return err
@@ -230,12 +230,12 @@ const (
 )
 
 // waitForCommit submits until somebody acknowledges it, and returns how long that took.
-func (e *harness) waitForCommit(ctx context.Context, limit time.Duration) (time.Duration, error) {
+func (ha *harness) waitForCommit(ctx context.Context, limit time.Duration) (time.Duration, error) {
 	start := time.Now()
-	r := rand.New(rand.NewPCG(e.seed, uint64(elapsedNanos())))
+	r := rand.New(rand.NewPCG(ha.seed, uint64(elapsedNanos())))
 	var last error
 	for time.Since(start) < 4*limit && ctx.Err() == nil {
-		c := newClient(client.Config{Addrs: e.shuffledAddrs(r), Timeout: time.Second})
+		c := newClient(client.Config{Addrs: ha.shuffledAddrs(r), Timeout: time.Second})
 		attemptCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		_, err := c.Submit(attemptCtx, api.Submission{Type: "probe", Queue: "probes"})
 		cancel()
@@ -249,9 +249,9 @@ func (e *harness) waitForCommit(ctx context.Context, limit time.Duration) (time.
 }
 
 // shuffledAddrs are where clients reach the nodes, in random order.
-func (e *harness) shuffledAddrs(r *rand.Rand) []string {
+func (ha *harness) shuffledAddrs(r *rand.Rand) []string {
 	var out []string
-	for _, n := range e.nodes {
+	for _, n := range ha.nodes {
 		out = append(out, "http://"+n.proxyHTTPAddr)
 	}
 	r.Shuffle(len(out), func(i, k int) { out[i], out[k] = out[k], out[i] })
@@ -259,37 +259,37 @@ func (e *harness) shuffledAddrs(r *rand.Rand) []string {
 }
 
 // healAndCheckRecovery heals everything, and checks that the cluster commits again in time.
-func (e *harness) healAndCheckRecovery(ctx context.Context, after string) error {
+func (ha *harness) healAndCheckRecovery(ctx context.Context, after string) error {
 	limit := healTimeout
-	for _, n := range e.nodes {
+	for _, n := range ha.nodes {
 		if !n.process().alive() {
 			limit = restartTimeout
 		}
 	}
-	e.net.heal()
-	if err := e.net.namespaceErr; err != nil {
+	ha.net.heal()
+	if err := ha.net.namespaceErr; err != nil {
 		return err
 	}
-	if err := e.startAll(); err != nil {
+	if err := ha.startAll(); err != nil {
 		return err
 	}
-	took, err := e.waitForCommit(ctx, limit)
+	took, err := ha.waitForCommit(ctx, limit)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	e.recoveryTimes = append(e.recoveryTimes, took)
+	ha.recoveryTimes = append(ha.recoveryTimes, took)
 	switch {
 	case err != nil:
-		e.violations.add(7, "after %s: no commit in %s: %v", after, took.Round(time.Millisecond), err)
+		ha.violations.add(7, "after %s: no commit in %s: %v", after, took.Round(time.Millisecond), err)
 		return fmt.Errorf("the cluster does not recover from %s", after)
 	case took > limit:
-		e.violations.add(7, "after %s: the first commit took %s", after, took.Round(time.Millisecond))
+		ha.violations.add(7, "after %s: the first commit took %s", after, took.Round(time.Millisecond))
 	}
-	e.journal.write("recovered", map[string]any{"after": after, "ms": took.Milliseconds()})
+	ha.journal.write("recovered", map[string]any{"after": after, "ms": took.Milliseconds()})
 	// The next fault meets a whole cluster.
-	for _, n := range e.nodes {
-		if err := e.cluster.waitReady(ctx, n, 30*time.Second); err != nil {
-			e.violations.add(7, "after %s: %v", after, err)
+	for _, n := range ha.nodes {
+		if err := ha.cluster.waitReady(ctx, n, 30*time.Second); err != nil {
+			ha.violations.add(7, "after %s: %v", after, err)
 			return err
 		}
 	}
@@ -302,17 +302,17 @@ func (n *node) setClockOffset(d time.Duration) error {
 }
 
 // saveHistory copies logs and histories of a failed run.
-func (e *harness) saveHistory() (string, error) {
-	to := e.historyDir
+func (ha *harness) saveHistory() (string, error) {
+	to := ha.historyDir
 	if to == "" {
 		return "", nil
 	}
-	to = filepath.Join(to, fmt.Sprintf("chaos-%s-%d", e.mode, e.seed))
+	to = filepath.Join(to, fmt.Sprintf("chaos-%s-%d", ha.mode, ha.seed))
 	if err := os.MkdirAll(to, 0o750); err != nil {
 		return "", err
 	}
 	for _, pattern := range []string{"*.log", "*.jsonl", "*.html", "*.db"} {
-		files, err := filepath.Glob(filepath.Join(e.dir, pattern))
+		files, err := filepath.Glob(filepath.Join(ha.dir, pattern))
 		if err != nil {
 			return "", err
 		}

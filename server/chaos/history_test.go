@@ -59,30 +59,30 @@ var invariants = [...]string{
 const maxReportedViolations = 20
 
 // add notes that an invariant does not hold.
-func (f *violationLog) add(invariant int, format string, args ...any) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.countByInvariant == nil {
-		f.countByInvariant = map[int]int{}
+func (l *violationLog) add(invariant int, format string, args ...any) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.countByInvariant == nil {
+		l.countByInvariant = map[int]int{}
 	}
-	if f.countByInvariant[invariant]++; f.countByInvariant[invariant] <= maxReportedViolations {
-		f.list = append(f.list, fmt.Sprintf("violated %d (%s): %s", invariant, invariants[invariant], fmt.Sprintf(format, args...)))
+	if l.countByInvariant[invariant]++; l.countByInvariant[invariant] <= maxReportedViolations {
+		l.list = append(l.list, fmt.Sprintf("violated %d (%s): %s", invariant, invariants[invariant], fmt.Sprintf(format, args...)))
 	}
 }
 
 // all returns the violations, and one line that says which invariants they are of.
-func (f *violationLog) all() (list []string, summary string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (l *violationLog) all() (list []string, summary string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	var numbers []int
-	for i := range f.countByInvariant {
+	for i := range l.countByInvariant {
 		numbers = append(numbers, i)
 	}
 	slices.Sort(numbers)
 	for _, i := range numbers {
-		summary += fmt.Sprintf(" %d(%d×)", i, f.countByInvariant[i])
+		summary += fmt.Sprintf(" %d(%d×)", i, l.countByInvariant[i])
 	}
-	return slices.Clone(f.list), summary
+	return slices.Clone(l.list), summary
 }
 
 // journal is a file of JSON lines: what the suite did, for whoever looks for the

@@ -39,18 +39,18 @@ func newJobWorkload(addrs []string, pause time.Duration) *jobWorkload {
 }
 
 // client returns a client that begins with a random node.
-func (l *jobWorkload) client(r *rand.Rand) *client.Client {
-	addrs := append([]string(nil), l.addrs...)
+func (jw *jobWorkload) client(r *rand.Rand) *client.Client {
+	addrs := append([]string(nil), jw.addrs...)
 	r.Shuffle(len(addrs), func(i, k int) { addrs[i], addrs[k] = addrs[k], addrs[i] })
 	c := newClient(client.Config{Addrs: addrs, Timeout: 10 * time.Second, HTTP: pooledClient})
 	return c
 }
 
 // submit goes on until ctx ends.
-func (l *jobWorkload) submit(ctx context.Context, seed, workerID uint64) {
+func (jw *jobWorkload) submit(ctx context.Context, seed, workerID uint64) {
 	r := rand.New(rand.NewPCG(seed, workerID))
-	c := l.client(r)
-	tick := time.NewTicker(l.interval)
+	c := jw.client(r)
+	tick := time.NewTicker(jw.interval)
 	defer tick.Stop()
 	for n := 0; ; n++ {
 		select {
@@ -59,14 +59,14 @@ func (l *jobWorkload) submit(ctx context.Context, seed, workerID uint64) {
 		case <-tick.C:
 		}
 		if n%50 == 49 {
-			c = l.client(r)
+			c = jw.client(r)
 		}
-		l.submitOne(ctx, c, r, fmt.Sprintf("%d-%d", workerID, n))
+		jw.submitOne(ctx, c, r, fmt.Sprintf("%d-%d", workerID, n))
 	}
 }
 
 // submitOne submits a job, and cancels or retries it at times.
-func (l *jobWorkload) submitOne(ctx context.Context, c *client.Client, r *rand.Rand, token string) {
+func (jw *jobWorkload) submitOne(ctx context.Context, c *client.Client, r *rand.Rand, token string) {
 	w := workPayload{Token: token, Kind: "quick"}
 	s := api.Submission{Type: "work", Metadata: map[string]string{"token": token}, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20}
 	switch k := r.IntN(100); {
@@ -90,50 +90,50 @@ func (l *jobWorkload) submitOne(ctx context.Context, c *client.Client, r *rand.R
 	}
 	cancel := r.IntN(20) == 0
 	start := time.Now()
-	rolling := l.inRollingRestart.Load()
-	l.count.Add(1)
+	rolling := jw.inRollingRestart.Load()
+	jw.count.Add(1)
 	j, err := c.Submit(ctx, s)
-	l.recordSubmission(ctx, token, j, err, time.Since(start), rolling)
+	jw.recordSubmission(ctx, token, j, err, time.Since(start), rolling)
 	if err != nil {
 		return
 	}
 	switch {
 	case cancel:
-		l.mu.Lock()
-		l.cancelRequested[token] = true
-		l.mu.Unlock()
+		jw.mu.Lock()
+		jw.cancelRequested[token] = true
+		jw.mu.Unlock()
 		_, _ = c.Cancel(ctx, j.ID, "chaos")
 	case w.Kind == "bad":
-		l.mu.Lock()
-		l.retryRequested[token] = true
-		l.mu.Unlock()
+		jw.mu.Lock()
+		jw.retryRequested[token] = true
+		jw.mu.Unlock()
 	}
 }
 
-func (l *jobWorkload) recordSubmission(ctx context.Context, token string, j *job.Job, err error, took time.Duration, rolling bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (jw *jobWorkload) recordSubmission(ctx context.Context, token string, j *job.Job, err error, took time.Duration, rolling bool) {
+	jw.mu.Lock()
+	defer jw.mu.Unlock()
 	if err == nil {
-		l.acked[token] = j.ID
-		l.latencies = append(l.latencies, took)
+		jw.acked[token] = j.ID
+		jw.latencies = append(jw.latencies, took)
 		return
 	}
 	// Whether an error means that nothing happened is for the registers to check;
 	// here any error leaves it open.
-	l.unknownOutcomes[token] = true
-	if rolling && l.inRollingRestart.Load() && ctx.Err() == nil {
-		l.failures.Add(1)
-		if len(l.failureMessages) < 10 {
-			l.failureMessages = append(l.failureMessages, err.Error())
+	jw.unknownOutcomes[token] = true
+	if rolling && jw.inRollingRestart.Load() && ctx.Err() == nil {
+		jw.failures.Add(1)
+		if len(jw.failureMessages) < 10 {
+			jw.failureMessages = append(jw.failureMessages, err.Error())
 		}
 	}
 }
 
 // redrive retries the jobs that have failed for good, now and then, until ctx ends.
-func (l *jobWorkload) redrive(ctx context.Context, seed uint64) {
+func (jw *jobWorkload) redrive(ctx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 999))
 	for ctxutil.Sleep(ctx, time.Second) {
-		c := l.client(r)
+		c := jw.client(r)
 		for j, err := range c.List(ctx, client.ListOptions{Filter: client.Filter{States: []job.State{job.Failed}, Types: []string{"work"}}, Limit: 20}) {
 			if err != nil {
 				break

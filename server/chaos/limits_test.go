@@ -31,10 +31,10 @@ const (
 var rateLimit = job.Rate{Key: "slow", N: 6, Per: job.Minute, Burst: 20, WhenFull: job.DropWhenFull}
 
 // submitLimited submits such jobs until ctx ends.
-func (e *harness) submitLimited(ctx context.Context) {
-	r := rand.New(rand.NewPCG(e.seed, 600))
+func (ha *harness) submitLimited(ctx context.Context) {
+	r := rand.New(rand.NewPCG(ha.seed, 600))
 	for ctxutil.Sleep(ctx, time.Duration(100+r.IntN(200))*time.Millisecond) {
-		c := e.jobs.client(r)
+		c := ha.jobs.client(r)
 		jobs := make([]api.Submission, 1+r.IntN(3))
 		for i := range jobs {
 			jobs[i] = api.Submission{
@@ -48,12 +48,12 @@ func (e *harness) submitLimited(ctx context.Context) {
 }
 
 // checkLimits looks at what the agents executed of them, and at what the feed says.
-func (e *harness) checkLimits(ctx context.Context, events []job.Event, records []executionRecord, pauses map[string][]timeRange) {
+func (ha *harness) checkLimits(ctx context.Context, events []job.Event, records []executionRecord, pauses map[string][]timeRange) {
 	limited := map[int64]bool{}
 	callbacks := map[job.ID]int{}
-	jobs, err := e.listJobs(ctx, e.nodes[0], client.Filter{Types: []string{concurrencyLimitedType, callbackJobType}})
+	jobs, err := ha.listJobs(ctx, ha.nodes[0], client.Filter{Types: []string{concurrencyLimitedType, callbackJobType}})
 	if err != nil {
-		e.violations.add(14, "%v", err)
+		ha.violations.add(14, "%v", err)
 	}
 	for _, j := range jobs {
 		if j.Type == concurrencyLimitedType {
@@ -62,7 +62,7 @@ func (e *harness) checkLimits(ctx context.Context, events []job.Event, records [
 			callbacks[j.CallbackOf]++
 		}
 	}
-	peak := checkConcurrencyLimit(slices.DeleteFunc(slices.Clone(records), func(s executionRecord) bool { return !limited[s.Job] }), pauses, concurrencyLimit, e.violations)
+	peak := checkConcurrencyLimit(slices.DeleteFunc(slices.Clone(records), func(s executionRecord) bool { return !limited[s.Job] }), pauses, concurrencyLimit, ha.violations)
 
 	var starts []job.Time
 	for _, ev := range events {
@@ -70,28 +70,28 @@ func (e *harness) checkLimits(ctx context.Context, events []job.Event, records [
 			starts = append(starts, ev.Time)
 		}
 	}
-	if len(e.clockJumps) == 0 { // else the time of the log is not that of the leader
-		checkRateLimit(starts, rateLimit, e.violations)
+	if len(ha.clockJumps) == 0 { // else the time of the log is not that of the leader
+		checkRateLimit(starts, rateLimit, ha.violations)
 	}
-	e.logf("%d jobs with a limit, at most %d of them at once; %d starts at a rate; %d batches", len(limited), peak, len(starts), e.checkBatches(ctx, callbacks))
+	ha.logf("%d jobs with a limit, at most %d of them at once; %d starts at a rate; %d batches", len(limited), peak, len(starts), ha.checkBatches(ctx, callbacks))
 }
 
 // checkBatches compares the batches with the callbacks that there are: invariant 16.
-func (e *harness) checkBatches(ctx context.Context, callbacks map[job.ID]int) (batches int) {
-	c := newClient(client.Config{Addr: e.nodes[0].httpAddr})
+func (ha *harness) checkBatches(ctx context.Context, callbacks map[job.ID]int) (batches int) {
+	c := newClient(client.Config{Addr: ha.nodes[0].httpAddr})
 	for b, err := range c.Batches(ctx, client.BatchListOptions{}) {
 		if err != nil {
-			e.violations.add(16, "list the batches: %v", err)
+			ha.violations.add(16, "list the batches: %v", err)
 			return batches
 		}
 		batches++
 		if n := callbacks[b.ID]; n != 1 || !b.State.Ended() {
-			e.violations.add(16, "batch %d is %s, and has made %d callbacks", b.ID, b.State, n)
+			ha.violations.add(16, "batch %d is %s, and has made %d callbacks", b.ID, b.State, n)
 		}
 		delete(callbacks, b.ID)
 	}
 	for id, n := range callbacks {
-		e.violations.add(16, "%d callbacks are of batch %d, which is not there", n, id)
+		ha.violations.add(16, "%d callbacks are of batch %d, which is not there", n, id)
 	}
 	return batches
 }

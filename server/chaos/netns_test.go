@@ -111,7 +111,7 @@ func withRestoredNamespace(f func() error) error {
 }
 
 // add makes the namespace of a party.
-func (s *netNamespaces) add(host string) error {
+func (n *netNamespaces) add(host string) error {
 	var ns *os.File
 	err := withRestoredNamespace(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
@@ -124,7 +124,7 @@ func (s *netNamespaces) add(host string) error {
 	if err != nil {
 		return fmt.Errorf("namespace for %s: %w", host, err)
 	}
-	s.fds[host] = ns
+	n.fds[host] = ns
 	dev := "veth-" + host
 	path := fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), ns.Fd())
 	if err := runIP(fmt.Sprintf("link add %s type veth peer name eth0\nlink set eth0 netns %s\naddr add %s/24 dev %s\nlink set %s up",
@@ -136,12 +136,12 @@ func (s *netNamespaces) add(host string) error {
 
 // apply puts the rules in force that the cuts ask for, and no others. Those with the
 // clients are the proxies' affair.
-func (s *netNamespaces) apply(cut, cutUDP map[link]bool) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (n *netNamespaces) apply(cut, cutUDP map[link]bool) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	want := map[string]bool{}
 	rule := func(l link, more string) {
-		if s.fds[l.from] != nil && s.fds[l.to] != nil {
+		if n.fds[l.from] != nil && n.fds[l.to] != nil {
 			want[fmt.Sprintf("pref 100 from %s to %s%s blackhole", addressOf(l.from), addressOf(l.to), more)] = true
 		}
 	}
@@ -152,17 +152,17 @@ func (s *netNamespaces) apply(cut, cutUDP map[link]bool) error {
 		rule(l, " ipproto udp")
 	}
 	var lines []string
-	for r := range s.rules {
+	for r := range n.rules {
 		if !want[r] {
 			lines = append(lines, "rule del "+r)
 		}
 	}
 	for r := range want {
-		if !s.rules[r] {
+		if !n.rules[r] {
 			lines = append(lines, "rule add "+r)
 		}
 	}
-	s.rules = want
+	n.rules = want
 	if len(lines) == 0 {
 		return nil
 	}

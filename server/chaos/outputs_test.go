@@ -49,9 +49,9 @@ type outputWorkload struct {
 }
 
 // submit goes on until ctx ends; the jobs are followed until watching ends.
-func (l *outputWorkload) submit(ctx, streamCtx context.Context, seed uint64) {
+func (w *outputWorkload) submit(ctx, streamCtx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 9100))
-	c := l.jobs.client(r)
+	c := w.jobs.client(r)
 	for n := uint64(0); ctxutil.Sleep(ctx, time.Duration(300+r.IntN(900))*time.Millisecond); n++ {
 		s := outputPayload{Lines: 1 + r.IntN(2000), MaxLinesPerChunk: 100, Pause: 20 + r.IntN(80)}
 		if r.IntN(4) == 0 { // more than is kept for who comes late
@@ -61,22 +61,22 @@ func (l *outputWorkload) submit(ctx, streamCtx context.Context, seed uint64) {
 		if err != nil {
 			continue // whether it is there or not, nobody follows it
 		}
-		l.streamReaders.Go(func() {
-			l.readStream(streamCtx, rand.New(rand.NewPCG(seed, 9200+n)), &streamChecker{id: j.ID, linesPerAttempt: s.Lines})
+		w.streamReaders.Go(func() {
+			w.readStream(streamCtx, rand.New(rand.NewPCG(seed, 9200+n)), &streamChecker{id: j.ID, linesPerAttempt: s.Lines})
 		})
 	}
 }
 
 // readStream reads all that comes of a job, each connection on another node.
-func (l *outputWorkload) readStream(ctx context.Context, r *rand.Rand, x *streamChecker) {
+func (w *outputWorkload) readStream(ctx context.Context, r *rand.Rand, x *streamChecker) {
 	for !x.finished && ctx.Err() == nil {
 		roundCtx, cancel := context.WithTimeout(ctx, time.Duration(300+r.IntN(3000))*time.Millisecond)
-		for p, err := range l.jobs.client(r).Watch(roundCtx, x.id, client.WatchOptions{After: x.lastID}) {
+		for p, err := range w.jobs.client(r).Watch(roundCtx, x.id, client.WatchOptions{After: x.lastID}) {
 			if err != nil {
 				break
 			}
 			if problem := x.checkPart(&p); problem != "" {
-				l.violations.add(18, "job %d, after %q: %s", x.id, x.lastID, problem)
+				w.violations.add(18, "job %d, after %q: %s", x.id, x.lastID, problem)
 				cancel()
 				return
 			}
@@ -85,11 +85,11 @@ func (l *outputWorkload) readStream(ctx context.Context, r *rand.Rand, x *stream
 		ctxutil.Sleep(ctx, 10*time.Millisecond)
 	}
 	if !x.finished {
-		l.violations.add(18, "the stream of job %d has not ended", x.id)
+		w.violations.add(18, "the stream of job %d has not ended", x.id)
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.streams, l.bytesRead, l.bytesMissing = l.streams+1, l.bytesRead+x.bytesRead, l.bytesMissing+x.bytesMissing
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.streams, w.bytesRead, w.bytesMissing = w.streams+1, w.bytesRead+x.bytesRead, w.bytesMissing+x.bytesMissing
 }
 
 // streamChecker is what a reader has of the stream of a job.
@@ -106,32 +106,32 @@ type streamChecker struct {
 
 // checkPart takes the next part: what comes goes on where the last part ended, or says how much is
 // missing. It returns what is wrong with it.
-func (x *streamChecker) checkPart(p *api.JobPart) (problem string) {
-	if p.Attempt < x.attempt || x.finished {
-		return fmt.Sprintf("attempt %d comes after attempt %d", p.Attempt, x.attempt)
+func (c *streamChecker) checkPart(p *api.JobPart) (problem string) {
+	if p.Attempt < c.attempt || c.finished {
+		return fmt.Sprintf("attempt %d comes after attempt %d", p.Attempt, c.attempt)
 	}
-	if p.Attempt > x.attempt {
-		x.attempt, x.offset = p.Attempt, 0
+	if p.Attempt > c.attempt {
+		c.attempt, c.offset = p.Attempt, 0
 	}
-	x.offset += p.Missing
-	x.bytesMissing += p.Missing
+	c.offset += p.Missing
+	c.bytesMissing += p.Missing
 	if n := len(p.DataBytes); n > 0 {
-		if want := expectedOutput(x.id, x.attempt, x.offset, n); !bytes.Equal(want, p.DataBytes) {
-			return fmt.Sprintf("at byte %d of attempt %d come %d bytes that begin with %q, not with %q", x.offset, x.attempt, n, p.DataBytes[:min(n, outputLineBytes)], want[:min(n, outputLineBytes)])
+		if want := expectedOutput(c.id, c.attempt, c.offset, n); !bytes.Equal(want, p.DataBytes) {
+			return fmt.Sprintf("at byte %d of attempt %d come %d bytes that begin with %q, not with %q", c.offset, c.attempt, n, p.DataBytes[:min(n, outputLineBytes)], want[:min(n, outputLineBytes)])
 		}
-		x.offset += int64(n)
-		x.bytesRead += int64(n)
+		c.offset += int64(n)
+		c.bytesRead += int64(n)
 	}
-	if !strings.HasSuffix(p.ID, fmt.Sprintf(".%d", x.offset)) {
-		return fmt.Sprintf("the id %s does not say that %d bytes were there", p.ID, x.offset)
+	if !strings.HasSuffix(p.ID, fmt.Sprintf(".%d", c.offset)) {
+		return fmt.Sprintf("the id %s does not say that %d bytes were there", p.ID, c.offset)
 	}
-	x.lastID = p.ID
+	c.lastID = p.ID
 	if p.End == nil {
 		return ""
 	}
-	x.finished = true
-	if whole := int64(x.linesPerAttempt) * outputLineBytes; p.End.State == job.Completed && x.offset != whole {
-		return fmt.Sprintf("it ends after %d of %d bytes", x.offset, whole)
+	c.finished = true
+	if whole := int64(c.linesPerAttempt) * outputLineBytes; p.End.State == job.Completed && c.offset != whole {
+		return fmt.Sprintf("it ends after %d of %d bytes", c.offset, whole)
 	}
 	return ""
 }

@@ -124,20 +124,20 @@ type processRegistry struct {
 
 var processes = processRegistry{pids: map[int]string{}}
 
-func (c *processRegistry) add(name string, pid int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.pids[pid] = name
+func (r *processRegistry) add(name string, pid int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.pids[pid] = name
 }
 
-func (c *processRegistry) remove(pid int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.pids, pid)
+func (r *processRegistry) remove(pid int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.pids, pid)
 }
 
-func (c *processRegistry) all() map[int]string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return maps.Clone(c.pids)
+func (r *processRegistry) all() map[int]string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return maps.Clone(r.pids)
 }

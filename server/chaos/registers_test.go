@@ -94,17 +94,17 @@ type response struct {
 
 // succeeded: it happened. refused: the state machine said no. nothing: it certainly did
 // not happen. What is none of the three is unknown.
-func (a response) succeeded() bool  { return a.err == nil && a.status/100 == 2 }
-func (a response) conflicted() bool { return a.err == nil && a.status == http.StatusConflict }
-func (a response) notApplied() bool {
-	if a.err != nil {
-		return errors.Is(a.err, syscall.ECONNREFUSED)
+func (r response) succeeded() bool  { return r.err == nil && r.status/100 == 2 }
+func (r response) conflicted() bool { return r.err == nil && r.status == http.StatusConflict }
+func (r response) notApplied() bool {
+	if r.err != nil {
+		return errors.Is(r.err, syscall.ECONNREFUSED)
 	}
-	return a.status == http.StatusServiceUnavailable || a.status == http.StatusTooManyRequests
+	return r.status == http.StatusServiceUnavailable || r.status == http.StatusTooManyRequests
 }
 
 // requestOnce sends a request to one node, once.
-func (g *registerWorkload) requestOnce(ctx context.Context, node int, method, path, request string, body any) response {
+func (rw *registerWorkload) requestOnce(ctx context.Context, node int, method, path, request string, body any) response {
 	limit, cancel := context.WithTimeout(ctx, 8*time.Second)
 	defer cancel()
 	var text []byte
@@ -114,7 +114,7 @@ func (g *registerWorkload) requestOnce(ctx context.Context, node int, method, pa
 			panic(err)
 		}
 	}
-	req, err := http.NewRequestWithContext(limit, method, g.addrs[node]+path, bytes.NewReader(text))
+	req, err := http.NewRequestWithContext(limit, method, rw.addrs[node]+path, bytes.NewReader(text))
 	if err != nil {
 		panic(err)
 	}
@@ -126,7 +126,7 @@ func (g *registerWorkload) requestOnce(ctx context.Context, node int, method, pa
 		req.Header.Set("Content-Type", "application/json")
 	}
 	req.Header.Set("Authorization", "Bearer "+apiToken)
-	resp, err := g.http.Do(req)
+	resp, err := rw.http.Do(req)
 	if err != nil {
 		return response{err: err}
 	}
@@ -151,11 +151,11 @@ func (g *registerWorkload) requestOnce(ctx context.Context, node int, method, pa
 
 // requestWithRetry sends a write, and once more to another node when no answer has come, with
 // the same request id.
-func (g *registerWorkload) requestWithRetry(ctx context.Context, r *mrand.Rand, method, path string, body any) (a response, open bool, node int) {
+func (rw *registerWorkload) requestWithRetry(ctx context.Context, r *mrand.Rand, method, path string, body any) (a response, open bool, node int) {
 	request := rand.Text()
-	node = r.IntN(len(g.addrs))
+	node = r.IntN(len(rw.addrs))
 	for attempt := range 2 {
-		a = g.requestOnce(ctx, node, method, path, request, body)
+		a = rw.requestOnce(ctx, node, method, path, request, body)
 		switch {
 		case a.succeeded(), a.conflicted():
 			return a, false, node
@@ -163,7 +163,7 @@ func (g *registerWorkload) requestWithRetry(ctx context.Context, r *mrand.Rand, 
 			open = true
 		}
 		if attempt == 0 {
-			node = (node + 1) % len(g.addrs)
+			node = (node + 1) % len(rw.addrs)
 			ctxutil.Sleep(ctx, 50*time.Millisecond)
 		}
 	}
@@ -171,16 +171,16 @@ func (g *registerWorkload) requestWithRetry(ctx context.Context, r *mrand.Rand, 
 }
 
 // create makes a new register.
-func (g *registerWorkload) create(ctx context.Context, r *mrand.Rand) (*register, error) {
+func (rw *registerWorkload) create(ctx context.Context, r *mrand.Rand) (*register, error) {
 	token := rand.Text()
 	body := map[string]any{"type": "register", "queue": "registers", "idempotency_key": token, "metadata": map[string]string{"token": token}}
 	for range 200 {
-		a, _, _ := g.requestWithRetry(ctx, r, http.MethodPost, "/v1/jobs", body)
+		a, _, _ := rw.requestWithRetry(ctx, r, http.MethodPost, "/v1/jobs", body)
 		if a.succeeded() {
 			x := &register{token: token, id: a.job.ID, index: a.index}
-			g.mu.Lock()
-			g.registers = append(g.registers, x)
-			g.mu.Unlock()
+			rw.mu.Lock()
+			rw.registers = append(rw.registers, x)
+			rw.mu.Unlock()
 			return x, nil
 		}
 		if !ctxutil.Sleep(ctx, 100*time.Millisecond) {
@@ -198,10 +198,10 @@ const (
 
 // run runs writers and readers on one slot until ctx ends, each register until its
 // history is long enough.
-func (g *registerWorkload) run(ctx context.Context, seed uint64, slot int, interval time.Duration) {
+func (rw *registerWorkload) run(ctx context.Context, seed uint64, slot int, interval time.Duration) {
 	r := mrand.New(mrand.NewPCG(seed, 5000+uint64(slot)))
 	for ctx.Err() == nil {
-		x, err := g.create(ctx, r)
+		x, err := rw.create(ctx, r)
 		if err != nil {
 			continue
 		}
@@ -212,9 +212,9 @@ func (g *registerWorkload) run(ctx context.Context, seed uint64, slot int, inter
 			wg.Go(func() {
 				for ctxutil.Sleep(roundCtx, time.Duration(rr.Int64N(int64(2*interval)))) {
 					if workerID == 0 || workerID == 1 && rr.IntN(4) == 0 {
-						g.write(ctx, x, rr, workerID)
+						rw.write(ctx, x, rr, workerID)
 					} else {
-						g.read(ctx, x, rr, workerID)
+						rw.read(ctx, x, rr, workerID)
 					}
 					x.mu.Lock()
 					if len(x.ops) >= maxRegisterOps || x.unknownWrites >= maxRegisterUnknown {
@@ -229,26 +229,26 @@ func (g *registerWorkload) run(ctx context.Context, seed uint64, slot int, inter
 	}
 }
 
-func (x *register) path() string { return "/v1/jobs/" + strconv.FormatInt(x.id, 10) }
+func (r *register) path() string { return "/v1/jobs/" + strconv.FormatInt(r.id, 10) }
 
-func (x *register) record(o registerOp) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+func (r *register) record(o registerOp) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if o.Unknown {
-		x.unknownWrites++
+		r.unknownWrites++
 	}
-	x.ops = append(x.ops, o)
+	r.ops = append(r.ops, o)
 }
 
-func (g *registerWorkload) write(ctx context.Context, x *register, r *mrand.Rand, workerID int) {
+func (rw *registerWorkload) write(ctx context.Context, x *register, r *mrand.Rand, workerID int) {
 	kind, verb := opCancel, "/cancel"
 	if r.IntN(2) == 0 {
 		kind, verb = opRetry, "/retry"
 	}
 	call := elapsedNanos()
-	a, open, node := g.requestWithRetry(ctx, r, http.MethodPost, x.path()+verb, nil)
+	a, open, node := rw.requestWithRetry(ctx, r, http.MethodPost, x.path()+verb, nil)
 	end := elapsedNanos()
-	g.ops.Add(1)
+	rw.ops.Add(1)
 	switch {
 	case a.succeeded(), a.conflicted():
 		x.record(registerOp{Client: workerID, Kind: kind, CalledAt: call, ReturnedAt: end, OK: a.succeeded(), Node: node})
@@ -256,46 +256,46 @@ func (g *registerWorkload) write(ctx context.Context, x *register, r *mrand.Rand
 			x.mu.Lock()
 			x.index = max(x.index, a.index)
 			x.mu.Unlock()
-			g.checkReadYourWrite(ctx, x, r, a)
+			rw.checkReadYourWrite(ctx, x, r, a)
 		}
 	case open:
-		g.unknownOutcomes.Add(1)
+		rw.unknownOutcomes.Add(1)
 		x.record(registerOp{Client: workerID, Kind: kind, CalledAt: call, Unknown: true, Node: node, Note: a.describe()})
 	}
 }
 
-func (a response) describe() string {
-	if a.err != nil {
-		return a.err.Error()
+func (r response) describe() string {
+	if r.err != nil {
+		return r.err.Error()
 	}
-	return fmt.Sprintf("%d %s", a.status, a.code)
+	return fmt.Sprintf("%d %s", r.status, r.code)
 }
 
 // checkReadYourWrite reads one's own write on another node, with min_index.
-func (g *registerWorkload) checkReadYourWrite(ctx context.Context, x *register, r *mrand.Rand, w response) {
+func (rw *registerWorkload) checkReadYourWrite(ctx context.Context, x *register, r *mrand.Rand, w response) {
 	if w.index == 0 || r.IntN(4) > 0 {
 		return
 	}
-	node := r.IntN(len(g.addrs))
-	a := g.requestOnce(ctx, node, http.MethodGet, x.path()+"?min_index="+strconv.FormatUint(w.index, 10), "", nil)
+	node := r.IntN(len(rw.addrs))
+	a := rw.requestOnce(ctx, node, http.MethodGet, x.path()+"?min_index="+strconv.FormatUint(w.index, 10), "", nil)
 	// What the answer to the write has shown is included too, though it may be newer.
 	if a.succeeded() && (a.index < w.index || a.job.Rev < w.job.Rev) {
-		g.violations.add(5, "register %d: after revision %d at index %d, node %d answered min_index=%d with revision %d at %d",
+		rw.violations.add(5, "register %d: after revision %d at index %d, node %d answered min_index=%d with revision %d at %d",
 			x.id, w.job.Rev, w.index, node+1, w.index, a.job.Rev, a.index)
 	}
 }
 
-func (g *registerWorkload) read(ctx context.Context, x *register, r *mrand.Rand, workerID int) {
-	node := r.IntN(len(g.addrs))
-	g.readFromNode(ctx, x, node, workerID)
+func (rw *registerWorkload) read(ctx context.Context, x *register, r *mrand.Rand, workerID int) {
+	node := r.IntN(len(rw.addrs))
+	rw.readFromNode(ctx, x, node, workerID)
 }
 
 // readFromNode is a linearizable read of one node.
-func (g *registerWorkload) readFromNode(ctx context.Context, x *register, node, workerID int) {
+func (rw *registerWorkload) readFromNode(ctx context.Context, x *register, node, workerID int) {
 	call := elapsedNanos()
-	a := g.requestOnce(ctx, node, http.MethodGet, x.path()+"?consistency=linearizable", "", nil)
+	a := rw.requestOnce(ctx, node, http.MethodGet, x.path()+"?consistency=linearizable", "", nil)
 	end := elapsedNanos()
-	g.ops.Add(1)
+	rw.ops.Add(1)
 	if a.succeeded() {
 		x.record(registerOp{Client: workerID, Kind: opRead, CalledAt: call, ReturnedAt: end, OK: true, Rev: a.job.Rev, State: a.job.State, Node: node})
 	} else if a.err == nil && a.status == http.StatusNotFound {

@@ -56,27 +56,27 @@ func newRetryWorkload(regs *registerWorkload, f *violationLog) *retryWorkload {
 }
 
 // run sends requests until ctx ends.
-func (p *retryWorkload) run(ctx context.Context, seed uint64, interval time.Duration) {
+func (w *retryWorkload) run(ctx context.Context, seed uint64, interval time.Duration) {
 	r := mrand.New(mrand.NewPCG(seed, 7000))
 	for ctxutil.Sleep(ctx, time.Duration(r.Int64N(int64(2*interval)))) {
-		old := p.pick(r)
+		old := w.pick(r)
 		switch k := r.IntN(10); {
 		case old == nil || k < 4:
-			p.sendNew(ctx, r)
+			w.sendNew(ctx, r)
 		case k < 8 || !old.answered:
-			p.send(ctx, r, old)
+			w.send(ctx, r, old)
 		default:
-			p.sendMismatched(ctx, r, old)
+			w.sendMismatched(ctx, r, old)
 		}
 	}
 }
 
 // pick returns a request that was sent not too long ago, mostly one of the newest; nil
 // when there is none.
-func (p *retryWorkload) pick(r *mrand.Rand) *sentRequest {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	n := len(p.requests)
+func (w *retryWorkload) pick(r *mrand.Rand) *sentRequest {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	n := len(w.requests)
 	if n == 0 {
 		return nil
 	}
@@ -84,10 +84,10 @@ func (p *retryWorkload) pick(r *mrand.Rand) *sentRequest {
 	if r.IntN(2) == 0 {
 		back = r.IntN(min(n, 10))
 	}
-	if x := p.requests[n-1-back]; time.Since(x.at) < maxRetryAge {
+	if x := w.requests[n-1-back]; time.Since(x.at) < maxRetryAge {
 		return x
 	}
-	return p.requests[n-1]
+	return w.requests[n-1]
 }
 
 func retriedJobBody(token string) map[string]any {
@@ -95,7 +95,7 @@ func retriedJobBody(token string) map[string]any {
 }
 
 // sendNew sends a request that was not sent before.
-func (p *retryWorkload) sendNew(ctx context.Context, r *mrand.Rand) {
+func (w *retryWorkload) sendNew(ctx context.Context, r *mrand.Rand) {
 	x := &sentRequest{id: rand.Text(), method: http.MethodPost, path: "/v1/jobs", token: rand.Text(), at: time.Now()}
 	n := 1
 	switch k := r.IntN(4); k {
@@ -108,52 +108,52 @@ func (p *retryWorkload) sendNew(ctx context.Context, r *mrand.Rand) {
 		}
 		x.body = slices.Repeat([]map[string]any{retriedJobBody(x.token)}, n)
 	}
-	p.mu.Lock()
-	p.requests = append(p.requests, x)
-	p.jobCountByToken[x.token] = n
-	p.mu.Unlock()
-	p.send(ctx, r, x)
+	w.mu.Lock()
+	w.requests = append(w.requests, x)
+	w.jobCountByToken[x.token] = n
+	w.mu.Unlock()
+	w.send(ctx, r, x)
 }
 
 // send sends a request to one node, once. Every answer must be like the first.
-func (p *retryWorkload) send(ctx context.Context, r *mrand.Rand, x *sentRequest) {
-	a := p.sender.requestOnce(ctx, r.IntN(len(p.sender.addrs)), x.method, x.path, x.id, x.body)
+func (w *retryWorkload) send(ctx context.Context, r *mrand.Rand, x *sentRequest) {
+	a := w.sender.requestOnce(ctx, r.IntN(len(w.sender.addrs)), x.method, x.path, x.id, x.body)
 	if a.err != nil || a.notApplied() || a.status == http.StatusGatewayTimeout {
 		return
 	}
 	jobs := a.jobIDs()
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	switch {
 	case !a.succeeded():
-		p.violations.add(9, "%s %s with the id %s was answered with %s", x.method, x.path, x.id, a.describe())
+		w.violations.add(9, "%s %s with the id %s was answered with %s", x.method, x.path, x.id, a.describe())
 	case !x.answered:
 		x.answered, x.status, x.jobs = true, a.status, jobs
 	case a.status != x.status || !slices.Equal(jobs, x.jobs) || !a.replayed:
-		p.violations.add(9, "%s %s with the id %s was answered with %d and the jobs %v, and %s later with %d and %v (repeated: %t)",
+		w.violations.add(9, "%s %s with the id %s was answered with %d and the jobs %v, and %s later with %d and %v (repeated: %t)",
 			x.method, x.path, x.id, x.status, x.jobs, time.Since(x.at).Round(time.Millisecond), a.status, jobs, a.replayed)
 	default:
-		p.replays++
+		w.replays++
 	}
 }
 
 // jobIDs are those that an answer tells of.
-func (a response) jobIDs() (ids []int64) {
-	if a.job.ID != 0 {
-		ids = append(ids, a.job.ID)
+func (r response) jobIDs() (ids []int64) {
+	if r.job.ID != 0 {
+		ids = append(ids, r.job.ID)
 	}
-	for _, it := range a.job.Items {
+	for _, it := range r.job.Items {
 		ids = append(ids, it.ID)
 	}
 	return ids
 }
 
 // sendMismatched sends another request with the id of one that was answered: it must be refused.
-func (p *retryWorkload) sendMismatched(ctx context.Context, r *mrand.Rand, x *sentRequest) {
+func (w *retryWorkload) sendMismatched(ctx context.Context, r *mrand.Rand, x *sentRequest) {
 	token := rand.Text()
-	p.mu.Lock()
-	p.forbiddenTokens[token] = true
-	p.mu.Unlock()
+	w.mu.Lock()
+	w.forbiddenTokens[token] = true
+	w.mu.Unlock()
 	path, body := "/v1/jobs", any(retriedJobBody(token))
 	switch r.IntN(4) {
 	case 0:
@@ -164,54 +164,54 @@ func (p *retryWorkload) sendMismatched(ctx context.Context, r *mrand.Rand, x *se
 		path = "/v1/schedules/repeat-" + token + "/run"
 		body = nil
 	}
-	a := p.sender.requestOnce(ctx, r.IntN(len(p.sender.addrs)), http.MethodPost, path, x.id, body)
+	a := w.sender.requestOnce(ctx, r.IntN(len(w.sender.addrs)), http.MethodPost, path, x.id, body)
 	if a.err != nil || a.notApplied() || a.status == http.StatusGatewayTimeout {
 		return
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.mismatches++; a.status != http.StatusUnprocessableEntity {
-		p.violations.add(9, "POST %s with the id %s of %s %s was answered with %s, not refused", path, x.id, x.method, x.path, a.describe())
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.mismatches++; a.status != http.StatusUnprocessableEntity {
+		w.violations.add(9, "POST %s with the id %s of %s %s was answered with %s, not refused", path, x.id, x.method, x.path, a.describe())
 	}
 }
 
 // check compares what was asked with the jobs that a node has.
-func (p *retryWorkload) check(node string, jobs []*job.Job) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (w *retryWorkload) check(node string, jobs []*job.Job) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	has := map[string][]int64{}
 	for _, j := range jobs {
 		token := tokenOf(j)
 		has[token] = append(has[token], int64(j.ID))
 		switch {
-		case p.forbiddenTokens[token]:
-			p.violations.add(9, "%s has job %d, of a request with the id of another one", node, j.ID)
-		case p.jobCountByToken[token] == 0:
-			p.violations.add(9, "%s has job %d, which nobody asked for", node, j.ID)
+		case w.forbiddenTokens[token]:
+			w.violations.add(9, "%s has job %d, of a request with the id of another one", node, j.ID)
+		case w.jobCountByToken[token] == 0:
+			w.violations.add(9, "%s has job %d, which nobody asked for", node, j.ID)
 		case j.State != job.Pending:
-			p.violations.add(9, "job %d on %s is %s, by a request with the id of another one", j.ID, node, j.State)
+			w.violations.add(9, "job %d on %s is %s, by a request with the id of another one", j.ID, node, j.State)
 		}
 	}
-	for _, x := range p.requests {
+	for _, x := range w.requests {
 		ids := has[x.token]
 		slices.Sort(ids)
-		if x.answered && !slices.Equal(ids, slices.Sorted(slices.Values(x.jobs))) || len(ids) > p.jobCountByToken[x.token] {
-			p.violations.add(9, "%s has the jobs %v for %s %s with the id %s, which was answered with %v", node, ids, x.method, x.path, x.id, x.jobs)
+		if x.answered && !slices.Equal(ids, slices.Sorted(slices.Values(x.jobs))) || len(ids) > w.jobCountByToken[x.token] {
+			w.violations.add(9, "%s has the jobs %v for %s %s with the id %s, which was answered with %v", node, ids, x.method, x.path, x.id, x.jobs)
 		}
 	}
 }
 
 // checkRetriedRequests looks at what came of the requests that were repeated: invariant 9.
-func (e *harness) checkRetriedRequests(ctx context.Context) {
-	for _, n := range e.nodes {
-		jobs, err := e.listJobs(ctx, n, client.Filter{Types: []string{retriedJobType}})
+func (ha *harness) checkRetriedRequests(ctx context.Context) {
+	for _, n := range ha.nodes {
+		jobs, err := ha.listJobs(ctx, n, client.Filter{Types: []string{retriedJobType}})
 		if err != nil {
-			e.violations.add(9, "%v", err)
+			ha.violations.add(9, "%v", err)
 			continue
 		}
-		e.retries.check(n.name, jobs)
+		ha.retries.check(n.name, jobs)
 	}
-	e.retries.mu.Lock()
-	defer e.retries.mu.Unlock()
-	e.logf("%d requests with an id, repeated %d times, and %d others with the ids of those", len(e.retries.requests), e.retries.replays, e.retries.mismatches)
+	ha.retries.mu.Lock()
+	defer ha.retries.mu.Unlock()
+	ha.logf("%d requests with an id, repeated %d times, and %d others with the ids of those", len(ha.retries.requests), ha.retries.replays, ha.retries.mismatches)
 }

@@ -69,20 +69,20 @@ func runChaos(t *testing.T, o options) {
 }
 
 // reportViolations reports what was found, and keeps the history when that is something.
-func (e *harness) reportViolations(t *testing.T) {
-	list, summary := e.violations.all()
+func (ha *harness) reportViolations(t *testing.T) {
+	list, summary := ha.violations.all()
 	for _, v := range list {
-		e.journal.write("violation", v)
+		ha.journal.write("violation", v)
 		t.Error(v)
 	}
 	if len(list) == 0 {
 		return
 	}
-	to, err := e.saveHistory()
+	to, err := ha.saveHistory()
 	if err != nil {
 		t.Error(err)
 	}
-	t.Errorf("RED: seed %d, invariants%s; history in %s", e.seed, summary, to)
+	t.Errorf("RED: seed %d, invariants%s; history in %s", ha.seed, summary, to)
 }
 
 func newHarness(t *testing.T, o options) *harness {
@@ -141,35 +141,35 @@ func newHarness(t *testing.T, o options) *harness {
 }
 
 // setUp starts everything and waits until it works.
-func (e *harness) setUp(ctx context.Context) error {
-	if err := e.startAll(); err != nil {
+func (ha *harness) setUp(ctx context.Context) error {
+	if err := ha.startAll(); err != nil {
 		return err
 	}
-	for _, n := range e.nodes {
-		if err := e.cluster.waitReady(ctx, n, 60*time.Second); err != nil {
+	for _, n := range ha.nodes {
+		if err := ha.cluster.waitReady(ctx, n, 60*time.Second); err != nil {
 			return fmt.Errorf("%w; its log ends with: %s", err, lastLines(n.logFile, 5))
 		}
 	}
-	if err := e.cluster.setLease(ctx, e.cluster.lease, 30*time.Second); err != nil {
+	if err := ha.cluster.setLease(ctx, ha.cluster.lease, 30*time.Second); err != nil {
 		return err
 	}
-	_, err := e.waitForCommit(ctx, 10*time.Second)
+	_, err := ha.waitForCommit(ctx, 10*time.Second)
 	return err
 }
 
 // tearDown stops what still runs.
-func (e *harness) tearDown() {
-	for _, n := range e.nodes {
+func (ha *harness) tearDown() {
+	for _, n := range ha.nodes {
 		if n.process().alive() {
-			e.kill(n)
+			ha.kill(n)
 		}
 	}
-	for _, w := range e.agents {
+	for _, w := range ha.agents {
 		w.process().kill()
 	}
-	e.net.close()
-	e.fencedResource.close()
-	for _, n := range e.nodes {
+	ha.net.close()
+	ha.fencedResource.close()
+	for _, n := range ha.nodes {
 		if n.disk.hasOwnFilesystem() {
 			_ = n.disk.unmount()
 		}
@@ -177,66 +177,66 @@ func (e *harness) tearDown() {
 }
 
 // startWorkloads begins to work with the cluster. What it returns ends that, and waits.
-func (e *harness) startWorkloads(ctx context.Context) (stop func()) {
+func (ha *harness) startWorkloads(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	streamCtx, cancelStreams := context.WithCancel(context.WithoutCancel(ctx))
 	var wg, watchers sync.WaitGroup
 	for workerID := range uint64(4) {
-		wg.Go(func() { e.jobs.submit(ctx, e.seed, workerID) })
+		wg.Go(func() { ha.jobs.submit(ctx, ha.seed, workerID) })
 	}
-	wg.Go(func() { e.jobs.redrive(ctx, e.seed) })
-	if e.mode != "failover" {
+	wg.Go(func() { ha.jobs.redrive(ctx, ha.seed) })
+	if ha.mode != "failover" {
 		for slot := range 3 {
-			wg.Go(func() { e.registers.run(ctx, e.seed, slot, 25*time.Millisecond) })
+			wg.Go(func() { ha.registers.run(ctx, ha.seed, slot, 25*time.Millisecond) })
 		}
 		if inSandbox() {
-			wg.Go(func() { e.submitCommands(ctx) })
+			wg.Go(func() { ha.submitCommands(ctx) })
 		}
-		wg.Go(func() { e.retries.run(ctx, e.seed, 50*time.Millisecond) })
+		wg.Go(func() { ha.retries.run(ctx, ha.seed, 50*time.Millisecond) })
 		for workerID := range uint64(4) {
-			wg.Go(func() { e.submitDuplicates(ctx, workerID) })
+			wg.Go(func() { ha.submitDuplicates(ctx, workerID) })
 		}
-		wg.Go(func() { e.submitLimited(ctx) })
-		e.startAgentWorkloads(ctx, streamCtx, &wg)
+		wg.Go(func() { ha.submitLimited(ctx) })
+		ha.startAgentWorkloads(ctx, streamCtx, &wg)
 		for workerID := range uint64(2) {
-			wg.Go(func() { e.workflows.run(ctx, e.seed, workerID, 250*time.Millisecond) })
+			wg.Go(func() { ha.workflows.run(ctx, ha.seed, workerID, 250*time.Millisecond) })
 		}
 	}
 	for i, t := range scheduleCases() {
-		wg.Go(func() { e.scheduleWorkload.run(ctx, e.seed, t, uint64(i)) })
+		wg.Go(func() { ha.scheduleWorkload.run(ctx, ha.seed, t, uint64(i)) })
 	}
-	watchers.Go(func() { e.feed.follow(streamCtx, e.seed) })
-	for _, n := range e.nodes {
-		watchers.Go(func() { e.watcher.pollNode(streamCtx, n) })
+	watchers.Go(func() { ha.feed.follow(streamCtx, ha.seed) })
+	for _, n := range ha.nodes {
+		watchers.Go(func() { ha.watcher.pollNode(streamCtx, n) })
 	}
-	e.stopWorkloads = func() { cancel(); wg.Wait() }
+	ha.stopWorkloads = func() { cancel(); wg.Wait() }
 	return func() {
-		e.stopWorkloads()
-		e.settleAgentWorkloads(streamCtx)
+		ha.stopWorkloads()
+		ha.settleAgentWorkloads(streamCtx)
 		cancelStreams()
 		watchers.Wait()
 	}
 }
 
 // injectFaults carries out the schedule. Its error means that going on is useless.
-func (e *harness) injectFaults(ctx context.Context, plan []plannedFault) (err error) {
+func (ha *harness) injectFaults(ctx context.Context, plan []plannedFault) (err error) {
 	defer func() {
-		e.violations.abandoned.Store(err != nil)
-		e.stopWorkloads()
+		ha.violations.abandoned.Store(err != nil)
+		ha.stopWorkloads()
 	}()
-	if e.mode == "failover" {
-		return e.runFailovers(ctx)
+	if ha.mode == "failover" {
+		return ha.runFailovers(ctx)
 	}
 	for i, p := range plan {
 		if !ctxutil.Sleep(ctx, p.delay) {
 			return context.Cause(ctx)
 		}
-		e.logf("%d/%d %s for %s", i+1, len(plan), p.fault.name, p.duration.Round(time.Millisecond))
-		e.faultCounts[p.fault.name]++
-		if err := p.fault.run(ctx, e, rand.New(rand.NewPCG(p.seed, 2)), p.duration); err != nil {
+		ha.logf("%d/%d %s for %s", i+1, len(plan), p.fault.name, p.duration.Round(time.Millisecond))
+		ha.faultCounts[p.fault.name]++
+		if err := p.fault.run(ctx, ha, rand.New(rand.NewPCG(p.seed, 2)), p.duration); err != nil {
 			return fmt.Errorf("%s: %w", p.fault.name, err)
 		}
-		if err := e.healAndCheckRecovery(ctx, p.fault.name); err != nil {
+		if err := ha.healAndCheckRecovery(ctx, p.fault.name); err != nil {
 			return err
 		}
 	}
@@ -244,74 +244,74 @@ func (e *harness) injectFaults(ctx context.Context, plan []plannedFault) (err er
 }
 
 // checkInvariants looks at everything from outside, while the nodes run and after.
-func (e *harness) checkInvariants(ctx context.Context) {
-	e.logf("checking")
-	submitted := e.jobs.snapshot()
+func (ha *harness) checkInvariants(ctx context.Context) {
+	ha.logf("checking")
+	submitted := ha.jobs.snapshot()
 	var first []*job.Job
-	for i, n := range e.nodes {
-		jobs, err := e.listJobs(ctx, n, client.Filter{Types: []string{"work"}})
+	for i, n := range ha.nodes {
+		jobs, err := ha.listJobs(ctx, n, client.Filter{Types: []string{"work"}})
 		if err != nil {
-			e.violations.add(1, "%v", err)
+			ha.violations.add(1, "%v", err)
 			continue
 		}
-		checkJobs(n.name, submitted, jobs, e.violations)
+		checkJobs(n.name, submitted, jobs, ha.violations)
 		if i == 0 {
 			first = jobs
 		} else {
-			checkSameRows(e.nodes[0].name, n.name, first, jobs, e.violations)
+			checkSameRows(ha.nodes[0].name, n.name, first, jobs, ha.violations)
 		}
 	}
-	e.fencedResource.mu.Lock()
-	checkResults(first, e.fencedResource.writes, e.violations)
-	e.fencedResource.mu.Unlock()
+	ha.fencedResource.mu.Lock()
+	checkResults(first, ha.fencedResource.writes, ha.violations)
+	ha.fencedResource.mu.Unlock()
 
-	e.feed.mu.Lock()
-	seen := slices.Clone(e.feed.events)
-	e.feed.mu.Unlock()
-	for _, n := range e.nodes {
+	ha.feed.mu.Lock()
+	seen := slices.Clone(ha.feed.events)
+	ha.feed.mu.Unlock()
+	for _, n := range ha.nodes {
 		feed, err := readFeed(ctx, n)
 		if err != nil {
-			e.violations.add(6, "%v", err)
+			ha.violations.add(6, "%v", err)
 			continue
 		}
-		checkFeedsMatch(n.name, feed, seen, e.violations)
+		checkFeedsMatch(n.name, feed, seen, ha.violations)
 		if len(feed) > 0 && len(seen) > 0 && feed[0].ID == seen[0].ID {
 			seen = feed // the longest
 		}
 	}
-	dispatches := checkFeed(seen, e.violations)
-	records, err := e.readExecutionRecords()
+	dispatches := checkFeed(seen, ha.violations)
+	records, err := ha.readExecutionRecords()
 	if err != nil {
-		e.violations.add(3, "%v", err)
+		ha.violations.add(3, "%v", err)
 	}
 	pauses := map[string][]timeRange{}
-	for _, w := range e.agents {
+	for _, w := range ha.agents {
 		pauses[w.config.ID] = w.pauses
 	}
-	executions, late := checkExecutions(records, dispatches, pauses, e.violations)
-	e.checkSchedules(ctx, seen)
-	e.checkRetriedRequests(ctx)
-	e.checkCommands()
-	e.checkUnique(ctx)
-	e.checkLimits(ctx, seen, records, pauses)
-	e.checkRuns(ctx)
-	e.checkLogs(ctx, first, records)
-	e.checkCredit(ctx)
-	e.checkAgentWorkloads(ctx)
-	e.logf("%d events, %d dispatches, %d executions, %d steps of paused agents after another had begun, %d stale writes refused by the resource",
-		len(seen), len(dispatches), executions, late, e.fencedResource.staleWrites)
-	e.verifyReplicas(ctx)
-	e.registers.mu.Lock()
-	checkLinearizable(e.registers.registers, e.violations, e.dir)
-	e.registers.mu.Unlock()
-	e.reportFailoverTimes(seen, records)
-	e.stopAll(ctx)
-	e.logf("%d terms, %d databases installed", checkOneLeaderPerTerm(e.nodes, e.violations), countSnapshotInstalls(e.nodes))
+	executions, late := checkExecutions(records, dispatches, pauses, ha.violations)
+	ha.checkSchedules(ctx, seen)
+	ha.checkRetriedRequests(ctx)
+	ha.checkCommands()
+	ha.checkUnique(ctx)
+	ha.checkLimits(ctx, seen, records, pauses)
+	ha.checkRuns(ctx)
+	ha.checkLogs(ctx, first, records)
+	ha.checkCredit(ctx)
+	ha.checkAgentWorkloads(ctx)
+	ha.logf("%d events, %d dispatches, %d executions, %d steps of paused agents after another had begun, %d stale writes refused by the resource",
+		len(seen), len(dispatches), executions, late, ha.fencedResource.staleWrites)
+	ha.verifyReplicas(ctx)
+	ha.registers.mu.Lock()
+	checkLinearizable(ha.registers.registers, ha.violations, ha.dir)
+	ha.registers.mu.Unlock()
+	ha.reportFailoverTimes(seen, records)
+	ha.stopAll(ctx)
+	ha.logf("%d terms, %d databases installed", checkOneLeaderPerTerm(ha.nodes, ha.violations), countSnapshotInstalls(ha.nodes))
 }
 
 // readExecutionRecords reads what the agents executed.
-func (e *harness) readExecutionRecords() (out []executionRecord, err error) {
-	for _, w := range e.agents {
+func (ha *harness) readExecutionRecords() (out []executionRecord, err error) {
+	for _, w := range ha.agents {
 		f, err := os.Open(w.config.ExecutionLog)
 		if err != nil {
 			return nil, err
@@ -329,68 +329,68 @@ func (e *harness) readExecutionRecords() (out []executionRecord, err error) {
 }
 
 // verifyReplicas lets the nodes compare their rows.
-func (e *harness) verifyReplicas(ctx context.Context) {
-	c := newClient(client.Config{Addr: e.nodes[0].httpAddr})
+func (ha *harness) verifyReplicas(ctx context.Context) {
+	c := newClient(client.Config{Addr: ha.nodes[0].httpAddr})
 	v, err := c.Verify(ctx)
 	if ce, ok := errors.AsType[*client.Error](err); ok && ce.Status == http.StatusNotFound || ok && ce.Code == "node_alone" {
-		e.logf("NOT CHECKED: this program has no verify: %v", err)
+		ha.logf("NOT CHECKED: this program has no verify: %v", err)
 		return
 	}
 	switch {
 	case err != nil:
-		e.violations.add(4, "verify: %v", err)
+		ha.violations.add(4, "verify: %v", err)
 	case v.Anomalies != nil:
-		e.violations.add(4, "verify at %d: anomalies %+v", v.Index, *v.Anomalies)
-	case !v.Equal || len(v.Missing) > 0 || len(v.Hashes) != len(e.nodes):
-		e.violations.add(4, "verify at %d: equal %t, missing %v, hashes %v, faults %v", v.Index, v.Equal, v.Missing, v.Hashes, v.Inconsistencies)
-		e.saveDatabases(ctx)
+		ha.violations.add(4, "verify at %d: anomalies %+v", v.Index, *v.Anomalies)
+	case !v.Equal || len(v.Missing) > 0 || len(v.Hashes) != len(ha.nodes):
+		ha.violations.add(4, "verify at %d: equal %t, missing %v, hashes %v, faults %v", v.Index, v.Equal, v.Missing, v.Hashes, v.Inconsistencies)
+		ha.saveDatabases(ctx)
 	default:
-		e.logf("verify: %d nodes are equal at %d", len(v.Hashes), v.Index)
+		ha.logf("verify: %d nodes are equal at %d", len(v.Hashes), v.Index)
 	}
 }
 
 // stopAll ends agents and nodes as an operator would, and looks at the databases.
-func (e *harness) stopAll(ctx context.Context) {
-	for _, w := range e.agents {
+func (ha *harness) stopAll(ctx context.Context) {
+	for _, w := range ha.agents {
 		if err := w.process().stop(30 * time.Second); err != nil {
-			e.violations.add(0, "%v", err)
+			ha.violations.add(0, "%v", err)
 		}
 	}
-	for _, n := range e.nodes {
+	for _, n := range ha.nodes {
 		n.allowExit()
 		if err := n.process().stop(30 * time.Second); err != nil {
-			e.violations.add(0, "%v; its log ends with: %s", err, lastLines(n.logFile, 3))
+			ha.violations.add(0, "%v; its log ends with: %s", err, lastLines(n.logFile, 3))
 		}
 	}
-	for _, n := range e.nodes {
+	for _, n := range ha.nodes {
 		if err := checkDatabase(ctx, n.dataDir()); err != nil {
-			e.violations.add(6, "%s: %v", n.name, err)
+			ha.violations.add(6, "%s: %v", n.name, err)
 		}
 	}
 }
 
 // printSummary prints the figures of the run.
-func (e *harness) printSummary() {
+func (ha *harness) printSummary() {
 	var names []string
 	total := 0
-	for name, k := range e.faultCounts {
+	for name, k := range ha.faultCounts {
 		names = append(names, fmt.Sprintf("%s %d", name, k))
 		total += k
 	}
 	slices.Sort(names)
-	e.jobs.mu.Lock()
-	acked, unknown := len(e.jobs.acked), len(e.jobs.unknownOutcomes)
-	p50, p99 := medianAndP99(e.jobs.latencies)
-	e.jobs.mu.Unlock()
-	e.logf("%d faults: %s", total, strings.Join(names, ", "))
-	e.logf("%d jobs acknowledged (p50 %s, p99 %s), %d without an answer; %d operations on %d registers, %d of them open",
-		acked, p50, p99, unknown, e.registers.ops.Load(), len(e.registers.registers), e.registers.unknownOutcomes.Load())
-	if e.undetectedCorruptions > 0 {
-		e.logf("%d times one bit of a database was wrong, and only verify found it", e.undetectedCorruptions)
+	ha.jobs.mu.Lock()
+	acked, unknown := len(ha.jobs.acked), len(ha.jobs.unknownOutcomes)
+	p50, p99 := medianAndP99(ha.jobs.latencies)
+	ha.jobs.mu.Unlock()
+	ha.logf("%d faults: %s", total, strings.Join(names, ", "))
+	ha.logf("%d jobs acknowledged (p50 %s, p99 %s), %d without an answer; %d operations on %d registers, %d of them open",
+		acked, p50, p99, unknown, ha.registers.ops.Load(), len(ha.registers.registers), ha.registers.unknownOutcomes.Load())
+	if ha.undetectedCorruptions > 0 {
+		ha.logf("%d times one bit of a database was wrong, and only verify found it", ha.undetectedCorruptions)
 	}
-	if len(e.recoveryTimes) > 0 {
-		p50, p99 := medianAndP99(e.recoveryTimes)
-		e.logf("first commit after healing: p50 %s, p99 %s over %d", p50, p99, len(e.recoveryTimes))
+	if len(ha.recoveryTimes) > 0 {
+		p50, p99 := medianAndP99(ha.recoveryTimes)
+		ha.logf("first commit after healing: p50 %s, p99 %s over %d", p50, p99, len(ha.recoveryTimes))
 	}
 }
 

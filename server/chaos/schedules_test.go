@@ -73,12 +73,12 @@ func scheduleCases() []scheduleCase {
 	}
 }
 
-func (t scheduleCase) definition() api.ScheduleDefinition {
+func (c scheduleCase) definition() api.ScheduleDefinition {
 	return api.ScheduleDefinition{
-		Expressions: []string{t.expression},
-		CatchUp:     api.CatchUpConfig{Policy: t.catchUp.Policy, Window: t.catchUp.Window.Duration(), Max: t.catchUp.Max},
-		Overlap:     t.overlap,
-		Template:    api.ScheduleTemplate{Type: tickJobType, Payload: t.payload, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20},
+		Expressions: []string{c.expression},
+		CatchUp:     api.CatchUpConfig{Policy: c.catchUp.Policy, Window: c.catchUp.Window.Duration(), Max: c.catchUp.Max},
+		Overlap:     c.overlap,
+		Template:    api.ScheduleTemplate{Type: tickJobType, Payload: c.payload, Retry: api.RetryPolicy{Backoff: job.BackoffFixed, Initial: 50 * time.Millisecond}, MaxAttempts: 20},
 	}
 }
 
@@ -111,31 +111,31 @@ type scheduleWorkload struct {
 const operationTimeout = 60 * time.Second
 
 // retryUntilDone does something until it is known to have been done.
-func (l *scheduleWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, description string, do func(ctx context.Context, c *client.Client) error) bool {
+func (w *scheduleWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, description string, do func(ctx context.Context, c *client.Client) error) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), operationTimeout)
 	defer cancel()
 	for {
-		err := do(ctx, l.jobs.client(r))
+		err := do(ctx, w.jobs.client(r))
 		e, known := errors.AsType[*client.Error](err)
 		switch {
 		case err == nil:
 			return true
 		case known && e.Status >= 400 && e.Status < 500 && e.Status != http.StatusTooManyRequests && e.Status != http.StatusConflict:
-			l.violations.add(8, "%s was refused: %v", description, err)
+			w.violations.add(8, "%s was refused: %v", description, err)
 			return false
-		case l.violations.abandoned.Load():
+		case w.violations.abandoned.Load():
 			return false
 		}
 		if !ctxutil.Sleep(ctx, 100*time.Millisecond) {
-			l.violations.add(8, "%s was not done within %s: %v", description, operationTimeout, err)
+			w.violations.add(8, "%s was not done within %s: %v", description, operationTimeout, err)
 			return false
 		}
 	}
 }
 
 // create makes a schedule that is not there.
-func (l *scheduleWorkload) create(ctx context.Context, r *rand.Rand, t scheduleCase) (x *scheduleInstance) {
-	l.retryUntilDone(ctx, r, "making schedule "+t.name, func(ctx context.Context, c *client.Client) error {
+func (w *scheduleWorkload) create(ctx context.Context, r *rand.Rand, t scheduleCase) (x *scheduleInstance) {
+	w.retryUntilDone(ctx, r, "making schedule "+t.name, func(ctx context.Context, c *client.Client) error {
 		row, err := c.PutSchedule(ctx, t.name, t.definition(), client.Precondition{})
 		if err == nil {
 			x = &scheduleInstance{scheduleCase: t, id: row.ID, anchor: row.IntervalAnchor}
@@ -143,16 +143,16 @@ func (l *scheduleWorkload) create(ctx context.Context, r *rand.Rand, t scheduleC
 		return err
 	})
 	if x != nil {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.instances = append(l.instances, x)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.instances = append(w.instances, x)
 	}
 	return x
 }
 
 // recreate deletes a schedule and makes it anew.
-func (l *scheduleWorkload) recreate(ctx context.Context, r *rand.Rand, t scheduleCase) *scheduleInstance {
-	if !l.retryUntilDone(ctx, r, "deleting schedule "+t.name, func(ctx context.Context, c *client.Client) error {
+func (w *scheduleWorkload) recreate(ctx context.Context, r *rand.Rand, t scheduleCase) *scheduleInstance {
+	if !w.retryUntilDone(ctx, r, "deleting schedule "+t.name, func(ctx context.Context, c *client.Client) error {
 		err := c.DeleteSchedule(ctx, t.name, client.Precondition{})
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusNotFound {
 			return nil // an earlier try did it
@@ -161,7 +161,7 @@ func (l *scheduleWorkload) recreate(ctx context.Context, r *rand.Rand, t schedul
 	}) {
 		return nil
 	}
-	return l.create(ctx, r, t)
+	return w.create(ctx, r, t)
 }
 
 // maxNextTickDistance is how far the next tick may be before the schedule is made anew: after
@@ -169,35 +169,35 @@ func (l *scheduleWorkload) recreate(ctx context.Context, r *rand.Rand, t schedul
 const maxNextTickDistance = 30 * time.Second
 
 // run makes a schedule and uses it until ctx ends.
-func (l *scheduleWorkload) run(ctx context.Context, seed uint64, t scheduleCase, number uint64) {
+func (w *scheduleWorkload) run(ctx context.Context, seed uint64, t scheduleCase, number uint64) {
 	r := rand.New(rand.NewPCG(seed, 500+number))
-	x := l.create(ctx, r, t)
+	x := w.create(ctx, r, t)
 	for x != nil && sleepUntilNearTick(ctx, r) {
 		switch t.action {
 		case actionNone:
 		case actionRunManually:
-			l.retryUntilDone(ctx, r, "a job by hand of "+t.name, func(ctx context.Context, c *client.Client) error {
+			w.retryUntilDone(ctx, r, "a job by hand of "+t.name, func(ctx context.Context, c *client.Client) error {
 				_, err := c.RunSchedule(ctx, t.name, "chaos")
 				return err
 			})
 		case actionPause:
-			l.pause(ctx, r, t)
+			w.pause(ctx, r, t)
 		case actionReplace:
 			if t.expression == everySecondCron {
 				t.expression = everySecondInterval
 			} else {
 				t.expression = everySecondCron
 			}
-			l.retryUntilDone(ctx, r, "changing schedule "+t.name, func(ctx context.Context, c *client.Client) error {
+			w.retryUntilDone(ctx, r, "changing schedule "+t.name, func(ctx context.Context, c *client.Client) error {
 				_, err := c.PutSchedule(ctx, t.name, t.definition(), client.Precondition{})
 				return err
 			})
 		case actionRecreate:
-			x = l.recreate(ctx, r, t)
+			x = w.recreate(ctx, r, t)
 		}
-		row, err := l.jobs.client(r).Schedule(ctx, t.name)
+		row, err := w.jobs.client(r).Schedule(ctx, t.name)
 		if err == nil && row.NextAt.Sub(job.TimeOf(time.Now())) > job.DurationOf(maxNextTickDistance) {
-			x = l.recreate(ctx, r, t)
+			x = w.recreate(ctx, r, t)
 		}
 	}
 }
@@ -211,9 +211,9 @@ func sleepUntilNearTick(ctx context.Context, r *rand.Rand) bool {
 }
 
 // pause pauses a schedule for some seconds, with an end or until it is resumed.
-func (l *scheduleWorkload) pause(ctx context.Context, r *rand.Rand, t scheduleCase) {
+func (w *scheduleWorkload) pause(ctx context.Context, r *rand.Rand, t scheduleCase) {
 	autoResume := r.IntN(2) == 0
-	l.retryUntilDone(ctx, r, "pausing schedule "+t.name, func(ctx context.Context, c *client.Client) error {
+	w.retryUntilDone(ctx, r, "pausing schedule "+t.name, func(ctx context.Context, c *client.Client) error {
 		var until time.Time
 		if autoResume {
 			until = time.Now().Add(2500 * time.Millisecond)
@@ -225,22 +225,22 @@ func (l *scheduleWorkload) pause(ctx context.Context, r *rand.Rand, t scheduleCa
 		return err
 	})
 	ctxutil.Sleep(ctx, time.Duration(1500+r.IntN(3000))*time.Millisecond)
-	l.resume(ctx, r, t)
+	w.resume(ctx, r, t)
 }
 
-func (l *scheduleWorkload) resume(ctx context.Context, r *rand.Rand, t scheduleCase) {
-	l.retryUntilDone(ctx, r, "resuming schedule "+t.name, func(ctx context.Context, c *client.Client) error {
+func (w *scheduleWorkload) resume(ctx context.Context, r *rand.Rand, t scheduleCase) {
+	w.retryUntilDone(ctx, r, "resuming schedule "+t.name, func(ctx context.Context, c *client.Client) error {
 		_, err := c.ResumeSchedule(ctx, t.name)
 		return err
 	})
 }
 
 // liveInstances are the schedules that were not deleted, by routine.
-func (l *scheduleWorkload) liveInstances() (out []*scheduleInstance) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (w *scheduleWorkload) liveInstances() (out []*scheduleInstance) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	newest := map[string]*scheduleInstance{}
-	for _, x := range l.instances {
+	for _, x := range w.instances {
 		newest[x.name] = x
 	}
 	for _, t := range scheduleCases() {
@@ -255,19 +255,19 @@ func (l *scheduleWorkload) liveInstances() (out []*scheduleInstance) {
 const settleTime = 2 * time.Second
 
 // stopSchedules stops the schedules, which nobody uses any more, and notes how they stand.
-func (l *scheduleWorkload) stopSchedules(ctx context.Context, seed uint64) {
+func (w *scheduleWorkload) stopSchedules(ctx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 499))
-	for _, x := range l.liveInstances() {
-		l.resume(ctx, r, x.scheduleCase)
+	for _, x := range w.liveInstances() {
+		w.resume(ctx, r, x.scheduleCase)
 	}
 	ctxutil.Sleep(ctx, settleTime)
-	for _, x := range l.liveInstances() {
+	for _, x := range w.liveInstances() {
 		x.finalStateReadAt = job.TimeOf(time.Now())
-		l.retryUntilDone(ctx, r, "pausing schedule "+x.name, func(ctx context.Context, c *client.Client) (err error) {
+		w.retryUntilDone(ctx, r, "pausing schedule "+x.name, func(ctx context.Context, c *client.Client) (err error) {
 			x.finalState, err = c.PauseSchedule(ctx, x.name, "the end", time.Time{})
 			return err
 		})
-		l.retryUntilDone(ctx, r, "reading the history of schedule "+x.name, func(ctx context.Context, c *client.Client) error {
+		w.retryUntilDone(ctx, r, "reading the history of schedule "+x.name, func(ctx context.Context, c *client.Client) error {
 			x.ticks = nil
 			for t, err := range c.Ticks(ctx, x.name, client.TickOptions{PageSize: job.MaxTicksKept, Linearizable: true}) {
 				if err != nil {
@@ -298,34 +298,34 @@ func listSchedules(ctx context.Context, n *node) (map[string]string, error) {
 }
 
 // checkSchedules looks at what became of the ticks.
-func (e *harness) checkSchedules(ctx context.Context, feed []job.Event) {
-	e.scheduleWorkload.mu.Lock()
-	instances := e.scheduleWorkload.instances
-	e.scheduleWorkload.mu.Unlock()
-	seen := checkTicks(feed, instances, e.clockJumps, e.violations)
+func (ha *harness) checkSchedules(ctx context.Context, feed []job.Event) {
+	ha.scheduleWorkload.mu.Lock()
+	instances := ha.scheduleWorkload.instances
+	ha.scheduleWorkload.mu.Unlock()
+	seen := checkTicks(feed, instances, ha.clockJumps, ha.violations)
 	var first []*job.Job
 	var rows map[string]string
-	for i, n := range e.nodes {
-		jobs, err := e.listJobs(ctx, n, client.Filter{Types: []string{tickJobType}})
+	for i, n := range ha.nodes {
+		jobs, err := ha.listJobs(ctx, n, client.Filter{Types: []string{tickJobType}})
 		if err != nil {
-			e.violations.add(8, "%v", err)
+			ha.violations.add(8, "%v", err)
 			continue
 		}
-		checkTickJobs(n.name, jobs, seen.jobs, e.violations)
+		checkTickJobs(n.name, jobs, seen.jobs, ha.violations)
 		got, err := listSchedules(ctx, n)
 		if err != nil {
-			e.violations.add(8, "%v", err)
+			ha.violations.add(8, "%v", err)
 			continue
 		}
 		if i == 0 {
 			first, rows = jobs, got
 			continue
 		}
-		checkSameRows(e.nodes[0].name, n.name, first, jobs, e.violations)
+		checkSameRows(ha.nodes[0].name, n.name, first, jobs, ha.violations)
 		if !maps.Equal(got, rows) {
-			e.violations.add(4, "the schedules of %s are %v; of %s %v", e.nodes[0].name, rows, n.name, got)
+			ha.violations.add(4, "the schedules of %s are %v; of %s %v", ha.nodes[0].name, rows, n.name, got)
 		}
 	}
-	e.logf("%d schedules, %d pauses: %d ticks fired, %d missed, %d skipped, %d paused",
+	ha.logf("%d schedules, %d pauses: %d ticks fired, %d missed, %d skipped, %d paused",
 		len(instances), seen.pauses, seen.counts.Fired, seen.counts.Missed, seen.counts.Skipped, seen.counts.Paused)
 }

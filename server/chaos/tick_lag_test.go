@@ -45,27 +45,27 @@ func runWithoutFaults(t *testing.T, o options) {
 
 // runLagBenchmark measures, in a cluster in which nothing is broken, how late ticks become jobs:
 // first with all schedules spread over the minute, then with all in one second of it.
-func (e *harness) runLagBenchmark(ctx context.Context) {
-	minutes := max(1, int(e.duration/time.Minute))
+func (ha *harness) runLagBenchmark(ctx context.Context) {
+	minutes := max(1, int(ha.duration/time.Minute))
 	for _, round := range []struct{ name, expression string }{
 		{"spread over the minute", "H * * * * *"},
 		{"all in the same second", "0 * * * * *"},
 	} {
 		start := time.Now()
-		if err := e.putSchedules(ctx, round.expression); err != nil {
-			e.violations.add(8, "%v", err)
+		if err := ha.putSchedules(ctx, round.expression); err != nil {
+			ha.violations.add(8, "%v", err)
 			return
 		}
-		e.logf("%d schedules, %s (%s): put in %s", e.schedules, round.name, round.expression, time.Since(start).Round(time.Millisecond))
-		if err := e.measureLag(ctx, minutes); err != nil {
-			e.violations.add(8, "%s: %v", round.name, err)
+		ha.logf("%d schedules, %s (%s): put in %s", ha.schedules, round.name, round.expression, time.Since(start).Round(time.Millisecond))
+		if err := ha.measureLag(ctx, minutes); err != nil {
+			ha.violations.add(8, "%s: %v", round.name, err)
 			return
 		}
 	}
 }
 
 // putSchedules makes the schedules, or gives them other times, over many connections.
-func (e *harness) putSchedules(ctx context.Context, expression string) error {
+func (ha *harness) putSchedules(ctx context.Context, expression string) error {
 	const connections = 32
 	names := make(chan string)
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -73,7 +73,7 @@ func (e *harness) putSchedules(ctx context.Context, expression string) error {
 	var wg sync.WaitGroup
 	for i := range connections {
 		wg.Go(func() {
-			c := newClient(client.Config{Addr: e.nodes[i%len(e.nodes)].httpAddr})
+			c := newClient(client.Config{Addr: ha.nodes[i%len(ha.nodes)].httpAddr})
 			for name := range names {
 				_, err := c.PutSchedule(ctx, name, api.ScheduleDefinition{
 					Expressions: []string{expression}, Template: api.ScheduleTemplate{Type: noopJobType},
@@ -84,7 +84,7 @@ func (e *harness) putSchedules(ctx context.Context, expression string) error {
 			}
 		})
 	}
-	for i := range e.schedules {
+	for i := range ha.schedules {
 		select {
 		case names <- fmt.Sprintf("s-%05d", i):
 		case <-ctx.Done():
@@ -104,13 +104,13 @@ type tickLag struct {
 }
 
 // measureLag watches some minutes, from a second in which nothing fires yet.
-func (e *harness) measureLag(ctx context.Context, minutes int) error {
-	l, err := e.leader(ctx)
+func (ha *harness) measureLag(ctx context.Context, minutes int) error {
+	l, err := ha.leader(ctx)
 	if err != nil {
 		return err
 	}
-	i := slices.Index(e.nodes, l)
-	follower := e.nodes[(i+1)%len(e.nodes)]
+	i := slices.Index(ha.nodes, l)
+	follower := ha.nodes[(i+1)%len(ha.nodes)]
 	// From the last half second of a minute to that of a later one: no tick of a
 	// whole second lies near the ends.
 	from := time.Now().Add(2 * time.Second).Truncate(time.Minute).Add(time.Minute - 500*time.Millisecond)
@@ -119,10 +119,10 @@ func (e *harness) measureLag(ctx context.Context, minutes int) error {
 	defer stopListening()
 	var ticks []tickLag
 	var wg sync.WaitGroup
-	want := e.schedules * minutes
+	want := ha.schedules * minutes
 	wg.Go(func() { ticks = collectTicks(listenCtx, follower, job.TimeOf(from), job.TimeOf(to), want) })
 	ctxutil.Sleep(ctx, time.Until(from))
-	before, err := e.fetchLagHistogram(ctx, l)
+	before, err := ha.fetchLagHistogram(ctx, l)
 	if err == nil {
 		ctxutil.Sleep(ctx, time.Until(to))
 		wg.Wait()
@@ -132,20 +132,20 @@ func (e *harness) measureLag(ctx context.Context, minutes int) error {
 	if err != nil {
 		return err
 	}
-	after, err := e.fetchLagHistogram(ctx, l)
+	after, err := ha.fetchLagHistogram(ctx, l)
 	if err != nil {
 		return err
 	}
-	if now, err := e.leader(ctx); err != nil || now != l {
+	if now, err := ha.leader(ctx); err != nil || now != l {
 		return fmt.Errorf("the leader changed from %s while nothing was broken", l.name)
 	}
-	e.reportLag(ticks, after.minus(before), want)
+	ha.reportLag(ticks, after.minus(before), want)
 	return nil
 }
 
 // reportLag prints the figures. Only what is wrong whatever the machine is counts as a
 // violation.
-func (e *harness) reportLag(ticks []tickLag, h histogram, want int) {
+func (ha *harness) reportLag(ticks []tickLag, h histogram, want int) {
 	type key struct {
 		schedule string
 		planned  job.Time
@@ -154,18 +154,18 @@ func (e *harness) reportLag(ticks []tickLag, h histogram, want int) {
 	var recorded, received []time.Duration
 	for _, t := range ticks {
 		if k := (key{t.schedule, t.planned}); once[k] {
-			e.violations.add(8, "the tick %s of %s was heard of twice", t.planned, t.schedule)
+			ha.violations.add(8, "the tick %s of %s was heard of twice", t.planned, t.schedule)
 		} else {
 			once[k] = true
 		}
 		recorded, received = append(recorded, t.recorded), append(received, t.observed)
 	}
 	if len(once) != want {
-		e.violations.add(8, "%d ticks made jobs, and %d were planned", len(once), want)
+		ha.violations.add(8, "%d ticks made jobs, and %d were planned", len(once), want)
 	}
-	e.logf("  %d ticks; planned → created_at: %s", len(ticks), formatPercentiles(recorded))
-	e.logf("  planned → heard of at a follower: %s", formatPercentiles(received))
-	e.logf("  %s: p50 %s, p99 %s, p99.9 %s, %d ticks, %.2f%% within 50 ms", lagMetric, h.quantile(.5), h.quantile(.99), h.quantile(.999), h.total(), 100*h.fractionWithin(.05))
+	ha.logf("  %d ticks; planned → created_at: %s", len(ticks), formatPercentiles(recorded))
+	ha.logf("  planned → heard of at a follower: %s", formatPercentiles(received))
+	ha.logf("  %s: p50 %s, p99 %s, p99.9 %s, %d ticks, %.2f%% within 50 ms", lagMetric, h.quantile(.5), h.quantile(.99), h.quantile(.999), h.total(), 100*h.fractionWithin(.05))
 }
 
 func formatPercentiles(d []time.Duration) string {
@@ -208,13 +208,13 @@ type histogram struct {
 }
 
 // fetchLagHistogram reads the lag from a node.
-func (e *harness) fetchLagHistogram(ctx context.Context, n *node) (h histogram, err error) {
+func (ha *harness) fetchLagHistogram(ctx context.Context, n *node) (h histogram, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.httpAddr+"/metrics", nil)
 	if err != nil {
 		return h, err
 	}
 	req.Header.Set("Authorization", "Bearer "+apiToken)
-	resp, err := e.cluster.httpClient.Do(req)
+	resp, err := ha.cluster.httpClient.Do(req)
 	if err != nil {
 		return h, err
 	}

@@ -37,23 +37,23 @@ type counterBounds struct{ acked, unknown int }
 const sumField = "sum"
 
 // run changes twins until ctx ends.
-func (l *twinWorkload) run(ctx context.Context, seed, workerID uint64) {
+func (w *twinWorkload) run(ctx context.Context, seed, workerID uint64) {
 	r := rand.New(rand.NewPCG(seed, 9300+workerID))
 	fieldGeneration := map[string]int{}
-	c := l.jobs.client(r)
+	c := w.jobs.client(r)
 	for n := 0; ctxutil.Sleep(ctx, time.Duration(50+r.IntN(150))*time.Millisecond); n++ {
 		if n%50 == 49 {
-			c = l.jobs.client(r)
+			c = w.jobs.client(r)
 		}
-		agent := l.agents[r.IntN(len(l.agents))]
+		agent := w.agents[r.IntN(len(w.agents))]
 		if r.IntN(3) == 0 {
-			l.increment(ctx, c, agent)
+			w.increment(ctx, c, agent)
 			continue
 		}
 		// After a change whose outcome is not known the writer goes on with another field: that
 		// change may still be on its way.
 		name := fmt.Sprintf("w%d-%d", workerID, fieldGeneration[agent])
-		if !l.set(ctx, c, agent, name) {
+		if !w.set(ctx, c, agent, name) {
 			fieldGeneration[agent]++
 		}
 	}
@@ -69,23 +69,23 @@ func boundsFor(all map[[2]string]*counterBounds, agent, name string) *counterBou
 }
 
 // set sets a field to its next number. It reports whether that was acknowledged.
-func (l *twinWorkload) set(ctx context.Context, c *client.Client, agent, name string) bool {
-	l.mu.Lock()
-	x := boundsFor(l.perWriterCounters, agent, name)
+func (w *twinWorkload) set(ctx context.Context, c *client.Client, agent, name string) bool {
+	w.mu.Lock()
+	x := boundsFor(w.perWriterCounters, agent, name)
 	x.unknown = 1
 	n := x.acked + 1
-	l.mu.Unlock()
+	w.mu.Unlock()
 	if _, err := c.PatchDesired(ctx, agent, map[string]int{name: n}, client.Precondition{}); err != nil {
 		return false
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	x.acked, x.unknown = n, 0
 	return true
 }
 
 // increment adds one to the counter, unless somebody was faster.
-func (l *twinWorkload) increment(ctx context.Context, c *client.Client, agent string) {
+func (w *twinWorkload) increment(ctx context.Context, c *client.Client, agent string) {
 	t, err := c.Twin(ctx, agent)
 	if err != nil || t.Desired.Version == 0 {
 		return
@@ -94,30 +94,30 @@ func (l *twinWorkload) increment(ctx context.Context, c *client.Client, agent st
 	if err := json.Unmarshal(t.Desired.State, &state); err != nil {
 		return
 	}
-	l.mu.Lock()
-	x := boundsFor(l.sharedCounters, agent, sumField)
+	w.mu.Lock()
+	x := boundsFor(w.sharedCounters, agent, sumField)
 	x.unknown++
-	l.mu.Unlock()
+	w.mu.Unlock()
 	_, err = c.PatchDesired(ctx, agent, map[string]int{sumField: state[sumField] + 1}, client.Precondition{Revision: t.Desired.Version})
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if err == nil {
 		x.unknown--
 		x.acked++
 	} else if e, ok := asClientError(err); ok && e.Status == http.StatusPreconditionFailed {
 		x.unknown--
-		l.conflicts++
+		w.conflicts++
 	}
 }
 
 // changeTwinWhileOffline changes what an agent should be while there is no process of it, and starts one.
-func (e *harness) changeTwinWhileOffline(ctx context.Context) error {
-	w := e.agents[e.seed%uint64(len(e.agents))]
+func (ha *harness) changeTwinWhileOffline(ctx context.Context) error {
+	w := ha.agents[ha.seed%uint64(len(ha.agents))]
 	w.process().kill()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	c := e.jobs.client(rand.New(rand.NewPCG(e.seed, 9400)))
-	if !e.twins.set(ctx, c, w.config.ID, "away") {
+	c := ha.jobs.client(rand.New(rand.NewPCG(ha.seed, 9400)))
+	if !ha.twins.set(ctx, c, w.config.ID, "away") {
 		return fmt.Errorf("the twin of %s could not be changed although nothing is broken", w.config.ID)
 	}
 	return w.start()
@@ -127,19 +127,19 @@ func (e *harness) changeTwinWhileOffline(ctx context.Context) error {
 const twinTimeout = 30 * time.Second
 
 // settleTwins waits until all agents are as desired, on all nodes.
-func (e *harness) settleTwins(ctx context.Context) {
+func (ha *harness) settleTwins(ctx context.Context) {
 	reason := "nobody was asked"
 	for end := time.Now().Add(twinTimeout); reason != "" && time.Now().Before(end) && ctx.Err() == nil; ctxutil.Sleep(ctx, 100*time.Millisecond) {
-		reason = e.unconvergedTwin(ctx)
+		reason = ha.unconvergedTwin(ctx)
 	}
 	if reason != "" {
-		e.violations.add(19, "%s after the last change: %s", twinTimeout, reason)
+		ha.violations.add(19, "%s after the last change: %s", twinTimeout, reason)
 	}
 }
 
 // unconvergedTwin says which agent is not as desired; "" when all are.
-func (e *harness) unconvergedTwin(ctx context.Context) string {
-	for _, n := range e.nodes {
+func (ha *harness) unconvergedTwin(ctx context.Context) string {
+	for _, n := range ha.nodes {
 		c := newClient(client.Config{Addr: n.httpAddr})
 		twins, err := c.Twins(ctx)
 		if err != nil {
@@ -155,31 +155,31 @@ func (e *harness) unconvergedTwin(ctx context.Context) string {
 }
 
 // checkTwins looks at the twins of all nodes.
-func (e *harness) checkTwins(ctx context.Context, activity []activityRecord) {
-	for _, n := range e.nodes {
+func (ha *harness) checkTwins(ctx context.Context, activity []activityRecord) {
+	for _, n := range ha.nodes {
 		c := newClient(client.Config{Addr: n.httpAddr})
-		for _, agent := range e.twins.agents {
+		for _, agent := range ha.twins.agents {
 			t, err := c.Twin(ctx, agent)
 			if err != nil {
-				e.violations.add(19, "the twin of %s on %s: %v", agent, n.name, err)
+				ha.violations.add(19, "the twin of %s on %s: %v", agent, n.name, err)
 				continue
 			}
-			e.twins.check(n.name, agent, t, activity, e.violations)
+			ha.twins.check(n.name, agent, t, activity, ha.violations)
 		}
 	}
 	changes := 0
-	for _, all := range []map[[2]string]*counterBounds{e.twins.perWriterCounters, e.twins.sharedCounters} {
+	for _, all := range []map[[2]string]*counterBounds{ha.twins.perWriterCounters, ha.twins.sharedCounters} {
 		for _, x := range all {
 			changes += x.acked
 		}
 	}
-	e.logf("%d changes of %d twins, %d more refused because somebody was faster", changes, len(e.twins.agents), e.twins.conflicts)
+	ha.logf("%d changes of %d twins, %d more refused because somebody was faster", changes, len(ha.twins.agents), ha.twins.conflicts)
 }
 
 // check compares a twin with what was acknowledged, and with what its agent did: invariant 19.
-func (l *twinWorkload) check(node, agent string, t *api.Twin, activity []activityRecord, f *violationLog) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (w *twinWorkload) check(node, agent string, t *api.Twin, activity []activityRecord, f *violationLog) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	var desired, reported, taken map[string]int
 	if err := json.Unmarshal(t.Desired.State, &desired); err != nil {
 		f.add(19, "%s: the desired state of %s: %v", node, agent, err)
@@ -187,7 +187,7 @@ func (l *twinWorkload) check(node, agent string, t *api.Twin, activity []activit
 	if err := json.Unmarshal(t.Reported.State, &reported); err != nil {
 		f.add(19, "%s: the reported state of %s: %v", node, agent, err)
 	}
-	for _, all := range []map[[2]string]*counterBounds{l.perWriterCounters, l.sharedCounters} {
+	for _, all := range []map[[2]string]*counterBounds{w.perWriterCounters, w.sharedCounters} {
 		for k, x := range all {
 			if got := desired[k[1]]; k[0] == agent && (got < x.acked || got > x.acked+x.unknown) {
 				f.add(19, "%s: %s of agent %s is %d, and %d was acknowledged (%d more are open)", node, k[1], agent, got, x.acked, x.unknown)

@@ -20,10 +20,10 @@ const uniqueJobType = "unique"
 
 // submitDuplicates submits jobs that are unique by one of a few payloads, and cancels those that
 // it has made, until ctx ends. Several of it race.
-func (e *harness) submitDuplicates(ctx context.Context, workerID uint64) {
-	r := rand.New(rand.NewPCG(e.seed, 500+workerID))
+func (ha *harness) submitDuplicates(ctx context.Context, workerID uint64) {
+	r := rand.New(rand.NewPCG(ha.seed, 500+workerID))
 	for n := 0; ctxutil.Sleep(ctx, time.Duration(20+r.IntN(60))*time.Millisecond); n++ {
-		c := e.jobs.client(r)
+		c := ha.jobs.client(r)
 		j, err := c.Submit(ctx, api.Submission{
 			Type: uniqueJobType, Payload: r.IntN(3), Unique: &api.UniquePolicy{OnConflict: job.OnConflict(r.IntN(2))},
 		})
@@ -34,18 +34,18 @@ func (e *harness) submitDuplicates(ctx context.Context, workerID uint64) {
 }
 
 // checkUnique lists them on every node.
-func (e *harness) checkUnique(ctx context.Context) {
+func (ha *harness) checkUnique(ctx context.Context) {
 	created := 0
-	for _, n := range e.nodes {
-		jobs, err := e.listJobs(ctx, n, client.Filter{Types: []string{uniqueJobType}})
+	for _, n := range ha.nodes {
+		jobs, err := ha.listJobs(ctx, n, client.Filter{Types: []string{uniqueJobType}})
 		if err != nil {
-			e.violations.add(13, "%v", err)
+			ha.violations.add(13, "%v", err)
 			continue
 		}
-		checkUniqueJobs(n.name, jobs, e.violations)
+		checkUniqueJobs(n.name, jobs, ha.violations)
 		created = len(jobs)
 	}
-	e.logf("%d jobs that were unique by one of 3 payloads", created)
+	ha.logf("%d jobs that were unique by one of 3 payloads", created)
 }
 
 // checkUniqueJobs looks at when jobs with the same payload were made and ended, by the time of

@@ -68,8 +68,8 @@ defaults: {priority: 9, max_attempts: 20, retry: {backoff: fixed, initial: 50ms}
 `
 
 // definition is the whole text of a workflow.
-func (f *workflowCase) definition() string {
-	text := fmt.Sprintf(workflowHeader, f.name) + f.source
+func (c *workflowCase) definition() string {
+	text := fmt.Sprintf(workflowHeader, c.name) + c.source
 	for {
 		before, rest, found := strings.Cut(text, "does(")
 		if !found {

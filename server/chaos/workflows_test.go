@@ -40,33 +40,33 @@ type workflowRun struct {
 }
 
 // retryUntilDone does something to a run until it is known to have been done, or not to be possible any more.
-func (l *workflowWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, description string, do func(ctx context.Context, c *client.Client) error) {
+func (w *workflowWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, description string, do func(ctx context.Context, c *client.Client) error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), operationTimeout)
 	defer cancel()
 	for {
-		err := do(ctx, l.jobs.client(r))
+		err := do(ctx, w.jobs.client(r))
 		if err == nil {
 			return
 		}
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusConflict {
 			return
 		}
-		if l.violations.abandoned.Load() {
+		if w.violations.abandoned.Load() {
 			return
 		}
 		if !ctxutil.Sleep(ctx, 100*time.Millisecond) {
-			l.violations.add(20, "%s was not done within %s: %v", description, operationTimeout, err)
+			w.violations.add(20, "%s was not done within %s: %v", description, operationTimeout, err)
 			return
 		}
 	}
 }
 
 // run sets the workflows, and begins runs of them until ctx ends.
-func (l *workflowWorkload) run(ctx context.Context, seed, workerID uint64, interval time.Duration) {
+func (w *workflowWorkload) run(ctx context.Context, seed, workerID uint64, interval time.Duration) {
 	r := rand.New(rand.NewPCG(seed, 8000+workerID))
-	for i := range l.cases {
-		f := &l.cases[i]
-		l.retryUntilDone(ctx, r, "setting workflow "+f.name, func(ctx context.Context, c *client.Client) error {
+	for i := range w.cases {
+		f := &w.cases[i]
+		w.retryUntilDone(ctx, r, "setting workflow "+f.name, func(ctx context.Context, c *client.Client) error {
 			_, err := c.PutWorkflow(ctx, f.name, []byte(f.definition()), client.Precondition{})
 			return err
 		})
@@ -74,14 +74,14 @@ func (l *workflowWorkload) run(ctx context.Context, seed, workerID uint64, inter
 	var drivers sync.WaitGroup
 	defer drivers.Wait()
 	for n := 0; ctxutil.Sleep(ctx, time.Duration(r.Int64N(int64(2*interval)))); n++ {
-		x := &workflowRun{workflowCase: &l.cases[r.IntN(len(l.cases))], input: randomRunInput(r, fmt.Sprintf("f%d-%d", workerID, n))}
+		x := &workflowRun{workflowCase: &w.cases[r.IntN(len(w.cases))], input: randomRunInput(r, fmt.Sprintf("f%d-%d", workerID, n))}
 		if x.name == "flow-retried" {
 			x.input.FailingSteps = []int{[]int{1, 3, 10, 11}[r.IntN(4)]}
 		}
-		l.startRun(ctx, r, x)
+		w.startRun(ctx, r, x)
 		if x.id != 0 && x.driver != nil {
 			own := rand.New(rand.NewPCG(r.Uint64(), workerID))
-			drivers.Go(func() { x.driver(ctx, l, own, x) })
+			drivers.Go(func() { x.driver(ctx, w, own, x) })
 		}
 	}
 }
@@ -96,16 +96,16 @@ func randomRunInput(r *rand.Rand, token string) runInput {
 
 // startRun asks for a run with a key, of several nodes at once now and then: there must be one. It asks until it is
 // answered, also when the load ends meanwhile: a run that nobody knows of would wait for its signal for ever.
-func (l *workflowWorkload) startRun(ctx context.Context, r *rand.Rand, x *workflowRun) {
-	l.mu.Lock()
-	l.runs = append(l.runs, x)
-	l.mu.Unlock()
+func (w *workflowWorkload) startRun(ctx context.Context, r *rand.Rand, x *workflowRun) {
+	w.mu.Lock()
+	w.runs = append(w.runs, x)
+	w.mu.Unlock()
 	ids := make([]job.ID, 1+r.IntN(3)/2)
 	var wg sync.WaitGroup
 	for i := range ids {
 		own := rand.New(rand.NewPCG(r.Uint64(), 0))
 		wg.Go(func() {
-			l.retryUntilDone(ctx, own, "beginning a run", func(ctx context.Context, c *client.Client) error {
+			w.retryUntilDone(ctx, own, "beginning a run", func(ctx context.Context, c *client.Client) error {
 				got, err := c.StartRun(ctx, x.name, &x.input, client.RunOptions{Tags: []string{x.input.Token}, Key: x.input.Token})
 				if err == nil {
 					ids[i] = got.ID
@@ -115,12 +115,12 @@ func (l *workflowWorkload) startRun(ctx context.Context, r *rand.Rand, x *workfl
 		})
 	}
 	wg.Wait()
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	x.id = slices.Max(ids)
 	for _, id := range ids {
 		if id != 0 && id != x.id {
-			l.violations.add(22, "one key, %s, has begun the runs %d and %d", x.input.Token, id, x.id)
+			w.violations.add(22, "one key, %s, has begun the runs %d and %d", x.input.Token, id, x.id)
 		}
 	}
 }
@@ -136,8 +136,8 @@ func driveSignal(ctx context.Context, l *workflowWorkload, r *rand.Rand, x *work
 }
 
 // waitForRun waits until a run is as somebody wants it.
-func (l *workflowWorkload) waitForRun(ctx context.Context, r *rand.Rand, x *workflowRun, description string, is func(*api.Run) bool) {
-	l.retryUntilDone(ctx, r, fmt.Sprintf("to see %s of run %d (%s)", description, x.id, x.name), func(ctx context.Context, c *client.Client) error {
+func (w *workflowWorkload) waitForRun(ctx context.Context, r *rand.Rand, x *workflowRun, description string, is func(*api.Run) bool) {
+	w.retryUntilDone(ctx, r, fmt.Sprintf("to see %s of run %d (%s)", description, x.id, x.name), func(ctx context.Context, c *client.Client) error {
 		got, err := c.Run(ctx, x.id)
 		if err == nil && !is(got) {
 			return errors.New("not yet")

@@ -66,29 +66,29 @@ func (e *episode) startAgent(name string) {
 	w.stop = func() { cancel(); <-w.done }
 }
 
-func (w *agentProcess) dial(ctx context.Context, _, _ string) (net.Conn, error) {
-	conn, err := w.episode.node.Load().listener.dial(ctx)
+func (p *agentProcess) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+	conn, err := p.episode.node.Load().listener.dial(ctx)
 	if err != nil {
 		return nil, err
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.killed {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.killed {
 		return nil, errors.Join(net.ErrClosed, conn.Close())
 	}
-	w.conn = conn
+	p.conn = conn
 	return conn, nil
 }
 
-func (w *agentProcess) injectFault(action string) {
-	w.mu.Lock()
-	w.killed = w.killed || action == doKillAgent
-	if action != doStopAgent && w.conn != nil {
-		w.conn.Close()
+func (p *agentProcess) injectFault(action string) {
+	p.mu.Lock()
+	p.killed = p.killed || action == doKillAgent
+	if action != doStopAgent && p.conn != nil {
+		p.conn.Close()
 	}
-	w.mu.Unlock()
+	p.mu.Unlock()
 	if action != doDisconnect {
-		w.stop()
+		p.stop()
 	}
 }
 

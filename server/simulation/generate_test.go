@@ -88,28 +88,28 @@ func expandWeights(family []weightedGenerator) (generators []func(*opBuilder)) {
 
 // burst emits a series of operations on one resource, with time for each to take effect. Edits then
 // hit the states that the previous ones caused, which independent operations rarely do.
-func (g *opBuilder) burst(family []weightedGenerator) {
-	g.namespace, g.burstNameIndex = "", 1+g.IntN(60)
+func (b *opBuilder) burst(family []weightedGenerator) {
+	b.namespace, b.burstNameIndex = "", 1+b.IntN(60)
 	generators := expandWeights(family)
 	for range 12 {
-		if pick(g, generators...)(g); g.chance(40) {
-			g.sleep(2 * time.Second)
+		if pick(b, generators...)(b); b.chance(40) {
+			b.sleep(2 * time.Second)
 		}
 	}
-	g.burstNameIndex = 0
+	b.burstNameIndex = 0
 }
 
 // pickName picks the name of a resource. During a burst it always picks the same one.
-func (g *opBuilder) pickName(names ...string) string {
-	if g.burstNameIndex > 0 {
-		return names[g.burstNameIndex%len(names)]
+func (b *opBuilder) pickName(names ...string) string {
+	if b.burstNameIndex > 0 {
+		return names[b.burstNameIndex%len(names)]
 	}
-	return pick(g, names...)
+	return pick(b, names...)
 }
 
 // setUp starts the agents, defines the workflows and takes the first backup.
-func (g *opBuilder) setUp() {
-	g.emitVerbatim(func(g *opBuilder) {
+func (b *opBuilder) setUp() {
+	b.emitVerbatim(func(g *opBuilder) {
 		g.put("/v1/namespaces/"+teamNamespace, nil)
 		g.startAgents()
 		for i := range slices.Backward(workflowNames) {
@@ -121,47 +121,47 @@ func (g *opBuilder) setUp() {
 }
 
 // emitVerbatim emits the operations of f exactly as written, in the default namespace.
-func (g *opBuilder) emitVerbatim(f func(*opBuilder)) {
-	g.namespace, g.mutationDisabled = "", true
-	f(g)
-	g.mutationDisabled = false
+func (b *opBuilder) emitVerbatim(f func(*opBuilder)) {
+	b.namespace, b.mutationDisabled = "", true
+	f(b)
+	b.mutationDisabled = false
 }
 
-func (g *opBuilder) add(o operation)             { g.ops = append(g.ops, o) }
-func (g *opBuilder) sleep(d time.Duration)       { g.add(operation{Do: doSleep, For: d}) }
-func (g *opBuilder) get(path string)             { g.request(http.MethodGet, path, nil) }
-func (g *opBuilder) post(path string, body any)  { g.request(http.MethodPost, path, body) }
-func (g *opBuilder) put(path string, body any)   { g.request(http.MethodPut, path, body) }
-func (g *opBuilder) patch(path string, body any) { g.request(http.MethodPatch, path, body) }
-func (g *opBuilder) delete(path string)          { g.request(http.MethodDelete, path, nil) }
-func (g *opBuilder) chance(percent int) bool     { return g.IntN(100) < percent }
+func (b *opBuilder) add(o operation)             { b.ops = append(b.ops, o) }
+func (b *opBuilder) sleep(d time.Duration)       { b.add(operation{Do: doSleep, For: d}) }
+func (b *opBuilder) get(path string)             { b.request(http.MethodGet, path, nil) }
+func (b *opBuilder) post(path string, body any)  { b.request(http.MethodPost, path, body) }
+func (b *opBuilder) put(path string, body any)   { b.request(http.MethodPut, path, body) }
+func (b *opBuilder) patch(path string, body any) { b.request(http.MethodPatch, path, body) }
+func (b *opBuilder) delete(path string)          { b.request(http.MethodDelete, path, nil) }
+func (b *opBuilder) chance(percent int) bool     { return b.IntN(100) < percent }
 func pick[T any](g *opBuilder, choices ...T) T   { return choices[g.IntN(len(choices))] }
 func fillPlaceholder(bytes int) string           { return fmt.Sprint("@fill:", bytes) }
 func secondsFromNow(seconds int) string          { return fmt.Sprint("@time:", seconds) }
-func (g *opBuilder) uniqueName(prefix string) string {
-	g.nameCounter++
-	return fmt.Sprint(prefix, g.nameCounter)
+func (b *opBuilder) uniqueName(prefix string) string {
+	b.nameCounter++
+	return fmt.Sprint(prefix, b.nameCounter)
 }
 
 // request appends a request. Some get an edge value, run concurrently, or are sent twice.
-func (g *opBuilder) request(method, path string, body any) {
-	o := operation{Do: method, Path: path, Namespace: g.namespace, MustSucceed: g.mustSucceed}
-	if g.mutationDisabled {
+func (b *opBuilder) request(method, path string, body any) {
+	o := operation{Do: method, Path: path, Namespace: b.namespace, MustSucceed: b.mustSucceed}
+	if b.mutationDisabled {
 		o.Body = encodeJSON(body)
-		g.add(o)
+		b.add(o)
 		return
 	}
-	if body != nil && g.chance(10) {
-		body = g.mutate(body)
+	if body != nil && b.chance(10) {
+		body = b.mutate(body)
 	}
-	o.Body, o.Async = encodeJSON(body), g.chance(25)
-	if method != http.MethodGet && g.chance(10) {
-		o.RequestID = g.uniqueName("request-")
-		if g.chance(40) {
-			g.add(o)
+	o.Body, o.Async = encodeJSON(body), b.chance(25)
+	if method != http.MethodGet && b.chance(10) {
+		o.RequestID = b.uniqueName("request-")
+		if b.chance(40) {
+			b.add(o)
 		}
 	}
-	g.add(o)
+	b.add(o)
 }
 
 func encodeJSON(v any) string {
@@ -178,31 +178,31 @@ func encodeJSON(v any) string {
 }
 
 // mutate replaces one value somewhere in v with an edge value, usually one of the same type.
-func (g *opBuilder) mutate(v any) any {
-	if g.chance(85) {
+func (b *opBuilder) mutate(v any) any {
+	if b.chance(85) {
 		switch v := v.(type) {
 		case jsonObject:
 			if len(v) > 0 {
-				key := pick(g, slices.Sorted(maps.Keys(v))...)
-				v[key] = g.mutate(v[key])
+				key := pick(b, slices.Sorted(maps.Keys(v))...)
+				v[key] = b.mutate(v[key])
 				return v
 			}
 		case []any:
 			if len(v) > 0 {
-				i := g.IntN(len(v))
-				v[i] = g.mutate(v[i])
+				i := b.IntN(len(v))
+				v[i] = b.mutate(v[i])
 				return v
 			}
 		}
 	}
-	if g.chance(30) {
-		return pick[any](g, nil, nil, nil, "", 0, false, jsonObject{}, []any{})
+	if b.chance(30) {
+		return pick[any](b, nil, nil, nil, "", 0, false, jsonObject{}, []any{})
 	}
 	switch v.(type) {
 	case string:
-		return pick(g, "", "", "", " b", "ü\u0000", fillPlaceholder(100), fillPlaceholder(200), fillPlaceholder(256), fillPlaceholder(1000))
+		return pick(b, "", "", "", " b", "ü\u0000", fillPlaceholder(100), fillPlaceholder(200), fillPlaceholder(256), fillPlaceholder(1000))
 	case int:
-		return pick(g, 0, 0, 1, -1, 100, 1000, 1_000_000_000, 1<<63-1)
+		return pick(b, 0, 0, 1, -1, 100, 1000, 1_000_000_000, 1<<63-1)
 	case []any:
 		return []any{}
 	}
@@ -211,10 +211,10 @@ func (g *opBuilder) mutate(v any) any {
 
 // randomFields returns an object in which each field is present with the given probability in percent. The
 // arguments alternate between names and values.
-func (g *opBuilder) randomFields(percent int, fields ...any) jsonObject {
+func (b *opBuilder) randomFields(percent int, fields ...any) jsonObject {
 	o := jsonObject{}
 	for pair := range slices.Chunk(fields, 2) {
-		if g.chance(percent) {
+		if b.chance(percent) {
 			o[pair[0].(string)] = pair[1]
 		}
 	}
@@ -230,8 +230,8 @@ func withFields(o jsonObject, more ...jsonObject) jsonObject {
 }
 
 // randomList returns between 1 and most results of f.
-func (g *opBuilder) randomList(maxItems int, f func() jsonObject) []any {
-	items := make([]any, 1+g.IntN(maxItems))
+func (b *opBuilder) randomList(maxItems int, f func() jsonObject) []any {
+	items := make([]any, 1+b.IntN(maxItems))
 	for i := range items {
 		items[i] = f()
 	}
@@ -239,19 +239,19 @@ func (g *opBuilder) randomList(maxItems int, f func() jsonObject) []any {
 }
 
 // idPlaceholder returns a placeholder for an ID, usually a recent one that is likely to be in use.
-func (g *opBuilder) idPlaceholder(kind string) string {
-	return fmt.Sprintf("@%s:%d", kind, g.IntN(pick(g, 1, 3, 10, 100)))
+func (b *opBuilder) idPlaceholder(kind string) string {
+	return fmt.Sprintf("@%s:%d", kind, b.IntN(pick(b, 1, 3, 10, 100)))
 }
 
 // randomSize returns a size in bytes: usually empty or small, and rarely the limit.
-func (g *opBuilder) randomSize(limit int) int {
-	if g.IntN(250) == 0 {
+func (b *opBuilder) randomSize(limit int) int {
+	if b.IntN(250) == 0 {
 		return limit
 	}
-	return min(limit, pick(g, 0, 0, 1, 10, 300))
+	return min(limit, pick(b, 0, 0, 1, 10, 300))
 }
 
 // randomJSONValue returns any JSON value of at most limit bytes.
-func (g *opBuilder) randomJSONValue(limit int) any {
-	return pick[any](g, nil, "", 0, jsonObject{}, []any{}, jsonObject{"a": nil}, jsonObject{"a": jsonObject{"b": []any{}}}, jsonObject{"n": g.IntN(3)}, fillPlaceholder(g.randomSize(limit-2)))
+func (b *opBuilder) randomJSONValue(limit int) any {
+	return pick[any](b, nil, "", 0, jsonObject{}, []any{}, jsonObject{"a": nil}, jsonObject{"a": jsonObject{"b": []any{}}}, jsonObject{"n": b.IntN(3)}, fillPlaceholder(b.randomSize(limit-2)))
 }

@@ -18,141 +18,141 @@ var generatorFamilies = [][]weightedGenerator{
 var longLivedResourceFamilies = [][]weightedGenerator{scheduleRequests, workflowRequests}
 
 // No agent handles the type "orphan" or serves the queue "idle". Only clients submit "alarm" jobs.
-func (g *opBuilder) randomJobType() string {
-	return pick(g, "work", "work", "work", "work", "work", "mail", "mail", "raw", "raw", "raw", "orphan")
+func (b *opBuilder) randomJobType() string {
+	return pick(b, "work", "work", "work", "work", "work", "mail", "mail", "raw", "raw", "raw", "orphan")
 }
 
-func (g *opBuilder) randomQueue() string {
-	return pick(g, "default", "default", "bulk", "bulk", "bulk", "idle")
+func (b *opBuilder) randomQueue() string {
+	return pick(b, "default", "default", "bulk", "bulk", "bulk", "idle")
 }
-func (g *opBuilder) randomLimitKey() string { return pick(g, "k1", "k2", "k3") }
-func (g *opBuilder) randomAgent() string    { return pick(g, agentNames...) }
-func (g *opBuilder) randomSelector() string {
-	return pick(g, "zone=a", "zone=b", "zone=a", "gpu=yes", "id=*")
+func (b *opBuilder) randomLimitKey() string { return pick(b, "k1", "k2", "k3") }
+func (b *opBuilder) randomAgent() string    { return pick(b, agentNames...) }
+func (b *opBuilder) randomSelector() string {
+	return pick(b, "zone=a", "zone=b", "zone=a", "gpu=yes", "id=*")
 }
-func (g *opBuilder) randomDuration() string {
-	return pick(g, "1s", "1s", "2s", "5s", "20s", "1ms", "36500d")
+func (b *opBuilder) randomDuration() string {
+	return pick(b, "1s", "1s", "2s", "5s", "20s", "1ms", "36500d")
 }
-func (g *opBuilder) randomReasonBody() jsonObject {
-	return g.randomFields(50, "reason", fillPlaceholder(g.randomSize(500)))
+func (b *opBuilder) randomReasonBody() jsonObject {
+	return b.randomFields(50, "reason", fillPlaceholder(b.randomSize(500)))
 }
 
-func (g *opBuilder) randomPauseBody() jsonObject {
-	return withFields(g.randomReasonBody(), pick(g, jsonObject{}, jsonObject{"for": g.randomDuration()}, jsonObject{"for": "2s"}, jsonObject{"until": secondsFromNow(g.IntN(10))}))
+func (b *opBuilder) randomPauseBody() jsonObject {
+	return withFields(b.randomReasonBody(), pick(b, jsonObject{}, jsonObject{"for": b.randomDuration()}, jsonObject{"for": "2s"}, jsonObject{"until": secondsFromNow(b.IntN(10))}))
 }
 
 // pauseOrResume pauses or resumes the resource at path.
-func (g *opBuilder) pauseOrResume(path string) {
-	if g.chance(40) {
-		g.post(path+"/pause", g.randomPauseBody())
+func (b *opBuilder) pauseOrResume(path string) {
+	if b.chance(40) {
+		b.post(path+"/pause", b.randomPauseBody())
 	} else {
-		g.post(path+"/resume", nil)
+		b.post(path+"/resume", nil)
 	}
 }
 
-func (g *opBuilder) randomRetention() jsonObject {
-	return g.randomFields(50, "completed", g.randomDuration(), "failed", g.randomDuration(), "cancelled", g.randomDuration())
+func (b *opBuilder) randomRetention() jsonObject {
+	return b.randomFields(50, "completed", b.randomDuration(), "failed", b.randomDuration(), "cancelled", b.randomDuration())
 }
 
 // randomPayload returns a payload for a job of the given type; see task.
-func (g *opBuilder) randomPayload(typ string) any {
-	millis := pick(g, 0, 0, 0, 5, 200, 1500, 4000, 12_000)
+func (b *opBuilder) randomPayload(typ string) any {
+	millis := pick(b, 0, 0, 0, 5, 200, 1500, 4000, 12_000)
 	switch {
-	case g.chance(15):
-		return g.randomJSONValue(job.MaxPayloadBytes)
+	case b.chance(15):
+		return b.randomJSONValue(job.MaxPayloadBytes)
 	case typ == "raw":
-		return jsonObject{"ms": millis, "send": g.randomList(3, g.randomAgentMessage), "result": g.randomAgentResult()}
+		return jsonObject{"ms": millis, "send": b.randomList(3, b.randomAgentMessage), "result": b.randomAgentResult()}
 	}
-	return withFields(jsonObject{"ms": millis}, g.randomFields(45,
-		"do", pick(g, "checkpoint", "log", "progress", "step", "sleep", "signal", "bytes", "result"),
-		"size", g.randomSize(job.MaxCheckpointBytes),
-		"end", pick(g, "fail", "flaky", "permanent", "permanent", "snooze", "panic"),
+	return withFields(jsonObject{"ms": millis}, b.randomFields(45,
+		"do", pick(b, "checkpoint", "log", "progress", "step", "sleep", "signal", "bytes", "result"),
+		"size", b.randomSize(job.MaxCheckpointBytes),
+		"end", pick(b, "fail", "flaky", "permanent", "permanent", "snooze", "panic"),
 	))
 }
 
 // randomAgentMessage returns a message that an agent may send while it runs a job.
-func (g *opBuilder) randomAgentMessage() jsonObject {
-	text := pick[any](g, "", "", nil, "eA==")
-	if g.chance(35) {
-		return jsonObject{"checkpoint": jsonObject{"seq": 1 + g.IntN(2), "data": text}}
+func (b *opBuilder) randomAgentMessage() jsonObject {
+	text := pick[any](b, "", "", nil, "eA==")
+	if b.chance(35) {
+		return jsonObject{"checkpoint": jsonObject{"seq": 1 + b.IntN(2), "data": text}}
 	}
-	return pick(g,
-		jsonObject{"progress": g.randomFields(60, "percent", pick(g, 0, 50, 100), "message", text, "step", 0, "steps", 0)},
-		jsonObject{"log": jsonObject{"lines": pick(g, []any{}, []any{jsonObject{"seq": 1, "time_ms": 0, "level": "info", "text": text}})}},
-		jsonObject{"step": withFields(jsonObject{"name": pick(g, "a", "b")}, g.randomFields(80, "result", g.randomJSONValue(1000)))},
+	return pick(b,
+		jsonObject{"progress": b.randomFields(60, "percent", pick(b, 0, 50, 100), "message", text, "step", 0, "steps", 0)},
+		jsonObject{"log": jsonObject{"lines": pick(b, []any{}, []any{jsonObject{"seq": 1, "time_ms": 0, "level": "info", "text": text}})}},
+		jsonObject{"step": withFields(jsonObject{"name": pick(b, "a", "b")}, b.randomFields(80, "result", b.randomJSONValue(1000)))},
 		jsonObject{"start": jsonObject{"running_ms": 0}},
 	)
 }
 
-func (g *opBuilder) randomAgentResult() jsonObject {
-	failure := pick[any](g, nil, jsonObject{}, jsonObject{"kind": "", "message": "", "stack": "", "permanent": true}, jsonObject{"message": fillPlaceholder(5000), "exit_code": 0})
-	return pick(g,
-		jsonObject{"result": g.randomJSONValue(job.MaxPayloadBytes)}, jsonObject{"result_bytes": pick[any](g, "", nil, "eA==")},
+func (b *opBuilder) randomAgentResult() jsonObject {
+	failure := pick[any](b, nil, jsonObject{}, jsonObject{"kind": "", "message": "", "stack": "", "permanent": true}, jsonObject{"message": fillPlaceholder(5000), "exit_code": 0})
+	return pick(b,
+		jsonObject{"result": b.randomJSONValue(job.MaxPayloadBytes)}, jsonObject{"result_bytes": pick[any](b, "", nil, "eA==")},
 		jsonObject{"outcome": "failed", "error": failure}, jsonObject{"outcome": "timed_out", "error": failure},
-		jsonObject{"outcome": "snoozed", "snooze_ms": pick(g, 0, 1000)},
-		jsonObject{"outcome": "snoozed", "snooze_ms": 2000, "wait": jsonObject{"step": "w", "signal": pick(g, "", "go")}},
+		jsonObject{"outcome": "snoozed", "snooze_ms": pick(b, 0, 1000)},
+		jsonObject{"outcome": "snoozed", "snooze_ms": 2000, "wait": jsonObject{"step": "w", "signal": pick(b, "", "go")}},
 	)
 }
 
-func (g *opBuilder) randomConcurrency(key string) jsonObject {
-	return withFields(jsonObject{"key": key}, g.randomFields(50, "limit", 1+g.IntN(3), "units", 1+g.IntN(2),
-		"when_full", pick(g, "queue", "drop", "cancel_oldest", "keep_newest")))
+func (b *opBuilder) randomConcurrency(key string) jsonObject {
+	return withFields(jsonObject{"key": key}, b.randomFields(50, "limit", 1+b.IntN(3), "units", 1+b.IntN(2),
+		"when_full", pick(b, "queue", "drop", "cancel_oldest", "keep_newest")))
 }
 
 // randomPolicies returns the fields that both jobs and the defaults of a type may have.
-func (g *opBuilder) randomPolicies() jsonObject {
-	return g.randomFields(12,
-		"queue", g.randomQueue(), "priority", g.IntN(10), "max_attempts", 1+g.IntN(3), "timeout", g.randomDuration(), "lease", "30s",
-		"retry", pick(g, jsonObject{"backoff": "fixed", "initial": g.randomDuration()}, jsonObject{"backoff": "list", "delays": []any{"1s", "2s"}}, jsonObject{}),
-		"tags", pick(g, []any{}, []any{"t1"}, []any{"t2", "t1", fillPlaceholder(job.MaxTagBytes)}),
-		"concurrency", pick(g, []any{g.randomConcurrency(g.randomLimitKey())}, []any{g.randomConcurrency(g.randomLimitKey())}, []any{g.randomConcurrency("k1"), g.randomConcurrency("k2")}),
-		"rate", []any{withFields(jsonObject{"key": g.randomLimitKey()}, pick(g, jsonObject{}, jsonObject{"n": 1 + g.IntN(5), "per": "1s"}), g.randomFields(20, "when_full", "drop"))},
-		"fairness_key", g.randomLimitKey(), "requires", g.randomSelector(), "placement", pick(g, "sticky "+g.randomLimitKey(), "spread zone"),
+func (b *opBuilder) randomPolicies() jsonObject {
+	return b.randomFields(12,
+		"queue", b.randomQueue(), "priority", b.IntN(10), "max_attempts", 1+b.IntN(3), "timeout", b.randomDuration(), "lease", "30s",
+		"retry", pick(b, jsonObject{"backoff": "fixed", "initial": b.randomDuration()}, jsonObject{"backoff": "list", "delays": []any{"1s", "2s"}}, jsonObject{}),
+		"tags", pick(b, []any{}, []any{"t1"}, []any{"t2", "t1", fillPlaceholder(job.MaxTagBytes)}),
+		"concurrency", pick(b, []any{b.randomConcurrency(b.randomLimitKey())}, []any{b.randomConcurrency(b.randomLimitKey())}, []any{b.randomConcurrency("k1"), b.randomConcurrency("k2")}),
+		"rate", []any{withFields(jsonObject{"key": b.randomLimitKey()}, pick(b, jsonObject{}, jsonObject{"n": 1 + b.IntN(5), "per": "1s"}), b.randomFields(20, "when_full", "drop"))},
+		"fairness_key", b.randomLimitKey(), "requires", b.randomSelector(), "placement", pick(b, "sticky "+b.randomLimitKey(), "spread zone"),
 	)
 }
 
 // randomTemplate returns a job as schedules and batch callbacks accept it.
-func (g *opBuilder) randomTemplate() jsonObject {
-	typ := g.randomJobType()
-	o := withFields(g.randomPolicies(), jsonObject{"type": typ, "payload": g.randomPayload(typ)}, g.randomFields(6,
-		"metadata", pick(g, jsonObject{}, jsonObject{"m": ""}, jsonObject{"m": fillPlaceholder(job.MaxLabelValueBytes)}),
-		"retention", g.randomDuration(), "expires_in", g.randomDuration(), "correlation_id", g.randomLimitKey(),
+func (b *opBuilder) randomTemplate() jsonObject {
+	typ := b.randomJobType()
+	o := withFields(b.randomPolicies(), jsonObject{"type": typ, "payload": b.randomPayload(typ)}, b.randomFields(6,
+		"metadata", pick(b, jsonObject{}, jsonObject{"m": ""}, jsonObject{"m": fillPlaceholder(job.MaxLabelValueBytes)}),
+		"retention", b.randomDuration(), "expires_in", b.randomDuration(), "correlation_id", b.randomLimitKey(),
 	))
-	if g.chance(4) {
+	if b.chance(4) {
 		delete(o, "payload")
-		o["payload_bytes"] = pick(g, "", "AAEC", fillPlaceholder(g.randomSize(job.MaxPayloadBytes/3)*4))
+		o["payload_bytes"] = pick(b, "", "AAEC", fillPlaceholder(b.randomSize(job.MaxPayloadBytes/3)*4))
 	}
 	return o
 }
 
-func (g *opBuilder) randomSubmission() jsonObject {
-	o := g.randomTemplate()
-	if g.chance(5) {
+func (b *opBuilder) randomSubmission() jsonObject {
+	o := b.randomTemplate()
+	if b.chance(5) {
 		o["type"] = "alarm"
 	}
-	if g.chance(55) {
+	if b.chance(55) {
 		return o
 	}
-	return withFields(o, pick(g,
-		jsonObject{"delay": g.randomDuration()}, jsonObject{"run_at": secondsFromNow(g.IntN(20) - 5)},
-		jsonObject{"idempotency_key": pick(g, g.randomLimitKey(), g.uniqueName("key-"), fillPlaceholder(job.MaxKeyBytes))},
-		jsonObject{"unique": withFields(jsonObject{"by": []any{pick(g, "queue", "queue", "tags", "payload")}}, g.randomFields(60, "on_conflict", pick(g, "return", "reject", "replace", "replace")),
-			pick(g, jsonObject{}, jsonObject{}, jsonObject{"period": "5s"}, jsonObject{"states": []any{"scheduled", "pending"}}))},
-		jsonObject{"debounce": withFields(jsonObject{"key": g.randomLimitKey(), "wait": "2s"}, g.randomFields(50, "max_wait", "5s"))},
-		jsonObject{"collect": jsonObject{"key": g.randomLimitKey(), "max": 2 + g.IntN(3), "wait": "3s"}},
-		jsonObject{"depends_on": jsonObject{"jobs": []any{g.idPlaceholder("job")}, "on_failure": pick(g, "fail", "go_on", "wait")}},
+	return withFields(o, pick(b,
+		jsonObject{"delay": b.randomDuration()}, jsonObject{"run_at": secondsFromNow(b.IntN(20) - 5)},
+		jsonObject{"idempotency_key": pick(b, b.randomLimitKey(), b.uniqueName("key-"), fillPlaceholder(job.MaxKeyBytes))},
+		jsonObject{"unique": withFields(jsonObject{"by": []any{pick(b, "queue", "queue", "tags", "payload")}}, b.randomFields(60, "on_conflict", pick(b, "return", "reject", "replace", "replace")),
+			pick(b, jsonObject{}, jsonObject{}, jsonObject{"period": "5s"}, jsonObject{"states": []any{"scheduled", "pending"}}))},
+		jsonObject{"debounce": withFields(jsonObject{"key": b.randomLimitKey(), "wait": "2s"}, b.randomFields(50, "max_wait", "5s"))},
+		jsonObject{"collect": jsonObject{"key": b.randomLimitKey(), "max": 2 + b.IntN(3), "wait": "3s"}},
+		jsonObject{"depends_on": jsonObject{"jobs": []any{b.idPlaceholder("job")}, "on_failure": pick(b, "fail", "go_on", "wait")}},
 		jsonObject{"depends_on": []any{"@job:0", "@job:1"}},
-		jsonObject{"batch": g.idPlaceholder("batch")},
+		jsonObject{"batch": b.idPlaceholder("batch")},
 	))
 }
 
-func (g *opBuilder) randomJobChange() jsonObject {
-	return withFields(pick(g, jsonObject{"priority": g.IntN(10)}, jsonObject{"queue": g.randomQueue()}, jsonObject{"payload": g.randomPayload("work")}),
-		pick(g, jsonObject{}, jsonObject{}, jsonObject{"delay": g.randomDuration()}, jsonObject{"run_at": nil}))
+func (b *opBuilder) randomJobChange() jsonObject {
+	return withFields(pick(b, jsonObject{"priority": b.IntN(10)}, jsonObject{"queue": b.randomQueue()}, jsonObject{"payload": b.randomPayload("work")}),
+		pick(b, jsonObject{}, jsonObject{}, jsonObject{"delay": b.randomDuration()}, jsonObject{"run_at": nil}))
 }
 
-func (g *opBuilder) randomFilter() jsonObject {
-	return pick(g, jsonObject{"type": g.randomJobType()}, jsonObject{"queue": g.randomQueue()}, jsonObject{"tag": "t1"})
+func (b *opBuilder) randomFilter() jsonObject {
+	return pick(b, jsonObject{"type": b.randomJobType()}, jsonObject{"queue": b.randomQueue()}, jsonObject{"tag": "t1"})
 }
 
 var jobRequests = []weightedGenerator{
@@ -190,8 +190,8 @@ var typeRequests = []weightedGenerator{
 	{6, func(g *opBuilder) { g.delete("/v1/types/" + g.randomJobType()) }},
 }
 
-func (g *opBuilder) randomLimit() jsonObject {
-	return g.randomFields(60, "concurrency", 1+g.IntN(4), "rate", jsonObject{"n": 1 + g.IntN(10), "per": "1s"}, "weight", 1+g.IntN(3), "description", "")
+func (b *opBuilder) randomLimit() jsonObject {
+	return b.randomFields(60, "concurrency", 1+b.IntN(4), "rate", jsonObject{"n": 1 + b.IntN(10), "per": "1s"}, "weight", 1+b.IntN(3), "description", "")
 }
 
 var limitRequests = []weightedGenerator{
@@ -216,8 +216,8 @@ var batchRequests = []weightedGenerator{
 	{4, func(g *opBuilder) { g.delete("/v1/batches/" + g.idPlaceholder("batch")) }},
 }
 
-func (g *opBuilder) randomDeadLetterSelection() jsonObject {
-	return pick(g, jsonObject{"ids": []any{g.idPlaceholder("job"), g.idPlaceholder("job")}}, jsonObject{"filter": g.randomFilter()})
+func (b *opBuilder) randomDeadLetterSelection() jsonObject {
+	return pick(b, jsonObject{"ids": []any{b.idPlaceholder("job"), b.idPlaceholder("job")}}, jsonObject{"filter": b.randomFilter()})
 }
 
 var bulkRequests = []weightedGenerator{
@@ -235,15 +235,15 @@ var bulkRequests = []weightedGenerator{
 	{2, func(g *opBuilder) { g.post("/v1/dead-letters/purge", g.randomDeadLetterSelection()) }},
 }
 
-func (g *opBuilder) schedulePath() string { return "/v1/schedules/" + g.pickName("s1", "s2", "s3") }
+func (b *opBuilder) schedulePath() string { return "/v1/schedules/" + b.pickName("s1", "s2", "s3") }
 
-func (g *opBuilder) randomScheduleTiming() jsonObject {
+func (b *opBuilder) randomScheduleTiming() jsonObject {
 	return withFields(jsonObject{
-		"expressions": pick(g, "@every 1s", "@every 1s", "@every 2s", "@every 5s", "* * * * *"),
-		"overlap":     pick(g, "allow", "skip", "queue_one", "queue_one", "queue_one", "cancel_running"),
-	}, g.randomFields(10,
-		"jitter", "500ms", "timezone", "Europe/Berlin", "end", secondsFromNow(20), "start", secondsFromNow(g.IntN(10)-5),
-		"exclude", []any{}, "description", "", "catch_up", pick(g, jsonObject{"policy": "none"}, jsonObject{"policy": "all", "max": 3}),
+		"expressions": pick(b, "@every 1s", "@every 1s", "@every 2s", "@every 5s", "* * * * *"),
+		"overlap":     pick(b, "allow", "skip", "queue_one", "queue_one", "queue_one", "cancel_running"),
+	}, b.randomFields(10,
+		"jitter", "500ms", "timezone", "Europe/Berlin", "end", secondsFromNow(20), "start", secondsFromNow(b.IntN(10)-5),
+		"exclude", []any{}, "description", "", "catch_up", pick(b, jsonObject{"policy": "none"}, jsonObject{"policy": "all", "max": 3}),
 	))
 }
 
@@ -275,7 +275,7 @@ var scheduleRequests = []weightedGenerator{
 	{6, func(g *opBuilder) { g.delete(pick(g, g.schedulePath(), "/v1/schedules/local")) }},
 }
 
-func (g *opBuilder) agentPath() string { return "/v1/agents/" + g.randomAgent() }
+func (b *opBuilder) agentPath() string { return "/v1/agents/" + b.randomAgent() }
 
 var agentRequests = []weightedGenerator{
 	{4, func(g *opBuilder) {
@@ -361,8 +361,8 @@ var faultOperations = []weightedGenerator{
 	{12, func(g *opBuilder) { g.add(operation{Do: doStartAgent, Agent: g.randomAgent()}) }},
 }
 
-func (g *opBuilder) startAgents() {
+func (b *opBuilder) startAgents() {
 	for _, name := range agentNames {
-		g.add(operation{Do: doStartAgent, Agent: name})
+		b.add(operation{Do: doStartAgent, Agent: name})
 	}
 }

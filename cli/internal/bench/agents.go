@@ -44,9 +44,9 @@ const connectTimeout = 30 * time.Second
 
 // connectAgents connects agents, to the nodes in turn, and returns when all are connected.
 // After an error none is.
-func (r *benchmark) connectAgents(ctx context.Context, cfg agentPoolConfig) (*agentPool, error) {
+func (b *benchmark) connectAgents(ctx context.Context, cfg agentPoolConfig) (*agentPool, error) {
 	agentCtx, end := context.WithCancel(context.WithoutCancel(ctx))
-	w := &agentPool{bench: r, cancel: end, httpClient: &http.Client{Transport: &http.Transport{MaxIdleConns: 1, TLSClientConfig: r.tlsConfig}}}
+	w := &agentPool{bench: b, cancel: end, httpClient: &http.Client{Transport: &http.Transport{MaxIdleConns: 1, TLSClientConfig: b.tlsConfig}}}
 	err := w.connect(ctx, agentCtx, cfg)
 	if err != nil {
 		w.disconnect()
@@ -55,7 +55,7 @@ func (r *benchmark) connectAgents(ctx context.Context, cfg agentPoolConfig) (*ag
 	return w, nil
 }
 
-func (w *agentPool) connect(ctx, agentCtx context.Context, cfg agentPoolConfig) error {
+func (p *agentPool) connect(ctx, agentCtx context.Context, cfg agentPoolConfig) error {
 	failed := make(chan error, cfg.agentCount)
 	semaphore := make(chan struct{}, cfg.connectConcurrency)
 	progress := time.NewTimer(connectTimeout)
@@ -68,7 +68,7 @@ func (w *agentPool) connect(ctx, agentCtx context.Context, cfg agentPoolConfig) 
 		case err := <-failed:
 			return err
 		case <-progress.C:
-			return fmt.Errorf("no further agent was connected for %s, with %d of %d connected", connectTimeout, w.connectedCount.Load(), cfg.agentCount)
+			return fmt.Errorf("no further agent was connected for %s, with %d of %d connected", connectTimeout, p.connectedCount.Load(), cfg.agentCount)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -77,14 +77,14 @@ func (w *agentPool) connect(ctx, agentCtx context.Context, cfg agentPoolConfig) 
 		if err := wait(semaphore); err != nil {
 			return err
 		}
-		a, err := w.newAgent(i, cfg, sync.OnceFunc(func() {
-			w.connectedCount.Add(1)
+		a, err := p.newAgent(i, cfg, sync.OnceFunc(func() {
+			p.connectedCount.Add(1)
 			<-semaphore
 		}))
 		if err != nil {
 			return err
 		}
-		w.wg.Go(func() {
+		p.wg.Go(func() {
 			if err := a.Run(agentCtx); err != nil {
 				failed <- err
 			}
@@ -98,15 +98,15 @@ func (w *agentPool) connect(ctx, agentCtx context.Context, cfg agentPoolConfig) 
 	return nil
 }
 
-func (w *agentPool) newAgent(i int, cfg agentPoolConfig, connected func()) (*agent.Agent, error) {
-	r := w.bench
+func (p *agentPool) newAgent(i int, cfg agentPoolConfig, connected func()) (*agent.Agent, error) {
+	r := p.bench
 	a, err := agent.New(agent.Config{
 		Addrs: []string{r.targets[i%len(r.targets)].baseURL}, Token: r.cfg.Token, Insecure: r.cfg.Insecure,
 		ID: fmt.Sprintf("%s-%05d", cfg.idPrefix, i+1), Name: fmt.Sprintf("%s-%05d", cfg.idPrefix, i+1), Group: cfg.queue,
-		Queues: []string{cfg.queue}, Slots: cfg.slots, DrainTimeout: 5 * time.Second, HTTP: w.httpClient, Log: r.cfg.Log,
+		Queues: []string{cfg.queue}, Slots: cfg.slots, DrainTimeout: 5 * time.Second, HTTP: p.httpClient, Log: r.cfg.Log,
 		Hooks: agent.Hooks{
 			Connected:    func(string) { connected() },
-			Disconnected: func(_ string, err error) { w.onDisconnect(err) },
+			Disconnected: func(_ string, err error) { p.onDisconnect(err) },
 			Recorded: func(j *agent.RawJob, accepted bool) {
 				if !accepted {
 					r.counters.rejectedResults.Add(1)
@@ -132,61 +132,61 @@ func (w *agentPool) newAgent(i int, cfg agentPoolConfig, connected func()) (*age
 }
 
 // onDisconnect counts a connection that ended.
-func (w *agentPool) onDisconnect(err error) {
-	if w.closing.Load() {
+func (p *agentPool) onDisconnect(err error) {
+	if p.closing.Load() {
 		return
 	}
-	w.lostConnections.Add(1)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.firstErr == nil {
-		w.firstErr = err
+	p.lostConnections.Add(1)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.firstErr == nil {
+		p.firstErr = err
 	}
 }
 
 // err is why connections were lost; nil when none was.
-func (w *agentPool) err() error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.firstErr == nil {
+func (p *agentPool) err() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.firstErr == nil {
 		return nil
 	}
-	return fmt.Errorf("%d connections of agents were lost: %w", w.lostConnections.Load(), w.firstErr)
+	return fmt.Errorf("%d connections of agents were lost: %w", p.lostConnections.Load(), p.firstErr)
 }
 
 // disconnect ends all agents, and waits until they have left.
-func (w *agentPool) disconnect() {
-	w.closing.Store(true)
-	w.cancel()
-	w.wg.Wait()
-	w.httpClient.CloseIdleConnections()
+func (p *agentPool) disconnect() {
+	p.closing.Store(true)
+	p.cancel()
+	p.wg.Wait()
+	p.httpClient.CloseIdleConnections()
 }
 
 // onJobStart is called by the handler of each job.
-func (r *benchmark) onJobStart(i int, j *agent.RawJob) {
-	now := r.elapsed()
-	c := r.counters
+func (b *benchmark) onJobStart(i int, j *agent.RawJob) {
+	now := b.elapsed()
+	c := b.counters
 	if j.Attempt > 1 {
 		c.repeatedAttempts.Add(1)
 		return
 	}
-	if due, ok := parseTimestamp(j.Payload); ok && r.measuredInterval.contains(due) {
-		r.startLatency.add(i, now-due)
+	if due, ok := parseTimestamp(j.Payload); ok && b.measuredInterval.contains(due) {
+		b.startLatency.add(i, now-due)
 	}
 }
 
 // onJobRecorded is called when the cluster has recorded a result, as far as the agent can know.
-func (r *benchmark) onJobRecorded(i int, j *agent.RawJob) {
-	now := r.elapsed()
-	c := r.counters
+func (b *benchmark) onJobRecorded(i int, j *agent.RawJob) {
+	now := b.elapsed()
+	c := b.counters
 	c.lastResultTime.Store(int64(now))
-	if r.measuredInterval.contains(now) {
+	if b.measuredInterval.contains(now) {
 		c.measuredRecorded.Add(1)
 	}
-	if due, ok := parseTimestamp(j.Payload); ok && r.measuredInterval.contains(due) {
-		r.resultLatency.add(i, now-due)
+	if due, ok := parseTimestamp(j.Payload); ok && b.measuredInterval.contains(due) {
+		b.resultLatency.add(i, now-due)
 	}
-	r.inflight.release(1)
+	b.inflight.release(1)
 }
 
 // errStalled means that jobs are not executed although somebody could.
@@ -197,17 +197,17 @@ const stallTimeout = 30 * time.Second
 
 // waitForResults waits until everything that was acknowledged is recorded. When agents were not
 // told of every result, the cluster is asked.
-func (r *benchmark) waitForResults(ctx context.Context) error {
+func (b *benchmark) waitForResults(ctx context.Context) error {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	last, since := int64(-1), time.Now()
 	for {
-		done, want := r.finishedJobCount(), r.counters.ackedJobs.Load()
+		done, want := b.finishedJobCount(), b.counters.ackedJobs.Load()
 		if done >= want {
-			if r.counters.droppedResults.Load() == 0 {
+			if b.counters.droppedResults.Load() == 0 {
 				return nil
 			}
-			if remaining, _, err := r.countUnfinishedJobs(ctx); err != nil || remaining == 0 {
+			if remaining, _, err := b.countUnfinishedJobs(ctx); err != nil || remaining == 0 {
 				return err
 			}
 		}
@@ -226,6 +226,6 @@ func (r *benchmark) waitForResults(ctx context.Context) error {
 }
 
 // finishedJobCount is how many results are recorded, as far as is known here.
-func (r *benchmark) finishedJobCount() int64 {
-	return r.counters.recordedResults.Load() + r.counters.droppedResults.Load()
+func (b *benchmark) finishedJobCount() int64 {
+	return b.counters.recordedResults.Load() + b.counters.droppedResults.Load()
 }

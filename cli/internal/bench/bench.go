@@ -120,43 +120,43 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 }
 
 // elapsed is the clock of the measurement: monotonic, from its beginning.
-func (r *benchmark) elapsed() time.Duration { return time.Since(r.startTime) }
+func (b *benchmark) elapsed() time.Duration { return time.Since(b.startTime) }
 
 // sampleInterval keeps the samples of a long run to a number that can be drawn.
-func (r *benchmark) sampleInterval() time.Duration {
+func (b *benchmark) sampleInterval() time.Duration {
 	// A sample costs a node with thousands of sockets as much as 100 heartbeats. And one of three nodes
 	// keeps two cores busy for 20 ms: once a second, that would be the p99 of an idle cluster.
-	if r.cfg.Mode == IdleAgents || r.cfg.Mode == Latency {
-		return max(10*time.Second, r.cfg.Duration/300)
+	if b.cfg.Mode == IdleAgents || b.cfg.Mode == Latency {
+		return max(10*time.Second, b.cfg.Duration/300)
 	}
-	return max(time.Second, r.cfg.Duration/300)
+	return max(time.Second, b.cfg.Duration/300)
 }
 
 // measure does what the mode is about, and all that follows.
-func (r *benchmark) measure(ctx context.Context) (*Report, error) {
+func (b *benchmark) measure(ctx context.Context) (*Report, error) {
 	var err error
-	switch r.cfg.Mode {
+	switch b.cfg.Mode {
 	case Submit:
-		err = r.measureSubmit(ctx)
+		err = b.measureSubmit(ctx)
 	case Process:
-		err = r.measureProcess(ctx)
+		err = b.measureProcess(ctx)
 	case EndToEnd, Latency:
-		err = r.measureEndToEnd(ctx)
+		err = b.measureEndToEnd(ctx)
 	case Calls:
-		err = r.measureCalls(ctx)
+		err = b.measureCalls(ctx)
 	case IdleAgents:
-		err = r.measureIdleAgents(ctx)
+		err = b.measureIdleAgents(ctx)
 	}
-	measured := err == nil || r.measuredInterval.length() > 0 && r.measuredInterval.length() < unboundedDuration || r.idleAgentCost != nil
-	rep := r.buildReport()
+	measured := err == nil || b.measuredInterval.length() > 0 && b.measuredInterval.length() < unboundedDuration || b.idleAgentCost != nil
+	rep := b.buildReport()
 	rep.Interrupted = ctx.Err() != nil
 	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	verifyErr := r.verifyCounts(cleanupCtx, rep, err == nil)
-	after, fetchErr := r.fetchClusterState(cleanupCtx)
-	cleanupErr := r.cleanup(cleanupCtx)
+	verifyErr := b.verifyCounts(cleanupCtx, rep, err == nil)
+	after, fetchErr := b.fetchClusterState(cleanupCtx)
+	cleanupErr := b.cleanup(cleanupCtx)
 	if fetchErr == nil {
-		rep.Notes = append(rep.Notes, r.initialState.interferenceNotes(after, r.queue)...)
+		rep.Notes = append(rep.Notes, b.initialState.interferenceNotes(after, b.queue)...)
 	}
 	if ctx.Err() != nil {
 		// That what was interrupted is incomplete is not worth telling.
@@ -169,97 +169,97 @@ func (r *benchmark) measure(ctx context.Context) (*Report, error) {
 }
 
 // measureSubmit measures submissions alone.
-func (r *benchmark) measureSubmit(ctx context.Context) error {
-	r.setStage("submitting", r.loadDuration(), r.counters.ackedJobs.Load)
-	return r.generateLoad(ctx)
+func (b *benchmark) measureSubmit(ctx context.Context) error {
+	b.setStage("submitting", b.loadDuration(), b.counters.ackedJobs.Load)
+	return b.generateLoad(ctx)
 }
 
 // measureProcess measures how fast jobs are executed that wait already.
-func (r *benchmark) measureProcess(ctx context.Context) error {
-	if err := r.client.PauseQueue(ctx, r.queue, "a benchmark fills it"); err != nil {
+func (b *benchmark) measureProcess(ctx context.Context) error {
+	if err := b.client.PauseQueue(ctx, b.queue, "a benchmark fills it"); err != nil {
 		return err
 	}
-	r.setStage("filling the queue", 0, r.counters.ackedJobs.Load)
-	err := r.generateLoad(ctx)
-	r.measuredInterval.set(0, 0) // what is measured has not begun
+	b.setStage("filling the queue", 0, b.counters.ackedJobs.Load)
+	err := b.generateLoad(ctx)
+	b.measuredInterval.set(0, 0) // what is measured has not begun
 	if err != nil {
 		return err
 	}
-	if err := r.connectConfiguredAgents(ctx); err != nil {
+	if err := b.connectConfiguredAgents(ctx); err != nil {
 		return err
 	}
-	r.setStage("executing", 0, r.finishedJobCount)
-	r.counters.measuredRecorded.Store(0)
-	start := r.elapsed()
-	r.measuredInterval.set(start, start+unboundedDuration)
-	r.sampleBoundary(ctx, true)
-	if err := r.client.ResumeQueue(ctx, r.queue); err != nil {
+	b.setStage("executing", 0, b.finishedJobCount)
+	b.counters.measuredRecorded.Store(0)
+	start := b.elapsed()
+	b.measuredInterval.set(start, start+unboundedDuration)
+	b.sampleBoundary(ctx, true)
+	if err := b.client.ResumeQueue(ctx, b.queue); err != nil {
 		return err
 	}
-	err = r.waitForResults(ctx)
-	r.endMeasurement(ctx, max(r.lastResultTime(), start))
+	err = b.waitForResults(ctx)
+	b.endMeasurement(ctx, max(b.lastResultTime(), start))
 	return err
 }
 
 // measureEndToEnd measures submitting and executing at the same time; with one job at a time
 // it measures the latency.
-func (r *benchmark) measureEndToEnd(ctx context.Context) error {
-	if err := r.connectConfiguredAgents(ctx); err != nil {
+func (b *benchmark) measureEndToEnd(ctx context.Context) error {
+	if err := b.connectConfiguredAgents(ctx); err != nil {
 		return err
 	}
-	r.setStage("submitting and executing", r.loadDuration(), r.finishedJobCount)
-	if err := r.generateLoad(ctx); err != nil {
+	b.setStage("submitting and executing", b.loadDuration(), b.finishedJobCount)
+	if err := b.generateLoad(ctx); err != nil {
 		return err
 	}
-	r.setStage("executing the rest", 0, r.finishedJobCount)
-	err := r.waitForResults(ctx)
-	if r.measuresUntilLastResult() {
-		r.endMeasurement(ctx, r.lastResultTime())
+	b.setStage("executing the rest", 0, b.finishedJobCount)
+	err := b.waitForResults(ctx)
+	if b.measuresUntilLastResult() {
+		b.endMeasurement(ctx, b.lastResultTime())
 	}
 	return err
 }
 
 // lastResultTime is when the newest result was recorded.
-func (r *benchmark) lastResultTime() time.Duration {
-	return time.Duration(r.counters.lastResultTime.Load())
+func (b *benchmark) lastResultTime() time.Duration {
+	return time.Duration(b.counters.lastResultTime.Load())
 }
 
 // connectConfiguredAgents connects the agents of the measurement.
-func (r *benchmark) connectConfiguredAgents(ctx context.Context) (err error) {
-	r.setStage("connecting agents", 0, func() int64 { return 0 })
-	r.agents, err = r.connectAgents(ctx, agentPoolConfig{agentCount: r.cfg.Agents, slots: r.cfg.Slots, queue: r.queue, idPrefix: r.queue, connectConcurrency: 16})
+func (b *benchmark) connectConfiguredAgents(ctx context.Context) (err error) {
+	b.setStage("connecting agents", 0, func() int64 { return 0 })
+	b.agents, err = b.connectAgents(ctx, agentPoolConfig{agentCount: b.cfg.Agents, slots: b.cfg.Slots, queue: b.queue, idPrefix: b.queue, connectConcurrency: 16})
 	return err
 }
 
 // loadDuration is how long load takes; zero when that is not known.
-func (r *benchmark) loadDuration() time.Duration {
-	if r.cfg.Jobs > 0 {
+func (b *benchmark) loadDuration() time.Duration {
+	if b.cfg.Jobs > 0 {
 		return 0
 	}
-	return r.cfg.Warmup + r.cfg.Duration
+	return b.cfg.Warmup + b.cfg.Duration
 }
 
 // sampleBoundary notes where the nodes and this process stand at an end of the measured time.
-func (r *benchmark) sampleBoundary(ctx context.Context, isStart bool) {
-	samples := r.sampler.sampleAll(context.WithoutCancel(ctx), r.elapsed)
-	for i, n := range r.sampler.nodes {
+func (b *benchmark) sampleBoundary(ctx context.Context, isStart bool) {
+	samples := b.sampler.sampleAll(context.WithoutCancel(ctx), b.elapsed)
+	for i, n := range b.sampler.nodes {
 		n.setBoundary(samples[i], isStart)
 	}
 	if isStart {
-		r.cpuAtStart = cpuTime()
+		b.cpuAtStart = cpuTime()
 	} else {
-		r.cpuAtEnd = cpuTime()
+		b.cpuAtEnd = cpuTime()
 	}
 }
 
 // setStage says what is going on.
-func (r *benchmark) setStage(name string, of time.Duration, done func() int64) {
-	r.stage.Store(&stage{name: name, start: r.elapsed(), duration: of, completedCount: done})
+func (b *benchmark) setStage(name string, of time.Duration, done func() int64) {
+	b.stage.Store(&stage{name: name, start: b.elapsed(), duration: of, completedCount: done})
 }
 
 // reportProgress calls Config.Progress until ctx ends.
-func (r *benchmark) reportProgress(ctx context.Context) {
-	if r.cfg.OnProgress == nil {
+func (b *benchmark) reportProgress(ctx context.Context) {
+	if b.cfg.OnProgress == nil {
 		return
 	}
 	tick := time.NewTicker(time.Second)
@@ -273,25 +273,25 @@ func (r *benchmark) reportProgress(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		s := r.stage.Load()
+		s := b.stage.Load()
 		if s == nil {
 			continue
 		}
 		if s != last {
 			last, done, at = s, 0, s.start
 		}
-		now, n := r.elapsed(), s.completedCount()
+		now, n := b.elapsed(), s.completedCount()
 		p := Progress{Stage: s.name, Elapsed: now - s.start, Duration: s.duration, Done: n}
 		p.Rate = float64(n-done) / max(now-at, time.Millisecond).Seconds()
 		done, at = n, now
-		_, p.Errors = r.counters.errorCounts()
-		main := r.requestLatency
-		if r.cfg.executesJobs() {
-			main = r.startLatency
-			p.OutstandingJobs = r.counters.ackedJobs.Load() - r.finishedJobCount()
+		_, p.Errors = b.counters.errorCounts()
+		main := b.requestLatency
+		if b.cfg.executesJobs() {
+			main = b.startLatency
+			p.OutstandingJobs = b.counters.ackedJobs.Load() - b.finishedJobCount()
 		}
 		p.P99 = main.summary().P99
-		r.cfg.OnProgress(p)
+		b.cfg.OnProgress(p)
 	}
 }
 

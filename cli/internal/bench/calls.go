@@ -12,17 +12,17 @@ import (
 
 // measureCalls measures round trips: an agent's handler, or those of all agents, answer over HTTP, and
 // nothing is recorded.
-func (r *benchmark) measureCalls(ctx context.Context) error {
-	if err := r.connectConfiguredAgents(ctx); err != nil {
+func (b *benchmark) measureCalls(ctx context.Context) error {
+	if err := b.connectConfiguredAgents(ctx); err != nil {
 		return err
 	}
-	for range r.cfg.SharedConnections {
-		line := r.client.NewCallConn()
+	for range b.cfg.SharedConnections {
+		line := b.client.NewCallConn()
 		defer line.Close()
-		r.callConns = append(r.callConns, line)
+		b.callConns = append(b.callConns, line)
 	}
-	r.setStage("calling agents", r.loadDuration(), r.counters.ackedJobs.Load)
-	return r.generateLoad(ctx)
+	b.setStage("calling agents", b.loadDuration(), b.counters.ackedJobs.Load)
+	return b.generateLoad(ctx)
 }
 
 // callOverSharedConn has an agent answer over a connection that the callers share.

@@ -13,22 +13,22 @@ import (
 
 // verifyCounts compares what was counted here with what the cluster has. When everything
 // went its way, every job has to be completed too.
-func (r *benchmark) verifyCounts(ctx context.Context, rep *Report, complete bool) error {
+func (b *benchmark) verifyCounts(ctx context.Context, rep *Report, complete bool) error {
 	c := &rep.CountCheck
-	n := r.counters
+	n := b.counters
 	c.Acked, c.Unknown, c.Rejected = n.ackedJobs.Load(), n.unknownOutcomeJobs.Load(), n.rejectedJobs.Load()
 	c.Recorded, c.RejectedResults, c.RepeatedAttempts, c.DroppedResults = n.recordedResults.Load(), n.rejectedResults.Load(), n.repeatedAttempts.Load(), n.droppedResults.Load()
-	if !r.cfg.createsJobs() || c.Acked+c.Unknown == 0 {
+	if !b.cfg.createsJobs() || c.Acked+c.Unknown == 0 {
 		c.Consistent = true
 		return nil
 	}
-	r.setStage("comparing the counts", 0, func() int64 { return 0 })
+	b.setStage("comparing the counts", 0, func() int64 { return 0 })
 	var err error
-	if c.ServerCounts, c.Deleted, err = r.countJobs(ctx); err != nil {
+	if c.ServerCounts, c.Deleted, err = b.countJobs(ctx); err != nil {
 		c.Problem = "the cluster could not be asked: " + err.Error()
 		return fmt.Errorf("%w: %s", ErrCountMismatch, c.Problem)
 	}
-	if c.Problem = c.describeMismatch(complete && r.cfg.executesJobs()); c.Problem != "" {
+	if c.Problem = c.describeMismatch(complete && b.cfg.executesJobs()); c.Problem != "" {
 		return fmt.Errorf("%w: %s", ErrCountMismatch, c.Problem)
 	}
 	c.Consistent = true
@@ -59,19 +59,19 @@ func (c *CountCheck) describeMismatch(complete bool) string {
 // countJobs asks for the jobs of the queue by state, and how many were deleted since the
 // beginning. Deleted jobs are not counted by queue, so they are looked at only when
 // some of this queue can be among them.
-func (r *benchmark) countJobs(ctx context.Context) (byState map[job.State]int64, deleted int64, err error) {
+func (b *benchmark) countJobs(ctx context.Context) (byState map[job.State]int64, deleted int64, err error) {
 	for start := time.Now(); time.Since(start) < retentionSweepTimeout; {
-		before := r.countDeletedJobs(ctx)
-		q, err := r.client.Queue(ctx, r.queue, true)
+		before := b.countDeletedJobs(ctx)
+		q, err := b.client.Queue(ctx, b.queue, true)
 		if err != nil {
 			return nil, 0, err
 		}
-		deleted = r.countDeletedJobs(ctx)
-		if r.cfg.Retention == 0 || r.elapsed() < r.cfg.Retention {
+		deleted = b.countDeletedJobs(ctx)
+		if b.cfg.Retention == 0 || b.elapsed() < b.cfg.Retention {
 			return q.Counts, 0, nil
 		}
 		if before == deleted {
-			return q.Counts, deleted - r.initialState.deletedJobs, nil
+			return q.Counts, deleted - b.initialState.deletedJobs, nil
 		}
 		if !ctxutil.Sleep(ctx, pollInterval) {
 			return nil, 0, context.Cause(ctx)
@@ -85,8 +85,8 @@ func (r *benchmark) countJobs(ctx context.Context) (byState map[job.State]int64,
 const retentionSweepTimeout = 3 * time.Minute
 
 // countDeletedJobs is how many jobs were deleted at the end of their retention, on all nodes.
-func (r *benchmark) countDeletedJobs(ctx context.Context) (n int64) {
-	for _, s := range r.sampler.sampleAll(ctx, r.elapsed) {
+func (b *benchmark) countDeletedJobs(ctx context.Context) (n int64) {
+	for _, s := range b.sampler.sampleAll(ctx, b.elapsed) {
 		n += s.DeletedJobs
 	}
 	return n
@@ -101,28 +101,28 @@ const (
 // cleanup executes what is left in the queue, and lets the agents go. There is nothing
 // faster to get rid of many jobs, and it leaves them in order: completed, and deleted
 // at the end of their retention.
-func (r *benchmark) cleanup(ctx context.Context) error {
+func (b *benchmark) cleanup(ctx context.Context) error {
 	defer func() {
-		if r.agents != nil {
-			r.setStage("disconnecting agents", 0, r.agents.connectedCount.Load)
-			r.agents.disconnect()
+		if b.agents != nil {
+			b.setStage("disconnecting agents", 0, b.agents.connectedCount.Load)
+			b.agents.disconnect()
 		}
 	}()
-	if r.cfg.KeepJobs || !r.cfg.createsJobs() {
+	if b.cfg.KeepJobs || !b.cfg.createsJobs() {
 		return nil
 	}
-	remaining, paused, err := r.countUnfinishedJobs(ctx)
+	remaining, paused, err := b.countUnfinishedJobs(ctx)
 	if err != nil || remaining == 0 {
 		return err
 	}
-	r.setStage("executing what is left", 0, r.finishedJobCount)
+	b.setStage("executing what is left", 0, b.finishedJobCount)
 	if paused {
-		if err := r.client.ResumeQueue(ctx, r.queue); err != nil {
+		if err := b.client.ResumeQueue(ctx, b.queue); err != nil {
 			return fmt.Errorf("clean up: %w", err)
 		}
 	}
-	if r.agents == nil {
-		r.agents, err = r.connectAgents(ctx, agentPoolConfig{agentCount: cleanupAgentCount, slots: cleanupSlots, queue: r.queue, idPrefix: r.queue + "-clean", connectConcurrency: cleanupAgentCount})
+	if b.agents == nil {
+		b.agents, err = b.connectAgents(ctx, agentPoolConfig{agentCount: cleanupAgentCount, slots: cleanupSlots, queue: b.queue, idPrefix: b.queue + "-clean", connectConcurrency: cleanupAgentCount})
 		if err != nil {
 			return fmt.Errorf("clean up: %w", err)
 		}
@@ -133,9 +133,9 @@ func (r *benchmark) cleanup(ctx context.Context) error {
 			last, since = remaining, time.Now()
 		}
 		if time.Since(since) > stallTimeout || !ctxutil.Sleep(ctx, pollInterval) {
-			return fmt.Errorf("clean up: %d jobs are left in the queue %s", remaining, r.queue)
+			return fmt.Errorf("clean up: %d jobs are left in the queue %s", remaining, b.queue)
 		}
-		if remaining, _, err = r.countUnfinishedJobs(ctx); err != nil {
+		if remaining, _, err = b.countUnfinishedJobs(ctx); err != nil {
 			return fmt.Errorf("clean up: %w", err)
 		}
 	}
@@ -143,8 +143,8 @@ func (r *benchmark) cleanup(ctx context.Context) error {
 }
 
 // countUnfinishedJobs is how many jobs of the queue have not ended.
-func (r *benchmark) countUnfinishedJobs(ctx context.Context) (n int64, paused bool, err error) {
-	q, err := r.client.Queue(ctx, r.queue, true)
+func (b *benchmark) countUnfinishedJobs(ctx context.Context) (n int64, paused bool, err error) {
+	q, err := b.client.Queue(ctx, b.queue, true)
 	if errors.Is(err, job.ErrQueueNotFound) {
 		return 0, false, nil
 	}
@@ -168,12 +168,12 @@ type clusterState struct {
 }
 
 // fetchClusterState asks how the cluster stands.
-func (r *benchmark) fetchClusterState(ctx context.Context) (clusterState, error) {
-	cl, err := r.client.Cluster(ctx)
+func (b *benchmark) fetchClusterState(ctx context.Context) (clusterState, error) {
+	cl, err := b.client.Cluster(ctx)
 	if err != nil {
 		return clusterState{}, err
 	}
-	queues, err := r.client.Queues(ctx)
+	queues, err := b.client.Queues(ctx)
 	if err != nil {
 		return clusterState{}, err
 	}
@@ -181,10 +181,10 @@ func (r *benchmark) fetchClusterState(ctx context.Context) (clusterState, error)
 	for _, q := range queues {
 		s.countsByQueue[q.Name] = maps.Clone(q.Counts)
 	}
-	for _, x := range r.sampler.sampleAll(ctx, r.elapsed) {
+	for _, x := range b.sampler.sampleAll(ctx, b.elapsed) {
 		s.deletedJobs += x.DeletedJobs
 	}
-	if err := r.sampler.err(); err != nil {
+	if err := b.sampler.err(); err != nil {
 		return clusterState{}, fmt.Errorf("look at the metrics: %w", err)
 	}
 	return s, nil

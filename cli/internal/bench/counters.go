@@ -62,23 +62,23 @@ func (c *counters) errorCounts() (kinds map[string]ErrorCount, total int64) {
 type timeRange struct{ start, end atomic.Int64 }
 
 // set makes [begin, end) the measured time.
-func (s *timeRange) set(start, end time.Duration) {
-	s.end.Store(int64(end))
-	s.start.Store(int64(start))
+func (r *timeRange) set(start, end time.Duration) {
+	r.end.Store(int64(end))
+	r.start.Store(int64(start))
 }
 
 // endAt ends it at t, when that is earlier.
-func (s *timeRange) endAt(t time.Duration) {
-	if int64(t) < s.end.Load() {
-		s.end.Store(max(int64(t), s.start.Load()))
+func (r *timeRange) endAt(t time.Duration) {
+	if int64(t) < r.end.Load() {
+		r.end.Store(max(int64(t), r.start.Load()))
 	}
 }
 
-func (s *timeRange) contains(t time.Duration) bool {
-	return int64(t) < s.end.Load() && int64(t) >= s.start.Load()
+func (r *timeRange) contains(t time.Duration) bool {
+	return int64(t) < r.end.Load() && int64(t) >= r.start.Load()
 }
 
-func (s *timeRange) length() time.Duration { return time.Duration(s.end.Load() - s.start.Load()) }
+func (r *timeRange) length() time.Duration { return time.Duration(r.end.Load() - r.start.Load()) }
 
 // truncate shortens a text to n bytes or a little more.
 func truncate(s string, n int) string {

@@ -11,30 +11,30 @@ import (
 )
 
 // measureIdleAgents connects agents and holds them.
-func (r *benchmark) measureIdleAgents(ctx context.Context) error {
-	start := r.elapsed()
-	r.measuredInterval.set(start, start+unboundedDuration)
-	r.sampleBoundary(ctx, true)
-	idle := &IdleAgentCost{Agents: r.cfg.Agents}
-	all, err := r.connectAgents(ctx, agentPoolConfig{
-		agentCount: r.cfg.Agents, slots: r.cfg.Slots, queue: r.queue, idPrefix: r.queue, connectConcurrency: r.cfg.Connections,
+func (b *benchmark) measureIdleAgents(ctx context.Context) error {
+	start := b.elapsed()
+	b.measuredInterval.set(start, start+unboundedDuration)
+	b.sampleBoundary(ctx, true)
+	idle := &IdleAgentCost{Agents: b.cfg.Agents}
+	all, err := b.connectAgents(ctx, agentPoolConfig{
+		agentCount: b.cfg.Agents, slots: b.cfg.Slots, queue: b.queue, idPrefix: b.queue, connectConcurrency: b.cfg.Connections,
 	})
 	if err != nil {
 		return err
 	}
-	r.agents = all
-	idle.ConnectSeconds = (r.elapsed() - start).Seconds()
-	idle.ConnectRate = float64(r.cfg.Agents) / max(idle.ConnectSeconds, 1e-9)
-	r.setStage("holding the agents", r.cfg.Duration, all.connectedCount.Load)
-	connected := r.sampler.sampleAll(ctx, r.elapsed)
-	held := r.elapsed()
-	ctxutil.Sleep(ctx, r.cfg.Duration)
-	r.measuredInterval.endAt(r.elapsed())
-	r.sampleBoundary(ctx, false)
-	seconds := (r.elapsed() - held).Seconds()
+	b.agents = all
+	idle.ConnectSeconds = (b.elapsed() - start).Seconds()
+	idle.ConnectRate = float64(b.cfg.Agents) / max(idle.ConnectSeconds, 1e-9)
+	b.setStage("holding the agents", b.cfg.Duration, all.connectedCount.Load)
+	connected := b.sampler.sampleAll(ctx, b.elapsed)
+	held := b.elapsed()
+	ctxutil.Sleep(ctx, b.cfg.Duration)
+	b.measuredInterval.endAt(b.elapsed())
+	b.sampleBoundary(ctx, false)
+	seconds := (b.elapsed() - held).Seconds()
 	var rssGrowth, heap, fds, goroutines int64
 	var cpu float64
-	for i, n := range r.sampler.nodes {
+	for i, n := range b.sampler.nodes {
 		idle.Sessions += n.atEnd.Sessions
 		idle.Messages += n.atEnd.agentMessages - connected[i].agentMessages
 		cpu += n.atEnd.CPUSeconds - connected[i].CPUSeconds
@@ -43,13 +43,13 @@ func (r *benchmark) measureIdleAgents(ctx context.Context) error {
 		fds += n.atEnd.FDs - n.atStart.FDs
 		goroutines += n.atEnd.Goroutines - n.atStart.Goroutines
 	}
-	each := float64(max(r.cfg.Agents, 1))
+	each := float64(max(b.cfg.Agents, 1))
 	idle.LostConnections = all.lostConnections.Load()
 	idle.BytesPerAgent, idle.HeapPerAgent = float64(rssGrowth)/each, float64(heap)/each
 	idle.FDsPerAgent, idle.GoroutinesPerAgent = float64(fds)/each, float64(goroutines)/each
 	idle.CPUs = cpu / max(seconds, 1e-9)
 	idle.MessagesPerAgent = float64(idle.Messages) / each / max(seconds, 1e-9)
-	r.idleAgentCost = idle
+	b.idleAgentCost = idle
 	if err := all.err(); err != nil && ctx.Err() == nil {
 		return err
 	}
@@ -64,20 +64,20 @@ const reservedFDs = 64
 
 // checkFileLimits says before anything is done whether as many connections can be open
 // as are wanted: here, on each node, and between two addresses.
-func (r *benchmark) checkFileLimits() error {
-	want := r.cfg.Connections + reservedFDs
-	if r.cfg.Mode != Submit {
-		want += r.cfg.Agents
+func (b *benchmark) checkFileLimits() error {
+	want := b.cfg.Connections + reservedFDs
+	if b.cfg.Mode != Submit {
+		want += b.cfg.Agents
 	}
 	if limit := maxOpenFiles(); limit > 0 && uint64(want) > limit {
 		return fmt.Errorf("%d connections need more open files than this process may have, which is %d; raise the limit (`ulimit -n %d`, as root or in limits.conf), or use fewer",
 			want-reservedFDs, limit, want)
 	}
-	each := (want + len(r.targets) - 1) / len(r.targets)
+	each := (want + len(b.targets) - 1) / len(b.targets)
 	if ports := ephemeralPortCount(); ports > 0 && each > ports {
 		return fmt.Errorf("%d connections to one address need more ports than this machine has for them, which is %d; name more nodes, or widen net.ipv4.ip_local_port_range", each, ports)
 	}
-	for _, n := range r.sampler.nodes {
+	for _, n := range b.sampler.nodes {
 		n.mu.Lock()
 		s := n.samples[len(n.samples)-1]
 		n.mu.Unlock()

@@ -12,35 +12,35 @@ import (
 // generateLoad submits until the measured time is over, cfg.Jobs are submitted, or ctx
 // ends. What is on its way then is waited for. The error is why the cluster can't
 // be loaded.
-func (r *benchmark) generateLoad(ctx context.Context) error {
+func (b *benchmark) generateLoad(ctx context.Context) error {
 	inner, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	start := r.elapsed()
-	end := start + r.cfg.Warmup + r.cfg.Duration
-	r.measuredInterval.set(start+r.cfg.Warmup, end)
-	if r.cfg.Jobs > 0 && r.cfg.Rate == 0 {
+	start := b.elapsed()
+	end := start + b.cfg.Warmup + b.cfg.Duration
+	b.measuredInterval.set(start+b.cfg.Warmup, end)
+	if b.cfg.Jobs > 0 && b.cfg.Rate == 0 {
 		end = start + unboundedDuration
-		r.measuredInterval.set(start, end)
+		b.measuredInterval.set(start, end)
 	}
 	// Nobody waits longer for a cluster that records nothing.
 	limited, cancel := context.WithTimeout(inner, end-start)
 	defer cancel()
-	defer r.inflight.closeWhenDone(limited)()
-	next := r.closedLoopTickets(inner, end)
+	defer b.inflight.closeWhenDone(limited)()
+	next := b.closedLoopTickets(inner, end)
 	var pacerWG sync.WaitGroup
-	if r.cfg.Rate > 0 {
-		p := newPacer(r.cfg.Rate, r.cfg.BatchSize, r.elapsed, r.sleep)
+	if b.cfg.Rate > 0 {
+		p := newPacer(b.cfg.Rate, b.cfg.BatchSize, b.elapsed, b.sleep)
 		pacerWG.Go(func() { p.run(inner, start, end) })
-		next = r.openLoopTickets(p, end)
+		next = b.openLoopTickets(p, end)
 	}
 	var all, samplerWG sync.WaitGroup
 	samplerWG.Go(func() {
-		if ctxutil.Sleep(inner, time.Duration(r.measuredInterval.start.Load())-r.elapsed()) {
-			r.sampleBoundary(inner, true)
+		if ctxutil.Sleep(inner, time.Duration(b.measuredInterval.start.Load())-b.elapsed()) {
+			b.sampleBoundary(inner, true)
 		}
 	})
-	for i := range r.cfg.Connections {
-		s := &sender{bench: r, connIndex: i, targetIndex: i % len(r.targets), conn: conn{dial: r.dial}}
+	for i := range b.cfg.Connections {
+		s := &sender{bench: b, connIndex: i, targetIndex: i % len(b.targets), conn: conn{dial: b.dial}}
 		all.Go(func() {
 			defer s.conn.close()
 			for inner.Err() == nil {
@@ -49,7 +49,7 @@ func (r *benchmark) generateLoad(ctx context.Context) error {
 					return
 				}
 				send := s.send
-				if len(r.callConns) > 0 {
+				if len(b.callConns) > 0 {
 					send = s.callOverSharedConn
 				}
 				if err := send(inner, t); err != nil {
@@ -63,8 +63,8 @@ func (r *benchmark) generateLoad(ctx context.Context) error {
 	fail(nil)
 	pacerWG.Wait()
 	samplerWG.Wait()
-	if !r.measuresUntilLastResult() || err != nil {
-		r.endMeasurement(ctx, r.elapsed())
+	if !b.measuresUntilLastResult() || err != nil {
+		b.endMeasurement(ctx, b.elapsed())
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -74,33 +74,33 @@ func (r *benchmark) generateLoad(ctx context.Context) error {
 
 // measuresUntilLastResult reports whether the measured time goes on until the last result is
 // recorded.
-func (r *benchmark) measuresUntilLastResult() bool {
-	return r.cfg.executesJobs() && r.cfg.Jobs > 0 && r.cfg.Rate == 0
+func (b *benchmark) measuresUntilLastResult() bool {
+	return b.cfg.executesJobs() && b.cfg.Jobs > 0 && b.cfg.Rate == 0
 }
 
 // endMeasurement ends the measured time at t, or where it ended before.
-func (r *benchmark) endMeasurement(ctx context.Context, t time.Duration) {
-	r.measuredInterval.endAt(t)
-	r.sampleBoundary(ctx, false)
+func (b *benchmark) endMeasurement(ctx context.Context, t time.Duration) {
+	b.measuredInterval.endAt(t)
+	b.sampleBoundary(ctx, false)
 }
 
 // unboundedDuration is longer than any measurement.
 const unboundedDuration = 10000 * time.Hour
 
 // closedLoopTickets gives out a ticket whenever it is asked, and there is room.
-func (r *benchmark) closedLoopTickets(ctx context.Context, end time.Duration) func() (requestTicket, bool) {
+func (b *benchmark) closedLoopTickets(ctx context.Context, end time.Duration) func() (requestTicket, bool) {
 	var remaining atomic.Int64
 	remaining.Store(unboundedDuration.Nanoseconds())
-	if r.cfg.Jobs > 0 {
-		remaining.Store(r.cfg.Jobs)
+	if b.cfg.Jobs > 0 {
+		remaining.Store(b.cfg.Jobs)
 	}
-	batch := int64(r.cfg.BatchSize)
+	batch := int64(b.cfg.BatchSize)
 	return func() (requestTicket, bool) {
 		n := int(min(batch, remaining.Add(-batch)+batch))
-		if n <= 0 || !r.inflight.acquire(n) || ctx.Err() != nil {
+		if n <= 0 || !b.inflight.acquire(n) || ctx.Err() != nil {
 			return requestTicket{}, false
 		}
-		now := r.elapsed()
+		now := b.elapsed()
 		return requestTicket{now, n}, now < end
 	}
 }
@@ -109,24 +109,24 @@ func (r *benchmark) closedLoopTickets(ctx context.Context, end time.Duration) fu
 // is over are not sent. They count with the time that they have waited, which is less
 // than they would have taken; to leave them out would make a cluster that can't
 // follow look better than it is.
-func (r *benchmark) openLoopTickets(p *pacer, end time.Duration) func() (requestTicket, bool) {
+func (b *benchmark) openLoopTickets(p *pacer, end time.Duration) func() (requestTicket, bool) {
 	var sent atomic.Int64
-	c := r.counters
+	c := b.counters
 	return func() (requestTicket, bool) {
 		for t := range p.tickets {
-			if r.cfg.Jobs > 0 && sent.Add(int64(t.jobCount)) > r.cfg.Jobs {
+			if b.cfg.Jobs > 0 && sent.Add(int64(t.jobCount)) > b.cfg.Jobs {
 				return t, false
 			}
-			now := r.elapsed()
-			if now-t.due > lateThreshold && r.measuredInterval.contains(t.due) {
+			now := b.elapsed()
+			if now-t.due > lateThreshold && b.measuredInterval.contains(t.due) {
 				c.lateRequests.Add(1)
 			}
 			if now < end || now-t.due <= lateThreshold {
 				return t, true
 			}
-			if r.measuredInterval.contains(t.due) {
+			if b.measuredInterval.contains(t.due) {
 				c.unsentRequests.Add(1)
-				r.requestLatency.add(0, now-t.due)
+				b.requestLatency.add(0, now-t.due)
 			}
 		}
 		return requestTicket{}, false

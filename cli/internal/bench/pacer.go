@@ -79,39 +79,39 @@ func newInflightLimiter(limit int) *inflightLimiter {
 }
 
 // closeWhenDone lets everybody go, and refuses everybody, once ctx has ended.
-func (w *inflightLimiter) closeWhenDone(ctx context.Context) (stop func() bool) {
+func (l *inflightLimiter) closeWhenDone(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.closed = true
-		w.available.Broadcast()
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.closed = true
+		l.available.Broadcast()
 	})
 }
 
 // acquire waits for room for n jobs. It reports false when there will be none.
-func (w *inflightLimiter) acquire(n int) bool {
-	if w.limit < 0 {
+func (l *inflightLimiter) acquire(n int) bool {
+	if l.limit < 0 {
 		return true
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for !w.closed && w.used+n > w.limit {
-		w.available.Wait()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for !l.closed && l.used+n > l.limit {
+		l.available.Wait()
 	}
-	if w.closed {
+	if l.closed {
 		return false
 	}
-	w.used += n
+	l.used += n
 	return true
 }
 
 // release makes room for n jobs.
-func (w *inflightLimiter) release(n int) {
-	if w.limit < 0 {
+func (l *inflightLimiter) release(n int) {
+	if l.limit < 0 {
 		return
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.used -= n
-	w.available.Broadcast()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.used -= n
+	l.available.Broadcast()
 }

@@ -136,46 +136,46 @@ type Progress struct {
 }
 
 // buildReport is what has been measured so far.
-func (r *benchmark) buildReport() *Report {
-	c, cfg := r.counters, r.cfg
+func (b *benchmark) buildReport() *Report {
+	c, cfg := b.counters, b.cfg
 	rep := &Report{
-		Mode: cfg.Mode, StartTime: r.startTime, Queue: r.queue, Version: r.initialState.version, Servers: r.initialState.serverCount,
+		Mode: cfg.Mode, StartTime: b.startTime, Queue: b.queue, Version: b.initialState.version, Servers: b.initialState.serverCount,
 		OpenLoop: cfg.Rate > 0, TargetRate: cfg.Rate, Connections: cfg.Connections, BatchSize: cfg.BatchSize, PayloadBytes: cfg.PayloadBytes,
 		Agents: cfg.Agents, Slots: cfg.Slots, InFlight: max(cfg.MaxInFlight, 0), WarmupSeconds: cfg.Warmup.Seconds(),
-		Seconds: r.measuredInterval.length().Seconds(), Requests: c.measuredRequests.Load(),
-		LateRequests: c.lateRequests.Load(), UnsentRequests: c.unsentRequests.Load(), ThrottledRequests: c.throttledRequests.Load(), Idle: r.idleAgentCost,
+		Seconds: b.measuredInterval.length().Seconds(), Requests: c.measuredRequests.Load(),
+		LateRequests: c.lateRequests.Load(), UnsentRequests: c.unsentRequests.Load(), ThrottledRequests: c.throttledRequests.Load(), Idle: b.idleAgentCost,
 	}
 	rep.Errors, _ = c.errorCounts()
 	switch cfg.Mode {
 	case Submit:
 		rep.Jobs = c.measuredAcked.Load()
-		rep.Latency = []LatencySummary{r.requestLatency.summary()}
+		rep.Latency = []LatencySummary{b.requestLatency.summary()}
 	case Process:
 		rep.Jobs = c.measuredRecorded.Load()
 	case EndToEnd, Latency:
 		rep.Jobs = c.measuredRecorded.Load()
-		rep.Latency = []LatencySummary{r.requestLatency.summary(), r.startLatency.summary(), r.resultLatency.summary()}
+		rep.Latency = []LatencySummary{b.requestLatency.summary(), b.startLatency.summary(), b.resultLatency.summary()}
 	case Calls:
 		rep.Jobs = c.measuredAcked.Load()
-		rep.Latency = []LatencySummary{r.requestLatency.summary(), r.startLatency.summary()}
+		rep.Latency = []LatencySummary{b.requestLatency.summary(), b.startLatency.summary()}
 	case IdleAgents:
 	}
 	rep.Rate = float64(rep.Jobs) / max(rep.Seconds, 1e-9)
-	start := time.Duration(r.measuredInterval.start.Load())
-	for _, n := range r.sampler.nodes {
+	start := time.Duration(b.measuredInterval.start.Load())
+	for _, n := range b.sampler.nodes {
 		rep.Nodes = append(rep.Nodes, n.usage(start))
 	}
-	if n := r.sampler.nodes[0]; n.atEnd.at > n.atStart.at {
-		rep.BenchCPUs = (r.cpuAtEnd - r.cpuAtStart).Seconds() / (n.atEnd.at - n.atStart.at).Seconds()
+	if n := b.sampler.nodes[0]; n.atEnd.at > n.atStart.at {
+		rep.BenchCPUs = (b.cpuAtEnd - b.cpuAtStart).Seconds() / (n.atEnd.at - n.atStart.at).Seconds()
 	}
-	if named := len(r.targets); named < rep.Servers {
+	if named := len(b.targets); named < rep.Servers {
 		rep.Notes = append(rep.Notes, unlistedNodesNote(named, rep.Servers))
 	}
-	if err := r.sampler.err(); err != nil {
+	if err := b.sampler.err(); err != nil {
 		rep.Notes = append(rep.Notes, "the metrics of a node could not always be read: "+err.Error())
 	}
-	if r.agents != nil {
-		if err := r.agents.err(); err != nil {
+	if b.agents != nil {
+		if err := b.agents.err(); err != nil {
 			rep.Notes = append(rep.Notes, err.Error())
 		}
 	}

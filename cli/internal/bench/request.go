@@ -99,15 +99,15 @@ func (c templateConfig) encodeJob() []byte {
 }
 
 // fill writes the id of the request, and the time at which its jobs are due.
-func (f *requestTemplate) fill(id uint64, due time.Duration) {
-	putDigits(f.raw[f.idOffset:f.idOffset+requestIDDigits], id)
-	if len(f.timestampOffsets) == 0 {
+func (t *requestTemplate) fill(id uint64, due time.Duration) {
+	putDigits(t.raw[t.idOffset:t.idOffset+requestIDDigits], id)
+	if len(t.timestampOffsets) == 0 {
 		return
 	}
-	first := f.raw[f.timestampOffsets[0] : f.timestampOffsets[0]+timestampDigits]
+	first := t.raw[t.timestampOffsets[0] : t.timestampOffsets[0]+timestampDigits]
 	putDigits(first, uint64(max(due, 0)))
-	for _, at := range f.timestampOffsets[1:] {
-		copy(f.raw[at:at+timestampDigits], first)
+	for _, at := range t.timestampOffsets[1:] {
+		copy(t.raw[at:at+timestampDigits], first)
 	}
 }
 

@@ -87,12 +87,12 @@ func newMetricsSampler(targets []targetNode, token string) *metricsSampler {
 }
 
 // sampleAll takes a sample of every node, at the same time.
-func (w *metricsSampler) sampleAll(ctx context.Context, now func() time.Duration) []timedSample {
-	out := make([]timedSample, len(w.nodes))
+func (ms *metricsSampler) sampleAll(ctx context.Context, now func() time.Duration) []timedSample {
+	out := make([]timedSample, len(ms.nodes))
 	var all sync.WaitGroup
-	for i, n := range w.nodes {
+	for i, n := range ms.nodes {
 		all.Go(func() {
-			s, err := w.scrape(ctx, n.target)
+			s, err := ms.scrape(ctx, n.target)
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			if err != nil {
@@ -108,8 +108,8 @@ func (w *metricsSampler) sampleAll(ctx context.Context, now func() time.Duration
 }
 
 // err is why a node could not be looked at; nil when all could.
-func (w *metricsSampler) err() error {
-	for _, n := range w.nodes {
+func (ms *metricsSampler) err() error {
+	for _, n := range ms.nodes {
 		n.mu.Lock()
 		err := n.err
 		n.mu.Unlock()
@@ -121,7 +121,7 @@ func (w *metricsSampler) err() error {
 }
 
 // run takes a sample in every interval, until ctx ends.
-func (w *metricsSampler) run(ctx context.Context, every time.Duration, now func() time.Duration) {
+func (ms *metricsSampler) run(ctx context.Context, every time.Duration, now func() time.Duration) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
@@ -129,21 +129,21 @@ func (w *metricsSampler) run(ctx context.Context, every time.Duration, now func(
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			w.sampleAll(ctx, now)
+			ms.sampleAll(ctx, now)
 		}
 	}
 }
 
-func (w *metricsSampler) scrape(ctx context.Context, t targetNode) (Sample, error) {
+func (ms *metricsSampler) scrape(ctx context.Context, t targetNode) (Sample, error) {
 	url := t.baseURL + "/metrics"
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return Sample{}, err
 	}
-	if w.token != "" {
-		req.Header.Set("Authorization", "Bearer "+w.token)
+	if ms.token != "" {
+		req.Header.Set("Authorization", "Bearer "+ms.token)
 	}
-	resp, err := w.httpClient.Do(req)
+	resp, err := ms.httpClient.Do(req)
 	if err != nil {
 		return Sample{}, err
 	}

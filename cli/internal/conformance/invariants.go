@@ -14,7 +14,7 @@ type Violation struct {
 }
 
 // Error says both in one sentence.
-func (f *Violation) Error() string { return "expected " + f.Expected + "; got " + f.Got }
+func (v *Violation) Error() string { return "expected " + v.Expected + "; got " + v.Got }
 
 func newViolation(expected, got string, args ...any) *Violation {
 	return &Violation{Expected: expected, Got: fmt.Sprintf(got, args...)}
@@ -75,10 +75,10 @@ func newInvariants(slots int) *invariantChecker {
 }
 
 // nextMessageNumber numbers what the node sends.
-func (r *invariantChecker) nextMessageNumber() uint64 {
-	r.lastSentNumber++
-	r.sentNumbers[r.lastSentNumber] = true
-	return r.lastSentNumber
+func (i *invariantChecker) nextMessageNumber() uint64 {
+	i.lastSentNumber++
+	i.sentNumbers[i.lastSentNumber] = true
+	return i.lastSentNumber
 }
 
 func attemptName(h wire.HeldAttempt) string {
@@ -86,44 +86,44 @@ func attemptName(h wire.HeldAttempt) string {
 }
 
 // recordSent notes what the node is about to send.
-func (r *invariantChecker) recordSent(m *wire.Message, now time.Time) {
+func (i *invariantChecker) recordSent(m *wire.Message, now time.Time) {
 	switch {
 	case m.Welcome != nil:
-		r.recordDrops(m.Welcome.Drop, now)
+		i.recordDrops(m.Welcome.Drop, now)
 		lease := time.Duration(m.Welcome.Lease) * time.Millisecond
-		r.leaseMargin, r.nextLease = time.Duration(m.Welcome.Margin)*time.Millisecond, lease
-		r.lease = max(r.lease, lease)
+		i.leaseMargin, i.nextLease = time.Duration(m.Welcome.Margin)*time.Millisecond, lease
+		i.lease = max(i.lease, lease)
 	case m.Dispatch != nil:
-		r.recordDispatch(m.Dispatch, now)
+		i.recordDispatch(m.Dispatch, now)
 	case m.Beat != nil:
-		r.recordDrops(m.Beat.Drop, now)
+		i.recordDrops(m.Beat.Drop, now)
 	case m.ResultAck != nil:
-		if at := r.attempts[wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}]; at != nil {
-			at.closingMessageNumber = r.lastSentNumber + 1
+		if at := i.attempts[wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}]; at != nil {
+			at.closingMessageNumber = i.lastSentNumber + 1
 		}
 	case m.Cancel != nil:
 		id := wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence}
 		if m.Cancel.Drop {
-			r.recordDrops([]wire.HeldAttempt{id}, now)
-		} else if at := r.attempts[id]; at != nil {
+			i.recordDrops([]wire.HeldAttempt{id}, now)
+		} else if at := i.attempts[id]; at != nil {
 			at.cancelled = true
 		}
 	case m.Call != nil:
-		r.calls[m.Call.Call] = &call{credit: m.Call.Credit, fireAndForget: m.Call.Forget}
+		i.calls[m.Call.Call] = &call{credit: m.Call.Credit, fireAndForget: m.Call.Forget}
 	case m.Credit != nil:
-		if c := r.calls[m.Credit.Call]; c != nil {
+		if c := i.calls[m.Credit.Call]; c != nil {
 			c.credit += m.Credit.Bytes
 		}
 	}
 }
 
-func (r *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
+func (i *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 	id := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
-	if r.attempts[id] != nil {
+	if i.attempts[id] != nil {
 		return
 	}
 	newest := true
-	for other, at := range r.attempts {
+	for other, at := range i.attempts {
 		switch {
 		case other.Job != d.Job:
 		case other.Fence > d.Fence:
@@ -133,7 +133,7 @@ func (r *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 		}
 	}
 	if newest { // of an older one nothing is to come
-		r.attempts[id] = &attempt{
+		i.attempts[id] = &attempt{
 			dispatchNumber: d.Number, dispatchedAt: now, logLines: map[int64]string{},
 			lease: time.Duration(d.Lease) * time.Millisecond, timeout: time.Duration(d.Timeout) * time.Millisecond,
 		}
@@ -141,40 +141,40 @@ func (r *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 }
 
 // recordDrops notes attempts that are the agent's no more.
-func (r *invariantChecker) recordDrops(drop []wire.HeldAttempt, now time.Time) {
+func (i *invariantChecker) recordDrops(drop []wire.HeldAttempt, now time.Time) {
 	for _, h := range drop {
-		if at := r.attempts[wire.HeldAttempt{Job: h.Job, Fence: h.Fence}]; at != nil && at.closingMessageNumber == 0 {
-			at.closingMessageNumber, at.droppedAt = r.lastSentNumber+1, now
+		if at := i.attempts[wire.HeldAttempt{Job: h.Job, Fence: h.Fence}]; at != nil && at.closingMessageNumber == 0 {
+			at.closingMessageNumber, at.droppedAt = i.lastSentNumber+1, now
 		}
 	}
 }
 
 // renewLease notes that the list is answered that came at the given time.
-func (r *invariantChecker) renewLease(receivedAt, now time.Time) {
-	r.expireLeases(now)
-	if receivedAt.After(r.leaseGrantedAt) {
-		r.previousLeaseEnd = maxTime(r.previousLeaseEnd, r.leaseGrantedAt.Add(r.lease))
-		r.leaseGrantedAt, r.lease = receivedAt, r.nextLease
+func (i *invariantChecker) renewLease(receivedAt, now time.Time) {
+	i.expireLeases(now)
+	if receivedAt.After(i.leaseGrantedAt) {
+		i.previousLeaseEnd = maxTime(i.previousLeaseEnd, i.leaseGrantedAt.Add(i.lease))
+		i.leaseGrantedAt, i.lease = receivedAt, i.nextLease
 	}
 }
 
 // expireLeases marks what was not renewed in time.
-func (r *invariantChecker) expireLeases(now time.Time) {
-	for _, at := range r.attempts {
-		if !r.leaseGrantedAt.IsZero() && now.After(r.leaseEnd(at)) {
+func (i *invariantChecker) expireLeases(now time.Time) {
+	for _, at := range i.attempts {
+		if !i.leaseGrantedAt.IsZero() && now.After(i.leaseEnd(at)) {
 			at.lost = true
 		}
 	}
 }
 
 // leaseEnd is when the attempt's lease does, by the clock of the node.
-func (r *invariantChecker) leaseEnd(at *attempt) time.Time {
-	return maxTime(r.previousLeaseEnd, r.leaseGrantedAt.Add(max(r.lease, at.lease)))
+func (i *invariantChecker) leaseEnd(at *attempt) time.Time {
+	return maxTime(i.previousLeaseEnd, i.leaseGrantedAt.Add(max(i.lease, at.lease)))
 }
 
 // recordDisconnect notes that the agent may not have got what was sent last.
-func (r *invariantChecker) recordDisconnect() {
-	for _, at := range r.attempts {
+func (i *invariantChecker) recordDisconnect() {
+	for _, at := range i.attempts {
 		if !at.acked {
 			at.lost = true
 		}
@@ -182,9 +182,9 @@ func (r *invariantChecker) recordDisconnect() {
 }
 
 // checkAckTimeouts finds an attempt that should have been acknowledged by now.
-func (r *invariantChecker) checkAckTimeouts(now time.Time) *Violation {
-	for id, at := range r.attempts {
-		if since := now.Sub(maxTime(at.dispatchedAt, r.resumedAt)); !at.acked && !at.rejected && !at.lost && at.closingMessageNumber == 0 && since > ackTimeout {
+func (i *invariantChecker) checkAckTimeouts(now time.Time) *Violation {
+	for id, at := range i.attempts {
+		if since := now.Sub(maxTime(at.dispatchedAt, i.resumedAt)); !at.acked && !at.rejected && !at.lost && at.closingMessageNumber == 0 && since > ackTimeout {
 			return newViolation("an ack of "+attemptName(id)+" at once, before its handler is called", "none for %s", ackTimeout)
 		}
 	}
@@ -199,38 +199,38 @@ func maxTime(a, b time.Time) time.Time {
 }
 
 // check looks at what the agent has sent.
-func (r *invariantChecker) check(m *message, now time.Time) *Violation {
+func (i *invariantChecker) check(m *message, now time.Time) *Violation {
 	w := &m.decoded
 	switch {
 	case w.Hello != nil:
-		return r.checkHeldList(m, w.Hello.Held, w.Hello.Outbox, w.Hello.Seen, now)
+		return i.checkHeldList(m, w.Hello.Held, w.Hello.Outbox, w.Hello.Seen, now)
 	case w.Heartbeat != nil:
-		return r.checkHeartbeat(m, now)
+		return i.checkHeartbeat(m, now)
 	case w.Ack != nil:
-		return r.checkAck(m, wire.HeldAttempt{Job: w.Ack.Job, Fence: w.Ack.Fence})
+		return i.checkAck(m, wire.HeldAttempt{Job: w.Ack.Job, Fence: w.Ack.Fence})
 	case w.Reject != nil:
-		return r.recordReject(wire.HeldAttempt{Job: w.Reject.Job, Fence: w.Reject.Fence})
+		return i.recordReject(wire.HeldAttempt{Job: w.Reject.Job, Fence: w.Reject.Fence})
 	case w.Start != nil:
-		return r.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Start.Job, Fence: w.Start.Fence})
+		return i.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Start.Job, Fence: w.Start.Fence})
 	case w.Progress != nil:
-		return r.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Progress.Job, Fence: w.Progress.Fence})
+		return i.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Progress.Job, Fence: w.Progress.Fence})
 	case w.Checkpoint != nil:
-		return r.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Checkpoint.Job, Fence: w.Checkpoint.Fence})
+		return i.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Checkpoint.Job, Fence: w.Checkpoint.Fence})
 	case w.Log != nil:
-		return r.checkLog(m, w.Log)
+		return i.checkLog(m, w.Log)
 	case w.Result != nil:
-		return r.checkResult(m, w.Result)
+		return i.checkResult(m, w.Result)
 	case w.Chunk != nil && w.Chunk.Job != 0:
-		return r.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Chunk.Job, Fence: w.Chunk.Fence})
+		return i.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Chunk.Job, Fence: w.Chunk.Fence})
 	case w.Chunk != nil:
-		return r.checkChunk(m, w.Chunk)
+		return i.checkChunk(m, w.Chunk)
 	case w.Reply != nil:
-		return r.checkReply(m, w.Reply)
+		return i.checkReply(m, w.Reply)
 	}
 	return nil
 }
 
-func (r *invariantChecker) checkHeartbeat(m *message, now time.Time) *Violation {
+func (i *invariantChecker) checkHeartbeat(m *message, now time.Time) *Violation {
 	h := m.decoded.Heartbeat
 	switch {
 	case m.conn.heartbeatSeqs[h.Seq]:
@@ -239,24 +239,24 @@ func (r *invariantChecker) checkHeartbeat(m *message, now time.Time) *Violation 
 		return newViolation("the greatest number that the agent has seen, in each heartbeat as seen", "%s", m)
 	}
 	m.conn.heartbeatSeqs[h.Seq] = true
-	return r.checkHeldList(m, h.Held, h.Outbox, h.Seen, now)
+	return i.checkHeldList(m, h.Held, h.Outbox, h.Seen, now)
 }
 
 // checkHeldList checks what the agent says that it has.
-func (r *invariantChecker) checkHeldList(m *message, held, outbox []wire.HeldAttempt, seen uint64, now time.Time) *Violation {
+func (i *invariantChecker) checkHeldList(m *message, held, outbox []wire.HeldAttempt, seen uint64, now time.Time) *Violation {
 	switch {
-	case seen != 0 && !r.sentNumbers[seen]:
+	case seen != 0 && !i.sentNumbers[seen]:
 		return newViolation("as seen a number that a node has sent", "%d: %s", seen, m)
-	case seen < r.lastSeenNumber:
-		return newViolation(fmt.Sprintf("as seen %d or more, because it never shrinks", r.lastSeenNumber), "%d: %s", seen, m)
+	case seen < i.lastSeenNumber:
+		return newViolation(fmt.Sprintf("as seen %d or more, because it never shrinks", i.lastSeenNumber), "%d: %s", seen, m)
 	}
-	r.lastSeenNumber = seen
-	r.expireLeases(now)
+	i.lastSeenNumber = seen
+	i.expireLeases(now)
 	listed := map[wire.HeldAttempt]bool{}
 	running := 0
 	for _, h := range held {
 		id := wire.HeldAttempt{Job: h.Job, Fence: h.Fence}
-		at := r.attempts[id]
+		at := i.attempts[id]
 		if at == nil {
 			return newViolation("a list of attempts that the agent was given", "%s: %s", attemptName(id), m)
 		}
@@ -265,29 +265,29 @@ func (r *invariantChecker) checkHeldList(m *message, held, outbox []wire.HeldAtt
 			continue
 		}
 		running++
-		if end := maxTime(r.leaseEnd(at), r.resumedAt.Add(r.leaseMargin)); at.lost && now.After(end) {
+		if end := maxTime(i.leaseEnd(at), i.resumedAt.Add(i.leaseMargin)); at.lost && now.After(end) {
 			return newViolation(attemptName(id)+" stopped, because its lease has ended", "it still runs %s later: %s", now.Sub(end).Round(time.Millisecond), m)
 		}
 	}
-	if running > r.slots {
-		return newViolation(fmt.Sprintf("at most %d attempts without waiting, one for each slot", r.slots), "%s", m)
+	if running > i.slots {
+		return newViolation(fmt.Sprintf("at most %d attempts without waiting, one for each slot", i.slots), "%s", m)
 	}
 	for _, h := range outbox {
 		listed[wire.HeldAttempt{Job: h.Job, Fence: h.Fence}] = true
 	}
-	return r.checkListComplete(m, listed, seen, now)
+	return i.checkListComplete(m, listed, seen, now)
 }
 
 // checkListComplete checks that nothing is missing in the lists, or too long there.
-func (r *invariantChecker) checkListComplete(m *message, listed map[wire.HeldAttempt]bool, seen uint64, now time.Time) *Violation {
-	for id, at := range r.attempts {
+func (i *invariantChecker) checkListComplete(m *message, listed map[wire.HeldAttempt]bool, seen uint64, now time.Time) *Violation {
+	for id, at := range i.attempts {
 		switch {
 		case listed[id]:
 			at.acked = at.acked || m.decoded.Hello != nil // its ack may have been lost with a connection
-			if at.closingMessageNumber != 0 && at.closingMessageNumber <= seen && now.After(maxTime(at.droppedAt, r.resumedAt).Add(r.leaseMargin)) {
+			if at.closingMessageNumber != 0 && at.closingMessageNumber <= seen && now.After(maxTime(at.droppedAt, i.resumedAt).Add(i.leaseMargin)) {
 				return newViolation(attemptName(id)+" gone from the lists, because the agent has seen that it is over", "%s", m)
 			}
-		case now.After(r.leaseEnd(at).Add(-r.leaseMargin * 3 / 2)): // the agent stops by itself about now
+		case now.After(i.leaseEnd(at).Add(-i.leaseMargin * 3 / 2)): // the agent stops by itself about now
 		case at.dispatchNumber <= seen && !at.rejected && !at.lost && at.closingMessageNumber == 0:
 			return newViolation(attemptName(id)+" in a list whose seen is not below its dispatch, number "+fmt.Sprint(at.dispatchNumber), "%s", m)
 		}
@@ -295,8 +295,8 @@ func (r *invariantChecker) checkListComplete(m *message, listed map[wire.HeldAtt
 	return nil
 }
 
-func (r *invariantChecker) checkAck(m *message, id wire.HeldAttempt) *Violation {
-	at := r.attempts[id]
+func (i *invariantChecker) checkAck(m *message, id wire.HeldAttempt) *Violation {
+	at := i.attempts[id]
 	if at == nil {
 		return newViolation("acknowledgements of what the agent was given and doesn't have with a newer fence", "%s", m)
 	}
@@ -304,16 +304,16 @@ func (r *invariantChecker) checkAck(m *message, id wire.HeldAttempt) *Violation 
 	return nil
 }
 
-func (r *invariantChecker) recordReject(id wire.HeldAttempt) *Violation {
-	if at := r.attempts[id]; at != nil {
+func (i *invariantChecker) recordReject(id wire.HeldAttempt) *Violation {
+	if at := i.attempts[id]; at != nil {
 		at.rejected = true
 	}
 	return nil
 }
 
 // checkHandlerMessage checks a message that only a handler causes.
-func (r *invariantChecker) checkHandlerMessage(m *message, id wire.HeldAttempt) *Violation {
-	at := r.attempts[id]
+func (i *invariantChecker) checkHandlerMessage(m *message, id wire.HeldAttempt) *Violation {
+	at := i.attempts[id]
 	switch {
 	case at == nil:
 		return newViolation("messages about attempts that the agent was given", "%s", m)
@@ -325,12 +325,12 @@ func (r *invariantChecker) checkHandlerMessage(m *message, id wire.HeldAttempt) 
 	return nil
 }
 
-func (r *invariantChecker) checkLog(m *message, l *wire.Log) *Violation {
+func (i *invariantChecker) checkLog(m *message, l *wire.Log) *Violation {
 	id := wire.HeldAttempt{Job: l.Job, Fence: l.Fence}
-	if f := r.checkHandlerMessage(m, id); f != nil {
+	if f := i.checkHandlerMessage(m, id); f != nil {
 		return f
 	}
-	at := r.attempts[id]
+	at := i.attempts[id]
 	for _, line := range l.Lines {
 		if text, duplicate := at.logLines[line.Seq]; duplicate {
 			if text != line.Text {
@@ -346,12 +346,12 @@ func (r *invariantChecker) checkLog(m *message, l *wire.Log) *Violation {
 	return nil
 }
 
-func (r *invariantChecker) checkResult(m *message, w *wire.Result) *Violation {
+func (i *invariantChecker) checkResult(m *message, w *wire.Result) *Violation {
 	id := wire.HeldAttempt{Job: w.Job, Fence: w.Fence}
-	if f := r.checkHandlerMessage(m, id); f != nil {
+	if f := i.checkHandlerMessage(m, id); f != nil {
 		return f
 	}
-	at := r.attempts[id]
+	at := i.attempts[id]
 	switch w.Outcome {
 	case "completed", "failed", "snoozed":
 	case "timed_out":
@@ -370,14 +370,14 @@ func (r *invariantChecker) checkResult(m *message, w *wire.Result) *Violation {
 		return newViolation("result or result_bytes, not both", "%s", m)
 	case w.LogSeq != 0 && w.LogSeq != at.lastLogSeq:
 		return newViolation(fmt.Sprintf("as log_seq the number of the last line, %d, which came before", at.lastLogSeq), "%s", m)
-	case !at.droppedAt.IsZero() && at.closingMessageNumber <= r.lastSeenNumber:
+	case !at.droppedAt.IsZero() && at.closingMessageNumber <= i.lastSeenNumber:
 		return newViolation("no report of "+attemptName(id)+", which was taken from the agent", "%s", m)
 	}
 	return nil
 }
 
-func (r *invariantChecker) checkChunk(m *message, w *wire.Chunk) *Violation {
-	c := r.calls[w.Call]
+func (i *invariantChecker) checkChunk(m *message, w *wire.Chunk) *Violation {
+	c := i.calls[w.Call]
 	switch {
 	case c == nil, c.replied, c.fireAndForget:
 		return newViolation("chunks of calls that somebody waits for, before their reply", "%s", m)
@@ -388,8 +388,8 @@ func (r *invariantChecker) checkChunk(m *message, w *wire.Chunk) *Violation {
 	return nil
 }
 
-func (r *invariantChecker) checkReply(m *message, w *wire.Reply) *Violation {
-	c := r.calls[w.Call]
+func (i *invariantChecker) checkReply(m *message, w *wire.Reply) *Violation {
+	c := i.calls[w.Call]
 	if c == nil || c.replied || c.fireAndForget {
 		return newViolation("one reply to each call that somebody waits for", "%s", m)
 	}

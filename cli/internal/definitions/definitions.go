@@ -85,26 +85,26 @@ func parseDefinition(n *yaml.Node) (d Definition, err error) {
 // The nodes must come from yamldoc.Read, which limits the expansion of aliases.
 type yamlToJSON struct{ bytes.Buffer }
 
-func (w *yamlToJSON) writeValue(n *yaml.Node) error {
+func (o *yamlToJSON) writeValue(n *yaml.Node) error {
 	switch n.Kind {
 	case yaml.AliasNode:
-		return w.writeValue(n.Alias)
+		return o.writeValue(n.Alias)
 	case yaml.MappingNode:
-		return w.writeMapping(n, nil)
+		return o.writeMapping(n, nil)
 	case yaml.SequenceNode:
-		w.WriteByte('[')
+		o.WriteByte('[')
 		for i, item := range n.Content {
 			if i > 0 {
-				w.WriteByte(',')
+				o.WriteByte(',')
 			}
-			if err := w.writeValue(item); err != nil {
+			if err := o.writeValue(item); err != nil {
 				return err
 			}
 		}
-		w.WriteByte(']')
+		o.WriteByte(']')
 		return nil
 	case yaml.ScalarNode:
-		w.writeScalar(n)
+		o.writeScalar(n)
 		return nil
 	case yaml.DocumentNode:
 	}
@@ -112,9 +112,9 @@ func (w *yamlToJSON) writeValue(n *yaml.Node) error {
 }
 
 // writeMapping writes an object. When name is given, the field "name" goes there instead.
-func (w *yamlToJSON) writeMapping(n *yaml.Node, name *string) error {
+func (o *yamlToJSON) writeMapping(n *yaml.Node, name *string) error {
 	keys := map[string]int{}
-	w.WriteByte('{')
+	o.WriteByte('{')
 	var pairs func(n *yaml.Node, merged bool) error
 	pairs = func(n *yaml.Node, merged bool) error {
 		var merges []*yaml.Node
@@ -140,12 +140,12 @@ func (w *yamlToJSON) writeMapping(n *yaml.Node, name *string) error {
 				}
 				continue
 			}
-			if w.Bytes()[w.Len()-1] != '{' {
-				w.WriteByte(',')
+			if o.Bytes()[o.Len()-1] != '{' {
+				o.WriteByte(',')
 			}
-			w.writeString(key.Value)
-			w.WriteByte(':')
-			if err := w.writeValue(value); err != nil {
+			o.writeString(key.Value)
+			o.WriteByte(':')
+			if err := o.writeValue(value); err != nil {
 				return err
 			}
 		}
@@ -164,7 +164,7 @@ func (w *yamlToJSON) writeMapping(n *yaml.Node, name *string) error {
 	if err := pairs(n, false); err != nil {
 		return err
 	}
-	w.WriteByte('}')
+	o.WriteByte('}')
 	return nil
 }
 
@@ -186,23 +186,23 @@ func mergeSources(n *yaml.Node) []*yaml.Node {
 	return list
 }
 
-func (w *yamlToJSON) writeScalar(n *yaml.Node) {
+func (o *yamlToJSON) writeScalar(n *yaml.Node) {
 	tag, text := n.ShortTag(), n.Value
 	switch {
 	case tag == "!!null":
-		w.WriteString("null")
+		o.WriteString("null")
 	case tag == "!!bool":
-		w.WriteString(strings.ToLower(text))
+		o.WriteString(strings.ToLower(text))
 	case (tag == "!!int" || tag == "!!float") && json.Valid([]byte(text)):
-		w.WriteString(text)
+		o.WriteString(text)
 	default:
-		w.writeString(text)
+		o.writeString(text)
 	}
 }
 
-func (w *yamlToJSON) writeString(s string) {
+func (o *yamlToJSON) writeString(s string) {
 	b, _ := json.Marshal(s) // text always becomes JSON
-	w.Write(b)
+	o.Write(b)
 }
 
 // MaxFileSize is the maximum size of a definition file, in bytes.

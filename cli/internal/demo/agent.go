@@ -111,29 +111,29 @@ func (d *demo) startAgent() error {
 	return nil
 }
 
-func (g *agentProcess) pid() int { return g.cmd.Process.Pid }
+func (p *agentProcess) pid() int { return p.cmd.Process.Pid }
 
 // kill ends the process as a power cut would.
-func (g *agentProcess) kill() error {
-	if err := g.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
+func (p *agentProcess) kill() error {
+	if err := p.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return exit.Failuref("", "kill the agent: %s", err)
 	}
-	<-g.exited
+	<-p.exited
 	return nil
 }
 
 // stop asks the process to end, and kills it when it does not. It may be called on
 // nil and more than once.
-func (g *agentProcess) stop() {
-	if g == nil {
+func (p *agentProcess) stop() {
+	if p == nil {
 		return
 	}
-	_ = g.stdin.Close()
+	_ = p.stdin.Close()
 	t := time.NewTimer(3 * time.Second)
 	defer t.Stop()
 	select {
-	case <-g.exited:
+	case <-p.exited:
 	case <-t.C:
-		_ = g.kill()
+		_ = p.kill()
 	}
 }

@@ -92,14 +92,14 @@ func startJobTracker(ctx context.Context, c *client.Client) *jobTracker {
 }
 
 // record records one event.
-func (f *jobTracker) record(e job.Event) {
+func (t *jobTracker) record(e job.Event) {
 	if e.Job == 0 {
 		return
 	}
-	j := f.jobs[e.Job]
+	j := t.jobs[e.Job]
 	if j == nil {
 		j = &trackedJob{}
-		f.jobs[e.Job] = j
+		t.jobs[e.Job] = j
 	}
 	if e.State != 0 {
 		j.state = e.State
@@ -108,7 +108,7 @@ func (f *jobTracker) record(e job.Event) {
 	case job.JobDispatched:
 		j.attempt, j.agent = e.Attempt, e.Agent
 		if len(j.lostAttempts) > 0 {
-			f.pendingNotices = append(f.pendingNotices, recoveryNotice{"rescue", e.Job, e.Attempt, e.Agent})
+			t.pendingNotices = append(t.pendingNotices, recoveryNotice{"rescue", e.Job, e.Attempt, e.Agent})
 		}
 	case job.JobLost, job.JobRevoked:
 		reason := "lost"
@@ -117,30 +117,30 @@ func (f *jobTracker) record(e job.Event) {
 		}
 		l := lostAttempt{cmp.Or(e.Attempt, j.attempt), cmp.Or(e.Agent, j.agent), reason}
 		j.lostAttempts = append(j.lostAttempts, l)
-		f.pendingNotices = append(f.pendingNotices, recoveryNotice{reason, e.Job, l.Attempt, l.Agent})
+		t.pendingNotices = append(t.pendingNotices, recoveryNotice{reason, e.Job, l.Attempt, l.Agent})
 	case job.JobCompleted, job.JobFailed, job.JobTimedOut, job.JobCancelled, job.JobExpired:
-		f.finishedJobs++
+		t.finishedJobs++
 	default:
 	}
 }
 
-func (f *jobTracker) isRunning(id job.ID) bool {
-	j := f.jobs[id]
+func (t *jobTracker) isRunning(id job.ID) bool {
+	j := t.jobs[id]
 	return j != nil && j.state == job.Running
 }
 
-func (f *jobTracker) allFinished(ids []job.ID) bool {
+func (t *jobTracker) allFinished(ids []job.ID) bool {
 	return !slices.ContainsFunc(ids, func(id job.ID) bool {
-		j := f.jobs[id]
+		j := t.jobs[id]
 		return j == nil || !j.state.Terminal()
 	})
 }
 
 // rescuedJobs lists the jobs that lost an attempt, by id.
-func (f *jobTracker) rescuedJobs() []rescuedJob {
+func (t *jobTracker) rescuedJobs() []rescuedJob {
 	var all []rescuedJob
-	for _, id := range slices.Sorted(maps.Keys(f.jobs)) {
-		if j := f.jobs[id]; len(j.lostAttempts) > 0 {
+	for _, id := range slices.Sorted(maps.Keys(t.jobs)) {
+		if j := t.jobs[id]; len(j.lostAttempts) > 0 {
 			all = append(all, rescuedJob{id, j.lostAttempts, j.attempt, j.agent, j.state})
 		}
 	}

@@ -28,17 +28,17 @@ type Struct struct {
 func NewStruct(to any) Struct { return Struct{reflect.ValueOf(to), map[string]string{}} }
 
 // String implements pflag.Value.
-func (f Struct) String() string { return "" }
+func (st Struct) String() string { return "" }
 
 // Type implements pflag.Value.
-func (f Struct) Type() string { return "parts" }
+func (st Struct) Type() string { return "parts" }
 
 // Set implements pflag.Value.
-func (f Struct) Set(s string) error {
-	if f.target.Elem().IsNil() {
-		f.target.Elem().Set(reflect.New(f.target.Elem().Type().Elem()))
+func (st Struct) Set(s string) error {
+	if st.target.Elem().IsNil() {
+		st.target.Elem().Set(reflect.New(st.target.Elem().Type().Elem()))
 	}
-	parts, names := f.target.Elem().Elem(), f.fieldNames()
+	parts, names := st.target.Elem().Elem(), st.fieldNames()
 	for text := range strings.SplitSeq(s, ",") {
 		text = strings.TrimSpace(text)
 		if text == "" {
@@ -52,22 +52,22 @@ func (f Struct) Set(s string) error {
 		if i < 0 {
 			return &job.EnumError{Value: name, Description: "a part of it", Known: names}
 		}
-		if first, ok := f.valuesByField[name]; ok && first != value {
+		if first, ok := st.valuesByField[name]; ok && first != value {
 			return fmt.Errorf("%s: %w", name, conflictingValuesError(first, value))
 		}
 		if err := parseField(parts.Field(i), value); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		if parts.Field(i).Kind() != reflect.Slice {
-			f.valuesByField[name] = value
+			st.valuesByField[name] = value
 		}
 	}
 	return nil
 }
 
 // fieldNames are those of the parts.
-func (f Struct) fieldNames() (names []string) {
-	for part := range f.target.Type().Elem().Elem().Fields() {
+func (st Struct) fieldNames() (names []string) {
+	for part := range st.target.Type().Elem().Elem().Fields() {
 		name, _, _ := strings.Cut(part.Tag.Get("json"), ",")
 		names = append(names, name)
 	}
@@ -75,9 +75,9 @@ func (f Struct) fieldNames() (names []string) {
 }
 
 // Complete completes field names. It is a cobra.CompletionFunc.
-func (f Struct) Complete(_ *cobra.Command, _ []string, prefix string) (list []cobra.Completion, _ cobra.ShellCompDirective) {
+func (st Struct) Complete(_ *cobra.Command, _ []string, prefix string) (list []cobra.Completion, _ cobra.ShellCompDirective) {
 	before := prefix[:strings.LastIndexByte(prefix, ',')+1]
-	for _, name := range f.fieldNames() {
+	for _, name := range st.fieldNames() {
 		list = append(list, before+name+"=")
 	}
 	return list, cobra.ShellCompDirectiveNoSpace | cobra.ShellCompDirectiveNoFileComp

@@ -45,10 +45,10 @@ const (
 )
 
 // allow reports whether to log a message now, and how often it was left out.
-func (t *repeatFilter) allow(msg string) (suppressed int, ok bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	last := t.last[msg]
+func (f *repeatFilter) allow(msg string) (suppressed int, ok bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	last := f.last[msg]
 	if last != nil && time.Since(last.at) < repeatInterval {
 		last.suppressed++
 		return 0, false
@@ -56,10 +56,10 @@ func (t *repeatFilter) allow(msg string) (suppressed int, ok bool) {
 	if last != nil {
 		suppressed = last.suppressed
 	}
-	if len(t.last) >= maxTrackedMessages {
-		clear(t.last)
+	if len(f.last) >= maxTrackedMessages {
+		clear(f.last)
 	}
-	t.last[msg] = &repeatState{at: time.Now()}
+	f.last[msg] = &repeatState{at: time.Now()}
 	return suppressed, true
 }
 
@@ -86,13 +86,13 @@ func slogLevel(l hclog.Level) slog.Level {
 }
 
 // Log implements hclog.Logger.
-func (r *Logger) Log(l hclog.Level, msg string, args ...any) {
+func (lo *Logger) Log(l hclog.Level, msg string, args ...any) {
 	ctx, at := context.Background(), slogLevel(l)
 	if at == slog.LevelError && slices.Contains(peerFailureMessages, msg) {
 		at = slog.LevelWarn
 	}
 	if at >= slog.LevelWarn {
-		suppressed, ok := r.recent.allow(msg + peerFromArgs(args))
+		suppressed, ok := lo.recent.allow(msg + peerFromArgs(args))
 		switch {
 		case !ok:
 			at = slog.LevelDebug
@@ -100,7 +100,7 @@ func (r *Logger) Log(l hclog.Level, msg string, args ...any) {
 			args = append(slices.Clip(args), "more_since", suppressed)
 		}
 	}
-	if !r.log.Enabled(ctx, at) {
+	if !lo.log.Enabled(ctx, at) {
 		return
 	}
 	for i, a := range args {
@@ -110,7 +110,7 @@ func (r *Logger) Log(l hclog.Level, msg string, args ...any) {
 			}
 		}
 	}
-	r.log.Log(ctx, at, "raft: "+msg, args...) //nolint:sloglint // the library's own words
+	lo.log.Log(ctx, at, "raft: "+msg, args...) //nolint:sloglint // the library's own words
 }
 
 // peerFromArgs returns the node that a message is about, "" for none.
@@ -124,73 +124,73 @@ func peerFromArgs(args []any) string {
 }
 
 // Trace implements hclog.Logger.
-func (r *Logger) Trace(msg string, args ...any) { r.Log(hclog.Trace, msg, args...) }
+func (lo *Logger) Trace(msg string, args ...any) { lo.Log(hclog.Trace, msg, args...) }
 
 // Debug implements hclog.Logger.
-func (r *Logger) Debug(msg string, args ...any) { r.Log(hclog.Debug, msg, args...) }
+func (lo *Logger) Debug(msg string, args ...any) { lo.Log(hclog.Debug, msg, args...) }
 
 // Info implements hclog.Logger.
-func (r *Logger) Info(msg string, args ...any) { r.Log(hclog.Info, msg, args...) }
+func (lo *Logger) Info(msg string, args ...any) { lo.Log(hclog.Info, msg, args...) }
 
 // Warn implements hclog.Logger.
-func (r *Logger) Warn(msg string, args ...any) { r.Log(hclog.Warn, msg, args...) }
+func (lo *Logger) Warn(msg string, args ...any) { lo.Log(hclog.Warn, msg, args...) }
 
 // Error implements hclog.Logger.
-func (r *Logger) Error(msg string, args ...any) { r.Log(hclog.Error, msg, args...) }
+func (lo *Logger) Error(msg string, args ...any) { lo.Log(hclog.Error, msg, args...) }
 
-func (r *Logger) enabled(l slog.Level) bool { return r.log.Enabled(context.Background(), l) }
+func (lo *Logger) enabled(l slog.Level) bool { return lo.log.Enabled(context.Background(), l) }
 
 // IsTrace implements hclog.Logger.
-func (r *Logger) IsTrace() bool { return false }
+func (lo *Logger) IsTrace() bool { return false }
 
 // IsDebug implements hclog.Logger.
-func (r *Logger) IsDebug() bool { return r.enabled(slog.LevelDebug) }
+func (lo *Logger) IsDebug() bool { return lo.enabled(slog.LevelDebug) }
 
 // IsInfo implements hclog.Logger.
-func (r *Logger) IsInfo() bool { return r.enabled(slog.LevelDebug) }
+func (lo *Logger) IsInfo() bool { return lo.enabled(slog.LevelDebug) }
 
 // IsWarn implements hclog.Logger.
-func (r *Logger) IsWarn() bool { return r.enabled(slog.LevelWarn) }
+func (lo *Logger) IsWarn() bool { return lo.enabled(slog.LevelWarn) }
 
 // IsError implements hclog.Logger.
-func (r *Logger) IsError() bool { return r.enabled(slog.LevelError) }
+func (lo *Logger) IsError() bool { return lo.enabled(slog.LevelError) }
 
 // ImpliedArgs implements hclog.Logger.
-func (r *Logger) ImpliedArgs() []any { return r.args }
+func (lo *Logger) ImpliedArgs() []any { return lo.args }
 
 // With implements hclog.Logger.
-func (r *Logger) With(args ...any) hclog.Logger {
-	return &Logger{log: r.log.With(args...), name: r.name, args: append(slices.Clip(r.args), args...), recent: r.recent}
+func (lo *Logger) With(args ...any) hclog.Logger {
+	return &Logger{log: lo.log.With(args...), name: lo.name, args: append(slices.Clip(lo.args), args...), recent: lo.recent}
 }
 
 // Name implements hclog.Logger.
-func (r *Logger) Name() string { return r.name }
+func (lo *Logger) Name() string { return lo.name }
 
 // Named implements hclog.Logger.
-func (r *Logger) Named(name string) hclog.Logger {
-	return &Logger{log: r.log, name: name, args: r.args, recent: r.recent}
+func (lo *Logger) Named(name string) hclog.Logger {
+	return &Logger{log: lo.log, name: name, args: lo.args, recent: lo.recent}
 }
 
 // ResetNamed implements hclog.Logger.
-func (r *Logger) ResetNamed(name string) hclog.Logger { return r.Named(name) }
+func (lo *Logger) ResetNamed(name string) hclog.Logger { return lo.Named(name) }
 
 // SetLevel implements hclog.Logger. The handler of slog decides instead.
-func (r *Logger) SetLevel(hclog.Level) {}
+func (lo *Logger) SetLevel(hclog.Level) {}
 
 // GetLevel implements hclog.Logger.
-func (r *Logger) GetLevel() hclog.Level {
-	if r.IsDebug() {
+func (lo *Logger) GetLevel() hclog.Level {
+	if lo.IsDebug() {
 		return hclog.Debug
 	}
 	return hclog.Warn
 }
 
 // StandardLogger implements hclog.Logger.
-func (r *Logger) StandardLogger(*hclog.StandardLoggerOptions) *log.Logger {
-	return slog.NewLogLogger(r.log.Handler(), slog.LevelDebug)
+func (lo *Logger) StandardLogger(*hclog.StandardLoggerOptions) *log.Logger {
+	return slog.NewLogLogger(lo.log.Handler(), slog.LevelDebug)
 }
 
 // StandardWriter implements hclog.Logger.
-func (r *Logger) StandardWriter(opts *hclog.StandardLoggerOptions) io.Writer {
-	return r.StandardLogger(opts).Writer()
+func (lo *Logger) StandardWriter(opts *hclog.StandardLoggerOptions) io.Writer {
+	return lo.StandardLogger(opts).Writer()
 }

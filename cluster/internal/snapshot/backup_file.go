@@ -22,25 +22,25 @@ type BackupFile struct {
 func NewBackupFile(f *os.File, path string) *BackupFile { return &BackupFile{File: f, path: path} }
 
 // MovedToSink reports whether raft has taken the file.
-func (p *BackupFile) MovedToSink() bool { return p.movedToSink }
+func (f *BackupFile) MovedToSink() bool { return f.movedToSink }
 
 // WriteTo implements io.WriterTo.
-func (p *BackupFile) WriteTo(w io.Writer) (int64, error) {
+func (f *BackupFile) WriteTo(w io.Writer) (int64, error) {
 	s, ok := w.(*sink)
 	if !ok {
 		return 0, fmt.Errorf("restore: %T is no sink of this store", w)
 	}
-	info, err := p.Stat()
+	info, err := f.Stat()
 	if err != nil {
 		return 0, err
 	}
-	if err := os.Rename(p.path, s.path); err != nil {
+	if err := os.Rename(f.path, s.path); err != nil {
 		return 0, err
 	}
 	if s.file, err = os.OpenFile(s.path, os.O_WRONLY, 0); err != nil {
 		return 0, err
 	}
-	p.movedToSink = true
+	f.movedToSink = true
 	s.meta.Size = info.Size()
 	return info.Size(), nil
 }

@@ -519,12 +519,12 @@ type copyReader struct {
 }
 
 // Close lets go of the copy.
-func (o *copyReader) Close() (err error) {
-	o.once.Do(func() {
-		if o.File != nil {
-			err = o.File.Close()
+func (r *copyReader) Close() (err error) {
+	r.once.Do(func() {
+		if r.File != nil {
+			err = r.File.Close()
 		}
-		o.store.releaseCopy(o.source)
+		r.store.releaseCopy(r.source)
 	})
 	return err
 }

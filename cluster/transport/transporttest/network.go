@@ -61,23 +61,23 @@ func (l *Listener) Reset() {
 }
 
 // Listen makes a listener at addr, in the place of the one before.
-func (p *Network) Listen(addr string) *Listener {
+func (n *Network) Listen(addr string) *Listener {
 	l := &Listener{addr: addr, conns: make(chan net.Conn), done: make(chan struct{})}
 	l.close = sync.OnceFunc(func() { close(l.done) })
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.listeners == nil {
-		p.listeners = map[string]*Listener{}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.listeners == nil {
+		n.listeners = map[string]*Listener{}
 	}
-	p.listeners[addr] = l
+	n.listeners[addr] = l
 	return l
 }
 
 // Dial connects to addr.
-func (p *Network) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
-	p.mu.Lock()
-	l := p.listeners[addr]
-	p.mu.Unlock()
+func (n *Network) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
+	n.mu.Lock()
+	l := n.listeners[addr]
+	n.mu.Unlock()
 	if l == nil {
 		return nil, errors.New("nobody is at " + addr)
 	}
@@ -106,22 +106,22 @@ type SlowReader struct {
 }
 
 // Read implements io.Reader.
-func (p *SlowReader) Read(b []byte) (int, error) {
-	if len(p.rest) > 0 {
-		n := copy(b, p.rest)
-		p.rest = p.rest[n:]
+func (r *SlowReader) Read(b []byte) (int, error) {
+	if len(r.rest) > 0 {
+		n := copy(b, r.rest)
+		r.rest = r.rest[n:]
 		return n, nil
 	}
-	if p.ChunkCount == 0 {
-		if p.BlockEOFUntil != nil {
-			<-p.BlockEOFUntil
+	if r.ChunkCount == 0 {
+		if r.BlockEOFUntil != nil {
+			<-r.BlockEOFUntil
 		}
 		return 0, io.EOF
 	}
-	p.ChunkCount--
-	time.Sleep(p.Pause)
-	n := copy(b, p.Chunk)
-	p.rest = p.Chunk[n:]
+	r.ChunkCount--
+	time.Sleep(r.Pause)
+	n := copy(b, r.Chunk)
+	r.rest = r.Chunk[n:]
 	return n, nil
 }
 

@@ -9,21 +9,21 @@ type Broadcaster struct {
 }
 
 // Wait returns a channel that the next Broadcast closes.
-func (s *Broadcaster) Wait() <-chan struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.ch == nil {
-		s.ch = make(chan struct{})
+func (b *Broadcaster) Wait() <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.ch == nil {
+		b.ch = make(chan struct{})
 	}
-	return s.ch
+	return b.ch
 }
 
 // Broadcast wakes the goroutines that have called Wait.
-func (s *Broadcaster) Broadcast() {
-	s.mu.Lock()
-	if s.ch != nil {
-		close(s.ch)
-		s.ch = nil
+func (b *Broadcaster) Broadcast() {
+	b.mu.Lock()
+	if b.ch != nil {
+		close(b.ch)
+		b.ch = nil
 	}
-	s.mu.Unlock()
+	b.mu.Unlock()
 }

@@ -44,15 +44,15 @@ func isJobOnlyResult(r *command.Result) bool {
 }
 
 // covers reports whether the answer is one to a part.
-func (x *storedResult) covers(part uint32) bool {
-	return part >= x.firstPart && part-x.firstPart < x.partCount
+func (s *storedResult) covers(part uint32) bool {
+	return part >= s.firstPart && part-s.firstPart < s.partCount
 }
 
 // resultFor returns the answer to a part that it has.
-func (x *storedResult) resultFor(part uint32) command.Result {
-	r := x.result
-	if part != x.firstPart {
-		r.Job += job.ID(part - x.firstPart)
+func (s *storedResult) resultFor(part uint32) command.Result {
+	r := s.result
+	if part != s.firstPart {
+		r.Job += job.ID(part - s.firstPart)
 	}
 	r.Replayed, r.Dispatched, r.Run, r.Transitioned = true, false, 0, false
 	return r

@@ -26,13 +26,13 @@ type requestGeneration struct {
 }
 
 // add takes note that a row holds a request.
-func (x *requestIndex) add(key requestKey, row int64, now job.Duration) {
-	n := len(x.generations)
-	if n == 0 || now-x.generations[n-1].startedAt >= generationSpan || row-x.generations[n-1].firstRow >= math.MaxUint32-1 {
-		x.generations = append(x.generations, &requestGeneration{startedAt: now, firstRow: row, slots: make([]uint64, 16)})
+func (r *requestIndex) add(key requestKey, row int64, now job.Duration) {
+	n := len(r.generations)
+	if n == 0 || now-r.generations[n-1].startedAt >= generationSpan || row-r.generations[n-1].firstRow >= math.MaxUint32-1 {
+		r.generations = append(r.generations, &requestGeneration{startedAt: now, firstRow: row, slots: make([]uint64, 16)})
 		n++
 	}
-	g := x.generations[n-1]
+	g := r.generations[n-1]
 	if g.usedSlots >= len(g.slots)/8*7 {
 		g.grow()
 	}
@@ -68,8 +68,8 @@ func (g *requestGeneration) grow() {
 }
 
 // candidateRows appends those that may hold a key, none twice, without those up to dropped.
-func (x *requestIndex) candidateRows(to []int64, key requestKey, dropped int64) []int64 {
-	for _, g := range x.generations {
+func (r *requestIndex) candidateRows(to []int64, key requestKey, dropped int64) []int64 {
+	for _, g := range r.generations {
 		hash := key.hash()
 		for i := g.homeSlot(hash); g.slots[i] != 0; {
 			if slot := g.slots[i]; uint32(slot>>32) == hash {
@@ -87,9 +87,9 @@ func (x *requestIndex) candidateRows(to []int64, key requestKey, dropped int64) 
 }
 
 // drop forgets generations whose rows are all gone.
-func (x *requestIndex) drop(dropped int64) {
-	for len(x.generations) > 0 && x.generations[0].lastRow <= dropped {
-		x.generations[0] = nil
-		x.generations = x.generations[1:]
+func (r *requestIndex) drop(dropped int64) {
+	for len(r.generations) > 0 && r.generations[0].lastRow <= dropped {
+		r.generations[0] = nil
+		r.generations = r.generations[1:]
 	}
 }

@@ -56,20 +56,20 @@ type indexItem[K comparable] struct {
 	row any
 }
 
-func (x *index[K]) set(key K, row any) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.tree.ReplaceOrInsert(indexItem[K]{key, row})
+func (i *index[K]) set(key K, row any) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.tree.ReplaceOrInsert(indexItem[K]{key, row})
 }
 
-func (x *index[K]) delete(key K) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.tree.Delete(indexItem[K]{key: key})
+func (i *index[K]) delete(key K) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.tree.Delete(indexItem[K]{key: key})
 }
 
-func (x *index[K]) snapshot() *btree.BTreeG[indexItem[K]] {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.tree.Clone()
+func (i *index[K]) snapshot() *btree.BTreeG[indexItem[K]] {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.tree.Clone()
 }

@@ -86,90 +86,90 @@ func (n *nameSet) column() any {
 
 // add takes a job whose id is higher than those before; false means that its document is
 // too large.
-func (s *builder) add(j *job.Job) (bool, error) {
-	was := len(s.docs)
-	docs, err := j.MarshalMsg(s.docs)
+func (b *builder) add(j *job.Job) (bool, error) {
+	was := len(b.docs)
+	docs, err := j.MarshalMsg(b.docs)
 	if err != nil {
 		return false, fmt.Errorf("encode job %d: %w", j.ID, err)
 	}
 	if len(docs)-was > MaxPackedJobBytes {
 		return false, nil
 	}
-	s.docs = docs
-	s.indexJob(j, len(docs)-was)
+	b.docs = docs
+	b.indexJob(j, len(docs)-was)
 	return true, nil
 }
 
 // addDoc takes a job that was encoded before.
-func (s *builder) addDoc(j *job.Job, doc []byte) {
-	s.docs = append(s.docs, doc...)
-	s.indexJob(j, len(doc))
+func (b *builder) addDoc(j *job.Job, doc []byte) {
+	b.docs = append(b.docs, doc...)
+	b.indexJob(j, len(doc))
 }
 
 // indexJob appends a job to the index, and to what the columns say.
-func (s *builder) indexJob(j *job.Job, size int) {
-	if s.jobCount == 0 {
-		s.summary = summary{
+func (b *builder) indexJob(j *job.Job, size int) {
+	if b.jobCount == 0 {
+		b.summary = summary{
 			firstID: j.ID, lastID: j.ID, createdFrom: j.CreatedAt, createdTo: j.CreatedAt,
 			finishedFrom: j.FinishedAt, finishedTo: j.FinishedAt,
-			queues: nameSet{list: s.queues.list[:0]}, types: nameSet{list: s.types.list[:0]},
+			queues: nameSet{list: b.queues.list[:0]}, types: nameSet{list: b.types.list[:0]},
 		}
 	}
-	s.index = binary.AppendUvarint(s.index, uint64(j.ID-s.lastID)) //nolint:gosec // ids grow
-	s.index = binary.AppendUvarint(s.index, uint64(size))          //nolint:gosec // a length
-	s.jobCount++
-	if from := s.lastBlockEnd(); len(s.docs)-from >= targetBlockBytes {
-		s.blockEnds = append(s.blockEnds, len(s.docs))
+	b.index = binary.AppendUvarint(b.index, uint64(j.ID-b.lastID)) //nolint:gosec // ids grow
+	b.index = binary.AppendUvarint(b.index, uint64(size))          //nolint:gosec // a length
+	b.jobCount++
+	if from := b.lastBlockEnd(); len(b.docs)-from >= targetBlockBytes {
+		b.blockEnds = append(b.blockEnds, len(b.docs))
 	}
-	s.lastID = j.ID
-	s.createdFrom, s.createdTo = min(s.createdFrom, j.CreatedAt), max(s.createdTo, j.CreatedAt)
-	s.finishedFrom, s.finishedTo = min(s.finishedFrom, j.FinishedAt), max(s.finishedTo, j.FinishedAt)
+	b.lastID = j.ID
+	b.createdFrom, b.createdTo = min(b.createdFrom, j.CreatedAt), max(b.createdTo, j.CreatedAt)
+	b.finishedFrom, b.finishedTo = min(b.finishedFrom, j.FinishedAt), max(b.finishedTo, j.FinishedAt)
 	if j.Retention != 0 {
-		if due := j.FinishedAt.Add(j.Retention); s.earliestExpiry == 0 || due < s.earliestExpiry {
-			s.earliestExpiry = due
+		if due := j.FinishedAt.Add(j.Retention); b.earliestExpiry == 0 || due < b.earliestExpiry {
+			b.earliestExpiry = due
 		}
 	}
-	s.queues.add(string(j.QueueKey()))
-	s.types.add(j.Type)
-	s.terms.add(j)
+	b.queues.add(string(j.QueueKey()))
+	b.types.add(j.Type)
+	b.terms.add(j)
 }
 
 // lastBlockEnd is where the last full fold ends.
-func (s *builder) lastBlockEnd() int {
-	if len(s.blockEnds) == 0 {
+func (b *builder) lastBlockEnd() int {
+	if len(b.blockEnds) == 0 {
 		return 0
 	}
-	return s.blockEnds[len(s.blockEnds)-1]
+	return b.blockEnds[len(b.blockEnds)-1]
 }
 
 // encode returns the document of the row, valid until the next call: how many jobs there
 // are and the index, and then the folds of their documents.
-func (s *builder) encode() ([]byte, error) {
-	s.headerBuf = binary.AppendUvarint(s.headerBuf[:0], uint64(s.jobCount)) //nolint:gosec // a count
-	s.headerBuf = append(s.headerBuf, s.index...)
-	s.encodedBuf = s.encodedBuf[:0]
-	err := s.compress(s.headerBuf)
+func (b *builder) encode() ([]byte, error) {
+	b.headerBuf = binary.AppendUvarint(b.headerBuf[:0], uint64(b.jobCount)) //nolint:gosec // a count
+	b.headerBuf = append(b.headerBuf, b.index...)
+	b.encodedBuf = b.encodedBuf[:0]
+	err := b.compress(b.headerBuf)
 	from := 0
-	for _, end := range s.blockEnds {
-		err = cmp.Or(err, s.compress(s.docs[from:end]))
+	for _, end := range b.blockEnds {
+		err = cmp.Or(err, b.compress(b.docs[from:end]))
 		from = end
 	}
-	if from < len(s.docs) {
-		err = cmp.Or(err, s.compress(s.docs[from:]))
+	if from < len(b.docs) {
+		err = cmp.Or(err, b.compress(b.docs[from:]))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("compress %d jobs: %w", s.jobCount, err)
+		return nil, fmt.Errorf("compress %d jobs: %w", b.jobCount, err)
 	}
-	s.encodedBuf = record.AppendChecksum(s.encodedBuf)
-	return s.encodedBuf, nil
+	b.encodedBuf = record.AppendChecksum(b.encodedBuf)
+	return b.encodedBuf, nil
 }
 
 // compress appends a fold to the document, with its length in front.
-func (s *builder) compress(plain []byte) (err error) {
-	at := len(s.encodedBuf)
-	s.encodedBuf, err = minlz.AppendEncoded(append(s.encodedBuf, make([]byte, blockHeaderBytes)...), plain, minlz.LevelFastest)
+func (b *builder) compress(plain []byte) (err error) {
+	at := len(b.encodedBuf)
+	b.encodedBuf, err = minlz.AppendEncoded(append(b.encodedBuf, make([]byte, blockHeaderBytes)...), plain, minlz.LevelFastest)
 	if err == nil {
-		binary.BigEndian.PutUint32(s.encodedBuf[at:], uint32(len(s.encodedBuf)-at-blockHeaderBytes)) //nolint:gosec // some KiB
+		binary.BigEndian.PutUint32(b.encodedBuf[at:], uint32(len(b.encodedBuf)-at-blockHeaderBytes)) //nolint:gosec // some KiB
 	}
 	return err
 }
@@ -178,14 +178,14 @@ func (s *builder) compress(plain []byte) (err error) {
 const segmentColumnCount = 10
 
 // columns are those of the row, without the document.
-func (s *builder) columns() [segmentColumnCount]driver.Value {
+func (b *builder) columns() [segmentColumnCount]driver.Value {
 	return [segmentColumnCount]driver.Value{
-		int64(s.firstID), int64(s.lastID), int64(s.createdFrom), int64(s.createdTo), int64(s.finishedFrom), int64(s.finishedTo),
-		record.NullIfZero(int64(s.earliestExpiry)), s.queues.column(), s.types.column(), nil,
+		int64(b.firstID), int64(b.lastID), int64(b.createdFrom), int64(b.createdTo), int64(b.finishedFrom), int64(b.finishedTo),
+		record.NullIfZero(int64(b.earliestExpiry)), b.queues.column(), b.types.column(), nil,
 	}
 }
 
 // reset empties the segment, and keeps its room.
-func (s *builder) reset() {
-	s.jobCount, s.index, s.docs, s.blockEnds, s.terms = 0, s.index[:0], s.docs[:0], s.blockEnds[:0], s.terms[:0]
+func (b *builder) reset() {
+	b.jobCount, b.index, b.docs, b.blockEnds, b.terms = 0, b.index[:0], b.docs[:0], b.blockEnds[:0], b.terms[:0]
 }

@@ -51,12 +51,12 @@ func (p *PackedJob) Decode() (*job.Job, error) {
 	return record.DecodeDoc[job.Job](doc)
 }
 
-func (f *compressedBlock) decompress() (err error) {
-	if f.decompressed == nil {
-		f.decompressed, err = decompressBlock(f.compressed, int(f.decompressedSize))
-		f.compressed = nil
+func (b *compressedBlock) decompress() (err error) {
+	if b.decompressed == nil {
+		b.decompressed, err = decompressBlock(b.compressed, int(b.decompressedSize))
+		b.compressed = nil
 	}
-	if err == nil && len(f.decompressed) != int(f.decompressedSize) {
+	if err == nil && len(b.decompressed) != int(b.decompressedSize) {
 		err = record.ErrDamagedSegment
 	}
 	return err
@@ -80,15 +80,15 @@ func decompressBlock(compressed []byte, maxBytes int) ([]byte, error) {
 type blockReader []byte
 
 // next returns the next one, still compressed.
-func (f *blockReader) next() ([]byte, error) {
-	if len(*f) < blockHeaderBytes {
+func (r *blockReader) next() ([]byte, error) {
+	if len(*r) < blockHeaderBytes {
 		return nil, record.ErrDamagedSegment
 	}
-	n, rest := binary.BigEndian.Uint32(*f), (*f)[blockHeaderBytes:]
+	n, rest := binary.BigEndian.Uint32(*r), (*r)[blockHeaderBytes:]
 	if uint64(n) > uint64(len(rest)) {
 		return nil, record.ErrDamagedSegment
 	}
-	*f = rest[n:]
+	*r = rest[n:]
 	return rest[:n:n], nil
 }
 

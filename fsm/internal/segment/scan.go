@@ -45,69 +45,69 @@ type Scan struct {
 // MergeWithRows runs a query on jobs, which must be sorted like the scan, and visits the packed
 // jobs between its rows. f returns the ID of a row, and a function that visits the row and reports
 // whether to continue.
-func (x *Scan) MergeWithRows(ctx context.Context, query string, args []any, f func(database.Row) (job.ID, func() (bool, error), error)) error {
-	err := database.SelectRows(ctx, x.DB, query, args, func(r database.Row) (bool, error) {
+func (s *Scan) MergeWithRows(ctx context.Context, query string, args []any, f func(database.Row) (job.ID, func() (bool, error), error)) error {
+	err := database.SelectRows(ctx, s.DB, query, args, func(r database.Row) (bool, error) {
 		id, visit, err := f(r)
 		if err == nil {
-			err = x.visitPackedBefore(ctx, id)
+			err = s.visitPackedBefore(ctx, id)
 		}
-		if err != nil || x.stopped {
+		if err != nil || s.stopped {
 			return false, err
 		}
 		more, err := visit()
-		x.stopped = !more
+		s.stopped = !more
 		return more, err
 	})
 	if err != nil {
 		return err
 	}
-	if x.Ascending {
-		return x.visitPackedBefore(ctx, math.MaxInt64)
+	if s.Ascending {
+		return s.visitPackedBefore(ctx, math.MaxInt64)
 	}
-	return x.visitPackedBefore(ctx, 0)
+	return s.visitPackedBefore(ctx, 0)
 }
 
 // visitPackedBefore visits the jobs of segments that come before id.
-func (x *Scan) visitPackedBefore(ctx context.Context, id job.ID) error {
-	for !x.SkipSegments && !x.stopped {
-		if len(x.Pending) == 0 {
-			if err := x.LoadNextRange(ctx); err != nil {
+func (s *Scan) visitPackedBefore(ctx context.Context, id job.ID) error {
+	for !s.SkipSegments && !s.stopped {
+		if len(s.Pending) == 0 {
+			if err := s.LoadNextRange(ctx); err != nil {
 				return err
 			}
-			if len(x.Pending) == 0 {
-				x.SkipSegments = true // that was the last one
+			if len(s.Pending) == 0 {
+				s.SkipSegments = true // that was the last one
 				return nil
 			}
 		}
-		next := &x.Pending[0]
-		if x.Ascending && next.ID > id || !x.Ascending && next.ID < id {
+		next := &s.Pending[0]
+		if s.Ascending && next.ID > id || !s.Ascending && next.ID < id {
 			return nil
 		}
-		more, err := x.Visit(next)
+		more, err := s.Visit(next)
 		if err != nil {
 			return err
 		}
-		x.Pending, x.stopped = x.Pending[1:], !more
+		s.Pending, s.stopped = s.Pending[1:], !more
 	}
 	return nil
 }
 
 // LoadNextRange reads the next ID range that has jobs to visit into Pending.
-func (x *Scan) LoadNextRange(ctx context.Context) error {
+func (s *Scan) LoadNextRange(ctx context.Context) error {
 	for {
-		query, args, order := sqlSegmentsDescending, []any{int64(x.From)}, " ORDER BY id DESC"
-		if x.Ascending {
-			query, args, order = sqlSegmentsAscending, []any{int64(RangeStart(x.From + 1)), int64(x.From)}, " ORDER BY id"
+		query, args, order := sqlSegmentsDescending, []any{int64(s.From)}, " ORDER BY id DESC"
+		if s.Ascending {
+			query, args, order = sqlSegmentsAscending, []any{int64(RangeStart(s.From + 1)), int64(s.From)}, " ORDER BY id"
 		}
-		if x.NoSegmentIndex {
+		if s.NoSegmentIndex {
 			query = strings.Replace(query, "INDEXED BY segments_brief ", "", 1)
 		}
 		found := job.ID(-1)
-		err := database.SelectRows(ctx, x.DB, query+x.Where+order, slices.Concat(args, x.Args), func(r database.Row) (bool, error) {
+		err := database.SelectRows(ctx, s.DB, query+s.Where+order, slices.Concat(args, s.Args), func(r database.Row) (bool, error) {
 			var id job.ID
 			var newest job.Time
 			err := r.Scan(&id, &newest)
-			if x.SkipRange != nil && x.SkipRange(RangeStart(id), newest) {
+			if s.SkipRange != nil && s.SkipRange(RangeStart(id), newest) {
 				return true, err
 			}
 			found = id
@@ -118,29 +118,29 @@ func (x *Scan) LoadNextRange(ctx context.Context) error {
 		}
 		block := RangeStart(found)
 		end := block + 1<<idRangeBits
-		err = database.SelectRows(ctx, x.DB, sqlSegmentsInRange+x.Where, slices.Concat([]any{int64(block), int64(end)}, x.Args), func(r database.Row) (bool, error) {
+		err = database.SelectRows(ctx, s.DB, sqlSegmentsInRange+s.Where, slices.Concat([]any{int64(block), int64(end)}, s.Args), func(r database.Row) (bool, error) {
 			var id job.ID
 			var doc []byte
 			if err := r.Scan(&id, &doc); err != nil {
 				return false, err
 			}
 			jobs, err := decodeSegment(id, doc)
-			x.Pending = append(x.Pending, jobs...)
+			s.Pending = append(s.Pending, jobs...)
 			return true, err
 		})
 		if err != nil {
 			return err
 		}
-		if x.Ascending {
-			x.Pending = slices.DeleteFunc(x.Pending, func(p PackedJob) bool { return p.ID <= x.From })
-			sortPackedByID(x.Pending)
-			x.From = end - 1
+		if s.Ascending {
+			s.Pending = slices.DeleteFunc(s.Pending, func(p PackedJob) bool { return p.ID <= s.From })
+			sortPackedByID(s.Pending)
+			s.From = end - 1
 		} else {
-			x.Pending = slices.DeleteFunc(x.Pending, func(p PackedJob) bool { return p.ID >= x.From })
-			slices.SortFunc(x.Pending, func(a, b PackedJob) int { return cmp.Compare(b.ID, a.ID) })
-			x.From = block
+			s.Pending = slices.DeleteFunc(s.Pending, func(p PackedJob) bool { return p.ID >= s.From })
+			slices.SortFunc(s.Pending, func(a, b PackedJob) int { return cmp.Compare(b.ID, a.ID) })
+			s.From = block
 		}
-		if len(x.Pending) > 0 {
+		if len(s.Pending) > 0 {
 			return nil
 		}
 	}

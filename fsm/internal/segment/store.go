@@ -36,14 +36,14 @@ const (
 
 // AddCompactionDebt records that a flush has written a number of packable jobs in the ID range that
 // starts at block.
-func (w *Store) AddCompactionDebt(block job.ID, jobs int) {
+func (s *Store) AddCompactionDebt(block job.ID, jobs int) {
 	if jobs >= MinJobsPerSegment {
 		jobs = compactAtRows / compactAtSegments
 	}
-	if w.compactionDebt == nil {
-		w.compactionDebt = make(map[job.ID]int)
+	if s.compactionDebt == nil {
+		s.compactionDebt = make(map[job.ID]int)
 	}
-	w.compactionDebt[block] += jobs
+	s.compactionDebt[block] += jobs
 }
 
 // DeleteJobRows deletes rows of the table jobs and returns their number. ids must be sorted. It
@@ -63,24 +63,24 @@ func DeleteJobRows(tx *database.Tx, ids []job.ID) (n int, err error) {
 
 // Add adds a job to the open segment. IDs must ascend within one range. It returns false if the job
 // is too large and must be stored as a row.
-func (w *Store) Add(tx *database.Tx, j *job.Job) (bool, error) {
-	if err := w.finishIfFull(tx); err != nil {
+func (s *Store) Add(tx *database.Tx, j *job.Job) (bool, error) {
+	if err := s.finishIfFull(tx); err != nil {
 		return false, err
 	}
-	return w.builder.add(j)
+	return s.builder.add(j)
 }
 
 // finishIfFull writes the open segment if it is full.
-func (w *Store) finishIfFull(tx *database.Tx) error {
-	if len(w.builder.docs) < maxSegmentBytes {
+func (s *Store) finishIfFull(tx *database.Tx) error {
+	if len(s.builder.docs) < maxSegmentBytes {
 		return nil
 	}
-	return w.WriteOpenSegment(tx)
+	return s.WriteOpenSegment(tx)
 }
 
 // WriteOpenSegment writes the open segment.
-func (w *Store) WriteOpenSegment(tx *database.Tx) error {
-	g := &w.builder
+func (s *Store) WriteOpenSegment(tx *database.Tx) error {
+	g := &s.builder
 	if g.jobCount == 0 {
 		return nil
 	}
@@ -98,7 +98,7 @@ func (w *Store) WriteOpenSegment(tx *database.Tx) error {
 }
 
 // Delete removes jobs from their segments. ids must be sorted and belong to one ID range.
-func (w *Store) Delete(tx *database.Tx, ids []job.ID) error {
+func (s *Store) Delete(tx *database.Tx, ids []job.ID) error {
 	isDeleted := func(p PackedJob) bool {
 		_, found := slices.BinarySearch(ids, p.ID)
 		return found
@@ -106,7 +106,7 @@ func (w *Store) Delete(tx *database.Tx, ids []job.ID) error {
 	list, err := readSegments(tx, ids[0], ids[len(ids)-1])
 	for _, jobs := range list {
 		if err == nil && slices.ContainsFunc(jobs, isDeleted) {
-			err = w.rewriteSegments(tx, jobs[:1], slices.DeleteFunc(slices.Clone(jobs), isDeleted))
+			err = s.rewriteSegments(tx, jobs[:1], slices.DeleteFunc(slices.Clone(jobs), isDeleted))
 		}
 	}
 	return err
@@ -129,8 +129,8 @@ func readSegments(tx *database.Tx, first, last job.ID) (list [][]PackedJob, err 
 
 // rewriteSegments puts segments with these jobs, in order, in the place of those that begin with
 // the others.
-func (w *Store) rewriteSegments(tx *database.Tx, old, jobs []PackedJob) error {
-	w.rewritten = true
+func (s *Store) rewriteSegments(tx *database.Tx, old, jobs []PackedJob) error {
+	s.rewritten = true
 	for _, p := range old {
 		if err := tx.Exec(sqlDeleteSegment, int64(p.ID)); err != nil {
 			return err
@@ -141,29 +141,29 @@ func (w *Store) rewriteSegments(tx *database.Tx, old, jobs []PackedJob) error {
 		if err != nil {
 			return err
 		}
-		if err := w.finishIfFull(tx); err != nil {
+		if err := s.finishIfFull(tx); err != nil {
 			return err
 		}
 		doc, _ := p.Doc() // as for the job
-		w.builder.addDoc(j, doc)
+		s.builder.addDoc(j, doc)
 	}
-	return w.WriteOpenSegment(tx)
+	return s.WriteOpenSegment(tx)
 }
 
 // CompactOne merges the rows and small segments of one ID range, if a range below lastID has many
 // of them.
-func (w *Store) CompactOne(tx *database.Tx, lastID job.ID) error {
-	for block, n := range w.compactionDebt {
+func (s *Store) CompactOne(tx *database.Tx, lastID job.ID) error {
+	for block, n := range s.compactionDebt {
 		if n >= compactAtRows && block < RangeStart(lastID) {
-			delete(w.compactionDebt, block)
-			return w.compactRange(tx, block)
+			delete(s.compactionDebt, block)
+			return s.compactRange(tx, block)
 		}
 	}
 	return nil
 }
 
 // compactRange brings the completed jobs of a block, rows and small segments, into few segments.
-func (w *Store) compactRange(tx *database.Tx, block job.ID) error {
+func (s *Store) compactRange(tx *database.Tx, block job.ID) error {
 	end := block + 1<<idRangeBits
 	list, err := readSegments(tx, block, end-1)
 	if err != nil {
@@ -199,7 +199,7 @@ func (w *Store) compactRange(tx *database.Tx, block job.ID) error {
 		return err
 	}
 	sortPackedByID(jobs)
-	return w.rewriteSegments(tx, old, jobs)
+	return s.rewriteSegments(tx, old, jobs)
 }
 
 // Store writes and compacts the segments of one database, and reads single jobs from them. The zero
@@ -214,19 +214,19 @@ type Store struct {
 }
 
 // AfterCommit must be called after each commit. It drops cached blocks that may be out of date.
-func (w *Store) AfterCommit() {
-	if w.rewritten {
-		w.rewritten = false
-		w.cache.clear()
+func (s *Store) AfterCommit() {
+	if s.rewritten {
+		s.rewritten = false
+		s.cache.clear()
 	}
 }
 
 // CachedJob returns a job from the blocks that were read recently. If the job is not among them, it
 // returns nil and the epoch to pass to Read.
-func (w *Store) CachedJob(id job.ID) (p *PackedJob, epoch uint64) { return w.cache.find(id) }
+func (s *Store) CachedJob(id job.ID) (p *PackedJob, epoch uint64) { return s.cache.find(id) }
 
 // Read returns a job from its segment, or nil if it is in none. epoch comes from Cached.
-func (w *Store) Read(ctx context.Context, db *database.DB, id job.ID, epoch uint64) (j *job.Job, err error) {
+func (s *Store) Read(ctx context.Context, db *database.DB, id job.ID, epoch uint64) (j *job.Job, err error) {
 	err = db.Lookup(ctx, sqlFindSegments, []any{int64(RangeStart(id)), int64(id), int64(id)}, func(r database.Row) (bool, error) {
 		var first job.ID
 		var doc sql.RawBytes
@@ -250,7 +250,7 @@ func (w *Store) Read(ctx context.Context, db *database.DB, id job.ID, epoch uint
 				kept = append(kept, other)
 			}
 		}
-		w.cache.put(kept, epoch)
+		s.cache.put(kept, epoch)
 		return false, nil
 	})
 	return j, err

@@ -33,24 +33,24 @@ func appendTerm(w []byte, kind byte, parts ...string) []byte {
 	return binary.BigEndian.AppendUint32(w, h.Sum32())
 }
 
-func (w *searchTerms) add(j *job.Job) {
+func (s *searchTerms) add(j *job.Job) {
 	if j.CorrelationID != "" {
-		*w = appendTerm(*w, termCorrelation, j.CorrelationID)
+		*s = appendTerm(*s, termCorrelation, j.CorrelationID)
 	}
 	for _, t := range j.Tags {
-		*w = appendTerm(*w, termTag, t)
+		*s = appendTerm(*s, termTag, t)
 	}
 	for _, l := range j.Metadata {
-		*w = appendTerm(*w, termMetadata, l.Key, l.Value)
+		*s = appendTerm(*s, termMetadata, l.Key, l.Value)
 	}
 }
 
 // column is what is stored: nil for too many, and otherwise never nil.
-func (w searchTerms) column() any {
-	if len(w) > maxTermsBytes {
+func (s searchTerms) column() any {
+	if len(s) > maxTermsBytes {
 		return nil
 	}
-	return append([]byte{}, w...)
+	return append([]byte{}, s...)
 }
 
 // termConditions are the part of a filter that the column decides.

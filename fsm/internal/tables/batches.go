@@ -42,9 +42,9 @@ func callbackBytes(b *job.Batch) (n int64) {
 }
 
 // AddToTotals adds b to the totals if sign is 1, and subtracts it if sign is -1.
-func (r *BatchTable) AddToTotals(b *job.Batch, sign int64) {
-	r.Counts[b.State].Add(sign)
-	r.CallbackBytes.Add(sign * callbackBytes(b))
+func (t *BatchTable) AddToTotals(b *job.Batch, sign int64) {
+	t.Counts[b.State].Add(sign)
+	t.CallbackBytes.Add(sign * callbackBytes(b))
 }
 
 func newBatchTable(s *Set, k *Spec, m *tableEnv) stateTable {
@@ -63,7 +63,7 @@ func newBatchTable(s *Set, k *Spec, m *tableEnv) stateTable {
 }
 
 // load counts the batches that there are.
-func (r *BatchTable) load(ctx context.Context, st *database.DB) error {
+func (t *BatchTable) load(ctx context.Context, st *database.DB) error {
 	query := fmt.Sprintf("SELECT doc FROM batches WHERE state IN (%d, %d, %d, %d)", job.BatchOpen, job.BatchRunning, job.BatchCancelling, job.BatchFailed)
 	err := st.EachRow(ctx, query, func(x database.Row) error {
 		doc, err := x.ScanDoc()
@@ -72,7 +72,7 @@ func (r *BatchTable) load(ctx context.Context, st *database.DB) error {
 		}
 		b, err := record.DecodeDoc[job.Batch](doc)
 		if err == nil {
-			r.CallbackBytes.Add(callbackBytes(b))
+			t.CallbackBytes.Add(callbackBytes(b))
 		}
 		return err
 	})
@@ -83,8 +83,8 @@ func (r *BatchTable) load(ctx context.Context, st *database.DB) error {
 		var state job.BatchState
 		var n int64
 		err := x.Scan(&state, &n)
-		if err == nil && int(state) < len(r.Counts) {
-			r.Counts[state].Add(n)
+		if err == nil && int(state) < len(t.Counts) {
+			t.Counts[state].Add(n)
 		}
 		return err
 	})

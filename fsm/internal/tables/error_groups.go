@@ -33,15 +33,15 @@ func newErrorGroupTable(s *Set, k *Spec, m *tableEnv) stateTable {
 	return s.ErrorGroups
 }
 
-func (r *ErrorGroupTable) load(ctx context.Context, st *database.DB) error {
-	err := r.stateTable.load(ctx, st)
-	r.Each(func(job.Key, *record.ErrorGroup) { r.GroupCount++ })
+func (t *ErrorGroupTable) load(ctx context.Context, st *database.DB) error {
+	err := t.stateTable.load(ctx, st)
+	t.Each(func(job.Key, *record.ErrorGroup) { t.GroupCount++ })
 	return err
 }
 
 // Assign sets the group of a dead letter that is not stored yet. When there are many groups it
 // ignores pattern, and at MaxErrorGroups it creates no new ones.
-func (r *ErrorGroupTable) Assign(j *job.Job, pattern string) {
+func (t *ErrorGroupTable) Assign(j *job.Job, pattern string) {
 	kind := ""
 	if j.Error != nil {
 		kind = j.Error.Kind
@@ -50,8 +50,8 @@ func (r *ErrorGroupTable) Assign(j *job.Job, pattern string) {
 		id   string
 		most int
 	}{{model.ErrorGroupOf(j.Type, kind, pattern), MaxErrorPatterns}, {model.ErrorGroupOf(j.Type, kind, ""), MaxErrorGroups}} {
-		row, _ := r.Peek(record.ErrorGroupKey(j.QueueKey(), group.id))
-		if row != nil || r.GroupCount < group.most {
+		row, _ := t.Peek(record.ErrorGroupKey(j.QueueKey(), group.id))
+		if row != nil || t.GroupCount < group.most {
 			j.ErrorGroup = group.id
 			return
 		}
@@ -59,16 +59,16 @@ func (r *ErrorGroupTable) Assign(j *job.Job, pattern string) {
 }
 
 // Update adjusts the groups for a job that changed from old to next. Either may be nil.
-func (r *ErrorGroupTable) Update(old, next *job.Job, now job.Time) {
+func (t *ErrorGroupTable) Update(old, next *job.Job, now job.Time) {
 	if old != nil && old.ErrorGroup != "" {
 		key := record.ErrorGroupKey(old.QueueKey(), old.ErrorGroup)
-		if row, _ := r.Peek(key); row != nil && row.Count > 1 {
+		if row, _ := t.Peek(key); row != nil && row.Count > 1 {
 			g := new(*row)
 			g.Count--
-			r.Put(key, g)
+			t.Put(key, g)
 		} else if row != nil {
-			r.Remove(key)
-			r.GroupCount--
+			t.Remove(key)
+			t.GroupCount--
 		}
 	}
 	if next == nil || next.ErrorGroup == "" {
@@ -76,15 +76,15 @@ func (r *ErrorGroupTable) Update(old, next *job.Job, now job.Time) {
 	}
 	key := record.ErrorGroupKey(next.QueueKey(), next.ErrorGroup)
 	g := &record.ErrorGroup{Namespace: next.Namespace, Queue: next.Queue, ID: next.ErrorGroup, Type: next.Type, FirstFailedAt: now}
-	if row, _ := r.Peek(key); row != nil {
+	if row, _ := t.Peek(key); row != nil {
 		g = new(*row)
 	} else {
-		r.GroupCount++
+		t.GroupCount++
 	}
 	g.Count++
 	g.LastFailedAt, g.NewestJob = now, next.ID
 	if e := next.Error; e != nil {
 		g.Kind, g.Message = e.Kind, record.TruncateDetail(e.Message)
 	}
-	r.Put(key, g)
+	t.Put(key, g)
 }

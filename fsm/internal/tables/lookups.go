@@ -25,10 +25,10 @@ const (
 	sqlGetRunItem         = "SELECT doc FROM run_items WHERE run = ? AND step = ? AND item = ?"
 )
 
-func (m *tableEnv) loadKey(ctx context.Context, key job.Key) (*record.KeyRow, error) {
+func (e *tableEnv) loadKey(ctx context.Context, key job.Key) (*record.KeyRow, error) {
 	var row record.KeyRow
 	var id int64
-	err := m.db.LookupRow(ctx, sqlGetKey, []any{string(key)}, &id, &row.Hash)
+	err := e.db.LookupRow(ctx, sqlGetKey, []any{string(key)}, &id, &row.Hash)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
@@ -39,36 +39,36 @@ func (m *tableEnv) loadKey(ctx context.Context, key job.Key) (*record.KeyRow, er
 	return &row, nil
 }
 
-func (m *tableEnv) loadLogHead(ctx context.Context, k record.AttemptKey) (*record.LogHead, error) {
-	h, err := database.LookupDoc[record.LogHead](ctx, m.db, sqlGetLogHead, int64(k.Job), int64(k.Fence)) //nolint:gosec // a log index
+func (e *tableEnv) loadLogHead(ctx context.Context, k record.AttemptKey) (*record.LogHead, error) {
+	h, err := database.LookupDoc[record.LogHead](ctx, e.db, sqlGetLogHead, int64(k.Job), int64(k.Fence)) //nolint:gosec // a log index
 	if err != nil {
 		return nil, fmt.Errorf("read log of job %d: %w", k.Job, err)
 	}
 	return h, nil
 }
 
-func (m *tableEnv) loadLogChunk(ctx context.Context, id int64) (*model.LogChunk, error) {
-	c, err := database.LookupDoc[model.LogChunk](ctx, m.db, sqlGetLogChunk, id)
+func (e *tableEnv) loadLogChunk(ctx context.Context, id int64) (*model.LogChunk, error) {
+	c, err := database.LookupDoc[model.LogChunk](ctx, e.db, sqlGetLogChunk, id)
 	if err != nil {
 		return nil, fmt.Errorf("read log chunk %d: %w", id, err)
 	}
 	return c, nil
 }
 
-func (m *tableEnv) loadBatch(ctx context.Context, id job.ID) (*job.Batch, error) {
-	return loadDoc[job.Batch](ctx, m.db, "batch", sqlGetBatch, int64(id))
+func (e *tableEnv) loadBatch(ctx context.Context, id job.ID) (*job.Batch, error) {
+	return loadDoc[job.Batch](ctx, e.db, "batch", sqlGetBatch, int64(id))
 }
 
-func (m *tableEnv) loadWorkflowVersion(ctx context.Context, key job.Key) (*job.WorkflowVersion, error) {
-	return loadDoc[job.WorkflowVersion](ctx, m.db, "workflow", sqlGetWorkflowVersion, string(key))
+func (e *tableEnv) loadWorkflowVersion(ctx context.Context, key job.Key) (*job.WorkflowVersion, error) {
+	return loadDoc[job.WorkflowVersion](ctx, e.db, "workflow", sqlGetWorkflowVersion, string(key))
 }
 
-func (m *tableEnv) loadRun(ctx context.Context, id job.ID) (*job.Run, error) {
-	return loadDoc[job.Run](ctx, m.db, "run", sqlGetRun, int64(id))
+func (e *tableEnv) loadRun(ctx context.Context, id job.ID) (*job.Run, error) {
+	return loadDoc[job.Run](ctx, e.db, "run", sqlGetRun, int64(id))
 }
 
-func (m *tableEnv) loadRunItem(ctx context.Context, ref job.StepRef) (*job.RunItem, error) {
-	return loadDoc[job.RunItem](ctx, m.db, "item", sqlGetRunItem, int64(ref.Run), ref.Step, ref.Item)
+func (e *tableEnv) loadRunItem(ctx context.Context, ref job.StepRef) (*job.RunItem, error) {
+	return loadDoc[job.RunItem](ctx, e.db, "item", sqlGetRunItem, int64(ref.Run), ref.Step, ref.Item)
 }
 
 // loadDoc reads one document, or returns nil. An error names the kind of row and its key.

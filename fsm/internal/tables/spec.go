@@ -72,26 +72,26 @@ type tableEnv struct {
 	hashKey func(job.Key) uint32 // over the shards of a table
 }
 
-func (k *Spec) spec() *Spec { return k }
+func (s *Spec) spec() *Spec { return s }
 
 // columns are those that make a row.
-func (k *Spec) columns() string {
-	if k.valueColumns == "" {
-		return k.KeyColumns + ", doc"
+func (s *Spec) columns() string {
+	if s.valueColumns == "" {
+		return s.KeyColumns + ", doc"
 	}
-	return k.KeyColumns + ", " + k.valueColumns
+	return s.KeyColumns + ", " + s.valueColumns
 }
 
 // SelectAllSQL returns a query for all rows in key order.
-func (k *Spec) SelectAllSQL() string {
-	return "SELECT " + k.columns() + " FROM " + k.Name + " ORDER BY " + k.KeyColumns
+func (s *Spec) SelectAllSQL() string {
+	return "SELECT " + s.columns() + " FROM " + s.Name + " ORDER BY " + s.KeyColumns
 }
 
-func (k *Spec) putSQL() string {
-	columns := k.columns()
-	return "INSERT OR REPLACE INTO " + k.Name + " (" + columns + ") VALUES (?" + strings.Repeat(", ?", strings.Count(columns, ",")) + ")"
+func (s *Spec) putSQL() string {
+	columns := s.columns()
+	return "INSERT OR REPLACE INTO " + s.Name + " (" + columns + ") VALUES (?" + strings.Repeat(", ?", strings.Count(columns, ",")) + ")"
 }
 
-func (k *Spec) deleteSQL() string {
-	return "DELETE FROM " + k.Name + " WHERE " + strings.ReplaceAll(k.KeyColumns, ",", " = ? AND") + " = ?"
+func (s *Spec) deleteSQL() string {
+	return "DELETE FROM " + s.Name + " WHERE " + strings.ReplaceAll(s.KeyColumns, ",", " = ? AND") + " = ?"
 }

@@ -44,33 +44,33 @@ type cachedTable[K comparable, V any] struct {
 	loadAll func(context.Context, *database.DB) error
 }
 
-func (r *cachedTable[K, V]) spec() *Spec        { return r.tableSpec }
-func (r *cachedTable[K, V]) takeDirty()         { r.changes = r.table.TakeDirty(r.changes[:0]) }
-func (r *cachedTable[K, V]) flushingCount() int { return len(r.changes) }
-func (r *cachedTable[K, V]) markFlushed()       { r.table.MarkFlushed(r.changes) }
-func (r *cachedTable[K, V]) releaseFlushed()    { clear(r.changes) }
+func (t *cachedTable[K, V]) spec() *Spec        { return t.tableSpec }
+func (t *cachedTable[K, V]) takeDirty()         { t.changes = t.table.TakeDirty(t.changes[:0]) }
+func (t *cachedTable[K, V]) flushingCount() int { return len(t.changes) }
+func (t *cachedTable[K, V]) markFlushed()       { t.table.MarkFlushed(t.changes) }
+func (t *cachedTable[K, V]) releaseFlushed()    { clear(t.changes) }
 
-func (r *cachedTable[K, V]) write(tx *database.Tx) error {
-	return writeChanges(tx, r.tableSpec, &r.writer, r.changes)
+func (t *cachedTable[K, V]) write(tx *database.Tx) error {
+	return writeChanges(tx, t.tableSpec, &t.writer, t.changes)
 }
 
-func (r *cachedTable[K, V]) load(ctx context.Context, st *database.DB) error {
-	if r.loadAll == nil {
+func (t *cachedTable[K, V]) load(ctx context.Context, st *database.DB) error {
+	if t.loadAll == nil {
 		return nil
 	}
-	return r.loadAll(ctx, st)
+	return t.loadAll(ctx, st)
 }
 
-func (r *cachedTable[K, V]) dirtyBytes() int {
-	_, bytes := r.table.Stats.Dirty()
+func (t *cachedTable[K, V]) dirtyBytes() int {
+	_, bytes := t.table.Stats.Dirty()
 	return bytes
 }
 
-func (r *cachedTable[K, V]) residentBytes() int64 {
-	if r.loadAll == nil {
+func (t *cachedTable[K, V]) residentBytes() int64 {
+	if t.loadAll == nil {
 		return 0
 	}
-	return r.table.Stats.Bytes()
+	return t.table.Stats.Bytes()
 }
 
 // newCachedTable returns the stateTable of a table whose rows are loaded on demand.

@@ -51,9 +51,9 @@ const (
 // slidingCounter is RecentCounts while it is counted.
 type slidingCounter [record.RecentSlots]atomic.Uint64
 
-func (r *slidingCounter) add(now job.Time) {
+func (c *slidingCounter) add(now job.Time) {
 	slot := uint64(now / job.Time(record.RecentSlotWidth)) //nolint:gosec // a time since 1970
-	at := &r[slot%record.RecentSlots]
+	at := &c[slot%record.RecentSlots]
 	n := at.Load()
 	if n>>32 != slot {
 		n = slot << 32
@@ -61,9 +61,9 @@ func (r *slidingCounter) add(now job.Time) {
 	at.Store(n + 1)
 }
 
-func (r *slidingCounter) load() (x record.RecentCounts) {
-	for i := range r {
-		x[i] = r[i].Load()
+func (c *slidingCounter) load() (x record.RecentCounts) {
+	for i := range c {
+		x[i] = c[i].Load()
 	}
 	return x
 }

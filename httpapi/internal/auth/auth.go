@@ -33,19 +33,19 @@ func New(tokens *token.Set, hosts []string) *Authenticator {
 
 // Authorize identifies the client, stores the result in w, and returns an error unless the client has
 // the permission need.
-func (g *Authenticator) Authorize(w *rest.Response, r *http.Request, required access.Permission) error {
-	if g.tokens == nil && !g.isTrustedHost(r.Host) {
+func (a *Authenticator) Authorize(w *rest.Response, r *http.Request, required access.Permission) error {
+	if a.tokens == nil && !a.isTrustedHost(r.Host) {
 		return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "foreign_host", "this node does not answer to the name %q", textutil.Excerpt(r.Host)).
 			WithHint("use 127.0.0.1 or localhost; for other names, start the node with a token")}
 	}
-	if err := g.checkOrigin(r); err != nil {
+	if err := a.checkOrigin(r); err != nil {
 		return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "cross_origin", "a page of another origin may not do this").
 			WithHint("send the request from a program, or from a page that this node serves")}
 	}
 	var tokenErr error
-	if g.tokens == nil {
+	if a.tokens == nil {
 		w.Principal = access.Principal{Kind: access.Local}
-	} else if w.TokenGrant, tokenErr = g.lookupRequestToken(r); tokenErr == nil {
+	} else if w.TokenGrant, tokenErr = a.lookupRequestToken(r); tokenErr == nil {
 		w.Principal = access.Principal{Kind: access.Token, Name: w.TokenGrant.Name}
 	}
 	switch {
@@ -59,30 +59,30 @@ func (g *Authenticator) Authorize(w *rest.Response, r *http.Request, required ac
 
 // Authenticated reports whether a request has a valid token or, on a node without tokens, comes from a
 // local client. Unlike Authorize, it does not depend on the route.
-func (g *Authenticator) Authenticated(r *http.Request) bool {
-	if g.tokens == nil {
-		return g.isTrustedHost(r.Host) && g.checkOrigin(r) == nil
+func (a *Authenticator) Authenticated(r *http.Request) bool {
+	if a.tokens == nil {
+		return a.isTrustedHost(r.Host) && a.checkOrigin(r) == nil
 	}
-	_, err := g.lookupRequestToken(r)
+	_, err := a.lookupRequestToken(r)
 	return err == nil
 }
 
 // checkOrigin refuses what a page of another origin makes a browser send, also as a GET:
 // an upgrade changes things, and lists, waits and streams cost. A link that somebody
 // follows is fine.
-func (g *Authenticator) checkOrigin(r *http.Request) error {
+func (a *Authenticator) checkOrigin(r *http.Request) error {
 	needsCheck := r.URL.Path == wire.ConnectPath || strings.HasPrefix(r.URL.Path, "/v1/") && r.Header.Get("Sec-Fetch-Mode") != "navigate"
 	if needsCheck && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
 		c := *r
 		c.Method = http.MethodPost
-		return g.crossOrigin.Check(&c)
+		return a.crossOrigin.Check(&c)
 	}
-	return g.crossOrigin.Check(r)
+	return a.crossOrigin.Check(r)
 }
 
 // lookupRequestToken returns the token of a request, or why it has none that is in force. The header counts before the cookie of
 // a browser.
-func (g *Authenticator) lookupRequestToken(r *http.Request) (*token.Grant, error) {
+func (a *Authenticator) lookupRequestToken(r *http.Request) (*token.Grant, error) {
 	scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") || secret == "" {
 		secret = tokenFromCookie(r)
@@ -91,12 +91,12 @@ func (g *Authenticator) lookupRequestToken(r *http.Request) (*token.Grant, error
 		return nil, &rest.HTTPError{Cause: job.Errorf(job.Unauthorized, "no_token", "this node wants a token").
 			WithHint("send it as \"Authorization: Bearer …\"; it is in the file that the node was started with")}
 	}
-	return g.lookupToken(secret)
+	return a.lookupToken(secret)
 }
 
 // lookupToken returns what is known of a token, or that it is not in force.
-func (g *Authenticator) lookupToken(secret string) (*token.Grant, error) {
-	if grant := g.tokens.Find(strings.TrimSpace(secret)); grant != nil {
+func (a *Authenticator) lookupToken(secret string) (*token.Grant, error) {
+	if grant := a.tokens.Find(strings.TrimSpace(secret)); grant != nil {
 		return grant, nil
 	}
 	return nil, &rest.HTTPError{Cause: job.Errorf(job.Unauthorized, "wrong_token", "this is not the token of this node").
@@ -105,9 +105,9 @@ func (g *Authenticator) lookupToken(secret string) (*token.Grant, error) {
 
 // isTrustedHost reports whether a Host header names this machine's loopback, or a host that
 // was allowed.
-func (g *Authenticator) isTrustedHost(hostport string) bool {
+func (a *Authenticator) isTrustedHost(hostport string) bool {
 	host := stripPort(hostport)
-	return isLoopback(host) || g.isAllowedHost(host)
+	return isLoopback(host) || a.isAllowedHost(host)
 }
 
 // stripPort is a Host header without its port.
@@ -128,8 +128,8 @@ func isLoopback(host string) bool {
 	return host == "localhost" || strings.HasSuffix(host, ".localhost")
 }
 
-func (g *Authenticator) isAllowedHost(host string) bool {
-	for _, h := range g.allowedHosts {
+func (a *Authenticator) isAllowedHost(host string) bool {
+	for _, h := range a.allowedHosts {
 		if strings.EqualFold(h, host) {
 			return true
 		}

@@ -30,25 +30,25 @@ func (h *Handler) explainBatch(w *rest.Response, r *http.Request, q *rest.Query)
 // batchExplainer builds the explanation of a batch.
 type batchExplainer api.BatchExplanation
 
-func (x *batchExplainer) addReason(format string, args ...any) {
-	x.Reasons = append(x.Reasons, fmt.Sprintf(format, args...))
+func (e *batchExplainer) addReason(format string, args ...any) {
+	e.Reasons = append(e.Reasons, fmt.Sprintf(format, args...))
 }
 
-func (x *batchExplainer) addNextStep(format string, args ...any) {
-	x.Next = append(x.Next, fmt.Sprintf(format, args...))
+func (e *batchExplainer) addNextStep(format string, args ...any) {
+	e.Next = append(e.Next, fmt.Sprintf(format, args...))
 }
 
 // explainFinished is about a batch that has.
-func (x *batchExplainer) explainFinished(b *job.Batch) {
-	x.addReason("it has ended as %s, with %d of %d jobs completed", b.State, b.Jobs[job.Completed], b.Jobs.Total())
+func (e *batchExplainer) explainFinished(b *job.Batch) {
+	e.addReason("it has ended as %s, with %d of %d jobs completed", b.State, b.Jobs[job.Completed], b.Jobs.Total())
 	if n := b.Jobs.Unfinished(); n > 0 {
-		x.addReason("%d of its jobs were retried since, and have not ended", n)
+		e.addReason("%d of its jobs were retried since, and have not ended", n)
 	}
 	if b.Jobs[job.Failed]+b.Jobs[job.TimedOut] > 0 && b.State == job.BatchFailed {
-		x.addNextStep("GET /v1/jobs?batch=%d&state=failed,timed_out lists what has failed; when all of that is retried and completes, the batch succeeds", b.ID)
+		e.addNextStep("GET /v1/jobs?batch=%d&state=failed,timed_out lists what has failed; when all of that is retried and completes, the batch succeeds", b.ID)
 	}
 	if b.Batches.Failed > 0 {
-		x.addNextStep("GET /v1/batches?parent=%d&state=failed,cancelled lists the batches in it that have failed", b.ID)
+		e.addNextStep("GET /v1/batches?parent=%d&state=failed,cancelled lists the batches in it that have failed", b.ID)
 	}
 }
 

@@ -134,17 +134,17 @@ type inputReservation struct {
 }
 
 // reserve reports whether there is memory for values of size bytes.
-func (l *inputReservation) reserve(size int) bool {
-	more := max(maxBufferedInputValues*int64(size-inputChunkSize)-l.reservedBytes, 0)
-	if !l.pool.Acquire(more) {
+func (r *inputReservation) reserve(size int) bool {
+	more := max(maxBufferedInputValues*int64(size-inputChunkSize)-r.reservedBytes, 0)
+	if !r.pool.Acquire(more) {
 		return false
 	}
-	l.reservedBytes += more
+	r.reservedBytes += more
 	return true
 }
 
 // copyJSONLines copies JSON values, one per line, from body to in.
-func (l *inputReservation) copyJSONLines(ctx context.Context, in *agentconn.CallInput, body io.Reader) error {
+func (r *inputReservation) copyJSONLines(ctx context.Context, in *agentconn.CallInput, body io.Reader) error {
 	lines := bufio.NewReaderSize(body, inputChunkSize)
 	var line []byte
 	for {
@@ -153,7 +153,7 @@ func (l *inputReservation) copyJSONLines(ctx context.Context, in *agentconn.Call
 		switch {
 		case len(line) > job.MaxPayloadBytes+1:
 			return rest.TooLarge("", "a value of the input is longer than 1 MiB")
-		case !l.reserve(len(line)):
+		case !r.reserve(len(line)):
 			return errNoInputMemory
 		case errors.Is(err, bufio.ErrBufferFull):
 			continue

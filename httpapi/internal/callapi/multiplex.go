@@ -101,31 +101,31 @@ func (h *Handler) serveMultiplexedCalls(w *rest.Response, r *http.Request, _ *re
 }
 
 // abort ends all calls, and says why with an answer to none of them.
-func (l *callSession) abort(ctx context.Context, err error) {
-	l.mu.Lock()
-	for _, cancelCall := range l.cancelByCallID {
+func (cs *callSession) abort(ctx context.Context, err error) {
+	cs.mu.Lock()
+	for _, cancelCall := range cs.cancelByCallID {
 		cancelCall(err)
 	}
-	l.mu.Unlock()
+	cs.mu.Unlock()
 	p, ok := rest.PublicProblem(err)
 	if !ok {
 		return
 	}
 	select {
-	case l.slots <- struct{}{}:
-		l.replyError(&api.MultiplexedCall{}, p.Code, p.Detail)
+	case cs.slots <- struct{}{}:
+		cs.replyError(&api.MultiplexedCall{}, p.Code, p.Detail)
 	case <-ctx.Done():
 	}
 }
 
 // writeReplies writes the answers as they come, until there are no more.
-func (l *callSession) writeReplies(ctx context.Context, s *rest.Stream, readDone <-chan struct{}) {
+func (cs *callSession) writeReplies(ctx context.Context, s *rest.Stream, readDone <-chan struct{}) {
 	keepAlive := rest.NewKeepAliveTicker()
 	defer keepAlive.Stop()
 	var spare []api.MultiplexedReply
 	for done := false; !done; {
 		select {
-		case <-l.repliesReady:
+		case <-cs.repliesReady:
 			runtime.Gosched() // answers that are nearly there go into the same write
 		case <-readDone:
 			done = true
@@ -136,15 +136,15 @@ func (l *callSession) writeReplies(ctx context.Context, s *rest.Stream, readDone
 		case <-ctx.Done():
 			return
 		}
-		l.mu.Lock()
-		replies := l.pendingReplies
-		l.pendingReplies = spare[:0]
-		l.mu.Unlock()
+		cs.mu.Lock()
+		replies := cs.pendingReplies
+		cs.pendingReplies = spare[:0]
+		cs.mu.Unlock()
 		for i := range replies {
 			if s.WriteEvent("", "", &replies[i]) != nil {
 				return
 			}
-			<-l.slots
+			<-cs.slots
 		}
 		if s.Flush() != nil {
 			return
@@ -155,7 +155,7 @@ func (l *callSession) writeReplies(ctx context.Context, s *rest.Stream, readDone
 }
 
 // readCalls begins a call with each line, until the body ends.
-func (l *callSession) readCalls(ctx context.Context, body io.Reader) error {
+func (cs *callSession) readCalls(ctx context.Context, body io.Reader) error {
 	lines := bufio.NewReaderSize(body, MaxCallLineBytes)
 	for {
 		line, err := lines.ReadSlice('\n')
@@ -166,7 +166,7 @@ func (l *callSession) readCalls(ctx context.Context, body io.Reader) error {
 			return errTruncatedInput
 		}
 		if line = jsonscan.Trim(line); len(line) > 0 {
-			if err := l.startCall(ctx, bytes.Clone(line)); err != nil {
+			if err := cs.startCall(ctx, bytes.Clone(line)); err != nil {
 				return err
 			}
 		}
@@ -179,7 +179,7 @@ func (l *callSession) readCalls(ctx context.Context, body io.Reader) error {
 var callLineFields = []string{"id", "agent", "type", "payload", "payload_bytes", "timeout", "hangup"}
 
 // startCall has the agent of a line called. The error is why the request can't go on.
-func (l *callSession) startCall(ctx context.Context, line []byte) error {
+func (cs *callSession) startCall(ctx context.Context, line []byte) error {
 	if f := rest.CheckJSON("a line", line); f != nil {
 		return f
 	}
@@ -206,93 +206,93 @@ func (l *callSession) startCall(ctx context.Context, line []byte) error {
 		d.Fail("invalid_value", rest.FieldAt("", "timeout"), "must be at most 24h")
 	}
 	if c.Hangup {
-		l.mu.Lock()
-		cancelCall := l.cancelByCallID[c.ID]
-		l.mu.Unlock()
+		cs.mu.Lock()
+		cancelCall := cs.cancelByCallID[c.ID]
+		cs.mu.Unlock()
 		if cancelCall != nil {
 			cancelCall(nil)
 		}
 		return nil
 	}
 	select {
-	case l.slots <- struct{}{}:
+	case cs.slots <- struct{}{}:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	if err := d.Err(); err != nil {
-		l.replyError(&c, "invalid_call", err.Error())
+		cs.replyError(&c, "invalid_call", err.Error())
 		return nil
 	}
-	row, err := l.h.Machine.Agent(l.w.NamespacedKey(c.Agent))
+	row, err := cs.h.Machine.Agent(cs.w.NamespacedKey(c.Agent))
 	if err != nil {
-		l.replyError(&c, "agent_not_found", "there is no agent "+textutil.Excerpt(c.Agent))
+		cs.replyError(&c, "agent_not_found", "there is no agent "+textutil.Excerpt(c.Agent))
 		return nil //nolint:nilerr // it is in the answer
 	}
 	ctx, cancelCall := context.WithCancelCause(ctx)
-	l.mu.Lock()
-	_, duplicate := l.cancelByCallID[c.ID]
+	cs.mu.Lock()
+	_, duplicate := cs.cancelByCallID[c.ID]
 	if !duplicate {
-		l.cancelByCallID[c.ID] = cancelCall
+		cs.cancelByCallID[c.ID] = cancelCall
 	}
-	l.mu.Unlock()
+	cs.mu.Unlock()
 	if duplicate {
 		cancelCall(nil)
 		return rest.Invalid("invalid_call", "two open calls have the id %d", c.ID)
 	}
-	l.callsWG.Go(func() { l.runCall(ctx, cancelCall, &c, row) })
+	cs.callsWG.Go(func() { cs.runCall(ctx, cancelCall, &c, row) })
 	return nil
 }
 
 // runCall has an agent answer.
-func (l *callSession) runCall(ctx context.Context, cancelCall context.CancelCauseFunc, c *api.MultiplexedCall, row *job.Agent) {
+func (cs *callSession) runCall(ctx context.Context, cancelCall context.CancelCauseFunc, c *api.MultiplexedCall, row *job.Agent) {
 	one := activeCall{targetAgents: []*job.Agent{row}, timeout: c.Timeout.Duration(), message: wire.Call{
 		Type: c.Type, Payload: c.Payload, PayloadBytes: c.PayloadBytes, Timeout: c.Timeout.Duration().Milliseconds(),
 	}}
 	var last *api.CallAnswer
 	var err error
-	rejection := l.h.admitCall(l.w.Namespace, &one.message)
+	rejection := cs.h.admitCall(cs.w.Namespace, &one.message)
 	if rejection == nil {
-		_, err = l.h.executeCall(ctx, cancelCall, &one, func(p *api.CallPart) error {
+		_, err = cs.h.executeCall(ctx, cancelCall, &one, func(p *api.CallPart) error {
 			if p.Answer != nil {
 				last = p.Answer
 			}
 			return nil
 		})
 	}
-	l.mu.Lock()
-	delete(l.cancelByCallID, c.ID)
-	l.mu.Unlock()
+	cs.mu.Lock()
+	delete(cs.cancelByCallID, c.ID)
+	cs.mu.Unlock()
 	cancelCall(nil)
 	switch {
 	case rejection != nil:
 		e := toRunError(rejection)
-		l.replyError(c, e.Kind, e.Message)
+		cs.replyError(c, e.Kind, e.Message)
 	case last != nil && len(last.Result)+len(last.ResultBytes) > MaxCallLineBytes:
-		l.replyError(c, "too_large", "the result has more than 32 KiB; make a request of its own for such a call")
+		cs.replyError(c, "too_large", "the result has more than 32 KiB; make a request of its own for such a call")
 	case last != nil:
 		if e := last.Error; e != nil && len(e.Message)+len(e.Stack) > MaxCallLineBytes {
 			e.Message, e.Stack = strings.Clone(strings.ToValidUTF8(e.Message[:min(len(e.Message), MaxCallLineBytes)], "")), ""
 		}
-		l.queueReply(api.MultiplexedReply{c.ID, *last})
+		cs.queueReply(api.MultiplexedReply{c.ID, *last})
 	case err == nil:
-		l.replyError(c, "call_timed_out", "the agent has not answered in time")
+		cs.replyError(c, "call_timed_out", "the agent has not answered in time")
 	default:
-		<-l.slots // nobody waits for it
+		<-cs.slots // nobody waits for it
 	}
 }
 
 // replyError answers in the place of the agent.
-func (l *callSession) replyError(c *api.MultiplexedCall, kind, message string) {
-	l.queueReply(api.MultiplexedReply{c.ID, api.CallAnswer{Agent: c.Agent, Outcome: job.OutcomeFailed.String(), Error: &job.Failure{Kind: kind, Message: message}}})
+func (cs *callSession) replyError(c *api.MultiplexedCall, kind, message string) {
+	cs.queueReply(api.MultiplexedReply{c.ID, api.CallAnswer{Agent: c.Agent, Outcome: job.OutcomeFailed.String(), Error: &job.Failure{Kind: kind, Message: message}}})
 }
 
 // queueReply has an answer written, which makes room for another call.
-func (l *callSession) queueReply(r api.MultiplexedReply) {
-	l.mu.Lock()
-	l.pendingReplies = append(l.pendingReplies, r)
-	l.mu.Unlock()
+func (cs *callSession) queueReply(r api.MultiplexedReply) {
+	cs.mu.Lock()
+	cs.pendingReplies = append(cs.pendingReplies, r)
+	cs.mu.Unlock()
 	select {
-	case l.repliesReady <- struct{}{}:
+	case cs.repliesReady <- struct{}{}:
 	default:
 	}
 }

@@ -50,27 +50,27 @@ func (h *Handler) explainJob(w *rest.Response, r *http.Request, q *rest.Query) e
 type Explainer api.Explanation
 
 // AddReason appends a formatted reason.
-func (x *Explainer) AddReason(format string, args ...any) {
-	x.Reasons = append(x.Reasons, fmt.Sprintf(format, args...))
+func (e *Explainer) AddReason(format string, args ...any) {
+	e.Reasons = append(e.Reasons, fmt.Sprintf(format, args...))
 }
 
-func (x *Explainer) addNextStep(format string, args ...any) {
-	x.Next = append(x.Next, fmt.Sprintf(format, args...))
+func (e *Explainer) addNextStep(format string, args ...any) {
+	e.Next = append(e.Next, fmt.Sprintf(format, args...))
 }
 
 // explainStepWait is about a job of which a step waits.
-func (x *Explainer) explainStepWait(j *job.Job, now job.Time) {
+func (e *Explainer) explainStepWait(j *job.Job, now job.Time) {
 	w, until := j.Steps.Wait, ""
 	if j.ReadyAt != 0 { // differs from w.Until if the job was rescheduled
 		until = fmt.Sprintf(" until %s, for %s", j.ReadyAt, j.ReadyAt.Sub(now).Short())
 	}
 	if w.Signal == "" {
-		x.AddReason("its handler sleeps%s", until)
+		e.AddReason("its handler sleeps%s", until)
 	} else {
-		x.AddReason("its handler waits for the signal %s%s", w.Signal, until)
-		x.addNextStep("POST /v1/jobs/%d/signals/%s sends it", j.ID, w.Signal)
+		e.AddReason("its handler waits for the signal %s%s", w.Signal, until)
+		e.addNextStep("POST /v1/jobs/%d/signals/%s sends it", j.ID, w.Signal)
 	}
-	x.suggestAction(j, "promote", "runs it now, without waiting")
+	e.suggestAction(j, "promote", "runs it now, without waiting")
 }
 
 // ExplainJobState adds the reasons for the state of j to x.
@@ -118,9 +118,9 @@ func (h *Handler) ExplainJobState(ctx context.Context, x *Explainer, j *job.Job,
 }
 
 // suggestAction names what can be done to the job; that is nothing for one which is not there yet.
-func (x *Explainer) suggestAction(j *job.Job, verb, effect string) {
+func (e *Explainer) suggestAction(j *job.Job, verb, effect string) {
 	if j.ID != 0 {
-		x.addNextStep("POST /v1/jobs/%d/%s %s", j.ID, verb, effect)
+		e.addNextStep("POST /v1/jobs/%d/%s %s", j.ID, verb, effect)
 	}
 }
 
@@ -137,7 +137,7 @@ func describeLastAttempt(j *job.Job) string {
 }
 
 // explainPause is about a job that somebody keeps from being started.
-func (x *Explainer) explainPause(j *job.Job) {
+func (e *Explainer) explainPause(j *job.Job) {
 	text := fmt.Sprintf("it is paused since %s", j.Paused.At)
 	if j.Paused.By != "" {
 		text += " by " + j.Paused.By
@@ -148,52 +148,52 @@ func (x *Explainer) explainPause(j *job.Job) {
 	if j.Paused.Reason != "" {
 		text += ": " + j.Paused.Reason
 	}
-	x.AddReason("%s", text)
-	x.suggestAction(j, "resume", "lets it go on")
-	x.Stuck = j.Paused.Until == 0
+	e.AddReason("%s", text)
+	e.suggestAction(j, "resume", "lets it go on")
+	e.Stuck = j.Paused.Until == 0
 }
 
 // ExplainPending explains a job that is ready to run, given the scheduler's reasons or its error.
-func (x *Explainer) ExplainPending(j *job.Job, reasons []scheduler.Reason, err error) {
+func (e *Explainer) ExplainPending(j *job.Job, reasons []scheduler.Reason, err error) {
 	switch {
 	case err != nil && job.KindOf(err) == job.Invalid:
-		x.AddReason("the cause can't be determined: %s", err)
+		e.AddReason("the cause can't be determined: %s", err)
 		return
 	case err != nil:
-		x.AddReason("there is no leader to ask, and without one no job is dispatched")
+		e.AddReason("there is no leader to ask, and without one no job is dispatched")
 		return
 	case len(reasons) == 0:
-		x.AddReason("an agent is free: it is about to be dispatched")
+		e.AddReason("an agent is free: it is about to be dispatched")
 		return
 	}
 	start, wait := false, false
 	for _, r := range reasons {
-		x.AddReason("%s", r.Text)
+		e.AddReason("%s", r.Text)
 		switch r.Kind {
 		case scheduler.QueuePaused:
-			x.Stuck = x.Stuck || r.Until == 0
-			x.addNextStep("POST /v1/queues/%s/resume lets its jobs go on", j.Queue)
+			e.Stuck = e.Stuck || r.Until == 0
+			e.addNextStep("POST /v1/queues/%s/resume lets its jobs go on", j.Queue)
 		case scheduler.LimitFull:
 			wait = true
-			x.addNextStep(`PATCH /v1/limits/%s {"concurrency":N} lets more run at once`, url.PathEscape(r.Key))
+			e.addNextStep(`PATCH /v1/limits/%s {"concurrency":N} lets more run at once`, url.PathEscape(r.Key))
 		case scheduler.RateLimited:
 			wait = true
-			x.addNextStep(`PATCH /v1/limits/%s {"rate":{"n":N,"per":"1s"}} lets more start`, url.PathEscape(r.Key))
+			e.addNextStep(`PATCH /v1/limits/%s {"rate":{"n":N,"per":"1s"}} lets more start`, url.PathEscape(r.Key))
 		case scheduler.FairnessWait:
 			wait = true
-			x.addNextStep(`PATCH /v1/limits/%s {"weight":N} gives it more turns`, url.PathEscape(cmp.Or(j.FairnessKey, "KEY")))
+			e.addNextStep(`PATCH /v1/limits/%s {"weight":N} gives it more turns`, url.PathEscape(cmp.Or(j.FairnessKey, "KEY")))
 		case scheduler.TypePaused:
-			x.Stuck = x.Stuck || r.Until == 0
-			x.addNextStep("POST /v1/types/%s/resume lets its jobs go on", j.Type)
+			e.Stuck = e.Stuck || r.Until == 0
+			e.addNextStep("POST /v1/types/%s/resume lets its jobs go on", j.Type)
 		case scheduler.KeyPaused:
-			x.Stuck = x.Stuck || r.Until == 0
-			x.addNextStep("POST /v1/limits/%s/resume lets its jobs go on", url.PathEscape(r.Key))
+			e.Stuck = e.Stuck || r.Until == 0
+			e.addNextStep("POST /v1/limits/%s/resume lets its jobs go on", url.PathEscape(r.Key))
 		case scheduler.AgentCordoned:
 			start, wait = start || r.Until == 0, wait || r.Until != 0
-			x.addNextStep("POST /v1/agents/%s/uncordon gives it jobs again", r.Agent)
+			e.addNextStep("POST /v1/agents/%s/uncordon gives it jobs again", r.Agent)
 		case scheduler.InvalidSelector:
-			x.Stuck = true
-			x.suggestAction(j, "cancel", "cancels it; a job's selector can't be edited, so submit it again with a valid one")
+			e.Stuck = true
+			e.suggestAction(j, "cancel", "cancels it; a job's selector can't be edited, so submit it again with a valid one")
 		case scheduler.NoAgent, scheduler.AgentDraining:
 			start = true
 		default:
@@ -202,12 +202,12 @@ func (x *Explainer) ExplainPending(j *job.Job, reasons []scheduler.Reason, err e
 	}
 	switch {
 	case start && !wait:
-		x.Stuck = true
-		x.addNextStep("start an agent that handles %s and takes jobs of queue %s", j.Type, j.Queue)
+		e.Stuck = true
+		e.addNextStep("start an agent that handles %s and takes jobs of queue %s", j.Type, j.Queue)
 		if j.Requires != "" {
-			x.addNextStep("PATCH /v1/agents/ID gives an agent labels, should that be what it lacks")
+			e.addNextStep("PATCH /v1/agents/ID gives an agent labels, should that be what it lacks")
 		}
-	case !x.Stuck && len(x.Next) == 0:
-		x.addNextStep("it begins when a slot is free and those ahead of it have begun; more slots or more agents help")
+	case !e.Stuck && len(e.Next) == 0:
+		e.addNextStep("it begins when a slot is free and those ahead of it have begun; more slots or more agents help")
 	}
 }

@@ -200,12 +200,12 @@ func (h *Handler) resumeDeadLetterUpdate(c *deadLetterUpdate) (done bool, err er
 }
 
 // recordChunk counts a chunk that is done.
-func (c *deadLetterUpdate) recordChunk(ids []job.ID, changed int) {
-	c.response.Matched += int64(len(ids))
-	c.response.IDs = append(c.response.IDs, ids[:min(len(ids), MaxReportedIDs-len(c.response.IDs))]...)
-	c.response.Changed += int64(changed)
-	c.nextPart++
-	c.lastJobID = ids[len(ids)-1]
+func (u *deadLetterUpdate) recordChunk(ids []job.ID, changed int) {
+	u.response.Matched += int64(len(ids))
+	u.response.IDs = append(u.response.IDs, ids[:min(len(ids), MaxReportedIDs-len(u.response.IDs))]...)
+	u.response.Changed += int64(changed)
+	u.nextPart++
+	u.lastJobID = ids[len(ids)-1]
 }
 
 // applyDeadLetterUpdate does what is left.

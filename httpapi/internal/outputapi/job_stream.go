@@ -123,12 +123,12 @@ type jobStream struct {
 }
 
 // lastEventID is that of the last part: attempt, line and length of the output.
-func (f *jobStream) lastEventID() string {
-	return strconv.Itoa(f.logs.attempt) + "." + strconv.FormatInt(f.logs.lastSeq, 10) + "." + strconv.FormatInt(f.outputOffset, 10) + f.stream.EventIDSuffix
+func (s *jobStream) lastEventID() string {
+	return strconv.Itoa(s.logs.attempt) + "." + strconv.FormatInt(s.logs.lastSeq, 10) + "." + strconv.FormatInt(s.outputOffset, 10) + s.stream.EventIDSuffix
 }
 
-func (f *jobStream) parseLastEventID(text string) error {
-	text, err := f.h.Backend.CutRestoreIndexSuffix(text)
+func (s *jobStream) parseLastEventID(text string) error {
+	text, err := s.h.Backend.CutRestoreIndexSuffix(text)
 	if err != nil {
 		return err
 	}
@@ -140,53 +140,53 @@ func (f *jobStream) parseLastEventID(text string) error {
 	if errors.Join(err1, err2, err3) != nil || min(int64(n), after, length) < 0 {
 		return rest.InvalidHeader("Last-Event-ID", "is not an id of this stream, such as 1.42.4096")
 	}
-	f.logs.attempt, f.logs.lastSeq, f.outputOffset, f.clientHasEarlierOutput = n, after, length, true
+	s.logs.attempt, s.logs.lastSeq, s.outputOffset, s.clientHasEarlierOutput = n, after, length, true
 	return nil
 }
 
 // run shows one attempt after the other until the job has ended.
-func (f *jobStream) run(ctx context.Context) error {
+func (s *jobStream) run(ctx context.Context) error {
 	keepAlive := rest.NewKeepAliveTicker()
 	defer keepAlive.Stop()
 	for {
-		j, err := f.h.Machine.Job(ctx, f.logs.jobID)
+		j, err := s.h.Machine.Job(ctx, s.logs.jobID)
 		if errors.Is(err, job.ErrJobNotFound) {
-			return f.stream.Flush() // deleted meanwhile
+			return s.stream.Flush() // deleted meanwhile
 		}
 		if err != nil {
 			return err
 		}
-		if f.logs.attempt == 0 {
-			f.logs.attempt = j.LatestAttemptNumber()
+		if s.logs.attempt == 0 {
+			s.logs.attempt = j.LatestAttemptNumber()
 		}
-		if err := f.sendState(j); err != nil {
+		if err := s.sendState(j); err != nil {
 			return err
 		}
-		if f.logs.attempt > 0 && f.logs.onlyAttempt < f.logs.attempt {
-			if err := f.streamAttempt(ctx, j, keepAlive.C); err != nil || ctx.Err() != nil || f.stream.Format == rest.MediaBinary {
-				return errors.Join(err, f.stream.Flush())
+		if s.logs.attempt > 0 && s.logs.onlyAttempt < s.logs.attempt {
+			if err := s.streamAttempt(ctx, j, keepAlive.C); err != nil || ctx.Err() != nil || s.stream.Format == rest.MediaBinary {
+				return errors.Join(err, s.stream.Flush())
 			}
 			continue
 		}
-		if f.logs.attempt < j.LatestAttemptNumber() {
-			f.logs.attempt, f.logs.lastSeq, f.outputOffset = f.logs.attempt+1, 0, 0
+		if s.logs.attempt < j.LatestAttemptNumber() {
+			s.logs.attempt, s.logs.lastSeq, s.outputOffset = s.logs.attempt+1, 0, 0
 			continue
 		}
 		if j.State.Terminal() {
-			return errors.Join(f.sendEvent("end", &api.JobPart{End: &api.JobEnd{State: j.State, Error: j.Error}}), f.stream.Flush())
+			return errors.Join(s.sendEvent("end", &api.JobPart{End: &api.JobEnd{State: j.State, Error: j.Error}}), s.stream.Flush())
 		}
-		if err := f.stream.Flush(); err != nil {
+		if err := s.stream.Flush(); err != nil {
 			return err
 		}
-		if more, err := rest.WaitWithKeepAlive(ctx, f.stream, f.watcher.Wake, keepAlive.C, ""); !more || err != nil {
+		if more, err := rest.WaitWithKeepAlive(ctx, s.stream, s.watcher.Wake, keepAlive.C, ""); !more || err != nil {
 			return err
 		}
 	}
 }
 
 // streamAttempt shows what comes of the present attempt until it is over.
-func (f *jobStream) streamAttempt(ctx context.Context, j *job.Job, keepAlive <-chan time.Time) error {
-	f.logs.onlyAttempt = f.logs.attempt
+func (s *jobStream) streamAttempt(ctx context.Context, j *job.Job, keepAlive <-chan time.Time) error {
+	s.logs.onlyAttempt = s.logs.attempt
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	recordedCtx, markRecorded := context.WithCancel(ctx)
@@ -194,73 +194,73 @@ func (f *jobStream) streamAttempt(ctx context.Context, j *job.Job, keepAlive <-c
 	parts := make(chan *wire.Chunk)
 	go func(j *job.Job, attempt int, at int64) {
 		defer close(parts)
-		f.h.fetchOutput(ctx, recordedCtx, j, attempt, agentconn.OutputOptions{Job: j.ID, Offset: at, Lossy: f.skipWhenSlow}, parts)
-	}(j, f.logs.attempt, f.outputOffset)
+		s.h.fetchOutput(ctx, recordedCtx, j, attempt, agentconn.OutputOptions{Job: j.ID, Offset: at, Lossy: s.skipWhenSlow}, parts)
+	}(j, s.logs.attempt, s.outputOffset)
 	pollTicker := time.NewTicker(logPollInterval)
 	defer pollTicker.Stop()
-	live := f.liveLogs.C
-	j, ended, err := f.logs.catchUp(ctx)
+	live := s.liveLogs.C
+	j, ended, err := s.logs.catchUp(ctx)
 	for err == nil && ctx.Err() == nil {
 		if ended {
 			markRecorded()
-			if parts == nil && f.pendingChunk == nil {
-				return f.reportMissingTail(j)
+			if parts == nil && s.pendingChunk == nil {
+				return s.reportMissingTail(j)
 			}
 		}
-		if f.pendingChunk != nil && (ended || f.pendingChunk.LogSeq <= f.logs.lastSeq || f.pendingChunkPolls > 1) {
-			err = f.sendChunk(f.pendingChunk)
-			f.pendingChunk, f.pendingChunkPolls = nil, 0
+		if s.pendingChunk != nil && (ended || s.pendingChunk.LogSeq <= s.logs.lastSeq || s.pendingChunkPolls > 1) {
+			err = s.sendChunk(s.pendingChunk)
+			s.pendingChunk, s.pendingChunkPolls = nil, 0
 			continue
 		}
 		from := parts
-		if f.pendingChunk != nil {
+		if s.pendingChunk != nil {
 			from = nil
 		}
-		if f.pendingChunk == nil && f.stream.Buf.Len() < rest.StreamBufferBytes/2 {
+		if s.pendingChunk == nil && s.stream.Buf.Len() < rest.StreamBufferBytes/2 {
 			runtime.Gosched() // fetchOutput offers the next part, if it has one
 			select {          // what is there already goes into the same write
 			case c, more := <-parts:
-				parts, err = f.receiveChunk(parts, c, more)
+				parts, err = s.receiveChunk(parts, c, more)
 				continue
 			default:
 			}
 		}
-		if err = f.stream.Flush(); err != nil {
+		if err = s.stream.Flush(); err != nil {
 			return err
 		}
 		select {
 		case <-ctx.Done():
 		case c, more := <-from:
-			parts, err = f.receiveChunk(parts, c, more)
+			parts, err = s.receiveChunk(parts, c, more)
 		case u, ok := <-live:
 			if !ok {
 				live = nil // the hub has ended; what is kept goes on
 				continue
 			}
-			j, ended, err = f.logs.handleLiveUpdate(ctx, j, u)
-		case <-f.watcher.Wake:
-			if j, ended, err = f.logs.catchUp(ctx); err == nil && !ended {
-				err = f.sendState(j)
+			j, ended, err = s.logs.handleLiveUpdate(ctx, j, u)
+		case <-s.watcher.Wake:
+			if j, ended, err = s.logs.catchUp(ctx); err == nil && !ended {
+				err = s.sendState(j)
 			}
 		case <-pollTicker.C:
-			f.pendingChunkPolls++
-			j, ended, err = f.logs.catchUp(ctx)
+			s.pendingChunkPolls++
+			j, ended, err = s.logs.catchUp(ctx)
 		case <-keepAlive:
-			err = f.stream.KeepAlive("")
+			err = s.stream.KeepAlive("")
 		}
 	}
 	return err
 }
 
 // receiveChunk holds a part, or notes that there are no more.
-func (f *jobStream) receiveChunk(parts chan *wire.Chunk, c *wire.Chunk, more bool) (chan *wire.Chunk, error) {
+func (s *jobStream) receiveChunk(parts chan *wire.Chunk, c *wire.Chunk, more bool) (chan *wire.Chunk, error) {
 	if !more {
 		return nil, nil
 	}
-	if c.LogSeq <= f.logs.lastSeq {
-		return parts, f.sendChunk(c)
+	if c.LogSeq <= s.logs.lastSeq {
+		return parts, s.sendChunk(c)
 	}
-	f.pendingChunk, f.pendingChunkPolls = c, 0
+	s.pendingChunk, s.pendingChunkPolls = c, 0
 	return parts, nil
 }
 
@@ -325,62 +325,62 @@ func (h *Handler) fetchOutputFromNode(ctx, recordedCtx context.Context, node str
 }
 
 // sendState shows the job's state when it is another one.
-func (f *jobStream) sendState(j *job.Job) error {
-	if j.State == f.lastSentState || j.State.Terminal() {
+func (s *jobStream) sendState(j *job.Job) error {
+	if j.State == s.lastSentState || j.State.Terminal() {
 		return nil // the end says it
 	}
-	f.lastSentState = j.State
-	return f.sendEvent("state", &api.JobPart{State: j.State})
+	s.lastSentState = j.State
+	return s.sendEvent("state", &api.JobPart{State: j.State})
 }
 
 // sendLine implements logSink.
-func (f *jobStream) sendLine(l api.LogLine) error {
-	return f.sendEvent("line", &api.JobPart{Line: &l.LogLine})
+func (s *jobStream) sendLine(l api.LogLine) error {
+	return s.sendEvent("line", &api.JobPart{Line: &l.LogLine})
 }
 
 // sendProgress implements logSink.
-func (f *jobStream) sendProgress(p *job.Progress) error {
-	return f.sendEvent("progress", &api.JobPart{Progress: p})
+func (s *jobStream) sendProgress(p *job.Progress) error {
+	return s.sendEvent("progress", &api.JobPart{Progress: p})
 }
 
 // reportMissingTail says what is missing at the end of an attempt's output.
-func (f *jobStream) reportMissingTail(j *job.Job) error {
-	i := slices.IndexFunc(j.Attempts, func(at job.Attempt) bool { return at.Number == f.logs.attempt })
-	if i < 0 || j.Attempts[i].OutputBytes <= f.outputOffset {
+func (s *jobStream) reportMissingTail(j *job.Job) error {
+	i := slices.IndexFunc(j.Attempts, func(at job.Attempt) bool { return at.Number == s.logs.attempt })
+	if i < 0 || j.Attempts[i].OutputBytes <= s.outputOffset {
 		return nil
 	}
-	if f.stream.Format == rest.MediaBinary {
+	if s.stream.Format == rest.MediaBinary {
 		return errOutputGap
 	}
-	missing := j.Attempts[i].OutputBytes - f.outputOffset
-	f.outputOffset = j.Attempts[i].OutputBytes
-	return f.sendEvent("missing", &api.JobPart{Missing: missing})
+	missing := j.Attempts[i].OutputBytes - s.outputOffset
+	s.outputOffset = j.Attempts[i].OutputBytes
+	return s.sendEvent("missing", &api.JobPart{Missing: missing})
 }
 
 // sendChunk shows a part of the output, and before it what is missing.
-func (f *jobStream) sendChunk(c *wire.Chunk) error {
-	missing := c.At - f.outputOffset
-	f.outputOffset = c.At
+func (s *jobStream) sendChunk(c *wire.Chunk) error {
+	missing := c.At - s.outputOffset
+	s.outputOffset = c.At
 	if missing > 0 {
-		if f.stream.Format == rest.MediaBinary && f.clientHasEarlierOutput {
+		if s.stream.Format == rest.MediaBinary && s.clientHasEarlierOutput {
 			return errOutputGap
 		}
-		if err := f.sendEvent("missing", &api.JobPart{Missing: missing}); err != nil {
+		if err := s.sendEvent("missing", &api.JobPart{Missing: missing}); err != nil {
 			return err
 		}
 	}
-	f.clientHasEarlierOutput = true
-	f.outputOffset += c.OutputLength()
-	if f.stream.Format == rest.MediaBinary {
-		return f.stream.WriteChunk(c)
+	s.clientHasEarlierOutput = true
+	s.outputOffset += c.OutputLength()
+	if s.stream.Format == rest.MediaBinary {
+		return s.stream.WriteChunk(c)
 	}
-	return f.sendEvent("data", &api.JobPart{Data: c.Data, DataBytes: c.Bytes})
+	return s.sendEvent("data", &api.JobPart{Data: c.Data, DataBytes: c.Bytes})
 }
 
-func (f *jobStream) sendEvent(name string, p *api.JobPart) error {
-	if f.stream.Format == rest.MediaBinary {
+func (s *jobStream) sendEvent(name string, p *api.JobPart) error {
+	if s.stream.Format == rest.MediaBinary {
 		return nil
 	}
-	p.ID, p.Attempt = f.lastEventID(), f.logs.attempt
-	return f.stream.WriteEvent(p.ID, name, p)
+	p.ID, p.Attempt = s.lastEventID(), s.logs.attempt
+	return s.stream.WriteEvent(p.ID, name, p)
 }

@@ -73,11 +73,11 @@ func (h *Handler) followLog(w *rest.Response, r *http.Request, format string, re
 	return nil
 }
 
-func (f *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentconn.LogUpdate, wake <-chan struct{}) error {
+func (t *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentconn.LogUpdate, wake <-chan struct{}) error {
 	keepAlive, pollTicker := rest.NewKeepAliveTicker(), time.NewTicker(logPollInterval)
 	defer keepAlive.Stop()
 	defer pollTicker.Stop()
-	j, finished, err := f.catchUp(ctx)
+	j, finished, err := t.catchUp(ctx)
 	for err == nil && !finished {
 		if err = s.Flush(); err != nil {
 			return err
@@ -90,11 +90,11 @@ func (f *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentco
 				live = nil // the hub has ended; what is kept goes on
 				continue
 			}
-			j, finished, err = f.handleLiveUpdate(ctx, j, u)
+			j, finished, err = t.handleLiveUpdate(ctx, j, u)
 		case <-wake:
-			j, finished, err = f.catchUp(ctx)
+			j, finished, err = t.catchUp(ctx)
 		case <-pollTicker.C:
-			j, finished, err = f.catchUp(ctx)
+			j, finished, err = t.catchUp(ctx)
 		case <-keepAlive.C:
 			err = s.KeepAlive("")
 		}
@@ -103,7 +103,7 @@ func (f *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentco
 		return err
 	}
 	if s.Format == rest.MediaSSE {
-		if err := s.WriteEvent("", "end", endEvent{f.jobID, j.State}); err != nil {
+		if err := s.WriteEvent("", "end", endEvent{t.jobID, j.State}); err != nil {
 			return err
 		}
 	}
@@ -112,28 +112,28 @@ func (f *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentco
 
 // catchUp shows what is kept and was not shown, and reports whether there can be
 // no more.
-func (f *logTailer) catchUp(ctx context.Context) (j *job.Job, finished bool, err error) {
+func (t *logTailer) catchUp(ctx context.Context) (j *job.Job, finished bool, err error) {
 	// The job first: the lines of an attempt are recorded before its end is.
-	if j, err = f.h.Machine.Job(ctx, f.jobID); err != nil {
+	if j, err = t.h.Machine.Job(ctx, t.jobID); err != nil {
 		return nil, false, err
 	}
 	newest := j.LatestAttemptNumber()
-	if f.attempt == 0 {
-		f.attempt = newest
+	if t.attempt == 0 {
+		t.attempt = newest
 	}
-	for f.attempt > 0 {
-		if err := f.sendStoredLines(ctx, j); err != nil {
+	for t.attempt > 0 {
+		if err := t.sendStoredLines(ctx, j); err != nil {
 			return j, false, err
 		}
-		if f.onlyAttempt != 0 || f.attempt >= newest {
+		if t.onlyAttempt != 0 || t.attempt >= newest {
 			break
 		}
-		f.attempt, f.lastSeq = f.attempt+1, 0
+		t.attempt, t.lastSeq = t.attempt+1, 0
 	}
-	if err := f.flushOutOfOrder(); err != nil {
+	if err := t.flushOutOfOrder(); err != nil {
 		return j, false, err
 	}
-	finished = j.State.Terminal() || f.onlyAttempt != 0 && (f.onlyAttempt < newest || attemptFinished(j, f.onlyAttempt))
+	finished = j.State.Terminal() || t.onlyAttempt != 0 && (t.onlyAttempt < newest || attemptFinished(j, t.onlyAttempt))
 	return jobSkeleton(j), finished, nil
 }
 
@@ -157,15 +157,15 @@ func attemptFinished(j *job.Job, number int) bool {
 }
 
 // sendStoredLines shows the kept lines of the current attempt, page by page.
-func (f *logTailer) sendStoredLines(ctx context.Context, j *job.Job) error {
+func (t *logTailer) sendStoredLines(ctx context.Context, j *job.Job) error {
 	for {
-		page, err := f.h.readLogPage(ctx, j, logRequest{jobID: f.jobID, attempt: f.attempt, afterSeq: f.lastSeq, tailLines: f.tailLines, limit: 1000}, streamPageBytes)
+		page, err := t.h.readLogPage(ctx, j, logRequest{jobID: t.jobID, attempt: t.attempt, afterSeq: t.lastSeq, tailLines: t.tailLines, limit: 1000}, streamPageBytes)
 		if err != nil {
 			return err
 		}
-		f.tailLines = 0
+		t.tailLines = 0
 		for _, l := range page.Lines {
-			if err := f.sendLine(l); err != nil {
+			if err := t.sendLine(l); err != nil {
 				return err
 			}
 		}
@@ -177,57 +177,57 @@ func (f *logTailer) sendStoredLines(ctx context.Context, j *job.Job) error {
 
 // handleLiveUpdate takes a live update. Lines that do not follow what was shown wait until the
 // kept log has closed the gap.
-func (f *logTailer) handleLiveUpdate(ctx context.Context, j *job.Job, u agentconn.LogUpdate) (*job.Job, bool, error) {
+func (t *logTailer) handleLiveUpdate(ctx context.Context, j *job.Job, u agentconn.LogUpdate) (*job.Job, bool, error) {
 	number, finished := attemptForFence(j, u.Fence), false
-	if number == 0 || f.onlyAttempt == 0 && number > f.attempt {
+	if number == 0 || t.onlyAttempt == 0 && number > t.attempt {
 		var err error
-		if j, finished, err = f.catchUp(ctx); err != nil || finished {
+		if j, finished, err = t.catchUp(ctx); err != nil || finished {
 			return j, finished, err
 		}
 		number = attemptForFence(j, u.Fence)
 	}
-	if number == 0 || number != f.attempt {
+	if number == 0 || number != t.attempt {
 		return j, finished, nil
 	}
 	if u.Progress != nil {
-		if err := f.sink.sendProgress(u.Progress); err != nil {
+		if err := t.sink.sendProgress(u.Progress); err != nil {
 			return j, finished, err
 		}
 	}
 	if u.Dropped > 0 {
-		f.outOfOrderLines, f.outOfOrderBytes = nil, 0 // what was dropped comes from the kept log
+		t.outOfOrderLines, t.outOfOrderBytes = nil, 0 // what was dropped comes from the kept log
 	}
 	for _, l := range u.Lines {
-		f.outOfOrderLines = append(f.outOfOrderLines, api.LogLine{Attempt: number, Fence: u.Fence, LogLine: l})
-		f.outOfOrderBytes += logLineBytes(l)
+		t.outOfOrderLines = append(t.outOfOrderLines, api.LogLine{Attempt: number, Fence: u.Fence, LogLine: l})
+		t.outOfOrderBytes += logLineBytes(l)
 	}
-	return j, finished, f.flushOutOfOrder()
+	return j, finished, t.flushOutOfOrder()
 }
 
 // flushOutOfOrder shows the early lines that follow what was shown.
-func (f *logTailer) flushOutOfOrder() error {
+func (t *logTailer) flushOutOfOrder() error {
 	n := 0
-	for _, l := range f.outOfOrderLines {
-		if l.Attempt == f.attempt && l.Seq-l.DroppedLines > f.lastSeq+1 {
+	for _, l := range t.outOfOrderLines {
+		if l.Attempt == t.attempt && l.Seq-l.DroppedLines > t.lastSeq+1 {
 			break
 		}
 		n++
-		if l.Attempt != f.attempt {
+		if l.Attempt != t.attempt {
 			continue
 		}
-		if err := f.sendLine(l); err != nil {
+		if err := t.sendLine(l); err != nil {
 			return err
 		}
 	}
-	for i := range f.outOfOrderLines {
-		if i >= n && f.outOfOrderBytes <= maxOutOfOrderBytes {
+	for i := range t.outOfOrderLines {
+		if i >= n && t.outOfOrderBytes <= maxOutOfOrderBytes {
 			break
 		}
 		n = max(n, i+1)
-		f.outOfOrderBytes -= logLineBytes(f.outOfOrderLines[i].LogLine)
+		t.outOfOrderBytes -= logLineBytes(t.outOfOrderLines[i].LogLine)
 	}
 	if n > 0 {
-		f.outOfOrderLines = slices.Delete(f.outOfOrderLines, 0, n)
+		t.outOfOrderLines = slices.Delete(t.outOfOrderLines, 0, n)
 	}
 	return nil
 }
@@ -245,18 +245,18 @@ func attemptForFence(j *job.Job, fence job.Fence) int {
 	return 0
 }
 
-func (f *logTailer) sendLine(l api.LogLine) error {
-	if l.Seq <= f.lastSeq {
+func (t *logTailer) sendLine(l api.LogLine) error {
+	if l.Seq <= t.lastSeq {
 		return nil
 	}
-	if missing := l.Seq - f.lastSeq - 1; missing < l.DroppedLines {
+	if missing := l.Seq - t.lastSeq - 1; missing < l.DroppedLines {
 		l.DroppedLines = missing // the others were shown live
 		if missing == 0 {
 			l.DroppedBytes = 0
 		}
 	}
-	f.lastSeq = l.Seq
-	return f.sink.sendLine(l)
+	t.lastSeq = l.Seq
+	return t.sink.sendLine(l)
 }
 
 // logStream is a logSink that writes the format of GET /v1/jobs/{id}/logs.

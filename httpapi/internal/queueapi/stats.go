@@ -144,14 +144,14 @@ type oldestJobFinder struct {
 	err         error
 }
 
-func (g *oldestJobFinder) lookup(waiting int64, f func() (job.Time, error)) job.Time {
-	if g.err != nil || g.lookupsLeft == 0 || waiting == 0 {
+func (j *oldestJobFinder) lookup(waiting int64, f func() (job.Time, error)) job.Time {
+	if j.err != nil || j.lookupsLeft == 0 || waiting == 0 {
 		return 0
 	}
-	g.lookupsLeft--
+	j.lookupsLeft--
 	at, err := f()
 	if err != nil && !errors.Is(err, context.Canceled) {
-		g.err = err
+		j.err = err
 	}
 	return at
 }
@@ -159,12 +159,12 @@ func (g *oldestJobFinder) lookup(waiting int64, f func() (job.Time, error)) job.
 // maxSeeksPerLookup bounds what the question costs how old the oldest job of a queue or a type is.
 const maxSeeksPerLookup = 100
 
-func (g *oldestJobFinder) inQueue(ctx context.Context, q *record.QueueInfo) job.Time {
-	return g.lookup(q.PendingCount(), func() (job.Time, error) { return g.h.Machine.Query().OldestReadyTime(ctx, q.Key(), maxSeeksPerLookup) })
+func (j *oldestJobFinder) inQueue(ctx context.Context, q *record.QueueInfo) job.Time {
+	return j.lookup(q.PendingCount(), func() (job.Time, error) { return j.h.Machine.Query().OldestReadyTime(ctx, q.Key(), maxSeeksPerLookup) })
 }
 
-func (g *oldestJobFinder) ofType(ctx context.Context, x *record.TypeCounts) job.Time {
-	return g.lookup(x.Counts[job.Pending], func() (job.Time, error) {
-		return g.h.Machine.Query().OldestReadyTimeOfType(ctx, job.KeyOf(x.Namespace, x.Queue), x.Type, maxSeeksPerLookup)
+func (j *oldestJobFinder) ofType(ctx context.Context, x *record.TypeCounts) job.Time {
+	return j.lookup(x.Counts[job.Pending], func() (job.Time, error) {
+		return j.h.Machine.Query().OldestReadyTimeOfType(ctx, job.KeyOf(x.Namespace, x.Queue), x.Type, maxSeeksPerLookup)
 	})
 }

@@ -32,11 +32,11 @@ const BodyTimeout = time.Minute
 
 // ReadBody reads a request body of at most limit bytes and charges it to the memory budget. The caller
 // passes the buffer to PutBuffer when it is done.
-func (w *Response) ReadBody(r *http.Request, limit int64) (*bytes.Buffer, error) {
+func (re *Response) ReadBody(r *http.Request, limit int64) (*bytes.Buffer, error) {
 	if r.ContentLength > limit {
 		return nil, TooLarge("", fmt.Sprintf("the body is %d bytes; the limit is %d", r.ContentLength, limit))
 	}
-	if limit > MaxSmallBody && w.MemoryExhausted() {
+	if limit > MaxSmallBody && re.MemoryExhausted() {
 		return nil, ErrNoMemory
 	}
 	b := GetBuffer()
@@ -45,13 +45,13 @@ func (w *Response) ReadBody(r *http.Request, limit int64) (*bytes.Buffer, error)
 		b.Grow(int(r.ContentLength) + bytes.MinRead)
 		_, err = b.ReadFrom(body)
 	} else {
-		b, err = w.readWithReservation(b, body, r.ContentLength, limit)
+		b, err = re.readWithReservation(b, body, r.ContentLength, limit)
 	}
 	switch n := int64(b.Len()); {
 	case errors.Is(err, ErrNoMemory):
 	case err != nil && errors.Is(err, os.ErrDeadlineExceeded):
 		timeout := BodyTimeout
-		if w.AnonymousBudget != nil {
+		if re.AnonymousBudget != nil {
 			timeout = AnonymousBodyTimeout
 		}
 		err = Invalid("slow_body", "the body did not arrive within %s", timeout)
@@ -64,28 +64,28 @@ func (w *Response) ReadBody(r *http.Request, limit int64) (*bytes.Buffer, error)
 		PutBuffer(b)
 		return nil, err
 	}
-	w.BodyRead = true
-	w.hashBody(r, b.Bytes())
+	re.BodyRead = true
+	re.hashBody(r, b.Bytes())
 	return b, nil
 }
 
 // DecodeBody reads a JSON object of at most limit bytes and calls set for each field. It rejects
 // fields that are not in names. If optional is true, a missing body is treated as {}.
-func (w *Response) DecodeBody(r *http.Request, limit int64, optional bool, names []string, set func(d *Decoder, p FieldPath, name string, value []byte)) error {
+func (re *Response) DecodeBody(r *http.Request, limit int64, optional bool, names []string, set func(d *Decoder, p FieldPath, name string, value []byte)) error {
 	if optional && r.ContentLength == 0 {
 		return nil
 	}
 	if _, err := CheckContentType(r, MediaJSON); err != nil {
 		if optional && r.Header.Get("Content-Type") == "" && r.ContentLength < 0 {
 			// A chunked body that may turn out to be empty.
-			if b, err := w.ReadBody(r, 0); err == nil {
+			if b, err := re.ReadBody(r, 0); err == nil {
 				PutBuffer(b)
 				return nil
 			}
 		}
 		return err
 	}
-	b, err := w.ReadBody(r, limit)
+	b, err := re.ReadBody(r, limit)
 	if err != nil {
 		return err
 	}
@@ -103,11 +103,11 @@ func (w *Response) DecodeBody(r *http.Request, limit int64, optional bool, names
 
 // ReadJSON reads a request body that has one of the given media types and at most limit bytes, and
 // checks that it is valid JSON. The caller passes the buffer to PutBuffer when it is done.
-func (w *Response) ReadJSON(r *http.Request, limit int64, mediaTypes ...string) (*bytes.Buffer, error) {
+func (re *Response) ReadJSON(r *http.Request, limit int64, mediaTypes ...string) (*bytes.Buffer, error) {
 	if _, err := CheckContentType(r, mediaTypes...); err != nil {
 		return nil, err
 	}
-	b, err := w.ReadBody(r, limit)
+	b, err := re.ReadBody(r, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -119,8 +119,8 @@ func (w *Response) ReadJSON(r *http.Request, limit int64, mediaTypes ...string) 
 }
 
 // RequireEmptyBody accepts a missing body or an empty JSON object, and rejects anything else.
-func (w *Response) RequireEmptyBody(r *http.Request) error {
-	return w.DecodeBody(r, MaxSmallBody, true, nil, func(*Decoder, FieldPath, string, []byte) {})
+func (re *Response) RequireEmptyBody(r *http.Request) error {
+	return re.DecodeBody(r, MaxSmallBody, true, nil, func(*Decoder, FieldPath, string, []byte) {})
 }
 
 // AnonymousBodyTimeout replaces BodyTimeout for requests without valid credentials.

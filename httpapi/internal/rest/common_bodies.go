@@ -14,8 +14,8 @@ import (
 const MaxReasonBytes = 500
 
 // ReadReason decodes an optional body of the form {"reason": "..."}.
-func (w *Response) ReadReason(r *http.Request) (reason string, err error) {
-	err = w.DecodeBody(r, MaxSmallBody, true, []string{"reason"}, func(d *Decoder, p FieldPath, _ string, value []byte) {
+func (re *Response) ReadReason(r *http.Request) (reason string, err error) {
+	err = re.DecodeBody(r, MaxSmallBody, true, []string{"reason"}, func(d *Decoder, p FieldPath, _ string, value []byte) {
 		reason = DecodeReason(d, p, value)
 	})
 	return reason, err
@@ -31,11 +31,11 @@ func DecodeReason(d *Decoder, p FieldPath, value []byte) string {
 }
 
 // ReadSignalPayload returns the payload of a signal, which is JSON null if there is no body.
-func (w *Response) ReadSignalPayload(r *http.Request) (job.JSON, error) {
+func (re *Response) ReadSignalPayload(r *http.Request) (job.JSON, error) {
 	if r.ContentLength == 0 {
 		return job.JSON("null"), nil
 	}
-	b, err := w.ReadJSON(r, job.MaxStepsSize, MediaJSON)
+	b, err := re.ReadJSON(r, job.MaxStepsSize, MediaJSON)
 	if err != nil {
 		return nil, err
 	}
@@ -62,8 +62,8 @@ const RetentionDoc = "It counts for jobs that don't say it themselves, also for 
 var TerminalStates = []job.State{job.Completed, job.Failed, job.TimedOut, job.Cancelled, job.Expired}
 
 // ReadRetention decodes and validates a body that is a retention policy.
-func (w *Response) ReadRetention(r *http.Request) (*job.Retention, error) {
-	b, err := w.ReadJSON(r, MaxSmallBody, MediaJSON)
+func (re *Response) ReadRetention(r *http.Request) (*job.Retention, error) {
+	b, err := re.ReadJSON(r, MaxSmallBody, MediaJSON)
 	if err != nil {
 		return nil, err
 	}

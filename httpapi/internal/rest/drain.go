@@ -19,13 +19,13 @@ const (
 
 // drainBody discards the rest of the request body. The caller has written the response and set a read
 // deadline.
-func (w *Response) drainBody(r *http.Request) {
-	w.ReleaseBody()
-	_ = http.NewResponseController(w.ResponseWriter).Flush()
+func (re *Response) drainBody(r *http.Request) {
+	re.ReleaseBody()
+	_ = http.NewResponseController(re.ResponseWriter).Flush()
 	_, _ = io.CopyN(io.Discard, r.Body, maxDrainBytes)
 }
 
 // hasUnreadBody reports whether the client may still be sending a body that has not been read.
-func (w *Response) hasUnreadBody(r *http.Request) bool {
-	return !w.BodyRead && r.Body != nil && r.Body != http.NoBody && r.Header.Get("Expect") == ""
+func (re *Response) hasUnreadBody(r *http.Request) bool {
+	return !re.BodyRead && r.Body != nil && r.Body != http.NoBody && r.Header.Get("Expect") == ""
 }

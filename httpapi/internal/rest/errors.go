@@ -31,10 +31,10 @@ type HTTPError struct {
 }
 
 // Error returns the message.
-func (f *HTTPError) Error() string { return f.Cause.Error() }
+func (e *HTTPError) Error() string { return e.Cause.Error() }
 
 // Unwrap makes errors.As find the job.Error.
-func (f *HTTPError) Unwrap() error { return f.Cause }
+func (e *HTTPError) Unwrap() error { return e.Cause }
 
 // statusForKind maps an error kind to its HTTP status. No other code does.
 func statusForKind(k job.ErrorKind) int {
@@ -210,7 +210,7 @@ func setTypeAndTitle(p *api.Problem) {
 
 // internalProblem logs err with a random reference and returns a problem that contains only the
 // reference.
-func (w *Response) internalProblem(ctx context.Context, err error, attrs ...any) *api.Problem {
+func (re *Response) internalProblem(ctx context.Context, err error, attrs ...any) *api.Problem {
 	p := &api.Problem{
 		Status:    http.StatusInternalServerError,
 		Code:      "internal",
@@ -218,16 +218,16 @@ func (w *Response) internalProblem(ctx context.Context, err error, attrs ...any)
 	}
 	p.Detail = "something went wrong inside the node; its log says more under reference " + p.Reference
 	setTypeAndTitle(p)
-	w.server.log.ErrorContext(ctx, "request failed", append([]any{referenceAttr(p.Reference), obs.Err(err)}, attrs...)...)
+	re.server.log.ErrorContext(ctx, "request failed", append([]any{referenceAttr(p.Reference), obs.Err(err)}, attrs...)...)
 	return p
 }
 
 // ToProblem converts any error to a response body. It logs and hides internal errors.
-func (w *Response) ToProblem(ctx context.Context, err error) *api.Problem {
+func (re *Response) ToProblem(ctx context.Context, err error) *api.Problem {
 	if p, ok := PublicProblem(err); ok {
 		return p
 	}
-	return w.internalProblem(ctx, err)
+	return re.internalProblem(ctx, err)
 }
 
 // retryAfterSeconds is the Retry-After header of 429 and 503 responses.
@@ -235,22 +235,22 @@ const retryAfterSeconds = "1"
 
 // WriteError responds with err as application/problem+json (RFC 9457). If the response has already
 // started, it only logs the error.
-func (w *Response) WriteError(r *http.Request, err error) {
+func (re *Response) WriteError(r *http.Request, err error) {
 	if r.Context().Err() != nil && errors.Is(err, context.Canceled) {
 		// The client is gone: nobody reads an answer.
-		w.Status = statusClientGone
+		re.Status = statusClientGone
 		return
 	}
-	if w.Status != 0 {
+	if re.Status != 0 {
 		// The answer has begun; all that is left is to end it.
-		w.server.log.DebugContext(r.Context(), "answer broke off", obs.Err(err))
+		re.server.log.DebugContext(r.Context(), "answer broke off", obs.Err(err))
 		return
 	}
 	p, ok := PublicProblem(err)
 	if !ok {
-		p = w.internalProblem(r.Context(), err, MethodAttr(r.Method), URLPathAttr(r.URL.Path))
+		p = re.internalProblem(r.Context(), err, MethodAttr(r.Method), URLPathAttr(r.URL.Path))
 	}
-	h := w.Header()
+	h := re.Header()
 	switch p.Status {
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
 		h.Set("Retry-After", retryAfterSeconds)
@@ -276,14 +276,14 @@ func (w *Response) WriteError(r *http.Request, err error) {
 	}
 	body = append(body, '\n')
 	h.Set("Content-Length", strconv.Itoa(len(body)))
-	unread := w.hasUnreadBody(r)
+	unread := re.hasUnreadBody(r)
 	if unread { // the server itself reads on before it sends the header
-		_ = http.NewResponseController(w.ResponseWriter).SetReadDeadline(time.Now().Add(w.server.BodyDrainTimeout))
+		_ = http.NewResponseController(re.ResponseWriter).SetReadDeadline(time.Now().Add(re.server.BodyDrainTimeout))
 	}
-	w.WriteHeader(p.Status)
-	_, _ = w.Write(body)
+	re.WriteHeader(p.Status)
+	_, _ = re.Write(body)
 	if unread {
-		w.drainBody(r)
+		re.drainBody(r)
 	}
 }
 

@@ -15,17 +15,17 @@ var Castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // SetRevision makes WriteBody send an ETag. The ETag consists of rev, which If-Match compares, and a
 // checksum of the body, which If-None-Match needs because a body can change without its revision.
-func (w *Response) SetRevision(rev uint64) { w.revision, w.hasRevision = rev, true }
+func (re *Response) SetRevision(rev uint64) { re.revision, re.hasRevision = rev, true }
 
 // WriteIfNotModified sets the ETag for body. If that matches If-None-Match, it responds with 304 and
 // reports true.
-func (w *Response) WriteIfNotModified(body []byte) bool {
-	tag := fmt.Sprintf(`"%d-%08x"`, w.revision, crc32.Checksum(body, Castagnoli))
-	w.Header().Set("ETag", tag)
-	for _, line := range w.IfNoneMatch {
+func (re *Response) WriteIfNotModified(body []byte) bool {
+	tag := fmt.Sprintf(`"%d-%08x"`, re.revision, crc32.Checksum(body, Castagnoli))
+	re.Header().Set("ETag", tag)
+	for _, line := range re.IfNoneMatch {
 		for one := range strings.SplitSeq(line, ",") {
 			if one = strings.TrimPrefix(strings.TrimSpace(one), "W/"); one == tag || one == "*" {
-				w.WriteHeader(http.StatusNotModified)
+				re.WriteHeader(http.StatusNotModified)
 				return true
 			}
 		}

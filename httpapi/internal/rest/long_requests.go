@@ -11,28 +11,28 @@ import (
 
 // RegisterLongRequest reserves room bytes for a request that waits or streams. The returned context ends
 // with ctx or when the Server closes. The caller must call stop.
-func (w *Response) RegisterLongRequest(ctx context.Context, memoryBytes int64) (_ context.Context, stop func(), err error) {
-	if !w.server.Memory.Streams.Acquire(memoryBytes) {
+func (re *Response) RegisterLongRequest(ctx context.Context, memoryBytes int64) (_ context.Context, stop func(), err error) {
+	if !re.server.Memory.Streams.Acquire(memoryBytes) {
 		return nil, nil, errTooManyStreams
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	unregister := w.server.longRequests.add(cancel)
+	unregister := re.server.longRequests.add(cancel)
 	return ctx, func() {
 		unregister()
 		cancel(nil)
-		w.server.Memory.Streams.Release(memoryBytes)
+		re.server.Memory.Streams.Release(memoryBytes)
 	}, nil
 }
 
 // RegisterStream is RegisterLongRequest for a streamed response. The context also ends when the client's token
 // is revoked.
-func (w *Response) RegisterStream(r *http.Request, memoryBytes int64) (_ context.Context, stop func(), _ error) {
-	ctx, release, err := w.RegisterLongRequest(r.Context(), memoryBytes)
-	if err != nil || w.TokenGrant == nil {
+func (re *Response) RegisterStream(r *http.Request, memoryBytes int64) (_ context.Context, stop func(), _ error) {
+	ctx, release, err := re.RegisterLongRequest(r.Context(), memoryBytes)
+	if err != nil || re.TokenGrant == nil {
 		return ctx, release, err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	stopRevokeWatch := context.AfterFunc(w.TokenGrant.Lifetime, func() { cancel(token.ErrRevoked) })
+	stopRevokeWatch := context.AfterFunc(re.TokenGrant.Lifetime, func() { cancel(token.ErrRevoked) })
 	return ctx, func() {
 		stopRevokeWatch()
 		cancel(nil)
@@ -42,20 +42,20 @@ func (w *Response) RegisterStream(r *http.Request, memoryBytes int64) (_ context
 
 // RegisterCall is RegisterStream for a call to agents. It also returns a function that ends the context with a
 // cause.
-func (w *Response) RegisterCall(r *http.Request, memoryBytes int64) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
-	if !w.server.Memory.Streams.Acquire(memoryBytes) {
+func (re *Response) RegisterCall(r *http.Request, memoryBytes int64) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
+	if !re.server.Memory.Streams.Acquire(memoryBytes) {
 		return nil, nil, nil, errTooManyStreams
 	}
 	ctx, end := context.WithCancelCause(r.Context())
-	unregister, stopRevokeWatch := w.server.longRequests.add(end), func() bool { return true }
-	if w.TokenGrant != nil {
-		stopRevokeWatch = context.AfterFunc(w.TokenGrant.Lifetime, func() { end(token.ErrRevoked) })
+	unregister, stopRevokeWatch := re.server.longRequests.add(end), func() bool { return true }
+	if re.TokenGrant != nil {
+		stopRevokeWatch = context.AfterFunc(re.TokenGrant.Lifetime, func() { end(token.ErrRevoked) })
 	}
 	return ctx, end, func() {
 		stopRevokeWatch()
 		unregister()
 		end(nil)
-		w.server.Memory.Streams.Release(memoryBytes)
+		re.server.Memory.Streams.Release(memoryBytes)
 	}, nil
 }
 

@@ -54,8 +54,8 @@ var (
 )
 
 // MemoryExhausted reports whether the node is too low on memory to accept new work.
-func (w *Response) MemoryExhausted() bool {
-	return w.server.Memory.Exhausted != nil && w.server.Memory.Exhausted()
+func (re *Response) MemoryExhausted() bool {
+	return re.server.Memory.Exhausted != nil && re.server.Memory.Exhausted()
 }
 
 // memoryReservation is one request's share of the MemoryBudget.
@@ -67,95 +67,95 @@ type memoryReservation struct {
 }
 
 // ReserveBody raises the reservation for the request body to n bytes and reports whether it succeeded.
-func (h *memoryReservation) ReserveBody(n int64) bool {
-	if h.budget == nil || n <= h.bodyBytes {
+func (m *memoryReservation) ReserveBody(n int64) bool {
+	if m.budget == nil || n <= m.bodyBytes {
 		return true
 	}
-	acquire := h.budget.Bodies.Acquire
-	if h.AnonymousBudget != nil {
-		acquire = h.AnonymousBudget.Grow
+	acquire := m.budget.Bodies.Acquire
+	if m.AnonymousBudget != nil {
+		acquire = m.AnonymousBudget.Grow
 	}
-	if !acquire(n - h.bodyBytes) {
+	if !acquire(n - m.bodyBytes) {
 		return false
 	}
-	h.bodyBytes = n
+	m.bodyBytes = n
 	return true
 }
 
 // ReleaseBody releases the reservation for the request body.
-func (h *memoryReservation) ReleaseBody() {
-	if h.budget != nil && h.AnonymousBudget == nil {
-		h.budget.Bodies.Release(h.bodyBytes)
+func (m *memoryReservation) ReleaseBody() {
+	if m.budget != nil && m.AnonymousBudget == nil {
+		m.budget.Bodies.Release(m.bodyBytes)
 	}
-	h.bodyBytes = 0
+	m.bodyBytes = 0
 }
 
 // TryReserveResponse raises the reservation for the response to n bytes if they are available now.
-func (h *memoryReservation) TryReserveResponse(n int64) bool {
-	if h.budget == nil || n <= h.responseBytes {
+func (m *memoryReservation) TryReserveResponse(n int64) bool {
+	if m.budget == nil || n <= m.responseBytes {
 		return true
 	}
-	if !h.budget.Responses.TryAcquire(n - h.responseBytes) {
+	if !m.budget.Responses.TryAcquire(n - m.responseBytes) {
 		return false
 	}
-	h.responseBytes = n
+	m.responseBytes = n
 	return true
 }
 
 // WaitForResponseMemory raises the reservation for the response to n bytes. It returns ErrNoMemory if
 // they do not become available within responseMemoryTimeout.
-func (h *memoryReservation) WaitForResponseMemory(ctx context.Context, n int64) error {
-	if h.budget == nil || n <= h.responseBytes {
+func (m *memoryReservation) WaitForResponseMemory(ctx context.Context, n int64) error {
+	if m.budget == nil || n <= m.responseBytes {
 		return nil
 	}
 	timeoutCtx, cancel := context.WithTimeout(ctx, responseMemoryTimeout)
 	defer cancel()
-	if err := h.budget.Responses.AcquireWait(timeoutCtx, n-h.responseBytes); err != nil {
+	if err := m.budget.Responses.AcquireWait(timeoutCtx, n-m.responseBytes); err != nil {
 		if ctx.Err() == nil {
 			return ErrNoMemory
 		}
 		return err
 	}
-	h.responseBytes = n
+	m.responseBytes = n
 	return nil
 }
 
 // ReserveResponse waits for the memory to encode a response of about the given size in bytes, in place
 // of any that the request holds. A write has already been committed, so it waits without a limit
 // instead of being rejected.
-func (h *memoryReservation) ReserveResponse(r *http.Request, size int) error {
+func (m *memoryReservation) ReserveResponse(r *http.Request, size int) error {
 	n := 3 * int64(size)
-	if h.budget == nil || size <= UnmeteredResponseBytes || n <= h.responseBytes {
+	if m.budget == nil || size <= UnmeteredResponseBytes || n <= m.responseBytes {
 		return nil
 	}
-	h.ReleaseAll() // two requests that wait while they hold memory could block each other
+	m.ReleaseAll() // two requests that wait while they hold memory could block each other
 	if r.Method == http.MethodGet {
-		return h.WaitForResponseMemory(r.Context(), n)
+		return m.WaitForResponseMemory(r.Context(), n)
 	}
-	err := h.budget.Responses.AcquireWait(r.Context(), n)
+	err := m.budget.Responses.AcquireWait(r.Context(), n)
 	if err == nil {
-		h.responseBytes = n
+		m.responseBytes = n
 	}
 	return err
 }
 
 // ShrinkResponse lowers the reservation for the response to n bytes.
-func (h *memoryReservation) ShrinkResponse(n int64) {
-	if h.budget != nil && n < h.responseBytes {
-		h.budget.Responses.Release(h.responseBytes - n)
-		h.responseBytes = n
+func (m *memoryReservation) ShrinkResponse(n int64) {
+	if m.budget != nil && n < m.responseBytes {
+		m.budget.Responses.Release(m.responseBytes - n)
+		m.responseBytes = n
 	}
 }
 
 // ReleaseAll releases the reservations for the body and the response.
-func (h *memoryReservation) ReleaseAll() {
-	h.ReleaseBody()
-	h.ShrinkResponse(0)
+func (m *memoryReservation) ReleaseAll() {
+	m.ReleaseBody()
+	m.ShrinkResponse(0)
 }
 
 // readWithReservation reads src into b, or into a larger buffer that it returns instead. It reserves memory as
 // data arrives, because a client can announce a large body and send little.
-func (h *memoryReservation) readWithReservation(b *bytes.Buffer, src io.Reader, contentLength, limit int64) (*bytes.Buffer, error) {
+func (m *memoryReservation) readWithReservation(b *bytes.Buffer, src io.Reader, contentLength, limit int64) (*bytes.Buffer, error) {
 	for {
 		if b.Available() == 0 {
 			want := min(int64(4*b.Cap()), limit+bytes.MinRead)
@@ -163,7 +163,7 @@ func (h *memoryReservation) readWithReservation(b *bytes.Buffer, src io.Reader, 
 				want = min(want, contentLength+bytes.MinRead)
 			}
 			want = max(want, int64(b.Len()+bytes.MinRead))
-			if want > UnmeteredBodyBytes && !h.ReserveBody(2*want) {
+			if want > UnmeteredBodyBytes && !m.ReserveBody(2*want) {
 				return b, ErrNoMemory
 			}
 			larger := append(make([]byte, 0, want), b.Bytes()...)
@@ -182,4 +182,4 @@ func (h *memoryReservation) readWithReservation(b *bytes.Buffer, src io.Reader, 
 }
 
 // StreamMemoryPool returns the memory pool for streams, calls and waiting requests.
-func (w *Response) StreamMemoryPool() *memory.Pool { return w.server.Memory.Streams }
+func (re *Response) StreamMemoryPool() *memory.Pool { return re.server.Memory.Streams }

@@ -76,27 +76,27 @@ func (q *Query) failInvalidCursor() {
 }
 
 // LinkNextPage sets the Link header to the page that follows the ID last, and returns its cursor.
-func (w *Response) LinkNextPage(r *http.Request, last job.ID, scope string) string {
+func (re *Response) LinkNextPage(r *http.Request, last job.ID, scope string) string {
 	cursor := encodeCursor(last, scope)
-	w.setNextLink(r, cursor)
+	re.setNextLink(r, cursor)
 	return cursor
 }
 
 // LinkNextNamePage is LinkNextPage for a list sorted by name.
-func (w *Response) LinkNextNamePage(r *http.Request, last, scope string) string {
+func (re *Response) LinkNextNamePage(r *http.Request, last, scope string) string {
 	cursor := EncodeNameCursor(last, scope)
-	w.setNextLink(r, cursor)
+	re.setNextLink(r, cursor)
 	return cursor
 }
 
 // setNextLink sets the Link header to the page that starts at cursor.
-func (w *Response) setNextLink(r *http.Request, cursor string) {
+func (re *Response) setNextLink(r *http.Request, cursor string) {
 	v := r.URL.Query()
 	v.Set("cursor", cursor)
-	if w.Namespace != "" {
-		v.Set("namespace", w.Namespace)
+	if re.Namespace != "" {
+		v.Set("namespace", re.Namespace)
 	}
-	w.Header().Set("Link", "<"+r.URL.EscapedPath()+"?"+v.Encode()+`>; rel="next"`)
+	re.Header().Set("Link", "<"+r.URL.EscapedPath()+"?"+v.Encode()+`>; rel="next"`)
 }
 
 // SetSearchTiming reports the duration of a search in the Server-Timing header, so that polling

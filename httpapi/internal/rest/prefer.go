@@ -40,8 +40,8 @@ func RequestedWait(r *http.Request, q *Query) (wait time.Duration, fromHeader bo
 }
 
 // SetWaitPreferenceApplied reports in the Preference-Applied header that "Prefer: wait" was honored.
-func (w *Response) SetWaitPreferenceApplied(wait time.Duration) {
-	w.Header().Set("Preference-Applied", "wait="+strconv.Itoa(int(wait/time.Second)))
+func (re *Response) SetWaitPreferenceApplied(wait time.Duration) {
+	re.Header().Set("Preference-Applied", "wait="+strconv.Itoa(int(wait/time.Second)))
 }
 
 // preferredWait parses "Prefer: wait=30". It ignores invalid values, as RFC 7240 requires.

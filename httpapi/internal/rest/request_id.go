@@ -41,7 +41,7 @@ func requestID(r *http.Request) (string, error) {
 
 // DedupKey returns the request's ID and fingerprint, or nil if it has no ID. The body must have
 // been read. The fingerprint ignores white space, field order and the wait parameter.
-func (w *Response) DedupKey(r *http.Request) (*command.Request, error) {
+func (re *Response) DedupKey(r *http.Request) (*command.Request, error) {
 	id, err := requestID(r)
 	if id == "" || err != nil {
 		return nil, err
@@ -53,17 +53,17 @@ func (w *Response) DedupKey(r *http.Request) (*command.Request, error) {
 		q.Del("namespace") // it belongs to the id
 		query = q.Encode() // sorted
 	}
-	parts := [][]byte{[]byte(r.Method), []byte(r.URL.Path), []byte(query), w.bodyDigest[:]}
+	parts := [][]byte{[]byte(r.Method), []byte(r.URL.Path), []byte(query), re.bodyDigest[:]}
 	for _, name := range [...]string{"Idempotency-Key", "If-Match", "If-None-Match"} {
 		if values := r.Header[name]; len(values) > 0 {
 			parts = append(parts, []byte(name), []byte(strings.Join(values, ",")))
 		}
 	}
-	return command.NewRequest(string(w.NamespacedKey(id)), parts...), nil
+	return command.NewRequest(string(re.NamespacedKey(id)), parts...), nil
 }
 
 // hashBody stores the digest of the body for DedupKey.
-func (w *Response) hashBody(r *http.Request, body []byte) {
+func (re *Response) hashBody(r *http.Request, body []byte) {
 	if r.Header.Get(RequestIDHeader) == "" {
 		return
 	}
@@ -80,16 +80,16 @@ func (w *Response) hashBody(r *http.Request, body []byte) {
 	} else {
 		text = jsonscan.AppendCanonical(text, body)
 	}
-	w.bodyDigest = sha256.Sum256(text)
+	re.bodyDigest = sha256.Sum256(text)
 }
 
 // SetRepeatedHeader tells the client that the response is the result of an earlier request with the same
 // ID.
-func (w *Response) SetRepeatedHeader() { w.Header().Set(RepeatedHeader, "true") }
+func (re *Response) SetRepeatedHeader() { re.Header().Set(RepeatedHeader, "true") }
 
 // NewCommandItem pairs a command with the request's ID.
-func (w *Response) NewCommandItem(r *http.Request, c command.Command) (command.Item, error) {
-	q, err := w.DedupKey(r)
+func (re *Response) NewCommandItem(r *http.Request, c command.Command) (command.Item, error) {
+	q, err := re.DedupKey(r)
 	return command.Item{Request: q, Command: c}, err
 }
 

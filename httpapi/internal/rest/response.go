@@ -56,33 +56,33 @@ type Response struct {
 const statusClientGone = 499
 
 // WriteHeader implements http.ResponseWriter.
-func (w *Response) WriteHeader(status int) {
-	if w.Status == 0 {
-		w.Status = status
+func (re *Response) WriteHeader(status int) {
+	if re.Status == 0 {
+		re.Status = status
 	}
-	w.ResponseWriter.WriteHeader(status)
+	re.ResponseWriter.WriteHeader(status)
 }
 
 // Write implements http.ResponseWriter.
-func (w *Response) Write(b []byte) (int, error) {
-	if w.Status == 0 {
-		w.Status = http.StatusOK
+func (re *Response) Write(b []byte) (int, error) {
+	if re.Status == 0 {
+		re.Status = http.StatusOK
 	}
-	n, err := w.ResponseWriter.Write(b)
-	w.bytesWritten += int64(n)
+	n, err := re.ResponseWriter.Write(b)
+	re.bytesWritten += int64(n)
 	return n, err
 }
 
 // Unwrap lets http.ResponseController and a WebSocket upgrade get through.
-func (w *Response) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (re *Response) Unwrap() http.ResponseWriter { return re.ResponseWriter }
 
 // Hijack implements http.Hijacker for agent connections. The connection is closed when its token is
 // revoked.
-func (w *Response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	conn, rw, err := http.NewResponseController(w.ResponseWriter).Hijack()
-	if err == nil && w.TokenGrant != nil {
-		c := &revocableConn{Conn: conn, tokenCtx: w.TokenGrant.Lifetime}
-		c.stop = context.AfterFunc(w.TokenGrant.Lifetime, func() { _ = c.Conn.Close() })
+func (re *Response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	conn, rw, err := http.NewResponseController(re.ResponseWriter).Hijack()
+	if err == nil && re.TokenGrant != nil {
+		c := &revocableConn{Conn: conn, tokenCtx: re.TokenGrant.Lifetime}
+		c.stop = context.AfterFunc(re.TokenGrant.Lifetime, func() { _ = c.Conn.Close() })
 		conn = c
 	}
 	return conn, rw, err
@@ -115,47 +115,47 @@ func (c *revocableConn) Close() error {
 func (c *revocableConn) NetConn() net.Conn { return c.Conn }
 
 // SetIndex sets the Orrery-Index header: the response reflects at least this log index.
-func (w *Response) SetIndex(i uint64) {
-	w.appliedIndex = i
-	w.Header().Set("Orrery-Index", strconv.FormatUint(i, 10))
+func (re *Response) SetIndex(i uint64) {
+	re.appliedIndex = i
+	re.Header().Set("Orrery-Index", strconv.FormatUint(i, 10))
 }
 
 // RaiseIndex is SetIndex, but never lowers the index.
-func (w *Response) RaiseIndex(i uint64) {
-	if i > w.appliedIndex {
-		w.SetIndex(i)
+func (re *Response) RaiseIndex(i uint64) {
+	if i > re.appliedIndex {
+		re.SetIndex(i)
 	}
 }
 
 // WriteJSON responds with v as JSON.
-func (w *Response) WriteJSON(status int, v any) error {
+func (re *Response) WriteJSON(status int, v any) error {
 	b := GetBuffer()
 	defer PutBuffer(b)
 	if err := EncodeJSON(b, v); err != nil {
 		return err
 	}
-	w.WriteBody(status, MediaJSON, b)
+	re.WriteBody(status, MediaJSON, b)
 	return nil
 }
 
 // WriteBody responds with the contents of b, or with 304 if the client has them already.
-func (w *Response) WriteBody(status int, media string, b *bytes.Buffer) {
-	w.ReleaseBody()
-	w.ShrinkResponse(int64(b.Cap()))
-	h := w.Header()
-	if w.hasRevision && w.WriteIfNotModified(b.Bytes()) {
+func (re *Response) WriteBody(status int, media string, b *bytes.Buffer) {
+	re.ReleaseBody()
+	re.ShrinkResponse(int64(b.Cap()))
+	h := re.Header()
+	if re.hasRevision && re.WriteIfNotModified(b.Bytes()) {
 		return
 	}
 	h.Set("Content-Type", media)
 	h.Set("Content-Length", strconv.Itoa(b.Len()))
-	w.WriteHeader(status)
+	re.WriteHeader(status)
 	if b.Len() <= SocketBufferBytes {
-		_, _ = w.Write(b.Bytes())
+		_, _ = re.Write(b.Bytes())
 		return
 	}
-	rc := http.NewResponseController(w.ResponseWriter)
+	rc := http.NewResponseController(re.ResponseWriter)
 	_ = rc.SetWriteDeadline(time.Now().Add(ResponseTimeout))
-	_, _ = w.Write(b.Bytes())
+	_, _ = re.Write(b.Bytes())
 	_ = rc.SetWriteDeadline(time.Time{})
 }
 
@@ -181,12 +181,12 @@ func EncodeJSON(b *bytes.Buffer, v any) error {
 
 // NamespacedURL adds the request's namespace to path as a query parameter, unless it is the default
 // one.
-func (w *Response) NamespacedURL(path string) string {
-	if w.Namespace == "" {
+func (re *Response) NamespacedURL(path string) string {
+	if re.Namespace == "" {
 		return path
 	}
-	return path + "?namespace=" + w.Namespace
+	return path + "?namespace=" + re.Namespace
 }
 
 // NamespacedKey returns the key of the named resource in the request's namespace.
-func (w *Response) NamespacedKey(name string) job.Key { return job.KeyOf(w.Namespace, name) }
+func (re *Response) NamespacedKey(name string) job.Key { return job.KeyOf(re.Namespace, name) }

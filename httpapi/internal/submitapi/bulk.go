@@ -235,9 +235,9 @@ func (h *Handler) decodeBatchItem(w *rest.Response, b *bulkSubmission, p rest.Fi
 }
 
 // splitItems returns the text of each job. Those of an array are valid JSON.
-func (m bulkBody) splitItems() (items [][]byte, _ error) {
-	body := m.raw
-	if m.ndjson {
+func (b bulkBody) splitItems() (items [][]byte, _ error) {
+	body := b.raw
+	if b.ndjson {
 		for line := range bytes.Lines(body) {
 			if line = jsonscan.Trim(line); len(line) > 0 {
 				if items = append(items, line); len(items) > job.MaxBatchJobs {
@@ -377,22 +377,22 @@ type BatchTarget struct {
 }
 
 // assign puts a submission that stood at p into the batch.
-func (x *BatchTarget) assign(p rest.FieldPath, s *submission.Submission) error {
-	if x.Batch == 0 {
+func (t *BatchTarget) assign(p rest.FieldPath, s *submission.Submission) error {
+	if t.Batch == 0 {
 		return nil
 	}
-	if s.Spec.Batch != 0 && s.Spec.Batch != x.Batch {
+	if s.Spec.Batch != 0 && s.Spec.Batch != t.Batch {
 		return rest.InvalidFields("invalid_value", []job.FieldError{{
-			Pointer: rest.FieldAt(p.String(), "batch").String(), Detail: fmt.Sprintf("is %d, and the request is about batch %d: leave it out", s.Spec.Batch, x.Batch),
+			Pointer: rest.FieldAt(p.String(), "batch").String(), Detail: fmt.Sprintf("is %d, and the request is about batch %d: leave it out", s.Spec.Batch, t.Batch),
 		}})
 	}
-	s.Spec.Batch = x.Batch
+	s.Spec.Batch = t.Batch
 	return nil
 }
 
 // isRequestLevelError reports whether a whole request is refused because its batch takes nothing.
-func (x *BatchTarget) isRequestLevelError(err error) bool {
+func (t *BatchTarget) isRequestLevelError(err error) bool {
 	e, ok := rest.PublicProblem(err)
 	codes := []string{job.ErrBatchNotFound.Code, "batch_closed", "batch_cancelled", job.ErrJobNotFound.Code, job.ErrStaleFence.Code}
-	return ok && x.Batch != 0 && slices.Contains(codes, e.Code)
+	return ok && t.Batch != 0 && slices.Contains(codes, e.Code)
 }

@@ -32,42 +32,42 @@ func New() *Queue { return &Queue{wake: make(chan struct{}, 1)} }
 
 // Wake returns a channel that is signaled when a timer is set earlier than the last call to Rearm
 // expected.
-func (h *Queue) Wake() <-chan struct{} { return h.wake }
+func (q *Queue) Wake() <-chan struct{} { return q.wake }
 
 // Set starts tm, or moves it if it is already set.
-func (h *Queue) Set(tm *Timer, at time.Duration) {
+func (q *Queue) Set(tm *Timer, at time.Duration) {
 	tm.at = at
-	minheap.Put(&h.heap, tm, dueBefore)
-	if at < h.nextWakeAt {
-		h.nextWakeAt = at
+	minheap.Put(&q.heap, tm, dueBefore)
+	if at < q.nextWakeAt {
+		q.nextWakeAt = at
 		select {
-		case h.wake <- struct{}{}:
+		case q.wake <- struct{}{}:
 		default:
 		}
 	}
 }
 
 // Stop removes tm. It does nothing if tm is not set.
-func (h *Queue) Stop(tm *Timer) { minheap.Remove(&h.heap, tm, dueBefore) }
+func (q *Queue) Stop(tm *Timer) { minheap.Remove(&q.heap, tm, dueBefore) }
 
 // PopDue removes and returns the earliest timer that is not later than now, or returns nil.
-func (h *Queue) PopDue(now time.Duration) *Timer {
-	if len(h.heap) == 0 || h.heap[0].at > now {
+func (q *Queue) PopDue(now time.Duration) *Timer {
+	if len(q.heap) == 0 || q.heap[0].at > now {
 		return nil
 	}
-	tm := h.heap[0]
-	h.Stop(tm)
+	tm := q.heap[0]
+	q.Stop(tm)
 	return tm
 }
 
 // Rearm returns how long the consumer may sleep, unless Wake is signaled.
-func (h *Queue) Rearm(now time.Duration) time.Duration {
-	if len(h.heap) == 0 {
-		h.nextWakeAt = never
+func (q *Queue) Rearm(now time.Duration) time.Duration {
+	if len(q.heap) == 0 {
+		q.nextWakeAt = never
 		return never
 	}
-	h.nextWakeAt = h.heap[0].at
-	return h.nextWakeAt - now
+	q.nextWakeAt = q.heap[0].at
+	return q.nextWakeAt - now
 }
 
 func dueBefore(a, b *Timer) bool { return a.at < b.at }

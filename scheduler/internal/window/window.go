@@ -36,21 +36,21 @@ type Job struct {
 }
 
 // Before reports whether e is dispatched before o: higher priority first, then longer waiting.
-func (e Job) Before(o Job) bool {
-	if e.Priority != o.Priority {
-		return e.Priority > o.Priority
+func (j Job) Before(o Job) bool {
+	if j.Priority != o.Priority {
+		return j.Priority > o.Priority
 	}
-	if e.ReadyAt != o.ReadyAt {
-		return e.ReadyAt < o.ReadyAt
+	if j.ReadyAt != o.ReadyAt {
+		return j.ReadyAt < o.ReadyAt
 	}
-	return e.ID < o.ID
+	return j.ID < o.ID
 }
 
-func (e Job) compare(o Job) int {
+func (j Job) compare(o Job) int {
 	switch {
-	case e.Before(o):
+	case j.Before(o):
 		return -1
-	case o.Before(e):
+	case o.Before(j):
 		return 1
 	default:
 		return 0
@@ -58,13 +58,13 @@ func (e Job) compare(o Job) int {
 }
 
 // KiB returns the size of the job, at least 1.
-func (e Job) KiB() int { return max(1, int(e.SizeKiB)) }
+func (j Job) KiB() int { return max(1, int(j.SizeKiB)) }
 
 // sortPosition distinguishes the entries of one job by its ready time and priority.
 type sortPosition int64
 
-func (e Job) position() sortPosition {
-	return sortPosition(e.ReadyAt)<<4 | sortPosition(e.Priority)
+func (j Job) position() sortPosition {
+	return sortPosition(j.ReadyAt)<<4 | sortPosition(j.Priority)
 }
 
 // BeforeFirst sorts before every job. A window through Start covers nothing.

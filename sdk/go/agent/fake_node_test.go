@@ -54,117 +54,117 @@ type fakeConn struct {
 	closedGracefully bool
 }
 
-func (l *fakeConn) read() ([]byte, error) {
+func (c *fakeConn) read() ([]byte, error) {
 	select {
-	case f := <-l.toAgent:
+	case f := <-c.toAgent:
 		return f, nil
-	case <-l.closed:
+	case <-c.closed:
 		return nil, io.EOF
 	}
 }
 
-func (l *fakeConn) write(frame []byte) error {
+func (c *fakeConn) write(frame []byte) error {
 	select {
-	case <-l.closed:
+	case <-c.closed:
 		return io.ErrClosedPipe
 	default:
 	}
 	msgs, err := wire.DecodeFrame(wire.Msgpack, frame, wire.DecodeLimits{})
 	if err != nil {
-		l.t.Errorf("the agent sent a bad frame: %v", err)
+		c.t.Errorf("the agent sent a bad frame: %v", err)
 		return err
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.frames++
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.frames++
 	for _, m := range msgs {
 		if m.Heartbeat != nil {
-			l.heartbeats = append(l.heartbeats, *m.Heartbeat)
-			if !l.ignoreHeartbeats {
-				l.sendLocked(wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}})
+			c.heartbeats = append(c.heartbeats, *m.Heartbeat)
+			if !c.ignoreHeartbeats {
+				c.sendLocked(wire.Message{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}})
 			}
 			continue
 		}
-		l.received = append(l.received, m)
+		c.received = append(c.received, m)
 	}
 	return nil
 }
 
-func (l *fakeConn) format() wire.Format { return wire.Msgpack }
-func (l *fakeConn) closeGracefully()    { l.closedGracefully = true; l.closeNow() }
-func (l *fakeConn) closeNow()           { l.once.Do(func() { close(l.closed) }) }
+func (c *fakeConn) format() wire.Format { return wire.Msgpack }
+func (c *fakeConn) closeGracefully()    { c.closedGracefully = true; c.closeNow() }
+func (c *fakeConn) closeNow()           { c.once.Do(func() { close(c.closed) }) }
 
 // send gives the agent messages in one frame.
-func (l *fakeConn) send(msgs ...wire.Message) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.sendLocked(msgs...)
+func (c *fakeConn) send(msgs ...wire.Message) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sendLocked(msgs...)
 }
 
-func (l *fakeConn) sendLocked(msgs ...wire.Message) {
+func (c *fakeConn) sendLocked(msgs ...wire.Message) {
 	f, err := wire.AppendFrame(nil, wire.Msgpack, msgs)
 	if err != nil {
-		l.t.Errorf("encode: %v", err)
+		c.t.Errorf("encode: %v", err)
 	}
 	select {
-	case l.toAgent <- f:
+	case c.toAgent <- f:
 	default:
-		l.t.Error("the agent does not read")
+		c.t.Error("the agent does not read")
 	}
 }
 
 // takeMessages waits until nothing moves any more and returns what came since the last
 // call, without heartbeats.
-func (l *fakeConn) takeMessages() []wire.Message {
+func (c *fakeConn) takeMessages() []wire.Message {
 	synctest.Wait()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	msgs := l.received
-	l.received = nil
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	msgs := c.received
+	c.received = nil
 	return msgs
 }
 
 // messageKinds is all, as words.
-func (l *fakeConn) messageKinds() []string {
+func (c *fakeConn) messageKinds() []string {
 	var kinds []string
-	for _, m := range l.takeMessages() {
+	for _, m := range c.takeMessages() {
 		kinds = append(kinds, m.Kind().String())
 	}
 	return kinds
 }
 
 // lastHeartbeat returns the newest heartbeat.
-func (l *fakeConn) lastHeartbeat() wire.Heartbeat {
-	l.t.Helper()
+func (c *fakeConn) lastHeartbeat() wire.Heartbeat {
+	c.t.Helper()
 	synctest.Wait()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.heartbeats) == 0 {
-		l.t.Fatal("no heartbeat came")
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.heartbeats) == 0 {
+		c.t.Fatal("no heartbeat came")
 	}
-	return l.heartbeats[len(l.heartbeats)-1]
+	return c.heartbeats[len(c.heartbeats)-1]
 }
 
-func (l *fakeConn) setIgnoreHeartbeats(ignore bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.ignoreHeartbeats = ignore
+func (c *fakeConn) setIgnoreHeartbeats(ignore bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.ignoreHeartbeats = ignore
 }
 
 // result waits for quiet and returns the only result that came, without the acks.
-func (l *fakeConn) result() *wire.Result {
-	l.t.Helper()
+func (c *fakeConn) result() *wire.Result {
+	c.t.Helper()
 	var found *wire.Result
-	for _, m := range l.takeMessages() {
+	for _, m := range c.takeMessages() {
 		if m.Result != nil {
 			if found != nil {
-				l.t.Fatalf("two results came: %+v and %+v", found, m.Result)
+				c.t.Fatalf("two results came: %+v and %+v", found, m.Result)
 			}
 			found = m.Result
 		}
 	}
 	if found == nil {
-		l.t.Fatal("no result came")
+		c.t.Fatal("no result came")
 	}
 	return found
 }

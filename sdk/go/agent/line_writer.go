@@ -39,63 +39,63 @@ type lineWriter struct {
 }
 
 // Write implements io.Writer.
-func (o *lineWriter) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+func (w *lineWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	for rest := p; len(rest) > 0; {
 		i := bytes.IndexByte(rest, '\n')
 		if i < 0 {
-			o.partial = append(o.partial, rest...)
+			w.partial = append(w.partial, rest...)
 			break
 		}
-		o.partial = append(o.partial, rest[:i]...)
+		w.partial = append(w.partial, rest[:i]...)
 		rest = rest[i+1:]
-		o.emitLine(strings.TrimSuffix(string(o.partial), "\r"), false)
-		o.partial = o.partial[:0]
+		w.emitLine(strings.TrimSuffix(string(w.partial), "\r"), false)
+		w.partial = w.partial[:0]
 	}
-	for len(o.partial) > maxLogLineBytes {
-		o.emitPartial(maxLogLineBytes)
+	for len(w.partial) > maxLogLineBytes {
+		w.emitPartial(maxLogLineBytes)
 	}
 	switch {
-	case len(o.partial) == 0 && o.timer != nil:
-		o.timer.Stop()
-		o.timer = nil
-	case len(o.partial) > 0 && o.timer == nil && !o.closed:
-		o.timer = time.AfterFunc(partialLineTimeout, o.flushPartial)
+	case len(w.partial) == 0 && w.timer != nil:
+		w.timer.Stop()
+		w.timer = nil
+	case len(w.partial) > 0 && w.timer == nil && !w.closed:
+		w.timer = time.AfterFunc(partialLineTimeout, w.flushPartial)
 	}
 	return len(p), nil
 }
 
 // emitPartial adds about the first n bytes of the part as a line that goes on.
-func (o *lineWriter) emitPartial(n int) {
-	n = completeRunesLen(o.partial, n)
-	o.emitLine(string(o.partial[:n]), true)
-	o.partial = append(o.partial[:0], o.partial[n:]...)
+func (w *lineWriter) emitPartial(n int) {
+	n = completeRunesLen(w.partial, n)
+	w.emitLine(string(w.partial[:n]), true)
+	w.partial = append(w.partial[:0], w.partial[n:]...)
 }
 
 // flushPartial adds the beginning of a line.
-func (o *lineWriter) flushPartial() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.timer = nil
-	if n := completeRunesLen(o.partial, len(o.partial)); n > 0 && !o.closed {
-		o.emitPartial(n)
+func (w *lineWriter) flushPartial() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.timer = nil
+	if n := completeRunesLen(w.partial, len(w.partial)); n > 0 && !w.closed {
+		w.emitPartial(n)
 	}
 }
 
 // Close implements io.Closer. What is written after it goes on as before, but waits for
 // the end of its line.
-func (o *lineWriter) Close() error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.closed = true
-	if o.timer != nil {
-		o.timer.Stop()
-		o.timer = nil
+func (w *lineWriter) Close() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.closed = true
+	if w.timer != nil {
+		w.timer.Stop()
+		w.timer = nil
 	}
-	if len(o.partial) > 0 {
-		o.emitLine(string(o.partial), false)
-		o.partial = o.partial[:0]
+	if len(w.partial) > 0 {
+		w.emitLine(string(w.partial), false)
+		w.partial = w.partial[:0]
 	}
 	return nil
 }

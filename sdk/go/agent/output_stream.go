@@ -83,8 +83,8 @@ func (e *executor) handleCredit(m *wire.Credit) {
 }
 
 // close accepts no more parts.
-func (p *outputStream) close() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.closed = true
+func (s *outputStream) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
 }

@@ -35,82 +35,82 @@ type sendQueue struct {
 func newSendQueue() *sendQueue { return &sendQueue{wake: make(chan struct{}, 1)} }
 
 // offline reports whether there is no connection.
-func (o *sendQueue) offline() bool { return o.disconnectCh.Load() == nil }
+func (q *sendQueue) offline() bool { return q.disconnectCh.Load() == nil }
 
 // disconnected returns a channel that is closed when the present connection is lost; nil
 // when there is none.
-func (o *sendQueue) disconnected() <-chan struct{} {
-	if p := o.disconnectCh.Load(); p != nil {
+func (q *sendQueue) disconnected() <-chan struct{} {
+	if p := q.disconnectCh.Load(); p != nil {
 		return *p
 	}
 	return nil
 }
 
 // startSession opens a session with the results that were not acknowledged.
-func (o *sendQueue) startSession(results []*attempt) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+func (q *sendQueue) startSession(results []*attempt) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	link := make(chan struct{})
-	o.disconnectCh.Store(&link)
-	o.controlMessages, o.results = nil, results
-	o.wakeWriter()
+	q.disconnectCh.Store(&link)
+	q.controlMessages, q.results = nil, results
+	q.wakeWriter()
 }
 
 // requeueResults queues all results once more, for a new leader.
-func (o *sendQueue) requeueResults(results []*attempt) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if !o.offline() {
-		o.results = results
-		o.wakeWriter()
+func (q *sendQueue) requeueResults(results []*attempt) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.offline() {
+		q.results = results
+		q.wakeWriter()
 	}
 }
 
 // endSession closes the session.
-func (o *sendQueue) endSession() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if p := o.disconnectCh.Swap(nil); p != nil {
+func (q *sendQueue) endSession() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if p := q.disconnectCh.Swap(nil); p != nil {
 		close(*p)
 	}
-	o.controlMessages, o.results, o.writing = nil, nil, false
-	o.notifyIfFlushed()
+	q.controlMessages, q.results, q.writing = nil, nil, false
+	q.notifyIfFlushed()
 }
 
 // send queues control messages. Without a connection they are dropped.
-func (o *sendQueue) send(msgs ...wire.Message) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.offline() {
+func (q *sendQueue) send(msgs ...wire.Message) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.offline() {
 		return
 	}
-	o.controlMessages = append(o.controlMessages, msgs...)
-	o.wakeWriter()
+	q.controlMessages = append(q.controlMessages, msgs...)
+	q.wakeWriter()
 }
 
 // queueResult queues the result of an attempt.
-func (o *sendQueue) queueResult(at *attempt) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.offline() {
+func (q *sendQueue) queueResult(at *attempt) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.offline() {
 		return
 	}
-	o.results = append(o.results, at)
-	o.wakeWriter()
+	q.results = append(q.results, at)
+	q.wakeWriter()
 }
 
 // queueLogs queues an attempt that has lines or progress. The caller makes sure, with
 // logBuffer.queued, that it is queued only once.
-func (o *sendQueue) queueLogs(at *attempt) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.pendingLogs = append(o.pendingLogs, at)
-	o.wakeWriter()
+func (q *sendQueue) queueLogs(at *attempt) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.pendingLogs = append(q.pendingLogs, at)
+	q.wakeWriter()
 }
 
-func (o *sendQueue) wakeWriter() {
+func (q *sendQueue) wakeWriter() {
 	select {
-	case o.wake <- struct{}{}:
+	case q.wake <- struct{}{}:
 	default:
 	}
 }
@@ -159,13 +159,13 @@ func (f *frameBuilder) addLogLines(at *attempt) (more bool) {
 // nextFrame fills f and reports whether there is anything to write. The order matters:
 // control messages first, so that a heartbeat never waits for logs; then results,
 // each after the output and the log of its attempt; then lines and progress of running attempts.
-func (o *sendQueue) nextFrame(f *frameBuilder) bool {
+func (q *sendQueue) nextFrame(f *frameBuilder) bool {
 	f.reset()
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	n := 0
-	for ; n < len(o.controlMessages); n++ {
-		m, size := &o.controlMessages[n], 32
+	for ; n < len(q.controlMessages); n++ {
+		m, size := &q.controlMessages[n], 32
 		if m.Heartbeat != nil || m.Checkpoint != nil || m.Chunk != nil || m.Reply != nil || m.Post != nil || m.Twin != nil || m.Step != nil || m.Ticks != nil {
 			size = m.Msgsize()
 		}
@@ -174,12 +174,12 @@ func (o *sendQueue) nextFrame(f *frameBuilder) bool {
 		}
 		f.add(*m, size)
 	}
-	o.controlMessages = slices.Delete(o.controlMessages, 0, n)
+	q.controlMessages = slices.Delete(q.controlMessages, 0, n)
 
 	n = 0
-	for _, at := range o.results {
+	for _, at := range q.results {
 		size := at.result.Msgsize()
-		if o.hasQueuedOutput(at.result) || f.addLogLines(at) || f.wouldOverflow(size) {
+		if q.hasQueuedOutput(at.result) || f.addLogLines(at) || f.wouldOverflow(size) {
 			break
 		}
 		if !at.revoked.Load() {
@@ -187,47 +187,47 @@ func (o *sendQueue) nextFrame(f *frameBuilder) bool {
 		}
 		n++
 	}
-	o.results = slices.Delete(o.results, 0, n)
+	q.results = slices.Delete(q.results, 0, n)
 
-	logging := len(o.pendingLogs)
+	logging := len(q.pendingLogs)
 	n = 0
 	for ; n < logging && !f.wouldOverflow(1); n++ {
-		if at := o.pendingLogs[n]; f.addLogLines(at) {
-			o.pendingLogs = append(o.pendingLogs, at) // behind the others
+		if at := q.pendingLogs[n]; f.addLogLines(at) {
+			q.pendingLogs = append(q.pendingLogs, at) // behind the others
 		}
 	}
-	o.pendingLogs = slices.Delete(o.pendingLogs, 0, n)
-	if o.writing = len(f.msgs) > 0; !o.writing {
-		o.notifyIfFlushed()
+	q.pendingLogs = slices.Delete(q.pendingLogs, 0, n)
+	if q.writing = len(f.msgs) > 0; !q.writing {
+		q.notifyIfFlushed()
 	}
-	return o.writing
+	return q.writing
 }
 
 // hasQueuedOutput reports whether output of a result's job is still queued: the node takes none after
 // the result. o.mu is held.
-func (o *sendQueue) hasQueuedOutput(r *wire.Result) bool {
-	return r.Sent > 0 && slices.ContainsFunc(o.controlMessages, func(m wire.Message) bool { return m.Chunk != nil && m.Chunk.Job == r.Job })
+func (q *sendQueue) hasQueuedOutput(r *wire.Result) bool {
+	return r.Sent > 0 && slices.ContainsFunc(q.controlMessages, func(m wire.Message) bool { return m.Chunk != nil && m.Chunk.Job == r.Job })
 }
 
 // whenFlushed returns a channel that is closed as soon as everything queued has been
 // written, or the connection is gone.
-func (o *sendQueue) whenFlushed() <-chan struct{} {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+func (q *sendQueue) whenFlushed() <-chan struct{} {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	ch := make(chan struct{})
-	o.flushWaiters = append(o.flushWaiters, ch)
-	o.notifyIfFlushed()
+	q.flushWaiters = append(q.flushWaiters, ch)
+	q.notifyIfFlushed()
 	return ch
 }
 
 // notifyIfFlushed closes the channels of flushWaiters if everything has been written; o.mu is
 // held.
-func (o *sendQueue) notifyIfFlushed() {
-	if !o.offline() && (o.writing || len(o.controlMessages)+len(o.results)+len(o.pendingLogs) > 0) {
+func (q *sendQueue) notifyIfFlushed() {
+	if !q.offline() && (q.writing || len(q.controlMessages)+len(q.results)+len(q.pendingLogs) > 0) {
 		return
 	}
-	for _, ch := range o.flushWaiters {
+	for _, ch := range q.flushWaiters {
 		close(ch)
 	}
-	o.flushWaiters = nil
+	q.flushWaiters = nil
 }

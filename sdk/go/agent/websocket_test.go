@@ -65,59 +65,59 @@ func (n *wsNode) handle(w http.ResponseWriter, r *http.Request) {
 }
 
 // nextNonHeartbeat returns the next message that is no heartbeat.
-func (l *wsConn) nextNonHeartbeat() wire.Message {
-	l.t.Helper()
+func (c *wsConn) nextNonHeartbeat() wire.Message {
+	c.t.Helper()
 	for {
-		if m := l.next(); m.Heartbeat == nil {
+		if m := c.next(); m.Heartbeat == nil {
 			return m
 		}
 	}
 }
 
 // next returns the next message.
-func (l *wsConn) next() wire.Message {
-	l.t.Helper()
+func (c *wsConn) next() wire.Message {
+	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second) //nolint:usetesting // used in cleanups
 	defer cancel()
-	for len(l.buffered) == 0 {
-		typ, b, err := l.ws.Read(ctx)
+	for len(c.buffered) == 0 {
+		typ, b, err := c.ws.Read(ctx)
 		if err != nil {
-			l.t.Fatalf("read: %v", err)
+			c.t.Fatalf("read: %v", err)
 		}
-		if (typ == websocket.MessageBinary) != l.format.IsBinary() {
-			l.t.Errorf("a frame of %s is a %s message", l.format, typ)
+		if (typ == websocket.MessageBinary) != c.format.IsBinary() {
+			c.t.Errorf("a frame of %s is a %s message", c.format, typ)
 		}
-		if l.buffered, err = wire.DecodeFrame(l.format, b, wire.DecodeLimits{}); err != nil {
-			l.t.Fatalf("decode: %v", err)
+		if c.buffered, err = wire.DecodeFrame(c.format, b, wire.DecodeLimits{}); err != nil {
+			c.t.Fatalf("decode: %v", err)
 		}
 	}
-	m := l.buffered[0]
-	l.buffered = l.buffered[1:]
+	m := c.buffered[0]
+	c.buffered = c.buffered[1:]
 	return m
 }
 
 // result returns the next result.
-func (l *wsConn) result() *wire.Result {
-	l.t.Helper()
+func (c *wsConn) result() *wire.Result {
+	c.t.Helper()
 	for {
-		if m := l.next(); m.Result != nil {
+		if m := c.next(); m.Result != nil {
 			return m.Result
 		}
 	}
 }
 
-func (l *wsConn) send(msgs ...wire.Message) {
-	l.t.Helper()
-	b, err := wire.AppendFrame(nil, l.format, msgs)
+func (c *wsConn) send(msgs ...wire.Message) {
+	c.t.Helper()
+	b, err := wire.AppendFrame(nil, c.format, msgs)
 	if err != nil {
-		l.t.Fatal(err)
+		c.t.Fatal(err)
 	}
 	typ := websocket.MessageText
-	if l.format.IsBinary() {
+	if c.format.IsBinary() {
 		typ = websocket.MessageBinary
 	}
-	if err := l.ws.Write(context.Background(), typ, b); err != nil { //nolint:usetesting // used in cleanups
-		l.t.Fatalf("write: %v", err)
+	if err := c.ws.Write(context.Background(), typ, b); err != nil { //nolint:usetesting // used in cleanups
+		c.t.Fatalf("write: %v", err)
 	}
 }
 
@@ -134,7 +134,7 @@ func (n *wsNode) acceptAndWelcome() (*wsConn, *wire.Hello) {
 }
 
 // closeNow breaks the connection.
-func (l *wsConn) closeNow() { close(l.done) }
+func (c *wsConn) closeNow() { close(c.done) }
 
 // runAgent runs an agent until the test ends, and returns what Run will return.
 func runAgent(t *testing.T, cfg Config, begin func(*Agent)) <-chan error {

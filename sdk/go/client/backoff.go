@@ -24,18 +24,18 @@ const (
 func newReconnectBackoff() *reconnectBackoff { return &reconnectBackoff{} }
 
 // wait pauses and reports true when the failed call may be made again.
-func (p *reconnectBackoff) wait(ctx context.Context, err error) bool {
+func (b *reconnectBackoff) wait(ctx context.Context, err error) bool {
 	if ctx.Err() != nil || !isTransient(err) {
 		return false
 	}
-	if p.deadline.IsZero() {
-		p.deadline, p.nextDelay = time.Now().Add(reconnectTimeout), initialReconnectDelay
+	if b.deadline.IsZero() {
+		b.deadline, b.nextDelay = time.Now().Add(reconnectTimeout), initialReconnectDelay
 	}
-	if time.Now().After(p.deadline) {
+	if time.Now().After(b.deadline) {
 		return false
 	}
-	d := p.nextDelay/2 + rand.N(p.nextDelay/2+1)
-	p.nextDelay = min(2*p.nextDelay, maxReconnectDelay)
+	d := b.nextDelay/2 + rand.N(b.nextDelay/2+1)
+	b.nextDelay = min(2*b.nextDelay, maxReconnectDelay)
 	return sleep(ctx, d) == nil
 }
 

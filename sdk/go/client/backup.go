@@ -198,11 +198,11 @@ type progressReader struct {
 }
 
 // Read implements io.Reader.
-func (c *progressReader) Read(p []byte) (int, error) {
-	n, err := c.r.Read(p)
-	c.bytesRead += int64(n)
-	if n > 0 && c.onProgress != nil {
-		c.onProgress(c.bytesRead, c.totalBytes)
+func (r *progressReader) Read(p []byte) (int, error) {
+	n, err := r.r.Read(p)
+	r.bytesRead += int64(n)
+	if n > 0 && r.onProgress != nil {
+		r.onProgress(r.bytesRead, r.totalBytes)
 	}
 	return n, err
 }
@@ -214,10 +214,10 @@ type errorTrackingWriter struct {
 }
 
 // Write implements io.Writer.
-func (b *errorTrackingWriter) Write(p []byte) (int, error) {
-	n, err := b.w.Write(p)
+func (w *errorTrackingWriter) Write(p []byte) (int, error) {
+	n, err := w.w.Write(p)
 	if err != nil {
-		b.err = err
+		w.err = err
 	}
 	return n, err
 }

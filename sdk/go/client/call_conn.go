@@ -49,7 +49,7 @@ type callReply struct {
 
 // Ask has an agent answer with its handler for jobs of a type. args is as for Client.Call; a timeout of zero
 // is 30 s. An answer that is not a good one is no error: its Outcome says so.
-func (l *CallConn) Ask(ctx context.Context, agent, typ string, args any, timeout time.Duration) (*api.CallAnswer, error) {
+func (c *CallConn) Ask(ctx context.Context, agent, typ string, args any, timeout time.Duration) (*api.CallAnswer, error) {
 	call := api.MultiplexedCall{Agent: agent, Type: typ, Timeout: job.DurationOf(timeout)}
 	if raw, ok := args.([]byte); ok {
 		call.PayloadBytes = raw
@@ -60,7 +60,7 @@ func (l *CallConn) Ask(ctx context.Context, agent, typ string, args any, timeout
 		}
 		call.Payload = job.JSON(payload)
 	}
-	conn := l.getOrOpenStream()
+	conn := c.getOrOpenStream()
 	replyCh := make(chan callReply, 1)
 	if err := conn.startCall(&call, replyCh); err != nil {
 		return nil, err
@@ -78,38 +78,38 @@ func (l *CallConn) Ask(ctx context.Context, agent, typ string, args any, timeout
 }
 
 // Close ends the line, and the handlers that have not answered.
-func (l *CallConn) Close() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.stream != nil {
-		l.stream.fail(errors.New("the line is closed"))
-		l.stream = nil
+func (c *CallConn) Close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stream != nil {
+		c.stream.fail(errors.New("the line is closed"))
+		c.stream = nil
 	}
 }
 
 // getOrOpenStream returns the connection, a new one when there is none.
-func (l *CallConn) getOrOpenStream() *callStream {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.stream != nil && l.stream.alive() {
-		return l.stream
+func (c *CallConn) getOrOpenStream() *callStream {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stream != nil && c.stream.alive() {
+		return c.stream
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
 	conn := &callStream{cancel: cancel, wake: make(chan struct{}, 1), pending: make(map[uint64]chan callReply)}
-	l.stream = conn
-	go func() { conn.fail(conn.run(ctx, l.client)) }()
+	c.stream = conn
+	go func() { conn.fail(conn.run(ctx, c.client)) }()
 	return conn
 }
 
-func (x *callStream) alive() bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.err == nil
+func (s *callStream) alive() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.err == nil
 }
 
 // run sends what is there, and passes on what comes, until the connection ends.
-func (x *callStream) run(ctx context.Context, c *Client) error {
-	body := &callStreamBody{stream: x}
+func (s *callStream) run(ctx context.Context, c *Client) error {
+	body := &callStreamBody{stream: s}
 	r := request{method: http.MethodPost, path: "/v1/calls", streamsResponse: true, header: http.Header{}, openBody: func() io.Reader { return body }, bodySize: -1, bodyConsumed: body.hasStarted}
 	r.header.Set("Content-Type", "application/x-ndjson")
 	r.header.Set("Accept", "application/x-ndjson")
@@ -134,10 +134,10 @@ func (x *callStream) run(ctx context.Context, c *Client) error {
 		if r.ID == 0 && r.Error != nil {
 			return &Error{Code: r.Error.Kind, Detail: r.Error.Message}
 		}
-		x.mu.Lock()
-		replyCh := x.pending[r.ID]
-		delete(x.pending, r.ID)
-		x.mu.Unlock()
+		s.mu.Lock()
+		replyCh := s.pending[r.ID]
+		delete(s.pending, r.ID)
+		s.mu.Unlock()
 		if replyCh != nil {
 			replyCh <- r
 		}
@@ -145,61 +145,61 @@ func (x *callStream) run(ctx context.Context, c *Client) error {
 }
 
 // startCall sends a call, whose number it fills in.
-func (x *callStream) startCall(c *api.MultiplexedCall, replyCh chan callReply) error {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.err != nil {
-		return x.err
+func (s *callStream) startCall(c *api.MultiplexedCall, replyCh chan callReply) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.err != nil {
+		return s.err
 	}
-	x.lastID++
-	c.ID = x.lastID
-	if err := x.send(c); err != nil {
+	s.lastID++
+	c.ID = s.lastID
+	if err := s.send(c); err != nil {
 		return err
 	}
-	x.pending[c.ID] = replyCh
+	s.pending[c.ID] = replyCh
 	return nil
 }
 
 // send adds a line to what is sent next; x.mu is held.
-func (x *callStream) send(c *api.MultiplexedCall) error {
+func (s *callStream) send(c *api.MultiplexedCall) error {
 	line, err := encodeJSON(c)
 	if err != nil {
 		return err
 	}
-	x.sendBuffer = append(append(x.sendBuffer, line...), '\n')
-	x.wakeWriter()
+	s.sendBuffer = append(append(s.sendBuffer, line...), '\n')
+	s.wakeWriter()
 	return nil
 }
 
 // cancelCall says that nobody waits for a call any more.
-func (x *callStream) cancelCall(id uint64) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.pending[id] != nil {
-		delete(x.pending, id)
-		_ = x.send(&api.MultiplexedCall{ID: id, Hangup: true})
+func (s *callStream) cancelCall(id uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.pending[id] != nil {
+		delete(s.pending, id)
+		_ = s.send(&api.MultiplexedCall{ID: id, Hangup: true})
 	}
 }
 
 // fail ends the connection, and all calls that have no answer.
-func (x *callStream) fail(err error) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.err != nil {
+func (s *callStream) fail(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.err != nil {
 		return
 	}
-	x.err = err
-	x.cancel(err)
-	for _, replyCh := range x.pending {
+	s.err = err
+	s.cancel(err)
+	for _, replyCh := range s.pending {
 		replyCh <- callReply{err: err}
 	}
-	x.pending = nil
-	x.wakeWriter()
+	s.pending = nil
+	s.wakeWriter()
 }
 
-func (x *callStream) wakeWriter() {
+func (s *callStream) wakeWriter() {
 	select {
-	case x.wake <- struct{}{}:
+	case s.wake <- struct{}{}:
 	default:
 	}
 }

@@ -57,21 +57,21 @@ type jsonLinesReader struct {
 }
 
 // Read implements io.Reader.
-func (v *jsonLinesReader) Read(p []byte) (int, error) {
-	if len(v.unread) == 0 {
-		one, ok := v.next()
+func (r *jsonLinesReader) Read(p []byte) (int, error) {
+	if len(r.unread) == 0 {
+		one, ok := r.next()
 		if !ok {
 			return 0, io.EOF
 		}
 		b, err := encodeJSON(one)
 		if err != nil {
-			v.stop()
+			r.stop()
 			return 0, err
 		}
-		v.unread = append(b, '\n')
+		r.unread = append(b, '\n')
 	}
-	n := copy(p, v.unread)
-	v.unread = v.unread[n:]
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
 	return n, nil
 }
 
@@ -82,9 +82,9 @@ type readTracker struct {
 }
 
 // Read implements io.Reader.
-func (u *readTracker) Read(p []byte) (int, error) {
-	u.started.Store(true)
-	return u.Reader.Read(p)
+func (t *readTracker) Read(p []byte) (int, error) {
+	t.started.Store(true)
+	return t.Reader.Read(p)
 }
 
 // Call has agents answer at once, with their handlers for jobs of a type, and yields what comes

@@ -31,10 +31,10 @@ type fakeServer struct {
 	calls []recordedRequest
 }
 
-func (b *fakeServer) requests() []recordedRequest {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.calls
+func (s *fakeServer) requests() []recordedRequest {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.calls
 }
 
 // newFakeServer starts a node that answers the nth request with answers[n], and every

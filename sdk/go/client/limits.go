@@ -46,12 +46,12 @@ type LimitChange struct {
 }
 
 // MarshalJSON writes what the API reads.
-func (x LimitChange) MarshalJSON() ([]byte, error) {
+func (c LimitChange) MarshalJSON() ([]byte, error) {
 	patch := map[string]any{}
-	addToPatch(patch, "description", x.Description)
-	addToPatch(patch, "concurrency", x.Concurrency)
-	addToPatch(patch, "rate", x.Rate)
-	addToPatch(patch, "weight", x.Weight)
+	addToPatch(patch, "description", c.Description)
+	addToPatch(patch, "concurrency", c.Concurrency)
+	addToPatch(patch, "rate", c.Rate)
+	addToPatch(patch, "weight", c.Weight)
 	return json.Marshal(patch)
 }
 

@@ -68,12 +68,12 @@ type Precondition struct {
 	Absent bool
 }
 
-func (w Precondition) header() http.Header {
+func (p Precondition) header() http.Header {
 	h := http.Header{}
-	if w.Revision != 0 {
-		h.Set("If-Match", `"`+strconv.FormatUint(w.Revision, 10)+`"`)
+	if p.Revision != 0 {
+		h.Set("If-Match", `"`+strconv.FormatUint(p.Revision, 10)+`"`)
 	}
-	if w.Absent {
+	if p.Absent {
 		h.Set("If-None-Match", "*")
 	}
 	return h

@@ -30,14 +30,14 @@ type batchingServer struct {
 }
 
 // RoundTrip implements http.RoundTripper.
-func (n *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
-	n.requests.Add(1)
+func (b *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
+	b.requests.Add(1)
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return nil, err
 	}
 	select {
-	case <-n.release:
+	case <-b.release:
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
 	}
@@ -45,23 +45,23 @@ func (n *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
 	w.Header().Set("Content-Type", "application/json")
 	switch {
 	case r.URL.Path == "/v1/jobs":
-		item := n.itemFor(body, false)
+		item := b.itemFor(body, false)
 		w.WriteHeader(item.Status)
 		if item.Problem != nil {
 			_ = json.NewEncoder(w).Encode(item.Problem)
 		} else {
 			_ = json.NewEncoder(w).Encode(item.Job)
 		}
-	case n.rejectBatches:
+	case b.rejectBatches:
 		w.WriteHeader(http.StatusBadRequest)
 	default:
 		var list []json.RawMessage
 		if err := json.Unmarshal(body, &list); err != nil || r.Header.Get("Prefer") != "return=representation" {
-			n.t.Errorf("batch %s, %v", body, err)
+			b.t.Errorf("batch %s, %v", body, err)
 		}
 		var res api.BatchResult
 		for _, raw := range list {
-			res.Items = append(res.Items, n.itemFor(raw, true))
+			res.Items = append(res.Items, b.itemFor(raw, true))
 		}
 		var jobs []*job.Job
 		for _, item := range res.Items {
@@ -81,10 +81,10 @@ func (n *batchingServer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-func (n *batchingServer) itemFor(raw []byte, shared bool) api.BatchItem {
+func (b *batchingServer) itemFor(raw []byte, shared bool) api.BatchItem {
 	var s struct{ Type string }
 	if err := json.Unmarshal(raw, &s); err != nil {
-		n.t.Error(err)
+		b.t.Error(err)
 	}
 	switch {
 	case strings.HasPrefix(s.Type, "bad"):
@@ -92,7 +92,7 @@ func (n *batchingServer) itemFor(raw []byte, shared bool) api.BatchItem {
 	case strings.HasPrefix(s.Type, "busy") && shared:
 		return api.BatchItem{Status: 429, Problem: &api.Problem{Status: 429, Code: "overloaded"}}
 	}
-	j := &job.Job{ID: job.ID(n.ids.Add(1)), Spec: &job.Spec{Type: s.Type}, State: job.Pending}
+	j := &job.Job{ID: job.ID(b.ids.Add(1)), Spec: &job.Spec{Type: s.Type}, State: job.Pending}
 	return api.BatchItem{Status: 201, ID: j.ID, Job: j}
 }
 
@@ -178,10 +178,10 @@ func TestConcurrentSubmitsAreBatched(t *testing.T) {
 	})
 }
 
-func (n *batchingServer) client() *client.Client {
-	c, err := client.New(client.Config{HTTP: &http.Client{Transport: n}})
+func (b *batchingServer) client() *client.Client {
+	c, err := client.New(client.Config{HTTP: &http.Client{Transport: b}})
 	if err != nil {
-		n.t.Fatal(err)
+		b.t.Fatal(err)
 	}
 	return c
 }

@@ -61,17 +61,17 @@ type caseRunner struct {
 	stubUses map[string]int
 }
 
-func (p *caseRunner) executeStub(w Work) Outcome {
+func (r *caseRunner) executeStub(w Work) Outcome {
 	for _, name := range []string{StartedStep{Step: w.Step, Item: w.Item}.String(), w.Step, w.Type} {
-		stubs := p.testCase.Stubs[name]
+		stubs := r.testCase.Stubs[name]
 		if len(stubs) == 0 {
 			continue
 		}
-		if p.stubUses == nil {
-			p.stubUses = make(map[string]int)
+		if r.stubUses == nil {
+			r.stubUses = make(map[string]int)
 		}
-		s := stubs[min(p.stubUses[name], len(stubs)-1)]
-		p.stubUses[name]++
+		s := stubs[min(r.stubUses[name], len(stubs)-1)]
+		r.stubUses[name]++
 		o := Outcome{Output: toJSON(s.Output), Fail: s.Fail, Duration: s.Duration, Hangs: s.Hangs}
 		if s.Echo {
 			o.Output = w.Payload
@@ -85,22 +85,22 @@ func (p *caseRunner) executeStub(w Work) Outcome {
 }
 
 // onTransition tells the run what was waiting for one of its steps.
-func (p *caseRunner) onTransition(_ *workflow.Definition, _, after *job.Run, _ *workflow.Transition) {
-	if after.ID != p.runID {
+func (r *caseRunner) onTransition(_ *workflow.Definition, _, after *job.Run, _ *workflow.Transition) {
+	if after.ID != r.runID {
 		return
 	}
-	p.deferredCommands = slices.DeleteFunc(p.deferredCommands, func(t *Command) bool {
+	r.deferredCommands = slices.DeleteFunc(r.deferredCommands, func(t *Command) bool {
 		id := t.Approve + t.Reject
 		s := after.Step(id + t.After)
 		if s == nil || id != "" && s.State != job.StepWaiting {
 			return false
 		}
-		p.sim.ScheduleAt(p.sim.Now().Add(t.At), func() { p.sendCommand(t) })
+		r.sim.ScheduleAt(r.sim.Now().Add(t.At), func() { r.sendCommand(t) })
 		return true
 	})
 }
 
-func (p *caseRunner) sendCommand(t *Command) {
+func (r *caseRunner) sendCommand(t *Command) {
 	m := job.RunMessage{By: t.By, Text: t.Reason, Payload: toJSON(t.Payload)}
 	switch {
 	case t.Signal != "":
@@ -116,12 +116,12 @@ func (p *caseRunner) sendCommand(t *Command) {
 	case t.Retry:
 		m.Kind = job.RunRetry
 	case t.Event != nil:
-		p.sim.PublishEvent(toJSON(t.Event))
+		r.sim.PublishEvent(toJSON(t.Event))
 		return
 	default:
 		return
 	}
-	p.sim.Send(p.runID, m)
+	r.sim.Send(r.runID, m)
 }
 
 // checkExpectations says what is not as wanted.

@@ -71,11 +71,11 @@ type StartedStep struct {
 }
 
 // String is the step, with its item if it has one.
-func (b StartedStep) String() string {
-	if b.Item > 0 {
-		return fmt.Sprintf("%s[%d]", b.Step, b.Item)
+func (s StartedStep) String() string {
+	if s.Item > 0 {
+		return fmt.Sprintf("%s[%d]", s.Step, s.Item)
 	}
-	return b.Step
+	return s.Step
 }
 
 // simulatedRun is a run with what belongs to it.
@@ -116,113 +116,113 @@ func (e *eventHeap) Pop() any {
 }
 
 // Now is the time in the machine.
-func (m *Simulator) Now() job.Time { return cmp.Or(m.now, StartTime) }
+func (si *Simulator) Now() job.Time { return cmp.Or(si.now, StartTime) }
 
 // ScheduleAt has something done at a time, after what was asked for before.
-func (m *Simulator) ScheduleAt(at job.Time, do func()) {
-	m.seq++
-	heap.Push(&m.eventQueue, timedEvent{max(at, m.Now()), m.seq, do})
+func (si *Simulator) ScheduleAt(at job.Time, do func()) {
+	si.seq++
+	heap.Push(&si.eventQueue, timedEvent{max(at, si.Now()), si.seq, do})
 }
 
 // Start begins a run. The input must have been checked by Definition.ValidateInput.
-func (m *Simulator) Start(d *workflow.Definition, input job.JSON) job.ID {
-	return m.start(d, job.RunSpec{Workflow: d.Name, Version: 1, Input: input, Depth: 1})
+func (si *Simulator) Start(d *workflow.Definition, input job.JSON) job.ID {
+	return si.start(d, job.RunSpec{Workflow: d.Name, Version: 1, Input: input, Depth: 1})
 }
 
-func (m *Simulator) start(d *workflow.Definition, spec job.RunSpec) job.ID {
-	if m.runs == nil {
-		m.runs = make(map[job.ID]*simulatedRun)
+func (si *Simulator) start(d *workflow.Definition, spec job.RunSpec) job.ID {
+	if si.runs == nil {
+		si.runs = make(map[job.ID]*simulatedRun)
 	}
-	m.lastID++
-	r := &job.Run{ID: m.lastID, RunSpec: spec, CreatedAt: m.Now()}
+	si.lastID++
+	r := &job.Run{ID: si.lastID, RunSpec: spec, CreatedAt: si.Now()}
 	r.State = job.RunRunning
-	m.runs[r.ID] = &simulatedRun{
-		sim: m, definition: d, row: r, items: make(map[string]map[int64]*job.RunItem), attempts: make(map[string]int),
+	si.runs[r.ID] = &simulatedRun{
+		sim: si, definition: d, row: r, items: make(map[string]map[int64]*job.RunItem), attempts: make(map[string]int),
 		openJobs: make(map[job.ID]job.StepRef), performedActions: make(map[string]bool), foreachLists: make(map[string]job.JSON),
 	}
-	m.wake(r.ID)
+	si.wake(r.ID)
 	return r.ID
 }
 
 // Run returns a run as it stands, nil for none.
-func (m *Simulator) Run(id job.ID) *job.Run {
-	if r := m.runs[id]; r != nil {
+func (si *Simulator) Run(id job.ID) *job.Run {
+	if r := si.runs[id]; r != nil {
 		return r.row
 	}
 	return nil
 }
 
 // Item returns the row of an item of a step, nil for none.
-func (m *Simulator) Item(id job.ID, step string, item int64) *job.RunItem {
-	if r := m.runs[id]; r != nil {
+func (si *Simulator) Item(id job.ID, step string, item int64) *job.RunItem {
+	if r := si.runs[id]; r != nil {
 		return r.items[step][item]
 	}
 	return nil
 }
 
 // Started lists what all runs have begun, in order.
-func (m *Simulator) Started() []StartedStep { return m.started }
+func (si *Simulator) Started() []StartedStep { return si.started }
 
 // Transitions counts the turns that were made.
-func (m *Simulator) Transitions() int { return m.transitions }
+func (si *Simulator) Transitions() int { return si.transitions }
 
 // Explain says why a run has not ended.
-func (m *Simulator) Explain(id job.ID) []string {
-	r := m.runs[id]
+func (si *Simulator) Explain(id job.ID) []string {
+	r := si.runs[id]
 	return workflow.Explain(r.definition, r.row, r)
 }
 
 // Send puts a message into the inbox of a run, which is looked at next.
-func (m *Simulator) Send(id job.ID, msg job.RunMessage) {
-	r := m.runs[id]
+func (si *Simulator) Send(id job.ID, msg job.RunMessage) {
+	r := si.runs[id]
 	if r == nil {
 		return
 	}
-	if msg.Kind == job.RunStepEnded && m.DuplicateMessage != nil && m.DuplicateMessage() {
-		m.ScheduleAt(m.Now().Add(job.Second), func() { m.appendToInbox(r, msg) })
+	if msg.Kind == job.RunStepEnded && si.DuplicateMessage != nil && si.DuplicateMessage() {
+		si.ScheduleAt(si.Now().Add(job.Second), func() { si.appendToInbox(r, msg) })
 	}
-	m.appendToInbox(r, msg)
+	si.appendToInbox(r, msg)
 }
 
-func (m *Simulator) appendToInbox(r *simulatedRun, msg job.RunMessage) {
-	msg.At = m.Now()
+func (si *Simulator) appendToInbox(r *simulatedRun, msg job.RunMessage) {
+	msg.At = si.Now()
 	row := new(*r.row)
 	row.Inbox = append(slices.Clip(row.Inbox), msg)
 	r.row = row
-	m.wake(row.ID)
+	si.wake(row.ID)
 }
 
-func (m *Simulator) wake(id job.ID) { m.ScheduleAt(m.Now(), func() { m.advance(m.runs[id]) }) }
+func (si *Simulator) wake(id job.ID) { si.ScheduleAt(si.Now(), func() { si.advance(si.runs[id]) }) }
 
 // RunUntil lets time pass until a time has come.
-func (m *Simulator) RunUntil(end job.Time) {
-	for m.eventQueue.Len() > 0 && m.eventQueue[0].at <= end {
-		m.RunEvents(1)
+func (si *Simulator) RunUntil(end job.Time) {
+	for si.eventQueue.Len() > 0 && si.eventQueue[0].at <= end {
+		si.RunEvents(1)
 	}
-	m.now = max(m.Now(), end)
+	si.now = max(si.Now(), end)
 }
 
 // RunEvents lets time pass until nothing happens any more, or so many things have happened. It returns how many have.
-func (m *Simulator) RunEvents(limit int) (n int) {
-	for ; m.eventQueue.Len() > 0 && n < limit; n++ {
-		e := heap.Pop(&m.eventQueue).(timedEvent)
-		m.now = max(m.Now(), e.at)
+func (si *Simulator) RunEvents(limit int) (n int) {
+	for ; si.eventQueue.Len() > 0 && n < limit; n++ {
+		e := heap.Pop(&si.eventQueue).(timedEvent)
+		si.now = max(si.Now(), e.at)
 		e.callback()
 	}
 	return n
 }
 
 // advance makes one turn of a run, unless there is nothing to look at.
-func (m *Simulator) advance(r *simulatedRun) {
+func (si *Simulator) advance(r *simulatedRun) {
 	row := r.row
-	due := row.WakeAt > 0 && row.WakeAt <= m.Now()
+	due := row.WakeAt > 0 && row.WakeAt <= si.Now()
 	if len(row.Inbox) == 0 && !due && (row.StartedAt != 0 || row.State != job.RunRunning) {
 		return
 	}
-	m.transitions++
+	si.transitions++
 	t := workflow.Advance(r.definition, row, r)
-	if m.LoseTransition != nil && m.LoseTransition() {
-		m.wake(row.ID)
+	if si.LoseTransition != nil && si.LoseTransition() {
+		si.wake(row.ID)
 		return
 	}
 	next := model.ApplyTransition(row, &t.RunTransition)
@@ -235,18 +235,18 @@ func (m *Simulator) advance(r *simulatedRun) {
 	}
 	for _, s := range t.Steps {
 		if s.WaitIndex == 0 && s.State == job.StepWaiting {
-			next.Step(s.ID).WaitIndex = uint64(m.transitions)
+			next.Step(s.ID).WaitIndex = uint64(si.transitions)
 		}
 	}
 	r.applyEffects(t)
-	if m.OnTransition != nil {
-		m.OnTransition(r.definition, row, r.row, t)
+	if si.OnTransition != nil {
+		si.OnTransition(r.definition, row, r.row, t)
 	}
 	if t.Ended {
 		r.notifyParent()
 	}
 	if w := r.row.WakeAt; w > 0 {
-		m.ScheduleAt(w, func() { m.advance(r) })
+		si.ScheduleAt(w, func() { si.advance(r) })
 	}
 	r.performActions()
 }
@@ -436,20 +436,20 @@ func (r *simulatedRun) performActions() {
 }
 
 // PublishEvent gives an event to all steps that wait for one like it.
-func (m *Simulator) PublishEvent(e job.JSON) {
-	ids := make([]job.ID, 0, len(m.runs))
-	for id := range m.runs {
+func (si *Simulator) PublishEvent(e job.JSON) {
+	ids := make([]job.ID, 0, len(si.runs))
+	for id := range si.runs {
 		ids = append(ids, id)
 	}
 	slices.Sort(ids)
 	for _, id := range ids {
-		r := m.runs[id]
+		r := si.runs[id]
 		for _, a := range r.definition.Actions(r.row, r) {
 			if a.Event == nil {
 				continue
 			}
 			if matched, matchErr := a.Event.Matches(e, nil); matched && matchErr == nil {
-				m.Send(id, job.RunMessage{Kind: job.RunEvent, Step: a.Step, Payload: e})
+				si.Send(id, job.RunMessage{Kind: job.RunEvent, Step: a.Step, Payload: e})
 			}
 		}
 	}

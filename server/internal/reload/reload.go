@@ -42,22 +42,22 @@ func newSource(name string, read func() (changed bool, err error), paths []strin
 }
 
 // Add registers a function that Reload calls to read the given files again.
-func (g *Registry) Add(name string, read func() (changed bool, err error), paths ...string) {
-	g.sources = append(g.sources, newSource(name, read, paths))
+func (re *Registry) Add(name string, read func() (changed bool, err error), paths ...string) {
+	re.sources = append(re.sources, newSource(name, read, paths))
 }
 
 // AddPolled is like Add, but Run also polls the files for changes.
-func (g *Registry) AddPolled(name string, read func() (changed bool, err error), paths ...string) {
+func (re *Registry) AddPolled(name string, read func() (changed bool, err error), paths ...string) {
 	r := newSource(name, read, paths)
 	r.polled = true
-	g.sources = append(g.sources, r)
+	re.sources = append(re.sources, r)
 }
 
 // pollInterval is the time between two polls.
 const pollInterval = 2 * time.Second
 
 // Run polls the files until ctx ends.
-func (g *Registry) Run(ctx context.Context) error {
+func (re *Registry) Run(ctx context.Context) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
@@ -65,17 +65,17 @@ func (g *Registry) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			g.Poll(ctx)
+			re.Poll(ctx)
 		}
 	}
 }
 
 // Poll reads the polled files once. It logs each change, and each error that is new.
-func (g *Registry) Poll(ctx context.Context) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for i := range g.sources {
-		r := &g.sources[i]
+func (re *Registry) Poll(ctx context.Context) {
+	re.mu.Lock()
+	defer re.mu.Unlock()
+	for i := range re.sources {
+		r := &re.sources[i]
 		if !r.polled {
 			continue
 		}
@@ -84,9 +84,9 @@ func (g *Registry) Poll(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case err != nil && err.Error() != r.lastError:
-			g.log.ErrorContext(ctx, "a file has changed and is wrong; what it said before stays in force", obs.Component(r.name), obs.Err(err))
+			re.log.ErrorContext(ctx, "a file has changed and is wrong; what it said before stays in force", obs.Component(r.name), obs.Err(err))
 		case changed:
-			g.log.InfoContext(ctx, "a file has changed and is in force", obs.Component(r.name))
+			re.log.InfoContext(ctx, "a file has changed and is in force", obs.Component(r.name))
 		}
 		r.lastError = ""
 		if err != nil {
@@ -96,21 +96,21 @@ func (g *Registry) Poll(ctx context.Context) {
 }
 
 // Reload reads all registered files and logs the outcome for each.
-func (g *Registry) Reload(ctx context.Context) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, r := range g.sources {
+func (re *Registry) Reload(ctx context.Context) {
+	re.mu.Lock()
+	defer re.mu.Unlock()
+	for _, r := range re.sources {
 		changed, err := r.read(ctx)
 		switch {
 		case err != nil:
-			g.log.ErrorContext(ctx, "a part of the configuration could not be read again, and stays as it was", obs.Component(r.name), obs.Err(err))
+			re.log.ErrorContext(ctx, "a part of the configuration could not be read again, and stays as it was", obs.Component(r.name), obs.Err(err))
 		case changed:
-			g.log.InfoContext(ctx, "a part of the configuration was read again, and has changed", obs.Component(r.name))
+			re.log.InfoContext(ctx, "a part of the configuration was read again, and has changed", obs.Component(r.name))
 		default:
-			g.log.InfoContext(ctx, "a part of the configuration was read again, and is as it was", obs.Component(r.name))
+			re.log.InfoContext(ctx, "a part of the configuration was read again, and is as it was", obs.Component(r.name))
 		}
 	}
-	if len(g.sources) == 0 {
-		g.log.InfoContext(ctx, "there is nothing that this node could read again")
+	if len(re.sources) == 0 {
+		re.log.InfoContext(ctx, "there is nothing that this node could read again")
 	}
 }

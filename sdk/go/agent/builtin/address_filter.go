@@ -37,20 +37,20 @@ func PublicDialer(allow []string) (*net.Dialer, error) {
 }
 
 // dialControl is called for each address before it is connected with.
-func (g *addressFilter) dialControl(_, address string, _ syscall.RawConn) error {
+func (f *addressFilter) dialControl(_, address string, _ syscall.RawConn) error {
 	to, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return notAllowedError("%s is no address", address)
 	}
-	if !g.allows(netip.AddrPortFrom(to.Addr().Unmap().WithZone(""), to.Port())) {
+	if !f.allows(netip.AddrPortFrom(to.Addr().Unmap().WithZone(""), to.Port())) {
 		return notAllowedError("%s is not a public address; --http-allow of the agent can permit it, or --notify-allow of the nodes for steps of workflows", to.Addr())
 	}
 	return nil
 }
 
-func (g *addressFilter) allows(to netip.AddrPort) bool {
-	return slices.Contains(g.addrPorts, to) || isPublicAddr(to.Addr()) ||
-		slices.ContainsFunc(g.networks, func(n netip.Prefix) bool { return n.Contains(to.Addr()) })
+func (f *addressFilter) allows(to netip.AddrPort) bool {
+	return slices.Contains(f.addrPorts, to) || isPublicAddr(to.Addr()) ||
+		slices.ContainsFunc(f.networks, func(n netip.Prefix) bool { return n.Contains(to.Addr()) })
 }
 
 var (

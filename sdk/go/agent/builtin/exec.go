@@ -143,7 +143,7 @@ func clusterEnv(a *agent.Agent) []string {
 
 var errPayloadTimeout = errors.New("the program took longer than the payload's timeout")
 
-func (r *execHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (job.JSON, error) {
+func (h *execHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (job.JSON, error) {
 	var c execPayload
 	if err := decodePayload(j, &c, `{"argv":["ls","-l"]}`); err != nil {
 		return nil, err
@@ -156,19 +156,19 @@ func (r *execHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (job.JSON
 		ctx, cancel = context.WithTimeoutCause(ctx, c.Timeout.Duration(), errPayloadTimeout)
 		defer cancel()
 	}
-	p := execProcess{job: j, stdout: newOutputCapture(r.cfg.MaxOutput, j.Output("stdout")), stderr: newOutputCapture(r.cfg.MaxOutput, j.Output("stderr"))}
+	p := execProcess{job: j, stdout: newOutputCapture(h.cfg.MaxOutput, j.Output("stdout")), stderr: newOutputCapture(h.cfg.MaxOutput, j.Output("stderr"))}
 	defer p.cleanup()
-	if err := r.prepare(&c, &p); err != nil {
+	if err := h.prepare(&c, &p); err != nil {
 		return nil, err
 	}
-	err := r.supervise(ctx, &c, &p)
+	err := h.supervise(ctx, &c, &p)
 	if p.exit.DeadlineExceeded {
 		return nil, fmt.Errorf("the program was stopped: %w", agent.ErrLeaseLost)
 	}
 	if err != nil {
 		return nil, &agent.Error{Kind: "not_started", Message: describeStartError(&c, err), Err: err}
 	}
-	return r.buildResult(ctx, &c, &p)
+	return h.buildResult(ctx, &c, &p)
 }
 
 // execProcess is one that was started.
@@ -190,11 +190,11 @@ func (p *execProcess) cleanup() {
 }
 
 // prepare finds out whom the program runs as, and makes its folder.
-func (r *execHandler) prepare(c *execPayload, p *execProcess) (err error) {
-	if c.Limits, err = c.Limits.boundedBy(r.cfg.Limits); err != nil {
+func (h *execHandler) prepare(c *execPayload, p *execProcess) (err error) {
+	if c.Limits, err = c.Limits.boundedBy(h.cfg.Limits); err != nil {
 		return err
 	}
-	if p.user, err = resolveUser(c.User, c.Group, r.cfg.Users); err != nil || !c.needsWorkdir() {
+	if p.user, err = resolveUser(c.User, c.Group, h.cfg.Users); err != nil || !c.needsWorkdir() {
 		return err
 	}
 	if p.workdir, err = newWorkdir(c.Files, p.user); err != nil {
@@ -205,12 +205,12 @@ func (r *execHandler) prepare(c *execPayload, p *execProcess) (err error) {
 
 // supervise runs the program and waits until nothing of it is left. The error says why
 // it was not started.
-func (r *execHandler) supervise(ctx context.Context, c *execPayload, p *execProcess) error {
-	cmd, err := r.buildCommand(c, p)
+func (h *execHandler) supervise(ctx context.Context, c *execPayload, p *execProcess) error {
+	cmd, err := h.buildCommand(c, p)
 	if err != nil {
 		return err
 	}
-	if err := c.Limits.apply(cmd, r.cgroups, r.cgroupsErr); err != nil {
+	if err := c.Limits.apply(cmd, h.cgroups, h.cgroupsErr); err != nil {
 		return err
 	}
 	p.cgroup = cmd.Cgroup
@@ -226,19 +226,19 @@ func (r *execHandler) supervise(ctx context.Context, c *execPayload, p *execProc
 	if err != nil {
 		return err
 	}
-	p.exit, err = r.supervisorPool.Run(cmd, supervise.Lifetime{
+	p.exit, err = h.supervisorPool.Run(cmd, supervise.Lifetime{
 		Deadline: func() (supervise.Time, <-chan struct{}) {
 			now := supervise.Now()
 			left, changed := p.job.Lease()
 			return now.Add(left), changed
 		},
 		Stop:          ctx.Done(),
-		Grace:         func() time.Duration { return gracePeriodFor(context.Cause(ctx), r.cfg.Grace) },
+		Grace:         func() time.Duration { return gracePeriodFor(context.Cause(ctx), h.cfg.Grace) },
 		OnStarted:     pipes.closeChildEnds,
 		OutputDrained: pipes.drained,
-		Linger:        r.cfg.Grace + time.Second,
+		Linger:        h.cfg.Grace + time.Second,
 	})
-	pipes.drainAndClose(r.cfg.Grace + time.Second)
+	pipes.drainAndClose(h.cfg.Grace + time.Second)
 	p.stdout.flush()
 	p.stderr.flush()
 	return err
@@ -254,11 +254,11 @@ func gracePeriodFor(cause error, grace time.Duration) time.Duration {
 }
 
 // buildResult makes the result or the failure.
-func (r *execHandler) buildResult(ctx context.Context, c *execPayload, p *execProcess) (job.JSON, error) {
+func (h *execHandler) buildResult(ctx context.Context, c *execPayload, p *execProcess) (job.JSON, error) {
 	if alive := p.exit.Survivors; len(alive) > 0 {
 		names := strings.Join(alive, ", ")
 		p.job.Line("error", "processes that the program started cannot be killed and live on: "+names)
-		r.cfg.Log.Error("processes of a program cannot be killed and live on", "processes", names, "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence))
+		h.cfg.Log.Error("processes of a program cannot be killed and live on", "processes", names, "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence))
 	}
 	if p.exit.SupervisorLost {
 		text := "the process " + supervise.ProcessTitle + " that looked after the program has been killed; "
@@ -270,7 +270,7 @@ func (r *execHandler) buildResult(ctx context.Context, c *execPayload, p *execPr
 		default:
 			text += "the agent has killed the program and all that it had started"
 		}
-		r.cfg.Log.Error("the supervisor of a program has been killed", "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence), "outcome", text)
+		h.cfg.Log.Error("the supervisor of a program has been killed", "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence), "outcome", text)
 		return nil, &agent.Error{Kind: "unsupervised", Message: p.failureMessage(text)}
 	}
 	// A caller that is too slow for its timeout has not got all the output.
@@ -300,7 +300,7 @@ func (r *execHandler) buildResult(ctx context.Context, c *execPayload, p *execPr
 		}
 		out.Files = files
 	}
-	return out.encode(r.cfg.MaxOutput, p.stdout, p.stderr)
+	return out.encode(h.cfg.MaxOutput, p.stdout, p.stderr)
 }
 
 // failureMessage is the message of one: the last words of the program, then how it ended.
@@ -313,13 +313,13 @@ func (p *execProcess) failureMessage(exitText string) string {
 
 // encode makes the result, with less output when it would become too large by the
 // escapes of JSON, or by the files.
-func (o execResult) encode(maxBytes int, stdout, stderr *outputCapture) (job.JSON, error) {
+func (r execResult) encode(maxBytes int, stdout, stderr *outputCapture) (job.JSON, error) {
 	for {
 		var b bytes.Buffer
 		enc := json.NewEncoder(&b)
 		enc.SetEscapeHTML(false)
-		o.Stdout, o.Stderr = stdout.truncatedText(maxBytes), stderr.truncatedText(maxBytes)
-		err := enc.Encode(o)
+		r.Stdout, r.Stderr = stdout.truncatedText(maxBytes), stderr.truncatedText(maxBytes)
+		err := enc.Encode(r)
 		if err != nil || b.Len() <= job.MaxPayloadBytes {
 			return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
 		}

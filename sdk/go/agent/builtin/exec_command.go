@@ -40,34 +40,34 @@ type execPayload struct {
 type stringOrNumber string
 
 // UnmarshalJSON takes a number as it is written.
-func (w *stringOrNumber) UnmarshalJSON(b []byte) error {
+func (n *stringOrNumber) UnmarshalJSON(b []byte) error {
 	if b[0] == '-' || b[0] >= '0' && b[0] <= '9' {
-		*w = stringOrNumber(b)
+		*n = stringOrNumber(b)
 		return nil
 	}
-	return json.Unmarshal(b, (*string)(w))
+	return json.Unmarshal(b, (*string)(n))
 }
 
 // argvStrings are the arguments as texts.
-func (c *execPayload) argvStrings() []string {
-	argv := make([]string, len(c.Argv))
-	for i, w := range c.Argv {
+func (p *execPayload) argvStrings() []string {
+	argv := make([]string, len(p.Argv))
+	for i, w := range p.Argv {
 		argv[i] = string(w)
 	}
 	return argv
 }
 
 // validate says what can't be run.
-func (c *execPayload) validate() error {
-	if len(c.Argv) == 0 || c.Argv[0] == "" {
+func (p *execPayload) validate() error {
+	if len(p.Argv) == 0 || p.Argv[0] == "" {
 		return badPayloadError("must name a program, as in {\"argv\":[\"ls\",\"-l\"]}")
 	}
-	for i, arg := range c.Argv {
+	for i, arg := range p.Argv {
 		if strings.ContainsRune(string(arg), 0) {
 			return badPayloadError("has a NUL byte in argv[%d]", i)
 		}
 	}
-	for key, value := range c.Env {
+	for key, value := range p.Env {
 		if key == "" || strings.ContainsAny(key, "=\x00") {
 			return badPayloadError("has %q as the name of a variable in env", key)
 		}
@@ -75,30 +75,30 @@ func (c *execPayload) validate() error {
 			return badPayloadError("has a NUL byte in env.%s", key)
 		}
 	}
-	if strings.ContainsRune(c.Dir, 0) {
+	if strings.ContainsRune(p.Dir, 0) {
 		return badPayloadError("has a NUL byte in dir")
 	}
-	for name := range c.Files {
+	for name := range p.Files {
 		if escapesDir(name) {
 			return badPayloadError("has the file %q, which is not below the program's folder", name)
 		}
 	}
-	for _, name := range c.Outputs {
+	for _, name := range p.Outputs {
 		if escapesDir(name) {
 			return badPayloadError("has the output %q, which is not below the program's folder", name)
 		}
 	}
-	if c.needsWorkdir() && c.Dir != "" && escapesDir(c.Dir) {
+	if p.needsWorkdir() && p.Dir != "" && escapesDir(p.Dir) {
 		return badPayloadError("has files or outputs, so \"dir\" must be below the program's own folder, as in \"src\"")
 	}
-	return c.Limits.validate()
+	return p.Limits.validate()
 }
 
 // needsWorkdir reports whether the program starts in a folder of its own.
-func (c *execPayload) needsWorkdir() bool { return len(c.Files)+len(c.Outputs) > 0 }
+func (p *execPayload) needsWorkdir() bool { return len(p.Files)+len(p.Outputs) > 0 }
 
 // buildCommand finds the program and the folder.
-func (r *execHandler) buildCommand(c *execPayload, p *execProcess) (*supervise.Command, error) {
+func (h *execHandler) buildCommand(c *execPayload, p *execProcess) (*supervise.Command, error) {
 	dir, base := c.Dir, ""
 	switch {
 	case p.workdir != nil:
@@ -125,23 +125,23 @@ func (r *execHandler) buildCommand(c *execPayload, p *execProcess) (*supervise.C
 		}
 	}
 	cmd := &supervise.Command{Path: path, Argv: argv, Dir: dir}
-	own := r.inheritedEnv(os.Environ())
+	own := h.inheritedEnv(os.Environ())
 	if p.user != nil {
 		cmd.User = &p.user.User
 		own = append(own, "HOME="+p.user.home, "USER="+p.user.name, "LOGNAME="+p.user.name)
 	}
-	cmd.Env = buildEnv(append(own, r.clusterEnv...), dir, c.Env, p.job.RawJob)
+	cmd.Env = buildEnv(append(own, h.clusterEnv...), dir, c.Env, p.job.RawJob)
 	return cmd, nil
 }
 
 // inheritedEnv are the agent's variables that a program gets.
-func (r *execHandler) inheritedEnv(own []string) (list []string) {
+func (h *execHandler) inheritedEnv(own []string) (list []string) {
 	for _, kv := range own {
 		key, _, _ := strings.Cut(kv, "=")
 		if strings.HasPrefix(key, "ORRERY_") || key == "OLDPWD" {
 			continue // one may be the agent's token, the other is the shell's
 		}
-		if slices.ContainsFunc(r.cfg.Env, func(pattern string) bool { return matchesEnvPattern(pattern, key) }) {
+		if slices.ContainsFunc(h.cfg.Env, func(pattern string) bool { return matchesEnvPattern(pattern, key) }) {
 			list = append(list, kv)
 		}
 	}

@@ -91,7 +91,7 @@ type httpResult struct {
 	Body    *fileContent      `json:"body,omitempty"`
 }
 
-func (r *httpHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*httpResult, error) {
+func (h *httpHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*httpResult, error) {
 	var p httpPayload
 	if err := decodePayload(j, &p, `{"url":"https://example.org/"}`); err != nil {
 		return nil, err
@@ -109,14 +109,14 @@ func (r *httpHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*httpRes
 	if err != nil {
 		return nil, err
 	}
-	client := &http.Client{Transport: r.transport, CheckRedirect: p.checkRedirect}
+	client := &http.Client{Transport: h.transport, CheckRedirect: p.checkRedirect}
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, transportError(ctx, req, err)
 	}
 	defer resp.Body.Close()
 	maxBytes := cmp.Or(p.MaxBody, maxResponseBytes)
-	body, err := r.readBody(ctx, io.LimitReader(resp.Body, int64(maxBytes)+1))
+	body, err := h.readBody(ctx, io.LimitReader(resp.Body, int64(maxBytes)+1))
 	if err != nil {
 		return nil, transportError(ctx, req, err)
 	}
@@ -130,14 +130,14 @@ func (r *httpHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*httpRes
 }
 
 // readBody returns a body. A large one waits for its turn.
-func (r *httpHandler) readBody(ctx context.Context, body io.Reader) ([]byte, error) {
+func (h *httpHandler) readBody(ctx context.Context, body io.Reader) ([]byte, error) {
 	head, err := io.ReadAll(io.LimitReader(body, smallResponseBytes))
 	if err != nil || len(head) < smallResponseBytes {
 		return head, err
 	}
 	select {
-	case r.largeBodySem <- struct{}{}:
-		defer func() { <-r.largeBodySem }()
+	case h.largeBodySem <- struct{}{}:
+		defer func() { <-h.largeBodySem }()
 		return io.ReadAll(io.MultiReader(bytes.NewReader(head), body))
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)

@@ -21,8 +21,8 @@ type rawOutputWriter struct{ job *agent.RawJob }
 
 // Write implements io.Writer. It never fails: Send only does when the program is being stopped,
 // and that must be able to write until it ends.
-func (s rawOutputWriter) Write(p []byte) (int, error) {
-	_ = s.job.Send(bytes.Clone(p))
+func (w rawOutputWriter) Write(p []byte) (int, error) {
+	_ = w.job.Send(bytes.Clone(p))
 	return len(p), nil
 }
 
@@ -42,41 +42,41 @@ func newOutputCapture(maxBytes int, log io.WriteCloser) *outputCapture {
 }
 
 // Write implements io.Writer; it never fails.
-func (s *outputCapture) Write(p []byte) (int, error) {
-	s.capture(p)
-	return s.log.Write(p)
+func (c *outputCapture) Write(p []byte) (int, error) {
+	c.capture(p)
+	return c.log.Write(p)
 }
 
 // flush passes on a line that has no end.
-func (s *outputCapture) flush() { _ = s.log.Close() }
+func (c *outputCapture) flush() { _ = c.log.Close() }
 
-func (s *outputCapture) capture(p []byte) {
-	s.totalBytes += len(p)
-	n := min(len(p), s.halfLimit-len(s.head))
-	s.head = append(s.head, p[:n]...)
-	s.tail = append(s.tail, p[n:]...)
-	if len(s.tail) > 2*s.halfLimit {
-		n := copy(s.tail, s.tail[len(s.tail)-s.halfLimit:])
-		s.tail = s.tail[:n]
+func (c *outputCapture) capture(p []byte) {
+	c.totalBytes += len(p)
+	n := min(len(p), c.halfLimit-len(c.head))
+	c.head = append(c.head, p[:n]...)
+	c.tail = append(c.tail, p[n:]...)
+	if len(c.tail) > 2*c.halfLimit {
+		n := copy(c.tail, c.tail[len(c.tail)-c.halfLimit:])
+		c.tail = c.tail[:n]
 	}
 }
 
 // truncatedText returns what was written, at most about so many bytes of it and saying what
 // was left out, as valid UTF-8.
-func (s *outputCapture) truncatedText(maxBytes int) string {
-	half := min(maxBytes/2, s.halfLimit)
-	if s.totalBytes <= 2*half {
-		return toValidUTF8(string(s.head) + string(s.tail))
+func (c *outputCapture) truncatedText(maxBytes int) string {
+	half := min(maxBytes/2, c.halfLimit)
+	if c.totalBytes <= 2*half {
+		return toValidUTF8(string(c.head) + string(c.tail))
 	}
-	head := trimPartialRuneEnd(s.head[:min(half, len(s.head))])
-	tail := append(append([]byte(nil), s.head[len(head):]...), s.tail...)
+	head := trimPartialRuneEnd(c.head[:min(half, len(c.head))])
+	tail := append(append([]byte(nil), c.head[len(head):]...), c.tail...)
 	tail = trimPartialRuneStart(tail[max(0, len(tail)-half):])
-	return toValidUTF8(string(head)) + fmt.Sprintf("\n[… %d bytes left out …]\n", s.totalBytes-len(head)-len(tail)) + toValidUTF8(string(tail))
+	return toValidUTF8(string(head)) + fmt.Sprintf("\n[… %d bytes left out …]\n", c.totalBytes-len(head)-len(tail)) + toValidUTF8(string(tail))
 }
 
 // lastLines returns the last lines.
-func (s *outputCapture) lastLines() string {
-	b := bytes.TrimRight(append(append([]byte(nil), s.head...), s.tail...), "\r\n\t ")
+func (c *outputCapture) lastLines() string {
+	b := bytes.TrimRight(append(append([]byte(nil), c.head...), c.tail...), "\r\n\t ")
 	if len(b) > stderrTailBytes {
 		b = trimPartialRuneStart(b[len(b)-stderrTailBytes:])
 	}

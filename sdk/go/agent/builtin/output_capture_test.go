@@ -16,8 +16,8 @@ type closeRecorder struct {
 }
 
 // Close implements io.Closer.
-func (w *closeRecorder) Close() error {
-	w.closed = true
+func (r *closeRecorder) Close() error {
+	r.closed = true
 	return nil
 }
 

@@ -174,7 +174,7 @@ func handlePing(_ context.Context, j *agent.Job[job.JSON]) (pingResult, error) {
 type cpuSampler struct{ total, idle float64 }
 
 // sample returns the part of the time since the last call in which they were busy, 0 to 1.
-func (b *cpuSampler) sample() float64 {
+func (s *cpuSampler) sample() float64 {
 	times, err := cpu.Times(false)
 	if err != nil || len(times) == 0 {
 		return 0
@@ -182,8 +182,8 @@ func (b *cpuSampler) sample() float64 {
 	t := times[0]
 	idle := t.Idle + t.Iowait
 	total := t.User + t.System + t.Nice + t.Irq + t.Softirq + t.Steal + idle
-	spent, idleDelta := total-b.total, idle-b.idle
-	b.total, b.idle = total, idle
+	spent, idleDelta := total-s.total, idle-s.idle
+	s.total, s.idle = total, idle
 	if spent <= 0 {
 		return 0
 	}

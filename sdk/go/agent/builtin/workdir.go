@@ -45,10 +45,10 @@ func (c *fileContent) UnmarshalJSON(b []byte) error {
 type jsonStringBytes []byte
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (t *jsonStringBytes) UnmarshalJSON(b []byte) error {
+func (j *jsonStringBytes) UnmarshalJSON(b []byte) error {
 	var s string
 	err := json.Unmarshal(b, &s)
-	*t = jsonStringBytes(s)
+	*j = jsonStringBytes(s)
 	return err
 }
 

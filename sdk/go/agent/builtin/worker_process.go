@@ -272,15 +272,15 @@ func (p *workerProcess) hasAttempt(fence job.Fence) bool {
 type workerStderr struct{ process *workerProcess }
 
 // Write implements io.Writer.
-func (t *workerStderr) Write(b []byte) (int, error) {
+func (s *workerStderr) Write(b []byte) (int, error) {
 	text := strings.TrimRight(string(b), "\r\n")
-	if j := t.process.currentJob(); j != nil {
+	if j := s.process.currentJob(); j != nil {
 		j.Line("stderr", text)
 	} else if text != "" {
-		t.process.worker.cfg.Log.Info("the worker says", "text", text)
+		s.process.worker.cfg.Log.Info("the worker says", "text", text)
 	}
 	return len(b), nil
 }
 
 // Close implements io.Closer.
-func (t *workerStderr) Close() error { return nil }
+func (s *workerStderr) Close() error { return nil }

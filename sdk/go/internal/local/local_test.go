@@ -37,87 +37,87 @@ type runnerFixture struct {
 	lastReport *wire.Ticks
 }
 
-func (b *runnerFixture) must(err error) {
-	b.t.Helper()
+func (f *runnerFixture) must(err error) {
+	f.t.Helper()
 	if err != nil {
-		b.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 }
 
-func (b *runnerFixture) minutesSinceStart(ms int64) int64 { return (ms - int64(b.startedAt)) / 60_000 }
+func (f *runnerFixture) minutesSinceStart(ms int64) int64 { return (ms - int64(f.startedAt)) / 60_000 }
 
 // start runs a process. Nothing that it does after kill reaches the disk.
-func (b *runnerFixture) start() {
-	r, err := Open(b.cfg)
-	b.must(err)
-	ctx, cancel := context.WithCancel(b.t.Context())
-	b.runner, b.kill = r, func() { cancel(); synctest.Wait() }
+func (f *runnerFixture) start() {
+	r, err := Open(f.cfg)
+	f.must(err)
+	ctx, cancel := context.WithCancel(f.t.Context())
+	f.runner, f.kill = r, func() { cancel(); synctest.Wait() }
 	go r.Run(ctx)
 }
 
-func (b *runnerFixture) execute(ctx context.Context, a *Attempt) {
-	b.mu.Lock()
-	b.executed = append(b.executed, fmt.Sprint(b.minutesSinceStart(int64(a.Planned)))+string(a.LastCheckpoint))
-	b.mu.Unlock()
+func (f *runnerFixture) execute(ctx context.Context, a *Attempt) {
+	f.mu.Lock()
+	f.executed = append(f.executed, fmt.Sprint(f.minutesSinceStart(int64(a.Planned)))+string(a.LastCheckpoint))
+	f.mu.Unlock()
 	_ = a.Checkpoint([]byte("+"))
 	select {
 	case <-ctx.Done():
 		if !errors.Is(context.Cause(ctx), context.Canceled) {
 			a.Finish(&wire.Result{Outcome: "cancelled"}, nil)
 		}
-	case <-time.After(b.jobDuration):
+	case <-time.After(f.jobDuration):
 		outcome := "completed"
-		if a.Number <= b.failuresPerJob {
+		if a.Number <= f.failuresPerJob {
 			outcome = "failed"
 		}
 		a.Finish(&wire.Result{Outcome: outcome}, nil)
 	}
 }
 
-func (b *runnerFixture) send(msgs ...wire.Message) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (f *runnerFixture) send(msgs ...wire.Message) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	if m := msgs[0].Ticks; m != nil {
-		b.lastReport = m
+		f.lastReport = m
 	}
 }
 
-func (b *runnerFixture) receive(m wire.Message) {
-	b.runner.Receive(&m)
+func (f *runnerFixture) receive(m wire.Message) {
+	f.runner.Receive(&m)
 	synctest.Wait()
 }
 
 // sendSchedules sends the schedule as a leader that has recorded nothing of it.
-func (b *runnerFixture) sendSchedules() {
-	b.row.Rev++
-	text, err := json.Marshal(&b.row)
-	b.must(err)
-	b.receive(wire.Message{Schedules: &wire.Schedules{Now: int64(now()), List: []wire.LocalSchedule{{Schedule: text, Cursor: int64(b.startedAt)}}}})
+func (f *runnerFixture) sendSchedules() {
+	f.row.Rev++
+	text, err := json.Marshal(&f.row)
+	f.must(err)
+	f.receive(wire.Message{Schedules: &wire.Schedules{Now: int64(now()), List: []wire.LocalSchedule{{Schedule: text, Cursor: int64(f.startedAt)}}}})
 }
 
 // advanceTo moves the bubble's clock to half past a minute.
-func (b *runnerFixture) advanceTo(minute time.Duration) {
-	<-time.After(time.Until(b.startedAt.Time().Add(minute*time.Minute + 30*time.Second)))
+func (f *runnerFixture) advanceTo(minute time.Duration) {
+	<-time.After(time.Until(f.startedAt.Time().Add(minute*time.Minute + 30*time.Second)))
 	synctest.Wait()
 }
 
 // expectReports connects, acknowledges all there is, and compares it.
-func (b *runnerFixture) expectReports(want string) {
-	b.t.Helper()
+func (f *runnerFixture) expectReports(want string) {
+	f.t.Helper()
 	var got []string
-	b.receive(wire.Message{Welcome: new(wire.Welcome)})
+	f.receive(wire.Message{Welcome: new(wire.Welcome)})
 	for {
-		b.mu.Lock()
-		m := b.lastReport
-		b.lastReport = nil
-		b.mu.Unlock()
+		f.mu.Lock()
+		m := f.lastReport
+		f.lastReport = nil
+		f.mu.Unlock()
 		if m == nil {
 			break
 		}
 		for _, t := range m.Ticks {
-			fields := []string{fmt.Sprint(b.minutesSinceStart(t.Planned)), t.Action}
+			fields := []string{fmt.Sprint(f.minutesSinceStart(t.Planned)), t.Action}
 			if t.Through != 0 {
-				fields[0] += fmt.Sprint("-", b.minutesSinceStart(t.Through))
+				fields[0] += fmt.Sprint("-", f.minutesSinceStart(t.Through))
 			}
 			if t.Job != nil {
 				fields = fields[:1]
@@ -127,16 +127,16 @@ func (b *runnerFixture) expectReports(want string) {
 			}
 			got = append(got, strings.Join(fields, " "))
 		}
-		b.receive(wire.Message{TicksAck: &wire.TicksAck{Seq: m.Seq}})
+		f.receive(wire.Message{TicksAck: &wire.TicksAck{Seq: m.Seq}})
 	}
 	if got := strings.Join(got, ", "); got != want {
-		b.t.Errorf("reported %q, want %q", got, want)
+		f.t.Errorf("reported %q, want %q", got, want)
 	}
 }
 
-func (b *runnerFixture) files(suffix string) []string {
-	names, err := filepath.Glob(filepath.Join(b.cfg.Dir, "*"+suffix))
-	b.must(err)
+func (f *runnerFixture) files(suffix string) []string {
+	names, err := filepath.Glob(filepath.Join(f.cfg.Dir, "*"+suffix))
+	f.must(err)
 	return names
 }
 
