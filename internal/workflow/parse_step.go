@@ -15,15 +15,16 @@ import (
 // commonStepFields are the fields that every step may have.
 var commonStepFields = []string{"id", "name", "needs", "if", "on_error"}
 
-// stepKind is a word that makes a step what it is.
+// stepKind is a type of step, identified by its keyword.
 type stepKind struct {
 	name string
-	// fields are those that it may have beside those of all.
+	// fields are allowed in addition to commonStepFields.
 	fields []string
 	read   func(p *parser, s *step, n, v *yaml.Node, path string) stepHandler
 }
 
-// stepKinds are those that there are. What a step says besides is read by who reads the kind.
+// stepKinds lists all step types. It is a function because a variable would cause an
+// initialization cycle.
 func stepKinds() []stepKind {
 	work := []string{"with", "repeat", "compensate", "foreach", "limit", "tolerate", "returns"}
 	return []stepKind{
@@ -44,37 +45,39 @@ func stepKinds() []stepKind {
 	}
 }
 
-var kindNames = []string{"job", "workflow", "steps", "parallel", "switch", "delay", "until", "wait", "approval", "call", "notify", "set", "log", "fail"}
+// Kinds returns the keywords of all step types.
+func Kinds() (names []string) {
+	for _, k := range stepKinds() {
+		names = append(names, k.name)
+	}
+	return names
+}
 
-// Kinds lists the words that make a step what it is.
-func Kinds() []string { return slices.Clone(kindNames) }
-
-// kindOfStep finds the word that makes a step what it is; nil when there is none, or several.
+// kindOfStep returns the type of a step. Unless the step has exactly one type keyword, it reports
+// an error and returns nil.
 func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
+	var kind stepKind
 	var found []string
-	for _, word := range kindNames {
-		// Some words mean something else beside others: whether to wait for a run, when a job may begin.
-		beside := map[string]string{"wait": "workflow", "delay": "job"}[word]
-		if mappingValue(n, word) != nil && (beside == "" || mappingValue(n, beside) == nil) {
-			found = append(found, word)
+	for _, k := range stepKinds() {
+		// wait is an option of a workflow step, and delay of a job step.
+		optionOf := map[string]string{"wait": "workflow", "delay": "job"}[k.name]
+		if mappingValue(n, k.name) != nil && (optionOf == "" || mappingValue(n, optionOf) == nil) {
+			kind, found = k, append(found, k.name)
 		}
 	}
 	switch len(found) {
 	case 0:
+		names := Kinds()
 		for i := 0; i+1 < len(n.Content); i += 2 {
-			if key := n.Content[i]; !slices.Contains(commonStepFields, key.Value) && textutil.ClosestMatch(key.Value, kindNames) != "" {
-				p.errorf(key, path, "a step has no %q%s", key.Value, textutil.DidYouMean(key.Value, kindNames))
+			if key := n.Content[i]; !slices.Contains(commonStepFields, key.Value) && textutil.ClosestMatch(key.Value, names) != "" {
+				p.errorf(key, path, "a step has no %q%s", key.Value, textutil.DidYouMean(key.Value, names))
 				return nil
 			}
 		}
-		p.errorf(n, path, "the step does nothing; it needs one of %s", strings.Join(kindNames, ", "))
+		p.errorf(n, path, "the step does nothing; it needs one of %s", strings.Join(names, ", "))
 		return nil
 	case 1:
-		for _, k := range stepKinds() {
-			if k.name == found[0] {
-				return &k
-			}
-		}
+		return &kind
 	}
 	p.errorf(n, path, "the step is both %s; make two steps of it", strings.Join(found, " and "))
 	return nil
