@@ -44,7 +44,7 @@ func TestDocumentedPathsExist(t *testing.T) {
 		matches, _ := filepath.Glob(filepath.Join(repoRoot, glob))
 		return len(matches) > 0
 	}
-	for _, doc := range []string{"ARCHITECTURE.md"} {
+	for _, doc := range []string{"ARCHITECTURE.md", "CONTRIBUTING.md"} {
 		text, err := os.ReadFile(filepath.Join(repoRoot, doc))
 		if err != nil {
 			t.Fatal(err)
