@@ -13,7 +13,7 @@ var mutants = []mutant{
 	{
 		name: "request", removedSafeguard: "a repeated request ID is executed again",
 		invariants: "1 5 9", faults: "lose-answers,kill-leader", duration: "20s",
-		edits: []edit{{"fsm/internal/requestlog/log.go", `if x.covers(it.Part) {`, `if false {`}},
+		edits: []edit{{"fsm/internal/requestlog/log.go", `if x.covers(it.RequestPart) {`, `if false {`}},
 	},
 	{
 		name: "digest", removedSafeguard: "a different request with the same ID gets the stored result",
@@ -39,7 +39,7 @@ var mutants = []mutant{
 		}
 	}
 	for i := range e.parts {
-		p.queue.deliver(e.parts[i], results, nil)
+		p.queue.deliverResults(e.parts[i], results, nil)
 	}
 	e.parts = e.parts[:0]
 }
@@ -58,19 +58,19 @@ var mutants = []mutant{
 	{
 		name: "read", removedSafeguard: "a linearizable read does not confirm leadership",
 		invariants: "5", faults: "pause-leader", duration: "40s",
-		edits: []edit{{"cluster/read_index.go", `		if err := q.confirmQuorum(ctx, r, term); err != nil {`, `		if err := error(nil); err != nil {`}},
+		edits: []edit{{"cluster/read_index.go", `		if err := rib.confirmQuorum(ctx, r, term); err != nil {`, `		if err := error(nil); err != nil {`}},
 	},
 	{
 		name: "index", removedSafeguard: "a linearizable read waits for the applied index, not the commit index",
 		pkg: "./cluster", testPrefix: "TestThreeNodes",
-		edits: []edit{{"cluster/read_index.go", `for i := r.CommitIndex(); i > q`, `for i := uint64(0); i > q`}},
+		edits: []edit{{"cluster/read_index.go", `for i := r.CommitIndex(); i > rib`, `for i := uint64(0); i > rib`}},
 	},
 	{
 		name: "cursor", removedSafeguard: "apply accepts a tick with a stale cursor or revision",
 		invariants: "8", faults: "kill-leader,transfer", duration: "30s",
 		edits: []edit{
 			{"fsm/apply_tick.go", "Tick, r *command.Result) error {\n\told, err := a.requireSchedule(c.Schedule, c.Rev)", "Tick, r *command.Result) error {\n\told, err := a.requireSchedule(c.Schedule, 0)"},
-			{"fsm/apply_tick.go", `if c.Planned <= old.Cursor {`, `if false {`},
+			{"fsm/apply_tick.go", `if c.Planned <= old.TickCursor {`, `if false {`},
 		},
 	},
 	{
@@ -81,12 +81,12 @@ var mutants = []mutant{
 	{
 		name: "limit", removedSafeguard: "running jobs do not count against a concurrency limit",
 		invariants: "14", faults: "transfer", duration: "20s",
-		edits: []edit{{"scheduler/limiters.go", "		c.running += c.units\n", "		c.running += 0 * c.units\n"}},
+		edits: []edit{{"scheduler/limiters.go", "		c.runningUnits += c.units\n", "		c.runningUnits += 0 * c.units\n"}},
 	},
 	{
 		name: "pace", removedSafeguard: "a new leader ignores the stored state of rate limits",
 		invariants: "15", faults: "transfer", duration: "20s",
-		edits: []edit{{"scheduler/limiters.go", "x.store.NextRateStart(key) -", "0*x.store.NextRateStart(key) -"}},
+		edits: []edit{{"scheduler/limiters.go", "li.store.NextRateStart(key) -", "0*li.store.NextRateStart(key) -"}},
 	},
 	{
 		name: "callback", removedSafeguard: "a batch fires its callbacks again when it ends a second time",
@@ -101,7 +101,7 @@ var mutants = []mutant{
 	{
 		name: "step", removedSafeguard: "the third transition of a run submits its jobs twice",
 		invariants: "21", faults: "agent-kill", duration: "8s",
-		edits: []edit{{"scheduler/runs/transition.go", `for i := range what.Runs {`, `if r.TransitionCount == 2 { c.Jobs = append(c.Jobs, c.Jobs...) }; for i := range what.Runs {`}},
+		edits: []edit{{"scheduler/runs/transition.go", `for i := range change.Runs {`, `if r.TransitionCount == 2 { c.Jobs = append(c.Jobs, c.Jobs...) }; for i := range change.Runs {`}},
 	},
 	{
 		name: "turn", removedSafeguard: "apply accepts a stale transition of a run",
@@ -112,15 +112,15 @@ var mutants = []mutant{
 		name: "lines", removedSafeguard: "log lines are acknowledged before they are committed",
 		invariants: "10", faults: "kill-leader", duration: "25s",
 		edits: []edit{{
-			"scheduler/logs.go", "	att.logSeq, att.resends = last, 0\n",
-			"	att.logSeq, att.resends = last, 0\n	fx.send(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.id, Fence: att.fence, Seq: last}})\n",
+			"scheduler/logs.go", "	att.logSeq, att.logResendCount = last, 0\n",
+			"	att.logSeq, att.logResendCount = last, 0\n	fx.send(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.id, Fence: att.fence, Seq: last}})\n",
 		}},
 	},
 	{
 		name: "slot", removedSafeguard: "a repeated request leaks its reserved slot",
 		invariants: "11", faults: "repeat-requests,lose-answers", duration: "15s",
 		edits: []edit{
-			{"scheduler/prepare.go", `if err == nil && x.item < len(results) && dispatchedByEntry(&results[x.item], own, p.appliedIndex) {`, `if true {`},
+			{"scheduler/prepare.go", `if err == nil && x.itemIndex < len(results) && dispatchedByEntry(&results[x.itemIndex], entryIndex, e.appliedIndex) {`, `if true {`},
 			// The periodic audit would free the leaked slot.
 			{"scheduler/audit.go", "	freed, running := 0, 0\n", "	if true {\n		return\n	}\n	freed, running := 0, 0\n"},
 		},
@@ -140,7 +140,7 @@ var mutants = []mutant{
 		invariants: "12", faults: "agent-pause", duration: "25s",
 		rootReason: "to run commands on agents",
 		edits: []edit{
-			{"sdk/go/agent/builtin/exec.go", "			left, changed := p.job.Lease()\n", "			left, changed := p.job.Lease()\n			left += r.cfg.Grace\n"},
+			{"sdk/go/agent/builtin/exec.go", "			left, changed := p.job.Lease()\n", "			left, changed := p.job.Lease()\n			left += h.cfg.Grace\n"},
 			{"sdk/go/agent/builtin/exec.go", "if errors.Is(cause, agent.ErrLeaseLost) || errors.Is(cause, agent.ErrDropped) {\n		return 0\n", "if false {\n		return 0\n"},
 		},
 	},
@@ -148,7 +148,7 @@ var mutants = []mutant{
 		name: "overdue", removedSafeguard: "an overdue attempt is finished before its agent has stopped it",
 		invariants: "12", faults: "agent-pause", duration: "40s",
 		rootReason: "to run commands on agents",
-		edits:      []edit{{"scheduler/cancel.go", "	t.sendDrop(att, why, fx)\n}\n", "	t.sendDrop(att, why, fx)\n	t.finishIfOverdue(att, fx)\n}\n"}},
+		edits:      []edit{{"scheduler/cancel.go", "	t.sendDrop(att, reason, fx)\n}\n", "	t.sendDrop(att, reason, fx)\n	t.finishIfOverdue(att, fx)\n}\n"}},
 	},
 	{
 		name: "answer", removedSafeguard: "all calls to an agent have the same ID",
@@ -168,7 +168,7 @@ var mutants = []mutant{
 	{
 		name: "gap", removedSafeguard: "a job stream does not report gaps in the output",
 		invariants: "18", faults: "kill-follower,kill-leader", duration: "20s",
-		edits: []edit{{"httpapi/internal/outputapi/job_stream.go", "	missing := c.At - f.outputOffset\n", "	missing := int64(0)\n"}},
+		edits: []edit{{"httpapi/internal/outputapi/job_stream.go", "	missing := c.At - s.outputOffset\n", "	missing := int64(0)\n"}},
 	},
 	{
 		name: "faster", removedSafeguard: "a conditional twin update ignores the version",
@@ -194,7 +194,7 @@ var mutants = []mutant{
 		pkg: "./server/simulation", testPrefix: "TestSimulation",
 		edits: []edit{
 			{"fsm/apply_schedule.go", "	if next.Queued != 0 {\n		next.QueuedRun = c.Run", "	if false {\n		next.QueuedRun = c.Run"},
-			{"fsm/apply_tick.go", `if !matchesTarget(s, run) {`, `if false {`},
+			{"fsm/apply_tick.go", `if !matchesScheduleTarget(s, run) {`, `if false {`},
 		},
 	},
 	{
