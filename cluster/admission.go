@@ -74,8 +74,8 @@ type admissionControl struct {
 	cleanupBytesUsed [disk.Full + 1]atomic.Int64
 	unmeasured       unmeasuredWrites
 
-	logSamples            []logSample                  // oldest first
-	followers             map[string]*followerProgress // of each server
+	logSamples            []logSample // oldest first
+	followers             map[string]*followerProgress
 	throttleReason        string
 	newlyIgnoredFollowers []string // who is left behind since the newest look
 }
@@ -87,7 +87,7 @@ type logSample struct {
 	totalLogBytes       int64  // of all entries that were written since the start
 	totalQueuedCommands uint64 // commands that ever came into the proposer's queue
 
-	finishedWriteBytes int64 // unmeasuredWrites.finished
+	finishedWriteBytes int64 // unmeasuredWrites.finishedBytes
 }
 
 // lagRatio is how far a server is behind, as a share of the high watermark.
@@ -105,7 +105,7 @@ func newAdmissionControl(deps nodeDeps) *admissionControl {
 	return a
 }
 
-// reset discards the state of a term of leadership. Room is that of this node's disk.
+// reset discards the state of a leader term. allowance is that of this node's disk.
 func (a *admissionControl) reset(allowance disk.Allowance) {
 	a.unmeasured.allowance.Store(&allowance) // until the followers' reports are known
 	a.unmeasured.measuredBytes.Store(a.unmeasured.finishedBytes.Load())
@@ -169,7 +169,8 @@ func (a *admissionControl) followerLag(f *membership.Follower, l lagLimits) lagR
 	return lagRatio(max(entries/l.entries, size/l.bytes))
 }
 
-// updateThrottle decides anew. now is the newest sample, waits what waits in the queue.
+// updateThrottle decides whether to reject new jobs. now is the latest sample, and queued is the
+// number of commands in the proposer's queue.
 func (a *admissionControl) updateThrottle(now logSample, queued uint64, others []membership.Follower, l lagLimits) {
 	a.addSample(now)
 	a.newlyIgnoredFollowers = a.newlyIgnoredFollowers[:0]
@@ -217,7 +218,7 @@ func (a *admissionControl) slowFollowerReason(now time.Time, others []membership
 type followerProgress struct {
 	recentLags           []lagRatio // the newest last
 	appliedIndex         uint64
-	lastProgress         time.Time // when applied changed last, or it had nothing to apply
+	lastProgress         time.Time // when appliedIndex last changed, or the follower had no lag
 	throttlingSince      time.Time // since when new jobs are refused for its sake; zero: they are not
 	ignoredForThrottling bool      // they were, for long enough; it must catch up by itself
 	ignoredWarningLogged bool      // that it is left behind
@@ -359,7 +360,7 @@ type commandFilter struct {
 	clusterSchema int
 	// diskFullChecker is set while only allow-listed commands are accepted. It looks up operations.
 	diskFullChecker Machine
-	// cleanupBytesUsed is set while disk space is low; see chargeCleanup.
+	// cleanupBytesUsed is set while disk space is low; see chargeCleanupAllowance.
 	cleanupBytesUsed *atomic.Int64
 	// diskLow is set while clients may attach only small payloads to existing jobs and runs.
 	diskLow bool
@@ -430,10 +431,10 @@ func hasEventTriggers(it command.Item) bool {
 	return ok && c.TriggerMemoryBytes > 0
 }
 
-// admitCommands returns the items that may be proposed now, and their size in bytes, which the caller must
-// pass to a.writes.finish when the proposal has returned. If admit rejects some of the items, fill
-// inserts the rejections among the results of the others. An error rejects all of them. Service is
-// true if a leader service generated the items.
+// admitCommands returns the items that may be proposed now, and their size in bytes, which the
+// caller must pass to unmeasuredWrites.addFinished when the proposal has returned. If some items
+// are rejected, mergeResults inserts the rejections among the results of the others. An error
+// rejects all items. service is true if a leader service generated the items.
 func (a *admissionControl) admitCommands(service bool, items []command.Item) (accepted []command.Item, size int64, mergeResults func([]command.Result) []command.Result, err error) {
 	size = a.estimateWriteBytes(items)
 	accepted, mergeResults, err = a.applyFilter(a.currentFilter(service, size, a.unmeasured.add(size)), service, items)
@@ -445,7 +446,7 @@ func (a *admissionControl) admitCommands(service bool, items []command.Item) (ac
 	return accepted, size, mergeResults, err
 }
 
-// applyFilter applies the restrictions s to items. See admit for the results.
+// applyFilter applies the restrictions s to items. See admitCommands for the results.
 func (a *admissionControl) applyFilter(s commandFilter, service bool, items []command.Item) (accepted []command.Item, mergeResults func([]command.Result) []command.Result, err error) {
 	if a.node.leaderTerm.Load() != 0 && slices.ContainsFunc(items, hasEventTriggers) {
 		s.triggerChecker = a.cfg.Machine

@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// admissionHarness drives an admission from look to look: a leader that writes 100 entries of
-// 10 KB each time, and one follower.
+// admissionHarness steps an admissionControl through its periodic checks. It simulates a leader
+// that writes 100 entries of 10 KB per check, and one follower.
 type admissionHarness struct {
 	*admissionControl
 	currentSample    logSample

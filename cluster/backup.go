@@ -52,7 +52,7 @@ func (n *Node) Backup(ctx context.Context, path string) (backupfile.Info, error)
 
 // Restore replaces the state of the whole cluster with a backup. It can be called on any node.
 // The file is validated, and the leader tests it on a copy, before anything changes. The file is
-// left in place unless how.Consume is set. Everything recorded after the backup is discarded, but
+// left in place unless opts.MayMoveFile is set. Everything recorded after the backup is discarded, but
 // job IDs and event IDs are not reused and the cluster keeps its ID. Requests that arrive during
 // the restore wait for it. Restore returns the number of anomalies in the backup.
 //
@@ -101,7 +101,7 @@ func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (a
 type restorer struct {
 	nodeDeps
 	requests chan *restoreRequest // to be restored between two terms
-	running  atomic.Bool          // one of them is under way
+	running  atomic.Bool
 	upload   backupUpload
 }
 
@@ -117,7 +117,7 @@ type RestoreOptions struct {
 
 // restoreRequest is a backup to be restored between two terms.
 type restoreRequest struct {
-	path string // of a file in the folder of snapshots, removed by restore
+	path string // a file in the snapshot directory; runRestoreRequest deletes it
 	info backupfile.Info
 	done chan error // capacity 1
 }

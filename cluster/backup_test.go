@@ -183,7 +183,7 @@ func TestRestore(t *testing.T) {
 		c.nodes[0] = w
 		w.awaitLeadership(t)
 		c.assertRestored(t, before, after)
-		if got := w.machine.appliedEntries.Load(); got != 1 { // that of equal
+		if got := w.machine.appliedEntries.Load(); got != 1 { // the Verify command of verifyReplicasEqual
 			t.Errorf("%d entries were replayed", got-1)
 		}
 	})

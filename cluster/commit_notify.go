@@ -37,7 +37,8 @@ type commitNotifier struct {
 
 	mu        sync.Mutex
 	followers map[string]*followerNotifyState
-	// latestReceived is what a follower was told; pending means that its entry is not in the log yet.
+	// latestReceived is the latest notification that this follower received. awaitingLogEntry is
+	// set until the entry that it refers to is in the local log.
 	latestReceived   commitNotification
 	awaitingLogEntry bool
 }
@@ -137,7 +138,8 @@ func (n *commitNotifier) send(ctx context.Context, r *raft.Raft, id string, now 
 	}
 }
 
-// withPiggybackedCommit puts a notification before the answers of h, for callWithPiggyback.
+// withPiggybackedCommit prefixes each response of h with a commit notification, which
+// callAndReceiveCommit reads.
 func (n *commitNotifier) withPiggybackedCommit(h Handler) Handler {
 	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
 		n.updateFollowerState(from, func(f *followerNotifyState) { f.pendingForwards++ })
@@ -157,7 +159,8 @@ func (n *commitNotifier) withPiggybackedCommit(h Handler) Handler {
 	}
 }
 
-// callWithPiggyback is Peers.Call for a method whose handler is wrapped by piggyback.
+// callWithPiggyback is Peers.Call for a method whose handler is wrapped by withPiggybackedCommit.
+// It processes the commit notification and returns the rest of the response.
 func (n *commitNotifier) callWithPiggyback(ctx context.Context, leader, method string, body []byte) ([]byte, error) {
 	resp, err := n.cfg.Peers.Call(ctx, leader, method, body)
 	if err != nil {
@@ -200,8 +203,8 @@ func (n *commitNotifier) receiveNotification(from string, b []byte) (rest []byte
 	return rest, nil
 }
 
-// onLogStored hands what is pending to raft when the log reaches so far. Raft's own
-// goroutine calls it too.
+// onLogStored passes the latest notification to Raft once the log contains its entry. It is also
+// called from Raft's own goroutine.
 func (n *commitNotifier) onLogStored(last uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -23,8 +23,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Machine is the state machine as this package uses it: *fsm.Machine, which
-// documents the methods. Apply and Install are called from one goroutine.
+// Machine is the part of *fsm.Machine that this package uses; the methods are documented there.
+// Apply and InstallSnapshot are called from one goroutine.
 type Machine interface {
 	Apply(entries []fsm.Entry) ([][]command.Result, error)
 	AppliedPosition() (index, term uint64)
@@ -102,8 +102,8 @@ type Config struct {
 	JoinedBefore bool
 	// Peers reaches the other nodes; nil means that there are none.
 	Peers Peers
-	// Address is where the other nodes reach this one's Transport, HTTP where its API
-	// is; both as others see them.
+	// Address is where other nodes reach this node's Transport, and HTTPAddress is where its API
+	// is. Both are the advertised addresses.
 	Address, HTTPAddress string
 	// SeedNodes returns the ids of nodes that may know the cluster, while this node is
 	// no member yet; nil means none.
@@ -112,12 +112,13 @@ type Config struct {
 	WasMember func(id string) bool
 	// Conflicts is included in this node's status. Nil creates an empty set.
 	Conflicts *membership.Conflicts
-	// Draining tells whether this node gives its agents away, SnapshotProgress how much has come
-	// of the copy of the database that it receives (size zero: it receives none). Each may be nil.
+	// Draining reports whether this node is moving its agents to other nodes. It may be nil.
 	Draining func() bool
-	// Stopping tells whether this node was told to stop, which it may be before Run is;
-	// nil means that it wasn't.
-	Stopping         func() bool
+	// Stopping reports whether this node was asked to stop, which can happen before the context of
+	// Run ends. Nil means false.
+	Stopping func() bool
+	// SnapshotProgress returns the received and total bytes of the snapshot being received. The
+	// total is zero if there is none. It may be nil.
 	SnapshotProgress func() (got, size int64)
 	// MemoryUsage tells how much memory this node may have and uses; nil means not to tell.
 	MemoryUsage func() api.Memory
@@ -166,7 +167,7 @@ type Config struct {
 	MaxEntryItems, MaxEntryBytes int
 	// MaxTouchedBytes bounds the rows that applying one entry brings into memory; zero
 	// means 32 MiB. A single command that touches more gets an entry of its own, as do commands
-	// that share the rows; see fsm.Machine.FitEntry.
+	// that share the rows; see cost.Estimator.FitEntry.
 	MaxTouchedBytes int
 	// MaxAppendEntries is how many entries are read from the log at once, to be sent to a
 	// follower or applied; zero means 64. MaxAppendBytes bounds one request to a
@@ -197,7 +198,7 @@ type Config struct {
 	Registerer prometheus.Registerer
 
 	deadNodeCleanupAfter time.Duration // for tests: in the place of the setting node_cleanup_after
-	newestSchema         int           // for tests: the schema that this program knows; zero means schema.Newest
+	newestSchema         int           // for tests: the schema that this program knows; zero means schema.NewestVersion
 	recovering           bool          // the node won't run: it is about to be alone
 
 	wrapLogBackend func(logstore.Backend) logstore.Backend // for tests: stands between the log and its file

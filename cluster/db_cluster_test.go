@@ -52,7 +52,7 @@ func newRealTimeDBCluster(t *testing.T, n, others int, change func(i int, cfg *C
 
 func dbNodeID(i int) raft.ServerID { return raft.ServerID(fmt.Sprintf("n%d", i+1)) }
 
-// via reaches the other nodes of a dbCluster by calling them.
+// dbPeers implements Peers by calling the handlers of the other nodes of a dbCluster directly.
 type dbPeers struct {
 	c    *dbCluster
 	from int

@@ -225,16 +225,16 @@ func runAndKillChild(t *testing.T, dir string, acked map[job.ID]string, n int) {
 	}
 }
 
-// TestSnapshotInstallWithRealDatabase lets a follower stay away for longer than the log, with real
-// databases.
-// unpipelined disables the pipeline of Raft's in-memory transport, which can block forever after
-// its leader has been deposed. The production transport bounds that wait.
+// unpipelinedTransport disables the pipeline of Raft's in-memory transport, which can block forever
+// after its leader has been deposed. The production transport bounds that wait.
 type unpipelinedTransport struct{ *raft.InmemTransport }
 
 func (unpipelinedTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
+// TestSnapshotInstallWithRealDatabase stops a follower until the log has been truncated past its
+// position, so that it needs a snapshot of a real database.
 func TestSnapshotInstallWithRealDatabase(t *testing.T) {
 	t.Parallel()
 	var initialVoters []raft.Server

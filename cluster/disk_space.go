@@ -113,9 +113,9 @@ const diskMeasurementDelay = 4 * membership.PollInterval
 // unmeasuredWrites tracks the size of the admitted commands that the disk levels do not include yet.
 // It is safe for concurrent use.
 type unmeasuredWrites struct {
-	// Running totals in bytes. Measured is the value that finished had diskMeasurementDelay ago.
+	// Running totals. measuredBytes is the value that finishedBytes had diskMeasurementDelay ago.
 	admittedBytes, finishedBytes, measuredBytes atomic.Int64
-	// allowance is the limit for admitted minus measured.
+	// allowance is the limit for admittedBytes minus measuredBytes.
 	allowance atomic.Pointer[disk.Allowance]
 }
 
@@ -124,7 +124,7 @@ func (w *unmeasuredWrites) add(size int64) int64 {
 	return w.admittedBytes.Add(size) - w.measuredBytes.Load()
 }
 
-// cancel reverses add for commands that were rejected.
+// cancel reverses addAdmitted for commands that were rejected.
 func (w *unmeasuredWrites) cancel(size int64) { w.admittedBytes.Add(-size) }
 
 // finish reports that the proposal of admitted commands has returned.

@@ -20,7 +20,7 @@ type guardedTransport struct {
 	raft.Transport
 	node     *Node
 	rpcs     chan raft.RPC // to raft; no capacity, so that nothing waits here
-	injected chan raft.RPC // from inject; capacity 1: raft's own messages come anyway
+	injected chan raft.RPC // from injectRPC; capacity 1: raft's own messages come anyway
 	// checkingLeader means that a leader is asked, or was a moment ago, how long its log is.
 	checkingLeader atomic.Bool
 }
@@ -240,7 +240,7 @@ func (n *Node) stopAndResyncOnRestart(m logstore.Position) {
 // shortened on its way out. Raft goes on behind the last entry that it finds in the
 // request afterwards.
 
-// truncateAppend leaves as many entries in a request as fit into most bytes, at least one.
+// truncateAppend drops the entries that do not fit into maxBytes. It keeps at least one.
 func truncateAppend(req *raft.AppendEntriesRequest, maxBytes int) {
 	size := 0
 	for i, l := range req.Entries {

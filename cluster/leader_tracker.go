@@ -11,8 +11,8 @@ import (
 // leaderTracker is who leads, as far as this node knows, and who wants to hear of it.
 type leaderTracker struct {
 	mu       sync.Mutex
-	leaderID string        // of the leader; "" while none is known
-	since    time.Time     // when id became that
+	leaderID string // "" while no leader is known
+	since    time.Time
 	changed  chan struct{} // closed at the next change
 	onChange []func(id string)
 }

@@ -32,11 +32,11 @@ type lifecycle struct {
 
 	stallDetector stallDetector
 
-	phase         atomic.Int32   // of stopping
+	phase         atomic.Int32
 	inflightCalls sync.WaitGroup // calls that another node answers
 
 	mu     sync.Mutex
-	stop   context.CancelFunc // of Run; nil while it doesn't run
+	stop   context.CancelFunc // nil unless Run is running
 	closed bool
 	done   chan struct{} // closed when Run has returned, or Close without it
 }
@@ -66,8 +66,8 @@ func (l *lifecycle) unavailableError() error {
 	return job.ErrNotLeader
 }
 
-// beginCall lets a call in that another node may answer; inflight.Done must follow. It
-// reports false when this node takes nothing any more.
+// beginCall registers a call that another node may serve. The caller must call inflightCalls.Done
+// afterward. It reports false if this node has stopped accepting calls.
 func (l *lifecycle) beginCall() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -98,9 +98,9 @@ const (
 	inflightDrainTimeout = 250 * time.Millisecond
 )
 
-// resignAndDrain leaves the cluster in order when Run ends: a leader finishes what is in
-// flight and hands over, and calls that were in this node's hands get their answers
-// from the next leader. led is closed when the term is over. Everything is bounded.
+// resignAndDrain shuts the node down gracefully when Run ends. A leader finishes its in-flight
+// proposals and transfers leadership, and calls that this node has accepted get their responses
+// from the next leader. termDone is closed when the term has ended. Every step has a timeout.
 func (n *Node) resignAndDrain(r *raft.Raft, termDone <-chan struct{}) {
 	// While a backup is being restored nobody else could lead with it.
 	if n.lifecycle.failureCtx.Err() == nil && n.cfg.Peers != nil && r.State() == raft.Leader && !n.applier.Restoring() {

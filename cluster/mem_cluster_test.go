@@ -58,7 +58,7 @@ func (l *logBuffer) count(s string) int {
 	return strings.Count(l.text.String(), s)
 }
 
-// newMemCluster founds a cluster of n1 to n<founders>.
+// newMemCluster bootstraps a cluster with the given number of voters, named n1, n2 and so on.
 func newMemCluster(t *testing.T, initialVoters int, change func(*Config)) *memCluster {
 	t.Helper()
 	w := &memCluster{t: t, nodes: map[string]*memNode{}, partitioned: map[[2]string]bool{}, raftBlocked: map[string]bool{}}

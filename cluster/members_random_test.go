@@ -38,7 +38,7 @@ func TestRandomMembershipChanges(t *testing.T) {
 type membershipFuzzer struct {
 	*memCluster
 	rnd            *rand.Rand
-	removed        map[string]bool // were removed
+	removed        map[string]bool
 	addressChanges int
 	acked          []string
 	submitted      int

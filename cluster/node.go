@@ -26,7 +26,7 @@ type Node struct {
 	log              *slog.Logger
 	metrics          *metrics
 	logStore         *logstore.Store
-	logCache         *logstore.Cache // of store, once raft has started
+	logCache         *logstore.Cache // wraps logStore; nil until Raft has started
 	snapshots        *snapshot.Store
 	applier          *snapshot.Applier
 	proposer         *proposer.Proposer
@@ -222,14 +222,15 @@ type Status struct {
 	// Leader is the id of the leader, "" while none is known.
 	Leader string `json:"leader"`
 	Term   uint64 `json:"term"`
-	// Commit is up to where the log is known to be decided, Applied how much of it the
-	// state machine has.
+	// Commit is the highest index known to be committed, and AppliedIndex the highest that the
+	// state machine has applied.
 	Commit  uint64 `json:"commit"`
 	Applied uint64 `json:"applied"`
-	// Synced is how much is in the database, on disk, and Snapshot its marker.
+	// Synced is the highest index that is durable in the database, and SnapshotIndex is the index
+	// of its snapshot marker.
 	Synced   uint64 `json:"synced"`
 	Snapshot uint64 `json:"snapshot"`
-	// LogFirst and LogLast are the entries that are kept, both zero for none.
+	// LogFirst and LastLogIndex are the range of entries in the log. Both are zero if it is empty.
 	LogFirst uint64       `json:"log_first"`
 	LogLast  uint64       `json:"log_last"`
 	Servers  []api.Server `json:"servers"`

@@ -258,8 +258,8 @@ func (rib *readIndexBatcher) fetchPeerTerm(ctx context.Context, id string) (term
 	return term, last, err
 }
 
-// fetchPeerEntryTerm asks what fetchPeerTerm asks, and for the term of the entry at index; that is 0 when
-// the other node doesn't know it (any more).
+// fetchPeerEntryTerm is like fetchPeerTermAndLastIndex, and also returns the term of the peer's
+// entry at index, or 0 if the peer does not have that entry.
 func (rib *readIndexBatcher) fetchPeerEntryTerm(ctx context.Context, id string, index uint64) (term, last, at uint64, err error) {
 	var req []byte
 	if index > 0 {

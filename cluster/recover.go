@@ -26,8 +26,8 @@ import (
 type RecoveryResult struct {
 	// ClusterID is the new id of the cluster, PreviousClusterID the one before.
 	ClusterID, PreviousClusterID string
-	// LastIndex is the last entry of the log that this node had, Time when the newest
-	// command in it was recorded. What the others recorded after it is lost.
+	// LastIndex is the last log entry that this node had, and LastEntryTime is when its latest
+	// command was committed. Anything that other nodes committed later is lost.
 	LastIndex uint64
 	Time      job.Time
 	// RemovedServers are the servers that are no members any more.
@@ -38,7 +38,7 @@ type RecoveryResult struct {
 
 // RecoveryInspection describes the state from which Recover would continue.
 type RecoveryInspection struct {
-	// Term and Index identify the last usable entry, in the log or the database. Among the nodes of
+	// Term and LastUsableIndex identify the last usable entry, in the log or the database. Among the nodes of
 	// a cluster, the one with the highest term, and then the highest index, has the most recent data.
 	Term, Index uint64
 	// OtherServers are the other members of the cluster, as far as this node knows.
@@ -48,7 +48,7 @@ type RecoveryInspection struct {
 	// Warnings are further reasons to prefer another node.
 	Warnings []string
 
-	canReplayLog bool // the log continues the database, up to Index
+	canReplayLog bool // the log continues the database, up to LastUsableIndex
 }
 
 // ErrNothingToRecover means that a node has neither a database nor a log that can rebuild it.
@@ -158,7 +158,7 @@ func Recover(ctx context.Context, cfg Config) (rec RecoveryResult, err error) {
 	rec.LastIndex, rec.RemovedServers = in.Index, in.OtherServers
 	if in.LogProblem != "" {
 		rec.LastIndex, _ = cfg.Machine.AppliedPosition() // the new log must continue the database without a gap
-		// Until startRecoveredCluster has finished, the node refuses to start with the new, empty log.
+		// Until initRecoveredCluster has finished, the node refuses to start with the new, empty log.
 		aside, err := moveLogAside(cfg.Dir)
 		if err != nil {
 			return rec, err
@@ -199,7 +199,7 @@ func moveLogAside(dir string) (string, error) {
 	return atomicfs.MoveAside(filepath.Join(dir, logstore.FileName)) // logstore.Open then moves the journal
 }
 
-// replayLog applies the log's entries up to in.Index, committed or not. If the log is about to be
+// replayLog applies the log's entries up to in.LastUsableIndex, committed or not. If the log is about to be
 // moved aside, it also makes them durable in the database.
 func replayLog(ctx context.Context, cfg Config, in RecoveryInspection) error {
 	n, err := openNode(cfg)

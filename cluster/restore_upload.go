@@ -34,7 +34,7 @@ const (
 type uploadChunk struct {
 	// ID tells one upload from another.
 	ID string `json:"id"`
-	// Size is that of the whole file, Offset where Data belongs.
+	// Size is the size of the whole file, and Offset is the position of Data in it.
 	Size   int64  `json:"size"`
 	Offset int64  `json:"offset"`
 	Data   []byte `json:"data,omitempty"`

@@ -17,7 +17,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/cost"
 )
 
-// oneShotBlocker blocks the first goroutine that passes it after arm, until release.
+// oneShotBlocker blocks the first goroutine that calls blockIfArmed after armed is set, until
+// release is called.
 type oneShotBlocker struct {
 	armed   atomic.Bool
 	gate    chan struct{}

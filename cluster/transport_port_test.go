@@ -24,7 +24,7 @@ import (
 // threeNodeTCPCluster is three nodes that speak over real cluster ports on loopback.
 type threeNodeTCPCluster struct {
 	cfg   [3]Config
-	files [3]string // of the keys
+	files [3]string
 	rings [3]*keyring.Ring
 	nodes [3]*testNode
 	stops [3]func()

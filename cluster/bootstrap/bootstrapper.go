@@ -30,8 +30,8 @@ type Config struct {
 	// ClusterID returns the cluster that this node is a member of, "" while it is none;
 	// nil means that it is none.
 	ClusterID func() string
-	// Peers returns the other nodes, OnChange calls back when they have changed; see
-	// gossip. Peers is required.
+	// Peers returns the other nodes and is required. OnPeersChange registers a callback for changes
+	// to them; see package gossip.
 	Peers         func() []gossip.Peer
 	OnPeersChange func(func())
 	// Call reaches another node; see Handlers. Required.
@@ -67,7 +67,7 @@ type Bootstrapper struct {
 
 	mu       sync.Mutex
 	durable  durableState
-	active   bool  // Found runs and is undecided
+	active   bool
 	storeErr error // nobody knows what is on disk
 	onChange []func()
 

@@ -70,7 +70,7 @@ type durableState struct {
 	LastProposalNumber uint64 `json:"number,omitempty"`
 	// Promised is the only proposal that may begin with this node; nil while it is free.
 	Promised *Proposal `json:"promised,omitempty"`
-	// Committed is true once this node has decided to begin Promised, its own.
+	// Committed is true once this node has committed PromisedProposal, which is its own.
 	Committed bool `json:"begun,omitempty"`
 	// JoinedCluster is a cluster that has begun, with or without this node: it founds none.
 	JoinedCluster string `json:"joins,omitempty"`
@@ -160,7 +160,7 @@ func (s durableState) proposalStatus(self string, number uint64) proposalStatus 
 	return statusOpen
 }
 
-// proposalStatus of a proposal.
+// proposalStatus is the outcome of a proposal, as its proposer reports it.
 type proposalStatus string
 
 const (

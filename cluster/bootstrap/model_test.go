@@ -7,10 +7,10 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-// TestRandomFaultsNeverBootstrapTwice runs nodes through losses, cuts and crashes at every step, drawn from many
-// seeds. World.note checks after each beginning that no two lists have a common node;
-// with fewer nodes than two lists need there is at most one. In the end everything is
-// well again, and all must agree.
+// TestRandomFaultsNeverBootstrapTwice injects message loss, partitions and crashes, with many
+// seeds. After each bootstrap, simulation.recordBootstrap checks that no two clusters share a node.
+// With too few nodes for two clusters, at most one may form. Finally all faults are healed, and
+// every node must reach a decision.
 func TestRandomFaultsNeverBootstrapTwice(t *testing.T) {
 	for seed := range testenv.ShortOrLong[uint64](50, 400) {
 		runSynctest(t, func(t *testing.T) { runRandomFaults(t, seed) })

@@ -45,7 +45,7 @@ type simNode struct {
 	expect int
 	disk   *fakeStore
 
-	// Of this life; the world's mu guards them.
+	// State of the current incarnation, guarded by simulation.mu.
 	generation   int
 	bootstrapper *Bootstrapper
 	handlers     map[string]func(context.Context, string, []byte) ([]byte, error)

@@ -49,22 +49,23 @@ type Cluster struct {
 	initialVoters []raft.Server
 }
 
-// Node is one of them. Node.Node is nil while it is stopped; a goroutine that doesn't
-// start and stop nodes itself uses Running.
+// Node is a member of a Cluster. The embedded Node is nil while it is stopped. Goroutines that do
+// not start and stop nodes themselves must use NodeIfRunning instead.
 type Node struct {
 	*cluster.Node
 	ID string
-	// FakeMachine is its machine unless Config.RealFSM is set, Disk when it is.
+	// FakeMachine is the node's state machine unless Config.RealFSM is set, in which case
+	// RealMachine is.
 	FakeMachine *machinetest.Machine
 	RealMachine *fsm.Machine
 
 	c           *Cluster
 	running     atomic.Pointer[cluster.Node]
-	fakeMachine atomic.Pointer[machinetest.Machine] // Memory
+	fakeMachine atomic.Pointer[machinetest.Machine] // same as FakeMachine
 	dir         string
 	fakeDisk    *machinetest.Disk
 	done        chan struct{} // Run of the node has returned
-	err         error         // of Run
+	err         error
 	stop        context.CancelFunc
 	kill        context.CancelFunc
 	stopping    atomic.Bool // it was told to stop
@@ -199,7 +200,8 @@ func (n *Node) Crash() {
 // Running is the node while it is up, nil while it isn't.
 func (n *Node) Running() *cluster.Node { return n.running.Load() }
 
-// loadFakeMachine is Memory for goroutines that don't start and stop nodes.
+// loadFakeMachine returns FakeMachine. It is safe to call while another goroutine restarts the
+// node.
 func (n *Node) loadFakeMachine() *machinetest.Machine { return n.fakeMachine.Load() }
 
 // currentLeader returns a node that leads now, nil when none does.

@@ -85,7 +85,7 @@ func (n *Network) Cut(a, b string) {
 	n.CutOneWay(b, a)
 }
 
-// Reconnect takes back what Cut or Block has done.
+// Reconnect undoes Cut and CutOneWay between two nodes.
 func (n *Network) Reconnect(a, b string) {
 	n.updateFaults(a, b, func(w *LinkFaults) { w.Cut = false })
 	n.updateFaults(b, a, func(w *LinkFaults) { w.Cut = false })

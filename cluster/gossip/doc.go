@@ -16,7 +16,7 @@
 // # Joining
 //
 // A node repeatedly tries every address that has no live peer (join.go). The addresses come from
-// Config.Join, Config.KnownAddresses and peers seen earlier, and host names are resolved on each
+// Config.SeedAddresses, Config.KnownAddresses and peers seen earlier, and host names are resolved on each
 // attempt. Retries slow down but never stop, so partitions of any duration heal.
 //
 // # Encryption

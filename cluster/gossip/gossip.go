@@ -32,7 +32,7 @@ type Gossip struct {
 	metaUpdated     chan struct{} // capacity 1: UpdateMeta was called
 	session         atomic.Pointer[session]
 
-	discovered    chan string // capacity 1: an address from Discover
+	discovered    chan string // capacity 1: an address passed to JoinInBackground
 	triedAllSeeds atomic.Bool // every configured address has been tried once
 
 	mu         sync.Mutex

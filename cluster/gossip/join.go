@@ -57,7 +57,8 @@ func (g *Gossip) joinLoop(ctx context.Context, s *session) {
 	}
 }
 
-// TriedAllSeeds reports whether every address in Config.Join and Config.KnownAddresses has been tried at least once.
+// TriedAllSeeds reports whether every address in Config.SeedAddresses and Config.KnownAddresses has
+// been tried at least once.
 func (g *Gossip) TriedAllSeeds() bool { return g.triedAllSeeds.Load() }
 
 // JoinInBackground makes one attempt in the background to join the node at addr. It does not block, and does
@@ -69,7 +70,7 @@ func (g *Gossip) JoinInBackground(addr string) {
 	}
 }
 
-// joinDiscovered joins the addresses passed to Discover, until ctx ends.
+// joinDiscovered joins the addresses passed to JoinInBackground, until ctx ends.
 func (g *Gossip) joinDiscovered(ctx context.Context, s *session) {
 	for {
 		select {
@@ -170,8 +171,8 @@ func (g *Gossip) join(s *session, addr netip.AddrPort) error {
 	return nil
 }
 
-// Join tries the addresses now, and from now on as if they had been in Config.Join. It
-// returns nil when one of them has answered, and otherwise a sentence for each.
+// Join tries the addresses immediately and adds them to the seed addresses for later retries. It
+// returns nil if one of them responds, and otherwise an error for each.
 func (g *Gossip) Join(ctx context.Context, addrs ...string) error {
 	s := g.session.Load()
 	if s == nil {

@@ -38,7 +38,7 @@ type wireMeta struct {
 // maxWireMetaBytes is what memberlist carries; it panics on more.
 const maxWireMetaBytes = memberlist.MetaMaxSize
 
-// encode returns the card in at most maxWireMetaBytes bytes. What is too long loses its version.
+// encode returns the metadata in at most maxWireMetaBytes bytes. It omits the version if necessary.
 func (m wireMeta) encode() ([]byte, error) {
 	b, err := m.MarshalMsg(nil)
 	if err == nil && len(b) > maxWireMetaBytes {
@@ -54,7 +54,7 @@ func (m wireMeta) encode() ([]byte, error) {
 	return b, nil
 }
 
-// decodeWireMeta reads a card; the input comes from the network.
+// decodeWireMeta decodes untrusted metadata from the network.
 func decodeWireMeta(b []byte) (wireMeta, error) {
 	var c wireMeta
 	if len(b) > maxWireMetaBytes {

@@ -18,8 +18,8 @@ type Peer struct {
 	// Node is its id, Address its cluster port.
 	Node, Address string
 	Meta
-	// Alive is false when it has left or doesn't answer any longer; Since is when that
-	// was seen to change. Both are hints.
+	// Alive is false if the node has left or stopped responding. StateChangedAt is when Alive last
+	// changed. Both are hints.
 	Alive          bool
 	StateChangedAt time.Time
 	// AliveAtOtherAddress is true if the node also appears to be alive at another address. Either it has just
@@ -143,7 +143,7 @@ func (i *incarnation) supersedes(t *incarnation) bool {
 // duplicateNode is a node id that two processes use.
 type duplicateNode struct{ node, oldestAddr, newestAddr string }
 
-// duplicates returns the nodes that have had two live starts for longer than patience.
+// duplicates returns the nodes that have had two live incarnations for longer than minAge.
 func (r *peerRegistry) duplicates(minAge time.Duration) []duplicateNode {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -24,13 +24,13 @@ const (
 type transport struct {
 	cfg     Config
 	metrics *metrics
-	self    netip.AddrPort // what is advertised
+	self    netip.AddrPort
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 
 	ctx         context.Context //nolint:containedctx // ends with Shutdown; memberlist's interface has none
 	stop        context.CancelFunc
-	dialCtx     context.Context //nolint:containedctx // of the connections that this node makes: ends with hush
+	dialCtx     context.Context //nolint:containedctx // of the connections that this node makes: ends with cancelDials
 	cancelDials context.CancelFunc
 	running     sync.WaitGroup
 
@@ -163,8 +163,8 @@ func (t *transport) DialAddressTimeout(addr memberlist.Address, timeout time.Dur
 	return &outboundConn{Conn: conn, stopCloseOnCancel: context.AfterFunc(t.dialCtx, func() { _ = conn.Close() })}, nil
 }
 
-// outboundConn is a connection that ends at the latest with hush: memberlist's exchanges have
-// no context.
+// outboundConn is a connection that cancelDials closes, because memberlist's exchanges take no
+// context.
 type outboundConn struct {
 	net.Conn
 	stopCloseOnCancel func() bool
@@ -183,8 +183,8 @@ func (t *transport) trackDialErrors(addr string) {
 	t.dialErrors[addr] = nil
 }
 
-// takeDialError returns what the last dial to addr has failed with since watch, and forgets
-// it. memberlist itself hands on no more than a text.
+// takeDialError returns the error of the last dial to addr since trackDialErrors, and stops
+// tracking addr. memberlist itself keeps only the error's text.
 func (t *transport) takeDialError(addr string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	maxFileBytes = 64 << 10 // bytes of a key file
+	maxFileBytes = 64 << 10
 	pollInterval = 2 * time.Second
 )
 

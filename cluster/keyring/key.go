@@ -40,8 +40,8 @@ type clusterKey struct {
 	signingKey ed25519.PrivateKey
 }
 
-// parseKey reads a key as Generate writes it. Its error begins with "is", to follow a
-// word for where it was found, and never repeats the text: that may be the key.
+// parseKey parses a key in the format of GenerateKey. Its error starts with "is", so that the
+// caller can prefix the key's location. It never includes the text, which may be secret.
 func parseKey(text string) (*clusterKey, error) {
 	secret, err := base64.RawStdEncoding.Strict().DecodeString(strings.TrimRight(text, "="))
 	switch {

@@ -14,7 +14,7 @@ import (
 type Ring struct {
 	path string // "" when the keys came from somewhere else
 
-	updateMu sync.Mutex // held while state is replaced
+	updateMu sync.Mutex // held while currentKeys is replaced
 	state    atomic.Pointer[keySet]
 }
 
@@ -27,8 +27,8 @@ type keySet struct {
 	nodeCerts map[string]*tls.Certificate // of the first key, by node
 }
 
-// New makes a ring of keys as Generate writes them. At least one is needed; one that is
-// there twice counts once.
+// New returns a ring of keys in the format of GenerateKey. It requires at least one and ignores
+// duplicates.
 func New(keys ...string) (*Ring, error) {
 	r := &Ring{}
 	if _, err := r.SetKeys(keys...); err != nil {

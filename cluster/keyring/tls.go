@@ -18,7 +18,7 @@ var (
 type Peer struct {
 	// Node is its id.
 	Node string
-	// KeyID is the name of the key it has shown to have; see Ring.Has.
+	// KeyID is the name of the key it has shown to have; see Ring.HasKeyID.
 	KeyID string
 }
 

@@ -12,7 +12,8 @@ import (
 // pendingCall is a request that waits for its answer. All but the answer is guarded by
 // conn.mu.
 type pendingCall struct {
-	// sent means that the writer has it, withdrawn that it must not be written.
+	// sent is set once the writer has dequeued the request. canceledBeforeSend tells the writer to
+	// skip it.
 	sent, canceled bool
 	// reply has room for the one answer.
 	reply chan callResult

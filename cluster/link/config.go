@@ -10,8 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Config is what a Mesh is made of. Node, and at least one of Dial and Listener, are
-// needed; zero sizes and durations mean the defaults.
+// Config configures a Mesh. NodeID and at least one of Dial and Listener are required. Zero sizes
+// and durations select the defaults.
 type Config struct {
 	// NodeID is this node's id.
 	NodeID string
@@ -33,17 +33,16 @@ type Config struct {
 	MaxMessageBytes int
 	// MaxQueueBytes bounds what waits to be written to one node; 64 MiB by default.
 	MaxQueueBytes int
-	// MaxRequests bounds the requests and streams of one other node that are under way
-	// here, MaxRequestBytes the bytes of their bodies; 16,384 and 128 MiB by default.
+	// MaxRequests limits the requests and streams from one peer that are being served, and
+	// MaxActiveRequestBytes the total size of their bodies. The defaults are 16,384 and 128 MiB.
 	MaxRequests, MaxRequestBytes int
-	// StreamWindow is how many bytes of a stream are on their way to a reader that has
-	// not taken them; 256 KiB by default. One item may pass it. Streams whose readers
-	// wait for more get up to eight times as much, while together they have less than
-	// ExtraStreamWindow beyond it; 64 MiB by default.
+	// StreamWindow is how much of a stream may be sent before the reader consumes it; 256 KiB by
+	// default. One item may exceed it. The window of a fast reader grows up to eight times, as long
+	// as the growth of all windows stays within MaxExtraWindowBytes; 64 MiB by default.
 	StreamWindow, ExtraStreamWindow int
-	// HeartbeatInterval is how often each side of a connection says something at least; 1 s by
-	// default. Silence is after how long without a word the other side is taken for
-	// dead; three times HeartbeatInterval by default.
+	// HeartbeatInterval is the longest time between two messages on a connection; 1 s by default. A
+	// connection that receives nothing for HeartbeatTimeout is closed; the default is three times
+	// HeartbeatInterval.
 	HeartbeatInterval, HeartbeatTimeout time.Duration
 	// DialTimeout bounds one attempt to connect; 5 s by default.
 	DialTimeout time.Duration

@@ -29,26 +29,26 @@ type conn struct {
 	keepOpen func() bool
 
 	wake chan struct{} // capacity 1; the writer has something to do
-	// closed is closed when nothing can be queued any more, read when the reader has
-	// ended: no handler is called after that.
+	// closed is closed when no more messages can be queued. readerDone is closed when the reader
+	// has returned, after which no handler is started.
 	closed, readerDone chan struct{}
 
 	mu                 sync.Mutex
 	closeErr           error // why it ended
 	queue              []queuedMessage
-	queuedBytes        int           // of queue, in bytes
+	queuedBytes        int
 	urgentBytes        int           // what of it was queued whatever the bound is
 	spaceAvailable     chan struct{} // closed when there is room again; nil when nobody waits
 	lastID             uint64
 	pendingCalls       map[uint64]*pendingCall   // dialing side: what waits for an answer
 	streams            map[uint64]*streamReader  // dialing side
 	activeRequests     map[uint64]*activeRequest // accepting side
-	activeRequestBytes int                       // bytes of the requests in serving
+	activeRequestBytes int                       // total size of activeRequests
 	lastUsed           time.Time                 // dialing side: when something was asked last
 }
 
-// queuedMessage is a message that waits to be written. q is the question that it asks, r the
-// reader of the stream that it opens, if any.
+// queuedMessage is a message in the send queue. call is set for a request, and stream for a message
+// that opens a stream.
 type queuedMessage struct {
 	message
 
@@ -202,8 +202,8 @@ func (c *conn) enqueueUrgent(m message) {
 	}
 }
 
-// minUrgentQueueLimit is how much may be queued by urge in any case, in bytes: as much may queue
-// as may wait for room, but a short queue does not end a connection.
+// minUrgentQueueLimit is the lower bound of the limit for enqueueBypassingLimit, which is otherwise
+// Config.MaxSendQueueBytes. It keeps a small queue from closing connections.
 const minUrgentQueueLimit = 1 << 20
 
 // queueFull reports whether m has to wait for room; c.mu is held. A message larger than the

@@ -26,9 +26,9 @@ func endFrame(b []byte, count int) []byte {
 	return b
 }
 
-// decodeFrame gives each message of a frame to take, until it returns an error. The
-// messages' bodies refer to b. It is safe on hostile input: it makes nothing in
-// proportion to what the sender only claims.
+// decodeFrame passes each message of a frame to handle, and stops at the first error. The message
+// bodies alias b. It is safe on hostile input, because it never allocates based on a size that the
+// sender claims.
 func decodeFrame(b []byte, handle func(*message) error) error {
 	n, b, err := msgp.ReadArrayHeaderBytes(b)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 type network struct {
 	mu    sync.Mutex
 	nodes map[string]*pipeListener
-	// wrap, when set, is given each new connection's two ends.
+	// wrapConns, when set, is given each new connection's two ends.
 	wrap func(from, to string, dialing, accepting net.Conn) (net.Conn, net.Conn)
 	// unreachable lists the nodes that nobody reaches.
 	unreachable map[string]bool

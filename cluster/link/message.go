@@ -16,7 +16,7 @@ const (
 	kindRequest
 	kindReply
 	kindCancel
-	// kindSend brings Body to Method, without an answer.
+	// kindSend delivers Body to Method, without a reply.
 	kindSend
 	// kindStreamOpen asks for a stream; kindStreamItem carries one piece of it, kindStreamEnd ends it, with Err
 	// if it went wrong. kindStreamCredit says how many more bytes of items may be sent.

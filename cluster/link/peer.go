@@ -24,7 +24,7 @@ type peer struct {
 	removed bool
 	// waiters counts the calls that wait for a connection.
 	waiters int
-	// attemptDone is closed and replaced when an attempt has ended; err is how the last did.
+	// attemptDone is closed and replaced when a dial ends. lastDialErr is the result of that dial.
 	attemptDone chan struct{}
 	lastDialErr error
 }

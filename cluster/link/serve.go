@@ -11,9 +11,9 @@ import (
 type activeRequest struct {
 	cancel context.CancelCauseFunc
 	size   int
-	// credit is what may still be sent of a stream, in bytes; it can be below zero by
-	// one item. more is closed when it has grown; nil when nobody waits. Both are
-	// guarded by conn.mu.
+	// credit is how much more the stream may send. It can go negative by one item. creditGranted is
+	// closed when the credit grows, and is nil if no sender is waiting. Both are guarded by
+	// conn.mu.
 	credit        int64
 	creditGranted chan struct{}
 }
@@ -80,7 +80,8 @@ func (c *conn) startHandler(ctx context.Context, msg *message) error {
 	return nil
 }
 
-// trackRequest notes what is under way. taken is false when there is too much of it.
+// trackRequest registers an active request. accepted is false if the connection is closed or a
+// limit would be exceeded.
 func (c *conn) trackRequest(id uint64, s *activeRequest) (accepted bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -15,7 +15,7 @@ const maxCachedEntries = 64
 // megabytes.)
 type Cache struct {
 	*Store
-	maxBytes int // bytes
+	maxBytes int
 
 	mu          sync.RWMutex
 	entries     [maxCachedEntries]*raft.Log // by index

@@ -47,16 +47,16 @@ type journal struct {
 	// flushMu is held by whoever moves entries or cuts the log, writeMu by whoever writes to
 	// the files; in this order.
 	flushMu, writeMu sync.Mutex
-	activeFile       int   // which file takes records
-	offset           int64 // of the next one
-	salt             salt  // of the current generation of that file
+	activeFile       int // which file takes records
+	offset           int64
+	salt             salt // of the current generation of that file
 	buffer           []byte
 
 	// mu guards what follows. It is held for moments, but for reading where the log begins.
 	mu           sync.RWMutex
 	pending      []*raft.Log // not moved yet, by index, without a gap
-	pendingBytes int         // of those
-	flushErr     error       // why they could not be moved
+	pendingBytes int
+	flushErr     error // why they could not be moved
 
 	wake, flushNow chan struct{} // capacity 1
 	stop, done     chan struct{}
@@ -126,7 +126,7 @@ func checkJournalExists(dir string, log Backend) error {
 	}
 	for _, name := range journalFiles {
 		info, err := os.Stat(filepath.Join(dir, name))
-		if errors.Is(err, os.ErrNotExist) || err == nil && info.Size() < 2*journalPageBytes { // see reset
+		if errors.Is(err, os.ErrNotExist) || err == nil && info.Size() < 2*journalPageBytes { // see invalidateAllRecords
 			return fmt.Errorf("%s is missing or truncated, and the node was not shut down cleanly", name)
 		}
 		if err != nil {
@@ -287,7 +287,7 @@ func (j *journal) GetLog(index uint64, l *raft.Log) error {
 
 // FirstIndex implements raft.LogStore.
 func (j *journal) FirstIndex() (uint64, error) {
-	j.mu.RLock() // so that nothing leaves pending meanwhile
+	j.mu.RLock() // keeps a flush from removing unflushedEntries in the meantime
 	defer j.mu.RUnlock()
 	first, err := j.Backend.FirstIndex()
 	if err == nil && first == 0 && len(j.pending) > 0 {

@@ -28,7 +28,7 @@ var (
 	// KeyHighestMarker is the highest marker that the database of this folder has had. A
 	// database whose marker is below it was lost or put back.
 	KeyHighestMarker = []byte("OrreryMarker")
-	// KeyMarkerTerm is the term of KeyHighestMarker, or of a later marker.
+	// KeyMarkerTerm is the term of KeyHighestMarkerIndex, or of a later marker.
 	KeyMarkerTerm = []byte("OrreryMarkerTerm")
 	// KeyInstalledIndex is the applied index of the database that was installed last: up
 	// to there the log may be shorter than the database. While an install is under

@@ -37,8 +37,9 @@ type Config struct {
 	FilePins *atomicfs.Pins
 	// WriteTimeout is how long a write may take.
 	WriteTimeout time.Duration
-	// MaxTrimmableIndex is the highest index that may be deleted because it is in the database,
-	// on disk, and nobody needs it. Applied and Marker are the machine's.
+	// MaxTrimmableIndex returns the highest index that may be deleted, because it is durable in the
+	// database and no follower needs it. AppliedIndex and MarkerIndex return the state machine's
+	// applied index and the index of its snapshot marker.
 	MaxTrimmableIndex, AppliedIndex, MarkerIndex func() uint64
 	// SnapshotTermAt returns the term of a snapshot's entry, for GetLog.
 	SnapshotTermAt func(index uint64) (term uint64, ok bool)
@@ -60,11 +61,11 @@ type Store struct {
 	cfg     Config
 	backend Backend
 
-	raftStarted        atomic.Bool    // raft runs: its goroutines may be ended
-	bytesSinceMarker   atomic.Int64   // bytes and
-	entriesSinceMarker atomic.Int64   // entries since the last marker
-	totalBytes         atomic.Int64   // bytes since the start
-	inflightWrites     inflightWrites // under way
+	raftStarted        atomic.Bool // raft runs: its goroutines may be ended
+	bytesSinceMarker   atomic.Int64
+	entriesSinceMarker atomic.Int64
+	totalBytes         atomic.Int64 // since the process started
+	inflightWrites     inflightWrites
 
 	mu                  sync.Mutex
 	lastIndex, lastTerm uint64
@@ -156,7 +157,7 @@ func (s *Store) failOnWriteError(op string, err error) error {
 	return err
 }
 
-// withDiskFullHint says what to do about a full disk.
+// withDiskFullHint adds a remedy to errors caused by a full disk or by missing permissions.
 func withDiskFullHint(err error) error {
 	if errors.Is(err, syscall.ENOSPC) {
 		return fmt.Errorf("the disk is full; free some space and start the node again (%w)", err)

@@ -56,9 +56,9 @@ func (w *inflightWrites) oldestAge() (d time.Duration) {
 	return d
 }
 
-// StartWatchdog has the kernel kill the process when after passes without a sign of life, or with
-// a write to the log that doesn't end (Linux only). With zero it does nothing. life is that
-// of the node: the alarm of one that has failed stays, because such a process has to end.
+// StartWatchdog makes the kernel kill the process if the Go runtime or a log write hangs for
+// timeout (Linux only). A zero timeout disables it. Once nodeCtx has ended, the timer is no longer
+// reset or disarmed, because the process of a failed node must exit.
 func (s *Store) StartWatchdog(nodeCtx context.Context, timeout time.Duration, log *slog.Logger) (end func()) {
 	if timeout == 0 {
 		return func() {}

@@ -19,7 +19,7 @@ import (
 type JoinRequest struct {
 	ID      string `json:"id"`
 	Address string `json:"address"`
-	// Instance is the sender's Report.Instance.
+	// Instance is the sender's StatusReport.ProcessInstanceID.
 	Instance string `json:"instance,omitempty"`
 	// Cluster is the cluster that its data belongs to, "" for none.
 	Cluster string `json:"cluster,omitempty"`
@@ -33,7 +33,7 @@ type JoinRequest struct {
 
 // JoinReply is what a node that has asked to join is told.
 type JoinReply struct {
-	// Leader has admitted it to Cluster.
+	// Leader is the leader that admitted the node to the cluster ClusterID.
 	Leader  string `json:"leader"`
 	Cluster string `json:"cluster"`
 	// Voter is false while it has to catch up.
@@ -186,7 +186,7 @@ func (m *Manager) rejectFormerMember(ctx context.Context, r *raft.Raft, id, addr
 		return job.ErrNotLeader
 	}
 	if m.cfg.WasMember != nil && !m.cfg.WasMember(id) {
-		// codeRemoved stops the node permanently, and it may have the newer data.
+		// codeNodeRemoved stops the node permanently, and it may have the newer data.
 		return job.Errorf(job.Conflict, "unknown_member", "%s", m.cfg.Conflicts.RecordUnknownMember(id, address))
 	}
 	return job.Errorf(job.Conflict, codeRemoved, "node %s is no member of this cluster any more: it was removed, or its data folder is from before", id).

@@ -26,8 +26,8 @@ const (
 type Node interface {
 	// Raft returns nil until it has started.
 	Raft() *raft.Raft
-	// IsLeader reports whether the node leads and takes proposals, and Term in which term;
-	// zero: none.
+	// IsLeader reports whether the node is the leader and accepts proposals. ActiveLeaderTerm
+	// returns that term, or zero.
 	IsLeader() bool
 	Term() uint64
 	// CurrentLeader returns who leads, "" for nobody, and what is closed when that may have
@@ -38,8 +38,8 @@ type Node interface {
 	UnavailableError() error
 	// Fail ends the node.
 	Fail(err error)
-	// Applied is the last command of the log that the node has applied, and ReadIndex an
-	// index that holds everything that was acknowledged anywhere.
+	// Applied returns the index of the last command that the node has applied. ReadIndex returns an
+	// index that covers every write acknowledged on any node.
 	Applied() uint64
 	ReadIndex(ctx context.Context) (uint64, error)
 	// LastEntry asks another node for the last entry of its log.
@@ -61,7 +61,7 @@ type Machine interface {
 	Settings() *model.SettingsRow
 }
 
-// Config configures a Manager. All fields except Peers, SeedNodes and DeadNodeCleanupAfter are required.
+// Config configures a Manager. All fields except Peers, SeedNodeIDs and DeadNodeCleanupAfter are required.
 type Config struct {
 	ID, Address, HTTP, Version string
 	// NewestSchema is the newest schema that the program knows.
@@ -70,14 +70,14 @@ type Config struct {
 	Machine      Machine
 	LogStore     *logstore.Store
 	Conflicts    *Conflicts
-	// Peers is nil for a node that has no others, and SeedNodes names who else may know the
+	// Peers is nil for a standalone node. SeedNodeIDs returns other nodes that may know the
 	// cluster.
 	Peers     peers.Peers
 	SeedNodes func() []string
 	// WasMember reports whether this node has ever seen the given one as a member. Nil means yes.
 	WasMember func(id string) bool
-	// MinVotersAfterCleanup is how many voters stay at least when a silent one is removed. Cleanup is
-	// for tests, in the place of the setting node_cleanup_after.
+	// MinVotersAfterCleanup is the fewest voters that may remain after a dead node is removed.
+	// DeadNodeCleanupAfter overrides the setting node_cleanup_after in tests.
 	MinVotersAfterCleanup int
 	DeadNodeCleanupAfter  time.Duration
 	ElectionTimeout       time.Duration
@@ -92,7 +92,7 @@ type Manager struct {
 	log         *slog.Logger
 	changeLock  chan struct{}              // capacity 1: held while the members are changed
 	health      atomic.Pointer[peerHealth] // nil while this node doesn't lead
-	instanceID  string                     // random; see Report.Instance
+	instanceID  string                     // random; see StatusReport.ProcessInstanceID
 	joinPending atomic.Pointer[string]     // see JoinPendingReason; nil once this node has joined
 }
 
@@ -157,7 +157,7 @@ func (m *Manager) leaderState() (*raft.Raft, *peerHealth, error) {
 	return r, c, nil
 }
 
-// listMembers is Manager on the leader.
+// listMembers implements cluster.Node.Members on the leader.
 func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
 	r, c, err := m.leaderState()
 	if err != nil {

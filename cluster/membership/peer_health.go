@@ -37,7 +37,8 @@ type Follower struct {
 	FirstPolled time.Time
 	// Alive is true when it has answered lately.
 	Alive bool
-	// Lag is how many entries it has yet to apply, ApplyRate how many it applies per second.
+	// Lag is how many entries the follower has yet to apply. AppliedEntriesPerSecond is a moving
+	// average of its speed.
 	Lag       uint64
 	ApplyRate float64
 }

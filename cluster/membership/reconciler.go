@@ -17,8 +17,7 @@ const (
 	promotionStablePeriod = 2 * time.Second
 	// nonVoterCleanupAfter is after how long a silent node goes that never became a voter.
 	nonVoterCleanupAfter = time.Hour
-	// tellEvery is how often the leader logs how far a new node is, or what it waits
-	// for.
+	// reconcilerLogInterval is the shortest time between two log messages about the same node.
 	reconcilerLogInterval = 5 * time.Second
 )
 

@@ -30,7 +30,7 @@ var ErrDuplicateID = errors.New("this data directory is a copy: another process 
 	"if the other process is the original and its cluster is healthy (`orrery cluster status`), move this directory aside and start the node again with --join to add it as a new node; " +
 	"if this directory has accepted jobs of its own, `orrery cluster recover` turns it into a separate cluster")
 
-// removedAsDuplicate is the value of logstore.KeyRemoved for a copy. Otherwise the value is a cluster ID.
+// removedAsDuplicate is the value of logstore.KeyRemovedFromCluster for a copy. Otherwise the value is a cluster ID.
 const removedAsDuplicate = "duplicate"
 
 // RemoveRequest is the request for one.
@@ -145,7 +145,7 @@ func (m *Manager) handleRemoved(clusterID string) error {
 	return m.stopPermanently(clusterID)
 }
 
-// stopPermanently stops this node permanently. mark is the ID of the cluster that removed it, or removedAsDuplicate.
+// stopPermanently stops this node permanently. mark is the ID of the cluster that removed it, or duplicateRemovalMarker.
 func (m *Manager) stopPermanently(mark string) error {
 	if err := m.cfg.LogStore.Set(logstore.KeyRemoved, []byte(mark)); err != nil {
 		return fmt.Errorf("record that this node was removed: %w", err)

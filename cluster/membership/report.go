@@ -53,7 +53,7 @@ type StatusReport struct {
 	Conflicts []string `json:"conflicts,omitempty"`
 	// DiskFree is how much room its disk has, in bytes; zero when it doesn't say.
 	DiskFree int64 `json:"free,omitempty"`
-	// DiskReserve is the size of the node's disk reserve in bytes. Free includes it.
+	// DiskReserve is the size of the node's disk reserve in bytes. DiskFreeBytes includes it.
 	DiskReserve int64 `json:"reserve,omitempty"`
 	// Disk is the level of the node's disk space.
 	Disk disk.Level `json:"disk,omitempty"`

@@ -11,9 +11,9 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// The leadership is handed over when somebody asks for it (Transfer), when the leader is
-// removed, and when it stops (lifecycle.go). All three choose the same way and try the same
-// way; one that stops takes less time for it.
+// Leadership is transferred on request (cluster.Node.TransferLeadership), when the leader is
+// removed, and when it stops (cluster/lifecycle.go). All three cases choose the target and retry in
+// the same way, but a stopping leader uses shorter timeouts.
 
 // Bounds on a transfer.
 const (
@@ -33,7 +33,7 @@ const (
 var ErrNoTransferTarget = job.Errorf(job.Conflict, "no_successor", "no other voter answers that could lead").
 	WithHint("let another node join first, or bring one back")
 
-// transfer is Transfer on the leader.
+// transfer implements cluster.Node.TransferLeadership on the leader.
 func (m *Manager) transfer(ctx context.Context, to string) (string, error) {
 	r, c, err := m.leaderState()
 	if err != nil {
@@ -157,10 +157,10 @@ func validateTransferTarget(conf []api.Server, c *peerHealth, id string) (api.Se
 	return s, nil
 }
 
-// Target returns the voter with the longest log among those that answer within
-// limit, and rather not one that is being drained. One that stops itself or has trouble with
-// its disk is chosen only when anyone will do, because this node stops, and there is no
-// other. (Raft itself would also choose one that is dead.)
+// chooseTransferTarget returns the voter with the longest log among those that respond within
+// limit, preferring one that is not draining. A voter that is stopping or has a disk problem is
+// chosen only as a last resort, and only if allowUnfit is set. Raft's own choice could be a dead
+// node.
 func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit time.Duration, allowUnfit bool) (api.Server, error) {
 	if m.cfg.Peers == nil {
 		return api.Server{}, ErrNoTransferTarget

@@ -130,7 +130,7 @@ func (p *Port) localHello() hello {
 	return hello{Node: p.cfg.NodeID, Cluster: p.cfg.ClusterID(), Version: p.cfg.Version, Protocol: NodeProtocol, Address: p.advertise, Started: p.startedUnixNano}
 }
 
-// allowsPeer applies Config.Admit.
+// allowsPeer applies Config.AllowPeer to other nodes of this node's cluster.
 func (p *Port) allowsPeer(local, peer hello) bool {
 	return local.Cluster == "" || peer.Cluster != local.Cluster || peer.Node == local.Node || p.cfg.AllowPeer(peer.Node, peer.Address)
 }
@@ -189,7 +189,7 @@ func looksLikeHTTP(start [5]byte) bool {
 	return slices.Contains([]string{"GET /", "HEAD ", "POST ", "PUT /", "PATCH", "DELET", "OPTIO", "CONNE"}, string(start[:]))
 }
 
-// Bounds of linger.
+// Limits for closeWriteAndDrain.
 const (
 	lingerTime  = time.Second
 	lingerBytes = 64 << 10

@@ -65,7 +65,8 @@ type Config struct {
 
 // PeerMismatch describes a peer whose connection was rejected although it has the cluster key.
 type PeerMismatch struct {
-	// Node, Address and Cluster identify the peer. Cluster is empty if it belongs to none.
+	// Node, Address and ClusterID identify the peer. ClusterID is empty if it belongs to no
+	// cluster.
 	Node, Address, Cluster string
 	// ExpectedNodeID is set if the peer dialed this node's address to reach another node.
 	ExpectedNodeID string

@@ -13,7 +13,7 @@ type handshakeGate struct {
 	maxPending int
 
 	mu              sync.Mutex
-	unauthenticated *list.List // of *stranger, the oldest first
+	unauthenticated *list.List // of *pendingHandshake, the oldest first
 	authenticated   map[*pendingHandshake]struct{}
 	countByHost     map[string]int
 	closed          bool

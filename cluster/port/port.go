@@ -21,12 +21,12 @@ type Port struct {
 	tcp             *net.TCPListener
 	udp             *net.UDPConn
 	advertise       string
-	startedUnixNano int64 // see hello.Started
+	startedUnixNano int64 // see hello.StartedUnixNano
 	tls             *tls.Config
 	listeners       map[string]*protocolListener
 	gate            *handshakeGate
 	warnings        warningLimiter
-	handshakes      sync.WaitGroup // handshakes of others
+	handshakes      sync.WaitGroup
 
 	mu     sync.Mutex
 	conns  map[*Conn]struct{}

@@ -12,7 +12,7 @@ import (
 const fullEntryWeight = 1 << 20
 
 // ProposeBackground is like Propose for work that can wait. All such calls together have at most
-// depth full entries queued or in flight, which bounds how long they delay any other call. A call
+// maxInflightEntries full entries queued or in flight, which bounds how long they delay any other call. A call
 // that exceeds an entry is proposed in parts, and other callers get a turn between the parts.
 func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) ([]command.Result, error) {
 	if _, err := validatedSize(items); err != nil {

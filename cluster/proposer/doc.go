@@ -4,7 +4,7 @@
 // commands that fit into the next one. An idle node therefore commits immediately, and a busy node
 // commits many commands with one fsync. Nothing waits for a batch to fill.
 //
-//	callers → queue → proposeLoop: Prepare, encode → Raft: log, fsync, commit
+//	callers → queue → proposeLoop: PrepareEntry, encode → Raft: log, fsync, commit
 //	                                                     ↓
 //	callers ← completeLoop: results ←────────────── state machine
 //

@@ -12,7 +12,8 @@ import (
 // MethodPropose is the method with which a node forwards calls to the leader.
 const MethodPropose = "cluster.propose"
 
-// ClearAssignments takes back what Prepare has decided on a leader that could not record it.
+// ClearAssignments removes the agent assignments that Config.PrepareEntry made on a leader that
+// could not commit the items.
 func ClearAssignments(items []command.Item) {
 	for i := range items {
 		if c, ok := items[i].Command.(command.Assignable); ok {
@@ -46,8 +47,8 @@ func (f *Forwarder) sendCalls(ctx context.Context, leader string, calls []*call)
 	return applied, callResults, nil
 }
 
-// sendEach is sendCalls one by one, after a leader of an older version has refused all
-// of them because of something in one.
+// sendEach sends each call in its own request. It is used after an older leader has rejected a
+// whole batch because of one call.
 func (f *Forwarder) sendEach(ctx context.Context, leader string, calls []*call) (applied uint64, callResults []CallResult, _ error) {
 	callResults = make([]CallResult, len(calls))
 	for i := range calls {
@@ -83,9 +84,9 @@ func (c *call) setForwardedResult(applied uint64, v CallResult) {
 	c.done <- struct{}{}
 }
 
-// ProposeForwarded records the calls that another node has forwarded, as one call. screen
-// returns the items of a call that may be recorded now, and what puts the refusals of the
-// others between their results.
+// ProposeForwarded proposes, as one call, the calls that another node has forwarded. admit returns
+// the items of a call that may be proposed, and a function that inserts the rejections of the other
+// items among their results.
 func (p *Proposer) ProposeForwarded(ctx context.Context, calls [][]command.Item, admit func([]command.Item) ([]command.Item, func([]command.Result) []command.Result, error)) ([]CallResult, error) {
 	callResults := make([]CallResult, len(calls))
 	mergeFuncs := make([]func([]command.Result) []command.Result, len(calls))

@@ -51,7 +51,7 @@ type Forwarder struct {
 	send          func(ctx context.Context, leader string, calls []*call) (applied uint64, verdicts []CallResult, err error)
 	callPool      sync.Pool
 	senders       sync.WaitGroup
-	ctx           context.Context //nolint:containedctx // of every request; end ends it
+	ctx           context.Context //nolint:containedctx // of every request; stop cancels it
 	stop          context.CancelCauseFunc
 
 	mu                       sync.Mutex
@@ -66,8 +66,8 @@ type Forwarder struct {
 // leaderRoute is what is on its way to one leader.
 type leaderRoute struct {
 	leader   string
-	inflight int             // requests
-	ctx      context.Context //nolint:containedctx // the life of the lane: it ends a while after the leadership
+	inflight int
+	ctx      context.Context //nolint:containedctx // canceled shortly after this leader is replaced
 	cancel   context.CancelCauseFunc
 }
 
@@ -172,8 +172,8 @@ func (f *Forwarder) sendLoop(l *leaderRoute) {
 	}
 }
 
-// dequeueBatch removes as much as one request may hold. When there is nothing left for this
-// lane it returns nothing, and the lane has one request less.
+// dequeueBatch removes as many calls as fit into one request. If none are left for route l, it
+// returns nil and decrements the route's count of in-flight requests.
 func (f *Forwarder) dequeueBatch(l *leaderRoute) []*call {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -23,8 +23,8 @@ const maxItemBytes = 64 << 20
 type inflightEntry struct {
 	items        []command.Item
 	parts        []callPart
-	size         int // upper bound, bytes
-	touchedBytes int // of rows, bytes
+	size         int
+	touchedBytes int
 	onResults    func([]command.Result, error)
 	future       raft.ApplyFuture
 	start        time.Time
@@ -52,7 +52,7 @@ type Config struct {
 	// many bytes of rows they load. That can exceed limit if the items share rows.
 	EstimateTouchedRows func(items []command.Item, limit int) (n, bytes int)
 
-	// MaxEntryItems, MaxEntryBytes and MaxTouchedBytes bound an entry. A single command
+	// MaxEntryItems, MaxEntryBytes and MaxEntryTouchedRowBytes bound an entry. A single command
 	// larger than that gets an entry of its own.
 	MaxEntryItems, MaxEntryBytes, MaxTouchedBytes int
 	// MaxQueuedItems and MaxQueuedBytes bound what waits; callers beyond that wait for room.
@@ -74,15 +74,15 @@ type Proposer struct {
 	backgroundLock   chan struct{}
 
 	callPool    sync.Pool
-	freeEntries chan *inflightEntry // capacity depth+1: one being filled, the others in flight
-	inflight    chan *inflightEntry // capacity depth, in the order of the log
-	encodeBuf   []byte              // the proposer's encoding buffer
+	freeEntries chan *inflightEntry // capacity maxInflightEntries+1: one being filled, the others in flight
+	inflight    chan *inflightEntry // capacity maxInflightEntries, in the order of the log
+	encodeBuf   []byte
 
 	mu             sync.Mutex
-	pendingEntries map[*inflightEntry]struct{} // proposed and not answered
+	pendingEntries map[*inflightEntry]struct{}
 }
 
-// New makes a proposer that is closed: it refuses calls until Open.
+// New makes a proposer that is closed: it refuses calls until StartAccepting.
 func New(cfg Config) *Proposer {
 	p := &Proposer{
 		cfg:            cfg,
@@ -239,7 +239,7 @@ func (p *Proposer) encode(items []command.Item) ([]byte, error) {
 	return command.Compress(b), nil
 }
 
-// completeLoop answers entries in the order of the log until propose has returned.
+// completeLoop delivers the results of entries in log order, until proposeLoop has returned.
 func (p *Proposer) completeLoop() {
 	for e := range p.inflight {
 		results, err := AwaitApply(e.future)

@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// The states of a call. Whoever wins the change away from callQueued or callTaken
+// The states of a call. Whoever wins the change away from callQueued or callInFlight
 // decides what the caller is told.
 const (
 	callQueued    uint32 = iota // waits; the caller may still take it back
@@ -23,14 +23,14 @@ const (
 // call is one Propose.
 type call struct {
 	items []command.Item
-	size  int        // upper bound of the encoded items, bytes
+	size  int
 	spans []itemSpan // cover items, in order
 	state atomic.Uint32
 	done  chan struct{} // capacity 1, one signal per use; owned by whoever made the state callFinished
 
 	// For a call that doesn't fit into one entry, under the queue's lock.
-	nextItem       int  // items taken so far
-	pendingParts   int  // parts that are not answered yet
+	nextItem       int // items taken so far
+	pendingParts   int
 	maybeCommitted bool // some part is or may be in the log
 	partialResults []command.Result
 	partErr        error // of some part
@@ -42,7 +42,7 @@ type call struct {
 	index   uint64 // of a forwarded call: what must be applied here to see the results
 }
 
-// itemSpan is a range of a call's items that Config.EstimateTouchedRows allows in one entry. Spans are computed
+// itemSpan is a range of a call's items that Config.FitItemsInEntry allows in one entry. Spans are computed
 // before the call is queued, so rows that its first items enlarge cannot fragment the rest.
 type itemSpan struct {
 	end          int // index after its last item
@@ -88,10 +88,10 @@ type callQueue struct {
 	workAvailable  *sync.Cond    // the proposer waits here
 	spaceAvailable chan struct{} // callers wait for room here; nil while none does
 	calls          []*call
-	head           int    // first of calls that is waiting
-	items, bytes   int    // of what waits
-	totalItems     uint64 // items since the start
-	inflight       int    // entries proposed and not answered
+	head           int // first of calls that is waiting
+	items, bytes   int // of what waits
+	totalItems     uint64
+	inflight       int // entries proposed and not answered
 	closeErr       error
 	stopped        bool
 }

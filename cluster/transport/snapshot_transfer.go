@@ -25,7 +25,7 @@ type snapshotTransfer struct {
 	start    time.Time
 
 	transferred      atomic.Int64 // bytes, with those of the request
-	lastProgress     atomic.Int64 // when done changed last, in nanoseconds
+	lastProgress     atomic.Int64 // when transferredBytes last changed
 	lastLogged       time.Time    // when, last; used by the one who calls addBytes
 	completionLogged bool         // logged that all is there; likewise
 

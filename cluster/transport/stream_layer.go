@@ -114,7 +114,8 @@ type unreachableError struct{ error }
 // Unwrap returns why.
 func (u *unreachableError) Unwrap() error { return u.error }
 
-// trackConn remembers a connection until it is closed; there is none once while has ended.
+// trackConn registers a connection until it is closed. If ctx has ended, it closes the connection
+// and returns an error instead.
 func (t *Transport) trackConn(ctx context.Context, c closer) error {
 	t.mu.Lock()
 	if ctx.Err() == nil {
@@ -157,7 +158,7 @@ func (c *outboundConn) SetDeadline(at time.Time) error {
 	return c.Conn.SetDeadline(at)
 }
 
-// sendChunkBytes is how much must get through within SendStallTimeout.
+// sendChunkBytes is how much must get through within SnapshotSendStallTimeout.
 const sendChunkBytes = 16 << 10
 
 // Write implements net.Conn.

@@ -25,8 +25,8 @@ type AppState struct {
 	Output string
 }
 
-// machine has the app's versions in root/releases; the link root/current leads to the one in
-// force.
+// machine keeps the app's versions in installDir/releases. The symbolic link installDir/current
+// points to the active one.
 type machine struct{ artifactsDir, installDir string }
 
 func (m machine) registerHandlers(a *agent.Agent) {

@@ -32,8 +32,8 @@ type State struct {
 	Conf          []byte
 	Cluster       string
 	Schema        int
-	Jobs          []string                  // submitted payloads, in order
-	Results       map[string]command.Result // by request ID
+	Jobs          []string // submitted payloads, in order
+	Results       map[string]command.Result
 }
 
 // Clone returns a deep copy.

@@ -87,7 +87,7 @@ type Store struct {
 	mu                  sync.Mutex
 	epoch               uint64
 	unreleasedSnapshots map[*localSnapshot]struct{} // have set their marker; raft isn't done with them
-	released            *sync.Cond                  // signaled when unreleased shrinks
+	released            *sync.Cond                  // signaled when unreleasedSnapshots shrinks
 	pins                map[*logPin]struct{}
 	latestCopy          *databaseCopy    // nil, or the newest copy of this epoch
 	receivedSinks       map[string]*sink // received, by id
@@ -193,8 +193,8 @@ func (s *Store) SetMarker(ctx context.Context, m fsm.SnapshotMarker) error {
 	return s.recordMarker(m)
 }
 
-// beginInstall is called before an install changes anything; undo after one that was
-// refused.
+// beginInstall records that an installation is in progress, before it changes anything. Call
+// rollback if the snapshot is rejected.
 func (s *Store) beginInstall() (rollback func() error, err error) {
 	before, err := s.logStore.Uint64OrZero(logstore.KeyInstalledIndex)
 	if err != nil {
@@ -415,8 +415,8 @@ type databaseCopy struct {
 	path         string
 	created      time.Time
 	pin          *logPin
-	openReaders  int       // open readers
-	lastReleased time.Time // when the last of them was closed
+	openReaders  int
+	lastReleased time.Time
 }
 
 func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {

@@ -95,8 +95,8 @@ func (n *Network) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	}
 }
 
-// SlowReader gives N pieces with a pause before each, and then stands still until Freeze
-// is closed, if it is not nil.
+// SlowReader returns Chunk ChunksLeft times, sleeping for DelayPerChunk before each. If
+// BlockEOFUntil is not nil, it then waits for that channel to close before it returns io.EOF.
 type SlowReader struct {
 	ChunkCount    int
 	Chunk         []byte
