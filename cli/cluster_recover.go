@@ -61,8 +61,8 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes, dryRu
 	switch {
 	case dryRun && a.out.JSON:
 		return a.out.PrintJSON(map[string]any{
-			"node": r.Node, "cluster_id": r.Cluster, "term": r.Term, "index": r.Index, "recorded_at": r.LastCommandTime,
-			"others": r.OtherServers, "log_problem": r.LogProblem, "warnings": r.Warnings,
+			"node": r.Node, "cluster_id": r.Cluster, "term": r.LastUsableTerm, "index": r.LastUsableIndex, "recorded_at": r.LastCommandTime,
+			"others": r.OtherServers, "log_problem": r.UnusableLogReason, "warnings": r.Warnings,
 		})
 	case dryRun:
 		a.out.Printf("%s", recoveryText(r))
@@ -81,11 +81,11 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes, dryRu
 	if a.out.JSON {
 		return a.out.PrintJSON(map[string]any{
 			"node": r.Node, "cluster_id": done.ClusterID, "former_cluster_id": done.PreviousClusterID,
-			"last": done.LastIndex, "recorded_at": done.Time, "gone": done.RemovedServers, "moved_aside": done.MovedAside,
+			"last": done.LastIndex, "recorded_at": done.LastEntryTime, "gone": done.RemovedServers, "moved_aside": done.MovedAsidePaths,
 		})
 	}
-	a.out.Printf("node %s is the only one of the new cluster %s; it has everything up to %d, recorded at %s\n", r.Node, done.ClusterID, done.LastIndex, localTimeText(done.Time))
-	for _, path := range done.MovedAside {
+	a.out.Printf("node %s is the only one of the new cluster %s; it has everything up to %d, recorded at %s\n", r.Node, done.ClusterID, done.LastIndex, localTimeText(done.LastEntryTime))
+	for _, path := range done.MovedAsidePaths {
 		a.out.Printf("moved aside: %s\n", path)
 	}
 	a.out.Printf("start it as before\n")
@@ -98,14 +98,14 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes, dryRu
 // recoveryText describes how recent the node's data is and what may be missing.
 func recoveryText(r *recovery.Recovery) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "Node %s of cluster %s has data up to term %d, index %d.\n", r.Node, r.Cluster, r.Term, r.Index)
+	fmt.Fprintf(&b, "Node %s of cluster %s has data up to term %d, index %d.\n", r.Node, r.Cluster, r.LastUsableTerm, r.LastUsableIndex)
 	if r.LastCommandTime != 0 {
 		fmt.Fprintf(&b, "The last change in its database was recorded at %s.\n", localTimeText(r.LastCommandTime))
 	}
-	if r.LogProblem != "" {
-		fmt.Fprintf(&b, "The log will be moved aside: %s.\n", r.LogProblem)
+	if r.UnusableLogReason != "" {
+		fmt.Fprintf(&b, "The log will be moved aside: %s.\n", r.UnusableLogReason)
 		fmt.Fprintf(&b, "Changes after index %d may be missing, even if they were acknowledged. A node that was stopped cleanly has written all applied changes to its database; "+
-			"after a crash, the last seconds were only in the log.\n", r.Index)
+			"after a crash, the last seconds were only in the log.\n", r.LastUsableIndex)
 	}
 	for _, warning := range r.Warnings {
 		b.WriteString(warning + "\n")

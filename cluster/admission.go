@@ -52,9 +52,9 @@ const (
 	// that was not enough it is left behind, gets a copy of the database when it needs
 	// one, and counts again when it has caught up.
 	maxThrottleDuration = 10 * time.Second
-	// queueDelayHigh is how long commands may wait for the proposer, queueDelayLow after how
+	// queueDelayStartThrottle is how long commands may wait for the proposer, queueDelayStopThrottle after how
 	// much less new ones are taken again.
-	queueDelayHigh, queueDelayLow = 2 * time.Second, 500 * time.Millisecond
+	queueDelayStartThrottle, queueDelayStopThrottle = 2 * time.Second, 500 * time.Millisecond
 	// maxLogSamples is how many looks are remembered; older entries count as if they were of
 	// the oldest.
 	maxLogSamples = 2400
@@ -65,19 +65,19 @@ const (
 type admissionControl struct {
 	nodeDeps
 	throttling atomic.Bool
-	// queueBacklogged is set if throttling is due to the leader's own queue.
-	queueBacklogged atomic.Bool
-	// diskLevels holds the cluster's disk.Level for each level that the leader itself may have, so
+	// throttledByOwnQueue is set if throttling is due to the leader's own queue.
+	throttledByOwnQueue atomic.Bool
+	// quorumDiskLevelByOwnLevel holds the cluster's disk.Level for each level that the leader itself may have, so
 	// that a change of the leader's level takes effect immediately.
-	diskLevels [disk.Full + 1]atomic.Int32
-	// cleanupBytesUsed is the part of cleanupAllowanceBytes that has been used at each disk level.
-	cleanupBytesUsed [disk.Full + 1]atomic.Int64
-	unmeasured       unmeasuredWrites
+	quorumDiskLevelByOwnLevel [disk.Full + 1]atomic.Int32
+	// cleanupBytesByDiskLevel is the part of cleanupAllowanceBytes that has been used at each disk level.
+	cleanupBytesByDiskLevel [disk.Full + 1]atomic.Int64
+	unmeasuredWrites        unmeasuredWrites
 
 	logSamples            []logSample // oldest first
-	followers             map[string]*followerProgress
+	progressByFollower    map[string]*followerProgress
 	throttleReason        string
-	newlyIgnoredFollowers []string // who is left behind since the newest look
+	newlyTooSlowFollowers []string // who is left behind since the newest look
 }
 
 // logSample is the leader's log at one moment.
@@ -90,36 +90,36 @@ type logSample struct {
 	finishedWriteBytes int64 // unmeasuredWrites.finishedBytes
 }
 
-// lagRatio is how far a server is behind, as a share of the high watermark.
-type lagRatio float64
+// lagToLimitRatio is how far a server is behind, as a share of the high watermark.
+type lagToLimitRatio float64
 
 // lagLimits are the high watermarks; low ones are half of them.
 type lagLimits struct {
-	entries, bytes float64
-	catchUpGrace   time.Duration // in which a server that is catching up must have done so
+	maxLagEntries, maxLagBytes float64
+	catchUpGrace               time.Duration // in which a server that is catching up must have done so
 }
 
 func newAdmissionControl(deps nodeDeps) *admissionControl {
-	a := &admissionControl{nodeDeps: deps, followers: map[string]*followerProgress{}}
-	a.reset(disk.Unlimited)
+	a := &admissionControl{nodeDeps: deps, progressByFollower: map[string]*followerProgress{}}
+	a.resetLeaderState(disk.Unlimited)
 	return a
 }
 
-// reset discards the state of a leader term. allowance is that of this node's disk.
-func (a *admissionControl) reset(allowance disk.Allowance) {
-	a.unmeasured.allowance.Store(&allowance) // until the followers' reports are known
-	a.unmeasured.measuredBytes.Store(a.unmeasured.finishedBytes.Load())
+// resetLeaderState discards the state of a leader term. allowance is that of this node's disk.
+func (a *admissionControl) resetLeaderState(allowance disk.Allowance) {
+	a.unmeasuredWrites.diskAllowance.Store(&allowance) // until the followers' reports are known
+	a.unmeasuredWrites.measuredBytes.Store(a.unmeasuredWrites.finishedBytes.Load())
 	a.throttling.Store(false)
 	for own := range disk.Full + 1 {
-		a.diskLevels[own].Store(int32(own)) // until the followers' levels are known
-		a.cleanupBytesUsed[own].Store(0)
+		a.quorumDiskLevelByOwnLevel[own].Store(int32(own)) // until the followers' levels are known
+		a.cleanupBytesByDiskLevel[own].Store(0)
 	}
 	a.logSamples, a.throttleReason = nil, ""
-	clear(a.followers)
+	clear(a.progressByFollower)
 }
 
-// addSample takes note of the leader's log.
-func (a *admissionControl) addSample(s logSample) {
+// addLogSample takes note of the leader's log.
+func (a *admissionControl) addLogSample(s logSample) {
 	if len(a.logSamples) == maxLogSamples {
 		copy(a.logSamples, a.logSamples[1:])
 		a.logSamples = a.logSamples[:maxLogSamples-1]
@@ -160,23 +160,23 @@ func interpolateSample(x, y logSample, share float64) logSample {
 }
 
 // followerLag is how far a server was behind when it was heard of.
-func (a *admissionControl) followerLag(f *membership.Follower, l lagLimits) lagRatio {
+func (a *admissionControl) followerLag(f *membership.Follower, l lagLimits) lagToLimitRatio {
 	then := a.sampleAtTime(f.LastContact)
-	if f.Report.Applied >= then.lastIndex {
+	if f.Report.AppliedIndex >= then.lastIndex {
 		return 0
 	}
-	entries, size := float64(then.lastIndex-f.Report.Applied), float64(then.totalLogBytes-a.sampleAtIndex(f.Report.Applied).totalLogBytes)
-	return lagRatio(max(entries/l.entries, size/l.bytes))
+	entries, size := float64(then.lastIndex-f.Report.AppliedIndex), float64(then.totalLogBytes-a.sampleAtIndex(f.Report.AppliedIndex).totalLogBytes)
+	return lagToLimitRatio(max(entries/l.maxLagEntries, size/l.maxLagBytes))
 }
 
 // updateThrottle decides whether to reject new jobs. now is the latest sample, and queued is the
 // number of commands in the proposer's queue.
 func (a *admissionControl) updateThrottle(now logSample, queued uint64, others []membership.Follower, l lagLimits) {
-	a.addSample(now)
-	a.newlyIgnoredFollowers = a.newlyIgnoredFollowers[:0]
+	a.addLogSample(now)
+	a.newlyTooSlowFollowers = a.newlyTooSlowFollowers[:0]
 	reason := a.slowFollowerReason(now.at, others, l)
-	backlog := reason == "" && a.queueDelayed(now, queued)
-	a.queueBacklogged.Store(backlog)
+	backlog := reason == "" && a.proposalQueueDelayed(now, queued)
+	a.throttledByOwnQueue.Store(backlog)
 	if backlog {
 		reason = "commands wait too long for the log of this node"
 	}
@@ -186,29 +186,29 @@ func (a *admissionControl) updateThrottle(now logSample, queued uint64, others [
 
 // slowFollowerReason says which server is too far behind, "" for none.
 func (a *admissionControl) slowFollowerReason(now time.Time, others []membership.Follower, l lagLimits) (reason string) {
-	for id := range a.followers {
+	for id := range a.progressByFollower {
 		if !hasFollower(others, id) {
-			delete(a.followers, id)
+			delete(a.progressByFollower, id)
 		}
 	}
 	for i := range others {
 		f := &others[i]
-		if !f.Alive || f.LastContact.IsZero() || f.Report.Installing != nil || f.Report.Stopping {
+		if !f.Alive || f.LastContact.IsZero() || f.Report.SnapshotProgress != nil || f.Report.Stopping {
 			// Whoever receives a copy keeps its part of the log, and whoever is dead or
 			// about to go must not hold up the others.
-			delete(a.followers, f.ID)
+			delete(a.progressByFollower, f.ID)
 			continue
 		}
-		p := a.followers[f.ID]
+		p := a.progressByFollower[f.ID]
 		if p == nil {
-			p = &followerProgress{lastProgress: now}
-			a.followers[f.ID] = p
+			p = &followerProgress{lastProgressAt: now}
+			a.progressByFollower[f.ID] = p
 		}
-		if p.shouldThrottle(now, f.Report.Applied, a.followerLag(f, l), a.throttling.Load(), l.catchUpGrace) {
+		if p.shouldThrottle(now, f.Report.AppliedIndex, a.followerLag(f, l), a.throttling.Load(), l.catchUpGrace) {
 			reason = "node " + f.ID + " can't follow"
-		} else if p.ignoredForThrottling && !p.ignoredWarningLogged {
-			p.ignoredWarningLogged = true
-			a.newlyIgnoredFollowers = append(a.newlyIgnoredFollowers, f.ID)
+		} else if p.tooSlowToWaitFor && !p.tooSlowWarningLogged {
+			p.tooSlowWarningLogged = true
+			a.newlyTooSlowFollowers = append(a.newlyTooSlowFollowers, f.ID)
 		}
 	}
 	return reason
@@ -216,41 +216,41 @@ func (a *admissionControl) slowFollowerReason(now time.Time, others []membership
 
 // followerProgress is how a server follows.
 type followerProgress struct {
-	recentLags           []lagRatio // the newest last
+	recentLags           []lagToLimitRatio // the newest last
 	appliedIndex         uint64
-	lastProgress         time.Time // when appliedIndex last changed, or the follower had no lag
+	lastProgressAt       time.Time // when appliedIndex last changed, or the follower had no lag
 	throttlingSince      time.Time // since when new jobs are refused for its sake; zero: they are not
-	ignoredForThrottling bool      // they were, for long enough; it must catch up by itself
-	ignoredWarningLogged bool      // that it is left behind
+	tooSlowToWaitFor     bool      // they were, for long enough; it must catch up by itself
+	tooSlowWarningLogged bool      // that it is left behind
 }
 
 // shouldThrottle reports whether new jobs are to wait for the server, which is so far behind.
-func (p *followerProgress) shouldThrottle(now time.Time, applied uint64, lag lagRatio, throttling bool, grace time.Duration) bool {
+func (p *followerProgress) shouldThrottle(now time.Time, applied uint64, lag lagToLimitRatio, throttling bool, grace time.Duration) bool {
 	p.recentLags = append(p.recentLags, lag)
 	if len(p.recentLags) > lagTrendSamples+1 {
 		p.recentLags = p.recentLags[1:]
 	}
 	if applied != p.appliedIndex || lag == 0 {
-		p.appliedIndex, p.lastProgress = applied, now
+		p.appliedIndex, p.lastProgressAt = applied, now
 	}
-	high := lagRatio(1)
-	if throttling || p.ignoredForThrottling {
+	high := lagToLimitRatio(1)
+	if throttling || p.tooSlowToWaitFor {
 		high = 0.5
 	}
 	switch {
 	case lag <= high:
-		p.throttlingSince, p.ignoredForThrottling, p.ignoredWarningLogged = time.Time{}, false, false
+		p.throttlingSince, p.tooSlowToWaitFor, p.tooSlowWarningLogged = time.Time{}, false, false
 		return false
-	case p.ignoredForThrottling:
+	case p.tooSlowToWaitFor:
 		return false
-	case now.Sub(p.lastProgress) >= followerStallTimeout, !throttling && isCatchingUp(p.recentLags, grace):
+	case now.Sub(p.lastProgressAt) >= followerStallTimeout, !throttling && isCatchingUp(p.recentLags, grace):
 		p.throttlingSince = time.Time{}
 		return false
 	case p.throttlingSince.IsZero():
 		p.throttlingSince = now
 	}
-	p.ignoredForThrottling = now.Sub(p.throttlingSince) >= maxThrottleDuration
-	return !p.ignoredForThrottling
+	p.tooSlowToWaitFor = now.Sub(p.throttlingSince) >= maxThrottleDuration
+	return !p.tooSlowToWaitFor
 }
 
 func hasFollower(others []membership.Follower, id string) bool {
@@ -263,19 +263,19 @@ func hasFollower(others []membership.Follower, id string) bool {
 }
 
 // isCatchingUp reports whether a lag shrinks so fast that it is gone in half of grace.
-func isCatchingUp(past []lagRatio, grace time.Duration) bool {
+func isCatchingUp(past []lagToLimitRatio, grace time.Duration) bool {
 	if len(past) <= lagTrendSamples {
 		return true // a moment more
 	}
 	now := past[len(past)-1]
-	return past[0]-now >= now*lagRatio(float64(lagTrendSamples*admissionCheckInterval)/float64(grace/2))
+	return past[0]-now >= now*lagToLimitRatio(float64(lagTrendSamples*admissionCheckInterval)/float64(grace/2))
 }
 
-// queueDelayed reports whether what came into the queue some time ago still waits.
-func (a *admissionControl) queueDelayed(now logSample, queued uint64) bool {
-	maxDelay := queueDelayHigh
+// proposalQueueDelayed reports whether what came into the queue some time ago still waits.
+func (a *admissionControl) proposalQueueDelayed(now logSample, queued uint64) bool {
+	maxDelay := queueDelayStartThrottle
 	if a.throttling.Load() {
-		maxDelay = queueDelayLow
+		maxDelay = queueDelayStopThrottle
 	}
 	i := len(a.logSamples) - 1 - int(maxDelay/admissionCheckInterval)
 	return i >= 0 && queued > 0 && now.totalQueuedCommands-queued < a.logSamples[i].totalQueuedCommands
@@ -290,31 +290,31 @@ func (a *admissionControl) currentLagLimits(s logSample, first logSample) lagLim
 	}
 	retainedEntries := min(float64(a.cfg.TrailingLogs), float64(a.cfg.SnapshotThresholdBytes/2/average))
 	return lagLimits{
-		entries:      max(retainedEntries/2, minLagLimitEntries),
-		bytes:        max(float64(a.cfg.SnapshotThresholdBytes)/4, minLagLimitBytes),
-		catchUpGrace: a.cfg.SnapshotLogRetention,
+		maxLagEntries: max(retainedEntries/2, minLagLimitEntries),
+		maxLagBytes:   max(float64(a.cfg.SnapshotThresholdBytes)/4, minLagLimitBytes),
+		catchUpGrace:  a.cfg.SnapshotLogRetention,
 	}
 }
 
-// watchFollowers takes new jobs or refuses them, as long as this node leads, until ctx
+// runAdmissionChecks takes new jobs or refuses them, as long as this node leads, until ctx
 // ends.
-func (a *admissionControl) watchFollowers(ctx context.Context) {
+func (a *admissionControl) runAdmissionChecks(ctx context.Context) {
 	tick := time.NewTicker(admissionCheckInterval)
 	defer tick.Stop()
-	a.unmeasured.allowance.Store(new(a.cfg.DiskAllowance()))
+	a.unmeasuredWrites.diskAllowance.Store(new(a.cfg.DiskAllowance()))
 	for {
 		select {
 		case <-ctx.Done():
-			a.reset(a.cfg.DiskAllowance())
+			a.resetLeaderState(a.cfg.DiskAllowance())
 			return
 		case <-tick.C:
 		}
-		if a.node.leaderTerm.Load() == 0 {
-			a.reset(a.cfg.DiskAllowance())
+		if a.node.activeLeaderTerm.Load() == 0 {
+			a.resetLeaderState(a.cfg.DiskAllowance())
 			continue
 		}
 		before := a.throttleReason
-		now := logSample{at: time.Now(), lastIndex: a.node.applier.LastCommandIndex(), totalLogBytes: a.node.logStore.TotalBytesWritten(), finishedWriteBytes: a.unmeasured.finishedBytes.Load()}
+		now := logSample{at: time.Now(), lastIndex: a.node.applier.LastCommandIndex(), totalLogBytes: a.node.logStore.TotalBytesWritten(), finishedWriteBytes: a.unmeasuredWrites.finishedBytes.Load()}
 		var queued uint64
 		now.totalQueuedCommands, queued = a.node.proposer.QueueStats()
 		first := now
@@ -323,17 +323,17 @@ func (a *admissionControl) watchFollowers(ctx context.Context) {
 		}
 		followers := a.node.membership.Followers()
 		for own := range disk.Full + 1 {
-			a.diskLevels[own].Store(int32(quorumDiskLevel(own, followers)))
+			a.quorumDiskLevelByOwnLevel[own].Store(int32(quorumDiskLevel(own, followers)))
 		}
-		a.unmeasured.allowance.Store(new(quorumDiskAllowance(a.cfg.DiskAllowance(), followers)))
+		a.unmeasuredWrites.diskAllowance.Store(new(quorumDiskAllowance(a.cfg.DiskAllowance(), followers)))
 		if i := len(a.logSamples) - int(diskMeasurementDelay/admissionCheckInterval); i >= 0 {
-			a.unmeasured.measuredBytes.Store(a.logSamples[i].finishedWriteBytes)
+			a.unmeasuredWrites.measuredBytes.Store(a.logSamples[i].finishedWriteBytes)
 		}
 		for level := a.node.DiskLevel() + 1; level <= disk.Full; level++ {
-			a.cleanupBytesUsed[level].Store(0)
+			a.cleanupBytesByDiskLevel[level].Store(0)
 		}
 		a.updateThrottle(now, queued, followers, a.currentLagLimits(now, first))
-		for _, id := range a.newlyIgnoredFollowers {
+		for _, id := range a.newlyTooSlowFollowers {
 			a.log.WarnContext(ctx, "a node is too slow for this cluster and is left behind until it has caught up", obs.Member(id), obs.Elapsed(maxThrottleDuration))
 		}
 		switch {
@@ -350,78 +350,78 @@ func (a *admissionControl) watchFollowers(ctx context.Context) {
 // commandFilter refuses commands by what they are, before they are in the log. The zero one
 // refuses none.
 type commandFilter struct {
-	newWorkErr *job.Error // rejects commands that create work; nil if they are accepted
+	newWorkRejection *job.Error // rejects commands that create work; nil if they are accepted
 	// residentMemoryChecker knows what adds to the rows that stay in memory, which have taken their
 	// part of it; nil when there is room.
 	residentMemoryChecker Machine
-	// triggerChecker is set if the commands include a workflow with event triggers.
-	triggerChecker Machine
-	// clusterSchema is the version that the cluster has; zero when it is the newest.
-	clusterSchema int
+	// triggerMemoryChecker is set if the commands include a workflow with event triggers.
+	triggerMemoryChecker Machine
+	// olderClusterSchema is the version that the cluster has; zero when it is the newest.
+	olderClusterSchema int
 	// diskFullChecker is set while only allow-listed commands are accepted. It looks up operations.
 	diskFullChecker Machine
 	// cleanupBytesUsed is set while disk space is low; see chargeCleanupAllowance.
 	cleanupBytesUsed *atomic.Int64
-	// diskLow is set while clients may attach only small payloads to existing jobs and runs.
-	diskLow bool
+	// limitPayloadSize is set while clients may attach only small payloads to existing jobs and runs.
+	limitPayloadSize bool
 	// fromLeaderService is true for commands that a leader service generated.
 	fromLeaderService bool
 }
 
-// currentFilter returns the current restrictions for a call of the given size in bytes. Unmeasured is the
+// currentCommandFilter returns the current restrictions for a call of the given size in bytes. Unmeasured is the
 // size of all admitted commands that the disk level does not include yet, including this call.
-func (a *admissionControl) currentFilter(service bool, size, unmeasured int64) (s commandFilter) {
-	allowance := a.unmeasured.allowance.Load()
+func (a *admissionControl) currentCommandFilter(service bool, size, unmeasured int64) (s commandFilter) {
+	allowance := a.unmeasuredWrites.diskAllowance.Load()
 	switch level := a.node.DiskLevel(); {
-	case a.node.leaderTerm.Load() == 0:
+	case a.node.activeLeaderTerm.Load() == 0:
 		return s // another node decides
 	case level == disk.Full, service && unmeasured > allowance.Writes:
-		s.newWorkErr, s.diskFullChecker, s.cleanupBytesUsed = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytesUsed[disk.Full]
+		s.newWorkRejection, s.diskFullChecker, s.cleanupBytesUsed = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytesByDiskLevel[disk.Full]
 	case level != disk.OK:
-		s.newWorkErr, s.diskLow, s.cleanupBytesUsed = errDiskLow, true, &a.cleanupBytesUsed[level]
+		s.newWorkRejection, s.limitPayloadSize, s.cleanupBytesUsed = errDiskLow, true, &a.cleanupBytesByDiskLevel[level]
 	case size > allowance.NewWork:
-		s.newWorkErr, s.diskLow = errRequestExceedsDisk, true
+		s.newWorkRejection, s.limitPayloadSize = errRequestExceedsDisk, true
 	case unmeasured > allowance.NewWork:
-		s.newWorkErr, s.diskLow = errWriteBurstExceedsDisk, true
+		s.newWorkRejection, s.limitPayloadSize = errWriteBurstExceedsDisk, true
 	case a.cfg.MemoryFull():
-		s.newWorkErr = errMemoryFull
-	case a.throttling.Load() && a.queueBacklogged.Load():
-		s.newWorkErr = errProposalBacklog
+		s.newWorkRejection = errMemoryFull
+	case a.throttling.Load() && a.throttledByOwnQueue.Load():
+		s.newWorkRejection = errProposalBacklog
 	case a.throttling.Load():
-		s.newWorkErr = errFollowersLagging
+		s.newWorkRejection = errFollowersLagging
 	}
 	if a.cfg.Machine.CostEstimator().ResidentMemoryFull() {
 		s.residentMemoryChecker = a.cfg.Machine
 	}
-	if have := a.cfg.Machine.SchemaVersion(); have < a.cfg.newestSchema {
-		s.clusterSchema = have
+	if have := a.cfg.Machine.SchemaVersion(); have < a.cfg.newestSchemaVersion {
+		s.olderClusterSchema = have
 	}
 	return s
 }
 
-// check returns the error that rejects the item, or nil if it may be proposed.
-func (f commandFilter) check(it *command.Item) *job.Error {
+// rejectionFor returns the error that rejects the item, or nil if it may be proposed.
+func (f commandFilter) rejectionFor(it *command.Item) *job.Error {
 	if it.Command == nil {
 		return nil // the proposer refuses it
 	}
-	if f.triggerChecker != nil {
-		if err := f.triggerChecker.CostEstimator().CheckTriggerMemory(it); err != nil {
+	if f.triggerMemoryChecker != nil {
+		if err := f.triggerMemoryChecker.CostEstimator().CheckTriggerMemory(it); err != nil {
 			return err
 		}
 	}
 	switch k := it.Command.Kind(); {
-	case f.clusterSchema != 0 && command.MinSchemaVersion(it.Command) > f.clusterSchema:
+	case f.olderClusterSchema != 0 && command.MinSchemaVersion(it.Command) > f.olderClusterSchema:
 		return command.ErrTooNew(k)
 	case f.residentMemoryChecker != nil && f.residentMemoryChecker.CostEstimator().GrowsResidentMemory(it):
 		return errResidentMemoryFull
 	case f.cleanupBytesUsed != nil && command.ConfiguresCleanup(it.Command) && (f.diskFullChecker != nil || k.CreatesRows()):
-		return f.chargeCleanup(it.Command)
+		return f.chargeCleanupAllowance(it.Command)
 	case f.diskFullChecker != nil && !f.allowedOnFullDisk(it):
-		return f.newWorkErr
-	case f.newWorkErr != nil && k.CreatesRows():
-		return f.newWorkErr
-	case f.diskLow && attachedPayloadSize(it.Command) > maxPayloadOnLowDisk:
-		return f.newWorkErr
+		return f.newWorkRejection
+	case f.newWorkRejection != nil && k.CreatesRows():
+		return f.newWorkRejection
+	case f.limitPayloadSize && attachedPayloadSize(it.Command) > maxPayloadBytesOnLowDisk:
+		return f.newWorkRejection
 	}
 	return nil
 }
@@ -437,10 +437,10 @@ func hasEventTriggers(it command.Item) bool {
 // rejects all items. service is true if a leader service generated the items.
 func (a *admissionControl) admitCommands(service bool, items []command.Item) (accepted []command.Item, size int64, mergeResults func([]command.Result) []command.Result, err error) {
 	size = a.estimateWriteBytes(items)
-	accepted, mergeResults, err = a.applyFilter(a.currentFilter(service, size, a.unmeasured.add(size)), service, items)
+	accepted, mergeResults, err = a.applyFilter(a.currentCommandFilter(service, size, a.unmeasuredWrites.addAdmitted(size)), service, items)
 	if len(accepted) < len(items) {
 		rejected := size - a.estimateWriteBytes(accepted)
-		a.unmeasured.cancel(rejected)
+		a.unmeasuredWrites.subtractRejected(rejected)
 		size -= rejected
 	}
 	return accepted, size, mergeResults, err
@@ -448,8 +448,8 @@ func (a *admissionControl) admitCommands(service bool, items []command.Item) (ac
 
 // applyFilter applies the restrictions s to items. See admitCommands for the results.
 func (a *admissionControl) applyFilter(s commandFilter, service bool, items []command.Item) (accepted []command.Item, mergeResults func([]command.Result) []command.Result, err error) {
-	if a.node.leaderTerm.Load() != 0 && slices.ContainsFunc(items, hasEventTriggers) {
-		s.triggerChecker = a.cfg.Machine
+	if a.node.activeLeaderTerm.Load() != 0 && slices.ContainsFunc(items, hasEventTriggers) {
+		s.triggerMemoryChecker = a.cfg.Machine
 	}
 	if s == (commandFilter{}) {
 		return items, nil, nil
@@ -458,11 +458,11 @@ func (a *admissionControl) applyFilter(s commandFilter, service bool, items []co
 	rejections := make([]*job.Error, len(items))
 	rejected, full := 0, 0
 	for i := range items {
-		if rejections[i] = s.check(&items[i]); rejections[i] == nil {
+		if rejections[i] = s.rejectionFor(&items[i]); rejections[i] == nil {
 			continue
 		}
 		rejected++
-		if rejections[i] == s.newWorkErr {
+		if rejections[i] == s.newWorkRejection {
 			full++
 		}
 	}

@@ -17,7 +17,7 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		known := [3]int{2, 2, 2} // the schema that each node's program knows
-		c := newDBCluster(t, 3, 0, func(i int, cfg *Config) { cfg.newestSchema = known[i] })
+		c := newDBCluster(t, 3, 0, func(i int, cfg *Config) { cfg.newestSchemaVersion = known[i] })
 		c.submitJob(t, 0, `"before"`)
 		old := c.leader(t)
 		for i := range known {
@@ -32,7 +32,7 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 		l := c.leader(t) // a newer one
 		c.start(t, old)
 		c.submitJob(t, old, `"x"`)
-		c.verifyEqual(t)
+		c.verifyReplicasEqual(t)
 
 		settings := command.Item{Command: &command.SetSettings{Reset: []string{"lease"}}}
 		for i := range known {
@@ -52,7 +52,7 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 		if results[1].Index != 0 || c.node(l).applier.LastCommandIndex() != before+1 {
 			t.Error("the newer command is in the log")
 		}
-		c.verifyEqual(t)
+		c.verifyReplicasEqual(t)
 	})
 }
 
@@ -60,7 +60,7 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 func TestCommandFilterRejectsNewWorkWhenMemoryIsFull(t *testing.T) {
 	t.Parallel()
 	// Passing the check for event triggers must not exempt a command from the other checks.
-	s := commandFilter{newWorkErr: errMemoryFull, triggerChecker: &machinetest.Machine{}}
+	s := commandFilter{newWorkRejection: errMemoryFull, triggerMemoryChecker: &machinetest.Machine{}}
 	for _, k := range command.Kinds() {
 		want := map[command.Kind]*job.Error{
 			command.KindSubmit: errMemoryFull, command.KindSubmitAll: errMemoryFull, command.KindSetSchedule: errMemoryFull,
@@ -68,11 +68,11 @@ func TestCommandFilterRejectsNewWorkWhenMemoryIsFull(t *testing.T) {
 			command.KindSetType: errMemoryFull, command.KindSetLimit: errMemoryFull, command.KindChangeTwin: errMemoryFull,
 			command.KindSetWorkflow: errMemoryFull, command.KindStartRun: errMemoryFull, command.KindReportTicks: errMemoryFull,
 		}[k]
-		if got := s.check(&command.Item{Command: command.New(k)}); got != want {
+		if got := s.rejectionFor(&command.Item{Command: command.New(k)}); got != want {
 			t.Errorf("%s: %v, want %v", k, got, want)
 		}
 	}
-	if s.check(&command.Item{}) != nil {
+	if s.rejectionFor(&command.Item{}) != nil {
 		t.Error("no command at all is refused for want of room")
 	}
 }
@@ -89,7 +89,7 @@ func TestForwardedCommandKeepsActor(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.verifyEqual(t)
+		c.verifyReplicasEqual(t)
 		for i := range 3 {
 			if q, err := c.node(i).machine.Queue("q"); err != nil || q.PausedBy != "ci" {
 				t.Errorf("node %d has %+v, %v", i, q, err)
@@ -109,7 +109,7 @@ func TestForwardedCommandKeepsActor(t *testing.T) {
 
 func TestLowDiskRejectsLargePayloads(t *testing.T) {
 	t.Parallel()
-	for _, size := range []int{maxPayloadOnLowDisk, maxPayloadOnLowDisk + 1} {
+	for _, size := range []int{maxPayloadBytesOnLowDisk, maxPayloadBytesOnLowDisk + 1} {
 		payload := make(job.JSON, size)
 		for _, c := range []command.Command{
 			&command.SetJob{Set: job.Change{Payload: payload}},
@@ -118,13 +118,13 @@ func TestLowDiskRejectsLargePayloads(t *testing.T) {
 			&command.SignalJob{Payload: payload},
 			&command.TellRun{Message: job.RunMessage{Kind: job.RunSignal, Payload: payload}},
 		} {
-			rejected := commandFilter{newWorkErr: errDiskLow, diskLow: true}.check(&command.Item{Command: c}) != nil
-			if rejected != (size > maxPayloadOnLowDisk) {
+			rejected := commandFilter{newWorkRejection: errDiskLow, limitPayloadSize: true}.rejectionFor(&command.Item{Command: c}) != nil
+			if rejected != (size > maxPayloadBytesOnLowDisk) {
 				t.Errorf("%s with %d bytes: rejected = %v", c.Kind(), size, rejected)
 			}
 		}
 		result := &command.TellRun{Message: job.RunMessage{Kind: job.RunStepEnded, Payload: payload}}
-		if err := (commandFilter{newWorkErr: errDiskLow, diskLow: true}).check(&command.Item{Command: result}); err != nil {
+		if err := (commandFilter{newWorkRejection: errDiskLow, limitPayloadSize: true}).rejectionFor(&command.Item{Command: result}); err != nil {
 			t.Errorf("a step's result of %d bytes: %v", size, err)
 		}
 	}

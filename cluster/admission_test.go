@@ -16,18 +16,18 @@ import (
 // that writes 100 entries of 10 KB per check, and one follower.
 type admissionHarness struct {
 	*admissionControl
-	currentSample    logSample
-	queuedCommands   uint64
-	followerApplied  uint64
-	followerAlive    bool
-	followerStopping bool
-	limits           lagLimits
+	currentSample        logSample
+	queuedCommands       uint64
+	followerAppliedIndex uint64
+	followerAlive        bool
+	followerStopping     bool
+	limits               lagLimits
 }
 
 func newAdmissionHarness() *admissionHarness {
 	w := &admissionHarness{
 		admissionControl: newAdmissionControl(nodeDeps{}), followerAlive: true, currentSample: logSample{at: time.Unix(1000, 0)},
-		limits: lagLimits{entries: 1000, bytes: 50 << 20, catchUpGrace: 30 * time.Second},
+		limits: lagLimits{maxLagEntries: 1000, maxLagBytes: 50 << 20, catchUpGrace: 30 * time.Second},
 	}
 	w.tick(0)
 	return w
@@ -38,9 +38,9 @@ func (h *admissionHarness) tick(applies uint64) {
 	h.currentSample.at = h.currentSample.at.Add(admissionCheckInterval)
 	h.currentSample.lastIndex += 100
 	h.currentSample.totalLogBytes += 100 * 10_000
-	h.followerApplied = min(h.followerApplied+applies, h.currentSample.lastIndex)
+	h.followerAppliedIndex = min(h.followerAppliedIndex+applies, h.currentSample.lastIndex)
 	h.admissionControl.updateThrottle(h.currentSample, h.queuedCommands, []membership.Follower{{
-		Server: api.Server{ID: "n2", Voter: true}, Alive: h.followerAlive, LastContact: h.currentSample.at, Report: membership.StatusReport{Applied: h.followerApplied, Stopping: h.followerStopping},
+		Server: api.Server{ID: "n2", Voter: true}, Alive: h.followerAlive, LastContact: h.currentSample.at, Report: membership.StatusReport{AppliedIndex: h.followerAppliedIndex, Stopping: h.followerStopping},
 	}}, h.limits)
 }
 
@@ -61,7 +61,7 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 				t.Fatal("never closed")
 			}
 		}
-		if behind := w.currentSample.lastIndex - w.followerApplied; behind < 1000 || behind > 1200 {
+		if behind := w.currentSample.lastIndex - w.followerAppliedIndex; behind < 1000 || behind > 1200 {
 			t.Errorf("closed at %d", behind)
 		}
 		for n := 0; w.throttling.Load(); n++ {
@@ -69,19 +69,19 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 				t.Fatal("never opened")
 			}
 		}
-		if behind := w.currentSample.lastIndex - w.followerApplied; behind > 500 {
+		if behind := w.currentSample.lastIndex - w.followerAppliedIndex; behind > 500 {
 			t.Errorf("opened at %d", behind)
 		}
 	})
 	t.Run("bytes count too", func(t *testing.T) {
 		w := newAdmissionHarness()
-		w.limits.bytes = 1 << 20
+		w.limits.maxLagBytes = 1 << 20
 		for n := 0; !w.throttling.Load(); n++ {
 			if w.tick(50); n > 50 {
 				t.Fatal("never closed")
 			}
 		}
-		if behind := w.currentSample.lastIndex - w.followerApplied; behind > 400 {
+		if behind := w.currentSample.lastIndex - w.followerAppliedIndex; behind > 400 {
 			t.Errorf("closed at %d", behind)
 		}
 	})
@@ -97,7 +97,7 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 			}
 		}
 		w.followerAlive = true
-		for w.followerApplied < w.currentSample.lastIndex {
+		for w.followerAppliedIndex < w.currentSample.lastIndex {
 			if w.tick(3000); w.throttling.Load() {
 				t.Fatal("closed while it catches up")
 			}
@@ -152,12 +152,12 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 			if w.tick(90); w.throttling.Load() {
 				closed++
 			}
-			left += len(w.newlyIgnoredFollowers)
+			left += len(w.newlyTooSlowFollowers)
 		}
 		if limit := int(maxThrottleDuration/admissionCheckInterval) + 1; closed == 0 || closed > limit || left != 1 {
 			t.Errorf("closed in %d looks, want at most %d; left behind %d times", closed, limit, left)
 		}
-		for w.followerApplied < w.currentSample.lastIndex {
+		for w.followerAppliedIndex < w.currentSample.lastIndex {
 			w.tick(1000)
 		}
 		for n := 0; !w.throttling.Load(); n++ {
@@ -212,13 +212,13 @@ func TestThrottlingRejectsOnlyNewJobs(t *testing.T) {
 	if err != nil || len(results) != 3 || results[0].Err != nil || results[2].Index == 0 || !errors.Is(results[1].Error(), errFollowersLagging) {
 		t.Errorf("mixed: %+v, %v", results, err)
 	}
-	r.admission.queueBacklogged.Store(true)
-	if s := r.admission.currentFilter(false, 0, 0); s.newWorkErr != errProposalBacklog {
-		t.Errorf("with a backlog in the leader's queue: %v", s.newWorkErr)
+	r.admission.throttledByOwnQueue.Store(true)
+	if s := r.admission.currentCommandFilter(false, 0, 0); s.newWorkRejection != errProposalBacklog {
+		t.Errorf("with a backlog in the leader's queue: %v", s.newWorkRejection)
 	}
 	r.admission.throttling.Store(false)
 	r.mustPropose(t, newSubmitItem("3"))
-	if got := fmt.Sprint(r.machine.RecordedJobs()); got != "[3]" {
+	if got := fmt.Sprint(r.machine.JobPayloads()); got != "[3]" {
 		t.Errorf("jobs %s", got)
 	}
 }

@@ -17,7 +17,7 @@ func TestTruncateAppend(t *testing.T) {
 		for _, n := range c.sizes {
 			req.Entries = append(req.Entries, entry(n))
 		}
-		if truncateAppend(req, 100); len(req.Entries) != c.want {
+		if truncateAppendRequest(req, 100); len(req.Entries) != c.want {
 			t.Errorf("%v: %d are left", c.sizes, len(req.Entries))
 		}
 	}

@@ -32,7 +32,7 @@ func TestBackgroundProposalsDoNotCrowdOutClients(t *testing.T) {
 			t.Errorf("background call: %+v", o)
 		}
 	}
-	if at := slices.Index(r.machine.RecordedJobs(), "client"); at != 1+2*entryItems {
+	if at := slices.Index(r.machine.JobPayloads(), "client"); at != 1+2*entryItems {
 		t.Errorf("the client's job is at position %d, want it after two background entries", at)
 	}
 }

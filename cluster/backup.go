@@ -63,7 +63,7 @@ func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (a
 	if err != nil {
 		return 0, err
 	}
-	if !n.lifecycle.beginCall() {
+	if !n.lifecycle.tryBeginInflightCall() {
 		return 0, job.ErrClosed
 	}
 	defer n.lifecycle.inflightCalls.Done()
@@ -73,21 +73,21 @@ func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (a
 			return job.Errorf(job.Unavailable, "restore_interrupted", "nothing was restored, because the leader changed").WithHint("try again")
 		}
 		if leader != n.cfg.ID {
-			reply, err := n.restorer.sendBackup(ctx, leader, path, info, opts)
+			reply, err := n.restorer.uploadBackupToLeader(ctx, leader, path, info, opts)
 			if err == nil {
-				anomalies = reply.Anomalies
-				n.waitApplied(ctx, reply.Index)
+				anomalies = reply.AnomalyCount
+				n.waitAppliedBestEffort(ctx, reply.AppliedIndex)
 			}
 			return err
 		}
 		if opts.MayMoveFile {
-			if localPath, err := n.snapshots.AdoptBackup(path); err == nil {
+			if localPath, err := n.snapshotStore.MoveBackupIntoDir(path); err == nil {
 				consumed = true
 				anomalies, err = n.restorer.restoreOnLeader(ctx, localPath, opts)
 				return err
 			}
 		}
-		localPath, err := n.restorer.copyBackup(ctx, path, info.Size)
+		localPath, err := n.restorer.copyBackupToSnapshotDir(ctx, path, info.Size)
 		if err != nil {
 			return err
 		}
@@ -100,9 +100,9 @@ func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (a
 // restorer brings a backup into the cluster.
 type restorer struct {
 	nodeDeps
-	requests chan *restoreRequest // to be restored between two terms
-	running  atomic.Bool
-	upload   backupUpload
+	requests          chan *restoreRequest // to be restored between two terms
+	restoreInProgress atomic.Bool
+	incomingUpload    backupUpload
 }
 
 // RestoreOptions says what becomes of what a backup holds.
@@ -117,16 +117,16 @@ type RestoreOptions struct {
 
 // restoreRequest is a backup to be restored between two terms.
 type restoreRequest struct {
-	path string // a file in the snapshot directory; runRestoreRequest deletes it
-	info backupfile.Info
-	done chan error // capacity 1
+	path       string // a file in the snapshot directory; runRestoreRequest deletes it
+	backupInfo backupfile.Info
+	done       chan error // capacity 1
 }
 
 // restoreOnLeader restores a file on the leader, deletes it, and returns its number of anomalies.
 func (re *restorer) restoreOnLeader(ctx context.Context, path string, opts RestoreOptions) (anomalies int, err error) {
 	info, err := backupfile.Check(ctx, path)
 	if err == nil {
-		err = re.checkDiskSpace(info.Size)
+		err = re.checkDiskSpaceOnAllNodes(info.Size)
 	}
 	if err == nil && opts.PauseSchedules {
 		_, err = backupfile.PauseSchedules(ctx, path, "restored from a backup")
@@ -138,7 +138,7 @@ func (re *restorer) restoreOnLeader(ctx context.Context, path string, opts Resto
 	if err != nil {
 		return 0, errors.Join(err, os.Remove(path))
 	}
-	req := &restoreRequest{path: path, info: info, done: make(chan error, 1)}
+	req := &restoreRequest{path: path, backupInfo: info, done: make(chan error, 1)}
 	select {
 	case re.requests <- req:
 	case <-ctx.Done():
@@ -156,9 +156,9 @@ func (re *restorer) restoreOnLeader(ctx context.Context, path string, opts Resto
 	}
 }
 
-// restore replaces the state. It is called between two terms. When ctx ends it waits no
+// runRestoreRequest replaces the state. It is called between two terms. When ctx ends it waits no
 // longer for the others to get what was restored here: from a node that stops they won't.
-func (re *restorer) restore(ctx context.Context, r *raft.Raft, req *restoreRequest) error {
+func (re *restorer) runRestoreRequest(ctx context.Context, r *raft.Raft, req *restoreRequest) error {
 	var f *os.File
 	err := error(job.ErrNotLeader)
 	if re.node.leaderLoop.awaitBarrier(ctx, r) {
@@ -171,10 +171,10 @@ func (re *restorer) restore(ctx context.Context, r *raft.Raft, req *restoreReque
 		return errors.Join(err, os.Remove(req.path))
 	}
 	done, before := make(chan error, 1), r.LastIndex()
-	re.node.applier.SetRestoring(true)
+	re.node.applier.SetRestoringBackup(true)
 	go func() { // ends with raft at the latest
-		err := re.restoreFile(ctx, r, req, f)
-		re.node.applier.SetRestoring(false)
+		err := re.restoreThroughRaft(ctx, r, req, f)
+		re.node.applier.SetRestoringBackup(false)
 		_ = f.Close()
 		_ = os.Remove(req.path) // gone when it was used
 		done <- err
@@ -195,9 +195,9 @@ func (re *restorer) restore(ctx context.Context, r *raft.Raft, req *restoreReque
 	return job.ErrOutcomeUnknown
 }
 
-func (re *restorer) restoreFile(ctx context.Context, r *raft.Raft, req *restoreRequest, f *os.File) error {
+func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *restoreRequest, f *os.File) error {
 	before, _ := re.cfg.Machine.AppliedPosition()
-	base, err := re.cfg.nextBaseIndex(max(r.LastIndex(), req.info.Index, uint64(req.info.LastID))) //nolint:gosec // IDs are positive
+	base, err := re.cfg.logIndexAfterRestore(max(r.LastIndex(), req.backupInfo.Index, uint64(req.backupInfo.LastID))) //nolint:gosec // IDs are positive
 	if err != nil {
 		return err
 	}
@@ -205,11 +205,11 @@ func (re *restorer) restoreFile(ctx context.Context, r *raft.Raft, req *restoreR
 	if re.cfg.Peers != nil {
 		monitorCtx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		go re.monitorReplication(monitorCtx, r)
+		go re.abandonRestoreIfStalled(monitorCtx, r)
 	}
 	re.log.InfoContext(ctx, "restoring a backup", obs.LogIndex(before))
 	// Raft installs the snapshot at the index after the given one.
-	err = r.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: base - 1, Term: req.info.Term, Size: req.info.Size}, p, 0)
+	err = r.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: base - 1, Term: req.backupInfo.Term, Size: req.backupInfo.Size}, p, 0)
 	applied, _ := re.cfg.Machine.AppliedPosition()
 	switch {
 	case err == nil:
@@ -227,20 +227,20 @@ func (re *restorer) restoreFile(ctx context.Context, r *raft.Raft, req *restoreR
 	return job.Errorf(job.Unavailable, "restore_refused", "the backup could not be restored now (%v)", err).WithHint("try again in a few seconds")
 }
 
-// nextBaseIndex returns the log index at which the cluster continues after a restore or recovery. It
+// logIndexAfterRestore returns the log index at which the cluster continues after a restore or recovery. It
 // is above known and above the IDs that this node has applied.
-func (cfg *Config) nextBaseIndex(known uint64) (uint64, error) {
-	return cfg.nextBase(max(known, uint64(cfg.Machine.LastID())), wallclock.Now()) //nolint:gosec // IDs are positive
+func (cfg *Config) logIndexAfterRestore(known uint64) (uint64, error) {
+	return cfg.nextCounterBase(max(known, uint64(cfg.Machine.LastID())), wallclock.Now()) //nolint:gosec // IDs are positive
 }
 
-// copyBackup copies a file to where the sink can take it.
-func (re *restorer) copyBackup(ctx context.Context, path string, size int64) (_ string, err error) {
+// copyBackupToSnapshotDir copies a file to where the sink can take it.
+func (re *restorer) copyBackupToSnapshotDir(ctx context.Context, path string, size int64) (_ string, err error) {
 	from, err := os.Open(path)
 	if err != nil {
 		return "", job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%v)", path, err)
 	}
 	defer from.Close()
-	to, err := re.node.snapshots.CreateBackupFile(size)
+	to, err := re.node.snapshotStore.CreateBackupFile(size)
 	if err != nil {
 		return "", err
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// makeBackup records jobs in a cluster, backs it up, and records more. It returns the
+// backUpBetweenSubmissions records jobs in a cluster, backs it up, and records more. It returns the
 // ids of both.
-func makeBackup(t *testing.T, c *dbCluster) (path string, before, after []job.ID) {
+func backUpBetweenSubmissions(t *testing.T, c *dbCluster) (path string, before, after []job.ID) {
 	t.Helper()
 	for i := range 30 {
 		before = append(before, c.submitJob(t, 0, fmt.Sprint(i)))
@@ -38,7 +38,7 @@ func makeBackup(t *testing.T, c *dbCluster) (path string, before, after []job.ID
 // assertRestored checks what every node that runs has after a restore.
 func (c *dbCluster) assertRestored(t *testing.T, before, after []job.ID) {
 	t.Helper()
-	c.verifyEqual(t)
+	c.verifyReplicasEqual(t)
 	for i := range c.nodes {
 		n := c.node(i)
 		if n == nil {
@@ -66,7 +66,7 @@ func TestRestore(t *testing.T) {
 	for _, through := range []string{"leader", "follower"} {
 		run("into the running cluster through the "+through, func(t *testing.T) {
 			c := newDBCluster(t, 3, 1, withShortLog)
-			path, before, after := makeBackup(t, c)
+			path, before, after := backUpBetweenSubmissions(t, c)
 			l := c.leader(t)
 			offline := (l + 1) % 3
 			if through == "follower" {
@@ -107,7 +107,7 @@ func TestRestore(t *testing.T) {
 			c.submitJob(t, 0, "1001")
 			c.assertRestored(t, before, after)
 			for i := range c.nodes {
-				if st := c.node(i).Status(); st.LogFirst > st.Snapshot+1 {
+				if st := c.node(i).Status(); st.FirstLogIndex > st.SnapshotIndex+1 {
 					t.Errorf("node %d: %+v", i, st)
 				}
 			}
@@ -116,7 +116,7 @@ func TestRestore(t *testing.T) {
 
 	run("twice, one right after the other", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, withShortLog)
-		path, before, after := makeBackup(t, c)
+		path, before, after := backUpBetweenSubmissions(t, c)
 		for i := range 2 {
 			l := c.leader(t)
 			// The others get a copy of what is restored now, not of before.
@@ -127,7 +127,7 @@ func TestRestore(t *testing.T) {
 			cancel()
 			after = append(after, c.submitJob(t, l, fmt.Sprint(2000+i)))
 		}
-		c.verifyEqual(t)
+		c.verifyReplicasEqual(t)
 		if _, err := c.node(0).machine.Job(t.Context(), after[len(after)-2]); !errors.Is(err, job.ErrJobNotFound) {
 			t.Errorf("a job from before the second restore: %v", err)
 		}
@@ -136,7 +136,7 @@ func TestRestore(t *testing.T) {
 
 	run("into a new, empty cluster", func(t *testing.T) {
 		old := newDBCluster(t, 1, 0, nil)
-		path, before, _ := makeBackup(t, old)
+		path, before, _ := backUpBetweenSubmissions(t, old)
 		c := newDBCluster(t, 3, 1, withShortLog)
 		l := c.leader(t)
 		if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); err != nil {
@@ -169,7 +169,7 @@ func TestRestore(t *testing.T) {
 		w := startDBNode(t, dir, nil)
 		c := &dbCluster{nodes: []*dbNode{w}}
 		w.awaitLeadership(t)
-		path, before, after := makeBackup(t, c)
+		path, before, after := backUpBetweenSubmissions(t, c)
 		if _, err := w.Restore(t.Context(), path, RestoreOptions{}); err != nil {
 			t.Fatal(err)
 		}
@@ -183,7 +183,7 @@ func TestRestore(t *testing.T) {
 		c.nodes[0] = w
 		w.awaitLeadership(t)
 		c.assertRestored(t, before, after)
-		if got := w.machine.appliedEntries.Load(); got != 1 { // the Verify command of verifyReplicasEqual
+		if got := w.machine.appliedEntryCount.Load(); got != 1 { // the Verify command of verifyReplicasEqual
 			t.Errorf("%d entries were replayed", got-1)
 		}
 	})
@@ -202,7 +202,7 @@ func TestRestore(t *testing.T) {
 		})
 		c := &dbCluster{nodes: []*dbNode{w}}
 		w.awaitLeadership(t)
-		path, before, after := makeBackup(t, c)
+		path, before, after := backUpBetweenSubmissions(t, c)
 		_, _ = w.Restore(t.Context(), path, RestoreOptions{}) // whether it was is not known
 		if err := w.stop(); err != nil {
 			t.Error(err)
@@ -215,7 +215,7 @@ func TestRestore(t *testing.T) {
 
 	run("what is no backup changes nothing", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
-		path, before, after := makeBackup(t, c)
+		path, before, after := backUpBetweenSubmissions(t, c)
 		content, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
@@ -241,7 +241,7 @@ func TestRestore(t *testing.T) {
 		if _, err := c.node(0).Restore(ctx, path, RestoreOptions{}); err == nil {
 			t.Error("restored although it was cancelled")
 		}
-		c.verifyEqual(t)
+		c.verifyReplicasEqual(t)
 	})
 
 	for _, by := range []string{"the log", "a copy"} {
@@ -249,7 +249,7 @@ func TestRestore(t *testing.T) {
 			var c *dbCluster
 			c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
 				if by == "the log" { // without a gap, so that the log of the others reaches the marker
-					cfg.nextBase = func(known uint64, _ time.Time) (uint64, error) { return known + 1, nil }
+					cfg.nextCounterBase = func(known uint64, _ time.Time) (uint64, error) { return known + 1, nil }
 				}
 				cfg.failpoint = func(step string) error {
 					if step == "restore" {
@@ -258,7 +258,7 @@ func TestRestore(t *testing.T) {
 					return nil
 				}
 			})
-			path, before, after := makeBackup(t, c)
+			path, before, after := backUpBetweenSubmissions(t, c)
 			l := c.leader(t)
 			if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
 				t.Fatalf("it says %v", err)
@@ -276,13 +276,13 @@ func TestRestore(t *testing.T) {
 				more = c.submitJob(t, next, `"more"`)
 			}
 			old := c.node(l)
-			old.expectError = true
+			old.expectRunError = true
 			<-old.done
 			if err := old.stop(); !errors.Is(err, ErrRestartToResync) {
 				t.Errorf("it says %v", err)
 			}
 			c.start(t, l)
-			c.verifyEqual(t)
+			c.verifyReplicasEqual(t)
 			for _, id := range append(append(before, after...), more) {
 				if _, err := c.node(l).machine.Job(t.Context(), id); err != nil {
 					t.Errorf("job %d: %v", id, err)
@@ -296,7 +296,7 @@ func TestRestore(t *testing.T) {
 
 	run("a backup of a longer log that reached no other node is given up", func(t *testing.T) {
 		old := newDBCluster(t, 3, 0, nil)
-		path, _, _ := makeBackup(t, old)
+		path, _, _ := backUpBetweenSubmissions(t, old)
 		var c *dbCluster
 		c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
 			cfg.failpoint = func(step string) error {
@@ -313,26 +313,26 @@ func TestRestore(t *testing.T) {
 		next := c.leader(t, l)
 		c.setPartitioned(l, false)
 		gone := c.node(l)
-		gone.expectError = true
+		gone.expectRunError = true
 		<-gone.done
 		if err := gone.stop(); err == nil {
 			t.Error("it says nothing")
 		}
 		c.start(t, l)
 		c.submitJob(t, next, `"more"`)
-		c.verifyEqual(t)
+		c.verifyReplicasEqual(t)
 	})
 
 	for _, by := range []string{"the log", "a copy"} {
 		run("a backup that reached no other node is given up when the others are past it and the leader sends "+by, func(t *testing.T) {
 			old := newDBCluster(t, 3, 0, nil)
-			path, _, _ := makeBackup(t, old)
+			path, _, _ := backUpBetweenSubmissions(t, old)
 			var c *dbCluster
 			c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
 				withShortLog(i, cfg)
 				cfg.MaxAppendEntries = 2 // what the leader sends at once doesn't reach the marker
 				// Without a gap, so that the log of the others can reach the marker.
-				cfg.nextBase = func(known uint64, _ time.Time) (uint64, error) { return known + 1, nil }
+				cfg.nextCounterBase = func(known uint64, _ time.Time) (uint64, error) { return known + 1, nil }
 				cut := false
 				cfg.failpoint = func(step string) error {
 					if step == "restore" {
@@ -350,7 +350,7 @@ func TestRestore(t *testing.T) {
 				t.Fatalf("it says %v", err)
 			}
 			next := c.leader(t, l)
-			marker := c.node(l).snapshots.MarkerIndex()
+			marker := c.node(l).snapshotStore.MarkerIndex()
 			for i := 0; c.node(next).raft.Load().LastIndex() <= marker; i++ {
 				c.submitJob(t, next, fmt.Sprint(i))
 				if i == 5 && by == "a copy" {
@@ -360,7 +360,7 @@ func TestRestore(t *testing.T) {
 				}
 			}
 			gone := c.node(l)
-			gone.expectError = true
+			gone.expectRunError = true
 			c.setPartitioned(l, false)
 			select {
 			case <-gone.done:
@@ -371,7 +371,7 @@ func TestRestore(t *testing.T) {
 				t.Errorf("it says %v", err)
 			}
 			c.start(t, l)
-			c.verifyEqual(t)
+			c.verifyReplicasEqual(t)
 		})
 	}
 }

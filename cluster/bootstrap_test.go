@@ -83,7 +83,7 @@ func TestBootstrap(t *testing.T) {
 			return nil, "", fmt.Errorf("wait for founders: %w", context.Cause(ctx))
 		}})
 		<-waiting
-		if rep := r.statusReport(); rep.State != "starting" || rep.ID != "n1" {
+		if rep := r.statusReport(); rep.RaftState != "starting" || rep.ID != "n1" {
 			t.Errorf("report %+v", rep)
 		}
 		if err := r.stop(); err != nil {
@@ -94,7 +94,7 @@ func TestBootstrap(t *testing.T) {
 	run("what goes wrong ends the node", func(t *testing.T) {
 		_, trans := raft.NewInmemTransport("n1")
 		n, err := New(Config{
-			ID: "n1", Dir: t.TempDir(), Machine: machinetest.New(nil), Transport: trans, Log: newTestLogger(t),
+			ID: "n1", LogDir: t.TempDir(), Machine: machinetest.New(nil), Transport: trans, Log: newTestLogger(t),
 			Bootstrap: func(context.Context) ([]raft.Server, string, error) {
 				return nil, "", errors.New("no promise can be kept")
 			},

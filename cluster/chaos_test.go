@@ -113,7 +113,7 @@ func runRandomFaults(t *testing.T, seed uint64) {
 		case action == 6 && whole():
 			// One at a time: what two have lost is lost.
 			c.stop(t, i)
-			if _, err := database.Quarantine(filepath.Join(c.dirs[i], "db")); err != nil {
+			if _, err := database.Quarantine(filepath.Join(c.dataDirs[i], "db")); err != nil {
 				t.Fatal(err)
 			}
 			refills++
@@ -124,7 +124,7 @@ func runRandomFaults(t *testing.T, seed uint64) {
 	heal()
 	stop()
 	clients.Wait()
-	c.verifyEqual(t)
+	c.verifyReplicasEqual(t)
 	for i := range c.nodes {
 		n := c.node(i)
 		seen := map[string]job.ID{}

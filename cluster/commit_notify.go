@@ -35,8 +35,8 @@ type commitNotifier struct {
 	nodeDeps
 	wake chan struct{} // capacity 1: an entry was committed
 
-	mu        sync.Mutex
-	followers map[string]*followerNotifyState
+	mu              sync.Mutex
+	stateByFollower map[string]*followerNotifyState
 	// latestReceived is the latest notification that this follower received. awaitingLogEntry is
 	// set until the entry that it refers to is in the local log.
 	latestReceived   commitNotification
@@ -45,9 +45,9 @@ type commitNotifier struct {
 
 // followerNotifyState is what the leader knows of a server.
 type followerNotifyState struct {
-	lastSent        commitNotification // last; it may have been lost
-	sending         bool               // a notification is on its way
-	pendingForwards int                // its requests that are not answered yet
+	lastSent               commitNotification // last; it may have been lost
+	sending                bool               // a notification is on its way
+	unansweredForwardCount int                // its requests that are not answered yet
 }
 
 // commitNotification says that the entry at an index, of that term, is committed. Zero says nothing.
@@ -58,7 +58,7 @@ func appendNotification(b []byte, n commitNotification) []byte {
 }
 
 func newCommitNotifier(deps nodeDeps) *commitNotifier {
-	return &commitNotifier{nodeDeps: deps, wake: make(chan struct{}, 1), followers: map[string]*followerNotifyState{}}
+	return &commitNotifier{nodeDeps: deps, wake: make(chan struct{}, 1), stateByFollower: map[string]*followerNotifyState{}}
 }
 
 func (n *commitNotifier) commitHandlers() map[string]Handler {
@@ -91,8 +91,8 @@ func (n *commitNotifier) run(ctx context.Context, r *raft.Raft) {
 			continue // raft sends what is committed with the next entry
 		}
 		for _, other := range membership.Servers(r) {
-			if other.ID != n.cfg.ID && n.beginSend(other.ID, now) {
-				sending.Go(func() { n.send(ctx, r, other.ID, now) })
+			if other.ID != n.cfg.ID && n.claimSendIfNeeded(other.ID, now) {
+				sending.Go(func() { n.notifyFollower(ctx, r, other.ID, now) })
 			}
 		}
 	}
@@ -100,8 +100,8 @@ func (n *commitNotifier) run(ctx context.Context, r *raft.Raft) {
 
 // commitPosition returns the newest entry that is committed, zero when this node doesn't lead.
 func (n *commitNotifier) commitPosition(r *raft.Raft) commitNotification {
-	now := commitNotification{Term: n.node.leaderTerm.Load(), Index: r.CommitIndex()}
-	if now.Term == 0 || r.CurrentTerm() != now.Term || n.node.leaderTerm.Load() != now.Term {
+	now := commitNotification{Term: n.node.activeLeaderTerm.Load(), Index: r.CommitIndex()}
+	if now.Term == 0 || r.CurrentTerm() != now.Term || n.node.activeLeaderTerm.Load() != now.Term {
 		return commitNotification{}
 	}
 	return now
@@ -111,24 +111,24 @@ func (n *commitNotifier) commitPosition(r *raft.Raft) commitNotification {
 func (n *commitNotifier) updateFollowerState(id string, change func(*followerNotifyState)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.followers[id] == nil {
-		n.followers[id] = new(followerNotifyState)
+	if n.stateByFollower[id] == nil {
+		n.stateByFollower[id] = new(followerNotifyState)
 	}
-	change(n.followers[id])
+	change(n.stateByFollower[id])
 }
 
-// beginSend reports whether a server needs a notification of its own, which the caller sends then.
-func (n *commitNotifier) beginSend(id string, now commitNotification) (needs bool) {
+// claimSendIfNeeded reports whether a server needs a notification of its own, which the caller sends then.
+func (n *commitNotifier) claimSendIfNeeded(id string, now commitNotification) (needs bool) {
 	n.updateFollowerState(id, func(f *followerNotifyState) {
-		if needs = !f.sending && f.pendingForwards == 0 && f.lastSent.Before(now); needs {
+		if needs = !f.sending && f.unansweredForwardCount == 0 && f.lastSent.Before(now); needs {
 			f.sending, f.lastSent = true, now
 		}
 	})
 	return needs
 }
 
-// send notifies one server.
-func (n *commitNotifier) send(ctx context.Context, r *raft.Raft, id string, now commitNotification) {
+// notifyFollower notifies one server.
+func (n *commitNotifier) notifyFollower(ctx context.Context, r *raft.Raft, id string, now commitNotification) {
 	ctx, cancel := context.WithTimeout(ctx, commitNotifyTimeout)
 	defer cancel()
 	_, err := n.cfg.Peers.Call(ctx, id, methodNotifyCommit, appendNotification(nil, now))
@@ -142,11 +142,11 @@ func (n *commitNotifier) send(ctx context.Context, r *raft.Raft, id string, now 
 // callAndReceiveCommit reads.
 func (n *commitNotifier) withPiggybackedCommit(h Handler) Handler {
 	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
-		n.updateFollowerState(from, func(f *followerNotifyState) { f.pendingForwards++ })
+		n.updateFollowerState(from, func(f *followerNotifyState) { f.unansweredForwardCount++ })
 		resp, err := h(ctx, from, body)
 		var now commitNotification
 		n.updateFollowerState(from, func(f *followerNotifyState) {
-			if f.pendingForwards--; err == nil {
+			if f.unansweredForwardCount--; err == nil {
 				now = n.commitPosition(n.node.raft.Load())
 				f.lastSent = now
 			}
@@ -159,9 +159,9 @@ func (n *commitNotifier) withPiggybackedCommit(h Handler) Handler {
 	}
 }
 
-// callWithPiggyback is Peers.Call for a method whose handler is wrapped by withPiggybackedCommit.
+// callAndReceiveCommit is Peers.Call for a method whose handler is wrapped by withPiggybackedCommit.
 // It processes the commit notification and returns the rest of the response.
-func (n *commitNotifier) callWithPiggyback(ctx context.Context, leader, method string, body []byte) ([]byte, error) {
+func (n *commitNotifier) callAndReceiveCommit(ctx context.Context, leader, method string, body []byte) ([]byte, error) {
 	resp, err := n.cfg.Peers.Call(ctx, leader, method, body)
 	if err != nil {
 		return nil, err
@@ -217,7 +217,7 @@ func (n *commitNotifier) onLogStored(last uint64) {
 	if addr == "" || string(id) == n.cfg.ID || n.node.guardedTransport == nil {
 		return
 	}
-	n.node.guardedTransport.inject(&raft.AppendEntriesRequest{
+	n.node.guardedTransport.injectRPC(&raft.AppendEntriesRequest{
 		RPCHeader:    raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(addr)},
 		Term:         got.Term,
 		PrevLogEntry: got.Index, PrevLogTerm: got.Term, LeaderCommitIndex: got.Index,

@@ -59,8 +59,8 @@ var _ Machine = (*fsm.Machine)(nil)
 type Config struct {
 	// ID names the node for ever. Required.
 	ID string
-	// Dir is the folder of the log. It is created when it is missing. Required.
-	Dir string
+	// LogDir is the folder of the log. It is created when it is missing. Required.
+	LogDir string
 	// Machine is what the log is applied to. Its Run must run while Run does.
 	// Required.
 	Machine Machine
@@ -102,12 +102,12 @@ type Config struct {
 	JoinedBefore bool
 	// Peers reaches the other nodes; nil means that there are none.
 	Peers Peers
-	// Address is where other nodes reach this node's Transport, and HTTPAddress is where its API
+	// RaftAddress is where other nodes reach this node's Transport, and HTTPAddress is where its API
 	// is. Both are the advertised addresses.
-	Address, HTTPAddress string
-	// SeedNodes returns the ids of nodes that may know the cluster, while this node is
+	RaftAddress, HTTPAddress string
+	// SeedNodeIDs returns the ids of nodes that may know the cluster, while this node is
 	// no member yet; nil means none.
-	SeedNodes func() []string
+	SeedNodeIDs func() []string
 	// WasMember is membership.Config.WasMember.
 	WasMember func(id string) bool
 	// Conflicts is included in this node's status. Nil creates an empty set.
@@ -133,9 +133,9 @@ type Config struct {
 	// ElectionTimeout is how long an election may take; zero means 500ms. It is extended
 	// automatically while the disk is too slow to store a vote in that time.
 	ElectionTimeout time.Duration
-	// LeaseTimeout is how long a leader leads without hearing from a majority; zero
+	// LeaderLeaseTimeout is how long a leader leads without hearing from a majority; zero
 	// means 250ms.
-	LeaseTimeout time.Duration
+	LeaderLeaseTimeout time.Duration
 	// LeaderWaitTimeout is how long a call waits for a leader while none can take it; zero
 	// means 5s. Without Peers nothing waits.
 	LeaderWaitTimeout time.Duration
@@ -165,10 +165,10 @@ type Config struct {
 	// MaxEntryItems and MaxEntryBytes bound an entry; zero means 4000 and 1 MiB. A
 	// single command larger than that gets an entry of its own.
 	MaxEntryItems, MaxEntryBytes int
-	// MaxTouchedBytes bounds the rows that applying one entry brings into memory; zero
+	// MaxEntryTouchedRowBytes bounds the rows that applying one entry brings into memory; zero
 	// means 32 MiB. A single command that touches more gets an entry of its own, as do commands
 	// that share the rows; see cost.Estimator.FitEntry.
-	MaxTouchedBytes int
+	MaxEntryTouchedRowBytes int
 	// MaxAppendEntries is how many entries are read from the log at once, to be sent to a
 	// follower or applied; zero means 64. MaxAppendBytes bounds one request to a
 	// follower; zero means 32 MiB. MaxLogCacheBytes bounds the newest entries that stay in
@@ -186,11 +186,11 @@ type Config struct {
 	// DiskAllowance returns how much this node's disk can take before its level is measured again. Nil
 	// means disk.Unlimited.
 	DiskAllowance func() disk.Allowance
-	// DiskFree returns the latest measurement of the free space in bytes, without blocking. It keeps
+	// CachedDiskFreeBytes returns the latest measurement of the free space in bytes, without blocking. It keeps
 	// the file system out of replies to status polls. Nil means to measure for each reply.
-	DiskFree func() int64
-	// DiskReserve returns the bytes that this node reserves on its disk. Nil means none.
-	DiskReserve func() int64
+	CachedDiskFreeBytes func() int64
+	// DiskReserveBytes returns the bytes that this node reserves on its disk. Nil means none.
+	DiskReserveBytes func() int64
 
 	// Log gets what the node has to tell; nil means nowhere.
 	Log *slog.Logger
@@ -198,21 +198,21 @@ type Config struct {
 	Registerer prometheus.Registerer
 
 	deadNodeCleanupAfter time.Duration // for tests: in the place of the setting node_cleanup_after
-	newestSchema         int           // for tests: the schema that this program knows; zero means schema.NewestVersion
+	newestSchemaVersion  int           // for tests: the schema that this program knows; zero means schema.NewestVersion
 	recovering           bool          // the node won't run: it is about to be alone
 
 	wrapLogBackend func(logstore.Backend) logstore.Backend // for tests: stands between the log and its file
 
-	diskFree  func(folder string) (int64, error)                // for tests: in the place of disk.Free
-	failpoint func(step string) error                           // for tests: called between two steps; an error ends the work there
-	nextBase  func(known uint64, now time.Time) (uint64, error) // for tests: replaces fsm.NextCounterBase
+	measureDiskFree func(folder string) (int64, error)                // for tests: in the place of disk.Free
+	failpoint       func(step string) error                           // for tests: called between two steps; an error ends the work there
+	nextCounterBase func(known uint64, now time.Time) (uint64, error) // for tests: replaces fsm.NextCounterBase
 }
 
 func (cfg Config) withDefaults() (Config, error) {
 	switch {
 	case cfg.ID == "":
 		return cfg, errors.New("cluster: Config.ID is required")
-	case cfg.Dir == "":
+	case cfg.LogDir == "":
 		return cfg, errors.New("cluster: Config.Dir is required")
 	case cfg.Machine == nil:
 		return cfg, errors.New("cluster: Config.Machine is required")
@@ -232,17 +232,17 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.DiskAllowance == nil {
 		cfg.DiskAllowance = func() disk.Allowance { return disk.Unlimited }
 	}
-	if cfg.DiskReserve == nil {
-		cfg.DiskReserve = func() int64 { return 0 }
+	if cfg.DiskReserveBytes == nil {
+		cfg.DiskReserveBytes = func() int64 { return 0 }
 	}
 	if cfg.OnDiskHang == nil {
 		cfg.OnDiskHang = func(error) {}
 	}
-	if cfg.diskFree == nil {
-		cfg.diskFree = disk.Free
+	if cfg.measureDiskFree == nil {
+		cfg.measureDiskFree = disk.Free
 	}
-	if cfg.nextBase == nil {
-		cfg.nextBase = fsm.NextCounterBase
+	if cfg.nextCounterBase == nil {
+		cfg.nextCounterBase = fsm.NextCounterBase
 	}
 	if cfg.failpoint == nil {
 		cfg.failpoint = func(string) error { return nil }
@@ -253,10 +253,10 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Conflicts == nil {
 		cfg.Conflicts = membership.NewConflicts(cfg.Log)
 	}
-	cfg.newestSchema = cmp.Or(cfg.newestSchema, schema.NewestVersion)
+	cfg.newestSchemaVersion = cmp.Or(cfg.newestSchemaVersion, schema.NewestVersion)
 	cfg.HeartbeatTimeout = cmp.Or(cfg.HeartbeatTimeout, 500*time.Millisecond)
 	cfg.ElectionTimeout = cmp.Or(cfg.ElectionTimeout, 500*time.Millisecond)
-	cfg.LeaseTimeout = cmp.Or(cfg.LeaseTimeout, 250*time.Millisecond)
+	cfg.LeaderLeaseTimeout = cmp.Or(cfg.LeaderLeaseTimeout, 250*time.Millisecond)
 	cfg.MinVotersAfterCleanup = cmp.Or(cfg.MinVotersAfterCleanup, 3)
 	cfg.LeaderWaitTimeout = cmp.Or(cfg.LeaderWaitTimeout, 5*time.Second)
 	cfg.LogWriteTimeout = cmp.Or(cfg.LogWriteTimeout, 5*time.Second)
@@ -266,7 +266,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	cfg.SnapshotLogRetention = cmp.Or(cfg.SnapshotLogRetention, 30*time.Second)
 	cfg.MaxEntryItems = cmp.Or(cfg.MaxEntryItems, 4000)
 	cfg.MaxEntryBytes = cmp.Or(cfg.MaxEntryBytes, 1<<20)
-	cfg.MaxTouchedBytes = cmp.Or(cfg.MaxTouchedBytes, 32<<20)
+	cfg.MaxEntryTouchedRowBytes = cmp.Or(cfg.MaxEntryTouchedRowBytes, 32<<20)
 	cfg.MaxAppendEntries = cmp.Or(cfg.MaxAppendEntries, 64)
 	cfg.MaxAppendBytes = cmp.Or(cfg.MaxAppendBytes, 32<<20)
 	cfg.MaxLogCacheBytes = cmp.Or(cfg.MaxLogCacheBytes, 32<<20)

@@ -17,9 +17,9 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-// crashImage copies a node's folder as it is at this moment: what is left when the process
+// copyDirAsAfterCrash copies a node's folder as it is at this moment: what is left when the process
 // is killed now.
-func crashImage(t *testing.T, dir string) string {
+func copyDirAsAfterCrash(t *testing.T, dir string) string {
 	t.Helper()
 	to := t.TempDir()
 	if err := os.CopyFS(to, os.DirFS(dir)); err != nil {
@@ -28,15 +28,15 @@ func crashImage(t *testing.T, dir string) string {
 	return to
 }
 
-// installSteps are the places in which a node may be killed while it takes over a
+// snapshotInstallFailpoints are the places in which a node may be killed while it takes over a
 // database that it has received: before anything, with the install announced, with
 // the new database in place but the old log, and with everything but the old log
 // gone.
-var installSteps = []string{"received", "announced", "swapped", "noted"}
+var snapshotInstallFailpoints = []string{"received", "announced", "swapped", "noted"}
 
 func TestCrashDuringSnapshotInstall(t *testing.T) {
 	t.Parallel()
-	for _, step := range installSteps {
+	for _, step := range snapshotInstallFailpoints {
 		t.Run(step, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var armed atomic.Int32 // the node that is killed, counted from 1
@@ -50,7 +50,7 @@ func TestCrashDuringSnapshotInstall(t *testing.T) {
 							return nil
 						}
 						armed.Store(0)
-						dir := crashImage(t, c.dirs[i])
+						dir := copyDirAsAfterCrash(t, c.dataDirs[i])
 						left.Store(&dir)
 						return killed
 					}
@@ -71,15 +71,15 @@ func TestCrashDuringSnapshotInstall(t *testing.T) {
 				armed.Store(int32(offline + 1)) //nolint:gosec // small
 				c.start(t, offline)
 				n := c.node(offline)
-				n.expectError = true
+				n.expectRunError = true
 				<-n.done
 				if err := n.stop(); !errors.Is(err, killed) {
 					t.Fatalf("it ended with %v", err)
 				}
-				c.dirs[offline] = *left.Load()
+				c.dataDirs[offline] = *left.Load()
 				add(l, 5)
 				c.start(t, offline)
-				c.verifyEqual(t)
+				c.verifyReplicasEqual(t)
 				for _, id := range ids {
 					if _, err := c.node(offline).machine.Job(t.Context(), id); err != nil {
 						t.Fatalf("job %d: %v", id, err)
@@ -87,10 +87,10 @@ func TestCrashDuringSnapshotInstall(t *testing.T) {
 				}
 				c.stop(t, offline)
 				c.start(t, offline)
-				if n := c.node(offline).machine.appliedEntries.Load(); n > 10 {
+				if n := c.node(offline).machine.appliedEntryCount.Load(); n > 10 {
 					t.Errorf("%d entries were replayed", n)
 				}
-				c.verifyEqual(t)
+				c.verifyReplicasEqual(t)
 			})
 		})
 	}
@@ -100,7 +100,7 @@ func TestCrashDuringSnapshotInstall(t *testing.T) {
 // have heard of it.
 func TestCrashDuringRestore(t *testing.T) {
 	t.Parallel()
-	for _, step := range append([]string{"restore"}, installSteps...) {
+	for _, step := range append([]string{"restore"}, snapshotInstallFailpoints...) {
 		t.Run(step, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var left atomic.Pointer[string]
@@ -110,25 +110,25 @@ func TestCrashDuringRestore(t *testing.T) {
 					cfg.failpoint = func(at string) error {
 						if at == step && left.Load() == nil {
 							c.setPartitioned(i, true)
-							dir := crashImage(t, c.dirs[i])
+							dir := copyDirAsAfterCrash(t, c.dataDirs[i])
 							left.Store(&dir)
 						}
 						return nil
 					}
 				})
-				path, before, after := makeBackup(t, c)
+				path, before, after := backUpBetweenSubmissions(t, c)
 				l := c.leader(t)
 				if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
 					t.Fatalf("it says %v", err)
 				}
 				c.stop(t, l)
-				c.dirs[l] = *left.Load()
+				c.dataDirs[l] = *left.Load()
 				more := c.submitJob(t, c.leader(t), `"more"`) // the others go on without the backup
 				c.start(t, l)
 				// It may be told at once that it is wrong. Then it ends, and is right at
 				// the next start.
 				n := c.node(l)
-				n.expectError = true
+				n.expectRunError = true
 				select {
 				case <-n.done:
 					c.mu.Lock()
@@ -140,7 +140,7 @@ func TestCrashDuringRestore(t *testing.T) {
 					c.start(t, l)
 				case <-time.After(time.Minute):
 				}
-				c.verifyEqual(t)
+				c.verifyReplicasEqual(t)
 				for _, id := range append(append(before, after...), more) {
 					if _, err := c.node(l).machine.Job(t.Context(), id); err != nil {
 						t.Fatalf("job %d: %v", id, err)
@@ -192,10 +192,10 @@ func TestLostDatabase(t *testing.T) {
 				l := c.leader(t)
 				lost := (l + 1) % 3
 				c.stop(t, lost)
-				tt.spoil(t, filepath.Join(c.dirs[lost], "db"))
+				tt.spoil(t, filepath.Join(c.dataDirs[lost], "db"))
 				ids = append(ids, c.submitJob(t, l, "50"))
 				c.start(t, lost)
-				c.verifyEqual(t)
+				c.verifyReplicasEqual(t)
 				for _, id := range ids {
 					if _, err := c.node(lost).machine.Job(t.Context(), id); err != nil {
 						t.Fatalf("job %d: %v", id, err)
@@ -206,7 +206,7 @@ func TestLostDatabase(t *testing.T) {
 				}
 				c.stop(t, lost)
 				c.start(t, lost)
-				c.verifyEqual(t)
+				c.verifyReplicasEqual(t)
 			})
 		})
 	}
@@ -219,21 +219,21 @@ func TestLostDatabase(t *testing.T) {
 			l := c.leader(t)
 			lost := (l + 1) % 3
 			c.stop(t, lost)
-			flipBitInJobRow(t, filepath.Join(c.dirs[lost], "db", "gen-1", "state.db"))
+			flipBitInJobRow(t, filepath.Join(c.dataDirs[lost], "db", "gen-1", "state.db"))
 			c.start(t, lost)
 			n := c.node(lost)
 			_, err := n.machine.Job(t.Context(), id)
 			if !database.IsMissingOrDamaged(err) {
 				t.Fatalf("reading says %v", err)
 			}
-			n.expectError = true
+			n.expectRunError = true
 			n.ReportCorruption(err)
 			n.ReportCorruption(err) // another reader
 			if err := n.stop(); !database.IsMissingOrDamaged(err) {
 				t.Errorf("the node ends with %v", err)
 			}
 			c.start(t, lost)
-			c.verifyEqual(t)
+			c.verifyReplicasEqual(t)
 			if _, err := c.node(lost).machine.Job(t.Context(), id); err != nil {
 				t.Error(err)
 			}
@@ -251,7 +251,7 @@ func TestLostDatabase(t *testing.T) {
 		file := filepath.Join(dir, "db", "gen-1", "state.db")
 		mustSucceed(t, os.WriteFile(file, make([]byte, 100_000), 0o600))
 		for _, alone := range []bool{true, false} {
-			m, err := OpenMachine(t.Context(), fsm.Config{Dir: filepath.Join(dir, "db")}, filepath.Join(dir, "raft"), "n1", alone)
+			m, err := OpenOrQuarantineMachine(t.Context(), fsm.Config{Dir: filepath.Join(dir, "db")}, filepath.Join(dir, "raft"), "n1", alone)
 			if err == nil {
 				mustSucceed(t, m.Close())
 				t.Fatal("it was opened")

@@ -17,7 +17,7 @@ import (
 
 // dbCluster is a cluster of nodes with real databases, over transports in memory.
 type dbCluster struct {
-	dirs          []string
+	dataDirs      []string
 	initialVoters []raft.Server
 	configure     func(i int, cfg *Config)
 
@@ -39,7 +39,7 @@ func newRealTimeDBCluster(t *testing.T, n, others int, change func(i int, cfg *C
 	t.Helper()
 	c := &dbCluster{configure: change, transports: make([]*raft.InmemTransport, n+others), nodes: make([]*dbNode, n+others)}
 	for i := range c.nodes {
-		c.dirs = append(c.dirs, t.TempDir())
+		c.dataDirs = append(c.dataDirs, t.TempDir())
 		if i < n {
 			c.initialVoters = append(c.initialVoters, raft.Server{ID: dbNodeID(i), Address: raft.ServerAddress(dbNodeID(i))})
 		}
@@ -54,8 +54,8 @@ func dbNodeID(i int) raft.ServerID { return raft.ServerID(fmt.Sprintf("n%d", i+1
 
 // dbPeers implements Peers by calling the handlers of the other nodes of a dbCluster directly.
 type dbPeers struct {
-	c    *dbCluster
-	from int
+	c           *dbCluster
+	callerIndex int
 }
 
 func (p dbPeers) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
@@ -71,7 +71,7 @@ func (p dbPeers) Call(ctx context.Context, node, method string, body []byte) ([]
 		if h == nil {
 			return nil, fmt.Errorf("no handler for %s", method)
 		}
-		return h(ctx, string(dbNodeID(p.from)), bytes.Clone(body))
+		return h(ctx, string(dbNodeID(p.callerIndex)), bytes.Clone(body))
 	}
 	return nil, job.Errorf(job.Unavailable, codeUnreachable, "node %s can't be reached", node)
 }
@@ -96,7 +96,7 @@ func (c *dbCluster) start(t *testing.T, i int) {
 		}
 	}
 	c.mu.Unlock()
-	n := startDBNode(t, c.dirs[i], func(cfg *Config) {
+	n := startDBNode(t, c.dataDirs[i], func(cfg *Config) {
 		cfg.ID, cfg.Transport, cfg.Peers = string(dbNodeID(i)), trans, dbPeers{c, i}
 		cfg.SnapshotLogRetention = time.Second
 		if i < len(c.initialVoters) {
@@ -171,8 +171,8 @@ func (c *dbCluster) submitJob(t *testing.T, i int, payload string) job.ID {
 	return 0
 }
 
-// verifyEqual verifies all nodes that run, and returns what they have.
-func (c *dbCluster) verifyEqual(t *testing.T) api.Verification {
+// verifyReplicasEqual verifies all nodes that run, and returns what they have.
+func (c *dbCluster) verifyReplicasEqual(t *testing.T) api.Verification {
 	t.Helper()
 	running, first := 0, -1
 	for i := range c.nodes {

@@ -24,8 +24,8 @@ import (
 // countingMachine counts what is given to Apply.
 type countingMachine struct {
 	*fsm.Machine
-	appliedEntries atomic.Int64
-	snapshotCopies atomic.Int64
+	appliedEntryCount atomic.Int64
+	snapshotCopies    atomic.Int64
 }
 
 func (c *countingMachine) CopyDatabaseTo(ctx context.Context, path string) (int64, error) {
@@ -34,18 +34,18 @@ func (c *countingMachine) CopyDatabaseTo(ctx context.Context, path string) (int6
 }
 
 func (c *countingMachine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
-	c.appliedEntries.Add(int64(len(entries)))
+	c.appliedEntryCount.Add(int64(len(entries)))
 	return c.Machine.Apply(entries)
 }
 
 // dbNode is a node with its real state machine.
 type dbNode struct {
 	*Node
-	machine      *countingMachine
-	becameLeader chan struct{}
-	done         chan struct{} // Run of the node has returned
-	stop         func() error
-	expectError  bool // Run is expected to return an error
+	machine        *countingMachine
+	becameLeader   chan struct{}
+	done           chan struct{} // Run of the node has returned
+	stop           func() error
+	expectRunError bool // Run is expected to return an error
 }
 
 // startDBNode runs a node on a real state machine in dir.
@@ -54,13 +54,13 @@ func startDBNode(t testing.TB, dir string, change func(*Config)) *dbNode {
 	log := slog.New(slog.DiscardHandler)
 	w := &dbNode{becameLeader: make(chan struct{}, 64), done: make(chan struct{})}
 	cfg := Config{
-		ID: "n1", Dir: filepath.Join(dir, "raft"), Version: "test", Log: log,
+		ID: "n1", LogDir: filepath.Join(dir, "raft"), Version: "test", Log: log,
 		OnLeadership: func(ctx context.Context, _ uint64) error { w.becameLeader <- struct{}{}; <-ctx.Done(); return nil },
 	}
 	if change != nil {
 		change(&cfg)
 	}
-	m, err := OpenMachine(t.Context(), fsm.Config{Dir: filepath.Join(dir, "db"), Log: log}, cfg.Dir, cfg.ID, cfg.Transport == nil)
+	m, err := OpenOrQuarantineMachine(t.Context(), fsm.Config{Dir: filepath.Join(dir, "db"), Log: log}, cfg.LogDir, cfg.ID, cfg.Transport == nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func startDBNode(t testing.TB, dir string, change func(*Config)) *dbNode {
 		return errors.Join(nodeErr, machineErr, m.Close())
 	})
 	t.Cleanup(func() {
-		if err := w.stop(); err != nil && !w.expectError {
+		if err := w.stop(); err != nil && !w.expectRunError {
 			t.Error(err)
 		}
 	})
@@ -122,7 +122,7 @@ func TestRestartWithRealDatabase(t *testing.T) {
 	}
 	w = startDBNode(t, dir, nil)
 	w.awaitLeadership(t)
-	if n := w.machine.appliedEntries.Load(); n != 0 {
+	if n := w.machine.appliedEntryCount.Load(); n != 0 {
 		t.Errorf("%d entries were replayed", n)
 	}
 	for i, r := range results {
@@ -136,12 +136,12 @@ func TestRestartWithRealDatabase(t *testing.T) {
 	}
 }
 
-const childDirEnv = "ORRERY_TEST_CLUSTER_DIR"
+const childDataDirEnv = "ORRERY_TEST_CLUSTER_DIR"
 
 // TestKilledProcessChild is no test of its own: it is the process that TestKilledProcessKeepsAcknowledgedJobs kills. It records
 // jobs and prints the id and payload of each one that was acknowledged.
 func TestKilledProcessChild(t *testing.T) {
-	dir := os.Getenv(childDirEnv)
+	dir := os.Getenv(childDataDirEnv)
 	if dir == "" {
 		t.Skip("runs as a child of TestKill only")
 	}
@@ -193,7 +193,7 @@ func TestKilledProcessKeepsAcknowledgedJobs(t *testing.T) {
 func runAndKillChild(t *testing.T, dir string, acked map[job.ID]string, n int) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestKilledProcessChild$")
-	cmd.Env = append(os.Environ(), childDirEnv+"="+dir)
+	cmd.Env = append(os.Environ(), childDataDirEnv+"="+dir)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	stdout, err := cmd.StdoutPipe()

@@ -19,15 +19,15 @@ import (
 // faultyLogBackend is a log whose writes can be held up or refused.
 type faultyLogBackend struct {
 	logstore.Backend
-	block atomic.Pointer[chan struct{}]
-	err   atomic.Pointer[error]
+	writeGate atomic.Pointer[chan struct{}]
+	writeErr  atomic.Pointer[error]
 }
 
 func (b *faultyLogBackend) injectFault() error {
-	if ch := b.block.Load(); ch != nil {
+	if ch := b.writeGate.Load(); ch != nil {
 		<-*ch
 	}
-	if err := b.err.Load(); err != nil {
+	if err := b.writeErr.Load(); err != nil {
 		return *err
 	}
 	return nil
@@ -44,7 +44,7 @@ func (b *faultyLogBackend) SetUint64(k []byte, v uint64) error {
 // startWithFaultyLog runs a node that leads.
 func startWithFaultyLog(t *testing.T, cfg Config) (n *Node, disk *faultyLogBackend, ended <-chan error) {
 	t.Helper()
-	cfg.ID, cfg.Dir, cfg.Machine, cfg.Log = "n1", t.TempDir(), machinetest.New(nil), newTestLogger(t)
+	cfg.ID, cfg.LogDir, cfg.Machine, cfg.Log = "n1", t.TempDir(), machinetest.New(nil), newTestLogger(t)
 	isLeader := make(chan struct{}, 1)
 	cfg.OnLeadership = func(ctx context.Context, _ uint64) error { isLeader <- struct{}{}; <-ctx.Done(); return nil }
 	cfg.wrapLogBackend = func(file logstore.Backend) logstore.Backend {
@@ -66,7 +66,7 @@ func TestHungDisk(t *testing.T) {
 	hangErr := make(chan error, 1)
 	n, disk, ended := startWithFaultyLog(t, Config{LogWriteTimeout: 50 * time.Millisecond, OnDiskHang: func(err error) { hangErr <- err }})
 	hold := make(chan struct{})
-	disk.block.Store(&hold)
+	disk.writeGate.Store(&hold)
 	if _, err := n.Propose(t.Context(), newSubmitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) && !errors.Is(err, job.ErrClosed) {
 		t.Errorf("Propose: %v", err)
 	}
@@ -83,7 +83,7 @@ func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	n, disk, ended := startWithFaultyLog(t, Config{})
 	full := error(syscall.ENOSPC)
-	disk.err.Store(&full)
+	disk.writeErr.Store(&full)
 	if _, err := n.Propose(t.Context(), newSubmitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) {
 		t.Errorf("Propose: %v", err)
 	}
@@ -104,7 +104,7 @@ func TestCorruptLogEntryStopsNode(t *testing.T) {
 	n.Close()
 	mustSucceed(t, <-ended)
 
-	bolt, err := logstore.Open(n.cfg.Dir)
+	bolt, err := logstore.Open(n.cfg.LogDir)
 	mustSucceed(t, err)
 	defer func() { mustSucceed(t, bolt.Close()) }()
 	var l raft.Log

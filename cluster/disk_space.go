@@ -23,8 +23,8 @@ var errWriteBurstExceedsDisk = job.Errorf(job.Overloaded, "overloaded", "the clu
 var errRequestExceedsDisk = job.Errorf(job.Overloaded, "disk_low", "the cluster does not have enough disk space for a request of this size").
 	WithHint("send a smaller batch, delete finished jobs and runs, or add disk space")
 
-// errCleanupLimit rejects a command that would exceed cleanupAllowanceBytes.
-var errCleanupLimit = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and cannot store more settings, retention changes or bulk deletions").
+// errCleanupAllowanceUsed rejects a command that would exceed cleanupAllowanceBytes.
+var errCleanupAllowanceUsed = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and cannot store more settings, retention changes or bulk deletions").
 	WithHint("delete jobs and runs by ID, or add disk space; `orrery cluster status` names the nodes")
 
 const (
@@ -32,23 +32,23 @@ const (
 	// accepted despite the disk level. Each level has its own, which is renewed when the level
 	// improves or the leader changes.
 	cleanupAllowanceBytes = 1 << 20
-	// cleanupOverheadBytes estimates the rows and events that each such command adds, in bytes.
-	cleanupOverheadBytes = 2 << 10
+	// cleanupCommandOverheadBytes estimates the rows and events that each such command adds, in bytes.
+	cleanupCommandOverheadBytes = 2 << 10
 )
 
-// chargeCleanup counts c toward cleanupAllowanceBytes, or returns an error if it does not fit.
-func (f commandFilter) chargeCleanup(c command.Command) *job.Error {
-	size := int64(c.Msgsize() + cleanupOverheadBytes)
+// chargeCleanupAllowance counts c toward cleanupAllowanceBytes, or returns an error if it does not fit.
+func (f commandFilter) chargeCleanupAllowance(c command.Command) *job.Error {
+	size := int64(c.Msgsize() + cleanupCommandOverheadBytes)
 	if f.cleanupBytesUsed.Add(size) > cleanupAllowanceBytes {
 		f.cleanupBytesUsed.Add(-size)
-		return errCleanupLimit
+		return errCleanupAllowanceUsed
 	}
 	return nil
 }
 
-// maxPayloadOnLowDisk is the largest payload, in bytes, that a client can attach to an existing job
+// maxPayloadBytesOnLowDisk is the largest payload, in bytes, that a client can attach to an existing job
 // or run while disk space is low. Small signals and approvals let accepted work finish.
-const maxPayloadOnLowDisk = 1 << 10
+const maxPayloadBytesOnLowDisk = 1 << 10
 
 // attachedPayloadSize returns the size of the client-supplied payload that c stores in existing jobs
 // or runs. Results and logs of running work do not count: the reserve exists for them.
@@ -73,13 +73,13 @@ func attachedPayloadSize(c command.Command) int {
 // DiskLevel returns the disk level of the cluster as a whole while this node is the leader, and
 // this node's own level otherwise.
 func (n *Node) DiskLevel() disk.Level {
-	return disk.Level(n.admission.diskLevels[n.cfg.DiskLevel()].Load())
+	return disk.Level(n.admission.quorumDiskLevelByOwnLevel[n.cfg.DiskLevel()].Load())
 }
 
 // quorumDiskLevel returns the best level at which a majority of voters can operate. A minority
 // with full disks therefore does not stop the cluster, just as a minority of failed nodes doesn't.
 func quorumDiskLevel(own disk.Level, followers []membership.Follower) disk.Level {
-	return quorumValue(own, followers, func(r *membership.StatusReport) disk.Level { return r.Disk })
+	return quorumValue(own, followers, func(r *membership.StatusReport) disk.Level { return r.DiskLevel })
 }
 
 // quorumDiskAllowance returns the room that a majority of voters has.
@@ -115,20 +115,20 @@ const diskMeasurementDelay = 4 * membership.PollInterval
 type unmeasuredWrites struct {
 	// Running totals. measuredBytes is the value that finishedBytes had diskMeasurementDelay ago.
 	admittedBytes, finishedBytes, measuredBytes atomic.Int64
-	// allowance is the limit for admittedBytes minus measuredBytes.
-	allowance atomic.Pointer[disk.Allowance]
+	// diskAllowance is the limit for admittedBytes minus measuredBytes.
+	diskAllowance atomic.Pointer[disk.Allowance]
 }
 
-// add counts commands of the given size, and returns the unmeasured bytes including them.
-func (w *unmeasuredWrites) add(size int64) int64 {
+// addAdmitted counts commands of the given size, and returns the unmeasured bytes including them.
+func (w *unmeasuredWrites) addAdmitted(size int64) int64 {
 	return w.admittedBytes.Add(size) - w.measuredBytes.Load()
 }
 
-// cancel reverses addAdmitted for commands that were rejected.
-func (w *unmeasuredWrites) cancel(size int64) { w.admittedBytes.Add(-size) }
+// subtractRejected reverses addAdmitted for commands that were rejected.
+func (w *unmeasuredWrites) subtractRejected(size int64) { w.admittedBytes.Add(-size) }
 
-// finish reports that the proposal of admitted commands has returned.
-func (w *unmeasuredWrites) finish(size int64) { w.finishedBytes.Add(size) }
+// addFinished reports that the proposal of admitted commands has returned.
+func (w *unmeasuredWrites) addFinished(size int64) { w.finishedBytes.Add(size) }
 
 // estimateWriteBytes estimates the bytes that items write: their encoded size, plus the templates and
 // payloads that applying them copies.

@@ -78,10 +78,10 @@ func TestCleanupCommandsCannotFillTheDisk(t *testing.T) {
 			setLevel(disk.Critical)
 			setLevel(disk.Full)
 			accepted := 0
-			for accepted <= cleanupAllowanceBytes/cleanupOverheadBytes && propose(c) == nil {
+			for accepted <= cleanupAllowanceBytes/cleanupCommandOverheadBytes && propose(c) == nil {
 				accepted++
 			}
-			if err := propose(c); accepted < 100 || !errors.Is(err, errCleanupLimit) {
+			if err := propose(c); accepted < 100 || !errors.Is(err, errCleanupAllowanceUsed) {
 				t.Errorf("%s: %d were accepted, and the next one returned %v", c.Kind(), accepted, err)
 			}
 			if err := propose(&command.Cancel{Job: 1}); err != nil {
@@ -147,11 +147,13 @@ func TestForwardedCallReportsRejectedChunks(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "three nodes", func(t *testing.T) {
 		w := newMemCluster(t, 3, func(cfg *Config) {
-			cfg.DiskAllowance = func() disk.Allowance { return disk.Allowance{NewWork: maxForwardBytes, Writes: 10 * maxForwardBytes} }
+			cfg.DiskAllowance = func() disk.Allowance {
+				return disk.Allowance{NewWork: maxForwardChunkBytes, Writes: 10 * maxForwardChunkBytes}
+			}
 		})
 		w.submitJob("1")
-		large := func() command.Item { return newSubmitItem(strings.Repeat("1", maxForwardBytes*3/4)) }
-		results, err := w.node(w.pickOther(w.leader().cfg.ID)).Propose(t.Context(), large(), large(), large())
+		large := func() command.Item { return newSubmitItem(strings.Repeat("1", maxForwardChunkBytes*3/4)) }
+		results, err := w.node(w.otherRunningNodeID(w.leader().cfg.ID)).Propose(t.Context(), large(), large(), large())
 		if err != nil || len(results) != 3 {
 			t.Fatalf("got %d results and the error %v", len(results), err)
 		}

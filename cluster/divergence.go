@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	// methodDigest returns a node's latest digest at or before a log index.
-	methodDigest = "cluster.digest"
-	// methodVoters returns the IDs of the voters in a node's Raft configuration.
-	methodVoters = "cluster.voters"
+	// methodGetDigest returns a node's latest digest at or before a log index.
+	methodGetDigest = "cluster.digest"
+	// methodGetVoters returns the IDs of the voters in a node's Raft configuration.
+	methodGetVoters = "cluster.voters"
 	// methodVerificationResult sends a node the hashes that a verification has collected.
 	methodVerificationResult = "cluster.verified"
 )
@@ -43,8 +43,8 @@ const inconsistentRowsChecksum = "inconsistent"
 
 // checksumComparison holds the checksum of each node's state at one log entry, by node ID.
 type checksumComparison struct {
-	Index uint64            `json:"index"`
-	Sums  map[string]string `json:"sums"`
+	Index          uint64            `json:"index"`
+	ChecksumByNode map[string]string `json:"sums"`
 }
 
 // majorityChecksum returns the checksum that more than half of all voters have, or "" if there is none. A
@@ -56,7 +56,7 @@ func (c checksumComparison) majorityChecksum(voters []string) string {
 	}
 	votes := map[string]int{}
 	for _, id := range voters {
-		if sum := c.Sums[id]; sum != "" && sum != inconsistentRowsChecksum {
+		if sum := c.ChecksumByNode[id]; sum != "" && sum != inconsistentRowsChecksum {
 			if votes[sum]++; votes[sum] >= need {
 				return sum
 			}
@@ -68,8 +68,8 @@ func (c checksumComparison) majorityChecksum(voters []string) string {
 // outvotedNodes returns the sorted IDs of the nodes that differ from a majority of the voters.
 func (c checksumComparison) outvotedNodes(voters []string) (ids []string) {
 	majority := c.majorityChecksum(voters)
-	for _, id := range slices.Sorted(maps.Keys(c.Sums)) {
-		if majority != "" && c.Sums[id] != majority {
+	for _, id := range slices.Sorted(maps.Keys(c.ChecksumByNode)) {
+		if majority != "" && c.ChecksumByNode[id] != majority {
 			ids = append(ids, id)
 		}
 	}
@@ -77,14 +77,14 @@ func (c checksumComparison) outvotedNodes(voters []string) (ids []string) {
 }
 
 func (c checksumComparison) unanimous() bool {
-	return len(slices.Compact(slices.Sorted(maps.Values(c.Sums)))) <= 1
+	return len(slices.Compact(slices.Sorted(maps.Values(c.ChecksumByNode)))) <= 1
 }
 
 // String lists the checksums for logs and alarms.
 func (c checksumComparison) String() string {
 	var sums []string
-	for _, id := range slices.Sorted(maps.Keys(c.Sums)) {
-		sums = append(sums, fmt.Sprintf("%s has %.16s", id, c.Sums[id]))
+	for _, id := range slices.Sorted(maps.Keys(c.ChecksumByNode)) {
+		sums = append(sums, fmt.Sprintf("%s has %.16s", id, c.ChecksumByNode[id]))
 	}
 	return fmt.Sprintf("at log index %d, %s", c.Index, strings.Join(sums, ", "))
 }
@@ -113,14 +113,14 @@ type digestReply struct {
 
 func (d *divergenceDetector) handlers() map[string]Handler {
 	return map[string]Handler{
-		methodDigest: peers.JSONHandler(func(_ context.Context, _ string, q digestRequest) (digestReply, error) {
+		methodGetDigest: peers.JSONHandler(func(_ context.Context, _ string, q digestRequest) (digestReply, error) {
 			if d.cfg.Machine.HasCorruptSnapshot() {
 				// Otherwise a corrupt node and its copy could outvote the only intact node.
 				return digestReply{}, nil
 			}
 			return digestReply{Digest: d.cfg.Machine.Digest(q.Index), Cluster: d.cfg.Machine.ClusterID()}, nil
 		}),
-		methodVoters: peers.JSONHandler(func(context.Context, string, struct{}) ([]string, error) {
+		methodGetVoters: peers.JSONHandler(func(context.Context, string, struct{}) ([]string, error) {
 			return d.localVoters(), nil
 		}),
 		methodVerificationResult: peers.JSONHandler(func(ctx context.Context, _ string, c checksumComparison) (struct{}, error) {
@@ -130,14 +130,14 @@ func (d *divergenceDetector) handlers() map[string]Handler {
 	}
 }
 
-// fetchVoters returns the IDs of the voters according to the leader, because this node's own list may
+// fetchVotersFromLeader returns the IDs of the voters according to the leader, because this node's own list may
 // be part of what has diverged. Without a response from the leader it returns the local list.
-func (d *divergenceDetector) fetchVoters(ctx context.Context) []string {
+func (d *divergenceDetector) fetchVotersFromLeader(ctx context.Context) []string {
 	if r := d.node.raft.Load(); r != nil {
 		if _, leader := r.LeaderWithID(); leader != "" && string(leader) != d.cfg.ID {
 			ctx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
 			defer cancel()
-			if ids, err := peers.CallJSON[[]string](ctx, d.cfg.Peers, string(leader), methodVoters, struct{}{}); err == nil && len(ids) > 0 {
+			if ids, err := peers.CallJSON[[]string](ctx, d.cfg.Peers, string(leader), methodGetVoters, struct{}{}); err == nil && len(ids) > 0 {
 				return ids
 			}
 		}
@@ -174,17 +174,17 @@ func (d *divergenceDetector) run(ctx context.Context) {
 		if latest.Index == 0 || latest == confirmed {
 			continue
 		}
-		voters := d.fetchVoters(ctx)
+		voters := d.fetchVotersFromLeader(ctx)
 		c := d.compareDigests(ctx, voters, latest.Index)
 		switch majority := c.majorityChecksum(voters); {
-		case c.Sums[d.cfg.ID] == "": // nothing could be compared
+		case c.ChecksumByNode[d.cfg.ID] == "": // nothing could be compared
 		case majority == "" && !c.unanimous():
 			disputed = c.Index
 			if disputes++; disputes >= noMajorityRoundsBeforeAlarm {
 				d.raiseAlarm(&d.digestAlarm, "apply results differ "+c.String())
 			}
-		case majority == "" || c.Index < disputed && majority == c.Sums[d.cfg.ID]: // inconclusive
-		case majority != c.Sums[d.cfg.ID]:
+		case majority == "" || c.Index < disputed && majority == c.ChecksumByNode[d.cfg.ID]: // inconclusive
+		case majority != c.ChecksumByNode[d.cfg.ID]:
 			d.stopForResync("apply results differ " + c.String())
 		default:
 			disputes = 0
@@ -206,7 +206,7 @@ func (d *divergenceDetector) compareDigests(ctx context.Context, voters []string
 		switch local := d.cfg.Machine.Digest(remote.Index); {
 		case local == remote:
 			agreed = append(agreed, remote.Index)
-		case samePosition(local, remote):
+		case sameLogPosition(local, remote):
 			differing = append(differing, remote.Index)
 		}
 	}
@@ -219,7 +219,7 @@ func (d *divergenceDetector) compareDigests(ctx context.Context, voters []string
 	}
 	// Read this node's digest last, in case a snapshot has replaced its state in the meantime.
 	local := d.cfg.Machine.Digest(index)
-	c := checksumComparison{Index: index, Sums: map[string]string{}}
+	c := checksumComparison{Index: index, ChecksumByNode: map[string]string{}}
 	if local.Index != index {
 		return c
 	}
@@ -228,16 +228,16 @@ func (d *divergenceDetector) compareDigests(ctx context.Context, voters []string
 		if remote.Index > index && remote == d.cfg.Machine.Digest(remote.Index) {
 			remote = local // agreement at a later entry implies agreement at this one
 		}
-		if samePosition(local, remote) {
-			c.Sums[id] = fmt.Sprintf("%016x", remote.Sum)
+		if sameLogPosition(local, remote) {
+			c.ChecksumByNode[id] = fmt.Sprintf("%016x", remote.Sum)
 		}
 	}
 	return c
 }
 
-// samePosition reports whether two digests cover the same entries. The term matters because a
+// sameLogPosition reports whether two digests cover the same entries. The term matters because a
 // restore that never reached a majority leaves one node with a different log.
-func samePosition(a, b fsm.Digest) bool { return a.Index == b.Index && a.Term == b.Term }
+func sameLogPosition(a, b fsm.Digest) bool { return a.Index == b.Index && a.Term == b.Term }
 
 // fetchDigests returns each voter's latest digest at or before index. It omits voters that have none, do
 // not respond or belong to another cluster.
@@ -255,7 +255,7 @@ func (d *divergenceDetector) fetchDigests(ctx context.Context, voters []string, 
 			if id == d.cfg.ID {
 				reply = digestReply{Cluster: cluster, Digest: d.cfg.Machine.Digest(index)}
 			} else {
-				reply, err = peers.CallJSON[digestReply](ctx, d.cfg.Peers, id, methodDigest, digestRequest{index})
+				reply, err = peers.CallJSON[digestReply](ctx, d.cfg.Peers, id, methodGetDigest, digestRequest{index})
 			}
 			if err == nil && reply.Cluster == cluster && reply.Digest.Index != 0 {
 				mu.Lock()
@@ -271,15 +271,15 @@ func (d *divergenceDetector) fetchDigests(ctx context.Context, voters []string, 
 // broadcastVerification sends the result of a verification to every node that took part, and returns the IDs
 // of those that must resynchronize. This node comes last because it may stop as a result.
 func (d *divergenceDetector) broadcastVerification(ctx context.Context, v *api.Verification) (outvoted []string) {
-	c := checksumComparison{Index: v.Index, Sums: maps.Clone(v.Hashes)}
+	c := checksumComparison{Index: v.Index, ChecksumByNode: maps.Clone(v.Hashes)}
 	for id := range v.Inconsistencies {
-		c.Sums[id] = inconsistentRowsChecksum
+		c.ChecksumByNode[id] = inconsistentRowsChecksum
 	}
-	outvoted = c.outvotedNodes(d.fetchVoters(ctx))
+	outvoted = c.outvotedNodes(d.fetchVotersFromLeader(ctx))
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), listMembersTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	for id := range c.Sums {
+	for id := range c.ChecksumByNode {
 		if id != d.cfg.ID {
 			wg.Go(func() {
 				if _, err := peers.CallJSON[struct{}](ctx, d.cfg.Peers, id, methodVerificationResult, c); err != nil {
@@ -298,15 +298,15 @@ func (d *divergenceDetector) handleVerification(ctx context.Context, c checksumC
 	// Ignore the result if this node has been resynchronized since it reported its hash.
 	ctx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
 	defer cancel()
-	resp, err := d.node.localHash(ctx, c.Index)
+	resp, err := d.node.localStateHash(ctx, c.Index)
 	localHash := resp.Hash
-	if isInconsistent(err) {
+	if isInconsistentRowsError(err) {
 		localHash = inconsistentRowsChecksum
 	}
-	if localHash == "" || localHash != c.Sums[d.cfg.ID] {
+	if localHash == "" || localHash != c.ChecksumByNode[d.cfg.ID] {
 		return
 	}
-	switch majority := c.majorityChecksum(d.fetchVoters(ctx)); {
+	switch majority := c.majorityChecksum(d.fetchVotersFromLeader(ctx)); {
 	case majority == localHash:
 		d.clearAlarm(&d.verifyAlarm)
 	case majority != "":

@@ -18,8 +18,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// submitKeyed submits the same job with an idempotency key each time.
-func (c *dbCluster) submitKeyed(t *testing.T) {
+// submitIdempotentJob submits the same job with an idempotency key each time.
+func (c *dbCluster) submitIdempotentJob(t *testing.T) {
 	t.Helper()
 	s := testSpec("0")
 	s.IdempotencyKey = "key"
@@ -30,15 +30,15 @@ func (c *dbCluster) submitKeyed(t *testing.T) {
 // editDatabase restarts node i and runs a statement on its database while it is stopped.
 func (c *dbCluster) editDatabase(t *testing.T, i int, statement string) {
 	t.Helper()
-	c.verifyEqual(t)
-	c.restartEdited(t, i, statement)
+	c.verifyReplicasEqual(t)
+	c.restartWithEditedDatabase(t, i, statement)
 }
 
-// restartEdited is editDatabase for a cluster whose nodes may already differ.
-func (c *dbCluster) restartEdited(t *testing.T, i int, statement string) {
+// restartWithEditedDatabase is editDatabase for a cluster whose nodes may already differ.
+func (c *dbCluster) restartWithEditedDatabase(t *testing.T, i int, statement string) {
 	t.Helper()
 	c.stop(t, i)
-	db, err := sql.Open("sqlite", filepath.Join(c.dirs[i], "db", "gen-1", "state.db"))
+	db, err := sql.Open("sqlite", filepath.Join(c.dataDirs[i], "db", "gen-1", "state.db"))
 	mustSucceed(t, err)
 	_, err = db.ExecContext(t.Context(), statement)
 	mustSucceed(t, errors.Join(err, db.Close()))
@@ -47,7 +47,7 @@ func (c *dbCluster) restartEdited(t *testing.T, i int, statement string) {
 	time.Sleep(2 * membership.PollInterval) // until the leader sees that the node is back
 }
 
-const flipKeyBit = "UPDATE keys SET key = 'kex'"
+const corruptKeysTableSQL = "UPDATE keys SET key = 'kex'"
 
 // awaitResync checks that node i stops by itself, and that a restart quarantines its database and
 // makes it equal to the other nodes.
@@ -59,14 +59,14 @@ func (c *dbCluster) awaitResync(t *testing.T, i int) {
 	case <-time.After(5 * time.Second):
 		t.Fatalf("node %d is still running", i)
 	}
-	n.expectError = true
+	n.expectRunError = true
 	if err := n.stop(); !errors.Is(err, ErrRestartToResync) || !strings.Contains(err.Error(), "diverged") {
 		t.Fatalf("node %d stopped with %v", i, err)
 	}
 	c.start(t, i)
 	c.submitJob(t, i, "2")
-	c.verifyEqual(t)
-	if _, err := os.Stat(filepath.Join(c.dirs[i], "db", "quarantine-1", "gen-1", "state.db")); err != nil {
+	c.verifyReplicasEqual(t)
+	if _, err := os.Stat(filepath.Join(c.dataDirs[i], "db", "quarantine-1", "gen-1", "state.db")); err != nil {
 		t.Error(err)
 	}
 	if count, err := c.node(i).logStore.Uint64OrZero(logstore.KeyResyncCount); count != 1 {
@@ -87,7 +87,7 @@ func (c *dbCluster) assertDivergenceAlarm(t *testing.T, want bool) {
 		if n.lifecycle.isClosed() {
 			t.Fatalf("node %d stopped: %v", i, n.stop())
 		}
-		if alarm := n.statusReport().Divergence; (alarm != "") != want {
+		if alarm := n.statusReport().DivergenceAlarm; (alarm != "") != want {
 			t.Errorf("the alarm of node %d is %q", i, alarm)
 		}
 	}
@@ -101,26 +101,26 @@ func TestDivergence(t *testing.T) {
 	for _, isLeader := range []bool{false, true} {
 		run(fmt.Sprint("the minority resynchronizes, leader=", isLeader), func(t *testing.T) {
 			c := newDBCluster(t, 3, 0, nil)
-			c.submitKeyed(t)
+			c.submitIdempotentJob(t)
 			bad := (c.leader(t) + 1) % 3
-			c.editDatabase(t, bad, flipKeyBit)
+			c.editDatabase(t, bad, corruptKeysTableSQL)
 			c.assertDivergenceAlarm(t, false)
 			if isLeader {
 				_, err := c.node(bad).TransferLeadership(t.Context(), string(dbNodeID(bad)))
 				mustSucceed(t, err)
 			}
-			c.submitKeyed(t)
+			c.submitIdempotentJob(t)
 			c.awaitResync(t, bad)
 		})
 	}
 	run("an alarm lasts until a third voter breaks the tie", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
-		c.submitKeyed(t)
+		c.submitIdempotentJob(t)
 		leader := c.leader(t)
 		bad, down := (leader+1)%3, (leader+2)%3
-		c.editDatabase(t, bad, flipKeyBit)
+		c.editDatabase(t, bad, corruptKeysTableSQL)
 		c.stop(t, down)
-		c.submitKeyed(t)
+		c.submitIdempotentJob(t)
 		c.assertDivergenceAlarm(t, true)
 		c.submitJob(t, bad, "3")
 		members, err := c.node(bad).Members(t.Context())
@@ -134,14 +134,14 @@ func TestDivergence(t *testing.T) {
 	})
 	run("a corrupt node and its copy do not outvote the intact node", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, withShortLog)
-		c.submitKeyed(t)
+		c.submitIdempotentJob(t)
 		intact := c.leader(t)
 		bad, replaced := (intact+1)%3, (intact+2)%3
-		c.editDatabase(t, bad, flipKeyBit)
+		c.editDatabase(t, bad, corruptKeysTableSQL)
 		_, err := c.node(bad).TransferLeadership(t.Context(), string(dbNodeID(bad)))
 		mustSucceed(t, err)
 		c.stop(t, replaced)
-		mustSucceed(t, os.RemoveAll(filepath.Join(c.dirs[replaced], "db")))
+		mustSucceed(t, os.RemoveAll(filepath.Join(c.dataDirs[replaced], "db")))
 		for i := range 5 {
 			c.submitJob(t, bad, fmt.Sprint(i))
 		}
@@ -150,20 +150,20 @@ func TestDivergence(t *testing.T) {
 		for range 2 { // the second start must remember that the snapshot was corrupt
 			c.start(t, replaced)
 			time.Sleep(15 * time.Second) // Raft's replication backoff
-			if alarm := c.node(replaced).statusReport().Divergence; !strings.Contains(alarm, "corrupt") {
+			if alarm := c.node(replaced).statusReport().DivergenceAlarm; !strings.Contains(alarm, "corrupt") {
 				t.Fatalf("the alarm is %q", alarm)
 			}
 			c.stop(t, replaced)
 		}
 		c.start(t, replaced)
 		time.Sleep(15 * time.Second)
-		c.submitKeyed(t)
+		c.submitIdempotentJob(t)
 		c.assertDivergenceAlarm(t, true)
 	})
 	const editCounter = "UPDATE meta SET feed_trimmed = 1" // visible to verify, but not in any result
 	run("a leader that verify names resynchronizes", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
-		c.submitKeyed(t)
+		c.submitIdempotentJob(t)
 		c.editDatabase(t, 0, editCounter)
 		_, err := c.node(0).TransferLeadership(t.Context(), "n1")
 		mustSucceed(t, err)
@@ -181,19 +181,19 @@ func TestDivergence(t *testing.T) {
 				cfg.InitialVoters = []raft.Server{{ID: "n3", Address: "n3"}, {ID: "n9", Address: "n9"}}
 			}
 		})
-		c.submitKeyed(t)
+		c.submitIdempotentJob(t)
 		c.submitJob(t, 2, "0")
 		return c
 	}
 	run("a node with a wrong member list is outvoted by digests", func(t *testing.T) {
 		c := withOtherMembers(t)
-		c.restartEdited(t, 2, flipKeyBit)
-		c.submitKeyed(t)
+		c.restartWithEditedDatabase(t, 2, corruptKeysTableSQL)
+		c.submitIdempotentJob(t)
 		c.awaitResync(t, 2)
 	})
 	run("a node with a wrong member list is outvoted by verify", func(t *testing.T) {
 		c := withOtherMembers(t)
-		c.restartEdited(t, 2, editCounter)
+		c.restartWithEditedDatabase(t, 2, editCounter)
 		if v, err := c.node(0).Verify(t.Context()); err != nil || !slices.Equal(v.Resyncing, []string{"n3"}) {
 			t.Fatalf("Verify returned %+v, %v", v, err)
 		}
@@ -201,7 +201,7 @@ func TestDivergence(t *testing.T) {
 	})
 	run("verify raises an alarm without a majority", func(t *testing.T) {
 		c := newDBCluster(t, 2, 0, nil)
-		c.submitKeyed(t)
+		c.submitIdempotentJob(t)
 		c.editDatabase(t, 0, editCounter)
 		if v, err := c.node(1).Verify(t.Context()); err != nil || v.Equal || len(v.Resyncing) > 0 {
 			t.Fatalf("Verify returned %+v, %v", v, err)
@@ -211,10 +211,10 @@ func TestDivergence(t *testing.T) {
 	})
 	run("no false positive from lag, a foreign backup or a join", func(t *testing.T) {
 		other := newDBCluster(t, 1, 0, nil)
-		path, _, _ := makeBackup(t, other)
+		path, _, _ := backUpBetweenSubmissions(t, other)
 		other.stop(t, 0)
 		c := newDBCluster(t, 3, 1, withShortLog)
-		c.submitKeyed(t)
+		c.submitIdempotentJob(t)
 		lagging := (c.leader(t) + 1) % 3
 		for i := range 40 { // past the index of the backup
 			if i == 20 {
@@ -227,15 +227,15 @@ func TestDivergence(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.assertDivergenceAlarm(t, false)
-		c.submitKeyed(t)
+		c.submitIdempotentJob(t)
 		c.setPartitioned(lagging, false)
 		c.addVoter(t, 3)
-		c.verifyEqual(t)
+		c.verifyReplicasEqual(t)
 		c.assertDivergenceAlarm(t, false)
 	})
 }
 
-func TestComparisonOutvoted(t *testing.T) {
+func TestChecksumComparisonFindsOutvotedNodes(t *testing.T) {
 	t.Parallel()
 	// Nodes are named a, b, c and so on. In sums, "-" means no response and "!" inconsistent rows.
 	for _, tt := range []struct{ voters, sums, want string }{
@@ -252,10 +252,10 @@ func TestComparisonOutvoted(t *testing.T) {
 		{"abcde", "112--", ""},
 		{"abcde", "11123", "de"},
 	} {
-		c := checksumComparison{Sums: map[string]string{}}
+		c := checksumComparison{ChecksumByNode: map[string]string{}}
 		for i, sum := range strings.Split(tt.sums, "") {
 			if sum != "-" {
-				c.Sums["abcde"[i:i+1]] = strings.ReplaceAll(sum, "!", inconsistentRowsChecksum)
+				c.ChecksumByNode["abcde"[i:i+1]] = strings.ReplaceAll(sum, "!", inconsistentRowsChecksum)
 			}
 		}
 		if got := strings.Join(c.outvotedNodes(strings.Split(tt.voters, "")), ""); got != tt.want {

@@ -20,9 +20,9 @@ const electionTimeoutWriteFactor = 10
 type electionTimeoutTuner struct {
 	node *Node
 
-	mu                   sync.Mutex
-	recentWriteDurations [3]time.Duration // the latest writes; using the fastest ignores a single stall
-	warned               bool
+	mu                    sync.Mutex
+	recentWriteDurations  [3]time.Duration // the latest writes; using the fastest ignores a single stall
+	slowDiskWarningLogged bool
 }
 
 // observeStableWrite records the duration of a write to the stable store and adjusts the timeout.
@@ -38,11 +38,11 @@ func (e *electionTimeoutTuner) observeStableWrite(took time.Duration) {
 	write := slices.Min(e.recentWriteDurations[:])
 	timeout := max(n.cfg.ElectionTimeout, electionTimeoutWriteFactor*write)
 	slow := timeout > n.cfg.ElectionTimeout
-	if slow && !e.warned {
+	if slow && !e.slowDiskWarningLogged {
 		n.log.Warn("the disk is too slow for --election-timeout, so this node waits longer for votes; if elections still fail, raise the flag on all nodes or use a faster disk",
 			slog.Duration("vote_write", write), slog.Duration("configured", n.cfg.ElectionTimeout), slog.Duration("suggested", timeout.Round(time.Millisecond)))
 	}
-	e.warned = slow
+	e.slowDiskWarningLogged = slow
 	// Node.takeSnapshot also reloads the configuration. If one update overwrites the other, the
 	// previous value stays in effect until the next write or snapshot.
 	if conf := r.ReloadableConfig(); conf.ElectionTimeout != timeout {

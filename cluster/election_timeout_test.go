@@ -12,16 +12,16 @@ import (
 // slowStableStore delays each write to the stable store by the two fsyncs of a bbolt commit.
 type slowStableStore struct {
 	logstore.Backend
-	fsync time.Duration
+	fsyncDuration time.Duration
 }
 
 func (s slowStableStore) Set(key, value []byte) error {
-	time.Sleep(2 * s.fsync)
+	time.Sleep(2 * s.fsyncDuration)
 	return s.Backend.Set(key, value)
 }
 
 func (s slowStableStore) SetUint64(key []byte, value uint64) error {
-	time.Sleep(2 * s.fsync)
+	time.Sleep(2 * s.fsyncDuration)
 	return s.Backend.SetUint64(key, value)
 }
 

@@ -18,15 +18,15 @@ import (
 // database of this node.
 type guardedTransport struct {
 	raft.Transport
-	node     *Node
-	rpcs     chan raft.RPC // to raft; no capacity, so that nothing waits here
-	injected chan raft.RPC // from injectRPC; capacity 1: raft's own messages come anyway
-	// checkingLeader means that a leader is asked, or was a moment ago, how long its log is.
-	checkingLeader atomic.Bool
+	node         *Node
+	acceptedRPCs chan raft.RPC // to raft; no capacity, so that nothing waits here
+	injectedRPCs chan raft.RPC // from injectRPC; capacity 1: raft's own messages come anyway
+	// leaderLogCheckActive means that a leader is asked, or was a moment ago, how long its log is.
+	leaderLogCheckActive atomic.Bool
 }
 
 func newGuardedTransport(n *Node) *guardedTransport {
-	return &guardedTransport{Transport: n.cfg.Transport, node: n, rpcs: make(chan raft.RPC), injected: make(chan raft.RPC, 1)}
+	return &guardedTransport{Transport: n.cfg.Transport, node: n, acceptedRPCs: make(chan raft.RPC), injectedRPCs: make(chan raft.RPC, 1)}
 }
 
 var (
@@ -43,7 +43,7 @@ func (g *guardedTransport) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case rpc = <-from:
-		case rpc = <-g.injected:
+		case rpc = <-g.injectedRPCs:
 		}
 		if g.rejectUnsafeRPC(rpc) {
 			continue
@@ -51,34 +51,34 @@ func (g *guardedTransport) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case g.rpcs <- rpc:
+		case g.acceptedRPCs <- rpc:
 		}
 	}
 }
 
-// inject gives raft a message that nobody waits for, in place of the one before if that is
+// injectRPC gives raft a message that nobody waits for, in place of the one before if that is
 // still there. One goroutine calls it at a time.
-func (g *guardedTransport) inject(command any) {
+func (g *guardedTransport) injectRPC(command any) {
 	select {
-	case <-g.injected:
+	case <-g.injectedRPCs:
 	default:
 	}
-	g.injected <- raft.RPC{Command: command, RespChan: make(chan raft.RPCResponse, 1)}
+	g.injectedRPCs <- raft.RPC{Command: command, RespChan: make(chan raft.RPCResponse, 1)}
 }
 
 // Consumer implements raft.Transport.
-func (g *guardedTransport) Consumer() <-chan raft.RPC { return g.rpcs }
+func (g *guardedTransport) Consumer() <-chan raft.RPC { return g.acceptedRPCs }
 
 // rejectUnsafeRPC answers a request that raft must not see.
 func (g *guardedTransport) rejectUnsafeRPC(rpc raft.RPC) bool {
 	switch req := rpc.Command.(type) {
 	case *raft.RequestVoteRequest:
-		if g.belowVoteFloor(req.RPCHeader, logstore.Position{Term: req.LastLogTerm, Index: req.LastLogIndex}) {
+		if g.candidateBelowVoteFloor(req.RPCHeader, logstore.Position{Term: req.LastLogTerm, Index: req.LastLogIndex}) {
 			rpc.Respond(&raft.RequestVoteResponse{RPCHeader: g.rpcHeader(), Term: g.currentTerm()}, nil)
 			return true
 		}
 	case *raft.RequestPreVoteRequest:
-		if g.belowVoteFloor(req.RPCHeader, logstore.Position{Term: req.LastLogTerm, Index: req.LastLogIndex}) {
+		if g.candidateBelowVoteFloor(req.RPCHeader, logstore.Position{Term: req.LastLogTerm, Index: req.LastLogIndex}) {
 			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: g.rpcHeader(), Term: g.currentTerm()}, nil)
 			return true
 		}
@@ -92,13 +92,13 @@ func (g *guardedTransport) rejectUnsafeRPC(rpc raft.RPC) bool {
 			rpc.Respond(nil, errors.New("the content of an entry is missing"))
 			return true
 		}
-		if m := g.node.snapshots.MarkerPosition(); req.Term >= g.currentTerm() && conflictsWithMarker(req, m) {
+		if m := g.node.snapshotStore.MarkerPosition(); req.Term >= g.currentTerm() && conflictsWithMarker(req, m) {
 			rpc.Respond(nil, errors.New("this node has another history"))
 			g.node.stopOnLogConflict(m)
 			return true
 		}
 		if n := len(req.Entries); n > 0 {
-			g.checkLeaderLog(req.ID, req.Term, req.Entries[n-1].Index)
+			g.checkLeaderLogHasMarker(req.ID, req.Term, req.Entries[n-1].Index)
 		}
 	case *raft.InstallSnapshotRequest:
 		if last := g.lastIndex(); req.Term >= g.currentTerm() && req.LastLogIndex < last {
@@ -109,7 +109,7 @@ func (g *guardedTransport) rejectUnsafeRPC(rpc raft.RPC) bool {
 			g.node.stopAndResyncOnRestart(logstore.Position{Index: last})
 			return true
 		}
-		g.checkLeaderLog(req.ID, req.Term, req.LastLogIndex)
+		g.checkLeaderLogHasMarker(req.ID, req.Term, req.LastLogIndex)
 	}
 	return false
 }
@@ -120,30 +120,30 @@ func (g *guardedTransport) lastIndex() uint64 {
 	if r := g.node.raft.Load(); r != nil {
 		return r.LastIndex()
 	}
-	return max(g.node.logStore.LastPosition().Index, g.node.snapshots.MarkerIndex())
+	return max(g.node.logStore.LastPosition().Index, g.node.snapshotStore.MarkerIndex())
 }
 
-// checkLeaderLog checks a leader that sends entries up to index, below this node's marker. A leader has every
+// checkLeaderLogHasMarker checks a leader that sends entries up to index, below this node's marker. A leader has every
 // committed entry, so its log must reach the marker and have the same term there. This includes a leader
 // of the marker's own term: nodes that were rolled back can hold a second election for that term.
-func (g *guardedTransport) checkLeaderLog(leader []byte, term, index uint64) {
-	m := g.node.snapshots.MarkerPosition()
-	if index >= m.Index || term < m.Term || g.node.cfg.Peers == nil || !g.checkingLeader.CompareAndSwap(false, true) {
+func (g *guardedTransport) checkLeaderLogHasMarker(leader []byte, term, index uint64) {
+	m := g.node.snapshotStore.MarkerPosition()
+	if index >= m.Index || term < m.Term || g.node.cfg.Peers == nil || !g.leaderLogCheckActive.CompareAndSwap(false, true) {
 		return
 	}
 	go func() {
 		ctx, cancel := context.WithTimeout(g.node.runCtx(), readIndexRoundTimeout)
 		defer cancel()
 		remote, last, at, err := g.node.readIndexBatcher.fetchPeerEntryTerm(ctx, string(leader), m.Index)
-		if err == nil && remote == term && (last < m.Index || at > 0 && at != m.Term) && g.node.snapshots.MarkerPosition() == m {
+		if err == nil && remote == term && (last < m.Index || at > 0 && at != m.Term) && g.node.snapshotStore.MarkerPosition() == m {
 			g.node.stopOnLogConflict(m)
 		}
-		time.AfterFunc(readIndexRoundTimeout, func() { g.checkingLeader.Store(false) })
+		time.AfterFunc(readIndexRoundTimeout, func() { g.leaderLogCheckActive.Store(false) })
 	}()
 }
 
-// belowVoteFloor reports whether a candidate lacks what this node had.
-func (g *guardedTransport) belowVoteFloor(from raft.RPCHeader, candidate logstore.Position) bool {
+// candidateBelowVoteFloor reports whether a candidate lacks what this node had.
+func (g *guardedTransport) candidateBelowVoteFloor(from raft.RPCHeader, candidate logstore.Position) bool {
 	if g.node.tryLiftVoteFloor() {
 		return false
 	}
@@ -219,7 +219,7 @@ func conflictsWithMarker(req *raft.AppendEntriesRequest, m logstore.Position) bo
 // stopOnLogConflict stops the node because the leader lacks its snapshot at m. That is expected if the
 // snapshot is a restore that never reached a majority. Otherwise the leader has lost committed entries.
 func (n *Node) stopOnLogConflict(m logstore.Position) {
-	if installed, err := n.logStore.Uint64OrZero(logstore.KeyInstalledIndex); err == nil && m.Index > installed {
+	if installed, err := n.logStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex); err == nil && m.Index > installed {
 		n.lifecycle.fail(logstore.ErrLostCommits)
 		return
 	}
@@ -240,8 +240,8 @@ func (n *Node) stopAndResyncOnRestart(m logstore.Position) {
 // shortened on its way out. Raft goes on behind the last entry that it finds in the
 // request afterwards.
 
-// truncateAppend drops the entries that do not fit into maxBytes. It keeps at least one.
-func truncateAppend(req *raft.AppendEntriesRequest, maxBytes int) {
+// truncateAppendRequest drops the entries that do not fit into maxBytes. It keeps at least one.
+func truncateAppendRequest(req *raft.AppendEntriesRequest, maxBytes int) {
 	size := 0
 	for i, l := range req.Entries {
 		if size += len(l.Data); size > maxBytes && i > 0 {
@@ -254,7 +254,7 @@ func truncateAppend(req *raft.AppendEntriesRequest, maxBytes int) {
 
 // AppendEntries implements raft.Transport.
 func (g *guardedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	truncateAppend(req, g.node.cfg.MaxAppendBytes)
+	truncateAppendRequest(req, g.node.cfg.MaxAppendBytes)
 	return g.Transport.AppendEntries(id, target, req, resp)
 }
 
@@ -275,6 +275,6 @@ type sizeLimitedPipeline struct {
 
 // AppendEntries implements raft.AppendPipeline.
 func (p *sizeLimitedPipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	truncateAppend(req, p.maxBytes)
+	truncateAppendRequest(req, p.maxBytes)
 	return p.AppendPipeline.AppendEntries(req, resp)
 }

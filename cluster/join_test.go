@@ -178,7 +178,7 @@ func TestJoin(t *testing.T) {
 		// From now on only the new node hears the old leader.
 		w.setPartitioned(true, old.cfg.ID, withoutID([]string{"n1", "n2", "n3"}, old.cfg.ID)...)
 		w.setPartitioned(false, old.cfg.ID, "n4")
-		_, err := old.Join(t.Context(), membership.JoinRequest{ID: "n4", Address: "n4:1", NeverJoined: true, Schema: schema.NewestVersion})
+		_, err := old.Join(t.Context(), membership.JoinRequest{ID: "n4", Address: "n4:1", NeverJoined: true, MaxSchemaVersion: schema.NewestVersion})
 		if err == nil {
 			t.Fatal("a leader without a majority has admitted a node")
 		}
@@ -195,7 +195,7 @@ func TestJoin(t *testing.T) {
 
 	runSynctestCase(t, "a node without others says what it waits for", func(t *testing.T) {
 		w := newMemCluster(t, 0, nil)
-		w.addNode("n1", func(cfg *Config) { cfg.SeedNodes = nil })
+		w.addNode("n1", func(cfg *Config) { cfg.SeedNodeIDs = nil })
 		n := w.start("n1")
 		time.Sleep(time.Minute)
 		if w.logs.count("name one with --join") == 0 {
@@ -205,7 +205,7 @@ func TestJoin(t *testing.T) {
 		if err != nil || len(list) != 1 || !list[0].Stale || list[0].Address != "n1:1" {
 			t.Errorf("members %+v, %v", list, err)
 		}
-		if _, err := n.Join(t.Context(), membership.JoinRequest{ID: "n2", Address: "n2:1", NeverJoined: true, Schema: 1}); !errors.Is(err, job.ErrNotLeader) {
+		if _, err := n.Join(t.Context(), membership.JoinRequest{ID: "n2", Address: "n2:1", NeverJoined: true, MaxSchemaVersion: 1}); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("Join: %v", err)
 		}
 	})
@@ -230,15 +230,15 @@ func TestJoinRejected(t *testing.T) {
 	runSynctestCase(t, "with a sentence", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
-		good := membership.JoinRequest{ID: "n9", Address: "n9:1", NeverJoined: true, Version: "v0", Schema: schema.NewestVersion}
+		good := membership.JoinRequest{ID: "n9", Address: "n9:1", NeverJoined: true, Version: "v0", MaxSchemaVersion: schema.NewestVersion}
 		for _, c := range []struct {
 			name, code string
 			change     func(*membership.JoinRequest)
 		}{
 			{"no id", "", func(j *membership.JoinRequest) { j.ID = "" }},
 			{"no address", "", func(j *membership.JoinRequest) { j.Address = "" }},
-			{"a foreign cluster", "foreign_cluster", func(j *membership.JoinRequest) { j.Cluster = "OTHER" }},
-			{"an older schema", "schema_too_new", func(j *membership.JoinRequest) { j.Schema = 0 }},
+			{"a foreign cluster", "foreign_cluster", func(j *membership.JoinRequest) { j.ClusterID = "OTHER" }},
+			{"an older schema", "schema_too_new", func(j *membership.JoinRequest) { j.MaxSchemaVersion = 0 }},
 			{"removed before", "node_removed", func(j *membership.JoinRequest) { j.NeverJoined = false }},
 			{"an address that is in use", "address_taken", func(j *membership.JoinRequest) { j.Address = "n2:1" }},
 		} {
@@ -259,7 +259,7 @@ func TestJoinRejected(t *testing.T) {
 	runSynctestCase(t, "and a node that can never join ends with it", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
-		w.addNode("n4", func(cfg *Config) { cfg.newestSchema = -1 })
+		w.addNode("n4", func(cfg *Config) { cfg.newestSchemaVersion = -1 })
 		n := w.start("n4")
 		<-n.lifecycle.done
 		if err := w.stop("n4"); err == nil || !strings.Contains(err.Error(), "schema version") {
@@ -309,7 +309,7 @@ func TestAddressChange(t *testing.T) {
 			}
 		}
 		for id, addr := range to {
-			w.memNode(id).cfg.Address = addr
+			w.memNode(id).cfg.RaftAddress = addr
 			w.start(id)
 		}
 		for id, addr := range to {
@@ -352,7 +352,7 @@ func TestAddressChange(t *testing.T) {
 		if err := w.stop("n4"); err != nil {
 			t.Fatal(err)
 		}
-		w.memNode("n4").cfg.Address = "n4:2"
+		w.memNode("n4").cfg.RaftAddress = "n4:2"
 		w.start("n4")
 		w.awaitMember("n4", func(m api.Member) bool { return m.Address == "n4:2" && !m.Voter })
 	})
@@ -364,7 +364,7 @@ func TestAddressChange(t *testing.T) {
 		}
 		var hasSpace atomic.Bool
 		w.addNode("n4", func(cfg *Config) {
-			cfg.Address = "n3:1"
+			cfg.RaftAddress = "n3:1"
 			cfg.DiskLevel = func() disk.Level {
 				if hasSpace.Load() {
 					return disk.OK
@@ -376,7 +376,7 @@ func TestAddressChange(t *testing.T) {
 		w.awaitMember("n4", func(m api.Member) bool { return m.Applied > 0 })
 		time.Sleep(time.Minute)
 		w.awaitMember("n3", func(m api.Member) bool { return m.Voter && m.Address == "" && !m.Alive })
-		if w.node("n4").Status().Joining == "" {
+		if w.node("n4").Status().JoinPendingReason == "" {
 			t.Error("a node without a vote has finished joining")
 		}
 		// The next leader must know whom n4 replaces.
@@ -395,11 +395,11 @@ func TestAddressChange(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w.memNode("n2").cfg.Address = "n3:1"
+		w.memNode("n2").cfg.RaftAddress = "n3:1"
 		w.start("n2")
 		w.awaitMember("n2", func(m api.Member) bool { return m.Address == "n3:1" })
 		time.Sleep(time.Minute)
-		w.memNode("n3").cfg.Address = "n3:2"
+		w.memNode("n3").cfg.RaftAddress = "n3:2"
 		w.start("n3")
 		w.awaitMember("n3", func(m api.Member) bool { return m.Address == "n3:2" && m.Voter && m.Alive })
 	})
@@ -407,7 +407,7 @@ func TestAddressChange(t *testing.T) {
 		w := newMemCluster(t, 0, nil)
 		h := w.addNode("n1", nil)
 		alone := h.cfg
-		alone.Peers, alone.Address, alone.SeedNodes = nil, "", nil
+		alone.Peers, alone.RaftAddress, alone.SeedNodeIDs = nil, "", nil
 		r := startNode(t, alone)
 		r.awaitLeadership(t)
 		r.mustPropose(t, newSubmitItem("1"))

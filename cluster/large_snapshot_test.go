@@ -55,7 +55,7 @@ func (c *dbCluster) fillDatabase(t *testing.T, size int64) (jobs int) {
 		var dbs []string
 		if jobs%1000 == 0 {
 			var err error
-			if dbs, err = filepath.Glob(filepath.Join(c.dirs[i], "db", "gen-*", "state.db*")); err != nil {
+			if dbs, err = filepath.Glob(filepath.Join(c.dataDirs[i], "db", "gen-*", "state.db*")); err != nil {
 				t.Fatal(err)
 			}
 			sum := int64(0)
@@ -98,7 +98,7 @@ func TestLargeSnapshotInstall(t *testing.T) {
 	network := &tcpNetwork{addrs: map[string]string{}}
 	c := newRealTimeDBCluster(t, 3, 1, func(_ int, cfg *Config) {
 		cfg.Transport = network.listen(t, cfg.ID)
-		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaseTimeout = 3*time.Second, 3*time.Second, 2*time.Second
+		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = 3*time.Second, 3*time.Second, 2*time.Second
 		cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 8, 1<<40, time.Minute
 	})
 	l := c.leader(t)
@@ -152,14 +152,14 @@ func TestLargeSnapshotInstall(t *testing.T) {
 		}
 	}
 	start = time.Now()
-	v := c.verifyEqual(t)
+	v := c.verifyReplicasEqual(t)
 	t.Logf("verified in %s: %v", time.Since(start), fmt.Sprint(len(v.Hashes)))
 	for _, i := range []int{offline, 3} {
 		c.stop(t, i)
 		c.start(t, i)
-		if n := c.node(i).machine.appliedEntries.Load(); n > 10 {
+		if n := c.node(i).machine.appliedEntryCount.Load(); n > 10 {
 			t.Errorf("node %d replayed %d entries", i, n)
 		}
 	}
-	c.verifyEqual(t)
+	c.verifyReplicasEqual(t)
 }

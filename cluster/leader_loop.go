@@ -34,9 +34,9 @@ func (l *leaderLoop) run(ctx context.Context, r *raft.Raft) {
 		end()
 		end = func() {}
 		if req != nil {
-			l.node.restorer.running.Store(true)
-			err := l.node.restorer.restore(ctx, r, req)
-			l.node.restorer.running.Store(false)
+			l.node.restorer.restoreInProgress.Store(true)
+			err := l.node.restorer.runRestoreRequest(ctx, r, req)
+			l.node.restorer.restoreInProgress.Store(false)
 			req.done <- err
 		}
 		if isLeader {
@@ -58,9 +58,9 @@ func (l *leaderLoop) startTerm(ctx context.Context, r *raft.Raft) (end func()) {
 	return func() {
 		cancel(job.ErrNotLeader)
 		l.stopAcceptingProposals()
-		l.node.lifecycle.stallDetector.endingTerm.enter()
+		l.node.lifecycle.stallDetector.termShutdownActivity.enter()
 		<-done
-		l.node.lifecycle.stallDetector.endingTerm.leave()
+		l.node.lifecycle.stallDetector.termShutdownActivity.leave()
 	}
 }
 
@@ -76,7 +76,7 @@ func (l *leaderLoop) runTerm(ctx context.Context, r *raft.Raft) error {
 	l.log.InfoContext(ctx, "this node leads", obs.Term(term))
 	defer l.node.membership.StartReconciler(ctx, r)()
 	if l.startAcceptingProposals(ctx, term) {
-		err := l.cfg.OnLeadership(context.WithValue(ctx, termContextKey{}, term), term)
+		err := l.cfg.OnLeadership(context.WithValue(ctx, leaderTermContextKey{}, term), term)
 		if err != nil && ctx.Err() == nil {
 			return fmt.Errorf("lead term %d: %w", term, err)
 		}
@@ -88,8 +88,8 @@ func (l *leaderLoop) runTerm(ctx context.Context, r *raft.Raft) error {
 
 // startAcceptingProposals opens the proposer, unless the term is over already.
 func (l *leaderLoop) startAcceptingProposals(ctx context.Context, term uint64) bool {
-	l.node.leaderTerm.Store(term)
-	l.node.proposer.Open()
+	l.node.activeLeaderTerm.Store(term)
+	l.node.proposer.StartAccepting()
 	l.node.leaderTracker.notifyWaiters()
 	if ctx.Err() != nil {
 		l.stopAcceptingProposals()
@@ -101,8 +101,8 @@ func (l *leaderLoop) startAcceptingProposals(ctx context.Context, term uint64) b
 // stopAcceptingProposals refuses proposals. Whoever ends a term cancels its context first, so that
 // startAcceptingProposals cannot open the proposer behind it.
 func (l *leaderLoop) stopAcceptingProposals() {
-	l.node.leaderTerm.Store(0)
-	l.node.proposer.Close(job.ErrNotLeader)
+	l.node.activeLeaderTerm.Store(0)
+	l.node.proposer.StopAccepting(job.ErrNotLeader)
 	l.node.leaderTracker.notifyWaiters()
 }
 
@@ -134,11 +134,11 @@ func (l *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error 
 	var items []command.Item
 	empty := l.cfg.Machine.ClusterID() == ""
 	single := len(r.GetConfiguration().Configuration().Servers) == 1
-	if l.cfg.Machine.SchemaVersion() < l.cfg.newestSchema && (empty || single) {
-		items = append(items, command.Item{Command: &command.Migrate{To: l.cfg.newestSchema}})
+	if l.cfg.Machine.SchemaVersion() < l.cfg.newestSchemaVersion && (empty || single) {
+		items = append(items, command.Item{Command: &command.Migrate{To: l.cfg.newestSchemaVersion}})
 	}
 	if empty {
-		id, err := l.node.startup.initialClusterID()
+		id, err := l.node.startupChecker.initialClusterID()
 		if err != nil {
 			return err
 		}

@@ -18,7 +18,7 @@ func (n *Node) callLeader(ctx context.Context, wait time.Duration, method string
 		case leader == n.cfg.ID:
 			b, err = n.Handlers()[method](ctx, n.cfg.ID, body)
 		case n.cfg.Peers == nil:
-			b, err = nil, n.lifecycle.unavailableError()
+			b, err = nil, n.lifecycle.closedOrNotLeaderError()
 		default:
 			b, err = n.cfg.Peers.Call(ctx, leader, method, body)
 		}
@@ -30,9 +30,9 @@ func (n *Node) callLeader(ctx context.Context, wait time.Duration, method string
 // localVisibilityTimeout bounds how long a change that was made waits until this node knows of it.
 const localVisibilityTimeout = time.Second
 
-// awaitLocalView waits until something that the leader has done is known here, so that whoever
+// awaitChangeVisibleLocally waits until something that the leader has done is known here, so that whoever
 // has asked for it and looks finds it. It is done anyway.
-func (n *Node) awaitLocalView(ctx context.Context, known func(r *raft.Raft) bool) {
+func (n *Node) awaitChangeVisibleLocally(ctx context.Context, known func(r *raft.Raft) bool) {
 	r := n.raft.Load()
 	if r == nil {
 		return
@@ -77,7 +77,7 @@ func (n *Node) Handlers() map[string]Handler {
 	maps.Copy(all, n.readIndexBatcher.readHandlers())
 	maps.Copy(all, n.commitNotifier.commitHandlers())
 	maps.Copy(all, n.restorer.restoreHandlers())
-	maps.Copy(all, n.hashHandlers())
-	maps.Copy(all, n.divergence.handlers())
+	maps.Copy(all, n.stateHashHandlers())
+	maps.Copy(all, n.divergenceDetector.handlers())
 	return all
 }

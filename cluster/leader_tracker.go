@@ -10,15 +10,15 @@ import (
 
 // leaderTracker is who leads, as far as this node knows, and who wants to hear of it.
 type leaderTracker struct {
-	mu       sync.Mutex
-	leaderID string // "" while no leader is known
-	since    time.Time
-	changed  chan struct{} // closed at the next change
-	onChange []func(id string)
+	mu              sync.Mutex
+	leaderID        string // "" while no leader is known
+	leaderChangedAt time.Time
+	changed         chan struct{} // closed at the next change
+	onChange        []func(id string)
 }
 
 func newLeaderTracker() *leaderTracker {
-	return &leaderTracker{since: time.Now(), changed: make(chan struct{})}
+	return &leaderTracker{leaderChangedAt: time.Now(), changed: make(chan struct{})}
 }
 
 // current returns the leader and what is closed when that, or the state of its term, may
@@ -33,17 +33,17 @@ func (l *leaderTracker) current() (id string, changed <-chan struct{}) {
 func (l *leaderTracker) leaderlessDuration() (time.Duration, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Since(l.since), l.leaderID == ""
+	return time.Since(l.leaderChangedAt), l.leaderID == ""
 }
 
-// set takes note of the leader. It reports whether it is another one than before.
-func (l *leaderTracker) set(id string) bool {
+// setLeader takes note of the leader. It reports whether it is another one than before.
+func (l *leaderTracker) setLeader(id string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.leaderID == id {
 		return false
 	}
-	l.leaderID, l.since = id, time.Now()
+	l.leaderID, l.leaderChangedAt = id, time.Now()
 	l.wakeLocked()
 	return true
 }
@@ -97,14 +97,14 @@ func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) {
 	defer r.DeregisterObserver(o)
 	for {
 		_, id := r.LeaderWithID()
-		if n.leaderTracker.set(string(id)) {
+		if n.leaderTracker.setLeader(string(id)) {
 			other := string(id)
 			if other == n.cfg.ID || n.cfg.Peers == nil {
 				other = ""
 			}
 			n.forwarder.SetLeader(other)
 			if string(id) == n.cfg.ID {
-				n.forwarder.SetLocalLeader()
+				n.forwarder.OnLocalLeadership()
 			}
 			for _, f := range n.leaderTracker.changeCallbacks() {
 				f(string(id))

@@ -26,19 +26,19 @@ type lifecycle struct {
 	failureCtx     context.Context //nolint:containedctx // the life of the node itself: ends with fail
 	fail           context.CancelCauseFunc
 	diskHung       chan struct{} // closed by failOnDiskHang
-	hangOnce       sync.Once
+	diskHangOnce   sync.Once
 	corruptionOnce sync.Once
-	logLeftOpen    bool // the disk hangs: Run must not touch the log again
+	skipLogClose   bool // the disk hangs: Run must not touch the log again
 
 	stallDetector stallDetector
 
-	phase         atomic.Int32
+	shutdownPhase atomic.Int32
 	inflightCalls sync.WaitGroup // calls that another node answers
 
-	mu     sync.Mutex
-	stop   context.CancelFunc // nil unless Run is running
-	closed bool
-	done   chan struct{} // closed when Run has returned, or Close without it
+	mu        sync.Mutex
+	cancelRun context.CancelFunc // nil unless Run is running
+	closed    bool
+	done      chan struct{} // closed when Run has returned, or Close without it
 }
 
 func newLifecycle(deps nodeDeps) *lifecycle {
@@ -49,15 +49,15 @@ func newLifecycle(deps nodeDeps) *lifecycle {
 
 // failOnDiskHang ends Run without waiting for the disk.
 func (l *lifecycle) failOnDiskHang(err error) {
-	l.hangOnce.Do(func() {
+	l.diskHangOnce.Do(func() {
 		l.fail(err)
 		close(l.diskHung)
 		l.cfg.OnDiskHang(err)
 	})
 }
 
-// unavailableError says why this node answers nothing: it has ended, or doesn't lead.
-func (l *lifecycle) unavailableError() error {
+// closedOrNotLeaderError says why this node answers nothing: it has ended, or doesn't lead.
+func (l *lifecycle) closedOrNotLeaderError() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed || l.isClosed() {
@@ -66,9 +66,9 @@ func (l *lifecycle) unavailableError() error {
 	return job.ErrNotLeader
 }
 
-// beginCall registers a call that another node may serve. The caller must call inflightCalls.Done
+// tryBeginInflightCall registers a call that another node may serve. The caller must call inflightCalls.Done
 // afterward. It reports false if this node has stopped accepting calls.
-func (l *lifecycle) beginCall() bool {
+func (l *lifecycle) tryBeginInflightCall() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.isClosed() {
@@ -79,12 +79,12 @@ func (l *lifecycle) beginCall() bool {
 }
 
 func (l *lifecycle) isClosed() bool {
-	return l.phase.Load() == phaseClosed || l.failureCtx.Err() != nil
+	return l.shutdownPhase.Load() == phaseClosed || l.failureCtx.Err() != nil
 }
 
 func (l *lifecycle) setPhase(p int32) {
 	l.mu.Lock()
-	l.phase.Store(p)
+	l.shutdownPhase.Store(p)
 	l.mu.Unlock()
 	l.node.leaderTracker.notifyWaiters()
 }
@@ -103,14 +103,14 @@ const (
 // from the next leader. termDone is closed when the term has ended. Every step has a timeout.
 func (n *Node) resignAndDrain(r *raft.Raft, termDone <-chan struct{}) {
 	// While a backup is being restored nobody else could lead with it.
-	if n.lifecycle.failureCtx.Err() == nil && n.cfg.Peers != nil && r.State() == raft.Leader && !n.applier.Restoring() {
+	if n.lifecycle.failureCtx.Err() == nil && n.cfg.Peers != nil && r.State() == raft.Leader && !n.applier.RestoringBackup() {
 		n.lifecycle.setPhase(phaseResigning)
 		limit, cancel := context.WithTimeout(n.lifecycle.failureCtx, resignTimeout)
 		n.handOverLeadership(limit, r, termDone)
 		cancel()
 	}
 	n.lifecycle.setPhase(phaseClosed)
-	n.proposer.Close(job.ErrClosed)
+	n.proposer.StopAccepting(job.ErrClosed)
 	if n.lifecycle.failureCtx.Err() != nil {
 		return
 	}
@@ -147,7 +147,7 @@ func (n *Node) handOverLeadership(ctx context.Context, r *raft.Raft, termDone <-
 	case err != nil:
 		n.log.Warn("the leadership could not be handed over in time", obs.Elapsed(time.Since(start)))
 	default:
-		if leader := n.membership.AwaitLeader(ctx, r); leader != "" {
+		if leader := n.membership.AwaitOtherLeader(ctx, r); leader != "" {
 			n.log.Info("the leadership was handed over", obs.Node(leader), obs.Elapsed(time.Since(start)))
 		}
 	}

@@ -26,18 +26,18 @@ type memCluster struct {
 	logs       logBuffer     // what the nodes have logged
 	rpcTimeout time.Duration // zero means 200ms
 
-	mu          sync.Mutex
-	nodes       map[string]*memNode
-	partitioned map[[2]string]bool // who doesn't reach whom
-	raftBlocked map[string]bool    // whom raft doesn't reach, although questions do
+	mu               sync.Mutex
+	nodes            map[string]*memNode
+	partitionedPairs map[[2]string]bool // who doesn't reach whom
+	raftBlocked      map[string]bool    // whom raft doesn't reach, although questions do
 }
 
 // memNode is one node: what survives its restarts, and the node while it runs.
 type memNode struct {
-	cfg   Config
-	node  *testNode // nil while it doesn't run
-	addr  raft.ServerAddress
-	trans *raft.InmemTransport
+	cfg         Config
+	runningNode *testNode // nil while it doesn't run
+	addr        raft.ServerAddress
+	transport   *raft.InmemTransport
 }
 
 // logBuffer keeps log records as text.
@@ -61,7 +61,7 @@ func (l *logBuffer) count(s string) int {
 // newMemCluster bootstraps a cluster with the given number of voters, named n1, n2 and so on.
 func newMemCluster(t *testing.T, initialVoters int, change func(*Config)) *memCluster {
 	t.Helper()
-	w := &memCluster{t: t, nodes: map[string]*memNode{}, partitioned: map[[2]string]bool{}, raftBlocked: map[string]bool{}}
+	w := &memCluster{t: t, nodes: map[string]*memNode{}, partitionedPairs: map[[2]string]bool{}, raftBlocked: map[string]bool{}}
 	t.Cleanup(func() { time.Sleep(10 * time.Second) }) // raft has questions open when it has shut down
 	var list []raft.Server
 	for i := range initialVoters {
@@ -86,8 +86,8 @@ func newMemCluster(t *testing.T, initialVoters int, change func(*Config)) *memCl
 func (mc *memCluster) addNode(id string, change func(*Config)) *memNode {
 	mc.t.Helper()
 	h := &memNode{addr: raft.ServerAddress(id + ":1"), cfg: Config{
-		ID: id, Dir: mc.t.TempDir(), Machine: machinetest.New(nil), Address: id + ":1", HTTPAddress: "http://" + id, Version: "v1",
-		Peers: memPeers{mc, id}, SeedNodes: func() []string { return mc.otherIDs(id) },
+		ID: id, LogDir: mc.t.TempDir(), Machine: machinetest.New(nil), RaftAddress: id + ":1", HTTPAddress: "http://" + id, Version: "v1",
+		Peers: memPeers{mc, id}, SeedNodeIDs: func() []string { return mc.otherIDs(id) },
 		Log: slog.New(slog.NewTextHandler(io.MultiWriter(&mc.logs, mc.t.Output()), &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}}
 	if change != nil {
@@ -119,7 +119,7 @@ func (mc *memCluster) start(id string) *testNode {
 	n := startNode(mc.t, h.cfg)
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	h.node = n
+	h.runningNode = n
 	return n
 }
 
@@ -127,9 +127,9 @@ func (mc *memCluster) start(id string) *testNode {
 func (mc *memCluster) attachTransport(h *memNode) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	h.addr = raft.ServerAddress(h.cfg.Address)
-	_, h.trans = raft.NewInmemTransportWithTimeout(h.addr, cmp.Or(mc.rpcTimeout, 200*time.Millisecond))
-	h.cfg.Transport = &memTransport{InmemTransport: h.trans, cluster: mc, from: h.cfg.ID}
+	h.addr = raft.ServerAddress(h.cfg.RaftAddress)
+	_, h.transport = raft.NewInmemTransportWithTimeout(h.addr, cmp.Or(mc.rpcTimeout, 200*time.Millisecond))
+	h.cfg.Transport = &memTransport{InmemTransport: h.transport, cluster: mc, from: h.cfg.ID}
 	mc.applyPartitions()
 }
 
@@ -137,12 +137,12 @@ func (mc *memCluster) attachTransport(h *memNode) {
 func (mc *memCluster) applyPartitions() {
 	for _, a := range mc.nodes {
 		for _, b := range mc.nodes {
-			if a == b || a.trans == nil {
+			if a == b || a.transport == nil {
 				continue
 			}
-			a.trans.Disconnect(raft.ServerAddress(b.cfg.ID))
-			if b.trans != nil && !mc.raftBlocked[a.cfg.ID] && !mc.raftBlocked[b.cfg.ID] && !mc.partitioned[[2]string{a.cfg.ID, b.cfg.ID}] {
-				a.trans.Connect(raft.ServerAddress(b.cfg.ID), b.trans)
+			a.transport.Disconnect(raft.ServerAddress(b.cfg.ID))
+			if b.transport != nil && !mc.raftBlocked[a.cfg.ID] && !mc.raftBlocked[b.cfg.ID] && !mc.partitionedPairs[[2]string{a.cfg.ID, b.cfg.ID}] {
+				a.transport.Connect(raft.ServerAddress(b.cfg.ID), b.transport)
 			}
 		}
 	}
@@ -151,12 +151,12 @@ func (mc *memCluster) applyPartitions() {
 // stop stops a node and returns what its Run returned.
 func (mc *memCluster) stop(id string) error {
 	h := mc.memNode(id)
-	err := h.node.stop()
-	h.node.machine.Flush()
+	err := h.runningNode.stop()
+	h.runningNode.machine.Flush()
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	h.cfg.Machine = machinetest.New(h.node.machine.Disk)
-	h.node, h.trans = nil, nil
+	h.cfg.Machine = machinetest.New(h.runningNode.machine.Disk)
+	h.runningNode, h.transport = nil, nil
 	mc.applyPartitions()
 	return err
 }
@@ -171,7 +171,7 @@ func (mc *memCluster) setPartitioned(cut bool, id string, others ...string) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
 	for _, other := range others {
-		mc.partitioned[[2]string{id, other}], mc.partitioned[[2]string{other, id}] = cut, cut
+		mc.partitionedPairs[[2]string{id, other}], mc.partitionedPairs[[2]string{other, id}] = cut, cut
 	}
 	mc.applyPartitions()
 }
@@ -182,7 +182,7 @@ func (mc *memCluster) memNode(id string) *memNode {
 	return mc.nodes[id]
 }
 
-func (mc *memCluster) node(id string) *testNode { return mc.memNode(id).node }
+func (mc *memCluster) node(id string) *testNode { return mc.memNode(id).runningNode }
 
 // await waits until something is true.
 func (mc *memCluster) await(description string, is func() bool) {
@@ -201,8 +201,8 @@ func (mc *memCluster) leader(except ...string) *testNode {
 	var found *testNode
 	mc.await("a leader", func() bool {
 		for _, id := range mc.otherIDs("") {
-			if h := mc.memNode(id); h.node != nil && !slices.Contains(except, id) && h.node.IsLeader() {
-				found = h.node
+			if h := mc.memNode(id); h.runningNode != nil && !slices.Contains(except, id) && h.runningNode.IsLeader() {
+				found = h.runningNode
 			}
 		}
 		return found != nil
@@ -261,13 +261,13 @@ func (mc *memCluster) member(id string) (api.Member, bool) {
 func (mc *memCluster) awaitConvergence(ids ...string) {
 	mc.t.Helper()
 	l := mc.leader()
-	want := l.machine.RecordedJobs()
+	want := l.machine.JobPayloads()
 	for _, id := range ids {
 		n := mc.node(id)
 		if err := n.machine.WaitApplied(mc.t.Context(), l.applier.LastCommandIndex()); err != nil {
 			mc.t.Fatal(err)
 		}
-		if got := n.machine.RecordedJobs(); !slices.Equal(got, want) {
+		if got := n.machine.JobPayloads(); !slices.Equal(got, want) {
 			mc.t.Errorf("%s has %d jobs, the leader %d", id, len(got), len(want))
 		}
 	}
@@ -275,16 +275,16 @@ func (mc *memCluster) awaitConvergence(ids ...string) {
 
 // memPeers is how a node calls others.
 type memPeers struct {
-	cluster *memCluster
-	id      string
+	cluster  *memCluster
+	callerID string
 }
 
 func (p memPeers) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
 	p.cluster.mu.Lock()
 	other := p.cluster.nodes[node]
 	var n *testNode
-	if other != nil && !p.cluster.partitioned[[2]string{p.id, node}] {
-		n = other.node
+	if other != nil && !p.cluster.partitionedPairs[[2]string{p.callerID, node}] {
+		n = other.runningNode
 	}
 	p.cluster.mu.Unlock()
 	if n == nil {
@@ -294,7 +294,7 @@ func (p memPeers) Call(ctx context.Context, node, method string, body []byte) ([
 	if h == nil {
 		return nil, job.Errorf(job.Invalid, "unknown_method", "%s?", method)
 	}
-	return h(ctx, p.id, body)
+	return h(ctx, p.callerID, body)
 }
 
 // memTransport is a transport that finds nodes by their id, as the real one does.

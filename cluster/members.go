@@ -35,7 +35,7 @@ func (n *Node) Members(ctx context.Context) ([]api.Member, error) {
 	defer cancel()
 	b, err := n.callLeader(timeoutCtx, n.membership.LeaderWaitTimeout(), membership.MethodMembers, nil)
 	if err != nil && ctx.Err() == nil && (timeoutCtx.Err() != nil || job.KindOf(err) == job.Unavailable) {
-		return n.membership.LocalMembers(), nil
+		return n.membership.LocallyKnownMembers(), nil
 	}
 	var list []api.Member
 	if err == nil {
@@ -50,9 +50,9 @@ func (n *Node) Members(ctx context.Context) ([]api.Member, error) {
 // Refusals are *job.Error of kind job.Conflict with the codes "foreign_cluster",
 // "schema_too_new", "node_removed", "duplicate_node" and "address_taken".
 func (n *Node) Join(ctx context.Context, j membership.JoinRequest) (membership.JoinReply, error) {
-	a, err := callLeaderJSON[membership.JoinReply](ctx, n, membership.MethodAdmit, j)
+	a, err := callLeaderJSON[membership.JoinReply](ctx, n, membership.MethodJoinOnLeader, j)
 	if err == nil {
-		n.awaitLocalView(ctx, func(r *raft.Raft) bool {
+		n.awaitChangeVisibleLocally(ctx, func(r *raft.Raft) bool {
 			s, ok := membership.FindServer(membership.Servers(r), j.ID)
 			return ok && s.Address == j.Address
 		})
@@ -74,7 +74,7 @@ func (n *Node) Remove(ctx context.Context, id string, force bool) error {
 	if err != nil {
 		return err
 	}
-	n.awaitLocalView(ctx, func(r *raft.Raft) bool {
+	n.awaitChangeVisibleLocally(ctx, func(r *raft.Raft) bool {
 		_, ok := membership.FindServer(membership.Servers(r), id)
 		return !ok
 	})
@@ -87,8 +87,8 @@ func (n *Node) Remove(ctx context.Context, id string, force bool) error {
 // Errors: job.NotFound, job.Conflict for a node that can't lead now, job.Unavailable
 // when it did not succeed.
 func (n *Node) TransferLeadership(ctx context.Context, to string) (leader string, err error) {
-	if leader, err = callLeaderJSON[string](ctx, n, membership.MethodTransfer, to); err == nil {
-		n.awaitLocalView(ctx, func(*raft.Raft) bool { return n.Leader() == leader })
+	if leader, err = callLeaderJSON[string](ctx, n, membership.MethodTransferLeadership, to); err == nil {
+		n.awaitChangeVisibleLocally(ctx, func(*raft.Raft) bool { return n.Leader() == leader })
 	}
 	return leader, err
 }
@@ -99,8 +99,8 @@ type membershipAdapter struct{ *Node }
 // Raft implements membership.Node.
 func (a membershipAdapter) Raft() *raft.Raft { return a.raft.Load() }
 
-// Term implements membership.Node.
-func (a membershipAdapter) Term() uint64 { return a.leaderTerm.Load() }
+// ActiveLeaderTerm implements membership.Node.
+func (a membershipAdapter) ActiveLeaderTerm() uint64 { return a.activeLeaderTerm.Load() }
 
 // CurrentLeader implements membership.Node.
 func (a membershipAdapter) CurrentLeader() (string, <-chan struct{}) {
@@ -113,25 +113,25 @@ func (a membershipAdapter) LeaderlessDuration() (time.Duration, bool) {
 }
 
 // UnavailableError implements membership.Node.
-func (a membershipAdapter) UnavailableError() error { return a.lifecycle.unavailableError() }
+func (a membershipAdapter) UnavailableError() error { return a.lifecycle.closedOrNotLeaderError() }
 
 // Fail implements membership.Node.
 func (a membershipAdapter) Fail(err error) { a.lifecycle.fail(err) }
 
-// Applied implements membership.Node.
-func (a membershipAdapter) Applied() uint64 { return a.applier.LastCommandIndex() }
+// LastAppliedCommandIndex implements membership.Node.
+func (a membershipAdapter) LastAppliedCommandIndex() uint64 { return a.applier.LastCommandIndex() }
 
-// LastEntry implements membership.Node.
-func (a membershipAdapter) LastEntry(ctx context.Context, id string) (uint64, error) {
-	_, last, err := a.readIndexBatcher.fetchPeerTerm(ctx, id)
+// FetchPeerLastLogIndex implements membership.Node.
+func (a membershipAdapter) FetchPeerLastLogIndex(ctx context.Context, id string) (uint64, error) {
+	_, last, err := a.readIndexBatcher.fetchPeerTermAndLastIndex(ctx, id)
 	return last, err
 }
 
-// Report implements membership.Node.
-func (a membershipAdapter) Report() membership.StatusReport { return a.statusReport() }
+// StatusReport implements membership.Node.
+func (a membershipAdapter) StatusReport() membership.StatusReport { return a.statusReport() }
 
-// Migrate implements membership.Node.
-func (a membershipAdapter) Migrate(ctx context.Context, to int) error {
+// MigrateSchema implements membership.Node.
+func (a membershipAdapter) MigrateSchema(ctx context.Context, to int) error {
 	results, err := a.proposer.Propose(ctx, []command.Item{{Command: &command.Migrate{To: to}}})
 	if err == nil {
 		err = results[0].Error()
@@ -143,19 +143,19 @@ func (a membershipAdapter) Migrate(ctx context.Context, to int) error {
 func (n *Node) statusReport() membership.StatusReport {
 	st := n.Status()
 	rep := membership.StatusReport{
-		ID: st.ID, Cluster: st.ClusterID, State: st.State, Applied: st.Applied, LogLast: st.LogLast, Leader: st.Leader,
-		Version: n.cfg.Version, Schema: n.cfg.newestSchema,
-		Address: n.cfg.Address, HTTP: n.cfg.HTTPAddress,
+		ID: st.ID, ClusterID: st.ClusterID, RaftState: st.State, AppliedIndex: st.AppliedIndex, LastLogIndex: st.LastLogIndex, Leader: st.Leader,
+		Version: n.cfg.Version, MaxSchemaVersion: n.cfg.newestSchemaVersion,
+		Address: n.cfg.RaftAddress, HTTPAddress: n.cfg.HTTPAddress,
 	}
-	if !st.LastContact.IsZero() {
-		rep.SinceLeaderContact = time.Since(st.LastContact)
+	if !st.LastLeaderContact.IsZero() {
+		rep.SinceLeaderContact = time.Since(st.LastLeaderContact)
 	}
-	rep.Installing, rep.StallCause, rep.Divergence = st.Installing, st.Stuck, n.divergence.alarmReason()
+	rep.SnapshotProgress, rep.StallCause, rep.DivergenceAlarm = st.SnapshotProgress, st.StallCause, n.divergenceDetector.alarmReason()
 	if r := n.raft.Load(); r != nil {
-		rep.LogLast = max(rep.LogLast, r.LastIndex()) // after an install the log is empty
+		rep.LastLogIndex = max(rep.LastLogIndex, r.LastIndex()) // after an install the log is empty
 	}
-	rep.Restoring = n.restorer.running.Load()
-	rep.Stopping = n.lifecycle.phase.Load() != phaseServing || n.cfg.Stopping != nil && n.cfg.Stopping()
+	rep.RestoringBackup = n.restorer.restoreInProgress.Load()
+	rep.Stopping = n.lifecycle.shutdownPhase.Load() != phaseServing || n.cfg.Stopping != nil && n.cfg.Stopping()
 	if n.cfg.Draining != nil {
 		rep.Draining = n.cfg.Draining()
 	}
@@ -163,19 +163,19 @@ func (n *Node) statusReport() membership.StatusReport {
 		m := n.cfg.MemoryUsage()
 		rep.Memory = &m
 	}
-	if n.cfg.DiskFree != nil {
-		rep.DiskFree, rep.DiskReserve = max(n.cfg.DiskFree(), 1), n.cfg.DiskReserve()
-	} else if free, err := n.cfg.diskFree(n.cfg.Dir); err == nil {
-		rep.DiskFree, rep.DiskReserve = max(free, 1), n.cfg.DiskReserve()
+	if n.cfg.CachedDiskFreeBytes != nil {
+		rep.DiskFreeBytes, rep.DiskReserveBytes = max(n.cfg.CachedDiskFreeBytes(), 1), n.cfg.DiskReserveBytes()
+	} else if free, err := n.cfg.measureDiskFree(n.cfg.LogDir); err == nil {
+		rep.DiskFreeBytes, rep.DiskReserveBytes = max(free, 1), n.cfg.DiskReserveBytes()
 	}
 	rep.DiskAllowance = n.cfg.DiskAllowance()
-	if rep.Disk = n.cfg.DiskLevel(); rep.Disk != disk.OK {
-		rep.DiskProblem = fmt.Sprintf("low on disk space (%d MiB free); cancel and delete runs, delete finished jobs, shorten retention or add space", rep.DiskFree>>20)
+	if rep.DiskLevel = n.cfg.DiskLevel(); rep.DiskLevel != disk.OK {
+		rep.DiskProblem = fmt.Sprintf("low on disk space (%d MiB free); cancel and delete runs, delete finished jobs, shorten retention or add space", rep.DiskFreeBytes>>20)
 	}
-	if rep.Disk == disk.Full {
-		rep.DiskProblem = fmt.Sprintf("disk almost full (%d MiB free); large results, bulk operations and runs may be waiting; delete finished jobs and runs or add space", rep.DiskFree>>20)
+	if rep.DiskLevel == disk.Full {
+		rep.DiskProblem = fmt.Sprintf("disk almost full (%d MiB free); large results, bulk operations and runs may be waiting; delete finished jobs and runs or add space", rep.DiskFreeBytes>>20)
 	}
-	if shortage := n.snapshots.DiskShortage(); shortage != "" {
+	if shortage := n.snapshotStore.DiskShortageMessage(); shortage != "" {
 		rep.DiskProblem = shortage
 	}
 	return rep

@@ -53,7 +53,7 @@ func (po *portCluster) address(id string) string {
 	po.mu.Lock()
 	defer po.mu.Unlock()
 	if p := po.ports[id]; p != nil {
-		return p.Advertise()
+		return p.AdvertisedAddress()
 	}
 	return ""
 }
@@ -84,7 +84,7 @@ func (po *portCluster) startNode(id, dir string, initialVoters []raft.Server) *p
 		NodeID: id, Dial: dial(port.ProtoLink), Listener: p.Listener(port.ProtoLink), Log: newTestLogger(po.t),
 		PeerID: func(c net.Conn) string {
 			if pc, ok := c.(*port.Conn); ok {
-				return pc.Peer().Node
+				return pc.Peer().NodeID
 			}
 			return ""
 		},
@@ -105,9 +105,9 @@ func (po *portCluster) startNode(id, dir string, initialVoters []raft.Server) *p
 	})
 	w := startDBNode(po.t, dir, func(cfg *Config) {
 		cfg.ID, cfg.Transport, cfg.InitialVoters, cfg.Peers = id, trans, initialVoters, mesh
-		cfg.Address, cfg.HTTPAddress, cfg.SnapshotProgress = p.Advertise(), "http://"+id, trans.SnapshotProgress
-		cfg.SeedNodes = func() []string { return po.otherIDs(id) }
-		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaseTimeout = 2*time.Second, 2*time.Second, 1500*time.Millisecond
+		cfg.RaftAddress, cfg.HTTPAddress, cfg.SnapshotProgress = p.AdvertisedAddress(), "http://"+id, trans.SnapshotProgress
+		cfg.SeedNodeIDs = func() []string { return po.otherIDs(id) }
+		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = 2*time.Second, 2*time.Second, 1500*time.Millisecond
 		cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.Log = 1, 1<<40, newTestLogger(po.t)
 	})
 	for method, f := range w.Handlers() {
@@ -190,7 +190,7 @@ func TestMembershipOverRealPorts(t *testing.T) {
 	var initialVoters []raft.Server
 	for i := range 3 {
 		id := "n" + strconv.Itoa(i+1)
-		initialVoters = append(initialVoters, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(h.openPort(id).Advertise())})
+		initialVoters = append(initialVoters, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(h.openPort(id).AdvertisedAddress())})
 	}
 	for _, f := range initialVoters {
 		h.startNode(string(f.ID), t.TempDir(), initialVoters)

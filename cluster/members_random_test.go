@@ -37,19 +37,19 @@ func TestRandomMembershipChanges(t *testing.T) {
 // membershipFuzzer is a cluster whose nodes come, go and move at random.
 type membershipFuzzer struct {
 	*memCluster
-	rnd            *rand.Rand
-	removed        map[string]bool
-	addressChanges int
-	acked          []string
-	submitted      int
-	configure      func(*Config)
+	rnd                *rand.Rand
+	removedNodes       map[string]bool
+	addressChangeCount int
+	ackedPayloads      []string
+	submittedCount     int
+	configure          func(*Config)
 }
 
 func testRandomMembershipChanges(t *testing.T, seed uint64) {
 	short := func(cfg *Config) {
 		cfg.TrailingLogs, cfg.SnapshotInterval, cfg.SnapshotLogRetention = 8, 3*time.Second, 2*time.Second
 	}
-	w := &membershipFuzzer{memCluster: newMemCluster(t, 3, short), rnd: rand.New(rand.NewPCG(seed, 0)), removed: map[string]bool{}, configure: short} //nolint:gosec // a test
+	w := &membershipFuzzer{memCluster: newMemCluster(t, 3, short), rnd: rand.New(rand.NewPCG(seed, 0)), removedNodes: map[string]bool{}, configure: short} //nolint:gosec // a test
 	w.submitJob("start")
 	for range 60 {
 		w.randomAction()
@@ -74,7 +74,9 @@ func (f *membershipFuzzer) pickRandomNode(is func(*memNode) bool) string {
 	return ids[f.rnd.IntN(len(ids))]
 }
 
-func isRunning(h *memNode) bool { return h.node != nil && h.node.lifecycle.failureCtx.Err() == nil }
+func isRunning(h *memNode) bool {
+	return h.runningNode != nil && h.runningNode.lifecycle.failureCtx.Err() == nil
+}
 
 // randomAction does one thing.
 func (f *membershipFuzzer) randomAction() {
@@ -100,8 +102,8 @@ func (f *membershipFuzzer) randomAction() {
 		f.restartRandomNode()
 	case 4:
 		f.stopNode(id)
-		if f.addressChanges++; !raceDetector {
-			f.memNode(id).cfg.Address = "moved:" + strconv.Itoa(f.addressChanges)
+		if f.addressChangeCount++; !raceDetector {
+			f.memNode(id).cfg.RaftAddress = "moved:" + strconv.Itoa(f.addressChangeCount)
 		}
 		f.start(id)
 	case 5:
@@ -114,11 +116,11 @@ func (f *membershipFuzzer) randomAction() {
 			f.t.Logf("transfer to %s: %v", to, err)
 		}
 	case 8:
-		victim := f.pickRandomNode(func(h *memNode) bool { return !f.removed[h.cfg.ID] })
+		victim := f.pickRandomNode(func(h *memNode) bool { return !f.removedNodes[h.cfg.ID] })
 		err := n.Remove(ctx, victim, false)
 		f.t.Logf("%s removes %s: %v", id, victim, err)
 		if err == nil {
-			f.removed[victim] = true
+			f.removedNodes[victim] = true
 		}
 	}
 }
@@ -134,7 +136,7 @@ func (f *membershipFuzzer) stopNode(id string) {
 // restartRandomNode starts a node that has stopped, if it wasn't removed.
 func (f *membershipFuzzer) restartRandomNode() {
 	f.t.Helper()
-	id := f.pickRandomNode(func(h *memNode) bool { return h.node == nil && !f.wasRemoved(h) })
+	id := f.pickRandomNode(func(h *memNode) bool { return h.runningNode == nil && !f.wasRemoved(h) })
 	if id != "" {
 		f.start(id)
 	}
@@ -168,10 +170,10 @@ func (f *membershipFuzzer) submitToRandomNode() {
 	}
 	ctx, cancel := context.WithTimeout(f.t.Context(), time.Second)
 	defer cancel()
-	f.submitted++
-	payload := strconv.Itoa(f.submitted)
+	f.submittedCount++
+	payload := strconv.Itoa(f.submittedCount)
 	if _, err := f.node(id).Propose(ctx, newSubmitItem(payload)); err == nil {
-		f.acked = append(f.acked, payload)
+		f.ackedPayloads = append(f.ackedPayloads, payload)
 	}
 }
 
@@ -181,10 +183,10 @@ func (f *membershipFuzzer) healAndVerify() {
 	t.Helper()
 	f.healPartitions()
 	for _, id := range f.otherIDs("") {
-		if h := f.memNode(id); h.node != nil && !isRunning(h) {
+		if h := f.memNode(id); h.runningNode != nil && !isRunning(h) {
 			f.stopNode(id)
 		}
-		if h := f.memNode(id); h.node == nil && !f.wasRemoved(h) {
+		if h := f.memNode(id); h.runningNode == nil && !f.wasRemoved(h) {
 			f.start(id)
 		}
 	}
@@ -202,31 +204,31 @@ func (f *membershipFuzzer) healAndVerify() {
 			return false
 		}
 		for _, m := range list {
-			if !m.Voter || !m.Alive || m.Stale || !slices.Contains(here, m.ID) || m.Address != f.memNode(m.ID).cfg.Address {
+			if !m.Voter || !m.Alive || m.Stale || !slices.Contains(here, m.ID) || m.Address != f.memNode(m.ID).cfg.RaftAddress {
 				return false
 			}
 		}
 		return true
 	})
-	for id := range f.removed {
+	for id := range f.removedNodes {
 		if slices.Contains(here, id) {
 			t.Errorf("%s was removed and is a member", id)
 		}
 	}
 	f.awaitConvergence(here...)
 	have := map[string]int{}
-	for _, p := range f.leader().machine.RecordedJobs() {
+	for _, p := range f.leader().machine.JobPayloads() {
 		have[p]++
 	}
-	for _, p := range f.acked {
+	for _, p := range f.ackedPayloads {
 		if have[p] != 1 {
 			t.Errorf("%s was acknowledged and is there %d times", p, have[p])
 		}
 	}
 	for _, id := range f.otherIDs("") {
-		if f.memNode(id).node != nil {
+		if f.memNode(id).runningNode != nil {
 			f.stopNode(id)
 		}
 	}
-	t.Logf("%d of %d acknowledged, members %s, removed %d", len(f.acked), f.submitted, here, len(f.removed))
+	t.Logf("%d of %d acknowledged, members %s, removed %d", len(f.ackedPayloads), f.submittedCount, here, len(f.removedNodes))
 }

@@ -175,7 +175,7 @@ func TestMembersWithoutLeader(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
 		w.submitJob("1")
 		l := w.leader().cfg.ID
-		other := w.node(w.pickOther(l))
+		other := w.node(w.otherRunningNodeID(l))
 		if err := w.stop(l); err != nil {
 			t.Fatal(err)
 		}
@@ -221,7 +221,7 @@ func TestSchemaMigratesWhenAllMembersSupportIt(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Minute)
-			w.memNode(id).cfg.newestSchema = schema.NewestVersion + 1
+			w.memNode(id).cfg.newestSchemaVersion = schema.NewestVersion + 1
 			w.start(id)
 			w.submitJob(id)
 			w.awaitConvergence(id)

@@ -15,7 +15,7 @@ type metrics struct {
 	restores           prometheus.Counter
 	// of Verify
 	verifications prometheus.Counter
-	unequalNodes  prometheus.Gauge
+	divergedNodes prometheus.Gauge
 	// of admission
 	throttled             prometheus.Gauge
 	rejectedCommands      prometheus.Counter
@@ -34,7 +34,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 			prometheus.ExponentialBuckets(0.0001, 2, 16)),
 		leaderTermsStarted: metric.Counter(reg, "orrery_cluster_terms_total", "Terms of leadership that this node began."),
 		verifications:      metric.Counter(reg, "orrery_cluster_verifications_total", "Comparisons of the rows of all nodes that were asked of this one."),
-		unequalNodes: metric.Gauge(reg, "orrery_cluster_unequal_nodes",
+		divergedNodes: metric.Gauge(reg, "orrery_cluster_unequal_nodes",
 			"Nodes whose rows differed from those of most others at the last comparison."),
 		restores: metric.Counter(reg, "orrery_cluster_restores_total", "Backups that this node has restored as the leader."),
 		throttled: metric.Gauge(reg, "orrery_cluster_throttled",
@@ -44,9 +44,9 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 	}
 	metric.GaugeFunc(reg, "orrery_cluster_divergence_alarm",
 		"1 while this node's state differs from another node's and no majority agrees on either.",
-		func() float64 { return boolToFloat(n.divergence.alarmReason() != "") })
+		func() float64 { return boolToFloat(n.divergenceDetector.alarmReason() != "") })
 	metric.GaugeFunc(reg, "orrery_cluster_write_path_stuck", "1 while a stage of this node's write path makes no progress.",
-		func() float64 { return boolToFloat(n.lifecycle.stallDetector.cause() != "") })
+		func() float64 { return boolToFloat(n.lifecycle.stallDetector.currentStallCause() != "") })
 	metric.GaugeFunc(reg, "orrery_cluster_conflicts",
 		"Nodes of other clusters with the same key, duplicate node IDs and unknown members seen in the last two minutes.",
 		func() float64 { return float64(len(n.cfg.Conflicts.List())) })
@@ -57,10 +57,10 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 			return float64(count)
 		})
 	metric.GaugeFunc(reg, "orrery_cluster_queued_items", "Commands that wait for the proposer.",
-		func() float64 { return float64(n.proposer.QueuedItems()) })
+		func() float64 { return float64(n.proposer.QueuedItemCount()) })
 	metric.GaugeFunc(reg, "orrery_cluster_log_file_bytes",
 		"Size of the file with the log. It never shrinks: what is cut is used again.",
-		func() float64 { return float64(logstore.FileSize(n.cfg.Dir)) })
+		func() float64 { return float64(logstore.FileSize(n.cfg.LogDir)) })
 	metric.GaugeFunc(reg, "orrery_cluster_is_leader", "1 while this node leads.",
 		func() float64 { return boolToFloat(n.IsLeader()) })
 	metric.GaugeFunc(reg, "orrery_cluster_applied_index", "Index of the newest applied entry.",

@@ -22,25 +22,25 @@ import (
 // Node is this process's part in the cluster. Its methods may be called at any time,
 // from any goroutine.
 type Node struct {
-	cfg              Config
-	log              *slog.Logger
-	metrics          *metrics
-	logStore         *logstore.Store
-	logCache         *logstore.Cache // wraps logStore; nil until Raft has started
-	snapshots        *snapshot.Store
-	applier          *snapshot.Applier
-	proposer         *proposer.Proposer
-	transport        raft.Transport
-	guardedTransport *guardedTransport // nil when this node is alone
-	startup          *startupChecker
-	membership       *membership.Manager
-	restorer         *restorer
-	divergence       *divergenceDetector
+	cfg                Config
+	log                *slog.Logger
+	metrics            *metrics
+	logStore           *logstore.Store
+	logCache           *logstore.Cache // wraps logStore; nil until Raft has started
+	snapshotStore      *snapshot.Store
+	applier            *snapshot.Applier
+	proposer           *proposer.Proposer
+	transport          raft.Transport
+	guardedTransport   *guardedTransport // nil when this node is alone
+	startupChecker     *startupChecker
+	membership         *membership.Manager
+	restorer           *restorer
+	divergenceDetector *divergenceDetector
 
 	raft             atomic.Pointer[raft.Raft]         // nil until Run has started it
-	leaderTerm       atomic.Uint64                     // the term in which this node leads and takes proposals; zero: none
+	activeLeaderTerm atomic.Uint64                     // the term in which this node leads and takes proposals; zero: none
 	voteFloor        atomic.Pointer[logstore.Position] // below it this node takes no part in elections; nil: none
-	ctx              atomic.Pointer[context.Context]
+	storedRunCtx     atomic.Pointer[context.Context]
 	leaderLoop       *leaderLoop
 	leaderTracker    *leaderTracker
 	forwarder        *proposer.Forwarder
@@ -68,7 +68,7 @@ func New(cfg Config) (*Node, error) {
 	}
 	n, err := openNode(cfg)
 	if err == nil {
-		if n.startup.plan, err = n.startup.makePlan(); err != nil {
+		if n.startupChecker.plan, err = n.startupChecker.makePlan(); err != nil {
 			err = errors.Join(err, n.logStore.Close())
 		}
 	}
@@ -84,19 +84,19 @@ func New(cfg Config) (*Node, error) {
 // openNode opens the log and builds the node without comparing the log with the database. The caller
 // has applied the defaults to cfg.
 func openNode(cfg Config) (*Node, error) {
-	file, err := logstore.Open(cfg.Dir)
+	file, err := logstore.Open(cfg.LogDir)
 	if err != nil {
 		return nil, err
 	}
-	cfg.FilePins.SetGroup("log", logstore.Paths(cfg.Dir)...)
+	cfg.FilePins.SetGroup("log", logstore.Paths(cfg.LogDir)...)
 	n := &Node{cfg: cfg, log: cfg.Log.With(obs.Node(cfg.ID)), transport: cfg.Transport, leaderTracker: newLeaderTracker()}
 	n.metrics = newMetrics(n, cfg.Registerer)
 	deps := nodeDeps{node: n, cfg: &n.cfg, log: n.log, metrics: n.metrics}
 	n.lifecycle = newLifecycle(deps)
-	n.startup = &startupChecker{nodeDeps: deps, checked: make(chan struct{})}
+	n.startupChecker = &startupChecker{nodeDeps: deps, databaseChecked: make(chan struct{})}
 	n.restorer = &restorer{nodeDeps: deps, requests: make(chan *restoreRequest)}
 	n.leaderLoop = &leaderLoop{deps}
-	n.divergence = &divergenceDetector{nodeDeps: deps}
+	n.divergenceDetector = &divergenceDetector{nodeDeps: deps}
 	n.readIndexBatcher, n.commitNotifier, n.admission = newReadIndexBatcher(deps), newCommitNotifier(deps), newAdmissionControl(deps)
 	n.proposer = proposer.New(n.proposerConfig())
 	n.forwarder = proposer.NewForwarder(n.forwarderConfig())
@@ -104,16 +104,16 @@ func openNode(cfg Config) (*Node, error) {
 		return nil, errors.Join(err, file.Close())
 	}
 	n.membership = membership.New(membership.Config{
-		ID: cfg.ID, Address: cfg.Address, HTTP: cfg.HTTPAddress, Version: cfg.Version, NewestSchema: cfg.newestSchema,
-		Node: membershipAdapter{n}, Machine: cfg.Machine, LogStore: n.logStore, Peers: cfg.Peers, SeedNodes: cfg.SeedNodes, Conflicts: cfg.Conflicts, WasMember: cfg.WasMember,
+		ID: cfg.ID, Address: cfg.RaftAddress, HTTPAddress: cfg.HTTPAddress, Version: cfg.Version, NewestSchemaVersion: cfg.newestSchemaVersion,
+		Node: membershipAdapter{n}, Machine: cfg.Machine, LogStore: n.logStore, Peers: cfg.Peers, SeedNodeIDs: cfg.SeedNodeIDs, Conflicts: cfg.Conflicts, WasMember: cfg.WasMember,
 		MinVotersAfterCleanup: cfg.MinVotersAfterCleanup, DeadNodeCleanupAfter: cfg.deadNodeCleanupAfter, ElectionTimeout: cfg.ElectionTimeout, Log: n.log,
 	})
-	n.snapshots = snapshot.New(snapshot.Config{
-		Dir: filepath.Join(cfg.Dir, "snapshots"), Machine: monitoredMachine{cfg.Machine, &n.lifecycle.stallDetector.applying}, Log: cfg.Log, LogStore: n.logStore, CopyRetention: cfg.SnapshotLogRetention,
-		Context: n.runCtx, AwaitSnapshotDemand: n.awaitSnapshotDemand, DiskReserve: cfg.DiskReserve, Registerer: cfg.Registerer,
+	n.snapshotStore = snapshot.New(snapshot.Config{
+		Dir: filepath.Join(cfg.LogDir, "snapshots"), Machine: monitoredMachine{cfg.Machine, &n.lifecycle.stallDetector.applyActivity}, Log: cfg.Log, LogStore: n.logStore, CopyRetention: cfg.SnapshotLogRetention,
+		RunContext: n.runCtx, AwaitSnapshotDemand: n.awaitSnapshotDemand, DiskReserveBytes: cfg.DiskReserveBytes, Registerer: cfg.Registerer,
 		DiskLow: func() bool { return cfg.DiskLevel() != disk.OK },
 	})
-	n.applier = snapshot.NewApplier(n.snapshots, snapshot.ApplierConfig{Fail: n.lifecycle.fail, OnCorruption: func(err error) error {
+	n.applier = snapshot.NewApplier(n.snapshotStore, snapshot.ApplierConfig{Fail: n.lifecycle.fail, OnCorruption: func(err error) error {
 		if n.markForResync() {
 			return n.corruptDatabaseError(err)
 		}
@@ -134,37 +134,37 @@ func (n *Node) logStoreConfig(file logstore.Backend) logstore.Config {
 		file = n.cfg.wrapLogBackend(file)
 	}
 	return logstore.Config{
-		Backend: file, FilePins: n.cfg.FilePins, WriteTimeout: n.cfg.LogWriteTimeout, WriteSeconds: n.metrics.logWriteSeconds,
+		Backend: file, FilePins: n.cfg.FilePins, WriteTimeout: n.cfg.LogWriteTimeout, WriteSecondsObserver: n.metrics.logWriteSeconds,
 		AppliedIndex:      func() uint64 { i, _ := n.cfg.Machine.AppliedPosition(); return i },
-		MaxTrimmableIndex: func() uint64 { return n.snapshots.MaxTrimmableIndex() },
-		MarkerIndex:       func() uint64 { return n.snapshots.MarkerIndex() },
-		SnapshotTermAt:    func(index uint64) (uint64, bool) { return n.snapshots.TermAt(index) },
-		OnStored:          n.commitNotifier.onLogStored, Fail: n.lifecycle.fail, OnDiskHang: n.lifecycle.failOnDiskHang,
+		MaxTrimmableIndex: func() uint64 { return n.snapshotStore.MaxTrimmableIndex() },
+		MarkerIndex:       func() uint64 { return n.snapshotStore.MarkerIndex() },
+		SnapshotTermAt:    func(index uint64) (uint64, bool) { return n.snapshotStore.MarkerOrPinTermAt(index) },
+		OnEntriesStored:   n.commitNotifier.onLogStored, Fail: n.lifecycle.fail, OnDiskHang: n.lifecycle.failOnDiskHang,
 		OnStableWrite: (&electionTimeoutTuner{node: n}).observeStableWrite,
 	}
 }
 
 func (n *Node) proposerConfig() proposer.Config {
 	return proposer.Config{
-		Version: n.cfg.Version, PrepareEntry: n.lifecycle.stallDetector.monitoredPrepare, OnCommit: n.commitNotifier.onCommit, Fail: n.lifecycle.fail, EstimateTouchedRows: n.cfg.Machine.CostEstimator().FitEntry,
-		Apply: func(data []byte) raft.ApplyFuture {
+		Version: n.cfg.Version, PrepareEntry: n.lifecycle.stallDetector.monitoredPrepare, OnCommit: n.commitNotifier.onCommit, Fail: n.lifecycle.fail, FitItemsInEntry: n.cfg.Machine.CostEstimator().FitEntry,
+		ApplyToRaft: func(data []byte) raft.ApplyFuture {
 			return n.raft.Load().ApplyLog(raft.Log{Data: data, Extensions: logstore.Checksum(data)}, 0)
 		},
-		MaxEntryItems: n.cfg.MaxEntryItems, MaxEntryBytes: n.cfg.MaxEntryBytes, MaxTouchedBytes: n.cfg.MaxTouchedBytes,
+		MaxEntryItems: n.cfg.MaxEntryItems, MaxEntryBytes: n.cfg.MaxEntryBytes, MaxEntryTouchedRowBytes: n.cfg.MaxEntryTouchedRowBytes,
 		MaxQueuedItems: n.cfg.MaxQueuedItems, MaxQueuedBytes: n.cfg.MaxQueuedBytes, Registerer: n.cfg.Registerer,
 	}
 }
 
 func (n *Node) forwarderConfig() proposer.ForwarderConfig {
 	return proposer.ForwarderConfig{
-		Call: n.commitNotifier.callWithPiggyback, Version: n.cfg.Version, MaxQueuedItems: n.cfg.MaxQueuedItems, MaxQueuedBytes: n.cfg.MaxQueuedBytes,
+		Call: n.commitNotifier.callAndReceiveCommit, Version: n.cfg.Version, MaxQueuedItems: n.cfg.MaxQueuedItems, MaxQueuedBytes: n.cfg.MaxQueuedBytes,
 		Log: n.log, Registerer: n.cfg.Registerer,
 	}
 }
 
 // StartupChecked is closed when Run has decided about the database. Before that it may yet be
 // quarantined, so nobody should be shown what is in it.
-func (n *Node) StartupChecked() <-chan struct{} { return n.startup.checked }
+func (n *Node) StartupChecked() <-chan struct{} { return n.startupChecker.databaseChecked }
 
 // loopbackTransport is the transport of a node without others. It reaches only itself.
 func loopbackTransport(id string) raft.Transport {
@@ -175,7 +175,7 @@ func loopbackTransport(id string) raft.Transport {
 
 // runCtx is the context of Run, for work that raft asks for.
 func (n *Node) runCtx() context.Context {
-	if ctx := n.ctx.Load(); ctx != nil {
+	if ctx := n.storedRunCtx.Load(); ctx != nil {
 		return *ctx
 	}
 	return n.lifecycle.failureCtx
@@ -184,14 +184,14 @@ func (n *Node) runCtx() context.Context {
 // IsLeader reports whether this node leads and takes proposals.
 func (n *Node) IsLeader() bool {
 	r := n.raft.Load()
-	return n.leaderTerm.Load() != 0 && r != nil && r.State() == raft.Leader
+	return n.activeLeaderTerm.Load() != 0 && r != nil && r.State() == raft.Leader
 }
 
 // Close releases the log. While Run runs it ends Run and waits for it. It may be
 // called more than once.
 func (n *Node) Close() {
 	n.lifecycle.mu.Lock()
-	stop, wasClosed := n.lifecycle.stop, n.lifecycle.closed
+	stop, wasClosed := n.lifecycle.cancelRun, n.lifecycle.closed
 	n.lifecycle.closed = true
 	n.lifecycle.mu.Unlock()
 	switch {
@@ -222,41 +222,41 @@ type Status struct {
 	// Leader is the id of the leader, "" while none is known.
 	Leader string `json:"leader"`
 	Term   uint64 `json:"term"`
-	// Commit is the highest index known to be committed, and AppliedIndex the highest that the
+	// CommitIndex is the highest index known to be committed, and AppliedIndex the highest that the
 	// state machine has applied.
-	Commit  uint64 `json:"commit"`
-	Applied uint64 `json:"applied"`
-	// Synced is the highest index that is durable in the database, and SnapshotIndex is the index
+	CommitIndex  uint64 `json:"commit"`
+	AppliedIndex uint64 `json:"applied"`
+	// SyncedIndex is the highest index that is durable in the database, and SnapshotIndex is the index
 	// of its snapshot marker.
-	Synced   uint64 `json:"synced"`
-	Snapshot uint64 `json:"snapshot"`
-	// LogFirst and LastLogIndex are the range of entries in the log. Both are zero if it is empty.
-	LogFirst uint64       `json:"log_first"`
-	LogLast  uint64       `json:"log_last"`
-	Servers  []api.Server `json:"servers"`
-	// LastContact is when the leader was last heard of; zero on the leader itself.
-	LastContact time.Time `json:"last_contact,omitzero"`
-	// Installing is set while this node receives a copy of the database.
-	Installing *api.SnapshotProgress `json:"installing,omitempty"`
-	// Refetching says that this node has lost its database, and that no leader has sent
+	SyncedIndex   uint64 `json:"synced"`
+	SnapshotIndex uint64 `json:"snapshot"`
+	// FirstLogIndex and LastLogIndex are the range of entries in the log. Both are zero if it is empty.
+	FirstLogIndex uint64       `json:"log_first"`
+	LastLogIndex  uint64       `json:"log_last"`
+	Servers       []api.Server `json:"servers"`
+	// LastLeaderContact is when the leader was last heard of; zero on the leader itself.
+	LastLeaderContact time.Time `json:"last_contact,omitzero"`
+	// SnapshotProgress is set while this node receives a copy of the database.
+	SnapshotProgress *api.SnapshotProgress `json:"installing,omitempty"`
+	// AwaitingLostDatabase says that this node has lost its database, and that no leader has sent
 	// it a copy yet.
-	Refetching bool `json:"refetching,omitempty"`
-	// Stuck is the cause while this node's write path is stuck.
-	Stuck string `json:"stuck,omitempty"`
-	// Joining is why this node has not finished joining the cluster, or "" if it has.
-	Joining string `json:"joining,omitempty"`
+	AwaitingLostDatabase bool `json:"refetching,omitempty"`
+	// StallCause is the cause while this node's write path is stuck.
+	StallCause string `json:"stuck,omitempty"`
+	// JoinPendingReason is why this node has not finished joining the cluster, or "" if it has.
+	JoinPendingReason string `json:"joining,omitempty"`
 }
 
 // Status returns how the node stands. Before Run and after it most of it is empty.
 // It never waits for apply, which may be stuck.
 func (n *Node) Status() Status {
-	st := Status{ID: n.cfg.ID, ClusterID: n.cfg.Machine.ClusterID(), State: "starting", Synced: n.cfg.Machine.SyncedIndex()}
-	st.Applied, _ = n.cfg.Machine.AppliedPosition()
-	st.Snapshot, st.Stuck = n.snapshots.MarkerIndex(), n.lifecycle.stallDetector.cause()
-	st.Refetching = st.ClusterID == "" && n.voteFloor.Load() != nil
+	st := Status{ID: n.cfg.ID, ClusterID: n.cfg.Machine.ClusterID(), State: "starting", SyncedIndex: n.cfg.Machine.SyncedIndex()}
+	st.AppliedIndex, _ = n.cfg.Machine.AppliedPosition()
+	st.SnapshotIndex, st.StallCause = n.snapshotStore.MarkerIndex(), n.lifecycle.stallDetector.currentStallCause()
+	st.AwaitingLostDatabase = st.ClusterID == "" && n.voteFloor.Load() != nil
 	if n.cfg.SnapshotProgress != nil {
 		if got, size := n.cfg.SnapshotProgress(); size > 0 {
-			st.Installing = &api.SnapshotProgress{Bytes: got, Size: size}
+			st.SnapshotProgress = &api.SnapshotProgress{Bytes: got, Size: size}
 		}
 	}
 	r := n.raft.Load()
@@ -264,7 +264,7 @@ func (n *Node) Status() Status {
 		return st
 	}
 	_, leader := r.LeaderWithID()
-	st.Leader, st.Term, st.Commit = string(leader), r.CurrentTerm(), r.CommitIndex()
+	st.Leader, st.Term, st.CommitIndex = string(leader), r.CurrentTerm(), r.CommitIndex()
 	switch r.State() {
 	case raft.Leader:
 		st.State = "leader"
@@ -275,13 +275,13 @@ func (n *Node) Status() Status {
 		return st
 	default:
 		st.State = "follower"
-		st.LastContact = r.LastContact()
+		st.LastLeaderContact = r.LastContact()
 	}
-	st.LogFirst, _ = n.logStore.FirstIndex() // zero when the node is stopping
-	st.LogLast, _ = n.logStore.LastIndex()
+	st.FirstLogIndex, _ = n.logStore.FirstIndex() // zero when the node is stopping
+	st.LastLogIndex, _ = n.logStore.LastIndex()
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		st.Servers = append(st.Servers, api.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}
-	st.Joining = n.membership.JoinPendingReason(st.Servers)
+	st.JoinPendingReason = n.membership.JoinPendingReason(st.Servers)
 	return st
 }

@@ -37,8 +37,8 @@ func startNode(t testing.TB, cfg Config) *testNode {
 	if cfg.ID == "" {
 		cfg.ID = "n1"
 	}
-	if cfg.Dir == "" {
-		cfg.Dir = t.TempDir()
+	if cfg.LogDir == "" {
+		cfg.LogDir = t.TempDir()
 	}
 	m, ok := cfg.Machine.(*machinetest.Machine)
 	if !ok {
@@ -130,7 +130,7 @@ func TestNode(t *testing.T) {
 		}
 		st := r.Status()
 		if st.ID != "n1" || st.State != "leader" || st.Leader != "n1" || st.Term != term || len(st.ClusterID) != 26 ||
-			st.Applied != results[0].Index || st.Commit != st.Applied || st.LogLast != st.Applied || len(st.Servers) != 1 || !st.Servers[0].Voter {
+			st.AppliedIndex != results[0].Index || st.CommitIndex != st.AppliedIndex || st.LastLogIndex != st.AppliedIndex || len(st.Servers) != 1 || !st.Servers[0].Voter {
 			t.Errorf("status %+v", st)
 		}
 		if r.machine.SchemaVersion() != schema.NewestVersion {
@@ -144,7 +144,7 @@ func TestNode(t *testing.T) {
 
 	t.Run("a restart replays nothing and keeps everything", func(t *testing.T) {
 		dir, disk := t.TempDir(), &machinetest.Disk{}
-		r := startNode(t, Config{Dir: dir, Machine: machinetest.New(disk)})
+		r := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
 		r.awaitLeadership(t)
 		id := r.Status().ClusterID
 		for i := range 50 {
@@ -156,7 +156,7 @@ func TestNode(t *testing.T) {
 		r.machine.Flush()
 		before, _ := r.machine.AppliedPosition()
 
-		r = startNode(t, Config{Dir: dir, Machine: machinetest.New(disk)})
+		r = startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
 		r.awaitLeadership(t)
 		if appliedIndexes := r.machine.AppliedIndexes(); len(appliedIndexes) != 0 {
 			t.Errorf("%d entries were replayed", len(appliedIndexes))
@@ -165,7 +165,7 @@ func TestNode(t *testing.T) {
 			t.Errorf("marker %+v, %v; want %d", m, ok, before)
 		}
 		r.mustPropose(t, newSubmitItem("51"))
-		if got, want := fmt.Sprint(r.machine.RecordedJobs()), fmt.Sprint(numberedPayloads(1, 51)); got != want {
+		if got, want := fmt.Sprint(r.machine.JobPayloads()), fmt.Sprint(numberedPayloads(1, 51)); got != want {
 			t.Errorf("jobs %s, want %s", got, want)
 		}
 		if got := r.Status().ClusterID; got != id {
@@ -175,7 +175,7 @@ func TestNode(t *testing.T) {
 
 	t.Run("a database behind the log is brought up", func(t *testing.T) {
 		dir, disk := t.TempDir(), &machinetest.Disk{}
-		r := startNode(t, Config{Dir: dir, Machine: machinetest.New(disk)})
+		r := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
 		r.awaitLeadership(t)
 		r.mustPropose(t, newSubmitItem("1"))
 		r.machine.Flush()
@@ -184,9 +184,9 @@ func TestNode(t *testing.T) {
 		if err := r.stop(); err != nil {
 			t.Fatal(err)
 		}
-		r = startNode(t, Config{Dir: dir, Machine: machinetest.New(disk)})
+		r = startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
 		r.awaitLeadership(t)
-		if got := fmt.Sprint(r.machine.RecordedJobs()); got != "[1 2 3]" {
+		if got := fmt.Sprint(r.machine.JobPayloads()); got != "[1 2 3]" {
 			t.Errorf("jobs %s", got)
 		}
 		if appliedIndexes := r.machine.AppliedIndexes(); len(appliedIndexes) != 2 {

@@ -38,15 +38,15 @@ func (n *Node) proposeHandlers() map[string]Handler {
 func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	results, err := n.proposeLocal(ctx, items)
 	outcomeUnknown := canRetryUnknownOutcome(items, err)
-	if err == nil || !outcomeUnknown && !isNotRecorded(err) || !n.canRetryElsewhere(ctx) {
+	if err == nil || !outcomeUnknown && !isRetryableOnNewLeader(err) || !n.canRetryElsewhere(ctx) {
 		return results, err
 	}
-	if !n.lifecycle.beginCall() {
+	if !n.lifecycle.tryBeginInflightCall() {
 		return nil, job.ErrClosed
 	}
 	defer n.lifecycle.inflightCalls.Done()
 	var all []command.Result
-	for chunk := range splitBySize(items, maxForwardBytes) {
+	for chunk := range splitBySize(items, maxForwardChunkBytes) {
 		results, err := n.proposeViaLeader(ctx, chunk)
 		rejection, _ := errors.AsType[*job.Error](err)
 		switch {
@@ -68,13 +68,13 @@ func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Re
 func (n *Node) proposeViaLeader(ctx context.Context, items []command.Item) (results []command.Result, err error) {
 	var unknownErr error // of the last try that may have recorded them
 	err = n.retryWithLeader(ctx, n.cfg.LeaderWaitTimeout, func(leader string) error {
-		proposer.ClearAssignments(items)
+		proposer.ClearAgentAssignments(items)
 		if leader == n.cfg.ID {
 			results, err = n.proposeLocal(ctx, items)
 		} else {
 			var index uint64
 			if index, results, err = n.forwarder.Propose(ctx, items); err == nil {
-				n.waitApplied(ctx, index)
+				n.waitAppliedBestEffort(ctx, index)
 			}
 		}
 		if canRetryUnknownOutcome(items, err) && ctx.Err() == nil {
@@ -96,9 +96,9 @@ func canRetryUnknownOutcome(items []command.Item, err error) bool {
 		!slices.ContainsFunc(items, func(i command.Item) bool { return i.Request == nil })
 }
 
-// maxForwardBytes bounds what of one call goes to the leader at once, in bytes: half of
+// maxForwardChunkBytes bounds what of one call goes to the leader at once, in bytes: half of
 // what Peers must be able to carry, because the encoding adds to it.
-const maxForwardBytes = 4 << 20
+const maxForwardChunkBytes = 4 << 20
 
 // splitBySize divides items into runs of at most so many bytes. One item that is larger is
 // a piece of its own.
@@ -124,11 +124,11 @@ func splitBySize(items []command.Item, maxBytes int) iter.Seq[[]command.Item] {
 
 // proposeLocal records items when this node leads.
 func (n *Node) proposeLocal(ctx context.Context, items []command.Item) ([]command.Result, error) {
-	accepted, size, mergeResults, err := n.admission.admitCommands(ctx.Value(termContextKey{}) != nil, items)
+	accepted, size, mergeResults, err := n.admission.admitCommands(ctx.Value(leaderTermContextKey{}) != nil, items)
 	if err != nil {
 		return nil, err
 	}
-	defer n.admission.unmeasured.finish(size)
+	defer n.admission.unmeasuredWrites.addFinished(size)
 	propose := n.proposer.Propose
 	if ctx.Value(backgroundContextKey{}) != nil {
 		propose = n.proposer.ProposeBackground
@@ -148,18 +148,18 @@ func WithBackgroundPriority(ctx context.Context) context.Context {
 
 type backgroundContextKey struct{}
 
-// termContextKey marks the contexts of a term of leadership.
-type termContextKey struct{}
+// leaderTermContextKey marks the contexts of a term of leadership.
+type leaderTermContextKey struct{}
 
 // canRetryElsewhere reports whether a call that failed here may be answered by another node, or by
 // this one later.
 func (n *Node) canRetryElsewhere(ctx context.Context) bool {
-	return n.cfg.Peers != nil && ctx.Err() == nil && ctx.Value(termContextKey{}) == nil && !n.lifecycle.isClosed()
+	return n.cfg.Peers != nil && ctx.Err() == nil && ctx.Value(leaderTermContextKey{}) == nil && !n.lifecycle.isClosed()
 }
 
-// isNotRecorded reports whether err says that nothing was recorded because the node that was
+// isRetryableOnNewLeader reports whether err says that nothing was recorded because the node that was
 // asked doesn't lead, is stopping, or was not reached.
-func isNotRecorded(err error) bool {
+func isRetryableOnNewLeader(err error) bool {
 	e, ok := errors.AsType[*job.Error](err)
 	return ok && e.Kind == job.Unavailable &&
 		(e.Code == job.ErrNotLeader.Code || e.Code == job.ErrClosed.Code || e.Code == codeUnreachable)
@@ -184,11 +184,11 @@ func (n *Node) retryWithLeader(ctx context.Context, wait time.Duration, try func
 	for {
 		leader, changed := n.leaderTracker.current()
 		err := error(job.ErrNotLeader)
-		if n.leaderTerm.Load() != 0 {
+		if n.activeLeaderTerm.Load() != 0 {
 			leader = n.cfg.ID
 		}
-		if leader != "" && (leader != n.cfg.ID || n.leaderTerm.Load() != 0) {
-			if err = try(leader); !isNotRecorded(err) {
+		if leader != "" && (leader != n.cfg.ID || n.activeLeaderTerm.Load() != 0) {
+			if err = try(leader); !isRetryableOnNewLeader(err) {
 				return err
 			}
 		}
@@ -215,9 +215,9 @@ func (n *Node) retryWithLeader(ctx context.Context, wait time.Duration, try func
 	}
 }
 
-// waitApplied waits until index is applied here. What was recorded stays recorded: it only
+// waitAppliedBestEffort waits until index is applied here. What was recorded stays recorded: it only
 // makes the caller see it.
-func (n *Node) waitApplied(ctx context.Context, index uint64) {
+func (n *Node) waitAppliedBestEffort(ctx context.Context, index uint64) {
 	if applied, _ := n.cfg.Machine.AppliedPosition(); applied >= index {
 		return
 	}
@@ -244,7 +244,7 @@ func (n *Node) handleForwardedCalls(ctx context.Context, _ string, body []byte) 
 		admitted += size
 		return accepted, mergeResults, err
 	})
-	n.admission.unmeasured.finish(admitted)
+	n.admission.unmeasuredWrites.addFinished(admitted)
 	if err != nil {
 		return nil, err
 	}
@@ -259,10 +259,10 @@ func (n *Node) awaitLeaderReady(ctx context.Context) error {
 	for {
 		leader, changed := n.leaderTracker.current()
 		switch {
-		case n.leaderTerm.Load() != 0:
+		case n.activeLeaderTerm.Load() != 0:
 			return nil
-		case leader != n.cfg.ID || n.lifecycle.phase.Load() != phaseServing:
-			return n.lifecycle.unavailableError()
+		case leader != n.cfg.ID || n.lifecycle.shutdownPhase.Load() != phaseServing:
+			return n.lifecycle.closedOrNotLeaderError()
 		}
 		select {
 		case <-changed:

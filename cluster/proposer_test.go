@@ -33,9 +33,9 @@ type proposeResult struct {
 // awaitQueued waits until n items wait for the proposer.
 func (tn *testNode) awaitQueued(t testing.TB, n int) {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); tn.proposer.QueuedItems() != n; {
+	for deadline := time.Now().Add(2 * time.Minute); tn.proposer.QueuedItemCount() != n; {
 		if time.Now().After(deadline) {
-			t.Fatalf("%d items are queued, want %d", tn.proposer.QueuedItems(), n)
+			t.Fatalf("%d items are queued, want %d", tn.proposer.QueuedItemCount(), n)
 		}
 		runtime.Gosched()
 	}
@@ -44,9 +44,9 @@ func (tn *testNode) awaitQueued(t testing.TB, n int) {
 // awaitInFlight waits until n entries are in flight.
 func (tn *testNode) awaitInFlight(t testing.TB, n int) {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); tn.proposer.InFlight() != n; {
+	for deadline := time.Now().Add(2 * time.Minute); tn.proposer.InFlightEntryCount() != n; {
 		if time.Now().After(deadline) {
-			t.Fatalf("%d entries are in flight, want %d", tn.proposer.InFlight(), n)
+			t.Fatalf("%d entries are in flight, want %d", tn.proposer.InFlightEntryCount(), n)
 		}
 		runtime.Gosched()
 	}
@@ -100,7 +100,7 @@ func TestPropose(t *testing.T) {
 				t.Errorf("call %d is in entry %d, the first in %d", i, o.results[0].Index, index)
 			}
 		}
-		if got := strings.Join(r.machine.RecordedJobs(), " "); got != "first "+strings.Join(numberedPayloads(1, 100), " ") {
+		if got := strings.Join(r.machine.JobPayloads(), " "); got != "first "+strings.Join(numberedPayloads(1, 100), " ") {
 			t.Errorf("jobs %s", got)
 		}
 	})
@@ -121,7 +121,7 @@ func TestPropose(t *testing.T) {
 				t.Error(o.err)
 			}
 		}
-		if n := len(r.machine.RecordedJobs()); n != 1+2*minItemsToPipeline {
+		if n := len(r.machine.JobPayloads()); n != 1+2*minItemsToPipeline {
 			t.Errorf("%d jobs", n)
 		}
 	})
@@ -142,7 +142,7 @@ func TestPropose(t *testing.T) {
 		if len(results) != len(many) {
 			t.Fatalf("%d results", len(results))
 		}
-		jobs := r.machine.RecordedJobs()
+		jobs := r.machine.JobPayloads()
 		for i, res := range results {
 			if jobs[res.Job-1] != string(many[i].Command.(*command.Submit).Spec.Payload) {
 				t.Fatalf("result %d names job %d with payload %s", i, res.Job, jobs[res.Job-1])
@@ -161,7 +161,7 @@ func TestPropose(t *testing.T) {
 		if results[0].Index == results[1].Index || results[1].Index == results[2].Index {
 			t.Errorf("entries %d %d %d", results[0].Index, results[1].Index, results[2].Index)
 		}
-		if got := fmt.Sprint(r.machine.RecordedJobs()); got != "[1 "+big+" 2]" {
+		if got := fmt.Sprint(r.machine.JobPayloads()); got != "[1 "+big+" 2]" {
 			t.Errorf("jobs %.80s", got)
 		}
 	})
@@ -183,7 +183,7 @@ func TestPropose(t *testing.T) {
 		if o := <-stays; o.err != nil {
 			t.Error(o.err)
 		}
-		if got := fmt.Sprint(r.machine.RecordedJobs()); got != "[first stays]" {
+		if got := fmt.Sprint(r.machine.JobPayloads()); got != "[first stays]" {
 			t.Errorf("jobs %s", got)
 		}
 		if _, err := r.Propose(ctx, newSubmitItem("late")); !errors.Is(err, cause) {
@@ -222,13 +222,13 @@ func TestPropose(t *testing.T) {
 				t.Error(o.err)
 			}
 		}
-		if n := len(r.machine.RecordedJobs()); n != 5 {
+		if n := len(r.machine.JobPayloads()); n != 5 {
 			t.Errorf("%d jobs", n)
 		}
 	})
 
 	t.Run("before a term nothing is taken", func(t *testing.T) {
-		n, err := New(Config{ID: "a", Dir: t.TempDir(), Machine: machinetest.New(nil)})
+		n, err := New(Config{ID: "a", LogDir: t.TempDir(), Machine: machinetest.New(nil)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -329,7 +329,7 @@ func TestPropose(t *testing.T) {
 func TestMachineFailure(t *testing.T) {
 	t.Parallel()
 	m := machinetest.New(nil)
-	n, err := New(Config{ID: "n1", Dir: t.TempDir(), Machine: m, Log: newTestLogger(t)})
+	n, err := New(Config{ID: "n1", LogDir: t.TempDir(), Machine: m, Log: newTestLogger(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -355,7 +355,7 @@ func TestMachineFailure(t *testing.T) {
 func TestOnLeadershipErrorStopsNode(t *testing.T) {
 	t.Parallel()
 	n, err := New(Config{
-		ID: "n1", Dir: t.TempDir(), Machine: machinetest.New(nil), Log: newTestLogger(t),
+		ID: "n1", LogDir: t.TempDir(), Machine: machinetest.New(nil), Log: newTestLogger(t),
 		OnLeadership: func(context.Context, uint64) error { return errors.New("no schedule can be read") },
 	})
 	if err != nil {

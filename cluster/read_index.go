@@ -23,11 +23,11 @@ type readIndexBatcher struct {
 // readIndexRequest is one reader.
 type readIndexRequest struct {
 	index uint64
-	// term is that in which this node led, by the word of a majority after the question
+	// confirmedLeaderTerm is that in which this node led, by the word of a majority after the question
 	// was put; 0 when another node has answered.
-	term uint64
-	err  error
-	done chan struct{} // closed when index or err is there
+	confirmedLeaderTerm uint64
+	err                 error
+	done                chan struct{} // closed when index or err is there
 }
 
 func newReadIndexBatcher(deps nodeDeps) *readIndexBatcher {
@@ -63,18 +63,18 @@ const readIndexRoundTimeout = time.Second
 // readIndexViaLeader returns an index as ReadIndex does, which need not be applied here.
 func (rib *readIndexBatcher) readIndexViaLeader(ctx context.Context) (index uint64, err error) {
 	if rib.cfg.Peers == nil {
-		if rib.node.leaderTerm.Load() == 0 {
-			return 0, rib.node.lifecycle.unavailableError()
+		if rib.node.activeLeaderTerm.Load() == 0 {
+			return 0, rib.node.lifecycle.closedOrNotLeaderError()
 		}
-		index, _, err = rib.joinRound(ctx)
+		index, _, err = rib.awaitNextRound(ctx)
 		return index, err
 	}
-	if !rib.node.lifecycle.beginCall() {
+	if !rib.node.lifecycle.tryBeginInflightCall() {
 		return 0, job.ErrClosed
 	}
 	defer rib.node.lifecycle.inflightCalls.Done()
 	err = rib.node.retryWithLeader(ctx, rib.cfg.LeaderWaitTimeout, func(string) (err error) {
-		index, _, err = rib.joinRound(ctx)
+		index, _, err = rib.awaitNextRound(ctx)
 		return err
 	})
 	return index, err
@@ -84,18 +84,18 @@ func (rib *readIndexBatcher) readIndexViaLeader(ctx context.Context) (index uint
 // call: then no other node had led in a later one. It shares its question with those who
 // ask for an index.
 func (n *Node) ConfirmLeadership(ctx context.Context, term uint64) error {
-	if n.leaderTerm.Load() != term {
-		return n.lifecycle.unavailableError()
+	if n.activeLeaderTerm.Load() != term {
+		return n.lifecycle.closedOrNotLeaderError()
 	}
-	_, confirmedTerm, err := n.readIndexBatcher.joinRound(ctx)
+	_, confirmedTerm, err := n.readIndexBatcher.awaitNextRound(ctx)
 	if err == nil && confirmedTerm != term {
-		err = n.lifecycle.unavailableError()
+		err = n.lifecycle.closedOrNotLeaderError()
 	}
 	return err
 }
 
-// joinRound takes part in the next question.
-func (rib *readIndexBatcher) joinRound(ctx context.Context) (index, term uint64, err error) {
+// awaitNextRound takes part in the next question.
+func (rib *readIndexBatcher) awaitNextRound(ctx context.Context) (index, term uint64, err error) {
 	r := &readIndexRequest{done: make(chan struct{})}
 	select {
 	case rib.requests <- r:
@@ -106,7 +106,7 @@ func (rib *readIndexBatcher) joinRound(ctx context.Context) (index, term uint64,
 	}
 	select {
 	case <-r.done:
-		return r.index, r.term, r.err
+		return r.index, r.confirmedLeaderTerm, r.err
 	case <-ctx.Done():
 		return 0, 0, context.Cause(ctx)
 	}
@@ -135,7 +135,7 @@ func (rib *readIndexBatcher) run(ctx context.Context, r *raft.Raft) {
 			err = job.ErrClosed
 		}
 		for _, req := range waiting {
-			req.index, req.term, req.err = index, term, err
+			req.index, req.confirmedLeaderTerm, req.err = index, term, err
 			close(req.done)
 		}
 		clear(waiting)
@@ -146,7 +146,7 @@ func (rib *readIndexBatcher) run(ctx context.Context, r *raft.Raft) {
 // leads, else from the leader. Nothing is lost when it goes wrong: every error that
 // another attempt may not meet is job.ErrNotLeader.
 func (rib *readIndexBatcher) runRound(ctx context.Context, r *raft.Raft) (index, confirmedTerm uint64, err error) {
-	if term := rib.node.leaderTerm.Load(); term != 0 {
+	if term := rib.node.activeLeaderTerm.Load(); term != 0 {
 		index, err := rib.lastCommittedCommand(r)
 		if err != nil {
 			return 0, 0, err
@@ -158,7 +158,7 @@ func (rib *readIndexBatcher) runRound(ctx context.Context, r *raft.Raft) (index,
 	}
 	leader := rib.node.Leader()
 	if leader == "" || leader == rib.cfg.ID || rib.cfg.Peers == nil {
-		return 0, 0, rib.node.lifecycle.unavailableError()
+		return 0, 0, rib.node.lifecycle.closedOrNotLeaderError()
 	}
 	ctx, cancel := context.WithTimeout(ctx, readIndexRoundTimeout)
 	defer cancel()
@@ -202,8 +202,8 @@ func (rib *readIndexBatcher) lastCommittedCommand(r *raft.Raft) (uint64, error) 
 // for less: it counts nodes without a vote, and answers to what was sent before.
 func (rib *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, term uint64) error {
 	if rib.cfg.Peers == nil {
-		if err := r.VerifyLeader().Error(); err != nil || rib.node.leaderTerm.Load() != term {
-			return rib.node.lifecycle.unavailableError()
+		if err := r.VerifyLeader().Error(); err != nil || rib.node.activeLeaderTerm.Load() != term {
+			return rib.node.lifecycle.closedOrNotLeaderError()
 		}
 		return nil
 	}
@@ -211,7 +211,7 @@ func (rib *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, te
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	others, need := rib.otherVoters(r)
+	others, need := rib.otherVotersAndVotesNeeded(r)
 	confirmations := make(chan bool, len(others))
 	for _, id := range others {
 		wg.Go(func() { confirmations <- rib.peerConfirmsTerm(ctx, id, term) })
@@ -224,14 +224,14 @@ func (rib *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, te
 			need--
 		}
 	}
-	if need > 0 || rib.node.leaderTerm.Load() != term || r.CurrentTerm() != term {
-		return rib.node.lifecycle.unavailableError()
+	if need > 0 || rib.node.activeLeaderTerm.Load() != term || r.CurrentTerm() != term {
+		return rib.node.lifecycle.closedOrNotLeaderError()
 	}
 	return nil
 }
 
-// otherVoters returns the other voters, and how many of them make a majority with this node.
-func (rib *readIndexBatcher) otherVoters(r *raft.Raft) (others []string, need int) {
+// otherVotersAndVotesNeeded returns the other voters, and how many of them make a majority with this node.
+func (rib *readIndexBatcher) otherVotersAndVotesNeeded(r *raft.Raft) (others []string, need int) {
 	all, selfVote := 0, 0
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		switch {
@@ -247,13 +247,13 @@ func (rib *readIndexBatcher) otherVoters(r *raft.Raft) (others []string, need in
 }
 
 func (rib *readIndexBatcher) peerConfirmsTerm(ctx context.Context, id string, term uint64) bool {
-	remote, _, err := rib.fetchPeerTerm(ctx, id)
+	remote, _, err := rib.fetchPeerTermAndLastIndex(ctx, id)
 	return err == nil && remote <= term
 }
 
-// fetchPeerTerm asks another node for its term, in a later one of which it has not voted,
+// fetchPeerTermAndLastIndex asks another node for its term, in a later one of which it has not voted,
 // and the last entry of its log.
-func (rib *readIndexBatcher) fetchPeerTerm(ctx context.Context, id string) (term, last uint64, err error) {
+func (rib *readIndexBatcher) fetchPeerTermAndLastIndex(ctx context.Context, id string) (term, last uint64, err error) {
 	term, last, _, err = rib.fetchPeerEntryTerm(ctx, id, 0)
 	return term, last, err
 }
@@ -281,7 +281,7 @@ func (rib *readIndexBatcher) fetchPeerEntryTerm(ctx context.Context, id string, 
 func (rib *readIndexBatcher) handleGetTerm(_ context.Context, _ string, req []byte) ([]byte, error) {
 	r := rib.node.raft.Load()
 	if r == nil || rib.node.lifecycle.isClosed() {
-		return nil, rib.node.lifecycle.unavailableError()
+		return nil, rib.node.lifecycle.closedOrNotLeaderError()
 	}
 	b := msgp.AppendUint64(nil, r.CurrentTerm())
 	b = msgp.AppendUint64(b, r.LastIndex())
@@ -309,18 +309,18 @@ func (rib *readIndexBatcher) handleReadIndex(ctx context.Context, from string, b
 	if err := rib.node.awaitLeaderReady(ctx); err != nil {
 		return nil, err
 	}
-	r, term := rib.node.raft.Load(), rib.node.leaderTerm.Load()
-	if others, need := rib.otherVoters(r); need <= 1 && slices.Contains(others, from) && remote <= term {
+	r, term := rib.node.raft.Load(), rib.node.activeLeaderTerm.Load()
+	if others, need := rib.otherVotersAndVotesNeeded(r); need <= 1 && slices.Contains(others, from) && remote <= term {
 		index, err := rib.lastCommittedCommand(r)
 		if err != nil {
 			return nil, err
 		}
-		if r.CurrentTerm() != term || rib.node.leaderTerm.Load() != term {
-			return nil, rib.node.lifecycle.unavailableError()
+		if r.CurrentTerm() != term || rib.node.activeLeaderTerm.Load() != term {
+			return nil, rib.node.lifecycle.closedOrNotLeaderError()
 		}
 		return msgp.AppendUint64(nil, index), nil
 	}
-	index, _, err := rib.joinRound(ctx)
+	index, _, err := rib.awaitNextRound(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -28,23 +28,23 @@ type RecoveryResult struct {
 	ClusterID, PreviousClusterID string
 	// LastIndex is the last log entry that this node had, and LastEntryTime is when its latest
 	// command was committed. Anything that other nodes committed later is lost.
-	LastIndex uint64
-	Time      job.Time
+	LastIndex     uint64
+	LastEntryTime job.Time
 	// RemovedServers are the servers that are no members any more.
 	RemovedServers []api.Server
-	// MovedAside lists the new paths of the files and directories that could not be used.
-	MovedAside []string
+	// MovedAsidePaths lists the new paths of the files and directories that could not be used.
+	MovedAsidePaths []string
 }
 
 // RecoveryInspection describes the state from which Recover would continue.
 type RecoveryInspection struct {
-	// Term and LastUsableIndex identify the last usable entry, in the log or the database. Among the nodes of
+	// LastUsableTerm and LastUsableIndex identify the last usable entry, in the log or the database. Among the nodes of
 	// a cluster, the one with the highest term, and then the highest index, has the most recent data.
-	Term, Index uint64
+	LastUsableTerm, LastUsableIndex uint64
 	// OtherServers are the other members of the cluster, as far as this node knows.
 	OtherServers []api.Server
-	// LogProblem is the reason why Recover would move the log aside, or "" if the log is usable.
-	LogProblem string
+	// UnusableLogReason is the reason why Recover would move the log aside, or "" if the log is usable.
+	UnusableLogReason string
 	// Warnings are further reasons to prefer another node.
 	Warnings []string
 
@@ -62,7 +62,7 @@ func InspectForRecovery(cfg Config) (in RecoveryInspection, err error) {
 	if cfg, err = cfg.withDefaults(); err != nil {
 		return in, err
 	}
-	in.Index, in.Term = cfg.Machine.AppliedPosition()
+	in.LastUsableIndex, in.LastUsableTerm = cfg.Machine.AppliedPosition()
 	if _, conf := cfg.Machine.Configuration(); conf != nil {
 		in.setOtherServers(raft.DecodeConfiguration(conf).Servers, cfg.ID)
 	}
@@ -72,9 +72,9 @@ func InspectForRecovery(cfg Config) (in RecoveryInspection, err error) {
 		err = n.inspectLog(&in)
 	}
 	if isUnusableLog(err) {
-		in.LogProblem, err = err.Error(), nil
+		in.UnusableLogReason, err = err.Error(), nil
 	}
-	if err == nil && in.Index == 0 {
+	if err == nil && in.LastUsableIndex == 0 {
 		err = ErrNothingToRecover
 	}
 	return in, err
@@ -92,36 +92,36 @@ func (in *RecoveryInspection) setOtherServers(servers []raft.Server, self string
 // inspectLog advances in to the last entry that can be replayed onto the database. It returns a
 // unusableLogError if a new cluster cannot append to this log.
 func (n *Node) inspectLog(in *RecoveryInspection) error {
-	st, err := n.startup.readState()
+	st, err := n.startupChecker.readState()
 	if err != nil {
 		return err
 	}
-	if st.discardFlag > 0 {
+	if st.discardDatabaseFlag > 0 {
 		in.Warnings = append(in.Warnings, "This node found its database damaged or different from the majority's. Run `orrery cluster verify` after the recovery.")
 	}
 	if st.voteFloor != (logstore.Position{}) {
 		in.Warnings = append(in.Warnings, fmt.Sprintf("This node was fetching a new database from the leader. Before that, it had entry %d of term %d.", st.voteFloor.Index, st.voteFloor.Term))
 	}
-	p, err := n.startup.makePlan()
+	p, err := n.startupChecker.makePlan()
 	if err != nil {
 		return err
 	}
-	same, err := n.startup.entryHasTerm(st, st.appliedIndex, st.appliedTerm)
+	same, err := n.startupChecker.entryHasTerm(st, st.appliedIndex, st.appliedTerm)
 	if err != nil {
 		return err
 	}
-	if st.lastIndex > 0 && (p.wipeLog || !same || st.lastIndex < st.appliedIndex) {
-		return unusableLogErrorf("the log in %s is older than the database, which came from a snapshot", n.cfg.Dir)
+	if st.lastLogIndex > 0 && (p.wipeLog || !same || st.lastLogIndex < st.appliedIndex) {
+		return unusableLogErrorf("the log in %s is older than the database, which came from a snapshot", n.cfg.LogDir)
 	}
 	if last := n.logStore.LastIntactIndex(st.appliedIndex + 1); last > st.appliedIndex {
-		term, err := n.logStore.Term(last)
+		term, err := n.logStore.EntryTerm(last)
 		if err != nil {
 			return err
 		}
-		in.Index, in.Term, in.canReplayLog = last, term, true
+		in.LastUsableIndex, in.LastUsableTerm, in.canReplayLog = last, term, true
 	}
-	if last := n.logStore.LastIntactIndex(max(st.firstIndex, 1)); last < st.lastIndex {
-		return unusableLogErrorf("entry %d of the log in %s is damaged; the log ends at entry %d", last+1, n.cfg.Dir, st.lastIndex)
+	if last := n.logStore.LastIntactIndex(max(st.firstLogIndex, 1)); last < st.lastLogIndex {
+		return unusableLogErrorf("entry %d of the log in %s is damaged; the log ends at entry %d", last+1, n.cfg.LogDir, st.lastLogIndex)
 	}
 	others, err := n.otherServers()
 	if err == nil {
@@ -155,16 +155,16 @@ func Recover(ctx context.Context, cfg Config) (rec RecoveryResult, err error) {
 		}
 	}
 	rec.PreviousClusterID, rec.ClusterID = cmp.Or(former, cfg.Machine.ClusterID()), newClusterID()
-	rec.LastIndex, rec.RemovedServers = in.Index, in.OtherServers
-	if in.LogProblem != "" {
+	rec.LastIndex, rec.RemovedServers = in.LastUsableIndex, in.OtherServers
+	if in.UnusableLogReason != "" {
 		rec.LastIndex, _ = cfg.Machine.AppliedPosition() // the new log must continue the database without a gap
 		// Until initRecoveredCluster has finished, the node refuses to start with the new, empty log.
-		aside, err := moveLogAside(cfg.Dir)
+		aside, err := moveLogAside(cfg.LogDir)
 		if err != nil {
 			return rec, err
 		}
 		if aside != "" {
-			rec.MovedAside = append(rec.MovedAside, aside)
+			rec.MovedAsidePaths = append(rec.MovedAsidePaths, aside)
 		}
 		if err := cfg.failpoint("aside"); err != nil {
 			return rec, err
@@ -175,16 +175,16 @@ func Recover(ctx context.Context, cfg Config) (rec RecoveryResult, err error) {
 		return rec, err
 	}
 	defer n.Close()
-	rec.Time = cfg.Machine.LastEntryTime()
-	if err := n.startRecoveredCluster(ctx, &rec); err != nil {
+	rec.LastEntryTime = cfg.Machine.LastEntryTime()
+	if err := n.initRecoveredCluster(ctx, &rec); err != nil {
 		return rec, err
 	}
 	// These refer to the former cluster.
-	if err := errors.Join(n.logStore.Set(logstore.KeyRemoved, nil), n.logStore.SetUint64(logstore.KeyDiscardDatabase, 0), n.logStore.SetVoteFloor(logstore.Position{})); err != nil {
+	if err := errors.Join(n.logStore.Set(logstore.KeyRemovedFromCluster, nil), n.logStore.SetUint64(logstore.KeyDiscardDatabase, 0), n.logStore.SetVoteFloor(logstore.Position{})); err != nil {
 		return rec, err
 	}
 	n.log.WarnContext(ctx, "this node goes on alone; what the others had recorded after its last entry is lost",
-		obs.LogIndex(rec.LastIndex), slog.Time("recorded", rec.Time.Time()), obs.Count(len(rec.RemovedServers)))
+		obs.LogIndex(rec.LastIndex), slog.Time("recorded", rec.LastEntryTime.Time()), obs.Count(len(rec.RemovedServers)))
 	return rec, nil
 }
 
@@ -209,7 +209,7 @@ func replayLog(ctx context.Context, cfg Config, in RecoveryInspection) error {
 	defer n.Close()
 	m := cfg.Machine
 	applied, _ := m.AppliedPosition()
-	for i := applied + 1; i <= in.Index; i++ {
+	for i := applied + 1; i <= in.LastUsableIndex; i++ {
 		var l raft.Log
 		if err := n.logStore.GetLog(i, &l); err != nil {
 			return fmt.Errorf("read entry %d of the log: %w", i, err)
@@ -224,7 +224,7 @@ func replayLog(ctx context.Context, cfg Config, in RecoveryInspection) error {
 			return err
 		}
 	}
-	if in.LogProblem == "" {
+	if in.UnusableLogReason == "" {
 		return nil
 	}
 	index, conf := m.Configuration()
@@ -232,10 +232,10 @@ func replayLog(ctx context.Context, cfg Config, in RecoveryInspection) error {
 	return m.MarkSnapshot(ctx, fsm.SnapshotMarker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
 }
 
-// startRecoveredCluster starts the new cluster, with a new ID and this node as its only member, at a log index above
+// initRecoveredCluster starts the new cluster, with a new ID and this node as its only member, at a log index above
 // every number that the lost nodes can have issued. The log cannot have a gap, so this works like
 // the installation of a snapshot: one transaction moves the database, and then the log is dropped.
-func (n *Node) startRecoveredCluster(ctx context.Context, rec *RecoveryResult) error {
+func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) error {
 	term, err := n.logStore.Uint64OrZero(logstore.KeyCurrentTerm)
 	if err != nil {
 		return err
@@ -254,7 +254,7 @@ func (n *Node) startRecoveredCluster(ctx context.Context, rec *RecoveryResult) e
 	if err != nil {
 		return err
 	}
-	base, err := n.cfg.nextBaseIndex(rec.LastIndex)
+	base, err := n.cfg.logIndexAfterRestore(rec.LastIndex)
 	if err != nil {
 		return err
 	}
@@ -268,7 +268,7 @@ func (n *Node) startRecoveredCluster(ctx context.Context, rec *RecoveryResult) e
 		return err
 	}
 	// With this set, a start after a crash drops the old log instead of reporting that it was cut.
-	if err := n.logStore.SetUint64(logstore.KeyInstalledIndex, base); err != nil {
+	if err := n.logStore.SetUint64(logstore.KeyInstalledSnapshotIndex, base); err != nil {
 		return err
 	}
 	if err := n.cfg.failpoint("announced"); err != nil {
@@ -282,21 +282,21 @@ func (n *Node) startRecoveredCluster(ctx context.Context, rec *RecoveryResult) e
 		return err
 	}
 	n.cfg.Machine.StoreConfiguration(base, conf)
-	if err := n.snapshots.SetMarker(ctx, fsm.SnapshotMarker{Index: base, Term: term, ConfigurationIndex: base, Configuration: conf}); err != nil {
+	if err := n.snapshotStore.SetMarker(ctx, fsm.SnapshotMarker{Index: base, Term: term, ConfigurationIndex: base, Configuration: conf}); err != nil {
 		return err
 	}
 	if err := n.cfg.failpoint("marked"); err != nil {
 		return err
 	}
-	return errors.Join(n.logStore.DeleteAll(), n.startup.claimLog())
+	return errors.Join(n.logStore.DeleteAll(), n.startupChecker.recordLogOwner())
 }
 
 // ownAddress is where this node is, as the cluster knows it.
 func (n *Node) ownAddress() (raft.ServerAddress, error) {
-	if n.cfg.Address != "" {
-		return raft.ServerAddress(n.cfg.Address), nil
+	if n.cfg.RaftAddress != "" {
+		return raft.ServerAddress(n.cfg.RaftAddress), nil
 	}
-	conf, err := n.logStore.Configuration()
+	conf, err := n.logStore.LatestRaftConfiguration()
 	if err != nil {
 		return "", err
 	}

@@ -27,7 +27,7 @@ func recoverNode(t *testing.T, dir, id string, fault func(string) error) (Recove
 			t.Error(err)
 		}
 	}()
-	return Recover(t.Context(), Config{ID: id, Dir: filepath.Join(dir, "raft"), Machine: m, failpoint: fault})
+	return Recover(t.Context(), Config{ID: id, LogDir: filepath.Join(dir, "raft"), Machine: m, failpoint: fault})
 }
 
 func TestRecover(t *testing.T) {
@@ -46,7 +46,7 @@ func TestRecover(t *testing.T) {
 			for i := range 5 {
 				ids = append(ids, c.submitJob(t, 0, fmt.Sprint(50+i)))
 			}
-			c.verifyEqual(t)
+			c.verifyReplicasEqual(t)
 			old := c.node(0).Status().ClusterID
 			c.stop(t, 1)
 			lost := c.submitJob(t, 0, `"lost"`)
@@ -55,7 +55,7 @@ func TestRecover(t *testing.T) {
 			c.stop(t, 2)
 			if step != "" {
 				killed := errors.New("killed")
-				_, err := recoverNode(t, c.dirs[1], "n2", func(at string) error {
+				_, err := recoverNode(t, c.dataDirs[1], "n2", func(at string) error {
 					if at == step {
 						return killed
 					}
@@ -65,24 +65,24 @@ func TestRecover(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			rec, err := recoverNode(t, c.dirs[1], "n2", nil)
+			rec, err := recoverNode(t, c.dataDirs[1], "n2", nil)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if rec.PreviousClusterID != old && step != "marked" || rec.ClusterID == old || rec.ClusterID == "" || rec.LastIndex == 0 || rec.Time == 0 {
+			if rec.PreviousClusterID != old && step != "marked" || rec.ClusterID == old || rec.ClusterID == "" || rec.LastIndex == 0 || rec.LastEntryTime == 0 {
 				t.Errorf("%+v", rec)
 			}
 			if step == "" && len(rec.RemovedServers) != 2 {
 				t.Errorf("%+v", rec.RemovedServers)
 			}
 			c.initialVoters = nil
-			c.dirs[0], c.dirs[2] = t.TempDir(), t.TempDir()
+			c.dataDirs[0], c.dataDirs[2] = t.TempDir(), t.TempDir()
 			c.start(t, 1)
 			c.node(1).awaitLeadership(t)
 			if st := c.node(1).Status(); st.ClusterID != rec.ClusterID || len(st.Servers) != 1 {
 				t.Errorf("%+v", st)
 			}
-			if got := c.node(1).machine.appliedEntries.Load(); got != 0 {
+			if got := c.node(1).machine.appliedEntryCount.Load(); got != 0 {
 				t.Errorf("%d entries were replayed", got)
 			}
 			ids = append(ids, c.submitJob(t, 1, "55"))
@@ -92,7 +92,7 @@ func TestRecover(t *testing.T) {
 			c.addVoter(t, 0)
 			c.addVoter(t, 2)
 			ids = append(ids, c.submitJob(t, 0, "56"))
-			c.verifyEqual(t)
+			c.verifyReplicasEqual(t)
 			for k, id := range ids {
 				for i := range c.nodes {
 					j, err := c.node(i).machine.Job(t.Context(), id)
@@ -105,19 +105,19 @@ func TestRecover(t *testing.T) {
 			c.stop(t, 1)
 			c.submitJob(t, 0, "57")
 			c.start(t, 1)
-			c.verifyEqual(t)
+			c.verifyReplicasEqual(t)
 		})
 	}
 
 	run("a node starts after a recovery that was interrupted before the log was dropped", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, withShortLog)
 		before := c.submitJob(t, 0, "1")
-		c.verifyEqual(t)
+		c.verifyReplicasEqual(t)
 		for i := range c.nodes {
 			c.stop(t, i)
 		}
 		killed := errors.New("killed")
-		_, err := recoverNode(t, c.dirs[0], "n1", func(at string) error {
+		_, err := recoverNode(t, c.dataDirs[0], "n1", func(at string) error {
 			if at == "marked" {
 				return killed
 			}
@@ -138,24 +138,24 @@ func TestRecover(t *testing.T) {
 			c := newDBCluster(t, 3, 0, nil)
 			kept := c.submitJob(t, 0, "1")
 			c.submitJob(t, 0, "2")
-			c.verifyEqual(t)
+			c.verifyReplicasEqual(t)
 			for i := range c.nodes {
 				c.stop(t, i)
 			}
 			// Without a database, the log is the only copy of the first job.
-			dir := c.dirs[0]
+			dir := c.dataDirs[0]
 			if _, err := database.Quarantine(filepath.Join(dir, "db")); err != nil {
 				t.Fatal(err)
 			}
 			editLog(t, filepath.Join(dir, "raft"), func(s *offlineLog) {
 				var l raft.Log
 				for i := s.LastPosition().Index; i == s.LastPosition().Index || l.Type != raft.LogCommand; i-- {
-					if err := errors.Join(s.file.GetLog(i, &l), s.file.DeleteRange(i, i)); err != nil {
+					if err := errors.Join(s.rawBackend.GetLog(i, &l), s.rawBackend.DeleteRange(i, i)); err != nil {
 						t.Fatal(err)
 					}
 				}
 				l.Data = append(l.Data, 0)
-				if err := s.file.StoreLog(&l); err != nil {
+				if err := s.rawBackend.StoreLog(&l); err != nil {
 					t.Fatal(err)
 				}
 			})
@@ -197,11 +197,11 @@ func TestRecover(t *testing.T) {
 		for i := range c.nodes {
 			c.stop(t, i)
 		}
-		if _, err := database.Quarantine(filepath.Join(c.dirs[0], "db")); err != nil {
+		if _, err := database.Quarantine(filepath.Join(c.dataDirs[0], "db")); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {
-			if _, err := recoverNode(t, c.dirs[0], "n1", nil); !errors.Is(err, ErrNothingToRecover) {
+			if _, err := recoverNode(t, c.dataDirs[0], "n1", nil); !errors.Is(err, ErrNothingToRecover) {
 				t.Errorf("it says %v", err)
 			}
 			c.start(t, 0) // begins to wait for the others
@@ -218,14 +218,14 @@ func TestRecover(t *testing.T) {
 	run("a node of several doesn't start without the way to the others", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		c.submitJob(t, 0, "1")
-		c.verifyEqual(t)
+		c.verifyReplicasEqual(t)
 		c.stop(t, 0)
-		m, err := fsm.Open(t.Context(), fsm.Config{Dir: filepath.Join(c.dirs[0], "db")})
+		m, err := fsm.Open(t.Context(), fsm.Config{Dir: filepath.Join(c.dataDirs[0], "db")})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer m.Close()
-		n, err := New(Config{ID: "n1", Dir: filepath.Join(c.dirs[0], "raft"), Machine: m})
+		n, err := New(Config{ID: "n1", LogDir: filepath.Join(c.dataDirs[0], "raft"), Machine: m})
 		if err == nil {
 			n.Close()
 			t.Fatal("it started")

@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-func TestRemove(t *testing.T) {
+func TestRemoveMember(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "refuses what would stop the cluster", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)
@@ -172,7 +172,7 @@ func TestMembershipChangeIsVisibleToCaller(t *testing.T) {
 		w.submitJob("1")
 		for range 3 {
 			old := w.leader().cfg.ID
-			caller := w.node(w.pickOther(old))
+			caller := w.node(w.otherRunningNodeID(old))
 			if err := caller.Remove(t.Context(), old, false); err != nil {
 				t.Fatal(err)
 			}
@@ -184,7 +184,7 @@ func TestMembershipChangeIsVisibleToCaller(t *testing.T) {
 				t.Errorf("%s ended with %v", old, err)
 			}
 		}
-		to := w.pickOther(w.leader().cfg.ID)
+		to := w.otherRunningNodeID(w.leader().cfg.ID)
 		caller := w.leader()
 		if _, err := caller.TransferLeadership(t.Context(), to); err != nil || caller.Status().Leader != to {
 			t.Errorf("Transfer: %v, leader %s", err, caller.Status().Leader)
@@ -192,8 +192,8 @@ func TestMembershipChangeIsVisibleToCaller(t *testing.T) {
 	})
 }
 
-// pickOther returns a node that runs and isn't id.
-func (mc *memCluster) pickOther(id string) string {
+// otherRunningNodeID returns a node that runs and isn't id.
+func (mc *memCluster) otherRunningNodeID(id string) string {
 	for _, other := range mc.otherIDs(id) {
 		if mc.node(other) != nil {
 			return other
@@ -202,7 +202,7 @@ func (mc *memCluster) pickOther(id string) string {
 	return ""
 }
 
-func TestTransfer(t *testing.T) {
+func TestTransferLeadership(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "to a node that was named, or to the best", func(t *testing.T) {
 		w := newMemCluster(t, 3, nil)

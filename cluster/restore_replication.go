@@ -21,21 +21,21 @@ import (
 // can't take it after all, it gives up what it has restored: nobody else could lead, since
 // its log is the longest, and nothing that it proposes would be committed.
 
-// checkDiskSpace rejects a backup of the given size if a live node has no space for one more copy.
+// checkDiskSpaceOnAllNodes rejects a backup of the given size if a live node has no space for one more copy.
 // Followers need the space to receive the backup, and the leader needs it for the trial copy.
-func (re *restorer) checkDiskSpace(size int64) error {
+func (re *restorer) checkDiskSpaceOnAllNodes(size int64) error {
 	var full []string
 	check := func(id string, free, reserve int64) {
 		if need := backupfile.SpaceNeeded(size, reserve); free < need {
 			full = append(full, fmt.Sprintf("%s (%d MiB free) needs %d MiB", id, free>>20, disk.CeilMiB(need)))
 		}
 	}
-	if free, err := re.cfg.diskFree(re.cfg.Dir); err == nil {
-		check(re.cfg.ID, free, re.cfg.DiskReserve())
+	if free, err := re.cfg.measureDiskFree(re.cfg.LogDir); err == nil {
+		check(re.cfg.ID, free, re.cfg.DiskReserveBytes())
 	}
 	for _, f := range re.node.membership.Followers() {
-		if f.Alive && f.Report.DiskFree > 0 {
-			check(f.ID, f.Report.DiskFree, f.Report.DiskReserve)
+		if f.Alive && f.Report.DiskFreeBytes > 0 {
+			check(f.ID, f.Report.DiskFreeBytes, f.Report.DiskReserveBytes)
 		}
 	}
 	if len(full) == 0 {
@@ -48,13 +48,13 @@ func (re *restorer) checkDiskSpace(size int64) error {
 // Bounds on how long the leader waits while the others come no further with what it has
 // restored: a while, and longer for a large one, which is checked when all of it is there.
 const (
-	restoreStallTimeout        = time.Minute
-	restoreCheckBytesPerSecond = 16 << 20 // bytes
+	restoreStallTimeout       = time.Minute
+	backupCheckBytesPerSecond = 16 << 20 // bytes
 )
 
-// monitorReplication watches how the others take what this node has restored until ctx ends, which it
+// abandonRestoreIfStalled watches how the others take what this node has restored until ctx ends, which it
 // does when a majority has it or another node leads, and gives it up when they don't.
-func (re *restorer) monitorReplication(ctx context.Context, r *raft.Raft) {
+func (re *restorer) abandonRestoreIfStalled(ctx context.Context, r *raft.Raft) {
 	maxReceived, last := map[string]int64{}, time.Now() // how much each has had at best
 	tick := time.NewTicker(membership.PollInterval)
 	defer tick.Stop()
@@ -64,22 +64,22 @@ func (re *restorer) monitorReplication(ctx context.Context, r *raft.Raft) {
 			return
 		case <-tick.C:
 		}
-		marker := re.node.snapshots.MarkerPosition()
+		marker := re.node.snapshotStore.MarkerPosition()
 		restored, size := re.node.logStore.PendingRestore()
 		if restored == 0 || restored != marker.Index {
 			last = time.Now() // it is being put in place here
 			continue
 		}
-		voters, _ := re.node.readIndexBatcher.otherVoters(r)
+		voters, _ := re.node.readIndexBatcher.otherVotersAndVotesNeeded(r)
 		for _, id := range voters {
 			timeoutCtx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
 			rep, err := peers.CallJSON[membership.StatusReport](timeoutCtx, re.cfg.Peers, id, membership.MethodStatus, struct{}{})
 			cancel()
-			if err == nil && rep.Installing != nil && rep.Installing.Bytes > maxReceived[id] {
-				maxReceived[id], last = rep.Installing.Bytes, time.Now()
+			if err == nil && rep.SnapshotProgress != nil && rep.SnapshotProgress.Bytes > maxReceived[id] {
+				maxReceived[id], last = rep.SnapshotProgress.Bytes, time.Now()
 			}
 		}
-		if time.Since(last) < restoreStallTimeout+time.Duration(size/restoreCheckBytesPerSecond)*time.Second || ctx.Err() != nil || r.State() != raft.Leader {
+		if time.Since(last) < restoreStallTimeout+time.Duration(size/backupCheckBytesPerSecond)*time.Second || ctx.Err() != nil || r.State() != raft.Leader {
 			continue
 		}
 		re.log.ErrorContext(ctx, "no majority takes the backup that was restored here, it is given up", obs.LogIndex(marker.Index), obs.Elapsed(time.Since(last)))
@@ -96,7 +96,7 @@ func (re *restorer) awaitRestoreCommitted(ctx context.Context, r *raft.Raft) boo
 	}
 	monitorCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go re.monitorReplication(monitorCtx, r)
+	go re.abandonRestoreIfStalled(monitorCtx, r)
 	if !re.node.leaderLoop.awaitBarrier(ctx, r) {
 		return false
 	}

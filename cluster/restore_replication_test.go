@@ -23,7 +23,7 @@ func TestRestoreWithoutDiskSpace(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var full atomic.Int32 // the node without room, counted from 1
 			c := newDBCluster(t, 3, 0, func(i int, cfg *Config) {
-				cfg.diskFree = func(dir string) (int64, error) {
+				cfg.measureDiskFree = func(dir string) (int64, error) {
 					if int(full.Load()) == i+1 {
 						return 20 << 20, nil
 					}
@@ -36,7 +36,7 @@ func TestRestoreWithoutDiskSpace(t *testing.T) {
 					return disk.OK
 				}
 			})
-			path, before, after := makeBackup(t, c)
+			path, before, after := backUpBetweenSubmissions(t, c)
 			l := c.leader(t)
 			other := (l + 1) % 3
 			full.Store(int32(other + 1)) //nolint:gosec // small
@@ -66,16 +66,16 @@ func TestRestoreWithoutDiskSpace(t *testing.T) {
 	t.Run("is given up when no other node can take it", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newDBCluster(t, 3, 0, nil)
-			path, before, after := makeBackup(t, c)
+			path, before, after := backUpBetweenSubmissions(t, c)
 			l := c.leader(t)
-			dir := func(i int) string { return filepath.Join(c.dirs[i], "raft", "snapshots") }
+			dir := func(i int) string { return filepath.Join(c.dataDirs[i], "raft", "snapshots") }
 			for i := range c.nodes {
 				if i != l {
 					mustSucceed(t, os.Remove(dir(i))) // nothing can be received
 				}
 			}
 			old := c.node(l)
-			old.expectError = true
+			old.expectRunError = true
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 			defer cancel()
 			if _, err := old.Restore(ctx, path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
@@ -94,7 +94,7 @@ func TestRestoreWithoutDiskSpace(t *testing.T) {
 				mustSucceed(t, os.MkdirAll(dir(i), 0o700))
 			}
 			c.start(t, l)
-			c.verifyEqual(t)
+			c.verifyReplicasEqual(t)
 			for _, id := range append(append(before, after...), more) {
 				if _, err := c.node(l).machine.Job(t.Context(), id); err != nil {
 					t.Errorf("job %d: %v", id, err)
@@ -109,10 +109,10 @@ func TestRestoreRespectsDiskReserveOfEveryNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var reserves [3]atomic.Int64
 		c := newDBCluster(t, 3, 0, func(i int, cfg *Config) {
-			cfg.diskFree = func(string) (int64, error) { return 64 << 20, nil }
-			cfg.DiskReserve = reserves[i].Load
+			cfg.measureDiskFree = func(string) (int64, error) { return 64 << 20, nil }
+			cfg.DiskReserveBytes = reserves[i].Load
 		})
-		path, _, _ := makeBackup(t, c)
+		path, _, _ := backUpBetweenSubmissions(t, c)
 		for i := range reserves {
 			reserves[i].Store(4 * 64 << 20)
 			time.Sleep(time.Second) // until the leader has the node's report

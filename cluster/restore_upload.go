@@ -19,9 +19,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 )
 
-// methodRestore brings a backup to the leader, in pieces; the last one has it
+// methodUploadRestoreChunk brings a backup to the leader, in pieces; the last one has it
 // restored.
-const methodRestore = "cluster.restore"
+const methodUploadRestoreChunk = "cluster.restore"
 
 const (
 	// uploadChunkBytes is how much of a backup one request carries, in bytes.
@@ -32,59 +32,59 @@ const (
 
 // uploadChunk is a part of a backup on its way to the leader.
 type uploadChunk struct {
-	// ID tells one upload from another.
-	ID string `json:"id"`
-	// Size is the size of the whole file, and Offset is the position of Data in it.
-	Size   int64  `json:"size"`
-	Offset int64  `json:"offset"`
-	Data   []byte `json:"data,omitempty"`
+	// UploadID tells one upload from another.
+	UploadID string `json:"id"`
+	// TotalBytes is the size of the whole file, and Offset is the position of Data in it.
+	TotalBytes int64  `json:"size"`
+	Offset     int64  `json:"offset"`
+	Data       []byte `json:"data,omitempty"`
 	// SHA256 is the SHA-256 of the whole file, in the last piece only.
 	SHA256 string `json:"sum,omitempty"`
-	// Options is with the last piece, too.
-	Options RestoreOptions `json:"how,omitzero"`
+	// RestoreOptions is with the last piece, too.
+	RestoreOptions RestoreOptions `json:"how,omitzero"`
 }
 
 // uploadReply is the reply to an uploadChunk.
 type uploadReply struct {
-	// Index is where the log is after the restore; 0 as long as pieces are missing.
-	Index uint64 `json:"index,omitempty"`
-	// Anomalies is the number of anomalies in the restored backup.
-	Anomalies int `json:"anomalies,omitempty"`
+	// AppliedIndex is where the log is after the restore; 0 as long as pieces are missing.
+	AppliedIndex uint64 `json:"index,omitempty"`
+	// AnomalyCount is the number of anomalies in the restored backup.
+	AnomalyCount int `json:"anomalies,omitempty"`
 }
 
 // backupUpload is the backup that a leader is receiving. There is one at a time.
 type backupUpload struct {
-	mu        sync.Mutex
-	id        string
-	file      *os.File
-	hasher    hash.Hash
-	offset    int64
-	idleTimer *time.Timer
+	mu            sync.Mutex
+	id            string
+	file          *os.File
+	hasher        hash.Hash
+	receivedBytes int64
+	idleTimer     *time.Timer
 }
 
 func (re *restorer) restoreHandlers() map[string]Handler {
-	return map[string]Handler{methodRestore: peers.JSONHandler(re.handleUploadChunk)}
+	return map[string]Handler{methodUploadRestoreChunk: peers.JSONHandler(re.handleUploadChunk)}
 }
 
-// sendBackup sends a backup to the leader and has it restored. It returns the index
+// uploadBackupToLeader sends a backup to the leader and has it restored. It returns the index
 // behind it.
-func (re *restorer) sendBackup(ctx context.Context, leader, path string, info backupfile.Info, opts RestoreOptions) (uploadReply, error) {
+func (re *restorer) uploadBackupToLeader(ctx context.Context, leader, path string, info backupfile.Info, opts RestoreOptions) (uploadReply, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return uploadReply{}, job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%v)", path, err)
 	}
 	defer f.Close()
 	sum := sha256.New()
-	p := uploadChunk{ID: rand.Text(), Size: info.Size, Data: make([]byte, uploadChunkBytes)}
+	p := uploadChunk{UploadID: rand.Text(), TotalBytes: info.Size, Data: make([]byte, uploadChunkBytes)}
 	buffer := p.Data
-	for p.Offset < p.Size {
+	for p.Offset < p.TotalBytes {
 		k, err := io.ReadFull(f, buffer)
 		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
 			return uploadReply{}, fmt.Errorf("read the backup: %w", err)
 		}
 		p.Data = buffer[:k]
 		sum.Write(p.Data)
-		if _, err := peers.CallJSON[uploadReply](ctx, re.cfg.Peers, leader, methodRestore, p); err != nil {
+		if _, err := peers.CallJSON[uploadReply](ctx, re.cfg.Peers, leader, methodUploadRestoreChunk, p); err != nil {
 			if job.KindOf(err) == job.Unknown { // nothing was restored by a piece alone
 				err = job.Errorf(job.Unavailable, codeUnreachable, "the leader was lost while the backup was sent to it")
 			}
@@ -92,29 +92,29 @@ func (re *restorer) sendBackup(ctx context.Context, leader, path string, info ba
 		}
 		p.Offset += int64(k)
 	}
-	p.Options = opts
+	p.RestoreOptions = opts
 	p.Data, p.SHA256 = nil, hex.EncodeToString(sum.Sum(nil))
-	return peers.CallJSON[uploadReply](ctx, re.cfg.Peers, leader, methodRestore, p)
+	return peers.CallJSON[uploadReply](ctx, re.cfg.Peers, leader, methodUploadRestoreChunk, p)
 }
 
 // handleUploadChunk takes a piece of a backup from another node.
 func (re *restorer) handleUploadChunk(ctx context.Context, _ string, p uploadChunk) (uploadReply, error) {
-	if re.node.leaderTerm.Load() == 0 {
+	if re.node.activeLeaderTerm.Load() == 0 {
 		return uploadReply{}, job.ErrNotLeader
 	}
 	if p.SHA256 == "" {
-		return uploadReply{}, re.upload.writeChunk(re.node.snapshots, &p)
+		return uploadReply{}, re.incomingUpload.writeChunk(re.node.snapshotStore, &p)
 	}
-	path, err := re.upload.finish(&p)
+	path, err := re.incomingUpload.finish(&p)
 	if err != nil {
 		return uploadReply{}, err
 	}
-	anomalies, err := re.restoreOnLeader(ctx, path, p.Options)
+	anomalies, err := re.restoreOnLeader(ctx, path, p.RestoreOptions)
 	if err != nil {
 		return uploadReply{}, err
 	}
 	applied, _ := re.cfg.Machine.AppliedPosition()
-	return uploadReply{Index: applied, Anomalies: anomalies}, nil
+	return uploadReply{AppliedIndex: applied, AnomalyCount: anomalies}, nil
 }
 
 func (u *backupUpload) writeChunk(s *snapshot.Store, p *uploadChunk) error {
@@ -122,19 +122,19 @@ func (u *backupUpload) writeChunk(s *snapshot.Store, p *uploadChunk) error {
 	defer u.mu.Unlock()
 	switch {
 	case p.Offset == 0 && u.id == "":
-		f, err := s.CreateBackupFile(p.Size)
+		f, err := s.CreateBackupFile(p.TotalBytes)
 		if err != nil {
 			return err
 		}
-		u.id, u.file, u.hasher, u.offset = p.ID, f, sha256.New(), 0
-		u.idleTimer = time.AfterFunc(uploadIdleTimeout, func() { u.expire(p.ID) })
-	case u.id != "" && u.id != p.ID:
+		u.id, u.file, u.hasher, u.receivedBytes = p.UploadID, f, sha256.New(), 0
+		u.idleTimer = time.AfterFunc(uploadIdleTimeout, func() { u.discardIdleUpload(p.UploadID) })
+	case u.id != "" && u.id != p.UploadID:
 		return job.Errorf(job.Conflict, "restore_running", "another backup is being sent to the leader at the moment").WithHint("try again in a minute")
-	case u.id == "" || p.Offset != u.offset:
+	case u.id == "" || p.Offset != u.receivedBytes:
 		return job.Errorf(job.Unavailable, "restore_interrupted", "the backup did not reach the leader in one piece").WithHint("try again")
 	}
 	u.idleTimer.Reset(uploadIdleTimeout)
-	if u.offset+int64(len(p.Data)) > p.Size {
+	if u.receivedBytes+int64(len(p.Data)) > p.TotalBytes {
 		u.discard()
 		return job.Errorf(job.Invalid, "backup_damaged", "more came than was announced")
 	}
@@ -143,7 +143,7 @@ func (u *backupUpload) writeChunk(s *snapshot.Store, p *uploadChunk) error {
 		return err
 	}
 	u.hasher.Write(p.Data)
-	u.offset += int64(len(p.Data))
+	u.receivedBytes += int64(len(p.Data))
 	return nil
 }
 
@@ -151,8 +151,8 @@ func (u *backupUpload) writeChunk(s *snapshot.Store, p *uploadChunk) error {
 func (u *backupUpload) finish(p *uploadChunk) (path string, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.id == "" || u.id != p.ID || u.offset != p.Size || hex.EncodeToString(u.hasher.Sum(nil)) != p.SHA256 {
-		if u.id == p.ID {
+	if u.id == "" || u.id != p.UploadID || u.receivedBytes != p.TotalBytes || hex.EncodeToString(u.hasher.Sum(nil)) != p.SHA256 {
+		if u.id == p.UploadID {
 			u.discard()
 		}
 		return "", job.Errorf(job.Unavailable, "restore_interrupted", "the backup did not reach the leader in one piece").WithHint("try again")
@@ -164,8 +164,8 @@ func (u *backupUpload) finish(p *uploadChunk) (path string, err error) {
 	return path, err
 }
 
-// expire drops an upload that doesn't go on.
-func (u *backupUpload) expire(id string) {
+// discardIdleUpload drops an upload that doesn't go on.
+func (u *backupUpload) discardIdleUpload(id string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.id == id {

@@ -13,27 +13,27 @@ import (
 // TestRestoreSucceedsWhenRetried follows the "try again" hint of each error that interrupts an upload.
 func TestRestoreSucceedsWhenRetried(t *testing.T) {
 	t.Parallel()
-	first := uploadChunk{ID: "other", Size: 2, Data: []byte{1}}
+	first := uploadChunk{UploadID: "other", TotalBytes: 2, Data: []byte{1}}
 	for _, tt := range []struct {
 		name   string
 		pieces []uploadChunk // the last one is rejected
 		code   string
 		wait   time.Duration
 	}{
-		{"another upload is running", []uploadChunk{first, {ID: "second", Size: 2, Data: []byte{1}}}, "restore_running", time.Minute},
-		{"the leader never received the start", []uploadChunk{{ID: "other", Size: 2, Offset: 1, Data: []byte{1}}}, "restore_interrupted", 0},
-		{"the end arrives too early", []uploadChunk{first, {ID: "other", Size: 2, Offset: 1, SHA256: "00"}}, "restore_interrupted", 0},
+		{"another upload is running", []uploadChunk{first, {UploadID: "second", TotalBytes: 2, Data: []byte{1}}}, "restore_running", time.Minute},
+		{"the leader never received the start", []uploadChunk{{UploadID: "other", TotalBytes: 2, Offset: 1, Data: []byte{1}}}, "restore_interrupted", 0},
+		{"the end arrives too early", []uploadChunk{first, {UploadID: "other", TotalBytes: 2, Offset: 1, SHA256: "00"}}, "restore_interrupted", 0},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newDBCluster(t, 3, 0, nil)
-				path, before, after := makeBackup(t, c)
+				path, before, after := backUpBetweenSubmissions(t, c)
 				leader := c.leader(t)
 				follower := (leader + 1) % 3
 				var err error
 				for _, p := range tt.pieces {
 					mustSucceed(t, err)
-					_, err = peers.CallJSON[uploadReply](t.Context(), dbPeers{c, follower}, string(dbNodeID(leader)), methodRestore, p)
+					_, err = peers.CallJSON[uploadReply](t.Context(), dbPeers{c, follower}, string(dbNodeID(leader)), methodUploadRestoreChunk, p)
 				}
 				if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != tt.code {
 					t.Fatalf("got %v, want %s", err, tt.code)

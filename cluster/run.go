@@ -26,27 +26,27 @@ func (n *Node) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	n.lifecycle.mu.Lock()
-	if n.lifecycle.closed || n.lifecycle.stop != nil {
+	if n.lifecycle.closed || n.lifecycle.cancelRun != nil {
 		n.lifecycle.mu.Unlock()
 		return job.ErrClosed
 	}
-	n.lifecycle.stop = stop
+	n.lifecycle.cancelRun = stop
 	n.lifecycle.mu.Unlock()
-	n.ctx.Store(&ctx)
+	n.storedRunCtx.Store(&ctx)
 	defer context.AfterFunc(n.lifecycle.failureCtx, stop)()
 
 	stopWatchdog := n.logStore.StartWatchdog(n.lifecycle.failureCtx, n.cfg.WatchdogTimeout, n.log)
 	err := n.run(ctx)
 
 	n.proposer.Shutdown(job.ErrClosed)
-	if n.lifecycle.logLeftOpen {
+	if n.lifecycle.skipLogClose {
 		n.proposer.AbortInFlight()
 	} else {
 		n.closeLog()
 	}
 	stopWatchdog()
 	n.lifecycle.mu.Lock()
-	n.lifecycle.closed, n.lifecycle.stop = true, nil
+	n.lifecycle.closed, n.lifecycle.cancelRun = true, nil
 	n.lifecycle.mu.Unlock()
 	close(n.lifecycle.done)
 	if cause := context.Cause(n.lifecycle.failureCtx); cause != nil {
@@ -59,14 +59,14 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 func (n *Node) run(ctx context.Context) error {
-	if err := n.snapshots.ResetDir(); err != nil {
+	if err := n.snapshotStore.ResetDir(); err != nil {
 		return err
 	}
-	if err := n.startup.executePlan(ctx, n.startup.plan); err != nil {
+	if err := n.startupChecker.executePlan(ctx, n.startupChecker.plan); err != nil {
 		return err
 	}
 	applied, _ := n.cfg.Machine.AppliedPosition()
-	last, err := n.startup.lastCommandIndex(applied)
+	last, err := n.startupChecker.lastCommandIndex(applied)
 	if err != nil {
 		return err
 	}
@@ -93,12 +93,12 @@ func (n *Node) run(ctx context.Context) error {
 	defer cancelLate()
 	work.Go(func() { n.readIndexBatcher.run(lateCtx, r) })
 	work.Go(func() { n.watchLeader(lateCtx, r) })
-	work.Go(func() { n.admission.watchFollowers(lateCtx) })
+	work.Go(func() { n.admission.runAdmissionChecks(lateCtx) })
 	if n.cfg.Peers != nil {
 		work.Go(func() { n.commitNotifier.run(lateCtx, r) })
-		work.Go(func() { n.divergence.run(ctx) })
+		work.Go(func() { n.divergenceDetector.run(ctx) })
 	}
-	n.electSoleVoter(r)
+	n.electSelfIfSoleVoter(r)
 
 	<-ctx.Done()
 	n.resignAndDrain(r, termDone)
@@ -123,11 +123,11 @@ func (n *Node) run(ctx context.Context) error {
 		return err
 	case <-n.lifecycle.diskHung:
 	case <-limit.C:
-		n.lifecycle.logLeftOpen = true
+		n.lifecycle.skipLogClose = true
 		n.log.Error("something of this node did not end when it was told to; what everything waits for", obs.Stacks(goroutineStacks()))
 		return fmt.Errorf("the node could not stop within %s", raftShutdownTimeout)
 	}
-	n.lifecycle.logLeftOpen = true
+	n.lifecycle.skipLogClose = true
 	return nil
 }
 
@@ -138,7 +138,7 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 	conf.LocalID = raft.ServerID(n.cfg.ID)
 	conf.HeartbeatTimeout = n.cfg.HeartbeatTimeout
 	conf.ElectionTimeout = n.cfg.ElectionTimeout
-	conf.LeaderLeaseTimeout = n.cfg.LeaseTimeout
+	conf.LeaderLeaseTimeout = n.cfg.LeaderLeaseTimeout
 	conf.MaxAppendEntries = n.cfg.MaxAppendEntries
 	conf.BatchApplyCh = true
 	conf.NoSnapshotRestoreOnStart = true // the database is there
@@ -148,7 +148,7 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 	conf.TrailingLogs = n.cfg.TrailingLogs
 	conf.ShutdownOnRemove = false
 	conf.Logger = raftlog.New(n.log, "raft")
-	r, err := raft.NewRaft(conf, n.applier, n.logCache, n.logStore, n.snapshots, n.transport)
+	r, err := raft.NewRaft(conf, n.applier, n.logCache, n.logStore, n.snapshotStore, n.transport)
 	if err != nil {
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
@@ -157,9 +157,9 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 	return r, nil
 }
 
-// electSoleVoter makes the only voter the leader without waiting for a heartbeat that
+// electSelfIfSoleVoter makes the only voter the leader without waiting for a heartbeat that
 // nobody could send: it tells itself what a leader that resigns tells its successor.
-func (n *Node) electSoleVoter(r *raft.Raft) {
+func (n *Node) electSelfIfSoleVoter(r *raft.Raft) {
 	voters, isVoter := 0, false
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		if s.Suffrage == raft.Voter {

@@ -29,20 +29,20 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 			if err := n.takeSnapshot(n.raft.Load()); err != nil {
 				t.Fatal(err)
 			}
-			if st := n.Status(); st.LogFirst < 100 {
-				t.Fatalf("the log of %s still starts at %d", id, st.LogFirst)
+			if st := n.Status(); st.FirstLogIndex < 100 {
+				t.Fatalf("the log of %s still starts at %d", id, st.FirstLogIndex)
 			}
 		}
 		for i := range 60 {
 			w.submitJob(numberedPayloads(300+i, 300+i)[0])
 			time.Sleep(time.Second)
 		}
-		if c := w.snapshotCopies(here...); c != 0 {
+		if c := w.countSnapshotCopies(here...); c != 0 {
 			t.Errorf("%d copies were made for nobody", c)
 		}
 		w.start(offline)
 		w.awaitConvergence(offline)
-		if c := w.snapshotCopies(here...); c != 1 {
+		if c := w.countSnapshotCopies(here...); c != 1 {
 			t.Errorf("%d copies were made", c)
 		}
 		// And it joins in again for good.
@@ -107,17 +107,17 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 		w.start("n2")
 		w.awaitVoters("n1", "n2")
 		w.awaitConvergence("n2")
-		if c := w.snapshotCopies("n1"); c != 1 {
+		if c := w.countSnapshotCopies("n1"); c != 1 {
 			t.Errorf("%d copies were made", c)
 		}
 	})
 }
 
-func (mc *memCluster) snapshotCopies(ids ...string) (c int) {
+func (mc *memCluster) countSnapshotCopies(ids ...string) (c int) {
 	for _, id := range ids {
 		m := mc.node(id).machine
 		m.Mu.Lock()
-		c += m.Copies
+		c += m.DatabaseCopyCount
 		m.Mu.Unlock()
 	}
 	return c

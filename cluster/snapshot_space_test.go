@@ -17,7 +17,7 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 		var reserve atomic.Int64
 		w := newMemCluster(t, 3, func(cfg *Config) {
 			cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 1, 1<<40, time.Hour
-			cfg.DiskReserve = reserve.Load
+			cfg.DiskReserveBytes = reserve.Load
 		})
 		w.submitJob("0")
 		all := []string{"n1", "n2", "n3"}
@@ -38,7 +38,7 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 		failCopies(&disk.SpaceError{Free: 30 << 20, Size: 100 << 20, MinFree: 16 << 20})
 		w.start(offline)
 		time.Sleep(20 * time.Second)
-		if n := w.snapshotCopies(leader.cfg.ID); n < 2 || n > 5 {
+		if n := w.countSnapshotCopies(leader.cfg.ID); n < 2 || n > 5 {
 			t.Errorf("the leader tried to copy the database %d times in 20 seconds", n)
 		}
 		if got := leader.statusReport().DiskProblem; !strings.Contains(got, "(30 MiB free, 116 MiB needed); add disk space") {
@@ -63,11 +63,11 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 	})
 }
 
-func TestRestoreMovesConsumedFile(t *testing.T) {
+func TestRestoreMovesFileWhenAllowed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
-		path, before, after := makeBackup(t, c)
+		path, before, after := backUpBetweenSubmissions(t, c)
 		if _, err := c.node(c.leader(t)).Restore(t.Context(), path, RestoreOptions{MayMoveFile: true}); err != nil {
 			t.Fatal(err)
 		}

@@ -27,13 +27,13 @@ const (
 )
 
 // stageActivity records when one goroutine enters and leaves a stage. The count is odd inside the stage.
-type stageActivity struct{ count atomic.Uint64 }
+type stageActivity struct{ enterLeaveCount atomic.Uint64 }
 
-func (a *stageActivity) enter() { a.count.Add(1) }
-func (a *stageActivity) leave() { a.count.Add(1) }
+func (a *stageActivity) enter() { a.enterLeaveCount.Add(1) }
+func (a *stageActivity) leave() { a.enterLeaveCount.Add(1) }
 
 func (a *stageActivity) sample() (progress uint64, busy bool) {
-	n := a.count.Load()
+	n := a.enterLeaveCount.Load()
 	return n, n%2 == 1
 }
 
@@ -41,25 +41,25 @@ func (a *stageActivity) sample() (progress uint64, busy bool) {
 type writeStage struct {
 	// stallMessage is reported when the stage is stuck.
 	stallMessage string
-	// sample returns a number that changes when the stage makes progress, and whether it has work.
-	sample func() (progress uint64, busy bool)
+	// sampleProgress returns a number that changes when the stage makes progress, and whether it has work.
+	sampleProgress func() (progress uint64, busy bool)
 
-	lastProgress                      uint64
-	stalledChecks, stalledFlushChecks int // without progress: outside and during a flush
+	lastProgress                            uint64
+	stalledChecks, stalledChecksDuringFlush int // without progress: outside and during a flush
 }
 
 // checkStuck takes a sample and reports whether the stage has exceeded a limit.
 func (s *writeStage) checkStuck(flushing bool) bool {
-	progress, busy := s.sample()
+	progress, busy := s.sampleProgress()
 	switch {
 	case !busy || progress != s.lastProgress:
-		s.lastProgress, s.stalledChecks, s.stalledFlushChecks = progress, 0, 0
+		s.lastProgress, s.stalledChecks, s.stalledChecksDuringFlush = progress, 0, 0
 	case flushing:
-		s.stalledFlushChecks++
+		s.stalledChecksDuringFlush++
 	default:
 		s.stalledChecks++
 	}
-	return s.stalledChecks >= maxStalledChecks || s.stalledChecks+s.stalledFlushChecks >= maxStalledChecksWithFlush
+	return s.stalledChecks >= maxStalledChecks || s.stalledChecks+s.stalledChecksDuringFlush >= maxStalledChecksWithFlush
 }
 
 // stallDetector finds out when this node's write path is stuck. Raft cannot: heartbeats continue,
@@ -69,13 +69,13 @@ func (s *writeStage) checkStuck(flushing bool) bool {
 // log store has its own deadline for disk writes.
 type stallDetector struct {
 	nodeDeps
-	applying, preparing, completing, endingTerm stageActivity
+	applyActivity, prepareActivity, resultCallbackActivity, termShutdownActivity stageActivity
 
 	stallCause atomic.Pointer[string] // the cause, or nil
 }
 
-// cause describes why the write path is stuck. It returns "" if it is not.
-func (d *stallDetector) cause() string {
+// currentStallCause describes why the write path is stuck. It returns "" if it is not.
+func (d *stallDetector) currentStallCause() string {
 	if cause := d.stallCause.Load(); cause != nil {
 		return *cause
 	}
@@ -85,17 +85,17 @@ func (d *stallDetector) cause() string {
 // stages lists the stages. Those that others may wait for come first, so that the cause is reported.
 func (d *stallDetector) stages() []writeStage {
 	return []writeStage{
-		{stallMessage: "applying a log entry does not finish", sample: func() (uint64, bool) {
-			batches, busy := d.applying.sample()
+		{stallMessage: "applying a log entry does not finish", sampleProgress: func() (uint64, bool) {
+			batches, busy := d.applyActivity.sample()
 			applied, _ := d.cfg.Machine.AppliedPosition() // advances within a batch
 			return batches + applied, busy
 		}},
-		{stallMessage: "preparing a log entry does not finish", sample: d.preparing.sample},
-		{stallMessage: "processing the results of a log entry does not finish", sample: d.completing.sample},
-		{stallMessage: "the leader services of the previous term do not stop", sample: d.endingTerm.sample},
-		{stallMessage: "the proposer does not take queued commands", sample: func() (uint64, bool) {
-			entries, _ := d.preparing.sample()
-			return entries, d.node.proposer.QueuedItems() > 0 && d.node.proposer.InFlight() == 0
+		{stallMessage: "preparing a log entry does not finish", sampleProgress: d.prepareActivity.sample},
+		{stallMessage: "processing the results of a log entry does not finish", sampleProgress: d.resultCallbackActivity.sample},
+		{stallMessage: "the leader services of the previous term do not stop", sampleProgress: d.termShutdownActivity.sample},
+		{stallMessage: "the proposer does not take queued commands", sampleProgress: func() (uint64, bool) {
+			entries, _ := d.prepareActivity.sample()
+			return entries, d.node.proposer.QueuedItemCount() > 0 && d.node.proposer.InFlightEntryCount() == 0
 		}},
 	}
 }
@@ -126,7 +126,7 @@ func (d *stallDetector) run(ctx context.Context, r *raft.Raft) {
 }
 
 func (d *stallDetector) setCause(ctx context.Context, cause string) {
-	switch previous := d.cause(); cause {
+	switch previous := d.currentStallCause(); cause {
 	case previous:
 	case "":
 		d.stallCause.Store(nil)
@@ -148,26 +148,26 @@ func (d *stallDetector) stepDown(ctx context.Context, r *raft.Raft) {
 
 // monitoredPrepare calls Config.PrepareEntry and records its activity.
 func (d *stallDetector) monitoredPrepare(items []command.Item) func([]command.Result, error) {
-	d.preparing.enter()
+	d.prepareActivity.enter()
 	done := d.cfg.PrepareEntry(items)
-	d.preparing.leave()
+	d.prepareActivity.leave()
 	return func(results []command.Result, err error) {
-		d.completing.enter()
+		d.resultCallbackActivity.enter()
 		done(results, err)
-		d.completing.leave()
+		d.resultCallbackActivity.leave()
 	}
 }
 
 // monitoredMachine records the activity of Apply.
 type monitoredMachine struct {
 	Machine
-	applying *stageActivity
+	applyActivity *stageActivity
 }
 
 // Apply implements Machine.
 func (m monitoredMachine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
-	m.applying.enter()
-	defer m.applying.leave()
+	m.applyActivity.enter()
+	defer m.applyActivity.leave()
 	return m.Machine.Apply(entries)
 }
 

@@ -20,24 +20,24 @@ import (
 // oneShotBlocker blocks the first goroutine that calls blockIfArmed after armed is set, until
 // release is called.
 type oneShotBlocker struct {
-	armed   atomic.Bool
-	gate    chan struct{}
-	release func()
+	armed    atomic.Bool
+	released chan struct{}
+	release  func()
 }
 
 func newOneShotBlocker() *oneShotBlocker {
-	b := &oneShotBlocker{gate: make(chan struct{})}
-	b.release = sync.OnceFunc(func() { close(b.gate) })
+	b := &oneShotBlocker{released: make(chan struct{})}
+	b.release = sync.OnceFunc(func() { close(b.released) })
 	return b
 }
 
 func (b *oneShotBlocker) blockIfArmed() {
 	if b.armed.CompareAndSwap(true, false) {
-		<-b.gate
+		<-b.released
 	}
 }
 
-const stallLimit = (maxStalledChecks + 3) * stallCheckInterval
+const stallDetectionWait = (maxStalledChecks + 3) * stallCheckInterval
 
 func TestStuckLeaderStepsDown(t *testing.T) {
 	t.Parallel()
@@ -66,8 +66,8 @@ func TestStuckLeaderStepsDown(t *testing.T) {
 				}
 				defer release()
 				go stuck.Propose(t.Context(), newSubmitItem("2"))
-				time.Sleep(stallLimit)
-				if st := stuck.Status(); st.State != "follower" || !strings.HasPrefix(st.Stuck, stage) {
+				time.Sleep(stallDetectionWait)
+				if st := stuck.Status(); st.State != "follower" || !strings.HasPrefix(st.StallCause, stage) {
 					t.Fatalf("the status is %+v", st)
 				}
 				if n := w.logs.count("the write path is stuck"); n != 1 {
@@ -87,7 +87,7 @@ func TestStuckLeaderStepsDown(t *testing.T) {
 
 				release()
 				time.Sleep(2 * stallCheckInterval)
-				if cause := stuck.Status().Stuck; cause != "" {
+				if cause := stuck.Status().StallCause; cause != "" {
 					t.Errorf("it is still stuck: %s", cause)
 				}
 				w.submitJob("4")
@@ -112,8 +112,8 @@ func TestLeaderStepsDownIfPreviousTermIsStuck(t *testing.T) {
 		mustSucceed(t, err)
 		_, err = w.leader().TransferLeadership(t.Context(), stuck.cfg.ID)
 		mustSucceed(t, err)
-		time.Sleep(stallLimit)
-		if st := stuck.Status(); st.State != "follower" || !strings.Contains(st.Stuck, "previous term") {
+		time.Sleep(stallDetectionWait)
+		if st := stuck.Status(); st.State != "follower" || !strings.Contains(st.StallCause, "previous term") {
 			t.Fatalf("the status is %+v", st)
 		}
 		w.submitJob("2")
@@ -145,7 +145,7 @@ func TestSlowLeaderKeepsLeading(t *testing.T) {
 
 		// Apply waits for a long flush.
 		leader.machine.InFlush.Store(true)
-		time.AfterFunc(3*stallLimit, leader.machine.BlockApply())
+		time.AfterFunc(3*stallDetectionWait, leader.machine.BlockApply())
 		_, err = leader.Propose(t.Context(), newSubmitItem("5"))
 		mustSucceed(t, err)
 
@@ -165,22 +165,22 @@ func (blockedFuture) Response() any  { return nil }
 func TestIdleProposerWithQueuedCommandsIsStuck(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		cfg, err := Config{ID: "n1", Dir: t.TempDir(), Machine: machinetest.New(nil)}.withDefaults()
+		cfg, err := Config{ID: "n1", LogDir: t.TempDir(), Machine: machinetest.New(nil)}.withDefaults()
 		mustSucceed(t, err)
 		n, commit := &Node{}, make(blockedFuture)
 		d := &stallDetector{nodeDeps: nodeDeps{node: n, cfg: &cfg, log: cfg.Log}}
 		n.proposer = proposer.New(proposer.Config{
-			PrepareEntry: d.monitoredPrepare, Apply: func([]byte) raft.ApplyFuture { return commit }, EstimateTouchedRows: (*cost.Estimator)(nil).FitEntry,
-			MaxEntryItems: 1, MaxEntryBytes: 1 << 20, MaxTouchedBytes: 1 << 20, MaxQueuedItems: 10, MaxQueuedBytes: 1 << 20,
+			PrepareEntry: d.monitoredPrepare, ApplyToRaft: func([]byte) raft.ApplyFuture { return commit }, FitItemsInEntry: (*cost.Estimator)(nil).FitEntry,
+			MaxEntryItems: 1, MaxEntryBytes: 1 << 20, MaxEntryTouchedRowBytes: 1 << 20, MaxQueuedItems: 10, MaxQueuedBytes: 1 << 20,
 		})
-		n.proposer.Open()
+		n.proposer.StartAccepting()
 		defer n.proposer.Shutdown(job.ErrClosed)
 		defer close(commit)
 		go d.run(t.Context(), new(raft.Raft))
 		expect := func(when, want string) {
 			t.Helper()
-			time.Sleep(stallLimit)
-			if got := d.cause(); got != want {
+			time.Sleep(stallDetectionWait)
+			if got := d.currentStallCause(); got != want {
 				t.Errorf("%s: the cause is %q, want %q", when, got, want)
 			}
 		}
@@ -192,7 +192,7 @@ func TestIdleProposerWithQueuedCommandsIsStuck(t *testing.T) {
 		// The second command stays queued behind an entry that waits for followers.
 		go n.proposer.Run()
 		expect("with an entry in flight", "")
-		if queued := n.proposer.QueuedItems(); queued != 1 {
+		if queued := n.proposer.QueuedItemCount(); queued != 1 {
 			t.Errorf("%d commands are queued, want 1", queued)
 		}
 	})
@@ -203,7 +203,7 @@ func TestStallDetectionThresholds(t *testing.T) {
 	for flushing, want := range map[bool]int{false: maxStalledChecks, true: maxStalledChecksWithFlush} {
 		var a stageActivity
 		a.enter()
-		s := writeStage{sample: a.sample}
+		s := writeStage{sampleProgress: a.sample}
 		checks := 0
 		for !s.checkStuck(flushing) && checks <= want {
 			checks++

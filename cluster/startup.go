@@ -18,33 +18,33 @@ import (
 
 // persistedState is what the log and the database of this node say about each other.
 type persistedState struct {
-	firstIndex, lastIndex         uint64 // the log; zero when it is empty
-	term, lastVoteTerm            uint64 // raft's
-	appliedIndex, appliedTerm     uint64 // the database
-	marker                        fsm.SnapshotMarker
-	hasMarker                     bool
-	highestMarker, installedIndex uint64 // logstore.KeyHighestMarker, logstore.KeyInstalledIndex
-	highestMarkerTerm             uint64 // logstore.KeyMarkerTerm
-	discardFlag                   uint64 // logstore.KeyDiscardDatabase
-	voteFloor                     logstore.Position
+	firstLogIndex, lastLogIndex                uint64 // the log; zero when it is empty
+	currentTerm, lastVoteTerm                  uint64 // raft's
+	appliedIndex, appliedTerm                  uint64 // the database
+	snapshotMarker                             fsm.SnapshotMarker
+	hasMarker                                  bool
+	highestMarkerIndex, installedSnapshotIndex uint64 // logstore.KeyHighestMarkerIndex, logstore.KeyInstalledSnapshotIndex
+	highestMarkerTerm                          uint64 // logstore.KeyMarkerTerm
+	discardDatabaseFlag                        uint64 // logstore.KeyDiscardDatabase
+	voteFloor                                  logstore.Position
 }
 
 // startupPlan is what must happen before raft starts.
 type startupPlan struct {
-	bootstrap bool // the folder is empty
-	// resync drops the database and the log: the leader has more than is left here.
-	resync        bool
-	state         persistedState // the input of resetForResync
-	wipeLog       bool           // an install was interrupted before the old log was dropped
-	advanceMarker bool           // the marker may advance to what is applied
+	bootstrapCluster bool // the folder is empty
+	// resyncFromLeader drops the database and the log: the leader has more than is left here.
+	resyncFromLeader      bool
+	state                 persistedState // the input of resetForResync
+	wipeLog               bool           // an install was interrupted before the old log was dropped
+	advanceSnapshotMarker bool           // the marker may advance to what is applied
 }
 
 // startupChecker compares the log with the database, and does what has to be done before raft
 // starts.
 type startupChecker struct {
 	nodeDeps
-	plan    startupPlan
-	checked chan struct{} // see Node.StartupChecked
+	plan            startupPlan
+	databaseChecked chan struct{} // see Node.StartupChecked
 }
 
 func (s *startupChecker) readState() (st persistedState, err error) {
@@ -56,19 +56,19 @@ func (s *startupChecker) readState() (st persistedState, err error) {
 	number := func(key []byte) func() (uint64, error) {
 		return func() (uint64, error) { return s.node.logStore.Uint64OrZero(key) }
 	}
-	read(&st.firstIndex, s.node.logStore.FirstIndex)
-	read(&st.lastIndex, s.node.logStore.LastIndex)
-	read(&st.term, number(logstore.KeyCurrentTerm))
+	read(&st.firstLogIndex, s.node.logStore.FirstIndex)
+	read(&st.lastLogIndex, s.node.logStore.LastIndex)
+	read(&st.currentTerm, number(logstore.KeyCurrentTerm))
 	read(&st.lastVoteTerm, number(logstore.KeyLastVoteTerm))
-	read(&st.highestMarker, number(logstore.KeyHighestMarker))
-	read(&st.installedIndex, number(logstore.KeyInstalledIndex))
+	read(&st.highestMarkerIndex, number(logstore.KeyHighestMarkerIndex))
+	read(&st.installedSnapshotIndex, number(logstore.KeyInstalledSnapshotIndex))
 	read(&st.highestMarkerTerm, number(logstore.KeyMarkerTerm))
-	read(&st.discardFlag, number(logstore.KeyDiscardDatabase))
+	read(&st.discardDatabaseFlag, number(logstore.KeyDiscardDatabase))
 	if err == nil {
 		st.voteFloor, err = s.node.logStore.VoteFloor()
 	}
 	st.appliedIndex, st.appliedTerm = s.cfg.Machine.AppliedPosition()
-	st.marker, st.hasMarker = s.cfg.Machine.LatestSnapshotMarker()
+	st.snapshotMarker, st.hasMarker = s.cfg.Machine.LatestSnapshotMarker()
 	if err != nil {
 		err = fmt.Errorf("read the log: %w", err)
 	}
@@ -105,7 +105,7 @@ func (c *Config) unusableLogAdvice() string {
 }
 
 // dataDir returns the node's data directory, for messages.
-func (c *Config) dataDir() string { return filepath.Dir(c.Dir) }
+func (c *Config) dataDir() string { return filepath.Dir(c.LogDir) }
 
 // makePlan compares the log with the database and changes nothing. Every acknowledged entry must be
 // in one of the two, so a node that has lost data never starts as if nothing had happened.
@@ -144,36 +144,36 @@ func (s *startupChecker) rejectIfClusterMember() error {
 
 func (s *startupChecker) compareLogAndDatabase(st persistedState) (startupPlan, error) {
 	// The database came from another node, and the log doesn't reach it yet.
-	fromSnapshot := st.hasMarker && st.appliedIndex <= st.installedIndex
+	fromSnapshot := st.hasMarker && st.appliedIndex <= st.installedSnapshotIndex
 	switch {
-	case st.marker.Index < st.highestMarker, st.lastIndex > 0 && st.firstIndex > st.appliedIndex+1 && !fromSnapshot, st.discardFlag > 0:
+	case st.snapshotMarker.Index < st.highestMarkerIndex, st.lastLogIndex > 0 && st.firstLogIndex > st.appliedIndex+1 && !fromSnapshot, st.discardDatabaseFlag > 0:
 		return s.planForLostDatabase(st)
-	case st.appliedIndex < st.marker.Index:
-		return startupPlan{}, fmt.Errorf("the database contradicts itself: it has applied entry %d, but its marker is at %d; %s", st.appliedIndex, st.marker.Index, remedy.LostDatabase)
-	case st.lastIndex == 0 && st.appliedIndex == 0 && !st.hasMarker:
+	case st.appliedIndex < st.snapshotMarker.Index:
+		return startupPlan{}, fmt.Errorf("the database contradicts itself: it has applied entry %d, but its marker is at %d; %s", st.appliedIndex, st.snapshotMarker.Index, remedy.LostDatabase)
+	case st.lastLogIndex == 0 && st.appliedIndex == 0 && !st.hasMarker:
 		if st.voteFloor == (logstore.Position{}) && s.cfg.JoinedBefore {
 			return startupPlan{}, s.lostLogError(st)
 		}
 		// A founder that died at once may have written the term, but no entry.
-		return startupPlan{bootstrap: st.term <= 1 && st.lastVoteTerm == 0 && st.voteFloor == logstore.Position{}}, nil
-	case st.lastIndex == 0 && fromSnapshot && st.highestMarker > 0:
+		return startupPlan{bootstrapCluster: st.currentTerm <= 1 && st.lastVoteTerm == 0 && st.voteFloor == logstore.Position{}}, nil
+	case st.lastLogIndex == 0 && fromSnapshot && st.highestMarkerIndex > 0:
 		return startupPlan{}, nil // an install emptied the log
-	case st.lastIndex == 0 && st.highestMarker == 0 && st.appliedIndex < st.installedIndex && st.installedIndex != math.MaxUint64:
+	case st.lastLogIndex == 0 && st.highestMarkerIndex == 0 && st.appliedIndex < st.installedSnapshotIndex && st.installedSnapshotIndex != math.MaxUint64:
 		return startupPlan{}, s.lostLogError(st) // a recovery moved the log aside and was interrupted
-	case st.lastIndex < st.appliedIndex && !fromSnapshot:
+	case st.lastLogIndex < st.appliedIndex && !fromSnapshot:
 		return startupPlan{}, s.lostLogError(st)
 	}
-	return s.compareTerms(st, fromSnapshot)
+	return s.compareLogAndDatabaseTerms(st, fromSnapshot)
 }
 
-// compareTerms looks at the terms of the entries where log and database meet.
-func (s *startupChecker) compareTerms(st persistedState, fromSnapshot bool) (startupPlan, error) {
+// compareLogAndDatabaseTerms looks at the terms of the entries where log and database meet.
+func (s *startupChecker) compareLogAndDatabaseTerms(st persistedState, fromSnapshot bool) (startupPlan, error) {
 	if fromSnapshot {
-		same, err := s.entryHasTerm(st, st.marker.Index, st.marker.Term)
+		same, err := s.entryHasTerm(st, st.snapshotMarker.Index, st.snapshotMarker.Term)
 		if err != nil {
 			return startupPlan{}, err
 		}
-		if st.lastIndex < st.marker.Index || st.firstIndex > st.marker.Index+1 || !same {
+		if st.lastLogIndex < st.snapshotMarker.Index || st.firstLogIndex > st.snapshotMarker.Index+1 || !same {
 			return startupPlan{wipeLog: true}, nil
 		}
 	}
@@ -181,47 +181,47 @@ func (s *startupChecker) compareTerms(st persistedState, fromSnapshot bool) (sta
 	switch {
 	case err != nil:
 		return startupPlan{}, err
-	case fromSnapshot && (!same || st.lastIndex < st.appliedIndex):
+	case fromSnapshot && (!same || st.lastLogIndex < st.appliedIndex):
 		return startupPlan{}, nil // the marker stays where it is; entries up to applied come again and are passed over
 	case !same:
-		return startupPlan{}, unusableLogErrorf("the log in %s and the database don't belong together: they have different terms for entry %d", s.cfg.Dir, st.appliedIndex)
+		return startupPlan{}, unusableLogErrorf("the log in %s and the database don't belong together: they have different terms for entry %d", s.cfg.LogDir, st.appliedIndex)
 	}
-	return startupPlan{advanceMarker: st.appliedIndex > st.marker.Index}, nil
+	return startupPlan{advanceSnapshotMarker: st.appliedIndex > st.snapshotMarker.Index}, nil
 }
 
 // entryHasTerm reports whether the entry at index is of that term, as far as the log still
 // has it.
 func (s *startupChecker) entryHasTerm(st persistedState, index, term uint64) (bool, error) {
-	if index < st.firstIndex || index > st.lastIndex {
+	if index < st.firstLogIndex || index > st.lastLogIndex {
 		return true, nil
 	}
-	t, err := s.node.logStore.Term(index)
+	t, err := s.node.logStore.EntryTerm(index)
 	return t == term, err
 }
 
 // planForLostDatabase handles a database that is missing, outdated or marked as damaged. A node of a
 // cluster fetches it from the leader, and a single node refuses to start.
 func (s *startupChecker) planForLostDatabase(st persistedState) (startupPlan, error) {
-	replayable := st.lastIndex > 0 && st.firstIndex <= st.appliedIndex+1 && st.lastIndex >= st.appliedIndex
+	replayable := st.lastLogIndex > 0 && st.firstLogIndex <= st.appliedIndex+1 && st.lastLogIndex >= st.appliedIndex
 	switch {
 	case s.cfg.recovering && replayable:
-		return s.compareTerms(st, false)
+		return s.compareLogAndDatabaseTerms(st, false)
 	case s.cfg.recovering:
 		return startupPlan{}, unusableLogErrorf("the log in %s does not continue from entry %d, where the database ends; this node once had entry %d",
-			s.cfg.Dir, st.appliedIndex, max(st.highestMarker, st.lastIndex, st.appliedIndex))
+			s.cfg.LogDir, st.appliedIndex, max(st.highestMarkerIndex, st.lastLogIndex, st.appliedIndex))
 	}
 	others, err := s.node.otherServers()
 	switch {
 	case err != nil:
 		return startupPlan{}, err
 	case len(others) > 0 && s.cfg.Transport != nil:
-		return startupPlan{resync: true, state: st}, nil
+		return startupPlan{resyncFromLeader: true, state: st}, nil
 	case len(others) > 0:
 		return startupPlan{}, s.rejectIfClusterMember()
 	}
-	problem := fmt.Sprintf("the database is older than the log in %s: it ends at entry %d, but it once had entry %d", s.cfg.Dir, st.appliedIndex, max(st.highestMarker+1, st.firstIndex)-1)
+	problem := fmt.Sprintf("the database is older than the log in %s: it ends at entry %d, but it once had entry %d", s.cfg.LogDir, st.appliedIndex, max(st.highestMarkerIndex+1, st.firstLogIndex)-1)
 	if st.appliedIndex == 0 {
-		problem = fmt.Sprintf("the database that belongs to the log in %s is missing", s.cfg.Dir)
+		problem = fmt.Sprintf("the database that belongs to the log in %s is missing", s.cfg.LogDir)
 	}
 	command := remedy.RecoverCommand(s.cfg.dataDir())
 	switch {
@@ -234,11 +234,11 @@ func (s *startupChecker) planForLostDatabase(st persistedState) (startupPlan, er
 }
 
 func (s *startupChecker) lostLogError(st persistedState) error {
-	if st.lastIndex == 0 {
-		return unusableLogErrorf("the log of this node is missing from %s", s.cfg.Dir)
+	if st.lastLogIndex == 0 {
+		return unusableLogErrorf("the log of this node is missing from %s", s.cfg.LogDir)
 	}
 	return unusableLogErrorf("the log %s was cut: it ends at entry %d, but the database has applied %d",
-		filepath.Join(s.cfg.Dir, logstore.FileName), st.lastIndex, st.appliedIndex)
+		filepath.Join(s.cfg.LogDir, logstore.FileName), st.lastLogIndex, st.appliedIndex)
 }
 
 // checkLogOwner rejects the log of another node.
@@ -248,13 +248,13 @@ func (s *startupChecker) checkLogOwner() error {
 		return err
 	}
 	if owner != "" && owner != s.cfg.ID {
-		return unusableLogErrorf("the log in %s belongs to node %s, but the rest of the data directory belongs to node %s", s.cfg.Dir, owner, s.cfg.ID)
+		return unusableLogErrorf("the log in %s belongs to node %s, but the rest of the data directory belongs to node %s", s.cfg.LogDir, owner, s.cfg.ID)
 	}
 	return nil
 }
 
-// claimLog marks a new log as this node's.
-func (s *startupChecker) claimLog() error {
+// recordLogOwner marks a new log as this node's.
+func (s *startupChecker) recordLogOwner() error {
 	owner, err := s.node.logStore.StringOrEmpty(logstore.KeyNodeID)
 	if err != nil || owner != "" {
 		return err
@@ -264,15 +264,15 @@ func (s *startupChecker) claimLog() error {
 
 // executePlan does what makePlan found to be necessary.
 func (s *startupChecker) executePlan(ctx context.Context, p startupPlan) error {
-	if err := s.claimLog(); err != nil {
+	if err := s.recordLogOwner(); err != nil {
 		return err
 	}
-	if p.resync {
+	if p.resyncFromLeader {
 		if err := s.resetForResync(ctx, p.state); err != nil {
 			return err
 		}
 	}
-	close(s.checked)
+	close(s.databaseChecked)
 	floor, err := s.node.logStore.VoteFloor()
 	if err != nil {
 		return err
@@ -281,15 +281,15 @@ func (s *startupChecker) executePlan(ctx context.Context, p startupPlan) error {
 		s.node.voteFloor.Store(&floor)
 	}
 	if p.wipeLog {
-		s.log.WarnContext(ctx, "dropping the log from before an interrupted install", obs.Path(s.cfg.Dir))
+		s.log.WarnContext(ctx, "dropping the log from before an interrupted install", obs.Path(s.cfg.LogDir))
 		if err := s.node.logStore.DeleteAll(); err != nil {
 			return err
 		}
 	}
-	if p.bootstrap {
+	if p.bootstrapCluster {
 		return s.bootstrapCluster(ctx)
 	}
-	if !p.advanceMarker {
+	if !p.advanceSnapshotMarker {
 		return nil
 	}
 	// The database has everything up to applied: nothing is replayed.
@@ -298,7 +298,7 @@ func (s *startupChecker) executePlan(ctx context.Context, p startupPlan) error {
 	if conf == nil {
 		return nil
 	}
-	return s.node.snapshots.SetMarker(ctx, fsm.SnapshotMarker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
+	return s.node.snapshotStore.SetMarker(ctx, fsm.SnapshotMarker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
 }
 
 // lastCommandIndex finds the newest command up to index, because markers are also set at

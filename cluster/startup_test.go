@@ -18,7 +18,7 @@ import (
 func populatedDataDir(t *testing.T) (dir string, disk *machinetest.Disk) {
 	t.Helper()
 	dir, disk = t.TempDir(), &machinetest.Disk{}
-	r := startNode(t, Config{Dir: dir, Machine: machinetest.New(disk)})
+	r := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
 	r.awaitLeadership(t)
 	for _, p := range numberedPayloads(1, 20) {
 		r.mustPropose(t, newSubmitItem(p))
@@ -40,7 +40,7 @@ func populatedDataDir(t *testing.T) (dir string, disk *machinetest.Disk) {
 // offlineLog is a log that no node uses, and its file, which checks nothing.
 type offlineLog struct {
 	*logstore.Store
-	file logstore.Backend
+	rawBackend logstore.Backend
 }
 
 // editLog changes the closed log in dir.
@@ -86,8 +86,8 @@ func TestStartupChecks(t *testing.T) {
 			name: "log cut at the end",
 			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
 				editLog(t, dir, func(s *offlineLog) {
-					last, _ := s.file.LastIndex()
-					if err := s.file.DeleteRange(last, last); err != nil {
+					last, _ := s.rawBackend.LastIndex()
+					if err := s.rawBackend.DeleteRange(last, last); err != nil {
 						t.Fatal(err)
 					}
 				})
@@ -98,7 +98,7 @@ func TestStartupChecks(t *testing.T) {
 			name: "all entries lost",
 			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
 				editLog(t, dir, func(s *offlineLog) {
-					if err := s.file.DeleteRange(0, 1<<40); err != nil {
+					if err := s.rawBackend.DeleteRange(0, 1<<40); err != nil {
 						t.Fatal(err)
 					}
 				})
@@ -115,10 +115,10 @@ func TestStartupChecks(t *testing.T) {
 			change: func(t *testing.T, dir string, disk *machinetest.Disk) {
 				disk.State = machinetest.State{}
 				editLog(t, dir, func(s *offlineLog) {
-					if err := s.file.DeleteRange(1, 3); err != nil {
+					if err := s.rawBackend.DeleteRange(1, 3); err != nil {
 						t.Fatal(err)
 					}
-					if err := s.file.SetUint64(logstore.KeyHighestMarker, 0); err != nil {
+					if err := s.rawBackend.SetUint64(logstore.KeyHighestMarkerIndex, 0); err != nil {
 						t.Fatal(err)
 					}
 				})
@@ -128,26 +128,28 @@ func TestStartupChecks(t *testing.T) {
 		{
 			name: "older database put in place",
 			change: func(_ *testing.T, _ string, disk *machinetest.Disk) {
-				disk.State.Applied = 5
-				disk.State.Marker = &fsm.SnapshotMarker{Index: 5, Term: 2}
+				disk.State.AppliedIndex = 5
+				disk.State.SnapshotMarker = &fsm.SnapshotMarker{Index: 5, Term: 2}
 			},
 			want: []string{"the database is older than the log", "ends at entry 5", "orrery cluster recover"},
 		},
 		{
 			name:   "database of another history",
-			change: func(_ *testing.T, _ string, disk *machinetest.Disk) { disk.State.Term++ },
+			change: func(_ *testing.T, _ string, disk *machinetest.Disk) { disk.State.AppliedTerm++ },
 			want:   []string{"don't belong together", "orrery cluster recover"},
 		},
 		{
-			name:   "marker beyond what is applied",
-			change: func(_ *testing.T, _ string, disk *machinetest.Disk) { disk.State.Marker.Index = disk.State.Applied + 1 },
-			want:   []string{"contradicts itself"},
+			name: "marker beyond what is applied",
+			change: func(_ *testing.T, _ string, disk *machinetest.Disk) {
+				disk.State.SnapshotMarker.Index = disk.State.AppliedIndex + 1
+			},
+			want: []string{"contradicts itself"},
 		},
 		{
 			name: "log of another node put in place",
 			change: func(t *testing.T, dir string, _ *machinetest.Disk) {
 				editLog(t, dir, func(s *offlineLog) {
-					if err := s.file.Set(logstore.KeyNodeID, []byte("n2")); err != nil {
+					if err := s.rawBackend.Set(logstore.KeyNodeID, []byte("n2")); err != nil {
 						t.Fatal(err)
 					}
 				})
@@ -157,7 +159,7 @@ func TestStartupChecks(t *testing.T) {
 		{
 			name: "one of several nodes has lost its log",
 			change: func(t *testing.T, dir string, disk *machinetest.Disk) {
-				disk.State.Conf = raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a"}, {ID: "n2", Address: "b"}}})
+				disk.State.RaftConfiguration = raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a"}, {ID: "n2", Address: "b"}}})
 				if err := os.Remove(filepath.Join(dir, logstore.FileName)); err != nil {
 					t.Fatal(err)
 				}
@@ -167,10 +169,10 @@ func TestStartupChecks(t *testing.T) {
 		{
 			name: "killed between a new database and the wipe of the old log",
 			change: func(t *testing.T, dir string, disk *machinetest.Disk) {
-				disk.State.Applied, disk.State.Term = 1000, 7
-				disk.State.Marker = &fsm.SnapshotMarker{Index: 990, Term: 7, Configuration: disk.State.Conf, ConfigurationIndex: 1}
+				disk.State.AppliedIndex, disk.State.AppliedTerm = 1000, 7
+				disk.State.SnapshotMarker = &fsm.SnapshotMarker{Index: 990, Term: 7, Configuration: disk.State.RaftConfiguration, ConfigurationIndex: 1}
 				editLog(t, dir, func(s *offlineLog) {
-					if err := s.file.SetUint64(logstore.KeyInstalledIndex, 1<<63); err != nil {
+					if err := s.rawBackend.SetUint64(logstore.KeyInstalledSnapshotIndex, 1<<63); err != nil {
 						t.Fatal(err)
 					}
 				})
@@ -181,7 +183,7 @@ func TestStartupChecks(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			dir, disk := populatedDataDir(t)
 			tt.change(t, dir, disk)
-			n, err := New(Config{ID: "n1", Dir: dir, Machine: machinetest.New(disk)})
+			n, err := New(Config{ID: "n1", LogDir: dir, Machine: machinetest.New(disk)})
 			if err == nil {
 				n.Close()
 			}
@@ -210,42 +212,42 @@ func TestStartupChecks(t *testing.T) {
 
 	t.Run("the old log is dropped after an interrupted install", func(t *testing.T) {
 		dir, disk := populatedDataDir(t)
-		disk.State.Applied, disk.State.Term = 1000, 7
-		disk.State.Marker = &fsm.SnapshotMarker{Index: 990, Term: 7, Configuration: disk.State.Conf, ConfigurationIndex: 1}
+		disk.State.AppliedIndex, disk.State.AppliedTerm = 1000, 7
+		disk.State.SnapshotMarker = &fsm.SnapshotMarker{Index: 990, Term: 7, Configuration: disk.State.RaftConfiguration, ConfigurationIndex: 1}
 		editLog(t, dir, func(s *offlineLog) {
-			if err := s.file.SetUint64(logstore.KeyInstalledIndex, 1<<63); err != nil {
+			if err := s.rawBackend.SetUint64(logstore.KeyInstalledSnapshotIndex, 1<<63); err != nil {
 				t.Fatal(err)
 			}
 		})
-		r := startNode(t, Config{Dir: dir, Machine: machinetest.New(disk)})
+		r := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
 		r.awaitLeadership(t)
-		if st := r.Status(); st.LogFirst != 991 {
-			t.Errorf("log starts at %d, want 991", st.LogFirst)
+		if st := r.Status(); st.FirstLogIndex != 991 {
+			t.Errorf("log starts at %d, want 991", st.FirstLogIndex)
 		}
 	})
 
 	t.Run("a founder that died before its first entry founds again", func(t *testing.T) {
 		dir := t.TempDir()
 		editLog(t, dir, func(s *offlineLog) {
-			if err := s.file.SetUint64(logstore.KeyCurrentTerm, 1); err != nil {
+			if err := s.rawBackend.SetUint64(logstore.KeyCurrentTerm, 1); err != nil {
 				t.Fatal(err)
 			}
 		})
-		r := startNode(t, Config{Dir: dir})
+		r := startNode(t, Config{LogDir: dir})
 		r.awaitLeadership(t)
 	})
 
 	t.Run("a second node in the same folder is refused", func(t *testing.T) {
 		r := startNode(t, Config{})
 		r.awaitLeadership(t)
-		_, err := New(Config{ID: "n2", Dir: r.cfg.Dir, Machine: machinetest.New(nil)})
+		_, err := New(Config{ID: "n2", LogDir: r.cfg.LogDir, Machine: machinetest.New(nil)})
 		if err == nil || !strings.Contains(err.Error(), "another process uses the log") {
 			t.Errorf("New: %v", err)
 		}
 	})
 
 	t.Run("what is missing in the configuration is named", func(t *testing.T) {
-		for _, cfg := range []Config{{}, {ID: "a"}, {ID: "a", Dir: t.TempDir()}} {
+		for _, cfg := range []Config{{}, {ID: "a"}, {ID: "a", LogDir: t.TempDir()}} {
 			if _, err := New(cfg); err == nil || !strings.Contains(err.Error(), "required") {
 				t.Errorf("New(%+v): %v", cfg, err)
 			}
@@ -257,7 +259,7 @@ func TestStartupChecks(t *testing.T) {
 		if err := os.WriteFile(file, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := New(Config{ID: "a", Dir: file, Machine: machinetest.New(nil)}); err == nil || !strings.Contains(err.Error(), file) {
+		if _, err := New(Config{ID: "a", LogDir: file, Machine: machinetest.New(nil)}); err == nil || !strings.Contains(err.Error(), file) {
 			t.Errorf("New: %v", err)
 		}
 	})
@@ -269,7 +271,7 @@ func TestStartupChecks(t *testing.T) {
 			if err := os.Truncate(filepath.Join(dir, logstore.FileName), pages*size); err != nil {
 				t.Fatal(err)
 			}
-			n, err := New(Config{ID: "n1", Dir: dir, Machine: machinetest.New(disk)})
+			n, err := New(Config{ID: "n1", LogDir: dir, Machine: machinetest.New(disk)})
 			if err == nil {
 				n.Close()
 				t.Fatal("it started")
@@ -299,7 +301,7 @@ func TestStartupChecks(t *testing.T) {
 				if err := os.WriteFile(path, damaged, 0o600); err != nil {
 					t.Fatal(err)
 				}
-				n, err := New(Config{ID: "n1", Dir: dir, Machine: machinetest.New(disk)})
+				n, err := New(Config{ID: "n1", LogDir: dir, Machine: machinetest.New(disk)})
 				if err == nil {
 					n.Close()
 					continue
@@ -318,7 +320,7 @@ func TestStartupChecks(t *testing.T) {
 	t.Run("Close without Run lets go of the folder", func(t *testing.T) {
 		dir := t.TempDir()
 		for range 2 {
-			n, err := New(Config{ID: "a", Dir: dir, Machine: machinetest.New(nil)})
+			n, err := New(Config{ID: "a", LogDir: dir, Machine: machinetest.New(nil)})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -46,7 +46,7 @@ func testSwappedDatabase(t *testing.T, nodes int, swap string, log bool) {
 	i := (l + nodes - 1) % nodes // a follower, if there is one
 	file := func(dir string) string { return filepath.Join(dir, "db", "gen-1", "state.db") }
 	c.stop(t, i)
-	older, err := os.ReadFile(file(c.dirs[i]))
+	older, err := os.ReadFile(file(c.dataDirs[i]))
 	mustSucceed(t, err)
 	c.start(t, i)
 	for _, id := range ids[:30] { // what is there changes in place
@@ -60,9 +60,9 @@ func testSwappedDatabase(t *testing.T, nodes int, swap string, log bool) {
 	backup := filepath.Join(t.TempDir(), "backup.db")
 	_, err = c.node(i).Backup(t.Context(), backup)
 	mustSucceed(t, err)
-	dir := crashImage(t, c.dirs[i])
+	dir := copyDirAsAfterCrash(t, c.dataDirs[i])
 	c.stop(t, i)
-	c.dirs[i] = dir
+	c.dataDirs[i] = dir
 	if info, err := os.Stat(file(dir) + "-wal"); err != nil || info.Size() == 0 {
 		t.Fatalf("there is no log beside it: %v", err)
 	}
@@ -72,7 +72,7 @@ func testSwappedDatabase(t *testing.T, nodes int, swap string, log bool) {
 	case "a copy of another node":
 		other := (i + 1) % nodes
 		c.stop(t, other)
-		b, err := os.ReadFile(file(c.dirs[other]))
+		b, err := os.ReadFile(file(c.dataDirs[other]))
 		mustSucceed(t, err)
 		mustSucceed(t, os.WriteFile(file(dir), b, 0o600))
 		c.start(t, other)
@@ -92,7 +92,7 @@ func testSwappedDatabase(t *testing.T, nodes int, swap string, log bool) {
 	}
 	c.start(t, i)
 	ids = append(ids, c.submitJob(t, i, "61"))
-	c.verifyEqual(t)
+	c.verifyReplicasEqual(t)
 	for k, id := range ids {
 		j, err := c.node(i).machine.Job(t.Context(), id)
 		mustSucceed(t, err)
@@ -105,12 +105,12 @@ func testSwappedDatabase(t *testing.T, nodes int, swap string, log bool) {
 // singleNodeStartError is what a node alone says to the folder when it starts.
 func singleNodeStartError(t *testing.T, dir string) error {
 	t.Helper()
-	m, err := OpenMachine(t.Context(), fsm.Config{Dir: filepath.Join(dir, "db")}, filepath.Join(dir, "raft"), "n1", true)
+	m, err := OpenOrQuarantineMachine(t.Context(), fsm.Config{Dir: filepath.Join(dir, "db")}, filepath.Join(dir, "raft"), "n1", true)
 	if err != nil {
 		return err
 	}
 	defer m.Close()
-	n, err := New(Config{ID: "n1", Dir: filepath.Join(dir, "raft"), Machine: m})
+	n, err := New(Config{ID: "n1", LogDir: filepath.Join(dir, "raft"), Machine: m})
 	if err == nil {
 		n.Close()
 	}

@@ -18,9 +18,9 @@ import (
 // threeNodeCluster is three nodes over transports in memory. They run in a bubble of virtual time,
 // so that a slow disk looks to them like no time at all.
 type threeNodeCluster struct {
-	cfg   [3]Config
-	trans [3]*raft.InmemTransport
-	nodes [3]*testNode
+	cfg        [3]Config
+	transports [3]*raft.InmemTransport
+	nodes      [3]*testNode
 }
 
 func newThreeNodeCluster(t *testing.T, change func(*Config)) *threeNodeCluster {
@@ -34,7 +34,7 @@ func newThreeNodeCluster(t *testing.T, change func(*Config)) *threeNodeCluster {
 	}
 	for i := range c.nodes {
 		c.cfg[i] = Config{
-			ID: string(initialVoters[i].ID), Dir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: initialVoters,
+			ID: string(initialVoters[i].ID), LogDir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: initialVoters,
 		}
 		if change != nil {
 			change(&c.cfg[i])
@@ -48,9 +48,9 @@ func newThreeNodeCluster(t *testing.T, change func(*Config)) *threeNodeCluster {
 func (c *threeNodeCluster) start(t *testing.T, i int) {
 	t.Helper()
 	addr, trans := raft.NewInmemTransportWithTimeout(raft.ServerAddress(c.cfg[i].ID), 200*time.Millisecond)
-	c.trans[i] = trans
+	c.transports[i] = trans
 	c.cfg[i].Transport = trans
-	for j, other := range c.trans {
+	for j, other := range c.transports {
 		if j != i && other != nil {
 			other.Disconnect(addr)
 			other.Connect(addr, trans)
@@ -62,17 +62,17 @@ func (c *threeNodeCluster) start(t *testing.T, i int) {
 
 // isolate isolates node i until heal is called.
 func (c *threeNodeCluster) isolate(i int) (heal func()) {
-	for j := range c.trans {
+	for j := range c.transports {
 		if j != i {
-			c.trans[i].Disconnect(c.trans[j].LocalAddr())
-			c.trans[j].Disconnect(c.trans[i].LocalAddr())
+			c.transports[i].Disconnect(c.transports[j].LocalAddr())
+			c.transports[j].Disconnect(c.transports[i].LocalAddr())
 		}
 	}
 	return func() {
-		for j := range c.trans {
+		for j := range c.transports {
 			if j != i {
-				c.trans[i].Connect(c.trans[j].LocalAddr(), c.trans[j])
-				c.trans[j].Connect(c.trans[i].LocalAddr(), c.trans[i])
+				c.transports[i].Connect(c.transports[j].LocalAddr(), c.transports[j])
+				c.transports[j].Connect(c.transports[i].LocalAddr(), c.transports[i])
 			}
 		}
 	}
@@ -112,11 +112,11 @@ func (c *threeNodeCluster) submitJob(t *testing.T, payload string, except ...int
 // awaitConvergence waits until node i has applied what node j has.
 func (c *threeNodeCluster) awaitConvergence(t *testing.T, i, j int) {
 	t.Helper()
-	want := c.nodes[j].machine.RecordedJobs()
+	want := c.nodes[j].machine.JobPayloads()
 	if err := c.nodes[i].machine.WaitApplied(t.Context(), c.nodes[j].applier.LastCommandIndex()); err != nil {
 		t.Fatal(err)
 	}
-	if got := c.nodes[i].machine.RecordedJobs(); !slices.Equal(got, want) {
+	if got := c.nodes[i].machine.JobPayloads(); !slices.Equal(got, want) {
 		t.Errorf("node %d has %d jobs, node %d %d", i, len(got), j, len(want))
 	}
 }
@@ -153,7 +153,7 @@ func TestThreeNodes(t *testing.T) {
 			if _, err := n.ReadIndex(t.Context()); !errors.Is(err, job.ErrNotLeader) {
 				t.Errorf("a follower gave a read index: %v", err)
 			}
-			if err := n.ConfirmLeadership(t.Context(), c.nodes[l].leaderTerm.Load()); !errors.Is(err, job.ErrNotLeader) {
+			if err := n.ConfirmLeadership(t.Context(), c.nodes[l].activeLeaderTerm.Load()); !errors.Is(err, job.ErrNotLeader) {
 				t.Errorf("a follower is confirmed to lead: %v", err)
 			}
 		}
@@ -166,7 +166,7 @@ func TestThreeNodes(t *testing.T) {
 		o := c.nodes[l].proposeAsync(t.Context(), newSubmitItem("early"))
 		var seen uint64
 		for i, n := range c.nodes {
-			for i != l && !slices.Contains(n.machine.RecordedJobs(), "early") {
+			for i != l && !slices.Contains(n.machine.JobPayloads(), "early") {
 				time.Sleep(time.Millisecond)
 			}
 			if i != l {
@@ -186,7 +186,7 @@ func TestThreeNodes(t *testing.T) {
 	run("a leader that is cut off doesn't know, and another goes on", func(t *testing.T) {
 		c := newThreeNodeCluster(t, nil)
 		old := c.submitJob(t, "before")
-		led := c.nodes[old].leaderTerm.Load()
+		led := c.nodes[old].activeLeaderTerm.Load()
 		heal := c.isolate(old)
 		o := c.nodes[old].proposeAsync(t.Context(), newSubmitItem("unknown"))
 		if got := <-o; !errors.Is(got.err, job.ErrOutcomeUnknown) {
@@ -199,12 +199,12 @@ func TestThreeNodes(t *testing.T) {
 		if err := c.nodes[old].ConfirmLeadership(t.Context(), led); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("the old leader is confirmed: %v", err)
 		}
-		if term := c.nodes[next].leaderTerm.Load(); term <= led || c.nodes[next].ConfirmLeadership(t.Context(), term) != nil {
+		if term := c.nodes[next].activeLeaderTerm.Load(); term <= led || c.nodes[next].ConfirmLeadership(t.Context(), term) != nil {
 			t.Errorf("the leader of term %d is not confirmed", term)
 		}
 		heal()
 		c.awaitConvergence(t, old, next)
-		if got := c.nodes[old].machine.RecordedJobs(); slices.Contains(got, "unknown") || !slices.Contains(got, "before") || !slices.Contains(got, "after") {
+		if got := c.nodes[old].machine.JobPayloads(); slices.Contains(got, "unknown") || !slices.Contains(got, "before") || !slices.Contains(got, "after") {
 			t.Errorf("jobs %s", got)
 		}
 	})
@@ -232,8 +232,8 @@ func TestThreeNodes(t *testing.T) {
 			if err := n.takeSnapshot(n.raft.Load()); err != nil {
 				t.Fatal(err)
 			}
-			if st := n.Status(); st.LogFirst < 100 {
-				t.Fatalf("the log of %s still starts at %d", st.ID, st.LogFirst)
+			if st := n.Status(); st.FirstLogIndex < 100 {
+				t.Fatalf("the log of %s still starts at %d", st.ID, st.FirstLogIndex)
 			}
 		}
 		for _, p := range numberedPayloads(201, 210) {
@@ -245,7 +245,7 @@ func TestThreeNodes(t *testing.T) {
 		copies := 0
 		for _, n := range c.nodes {
 			n.machine.Mu.Lock()
-			copies += n.machine.Copies
+			copies += n.machine.DatabaseCopyCount
 			n.machine.Mu.Unlock()
 		}
 		if copies != 1 {
@@ -256,10 +256,10 @@ func TestThreeNodes(t *testing.T) {
 			t.Errorf("marker %+v, %v", marker, ok)
 		}
 		// The log goes on behind the marker, and stays long enough at the leader.
-		if st := c.nodes[offline].Status(); st.LogFirst > marker.Index+1 || st.LogFirst == 0 && st.LogLast != 0 {
+		if st := c.nodes[offline].Status(); st.FirstLogIndex > marker.Index+1 || st.FirstLogIndex == 0 && st.LastLogIndex != 0 {
 			t.Errorf("status %+v, marker %d", st, marker.Index)
 		}
-		if limit := c.nodes[l].snapshots.MaxTrimmableIndex(); limit >= marker.Index {
+		if limit := c.nodes[l].snapshotStore.MaxTrimmableIndex(); limit >= marker.Index {
 			t.Errorf("the leader would drop entry %d, marker %d", limit, marker.Index)
 		}
 		// It also starts again from there.

@@ -23,11 +23,11 @@ import (
 
 // threeNodeTCPCluster is three nodes that speak over real cluster ports on loopback.
 type threeNodeTCPCluster struct {
-	cfg   [3]Config
-	files [3]string
-	rings [3]*keyring.Ring
-	nodes [3]*testNode
-	stops [3]func()
+	cfg           [3]Config
+	keyFiles      [3]string
+	keyrings      [3]*keyring.Ring
+	nodes         [3]*testNode
+	stopPortFuncs [3]func()
 
 	mu    sync.Mutex
 	ports [3]*port.Port // the present ones
@@ -38,20 +38,20 @@ func newThreeNodeTCPCluster(t *testing.T, key string, change func(*Config)) *thr
 	c := &threeNodeTCPCluster{}
 	var initialVoters []raft.Server
 	for i := range c.nodes {
-		c.files[i] = filepath.Join(t.TempDir(), "cluster.key")
+		c.keyFiles[i] = filepath.Join(t.TempDir(), "cluster.key")
 		c.writeKeyFile(t, i, key)
 		var err error
-		if c.rings[i], err = keyring.Load(c.files[i]); err != nil {
+		if c.keyrings[i], err = keyring.Load(c.keyFiles[i]); err != nil {
 			t.Fatal(err)
 		}
 		c.listen(t, i)
-		initialVoters = append(initialVoters, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(c.id(i)), Address: raft.ServerAddress(c.ports[i].Advertise())})
+		initialVoters = append(initialVoters, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(c.id(i)), Address: raft.ServerAddress(c.ports[i].AdvertisedAddress())})
 	}
 	for i := range c.nodes {
 		// Nothing but the test makes leaders: this machine may be slow.
 		c.cfg[i] = Config{
-			ID: c.id(i), Dir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: initialVoters,
-			HeartbeatTimeout: 6 * time.Second, ElectionTimeout: 6 * time.Second, LeaseTimeout: 4 * time.Second,
+			ID: c.id(i), LogDir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: initialVoters,
+			HeartbeatTimeout: 6 * time.Second, ElectionTimeout: 6 * time.Second, LeaderLeaseTimeout: 4 * time.Second,
 		}
 		if change != nil {
 			change(&c.cfg[i])
@@ -65,7 +65,7 @@ func (c *threeNodeTCPCluster) id(i int) string { return "n" + strconv.Itoa(i+1) 
 
 func (c *threeNodeTCPCluster) writeKeyFile(t *testing.T, i int, keys ...string) {
 	t.Helper()
-	if err := os.WriteFile(c.files[i], []byte(strings.Join(keys, "\n")+"\n"), 0o600); err != nil {
+	if err := os.WriteFile(c.keyFiles[i], []byte(strings.Join(keys, "\n")+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -74,7 +74,7 @@ func (c *threeNodeTCPCluster) writeKeyFile(t *testing.T, i int, keys ...string) 
 func (c *threeNodeTCPCluster) setKeys(t *testing.T, i int, keys ...string) {
 	t.Helper()
 	c.writeKeyFile(t, i, keys...)
-	if changed, err := c.rings[i].Reload(); err != nil || !changed {
+	if changed, err := c.keyrings[i].Reload(); err != nil || !changed {
 		t.Fatalf("changed %v, %v", changed, err)
 	}
 }
@@ -83,7 +83,7 @@ func (c *threeNodeTCPCluster) setKeys(t *testing.T, i int, keys ...string) {
 func (c *threeNodeTCPCluster) listen(t *testing.T, i int) {
 	t.Helper()
 	p, err := port.Listen(port.Config{
-		Listen: "127.0.0.1:0", NodeID: c.id(i), Keyring: c.rings[i], Log: newTestLogger(t),
+		Listen: "127.0.0.1:0", NodeID: c.id(i), Keyring: c.keyrings[i], Log: newTestLogger(t),
 		ClusterID: func() string { return "c1" },
 	})
 	if err != nil {
@@ -92,13 +92,13 @@ func (c *threeNodeTCPCluster) listen(t *testing.T, i int) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	done := make(chan error, 1)
 	go func() { done <- p.Run(ctx) }()
-	c.stops[i] = sync.OnceFunc(func() {
+	c.stopPortFuncs[i] = sync.OnceFunc(func() {
 		cancel()
 		if err := <-done; err != nil {
 			t.Errorf("port: %v", err)
 		}
 	})
-	t.Cleanup(c.stops[i])
+	t.Cleanup(c.stopPortFuncs[i])
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ports[i] = p
@@ -108,7 +108,7 @@ func (c *threeNodeTCPCluster) listen(t *testing.T, i int) {
 func (c *threeNodeTCPCluster) address(node string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.ports[node[1]-'1'].Advertise()
+	return c.ports[node[1]-'1'].AdvertisedAddress()
 }
 
 func (c *threeNodeTCPCluster) start(t *testing.T, i int) {
@@ -125,9 +125,9 @@ func (c *threeNodeTCPCluster) start(t *testing.T, i int) {
 	c.nodes[i] = startNode(t, c.cfg[i])
 }
 
-// elect makes node i the leader, as one that resigns would. A node that lacks the newest
+// forceElection makes node i the leader, as one that resigns would. A node that lacks the newest
 // entry loses the election, and is asked again.
-func (c *threeNodeTCPCluster) elect(t *testing.T, i int) {
+func (c *threeNodeTCPCluster) forceElection(t *testing.T, i int) {
 	t.Helper()
 	from := c.cfg[(i+1)%3].Transport
 	req := &raft.TimeoutNowRequest{RPCHeader: transporttest.RPCHeader(c.id((i + 1) % 3))}
@@ -172,9 +172,9 @@ func TestClusterOverRealPorts(t *testing.T) {
 			}
 		}
 	}
-	c.elect(t, 0)
+	c.forceElection(t, 0)
 	record(0, 1, 20)
-	c.elect(t, 1)
+	c.forceElection(t, 1)
 	record(1, 21, 40)
 	for i := range 3 {
 		c.awaitConvergence(t, i, 1)
@@ -184,7 +184,7 @@ func TestClusterOverRealPorts(t *testing.T) {
 	if err := c.nodes[2].stop(); err != nil {
 		t.Fatal(err)
 	}
-	c.stops[2]()
+	c.stopPortFuncs[2]()
 	before := c.address("n3")
 	record(1, 41, 200)
 	for i := range 2 {
@@ -205,10 +205,10 @@ func TestClusterOverRealPorts(t *testing.T) {
 	}
 	record(1, 201, 220)
 	c.awaitConvergence(t, 2, 1)
-	if got := len(c.nodes[2].machine.RecordedJobs()); got != 220 {
+	if got := len(c.nodes[2].machine.JobPayloads()); got != 220 {
 		t.Errorf("%d jobs", got)
 	}
-	c.elect(t, 2)
+	c.forceElection(t, 2)
 	record(2, 221, 222)
 }
 
@@ -218,7 +218,7 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 	t.Parallel()
 	keys := []string{keyring.GenerateKey(), keyring.GenerateKey(), keyring.GenerateKey()}
 	c := newThreeNodeTCPCluster(t, keys[0], nil)
-	c.elect(t, 0)
+	c.forceElection(t, 0)
 	term := c.nodes[0].Status().Term
 
 	var recorded atomic.Int64
@@ -247,7 +247,7 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 		c.setKeys(t, i, keys...)
 		for want, until := recorded.Load()+50, time.Now().Add(time.Minute); recorded.Load() < want; time.Sleep(time.Millisecond) {
 			if time.Now().After(until) {
-				t.Fatalf("nothing is recorded any more after %s has keys %q", c.id(i), c.rings[i].KeyIDs())
+				t.Fatalf("nothing is recorded any more after %s has keys %q", c.id(i), c.keyrings[i].KeyIDs())
 			}
 		}
 		for j := range 3 {
@@ -256,7 +256,7 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 		// New connections are possible between all of them.
 		for a, from := range c.ports {
 			for b, to := range c.ports {
-				conn, err := from.Dial(t.Context(), port.ProtoLink, to.Advertise(), c.id(b))
+				conn, err := from.Dial(t.Context(), port.ProtoLink, to.AdvertisedAddress(), c.id(b))
 				if err != nil {
 					t.Fatalf("%s → %s: %v", c.id(a), c.id(b), err)
 				}
@@ -283,7 +283,7 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 	clients.Wait()
 	for i := range 3 {
 		c.awaitConvergence(t, i, 0)
-		if got := int64(len(c.nodes[i].machine.RecordedJobs())); got != recorded.Load() {
+		if got := int64(len(c.nodes[i].machine.JobPayloads())); got != recorded.Load() {
 			t.Errorf("%s has %d jobs of %d", c.id(i), got, recorded.Load())
 		}
 	}
@@ -324,7 +324,7 @@ func TestStalledSnapshotSenderIsAbandoned(t *testing.T) {
 		go func() { done <- p.Run(ctx) }()
 		t.Cleanup(func() { cancel(); <-done })
 		tr := transport.New(transport.Config{
-			Listener: p.Listener(port.ProtoRaft), ReceiveStallTimeout: 100 * time.Millisecond, Log: newTestLogger(t),
+			Listener: p.Listener(port.ProtoRaft), SnapshotReceiveStallTimeout: 100 * time.Millisecond, Log: newTestLogger(t),
 			Dial: func(ctx context.Context, node, addr string) (net.Conn, error) {
 				return p.Dial(ctx, port.ProtoRaft, addr, node)
 			},
@@ -335,13 +335,13 @@ func TestStalledSnapshotSenderIsAbandoned(t *testing.T) {
 	at, receiver := open("n1")
 	_, leader := open("n2")
 	_, candidate := open("n3")
-	addr := raft.ServerAddress(at.Advertise())
-	startNode(t, Config{ID: "n1", Dir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
+	addr := raft.ServerAddress(at.AdvertisedAddress())
+	startNode(t, Config{ID: "n1", LogDir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
 		{Suffrage: raft.Voter, ID: "n1", Address: addr}, {Suffrage: raft.Voter, ID: "n2", Address: "n2"}, {Suffrage: raft.Voter, ID: "n3", Address: "n3"},
 	}})
 	unblock, sent := make(chan struct{}), make(chan error, 1)
 	go func() {
-		data := &transporttest.SlowReader{ChunkCount: 10, Chunk: make([]byte, 1<<20), BlockEOFUntil: unblock}
+		data := &transporttest.SlowReader{ChunksLeft: 10, Chunk: make([]byte, 1<<20), BlockEOFUntil: unblock}
 		sent <- leader.InstallSnapshot("n1", addr, transporttest.InstallSnapshotRequest("n2", 5, 20<<20), &raft.InstallSnapshotResponse{}, data)
 	}()
 	for _, size := receiver.SnapshotProgress(); size == 0; _, size = receiver.SnapshotProgress() {

@@ -35,13 +35,13 @@ func TestTransport(t *testing.T) {
 		receiver := newTestTransport(t, &net, "n1")
 		leader, candidate := newTestTransport(t, &net, "n2"), newTestTransport(t, &net, "n3")
 		// It has met the cluster, but will not campaign itself.
-		startNode(t, Config{ID: "n1", Dir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
+		startNode(t, Config{ID: "n1", LogDir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
 			{Suffrage: raft.Voter, ID: "n1", Address: "n1"}, {Suffrage: raft.Voter, ID: "n2", Address: "n2"}, {Suffrage: raft.Voter, ID: "n3", Address: "n3"},
 		}})
 		unblock := make(chan struct{})
 		sent := make(chan error, 1)
 		go func() {
-			data := &transporttest.SlowReader{ChunkCount: 10, Chunk: make([]byte, 100_000), BlockEOFUntil: unblock}
+			data := &transporttest.SlowReader{ChunksLeft: 10, Chunk: make([]byte, 100_000), BlockEOFUntil: unblock}
 			sent <- leader.InstallSnapshot("n1", "n1", transporttest.InstallSnapshotRequest("n2", 5, 2_000_000), &raft.InstallSnapshotResponse{}, data)
 		}()
 		synctest.Wait()
@@ -75,7 +75,7 @@ func TestTransport(t *testing.T) {
 		}
 		nodes := map[string]*testNode{}
 		for _, id := range ids {
-			nodes[id] = startNode(t, Config{ID: id, Dir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: initialVoters, Transport: newTestTransport(t, &net, id)})
+			nodes[id] = startNode(t, Config{ID: id, LogDir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: initialVoters, Transport: newTestTransport(t, &net, id)})
 		}
 		leader := ""
 		for leader == "" {

@@ -17,28 +17,28 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// methodHash asks a node for the hash of its rows at an entry.
-const methodHash = "cluster.hash"
+// methodGetStateHash asks a node for the hash of its rows at an entry.
+const methodGetStateHash = "cluster.hash"
 
 const (
 	// verifyCatchUpTimeout is how long a verification waits for a node that is behind.
 	verifyCatchUpTimeout = time.Minute
-	// hashTimeout is how long it waits for one that reads its rows: less than its callers wait.
-	hashTimeout = 9 * time.Minute
+	// stateHashTimeout is how long it waits for one that reads its rows: less than its callers wait.
+	stateHashTimeout = 9 * time.Minute
 )
 
-type hashRequest struct {
+type stateHashRequest struct {
 	Index uint64 `json:"index"`
 }
 
-type hashReply struct {
+type stateHashReply struct {
 	Hash      string            `json:"hash"`
 	Anomalies job.AnomalyReport `json:"anomalies,omitzero"`
 }
 
-func (n *Node) hashHandlers() map[string]Handler {
-	return map[string]Handler{methodHash: peers.JSONHandler(func(ctx context.Context, _ string, q hashRequest) (hashReply, error) {
-		return n.localHash(ctx, q.Index)
+func (n *Node) stateHashHandlers() map[string]Handler {
+	return map[string]Handler{methodGetStateHash: peers.JSONHandler(func(ctx context.Context, _ string, q stateHashRequest) (stateHashReply, error) {
+		return n.localStateHash(ctx, q.Index)
 	})}
 }
 
@@ -49,17 +49,17 @@ func (n *Node) awaitVerifyIndex(ctx context.Context, index uint64) error {
 	return n.cfg.Machine.WaitApplied(ctx, index)
 }
 
-func (n *Node) localHash(ctx context.Context, index uint64) (hashReply, error) {
+func (n *Node) localStateHash(ctx context.Context, index uint64) (stateHashReply, error) {
 	if err := n.awaitVerifyIndex(ctx, index); err != nil {
-		return hashReply{}, err
+		return stateHashReply{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, hashTimeout)
+	ctx, cancel := context.WithTimeout(ctx, stateHashTimeout)
 	defer cancel()
 	sum, err := n.cfg.Machine.WaitForStateHash(ctx, index)
 	if err != nil {
-		return hashReply{}, err
+		return stateHashReply{}, err
 	}
-	return hashReply{Hash: hex.EncodeToString(sum), Anomalies: n.cfg.Machine.Anomalies(index)}, nil
+	return stateHashReply{Hash: hex.EncodeToString(sum), Anomalies: n.cfg.Machine.Anomalies(index)}, nil
 }
 
 // Verify compares the rows of all servers at the same entry, on any node. Every server
@@ -76,7 +76,7 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 		return api.Verification{}, err
 	}
 	v := api.Verification{Index: results[0].Index, Equal: true, Hashes: map[string]string{}, Inconsistencies: map[string]string{}}
-	ctx, cancel := context.WithTimeout(ctx, hashTimeout)
+	ctx, cancel := context.WithTimeout(ctx, stateHashTimeout)
 	defer cancel()
 	// A node that has just begun doesn't know yet who is part of the cluster.
 	if err := n.awaitVerifyIndex(ctx, v.Index); err != nil {
@@ -91,16 +91,16 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 	for _, s := range servers {
 		id := string(s.ID)
 		wg.Go(func() {
-			var a hashReply
+			var a stateHashReply
 			var err error
 			if id == n.cfg.ID {
-				a, err = n.localHash(ctx, v.Index)
+				a, err = n.localStateHash(ctx, v.Index)
 			} else {
-				a, err = peers.CallJSON[hashReply](ctx, n.cfg.Peers, id, methodHash, hashRequest{v.Index})
+				a, err = peers.CallJSON[stateHashReply](ctx, n.cfg.Peers, id, methodGetStateHash, stateHashRequest{v.Index})
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if isInconsistent(err) {
+			if isInconsistentRowsError(err) {
 				n.log.ErrorContext(ctx, "the rows of a node contradict each other", obs.Node(id), obs.LogIndex(v.Index), obs.Err(err))
 				v.Inconsistencies[id] = err.Error()
 				return
@@ -119,12 +119,12 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 	wg.Wait()
 	slices.Sort(v.Missing)
 	n.compareHashes(ctx, &v)
-	v.Resyncing = n.divergence.broadcastVerification(ctx, &v)
+	v.Resyncing = n.divergenceDetector.broadcastVerification(ctx, &v)
 	return v, nil
 }
 
-// isInconsistent reports whether err means that a node's rows contradict each other.
-func isInconsistent(err error) bool {
+// isInconsistentRowsError reports whether err means that a node's rows contradict each other.
+func isInconsistentRowsError(err error) bool {
 	e, ok := errors.AsType[*job.Error](err)
 	return ok && e.Code == integrity.CodeInconsistent
 }
@@ -138,14 +138,14 @@ func (n *Node) compareHashes(ctx context.Context, v *api.Verification) {
 	v.Equal = len(counts) == 1 && len(v.Inconsistencies) == 0
 	n.metrics.verifications.Inc()
 	if len(counts) < 2 {
-		n.metrics.unequalNodes.Set(float64(len(v.Inconsistencies)))
+		n.metrics.divergedNodes.Set(float64(len(v.Inconsistencies)))
 		return
 	}
 	maxCount := 0
 	for _, c := range counts {
 		maxCount = max(maxCount, c)
 	}
-	n.metrics.unequalNodes.Set(float64(len(v.Inconsistencies) + len(v.Hashes) - maxCount))
+	n.metrics.divergedNodes.Set(float64(len(v.Inconsistencies) + len(v.Hashes) - maxCount))
 	for id, h := range v.Hashes {
 		n.log.ErrorContext(ctx, "the nodes have different rows at the same entry of the log",
 			obs.Node(id), obs.LogIndex(v.Index), obs.Reason(h))

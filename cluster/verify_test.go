@@ -18,8 +18,8 @@ func TestVerifyReportsInconsistentRows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		c.submitJob(t, 0, "1")
-		c.verifyEqual(t)
-		db, err := sql.Open("sqlite", filepath.Join(c.dirs[1], "db", "gen-1", "state.db")+"?_pragma=busy_timeout(10000)")
+		c.verifyReplicasEqual(t)
+		db, err := sql.Open("sqlite", filepath.Join(c.dataDirs[1], "db", "gen-1", "state.db")+"?_pragma=busy_timeout(10000)")
 		mustSucceed(t, err)
 		_, err = db.ExecContext(t.Context(), "UPDATE jobs SET tags = '|red|'")
 		mustSucceed(t, errors.Join(err, db.Close()))
@@ -57,6 +57,6 @@ func TestVerifyReportsAnomalies(t *testing.T) {
 		// The in-memory transport cannot be interrupted, so a leader that is still sending the
 		// snapshot to a stopped node would exceed its time to shut down.
 		c.submitJob(t, 0, "2")
-		c.verifyEqual(t)
+		c.verifyReplicasEqual(t)
 	})
 }

@@ -16,13 +16,13 @@ import (
 // not zero, and with one more field when extra is set.
 type futureCommand struct {
 	*command.Submit
-	kind  command.Kind
-	extra bool
+	unknownKind     command.Kind
+	hasUnknownField bool
 }
 
 func (c futureCommand) Kind() command.Kind {
-	if c.kind != 0 {
-		return c.kind
+	if c.unknownKind != 0 {
+		return c.unknownKind
 	}
 	return c.Submit.Kind()
 }
@@ -30,7 +30,7 @@ func (c futureCommand) Kind() command.Kind {
 func (c futureCommand) MarshalMsg(b []byte) ([]byte, error) {
 	at := len(b)
 	b, err := c.Submit.MarshalMsg(b)
-	if err != nil || !c.extra {
+	if err != nil || !c.hasUnknownField {
 		return b, err
 	}
 	b[at]++ // the number of fields
@@ -49,8 +49,8 @@ func TestFollowerWithNewerVersion(t *testing.T) {
 		want    string // part of the refusal, "" for none
 	}{
 		{name: "the same commands", version: "v2"},
-		{name: "one more field", version: "v2", command: futureCommand{extra: true}, want: `not know all options of this request, which version "v2"`},
-		{name: "another kind", version: "v2", command: futureCommand{kind: 200}, want: `not know commands of kind 200, which version "v2"`},
+		{name: "one more field", version: "v2", command: futureCommand{hasUnknownField: true}, want: `not know all options of this request, which version "v2"`},
+		{name: "another kind", version: "v2", command: futureCommand{unknownKind: 200}, want: `not know commands of kind 200, which version "v2"`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestFollowerWithNewerVersion(t *testing.T) {
 				if id := c.submitJob(t, i, "3"); id != 11 {
 					t.Errorf("the next job is %d", id)
 				}
-				c.verifyEqual(t)
+				c.verifyReplicasEqual(t)
 			})
 		})
 	}

@@ -28,9 +28,9 @@ import (
 // Both are kept because every other node may have the same damage. It can be repeated after an
 // interruption: the keys that make makePlan request it are cleared last.
 func (s *startupChecker) resetForResync(ctx context.Context, st persistedState) error {
-	floor := logstore.MaxPosition(s.node.logStore.LastPosition(), logstore.Position{Term: st.highestMarkerTerm, Index: st.highestMarker})
+	floor := logstore.MaxPosition(s.node.logStore.LastPosition(), logstore.Position{Term: st.highestMarkerTerm, Index: st.highestMarkerIndex})
 	if st.hasMarker {
-		floor = logstore.MaxPosition(floor, logstore.Position{Term: st.marker.Term, Index: st.marker.Index})
+		floor = logstore.MaxPosition(floor, logstore.Position{Term: st.snapshotMarker.Term, Index: st.snapshotMarker.Index})
 	}
 	floor = logstore.MaxPosition(floor, st.voteFloor)
 	if err := s.node.logStore.SetVoteFloor(floor); err != nil {
@@ -43,11 +43,11 @@ func (s *startupChecker) resetForResync(ctx context.Context, st persistedState) 
 	if err != nil {
 		return err
 	}
-	s.node.snapshots.ClearMarker()
+	s.node.snapshotStore.ClearMarker()
 	if err := s.cfg.failpoint("quarantine"); err != nil {
 		return err
 	}
-	if err := s.node.logStore.Quarantine(s.cfg.Dir); err != nil {
+	if err := s.node.logStore.Quarantine(s.cfg.LogDir); err != nil {
 		return err
 	}
 	if err := s.node.logStore.DeleteAll(); err != nil {
@@ -56,7 +56,7 @@ func (s *startupChecker) resetForResync(ctx context.Context, st persistedState) 
 	if err := s.cfg.failpoint("log"); err != nil {
 		return err
 	}
-	for _, key := range [][]byte{logstore.KeyInstalledIndex, logstore.KeyPendingRestore, logstore.KeyHighestMarker, logstore.KeyDiscardDatabase} {
+	for _, key := range [][]byte{logstore.KeyInstalledSnapshotIndex, logstore.KeyPendingRestore, logstore.KeyHighestMarkerIndex, logstore.KeyDiscardDatabase} {
 		if err := s.node.logStore.SetUint64(key, 0); err != nil {
 			return err
 		}
@@ -111,7 +111,7 @@ func (n *Node) tryLiftVoteFloor() bool {
 	if floor == nil {
 		return true
 	}
-	if logstore.MaxPosition(n.logStore.LastPosition(), n.snapshots.MarkerPosition()).Before(*floor) {
+	if logstore.MaxPosition(n.logStore.LastPosition(), n.snapshotStore.MarkerPosition()).Before(*floor) {
 		return false
 	}
 	if n.voteFloor.CompareAndSwap(floor, nil) {
@@ -126,7 +126,7 @@ func (n *Node) tryLiftVoteFloor() bool {
 // otherServers returns the servers of the cluster besides this node, as far as the log and
 // the database know.
 func (n *Node) otherServers() ([]raft.Server, error) {
-	conf, err := n.logStore.Configuration()
+	conf, err := n.logStore.LatestRaftConfiguration()
 	if err != nil {
 		return nil, err
 	}
@@ -146,11 +146,11 @@ func (n *Node) otherServers() ([]raft.Server, error) {
 	return others, nil
 }
 
-// OpenMachine opens the state machine of a node whose log is in raftDir. A database
+// OpenOrQuarantineMachine opens the state machine of a node whose log is in raftDir. A database
 // that is lost or damaged is quarantined when other servers of the cluster can replace
 // it; Run sees to that. Otherwise the error says what to do. alone is for a node that
 // has no way to the others: then nothing is quarantined.
-func OpenMachine(ctx context.Context, cfg fsm.Config, raftDir, id string, alone bool) (*fsm.Machine, error) {
+func OpenOrQuarantineMachine(ctx context.Context, cfg fsm.Config, raftDir, id string, alone bool) (*fsm.Machine, error) {
 	m, err := fsm.Open(ctx, cfg)
 	if err == nil || alone || !database.IsMissingOrDamaged(err) {
 		return m, err
@@ -185,6 +185,6 @@ func readLogConfiguration(dir string) ([]byte, error) {
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	conf, err := s.Configuration()
+	conf, err := s.LatestRaftConfiguration()
 	return conf, errors.Join(err, s.Close())
 }

@@ -68,8 +68,8 @@ func TestVoteFloor(t *testing.T) {
 	run("two of three, one with its database lost, elect nobody who lacks what was acknowledged", func(t *testing.T) {
 		c, a, b, offline := startWithLaggingFollower(t, nil)
 		c.cfg[a].Machine = machinetest.New(nil) // the database is lost
-		editLog(t, c.cfg[a].Dir, func(s *offlineLog) {
-			if err := s.file.SetUint64(logstore.KeyHighestMarker, 5); err != nil { // there was one
+		editLog(t, c.cfg[a].LogDir, func(s *offlineLog) {
+			if err := s.rawBackend.SetUint64(logstore.KeyHighestMarkerIndex, 5); err != nil { // there was one
 				t.Fatal(err)
 			}
 		})
@@ -79,7 +79,7 @@ func TestVoteFloor(t *testing.T) {
 		if c.nodes[a].tryLiftVoteFloor() {
 			t.Error("the floor is gone, although nothing came")
 		}
-		if st := c.nodes[a].Status(); !st.Refetching {
+		if st := c.nodes[a].Status(); !st.AwaitingLostDatabase {
 			t.Errorf("its status does not say so: %+v", st)
 		}
 		c.start(t, offline)
@@ -87,7 +87,7 @@ func TestVoteFloor(t *testing.T) {
 		c.awaitConvergence(t, a, l)
 		c.awaitConvergence(t, b, l)
 		for i, n := range c.nodes {
-			if got := n.machine.RecordedJobs(); !slices.Equal(got, append(append([]string{"first"}, numberedPayloads(1, 20)...), "last")) {
+			if got := n.machine.JobPayloads(); !slices.Equal(got, append(append([]string{"first"}, numberedPayloads(1, 20)...), "last")) {
 				t.Errorf("node %d has %s", i, got)
 			}
 		}
@@ -103,12 +103,12 @@ func TestVoteFloor(t *testing.T) {
 		// The others know of a as much as b does: only a and c had the entries.
 		c, a, b, offline := startWithLaggingFollower(t, nil)
 		c.cfg[a].Machine = machinetest.New(nil)
-		editLog(t, c.cfg[a].Dir, func(s *offlineLog) {
-			if err := s.file.SetUint64(logstore.KeyHighestMarker, 5); err != nil {
+		editLog(t, c.cfg[a].LogDir, func(s *offlineLog) {
+			if err := s.rawBackend.SetUint64(logstore.KeyHighestMarkerIndex, 5); err != nil {
 				t.Fatal(err)
 			}
 			never := binary.BigEndian.AppendUint64(nil, 1<<20)
-			if err := s.file.Set(logstore.KeyVoteFloor, append(never, never...)); err != nil {
+			if err := s.rawBackend.Set(logstore.KeyVoteFloor, append(never, never...)); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -136,18 +136,18 @@ func TestVoteFloor(t *testing.T) {
 	})
 
 	run("killed at every step of giving up its database", func(t *testing.T) {
-		steps := []string{"floor", "quarantine", "log", string(logstore.KeyInstalledIndex), string(logstore.KeyHighestMarker), string(logstore.KeyDiscardDatabase)}
+		steps := []string{"floor", "quarantine", "log", string(logstore.KeyInstalledSnapshotIndex), string(logstore.KeyHighestMarkerIndex), string(logstore.KeyDiscardDatabase)}
 		c, a, b, offline := startWithLaggingFollower(t, nil)
 		var want logstore.Position
-		editLog(t, c.cfg[a].Dir, func(s *offlineLog) {
+		editLog(t, c.cfg[a].LogDir, func(s *offlineLog) {
 			want = s.LastPosition()
-			if err := s.file.SetUint64(logstore.KeyHighestMarker, 5); err != nil {
+			if err := s.rawBackend.SetUint64(logstore.KeyHighestMarkerIndex, 5); err != nil {
 				t.Fatal(err)
 			}
 		})
 		disk := &machinetest.Disk{}
-		disk.State.Applied, disk.State.Term = 2, 1 // an old one was put in place
-		disk.State.Jobs = []string{"wrong"}
+		disk.State.AppliedIndex, disk.State.AppliedTerm = 2, 1 // an old one was put in place
+		disk.State.JobPayloads = []string{"wrong"}
 		killed := errors.New("killed")
 		for _, at := range steps {
 			cfg := c.cfg[a]
@@ -165,12 +165,12 @@ func TestVoteFloor(t *testing.T) {
 			if err := n.Run(t.Context()); !errors.Is(err, killed) && at != string(logstore.KeyDiscardDatabase) {
 				t.Fatalf("at %q: %v", at, err)
 			}
-			editLog(t, c.cfg[a].Dir, func(s *offlineLog) {
+			editLog(t, c.cfg[a].LogDir, func(s *offlineLog) {
 				if floor, err := s.VoteFloor(); err != nil || floor != want {
 					t.Errorf("after %q the floor is %v, %v; want %v", at, floor, err, want)
 				}
 			})
-			if at == string(logstore.KeyHighestMarker) {
+			if at == string(logstore.KeyHighestMarkerIndex) {
 				break // what follows is an ordinary start
 			}
 		}
@@ -181,7 +181,7 @@ func TestVoteFloor(t *testing.T) {
 		c.start(t, offline)
 		l := c.submitJob(t, "last")
 		c.awaitConvergence(t, a, l)
-		if got := c.nodes[a].machine.RecordedJobs(); len(got) != 22 || slices.Contains(got, "wrong") {
+		if got := c.nodes[a].machine.JobPayloads(); len(got) != 22 || slices.Contains(got, "wrong") {
 			t.Errorf("it has %s", got)
 		}
 	})
@@ -212,7 +212,7 @@ func TestVoteFloor(t *testing.T) {
 		c, a, _, _ := startWithLaggingFollower(t, nil)
 		for _, m := range []Machine{c.cfg[a].Machine, machinetest.New(nil)} {
 			cfg := c.cfg[a]
-			cfg.Dir, cfg.Machine, cfg.JoinedBefore = t.TempDir(), m, true
+			cfg.LogDir, cfg.Machine, cfg.JoinedBefore = t.TempDir(), m, true
 			n, err := New(cfg)
 			if err == nil {
 				n.Close()

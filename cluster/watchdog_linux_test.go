@@ -44,7 +44,7 @@ func TestWatchdogChild(t *testing.T) {
 		}
 	case "hung":
 		hold := make(chan struct{})
-		disk.block.Store(&hold)
+		disk.writeGate.Store(&hold)
 		go func() { _, _ = n.Propose(t.Context(), newSubmitItem("2")) }()
 		signalReady()
 		<-ended // never

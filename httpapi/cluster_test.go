@@ -232,9 +232,9 @@ func TestRoutesBeforeJoiningCluster(t *testing.T) {
 	for _, path := range []string{"/healthz", "/v1/cluster", "/openapi.json"} {
 		b.get(path).wantStatus(200)
 	}
-	b.node.status.Refetching = true
+	b.node.status.AwaitingLostDatabase = true
 	b.get("/v1/jobs").wantProblem(503, "database_lost")
-	b.node.status.Installing = &api.SnapshotProgress{Bytes: 1, Size: 2}
+	b.node.status.SnapshotProgress = &api.SnapshotProgress{Bytes: 1, Size: 2}
 	b.get("/v1/jobs").wantProblem(503, "receiving_database")
 }
 
@@ -248,7 +248,7 @@ func TestReadiness(t *testing.T) {
 	b.get("/readyz").wantStatus(200)
 	healthy := b.node.status
 
-	b.node.status.Installing = &api.SnapshotProgress{Bytes: 500_000_000, Size: 2_000_000_000}
+	b.node.status.SnapshotProgress = &api.SnapshotProgress{Bytes: 500_000_000, Size: 2_000_000_000}
 	if p := b.get("/readyz").wantProblem(503, "receiving_database"); !strings.Contains(p.Detail, "500 MB of 2.0 GB (25 %)") {
 		t.Error(p.Detail)
 	}
@@ -260,7 +260,7 @@ func TestReadiness(t *testing.T) {
 	if b.get("/v1/cluster").wantStatus(200).decode(&info); info.Waiting == "" {
 		t.Errorf("%+v", info)
 	}
-	b.node.status.Refetching = true
+	b.node.status.AwaitingLostDatabase = true
 	b.get("/readyz").wantProblem(503, "database_lost")
 	var lost api.ClusterInfo
 	if b.get("/v1/cluster").wantStatus(200).decode(&lost); !lost.Refetching || lost.Waiting != "" {
@@ -271,7 +271,7 @@ func TestReadiness(t *testing.T) {
 	b.get("/readyz").wantProblem(503, "no_leader")
 	b.node.status = healthy
 
-	b.node.status.Stuck = "applying a log entry does not finish"
+	b.node.status.StallCause = "applying a log entry does not finish"
 	b.get("/readyz").wantProblem(503, "write_path_stuck")
 	b.node.status = healthy
 	draining = true

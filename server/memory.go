@@ -87,7 +87,7 @@ func withClusterMemoryLimits(b *memory.Budget, cfg cluster.Config) cluster.Confi
 	cfg.MaxAppendEntries = int(min(max(b.Limit()/32/(2*mib), 4), 64))
 	cfg.MaxAppendBytes = memoryShare(b, 64, 2, 32)
 	cfg.MaxLogCacheBytes = memoryShare(b, 64, 2, 32)
-	cfg.MaxTouchedBytes = memoryShare(b, 64, 2, 32)
+	cfg.MaxEntryTouchedRowBytes = memoryShare(b, 64, 2, 32)
 	cfg.MemoryFull = b.Full
 	cfg.MemoryUsage = func() api.Memory { return api.Memory{Limit: b.Limit(), Used: b.LiveHeap(), Full: b.Full()} }
 	if cfg.SnapshotThresholdBytes == 0 {

@@ -385,7 +385,7 @@ func (in *incident) recoverMostRecent([]string) {
 	for _, v := range in.nodes {
 		r, err := recovery.Open(in.t.Context(), recovery.Config{Data: v.dataDir})
 		in.must(err)
-		if pos := (logstore.Position{Term: r.Term, Index: r.Index}); latest.Before(pos) {
+		if pos := (logstore.Position{Term: r.LastUsableTerm, Index: r.LastUsableIndex}); latest.Before(pos) {
 			best, latest = v, pos
 		}
 		in.must(r.Close())
@@ -400,10 +400,10 @@ func (in *incident) recoverNode(v *testNode) {
 	in.must(err)
 	done, err := r.Run(in.t.Context())
 	in.must(errors.Join(err, r.Close()))
-	if r.LogProblem != "" && len(done.MovedAside) == 0 {
-		in.t.Errorf("the log was unusable (%s), but nothing was moved aside", r.LogProblem)
+	if r.UnusableLogReason != "" && len(done.MovedAsidePaths) == 0 {
+		in.t.Errorf("the log was unusable (%s), but nothing was moved aside", r.UnusableLogReason)
 	}
-	for _, path := range done.MovedAside {
+	for _, path := range done.MovedAsidePaths {
 		_, err := os.Stat(path)
 		in.must(err)
 	}

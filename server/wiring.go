@@ -67,7 +67,7 @@ func (s *Server) openStateMachine(ctx context.Context) (err error) {
 	s.metrics.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	conf := withFSMMemoryLimits(s.memory, fsm.Config{Dir: s.dataDir.Join(datadir.DatabaseDir), PinnedFiles: s.dataDir.Pins(), OnDamage: s.onDatabaseDamage, DiskReserve: s.disk.Reserve, Log: s.log, Registerer: s.metrics})
 	conf.MaxDirtyBytes = int(s.capToDiskReserve(int64(conf.MaxDirtyBytes)))
-	if s.machine, err = cluster.OpenMachine(ctx, conf, s.dataDir.Join(datadir.RaftDir), s.dataDir.NodeID(), s.standalone()); err != nil {
+	if s.machine, err = cluster.OpenOrQuarantineMachine(ctx, conf, s.dataDir.Join(datadir.RaftDir), s.dataDir.NodeID(), s.standalone()); err != nil {
 		return err
 	}
 	if err = s.dataDir.SetClusterID(s.machine.ClusterID()); err != nil {
@@ -106,9 +106,9 @@ func (s *Server) openNode(context.Context) (err error) {
 	}
 	s.services = s.leaderServices(workflows)
 	conf := withClusterMemoryLimits(s.memory, s.clusterConfig(s.prepareEntryFunc(workflows)))
-	conf.DiskReserve, conf.DiskAllowance = s.disk.Reserve, s.disk.Allowance
+	conf.DiskReserveBytes, conf.DiskAllowance = s.disk.Reserve, s.disk.Allowance
 	if s.cfg.DiskReserve >= 0 { // a disabled budget measures too rarely
-		conf.DiskFree = s.disk.Free
+		conf.CachedDiskFreeBytes = s.disk.Free
 	}
 	conf.DiskLevel, conf.SnapshotThresholdBytes = s.disk.Level, s.snapshotThreshold(conf.SnapshotThresholdBytes)
 	if s.node, err = s.newNode(conf); err != nil {
@@ -156,7 +156,7 @@ func (s *Server) newRelay() *relay.Relay {
 func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Result, error)) cluster.Config {
 	conf := cluster.Config{
 		ID:                     s.dataDir.NodeID(),
-		Dir:                    s.dataDir.Join(datadir.RaftDir),
+		LogDir:                 s.dataDir.Join(datadir.RaftDir),
 		Machine:                s.machine,
 		Version:                s.cfg.Version,
 		PrepareEntry:           prepare,
@@ -166,7 +166,7 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 		JoinedBefore:           s.dataDir.ClusterID() != "",
 		HeartbeatTimeout:       s.cfg.ElectionTimeout,
 		ElectionTimeout:        s.cfg.ElectionTimeout,
-		LeaseTimeout:           s.cfg.ElectionTimeout / 2,
+		LeaderLeaseTimeout:     s.cfg.ElectionTimeout / 2,
 		SnapshotThresholdBytes: s.cfg.SnapshotThreshold,
 		MinVotersAfterCleanup:  max(3, s.cfg.BootstrapExpect),
 		WatchdogTimeout:        s.cfg.Watchdog,

@@ -30,9 +30,9 @@ type Config struct {
 	Interval time.Duration
 	// KeepCount is how many are kept; zero means 3.
 	KeepCount int
-	// RequiredSpace returns the free space in bytes that a backup needs, including what must remain free
+	// RequiredFreeBytes returns the free space in bytes that a backup needs, including what must remain free
 	// afterwards. A backup is skipped if there is less. Nil means no check.
-	RequiredSpace func() int64
+	RequiredFreeBytes func() int64
 	// Log gets what there is to tell; nil means nowhere.
 	Log *slog.Logger
 	// Registerer gets the metrics; nil means none.
@@ -43,11 +43,11 @@ type Config struct {
 
 // Service makes backups on schedule and removes old ones.
 type Service struct {
-	cfg     Config
-	created prometheus.Counter
-	failed  prometheus.Counter
-	skipped prometheus.Counter
-	pruned  prometheus.Counter
+	cfg                    Config
+	backupsCreated         prometheus.Counter
+	backupsFailed          prometheus.Counter
+	backupsSkippedForSpace prometheus.Counter
+	backupsPrunedForSpace  prometheus.Counter
 }
 
 // New starts nothing.
@@ -64,11 +64,11 @@ func New(cfg Config) (*Service, error) {
 		cfg.diskFree = disk.Free
 	}
 	b := &Service{
-		cfg:     cfg,
-		created: metric.Counter(cfg.Registerer, "orrery_cluster_backups_total", "Backups that this node has made of itself on schedule."),
-		failed:  metric.Counter(cfg.Registerer, "orrery_cluster_backups_failed_total", "Backups on schedule that could not be made."),
-		skipped: metric.Counter(cfg.Registerer, "orrery_cluster_backups_skipped_total", "Automatic backups that were skipped for lack of disk space."),
-		pruned:  metric.Counter(cfg.Registerer, "orrery_cluster_backups_pruned_total", "Automatic backups that were deleted early to free disk space."),
+		cfg:                    cfg,
+		backupsCreated:         metric.Counter(cfg.Registerer, "orrery_cluster_backups_total", "Backups that this node has made of itself on schedule."),
+		backupsFailed:          metric.Counter(cfg.Registerer, "orrery_cluster_backups_failed_total", "Backups on schedule that could not be made."),
+		backupsSkippedForSpace: metric.Counter(cfg.Registerer, "orrery_cluster_backups_skipped_total", "Automatic backups that were skipped for lack of disk space."),
+		backupsPrunedForSpace:  metric.Counter(cfg.Registerer, "orrery_cluster_backups_pruned_total", "Automatic backups that were deleted early to free disk space."),
 	}
 	return b, nil
 }
@@ -76,8 +76,8 @@ func New(cfg Config) (*Service, error) {
 // maxRetryDelay is when a backup that failed is tried again, at the latest.
 const maxRetryDelay = time.Hour
 
-// startupDelay is how long a node that has just started is left to its work at least.
-const startupDelay = time.Minute
+// minFirstBackupDelay is how long a node that has just started is left to its work at least.
+const minFirstBackupDelay = time.Minute
 
 // Run makes backups until ctx ends, and returns nil then. The first is made when the
 // newest one in the folder is old enough or there is none, but not in the first minute.
@@ -86,7 +86,7 @@ func (s *Service) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	minWait := min(s.cfg.Interval, startupDelay)
+	minWait := min(s.cfg.Interval, minFirstBackupDelay)
 	for {
 		wait := minWait
 		minWait = 0
@@ -109,11 +109,11 @@ func (s *Service) Run(ctx context.Context) error {
 			}
 			wait = min(s.cfg.Interval, maxRetryDelay)
 			if errors.Is(err, errNoSpace) {
-				s.skipped.Inc()
+				s.backupsSkippedForSpace.Inc()
 				s.cfg.Log.WarnContext(ctx, "skipped an automatic backup because the disk is too full", obs.Path(s.cfg.Dir), slog.Duration("again_in", wait))
 				continue
 			}
-			s.failed.Inc()
+			s.backupsFailed.Inc()
 			s.cfg.Log.ErrorContext(ctx, "the backup on schedule could not be made; the ones before are kept", obs.Path(s.cfg.Dir), obs.Err(err), slog.Duration("again_in", wait))
 		}
 	}
@@ -169,7 +169,7 @@ func (s *Service) createBackup(ctx context.Context) error {
 	if _, err := s.cfg.WriteBackup(ctx, filepath.Join(s.cfg.Dir, filePrefix+now.Format(fileTimeLayout)+fileSuffix), now); err != nil {
 		return err
 	}
-	s.created.Inc()
+	s.backupsCreated.Inc()
 	found, err := s.listBackups()
 	if err != nil {
 		return err

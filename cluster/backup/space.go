@@ -12,14 +12,14 @@ import (
 // errNoSpace means that a backup was skipped to leave the disk space to the live data.
 var errNoSpace = errors.New("not enough disk space")
 
-// Prune deletes automatic backups, oldest first, until their file system has target bytes free or
+// PruneToFreeSpace deletes automatic backups, oldest first, until their file system has target bytes free or
 // none are left. It may be called concurrently with Run.
-func (s *Service) Prune(ctx context.Context, target int64) {
+func (s *Service) PruneToFreeSpace(ctx context.Context, target int64) {
 	found, _ := s.listBackups() // the directory may not exist yet
-	s.prune(ctx, found, target)
+	s.deleteUntilBytesFree(ctx, found, target)
 }
 
-func (s *Service) prune(ctx context.Context, candidates []backupFile, target int64) {
+func (s *Service) deleteUntilBytesFree(ctx context.Context, candidates []backupFile, target int64) {
 	for _, x := range candidates {
 		if free, err := s.cfg.diskFree(s.cfg.Dir); err != nil || free >= target {
 			return
@@ -27,7 +27,7 @@ func (s *Service) prune(ctx context.Context, candidates []backupFile, target int
 		if err := os.Remove(x.path); err != nil {
 			continue // already deleted, or not deletable; try the next one
 		}
-		s.pruned.Inc()
+		s.backupsPrunedForSpace.Inc()
 		s.cfg.Log.WarnContext(ctx, "deleted an automatic backup to free disk space", obs.Path(x.path))
 	}
 }
@@ -35,7 +35,7 @@ func (s *Service) prune(ctx context.Context, candidates []backupFile, target int
 // ensureFreeSpace deletes old backups if that makes enough space for a new one, and returns errNoSpace
 // otherwise. It keeps the latest backup, because the new one may fail.
 func (s *Service) ensureFreeSpace(ctx context.Context) error {
-	if s.cfg.RequiredSpace == nil {
+	if s.cfg.RequiredFreeBytes == nil {
 		return nil
 	}
 	found, err := s.listBackups()
@@ -55,10 +55,10 @@ func (s *Service) ensureFreeSpace(ctx context.Context) error {
 			return err
 		}
 	}
-	need := s.cfg.RequiredSpace()
+	need := s.cfg.RequiredFreeBytes()
 	if free < need {
 		return errNoSpace
 	}
-	s.prune(ctx, older, need)
+	s.deleteUntilBytesFree(ctx, older, need)
 	return nil
 }

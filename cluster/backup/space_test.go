@@ -28,9 +28,9 @@ func TestBackupsArePrunedToFreeDiskSpace(t *testing.T) {
 			return list
 		}
 		b, err := New(Config{
-			Dir:           dir,
-			RequiredSpace: func() int64 { return size + 20 },
-			diskFree:      func(string) (int64, error) { return capacity - size*int64(len(days())), nil },
+			Dir:               dir,
+			RequiredFreeBytes: func() int64 { return size + 20 },
+			diskFree:          func(string) (int64, error) { return capacity - size*int64(len(days())), nil },
 			WriteBackup: func(_ context.Context, path string, _ time.Time) (backupfile.Info, error) {
 				return backupfile.Info{}, os.WriteFile(path, make([]byte, size), 0o600)
 			},
@@ -57,16 +57,16 @@ func TestBackupsArePrunedToFreeDiskSpace(t *testing.T) {
 		capacity = 39 // deleting all but the latest would not help, so nothing is deleted
 		backUp(errNoSpace, 3, 4)
 
-		b.Prune(t.Context(), 25)
+		b.PruneToFreeSpace(t.Context(), 25)
 		if !slices.Equal(days(), []int{4}) {
 			t.Errorf("pruning left the backups of days %v, want only the latest", days())
 		}
-		b.Prune(t.Context(), 1000)
+		b.PruneToFreeSpace(t.Context(), 1000)
 		if _, err := os.Stat(manual); err != nil || len(days()) != 0 {
 			t.Errorf("pruning everything left days %v; the operator's own file: %v", days(), err)
 		}
 		var pruned dto.Metric
-		if err := b.pruned.Write(&pruned); err != nil || pruned.GetCounter().GetValue() != 4 {
+		if err := b.backupsPrunedForSpace.Write(&pruned); err != nil || pruned.GetCounter().GetValue() != 4 {
 			t.Errorf("%v pruned backups were counted, want 4; %v", pruned.GetCounter(), err)
 		}
 	})

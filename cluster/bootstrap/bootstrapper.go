@@ -36,9 +36,9 @@ type Config struct {
 	OnPeersChange func(func())
 	// Call reaches another node; see Handlers. Required.
 	Call func(ctx context.Context, node, method string, body []byte) ([]byte, error)
-	// HoldReason returns why this node may not bootstrap a cluster yet, or "" if it may. waited is the time
+	// BootstrapDelayReason returns why this node may not bootstrap a cluster yet, or "" if it may. waited is the time
 	// since New. A held node can still join an existing cluster. Nil means never.
-	HoldReason func(waited time.Duration) string
+	BootstrapDelayReason func(waited time.Duration) string
 	// RetryInterval is the longest pause between two looks; zero means 500ms.
 	RetryInterval time.Duration
 	// Log gets what people should know; nil means nowhere.
@@ -58,31 +58,31 @@ const (
 // Bootstrapper is this node's part in the founding of a cluster. Its methods may be called
 // at any time, from any goroutine.
 type Bootstrapper struct {
-	cfg       Config
-	log       *slog.Logger
-	store     stateStore
-	createdAt time.Time
-	changed   chan struct{} // capacity 1: look again
-	published atomic.Pointer[publicState]
+	cfg            Config
+	log            *slog.Logger
+	store          stateStore
+	createdAt      time.Time
+	wakeSignal     chan struct{} // capacity 1: look again
+	publishedState atomic.Pointer[publicState]
 
-	mu       sync.Mutex
-	durable  durableState
-	active   bool
-	storeErr error // nobody knows what is on disk
-	onChange []func()
+	mu               sync.Mutex
+	durableState     durableState
+	runningUndecided bool
+	storeErr         error // nobody knows what is on disk
+	onChange         []func()
 
 	// Only Run uses these.
-	lastLogged       string
-	lastLoggedAt     time.Time
-	proposerLastSeen time.Time // when the proposer of our promise last did
-	rpcTimeout       time.Duration
+	lastLoggedWaitReason string
+	lastLoggedAt         time.Time
+	proposerLastSeen     time.Time // when the proposer of our promise last did
+	rpcTimeout           time.Duration
 }
 
 // publicState is what others may read without waiting for a disk.
 type publicState struct {
 	undecided  bool
 	clusterID  string
-	proposer   string // who began it, "" for nodes that are no founders
+	proposerID string // who began it, "" for nodes that are no founders
 	waitReason string
 }
 
@@ -102,16 +102,16 @@ func newBootstrapper(cfg Config, s stateStore) (*Bootstrapper, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	if cfg.HoldReason == nil {
-		cfg.HoldReason = func(time.Duration) string { return "" }
+	if cfg.BootstrapDelayReason == nil {
+		cfg.BootstrapDelayReason = func(time.Duration) string { return "" }
 	}
 	cfg.RetryInterval = cmp.Or(cfg.RetryInterval, 500*time.Millisecond)
-	f := &Bootstrapper{cfg: cfg, log: cfg.Log, store: s, createdAt: time.Now(), changed: make(chan struct{}, 1), rpcTimeout: minRPCTimeout}
+	f := &Bootstrapper{cfg: cfg, log: cfg.Log, store: s, createdAt: time.Now(), wakeSignal: make(chan struct{}, 1), rpcTimeout: minRPCTimeout}
 	var err error
-	if f.durable, err = s.load(); err != nil {
+	if f.durableState, err = s.load(); err != nil {
 		return nil, err
 	}
-	f.published.Store(f.durable.publicState())
+	f.publishedState.Store(f.durableState.publicState())
 	if cfg.OnPeersChange != nil {
 		cfg.OnPeersChange(f.wake)
 	}
@@ -120,15 +120,15 @@ func newBootstrapper(cfg Config, s stateStore) (*Bootstrapper, error) {
 
 // publicState is what the record says to others.
 func (s durableState) publicState() *publicState {
-	if p := s.Promised; p != nil && (s.Committed || s.JoinedCluster == p.Cluster) {
-		return &publicState{clusterID: p.Cluster, proposer: p.Proposer}
+	if p := s.PromisedProposal; p != nil && (s.OwnProposalCommitted || s.JoinedClusterID == p.ClusterID) {
+		return &publicState{clusterID: p.ClusterID, proposerID: p.ProposerID}
 	}
 	return &publicState{}
 }
 
 func (b *Bootstrapper) wake() {
 	select {
-	case b.changed <- struct{}{}:
+	case b.wakeSignal <- struct{}{}:
 	default:
 	}
 }
@@ -142,21 +142,21 @@ func (b *Bootstrapper) OnChange(g func()) {
 
 // Undecided reports whether this node waits to learn whether it begins a cluster or joins
 // one.
-func (b *Bootstrapper) Undecided() bool { return b.published.Load().undecided }
+func (b *Bootstrapper) Undecided() bool { return b.publishedState.Load().undecided }
 
 // ClusterID is the id of the cluster whose founder this node is, as soon as that has
 // begun; "" before, and for nodes that joined later.
-func (b *Bootstrapper) ClusterID() string { return b.published.Load().clusterID }
+func (b *Bootstrapper) ClusterID() string { return b.publishedState.Load().clusterID }
 
 // WaitReason is a sentence on what this node waits for, "" when it doesn't.
-func (b *Bootstrapper) WaitReason() string { return b.published.Load().waitReason }
+func (b *Bootstrapper) WaitReason() string { return b.publishedState.Load().waitReason }
 
-// publish brings the state up to date. The caller holds mu.
-func (b *Bootstrapper) publish(waitReason string) {
-	old := *b.published.Load()
-	s := b.durable.publicState()
-	s.undecided, s.waitReason = b.active, waitReason
-	b.published.Store(s)
+// publishState brings the state up to date. The caller holds mu.
+func (b *Bootstrapper) publishState(waitReason string) {
+	old := *b.publishedState.Load()
+	s := b.durableState.publicState()
+	s.undecided, s.waitReason = b.runningUndecided, waitReason
+	b.publishedState.Store(s)
 	if old.undecided != s.undecided || old.clusterID != s.clusterID {
 		for _, g := range b.onChange {
 			g()
@@ -177,21 +177,21 @@ func (b *Bootstrapper) saveState(r durableState, err error) error {
 		b.wake()
 		return err
 	}
-	b.durable = r
+	b.durableState = r
 	return nil
 }
 
-// SeedNodes returns the ids of living nodes that belong to a cluster, the one that began
+// SeedNodeIDs returns the ids of living nodes that belong to a cluster, the one that began
 // it first if this node is one of its founders.
-func (b *Bootstrapper) SeedNodes() []string {
+func (b *Bootstrapper) SeedNodeIDs() []string {
 	var list []string
-	first := b.published.Load().proposer
+	first := b.publishedState.Load().proposerID
 	if first != "" && first != b.cfg.NodeID {
 		list = append(list, first)
 	}
 	for _, p := range b.cfg.Peers() {
-		if p.Alive && p.Cluster != "" && !p.Fresh && p.Node != first {
-			list = append(list, p.Node)
+		if p.Alive && p.ClusterID != "" && !p.BootstrapUndecided && p.NodeID != first {
+			list = append(list, p.NodeID)
 		}
 	}
 	return list
@@ -205,12 +205,12 @@ func (b *Bootstrapper) SeedNodes() []string {
 // Errors: the context's, or that the disk failed.
 func (b *Bootstrapper) Run(ctx context.Context) (initialVoters []raft.Server, clusterID string, err error) {
 	b.mu.Lock()
-	if _, pending := b.durable.openProposal(b.cfg.NodeID); pending {
+	if _, pending := b.durableState.ownPendingProposal(b.cfg.NodeID); pending {
 		// This process died in the middle. Whoever has promised will ask.
-		err = b.saveState(b.durable.abort(b.cfg.NodeID))
+		err = b.saveState(b.durableState.abortOwnProposal(b.cfg.NodeID))
 	}
-	b.active = err == nil && !b.durable.decided()
-	b.publish("")
+	b.runningUndecided = err == nil && !b.durableState.committedOrJoined()
+	b.publishState("")
 	b.mu.Unlock()
 	b.proposerLastSeen = time.Now()
 	defer b.finishRun()
@@ -219,20 +219,20 @@ func (b *Bootstrapper) Run(ctx context.Context) (initialVoters []raft.Server, cl
 		if rec, err = b.currentState(); err != nil {
 			break
 		}
-		if rec.Committed {
-			b.log.InfoContext(ctx, "this node begins the cluster", obs.Cluster(rec.Promised.Cluster), slog.String("founders", rec.Promised.String()))
-			return rec.Promised.raftServers(), rec.Promised.Cluster, nil
+		if rec.OwnProposalCommitted {
+			b.log.InfoContext(ctx, "this node begins the cluster", obs.Cluster(rec.PromisedProposal.ClusterID), slog.String("founders", rec.PromisedProposal.String()))
+			return rec.PromisedProposal.raftServers(), rec.PromisedProposal.ClusterID, nil
 		}
-		if rec.JoinedCluster != "" {
+		if rec.JoinedClusterID != "" {
 			text := "this node joins a cluster"
-			if rec.Promised != nil {
+			if rec.PromisedProposal != nil {
 				text = "the cluster has begun, with this node"
 			}
-			b.log.InfoContext(ctx, text, obs.Cluster(rec.JoinedCluster)) //nolint:sloglint // one of two sentences
-			return nil, rec.JoinedCluster, nil
+			b.log.InfoContext(ctx, text, obs.Cluster(rec.JoinedClusterID)) //nolint:sloglint // one of two sentences
+			return nil, rec.JoinedClusterID, nil
 		}
 		var waitReason string
-		if waitReason, err = b.step(ctx, rec); waitReason != "" && err == nil {
+		if waitReason, err = b.advanceProtocol(ctx, rec); waitReason != "" && err == nil {
 			b.logWaitReason(ctx, waitReason)
 			err = b.waitForChange(ctx)
 		}
@@ -247,26 +247,26 @@ func (b *Bootstrapper) Run(ctx context.Context) (initialVoters []raft.Server, cl
 func (b *Bootstrapper) finishRun() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.active = false
-	b.publish("")
+	b.runningUndecided = false
+	b.publishState("")
 }
 
 // currentState returns what counts now, or why nobody knows.
 func (b *Bootstrapper) currentState() (durableState, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.durable, b.storeErr
+	return b.durableState, b.storeErr
 }
 
 // logWaitReason tells people what this node waits for, at once when that is new.
 func (b *Bootstrapper) logWaitReason(ctx context.Context, waitReason string) {
 	b.mu.Lock()
-	b.publish(waitReason)
+	b.publishState(waitReason)
 	b.mu.Unlock()
-	if waitReason == b.lastLogged && time.Since(b.lastLoggedAt) < waitLogInterval {
+	if waitReason == b.lastLoggedWaitReason && time.Since(b.lastLoggedAt) < waitLogInterval {
 		return
 	}
-	b.lastLogged, b.lastLoggedAt = waitReason, time.Now()
+	b.lastLoggedWaitReason, b.lastLoggedAt = waitReason, time.Now()
 	b.log.InfoContext(ctx, "waiting for a cluster", obs.Reason(waitReason))
 }
 
@@ -275,7 +275,7 @@ func (b *Bootstrapper) waitForChange(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-b.changed:
+	case <-b.wakeSignal:
 		// Let what comes together be seen together.
 		select {
 		case <-ctx.Done():
@@ -286,18 +286,18 @@ func (b *Bootstrapper) waitForChange(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// step does what can be done now. It returns what this node waits for, "" when it
+// advanceProtocol does what can be done now. It returns what this node waits for, "" when it
 // should look again at once.
-func (b *Bootstrapper) step(ctx context.Context, rec durableState) (waitReason string, err error) {
-	hold := b.holdReason() // before the view, which then includes whatever the search has found
+func (b *Bootstrapper) advanceProtocol(ctx context.Context, rec durableState) (waitReason string, err error) {
+	hold := b.bootstrapDelayReason() // before the view, which then includes whatever the search has found
 	view := newPeerView(b.cfg, b.cfg.Peers())
-	for _, cluster := range view.existingClusters {
-		if rec.Promised == nil || rec.Promised.Cluster == cluster {
+	for _, cluster := range view.existingClusterIDs {
+		if rec.PromisedProposal == nil || rec.PromisedProposal.ClusterID == cluster {
 			return "", b.joinExisting(cluster)
 		}
 	}
-	if rec.Promised != nil {
-		return b.pollProposer(ctx, *rec.Promised)
+	if rec.PromisedProposal != nil {
+		return b.pollProposer(ctx, *rec.PromisedProposal)
 	}
 	if waitReason := cmp.Or(view.waitReason(b.cfg), hold); waitReason != "" {
 		return waitReason, nil
@@ -305,19 +305,21 @@ func (b *Bootstrapper) step(ctx context.Context, rec durableState) (waitReason s
 	return b.tryPropose(ctx, view.initialVoters)
 }
 
-func (b *Bootstrapper) holdReason() string { return b.cfg.HoldReason(time.Since(b.createdAt)) }
+func (b *Bootstrapper) bootstrapDelayReason() string {
+	return b.cfg.BootstrapDelayReason(time.Since(b.createdAt))
+}
 
 // joinExisting ends the founding: the cluster is there. A promise that was given meanwhile
 // goes first.
 func (b *Bootstrapper) joinExisting(cluster string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	r, err := b.durable.join(cluster)
+	r, err := b.durableState.join(cluster)
 	if err != nil {
 		return b.storeErr
 	}
-	if r.Promised == nil && b.cfg.ExpectedNodes == 0 {
-		b.durable = r // it never founds, so there is nothing to remember
+	if r.PromisedProposal == nil && b.cfg.ExpectedNodes == 0 {
+		b.durableState = r // it never founds, so there is nothing to remember
 		return b.storeErr
 	}
 	return b.saveState(r, nil)
@@ -325,24 +327,24 @@ func (b *Bootstrapper) joinExisting(cluster string) error {
 
 // pollProposer asks what became of the proposal that this node has promised.
 func (b *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waitReason string, err error) {
-	resp, err := callPeer[statusReply](ctx, b, minRPCTimeout, p.Proposer, methodStatus, statusRequest{Number: p.Number, Cluster: p.Cluster})
+	resp, err := callPeer[proposalStatusReply](ctx, b, minRPCTimeout, p.ProposerID, methodProposalStatus, proposalStatusRequest{ProposalNumber: p.Number, ClusterID: p.ClusterID})
 	if err == nil {
 		b.proposerLastSeen = time.Now()
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		switch promised := b.durable.Promised; {
-		case promised == nil || promised.Proposer != p.Proposer || promised.Number != p.Number:
+		switch promised := b.durableState.PromisedProposal; {
+		case promised == nil || promised.ProposerID != p.ProposerID || promised.Number != p.Number:
 			return "", nil // it has proposed again meanwhile
 		case resp.Status == statusCommitted:
-			return "", b.saveState(b.durable.join(p.Cluster))
+			return "", b.saveState(b.durableState.join(p.ClusterID))
 		case resp.Status == statusAborted:
-			return "", b.saveState(b.durable.releasePromise(p), nil)
+			return "", b.saveState(b.durableState.releasePromise(p), nil)
 		}
 	}
 	if ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}
-	waitReason = "this node has promised to begin a cluster with " + p.String() + ", and waits for " + p.Proposer + " to begin it"
+	waitReason = "this node has promised to begin a cluster with " + p.String() + ", and waits for " + p.ProposerID + " to begin it"
 	if unresponsiveFor := time.Since(b.proposerLastSeen); unresponsiveFor > proposerUnresponsiveWarnAfter {
 		waitReason += ", which has not answered for " + unresponsiveFor.Truncate(10*time.Second).String() +
 			": start it again; if it is gone for good and the cluster has never started, stop this node, move its data directory aside and start it again"
@@ -354,29 +356,29 @@ func (b *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waitReason
 // proposal is given up.
 func (b *Bootstrapper) tryPropose(ctx context.Context, list []Server) (waitReason string, err error) {
 	others := slices.DeleteFunc(slices.Clone(list), func(s Server) bool { return s.ID == b.cfg.NodeID })
-	waitReason = b.requestVotes(ctx, others, methodReady, readyRequest{Servers: list, Expect: b.cfg.ExpectedNodes})
+	waitReason = b.requestVotes(ctx, others, methodReady, readyRequest{ProposedVoters: list, ExpectedNodes: b.cfg.ExpectedNodes})
 	if waitReason != "" || ctx.Err() != nil {
 		return waitReason, context.Cause(ctx)
 	}
 	b.mu.Lock()
-	if b.durable.decided() || b.durable.Promised != nil {
+	if b.durableState.committedOrJoined() || b.durableState.PromisedProposal != nil {
 		b.mu.Unlock()
 		return "", nil // somebody else was faster
 	}
-	err = b.saveState(b.durable.propose(b.cfg.NodeID, newClusterID(), list))
-	rec := b.durable
+	err = b.saveState(b.durableState.propose(b.cfg.NodeID, newClusterID(), list))
+	rec := b.durableState
 	b.mu.Unlock()
 	if err != nil {
 		return "", err
 	}
-	p := *rec.Promised
+	p := *rec.PromisedProposal
 	waitReason = b.requestVotes(ctx, others, methodPromise, p)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if waitReason != "" || ctx.Err() != nil {
-		return waitReason, errors.Join(b.saveState(b.durable.abort(b.cfg.NodeID)), context.Cause(ctx))
+		return waitReason, errors.Join(b.saveState(b.durableState.abortOwnProposal(b.cfg.NodeID)), context.Cause(ctx))
 	}
-	return "", b.saveState(b.durable.commit(b.cfg.NodeID, p.Number))
+	return "", b.saveState(b.durableState.commitOwnProposal(b.cfg.NodeID, p.Number))
 }
 
 // newClusterID returns a random name of 26 letters and digits.
@@ -395,7 +397,7 @@ func (b *Bootstrapper) requestVotes(ctx context.Context, nodes []Server, method 
 			case err != nil:
 				reasons[i] = node.ID + " at " + node.Address + " cannot be asked: " + err.Error()
 			case !a.OK:
-				reasons[i] = node.ID + " at " + node.Address + " is not ready: " + cmp.Or(a.Reason, "it gives no reason")
+				reasons[i] = node.ID + " at " + node.Address + " is not ready: " + cmp.Or(a.RejectReason, "it gives no reason")
 			}
 		})
 	}

@@ -13,19 +13,19 @@ func (si *simulation) assertSingleCluster() (cluster string, initialVoters []str
 	si.t.Helper()
 	si.mu.Lock()
 	defer si.mu.Unlock()
-	if len(si.bootstrapped) != 1 {
-		si.t.Fatalf("begun: %v", si.bootstrapped)
+	if len(si.votersByBootstrappedCluster) != 1 {
+		si.t.Fatalf("begun: %v", si.votersByBootstrappedCluster)
 	}
-	for c, list := range si.bootstrapped {
+	for c, list := range si.votersByBootstrappedCluster {
 		return c, list
 	}
 	return "", nil
 }
 
-func (si *simulation) result(id string) string {
+func (si *simulation) runResult(id string) string {
 	si.mu.Lock()
 	defer si.mu.Unlock()
-	return si.nodes[id].result
+	return si.nodes[id].runResult
 }
 
 func (si *simulation) logOf(id string) string {
@@ -56,11 +56,11 @@ func TestThreeNodesAgree(t *testing.T) {
 				want = "begins " + cluster
 			}
 			p := w.nodes[id]
-			if w.result(id) != want || p.bootstrapper.Undecided() || p.bootstrapper.ClusterID() != cluster || p.bootstrapper.WaitReason() != "" {
-				t.Errorf("%s %s, want %s; fresh %v, cluster %q", id, w.result(id), want, p.bootstrapper.Undecided(), p.bootstrapper.ClusterID())
+			if w.runResult(id) != want || p.bootstrapper.Undecided() || p.bootstrapper.ClusterID() != cluster || p.bootstrapper.WaitReason() != "" {
+				t.Errorf("%s %s, want %s; fresh %v, cluster %q", id, w.runResult(id), want, p.bootstrapper.Undecided(), p.bootstrapper.ClusterID())
 			}
 		}
-		if c := w.nodes["n-b"].bootstrapper.SeedNodes(); !slices.Contains(c, "n-a") {
+		if c := w.nodes["n-b"].bootstrapper.SeedNodeIDs(); !slices.Contains(c, "n-a") {
 			t.Errorf("contacts of n-b: %v", c)
 		}
 	})
@@ -96,8 +96,8 @@ func TestExtraNodeJoinsAfterBootstrap(t *testing.T) {
 		}
 		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c", "n-d") })
 		cluster, initialVoters := w.assertSingleCluster()
-		if slices.Contains(initialVoters, "n-d") || w.result("n-d") != "joins "+cluster || w.nodes["n-d"].bootstrapper.ClusterID() != "" {
-			t.Errorf("founders %v, n-d %s", initialVoters, w.result("n-d"))
+		if slices.Contains(initialVoters, "n-d") || w.runResult("n-d") != "joins "+cluster || w.nodes["n-d"].bootstrapper.ClusterID() != "" {
+			t.Errorf("founders %v, n-d %s", initialVoters, w.runResult("n-d"))
 		}
 	})
 }
@@ -143,8 +143,8 @@ func TestPartitionedNodesDoNotBootstrap(t *testing.T) {
 				}
 				time.Sleep(time.Hour)
 				w.mu.Lock()
-				if len(w.bootstrapped) != 0 {
-					t.Errorf("half of the nodes have begun: %v", w.bootstrapped)
+				if len(w.votersByBootstrappedCluster) != 0 {
+					t.Errorf("half of the nodes have begun: %v", w.votersByBootstrappedCluster)
 				}
 				clear(w.partitioned)
 				w.mu.Unlock()
@@ -200,7 +200,7 @@ func TestNodeJoinsExistingCluster(t *testing.T) {
 			cluster, _ := w.assertSingleCluster()
 			w.start("n-a", expect)
 			w.runUntil("decided", func() bool { return w.decided("n-a") })
-			if got := w.result("n-a"); got != "joins "+cluster {
+			if got := w.runResult("n-a"); got != "joins "+cluster {
 				t.Errorf("n-a %s", got)
 			}
 			// And it never founds another one.
@@ -239,10 +239,10 @@ func TestProposerCrash(t *testing.T) {
 				<-died
 				time.Sleep(10 * time.Minute)
 				w.mu.Lock()
-				if len(w.bootstrapped) != 0 {
-					t.Errorf("begun: %v", w.bootstrapped)
+				if len(w.votersByBootstrappedCluster) != 0 {
+					t.Errorf("begun: %v", w.votersByBootstrappedCluster)
 				}
-				bound := w.nodes["n-b"].disk.state.Promised != nil || w.nodes["n-c"].disk.state.Promised != nil
+				bound := w.nodes["n-b"].disk.state.PromisedProposal != nil || w.nodes["n-c"].disk.state.PromisedProposal != nil
 				w.mu.Unlock()
 				if text := w.logOf("n-b") + w.logOf("n-c"); bound && !(strings.Contains(text, "waits for n-a to begin it, which has not answered for 9m") && strings.Contains(text, "start it again; if it is gone for good and the cluster has never started, stop this node, move its data directory aside")) {
 					t.Errorf("who waits for the dead says:\n%s", text)
@@ -261,7 +261,7 @@ func TestProposerCrashAfterCommit(t *testing.T) {
 		for i := range 3 {
 			w.start(nodeID(i), 3)
 		}
-		for w.result("n-a") == "" {
+		for w.runResult("n-a") == "" {
 			time.Sleep(time.Microsecond)
 		}
 		w.kill("n-a")
@@ -269,8 +269,8 @@ func TestProposerCrashAfterCommit(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		w.start("n-a", 3)
 		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c") })
-		if w.result("n-a") != "begins "+cluster || w.result("n-b") != "joins "+cluster || w.result("n-c") != "joins "+cluster {
-			t.Errorf("%s, %s, %s", w.result("n-a"), w.result("n-b"), w.result("n-c"))
+		if w.runResult("n-a") != "begins "+cluster || w.runResult("n-b") != "joins "+cluster || w.runResult("n-c") != "joins "+cluster {
+			t.Errorf("%s, %s, %s", w.runResult("n-a"), w.runResult("n-b"), w.runResult("n-c"))
 		}
 	})
 }
@@ -287,7 +287,7 @@ func TestReplacedDataDirDoesNotReleasePromises(t *testing.T) {
 			w.start(nodeID(i), 3)
 		}
 		w.runUntil("promised", func() bool {
-			return w.nodes["n-b"].disk.state.Promised != nil || w.nodes["n-c"].disk.state.Promised != nil
+			return w.nodes["n-b"].disk.state.PromisedProposal != nil || w.nodes["n-c"].disk.state.PromisedProposal != nil
 		})
 		w.mu.Lock()
 		w.onRequest = nil
@@ -321,12 +321,12 @@ func TestRunIsRepeatableAfterRestart(t *testing.T) {
 		}
 		w.start("n-a", 5) // even if it is told something else
 		w.runUntil("decided", func() bool { return w.decided("n-a") })
-		if got := w.result("n-a"); got != "begins "+cluster {
+		if got := w.runResult("n-a"); got != "begins "+cluster {
 			t.Errorf("n-a %s", got)
 		}
 		w.start("n-b", 3)
 		w.runUntil("decided", func() bool { return w.decided("n-b") })
-		if got := w.result("n-b"); got != "joins "+cluster {
+		if got := w.runResult("n-b"); got != "joins "+cluster {
 			t.Errorf("n-b %s", got)
 		}
 	})
@@ -348,8 +348,8 @@ func TestDiskErrorEndsRun(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if len(w.bootstrapped) != 0 {
-			t.Errorf("begun without the promise of all: %v", w.bootstrapped)
+		if len(w.votersByBootstrappedCluster) != 0 {
+			t.Errorf("begun without the promise of all: %v", w.votersByBootstrappedCluster)
 		}
 	})
 }

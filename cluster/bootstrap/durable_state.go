@@ -17,11 +17,11 @@ type Server struct {
 
 // Proposal is a list of founders that one of them wants to begin a cluster with.
 type Proposal struct {
-	Proposer string `json:"proposer"`
+	ProposerID string `json:"proposer"`
 	// Number tells the proposals of one proposer apart; later ones have higher numbers.
-	Number  uint64   `json:"number"`
-	Cluster string   `json:"cluster"`
-	Servers []Server `json:"servers"`
+	Number        uint64   `json:"number"`
+	ClusterID     string   `json:"cluster"`
+	InitialVoters []Server `json:"servers"`
 }
 
 // serverIDs are the founders' ids, as they are in the list.
@@ -35,10 +35,10 @@ func serverIDs(servers []Server) []string {
 
 // validate refuses what no proposer sends.
 func (p Proposal) validate(from, to string, expect int) error {
-	list := serverIDs(p.Servers)
+	list := serverIDs(p.InitialVoters)
 	slices.Sort(list)
 	switch {
-	case p.Proposer != from || p.Number == 0 || p.Cluster == "":
+	case p.ProposerID != from || p.Number == 0 || p.ClusterID == "":
 		return errors.New("the proposal is not the sender's")
 	case len(slices.Compact(slices.Clone(list))) != len(list), slices.Contains(list, ""):
 		return errors.New("the proposal names a node twice, or none")
@@ -50,11 +50,11 @@ func (p Proposal) validate(from, to string, expect int) error {
 	return nil
 }
 
-func (p Proposal) String() string { return strings.Join(serverIDs(p.Servers), ", ") }
+func (p Proposal) String() string { return strings.Join(serverIDs(p.InitialVoters), ", ") }
 
 func (p Proposal) raftServers() []raft.Server {
-	list := make([]raft.Server, len(p.Servers))
-	for i, s := range p.Servers {
+	list := make([]raft.Server, len(p.InitialVoters))
+	for i, s := range p.InitialVoters {
 		list[i] = raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(s.ID), Address: raft.ServerAddress(s.Address)}
 	}
 	return list
@@ -64,87 +64,89 @@ func (p Proposal) raftServers() []raft.Server {
 // that has done nothing yet. The methods that change it return the changed copy, which
 // counts once it is on disk.
 type durableState struct {
-	// Version of the file.
-	Version int `json:"layout"`
+	// FileFormatVersion of the file.
+	FileFormatVersion int `json:"layout"`
 	// LastProposalNumber is the highest that this node has given a proposal of its own.
 	LastProposalNumber uint64 `json:"number,omitempty"`
-	// Promised is the only proposal that may begin with this node; nil while it is free.
-	Promised *Proposal `json:"promised,omitempty"`
-	// Committed is true once this node has committed PromisedProposal, which is its own.
-	Committed bool `json:"begun,omitempty"`
-	// JoinedCluster is a cluster that has begun, with or without this node: it founds none.
-	JoinedCluster string `json:"joins,omitempty"`
+	// PromisedProposal is the only proposal that may begin with this node; nil while it is free.
+	PromisedProposal *Proposal `json:"promised,omitempty"`
+	// OwnProposalCommitted is true once this node has committed PromisedProposal, which is its own.
+	OwnProposalCommitted bool `json:"begun,omitempty"`
+	// JoinedClusterID is a cluster that has begun, with or without this node: it founds none.
+	JoinedClusterID string `json:"joins,omitempty"`
 }
 
-// decided reports whether this node has nothing to do with founding any longer.
-func (s durableState) decided() bool { return s.Committed || s.JoinedCluster != "" }
+// committedOrJoined reports whether this node has nothing to do with founding any longer.
+func (s durableState) committedOrJoined() bool {
+	return s.OwnProposalCommitted || s.JoinedClusterID != ""
+}
 
-// openProposal returns this node's proposal that is neither begun nor given up.
-func (s durableState) openProposal(self string) (Proposal, bool) {
-	if s.Promised == nil || s.Promised.Proposer != self || s.decided() {
+// ownPendingProposal returns this node's proposal that is neither begun nor given up.
+func (s durableState) ownPendingProposal(self string) (Proposal, bool) {
+	if s.PromisedProposal == nil || s.PromisedProposal.ProposerID != self || s.committedOrJoined() {
 		return Proposal{}, false
 	}
-	return *s.Promised, true
+	return *s.PromisedProposal, true
 }
 
 // propose makes a proposal, which counts as promised by this node itself.
 func (s durableState) propose(self, cluster string, servers []Server) (durableState, error) {
-	if s.decided() || s.Promised != nil {
+	if s.committedOrJoined() || s.PromisedProposal != nil {
 		return s, errors.New("this node is not free to propose")
 	}
 	s.LastProposalNumber++
-	s.Promised = &Proposal{Proposer: self, Number: s.LastProposalNumber, Cluster: cluster, Servers: servers}
+	s.PromisedProposal = &Proposal{ProposerID: self, Number: s.LastProposalNumber, ClusterID: cluster, InitialVoters: servers}
 	return s, nil
 }
 
-// abort makes sure that this node's proposal never begins.
-func (s durableState) abort(self string) (durableState, error) {
-	if _, ok := s.openProposal(self); !ok {
+// abortOwnProposal makes sure that this node's proposal never begins.
+func (s durableState) abortOwnProposal(self string) (durableState, error) {
+	if _, ok := s.ownPendingProposal(self); !ok {
 		return s, errors.New("this node has no proposal to give up")
 	}
-	s.Promised = nil
+	s.PromisedProposal = nil
 	return s, nil
 }
 
-// commit decides that this node's proposal begins.
-func (s durableState) commit(self string, number uint64) (durableState, error) {
-	if p, ok := s.openProposal(self); !ok || p.Number != number {
+// commitOwnProposal decides that this node's proposal begins.
+func (s durableState) commitOwnProposal(self string, number uint64) (durableState, error) {
+	if p, ok := s.ownPendingProposal(self); !ok || p.Number != number {
 		return s, errors.New("this proposal was given up")
 	}
-	s.Committed = true
+	s.OwnProposalCommitted = true
 	return s, nil
 }
 
 // promise binds this node to a proposal of another node.
 func (s durableState) promise(p Proposal) (durableState, error) {
-	switch promised := s.Promised; {
-	case s.decided():
+	switch promised := s.PromisedProposal; {
+	case s.committedOrJoined():
 		return s, errors.New("it belongs to a cluster already")
 	case promised == nil:
-	case promised.Proposer != p.Proposer:
-		return s, fmt.Errorf("it has promised to begin a cluster with %s, which %s proposes", promised, promised.Proposer)
+	case promised.ProposerID != p.ProposerID:
+		return s, fmt.Errorf("it has promised to begin a cluster with %s, which %s proposes", promised, promised.ProposerID)
 	case promised.Number > p.Number:
 		return s, errors.New("it has a later proposal of the same node")
 	}
-	s.Promised = &p
+	s.PromisedProposal = &p
 	return s, nil
 }
 
 // releasePromise takes this node's promise back, because the proposer has given it up.
 func (s durableState) releasePromise(p Proposal) durableState {
-	if promised := s.Promised; promised != nil && !s.decided() && promised.Proposer == p.Proposer && promised.Number == p.Number {
-		s.Promised = nil
+	if promised := s.PromisedProposal; promised != nil && !s.committedOrJoined() && promised.ProposerID == p.ProposerID && promised.Number == p.Number {
+		s.PromisedProposal = nil
 	}
 	return s
 }
 
 // join notes that a cluster has begun. Bound nodes join no other than the promised.
 func (s durableState) join(cluster string) (durableState, error) {
-	if s.Promised != nil && s.Promised.Cluster != cluster {
+	if s.PromisedProposal != nil && s.PromisedProposal.ClusterID != cluster {
 		return s, errors.New("this node is bound by a promise")
 	}
-	if !s.decided() {
-		s.JoinedCluster = cluster
+	if !s.committedOrJoined() {
+		s.JoinedClusterID = cluster
 	}
 	return s, nil
 }
@@ -152,19 +154,19 @@ func (s durableState) join(cluster string) (durableState, error) {
 // proposalStatus says what became of a proposal of this node.
 func (s durableState) proposalStatus(self string, number uint64) proposalStatus {
 	switch {
-	case s.Promised == nil || s.Promised.Proposer != self || s.Promised.Number != number:
+	case s.PromisedProposal == nil || s.PromisedProposal.ProposerID != self || s.PromisedProposal.Number != number:
 		return statusAborted
-	case s.Committed:
+	case s.OwnProposalCommitted:
 		return statusCommitted
 	}
-	return statusOpen
+	return statusPending
 }
 
 // proposalStatus is the outcome of a proposal, as its proposer reports it.
 type proposalStatus string
 
 const (
-	statusOpen      proposalStatus = "open"
+	statusPending   proposalStatus = "open"
 	statusCommitted proposalStatus = "begun"
 	statusAborted   proposalStatus = "given up"
 )

@@ -11,13 +11,13 @@ func failingCall(context.Context, string, string, []byte) ([]byte, error) { retu
 
 func TestDurableStateTransitions(t *testing.T) {
 	list := []Server{{"n-a", "a:1"}, {"n-b", "b:1"}}
-	p := Proposal{Proposer: "n-b", Number: 2, Cluster: "c", Servers: list}
+	p := Proposal{ProposerID: "n-b", Number: 2, ClusterID: "c", InitialVoters: list}
 	bound, err := durableState{}.promise(p)
 	if err != nil {
 		t.Fatal(err)
 	}
 	earlier, later, other := p, p, p
-	earlier.Number, later.Number, other.Proposer = 1, 3, "n-c"
+	earlier.Number, later.Number, other.ProposerID = 1, 3, "n-c"
 	mine, err := durableState{}.propose("n-a", "mine", list)
 	if err != nil {
 		t.Fatal(err)
@@ -36,22 +36,22 @@ func TestDurableStateTransitions(t *testing.T) {
 		{"who has promised joins that cluster", func() error { _, err := bound.join("c"); return err }, true},
 		{"who proposes promises nobody", func() error { _, err := mine.promise(p); return err }, false},
 		{"what was given up doesn't begin", func() error {
-			r, err := mine.abort("n-a")
+			r, err := mine.abortOwnProposal("n-a")
 			if err != nil {
 				return err
 			}
-			_, err = r.commit("n-a", 1)
+			_, err = r.commitOwnProposal("n-a", 1)
 			return err
 		}, false},
 		{"what has begun isn't given up", func() error {
-			r, err := mine.commit("n-a", 1)
+			r, err := mine.commitOwnProposal("n-a", 1)
 			if err != nil {
 				t.Error(err)
 			}
-			_, err = r.abort("n-a")
+			_, err = r.abortOwnProposal("n-a")
 			return err
 		}, false},
-		{"another's proposal isn't begun", func() error { _, err := bound.commit("n-a", 2); return err }, false},
+		{"another's proposal isn't begun", func() error { _, err := bound.commitOwnProposal("n-a", 2); return err }, false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -60,15 +60,15 @@ func TestDurableStateTransitions(t *testing.T) {
 			}
 		})
 	}
-	if r := bound.releasePromise(later); r.Promised == nil {
+	if r := bound.releasePromise(later); r.PromisedProposal == nil {
 		t.Error("a promise is gone because of another proposal")
 	}
-	if r := bound.releasePromise(p); r.Promised != nil {
+	if r := bound.releasePromise(p); r.PromisedProposal != nil {
 		t.Error("a promise stays although it was given up")
 	}
-	gone, _ := mine.abort("n-a")
+	gone, _ := mine.abortOwnProposal("n-a")
 	again, err := gone.propose("n-a", "again", list)
-	if err != nil || again.Promised.Number != 2 || again.proposalStatus("n-a", 1) != statusAborted || again.proposalStatus("n-a", 2) != statusOpen {
+	if err != nil || again.PromisedProposal.Number != 2 || again.proposalStatus("n-a", 1) != statusAborted || again.proposalStatus("n-a", 2) != statusPending {
 		t.Errorf("%+v, %v", again, err)
 	}
 }
@@ -77,20 +77,20 @@ func FuzzHandlers(f *testing.F) {
 	f.Add(methodPromise, []byte(`{"proposer":"n-b","number":1,"cluster":"c","servers":[{"id":"n-a","address":"a:1"},{"id":"n-b","address":"b:1"}]}`))
 	f.Add(methodPromise, []byte(`{"proposer":"n-b","number":1,"cluster":"c","servers":[{"id":"n-b"},{"id":"n-b"}]}`))
 	f.Add(methodReady, []byte(`{"expect":2,"servers":null}`))
-	f.Add(methodStatus, []byte(`[]`))
+	f.Add(methodProposalStatus, []byte(`[]`))
 	f.Fuzz(func(t *testing.T, method string, body []byte) {
 		d := &fakeStore{tornWrite: func() (bool, bool) { return false, false }}
 		fo, err := newBootstrapper(Config{NodeID: "n-a", Address: "a:1", ExpectedNodes: 2, Peers: func() []gossip.Peer { return nil }, Call: failingCall}, d)
 		if err != nil {
 			t.Fatal(err)
 		}
-		fo.active = true
+		fo.runningUndecided = true
 		h := fo.Handlers()[method]
 		if h == nil {
 			return
 		}
 		_, _ = h(t.Context(), "n-b", body)
-		if p := d.state.Promised; p != nil && (p.validate("n-b", "n-a", 2) != nil) {
+		if p := d.state.PromisedProposal; p != nil && (p.validate("n-b", "n-a", 2) != nil) {
 			t.Errorf("promised %+v", p)
 		}
 	})

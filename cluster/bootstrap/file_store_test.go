@@ -17,15 +17,15 @@ func TestFileStoreSaveIsAtomic(t *testing.T) {
 	if r, err := f.load(); err != nil || !reflect.DeepEqual(r, durableState{}) {
 		t.Fatalf("nothing loads as %+v, %v", r, err)
 	}
-	first, err := durableState{}.promise(Proposal{Proposer: "n-b", Number: 3, Cluster: "c", Servers: []Server{{"n-a", "a:1"}, {"n-b", "b:1"}}})
+	first, err := durableState{}.promise(Proposal{ProposerID: "n-b", Number: 3, ClusterID: "c", InitialVoters: []Server{{"n-a", "a:1"}, {"n-b", "b:1"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := f.save(first); err != nil {
 		t.Fatal(err)
 	}
-	first.Version = fileVersion
-	second := durableState{Version: fileVersion, LastProposalNumber: 7}
+	first.FileFormatVersion = fileVersion
+	second := durableState{FileFormatVersion: fileVersion, LastProposalNumber: 7}
 	died := errors.New("died")
 	steps := []struct {
 		name string

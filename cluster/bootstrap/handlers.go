@@ -10,30 +10,30 @@ import (
 
 // Methods that new nodes call on each other.
 const (
-	methodReady   = "founding.ready"
-	methodPromise = "founding.promise"
-	methodStatus  = "founding.status"
+	methodReady          = "founding.ready"
+	methodPromise        = "founding.promise"
+	methodProposalStatus = "founding.status"
 )
 
 // readyRequest asks whether a node sees the same founders.
 type readyRequest struct {
-	Expect  int      `json:"expect"`
-	Servers []Server `json:"servers"`
+	ExpectedNodes  int      `json:"expect"`
+	ProposedVoters []Server `json:"servers"`
 }
 
 // voteReply answers readyRequest and Proposal.
 type voteReply struct {
-	OK     bool   `json:"ok"`
-	Reason string `json:"why,omitempty"`
+	OK           bool   `json:"ok"`
+	RejectReason string `json:"why,omitempty"`
 }
 
-// statusRequest asks a proposer what became of its proposal.
-type statusRequest struct {
-	Number  uint64 `json:"number"`
-	Cluster string `json:"cluster"`
+// proposalStatusRequest asks a proposer what became of its proposal.
+type proposalStatusRequest struct {
+	ProposalNumber uint64 `json:"number"`
+	ClusterID      string `json:"cluster"`
 }
 
-type statusReply struct {
+type proposalStatusReply struct {
 	Status proposalStatus `json:"fate"`
 }
 
@@ -56,9 +56,9 @@ func callPeer[A any](ctx context.Context, f *Bootstrapper, limit time.Duration, 
 // long as the node runs, not only while Run does.
 func (b *Bootstrapper) Handlers() map[string]func(ctx context.Context, from string, body []byte) ([]byte, error) {
 	return map[string]func(context.Context, string, []byte) ([]byte, error){
-		methodReady:   jsonHandler(b.handleReady),
-		methodPromise: jsonHandler(b.handlePromise),
-		methodStatus:  jsonHandler(b.handleStatus),
+		methodReady:          jsonHandler(b.handleReady),
+		methodPromise:        jsonHandler(b.handlePromise),
+		methodProposalStatus: jsonHandler(b.handleStatus),
 	}
 }
 
@@ -76,16 +76,16 @@ func jsonHandler[Q, A any](handle func(from string, q Q) (A, error)) func(contex
 	}
 }
 
-func rejectVote(reason string) voteReply { return voteReply{Reason: reason} }
+func rejectVote(reason string) voteReply { return voteReply{RejectReason: reason} }
 
 // inactiveReason says why this node takes no part now, "" when it does. The caller holds mu.
 func (b *Bootstrapper) inactiveReason() string {
 	switch {
-	case b.cfg.ClusterID() != "" || b.durable.decided():
+	case b.cfg.ClusterID() != "" || b.durableState.committedOrJoined():
 		return "it belongs to a cluster already"
 	case b.storeErr != nil:
 		return "its disk failed"
-	case !b.active:
+	case !b.runningUndecided:
 		return "it has not started yet"
 	}
 	return ""
@@ -93,25 +93,25 @@ func (b *Bootstrapper) inactiveReason() string {
 
 // handleReady says whether this node would promise the list, and promises nothing.
 func (b *Bootstrapper) handleReady(from string, q readyRequest) (voteReply, error) {
-	hold := b.holdReason()
+	hold := b.bootstrapDelayReason()
 	v := newPeerView(b.cfg, b.cfg.Peers())
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if reason := b.inactiveReason(); reason != "" {
 		return rejectVote(reason), nil
 	}
-	if promised := b.durable.Promised; promised != nil && promised.Proposer != from {
+	if promised := b.durableState.PromisedProposal; promised != nil && promised.ProposerID != from {
 		b.wake() // to ask whether that is still so
 		return rejectVote("it has promised to begin a cluster with " + promised.String()), nil
 	}
 	switch {
-	case b.cfg.ExpectedNodes != q.Expect:
-		return rejectVote(fmt.Sprintf("it was started with --bootstrap-expect %d, and %s with %d: start all of them with the same number", b.cfg.ExpectedNodes, from, q.Expect)), nil
-	case len(v.existingClusters) > 0:
+	case b.cfg.ExpectedNodes != q.ExpectedNodes:
+		return rejectVote(fmt.Sprintf("it was started with --bootstrap-expect %d, and %s with %d: start all of them with the same number", b.cfg.ExpectedNodes, from, q.ExpectedNodes)), nil
+	case len(v.existingClusterIDs) > 0:
 		return rejectVote("it sees a cluster that is there already"), nil
 	case hold != "":
 		return rejectVote(hold), nil
-	case !slices.Equal(serverIDs(v.initialVoters), serverIDs(q.Servers)):
+	case !slices.Equal(serverIDs(v.initialVoters), serverIDs(q.ProposedVoters)):
 		return rejectVote("it sees " + v.describeNewNodes(b.cfg.NodeID)), nil
 	}
 	return voteReply{OK: true}, nil
@@ -127,7 +127,7 @@ func (b *Bootstrapper) handlePromise(from string, p Proposal) (voteReply, error)
 	if reason := b.inactiveReason(); reason != "" {
 		return rejectVote(reason), nil
 	}
-	r, err := b.durable.promise(p)
+	r, err := b.durableState.promise(p)
 	if err != nil {
 		return rejectVote(err.Error()), nil //nolint:nilerr // the answer says it
 	}
@@ -139,14 +139,14 @@ func (b *Bootstrapper) handlePromise(from string, p Proposal) (voteReply, error)
 }
 
 // handleStatus says what became of a proposal of this node.
-func (b *Bootstrapper) handleStatus(_ string, q statusRequest) (statusReply, error) {
+func (b *Bootstrapper) handleStatus(_ string, q proposalStatusRequest) (proposalStatusReply, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.storeErr != nil {
-		return statusReply{}, b.storeErr
+		return proposalStatusReply{}, b.storeErr
 	}
-	if q.Cluster != "" && b.cfg.ClusterID() == q.Cluster {
-		return statusReply{Status: statusCommitted}, nil
+	if q.ClusterID != "" && b.cfg.ClusterID() == q.ClusterID {
+		return proposalStatusReply{Status: statusCommitted}, nil
 	}
-	return statusReply{Status: b.durable.proposalStatus(b.cfg.NodeID, q.Number)}, nil
+	return proposalStatusReply{Status: b.durableState.proposalStatus(b.cfg.NodeID, q.ProposalNumber)}, nil
 }

@@ -68,8 +68,8 @@ func runRandomFaults(t *testing.T, seed uint64) {
 	w.runUntil("decided", func() bool { return w.decided(all...) })
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if n := len(w.bootstrapped); n < 1 || total < 2*expect && n > 1 {
-		t.Errorf("%d of %d nodes each: begun %v", total, expect, w.bootstrapped)
+	if n := len(w.votersByBootstrappedCluster); n < 1 || total < 2*expect && n > 1 {
+		t.Errorf("%d of %d nodes each: begun %v", total, expect, w.votersByBootstrappedCluster)
 	}
 }
 
@@ -79,7 +79,7 @@ func (si *simulation) restart(id string, expect int) {
 	p := si.nodes[id]
 	dead := p.bootstrapper == nil || p.err != nil
 	if dead {
-		p.generation++
+		p.incarnation++
 	}
 	stop := p.stop
 	si.mu.Unlock()

@@ -10,10 +10,10 @@ import (
 
 // peerView is what a node that founds sees of the others.
 type peerView struct {
-	existingClusters []string // that live nodes belong to
-	newNodes         []Server // this node and the new ones that expect the same number, by id
-	initialVoters    []Server // the lowest of them; none while there are too few
-	misconfigured    []string // new nodes that were told something else, as words
+	existingClusterIDs     []string // that live nodes belong to
+	newNodes               []Server // this node and the new ones that expect the same number, by id
+	initialVoters          []Server // the lowest of them; none while there are too few
+	expectMismatchMessages []string // new nodes that were told something else, as words
 }
 
 func newPeerView(cfg Config, peers []gossip.Peer) peerView {
@@ -21,15 +21,15 @@ func newPeerView(cfg Config, peers []gossip.Peer) peerView {
 	for _, p := range peers {
 		switch {
 		case !p.Alive:
-		case !p.Fresh && p.Cluster != "":
-			if !slices.Contains(v.existingClusters, p.Cluster) {
-				v.existingClusters = append(v.existingClusters, p.Cluster)
+		case !p.BootstrapUndecided && p.ClusterID != "":
+			if !slices.Contains(v.existingClusterIDs, p.ClusterID) {
+				v.existingClusterIDs = append(v.existingClusterIDs, p.ClusterID)
 			}
-		case !p.Fresh:
-		case p.Expect == cfg.ExpectedNodes:
-			v.newNodes = append(v.newNodes, Server{ID: p.Node, Address: p.Address})
-		case p.Expect > 0 && cfg.ExpectedNodes > 0:
-			v.misconfigured = append(v.misconfigured, fmt.Sprintf("%s at %s was started with --bootstrap-expect %d", p.Node, p.Address, p.Expect))
+		case !p.BootstrapUndecided:
+		case p.BootstrapExpect == cfg.ExpectedNodes:
+			v.newNodes = append(v.newNodes, Server{ID: p.NodeID, Address: p.Address})
+		case p.BootstrapExpect > 0 && cfg.ExpectedNodes > 0:
+			v.expectMismatchMessages = append(v.expectMismatchMessages, fmt.Sprintf("%s at %s was started with --bootstrap-expect %d", p.NodeID, p.Address, p.BootstrapExpect))
 		}
 	}
 	slices.SortFunc(v.newNodes, func(a, b Server) int { return strings.Compare(a.ID, b.ID) })
@@ -47,8 +47,8 @@ func (v peerView) waitReason(cfg Config) string {
 	case v.initialVoters == nil:
 		text := fmt.Sprintf("waiting for %d nodes to begin the cluster, %d seen: %s; start the others with --bootstrap-expect %d --join %s",
 			cfg.ExpectedNodes, len(v.newNodes), v.describeNewNodes(cfg.NodeID), cfg.ExpectedNodes, cfg.Address)
-		if len(v.misconfigured) > 0 {
-			text += fmt.Sprintf("; %s, and this node with %d: start all of them with the same number", strings.Join(v.misconfigured, ", "), cfg.ExpectedNodes)
+		if len(v.expectMismatchMessages) > 0 {
+			text += fmt.Sprintf("; %s, and this node with %d: start all of them with the same number", strings.Join(v.expectMismatchMessages, ", "), cfg.ExpectedNodes)
 		}
 		return text
 	case v.initialVoters[0].ID != cfg.NodeID:

@@ -31,27 +31,27 @@ type simulation struct {
 	alwaysReady   bool                          // all say that they are ready: safety may not depend on that question
 	running       sync.WaitGroup
 
-	mu           sync.Mutex
-	nodes        map[string]*simNode
-	partitioned  map[[2]string]bool
-	views        map[[2]string]cachedPeer
-	bootstrapped map[string][]string // by cluster id, who begins it
+	mu                          sync.Mutex
+	nodes                       map[string]*simNode
+	partitioned                 map[[2]string]bool
+	cachedPeerViews             map[[2]string]cachedPeer
+	votersByBootstrappedCluster map[string][]string // by cluster id, who begins it
 }
 
 // simNode is one node, over all its lives.
 type simNode struct {
-	sim    *simulation
-	id     string
-	expect int
-	disk   *fakeStore
+	sim           *simulation
+	id            string
+	expectedNodes int
+	disk          *fakeStore
 
 	// State of the current incarnation, guarded by simulation.mu.
-	generation   int
+	incarnation  int
 	bootstrapper *Bootstrapper
 	handlers     map[string]func(context.Context, string, []byte) ([]byte, error)
 	stop         context.CancelFunc
-	cluster      string // that it is a member of
-	result       string // what Run returned; "" while it has not
+	clusterID    string // that it is a member of
+	runResult    string // what Run returned; "" while it has not
 	err          error
 	logs         *logBuffer
 }
@@ -92,7 +92,7 @@ func (s *fakeStore) save(r durableState) error {
 func newSimulation(t *testing.T, seed uint64) *simulation {
 	w := &simulation{
 		t: t, rng: rand.New(rand.NewPCG(seed, 1)), nodes: make(map[string]*simNode), maxDelay: 5 * time.Millisecond,
-		partitioned: make(map[[2]string]bool), views: make(map[[2]string]cachedPeer), bootstrapped: make(map[string][]string),
+		partitioned: make(map[[2]string]bool), cachedPeerViews: make(map[[2]string]cachedPeer), votersByBootstrappedCluster: make(map[string][]string),
 	}
 	t.Cleanup(func() {
 		for _, id := range w.ids() {
@@ -131,9 +131,9 @@ func (si *simulation) start(id string, expect int) *simNode {
 		p = &simNode{sim: si, id: id, disk: &fakeStore{}}
 		si.nodes[id] = p
 	}
-	p.generation++
-	generation := p.generation
-	p.expect, p.result, p.err, p.logs = expect, "", nil, &logBuffer{}
+	p.incarnation++
+	generation := p.incarnation
+	p.expectedNodes, p.runResult, p.err, p.logs = expect, "", nil, &logBuffer{}
 	si.mu.Unlock()
 	p.disk.mu.Lock()
 	p.disk.tornWrite = si.drawTornWrite
@@ -141,8 +141,8 @@ func (si *simulation) start(id string, expect int) *simNode {
 
 	f, err := newBootstrapper(Config{
 		NodeID: id, Address: id + ":7701", StateFile: "unused", ExpectedNodes: expect,
-		ClusterID: func() string { si.mu.Lock(); defer si.mu.Unlock(); return p.cluster },
-		Peers:     func() []gossip.Peer { return si.view(id) },
+		ClusterID: func() string { si.mu.Lock(); defer si.mu.Unlock(); return p.clusterID },
+		Peers:     func() []gossip.Peer { return si.gossipView(id) },
 		Call: func(ctx context.Context, node, method string, body []byte) ([]byte, error) {
 			return si.call(ctx, id, generation, node, method, body)
 		},
@@ -154,7 +154,7 @@ func (si *simulation) start(id string, expect int) *simNode {
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // ends with the life
 	si.mu.Lock()
 	p.bootstrapper, p.handlers, p.stop = f, f.Handlers(), cancel
-	member := p.cluster != ""
+	member := p.clusterID != ""
 	si.mu.Unlock()
 	if member {
 		return p
@@ -163,15 +163,15 @@ func (si *simulation) start(id string, expect int) *simNode {
 		initialVoters, cluster, err := f.Run(ctx)
 		si.mu.Lock()
 		defer si.mu.Unlock()
-		if p.generation != generation {
+		if p.incarnation != generation {
 			return // it died before it could do anything with the answer
 		}
 		if p.err = err; err != nil {
 			return
 		}
-		p.result = "joins " + cluster
+		p.runResult = "joins " + cluster
 		if initialVoters != nil {
-			p.result = "begins " + cluster
+			p.runResult = "begins " + cluster
 			si.recordBootstrap(cluster, initialVoters)
 		}
 	})
@@ -188,23 +188,23 @@ func (si *simulation) recordBootstrap(cluster string, initialVoters []raft.Serve
 			si.t.Errorf("founder %+v", s)
 		}
 	}
-	if old, ok := si.bootstrapped[cluster]; ok && !slices.Equal(old, list) {
+	if old, ok := si.votersByBootstrappedCluster[cluster]; ok && !slices.Equal(old, list) {
 		si.t.Errorf("cluster %s has begun with %v and with %v", cluster, old, list)
 	}
-	for other, members := range si.bootstrapped {
+	for other, members := range si.votersByBootstrappedCluster {
 		if other != cluster && slices.ContainsFunc(members, func(id string) bool { return slices.Contains(list, id) }) {
 			si.t.Errorf("two clusters with a common node have begun: %v and %v", members, list)
 		}
 	}
-	si.bootstrapped[cluster] = list
+	si.votersByBootstrappedCluster[cluster] = list
 }
 
 // markMember makes members of those that have decided: they have written their log.
 func (si *simulation) markMember(id string) {
 	si.mu.Lock()
 	defer si.mu.Unlock()
-	if p := si.nodes[id]; p.result != "" {
-		_, p.cluster, _ = strings.Cut(p.result, " ")
+	if p := si.nodes[id]; p.runResult != "" {
+		_, p.clusterID, _ = strings.Cut(p.runResult, " ")
 	}
 }
 
@@ -212,10 +212,10 @@ func (si *simulation) markMember(id string) {
 func (si *simulation) kill(id string) {
 	si.mu.Lock()
 	p := si.nodes[id]
-	p.generation++
+	p.incarnation++
 	stop := p.stop
 	p.bootstrapper, p.handlers, p.stop = nil, nil, nil
-	p.result = ""
+	p.runResult = ""
 	si.mu.Unlock()
 	if stop != nil {
 		stop()
@@ -226,8 +226,8 @@ func (si *simulation) connected(a, b string) bool {
 	return !si.partitioned[[2]string{a, b}] && !si.partitioned[[2]string{b, a}]
 }
 
-// view is what gossip tells a node.
-func (si *simulation) view(id string) []gossip.Peer {
+// gossipView is what gossip tells a node.
+func (si *simulation) gossipView(id string) []gossip.Peer {
 	si.mu.Lock()
 	defer si.mu.Unlock()
 	var peers []gossip.Peer
@@ -235,18 +235,18 @@ func (si *simulation) view(id string) []gossip.Peer {
 		if other == id {
 			continue
 		}
-		if s := si.views[[2]string{id, other}]; time.Now().Before(s.until) {
+		if s := si.cachedPeerViews[[2]string{id, other}]; time.Now().Before(s.expiresAt) {
 			peers = append(peers, s.peer)
 			continue
 		}
-		peer := gossip.Peer{Node: other, Address: other + ":7701", Alive: p.bootstrapper != nil && si.connected(id, other)}
+		peer := gossip.Peer{NodeID: other, Address: other + ":7701", Alive: p.bootstrapper != nil && si.connected(id, other)}
 		if peer.Alive {
-			peer.Fresh, peer.Expect, peer.Cluster = p.bootstrapper.Undecided(), p.expect, p.cluster
-			if peer.Cluster == "" {
-				peer.Cluster = p.bootstrapper.ClusterID()
+			peer.BootstrapUndecided, peer.BootstrapExpect, peer.ClusterID = p.bootstrapper.Undecided(), p.expectedNodes, p.clusterID
+			if peer.ClusterID == "" {
+				peer.ClusterID = p.bootstrapper.ClusterID()
 			}
 		}
-		si.views[[2]string{id, other}] = cachedPeer{peer, time.Now().Add(time.Duration(si.rng.Int64N(int64(si.maxStaleness) + 1)))}
+		si.cachedPeerViews[[2]string{id, other}] = cachedPeer{peer, time.Now().Add(time.Duration(si.rng.Int64N(int64(si.maxStaleness) + 1)))}
 		peers = append(peers, peer)
 	}
 	return peers
@@ -254,8 +254,8 @@ func (si *simulation) view(id string) []gossip.Peer {
 
 // cachedPeer is what a node sees of another until it looks again.
 type cachedPeer struct {
-	peer  gossip.Peer
-	until time.Time
+	peer      gossip.Peer
+	expiresAt time.Time
 }
 
 var errMessageLost = errors.New("no answer")
@@ -265,7 +265,7 @@ func (si *simulation) call(ctx context.Context, from string, generation int, to,
 	simulateNetwork := func() error {
 		time.Sleep(si.randomDelay())
 		si.mu.Lock()
-		lost := !si.connected(from, to) || si.rng.Float64() < si.lossRate || si.nodes[from] == nil || si.nodes[from].generation != generation
+		lost := !si.connected(from, to) || si.rng.Float64() < si.lossRate || si.nodes[from] == nil || si.nodes[from].incarnation != generation
 		si.mu.Unlock()
 		if lost {
 			<-ctx.Done()
@@ -322,15 +322,15 @@ func (si *simulation) runUntil(description string, ok func() bool) {
 	for _, id := range slices.Sorted(maps.Keys(si.nodes)) {
 		p := si.nodes[id]
 		logLines := strings.Split(strings.TrimSpace(p.logs.String()), "\n")
-		si.t.Logf("%s: %q, %v, %+v; it says:\n%s", id, p.result, p.err, p.disk.state, logLines[len(logLines)-1])
+		si.t.Logf("%s: %q, %v, %+v; it says:\n%s", id, p.runResult, p.err, p.disk.state, logLines[len(logLines)-1])
 	}
-	si.t.Fatalf("after an hour: not %s; begun: %v", description, si.bootstrapped)
+	si.t.Fatalf("after an hour: not %s; begun: %v", description, si.votersByBootstrappedCluster)
 }
 
 // decided reports whether all these nodes know what to do. The caller holds mu.
 func (si *simulation) decided(ids ...string) bool {
 	for _, id := range ids {
-		if p := si.nodes[id]; p.result == "" && p.cluster == "" {
+		if p := si.nodes[id]; p.runResult == "" && p.clusterID == "" {
 			return false
 		}
 	}

@@ -24,10 +24,10 @@ import (
 
 // Config describes a cluster under test.
 type Config struct {
-	// Nodes is how many there are; zero means 3.
-	Nodes int
-	// Seed decides what the network does by chance.
-	Seed uint64
+	// NodeCount is how many there are; zero means 3.
+	NodeCount int
+	// NetworkSeed decides what the network does by chance.
+	NetworkSeed uint64
 	// RealFSM gives each node a state machine of package fsm, on disk. Such nodes live in
 	// real time.
 	RealFSM bool
@@ -59,31 +59,31 @@ type Node struct {
 	FakeMachine *machinetest.Machine
 	RealMachine *fsm.Machine
 
-	c           *Cluster
-	running     atomic.Pointer[cluster.Node]
-	fakeMachine atomic.Pointer[machinetest.Machine] // same as FakeMachine
-	dir         string
-	fakeDisk    *machinetest.Disk
-	done        chan struct{} // Run of the node has returned
-	err         error
-	stop        context.CancelFunc
-	kill        context.CancelFunc
-	stopping    atomic.Bool // it was told to stop
-	cleanup     func() error
+	c                 *Cluster
+	runningNode       atomic.Pointer[cluster.Node]
+	atomicFakeMachine atomic.Pointer[machinetest.Machine] // same as FakeMachine
+	dir               string
+	fakeDisk          *machinetest.Disk
+	done              chan struct{} // Run of the node has returned
+	runErr            error
+	stop              context.CancelFunc
+	kill              context.CancelFunc
+	stopping          atomic.Bool // it was told to stop
+	closeMachine      func() error
 }
 
 // Start founds a cluster. It is stopped when the test ends; a node that has ended with
 // an error fails the test, unless somebody has asked for the error before.
 func Start(t testing.TB, cfg Config) *Cluster {
 	t.Helper()
-	if cfg.Nodes == 0 {
-		cfg.Nodes = 3
+	if cfg.NodeCount == 0 {
+		cfg.NodeCount = 3
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelInfo}))
 	}
-	c := &Cluster{t: t, cfg: cfg, Net: NewNetwork(cfg.Seed)}
-	for i := range cfg.Nodes {
+	c := &Cluster{t: t, cfg: cfg, Net: NewNetwork(cfg.NetworkSeed)}
+	for i := range cfg.NodeCount {
 		n := &Node{ID: "n" + strconv.Itoa(i+1), c: c, dir: t.TempDir(), fakeDisk: &machinetest.Disk{}}
 		c.Nodes = append(c.Nodes, n)
 		c.initialVoters = append(c.initialVoters, raft.Server{ID: raft.ServerID(n.ID), Address: raft.ServerAddress(n.ID)})
@@ -113,19 +113,19 @@ func (c *Cluster) Start(i int) {
 	c.t.Helper()
 	n := c.Nodes[i]
 	nodeCtx, kill := context.WithCancel(context.WithoutCancel(c.t.Context()))
-	p := &endpoint{alive: nodeCtx}
+	p := &endpoint{processCtx: nodeCtx}
 	p.transport = &transport{net: c.Net, id: n.ID, incoming: make(chan raft.RPC, 16), ctx: nodeCtx}
 	cfg := cluster.Config{
-		ID: n.ID, Dir: filepath.Join(n.dir, "raft"), Version: "test", Log: c.cfg.Log,
-		Transport: p.transport, InitialVoters: c.initialVoters, Address: n.ID,
-		Peers: &peerClient{net: c.Net, id: n.ID, alive: nodeCtx},
+		ID: n.ID, LogDir: filepath.Join(n.dir, "raft"), Version: "test", Log: c.cfg.Log,
+		Transport: p.transport, InitialVoters: c.initialVoters, RaftAddress: n.ID,
+		Peers: &peerClient{net: c.Net, id: n.ID, processCtx: nodeCtx},
 	}
-	n.cleanup = func() error { return nil }
+	n.closeMachine = func() error { return nil }
 	if c.cfg.RealFSM {
 		n.openRealFSM(nodeCtx, &cfg)
 	} else {
 		n.FakeMachine = machinetest.New(n.fakeDisk)
-		n.fakeMachine.Store(n.FakeMachine)
+		n.atomicFakeMachine.Store(n.FakeMachine)
 		cfg.Machine = n.FakeMachine
 	}
 	if c.cfg.Configure != nil {
@@ -134,7 +134,7 @@ func (c *Cluster) Start(i int) {
 	node, err := cluster.New(cfg)
 	if err != nil {
 		kill()
-		c.t.Fatal(errors.Join(err, n.cleanup()))
+		c.t.Fatal(errors.Join(err, n.closeMachine()))
 	}
 	p.handlers = node.Handlers()
 	c.Net.mu.Lock()
@@ -146,10 +146,10 @@ func (c *Cluster) Start(i int) {
 		c.cfg.BeforeRun(n)
 	}
 	n.stopping.Store(false)
-	n.running.Store(node)
+	n.runningNode.Store(node)
 	go func() {
 		defer close(n.done)
-		n.err = node.Run(run)
+		n.runErr = node.Run(run)
 		kill() // nothing reaches a node that has ended
 	}()
 }
@@ -164,7 +164,7 @@ func (n *Node) openRealFSM(nodeCtx context.Context, cfg *cluster.Config) {
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx) }()
 	n.RealMachine, cfg.Machine = m, m
-	n.cleanup = func() error {
+	n.closeMachine = func() error {
 		cancel()
 		return errors.Join(<-done, m.Close())
 	}
@@ -185,8 +185,8 @@ func (n *Node) Stop() error {
 func (n *Node) Wait() error {
 	<-n.done
 	n.Node = nil
-	n.running.Store(nil)
-	return errors.Join(n.err, n.cleanup())
+	n.runningNode.Store(nil)
+	return errors.Join(n.runErr, n.closeMachine())
 }
 
 // Crash ends a node as far as the others can see: nothing leaves it any more, not even
@@ -197,12 +197,12 @@ func (n *Node) Crash() {
 	_ = n.Wait() // whatever it says, it is dead
 }
 
-// Running is the node while it is up, nil while it isn't.
-func (n *Node) Running() *cluster.Node { return n.running.Load() }
+// NodeIfRunning is the node while it is up, nil while it isn't.
+func (n *Node) NodeIfRunning() *cluster.Node { return n.runningNode.Load() }
 
 // loadFakeMachine returns FakeMachine. It is safe to call while another goroutine restarts the
 // node.
-func (n *Node) loadFakeMachine() *machinetest.Machine { return n.fakeMachine.Load() }
+func (n *Node) loadFakeMachine() *machinetest.Machine { return n.atomicFakeMachine.Load() }
 
 // currentLeader returns a node that leads now, nil when none does.
 func (c *Cluster) currentLeader() *Node {
@@ -266,7 +266,7 @@ func (c *Cluster) Followers() (followers []*Node) {
 func (c *Cluster) CallCount(method string) int {
 	c.Net.mu.Lock()
 	defer c.Net.mu.Unlock()
-	return c.Net.callCounts[method]
+	return c.Net.callCountByMethod[method]
 }
 
 // NewSubmitItem is a command that makes a job with a payload. The request id may be empty.

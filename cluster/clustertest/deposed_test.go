@@ -22,7 +22,7 @@ func TestDeposedLeader(t *testing.T) {
 func testDeposedLeader(t *testing.T) {
 	h := newHistory(t)
 	h.startCluster(Config{Log: slog.New(slog.DiscardHandler), Configure: func(_ int, cfg *cluster.Config) {
-		cfg.LeaseTimeout = 500 * time.Millisecond
+		cfg.LeaderLeaseTimeout = 500 * time.Millisecond
 	}})
 	both := 0
 	h.runWithClients(1, 24, 12, func(*rand.Rand) {
@@ -49,7 +49,7 @@ func testDeposedLeader(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 	})
-	h.check()
+	h.checkAckedJobsRecordedOnce()
 	if both == 0 {
 		t.Error("there never were two leaders; the test shows nothing")
 	}

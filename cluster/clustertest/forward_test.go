@@ -36,7 +36,7 @@ func TestForward(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if jobs := f.FakeMachine.RecordedJobs(); !slices.Contains(jobs, payload) || jobs[results[0].Job-1] != payload {
+				if jobs := f.FakeMachine.JobPayloads(); !slices.Contains(jobs, payload) || jobs[results[0].Job-1] != payload {
 					t.Fatalf("%s has %v after it was told job %d", f.ID, jobs, results[0].Job)
 				}
 			}
@@ -55,7 +55,7 @@ func TestForward(t *testing.T) {
 		if err != nil || len(results) != len(items) {
 			t.Fatalf("%d results, %v", len(results), err)
 		}
-		jobs := f.FakeMachine.RecordedJobs()
+		jobs := f.FakeMachine.JobPayloads()
 		for i, r := range results {
 			if want := fmt.Sprintf("%q", strconv.Itoa(i)+strings.Repeat(" ", 10_000)); jobs[r.Job-1] != want {
 				t.Fatalf("item %d became %.20s", i, jobs[r.Job-1])
@@ -96,7 +96,7 @@ func TestForward(t *testing.T) {
 					t.Error(err)
 					return
 				}
-				jobs := f.FakeMachine.RecordedJobs()
+				jobs := f.FakeMachine.JobPayloads()
 				if len(results) != 2 || jobs[results[0].Job-1] != fmt.Sprintf("%d-a", i) || jobs[results[1].Job-1] != fmt.Sprintf("%d-b", i) {
 					t.Errorf("call %d: %+v", i, results)
 				}
@@ -119,7 +119,7 @@ func TestForward(t *testing.T) {
 		if err != nil || len(results) != 5000 {
 			t.Fatal(len(results), err)
 		}
-		for i, p := range f.FakeMachine.RecordedJobs() {
+		for i, p := range f.FakeMachine.JobPayloads() {
 			if p != strconv.Itoa(i) {
 				t.Fatalf("job %d is %s", i, p)
 			}
@@ -213,7 +213,7 @@ func TestForward(t *testing.T) {
 			t.Error(err)
 		}
 		c.AwaitConvergence()
-		if jobs := on.FakeMachine.RecordedJobs(); !slices.Equal(jobs, []string{"in flight"}) {
+		if jobs := on.FakeMachine.JobPayloads(); !slices.Equal(jobs, []string{"in flight"}) {
 			t.Errorf("recorded %v", jobs)
 		}
 	}

@@ -12,32 +12,32 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 )
 
-// history is what clients were told, and what they check meanwhile.
-type history struct {
+// clientHistory is what clients were told, and what they check meanwhile.
+type clientHistory struct {
 	t *testing.T
 	c *Cluster
 
 	mu              sync.Mutex
-	acked           []string          // request ids, in the order of their acknowledgements
-	jobs            map[string]job.ID // by request id
-	leaders         map[uint64]string // by term
+	ackedRequestIDs []string          // request ids, in the order of their acknowledgements
+	jobByRequestID  map[string]job.ID // by request id
+	leaderByTerm    map[uint64]string // by term
 	unknownOutcomes int
 	readCount       int
 	rejectedCount   int
 }
 
-func newHistory(t *testing.T) *history {
-	return &history{t: t, jobs: map[string]job.ID{}, leaders: map[uint64]string{}}
+func newHistory(t *testing.T) *clientHistory {
+	return &clientHistory{t: t, jobByRequestID: map[string]job.ID{}, leaderByTerm: map[uint64]string{}}
 }
 
 // onLeadership checks that a term has one leader.
-func (h *history) onLeadership(id string) func(context.Context, uint64) error {
+func (h *clientHistory) onLeadership(id string) func(context.Context, uint64) error {
 	return func(ctx context.Context, term uint64) error {
 		h.mu.Lock()
-		if other, ok := h.leaders[term]; ok && other != id {
+		if other, ok := h.leaderByTerm[term]; ok && other != id {
 			h.t.Errorf("%s and %s lead in term %d", other, id, term)
 		}
-		h.leaders[term] = id
+		h.leaderByTerm[term] = id
 		h.mu.Unlock()
 		<-ctx.Done()
 		return nil
@@ -46,7 +46,7 @@ func (h *history) onLeadership(id string) func(context.Context, uint64) error {
 
 // writeLoop submits one job after the other, each with its own request id, and again and
 // again until somebody has acknowledged it. Now and then it repeats one that was.
-func (h *history) writeLoop(ctx context.Context, client int, r *rand.Rand) {
+func (h *clientHistory) writeLoop(ctx context.Context, client int, r *rand.Rand) {
 	for i := 0; ctx.Err() == nil; i++ {
 		id := fmt.Sprintf("c%d-%d", client, i)
 		for ctx.Err() == nil && !h.submit(id, r) {
@@ -60,8 +60,8 @@ func (h *history) writeLoop(ctx context.Context, client int, r *rand.Rand) {
 }
 
 // submit reports whether it was acknowledged.
-func (h *history) submit(id string, r *rand.Rand) bool {
-	n := h.c.Nodes[r.IntN(len(h.c.Nodes))].Running()
+func (h *clientHistory) submit(id string, r *rand.Rand) bool {
+	n := h.c.Nodes[r.IntN(len(h.c.Nodes))].NodeIfRunning()
 	if n == nil {
 		return false
 	}
@@ -82,9 +82,9 @@ func (h *history) submit(id string, r *rand.Rand) bool {
 		h.t.Errorf("submit %s: %v", id, err)
 		return false
 	}
-	if first, ok := h.jobs[id]; !ok {
-		h.jobs[id] = results[0].Job
-		h.acked = append(h.acked, id)
+	if first, ok := h.jobByRequestID[id]; !ok {
+		h.jobByRequestID[id] = results[0].Job
+		h.ackedRequestIDs = append(h.ackedRequestIDs, id)
 	} else if first != results[0].Job {
 		h.t.Errorf("request %s was answered with job %d, and then with job %d", id, first, results[0].Job)
 	}
@@ -93,16 +93,16 @@ func (h *history) submit(id string, r *rand.Rand) bool {
 
 // readLoop checks again and again that a linearizable read on any node sees everything
 // that was acknowledged before.
-func (h *history) readLoop(ctx context.Context, r *rand.Rand) {
+func (h *clientHistory) readLoop(ctx context.Context, r *rand.Rand) {
 	for ctx.Err() == nil {
 		i := r.IntN(len(h.c.Nodes))
-		n, m := h.c.Nodes[i].Running(), h.c.Nodes[i].loadFakeMachine()
+		n, m := h.c.Nodes[i].NodeIfRunning(), h.c.Nodes[i].loadFakeMachine()
 		if n == nil {
 			time.Sleep(20 * time.Millisecond)
 			continue
 		}
 		h.mu.Lock()
-		before := len(h.acked)
+		before := len(h.ackedRequestIDs)
 		h.mu.Unlock()
 		limit, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		_, err := n.ReadIndex(limit)
@@ -110,7 +110,7 @@ func (h *history) readLoop(ctx context.Context, r *rand.Rand) {
 		h.mu.Lock()
 		if err == nil {
 			h.readCount++
-			for _, id := range h.acked[:before] {
+			for _, id := range h.ackedRequestIDs[:before] {
 				if !m.HasRequestID(id) {
 					h.t.Errorf("a linearizable read on %s misses %s, which was acknowledged before", h.c.Nodes[i].ID, id)
 					break
@@ -122,13 +122,13 @@ func (h *history) readLoop(ctx context.Context, r *rand.Rand) {
 	}
 }
 
-// check compares what was acknowledged with what is there.
-func (h *history) check() {
+// checkAckedJobsRecordedOnce compares what was acknowledged with what is there.
+func (h *clientHistory) checkAckedJobsRecordedOnce() {
 	h.t.Helper()
 	h.c.AwaitConvergence()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	jobs := h.c.Leader().FakeMachine.RecordedJobs()
+	jobs := h.c.Leader().FakeMachine.JobPayloads()
 	times := map[string]int{}
 	for _, p := range jobs {
 		times[p]++
@@ -138,16 +138,16 @@ func (h *history) check() {
 			h.t.Errorf("%s was recorded %d times", p, n)
 		}
 	}
-	for _, id := range h.acked {
-		if got := h.jobs[id]; int(got) > len(jobs) || got < 1 || jobs[got-1] != id {
+	for _, id := range h.ackedRequestIDs {
+		if got := h.jobByRequestID[id]; int(got) > len(jobs) || got < 1 || jobs[got-1] != id {
 			h.t.Errorf("%s was acknowledged as job %d and is not there", id, got)
 		}
 	}
-	h.t.Logf("%d acknowledged, %d unknown, %d refused, %d reads, %d terms", len(h.acked), h.unknownOutcomes, h.rejectedCount, h.readCount, len(h.leaders))
+	h.t.Logf("%d acknowledged, %d unknown, %d refused, %d reads, %d terms", len(h.ackedRequestIDs), h.unknownOutcomes, h.rejectedCount, h.readCount, len(h.leaderByTerm))
 }
 
 // runWithClients runs clients while f does something to the cluster.
-func (h *history) runWithClients(seed uint64, writers, readers int, f func(r *rand.Rand)) {
+func (h *clientHistory) runWithClients(seed uint64, writers, readers int, f func(r *rand.Rand)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var all sync.WaitGroup
 	for i := range writers {
@@ -162,7 +162,7 @@ func (h *history) runWithClients(seed uint64, writers, readers int, f func(r *ra
 }
 
 // startCluster starts a cluster whose history is h.
-func (h *history) startCluster(cfg Config) {
+func (h *clientHistory) startCluster(cfg Config) {
 	change := cfg.Configure
 	cfg.Configure = func(i int, c *cluster.Config) {
 		c.OnLeadership = h.onLeadership(c.ID)

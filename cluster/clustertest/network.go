@@ -14,13 +14,13 @@ import (
 // direction of each pair, and holds for messages that are sent from then on. Its
 // methods may be called at any time by any goroutine.
 type Network struct {
-	mu            sync.Mutex
-	rand          *rand.Rand
-	endpoints     map[string]*endpoint
-	faults        map[directedLink]LinkFaults
-	defaultFaults LinkFaults
-	raftBlocked   map[string]bool // nodes whose messages of Raft are lost
-	callCounts    map[string]int  // delivered, by method
+	mu                sync.Mutex
+	rand              *rand.Rand
+	endpoints         map[string]*endpoint
+	faults            map[directedLink]LinkFaults
+	defaultFaults     LinkFaults
+	raftBlockedNodes  map[string]bool // nodes whose messages of Raft are lost
+	callCountByMethod map[string]int  // delivered, by method
 }
 
 // directedLink is one direction between two nodes.
@@ -29,8 +29,8 @@ type directedLink struct{ from, to string }
 // LinkFaults is what happens to messages in one direction. The zero LinkFaults delivers each of them
 // once, at once.
 type LinkFaults struct {
-	// Cut loses every message. The sender isn't told.
-	Cut bool
+	// DropAll loses every message. The sender isn't told.
+	DropAll bool
 	// Delay and Jitter hold a message up for at least Delay and less than both
 	// together. Messages of one stream keep their order.
 	Delay, Jitter time.Duration
@@ -41,9 +41,9 @@ type LinkFaults struct {
 
 // endpoint is one node as the network reaches it.
 type endpoint struct {
-	transport *transport
-	handlers  map[string]cluster.Handler
-	alive     context.Context //nolint:containedctx // the life of the process that the node stands for
+	transport  *transport
+	handlers   map[string]cluster.Handler
+	processCtx context.Context //nolint:containedctx // the life of the process that the node stands for
 }
 
 // NewNetwork returns a network in which nothing happens to messages. The seed decides
@@ -52,7 +52,7 @@ func NewNetwork(seed uint64) *Network {
 	return &Network{
 		rand:      rand.New(rand.NewPCG(seed, 1)), //nolint:gosec // reproducible on purpose
 		endpoints: map[string]*endpoint{}, faults: map[directedLink]LinkFaults{},
-		raftBlocked: map[string]bool{}, callCounts: map[string]int{},
+		raftBlockedNodes: map[string]bool{}, callCountByMethod: map[string]int{},
 	}
 }
 
@@ -76,7 +76,7 @@ func (n *Network) Heal() { n.SetAllLinkFaults(LinkFaults{}) }
 
 // CutOneWay cuts one direction.
 func (n *Network) CutOneWay(from, to string) {
-	n.updateFaults(from, to, func(w *LinkFaults) { w.Cut = true })
+	n.updateFaults(from, to, func(w *LinkFaults) { w.DropAll = true })
 }
 
 // Cut cuts both directions between two nodes, Reconnect joins them again.
@@ -87,8 +87,8 @@ func (n *Network) Cut(a, b string) {
 
 // Reconnect undoes Cut and CutOneWay between two nodes.
 func (n *Network) Reconnect(a, b string) {
-	n.updateFaults(a, b, func(w *LinkFaults) { w.Cut = false })
-	n.updateFaults(b, a, func(w *LinkFaults) { w.Cut = false })
+	n.updateFaults(a, b, func(w *LinkFaults) { w.DropAll = false })
+	n.updateFaults(b, a, func(w *LinkFaults) { w.DropAll = false })
 }
 
 // Isolate cuts a node off from all others.
@@ -100,8 +100,8 @@ func (n *Network) Isolate(id string) {
 	}
 }
 
-// Rejoin takes back what Isolate has done.
-func (n *Network) Rejoin(id string) {
+// EndIsolation takes back what Isolate has done.
+func (n *Network) EndIsolation(id string) {
 	for _, other := range n.ids() {
 		if other != id {
 			n.Reconnect(id, other)
@@ -113,7 +113,7 @@ func (n *Network) Rejoin(id string) {
 func (n *Network) SetRaftBlocked(id string, on bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.raftBlocked[id] = on
+	n.raftBlockedNodes[id] = on
 }
 
 // Partition cuts the nodes into groups that don't hear of each other. Nodes that are in no
@@ -159,26 +159,26 @@ func (n *Network) ids() []string {
 func (n *Network) endpoint(id string) *endpoint {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if p := n.endpoints[id]; p != nil && p.alive.Err() == nil {
+	if p := n.endpoints[id]; p != nil && p.processCtx.Err() == nil {
 		return p
 	}
 	return nil
 }
 
-// delivery is what happens to one message.
-type delivery struct {
+// deliveryPlan is what happens to one message.
+type deliveryPlan struct {
 	lost, duplicated bool
 	delay            time.Duration
 }
 
-func (n *Network) planDelivery(from, to string) delivery {
+func (n *Network) planDelivery(from, to string) deliveryPlan {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	w, ok := n.faults[directedLink{from, to}]
 	if !ok {
 		w = n.defaultFaults
 	}
-	f := delivery{lost: w.Cut, delay: w.Delay}
+	f := deliveryPlan{lost: w.DropAll, delay: w.Delay}
 	if w.LossRate > 0 && n.rand.Float64() < w.LossRate {
 		f.lost = true
 	}
@@ -192,11 +192,11 @@ func (n *Network) planDelivery(from, to string) delivery {
 }
 
 // planRaftDelivery is what happens to one message of Raft.
-func (n *Network) planRaftDelivery(from, to string) delivery {
+func (n *Network) planRaftDelivery(from, to string) deliveryPlan {
 	f := n.planDelivery(from, to)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	f.lost = f.lost || n.raftBlocked[from] || n.raftBlocked[to]
+	f.lost = f.lost || n.raftBlockedNodes[from] || n.raftBlockedNodes[to]
 	return f
 }
 
@@ -208,7 +208,7 @@ func (n *Network) isCut(from, to string) bool {
 	if !ok {
 		w = n.defaultFaults
 	}
-	return w.Cut
+	return w.DropAll
 }
 
 // sleep waits for d. It reports false when ctx has ended before.

@@ -25,7 +25,7 @@ func TestBulkOperationSurvivesFailovers(t *testing.T) {
 		cfg.OnLeadership = func(ctx context.Context, term uint64) error {
 			propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 				if c := c.Load(); c != nil {
-					if n := c.Nodes[i].Running(); n != nil {
+					if n := c.Nodes[i].NodeIfRunning(); n != nil {
 						return n.Propose(ctx, items...)
 					}
 				}

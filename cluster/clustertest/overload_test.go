@@ -19,7 +19,7 @@ import (
 // slowMachine is a machine on a disk that takes its time.
 type slowMachine struct {
 	cluster.Machine
-	until <-chan struct{} // closed when it need not be slow any longer
+	stopSlowing <-chan struct{} // closed when it need not be slow any longer
 }
 
 // Apply takes 200 ms for each entry: much longer than any machine takes to make one.
@@ -28,7 +28,7 @@ func (s slowMachine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 	for i := range entries {
 		select {
 		case <-time.After(200 * time.Millisecond):
-		case <-s.until:
+		case <-s.stopSlowing:
 		}
 		results, err := s.Machine.Apply(entries[i : i+1])
 		if err != nil {
@@ -74,7 +74,7 @@ func TestOverload(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range 16 {
 		all.Go(func() {
-			on := c.Nodes[i%2].Running()
+			on := c.Nodes[i%2].NodeIfRunning()
 			for ctx.Err() == nil {
 				results, err := on.Propose(ctx, NewSubmitItem(payload, ""), NewSubmitItem(payload, ""), NewSubmitItem(payload, ""), NewSubmitItem(payload, ""))
 				mu.Lock()
@@ -115,7 +115,7 @@ func TestOverload(t *testing.T) {
 	}
 	for _, id := range accepted {
 		if _, err := slowNode.RealMachine.Job(t.Context(), id); err != nil {
-			if err := slowNode.RealMachine.WaitApplied(t.Context(), l.Status().Applied); err != nil {
+			if err := slowNode.RealMachine.WaitApplied(t.Context(), l.Status().AppliedIndex); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := slowNode.RealMachine.Job(t.Context(), id); err != nil {
@@ -134,7 +134,7 @@ func TestOverload(t *testing.T) {
 	if v := metricValue(t, registries[c.NodeIndex(l)], "orrery_cluster_refused_submissions_total"); v < float64(refused) {
 		t.Errorf("%v refusals counted, %d seen", v, refused)
 	}
-	t.Logf("%d accepted, %d calls refused, at most %d entries behind, %s", len(accepted), refused, furthest, fmt.Sprint(l.Status().LogFirst))
+	t.Logf("%d accepted, %d calls refused, at most %d entries behind, %s", len(accepted), refused, furthest, fmt.Sprint(l.Status().FirstLogIndex))
 }
 
 // metricValue is a counter or gauge without labels.

@@ -35,7 +35,7 @@ func TestPartitions(t *testing.T) {
 
 func runPartitions(t *testing.T, nodes int, seed uint64) {
 	h := newHistory(t)
-	h.startCluster(Config{Nodes: nodes, Seed: seed, Log: slog.New(slog.DiscardHandler)})
+	h.startCluster(Config{NodeCount: nodes, NetworkSeed: seed, Log: slog.New(slog.DiscardHandler)})
 	h.c.Leader()
 	h.runWithClients(seed, 4, 4, func(r *rand.Rand) {
 		for end := time.Now().Add(testenv.ShortOrLong(10*time.Second, 30*time.Second)); time.Now().Before(end); {
@@ -49,7 +49,7 @@ func runPartitions(t *testing.T, nodes int, seed uint64) {
 			t.Errorf("the first commit after healing took %s", took)
 		}
 	})
-	h.check()
+	h.checkAckedJobsRecordedOnce()
 }
 
 // injectRandomFault does one thing to the cluster, for a while.
@@ -93,7 +93,7 @@ func injectRandomFault(c *Cluster, r *rand.Rand) {
 		for range 2 + r.IntN(8) {
 			c.Net.Isolate(n.ID)
 			time.Sleep(time.Duration(50+r.IntN(600)) * time.Millisecond)
-			c.Net.Rejoin(n.ID)
+			c.Net.EndIsolation(n.ID)
 			time.Sleep(time.Duration(50+r.IntN(300)) * time.Millisecond)
 		}
 	case 7:
@@ -129,11 +129,11 @@ func testRollingRestart(t *testing.T) {
 			at := client % 3
 			for i := 0; ctx.Err() == nil; i++ {
 				id := fmt.Sprintf("c%d-%d", client, i)
-				node := c.Nodes[at].Running()
+				node := c.Nodes[at].NodeIfRunning()
 				err := c.submitAndRead(at, id)
 				if err != nil {
 					first := err
-					if node != nil && node == c.Nodes[at].Running() && !c.Nodes[at].stopping.Load() {
+					if node != nil && node == c.Nodes[at].NodeIfRunning() && !c.Nodes[at].stopping.Load() {
 						t.Errorf("%s: a node that runs on says: %v", id, err)
 					}
 					at = (at + 1) % 3
@@ -170,7 +170,7 @@ func testRollingRestart(t *testing.T) {
 	all.Wait()
 	c.AwaitConvergence()
 	times := map[string]int{}
-	for _, p := range c.Leader().FakeMachine.RecordedJobs() {
+	for _, p := range c.Leader().FakeMachine.JobPayloads() {
 		times[p]++
 	}
 	for p, n := range times {
@@ -184,7 +184,7 @@ func testRollingRestart(t *testing.T) {
 // submitAndRead submits on node i, and reads what it has submitted there.
 func (c *Cluster) submitAndRead(i int, id string) error {
 	n := c.Nodes[i]
-	up, m := n.Running(), n.loadFakeMachine()
+	up, m := n.NodeIfRunning(), n.loadFakeMachine()
 	if up == nil {
 		return job.Errorf(job.Unavailable, "connection_refused", "connection refused")
 	}
@@ -193,7 +193,7 @@ func (c *Cluster) submitAndRead(i int, id string) error {
 	if _, err := up.Propose(ctx, NewSubmitItem(id, id)); err != nil {
 		return err
 	}
-	if !m.HasRequestID(id) && up == n.Running() {
+	if !m.HasRequestID(id) && up == n.NodeIfRunning() {
 		c.t.Errorf("%s does not see what it has recorded", n.ID)
 	}
 	return nil

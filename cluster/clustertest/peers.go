@@ -8,17 +8,17 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// deadConnDelay is how long it takes until a node notices that a connection is dead.
-const deadConnDelay = time.Second
+// deadConnDetectionDelay is how long it takes until a node notices that a connection is dead.
+const deadConnDetectionDelay = time.Second
 
 // maxMessageBytes bounds a request, in bytes: as cluster/link does.
 const maxMessageBytes = 8 << 20
 
 // peerClient is a node's way to the handlers of the others. It implements cluster.Peers.
 type peerClient struct {
-	net   *Network
-	id    string
-	alive context.Context //nolint:containedctx // the life of the process that the node stands for
+	net        *Network
+	id         string
+	processCtx context.Context //nolint:containedctx // the life of the process that the node stands for
 }
 
 func unreachableError(node string) error {
@@ -33,7 +33,7 @@ func (p *peerClient) Call(ctx context.Context, node, method string, body []byte)
 	delivery := p.net.planDelivery(p.id, node)
 	switch {
 	case p.net.isCut(p.id, node):
-		if !sleep(ctx, deadConnDelay) {
+		if !sleep(ctx, deadConnDetectionDelay) {
 			return nil, context.Cause(ctx)
 		}
 		return nil, unreachableError(node)
@@ -41,7 +41,7 @@ func (p *peerClient) Call(ctx context.Context, node, method string, body []byte)
 		return nil, context.Cause(ctx)
 	}
 	target := p.net.endpoint(node)
-	if target == nil || p.alive.Err() != nil {
+	if target == nil || p.processCtx.Err() != nil {
 		return nil, unreachableError(node)
 	}
 	h := target.handlers[method]
@@ -49,7 +49,7 @@ func (p *peerClient) Call(ctx context.Context, node, method string, body []byte)
 		return nil, job.Errorf(job.Invalid, "unknown_method", "node %s does not know %s", node, method)
 	}
 	p.net.mu.Lock()
-	p.net.callCounts[method]++
+	p.net.callCountByMethod[method]++
 	p.net.mu.Unlock()
 	type answer struct {
 		body []byte
@@ -68,15 +68,15 @@ func (p *peerClient) Call(ctx context.Context, node, method string, body []byte)
 	select {
 	case a := <-got:
 		if p.net.isCut(node, p.id) {
-			sleep(ctx, deadConnDelay)
+			sleep(ctx, deadConnDetectionDelay)
 			return nil, job.ErrOutcomeUnknown
 		}
-		if !sleep(ctx, p.net.planDelivery(node, p.id).delay) || target.alive.Err() != nil || p.alive.Err() != nil {
+		if !sleep(ctx, p.net.planDelivery(node, p.id).delay) || target.processCtx.Err() != nil || p.processCtx.Err() != nil {
 			return nil, job.ErrOutcomeUnknown
 		}
 		return a.body, a.err
-	case <-target.alive.Done():
-	case <-p.alive.Done():
+	case <-target.processCtx.Done():
+	case <-p.processCtx.Done():
 	case <-ctx.Done():
 	}
 	return nil, job.ErrOutcomeUnknown

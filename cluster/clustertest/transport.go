@@ -12,8 +12,8 @@ import (
 
 // rpcTimeout is how long an answer of Raft is waited for. A snapshot may take longer.
 const (
-	rpcTimeout     = 500 * time.Millisecond
-	installTimeout = time.Minute
+	rpcTimeout             = 500 * time.Millisecond
+	installSnapshotTimeout = time.Minute
 )
 
 var (
@@ -29,8 +29,8 @@ type transport struct {
 	incoming chan raft.RPC
 	ctx      context.Context //nolint:containedctx // the life of the process that the node stands for
 
-	mu        sync.Mutex
-	heartbeat func(raft.RPC)
+	mu               sync.Mutex
+	heartbeatHandler func(raft.RPC)
 }
 
 var (
@@ -54,14 +54,14 @@ func (t *transport) DecodePeer(b []byte) raft.ServerAddress { return raft.Server
 func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.heartbeat = f
+	t.heartbeatHandler = f
 }
 
 // deliver hands a message to raft, past its queue when it is a heartbeat.
 func (t *transport) deliver(ctx context.Context, rpc raft.RPC) bool {
 	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && a.Term != 0 && a.PrevLogEntry == 0 && a.PrevLogTerm == 0 && len(a.Entries) == 0 && a.LeaderCommitIndex == 0 {
 		t.mu.Lock()
-		f := t.heartbeat
+		f := t.heartbeatHandler
 		t.mu.Unlock()
 		if f != nil {
 			f(rpc)
@@ -110,7 +110,7 @@ func (t *transport) send(ctx context.Context, sent time.Time, to string, command
 		case got := <-ch:
 			replies <- timedResponse{got, time.Now()}
 		case <-t.ctx.Done():
-		case <-p.alive.Done():
+		case <-p.processCtx.Done():
 		}
 	}()
 	return replies, nil
@@ -169,7 +169,7 @@ func (t *transport) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, args 
 
 // InstallSnapshot implements raft.Transport.
 func (t *transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return roundTrip(t, to, installTimeout, args, data, false, resp)
+	return roundTrip(t, to, installSnapshotTimeout, args, data, false, resp)
 }
 
 // TimeoutNow implements raft.Transport.
@@ -180,8 +180,8 @@ func (t *transport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raf
 // AppendEntriesPipeline implements raft.Transport.
 func (t *transport) AppendEntriesPipeline(_ raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
 	p := &pipeline{
-		t: t, to: string(to),
-		sent: make(chan *appendFuture, 16), delivered: make(chan *appendFuture, 16), done: make(chan raft.AppendFuture, 16),
+		t: t, peerID: string(to),
+		toSend: make(chan *appendFuture, 16), awaitingResponse: make(chan *appendFuture, 16), completed: make(chan raft.AppendFuture, 16),
 	}
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
 	go p.sendLoop()
@@ -192,24 +192,24 @@ func (t *transport) AppendEntriesPipeline(_ raft.ServerID, to raft.ServerAddress
 // pipeline sends entries without waiting for each answer. Both directions keep the
 // order.
 type pipeline struct {
-	t         *transport
-	to        string
-	ctx       context.Context //nolint:containedctx // ends with Close
-	cancel    context.CancelFunc
-	sent      chan *appendFuture // by raft
-	delivered chan *appendFuture // delivered or lost
-	done      chan raft.AppendFuture
+	t                *transport
+	peerID           string
+	ctx              context.Context //nolint:containedctx // ends with Close
+	cancel           context.CancelFunc
+	toSend           chan *appendFuture // by raft
+	awaitingResponse chan *appendFuture // delivered or lost
+	completed        chan raft.AppendFuture
 }
 
 // appendFuture is one request on its way through a pipeline. It implements
 // raft.AppendFuture.
 type appendFuture struct {
-	start    time.Time
-	args     *raft.AppendEntriesRequest
-	resp     *raft.AppendEntriesResponse
-	response <-chan timedResponse
-	err      error
-	ready    chan struct{}
+	start      time.Time
+	args       *raft.AppendEntriesRequest
+	resp       *raft.AppendEntriesResponse
+	responseCh <-chan timedResponse
+	err        error
+	ready      chan struct{}
 }
 
 // Error implements raft.Future.
@@ -228,7 +228,7 @@ func (a *appendFuture) Response() *raft.AppendEntriesResponse { return a.resp }
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	a := &appendFuture{start: time.Now(), args: args, resp: resp, ready: make(chan struct{})}
 	select {
-	case p.sent <- a:
+	case p.toSend <- a:
 		return a, nil
 	case <-p.ctx.Done():
 		return nil, raft.ErrPipelineShutdown
@@ -236,7 +236,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 }
 
 // Consumer implements raft.AppendPipeline.
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.done }
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.completed }
 
 // Close implements raft.AppendPipeline.
 func (p *pipeline) Close() error { p.cancel(); return nil }
@@ -244,13 +244,13 @@ func (p *pipeline) Close() error { p.cancel(); return nil }
 func (p *pipeline) sendLoop() {
 	for {
 		select {
-		case a := <-p.sent:
+		case a := <-p.toSend:
 			ctx, cancel := context.WithTimeout(p.ctx, rpcTimeout)
 			own := *a.args
-			a.response, a.err = p.t.send(ctx, a.start, p.to, &own, nil, true)
+			a.responseCh, a.err = p.t.send(ctx, a.start, p.peerID, &own, nil, true)
 			cancel()
 			select {
-			case p.delivered <- a:
+			case p.awaitingResponse <- a:
 			case <-p.ctx.Done():
 				return
 			}
@@ -264,13 +264,13 @@ func (p *pipeline) responseLoop() {
 	for {
 		var a *appendFuture
 		select {
-		case a = <-p.delivered:
+		case a = <-p.awaitingResponse:
 		case <-p.ctx.Done():
 			return
 		}
 		if a.err == nil {
 			ctx, cancel := context.WithTimeout(p.ctx, rpcTimeout)
-			got, err := p.t.awaitResponse(ctx, p.to, a.response)
+			got, err := p.t.awaitResponse(ctx, p.peerID, a.responseCh)
 			cancel()
 			if a.err = err; err == nil {
 				*a.resp = *got.(*raft.AppendEntriesResponse) //nolint:errcheck // raft answers a request with its response
@@ -278,7 +278,7 @@ func (p *pipeline) responseLoop() {
 		}
 		close(a.ready)
 		select {
-		case p.done <- a:
+		case p.completed <- a:
 		case <-p.ctx.Done():
 			return
 		}

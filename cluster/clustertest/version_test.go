@@ -102,7 +102,7 @@ func TestMixedVersions(t *testing.T) {
 		c.Propose(c.Nodes[0], command.Item{Command: later})
 		c.Propose(c.Nodes[0], NewSubmitItem("after", ""))
 		c.AwaitConvergence()
-		if got := strings.Join(c.Nodes[2].FakeMachine.RecordedJobs(), " "); got != "later after" {
+		if got := strings.Join(c.Nodes[2].FakeMachine.JobPayloads(), " "); got != "later after" {
 			t.Errorf("jobs %s", got)
 		}
 	})
@@ -132,7 +132,7 @@ func TestRequestIDs(t *testing.T) {
 			}
 			c.Net.Heal()
 			c.AwaitConvergence()
-			if jobs := l.FakeMachine.RecordedJobs(); len(jobs) != round+1 {
+			if jobs := l.FakeMachine.JobPayloads(); len(jobs) != round+1 {
 				t.Fatalf("%d jobs after %d requests", len(jobs), round+1)
 			}
 		}

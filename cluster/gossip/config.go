@@ -18,9 +18,9 @@ import (
 type Config struct {
 	// NodeID is the id of this node. Required.
 	NodeID string
-	// Advertise is the cluster port as other nodes reach it, host:port. Required. A
+	// AdvertiseAddress is the cluster port as other nodes reach it, host:port. Required. A
 	// host name is resolved when Run begins.
-	Advertise string
+	AdvertiseAddress string
 	// PacketConn brings packets, Listener streams; both speak for Advertise. They are
 	// closed when Run ends. Required.
 	PacketConn net.PacketConn
@@ -28,11 +28,11 @@ type Config struct {
 	// Dial opens a stream to addr; node is the id that must answer there, "" for
 	// anybody. Its errors are sentences for people. Required.
 	Dial func(ctx context.Context, addr, node string) (net.Conn, error)
-	// Keys returns the keys for packets, 32 bytes each; the first one seals. It is asked
+	// PacketKeys returns the keys for packets, 32 bytes each; the first one seals. It is asked
 	// for every packet. Required.
-	Keys func() [][]byte
-	// Meta returns what this node tells about itself; see Gossip.UpdateMeta. Required.
-	Meta func() Meta
+	PacketKeys func() [][]byte
+	// LocalMeta returns what this node tells about itself; see Gossip.UpdateMeta. Required.
+	LocalMeta func() Meta
 
 	// SeedAddresses are addresses of other nodes, host:port.
 	SeedAddresses []string
@@ -61,17 +61,17 @@ type Config struct {
 
 func (cfg Config) withDefaults() (Config, error) {
 	switch {
-	case cfg.NodeID == "" || strings.Contains(cfg.NodeID, nameSeparator):
+	case cfg.NodeID == "" || strings.Contains(cfg.NodeID, incarnationSeparator):
 		return cfg, fmt.Errorf("gossip: Config.NodeID %q is no id of a node", cfg.NodeID)
-	case cfg.PacketConn == nil, cfg.Listener == nil, cfg.Dial == nil, cfg.Keys == nil, cfg.Meta == nil:
+	case cfg.PacketConn == nil, cfg.Listener == nil, cfg.Dial == nil, cfg.PacketKeys == nil, cfg.LocalMeta == nil:
 		return cfg, errors.New("gossip: Config.PacketConn, Listener, Dial, Keys and Meta are required")
 	}
-	host, _, err := net.SplitHostPort(cfg.Advertise)
+	host, _, err := net.SplitHostPort(cfg.AdvertiseAddress)
 	if err != nil {
 		return cfg, fmt.Errorf("the address to advertise must be host:port: %w", err)
 	}
 	if ip, err := netip.ParseAddr(host); host == "" || err == nil && ip.IsUnspecified() {
-		return cfg, fmt.Errorf("other nodes cannot reach %s; name an address of this machine with --advertise HOST:PORT", cfg.Advertise)
+		return cfg, fmt.Errorf("other nodes cannot reach %s; name an address of this machine with --advertise HOST:PORT", cfg.AdvertiseAddress)
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)

@@ -55,9 +55,9 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	if err != nil {
 		return err
 	}
-	if localCluster := d.g.clusterID(); isForeignCluster(localCluster, c.Meta.Cluster) {
-		d.g.rejectForeignNode(n, c.Meta.Cluster)
-		return foreignClusterError(localCluster, c.Meta.Cluster)
+	if localCluster := d.g.clusterID(); isForeignCluster(localCluster, c.Meta.ClusterID) {
+		d.g.rejectForeignNode(n, c.Meta.ClusterID)
+		return foreignClusterError(localCluster, c.Meta.ClusterID)
 	}
 	return nil
 }
@@ -74,11 +74,11 @@ func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 		if err != nil {
 			continue
 		}
-		if !isForeignCluster(localCluster, c.Meta.Cluster) {
+		if !isForeignCluster(localCluster, c.Meta.ClusterID) {
 			hasLocalPeer = true
 			continue
 		}
-		foreignCluster = c.Meta.Cluster
+		foreignCluster = c.Meta.ClusterID
 		d.g.rejectForeignNode(n, foreignCluster)
 	}
 	if hasLocalPeer || foreignCluster == "" {

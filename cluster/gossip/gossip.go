@@ -28,21 +28,21 @@ type Gossip struct {
 	encodedMeta     atomic.Pointer[[]byte]
 	ownMeta         atomic.Pointer[Meta]
 	knownPeers      *peerRegistry
-	changed         chan struct{} // capacity 1: somebody came, went or changed
+	peersChanged    chan struct{} // capacity 1: somebody came, went or changed
 	metaUpdated     chan struct{} // capacity 1: UpdateMeta was called
-	session         atomic.Pointer[session]
+	runningSession  atomic.Pointer[memberlistSession]
 
-	discovered    chan string // capacity 1: an address passed to JoinInBackground
-	triedAllSeeds atomic.Bool // every configured address has been tried once
+	backgroundJoinAddrs chan string // capacity 1: an address passed to JoinInBackground
+	triedAllSeeds       atomic.Bool // every configured address has been tried once
 
-	mu         sync.Mutex
-	onChange   []func()
-	extraSeeds []string             // addresses given to Join
-	logRecords map[string]logRecord // what was logged about an address
+	mu               sync.Mutex
+	onChange         []func()
+	extraSeeds       []string                    // addresses given to Join
+	logThrottleByKey map[string]logThrottleState // what was logged about an address
 }
 
-// session is what Run has while it runs.
-type session struct {
+// memberlistSession is what Run has while it runs.
+type memberlistSession struct {
 	memberlist *memberlist.Memberlist
 	transport  *transport
 }
@@ -59,41 +59,41 @@ func New(cfg Config) (*Gossip, error) {
 	}
 	g := &Gossip{
 		cfg: cfg, log: cfg.Log, incarnationName: incarnationName(cfg.NodeID, time.Now()),
-		knownPeers: &peerRegistry{incarnations: make(map[string]*incarnation)},
-		changed:    make(chan struct{}, 1), metaUpdated: make(chan struct{}, 1),
-		discovered: make(chan string, 1), logRecords: make(map[string]logRecord),
+		knownPeers:   &peerRegistry{incarnations: make(map[string]*incarnation)},
+		peersChanged: make(chan struct{}, 1), metaUpdated: make(chan struct{}, 1),
+		backgroundJoinAddrs: make(chan string, 1), logThrottleByKey: make(map[string]logThrottleState),
 	}
 	g.metrics = newMetrics(g, cfg.Registerer)
 	if _, err := g.refreshMeta(); err != nil {
 		return nil, err
 	}
 	largest := *g.ownMeta.Load()
-	largest.Cluster, largest.Version = longestClusterID, ""
-	if _, err := (wireMeta{Meta: largest, Address: g.hostname()}).encode(); err != nil {
+	largest.ClusterID, largest.Version = maxLengthClusterID, ""
+	if _, err := (wireMeta{Meta: largest, HostnameAddress: g.advertisedNameAndPort()}).encode(); err != nil {
 		return nil, err
 	}
 	return g, nil
 }
 
-// longestClusterID stands for a cluster's id when sizes are checked.
-const longestClusterID = "00000000000000000000000000000000"
+// maxLengthClusterID stands for a cluster's id when sizes are checked.
+const maxLengthClusterID = "00000000000000000000000000000000"
 
-// hostname is the advertised address if it has a name, else "".
-func (g *Gossip) hostname() string {
-	if _, err := netip.ParseAddrPort(g.cfg.Advertise); err == nil {
+// advertisedNameAndPort is the advertised address if it has a name, else "".
+func (g *Gossip) advertisedNameAndPort() string {
+	if _, err := netip.ParseAddrPort(g.cfg.AdvertiseAddress); err == nil {
 		return ""
 	}
-	return g.cfg.Advertise
+	return g.cfg.AdvertiseAddress
 }
 
 // refreshMeta asks what this node tells about itself, and reports whether that is new.
 func (g *Gossip) refreshMeta() (bool, error) {
-	meta := g.cfg.Meta()
+	meta := g.cfg.LocalMeta()
 	old := g.ownMeta.Load()
 	if old != nil && *old == meta {
 		return false, nil
 	}
-	b, err := wireMeta{Meta: meta, Address: g.hostname()}.encode()
+	b, err := wireMeta{Meta: meta, HostnameAddress: g.advertisedNameAndPort()}.encode()
 	if err != nil {
 		return false, err
 	}
@@ -103,11 +103,11 @@ func (g *Gossip) refreshMeta() (bool, error) {
 }
 
 // clusterID is the id of the cluster that this node belongs to, "" for none.
-func (g *Gossip) clusterID() string { return g.ownMeta.Load().Cluster }
+func (g *Gossip) clusterID() string { return g.ownMeta.Load().ClusterID }
 
 // Run takes part until ctx ends, says goodbye, and returns nil then.
 func (g *Gossip) Run(ctx context.Context) error {
-	self, err := g.resolveSelf(ctx)
+	self, err := g.resolveAdvertiseAddress(ctx)
 	if err == nil {
 		_, err = g.refreshMeta()
 	}
@@ -117,20 +117,20 @@ func (g *Gossip) Run(ctx context.Context) error {
 		}
 		return errors.Join(err, ignoreClosed(g.cfg.PacketConn.Close()), ignoreClosed(g.cfg.Listener.Close()))
 	}
-	s := &session{transport: newTransport(g.cfg, g.metrics, self)}
+	s := &memberlistSession{transport: newTransport(g.cfg, g.metrics, self)}
 	s.transport.start()
 	if s.memberlist, err = memberlist.Create(g.memberlistConfig(s.transport)); err != nil {
 		return errors.Join(fmt.Errorf("start gossip: %w", err), s.transport.Shutdown())
 	}
-	g.session.Store(s)
+	g.runningSession.Store(s)
 	var work sync.WaitGroup
 	work.Go(func() { g.joinLoop(ctx, s) })
-	work.Go(func() { g.joinDiscovered(ctx, s) })
+	work.Go(func() { g.backgroundJoinLoop(ctx, s) })
 	work.Go(func() { g.eventLoop(ctx, s) })
 	<-ctx.Done()
 	s.transport.cancelDials() // the farewell needs no connections
 	work.Wait()
-	g.session.Store(nil)
+	g.runningSession.Store(nil)
 	if err := s.memberlist.Leave(g.cfg.LeaveTimeout); err != nil {
 		g.log.DebugContext(context.WithoutCancel(ctx), "nobody was told that this node stops", obs.Err(err))
 	}
@@ -158,17 +158,17 @@ func (g *Gossip) memberlistConfig(t *transport) *memberlist.Config {
 // streamTimeout bounds an exchange over a stream.
 const streamTimeout = 5 * time.Second
 
-// resolveSelf finds the IP address to advertise. A name may not be known at once.
-func (g *Gossip) resolveSelf(ctx context.Context) (netip.AddrPort, error) {
+// resolveAdvertiseAddress finds the IP address to advertise. A name may not be known at once.
+func (g *Gossip) resolveAdvertiseAddress(ctx context.Context) (netip.AddrPort, error) {
 	for pause := g.cfg.JoinRetryInterval; ; pause = min(2*pause, 10*g.cfg.JoinRetryInterval) {
-		addrs, err := resolve(ctx, g.cfg.Advertise)
+		addrs, err := resolve(ctx, g.cfg.AdvertiseAddress)
 		if err == nil {
 			return addrs[0], nil
 		}
 		if bad, ok := errors.AsType[*net.AddrError](err); ok {
 			return netip.AddrPort{}, bad
 		}
-		g.log.WarnContext(ctx, "the name to advertise has no address yet", obs.Addr(g.cfg.Advertise), obs.Err(err))
+		g.log.WarnContext(ctx, "the name to advertise has no address yet", obs.Addr(g.cfg.AdvertiseAddress), obs.Err(err))
 		select {
 		case <-ctx.Done():
 			return netip.AddrPort{}, context.Cause(ctx)
@@ -178,21 +178,21 @@ func (g *Gossip) resolveSelf(ctx context.Context) (netip.AddrPort, error) {
 }
 
 // eventLoop spreads changes, in both directions, until ctx ends.
-func (g *Gossip) eventLoop(ctx context.Context, s *session) {
+func (g *Gossip) eventLoop(ctx context.Context, s *memberlistSession) {
 	tick := time.NewTicker(g.cfg.ProbeInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-g.changed:
+		case <-g.peersChanged:
 			g.runCallbacks()
 		case <-g.metaUpdated:
 			g.broadcastMeta(ctx, s)
 		case <-tick.C:
 			g.broadcastMeta(ctx, s)
 			g.knownPeers.pruneDead()
-			for _, c := range g.knownPeers.duplicates(duplicateAfterProbes * g.cfg.ProbeInterval) {
+			for _, c := range g.knownPeers.findDuplicateIDs(probesUntilDuplicateID * g.cfg.ProbeInterval) {
 				g.cfg.OnDuplicateID(c.node, c.oldestAddr, c.newestAddr)
 			}
 		}
@@ -200,7 +200,7 @@ func (g *Gossip) eventLoop(ctx context.Context, s *session) {
 }
 
 // broadcastMeta tells the others what is new about this node.
-func (g *Gossip) broadcastMeta(ctx context.Context, s *session) {
+func (g *Gossip) broadcastMeta(ctx context.Context, s *memberlistSession) {
 	changed, err := g.refreshMeta()
 	if err != nil {
 		g.log.ErrorContext(ctx, "the others cannot be told about this node", obs.Err(err))
@@ -215,13 +215,13 @@ func (g *Gossip) broadcastMeta(ctx context.Context, s *session) {
 	g.signalChange() // who is a stranger may have changed
 }
 
-// duplicateAfterProbes is the number of probe intervals after which two live starts of a node count as two
+// probesUntilDuplicateID is the number of probe intervals after which two live starts of a node count as two
 // processes. It is longer than memberlist takes to notice that a killed process is gone.
-const duplicateAfterProbes = 30
+const probesUntilDuplicateID = 30
 
 // onPeerEvent takes in that a start lives, or has gone.
 func (g *Gossip) onPeerEvent(n *memberlist.Node, alive bool) {
-	g.knownPeers.put(n, alive)
+	g.knownPeers.recordIncarnation(n, alive)
 	node, _ := parseIncarnationName(n.Name)
 	if node == g.cfg.NodeID {
 		return
@@ -240,14 +240,14 @@ func (g *Gossip) rejectForeignNode(n *memberlist.Node, cluster string) {
 	if !g.shouldLog("foreign "+n.Name, cluster, 0, partiallyJoinedLogInterval) {
 		return
 	}
-	g.metrics.foreignNodes.Inc()
+	g.metrics.rejectedForeignNodes.Inc()
 	g.log.Warn("a node of another cluster was refused; look at --join, and give each cluster a key of its own",
 		obs.Node(node), obs.Addr(net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))), slog.String("its_cluster", cluster))
 }
 
 func (g *Gossip) signalChange() {
 	select {
-	case g.changed <- struct{}{}:
+	case g.peersChanged <- struct{}{}:
 	default:
 	}
 }
@@ -285,15 +285,15 @@ func (g *Gossip) Peers() []Peer { return g.knownPeers.peers(g.cfg.NodeID, g.clus
 // Peer returns one of Peers.
 func (g *Gossip) Peer(node string) (Peer, bool) {
 	for _, p := range g.Peers() {
-		if p.Node == node {
+		if p.NodeID == node {
 			return p, true
 		}
 	}
 	return Peer{}, false
 }
 
-// aliveCount is how many of Peers live.
-func (g *Gossip) aliveCount() int {
+// alivePeerCount is how many of Peers live.
+func (g *Gossip) alivePeerCount() int {
 	n := 0
 	for _, p := range g.Peers() {
 		if p.Alive {

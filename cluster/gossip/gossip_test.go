@@ -14,14 +14,14 @@ import (
 func TestNodesFindEachOther(t *testing.T) {
 	t.Parallel()
 	t.Run("by one address", func(t *testing.T) {
-		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{Cluster: "c", HTTP: "http://a:7700", Version: "1", Expect: 3, Draining: true}})
-		b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
-		c := startTestNode(t, "n-c", nodeOptions{join: []string{b.addr()}})
+		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{ClusterID: "c", HTTPAddress: "http://a:7700", Version: "1", BootstrapExpect: 3, Draining: true}})
+		b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
+		c := startTestNode(t, "n-c", nodeOptions{seedAddresses: []string{b.addr()}})
 		a.awaitAlive("n-b", "n-c")
 		b.awaitAlive("n-a", "n-c")
 		c.awaitAlive("n-a", "n-b")
 		p, ok := c.Peer("n-a")
-		if want := (Meta{Cluster: "c", HTTP: "http://a:7700", Version: "1", Expect: 3, Draining: true}); !ok || p.Meta != want || p.Address != a.addr() {
+		if want := (Meta{ClusterID: "c", HTTPAddress: "http://a:7700", Version: "1", BootstrapExpect: 3, Draining: true}); !ok || p.Meta != want || p.Address != a.addr() {
 			t.Errorf("n-a is %+v", p)
 		}
 		if text := a.log.String() + b.log.String() + c.log.String(); text != "" {
@@ -32,7 +32,7 @@ func TestNodesFindEachOther(t *testing.T) {
 		p, l := listenTCPAndUDP(t, "127.0.0.1:0")
 		addr := l.Addr().String()
 		_, _ = p.Close(), l.Close()
-		a := startTestNode(t, "n-a", nodeOptions{join: []string{addr}})
+		a := startTestNode(t, "n-a", nodeOptions{seedAddresses: []string{addr}})
 		a.awaitLog("another node cannot be reached yet")
 		startTestNode(t, "n-b", nodeOptions{listen: addr})
 		a.awaitAlive("n-b")
@@ -44,13 +44,13 @@ func TestNodesFindEachOther(t *testing.T) {
 	})
 	t.Run("by a name", func(t *testing.T) {
 		a := startTestNode(t, "n-a", nodeOptions{configure: func(cfg *Config) {
-			cfg.Advertise = strings.Replace(cfg.Advertise, "127.0.0.1", "localhost", 1)
+			cfg.AdvertiseAddress = strings.Replace(cfg.AdvertiseAddress, "127.0.0.1", "localhost", 1)
 		}})
 		_, port, err := net.SplitHostPort(a.addr())
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := startTestNode(t, "n-b", nodeOptions{join: []string{net.JoinHostPort("localhost", port)}})
+		b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{net.JoinHostPort("localhost", port)}})
 		b.awaitAddress("n-a", a.addr())
 		if !strings.HasPrefix(a.addr(), "localhost:") {
 			t.Errorf("n-a is told of as %s", a.addr())
@@ -63,7 +63,7 @@ func TestNodesFindEachOther(t *testing.T) {
 		}
 		_ = l.Close()
 		a := startTestNode(t, "n-a", nodeOptions{listen: "[::1]:0"})
-		b := startTestNode(t, "n-b", nodeOptions{listen: "[::1]:0", join: []string{a.addr()}})
+		b := startTestNode(t, "n-b", nodeOptions{listen: "[::1]:0", seedAddresses: []string{a.addr()}})
 		a.awaitAddress("n-b", b.addr())
 		b.awaitAddress("n-a", a.addr())
 	})
@@ -87,23 +87,23 @@ func TestNodesFindEachOther(t *testing.T) {
 func TestPeerChangesPropagate(t *testing.T) {
 	t.Parallel()
 	t.Run("of what a node tells spread at once", func(t *testing.T) {
-		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{Fresh: true}})
-		b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
+		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{BootstrapUndecided: true}})
+		b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
 		b.awaitAlive("n-a")
-		a.meta.Store(&Meta{Cluster: "c"})
+		a.meta.Store(&Meta{ClusterID: "c"})
 		a.UpdateMeta()
-		b.await("seeing the cluster", func([]Peer) bool { p, _ := b.Peer("n-a"); return p.Cluster == "c" && !p.Fresh })
+		b.await("seeing the cluster", func([]Peer) bool { p, _ := b.Peer("n-a"); return p.ClusterID == "c" && !p.BootstrapUndecided })
 	})
 	t.Run("and without being told to", func(t *testing.T) {
 		a := startTestNode(t, "n-a", nodeOptions{})
-		b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
+		b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
 		b.awaitAlive("n-a")
 		a.meta.Store(&Meta{Draining: true})
 		b.await("seeing it drain", func([]Peer) bool { p, _ := b.Peer("n-a"); return p.Draining })
 	})
 	t.Run("a node that stops says goodbye", func(t *testing.T) {
 		a := startTestNode(t, "n-a", nodeOptions{})
-		b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
+		b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
 		a.awaitAlive("n-b")
 		b.stop()
 		a.awaitAlive()
@@ -113,7 +113,7 @@ func TestPeerChangesPropagate(t *testing.T) {
 	})
 	t.Run("a node that dies is noticed", func(t *testing.T) {
 		a := startTestNode(t, "n-a", nodeOptions{})
-		b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
+		b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
 		a.awaitAlive("n-b")
 		b.kill()
 		a.awaitAlive()
@@ -123,13 +123,13 @@ func TestPeerChangesPropagate(t *testing.T) {
 func TestAddressMayChange(t *testing.T) {
 	t.Parallel()
 	a := startTestNode(t, "n-a", nodeOptions{})
-	c := startTestNode(t, "n-c", nodeOptions{join: []string{a.addr()}})
-	b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	c := startTestNode(t, "n-c", nodeOptions{seedAddresses: []string{a.addr()}})
+	b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
 	a.awaitAddress("n-b", b.addr())
 	c.awaitAddress("n-b", b.addr())
 	b.kill()
 	// Long before anybody has given up the old address.
-	again := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	again := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
 	a.awaitAddress("n-b", again.addr())
 	c.awaitAddress("n-b", again.addr())
 	again.awaitAlive("n-a", "n-c")
@@ -138,10 +138,10 @@ func TestAddressMayChange(t *testing.T) {
 func TestSameAddressAfterRestart(t *testing.T) {
 	t.Parallel()
 	a := startTestNode(t, "n-a", nodeOptions{})
-	b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}, meta: Meta{Version: "1"}})
+	b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}, meta: Meta{Version: "1"}})
 	a.awaitAlive("n-b")
 	b.kill()
-	again := startTestNode(t, "n-b", nodeOptions{listen: b.addr(), meta: Meta{Version: "2"}, join: []string{a.addr()}})
+	again := startTestNode(t, "n-b", nodeOptions{listen: b.addr(), meta: Meta{Version: "2"}, seedAddresses: []string{a.addr()}})
 	a.await("seeing the new start", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Alive && p.Version == "2" })
 	again.awaitAlive("n-a")
 }
@@ -151,8 +151,8 @@ func TestDuplicateIDIsReported(t *testing.T) {
 	a := startTestNode(t, "n-a", nodeOptions{configure: func(cfg *Config) {
 		cfg.OnDuplicateID = func(node, _, _ string) { cfg.Log.Error("duplicate", "id", node) }
 	}})
-	startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
-	startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
+	startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
 	a.awaitLog("duplicate id=n-b")
 	if p, _ := a.Peer("n-b"); !p.AliveAtOtherAddress {
 		t.Errorf("got %+v, want an ambiguous address", p)
@@ -162,23 +162,23 @@ func TestDuplicateIDIsReported(t *testing.T) {
 func TestForeignCluster(t *testing.T) {
 	t.Parallel()
 	t.Run("is not joined", func(t *testing.T) {
-		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{Cluster: "one"}})
-		b := startTestNode(t, "n-b", nodeOptions{meta: Meta{Cluster: "two"}, join: []string{a.addr()}})
+		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{ClusterID: "one"}})
+		b := startTestNode(t, "n-b", nodeOptions{meta: Meta{ClusterID: "two"}, seedAddresses: []string{a.addr()}})
 		a.awaitLog("a node of another cluster was refused")
 		b.awaitLog("belongs to cluster one, this one to cluster two")
 		a.awaitAlive()
 		b.awaitAlive()
 	})
 	t.Run("is not let in by a new node that knows both", func(t *testing.T) {
-		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{Cluster: "one"}})
-		b := startTestNode(t, "n-b", nodeOptions{meta: Meta{Cluster: "two"}})
-		c := startTestNode(t, "n-c", nodeOptions{join: []string{a.addr(), b.addr()}})
+		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{ClusterID: "one"}})
+		b := startTestNode(t, "n-b", nodeOptions{meta: Meta{ClusterID: "two"}})
+		c := startTestNode(t, "n-c", nodeOptions{seedAddresses: []string{a.addr(), b.addr()}})
 		c.awaitAlive("n-a", "n-b")
 		a.awaitLog("its_cluster=two")
 		b.awaitLog("its_cluster=one")
 		a.awaitAlive("n-c")
 		b.awaitAlive("n-c")
-		c.meta.Store(&Meta{Cluster: "one"})
+		c.meta.Store(&Meta{ClusterID: "one"})
 		c.UpdateMeta()
 		c.awaitAlive("n-a")
 		b.awaitAlive()
@@ -189,8 +189,8 @@ func TestPacketsLost(t *testing.T) {
 	t.Parallel()
 	a := startTestNode(t, "n-a", nodeOptions{})
 	b := startTestNode(t, "n-b", nodeOptions{})
-	a.udp.cut.Store(true)
-	b.udp.cut.Store(true)
+	a.udp.dropWrites.Store(true)
+	b.udp.dropWrites.Store(true)
 	for a.Join(t.Context(), b.addr()) != nil {
 		if t.Context().Err() != nil {
 			t.Fatal("the test is over")
@@ -208,15 +208,15 @@ func TestPacketsLost(t *testing.T) {
 func TestLongPartitionHeals(t *testing.T) {
 	t.Parallel()
 	a := startTestNode(t, "n-a", nodeOptions{})
-	b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
 	a.awaitAlive("n-b")
 	gb := b.cfg.Listener.(*keyCheckingListener)
 	ga := a.cfg.Listener.(*keyCheckingListener)
 	for _, cut := range []bool{true, false} {
-		a.udp.cut.Store(cut)
-		b.udp.cut.Store(cut)
-		ga.dead.Store(cut)
-		gb.dead.Store(cut)
+		a.udp.dropWrites.Store(cut)
+		b.udp.dropWrites.Store(cut)
+		ga.rejectAll.Store(cut)
+		gb.rejectAll.Store(cut)
 		if cut {
 			a.awaitAlive()
 			b.awaitAlive()
@@ -229,7 +229,7 @@ func TestLongPartitionHeals(t *testing.T) {
 func TestWrongKey(t *testing.T) {
 	t.Parallel()
 	a := startTestNode(t, "n-a", nodeOptions{})
-	b := startTestNode(t, "n-b", nodeOptions{keys: [][]byte{testKey('b')}, join: []string{a.addr()}})
+	b := startTestNode(t, "n-b", nodeOptions{keys: [][]byte{testKey('b')}, seedAddresses: []string{a.addr()}})
 	b.awaitLog(errWrongKey.Error())
 	a.awaitAlive()
 	b.awaitAlive()
@@ -238,7 +238,7 @@ func TestWrongKey(t *testing.T) {
 func TestKeyChangesWhileNodesRun(t *testing.T) {
 	t.Parallel()
 	a := startTestNode(t, "n-a", nodeOptions{})
-	b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
 	a.awaitAlive("n-b")
 	b.awaitAlive("n-a")
 	both := []*testNode{a, b}
@@ -251,22 +251,22 @@ func TestKeyChangesWhileNodesRun(t *testing.T) {
 		for _, n := range both {
 			n.keys.Store(&keys)
 		}
-		b.meta.Store(&Meta{Expect: i + 1})
+		b.meta.Store(&Meta{BootstrapExpect: i + 1})
 		b.UpdateMeta()
-		a.await("hearing of the change", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Alive && p.Expect == i+1 })
+		a.await("hearing of the change", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Alive && p.BootstrapExpect == i+1 })
 	}
 	if a.rejectedPackets()+b.rejectedPackets() > 0 {
 		// Both changed at the same time but for the last packets under way.
 		t.Logf("%v and %v packets were refused", a.rejectedPackets(), b.rejectedPackets())
 	}
-	late := startTestNode(t, "n-c", nodeOptions{keys: [][]byte{testKey('a')}, join: []string{a.addr()}})
+	late := startTestNode(t, "n-c", nodeOptions{keys: [][]byte{testKey('a')}, seedAddresses: []string{a.addr()}})
 	late.awaitLog(errWrongKey.Error())
 }
 
 func TestGarbagePacketsAreCounted(t *testing.T) {
 	t.Parallel()
 	a := startTestNode(t, "n-a", nodeOptions{})
-	b := startTestNode(t, "n-b", nodeOptions{join: []string{a.addr()}})
+	b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
 	a.awaitAlive("n-b")
 	conn, err := (&net.Dialer{}).DialContext(t.Context(), "udp", a.addr())
 	if err != nil {
@@ -294,7 +294,7 @@ func TestGarbagePacketsAreCounted(t *testing.T) {
 
 func TestStopWhileOwnNameIsUnresolved(t *testing.T) {
 	t.Parallel()
-	n := startTestNode(t, "n-a", nodeOptions{configure: func(cfg *Config) { cfg.Advertise = "no-such-host.invalid:7701" }})
+	n := startTestNode(t, "n-a", nodeOptions{configure: func(cfg *Config) { cfg.AdvertiseAddress = "no-such-host.invalid:7701" }})
 	n.awaitLog("the name to advertise has no address yet")
 	n.stop()
 }
@@ -304,8 +304,8 @@ func TestNewRejectsInvalidConfig(t *testing.T) {
 	p, l := listenTCPAndUDP(t, "127.0.0.1:0")
 	t.Cleanup(func() { _, _ = p.Close(), l.Close() })
 	base := Config{
-		NodeID: "n-a", Advertise: "127.0.0.1:7701", PacketConn: p, Listener: l, Dial: nil,
-		Keys: func() [][]byte { return nil }, Meta: func() Meta { return Meta{} },
+		NodeID: "n-a", AdvertiseAddress: "127.0.0.1:7701", PacketConn: p, Listener: l, Dial: nil,
+		PacketKeys: func() [][]byte { return nil }, LocalMeta: func() Meta { return Meta{} },
 	}
 	base.Dial = (&testNode{}).failDial
 	tests := []struct {
@@ -315,15 +315,15 @@ func TestNewRejectsInvalidConfig(t *testing.T) {
 	}{
 		{"no id", func(c *Config) { c.NodeID = "" }, "no id of a node"},
 		{"an id that looks like a start", func(c *Config) { c.NodeID = "n@1" }, "no id of a node"},
-		{"no port", func(c *Config) { c.Advertise = "10.0.0.1" }, "must be host:port"},
-		{"an address that nobody reaches", func(c *Config) { c.Advertise = "0.0.0.0:7701" }, "--advertise"},
-		{"no keys", func(c *Config) { c.Keys = nil }, "required"},
+		{"no port", func(c *Config) { c.AdvertiseAddress = "10.0.0.1" }, "must be host:port"},
+		{"an address that nobody reaches", func(c *Config) { c.AdvertiseAddress = "0.0.0.0:7701" }, "--advertise"},
+		{"no keys", func(c *Config) { c.PacketKeys = nil }, "required"},
 		{"addresses that don't fit", func(c *Config) {
-			c.Advertise = strings.Repeat("a", 250) + ":7701"
-			c.Meta = func() Meta { return Meta{HTTP: "http://" + strings.Repeat("b", 250)} }
+			c.AdvertiseAddress = strings.Repeat("a", 250) + ":7701"
+			c.LocalMeta = func() Meta { return Meta{HTTPAddress: "http://" + strings.Repeat("b", 250)} }
 		}, "too long"},
 		{"nothing wrong", func(*Config) {}, ""},
-		{"a long version", func(c *Config) { c.Meta = func() Meta { return Meta{Version: strings.Repeat("v", 600)} } }, ""},
+		{"a long version", func(c *Config) { c.LocalMeta = func() Meta { return Meta{Version: strings.Repeat("v", 600)} } }, ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -360,7 +360,7 @@ func TestStopWhileJoining(t *testing.T) {
 	for _, name := range []string{"connecting", "connected"} {
 		t.Run(name, func(t *testing.T) {
 			asked, cause := make(chan struct{}, 10), make(chan error, 10)
-			n := startTestNode(t, "n1", nodeOptions{join: []string{"127.0.0.1:1"}, configure: func(cfg *Config) {
+			n := startTestNode(t, "n1", nodeOptions{seedAddresses: []string{"127.0.0.1:1"}, configure: func(cfg *Config) {
 				cfg.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
 					if name == "connecting" {
 						asked <- struct{}{}

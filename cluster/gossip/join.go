@@ -17,7 +17,7 @@ import (
 
 // How the pauses between tries relate to Config.JoinRetryInterval.
 const (
-	maxRetryFactor             = 10 // while nobody answers
+	isolatedMaxRetryFactor     = 10 // while nobody answers
 	partiallyJoinedRetryFactor = 60 // while some answer
 )
 
@@ -28,7 +28,7 @@ const (
 )
 
 // joinLoop tries to reach everybody who is not alive, until ctx ends.
-func (g *Gossip) joinLoop(ctx context.Context, s *session) {
+func (g *Gossip) joinLoop(ctx context.Context, s *memberlistSession) {
 	pause := g.cfg.JoinRetryInterval
 	for {
 		missing := g.unreachedTargets(ctx)
@@ -43,11 +43,11 @@ func (g *Gossip) joinLoop(ctx context.Context, s *session) {
 		g.triedAllSeeds.Store(true)
 		wait := pause
 		switch {
-		case g.aliveCount() == 0:
-			pause = min(2*pause, maxRetryFactor*g.cfg.JoinRetryInterval)
-		case g.ownMeta.Load().Fresh:
+		case g.alivePeerCount() == 0:
+			pause = min(2*pause, isolatedMaxRetryFactor*g.cfg.JoinRetryInterval)
+		case g.ownMeta.Load().BootstrapUndecided:
 			// New nodes must find each other before they can do anything.
-			pause, wait = g.cfg.JoinRetryInterval, maxRetryFactor/2*g.cfg.JoinRetryInterval
+			pause, wait = g.cfg.JoinRetryInterval, isolatedMaxRetryFactor/2*g.cfg.JoinRetryInterval
 		default:
 			pause, wait = g.cfg.JoinRetryInterval, partiallyJoinedRetryFactor*g.cfg.JoinRetryInterval
 		}
@@ -65,18 +65,18 @@ func (g *Gossip) TriedAllSeeds() bool { return g.triedAllSeeds.Load() }
 // nothing if another address is already waiting.
 func (g *Gossip) JoinInBackground(addr string) {
 	select {
-	case g.discovered <- addr:
+	case g.backgroundJoinAddrs <- addr:
 	default:
 	}
 }
 
-// joinDiscovered joins the addresses passed to JoinInBackground, until ctx ends.
-func (g *Gossip) joinDiscovered(ctx context.Context, s *session) {
+// backgroundJoinLoop joins the addresses passed to JoinInBackground, until ctx ends.
+func (g *Gossip) backgroundJoinLoop(ctx context.Context, s *memberlistSession) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case addr := <-g.discovered:
+		case addr := <-g.backgroundJoinAddrs:
 			found, err := resolve(ctx, addr)
 			for _, a := range found {
 				if err = g.join(s, a); err == nil {
@@ -92,11 +92,11 @@ func (g *Gossip) joinDiscovered(ctx context.Context, s *session) {
 
 // waitForRetry waits, less long when the last peer goes. It reports false when ctx has ended.
 func (g *Gossip) waitForRetry(ctx context.Context, wait time.Duration) bool {
-	hadPeers := g.aliveCount() > 0
+	hadPeers := g.alivePeerCount() > 0
 	end := time.Now().Add(wait)
 	for {
-		left := min(time.Until(end), maxRetryFactor*g.cfg.JoinRetryInterval)
-		if left <= 0 || hadPeers && g.aliveCount() == 0 {
+		left := min(time.Until(end), isolatedMaxRetryFactor*g.cfg.JoinRetryInterval)
+		if left <= 0 || hadPeers && g.alivePeerCount() == 0 {
 			return ctx.Err() == nil
 		}
 		select {
@@ -130,7 +130,7 @@ func (g *Gossip) unreachedTargets(ctx context.Context) []joinTarget {
 		}
 	}
 	skip := make(map[netip.AddrPort]bool)
-	for _, addr := range append(alive, g.cfg.Advertise) {
+	for _, addr := range append(alive, g.cfg.AdvertiseAddress) {
 		addrs, _ := resolve(ctx, addr) // a name that is unknown now is joined twice
 		for _, a := range addrs {
 			skip[a] = true
@@ -139,7 +139,7 @@ func (g *Gossip) unreachedTargets(ctx context.Context) []joinTarget {
 	var targets []joinTarget
 	for i, addr := range candidates {
 		fromDeadPeer := i >= configuredCount
-		if addr == g.cfg.Advertise || slices.Contains(alive, addr) {
+		if addr == g.cfg.AdvertiseAddress || slices.Contains(alive, addr) {
 			continue
 		}
 		addrs, err := resolve(ctx, addr)
@@ -157,24 +157,24 @@ func (g *Gossip) unreachedTargets(ctx context.Context) []joinTarget {
 }
 
 // join exchanges everything with the node at addr.
-func (g *Gossip) join(s *session, addr netip.AddrPort) error {
+func (g *Gossip) join(s *memberlistSession, addr netip.AddrPort) error {
 	s.transport.trackDialErrors(addr.String())
 	_, err := s.memberlist.Join([]string{addr.String()})
 	if cause := s.transport.takeDialError(addr.String()); err != nil && cause != nil {
 		err = cause // memberlist has only kept its text
 	}
 	if err != nil {
-		g.metrics.joins.WithLabelValues(joinFailed).Inc()
+		g.metrics.joinAttempts.WithLabelValues(joinFailed).Inc()
 		return err
 	}
-	g.metrics.joins.WithLabelValues(joinOK).Inc()
+	g.metrics.joinAttempts.WithLabelValues(joinOK).Inc()
 	return nil
 }
 
 // Join tries the addresses immediately and adds them to the seed addresses for later retries. It
 // returns nil if one of them responds, and otherwise an error for each.
 func (g *Gossip) Join(ctx context.Context, addrs ...string) error {
-	s := g.session.Load()
+	s := g.runningSession.Load()
 	if s == nil {
 		return errNotRunning
 	}
@@ -252,11 +252,11 @@ func jitter(d time.Duration) time.Duration {
 	return d*3/4 + rand.N(d/2+1)
 }
 
-// logRecord is what may have been logged about something.
-type logRecord struct {
-	text     string
-	since    time.Time // when it was first true
-	loggedAt time.Time // when it was last logged; zero for never
+// logThrottleState is what may have been logged about something.
+type logThrottleState struct {
+	text        string
+	firstSeenAt time.Time // when it was first true
+	loggedAt    time.Time // when it was last logged; zero for never
 }
 
 // shouldLog reports whether text about something is worth a line: it has been true for at
@@ -264,18 +264,18 @@ type logRecord struct {
 func (g *Gossip) shouldLog(key, text string, after, interval time.Duration) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	last := g.logRecords[key]
+	last := g.logThrottleByKey[key]
 	if last.text != text {
-		if len(g.logRecords) > maxDeadPeers {
-			clear(g.logRecords)
+		if len(g.logThrottleByKey) > maxDeadPeers {
+			clear(g.logThrottleByKey)
 		}
-		last = logRecord{text: text, since: time.Now()}
+		last = logThrottleState{text: text, firstSeenAt: time.Now()}
 	}
-	due := time.Since(last.since) >= after && (last.loggedAt.IsZero() || time.Since(last.loggedAt) >= interval)
+	due := time.Since(last.firstSeenAt) >= after && (last.loggedAt.IsZero() || time.Since(last.loggedAt) >= interval)
 	if due {
 		last.loggedAt = time.Now()
 	}
-	g.logRecords[key] = last
+	g.logThrottleByKey[key] = last
 	return due
 }
 
@@ -283,11 +283,11 @@ func (g *Gossip) shouldLog(key, text string, after, interval time.Duration) bool
 // only after a while, because nodes that start together miss each other for a moment.
 func (g *Gossip) logJoinFailure(ctx context.Context, addr string, err error) {
 	after, interval := time.Duration(0), partiallyJoinedLogInterval
-	if g.aliveCount() == 0 {
+	if g.alivePeerCount() == 0 {
 		interval = isolatedLogInterval
 	}
 	if _, isNetErr := errors.AsType[net.Error](err); isNetErr || errors.Is(err, port.ErrUnreachable) {
-		after = maxRetryFactor * g.cfg.JoinRetryInterval
+		after = isolatedMaxRetryFactor * g.cfg.JoinRetryInterval
 	}
 	if g.shouldLog(addr, err.Error(), after, interval) {
 		g.log.WarnContext(ctx, "another node cannot be reached yet; this one goes on trying", obs.Addr(addr), obs.Err(err))

@@ -9,19 +9,19 @@ import (
 
 // Meta is what a node tells about itself.
 type Meta struct {
-	// Cluster is the id of the cluster that the node belongs to; "" while it belongs to
+	// ClusterID is the id of the cluster that the node belongs to; "" while it belongs to
 	// none.
-	Cluster string `msg:"c,omitempty"`
-	// HTTP is where its API is.
-	HTTP string `msg:"h,omitempty"`
+	ClusterID string `msg:"c,omitempty"`
+	// HTTPAddress is where its API is.
+	HTTPAddress string `msg:"h,omitempty"`
 	// Version is that of its program.
 	Version string `msg:"v,omitempty"`
-	// Expect is how many new nodes it wants to begin a cluster with; zero means that it
+	// BootstrapExpect is how many new nodes it wants to begin a cluster with; zero means that it
 	// waits for a cluster that is there.
-	Expect int `msg:"e,omitempty"`
-	// Fresh is true while the node is new and it is undecided whether it begins a
+	BootstrapExpect int `msg:"e,omitempty"`
+	// BootstrapUndecided is true while the node is new and it is undecided whether it begins a
 	// cluster or joins one.
-	Fresh bool `msg:"f,omitempty"`
+	BootstrapUndecided bool `msg:"f,omitempty"`
 	// Draining is true while it gives its agents away and takes no new ones.
 	Draining bool `msg:"d,omitempty"`
 }
@@ -30,9 +30,9 @@ type Meta struct {
 // another version has added are skipped.
 type wireMeta struct {
 	Meta Meta `msg:"m"`
-	// Address is the cluster port when it is known by a name, "" when the IP address
+	// HostnameAddress is the cluster port when it is known by a name, "" when the IP address
 	// says it.
-	Address string `msg:"a,omitempty"`
+	HostnameAddress string `msg:"a,omitempty"`
 }
 
 // maxWireMetaBytes is what memberlist carries; it panics on more.
@@ -49,7 +49,7 @@ func (m wireMeta) encode() ([]byte, error) {
 		return nil, fmt.Errorf("encode what this node tells about itself: %w", err)
 	}
 	if len(b) > maxWireMetaBytes {
-		return nil, fmt.Errorf("the addresses to advertise are too long: %q and %q must fit into %d bytes together", m.Address, m.Meta.HTTP, maxWireMetaBytes-80)
+		return nil, fmt.Errorf("the addresses to advertise are too long: %q and %q must fit into %d bytes together", m.HostnameAddress, m.Meta.HTTPAddress, maxWireMetaBytes-80)
 	}
 	return b, nil
 }

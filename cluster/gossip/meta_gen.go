@@ -13,11 +13,11 @@ func (z *Meta) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(6)
 	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
-	if z.Cluster == "" {
+	if z.ClusterID == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.HTTP == "" {
+	if z.HTTPAddress == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -25,11 +25,11 @@ func (z *Meta) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Expect == 0 {
+	if z.BootstrapExpect == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Fresh == false {
+	if z.BootstrapUndecided == false {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -45,12 +45,12 @@ func (z *Meta) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
-			o = msgp.AppendString(o, z.Cluster)
+			o = msgp.AppendString(o, z.ClusterID)
 		}
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "h"
 			o = append(o, 0xa1, 0x68)
-			o = msgp.AppendString(o, z.HTTP)
+			o = msgp.AppendString(o, z.HTTPAddress)
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "v"
@@ -60,12 +60,12 @@ func (z *Meta) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
-			o = msgp.AppendInt(o, z.Expect)
+			o = msgp.AppendInt(o, z.BootstrapExpect)
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
-			o = msgp.AppendBool(o, z.Fresh)
+			o = msgp.AppendBool(o, z.BootstrapUndecided)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "d"
@@ -95,13 +95,13 @@ func (z *Meta) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "c":
-			z.Cluster, bts, err = msgp.ReadStringBytes(bts)
+			z.ClusterID, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Cluster")
 				return
 			}
 		case "h":
-			z.HTTP, bts, err = msgp.ReadStringBytes(bts)
+			z.HTTPAddress, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "HTTP")
 				return
@@ -113,13 +113,13 @@ func (z *Meta) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "e":
-			z.Expect, bts, err = msgp.ReadIntBytes(bts)
+			z.BootstrapExpect, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Expect")
 				return
 			}
 		case "f":
-			z.Fresh, bts, err = msgp.ReadBoolBytes(bts)
+			z.BootstrapUndecided, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Fresh")
 				return
@@ -144,7 +144,7 @@ func (z *Meta) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Meta) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Cluster) + 2 + msgp.StringPrefixSize + len(z.HTTP) + 2 + msgp.StringPrefixSize + len(z.Version) + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ClusterID) + 2 + msgp.StringPrefixSize + len(z.HTTPAddress) + 2 + msgp.StringPrefixSize + len(z.Version) + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize
 	return
 }
 
@@ -155,7 +155,7 @@ func (z *wireMeta) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(2)
 	var zb0001Mask uint8 /* 2 bits */
 	_ = zb0001Mask
-	if z.Address == "" {
+	if z.HostnameAddress == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -174,7 +174,7 @@ func (z *wireMeta) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
-			o = msgp.AppendString(o, z.Address)
+			o = msgp.AppendString(o, z.HostnameAddress)
 		}
 	}
 	return
@@ -205,7 +205,7 @@ func (z *wireMeta) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "a":
-			z.Address, bts, err = msgp.ReadStringBytes(bts)
+			z.HostnameAddress, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Address")
 				return
@@ -224,6 +224,6 @@ func (z *wireMeta) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *wireMeta) Msgsize() (s int) {
-	s = 1 + 2 + z.Meta.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Address)
+	s = 1 + 2 + z.Meta.Msgsize() + 2 + msgp.StringPrefixSize + len(z.HostnameAddress)
 	return
 }

@@ -14,7 +14,7 @@ func (*testNode) failDial(context.Context, string, string) (net.Conn, error) {
 }
 
 func FuzzDecodeWireMeta(f *testing.F) {
-	b, err := wireMeta{Meta: Meta{Cluster: "c", HTTP: "http://h", Version: "v", Expect: 3, Fresh: true}, Address: "h:1"}.encode()
+	b, err := wireMeta{Meta: Meta{ClusterID: "c", HTTPAddress: "http://h", Version: "v", BootstrapExpect: 3, BootstrapUndecided: true}, HostnameAddress: "h:1"}.encode()
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func TestWireMetaIgnoresUnknownFields(t *testing.T) {
 	// {"m": {"c": "x", "new": [1, {"a": 2}]}, "also": 1}
 	b := []byte("\x82\xa1m\x82\xa1c\xa1x\xa3new\x92\x01\x81\xa1a\x02\xa4also\x01")
 	c, err := decodeWireMeta(b)
-	if err != nil || c.Meta.Cluster != "x" {
+	if err != nil || c.Meta.ClusterID != "x" {
 		t.Errorf("%+v, %v", c, err)
 	}
 }
@@ -67,7 +67,7 @@ func TestNewestLiveIncarnationWins(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.put(&memberlist.Node{Name: incarnationName("n-b", time.Unix(at, 0)), Addr: net.IPv4(127, 0, 0, 1), Port: 1, Meta: b}, alive)
+		r.recordIncarnation(&memberlist.Node{Name: incarnationName("n-b", time.Unix(at, 0)), Addr: net.IPv4(127, 0, 0, 1), Port: 1, Meta: b}, alive)
 	}
 	want := func(version string, alive bool) {
 		t.Helper()

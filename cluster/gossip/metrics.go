@@ -9,21 +9,21 @@ import (
 type metrics struct {
 	undecryptablePackets prometheus.Counter
 	droppedPackets       prometheus.Counter
-	joins                *prometheus.CounterVec
-	foreignNodes         prometheus.Counter
+	joinAttempts         *prometheus.CounterVec
+	rejectedForeignNodes prometheus.Counter
 }
 
 func newMetrics(g *Gossip, reg prometheus.Registerer) *metrics {
 	m := &metrics{
 		undecryptablePackets: metric.Counter(reg, "orrery_gossip_packets_refused_total", "Packets that no cluster key of this node opens."),
 		droppedPackets:       metric.Counter(reg, "orrery_gossip_packets_dropped_total", "Packets dropped because this node was too busy for them."),
-		joins:                metric.CounterVec(reg, "orrery_gossip_joins_total", "Tries to reach a node that was not known to live, by outcome.", []string{"outcome"}),
-		foreignNodes:         metric.Counter(reg, "orrery_gossip_foreign_total", "Nodes of other clusters that were refused."),
+		joinAttempts:         metric.CounterVec(reg, "orrery_gossip_joins_total", "Tries to reach a node that was not known to live, by outcome.", []string{"outcome"}),
+		rejectedForeignNodes: metric.Counter(reg, "orrery_gossip_foreign_total", "Nodes of other clusters that were refused."),
 	}
-	m.joins.WithLabelValues(joinOK)
-	m.joins.WithLabelValues(joinFailed)
+	m.joinAttempts.WithLabelValues(joinOK)
+	m.joinAttempts.WithLabelValues(joinFailed)
 	metric.GaugeFunc(reg, "orrery_gossip_peers_alive", "Other nodes that answer.",
-		func() float64 { return float64(g.aliveCount()) })
+		func() float64 { return float64(g.alivePeerCount()) })
 	return m
 }
 

@@ -41,11 +41,11 @@ func testKey(letter byte) []byte { return bytes.Repeat([]byte{letter}, 32) }
 
 // nodeOptions is what differs between the nodes of a test.
 type nodeOptions struct {
-	listen    string // "127.0.0.1:0" by default
-	meta      Meta
-	keys      [][]byte
-	join      []string
-	configure func(*Config)
+	listen        string // "127.0.0.1:0" by default
+	meta          Meta
+	keys          [][]byte
+	seedAddresses []string
+	configure     func(*Config)
 }
 
 // listenTCPAndUDP takes the same port for packets and streams.
@@ -81,9 +81,9 @@ func startTestNode(t *testing.T, id string, s nodeOptions) *testNode {
 	n.keys.Store(&s.keys)
 	keys := func() [][]byte { return *n.keys.Load() }
 	cfg := Config{
-		NodeID: id, Advertise: l.Addr().String(), PacketConn: n.udp, Listener: &keyCheckingListener{Listener: l, keys: keys},
-		Dial: func(ctx context.Context, addr, _ string) (net.Conn, error) { return dialWithKey(ctx, addr, keys()[0]) },
-		Keys: keys, Meta: func() Meta { return *n.meta.Load() }, SeedAddresses: s.join,
+		NodeID: id, AdvertiseAddress: l.Addr().String(), PacketConn: n.udp, Listener: &keyCheckingListener{Listener: l, keys: keys},
+		Dial:       func(ctx context.Context, addr, _ string) (net.Conn, error) { return dialWithKey(ctx, addr, keys()[0]) },
+		PacketKeys: keys, LocalMeta: func() Meta { return *n.meta.Load() }, SeedAddresses: s.seedAddresses,
 		ProbeInterval: 50 * time.Millisecond, JoinRetryInterval: 20 * time.Millisecond, LeaveTimeout: waitTimeout,
 		Log:        slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
 		Registerer: n.registry,
@@ -118,14 +118,14 @@ func startTestNode(t *testing.T, id string, s nodeOptions) *testNode {
 // kill ends the node without a goodbye.
 func (n *testNode) kill() {
 	n.t.Helper()
-	n.udp.cut.Store(true)
+	n.udp.dropWrites.Store(true)
 	_ = n.cfg.Listener.Close()
 	_ = n.cfg.PacketConn.Close()
-	n.cfg.Listener.(*keyCheckingListener).dead.Store(true)
+	n.cfg.Listener.(*keyCheckingListener).rejectAll.Store(true)
 }
 
 // addr is where the node listens.
-func (n *testNode) addr() string { return n.cfg.Advertise }
+func (n *testNode) addr() string { return n.cfg.AdvertiseAddress }
 
 // await waits until what the node knows of others satisfies ok.
 func (n *testNode) await(description string, ok func([]Peer) bool) {
@@ -158,7 +158,7 @@ func aliveIDs(peers []Peer) []string {
 	var ids []string
 	for _, p := range peers {
 		if p.Alive {
-			ids = append(ids, p.Node)
+			ids = append(ids, p.NodeID)
 		}
 	}
 	return ids
@@ -221,11 +221,11 @@ func (l *logBuffer) String() string {
 // lossyPacketConn loses what is sent while it is cut.
 type lossyPacketConn struct {
 	net.PacketConn
-	cut atomic.Bool
+	dropWrites atomic.Bool
 }
 
 func (c *lossyPacketConn) WriteTo(b []byte, to net.Addr) (int, error) {
-	if c.cut.Load() {
+	if c.dropWrites.Load() {
 		return len(b), nil
 	}
 	return c.PacketConn.WriteTo(b, to)
@@ -234,8 +234,8 @@ func (c *lossyPacketConn) WriteTo(b []byte, to net.Addr) (int, error) {
 // keyCheckingListener stands for the cluster port: a stream begins with the key.
 type keyCheckingListener struct {
 	net.Listener
-	keys func() [][]byte
-	dead atomic.Bool
+	keys      func() [][]byte
+	rejectAll atomic.Bool
 }
 
 func (l *keyCheckingListener) Accept() (net.Conn, error) {
@@ -246,7 +246,7 @@ func (l *keyCheckingListener) Accept() (net.Conn, error) {
 		}
 		got := make([]byte, 32)
 		_ = conn.SetDeadline(time.Now().Add(waitTimeout))
-		if _, err := io.ReadFull(conn, got); err == nil && !l.dead.Load() &&
+		if _, err := io.ReadFull(conn, got); err == nil && !l.rejectAll.Load() &&
 			slices.ContainsFunc(l.keys(), func(k []byte) bool { return bytes.Equal(k, got) }) {
 			if _, err := conn.Write([]byte{1}); err == nil {
 				_ = conn.SetDeadline(time.Time{})

@@ -15,8 +15,8 @@ import (
 
 // Peer is another node.
 type Peer struct {
-	// Node is its id, Address its cluster port.
-	Node, Address string
+	// NodeID is its id, Address its cluster port.
+	NodeID, Address string
 	Meta
 	// Alive is false if the node has left or stopped responding. StateChangedAt is when Alive last
 	// changed. Both are hints.
@@ -27,17 +27,17 @@ type Peer struct {
 	AliveAtOtherAddress bool
 }
 
-// nameSeparator stands between a node's id and the time of its start.
-const nameSeparator = "@"
+// incarnationSeparator stands between a node's id and the time of its start.
+const incarnationSeparator = "@"
 
 // incarnationName is what memberlist calls one start of a node.
 func incarnationName(node string, at time.Time) string {
-	return node + nameSeparator + strconv.FormatInt(at.UnixNano(), 36)
+	return node + incarnationSeparator + strconv.FormatInt(at.UnixNano(), 36)
 }
 
 // parseIncarnationName undoes incarnationName. A name without a time is from time zero.
 func parseIncarnationName(name string) (node string, at int64) {
-	node, text, _ := strings.Cut(name, nameSeparator)
+	node, text, _ := strings.Cut(name, incarnationSeparator)
 	at, _ = strconv.ParseInt(text, 36, 64) // a foreign name: zero
 	return node, at
 }
@@ -56,23 +56,23 @@ type peerRegistry struct {
 
 // incarnation is one start of a node.
 type incarnation struct {
-	peer      Peer
-	startedAt int64
+	peer            Peer
+	startedUnixNano int64
 }
 
-// put takes in what memberlist says of a start.
-func (r *peerRegistry) put(n *memberlist.Node, alive bool) {
+// recordIncarnation takes in what memberlist says of a start.
+func (r *peerRegistry) recordIncarnation(n *memberlist.Node, alive bool) {
 	c, err := decodeWireMeta(n.Meta)
 	if err != nil {
 		return // NotifyAlive has refused it
 	}
-	address := cmp.Or(c.Address, net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port))))
+	address := cmp.Or(c.HostnameAddress, net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port))))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.incarnations[n.Name]
 	if s == nil {
 		s = &incarnation{}
-		s.peer.Node, s.startedAt = parseIncarnationName(n.Name)
+		s.peer.NodeID, s.startedUnixNano = parseIncarnationName(n.Name)
 		r.incarnations[n.Name] = s
 	}
 	if s.peer.Alive != alive || s.peer.StateChangedAt.IsZero() {
@@ -113,22 +113,22 @@ func (r *peerRegistry) peers(self, cluster string) []Peer {
 	defer r.mu.Unlock()
 	best := make(map[string]*incarnation)
 	for _, s := range r.incarnations {
-		if s.peer.Node == self || isForeignCluster(cluster, s.peer.Cluster) {
+		if s.peer.NodeID == self || isForeignCluster(cluster, s.peer.ClusterID) {
 			continue
 		}
-		if b := best[s.peer.Node]; b == nil || s.supersedes(b) {
-			best[s.peer.Node] = s
+		if b := best[s.peer.NodeID]; b == nil || s.supersedes(b) {
+			best[s.peer.NodeID] = s
 		}
 	}
 	list := make([]Peer, 0, len(best))
 	for _, s := range best {
 		peer := s.peer
 		for _, t := range r.incarnations {
-			peer.AliveAtOtherAddress = peer.AliveAtOtherAddress || t.peer.Alive && t.peer.Node == peer.Node && t.peer.Address != peer.Address
+			peer.AliveAtOtherAddress = peer.AliveAtOtherAddress || t.peer.Alive && t.peer.NodeID == peer.NodeID && t.peer.Address != peer.Address
 		}
 		list = append(list, peer)
 	}
-	slices.SortFunc(list, func(a, b Peer) int { return strings.Compare(a.Node, b.Node) })
+	slices.SortFunc(list, func(a, b Peer) int { return strings.Compare(a.NodeID, b.NodeID) })
 	return list
 }
 
@@ -137,20 +137,20 @@ func (i *incarnation) supersedes(t *incarnation) bool {
 	if i.peer.Alive != t.peer.Alive {
 		return i.peer.Alive
 	}
-	return i.startedAt > t.startedAt
+	return i.startedUnixNano > t.startedUnixNano
 }
 
 // duplicateNode is a node id that two processes use.
 type duplicateNode struct{ node, oldestAddr, newestAddr string }
 
-// duplicates returns the nodes that have had two live incarnations for longer than minAge.
-func (r *peerRegistry) duplicates(minAge time.Duration) []duplicateNode {
+// findDuplicateIDs returns the nodes that have had two live incarnations for longer than minAge.
+func (r *peerRegistry) findDuplicateIDs(minAge time.Duration) []duplicateNode {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	alive := make(map[string][]*incarnation)
 	for _, s := range r.incarnations {
 		if s.peer.Alive && time.Since(s.peer.StateChangedAt) > minAge {
-			alive[s.peer.Node] = append(alive[s.peer.Node], s)
+			alive[s.peer.NodeID] = append(alive[s.peer.NodeID], s)
 		}
 	}
 	var found []duplicateNode
@@ -158,7 +158,7 @@ func (r *peerRegistry) duplicates(minAge time.Duration) []duplicateNode {
 		if len(incarnations) < 2 {
 			continue
 		}
-		slices.SortFunc(incarnations, func(a, b *incarnation) int { return cmp.Compare(a.startedAt, b.startedAt) })
+		slices.SortFunc(incarnations, func(a, b *incarnation) int { return cmp.Compare(a.startedUnixNano, b.startedUnixNano) })
 		found = append(found, duplicateNode{node: node, oldestAddr: incarnations[0].peer.Address, newestAddr: incarnations[len(incarnations)-1].peer.Address})
 	}
 	return found

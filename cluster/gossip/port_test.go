@@ -15,7 +15,7 @@ func startOnPort(t *testing.T, id string, ring *keyring.Ring, s nodeOptions) *te
 	t.Helper()
 	p, err := port.Listen(port.Config{
 		Listen: "127.0.0.1:0", NodeID: id, Version: "test", Keyring: ring,
-		ClusterID: func() string { return s.meta.Cluster },
+		ClusterID: func() string { return s.meta.ClusterID },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func startOnPort(t *testing.T, id string, ring *keyring.Ring, s nodeOptions) *te
 	t.Cleanup(func() { cancel(); running.Wait() })
 	s.configure = func(cfg *Config) {
 		_, _ = cfg.PacketConn.Close(), cfg.Listener.Close()
-		cfg.Advertise, cfg.PacketConn, cfg.Listener, cfg.Keys = p.Advertise(), p.PacketConn(), p.Listener(port.ProtoGossip), ring.GossipKeys
+		cfg.AdvertiseAddress, cfg.PacketConn, cfg.Listener, cfg.PacketKeys = p.AdvertisedAddress(), p.PacketConn(), p.Listener(port.ProtoGossip), ring.GossipKeys
 		cfg.Dial = func(ctx context.Context, addr, node string) (net.Conn, error) {
 			conn, err := p.Dial(ctx, port.ProtoGossip, addr, node)
 			if err != nil {
@@ -55,17 +55,17 @@ func TestOverTheClusterPort(t *testing.T) {
 	t.Parallel()
 	one, two := keyring.GenerateKey(), keyring.GenerateKey()
 	rings := []*keyring.Ring{newRing(t, one), newRing(t, one), newRing(t, two)}
-	a := startOnPort(t, "n-a", rings[0], nodeOptions{meta: Meta{Cluster: "c"}})
-	b := startOnPort(t, "n-b", rings[1], nodeOptions{join: []string{a.addr()}})
+	a := startOnPort(t, "n-a", rings[0], nodeOptions{meta: Meta{ClusterID: "c"}})
+	b := startOnPort(t, "n-b", rings[1], nodeOptions{seedAddresses: []string{a.addr()}})
 	a.awaitAlive("n-b")
 	b.awaitAlive("n-a")
 	t.Run("a wrong key is named", func(t *testing.T) {
-		c := startOnPort(t, "n-c", rings[2], nodeOptions{join: []string{a.addr()}})
+		c := startOnPort(t, "n-c", rings[2], nodeOptions{seedAddresses: []string{a.addr()}})
 		c.awaitLog("cluster key")
 		a.awaitAlive("n-b")
 	})
 	t.Run("a foreign cluster is named", func(t *testing.T) {
-		c := startOnPort(t, "n-c", newRing(t, one), nodeOptions{meta: Meta{Cluster: "d"}, join: []string{a.addr()}})
+		c := startOnPort(t, "n-c", newRing(t, one), nodeOptions{meta: Meta{ClusterID: "d"}, seedAddresses: []string{a.addr()}})
 		c.awaitLog("belongs to another cluster (c) than this one (d)")
 		a.awaitAlive("n-b")
 	})
@@ -76,9 +76,9 @@ func TestOverTheClusterPort(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			b.meta.Store(&Meta{Expect: i + 1})
+			b.meta.Store(&Meta{BootstrapExpect: i + 1})
 			b.UpdateMeta()
-			a.await("hearing of the change", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Alive && p.Expect == i+1 })
+			a.await("hearing of the change", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Alive && p.BootstrapExpect == i+1 })
 		}
 	})
 }

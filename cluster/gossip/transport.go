@@ -22,17 +22,17 @@ const (
 // transport carries memberlist's packets, sealed, and its streams. Its goroutines
 // begin with start and end with Shutdown.
 type transport struct {
-	cfg     Config
-	metrics *metrics
-	self    netip.AddrPort
-	packets chan *memberlist.Packet
-	streams chan net.Conn
+	cfg            Config
+	metrics        *metrics
+	advertisedAddr netip.AddrPort
+	packets        chan *memberlist.Packet
+	streams        chan net.Conn
 
 	ctx         context.Context //nolint:containedctx // ends with Shutdown; memberlist's interface has none
 	stop        context.CancelFunc
 	dialCtx     context.Context //nolint:containedctx // of the connections that this node makes: ends with cancelDials
 	cancelDials context.CancelFunc
-	running     sync.WaitGroup
+	loopsWG     sync.WaitGroup
 
 	mu         sync.Mutex
 	dialErrors map[string]error // of the last dial to the addresses that are being joined
@@ -42,7 +42,7 @@ var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
 func newTransport(cfg Config, m *metrics, self netip.AddrPort) *transport {
 	t := &transport{
-		cfg: cfg, metrics: m, self: self, dialErrors: make(map[string]error),
+		cfg: cfg, metrics: m, advertisedAddr: self, dialErrors: make(map[string]error),
 		packets: make(chan *memberlist.Packet, packetQueueSize), streams: make(chan net.Conn),
 	}
 	t.ctx, t.stop = context.WithCancel(context.Background())
@@ -51,8 +51,8 @@ func newTransport(cfg Config, m *metrics, self netip.AddrPort) *transport {
 }
 
 func (t *transport) start() {
-	t.running.Go(t.receiveLoop)
-	t.running.Go(t.acceptLoop)
+	t.loopsWG.Go(t.receiveLoop)
+	t.loopsWG.Go(t.acceptLoop)
 }
 
 // receiveLoop reads packets until Shutdown. What memberlist has no time for is dropped.
@@ -68,7 +68,7 @@ func (t *transport) receiveLoop() {
 			t.backOff()
 			continue
 		}
-		plain, err := decryptPacket(t.cfg.Keys(), buf[:n])
+		plain, err := decryptPacket(t.cfg.PacketKeys(), buf[:n])
 		if err != nil {
 			t.metrics.undecryptablePackets.Inc()
 			continue
@@ -113,7 +113,7 @@ func (t *transport) backOff() {
 
 // FinalAdvertiseAddr implements memberlist.Transport.
 func (t *transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
-	return t.self.Addr().AsSlice(), int(t.self.Port()), nil
+	return t.advertisedAddr.Addr().AsSlice(), int(t.advertisedAddr.Port()), nil
 }
 
 // WriteTo implements memberlist.Transport.
@@ -122,7 +122,7 @@ func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	packet, err := encryptPacket(t.cfg.Keys(), b)
+	packet, err := encryptPacket(t.cfg.PacketKeys(), b)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -197,7 +197,7 @@ func (t *transport) takeDialError(addr string) error {
 func (t *transport) Shutdown() error {
 	t.stop()
 	err := errors.Join(ignoreClosed(t.cfg.PacketConn.Close()), ignoreClosed(t.cfg.Listener.Close()))
-	t.running.Wait()
+	t.loopsWG.Wait()
 	return err
 }
 

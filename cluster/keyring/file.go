@@ -18,32 +18,32 @@ import (
 )
 
 const (
-	maxFileBytes = 64 << 10
-	pollInterval = 2 * time.Second
+	maxKeyFileBytes     = 64 << 10
+	keyFilePollInterval = 2 * time.Second
 )
 
 // Load reads a key file: one key per line, the first is used, all are accepted. Empty
 // lines and what follows a # don't count. Its errors are sentences for whoever starts
 // the node, and never contain a key.
 func Load(path string) (*Ring, error) {
-	r := &Ring{path: path}
+	r := &Ring{keyFilePath: path}
 	if _, err := r.Reload(); err != nil {
 		return nil, err
 	}
 	return r, nil
 }
 
-// readTimeout is how long Watch waits for the key file before it reports an error.
-const readTimeout = 2 * time.Second
+// keyFileReadTimeout is how long Watch waits for the key file before it reports an error.
+const keyFileReadTimeout = 2 * time.Second
 
 // Reload reads the file again, and reports whether the keys have changed. After an
 // error, which is as those of Load, they are what they were. A ring without a file
 // never changes by it.
 func (r *Ring) Reload() (changed bool, err error) {
-	if r.path == "" {
+	if r.keyFilePath == "" {
 		return false, nil
 	}
-	keys, err := readFile(r.path)
+	keys, err := readFile(r.keyFilePath)
 	if err != nil {
 		return false, err
 	}
@@ -59,12 +59,12 @@ func readFile(path string) ([]*clusterKey, error) {
 		return nil, fmt.Errorf("the cluster key file can't be read: %w", err)
 	}
 	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
+	data, err := io.ReadAll(io.LimitReader(f, maxKeyFileBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("the cluster key file can't be read: %w", err)
 	}
-	if len(data) > maxFileBytes {
-		return nil, fmt.Errorf("%s is no cluster key file: it is larger than %d bytes", path, maxFileBytes)
+	if len(data) > maxKeyFileBytes {
+		return nil, fmt.Errorf("%s is no cluster key file: it is larger than %d bytes", path, maxKeyFileBytes)
 	}
 	return parseFile(path, data)
 }
@@ -94,16 +94,16 @@ func parseFile(path string, data []byte) ([]*clusterKey, error) {
 // has changed, or once what is wrong with it. A ring without a file has nothing to
 // follow, and Watch only waits.
 func (r *Ring) Watch(ctx context.Context, log *slog.Logger) {
-	if r.path == "" {
+	if r.keyFilePath == "" {
 		<-ctx.Done()
 		return
 	}
-	log = log.With(obs.Path(r.path))
-	guard := blocking.NewGuard(readTimeout)
-	if open, _ := blocking.Call(ctx, guard, func() (bool, error) { return token.IsWorldAccessible(r.path), nil }); open {
+	log = log.With(obs.Path(r.keyFilePath))
+	guard := blocking.NewGuard(keyFileReadTimeout)
+	if open, _ := blocking.Call(ctx, guard, func() (bool, error) { return token.IsWorldAccessible(r.keyFilePath), nil }); open {
 		log.WarnContext(ctx, "everybody on this machine may read the cluster key, or write it; take that away with chmod 600")
 	}
-	tick := time.NewTicker(pollInterval)
+	tick := time.NewTicker(keyFilePollInterval)
 	defer tick.Stop()
 	lastErr := ""
 	for {
@@ -112,7 +112,7 @@ func (r *Ring) Watch(ctx context.Context, log *slog.Logger) {
 			return
 		case <-tick.C:
 		}
-		changed, err := blocking.Reread(ctx, guard, r.Reload, r.path)
+		changed, err := blocking.Reread(ctx, guard, r.Reload, r.keyFilePath)
 		switch {
 		case ctx.Err() != nil:
 			return

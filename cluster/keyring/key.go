@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// keySize is the length of a key in bytes.
-const keySize = 32
+// keySizeBytes is the length of a key in bytes.
+const keySizeBytes = 32
 
 // Certificates are valid from the beginning to the end of what X.509 can write.
 var (
@@ -27,17 +27,17 @@ var (
 
 // GenerateKey makes a new key: 32 random bytes as base64, without a newline.
 func GenerateKey() string {
-	secret := make([]byte, keySize)
+	secret := make([]byte, keySizeBytes)
 	_, _ = rand.Read(secret) // never fails
 	return base64.StdEncoding.EncodeToString(secret)
 }
 
 // clusterKey is one cluster key and what comes from it.
 type clusterKey struct {
-	id         string // names it in logs; says nothing about the secret
-	gossipKey  []byte
-	ca         *x509.Certificate
-	signingKey ed25519.PrivateKey
+	id           string // names it in logs; says nothing about the secret
+	gossipKey    []byte
+	caCert       *x509.Certificate
+	caPrivateKey ed25519.PrivateKey
 }
 
 // parseKey parses a key in the format of GenerateKey. Its error starts with "is", so that the
@@ -47,8 +47,8 @@ func parseKey(text string) (*clusterKey, error) {
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("is no cluster key, because it is not base64; `orrery cluster key` makes one")
-	case len(secret) != keySize:
-		return nil, fmt.Errorf("is no cluster key, because it is %d bytes long instead of %d; `orrery cluster key` makes one", len(secret), keySize)
+	case len(secret) != keySizeBytes:
+		return nil, fmt.Errorf("is no cluster key, because it is %d bytes long instead of %d; `orrery cluster key` makes one", len(secret), keySizeBytes)
 	}
 	return deriveKey(secret)
 }
@@ -68,13 +68,13 @@ func deriveKey(secret []byte) (*clusterKey, error) {
 		}
 		return out
 	}
-	id, gossip := expand("id", 4), expand("gossip", keySize)
+	id, gossip := expand("id", 4), expand("gossip", keySizeBytes)
 	seed, serial := expand("ca", ed25519.SeedSize), expand("ca serial", 16)
 	if firstErr != nil {
 		return nil, firstErr
 	}
 	serial[0] = serial[0]&0x7f | 0x40 // positive, and always of the same length
-	k := &clusterKey{id: hex.EncodeToString(id), gossipKey: gossip, signingKey: ed25519.NewKeyFromSeed(seed)}
+	k := &clusterKey{id: hex.EncodeToString(id), gossipKey: gossip, caPrivateKey: ed25519.NewKeyFromSeed(seed)}
 	template := &x509.Certificate{
 		SerialNumber:          new(big.Int).SetBytes(serial),
 		Subject:               pkix.Name{CommonName: "Orrery cluster key " + k.id},
@@ -87,11 +87,11 @@ func deriveKey(secret []byte) (*clusterKey, error) {
 		KeyUsage:              x509.KeyUsageCertSign,
 	}
 	// Ed25519 signatures need no randomness.
-	der, err := x509.CreateCertificate(nil, template, template, k.signingKey.Public(), k.signingKey)
+	der, err := x509.CreateCertificate(nil, template, template, k.caPrivateKey.Public(), k.caPrivateKey)
 	if err != nil {
 		return nil, fmt.Errorf("make the certificate authority: %w", err)
 	}
-	if k.ca, err = x509.ParseCertificate(der); err != nil {
+	if k.caCert, err = x509.ParseCertificate(der); err != nil {
 		return nil, fmt.Errorf("make the certificate authority: %w", err)
 	}
 	return k, nil
@@ -114,7 +114,7 @@ func (k *clusterKey) issueCert(node string) (*tls.Certificate, error) {
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, k.ca, public, k.signingKey)
+	der, err := x509.CreateCertificate(rand.Reader, template, k.caCert, public, k.caPrivateKey)
 	if err != nil {
 		return nil, fmt.Errorf("issue a certificate for node %s: %w", node, err)
 	}

@@ -33,7 +33,7 @@ func mustNewRing(t testing.TB, keys ...string) *Ring {
 // TestDerivation pins what comes from a key: nodes of different versions must agree.
 func TestDerivation(t *testing.T) {
 	r := mustNewRing(t, "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=")
-	ca := sha256.Sum256(r.state.Load().keys[0].ca.Raw)
+	ca := sha256.Sum256(r.currentKeys.Load().keys[0].caCert.Raw)
 	got := []string{r.KeyIDs()[0], hex.EncodeToString(r.GossipKeys()[0]), hex.EncodeToString(ca[:])}
 	want := []string{
 		"07f24b0b",
@@ -127,10 +127,10 @@ func TestHandshake(t *testing.T) {
 				}
 				return
 			}
-			if p, err := server.AuthenticatePeer(atServer); err != nil || p.Node != "n2" || p.KeyID != client.KeyIDs()[0] {
+			if p, err := server.AuthenticatePeer(atServer); err != nil || p.NodeID != "n2" || p.KeyID != client.KeyIDs()[0] {
 				t.Errorf("the server met %+v, %v", p, err)
 			}
-			if p, err := client.AuthenticatePeer(atClient); err != nil || p.Node != "n1" || p.KeyID != server.KeyIDs()[0] {
+			if p, err := client.AuthenticatePeer(atClient); err != nil || p.NodeID != "n1" || p.KeyID != server.KeyIDs()[0] {
 				t.Errorf("the client met %+v, %v", p, err)
 			}
 			if atServer.Version != tls.VersionTLS13 || atServer.NegotiatedProtocol != "raft" || atServer.DidResume {
@@ -142,20 +142,20 @@ func TestHandshake(t *testing.T) {
 
 func TestHandshakeRejections(t *testing.T) {
 	r := mustNewRing(t, GenerateKey())
-	pair := r.state.Load().keys[0]
+	pair := r.currentKeys.Load().keys[0]
 	selfSigned := func() *tls.Certificate {
 		// Says that it comes from the right authority, but is signed by another one.
-		other := mustNewRing(t, GenerateKey()).state.Load().keys[0]
+		other := mustNewRing(t, GenerateKey()).currentKeys.Load().keys[0]
 		forged := *pair
-		forged.signingKey = other.signingKey
-		forged.ca = &x509.Certificate{Subject: pair.ca.Subject, SubjectKeyId: pair.ca.SubjectKeyId, RawSubject: pair.ca.RawSubject, PublicKey: other.signingKey.Public()}
+		forged.caPrivateKey = other.caPrivateKey
+		forged.caCert = &x509.Certificate{Subject: pair.caCert.Subject, SubjectKeyId: pair.caCert.SubjectKeyId, RawSubject: pair.caCert.RawSubject, PublicKey: other.caPrivateKey.Public()}
 		c, err := forged.issueCert("n2")
 		if err != nil {
 			t.Fatal(err)
 		}
 		return c
 	}
-	ca := &tls.Certificate{Certificate: [][]byte{pair.ca.Raw}, PrivateKey: pair.signingKey}
+	ca := &tls.Certificate{Certificate: [][]byte{pair.caCert.Raw}, PrivateKey: pair.caPrivateKey}
 	tests := []struct {
 		name   string
 		change func(*tls.Config)
@@ -353,7 +353,7 @@ func TestWatch(t *testing.T) {
 		changed := r.Changed()
 		synctest.Wait() // it has looked
 		replaceFile(t, path, "oops\n")
-		time.Sleep(5 * pollInterval)
+		time.Sleep(5 * keyFilePollInterval)
 		synctest.Wait()
 		if got := strings.Count(log.String(), "level=ERROR"); got != 1 || !strings.Contains(log.String(), "line 1") {
 			t.Errorf("%d complaints about a wrong file:\n%s", got, log.String())
@@ -367,10 +367,10 @@ func TestWatch(t *testing.T) {
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * pollInterval)
+		time.Sleep(2 * keyFilePollInterval)
 		synctest.Wait()
 		replaceFile(t, path, "oops\n")
-		time.Sleep(2 * pollInterval)
+		time.Sleep(2 * keyFilePollInterval)
 		cancel()
 		<-done
 		text := log.String()
@@ -410,7 +410,7 @@ func FuzzKeyFile(f *testing.F) {
 			t.Fatalf("%d keys, %v", len(keys), err)
 		}
 		for _, k := range keys {
-			if len(k.gossipKey) != 32 || len(k.signingKey) != ed25519.PrivateKeySize {
+			if len(k.gossipKey) != 32 || len(k.caPrivateKey) != ed25519.PrivateKeySize {
 				t.Fatalf("key %+v", k)
 			}
 		}

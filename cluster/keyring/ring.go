@@ -12,16 +12,16 @@ import (
 // Ring is the cluster keys of one process: the first is used, all are accepted. Its
 // methods may be called from any goroutine.
 type Ring struct {
-	path string // "" when the keys came from somewhere else
+	keyFilePath string // "" when the keys came from somewhere else
 
-	updateMu sync.Mutex // held while currentKeys is replaced
-	state    atomic.Pointer[keySet]
+	updateMu    sync.Mutex // held while currentKeys is replaced
+	currentKeys atomic.Pointer[keySet]
 }
 
 // keySet is the keys between two changes.
 type keySet struct {
-	keys    []*clusterKey
-	changed chan struct{} // closed when this state is replaced
+	keys     []*clusterKey
+	replaced chan struct{} // closed when this state is replaced
 
 	mu        sync.Mutex
 	nodeCerts map[string]*tls.Certificate // of the first key, by node
@@ -63,26 +63,26 @@ func (r *Ring) replace(keys []*clusterKey) (changed bool) {
 	}
 	r.updateMu.Lock()
 	defer r.updateMu.Unlock()
-	old := r.state.Load()
+	old := r.currentKeys.Load()
 	if old != nil && slices.EqualFunc(old.keys, unique, func(a, b *clusterKey) bool { return a.id == b.id }) {
 		return false
 	}
-	r.state.Store(&keySet{keys: unique, changed: make(chan struct{}), nodeCerts: map[string]*tls.Certificate{}})
+	r.currentKeys.Store(&keySet{keys: unique, replaced: make(chan struct{}), nodeCerts: map[string]*tls.Certificate{}})
 	if old != nil {
-		close(old.changed)
+		close(old.replaced)
 	}
 	return true
 }
 
 // Changed returns a channel that is closed at the next change. Ask for it before
 // looking at the ring, so that no change is missed.
-func (r *Ring) Changed() <-chan struct{} { return r.state.Load().changed }
+func (r *Ring) Changed() <-chan struct{} { return r.currentKeys.Load().replaced }
 
 // KeyIDs returns the names of the keys, the used one first. A name says which key is
 // meant, on every node the same, and nothing about its secret.
 func (r *Ring) KeyIDs() []string {
 	var ids []string
-	for _, k := range r.state.Load().keys {
+	for _, k := range r.currentKeys.Load().keys {
 		ids = append(ids, k.id)
 	}
 	return ids
@@ -90,14 +90,14 @@ func (r *Ring) KeyIDs() []string {
 
 // HasKeyID reports whether the key of that name is accepted now.
 func (r *Ring) HasKeyID(name string) bool {
-	return slices.ContainsFunc(r.state.Load().keys, func(k *clusterKey) bool { return k.id == name })
+	return slices.ContainsFunc(r.currentKeys.Load().keys, func(k *clusterKey) bool { return k.id == name })
 }
 
 // GossipKeys returns the keys of the gossip packets, 32 bytes each: the first is used,
 // all are accepted.
 func (r *Ring) GossipKeys() [][]byte {
 	var keys [][]byte
-	for _, k := range r.state.Load().keys {
+	for _, k := range r.currentKeys.Load().keys {
 		keys = append(keys, slices.Clone(k.gossipKey))
 	}
 	return keys

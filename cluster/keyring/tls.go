@@ -16,8 +16,8 @@ var (
 
 // Peer is who is on the other side of a connection.
 type Peer struct {
-	// Node is its id.
-	Node string
+	// NodeID is its id.
+	NodeID string
 	// KeyID is the name of the key it has shown to have; see Ring.HasKeyID.
 	KeyID string
 }
@@ -51,7 +51,7 @@ func (r *Ring) ClientConfig(node, alpn string) *tls.Config {
 
 // nodeCert returns the certificate of a node by the key that is used now.
 func (r *Ring) nodeCert(node string) (*tls.Certificate, error) {
-	s := r.state.Load()
+	s := r.currentKeys.Load()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := s.nodeCerts[node]; c != nil {
@@ -77,14 +77,14 @@ func (r *Ring) AuthenticatePeer(cs tls.ConnectionState) (Peer, error) {
 		return Peer{}, ErrNoCertificate
 	}
 	leaf := cs.PeerCertificates[0]
-	for _, k := range r.state.Load().keys {
-		if !bytes.Equal(leaf.AuthorityKeyId, k.ca.SubjectKeyId) {
+	for _, k := range r.currentKeys.Load().keys {
+		if !bytes.Equal(leaf.AuthorityKeyId, k.caCert.SubjectKeyId) {
 			continue
 		}
 		// The handshake has shown that the other side has the private key of leaf.
 		// A node's certificate never signs others.
-		if leaf.CheckSignatureFrom(k.ca) == nil && !leaf.IsCA && leaf.Subject.CommonName != "" {
-			return Peer{Node: leaf.Subject.CommonName, KeyID: k.id}, nil
+		if leaf.CheckSignatureFrom(k.caCert) == nil && !leaf.IsCA && leaf.Subject.CommonName != "" {
+			return Peer{NodeID: leaf.Subject.CommonName, KeyID: k.id}, nil
 		}
 	}
 	return Peer{}, ErrWrongKey

@@ -14,7 +14,7 @@ import (
 func BenchmarkCall(b *testing.B) {
 	for _, callers := range []int{1, 64, 1024} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
-			x, y := tcpPair(b, nil)
+			x, y := newTCPMeshPair(b, nil)
 			y.Handle("echo", func(_ context.Context, _ string, body []byte) ([]byte, error) { return body[:8], nil })
 			ctx, cancel := context.WithCancel(b.Context())
 			var nodes sync.WaitGroup
@@ -49,7 +49,7 @@ func BenchmarkCall(b *testing.B) {
 
 // BenchmarkSend measures one-way messages of 300 bytes per second.
 func BenchmarkSend(b *testing.B) {
-	x, y := tcpPair(b, nil)
+	x, y := newTCPMeshPair(b, nil)
 	var got atomic.Int64
 	all := make(chan struct{}, 1)
 	want := int64(b.N)

@@ -12,9 +12,9 @@ import (
 // pendingCall is a request that waits for its answer. All but the answer is guarded by
 // conn.mu.
 type pendingCall struct {
-	// sent is set once the writer has dequeued the request. canceledBeforeSend tells the writer to
+	// handedToWriter is set once the writer has dequeued the request. canceledBeforeSend tells the writer to
 	// skip it.
-	sent, canceled bool
+	handedToWriter, canceledBeforeSend bool
 	// reply has room for the one answer.
 	reply chan callResult
 }
@@ -48,7 +48,7 @@ func (m *Mesh) Call(ctx context.Context, node, method string, body []byte) ([]by
 	if err == nil {
 		res, err = c.call(ctx, method, body)
 	}
-	m.metrics.calls.WithLabelValues(method, outcomeLabel(err)).Inc()
+	m.metrics.outboundCalls.WithLabelValues(method, outcomeLabel(err)).Inc()
 	return res, err
 }
 
@@ -71,7 +71,7 @@ func outcomeLabel(err error) string {
 func (m *Mesh) callLocal(ctx context.Context, method string, body []byte) (res []byte, err error) {
 	h := m.callHandlers[method]
 	if h == nil {
-		return nil, m.unknownMethod(method)
+		return nil, m.unknownMethodError(method)
 	}
 	err = m.recoverPanic(method, func() (err error) {
 		res, err = h(ctx, m.cfg.NodeID, body)
@@ -80,7 +80,7 @@ func (m *Mesh) callLocal(ctx context.Context, method string, body []byte) (res [
 	return res, err
 }
 
-func (m *Mesh) unknownMethod(method string) error {
+func (m *Mesh) unknownMethodError(method string) error {
 	return job.Errorf(job.Invalid, "unknown_method", "node %s does not know the request %s; it may run another version", m.cfg.NodeID, method)
 }
 
@@ -109,8 +109,8 @@ func (c *conn) cancelCall(ctx context.Context, id uint64, q *pendingCall) ([]byt
 	}
 	defer c.mu.Unlock()
 	delete(c.pendingCalls, id)
-	if !q.sent {
-		q.canceled = true
+	if !q.handedToWriter {
+		q.canceledBeforeSend = true
 		return nil, unreachableError(c.peerID, context.Cause(ctx))
 	}
 	c.appendToQueue(queuedMessage{message: message{Kind: kindCancel, ID: id}})
@@ -129,9 +129,9 @@ func (c *conn) handleResponse(msg *message) error {
 			q.complete(msg.Body, msg.Err.toJobError())
 		}
 	case kindStreamItem, kindStreamEnd:
-		r := c.streams[msg.ID]
+		r := c.streamReaders[msg.ID]
 		if msg.Kind == kindStreamEnd {
-			delete(c.streams, msg.ID)
+			delete(c.streamReaders, msg.ID)
 		}
 		c.mu.Unlock()
 		switch {
@@ -153,7 +153,7 @@ func (c *conn) handleResponse(msg *message) error {
 // be changed afterwards. A message to this node itself is handled before Send returns.
 func (m *Mesh) Send(node, method string, body []byte) bool {
 	if node == m.cfg.NodeID {
-		m.handleSend(node, method, body)
+		m.handleOneWayMessage(node, method, body)
 		return true
 	}
 	p := m.getOrCreatePeer(node)
@@ -163,18 +163,18 @@ func (m *Mesh) Send(node, method string, body []byte) bool {
 		m.metrics.droppedSends.Inc()
 		return false
 	}
-	if m.checkMessageSize(body) != nil || !c.tryEnqueue(message{Kind: kindSend, Method: method, Body: body}) {
+	if m.checkMessageSize(body) != nil || !c.tryEnqueue(message{Kind: kindOneWay, Method: method, Body: body}) {
 		m.metrics.droppedSends.Inc()
 		return false
 	}
 	return true
 }
 
-// handleSend handles a one-way message.
-func (m *Mesh) handleSend(from, method string, body []byte) {
-	h := m.sendHandlers[method]
+// handleOneWayMessage handles a one-way message.
+func (m *Mesh) handleOneWayMessage(from, method string, body []byte) {
+	h := m.oneWayHandlers[method]
 	if h == nil {
-		m.metrics.refused.WithLabelValues("unknown_method").Inc()
+		m.metrics.rejectedInbound.WithLabelValues("unknown_method").Inc()
 		m.log.Debug("a node's message of an unknown kind was left out; it may run another version", obs.Node(from), slog.String("method", method))
 		return
 	}

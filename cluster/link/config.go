@@ -31,15 +31,15 @@ type Config struct {
 	// MaxMessageBytes bounds the body of one message in bytes; 8 MiB by default. It must be
 	// the same on all nodes.
 	MaxMessageBytes int
-	// MaxQueueBytes bounds what waits to be written to one node; 64 MiB by default.
-	MaxQueueBytes int
-	// MaxRequests limits the requests and streams from one peer that are being served, and
+	// MaxSendQueueBytes bounds what waits to be written to one node; 64 MiB by default.
+	MaxSendQueueBytes int
+	// MaxActiveRequestsPerPeer limits the requests and streams from one peer that are being served, and
 	// MaxActiveRequestBytes the total size of their bodies. The defaults are 16,384 and 128 MiB.
-	MaxRequests, MaxRequestBytes int
-	// StreamWindow is how much of a stream may be sent before the reader consumes it; 256 KiB by
+	MaxActiveRequestsPerPeer, MaxActiveRequestBytes int
+	// StreamWindowBytes is how much of a stream may be sent before the reader consumes it; 256 KiB by
 	// default. One item may exceed it. The window of a fast reader grows up to eight times, as long
 	// as the growth of all windows stays within MaxExtraWindowBytes; 64 MiB by default.
-	StreamWindow, ExtraStreamWindow int
+	StreamWindowBytes, MaxExtraWindowBytes int
 	// HeartbeatInterval is the longest time between two messages on a connection; 1 s by default. A
 	// connection that receives nothing for HeartbeatTimeout is closed; the default is three times
 	// HeartbeatInterval.
@@ -62,11 +62,11 @@ func (c Config) withDefaults() Config {
 		c.PeerID = func(net.Conn) string { return "" }
 	}
 	c.MaxMessageBytes = cmp.Or(c.MaxMessageBytes, 8<<20)
-	c.MaxQueueBytes = cmp.Or(c.MaxQueueBytes, 64<<20)
-	c.MaxRequests = cmp.Or(c.MaxRequests, 16<<10)
-	c.MaxRequestBytes = cmp.Or(c.MaxRequestBytes, 128<<20)
-	c.StreamWindow = cmp.Or(c.StreamWindow, 256<<10)
-	c.ExtraStreamWindow = cmp.Or(c.ExtraStreamWindow, 64<<20)
+	c.MaxSendQueueBytes = cmp.Or(c.MaxSendQueueBytes, 64<<20)
+	c.MaxActiveRequestsPerPeer = cmp.Or(c.MaxActiveRequestsPerPeer, 16<<10)
+	c.MaxActiveRequestBytes = cmp.Or(c.MaxActiveRequestBytes, 128<<20)
+	c.StreamWindowBytes = cmp.Or(c.StreamWindowBytes, 256<<10)
+	c.MaxExtraWindowBytes = cmp.Or(c.MaxExtraWindowBytes, 64<<20)
 	c.HeartbeatInterval = cmp.Or(c.HeartbeatInterval, time.Second)
 	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, 3*c.HeartbeatInterval)
 	c.DialTimeout = cmp.Or(c.DialTimeout, 5*time.Second)

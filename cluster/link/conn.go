@@ -28,23 +28,23 @@ type conn struct {
 	// keepOpen reports whether the connection shall stay although nothing happens on it.
 	keepOpen func() bool
 
-	wake chan struct{} // capacity 1; the writer has something to do
+	writerWake chan struct{} // capacity 1; the writer has something to do
 	// closed is closed when no more messages can be queued. readerDone is closed when the reader
 	// has returned, after which no handler is started.
 	closed, readerDone chan struct{}
 
 	mu                 sync.Mutex
 	closeErr           error // why it ended
-	queue              []queuedMessage
+	sendQueue          []queuedMessage
 	queuedBytes        int
-	urgentBytes        int           // what of it was queued whatever the bound is
+	queuedUrgentBytes  int           // what of it was queued whatever the bound is
 	spaceAvailable     chan struct{} // closed when there is room again; nil when nobody waits
-	lastID             uint64
+	lastRequestID      uint64
 	pendingCalls       map[uint64]*pendingCall   // dialing side: what waits for an answer
-	streams            map[uint64]*streamReader  // dialing side
+	streamReaders      map[uint64]*streamReader  // dialing side
 	activeRequests     map[uint64]*activeRequest // accepting side
 	activeRequestBytes int                       // total size of activeRequests
-	lastUsed           time.Time                 // dialing side: when something was asked last
+	lastUsedAt         time.Time                 // dialing side: when something was asked last
 }
 
 // queuedMessage is a message in the send queue. call is set for a request, and stream for a message
@@ -52,18 +52,18 @@ type conn struct {
 type queuedMessage struct {
 	message
 
-	call   *pendingCall
-	stream *streamReader
-	urgent bool
+	call               *pendingCall
+	stream             *streamReader
+	bypassedQueueLimit bool
 }
 
 func newConn(m *Mesh, node string, ws *websocket.Conn, nc net.Conn, dialed bool) *conn {
 	return &conn{
 		mesh: m, peerID: node, outbound: dialed, ws: ws, netConn: nc,
-		keepOpen: func() bool { return true },
-		wake:     make(chan struct{}, 1), closed: make(chan struct{}), readerDone: make(chan struct{}),
-		pendingCalls: make(map[uint64]*pendingCall), streams: make(map[uint64]*streamReader), activeRequests: make(map[uint64]*activeRequest),
-		lastUsed: time.Now(),
+		keepOpen:   func() bool { return true },
+		writerWake: make(chan struct{}, 1), closed: make(chan struct{}), readerDone: make(chan struct{}),
+		pendingCalls: make(map[uint64]*pendingCall), streamReaders: make(map[uint64]*streamReader), activeRequests: make(map[uint64]*activeRequest),
+		lastUsedAt: time.Now(),
 	}
 }
 
@@ -71,11 +71,11 @@ func newConn(m *Mesh, node string, ws *websocket.Conn, nc net.Conn, dialed bool)
 // ends it writes what is queued and closes. Handlers may go on for a while.
 func (c *conn) run(ctx context.Context) error {
 	connCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() { c.close(errStopped) })
+	stop := context.AfterFunc(ctx, func() { c.close(errMeshStopped) })
 	defer stop()
 	var writing sync.WaitGroup
 	writing.Go(c.writeLoop)
-	c.fail(c.readLoop(connCtx))
+	c.closeImmediately(c.readLoop(connCtx))
 	close(c.readerDone)
 	cancel(c.closeErr)
 	writing.Wait()
@@ -84,16 +84,16 @@ func (c *conn) run(ctx context.Context) error {
 	return c.closeErr
 }
 
-// fail ends the connection at once. The first reason counts.
-func (c *conn) fail(cause error) {
+// closeImmediately ends the connection at once. The first reason counts.
+func (c *conn) closeImmediately(cause error) {
 	c.close(cause)
 	_ = c.netConn.SetDeadline(time.Unix(1, 0)) // closing a TLS connection may wait for a write
 	_ = c.netConn.Close()
 }
 
-// closeTimeout is how long the writer may take for what is queued when the connection
+// closeFlushTimeout is how long the writer may take for what is queued when the connection
 // ends in good order.
-const closeTimeout = time.Second
+const closeFlushTimeout = time.Second
 
 // close takes nothing more, and ends the connection when what is queued is written.
 // Everything that waits for an answer learns that there will be none.
@@ -104,12 +104,12 @@ func (c *conn) close(cause error) {
 		return
 	}
 	c.closeErr = cause
-	pending, streams := c.pendingCalls, c.streams
-	c.pendingCalls, c.streams = nil, nil
-	_ = c.netConn.SetWriteDeadline(time.Now().Add(closeTimeout))
+	pending, streams := c.pendingCalls, c.streamReaders
+	c.pendingCalls, c.streamReaders = nil, nil
+	_ = c.netConn.SetWriteDeadline(time.Now().Add(closeFlushTimeout))
 	close(c.closed)
 	for _, q := range pending {
-		if q.sent {
+		if q.handedToWriter {
 			q.complete(nil, outcomeUnknownError(c.peerID, cause))
 		} else {
 			q.complete(nil, unreachableError(c.peerID, cause))
@@ -125,7 +125,7 @@ func (c *conn) close(cause error) {
 // wakeWriter wakes the writer.
 func (c *conn) wakeWriter() {
 	select {
-	case c.wake <- struct{}{}:
+	case c.writerWake <- struct{}{}:
 	default:
 	}
 }
@@ -162,13 +162,13 @@ func (c *conn) enqueueOrWaitChan(e queuedMessage) (spaceAvailable <-chan struct{
 		return c.spaceAvailable, 0, nil
 	}
 	if e.call != nil || e.stream != nil {
-		c.lastID++
-		e.ID = c.lastID
-		c.lastUsed = time.Now()
+		c.lastRequestID++
+		e.ID = c.lastRequestID
+		c.lastUsedAt = time.Now()
 		if e.call != nil {
 			c.pendingCalls[e.ID] = e.call
 		} else {
-			c.streams[e.ID] = e.stream
+			c.streamReaders[e.ID] = e.stream
 		}
 	}
 	c.appendToQueue(e)
@@ -182,41 +182,41 @@ func (c *conn) tryEnqueue(m message) bool {
 	if c.closeErr != nil || c.queueFull(&m) {
 		return false
 	}
-	c.lastUsed = time.Now()
+	c.lastUsedAt = time.Now()
 	c.appendToQueue(queuedMessage{message: m})
 	return true
 }
 
-// enqueueUrgent queues a message whatever the bound is: one that others wait for and of which
+// enqueueBypassingLimit queues a message whatever the bound is: one that others wait for and of which
 // there are few. A node that does not read while they become many is cut off.
-func (c *conn) enqueueUrgent(m message) {
+func (c *conn) enqueueBypassingLimit(m message) {
 	c.mu.Lock()
-	overflow := c.closeErr == nil && c.urgentBytes+m.size() > max(c.mesh.cfg.MaxQueueBytes, minUrgentQueueLimit)
+	overflow := c.closeErr == nil && c.queuedUrgentBytes+m.size() > max(c.mesh.cfg.MaxSendQueueBytes, minUrgentQueueLimitBytes)
 	if c.closeErr == nil && !overflow {
-		c.urgentBytes += m.size()
-		c.appendToQueue(queuedMessage{message: m, urgent: true})
+		c.queuedUrgentBytes += m.size()
+		c.appendToQueue(queuedMessage{message: m, bypassedQueueLimit: true})
 	}
 	c.mu.Unlock()
 	if overflow {
-		c.fail(errPeerNotReading)
+		c.closeImmediately(errPeerNotReading)
 	}
 }
 
-// minUrgentQueueLimit is the lower bound of the limit for enqueueBypassingLimit, which is otherwise
+// minUrgentQueueLimitBytes is the lower bound of the limit for enqueueBypassingLimit, which is otherwise
 // Config.MaxSendQueueBytes. It keeps a small queue from closing connections.
-const minUrgentQueueLimit = 1 << 20
+const minUrgentQueueLimitBytes = 1 << 20
 
 // queueFull reports whether m has to wait for room; c.mu is held. A message larger than the
 // bound goes alone.
 func (c *conn) queueFull(m *message) bool {
-	return c.queuedBytes > 0 && c.queuedBytes+m.size() > c.mesh.cfg.MaxQueueBytes
+	return c.queuedBytes > 0 && c.queuedBytes+m.size() > c.mesh.cfg.MaxSendQueueBytes
 }
 
 // appendToQueue queues a message; c.mu is held.
 func (c *conn) appendToQueue(e queuedMessage) {
-	c.queue = append(c.queue, e)
+	c.sendQueue = append(c.sendQueue, e)
 	c.queuedBytes += e.size()
-	if len(c.queue) == 1 {
+	if len(c.sendQueue) == 1 {
 		c.wakeWriter()
 	}
 }
@@ -227,35 +227,35 @@ func (c *conn) dequeueBatch(batch []message) (_ []message, closing bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	n, framed, taken := 0, 0, 0
-	for n < len(c.queue) {
-		e := &c.queue[n]
+	for n < len(c.sendQueue) {
+		e := &c.sendQueue[n]
 		size := e.size()
-		if e.call == nil || !e.call.canceled {
+		if e.call == nil || !e.call.canceledBeforeSend {
 			if framed > 0 && framed+size > targetFrameBytes {
 				break
 			}
 			if e.call != nil {
-				e.call.sent = true
+				e.call.handedToWriter = true
 			}
 			framed += size
 			batch = append(batch, e.message)
 		}
 		taken += size
-		if e.urgent {
-			c.urgentBytes -= size
+		if e.bypassedQueueLimit {
+			c.queuedUrgentBytes -= size
 		}
 		n++
 	}
-	clear(c.queue[:n])
-	if c.queue = c.queue[n:]; len(c.queue) == 0 {
-		c.queue = nil
+	clear(c.sendQueue[:n])
+	if c.sendQueue = c.sendQueue[n:]; len(c.sendQueue) == 0 {
+		c.sendQueue = nil
 	}
 	c.queuedBytes -= taken
-	if c.spaceAvailable != nil && c.queuedBytes <= c.mesh.cfg.MaxQueueBytes/2 {
+	if c.spaceAvailable != nil && c.queuedBytes <= c.mesh.cfg.MaxSendQueueBytes/2 {
 		close(c.spaceAvailable)
 		c.spaceAvailable = nil
 	}
-	return batch, c.closeErr != nil && len(c.queue) == 0
+	return batch, c.closeErr != nil && len(c.sendQueue) == 0
 }
 
 // writeLoop writes what is queued, again as soon as the write before has returned.
@@ -266,18 +266,18 @@ func (c *conn) writeLoop() {
 	w := frameWriter{conn: c}
 	for {
 		select {
-		case <-c.wake:
+		case <-c.writerWake:
 		case <-tick.C:
 			if c.outbound && c.idle() && !c.keepOpen() {
-				c.close(errIdle)
+				c.close(errConnNotNeeded)
 			}
-			c.enqueueUrgent(message{Kind: kindHeartbeat})
+			c.enqueueBypassingLimit(message{Kind: kindHeartbeat})
 		}
 		for {
 			var closing bool
 			if w.batch, closing = c.dequeueBatch(w.batch[:0]); len(w.batch) > 0 {
 				if err := w.write(); err != nil {
-					c.fail(err)
+					c.closeImmediately(err)
 					return
 				}
 			}
@@ -296,15 +296,15 @@ func (c *conn) writeLoop() {
 func (c *conn) dropQueued() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.queue = nil
-	c.queuedBytes, c.urgentBytes = 0, 0
+	c.sendQueue = nil
+	c.queuedBytes, c.queuedUrgentBytes = 0, 0
 }
 
 // idle reports whether nothing is asked and was not for a while.
 func (c *conn) idle() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.pendingCalls)+len(c.streams)+len(c.queue) == 0 && time.Since(c.lastUsed) >= c.mesh.cfg.IdleTimeout
+	return len(c.pendingCalls)+len(c.streamReaders)+len(c.sendQueue) == 0 && time.Since(c.lastUsedAt) >= c.mesh.cfg.IdleTimeout
 }
 
 // frameWriter makes frames.
@@ -377,7 +377,7 @@ func (c *conn) readFrame(b []byte) ([]byte, error) {
 	c.extendReadDeadline()
 	typ, r, err := c.ws.Reader(context.Background())
 	if err != nil {
-		return b, c.readError(err)
+		return b, c.translateReadTimeout(err)
 	}
 	if typ != websocket.MessageBinary {
 		return b, errors.Join(errProtocolViolation, errors.New("a text message came"))
@@ -399,7 +399,7 @@ func (c *conn) readFrame(b []byte) ([]byte, error) {
 		case err == io.EOF: //nolint:errorlint // an io.Reader returns io.EOF itself
 			return b, nil
 		default:
-			return b, c.readError(err)
+			return b, c.translateReadTimeout(err)
 		}
 	}
 }
@@ -409,8 +409,8 @@ func (c *conn) extendReadDeadline() {
 	_ = c.netConn.SetReadDeadline(time.Now().Add(c.mesh.cfg.HeartbeatTimeout))
 }
 
-// readError explains an error of reading.
-func (c *conn) readError(err error) error {
+// translateReadTimeout explains an error of reading.
+func (c *conn) translateReadTimeout(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return errHeartbeatTimeout
 	}
@@ -420,11 +420,11 @@ func (c *conn) readError(err error) error {
 // closeReasonLabel names why a connection ended, for the metrics.
 func closeReasonLabel(cause error) string {
 	switch {
-	case errors.Is(cause, errStopped):
+	case errors.Is(cause, errMeshStopped):
 		return "stopped"
-	case errors.Is(cause, errSuperseded):
+	case errors.Is(cause, errConnSuperseded):
 		return "superseded"
-	case errors.Is(cause, errIdle):
+	case errors.Is(cause, errConnNotNeeded):
 		return "unwanted"
 	case errors.Is(cause, errHeartbeatTimeout):
 		return "silent"

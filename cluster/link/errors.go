@@ -9,9 +9,9 @@ import (
 
 // Why a connection ends. Those that a peer causes are logged as warnings.
 var (
-	errStopped           = errors.New("the node stops")
-	errSuperseded        = errors.New("the node has connected again")
-	errIdle              = errors.New("the connection is not needed any more")
+	errMeshStopped       = errors.New("the node stops")
+	errConnSuperseded    = errors.New("the node has connected again")
+	errConnNotNeeded     = errors.New("the connection is not needed any more")
 	errHeartbeatTimeout  = errors.New("nothing was heard of the node for too long")
 	errPeerNotReading    = errors.New("the node does not read what it is sent")
 	errProtocolViolation = errors.New("the node broke a rule of the link")

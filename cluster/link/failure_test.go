@@ -62,7 +62,7 @@ func testConnectionBreakAfter(t *testing.T, out bool, bytes int64) {
 	n, a, b := newMeshPair(t, func(c *Config) { c.HeartbeatInterval = 100 * time.Millisecond })
 	left := new(atomic.Int64)
 	left.Store(bytes)
-	n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) {
+	n.wrapConns = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) {
 		if out {
 			x = &breakingConn{x, left}
 		} else {
@@ -167,14 +167,14 @@ func TestHeartbeatTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, a, b := newMeshPair(t)
 		gone := &writeBlocker{}
-		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return x, gone.wrap(y) }
+		n.wrapConns = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return x, gone.wrap(y) }
 		runMesh(t, a)
 		runMesh(t, b)
 		a.Connect("b")
 		synctest.Wait()
 		time.Sleep(time.Hour) // an idle connection stays
-		if n.dials != 1 {
-			t.Fatalf("%d connections were made in an idle hour", n.dials)
+		if n.dialCount != 1 {
+			t.Fatalf("%d connections were made in an idle hour", n.dialCount)
 		}
 		gone.block()
 		start := time.Now()
@@ -197,7 +197,7 @@ func TestCallCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, a, b := newMeshPair(t)
 		held := &writeBlocker{}
-		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return held.wrap(x), y }
+		n.wrapConns = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return held.wrap(x), y }
 		var causes []error
 		b.Handle("wait", func(ctx context.Context, _ string, _ []byte) ([]byte, error) {
 			<-ctx.Done()
@@ -270,8 +270,8 @@ func TestReconnect(t *testing.T) {
 		a.Connect("b")
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if n.dials < 25 || n.dials > 120 {
-			t.Errorf("%d attempts in a minute", n.dials)
+		if n.dialCount < 25 || n.dialCount > 120 {
+			t.Errorf("%d attempts in a minute", n.dialCount)
 		}
 		_, err := a.Call(t.Context(), "b", "echo", nil)
 		assertErrorCode(t, err, job.Unavailable, "node_unreachable")
@@ -292,9 +292,9 @@ func TestReconnect(t *testing.T) {
 		if downs != 1 || a.Connected("b") {
 			t.Fatalf("down %d times after Disconnect", downs)
 		}
-		before := n.dials
+		before := n.dialCount
 		time.Sleep(time.Minute)
-		if n.dials != before {
+		if n.dialCount != before {
 			t.Error("a connection that is not wanted was made")
 		}
 		if _, err := a.Call(t.Context(), "b", "echo", nil); err != nil {

@@ -15,7 +15,7 @@ const targetFrameBytes = 128 << 10
 // frameHeaderBytes is the size of an array header that can count any number of messages.
 const frameHeaderBytes = 5
 
-var errMalformed = errors.New("the frame is malformed")
+var errMalformedFrame = errors.New("the frame is malformed")
 
 // beginFrame returns b, emptied, with room for a frame's header.
 func beginFrame(b []byte) []byte { return append(b[:0], 0xdd, 0, 0, 0, 0) }
@@ -32,19 +32,19 @@ func endFrame(b []byte, count int) []byte {
 func decodeFrame(b []byte, handle func(*message) error) error {
 	n, b, err := msgp.ReadArrayHeaderBytes(b)
 	if err != nil {
-		return fmt.Errorf("%w: it is no array", errMalformed)
+		return fmt.Errorf("%w: it is no array", errMalformedFrame)
 	}
 	for i := range n {
 		var m message
 		if b, err = m.UnmarshalMsg(b); err != nil {
-			return fmt.Errorf("%w: message %d of %d: %w", errMalformed, i, n, err)
+			return fmt.Errorf("%w: message %d of %d: %w", errMalformedFrame, i, n, err)
 		}
 		if err := handle(&m); err != nil {
 			return err
 		}
 	}
 	if len(b) > 0 {
-		return fmt.Errorf("%w: %d bytes follow its end", errMalformed, len(b))
+		return fmt.Errorf("%w: %d bytes follow its end", errMalformedFrame, len(b))
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-func frameOf(tb testing.TB, msgs ...message) []byte {
+func encodeTestFrame(tb testing.TB, msgs ...message) []byte {
 	tb.Helper()
 	b := beginFrame(nil)
 	for i := range msgs {
@@ -39,18 +39,18 @@ func sampleMessages() []message {
 		{Kind: kindRequest, ID: 1, Method: "cluster.propose", Body: []byte("body")},
 		{Kind: kindReply, ID: math.MaxUint64, Err: &wireError{Kind: job.Conflict, Code: "c", Message: "m", Hint: "h"}},
 		{Kind: kindCancel, ID: 2},
-		{Kind: kindSend, Method: "note", Body: []byte{0}},
-		{Kind: kindStreamOpen, ID: 3, Method: "follow", Credit: 1 << 20},
+		{Kind: kindOneWay, Method: "note", Body: []byte{0}},
+		{Kind: kindStreamOpen, ID: 3, Method: "follow", CreditBytes: 1 << 20},
 		{Kind: kindStreamItem, ID: 3, Body: bytes.Repeat([]byte("x"), 70_000)},
 		{Kind: kindStreamEnd, ID: 3},
-		{Kind: kindStreamCredit, ID: 3, Credit: math.MaxInt64},
+		{Kind: kindStreamCredit, ID: 3, CreditBytes: math.MaxInt64},
 		{Kind: 77, ID: 9},
 	}
 }
 
 func TestFrame(t *testing.T) {
 	want := sampleMessages()
-	b := frameOf(t, want...)
+	b := encodeTestFrame(t, want...)
 	got, err := decodeAll(b)
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("got %+v, %v", got, err)
@@ -59,37 +59,37 @@ func TestFrame(t *testing.T) {
 		if n == 1000 {
 			break // the rest of the large body
 		}
-		if _, err := decodeAll(b[:n]); !errors.Is(err, errMalformed) {
+		if _, err := decodeAll(b[:n]); !errors.Is(err, errMalformedFrame) {
 			t.Fatalf("the first %d bytes of a frame were taken: %v", n, err)
 		}
 	}
-	if _, err := decodeAll(append(b, 0)); !errors.Is(err, errMalformed) {
+	if _, err := decodeAll(append(b, 0)); !errors.Is(err, errMalformedFrame) {
 		t.Error("bytes after a frame were taken")
 	}
 	// A million messages that are not there cost nothing.
-	if _, err := decodeAll([]byte{0xdd, 0xff, 0xff, 0xff, 0xff}); !errors.Is(err, errMalformed) {
+	if _, err := decodeAll([]byte{0xdd, 0xff, 0xff, 0xff, 0xff}); !errors.Is(err, errMalformedFrame) {
 		t.Error("a frame without its messages was taken")
 	}
 	// Nesting without end.
-	if _, err := decodeAll(append([]byte{0x91, 0x81, 0xa1, 'z'}, bytes.Repeat([]byte{0x91}, 8<<20)...)); !errors.Is(err, errMalformed) {
+	if _, err := decodeAll(append([]byte{0x91, 0x81, 0xa1, 'z'}, bytes.Repeat([]byte{0x91}, 8<<20)...)); !errors.Is(err, errMalformedFrame) {
 		t.Error("eight million levels were taken")
 	}
 }
 
 func FuzzDecodeFrame(f *testing.F) {
-	f.Add(frameOf(f, sampleMessages()...))
-	f.Add(frameOf(f))
+	f.Add(encodeTestFrame(f, sampleMessages()...))
+	f.Add(encodeTestFrame(f))
 	f.Add([]byte{0x91, 0x81, 0xa1, 'z', 0xc0})
 	f.Add([]byte("GET / HTTP/1.1\r\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		msgs, err := decodeAll(b)
 		if err != nil {
-			if !errors.Is(err, errMalformed) {
+			if !errors.Is(err, errMalformedFrame) {
 				t.Fatalf("an error of another kind: %v", err)
 			}
 			return
 		}
-		again, err := decodeAll(frameOf(t, msgs...))
+		again, err := decodeAll(encodeTestFrame(t, msgs...))
 		if err != nil || len(again) != len(msgs) {
 			t.Fatalf("%d messages became %d, %v", len(msgs), len(again), err)
 		}
@@ -99,7 +99,7 @@ func FuzzDecodeFrame(f *testing.F) {
 // TestProtocolViolationClosesConnection is about a node that does not keep to the rules: it loses its
 // connection, and nothing else happens.
 func TestProtocolViolationClosesConnection(t *testing.T) {
-	large := frameOf(t, message{Kind: kindSend, Method: "note", Body: make([]byte, 9<<20)})
+	large := encodeTestFrame(t, message{Kind: kindOneWay, Method: "note", Body: make([]byte, 9<<20)})
 	tests := []struct {
 		name string
 		typ  websocket.MessageType
@@ -108,9 +108,9 @@ func TestProtocolViolationClosesConnection(t *testing.T) {
 		{"text", websocket.MessageText, []byte("[]")},
 		{"nothing", websocket.MessageBinary, nil},
 		{"no frame", websocket.MessageBinary, []byte("hello")},
-		{"half a frame", websocket.MessageBinary, frameOf(t, sampleMessages()...)[:30]},
+		{"half a frame", websocket.MessageBinary, encodeTestFrame(t, sampleMessages()...)[:30]},
 		{"too large", websocket.MessageBinary, large},
-		{"an id twice", websocket.MessageBinary, frameOf(t, message{Kind: kindRequest, ID: 1, Method: "wait"}, message{Kind: kindRequest, ID: 1, Method: "wait"})},
+		{"an id twice", websocket.MessageBinary, encodeTestFrame(t, message{Kind: kindRequest, ID: 1, Method: "wait"}, message{Kind: kindRequest, ID: 1, Method: "wait"})},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -147,9 +147,9 @@ func TestUnknownMessagesAreTolerated(t *testing.T) {
 		runMesh(t, b)
 		ws, nc := rawDial(t, n, "x", newEpochCounter().next().String())
 		defer nc.Close()
-		odd := frameOf(t,
+		odd := encodeTestFrame(t,
 			message{Kind: 200, ID: 4}, message{Kind: kindReply, ID: 4}, message{Kind: kindCancel, ID: 4},
-			message{Kind: kindStreamCredit, ID: 4, Credit: -5}, message{Kind: kindSend, Method: "unknown"}, message{},
+			message{Kind: kindStreamCredit, ID: 4, CreditBytes: -5}, message{Kind: kindOneWay, Method: "unknown"}, message{},
 			message{Kind: kindRequest, ID: 7, Method: "echo"},
 		)
 		if err := ws.Write(t.Context(), websocket.MessageBinary, odd); err != nil {
@@ -205,7 +205,7 @@ func TestRejectedHandshakes(t *testing.T) {
 		if _, _, err := wsOld.Read(t.Context()); err == nil {
 			t.Error("the older connection was taken")
 		}
-		if err := wsNew.Write(t.Context(), websocket.MessageBinary, frameOf(t, message{Kind: kindRequest, ID: 1, Method: "echo"})); err != nil {
+		if err := wsNew.Write(t.Context(), websocket.MessageBinary, encodeTestFrame(t, message{Kind: kindRequest, ID: 1, Method: "echo"})); err != nil {
 			t.Error(err)
 		}
 		if _, _, err := wsNew.Read(t.Context()); err != nil {

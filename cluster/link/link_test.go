@@ -16,13 +16,13 @@ import (
 
 // network connects meshes in memory. What dial returns can be changed by a test.
 type network struct {
-	mu    sync.Mutex
-	nodes map[string]*pipeListener
+	mu             sync.Mutex
+	listenerByNode map[string]*pipeListener
 	// wrapConns, when set, is given each new connection's two ends.
-	wrap func(from, to string, dialing, accepting net.Conn) (net.Conn, net.Conn)
+	wrapConns func(from, to string, dialing, accepting net.Conn) (net.Conn, net.Conn)
 	// unreachable lists the nodes that nobody reaches.
 	unreachable map[string]bool
-	dials       int
+	dialCount   int
 }
 
 // peerConn is a connection that knows who is at the other end.
@@ -32,7 +32,7 @@ type peerConn struct {
 	peer string
 }
 
-func peerOf(c net.Conn) string {
+func peerIDOfConn(c net.Conn) string {
 	if n, ok := c.(*peerConn); ok {
 		return n.peer
 	}
@@ -66,18 +66,18 @@ func (n *network) listen(node string) *pipeListener {
 	l := newPipeListener()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.nodes == nil {
-		n.nodes = make(map[string]*pipeListener)
+	if n.listenerByNode == nil {
+		n.listenerByNode = make(map[string]*pipeListener)
 	}
-	n.nodes[node] = l
+	n.listenerByNode[node] = l
 	return l
 }
 
 func (n *network) dial(from string) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, to string) (net.Conn, error) {
 		n.mu.Lock()
-		n.dials++
-		l, cut, wrap := n.nodes[to], n.unreachable[to], n.wrap
+		n.dialCount++
+		l, cut, wrap := n.listenerByNode[to], n.unreachable[to], n.wrapConns
 		n.mu.Unlock()
 		if l == nil || cut {
 			return nil, errors.New("nobody there")
@@ -99,7 +99,7 @@ func (n *network) dial(from string) func(context.Context, string) (net.Conn, err
 
 // mesh makes a mesh in the network; setup may change its configuration.
 func (n *network) mesh(node string, setup ...func(*Config)) *Mesh {
-	cfg := Config{NodeID: node, Dial: n.dial(node), Listener: n.listen(node), PeerID: peerOf}
+	cfg := Config{NodeID: node, Dial: n.dial(node), Listener: n.listen(node), PeerID: peerIDOfConn}
 	for _, f := range setup {
 		f(&cfg)
 	}
@@ -195,7 +195,7 @@ func TestCall(t *testing.T) {
 // TestConcurrentCalls makes thousands of calls at once over real sockets.
 func TestConcurrentCalls(t *testing.T) {
 	t.Parallel()
-	a, b := tcpPair(t, nil)
+	a, b := newTCPMeshPair(t, nil)
 	b.Handle("echo", func(_ context.Context, _ string, body []byte) ([]byte, error) { return body, nil })
 	runMesh(t, a)
 	runMesh(t, b)
@@ -216,8 +216,8 @@ func TestConcurrentCalls(t *testing.T) {
 	wg.Wait()
 }
 
-// tcpPair is two meshes over loopback sockets.
-func tcpPair(tb testing.TB, setup func(*Config)) (a, b *Mesh) {
+// newTCPMeshPair is two meshes over loopback sockets.
+func newTCPMeshPair(tb testing.TB, setup func(*Config)) (a, b *Mesh) {
 	tb.Helper()
 	l, err := (&net.ListenConfig{}).Listen(tb.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -278,7 +278,7 @@ func TestSend(t *testing.T) {
 		if !a.Send("a", "note", nil) || got[len(got)-1] != "self:a" {
 			t.Error("a message to itself did not arrive")
 		}
-		refused := b.metrics.refused.WithLabelValues("unknown_method")
+		refused := b.metrics.rejectedInbound.WithLabelValues("unknown_method")
 		if !a.Send("b", "unheard-of", nil) {
 			t.Error("a message was dropped")
 		}
@@ -298,7 +298,7 @@ func TestQueuedMessagesAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, a, b := newMeshPair(t)
 		held := &writeBlocker{}
-		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return held.wrap(x), y }
+		n.wrapConns = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return held.wrap(x), y }
 		count := 0
 		b.HandleSend("note", func(string, []byte) { count++ })
 		runMesh(t, a)
@@ -327,9 +327,9 @@ func TestQueuedMessagesAreBatched(t *testing.T) {
 // TestQueueFull fills the queue to a node that does not read.
 func TestQueueFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, a, b := newMeshPair(t, func(c *Config) { c.MaxQueueBytes = 10_000; c.HeartbeatInterval = time.Hour })
+		n, a, b := newMeshPair(t, func(c *Config) { c.MaxSendQueueBytes = 10_000; c.HeartbeatInterval = time.Hour })
 		held := &writeBlocker{}
-		n.wrap = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return held.wrap(x), y }
+		n.wrapConns = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) { return held.wrap(x), y }
 		count := 0
 		b.HandleSend("note", func(string, []byte) { count++ })
 		runMesh(t, a)

@@ -17,7 +17,7 @@ import (
 
 type (
 	callHandler   func(ctx context.Context, from string, body []byte) ([]byte, error)
-	sendHandler   func(from string, body []byte)
+	oneWayHandler func(from string, body []byte)
 	streamHandler func(ctx context.Context, from string, body []byte, send func([]byte) error) error
 )
 
@@ -30,7 +30,7 @@ type Mesh struct {
 	metrics *metrics
 
 	callHandlers                map[string]callHandler
-	sendHandlers                map[string]sendHandler
+	oneWayHandlers              map[string]oneWayHandler
 	streamHandlers              map[string]streamHandler
 	onConnected, onDisconnected []func(node string)
 
@@ -39,8 +39,8 @@ type Mesh struct {
 
 	mu    sync.RWMutex
 	peers map[string]*peer
-	// startPeer runs the connections to a peer; nil while Run does not.
-	startPeer func(*peer)
+	// startReconnectLoop runs the connections to a peer; nil while Run does not.
+	startReconnectLoop func(*peer)
 	// inboundConns are the connections that other nodes made, the newest of each.
 	inboundConns map[string]*inboundConn
 	stopped      chan struct{} // closed when Run ends
@@ -55,7 +55,7 @@ func New(cfg Config) *Mesh {
 	cfg = cfg.withDefaults()
 	m := &Mesh{
 		cfg: cfg, log: cfg.Log,
-		callHandlers: make(map[string]callHandler), sendHandlers: make(map[string]sendHandler), streamHandlers: make(map[string]streamHandler),
+		callHandlers: make(map[string]callHandler), oneWayHandlers: make(map[string]oneWayHandler), streamHandlers: make(map[string]streamHandler),
 		peers: make(map[string]*peer), inboundConns: make(map[string]*inboundConn), stopped: make(chan struct{}),
 	}
 	m.metrics = newMetrics(cfg.Registerer, m)
@@ -73,7 +73,7 @@ func (m *Mesh) Handle(method string, h func(ctx context.Context, from string, bo
 // order in which they were sent, as far as they come from one node. h must not block:
 // everything else from that node waits for it.
 func (m *Mesh) HandleSend(method string, h func(from string, body []byte)) {
-	m.sendHandlers[method] = h
+	m.oneWayHandlers[method] = h
 }
 
 // HandleStream has streams of a method filled by h, each in a goroutine of its own.
@@ -108,9 +108,9 @@ func (m *Mesh) Run(ctx context.Context) error {
 		return errors.New("link: Run was called twice")
 	}
 	m.runCalled = true
-	m.startPeer = func(p *peer) { wg.Go(func() { m.reconnectLoop(ctx, p) }) }
+	m.startReconnectLoop = func(p *peer) { wg.Go(func() { m.reconnectLoop(ctx, p) }) }
 	for _, p := range m.peers {
-		m.startPeer(p)
+		m.startReconnectLoop(p)
 	}
 	m.mu.Unlock()
 	var err error
@@ -124,7 +124,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 	}
 	<-ctx.Done()
 	m.mu.Lock()
-	m.startPeer = func(*peer) {}
+	m.startReconnectLoop = func(*peer) {}
 	close(m.stopped)
 	m.mu.Unlock()
 	wg.Wait()
@@ -151,7 +151,7 @@ func (m *Mesh) awaitHandlers(ctx context.Context) {
 func (m *Mesh) recoverPanic(method string, f func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			m.metrics.panics.Inc()
+			m.metrics.handlerPanics.Inc()
 			m.log.Error("handler panicked", slog.String("method", method), slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
 			err = job.Errorf(job.Internal, "panic", "the request %s failed at node %s because of a fault of the program; its log has the details", method, m.cfg.NodeID)
 		}
@@ -175,10 +175,10 @@ func (m *Mesh) registerInbound(ctx context.Context, c *inboundConn) error {
 	switch {
 	case ctx.Err() != nil:
 		m.mu.Unlock()
-		return errStopped
+		return errMeshStopped
 	case old != nil && c.epoch.before(old.epoch):
 		m.mu.Unlock()
-		return errSuperseded
+		return errConnSuperseded
 	}
 	m.inboundConns[c.peerID] = c
 	// It is there: no need to wait any longer before connecting to it.
@@ -188,7 +188,7 @@ func (m *Mesh) registerInbound(ctx context.Context, c *inboundConn) error {
 		p.skipBackoff()
 	}
 	if old != nil {
-		old.fail(errSuperseded)
+		old.closeImmediately(errConnSuperseded)
 		<-old.readerDone
 	}
 	return nil
@@ -207,8 +207,8 @@ func (m *Mesh) unregisterInbound(c *inboundConn) {
 func (m *Mesh) serve(ctx context.Context, c *inboundConn) {
 	if err := m.registerInbound(ctx, c); err != nil {
 		close(c.readerDone)
-		c.fail(err)
-		m.metrics.refused.WithLabelValues(closeReasonLabel(err)).Inc()
+		c.closeImmediately(err)
+		m.metrics.rejectedInbound.WithLabelValues(closeReasonLabel(err)).Inc()
 		return
 	}
 	defer m.unregisterInbound(c)

@@ -16,8 +16,8 @@ const (
 	kindRequest
 	kindReply
 	kindCancel
-	// kindSend delivers Body to Method, without a reply.
-	kindSend
+	// kindOneWay delivers Body to Method, without a reply.
+	kindOneWay
 	// kindStreamOpen asks for a stream; kindStreamItem carries one piece of it, kindStreamEnd ends it, with Err
 	// if it went wrong. kindStreamCredit says how many more bytes of items may be sent.
 	kindStreamOpen
@@ -30,10 +30,10 @@ const (
 type message struct {
 	Kind messageKind `msg:"k"`
 	// ID names the request or stream, on its connection. Who dials counts them.
-	ID     uint64     `msg:"i,omitempty"`
-	Method string     `msg:"m,omitempty"`
-	Credit int64      `msg:"c,omitempty"`
-	Err    *wireError `msg:"f,omitempty"`
+	ID          uint64     `msg:"i,omitempty"`
+	Method      string     `msg:"m,omitempty"`
+	CreditBytes int64      `msg:"c,omitempty"`
+	Err         *wireError `msg:"f,omitempty"`
 	// Body refers to the frame that it came in.
 	Body []byte `msg:"b,omitempty,zerocopy"`
 }
@@ -48,12 +48,12 @@ type wireError struct {
 
 // size is what a message costs in a queue, in bytes, a little more than encoded.
 func (m *message) size() int {
-	n := len(m.Body) + len(m.Method) + messageOverhead
+	n := len(m.Body) + len(m.Method) + messageOverheadBytes
 	if m.Err != nil {
 		n += len(m.Err.Code) + len(m.Err.Message) + len(m.Err.Hint)
 	}
 	return n
 }
 
-// messageOverhead is what a message costs beside its body.
-const messageOverhead = 64
+// messageOverheadBytes is what a message costs beside its body.
+const messageOverheadBytes = 64

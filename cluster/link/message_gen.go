@@ -22,7 +22,7 @@ func (z *message) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Credit == 0 {
+	if z.CreditBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -55,7 +55,7 @@ func (z *message) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
-			o = msgp.AppendInt64(o, z.Credit)
+			o = msgp.AppendInt64(o, z.CreditBytes)
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "f"
@@ -120,7 +120,7 @@ func (z *message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "c":
-			z.Credit, bts, err = msgp.ReadInt64Bytes(bts)
+			z.CreditBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Credit")
 				return

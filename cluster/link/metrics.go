@@ -11,12 +11,12 @@ type metrics struct {
 	messagesIn, messagesOut prometheus.Counter
 	bytesIn, bytesOut       prometheus.Counter
 
-	dials        *prometheus.CounterVec
-	closedConns  *prometheus.CounterVec
-	calls        *prometheus.CounterVec
-	droppedSends prometheus.Counter
-	refused      *prometheus.CounterVec
-	panics       prometheus.Counter
+	dials           *prometheus.CounterVec
+	closedConns     *prometheus.CounterVec
+	outboundCalls   *prometheus.CounterVec
+	droppedSends    prometheus.Counter
+	rejectedInbound *prometheus.CounterVec
+	handlerPanics   prometheus.Counter
 }
 
 func newMetrics(reg prometheus.Registerer, m *Mesh) *metrics {
@@ -42,11 +42,11 @@ func newMetrics(reg prometheus.Registerer, m *Mesh) *metrics {
 		messagesIn: messages.WithLabelValues("in"), messagesOut: messages.WithLabelValues("out"),
 		bytesIn: bytes.WithLabelValues("in"), bytesOut: bytes.WithLabelValues("out"),
 
-		dials:        vec("dials_total", "Attempts to connect to another node, by result.", "result"),
-		closedConns:  vec("ended_total", "Connections that ended, by reason.", "reason"),
-		calls:        vec("calls_total", "Requests to other nodes, by outcome: answered, refused by the other node, unreachable, unknown.", "method", "outcome"),
-		droppedSends: counter("sends_dropped_total", "One-way messages that were not queued: no connection, or no room."),
-		refused:      vec("refused_total", "Connections and requests of other nodes that were refused, by reason.", "reason"),
-		panics:       counter("panics_total", "Panics of handlers."),
+		dials:           vec("dials_total", "Attempts to connect to another node, by result.", "result"),
+		closedConns:     vec("ended_total", "Connections that ended, by reason.", "reason"),
+		outboundCalls:   vec("calls_total", "Requests to other nodes, by outcome: answered, refused by the other node, unreachable, unknown.", "method", "outcome"),
+		droppedSends:    counter("sends_dropped_total", "One-way messages that were not queued: no connection, or no room."),
+		rejectedInbound: vec("refused_total", "Connections and requests of other nodes that were refused, by reason.", "reason"),
+		handlerPanics:   counter("panics_total", "Panics of handlers."),
 	}
 }

@@ -12,21 +12,21 @@ import (
 
 // peer is another node as far as this one connects to it.
 type peer struct {
-	node string
+	nodeID string
 	// currentConn is the connection; nil, or one that has ended, means that there is none.
 	currentConn atomic.Pointer[conn]
 	// retryNow has room for one token; it ends a pause.
 	retryNow chan struct{}
 
-	mu         sync.Mutex
-	persistent bool
+	mu            sync.Mutex
+	keepConnected bool
 	// removed is set by Disconnect.
 	removed bool
-	// waiters counts the calls that wait for a connection.
-	waiters int
-	// attemptDone is closed and replaced when a dial ends. lastDialErr is the result of that dial.
-	attemptDone chan struct{}
-	lastDialErr error
+	// callsAwaitingConn counts the calls that wait for a connection.
+	callsAwaitingConn int
+	// dialAttemptDone is closed and replaced when a dial ends. lastDialErr is the result of that dial.
+	dialAttemptDone chan struct{}
+	lastDialErr     error
 }
 
 // skipBackoff ends the pause before the next attempt, if there is one.
@@ -41,16 +41,16 @@ func (p *peer) skipBackoff() {
 func (p *peer) connNeeded() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !p.removed && (p.persistent || p.waiters > 0)
+	return !p.removed && (p.keepConnected || p.callsAwaitingConn > 0)
 }
 
-// finishAttempt tells those who wait how an attempt ended.
-func (p *peer) finishAttempt(err error) {
+// finishDialAttempt tells those who wait how an attempt ended.
+func (p *peer) finishDialAttempt(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.lastDialErr = err
-	close(p.attemptDone)
-	p.attemptDone = make(chan struct{})
+	close(p.dialAttemptDone)
+	p.dialAttemptDone = make(chan struct{})
 }
 
 // conn returns the connection if it is open.
@@ -84,10 +84,10 @@ func (m *Mesh) getOrCreatePeer(node string) *peer {
 	if p := m.peers[node]; p != nil {
 		return p
 	}
-	p := &peer{node: node, retryNow: make(chan struct{}, 1), attemptDone: make(chan struct{})}
+	p := &peer{nodeID: node, retryNow: make(chan struct{}, 1), dialAttemptDone: make(chan struct{})}
 	m.peers[node] = p
-	if m.startPeer != nil {
-		m.startPeer(p)
+	if m.startReconnectLoop != nil {
+		m.startReconnectLoop(p)
 	}
 	return p
 }
@@ -100,7 +100,7 @@ func (m *Mesh) Connect(node string) {
 	}
 	p := m.getOrCreatePeer(node)
 	p.mu.Lock()
-	p.persistent = true
+	p.keepConnected = true
 	p.mu.Unlock()
 	p.skipBackoff()
 }
@@ -116,11 +116,11 @@ func (m *Mesh) Disconnect(node string) {
 		return
 	}
 	p.mu.Lock()
-	p.persistent, p.removed = false, true
+	p.keepConnected, p.removed = false, true
 	p.mu.Unlock()
 	p.skipBackoff()
 	if c := p.currentConn.Load(); c != nil {
-		c.fail(errIdle)
+		c.closeImmediately(errConnNotNeeded)
 	}
 }
 
@@ -159,15 +159,15 @@ func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 	p.mu.Lock()
 	if p.removed {
 		p.mu.Unlock()
-		return nil, unreachableError(node, errIdle)
+		return nil, unreachableError(node, errConnNotNeeded)
 	}
-	p.waiters++
-	attemptDone := p.attemptDone
+	p.callsAwaitingConn++
+	attemptDone := p.dialAttemptDone
 	p.mu.Unlock()
 	defer func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.waiters--
+		p.callsAwaitingConn--
 	}()
 	for {
 		// The attempt may have ended before it was known that this one waits.
@@ -178,13 +178,13 @@ func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 		select {
 		case <-attemptDone:
 		case <-m.stopped:
-			return nil, unreachableError(node, errStopped)
+			return nil, unreachableError(node, errMeshStopped)
 		case <-ctx.Done():
 			return nil, unreachableError(node, context.Cause(ctx))
 		}
 		p.mu.Lock()
 		err := p.lastDialErr
-		attemptDone = p.attemptDone
+		attemptDone = p.dialAttemptDone
 		p.mu.Unlock()
 		if err != nil {
 			return nil, unreachableError(node, err)
@@ -200,7 +200,7 @@ func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 	for {
 		for !p.connNeeded() {
 			if p.isRemoved() {
-				p.finishAttempt(errIdle)
+				p.finishDialAttempt(errConnNotNeeded)
 				return
 			}
 			select {
@@ -210,7 +210,7 @@ func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 			}
 		}
 		start := time.Now()
-		m.connect(ctx, p, epochs.next())
+		m.dialAndRunConn(ctx, p, epochs.next())
 		if ctx.Err() != nil {
 			return
 		}
@@ -224,13 +224,13 @@ func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 	}
 }
 
-// connect makes one attempt, and stays with the connection until it has ended.
-func (m *Mesh) connect(ctx context.Context, p *peer, e connEpoch) {
-	c, err := m.dial(ctx, p.node, e)
+// dialAndRunConn makes one attempt, and stays with the connection until it has ended.
+func (m *Mesh) dialAndRunConn(ctx context.Context, p *peer, e connEpoch) {
+	c, err := m.dial(ctx, p.nodeID, e)
 	if err != nil {
 		m.metrics.dials.WithLabelValues("failed").Inc()
-		m.log.DebugContext(ctx, "node not reached", obs.Node(p.node), obs.Err(err))
-		p.finishAttempt(err)
+		m.log.DebugContext(ctx, "node not reached", obs.Node(p.nodeID), obs.Err(err))
+		p.finishDialAttempt(err)
 		return
 	}
 	m.metrics.dials.WithLabelValues("connected").Inc()
@@ -239,17 +239,17 @@ func (m *Mesh) connect(ctx context.Context, p *peer, e connEpoch) {
 	c.keepOpen = p.connNeeded
 	p.currentConn.Store(c)
 	if p.isRemoved() {
-		c.fail(errIdle)
+		c.closeImmediately(errConnNotNeeded)
 	}
-	p.finishAttempt(nil)
-	m.log.InfoContext(ctx, "link made", obs.Node(p.node), obs.Addr(addrOf(c.netConn)))
+	p.finishDialAttempt(nil)
+	m.log.InfoContext(ctx, "link made", obs.Node(p.nodeID), obs.Addr(addrOf(c.netConn)))
 	for _, f := range m.onConnected {
-		_ = m.recoverPanic("OnUp", func() error { f(p.node); return nil })
+		_ = m.recoverPanic("OnUp", func() error { f(p.nodeID); return nil })
 	}
 	cause := c.run(ctx)
 	p.currentConn.Store(nil)
 	for _, f := range m.onDisconnected {
-		_ = m.recoverPanic("OnDown", func() error { f(p.node); return nil })
+		_ = m.recoverPanic("OnDown", func() error { f(p.nodeID); return nil })
 	}
 	m.logDisconnect(ctx, c, cause)
 }

@@ -9,20 +9,20 @@ import (
 
 // activeRequest is a request or stream of the other node that is under way here.
 type activeRequest struct {
-	cancel context.CancelCauseFunc
-	size   int
-	// credit is how much more the stream may send. It can go negative by one item. creditGranted is
+	cancel       context.CancelCauseFunc
+	requestBytes int
+	// streamCreditBytes is how much more the stream may send. It can go negative by one item. creditGranted is
 	// closed when the credit grows, and is nil if no sender is waiting. Both are guarded by
 	// conn.mu.
-	credit        int64
-	creditGranted chan struct{}
+	streamCreditBytes int64
+	creditGranted     chan struct{}
 }
 
 // handleRequest takes a message at the side that answers.
 func (c *conn) handleRequest(ctx context.Context, msg *message) error {
 	switch msg.Kind {
-	case kindSend:
-		c.mesh.handleSend(c.peerID, msg.Method, msg.Body)
+	case kindOneWay:
+		c.mesh.handleOneWayMessage(c.peerID, msg.Method, msg.Body)
 	case kindRequest, kindStreamOpen:
 		return c.startHandler(ctx, msg)
 	case kindCancel:
@@ -35,8 +35,8 @@ func (c *conn) handleRequest(ctx context.Context, msg *message) error {
 	case kindStreamCredit:
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if s := c.activeRequests[msg.ID]; s != nil && msg.Credit > 0 {
-			s.credit = min(s.credit+msg.Credit, maxCredit)
+		if s := c.activeRequests[msg.ID]; s != nil && msg.CreditBytes > 0 {
+			s.streamCreditBytes = min(s.streamCreditBytes+msg.CreditBytes, maxStreamCreditBytes)
 			if s.creditGranted != nil {
 				close(s.creditGranted)
 				s.creditGranted = nil
@@ -48,26 +48,26 @@ func (c *conn) handleRequest(ctx context.Context, msg *message) error {
 	return nil
 }
 
-// maxCredit bounds what the other side can claim to have room for.
-const maxCredit = 64 << 20
+// maxStreamCreditBytes bounds what the other side can claim to have room for.
+const maxStreamCreditBytes = 64 << 20
 
 // startHandler has a request or stream handled, or refuses it.
 func (c *conn) startHandler(ctx context.Context, msg *message) error {
 	m := c.mesh
 	call, stream := m.callHandlers[msg.Method], m.streamHandlers[msg.Method]
 	if msg.Kind == kindRequest && call == nil || msg.Kind == kindStreamOpen && stream == nil {
-		c.rejectRequest(msg, m.unknownMethod(msg.Method))
+		c.rejectRequest(msg, m.unknownMethodError(msg.Method))
 		return nil
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	s := &activeRequest{cancel: cancel, size: msg.size(), credit: min(msg.Credit, maxCredit)}
+	s := &activeRequest{cancel: cancel, requestBytes: msg.size(), streamCreditBytes: min(msg.CreditBytes, maxStreamCreditBytes)}
 	switch accepted, err := c.trackRequest(msg.ID, s); {
 	case err != nil:
 		cancel(nil)
 		return err
 	case !accepted:
 		cancel(nil)
-		m.metrics.refused.WithLabelValues("overloaded").Inc()
+		m.metrics.rejectedInbound.WithLabelValues("overloaded").Inc()
 		c.rejectRequest(msg, job.Errorf(job.Overloaded, "node_overloaded", "node %s has too many requests of node %s under way", m.cfg.NodeID, c.peerID).WithHint("try again in a second"))
 		return nil
 	}
@@ -89,11 +89,11 @@ func (c *conn) trackRequest(id uint64, s *activeRequest) (accepted bool, err err
 		return false, fmt.Errorf("%w: the id %d is used twice", errProtocolViolation, id)
 	}
 	cfg := &c.mesh.cfg
-	if c.closeErr != nil || len(c.activeRequests) >= cfg.MaxRequests || c.activeRequestBytes > 0 && c.activeRequestBytes+s.size > cfg.MaxRequestBytes {
+	if c.closeErr != nil || len(c.activeRequests) >= cfg.MaxActiveRequestsPerPeer || c.activeRequestBytes > 0 && c.activeRequestBytes+s.requestBytes > cfg.MaxActiveRequestBytes {
 		return false, nil
 	}
 	c.activeRequests[id] = s
-	c.activeRequestBytes += s.size
+	c.activeRequestBytes += s.requestBytes
 	return true, nil
 }
 
@@ -103,7 +103,7 @@ func (c *conn) untrackRequest(id uint64, s *activeRequest) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.activeRequests, id)
-	c.activeRequestBytes -= s.size
+	c.activeRequestBytes -= s.requestBytes
 }
 
 // rejectRequest answers what is not handled.
@@ -112,7 +112,7 @@ func (c *conn) rejectRequest(msg *message, cause error) {
 	if msg.Kind == kindStreamOpen {
 		k = kindStreamEnd
 	}
-	c.enqueueUrgent(message{Kind: k, ID: msg.ID, Err: toWireError(cause)})
+	c.enqueueBypassingLimit(message{Kind: k, ID: msg.ID, Err: toWireError(cause)})
 }
 
 // serveCall handles a request.
@@ -140,7 +140,7 @@ func (c *conn) serveStream(ctx context.Context, s *activeRequest, id uint64, met
 			if err := c.mesh.checkMessageSize(b); err != nil {
 				return err
 			}
-			if err := c.acquireCredit(ctx, s, int64(len(b)+messageOverhead)); err != nil {
+			if err := c.acquireCredit(ctx, s, int64(len(b)+messageOverheadBytes)); err != nil {
 				return err
 			}
 			_, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindStreamItem, ID: id, Body: b}})
@@ -161,8 +161,8 @@ func (c *conn) acquireCredit(ctx context.Context, s *activeRequest, n int64) err
 			c.mu.Unlock()
 			return context.Cause(ctx)
 		}
-		if s.credit > 0 {
-			s.credit -= n
+		if s.streamCreditBytes > 0 {
+			s.streamCreditBytes -= n
 			c.mu.Unlock()
 			return nil
 		}

@@ -14,8 +14,8 @@ func TestPeerThatDoesNotReadIsDisconnected(t *testing.T) {
 	near, far := net.Pipe()
 	defer func() { _ = far.Close() }()
 	c := newConn(a, "b", nil, near, false)
-	bound := max(a.cfg.MaxQueueBytes, minUrgentQueueLimit)
-	for n := 0; n <= bound/messageOverhead && c.closeErr == nil; n++ {
+	bound := max(a.cfg.MaxSendQueueBytes, minUrgentQueueLimitBytes)
+	for n := 0; n <= bound/messageOverheadBytes && c.closeErr == nil; n++ {
 		c.rejectRequest(&message{Kind: kindRequest, ID: 1}, job.ErrClosed)
 	}
 	if !errors.Is(c.closeErr, errPeerNotReading) || c.queuedBytes > bound {

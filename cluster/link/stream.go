@@ -9,9 +9,9 @@ import (
 
 // streamReader is a stream at the side that asked for it.
 type streamReader struct {
-	// window bounds what waits, in bytes, apart from one item.
-	window int
-	wake   chan struct{} // capacity 1
+	// windowBytes bounds what waits, in bytes, apart from one item.
+	windowBytes int
+	wake        chan struct{} // capacity 1
 
 	mu            sync.Mutex
 	items         [][]byte
@@ -24,11 +24,11 @@ type streamReader struct {
 func (r *streamReader) push(b []byte) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.bufferedBytes > r.window {
+	if r.bufferedBytes > r.windowBytes {
 		return fmt.Errorf("%w: a stream has more than its credit", errProtocolViolation)
 	}
 	r.items = append(r.items, b)
-	r.bufferedBytes += len(b) + messageOverhead
+	r.bufferedBytes += len(b) + messageOverheadBytes
 	r.signal()
 	return nil
 }
@@ -48,8 +48,8 @@ func (r *streamReader) signal() {
 	}
 }
 
-// next returns what has come. done means that it was all, with err.
-func (r *streamReader) next(spare [][]byte) (items [][]byte, done bool, err error) {
+// takeBufferedItems returns what has come. done means that it was all, with err.
+func (r *streamReader) takeBufferedItems(spare [][]byte) (items [][]byte, done bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	clear(spare)
@@ -61,11 +61,11 @@ func (r *streamReader) next(spare [][]byte) (items [][]byte, done bool, err erro
 func (r *streamReader) growWindow(n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.window += n
+	r.windowBytes += n
 }
 
-// release notes that n bytes were read.
-func (r *streamReader) release(n int) {
+// markBytesConsumed notes that n bytes were read.
+func (r *streamReader) markBytesConsumed(n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.bufferedBytes -= n
@@ -92,14 +92,14 @@ func (m *Mesh) Stream(ctx context.Context, node, method string, body []byte) ite
 			yield(nil, err)
 			return
 		}
-		c.stream(ctx, method, body, yield)
+		c.readStream(ctx, method, body, yield)
 	}
 }
 
 func (m *Mesh) streamLocal(ctx context.Context, method string, body []byte, yield func([]byte, error) bool) {
 	h := m.streamHandlers[method]
 	if h == nil {
-		yield(nil, m.unknownMethod(method))
+		yield(nil, m.unknownMethodError(method))
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -122,12 +122,12 @@ func (m *Mesh) streamLocal(ctx context.Context, method string, body []byte, yiel
 	}
 }
 
-func (c *conn) stream(ctx context.Context, method string, body []byte, yield func([]byte, error) bool) {
-	initialWindow := c.mesh.cfg.StreamWindow
+func (c *conn) readStream(ctx context.Context, method string, body []byte, yield func([]byte, error) bool) {
+	initialWindow := c.mesh.cfg.StreamWindowBytes
 	window := initialWindow
-	r := &streamReader{window: window, wake: make(chan struct{}, 1)}
+	r := &streamReader{windowBytes: window, wake: make(chan struct{}, 1)}
 	defer func() { c.mesh.extraWindowBytes.Add(int64(initialWindow - window)) }()
-	id, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindStreamOpen, Method: method, Body: body, Credit: int64(window)}, stream: r})
+	id, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindStreamOpen, Method: method, Body: body, CreditBytes: int64(window)}, stream: r})
 	if err != nil {
 		yield(nil, unreachableError(c.peerID, err))
 		return
@@ -138,7 +138,7 @@ func (c *conn) stream(ctx context.Context, method string, body []byte, yield fun
 	read, received, waited := 0, false, false
 	for {
 		var done bool
-		if items, done, err = r.next(items); done {
+		if items, done, err = r.takeBufferedItems(items); done {
 			if err != nil {
 				yield(nil, err)
 			}
@@ -152,8 +152,8 @@ func (c *conn) stream(ctx context.Context, method string, body []byte, yield fun
 			if !yield(b, nil) {
 				return
 			}
-			n := len(b) + messageOverhead
-			r.release(n)
+			n := len(b) + messageOverheadBytes
+			r.markBytesConsumed(n)
 			received = true
 			if read += n; read < initialWindow/2 {
 				continue
@@ -163,7 +163,7 @@ func (c *conn) stream(ctx context.Context, method string, body []byte, yield fun
 				r.growWindow(more)
 				read += more
 			}
-			c.enqueueUrgent(message{Kind: kindStreamCredit, ID: id, Credit: int64(read)})
+			c.enqueueBypassingLimit(message{Kind: kindStreamCredit, ID: id, CreditBytes: int64(read)})
 			read, waited = 0, false
 		}
 		if len(items) > 0 {
@@ -181,7 +181,7 @@ func (c *conn) stream(ctx context.Context, method string, body []byte, yield fun
 
 // reserveExtraWindow reports whether the window of a stream may grow by n bytes.
 func (m *Mesh) reserveExtraWindow(n int) bool {
-	if m.extraWindowBytes.Add(int64(n)) <= int64(m.cfg.ExtraStreamWindow) {
+	if m.extraWindowBytes.Add(int64(n)) <= int64(m.cfg.MaxExtraWindowBytes) {
 		return true
 	}
 	m.extraWindowBytes.Add(int64(-n))
@@ -191,10 +191,10 @@ func (m *Mesh) reserveExtraWindow(n int) bool {
 // cancelStream ends a stream that the reader has left.
 func (c *conn) cancelStream(id uint64) {
 	c.mu.Lock()
-	open := c.streams[id] != nil
-	delete(c.streams, id)
+	open := c.streamReaders[id] != nil
+	delete(c.streamReaders, id)
 	c.mu.Unlock()
 	if open { // it has not ended by itself
-		c.enqueueUrgent(message{Kind: kindCancel, ID: id})
+		c.enqueueBypassingLimit(message{Kind: kindCancel, ID: id})
 	}
 }

@@ -190,7 +190,7 @@ func TestStreamCancellation(t *testing.T) {
 // TestOverload has more requests under way than are allowed.
 func TestOverload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := newMeshPair(t, func(c *Config) { c.MaxRequests = 10; c.MaxRequestBytes = 10_000 })
+		_, a, b := newMeshPair(t, func(c *Config) { c.MaxActiveRequestsPerPeer = 10; c.MaxActiveRequestBytes = 10_000 })
 		free := make(chan struct{})
 		b.Handle("wait", func(context.Context, string, []byte) ([]byte, error) { <-free; return nil, nil })
 		runMesh(t, a)

@@ -38,13 +38,13 @@ type connEpoch struct {
 
 // epochCounter counts the connections that this process makes.
 type epochCounter struct {
-	process string
-	count   atomic.Uint64
+	processID string
+	count     atomic.Uint64
 }
 
-func newEpochCounter() *epochCounter { return &epochCounter{process: rand.Text()} }
+func newEpochCounter() *epochCounter { return &epochCounter{processID: rand.Text()} }
 
-func (e *epochCounter) next() connEpoch { return connEpoch{e.process, e.count.Add(1)} }
+func (e *epochCounter) next() connEpoch { return connEpoch{e.processID, e.count.Add(1)} }
 
 func (e connEpoch) String() string { return e.processID + "-" + strconv.FormatUint(e.seq, 10) }
 
@@ -186,7 +186,7 @@ func (m *Mesh) acceptLoop(ctx context.Context) error {
 // upgrade makes a WebSocket of a request; nil when it was refused.
 func (m *Mesh) upgrade(w http.ResponseWriter, r *http.Request, nc net.Conn) *inboundConn {
 	reject := func(status int, label, msg string) *inboundConn {
-		m.metrics.refused.WithLabelValues(label).Inc()
+		m.metrics.rejectedInbound.WithLabelValues(label).Inc()
 		http.Error(w, msg, status)
 		return nil
 	}
@@ -206,12 +206,12 @@ func (m *Mesh) upgrade(w http.ResponseWriter, r *http.Request, nc net.Conn) *inb
 		CompressionMode: websocket.CompressionDisabled,
 	})
 	if err != nil {
-		m.metrics.refused.WithLabelValues("handshake").Inc()
+		m.metrics.rejectedInbound.WithLabelValues("handshake").Inc()
 		m.log.DebugContext(r.Context(), "link refused", obs.Node(node), obs.Err(err))
 		return nil
 	}
 	if ws.Subprotocol() != subprotocol {
-		m.metrics.refused.WithLabelValues("handshake").Inc()
+		m.metrics.rejectedInbound.WithLabelValues("handshake").Inc()
 		_ = ws.Close(websocket.StatusPolicyViolation, "this node speaks "+subprotocol)
 		return nil
 	}

@@ -20,7 +20,7 @@ type Cache struct {
 	mu          sync.RWMutex
 	entries     [maxCachedEntries]*raft.Log // by index
 	oldestIndex uint64
-	bytes       int
+	cachedBytes int
 }
 
 var (
@@ -56,8 +56,8 @@ func (c *Cache) StoreLogs(logs []*raft.Log) error {
 	for _, l := range logs {
 		c.evict(l.Index)
 		c.entries[l.Index%maxCachedEntries] = l
-		c.bytes += len(l.Data)
-		for c.oldestIndex = max(c.oldestIndex, l.Index-min(l.Index, maxCachedEntries-1)); c.bytes > c.maxBytes && c.oldestIndex < l.Index; c.oldestIndex++ {
+		c.cachedBytes += len(l.Data)
+		for c.oldestIndex = max(c.oldestIndex, l.Index-min(l.Index, maxCachedEntries-1)); c.cachedBytes > c.maxBytes && c.oldestIndex < l.Index; c.oldestIndex++ {
 			c.evict(c.oldestIndex)
 		}
 	}
@@ -67,7 +67,7 @@ func (c *Cache) StoreLogs(logs []*raft.Log) error {
 // evict empties the place of an entry; c.mu is held.
 func (c *Cache) evict(index uint64) {
 	if old := c.entries[index%maxCachedEntries]; old != nil {
-		c.bytes -= len(old.Data)
+		c.cachedBytes -= len(old.Data)
 		c.entries[index%maxCachedEntries] = nil
 	}
 }
@@ -76,7 +76,7 @@ func (c *Cache) evict(index uint64) {
 func (c *Cache) DeleteRange(low, high uint64) error {
 	c.mu.Lock()
 	clear(c.entries[:])
-	c.bytes, c.oldestIndex = 0, 0
+	c.cachedBytes, c.oldestIndex = 0, 0
 	c.mu.Unlock()
 	return c.Store.DeleteRange(low, high)
 }

@@ -7,7 +7,7 @@ import (
 )
 
 func TestCacheIsBoundedInBytes(t *testing.T) {
-	c := NewCache(testStore(t, 0), 1000)
+	c := NewCache(newStoreWithEntries(t, 0), 1000)
 	var logs []*raft.Log
 	for i := range uint64(300) {
 		logs = append(logs, &raft.Log{Index: i + 1, Term: 1, Data: make([]byte, 90+i%3)})
@@ -20,8 +20,8 @@ func TestCacheIsBoundedInBytes(t *testing.T) {
 				sum, count = sum+len(l.Data), count+1
 			}
 		}
-		if sum != c.bytes || sum > 1000 && count > 1 || count == 0 {
-			t.Fatalf("up to %d: %d entries of %d bytes, %d counted", last, count, sum, c.bytes)
+		if sum != c.cachedBytes || sum > 1000 && count > 1 || count == 0 {
+			t.Fatalf("up to %d: %d entries of %d bytes, %d counted", last, count, sum, c.cachedBytes)
 		}
 		for i := last - min(last-1, 70); i <= last; i++ {
 			var l raft.Log

@@ -33,7 +33,7 @@ func checkBoltFile(path string) (err error) {
 	if info.Size() < minBoltFileBytes {
 		return fmt.Errorf("%w: it has only %d bytes", errCorruptFile, info.Size())
 	}
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: openTimeout})
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: fileLockTimeout})
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func checkBoltFile(path string) (err error) {
 		if tx.Size() > info.Size() {
 			return fmt.Errorf("%w: it was cut to %d of %d bytes", errCorruptFile, info.Size(), tx.Size())
 		}
-		return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error { return scanBucket(b) })
+		return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error { return checkBucketIntegrity(b) })
 	})
 }
 
@@ -51,8 +51,8 @@ const minBoltFileBytes = 4 * 4096
 
 var errCorruptFile = errors.New("the file is damaged")
 
-// scanBucket touches every page of a bucket, and checks that its keys are in order.
-func scanBucket(b *bbolt.Bucket) error {
+// checkBucketIntegrity touches every page of a bucket, and checks that its keys are in order.
+func checkBucketIntegrity(b *bbolt.Bucket) error {
 	var before []byte
 	var last byte
 	c := b.Cursor()

@@ -17,8 +17,8 @@ import (
 const (
 	// FileName is the name of the file that holds the log.
 	FileName = "raft.db"
-	// openTimeout is how long to wait for another process to let go of the folder.
-	openTimeout = time.Second
+	// fileLockTimeout is how long to wait for another process to let go of the folder.
+	fileLockTimeout = time.Second
 )
 
 // CorruptionError reports that the content of a log cannot be read. It gives no advice, because the
@@ -55,14 +55,14 @@ func Open(dir string) (Backend, error) {
 	case err != nil && !isErrno && !errors.Is(err, errLegacyJournal):
 		return nil, &CorruptionError{fmt.Errorf("the log %s is damaged (%w)", path, err)}
 	case err != nil:
-		return nil, withDiskFullHint(fmt.Errorf("open the log %s: %w", path, err))
+		return nil, withStorageHint(fmt.Errorf("open the log %s: %w", path, err))
 	}
 	return log, nil
 }
 
 // Paths returns the files of the log in dir.
 func Paths(dir string) []string {
-	return []string{filepath.Join(dir, FileName), filepath.Join(dir, journalFiles[0]), filepath.Join(dir, journalFiles[1])}
+	return []string{filepath.Join(dir, FileName), filepath.Join(dir, journalFileNames[0]), filepath.Join(dir, journalFileNames[1])}
 }
 
 // FileSize is the size of the log's file in dir; zero when there is none.
@@ -81,7 +81,7 @@ func openBolt(path string) (*raftboltdb.BoltStore, error) {
 	return raftboltdb.New(raftboltdb.Options{
 		Path: path,
 		BoltOptions: &bbolt.Options{
-			Timeout:        openTimeout,
+			Timeout:        fileLockTimeout,
 			NoFreelistSync: true, // a commit writes what changed, not the list of all free pages
 			FreelistType:   bbolt.FreelistMapType,
 		},

@@ -36,8 +36,8 @@ const (
 	flushThresholdBytes = 1 << 20
 )
 
-// journalFiles are the names of the files, beside FileName.
-var journalFiles = [2]string{"journal-0", "journal-1"}
+// journalFileNames are the names of the files, beside FileName.
+var journalFileNames = [2]string{"journal-0", "journal-1"}
 
 // journal is a Backend that writes entries to a journal before another one has them.
 type journal struct {
@@ -48,26 +48,26 @@ type journal struct {
 	// the files; in this order.
 	flushMu, writeMu sync.Mutex
 	activeFile       int // which file takes records
-	offset           int64
-	salt             salt // of the current generation of that file
-	buffer           []byte
+	nextRecordOffset int64
+	activeFileSalt   salt // of the current generation of that file
+	encodeBuf        []byte
 
 	// mu guards what follows. It is held for moments, but for reading where the log begins.
-	mu           sync.RWMutex
-	pending      []*raft.Log // not moved yet, by index, without a gap
-	pendingBytes int
-	flushErr     error // why they could not be moved
+	mu               sync.RWMutex
+	unflushedEntries []*raft.Log // not moved yet, by index, without a gap
+	unflushedBytes   int
+	flushErr         error // why they could not be moved
 
-	wake, flushNow chan struct{} // capacity 1
-	stop, done     chan struct{}
+	entriesAdded, flushNow chan struct{} // capacity 1
+	stop, done             chan struct{}
 }
 
 // openJournal opens the journal in dir and replays into log the entries that log lacks.
 func openJournal(dir string, log Backend) (_ *journal, err error) {
 	signal := func() chan struct{} { return make(chan struct{}, 1) }
 	j := &journal{
-		Backend: log, offset: journalPageBytes,
-		wake: signal(), flushNow: signal(), stop: make(chan struct{}), done: make(chan struct{}),
+		Backend: log, nextRecordOffset: journalPageBytes,
+		entriesAdded: signal(), flushNow: signal(), stop: make(chan struct{}), done: make(chan struct{}),
 	}
 	defer func() {
 		if err != nil {
@@ -78,7 +78,7 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 		return nil, err
 	}
 	var contents [2][]byte
-	for i, name := range journalFiles {
+	for i, name := range journalFileNames {
 		if j.files[i], err = os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_RDWR, 0o600); err != nil {
 			return nil, err
 		}
@@ -99,7 +99,7 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 		err = log.StoreLogs(missing)
 	}
 	if err == nil {
-		err = j.reset()
+		err = j.invalidateAllRecords()
 	}
 	if err == nil {
 		err = log.SetUint64(keyJournalInUse, 1)
@@ -124,7 +124,7 @@ func checkJournalExists(dir string, log Backend) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range journalFiles {
+	for _, name := range journalFileNames {
 		info, err := os.Stat(filepath.Join(dir, name))
 		if errors.Is(err, os.ErrNotExist) || err == nil && info.Size() < 2*journalPageBytes { // see invalidateAllRecords
 			return fmt.Errorf("%s is missing or truncated, and the node was not shut down cleanly", name)
@@ -139,7 +139,7 @@ func checkJournalExists(dir string, log Backend) error {
 // moveJournalAside renames the journal files in dir, if there are any. They may hold the only copy
 // of the last acknowledged entries.
 func moveJournalAside(dir string) error {
-	for _, name := range journalFiles {
+	for _, name := range journalFileNames {
 		if _, err := atomicfs.MoveAside(filepath.Join(dir, name)); err != nil {
 			return err
 		}
@@ -154,7 +154,7 @@ func (j *journal) flushLoop() {
 		select {
 		case <-j.stop:
 			return
-		case <-j.wake:
+		case <-j.entriesAdded:
 		}
 		select {
 		case <-j.stop:
@@ -173,18 +173,18 @@ func (j *journal) rotateAndFlush() error {
 	j.flushMu.Lock()
 	defer j.flushMu.Unlock()
 	j.writeMu.Lock()
-	if j.offset > journalPageBytes {
+	if j.nextRecordOffset > journalPageBytes {
 		// What the other file has was moved the last time.
-		j.activeFile, j.offset = 1-j.activeFile, journalPageBytes
+		j.activeFile, j.nextRecordOffset = 1-j.activeFile, journalPageBytes
 	}
 	j.writeMu.Unlock()
-	return j.flushPending()
+	return j.flushToBackend()
 }
 
-// flushPending brings all entries that are pending into the log; flushMu is held.
-func (j *journal) flushPending() error {
+// flushToBackend brings all entries that are pending into the log; flushMu is held.
+func (j *journal) flushToBackend() error {
 	j.mu.Lock()
-	logs, err := j.pending, j.flushErr
+	logs, err := j.unflushedEntries, j.flushErr
 	j.mu.Unlock()
 	if err != nil || len(logs) == 0 {
 		return err
@@ -197,9 +197,9 @@ func (j *journal) flushPending() error {
 		return err
 	}
 	for _, l := range logs {
-		j.pendingBytes -= len(l.Data)
+		j.unflushedBytes -= len(l.Data)
 	}
-	j.pending = append([]*raft.Log(nil), j.pending[len(logs):]...)
+	j.unflushedEntries = append([]*raft.Log(nil), j.unflushedEntries[len(logs):]...)
 	return nil
 }
 
@@ -211,13 +211,13 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()
 	// The buffer starts with a header page, which is written with the first record of a generation.
-	j.buffer = appendRecord(append(j.buffer[:0], make([]byte, journalPageBytes)...), logs)
-	header, record := j.buffer[:journalPageBytes], j.buffer[journalPageBytes:]
+	j.encodeBuf = appendRecord(append(j.encodeBuf[:0], make([]byte, journalPageBytes)...), logs)
+	header, record := j.encodeBuf[:journalPageBytes], j.encodeBuf[journalPageBytes:]
 	size := int64(len(record))
-	if cap(j.buffer) > maxJournalFileBytes {
-		defer func() { j.buffer = nil }()
+	if cap(j.encodeBuf) > maxJournalFileBytes {
+		defer func() { j.encodeBuf = nil }()
 	}
-	for j.offset+size > maxJournalFileBytes {
+	for j.nextRecordOffset+size > maxJournalFileBytes {
 		j.writeMu.Unlock()
 		err := j.rotateAndFlush()
 		if err == nil && journalPageBytes+size > maxJournalFileBytes {
@@ -230,18 +230,18 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 			return err
 		}
 	}
-	data, offset := record, j.offset
-	if j.offset == journalPageBytes {
-		j.salt = newSalt()
-		copy(header, j.salt.prefix)
-		data, offset = j.buffer, 0
+	data, offset := record, j.nextRecordOffset
+	if j.nextRecordOffset == journalPageBytes {
+		j.activeFileSalt = newSalt()
+		copy(header, j.activeFileSalt.magicAndSalt)
+		data, offset = j.encodeBuf, 0
 	}
-	j.salt.sealRecord(record, j.offset)
+	j.activeFileSalt.sealRecord(record, j.nextRecordOffset)
 	if err := writeSync(j.files[j.activeFile], data, offset); err != nil {
 		return err
 	}
-	j.offset += size
-	return j.addPending(logs)
+	j.nextRecordOffset += size
+	return j.addUnflushed(logs)
 }
 
 func writeSync(f *os.File, data []byte, offset int64) error {
@@ -251,16 +251,16 @@ func writeSync(f *os.File, data []byte, offset int64) error {
 	return datasync(f)
 }
 
-// addPending notes entries that are in the journal.
-func (j *journal) addPending(logs []*raft.Log) error {
+// addUnflushed notes entries that are in the journal.
+func (j *journal) addUnflushed(logs []*raft.Log) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.pending = append(j.pending, logs...)
+	j.unflushedEntries = append(j.unflushedEntries, logs...)
 	for _, l := range logs {
-		j.pendingBytes += len(l.Data)
+		j.unflushedBytes += len(l.Data)
 	}
-	trySignal(j.wake)
-	if j.pendingBytes >= flushThresholdBytes {
+	trySignal(j.entriesAdded)
+	if j.unflushedBytes >= flushThresholdBytes {
 		trySignal(j.flushNow)
 	}
 	return j.flushErr
@@ -276,8 +276,8 @@ func trySignal(c chan struct{}) {
 // GetLog implements raft.LogStore.
 func (j *journal) GetLog(index uint64, l *raft.Log) error {
 	j.mu.RLock()
-	if n := len(j.pending); n > 0 && index >= j.pending[0].Index && index <= j.pending[n-1].Index {
-		*l = *j.pending[index-j.pending[0].Index]
+	if n := len(j.unflushedEntries); n > 0 && index >= j.unflushedEntries[0].Index && index <= j.unflushedEntries[n-1].Index {
+		*l = *j.unflushedEntries[index-j.unflushedEntries[0].Index]
 		j.mu.RUnlock()
 		return nil
 	}
@@ -290,8 +290,8 @@ func (j *journal) FirstIndex() (uint64, error) {
 	j.mu.RLock() // keeps a flush from removing unflushedEntries in the meantime
 	defer j.mu.RUnlock()
 	first, err := j.Backend.FirstIndex()
-	if err == nil && first == 0 && len(j.pending) > 0 {
-		first = j.pending[0].Index
+	if err == nil && first == 0 && len(j.unflushedEntries) > 0 {
+		first = j.unflushedEntries[0].Index
 	}
 	return first, err
 }
@@ -300,8 +300,8 @@ func (j *journal) FirstIndex() (uint64, error) {
 func (j *journal) LastIndex() (uint64, error) {
 	j.mu.RLock()
 	defer j.mu.RUnlock()
-	if n := len(j.pending); n > 0 {
-		return j.pending[n-1].Index, nil
+	if n := len(j.unflushedEntries); n > 0 {
+		return j.unflushedEntries[n-1].Index, nil
 	}
 	return j.Backend.LastIndex()
 }
@@ -311,7 +311,7 @@ func (j *journal) LastIndex() (uint64, error) {
 func (j *journal) DeleteRange(low, high uint64) error {
 	j.mu.RLock()
 	// Recovery uses the last entry in bolt to skip stale records, so that entry must remain.
-	old := len(j.pending) > 0 && high+1 < j.pending[0].Index
+	old := len(j.unflushedEntries) > 0 && high+1 < j.unflushedEntries[0].Index
 	j.mu.RUnlock()
 	if old {
 		return j.Backend.DeleteRange(low, high)
@@ -320,12 +320,12 @@ func (j *journal) DeleteRange(low, high uint64) error {
 	defer j.flushMu.Unlock()
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()
-	if err := j.flushPending(); err != nil {
+	if err := j.flushToBackend(); err != nil {
 		return err
 	}
 	last, err := j.Backend.LastIndex()
 	if err == nil && high >= last {
-		err = j.reset()
+		err = j.invalidateAllRecords()
 	}
 	if err != nil {
 		return err
@@ -333,10 +333,10 @@ func (j *journal) DeleteRange(low, high uint64) error {
 	return j.Backend.DeleteRange(low, high)
 }
 
-// reset invalidates all records by overwriting both copies of each file's salt. The caller
+// invalidateAllRecords invalidates all records by overwriting both copies of each file's salt. The caller
 // ensures that no entries are pending and no write is in progress.
-func (j *journal) reset() error {
-	pages, prefix := make([]byte, 2*journalPageBytes), newSalt().prefix
+func (j *journal) invalidateAllRecords() error {
+	pages, prefix := make([]byte, 2*journalPageBytes), newSalt().magicAndSalt
 	copy(pages, prefix)
 	copy(pages[journalPageBytes:], prefix)
 	// The first file goes last: in the legacy format, its header invalidates records in both.
@@ -345,7 +345,7 @@ func (j *journal) reset() error {
 			return err
 		}
 	}
-	j.activeFile, j.offset = 0, journalPageBytes
+	j.activeFile, j.nextRecordOffset = 0, journalPageBytes
 	return nil
 }
 

@@ -29,8 +29,8 @@ import (
 // as the complete write, whatever the salt.
 const (
 	journalMagic      = "orj2"
-	prefixBytes       = len(journalMagic) + 16
-	recordHeaderBytes = prefixBytes + 8
+	magicAndSaltBytes = len(journalMagic) + 16
+	recordHeaderBytes = magicAndSaltBytes + 8
 	checksumBytes     = 16
 )
 
@@ -38,19 +38,19 @@ var byteOrder = binary.LittleEndian
 
 // salt identifies one generation of a journal file and computes its checksums.
 type salt struct {
-	prefix []byte // the magic and the salt
-	gmac   cipher.AEAD
+	magicAndSalt []byte // the magic and the salt
+	gmac         cipher.AEAD
 }
 
 func newSalt() salt {
-	prefix := make([]byte, prefixBytes)
+	prefix := make([]byte, magicAndSaltBytes)
 	_, _ = rand.Read(prefix) // never fails
 	copy(prefix, journalMagic)
 	return saltFromPrefix(prefix)
 }
 
 func saltFromPrefix(prefix []byte) salt {
-	block, err := aes.NewCipher(prefix[len(journalMagic):prefixBytes])
+	block, err := aes.NewCipher(prefix[len(journalMagic):magicAndSaltBytes])
 	if err != nil {
 		panic(err) // the key size is constant
 	}
@@ -58,7 +58,7 @@ func saltFromPrefix(prefix []byte) salt {
 	if err != nil {
 		panic(err) // the block size is constant
 	}
-	return salt{prefix: prefix[:prefixBytes], gmac: gmac}
+	return salt{magicAndSalt: prefix[:magicAndSaltBytes], gmac: gmac}
 }
 
 func (s salt) checksum(data []byte, offset int64) []byte {
@@ -69,8 +69,8 @@ func (s salt) checksum(data []byte, offset int64) []byte {
 
 // sealRecord writes the salt and the checksum into a record that will be stored at offset.
 func (s salt) sealRecord(record []byte, offset int64) {
-	copy(record, s.prefix)
-	end := recordHeaderBytes + int(byteOrder.Uint32(record[prefixBytes:]))
+	copy(record, s.magicAndSalt)
+	end := recordHeaderBytes + int(byteOrder.Uint32(record[magicAndSaltBytes:]))
 	copy(record[end:], s.checksum(record[:end], offset))
 }
 
@@ -78,16 +78,16 @@ func (s salt) sealRecord(record []byte, offset int64) {
 // unless a complete record of this generation starts there.
 func (s salt) verifyRecord(file []byte, offset int) (body []byte, entries int, ok bool) {
 	b := file[offset:]
-	if len(b) < recordHeaderBytes+checksumBytes || !bytes.HasPrefix(b, s.prefix) {
+	if len(b) < recordHeaderBytes+checksumBytes || !bytes.HasPrefix(b, s.magicAndSalt) {
 		return nil, 0, false
 	}
-	size := byteOrder.Uint32(b[prefixBytes:])
+	size := byteOrder.Uint32(b[magicAndSaltBytes:])
 	if int64(size) > int64(len(b)-recordHeaderBytes-checksumBytes) {
 		return nil, 0, false
 	}
 	end := recordHeaderBytes + int(size)
 	ok = bytes.HasPrefix(b[end:], s.checksum(b[:end], int64(offset)))
-	return b[recordHeaderBytes:end], int(byteOrder.Uint32(b[prefixBytes+4:])), ok
+	return b[recordHeaderBytes:end], int(byteOrder.Uint32(b[magicAndSaltBytes+4:])), ok
 }
 
 // appendRecord appends an unsealed record to b, whose length is a multiple of journalPageBytes.
@@ -108,8 +108,8 @@ func appendRecord(b []byte, logs []*raft.Log) []byte {
 		b = binary.AppendUvarint(b, uint64(len(l.Extensions)))
 		b = append(b, l.Extensions...)
 	}
-	byteOrder.PutUint32(b[start+prefixBytes:], uint32(len(b)-start-recordHeaderBytes)) //nolint:gosec // larger records bypass the journal
-	byteOrder.PutUint32(b[start+prefixBytes+4:], uint32(len(logs)))                    //nolint:gosec // a length
+	byteOrder.PutUint32(b[start+magicAndSaltBytes:], uint32(len(b)-start-recordHeaderBytes)) //nolint:gosec // larger records bypass the journal
+	byteOrder.PutUint32(b[start+magicAndSaltBytes+4:], uint32(len(logs)))                    //nolint:gosec // a length
 	padded := (len(b) + checksumBytes + journalPageBytes - 1) / journalPageBytes * journalPageBytes
 	return append(b, make([]byte, padded-len(b))...)
 }
@@ -123,7 +123,7 @@ func recoverEntries(files [2][]byte, last uint64) ([]*raft.Log, error) {
 	}
 	var missing []*raft.Log
 	for _, file := range files {
-		logs, err := scanFile(file)
+		logs, err := readValidJournalEntries(file)
 		if err != nil {
 			return nil, err
 		}
@@ -139,13 +139,13 @@ func recoverEntries(files [2][]byte, last uint64) ([]*raft.Log, error) {
 	return missing, nil
 }
 
-// scanFile returns the entries of all valid records in a journal file.
-func scanFile(file []byte) ([]*raft.Log, error) {
+// readValidJournalEntries returns the entries of all valid records in a journal file.
+func readValidJournalEntries(file []byte) ([]*raft.Log, error) {
 	// Only the header and the start of the first record never hold payload bytes. Reading the
 	// salt from both means that damage to one of them cannot hide the other records.
 	var salts []salt
 	for _, offset := range []int{0, journalPageBytes} {
-		if len(file) >= offset+prefixBytes && bytes.HasPrefix(file[offset:], []byte(journalMagic)) {
+		if len(file) >= offset+magicAndSaltBytes && bytes.HasPrefix(file[offset:], []byte(journalMagic)) {
 			salts = append(salts, saltFromPrefix(file[offset:]))
 		}
 	}

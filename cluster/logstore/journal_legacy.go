@@ -14,9 +14,9 @@ import (
 //
 // The first file may start with an empty record that holds the lowest valid sequence number.
 const (
-	legacyHeaderBytes = 28
-	legacyRecordMagic = "orrj"
-	legacyFloorMagic  = "orrf"
+	legacyHeaderBytes      = 28
+	legacyRecordMagic      = "orrj"
+	legacyMinSequenceMagic = "orrf"
 )
 
 var errLegacyJournal = errors.New("the journal was written by an older version that did not shut down cleanly, and it holds entries that are not in the log yet; " +
@@ -24,7 +24,7 @@ var errLegacyJournal = errors.New("the journal was written by an older version t
 
 // checkLegacyJournal returns errLegacyJournal if the files hold legacy records after index last.
 func checkLegacyJournal(files [2][]byte, last uint64) error {
-	floor, _, _ := readLegacyRecord(files[0], legacyFloorMagic)
+	floor, _, _ := readLegacyRecord(files[0], legacyMinSequenceMagic)
 	for _, file := range files {
 		// The current records are consecutive from the start of the file. The rest is stale.
 		for offset, next := journalPageBytes, uint64(0); offset < len(file); {

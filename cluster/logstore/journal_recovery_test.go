@@ -16,7 +16,7 @@ import (
 // legacyRecord encodes a record in the unsalted format, padded to a page.
 func legacyRecord(magic string, seq uint64, logs []*raft.Log) []byte {
 	current := appendRecord(nil, logs)
-	body := current[recordHeaderBytes:][:byteOrder.Uint32(current[prefixBytes:])]
+	body := current[recordHeaderBytes:][:byteOrder.Uint32(current[magicAndSaltBytes:])]
 	b := byteOrder.AppendUint64(append([]byte(magic), 0, 0, 0, 0), seq)
 	b = byteOrder.AppendUint32(byteOrder.AppendUint64(b, uint64(len(body))), uint32(len(logs)))
 	b = append(b, body...)
@@ -26,7 +26,7 @@ func legacyRecord(magic string, seq uint64, logs []*raft.Log) []byte {
 
 func readJournal(t *testing.T, dir string) (files [2][]byte) {
 	t.Helper()
-	for i, name := range journalFiles {
+	for i, name := range journalFileNames {
 		var err error
 		if files[i], err = os.ReadFile(filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
@@ -37,7 +37,7 @@ func readJournal(t *testing.T, dir string) (files [2][]byte) {
 
 func writeJournal(t *testing.T, dir string, files [2][]byte) {
 	t.Helper()
-	for i, name := range journalFiles {
+	for i, name := range journalFileNames {
 		if err := os.WriteFile(filepath.Join(dir, name), files[i], 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -60,9 +60,9 @@ func entryWithForgedRecords(r *rand.Rand, j *journal, index, term uint64, staleS
 		case kind == 0:
 			record = legacyRecord(legacyRecordMagic, r.Uint64(), forged)
 		case kind == 1 && len(staleSalts) > 0:
-			staleSalts[r.IntN(len(staleSalts))].sealRecord(record, j.offset+int64(page))
+			staleSalts[r.IntN(len(staleSalts))].sealRecord(record, j.nextRecordOffset+int64(page))
 		default:
-			saltFromPrefix(append([]byte(journalMagic), make([]byte, 16)...)).sealRecord(record, j.offset+int64(page))
+			saltFromPrefix(append([]byte(journalMagic), make([]byte, 16)...)).sealRecord(record, j.nextRecordOffset+int64(page))
 		}
 		copy(l.Data[page-start:], record)
 	}
@@ -119,10 +119,10 @@ func FuzzJournalRecovery(f *testing.F) {
 				// The two newest salts may still be current, and a client cannot know those.
 				l = entryWithForgedRecords(r, j, index, term, salts[:max(len(salts)-2, 0)], filler)
 			}
-			first := j.offset == journalPageBytes
+			first := j.nextRecordOffset == journalPageBytes
 			mustStore(t, j, []*raft.Log{l})
 			if first {
-				salts = append(salts, j.salt)
+				salts = append(salts, j.activeFileSalt)
 			}
 			want, index = append(want, l), index+1
 		}
@@ -193,7 +193,7 @@ func TestJournalSaltChangesWithEachGeneration(t *testing.T) {
 	seen := map[string]bool{}
 	for i := range uint64(4) {
 		mustStore(t, j, makeEntries(1, i+1, i+1, 10))
-		seen[string(readJournal(t, dir)[j.activeFile][:prefixBytes])] = true
+		seen[string(readJournal(t, dir)[j.activeFile][:magicAndSaltBytes])] = true
 		if err := j.rotateAndFlush(); err != nil {
 			t.Fatal(err)
 		}
@@ -238,7 +238,7 @@ func TestLegacyJournal(t *testing.T) {
 			if err := j.Close(); err != nil {
 				t.Fatal(err)
 			}
-			files := [2][]byte{legacyRecord(legacyFloorMagic, tt.floor, nil), append(make([]byte, journalPageBytes), slices.Concat(tt.records...)...)}
+			files := [2][]byte{legacyRecord(legacyMinSequenceMagic, tt.floor, nil), append(make([]byte, journalPageBytes), slices.Concat(tt.records...)...)}
 			writeJournal(t, dir, files)
 			log, err := Open(dir)
 			if !errors.Is(err, tt.want) {
@@ -260,7 +260,7 @@ func TestLostJournalIsDetectedAfterCrash(t *testing.T) {
 		"deleted": os.Remove,
 		"emptied": func(path string) error { return os.Truncate(path, 0) },
 	} {
-		for _, file := range journalFiles {
+		for _, file := range journalFileNames {
 			dir := t.TempDir()
 			j := openLog(t, dir)
 			mustStore(t, j, makeEntries(1, 1, 3, 10))

@@ -23,21 +23,21 @@ var (
 	KeyNodeID = []byte("OrreryNode")
 	// KeyWasMember is set as soon as this node has seen itself among the members.
 	KeyWasMember = []byte("OrreryMember")
-	// KeyRemoved holds the id of the cluster that has removed this node.
-	KeyRemoved = []byte("OrreryRemoved")
-	// KeyHighestMarker is the highest marker that the database of this folder has had. A
+	// KeyRemovedFromCluster holds the id of the cluster that has removed this node.
+	KeyRemovedFromCluster = []byte("OrreryRemoved")
+	// KeyHighestMarkerIndex is the highest marker that the database of this folder has had. A
 	// database whose marker is below it was lost or put back.
-	KeyHighestMarker = []byte("OrreryMarker")
+	KeyHighestMarkerIndex = []byte("OrreryMarker")
 	// KeyMarkerTerm is the term of KeyHighestMarkerIndex, or of a later marker.
 	KeyMarkerTerm = []byte("OrreryMarkerTerm")
-	// KeyInstalledIndex is the applied index of the database that was installed last: up
+	// KeyInstalledSnapshotIndex is the applied index of the database that was installed last: up
 	// to there the log may be shorter than the database. While an install is under
 	// way it is the largest number.
-	KeyInstalledIndex = []byte("OrreryInstalled")
+	KeyInstalledSnapshotIndex = []byte("OrreryInstalled")
 	// KeyVoteFloor is the vote floor: term and index.
 	KeyVoteFloor = []byte("OrreryVoteFloor")
-	// KeyConfiguration is the newest configuration of the cluster that a marker had.
-	KeyConfiguration = []byte("OrreryServers")
+	// KeyRaftConfiguration is the newest configuration of the cluster that a marker had.
+	KeyRaftConfiguration = []byte("OrreryServers")
 	// KeyPendingRestore has the marker and the size of the backup that this node has restored as
 	// the leader and that no majority is known to have; nothing of that length means none.
 	KeyPendingRestore = []byte("OrreryRestored")
@@ -92,9 +92,9 @@ func (s *Store) SetVoteFloor(p Position) error {
 	return s.Set(KeyVoteFloor, binary.BigEndian.AppendUint64(b, p.Index))
 }
 
-// Configuration returns the newest configuration of the cluster that the log knows,
+// LatestRaftConfiguration returns the newest configuration of the cluster that the log knows,
 // nil when it knows none.
-func (s *Store) Configuration() ([]byte, error) {
+func (s *Store) LatestRaftConfiguration() ([]byte, error) {
 	first, err := s.backend.FirstIndex()
 	if err != nil {
 		return nil, fmt.Errorf("read the log: %w", err)
@@ -112,12 +112,12 @@ func (s *Store) Configuration() ([]byte, error) {
 			return l.Data, nil
 		}
 	}
-	b, err := s.backend.Get(KeyConfiguration)
+	b, err := s.backend.Get(KeyRaftConfiguration)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the log's key %s: %w", KeyConfiguration, err)
+		return nil, fmt.Errorf("read the log's key %s: %w", KeyRaftConfiguration, err)
 	}
 	return b, nil
 }

@@ -5,25 +5,25 @@ import (
 	"time"
 )
 
-// timerSteps is in how many steps a pauseAwareTimer waits.
-const timerSteps = 10
+// pauseAwareTimerSteps is in how many steps a pauseAwareTimer waits.
+const pauseAwareTimerSteps = 10
 
 // pauseAwareTimer calls onExpire when it isn't stopped within a time in which this process ran. A
 // process that was paused, with its machine or by a signal, has not waited for the
 // disk meanwhile: whatever the clock says then, a pause counts as a single step.
 type pauseAwareTimer struct {
-	mu        sync.Mutex
-	timer     *time.Timer
-	step      time.Duration
-	stepsLeft int // zero: over
-	onExpire  func()
+	mu           sync.Mutex
+	timer        *time.Timer
+	stepDuration time.Duration
+	stepsLeft    int // zero: over
+	onExpire     func()
 }
 
 func newPauseAwareTimer(limit time.Duration, onExpire func()) *pauseAwareTimer {
-	o := &pauseAwareTimer{step: limit / timerSteps, stepsLeft: timerSteps, onExpire: onExpire}
+	o := &pauseAwareTimer{stepDuration: limit / pauseAwareTimerSteps, stepsLeft: pauseAwareTimerSteps, onExpire: onExpire}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.timer = time.AfterFunc(o.step, o.tick)
+	o.timer = time.AfterFunc(o.stepDuration, o.tick)
 	return o
 }
 
@@ -37,7 +37,7 @@ func (t *pauseAwareTimer) tick() {
 		go t.onExpire()
 	default:
 		t.stepsLeft--
-		t.timer.Reset(t.step)
+		t.timer.Reset(t.stepDuration)
 	}
 }
 

@@ -32,7 +32,7 @@ func (s *Store) Quarantine(dir string) error {
 		return err
 	}
 	if err := s.copyEntries(partial, end.Index); err != nil {
-		return withDiskFullHint(fmt.Errorf("copy the log to %s: %w", target, errors.Join(err, os.RemoveAll(partial))))
+		return withStorageHint(fmt.Errorf("copy the log to %s: %w", target, errors.Join(err, os.RemoveAll(partial))))
 	}
 	if err := os.Rename(partial, filepath.Join(target, FileName)); err != nil {
 		return err

@@ -43,16 +43,16 @@ type Config struct {
 	MaxTrimmableIndex, AppliedIndex, MarkerIndex func() uint64
 	// SnapshotTermAt returns the term of a snapshot's entry, for GetLog.
 	SnapshotTermAt func(index uint64) (term uint64, ok bool)
-	// OnStored is called after each write, on the goroutine of raft that wrote; nil does
+	// OnEntriesStored is called after each write, on the goroutine of raft that wrote; nil does
 	// nothing.
-	OnStored func(last uint64)
+	OnEntriesStored func(last uint64)
 	// OnStableWrite is called with the duration of each write to the stable store, which holds
 	// the term and the vote. It may be nil.
 	OnStableWrite func(time.Duration)
 	// Fail ends the node, OnDiskHang ends it without waiting for the disk.
 	Fail, OnDiskHang func(error)
-	// WriteSeconds gets how long each write of entries took; nil means nowhere.
-	WriteSeconds prometheus.Observer
+	// WriteSecondsObserver gets how long each write of entries took; nil means nowhere.
+	WriteSecondsObserver prometheus.Observer
 }
 
 // Store is the log as raft sees it. Raft writes from its main goroutine; the snapshot
@@ -64,7 +64,7 @@ type Store struct {
 	raftStarted        atomic.Bool // raft runs: its goroutines may be ended
 	bytesSinceMarker   atomic.Int64
 	entriesSinceMarker atomic.Int64
-	totalBytes         atomic.Int64 // since the process started
+	totalBytesWritten  atomic.Int64 // since the process started
 	inflightWrites     inflightWrites
 
 	mu                  sync.Mutex
@@ -80,8 +80,8 @@ var (
 
 // New reads where the log ends.
 func New(cfg Config) (*Store, error) {
-	if cfg.WriteSeconds == nil {
-		cfg.WriteSeconds = prometheus.ObserverFunc(func(float64) {})
+	if cfg.WriteSecondsObserver == nil {
+		cfg.WriteSecondsObserver = prometheus.ObserverFunc(func(float64) {})
 	}
 	s := &Store{cfg: cfg, backend: cfg.Backend}
 	return s, s.loadLastPosition()
@@ -104,7 +104,7 @@ func (s *Store) ResetWriteCounters() (size, entries int64) {
 }
 
 // TotalBytesWritten returns how many bytes were written since the start.
-func (s *Store) TotalBytesWritten() int64 { return s.totalBytes.Load() }
+func (s *Store) TotalBytesWritten() int64 { return s.totalBytesWritten.Load() }
 
 // IsMonotonic makes raft drop the whole log after it has installed a snapshot, rather
 // than leave entries that no longer belong to it before a gap.
@@ -120,15 +120,15 @@ func (s *Store) loadLastPosition() error {
 	}
 	s.lastIndex, s.lastTerm = last, 0
 	if last > 0 {
-		if s.lastTerm, err = s.Term(last); err != nil {
+		if s.lastTerm, err = s.EntryTerm(last); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Term returns the term of an entry that is in the log.
-func (s *Store) Term(index uint64) (uint64, error) {
+// EntryTerm returns the term of an entry that is in the log.
+func (s *Store) EntryTerm(index uint64) (uint64, error) {
 	var l raft.Log
 	if err := s.backend.GetLog(index, &l); err != nil {
 		return 0, &CorruptionError{fmt.Errorf("read entry %d of the log: %w", index, err)}
@@ -145,11 +145,11 @@ func (s *Store) startWriteTimeout(op string) func() {
 	return func() { timer.stop(); end() }
 }
 
-// failOnWriteError ends the node because the disk refused a write, and with it the goroutine of
+// failNodeOnStorageError ends the node because the disk refused a write, and with it the goroutine of
 // raft that asked for it: raft would go on as a follower, or panic, and nothing that
 // it could still do would be true on disk.
-func (s *Store) failOnWriteError(op string, err error) error {
-	err = withDiskFullHint(fmt.Errorf("%s: %w", op, err))
+func (s *Store) failNodeOnStorageError(op string, err error) error {
+	err = withStorageHint(fmt.Errorf("%s: %w", op, err))
 	s.cfg.Fail(err)
 	if s.raftStarted.Load() {
 		runtime.Goexit()
@@ -157,8 +157,8 @@ func (s *Store) failOnWriteError(op string, err error) error {
 	return err
 }
 
-// withDiskFullHint adds a remedy to errors caused by a full disk or by missing permissions.
-func withDiskFullHint(err error) error {
+// withStorageHint adds a remedy to errors caused by a full disk or by missing permissions.
+func withStorageHint(err error) error {
 	if errors.Is(err, syscall.ENOSPC) {
 		return fmt.Errorf("the disk is full; free some space and start the node again (%w)", err)
 	}
@@ -173,8 +173,8 @@ func (s *Store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l})
 
 // StoreLogs implements raft.LogStore. The entries are on disk when it returns.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
-	if err := s.checkContiguous(logs); err != nil {
-		return s.failOnWriteError("write the log", err)
+	if err := s.checkAndAdvanceLastPosition(logs); err != nil {
+		return s.failNodeOnStorageError("write the log", err)
 	}
 	start := time.Now()
 	stop := s.startWriteTimeout("writing the log")
@@ -184,24 +184,24 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	}
 	stop()
 	if err != nil {
-		return s.failOnWriteError("write the log", err)
+		return s.failNodeOnStorageError("write the log", err)
 	}
-	s.cfg.WriteSeconds.Observe(time.Since(start).Seconds())
+	s.cfg.WriteSecondsObserver.Observe(time.Since(start).Seconds())
 	size := int64(0)
 	for _, l := range logs {
 		size += int64(len(l.Data))
 	}
 	s.bytesSinceMarker.Add(size)
-	s.totalBytes.Add(size)
+	s.totalBytesWritten.Add(size)
 	s.entriesSinceMarker.Add(int64(len(logs)))
-	if s.cfg.OnStored != nil {
-		s.cfg.OnStored(logs[len(logs)-1].Index)
+	if s.cfg.OnEntriesStored != nil {
+		s.cfg.OnEntriesStored(logs[len(logs)-1].Index)
 	}
 	return nil
 }
 
-// checkContiguous checks that the entries continue the log: no gap, no term that falls.
-func (s *Store) checkContiguous(logs []*raft.Log) error {
+// checkAndAdvanceLastPosition checks that the entries continue the log: no gap, no term that falls.
+func (s *Store) checkAndAdvanceLastPosition(logs []*raft.Log) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.wipeOnNextDelete = false
@@ -234,10 +234,10 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 		}
 	}
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
-		return s.failOnWriteError(fmt.Sprintf("read entry %d of the log", index), fmt.Errorf("%w: %w", err, errCorruptEntry))
+		return s.failNodeOnStorageError(fmt.Sprintf("read entry %d of the log", index), fmt.Errorf("%w: %w", err, errCorruptEntry))
 	}
 	if err == nil && !checksumMatches(l) {
-		return s.failOnWriteError(fmt.Sprintf("read entry %d of the log", index), errCorruptEntry)
+		return s.failNodeOnStorageError(fmt.Sprintf("read entry %d of the log", index), errCorruptEntry)
 	}
 	return err
 }
@@ -280,7 +280,7 @@ func (s *Store) DeleteRange(low, high uint64) error {
 	marker := s.cfg.MarkerIndex()
 	first, err := s.backend.FirstIndex()
 	if err != nil {
-		return s.failOnWriteError("cut the log", err)
+		return s.failNodeOnStorageError("cut the log", err)
 	}
 	switch {
 	case s.consumeWipeFlag(high):
@@ -290,7 +290,7 @@ func (s *Store) DeleteRange(low, high uint64) error {
 	case low > marker && low > s.cfg.AppliedIndex():
 		return s.deleteSuffix(low, high)
 	default:
-		return s.failOnWriteError(fmt.Sprintf("replace entries %d to %d of the log", low, high), ErrLostCommits)
+		return s.failNodeOnStorageError(fmt.Sprintf("replace entries %d to %d of the log", low, high), ErrLostCommits)
 	}
 }
 
@@ -327,7 +327,7 @@ func (s *Store) deletePrefix(low, high uint64) error {
 		err := s.backend.DeleteRange(low, end)
 		stop()
 		if err != nil {
-			return s.failOnWriteError("cut the log", err)
+			return s.failNodeOnStorageError("cut the log", err)
 		}
 		low = end + 1
 	}
@@ -353,7 +353,7 @@ func (s *Store) deleteBackwards(low, high uint64) error {
 		err := s.backend.DeleteRange(start, high)
 		stop()
 		if err != nil {
-			return s.failOnWriteError("cut the log", err)
+			return s.failNodeOnStorageError("cut the log", err)
 		}
 		high = start - 1
 	}
@@ -364,11 +364,11 @@ func (s *Store) deleteBackwards(low, high uint64) error {
 func (s *Store) DeleteAll() error {
 	first, err := s.backend.FirstIndex()
 	if err != nil {
-		return s.failOnWriteError("read the log", err)
+		return s.failNodeOnStorageError("read the log", err)
 	}
 	last, err := s.backend.LastIndex()
 	if err != nil {
-		return s.failOnWriteError("read the log", err)
+		return s.failNodeOnStorageError("read the log", err)
 	}
 	if last > 0 {
 		if err := s.deletePrefix(first, last); err != nil {
@@ -392,7 +392,7 @@ func (s *Store) writeStable(write func() error) error {
 	}
 	stop()
 	if err != nil {
-		return s.failOnWriteError("write the vote", err)
+		return s.failNodeOnStorageError("write the vote", err)
 	}
 	if s.cfg.OnStableWrite != nil {
 		s.cfg.OnStableWrite(time.Since(start))

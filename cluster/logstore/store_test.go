@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// testStore makes a log with entries 1 to n of term 1.
-func testStore(t *testing.T, n int) *Store {
+// newStoreWithEntries makes a log with entries 1 to n of term 1.
+func newStoreWithEntries(t *testing.T, n int) *Store {
 	t.Helper()
 	file, err := Open(t.TempDir())
 	if err != nil {
@@ -77,7 +77,7 @@ func TestDeleteRange(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			s := testStore(t, 2000)
+			s := newStoreWithEntries(t, 2000)
 			s.cfg.MaxTrimmableIndex = func() uint64 { return tt.trimmable }
 			s.cfg.AppliedIndex = func() uint64 { return tt.applied }
 			s.cfg.MarkerIndex = func() uint64 { return tt.marker }
@@ -102,12 +102,12 @@ func TestDeleteRange(t *testing.T) {
 
 func TestStoreLogs(t *testing.T) {
 	for _, bad := range []*raft.Log{{Index: 12, Term: 1}, {Index: 10, Term: 1}, {Index: 11, Term: 0}} {
-		s := testStore(t, 10)
+		s := newStoreWithEntries(t, 10)
 		if err := s.StoreLog(bad); err == nil || !strings.Contains(err.Error(), "can't follow") {
 			t.Errorf("entry %d of term %d: %v", bad.Index, bad.Term, err)
 		}
 	}
-	s := testStore(t, 10)
+	s := newStoreWithEntries(t, 10)
 	s.cfg.AppliedIndex = func() uint64 { return 5 }
 	if err := s.DeleteRange(8, 10); err != nil {
 		t.Fatal(err)

@@ -30,12 +30,12 @@ const (
 
 // announcer sees to it that the cluster knows this node, at its right address.
 type announcer struct {
-	m              *Manager
-	raft           *raft.Raft
-	lastLeaderSeen time.Time // when there was a leader
-	nextAnnounce   time.Time // when to announce again at the earliest
-	joinedBefore   bool      // logstore.KeyWasMember is set
-	lastLogged     loggedMessage
+	manager            *Manager
+	raft               *raft.Raft
+	leaderLastSeenAt   time.Time // when there was a leader
+	nextAnnounceAt     time.Time // when to announce again at the earliest
+	membershipRecorded bool      // logstore.KeyWasMember is set
+	lastLogged         loggedMessage
 }
 
 // RunAnnouncer makes sure that the cluster knows this node and its address, until ctx ends.
@@ -43,7 +43,7 @@ func (m *Manager) RunAnnouncer(ctx context.Context, r *raft.Raft) {
 	if m.cfg.Peers == nil || m.cfg.Address == "" {
 		return
 	}
-	b := announcer{m: m, raft: r, lastLeaderSeen: time.Now()}
+	b := announcer{manager: m, raft: r, leaderLastSeenAt: time.Now()}
 	tick := time.NewTicker(announceInterval)
 	defer tick.Stop()
 	for {
@@ -66,18 +66,18 @@ func (an *announcer) announceIfNeeded(ctx context.Context) error {
 		return err
 	}
 	// With other members, the leader decides which process is the copy: see checkDuplicateID.
-	if an.m.cfg.Conflicts.HasOlderClone() && len(Servers(an.raft)) == 1 {
-		return cmp.Or(an.m.stopPermanently(removedAsDuplicate), ErrDuplicateID)
+	if an.manager.cfg.Conflicts.HasOlderClone() && len(Servers(an.raft)) == 1 {
+		return cmp.Or(an.manager.stopPermanently(duplicateRemovalMarker), ErrDuplicateID)
 	}
 	reason := an.announceReason()
 	if reason == "" {
 		if an.lastLogged.message != "" {
-			an.m.log.InfoContext(ctx, "this node is a member of the cluster", obs.Addr(an.m.cfg.Address))
+			an.manager.log.InfoContext(ctx, "this node is a member of the cluster", obs.Addr(an.manager.cfg.Address))
 			an.lastLogged = loggedMessage{}
 		}
 		return nil
 	}
-	if time.Now().Before(an.nextAnnounce) {
+	if time.Now().Before(an.nextAnnounceAt) {
 		return nil
 	}
 	return an.announce(ctx, reason)
@@ -86,15 +86,15 @@ func (an *announcer) announceIfNeeded(ctx context.Context) error {
 // recordMembership notes, once and for all, that this node is a member: from then on it can't
 // join as a fresh one.
 func (an *announcer) recordMembership() error {
-	if an.joinedBefore {
+	if an.membershipRecorded {
 		return nil
 	}
-	n := an.m
+	n := an.manager
 	_, conf := n.cfg.Machine.Configuration()
 	if conf == nil || !slices.ContainsFunc(raft.DecodeConfiguration(conf).Servers, func(s raft.Server) bool { return string(s.ID) == n.cfg.ID }) {
 		return nil
 	}
-	an.joinedBefore = true
+	an.membershipRecorded = true
 	if id, err := n.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember); err != nil || id != "" {
 		return err
 	}
@@ -103,24 +103,24 @@ func (an *announcer) recordMembership() error {
 
 // announceReason says why this node must speak with the cluster, "" when it need not.
 func (an *announcer) announceReason() string {
-	n := an.m
+	n := an.manager
 	if leader, _ := n.node.CurrentLeader(); leader != "" {
-		an.lastLeaderSeen = time.Now()
+		an.leaderLastSeenAt = time.Now()
 	}
 	s, member := FindServer(Servers(an.raft), n.cfg.ID)
 	if member && !s.Voter {
-		n.joinPending.CompareAndSwap(nil, new(reasonNotVoter))
+		n.storedJoinPendingReason.CompareAndSwap(nil, new(reasonNotVoter))
 	}
 	switch {
 	case !member:
 		return "it is no member yet"
-	case n.joinPending.Load() != nil:
+	case n.storedJoinPendingReason.Load() != nil:
 		return "it has not finished joining"
 	case an.raft.State() == raft.Leader:
 		return "" // see updateOwnAddress
 	case s.Address != n.cfg.Address:
 		return fmt.Sprintf("the cluster knows it at %s", s.Address)
-	case time.Since(an.lastLeaderSeen) >= leaderlessCheckDelay:
+	case time.Since(an.leaderLastSeenAt) >= leaderlessCheckDelay:
 		return "it hears of no leader"
 	}
 	return ""
@@ -128,7 +128,7 @@ func (an *announcer) announceReason() string {
 
 // announce tells the first node that listens who and where this one is.
 func (an *announcer) announce(ctx context.Context, announceReason string) error {
-	n := an.m
+	n := an.manager
 	j, err := an.joinRequest()
 	if err != nil {
 		return err
@@ -158,37 +158,37 @@ func (an *announcer) announce(ctx context.Context, announceReason string) error 
 
 // handleJoinReply handles the leader's reply. A joining node keeps asking until nothing is pending.
 func (an *announcer) handleJoinReply(ctx context.Context, reply JoinReply) {
-	n := an.m
+	n := an.manager
 	switch {
-	case reply.Voter && n.joinPending.Load() == nil:
-		an.nextAnnounce = time.Now().Add(postAdmitDelay)
-		if an.shouldLog("admitted by " + reply.Leader) {
-			n.log.InfoContext(ctx, "the cluster knows this node, which waits for entries", obs.Leader(reply.Leader), obs.Cluster(reply.Cluster))
+	case reply.Voter && n.storedJoinPendingReason.Load() == nil:
+		an.nextAnnounceAt = time.Now().Add(postAdmitDelay)
+		if an.shouldLog("admitted by " + reply.LeaderID) {
+			n.log.InfoContext(ctx, "the cluster knows this node, which waits for entries", obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID))
 		}
 	case reply.PendingReason == "":
-		n.joinPending.Store(nil)
+		n.storedJoinPendingReason.Store(nil)
 	default:
-		n.joinPending.Store(&reply.PendingReason)
+		n.storedJoinPendingReason.Store(&reply.PendingReason)
 		if an.shouldLog(reply.PendingReason) {
-			n.log.InfoContext(ctx, "this node is joining the cluster", obs.Leader(reply.Leader), obs.Cluster(reply.Cluster), obs.Reason(reply.PendingReason))
+			n.log.InfoContext(ctx, "this node is joining the cluster", obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID), obs.Reason(reply.PendingReason))
 		}
 	}
 }
 
 // joinRequest describes this node to the cluster.
 func (an *announcer) joinRequest() (JoinRequest, error) {
-	n := an.m
+	n := an.manager
 	memberID, err := n.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember)
 	return JoinRequest{
-		ID: n.cfg.ID, Instance: n.instanceID, Address: n.cfg.Address, HTTP: n.cfg.HTTP, Cluster: n.cfg.Machine.ClusterID(), NeverJoined: memberID == "",
-		Version: n.cfg.Version, Schema: n.cfg.NewestSchema,
+		ID: n.cfg.ID, ProcessInstanceID: n.instanceID, Address: n.cfg.Address, HTTPAddress: n.cfg.HTTPAddress, ClusterID: n.cfg.Machine.ClusterID(), NeverJoined: memberID == "",
+		Version: n.cfg.Version, MaxSchemaVersion: n.cfg.NewestSchemaVersion,
 	}, err
 }
 
 // nodesToAsk returns whom to ask: the leader, the members as this node knows them, and
 // whoever else may know the cluster.
 func (an *announcer) nodesToAsk() (ids []string) {
-	n := an.m
+	n := an.manager
 	add := func(id string) {
 		if id != "" && id != n.cfg.ID && !slices.Contains(ids, id) {
 			ids = append(ids, id)
@@ -199,8 +199,8 @@ func (an *announcer) nodesToAsk() (ids []string) {
 	for _, s := range Servers(an.raft) {
 		add(s.ID)
 	}
-	if n.cfg.SeedNodes != nil {
-		for _, id := range n.cfg.SeedNodes() {
+	if n.cfg.SeedNodeIDs != nil {
+		for _, id := range n.cfg.SeedNodeIDs() {
 			add(id)
 		}
 	}
@@ -215,14 +215,14 @@ func (an *announcer) fatalJoinError(j JoinRequest, err error) error {
 		return nil
 	}
 	switch e.Code {
-	case codeRemoved:
-		if err := an.m.stopPermanently(j.Cluster); err != nil {
+	case codeNodeRemoved:
+		if err := an.manager.stopPermanently(j.ClusterID); err != nil {
 			return err
 		}
 		return ErrRemoved
-	case codeDuplicate:
+	case codeDuplicateNode:
 		// Permanent, or a restarted copy would take over with its stale log when the original is down.
-		return cmp.Or(an.m.stopPermanently(removedAsDuplicate), ErrDuplicateID)
+		return cmp.Or(an.manager.stopPermanently(duplicateRemovalMarker), ErrDuplicateID)
 	case codeSchemaTooNew:
 		if j.NeverJoined {
 			return errors.New(errorWithHint(err))

@@ -26,13 +26,13 @@ type Conflicts struct {
 	log           *slog.Logger
 	sawOlderClone atomic.Bool
 
-	mu       sync.Mutex
-	lastSeen map[string]time.Time // by description
+	mu                    sync.Mutex
+	lastSeenByDescription map[string]time.Time // by description
 }
 
 // NewConflicts returns an empty set that logs each new conflict.
 func NewConflicts(log *slog.Logger) *Conflicts {
-	return &Conflicts{log: log, lastSeen: map[string]time.Time{}}
+	return &Conflicts{log: log, lastSeenByDescription: map[string]time.Time{}}
 }
 
 // RecordForeignNode records contact with a node of another cluster.
@@ -72,10 +72,10 @@ func (c *Conflicts) HasOlderClone() bool { return c.sawOlderClone.Load() }
 func (c *Conflicts) add(description string) {
 	c.mu.Lock()
 	c.expire()
-	_, known := c.lastSeen[description]
-	fits := known || len(c.lastSeen) < maxConflicts
+	_, known := c.lastSeenByDescription[description]
+	fits := known || len(c.lastSeenByDescription) < maxConflicts
 	if fits {
-		c.lastSeen[description] = time.Now()
+		c.lastSeenByDescription[description] = time.Now()
 	}
 	c.mu.Unlock()
 	if fits && !known {
@@ -88,13 +88,13 @@ func (c *Conflicts) List() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.expire()
-	list := slices.Sorted(maps.Keys(c.lastSeen))
+	list := slices.Sorted(maps.Keys(c.lastSeenByDescription))
 	for i, description := range list {
-		list[i] = fmt.Sprintf("%s (last seen %s ago; this report expires after %s)", description, time.Since(c.lastSeen[description]).Round(time.Second), conflictTTL)
+		list[i] = fmt.Sprintf("%s (last seen %s ago; this report expires after %s)", description, time.Since(c.lastSeenByDescription[description]).Round(time.Second), conflictTTL)
 	}
 	return list
 }
 
 func (c *Conflicts) expire() {
-	maps.DeleteFunc(c.lastSeen, func(_ string, at time.Time) bool { return time.Since(at) > conflictTTL })
+	maps.DeleteFunc(c.lastSeenByDescription, func(_ string, at time.Time) bool { return time.Since(at) > conflictTTL })
 }

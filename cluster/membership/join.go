@@ -19,23 +19,23 @@ import (
 type JoinRequest struct {
 	ID      string `json:"id"`
 	Address string `json:"address"`
-	// Instance is the sender's StatusReport.ProcessInstanceID.
-	Instance string `json:"instance,omitempty"`
-	// Cluster is the cluster that its data belongs to, "" for none.
-	Cluster string `json:"cluster,omitempty"`
+	// ProcessInstanceID is the sender's StatusReport.ProcessInstanceID.
+	ProcessInstanceID string `json:"instance,omitempty"`
+	// ClusterID is the cluster that its data belongs to, "" for none.
+	ClusterID string `json:"cluster,omitempty"`
 	// NeverJoined is true for a node that was never a member.
 	NeverJoined bool   `json:"fresh,omitempty"`
-	HTTP        string `json:"http,omitempty"`
+	HTTPAddress string `json:"http,omitempty"`
 	Version     string `json:"version,omitempty"`
-	// Schema is the newest cluster version that the node supports.
-	Schema int `json:"schema"`
+	// MaxSchemaVersion is the newest cluster version that the node supports.
+	MaxSchemaVersion int `json:"schema"`
 }
 
 // JoinReply is what a node that has asked to join is told.
 type JoinReply struct {
-	// Leader is the leader that admitted the node to the cluster ClusterID.
-	Leader  string `json:"leader"`
-	Cluster string `json:"cluster"`
+	// LeaderID is the leader that admitted the node to the cluster ClusterID.
+	LeaderID  string `json:"leader"`
+	ClusterID string `json:"cluster"`
 	// Voter is false while it has to catch up.
 	Voter bool `json:"voter"`
 	// PendingReason is why the node has not finished joining; see Manager.JoinPendingReason.
@@ -46,8 +46,8 @@ type JoinReply struct {
 const (
 	codeForeignCluster = "foreign_cluster"
 	codeSchemaTooNew   = "schema_too_new"
-	codeRemoved        = "node_removed"
-	codeDuplicate      = "duplicate_node"
+	codeNodeRemoved    = "node_removed"
+	codeDuplicateNode  = "duplicate_node"
 )
 
 // reasonNotVoter is why a node that is still catching up has not finished joining.
@@ -69,7 +69,7 @@ func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, err
 	if err := m.checkDuplicateID(ctx, r, j); err != nil {
 		return JoinReply{}, err
 	}
-	release, err := m.lockChanges(ctx)
+	release, err := m.lockConfigChanges(ctx)
 	if err != nil {
 		return JoinReply{}, err
 	}
@@ -92,16 +92,16 @@ func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, err
 			m.log.InfoContext(ctx, "a node joins; it gets a vote when it has caught up", obs.Member(j.ID), obs.Addr(j.Address))
 		}
 	}
-	return JoinReply{Leader: m.cfg.ID, Cluster: m.cfg.Machine.ClusterID(), Voter: s.Voter, PendingReason: m.joinPendingReason(r, c, s)}, nil
+	return JoinReply{LeaderID: m.cfg.ID, ClusterID: m.cfg.Machine.ClusterID(), Voter: s.Voter, PendingReason: m.joinPendingReason(r, c, s)}, nil
 }
 
 // checkDuplicateID rejects a request from a second process that uses the ID of a running member. Two
 // voters with one ID could vote twice, and each would lack entries that the other has acknowledged.
 func (m *Manager) checkDuplicateID(ctx context.Context, r *raft.Raft, j JoinRequest) error {
-	if _, member := FindServer(Servers(r), j.ID); !member || j.Instance == "" {
+	if _, member := FindServer(Servers(r), j.ID); !member || j.ProcessInstanceID == "" {
 		return nil
 	}
-	running := StatusReport{Instance: m.instanceID, Address: m.cfg.Address}
+	running := StatusReport{ProcessInstanceID: m.instanceID, Address: m.cfg.Address}
 	if j.ID != m.cfg.ID {
 		timeoutCtx, cancel := context.WithTimeout(ctx, PollTimeout)
 		defer cancel()
@@ -110,11 +110,11 @@ func (m *Manager) checkDuplicateID(ctx context.Context, r *raft.Raft, j JoinRequ
 			return context.Cause(ctx) // the member is down, so the sender is its successor
 		}
 	}
-	if running.Instance == j.Instance {
+	if running.ProcessInstanceID == j.ProcessInstanceID {
 		return nil
 	}
 	m.cfg.Conflicts.RecordDuplicateID(j.ID, running.Address, j.Address)
-	return job.Errorf(job.Conflict, codeDuplicate, "node %s is already running at %s", j.ID, running.Address)
+	return job.Errorf(job.Conflict, codeDuplicateNode, "node %s is already running at %s", j.ID, running.Address)
 }
 
 // joinPendingReason returns why server s has not finished joining, or "" if it has. An operator who waits for a
@@ -138,7 +138,7 @@ func (m *Manager) joinPendingReason(r *raft.Raft, c *peerHealth, s api.Server) s
 			healthy++
 		case i < 0 || !followers[i].Alive:
 			problem = fmt.Sprintf("voter %s is not responding, so the cluster cannot tolerate another failure; start it, or run `orrery cluster remove %s` if this node replaces it", v.ID, v.ID)
-		case followers[i].Report.LogLast < changed:
+		case followers[i].Report.LastLogIndex < changed:
 			problem = cmp.Or(problem, fmt.Sprintf("voter %s has not received the membership change yet", v.ID))
 		default:
 			healthy++
@@ -156,11 +156,11 @@ func (m *Manager) validateJoin(j JoinRequest) error {
 	switch {
 	case j.ID == "" || j.Address == "":
 		return job.Errorf(job.Invalid, "bad_request", "a node that joins must name its id and its address")
-	case j.Cluster != "" && j.Cluster != clusterID:
-		return job.Errorf(job.Conflict, codeForeignCluster, "node %s belongs to cluster %s, this is cluster %s", j.ID, j.Cluster, clusterID).
+	case j.ClusterID != "" && j.ClusterID != clusterID:
+		return job.Errorf(job.Conflict, codeForeignCluster, "node %s belongs to cluster %s, this is cluster %s", j.ID, j.ClusterID, clusterID).
 			WithHint("check --join; if this is the cluster that you want to keep, move that node's data directory aside and start it again")
-	case j.Schema < schema:
-		return job.Errorf(job.Conflict, codeSchemaTooNew, "the database of this cluster has schema version %d, and node %s (version %s) knows only up to %d", schema, j.ID, j.Version, j.Schema).
+	case j.MaxSchemaVersion < schema:
+		return job.Errorf(job.Conflict, codeSchemaTooNew, "the database of this cluster has schema version %d, and node %s (version %s) knows only up to %d", schema, j.ID, j.Version, j.MaxSchemaVersion).
 			WithHint("start it with the version of Orrery that the cluster runs: %s", m.cfg.Version)
 	}
 	return nil
@@ -168,11 +168,11 @@ func (m *Manager) validateJoin(j JoinRequest) error {
 
 // rejectFormerMember rejects a former member, after confirming with a quorum that it is not one any more.
 func (m *Manager) rejectFormerMember(ctx context.Context, r *raft.Raft, id, address string) error {
-	term := m.node.Term()
+	term := m.node.ActiveLeaderTerm()
 	if _, err := m.node.ReadIndex(ctx); err != nil {
 		return err
 	}
-	if !m.node.IsLeader() || m.node.Term() != term {
+	if !m.node.IsLeader() || m.node.ActiveLeaderTerm() != term {
 		return job.ErrNotLeader
 	}
 	if _, conf := m.cfg.Machine.Configuration(); conf != nil {
@@ -189,7 +189,7 @@ func (m *Manager) rejectFormerMember(ctx context.Context, r *raft.Raft, id, addr
 		// codeNodeRemoved stops the node permanently, and it may have the newer data.
 		return job.Errorf(job.Conflict, "unknown_member", "%s", m.cfg.Conflicts.RecordUnknownMember(id, address))
 	}
-	return job.Errorf(job.Conflict, codeRemoved, "node %s is no member of this cluster any more: it was removed, or its data folder is from before", id).
+	return job.Errorf(job.Conflict, codeNodeRemoved, "node %s is no member of this cluster any more: it was removed, or its data folder is from before", id).
 		WithHint("if the other nodes are healthy and have a leader, move its data directory aside and start it again with --join")
 }
 
@@ -224,7 +224,7 @@ func (m *Manager) writeServerConfig(r *raft.Raft, s api.Server) error {
 	if s.Voter {
 		change = r.AddVoter
 	}
-	return configChangeError(change(raft.ServerID(s.ID), raft.ServerAddress(s.Address), 0, changeLockTimeout).Error())
+	return configChangeError(change(raft.ServerID(s.ID), raft.ServerAddress(s.Address), 0, configChangeTimeout).Error())
 }
 
 // configChangeError says what raft's answer to a change of the configuration means.
@@ -241,12 +241,12 @@ func configChangeError(err error) error {
 	}
 }
 
-// lockChanges lets one change of the members happen at a time, so that what was
+// lockConfigChanges lets one change of the members happen at a time, so that what was
 // checked before is still true when it is made.
-func (m *Manager) lockChanges(ctx context.Context) (release func(), err error) {
+func (m *Manager) lockConfigChanges(ctx context.Context) (release func(), err error) {
 	select {
-	case m.changeLock <- struct{}{}:
-		return func() { <-m.changeLock }, nil
+	case m.configChangeLock <- struct{}{}:
+		return func() { <-m.configChangeLock }, nil
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}

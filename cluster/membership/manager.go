@@ -18,8 +18,8 @@ import (
 const (
 	// membersLeaderWait is how long a request for the member list waits for an election to finish.
 	membersLeaderWait = 500 * time.Millisecond
-	// electionTimeoutFactor is how many election timeouts an election takes at most, as a rule.
-	electionTimeoutFactor = 4
+	// electionTimeoutsPerElection is how many election timeouts an election takes at most, as a rule.
+	electionTimeoutsPerElection = 4
 )
 
 // Node is what a Manager needs from the node.
@@ -29,7 +29,7 @@ type Node interface {
 	// IsLeader reports whether the node is the leader and accepts proposals. ActiveLeaderTerm
 	// returns that term, or zero.
 	IsLeader() bool
-	Term() uint64
+	ActiveLeaderTerm() uint64
 	// CurrentLeader returns who leads, "" for nobody, and what is closed when that may have
 	// changed; LeaderlessDuration for how long nobody has, false while somebody does.
 	CurrentLeader() (id string, changed <-chan struct{})
@@ -38,19 +38,19 @@ type Node interface {
 	UnavailableError() error
 	// Fail ends the node.
 	Fail(err error)
-	// Applied returns the index of the last command that the node has applied. ReadIndex returns an
+	// LastAppliedCommandIndex returns the index of the last command that the node has applied. ReadIndex returns an
 	// index that covers every write acknowledged on any node.
-	Applied() uint64
+	LastAppliedCommandIndex() uint64
 	ReadIndex(ctx context.Context) (uint64, error)
-	// LastEntry asks another node for the last entry of its log.
-	LastEntry(ctx context.Context, id string) (uint64, error)
-	// Report describes the node to others.
-	Report() StatusReport
+	// FetchPeerLastLogIndex asks another node for the last entry of its log.
+	FetchPeerLastLogIndex(ctx context.Context, id string) (uint64, error)
+	// StatusReport describes the node to others.
+	StatusReport() StatusReport
 	// Join and Remove have whoever leads do it.
 	Join(ctx context.Context, j JoinRequest) (JoinReply, error)
 	Remove(ctx context.Context, id string, force bool) error
-	// Migrate brings the schema of the database to a version.
-	Migrate(ctx context.Context, to int) error
+	// MigrateSchema brings the schema of the database to a version.
+	MigrateSchema(ctx context.Context, to int) error
 }
 
 // Machine is what a Manager needs from the state machine.
@@ -63,17 +63,17 @@ type Machine interface {
 
 // Config configures a Manager. All fields except Peers, SeedNodeIDs and DeadNodeCleanupAfter are required.
 type Config struct {
-	ID, Address, HTTP, Version string
-	// NewestSchema is the newest schema that the program knows.
-	NewestSchema int
-	Node         Node
-	Machine      Machine
-	LogStore     *logstore.Store
-	Conflicts    *Conflicts
+	ID, Address, HTTPAddress, Version string
+	// NewestSchemaVersion is the newest schema that the program knows.
+	NewestSchemaVersion int
+	Node                Node
+	Machine             Machine
+	LogStore            *logstore.Store
+	Conflicts           *Conflicts
 	// Peers is nil for a standalone node. SeedNodeIDs returns other nodes that may know the
 	// cluster.
-	Peers     peers.Peers
-	SeedNodes func() []string
+	Peers       peers.Peers
+	SeedNodeIDs func() []string
 	// WasMember reports whether this node has ever seen the given one as a member. Nil means yes.
 	WasMember func(id string) bool
 	// MinVotersAfterCleanup is the fewest voters that may remain after a dead node is removed.
@@ -87,31 +87,31 @@ type Config struct {
 // Manager looks after the members of a cluster, as one node sees them: while it leads it
 // decides who is one and who has a vote, and otherwise sees to it that the leader knows it.
 type Manager struct {
-	cfg         Config
-	node        Node
-	log         *slog.Logger
-	changeLock  chan struct{}              // capacity 1: held while the members are changed
-	health      atomic.Pointer[peerHealth] // nil while this node doesn't lead
-	instanceID  string                     // random; see StatusReport.ProcessInstanceID
-	joinPending atomic.Pointer[string]     // see JoinPendingReason; nil once this node has joined
+	cfg                     Config
+	node                    Node
+	log                     *slog.Logger
+	configChangeLock        chan struct{}              // capacity 1: held while the members are changed
+	peerHealth              atomic.Pointer[peerHealth] // nil while this node doesn't lead
+	instanceID              string                     // random; see StatusReport.ProcessInstanceID
+	storedJoinPendingReason atomic.Pointer[string]     // see JoinPendingReason; nil once this node has joined
 }
 
 // New returns a Manager. It starts nothing.
 func New(cfg Config) *Manager {
-	return &Manager{cfg: cfg, node: cfg.Node, log: cfg.Log, changeLock: make(chan struct{}, 1), instanceID: rand.Text()}
+	return &Manager{cfg: cfg, node: cfg.Node, log: cfg.Log, configChangeLock: make(chan struct{}, 1), instanceID: rand.Text()}
 }
 
-// report describes this node.
-func (m *Manager) report() StatusReport {
-	rep := m.node.Report()
-	rep.Instance, rep.Conflicts = m.instanceID, m.cfg.Conflicts.List()
+// localStatusReport describes this node.
+func (m *Manager) localStatusReport() StatusReport {
+	rep := m.node.StatusReport()
+	rep.ProcessInstanceID, rep.Conflicts = m.instanceID, m.cfg.Conflicts.List()
 	return rep
 }
 
 // JoinPendingReason returns why this node has not finished joining the cluster, or "" if it has. servers is the
 // current configuration. A new node has finished when it is a voter and it is safe to replace the next node.
 func (m *Manager) JoinPendingReason(servers []api.Server) string {
-	if reason := m.joinPending.Load(); reason != nil {
+	if reason := m.storedJoinPendingReason.Load(); reason != nil {
 		return *reason
 	}
 	if s, _ := FindServer(servers, m.cfg.ID); !s.Voter {
@@ -123,15 +123,17 @@ func (m *Manager) JoinPendingReason(servers []api.Server) string {
 // Handlers answers other nodes.
 func (m *Manager) Handlers() map[string]peers.Handler {
 	return map[string]peers.Handler{
-		MethodStatus:  peers.JSONHandler(func(context.Context, string, struct{}) (StatusReport, error) { return m.report(), nil }),
-		MethodMembers: peers.JSONHandler(func(ctx context.Context, _ string, _ struct{}) ([]api.Member, error) { return m.listMembers(ctx) }),
-		MethodJoin:    peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.node.Join(ctx, j) }),
-		MethodAdmit:   peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.handleJoin(ctx, j) }),
+		MethodStatus:       peers.JSONHandler(func(context.Context, string, struct{}) (StatusReport, error) { return m.localStatusReport(), nil }),
+		MethodMembers:      peers.JSONHandler(func(ctx context.Context, _ string, _ struct{}) ([]api.Member, error) { return m.listMembers(ctx) }),
+		MethodJoin:         peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.node.Join(ctx, j) }),
+		MethodJoinOnLeader: peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.handleJoin(ctx, j) }),
 		MethodRemove: peers.JSONHandler(func(ctx context.Context, _ string, q RemoveRequest) (struct{}, error) {
-			return struct{}{}, m.remove(ctx, q)
+			return struct{}{}, m.handleRemove(ctx, q)
 		}),
-		MethodTransfer:      peers.JSONHandler(func(ctx context.Context, _, to string) (string, error) { return m.transfer(ctx, to) }),
-		MethodNotifyRemoved: peers.JSONHandler(func(_ context.Context, _ string, id string) (struct{}, error) { return struct{}{}, m.handleRemoved(id) }),
+		MethodTransferLeadership: peers.JSONHandler(func(ctx context.Context, _, to string) (string, error) { return m.handleTransfer(ctx, to) }),
+		MethodNotifyRemoved: peers.JSONHandler(func(_ context.Context, _ string, id string) (struct{}, error) {
+			return struct{}{}, m.handleRemovalNotice(id)
+		}),
 	}
 }
 
@@ -142,7 +144,7 @@ func (m *Manager) LeaderWaitTimeout() time.Duration {
 	if r == nil || len(Servers(r)) == 0 {
 		return 0
 	}
-	if since, unknown := m.node.LeaderlessDuration(); unknown && since > electionTimeoutFactor*m.cfg.ElectionTimeout {
+	if since, unknown := m.node.LeaderlessDuration(); unknown && since > electionTimeoutsPerElection*m.cfg.ElectionTimeout {
 		return 0
 	}
 	return membersLeaderWait
@@ -150,7 +152,7 @@ func (m *Manager) LeaderWaitTimeout() time.Duration {
 
 // leaderState returns what the leader needs for its work, or job.ErrNotLeader.
 func (m *Manager) leaderState() (*raft.Raft, *peerHealth, error) {
-	r, c := m.node.Raft(), m.health.Load()
+	r, c := m.node.Raft(), m.peerHealth.Load()
 	if r == nil || c == nil || !m.node.IsLeader() {
 		return nil, nil, m.node.UnavailableError()
 	}
@@ -173,7 +175,7 @@ func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
 			list = append(list, m.selfMember(s, true))
 			continue
 		}
-		added := Follower{Server: s, FirstPolled: time.Now()}
+		added := Follower{Server: s, FirstPolledAt: time.Now()}
 		m := added.toMember() // the answers are a moment old
 		for _, f := range others {
 			if f.ID == s.ID {
@@ -187,7 +189,7 @@ func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
 
 // selfMember is this node as a member.
 func (m *Manager) selfMember(s api.Server, isLeader bool) api.Member {
-	f := Follower{Server: s, Report: m.report(), LastContact: time.Now(), Alive: true}
+	f := Follower{Server: s, Report: m.localStatusReport(), LastContact: time.Now(), Alive: true}
 	member := f.toMember()
 	member.Leader = isLeader
 	return member
@@ -195,9 +197,9 @@ func (m *Manager) selfMember(s api.Server, isLeader bool) api.Member {
 
 func (f *Follower) toMember() api.Member {
 	m := api.Member{
-		Server: f.Server, HTTP: f.Report.HTTP, Version: f.Report.Version, Alive: f.Alive, LastContact: f.LastContact,
-		Applied: f.Report.Applied, Lag: f.Lag, Installing: f.Report.Installing, Draining: f.Report.Draining, DiskProblem: f.Report.DiskProblem,
-		Divergence: f.Report.Divergence, Stuck: f.Report.StallCause, Conflicts: f.Report.Conflicts, Memory: f.Report.Memory, State: f.state(),
+		Server: f.Server, HTTP: f.Report.HTTPAddress, Version: f.Report.Version, Alive: f.Alive, LastContact: f.LastContact,
+		Applied: f.Report.AppliedIndex, Lag: f.LagEntries, Installing: f.Report.SnapshotProgress, Draining: f.Report.Draining, DiskProblem: f.Report.DiskProblem,
+		Divergence: f.Report.DivergenceAlarm, Stuck: f.Report.StallCause, Conflicts: f.Report.Conflicts, Memory: f.Report.Memory, State: f.state(),
 	}
 	m.Address = KnownAddress(m.Server)
 	return m
@@ -214,15 +216,15 @@ func (f *Follower) state() api.MemberState {
 		return api.MemberStopping
 	case f.Report.Stopping:
 		return api.MemberStopped
-	case !f.Alive && f.LastContact.IsZero() && !f.Voter && time.Since(f.FirstPolled) < firstContactGrace:
+	case !f.Alive && f.LastContact.IsZero() && !f.Voter && time.Since(f.FirstPolledAt) < firstContactGrace:
 		return api.MemberJoining
 	case !f.Alive:
 		return api.MemberSilent
-	case f.Report.Installing != nil:
+	case f.Report.SnapshotProgress != nil:
 		return api.MemberInstalling
-	case f.Report.Restoring:
+	case f.Report.RestoringBackup:
 		return api.MemberRestoring
-	case f.Report.DiskProblem != "", f.Report.Divergence != "", f.Report.StallCause != "", len(f.Report.Conflicts) > 0:
+	case f.Report.DiskProblem != "", f.Report.DivergenceAlarm != "", f.Report.StallCause != "", len(f.Report.Conflicts) > 0:
 		return api.MemberTroubled
 	case f.Report.Draining:
 		return api.MemberDraining
@@ -232,8 +234,8 @@ func (f *Follower) state() api.MemberState {
 	return api.MemberReady
 }
 
-// LocalMembers is what this node knows without a leader.
-func (m *Manager) LocalMembers() []api.Member {
+// LocallyKnownMembers is what this node knows without a leader.
+func (m *Manager) LocallyKnownMembers() []api.Member {
 	var list []api.Member
 	self := api.Server{ID: m.cfg.ID, Address: m.cfg.Address}
 	if r := m.node.Raft(); r != nil {

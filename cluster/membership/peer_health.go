@@ -33,14 +33,14 @@ type Follower struct {
 	// Report is its newest answer and LastContact when that came; zero: not in this term.
 	Report      StatusReport
 	LastContact time.Time
-	// FirstPolled is when the leader began to ask it.
-	FirstPolled time.Time
+	// FirstPolledAt is when the leader began to ask it.
+	FirstPolledAt time.Time
 	// Alive is true when it has answered lately.
 	Alive bool
-	// Lag is how many entries the follower has yet to apply. AppliedEntriesPerSecond is a moving
+	// LagEntries is how many entries the follower has yet to apply. AppliedEntriesPerSecond is a moving
 	// average of its speed.
-	Lag       uint64
-	ApplyRate float64
+	LagEntries              uint64
+	AppliedEntriesPerSecond float64
 }
 
 // peerHealth is what the leader knows of the other servers in one term. It is rebuilt by
@@ -51,22 +51,22 @@ type peerHealth struct {
 	pollSemaphore chan struct{} // capacity maxConcurrentPolls, one for each question under way
 	pollers       sync.WaitGroup
 
-	mu             sync.Mutex
-	servers        map[string]*peerState
-	appliedHistory [appliedHistoryLen]uint64 // by the leader, one per poll, oldest first
-	pollCount      int
+	mu                   sync.Mutex
+	servers              map[string]*peerState
+	leaderAppliedHistory [appliedHistoryLen]uint64 // by the leader, one per poll, oldest first
+	pollCount            int
 }
 
 // peerState is one server, under the lock of peerHealth.
 type peerState struct {
 	api.Server
-	polling     bool
-	firstPolled time.Time // when it was first asked
-	lastContact time.Time
-	stableSince time.Time // since when it has answered every time; zero when it has not
-	missedPolls int       // questions since its last answer
-	report      StatusReport
-	applyRate   float64
+	pollInFlight            bool
+	firstPolled             time.Time // when it was first asked
+	lastContact             time.Time
+	respondingSince         time.Time // since when it has answered every time; zero when it has not
+	missedPolls             int       // questions since its last answer
+	lastReport              StatusReport
+	appliedEntriesPerSecond float64
 }
 
 func newPeerHealth() *peerHealth {
@@ -78,11 +78,11 @@ func newPeerHealth() *peerHealth {
 // Followers returns what the leader knows of the other servers, by id; nil while this
 // node doesn't lead.
 func (m *Manager) Followers() []Follower {
-	c := m.health.Load()
+	c := m.peerHealth.Load()
 	if c == nil {
 		return nil
 	}
-	return c.followers(m.node.Applied())
+	return c.followers(m.node.LastAppliedCommandIndex())
 }
 
 func (h *peerHealth) followers(applied uint64) []Follower {
@@ -90,16 +90,16 @@ func (h *peerHealth) followers(applied uint64) []Follower {
 	defer h.mu.Unlock()
 	list := make([]Follower, 0, len(h.servers))
 	for _, w := range h.servers {
-		list = append(list, w.follower(applied))
+		list = append(list, w.toFollower(applied))
 	}
 	slices.SortFunc(list, func(a, b Follower) int { return cmp.Compare(a.ID, b.ID) })
 	return list
 }
 
-func (s *peerState) follower(applied uint64) Follower {
-	f := Follower{Server: s.Server, Report: s.report, LastContact: s.lastContact, FirstPolled: s.firstPolled, ApplyRate: s.applyRate, Alive: s.alive()}
-	if applied > s.report.Applied {
-		f.Lag = applied - s.report.Applied
+func (s *peerState) toFollower(applied uint64) Follower {
+	f := Follower{Server: s.Server, Report: s.lastReport, LastContact: s.lastContact, FirstPolledAt: s.firstPolled, AppliedEntriesPerSecond: s.appliedEntriesPerSecond, Alive: s.alive()}
+	if applied > s.lastReport.AppliedIndex {
+		f.LagEntries = applied - s.lastReport.AppliedIndex
 	}
 	return f
 }
@@ -150,7 +150,7 @@ func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, c *peerHealth) {
 	defer tick.Stop()
 	var round sync.WaitGroup
 	for first := true; ; first = false {
-		for _, id := range c.beginPoll(Servers(r), m.cfg.ID, m.node.Applied()) {
+		for _, id := range c.beginPoll(Servers(r), m.cfg.ID, m.node.LastAppliedCommandIndex()) {
 			round.Add(1)
 			c.pollers.Go(func() {
 				defer round.Done()
@@ -186,8 +186,8 @@ func (m *Manager) PollAll(ctx context.Context, r *raft.Raft) []Follower {
 func (h *peerHealth) beginPoll(conf []api.Server, self string, applied uint64) (ids []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	copy(h.appliedHistory[:], h.appliedHistory[1:])
-	h.appliedHistory[appliedHistoryLen-1] = applied
+	copy(h.leaderAppliedHistory[:], h.leaderAppliedHistory[1:])
+	h.leaderAppliedHistory[appliedHistoryLen-1] = applied
 	h.pollCount++
 	for id := range h.servers {
 		if !slices.ContainsFunc(conf, func(s api.Server) bool { return s.ID == id }) {
@@ -204,8 +204,8 @@ func (h *peerHealth) beginPoll(conf []api.Server, self string, applied uint64) (
 			h.servers[s.ID] = w
 		}
 		w.Server = s
-		if !w.polling {
-			w.polling = true
+		if !w.pollInFlight {
+			w.pollInFlight = true
 			ids = append(ids, s.ID)
 		}
 	}
@@ -223,7 +223,7 @@ func (m *Manager) pollPeer(ctx context.Context, c *peerHealth, id string) {
 	case <-ctx.Done():
 	}
 	clusterID := m.cfg.Machine.ClusterID()
-	c.recordReport(id, rep, err == nil && rep.ID == id && (rep.Cluster == "" || rep.Cluster == clusterID))
+	c.recordReport(id, rep, err == nil && rep.ID == id && (rep.ClusterID == "" || rep.ClusterID == clusterID))
 }
 
 // recordReport takes note of an answer.
@@ -234,21 +234,21 @@ func (h *peerHealth) recordReport(id string, rep StatusReport, ok bool) {
 	if w == nil {
 		return // removed meanwhile
 	}
-	w.polling = false
+	w.pollInFlight = false
 	if !ok {
-		w.stableSince = time.Time{}
+		w.respondingSince = time.Time{}
 		w.missedPolls++
 		return
 	}
 	now := time.Now()
-	if took := now.Sub(w.lastContact).Seconds(); !w.lastContact.IsZero() && took > 0 && rep.Applied >= w.report.Applied {
+	if took := now.Sub(w.lastContact).Seconds(); !w.lastContact.IsZero() && took > 0 && rep.AppliedIndex >= w.lastReport.AppliedIndex {
 		const weight = 0.3 // of the newest of the measurements
-		w.applyRate += weight * (float64(rep.Applied-w.report.Applied)/took - w.applyRate)
+		w.appliedEntriesPerSecond += weight * (float64(rep.AppliedIndex-w.lastReport.AppliedIndex)/took - w.appliedEntriesPerSecond)
 	}
-	if w.stableSince.IsZero() {
-		w.stableSince = now
+	if w.respondingSince.IsZero() {
+		w.respondingSince = now
 	}
-	w.lastContact, w.report, w.missedPolls = now, rep, 0
+	w.lastContact, w.lastReport, w.missedPolls = now, rep, 0
 }
 
 // Servers returns the members of raft's configuration.

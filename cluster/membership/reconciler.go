@@ -29,12 +29,12 @@ func (m *Manager) StartReconciler(ctx context.Context, r *raft.Raft) (end func()
 	if m.cfg.Peers == nil {
 		close(c.firstPollDone)
 	}
-	m.health.Store(c)
+	m.peerHealth.Store(c)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		if m.cfg.Peers == nil {
-			t := reconciler{m: m, raft: r, health: c, logged: map[string]loggedMessage{}}
+			t := reconciler{manager: m, raft: r, health: c, lastLoggedByNode: map[string]loggedMessage{}}
 			t.updateOwnAddress(ctx)
 			return
 		}
@@ -49,17 +49,17 @@ func (m *Manager) StartReconciler(ctx context.Context, r *raft.Raft) (end func()
 	return func() {
 		cancel()
 		<-done
-		m.health.CompareAndSwap(c, nil)
+		m.peerHealth.CompareAndSwap(c, nil)
 	}
 }
 
 // reconciler brings the members to what they should be, as long as this node leads: who has
 // caught up gets a vote, who has been silent for long is removed. One goroutine uses it.
 type reconciler struct {
-	m      *Manager
-	raft   *raft.Raft
-	health *peerHealth
-	logged map[string]loggedMessage // what was logged of whom
+	manager          *Manager
+	raft             *raft.Raft
+	health           *peerHealth
+	lastLoggedByNode map[string]loggedMessage // what was logged of whom
 }
 
 // loggedMessage is the last line about a node, so that the log does not repeat itself.
@@ -70,14 +70,14 @@ type loggedMessage struct {
 
 // reconcile promotes, cleans up and migrates until ctx ends.
 func (m *Manager) reconcile(ctx context.Context, r *raft.Raft, c *peerHealth) {
-	t := reconciler{m: m, raft: r, health: c, logged: map[string]loggedMessage{}}
+	t := reconciler{manager: m, raft: r, health: c, lastLoggedByNode: map[string]loggedMessage{}}
 	if c.awaitFirstPoll(ctx) != nil {
 		return
 	}
 	tick := time.NewTicker(PollInterval)
 	defer tick.Stop()
 	for {
-		for _, step := range []func(context.Context){t.updateOwnAddress, t.promote, t.removeDeadServer, t.migrateSchema} {
+		for _, step := range []func(context.Context){t.updateOwnAddress, t.promoteCaughtUpNonVoter, t.removeDeadServer, t.migrateSchema} {
 			if ctx.Err() == nil && m.node.IsLeader() {
 				step(ctx)
 			}
@@ -92,7 +92,7 @@ func (m *Manager) reconcile(ctx context.Context, r *raft.Raft, c *peerHealth) {
 
 // withChangeLock does one thing to the members, if it is still wanted by then.
 func (r *reconciler) withChangeLock(ctx context.Context, do func() error) error {
-	release, err := r.m.lockChanges(ctx)
+	release, err := r.manager.lockConfigChanges(ctx)
 	if err != nil {
 		return err
 	}
@@ -106,23 +106,23 @@ func (r *reconciler) withChangeLock(ctx context.Context, do func() error) error 
 // warn logs what has gone wrong, unless it is only that the term is over.
 func (r *reconciler) warn(ctx context.Context, msg, id string, err error) {
 	if ctx.Err() == nil && r.shouldLog(id, msg+err.Error()) {
-		r.m.log.WarnContext(ctx, msg, obs.Member(id), obs.Err(err)) //nolint:sloglint // constant at every caller
+		r.manager.log.WarnContext(ctx, msg, obs.Member(id), obs.Err(err)) //nolint:sloglint // constant at every caller
 	}
 }
 
 // shouldLog reports whether it is time to log something of a node.
 func (r *reconciler) shouldLog(id, msg string) bool {
-	last := r.logged[id]
+	last := r.lastLoggedByNode[id]
 	if since := time.Since(last.at); since < reconcilerLogInterval || last.message == msg && since < time.Minute {
 		return false
 	}
-	r.logged[id] = loggedMessage{message: msg, at: time.Now()}
+	r.lastLoggedByNode[id] = loggedMessage{message: msg, at: time.Now()}
 	return true
 }
 
 // updateOwnAddress brings this node's own address in the configuration up to date.
 func (r *reconciler) updateOwnAddress(ctx context.Context) {
-	n := r.m
+	n := r.manager
 	s, ok := FindServer(Servers(r.raft), n.cfg.ID)
 	if !ok || n.cfg.Address == "" || s.Address == n.cfg.Address {
 		return
@@ -141,17 +141,17 @@ func (r *reconciler) updateOwnAddress(ctx context.Context) {
 	}
 }
 
-// promote gives a node its vote that has caught up, one at a time.
-func (r *reconciler) promote(ctx context.Context) {
-	n := r.m
+// promoteCaughtUpNonVoter gives a node its vote that has caught up, one at a time.
+func (r *reconciler) promoteCaughtUpNonVoter(ctx context.Context) {
+	n := r.manager
 	for _, s := range Servers(r.raft) {
 		if s.Voter {
 			continue
 		}
 		reason := r.health.promotionBlocker(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion())
 		if reason != "" {
-			if _, known := r.logged[s.ID]; !known {
-				r.logged[s.ID] = loggedMessage{at: time.Now()} // most need only a moment
+			if _, known := r.lastLoggedByNode[s.ID]; !known {
+				r.lastLoggedByNode[s.ID] = loggedMessage{at: time.Now()} // most need only a moment
 			} else if r.shouldLog(s.ID, reason) {
 				n.log.InfoContext(ctx, "a node catches up and has no vote yet", obs.Member(s.ID), obs.Reason(reason))
 			}
@@ -186,11 +186,11 @@ func (r *reconciler) removeDisplacedServers(ctx context.Context, address string)
 		if old.Address != displacedAddress(old.ID, address) || r.health.alive(old.ID) {
 			continue
 		}
-		if err := r.m.checkRemovable(r.health, Servers(r.raft), RemoveRequest{ID: old.ID}); err != nil {
+		if err := r.manager.checkRemovable(r.health, Servers(r.raft), RemoveRequest{ID: old.ID}); err != nil {
 			return err
 		}
-		r.m.log.InfoContext(ctx, "retiring a member because a new node has replaced it", obs.Member(old.ID), obs.Addr(address))
-		if err := r.m.removeServer(ctx, r.raft, r.health, old.ID); err != nil {
+		r.manager.log.InfoContext(ctx, "retiring a member because a new node has replaced it", obs.Member(old.ID), obs.Addr(address))
+		if err := r.manager.removeServer(ctx, r.raft, r.health, old.ID); err != nil {
 			return err
 		}
 	}
@@ -202,26 +202,26 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	w := h.servers[id]
-	goal, now := h.appliedHistory[0], h.appliedHistory[appliedHistoryLen-1]
+	goal, now := h.leaderAppliedHistory[0], h.leaderAppliedHistory[appliedHistoryLen-1]
 	switch {
 	case w == nil || w.lastContact.IsZero():
 		return "it has not answered yet"
 	case !w.alive():
 		return "it does not answer any more"
-	case w.report.Installing != nil:
-		i := w.report.Installing
+	case w.lastReport.SnapshotProgress != nil:
+		i := w.lastReport.SnapshotProgress
 		return fmt.Sprintf("%s of %s received", obs.FormatBytes(i.Bytes), obs.FormatBytes(i.Size))
-	case w.report.Stopping:
+	case w.lastReport.Stopping:
 		return "it was told to stop"
-	case w.report.DiskProblem != "":
-		return "its disk: " + w.report.DiskProblem
-	case w.report.Schema < schema:
-		return fmt.Sprintf("its version %s knows the schema only up to %d", w.report.Version, w.report.Schema)
-	case w.report.Cluster == "" || h.pollCount < appliedHistoryLen || w.report.Applied < goal:
-		return fmt.Sprintf("applied %d %%", w.report.Applied*100/max(now, w.report.Applied, 1))
-	case w.report.Leader != self || w.report.SinceLeaderContact > LivenessTimeout:
+	case w.lastReport.DiskProblem != "":
+		return "its disk: " + w.lastReport.DiskProblem
+	case w.lastReport.MaxSchemaVersion < schema:
+		return fmt.Sprintf("its version %s knows the schema only up to %d", w.lastReport.Version, w.lastReport.MaxSchemaVersion)
+	case w.lastReport.ClusterID == "" || h.pollCount < appliedHistoryLen || w.lastReport.AppliedIndex < goal:
+		return fmt.Sprintf("applied %d %%", w.lastReport.AppliedIndex*100/max(now, w.lastReport.AppliedIndex, 1))
+	case w.lastReport.Leader != self || w.lastReport.SinceLeaderContact > LivenessTimeout:
 		return "it hears nothing of the leader"
-	case w.stableSince.IsZero() || time.Since(w.stableSince) < promotionStablePeriod:
+	case w.respondingSince.IsZero() || time.Since(w.respondingSince) < promotionStablePeriod:
 		return "it answers only since a moment ago"
 	}
 	return ""
@@ -230,7 +230,7 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 // removeDeadServer removes a server that has been silent for long: one at a time, while the
 // others are at work, and only as far as enough voters stay.
 func (r *reconciler) removeDeadServer(ctx context.Context) {
-	n := r.m
+	n := r.manager
 	if r.deadNodeCleanupAfter() < 0 {
 		return
 	}
@@ -260,7 +260,7 @@ func (r *reconciler) removeDeadServer(ctx context.Context) {
 // deadNodeCleanupAfter is how long a voter must have been silent to be removed, less than zero
 // for never.
 func (r *reconciler) deadNodeCleanupAfter() time.Duration {
-	cfg := &r.m.cfg
+	cfg := &r.manager.cfg
 	return cmp.Or(cfg.DeadNodeCleanupAfter, cfg.Machine.Settings().EffectiveSettings().RemoveDeadNodeAfter.Duration())
 }
 
@@ -275,9 +275,9 @@ func (r *reconciler) isDead(s api.Server) bool {
 
 // migrateSchema brings the schema to the newest version that every server knows.
 func (r *reconciler) migrateSchema(ctx context.Context) {
-	n := r.m
+	n := r.manager
 	have := n.cfg.Machine.SchemaVersion()
-	to := n.cfg.NewestSchema
+	to := n.cfg.NewestSchemaVersion
 	if have >= to {
 		return
 	}
@@ -288,15 +288,15 @@ func (r *reconciler) migrateSchema(ctx context.Context) {
 				n.log.InfoContext(ctx, "the newer schema waits for a node that does not answer", obs.Member(f.ID))
 			}
 			return
-		case f.Report.Schema <= have:
+		case f.Report.MaxSchemaVersion <= have:
 			if r.shouldLog("schema", f.ID) {
 				n.log.InfoContext(ctx, "the newer schema waits for a node with an older version", obs.Member(f.ID))
 			}
 			return
 		}
-		to = min(to, f.Report.Schema)
+		to = min(to, f.Report.MaxSchemaVersion)
 	}
-	if err := n.node.Migrate(ctx, to); err != nil {
+	if err := n.node.MigrateSchema(ctx, to); err != nil {
 		r.warn(ctx, "the schema could not be brought to a newer version", n.cfg.ID, err)
 		return
 	}

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// changeLockTimeout bounds how long a change of the members waits for the one before.
-	changeLockTimeout = 10 * time.Second
+	// configChangeTimeout bounds how long a change of the members waits for the one before.
+	configChangeTimeout = 10 * time.Second
 	// removalNotifyTimeout bounds how long the leader tries to tell a node that it was removed.
 	removalNotifyTimeout = 2 * time.Second
 )
@@ -30,8 +30,8 @@ var ErrDuplicateID = errors.New("this data directory is a copy: another process 
 	"if the other process is the original and its cluster is healthy (`orrery cluster status`), move this directory aside and start the node again with --join to add it as a new node; " +
 	"if this directory has accepted jobs of its own, `orrery cluster recover` turns it into a separate cluster")
 
-// removedAsDuplicate is the value of logstore.KeyRemovedFromCluster for a copy. Otherwise the value is a cluster ID.
-const removedAsDuplicate = "duplicate"
+// duplicateRemovalMarker is the value of logstore.KeyRemovedFromCluster for a copy. Otherwise the value is a cluster ID.
+const duplicateRemovalMarker = "duplicate"
 
 // RemoveRequest is the request for one.
 type RemoveRequest struct {
@@ -39,8 +39,8 @@ type RemoveRequest struct {
 	Force bool   `json:"force,omitempty"`
 }
 
-// remove is Remove on the leader.
-func (m *Manager) remove(ctx context.Context, q RemoveRequest) error {
+// handleRemove is Remove on the leader.
+func (m *Manager) handleRemove(ctx context.Context, q RemoveRequest) error {
 	r, c, err := m.leaderState()
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func (m *Manager) remove(ctx context.Context, q RemoveRequest) error {
 // removeOrTransfer removes another server, or hands the leadership over when this one is to
 // be removed.
 func (m *Manager) removeOrTransfer(ctx context.Context, r *raft.Raft, c *peerHealth, q RemoveRequest) error {
-	release, err := m.lockChanges(ctx)
+	release, err := m.lockConfigChanges(ctx)
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func quorumSize(voters int) int { return voters/2 + 1 }
 // holds the right to change the members.
 func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, c *peerHealth, id string) error {
 	alive := c.alive(id)
-	if err := configChangeError(r.RemoveServer(raft.ServerID(id), 0, changeLockTimeout).Error()); err != nil {
+	if err := configChangeError(r.RemoveServer(raft.ServerID(id), 0, configChangeTimeout).Error()); err != nil {
 		return err
 	}
 	m.log.InfoContext(ctx, "a node was removed", obs.Member(id))
@@ -137,8 +137,8 @@ func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, c *peerHealth,
 	return nil
 }
 
-// handleRemoved is what a removed node does when the leader of its cluster tells it.
-func (m *Manager) handleRemoved(clusterID string) error {
+// handleRemovalNotice is what a removed node does when the leader of its cluster tells it.
+func (m *Manager) handleRemovalNotice(clusterID string) error {
 	if localCluster := m.cfg.Machine.ClusterID(); localCluster != "" && localCluster != clusterID {
 		return job.Errorf(job.Conflict, codeForeignCluster, "node %s belongs to cluster %s", m.cfg.ID, localCluster)
 	}
@@ -147,7 +147,7 @@ func (m *Manager) handleRemoved(clusterID string) error {
 
 // stopPermanently stops this node permanently. mark is the ID of the cluster that removed it, or duplicateRemovalMarker.
 func (m *Manager) stopPermanently(mark string) error {
-	if err := m.cfg.LogStore.Set(logstore.KeyRemoved, []byte(mark)); err != nil {
+	if err := m.cfg.LogStore.Set(logstore.KeyRemovedFromCluster, []byte(mark)); err != nil {
 		return fmt.Errorf("record that this node was removed: %w", err)
 	}
 	m.node.Fail(removalError(mark))
@@ -155,7 +155,7 @@ func (m *Manager) stopPermanently(mark string) error {
 }
 
 func removalError(mark string) error {
-	if mark == removedAsDuplicate {
+	if mark == duplicateRemovalMarker {
 		return ErrDuplicateID
 	}
 	return ErrRemoved
@@ -163,7 +163,7 @@ func removalError(mark string) error {
 
 // CheckRemoved refuses to start a node that knows that it was removed.
 func (m *Manager) CheckRemoved() error {
-	id, err := m.cfg.LogStore.StringOrEmpty(logstore.KeyRemoved)
+	id, err := m.cfg.LogStore.StringOrEmpty(logstore.KeyRemovedFromCluster)
 	if err == nil && id != "" {
 		return removalError(id)
 	}

@@ -17,9 +17,9 @@ import (
 
 // Bounds on a transfer.
 const (
-	// targetProbeTimeout is how long the others may take to say how long their logs are when this
+	// resignTargetProbeTimeout is how long the others may take to say how long their logs are when this
 	// node stops.
-	targetProbeTimeout = 250 * time.Millisecond
+	resignTargetProbeTimeout = 250 * time.Millisecond
 	// transferTimeout is how long a transfer that was asked for is tried: meanwhile nothing is
 	// recorded. newLeaderTimeout is how long it waits afterwards to learn who leads.
 	transferTimeout  = 3 * time.Second
@@ -33,8 +33,8 @@ const (
 var ErrNoTransferTarget = job.Errorf(job.Conflict, "no_successor", "no other voter answers that could lead").
 	WithHint("let another node join first, or bring one back")
 
-// transfer implements cluster.Node.TransferLeadership on the leader.
-func (m *Manager) transfer(ctx context.Context, to string) (string, error) {
+// handleTransfer implements cluster.Node.TransferLeadership on the leader.
+func (m *Manager) handleTransfer(ctx context.Context, to string) (string, error) {
 	r, c, err := m.leaderState()
 	if err != nil {
 		return "", err
@@ -45,7 +45,7 @@ func (m *Manager) transfer(ctx context.Context, to string) (string, error) {
 	if err := c.awaitFirstPoll(ctx); err != nil {
 		return "", err
 	}
-	release, err := m.lockChanges(ctx)
+	release, err := m.lockConfigChanges(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -72,7 +72,7 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, t
 	}
 	awaitCtx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
 	defer cancel()
-	leader := m.AwaitLeader(awaitCtx, r)
+	leader := m.AwaitOtherLeader(awaitCtx, r)
 	switch {
 	case leader != "":
 		return leader, nil
@@ -86,7 +86,7 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, c *peerHealth, t
 
 // Resign gives the leadership to whoever can have it, because this node stops or is stuck.
 func (m *Manager) Resign(ctx context.Context, r *raft.Raft) error {
-	_, err := m.transferWithRetry(ctx, r, func() (api.Server, error) { return m.chooseTransferTarget(ctx, r, targetProbeTimeout, true) })
+	_, err := m.transferWithRetry(ctx, r, func() (api.Server, error) { return m.chooseTransferTarget(ctx, r, resignTargetProbeTimeout, true) })
 	return err
 }
 
@@ -122,9 +122,9 @@ func (m *Manager) transferWithRetry(ctx context.Context, r *raft.Raft, choose fu
 	}
 }
 
-// AwaitLeader waits until it is known that another node leads. It returns "" when ctx has
+// AwaitOtherLeader waits until it is known that another node leads. It returns "" when ctx has
 // ended, or when this one leads.
-func (m *Manager) AwaitLeader(ctx context.Context, r *raft.Raft) string {
+func (m *Manager) AwaitOtherLeader(ctx context.Context, r *raft.Raft) string {
 	for {
 		leader, changed := m.node.CurrentLeader()
 		switch {
@@ -184,7 +184,7 @@ func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit 
 		go func() {
 			a := candidate{Server: s}
 			var rep StatusReport
-			if a.last, a.err = m.node.LastEntry(ctx, s.ID); a.err == nil {
+			if a.last, a.err = m.node.FetchPeerLastLogIndex(ctx, s.ID); a.err == nil {
 				rep, a.err = peers.CallJSON[StatusReport](ctx, m.cfg.Peers, s.ID, MethodStatus, struct{}{})
 			}
 			switch {

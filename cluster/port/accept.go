@@ -21,13 +21,13 @@ import (
 func (p *Port) acceptConn(c *net.TCPConn) {
 	w := newTCPConn(c)
 	_ = w.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
-	s := p.gate.add(w)
+	s := p.handshakeGate.add(w)
 	if s == nil {
 		_ = w.Close()
 		return
 	}
-	p.handshakes.Go(func() {
-		defer p.gate.release(s)
+	p.inboundHandshakes.Go(func() {
+		defer p.handshakeGate.release(s)
 		p.serverHandshake(s)
 	})
 }
@@ -36,9 +36,9 @@ func (p *Port) acceptConn(c *net.TCPConn) {
 // other side at most until the deadline of the connection.
 func (p *Port) serverHandshake(s *pendingHandshake) {
 	limiter := &handshakeSizeLimiter{Conn: s.tcp}
-	conn := tls.Server(limiter, p.tls)
+	conn := tls.Server(limiter, p.serverTLSConfig)
 	reject := func(reason string, err error) {
-		if p.gate.release(s) {
+		if p.handshakeGate.release(s) {
 			reason, err = reasonEvicted, nil
 		}
 		p.recordRejection(reason, err, s.tcp.RemoteAddr())
@@ -50,20 +50,20 @@ func (p *Port) serverHandshake(s *pendingHandshake) {
 		reject(handshakeFailureReason(err), err)
 		return
 	}
-	limiter.done = true
+	limiter.handshakeDone = true
 	identity, err := p.cfg.Keyring.AuthenticatePeer(conn.ConnectionState())
 	if err != nil { // dropped at this very moment
 		reject(reasonWrongKey, err)
 		return
 	}
 	// From here on it is somebody who has the key.
-	if !p.gate.markAuthenticated(s) {
+	if !p.handshakeGate.markAuthenticated(s) {
 		reject(reasonEvicted, nil)
 		return
 	}
 	l := p.listeners[conn.ConnectionState().NegotiatedProtocol]
 	if l == nil {
-		reject(reasonProtocol, errors.New("it named no protocol"))
+		reject(reasonUnknownProtocol, errors.New("it named no protocol"))
 		return
 	}
 	h, err := readHello(conn)
@@ -71,7 +71,7 @@ func (p *Port) serverHandshake(s *pendingHandshake) {
 	case err != nil:
 		reject(helloFailureReason(err), err)
 		return
-	case h.Node != identity.Node:
+	case h.NodeID != identity.NodeID:
 		reject(reasonBadHello, errors.New("it says to be another node than its certificate"))
 		return
 	}
@@ -85,60 +85,60 @@ func (p *Port) replyToHello(w *tcpConn, conn *tls.Conn, l *protocolListener, h h
 		local.RejectReason = incompatibleRejectReason(local)
 		p.recordRejection(reasonIncompatible, errors.New(problem), w.RemoteAddr())
 		_ = writeHello(conn, local) // the connection is closed either way
-		linger(w)
+		closeWriteAndDrain(w)
 		_ = w.Close()
 		return
 	}
-	p.checkClone(h)
+	p.reportIfClone(h)
 	var cause error
-	peer := PeerMismatch{Node: h.Node, Address: h.Address, Cluster: h.Cluster}
-	if h.WantNodeID != local.Node {
+	peer := PeerMismatch{NodeID: h.NodeID, Address: h.Address, ClusterID: h.ClusterID}
+	if h.WantNodeID != local.NodeID {
 		peer.ExpectedNodeID = h.WantNodeID
 	}
 	switch {
-	case isForeignCluster(local.Cluster, h.Cluster):
+	case isForeignCluster(local.ClusterID, h.ClusterID):
 		local.RejectReason = rejectForeignCluster
-		cause = fmt.Errorf("node %s belongs to cluster %s, this one to %s", h.Node, h.Cluster, local.Cluster)
-		p.cfg.OnMismatch(peer)
+		cause = fmt.Errorf("node %s belongs to cluster %s, this one to %s", h.NodeID, h.ClusterID, local.ClusterID)
+		p.cfg.OnPeerMismatch(peer)
 	case peer.ExpectedNodeID != "":
 		local.RejectReason = rejectWrongNode
-		p.cfg.OnMismatch(peer)
+		p.cfg.OnPeerMismatch(peer)
 	case !p.allowsPeer(local, h):
 		local.RejectReason = rejectStopping
 	default:
-		local.RejectReason = l.reserve()
+		local.RejectReason = l.reserveQueueSlot()
 	}
 	err := writeHello(conn, local)
 	if local.RejectReason != "" {
 		p.recordRejection(local.RejectReason, cause, w.RemoteAddr())
-		linger(w)
+		closeWriteAndDrain(w)
 		_ = w.Close()
 		return
 	}
-	c := &Conn{Conn: conn, tcp: w, port: p, keyID: identity.KeyID, peer: Peer{Node: identity.Node, Cluster: h.Cluster, Version: h.Version}}
+	c := &Conn{Conn: conn, tcp: w, port: p, peerKeyID: identity.KeyID, peer: Peer{NodeID: identity.NodeID, ClusterID: h.ClusterID, Version: h.Version}}
 	if err != nil || w.SetDeadline(time.Time{}) != nil || !p.trackConn(c) {
-		l.release()
-		p.recordRejection(reasonClosed, err, w.RemoteAddr())
+		l.releaseQueueSlot()
+		p.recordRejection(reasonClosedByPeer, err, w.RemoteAddr())
 		_ = w.Close()
 		return
 	}
-	p.metrics.accepted.WithLabelValues(conn.ConnectionState().NegotiatedProtocol).Inc()
-	l.put(c)
+	p.metrics.acceptedConns.WithLabelValues(conn.ConnectionState().NegotiatedProtocol).Inc()
+	l.enqueueReserved(c)
 }
 
 func (p *Port) localHello() hello {
-	return hello{Node: p.cfg.NodeID, Cluster: p.cfg.ClusterID(), Version: p.cfg.Version, Protocol: NodeProtocol, Address: p.advertise, Started: p.startedUnixNano}
+	return hello{NodeID: p.cfg.NodeID, ClusterID: p.cfg.ClusterID(), Version: p.cfg.Version, NodeProtocolVersion: NodeProtocol, Address: p.advertisedAddress, StartedUnixNano: p.startedUnixNano}
 }
 
 // allowsPeer applies Config.AllowPeer to other nodes of this node's cluster.
 func (p *Port) allowsPeer(local, peer hello) bool {
-	return local.Cluster == "" || peer.Cluster != local.Cluster || peer.Node == local.Node || p.cfg.AllowPeer(peer.Node, peer.Address)
+	return local.ClusterID == "" || peer.ClusterID != local.ClusterID || peer.NodeID == local.NodeID || p.cfg.AllowPeer(peer.NodeID, peer.Address)
 }
 
-// checkClone reports a peer that is another process with this node's ID.
-func (p *Port) checkClone(peer hello) {
-	if peer.Node == p.cfg.NodeID && peer.Started != p.startedUnixNano {
-		p.cfg.OnClone(peer.Address, peer.Started < p.startedUnixNano)
+// reportIfClone reports a peer that is another process with this node's ID.
+func (p *Port) reportIfClone(peer hello) {
+	if peer.NodeID == p.cfg.NodeID && peer.StartedUnixNano != p.startedUnixNano {
+		p.cfg.OnClone(peer.Address, peer.StartedUnixNano < p.startedUnixNano)
 	}
 }
 
@@ -154,7 +154,7 @@ func handshakeFailureReason(err error) string {
 	case errors.Is(err, keyring.ErrNoCertificate), tlsErrorContains(err, "didn't provide a certificate"):
 		return reasonNoCertificate
 	case tlsErrorContains(err, "unsupported application protocols"):
-		return reasonProtocol
+		return reasonUnknownProtocol
 	case tlsErrorContains(err, "remote error: tls: bad certificate"):
 		return reasonWrongKey // the other side has refused ours
 	}
@@ -169,7 +169,7 @@ func classifyConnError(err error, other string) string {
 		return reasonTimeout
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) || isReset(err) {
-		return reasonClosed
+		return reasonClosedByPeer
 	}
 	return other
 }
@@ -182,7 +182,7 @@ func (p *Port) sendHandshakeError(w *tcpConn, err error) {
 		_, _ = io.WriteString(w, "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n"+
 			"This is the cluster port, where Orrery's nodes speak with each other. The API has another one, 7700 by default.\n")
 	}
-	linger(w)
+	closeWriteAndDrain(w)
 }
 
 func looksLikeHTTP(start [5]byte) bool {
@@ -191,25 +191,25 @@ func looksLikeHTTP(start [5]byte) bool {
 
 // Limits for closeWriteAndDrain.
 const (
-	lingerTime  = time.Second
-	lingerBytes = 64 << 10
+	closeDrainTimeout  = time.Second
+	maxCloseDrainBytes = 64 << 10
 )
 
-// linger sends the end of the connection, and waits a moment for that of the other
+// closeWriteAndDrain sends the end of the connection, and waits a moment for that of the other
 // side.
-func linger(w *tcpConn) {
+func closeWriteAndDrain(w *tcpConn) {
 	if w.CloseWrite() != nil {
 		return
 	}
-	_ = w.SetReadDeadline(time.Now().Add(lingerTime))
-	_, _ = io.CopyN(io.Discard, w, lingerBytes)
+	_ = w.SetReadDeadline(time.Now().Add(closeDrainTimeout))
+	_, _ = io.CopyN(io.Discard, w, maxCloseDrainBytes)
 }
 
 // warningLimiter keeps strangers from filling the log: one warning per reason and interval.
 type warningLimiter struct {
-	mu         sync.Mutex
-	last       map[string]time.Time
-	suppressed map[string]int // not told since
+	mu                 sync.Mutex
+	lastWarnedByReason map[string]time.Time
+	suppressedByReason map[string]int // not told since
 }
 
 const warnInterval = 10 * time.Second
@@ -218,22 +218,22 @@ const warnInterval = 10 * time.Second
 func (w *warningLimiter) allow(reason string) (skipped int, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.last == nil {
-		w.last, w.suppressed = map[string]time.Time{}, map[string]int{}
+	if w.lastWarnedByReason == nil {
+		w.lastWarnedByReason, w.suppressedByReason = map[string]time.Time{}, map[string]int{}
 	}
-	if at, warned := w.last[reason]; warned && time.Since(at) < warnInterval {
-		w.suppressed[reason]++
+	if at, warned := w.lastWarnedByReason[reason]; warned && time.Since(at) < warnInterval {
+		w.suppressedByReason[reason]++
 		return 0, false
 	}
-	skipped = w.suppressed[reason]
-	w.last[reason], w.suppressed[reason] = time.Now(), 0
+	skipped = w.suppressedByReason[reason]
+	w.lastWarnedByReason[reason], w.suppressedByReason[reason] = time.Now(), 0
 	return skipped, true
 }
 
 // recordRejection counts a connection that came to nothing. What the owner of the cluster
 // should know about is a warning.
 func (p *Port) recordRejection(reason string, err error, from net.Addr) {
-	p.metrics.refused.WithLabelValues(reason).Inc()
+	p.metrics.rejectedConns.WithLabelValues(reason).Inc()
 	level := slog.LevelDebug
 	switch reason {
 	case reasonWrongKey, reasonIncompatible, reasonForeignCluster, reasonEvicted, reasonBusy:
@@ -247,7 +247,7 @@ func (p *Port) recordRejection(reason string, err error, from net.Addr) {
 		attrs = append(attrs, obs.Err(err))
 	}
 	if level == slog.LevelWarn {
-		skipped, due := p.warnings.allow(reason)
+		skipped, due := p.rejectionWarnings.allow(reason)
 		if !due {
 			return
 		}

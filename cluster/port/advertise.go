@@ -11,7 +11,7 @@ import (
 func advertiseAddress(listen, advertise string, bound *net.TCPAddr) (string, error) {
 	port := strconv.Itoa(bound.Port)
 	if advertise != "" {
-		return completeAddress(advertise, port)
+		return addressWithDefaultPort(advertise, port)
 	}
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil {
@@ -27,8 +27,8 @@ func advertiseAddress(listen, advertise string, bound *net.TCPAddr) (string, err
 	return net.JoinHostPort(ip, port), nil
 }
 
-// completeAddress completes an address that was given.
-func completeAddress(advertise, port string) (string, error) {
+// addressWithDefaultPort completes an address that was given.
+func addressWithDefaultPort(advertise, port string) (string, error) {
 	host, p, err := net.SplitHostPort(advertise)
 	if err != nil { // no port, or an IPv6 address without brackets
 		host, p = advertise, ""

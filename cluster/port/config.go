@@ -35,9 +35,9 @@ type Config struct {
 	ClusterID func() string
 	// Keyring has the cluster keys. Required.
 	Keyring *keyring.Ring
-	// OnMismatch is called when a peer has the key but belongs to another cluster, or wants to reach
+	// OnPeerMismatch is called when a peer has the key but belongs to another cluster, or wants to reach
 	// another node. It must not block. Nil does nothing.
-	OnMismatch func(PeerMismatch)
+	OnPeerMismatch func(PeerMismatch)
 	// AllowPeer decides whether to keep a connection, in either direction, to another node that belongs to
 	// this node's cluster. It must not block. Nil admits all.
 	AllowPeer func(node, address string) bool
@@ -50,9 +50,9 @@ type Config struct {
 	HandshakeTimeout time.Duration
 	// DialTimeout is how long Dial waits for a connection; zero means 5s.
 	DialTimeout time.Duration
-	// MaxHandshakes is how many connections that others have made may be there before
+	// MaxPendingHandshakes is how many connections that others have made may be there before
 	// their handshake is done; zero means 512.
-	MaxHandshakes int
+	MaxPendingHandshakes int
 	// AcceptBacklog is how many connections of one protocol may wait for Accept; those
 	// beyond are refused. Zero means 128.
 	AcceptBacklog int
@@ -65,9 +65,9 @@ type Config struct {
 
 // PeerMismatch describes a peer whose connection was rejected although it has the cluster key.
 type PeerMismatch struct {
-	// Node, Address and ClusterID identify the peer. ClusterID is empty if it belongs to no
+	// NodeID, Address and ClusterID identify the peer. ClusterID is empty if it belongs to no
 	// cluster.
-	Node, Address, Cluster string
+	NodeID, Address, ClusterID string
 	// ExpectedNodeID is set if the peer dialed this node's address to reach another node.
 	ExpectedNodeID string
 }
@@ -90,15 +90,15 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.OnClone == nil {
 		cfg.OnClone = func(string, bool) {}
 	}
-	if cfg.OnMismatch == nil {
-		cfg.OnMismatch = func(PeerMismatch) {}
+	if cfg.OnPeerMismatch == nil {
+		cfg.OnPeerMismatch = func(PeerMismatch) {}
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	cfg.HandshakeTimeout = cmp.Or(cfg.HandshakeTimeout, 5*time.Second)
 	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, 5*time.Second)
-	cfg.MaxHandshakes = cmp.Or(cfg.MaxHandshakes, 512)
+	cfg.MaxPendingHandshakes = cmp.Or(cfg.MaxPendingHandshakes, 512)
 	cfg.AcceptBacklog = cmp.Or(cfg.AcceptBacklog, 128)
 	return cfg, nil
 }

@@ -10,10 +10,10 @@ import (
 
 // Peer is the node on the other side of a connection.
 type Peer struct {
-	// Node is its id, by its certificate.
-	Node string
-	// Cluster is the id of its cluster when it said hello; "" when it had none.
-	Cluster string
+	// NodeID is its id, by its certificate.
+	NodeID string
+	// ClusterID is the id of its cluster when it said hello; "" when it had none.
+	ClusterID string
 	// Version of its program.
 	Version string
 }
@@ -21,10 +21,10 @@ type Peer struct {
 // Conn is a connection to another node, as a net.Conn.
 type Conn struct {
 	*tls.Conn
-	tcp   *tcpConn
-	port  *Port
-	peer  Peer
-	keyID string // the name of the key that the other side has shown
+	tcp       *tcpConn
+	port      *Port
+	peer      Peer
+	peerKeyID string // the name of the key that the other side has shown
 }
 
 // Peer tells who is on the other side.
@@ -64,12 +64,12 @@ var errHandshakeTooLarge = errors.New("the TLS handshake is larger than 16 KiB")
 // handshakeSizeLimiter applies maxHandshakeBytes to an inbound connection.
 type handshakeSizeLimiter struct {
 	net.Conn
-	bytesRead int
-	done      bool // set after the handshake, before the connection is shared
+	bytesRead     int
+	handshakeDone bool // set after the handshake, before the connection is shared
 }
 
 func (h *handshakeSizeLimiter) Read(b []byte) (int, error) {
-	if h.done {
+	if h.handshakeDone {
 		return h.Conn.Read(b)
 	}
 	if h.bytesRead >= maxHandshakeBytes {

@@ -24,13 +24,13 @@ var (
 	ErrWrongKey = keyring.ErrWrongKey
 	// ErrForeignCluster means that the other node belongs to another cluster.
 	ErrForeignCluster = errors.New("another cluster")
-	// ErrIncompatible means that the other node has a different NodeProtocol.
-	ErrIncompatible = errors.New("incompatible version")
+	// ErrIncompatibleVersion means that the other node has a different NodeProtocol.
+	ErrIncompatibleVersion = errors.New("incompatible version")
 	// ErrWrongNode means that another node answers there.
 	ErrWrongNode = errors.New("another node")
-	// ErrProtocol means that what answers isn't the cluster port of a node, or of one
+	// ErrNoCommonProtocol means that what answers isn't the cluster port of a node, or of one
 	// that doesn't speak the protocol.
-	ErrProtocol = errors.New("no common protocol")
+	ErrNoCommonProtocol = errors.New("no common protocol")
 	// ErrBusy means that the other node has no room for a connection now.
 	ErrBusy = errors.New("busy")
 )
@@ -84,12 +84,12 @@ func outcomeLabel(err error) string {
 		return reasonWrongKey
 	case errors.Is(err, ErrForeignCluster):
 		return reasonForeignCluster
-	case errors.Is(err, ErrIncompatible):
+	case errors.Is(err, ErrIncompatibleVersion):
 		return reasonIncompatible
 	case errors.Is(err, ErrWrongNode):
 		return reasonWrongNode
-	case errors.Is(err, ErrProtocol):
-		return reasonProtocol
+	case errors.Is(err, ErrNoCommonProtocol):
+		return reasonUnknownProtocol
 	case errors.Is(err, ErrBusy):
 		return reasonBusy
 	default:
@@ -145,40 +145,40 @@ func (p *Port) clientHandshake(ctx context.Context, w *tcpConn, proto, addr, wan
 	case err != nil:
 		return nil, p.handshakeError(addr, wantNode, err)
 	case state.NegotiatedProtocol != proto:
-		return nil, dialError(addr, ErrProtocol, nil, "node %s at %s doesn't speak %s; is its version older?", identity.Node, addr, proto)
+		return nil, dialError(addr, ErrNoCommonProtocol, nil, "node %s at %s doesn't speak %s; is its version older?", identity.NodeID, addr, proto)
 	}
 	// The wrong node gets a hello too: if its disk was replaced, that is how it finds its cluster.
 	local := p.localHello()
 	local.WantNodeID = wantNode
 	if err := writeHello(conn, local); err != nil {
-		return nil, p.handshakeError(addr, identity.Node, err)
+		return nil, p.handshakeError(addr, identity.NodeID, err)
 	}
 	// TLS 1.3: only this tells whether the other side has accepted our certificate.
 	h, err := readHello(conn)
-	p.checkClone(h)
-	if err == nil && isForeignCluster(local.Cluster, h.Cluster) {
-		p.cfg.OnMismatch(PeerMismatch{Node: identity.Node, Address: addr, Cluster: h.Cluster})
+	p.reportIfClone(h)
+	if err == nil && isForeignCluster(local.ClusterID, h.ClusterID) {
+		p.cfg.OnPeerMismatch(PeerMismatch{NodeID: identity.NodeID, Address: addr, ClusterID: h.ClusterID})
 	}
 	switch {
-	case wantNode != "" && identity.Node != wantNode:
-		return nil, dialError(addr, ErrWrongNode, nil, "at %s is node %s, not %s", addr, identity.Node, wantNode)
-	case errors.Is(err, errMalformedHello), err == nil && h.Node != identity.Node:
-		return nil, dialError(addr, ErrProtocol, err, "node %s at %s doesn't introduce itself as it should; is its version older?", identity.Node, addr)
+	case wantNode != "" && identity.NodeID != wantNode:
+		return nil, dialError(addr, ErrWrongNode, nil, "at %s is node %s, not %s", addr, identity.NodeID, wantNode)
+	case errors.Is(err, errMalformedHello), err == nil && h.NodeID != identity.NodeID:
+		return nil, dialError(addr, ErrNoCommonProtocol, err, "node %s at %s doesn't introduce itself as it should; is its version older?", identity.NodeID, addr)
 	case err != nil:
-		return nil, p.handshakeError(addr, identity.Node, err)
+		return nil, p.handshakeError(addr, identity.NodeID, err)
 	case incompatibilityReason(local, h) != "":
-		return nil, dialError(addr, ErrIncompatible, nil, "incompatible version at %s: %s", addr, incompatibilityReason(local, h))
-	case h.RejectReason == rejectForeignCluster, isForeignCluster(local.Cluster, h.Cluster):
+		return nil, dialError(addr, ErrIncompatibleVersion, nil, "incompatible version at %s: %s", addr, incompatibilityReason(local, h))
+	case h.RejectReason == rejectForeignCluster, isForeignCluster(local.ClusterID, h.ClusterID):
 		return nil, dialError(addr, ErrForeignCluster, nil, "node %s at %s belongs to another cluster (%s) than this one (%s); check --join; if the cluster that you want to keep is healthy, move the data directory of the node that should join it aside",
-			identity.Node, addr, h.Cluster, local.Cluster)
+			identity.NodeID, addr, h.ClusterID, local.ClusterID)
 	case !p.allowsPeer(local, h):
-		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is not a member that this node knows", identity.Node, addr)
+		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is not a member that this node knows", identity.NodeID, addr)
 	case h.RejectReason == rejectStopping:
-		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is stopping", identity.Node, addr)
+		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is stopping", identity.NodeID, addr)
 	case h.RejectReason != "":
-		return nil, dialError(addr, ErrBusy, nil, "node %s at %s takes no more connections now (%s)", identity.Node, addr, h.RejectReason)
+		return nil, dialError(addr, ErrBusy, nil, "node %s at %s takes no more connections now (%s)", identity.NodeID, addr, h.RejectReason)
 	}
-	return &Conn{Conn: conn, tcp: w, port: p, keyID: identity.KeyID, peer: Peer{Node: identity.Node, Cluster: h.Cluster, Version: h.Version}}, nil
+	return &Conn{Conn: conn, tcp: w, port: p, peerKeyID: identity.KeyID, peer: Peer{NodeID: identity.NodeID, ClusterID: h.ClusterID, Version: h.Version}}, nil
 }
 
 // handshakeError says what an error before the connection is there means.
@@ -188,9 +188,9 @@ func (p *Port) handshakeError(addr, node string, err error) error {
 	case errors.Is(err, keyring.ErrWrongKey), errors.Is(err, keyring.ErrNoCertificate), tlsErrorContains(err, "bad certificate"):
 		return dialError(addr, ErrWrongKey, err, "%s at %s has another cluster key: all nodes need the same key file", describeNode(node), addr)
 	case noTLS, tlsErrorContains(err, "first record does not look like"):
-		return dialError(addr, ErrProtocol, err, "what answers at %s is not the cluster port of a node", addr)
+		return dialError(addr, ErrNoCommonProtocol, err, "what answers at %s is not the cluster port of a node", addr)
 	case tlsErrorContains(err, "no application protocol"), tlsErrorContains(err, "protocol version not supported"):
-		return dialError(addr, ErrProtocol, err, "%s at %s has no protocol in common with this one; is its version older?", describeNode(node), addr)
+		return dialError(addr, ErrNoCommonProtocol, err, "%s at %s has no protocol in common with this one; is its version older?", describeNode(node), addr)
 	}
 	return dialError(addr, ErrUnreachable, err, "%s at %s doesn't answer as a node would: %s", describeNode(node), addr, netErrorText(err))
 }

@@ -12,11 +12,11 @@ import (
 type handshakeGate struct {
 	maxPending int
 
-	mu              sync.Mutex
-	unauthenticated *list.List // of *pendingHandshake, the oldest first
-	authenticated   map[*pendingHandshake]struct{}
-	countByHost     map[string]int
-	closed          bool
+	mu                    sync.Mutex
+	unauthenticated       *list.List // of *pendingHandshake, the oldest first
+	authenticated         map[*pendingHandshake]struct{}
+	unauthenticatedByHost map[string]int
+	closed                bool
 }
 
 // pendingHandshake is a connection whose handshake isn't done.
@@ -28,7 +28,7 @@ type pendingHandshake struct {
 }
 
 func newHandshakeGate(maxPending int) *handshakeGate {
-	return &handshakeGate{maxPending: maxPending, unauthenticated: list.New(), authenticated: map[*pendingHandshake]struct{}{}, countByHost: map[string]int{}}
+	return &handshakeGate{maxPending: maxPending, unauthenticated: list.New(), authenticated: map[*pendingHandshake]struct{}{}, unauthenticatedByHost: map[string]int{}}
 }
 
 // add takes a connection in, or returns nil when the gate is closed.
@@ -44,21 +44,21 @@ func (g *handshakeGate) add(w *tcpConn) *pendingHandshake {
 	}
 	s := &pendingHandshake{tcp: w, host: host}
 	s.element = g.unauthenticated.PushBack(s)
-	g.countByHost[host]++
+	g.unauthenticatedByHost[host]++
 	if g.unauthenticated.Len() > g.maxPending {
-		g.evict()
+		g.evictOldestOfBusiestHost()
 	}
 	return s
 }
 
-// evict closes one connection. The caller holds mu.
-func (g *handshakeGate) evict() {
+// evictOldestOfBusiestHost closes one connection. The caller holds mu.
+func (g *handshakeGate) evictOldestOfBusiestHost() {
 	maxCount := 0
-	for _, n := range g.countByHost {
+	for _, n := range g.unauthenticatedByHost {
 		maxCount = max(maxCount, n)
 	}
 	for e := g.unauthenticated.Front(); e != nil; e = e.Next() {
-		if s := e.Value.(*pendingHandshake); g.countByHost[s.host] == maxCount {
+		if s := e.Value.(*pendingHandshake); g.unauthenticatedByHost[s.host] == maxCount {
 			s.evicted = true
 			_ = s.tcp.Close()
 			g.remove(s)
@@ -74,8 +74,8 @@ func (g *handshakeGate) remove(s *pendingHandshake) {
 	}
 	g.unauthenticated.Remove(s.element)
 	s.element = nil
-	if g.countByHost[s.host]--; g.countByHost[s.host] == 0 {
-		delete(g.countByHost, s.host)
+	if g.unauthenticatedByHost[s.host]--; g.unauthenticatedByHost[s.host] == 0 {
+		delete(g.unauthenticatedByHost, s.host)
 	}
 }
 
@@ -100,8 +100,8 @@ func (g *handshakeGate) release(s *pendingHandshake) (evicted bool) {
 	return s.evicted
 }
 
-// pendingCount is how many are in of which nothing is known.
-func (g *handshakeGate) pendingCount() int {
+// unauthenticatedCount is how many are in of which nothing is known.
+func (g *handshakeGate) unauthenticatedCount() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.unauthenticated.Len()

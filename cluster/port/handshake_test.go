@@ -96,8 +96,8 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 		{"wrong key", handshake(wrong, func(c *tls.Config) { c.VerifyConnection = nil }), reasonWrongKey, ""},
 		{"wrong key, and it refuses ours", handshake(wrong, nil), reasonWrongKey, ""},
 		{"no client certificate", handshake(ring, func(c *tls.Config) { c.GetClientCertificate = nil }), reasonNoCertificate, ""},
-		{"unknown protocol", handshake(ring, func(c *tls.Config) { c.NextProtos = []string{"h2", "http/1.1"} }), reasonProtocol, ""},
-		{"no protocol", handshake(ring, func(c *tls.Config) { c.NextProtos = nil }), reasonProtocol, ""},
+		{"unknown protocol", handshake(ring, func(c *tls.Config) { c.NextProtos = []string{"h2", "http/1.1"} }), reasonUnknownProtocol, ""},
+		{"no protocol", handshake(ring, func(c *tls.Config) { c.NextProtos = nil }), reasonUnknownProtocol, ""},
 		{"TLS 1.2", handshake(ring, func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }), reasonNoTLS, ""},
 		{"an oversized hello", greet(append([]byte{0xff, 0xff}, make([]byte, 1<<16)...)), reasonBadHello, ""},
 		{"a hello that is no JSON", greet(lengthPrefixed("hello")), reasonBadHello, ""},
@@ -106,24 +106,24 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 		{"a hello with control characters", greet(lengthPrefixed(`{"node":"n9","version":"\u001b[2J"}`)), reasonBadHello, ""},
 		{"a hello of somebody else", greet(lengthPrefixed(`{"node":"n1"}`)), reasonBadHello, ""},
 		{"a foreign cluster", greet(lengthPrefixed(fmt.Sprintf(`{"node":"n9","cluster":"c2","protocol":%d}`, NodeProtocol))), reasonForeignCluster, `"refused":"foreign_cluster"`},
-		{"gone at once", func(s side) net.Conn { c := dialRaw(s.t, s.addr); c.Close(); return c }, reasonClosed, ""},
+		{"gone at once", func(s side) net.Conn { c := dialRaw(s.t, s.addr); c.Close(); return c }, reasonClosedByPeer, ""},
 		{"gone in the middle of the handshake", func(s side) net.Conn {
 			c := send(recorded[:len(recorded)-5])(s)
 			c.(*net.TCPConn).CloseWrite()
 			return c
-		}, reasonClosed, ""},
+		}, reasonClosedByPeer, ""},
 		{"gone after the first message", func(s side) net.Conn {
 			c := send(recorded)(s)
 			_, _ = c.Read(make([]byte, 1))
 			c.Close()
 			return c
-		}, reasonClosed, ""},
-		{"gone before its hello", func(s side) net.Conn { c := dialTLS(s.t, s.addr, ring, nil); c.Close(); return c }, reasonClosed, ""},
+		}, reasonClosedByPeer, ""},
+		{"gone before its hello", func(s side) net.Conn { c := dialTLS(s.t, s.addr, ring, nil); c.Close(); return c }, reasonClosedByPeer, ""},
 		{"gone in the middle of its hello", func(s side) net.Conn {
 			c := greet(lengthPrefixed(`{"node":"n9"}`)[:5])(s)
 			c.Close()
 			return c
-		}, reasonClosed, ""},
+		}, reasonClosedByPeer, ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -146,7 +146,7 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 				t.Errorf("%g connections were counted as refused", total)
 			}
 			for _, proto := range []string{ProtoRaft, ProtoLink, ProtoGossip} {
-				if n := len(b.listeners[proto].queue); n != 0 {
+				if n := len(b.listeners[proto].acceptQueue); n != 0 {
 					t.Errorf("%d connections came through to %s", n, proto)
 				}
 			}
@@ -211,7 +211,7 @@ func TestValidNodesConnectDuringFlood(t *testing.T) {
 	ring := newRing(t)
 	log := &logBuffer{}
 	b := startTestPort(t, "n2", ring, func(cfg *Config) {
-		cfg.MaxHandshakes, cfg.HandshakeTimeout = limit, testTimeout
+		cfg.MaxPendingHandshakes, cfg.HandshakeTimeout = limit, testTimeout
 		cfg.Log = slog.New(slog.NewTextHandler(log, nil))
 	})
 	b.serveEcho(ProtoRaft)
@@ -270,7 +270,7 @@ func TestValidNodesConnectDuringFlood(t *testing.T) {
 	}
 	attackers.Wait()
 	b.awaitMetric(t, "orrery_port_refused_total", reasonEvicted, 1)
-	if n := b.gate.pendingCount(); n > limit {
+	if n := b.handshakeGate.unauthenticatedCount(); n > limit {
 		t.Errorf("%d handshakes are under way, at most %d are allowed", n, limit)
 	}
 	if err := checkEcho(before, "still here"); err != nil {
@@ -294,14 +294,14 @@ func TestValidNodesConnectDuringFlood(t *testing.T) {
 func TestFloodResourceUseIsBounded(t *testing.T) {
 	const flood, limit = 3000, 64
 	ring := newRing(t)
-	b := startTestPort(t, "n2", ring, func(cfg *Config) { cfg.MaxHandshakes, cfg.HandshakeTimeout = limit, testTimeout })
+	b := startTestPort(t, "n2", ring, func(cfg *Config) { cfg.MaxPendingHandshakes, cfg.HandshakeTimeout = limit, testTimeout })
 	goroutines, files := runtime.NumGoroutine(), openFDCount()
 	for range flood {
 		dialRaw(t, b.Addr())
 	}
 	// All but those that may stay were pushed out.
 	b.awaitMetric(t, "orrery_port_refused_total", reasonEvicted, flood-limit)
-	if n := b.gate.pendingCount(); n > limit {
+	if n := b.handshakeGate.unauthenticatedCount(); n > limit {
 		t.Errorf("%d handshakes are under way, at most %d are allowed", n, limit)
 	}
 	for end := time.Now().Add(testTimeout); runtime.NumGoroutine() > goroutines+limit+8; time.Sleep(time.Millisecond) {
@@ -338,9 +338,9 @@ func TestHandshakeGateEvictsFloodingHost(t *testing.T) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		if s != nil && s.element != nil { // as if it came from there
-			g.countByHost[s.host]--
+			g.unauthenticatedByHost[s.host]--
 			s.host = host
-			g.countByHost[host]++
+			g.unauthenticatedByHost[host]++
 		}
 		return s
 	}
@@ -349,8 +349,8 @@ func TestHandshakeGateEvictsFloodingHost(t *testing.T) {
 	for range 50 {
 		floodConns = append(floodConns, enter("loud"))
 	}
-	if quiet.evicted || g.pendingCount() != 4 {
-		t.Errorf("quiet evicted: %v, %d are in", quiet.evicted, g.pendingCount())
+	if quiet.evicted || g.unauthenticatedCount() != 4 {
+		t.Errorf("quiet evicted: %v, %d are in", quiet.evicted, g.unauthenticatedCount())
 	}
 	for i, s := range floodConns {
 		if evicted := g.release(s); evicted != (i < 47) {
@@ -358,7 +358,7 @@ func TestHandshakeGateEvictsFloodingHost(t *testing.T) {
 		}
 	}
 	for range 2 { // the second time, it has left already
-		if g.release(quiet) || g.pendingCount() != 0 {
+		if g.release(quiet) || g.unauthenticatedCount() != 0 {
 			t.Error("the quiet one was evicted, or counts on")
 		}
 	}

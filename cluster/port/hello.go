@@ -22,15 +22,15 @@ const (
 // bytes of length, most significant first, and this as JSON. Unknown fields are
 // ignored.
 type hello struct {
-	Node    string `json:"node"`
-	Cluster string `json:"cluster,omitempty"`
-	Version string `json:"version,omitempty"`
-	// Protocol is the sender's NodeProtocol. Builds with protocol 1 omit it.
-	Protocol int `json:"protocol,omitempty"`
+	NodeID    string `json:"node"`
+	ClusterID string `json:"cluster,omitempty"`
+	Version   string `json:"version,omitempty"`
+	// NodeProtocolVersion is the sender's NodeProtocol. Builds with protocol 1 omit it.
+	NodeProtocolVersion int `json:"protocol,omitempty"`
 	// Address is the sender's advertised cluster address.
 	Address string `json:"address,omitempty"`
-	// Started is when the sender opened its port, in Unix nanoseconds. It distinguishes clones.
-	Started int64 `json:"started,omitempty"`
+	// StartedUnixNano is when the sender opened its port, in Unix nanoseconds. It distinguishes clones.
+	StartedUnixNano int64 `json:"started,omitempty"`
 	// WantNodeID is the node ID that the dialer expects to reach; empty means any node.
 	WantNodeID string `json:"want,omitempty"`
 	// RejectReason says why there will be no connection, as one of the refusals; empty
@@ -80,12 +80,12 @@ func readHello(r io.Reader) (hello, error) {
 	if err := json.Unmarshal(body, &h); err != nil {
 		return hello{}, fmt.Errorf("%w: %w", errMalformedHello, err)
 	}
-	for _, s := range []string{h.Node, h.Cluster, h.Version, h.Address, h.WantNodeID, h.RejectReason} {
+	for _, s := range []string{h.NodeID, h.ClusterID, h.Version, h.Address, h.WantNodeID, h.RejectReason} {
 		if len(s) > maxHelloFieldBytes || !utf8.ValidString(s) || strings.ContainsFunc(s, unicode.IsControl) {
 			return hello{}, fmt.Errorf("%w: a name is too long or contains control characters", errMalformedHello)
 		}
 	}
-	if h.Node == "" {
+	if h.NodeID == "" {
 		return hello{}, fmt.Errorf("%w: no node id", errMalformedHello)
 	}
 	return h, nil

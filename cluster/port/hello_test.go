@@ -8,7 +8,7 @@ import (
 )
 
 func TestHello(t *testing.T) {
-	want := hello{Node: "n1", Cluster: "c1", Version: "v1.2.3", RejectReason: rejectBusy}
+	want := hello{NodeID: "n1", ClusterID: "c1", Version: "v1.2.3", RejectReason: rejectBusy}
 	var buf bytes.Buffer
 	if err := writeHello(&buf, want); err != nil {
 		t.Fatal(err)
@@ -20,7 +20,7 @@ func TestHello(t *testing.T) {
 	if buf.String() != "rest" {
 		t.Errorf("what follows the hello is %q", buf.String())
 	}
-	if err := writeHello(&buf, hello{Node: strings.Repeat("n", maxHelloBytes)}); !errors.Is(err, errMalformedHello) {
+	if err := writeHello(&buf, hello{NodeID: strings.Repeat("n", maxHelloBytes)}); !errors.Is(err, errMalformedHello) {
 		t.Errorf("an oversized hello: %v", err)
 	}
 	if _, err := readHello(bytes.NewReader(lengthPrefixed(`{"node":"n1","later":{"versions":["may","add"]}}`))); err != nil {
@@ -43,7 +43,7 @@ func FuzzHello(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if h.Node == "" || len(h.Node) > maxHelloFieldBytes || len(h.Cluster) > maxHelloFieldBytes {
+		if h.NodeID == "" || len(h.NodeID) > maxHelloFieldBytes || len(h.ClusterID) > maxHelloFieldBytes {
 			t.Fatalf("accepted %+v", h)
 		}
 		var buf bytes.Buffer

@@ -8,47 +8,47 @@ import (
 // protocolListener hands out the connections of one protocol.
 type protocolListener struct {
 	addr net.Addr
-	// queue holds what waits for Accept. A connection gets its place before it is told
+	// acceptQueue holds what waits for Accept. A connection gets its place before it is told
 	// that it is welcome, so there is always room.
-	queue chan *Conn
-	done  chan struct{}
+	acceptQueue chan *Conn
+	done        chan struct{}
 
-	mu       sync.Mutex
-	reserved int // places that are given away, and not yet free again
-	closed   bool
+	mu                 sync.Mutex
+	reservedQueueSlots int // places that are given away, and not yet free again
+	closed             bool
 }
 
 func newProtocolListener(addr net.Addr, backlog int) *protocolListener {
-	return &protocolListener{addr: addr, queue: make(chan *Conn, backlog), done: make(chan struct{})}
+	return &protocolListener{addr: addr, acceptQueue: make(chan *Conn, backlog), done: make(chan struct{})}
 }
 
-// reserve takes a place, or says why there is none, as one of the refusals.
-func (l *protocolListener) reserve() (refused string) {
+// reserveQueueSlot takes a place, or says why there is none, as one of the refusals.
+func (l *protocolListener) reserveQueueSlot() (refused string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.closed:
 		return rejectStopping
-	case l.reserved == cap(l.queue):
+	case l.reservedQueueSlots == cap(l.acceptQueue):
 		return rejectBusy
 	}
-	l.reserved++
+	l.reservedQueueSlots++
 	return ""
 }
 
-// release gives a place back.
-func (l *protocolListener) release() {
+// releaseQueueSlot gives a place back.
+func (l *protocolListener) releaseQueueSlot() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.reserved--
+	l.reservedQueueSlots--
 }
 
-// put fills a place.
-func (l *protocolListener) put(c *Conn) {
-	l.queue <- c
+// enqueueReserved fills a place.
+func (l *protocolListener) enqueueReserved(c *Conn) {
+	l.acceptQueue <- c
 	select {
 	case <-l.done:
-		l.drain()
+		l.closeQueuedConns()
 	default:
 	}
 }
@@ -61,8 +61,8 @@ func (l *protocolListener) Accept() (net.Conn, error) {
 	default:
 	}
 	select {
-	case c := <-l.queue:
-		l.release()
+	case c := <-l.acceptQueue:
+		l.releaseQueueSlot()
 		return c, nil
 	case <-l.done:
 		return nil, net.ErrClosed
@@ -77,14 +77,14 @@ func (l *protocolListener) Close() error {
 		close(l.done)
 	}
 	l.mu.Unlock()
-	l.drain()
+	l.closeQueuedConns()
 	return nil
 }
 
-func (l *protocolListener) drain() {
+func (l *protocolListener) closeQueuedConns() {
 	for {
 		select {
-		case c := <-l.queue:
+		case c := <-l.acceptQueue:
 			_ = c.Close()
 		default:
 			return

@@ -15,18 +15,18 @@ import (
 
 // Port is the cluster port of one node. Its methods may be called from any goroutine.
 type Port struct {
-	cfg             Config
-	log             *slog.Logger
-	metrics         *metrics
-	tcp             *net.TCPListener
-	udp             *net.UDPConn
-	advertise       string
-	startedUnixNano int64 // see hello.StartedUnixNano
-	tls             *tls.Config
-	listeners       map[string]*protocolListener
-	gate            *handshakeGate
-	warnings        warningLimiter
-	handshakes      sync.WaitGroup
+	cfg               Config
+	log               *slog.Logger
+	metrics           *metrics
+	tcpListener       *net.TCPListener
+	udpConn           *net.UDPConn
+	advertisedAddress string
+	startedUnixNano   int64 // see hello.StartedUnixNano
+	serverTLSConfig   *tls.Config
+	listeners         map[string]*protocolListener
+	handshakeGate     *handshakeGate
+	rejectionWarnings warningLimiter
+	inboundHandshakes sync.WaitGroup
 
 	mu     sync.Mutex
 	conns  map[*Conn]struct{}
@@ -41,19 +41,19 @@ func Listen(cfg Config) (*Port, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Port{cfg: cfg, log: cfg.Log, startedUnixNano: time.Now().UnixNano(), gate: newHandshakeGate(cfg.MaxHandshakes), conns: map[*Conn]struct{}{}, listeners: map[string]*protocolListener{}}
+	p := &Port{cfg: cfg, log: cfg.Log, startedUnixNano: time.Now().UnixNano(), handshakeGate: newHandshakeGate(cfg.MaxPendingHandshakes), conns: map[*Conn]struct{}{}, listeners: map[string]*protocolListener{}}
 	if err := p.bind(); err != nil {
 		return nil, fmt.Errorf("the cluster port can't listen on %s: %w", cfg.Listen, err)
 	}
-	bound, _ := p.tcp.Addr().(*net.TCPAddr)
-	if p.advertise, err = advertiseAddress(cfg.Listen, cfg.Advertise, bound); err != nil {
-		return nil, errors.Join(err, p.tcp.Close(), p.udp.Close())
+	bound, _ := p.tcpListener.Addr().(*net.TCPAddr)
+	if p.advertisedAddress, err = advertiseAddress(cfg.Listen, cfg.Advertise, bound); err != nil {
+		return nil, errors.Join(err, p.tcpListener.Close(), p.udpConn.Close())
 	}
 	protocols := []string{ProtoRaft, ProtoLink, ProtoGossip}
 	for _, proto := range protocols {
-		p.listeners[proto] = newProtocolListener(advertisedAddr(p.advertise), cfg.AcceptBacklog)
+		p.listeners[proto] = newProtocolListener(advertisedAddr(p.advertisedAddress), cfg.AcceptBacklog)
 	}
-	p.tls = cfg.Keyring.ServerConfig(cfg.NodeID, protocols...)
+	p.serverTLSConfig = cfg.Keyring.ServerConfig(cfg.NodeID, protocols...)
 	p.metrics = newMetrics(p, cfg.Registerer)
 	return p, nil
 }
@@ -75,7 +75,7 @@ func (p *Port) bind() error {
 		_, bound, _ := net.SplitHostPort(l.Addr().String())
 		u, err := lc.ListenPacket(context.Background(), "udp", net.JoinHostPort(host, bound))
 		if err == nil {
-			p.tcp, p.udp = l.(*net.TCPListener), u.(*net.UDPConn)
+			p.tcpListener, p.udpConn = l.(*net.TCPListener), u.(*net.UDPConn)
 			return nil
 		}
 		_ = l.Close()
@@ -86,13 +86,13 @@ func (p *Port) bind() error {
 }
 
 // Addr is where the port listens.
-func (p *Port) Addr() string { return p.tcp.Addr().String() }
+func (p *Port) Addr() string { return p.tcpListener.Addr().String() }
 
-// Advertise is how other nodes reach the port.
-func (p *Port) Advertise() string { return p.advertise }
+// AdvertisedAddress is how other nodes reach the port.
+func (p *Port) AdvertisedAddress() string { return p.advertisedAddress }
 
 // PacketConn is the UDP side of the port. It is closed when Run ends.
-func (p *Port) PacketConn() net.PacketConn { return p.udp }
+func (p *Port) PacketConn() net.PacketConn { return p.udpConn }
 
 // Listener returns the listener of a protocol: ProtoRaft, ProtoLink or ProtoGossip, nil for any other.
 // Its Accept returns *Conn; its Addr is where other nodes reach this one. It belongs to
@@ -116,11 +116,11 @@ func (p *Port) Run(ctx context.Context) error {
 		work.Wait()
 	}()
 	work.Go(func() { p.closeRevokedConns(ctx) })
-	work.Go(func() { <-ctx.Done(); _ = p.tcp.Close() })
+	work.Go(func() { <-ctx.Done(); _ = p.tcpListener.Close() })
 
 	var pause time.Duration
 	for {
-		c, err := p.tcp.AcceptTCP()
+		c, err := p.tcpListener.AcceptTCP()
 		switch {
 		case err == nil:
 			pause = 0
@@ -148,15 +148,15 @@ func (p *Port) Close() {
 	conns := p.conns
 	p.conns = map[*Conn]struct{}{}
 	p.mu.Unlock()
-	_, _ = p.tcp.Close(), p.udp.Close()
-	p.gate.close()
+	_, _ = p.tcpListener.Close(), p.udpConn.Close()
+	p.handshakeGate.close()
 	for c := range conns {
 		c.abort()
 	}
 	for _, l := range p.listeners {
 		_ = l.Close()
 	}
-	p.handshakes.Wait()
+	p.inboundHandshakes.Wait()
 }
 
 // connCount is how many connections there are.
@@ -172,7 +172,7 @@ func (p *Port) trackConn(c *Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// Under mu: either this sees the change, or closeRevokedConns sees the connection.
-	if p.closed || !p.cfg.Keyring.HasKeyID(c.keyID) {
+	if p.closed || !p.cfg.Keyring.HasKeyID(c.peerKeyID) {
 		return false
 	}
 	p.conns[c] = struct{}{}
@@ -192,7 +192,7 @@ func (p *Port) closeRevokedConns(ctx context.Context) {
 		var dropped []*Conn
 		p.mu.Lock()
 		for c := range p.conns {
-			if !p.cfg.Keyring.HasKeyID(c.keyID) {
+			if !p.cfg.Keyring.HasKeyID(c.peerKeyID) {
 				dropped = append(dropped, c)
 			}
 		}

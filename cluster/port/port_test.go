@@ -150,7 +150,7 @@ func TestDial(t *testing.T) {
 	a, b := startTestPort(t, "n1", ring, inCluster), startTestPort(t, "n2", ring, inCluster)
 	for _, proto := range []string{ProtoRaft, ProtoLink, ProtoGossip} {
 		t.Run(proto, func(t *testing.T) {
-			c, err := a.Dial(t.Context(), proto, b.Advertise(), "n2")
+			c, err := a.Dial(t.Context(), proto, b.AdvertisedAddress(), "n2")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -166,8 +166,8 @@ func TestDial(t *testing.T) {
 			if got, want := other.Peer(), (Peer{"n1", "c1", "test"}); got != want {
 				t.Errorf("accepted %+v, want %+v", got, want)
 			}
-			if got := b.Listener(proto).Addr().String(); got != b.Advertise() {
-				t.Errorf("the listener is at %s, want %s", got, b.Advertise())
+			if got := b.Listener(proto).Addr().String(); got != b.AdvertisedAddress() {
+				t.Errorf("the listener is at %s, want %s", got, b.AdvertisedAddress())
 			}
 			go func() { _, _ = io.Copy(other, other); other.Close() }()
 			if err := checkEcho(c, "hello"); err != nil {
@@ -194,7 +194,7 @@ func TestDial(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := checkEcho(c, "myself"); err != nil || c.Peer().Node != "n1" {
+	if err := checkEcho(c, "myself"); err != nil || c.Peer().NodeID != "n1" {
 		t.Errorf("dialing itself: %+v, %v", c.Peer(), err)
 	}
 }
@@ -272,12 +272,12 @@ func TestDial_errors(t *testing.T) {
 		{name: "unreachable", addr: gone.Addr(), node: "n5", kind: ErrUnreachable, text: "node n5 can't be reached at " + gone.Addr() + ": connection refused"},
 		{name: "no such host", addr: "nowhere.invalid:7701", kind: ErrUnreachable, text: "can't be reached"},
 		{name: "no address", addr: "nonsense", kind: ErrUnreachable, text: "missing port"},
-		{name: "unknown protocol", addr: target.Addr(), proto: "orrery-raft/99", kind: ErrProtocol, text: "no protocol in common"},
+		{name: "unknown protocol", addr: target.Addr(), proto: "orrery-raft/99", kind: ErrNoCommonProtocol, text: "no protocol in common"},
 		{name: "no room", addr: full.Addr(), kind: ErrBusy, text: "takes no more connections"},
 		{name: "the protocol's listener is closed", addr: unresponsive.Addr(), kind: ErrUnreachable, text: "is stopping"},
 		{name: "says nothing", addr: startFakeServer(t, nil), change: func(cfg *Config) { cfg.HandshakeTimeout = 20 * time.Millisecond }, kind: ErrUnreachable, text: "took too long"},
 		{name: "hangs up", addr: startFakeServer(t, func(c net.Conn) { c.Close() }), kind: ErrUnreachable, text: "closed the connection"},
-		{name: "speaks something else", addr: startFakeServer(t, func(c net.Conn) { _, _ = io.WriteString(c, "220 mail.example.org ESMTP\r\n") }), kind: ErrProtocol, text: "not the cluster port"},
+		{name: "speaks something else", addr: startFakeServer(t, func(c net.Conn) { _, _ = io.WriteString(c, "220 mail.example.org ESMTP\r\n") }), kind: ErrNoCommonProtocol, text: "not the cluster port"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -334,7 +334,7 @@ func TestDial_errors(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if c.Peer().Cluster != "c1" {
+		if c.Peer().ClusterID != "c1" {
 			t.Errorf("peer %+v", c.Peer())
 		}
 	})
@@ -413,7 +413,7 @@ func TestShutdown(t *testing.T) {
 	b.stop()
 	for _, c := range []net.Conn{kept, waiting, half} {
 		_ = c.SetReadDeadline(time.Now().Add(testTimeout))
-		if _, err := c.Read(make([]byte, 1)); err == nil || classifyConnError(err, "open") != reasonClosed {
+		if _, err := c.Read(make([]byte, 1)); err == nil || classifyConnError(err, "open") != reasonClosedByPeer {
 			t.Errorf("a connection survives its port: %v", err)
 		}
 	}

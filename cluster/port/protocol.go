@@ -11,11 +11,11 @@ const NodeProtocol = 9
 
 // incompatibilityReason explains why two nodes cannot be in the same cluster. It returns "" if they can.
 func incompatibilityReason(local, remote hello) string {
-	if local.Protocol == remote.Protocol {
+	if local.NodeProtocolVersion == remote.NodeProtocolVersion {
 		return ""
 	}
 	return fmt.Sprintf("node %s (version %s) uses node protocol %d, but node %s (version %s) uses node protocol %d; %s",
-		remote.Node, remote.Version, max(remote.Protocol, 1), local.Node, local.Version, local.Protocol, sameVersionAdvice)
+		remote.NodeID, remote.Version, max(remote.NodeProtocolVersion, 1), local.NodeID, local.Version, local.NodeProtocolVersion, sameVersionAdvice)
 }
 
 const sameVersionAdvice = "stop all nodes, then start them all with the newer version"
@@ -23,5 +23,5 @@ const sameVersionAdvice = "stop all nodes, then start them all with the newer ve
 // incompatibleRejectReason returns the refusal for a node with another protocol. It is a complete
 // message because builds with protocol 1 do not check the protocol and only print this text.
 func incompatibleRejectReason(local hello) string {
-	return fmt.Sprintf("incompatible version: it requires node protocol %d; %s", local.Protocol, sameVersionAdvice)
+	return fmt.Sprintf("incompatible version: it requires node protocol %d; %s", local.NodeProtocolVersion, sameVersionAdvice)
 }

@@ -17,9 +17,9 @@ func TestIncompatibleNodes(t *testing.T) {
 		var logged logBuffer
 		node := startTestPort(t, "n1", ring, func(cfg *Config) { cfg.Log = slog.New(slog.NewTextHandler(&logged, nil)) })
 		node.serveEcho(ProtoRaft)
-		peer := hello{Node: "n2", Version: "other", Protocol: protocol}
+		peer := hello{NodeID: "n2", Version: "other", NodeProtocolVersion: protocol}
 
-		conn, err := tls.Dial("tcp", node.Addr(), ring.ClientConfig(peer.Node, ProtoRaft))
+		conn, err := tls.Dial("tcp", node.Addr(), ring.ClientConfig(peer.NodeID, ProtoRaft))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -40,12 +40,12 @@ func TestIncompatibleNodes(t *testing.T) {
 
 		// This peer accepts every hello, as builds with protocol 1 do.
 		addr := startFakeServer(t, func(c net.Conn) {
-			server := tls.Server(c, ring.ServerConfig(peer.Node, ProtoRaft))
+			server := tls.Server(c, ring.ServerConfig(peer.NodeID, ProtoRaft))
 			if _, err := readHello(server); err == nil {
 				_ = writeHello(server, peer)
 			}
 		})
-		if _, err := node.Dial(t.Context(), ProtoRaft, addr, ""); !errors.Is(err, ErrIncompatible) || !strings.Contains(err.Error(), "stop all nodes") {
+		if _, err := node.Dial(t.Context(), ProtoRaft, addr, ""); !errors.Is(err, ErrIncompatibleVersion) || !strings.Contains(err.Error(), "stop all nodes") {
 			t.Errorf("protocol %d: Dial returned %v", protocol, err)
 		}
 	}

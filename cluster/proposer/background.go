@@ -20,8 +20,8 @@ func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) 
 	}
 	var all []command.Result
 	for len(items) > 0 {
-		n, weight := p.nextPartSize(items)
-		results, err := p.proposePart(ctx, items[:n], weight)
+		n, weight := p.nextBackgroundPartSize(items)
+		results, err := p.proposeBackgroundPart(ctx, items[:n], weight)
 		switch {
 		case all == nil && (err != nil || n == len(items)):
 			return results, err
@@ -33,19 +33,19 @@ func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) 
 	return all, nil
 }
 
-// nextPartSize returns how many items fit into one entry, at least one, and their weight.
-func (p *Proposer) nextPartSize(items []command.Item) (n int, weight int64) {
+// nextBackgroundPartSize returns how many items fit into one entry, at least one, and their weight.
+func (p *Proposer) nextBackgroundPartSize(items []command.Item) (n int, weight int64) {
 	for size := 0; n < min(len(items), p.cfg.MaxEntryItems); n++ {
 		if size += items[n].Size(); size > p.cfg.MaxEntryBytes && n > 0 {
 			break
 		}
 	}
-	n, touchedBytes := p.cfg.EstimateTouchedRows(items[:n], p.cfg.MaxTouchedBytes)
+	n, touchedBytes := p.cfg.FitItemsInEntry(items[:n], p.cfg.MaxEntryTouchedRowBytes)
 	size := 0
 	for i := range n {
 		size += items[i].Size()
 	}
-	return n, max(weightOf(n, p.cfg.MaxEntryItems), weightOf(size, p.cfg.MaxEntryBytes), weightOf(touchedBytes, p.cfg.MaxTouchedBytes))
+	return n, max(weightOf(n, p.cfg.MaxEntryItems), weightOf(size, p.cfg.MaxEntryBytes), weightOf(touchedBytes, p.cfg.MaxEntryTouchedRowBytes))
 }
 
 // weightOf returns n/limit in units of weight, rounded up.
@@ -53,8 +53,8 @@ func weightOf(n, limit int) int64 {
 	return (int64(n)*fullEntryWeight + int64(limit) - 1) / int64(limit)
 }
 
-// proposePart waits for the background budget and proposes items.
-func (p *Proposer) proposePart(ctx context.Context, items []command.Item, weight int64) ([]command.Result, error) {
+// proposeBackgroundPart waits for the background budget and proposes items.
+func (p *Proposer) proposeBackgroundPart(ctx context.Context, items []command.Item, weight int64) ([]command.Result, error) {
 	select {
 	case p.backgroundLock <- struct{}{}:
 	case <-ctx.Done():

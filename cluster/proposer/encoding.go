@@ -17,7 +17,7 @@ import (
 var errMalformedForward = errors.New("forwarded calls: truncated or malformed")
 
 // appendCalls encodes a request.
-func appendCalls(b []byte, calls []*call, version string) ([]byte, error) {
+func appendCalls(b []byte, calls []*proposeCall, version string) ([]byte, error) {
 	e := command.Entry{Version: version}
 	b = msgp.AppendArrayHeader(b, uint32(len(calls))) //nolint:gosec // bounded by maxForwardItems
 	for _, c := range calls {

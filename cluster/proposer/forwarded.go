@@ -12,9 +12,9 @@ import (
 // MethodPropose is the method with which a node forwards calls to the leader.
 const MethodPropose = "cluster.propose"
 
-// ClearAssignments removes the agent assignments that Config.PrepareEntry made on a leader that
+// ClearAgentAssignments removes the agent assignments that Config.PrepareEntry made on a leader that
 // could not commit the items.
-func ClearAssignments(items []command.Item) {
+func ClearAgentAssignments(items []command.Item) {
 	for i := range items {
 		if c, ok := items[i].Command.(command.Assignable); ok {
 			c.Unassign()
@@ -23,7 +23,7 @@ func ClearAssignments(items []command.Item) {
 }
 
 // sendCalls has the leader record calls.
-func (f *Forwarder) sendCalls(ctx context.Context, leader string, calls []*call) (applied uint64, callResults []CallResult, err error) {
+func (f *Forwarder) sendCalls(ctx context.Context, leader string, calls []*proposeCall) (applied uint64, callResults []CallResult, err error) {
 	body, err := appendCalls(nil, calls, f.cfg.Version)
 	if err != nil {
 		return 0, nil, err
@@ -35,7 +35,7 @@ func (f *Forwarder) sendCalls(ctx context.Context, leader string, calls []*call)
 	case ctx.Err() != nil, job.KindOf(err) == job.Internal:
 		return 0, nil, job.ErrOutcomeUnknown
 	case len(calls) > 1 && isLeaderOutdated(err):
-		return f.sendEach(ctx, leader, calls)
+		return f.sendCallsIndividually(ctx, leader, calls)
 	default:
 		return 0, nil, err
 	}
@@ -47,9 +47,9 @@ func (f *Forwarder) sendCalls(ctx context.Context, leader string, calls []*call)
 	return applied, callResults, nil
 }
 
-// sendEach sends each call in its own request. It is used after an older leader has rejected a
+// sendCallsIndividually sends each call in its own request. It is used after an older leader has rejected a
 // whole batch because of one call.
-func (f *Forwarder) sendEach(ctx context.Context, leader string, calls []*call) (applied uint64, callResults []CallResult, _ error) {
+func (f *Forwarder) sendCallsIndividually(ctx context.Context, leader string, calls []*proposeCall) (applied uint64, callResults []CallResult, _ error) {
 	callResults = make([]CallResult, len(calls))
 	for i := range calls {
 		index, one, err := f.sendCalls(ctx, leader, calls[i:i+1])
@@ -63,8 +63,8 @@ func (f *Forwarder) sendEach(ctx context.Context, leader string, calls []*call) 
 }
 
 // setForwardedResult gives a forwarded call what the leader says.
-func (c *call) setForwardedResult(applied uint64, v CallResult) {
-	if !c.state.CompareAndSwap(callTaken, callFinished) {
+func (c *proposeCall) setForwardedResult(applied uint64, v CallResult) {
+	if !c.state.CompareAndSwap(callInFlight, callFinished) {
 		return
 	}
 	switch {
@@ -73,12 +73,12 @@ func (c *call) setForwardedResult(applied uint64, v CallResult) {
 	case len(v.Results) != len(c.items):
 		c.err = job.ErrOutcomeUnknown
 	default:
-		c.results, c.index = v.Results, 0
+		c.results, c.requiredAppliedIndex = v.Results, 0
 		for i := range v.Results {
-			c.index = max(c.index, v.Results[i].Index)
+			c.requiredAppliedIndex = max(c.requiredAppliedIndex, v.Results[i].Index)
 		}
-		if c.index == 0 {
-			c.index = applied
+		if c.requiredAppliedIndex == 0 {
+			c.requiredAppliedIndex = applied
 		}
 	}
 	c.done <- struct{}{}
@@ -92,7 +92,7 @@ func (p *Proposer) ProposeForwarded(ctx context.Context, calls [][]command.Item,
 	mergeFuncs := make([]func([]command.Result) []command.Result, len(calls))
 	var items []command.Item
 	for i, c := range calls {
-		ClearAssignments(c)
+		ClearAgentAssignments(c)
 		_, err := validatedSize(c)
 		if err == nil {
 			calls[i], mergeFuncs[i], err = admit(c)

@@ -48,27 +48,27 @@ type ForwarderConfig struct {
 type Forwarder struct {
 	cfg           ForwarderConfig
 	requestsTotal prometheus.Counter
-	send          func(ctx context.Context, leader string, calls []*call) (applied uint64, verdicts []CallResult, err error)
+	send          func(ctx context.Context, leader string, calls []*proposeCall) (applied uint64, verdicts []CallResult, err error)
 	callPool      sync.Pool
 	senders       sync.WaitGroup
 	ctx           context.Context //nolint:containedctx // of every request; stop cancels it
 	stop          context.CancelCauseFunc
 
 	mu                       sync.Mutex
-	queuedCalls              []*call
+	queuedCalls              []*proposeCall
 	queuedItems, queuedBytes int           // of what waits
 	spaceAvailable           chan struct{} // callers wait for room here; nil while none does
-	route                    *leaderRoute  // nil while no other node leads
-	formerRoute              *leaderRoute  // the one before
+	currentLeaderRoute       *leaderRoute  // nil while no other node leads
+	formerLeaderRoute        *leaderRoute  // the one before
 	stopped                  bool
 }
 
 // leaderRoute is what is on its way to one leader.
 type leaderRoute struct {
-	leader   string
-	inflight int
-	ctx      context.Context //nolint:containedctx // canceled shortly after this leader is replaced
-	cancel   context.CancelCauseFunc
+	leaderID         string
+	inflightRequests int
+	ctx              context.Context //nolint:containedctx // canceled shortly after this leader is replaced
+	cancel           context.CancelCauseFunc
 }
 
 // NewForwarder makes a forwarder that knows no leader.
@@ -78,7 +78,7 @@ func NewForwarder(cfg ForwarderConfig) *Forwarder {
 		"Requests with the calls of this node's clients, sent to the leader.")
 	f.send = f.sendCalls
 	f.ctx, f.stop = context.WithCancelCause(context.Background())
-	f.callPool.New = func() any { return &call{done: make(chan struct{}, 1)} }
+	f.callPool.New = func() any { return &proposeCall{done: make(chan struct{}, 1)} }
 	return f
 }
 
@@ -89,10 +89,10 @@ func (f *Forwarder) Propose(ctx context.Context, items []command.Item) (index ui
 	if err != nil {
 		return 0, nil, err
 	}
-	c := f.callPool.Get().(*call) //nolint:errcheck // the pool holds nothing else
-	c.items, c.size = items, size
+	c := f.callPool.Get().(*proposeCall) //nolint:errcheck // the pool holds nothing else
+	c.items, c.encodedBytesBound = items, size
 	if err := f.enqueue(ctx, c); err != nil {
-		f.recycle(c)
+		f.returnCallToPool(c)
 		return 0, nil, err
 	}
 	select {
@@ -101,25 +101,25 @@ func (f *Forwarder) Propose(ctx context.Context, items []command.Item) (index ui
 		if c.state.CompareAndSwap(callQueued, callAbandoned) {
 			return 0, nil, context.Cause(ctx)
 		}
-		if c.state.CompareAndSwap(callTaken, callAbandoned) {
+		if c.state.CompareAndSwap(callInFlight, callAbandoned) {
 			return 0, nil, fmt.Errorf("%w: %w", job.ErrOutcomeUnknown, context.Cause(ctx))
 		}
 		<-c.done // the answer came at the same moment
 	}
-	index, results, err := c.index, c.results, c.err
-	f.recycle(c)
+	index, results, err := c.requiredAppliedIndex, c.results, c.err
+	f.returnCallToPool(c)
 	return index, results, err
 }
 
-func (f *Forwarder) recycle(c *call) {
+func (f *Forwarder) returnCallToPool(c *proposeCall) {
 	c.reset()
 	f.callPool.Put(c)
 }
 
 // enqueue waits for room and queues c. On an error c isn't queued.
-func (f *Forwarder) enqueue(ctx context.Context, c *call) error {
+func (f *Forwarder) enqueue(ctx context.Context, c *proposeCall) error {
 	f.mu.Lock()
-	for f.route != nil && !f.stopped && f.queuedItems > 0 && (f.queuedItems+len(c.items) > f.cfg.MaxQueuedItems || f.queuedBytes+c.size > f.cfg.MaxQueuedBytes) {
+	for f.currentLeaderRoute != nil && !f.stopped && f.queuedItems > 0 && (f.queuedItems+len(c.items) > f.cfg.MaxQueuedItems || f.queuedBytes+c.encodedBytesBound > f.cfg.MaxQueuedBytes) {
 		if f.spaceAvailable == nil {
 			f.spaceAvailable = make(chan struct{})
 		}
@@ -136,20 +136,20 @@ func (f *Forwarder) enqueue(ctx context.Context, c *call) error {
 	switch {
 	case f.stopped:
 		return job.ErrClosed
-	case f.route == nil:
+	case f.currentLeaderRoute == nil:
 		return job.ErrNotLeader
 	}
 	f.queuedCalls = append(f.queuedCalls, c)
 	f.queuedItems += len(c.items)
-	f.queuedBytes += c.size
+	f.queuedBytes += c.encodedBytesBound
 	f.maybeStartSender()
 	return nil
 }
 
 // maybeStartSender begins a request when one more is allowed. The caller holds mu.
 func (f *Forwarder) maybeStartSender() {
-	if l := f.route; l != nil && len(f.queuedCalls) > 0 && l.inflight < maxInflightForwards {
-		l.inflight++
+	if l := f.currentLeaderRoute; l != nil && len(f.queuedCalls) > 0 && l.inflightRequests < maxInflightForwards {
+		l.inflightRequests++
 		f.senders.Go(func() { f.sendLoop(l) })
 	}
 }
@@ -161,10 +161,10 @@ func (f *Forwarder) sendLoop(l *leaderRoute) {
 		if len(batch) == 0 {
 			return
 		}
-		applied, callResults, err := f.send(l.ctx, l.leader, batch)
+		applied, callResults, err := f.send(l.ctx, l.leaderID, batch)
 		for i, c := range batch {
 			if err != nil {
-				c.finish(callTaken, nil, err)
+				c.finish(callInFlight, nil, err)
 				continue
 			}
 			c.setForwardedResult(applied, callResults[i])
@@ -174,31 +174,31 @@ func (f *Forwarder) sendLoop(l *leaderRoute) {
 
 // dequeueBatch removes as many calls as fit into one request. If none are left for route l, it
 // returns nil and decrements the route's count of in-flight requests.
-func (f *Forwarder) dequeueBatch(l *leaderRoute) []*call {
+func (f *Forwarder) dequeueBatch(l *leaderRoute) []*proposeCall {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.yieldToCallers()
-	var batch []*call
+	var batch []*proposeCall
 	items, size := 0, 0
-	for len(f.queuedCalls) > 0 && f.route == l {
+	for len(f.queuedCalls) > 0 && f.currentLeaderRoute == l {
 		c := f.queuedCalls[0]
-		if len(batch) > 0 && (items+len(c.items) > maxForwardItems || size+c.size > maxForwardBytes) {
+		if len(batch) > 0 && (items+len(c.items) > maxForwardItems || size+c.encodedBytesBound > maxForwardBytes) {
 			break
 		}
 		f.queuedCalls[0] = nil
 		f.queuedCalls = f.queuedCalls[1:]
 		f.queuedItems -= len(c.items)
-		f.queuedBytes -= c.size
-		if !c.state.CompareAndSwap(callQueued, callTaken) {
+		f.queuedBytes -= c.encodedBytesBound
+		if !c.state.CompareAndSwap(callQueued, callInFlight) {
 			continue // the caller has gone
 		}
 		batch = append(batch, c)
 		items += len(c.items)
-		size += c.size
+		size += c.encodedBytesBound
 	}
 	f.signalSpace()
 	if len(batch) == 0 {
-		l.inflight--
+		l.inflightRequests--
 	}
 	return batch
 }
@@ -229,18 +229,18 @@ func (f *Forwarder) signalSpace() {
 func (f *Forwarder) SetLeader(id string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if old := f.route; old != nil {
+	if old := f.currentLeaderRoute; old != nil {
 		// What is on its way gets its answer, unless that node hangs.
 		time.AfterFunc(formerLeaderGrace, func() { old.cancel(job.ErrOutcomeUnknown) })
-		f.formerRoute = old
+		f.formerLeaderRoute = old
 	}
-	f.route = nil
-	if id != "" && f.formerRoute != nil && f.formerRoute.leader != id {
+	f.currentLeaderRoute = nil
+	if id != "" && f.formerLeaderRoute != nil && f.formerLeaderRoute.leaderID != id {
 		f.expireFormerRoute()
 	}
 	if id != "" && !f.stopped {
-		f.route = &leaderRoute{leader: id}
-		f.route.ctx, f.route.cancel = context.WithCancelCause(f.ctx)
+		f.currentLeaderRoute = &leaderRoute{leaderID: id}
+		f.currentLeaderRoute.ctx, f.currentLeaderRoute.cancel = context.WithCancelCause(f.ctx)
 		for range maxInflightForwards {
 			f.maybeStartSender()
 		}
@@ -249,8 +249,8 @@ func (f *Forwarder) SetLeader(id string) {
 	f.failQueuedCalls(job.ErrNotLeader)
 }
 
-// SetLocalLeader is called when this node leads.
-func (f *Forwarder) SetLocalLeader() {
+// OnLocalLeadership is called when this node leads.
+func (f *Forwarder) OnLocalLeadership() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.expireFormerRoute()
@@ -258,9 +258,9 @@ func (f *Forwarder) SetLocalLeader() {
 
 // expireFormerRoute ends soon what is on its way to the leader before. The caller holds mu.
 func (f *Forwarder) expireFormerRoute() {
-	if old := f.formerRoute; old != nil {
+	if old := f.formerLeaderRoute; old != nil {
 		time.AfterFunc(supersededLeaderGrace, func() { old.cancel(job.ErrOutcomeUnknown) })
-		f.formerRoute = nil
+		f.formerLeaderRoute = nil
 	}
 }
 

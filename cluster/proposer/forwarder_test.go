@@ -27,7 +27,7 @@ func TestForwarderCancelsRequestsToHungLeader(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := NewForwarder(ForwarderConfig{MaxQueuedItems: 100, MaxQueuedBytes: 1 << 20})
 				defer f.Shutdown()
-				f.send = func(ctx context.Context, _ string, _ []*call) (uint64, []CallResult, error) {
+				f.send = func(ctx context.Context, _ string, _ []*proposeCall) (uint64, []CallResult, error) {
 					<-ctx.Done()
 					return 0, nil, context.Cause(ctx)
 				}
@@ -41,7 +41,7 @@ func TestForwarderCancelsRequestsToHungLeader(t *testing.T) {
 				start := time.Now()
 				for _, id := range tt.leaders {
 					if id == "this" {
-						f.SetLocalLeader()
+						f.OnLocalLeadership()
 						continue
 					}
 					f.SetLeader(id)

@@ -7,8 +7,8 @@ import (
 
 // metrics is what a proposer measures.
 type metrics struct {
-	entryItems, entryBytes, commitSeconds prometheus.Histogram
-	ok, unknown, refused                  prometheus.Counter
+	entryItems, entryBytes, commitSeconds                       prometheus.Histogram
+	committedCommands, unknownOutcomeCommands, rejectedCommands prometheus.Counter
 }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
@@ -20,8 +20,8 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 			prometheus.ExponentialBuckets(256, 4, 8)),
 		commitSeconds: metric.Histogram(reg, "orrery_cluster_commit_seconds", "Time from proposing an entry to having applied it.",
 			prometheus.ExponentialBuckets(0.0002, 2, 16)),
-		ok:      proposals.WithLabelValues("ok"),
-		unknown: proposals.WithLabelValues("unknown"),
-		refused: proposals.WithLabelValues("refused"),
+		committedCommands:      proposals.WithLabelValues("ok"),
+		unknownOutcomeCommands: proposals.WithLabelValues("unknown"),
+		rejectedCommands:       proposals.WithLabelValues("refused"),
 	}
 }

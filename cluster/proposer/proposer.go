@@ -21,19 +21,19 @@ const maxItemBytes = 64 << 20
 
 // inflightEntry is one log entry on its way.
 type inflightEntry struct {
-	items        []command.Item
-	parts        []callPart
-	size         int
-	touchedBytes int
-	onResults    func([]command.Result, error)
-	future       raft.ApplyFuture
-	start        time.Time
+	items             []command.Item
+	callParts         []callPart
+	encodedBytesBound int
+	touchedRowBytes   int
+	onResults         func([]command.Result, error)
+	future            raft.ApplyFuture
+	proposedAt        time.Time
 }
 
 func (e *inflightEntry) reset() {
 	clear(e.items)
-	clear(e.parts)
-	*e = inflightEntry{items: e.items[:0], parts: e.parts[:0]}
+	clear(e.callParts)
+	*e = inflightEntry{items: e.items[:0], callParts: e.callParts[:0]}
 }
 
 // Config describes a proposer.
@@ -42,19 +42,19 @@ type Config struct {
 	Version string
 	// PrepareEntry is called for each entry just before it is encoded; see cluster.Config.
 	PrepareEntry func(items []command.Item) (done func([]command.Result, error))
-	// Apply hands an entry to raft.
-	Apply func(data []byte) raft.ApplyFuture
+	// ApplyToRaft hands an entry to raft.
+	ApplyToRaft func(data []byte) raft.ApplyFuture
 	// OnCommit is called after each entry that was recorded; it must not wait.
 	OnCommit func()
 	// Fail ends the node: the state machine has not answered as it must.
 	Fail func(error)
-	// EstimateTouchedRows returns how many leading items, at least one, belong in one entry under limit, and how
+	// FitItemsInEntry returns how many leading items, at least one, belong in one entry under limit, and how
 	// many bytes of rows they load. That can exceed limit if the items share rows.
-	EstimateTouchedRows func(items []command.Item, limit int) (n, bytes int)
+	FitItemsInEntry func(items []command.Item, limit int) (n, bytes int)
 
 	// MaxEntryItems, MaxEntryBytes and MaxEntryTouchedRowBytes bound an entry. A single command
 	// larger than that gets an entry of its own.
-	MaxEntryItems, MaxEntryBytes, MaxTouchedBytes int
+	MaxEntryItems, MaxEntryBytes, MaxEntryTouchedRowBytes int
 	// MaxQueuedItems and MaxQueuedBytes bound what waits; callers beyond that wait for room.
 	MaxQueuedItems, MaxQueuedBytes int
 
@@ -78,51 +78,51 @@ type Proposer struct {
 	inflight    chan *inflightEntry // capacity maxInflightEntries, in the order of the log
 	encodeBuf   []byte
 
-	mu             sync.Mutex
-	pendingEntries map[*inflightEntry]struct{}
+	mu                sync.Mutex
+	unansweredEntries map[*inflightEntry]struct{}
 }
 
 // New makes a proposer that is closed: it refuses calls until StartAccepting.
 func New(cfg Config) *Proposer {
 	p := &Proposer{
-		cfg:            cfg,
-		queue:          newCallQueue(cfg),
-		metrics:        newMetrics(cfg.Registerer),
-		freeEntries:    make(chan *inflightEntry, maxInflightEntries+1),
-		inflight:       make(chan *inflightEntry, maxInflightEntries),
-		pendingEntries: map[*inflightEntry]struct{}{},
+		cfg:               cfg,
+		queue:             newCallQueue(cfg),
+		metrics:           newMetrics(cfg.Registerer),
+		freeEntries:       make(chan *inflightEntry, maxInflightEntries+1),
+		inflight:          make(chan *inflightEntry, maxInflightEntries),
+		unansweredEntries: map[*inflightEntry]struct{}{},
 
 		backgroundBudget: memory.NewPool("background", maxInflightEntries*fullEntryWeight),
 		backgroundLock:   make(chan struct{}, 1),
 	}
-	p.callPool.New = func() any { return &call{done: make(chan struct{}, 1)} }
+	p.callPool.New = func() any { return &proposeCall{done: make(chan struct{}, 1)} }
 	for range maxInflightEntries + 1 {
 		p.freeEntries <- &inflightEntry{}
 	}
 	return p
 }
 
-// Open lets calls in.
-func (p *Proposer) Open() { p.queue.open() }
+// StartAccepting lets calls in.
+func (p *Proposer) StartAccepting() { p.queue.open() }
 
-// Close refuses new calls with err, and those that wait: nothing of them was recorded.
+// StopAccepting refuses new calls with err, and those that wait: nothing of them was recorded.
 // What is in flight gets its answer.
-func (p *Proposer) Close(err error) { p.queue.close(err) }
+func (p *Proposer) StopAccepting(err error) { p.queue.close(err) }
 
 // Shutdown closes the proposer for good; Run returns.
 func (p *Proposer) Shutdown(err error) { p.queue.shutdown(err) }
 
-// QueuedItems returns how many commands wait.
-func (p *Proposer) QueuedItems() int { return p.queue.queuedItems() }
+// QueuedItemCount returns how many commands wait.
+func (p *Proposer) QueuedItemCount() int { return p.queue.queuedItems() }
 
 // QueueStats returns how many commands have ever come, and how many of them wait.
 func (p *Proposer) QueueStats() (total, queued uint64) { return p.queue.stats() }
 
-// InFlight returns how many entries are proposed and not answered.
-func (p *Proposer) InFlight() int {
+// InFlightEntryCount returns how many entries are proposed and not answered.
+func (p *Proposer) InFlightEntryCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.pendingEntries)
+	return len(p.unansweredEntries)
 }
 
 // Run proposes until Shutdown is called, and returns when everything in flight has its answer.
@@ -145,15 +145,15 @@ func (p *Proposer) Propose(ctx context.Context, items []command.Item) ([]command
 	if err != nil {
 		return nil, err
 	}
-	c := p.callPool.Get().(*call) //nolint:errcheck // the pool holds nothing else
-	c.items, c.size = items, size
+	c := p.callPool.Get().(*proposeCall) //nolint:errcheck // the pool holds nothing else
+	c.items, c.encodedBytesBound = items, size
 	for end := 0; end < len(items); {
-		n, touchedBytes := p.cfg.EstimateTouchedRows(items[end:], p.cfg.MaxTouchedBytes)
+		n, touchedBytes := p.cfg.FitItemsInEntry(items[end:], p.cfg.MaxEntryTouchedRowBytes)
 		end += n
-		c.spans = append(c.spans, itemSpan{end: end, touchedBytes: touchedBytes})
+		c.spans = append(c.spans, itemSpan{endIndex: end, touchedRowBytes: touchedBytes})
 	}
 	if err := p.queue.push(ctx, c); err != nil {
-		p.recycle(c)
+		p.returnCallToPool(c)
 		return nil, err
 	}
 	select {
@@ -162,17 +162,17 @@ func (p *Proposer) Propose(ctx context.Context, items []command.Item) ([]command
 		if c.state.CompareAndSwap(callQueued, callAbandoned) {
 			return nil, context.Cause(ctx)
 		}
-		if c.state.CompareAndSwap(callTaken, callAbandoned) {
+		if c.state.CompareAndSwap(callInFlight, callAbandoned) {
 			return nil, fmt.Errorf("%w: %w", job.ErrOutcomeUnknown, context.Cause(ctx))
 		}
 		<-c.done // the answer came at the same moment
 	}
 	results, err := c.results, c.err
-	p.recycle(c)
+	p.returnCallToPool(c)
 	return results, err
 }
 
-func (p *Proposer) recycle(c *call) {
+func (p *Proposer) returnCallToPool(c *proposeCall) {
 	c.reset()
 	p.callPool.Put(c)
 }
@@ -216,11 +216,11 @@ func (p *Proposer) proposeLoop() {
 			continue
 		}
 		p.metrics.entryBytes.Observe(float64(len(data)))
-		e.start = time.Now()
+		e.proposedAt = time.Now()
 		p.mu.Lock()
-		p.pendingEntries[e] = struct{}{}
+		p.unansweredEntries[e] = struct{}{}
 		p.mu.Unlock()
-		e.future = p.cfg.Apply(data)
+		e.future = p.cfg.ApplyToRaft(data)
 		p.inflight <- e
 	}
 }
@@ -248,10 +248,10 @@ func (p *Proposer) completeLoop() {
 			p.cfg.Fail(err)
 			err = job.ErrOutcomeUnknown
 		}
-		p.metrics.commitSeconds.Observe(time.Since(e.start).Seconds())
+		p.metrics.commitSeconds.Observe(time.Since(e.proposedAt).Seconds())
 		p.mu.Lock()
-		_, ok := p.pendingEntries[e]
-		delete(p.pendingEntries, e)
+		_, ok := p.unansweredEntries[e]
+		delete(p.unansweredEntries, e)
 		p.mu.Unlock()
 		if ok {
 			p.finishEntry(e, results, err)
@@ -266,10 +266,10 @@ func (p *Proposer) completeLoop() {
 func (p *Proposer) AbortInFlight() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for e := range p.pendingEntries {
-		delete(p.pendingEntries, e)
-		for i := range e.parts {
-			p.queue.deliverResults(e.parts[i], nil, job.ErrOutcomeUnknown)
+	for e := range p.unansweredEntries {
+		delete(p.unansweredEntries, e)
+		for i := range e.callParts {
+			p.queue.deliverResults(e.callParts[i], nil, job.ErrOutcomeUnknown)
 		}
 	}
 }
@@ -292,16 +292,16 @@ func AwaitApply(f raft.ApplyFuture) ([]command.Result, error) {
 
 func (p *Proposer) finishEntry(e *inflightEntry, results []command.Result, err error) {
 	e.onResults(results, err)
-	for i := range e.parts {
-		p.queue.deliverResults(e.parts[i], results, err)
+	for i := range e.callParts {
+		p.queue.deliverResults(e.callParts[i], results, err)
 	}
 	switch n := float64(len(e.items)); {
 	case err == nil:
-		p.metrics.ok.Add(n)
+		p.metrics.committedCommands.Add(n)
 	case job.KindOf(err) == job.Unknown:
-		p.metrics.unknown.Add(n)
+		p.metrics.unknownOutcomeCommands.Add(n)
 	default:
-		p.metrics.refused.Add(n)
+		p.metrics.rejectedCommands.Add(n)
 	}
 	e.reset()
 	p.queue.entryDone()
@@ -312,7 +312,7 @@ func (p *Proposer) finishEntry(e *inflightEntry, results []command.Result, err e
 // has ended before.
 func (p *Proposer) Drain(ctx context.Context) bool {
 	for {
-		if p.InFlight() == 0 {
+		if p.InFlightEntryCount() == 0 {
 			return true
 		}
 		select {

@@ -15,55 +15,55 @@ import (
 // decides what the caller is told.
 const (
 	callQueued    uint32 = iota // waits; the caller may still take it back
-	callTaken                   // at least one item is in an entry
+	callInFlight                // at least one item is in an entry
 	callFinished                // done has its signal
 	callAbandoned               // the caller has gone; nobody reads the results
 )
 
-// call is one Propose.
-type call struct {
-	items []command.Item
-	size  int
-	spans []itemSpan // cover items, in order
-	state atomic.Uint32
-	done  chan struct{} // capacity 1, one signal per use; owned by whoever made the state callFinished
+// proposeCall is one Propose.
+type proposeCall struct {
+	items             []command.Item
+	encodedBytesBound int
+	spans             []itemSpan // cover items, in order
+	state             atomic.Uint32
+	done              chan struct{} // capacity 1, one signal per use; owned by whoever made the state callFinished
 
 	// For a call that doesn't fit into one entry, under the queue's lock.
-	nextItem       int // items taken so far
-	pendingParts   int
-	maybeCommitted bool // some part is or may be in the log
-	partialResults []command.Result
-	partErr        error // of some part
+	nextItemIndex       int // items taken so far
+	unansweredPartCount int
+	maybeCommitted      bool // some part is or may be in the log
+	partialResults      []command.Result
+	partErr             error // of some part
 
 	// The answer. The goroutine that finished the call writes it, the caller reads it
 	// after done.
-	results []command.Result
-	err     error
-	index   uint64 // of a forwarded call: what must be applied here to see the results
+	results              []command.Result
+	err                  error
+	requiredAppliedIndex uint64 // of a forwarded call: what must be applied here to see the results
 }
 
 // itemSpan is a range of a call's items that Config.FitItemsInEntry allows in one entry. Spans are computed
 // before the call is queued, so rows that its first items enlarge cannot fragment the rest.
 type itemSpan struct {
-	end          int // index after its last item
-	touchedBytes int // bytes of rows that applying it loads
+	endIndex        int // index after its last item
+	touchedRowBytes int // bytes of rows that applying it loads
 }
 
 // currentSpan returns the span of the next item.
-func (c *call) currentSpan() itemSpan {
-	return c.spans[sort.Search(len(c.spans), func(i int) bool { return c.spans[i].end > c.nextItem })]
+func (c *proposeCall) currentSpan() itemSpan {
+	return c.spans[sort.Search(len(c.spans), func(i int) bool { return c.spans[i].endIndex > c.nextItemIndex })]
 }
 
 // reset makes a call ready for its next use.
-func (c *call) reset() {
-	c.items, c.size, c.spans = nil, 0, c.spans[:0]
-	c.nextItem, c.pendingParts, c.maybeCommitted, c.partialResults, c.partErr = 0, 0, false, nil, nil
-	c.results, c.err, c.index = nil, nil, 0
+func (c *proposeCall) reset() {
+	c.items, c.encodedBytesBound, c.spans = nil, 0, c.spans[:0]
+	c.nextItemIndex, c.unansweredPartCount, c.maybeCommitted, c.partialResults, c.partErr = 0, 0, false, nil, nil
+	c.results, c.err, c.requiredAppliedIndex = nil, nil, 0
 	c.state.Store(callQueued)
 }
 
 // finish gives the caller its answer, unless it has gone or has one already.
-func (c *call) finish(from uint32, results []command.Result, err error) {
+func (c *proposeCall) finish(from uint32, results []command.Result, err error) {
 	if c.state.CompareAndSwap(from, callFinished) {
 		c.results, c.err = results, err
 		c.done <- struct{}{}
@@ -72,7 +72,7 @@ func (c *call) finish(from uint32, results []command.Result, err error) {
 
 // callPart is the share of a call in one entry.
 type callPart struct {
-	call                   *call
+	call                   *proposeCall
 	entryOffset, itemCount int // items of the entry
 	callOffset             int // index of the first of them in the call
 	isWholeCall            bool
@@ -80,20 +80,20 @@ type callPart struct {
 
 // callQueue holds the calls that wait for the proposer, first come, first served.
 type callQueue struct {
-	maxItems, maxBytes           int // of what waits; one call is always let in
-	maxEntryItems, maxEntryBytes int
-	maxTouchedBytes              int
+	maxQueuedItems, maxQueuedBytes int // of what waits; one call is always let in
+	maxEntryItems, maxEntryBytes   int
+	maxEntryTouchedRowBytes        int
 
-	mu             sync.Mutex
-	workAvailable  *sync.Cond    // the proposer waits here
-	spaceAvailable chan struct{} // callers wait for room here; nil while none does
-	calls          []*call
-	head           int // first of calls that is waiting
-	items, bytes   int // of what waits
-	totalItems     uint64
-	inflight       int // entries proposed and not answered
-	closeErr       error
-	stopped        bool
+	mu                           sync.Mutex
+	workAvailable                *sync.Cond    // the proposer waits here
+	spaceAvailable               chan struct{} // callers wait for room here; nil while none does
+	calls                        []*proposeCall
+	head                         int // first of calls that is waiting
+	queuedItemCount, queuedBytes int // of what waits
+	totalItemsEverQueued         uint64
+	inflightEntryCount           int // entries proposed and not answered
+	closeErr                     error
+	stopped                      bool
 }
 
 // An entry is proposed as soon as none is in flight. While one is, a second follows
@@ -106,19 +106,19 @@ const (
 
 func newCallQueue(cfg Config) *callQueue {
 	q := &callQueue{
-		maxItems: cfg.MaxQueuedItems, maxBytes: cfg.MaxQueuedBytes,
+		maxQueuedItems: cfg.MaxQueuedItems, maxQueuedBytes: cfg.MaxQueuedBytes,
 		maxEntryItems: cfg.MaxEntryItems, maxEntryBytes: cfg.MaxEntryBytes,
-		maxTouchedBytes: cfg.MaxTouchedBytes,
-		closeErr:        job.ErrNotLeader,
+		maxEntryTouchedRowBytes: cfg.MaxEntryTouchedRowBytes,
+		closeErr:                job.ErrNotLeader,
 	}
 	q.workAvailable = sync.NewCond(&q.mu)
 	return q
 }
 
 // push waits for room and queues c. On an error c isn't queued.
-func (q *callQueue) push(ctx context.Context, c *call) error {
+func (q *callQueue) push(ctx context.Context, c *proposeCall) error {
 	q.mu.Lock()
-	for q.closeErr == nil && q.items > 0 && (q.items+len(c.items) > q.maxItems || q.bytes+c.size > q.maxBytes) {
+	for q.closeErr == nil && q.queuedItemCount > 0 && (q.queuedItemCount+len(c.items) > q.maxQueuedItems || q.queuedBytes+c.encodedBytesBound > q.maxQueuedBytes) {
 		if q.spaceAvailable == nil {
 			q.spaceAvailable = make(chan struct{})
 		}
@@ -137,10 +137,10 @@ func (q *callQueue) push(ctx context.Context, c *call) error {
 		return err
 	}
 	q.calls = append(q.calls, c)
-	q.items += len(c.items)
-	q.totalItems += uint64(len(c.items))
-	q.bytes += c.size
-	wake := q.ready()
+	q.queuedItemCount += len(c.items)
+	q.totalItemsEverQueued += uint64(len(c.items))
+	q.queuedBytes += c.encodedBytesBound
+	wake := q.proposerHasWork()
 	q.mu.Unlock()
 	if wake {
 		q.workAvailable.Signal()
@@ -148,9 +148,9 @@ func (q *callQueue) push(ctx context.Context, c *call) error {
 	return nil
 }
 
-// ready reports whether the proposer has something to do.
-func (q *callQueue) ready() bool {
-	return q.stopped || q.items > 0 && (q.inflight == 0 || q.inflight < maxInflightEntries && q.items >= minItemsToPipeline)
+// proposerHasWork reports whether the proposer has something to do.
+func (q *callQueue) proposerHasWork() bool {
+	return q.stopped || q.queuedItemCount > 0 && (q.inflightEntryCount == 0 || q.inflightEntryCount < maxInflightEntries && q.queuedItemCount >= minItemsToPipeline)
 }
 
 // nextEntry waits for work and fills e. It returns false when the queue has ended.
@@ -158,7 +158,7 @@ func (q *callQueue) nextEntry(e *inflightEntry) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for {
-		for !q.ready() {
+		for !q.proposerHasWork() {
 			q.workAvailable.Wait()
 		}
 		q.yieldToCallers()
@@ -171,7 +171,7 @@ func (q *callQueue) nextEntry(e *inflightEntry) bool {
 			q.spaceAvailable = nil
 		}
 		if len(e.items) > 0 {
-			q.inflight++
+			q.inflightEntryCount++
 			return true
 		}
 	}
@@ -184,11 +184,11 @@ func (q *callQueue) nextEntry(e *inflightEntry) bool {
 func (q *callQueue) yieldToCallers() {
 	const rounds = 8
 	for range rounds {
-		before := q.items
+		before := q.queuedItemCount
 		q.mu.Unlock()
 		runtime.Gosched()
 		q.mu.Lock()
-		if q.items == before || q.items >= q.maxEntryItems {
+		if q.queuedItemCount == before || q.queuedItemCount >= q.maxEntryItems {
 			return
 		}
 	}
@@ -198,72 +198,72 @@ func (q *callQueue) yieldToCallers() {
 func (q *callQueue) fillEntry(e *inflightEntry) {
 	for q.head < len(q.calls) && len(e.items) < q.maxEntryItems {
 		c := q.calls[q.head]
-		small := c.nextItem == 0 && len(c.items) <= q.maxEntryItems && c.size <= q.maxEntryBytes && len(c.spans) == 1
-		if !q.fits(e, c, small) {
+		small := c.nextItemIndex == 0 && len(c.items) <= q.maxEntryItems && c.encodedBytesBound <= q.maxEntryBytes && len(c.spans) == 1
+		if !q.fitsInEntry(e, c, small) {
 			return
 		}
-		if c.nextItem == 0 && !c.state.CompareAndSwap(callQueued, callTaken) ||
-			c.nextItem > 0 && (c.partErr != nil || c.state.Load() == callAbandoned) {
-			q.drop(c)
+		if c.nextItemIndex == 0 && !c.state.CompareAndSwap(callQueued, callInFlight) ||
+			c.nextItemIndex > 0 && (c.partErr != nil || c.state.Load() == callAbandoned) {
+			q.dropRemainingItems(c)
 			continue
 		}
 		if small {
-			e.parts = append(e.parts, callPart{call: c, entryOffset: len(e.items), itemCount: len(c.items), isWholeCall: true})
+			e.callParts = append(e.callParts, callPart{call: c, entryOffset: len(e.items), itemCount: len(c.items), isWholeCall: true})
 			e.items = append(e.items, c.items...)
-			e.size += c.size
-			e.touchedBytes += c.currentSpan().touchedBytes
-			q.items -= len(c.items)
-			q.bytes -= c.size
+			e.encodedBytesBound += c.encodedBytesBound
+			e.touchedRowBytes += c.currentSpan().touchedRowBytes
+			q.queuedItemCount -= len(c.items)
+			q.queuedBytes -= c.encodedBytesBound
 			q.pop()
 			continue
 		}
-		if q.fillPart(e, c); c.nextItem < len(c.items) {
+		if q.fillPart(e, c); c.nextItemIndex < len(c.items) {
 			return
 		}
 		q.pop()
 	}
 }
 
-// fits reports whether e has room for c, or for the next item of one that is taken in
+// fitsInEntry reports whether e has room for c, or for the next item of one that is taken in
 // parts. An empty entry has room for anything.
-func (q *callQueue) fits(e *inflightEntry, c *call, small bool) bool {
-	n, size, touchedBytes := len(c.items), c.size, c.currentSpan().touchedBytes
+func (q *callQueue) fitsInEntry(e *inflightEntry, c *proposeCall, small bool) bool {
+	n, size, touchedBytes := len(c.items), c.encodedBytesBound, c.currentSpan().touchedRowBytes
 	if !small {
-		n, size = 1, c.items[c.nextItem].Size()
+		n, size = 1, c.items[c.nextItemIndex].Size()
 	}
-	return len(e.items) == 0 || len(e.items)+n <= q.maxEntryItems && e.size+size <= q.maxEntryBytes && e.touchedBytes+touchedBytes <= q.maxTouchedBytes
+	return len(e.items) == 0 || len(e.items)+n <= q.maxEntryItems && e.encodedBytesBound+size <= q.maxEntryBytes && e.touchedRowBytes+touchedBytes <= q.maxEntryTouchedRowBytes
 }
 
 // fillPart moves the next items of a call that is too large for one entry.
-func (q *callQueue) fillPart(e *inflightEntry, c *call) {
-	p := callPart{call: c, entryOffset: len(e.items), callOffset: c.nextItem}
+func (q *callQueue) fillPart(e *inflightEntry, c *proposeCall) {
+	p := callPart{call: c, entryOffset: len(e.items), callOffset: c.nextItemIndex}
 	s := c.currentSpan()
-	e.touchedBytes += s.touchedBytes
-	for c.nextItem < s.end && len(e.items) < q.maxEntryItems {
-		size := c.items[c.nextItem].Size()
-		if e.size+size > q.maxEntryBytes && len(e.items) > 0 {
+	e.touchedRowBytes += s.touchedRowBytes
+	for c.nextItemIndex < s.endIndex && len(e.items) < q.maxEntryItems {
+		size := c.items[c.nextItemIndex].Size()
+		if e.encodedBytesBound+size > q.maxEntryBytes && len(e.items) > 0 {
 			break
 		}
-		e.items = append(e.items, c.items[c.nextItem])
-		e.size += size
-		q.items--
-		q.bytes -= size
-		c.size -= size
-		c.nextItem++
+		e.items = append(e.items, c.items[c.nextItemIndex])
+		e.encodedBytesBound += size
+		q.queuedItemCount--
+		q.queuedBytes -= size
+		c.encodedBytesBound -= size
+		c.nextItemIndex++
 		p.itemCount++
 	}
-	c.pendingParts++
-	e.parts = append(e.parts, p)
+	c.unansweredPartCount++
+	e.callParts = append(e.callParts, p)
 }
 
-// drop takes what is left of the first call out of the queue: its caller has gone, or
+// dropRemainingItems takes what is left of the first call out of the queue: its caller has gone, or
 // one of its parts has failed.
-func (q *callQueue) drop(c *call) {
-	q.items -= len(c.items) - c.nextItem
-	q.bytes -= c.size
-	c.nextItem = len(c.items)
+func (q *callQueue) dropRemainingItems(c *proposeCall) {
+	q.queuedItemCount -= len(c.items) - c.nextItemIndex
+	q.queuedBytes -= c.encodedBytesBound
+	c.nextItemIndex = len(c.items)
 	q.pop()
-	if c.pendingParts == 0 && c.partErr != nil {
+	if c.unansweredPartCount == 0 && c.partErr != nil {
 		q.finishMultipart(c)
 	}
 }
@@ -279,8 +279,8 @@ func (q *callQueue) pop() {
 // entryDone takes note that an entry in flight has its answer.
 func (q *callQueue) entryDone() {
 	q.mu.Lock()
-	q.inflight--
-	wake := q.ready()
+	q.inflightEntryCount--
+	wake := q.proposerHasWork()
 	q.mu.Unlock()
 	if wake {
 		q.workAvailable.Signal()
@@ -294,7 +294,7 @@ func (q *callQueue) deliverResults(p callPart, results []command.Result, err err
 		if err == nil {
 			results = results[p.entryOffset : p.entryOffset+p.itemCount : p.entryOffset+p.itemCount]
 		}
-		c.finish(callTaken, results, err)
+		c.finish(callInFlight, results, err)
 		return
 	}
 	q.mu.Lock()
@@ -308,21 +308,21 @@ func (q *callQueue) deliverResults(p callPart, results []command.Result, err err
 		c.partErr = err
 	}
 	c.maybeCommitted = c.maybeCommitted || err == nil || job.KindOf(err) == job.Unknown
-	if c.pendingParts--; c.pendingParts == 0 && c.nextItem == len(c.items) {
+	if c.unansweredPartCount--; c.unansweredPartCount == 0 && c.nextItemIndex == len(c.items) {
 		q.finishMultipart(c)
 	}
 }
 
 // finishMultipart answers a call of several parts. When one of them failed, what became of
 // the whole isn't known, unless nothing of it was recorded.
-func (q *callQueue) finishMultipart(c *call) {
+func (q *callQueue) finishMultipart(c *proposeCall) {
 	switch {
 	case c.partErr == nil:
-		c.finish(callTaken, c.partialResults, nil)
+		c.finish(callInFlight, c.partialResults, nil)
 	case c.maybeCommitted:
-		c.finish(callTaken, nil, job.ErrOutcomeUnknown)
+		c.finish(callInFlight, nil, job.ErrOutcomeUnknown)
 	default:
-		c.finish(callTaken, nil, c.partErr)
+		c.finish(callInFlight, nil, c.partErr)
 	}
 }
 
@@ -343,15 +343,15 @@ func (q *callQueue) close(err error) {
 	q.closeErr = err
 	for q.head < len(q.calls) {
 		c := q.calls[q.head]
-		q.items -= len(c.items) - c.nextItem
-		q.bytes -= c.size
+		q.queuedItemCount -= len(c.items) - c.nextItemIndex
+		q.queuedBytes -= c.encodedBytesBound
 		q.pop()
-		if c.nextItem == 0 {
+		if c.nextItemIndex == 0 {
 			c.finish(callQueued, nil, err)
 			continue
 		}
-		c.nextItem, c.partErr = len(c.items), err
-		if c.pendingParts == 0 {
+		c.nextItemIndex, c.partErr = len(c.items), err
+		if c.unansweredPartCount == 0 {
 			q.finishMultipart(c)
 		}
 	}
@@ -373,12 +373,12 @@ func (q *callQueue) shutdown(err error) {
 func (q *callQueue) queuedItems() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.items
+	return q.queuedItemCount
 }
 
 // stats returns how many items have ever come, and how many of them wait.
 func (q *callQueue) stats() (total, queued uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.totalItems, uint64(q.items) //nolint:gosec // not negative
+	return q.totalItemsEverQueued, uint64(q.queuedItemCount) //nolint:gosec // not negative
 }

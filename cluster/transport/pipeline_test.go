@@ -91,7 +91,7 @@ func TestPipelineNeverBlocksShutdown(t *testing.T) {
 				go func() { _, _ = c.Read(make([]byte, 1)) }()
 			}
 		}()
-		t.Cleanup(func() { l.Close(); l.Reset() })
+		t.Cleanup(func() { l.Close(); l.CloseAcceptedConns() })
 	}
 	asks := map[string]func(t *Transport) error{
 		"entries": func(t *Transport) error {

@@ -10,24 +10,24 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// errInterrupted is what becomes of sending or receiving a database when the node
+// errSnapshotInterrupted is what becomes of sending or receiving a database when the node
 // stops.
-var errInterrupted = errors.New("the node stops")
+var errSnapshotInterrupted = errors.New("the node stops")
 
 // progressLogInterval is how often the log tells how far a database has come.
 const progressLogInterval = 3 * time.Second
 
 // snapshotTransfer is how far a database has come on its way to or from another node.
 type snapshotTransfer struct {
-	log      *slog.Logger
-	outbound bool // false: it comes
-	size     int64
-	start    time.Time
+	log        *slog.Logger
+	outbound   bool // false: it comes
+	totalBytes int64
+	start      time.Time
 
-	transferred      atomic.Int64 // bytes, with those of the request
-	lastProgress     atomic.Int64 // when transferredBytes last changed
-	lastLogged       time.Time    // when, last; used by the one who calls addBytes
-	completionLogged bool         // logged that all is there; likewise
+	transferredBytes     atomic.Int64 // bytes, with those of the request
+	lastProgressUnixNano atomic.Int64 // when transferredBytes last changed
+	lastLoggedAt         time.Time    // when, last; used by the one who calls addBytes
+	completionLogged     bool         // logged that all is there; likewise
 
 	mu          sync.Mutex
 	conn        closer // nil until it is there
@@ -37,11 +37,11 @@ type snapshotTransfer struct {
 // newSnapshotTransfer begins to follow a database; node is where it goes, "" when it comes.
 func newSnapshotTransfer(t *Transport, node string, size int64) *snapshotTransfer {
 	now := time.Now()
-	p := &snapshotTransfer{log: t.log, outbound: node != "", size: size, start: now, lastLogged: now}
+	p := &snapshotTransfer{log: t.log, outbound: node != "", totalBytes: size, start: now, lastLoggedAt: now}
 	if p.outbound {
 		p.log = p.log.With(obs.Member(node))
 	}
-	p.lastProgress.Store(now.UnixNano())
+	p.lastProgressUnixNano.Store(now.UnixNano())
 	return p
 }
 
@@ -51,14 +51,14 @@ func (t *snapshotTransfer) addBytes(n int) {
 		return
 	}
 	now := time.Now()
-	t.transferred.Add(int64(n))
-	t.lastProgress.Store(now.UnixNano())
+	t.transferredBytes.Add(int64(n))
+	t.lastProgressUnixNano.Store(now.UnixNano())
 	switch {
-	case t.complete():
+	case t.isComplete():
 		t.logCompletion()
-	case now.Sub(t.lastLogged) >= progressLogInterval:
-		t.lastLogged = now
-		progress := slog.String("progress", obs.FormatBytes(t.bytes())+" of "+obs.FormatBytes(t.size))
+	case now.Sub(t.lastLoggedAt) >= progressLogInterval:
+		t.lastLoggedAt = now
+		progress := slog.String("progress", obs.FormatBytes(t.progressBytes())+" of "+obs.FormatBytes(t.totalBytes))
 		if t.outbound {
 			t.log.Info("sending the database", progress)
 		} else {
@@ -75,20 +75,20 @@ func (t *snapshotTransfer) logCompletion() {
 	t.completionLogged = true
 	took := time.Since(t.start)
 	if t.outbound {
-		t.log.Info("the database is sent, now it is installed there", obs.Bytes(t.size), obs.Elapsed(took))
+		t.log.Info("the database is sent, now it is installed there", obs.Bytes(t.totalBytes), obs.Elapsed(took))
 	} else {
-		t.log.Info("the database is here, now it is installed", obs.Bytes(t.size), obs.Elapsed(took))
+		t.log.Info("the database is here, now it is installed", obs.Bytes(t.totalBytes), obs.Elapsed(took))
 	}
 }
 
-// bytes is how much has come, or gone. What the request itself takes is not worth
+// progressBytes is how much has come, or gone. What the request itself takes is not worth
 // subtracting.
-func (t *snapshotTransfer) bytes() int64 { return min(t.transferred.Load(), t.size) }
+func (t *snapshotTransfer) progressBytes() int64 { return min(t.transferredBytes.Load(), t.totalBytes) }
 
-func (t *snapshotTransfer) complete() bool { return t.transferred.Load() >= t.size }
+func (t *snapshotTransfer) isComplete() bool { return t.transferredBytes.Load() >= t.totalBytes }
 
-// attach says over which connection it goes. False means that it was interrupted before.
-func (t *snapshotTransfer) attach(c closer) bool {
+// attachConn says over which connection it goes. False means that it was interrupted before.
+func (t *snapshotTransfer) attachConn(c closer) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.conn = c
@@ -111,7 +111,7 @@ func (t *snapshotTransfer) failureCause(err error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err != nil && t.interrupted {
-		return errInterrupted
+		return errSnapshotInterrupted
 	}
 	return err
 }

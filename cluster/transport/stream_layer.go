@@ -20,12 +20,12 @@ import (
 // destination is whom to connect to. Raft's transport keeps idle connections by
 // address, so it gets all of this as an address.
 type destination struct {
-	node, addr string
-	snapshotID uint64 // of the database to send; zero for anything else
+	nodeID, addr       string
+	snapshotTransferID uint64 // of the database to send; zero for anything else
 }
 
 func (d destination) encode() raft.ServerAddress {
-	return raft.ServerAddress(strings.Join([]string{d.node, d.addr, strconv.FormatUint(d.snapshotID, 10)}, "\x00"))
+	return raft.ServerAddress(strings.Join([]string{d.nodeID, d.addr, strconv.FormatUint(d.snapshotTransferID, 10)}, "\x00"))
 }
 
 func decodeDestination(addr raft.ServerAddress) (destination, error) {
@@ -34,7 +34,7 @@ func decodeDestination(addr raft.ServerAddress) (destination, error) {
 		return destination{}, fmt.Errorf("%q is no address", addr)
 	}
 	serial, err := strconv.ParseUint(parts[2], 10, 64)
-	return destination{node: parts[0], addr: parts[1], snapshotID: serial}, err
+	return destination{nodeID: parts[0], addr: parts[1], snapshotTransferID: serial}, err
 }
 
 // A connection begins with what it is for: one of these bytes, and the size in eight
@@ -75,24 +75,24 @@ func (s streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 	timeout = min(timeout, s.t.cfg.DialTimeout)
 	ctx, cancel := context.WithTimeout(s.t.outboundCtx, timeout)
 	defer cancel()
-	c, err := s.t.cfg.Dial(ctx, to.node, to.addr)
+	c, err := s.t.cfg.Dial(ctx, to.nodeID, to.addr)
 	if err != nil {
 		return nil, &unreachableError{err}
 	}
 	preamble := []byte{connTypeRPC}
 	d := &outboundConn{Conn: c, t: s.t, to: to}
-	if to.snapshotID != 0 {
+	if to.snapshotTransferID != 0 {
 		s.t.mu.Lock()
-		d.snapshot = s.t.outboundSnapshots[to.snapshotID]
+		d.snapshot = s.t.outboundSnapshots[to.snapshotTransferID]
 		s.t.mu.Unlock()
 		if d.snapshot == nil {
-			return nil, errors.Join(errInterrupted, c.Close())
+			return nil, errors.Join(errSnapshotInterrupted, c.Close())
 		}
 		// Its disk may be slow.
 		if u, ok := c.(interface{ SetUserTimeout(d time.Duration) }); ok {
-			u.SetUserTimeout(s.t.cfg.SendStallTimeout)
+			u.SetUserTimeout(s.t.cfg.SnapshotSendStallTimeout)
 		}
-		preamble = binary.BigEndian.AppendUint64([]byte{connTypeSnapshot}, uint64(d.snapshot.size)) //nolint:gosec // a size
+		preamble = binary.BigEndian.AppendUint64([]byte{connTypeSnapshot}, uint64(d.snapshot.totalBytes)) //nolint:gosec // a size
 	}
 	_ = c.SetWriteDeadline(time.Now().Add(timeout))
 	if _, err := c.Write(preamble); err != nil {
@@ -102,8 +102,8 @@ func (s streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 	if err := s.t.trackConn(s.t.outboundCtx, d); err != nil {
 		return nil, err
 	}
-	if d.snapshot != nil && !d.snapshot.attach(d) {
-		return nil, errors.Join(errInterrupted, d.Close())
+	if d.snapshot != nil && !d.snapshot.attachConn(d) {
+		return nil, errors.Join(errSnapshotInterrupted, d.Close())
 	}
 	return d, nil
 }
@@ -158,8 +158,8 @@ func (c *outboundConn) SetDeadline(at time.Time) error {
 	return c.Conn.SetDeadline(at)
 }
 
-// sendChunkBytes is how much must get through within SnapshotSendStallTimeout.
-const sendChunkBytes = 16 << 10
+// snapshotWriteChunkBytes is how much must get through within SnapshotSendStallTimeout.
+const snapshotWriteChunkBytes = 16 << 10
 
 // Write implements net.Conn.
 func (c *outboundConn) Write(b []byte) (n int, err error) {
@@ -167,16 +167,16 @@ func (c *outboundConn) Write(b []byte) (n int, err error) {
 		return c.Conn.Write(b)
 	}
 	for len(b) > 0 && err == nil {
-		part := b[:min(len(b), sendChunkBytes)]
+		part := b[:min(len(b), snapshotWriteChunkBytes)]
 		b = b[len(part):]
-		_ = c.Conn.SetWriteDeadline(time.Now().Add(c.t.cfg.SendStallTimeout))
+		_ = c.Conn.SetWriteDeadline(time.Now().Add(c.t.cfg.SnapshotSendStallTimeout))
 		var m int
 		m, err = c.Conn.Write(part)
 		n += m
 		c.snapshot.addBytes(m)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		err = fmt.Errorf("node %s takes nothing more of the database since %s: %w", c.to.node, c.t.cfg.SendStallTimeout, err)
+		err = fmt.Errorf("node %s takes nothing more of the database since %s: %w", c.to.nodeID, c.t.cfg.SnapshotSendStallTimeout, err)
 	}
 	return n, err
 }
@@ -188,14 +188,14 @@ func (c *outboundConn) Read(b []byte) (int, error) {
 	}
 	if !c.awaitingResponse {
 		c.awaitingResponse = true
-		_ = c.Conn.SetReadDeadline(time.Now().Add(installTimeout(c.snapshot.size)))
+		_ = c.Conn.SetReadDeadline(time.Now().Add(snapshotInstallTimeout(c.snapshot.totalBytes)))
 	}
 	return c.Conn.Read(b)
 }
 
-// installTimeout is how long the other node may take to install a database that it has:
+// snapshotInstallTimeout is how long the other node may take to install a database that it has:
 // even a slow disk syncs and checks more than 8 MiB in a second.
-func installTimeout(size int64) time.Duration {
+func snapshotInstallTimeout(size int64) time.Duration {
 	return time.Minute + time.Duration(size/(8<<20))*time.Second
 }
 
@@ -237,16 +237,16 @@ func (i *inboundConn) Read(b []byte) (int, error) {
 		return n, normalizeEOF(err)
 	}
 	// While raft waits here for more of the database, this node can't vote.
-	_ = i.Conn.SetReadDeadline(time.Now().Add(i.t.cfg.ReceiveStallTimeout))
+	_ = i.Conn.SetReadDeadline(time.Now().Add(i.t.cfg.SnapshotReceiveStallTimeout))
 	n, err := i.Conn.Read(b)
 	i.snapshot.addBytes(n)
 	if err == nil {
 		return n, nil
 	}
 	_ = i.Close() // raft reads on after an error
-	if errors.Is(err, os.ErrDeadlineExceeded) && !i.snapshot.complete() {
+	if errors.Is(err, os.ErrDeadlineExceeded) && !i.snapshot.isComplete() {
 		err = fmt.Errorf("the rest of the database did not come within %s, %s of %s are here: %w",
-			i.t.cfg.ReceiveStallTimeout, obs.FormatBytes(i.snapshot.bytes()), obs.FormatBytes(i.snapshot.size), err)
+			i.t.cfg.SnapshotReceiveStallTimeout, obs.FormatBytes(i.snapshot.progressBytes()), obs.FormatBytes(i.snapshot.totalBytes), err)
 	}
 	return n, i.snapshot.failureCause(err)
 }
@@ -273,13 +273,13 @@ func (i *inboundConn) readPreamble() error {
 		return errors.New("a database of negative size")
 	}
 	p := newSnapshotTransfer(i.t, "", n)
-	if !p.attach(i) {
-		return errInterrupted
+	if !p.attachConn(i) {
+		return errSnapshotInterrupted
 	}
 	i.t.mu.Lock()
 	defer i.t.mu.Unlock()
 	if i.t.outboundCtx.Err() != nil {
-		return errInterrupted
+		return errSnapshotInterrupted
 	}
 	i.t.inboundSnapshots[p] = i
 	i.snapshot = p
@@ -289,7 +289,7 @@ func (i *inboundConn) readPreamble() error {
 // Write implements net.Conn: it answers.
 func (i *inboundConn) Write(b []byte) (int, error) {
 	if i.snapshot != nil {
-		_ = i.Conn.SetWriteDeadline(time.Now().Add(i.t.cfg.Timeout))
+		_ = i.Conn.SetWriteDeadline(time.Now().Add(i.t.cfg.RPCTimeout))
 	}
 	return i.Conn.Write(b)
 }

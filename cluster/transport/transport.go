@@ -27,18 +27,18 @@ type Config struct {
 	// and that the one in the cluster's configuration is tried. Nil means always that.
 	LookupAddress func(node string) string
 
-	// Timeout is how long a request may take, except for sending a database, which may
+	// RPCTimeout is how long a request may take, except for sending a database, which may
 	// take as long as it makes progress; zero means 10s. It must be longer than a slow
 	// disk takes for the entries of one request.
-	Timeout time.Duration
+	RPCTimeout time.Duration
 	// DialTimeout is how long making a connection may take; zero means 2s. A node
 	// behind a network that was cut is found again that soon.
 	DialTimeout time.Duration
-	// ReceiveStallTimeout is how long no byte may come of a database that is received; zero
+	// SnapshotReceiveStallTimeout is how long no byte may come of a database that is received; zero
 	// means 5s. Meanwhile this node can't vote.
-	ReceiveStallTimeout time.Duration
-	// SendStallTimeout is how long no byte may go of a database that is sent; zero means 15s.
-	SendStallTimeout time.Duration
+	SnapshotReceiveStallTimeout time.Duration
+	// SnapshotSendStallTimeout is how long no byte may go of a database that is sent; zero means 15s.
+	SnapshotSendStallTimeout time.Duration
 
 	// Log gets what the transport has to tell; nil means nowhere.
 	Log *slog.Logger
@@ -55,22 +55,22 @@ const maxIdleConns = 3
 //
 // It accepts connections from New on, until Close.
 type Transport struct {
-	cfg    Config
-	log    *slog.Logger
-	net    *raft.NetworkTransport
-	ctx    context.Context //nolint:containedctx // the transport's own: ends with Close
-	cancel context.CancelFunc
+	cfg           Config
+	log           *slog.Logger
+	raftTransport *raft.NetworkTransport
+	ctx           context.Context //nolint:containedctx // the transport's own: ends with Close
+	cancel        context.CancelFunc
 
 	outboundCtx    context.Context //nolint:containedctx // of what this node asks of others: ends with Interrupt
 	cancelOutbound context.CancelFunc
 
-	mu                sync.Mutex
-	conns             map[closer]struct{}          // everything that is open
-	addresses         map[string]string            // the newest, by node
-	outboundSnapshots map[uint64]*snapshotTransfer // by serial number
-	inboundSnapshots  map[*snapshotTransfer]closer // with the connections
-	lastSnapshotID    uint64
-	heartbeatWaiters  map[string]chan struct{} // closed when the next heartbeat has reached the node
+	mu                     sync.Mutex
+	conns                  map[closer]struct{}          // everything that is open
+	lastAddressByNode      map[string]string            // the newest, by node
+	outboundSnapshots      map[uint64]*snapshotTransfer // by serial number
+	inboundSnapshots       map[*snapshotTransfer]closer // with the connections
+	lastSnapshotTransferID uint64
+	heartbeatWaiters       map[string]chan struct{} // closed when the next heartbeat has reached the node
 }
 
 type closer interface{ Close() error }
@@ -84,10 +84,10 @@ var (
 // New makes a transport. It is to be closed, which raft does when it shuts
 // down.
 func New(cfg Config) *Transport {
-	cfg.Timeout = cmp.Or(cfg.Timeout, 10*time.Second)
+	cfg.RPCTimeout = cmp.Or(cfg.RPCTimeout, 10*time.Second)
 	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, 2*time.Second)
-	cfg.ReceiveStallTimeout = cmp.Or(cfg.ReceiveStallTimeout, 5*time.Second)
-	cfg.SendStallTimeout = cmp.Or(cfg.SendStallTimeout, 15*time.Second)
+	cfg.SnapshotReceiveStallTimeout = cmp.Or(cfg.SnapshotReceiveStallTimeout, 5*time.Second)
+	cfg.SnapshotSendStallTimeout = cmp.Or(cfg.SnapshotSendStallTimeout, 15*time.Second)
 	if cfg.LookupAddress == nil {
 		cfg.LookupAddress = func(string) string { return "" }
 	}
@@ -95,14 +95,14 @@ func New(cfg Config) *Transport {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	t := &Transport{
-		cfg: cfg, log: cfg.Log, conns: map[closer]struct{}{}, addresses: map[string]string{},
+		cfg: cfg, log: cfg.Log, conns: map[closer]struct{}{}, lastAddressByNode: map[string]string{},
 		outboundSnapshots: map[uint64]*snapshotTransfer{}, inboundSnapshots: map[*snapshotTransfer]closer{},
 		heartbeatWaiters: map[string]chan struct{}{},
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.outboundCtx, t.cancelOutbound = context.WithCancel(t.ctx)
-	t.net = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: streamLayer{t}, MaxPool: maxIdleConns, Timeout: cfg.Timeout,
+	t.raftTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream: streamLayer{t}, MaxPool: maxIdleConns, Timeout: cfg.RPCTimeout,
 		Logger: raftlog.New(cfg.Log, "raft-net"),
 	})
 	return t
@@ -111,8 +111,8 @@ func New(cfg Config) *Transport {
 // Close ends all connections and the listener. It may be called more than once.
 func (t *Transport) Close() error {
 	t.cancel()
-	err := t.net.Close()
-	t.net.CloseStreams()
+	err := t.raftTransport.Close()
+	t.raftTransport.CloseStreams()
 	t.mu.Lock()
 	conns := t.conns
 	t.conns = map[closer]struct{}{}
@@ -154,37 +154,39 @@ func (t *Transport) SnapshotProgress() (got, size int64) {
 	defer t.mu.Unlock()
 	var newest *snapshotTransfer
 	for p := range t.inboundSnapshots {
-		if newest == nil || p.lastProgress.Load() > newest.lastProgress.Load() {
+		if newest == nil || p.lastProgressUnixNano.Load() > newest.lastProgressUnixNano.Load() {
 			newest = p
 		}
 	}
 	if newest == nil {
 		return 0, 0
 	}
-	return newest.bytes(), newest.size
+	return newest.progressBytes(), newest.totalBytes
 }
 
 // Consumer implements raft.Transport.
-func (t *Transport) Consumer() <-chan raft.RPC { return t.net.Consumer() }
+func (t *Transport) Consumer() <-chan raft.RPC { return t.raftTransport.Consumer() }
 
 // LocalAddr implements raft.Transport.
-func (t *Transport) LocalAddr() raft.ServerAddress { return t.net.LocalAddr() }
+func (t *Transport) LocalAddr() raft.ServerAddress { return t.raftTransport.LocalAddr() }
 
 // SetHeartbeatHandler implements raft.Transport.
-func (t *Transport) SetHeartbeatHandler(cb func(rpc raft.RPC)) { t.net.SetHeartbeatHandler(cb) }
+func (t *Transport) SetHeartbeatHandler(cb func(rpc raft.RPC)) {
+	t.raftTransport.SetHeartbeatHandler(cb)
+}
 
 // EncodePeer implements raft.Transport: the address by which a leader makes itself
 // known.
 func (t *Transport) EncodePeer(id raft.ServerID, addr raft.ServerAddress) []byte {
-	return t.net.EncodePeer(id, raft.ServerAddress(t.resolveAddress(id, addr)))
+	return t.raftTransport.EncodePeer(id, raft.ServerAddress(t.resolveAddress(id, addr)))
 }
 
 // DecodePeer implements raft.Transport.
-func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return t.net.DecodePeer(b) }
+func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return t.raftTransport.DecodePeer(b) }
 
 // AppendEntriesPipeline implements raft.Transport.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := t.net.AppendEntriesPipeline(id, t.encodeTarget(id, addr))
+	p, err := t.raftTransport.AppendEntriesPipeline(id, t.encodeTarget(id, addr))
 	if err != nil {
 		return nil, err
 	}
@@ -195,7 +197,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 // wait until a heartbeat gets through to it: raft would try again only after a pause
 // that grows to ten seconds, and leave a node alone for that long that is back.
 func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	send := func() error { return t.net.AppendEntries(id, t.encodeTarget(id, addr), req, resp) }
+	send := func() error { return t.raftTransport.AppendEntries(id, t.encodeTarget(id, addr), req, resp) }
 	if !isHeartbeat(req) {
 		return t.retryAfterHeartbeat(string(id), send)
 	}
@@ -256,17 +258,17 @@ func (t *Transport) notifyHeartbeat(node string) {
 
 // RequestVote implements raft.Transport.
 func (t *Transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.retryOnStaleConn(func() error { return t.net.RequestVote(id, t.encodeTarget(id, addr), req, resp) })
+	return t.retryOnStaleConn(func() error { return t.raftTransport.RequestVote(id, t.encodeTarget(id, addr), req, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.retryOnStaleConn(func() error { return t.net.RequestPreVote(id, t.encodeTarget(id, addr), req, resp) })
+	return t.retryOnStaleConn(func() error { return t.raftTransport.RequestPreVote(id, t.encodeTarget(id, addr), req, resp) })
 }
 
 // TimeoutNow implements raft.Transport.
 func (t *Transport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return t.retryOnStaleConn(func() error { return t.net.TimeoutNow(id, t.encodeTarget(id, addr), req, resp) })
+	return t.retryOnStaleConn(func() error { return t.raftTransport.TimeoutNow(id, t.encodeTarget(id, addr), req, resp) })
 }
 
 // InstallSnapshot implements raft.Transport: it sends the database.
@@ -275,10 +277,10 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, r
 	t.mu.Lock()
 	if t.outboundCtx.Err() != nil {
 		t.mu.Unlock()
-		return errInterrupted
+		return errSnapshotInterrupted
 	}
-	t.lastSnapshotID++
-	serial := t.lastSnapshotID
+	t.lastSnapshotTransferID++
+	serial := t.lastSnapshotTransferID
 	t.outboundSnapshots[serial] = p
 	t.mu.Unlock()
 	defer func() {
@@ -286,8 +288,8 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, r
 		defer t.mu.Unlock()
 		delete(t.outboundSnapshots, serial)
 	}()
-	target := destination{node: string(id), addr: t.resolveAddress(id, addr), snapshotID: serial}
-	return p.failureCause(t.net.InstallSnapshot(id, target.encode(), req, resp, data))
+	target := destination{nodeID: string(id), addr: t.resolveAddress(id, addr), snapshotTransferID: serial}
+	return p.failureCause(t.raftTransport.InstallSnapshot(id, target.encode(), req, resp, data))
 }
 
 // resolveAddress returns where a node is: at its newest known address, or at the one that the
@@ -298,11 +300,11 @@ func (t *Transport) resolveAddress(id raft.ServerID, addr raft.ServerAddress) st
 		return string(addr)
 	}
 	t.mu.Lock()
-	moved := t.addresses[string(id)] != "" && t.addresses[string(id)] != newest
-	t.addresses[string(id)] = newest
+	moved := t.lastAddressByNode[string(id)] != "" && t.lastAddressByNode[string(id)] != newest
+	t.lastAddressByNode[string(id)] = newest
 	var old []closer
 	for c := range t.conns {
-		if d, ok := c.(*outboundConn); ok && moved && d.to.node == string(id) && d.to.addr != newest {
+		if d, ok := c.(*outboundConn); ok && moved && d.to.nodeID == string(id) && d.to.addr != newest {
 			old = append(old, c)
 		}
 	}
@@ -314,7 +316,7 @@ func (t *Transport) resolveAddress(id raft.ServerID, addr raft.ServerAddress) st
 }
 
 func (t *Transport) encodeTarget(id raft.ServerID, addr raft.ServerAddress) raft.ServerAddress {
-	return destination{node: string(id), addr: t.resolveAddress(id, addr)}.encode()
+	return destination{nodeID: string(id), addr: t.resolveAddress(id, addr)}.encode()
 }
 
 // retryOnStaleConn repeats a request that failed because its connection was closed: it was kept

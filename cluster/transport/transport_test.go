@@ -65,7 +65,7 @@ func TestStalledSnapshotTransfer(t *testing.T) {
 			rpc.Respond(&raft.InstallSnapshotResponse{Success: true}, nil)
 		}()
 		resp := &raft.InstallSnapshotResponse{}
-		err := leader.InstallSnapshot("n1", "n1", transporttest.InstallSnapshotRequest("n2", 5, pieces*length), resp, &transporttest.SlowReader{ChunkCount: pieces, Chunk: make([]byte, length), Pause: 4 * time.Second})
+		err := leader.InstallSnapshot("n1", "n1", transporttest.InstallSnapshotRequest("n2", 5, pieces*length), resp, &transporttest.SlowReader{ChunksLeft: pieces, Chunk: make([]byte, length), DelayPerChunk: 4 * time.Second})
 		if err != nil || !resp.Success {
 			t.Errorf("answer %+v, %v", resp, err)
 		}
@@ -99,7 +99,7 @@ func TestStalledSnapshotTransfer(t *testing.T) {
 		p.transport(t, "n1", nil) // nobody consumes
 		leader := p.transport(t, "n2", nil)
 		start := time.Now()
-		err := leader.InstallSnapshot("n1", "n1", transporttest.InstallSnapshotRequest("n2", 5, 1<<30), &raft.InstallSnapshotResponse{}, &transporttest.SlowReader{ChunkCount: 1 << 10, Chunk: make([]byte, 1<<15)})
+		err := leader.InstallSnapshot("n1", "n1", transporttest.InstallSnapshotRequest("n2", 5, 1<<30), &raft.InstallSnapshotResponse{}, &transporttest.SlowReader{ChunksLeft: 1 << 10, Chunk: make([]byte, 1<<15)})
 		if !errors.Is(err, os.ErrDeadlineExceeded) || !strings.Contains(err.Error(), "takes nothing more of the database") {
 			t.Errorf("got %v", err)
 		}
@@ -121,7 +121,7 @@ func TestStalledSnapshotTransfer(t *testing.T) {
 				rpc.Respond(nil, err)
 			}()
 			send := func() {
-				sent <- leader.InstallSnapshot("n1", "n1", transporttest.InstallSnapshotRequest("n2", 5, 1<<30), &raft.InstallSnapshotResponse{}, &transporttest.SlowReader{ChunkCount: 1 << 10, Chunk: make([]byte, 1<<20), Pause: time.Second})
+				sent <- leader.InstallSnapshot("n1", "n1", transporttest.InstallSnapshotRequest("n2", 5, 1<<30), &raft.InstallSnapshotResponse{}, &transporttest.SlowReader{ChunksLeft: 1 << 10, Chunk: make([]byte, 1<<20), DelayPerChunk: time.Second})
 			}
 			go send()
 			time.Sleep(100 * time.Second)
@@ -131,10 +131,10 @@ func TestStalledSnapshotTransfer(t *testing.T) {
 				leader.Interrupt()
 			}
 			synctest.Wait()
-			if err := <-sent; err == nil || side == "sender" && !errors.Is(err, errInterrupted) {
+			if err := <-sent; err == nil || side == "sender" && !errors.Is(err, errSnapshotInterrupted) {
 				t.Errorf("sending: %v", err)
 			}
-			if err := <-received; side == "receiver" && !errors.Is(err, errInterrupted) {
+			if err := <-received; side == "receiver" && !errors.Is(err, errSnapshotInterrupted) {
 				t.Errorf("receiving: %v", err)
 			}
 			go send()
@@ -180,7 +180,7 @@ func TestSnapshotProgressIsLogged(t *testing.T) {
 			rpc.Respond(&raft.InstallSnapshotResponse{Success: true}, nil)
 		}()
 		const total = 20_000_000
-		err := leader.InstallSnapshot("n1", "n1", transporttest.InstallSnapshotRequest("n2", 5, total), &raft.InstallSnapshotResponse{}, &transporttest.SlowReader{ChunkCount: 1000, Chunk: make([]byte, total/1000), Pause: 10 * time.Millisecond})
+		err := leader.InstallSnapshot("n1", "n1", transporttest.InstallSnapshotRequest("n2", 5, total), &raft.InstallSnapshotResponse{}, &transporttest.SlowReader{ChunksLeft: 1000, Chunk: make([]byte, total/1000), DelayPerChunk: 10 * time.Millisecond})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -212,17 +212,17 @@ func TestTransport(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		p.listeners["n1"].Reset()
+		p.listeners["n1"].CloseAcceptedConns()
 		vote := &raft.RequestVoteResponse{}
 		if err := candidate.RequestVote("n1", "n1", &raft.RequestVoteRequest{RPCHeader: transporttest.RPCHeader("n2")}, vote); err != nil || !vote.Granted {
 			t.Errorf("vote %+v, %v", vote, err)
 		}
-		p.listeners["n1"].Reset()
+		p.listeners["n1"].CloseAcceptedConns()
 		pre := &raft.RequestPreVoteResponse{}
 		if err := candidate.RequestPreVote("n1", "n1", &raft.RequestPreVoteRequest{RPCHeader: transporttest.RPCHeader("n2")}, pre); err != nil || !pre.Granted {
 			t.Errorf("pre-vote %+v, %v", pre, err)
 		}
-		p.listeners["n1"].Reset()
+		p.listeners["n1"].CloseAcceptedConns()
 		if err := candidate.TimeoutNow("n1", "n1", &raft.TimeoutNowRequest{RPCHeader: transporttest.RPCHeader("n2")}, &raft.TimeoutNowResponse{}); err != nil {
 			t.Errorf("timeout now: %v", err)
 		}

@@ -25,18 +25,18 @@ type AppState struct {
 	Output string
 }
 
-// machine keeps the app's versions in installDir/releases. The symbolic link installDir/current
+// appInstaller keeps the app's versions in installDir/releases. The symbolic link installDir/current
 // points to the active one.
-type machine struct{ artifactsDir, installDir string }
+type appInstaller struct{ artifactsDir, installDir string }
 
-func (m machine) registerHandlers(a *agent.Agent) {
+func (m appInstaller) registerHandlers(a *agent.Agent) {
 	agent.Handle(a, "app.install", m.install)
 	agent.Handle(a, "app.state", m.appState)
 }
 
 // install may be executed again, after a crash at any line: a release appears with one rename,
 // and so does the link.
-func (m machine) install(_ context.Context, j *agent.Job[InstallArgs]) (any, error) {
+func (m appInstaller) install(_ context.Context, j *agent.Job[InstallArgs]) (any, error) {
 	version := j.Args.Version
 	if !fs.ValidPath(version) || strings.Contains(version, "/") || version == "." {
 		return nil, agent.Permanent(fmt.Errorf("%q is no version", version))
@@ -61,7 +61,7 @@ func (m machine) install(_ context.Context, j *agent.Job[InstallArgs]) (any, err
 }
 
 // appState answers calls: it asks the app that is in force.
-func (m machine) appState(ctx context.Context, _ *agent.Job[any]) (AppState, error) {
+func (m appInstaller) appState(ctx context.Context, _ *agent.Job[any]) (AppState, error) {
 	release, err := os.Readlink(filepath.Join(m.installDir, "current"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return AppState{}, nil

@@ -43,7 +43,7 @@ func run(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("deploy", flag.ExitOnError)
 	switch {
 	case len(args) > 0 && args[0] == "machine":
-		var m machine
+		var m appInstaller
 		id := flags.String("id", "", "the machine's `name`")
 		label := flags.String("label", "env=test", "`key=value` by which it is chosen")
 		flags.StringVar(&m.artifactsDir, "artifacts", "", "`folder` with a folder for each version")

@@ -27,7 +27,7 @@ func TestRollOut(t *testing.T) {
 	}
 	node := servertest.Start(t)
 	for id, env := range map[string]string{"web-1": "prod", "web-2": "prod", "web-3": "test"} {
-		m := machine{artifactsDir: artifacts, installDir: t.TempDir()}
+		m := appInstaller{artifactsDir: artifacts, installDir: t.TempDir()}
 		node.AgentWith(agent.Config{ID: id, Labels: map[string]string{"env": env}}, m.registerHandlers)
 	}
 	for _, step := range []struct{ version, says, err string }{

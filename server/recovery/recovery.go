@@ -69,8 +69,8 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 	r.Cluster, r.LastCommandTime = cmp.Or(r.machine.ClusterID(), r.data.ClusterID()), r.machine.LastEntryTime()
 	if r.foreignLog = r.data.ClusterID() != "" && r.data.ClusterID() != r.Cluster; r.foreignLog {
 		// The terms and indexes of two clusters can match by chance, so the log is never replayed.
-		r.RecoveryInspection = cluster.RecoveryInspection{LogProblem: r.data.ClusterMismatchMessage(r.Cluster), OtherServers: r.OtherServers}
-		r.Index, r.Term = r.machine.AppliedPosition()
+		r.RecoveryInspection = cluster.RecoveryInspection{UnusableLogReason: r.data.ClusterMismatchMessage(r.Cluster), OtherServers: r.OtherServers}
+		r.LastUsableIndex, r.LastUsableTerm = r.machine.AppliedPosition()
 	}
 	if r.lostIdentity {
 		r.Warnings = append(r.Warnings, "node.json is missing or damaged and will be written again.")
@@ -125,11 +125,11 @@ func (r *Recovery) inspect(ctx context.Context, dbDir string) (err error) {
 }
 
 func logPosition(in cluster.RecoveryInspection) logstore.Position {
-	return logstore.Position{Term: in.Term, Index: in.Index}
+	return logstore.Position{Term: in.LastUsableTerm, Index: in.LastUsableIndex}
 }
 
 func (r *Recovery) clusterConfig(logDir string) cluster.Config {
-	return cluster.Config{ID: r.Node, Dir: logDir, Machine: r.machine, Version: r.cfg.Version, Log: r.cfg.Log}
+	return cluster.Config{ID: r.Node, LogDir: logDir, Machine: r.machine, Version: r.cfg.Version, Log: r.cfg.Log}
 }
 
 // Run makes the node the only member of a new cluster. Files that it cannot use are moved aside,
@@ -145,7 +145,7 @@ func (r *Recovery) Run(ctx context.Context) (cluster.RecoveryResult, error) {
 		return cluster.RecoveryResult{}, err
 	}
 	done, err := cluster.Recover(ctx, r.clusterConfig(r.data.Join(datadir.RaftDir)))
-	done.MovedAside = append(moved, done.MovedAside...)
+	done.MovedAsidePaths = append(moved, done.MovedAsidePaths...)
 	if err != nil {
 		return done, err
 	}

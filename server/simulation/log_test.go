@@ -213,11 +213,11 @@ func newFakeConsensus(cfg cluster.Config, log *recordedLog) *fakeConsensus {
 	c := &fakeConsensus{cfg: cfg, log: log, startupChecked: make(chan struct{}), betweenTerms: make(chan func(func()))}
 	c.proposer = proposer.New(proposer.Config{
 		Version: cfg.Version, PrepareEntry: cfg.PrepareEntry,
-		Apply:               func(data []byte) raft.ApplyFuture { return &commitFuture{c: c, data: data} },
-		OnCommit:            func() {},
-		Fail:                func(err error) { log.fail("proposer: %v", err) },
-		EstimateTouchedRows: func(items []command.Item, _ int) (int, int) { return len(items), 0 },
-		MaxEntryItems:       4000, MaxEntryBytes: 1 << 20, MaxTouchedBytes: 32 << 20,
+		ApplyToRaft:     func(data []byte) raft.ApplyFuture { return &commitFuture{c: c, data: data} },
+		OnCommit:        func() {},
+		Fail:            func(err error) { log.fail("proposer: %v", err) },
+		FitItemsInEntry: func(items []command.Item, _ int) (int, int) { return len(items), 0 },
+		MaxEntryItems:   4000, MaxEntryBytes: 1 << 20, MaxEntryTouchedRowBytes: 32 << 20,
 		MaxQueuedItems: 1 << 16, MaxQueuedBytes: 64 << 20,
 	})
 	return c
@@ -291,7 +291,7 @@ func (c *fakeConsensus) lead(ctx context.Context, term uint64) (end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	c.truncated.Store(false)
 	c.term.Store(term)
-	c.proposer.Open()
+	c.proposer.StartAccepting()
 	c.onLeader(c.cfg.ID)
 	var leading sync.WaitGroup
 	leading.Go(func() {
@@ -302,7 +302,7 @@ func (c *fakeConsensus) lead(ctx context.Context, term uint64) (end func()) {
 	return func() {
 		cancel(job.ErrNotLeader)
 		c.term.Store(0)
-		c.proposer.Close(job.ErrNotLeader)
+		c.proposer.StopAccepting(job.ErrNotLeader)
 		leading.Wait()
 		c.proposer.Drain(context.WithoutCancel(ctx))
 	}
@@ -385,8 +385,8 @@ func (c *fakeConsensus) Status() cluster.Status {
 	if st.Leader != "" {
 		st.State = "leader"
 	}
-	st.Applied, _ = c.cfg.Machine.AppliedPosition()
-	st.Commit = st.Applied
+	st.AppliedIndex, _ = c.cfg.Machine.AppliedPosition()
+	st.CommitIndex = st.AppliedIndex
 	return st
 }
 

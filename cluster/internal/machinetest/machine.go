@@ -25,21 +25,21 @@ import (
 
 // State is the content of a Machine.
 type State struct {
-	Applied, Term uint64
-	Time          job.Time
-	Marker        *fsm.SnapshotMarker
-	ConfIndex     uint64
-	Conf          []byte
-	Cluster       string
-	Schema        int
-	Jobs          []string // submitted payloads, in order
-	Results       map[string]command.Result
+	AppliedIndex, AppliedTerm uint64
+	LastEntryTime             job.Time
+	SnapshotMarker            *fsm.SnapshotMarker
+	RaftConfigurationIndex    uint64
+	RaftConfiguration         []byte
+	ClusterID                 string
+	SchemaVersion             int
+	JobPayloads               []string // submitted payloads, in order
+	ResultByRequestID         map[string]command.Result
 }
 
 // Clone returns a deep copy.
 func (s *State) Clone() State {
 	c := *s
-	c.Jobs, c.Results = slices.Clone(s.Jobs), maps.Clone(s.Results)
+	c.JobPayloads, c.ResultByRequestID = slices.Clone(s.JobPayloads), maps.Clone(s.ResultByRequestID)
 	return c
 }
 
@@ -57,16 +57,16 @@ type Machine struct {
 	InFlush      atomic.Bool   // the result of Flushing
 	ApplyBlocked chan struct{} // receives a signal when Apply waits; see BlockApply
 
-	Mu             sync.Mutex // guards the fields below
-	State          State
-	Copies         int   // number of calls of CopyDatabaseTo
-	CopyErr        error // returned by CopyDatabaseTo
-	ApplyErr       error // returned by Apply
-	syncedIndex    uint64
-	appliedIndexes []uint64      // indexes passed to Apply
-	appliedSignal  chan struct{} // closed and replaced when the applied index may have changed
-	applyGate      chan struct{} // Apply waits for it while it is not nil
-	shouldReject   func(command.Command) bool
+	Mu                sync.Mutex // guards the fields below
+	State             State
+	DatabaseCopyCount int   // number of calls of CopyDatabaseTo
+	CopyErr           error // returned by CopyDatabaseTo
+	ApplyErr          error // returned by Apply
+	syncedIndex       uint64
+	appliedIndexes    []uint64      // indexes passed to Apply
+	appliedSignal     chan struct{} // closed and replaced when the applied index may have changed
+	applyGate         chan struct{} // Apply waits for it while it is not nil
+	shouldReject      func(command.Command) bool
 }
 
 // New returns a machine with the state of d. Nil means an empty disk.
@@ -77,7 +77,7 @@ func New(d *Disk) *Machine {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return &Machine{
-		Disk: d, State: d.State.Clone(), syncedIndex: d.State.Applied,
+		Disk: d, State: d.State.Clone(), syncedIndex: d.State.AppliedIndex,
 		ApplyBlocked: make(chan struct{}, 1), appliedSignal: make(chan struct{}),
 	}
 }
@@ -102,14 +102,14 @@ func (m *Machine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 	out := make([][]command.Result, len(entries))
 	for i, e := range entries {
 		m.appliedIndexes = append(m.appliedIndexes, e.Index)
-		if e.Index <= m.State.Applied {
+		if e.Index <= m.State.AppliedIndex {
 			continue
 		}
 		d, err := command.Decode(e.Data)
 		if err != nil {
 			return nil, fmt.Errorf("log entry %d: %w", e.Index, err)
 		}
-		if d.Time < m.State.Time || e.Term < m.State.Term {
+		if d.Time < m.State.LastEntryTime || e.Term < m.State.AppliedTerm {
 			return nil, errors.New("time or term went back")
 		}
 		for _, it := range d.Items {
@@ -118,7 +118,7 @@ func (m *Machine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 			}
 		}
 		out[i] = m.State.apply(e.Index, d.Items)
-		m.State.Applied, m.State.Term, m.State.Time = e.Index, e.Term, d.Time
+		m.State.AppliedIndex, m.State.AppliedTerm, m.State.LastEntryTime = e.Index, e.Term, d.Time
 	}
 	close(m.appliedSignal)
 	m.appliedSignal = make(chan struct{})
@@ -132,7 +132,7 @@ func (s *State) apply(index uint64, items []command.Item) []command.Result {
 		if it.Request != nil {
 			id = it.Request.ID
 		}
-		if first, ok := s.Results[id]; ok && id != "" {
+		if first, ok := s.ResultByRequestID[id]; ok && id != "" {
 			results[i] = first
 			results[i].Replayed, results[i].Dispatched = true, false
 			continue
@@ -140,18 +140,18 @@ func (s *State) apply(index uint64, items []command.Item) []command.Result {
 		results[i].Index = index
 		switch c := it.Command.(type) {
 		case *command.Submit:
-			s.Jobs = append(s.Jobs, string(c.Spec.Payload))
-			results[i].Job = job.ID(len(s.Jobs))
+			s.JobPayloads = append(s.JobPayloads, string(c.Spec.Payload))
+			results[i].Job = job.ID(len(s.JobPayloads))
 		case *command.Init:
-			s.Cluster = c.ClusterID
+			s.ClusterID = c.ClusterID
 		case *command.Migrate:
-			s.Schema = c.To
+			s.SchemaVersion = c.To
 		}
 		if id != "" {
-			if s.Results == nil {
-				s.Results = map[string]command.Result{}
+			if s.ResultByRequestID == nil {
+				s.ResultByRequestID = map[string]command.Result{}
 			}
-			s.Results[id] = results[i]
+			s.ResultByRequestID[id] = results[i]
 		}
 	}
 	return results
@@ -161,14 +161,14 @@ func (s *State) apply(index uint64, items []command.Item) []command.Result {
 func (m *Machine) AppliedPosition() (index, term uint64) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	return m.State.Applied, m.State.Term
+	return m.State.AppliedIndex, m.State.AppliedTerm
 }
 
 // WaitApplied implements cluster.Machine.
 func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 	for {
 		m.Mu.Lock()
-		applied, moved := m.State.Applied, m.appliedSignal
+		applied, moved := m.State.AppliedIndex, m.appliedSignal
 		m.Mu.Unlock()
 		if applied >= index {
 			return nil
@@ -185,7 +185,7 @@ func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 func (m *Machine) LastEntryTime() job.Time {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	return m.State.Time
+	return m.State.LastEntryTime
 }
 
 // LastID implements cluster.Machine.
@@ -195,7 +195,7 @@ func (*Machine) LastID() job.ID { return 0 }
 func (m *Machine) ClusterID() string {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	return m.State.Cluster
+	return m.State.ClusterID
 }
 
 // Settings implements cluster.Machine.
@@ -211,27 +211,27 @@ func (m *Machine) Operation(job.Key) (*job.Operation, error) { return nil, job.E
 func (m *Machine) SchemaVersion() int {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	return m.State.Schema
+	return m.State.SchemaVersion
 }
 
 // LatestSnapshotMarker implements cluster.Machine.
 func (m *Machine) LatestSnapshotMarker() (fsm.SnapshotMarker, bool) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	if m.State.Marker == nil {
+	if m.State.SnapshotMarker == nil {
 		return fsm.SnapshotMarker{}, false
 	}
-	return *m.State.Marker, true
+	return *m.State.SnapshotMarker, true
 }
 
 // MarkSnapshot implements cluster.Machine.
 func (m *Machine) MarkSnapshot(_ context.Context, marker fsm.SnapshotMarker) error {
 	m.Mu.Lock()
-	if marker.Index > m.State.Applied {
-		m.State.Applied, m.State.Term = marker.Index, marker.Term
+	if marker.Index > m.State.AppliedIndex {
+		m.State.AppliedIndex, m.State.AppliedTerm = marker.Index, marker.Term
 	}
-	m.State.Marker = &marker
-	m.State.ConfIndex, m.State.Conf = marker.ConfigurationIndex, marker.Configuration
+	m.State.SnapshotMarker = &marker
+	m.State.RaftConfigurationIndex, m.State.RaftConfiguration = marker.ConfigurationIndex, marker.Configuration
 	m.Mu.Unlock()
 	m.Flush()
 	return nil
@@ -244,28 +244,28 @@ func (m *Machine) Flush() {
 	m.Disk.mu.Lock()
 	defer m.Disk.mu.Unlock()
 	m.Disk.State = m.State.Clone()
-	m.syncedIndex = m.State.Applied
+	m.syncedIndex = m.State.AppliedIndex
 }
 
 // StoreConfiguration implements cluster.Machine.
 func (m *Machine) StoreConfiguration(index uint64, conf []byte) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	m.State.ConfIndex, m.State.Conf = index, conf
+	m.State.RaftConfigurationIndex, m.State.RaftConfiguration = index, conf
 }
 
 // Configuration implements cluster.Machine.
 func (m *Machine) Configuration() (index uint64, conf []byte) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	return m.State.ConfIndex, m.State.Conf
+	return m.State.RaftConfigurationIndex, m.State.RaftConfiguration
 }
 
 // CopyDatabaseTo implements cluster.Machine.
 func (m *Machine) CopyDatabaseTo(_ context.Context, path string) (int64, error) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	m.Copies++
+	m.DatabaseCopyCount++
 	if m.CopyErr != nil {
 		return 0, m.CopyErr
 	}
@@ -317,16 +317,16 @@ func (m *Machine) InstallSnapshot(_ context.Context, path string, at fsm.Snapsho
 		return fsm.SnapshotMarker{}, err
 	}
 	m.Mu.Lock()
-	if s.Marker == nil { // a backup
-		s.Marker, s.Applied, s.Term, s.Time = &at, at.Index, at.Term, max(s.Time, m.State.Time)
-		s.Cluster = m.State.Cluster
+	if s.SnapshotMarker == nil { // a backup
+		s.SnapshotMarker, s.AppliedIndex, s.AppliedTerm, s.LastEntryTime = &at, at.Index, at.Term, max(s.LastEntryTime, m.State.LastEntryTime)
+		s.ClusterID = m.State.ClusterID
 	}
 	m.State = s
 	close(m.appliedSignal)
 	m.appliedSignal = make(chan struct{})
 	m.Mu.Unlock()
 	m.Flush()
-	return *s.Marker, nil
+	return *s.SnapshotMarker, nil
 }
 
 // SyncedIndex implements cluster.Machine.
@@ -336,11 +336,11 @@ func (m *Machine) SyncedIndex() uint64 {
 	return m.syncedIndex
 }
 
-// RecordedJobs returns the payloads of all jobs, in order.
-func (m *Machine) RecordedJobs() []string {
+// JobPayloads returns the payloads of all jobs, in order.
+func (m *Machine) JobPayloads() []string {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	return append([]string(nil), m.State.Jobs...)
+	return append([]string(nil), m.State.JobPayloads...)
 }
 
 // AppliedIndexes returns the indexes that were given to Apply.
@@ -369,7 +369,7 @@ func (m *Machine) HasCorruptSnapshot() bool { return false }
 
 func (s *State) hash() []byte {
 	h := sha256.New()
-	for _, p := range s.Jobs {
+	for _, p := range s.JobPayloads {
 		_ = binary.Write(h, binary.BigEndian, uint64(len(p))) // a hash never fails
 		h.Write([]byte(p))
 	}
@@ -380,7 +380,7 @@ func (s *State) hash() []byte {
 func (m *Machine) HasRequestID(id string) bool {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	_, ok := m.State.Results[id]
+	_, ok := m.State.ResultByRequestID[id]
 	return ok
 }
 

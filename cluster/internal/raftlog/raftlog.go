@@ -15,28 +15,28 @@ import (
 
 // Logger writes to slog. Loggers that are made from one share what was logged lately.
 type Logger struct {
-	log    *slog.Logger
-	name   string
-	args   []any
-	recent *repeatFilter
+	log          *slog.Logger
+	name         string
+	impliedArgs  []any
+	repeatFilter *repeatFilter
 }
 
 var _ hclog.Logger = (*Logger)(nil)
 
 // New returns a logger with a name.
 func New(log *slog.Logger, name string) *Logger {
-	return &Logger{log: log, name: name, recent: &repeatFilter{last: map[string]*repeatState{}}}
+	return &Logger{log: log, name: name, repeatFilter: &repeatFilter{stateByMessage: map[string]*repeatState{}}}
 }
 
 // repeatFilter holds the messages that were logged not long ago.
 type repeatFilter struct {
-	mu   sync.Mutex
-	last map[string]*repeatState // by message and the node it is about
+	mu             sync.Mutex
+	stateByMessage map[string]*repeatState // by message and the node it is about
 }
 
 type repeatState struct {
-	at         time.Time
-	suppressed int // left out since
+	lastLoggedAt    time.Time
+	suppressedCount int // left out since
 }
 
 const (
@@ -48,18 +48,18 @@ const (
 func (f *repeatFilter) allow(msg string) (suppressed int, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	last := f.last[msg]
-	if last != nil && time.Since(last.at) < repeatInterval {
-		last.suppressed++
+	last := f.stateByMessage[msg]
+	if last != nil && time.Since(last.lastLoggedAt) < repeatInterval {
+		last.suppressedCount++
 		return 0, false
 	}
 	if last != nil {
-		suppressed = last.suppressed
+		suppressed = last.suppressedCount
 	}
-	if len(f.last) >= maxTrackedMessages {
-		clear(f.last)
+	if len(f.stateByMessage) >= maxTrackedMessages {
+		clear(f.stateByMessage)
 	}
-	f.last[msg] = &repeatState{at: time.Now()}
+	f.stateByMessage[msg] = &repeatState{lastLoggedAt: time.Now()}
 	return suppressed, true
 }
 
@@ -92,7 +92,7 @@ func (lo *Logger) Log(l hclog.Level, msg string, args ...any) {
 		at = slog.LevelWarn
 	}
 	if at >= slog.LevelWarn {
-		suppressed, ok := lo.recent.allow(msg + peerFromArgs(args))
+		suppressed, ok := lo.repeatFilter.allow(msg + peerFromArgs(args))
 		switch {
 		case !ok:
 			at = slog.LevelDebug
@@ -156,11 +156,11 @@ func (lo *Logger) IsWarn() bool { return lo.enabled(slog.LevelWarn) }
 func (lo *Logger) IsError() bool { return lo.enabled(slog.LevelError) }
 
 // ImpliedArgs implements hclog.Logger.
-func (lo *Logger) ImpliedArgs() []any { return lo.args }
+func (lo *Logger) ImpliedArgs() []any { return lo.impliedArgs }
 
 // With implements hclog.Logger.
 func (lo *Logger) With(args ...any) hclog.Logger {
-	return &Logger{log: lo.log.With(args...), name: lo.name, args: append(slices.Clip(lo.args), args...), recent: lo.recent}
+	return &Logger{log: lo.log.With(args...), name: lo.name, impliedArgs: append(slices.Clip(lo.impliedArgs), args...), repeatFilter: lo.repeatFilter}
 }
 
 // Name implements hclog.Logger.
@@ -168,7 +168,7 @@ func (lo *Logger) Name() string { return lo.name }
 
 // Named implements hclog.Logger.
 func (lo *Logger) Named(name string) hclog.Logger {
-	return &Logger{log: lo.log, name: name, args: lo.args, recent: lo.recent}
+	return &Logger{log: lo.log, name: name, impliedArgs: lo.impliedArgs, repeatFilter: lo.repeatFilter}
 }
 
 // ResetNamed implements hclog.Logger.

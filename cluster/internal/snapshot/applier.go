@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 )
 
-// errStopped is what raft gets instead of results once the machine has failed. It is
+// errMachineFailed is what raft gets instead of results once the machine has failed. It is
 // never shown to a caller.
-var errStopped = errors.New("the state machine has stopped")
+var errMachineFailed = errors.New("the state machine has stopped")
 
 // ApplierConfig says what an Applier does when something is wrong.
 type ApplierConfig struct {
@@ -38,7 +38,7 @@ type Applier struct {
 
 	failed           atomic.Bool
 	lastCommandIndex atomic.Uint64 // index of the newest applied command
-	restoring        atomic.Bool   // the database to be installed is a backup, of this node alone
+	restoringBackup  atomic.Bool   // the database to be installed is a backup, of this node alone
 	entryBuf         []fsm.Entry
 }
 
@@ -53,12 +53,12 @@ func (a *Applier) LastCommandIndex() uint64 { return a.lastCommandIndex.Load() }
 // SetLastCommandIndex says up to where the machine has applied before raft starts.
 func (a *Applier) SetLastCommandIndex(index uint64) { a.lastCommandIndex.Store(index) }
 
-// Restoring reports whether a backup is being restored by this node.
-func (a *Applier) Restoring() bool { return a.restoring.Load() }
+// RestoringBackup reports whether a backup is being restored by this node.
+func (a *Applier) RestoringBackup() bool { return a.restoringBackup.Load() }
 
-// SetRestoring says whether the next database to be installed is a backup, which this node
+// SetRestoringBackup says whether the next database to be installed is a backup, which this node
 // alone has.
-func (a *Applier) SetRestoring(on bool) { a.restoring.Store(on) }
+func (a *Applier) SetRestoringBackup(on bool) { a.restoringBackup.Store(on) }
 
 var (
 	_ raft.BatchingFSM        = (*Applier)(nil)
@@ -93,7 +93,7 @@ func (a *Applier) ApplyBatch(logs []*raft.Log) []any {
 
 func (a *Applier) apply(logs []*raft.Log, out []any) {
 	for i := range out {
-		out[i] = errStopped
+		out[i] = errMachineFailed
 	}
 	if a.failed.Load() {
 		return
@@ -139,7 +139,7 @@ func (a *Applier) StoreConfiguration(index uint64, conf raft.Configuration) {
 // Snapshot implements raft.FSM: it permits a new marker.
 func (a *Applier) Snapshot() (raft.FSMSnapshot, error) {
 	if a.failed.Load() {
-		return nil, errStopped
+		return nil, errMachineFailed
 	}
 	applied, _ := a.machine.AppliedPosition()
 	if marker, _ := a.machine.LatestSnapshotMarker(); applied <= marker.Index {
@@ -152,11 +152,11 @@ func (a *Applier) Snapshot() (raft.FSMSnapshot, error) {
 // the present one.
 func (a *Applier) Restore(rc io.ReadCloser) error {
 	if a.failed.Load() {
-		return errStopped
+		return errMachineFailed
 	}
 	for {
 		if r, ok := rc.(*receivedFile); ok {
-			return a.restore(r)
+			return a.installReceivedFile(r)
 		}
 		w, ok := rc.(raft.ReadCloserWrapper)
 		if !ok {
@@ -166,8 +166,8 @@ func (a *Applier) Restore(rc io.ReadCloser) error {
 	}
 }
 
-func (a *Applier) restore(r *receivedFile) error {
-	release := a.store.advanceEpoch()
+func (a *Applier) installReceivedFile(r *receivedFile) error {
+	release := a.store.advanceInstallEpoch()
 	defer release()
 	if err := a.failpoint("received"); err != nil {
 		return err
@@ -180,8 +180,8 @@ func (a *Applier) restore(r *receivedFile) error {
 	if err := a.failpoint("announced"); err != nil {
 		return err
 	}
-	ctx := a.store.cfg.Context()
-	if a.restoring.Load() {
+	ctx := a.store.cfg.RunContext()
+	if a.restoringBackup.Load() {
 		// Raft takes an error for a reason to panic. A stop has to wait for what is left:
 		// the file was tried out before.
 		ctx = context.WithoutCancel(ctx)
@@ -201,7 +201,7 @@ func (a *Applier) restore(r *receivedFile) error {
 		a.fail(err)
 		return err
 	}
-	if a.restoring.Load() {
+	if a.restoringBackup.Load() {
 		if err := a.store.cfg.LogStore.SetPendingRestore(marker.Index, r.meta.Size); err != nil {
 			return err
 		}
@@ -212,7 +212,7 @@ func (a *Applier) restore(r *receivedFile) error {
 	}
 	applied, _ := a.machine.AppliedPosition()
 	a.lastCommandIndex.Store(applied)
-	a.store.metrics.installs.Inc()
+	a.store.metrics.snapshotInstalls.Inc()
 	return a.failpoint("noted")
 }
 

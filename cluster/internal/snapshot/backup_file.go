@@ -37,7 +37,7 @@ func (f *BackupFile) WriteTo(w io.Writer) (int64, error) {
 	if err := os.Rename(f.path, s.path); err != nil {
 		return 0, err
 	}
-	if s.file, err = os.OpenFile(s.path, os.O_WRONLY, 0); err != nil {
+	if s.receivedDatabase, err = os.OpenFile(s.path, os.O_WRONLY, 0); err != nil {
 		return 0, err
 	}
 	f.movedToSink = true
@@ -47,21 +47,21 @@ func (f *BackupFile) WriteTo(w io.Writer) (int64, error) {
 
 // CreateBackupFile makes a file for something of that size in the folder of snapshots.
 func (s *Store) CreateBackupFile(size int64) (*os.File, error) {
-	path := s.backupPath()
-	if err := backupfile.CheckFreeSpace(path, size, s.cfg.DiskReserve()); err != nil {
+	path := s.newBackupPath()
+	if err := backupfile.CheckFreeSpace(path, size, s.cfg.DiskReserveBytes()); err != nil {
 		return nil, err
 	}
 	return os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 }
 
-// AdoptBackup moves a backup into the snapshot directory and returns its new path. It fails if the
+// MoveBackupIntoDir moves a backup into the snapshot directory and returns its new path. It fails if the
 // backup is on another file system.
-func (s *Store) AdoptBackup(from string) (string, error) {
-	path := s.backupPath()
+func (s *Store) MoveBackupIntoDir(from string) (string, error) {
+	path := s.newBackupPath()
 	return path, os.Rename(from, path)
 }
 
-func (s *Store) backupPath() string {
+func (s *Store) newBackupPath() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastFileNumber++

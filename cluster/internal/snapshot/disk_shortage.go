@@ -14,14 +14,14 @@ const diskShortageTTL = 30 * time.Second
 
 // diskShortage records that a snapshot did not fit on this node's disk.
 type diskShortage struct {
-	message string
-	at      time.Time
+	message    string
+	recordedAt time.Time
 }
 
-// DiskShortage describes the cause and the remedy while this node lacks the disk space to send or
+// DiskShortageMessage describes the cause and the remedy while this node lacks the disk space to send or
 // receive a snapshot. Otherwise it returns "".
-func (s *Store) DiskShortage() string {
-	if last := s.shortage.Load(); last != nil && time.Since(last.at) < diskShortageTTL {
+func (s *Store) DiskShortageMessage() string {
+	if last := s.lastDiskShortage.Load(); last != nil && time.Since(last.recordedAt) < diskShortageTTL {
 		return last.message
 	}
 	return ""
@@ -33,7 +33,7 @@ func (s *Store) recordCopyResult(err error) {
 		s.recordShortage(fmt.Sprintf("a follower cannot catch up, because this node has no disk space for the snapshot (%d MiB free, %d MiB needed)",
 			e.Free>>20, disk.CeilMiB(e.Size+e.MinFree)))
 	} else if err == nil {
-		s.shortage.Store(nil)
+		s.lastDiskShortage.Store(nil)
 	}
 }
 
@@ -46,8 +46,8 @@ func (s *Store) recordReceiveError(err error, written int64) {
 }
 
 func (s *Store) recordShortage(cause string) {
-	s.shortage.Store(&diskShortage{
-		message: cause + "; add disk space on this node, or delete runs and finished jobs to make the snapshot smaller",
-		at:      time.Now(),
+	s.lastDiskShortage.Store(&diskShortage{
+		message:    cause + "; add disk space on this node, or delete runs and finished jobs to make the snapshot smaller",
+		recordedAt: time.Now(),
 	})
 }

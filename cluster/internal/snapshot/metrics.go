@@ -6,12 +6,12 @@ import (
 )
 
 // metrics is what a node measures of its snapshots.
-type metrics struct{ markersSet, copies, installs prometheus.Counter }
+type metrics struct{ markersSet, databaseCopies, snapshotInstalls prometheus.Counter }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
 	return &metrics{
-		markersSet: metric.Counter(reg, "orrery_cluster_markers_total", "Local snapshots: markers set in the database."),
-		copies:     metric.Counter(reg, "orrery_cluster_snapshot_copies_total", "Copies of the database made for other nodes."),
-		installs:   metric.Counter(reg, "orrery_cluster_snapshot_installs_total", "Databases received from another node and installed."),
+		markersSet:       metric.Counter(reg, "orrery_cluster_markers_total", "Local snapshots: markers set in the database."),
+		databaseCopies:   metric.Counter(reg, "orrery_cluster_snapshot_copies_total", "Copies of the database made for other nodes."),
+		snapshotInstalls: metric.Counter(reg, "orrery_cluster_snapshot_installs_total", "Databases received from another node and installed."),
 	}
 }

@@ -45,14 +45,14 @@ type Config struct {
 	LogStore *logstore.Store
 	// CopyRetention is how long the log stays as long as a follower needs it after a copy was sent.
 	CopyRetention time.Duration
-	// Context is that of the node's Run, for work that raft asks for.
-	Context func() context.Context
+	// RunContext is that of the node's Run, for work that raft asks for.
+	RunContext func() context.Context
 	// AwaitSnapshotDemand waits for a node that needs a copy of the database; nil doesn't wait.
 	AwaitSnapshotDemand func(context.Context) error
 	// DiskLow reports whether this node is low on disk space. Nil means never.
 	DiskLow func() bool
-	// DiskReserve returns the bytes that this node reserves on its disk.
-	DiskReserve func() int64
+	// DiskReserveBytes returns the bytes that this node reserves on its disk.
+	DiskReserveBytes func() int64
 	// Registerer gets the metrics; nil means none.
 	Registerer prometheus.Registerer
 }
@@ -78,17 +78,17 @@ type Store struct {
 	dir           string // for copies and received files; emptied at start
 	copyRetention time.Duration
 
-	shortage atomic.Pointer[diskShortage]
+	lastDiskShortage atomic.Pointer[diskShortage]
 
 	markerMu            sync.Mutex // held while the marker changes or the database is copied
-	marker              atomic.Pointer[logstore.Position]
-	storedConfiguration []byte // as logstore.KeyConfiguration has it; under markerMu
+	markerPosition      atomic.Pointer[logstore.Position]
+	storedConfiguration []byte // as logstore.KeyRaftConfiguration has it; under markerMu
 
 	mu                  sync.Mutex
-	epoch               uint64
+	installEpoch        uint64
 	unreleasedSnapshots map[*localSnapshot]struct{} // have set their marker; raft isn't done with them
-	released            *sync.Cond                  // signaled when unreleasedSnapshots shrinks
-	pins                map[*logPin]struct{}
+	snapshotReleased    *sync.Cond                  // signaled when unreleasedSnapshots shrinks
+	logPins             map[*logPin]struct{}
 	latestCopy          *databaseCopy    // nil, or the newest copy of this epoch
 	receivedSinks       map[string]*sink // received, by id
 	lastFileNumber      uint64
@@ -102,11 +102,11 @@ func New(cfg Config) *Store {
 	s := &Store{
 		cfg: cfg, machine: cfg.Machine, log: cfg.Log, metrics: newMetrics(cfg.Registerer), logStore: cfg.LogStore,
 		dir: cfg.Dir, copyRetention: cfg.CopyRetention,
-		unreleasedSnapshots: map[*localSnapshot]struct{}{}, pins: map[*logPin]struct{}{}, receivedSinks: map[string]*sink{},
+		unreleasedSnapshots: map[*localSnapshot]struct{}{}, logPins: map[*logPin]struct{}{}, receivedSinks: map[string]*sink{},
 	}
-	s.released = sync.NewCond(&s.mu)
+	s.snapshotReleased = sync.NewCond(&s.mu)
 	if m, ok := s.machine.LatestSnapshotMarker(); ok {
-		s.marker.Store(&logstore.Position{Term: m.Term, Index: m.Index})
+		s.markerPosition.Store(&logstore.Position{Term: m.Term, Index: m.Index})
 	}
 	return s
 }
@@ -127,7 +127,7 @@ func (s *Store) MaxTrimmableIndex() uint64 {
 	limit := s.machine.SyncedIndex()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for p := range s.pins {
+	for p := range s.logPins {
 		limit = min(limit, p.index-1)
 	}
 	return limit
@@ -138,21 +138,21 @@ func (s *Store) MarkerIndex() uint64 { return s.MarkerPosition().Index }
 
 // MarkerPosition is the marker's place in the log, zero when there is none. It never waits.
 func (s *Store) MarkerPosition() logstore.Position {
-	if p := s.marker.Load(); p != nil {
+	if p := s.markerPosition.Load(); p != nil {
 		return *p
 	}
 	return logstore.Position{}
 }
 
-// TermAt returns the term of the entry at the marker, or at that of a copy that is
+// MarkerOrPinTermAt returns the term of the entry at the marker, or at that of a copy that is
 // being sent.
-func (s *Store) TermAt(index uint64) (term uint64, ok bool) {
+func (s *Store) MarkerOrPinTermAt(index uint64) (term uint64, ok bool) {
 	if m := s.MarkerPosition(); m.Index == index {
 		return m.Term, true
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for p := range s.pins {
+	for p := range s.logPins {
 		if p.index == index {
 			return p.term, true
 		}
@@ -161,13 +161,13 @@ func (s *Store) TermAt(index uint64) (term uint64, ok bool) {
 }
 
 // ClearMarker forgets the marker: the database is gone.
-func (s *Store) ClearMarker() { s.marker.Store(nil) }
+func (s *Store) ClearMarker() { s.markerPosition.Store(nil) }
 
 // recordMarker remembers the marker where it can be had without waiting, and beside the log,
 // so that a database that was lost or put back is noticed.
 func (s *Store) recordMarker(m fsm.SnapshotMarker) error {
 	if !bytes.Equal(m.Configuration, s.storedConfiguration) {
-		if err := s.logStore.Set(logstore.KeyConfiguration, m.Configuration); err != nil {
+		if err := s.logStore.Set(logstore.KeyRaftConfiguration, m.Configuration); err != nil {
 			return err
 		}
 		s.storedConfiguration = m.Configuration
@@ -178,8 +178,8 @@ func (s *Store) recordMarker(m fsm.SnapshotMarker) error {
 			return err
 		}
 	}
-	s.marker.Store(&logstore.Position{Term: m.Term, Index: m.Index})
-	return s.logStore.SetUint64(logstore.KeyHighestMarker, m.Index)
+	s.markerPosition.Store(&logstore.Position{Term: m.Term, Index: m.Index})
+	return s.logStore.SetUint64(logstore.KeyHighestMarkerIndex, m.Index)
 }
 
 // SetMarker sets the marker, and remembers beside the log that the database had it.
@@ -196,12 +196,12 @@ func (s *Store) SetMarker(ctx context.Context, m fsm.SnapshotMarker) error {
 // beginInstall records that an installation is in progress, before it changes anything. Call
 // rollback if the snapshot is rejected.
 func (s *Store) beginInstall() (rollback func() error, err error) {
-	before, err := s.logStore.Uint64OrZero(logstore.KeyInstalledIndex)
+	before, err := s.logStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex)
 	if err != nil {
 		return nil, err
 	}
-	rollback = func() error { return s.logStore.SetUint64(logstore.KeyInstalledIndex, before) }
-	return rollback, s.logStore.SetUint64(logstore.KeyInstalledIndex, math.MaxUint64)
+	rollback = func() error { return s.logStore.SetUint64(logstore.KeyInstalledSnapshotIndex, before) }
+	return rollback, s.logStore.SetUint64(logstore.KeyInstalledSnapshotIndex, math.MaxUint64)
 }
 
 // finishInstall is called after an install.
@@ -209,25 +209,25 @@ func (s *Store) finishInstall() error {
 	applied, _ := s.machine.AppliedPosition()
 	marker, _ := s.machine.LatestSnapshotMarker()
 	s.logStore.MarkSnapshotInstalled()
-	s.shortage.Store(nil)
-	return errors.Join(s.recordMarker(marker), s.logStore.SetUint64(logstore.KeyInstalledIndex, applied))
+	s.lastDiskShortage.Store(nil)
+	return errors.Join(s.recordMarker(marker), s.logStore.SetUint64(logstore.KeyInstalledSnapshotIndex, applied))
 }
 
 // newLocalSnapshot permits a local snapshot in the present epoch.
 func (s *Store) newLocalSnapshot() *localSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &localSnapshot{store: s, epoch: s.epoch}
+	return &localSnapshot{store: s, installEpoch: s.installEpoch}
 }
 
-// advanceEpoch ends the epoch, waits for local snapshots that raft is about to take note
+// advanceInstallEpoch ends the epoch, waits for local snapshots that raft is about to take note
 // of, and keeps the marker as it is until release is called. Copies from before are
 // given to nobody any more: who gets one lacks entries that no log has.
-func (s *Store) advanceEpoch() (release func()) {
+func (s *Store) advanceInstallEpoch() (release func()) {
 	s.mu.Lock()
-	s.epoch++
+	s.installEpoch++
 	for len(s.unreleasedSnapshots) > 0 {
-		s.released.Wait()
+		s.snapshotReleased.Wait()
 	}
 	s.mu.Unlock()
 	s.markerMu.Lock()
@@ -239,8 +239,8 @@ func (s *Store) advanceEpoch() (release func()) {
 
 // localSnapshot is a snapshot of this node's own state: the permission to set the marker.
 type localSnapshot struct {
-	store *Store
-	epoch uint64
+	store        *Store
+	installEpoch uint64
 }
 
 // Persist implements raft.FSMSnapshot. Nothing is written: closing the sink sets the
@@ -250,7 +250,7 @@ func (l *localSnapshot) Persist(to raft.SnapshotSink) error {
 	if !ok {
 		return fmt.Errorf("persist: %T is no sink of this store", to)
 	}
-	s.local = l
+	s.localSnapshot = l
 	return s.Close()
 }
 
@@ -259,15 +259,15 @@ func (l *localSnapshot) Release() {
 	l.store.mu.Lock()
 	defer l.store.mu.Unlock()
 	delete(l.store.unreleasedSnapshots, l)
-	l.store.released.Broadcast()
+	l.store.snapshotReleased.Broadcast()
 }
 
-// commitIfCurrent reports whether l may set the marker. An install waits then until raft has
+// reserveIfEpochCurrent reports whether l may set the marker. An install waits then until raft has
 // released l.
-func (l *localSnapshot) commitIfCurrent() error {
+func (l *localSnapshot) reserveIfEpochCurrent() error {
 	l.store.mu.Lock()
 	defer l.store.mu.Unlock()
-	if l.epoch != l.store.epoch {
+	if l.installEpoch != l.store.installEpoch {
 		return errors.New("a newer snapshot was installed meanwhile")
 	}
 	l.store.unreleasedSnapshots[l] = struct{}{}
@@ -276,13 +276,13 @@ func (l *localSnapshot) commitIfCurrent() error {
 
 // sink takes one snapshot, local or received. Raft uses it from one goroutine.
 type sink struct {
-	store  *Store
-	meta   raft.SnapshotMeta
-	local  *localSnapshot
-	file   *os.File
-	path   string
-	closed bool
-	err    error
+	store            *Store
+	meta             raft.SnapshotMeta
+	localSnapshot    *localSnapshot
+	receivedDatabase *os.File
+	path             string
+	closed           bool
+	closeErr         error
 }
 
 // Create implements raft.SnapshotStore.
@@ -304,18 +304,18 @@ func (s *sink) ID() string { return s.meta.ID }
 // Write implements raft.SnapshotSink for a database that is received.
 func (s *sink) Write(b []byte) (int, error) {
 	// Raft does not pass the total size to the sink, so check every write.
-	if err := disk.CheckSnapshotFits(s.store.dir, int64(len(b)), s.store.cfg.DiskReserve()); err != nil {
+	if err := disk.CheckSnapshotFits(s.store.dir, int64(len(b)), s.store.cfg.DiskReserveBytes()); err != nil {
 		s.store.recordReceiveError(err, s.meta.Size)
 		return 0, err
 	}
-	if s.file == nil {
+	if s.receivedDatabase == nil {
 		f, err := os.OpenFile(s.path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 		if err != nil {
 			return 0, err
 		}
-		s.file = f
+		s.receivedDatabase = f
 	}
-	n, err := s.file.Write(b)
+	n, err := s.receivedDatabase.Write(b)
 	s.meta.Size += int64(n)
 	return n, err
 }
@@ -324,30 +324,30 @@ func (s *sink) Write(b []byte) (int, error) {
 func (s *sink) Close() error {
 	if !s.closed {
 		s.closed = true
-		if s.local != nil {
-			s.err = s.closeLocal()
+		if s.localSnapshot != nil {
+			s.closeErr = s.closeLocal()
 		} else {
-			s.err = s.closeReceived()
+			s.closeErr = s.closeReceived()
 		}
 	}
-	return s.err
+	return s.closeErr
 }
 
 func (s *sink) closeLocal() error {
-	if err := s.local.commitIfCurrent(); err != nil {
+	if err := s.localSnapshot.reserveIfEpochCurrent(); err != nil {
 		return err
 	}
-	return s.store.SetMarker(s.store.cfg.Context(), fsm.SnapshotMarker{
+	return s.store.SetMarker(s.store.cfg.RunContext(), fsm.SnapshotMarker{
 		Index: s.meta.Index, Term: s.meta.Term,
 		ConfigurationIndex: s.meta.ConfigurationIndex, Configuration: raft.EncodeConfiguration(s.meta.Configuration),
 	})
 }
 
 func (s *sink) closeReceived() error {
-	if s.file == nil {
+	if s.receivedDatabase == nil {
 		return errors.New("an empty snapshot was received")
 	}
-	if err := errors.Join(s.file.Sync(), s.file.Close()); err != nil {
+	if err := errors.Join(s.receivedDatabase.Sync(), s.receivedDatabase.Close()); err != nil {
 		return errors.Join(err, os.Remove(s.path))
 	}
 	s.store.mu.Lock()
@@ -361,11 +361,11 @@ func (s *sink) Cancel() error {
 	if s.closed {
 		return nil
 	}
-	s.closed, s.err = true, errors.New("cancelled")
-	if s.file == nil {
+	s.closed, s.closeErr = true, errors.New("cancelled")
+	if s.receivedDatabase == nil {
 		return nil
 	}
-	return errors.Join(s.file.Close(), os.Remove(s.path))
+	return errors.Join(s.receivedDatabase.Close(), os.Remove(s.path))
 }
 
 // List implements raft.SnapshotStore: the marker, when there is one.
@@ -401,7 +401,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		return &meta, &receivedFile{File: f, path: got.path, meta: meta, remove: func() error { return os.Remove(got.path) }}, nil
 	}
 	if s.cfg.AwaitSnapshotDemand != nil {
-		if err := s.cfg.AwaitSnapshotDemand(s.cfg.Context()); err != nil {
+		if err := s.cfg.AwaitSnapshotDemand(s.cfg.RunContext()); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -411,12 +411,12 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 // databaseCopy is a copy of the database for other nodes. It serves whoever asks while it is
 // young: a node that can't be reached is tried again and again.
 type databaseCopy struct {
-	meta         raft.SnapshotMeta
-	path         string
-	created      time.Time
-	pin          *logPin
-	openReaders  int
-	lastReleased time.Time
+	meta               raft.SnapshotMeta
+	path               string
+	createdAt          time.Time
+	logPin             *logPin
+	openReaders        int
+	lastReaderClosedAt time.Time
 }
 
 func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
@@ -424,7 +424,7 @@ func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 	defer s.markerMu.Unlock()
 	s.mu.Lock()
 	c := s.latestCopy
-	if c != nil && time.Since(c.created) < s.copyRetention {
+	if c != nil && time.Since(c.createdAt) < s.copyRetention {
 		c.openReaders++
 	} else {
 		c = nil
@@ -454,13 +454,13 @@ func (s *Store) makeCopy() (_ *databaseCopy, err error) {
 	if !ok {
 		return nil, errors.New("there is no snapshot yet")
 	}
-	c := &databaseCopy{meta: *snapshotMeta(m), created: time.Now(), pin: &logPin{index: m.Index, term: m.Term}, openReaders: 1}
+	c := &databaseCopy{meta: *snapshotMeta(m), createdAt: time.Now(), logPin: &logPin{index: m.Index, term: m.Term}, openReaders: 1}
 	s.mu.Lock()
-	s.pins[c.pin] = struct{}{}
+	s.logPins[c.logPin] = struct{}{}
 	s.lastFileNumber++
 	c.path = filepath.Join(s.dir, "copy-"+strconv.FormatUint(s.lastFileNumber, 10)+".db")
 	s.mu.Unlock()
-	if c.meta.Size, err = s.machine.CopyDatabaseTo(s.cfg.Context(), c.path); err != nil {
+	if c.meta.Size, err = s.machine.CopyDatabaseTo(s.cfg.RunContext(), c.path); err != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.discardCopy(c)
@@ -469,14 +469,14 @@ func (s *Store) makeCopy() (_ *databaseCopy, err error) {
 	s.mu.Lock()
 	s.latestCopy = c
 	s.mu.Unlock()
-	s.metrics.copies.Inc()
-	s.log.Info("database copied for another node", obs.LogIndex(m.Index), slog.Int64("bytes", c.meta.Size), obs.Elapsed(time.Since(c.created)))
+	s.metrics.databaseCopies.Inc()
+	s.log.Info("database copied for another node", obs.LogIndex(m.Index), slog.Int64("bytes", c.meta.Size), obs.Elapsed(time.Since(c.createdAt)))
 	return c, nil
 }
 
 // discardCopy removes a copy that nobody reads, and lets the log be truncated. The caller holds mu.
 func (s *Store) discardCopy(c *databaseCopy) {
-	delete(s.pins, c.pin)
+	delete(s.logPins, c.logPin)
 	s.removeCopyFile(c)
 }
 
@@ -497,14 +497,14 @@ func (s *Store) releaseCopy(c *databaseCopy) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.openReaders--
-	c.lastReleased = time.Now()
+	c.lastReaderClosedAt = time.Now()
 	if c.openReaders == 0 && s.cfg.DiskLow != nil && s.cfg.DiskLow() {
 		s.removeCopyFile(c)
 	}
 	time.AfterFunc(s.copyRetention, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if c.openReaders == 0 && time.Since(c.lastReleased) >= s.copyRetention {
+		if c.openReaders == 0 && time.Since(c.lastReaderClosedAt) >= s.copyRetention {
 			s.discardCopy(c)
 		}
 	})

@@ -23,7 +23,7 @@ import (
 func newTestStore(t *testing.T) (*Store, *Applier, *machinetest.Machine) {
 	t.Helper()
 	m := machinetest.New(nil)
-	m.State.Applied, m.State.Term = 10, 1
+	m.State.AppliedIndex, m.State.AppliedTerm = 10, 1
 	file, err := logstore.Open(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +33,7 @@ func newTestStore(t *testing.T) (*Store, *Applier, *machinetest.Machine) {
 	store, err := logstore.New(logstore.Config{
 		Backend: file, WriteTimeout: time.Minute, AppliedIndex: func() uint64 { return 0 },
 		MarkerIndex: func() uint64 { return s.MarkerIndex() }, MaxTrimmableIndex: func() uint64 { return s.MaxTrimmableIndex() },
-		SnapshotTermAt: func(i uint64) (uint64, bool) { return s.TermAt(i) }, Fail: func(error) {}, OnDiskHang: func(error) {},
+		SnapshotTermAt: func(i uint64) (uint64, bool) { return s.MarkerOrPinTermAt(i) }, Fail: func(error) {}, OnDiskHang: func(error) {},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -44,8 +44,8 @@ func newTestStore(t *testing.T) (*Store, *Applier, *machinetest.Machine) {
 		}
 	}
 	s = New(Config{
-		Dir: t.TempDir(), Machine: m, LogStore: store, CopyRetention: time.Hour, Context: func() context.Context { return t.Context() },
-		Log: slog.New(slog.NewTextHandler(t.Output(), nil)), DiskReserve: func() int64 { return 0 },
+		Dir: t.TempDir(), Machine: m, LogStore: store, CopyRetention: time.Hour, RunContext: func() context.Context { return t.Context() },
+		Log: slog.New(slog.NewTextHandler(t.Output(), nil)), DiskReserveBytes: func() int64 { return 0 },
 	})
 	if err := s.ResetDir(); err != nil {
 		t.Fatal(err)
@@ -97,7 +97,7 @@ func (w wrappedReader) WrappedReadCloser() io.ReadCloser { return w.ReadCloser }
 func newerSnapshotData(t *testing.T) []byte {
 	t.Helper()
 	m := machinetest.New(nil)
-	m.State = machinetest.State{Applied: 60, Term: 1, Jobs: []string{"x"}, Marker: &fsm.SnapshotMarker{Index: 50, Term: 1, Configuration: raft.EncodeConfiguration(raft.Configuration{})}}
+	m.State = machinetest.State{AppliedIndex: 60, AppliedTerm: 1, JobPayloads: []string{"x"}, SnapshotMarker: &fsm.SnapshotMarker{Index: 50, Term: 1, Configuration: raft.EncodeConfiguration(raft.Configuration{})}}
 	path := t.TempDir() + "/copy"
 	if _, err := m.CopyDatabaseTo(t.Context(), path); err != nil {
 		t.Fatal(err)
@@ -123,7 +123,7 @@ func TestSnapshots(t *testing.T) {
 		if marker, _ := m.LatestSnapshotMarker(); marker.Index != 12 {
 			t.Errorf("marker %+v", marker)
 		}
-		if n, err := s.logStore.Uint64OrZero(logstore.KeyHighestMarker); n != 12 || err != nil {
+		if n, err := s.logStore.Uint64OrZero(logstore.KeyHighestMarkerIndex); n != 12 || err != nil {
 			t.Errorf("remembered %d, %v", n, err)
 		}
 		if applied, _ := m.AppliedPosition(); applied != 12 {
@@ -157,7 +157,7 @@ func TestSnapshots(t *testing.T) {
 		if got := a.lastCommandIndex.Load(); got != 60 {
 			t.Errorf("applied %d", got)
 		}
-		if n, err := s.logStore.Uint64OrZero(logstore.KeyInstalledIndex); n != 60 || err != nil {
+		if n, err := s.logStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex); n != 60 || err != nil {
 			t.Errorf("remembered %d, %v", n, err)
 		}
 		// Raft drops the log now.
@@ -181,7 +181,7 @@ func TestSnapshots(t *testing.T) {
 		for epoch := uint64(0); epoch == 0; { // until Restore has begun
 			runtime.Gosched()
 			s.mu.Lock()
-			epoch = s.epoch
+			epoch = s.installEpoch
 			s.mu.Unlock()
 		}
 		if marker, _ := m.LatestSnapshotMarker(); marker.Index != 12 {
@@ -208,7 +208,7 @@ func TestSnapshots(t *testing.T) {
 		if applied, _ := m.AppliedPosition(); applied != 10 {
 			t.Errorf("applied %d", applied)
 		}
-		if n, err := s.logStore.Uint64OrZero(logstore.KeyInstalledIndex); n != 0 || err != nil {
+		if n, err := s.logStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex); n != 0 || err != nil {
 			t.Errorf("remembered %d, %v", n, err)
 		}
 		if files, err := os.ReadDir(s.dir); err != nil || len(files) != 0 {
@@ -273,21 +273,21 @@ func TestSnapshots(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if m.Copies != 1 || !bytes.Equal(contents[0], contents[1]) {
-			t.Errorf("%d copies", m.Copies)
+		if m.DatabaseCopyCount != 1 || !bytes.Equal(contents[0], contents[1]) {
+			t.Errorf("%d copies", m.DatabaseCopyCount)
 		}
-		m.State.Applied = 20
+		m.State.AppliedIndex = 20
 		m.Flush()
 		if got := s.MaxTrimmableIndex(); got != 11 {
 			t.Errorf("the log may go up to %d", got)
 		}
 		s.copyRetention = 0
-		s.latestCopy.created = time.Time{}
+		s.latestCopy.createdAt = time.Time{}
 		_, rc, err := s.Open("1-12")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if m.Copies != 2 {
+		if m.DatabaseCopyCount != 2 {
 			t.Errorf("an old copy was sent")
 		}
 		if err := rc.Close(); err != nil {
@@ -316,8 +316,8 @@ func TestSnapshots(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if meta.Index != 50 || m.Copies != 2 {
-			t.Errorf("the copy at %d is sent, the %d. one", meta.Index, m.Copies)
+		if meta.Index != 50 || m.DatabaseCopyCount != 2 {
+			t.Errorf("the copy at %d is sent, the %d. one", meta.Index, m.DatabaseCopyCount)
 		}
 		if _, err := io.ReadAll(before); err != nil {
 			t.Errorf("who reads the old one: %v", err)
@@ -344,13 +344,13 @@ func TestTermOfSentMarkerIsRetained(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m.State.Marker.Configuration = raft.EncodeConfiguration(raft.Configuration{})
+	m.State.SnapshotMarker.Configuration = raft.EncodeConfiguration(raft.Configuration{})
 	_, rc, err := s.Open("1-50")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer rc.Close()
-	m.State.Applied = 65
+	m.State.AppliedIndex = 65
 	snap, err := a.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -379,7 +379,7 @@ func TestReceivedFilesRespectDiskReserve(t *testing.T) {
 		t.Fatal(err)
 	}
 	reserve := 2 * free
-	s.cfg.DiskReserve = func() int64 { return reserve }
+	s.cfg.DiskReserveBytes = func() int64 { return reserve }
 	sink, err := s.Create(1, 30, 1, raft.Configuration{}, 1, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -419,8 +419,8 @@ func TestSentCopyIsDeletedEarlyOnALowDisk(t *testing.T) {
 		if err := sent.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if files, _ := os.ReadDir(s.dir); (len(files) == 0) != low || len(s.pins) != 1 {
-			t.Errorf("low disk %v: %d files and %d pins of the log remain", low, len(files), len(s.pins))
+		if files, _ := os.ReadDir(s.dir); (len(files) == 0) != low || len(s.logPins) != 1 {
+			t.Errorf("low disk %v: %d files and %d pins of the log remain", low, len(files), len(s.logPins))
 		}
 	}
 }

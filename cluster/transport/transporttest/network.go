@@ -20,12 +20,12 @@ type Network struct {
 
 // Listener is one address of a Network.
 type Listener struct {
-	addr  string
-	conns chan net.Conn
-	done  chan struct{}
-	close func()
-	mu    sync.Mutex
-	open  []net.Conn // the ends of those who accept
+	addr          string
+	conns         chan net.Conn
+	done          chan struct{}
+	closeOnce     func()
+	mu            sync.Mutex
+	acceptedConns []net.Conn // the ends of those who accept
 }
 
 // Accept implements net.Listener.
@@ -39,7 +39,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener.
-func (l *Listener) Close() error { l.close(); return nil }
+func (l *Listener) Close() error { l.closeOnce(); return nil }
 
 // Addr implements net.Listener.
 func (l *Listener) Addr() net.Addr { return l }
@@ -50,20 +50,20 @@ func (l *Listener) Network() string { return "pipe" }
 // String implements net.Addr.
 func (l *Listener) String() string { return l.addr }
 
-// Reset breaks what was accepted, as the end of a process does.
-func (l *Listener) Reset() {
+// CloseAcceptedConns breaks what was accepted, as the end of a process does.
+func (l *Listener) CloseAcceptedConns() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, c := range l.open {
+	for _, c := range l.acceptedConns {
 		c.Close()
 	}
-	l.open = nil
+	l.acceptedConns = nil
 }
 
 // Listen makes a listener at addr, in the place of the one before.
 func (n *Network) Listen(addr string) *Listener {
 	l := &Listener{addr: addr, conns: make(chan net.Conn), done: make(chan struct{})}
-	l.close = sync.OnceFunc(func() { close(l.done) })
+	l.closeOnce = sync.OnceFunc(func() { close(l.done) })
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.listeners == nil {
@@ -83,7 +83,7 @@ func (n *Network) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	}
 	client, server := net.Pipe()
 	l.mu.Lock()
-	l.open = append(l.open, server)
+	l.acceptedConns = append(l.acceptedConns, server)
 	l.mu.Unlock()
 	select {
 	case l.conns <- server:
@@ -98,30 +98,30 @@ func (n *Network) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
 // SlowReader returns Chunk ChunksLeft times, sleeping for DelayPerChunk before each. If
 // BlockEOFUntil is not nil, it then waits for that channel to close before it returns io.EOF.
 type SlowReader struct {
-	ChunkCount    int
-	Chunk         []byte
-	Pause         time.Duration
-	BlockEOFUntil <-chan struct{}
-	rest          []byte
+	ChunksLeft      int
+	Chunk           []byte
+	DelayPerChunk   time.Duration
+	BlockEOFUntil   <-chan struct{}
+	unreadChunkTail []byte
 }
 
 // Read implements io.Reader.
 func (r *SlowReader) Read(b []byte) (int, error) {
-	if len(r.rest) > 0 {
-		n := copy(b, r.rest)
-		r.rest = r.rest[n:]
+	if len(r.unreadChunkTail) > 0 {
+		n := copy(b, r.unreadChunkTail)
+		r.unreadChunkTail = r.unreadChunkTail[n:]
 		return n, nil
 	}
-	if r.ChunkCount == 0 {
+	if r.ChunksLeft == 0 {
 		if r.BlockEOFUntil != nil {
 			<-r.BlockEOFUntil
 		}
 		return 0, io.EOF
 	}
-	r.ChunkCount--
-	time.Sleep(r.Pause)
+	r.ChunksLeft--
+	time.Sleep(r.DelayPerChunk)
 	n := copy(b, r.Chunk)
-	r.rest = r.Chunk[n:]
+	r.unreadChunkTail = r.Chunk[n:]
 	return n, nil
 }
 

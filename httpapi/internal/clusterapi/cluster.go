@@ -82,9 +82,9 @@ const (
 func newClusterInfo(version string, st cluster.Status) *api.ClusterInfo {
 	return &api.ClusterInfo{
 		ClusterID: st.ClusterID, Version: version, Node: st.ID, Leader: st.Leader, State: st.State, Term: st.Term,
-		Commit: st.Commit, Applied: st.Applied, Synced: st.Synced, Snapshot: st.Snapshot,
-		LogFirst: st.LogFirst, LogLast: st.LogLast, LastContact: st.LastContact, Installing: st.Installing,
-		Refetching: st.Refetching,
+		Commit: st.CommitIndex, Applied: st.AppliedIndex, Synced: st.SyncedIndex, Snapshot: st.SnapshotIndex,
+		LogFirst: st.FirstLogIndex, LogLast: st.LastLogIndex, LastContact: st.LastLeaderContact, Installing: st.SnapshotProgress,
+		Refetching: st.AwaitingLostDatabase,
 		Servers:    append([]api.Server{}, st.Servers...),
 	}
 }

@@ -130,15 +130,15 @@ func (h *Handler) checkReadiness(w *rest.Response, r *http.Request, _ *rest.Quer
 	}
 	st := h.Node.Status()
 	switch {
-	case st.Stuck != "":
-		return job.Errorf(job.Unavailable, "write_path_stuck", "the write path of this node is stuck: %s", st.Stuck).
+	case st.StallCause != "":
+		return job.Errorf(job.Unavailable, "write_path_stuck", "the write path of this node is stuck: %s", st.StallCause).
 			WithHint("use another node; the log of this one has goroutine stacks; restart it if it does not recover")
-	case st.Installing != nil, st.Leader == "" && st.Refetching, st.Leader == "" && st.ClusterID == "":
+	case st.SnapshotProgress != nil, st.Leader == "" && st.AwaitingLostDatabase, st.Leader == "" && st.ClusterID == "":
 		return h.noDatabaseError(&st)
 	case st.Leader == "":
 		return job.ErrNotLeader
-	case st.Joining != "":
-		return job.Errorf(job.Unavailable, "joining", "this node has not finished joining the cluster: %s", st.Joining).
+	case st.JoinPendingReason != "":
+		return job.Errorf(job.Unavailable, "joining", "this node has not finished joining the cluster: %s", st.JoinPendingReason).
 			WithHint("do not stop another node yet; `orrery cluster status` shows the progress")
 	case h.Draining():
 		return job.Errorf(job.Unavailable, "draining", "this node is being drained").WithHint("use another node; `orrery cluster drain %s --off` ends the draining", st.ID)
@@ -150,7 +150,7 @@ func (h *Handler) checkReadiness(w *rest.Response, r *http.Request, _ *rest.Quer
 	defer cancel()
 	if _, err := h.Node.ReadIndex(ctx); err != nil {
 		if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {
-			return job.Errorf(job.Unavailable, "behind", "this node could not catch up with the leader within %s; it has applied %d", readinessTimeout, st.Applied).
+			return job.Errorf(job.Unavailable, "behind", "this node could not catch up with the leader within %s; it has applied %d", readinessTimeout, st.AppliedIndex).
 				WithHint("use another node meanwhile")
 		}
 		return err
@@ -192,10 +192,10 @@ func (h *Handler) checkHasDatabase() error {
 // noDatabaseError says what a node waits for that has no database.
 func (h *Handler) noDatabaseError(st *cluster.Status) error {
 	switch {
-	case st.Installing != nil:
-		return job.Errorf(job.Unavailable, "receiving_database", "this node is receiving a copy of the database: %s", formatInstallProgress(st.Installing)).
+	case st.SnapshotProgress != nil:
+		return job.Errorf(job.Unavailable, "receiving_database", "this node is receiving a copy of the database: %s", formatInstallProgress(st.SnapshotProgress)).
 			WithHint("use another node meanwhile")
-	case st.Refetching:
+	case st.AwaitingLostDatabase:
 		return job.Errorf(job.Unavailable, "database_lost", "this node has lost its database, and waits for the leader to send it a copy").
 			WithHint("start the other nodes; if every node has lost its database, keep the data directories: stop all nodes and run `orrery cluster recover` on the one with the most recent data (compare them with --dry-run)")
 	}

@@ -55,13 +55,13 @@ type Service struct {
 func New(cfg Config) (s *Service, err error) {
 	s = &Service{cfg: cfg, pruneGuard: blocking.NewGuard(pruneTimeout)}
 	s.backups, err = backup.New(backup.Config{
-		Dir:           s.cfg.Data.Join(datadir.BackupsDir),
-		WriteBackup:   s.Write,
-		Interval:      s.cfg.Interval,
-		KeepCount:     s.cfg.Keep,
-		RequiredSpace: s.requiredSpace,
-		Log:           s.cfg.Log,
-		Registerer:    cfg.Registerer,
+		Dir:               s.cfg.Data.Join(datadir.BackupsDir),
+		WriteBackup:       s.Write,
+		Interval:          s.cfg.Interval,
+		KeepCount:         s.cfg.Keep,
+		RequiredFreeBytes: s.requiredSpace,
+		Log:               s.cfg.Log,
+		Registerer:        cfg.Registerer,
 	})
 	return s, err
 }
@@ -72,7 +72,7 @@ func (s *Service) Prune(ctx context.Context, target int64) {
 	// After a timeout, the next disk check finds the space that was freed in the meantime.
 	_, _ = blocking.Call(ctx, s.pruneGuard, func() (struct{}, error) {
 		if s.cfg.Machine.ClusterID() != "" {
-			s.backups.Prune(ctx, target)
+			s.backups.PruneToFreeSpace(ctx, target)
 		}
 		return struct{}{}, nil
 	})

@@ -104,8 +104,8 @@ func (n *Network) SaveMembers(ctx context.Context) {
 func (n *Network) PeerURLs() []string {
 	var urls []string
 	for _, p := range n.gossip.Peers() {
-		if p.Alive && p.HTTP != "" && !p.Draining && !p.Fresh {
-			urls = append(urls, p.HTTP)
+		if p.Alive && p.HTTPAddress != "" && !p.Draining && !p.BootstrapUndecided {
+			urls = append(urls, p.HTTPAddress)
 		}
 	}
 	slices.Sort(urls)

@@ -43,7 +43,7 @@ type Config struct {
 
 	// MaxHandshakes limits the unauthenticated connections on the cluster port.
 	MaxHandshakes int
-	// LinkQueueBytes and LinkRequestBytes are link.Config.QueueBytes and MaxRequestBytes.
+	// LinkQueueBytes and LinkRequestBytes are link.Config.QueueBytes and MaxActiveRequestBytes.
 	LinkQueueBytes, LinkRequestBytes int
 
 	Reloader   *reload.Registry
@@ -101,30 +101,30 @@ func (n *Network) open() (err error) {
 	cfg.Reloader.Add("cluster key", n.keyring.Reload, cfg.KeyFile)
 	id := n.id
 	if n.port, err = port.Listen(port.Config{
-		Listen:        cfg.Listen,
-		Advertise:     cfg.Advertise,
-		NodeID:        id,
-		Version:       cfg.Version,
-		ClusterID:     n.clusterID,
-		Keyring:       n.keyring,
-		AllowPeer:     n.admitPeer,
-		OnClone:       n.onClone,
-		OnMismatch:    n.onMismatch,
-		MaxHandshakes: cfg.MaxHandshakes,
-		Log:           cfg.Log,
-		Registerer:    cfg.Registerer,
+		Listen:               cfg.Listen,
+		Advertise:            cfg.Advertise,
+		NodeID:               id,
+		Version:              cfg.Version,
+		ClusterID:            n.clusterID,
+		Keyring:              n.keyring,
+		AllowPeer:            n.admitPeer,
+		OnClone:              n.onClone,
+		OnPeerMismatch:       n.onMismatch,
+		MaxPendingHandshakes: cfg.MaxHandshakes,
+		Log:                  cfg.Log,
+		Registerer:           cfg.Registerer,
 	}); err != nil {
 		return err
 	}
 	n.mesh = link.New(link.Config{
-		MaxQueueBytes:   cfg.LinkQueueBytes,
-		MaxRequestBytes: cfg.LinkRequestBytes,
-		NodeID:          id,
-		Dial:            n.dialLink,
-		Listener:        n.port.Listener(port.ProtoLink),
-		PeerID:          peerNodeID,
-		Log:             cfg.Log,
-		Registerer:      cfg.Registerer,
+		MaxSendQueueBytes:     cfg.LinkQueueBytes,
+		MaxActiveRequestBytes: cfg.LinkRequestBytes,
+		NodeID:                id,
+		Dial:                  n.dialLink,
+		Listener:              n.port.Listener(port.ProtoLink),
+		PeerID:                peerNodeID,
+		Log:                   cfg.Log,
+		Registerer:            cfg.Registerer,
 	})
 	n.transport = transport.New(transport.Config{
 		Listener:      n.port.Listener(port.ProtoRaft),
@@ -133,32 +133,32 @@ func (n *Network) open() (err error) {
 		Log:           cfg.Log,
 	})
 	if n.gossip, err = gossip.New(gossip.Config{
-		NodeID:         id,
-		Advertise:      n.port.Advertise(),
-		PacketConn:     n.port.PacketConn(),
-		Listener:       n.port.Listener(port.ProtoGossip),
-		Dial:           n.dialGossip,
-		Keys:           n.keyring.GossipKeys,
-		Meta:           n.gossipMeta,
-		SeedAddresses:  cfg.Join,
-		KnownAddresses: n.cfg.Data.PeerAddresses,
-		OnDuplicateID:  n.conflicts.RecordDuplicateID,
-		Log:            cfg.Log,
-		Registerer:     cfg.Registerer,
+		NodeID:           id,
+		AdvertiseAddress: n.port.AdvertisedAddress(),
+		PacketConn:       n.port.PacketConn(),
+		Listener:         n.port.Listener(port.ProtoGossip),
+		Dial:             n.dialGossip,
+		PacketKeys:       n.keyring.GossipKeys,
+		LocalMeta:        n.gossipMeta,
+		SeedAddresses:    cfg.Join,
+		KnownAddresses:   n.cfg.Data.PeerAddresses,
+		OnDuplicateID:    n.conflicts.RecordDuplicateID,
+		Log:              cfg.Log,
+		Registerer:       cfg.Registerer,
 	}); err != nil {
 		return err
 	}
 	n.bootstrap, err = bootstrap.New(bootstrap.Config{
-		NodeID:        id,
-		Address:       n.port.Advertise(),
-		StateFile:     n.cfg.Data.Join(datadir.BootstrapFile),
-		ExpectedNodes: cfg.BootstrapExpect,
-		ClusterID:     n.storedClusterID,
-		HoldReason:    n.bootstrapDelayReason,
-		Peers:         n.gossip.Peers,
-		OnPeersChange: n.gossip.OnChange,
-		Call:          n.mesh.Call,
-		Log:           cfg.Log,
+		NodeID:               id,
+		Address:              n.port.AdvertisedAddress(),
+		StateFile:            n.cfg.Data.Join(datadir.BootstrapFile),
+		ExpectedNodes:        cfg.BootstrapExpect,
+		ClusterID:            n.storedClusterID,
+		BootstrapDelayReason: n.bootstrapDelayReason,
+		Peers:                n.gossip.Peers,
+		OnPeersChange:        n.gossip.OnChange,
+		Call:                 n.mesh.Call,
+		Log:                  cfg.Log,
 	})
 	if err == nil {
 		n.bootstrap.OnChange(n.gossip.UpdateMeta)
@@ -205,7 +205,7 @@ func (n *Network) dialGossip(ctx context.Context, addr, node string) (net.Conn, 
 // peerNodeID returns the ID of the node at the other end of a cluster port connection.
 func peerNodeID(c net.Conn) string {
 	if c, ok := c.(*port.Conn); ok {
-		return c.Peer().Node
+		return c.Peer().NodeID
 	}
 	return ""
 }
@@ -229,8 +229,8 @@ func (n *Network) clusterID() string {
 func (n *Network) gossipMeta() gossip.Meta {
 	undecided := n.bootstrap != nil && n.bootstrap.Undecided()
 	return gossip.Meta{
-		Cluster: n.clusterID(), HTTP: n.cfg.HTTPURL(), Version: n.cfg.Version,
-		Expect: n.cfg.BootstrapExpect, Fresh: undecided, Draining: n.cfg.Draining(),
+		ClusterID: n.clusterID(), HTTPAddress: n.cfg.HTTPURL(), Version: n.cfg.Version,
+		BootstrapExpect: n.cfg.BootstrapExpect, BootstrapUndecided: undecided, Draining: n.cfg.Draining(),
 	}
 }
 
@@ -241,7 +241,7 @@ func (n *Network) addressOf(node string) string {
 		return ""
 	}
 	if node == n.id {
-		return n.port.Advertise() // raft asks for it with each message
+		return n.port.AdvertisedAddress() // raft asks for it with each message
 	}
 	p, _ := n.gossip.Peer(node)
 	if p.Address != "" && !p.AliveAtOtherAddress {
@@ -275,9 +275,9 @@ func (n *Network) Close() {
 // Configure sets the fields of cfg that connect a Raft node to this network.
 func (n *Network) Configure(cfg *cluster.Config) {
 	cfg.Transport, cfg.SnapshotProgress = n.transport, n.transport.SnapshotProgress
-	cfg.Bootstrap, cfg.SeedNodes = n.bootstrap.Run, n.bootstrap.SeedNodes
+	cfg.Bootstrap, cfg.SeedNodeIDs = n.bootstrap.Run, n.bootstrap.SeedNodeIDs
 	cfg.WasMember = n.cfg.Data.HasSeenMember
-	cfg.Peers, cfg.Address, cfg.Conflicts = n.mesh, n.port.Advertise(), n.conflicts
+	cfg.Peers, cfg.RaftAddress, cfg.Conflicts = n.mesh, n.port.AdvertisedAddress(), n.conflicts
 }
 
 // AttachNode connects the Raft node that was created after Configure, and registers the RPC handlers.
@@ -294,7 +294,7 @@ func (n *Network) AttachNode(node Node) {
 }
 
 // Addr returns the advertised address of the cluster port.
-func (n *Network) Addr() string { return n.port.Advertise() }
+func (n *Network) Addr() string { return n.port.AdvertisedAddress() }
 
 // Mesh returns the RPC links to the other nodes.
 func (n *Network) Mesh() *link.Mesh { return n.mesh }

@@ -48,7 +48,7 @@ func (c *addressClaim) get() (port.PeerMismatch, bool) {
 // onMismatch handles a connection that the cluster port rejected although the peer has the key.
 func (n *Network) onMismatch(peer port.PeerMismatch) {
 	ownClusterID := n.clusterID()
-	if peer.Cluster == "" || peer.Cluster == ownClusterID {
+	if peer.ClusterID == "" || peer.ClusterID == ownClusterID {
 		return
 	}
 	if peer.ExpectedNodeID != "" {
@@ -58,11 +58,11 @@ func (n *Network) onMismatch(peer port.PeerMismatch) {
 		n.gossip.JoinInBackground(peer.Address)
 		return
 	}
-	n.conflicts.RecordForeignNode(peer.Node, peer.Address, peer.Cluster)
+	n.conflicts.RecordForeignNode(peer.NodeID, peer.Address, peer.ClusterID)
 }
 
 func (n *Network) onClone(address string, older bool) {
-	n.conflicts.RecordClone(n.id, n.port.Advertise(), address, older)
+	n.conflicts.RecordClone(n.id, n.port.AdvertisedAddress(), address, older)
 }
 
 // admitPeer rejects a node of this cluster if this node is the only member and has never seen it. The data
@@ -90,7 +90,7 @@ func (n *Network) admitPeer(node, address string) bool {
 // time since it started looking for other nodes.
 func (n *Network) bootstrapDelayReason(waited time.Duration) string {
 	if peer, ok := n.addressClaim.get(); ok {
-		return fmt.Sprintf("cluster %s has a member at this address; contacting node %s at %s to join it", peer.Cluster, peer.Node, peer.Address)
+		return fmt.Sprintf("cluster %s has a member at this address; contacting node %s at %s to join it", peer.ClusterID, peer.NodeID, peer.Address)
 	}
 	switch {
 	case !n.gossip.TriedAllSeeds():
@@ -123,10 +123,10 @@ func (n *Network) checkSecondCluster() error {
 	if !ok {
 		return nil
 	}
-	if ownClusterID := n.clusterID(); ownClusterID == "" || ownClusterID == peer.Cluster || len(n.PeerIDs()) > 0 {
+	if ownClusterID := n.clusterID(); ownClusterID == "" || ownClusterID == peer.ClusterID || len(n.PeerIDs()) > 0 {
 		return nil
 	}
 	return job.Errorf(job.Unavailable, "second_cluster", "this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address",
-		peer.Node, peer.Address, peer.ExpectedNodeID, peer.Cluster).
+		peer.NodeID, peer.Address, peer.ExpectedNodeID, peer.ClusterID).
 		WithHint("to rejoin that cluster, note this node's jobs (`orrery job ls`), stop it, move its data directory aside and start it with --join %s and without --bootstrap-expect 1; to keep the new cluster, stop the other one", peer.Address)
 }
