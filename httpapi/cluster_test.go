@@ -56,7 +56,9 @@ func (c *testCluster) Members(context.Context) ([]api.Member, error) {
 		{Server: api.Server{ID: "n2", Address: "10.0.0.2:7701"}, Alive: true, LastContact: time.Now(), Lag: 3, Installing: &api.SnapshotProgress{Bytes: 1, Size: 4}},
 	}, c.err
 }
+
 func (c *testCluster) Join(_ context.Context, addr string) error { return c.record("join %s", addr) }
+
 func (c *testCluster) Remove(_ context.Context, id string, force bool) error {
 	return c.record("remove %s %t", id, force)
 }

@@ -30,9 +30,11 @@ func (b *opBuilder) randomAgent() string    { return pick(b, agentNames...) }
 func (b *opBuilder) randomSelector() string {
 	return pick(b, "zone=a", "zone=b", "zone=a", "gpu=yes", "id=*")
 }
+
 func (b *opBuilder) randomDuration() string {
 	return pick(b, "1s", "1s", "2s", "5s", "20s", "1ms", "36500d")
 }
+
 func (b *opBuilder) randomReasonBody() jsonObject {
 	return b.randomFields(50, "reason", fillPlaceholder(b.randomSize(500)))
 }
