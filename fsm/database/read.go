@@ -89,7 +89,7 @@ func visitRows(ctx context.Context, rows *sql.Rows, f func(Row) (bool, error)) e
 // is none. Like LookupDoc, it never waits for a long query and is not interrupted by ctx.
 func (d *DB) LookupRow(ctx context.Context, query string, args []any, dest ...any) error {
 	ctx = context.WithoutCancel(ctx)
-	stmt, err := d.lookupStatement(ctx, query)
+	stmt, err := d.lookupStatement(ctx, query) //nolint:sqlclosecheck // cached until the database closes
 	if err == nil {
 		err = stmt.QueryRowContext(ctx, args...).Scan(dest...)
 	}
@@ -100,7 +100,7 @@ func (d *DB) LookupRow(ctx context.Context, query string, args []any, dest ...an
 func (d *DB) Lookup(ctx context.Context, query string, args []any, f func(Row) (bool, error)) error {
 	// A cancelable context would cost a goroutine for a query that takes a few microseconds.
 	ctx = context.WithoutCancel(ctx)
-	stmt, err := d.lookupStatement(ctx, query)
+	stmt, err := d.lookupStatement(ctx, query) //nolint:sqlclosecheck // cached until the database closes
 	if err != nil {
 		return ExplainError(d.Path, err)
 	}
@@ -133,7 +133,7 @@ func (d *DB) lookupStatement(ctx context.Context, query string) (*sql.Stmt, erro
 		return nil, err
 	}
 	if other, raced := d.lookupStatements.LoadOrStore(query, stmt); raced {
-		return other.(*sql.Stmt), stmt.Close()
+		return other.(*sql.Stmt), stmt.Close() //nolint:sqlclosecheck // only the duplicate is closed
 	}
 	return stmt, nil
 }

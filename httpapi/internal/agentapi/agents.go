@@ -127,7 +127,7 @@ func (h *Handler) agentViewWithVersions(agent *job.Agent, newest map[string]stri
 	}
 	for _, c := range agent.Capabilities {
 		if n := newest[c.Type]; n != "" && selector.CompareVersions(c.Version, n) < 0 {
-			info.Behind = append(info.Behind, api.OutdatedType{c.Type, c.Version, n})
+			info.Behind = append(info.Behind, api.OutdatedType{Type: c.Type, Version: c.Version, Newest: n})
 		}
 	}
 	if load, ok := h.Scheduler.AgentLoad(agent.Key()); ok {

@@ -273,7 +273,7 @@ func (cs *callSession) runCall(ctx context.Context, cancelCall context.CancelCau
 		if e := last.Error; e != nil && len(e.Message)+len(e.Stack) > MaxCallLineBytes {
 			e.Message, e.Stack = strings.Clone(strings.ToValidUTF8(e.Message[:min(len(e.Message), MaxCallLineBytes)], "")), ""
 		}
-		cs.queueReply(api.MultiplexedReply{c.ID, *last})
+		cs.queueReply(api.MultiplexedReply{ID: c.ID, CallAnswer: *last})
 	case err == nil:
 		cs.replyError(c, "call_timed_out", "the agent has not answered in time")
 	default:
@@ -283,7 +283,7 @@ func (cs *callSession) runCall(ctx context.Context, cancelCall context.CancelCau
 
 // replyError answers in the place of the agent.
 func (cs *callSession) replyError(c *api.MultiplexedCall, kind, message string) {
-	cs.queueReply(api.MultiplexedReply{c.ID, api.CallAnswer{Agent: c.Agent, Outcome: job.OutcomeFailed.String(), Error: &job.Failure{Kind: kind, Message: message}}})
+	cs.queueReply(api.MultiplexedReply{ID: c.ID, CallAnswer: api.CallAnswer{Agent: c.Agent, Outcome: job.OutcomeFailed.String(), Error: &job.Failure{Kind: kind, Message: message}}})
 }
 
 // queueReply has an answer written, which makes room for another call.

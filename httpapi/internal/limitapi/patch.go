@@ -72,7 +72,7 @@ func (h *Handler) applyLimitPatch(id job.Key, key string, patch []byte) (*comman
 	c, current := &command.SetLimit{Limit: job.Limit{Key: key}}, []byte("{}")
 	if l, ok := h.Machine.Limit(id); ok {
 		var err error
-		if current, err = json.Marshal(api.LimitRequest{l.Description, l.Concurrency, l.Rate, l.Weight}); err != nil {
+		if current, err = json.Marshal(api.LimitRequest{Description: l.Description, Concurrency: l.Concurrency, Rate: l.Rate, Weight: l.Weight}); err != nil {
 			return nil, err
 		}
 		c.Rev = l.Rev
