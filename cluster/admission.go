@@ -77,7 +77,7 @@ type admissionControl struct {
 	logSamples            []logSample // oldest first
 	progressByFollower    map[string]*followerProgress
 	throttleReason        string
-	newlyTooSlowFollowers []string // who is left behind since the newest look
+	newlyTooSlowFollowers []string // followers that became tooSlowToWaitFor in the latest check
 }
 
 // logSample is the leader's log at one moment.
@@ -220,8 +220,8 @@ type followerProgress struct {
 	appliedIndex         uint64
 	lastProgressAt       time.Time // when appliedIndex last changed, or the follower had no lag
 	throttlingSince      time.Time // since when new jobs are refused for its sake; zero: they are not
-	tooSlowToWaitFor     bool      // they were, for long enough; it must catch up by itself
-	tooSlowWarningLogged bool      // that it is left behind
+	tooSlowToWaitFor     bool      // throttling for it lasted maxThrottleDuration; it must catch up by itself
+	tooSlowWarningLogged bool
 }
 
 // shouldThrottle reports whether new jobs are to wait for the server, which is so far behind.

@@ -27,7 +27,7 @@ type readIndexRequest struct {
 	// was put; 0 when another node has answered.
 	confirmedLeaderTerm uint64
 	err                 error
-	done                chan struct{} // closed when index or err is there
+	done                chan struct{} // closed when index or err is set
 }
 
 func newReadIndexBatcher(deps nodeDeps) *readIndexBatcher {

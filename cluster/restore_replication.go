@@ -49,7 +49,7 @@ func (re *restorer) checkDiskSpaceOnAllNodes(size int64) error {
 // restored: a while, and longer for a large one, which is checked when all of it is there.
 const (
 	restoreStallTimeout       = time.Minute
-	backupCheckBytesPerSecond = 16 << 20 // bytes
+	backupCheckBytesPerSecond = 16 << 20
 )
 
 // abandonRestoreIfStalled watches how the others take what this node has restored until ctx ends, which it

@@ -18,9 +18,9 @@ type clientHistory struct {
 	c *Cluster
 
 	mu              sync.Mutex
-	ackedRequestIDs []string          // request ids, in the order of their acknowledgements
-	jobByRequestID  map[string]job.ID // by request id
-	leaderByTerm    map[uint64]string // by term
+	ackedRequestIDs []string // request ids, in the order of their acknowledgements
+	jobByRequestID  map[string]job.ID
+	leaderByTerm    map[uint64]string
 	unknownOutcomes int
 	readCount       int
 	rejectedCount   int

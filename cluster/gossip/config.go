@@ -21,7 +21,7 @@ type Config struct {
 	// AdvertiseAddress is the cluster port as other nodes reach it, host:port. Required. A
 	// host name is resolved when Run begins.
 	AdvertiseAddress string
-	// PacketConn brings packets, Listener streams; both speak for Advertise. They are
+	// PacketConn receives packets and Listener accepts streams, both at AdvertiseAddress. They are
 	// closed when Run ends. Required.
 	PacketConn net.PacketConn
 	Listener   net.Listener

@@ -269,8 +269,7 @@ func (g *Gossip) OnChange(f func()) {
 	g.onChange = append(g.onChange, f)
 }
 
-// UpdateMeta says that Config.Meta returns something new, so that the others learn of it
-// at once. It doesn't wait.
+// UpdateMeta broadcasts a change in the result of Config.LocalMeta immediately. It does not block.
 func (g *Gossip) UpdateMeta() {
 	select {
 	case g.metaUpdated <- struct{}{}:

@@ -38,7 +38,7 @@ var byteOrder = binary.LittleEndian
 
 // salt identifies one generation of a journal file and computes its checksums.
 type salt struct {
-	magicAndSalt []byte // the magic and the salt
+	magicAndSalt []byte
 	gmac         cipher.AEAD
 }
 

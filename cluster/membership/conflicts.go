@@ -27,7 +27,7 @@ type Conflicts struct {
 	sawOlderClone atomic.Bool
 
 	mu                    sync.Mutex
-	lastSeenByDescription map[string]time.Time // by description
+	lastSeenByDescription map[string]time.Time
 }
 
 // NewConflicts returns an empty set that logs each new conflict.

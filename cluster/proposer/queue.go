@@ -89,7 +89,7 @@ type callQueue struct {
 	spaceAvailable               chan struct{} // callers wait for room here; nil while none does
 	calls                        []*proposeCall
 	head                         int // first of calls that is waiting
-	queuedItemCount, queuedBytes int // of what waits
+	queuedItemCount, queuedBytes int
 	totalItemsEverQueued         uint64
 	inflightEntryCount           int // entries proposed and not answered
 	closeErr                     error

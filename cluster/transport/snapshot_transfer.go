@@ -26,7 +26,7 @@ type snapshotTransfer struct {
 
 	transferredBytes     atomic.Int64 // bytes, with those of the request
 	lastProgressUnixNano atomic.Int64 // when transferredBytes last changed
-	lastLoggedAt         time.Time    // when, last; used by the one who calls addBytes
+	lastLoggedAt         time.Time    // only used by the goroutine that calls addBytes
 	completionLogged     bool         // logged that all is there; likewise
 
 	mu          sync.Mutex

@@ -65,9 +65,9 @@ type Transport struct {
 	cancelOutbound context.CancelFunc
 
 	mu                     sync.Mutex
-	conns                  map[closer]struct{}          // everything that is open
-	lastAddressByNode      map[string]string            // the newest, by node
-	outboundSnapshots      map[uint64]*snapshotTransfer // by serial number
+	conns                  map[closer]struct{} // everything that is open
+	lastAddressByNode      map[string]string
+	outboundSnapshots      map[uint64]*snapshotTransfer // by transfer ID
 	inboundSnapshots       map[*snapshotTransfer]closer // with the connections
 	lastSnapshotTransferID uint64
 	heartbeatWaiters       map[string]chan struct{} // closed when the next heartbeat has reached the node

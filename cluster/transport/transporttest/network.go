@@ -25,7 +25,7 @@ type Listener struct {
 	done          chan struct{}
 	closeOnce     func()
 	mu            sync.Mutex
-	acceptedConns []net.Conn // the ends of those who accept
+	acceptedConns []net.Conn
 }
 
 // Accept implements net.Listener.

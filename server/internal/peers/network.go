@@ -43,7 +43,7 @@ type Config struct {
 
 	// MaxHandshakes limits the unauthenticated connections on the cluster port.
 	MaxHandshakes int
-	// LinkQueueBytes and LinkRequestBytes are link.Config.QueueBytes and MaxActiveRequestBytes.
+	// LinkQueueBytes and LinkRequestBytes are link.Config.MaxSendQueueBytes and MaxActiveRequestBytes.
 	LinkQueueBytes, LinkRequestBytes int
 
 	Reloader   *reload.Registry
