@@ -64,7 +64,7 @@ const (
 // be read by anybody.
 type admissionControl struct {
 	nodeDeps
-	throttling atomic.Bool
+	throttlingNewJobs atomic.Bool
 	// throttledByOwnQueue is set if throttling is due to the leader's own queue.
 	throttledByOwnQueue atomic.Bool
 	// quorumDiskLevelByOwnLevel holds the cluster's disk.Level for each level that the leader itself may have, so
@@ -109,7 +109,7 @@ func newAdmissionControl(deps nodeDeps) *admissionControl {
 func (a *admissionControl) resetLeaderState(allowance disk.Allowance) {
 	a.unmeasuredWrites.diskAllowance.Store(&allowance) // until the followers' reports are known
 	a.unmeasuredWrites.measuredBytes.Store(a.unmeasuredWrites.finishedBytes.Load())
-	a.throttling.Store(false)
+	a.throttlingNewJobs.Store(false)
 	for own := range disk.Full + 1 {
 		a.quorumDiskLevelByOwnLevel[own].Store(int32(own)) // until the followers' levels are known
 		a.cleanupBytesByDiskLevel[own].Store(0)
@@ -162,10 +162,10 @@ func interpolateSample(x, y logSample, share float64) logSample {
 // followerLag is how far a server was behind when it was heard of.
 func (a *admissionControl) followerLag(f *membership.Follower, l lagLimits) lagToLimitRatio {
 	then := a.sampleAtTime(f.LastContact)
-	if f.Report.AppliedIndex >= then.lastIndex {
+	if f.LastReport.AppliedIndex >= then.lastIndex {
 		return 0
 	}
-	entries, size := float64(then.lastIndex-f.Report.AppliedIndex), float64(then.totalLogBytes-a.sampleAtIndex(f.Report.AppliedIndex).totalLogBytes)
+	entries, size := float64(then.lastIndex-f.LastReport.AppliedIndex), float64(then.totalLogBytes-a.sampleAtIndex(f.LastReport.AppliedIndex).totalLogBytes)
 	return lagToLimitRatio(max(entries/l.maxLagEntries, size/l.maxLagBytes))
 }
 
@@ -181,7 +181,7 @@ func (a *admissionControl) updateThrottle(now logSample, queued uint64, others [
 		reason = "commands wait too long for the log of this node"
 	}
 	a.throttleReason = reason
-	a.throttling.Store(reason != "")
+	a.throttlingNewJobs.Store(reason != "")
 }
 
 // slowFollowerReason says which server is too far behind, "" for none.
@@ -193,7 +193,7 @@ func (a *admissionControl) slowFollowerReason(now time.Time, others []membership
 	}
 	for i := range others {
 		f := &others[i]
-		if !f.Alive || f.LastContact.IsZero() || f.Report.SnapshotProgress != nil || f.Report.Stopping {
+		if !f.Alive || f.LastContact.IsZero() || f.LastReport.SnapshotProgress != nil || f.LastReport.Stopping {
 			// Whoever receives a copy keeps its part of the log, and whoever is dead or
 			// about to go must not hold up the others.
 			delete(a.progressByFollower, f.ID)
@@ -204,7 +204,7 @@ func (a *admissionControl) slowFollowerReason(now time.Time, others []membership
 			p = &followerProgress{lastProgressAt: now}
 			a.progressByFollower[f.ID] = p
 		}
-		if p.shouldThrottle(now, f.Report.AppliedIndex, a.followerLag(f, l), a.throttling.Load(), l.catchUpGrace) {
+		if p.updateAndShouldThrottle(now, f.LastReport.AppliedIndex, a.followerLag(f, l), a.throttlingNewJobs.Load(), l.catchUpGrace) {
 			reason = "node " + f.ID + " can't follow"
 		} else if p.tooSlowToWaitFor && !p.tooSlowWarningLogged {
 			p.tooSlowWarningLogged = true
@@ -224,8 +224,8 @@ type followerProgress struct {
 	tooSlowWarningLogged bool
 }
 
-// shouldThrottle reports whether new jobs are to wait for the server, which is so far behind.
-func (p *followerProgress) shouldThrottle(now time.Time, applied uint64, lag lagToLimitRatio, throttling bool, grace time.Duration) bool {
+// updateAndShouldThrottle reports whether new jobs are to wait for the server, which is so far behind.
+func (p *followerProgress) updateAndShouldThrottle(now time.Time, applied uint64, lag lagToLimitRatio, throttling bool, grace time.Duration) bool {
 	p.recentLags = append(p.recentLags, lag)
 	if len(p.recentLags) > lagTrendSamples+1 {
 		p.recentLags = p.recentLags[1:]
@@ -274,7 +274,7 @@ func isCatchingUp(past []lagToLimitRatio, grace time.Duration) bool {
 // proposalQueueDelayed reports whether what came into the queue some time ago still waits.
 func (a *admissionControl) proposalQueueDelayed(now logSample, queued uint64) bool {
 	maxDelay := queueDelayStartThrottle
-	if a.throttling.Load() {
+	if a.throttlingNewJobs.Load() {
 		maxDelay = queueDelayStopThrottle
 	}
 	i := len(a.logSamples) - 1 - int(maxDelay/admissionCheckInterval)
@@ -383,11 +383,11 @@ func (a *admissionControl) currentCommandFilter(service bool, size, unmeasured i
 		s.newWorkRejection, s.limitPayloadSize = errRequestExceedsDisk, true
 	case unmeasured > allowance.NewWork:
 		s.newWorkRejection, s.limitPayloadSize = errWriteBurstExceedsDisk, true
-	case a.cfg.MemoryFull():
+	case a.cfg.IsMemoryFull():
 		s.newWorkRejection = errMemoryFull
-	case a.throttling.Load() && a.throttledByOwnQueue.Load():
+	case a.throttlingNewJobs.Load() && a.throttledByOwnQueue.Load():
 		s.newWorkRejection = errProposalBacklog
-	case a.throttling.Load():
+	case a.throttlingNewJobs.Load():
 		s.newWorkRejection = errFollowersLagging
 	}
 	if a.cfg.Machine.CostEstimator().ResidentMemoryFull() {

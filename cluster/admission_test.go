@@ -40,7 +40,7 @@ func (h *admissionHarness) tick(applies uint64) {
 	h.currentSample.totalLogBytes += 100 * 10_000
 	h.followerAppliedIndex = min(h.followerAppliedIndex+applies, h.currentSample.lastIndex)
 	h.admissionControl.updateThrottle(h.currentSample, h.queuedCommands, []membership.Follower{{
-		Server: api.Server{ID: "n2", Voter: true}, Alive: h.followerAlive, LastContact: h.currentSample.at, Report: membership.StatusReport{AppliedIndex: h.followerAppliedIndex, Stopping: h.followerStopping},
+		Server: api.Server{ID: "n2", Voter: true}, Alive: h.followerAlive, LastContact: h.currentSample.at, LastReport: membership.StatusReport{AppliedIndex: h.followerAppliedIndex, Stopping: h.followerStopping},
 	}}, h.limits)
 }
 
@@ -49,14 +49,14 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 	t.Run("who follows is not noticed", func(t *testing.T) {
 		w := newAdmissionHarness()
 		for range 1000 {
-			if w.tick(100); w.throttling.Load() {
+			if w.tick(100); w.throttlingNewJobs.Load() {
 				t.Fatal("closed")
 			}
 		}
 	})
 	t.Run("who falls behind closes it until it has caught up", func(t *testing.T) {
 		w := newAdmissionHarness()
-		for n := 0; !w.throttling.Load(); n++ {
+		for n := 0; !w.throttlingNewJobs.Load(); n++ {
 			if w.tick(50); n > 50 {
 				t.Fatal("never closed")
 			}
@@ -64,7 +64,7 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 		if behind := w.currentSample.lastIndex - w.followerAppliedIndex; behind < 1000 || behind > 1200 {
 			t.Errorf("closed at %d", behind)
 		}
-		for n := 0; w.throttling.Load(); n++ {
+		for n := 0; w.throttlingNewJobs.Load(); n++ {
 			if w.tick(150); n > 50 {
 				t.Fatal("never opened")
 			}
@@ -76,7 +76,7 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 	t.Run("bytes count too", func(t *testing.T) {
 		w := newAdmissionHarness()
 		w.limits.maxLagBytes = 1 << 20
-		for n := 0; !w.throttling.Load(); n++ {
+		for n := 0; !w.throttlingNewJobs.Load(); n++ {
 			if w.tick(50); n > 50 {
 				t.Fatal("never closed")
 			}
@@ -92,13 +92,13 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 		}
 		w.followerAlive = false
 		for range 400 {
-			if w.tick(0); w.throttling.Load() {
+			if w.tick(0); w.throttlingNewJobs.Load() {
 				t.Fatal("a dead server closed it")
 			}
 		}
 		w.followerAlive = true
 		for w.followerAppliedIndex < w.currentSample.lastIndex {
-			if w.tick(3000); w.throttling.Load() {
+			if w.tick(3000); w.throttlingNewJobs.Load() {
 				t.Fatal("closed while it catches up")
 			}
 		}
@@ -107,7 +107,7 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 			w.tick(0)
 		}
 		w.followerAlive = true
-		for n := 0; !w.throttling.Load(); n++ {
+		for n := 0; !w.throttlingNewJobs.Load(); n++ {
 			if w.tick(110); n > 10 {
 				t.Fatal("never closed")
 			}
@@ -115,12 +115,12 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 	})
 	t.Run("who was told to stop holds nobody up", func(t *testing.T) {
 		w := newAdmissionHarness()
-		for w.followerStopping = false; !w.throttling.Load(); {
+		for w.followerStopping = false; !w.throttlingNewJobs.Load(); {
 			w.tick(50)
 		}
 		w.followerStopping = true
 		for range 100 {
-			if w.tick(10); w.throttling.Load() {
+			if w.tick(10); w.throttlingNewJobs.Load() {
 				t.Fatal("closed")
 			}
 		}
@@ -132,14 +132,14 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 		}
 		closed := 0
 		for range 1000 {
-			if w.tick(0); w.throttling.Load() {
+			if w.tick(0); w.throttlingNewJobs.Load() {
 				closed++
 			}
 		}
 		if limit := int(followerStallTimeout / admissionCheckInterval); closed > limit {
 			t.Errorf("closed in %d looks, want at most %d", closed, limit)
 		}
-		for n := 0; !w.throttling.Load(); n++ { // it moves again, and doesn't come nearer
+		for n := 0; !w.throttlingNewJobs.Load(); n++ { // it moves again, and doesn't come nearer
 			if w.tick(50); n > 10 {
 				t.Fatal("never closed")
 			}
@@ -149,7 +149,7 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 		w := newAdmissionHarness()
 		closed, left := 0, 0
 		for range 1000 {
-			if w.tick(90); w.throttling.Load() {
+			if w.tick(90); w.throttlingNewJobs.Load() {
 				closed++
 			}
 			left += len(w.newlyTooSlowFollowers)
@@ -160,7 +160,7 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 		for w.followerAppliedIndex < w.currentSample.lastIndex {
 			w.tick(1000)
 		}
-		for n := 0; !w.throttling.Load(); n++ {
+		for n := 0; !w.throttlingNewJobs.Load(); n++ {
 			if w.tick(50); n > 50 {
 				t.Fatal("never closed again")
 			}
@@ -171,11 +171,11 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 		for range 20 {
 			w.currentSample.totalQueuedCommands += 100
 			w.queuedCommands = 100 // of the last moment: that is no long time
-			if w.tick(100); w.throttling.Load() {
+			if w.tick(100); w.throttlingNewJobs.Load() {
 				t.Fatal("closed")
 			}
 		}
-		for n := 0; !w.throttling.Load(); n++ {
+		for n := 0; !w.throttlingNewJobs.Load(); n++ {
 			w.currentSample.totalQueuedCommands += 100
 			w.queuedCommands += 100
 			if w.tick(100); n > 20 {
@@ -187,7 +187,7 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 			w.currentSample.totalQueuedCommands += 100
 			w.tick(100)
 		}
-		if w.throttling.Load() {
+		if w.throttlingNewJobs.Load() {
 			t.Error("still closed")
 		}
 	})
@@ -197,7 +197,7 @@ func TestThrottlingRejectsOnlyNewJobs(t *testing.T) {
 	t.Parallel()
 	r := startNode(t, Config{})
 	r.awaitLeadership(t)
-	r.admission.throttling.Store(true)
+	r.admission.throttlingNewJobs.Store(true)
 	cancel := func() command.Item { return command.Item{Command: &command.Cancel{Job: 1}} }
 	if _, err := r.Propose(t.Context(), newSubmitItem("1")); job.KindOf(err) != job.Overloaded {
 		t.Errorf("Submit: %v", err)
@@ -216,7 +216,7 @@ func TestThrottlingRejectsOnlyNewJobs(t *testing.T) {
 	if s := r.admission.currentCommandFilter(false, 0, 0); s.newWorkRejection != errProposalBacklog {
 		t.Errorf("with a backlog in the leader's queue: %v", s.newWorkRejection)
 	}
-	r.admission.throttling.Store(false)
+	r.admission.throttlingNewJobs.Store(false)
 	r.mustPropose(t, newSubmitItem("3"))
 	if got := fmt.Sprint(r.machine.JobPayloads()); got != "[3]" {
 		t.Errorf("jobs %s", got)

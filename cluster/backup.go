@@ -213,7 +213,7 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 	applied, _ := re.cfg.Machine.AppliedPosition()
 	switch {
 	case err == nil:
-		re.metrics.restores.Inc()
+		re.metrics.backupsRestored.Inc()
 		re.log.WarnContext(ctx, "a backup was restored: what was recorded since it was made is gone", obs.LogIndex(applied))
 		return nil
 	case p.MovedToSink():

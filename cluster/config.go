@@ -112,11 +112,11 @@ type Config struct {
 	WasMember func(id string) bool
 	// Conflicts is included in this node's status. Nil creates an empty set.
 	Conflicts *membership.Conflicts
-	// Draining reports whether this node is moving its agents to other nodes. It may be nil.
-	Draining func() bool
-	// Stopping reports whether this node was asked to stop, which can happen before the context of
+	// IsDraining reports whether this node is moving its agents to other nodes. It may be nil.
+	IsDraining func() bool
+	// IsStopping reports whether this node was asked to stop, which can happen before the context of
 	// Run ends. Nil means false.
-	Stopping func() bool
+	IsStopping func() bool
 	// SnapshotProgress returns the received and total bytes of the snapshot being received. The
 	// total is zero if there is none. It may be nil.
 	SnapshotProgress func() (got, size int64)
@@ -178,9 +178,9 @@ type Config struct {
 	// beyond that wait for room. Zero means 65536 and 64 MiB.
 	MaxQueuedItems, MaxQueuedBytes int
 
-	// MemoryFull reports whether this node has so little memory left that, while it leads, it
+	// IsMemoryFull reports whether this node has so little memory left that, while it leads, it
 	// takes no new jobs and schedules; nil means never.
-	MemoryFull func() bool
+	IsMemoryFull func() bool
 	// DiskLevel returns the level of this node's disk space. Nil means always disk.OK.
 	DiskLevel func() disk.Level
 	// DiskAllowance returns how much this node's disk can take before its level is measured again. Nil
@@ -223,8 +223,8 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.OnLeadership == nil {
 		cfg.OnLeadership = func(ctx context.Context, _ uint64) error { <-ctx.Done(); return nil }
 	}
-	if cfg.MemoryFull == nil {
-		cfg.MemoryFull = func() bool { return false }
+	if cfg.IsMemoryFull == nil {
+		cfg.IsMemoryFull = func() bool { return false }
 	}
 	if cfg.DiskLevel == nil {
 		cfg.DiskLevel = func() disk.Level { return disk.OK }

@@ -109,7 +109,7 @@ func TestCorruptLogEntryStopsNode(t *testing.T) {
 	defer func() { mustSucceed(t, bolt.Close()) }()
 	var l raft.Log
 	mustSucceed(t, bolt.GetLog(last, &l))
-	if !bytes.Equal(l.Extensions, logstore.Checksum(l.Data)) {
+	if !bytes.Equal(l.Extensions, logstore.CommandChecksum(l.Data)) {
 		t.Fatalf("the entry has the checksum %x", l.Extensions)
 	}
 	l.Data[len(l.Data)/2] ^= 4

@@ -98,7 +98,7 @@ func quorumValue[T cmp.Ordered](own T, followers []membership.Follower, value fu
 		if f := &followers[i]; f.Voter {
 			voters++
 			if f.Alive && !f.LastContact.IsZero() {
-				values = append(values, value(&f.Report))
+				values = append(values, value(&f.LastReport))
 			}
 		}
 	}

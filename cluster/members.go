@@ -155,9 +155,9 @@ func (n *Node) statusReport() membership.StatusReport {
 		rep.LastLogIndex = max(rep.LastLogIndex, r.LastIndex()) // after an install the log is empty
 	}
 	rep.RestoringBackup = n.restorer.restoreInProgress.Load()
-	rep.Stopping = n.lifecycle.shutdownPhase.Load() != phaseServing || n.cfg.Stopping != nil && n.cfg.Stopping()
-	if n.cfg.Draining != nil {
-		rep.Draining = n.cfg.Draining()
+	rep.Stopping = n.lifecycle.shutdownPhase.Load() != phaseServing || n.cfg.IsStopping != nil && n.cfg.IsStopping()
+	if n.cfg.IsDraining != nil {
+		rep.Draining = n.cfg.IsDraining()
 	}
 	if n.cfg.MemoryUsage != nil {
 		m := n.cfg.MemoryUsage()

@@ -128,7 +128,7 @@ func assertErrorCode(t *testing.T, err error, code string) {
 func TestMembers(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "are the same on every node", func(t *testing.T) {
-		w := newMemCluster(t, 3, func(cfg *Config) { cfg.Draining = func() bool { return cfg.ID == "n2" } })
+		w := newMemCluster(t, 3, func(cfg *Config) { cfg.IsDraining = func() bool { return cfg.ID == "n2" } })
 		w.submitJob("1")
 		l := w.leader().cfg.ID
 		w.awaitMember("n3", func(m api.Member) bool { return m.Lag == 0 })

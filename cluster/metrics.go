@@ -12,7 +12,7 @@ import (
 type metrics struct {
 	logWriteSeconds    prometheus.Histogram
 	leaderTermsStarted prometheus.Counter
-	restores           prometheus.Counter
+	backupsRestored    prometheus.Counter
 	// of Verify
 	verifications prometheus.Counter
 	divergedNodes prometheus.Gauge
@@ -36,7 +36,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 		verifications:      metric.Counter(reg, "orrery_cluster_verifications_total", "Comparisons of the rows of all nodes that were asked of this one."),
 		divergedNodes: metric.Gauge(reg, "orrery_cluster_unequal_nodes",
 			"Nodes whose rows differed from those of most others at the last comparison."),
-		restores: metric.Counter(reg, "orrery_cluster_restores_total", "Backups that this node has restored as the leader."),
+		backupsRestored: metric.Counter(reg, "orrery_cluster_restores_total", "Backups that this node has restored as the leader."),
 		throttled: metric.Gauge(reg, "orrery_cluster_throttled",
 			"1 while this node leads and rejects new jobs because a follower or its own write queue is behind."),
 		rejectedCommands: metric.Counter(reg, "orrery_cluster_refused_submissions_total",

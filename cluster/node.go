@@ -88,7 +88,7 @@ func openNode(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.FilePins.SetGroup("log", logstore.Paths(cfg.LogDir)...)
+	cfg.FilePins.SetGroup("log", logstore.FilePaths(cfg.LogDir)...)
 	n := &Node{cfg: cfg, log: cfg.Log.With(obs.Node(cfg.ID)), transport: cfg.Transport, leaderTracker: newLeaderTracker()}
 	n.metrics = newMetrics(n, cfg.Registerer)
 	deps := nodeDeps{node: n, cfg: &n.cfg, log: n.log, metrics: n.metrics}
@@ -148,7 +148,7 @@ func (n *Node) proposerConfig() proposer.Config {
 	return proposer.Config{
 		Version: n.cfg.Version, PrepareEntry: n.lifecycle.stallDetector.monitoredPrepare, OnCommit: n.commitNotifier.onCommit, Fail: n.lifecycle.fail, FitItemsInEntry: n.cfg.Machine.CostEstimator().FitEntry,
 		ApplyToRaft: func(data []byte) raft.ApplyFuture {
-			return n.raft.Load().ApplyLog(raft.Log{Data: data, Extensions: logstore.Checksum(data)}, 0)
+			return n.raft.Load().ApplyLog(raft.Log{Data: data, Extensions: logstore.CommandChecksum(data)}, 0)
 		},
 		MaxEntryItems: n.cfg.MaxEntryItems, MaxEntryBytes: n.cfg.MaxEntryBytes, MaxEntryTouchedRowBytes: n.cfg.MaxEntryTouchedRowBytes,
 		MaxQueuedItems: n.cfg.MaxQueuedItems, MaxQueuedBytes: n.cfg.MaxQueuedBytes, Registerer: n.cfg.Registerer,

@@ -34,8 +34,8 @@ func (re *restorer) checkDiskSpaceOnAllNodes(size int64) error {
 		check(re.cfg.ID, free, re.cfg.DiskReserveBytes())
 	}
 	for _, f := range re.node.membership.Followers() {
-		if f.Alive && f.Report.DiskFreeBytes > 0 {
-			check(f.ID, f.Report.DiskFreeBytes, f.Report.DiskReserveBytes)
+		if f.Alive && f.LastReport.DiskFreeBytes > 0 {
+			check(f.ID, f.LastReport.DiskFreeBytes, f.LastReport.DiskReserveBytes)
 		}
 	}
 	if len(full) == 0 {

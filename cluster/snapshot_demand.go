@@ -67,7 +67,7 @@ func (n *Node) awaitSnapshotDemand(ctx context.Context) error {
 // entry of the log.
 func anyFollowerNeedsSnapshot(list []membership.Follower, first uint64) bool {
 	return slices.ContainsFunc(list, func(f membership.Follower) bool {
-		return f.Alive && (f.Report.AppliedIndex < first || f.Report.LastLogIndex+1 < first)
+		return f.Alive && (f.LastReport.AppliedIndex < first || f.LastReport.LastLogIndex+1 < first)
 	})
 }
 
@@ -75,6 +75,6 @@ func anyFollowerNeedsSnapshot(list []membership.Follower, first uint64) bool {
 // leader was at the beginning of the wait, or all can be reached, so that raft means one
 // of them.
 func anyFollowerStuck(list []membership.Follower, startIndex uint64) bool {
-	return slices.ContainsFunc(list, func(f membership.Follower) bool { return f.Alive && f.Report.AppliedIndex < startIndex }) ||
+	return slices.ContainsFunc(list, func(f membership.Follower) bool { return f.Alive && f.LastReport.AppliedIndex < startIndex }) ||
 		!slices.ContainsFunc(list, func(f membership.Follower) bool { return !f.Alive })
 }

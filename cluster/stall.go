@@ -44,7 +44,7 @@ type writeStage struct {
 	// sampleProgress returns a number that changes when the stage makes progress, and whether it has work.
 	sampleProgress func() (progress uint64, busy bool)
 
-	lastProgress                            uint64
+	lastProgressValue                       uint64
 	stalledChecks, stalledChecksDuringFlush int // without progress: outside and during a flush
 }
 
@@ -52,8 +52,8 @@ type writeStage struct {
 func (s *writeStage) checkStuck(flushing bool) bool {
 	progress, busy := s.sampleProgress()
 	switch {
-	case !busy || progress != s.lastProgress:
-		s.lastProgress, s.stalledChecks, s.stalledChecksDuringFlush = progress, 0, 0
+	case !busy || progress != s.lastProgressValue:
+		s.lastProgressValue, s.stalledChecks, s.stalledChecksDuringFlush = progress, 0, 0
 	case flushing:
 		s.stalledChecksDuringFlush++
 	default:

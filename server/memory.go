@@ -88,7 +88,7 @@ func withClusterMemoryLimits(b *memory.Budget, cfg cluster.Config) cluster.Confi
 	cfg.MaxAppendBytes = memoryShare(b, 64, 2, 32)
 	cfg.MaxLogCacheBytes = memoryShare(b, 64, 2, 32)
 	cfg.MaxEntryTouchedRowBytes = memoryShare(b, 64, 2, 32)
-	cfg.MemoryFull = b.Full
+	cfg.IsMemoryFull = b.Full
 	cfg.MemoryUsage = func() api.Memory { return api.Memory{Limit: b.Limit(), Used: b.LiveHeap(), Full: b.Full()} }
 	if cfg.SnapshotThresholdBytes == 0 {
 		cfg.SnapshotThresholdBytes = b.ClampedShare(8, 16*mib, 64*mib) // a follower may have all of it to apply

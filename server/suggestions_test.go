@@ -571,7 +571,7 @@ var (
 		if err := errors.Join(err, log.GetLog(last, &l)); err != nil {
 			return err
 		}
-		return log.StoreLog(&raft.Log{Index: last + 1, Term: l.Term, Type: raft.LogCommand, Data: []byte("damaged"), Extensions: logstore.Checksum(nil)})
+		return log.StoreLog(&raft.Log{Index: last + 1, Term: l.Term, Type: raft.LogCommand, Data: []byte("damaged"), Extensions: logstore.CommandChecksum(nil)})
 	})
 	// markDiscarded has the effect of reading a damaged row.
 	markDiscarded = editLog(func(log logstore.Backend) error { return log.SetUint64(logstore.KeyDiscardDatabase, 1) })

@@ -175,7 +175,7 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 	}
 	if s.peerNetwork != nil {
 		s.peerNetwork.Configure(&conf)
-		conf.HTTPAddress, conf.Draining, conf.Stopping = s.advertisedURL, s.draining.Load, s.stopping.Load
+		conf.HTTPAddress, conf.IsDraining, conf.IsStopping = s.advertisedURL, s.draining.Load, s.stopping.Load
 	}
 	return conf
 }

@@ -327,13 +327,13 @@ func (b *Bootstrapper) joinExisting(cluster string) error {
 
 // pollProposer asks what became of the proposal that this node has promised.
 func (b *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waitReason string, err error) {
-	resp, err := callPeer[proposalStatusReply](ctx, b, minRPCTimeout, p.ProposerID, methodProposalStatus, proposalStatusRequest{ProposalNumber: p.Number, ClusterID: p.ClusterID})
+	resp, err := callPeer[proposalStatusReply](ctx, b, minRPCTimeout, p.ProposerID, methodProposalStatus, proposalStatusRequest{ProposalNumber: p.SequenceNumber, ClusterID: p.ClusterID})
 	if err == nil {
 		b.proposerLastSeen = time.Now()
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		switch promised := b.durableState.PromisedProposal; {
-		case promised == nil || promised.ProposerID != p.ProposerID || promised.Number != p.Number:
+		case promised == nil || promised.ProposerID != p.ProposerID || promised.SequenceNumber != p.SequenceNumber:
 			return "", nil // it has proposed again meanwhile
 		case resp.Status == statusCommitted:
 			return "", b.saveState(b.durableState.join(p.ClusterID))
@@ -378,7 +378,7 @@ func (b *Bootstrapper) tryPropose(ctx context.Context, list []Server) (waitReaso
 	if waitReason != "" || ctx.Err() != nil {
 		return waitReason, errors.Join(b.saveState(b.durableState.abortOwnProposal(b.cfg.NodeID)), context.Cause(ctx))
 	}
-	return "", b.saveState(b.durableState.commitOwnProposal(b.cfg.NodeID, p.Number))
+	return "", b.saveState(b.durableState.commitOwnProposal(b.cfg.NodeID, p.SequenceNumber))
 }
 
 // newClusterID returns a random name of 26 letters and digits.

@@ -45,7 +45,7 @@ func TestThreeNodesAgree(t *testing.T) {
 			t.Errorf("while it waits a node says:\n%s", text)
 		}
 		w.start("n-a", 3)
-		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c") })
+		w.runUntil("decided", func() bool { return w.allDecided("n-a", "n-b", "n-c") })
 		cluster, initialVoters := w.assertSingleCluster()
 		if !slices.Equal(initialVoters, []string{"n-a", "n-b", "n-c"}) {
 			t.Errorf("founders %v", initialVoters)
@@ -80,7 +80,7 @@ func TestSlowDisks(t *testing.T) {
 			w.start(id, 3)
 		}
 		start := time.Now()
-		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c") })
+		w.runUntil("decided", func() bool { return w.allDecided("n-a", "n-b", "n-c") })
 		if took := time.Since(start); took > time.Minute {
 			t.Errorf("it took %s", took)
 		}
@@ -94,7 +94,7 @@ func TestExtraNodeJoinsAfterBootstrap(t *testing.T) {
 		for i := range 4 {
 			w.start(nodeID(i), 3)
 		}
-		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c", "n-d") })
+		w.runUntil("decided", func() bool { return w.allDecided("n-a", "n-b", "n-c", "n-d") })
 		cluster, initialVoters := w.assertSingleCluster()
 		if slices.Contains(initialVoters, "n-d") || w.runResult("n-d") != "joins "+cluster || w.nodes["n-d"].bootstrapper.ClusterID() != "" {
 			t.Errorf("founders %v, n-d %s", initialVoters, w.runResult("n-d"))
@@ -109,11 +109,11 @@ func TestOverlappingViewsFormOneCluster(t *testing.T) {
 		for i := range 4 {
 			w.start(nodeID(i), 3)
 		}
-		w.runUntil("begun", func() bool { return w.decided("n-a", "n-b", "n-c") || w.decided("n-b", "n-c", "n-d") })
+		w.runUntil("begun", func() bool { return w.allDecided("n-a", "n-b", "n-c") || w.allDecided("n-b", "n-c", "n-d") })
 		w.mu.Lock()
 		clear(w.partitioned)
 		w.mu.Unlock()
-		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c", "n-d") })
+		w.runUntil("decided", func() bool { return w.allDecided("n-a", "n-b", "n-c", "n-d") })
 		w.assertSingleCluster()
 	})
 }
@@ -148,7 +148,7 @@ func TestPartitionedNodesDoNotBootstrap(t *testing.T) {
 				}
 				clear(w.partitioned)
 				w.mu.Unlock()
-				w.runUntil("decided", func() bool { return w.decided(all...) })
+				w.runUntil("decided", func() bool { return w.allDecided(all...) })
 				w.assertSingleCluster()
 			})
 		})
@@ -159,7 +159,7 @@ func TestSingleNodeBootstraps(t *testing.T) {
 	runSynctest(t, func(t *testing.T) {
 		w := newSimulation(t, 1)
 		w.start("n-a", 1)
-		w.runUntil("decided", func() bool { return w.decided("n-a") })
+		w.runUntil("decided", func() bool { return w.allDecided("n-a") })
 		if _, initialVoters := w.assertSingleCluster(); !slices.Equal(initialVoters, []string{"n-a"}) {
 			t.Errorf("founders %v", initialVoters)
 		}
@@ -183,7 +183,7 @@ func TestMismatchedExpectIsLogged(t *testing.T) {
 		}
 		w.kill("n-c")
 		w.start("n-c", 3)
-		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c", "n-d") })
+		w.runUntil("decided", func() bool { return w.allDecided("n-a", "n-b", "n-c", "n-d") })
 		if _, initialVoters := w.assertSingleCluster(); slices.Contains(initialVoters, "n-d") {
 			t.Errorf("founders %v", initialVoters)
 		}
@@ -195,11 +195,11 @@ func TestNodeJoinsExistingCluster(t *testing.T) {
 		runSynctest(t, func(t *testing.T) {
 			w := newSimulation(t, 1)
 			w.start("n-z", 1)
-			w.runUntil("decided", func() bool { return w.decided("n-z") })
+			w.runUntil("decided", func() bool { return w.allDecided("n-z") })
 			w.markMember("n-z")
 			cluster, _ := w.assertSingleCluster()
 			w.start("n-a", expect)
-			w.runUntil("decided", func() bool { return w.decided("n-a") })
+			w.runUntil("decided", func() bool { return w.allDecided("n-a") })
 			if got := w.runResult("n-a"); got != "joins "+cluster {
 				t.Errorf("n-a %s", got)
 			}
@@ -208,7 +208,7 @@ func TestNodeJoinsExistingCluster(t *testing.T) {
 			w.kill("n-a")
 			if expect > 0 {
 				w.start("n-a", expect)
-				w.runUntil("decided", func() bool { return w.decided("n-a") })
+				w.runUntil("decided", func() bool { return w.allDecided("n-a") })
 				w.assertSingleCluster()
 			}
 		})
@@ -248,7 +248,7 @@ func TestProposerCrash(t *testing.T) {
 					t.Errorf("who waits for the dead says:\n%s", text)
 				}
 				w.start("n-a", 3)
-				w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c") })
+				w.runUntil("decided", func() bool { return w.allDecided("n-a", "n-b", "n-c") })
 				w.assertSingleCluster()
 			})
 		})
@@ -268,7 +268,7 @@ func TestProposerCrashAfterCommit(t *testing.T) {
 		cluster, _ := w.assertSingleCluster()
 		time.Sleep(10 * time.Minute)
 		w.start("n-a", 3)
-		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c") })
+		w.runUntil("decided", func() bool { return w.allDecided("n-a", "n-b", "n-c") })
 		if w.runResult("n-a") != "begins "+cluster || w.runResult("n-b") != "joins "+cluster || w.runResult("n-c") != "joins "+cluster {
 			t.Errorf("%s, %s, %s", w.runResult("n-a"), w.runResult("n-b"), w.runResult("n-c"))
 		}
@@ -303,7 +303,7 @@ func TestReplacedDataDirDoesNotReleasePromises(t *testing.T) {
 		for _, id := range []string{"n-e", "n-f", "n-g"} {
 			w.start(id, 3)
 		}
-		w.runUntil("decided", func() bool { return w.decided("n-e", "n-f", "n-g") })
+		w.runUntil("decided", func() bool { return w.allDecided("n-e", "n-f", "n-g") })
 		w.assertSingleCluster()
 	})
 }
@@ -314,18 +314,18 @@ func TestRunIsRepeatableAfterRestart(t *testing.T) {
 		for i := range 3 {
 			w.start(nodeID(i), 3)
 		}
-		w.runUntil("decided", func() bool { return w.decided("n-a", "n-b", "n-c") })
+		w.runUntil("decided", func() bool { return w.allDecided("n-a", "n-b", "n-c") })
 		cluster, _ := w.assertSingleCluster()
 		for i := range 3 {
 			w.kill(nodeID(i))
 		}
 		w.start("n-a", 5) // even if it is told something else
-		w.runUntil("decided", func() bool { return w.decided("n-a") })
+		w.runUntil("decided", func() bool { return w.allDecided("n-a") })
 		if got := w.runResult("n-a"); got != "begins "+cluster {
 			t.Errorf("n-a %s", got)
 		}
 		w.start("n-b", 3)
-		w.runUntil("decided", func() bool { return w.decided("n-b") })
+		w.runUntil("decided", func() bool { return w.allDecided("n-b") })
 		if got := w.runResult("n-b"); got != "joins "+cluster {
 			t.Errorf("n-b %s", got)
 		}

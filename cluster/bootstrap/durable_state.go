@@ -18,10 +18,10 @@ type Server struct {
 // Proposal is a list of founders that one of them wants to begin a cluster with.
 type Proposal struct {
 	ProposerID string `json:"proposer"`
-	// Number tells the proposals of one proposer apart; later ones have higher numbers.
-	Number        uint64   `json:"number"`
-	ClusterID     string   `json:"cluster"`
-	InitialVoters []Server `json:"servers"`
+	// SequenceNumber tells the proposals of one proposer apart; later ones have higher numbers.
+	SequenceNumber uint64   `json:"number"`
+	ClusterID      string   `json:"cluster"`
+	InitialVoters  []Server `json:"servers"`
 }
 
 // serverIDs are the founders' ids, as they are in the list.
@@ -38,7 +38,7 @@ func (p Proposal) validate(from, to string, expect int) error {
 	list := serverIDs(p.InitialVoters)
 	slices.Sort(list)
 	switch {
-	case p.ProposerID != from || p.Number == 0 || p.ClusterID == "":
+	case p.ProposerID != from || p.SequenceNumber == 0 || p.ClusterID == "":
 		return errors.New("the proposal is not the sender's")
 	case len(slices.Compact(slices.Clone(list))) != len(list), slices.Contains(list, ""):
 		return errors.New("the proposal names a node twice, or none")
@@ -95,7 +95,7 @@ func (s durableState) propose(self, cluster string, servers []Server) (durableSt
 		return s, errors.New("this node is not free to propose")
 	}
 	s.LastProposalNumber++
-	s.PromisedProposal = &Proposal{ProposerID: self, Number: s.LastProposalNumber, ClusterID: cluster, InitialVoters: servers}
+	s.PromisedProposal = &Proposal{ProposerID: self, SequenceNumber: s.LastProposalNumber, ClusterID: cluster, InitialVoters: servers}
 	return s, nil
 }
 
@@ -110,7 +110,7 @@ func (s durableState) abortOwnProposal(self string) (durableState, error) {
 
 // commitOwnProposal decides that this node's proposal begins.
 func (s durableState) commitOwnProposal(self string, number uint64) (durableState, error) {
-	if p, ok := s.ownPendingProposal(self); !ok || p.Number != number {
+	if p, ok := s.ownPendingProposal(self); !ok || p.SequenceNumber != number {
 		return s, errors.New("this proposal was given up")
 	}
 	s.OwnProposalCommitted = true
@@ -125,7 +125,7 @@ func (s durableState) promise(p Proposal) (durableState, error) {
 	case promised == nil:
 	case promised.ProposerID != p.ProposerID:
 		return s, fmt.Errorf("it has promised to begin a cluster with %s, which %s proposes", promised, promised.ProposerID)
-	case promised.Number > p.Number:
+	case promised.SequenceNumber > p.SequenceNumber:
 		return s, errors.New("it has a later proposal of the same node")
 	}
 	s.PromisedProposal = &p
@@ -134,7 +134,7 @@ func (s durableState) promise(p Proposal) (durableState, error) {
 
 // releasePromise takes this node's promise back, because the proposer has given it up.
 func (s durableState) releasePromise(p Proposal) durableState {
-	if promised := s.PromisedProposal; promised != nil && !s.committedOrJoined() && promised.ProposerID == p.ProposerID && promised.Number == p.Number {
+	if promised := s.PromisedProposal; promised != nil && !s.committedOrJoined() && promised.ProposerID == p.ProposerID && promised.SequenceNumber == p.SequenceNumber {
 		s.PromisedProposal = nil
 	}
 	return s
@@ -154,7 +154,7 @@ func (s durableState) join(cluster string) (durableState, error) {
 // proposalStatus says what became of a proposal of this node.
 func (s durableState) proposalStatus(self string, number uint64) proposalStatus {
 	switch {
-	case s.PromisedProposal == nil || s.PromisedProposal.ProposerID != self || s.PromisedProposal.Number != number:
+	case s.PromisedProposal == nil || s.PromisedProposal.ProposerID != self || s.PromisedProposal.SequenceNumber != number:
 		return statusAborted
 	case s.OwnProposalCommitted:
 		return statusCommitted

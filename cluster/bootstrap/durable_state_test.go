@@ -11,13 +11,13 @@ func failingCall(context.Context, string, string, []byte) ([]byte, error) { retu
 
 func TestDurableStateTransitions(t *testing.T) {
 	list := []Server{{"n-a", "a:1"}, {"n-b", "b:1"}}
-	p := Proposal{ProposerID: "n-b", Number: 2, ClusterID: "c", InitialVoters: list}
+	p := Proposal{ProposerID: "n-b", SequenceNumber: 2, ClusterID: "c", InitialVoters: list}
 	bound, err := durableState{}.promise(p)
 	if err != nil {
 		t.Fatal(err)
 	}
 	earlier, later, other := p, p, p
-	earlier.Number, later.Number, other.ProposerID = 1, 3, "n-c"
+	earlier.SequenceNumber, later.SequenceNumber, other.ProposerID = 1, 3, "n-c"
 	mine, err := durableState{}.propose("n-a", "mine", list)
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestDurableStateTransitions(t *testing.T) {
 	}
 	gone, _ := mine.abortOwnProposal("n-a")
 	again, err := gone.propose("n-a", "again", list)
-	if err != nil || again.PromisedProposal.Number != 2 || again.proposalStatus("n-a", 1) != statusAborted || again.proposalStatus("n-a", 2) != statusPending {
+	if err != nil || again.PromisedProposal.SequenceNumber != 2 || again.proposalStatus("n-a", 1) != statusAborted || again.proposalStatus("n-a", 2) != statusPending {
 		t.Errorf("%+v, %v", again, err)
 	}
 }

@@ -17,7 +17,7 @@ func TestFileStoreSaveIsAtomic(t *testing.T) {
 	if r, err := f.load(); err != nil || !reflect.DeepEqual(r, durableState{}) {
 		t.Fatalf("nothing loads as %+v, %v", r, err)
 	}
-	first, err := durableState{}.promise(Proposal{ProposerID: "n-b", Number: 3, ClusterID: "c", InitialVoters: []Server{{"n-a", "a:1"}, {"n-b", "b:1"}}})
+	first, err := durableState{}.promise(Proposal{ProposerID: "n-b", SequenceNumber: 3, ClusterID: "c", InitialVoters: []Server{{"n-a", "a:1"}, {"n-b", "b:1"}}})
 	if err != nil {
 		t.Fatal(err)
 	}

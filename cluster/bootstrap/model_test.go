@@ -65,7 +65,7 @@ func runRandomFaults(t *testing.T, seed uint64) {
 		all[i] = nodeID(i)
 		w.restart(all[i], expect)
 	}
-	w.runUntil("decided", func() bool { return w.decided(all...) })
+	w.runUntil("decided", func() bool { return w.allDecided(all...) })
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if n := len(w.votersByBootstrappedCluster); n < 1 || total < 2*expect && n > 1 {

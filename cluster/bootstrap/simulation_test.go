@@ -327,8 +327,8 @@ func (si *simulation) runUntil(description string, ok func() bool) {
 	si.t.Fatalf("after an hour: not %s; begun: %v", description, si.votersByBootstrappedCluster)
 }
 
-// decided reports whether all these nodes know what to do. The caller holds mu.
-func (si *simulation) decided(ids ...string) bool {
+// allDecided reports whether all these nodes know what to do. The caller holds mu.
+func (si *simulation) allDecided(ids ...string) bool {
 	for _, id := range ids {
 		if p := si.nodes[id]; p.runResult == "" && p.clusterID == "" {
 			return false

@@ -64,7 +64,7 @@ func New(cfg Config) (*Gossip, error) {
 		backgroundJoinAddrs: make(chan string, 1), logThrottleByKey: make(map[string]logThrottleState),
 	}
 	g.metrics = newMetrics(g, cfg.Registerer)
-	if _, err := g.refreshMeta(); err != nil {
+	if _, err := g.reloadOwnMeta(); err != nil {
 		return nil, err
 	}
 	largest := *g.ownMeta.Load()
@@ -86,8 +86,8 @@ func (g *Gossip) advertisedNameAndPort() string {
 	return g.cfg.AdvertiseAddress
 }
 
-// refreshMeta asks what this node tells about itself, and reports whether that is new.
-func (g *Gossip) refreshMeta() (bool, error) {
+// reloadOwnMeta asks what this node tells about itself, and reports whether that is new.
+func (g *Gossip) reloadOwnMeta() (bool, error) {
 	meta := g.cfg.LocalMeta()
 	old := g.ownMeta.Load()
 	if old != nil && *old == meta {
@@ -109,7 +109,7 @@ func (g *Gossip) clusterID() string { return g.ownMeta.Load().ClusterID }
 func (g *Gossip) Run(ctx context.Context) error {
 	self, err := g.resolveAdvertiseAddress(ctx)
 	if err == nil {
-		_, err = g.refreshMeta()
+		_, err = g.reloadOwnMeta()
 	}
 	if err != nil {
 		if ctx.Err() != nil {
@@ -201,7 +201,7 @@ func (g *Gossip) eventLoop(ctx context.Context, s *memberlistSession) {
 
 // broadcastMeta tells the others what is new about this node.
 func (g *Gossip) broadcastMeta(ctx context.Context, s *memberlistSession) {
-	changed, err := g.refreshMeta()
+	changed, err := g.reloadOwnMeta()
 	if err != nil {
 		g.log.ErrorContext(ctx, "the others cannot be told about this node", obs.Err(err))
 		return

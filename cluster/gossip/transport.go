@@ -65,7 +65,7 @@ func (t *transport) receiveLoop() {
 			return
 		}
 		if err != nil { // of one packet, such as an answer that came to nobody
-			t.backOff()
+			t.sleepAfterError()
 			continue
 		}
 		plain, err := decryptPacket(t.cfg.PacketKeys(), buf[:n])
@@ -92,7 +92,7 @@ func (t *transport) acceptLoop() {
 			return
 		}
 		if err != nil {
-			t.backOff()
+			t.sleepAfterError()
 			continue
 		}
 		select {
@@ -104,7 +104,7 @@ func (t *transport) acceptLoop() {
 	}
 }
 
-func (t *transport) backOff() {
+func (t *transport) sleepAfterError() {
 	select {
 	case <-t.ctx.Done():
 	case <-time.After(acceptRetryDelay):

@@ -25,8 +25,8 @@ type conn struct {
 	ws        *websocket.Conn
 	netConn   net.Conn            // under ws; for its deadlines, and to close it hard
 	coalescer *coalesce.Transport // under ws, too; nil unless dialed
-	// keepOpen reports whether the connection shall stay although nothing happens on it.
-	keepOpen func() bool
+	// keepOpenWhenIdle reports whether the connection shall stay although nothing happens on it.
+	keepOpenWhenIdle func() bool
 
 	writerWake chan struct{} // capacity 1; the writer has something to do
 	// closed is closed when no more messages can be queued. readerDone is closed when the reader
@@ -60,8 +60,8 @@ type queuedMessage struct {
 func newConn(m *Mesh, node string, ws *websocket.Conn, nc net.Conn, dialed bool) *conn {
 	return &conn{
 		mesh: m, peerID: node, outbound: dialed, ws: ws, netConn: nc,
-		keepOpen:   func() bool { return true },
-		writerWake: make(chan struct{}, 1), closed: make(chan struct{}), readerDone: make(chan struct{}),
+		keepOpenWhenIdle: func() bool { return true },
+		writerWake:       make(chan struct{}, 1), closed: make(chan struct{}), readerDone: make(chan struct{}),
 		pendingCalls: make(map[uint64]*pendingCall), streamReaders: make(map[uint64]*streamReader), activeRequests: make(map[uint64]*activeRequest),
 		lastUsedAt: time.Now(),
 	}
@@ -268,7 +268,7 @@ func (c *conn) writeLoop() {
 		select {
 		case <-c.writerWake:
 		case <-tick.C:
-			if c.outbound && c.idle() && !c.keepOpen() {
+			if c.outbound && c.idle() && !c.keepOpenWhenIdle() {
 				c.close(errConnNotNeeded)
 			}
 			c.enqueueBypassingLimit(message{Kind: kindHeartbeat})

@@ -43,7 +43,7 @@ type Mesh struct {
 	startReconnectLoop func(*peer)
 	// inboundConns are the connections that other nodes made, the newest of each.
 	inboundConns map[string]*inboundConn
-	stopped      chan struct{} // closed when Run ends
+	runEnded     chan struct{} // closed when Run ends
 	runCalled    bool
 
 	// extraWindowBytes is how much the windows of all streams have beyond the first, in bytes.
@@ -56,7 +56,7 @@ func New(cfg Config) *Mesh {
 	m := &Mesh{
 		cfg: cfg, log: cfg.Log,
 		callHandlers: make(map[string]callHandler), oneWayHandlers: make(map[string]oneWayHandler), streamHandlers: make(map[string]streamHandler),
-		peers: make(map[string]*peer), inboundConns: make(map[string]*inboundConn), stopped: make(chan struct{}),
+		peers: make(map[string]*peer), inboundConns: make(map[string]*inboundConn), runEnded: make(chan struct{}),
 	}
 	m.metrics = newMetrics(cfg.Registerer, m)
 	return m
@@ -125,7 +125,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 	<-ctx.Done()
 	m.mu.Lock()
 	m.startReconnectLoop = func(*peer) {}
-	close(m.stopped)
+	close(m.runEnded)
 	m.mu.Unlock()
 	wg.Wait()
 	m.awaitHandlers(ctx)

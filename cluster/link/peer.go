@@ -177,7 +177,7 @@ func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 		p.skipBackoff()
 		select {
 		case <-attemptDone:
-		case <-m.stopped:
+		case <-m.runEnded:
 			return nil, unreachableError(node, errMeshStopped)
 		case <-ctx.Done():
 			return nil, unreachableError(node, context.Cause(ctx))
@@ -236,7 +236,7 @@ func (m *Mesh) dialAndRunConn(ctx context.Context, p *peer, e connEpoch) {
 	m.metrics.dials.WithLabelValues("connected").Inc()
 	m.metrics.connsOut.Inc()
 	defer m.metrics.connsOut.Dec()
-	c.keepOpen = p.connNeeded
+	c.keepOpenWhenIdle = p.connNeeded
 	p.currentConn.Store(c)
 	if p.isRemoved() {
 		c.closeImmediately(errConnNotNeeded)
@@ -263,15 +263,15 @@ func (p *peer) isRemoved() bool {
 
 // backoff is the pause between attempts: decorrelated jitter.
 type backoff struct {
-	min, max, last time.Duration
+	min, max, lastDelay time.Duration
 }
 
-func (b *backoff) reset() { b.last = 0 }
+func (b *backoff) reset() { b.lastDelay = 0 }
 
 // wait waits, but not longer than the least pause when somebody is in a hurry. It
 // reports false when ctx has ended.
 func (b *backoff) wait(ctx context.Context, p *peer) bool {
-	b.last = min(b.max, b.min+rand.N(max(3*b.last, b.min)))
+	b.lastDelay = min(b.max, b.min+rand.N(max(3*b.lastDelay, b.min)))
 	minTimer := time.NewTimer(b.min)
 	defer minTimer.Stop()
 	select {
@@ -279,7 +279,7 @@ func (b *backoff) wait(ctx context.Context, p *peer) bool {
 		return false
 	case <-minTimer.C:
 	}
-	rest := time.NewTimer(b.last - b.min)
+	rest := time.NewTimer(b.lastDelay - b.min)
 	defer rest.Stop()
 	select {
 	case <-ctx.Done():

@@ -60,8 +60,8 @@ func Open(dir string) (Backend, error) {
 	return log, nil
 }
 
-// Paths returns the files of the log in dir.
-func Paths(dir string) []string {
+// FilePaths returns the files of the log in dir.
+func FilePaths(dir string) []string {
 	return []string{filepath.Join(dir, FileName), filepath.Join(dir, journalFileNames[0]), filepath.Join(dir, journalFileNames[1])}
 }
 

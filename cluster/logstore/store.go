@@ -255,15 +255,15 @@ func (s *Store) LastIntactIndex(from uint64) uint64 {
 	}
 }
 
-// Checksum is what the leader puts into Extensions of a command, because the log has no
+// CommandChecksum is what the leader puts into Extensions of a command, because the log has no
 // checksums of its own: it stays with the entry on every node.
-func Checksum(data []byte) []byte {
+func CommandChecksum(data []byte) []byte {
 	return binary.BigEndian.AppendUint32(nil, crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)))
 }
 
 // checksumMatches reports whether an entry is what the leader made of it, as far as it says.
 func checksumMatches(l *raft.Log) bool {
-	return l.Type != raft.LogCommand || len(l.Extensions) == 0 || bytes.Equal(l.Extensions, Checksum(l.Data))
+	return l.Type != raft.LogCommand || len(l.Extensions) == 0 || bytes.Equal(l.Extensions, CommandChecksum(l.Data))
 }
 
 // FirstIndex implements raft.LogStore.

@@ -25,9 +25,9 @@ type killTimer interface {
 
 // inflightWrites remembers which writes to the log are under way.
 type inflightWrites struct {
-	mu         sync.Mutex
-	nextID     int
-	startTimes map[int]time.Time
+	mu          sync.Mutex
+	lastWriteID int
+	startTimes  map[int]time.Time
 }
 
 func (w *inflightWrites) begin() (end func()) {
@@ -36,8 +36,8 @@ func (w *inflightWrites) begin() (end func()) {
 	if w.startTimes == nil {
 		w.startTimes = map[int]time.Time{}
 	}
-	w.nextID++
-	id := w.nextID
+	w.lastWriteID++
+	id := w.lastWriteID
 	w.startTimes[id] = time.Now()
 	return func() {
 		w.mu.Lock()

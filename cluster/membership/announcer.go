@@ -67,7 +67,7 @@ func (an *announcer) announceIfNeeded(ctx context.Context) error {
 	}
 	// With other members, the leader decides which process is the copy: see checkDuplicateID.
 	if an.manager.cfg.Conflicts.HasOlderClone() && len(Servers(an.raft)) == 1 {
-		return cmp.Or(an.manager.stopPermanently(duplicateRemovalMarker), ErrDuplicateID)
+		return cmp.Or(an.manager.markRemovedAndStop(duplicateRemovalMarker), ErrDuplicateID)
 	}
 	reason := an.announceReason()
 	if reason == "" {
@@ -216,13 +216,13 @@ func (an *announcer) fatalJoinError(j JoinRequest, err error) error {
 	}
 	switch e.Code {
 	case codeNodeRemoved:
-		if err := an.manager.stopPermanently(j.ClusterID); err != nil {
+		if err := an.manager.markRemovedAndStop(j.ClusterID); err != nil {
 			return err
 		}
 		return ErrRemoved
 	case codeDuplicateNode:
 		// Permanent, or a restarted copy would take over with its stale log when the original is down.
-		return cmp.Or(an.manager.stopPermanently(duplicateRemovalMarker), ErrDuplicateID)
+		return cmp.Or(an.manager.markRemovedAndStop(duplicateRemovalMarker), ErrDuplicateID)
 	case codeSchemaTooNew:
 		if j.NeverJoined {
 			return errors.New(errorWithHint(err))
@@ -242,9 +242,9 @@ func errorWithHint(err error) string {
 // shouldLog reports whether it is time to log something.
 func (an *announcer) shouldLog(msg string) bool {
 	const repeatInterval = 30 * time.Second
-	if an.lastLogged.message == msg && time.Since(an.lastLogged.at) < repeatInterval {
+	if an.lastLogged.message == msg && time.Since(an.lastLogged.loggedAt) < repeatInterval {
 		return false
 	}
-	an.lastLogged = loggedMessage{message: msg, at: time.Now()}
+	an.lastLogged = loggedMessage{message: msg, loggedAt: time.Now()}
 	return true
 }

@@ -138,7 +138,7 @@ func (m *Manager) joinPendingReason(r *raft.Raft, c *peerHealth, s api.Server) s
 			healthy++
 		case i < 0 || !followers[i].Alive:
 			problem = fmt.Sprintf("voter %s is not responding, so the cluster cannot tolerate another failure; start it, or run `orrery cluster remove %s` if this node replaces it", v.ID, v.ID)
-		case followers[i].Report.LastLogIndex < changed:
+		case followers[i].LastReport.LastLogIndex < changed:
 			problem = cmp.Or(problem, fmt.Sprintf("voter %s has not received the membership change yet", v.ID))
 		default:
 			healthy++
@@ -202,7 +202,7 @@ func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, c *peerHeal
 		}
 		taken := other.ID == m.cfg.ID && m.cfg.Address == s.Address
 		for _, f := range c.followers(0) {
-			taken = taken || f.ID == other.ID && f.Alive && f.Report.Address == s.Address
+			taken = taken || f.ID == other.ID && f.Alive && f.LastReport.Address == s.Address
 		}
 		if taken {
 			return job.Errorf(job.Conflict, "address_taken", "nodes %s and %s both say that they are reached at %s", other.ID, s.ID, s.Address).

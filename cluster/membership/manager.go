@@ -189,7 +189,7 @@ func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
 
 // selfMember is this node as a member.
 func (m *Manager) selfMember(s api.Server, isLeader bool) api.Member {
-	f := Follower{Server: s, Report: m.localStatusReport(), LastContact: time.Now(), Alive: true}
+	f := Follower{Server: s, LastReport: m.localStatusReport(), LastContact: time.Now(), Alive: true}
 	member := f.toMember()
 	member.Leader = isLeader
 	return member
@@ -197,9 +197,9 @@ func (m *Manager) selfMember(s api.Server, isLeader bool) api.Member {
 
 func (f *Follower) toMember() api.Member {
 	m := api.Member{
-		Server: f.Server, HTTP: f.Report.HTTPAddress, Version: f.Report.Version, Alive: f.Alive, LastContact: f.LastContact,
-		Applied: f.Report.AppliedIndex, Lag: f.LagEntries, Installing: f.Report.SnapshotProgress, Draining: f.Report.Draining, DiskProblem: f.Report.DiskProblem,
-		Divergence: f.Report.DivergenceAlarm, Stuck: f.Report.StallCause, Conflicts: f.Report.Conflicts, Memory: f.Report.Memory, State: f.state(),
+		Server: f.Server, HTTP: f.LastReport.HTTPAddress, Version: f.LastReport.Version, Alive: f.Alive, LastContact: f.LastContact,
+		Applied: f.LastReport.AppliedIndex, Lag: f.LagEntries, Installing: f.LastReport.SnapshotProgress, Draining: f.LastReport.Draining, DiskProblem: f.LastReport.DiskProblem,
+		Divergence: f.LastReport.DivergenceAlarm, Stuck: f.LastReport.StallCause, Conflicts: f.LastReport.Conflicts, Memory: f.LastReport.Memory, State: f.state(),
 	}
 	m.Address = KnownAddress(m.Server)
 	return m
@@ -212,21 +212,21 @@ const firstContactGrace = 30 * time.Second
 // state is how the server stands.
 func (f *Follower) state() api.MemberState {
 	switch {
-	case f.Report.Stopping && f.Alive:
+	case f.LastReport.Stopping && f.Alive:
 		return api.MemberStopping
-	case f.Report.Stopping:
+	case f.LastReport.Stopping:
 		return api.MemberStopped
 	case !f.Alive && f.LastContact.IsZero() && !f.Voter && time.Since(f.FirstPolledAt) < firstContactGrace:
 		return api.MemberJoining
 	case !f.Alive:
 		return api.MemberSilent
-	case f.Report.SnapshotProgress != nil:
+	case f.LastReport.SnapshotProgress != nil:
 		return api.MemberInstalling
-	case f.Report.RestoringBackup:
+	case f.LastReport.RestoringBackup:
 		return api.MemberRestoring
-	case f.Report.DiskProblem != "", f.Report.DivergenceAlarm != "", f.Report.StallCause != "", len(f.Report.Conflicts) > 0:
+	case f.LastReport.DiskProblem != "", f.LastReport.DivergenceAlarm != "", f.LastReport.StallCause != "", len(f.LastReport.Conflicts) > 0:
 		return api.MemberTroubled
-	case f.Report.Draining:
+	case f.LastReport.Draining:
 		return api.MemberDraining
 	case !f.Voter:
 		return api.MemberJoining

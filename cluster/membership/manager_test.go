@@ -20,13 +20,13 @@ func TestMemberState(t *testing.T) {
 		"added long ago and never heard of":       {Follower{FirstPolledAt: now.Add(-time.Hour)}, api.MemberSilent},
 		"joining, and silent since":               {Follower{FirstPolledAt: now, LastContact: now.Add(-time.Hour)}, api.MemberSilent},
 		"a voter not heard of":                    {Follower{Server: voter, FirstPolledAt: now}, api.MemberSilent},
-		"receiving":                               {Follower{Alive: true, LastContact: now, Report: StatusReport{SnapshotProgress: &api.SnapshotProgress{}}}, api.MemberInstalling},
-		"receiving when last heard of":            {Follower{LastContact: now, Report: StatusReport{SnapshotProgress: &api.SnapshotProgress{}}}, api.MemberSilent},
-		"restoring":                               {Follower{Server: voter, Alive: true, LastContact: now, Report: StatusReport{RestoringBackup: true}}, api.MemberRestoring},
-		"in trouble":                              {Follower{Server: voter, Alive: true, LastContact: now, Report: StatusReport{DiskProblem: "full", Draining: true}}, api.MemberTroubled},
-		"draining":                                {Follower{Server: voter, Alive: true, LastContact: now, Report: StatusReport{Draining: true}}, api.MemberDraining},
-		"stopping, which comes before all":        {Follower{Alive: true, LastContact: now, Report: StatusReport{Stopping: true, Draining: true}}, api.MemberStopping},
-		"stopped, which isn't the same as silent": {Follower{LastContact: now, Report: StatusReport{Stopping: true}}, api.MemberStopped},
+		"receiving":                               {Follower{Alive: true, LastContact: now, LastReport: StatusReport{SnapshotProgress: &api.SnapshotProgress{}}}, api.MemberInstalling},
+		"receiving when last heard of":            {Follower{LastContact: now, LastReport: StatusReport{SnapshotProgress: &api.SnapshotProgress{}}}, api.MemberSilent},
+		"restoring":                               {Follower{Server: voter, Alive: true, LastContact: now, LastReport: StatusReport{RestoringBackup: true}}, api.MemberRestoring},
+		"in trouble":                              {Follower{Server: voter, Alive: true, LastContact: now, LastReport: StatusReport{DiskProblem: "full", Draining: true}}, api.MemberTroubled},
+		"draining":                                {Follower{Server: voter, Alive: true, LastContact: now, LastReport: StatusReport{Draining: true}}, api.MemberDraining},
+		"stopping, which comes before all":        {Follower{Alive: true, LastContact: now, LastReport: StatusReport{Stopping: true, Draining: true}}, api.MemberStopping},
+		"stopped, which isn't the same as silent": {Follower{LastContact: now, LastReport: StatusReport{Stopping: true}}, api.MemberStopped},
 	} {
 		if got := test.is.toMember().State; got != test.want {
 			t.Errorf("%s: %s, want %s", name, got, test.want)

@@ -30,8 +30,8 @@ const (
 // Follower is another server as the leader saw it at most a moment ago.
 type Follower struct {
 	api.Server
-	// Report is its newest answer and LastContact when that came; zero: not in this term.
-	Report      StatusReport
+	// LastReport is its newest answer and LastContact when that came; zero: not in this term.
+	LastReport  StatusReport
 	LastContact time.Time
 	// FirstPolledAt is when the leader began to ask it.
 	FirstPolledAt time.Time
@@ -97,7 +97,7 @@ func (h *peerHealth) followers(applied uint64) []Follower {
 }
 
 func (s *peerState) toFollower(applied uint64) Follower {
-	f := Follower{Server: s.Server, Report: s.lastReport, LastContact: s.lastContact, FirstPolledAt: s.firstPolled, AppliedEntriesPerSecond: s.appliedEntriesPerSecond, Alive: s.alive()}
+	f := Follower{Server: s.Server, LastReport: s.lastReport, LastContact: s.lastContact, FirstPolledAt: s.firstPolled, AppliedEntriesPerSecond: s.appliedEntriesPerSecond, Alive: s.alive()}
 	if applied > s.lastReport.AppliedIndex {
 		f.LagEntries = applied - s.lastReport.AppliedIndex
 	}

@@ -64,8 +64,8 @@ type reconciler struct {
 
 // loggedMessage is the last line about a node, so that the log does not repeat itself.
 type loggedMessage struct {
-	message string
-	at      time.Time
+	message  string
+	loggedAt time.Time
 }
 
 // reconcile promotes, cleans up and migrates until ctx ends.
@@ -113,10 +113,10 @@ func (r *reconciler) warn(ctx context.Context, msg, id string, err error) {
 // shouldLog reports whether it is time to log something of a node.
 func (r *reconciler) shouldLog(id, msg string) bool {
 	last := r.lastLoggedByNode[id]
-	if since := time.Since(last.at); since < reconcilerLogInterval || last.message == msg && since < time.Minute {
+	if since := time.Since(last.loggedAt); since < reconcilerLogInterval || last.message == msg && since < time.Minute {
 		return false
 	}
-	r.lastLoggedByNode[id] = loggedMessage{message: msg, at: time.Now()}
+	r.lastLoggedByNode[id] = loggedMessage{message: msg, loggedAt: time.Now()}
 	return true
 }
 
@@ -151,7 +151,7 @@ func (r *reconciler) promoteCaughtUpNonVoter(ctx context.Context) {
 		reason := r.health.promotionBlocker(s.ID, n.cfg.ID, n.cfg.Machine.SchemaVersion())
 		if reason != "" {
 			if _, known := r.lastLoggedByNode[s.ID]; !known {
-				r.lastLoggedByNode[s.ID] = loggedMessage{at: time.Now()} // most need only a moment
+				r.lastLoggedByNode[s.ID] = loggedMessage{loggedAt: time.Now()} // most need only a moment
 			} else if r.shouldLog(s.ID, reason) {
 				n.log.InfoContext(ctx, "a node catches up and has no vote yet", obs.Member(s.ID), obs.Reason(reason))
 			}
@@ -288,13 +288,13 @@ func (r *reconciler) migrateSchema(ctx context.Context) {
 				n.log.InfoContext(ctx, "the newer schema waits for a node that does not answer", obs.Member(f.ID))
 			}
 			return
-		case f.Report.MaxSchemaVersion <= have:
+		case f.LastReport.MaxSchemaVersion <= have:
 			if r.shouldLog("schema", f.ID) {
 				n.log.InfoContext(ctx, "the newer schema waits for a node with an older version", obs.Member(f.ID))
 			}
 			return
 		}
-		to = min(to, f.Report.MaxSchemaVersion)
+		to = min(to, f.LastReport.MaxSchemaVersion)
 	}
 	if err := n.node.MigrateSchema(ctx, to); err != nil {
 		r.warn(ctx, "the schema could not be brought to a newer version", n.cfg.ID, err)

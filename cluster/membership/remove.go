@@ -142,11 +142,11 @@ func (m *Manager) handleRemovalNotice(clusterID string) error {
 	if localCluster := m.cfg.Machine.ClusterID(); localCluster != "" && localCluster != clusterID {
 		return job.Errorf(job.Conflict, codeForeignCluster, "node %s belongs to cluster %s", m.cfg.ID, localCluster)
 	}
-	return m.stopPermanently(clusterID)
+	return m.markRemovedAndStop(clusterID)
 }
 
-// stopPermanently stops this node permanently. mark is the ID of the cluster that removed it, or duplicateRemovalMarker.
-func (m *Manager) stopPermanently(mark string) error {
+// markRemovedAndStop stops this node permanently. mark is the ID of the cluster that removed it, or duplicateRemovalMarker.
+func (m *Manager) markRemovedAndStop(mark string) error {
 	if err := m.cfg.LogStore.Set(logstore.KeyRemovedFromCluster, []byte(mark)); err != nil {
 		return fmt.Errorf("record that this node was removed: %w", err)
 	}

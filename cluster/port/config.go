@@ -22,10 +22,10 @@ type Config struct {
 	// Listen is where to listen, TCP and UDP, as host:port. No host means all
 	// addresses of the machine, port 0 any that is free for both. Required.
 	Listen string
-	// Advertise is how other nodes reach this one, as host:port or host; without a
+	// AdvertiseAddress is how other nodes reach this one, as host:port or host; without a
 	// port it is that of Listen. Empty means the host of Listen or, when that means all
 	// addresses, the private address of the machine.
-	Advertise string
+	AdvertiseAddress string
 	// NodeID is the id of this node. Required.
 	NodeID string
 	// Version of the program; the other side may see it.

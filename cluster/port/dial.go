@@ -41,11 +41,11 @@ type DialError struct {
 	Addr string
 	// Kind is one of this package's errors, Err the cause if there is another one.
 	Kind, Err error
-	text      string
+	message   string
 }
 
 // Error implements error.
-func (e *DialError) Error() string { return e.text }
+func (e *DialError) Error() string { return e.message }
 
 // Unwrap returns the kind and the cause.
 func (e *DialError) Unwrap() []error {
@@ -56,7 +56,7 @@ func (e *DialError) Unwrap() []error {
 }
 
 func dialError(addr string, kind, cause error, format string, args ...any) error {
-	return &DialError{Addr: addr, Kind: kind, Err: cause, text: fmt.Sprintf(format, args...)}
+	return &DialError{Addr: addr, Kind: kind, Err: cause, message: fmt.Sprintf(format, args...)}
 }
 
 // Dial connects to the node at addr, to speak a protocol. wantNode is the id it must

@@ -46,7 +46,7 @@ func Listen(cfg Config) (*Port, error) {
 		return nil, fmt.Errorf("the cluster port can't listen on %s: %w", cfg.Listen, err)
 	}
 	bound, _ := p.tcpListener.Addr().(*net.TCPAddr)
-	if p.advertisedAddress, err = advertiseAddress(cfg.Listen, cfg.Advertise, bound); err != nil {
+	if p.advertisedAddress, err = advertiseAddress(cfg.Listen, cfg.AdvertiseAddress, bound); err != nil {
 		return nil, errors.Join(err, p.tcpListener.Close(), p.udpConn.Close())
 	}
 	protocols := []string{ProtoRaft, ProtoLink, ProtoGossip}

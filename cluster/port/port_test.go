@@ -440,7 +440,7 @@ func TestListen_errors(t *testing.T) {
 		"no listen":           {NodeID: "n2", Keyring: ring},
 		"no node":             {Listen: "127.0.0.1:0", Keyring: ring},
 		"no ring":             {Listen: "127.0.0.1:0", NodeID: "n2"},
-		"advertises nothing":  {Listen: "127.0.0.1:0", Advertise: "0.0.0.0", NodeID: "n2", Keyring: ring},
+		"advertises nothing":  {Listen: "127.0.0.1:0", AdvertiseAddress: "0.0.0.0", NodeID: "n2", Keyring: ring},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if p, err := Listen(cfg); err == nil {

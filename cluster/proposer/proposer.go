@@ -73,10 +73,10 @@ type Proposer struct {
 	backgroundBudget *memory.Pool
 	backgroundLock   chan struct{}
 
-	callPool    sync.Pool
-	freeEntries chan *inflightEntry // capacity maxInflightEntries+1: one being filled, the others in flight
-	inflight    chan *inflightEntry // capacity maxInflightEntries, in the order of the log
-	encodeBuf   []byte
+	callPool          sync.Pool
+	freeEntries       chan *inflightEntry // capacity maxInflightEntries+1: one being filled, the others in flight
+	entriesToComplete chan *inflightEntry // capacity maxInflightEntries, in the order of the log
+	encodeBuf         []byte
 
 	mu                sync.Mutex
 	unansweredEntries map[*inflightEntry]struct{}
@@ -89,7 +89,7 @@ func New(cfg Config) *Proposer {
 		queue:             newCallQueue(cfg),
 		metrics:           newMetrics(cfg.Registerer),
 		freeEntries:       make(chan *inflightEntry, maxInflightEntries+1),
-		inflight:          make(chan *inflightEntry, maxInflightEntries),
+		entriesToComplete: make(chan *inflightEntry, maxInflightEntries),
 		unansweredEntries: map[*inflightEntry]struct{}{},
 
 		backgroundBudget: memory.NewPool("background", maxInflightEntries*fullEntryWeight),
@@ -202,7 +202,7 @@ func validatedSize(items []command.Item) (int, error) {
 
 // proposeLoop fills and proposes entries until the queue has ended.
 func (p *Proposer) proposeLoop() {
-	defer close(p.inflight)
+	defer close(p.entriesToComplete)
 	for {
 		e := <-p.freeEntries
 		if !p.queue.nextEntry(e) {
@@ -221,7 +221,7 @@ func (p *Proposer) proposeLoop() {
 		p.unansweredEntries[e] = struct{}{}
 		p.mu.Unlock()
 		e.future = p.cfg.ApplyToRaft(data)
-		p.inflight <- e
+		p.entriesToComplete <- e
 	}
 }
 
@@ -241,7 +241,7 @@ func (p *Proposer) encode(items []command.Item) ([]byte, error) {
 
 // completeLoop delivers the results of entries in log order, until proposeLoop has returned.
 func (p *Proposer) completeLoop() {
-	for e := range p.inflight {
+	for e := range p.entriesToComplete {
 		results, err := AwaitApply(e.future)
 		if err == nil && len(results) != len(e.items) {
 			err = fmt.Errorf("the state machine gave %d results for %d commands", len(results), len(e.items))

@@ -88,7 +88,7 @@ type callQueue struct {
 	workAvailable                *sync.Cond    // the proposer waits here
 	spaceAvailable               chan struct{} // callers wait for room here; nil while none does
 	calls                        []*proposeCall
-	head                         int // first of calls that is waiting
+	firstWaitingIndex            int // first of calls that is waiting
 	queuedItemCount, queuedBytes int
 	totalItemsEverQueued         uint64
 	inflightEntryCount           int // entries proposed and not answered
@@ -196,8 +196,8 @@ func (q *callQueue) yieldToCallers() {
 
 // fillEntry moves as many waiting items into e as one entry may hold.
 func (q *callQueue) fillEntry(e *inflightEntry) {
-	for q.head < len(q.calls) && len(e.items) < q.maxEntryItems {
-		c := q.calls[q.head]
+	for q.firstWaitingIndex < len(q.calls) && len(e.items) < q.maxEntryItems {
+		c := q.calls[q.firstWaitingIndex]
 		small := c.nextItemIndex == 0 && len(c.items) <= q.maxEntryItems && c.encodedBytesBound <= q.maxEntryBytes && len(c.spans) == 1
 		if !q.fitsInEntry(e, c, small) {
 			return
@@ -269,10 +269,10 @@ func (q *callQueue) dropRemainingItems(c *proposeCall) {
 }
 
 func (q *callQueue) pop() {
-	q.calls[q.head] = nil
-	q.head++
-	if q.head == len(q.calls) {
-		q.calls, q.head = q.calls[:0], 0
+	q.calls[q.firstWaitingIndex] = nil
+	q.firstWaitingIndex++
+	if q.firstWaitingIndex == len(q.calls) {
+		q.calls, q.firstWaitingIndex = q.calls[:0], 0
 	}
 }
 
@@ -341,8 +341,8 @@ func (q *callQueue) close(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closeErr = err
-	for q.head < len(q.calls) {
-		c := q.calls[q.head]
+	for q.firstWaitingIndex < len(q.calls) {
+		c := q.calls[q.firstWaitingIndex]
 		q.queuedItemCount -= len(c.items) - c.nextItemIndex
 		q.queuedBytes -= c.encodedBytesBound
 		q.pop()

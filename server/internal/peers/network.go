@@ -102,7 +102,7 @@ func (n *Network) open() (err error) {
 	id := n.id
 	if n.port, err = port.Listen(port.Config{
 		Listen:               cfg.Listen,
-		Advertise:            cfg.Advertise,
+		AdvertiseAddress:     cfg.Advertise,
 		NodeID:               id,
 		Version:              cfg.Version,
 		ClusterID:            n.clusterID,
