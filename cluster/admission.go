@@ -60,8 +60,8 @@ const (
 	maxLogSamples = 2400
 )
 
-// admissionControl decides whether new jobs are taken. Its own goroutine uses it; throttling may
-// be read by anybody.
+// admissionControl decides whether the leader accepts new jobs. Its atomic fields are safe for
+// concurrent use; the others belong to runAdmissionChecks.
 type admissionControl struct {
 	nodeDeps
 	throttlingNewJobs atomic.Bool
