@@ -74,7 +74,8 @@ type Config struct {
 	// TempDir holds request bodies that are too large for memory. It should be on the same disk as the
 	// data directory, and may be emptied at startup. Empty means the system default.
 	TempDir string
-	// DiskReserve returns the disk reserve in bytes; see backupfile.SpaceNeeded. Nil means none.
+	// DiskReserveBytes returns the disk space that must remain free; see backupfile.SpaceNeeded. Nil means
+	// none.
 	DiskReserve func() int64
 	// DiskLow reports whether disk space is low. Nil means never.
 	DiskLow func() bool

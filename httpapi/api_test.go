@@ -31,11 +31,11 @@ type testNode struct {
 
 	mu            sync.Mutex
 	index         uint64
-	proposedItems int // items proposed
+	proposedItems int
 	// proposalsByActor are how many of them were proposed on whose behalf.
 	proposalsByActor map[string]int
 	proposeErr       error
-	// failCountdown is how many calls of Propose go well before err is given.
+	// successesBeforeFailure is how many calls of Propose succeed before proposeErr is returned.
 	failCountdown  int
 	status         cluster.Status
 	readIndexCalls int
@@ -172,7 +172,7 @@ func newTestAPI(t testing.TB, change ...func(*Config)) *testAPI {
 	return newTestAPIWithMachine(t, fsm.Config{}, change...)
 }
 
-// newTestAPIWithMachine is setup with a state machine of its own kind.
+// newTestAPIWithMachine is newTestAPI with a custom state machine configuration.
 func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config)) *testAPI {
 	t.Helper()
 	conf.Dir = t.TempDir()

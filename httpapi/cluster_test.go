@@ -24,14 +24,14 @@ type testCluster struct {
 	mu    sync.Mutex
 	calls []string
 	err   error
-	// backupContent is what Backup gives; restored what Restore got.
+	// backupContent is what Backup returns, and restoredContent is what Restore received.
 	backupContent   []byte
 	restoredContent []byte
 	restoreOptions  cluster.RestoreOptions
 	restorePath     string
 	// onRestore is called by Restore; nil does nothing.
 	onRestore func(ctx context.Context)
-	// backupFunc replaces Backup; nil gives content.
+	// backupFunc replaces Backup. If it is nil, Backup returns backupContent.
 	backupFunc func() (*os.File, error)
 }
 

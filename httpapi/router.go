@@ -139,7 +139,7 @@ func (a *API) unmatchedRouteError(w *rest.Response, r *http.Request) error {
 // suggestRoute returns the route that a mistyped path probably meant, or "".
 func (a *API) suggestRoute(path string) string {
 	path = "/" + strings.Trim(path, "/")
-	var known, sameDepth []string // alike have as many parts
+	var known, sameDepth []string // sameDepth has as many segments as path
 	for i := range a.routes {
 		candidate := rest.FillPathParams(a.routes[i].Path, path)
 		known = append(known, candidate)

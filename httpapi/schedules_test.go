@@ -151,8 +151,8 @@ func TestPutScheduleStartsTicksFromNow(t *testing.T) {
 
 func now() job.Time { return job.TimeOf(time.Now()) }
 
-// racingNode lets somebody else be faster: before each proposal of a schedule's
-// definition it proposes what race says.
+// racingNode simulates a concurrent writer: before each proposal of a schedule definition, it proposes the
+// result of competingCommand.
 type racingNode struct {
 	*testNode
 	competingCommand func(try int) command.Command

@@ -41,7 +41,7 @@ type Site struct {
 type asset struct {
 	contentType  string
 	uncompressed []byte
-	// gzipped returns plain compressed, which is done when the file is first asked for.
+	// gzipped returns the gzip-compressed content, which is computed on first use.
 	gzipped func() []byte
 	etag    string
 }

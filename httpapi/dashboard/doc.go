@@ -53,7 +53,7 @@
 //
 //   - Do not poll for anything that GET /v1/changes reports. List the page's subjects in the watch option instead.
 //   - Load only what is visible.
-//   - Pass user text to templates as values, so that it is never parsed as markup. The content security policy (Policy)
+//   - Pass user text to templates as values, so that it is never parsed as markup. The content security policy
 //     forbids inline scripts and assigning strings as HTML.
 //   - Use logical CSS properties (inline-start), so that pages work right to left.
 //   - Set wide: true on columns that small screens can omit.

@@ -17,12 +17,12 @@ import (
 // measures both ends of a job.
 type agentPool struct {
 	bench *benchmark
-	// connectedCount counts agents that a node has taken, lost the connections that ended
-	// before they should have.
+	// connectedCount counts the agents that a node has accepted. lostConnections counts the connections that
+	// ended unexpectedly.
 	connectedCount, lostConnections atomic.Int64
 	closing                         atomic.Bool
 	mu                              sync.Mutex
-	firstErr                        error // of the first that was lost
+	firstErr                        error
 
 	cancel     context.CancelFunc
 	wg         sync.WaitGroup

@@ -40,9 +40,9 @@ type benchmark struct {
 	tlsConfig *tls.Config
 	// agents are those that are connected; nil when none are.
 	agents *agentPool
-	// cpu is what this process used between the marks.
+	// The CPU time of this process at the start and end of the measured interval.
 	cpuAtStart, cpuAtEnd time.Duration
-	callConns            []*client.CallConn // that callers share
+	callConns            []*client.CallConn
 	idleAgentCost        *IdleAgentCost
 	initialState         clusterState
 	stage                atomic.Pointer[stage]
@@ -257,7 +257,7 @@ func (b *benchmark) setStage(name string, of time.Duration, done func() int64) {
 	b.stage.Store(&stage{name: name, start: b.elapsed(), duration: of, completedCount: done})
 }
 
-// reportProgress calls Config.Progress until ctx ends.
+// reportProgress calls Config.OnProgress until ctx ends.
 func (b *benchmark) reportProgress(ctx context.Context) {
 	if b.cfg.OnProgress == nil {
 		return

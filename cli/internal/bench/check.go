@@ -92,7 +92,7 @@ func (b *benchmark) countDeletedJobs(ctx context.Context) (n int64) {
 	return n
 }
 
-// cleanupAgentCount are the agents that execute what is left.
+// The size of the agent pool that drains the queue after a benchmark.
 const (
 	cleanupAgentCount = 4
 	cleanupSlots      = 1000

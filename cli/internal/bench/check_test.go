@@ -54,7 +54,7 @@ type scriptedNode struct {
 	// the last for ever.
 	deletedCounts        []int
 	mu                   sync.Mutex
-	requestsWithoutToken atomic.Int64 // requests without the token
+	requestsWithoutToken atomic.Int64
 }
 
 func (n *scriptedNode) start(t *testing.T) string {

@@ -42,28 +42,27 @@ type Config struct {
 	Addrs []string
 	// Token is sent as a bearer token; empty sends none.
 	Token string
-	// CAFile, Pins and Insecure are as in client.Config.
+	// CAFile, TLSPins and Insecure correspond to the TLS options of client.Config.
 	CAFile   string
 	Pins     []string
 	Insecure bool
 
-	// Connections submit at the same time. For IdleAgents it is how many agents
-	// connect at the same time.
+	// Connections is the number of concurrent submitters. For ModeIdleAgents, it is the number of agents that
+	// connect concurrently.
 	Connections int
 	// BatchSize is how many jobs one request submits; 1 uses the request for one job.
 	BatchSize int
 	// PayloadBytes is the size of a job's payload, in bytes of JSON.
 	PayloadBytes int
-	// Duration is how long is measured, Warmup for how long there is load before
-	// that; less than zero means none. With Jobs the end comes with the last job,
-	// and there is no warm-up.
+	// Duration is the length of the measured interval, and Warmup the length of the load before it. A negative
+	// Warmup means none. With TotalJobs, the interval ends with the last job and there is no warm-up.
 	Duration, Warmup time.Duration
 	// Rate is how many jobs per second are due, in an open loop; zero means a closed
 	// loop.
 	Rate float64
 	// Jobs is how many are submitted in all; zero leaves that to Duration.
 	Jobs int64
-	// Agents is how many connect, Slots how many jobs each runs at once.
+	// AgentCount is the number of agents, and SlotsPerAgent the number of jobs that each runs concurrently.
 	Agents, Slots int
 	// CallAllAgents has each call answered by all agents instead of one.
 	CallAllAgents bool
@@ -77,7 +76,7 @@ type Config struct {
 	// until the measurement is surely over.
 	Retention time.Duration
 	// KeepJobs leaves what was made, as it is: waiting jobs wait on, and ended ones are
-	// kept as long as the cluster keeps them, unless Retention says otherwise.
+	// kept as long as the cluster keeps them, unless JobRetention says otherwise.
 	KeepJobs bool
 
 	// OnProgress, when set, is called about once per second.

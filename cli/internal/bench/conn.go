@@ -50,7 +50,7 @@ type conn struct {
 	body   []byte
 }
 
-// response is the answer to a request. Body is valid until the next one.
+// response is the answer to a request. Its body is valid until the next one.
 type response struct {
 	status     int
 	retryAfter time.Duration

@@ -15,8 +15,8 @@ type counters struct {
 	measuredRequests, measuredAcked, measuredRecorded atomic.Int64
 	// repeatedAttempts counts handler calls for attempts after a job's first.
 	repeatedAttempts atomic.Int64
-	// recordedResults and rejectedResults count results by their acknowledgment. dropped counts results that
-	// the cluster told an agent to discard; they were recorded too, unless the job runs again.
+	// recordedResults and rejectedResults count results by their acknowledgment. droppedResults counts results
+	// that the cluster told an agent to discard; they were recorded too, unless the job runs again.
 	recordedResults, rejectedResults, droppedResults atomic.Int64
 	lateRequests, unsentRequests, throttledRequests  atomic.Int64
 	// lastResultTime is the time of the latest result on the benchmark's clock.
@@ -61,7 +61,7 @@ func (c *counters) errorCounts() (kinds map[string]ErrorCount, total int64) {
 // began. Both ends are zero until it has begun.
 type timeRange struct{ start, end atomic.Int64 }
 
-// set makes [begin, end) the measured time.
+// set makes [start, end) the measured time.
 func (r *timeRange) set(start, end time.Duration) {
 	r.end.Store(int64(end))
 	r.start.Store(int64(start))

@@ -6,7 +6,7 @@
 //
 //   - In a closed loop, each connection sends a request when the previous one is answered. This
 //     finds the maximum throughput, but hides queueing delay.
-//   - In an open loop (Config.Rate), requests are due at fixed times. Latency is measured from the
+//   - In an open loop (Config.OpenLoopJobsPerSecond), requests are due at fixed times. Latency is measured from the
 //     due time even if the request was sent late, so an overloaded cluster shows growing
 //     latencies.
 //

@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
-// generateLoad submits until the measured time is over, cfg.Jobs are submitted, or ctx
+// generateLoad submits until the measured time is over, cfg.TotalJobs are submitted, or ctx
 // ends. What is on its way then is waited for. The error is why the cluster can't
 // be loaded.
 func (b *benchmark) generateLoad(ctx context.Context) error {

@@ -39,7 +39,7 @@ func newPacer(rate float64, batch int, now func() time.Duration, sleep func(time
 	}
 }
 
-// run gives out all tickets of [begin, end), and closes the channel. It returns
+// run gives out all tickets of [start, end), and closes the channel. It returns
 // early when ctx ends.
 func (p *pacer) run(ctx context.Context, start, end time.Duration) {
 	defer close(p.tickets)

@@ -27,21 +27,21 @@ type Report struct {
 	InFlight      int     `json:"in_flight,omitempty"`
 	WarmupSeconds float64 `json:"warmup_s"`
 
-	// Seconds is how long was measured, Jobs what was acknowledged, or recorded when
-	// agents took part, in that time, and Rate one through the other.
+	// MeasuredSeconds is the length of the measured interval. MeasuredJobs counts the jobs acknowledged in it
+	// or, if agents took part, the results recorded. JobsPerSecond is their ratio.
 	Seconds  float64 `json:"seconds"`
 	Jobs     int64   `json:"jobs"`
 	Rate     float64 `json:"jobs_per_second"`
 	Requests int64   `json:"requests"`
 
 	Latency []LatencySummary `json:"latency,omitempty"`
-	// LateRequests requests of an open loop were sent more than 10 ms after their time; Unsent
-	// were due and not sent when the time was over.
+	// In an open loop, LateRequests were sent more than 10 ms after they were due, and UnsentRequests were due
+	// but not sent when the interval ended.
 	LateRequests   int64 `json:"late,omitempty"`
 	UnsentRequests int64 `json:"unsent,omitempty"`
 
-	// ThrottledRequests counts answers 429, which were honoured. Errors counts everything that
-	// went wrong, by kind, those included; each was tried again.
+	// ThrottledRequests counts 429 responses. ErrorsByKind counts all failed requests, including those; each
+	// was retried.
 	ThrottledRequests int64                 `json:"throttled"`
 	Errors            map[string]ErrorCount `json:"errors"`
 
@@ -60,8 +60,8 @@ type NodeUsage struct {
 	Leader bool   `json:"leader"`
 	// CPUs is how many processors it kept busy in the measured time.
 	CPUs float64 `json:"cpus"`
-	// Before is from before the load, After from the end of the measured time, and
-	// MaxRSS the largest seen.
+	// StartSample and EndSample were taken at the start and end of the measured interval. MaxRSS is the peak
+	// resident memory in bytes.
 	Before Sample `json:"before"`
 	After  Sample `json:"after"`
 	MaxRSS int64  `json:"max_rss_bytes"`
@@ -71,23 +71,22 @@ type NodeUsage struct {
 
 // CountCheck compares what was counted here with what the cluster has.
 type CountCheck struct {
-	// Acked jobs were acknowledged; Unknown may have been recorded without an answer.
+	// AckedJobs were acknowledged. UnknownOutcomeJobs got no response and may have been recorded.
 	Acked    int64 `json:"acked"`
 	Unknown  int64 `json:"unknown"`
 	Rejected int64 `json:"refused"`
-	// Recorded are results that the agents were told to be recorded, RejectedResults those
-	// that came too late, Repeated handlers that were called for a job once more. Dropped
-	// are results that the agents were told to forget, because the cluster has them: the
-	// answer was lost or overtaken.
+	// RecordedResults were acknowledged to the agents, and RejectedResults arrived too late. RepeatedAttempts
+	// counts handler calls after a job's first attempt. DroppedResults are results that the agents were told
+	// to discard because the cluster already had them.
 	Recorded         int64 `json:"recorded"`
 	RejectedResults  int64 `json:"not_accepted"`
 	RepeatedAttempts int64 `json:"repeated"`
 	DroppedResults   int64 `json:"untold"`
-	// ServerCounts is what the queue holds, by state; Deleted how many jobs the cluster
-	// deleted meanwhile at the end of their retention.
+	// ServerJobsByState holds the cluster's counts for the queue. JobsDeletedByRetention counts the jobs that
+	// it deleted during the benchmark.
 	ServerCounts map[job.State]int64 `json:"server"`
 	Deleted      int64               `json:"deleted"`
-	// Consistent is true when the two fit; Problem says what doesn't.
+	// Consistent is true if the counts agree. Otherwise MismatchDescription explains the difference.
 	Consistent bool   `json:"agrees"`
 	Problem    string `json:"problem,omitempty"`
 }
@@ -98,9 +97,8 @@ type IdleAgentCost struct {
 	// ConnectSeconds is how long it took until all were connected.
 	ConnectSeconds float64 `json:"connect_s"`
 	ConnectRate    float64 `json:"connects_per_second"`
-	// BytesPerAgent is what the resident memory of all nodes grew by, for each agent;
-	// HeapPerAgent the same of the Go heap, which is what is needed if the collector
-	// left no room above it.
+	// RSSBytesPerAgent and HeapBytesPerAgent are the growth of the resident memory and the Go heap of all
+	// nodes, divided by the number of agents.
 	BytesPerAgent float64 `json:"bytes_per_agent"`
 	HeapPerAgent  float64 `json:"heap_bytes_per_agent"`
 	// CPUs is how many processors the nodes kept busy while the agents were held.
@@ -108,8 +106,8 @@ type IdleAgentCost struct {
 	// FDsPerAgent and GoroutinesPerAgent are those of the nodes.
 	FDsPerAgent        float64 `json:"fds_per_agent"`
 	GoroutinesPerAgent float64 `json:"goroutines_per_agent"`
-	// Sessions are those that the nodes have at the end, Lost connections that ended
-	// meanwhile.
+	// SessionsAtEnd counts the nodes' agent sessions at the end. LostConnections counts the connections that
+	// ended before then.
 	Sessions        int64 `json:"sessions"`
 	LostConnections int64 `json:"lost"`
 	// Messages is what came from the agents while they were held: heartbeats.
@@ -125,7 +123,8 @@ type Progress struct {
 	Elapsed time.Duration
 	// Duration is how long the stage takes; zero when that is not known.
 	Duration time.Duration
-	// Done is how many jobs, or agents, Rate how many per second in the last second.
+	// CompletedCount counts jobs or agents, depending on the stage. CompletedPerSecond is its rate over the
+	// last second.
 	Done int64
 	Rate float64
 	// P99 is that of the main latency so far, in milliseconds.
@@ -182,7 +181,7 @@ func (b *benchmark) buildReport() *Report {
 	return rep
 }
 
-// usage is what the node used. Times count from begin.
+// usage returns the node's resource usage. Sample times are relative to start.
 func (n *nodeSamples) usage(start time.Duration) NodeUsage {
 	n.mu.Lock()
 	defer n.mu.Unlock()

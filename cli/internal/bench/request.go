@@ -29,7 +29,7 @@ type requestTemplate struct {
 // requestIDDigits is the length of the part of a request's id that changes.
 const requestIDDigits = 16
 
-// templateConfig is what a form is rendered from.
+// templateConfig is the input for rendering a requestTemplate.
 type templateConfig struct {
 	host, path, token string
 	// idPrefix begins the ids of requests.

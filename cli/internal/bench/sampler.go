@@ -18,18 +18,19 @@ type Sample struct {
 	At float64 `json:"at_s"`
 	// CPUSeconds is what the process has used since its start, in seconds of one processor.
 	CPUSeconds float64 `json:"cpu_s"`
-	// RSS is the resident memory, Heap what the Go heap has in use, Live what the
-	// collector last found to be needed of it; in bytes.
+	// RSS is the resident memory in bytes. HeapBytes is the Go heap in use, and LiveHeapBytes the part that
+	// the last collection found reachable.
 	RSS           int64 `json:"rss_bytes"`
 	HeapBytes     int64 `json:"heap_bytes"`
 	LiveHeapBytes int64 `json:"live_bytes"`
 	Goroutines    int64 `json:"goroutines"`
 	FDs           int64 `json:"fds"`
-	// DatabaseBytes includes its write-ahead log, WAL. Log is the file of the raft log.
+	// DatabaseBytes includes the write-ahead log, which WALBytes reports separately. RaftLogBytes is the size
+	// of the Raft log file.
 	DatabaseBytes int64 `json:"database_bytes"`
 	WALBytes      int64 `json:"wal_bytes"`
 	RaftLogBytes  int64 `json:"log_bytes"`
-	// Sessions are connections of agents, Active attempts that agents have.
+	// AgentSessions counts agent connections, and ActiveAttempts the attempts that agents hold.
 	Sessions       int64 `json:"sessions"`
 	ActiveAttempts int64 `json:"active"`
 
@@ -53,7 +54,8 @@ type metricsSampler struct {
 type nodeSamples struct {
 	target targetNode
 	mu     sync.Mutex
-	// samples are all samples, in order; begin and end those around the measured time.
+	// samples holds all samples in order. startSample and endSample are those at the boundaries of the
+	// measured interval.
 	samples        []timedSample
 	atStart, atEnd timedSample
 	err            error

@@ -18,7 +18,7 @@ type sender struct {
 	bench *benchmark
 	// connIndex is that of the connection, from 0.
 	connIndex     int
-	targetIndex   int // the target in use
+	targetIndex   int
 	conn          conn
 	template      *requestTemplate
 	templateKey   templateKey
@@ -26,7 +26,7 @@ type sender struct {
 	requestsSent  uint64
 }
 
-// templateKey is what a form is rendered for.
+// templateKey identifies the node and job count that a requestTemplate was rendered for.
 type templateKey struct{ target, jobs int }
 
 const (
@@ -49,7 +49,7 @@ func (s *sender) send(ctx context.Context, t requestTicket) error {
 	c := s.bench.counters
 	s.requestsSent++
 	start := time.Now()
-	// unclear means that a try may have reached the cluster.
+	// outcomeUnknown is set once an attempt may have reached the cluster.
 	outcomeUnknown := false
 	for {
 		s.prepareRequest(t)

@@ -26,10 +26,10 @@ type WorkflowConfig struct {
 	Agent  agent.Config
 	// Steps is how many steps a run has, one after the other, each a no-op job (3).
 	Steps int
-	// Runs is how many are begun in all (20,000), Batch how many by one request (100), from so many
-	// Connections (16); at most InFlight have begun and not ended (2,500).
+	// TotalRuns runs (default 20,000) are started, RunsPerRequest at a time (100), over Connections
+	// connections (16). At most MaxRunsInFlight (2,500) are unfinished at any time.
 	Runs, BatchSize, Connections, MaxInFlight int
-	// Agents connect with Slots each (2 and 500).
+	// AgentCount defaults to 2 and SlotsPerAgent to 500.
 	Agents, Slots int
 	// LatencyRuns is how many runs are measured one after the other while nothing else is to do (200).
 	LatencyRuns int
@@ -41,7 +41,7 @@ type WorkflowReport struct {
 	Runs  int `json:"runs"`
 	// Rate is in runs per second, from the first request until the last run had ended.
 	Rate float64 `json:"runs_per_second"`
-	// P50 and P99 are how long one run takes alone, in milliseconds, from the request until the client knows its end.
+	// The latency of one run on an idle cluster, from the request until the client sees it finish.
 	P50 float64 `json:"alone_p50_ms"`
 	P99 float64 `json:"alone_p99_ms"`
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// directiveFunc is what a "--" line of a script does. The error is a *Fault when the agent is to
-// blame.
+// directiveFunc implements a "--" line of a script. It returns a *Violation if the agent broke the
+// protocol.
 type directiveFunc func(ctx context.Context, s *session, args []string) error
 
 // directives is the vocabulary of the "--" lines.

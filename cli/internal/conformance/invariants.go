@@ -29,18 +29,18 @@ type invariantChecker struct {
 	slots    int
 	attempts map[wire.HeldAttempt]*attempt
 	calls    map[uint64]*call
-	// lastSentNumber is the highest message number sent, and sentNumbers holds all of them. lastSeenNumber is the
-	// highest one that the agent has reported.
+	// lastSentMessageNumber is the highest message number sent, and sentMessageNumbers holds all of them.
+	// lastNumberSeenByAgent is the highest one that the agent has reported.
 	lastSentNumber uint64
 	sentNumbers    map[uint64]bool
 	lastSeenNumber uint64
 
-	// lease and margin come from the welcome. A shorter lease waits in nextLease until the next
-	// heartbeat is answered.
+	// leaseDuration and leaseMargin come from the welcome. A shorter lease waits in nextLeaseDuration until
+	// the next heartbeat is answered.
 	lease, leaseMargin, nextLease time.Duration
 	// previousLeaseEnd is the end of a longer lease that was granted before.
 	previousLeaseEnd time.Time
-	// leaseGrantedAt is when the last answered heartbeat arrived. resumedAt is when the process was
+	// leaseGrantedAt is when the last answered heartbeat arrived. processResumedAt is when the process was
 	// continued after SIGSTOP.
 	leaseGrantedAt, resumedAt time.Time
 }

@@ -25,10 +25,10 @@ type mutant struct {
 	detectingCase string
 	// retriesAfterFatal has the agent begin anew when a node has refused it for good.
 	retriesAfterFatal bool
-	// mutateUpstream changes what the agent sends, mutateDownstream what it is sent. They return what goes on; back is sent
-	// the other way.
+	// mutateFromAgent changes the messages that the agent sends, and mutateToAgent those that it receives. The
+	// proxy forwards the first result and returns the second to the sender.
 	mutateUpstream, mutateDownstream func(p *proxyState, m wire.Message) (on, back []wire.Message)
-	// more slots than the agent says that it has.
+	// extraSlots is how many more slots the agent has than it reports.
 	extraSlots int
 }
 

@@ -22,14 +22,15 @@ type fakeNode struct {
 	name   string
 	addr   string
 	server *http.Server
-	// events is the stage's.
+	// events is read by the caseRun.
 	events chan<- connEvent
 	// preferMsgpack has the node take MessagePack when an agent offers both formats.
 	preferMsgpack atomic.Bool
-	// down refuses agents: rejectStatus is the status of the refusal, 0 breaks the connection.
+	// While rejectingAgents is set, the node responds to new connections with rejectStatus, or closes them if
+	// that is 0.
 	down         atomic.Bool
 	rejectStatus atomic.Int64
-	// done is closed when the case is over; serving counts what has to end then.
+	// caseDone is closed when the case is over. serveWG tracks the goroutines that must then return.
 	done    <-chan struct{}
 	serveWG sync.WaitGroup
 }
@@ -53,12 +54,12 @@ type conn struct {
 	node   *fakeNode
 	ws     *websocket.Conn
 	format wire.Format
-	// What follows is the stage's.
+	// Only the caseRun's goroutine uses the remaining fields.
 	hello         *wire.Hello
 	helloAt       time.Time
 	welcomed      bool
 	closed        bool
-	byeReceived   bool // bye
+	byeReceived   bool
 	heartbeatSeqs map[uint64]bool
 }
 
@@ -81,7 +82,7 @@ func (n *fakeNode) close() {
 	n.serveWG.Wait()
 }
 
-// emit passes an event to the stage, which reads until the case is over.
+// emit passes an event to the caseRun, or drops it if the case is over.
 func (n *fakeNode) emit(e connEvent) {
 	e.at, e.node = time.Now(), n
 	select {

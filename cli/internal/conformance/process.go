@@ -16,7 +16,7 @@ import (
 type process struct {
 	cmd    *exec.Cmd
 	output *tailBuffer
-	// exited is closed when the program has; err is how.
+	// exited is closed after the process has exited and exitErr has been set.
 	exited chan struct{}
 	err    error
 }

@@ -27,12 +27,12 @@ type Config struct {
 type Result struct {
 	Case string `json:"case"`
 	Rule string `json:"rule"`
-	// Passed is also true of a case that was skipped, with the reason in Skipped.
+	// Passed is also true of a case that was skipped, with the reason in SkipReason.
 	Passed  bool   `json:"passed"`
 	Skipped string `json:"skipped,omitempty"`
 	*Violation
 	Elapsed time.Duration `json:"-"`
-	// Milliseconds is Elapsed for the JSON output.
+	// ElapsedMillis is Elapsed for the JSON output.
 	Milliseconds int64 `json:"took_ms"`
 	// Transcript is all that was sent, with times.
 	Transcript []string `json:"transcript,omitempty"`

@@ -40,7 +40,7 @@ func (s *session) send(ctx context.Context, script []scriptMessage) error {
 	return nil
 }
 
-// write encodes the frame for the connection. The rules get to know what is in it.
+// write encodes the messages as one frame, passes them to the invariantChecker and sends the frame.
 func (s *session) write(ctx context.Context, c *conn, script []scriptMessage, now time.Time) error {
 	objects := make([]any, len(script))
 	packed := msgp.AppendArrayHeader(nil, uint32(len(script)))

@@ -30,11 +30,11 @@ type session struct {
 	events      chan connEvent
 	proc        *process
 	invariants  *invariantChecker
-	// conn is the connection that has said hello last, conns are all.
+	// currentConn is the connection that sent the latest hello.
 	conn  *conn
 	conns []*conn
-	// inbox holds received messages that no step has matched yet. forbidden holds patterns that fail
-	// the case.
+	// unmatchedMessages holds received messages that no step has matched yet. A message that matches one of
+	// forbiddenPatterns fails the case.
 	inbox             []*message
 	forbiddenPatterns []scriptMessage
 	// leaseSettings are the lease's, as the last welcome told.
@@ -75,7 +75,7 @@ func (s *session) logf(format string, args ...any) {
 	}
 }
 
-// runCase goes through the script. The error is a *Fault when the agent is to blame.
+// runCase executes the steps of a case. It returns a *Violation if the agent broke the protocol.
 func (s *session) runCase(ctx context.Context, c *Case) error {
 	if first := c.steps[0]; first.marker != "--" || !strings.HasPrefix(first.text, "the agent starts") {
 		if err := s.connect(ctx); err != nil {
@@ -326,8 +326,8 @@ func (s *session) forbidMessage(no scriptMessage) error {
 	return nil
 }
 
-// skippableKinds kinds come at any time: they are passed over when another is expected, and others of
-// their kind when one is.
+// skippableKinds lists the messages that an agent may send at any time. expectMessage skips them unless
+// they match the expected message.
 var skippableKinds = []string{"ack", "heartbeat", "log", "progress", "start", "checkpoint", "drain", "credit"}
 
 // expectMessage waits for a message. What else the agent says of the same attempt must not come before

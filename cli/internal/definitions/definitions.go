@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Definition is one schedule or job type from a file. Body is its JSON without the name.
+// Definition is one schedule or job type from a file. JSONBody is its JSON without the name.
 type Definition struct {
 	Name string
 	Body json.RawMessage
@@ -30,7 +30,7 @@ func (d *Definition) PreviewBody() json.RawMessage {
 	return w.Bytes()
 }
 
-// Parse returns the definitions in a YAML or JSON file, skipping empty documents. what is
+// Parse returns the definitions in a YAML or JSON file, skipping empty documents. kind is
 // "schedule" or "type", for error messages.
 func Parse(text []byte, kind string) ([]Definition, error) {
 	var list []Definition

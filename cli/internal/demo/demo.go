@@ -34,15 +34,14 @@ type Config struct {
 
 // demo is one run of the demonstration.
 type demo struct {
-	cfg     Config
-	out     io.Writer // for people: stdout, or stderr when stdout gets JSON
-	tty     bool
-	tempDir string
-	url     string
-	client  *client.Client
-	tracker *jobTracker
-	agent   *agentProcess
-	// agentsStarted counts the agents.
+	cfg           Config
+	out           io.Writer // for people: stdout, or stderr when stdout gets JSON
+	tty           bool
+	tempDir       string
+	url           string
+	client        *client.Client
+	tracker       *jobTracker
+	agent         *agentProcess
 	agentsStarted int
 	files         []inputFile
 	// lastProgressQuarter is how far plain progress was shown.

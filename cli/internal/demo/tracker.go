@@ -22,10 +22,9 @@ const stallTimeout = time.Minute
 type jobTracker struct {
 	events chan job.Event
 	// err is set before events is closed.
-	err  error
-	stop context.CancelFunc
-	jobs map[job.ID]*trackedJob
-	// finishedJobs counts jobs that have ended.
+	err          error
+	stop         context.CancelFunc
+	jobs         map[job.ID]*trackedJob
 	finishedJobs int
 	// pendingNotices are losses and rescues that were not yet told.
 	pendingNotices []recoveryNotice
@@ -59,7 +58,7 @@ type lostAttempt struct {
 type rescuedJob struct {
 	Job    job.ID        `json:"job"`
 	Losses []lostAttempt `json:"losses"`
-	// Attempt is the one that ended well, on Agent.
+	// FinalAttempt is the attempt that finished the job, on the agent FinalAgentID.
 	Attempt int       `json:"attempt"`
 	Agent   string    `json:"agent"`
 	State   job.State `json:"state"`

@@ -21,14 +21,14 @@ const (
 // ErrInterrupted is the cause of the command's context after Ctrl-C or SIGTERM.
 var ErrInterrupted = errors.New("interrupted")
 
-// Error makes the program exit with Code. Text and Hint are printed unless Text is empty.
+// Error makes the program exit with Code. Message and Hint are printed unless Message is empty.
 type Error struct {
 	Code int
 	Text string
 	Hint string
 }
 
-// Error returns Text.
+// Error returns Message.
 func (e *Error) Error() string { return e.Text }
 
 // Usagef returns an error for an invalid command line.

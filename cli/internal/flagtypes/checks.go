@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// RestrictRange makes the named flag reject values outside [least, most]. The flag must store its
+// RestrictRange makes the named flag reject values outside [minimum, maximum]. The flag must store its
 // value in *to, and text formats the bounds for the error. The default value is not checked.
 func RestrictRange[T cmp.Ordered](cmd *cobra.Command, name string, to *T, minimum, maximum T, text func(T) string) {
 	f := cmd.Flags().Lookup(name)

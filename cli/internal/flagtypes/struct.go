@@ -24,7 +24,7 @@ type Struct struct {
 	valuesByField map[string]string
 }
 
-// NewStruct returns a Struct that stores into *to, which must be a pointer to a struct.
+// NewStruct returns a StructFlag that stores into *to, which must be a pointer to a struct.
 func NewStruct(to any) Struct { return Struct{reflect.ValueOf(to), map[string]string{}} }
 
 // String implements pflag.Value.

@@ -19,7 +19,7 @@ const (
 	// MaxGCPercent is the GOGC for a small heap.
 	MaxGCPercent    = 400
 	minGCPercent    = 100
-	targetHeapBytes = 240 << 20 // bytes
+	targetHeapBytes = 240 << 20
 	gcTuneInterval  = 500 * time.Millisecond
 )
 
@@ -35,8 +35,8 @@ func Start(ctx context.Context, b *memory.Budget) {
 	}
 }
 
-// gcPercent is the GOGC for a heap of which so many bytes were live after the last
-// collection, and which is not to grow far beyond aim.
+// gcPercent returns the GOGC that keeps the heap near targetBytes, given the live bytes after the last
+// collection.
 func gcPercent(live uint64, targetBytes float64) int {
 	if live == 0 {
 		return MaxGCPercent
@@ -52,7 +52,7 @@ const (
 	shortIdleReleaseBytes = 512 << 20
 	longIdleReleaseBytes  = 64 << 20
 	maxIdleAllocBytes     = 8 << 20
-	longIdleIntervals     = 6 // intervals
+	longIdleIntervals     = 6
 )
 
 // shouldReleaseMemory reports whether memory is to be given back, after so much was allocated since the

@@ -10,7 +10,7 @@ type List[T any] struct {
 	// EmptyMessage is the note to print instead of a table without rows. If it is "", the header is printed.
 	EmptyMessage string
 	// Limit is the maximum number of items to print, or 0 for all. If there are more, a note says so.
-	// Fetch FetchLimit(Limit) items to find out.
+	// Fetch FetchLimit(MaxItems) items to find out.
 	Limit int
 }
 
@@ -48,7 +48,7 @@ func (l List[T]) Print(p *Printer, items iter.Seq2[T, error]) error {
 	return nil
 }
 
-// FetchLimit returns how many items to request for a List with the given Limit.
+// FetchLimit returns how many items to request for a ListFormat with the given MaxItems.
 func FetchLimit(limit int) int {
 	if limit > 0 {
 		return limit + 1
@@ -56,7 +56,7 @@ func FetchLimit(limit int) int {
 	return 0
 }
 
-// SliceSeq adapts the results of a call that returns a slice to the iterator that List.Print takes.
+// SliceSeq adapts the results of a call that returns a slice to the iterator that ListFormat.Print takes.
 func SliceSeq[T any](items []T, err error) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		if err != nil {

@@ -30,8 +30,8 @@ type view struct {
 	fetchErr error
 	// rewriteHint adds the namespace to the commands in a text.
 	rewriteHint func(string) string
-	// sortIndex is an index into sortOrders. The screen shows visibleRows job types, starting at
-	// scrollOffset.
+	// sortOrderIndex is an index into typeSortOrders. The screen shows visibleTypeRowCount job types, starting
+	// at scrollOffset.
 	sortIndex, scrollOffset, visibleRows int
 }
 
@@ -84,7 +84,8 @@ func (v *view) statusLine(now time.Time) styledLine {
 	return styledLine{text, tcell.StyleDefault.Dim(true)}
 }
 
-// summaryLines is all above the types, with up to most things that need a person. A width of 0 holds anything.
+// summaryLines returns the lines above the table of job types, with up to maxItems attention items. A
+// width of 0 means no limit.
 func (v *view) summaryLines(width, maxItems int) (all []styledLine) {
 	add := func(c color.Color, format string, args ...any) {
 		all = append(all, styledLine{output.Sanitize(fmt.Sprintf(format, args...)), tcell.StyleDefault.Foreground(c)})

@@ -1,11 +1,9 @@
-// Package access decides who may do what.
+// Package access decides which requests a client may make.
 //
-// Whoever asks for something is a [Principal], and everything that can be asked for needs
-// one [Permission]: each route of the API names its own. [Principal.May] alone puts the two
-// together. It is a function of its arguments, asked before anything is done or handed to
-// another node, and it refuses what nobody has allowed: a route that names no permission
-// can be used by nobody.
+// Every client is a [Principal], and every API route requires one [Permission]. [Principal.HasPermission]
+// compares the two before the request is served or forwarded. It depends only on its arguments and denies
+// by default, so a route without a permission is unusable.
 //
-// Today there are no roles: a token allows everything, and so does being on the machine of
-// a node that has no tokens.
+// There are no roles yet. A valid token grants every permission, and so does local access to a node that
+// has no tokens.
 package access

@@ -81,7 +81,7 @@ func (h *Handler) buildAgentGroups(agents []*job.Agent, by, gauge string) *api.A
 // agentGroupBuilder accumulates one group.
 type agentGroupBuilder struct {
 	api.AgentGroup
-	valueCount int // agents in Mean
+	valueCount int
 }
 
 func (g *agentGroupBuilder) addAgent(x *job.Agent, value *float64) {
@@ -140,7 +140,7 @@ func agentGaugeValue(x *job.Agent, load *api.AgentLoad, gauge string) (float64, 
 	return value, ok && !x.Status.Offline()
 }
 
-// boundedNameSet is a set of at most maxDistinctNames.
+// boundedNameSet is a set of at most maxNameSetSize.
 type boundedNameSet map[string]struct{}
 
 func (s boundedNameSet) add(name string) {

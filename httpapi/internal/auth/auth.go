@@ -31,8 +31,8 @@ func New(tokens *token.Set, hosts []string) *Authenticator {
 	return &Authenticator{tokens: tokens, allowedHosts: hosts}
 }
 
-// Authorize identifies the client, stores the result in w, and returns an error unless the client has
-// the permission need.
+// Authorize identifies the client, stores the result in w, and returns an error unless the client has the
+// required permission.
 func (a *Authenticator) Authorize(w *rest.Response, r *http.Request, required access.Permission) error {
 	if a.tokens == nil && !a.isTrustedHost(r.Host) {
 		return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "foreign_host", "this node does not answer to the name %q", textutil.Excerpt(r.Host)).

@@ -23,7 +23,7 @@ func (b *Backend) FindJob(ctx context.Context, w *rest.Response, id job.ID) (*jo
 	return b.localJob(ctx, w, id)
 }
 
-// localJob is FindJob without catching up.
+// localJob is FindJobWithCatchUp without catching up.
 func (b *Backend) localJob(ctx context.Context, w *rest.Response, id job.ID) (*job.Job, error) {
 	j, err := b.machine.Job(ctx, id)
 	if err == nil && j.Namespace != w.Namespace {

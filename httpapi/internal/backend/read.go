@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// ConsistencyParams documents the parameters that EnsureFresh reads.
+// ConsistencyParams documents the parameters that EnsureReadConsistency reads.
 func ConsistencyParams() []rest.Param {
 	return []rest.Param{
 		{Name: "consistency", Kind: "string", Enum: []string{"stale", "linearizable"}, DefaultValue: "stale", Doc: "linearizable: the answer includes everything that was acknowledged anywhere before the request. stale: it is at most as old as Orrery-Index says."},
@@ -29,7 +29,7 @@ func (b *Backend) EnsureFresh(ctx context.Context, w *rest.Response, q *rest.Que
 	return b.applyConsistency(ctx, w, q, false)
 }
 
-// PrepareRead checks that the client accepts JSON and then calls EnsureFresh.
+// PrepareRead checks that the client accepts JSON and then calls EnsureReadConsistency.
 func (b *Backend) PrepareRead(w *rest.Response, r *http.Request, q *rest.Query) error {
 	if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
 		return err
@@ -37,7 +37,7 @@ func (b *Backend) PrepareRead(w *rest.Response, r *http.Request, q *rest.Query) 
 	return b.applyConsistency(r.Context(), w, q, false)
 }
 
-// PrepareList is PrepareRead for lists that are queried from the database instead of memory.
+// PrepareList is PrepareJSONRead for lists that are queried from the database instead of memory.
 func (b *Backend) PrepareList(w *rest.Response, r *http.Request, q *rest.Query) error {
 	if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
 		return err
@@ -45,7 +45,7 @@ func (b *Backend) PrepareList(w *rest.Response, r *http.Request, q *rest.Query) 
 	return b.applyConsistency(r.Context(), w, q, true)
 }
 
-// applyConsistency implements EnsureFresh. With flush, a request that asks for a consistency level
+// applyConsistency implements EnsureReadConsistency. With flush, a request that asks for a consistency level
 // also flushes recent changes to the database, from which lists are read.
 func (b *Backend) applyConsistency(ctx context.Context, w *rest.Response, q *rest.Query, flush bool) error {
 	consistency, _ := q.String("consistency")

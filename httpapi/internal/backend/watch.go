@@ -26,7 +26,8 @@ type watcherSet struct {
 
 	mu   sync.Mutex
 	byID map[job.ID][]*Watcher
-	// stop ends the pump; nil when it does not run. done is closed by it.
+	// stopDispatchLoop cancels dispatchLoop and is nil until that has started. dispatchLoop closes
+	// dispatchLoopDone when it returns.
 	stop   context.CancelFunc
 	done   chan struct{}
 	closed bool
@@ -42,7 +43,7 @@ type Watcher struct {
 	terminalOnly bool
 }
 
-// watch implements Backend.Watch.
+// watch implements Backend.WatchEvents.
 func (ws *watcherSet) watch(id job.ID, terminalOnly bool) *Watcher {
 	w := &Watcher{owner: ws, id: id, Wake: make(chan struct{}, 1), terminalOnly: terminalOnly}
 	ws.mu.Lock()
@@ -143,7 +144,7 @@ func (ws *watcherSet) wakeAll() {
 	}
 }
 
-// close stops run and waits for it.
+// close stops dispatchLoop and waits for it to return.
 func (ws *watcherSet) close() {
 	ws.mu.Lock()
 	ws.closed = true
@@ -155,8 +156,8 @@ func (ws *watcherSet) close() {
 	}
 }
 
-// AwaitRow reads the job, batch or run with the given ID until enough reports true. After d, or when
-// the API closes, it returns the current row. With ending, it rereads the row only when it finishes or
+// AwaitRow reads the job, batch or run with the given ID until isDone reports true. After d, or when the
+// API closes, it returns the current row. With terminalOnly, it rereads the row only when it finishes or
 // is deleted.
 func AwaitRow[T any](ctx context.Context, b *Backend, w *rest.Response, id job.ID, d time.Duration, terminalOnly bool, read func(context.Context, job.ID) (*T, error), isDone func(*T) (bool, error)) (*T, error) {
 	watch := b.watchers.watch(id, terminalOnly)
@@ -192,7 +193,7 @@ func AwaitRow[T any](ctx context.Context, b *Backend, w *rest.Response, id job.I
 }
 
 // Watch returns a watcher that is woken by every later event of a job, batch or run, or only by
-// its end. Read the row after calling Watch, and close the watcher when done.
+// its end. Read the row after calling WatchEvents, and close the watcher when done.
 func (b *Backend) Watch(id job.ID, terminalOnly bool) *Watcher {
 	return b.watchers.watch(id, terminalOnly)
 }

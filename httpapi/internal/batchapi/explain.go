@@ -38,7 +38,7 @@ func (e *batchExplainer) addNextStep(format string, args ...any) {
 	e.Next = append(e.Next, fmt.Sprintf(format, args...))
 }
 
-// explainFinished is about a batch that has.
+// explainFinished explains the outcome of a finished batch.
 func (e *batchExplainer) explainFinished(b *job.Batch) {
 	e.addReason("it has ended as %s, with %d of %d jobs completed", b.State, b.Jobs[job.Completed], b.Jobs.Total())
 	if n := b.Jobs.Unfinished(); n > 0 {

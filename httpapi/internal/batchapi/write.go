@@ -202,8 +202,8 @@ func (h *Handler) decodeCallback(w *rest.Response, p rest.FieldPath, raw []byte)
 	return &t, err
 }
 
-// decodeBatchJobs reads the jobs of a batch. late says what is wrong with those that are good but
-// for the time.
+// decodeBatchJobs decodes and admits the jobs of a new batch. deadlineErr is set if a job is valid except
+// that its deadline has passed.
 func (h *Handler) decodeBatchJobs(ctx context.Context, w *rest.Response, d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) (jobs []command.Submit, deadlineErr, err error) {
 	budget := h.Submissions.NewExpansionBudget(ctx, w, "jobs", rest.MaxAtomicBody)
 	var stopErr error

@@ -26,9 +26,9 @@ import (
 
 // Caller sends calls to agents on any node.
 type Caller interface {
-	// CallAgents sends a call and its input to agents, and invokes tell for each message that they send.
-	// Every agent's last message is a reply; an unreachable agent gets an error reply. tell is never
-	// invoked concurrently, and an error from it ends the call. Ask returns when all agents have
+	// CallAgents sends a call and its input to agents, and invokes the callback for each message that they
+	// send. Every agent's last message is a reply; an unreachable agent gets an error reply. The callback is
+	// never invoked concurrently, and an error from it ends the call. CallAgents returns when all agents have
 	// replied or the call has failed.
 	CallAgents(ctx context.Context, req *agentconn.CallRequest, tell func(agent job.Key, m *wire.Message) error) error
 }
@@ -55,8 +55,8 @@ type Handler struct {
 
 // Limits of a call.
 const (
-	// defaultCallTimeout is how long agents have to answer, and callGracePeriod how much longer it is
-	// waited for those who say that they could not.
+	// defaultCallTimeout is how long agents have to reply. The node waits callTimeoutGracePeriod longer, so
+	// that an agent can report its own timeout.
 	defaultCallTimeout = 30 * time.Second
 	callGracePeriod    = 500 * time.Millisecond
 	// maxCollectedReplyBytes bounds the answers that are gathered for one document, in bytes.
@@ -136,7 +136,7 @@ type activeCall struct {
 	// input is what the caller sends meanwhile, nil for nothing: JSON values a line each, or bytes.
 	input         *agentconn.CallInput
 	inputIsNDJSON bool
-	// fallbackAgents are agents that are as good as the one in to, should that not take the call.
+	// fallbackAgents are tried in order if the single target agent does not accept the call.
 	fallbackAgents []*job.Agent
 }
 

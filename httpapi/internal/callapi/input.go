@@ -62,8 +62,9 @@ func (c *activeCall) prepareInput(r *http.Request) error {
 	return nil
 }
 
-// streamInput streams the request body to the agents once one of them reads it, and cancels the call if that
-// fails. Long JSON values are charged to streams until stop, which ends the copy and waits for it.
+// streamInput streams the request body to the agents once one of them reads it, and cancels the call if
+// that fails. Long JSON values are charged to the streams pool until stop is called, which ends the copy
+// and waits for it.
 func (c *activeCall) streamInput(ctx context.Context, w *rest.Response, r *http.Request, streams *memory.Pool) (_ context.Context, stop func()) {
 	if c.input == nil {
 		return ctx, func() {}
@@ -127,7 +128,7 @@ func copyRawInput(ctx context.Context, in *agentconn.CallInput, body io.Reader) 
 	}
 }
 
-// inputReservation is the memory that a call has reserved for input values longer than inputChunkSize.
+// inputReservation is the memory that a call has reserved for input values longer than inputChunkBytes.
 type inputReservation struct {
 	pool          *memory.Pool
 	reservedBytes int64

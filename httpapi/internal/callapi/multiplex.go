@@ -54,7 +54,8 @@ func (h *Handler) multiplexedCallsRoute() rest.Route {
 type callSession struct {
 	h *Handler
 	w *rest.Response
-	// slots has room for MaxConcurrentCalls; wake has it for one token, and says that there are answers.
+	// callSemaphore has a capacity of MaxMultiplexedCalls. repliesReady has a capacity of one and signals that
+	// unwrittenReplies is not empty.
 	slots, repliesReady chan struct{}
 	callsWG             sync.WaitGroup
 

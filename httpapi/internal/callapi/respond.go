@@ -93,7 +93,7 @@ func (h *Handler) collectReplies(w *rest.Response, r *http.Request, c *activeCal
 	ctx, stopInput := c.streamInput(ctx, w, r, w.StreamMemoryPool())
 	defer stopInput()
 	res, size := api.CallResult{Answers: []api.CallAnswer{}}, 0
-	var held int64 // of Streams, in addition to BaseMemoryPerCall
+	var held int64 // of Streams, in addition to BaseCallMemoryBytes
 	defer func() { w.StreamMemoryPool().Release(held) }()
 	if res.CallEnd, err = h.executeCall(ctx, end, c, func(p *api.CallPart) error {
 		if p.Answer == nil {

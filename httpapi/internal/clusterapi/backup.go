@@ -35,9 +35,8 @@ import (
 const (
 	// maxRestoreBytes bounds the body of a restore, in bytes; the disk bounds it first.
 	maxRestoreBytes = 1 << 40
-	// ChunkTimeout bounds how long a client may take for each piece of a file, and
-	// slowest, in bytes a second, for all of it: whoever is slower keeps the disk full
-	// for nothing.
+	// TransferChunkTimeout limits the time for each chunk of a file, and minTransferBytesPerSecond the time
+	// for the whole file, so that a slow client cannot hold disk space indefinitely.
 	ChunkTimeout              = time.Minute
 	chunkSize                 = 1 << 20
 	minTransferBytesPerSecond = 1 << 20
@@ -160,7 +159,7 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 }
 
 // ChunkDeadline returns when a client must have transferred the next chunk of a file, given that it
-// has transferred done bytes since begun.
+// has transferred done bytes since start.
 func ChunkDeadline(start time.Time, done int64) time.Time {
 	overallDeadline := start.Add(ChunkTimeout + time.Duration(done/minTransferBytesPerSecond)*time.Second)
 	if next := time.Now().Add(ChunkTimeout); next.Before(overallDeadline) {
@@ -324,7 +323,7 @@ func (h *Handler) checkDiskSpace(more int64, hint string) error {
 	return nil
 }
 
-// backupError returns err, or a disk_full error if disk.Watch cancelled ctx.
+// backupError returns err, or a disk_full error if disk.CancelWhenLow canceled ctx.
 func backupError(ctx context.Context, err error) error {
 	if spaceErr, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
 		return errDiskFull(backupSpaceHint, "the backup was aborted, because the free disk space of this node fell to %s", textutil.FormatBytes(spaceErr.Free))

@@ -14,7 +14,7 @@ import (
 type eventFilter struct {
 	eventTypes   []bool // by job.EventType, the kind of the subject included; nil is all
 	namespaces   []string
-	subjectNames []string // names
+	subjectNames []string
 	subjectIDs   []job.ID // of subjects that have no name
 	queues       []string
 	jobTypes     []string

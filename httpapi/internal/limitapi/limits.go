@@ -22,8 +22,8 @@ import (
 
 // Scheduler is the part of the scheduler that this package uses.
 type Scheduler interface {
-	// KeyUsage returns the usage of up to most keys with the given prefix, and the total number of such
-	// keys.
+	// KeyUsage returns the usage of a limited number of keys with the given prefix, and the total number of
+	// such keys.
 	KeyUsage(ctx context.Context, namespace, prefix string, most int) (uses []api.KeyUse, all int, err error)
 }
 

@@ -145,8 +145,9 @@ type deadLetterUpdate struct {
 // errConcurrentRetry says that another try of the same request was faster.
 var errConcurrentRetry = errors.New("the same request is being carried out by another node")
 
-// updateDeadLetters does to all that are selected what make says. Each chunk is a part of the
-// request, and an empty one ends it: one that is repeated goes on where it ended.
+// updateDeadLetters proposes the command from newCommand for each chunk of the selected dead letters. Each
+// chunk is recorded as one part of the request, and an empty chunk marks the end, so a repeated request
+// resumes where the earlier one stopped.
 func (h *Handler) updateDeadLetters(w *rest.Response, r *http.Request, s *deadLetterSelection, newCommand func([]job.ID) command.Command) error {
 	q, err := w.DedupKey(r)
 	if err != nil {

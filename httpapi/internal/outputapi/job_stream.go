@@ -112,12 +112,13 @@ type jobStream struct {
 	liveLogs     *agentconn.LogSubscriber
 	watcher      *backend.Watcher
 	skipWhenSlow bool
-	// lastSentState is the one that was shown last, at how much of the attempt's output was. resumed means
-	// that the client has what is before.
+	// lastSentState is the job state that was sent last. outputOffset is the position in the attempt's output,
+	// in bytes. clientHasEarlierOutput is set once the client has received output or resumed the stream.
 	lastSentState          job.State
 	outputOffset           int64
 	clientHasEarlierOutput bool
-	// pendingChunk is a part that waits for the lines before it, since so many looks at the kept log.
+	// chunkAwaitingLogLines is an output chunk that is held until the log lines before it have been sent.
+	// logPollsWhileChunkWaits counts the polls of the stored log since it arrived.
 	pendingChunk      *wire.Chunk
 	pendingChunkPolls int
 }
@@ -264,8 +265,8 @@ func (s *jobStream) receiveChunk(parts chan *wire.Chunk, c *wire.Chunk, more boo
 	return parts, nil
 }
 
-// fetchOutput puts what an attempt sends into parts, wherever its agent is, until there is no more.
-// recorded ends when the end of the attempt is.
+// fetchOutput sends the output of an attempt to parts until there is no more, and follows the agent from
+// node to node. recordedCtx is canceled when the end of the attempt has been recorded.
 func (h *Handler) fetchOutput(ctx, recordedCtx context.Context, j *job.Job, number int, opts agentconn.OutputOptions, parts chan<- *wire.Chunk) {
 	var at job.Attempt
 	for i := range j.Attempts {
@@ -300,7 +301,7 @@ func (h *Handler) fetchOutput(ctx, recordedCtx context.Context, j *job.Job, numb
 }
 
 // fetchOutputFromNode is fetchOutput for one node. When the end of the attempt is recorded the node ends the stream; one that does
-// not know of it has outputGracePeriod for that after the last part.
+// not know of it has outputIdleTimeoutAfterEnd for that after the last part.
 func (h *Handler) fetchOutputFromNode(ctx, recordedCtx context.Context, node string, opts *agentconn.OutputOptions, parts chan<- *wire.Chunk) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()

@@ -30,7 +30,8 @@ type logTailer struct {
 	sink logSink
 	// onlyAttempt is the one attempt that was asked for; 0 means all from the newest on.
 	onlyAttempt int
-	// attempt is the one being shown, after its last line that was.
+	// currentAttempt is the attempt whose log is being sent, and lastSentSeq is the sequence number of its
+	// last line sent.
 	attempt   int
 	lastSeq   int64
 	tailLines int
@@ -204,7 +205,8 @@ func (t *logTailer) handleLiveUpdate(ctx context.Context, j *job.Job, u agentcon
 	return j, finished, t.flushOutOfOrder()
 }
 
-// flushOutOfOrder shows the early lines that follow what was shown.
+// flushOutOfOrder sends the buffered live lines that directly follow the last line sent, and drops the
+// oldest of the rest if they exceed maxOutOfOrderBytes.
 func (t *logTailer) flushOutOfOrder() error {
 	n := 0
 	for _, l := range t.outOfOrderLines {

@@ -172,7 +172,7 @@ func (h *Handler) getLogs(w *rest.Response, r *http.Request, q *rest.Query) erro
 	return w.WriteJSON(http.StatusOK, page)
 }
 
-// streamLog sends up to req.limit stored lines, reading one small page at a time.
+// streamLog sends up to req.maxLines stored lines, reading one small page at a time.
 func (h *Handler) streamLog(w *rest.Response, r *http.Request, format string, j *job.Job, req logRequest) error {
 	ctx, stop, err := w.RegisterStream(r, rest.EventStreamMemoryBytes)
 	if err != nil {

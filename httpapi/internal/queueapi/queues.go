@@ -21,7 +21,8 @@ import (
 
 // Scheduler is the part of the scheduler that this package uses.
 type Scheduler interface {
-	// Tenants returns up to most tenants of a queue in dispatch order, and the total number of tenants.
+	// Tenants returns a limited number of a queue's tenants in dispatch order, and the total number of
+	// tenants.
 	Tenants(ctx context.Context, queue job.Key, most int) (turns []api.Turn, all int, err error)
 }
 

@@ -137,7 +137,8 @@ func earliest(a, b job.Time) job.Time {
 // maxOldestJobLookups is how many queues, or types of queues, an answer finds the oldest job of.
 const maxOldestJobLookups = 200
 
-// oldestJobFinder looks up how old what waits is, while there are looks left. The first error stays.
+// oldestJobFinder finds the ready time of the oldest pending job of queues and types. It stops after
+// lookupsLeft lookups or the first error.
 type oldestJobFinder struct {
 	h           *Handler
 	lookupsLeft int

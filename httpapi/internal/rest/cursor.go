@@ -25,7 +25,7 @@ func encodeCursor(id job.ID, scope string) string {
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-// decodeCursor reverses encodeCursor. It reports false if the cursor is malformed or belongs to
+// decodeCursor reverses encodeIDCursor. It reports false if the cursor is malformed or belongs to
 // another list.
 func decodeCursor(text, scope string) (job.ID, bool) {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)

@@ -119,7 +119,7 @@ func (d *Decoder) Object(p FieldPath, raw []byte, names []string, set func(name 
 	}
 }
 
-// Fields is like Object, but passes the path of each field, which includes its name.
+// Fields is like ForEachFieldIndex, but passes the path of each field, which includes its name.
 func (d *Decoder) Fields(p FieldPath, raw []byte, names []string, set func(at FieldPath, value []byte)) {
 	parent := p.String()
 	d.Object(p, raw, names, func(n int, value []byte) { set(FieldAt(parent, names[n]), value) })
@@ -165,7 +165,7 @@ func (d *Decoder) String(p FieldPath, raw []byte) string {
 	return s
 }
 
-// Integer decodes an integer between least and most, inclusive.
+// Integer decodes an integer between minimum and maximum, inclusive.
 func (d *Decoder) Integer(p FieldPath, raw []byte, minimum, maximum int64) int64 {
 	if JSONTypeName(raw) != "a number" {
 		d.WrongType(p, "a whole number", raw)
@@ -213,7 +213,7 @@ func (d *Decoder) Boolean(p FieldPath, raw []byte) bool {
 	return raw[0] == 't'
 }
 
-// Duration decodes a string such as "1h30m". It rejects a zero duration unless zero is true.
+// Duration decodes a string such as "1h30m". It rejects a zero duration unless allowZero is true.
 func (d *Decoder) Duration(p FieldPath, raw []byte, allowZero bool) job.Duration {
 	if raw[0] != '"' {
 		d.WrongType(p, `a duration such as "250ms", "30s" or "1h30m"`, raw)
@@ -274,8 +274,8 @@ func (d *Decoder) Base64(p FieldPath, raw []byte) []byte {
 	return b
 }
 
-// Array calls each for every element of an array with at most most elements. Error messages call the
-// elements what.
+// Array calls each for every element of an array that has at most maxItems elements. noun names the
+// elements in error messages.
 func (d *Decoder) Array(p FieldPath, raw []byte, noun string, maxItems int, each func(p FieldPath, raw []byte)) {
 	if raw[0] != '[' {
 		d.WrongType(p, "an array of "+noun, raw)

@@ -125,7 +125,7 @@ func TooLarge(pointer, detail string) *HTTPError {
 	}
 }
 
-// NoRoute returns the 404 error for an unknown path. It suggests near unless that is empty.
+// NoRoute returns the 404 error for an unknown path. The hint includes suggestion unless that is empty.
 func NoRoute(method, path, suggestion string) *HTTPError {
 	e := job.Errorf(job.NotFound, "no_such_route", "there is no %s %s", method, textutil.Excerpt(path))
 	if suggestion != "" {

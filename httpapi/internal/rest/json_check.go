@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
-// CheckJSON returns an error unless b is one JSON value in valid UTF-8. The message calls the text
-// what. Check the result for nil before converting it to an error.
+// CheckJSON returns an error unless b is one JSON value in valid UTF-8. subject names the input in the
+// message, such as "the body". Check the result for nil before converting it to an error.
 func CheckJSON(subject string, b []byte) *HTTPError {
 	if job.JSON(b).Valid() {
 		return nil

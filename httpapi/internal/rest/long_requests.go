@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/internal/token"
 )
 
-// RegisterLongRequest reserves room bytes for a request that waits or streams. The returned context ends
+// RegisterLongRequest reserves memoryBytes for a request that waits or streams. The returned context ends
 // with ctx or when the Server closes. The caller must call stop.
 func (re *Response) RegisterLongRequest(ctx context.Context, memoryBytes int64) (_ context.Context, stop func(), err error) {
 	if !re.server.Memory.Streams.Acquire(memoryBytes) {
@@ -68,7 +68,7 @@ type longRequests struct {
 	closed  bool
 }
 
-// add registers cancel until forget is called. If the set is closed, it calls cancel immediately.
+// add registers cancel until unregister is called. If the set is closed, it calls cancel immediately.
 func (l *longRequests) add(cancel context.CancelCauseFunc) (unregister func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

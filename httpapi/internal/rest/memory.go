@@ -62,7 +62,7 @@ func (re *Response) MemoryExhausted() bool {
 type memoryReservation struct {
 	budget                   *MemoryBudget
 	bodyBytes, responseBytes int64
-	// AnonymousBudget is set for an unauthenticated request, whose body is charged to it instead of room.
+	// AnonymousBudget is set for an unauthenticated request, whose body is charged to it instead of budget.
 	AnonymousBudget *connlimit.RequestReservation
 }
 

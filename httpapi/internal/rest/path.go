@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// PathID parses the path parameter id. In the error message, what describes the expected value,
-// such as "a job's id".
+// PathID parses the path parameter id. description names the expected value in the error message, such as
+// "a job's id".
 func PathID(r *http.Request, description string) (job.ID, error) {
 	text := r.PathValue("id")
 	id, err := strconv.ParseInt(text, 10, 64)
@@ -22,8 +22,8 @@ func PathID(r *http.Request, description string) (job.ID, error) {
 // PathJobID parses the job ID in the path.
 func PathJobID(r *http.Request) (job.ID, error) { return PathID(r, "a job's id") }
 
-// PathName returns a path parameter that must be a valid name. In the error message, what describes
-// the resource, such as "a queue".
+// PathName returns a path parameter that must be a valid name. description names the resource in the error
+// message, such as "a queue".
 func PathName(r *http.Request, param, description string) (string, error) {
 	name := r.PathValue(param)
 	if detail := job.ValidateName(name); detail != "" {

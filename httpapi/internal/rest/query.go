@@ -109,8 +109,8 @@ func (q *Query) List(name string) []string {
 // MaxListValues limits the values of one parameter.
 const MaxListValues = 100
 
-// Integer returns an integer between least and most, inclusive. If the parameter is absent, it returns
-// or.
+// Integer returns an integer between minimum and maximum, inclusive, or fallback if the parameter is
+// absent.
 func (q *Query) Integer(name string, fallback, minimum, maximum int64) int64 {
 	v, ok := q.String(name)
 	if !ok {
@@ -155,7 +155,7 @@ func (q *Query) Names(name string) []string {
 	return all
 }
 
-// IDs returns a list of IDs. In error messages, what describes the resource, such as "a batch".
+// IDs returns a list of IDs. description names the resource in error messages, such as "a batch".
 func (q *Query) IDs(name, description string) (ids []job.ID) {
 	for _, text := range q.List(name) {
 		id, err := strconv.ParseInt(text, 10, 64)
@@ -168,7 +168,7 @@ func (q *Query) IDs(name, description string) (ids []job.ID) {
 	return ids
 }
 
-// NonEmptyString returns a parameter of 1 to most bytes, or "" if it is absent.
+// NonEmptyString returns a parameter of 1 to maxBytes bytes, or "" if it is absent.
 func (q *Query) NonEmptyString(name string, maxBytes int) string {
 	v, ok := q.String(name)
 	switch {

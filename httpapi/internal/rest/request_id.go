@@ -99,7 +99,7 @@ func IsRequestIDError(err error) bool {
 	return ok && (e.Code == "request_id_reused" || e.Code == "request_ids_full")
 }
 
-// DedupPartNumber returns the part number under which the item at index place of a bulk request is
+// DedupPartNumber returns the part number under which the item at the given index of a bulk request is
 // deduplicated.
 func DedupPartNumber(atomic bool, index int) uint32 {
 	if atomic {

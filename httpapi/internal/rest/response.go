@@ -38,7 +38,7 @@ type Response struct {
 	Namespace string
 	// TokenGrant is the client's token, or nil.
 	TokenGrant *token.Grant
-	// revision is part of the ETag, which is sent only if hasRevision is set.
+	// revision is part of the ETag, which is sent only if hasETagRevision is set.
 	revision    uint64
 	hasRevision bool
 	// IfNoneMatch is the If-None-Match header of a GET request.
@@ -120,7 +120,7 @@ func (re *Response) SetIndex(i uint64) {
 	re.Header().Set("Orrery-Index", strconv.FormatUint(i, 10))
 }
 
-// RaiseIndex is SetIndex, but never lowers the index.
+// RaiseIndex is SetIndexHeader, but never lowers the index.
 func (re *Response) RaiseIndex(i uint64) {
 	if i > re.appliedIndex {
 		re.SetIndex(i)

@@ -23,7 +23,7 @@ type Route struct {
 	Namespaced bool
 	// Params lists the query and header parameters. Other query parameters are rejected.
 	Params []Param
-	// Body is the type of the request body, or nil. BodyTypes lists its media types and defaults to
+	// Body is the type of the request body, or nil. RequestMediaTypes lists its media types and defaults to
 	// application/json.
 	Body         reflect.Type
 	BodyTypes    []string
@@ -69,7 +69,7 @@ type Param struct {
 type ResponseSpec struct {
 	Status int
 	Doc    string
-	// Body is the type of the JSON body, or nil. Media describes the other available media types.
+	// Body is the type of the JSON body, or nil. DocsByMediaType describes the other available media types.
 	Body  reflect.Type
 	Media map[string]string
 }
@@ -90,7 +90,7 @@ func (rt *Route) QueryNames() []string {
 
 // ReservesListMemory reports whether a request gets ListMemoryBytes before its handler runs. That is the default
 // for reads, so that a new route cannot forget it. A route that can wait or stream would hold the
-// memory for too long, so it must call ReserveResponse or TryReserveResponse itself.
+// memory for too long, so it must call ReserveEncodingMemory or TryReserveResponseMemory itself.
 func (rt *Route) ReservesListMemory() bool {
 	names := rt.QueryNames()
 	switch {
@@ -113,7 +113,7 @@ func (rt *Route) PathParams() []string {
 	return names
 }
 
-// FillPathParams replaces the parameters in a route's path with the corresponding segments of asked.
+// FillPathParams replaces the parameters in a route's path with the corresponding segments of requestPath.
 func FillPathParams(route, requestPath string) string {
 	parts, segments := strings.Split(route, "/"), strings.Split(requestPath, "/")
 	if len(segments) == len(parts)-1 && parts[1] == "v1" {

@@ -22,7 +22,7 @@ func NewServer(memory MemoryBudget, log *slog.Logger) *Server {
 	return &Server{Memory: memory, BodyDrainTimeout: DefaultBodyDrainTimeout, log: log}
 }
 
-// NewResponse wraps the writer of one request. Call ReleaseAll on the result when the request ends.
+// NewResponse wraps the writer of one request. Call ReleaseAllMemory on the result when the request ends.
 func (s *Server) NewResponse(rw http.ResponseWriter) *Response {
 	return &Response{ResponseWriter: rw, memoryReservation: memoryReservation{budget: &s.Memory}, server: s}
 }

@@ -205,7 +205,7 @@ func (s *Stream) Fail(ctx context.Context, err error) {
 	}
 }
 
-// NewKeepAliveTicker returns a ticker for calls to KeepAlive.
+// NewKeepAliveTicker returns a ticker for calls to SendKeepAlive.
 func NewKeepAliveTicker() *time.Ticker { return time.NewTicker(KeepAliveInterval) }
 
 // WaitWithKeepAlive waits for wake while it keeps s alive. It reports false if the stream must end.

@@ -144,9 +144,8 @@ func (h *Handler) readBackfill(w *rest.Response, r *http.Request) (*backfillRequ
 	return b, nil
 }
 
-// ticksBetween returns the planned times from one moment up to another, itself not
-// included. More than most of them are refused.
-// The search stops when ctx is canceled or after timeout.
+// ticksBetween returns the planned times in [from, to). It returns an error if there are more than
+// maxTicks, or if ctx is canceled or the search takes longer than timeout.
 func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTicks int, timeout time.Duration) ([]job.Time, error) {
 	var times []job.Time
 	n := 0

@@ -110,7 +110,6 @@ func scheduleIfMatchParam() rest.Param {
 	return rest.Param{Name: "If-Match", In: "header", Kind: "string", Doc: "Only when the schedule has this revision, as in the ETag of an answer; * means any. The ETag of a 412 tells the revision that it has.", Example: `"1234"`}
 }
 
-// RequestIDParam is the header that makes a repeated request happen once.
 func scheduleResponses(doc string) []rest.ResponseSpec {
 	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, Body: reflect.TypeFor[api.Schedule]()}}
 }

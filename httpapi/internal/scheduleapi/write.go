@@ -216,7 +216,7 @@ func preconditionHolds(precondition command.Condition, row *job.Schedule) bool {
 	return !precondition.Absent
 }
 
-// preconditionError returns the 412 error for a schedule that does not satisfy when.
+// preconditionError returns the 412 error for a schedule that does not satisfy precondition.
 func preconditionError(precondition command.Condition, name string, row *job.Schedule) error {
 	var e *job.Error
 	switch {

@@ -16,7 +16,8 @@ import (
 // submissionField has what the decoder needs to read one field of api.Submission.
 type submissionField struct {
 	api.SubmissionField
-	// min and max bound a number or the length of a list. A duration may be zero if min is zero.
+	// minValue and maxValueOrLength bound a number or the length of a list. A duration may be zero if minValue
+	// is zero.
 	min, max int64
 	// typeDefaultBit identifies the field in a job type's defaults. It is zero if there can be no default.
 	typeDefaultBit job.FieldSet
@@ -45,7 +46,7 @@ var submissionFields = func() (fields []submissionField) {
 	return fields
 }()
 
-// fieldPointerFunc returns submissionField.target for the named field. With four exceptions, that
+// fieldPointerFunc returns submissionField.fieldPointer for the named field. With four exceptions, that
 // is the job.Spec field with the same JSON name.
 func fieldPointerFunc(name string) func(*Submission) any {
 	switch name {
@@ -87,7 +88,7 @@ func fieldMask(names ...string) (bits uint64) {
 	return bits
 }
 
-// decode decodes a value into the result of f.target, according to its Go type.
+// decode decodes a value into the result of f.fieldPointer, according to its Go type.
 func (f *submissionField) decode(d *rest.Decoder, p rest.FieldPath, value []byte, to any) {
 	switch to := to.(type) {
 	case *string:
@@ -139,8 +140,8 @@ func TemplateSchemaType() reflect.Type {
 	return reflect.StructOf(fields)
 }
 
-// FieldDocs returns the descriptions of the submission or template fields, overridden and
-// extended by own. It documents responses that repeat those fields.
+// FieldDocs returns the descriptions of the submission or template fields, merged with overrides. It
+// documents responses that repeat those fields.
 func FieldDocs(template bool, overrides map[string]string) map[string]string {
 	docs := map[string]string{}
 	for _, f := range api.SubmissionFields() {

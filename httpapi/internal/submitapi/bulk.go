@@ -22,11 +22,12 @@ import (
 // bulkSubmission is a batch while it is being recorded.
 type bulkSubmission struct {
 	response api.BatchResult
-	// submits are the good ones, places where they stand in the answer.
+	// admittedSubmits holds the commands of the valid items. responseIndexBySubmit maps each to its index in
+	// response.Items.
 	submits         []*command.Submit
 	responseIndexes []int
 	batchTarget     BatchTarget
-	decodeBuffer    submission.Submission // one job after the other
+	decodeBuffer    submission.Submission // reused for each item
 	// needsJSONCheck means that the text of a job may not be JSON.
 	needsJSONCheck bool
 }
@@ -124,7 +125,7 @@ func (h *Handler) writeJobRows(w *rest.Response, jobs []*job.Job) error {
 // bulkBody is the body of a request with many jobs.
 type bulkBody struct {
 	raw    []byte
-	ndjson bool // it is NDJSON, not an array
+	ndjson bool // otherwise a JSON array
 	atomic bool
 }
 

@@ -30,10 +30,12 @@ type ExpansionBudget struct {
 	usedBytes int64
 	itemCount int
 
-	// selectors has the distinct selectors so far, and members estimates the agents that they match.
+	// seenSelectors holds the distinct selectors so far, and selectorMatchCount estimates the agents that they
+	// match.
 	selectors  map[selectorKey]bool
 	matchCount int
-	// agentCountByIndexKey counts the namespace's agents by fact. The zero fact counts all of them.
+	// agentCountByIndexKey counts the namespace's agents by selector index key. The zero key counts all of
+	// them.
 	agentCountByIndexKey map[selector.IndexKey]int
 }
 
@@ -44,7 +46,7 @@ const MaxSelectorMatches = 500_000
 // selectorKey identifies the jobs for which the scheduler keeps one set of matching agents.
 type selectorKey struct{ queue, jobType, requires string }
 
-// NewExpansionBudget returns the budget for one bulk request. It also sets w.WorkBudget, which ends
+// NewExpansionBudget returns the budget for one bulk request. It also sets w.AdmissionBudget, which ends
 // when ctx is canceled.
 func (h *Handler) NewExpansionBudget(ctx context.Context, w *rest.Response, noun string, bodyLimit int64) *ExpansionBudget {
 	w.WorkBudget = budget.New(ctx, admission.MaxRequestSteps)
@@ -82,7 +84,7 @@ func (e *ExpansionBudget) addSelector(spec *job.Spec) {
 	}
 	s, err := e.h.Admitter.WithBudget(e.w.WorkBudget).CompileSelector(spec.Requires)
 	if err != nil {
-		return // the budget is exhausted, which add reports
+		return // the budget is exhausted, which chargeItem reports
 	}
 	matches := e.agentCountByIndexKey[selector.IndexKey{}]
 	for _, f := range s.IndexKeys() {
