@@ -96,7 +96,7 @@ func newAgentCmd(a *app) *cobra.Command {
 	flags.Var(flagtypes.KeyValues(&cfg.Labels), "label", "label, `key=value`; may be repeated")
 	drain = 30 * time.Second
 	flags.Var(flagtypes.Duration(&drain), "drain", "`duration` that running jobs get to finish on exit")
-	flags.Var(flagtypes.Size(&cfg.OutboxSize, 4<<10), "outbox-size", "`size` that unreported ticks of local schedules may take in --outbox (default 64MiB)")
+	flags.Var(flagtypes.ByteSize(&cfg.OutboxSize, 4<<10), "outbox-size", "`size` that unreported ticks of local schedules may take in --outbox (default 64MiB)")
 	flags.StringVar(&cfg.Outbox, "outbox", "", "`folder` for local schedules and for results that can't be delivered, so that they outlive the agent; needs --id")
 	logs.register(cmd, "info")
 	cmd.AddCommand(newAgentConformanceCmd(a))

@@ -44,7 +44,7 @@ case fails.`,
 				return a.listConformanceCases(cases)
 			}
 			failed := 0
-			err = conformance.Run(cmd.Context(), conformance.Config{Command: args, Parallel: parallel, OnResult: func(r conformance.Result) {
+			err = conformance.Run(cmd.Context(), conformance.Config{AgentCommand: args, MaxParallelCases: parallel, OnResult: func(r conformance.Result) {
 				if !r.Passed {
 					failed++
 				}
@@ -70,7 +70,7 @@ case fails.`,
 
 // selectConformanceCases returns those with the given names, all without any.
 func selectConformanceCases(names []string) ([]conformance.Case, error) {
-	all, err := conformance.Cases()
+	all, err := conformance.LoadCases()
 	if err != nil || len(names) == 0 {
 		return all, err
 	}
@@ -87,7 +87,7 @@ next:
 				continue next
 			}
 		}
-		e := exit.Usagef("there is no case %q", output.Truncate(name, 40))
+		e := exit.Usagef("there is no case %q", output.CollapseAndTruncate(name, 40))
 		if e.Hint = "`orrery agent conformance --list` lists them"; textutil.ClosestMatch(name, known) != "" {
 			e.Hint = fmt.Sprintf("did you mean %q? %s", textutil.ClosestMatch(name, known), e.Hint)
 		}
@@ -98,13 +98,13 @@ next:
 
 func (a *app) listConformanceCases(cases []conformance.Case) error {
 	for _, c := range cases {
-		if a.out.JSON {
-			if err := a.out.PrintJSONLine(map[string]string{"case": c.Name, "rule": c.Rule}); err != nil {
+		if a.out.JSONMode {
+			if err := a.out.PrintJSONLine(map[string]string{"case": c.Name, "rule": c.RuleDescription}); err != nil {
 				return err
 			}
 			continue
 		}
-		a.out.Printf("%s\n    %s\n", c.Name, c.Rule)
+		a.out.Printf("%s\n    %s\n", c.Name, c.RuleDescription)
 	}
 	return a.out.Err()
 }
@@ -112,17 +112,17 @@ func (a *app) listConformanceCases(cases []conformance.Case) error {
 // printConformanceResult writes the line of a case, and with verbose all that was said.
 func (a *app) printConformanceResult(r conformance.Result, verbose bool) {
 	if !verbose {
-		r.Transcript, r.Output = nil, ""
+		r.Transcript, r.AgentOutputTail = nil, ""
 	}
-	if a.out.JSON {
+	if a.out.JSONMode {
 		if err := a.out.PrintJSONLine(r); err != nil {
 			a.out.RecordError(err)
 		}
 		return
 	}
 	switch {
-	case r.Skipped != "":
-		a.out.Printf("skip  %s (%s)\n", r.Case, r.Skipped)
+	case r.SkipReason != "":
+		a.out.Printf("skip  %s (%s)\n", r.Case, r.SkipReason)
 	case r.Passed:
 		a.out.Printf("ok    %s (%s)\n", r.Case, output.FormatElapsed(r.Elapsed))
 	default:
@@ -133,8 +133,8 @@ func (a *app) printConformanceResult(r conformance.Result, verbose bool) {
 		for _, line := range r.Transcript {
 			a.out.Printf("    %s\n", output.Sanitize(line))
 		}
-		if r.Output != "" {
-			a.out.Printf("      the program printed:\n        %s\n", strings.ReplaceAll(output.Sanitize(r.Output), "\n", "\n        "))
+		if r.AgentOutputTail != "" {
+			a.out.Printf("      the program printed:\n        %s\n", strings.ReplaceAll(output.Sanitize(r.AgentOutputTail), "\n", "\n        "))
 		}
 	}
 }

@@ -46,7 +46,7 @@ slots. It is less than its slots while the agent is held back; see "orrery agent
 		}
 		err := unknown(cmd, args)
 		if e, ok := errors.AsType[*exit.Error](err); ok && len(nearestCommands(cmd, args[0])) == 0 {
-			e.Hint = fmt.Sprintf("`orrery agents show %s` shows an agent with this id", output.Truncate(args[0], 40))
+			e.Hint = fmt.Sprintf("`orrery agents show %s` shows an agent with this id", output.CollapseAndTruncate(args[0], 40))
 		}
 		return err
 	}
@@ -74,9 +74,9 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 	}
 	agents, err := c.SelectAgents(cmd.Context(), selector)
 	now := time.Now()
-	err = output.List[api.Agent]{
+	err = output.ListFormat[api.Agent]{
 		Header: []string{"ID", "NAME", "GROUP", "STATUS", "BUSY", "CREDIT", "QUEUES", "TYPES", "SINCE"},
-		Row: func(ag api.Agent) []any {
+		RowCells: func(ag api.Agent) []any {
 			return []any{
 				ag.ID, ag.Name, ag.Group, agentStatusText(ag), slotUsageText(ag), agentCreditText(ag), strings.Join(ag.Queues, ","),
 				strings.Join(capabilityNames(ag), ","), output.FormatAge(agentStatusSince(ag), now),
@@ -84,7 +84,7 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 		},
 		EmptyMessage: empty,
 	}.Print(a.out, output.SliceSeq(agents, err))
-	if err == nil && !a.out.JSON {
+	if err == nil && !a.out.JSONMode {
 		a.warnOutdatedHandlers(agents)
 	}
 	return err
@@ -134,8 +134,8 @@ func (a *app) showAgent(ag *api.Agent, now time.Time) error {
 		"cordoned", cordonText(ag.Cordoned), "order", agentStopRequestText(ag.Order),
 		"labels", labelsText(ag.Labels), "server's labels", labelsText(ag.ServerLabels), "queues", strings.Join(ag.Queues, ", "), "types", strings.Join(capabilityNames(*ag), ", "), "behind", outdatedHandlersText(*ag),
 		"version", ag.Version, "node", ag.Node, "session", ag.Session,
-		"first seen", output.FormatTimestamp(ag.FirstSeenAt, now), "connected", output.FormatTimestamp(ag.ConnectedAt, now),
-		"disconnected", output.FormatTimestamp(ag.DisconnectedAt, now), "gauges", gaugesText(ag.Load),
+		"first seen", output.FormatTimestampWithAge(ag.FirstSeenAt, now), "connected", output.FormatTimestampWithAge(ag.ConnectedAt, now),
+		"disconnected", output.FormatTimestampWithAge(ag.DisconnectedAt, now), "gauges", gaugesText(ag.Load),
 	)
 }
 
@@ -211,7 +211,7 @@ func agentThrottleText(ag api.Agent, now time.Time) string {
 	}[h.Reason]
 	text := fmt.Sprintf("%s: %d jobs in a row; ", cmp.Or(description, h.Reason), h.Failures)
 	if h.Until != 0 {
-		return text + fmt.Sprintf("tried again %s", output.FormatTimestamp(h.Until, now))
+		return text + fmt.Sprintf("tried again %s", output.FormatTimestampWithAge(h.Until, now))
 	}
 	return text + fmt.Sprintf("it gets %d at once beside what it executes", h.Window)
 }

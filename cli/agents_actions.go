@@ -43,7 +43,7 @@ func newAgentActionCmd(a *app, v agentAction) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if a.out.JSON {
+				if a.out.JSONMode {
 					if err := a.out.PrintJSON(ag); err != nil {
 						return err
 					}
@@ -66,7 +66,7 @@ func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgent
 	switch {
 	case err != nil:
 		return err
-	case a.out.JSON:
+	case a.out.JSONMode:
 		return a.out.PrintJSON(x)
 	case len(x.Agents) == 0:
 		a.out.Notef("no agent fits\n")

@@ -87,9 +87,9 @@ func newAgentsHistoryCmd(a *app) *cobra.Command {
 		Args:  requireArgCount(1, 1, "the id of an agent"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			now := time.Now()
-			return output.List[job.AgentChange]{
+			return output.ListFormat[job.AgentChange]{
 				Header: []string{"WHEN", "WHAT", "DETAIL", "NODE", "BY"},
-				Row: func(x job.AgentChange) []any {
+				RowCells: func(x job.AgentChange) []any {
 					return []any{output.FormatAge(x.At, now), x.Event, x.Detail, x.Node, x.By}
 				},
 			}.Print(a.out, output.SliceSeq(c.AgentHistory(ctx, args[0])))

@@ -54,7 +54,7 @@ func newAgentsListenCmd(a *app) *cobra.Command {
 					a.out.Notef("… %s missing here\n", textutil.Plural(m.Missing, "message"))
 				}
 				switch text := string(m.Data) + string(m.DataBytes); {
-				case a.out.JSON:
+				case a.out.JSONMode:
 					err = a.out.PrintJSONLine(m)
 				case m.Topic != "":
 					a.out.Printf("%s  %s\n", m.Topic, output.Sanitize(text))

@@ -38,7 +38,7 @@ type app struct {
 
 func newApp(env Env) *app {
 	a := &app{stdin: env.In, getenv: env.Getenv, hangup: env.Hangup}
-	a.out = &output.Printer{Stdout: env.Out, Stderr: env.Err, RewriteNote: a.rewriteHint}
+	a.out = &output.Printer{Stdout: env.Out, Stderr: env.Err, NoteRewriter: a.rewriteHint}
 	return a
 }
 

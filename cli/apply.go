@@ -21,7 +21,7 @@ func (a *app) readDefinitions(files []string, kind string) ([]definitions.Defini
 		if file != "-" {
 			source = "@" + file
 		}
-		text, err := a.resolveInputArg(source, definitions.MaxFileSize)
+		text, err := a.resolveInputArg(source, definitions.MaxFileBytes)
 		if err != nil {
 			return nil, err
 		}
@@ -54,7 +54,7 @@ func applyDefinitions[T any](a *app, kind string, list []definitions.Definition,
 			}
 			return fmt.Errorf("%s %s: %w", kind, d.Name, err)
 		}
-		if !a.out.JSON {
+		if !a.out.JSONMode {
 			show(v)
 		} else if err := a.out.PrintJSONLine(v); err != nil {
 			return err

@@ -58,7 +58,7 @@ func (a *app) downloadBackup(ctx context.Context, c *client.Client, path string)
 	switch {
 	case err != nil:
 		return err
-	case a.out.JSON:
+	case a.out.JSONMode:
 		return a.out.PrintJSON(map[string]any{"file": path, "bytes": info.Size, "anomalies": info.Anomalies})
 	}
 	a.out.Printf("%s in %s after %s\n", textutil.FormatBytes(info.Size), path, output.FormatElapsed(time.Since(start)))
@@ -129,10 +129,10 @@ func (a *app) restoreBackup(ctx context.Context, c *client.Client, path string, 
 	case ok && (e.Code == client.CodeNoResponse || e.Code == job.ErrOutcomeUnknown.Code):
 		return exit.Failuref(hint, "%s; the cluster may be restored, or as it was", e.Message())
 	case err != nil && ctx.Err() != nil:
-		return &exit.Error{Code: exit.Interrupted, Text: "interrupted; the cluster may be restored, or as it was", Hint: hint}
+		return &exit.Error{Code: exit.Interrupted, Message: "interrupted; the cluster may be restored, or as it was", Hint: hint}
 	case err != nil:
 		return err
-	case a.out.JSON:
+	case a.out.JSONMode:
 		return a.out.PrintJSON(cl)
 	}
 	a.out.Printf("cluster %s holds what %s holds, after %s\n", cl.ClusterID, path, output.FormatElapsed(time.Since(start)))

@@ -62,13 +62,13 @@ func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) erro
 	limit, now := opts.Limit, time.Now()
 	opts.Limit = output.FetchLimit(limit)
 	opts.Linearizable = true
-	return output.List[*api.Batch]{
+	return output.ListFormat[*api.Batch]{
 		Header: []string{"ID", "STATE", "JOBS", "ENDED", "BAD", "AGE", "PARENT", "DESCRIPTION"},
-		Row: func(b *api.Batch) []any {
+		RowCells: func(b *api.Batch) []any {
 			return []any{b.ID, b.State, b.Progress.Total, b.Progress.Ended, b.Progress.Ended - b.Jobs[job.Completed], output.FormatAge(b.CreatedAt, now), output.NumberOrEmpty(int(b.Parent)), b.Description}
 		},
 		EmptyMessage: "no batches" + emptyListFilterSuffix(cmd),
-		Limit:        limit,
+		MaxItems:     limit,
 	}.Print(a.out, c.Batches(cmd.Context(), opts))
 }
 
@@ -82,7 +82,7 @@ func newBatchShowCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.out.JSON {
+			if a.out.JSONMode {
 				return a.out.PrintJSON(b)
 			}
 			var reasons []string
@@ -109,9 +109,9 @@ func (a *app) showBatch(b *api.Batch, reasons []string, now time.Time) error {
 		"waits", strings.Join(reasons, "; "),
 		"reason", b.CancelReason,
 		"parent", output.NumberOrEmpty(int(b.Parent)),
-		"created", output.FormatTimestamp(b.CreatedAt, now),
-		"closed", output.FormatTimestamp(b.ClosedAt, now),
-		"ended", output.FormatTimestamp(b.EndedAt, now),
+		"created", output.FormatTimestampWithAge(b.CreatedAt, now),
+		"closed", output.FormatTimestampWithAge(b.ClosedAt, now),
+		"ended", output.FormatTimestampWithAge(b.EndedAt, now),
 		"on success", batchCallbackText(b.OnSuccess, b.Callbacks.Success),
 		"on failure", batchCallbackText(b.OnFailure, b.Callbacks.Failure),
 		"on complete", batchCallbackText(b.OnComplete, b.Callbacks.Complete),
@@ -195,7 +195,7 @@ func (a *app) waitBatch(ctx context.Context, c *client.Client, id job.ID) error 
 	if err != nil {
 		return err
 	}
-	if a.out.JSON {
+	if a.out.JSONMode {
 		if err := a.out.PrintJSON(b); err != nil {
 			return err
 		}
@@ -205,7 +205,7 @@ func (a *app) waitBatch(ctx context.Context, c *client.Client, id job.ID) error 
 		a.out.Statusf("batch %d succeeded after %s, with %s\n", id, output.FormatElapsed(b.EndedAt.Sub(b.CreatedAt).Duration()), textutil.Plural(b.Progress.Total, "job"))
 		return nil
 	}
-	e := &exit.Error{Code: exit.JobFailed, Text: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, textutil.Plural(b.Progress.Total, "job"))}
+	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, textutil.Plural(b.Progress.Total, "job"))}
 	if b.State == job.BatchFailed && bad > 0 {
 		e.Hint = fmt.Sprintf("`orrery job ls --batch %d --state failed,timed_out,cancelled,expired` lists them; retried with success, they let the batch succeed", id)
 	}
@@ -215,7 +215,7 @@ func (a *app) waitBatch(ctx context.Context, c *client.Client, id job.ID) error 
 // startBatchProgress shows how far a batch is, on a terminal, until the function that it returns is
 // called.
 func (a *app) startBatchProgress(ctx context.Context, c *client.Client, id job.ID) (end func()) {
-	if a.out.JSON || !output.IsTerminal(a.out.Stderr) {
+	if a.out.JSONMode || !output.IsTerminal(a.out.Stderr) {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -118,14 +118,14 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 		return partialBatchError(b.ID, from.jobsRead, err)
 	}
 	switch {
-	case a.out.JSON && !f.wait:
+	case a.out.JSONMode && !f.wait:
 		return a.out.PrintJSON(last)
 	case f.quiet:
 		a.out.Printf("%d\n", b.ID)
-	case !a.out.JSON:
+	case !a.out.JSONMode:
 		a.out.Printf("batch %d %s, with %s\n", b.ID, batchStatePhrase(last.State), textutil.Plural(last.Progress.Total, "job"))
 	}
-	if f.wait || !a.out.JSON && !f.quiet {
+	if f.wait || !a.out.JSONMode && !f.quiet {
 		a.warnStuckBatch(ctx, c, last)
 	}
 	if f.wait {
@@ -264,7 +264,7 @@ func (a *app) applyToEachBatch(ctx context.Context, args []string, do func(*clie
 		if err != nil {
 			return err
 		}
-		if a.out.JSON {
+		if a.out.JSONMode {
 			return a.out.PrintJSONLine(b)
 		}
 		a.out.Printf("batch %d %s: %s\n", id, batchStatePhrase(b.State), batchProgressText(b))

@@ -129,7 +129,7 @@ func parseSubmission(text []byte) (s api.Submission, err error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if !slices.Contains(known, name) {
-			return s, fmt.Errorf("%q is not a field of a job%s", output.Truncate(name, 40), textutil.DidYouMean(name, known))
+			return s, fmt.Errorf("%q is not a field of a job%s", output.CollapseAndTruncate(name, 40), textutil.DidYouMean(name, known))
 		}
 	}
 	if err := json.Unmarshal(text, &s); err != nil {

@@ -48,7 +48,7 @@ takes processors from them; the last line says how much.`,
 		example string
 	}{
 		{
-			bench.Submit, "Measure submissions: acknowledged jobs per second",
+			bench.ModeSubmit, "Measure submissions: acknowledged jobs per second",
 			`Measure submissions alone: nobody executes the jobs until the measurement is over.`,
 			`  orrery bench submit                                  # 64 connections, single jobs
   orrery bench submit --connections 4 --batch 500
@@ -56,13 +56,13 @@ takes processors from them; the last line says how much.`,
   orrery bench submit --jobs 1000000 --batch 1000 --connections 4 --keep`,
 		},
 		{
-			bench.Process, "Measure execution: how fast a full queue is emptied",
+			bench.ModeProcess, "Measure execution: how fast a full queue is emptied",
 			`Measure execution: fill a paused queue with --jobs, connect agents, resume the
 queue, and measure until the last result is recorded.`,
 			`  orrery bench process --jobs 500000 --agents 8 --slots 100`,
 		},
 		{
-			bench.EndToEnd, "Measure submitting and executing at the same time",
+			bench.ModeEndToEnd, "Measure submitting and executing at the same time",
 			`Measure submitting and executing at the same time. A job counts when its result is
 recorded. In a closed loop there are at most --in-flight jobs between submission and
 result, so that the rate is one that lasts.`,
@@ -70,7 +70,7 @@ result, so that the rate is one that lasts.`,
   orrery bench e2e --rate 5000 --connections 16 --batch 1 --duration 1m`,
 		},
 		{
-			bench.Latency, "Measure how long a job takes while nothing else is to do",
+			bench.ModeLatency, "Measure how long a job takes while nothing else is to do",
 			`Measure the latency of a system without load: one job after another, each submitted
 when the one before is recorded; with --rate so many per second. "start" is the time
 from the submission until the handler is called in an agent.`,
@@ -78,7 +78,7 @@ from the submission until the handler is called in an agent.`,
   orrery bench latency --rate 50 --duration 1m`,
 		},
 		{
-			bench.Calls, "Measure calls: how fast agents answer at once",
+			bench.ModeCalls, "Measure calls: how fast agents answer at once",
 			`Measure calls: agents answer at once, each in its turn, and nothing is recorded. With
 --all every call is one to all agents, and ends when the last has answered.`,
 			`  orrery bench calls
@@ -87,7 +87,7 @@ from the submission until the handler is called in an agent.`,
   orrery bench calls --all --agents 10000`,
 		},
 		{
-			bench.IdleAgents, "Measure what connected agents cost that have nothing to do",
+			bench.ModeIdleAgents, "Measure what connected agents cost that have nothing to do",
 			`Connect agents, hold them, and tell what the nodes need for each of them. Memory is
 what the resident memory grew by, so measure a node that has just been started: one
 that has worked has room already.`,
@@ -115,7 +115,7 @@ func newBenchModeCmd(a *app, mode bench.Mode, short, long, example string) *cobr
 		Use: string(mode), Short: short, Long: long, Example: example, Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Addrs = a.nodeAddrs()
-			cfg.PayloadBytes, cfg.Duration, cfg.Retention = int(f.payload), f.duration, f.retention
+			cfg.PayloadBytes, cfg.Duration, cfg.JobRetention = int(f.payload), f.duration, f.retention
 			if cfg.Warmup = f.warmup; cfg.Warmup == 0 && cmd.Flags().Changed("warmup") {
 				cfg.Warmup = -1
 			}
@@ -126,7 +126,7 @@ func newBenchModeCmd(a *app, mode bench.Mode, short, long, example string) *cobr
 			if cfg.Token, err = a.token(); err != nil {
 				return err
 			}
-			cfg.CAFile, cfg.Pins, cfg.Insecure = a.caFilePath(), a.keyPins(), a.isInsecure()
+			cfg.CAFile, cfg.TLSPins, cfg.Insecure = a.caFilePath(), a.keyPins(), a.isInsecure()
 			return a.runBench(cmd.Context(), cfg, f.cpuProfile)
 		},
 	}
@@ -138,7 +138,7 @@ func newBenchModeCmd(a *app, mode bench.Mode, short, long, example string) *cobr
 // not given to the defaults: they depend on what was.
 func validateBenchFlags(cmd *cobra.Command, cfg *bench.Config) error {
 	for name, n := range map[string]*int{
-		"connections": &cfg.Connections, "batch": &cfg.BatchSize, "agents": &cfg.Agents, "slots": &cfg.Slots, "in-flight": &cfg.MaxInFlight,
+		"connections": &cfg.Connections, "batch": &cfg.BatchSize, "agents": &cfg.AgentCount, "slots": &cfg.SlotsPerAgent, "in-flight": &cfg.MaxJobsInFlight,
 	} {
 		switch isSet := cmd.Flags().Changed(name); {
 		case isSet && *n == 0:
@@ -154,41 +154,41 @@ func validateBenchFlags(cmd *cobra.Command, cfg *bench.Config) error {
 func registerBenchFlags(cmd *cobra.Command, mode bench.Mode, cfg *bench.Config, f *benchFlags) {
 	flags := cmd.Flags()
 	d := bench.Config{Mode: mode}.WithModeDefaults()
-	idle := mode == bench.IdleAgents
+	idle := mode == bench.ModeIdleAgents
 	connections := "how many connections send requests at the same time"
 	if idle {
 		connections = "how many agents connect at the same time"
 	}
 	flags.IntVar(&cfg.Connections, "connections", d.Connections, connections)
-	if mode != bench.Process {
+	if mode != bench.ModeProcess {
 		f.duration = d.Duration
 		flags.Var(flagtypes.Duration(&f.duration), "duration", "for how long to measure")
 	}
-	if mode == bench.Calls {
+	if mode == bench.ModeCalls {
 		flags.BoolVar(&cfg.CallAllAgents, "all", false, "call all agents at once")
-		flags.IntVar(&cfg.SharedConnections, "shared", 0, "how many connections the callers share (default: each has one)")
+		flags.IntVar(&cfg.SharedCallConnections, "shared", 0, "how many connections the callers share (default: each has one)")
 		f.payload = int64(d.PayloadBytes)
-		flags.Var(flagtypes.Size(&f.payload, 0), "payload", fmt.Sprintf("`size` of a call's payload (default %dB)", d.PayloadBytes))
+		flags.Var(flagtypes.ByteSize(&f.payload, 0), "payload", fmt.Sprintf("`size` of a call's payload (default %dB)", d.PayloadBytes))
 	}
-	if !idle && mode != bench.Calls {
+	if !idle && mode != bench.ModeCalls {
 		flags.IntVar(&cfg.BatchSize, "batch", d.BatchSize, "how many jobs one request submits")
 		f.payload = int64(d.PayloadBytes)
-		flags.Var(flagtypes.Size(&f.payload, 0), "payload", fmt.Sprintf("`size` of a job's payload (default %dB)", d.PayloadBytes))
-		flags.Int64Var(&cfg.Jobs, "jobs", d.Jobs, "how many to submit in all, instead of a duration")
+		flags.Var(flagtypes.ByteSize(&f.payload, 0), "payload", fmt.Sprintf("`size` of a job's payload (default %dB)", d.PayloadBytes))
+		flags.Int64Var(&cfg.TotalJobs, "jobs", d.TotalJobs, "how many to submit in all, instead of a duration")
 		flags.Var(flagtypes.Duration(&f.retention), "retention", "for how long the cluster keeps an ended job (default: until it has been counted)")
 		flags.BoolVar(&cfg.KeepJobs, "keep", false, "leave the jobs in the cluster, as they are")
 	}
-	if !idle && mode != bench.Process {
+	if !idle && mode != bench.ModeProcess {
 		f.warmup = d.Warmup
 		flags.Var(flagtypes.Duration(&f.warmup), "warmup", "for how long there is load before the measurement")
-		flags.Float64Var(&cfg.Rate, "rate", 0, "how many jobs or calls per second are due, in an open loop (default: a closed loop)")
+		flags.Float64Var(&cfg.OpenLoopJobsPerSecond, "rate", 0, "how many jobs or calls per second are due, in an open loop (default: a closed loop)")
 	}
-	if mode != bench.Submit {
-		flags.IntVar(&cfg.Agents, "agents", d.Agents, "how many agents connect")
-		flags.IntVar(&cfg.Slots, "slots", d.Slots, "how many jobs an agent runs at once")
+	if mode != bench.ModeSubmit {
+		flags.IntVar(&cfg.AgentCount, "agents", d.AgentCount, "how many agents connect")
+		flags.IntVar(&cfg.SlotsPerAgent, "slots", d.SlotsPerAgent, "how many jobs an agent runs at once")
 	}
-	if mode == bench.EndToEnd {
-		flags.IntVar(&cfg.MaxInFlight, "in-flight", d.MaxInFlight, "most jobs between submission and result in a closed loop; -1 for no bound")
+	if mode == bench.ModeEndToEnd {
+		flags.IntVar(&cfg.MaxJobsInFlight, "in-flight", d.MaxJobsInFlight, "most jobs between submission and result in a closed loop; -1 for no bound")
 	}
 	flags.StringVar(&f.cpuProfile, "cpuprofile", "", "write a profile of the bench itself to this `file`")
 	_ = flags.MarkHidden("cpuprofile")
@@ -215,7 +215,7 @@ func (a *app) runBench(ctx context.Context, cfg bench.Config, profile string) er
 	rep, err := bench.Run(ctx, cfg)
 	line.Clear()
 	if rep != nil {
-		if a.out.JSON {
+		if a.out.JSONMode {
 			if err := a.out.PrintJSON(rep); err != nil {
 				return err
 			}
@@ -250,21 +250,21 @@ at a time, then as many as the cluster can do.`,
 			if err != nil {
 				return err
 			}
-			if a.out.JSON {
+			if a.out.JSONMode {
 				return a.out.PrintJSON(rep)
 			}
-			a.out.Printf("%s runs/s: %s runs of %s\n", output.FormatThousands(int64(rep.Rate)), output.FormatThousands(int64(rep.Runs)), textutil.Plural(int64(rep.Steps), "step"))
-			a.out.Printf("one run alone takes %.3g ms (p50), %.3g ms (p99)\n", rep.P50, rep.P99)
+			a.out.Printf("%s runs/s: %s runs of %s\n", output.FormatThousands(int64(rep.RunsPerSecond)), output.FormatThousands(int64(rep.TotalRuns)), textutil.Plural(int64(rep.StepsPerRun), "step"))
+			a.out.Printf("one run alone takes %.3g ms (p50), %.3g ms (p99)\n", rep.SingleRunP50Millis, rep.SingleRunP99Millis)
 			return a.out.Err()
 		},
 	}
 	flags := cmd.Flags()
-	flags.IntVar(&cfg.Steps, "steps", 3, "how many steps a run has")
-	flags.IntVar(&cfg.Runs, "runs", 20_000, "how many runs to begin in all")
-	flags.IntVar(&cfg.BatchSize, "batch", 100, "how many runs one request begins")
+	flags.IntVar(&cfg.StepsPerRun, "steps", 3, "how many steps a run has")
+	flags.IntVar(&cfg.TotalRuns, "runs", 20_000, "how many runs to begin in all")
+	flags.IntVar(&cfg.RunsPerRequest, "batch", 100, "how many runs one request begins")
 	flags.IntVar(&cfg.Connections, "connections", 16, "how many connections send requests at the same time")
-	flags.IntVar(&cfg.MaxInFlight, "in-flight", 2500, "most runs that have begun and not ended")
-	flags.IntVar(&cfg.Agents, "agents", 2, "how many agents connect")
-	flags.IntVar(&cfg.Slots, "slots", 500, "how many jobs an agent runs at once")
+	flags.IntVar(&cfg.MaxRunsInFlight, "in-flight", 2500, "most runs that have begun and not ended")
+	flags.IntVar(&cfg.AgentCount, "agents", 2, "how many agents connect")
+	flags.IntVar(&cfg.SlotsPerAgent, "slots", 500, "how many jobs an agent runs at once")
 	return cmd
 }

@@ -113,7 +113,7 @@ The exit code is that of the program, or 1 when it has failed on one of several 
 				f.inputPath = "-"
 			}
 			payload := map[string]any{"argv": args}
-			if !targetsMultipleAgents(f.options()) && !a.out.JSON {
+			if !targetsMultipleAgents(f.options()) && !a.out.JSONMode {
 				payload["raw"] = true // its output may be piped on, and need not be text
 			}
 			return a.callWithInput(cmd.Context(), "exec", payload, &f)
@@ -163,7 +163,7 @@ func (a *app) runCall(ctx context.Context, typ string, payload any, opts client.
 		if err != nil {
 			return err
 		}
-		if a.out.JSON {
+		if a.out.JSONMode {
 			if err := a.out.PrintJSONLine(p); err != nil {
 				return err
 			}
@@ -214,7 +214,7 @@ func (c *callPrinter) printPart(p *api.CallPart) {
 
 // printData shows JSON as a line, and the raw bytes of a single agent as they are.
 func (c *callPrinter) printData(agent string, text job.JSON, raw []byte) {
-	if len(raw) > 0 && !c.multipleAgents && !c.a.out.JSON {
+	if len(raw) > 0 && !c.multipleAgents && !c.a.out.JSONMode {
 		c.a.out.Printf("%s", raw)
 		return
 	}
@@ -223,7 +223,7 @@ func (c *callPrinter) printData(agent string, text job.JSON, raw []byte) {
 
 // printLines shows lines of an agent; aside means that they are not what was asked for.
 func (c *callPrinter) printLines(agent, text string, toStderr bool) {
-	if c.a.out.JSON || text == "" {
+	if c.a.out.JSONMode || text == "" {
 		return
 	}
 	printf := c.a.out.Printf
@@ -254,7 +254,7 @@ func (c *callPrinter) reportFailures() error {
 		}
 		return exit.Failuref("", "%s", (&client.CallError{Answer: f}).Error())
 	}
-	if !c.a.out.JSON {
+	if !c.a.out.JSONMode {
 		for _, f := range c.failedReplies {
 			c.a.out.Notef("%s\n", (&client.CallError{Answer: f}).Error())
 		}

@@ -47,7 +47,7 @@ leader it shows what the node that was asked knows, and ends with code 1.`,
 			if err != nil {
 				return err
 			}
-			if a.out.JSON {
+			if a.out.JSONMode {
 				err = a.out.PrintJSON(cl)
 			} else {
 				err = a.showCluster(cl, time.Now())
@@ -253,7 +253,7 @@ func newClusterMembersCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.out.JSON:
+			case a.out.JSONMode:
 				return output.PrintJSONLines(a.out, members)
 			case slices.ContainsFunc(members, func(m api.Member) bool { return m.Stale }):
 				a.out.Notef("there is no leader to ask; this is what one node knows\n")
@@ -306,7 +306,7 @@ func (a *app) resolveMember(ctx context.Context, c *client.Client, text string) 
 	case 1:
 		return found[0], nil
 	case 0:
-		return api.Member{}, exit.Failuref("`orrery cluster members` lists them", "no node of the cluster is called %q", output.Truncate(text, 40))
+		return api.Member{}, exit.Failuref("`orrery cluster members` lists them", "no node of the cluster is called %q", output.CollapseAndTruncate(text, 40))
 	}
-	return api.Member{}, exit.Failuref("give more of the id", "%q is the beginning of several: %s and %s", output.Truncate(text, 40), found[0].ID, found[1].ID)
+	return api.Member{}, exit.Failuref("give more of the id", "%q is the beginning of several: %s and %s", output.CollapseAndTruncate(text, 40), found[0].ID, found[1].ID)
 }

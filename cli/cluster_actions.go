@@ -107,7 +107,7 @@ stays a member and keeps its vote. With --off, or a restart, that ends.`,
 			switch {
 			case err != nil:
 				return err
-			case a.out.JSON:
+			case a.out.JSONMode:
 				return a.out.PrintJSON(cl)
 			case off:
 				a.out.Printf("%s takes agents again\n", m.ID)
@@ -139,7 +139,7 @@ each. Anomalies do not change the exit code.`,
 			if err != nil {
 				return err
 			}
-			if a.out.JSON {
+			if a.out.JSONMode {
 				err = a.out.PrintJSON(v)
 			} else {
 				err = a.showVerification(v)

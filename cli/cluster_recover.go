@@ -59,7 +59,7 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes, dryRu
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
 	switch {
-	case dryRun && a.out.JSON:
+	case dryRun && a.out.JSONMode:
 		return a.out.PrintJSON(map[string]any{
 			"node": r.Node, "cluster_id": r.Cluster, "term": r.LastUsableTerm, "index": r.LastUsableIndex, "recorded_at": r.LastCommandTime,
 			"others": r.OtherServers, "log_problem": r.UnusableLogReason, "warnings": r.Warnings,
@@ -78,7 +78,7 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes, dryRu
 	if err != nil {
 		return exit.Failuref("nothing is lost by this: it can be done again", "%s", err)
 	}
-	if a.out.JSON {
+	if a.out.JSONMode {
 		return a.out.PrintJSON(map[string]any{
 			"node": r.Node, "cluster_id": done.ClusterID, "former_cluster_id": done.PreviousClusterID,
 			"last": done.LastIndex, "recorded_at": done.LastEntryTime, "gone": done.RemovedServers, "moved_aside": done.MovedAsidePaths,

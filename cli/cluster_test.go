@@ -392,7 +392,7 @@ func TestMembersTable_narrowTerminal(t *testing.T) {
 	for _, width := range []int{60, 80, 100} {
 		var b bytes.Buffer
 		tb := membersTable(&b, members, time.Now())
-		tb.Width = width
+		tb.MaxWidth = width
 		if err := tb.Flush(); err != nil {
 			t.Fatal(err)
 		}

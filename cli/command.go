@@ -88,7 +88,7 @@ func showByName[T any](a *app, get func(*client.Client, context.Context, string)
 		switch {
 		case err != nil:
 			return err
-		case a.out.JSON:
+		case a.out.JSONMode:
 			return a.out.PrintJSON(v)
 		}
 		return show(v, time.Now())

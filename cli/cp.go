@@ -26,6 +26,6 @@ that both are the same.`,
 		},
 	}
 	cmd.Flags().BoolVarP(&opts.Recursive, "recursive", "r", false, "copy folders with all that is in them")
-	cmd.Flags().BoolVar(&opts.Delete, "delete", false, "with --recursive, remove what the source doesn't have")
+	cmd.Flags().BoolVar(&opts.DeleteExtraneous, "delete", false, "with --recursive, remove what the source doesn't have")
 	return cmd
 }

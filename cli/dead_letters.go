@@ -46,7 +46,7 @@ func newDeadLsCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.out.JSON:
+			case a.out.JSONMode:
 				return a.out.PrintJSON(d)
 			case len(d.Groups) == 0:
 				a.out.Notef("no dead letters%s\n", emptyListFilterSuffix(cmd))
@@ -201,7 +201,7 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 			return err
 		}
 		switch {
-		case f.dryRun && a.out.JSON:
+		case f.dryRun && a.out.JSONMode:
 			return a.out.PrintJSON(n)
 		case f.dryRun || n.Matched == 0:
 			a.out.Printf("%s would be %s\n", textutil.Plural(n.Matched, "dead letter"), all)
@@ -220,7 +220,7 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 	if n.Operation != nil {
 		return a.followOperation(cmd.Context(), c, n.Operation, done)
 	}
-	if a.out.JSON {
+	if a.out.JSONMode {
 		return a.out.PrintJSON(n)
 	}
 	a.out.Printf("%s %s\n", textutil.Plural(n.Changed, "dead letter"), done)

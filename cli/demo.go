@@ -11,7 +11,7 @@ import (
 )
 
 func newDemoCmd(a *app) *cobra.Command {
-	cfg := demo.Config{ExcludeDir: defaultDataDir, WithNode: a.withDemoNode}
+	cfg := demo.Config{ExcludedDirName: defaultDataDir, WithNode: a.withDemoNode}
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "See it work: hash files by durable jobs, with an agent killed on the way",
@@ -30,8 +30,8 @@ The exit code is 0 only when everything agreed.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&cfg.Dir, "dir", ".", "`folder` whose files are hashed")
-	flags.BoolVar(&cfg.Exit, "exit", false, "end when all is done instead of staying up")
+	flags.StringVar(&cfg.InputDir, "dir", ".", "`folder` whose files are hashed")
+	flags.BoolVar(&cfg.ExitWhenDone, "exit", false, "end when all is done instead of staying up")
 	flags.IntVar(&cfg.MaxFiles, "max-files", 2000, "how many files at most")
 	_ = cmd.MarkFlagDirname("dir")
 	return cmd

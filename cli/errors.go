@@ -21,8 +21,8 @@ func reportError(w io.Writer, err error, rewriteHint func(string) string) int {
 		return exit.OK
 	}
 	if e, ok := errors.AsType[*exit.Error](err); ok {
-		if e.Text != "" {
-			printError(w, e.Text, rewriteHint(e.Hint))
+		if e.Message != "" {
+			printError(w, e.Message, rewriteHint(e.Hint))
 		}
 		return e.Code
 	}

@@ -124,7 +124,7 @@ func (a *app) showEvents(cmd *cobra.Command, opts client.EventOptions) (shown in
 			return shown, context.Cause(ctx)
 		case err != nil:
 			return shown, err
-		case a.out.JSON:
+		case a.out.JSONMode:
 			if err := a.out.PrintJSONLine(e); err != nil {
 				return shown, err
 			}

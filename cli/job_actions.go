@@ -127,7 +127,7 @@ func (a *app) applyToEachJob(ctx context.Context, args []string, do func(context
 		case err != nil:
 			refused++
 			reportError(a.out.Stderr, fmt.Errorf("job %d: %w", id, err), a.rewriteHint)
-		case a.out.JSON:
+		case a.out.JSONMode:
 			if err := a.out.PrintJSONLine(j); err != nil {
 				return err
 			}

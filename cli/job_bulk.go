@@ -76,7 +76,7 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 		switch {
 		case err != nil:
 			return err
-		case f.dryRun && a.out.JSON:
+		case f.dryRun && a.out.JSONMode:
 			return a.out.PrintJSON(p)
 		case f.dryRun || p.Matched == 0:
 			a.out.Printf("%s would be %s\n", matchedJobsText(p), done)
@@ -127,7 +127,7 @@ func (a *app) followOperation(ctx context.Context, c *client.Client, o *api.Oper
 	if shown {
 		a.out.Notef("\r%40s\r", "")
 	}
-	if a.out.JSON {
+	if a.out.JSONMode {
 		return a.out.PrintJSON(o)
 	}
 	a.out.Printf("%s %s%s\n", textutil.Plural(o.Done, "job"), done, skippedJobsText(o))

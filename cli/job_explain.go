@@ -22,7 +22,7 @@ func newJobExplainCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.out.JSON {
+			if a.out.JSONMode {
 				return a.out.PrintJSON(x)
 			}
 			a.out.Printf("job %d is %s\n", x.Job, x.State)
@@ -44,7 +44,7 @@ func (a *app) explainSubmission(ctx context.Context, s api.Submission) error {
 	switch {
 	case err != nil:
 		return err
-	case a.out.JSON:
+	case a.out.JSONMode:
 		return a.out.PrintJSON(x)
 	case x.Problem != nil:
 		return client.ProblemError(x.Problem)

@@ -106,11 +106,11 @@ func (f *jobFlags) register(cmd *cobra.Command, s *api.Submission, template bool
 		case *[]job.Rate:
 			flags.Var(flagtypes.Rate(to), x.name, x.usage)
 		case **api.UniquePolicy, **api.DebouncePolicy, **api.CollectPolicy:
-			parts := flagtypes.NewStruct(to)
+			parts := flagtypes.NewStructFlag(to)
 			flags.Var(parts, x.name, x.usage)
 			_ = cmd.RegisterFlagCompletionFunc(x.name, parts.Complete)
 		case **job.DependsOn:
-			flags.Var(flagtypes.NewStruct(to), x.name, x.usage)
+			flags.Var(flagtypes.NewStructFlag(to), x.name, x.usage)
 		default:
 			panic(fmt.Sprintf("--%s has no field %s in api.Submission that it could set", x.name, field.Name))
 		}

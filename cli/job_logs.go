@@ -44,7 +44,7 @@ until the job has ended.`,
 
 // followLog shows the log until the job has ended.
 func (a *app) followLog(ctx context.Context, c *client.Client, id job.ID) error {
-	if a.out.JSON {
+	if a.out.JSONMode {
 		return nil // the one document to come has no room for lines
 	}
 	return a.showLog(ctx, c, id, client.LogOptions{Follow: true}, false)
@@ -64,7 +64,7 @@ func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts cli
 		}
 		n++
 		switch {
-		case a.out.JSON:
+		case a.out.JSONMode:
 			if err := a.out.PrintJSONLine(l); err != nil {
 				return err
 			}
@@ -88,7 +88,7 @@ func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts cli
 			return err
 		}
 	}
-	if n == 0 && !opts.Follow && !a.out.JSON {
+	if n == 0 && !opts.Follow && !a.out.JSONMode {
 		return a.explainEmptyLog(ctx, c, id, opts.Attempt)
 	}
 	return nil

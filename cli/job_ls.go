@@ -32,7 +32,7 @@ func newJobLsCmd(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, arg := range args {
 				if !strings.HasPrefix(arg, "@") {
-					return exit.Usagef("%q is not the name of a saved search; those begin with @", output.Truncate(arg, 40))
+					return exit.Usagef("%q is not the name of a saved search; those begin with @", output.CollapseAndTruncate(arg, 40))
 				}
 			}
 			var err error
@@ -70,7 +70,7 @@ func rejectFilterOverlap(cmd *cobra.Command, query string) (err error) {
 			name = "created_after"
 		}
 		if _, duplicate := values[name]; duplicate && err == nil {
-			err = exit.Usagef("%s is in the filter %q already; leave out --%s, or the filter", name, output.Truncate(query, 60), f.Name)
+			err = exit.Usagef("%s is in the filter %q already; leave out --%s, or the filter", name, output.CollapseAndTruncate(query, 60), f.Name)
 		}
 	})
 	return err
@@ -84,13 +84,13 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 	limit, now := opts.Limit, time.Now()
 	opts.Limit = output.FetchLimit(limit)
 	opts.Linearizable, opts.PageSize = true, 500
-	return output.List[*job.Job]{
+	return output.ListFormat[*job.Job]{
 		Header: []string{"ID", "TYPE", "QUEUE", "STATE", "PRI", "TRY", "AGE", "TOOK", "AGENT", "NOTE"},
-		Row: func(j *job.Job) []any {
+		RowCells: func(j *job.Job) []any {
 			return []any{j.ID, j.Type, j.Queue, j.State, j.Priority, attemptCountText(j), output.FormatAge(j.CreatedAt, now), jobDurationText(j, now), j.Agent, jobNoteColumn(j, now)}
 		},
 		EmptyMessage: "no jobs" + emptyListFilterSuffix(cmd),
-		Limit:        limit,
+		MaxItems:     limit,
 	}.Print(a.out, c.List(cmd.Context(), opts))
 }
 

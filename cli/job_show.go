@@ -29,7 +29,7 @@ func newJobShowCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.out.JSON {
+			if a.out.JSONMode {
 				return a.out.PrintJSON(j)
 			}
 			var reasons []string
@@ -48,9 +48,9 @@ func newJobShowCmd(a *app) *cobra.Command {
 }
 
 func (a *app) showJobEvents(ctx context.Context, c *client.Client, id job.ID) error {
-	return output.List[job.Event]{
+	return output.ListFormat[job.Event]{
 		Header: []string{"ID", "TIME", "EVENT", "STATE", "TRY", "AGENT", "DETAIL"},
-		Row: func(e job.Event) []any {
+		RowCells: func(e job.Event) []any {
 			return []any{e.ID, e.Time, e.Type, stateOrEmpty(e.State), output.NumberOrEmpty(e.Attempt), e.Agent, e.Detail}
 		},
 	}.Print(a.out, output.SliceSeq(c.JobEvents(ctx, id)))
@@ -71,14 +71,14 @@ func (a *app) showJob(j *job.Job, now time.Time, reasons []string) error {
 		"callback of", output.NumberOrEmpty(int(j.CallbackOf)),
 		"priority", j.Priority,
 		"attempts", attemptSummaryText(j),
-		"created", output.FormatTimestamp(j.CreatedAt, now),
+		"created", output.FormatTimestampWithAge(j.CreatedAt, now),
 		"ready", readyAtText(j, now),
-		"started", output.FormatTimestamp(j.StartedAt, now),
-		"finished", output.FormatTimestamp(j.FinishedAt, now),
+		"started", output.FormatTimestampWithAge(j.StartedAt, now),
+		"finished", output.FormatTimestampWithAge(j.FinishedAt, now),
 		"agent", j.Agent,
 		"timeout", output.DurationOrEmpty(j.Timeout),
 		"lease", output.DurationOrEmpty(j.Lease),
-		"expires", output.FormatTimestamp(j.ExpiresAt, now),
+		"expires", output.FormatTimestampWithAge(j.ExpiresAt, now),
 		"tags", strings.Join(j.Tags, ", "),
 		"metadata", labelsText(j.Metadata),
 		"correlation", j.CorrelationID,
@@ -155,7 +155,7 @@ func readyAtText(j *job.Job, now time.Time) string {
 	if !j.State.Waiting() {
 		return ""
 	}
-	return output.FormatTimestamp(j.ReadyAt, now)
+	return output.FormatTimestampWithAge(j.ReadyAt, now)
 }
 
 // stateOrEmpty is "" for an event that is about no job.

@@ -24,7 +24,7 @@ begins to wait later.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := strconv.ParseInt(args[0], 10, 64)
 			if err != nil || id <= 0 {
-				return exit.Usagef("%q is not the id of a job", output.Truncate(args[0], 40))
+				return exit.Usagef("%q is not the id of a job", output.CollapseAndTruncate(args[0], 40))
 			}
 			if !job.JSON(payload).Valid() {
 				return exit.Usagef("the payload is not JSON; a text needs quotes, as in '\"yes\"'")
@@ -54,7 +54,7 @@ func stepWaitText(s *job.Steps, now time.Time) string {
 		text = "waits for the signal " + w.Signal
 	}
 	if w.Until != 0 {
-		text += " until " + output.FormatTimestamp(w.Until, now)
+		text += " until " + output.FormatTimestampWithAge(w.Until, now)
 	}
 	return text
 }
@@ -68,7 +68,7 @@ func (a *app) showDurableSteps(s *job.Steps, now time.Time) error {
 		a.out.Printf("\n")
 		t := a.out.NewTable("STEP", "ENDED", "RESULT")
 		for _, x := range s.Done {
-			t.AddRow(x.Name, output.FormatAge(x.At, now), output.Truncate(string(x.Result), 60))
+			t.AddRow(x.Name, output.FormatAge(x.At, now), output.CollapseAndTruncate(string(x.Result), 60))
 		}
 		if err := t.Flush(); err != nil {
 			return err

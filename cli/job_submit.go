@@ -59,8 +59,8 @@ docs/policies.md says what each of them promises.`,
 				args = args[:dash]
 			}
 			if len(args) == 2 && s.Unique != nil && strings.Contains(args[1], "=") {
-				return exit.Usagef("`%s` takes one type, not also %q", cmd.CommandPath(), output.Truncate(args[1], 40)).
-					WithHint("the parts of --unique stand behind an equals sign: --unique=" + output.Truncate(args[1], 40))
+				return exit.Usagef("`%s` takes one type, not also %q", cmd.CommandPath(), output.CollapseAndTruncate(args[1], 40)).
+					WithHint("the parts of --unique stand behind an equals sign: --unique=" + output.CollapseAndTruncate(args[1], 40))
 			}
 			return requireArgCount(1, 1, "the type of the job (a command to execute stands after --)")(cmd, args)
 		},
@@ -69,7 +69,7 @@ docs/policies.md says what each of them promises.`,
 			if s.Delay != 0 && !s.RunAt.IsZero() {
 				return exit.Usagef("give --delay or --run-at, not both")
 			}
-			if err := flagtypes.RejectZero(cmd, "expires-in", "lease", "retention"); err != nil {
+			if err := flagtypes.RejectExplicitZero(cmd, "expires-in", "lease", "retention"); err != nil {
 				return err
 			}
 			if err := f.fillPayload(a, cmd, &s, args); err != nil {
@@ -103,7 +103,7 @@ func (a *app) submitJob(ctx context.Context, s api.Submission, f submitFlags) er
 	if err != nil {
 		return submitInterruptedError(ctx, s, err)
 	}
-	if outcome != 0 && !f.quiet && !a.out.JSON {
+	if outcome != 0 && !f.quiet && !a.out.JSONMode {
 		a.out.Notef("no new job: job %d %s\n", j.ID, deduplicationText(outcome))
 	}
 	return a.reportSubmittedJob(ctx, c, j, f)
@@ -126,13 +126,13 @@ func deduplicationText(outcome job.DedupOutcome) string {
 // reportSubmittedJob shows a job that was recorded, and as much of the rest as was asked for.
 func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.Job, f submitFlags) (err error) {
 	known := f.wait && !f.follow && j.State.Terminal() // by its idempotency key
-	if !a.out.JSON && !f.quiet && !known {
+	if !a.out.JSONMode && !f.quiet && !known {
 		a.out.Printf("job %d %s: %s in queue %s%s\n", j.ID, j.State, j.Type, j.Queue, jobReadyAtSuffix(j))
 		if err := a.out.Err(); err != nil {
 			return idNotPrintedError(j.ID, err)
 		}
 	}
-	if !a.out.JSON && !f.quiet || f.wait || f.follow {
+	if !a.out.JSONMode && !f.quiet || f.wait || f.follow {
 		a.warnStuckJob(ctx, c, j) // a script may wait for ever as well
 	}
 	if f.follow {
@@ -147,7 +147,7 @@ func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.J
 		}
 	}
 	switch {
-	case a.out.JSON:
+	case a.out.JSONMode:
 		if err := a.out.PrintJSON(j); err != nil {
 			return idNotPrintedError(j.ID, err)
 		}
@@ -158,7 +158,7 @@ func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.J
 		}
 	}
 	if f.wait || f.follow {
-		return a.reportJobOutcome(j, !f.quiet && !a.out.JSON)
+		return a.reportJobOutcome(j, !f.quiet && !a.out.JSONMode)
 	}
 	return nil
 }
@@ -204,7 +204,7 @@ func submitInterruptedError(ctx context.Context, s api.Submission, err error) er
 		return err
 	}
 	return &exit.Error{
-		Code: exit.Interrupted, Text: "interrupted before a node has answered; the job may have been recorded",
+		Code: exit.Interrupted, Message: "interrupted before a node has answered; the job may have been recorded",
 		Hint: fmt.Sprintf("`orrery job ls --type %s` shows whether it was", s.Type),
 	}
 }
@@ -221,7 +221,7 @@ func waitInterruptedError(ctx context.Context, id job.ID, err error) error {
 		return err
 	}
 	return &exit.Error{
-		Code: exit.Interrupted, Text: fmt.Sprintf("interrupted; job %d goes on", id),
+		Code: exit.Interrupted, Message: fmt.Sprintf("interrupted; job %d goes on", id),
 		Hint: fmt.Sprintf("`orrery job wait %d` waits for it, `orrery job cancel %d` stops it", id, id),
 	}
 }

@@ -35,12 +35,12 @@ completed, and 3 when it ended in any other way.`,
 			if err != nil {
 				return waitInterruptedError(ctx, id, err)
 			}
-			if a.out.JSON {
+			if a.out.JSONMode {
 				if err := a.out.PrintJSON(j); err != nil {
 					return err
 				}
 			}
-			return a.reportJobOutcome(j, !a.out.JSON)
+			return a.reportJobOutcome(j, !a.out.JSONMode)
 		}),
 	}
 	cmd.Flags().Var(flagtypes.Duration(&timeout), "timeout", "wait no longer than this `duration`")
@@ -59,7 +59,7 @@ func (a *app) reportJobOutcome(j *job.Job, shown bool) error {
 	if j.State == job.Completed {
 		return nil
 	}
-	e := &exit.Error{Code: exit.JobFailed, Text: fmt.Sprintf("job %d %s", j.ID, jobFailureText(j))}
+	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("job %d %s", j.ID, jobFailureText(j))}
 	if j.State.DeadLetter() {
 		e.Hint = fmt.Sprintf("`orrery job logs %d` shows its log, `orrery job retry %d` runs it again", j.ID, j.ID)
 		if j.Error != nil && j.Error.Kind == "bad_payload" {

@@ -69,7 +69,7 @@ when the job completed, and 3 when it ended in any other way.`,
 // showJobWatchEvent shows one thing that comes of a job.
 func (a *app) showJobWatchEvent(p *api.JobPart) error {
 	switch {
-	case a.out.JSON:
+	case a.out.JSONMode:
 		return a.out.PrintJSONLine(p)
 	case p.Line != nil:
 		a.out.Notef("%s %-6s %s\n", p.Line.Time.Time().Local().Format("15:04:05.000"), p.Line.Level, output.Sanitize(p.Line.Text))

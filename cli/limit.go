@@ -38,9 +38,9 @@ func newLimitLsCmd(a *app) *cobra.Command {
 		Args:    requireArgCount(0, 1, "the beginning of keys"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			limits, more, err := c.Limits(ctx, strings.Join(args, ""))
-			err = output.List[api.Limit]{
+			err = output.ListFormat[api.Limit]{
 				Header: []string{"KEY", "AT ONCE", "RATE", "WEIGHT", "RUNNING", "WAITING", "DECLARED", "DESCRIPTION"},
-				Row: func(l api.Limit) []any {
+				RowCells: func(l api.Limit) []any {
 					running, waiting, declared := "", "", "no"
 					if l.Use != nil {
 						running, waiting = limitRunningText(l.Use), limitWaitingText(l.Use)
@@ -53,7 +53,7 @@ func newLimitLsCmd(a *app) *cobra.Command {
 				},
 				EmptyMessage: "no limits yet; `orrery limit set KEY --concurrency N` declares one, and jobs may carry their own",
 			}.Print(a.out, output.SliceSeq(limits, err))
-			if err == nil && !a.out.JSON && len(limits) > 0 && more > 0 {
+			if err == nil && !a.out.JSONMode && len(limits) > 0 && more > 0 {
 				a.out.Notef("%d more keys are in use; `orrery limit ls PREFIX` finds them\n", more)
 			}
 			return err
@@ -170,7 +170,7 @@ func (a *app) showLimit(l *api.Limit, now time.Time) error {
 		"waiting", waiting,
 		"next starts in", next,
 		"queues", strings.Join(turns, "; "),
-		"changed", output.FormatTimestamp(l.UpdatedAt, now),
+		"changed", output.FormatTimestampWithAge(l.UpdatedAt, now),
 		"by", l.UpdatedBy,
 	)
 }

@@ -32,9 +32,9 @@ func newNamespaceLsCmd(a *app) *cobra.Command {
 		Short:   "List namespaces and what is in them",
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return output.List[api.Namespace]{
+			return output.ListFormat[api.Namespace]{
 				Header: []string{"NAMESPACE", "WAITING", "ACTIVE", "ENDED", "SCHEDULES", "AGENTS", "DESCRIPTION"},
-				Row: func(n api.Namespace) []any {
+				RowCells: func(n api.Namespace) []any {
 					waiting, active, ended := namespaceJobTotals(&n)
 					return []any{n.Name, waiting, active, ended, n.Schedules, n.Agents, n.Description}
 				},
@@ -77,7 +77,7 @@ func newNamespaceCreateCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.out.JSON {
+			if a.out.JSONMode {
 				return a.out.PrintJSONLine(n)
 			}
 			a.out.Statusf("namespace %s is there; use it with --namespace %s\n", n.Name, n.Name)
@@ -98,7 +98,7 @@ func newNamespaceShowCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.out.JSON {
+			if a.out.JSONMode {
 				return a.out.PrintJSONLine(n)
 			}
 			a.out.Printf("namespace %s\n", n.Name)

@@ -34,9 +34,9 @@ func newOperationLsCmd(a *app) *cobra.Command {
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			now := time.Now()
-			return output.List[api.Operation]{
+			return output.ListFormat[api.Operation]{
 				Header: []string{"ID", "ACTION", "STATE", "DONE", "SKIPPED", "FAILED", "OF", "AGE", "BY", "FILTER"},
-				Row: func(o api.Operation) []any {
+				RowCells: func(o api.Operation) []any {
 					return []any{o.ID, o.Action, operationStateText(&o), o.Done, o.Skipped, o.Failed, operationTotalText(&o), output.FormatAge(o.CreatedAt, now), o.CreatedBy, o.Filter}
 				},
 				EmptyMessage: "no operations",
@@ -75,7 +75,7 @@ func newOperationShowCmd(a *app) *cobra.Command {
 			if wait {
 				return a.followOperation(ctx, c, o, "changed")
 			}
-			if a.out.JSON {
+			if a.out.JSONMode {
 				return a.out.PrintJSON(o)
 			}
 			return a.showOperation(o, time.Now())
@@ -118,7 +118,7 @@ func newOperationCancelCmd(a *app) *cobra.Command {
 func (a *app) withOperationID(run func(ctx context.Context, c *client.Client, id job.ID) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {
 		if _, err := parseIDs("operation", args); err != nil {
-			return exit.Usagef("%q is not the id of an operation; see `orrery operation ls`", output.Truncate(args[0], 40))
+			return exit.Usagef("%q is not the id of an operation; see `orrery operation ls`", output.CollapseAndTruncate(args[0], 40))
 		}
 		return a.withID("operation", run)(cmd, args)
 	}

@@ -33,9 +33,9 @@ func newQueueLsCmd(a *app) *cobra.Command {
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			now := time.Now()
-			return output.List[api.Queue]{
+			return output.ListFormat[api.Queue]{
 				Header: []string{"QUEUE", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "OTHER", "OLDEST", "DONE/MIN", "PAUSED"},
-				Row: func(q api.Queue) []any {
+				RowCells: func(q api.Queue) []any {
 					n := q.Counts
 					paused := ""
 					if q.Paused {

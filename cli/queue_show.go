@@ -28,7 +28,7 @@ in the order in which they have their turns.`,
 			switch {
 			case err != nil:
 				return err
-			case a.out.JSON:
+			case a.out.JSONMode:
 				return a.out.PrintJSON(q)
 			}
 			return a.showQueue(q, time.Now())
@@ -42,7 +42,7 @@ func (a *app) showQueue(q *api.Queue, now time.Time) error {
 		paused = pauseText(q.PausedAt, q.PausedBy, q.PausedUntil, q.Reason, now)
 	}
 	if q.OldestWaitingAt != 0 {
-		oldest = "since " + output.FormatTimestamp(q.OldestWaitingAt, now)
+		oldest = "since " + output.FormatTimestampWithAge(q.OldestWaitingAt, now)
 	}
 	var counts job.StateCounts
 	for state, n := range q.Counts {

@@ -85,9 +85,9 @@ func parseRetention(args []string) (none api.RetentionPolicy, err error) {
 		case err != nil:
 			return none, exit.Usagef("%s", err)
 		case d == 0:
-			return none, exit.Usagef("%q is no time; \"none\" leaves it to what is less specific", output.Truncate(text, 40))
+			return none, exit.Usagef("%q is no time; \"none\" leaves it to what is less specific", output.CollapseAndTruncate(text, 40))
 		case !one && len(args) > 1:
-			return none, exit.Usagef("%q is for all jobs that ended; it can't stand beside others", output.Truncate(arg, 40))
+			return none, exit.Usagef("%q is for all jobs that ended; it can't stand beside others", output.CollapseAndTruncate(arg, 40))
 		case !one:
 			retention = job.Retention{Completed: d, Failed: d, TimedOut: d, Cancelled: d, Expired: d}
 			continue

@@ -45,7 +45,7 @@ Exit codes:
 	flags.StringVar(&a.caFile, "ca-file", "", "`file` with the certificate of the authority that vouches for https nodes (default: those of this machine)")
 	flags.StringSliceVar(&a.pins, "pin", nil, "`key` of a node or its authority, sha256/… as nodes log it; may be repeated, and needs no authority")
 	flags.BoolVar(&a.insecure, "insecure", false, "allow a token without TLS where others could read it")
-	flags.BoolVar(&a.out.JSON, "json", false, "write JSON for scripts instead of tables")
+	flags.BoolVar(&a.out.JSONMode, "json", false, "write JSON for scripts instead of tables")
 	for _, group := range []struct {
 		title    string
 		commands []*cobra.Command

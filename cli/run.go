@@ -56,9 +56,9 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 	}
 	limit, now := opts.Limit, time.Now()
 	opts.Limit = output.FetchLimit(limit)
-	return output.List[*api.Run]{
+	return output.ListFormat[*api.Run]{
 		Header: []string{"ID", "WORKFLOW", "VERSION", "STATE", "STEPS", "AGE", "TOOK", "ERROR"},
-		Row: func(r *api.Run) []any {
+		RowCells: func(r *api.Run) []any {
 			ended, errorText, elapsed := 0, "", ""
 			for i := range r.Steps {
 				if r.Steps[i].State.Ended() {
@@ -74,7 +74,7 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 			return []any{r.ID, r.Workflow, r.Version, r.State, fmt.Sprintf("%d/%d", ended, len(r.Steps)), output.FormatAge(r.CreatedAt, now), elapsed, errorText}
 		},
 		EmptyMessage: "no runs" + emptyListFilterSuffix(cmd),
-		Limit:        limit,
+		MaxItems:     limit,
 	}.Print(a.out, c.Runs(cmd.Context(), opts))
 }
 
@@ -88,7 +88,7 @@ func newRunShowCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.out.JSON:
+			case a.out.JSONMode:
 				return a.out.PrintJSON(r)
 			}
 			var reasons []string
@@ -118,10 +118,10 @@ func (a *app) showRun(r *api.Run, reasons []string, now time.Time) error {
 		"waits", strings.Join(reasons, "\n"),
 		"begun by", cause,
 		"key", r.Key,
-		"created", output.FormatTimestamp(r.CreatedAt, now),
-		"ended", output.FormatTimestamp(r.EndedAt, now),
-		"times out", output.FormatTimestamp(r.Deadline, now),
-		"paused", output.FormatTimestamp(r.PausedAt, now),
+		"created", output.FormatTimestampWithAge(r.CreatedAt, now),
+		"ended", output.FormatTimestampWithAge(r.EndedAt, now),
+		"times out", output.FormatTimestampWithAge(r.Deadline, now),
+		"paused", output.FormatTimestampWithAge(r.PausedAt, now),
 		"tags", strings.Join(r.Tags, ", "),
 	); err != nil {
 		return err
@@ -155,9 +155,9 @@ func newRunItemsCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return output.List[*job.RunItem]{
+			return output.ListFormat[*job.RunItem]{
 				Header: []string{"ITEM", "STATE", "JOB", "RUN", "ERROR"},
-				Row: func(x *job.RunItem) []any {
+				RowCells: func(x *job.RunItem) []any {
 					errorText := ""
 					if x.Error != nil {
 						errorText = x.Error.Message
@@ -177,7 +177,7 @@ func (a *app) waitRun(ctx context.Context, c *client.Client, id job.ID) error {
 	if err != nil {
 		return err
 	}
-	if a.out.JSON {
+	if a.out.JSONMode {
 		if err := a.out.PrintJSON(r); err != nil {
 			return err
 		}
@@ -188,7 +188,7 @@ func (a *app) waitRun(ctx context.Context, c *client.Client, id job.ID) error {
 // reportRunOutcome says how a run has ended; the error is for a bad end.
 func (a *app) reportRunOutcome(r *api.Run) error {
 	if r.State == job.RunCompleted {
-		if !a.out.JSON {
+		if !a.out.JSONMode {
 			a.out.Notef("run %d completed after %s\n", r.ID, output.FormatElapsed(r.EndedAt.Sub(r.CreatedAt).Duration()))
 			if len(r.Output) > 0 && string(r.Output) != "null" {
 				a.out.Printf("%s\n", r.Output)
@@ -196,9 +196,9 @@ func (a *app) reportRunOutcome(r *api.Run) error {
 		}
 		return a.out.Err()
 	}
-	e := &exit.Error{Code: exit.JobFailed, Text: fmt.Sprintf("run %d %s", r.ID, strings.ReplaceAll(r.State.String(), "_", " "))}
+	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("run %d %s", r.ID, strings.ReplaceAll(r.State.String(), "_", " "))}
 	if r.Error != nil {
-		e.Text += ": " + runErrorText(r.Error)
+		e.Message += ": " + runErrorText(r.Error)
 	}
 	e.Hint = fmt.Sprintf("`orrery run retry %d` goes on where it failed", r.ID)
 	return e
@@ -215,7 +215,7 @@ func newRunExplainCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.out.JSON {
+			if a.out.JSONMode {
 				return a.out.PrintJSON(reasons)
 			}
 			a.out.Printf("%s\n", a.rewriteHint(strings.Join(reasons, "\n")))

@@ -131,5 +131,5 @@ func stepStatusText(x *job.RunStep, now time.Time) string {
 	case x.Reason != "" && x.State != job.StepCompleted:
 		parts = append(parts, x.Reason)
 	}
-	return output.Truncate(strings.Join(parts, "; "), 160)
+	return output.CollapseAndTruncate(strings.Join(parts, "; "), 160)
 }

@@ -74,7 +74,7 @@ func (a *app) watchRun(ctx context.Context, c *client.Client, id job.ID) error {
 
 // newRunRenderer returns what shows a run each time that it has changed.
 func (a *app) newRunRenderer() func(r *api.Run) error {
-	if a.out.JSON {
+	if a.out.JSONMode {
 		last := uint64(0)
 		return func(r *api.Run) error {
 			if sum := runFingerprint(r); sum != last {

@@ -88,19 +88,19 @@ func (a *app) resolveFilters(parts []string) (string, error) {
 			}
 			text, ok := all[name]
 			if !ok {
-				return "", exit.Usagef("there is no saved search %q%s", output.Truncate(name, 40), textutil.DidYouMean(name, slices.Collect(maps.Keys(all)))).
+				return "", exit.Usagef("there is no saved search %q%s", output.CollapseAndTruncate(name, 40), textutil.DidYouMean(name, slices.Collect(maps.Keys(all)))).
 					WithHint("`orrery job search ls` lists them")
 			}
 			texts[i] = text
 		}
 		query, err := url.ParseQuery(texts[i])
 		if err != nil {
-			return "", exit.Usagef("%q is not a filter such as \"state=failed&type=email.send\": %s", output.Truncate(part, 40), err)
+			return "", exit.Usagef("%q is not a filter such as \"state=failed&type=email.send\": %s", output.CollapseAndTruncate(part, 40), err)
 		}
 		// Together they would select more than each of them.
 		for _, name := range slices.Sorted(maps.Keys(query)) {
 			if other, duplicate := from[name]; duplicate {
-				return "", exit.Usagef("%s is in %q and in %q; say it once, alternatives divided by commas", name, output.Truncate(other, 40), output.Truncate(part, 40))
+				return "", exit.Usagef("%s is in %q and in %q; say it once, alternatives divided by commas", name, output.CollapseAndTruncate(other, 40), output.CollapseAndTruncate(part, 40))
 			}
 			from[name] = part
 		}
@@ -146,7 +146,7 @@ and count from when the search is used.`,
 			for _, arg := range splitFilterParams(args[1:]) {
 				key, value, ok := strings.Cut(arg, "=")
 				if !ok {
-					return exit.Usagef("%q is not PARAMETER=VALUE", output.Truncate(arg, 40))
+					return exit.Usagef("%q is not PARAMETER=VALUE", output.CollapseAndTruncate(arg, 40))
 				}
 				if err := checkFilterParam(key); err != nil {
 					return err
@@ -191,7 +191,7 @@ func checkFilterParam(name string) error {
 	if slices.Contains(known, name) || strings.HasPrefix(name, model.MetaPrefix) && name != model.MetaPrefix {
 		return nil
 	}
-	return exit.Usagef("%q is not a parameter of a filter%s", output.Truncate(name, 40), textutil.DidYouMean(name, known)).
+	return exit.Usagef("%q is not a parameter of a filter%s", output.CollapseAndTruncate(name, 40), textutil.DidYouMean(name, known)).
 		WithHint(fmt.Sprintf("they are %s and %sKEY", strings.Join(known, ", "), model.MetaPrefix))
 }
 
@@ -211,7 +211,7 @@ func newSearchLsCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.out.JSON:
+			case a.out.JSONMode:
 				return a.out.PrintJSON(all)
 			case len(all) == 0:
 				a.out.Notef("no saved searches; `orrery job search save --help` shows how to make one\n")
@@ -242,7 +242,7 @@ func newSearchRmCmd(a *app) *cobra.Command {
 			for _, arg := range args {
 				name := strings.TrimPrefix(arg, "@")
 				if _, ok := all[name]; !ok {
-					return exit.Failuref("`orrery job search ls` lists them", "there is no saved search %q", output.Truncate(name, 40))
+					return exit.Failuref("`orrery job search ls` lists them", "there is no saved search %q", output.CollapseAndTruncate(name, 40))
 				}
 				delete(all, name)
 			}

@@ -52,12 +52,12 @@ none is changed. Dates, versions and long numbers stay as they are written.`,
 			}
 			// A bad one is found before any is changed.
 			for _, d := range list {
-				if _, err := c.PreviewScheduleBody(cmd.Context(), d.PreviewBody()); err != nil {
+				if _, err := c.PreviewScheduleBody(cmd.Context(), d.SchedulePreviewBody()); err != nil {
 					return fmt.Errorf("schedule %s, so nothing was changed: %w", d.Name, err)
 				}
 			}
 			return applyDefinitions(a, "schedule", list, func(d definitions.Definition) (*api.Schedule, error) {
-				return c.PutScheduleBody(cmd.Context(), d.Name, d.Body, client.Precondition{})
+				return c.PutScheduleBody(cmd.Context(), d.Name, d.JSONBody, client.Precondition{})
 			}, func(s *api.Schedule) {
 				a.out.Printf("schedule %s is set: %s\n", s.Name, s.Summary)
 				a.printWarnings(s.Warnings)

@@ -147,7 +147,7 @@ func (a *app) backfillSchedule(ctx context.Context, name string, b api.BackfillR
 		switch {
 		case err != nil:
 			return err
-		case b.DryRun && a.out.JSON:
+		case b.DryRun && a.out.JSONMode:
 			return a.out.PrintJSON(res)
 		case b.DryRun || res.Count == 0:
 			a.out.Printf("%s would be made%s\n", textutil.Plural(res.Count, "job"), backfillRangeText(res))
@@ -161,7 +161,7 @@ func (a *app) backfillSchedule(ctx context.Context, name string, b api.BackfillR
 	switch {
 	case err != nil:
 		return err
-	case a.out.JSON:
+	case a.out.JSONMode:
 		return a.out.PrintJSON(res)
 	}
 	a.out.Printf("%s made%s\n", textutil.Plural(len(res.Jobs), "job"), backfillRangeText(res))

@@ -39,7 +39,7 @@ command for the exec handler, as in "orrery job submit exec".`,
 			if replace && keep {
 				return exit.Usagef("give --replace or --if-not-exists, not both")
 			}
-			if err := flagtypes.RejectZero(cmd, "catch-up-window", "expires-in", "lease", "retention"); err != nil {
+			if err := flagtypes.RejectExplicitZero(cmd, "catch-up-window", "expires-in", "lease", "retention"); err != nil {
 				return err
 			}
 			if err := f.fillDefinition(a, cmd, &d, args); err != nil {
@@ -104,7 +104,7 @@ const upcomingTicksShown = 3
 
 // reportScheduleSaved tells what has become of a schedule: when it fires, and what to know.
 func (a *app) reportScheduleSaved(ctx context.Context, c *client.Client, s *api.Schedule, outcome string) error {
-	if a.out.JSON {
+	if a.out.JSONMode {
 		return a.out.PrintJSON(s)
 	}
 	a.out.Printf("schedule %s %s: %s\n", s.Name, outcome, s.Summary)
@@ -128,7 +128,7 @@ func (a *app) previewSchedule(ctx context.Context, name string, d api.ScheduleDe
 	switch {
 	case err != nil:
 		return annotateCronError(err, d.Expressions, d.Exclude)
-	case a.out.JSON:
+	case a.out.JSONMode:
 		return a.out.PrintJSON(p)
 	}
 	a.out.Printf("schedule %s would fire %s\n", name, p.Summary)

@@ -30,9 +30,9 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 				empty = "no schedules" + suffix
 			}
 			now := time.Now()
-			return output.List[*api.Schedule]{
+			return output.ListFormat[*api.Schedule]{
 				Header: []string{"NAME", "WHEN", "ZONE", "NEXT", "LAST", "OPEN", "STATE"},
-				Row: func(s *api.Schedule) []any {
+				RowCells: func(s *api.Schedule) []any {
 					return []any{s.Name, scheduleSummaryText(s), s.Timezone, output.FormatTimeUntil(s.NextAt, now), output.FormatAge(s.LastTick, now), s.Open, scheduleStateColumn(s, now)}
 				},
 				EmptyMessage: empty,

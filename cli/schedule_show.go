@@ -28,7 +28,7 @@ func newScheduleShowCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.out.JSON:
+			case a.out.JSONMode:
 				return a.out.PrintJSON(s)
 			}
 			next, err := c.NextTicks(ctx, s.Name, upcomingTicksShown, time.Time{})
@@ -54,8 +54,8 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 		"state", scheduleStateText(s, now),
 		"expressions", strings.Join(s.Expressions, "  |  "),
 		"timezone", s.Timezone,
-		"start", output.FormatTimestamp(s.Start, now),
-		"end", output.FormatTimestamp(s.End, now),
+		"start", output.FormatTimestampWithAge(s.Start, now),
+		"end", output.FormatTimestampWithAge(s.End, now),
 		"exclude", strings.Join(s.Exclude, ", "),
 		"jitter", output.DurationOrEmpty(s.Jitter),
 		"catch up", catchUpText(s.CatchUp),
@@ -71,10 +71,10 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 		"tags", strings.Join(t.Tags, ", "),
 		"metadata", labelsText(t.Metadata),
 		"ticks", tickCountsText(s.Ticks),
-		"waiting", output.FormatTimestamp(s.Queued, now),
+		"waiting", output.FormatTimestampWithAge(s.Queued, now),
 		"open", openJobsText(s),
 		"last", lastTickText(s, now),
-		"changed", output.FormatTimestamp(s.UpdatedAt, now),
+		"changed", output.FormatTimestampWithAge(s.UpdatedAt, now),
 		"revision", s.Rev,
 	)
 	if err != nil {
@@ -104,7 +104,7 @@ func scheduleStateText(s *api.Schedule, now time.Time) string {
 			text += " by " + s.PausedBy
 		}
 		if s.PausedUntil != 0 {
-			text += ", until " + output.FormatTimestamp(s.PausedUntil, now)
+			text += ", until " + output.FormatTimestampWithAge(s.PausedUntil, now)
 		}
 		if s.PauseReason != "" {
 			text += ": " + s.PauseReason
@@ -163,7 +163,7 @@ func lastTickText(s *api.Schedule, now time.Time) string {
 	case s.LastTick == 0:
 		return "job " + s.LastJob.String()
 	}
-	return fmt.Sprintf("%s, newest job %d", output.FormatTimestamp(s.LastTick, now), s.LastJob)
+	return fmt.Sprintf("%s, newest job %d", output.FormatTimestampWithAge(s.LastTick, now), s.LastJob)
 }
 
 // jobTemplateText says what job a tick makes, "" for none.

@@ -35,7 +35,7 @@ func newScheduleNextCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.out.JSON:
+			case a.out.JSONMode:
 				return output.PrintJSONLines(a.out, next.Next)
 			case next.Paused:
 				a.out.Notef("schedule %s is paused%s\n", args[0], untilText(next.PausedUntil))
@@ -76,7 +76,7 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 				return err
 			}
 			switch {
-			case a.out.JSON:
+			case a.out.JSONMode:
 				return output.PrintJSONLines(a.out, ticks)
 			case len(ticks) == 0:
 				a.out.Notef("schedule %s has no history yet\n", args[0])

@@ -105,11 +105,11 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags.IntVar(&cfg.BootstrapExpect, "bootstrap-expect", 0, "start a new cluster with this `number` of new nodes, including this one; if you use 1, replace it with --join after the first start")
 	flags.StringVar(&cfg.KeyFile, "cluster-key-file", "", "`file` with the cluster key, the same on every node; see `orrery cluster key`")
 	flags.DurationVar(&cfg.ElectionTimeout, "election-timeout", 500*time.Millisecond, "how long a follower hears nothing from the leader before it asks for an election")
-	flags.Var(flagtypes.Size(&cfg.Memory, memory.MinBudget), "memory", "how much memory the node may have, a `size` such as 512MB; near it new jobs are refused (default: the limit of its control group, or three quarters of the machine's)")
-	flags.Var(flagtypes.Size(&cfg.DiskReserve, 8<<20), "disk-reserve", "disk space reserved for work already accepted, a `size` such as 2GB; new work is rejected when less than this plus the size of the database is available (default: a quarter of the disk, at most 512MiB)")
+	flags.Var(flagtypes.ByteSize(&cfg.Memory, memory.MinBudget), "memory", "how much memory the node may have, a `size` such as 512MB; near it new jobs are refused (default: the limit of its control group, or three quarters of the machine's)")
+	flags.Var(flagtypes.ByteSize(&cfg.DiskReserve, 8<<20), "disk-reserve", "disk space reserved for work already accepted, a `size` such as 2GB; new work is rejected when less than this plus the size of the database is available (default: a quarter of the disk, at most 512MiB)")
 	flags.IntVar(&cfg.MaxConnections, "max-connections", 0, "maximum number of client and agent connections, lowered to fit the limit on open files (default: what a sixteenth of --memory holds, 256 to 65536)")
 	flags.IntVar(&cfg.MetricNames, "metric-names", 100, "how many queues, and how many types of jobs, have series of their own in /metrics; the others are summed as _other, and 0 sums all")
-	flags.Var(flagtypes.Size(&cfg.SnapshotThreshold, minSnapshotThreshold), "snapshot-threshold", "`size` of the log at which it is cut (default 64MiB)")
+	flags.Var(flagtypes.ByteSize(&cfg.SnapshotThreshold, minSnapshotThreshold), "snapshot-threshold", "`size` of the log at which it is cut (default 64MiB)")
 	flags.Var(flagtypes.DurationOrOff(&cfg.BackupEvery, time.Minute), "backup-every", "time between two backups into the data folder, or off (default 1d)")
 	flags.IntVar(&cfg.BackupKeep, "backup-keep", 3, "how many of those backups are kept")
 	flags.StringVar(&cfg.TLSCert, "tls-cert", "", "`file` with the certificate for --http, PEM, with those up to its authority; read again when it changes")
@@ -127,10 +127,10 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 // file.
 func (a *app) loadServerConfig(cmd *cobra.Command, file string) error {
 	if file == "" {
-		file = a.getenv(config.EnvName("config"))
+		file = a.getenv(config.EnvVarForFlag("config"))
 	}
-	err := config.FillFlags(cmd.Flags(), config.Source{
-		File: file, Getenv: a.getenv, SuggestName: textutil.ClosestMatch,
+	err := config.FillUnsetFlags(cmd.Flags(), config.Sources{
+		YAMLPath: file, Getenv: a.getenv, SuggestName: textutil.ClosestMatch,
 		ExcludedFlags: []string{"help", "config", "addr", "json", "ca-file", "pin"},
 	})
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {

@@ -46,7 +46,7 @@ belongs to one node is a flag of ` + "`orrery server`" + `.`,
 }
 
 func showSettings(a *app, s *api.Settings) error {
-	if a.out.JSON {
+	if a.out.JSONMode {
 		return a.out.PrintJSON(s)
 	}
 	t := a.out.NewTable("SETTING", "VALUE", "DEFAULT", "MEANING")
@@ -62,9 +62,9 @@ func newSettingsLimitsCmd(a *app) *cobra.Command {
 		Short: "See the limits that nobody can change",
 		Args:  noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return output.List[job.SystemLimit]{
+			return output.ListFormat[job.SystemLimit]{
 				Header: []string{"LIMIT", "VALUE", "MEANING"},
-				Row: func(x job.SystemLimit) []any {
+				RowCells: func(x job.SystemLimit) []any {
 					return []any{x.Name, (&model.Setting{Unit: x.Unit}).Format(x.Value), x.Description}
 				},
 			}.Print(a.out, output.SliceSeq(c.SystemLimits(ctx)))
@@ -90,10 +90,10 @@ func newSettingsSetCmd(a *app) *cobra.Command {
 			for _, arg := range args {
 				name, value, ok := strings.Cut(arg, "=")
 				if !ok {
-					return exit.Usagef("%q is not NAME=VALUE", output.Truncate(arg, 40))
+					return exit.Usagef("%q is not NAME=VALUE", output.CollapseAndTruncate(arg, 40))
 				}
 				if _, duplicate := change.Values[name]; duplicate {
-					return exit.Usagef("%s is there twice", output.Truncate(name, 40))
+					return exit.Usagef("%s is there twice", output.CollapseAndTruncate(name, 40))
 				}
 				change.Values[name] = value
 			}
@@ -128,7 +128,7 @@ func changeSettings(cmd *cobra.Command, a *app, change client.SettingsChange) er
 	switch {
 	case err != nil:
 		return err
-	case a.out.JSON:
+	case a.out.JSONMode:
 		return a.out.PrintJSON(s)
 	}
 	named := func(name string) bool {

@@ -22,7 +22,7 @@ func newStatsCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.out.JSON:
+			case a.out.JSONMode:
 				return a.out.PrintJSON(s)
 			}
 			return a.showStats(s, time.Now())

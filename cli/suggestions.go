@@ -26,17 +26,17 @@ var flagSynonyms = map[string]string{
 // flagError says what is wrong with a flag, and which one, or which value, was probably
 // meant.
 func flagError(cmd *cobra.Command, err error) error {
-	e := &exit.Error{Code: exit.Usage, Text: err.Error(), Hint: fmt.Sprintf("`%s --help` lists the flags", cmd.CommandPath())}
+	e := &exit.Error{Code: exit.Usage, Message: err.Error(), Hint: fmt.Sprintf("`%s --help` lists the flags", cmd.CommandPath())}
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		return unknownFlagError(cmd, e, unknown)
 	}
 	if missing, ok := errors.AsType[*pflag.ValueRequiredError](err); ok {
 		valueName, _ := pflag.UnquoteUsage(missing.GetFlag())
-		e.Text = fmt.Sprintf("--%s needs a value: %s", missing.GetFlag().Name, strings.TrimSuffix(valueName, "s"))
+		e.Message = fmt.Sprintf("--%s needs a value: %s", missing.GetFlag().Name, strings.TrimSuffix(valueName, "s"))
 		return e
 	}
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
-		e.Text = fmt.Sprintf("--%s: %s", invalid.GetFlag().Name, invalidValueText(invalid))
+		e.Message = fmt.Sprintf("--%s: %s", invalid.GetFlag().Name, invalidValueText(invalid))
 	}
 	return e
 }
@@ -49,7 +49,7 @@ func unknownFlagError(cmd *cobra.Command, e *exit.Error, unknown *pflag.NotExist
 			name, _, _ = strings.Cut(group, "=")
 		}
 	}
-	e.Text = fmt.Sprintf("there is no flag %s%s", dashes, output.Truncate(name, 40))
+	e.Message = fmt.Sprintf("there is no flag %s%s", dashes, output.CollapseAndTruncate(name, 40))
 	if suggestion := nearestFlag(cmd, name); suggestion != "" && len(name) > 1 {
 		e.Hint = fmt.Sprintf("did you mean --%s? %s", suggestion, e.Hint)
 		return e
@@ -78,7 +78,7 @@ func nearestFlag(cmd *cobra.Command, name string) string {
 
 // invalidValueText says why a flag can't have a value.
 func invalidValueText(invalid *pflag.InvalidValueError) string {
-	err, value := invalid.Unwrap(), output.Truncate(invalid.GetValue(), 40)
+	err, value := invalid.Unwrap(), output.CollapseAndTruncate(invalid.GetValue(), 40)
 	if w, ok := errors.AsType[*job.EnumError](err); ok {
 		return enumErrorText(w)
 	}
@@ -106,7 +106,7 @@ func enumErrorText(e *job.EnumError) string {
 
 // unknownCommandError is the error of a word that is no command of cmd.
 func unknownCommandError(cmd *cobra.Command, word string) error {
-	e := exit.Usagef("%q is not a command of `%s`", output.Truncate(word, 40), cmd.CommandPath())
+	e := exit.Usagef("%q is not a command of `%s`", output.CollapseAndTruncate(word, 40), cmd.CommandPath())
 	e.Hint = fmt.Sprintf("`%s --help` lists them", cmd.CommandPath())
 	if suggestion := nearestCommands(cmd, word); len(suggestion) > 0 {
 		e.Hint = fmt.Sprintf("did you mean `%s`?", strings.Join(suggestion, "` or `"))

@@ -35,9 +35,9 @@ func newTwinLsCmd(a *app) *cobra.Command {
 		Use: "ls", Aliases: []string{"list"}, Short: "List twins, and whether the agents are as desired", Args: noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			now := time.Now()
-			return output.List[api.TwinSummary]{
+			return output.ListFormat[api.TwinSummary]{
 				Header: []string{"AGENT", "AS DESIRED", "DESIRED", "REPORTED", "SEEN", "CHANGED", "ERROR"},
-				Row: func(x api.TwinSummary) []any {
+				RowCells: func(x api.TwinSummary) []any {
 					as := "yes"
 					if x.Differs {
 						as = "no"
@@ -62,7 +62,7 @@ func (a *app) showTwin(t *api.Twin, now time.Time) error {
 		if s.Version == 0 {
 			return "none"
 		}
-		text := fmt.Sprintf("version %d, %s", s.Version, output.FormatTimestamp(s.UpdatedAt, now))
+		text := fmt.Sprintf("version %d, %s", s.Version, output.FormatTimestampWithAge(s.UpdatedAt, now))
 		if s.UpdatedBy != "" {
 			text += " by " + s.UpdatedBy
 		}
@@ -164,7 +164,7 @@ func (a *app) parseTwinPatch(args []string) (job.JSON, error) {
 		for _, arg := range args {
 			name, value, ok := strings.Cut(arg, "=")
 			if !ok || name == "" {
-				return nil, exit.Usagef("%q is not FIELD=VALUE", output.Truncate(arg, 40))
+				return nil, exit.Usagef("%q is not FIELD=VALUE", output.CollapseAndTruncate(arg, 40))
 			}
 			if err := setNestedField(fields, strings.Split(name, "."), value); err != nil {
 				return nil, err
@@ -213,7 +213,7 @@ func newTwinDiffCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.out.JSON:
+			case a.out.JSONMode:
 				return a.out.PrintJSON(t.Difference)
 			case t.Difference == nil:
 				a.out.Notef("agent %s is as desired\n", t.Agent)

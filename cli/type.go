@@ -36,9 +36,9 @@ func newTypeLsCmd(a *app) *cobra.Command {
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			now := time.Now()
-			return output.List[*api.JobType]{
+			return output.ListFormat[*api.JobType]{
 				Header: []string{"TYPE", "AGENTS", "SCHEMA", "DEFAULTS", "ERRORS", "PAUSED", "DESCRIPTION"},
-				Row: func(x *api.JobType) []any {
+				RowCells: func(x *api.JobType) []any {
 					schema := ""
 					if len(x.Schema) > 0 {
 						schema = "yes"
@@ -109,7 +109,7 @@ func (a *app) showType(t *api.JobType, now time.Time) error {
 		"defaults", typeDefaultsText(t.Defaults),
 		"retention", retentionText(t.Retention),
 		"agents", t.Agents,
-		"changed", output.FormatTimestamp(t.UpdatedAt, now),
+		"changed", output.FormatTimestampWithAge(t.UpdatedAt, now),
 		"by", t.UpdatedBy,
 		"revision", t.Rev,
 	)
@@ -150,7 +150,7 @@ leaves out is said no longer; pauses stay.`,
 				return err
 			}
 			return applyDefinitions(a, "type", list, func(d definitions.Definition) (*api.JobType, error) {
-				return c.PutTypeBody(cmd.Context(), d.Name, d.Body, client.Precondition{})
+				return c.PutTypeBody(cmd.Context(), d.Name, d.JSONBody, client.Precondition{})
 			}, func(t *api.JobType) { a.out.Printf("type %s is set\n", t.Name) })
 		},
 	}

@@ -142,7 +142,7 @@ wrong, none is set.`,
 				switch {
 				case err != nil:
 					return fmt.Errorf("workflow %s: %w", f.name, err)
-				case a.out.JSON:
+				case a.out.JSONMode:
 					if err := a.out.PrintJSONLine(w); err != nil {
 						return err
 					}
@@ -175,7 +175,7 @@ func newWorkflowValidateCmd(a *app) *cobra.Command {
 			}
 			for i := range list {
 				check, err := a.checkWorkflow(cmd.Context(), c, &list[i])
-				if check != nil && a.out.JSON {
+				if check != nil && a.out.JSONMode {
 					if err := a.out.PrintJSONLine(check); err != nil {
 						return err
 					}
@@ -198,9 +198,9 @@ func newWorkflowLsCmd(a *app) *cobra.Command {
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			now := time.Now()
-			return output.List[*api.Workflow]{
+			return output.ListFormat[*api.Workflow]{
 				Header: []string{"NAME", "VERSION", "OPEN", "COMPLETED", "FAILED", "CHANGED", "DESCRIPTION"},
-				Row: func(w *api.Workflow) []any {
+				RowCells: func(w *api.Workflow) []any {
 					return []any{w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed] + w.Runs[job.RunTimedOut], output.FormatAge(w.UpdatedAt, now), w.Description}
 				},
 				EmptyMessage: "no workflows; `orrery workflow apply -f FILE` sets one",
@@ -226,7 +226,7 @@ func newWorkflowShowCmd(a *app) *cobra.Command {
 		switch {
 		case err != nil:
 			return err
-		case a.out.JSON:
+		case a.out.JSONMode:
 			return a.out.PrintJSON(w)
 		}
 		a.out.Printf("%s", strings.TrimSuffix(w.Source, "\n")+"\n")
@@ -261,7 +261,7 @@ func newWorkflowGraphCmd(a *app) *cobra.Command {
 			}
 			steps = w.Steps
 		}
-		if a.out.JSON {
+		if a.out.JSONMode {
 			return a.out.PrintJSON(steps)
 		}
 		a.out.Printf("%s", formatWorkflowGraph(steps, nil, time.Now()))
@@ -280,7 +280,7 @@ func newWorkflowVersionsCmd(a *app) *cobra.Command {
 			switch {
 			case err != nil:
 				return err
-			case a.out.JSON:
+			case a.out.JSONMode:
 				return a.out.PrintJSON(list)
 			}
 			now := time.Now()
@@ -333,7 +333,7 @@ func newWorkflowRunCmd(a *app) *cobra.Command {
 				return a.watchRun(ctx, c, r.ID)
 			case wait:
 				return a.waitRun(ctx, c, r.ID)
-			case a.out.JSON:
+			case a.out.JSONMode:
 				return a.out.PrintJSON(r)
 			case quiet:
 				a.out.Printf("%d\n", r.ID)
@@ -362,7 +362,7 @@ func (a *app) showRunPlan(ctx context.Context, c *client.Client, name string, in
 	if err != nil {
 		return err
 	}
-	if a.out.JSON {
+	if a.out.JSONMode {
 		return output.PrintJSONLines(a.out, steps)
 	}
 	for _, s := range steps {

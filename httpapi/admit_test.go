@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	argvType    = `{"schema":{"type":"object","properties":{"argv":{"const":["false"]}}}}`
-	validArgv   = `{"argv":["false"]}`
-	invalidArgv = `{"argv":["echo"]}`
+	argvJobTypeJSON    = `{"schema":{"type":"object","properties":{"argv":{"const":["false"]}}}}`
+	validArgvPayload   = `{"argv":["false"]}`
+	invalidArgvPayload = `{"argv":["echo"]}`
 )
 
 // TestAdmission sends payloads through every route that creates, edits or calls a job.
@@ -24,12 +24,12 @@ func TestAdmission(t *testing.T) {
 	t.Parallel()
 	b := newCallTestAPI(t)
 	// Each schedule is saved before the type has a schema.
-	payloads := []string{invalidArgv, validArgv}
+	payloads := []string{invalidArgvPayload, validArgvPayload}
 	for i, payload := range payloads {
-		b.send(http.MethodPut, fmt.Sprint("/v1/schedules/old", i), `{"expressions":"@daily","template":{"type":"echo","payload":`+payload+`}}`).wantStatus(201)
+		b.sendRequest(http.MethodPut, fmt.Sprint("/v1/schedules/old", i), `{"expressions":"@daily","template":{"type":"echo","payload":`+payload+`}}`).wantStatus(201)
 	}
-	b.send(http.MethodPut, "/v1/types/echo", argvType).wantStatus(201)
-	waiting := b.submit()
+	b.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
+	waiting := b.submitJob()
 
 	for _, tt := range []struct {
 		// In target and body, $P is the payload, $S its schedule, $W a waiting job and $D a dead letter.
@@ -58,24 +58,24 @@ func TestAdmission(t *testing.T) {
 		for i, payload := range payloads {
 			expand := strings.NewReplacer("$P", payload, "$S", fmt.Sprint("old", i), "$W", waiting.String(), "$D", dead.String()).Replace
 			before := b.node.proposedCount()
-			r := b.send(tt.method, expand(tt.target), expand(tt.body), tt.headers...)
+			r := b.sendRequest(tt.method, expand(tt.target), expand(tt.body), tt.headers...)
 			rejected := strings.Contains(string(r.body), "invalid_payload")
-			if payload == validArgv && (rejected || r.status >= 300) || payload != validArgv && (!rejected || b.node.proposedCount() != before) {
+			if payload == validArgvPayload && (rejected || r.status >= 300) || payload != validArgvPayload && (!rejected || b.node.proposedCount() != before) {
 				t.Errorf("%s %s %s: %d %s", tt.method, expand(tt.target), expand(tt.body), r.status, r.body)
 			}
 		}
 	}
 
-	b.send(http.MethodPatch, "/v1/jobs/"+waiting.String(), `{"payload_bytes":"AA=="}`).wantProblem(400, "invalid_payload")
-	b.post("/v1/agents/a2/call/echo", invalidArgv, "Content-Type", rest.MediaBinary).wantProblem(400, "invalid_payload")
-	b.post("/v1/agents/a2/call/echo?input=true", "", callapi.PayloadHeader, invalidArgv).wantProblem(400, "invalid_payload")
+	b.sendRequest(http.MethodPatch, "/v1/jobs/"+waiting.String(), `{"payload_bytes":"AA=="}`).wantProblem(400, "invalid_payload")
+	b.post("/v1/agents/a2/call/echo", invalidArgvPayload, "Content-Type", rest.MediaBinary).wantProblem(400, "invalid_payload")
+	b.post("/v1/agents/a2/call/echo?input=true", "", callapi.PayloadHeader, invalidArgvPayload).wantProblem(400, "invalid_payload")
 }
 
 func TestAdmissionOfWorkflowCall(t *testing.T) {
 	t.Parallel()
 	b := newCallTestAPI(t)
-	b.send(http.MethodPut, "/v1/types/echo", argvType).wantStatus(201)
-	_, err := b.ExecuteCallStep(t.Context(), "", &workflow.Call{Type: "echo", Payload: job.JSON(invalidArgv), Timeout: job.Minute})
+	b.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
+	_, err := b.ExecuteCallStep(t.Context(), "", &workflow.Call{Type: "echo", Payload: job.JSON(invalidArgvPayload), Timeout: job.Minute})
 	if err == nil || err.Kind != "invalid_payload" {
 		t.Errorf("got %+v", err)
 	}
@@ -84,21 +84,21 @@ func TestAdmissionOfWorkflowCall(t *testing.T) {
 func TestAdmissionOfBulkEdit(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.send(http.MethodPut, "/v1/types/echo", argvType).wantStatus(201)
+	b.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
 	b.startBulkRunner()
 	untyped := func(s *job.Spec) { s.Type = "other" }
 	for _, tt := range []struct {
 		action string
 		create func(...func(*job.Spec)) job.ID
-	}{{"set", b.submit}, {"redrive", b.createDeadLetter}} {
+	}{{"set", b.submitJob}, {"redrive", b.createDeadLetter}} {
 		checked, free := tt.create(), tt.create(untyped)
 		var o api.Operation
-		b.post("/v1/operations", `{"action":"`+tt.action+`","filter":{},"set":{"payload":`+invalidArgv+`}}`).wantStatus(202).decode(&o)
+		b.post("/v1/operations", `{"action":"`+tt.action+`","filter":{},"set":{"payload":`+invalidArgvPayload+`}}`).wantStatus(202).decode(&o)
 		b.get("/v1/operations/" + o.ID.String() + "?wait=1m").wantStatus(200).decode(&o)
 		if o.State != job.OperationCompleted || o.Done != 1 || o.Failed != 1 || o.Errors[0].Job != checked || !strings.Contains(o.Errors[0].Message, "payload/argv") {
 			t.Errorf("%s: %+v", tt.action, o)
 		}
-		for id, want := range map[job.ID]string{checked: "", free: invalidArgv} {
+		for id, want := range map[job.ID]string{checked: "", free: invalidArgvPayload} {
 			if got := b.get("/v1/jobs/" + id.String()).job().Payload; string(got) != want {
 				t.Errorf("%s: job %d has payload %s, want %s", tt.action, id, got, want)
 			}
@@ -109,7 +109,7 @@ func TestAdmissionOfBulkEdit(t *testing.T) {
 func TestRejectedRedriveChangesNothing(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.send(http.MethodPut, "/v1/types/echo", argvType).wantStatus(201)
+	b.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
 	// These jobs fill a chunk, so the rejected job is in a later one.
 	var ids []string
 	for size := 0; size < rest.MaxPageBytes; size += job.MaxPayloadBytes {
@@ -117,7 +117,7 @@ func TestRejectedRedriveChangesNothing(t *testing.T) {
 	}
 	ids = append(ids, b.createDeadLetter().String())
 	before := b.node.proposedCount()
-	b.post("/v1/dead-letters/redrive", `{"ids":[`+strings.Join(ids, ",")+`],"payload":`+invalidArgv+`}`).wantProblem(400, "invalid_payload")
+	b.post("/v1/dead-letters/redrive", `{"ids":[`+strings.Join(ids, ",")+`],"payload":`+invalidArgvPayload+`}`).wantProblem(400, "invalid_payload")
 	if b.node.proposedCount() != before {
 		t.Error("some jobs were redriven")
 	}
@@ -129,8 +129,8 @@ func TestNoEditChangesComputedKey(t *testing.T) {
 	b.startBulkRunner()
 	id := b.post("/v1/jobs", `{"type":"keyed","delay":"1h","payload":{"tenant":"a"},"concurrency":[{"key_from":"queue + payload.tenant","limit":1}]}`).job().ID
 	path := "/v1/jobs/" + id.String()
-	b.send(http.MethodPatch, path, `{"payload":{"tenant":"b"}}`).wantProblem(400, "key_changed")
-	b.send(http.MethodPatch, path, `{"payload":{"tenant":"a","n":1}}`).wantStatus(200)
+	b.sendRequest(http.MethodPatch, path, `{"payload":{"tenant":"b"}}`).wantProblem(400, "key_changed")
+	b.sendRequest(http.MethodPatch, path, `{"payload":{"tenant":"a","n":1}}`).wantStatus(200)
 
 	var o api.Operation
 	b.post("/v1/operations", `{"action":"set","filter":{},"set":{"queue":"other"}}`).wantStatus(202).decode(&o)

@@ -30,11 +30,11 @@ func TestAgentActions(t *testing.T) {
 		return strings.Join(ids, " ")
 	}
 	const patch = "application/merge-patch+json"
-	a := agent(b.send("PATCH", "/v1/agents/a1", `{"server_labels":{"env":"dev","tier":"front"}}`, "Content-Type", patch))
+	a := agent(b.sendRequest("PATCH", "/v1/agents/a1", `{"server_labels":{"env":"dev","tier":"front"}}`, "Content-Type", patch))
 	if env, _ := a.Label("env"); env != "dev" || selected("env=prod") != "a2" || selected("env=dev,tier") != "a1" {
 		t.Errorf("%+v, env=prod is %s", a.ServerLabels, selected("env=prod"))
 	}
-	a = agent(b.send("PATCH", "/v1/agents/a1", `{"server_labels":{"env":null}}`, "Content-Type", patch))
+	a = agent(b.sendRequest("PATCH", "/v1/agents/a1", `{"server_labels":{"env":null}}`, "Content-Type", patch))
 	if len(a.ServerLabels) != 1 || selected("env=prod") != "a1 a2" {
 		t.Errorf("%+v", a.ServerLabels)
 	}
@@ -42,7 +42,7 @@ func TestAgentActions(t *testing.T) {
 		`{"labels":{}}`: "/labels", `{"server_labels":[1]}`: "/server_labels", `{"server_labels":{"a":1}}`: "/server_labels/a",
 		`{"server_labels":{"":"x"}}`: "/server_labels",
 	} {
-		if r := b.send("PATCH", "/v1/agents/a1", body, "Content-Type", patch); r.status != 400 || !strings.Contains(string(r.body), `"`+pointer+`"`) {
+		if r := b.sendRequest("PATCH", "/v1/agents/a1", body, "Content-Type", patch); r.status != 400 || !strings.Contains(string(r.body), `"`+pointer+`"`) {
 			t.Errorf("%s: %d %s", body, r.status, r.body)
 		}
 	}
@@ -90,12 +90,12 @@ func TestAgentActions(t *testing.T) {
 	b.post("/v1/agents/a3/uncordon", "").wantStatus(http.StatusOK)
 
 	var x api.AgentActionResult
-	b.send("PATCH", "/v1/twins?selector=env=prod&dry_run=true", `{"fan":3}`).wantStatus(http.StatusOK).decode(&x)
+	b.sendRequest("PATCH", "/v1/twins?selector=env=prod&dry_run=true", `{"fan":3}`).wantStatus(http.StatusOK).decode(&x)
 	if len(x.Agents) != 2 || x.Changed != 0 {
 		t.Errorf("%+v", x)
 	}
 	for _, changed := range []int64{2, 0} {
-		if b.send("PATCH", "/v1/twins?selector=env=prod", `{"fan":3}`).wantStatus(http.StatusOK).decode(&x); x.Changed != changed {
+		if b.sendRequest("PATCH", "/v1/twins?selector=env=prod", `{"fan":3}`).wantStatus(http.StatusOK).decode(&x); x.Changed != changed {
 			t.Errorf("%+v, want %d changed", x, changed)
 		}
 	}
@@ -106,6 +106,6 @@ func TestAgentActions(t *testing.T) {
 		t.Errorf("the second page is %+v", page)
 	}
 
-	b.send("DELETE", "/v1/agents/a1", "").wantProblem(http.StatusConflict, "agent_connected")
-	b.send("DELETE", "/v1/agents/nobody", "").wantProblem(http.StatusNotFound, "agent_not_found")
+	b.sendRequest("DELETE", "/v1/agents/a1", "").wantProblem(http.StatusConflict, "agent_connected")
+	b.sendRequest("DELETE", "/v1/agents/nobody", "").wantProblem(http.StatusNotFound, "agent_not_found")
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-func TestLargeFleet(t *testing.T) {
+func TestAgentGroupsOfLargeFleet(t *testing.T) {
 	t.Parallel()
 	const size = 1100
 	b := newTestAPI(t)
@@ -78,7 +78,7 @@ func TestLargeLabels(t *testing.T) {
 		labels = append(labels, fmt.Sprintf(`"k%d":"%s"`, i, strings.Repeat("<", 1000)))
 	}
 	before := b.node.proposedCount()
-	b.send(http.MethodPatch, "/v1/agents?selector=id=*", `{"server_labels":{`+strings.Join(labels, ",")+`}}`, "Content-Type", rest.MediaJSON).wantStatus(200)
+	b.sendRequest(http.MethodPatch, "/v1/agents?selector=id=*", `{"server_labels":{`+strings.Join(labels, ",")+`}}`, "Content-Type", rest.MediaJSON).wantStatus(200)
 	if n := b.node.proposedCount() - before; n < 3 {
 		t.Errorf("3 MB of labels were proposed in %d commands, so memory was not checked in between", n)
 	}

@@ -50,7 +50,7 @@ func (a *API) serveAnonymous(w *rest.Response, r *http.Request, handler http.Han
 		_ = rc.SetReadDeadline(time.Now().Add(rest.AnonymousBodyTimeout))
 	}
 	if !ok {
-		w.BodyRead = true // do not drain the body, since that would hold memory outside the budget
+		w.BodyFullyRead = true // do not drain the body, since that would hold memory outside the budget
 		w.WriteError(r, errTooManyAnonymousRequests)
 		return
 	}

@@ -29,12 +29,12 @@ func (p pipeListener) Accept() (net.Conn, error) {
 func (p pipeListener) Close() error { close(p); return nil }
 func (pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
 
-// servePipes serves an API that requires a token and returns a function that sends it raw input.
-func servePipes(t *testing.T, budget MemoryBudget) (send func(input string) net.Conn) {
+// serveAPIOverPipes serves an API that requires a token and returns a function that sends it raw input.
+func serveAPIOverPipes(t *testing.T, budget MemoryBudget) (send func(input string) net.Conn) {
 	t.Helper()
-	api := New(Config{Tokens: token.NewSet(), Memory: budget})
+	api := New(Config{Tokens: token.NewSet(), MemoryBudget: budget})
 	api.mux.HandleFunc("POST /webhook", func(rw http.ResponseWriter, r *http.Request) {
-		if _, err := responseOf(rw).ReadBody(r, rest.MaxSubmissionBody); err != nil {
+		if _, err := responseOf(rw).ReadBody(r, rest.MaxSubmissionBodyBytes); err != nil {
 			responseOf(rw).WriteError(r, err)
 		}
 	})
@@ -54,7 +54,7 @@ func servePipes(t *testing.T, budget MemoryBudget) (send func(input string) net.
 func TestAnonymousRequestsHaveDeadlines(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		send := servePipes(t, MemoryBudget{})
+		send := serveAPIOverPipes(t, MemoryBudget{})
 		for _, line := range []string{"GET /healthz", "GET /", "GET //redirected", "OPTIONS *", "PUT /dashboard/session", "POST /webhook", "POST /v1/jobs"} {
 			for _, body := range []string{"Content-Length: 1", "Transfer-Encoding: chunked", "Content-Length: 1\r\nExpect: 100-continue"} {
 				conn := send(line + " HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n" + body + "\r\n\r\n")
@@ -76,7 +76,7 @@ func TestAnonymousBodiesUseTheirOwnBudget(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		bodies := memory.NewPool("bodies", 64<<20)
-		send := servePipes(t, MemoryBudget{Bodies: bodies})
+		send := serveAPIOverPipes(t, MemoryBudget{RequestBodies: bodies})
 		upload := func(size, sent int) net.Conn {
 			return send(fmt.Sprintf("POST /webhook HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", size, strings.Repeat(" ", sent)))
 		}

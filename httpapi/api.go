@@ -56,8 +56,8 @@ type Config struct {
 	Hub       Hub
 	// Admitter admits jobs. If it is nil, New creates one for Machine.
 	Admitter *admission.Admitter
-	// Definitions caches parsed workflows. If it is nil, New creates a cache.
-	Definitions *runs.Definitions
+	// WorkflowDefinitions caches parsed workflows. If it is nil, New creates a cache.
+	WorkflowDefinitions *runs.Definitions
 	// Caller sends calls to agents. If it is nil, calls are rejected.
 	Caller Caller
 	// Cluster administers the cluster. If it is nil, those routes fail with ErrStandalone.
@@ -76,7 +76,7 @@ type Config struct {
 	TempDir string
 	// DiskReserveBytes returns the disk space that must remain free; see backupfile.SpaceNeeded. Nil means
 	// none.
-	DiskReserve func() int64
+	DiskReserveBytes func() int64
 	// DiskLow reports whether disk space is low. Nil means never.
 	DiskLow func() bool
 	// Tokens are required for all routes except health checks and documentation. If it is nil, the
@@ -86,26 +86,26 @@ type Config struct {
 	WebhookSecret func(name string) ([]byte, error)
 	// AllowedHosts are the names besides loopback that a node without tokens responds to.
 	AllowedHosts []string
-	// Memory limits the memory of requests in flight.
-	Memory MemoryBudget
+	// MemoryBudget limits the memory of requests in flight.
+	MemoryBudget MemoryBudget
 	// Version is the program's version.
 	Version string
-	// Gatherer provides the contents of /metrics. It may be nil.
-	Gatherer prometheus.Gatherer
-	// Registerer receives the API's own metrics. It may be nil.
-	Registerer prometheus.Registerer
+	// MetricsGatherer provides the contents of /metrics. It may be nil.
+	MetricsGatherer prometheus.Gatherer
+	// MetricsRegisterer receives the API's own metrics. It may be nil.
+	MetricsRegisterer prometheus.Registerer
 	// Log receives internal errors and, at debug level, every request. It may be nil.
 	Log *slog.Logger
 }
 
 // API is the HTTP handler of a node. It is safe for concurrent use.
 type API struct {
-	server  *rest.Server
-	backend *backend.Backend
-	machine *fsm.Machine
-	auth    *auth.Authenticator
-	metrics *metrics
-	log     *slog.Logger
+	restServer    *rest.Server
+	backend       *backend.Backend
+	machine       *fsm.Machine
+	authenticator *auth.Authenticator
+	metrics       *metrics
+	log           *slog.Logger
 
 	mux    *http.ServeMux
 	routes []rest.Route
@@ -122,14 +122,14 @@ type API struct {
 func New(cfg Config) *API {
 	cfg.setDefaults()
 	a := &API{
-		server:  rest.NewServer(cfg.Memory, cfg.Log),
-		backend: backend.New(cfg.Machine, cfg.Node, cfg.Log),
-		machine: cfg.Machine,
-		auth:    auth.New(cfg.Tokens, cfg.AllowedHosts),
-		log:     cfg.Log,
-		mux:     http.NewServeMux(),
+		restServer:    rest.NewServer(cfg.MemoryBudget, cfg.Log),
+		backend:       backend.New(cfg.Machine, cfg.Node, cfg.Log),
+		machine:       cfg.Machine,
+		authenticator: auth.New(cfg.Tokens, cfg.AllowedHosts),
+		log:           cfg.Log,
+		mux:           http.NewServeMux(),
 	}
-	a.metrics = newMetrics(cfg.Registerer, func() float64 { return float64(a.server.LongRequestCount()) })
+	a.metrics = newMetrics(cfg.MetricsRegisterer, func() float64 { return float64(a.restServer.LongRequestCount()) })
 
 	var resources []rest.Resource
 	a.openAPIDocument = sync.OnceValues(func() ([]byte, error) { return openapi.Build(cfg.Version, resources) })
@@ -141,7 +141,7 @@ func New(cfg Config) *API {
 		a.routes = append(a.routes, r.Routes...)
 	}
 	a.registerRoutes(a.routes)
-	a.registerDashboard(&auth.SessionHandler{Auth: a.auth, Version: cfg.Version})
+	a.registerDashboard(&auth.SessionHandler{Auth: a.authenticator, NodeVersion: cfg.Version})
 	a.mux.HandleFunc("/", func(rw http.ResponseWriter, r *http.Request) {
 		w := responseOf(rw)
 		w.WriteError(r, a.unmatchedRouteError(w, r))
@@ -152,7 +152,7 @@ func New(cfg Config) *API {
 // setDefaults replaces the nil fields that handlers rely on.
 func (cfg *Config) setDefaults() {
 	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
-	cfg.Definitions = cmp.Or(cfg.Definitions, runs.NewDefinitions(cfg.Machine, workflow.Options{ParseSubmission: submission.DecodeStepTemplate}, 0))
+	cfg.WorkflowDefinitions = cmp.Or(cfg.WorkflowDefinitions, runs.NewDefinitions(cfg.Machine, workflow.Options{ParseSubmission: submission.DecodeStepTemplate}, 0))
 	if cfg.WebhookSecret == nil {
 		cfg.WebhookSecret = func(string) ([]byte, error) { return nil, errNoWebhookSecrets }
 	}
@@ -162,18 +162,18 @@ func (cfg *Config) setDefaults() {
 	if cfg.Draining == nil {
 		cfg.Draining = func() bool { return false }
 	}
-	if cfg.DiskReserve == nil {
-		cfg.DiskReserve = func() int64 { return 0 }
+	if cfg.DiskReserveBytes == nil {
+		cfg.DiskReserveBytes = func() int64 { return 0 }
 	}
-	if cfg.Gatherer == nil {
-		cfg.Gatherer = prometheus.NewRegistry()
+	if cfg.MetricsGatherer == nil {
+		cfg.MetricsGatherer = prometheus.NewRegistry()
 	}
 }
 
 // Close ends all streams and makes waiting requests return the current state. Other requests are
 // still served. Close is idempotent.
 func (a *API) Close() {
-	a.server.Close()
+	a.restServer.Close()
 	a.backend.Close()
 }
 

@@ -29,16 +29,16 @@ import (
 type testNode struct {
 	machine *fsm.Machine
 
-	mu            sync.Mutex
-	index         uint64
-	proposedItems int
+	mu                sync.Mutex
+	lastLogIndex      uint64
+	proposedItemCount int
 	// proposalsByActor are how many of them were proposed on whose behalf.
 	proposalsByActor map[string]int
 	proposeErr       error
 	// successesBeforeFailure is how many calls of Propose succeed before proposeErr is returned.
-	failCountdown  int
-	status         cluster.Status
-	readIndexCalls int
+	successesBeforeFailure int
+	status                 cluster.Status
+	readIndexCalls         int
 	// onReadIndex is called by ReadIndex; nil does nothing.
 	onReadIndex func(ctx context.Context) error
 }
@@ -46,7 +46,7 @@ type testNode struct {
 func (n *testNode) Propose(_ context.Context, items ...command.Item) ([]command.Result, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.failCountdown--; n.proposeErr != nil && n.failCountdown < 0 {
+	if n.successesBeforeFailure--; n.proposeErr != nil && n.successesBeforeFailure < 0 {
 		return nil, n.proposeErr
 	}
 	e := command.Entry{Time: job.TimeOf(time.Now()), Version: "test", Items: items}
@@ -54,15 +54,15 @@ func (n *testNode) Propose(_ context.Context, items ...command.Item) ([]command.
 	if err != nil {
 		return nil, err
 	}
-	n.index++
-	n.proposedItems += len(items)
+	n.lastLogIndex++
+	n.proposedItemCount += len(items)
 	for i := range items {
 		if n.proposalsByActor == nil {
 			n.proposalsByActor = map[string]int{}
 		}
 		n.proposalsByActor[items[i].Actor]++
 	}
-	results, err := n.machine.Apply([]fsm.Entry{{Index: n.index, Term: 1, Data: data}})
+	results, err := n.machine.Apply([]fsm.Entry{{Index: n.lastLogIndex, Term: 1, Data: data}})
 	if err != nil {
 		return nil, err
 	}
@@ -78,10 +78,10 @@ func (n *testNode) ReadIndex(ctx context.Context) (uint64, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.readIndexCalls++
-	if n.failCountdown > 0 {
-		return n.index, nil
+	if n.successesBeforeFailure > 0 {
+		return n.lastLogIndex, nil
 	}
-	return n.index, n.proposeErr
+	return n.lastLogIndex, n.proposeErr
 }
 
 func (n *testNode) Status() cluster.Status {
@@ -90,19 +90,19 @@ func (n *testNode) Status() cluster.Status {
 	return n.status
 }
 
-func (n *testNode) failProposals(err error) { n.failAfter(0, err) }
+func (n *testNode) failProposals(err error) { n.failProposalsAfter(0, err) }
 
-// failAfter lets so many calls of Propose go well before.
-func (n *testNode) failAfter(calls int, err error) {
+// failProposalsAfter lets so many calls of Propose go well before.
+func (n *testNode) failProposalsAfter(calls int, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.failCountdown, n.proposeErr = calls, err
+	n.successesBeforeFailure, n.proposeErr = calls, err
 }
 
 func (n *testNode) proposedCount() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.proposedItems
+	return n.proposedItemCount
 }
 
 type fakeAgentLoads map[string]api.AgentLoad
@@ -137,8 +137,8 @@ func (e fakeExplainer) DryRun(context.Context, string, *job.Spec) (scheduler.Dry
 
 // fakeKeyUsage are the keys that jobs name, in every namespace, and the tenants of every queue.
 type fakeKeyUsage struct {
-	uses    []api.KeyUse
-	tenants []api.Turn
+	keyUsages []api.KeyUse
+	tenants   []api.Turn
 }
 
 func (k *fakeKeyUsage) Tenants(_ context.Context, _ job.Key, limit int) (tenants []api.Turn, all int, err error) {
@@ -146,7 +146,7 @@ func (k *fakeKeyUsage) Tenants(_ context.Context, _ job.Key, limit int) (tenants
 }
 
 func (k *fakeKeyUsage) KeyUsage(_ context.Context, _, prefix string, limit int) (uses []api.KeyUse, all int, err error) {
-	for _, u := range k.uses {
+	for _, u := range k.keyUsages {
 		if strings.HasPrefix(u.Key, prefix) {
 			uses = append(uses, u)
 		}
@@ -157,14 +157,14 @@ func (k *fakeKeyUsage) KeyUsage(_ context.Context, _, prefix string, limit int) 
 // testAPI is an API over a real machine.
 type testAPI struct {
 	*API
-	cfg        Config
-	t          testing.TB
-	node       *testNode
-	hub        *agentconn.Hub
-	agentLoads fakeAgentLoads
-	explainer  fakeExplainer
-	keyUsage   *fakeKeyUsage
-	registry   *prometheus.Registry
+	cfg             Config
+	t               testing.TB
+	node            *testNode
+	hub             *agentconn.Hub
+	agentLoads      fakeAgentLoads
+	explainer       fakeExplainer
+	keyUsage        *fakeKeyUsage
+	metricsRegistry *prometheus.Registry
 }
 
 func newTestAPI(t testing.TB, change ...func(*Config)) *testAPI {
@@ -192,7 +192,7 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 			t.Error(err)
 		}
 	})
-	b := &testAPI{t: t, node: &testNode{machine: m}, agentLoads: fakeAgentLoads{}, explainer: fakeExplainer{}, keyUsage: new(fakeKeyUsage), registry: prometheus.NewRegistry()}
+	b := &testAPI{t: t, node: &testNode{machine: m}, agentLoads: fakeAgentLoads{}, explainer: fakeExplainer{}, keyUsage: new(fakeKeyUsage), metricsRegistry: prometheus.NewRegistry()}
 	b.node.status = cluster.Status{ID: "n1", ClusterID: "c1", Leader: "n1", State: "leader", Servers: []api.Server{{ID: "n1", Voter: true}}}
 	b.hub = agentconn.New(agentconn.Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {}})
 	sched := struct {
@@ -200,7 +200,7 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 		fakeExplainer
 		*fakeKeyUsage
 	}{b.agentLoads, b.explainer, b.keyUsage}
-	cfg := Config{Machine: m, Node: b.node, Scheduler: sched, Hub: localHub{b.hub}, Version: "1.2.3", Gatherer: b.registry, Registerer: b.registry}
+	cfg := Config{Machine: m, Node: b.node, Scheduler: sched, Hub: localHub{b.hub}, Version: "1.2.3", MetricsGatherer: b.metricsRegistry, MetricsRegisterer: b.metricsRegistry}
 	for _, c := range change {
 		c(&cfg)
 	}
@@ -208,14 +208,14 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 	b.API, b.cfg = New(cfg), cfg
 	t.Cleanup(func() { b.Close() })
 	b.propose(&command.Migrate{To: schema.NewestVersion}, &command.Init{ClusterID: "c1"})
-	b.node.proposedItems = 0
+	b.node.proposedItemCount = 0
 	return b
 }
 
 // reconfigure replaces the API with one that has a changed Config and the same state machine.
 func (p *testAPI) reconfigure(change func(*Config)) {
 	p.Close()
-	p.cfg.Registerer = nil // the metrics are already registered
+	p.cfg.MetricsRegisterer = nil // the metrics are already registered
 	change(&p.cfg)
 	p.API = New(p.cfg)
 }
@@ -249,8 +249,8 @@ func (p *testAPI) propose(commands ...command.Command) []command.Result {
 	return results
 }
 
-// submit records a job.
-func (p *testAPI) submit(change ...func(*job.Spec)) job.ID {
+// submitJob records a job.
+func (p *testAPI) submitJob(change ...func(*job.Spec)) job.ID {
 	p.t.Helper()
 	s := job.Spec{Type: "echo", Priority: job.DefaultPriority}
 	model.NormalizeSpec(&s)
@@ -260,8 +260,8 @@ func (p *testAPI) submit(change ...func(*job.Spec)) job.ID {
 	return p.propose(&command.Submit{Spec: s})[0].Job
 }
 
-// dispatch gives a job to an agent and returns the fence.
-func (p *testAPI) dispatch(id job.ID) job.Fence {
+// dispatchJob gives a job to an agent and returns the fence.
+func (p *testAPI) dispatchJob(id job.ID) job.Fence {
 	p.t.Helper()
 	p.propose(&command.SetAgent{Agent: job.Agent{
 		ID: "a1", Name: "a1", Slots: 4, Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "echo"}},
@@ -288,8 +288,8 @@ func (p *testAPI) finishJob(id job.ID, fence job.Fence, state job.State) {
 // createDeadLetter makes a dead letter.
 func (p *testAPI) createDeadLetter(change ...func(*job.Spec)) job.ID {
 	p.t.Helper()
-	id := p.submit(change...)
-	p.finishJob(id, p.dispatch(id), job.Failed)
+	id := p.submitJob(change...)
+	p.finishJob(id, p.dispatchJob(id), job.Failed)
 	return id
 }
 
@@ -301,8 +301,8 @@ type testResponse struct {
 	body   []byte
 }
 
-// send does a request. Headers are given as pairs.
-func (p *testAPI) send(method, target, body string, headers ...string) *testResponse {
+// sendRequest does a request. Headers are given as pairs.
+func (p *testAPI) sendRequest(method, target, body string, headers ...string) *testResponse {
 	p.t.Helper()
 	r := httptest.NewRequestWithContext(p.t.Context(), method, target, strings.NewReader(body))
 	r.Host = "127.0.0.1:7700"
@@ -329,12 +329,12 @@ func (p *testAPI) send(method, target, body string, headers ...string) *testResp
 
 func (p *testAPI) get(target string, headers ...string) *testResponse {
 	p.t.Helper()
-	return p.send(http.MethodGet, target, "", headers...)
+	return p.sendRequest(http.MethodGet, target, "", headers...)
 }
 
 func (p *testAPI) post(target, body string, headers ...string) *testResponse {
 	p.t.Helper()
-	return p.send(http.MethodPost, target, body, headers...)
+	return p.sendRequest(http.MethodPost, target, body, headers...)
 }
 
 // wantStatus fails the test when the status is another one.

@@ -84,14 +84,14 @@ func TestEveryRouteHasPermission(t *testing.T) {
 		switch rt.Permission {
 		case access.Public, access.View:
 			if changes {
-				t.Errorf("%s needs only %s", rt.Pattern(), rt.Permission)
+				t.Errorf("%s needs only %s", rt.MuxPattern(), rt.Permission)
 			}
-		case access.Submit, access.Operate, access.Admin, access.Connect:
+		case access.Submit, access.Operate, access.Admin, access.ConnectAgent:
 			if !changes && rt.OperationID != "connectAgent" {
-				t.Errorf("%s needs %s", rt.Pattern(), rt.Permission)
+				t.Errorf("%s needs %s", rt.MuxPattern(), rt.Permission)
 			}
 		default:
-			t.Errorf("%s names no permission: nobody may use it", rt.Pattern())
+			t.Errorf("%s names no permission: nobody may use it", rt.MuxPattern())
 		}
 	}
 	// Were it forgotten nevertheless:

@@ -74,12 +74,12 @@ func TestChunkDeadline(t *testing.T) {
 		done  int64
 		want  time.Duration
 	}{
-		{0, 0, clusterapi.ChunkTimeout},
-		{10 * time.Second, 0, clusterapi.ChunkTimeout},                  // the beginning took long
-		{time.Hour, 1 << 20, clusterapi.ChunkTimeout + time.Second},     // it is over
-		{time.Second, 100 << 20, time.Second + clusterapi.ChunkTimeout}, // what is fast may rest as long
+		{0, 0, clusterapi.TransferChunkTimeout},
+		{10 * time.Second, 0, clusterapi.TransferChunkTimeout},                  // the beginning took long
+		{time.Hour, 1 << 20, clusterapi.TransferChunkTimeout + time.Second},     // it is over
+		{time.Second, 100 << 20, time.Second + clusterapi.TransferChunkTimeout}, // what is fast may rest as long
 	} {
-		got := clusterapi.ChunkDeadline(start.Add(-tt.since), tt.done).Sub(start.Add(-tt.since))
+		got := clusterapi.TransferChunkDeadline(start.Add(-tt.since), tt.done).Sub(start.Add(-tt.since))
 		if got < tt.want-time.Millisecond || got > tt.want+10*time.Second {
 			t.Errorf("%s after the beginning, %d bytes done: %s, want %s", tt.since, tt.done, got, tt.want)
 		}
@@ -149,7 +149,7 @@ func TestRestore(t *testing.T) {
 	post(target, "Repr-Digest", digestHeader(file)).wantStatus(200)
 	post(target, "Repr-Digest", "sha-512=:AA==:, "+digestHeader(file)).wantStatus(200)
 	b.post(target, string(file), "Content-Type", "").wantStatus(200) // curl -T
-	c.calls = nil
+	c.callLog = nil
 
 	if post(target).wantStatus(200); c.restoreOptions.PauseSchedules {
 		t.Error("schedules were paused without a word")
@@ -157,7 +157,7 @@ func TestRestore(t *testing.T) {
 	if post(target + "&pause_schedules=true").wantStatus(200); !c.restoreOptions.PauseSchedules {
 		t.Error("schedules were not paused")
 	}
-	c.calls = nil
+	c.callLog = nil
 
 	post("/v1/cluster/restore").wantProblem(400, "not_confirmed")
 	post("/v1/cluster/restore?confirm=no").wantProblem(400, "invalid_value")
@@ -264,14 +264,14 @@ func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
 	t.Parallel()
 	b, c := newClusterTestAPI(t)
 	b.reconfigure(func(c *Config) {
-		c.DiskReserve = func() int64 { return 1 << 60 }
+		c.DiskReserveBytes = func() int64 { return 1 << 60 }
 	})
 	b.post("/v1/cluster/backup", "").wantProblem(507, "disk_full")
 
 	// The reserve is reached during an upload of unknown length.
 	var reserve int64
 	b.reconfigure(func(c *Config) {
-		c.DiskReserve = func() int64 {
+		c.DiskReserveBytes = func() int64 {
 			defer func() { reserve = 1 << 60 }()
 			return reserve
 		}
@@ -313,7 +313,7 @@ func TestStalledBackupIsAbortedWhenDiskFills(t *testing.T) {
 	c.backupContent = []byte("backup")
 	var reserve atomic.Int64
 	b.reconfigure(func(c *Config) {
-		c.DiskReserve = reserve.Load
+		c.DiskReserveBytes = reserve.Load
 	})
 	r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/backup", nil)
 	r.Host = "localhost"

@@ -34,11 +34,11 @@ func TestBatches(t *testing.T) {
 	if len(jobs.Jobs) != 2 || jobs.Jobs[0].Batch != x.ID || jobs.Jobs[1].ID != x.JobIDs[0] {
 		t.Errorf("its jobs are %+v", jobs)
 	}
-	b.finishJob(x.JobIDs[0], b.dispatch(x.JobIDs[0]), job.Completed)
+	b.finishJob(x.JobIDs[0], b.dispatchJob(x.JobIDs[0]), job.Completed)
 	if x = b.get(at).wantStatus(200).batch(); x.Progress != (api.BatchProgress{Total: 2, Ended: 1, Percent: 50}) {
 		t.Errorf("half of it is %+v", x.Progress)
 	}
-	b.finishJob(x.ID+2, b.dispatch(x.ID+2), job.Completed)
+	b.finishJob(x.ID+2, b.dispatchJob(x.ID+2), job.Completed)
 	x = b.get(at).wantStatus(200).batch()
 	if x.State != job.BatchSucceeded || x.Callbacks.Success == 0 || x.Callbacks.Complete == 0 || x.OnSuccess.Delay != job.Hour {
 		t.Errorf("ended it is %+v", x)
@@ -48,7 +48,7 @@ func TestBatches(t *testing.T) {
 	}
 	b.post(at+"/close", "").wantStatus(200)
 	b.post(at+"/cancel", `{"reason":"too late"}`).wantProblem(409, "batch_ended")
-	b.send("DELETE", at, "").wantStatus(204)
+	b.sendRequest("DELETE", at, "").wantStatus(204)
 	b.get(at).wantProblem(404, "batch_not_found")
 	b.get("/v1/batches/x").wantProblem(400, "invalid_id")
 }
@@ -108,13 +108,13 @@ func TestAddJobsToBatch(t *testing.T) {
 		}
 	}
 	b.post("/v1/batches/99999/jobs", `[{"type":"echo"}]`).wantProblem(404, "batch_not_found")
-	fence := b.dispatch(first)
+	fence := b.dispatchJob(first)
 	b.post(fmt.Sprintf("%s/jobs?from=%d&fence=%d", at, first, fence-1), `[{"type":"echo"}]`).wantProblem(409, "stale_fence")
 	b.post(fmt.Sprintf("%s/jobs?from=%d&fence=%d", at, first, fence), `[{"type":"echo"}]`).wantStatus(200).decode(&result)
 	if result.Accepted != 1 {
 		t.Errorf("%+v", result)
 	}
-	b.send("DELETE", at, "").wantProblem(409, "batch_not_ended")
+	b.sendRequest("DELETE", at, "").wantProblem(409, "batch_not_ended")
 }
 
 func TestWaitForBatch(t *testing.T) {
@@ -123,7 +123,7 @@ func TestWaitForBatch(t *testing.T) {
 	x := b.post("/v1/batches", `{"jobs":[{"type":"echo"}]}`).wantStatus(201).batch()
 	done := make(chan *testResponse)
 	go func() { done <- b.get(fmt.Sprintf("/v1/batches/%d?wait=1m", x.ID)) }()
-	b.finishJob(x.JobIDs[0], b.dispatch(x.JobIDs[0]), job.Failed)
+	b.finishJob(x.JobIDs[0], b.dispatchJob(x.JobIDs[0]), job.Failed)
 	if got := (<-done).wantStatus(200).batch(); got.State != job.BatchFailed {
 		t.Errorf("waited for, it is %s", got.State)
 	}
@@ -207,13 +207,13 @@ func TestExplainBatch(t *testing.T) {
 			t.Errorf("%q is missing in %s", want, text)
 		}
 	}
-	b.finishJob(id, b.dispatch(id), job.Failed)
+	b.finishJob(id, b.dispatchJob(id), job.Failed)
 	b.post(fmt.Sprintf("/v1/batches/%d/close", nested.ID), "").wantStatus(200)
 	if e := explain(); e.State != job.BatchFailed || !strings.Contains(e.Next[0], "state=failed,timed_out") {
 		t.Errorf("ended: %+v", e)
 	}
 	b.propose(&command.Retry{Job: id})
-	b.finishJob(id, b.dispatch(id), job.Completed)
+	b.finishJob(id, b.dispatchJob(id), job.Completed)
 	if e := explain(); e.State != job.BatchSucceeded || len(e.Next) != 0 {
 		t.Errorf("after the retry: %+v", e)
 	}

@@ -27,12 +27,12 @@ func BenchmarkSubmit(b *testing.B) {
 	} {
 		b.Run(bb.name, func(b *testing.B) {
 			t := newTestAPI(b)
-			id := t.submit()
-			t.setNode(fixedResultNode{id, t.node.index})
+			id := t.submitJob()
+			t.setNode(fixedResultNode{id, t.node.lastLogIndex})
 			w := &discardWriter{header: http.Header{}}
 			b.ReportAllocs()
 			for b.Loop() {
-				r := benchRequest(bb.body)
+				r := newSubmitBenchRequest(bb.body)
 				clear(w.header)
 				t.ServeHTTP(w, r)
 				if w.status != 201 {
@@ -46,12 +46,12 @@ func BenchmarkSubmit(b *testing.B) {
 func BenchmarkBatch(b *testing.B) {
 	t := newTestAPI(b)
 	raw := []byte("[" + strings.Repeat(`{"type":"email.send","queue":"mail","payload":{"to":"ada@example.org","subject":"hello"}},`, 999) + `{"type":"x"}]`)
-	id := t.submit()
-	t.setNode(fixedResultNode{id, t.node.index})
+	id := t.submitJob()
+	t.setNode(fixedResultNode{id, t.node.lastLogIndex})
 	w := &discardWriter{header: http.Header{}}
 	b.ReportAllocs()
 	for b.Loop() {
-		r := benchRequest(string(raw))
+		r := newSubmitBenchRequest(string(raw))
 		r.URL.Path, r.RequestURI = "/v1/jobs/batch", "/v1/jobs/batch"
 		t.ServeHTTP(w, r)
 		if w.status != 200 {
@@ -63,7 +63,7 @@ func BenchmarkBatch(b *testing.B) {
 
 func BenchmarkEncodeJob(b *testing.B) {
 	t := newTestAPI(b)
-	j, err := t.machine.Job(b.Context(), t.submit(func(s *job.Spec) { s.Payload = job.JSON(`{"to":"ada@example.org","subject":"hello"}`) }))
+	j, err := t.machine.Job(b.Context(), t.submitJob(func(s *job.Spec) { s.Payload = job.JSON(`{"to":"ada@example.org","subject":"hello"}`) }))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -84,8 +84,8 @@ func BenchmarkEncodeJob(b *testing.B) {
 // included.
 func BenchmarkSubmitHTTP(b *testing.B) {
 	t := newTestAPI(b)
-	id := t.submit()
-	t.setNode(fixedResultNode{id, t.node.index})
+	id := t.submitJob()
+	t.setNode(fixedResultNode{id, t.node.lastLogIndex})
 	srv := httptest.NewServer(t)
 	defer srv.Close()
 	const text = `{"type":"email.send","queue":"mail","payload":{"to":"ada@example.org","subject":"hello"}}`

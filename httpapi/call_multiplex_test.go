@@ -22,7 +22,7 @@ func TestMultiplexedCalls(t *testing.T) {
 	t.Parallel()
 	b := newCallTestAPI(t)
 	var lines strings.Builder
-	for i := range 2 * callapi.MaxConcurrentCalls {
+	for i := range 2 * callapi.MaxMultiplexedCalls {
 		fmt.Fprintf(&lines, `{"id":%d,"agent":"a%d","type":"echo","payload":[%d]}`+"\n\n", i+1, (i+1)%3+1, i+1)
 	}
 	for i, line := range []string{
@@ -31,7 +31,7 @@ func TestMultiplexedCalls(t *testing.T) {
 	} {
 		fmt.Fprintf(&lines, line+"\n", 1000+i)
 	}
-	r := b.send("POST", "/v1/calls", lines.String(), "Content-Type", rest.MediaNDJSON).wantStatus(200)
+	r := b.sendRequest("POST", "/v1/calls", lines.String(), "Content-Type", rest.MediaNDJSON).wantStatus(200)
 	kinds := map[uint64]string{}
 	for line := range strings.Lines(string(r.body)) {
 		var a api.MultiplexedReply
@@ -63,13 +63,13 @@ func TestMultiplexedCalls(t *testing.T) {
 			t.Errorf("call %d: %s", id, kind)
 		}
 	}
-	if len(kinds) != 2*callapi.MaxConcurrentCalls {
+	if len(kinds) != 2*callapi.MaxMultiplexedCalls {
 		t.Errorf("%d calls have an answer", len(kinds))
 	}
-	if r := b.send("POST", "/v1/calls", "{", "Content-Type", rest.MediaNDJSON).wantStatus(200); !strings.Contains(string(r.body), `{"id":0,"agent":"","outcome":"failed","error":{"kind":"invalid_json"`) {
+	if r := b.sendRequest("POST", "/v1/calls", "{", "Content-Type", rest.MediaNDJSON).wantStatus(200); !strings.Contains(string(r.body), `{"id":0,"agent":"","outcome":"failed","error":{"kind":"invalid_json"`) {
 		t.Errorf("after no JSON: %s", r.body)
 	}
-	b.send("POST", "/v1/calls", `{}`).wantProblem(http.StatusUnsupportedMediaType, "unsupported_media_type")
+	b.sendRequest("POST", "/v1/calls", `{}`).wantProblem(http.StatusUnsupportedMediaType, "unsupported_media_type")
 }
 
 // TestMultiplexedCallsShareConnection asks again after each answer, and hangs up.

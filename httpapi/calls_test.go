@@ -68,7 +68,7 @@ func newCallTestAPI(t *testing.T) *testAPI { return newCallTestAPIWithMemory(t, 
 
 func newCallTestAPIWithMemory(t *testing.T, budget MemoryBudget) *testAPI {
 	t.Helper()
-	b := newTestAPI(t, func(c *Config) { c.Caller, c.Memory = new(testCaller), budget })
+	b := newTestAPI(t, func(c *Config) { c.Caller, c.MemoryBudget = new(testCaller), budget })
 	for id, env := range map[string]string{"a1": "prod", "a2": "prod", "a3": "test"} {
 		var capabilities []job.Capability
 		for _, typ := range []string{"echo", "fail", "late", "parts", "away", "gone", "silent"} {
@@ -86,27 +86,27 @@ func TestCallAgent(t *testing.T) {
 	t.Parallel()
 	b := newCallTestAPI(t)
 	const at = "/v1/agents/a1/call/"
-	if r := b.send("POST", at+"echo", `{"a": 1}`).wantStatus(200); strings.TrimSpace(string(r.body)) != `{"a": 1}` || r.header.Get("Content-Type") != "application/json" {
+	if r := b.sendRequest("POST", at+"echo", `{"a": 1}`).wantStatus(200); strings.TrimSpace(string(r.body)) != `{"a": 1}` || r.header.Get("Content-Type") != "application/json" {
 		t.Errorf("%q, %v", r.body, r.header)
 	}
-	if r := b.send("POST", at+"echo", "\x00x", "Content-Type", "application/octet-stream").wantStatus(200); string(r.body) != "\x00x" || r.header.Get("Content-Type") != "application/octet-stream" {
+	if r := b.sendRequest("POST", at+"echo", "\x00x", "Content-Type", "application/octet-stream").wantStatus(200); string(r.body) != "\x00x" || r.header.Get("Content-Type") != "application/octet-stream" {
 		t.Errorf("%q, %v", r.body, r.header)
 	}
-	if r := b.send("POST", at+"parts", `3`).wantStatus(200); string(r.body) != "1\n2\n3\n" || r.header.Get("Content-Type") != "application/x-ndjson" {
+	if r := b.sendRequest("POST", at+"parts", `3`).wantStatus(200); string(r.body) != "1\n2\n3\n" || r.header.Get("Content-Type") != "application/x-ndjson" {
 		t.Errorf("%q, %v", r.body, r.header)
 	}
-	if r := b.send("POST", at+"parts?sentinel=2", `3`).wantStatus(200); string(r.body) != "1\n2\n" {
+	if r := b.sendRequest("POST", at+"parts?sentinel=2", `3`).wantStatus(200); string(r.body) != "1\n2\n" {
 		t.Errorf("up to the sentinel: %q", r.body)
 	}
-	b.send("POST", at+"echo?sentinel=done", `1`).wantProblem(http.StatusBadRequest, "invalid_value")
-	b.send("POST", at+"fail", `{}`).wantProblem(http.StatusBadGateway, "handler_failed")
-	b.send("POST", at+"late", `{}`).wantProblem(http.StatusGatewayTimeout, "call_timed_out")
-	b.send("POST", at+"away", `{}`).wantProblem(http.StatusServiceUnavailable, "agent_not_connected")
-	b.send("POST", at+"echo", `{`).wantProblem(http.StatusBadRequest, "invalid_json")
-	b.send("POST", at+"echo?timeout=2d", `1`).wantProblem(http.StatusBadRequest, "invalid_value")
-	b.send("POST", "/v1/agents/nobody/call/echo", `1`).wantProblem(http.StatusNotFound, "agent_not_found")
-	b.send("POST", at+"silent?timeout=1ms", `1`).wantStatus(200)
-	b.send("POST", "/v1/agents/a2/call/silent?timeout=1ms", `1`).wantProblem(http.StatusGatewayTimeout, "call_timed_out")
+	b.sendRequest("POST", at+"echo?sentinel=done", `1`).wantProblem(http.StatusBadRequest, "invalid_value")
+	b.sendRequest("POST", at+"fail", `{}`).wantProblem(http.StatusBadGateway, "handler_failed")
+	b.sendRequest("POST", at+"late", `{}`).wantProblem(http.StatusGatewayTimeout, "call_timed_out")
+	b.sendRequest("POST", at+"away", `{}`).wantProblem(http.StatusServiceUnavailable, "agent_not_connected")
+	b.sendRequest("POST", at+"echo", `{`).wantProblem(http.StatusBadRequest, "invalid_json")
+	b.sendRequest("POST", at+"echo?timeout=2d", `1`).wantProblem(http.StatusBadRequest, "invalid_value")
+	b.sendRequest("POST", "/v1/agents/nobody/call/echo", `1`).wantProblem(http.StatusNotFound, "agent_not_found")
+	b.sendRequest("POST", at+"silent?timeout=1ms", `1`).wantStatus(200)
+	b.sendRequest("POST", "/v1/agents/a2/call/silent?timeout=1ms", `1`).wantProblem(http.StatusGatewayTimeout, "call_timed_out")
 }
 
 func TestCallAgents(t *testing.T) {
@@ -114,7 +114,7 @@ func TestCallAgents(t *testing.T) {
 	b := newCallTestAPI(t)
 	call := func(query string) (res api.CallResult, agentIDs []string) {
 		t.Helper()
-		if err := json.Unmarshal(b.send("POST", "/v1/call/"+query, `1`).wantStatus(200).body, &res); err != nil {
+		if err := json.Unmarshal(b.sendRequest("POST", "/v1/call/"+query, `1`).wantStatus(200).body, &res); err != nil {
 			t.Fatal(err)
 		}
 		for _, x := range res.Answers {
@@ -152,7 +152,7 @@ func TestCallAgents(t *testing.T) {
 	if res, agentIDs := call("echo?target=50%25"); res.Asked != 2 || len(agentIDs) != 2 {
 		t.Errorf("half of three: %+v", res)
 	}
-	r := b.send("POST", "/v1/call/parts?selector=id=a1", `3`, "Accept", "application/x-ndjson").wantStatus(200)
+	r := b.sendRequest("POST", "/v1/call/parts?selector=id=a1", `3`, "Accept", "application/x-ndjson").wantStatus(200)
 	var names []string
 	for line := range strings.Lines(string(r.body)) {
 		var p api.CallPart
@@ -173,7 +173,7 @@ func TestCallAgents(t *testing.T) {
 		"echo?target=101%25":     "a number, a percentage",
 		"echo?target=all&enough": "must be a whole number",
 	} {
-		r := b.send("POST", "/v1/call/"+query, `1`)
+		r := b.sendRequest("POST", "/v1/call/"+query, `1`)
 		if r.status < 400 || !strings.Contains(string(r.body), strings.ReplaceAll(detail, `"`, `\"`)) {
 			t.Errorf("%s: %d %s", query, r.status, r.body)
 		}
@@ -182,8 +182,8 @@ func TestCallAgents(t *testing.T) {
 
 func TestCollectedRepliesUseStreamMemory(t *testing.T) {
 	t.Parallel()
-	b := newCallTestAPIWithMemory(t, MemoryBudget{Streams: memory.NewPool("streams", 5*callapi.BaseMemoryPerCall)})
-	payload := `"` + strings.Repeat("x", 2*callapi.BaseMemoryPerCall) + `"`
+	b := newCallTestAPIWithMemory(t, MemoryBudget{Streams: memory.NewPool("streams", 5*callapi.BaseCallMemoryBytes)})
+	payload := `"` + strings.Repeat("x", 2*callapi.BaseCallMemoryBytes) + `"`
 	b.post("/v1/call/echo?target=all", payload).wantProblem(413, "too_large")
 	b.post("/v1/call/echo?target=2", payload).wantStatus(200)
 }

@@ -68,9 +68,9 @@ func TestChanges(t *testing.T) {
 	b := newTestAPI(t)
 	b.propose(&command.SetNamespace{Name: "team-a"})
 	next := openChangesStream(b, "/v1/changes?every=100ms&namespace=default")
-	id := b.submit()
+	id := b.submitJob()
 	b.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).wantStatus(201)
-	b.finishJob(id, b.dispatch(id), job.Completed)
+	b.finishJob(id, b.dispatchJob(id), job.Completed)
 	sum := collectChanges(next, func(sum *api.Changes) bool { return sum.Events["job.completed"] > 0 })
 	if sum.Events["job.submitted"] != 1 || sum.Leader != "n1" || sum.Index == 0 {
 		t.Errorf("the changes are %+v", sum)
@@ -92,11 +92,11 @@ func TestChangesAreReportedOnlyWhenListsShowThem(t *testing.T) {
 			t.Errorf("%s, the list does not start with job %d: %v, %v", when, id, jobs, err)
 		}
 	}
-	b.submit()
-	id := b.submit()
+	b.submitJob()
+	id := b.submitJob()
 	next := openChangesStream(b, "/v1/changes?every=100ms")
 	expectListed("when the stream opened", id)
-	id = b.submit()
+	id = b.submitJob()
 	collectChanges(next, func(sum *api.Changes) bool { return sum.Events["job.submitted"] > 0 })
 	expectListed("after the message", id)
 }

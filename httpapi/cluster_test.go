@@ -21,9 +21,9 @@ import (
 
 // testCluster notes what is asked of it.
 type testCluster struct {
-	mu    sync.Mutex
-	calls []string
-	err   error
+	mu          sync.Mutex
+	callLog     []string
+	injectedErr error
 	// backupContent is what Backup returns, and restoredContent is what Restore received.
 	backupContent   []byte
 	restoredContent []byte
@@ -37,44 +37,46 @@ type testCluster struct {
 
 func newTestCluster() *testCluster { return &testCluster{backupContent: []byte("a database")} }
 
-func (c *testCluster) record(format string, args ...any) error {
+func (c *testCluster) recordCall(format string, args ...any) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.calls = append(c.calls, fmt.Sprintf(format, args...))
-	return c.err
+	c.callLog = append(c.callLog, fmt.Sprintf(format, args...))
+	return c.injectedErr
 }
 
 func (c *testCluster) recordedCalls() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return strings.Join(c.calls, ", ")
+	return strings.Join(c.callLog, ", ")
 }
 
 func (c *testCluster) Members(context.Context) ([]api.Member, error) {
 	return []api.Member{
 		{Server: api.Server{ID: "n1", Address: "10.0.0.1:7701", Voter: true}, Leader: true, HTTP: "http://10.0.0.1:7700", Version: "1.2.3", Alive: true, Applied: 7},
 		{Server: api.Server{ID: "n2", Address: "10.0.0.2:7701"}, Alive: true, LastContact: time.Now(), Lag: 3, Installing: &api.SnapshotProgress{Bytes: 1, Size: 4}},
-	}, c.err
+	}, c.injectedErr
 }
 
-func (c *testCluster) Join(_ context.Context, addr string) error { return c.record("join %s", addr) }
+func (c *testCluster) Join(_ context.Context, addr string) error {
+	return c.recordCall("join %s", addr)
+}
 
 func (c *testCluster) Remove(_ context.Context, id string, force bool) error {
-	return c.record("remove %s %t", id, force)
+	return c.recordCall("remove %s %t", id, force)
 }
 
 func (c *testCluster) TransferLeadership(_ context.Context, to string) (string, error) {
-	return "n2", c.record("transfer %q", to)
+	return "n2", c.recordCall("transfer %q", to)
 }
 
 func (c *testCluster) Drain(_ context.Context, id string, on bool) error {
-	return c.record("drain %s %t", id, on)
+	return c.recordCall("drain %s %t", id, on)
 }
 
 func (c *testCluster) Verify(context.Context) (api.Verification, error) {
-	return api.Verification{Index: 7, Equal: true, Hashes: map[string]string{"n1": "ab", "n2": "ab"}, Missing: []string{"n3"}}, c.record("verify")
+	return api.Verification{Index: 7, Equal: true, Hashes: map[string]string{"n1": "ab", "n2": "ab"}, Missing: []string{"n3"}}, c.recordCall("verify")
 }
-func (c *testCluster) Snapshot(context.Context) (uint64, error) { return 7, c.record("snapshot") }
+func (c *testCluster) Snapshot(context.Context) (uint64, error) { return 7, c.recordCall("snapshot") }
 func (c *testCluster) Backup(context.Context) (*os.File, int, error) {
 	if c.backupFunc != nil {
 		f, err := c.backupFunc()
@@ -86,7 +88,7 @@ func (c *testCluster) Backup(context.Context) (*os.File, int, error) {
 	}
 	_, err = f.Write(c.backupContent)
 	_, err2 := f.Seek(0, 0)
-	return f, 2, errors.Join(err, err2, os.Remove(f.Name()), c.record("backup"))
+	return f, 2, errors.Join(err, err2, os.Remove(f.Name()), c.recordCall("backup"))
 }
 
 func (c *testCluster) Restore(ctx context.Context, path string, opts cluster.RestoreOptions) (int, error) {
@@ -98,7 +100,7 @@ func (c *testCluster) Restore(ctx context.Context, path string, opts cluster.Res
 		return 0, err
 	}
 	c.restoredContent, c.restorePath, c.restoreOptions = b, path, opts
-	return 3, c.record("restore")
+	return 3, c.recordCall("restore")
 }
 
 func newClusterTestAPI(t *testing.T) (*testAPI, *testCluster) {
@@ -122,7 +124,7 @@ func TestClusterRoutesCallCluster(t *testing.T) {
 		{"verify", ``, "verify", `"equal":true`},
 		{"snapshot", ``, "snapshot", `"index":7`},
 	} {
-		c.calls = nil
+		c.callLog = nil
 		r := b.post("/v1/cluster/"+tt.path, tt.body).wantStatus(200)
 		if c.recordedCalls() != tt.want || !strings.Contains(string(r.body), tt.answer) {
 			t.Errorf("%s %s: asked %s, answered %s", tt.path, tt.body, c.recordedCalls(), r.body)
@@ -167,7 +169,7 @@ func TestClusterRoutesRejectBadInput(t *testing.T) {
 func TestClusterRoutesReportErrors(t *testing.T) {
 	t.Parallel()
 	b, c := newClusterTestAPI(t)
-	c.err = job.Errorf(job.Conflict, "last_voter", "this is the only voter")
+	c.injectedErr = job.Errorf(job.Conflict, "last_voter", "this is the only voter")
 	for _, path := range []string{"join", "remove", "transfer", "drain", "verify", "snapshot"} {
 		body := map[string]string{"join": `{"address":"a:1"}`, "remove": `{"id":"n2"}`, "drain": `{"id":"n2"}`}[path]
 		b.post("/v1/cluster/"+path, body).wantProblem(409, "last_voter")
@@ -181,11 +183,11 @@ func TestClusterRoutesReportErrors(t *testing.T) {
 	if info.MembersError != "this is the only voter" || info.Members != nil || len(info.Servers) != 1 {
 		t.Errorf("%+v", info)
 	}
-	c.err = fmt.Errorf("%w: an election", job.ErrOutcomeUnknown)
+	c.injectedErr = fmt.Errorf("%w: an election", job.ErrOutcomeUnknown)
 	if p := b.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).wantProblem(504, "outcome_unknown"); !strings.Contains(p.Hint, "does no harm") {
 		t.Error(p.Hint)
 	}
-	c.err = errors.New("a secret")
+	c.injectedErr = errors.New("a secret")
 	b.post("/v1/cluster/verify", "").wantProblem(500, "internal")
 	r := b.get("/v1/cluster").wantStatus(200)
 	if strings.Contains(string(r.body), "secret") {
@@ -221,14 +223,14 @@ func TestRoutesBeforeJoiningCluster(t *testing.T) {
 		rt := &b.routes[i]
 		if slices.Contains(servedPaths, rt.Path) {
 			if rt.OperationID != "readiness" && !rt.ServedWithoutCluster {
-				t.Errorf("%s is refused", rt.Pattern())
+				t.Errorf("%s is refused", rt.MuxPattern())
 			}
 			continue
 		}
 		path := strings.NewReplacer("{id}", "1", "{name}", "x").Replace(rt.Path)
-		p := b.send(rt.Method, path, "{}").wantProblem(503, "no_cluster")
+		p := b.sendRequest(rt.Method, path, "{}").wantProblem(503, "no_cluster")
 		if !strings.Contains(p.Detail, "waiting for 2 more nodes") || p.Hint == "" {
-			t.Errorf("%s: %+v", rt.Pattern(), p)
+			t.Errorf("%s: %+v", rt.MuxPattern(), p)
 		}
 	}
 	for _, path := range []string{"/healthz", "/v1/cluster", "/openapi.json"} {
@@ -313,11 +315,11 @@ func TestReadsOnFollower(t *testing.T) {
 	late := job.ID(0)
 	b.node.onReadIndex = func(context.Context) error {
 		if late == 0 {
-			late = b.submit() // arrives while the leader is asked how far the log is
+			late = b.submitJob() // arrives while the leader is asked how far the log is
 		}
 		return nil
 	}
-	id := b.submit() + 1
+	id := b.submitJob() + 1
 	if j := b.get(fmt.Sprintf("/v1/jobs/%d", id)).wantStatus(200).job(); j.ID != id || late != id {
 		t.Errorf("job %d, late %d", j.ID, late)
 	}

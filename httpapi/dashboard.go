@@ -18,7 +18,7 @@ func (a *API) registerDashboard(sessions *auth.SessionHandler) {
 	public := func(serve func(w *rest.Response, r *http.Request) error) http.HandlerFunc {
 		return func(rw http.ResponseWriter, r *http.Request) {
 			w := responseOf(rw)
-			err := a.auth.Authorize(w, r, access.Public)
+			err := a.authenticator.Authorize(w, r, access.Public)
 			if err == nil {
 				err = serve(w, r)
 			}
@@ -30,14 +30,14 @@ func (a *API) registerDashboard(sessions *auth.SessionHandler) {
 	a.mux.HandleFunc("GET /{$}", public(func(w *rest.Response, r *http.Request) error {
 		w.Header().Set("Vary", "Accept")
 		if strings.Contains(r.Header.Get("Accept"), "text/html") {
-			site.ServePage(w, r)
+			site.ServeIndexPage(w, r)
 		} else {
 			http.Redirect(w, r, "/docs", http.StatusFound)
 		}
 		return nil
 	}))
 	a.mux.HandleFunc("GET "+dashboard.AssetPrefix+"{version}/{file...}", public(func(w *rest.Response, r *http.Request) error {
-		if !site.ServeFile(w, r, r.PathValue("version"), r.PathValue("file")) {
+		if !site.ServeAsset(w, r, r.PathValue("version"), r.PathValue("file")) {
 			return rest.NoRoute(r.Method, r.URL.Path, "")
 		}
 		return nil

@@ -238,7 +238,7 @@ func TestUnknownRoutes(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.method+tt.path, func(t *testing.T) {
-			r := b.send(tt.method, tt.path, "")
+			r := b.sendRequest(tt.method, tt.path, "")
 			r.t = t
 			p := r.wantProblem(tt.status, tt.code)
 			if !strings.Contains(p.Hint, tt.hint) {
@@ -286,7 +286,7 @@ func TestUnknownParameters(t *testing.T) {
 		})
 	}
 	b.get("/v1/jobs?state=%zz").wantProblem(400, "invalid_query")
-	b.send(http.MethodPost, "/v1/jobs?wiat=3s", `{"type":"echo"}`).wantProblem(400, "unknown_parameter")
+	b.sendRequest(http.MethodPost, "/v1/jobs?wiat=3s", `{"type":"echo"}`).wantProblem(400, "unknown_parameter")
 	if n := b.node.proposedCount(); n != 0 {
 		t.Errorf("%d commands were proposed", n)
 	}

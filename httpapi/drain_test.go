@@ -44,7 +44,7 @@ func postFullBodyThenRead(t *testing.T, addr, path string, body int) (*http.Resp
 
 func TestErrorReachesClientWithUnreadBody(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t, func(c *Config) { c.Memory.Bodies = memory.NewPool("bodies", 1<<20) })
+	b := newTestAPI(t, func(c *Config) { c.MemoryBudget.RequestBodies = memory.NewPool("bodies", 1<<20) })
 	srv := httptest.NewServer(b.API)
 	defer srv.Close()
 	addr := srv.Listener.Addr().String()
@@ -54,9 +54,9 @@ func TestErrorReachesClientWithUnreadBody(t *testing.T) {
 		status int
 		code   string
 	}{
-		{"/v1/jobs/batch", rest.MaxBatchBody, 429, "memory_full"}, // while it is read
-		{"/v1/jobs", rest.MaxBatchBody, 413, "too_large"},         // by its length
-		{"/v1/nothing", rest.MaxBatchBody, 404, "not_found"},      // whatever it is
+		{"/v1/jobs/batch", rest.MaxBulkBodyBytes, 429, "memory_full"}, // while it is read
+		{"/v1/jobs", rest.MaxBulkBodyBytes, 413, "too_large"},         // by its length
+		{"/v1/nothing", rest.MaxBulkBodyBytes, 404, "not_found"},      // whatever it is
 		{"/v1/nothing", 100, 404, "not_found"},
 	} {
 		resp, p, err := postFullBodyThenRead(t, addr, test.path, test.body)
@@ -75,10 +75,10 @@ func TestErrorReachesClientWithUnreadBody(t *testing.T) {
 func TestBodyDrainTimesOut(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.server.BodyDrainTimeout = 50 * time.Millisecond
+	b.restServer.BodyDrainTimeout = 50 * time.Millisecond
 	srv := httptest.NewServer(b.API)
 	defer srv.Close()
-	for _, size := range []int{1000, rest.MaxBatchBody} {
+	for _, size := range []int{1000, rest.MaxBulkBodyBytes} {
 		conn, err := net.Dial("tcp", srv.Listener.Addr().String())
 		if err != nil {
 			t.Fatal(err)
@@ -111,7 +111,7 @@ func TestBodyDrainIsBounded(t *testing.T) {
 	body := new(endlessBody)
 	r := httptest.NewRequest(http.MethodPost, "http://127.0.0.1/v1/nothing", body)
 	b.API.ServeHTTP(httptest.NewRecorder(), r)
-	if body.bytesRead < rest.MaxBatchBody || body.bytesRead > rest.MaxBatchBody+2<<20 {
+	if body.bytesRead < rest.MaxBulkBodyBytes || body.bytesRead > rest.MaxBulkBodyBytes+2<<20 {
 		t.Errorf("%d bytes were read", body.bytesRead)
 	}
 	waits := new(endlessBody)

@@ -17,7 +17,7 @@ func TestSubmissionDryRun(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	b.explainer[0] = nil // an agent is free
-	dead, open := b.createDeadLetter(), b.submit()
+	dead, open := b.createDeadLetter(), b.submitJob()
 	for _, before := range []string{
 		`{"type":"u","payload":1,"unique":true}`, `{"type":"r","payload":1,"unique":{"on_conflict":"reject"}}`,
 		`{"type":"d","debounce":{"wait":"1h"}}`, `{"type":"c","payload":1,"collect":{"wait":"1h"}}`, `{"type":"k","idempotency_key":"k"}`,

@@ -18,12 +18,12 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 )
 
-func arrayOf(item string, n int) string {
+func repeatedJSONArray(item string, n int) string {
 	return "[" + strings.Repeat(item+",", n-1) + item + "]"
 }
 
-// putLargeDefault saves the workflow w, whose input has a default of 250 KB.
-func putLargeDefault(b *testAPI) {
+// putWorkflowWithLargeDefault saves the workflow w, whose input has a default of 250 KB.
+func putWorkflowWithLargeDefault(b *testAPI) {
 	b.put("/v1/workflows/w", `{"workflow":"w","input":{"a":{"default":"`+strings.Repeat("a", 250_000)+`"}},"steps":[{"log":"x"}]}`).wantStatus(201)
 }
 
@@ -43,13 +43,13 @@ func wantExpansionError(b *testAPI, target, body, limit string) *api.Problem {
 func TestRunBatchLimitsExpandedSize(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	putLargeDefault(b)
-	p := wantExpansionError(b, "/v1/workflows/w/runs/batch", arrayOf("{}", runapi.MaxRunsPerRequest), "8 MiB")
+	putWorkflowWithLargeDefault(b)
+	p := wantExpansionError(b, "/v1/workflows/w/runs/batch", repeatedJSONArray("{}", runapi.MaxRunsPerRequest), "8 MiB")
 	if !strings.Contains(p.Hint, "at most 33 of these runs") {
 		t.Errorf("hint: %s", p.Hint)
 	}
 	var got api.StartRunsResult
-	b.post("/v1/workflows/w/runs/batch", arrayOf("{}", 33)).wantStatus(200).decode(&got)
+	b.post("/v1/workflows/w/runs/batch", repeatedJSONArray("{}", 33)).wantStatus(200).decode(&got)
 	if len(got.Runs) != 33 || got.Runs[32].ID == 0 {
 		t.Errorf("%+v", got)
 	}
@@ -58,14 +58,14 @@ func TestRunBatchLimitsExpandedSize(t *testing.T) {
 func TestRunBatchChargesDefaultsToRequestMemory(t *testing.T) {
 	t.Parallel()
 	b, _ := newMemoryTestAPI(t)
-	putLargeDefault(b)
-	b.post("/v1/workflows/w/runs/batch", arrayOf("{}", 20)).wantProblem(429, "memory_full")
+	putWorkflowWithLargeDefault(b)
+	b.post("/v1/workflows/w/runs/batch", repeatedJSONArray("{}", 20)).wantProblem(429, "memory_full")
 }
 
 func TestRunBatchStopsWhenTheClientDisconnects(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	putLargeDefault(b)
+	putWorkflowWithLargeDefault(b)
 	before := b.node.proposedCount()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -85,7 +85,7 @@ func TestJobBatchesLimitExpandedSize(t *testing.T) {
 		tags[i] = fmt.Sprintf(`"%0*d"`, job.MaxTagBytes, i)
 	}
 	b.put("/v1/types/x", `{"defaults":{"tags":[`+strings.Join(tags, ",")+`],"requires":"a=`+strings.Repeat("b", 100)+`"}}`).wantStatus(201)
-	jobs := arrayOf(`{"type":"x"}`, job.MaxBatchJobs)
+	jobs := repeatedJSONArray(`{"type":"x"}`, job.MaxBatchJobs)
 	wantExpansionError(b, "/v1/jobs/batch", jobs, "32 MiB")
 	wantExpansionError(b, "/v1/jobs/batch?atomic=true", jobs, "8 MiB")
 	wantExpansionError(b, "/v1/batches", `{"jobs":`+jobs+`}`, "8 MiB")
@@ -94,7 +94,7 @@ func TestJobBatchesLimitExpandedSize(t *testing.T) {
 func TestBackfillCountsWorkflowInput(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	putLargeDefault(b)
+	putWorkflowWithLargeDefault(b)
 	b.put("/v1/schedules/s", `{"expressions":"@daily","workflow":"w"}`).wantStatus(201)
 	b.post("/v1/schedules/s/backfill", `{"from":"2020-01-01T00:00:00Z","to":"2021-01-01T00:00:00Z","dry_run":true}`).wantProblem(422, "too_many_ticks")
 }
@@ -121,11 +121,11 @@ func TestBulkRequestsHaveWorkBudget(t *testing.T) {
 	const schema = `{"type":"string","pattern":"a{1000}b{1000}"}`
 	text := `"` + strings.Repeat("a", 3500) + `"`
 	b.put("/v1/types/x", `{"schema":`+schema+`}`).wantStatus(201)
-	jobs := arrayOf(`{"type":"x","payload":`+text+`}`, 1000)
+	jobs := repeatedJSONArray(`{"type":"x","payload":`+text+`}`, 1000)
 	wantExpansionError(b, "/v1/jobs/batch", jobs, "work units")
 	wantExpansionError(b, "/v1/batches", `{"jobs":`+jobs+`}`, "work units")
 	b.put("/v1/workflows/w", `{"workflow":"w","input":{"a":`+schema+`},"steps":[{"log":"x"}]}`).wantStatus(201)
-	wantExpansionError(b, "/v1/workflows/w/runs/batch", arrayOf(`{"input":{"a":`+text+`}}`, 1000), "work units")
+	wantExpansionError(b, "/v1/workflows/w/runs/batch", repeatedJSONArray(`{"input":{"a":`+text+`}}`, 1000), "work units")
 }
 
 // addAgents registers n agents whose IDs are a0, a1 and so on.
@@ -156,11 +156,11 @@ func TestBatchLimitsSelectorMatches(t *testing.T) {
 func TestTwinPatchIsSplit(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	addAgents(b, agentapi.TwinsPerCommand+1)
+	addAgents(b, agentapi.MaxTwinsPerCommand+1)
 	before := b.node.proposedCount()
 	var got api.AgentActionResult
-	b.send("PATCH", "/v1/twins?selector=id=*", `{"fan":3}`).wantStatus(200).decode(&got)
-	if commands := b.node.proposedCount() - before; got.Changed != agentapi.TwinsPerCommand+1 || commands != 2 {
+	b.sendRequest("PATCH", "/v1/twins?selector=id=*", `{"fan":3}`).wantStatus(200).decode(&got)
+	if commands := b.node.proposedCount() - before; got.Changed != agentapi.MaxTwinsPerCommand+1 || commands != 2 {
 		t.Errorf("changed %d twins in %d commands", got.Changed, commands)
 	}
 }
@@ -203,9 +203,9 @@ func TestNewBatchLimitsDependencies(t *testing.T) {
 func TestBackfillIsChargedAtExpandedSize(t *testing.T) {
 	t.Parallel()
 	b, budget := newMemoryTestAPI(t)
-	budget.Bodies.Acquire(1) // an empty pool admits a request of any size
-	defer budget.Bodies.Release(1)
-	putLargeDefault(b)
+	budget.RequestBodies.Acquire(1) // an empty pool admits a request of any size
+	defer budget.RequestBodies.Release(1)
+	putWorkflowWithLargeDefault(b)
 	b.put("/v1/schedules/s", `{"expressions":"0 0 * * *","workflow":"w"}`).wantStatus(201)
 	b.post("/v1/schedules/s/backfill", `{"from":"1999-01-01T00:00:00Z","to":"1999-01-21T00:00:00Z"}`).wantProblem(429, "memory_full")
 	b.post("/v1/schedules/s/backfill", `{"from":"1999-01-01T00:00:00Z","to":"1999-01-02T00:00:00Z"}`).wantStatus(200)

@@ -28,7 +28,7 @@ func TestExplain(t *testing.T) {
 		}
 	}
 	email := func(s *job.Spec) { s.Type = "email.send" }
-	id := b.submit(email)
+	id := b.submitJob(email)
 	check(explain(id), false, "there is no leader to ask, and without one no job is dispatched")
 
 	const busy, drains, free = "agent a1 is busy", "agent a2 takes nothing new", "an agent is free: it is about to be dispatched"
@@ -53,12 +53,12 @@ func TestExplain(t *testing.T) {
 		}
 	}
 
-	later := b.submit(func(s *job.Spec) { s.RunAt = job.TimeOf(time.Now().Add(time.Hour)) })
+	later := b.submitJob(func(s *job.Spec) { s.RunAt = job.TimeOf(time.Now().Add(time.Hour)) })
 	if x := explain(later); x.Stuck || x.State != job.Scheduled || !strings.Contains(x.Reasons[0], "its time has not come") || len(x.Next) != 1 {
 		t.Errorf("%+v", x)
 	}
 	// Beyond what a time.Duration can be, which is 292 years.
-	far := b.submit(func(s *job.Spec) { s.RunAt = job.TimeOf(time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC)) })
+	far := b.submitJob(func(s *job.Spec) { s.RunAt = job.TimeOf(time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC)) })
 	if x := explain(far); !regexp.MustCompile(`it is ready at 2500-01-01T00:00:00.000Z, in 1[0-9]{5}d$`).MatchString(x.Reasons[0]) {
 		t.Errorf("%+v", x)
 	}

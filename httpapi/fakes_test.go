@@ -63,19 +63,19 @@ func (h localHub) ListenForUserMessages(ctx context.Context, _ string, agent job
 
 // fixedResultNode answers every command with the same job.
 type fixedResultNode struct {
-	id    job.ID
-	index uint64
+	jobID    job.ID
+	logIndex uint64
 }
 
 func (n fixedResultNode) Propose(_ context.Context, items ...command.Item) ([]command.Result, error) {
 	results := make([]command.Result, len(items))
 	for i := range results {
-		results[i] = command.Result{Index: n.index, Job: n.id}
+		results[i] = command.Result{Index: n.logIndex, Job: n.jobID}
 	}
 	return results, nil
 }
 
-func (n fixedResultNode) ReadIndex(context.Context) (uint64, error) { return n.index, nil }
+func (n fixedResultNode) ReadIndex(context.Context) (uint64, error) { return n.logIndex, nil }
 
 func (n fixedResultNode) Status() cluster.Status { return cluster.Status{Leader: "n1"} }
 
@@ -93,8 +93,8 @@ type reusableBody struct{ *strings.Reader }
 
 func (reusableBody) Close() error { return nil }
 
-// benchRequest is what the server would make of POST /v1/jobs.
-func benchRequest(text string) *http.Request {
+// newSubmitBenchRequest is what the server would make of POST /v1/jobs.
+func newSubmitBenchRequest(text string) *http.Request {
 	return &http.Request{
 		Method: http.MethodPost, URL: &url.URL{Path: "/v1/jobs"}, RequestURI: "/v1/jobs", Host: "127.0.0.1:7700",
 		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
@@ -112,7 +112,7 @@ func newTextLogger(w *strings.Builder) *slog.Logger {
 func (p *testAPI) waitForOpenStreams(n int) {
 	p.t.Helper()
 	for {
-		if p.server.LongRequestCount() >= n {
+		if p.restServer.LongRequestCount() >= n {
 			return
 		}
 		if err := p.t.Context().Err(); err != nil {
@@ -126,7 +126,7 @@ func (p *testAPI) waitForOpenStreams(n int) {
 func (p *testAPI) waitForClosedStreams() {
 	p.t.Helper()
 	for {
-		if p.server.LongRequestCount() == 0 {
+		if p.restServer.LongRequestCount() == 0 {
 			return
 		}
 		if err := p.t.Context().Err(); err != nil {

@@ -19,7 +19,7 @@ func TestListJobs(t *testing.T) {
 		t.Errorf("an empty list is %+v", list)
 	}
 	for i := range 25 {
-		b.submit(func(s *job.Spec) {
+		b.submitJob(func(s *job.Spec) {
 			s.Queue = fmt.Sprintf("q%d", i%2)
 			s.Metadata = job.Labels{{Key: "n", Value: fmt.Sprint(i)}}
 		})
@@ -75,7 +75,7 @@ func TestListJobsLargePayloads(t *testing.T) {
 	b := newTestAPI(t)
 	large := job.JSON(`"` + strings.Repeat("x", 1_000_000) + `"`)
 	for range 8 {
-		b.submit(func(s *job.Spec) { s.Payload = large })
+		b.submitJob(func(s *job.Spec) { s.Payload = large })
 	}
 	seen, cursor := 0, ""
 	for {

@@ -31,9 +31,9 @@ func (a *API) newResources(cfg *Config) []rest.Resource {
 	b, m := a.backend, cfg.Machine
 
 	jobs := &jobapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, DiskLow: cfg.DiskLow}
-	submissions := &submitapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, Jobs: jobs}
+	submissions := &submitapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, JobHandler: jobs}
 	output := &outputapi.Handler{Backend: b, Machine: m, Hub: cfg.Hub}
-	batches := &batchapi.Handler{Backend: b, Machine: m, Jobs: jobs, Submissions: submissions}
+	batches := &batchapi.Handler{Backend: b, Machine: m, JobHandler: jobs, SubmitHandler: submissions}
 	operations := &operationapi.Handler{Backend: b, Machine: m, Node: cfg.Node, Admitter: cfg.Admitter}
 
 	queues := &queueapi.Handler{Backend: b, Machine: m, Scheduler: cfg.Scheduler}
@@ -41,27 +41,27 @@ func (a *API) newResources(cfg *Config) []rest.Resource {
 	types := &typeapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter}
 
 	runs := &runapi.Handler{
-		Backend: b, Machine: m, Definitions: cfg.Definitions, Submissions: submissions,
-		Auth: a.auth, WebhookSecret: cfg.WebhookSecret, DiskLow: cfg.DiskLow,
+		Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions,
+		Auth: a.authenticator, WebhookSecret: cfg.WebhookSecret, DiskLow: cfg.DiskLow,
 	}
-	workflows := &workflowapi.Handler{Backend: b, Machine: m, Definitions: cfg.Definitions, Runs: runs}
+	workflows := &workflowapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, RunHandler: runs}
 	schedules := &scheduleapi.Handler{
-		Backend: b, Machine: m, Admitter: cfg.Admitter, Definitions: cfg.Definitions, Submissions: submissions, Runs: runs,
+		Backend: b, Machine: m, Admitter: cfg.Admitter, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions, RunHandler: runs,
 	}
 
-	a.agentHandler = &agentapi.Handler{Backend: b, Machine: m, Scheduler: cfg.Scheduler, Hub: cfg.Hub}
-	a.callHandler = &callapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, Agents: a.agentHandler, Hub: cfg.Hub, Caller: cfg.Caller}
+	a.agentHandler = &agentapi.Handler{Backend: b, Machine: m, Scheduler: cfg.Scheduler, WebSocketHandler: cfg.Hub}
+	a.callHandler = &callapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, AgentHandler: a.agentHandler, Hub: cfg.Hub, Caller: cfg.Caller}
 
 	events := &eventapi.Handler{Backend: b, Machine: m, Node: cfg.Node}
-	overview := &overviewapi.Handler{Backend: b, Machine: m, Definitions: cfg.Definitions, CertificateExpiry: cfg.CertificateExpiry}
+	overview := &overviewapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, CertificateExpiry: cfg.CertificateExpiry}
 	namespaces := &namespaceapi.Handler{Backend: b, Machine: m}
 	settings := &settingsapi.Handler{Backend: b, Machine: m}
 	cluster := &clusterapi.Handler{
 		Machine: m, Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version, Log: cfg.Log,
-		BootstrapStatus: cfg.BootstrapStatus, TempDir: cfg.TempDir, DiskReserve: cfg.DiskReserve,
+		BootstrapStatus: cfg.BootstrapStatus, TempDir: cfg.TempDir, DiskReserveBytes: cfg.DiskReserveBytes,
 	}
 	a.nodeHandler = &nodeapi.Handler{
-		Server: a.server, Machine: m, Node: cfg.Node, Version: cfg.Version, Gatherer: cfg.Gatherer,
+		Server: a.restServer, Machine: m, Node: cfg.Node, Version: cfg.Version, MetricsGatherer: cfg.MetricsGatherer,
 		OpenAPIDocument: a.openAPIDocument, BootstrapStatus: cfg.BootstrapStatus, Draining: cfg.Draining, CheckWritable: cfg.CheckWritable,
 	}
 

@@ -10,9 +10,9 @@ import (
 func TestJobBlobs(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.submit(func(s *job.Spec) { s.Payload = job.JSON(`{"a":1}`) })
+	id := b.submitJob(func(s *job.Spec) { s.Payload = job.JSON(`{"a":1}`) })
 	at := "/v1/jobs/" + id.String()
-	f := b.dispatch(id)
+	f := b.dispatchJob(id)
 	b.propose(&command.SaveCheckpoint{Job: id, Fence: f, Seq: 1, Data: []byte("0123456789")})
 	if r := b.get(at + "/checkpoint").wantStatus(200); string(r.body) != "0123456789" || r.header.Get("Content-Type") != "application/octet-stream" {
 		t.Errorf("%q, %v", r.body, r.header)

@@ -13,7 +13,7 @@ import (
 func TestJobActionsIfMatch(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.submit()
+	id := b.submitJob()
 	path := "/v1/jobs/" + id.String()
 	tag := b.get(path).wantStatus(200).header.Get("ETag")
 	rev, _ := rest.ParseETag(tag)

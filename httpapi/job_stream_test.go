@@ -16,13 +16,13 @@ import (
 func TestJobStreamReportsMissingTail(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.submit()
-	b.propose(&command.Finish{Job: id, Fence: b.dispatch(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 500})
+	id := b.submitJob()
+	b.propose(&command.Finish{Job: id, Fence: b.dispatchJob(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 500})
 	for _, tt := range []struct{ after, want string }{
 		{"", `"missing":500`},
 		{"1.0.200", `"missing":300`},
 	} {
-		got := b.send("GET", "/v1/jobs/1/stream", "", "Last-Event-ID", tt.after)
+		got := b.sendRequest("GET", "/v1/jobs/1/stream", "", "Last-Event-ID", tt.after)
 		if got.status != 200 || !strings.Contains(string(got.body), tt.want) {
 			t.Errorf("after %q: %d %s, want %s", tt.after, got.status, got.body, tt.want)
 		}
@@ -48,9 +48,9 @@ func TestJobStreamRetriesBusyNode(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	b.reconfigure(func(c *Config) { c.Hub = &busyHub{localHub: localHub{b.hub}} })
-	id := b.submit()
-	b.propose(&command.Finish{Job: id, Fence: b.dispatch(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 9})
-	if got := b.send("GET", "/v1/jobs/1/stream", "", "Accept", rest.MediaBinary); string(got.body) != "all of it" {
+	id := b.submitJob()
+	b.propose(&command.Finish{Job: id, Fence: b.dispatchJob(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 9})
+	if got := b.sendRequest("GET", "/v1/jobs/1/stream", "", "Accept", rest.MediaBinary); string(got.body) != "all of it" {
 		t.Errorf("%d %s", got.status, got.body)
 	}
 }

@@ -21,7 +21,7 @@ func TestTypeResource(t *testing.T) {
 	b := newTestAPI(t)
 	const body = `{"description":"mail","schema":{"type":"object","required":["to"]},"defaults":{"queue":"mail","priority":0,"timeout":"30s","tags":["m"]},` +
 		`"errors":[{"match":"smtp: 4*","do":"snooze","delay":"5m"}],"retention":{"failed":"90d"}}`
-	r := b.send("PUT", "/v1/types/email.send", body).wantStatus(http.StatusCreated)
+	r := b.sendRequest("PUT", "/v1/types/email.send", body).wantStatus(http.StatusCreated)
 	if at := r.header.Get("Location"); at != "/v1/types/email.send" {
 		t.Errorf("it is at %q", at)
 	}
@@ -33,15 +33,15 @@ func TestTypeResource(t *testing.T) {
 	}
 	tag := r.header.Get("ETag")
 	b.get("/v1/types/email.send", "If-None-Match", tag).wantStatus(http.StatusNotModified)
-	b.send("PUT", "/v1/types/email.send", body, "If-None-Match", "*").wantProblem(http.StatusPreconditionFailed, "precondition_failed")
-	b.send("PUT", "/v1/types/email.send", `{}`, "If-Match", tag).wantStatus(http.StatusOK)
-	p := b.send("PUT", "/v1/types/email.send", body, "If-Match", tag).wantProblem(http.StatusPreconditionFailed, "precondition_failed")
+	b.sendRequest("PUT", "/v1/types/email.send", body, "If-None-Match", "*").wantProblem(http.StatusPreconditionFailed, "precondition_failed")
+	b.sendRequest("PUT", "/v1/types/email.send", `{}`, "If-Match", tag).wantStatus(http.StatusOK)
+	p := b.sendRequest("PUT", "/v1/types/email.send", body, "If-Match", tag).wantProblem(http.StatusPreconditionFailed, "precondition_failed")
 	if !strings.Contains(p.Detail, "was changed meanwhile") {
 		t.Errorf("%+v", p)
 	}
-	b.send("PUT", "/v1/types/other", body, "If-Match", "*").wantProblem(http.StatusPreconditionFailed, "precondition_failed")
+	b.sendRequest("PUT", "/v1/types/other", body, "If-Match", "*").wantProblem(http.StatusPreconditionFailed, "precondition_failed")
 	b.get("/v1/types/other").wantProblem(http.StatusNotFound, "type_not_found")
-	b.send("DELETE", "/v1/types/other", "").wantProblem(http.StatusNotFound, "type_not_found")
+	b.sendRequest("DELETE", "/v1/types/other", "").wantProblem(http.StatusNotFound, "type_not_found")
 
 	b.post("/v1/types/other/pause", `{"reason":"wrong","for":"1h"}`).wantStatus(http.StatusOK).decode(&row)
 	if !row.Paused || row.PauseReason != "wrong" || row.PausedUntil == 0 {
@@ -61,7 +61,7 @@ func TestTypeResource(t *testing.T) {
 	if row.Paused {
 		t.Errorf("%+v", row)
 	}
-	b.send("DELETE", "/v1/types/other", "").wantStatus(http.StatusNoContent)
+	b.sendRequest("DELETE", "/v1/types/other", "").wantStatus(http.StatusNoContent)
 	b.get("/v1/types/other").wantProblem(http.StatusNotFound, "type_not_found")
 }
 
@@ -80,7 +80,7 @@ func TestTypeResourceRejectsBadInput(t *testing.T) {
 		`{"schema":"` + strings.Repeat("x", job.MaxSchemaBytes) + `"}`: "/schema",
 		`{"schema":7}`:                                                 "/schema",
 	} {
-		if p := b.send("PUT", "/v1/types/a", body).wantStatus(http.StatusBadRequest); true {
+		if p := b.sendRequest("PUT", "/v1/types/a", body).wantStatus(http.StatusBadRequest); true {
 			var got api.Problem
 			if err := json.Unmarshal(p.body, &got); err != nil || len(got.Errors) == 0 || got.Errors[0].Pointer != want {
 				t.Errorf("%.60s: %s", body, p.body)
@@ -93,7 +93,7 @@ func TestTypeResourceRejectsBadInput(t *testing.T) {
 func TestTypeAppliesToSubmissions(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.send("PUT", "/v1/types/email.send", `{"schema":{"type":"object","required":["to"],"properties":{"to":{"type":"string"}}},
+	b.sendRequest("PUT", "/v1/types/email.send", `{"schema":{"type":"object","required":["to"],"properties":{"to":{"type":"string"}}},
 		"defaults":{"queue":"mail","max_attempts":3,"retry":{"backoff":"fixed","initial":"5s"}}}`).wantStatus(http.StatusCreated)
 	j := b.post("/v1/jobs", `{"type":"email.send","payload":{"to":"a"},"max_attempts":5,"idempotency_key":"k"}`).wantStatus(http.StatusCreated).job()
 	if j.Queue != "mail" || j.MaxAttempts != 5 || j.Retry.Initial != 5*job.Second || j.Priority != job.DefaultPriority {
@@ -119,7 +119,7 @@ func TestTypeAppliesToSubmissions(t *testing.T) {
 	}
 
 	// The first submission is found by its key although the type wants something else now.
-	b.send("PUT", "/v1/types/email.send", `{"schema":{"required":["cc"]},"defaults":{"queue":"other"}}`).wantStatus(http.StatusOK)
+	b.sendRequest("PUT", "/v1/types/email.send", `{"schema":{"required":["cc"]},"defaults":{"queue":"other"}}`).wantStatus(http.StatusOK)
 	again := b.post("/v1/jobs", `{"type":"email.send","payload":{"to":"a"},"max_attempts":5,"idempotency_key":"k"}`).wantStatus(http.StatusOK).job()
 	if again.ID != j.ID {
 		t.Errorf("it is job %d, not %d", again.ID, j.ID)
@@ -131,25 +131,25 @@ func TestTypeAppliesToSubmissions(t *testing.T) {
 func TestTypeAppliesToSchedules(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.send("PUT", "/v1/types/report", `{"schema":{"required":["day"]},"defaults":{"queue":"slow","priority":8}}`).wantStatus(http.StatusCreated)
+	b.sendRequest("PUT", "/v1/types/report", `{"schema":{"required":["day"]},"defaults":{"queue":"slow","priority":8}}`).wantStatus(http.StatusCreated)
 	const bad = `{"expressions":"@daily","template":{"type":"report","payload":{}}}`
-	p := b.send("PUT", "/v1/schedules/nightly", bad).wantProblem(http.StatusBadRequest, "invalid_payload")
+	p := b.sendRequest("PUT", "/v1/schedules/nightly", bad).wantProblem(http.StatusBadRequest, "invalid_payload")
 	if p.Errors[0].Pointer != "/template/payload/day" {
 		t.Errorf("%+v", p.Errors)
 	}
 	b.post("/v1/schedules/preview", bad).wantProblem(http.StatusBadRequest, "invalid_payload")
 	var s api.Schedule
-	b.send("PUT", "/v1/schedules/nightly", `{"expressions":"@daily","template":{"type":"report","priority":1,"payload":{"day":1}}}`).wantStatus(http.StatusCreated).decode(&s)
+	b.sendRequest("PUT", "/v1/schedules/nightly", `{"expressions":"@daily","template":{"type":"report","priority":1,"payload":{"day":1}}}`).wantStatus(http.StatusCreated).decode(&s)
 	if s.Template.Queue != "slow" || s.Template.Priority != 1 {
 		t.Errorf("it shows %+v", s.Template)
 	}
 	// A patch of something else leaves it to the type, and one may give it back.
-	b.send("PATCH", "/v1/schedules/nightly", `{"jitter":"1m","template":{"priority":null}}`).wantStatus(http.StatusOK)
-	b.send("PUT", "/v1/types/report", `{"defaults":{"queue":"slower","priority":9}}`).wantStatus(http.StatusOK)
+	b.sendRequest("PATCH", "/v1/schedules/nightly", `{"jitter":"1m","template":{"priority":null}}`).wantStatus(http.StatusOK)
+	b.sendRequest("PUT", "/v1/types/report", `{"defaults":{"queue":"slower","priority":9}}`).wantStatus(http.StatusOK)
 	if j := b.post("/v1/schedules/nightly/run", "").wantStatus(http.StatusCreated).job(); j.Queue != "slower" || j.Priority != 9 {
 		t.Errorf("its job is %+v", j.Spec)
 	}
-	b.send("PUT", "/v1/types/report", `{"schema":{"required":["week"]}}`).wantStatus(http.StatusOK)
+	b.sendRequest("PUT", "/v1/types/report", `{"schema":{"required":["week"]}}`).wantStatus(http.StatusOK)
 	b.get("/v1/schedules/nightly").wantStatus(http.StatusOK).decode(&s)
 	if !slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, "does not fit the schema of type report any more") }) {
 		t.Errorf("it warns of %q", s.Warnings)
@@ -166,18 +166,18 @@ func TestJobTypeBody(t *testing.T) {
 		}
 		return names
 	}
-	if got := fields(api.JobTypeDefinition{}); !slices.Equal(got, typeapi.JobTypeFields()) {
-		t.Errorf("documented are %q, and read %q", got, typeapi.JobTypeFields())
+	if got := fields(api.JobTypeDefinition{}); !slices.Equal(got, typeapi.WritableJobTypeFields()) {
+		t.Errorf("documented are %q, and read %q", got, typeapi.WritableJobTypeFields())
 	}
-	if got := fields(api.TypeDefaults{}); !slices.Equal(got, submission.TypeDefaultNames) {
-		t.Errorf("documented are %q, and read %q", got, submission.TypeDefaultNames)
+	if got := fields(api.TypeDefaults{}); !slices.Equal(got, submission.TypeDefaultFieldNames) {
+		t.Errorf("documented are %q, and read %q", got, submission.TypeDefaultFieldNames)
 	}
 }
 
 func TestPauseJobs(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.submit()
+	id := b.submitJob()
 	path := "/v1/jobs/" + id.String()
 	j := b.post(path+"/pause", `{"reason":"the customer asked"}`).wantStatus(http.StatusOK).job()
 	if j.State != job.Scheduled || j.Paused == nil || j.Paused.Reason != "the customer asked" {
@@ -193,7 +193,7 @@ func TestPauseJobs(t *testing.T) {
 	if j := b.post(path+"/resume", "").wantStatus(http.StatusOK).job(); j.State != job.Pending || j.Paused != nil {
 		t.Errorf("%+v", j)
 	}
-	b.dispatch(id)
+	b.dispatchJob(id)
 	if p := b.post(path+"/pause", "").wantProblem(http.StatusConflict, "wrong_state"); !strings.Contains(p.Hint, "pause its queue") {
 		t.Errorf("%+v", p)
 	}
@@ -204,25 +204,25 @@ func TestRetentionRoutes(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	var q api.Queue
-	b.send("PUT", "/v1/queues/mail/retention", `{"completed":"1h"}`).wantStatus(http.StatusOK).decode(&q)
+	b.sendRequest("PUT", "/v1/queues/mail/retention", `{"completed":"1h"}`).wantStatus(http.StatusOK).decode(&q)
 	if *q.Retention != (job.Retention{Completed: job.Hour}) {
 		t.Errorf("%+v", q)
 	}
-	b.send("PUT", "/v1/queues/mail/retention", `"7d"`).wantStatus(http.StatusOK).decode(&q)
+	b.sendRequest("PUT", "/v1/queues/mail/retention", `"7d"`).wantStatus(http.StatusOK).decode(&q)
 	if q.Retention.Expired != 7*job.Day || q.Retention.Failed != 7*job.Day {
 		t.Errorf("%+v", q.Retention)
 	}
 	q.Retention = nil
-	if b.send("PUT", "/v1/queues/mail/retention", `{}`).wantStatus(http.StatusOK).decode(&q); q.Retention != nil {
+	if b.sendRequest("PUT", "/v1/queues/mail/retention", `{}`).wantStatus(http.StatusOK).decode(&q); q.Retention != nil {
 		t.Errorf("%+v", q)
 	}
-	b.send("PUT", "/v1/queues/nowhere/retention", `{}`).wantProblem(http.StatusNotFound, "queue_not_found")
-	b.send("PUT", "/v1/queues/mail/retention", `{"running":"1h"}`).wantProblem(http.StatusBadRequest, "unknown_field")
-	b.send("PUT", "/v1/namespaces/default/retention", `"7d"`).wantProblem(http.StatusConflict, "default_namespace")
-	b.send("PUT", "/v1/namespaces/team-a/retention", `"7d"`).wantProblem(http.StatusNotFound, "namespace_not_found")
+	b.sendRequest("PUT", "/v1/queues/nowhere/retention", `{}`).wantProblem(http.StatusNotFound, "queue_not_found")
+	b.sendRequest("PUT", "/v1/queues/mail/retention", `{"running":"1h"}`).wantProblem(http.StatusBadRequest, "unknown_field")
+	b.sendRequest("PUT", "/v1/namespaces/default/retention", `"7d"`).wantProblem(http.StatusConflict, "default_namespace")
+	b.sendRequest("PUT", "/v1/namespaces/team-a/retention", `"7d"`).wantProblem(http.StatusNotFound, "namespace_not_found")
 	b.propose(&command.SetNamespace{Name: "team-a"})
 	var n api.Namespace
-	if b.send("PUT", "/v1/namespaces/team-a/retention", `"7d"`).wantStatus(http.StatusOK).decode(&n); n.Retention.Completed != 7*job.Day {
+	if b.sendRequest("PUT", "/v1/namespaces/team-a/retention", `"7d"`).wantStatus(http.StatusOK).decode(&n); n.Retention.Completed != 7*job.Day {
 		t.Errorf("%+v", n)
 	}
 }

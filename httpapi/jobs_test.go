@@ -15,7 +15,7 @@ import (
 func TestGetJob(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.submit()
+	id := b.submitJob()
 	r := b.get("/v1/jobs/" + id.String()).wantStatus(200)
 	if j := r.job(); j.ID != id || j.State != job.Pending {
 		t.Errorf("%s", r.body)
@@ -35,10 +35,10 @@ func TestGetJob(t *testing.T) {
 func TestGetJobWaits(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.submit()
+	id := b.submitJob()
 	got := make(chan *testResponse, 1)
 	go func() { got <- b.get(fmt.Sprintf("/v1/jobs/%d?wait=1m", id)) }()
-	b.finishJob(id, b.dispatch(id), job.Completed)
+	b.finishJob(id, b.dispatchJob(id), job.Completed)
 	if j := (<-got).wantStatus(200).job(); j.State != job.Completed {
 		t.Errorf("state %v", j.State)
 	}
@@ -47,7 +47,7 @@ func TestGetJobWaits(t *testing.T) {
 		t.Errorf("state %v", j.State)
 	}
 	b.get("/v1/jobs/99?wait=1m").wantProblem(404, "job_not_found")
-	if j := b.get(fmt.Sprintf("/v1/jobs/%d?wait=1ms", b.submit())).wantStatus(200).job(); j.State != job.Pending {
+	if j := b.get(fmt.Sprintf("/v1/jobs/%d?wait=1ms", b.submitJob())).wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("state %v", j.State)
 	}
 }
@@ -57,17 +57,17 @@ func TestGetJobWaits(t *testing.T) {
 func TestIndexHeaderCoversResponseBody(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.submit()
+	id := b.submitJob()
 	again := func() (rev, index uint64) {
 		t.Helper()
-		r := b.send("POST", fmt.Sprintf("/v1/jobs/%d/cancel", id), "", "Orrery-Request-Id", "the-same").wantStatus(200)
+		r := b.sendRequest("POST", fmt.Sprintf("/v1/jobs/%d/cancel", id), "", "Orrery-Request-Id", "the-same").wantStatus(200)
 		if _, err := fmt.Sscan(r.header.Get("Orrery-Index"), &index); err != nil {
 			t.Fatal(err)
 		}
 		return r.job().Rev, index
 	}
 	first, before := again()
-	b.send("POST", fmt.Sprintf("/v1/jobs/%d/retry", id), "").wantStatus(200)
+	b.sendRequest("POST", fmt.Sprintf("/v1/jobs/%d/retry", id), "").wantStatus(200)
 	newer, index := again()
 	if newer <= first || index <= before {
 		t.Errorf("revision %d at Orrery-Index %d, then revision %d at %d", first, before, newer, index)
@@ -77,16 +77,16 @@ func TestIndexHeaderCoversResponseBody(t *testing.T) {
 func TestGetJobWaitsForChange(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.submit()
+	id := b.submitJob()
 	r := b.get("/v1/jobs/" + id.String()).wantStatus(200)
 	var index uint64
 	if _, err := fmt.Sscan(r.header.Get("Orrery-Index"), &index); err != nil {
 		t.Fatal(err)
 	}
-	b.submit() // something else happens
+	b.submitJob() // something else happens
 	got := make(chan *testResponse, 1)
 	go func() { got <- b.get(fmt.Sprintf("/v1/jobs/%d?wait=1m&min_index=%d", id, index+1)) }()
-	b.dispatch(id)
+	b.dispatchJob(id)
 	r = (<-got).wantStatus(200)
 	if j := r.job(); j.State != job.Dispatched {
 		t.Errorf("state %v", j.State)
@@ -99,7 +99,7 @@ func TestGetJobWaitsForChange(t *testing.T) {
 	applied, _ := b.machine.AppliedPosition()
 	go func() {
 		for range 3 {
-			b.submit()
+			b.submitJob()
 		}
 	}()
 	b.get(fmt.Sprintf("/v1/jobs/%d?min_index=%d", id, applied+3)).wantStatus(200)
@@ -116,7 +116,7 @@ func TestGetJobWaitsForChange(t *testing.T) {
 func TestCloseReleasesWaitingRequests(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.submit()
+	id := b.submitJob()
 	got := make(chan *testResponse, 1)
 	go func() { got <- b.get(fmt.Sprintf("/v1/jobs/%d?wait=10m", id)) }()
 	b.waitForOpenStreams(1)
@@ -130,7 +130,7 @@ func TestJobActions(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	later := func(s *job.Spec) { s.RunAt = job.TimeOf(time.Now().Add(time.Hour)) }
-	id := b.submit(later)
+	id := b.submitJob(later)
 	if j := b.post(fmt.Sprintf("/v1/jobs/%d/promote", id), "").wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("promoted: %v", j.State)
 	}
@@ -140,12 +140,12 @@ func TestJobActions(t *testing.T) {
 	if j := b.post(fmt.Sprintf("/v1/jobs/%d/retry", id), "{}").wantStatus(200).job(); j.State != job.Pending {
 		t.Errorf("retried: %v", j.State)
 	}
-	b.dispatch(id)
+	b.dispatchJob(id)
 	if j := b.post(fmt.Sprintf("/v1/jobs/%d/cancel", id), "").wantStatus(200).job(); j.State != job.Dispatched || !j.CancelRequested {
 		t.Errorf("cancelled while active: %v, %v", j.State, j.CancelRequested)
 	}
-	done := b.submit()
-	b.finishJob(done, b.dispatch(done), job.Completed)
+	done := b.submitJob()
+	b.finishJob(done, b.dispatchJob(done), job.Completed)
 	for _, tt := range []struct{ action, detail string }{
 		{"cancel", "is completed and cannot be cancelled"}, {"retry", "is completed and cannot be retried"}, {"promote", "is completed and cannot be promoted"},
 	} {
@@ -170,8 +170,8 @@ func TestJobActions(t *testing.T) {
 func TestQueues(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.submit()
-	b.submit(func(s *job.Spec) { s.Queue = "mail/out:eu" })
+	b.submitJob()
+	b.submitJob(func(s *job.Spec) { s.Queue = "mail/out:eu" })
 	var list api.QueueList
 	b.get("/v1/queues").wantStatus(200).decode(&list)
 	if len(list.Queues) != 2 || list.Queues[0].Name != "default" || list.Queues[0].Counts[job.Pending] != 1 {
@@ -234,7 +234,7 @@ func TestDeadLetters(t *testing.T) {
 		ids = append(ids, b.createDeadLetter(mail))
 	}
 	other := b.createDeadLetter()
-	alive := b.submit()
+	alive := b.submitJob()
 	var dead api.DeadLetters
 	b.get("/v1/dead-letters?consistency=linearizable&limit=2").wantStatus(200).decode(&dead)
 	if dead.Total != 4 || len(dead.Groups) != 2 || dead.Groups[0].Type != "mail" || dead.Groups[0].Count != 3 || dead.Groups[0].Message != "it broke" ||
@@ -274,17 +274,17 @@ func TestDeadLetters(t *testing.T) {
 func TestDeadLettersInChunks(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	const n = operationapi.DeadLettersPerCommand + 20
+	const n = operationapi.MaxDeadLettersPerCommand + 20
 	agent := job.Agent{ID: "a1", Name: "a1", Slots: 9999, Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "echo"}}, Status: job.AgentReady, Session: "s1", Node: "n1"}
 	b.propose(&command.SetAgent{Agent: agent})
 	for range n {
-		id := b.submit()
+		id := b.submitJob()
 		fence := job.Fence(b.propose(&command.Dispatch{Job: id, Assign: command.Assign{Agent: "a1", Session: "s1", Node: "n1"}})[0].Index)
 		b.finishJob(id, fence, job.Failed)
 	}
 	var a api.DeadLetterResult
 	b.post("/v1/dead-letters/redrive", `{"filter":{}}`, "Orrery-Request-Id", "r").wantStatus(200).decode(&a)
-	if a.Matched != n || a.Changed != n || len(a.IDs) != operationapi.MaxReportedIDs {
+	if a.Matched != n || a.Changed != n || len(a.IDs) != operationapi.MaxIDsInResponse {
 		t.Errorf("matched %d, changed %d, %d ids", a.Matched, a.Changed, len(a.IDs))
 	}
 }
@@ -336,8 +336,8 @@ func TestDeadLettersBadInput(t *testing.T) {
 func TestListJobsBrief(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.submit(func(s *job.Spec) { s.Payload = job.JSON(`{"a":1}`) })
-	b.finishJob(id, b.dispatch(id), job.Completed)
+	id := b.submitJob(func(s *job.Spec) { s.Payload = job.JSON(`{"a":1}`) })
+	b.finishJob(id, b.dispatchJob(id), job.Completed)
 	var full, brief api.JobList
 	b.get("/v1/jobs?consistency=linearizable").wantStatus(200).decode(&full)
 	b.get("/v1/jobs?brief=true&consistency=linearizable").wantStatus(200).decode(&brief)

@@ -49,7 +49,7 @@ func TestKeyFrom(t *testing.T) {
 		t.Fatal(err)
 	}
 	check("in a new batch", computedKeys(j.Spec), []string{"tenant:c", "smtp", "c"})
-	b.finishJob(j.ID, b.dispatch(j.ID), job.Completed)
+	b.finishJob(j.ID, b.dispatchJob(j.ID), job.Completed)
 	if j, err = b.machine.Job(t.Context(), j.ID+1); err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestKeyFromRejectsBadExpressions(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			method, path, _ := strings.Cut(tt.target, " ")
-			p := b.send(method, path, tt.body).wantProblem(http.StatusBadRequest, "invalid_value")
+			p := b.sendRequest(method, path, tt.body).wantProblem(http.StatusBadRequest, "invalid_value")
 			if e := p.Errors[0]; len(p.Errors) != 1 || e.Pointer != tt.pointer || !strings.HasPrefix(e.Detail, tt.detail) || e.Position != tt.position {
 				t.Errorf("%+v", p.Errors)
 			}

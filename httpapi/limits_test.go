@@ -26,15 +26,15 @@ func TestLimits(t *testing.T) {
 	if l = limit(b.patch("/v1/limits/k", `{"concurrency":null,"rate":{"n":5,"per":"1s"}}`).wantStatus(http.StatusOK)); l.Concurrency != 0 || l.Rate.N != 5 || l.Weight != 3 {
 		t.Errorf("%+v", l)
 	}
-	b.keyUsage.uses = []api.KeyUse{{Key: "k", Running: 1}, {Key: "named", Waiting: 2}}
+	b.keyUsage.keyUsages = []api.KeyUse{{Key: "k", Running: 1}, {Key: "named", Waiting: 2}}
 	var list api.LimitList
 	b.get("/v1/limits").wantStatus(http.StatusOK).decode(&list)
 	if len(list.Limits) != 2 || list.Limits[0].Use.Running != 1 || list.Limits[1].Key != "named" || list.Limits[1].Declared {
 		t.Errorf("%+v", list)
 	}
-	b.send("DELETE", "/v1/limits/k", "", "If-Match", `"1"`).wantProblem(http.StatusPreconditionFailed, "revision_conflict")
-	b.send("DELETE", "/v1/limits/k", "").wantStatus(http.StatusNoContent)
-	b.send("DELETE", "/v1/limits/k", "").wantProblem(http.StatusNotFound, "limit_not_found")
+	b.sendRequest("DELETE", "/v1/limits/k", "", "If-Match", `"1"`).wantProblem(http.StatusPreconditionFailed, "revision_conflict")
+	b.sendRequest("DELETE", "/v1/limits/k", "").wantStatus(http.StatusNoContent)
+	b.sendRequest("DELETE", "/v1/limits/k", "").wantProblem(http.StatusNotFound, "limit_not_found")
 	b.put("/v1/limits/system", `{"weight":1}`).wantProblem(http.StatusBadRequest, "invalid_name")
 }
 
@@ -50,7 +50,7 @@ func TestPauseLimit(t *testing.T) {
 		t.Errorf("%+v", l)
 	}
 	b.get("/v1/limits/tenant:*").wantStatus(http.StatusOK)
-	id := b.submit(func(s *job.Spec) { s.FairnessKey = "tenant:a" })
+	id := b.submitJob(func(s *job.Spec) { s.FairnessKey = "tenant:a" })
 	b.explainer[id] = []scheduler.Reason{{Kind: scheduler.KeyPaused, Key: "tenant:*", Text: "limit tenant:* is paused"}}
 	var x api.Explanation
 	b.get("/v1/jobs/" + id.String() + "/explain").wantStatus(http.StatusOK).decode(&x)
@@ -59,7 +59,7 @@ func TestPauseLimit(t *testing.T) {
 	}
 	// What is declared, and taken back, leaves the pause alone.
 	b.put("/v1/limits/tenant:*", `{"concurrency":1}`).wantStatus(http.StatusCreated)
-	b.send("DELETE", "/v1/limits/tenant:*", "").wantStatus(http.StatusNoContent)
+	b.sendRequest("DELETE", "/v1/limits/tenant:*", "").wantStatus(http.StatusNoContent)
 	var l api.Limit
 	if b.get("/v1/limits/tenant:*").wantStatus(http.StatusOK).decode(&l); l.Paused == nil || l.Declared {
 		t.Errorf("%+v", l)

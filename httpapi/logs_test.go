@@ -28,14 +28,14 @@ func logLines(first int64, texts ...string) []job.LogLine {
 func TestLogs(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.submit()
+	id := b.submitJob()
 	target := fmt.Sprintf("/v1/jobs/%d/logs", id)
 	var log api.JobLog
 	b.get(target).wantStatus(200).decode(&log)
 	if log.Attempt != 0 || log.Lines == nil || log.State != job.Pending {
 		t.Errorf("%+v", log)
 	}
-	fence := b.dispatch(id)
+	fence := b.dispatchJob(id)
 	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(1, "one", "two\nlines", "three", "four")})
 	b.get(target).wantStatus(200).decode(&log)
 	if len(log.Lines) != 4 || log.Lines[0].Text != "one" || log.Lines[3].Seq != 4 || log.Attempt != 1 || log.Lines[0].Attempt != 1 || log.Lines[0].Fence != fence {
@@ -87,9 +87,9 @@ func TestLogs(t *testing.T) {
 func TestLogsReportGaps(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.submit()
+	id := b.submitJob()
 	target := fmt.Sprintf("/v1/jobs/%d/logs", id)
-	fence := b.dispatch(id)
+	fence := b.dispatchJob(id)
 	line := func(seq, cut int64) job.LogLine {
 		return job.LogLine{Seq: seq, Time: 1_800_000_000_000, Level: "info", Text: "text", DroppedLines: cut, DroppedBytes: 10 * cut, Continued: seq == 1}
 	}
@@ -183,8 +183,8 @@ func TestLogsFollow(t *testing.T) {
 	b.reconfigure(func(c *Config) { c.Hub = localHub{b.hub} })
 	url := b.startServer()
 	c := b.connectTestAgent(url)
-	id := b.submit()
-	fence := b.dispatch(id)
+	id := b.submitJob()
+	fence := b.dispatchJob(id)
 	session := <-sessions
 	b.dispatchToAgent(c, session, id, fence)
 	b.propose(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(1, "kept")})
@@ -223,7 +223,7 @@ func TestLogsFollow(t *testing.T) {
 	}
 	// The next attempt is followed too.
 	b.propose(&command.Finish{Job: id, Fence: fence, Outcome: job.OutcomeFailed, NextState: job.Pending, Error: &job.Failure{Kind: "error"}})
-	second := b.dispatch(id)
+	second := b.dispatchJob(id)
 	b.dispatchToAgent(c, session, id, second)
 	logged(second, 1, "again")
 	if ev := l.wantEvent("log"); text(ev) != "again" || ev.id != "2.1" {
@@ -237,13 +237,13 @@ func TestLogsFollow(t *testing.T) {
 	if ev := l.wantEvent("end"); !strings.Contains(ev.data, `"state":"completed"`) {
 		t.Errorf("%+v", ev)
 	}
-	if _, ok := l.next(); ok {
+	if _, ok := l.nextEvent(); ok {
 		t.Error("the stream goes on")
 	}
 	// Resumed, nothing comes again; in plain text, everything of one attempt.
 	l = openStreamClient(t, target, "Accept", "text/event-stream", "Last-Event-ID", "1.2")
 	var got []string
-	for ev, ok := l.next(); ok; ev, ok = l.next() {
+	for ev, ok := l.nextEvent(); ok; ev, ok = l.nextEvent() {
 		got = append(got, ev.id+ev.name)
 	}
 	if want := "1.3log 2.1log 2.2log 2.2end"; strings.Join(got, " ") != want && strings.Join(got, " ") != "1.3log 2.1log 2.2log end" {

@@ -20,12 +20,12 @@ import (
 
 // newMemoryTestAPI is an API with room for little.
 func newMemoryTestAPI(t *testing.T) (*testAPI, *MemoryBudget) {
-	r := &MemoryBudget{Bodies: memory.NewPool("bodies", 4<<20), Responses: memory.NewPool("answers", 8<<20), Streams: memory.NewPool("streams", 4*rest.WaitMemoryBytes)}
+	r := &MemoryBudget{RequestBodies: memory.NewPool("bodies", 4<<20), Responses: memory.NewPool("answers", 8<<20), Streams: memory.NewPool("streams", 4*rest.WaitingRequestMemoryBytes)}
 	full := false
-	r.Exhausted = func() bool { return full }
-	b := newTestAPI(t, func(c *Config) { c.Memory = *r })
+	r.NodeMemoryExhausted = func() bool { return full }
+	b := newTestAPI(t, func(c *Config) { c.MemoryBudget = *r })
 	t.Cleanup(func() {
-		if n := r.Bodies.Used() + r.Responses.Used() + r.Streams.Used(); n != 0 {
+		if n := r.RequestBodies.Used() + r.Responses.Used() + r.Streams.Used(); n != 0 {
 			t.Errorf("%d bytes were not given back", n)
 		}
 	})
@@ -34,30 +34,30 @@ func newMemoryTestAPI(t *testing.T) (*testAPI, *MemoryBudget) {
 
 const largeBodyPrefix = `{"type":"echo","payload":"`
 
-func largeBody() string {
+func largeSubmissionBody() string {
 	return largeBodyPrefix + strings.Repeat("x", job.MaxPayloadBytes-2) + `"}`
 }
 
 func TestBodyMemoryLimit(t *testing.T) {
 	t.Parallel()
 	b, r := newMemoryTestAPI(t)
-	b.post("/v1/jobs", largeBody()).wantStatus(201)
-	r.Bodies.Acquire(3 << 20)
-	p := b.post("/v1/jobs", largeBody())
+	b.post("/v1/jobs", largeSubmissionBody()).wantStatus(201)
+	r.RequestBodies.Acquire(3 << 20)
+	p := b.post("/v1/jobs", largeSubmissionBody())
 	p.wantProblem(429, "memory_full")
 	if p.header.Get("Retry-After") == "" {
 		t.Error("no Retry-After")
 	}
-	b.post("/v1/jobs/batch", "["+largeBody()+"]").wantProblem(429, "memory_full")
+	b.post("/v1/jobs/batch", "["+largeSubmissionBody()+"]").wantProblem(429, "memory_full")
 	b.post("/v1/jobs", `{"type":"echo"}`).wantStatus(201) // what is small goes through
-	r.Bodies.Release(3 << 20)
-	b.post("/v1/jobs/batch", "["+largeBody()+"]").wantStatus(200)
+	r.RequestBodies.Release(3 << 20)
+	b.post("/v1/jobs/batch", "["+largeSubmissionBody()+"]").wantStatus(200)
 }
 
 func TestExhaustedMemoryRejectsRequests(t *testing.T) {
 	t.Parallel()
-	b := newTestAPI(t, func(c *Config) { c.Memory.Exhausted = func() bool { return true } })
-	id := b.submit()
+	b := newTestAPI(t, func(c *Config) { c.MemoryBudget.NodeMemoryExhausted = func() bool { return true } })
+	id := b.submitJob()
 	b.post("/v1/jobs", `{"type":"echo"}`).wantProblem(429, "memory_full")
 	b.post("/v1/jobs/batch", `[{"type":"echo"}]`).wantProblem(429, "memory_full")
 	b.put("/v1/schedules/s", nightlySchedule).wantProblem(429, "memory_full")
@@ -72,7 +72,7 @@ func TestResponseMemoryLimit(t *testing.T) {
 	t.Parallel()
 	b, r := newMemoryTestAPI(t)
 	for range 5 {
-		b.post("/v1/jobs", largeBody()).wantStatus(201)
+		b.post("/v1/jobs", largeSubmissionBody()).wantStatus(201)
 	}
 	path := "/v1/jobs?limit=500&consistency=linearizable"
 	count := 0
@@ -96,13 +96,13 @@ func TestResponseMemoryLimit(t *testing.T) {
 func TestStreamMemoryLimit(t *testing.T) {
 	t.Parallel()
 	b, r := newMemoryTestAPI(t)
-	id := b.submit()
-	r.Streams.Acquire(4 * rest.WaitMemoryBytes)
+	id := b.submitJob()
+	r.Streams.Acquire(4 * rest.WaitingRequestMemoryBytes)
 	b.get("/v1/jobs/"+id.String()+"?wait=10s").wantProblem(503, "too_many_streams")
-	b.send(http.MethodGet, "/v1/events", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
-	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/logs", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
-	b.send(http.MethodGet, "/v1/jobs/"+id.String()+"/events", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
-	r.Streams.Release(4 * rest.WaitMemoryBytes)
+	b.sendRequest(http.MethodGet, "/v1/events", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
+	b.sendRequest(http.MethodGet, "/v1/jobs/"+id.String()+"/logs", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
+	b.sendRequest(http.MethodGet, "/v1/jobs/"+id.String()+"/events", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
+	r.Streams.Release(4 * rest.WaitingRequestMemoryBytes)
 	b.get("/v1/jobs/" + id.String() + "?wait=1ms").wantStatus(200)
 }
 
@@ -119,10 +119,10 @@ func TestWaitingRequestRetainsNoRow(t *testing.T) {
 func checkWaiterRetainsNoRow(t *testing.T, query string) {
 	const count = 32
 	responsePool := memory.NewPool("answers", 8<<20)
-	b := newTestAPIWithMachine(t, fsm.Config{MaxJobCacheBytes: 1 << 20, MaxDirtyBytes: 1 << 20, MaxEventRingBytes: 1 << 20}, func(c *Config) { c.Memory.Responses = responsePool })
+	b := newTestAPIWithMachine(t, fsm.Config{MaxJobCacheBytes: 1 << 20, MaxDirtyBytes: 1 << 20, MaxEventRingBytes: 1 << 20}, func(c *Config) { c.MemoryBudget.Responses = responsePool })
 	var ids []job.ID
 	for range count {
-		ids = append(ids, b.submit(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`) }))
+		ids = append(ids, b.submitJob(func(s *job.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`) }))
 	}
 	if err := b.machine.Flush(t.Context()); err != nil {
 		t.Fatal(err)
@@ -158,7 +158,7 @@ func checkWaiterRetainsNoRow(t *testing.T, query string) {
 func TestHTTP2RequestsAreLimitedByMemory(t *testing.T) {
 	t.Parallel()
 	pool := memory.NewPool("http2_requests", 100<<10)
-	b := newTestAPI(t, func(c *Config) { c.Memory.HTTP2Requests = pool })
+	b := newTestAPI(t, func(c *Config) { c.MemoryBudget.HTTP2Requests = pool })
 	status := func(protoMajor, headerBytes int) int {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/v1/queues", nil)
 		r.ProtoMajor = protoMajor
@@ -186,6 +186,6 @@ func TestUnpagedListsReserveMemory(t *testing.T) {
 			b.get(path).wantProblem(429, "memory_full")
 		}
 		b.get("/healthz").wantStatus(200)
-		b.get("/v1/jobs/" + b.submit().String()).wantStatus(200)
+		b.get("/v1/jobs/" + b.submitJob().String()).wantStatus(200)
 	})
 }

@@ -11,24 +11,24 @@ import (
 // metrics holds the API's Prometheus metrics. The route label is the mux pattern, not the path, which
 // bounds the number of series.
 type metrics struct {
-	requests    *prometheus.CounterVec
-	durations   *prometheus.HistogramVec
-	inFlight    prometheus.Gauge
-	openStreams prometheus.GaugeFunc
+	requestsTotal    *prometheus.CounterVec
+	requestDurations *prometheus.HistogramVec
+	requestsInFlight prometheus.Gauge
+	openStreams      prometheus.GaugeFunc
 }
 
 func newMetrics(reg prometheus.Registerer, streams func() float64) *metrics {
 	m := &metrics{
-		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
+		requestsTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "orrery_httpapi_requests_total",
 			Help: "Requests answered, by route and status.",
 		}, []string{"route", "status"}),
-		durations: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		requestDurations: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "orrery_httpapi_request_duration_seconds",
 			Help:    "How long requests took, without streams.",
 			Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 10},
 		}, []string{"route"}),
-		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{
+		requestsInFlight: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "orrery_httpapi_requests_in_flight",
 			Help: "Requests being answered, streams included.",
 		}),
@@ -38,19 +38,19 @@ func newMetrics(reg prometheus.Registerer, streams func() float64) *metrics {
 		}, streams),
 	}
 	if reg != nil {
-		reg.MustRegister(m.requests, m.durations, m.inFlight, m.openStreams)
+		reg.MustRegister(m.requestsTotal, m.requestDurations, m.requestsInFlight, m.openStreams)
 	}
 	return m
 }
 
-// observe records a finished request.
-func (m *metrics) observe(route string, w *rest.Response, took time.Duration) {
+// observeRequest records a finished request.
+func (m *metrics) observeRequest(route string, w *rest.Response, took time.Duration) {
 	if route == "" || route == "/" {
 		route = "none"
 	}
-	m.requests.WithLabelValues(route, statusLabel(w.Status)).Inc()
+	m.requestsTotal.WithLabelValues(route, statusLabel(w.Status)).Inc()
 	if !w.Streaming {
-		m.durations.WithLabelValues(route).Observe(took.Seconds())
+		m.requestDurations.WithLabelValues(route).Observe(took.Seconds())
 	}
 }
 

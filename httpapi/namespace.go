@@ -40,7 +40,7 @@ func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *rest.Que
 		return name, nil
 	}
 	// One that was just made at another node is found here too.
-	if err := a.backend.CatchUp(ctx); err != nil {
+	if err := a.backend.CatchUpWithLeader(ctx); err != nil {
 		return "", err
 	}
 	if !a.machine.HasNamespace(name) {

@@ -17,13 +17,13 @@ func TestEveryRouteIsNamespaced(t *testing.T) {
 		kind, _, _ := strings.Cut(strings.TrimPrefix(rt.Path, "/v1/"), "/")
 		if !rt.Namespaced {
 			if slices.Contains([]string{"jobs", "queues", "schedules", "dead-letters", "agents"}, kind) {
-				t.Errorf("%s is about no namespace", rt.Pattern())
+				t.Errorf("%s is about no namespace", rt.MuxPattern())
 			}
 			continue
 		}
-		b.send(rt.Method, target+"?namespace=elsewhere", "").wantProblem(404, "namespace_not_found")
-		b.send(rt.Method, target, "", job.NamespaceHeader, "elsewhere").wantProblem(404, "namespace_not_found")
-		b.send(rt.Method, target+"?namespace=No", "").wantProblem(400, "invalid_name")
+		b.sendRequest(rt.Method, target+"?namespace=elsewhere", "").wantProblem(404, "namespace_not_found")
+		b.sendRequest(rt.Method, target, "", job.NamespaceHeader, "elsewhere").wantProblem(404, "namespace_not_found")
+		b.sendRequest(rt.Method, target+"?namespace=No", "").wantProblem(400, "invalid_name")
 	}
 }
 
@@ -31,7 +31,7 @@ func TestNamespacesDefault(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	b.post("/v1/jobs?namespace=default", `{"type":"echo"}`).wantStatus(201)
-	b.send("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "default").wantStatus(201)
+	b.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "default").wantStatus(201)
 	var list api.JobList
 	if b.get("/v1/jobs?consistency=linearizable").wantStatus(200).decode(&list); len(list.Jobs) != 2 {
 		t.Errorf("%+v", list)

@@ -13,15 +13,15 @@ func TestNamespaceResource(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	var n api.Namespace
-	b.send("PUT", "/v1/namespaces/team-a", `{"description":"of team A"}`).wantStatus(201).decode(&n)
+	b.sendRequest("PUT", "/v1/namespaces/team-a", `{"description":"of team A"}`).wantStatus(201).decode(&n)
 	if n.Name != "team-a" || n.Description != "of team A" || n.CreatedAt == 0 {
 		t.Errorf("%+v", n)
 	}
-	if b.send("PUT", "/v1/namespaces/team-a", "").wantStatus(200).decode(&n); n.Description != "of team A" {
+	if b.sendRequest("PUT", "/v1/namespaces/team-a", "").wantStatus(200).decode(&n); n.Description != "of team A" {
 		t.Errorf("made again it has the description %q", n.Description)
 	}
-	b.send("PUT", "/v1/namespaces/Team", "").wantProblem(400, "invalid_name")
-	b.send("PUT", "/v1/namespaces/default", "").wantProblem(409, "default_namespace")
+	b.sendRequest("PUT", "/v1/namespaces/Team", "").wantProblem(400, "invalid_name")
+	b.sendRequest("PUT", "/v1/namespaces/default", "").wantProblem(409, "default_namespace")
 	b.get("/v1/namespaces/nowhere").wantProblem(404, "namespace_not_found")
 
 	b.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).wantStatus(201)
@@ -30,11 +30,11 @@ func TestNamespaceResource(t *testing.T) {
 	if len(list.Namespaces) != 2 || list.Namespaces[0].Name != "default" || list.Namespaces[1].Jobs[job.Pending] != 1 {
 		t.Errorf("%+v", list)
 	}
-	b.send("DELETE", "/v1/namespaces/team-a", "").wantProblem(409, "namespace_not_empty")
+	b.sendRequest("DELETE", "/v1/namespaces/team-a", "").wantProblem(409, "namespace_not_empty")
 	b.propose(&command.Delete{Jobs: []job.ID{1}}) // waits: it stays
 	b.post("/v1/jobs/1/cancel?namespace=team-a", "").wantStatus(200)
 	b.propose(&command.Delete{Jobs: []job.ID{1}})
-	b.send("DELETE", "/v1/namespaces/team-a", "").wantStatus(204)
+	b.sendRequest("DELETE", "/v1/namespaces/team-a", "").wantStatus(204)
 	b.get("/v1/jobs?namespace=team-a").wantProblem(404, "namespace_not_found")
 }
 
@@ -42,12 +42,12 @@ func TestNamespaceResource(t *testing.T) {
 func TestNamespacesAreIsolated(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.send("PUT", "/v1/namespaces/team-a", "").wantStatus(201)
+	b.sendRequest("PUT", "/v1/namespaces/team-a", "").wantStatus(201)
 	const defaultNS, otherNS = "", "?namespace=team-a"
 	schedule := `{"expressions":"@daily","template":{"type":"echo"}}`
 	for _, in := range []string{defaultNS, otherNS} {
 		b.post("/v1/jobs"+in, `{"type":"echo","idempotency_key":"k"}`).wantStatus(201)
-		b.send("PUT", "/v1/schedules/nightly"+in, schedule).wantStatus(201)
+		b.sendRequest("PUT", "/v1/schedules/nightly"+in, schedule).wantStatus(201)
 	}
 	for id, other := range map[string]string{"1": otherNS, "2": defaultNS} {
 		for _, path := range []string{"", "/logs", "/events", "/explain"} {
@@ -73,28 +73,28 @@ func TestNamespacesAreIsolated(t *testing.T) {
 		}
 	}
 	// What an answer leads to is in the namespace.
-	r := b.send("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "team-a").wantStatus(201)
+	r := b.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "team-a").wantStatus(201)
 	b.get(r.header.Get("Location")).wantStatus(200)
-	r = b.send("GET", "/v1/jobs?limit=1&consistency=linearizable", "", job.NamespaceHeader, "team-a").wantStatus(200)
+	r = b.sendRequest("GET", "/v1/jobs?limit=1&consistency=linearizable", "", job.NamespaceHeader, "team-a").wantStatus(200)
 	next, _, _ := strings.Cut(strings.TrimPrefix(r.header.Get("Link"), "<"), ">")
 	var page api.JobList
 	if b.get(next).wantStatus(200).decode(&page); len(page.Jobs) != 1 || page.Jobs[0].Namespace != "team-a" {
 		t.Errorf("%s leads to %+v", next, page)
 	}
-	b.send("GET", "/v1/jobs"+otherNS, "", job.NamespaceHeader, "default").wantProblem(400, "invalid_header")
-	b.send("DELETE", "/v1/schedules/nightly", "").wantStatus(204)
+	b.sendRequest("GET", "/v1/jobs"+otherNS, "", job.NamespaceHeader, "default").wantProblem(400, "invalid_header")
+	b.sendRequest("DELETE", "/v1/schedules/nightly", "").wantStatus(204)
 	b.get("/v1/schedules/nightly" + otherNS).wantStatus(200)
 
 	// The same id of a request is another request there, however the namespace is named.
-	first := b.send("POST", "/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201).job().ID
-	second := b.send("POST", "/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r", job.NamespaceHeader, "team-a").wantStatus(201).job().ID
-	if r := b.send("POST", "/v1/jobs"+otherNS, `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201); first == second || r.job().ID != second {
+	first := b.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201).job().ID
+	second := b.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, "Orrery-Request-Id", "r", job.NamespaceHeader, "team-a").wantStatus(201).job().ID
+	if r := b.sendRequest("POST", "/v1/jobs"+otherNS, `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201); first == second || r.job().ID != second {
 		t.Errorf("jobs %d, %d, and again %s", first, second, r.body)
 	}
-	if r := b.send("POST", "/v1/jobs?namespace=default", `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201); r.job().ID != first {
+	if r := b.sendRequest("POST", "/v1/jobs?namespace=default", `{"type":"echo"}`, "Orrery-Request-Id", "r").wantStatus(201); r.job().ID != first {
 		t.Errorf("job %d, and again %s", first, r.body)
 	}
-	p := b.send("POST", "/v1/jobs"+otherNS, `{"type":"sleep"}`, "Orrery-Request-Id", "r").wantProblem(422, "request_id_reused")
+	p := b.sendRequest("POST", "/v1/jobs"+otherNS, `{"type":"sleep"}`, "Orrery-Request-Id", "r").wantProblem(422, "request_id_reused")
 	if p.Detail != `the request id "r" was used before for a different request` {
 		t.Errorf("%+v", p)
 	}

@@ -25,7 +25,7 @@ func (p *testAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if rec.status == 0 || rec.writeFailed || r.Method == http.MethodHead {
 		return
 	}
-	if err := sharedValidator.check(p.API, r.Pattern, rec.status, rec.mediaType, rec.body.Bytes()); err != nil {
+	if err := sharedValidator.validateResponse(p.API, r.Pattern, rec.status, rec.mediaType, rec.body.Bytes()); err != nil {
 		p.t.Errorf("%s %.100s: the response violates the OpenAPI document: %v\n%.500s", r.Method, r.URL, err, rec.body.Bytes())
 	}
 }
@@ -41,7 +41,7 @@ type recordingWriter struct {
 
 func (w *recordingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-func (w *recordingWriter) record(status int) {
+func (w *recordingWriter) recordStatusAndMediaType(status int) {
 	if w.status == 0 && status >= http.StatusOK {
 		w.status = status
 		w.mediaType, _, _ = mime.ParseMediaType(w.Header().Get("Content-Type"))
@@ -49,12 +49,12 @@ func (w *recordingWriter) record(status int) {
 }
 
 func (w *recordingWriter) WriteHeader(status int) {
-	w.record(status)
+	w.recordStatusAndMediaType(status)
 	w.ResponseWriter.WriteHeader(status)
 }
 
 func (w *recordingWriter) Write(p []byte) (int, error) {
-	if w.record(http.StatusOK); isJSONMedia(w.mediaType) {
+	if w.recordStatusAndMediaType(http.StatusOK); isJSONMedia(w.mediaType) {
 		w.body.Write(p)
 	}
 	n, err := w.ResponseWriter.Write(p)
@@ -68,9 +68,9 @@ func isJSONMedia(media string) bool {
 
 // responseValidator validates responses. It loads the document once and compiles each schema on first use.
 type responseValidator struct {
-	mu       sync.Mutex
-	document any
-	compiler *jsonschema.Compiler
+	mu              sync.Mutex
+	openAPIDocument any
+	compiler        *jsonschema.Compiler
 }
 
 var sharedValidator responseValidator
@@ -84,37 +84,37 @@ func lookupJSONPath(v any, keys ...string) map[string]any {
 	return object
 }
 
-func (r *responseValidator) load(a *API) error {
+func (r *responseValidator) loadDocument(a *API) error {
 	text, err := a.openAPIDocument()
 	if err != nil {
 		return err
 	}
-	if r.document, err = jsonschema.UnmarshalJSON(bytes.NewReader(text)); err != nil {
+	if r.openAPIDocument, err = jsonschema.UnmarshalJSON(bytes.NewReader(text)); err != nil {
 		return err
 	}
 	// Clients must tolerate new fields, but the server must document every field that it sends.
-	for _, s := range lookupJSONPath(r.document, "components", "schemas") {
+	for _, s := range lookupJSONPath(r.openAPIDocument, "components", "schemas") {
 		if s := lookupJSONPath(s); s["properties"] != nil && s["additionalProperties"] == nil {
 			s["additionalProperties"] = false
 		}
 	}
 	r.compiler = jsonschema.NewCompiler()
 	r.compiler.AssertFormat()
-	return r.compiler.AddResource("urn:openapi", r.document)
+	return r.compiler.AddResource("urn:openapi", r.openAPIDocument)
 }
 
-// schema returns the schema of a response, or nil if its body is not JSON or is not described.
-func (r *responseValidator) schema(a *API, pattern string, status int, media string) (*jsonschema.Schema, error) {
+// responseSchema returns the schema of a response, or nil if its body is not JSON or is not described.
+func (r *responseValidator) responseSchema(a *API, pattern string, status int, media string) (*jsonschema.Schema, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.compiler == nil {
-		if err := r.load(a); err != nil {
+		if err := r.loadDocument(a); err != nil {
 			return nil, err
 		}
 	}
 	method, route, _ := strings.Cut(pattern, " ")
 	method = strings.ToLower(method)
-	responses := lookupJSONPath(r.document, "paths", route, method, "responses")
+	responses := lookupJSONPath(r.openAPIDocument, "paths", route, method, "responses")
 	if responses == nil { // the dashboard, or an unknown route
 		if media == "application/problem+json" {
 			return r.compiler.Compile("urn:openapi#/components/schemas/Problem")
@@ -142,8 +142,8 @@ func (r *responseValidator) schema(a *API, pattern string, status int, media str
 	return r.compiler.Compile(fmt.Sprintf("urn:openapi#/paths/%s/%s/responses/%s/content/%s/schema", escape(route), method, key, escape(media)))
 }
 
-func (r *responseValidator) check(a *API, pattern string, status int, media string, body []byte) error {
-	s, err := r.schema(a, pattern, status, media)
+func (r *responseValidator) validateResponse(a *API, pattern string, status int, media string, body []byte) error {
+	s, err := r.responseSchema(a, pattern, status, media)
 	if s == nil || err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (r *responseValidator) check(a *API, pattern string, status int, media stri
 	return s.Validate(v)
 }
 
-func TestContractRejectsWrongResponses(t *testing.T) {
+func TestValidatorRejectsWrongResponses(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	for _, tt := range []struct {
@@ -170,7 +170,7 @@ func TestContractRejectsWrongResponses(t *testing.T) {
 		{201, rest.MediaJSON, `{"operations":[]}`, false},
 		{500, "application/problem+json", `{}`, false},
 	} {
-		if err := sharedValidator.check(b.API, "GET /v1/operations", tt.status, tt.media, []byte(tt.body)); (err == nil) != tt.valid {
+		if err := sharedValidator.validateResponse(b.API, "GET /v1/operations", tt.status, tt.media, []byte(tt.body)); (err == nil) != tt.valid {
 			t.Errorf("%d %s %s: %v", tt.status, tt.media, tt.body, err)
 		}
 	}

@@ -82,7 +82,7 @@ func TestOpenAPIListsEveryRoute(t *testing.T) {
 		}
 	}
 	for i := range b.routes {
-		if p := b.routes[i].Pattern(); !slices.Contains(listed, p) {
+		if p := b.routes[i].MuxPattern(); !slices.Contains(listed, p) {
 			t.Errorf("%s is not documented", p)
 		}
 	}
@@ -142,12 +142,12 @@ func TestOpenAPIIsValid(t *testing.T) {
 			if op.Permission == "" || strings.Contains(op.Permission, " ") {
 				t.Errorf("%s needs the permission %q", at, op.Permission)
 			}
-			checkDocumented(t, at, path, &op)
+			checkOperationDocumented(t, at, path, &op)
 		}
 	}
 }
 
-func checkDocumented(t *testing.T, at, path string, op *openAPIOperation) {
+func checkOperationDocumented(t *testing.T, at, path string, op *openAPIOperation) {
 	t.Helper()
 	seen := map[string]bool{}
 	for _, p := range op.Parameters {
@@ -231,7 +231,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	check("SubmissionDryRun", dryRun)
 	check("Spec", dryRun["submission"])
 	b.put("/v1/limits/k", `{"description":"d","concurrency":1,"rate":{"n":1,"per":"1s"},"weight":2}`).wantStatus(201)
-	b.keyUsage.uses = []api.KeyUse{{Key: "k", Running: 1, Waiting: 2, Turns: []api.TenantUse{{Queue: "q", Weight: 2}}}}
+	b.keyUsage.keyUsages = []api.KeyUse{{Key: "k", Running: 1, Waiting: 2, Turns: []api.TenantUse{{Queue: "q", Weight: 2}}}}
 	limit := get("/v1/limits/k")
 	check("Limit", limit)
 	check("KeyUse", limit["use"])
@@ -258,7 +258,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	check("AgentList", get("/v1/agents"))
 	check("Agent", get("/v1/agents/a1"))
 	b.propose(&command.ChangeTwin{Agents: []job.Key{"a1"}, Side: job.TwinReported, Patch: job.JSON(`{"a":0}`), SeenVersion: 1, Error: "e"})
-	b.send("PATCH", "/v1/agents/a1/twin/desired", `{"a":1}`).wantStatus(200)
+	b.sendRequest("PATCH", "/v1/agents/a1/twin/desired", `{"a":1}`).wantStatus(200)
 	twin := get("/v1/agents/a1/twin")
 	check("Twin", twin)
 	check("TwinState", twin["desired"])
@@ -272,7 +272,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	check("Member", info["members"].([]any)[1])
 	check("SnapshotProgress", info["members"].([]any)[1].(map[string]any)["installing"])
 	var v map[string]any
-	b.send("POST", "/v1/cluster/verify", "").wantStatus(200).decode(&v)
+	b.sendRequest("POST", "/v1/cluster/verify", "").wantStatus(200).decode(&v)
 	check("Verification", v)
 	events := get("/v1/events")
 	check("EventList", events)

@@ -37,9 +37,9 @@ func TestOperations(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	for range 3 {
-		b.submit(func(s *job.Spec) { s.Type = "mail" })
+		b.submitJob(func(s *job.Spec) { s.Type = "mail" })
 	}
-	other := b.submit()
+	other := b.submitJob()
 	const body = `{"action":"cancel","filter":{"type":"mail"},"reason":"not wanted"}`
 
 	var p api.OperationPreview
@@ -118,8 +118,8 @@ func TestOperationsBadInput(t *testing.T) {
 	}
 }
 
-// TestDeadLettersBackground has more dead letters redriven than a request waits for.
-func TestDeadLettersBackground(t *testing.T) {
+// TestLargeRedriveStartsOperation has more dead letters redriven than a request waits for.
+func TestLargeRedriveStartsOperation(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	for range operationapi.MaxInlineDeadLetters + 1 {
@@ -150,10 +150,10 @@ func TestDeadLettersBackground(t *testing.T) {
 func TestPatchJob(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.submit()
+	id := b.submitJob()
 	path := "/v1/jobs/" + id.String()
 	patch := func(body string, headers ...string) *testResponse {
-		return b.send(http.MethodPatch, path, body, headers...)
+		return b.sendRequest(http.MethodPatch, path, body, headers...)
 	}
 
 	r := patch(`{"priority":0,"queue":"mail","payload":{"a":[1, 2]},"delay":"1h"}`, "Content-Type", rest.MediaMergePatch).wantStatus(200)
@@ -190,11 +190,11 @@ func TestPatchJob(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 
-	b.send(http.MethodDelete, path, "").wantProblem(409, "wrong_state")
+	b.sendRequest(http.MethodDelete, path, "").wantProblem(409, "wrong_state")
 	b.finishJob(id, fence, job.Failed)
-	b.send(http.MethodDelete, path, "", "Orrery-Request-Id", "d").wantStatus(204)
-	b.send(http.MethodDelete, path, "", "Orrery-Request-Id", "d").wantStatus(204)
-	b.send(http.MethodDelete, path, "").wantProblem(404, "job_not_found")
+	b.sendRequest(http.MethodDelete, path, "", "Orrery-Request-Id", "d").wantStatus(204)
+	b.sendRequest(http.MethodDelete, path, "", "Orrery-Request-Id", "d").wantStatus(204)
+	b.sendRequest(http.MethodDelete, path, "").wantProblem(404, "job_not_found")
 }
 
 func TestStats(t *testing.T) {
@@ -203,8 +203,8 @@ func TestStats(t *testing.T) {
 	for range 2 {
 		b.createDeadLetter(func(s *job.Spec) { s.Type, s.Queue = "mail", "out" })
 	}
-	b.submit()
-	waiting := b.submit(func(s *job.Spec) { s.Type = "mail" })
+	b.submitJob()
+	waiting := b.submitJob(func(s *job.Spec) { s.Type = "mail" })
 	if err := b.machine.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}

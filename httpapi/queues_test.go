@@ -14,17 +14,17 @@ func TestDeleteQueue(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	mail := func(s *job.Spec) { s.Queue = "mail/eu" }
-	id := b.submit(mail)
-	p := b.send("DELETE", "/v1/queues/mail%2Feu", "").wantProblem(409, "queue_not_empty")
+	id := b.submitJob(mail)
+	p := b.sendRequest("DELETE", "/v1/queues/mail%2Feu", "").wantProblem(409, "queue_not_empty")
 	if p.Detail != `queue "mail/eu" is not empty: it has jobs that are 1 pending` || p.Hint != "let its jobs end or cancel them, then remove it" {
 		t.Errorf("%+v", p)
 	}
 	b.propose(&command.Cancel{Job: id})
-	r := b.send("DELETE", "/v1/queues/mail%2Feu", "", "Orrery-Request-Id", "r").wantStatus(204)
+	r := b.sendRequest("DELETE", "/v1/queues/mail%2Feu", "", "Orrery-Request-Id", "r").wantStatus(204)
 	if len(r.body) != 0 || r.header.Get("Orrery-Index") == "" {
 		t.Errorf("%v %s", r.header, r.body)
 	}
-	if again := b.send("DELETE", "/v1/queues/mail%2Feu", "", "Orrery-Request-Id", "r").wantStatus(204); again.header.Get("Orrery-Repeated") != "true" {
+	if again := b.sendRequest("DELETE", "/v1/queues/mail%2Feu", "", "Orrery-Request-Id", "r").wantStatus(204); again.header.Get("Orrery-Repeated") != "true" {
 		t.Errorf("%v", again.header)
 	}
 	var list api.QueueList
@@ -32,14 +32,14 @@ func TestDeleteQueue(t *testing.T) {
 		t.Errorf("%+v", list)
 	}
 	b.get("/v1/queues/mail%2Feu").wantProblem(404, "queue_not_found")
-	if p := b.send("DELETE", "/v1/queues/mail%2Feu", "").wantProblem(404, "queue_not_found"); p.Detail != `there is no queue "mail/eu"` || p.Hint == "" {
+	if p := b.sendRequest("DELETE", "/v1/queues/mail%2Feu", "").wantProblem(404, "queue_not_found"); p.Detail != `there is no queue "mail/eu"` || p.Hint == "" {
 		t.Errorf("%+v", p)
 	}
 	b.get("/v1/jobs?queue=mail/eu").wantStatus(200)
-	b.submit(mail)
+	b.submitJob(mail)
 	b.get("/v1/queues/mail%2Feu").wantStatus(200)
-	b.send("DELETE", "/v1/queues/a%20b", "").wantProblem(400, "invalid_name")
-	b.send("DELETE", "/v1/queues/mail%2Feu", `{"force":true}`).wantProblem(400, "unknown_field")
+	b.sendRequest("DELETE", "/v1/queues/a%20b", "").wantProblem(400, "invalid_name")
+	b.sendRequest("DELETE", "/v1/queues/mail%2Feu", `{"force":true}`).wantProblem(400, "unknown_field")
 }
 
 // TestStatsCountJobsOfDeletedQueues checks that the totals agree with the counts by type, which
@@ -47,8 +47,8 @@ func TestDeleteQueue(t *testing.T) {
 func TestStatsCountJobsOfDeletedQueues(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.propose(&command.Cancel{Job: b.submit(func(s *job.Spec) { s.Queue = "mail" })})
-	b.send("DELETE", "/v1/queues/mail", "").wantStatus(204)
+	b.propose(&command.Cancel{Job: b.submitJob(func(s *job.Spec) { s.Queue = "mail" })})
+	b.sendRequest("DELETE", "/v1/queues/mail", "").wantStatus(204)
 	var s api.Stats
 	b.get("/v1/stats").wantStatus(200).decode(&s)
 	if s.Counts[job.Cancelled] != 1 || s.Queues != 0 || len(s.Types) != 1 || s.Types[0].Counts[job.Cancelled] != 1 {

@@ -59,11 +59,11 @@ func TestRequestIDReuseIsRejected(t *testing.T) {
 			n++
 			request := fmt.Sprint(id, n)
 			b.put("/v1/schedules/s", nightlySchedule)
-			if r := b.send(first.method, first.target, first.body, "Orrery-Request-Id", request); r.header.Get("Orrery-Repeated") != "" || r.status == 422 {
+			if r := b.sendRequest(first.method, first.target, first.body, "Orrery-Request-Id", request); r.header.Get("Orrery-Repeated") != "" || r.status == 422 {
 				t.Fatalf("%s: %d %s", first.name, r.status, r.body)
 			}
 			before := b.machine.Feed().LastEvent()
-			p := b.send(second.method, second.target, second.body, "Orrery-Request-Id", request)
+			p := b.sendRequest(second.method, second.target, second.body, "Orrery-Request-Id", request)
 			if p.status != 422 {
 				t.Errorf("%s after %s: %d %s", second.name, first.name, p.status, p.body)
 				continue
@@ -107,12 +107,12 @@ func TestRepeatedRequestReturnsFirstResult(t *testing.T) {
 			t.Errorf("%d answers", n)
 		}
 		lines := "{\"type\":\"echo\"}\n{\"type\":\"echo\"}\n"
-		b.send("POST", "/v1/jobs/batch", lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").wantStatus(200).decode(&first)
-		b.send("POST", "/v1/jobs/batch", lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").wantStatus(200).decode(&again)
+		b.sendRequest("POST", "/v1/jobs/batch", lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").wantStatus(200).decode(&first)
+		b.sendRequest("POST", "/v1/jobs/batch", lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").wantStatus(200).decode(&again)
 		if first.Items[1].ID != again.Items[1].ID {
 			t.Errorf("%+v, first %+v", again, first)
 		}
-		b.send("POST", "/v1/jobs/batch", lines+lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").wantProblem(422, "request_id_reused")
+		b.sendRequest("POST", "/v1/jobs/batch", lines+lines, "Content-Type", rest.MediaNDJSON, "Orrery-Request-Id", "b").wantProblem(422, "request_id_reused")
 	})
 	t.Run("an id that looks like that of a part is another one", func(t *testing.T) {
 		b := newTestAPI(t)
@@ -207,7 +207,7 @@ func TestRepeatedDeadLetterRequest(t *testing.T) {
 		t.Run(by, func(t *testing.T) {
 			b := newTestAPI(t)
 			var ids []string
-			for range 2*operationapi.DeadLettersPerCommand + 10 {
+			for range 2*operationapi.MaxDeadLettersPerCommand + 10 {
 				ids = append(ids, fmt.Sprint(b.createDeadLetter()))
 			}
 			body := `{"filter":{}}`
@@ -217,12 +217,12 @@ func TestRepeatedDeadLetterRequest(t *testing.T) {
 			send := func() *testResponse {
 				return b.post("/v1/dead-letters/redrive", body, "Orrery-Request-Id", "r")
 			}
-			b.node.failAfter(1, job.ErrOutcomeUnknown)
+			b.node.failProposalsAfter(1, job.ErrOutcomeUnknown)
 			send().wantProblem(504, "outcome_unknown")
 			b.node.failProposals(nil)
 			var first, again api.DeadLetterResult
 			send().wantStatus(200).decode(&first)
-			if first.Matched != 2*operationapi.DeadLettersPerCommand+10 || first.Changed != first.Matched || len(first.IDs) != operationapi.MaxReportedIDs {
+			if first.Matched != 2*operationapi.MaxDeadLettersPerCommand+10 || first.Changed != first.Matched || len(first.IDs) != operationapi.MaxIDsInResponse {
 				t.Errorf("matched %d, changed %d", first.Matched, first.Changed)
 			}
 			b.createDeadLetter()

@@ -18,22 +18,22 @@ import (
 // ServeHTTP implements http.Handler.
 func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	start := time.Now()
-	w := a.server.NewResponse(rw)
-	defer w.ReleaseAll()
-	a.metrics.inFlight.Inc()
-	defer a.metrics.inFlight.Dec()
+	w := a.restServer.NewResponse(rw)
+	defer w.ReleaseAllMemory()
+	a.metrics.requestsInFlight.Inc()
+	defer a.metrics.requestsInFlight.Dec()
 	defer func() {
 		if v := recover(); v != nil {
 			a.handlePanic(w, r, v)
 		}
 		took := time.Since(start)
-		a.metrics.observe(r.Pattern, w, took)
+		a.metrics.observeRequest(r.Pattern, w, took)
 		if ctx := r.Context(); a.log.Enabled(ctx, slog.LevelDebug) {
 			a.log.DebugContext(ctx, "request answered", rest.MethodAttr(r.Method), rest.URLPathAttr(r.URL.Path), statusAttr(w.Status), obs.Elapsed(took), tokenNameAttr(w.Principal))
 		}
 	}()
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	if !a.auth.Authenticated(r) {
+	if !a.authenticator.IsAuthenticated(r) {
 		a.serveAnonymous(w, r, a.mux)
 		return
 	}
@@ -63,13 +63,13 @@ func (a *API) handlePanic(w *rest.Response, r *http.Request, v any) {
 // serveHTTP2 serves an authenticated HTTP/2 request within MemoryBudget.HTTP2Requests.
 func (a *API) serveHTTP2(w *rest.Response, r *http.Request) {
 	size := connlimit.RequestSize(r)
-	if !a.server.Memory.HTTP2Requests.Acquire(size) {
+	if !a.restServer.MemoryBudget.HTTP2Requests.Acquire(size) {
 		// The response has no body, because the client could stall one with flow control.
 		w.Header().Set("Retry-After", "1")
 		w.WriteHeader(http.StatusTooManyRequests)
 		return
 	}
-	defer a.server.Memory.HTTP2Requests.Release(size)
+	defer a.restServer.MemoryBudget.HTTP2Requests.Release(size)
 	a.mux.ServeHTTP(w, r)
 	// Keep the request charged until the client has accepted the response.
 	rc := http.NewResponseController(w.ResponseWriter)
@@ -82,11 +82,11 @@ func (a *API) serveHTTP2(w *rest.Response, r *http.Request) {
 func (a *API) registerRoutes(routes []rest.Route) {
 	for i := range routes {
 		rt := &routes[i]
-		names := rt.QueryNames()
+		names := rt.QueryParamNames()
 		reserves := rt.ReservesListMemory()
-		a.mux.HandleFunc(rt.Pattern(), func(rw http.ResponseWriter, r *http.Request) {
+		a.mux.HandleFunc(rt.MuxPattern(), func(rw http.ResponseWriter, r *http.Request) {
 			w := responseOf(rw)
-			if err := a.auth.Authorize(w, r, rt.Permission); err != nil {
+			if err := a.authenticator.Authorize(w, r, rt.Permission); err != nil {
 				w.WriteError(r, err)
 				return
 			}
@@ -119,7 +119,7 @@ func (a *API) registerRoutes(routes []rest.Route) {
 // with another method, and 404 otherwise.
 func (a *API) unmatchedRouteError(w *rest.Response, r *http.Request) error {
 	// What is refused must not tell a stranger which routes there are.
-	if err := a.auth.Authorize(w, r, access.View); err != nil {
+	if err := a.authenticator.Authorize(w, r, access.View); err != nil {
 		return err
 	}
 	var allow []string
@@ -168,10 +168,10 @@ func responseOf(rw http.ResponseWriter) *rest.Response {
 // tokenNameAttr returns the log attribute with the name of the request's token. The token itself is never
 // logged.
 func tokenNameAttr(principal access.Principal) slog.Attr {
-	if principal.Kind != access.Token {
+	if principal.Kind != access.TokenHolder {
 		return slog.Attr{}
 	}
-	return obs.TokenName(principal.Name)
+	return obs.TokenName(principal.TokenName)
 }
 
 func statusAttr(s int) slog.Attr { return slog.Int("status", s) }

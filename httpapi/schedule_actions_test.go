@@ -42,7 +42,7 @@ func TestRunSchedule(t *testing.T) {
 	b.post("/v1/schedules/none/run", "").wantProblem(404, "schedule_not_found")
 	b.post("/v1/schedules/s/run", `{"reason":"`+strings.Repeat("x", 501)+`"}`).wantProblem(400, "out_of_range")
 	b.post("/v1/schedules/s/run", `{"payload":1}`).wantProblem(400, "unknown_field")
-	b.send("GET", "/v1/schedules/s/run", "").wantProblem(405, "method_not_allowed")
+	b.sendRequest("GET", "/v1/schedules/s/run", "").wantProblem(405, "method_not_allowed")
 }
 
 func TestRunScheduleWaits(t *testing.T) {
@@ -53,7 +53,7 @@ func TestRunScheduleWaits(t *testing.T) {
 	go func() { got <- b.post("/v1/schedules/s/run", "", "Prefer", "wait=60") }()
 	b.waitForOpenStreams(1)
 	id := b.storedSchedule("s").LastJob
-	b.finishJob(id, b.dispatch(id), job.Completed)
+	b.finishJob(id, b.dispatchJob(id), job.Completed)
 	r := (<-got).wantStatus(201)
 	if j := r.job(); j.ID != id || j.State != job.Completed || r.header.Get("Preference-Applied") != "wait=60" {
 		t.Errorf("%v %s", r.header, r.body)

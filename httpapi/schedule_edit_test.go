@@ -36,21 +36,21 @@ func TestQueuedTickFollowsScheduleEdit(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			b := newTestAPI(t)
-			b.send(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","input":{"n":{"type":"integer","default":0}},"steps":[{"log":"x"}]}`).wantStatus(201)
-			b.send(http.MethodPut, "/v1/schedules/s", jobSchedule).wantStatus(201)
+			b.sendRequest(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","input":{"n":{"type":"integer","default":0}},"steps":[{"log":"x"}]}`).wantStatus(201)
+			b.sendRequest(http.MethodPut, "/v1/schedules/s", jobSchedule).wantStatus(201)
 			open := b.post("/v1/schedules/s/run", "").wantStatus(201).job().ID
-			b.send(http.MethodPut, "/v1/schedules/s", tt.before).wantStatus(200)
+			b.sendRequest(http.MethodPut, "/v1/schedules/s", tt.before).wantStatus(200)
 			row := b.scheduleRow("s")
 			var run *job.RunSpec
 			if row.Workflow != "" {
 				var err error
-				if run, err = b.cfg.Definitions.NewRunSpec(t.Context(), "", row.Workflow, 0, row.Input); err != nil {
+				if run, err = b.cfg.WorkflowDefinitions.NewRunSpec(t.Context(), "", row.Workflow, 0, row.Input); err != nil {
 					t.Fatal(err)
 				}
 			}
 			b.propose(&command.Tick{Schedule: "s", Rev: row.Rev, Planned: row.TickCursor + 1, Action: job.TickQueued, Run: run})
 
-			b.send(http.MethodPut, "/v1/schedules/s", tt.after).wantStatus(200)
+			b.sendRequest(http.MethodPut, "/v1/schedules/s", tt.after).wantStatus(200)
 			b.propose(&command.Cancel{Job: open})
 
 			created := b.scheduleRow("s").OpenJobs
@@ -71,10 +71,10 @@ func TestQueuedTickFollowsScheduleEdit(t *testing.T) {
 func TestRepeatedRunNowAfterScheduleEdit(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.send(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","steps":[{"log":"x"}]}`).wantStatus(201)
-	b.send(http.MethodPut, "/v1/schedules/s", jobSchedule).wantStatus(201)
+	b.sendRequest(http.MethodPut, "/v1/workflows/w", `{"workflow":"w","steps":[{"log":"x"}]}`).wantStatus(201)
+	b.sendRequest(http.MethodPut, "/v1/schedules/s", jobSchedule).wantStatus(201)
 	first := b.post("/v1/schedules/s/run", "", rest.RequestIDHeader, "r1").wantStatus(201).job()
-	b.send(http.MethodPut, "/v1/schedules/s", workflowSchedule).wantStatus(200)
+	b.sendRequest(http.MethodPut, "/v1/schedules/s", workflowSchedule).wantStatus(200)
 	if again := b.post("/v1/schedules/s/run", "", rest.RequestIDHeader, "r1").wantStatus(201).job(); again.ID != first.ID {
 		t.Errorf("got job %d, want %d", again.ID, first.ID)
 	}

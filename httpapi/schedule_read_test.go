@@ -167,7 +167,7 @@ func TestSchedulesInOtherLists(t *testing.T) {
 	b.put("/v1/schedules/t", nightlySchedule).wantStatus(201)
 	id := b.post("/v1/schedules/s/run", "").wantStatus(201).job().ID
 	b.post("/v1/schedules/t/run", "").wantStatus(201)
-	b.submit()
+	b.submitJob()
 	var jobs api.JobList
 	b.get("/v1/jobs?schedule=s&consistency=linearizable").wantStatus(200).decode(&jobs)
 	if len(jobs.Jobs) != 1 || jobs.Jobs[0].ID != id || jobs.Jobs[0].Schedule != "s" {
@@ -184,10 +184,10 @@ func TestSchedulesInOtherLists(t *testing.T) {
 func TestSchedulesRejectOtherMethods(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	if r := b.send(http.MethodPost, "/v1/schedules", nightlySchedule); r.status != 405 || r.header.Get("Allow") != "GET, HEAD" {
+	if r := b.sendRequest(http.MethodPost, "/v1/schedules", nightlySchedule); r.status != 405 || r.header.Get("Allow") != "GET, HEAD" {
 		t.Errorf("%d %v", r.status, r.header)
 	}
-	if r := b.send(http.MethodPost, "/v1/schedules/s", nightlySchedule); r.status != 405 || !strings.Contains(r.header.Get("Allow"), "PUT") {
+	if r := b.sendRequest(http.MethodPost, "/v1/schedules/s", nightlySchedule); r.status != 405 || !strings.Contains(r.header.Get("Allow"), "PUT") {
 		t.Errorf("%d %v", r.status, r.header)
 	}
 }

@@ -19,12 +19,12 @@ const nightlySchedule = `{"expressions":"0 3 * * *","timezone":"Europe/Berlin","
 
 func (p *testAPI) put(target, body string, headers ...string) *testResponse {
 	p.t.Helper()
-	return p.send(http.MethodPut, target, body, headers...)
+	return p.sendRequest(http.MethodPut, target, body, headers...)
 }
 
 func (p *testAPI) patch(target, body string, headers ...string) *testResponse {
 	p.t.Helper()
-	return p.send(http.MethodPatch, target, body, headers...)
+	return p.sendRequest(http.MethodPatch, target, body, headers...)
 }
 
 func (r *testResponse) schedule() *api.Schedule {
@@ -156,17 +156,17 @@ func now() job.Time { return job.TimeOf(time.Now()) }
 type racingNode struct {
 	*testNode
 	competingCommand func(try int) command.Command
-	attempt          int
+	proposalCount    int
 }
 
 func (n *racingNode) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	if _, ok := items[0].Command.(*command.SetSchedule); ok {
-		if c := n.competingCommand(n.attempt); c != nil {
+		if c := n.competingCommand(n.proposalCount); c != nil {
 			if _, err := n.testNode.Propose(ctx, command.Item{Command: c}); err != nil {
 				return nil, err
 			}
 		}
-		n.attempt++
+		n.proposalCount++
 	}
 	return n.testNode.Propose(ctx, items...)
 }
@@ -314,7 +314,7 @@ func TestPutScheduleReportsAllFieldErrors(t *testing.T) {
 				if method == http.MethodPost && strings.Contains(body, `"name"`) {
 					continue // is a field of a preview
 				}
-				p := b.send(method, path, body).wantProblem(400, tt.code)
+				p := b.sendRequest(method, path, body).wantProblem(400, tt.code)
 				if len(p.Errors) != len(tt.want) {
 					t.Errorf("%s: got %+v", target, p.Errors)
 					continue
@@ -342,13 +342,13 @@ func TestDeleteSchedule(t *testing.T) {
 	b := newTestAPI(t)
 	tag := b.put("/v1/schedules/s", nightlySchedule).wantStatus(201).header.Get("ETag")
 	b.post("/v1/schedules/s/run", "").wantStatus(201)
-	b.send("DELETE", "/v1/schedules/s", "", "If-Match", `"999"`).wantProblem(412, "precondition_failed")
-	b.send("DELETE", "/v1/schedules/s", "", "If-None-Match", "*").wantProblem(400, "invalid_header")
-	if r := b.send("DELETE", "/v1/schedules/s", "", "If-Match", tag).wantStatus(204); len(r.body) != 0 {
+	b.sendRequest("DELETE", "/v1/schedules/s", "", "If-Match", `"999"`).wantProblem(412, "precondition_failed")
+	b.sendRequest("DELETE", "/v1/schedules/s", "", "If-None-Match", "*").wantProblem(400, "invalid_header")
+	if r := b.sendRequest("DELETE", "/v1/schedules/s", "", "If-Match", tag).wantStatus(204); len(r.body) != 0 {
 		t.Errorf("body %s", r.body)
 	}
-	b.send("DELETE", "/v1/schedules/s", "").wantProblem(404, "schedule_not_found")
-	b.send("DELETE", "/v1/schedules/s", "", "If-Match", tag).wantProblem(404, "schedule_not_found")
+	b.sendRequest("DELETE", "/v1/schedules/s", "").wantProblem(404, "schedule_not_found")
+	b.sendRequest("DELETE", "/v1/schedules/s", "", "If-Match", tag).wantProblem(404, "schedule_not_found")
 	b.get("/v1/schedules/s/ticks").wantProblem(404, "schedule_not_found")
 	var jobs api.JobList
 	b.get("/v1/jobs?schedule=s&consistency=linearizable").wantStatus(200).decode(&jobs)

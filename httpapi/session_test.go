@@ -67,7 +67,7 @@ func TestSession(t *testing.T) {
 	if !strings.HasPrefix(cookie, auth.SecureCookieName+"=") {
 		t.Errorf("on the machine itself the cookie is %s", cookie)
 	}
-	if s := getSession("Cookie", cookie); !s.SignedIn || s.Name != "ci" || !slices.Contains(s.Permissions, "admin") {
+	if s := getSession("Cookie", cookie); !s.SignedIn || s.TokenName != "ci" || !slices.Contains(s.Permissions, "admin") {
 		t.Errorf("who is signed in is %+v", s)
 	}
 	b.get("/v1/jobs", "Cookie", cookie).wantStatus(200)
@@ -83,7 +83,7 @@ func TestSession(t *testing.T) {
 	b.post("/v1/jobs", work, "Cookie", cookie, "Sec-Fetch-Site", "same-site").wantProblem(403, "cross_origin")
 	b.get("/v1/jobs", "Cookie", cookie, "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "no-cors").wantProblem(403, "cross_origin")
 
-	out := b.send("DELETE", auth.SessionPath, "", "Cookie", cookie, "Origin", origin).wantStatus(204)
+	out := b.sendRequest("DELETE", auth.SessionPath, "", "Cookie", cookie, "Origin", origin).wantStatus(204)
 	for _, line := range out.header.Values("Set-Cookie") {
 		if !strings.Contains(line, "Max-Age=0") {
 			t.Errorf("signing out leaves %s", line)

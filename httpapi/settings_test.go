@@ -88,15 +88,15 @@ func TestSettingsRejectBadInput(t *testing.T) {
 	b.patch("/v1/settings", `{}`, "If-Match", `5`).wantProblem(400, "invalid_header")
 }
 
-// TestSettingsUnknown names the nearest setting, or all of them.
-func TestSettingsUnknown(t *testing.T) {
+// TestUnknownSettingSuggestsNames names the nearest setting, or all of them.
+func TestUnknownSettingSuggestsNames(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	for body, want := range map[string]string{
 		`{"retention_complted":"1d"}`: `retention_complted is not a setting; did you mean "retention_completed"?`,
 		`{"foo":null}`:                "foo is not a setting; the settings are ack_timeout, agent_retention,",
 	} {
-		if p := decodeProblem(t, b.send("PATCH", "/v1/settings", body).wantStatus(400)); p.Code != "unknown_field" || !strings.HasPrefix(p.Detail, want) {
+		if p := decodeProblem(t, b.sendRequest("PATCH", "/v1/settings", body).wantStatus(400)); p.Code != "unknown_field" || !strings.HasPrefix(p.Detail, want) {
 			t.Errorf("%s: %s %q, want %q", body, p.Code, p.Detail, want)
 		}
 	}

@@ -14,19 +14,19 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// countingWriter counts the events of a stream that nobody reads.
-type countingWriter struct {
+// eventCountingWriter counts the events of a stream that nobody reads.
+type eventCountingWriter struct {
 	header          http.Header
 	streamsStarted  *sync.WaitGroup
 	eventsRemaining *atomic.Int64
 	done            chan<- struct{}
 }
 
-func (w *countingWriter) Header() http.Header { return w.header }
-func (w *countingWriter) WriteHeader(int)     { w.streamsStarted.Done() }
-func (w *countingWriter) Flush()              {}
+func (w *eventCountingWriter) Header() http.Header { return w.header }
+func (w *eventCountingWriter) WriteHeader(int)     { w.streamsStarted.Done() }
+func (w *eventCountingWriter) Flush()              {}
 
-func (w *countingWriter) Write(b []byte) (int, error) {
+func (w *eventCountingWriter) Write(b []byte) (int, error) {
 	if n := int64(bytes.Count(b, []byte("\nevent: job."))); n > 0 && w.eventsRemaining.Add(-n) == 0 {
 		w.done <- struct{}{}
 	}
@@ -51,7 +51,7 @@ func BenchmarkFanOut(b *testing.B) {
 					b.Fatal(err)
 				}
 				r.Header.Set("Accept", rest.MediaSSE)
-				w := &countingWriter{header: http.Header{}, streamsStarted: &started, eventsRemaining: &left, done: done}
+				w := &eventCountingWriter{header: http.Header{}, streamsStarted: &started, eventsRemaining: &left, done: done}
 				streams.Go(func() { t.ServeHTTP(w, r) })
 			}
 			started.Wait()

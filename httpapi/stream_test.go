@@ -60,8 +60,8 @@ func openStreamClient(t testing.TB, target string, headers ...string) *streamCli
 	return &streamClient{t, resp, bufio.NewReader(resp.Body)}
 }
 
-// next returns the next event; false at the end of the stream.
-func (c *streamClient) next() (ev sseEvent, ok bool) {
+// nextEvent returns the next event; false at the end of the stream.
+func (c *streamClient) nextEvent() (ev sseEvent, ok bool) {
 	c.t.Helper()
 	for {
 		line, err := c.r.ReadString('\n')
@@ -87,7 +87,7 @@ func (c *streamClient) next() (ev sseEvent, ok bool) {
 
 func (c *streamClient) wantEvent(name string) sseEvent {
 	c.t.Helper()
-	ev, ok := c.next()
+	ev, ok := c.nextEvent()
 	if !ok || ev.name != name {
 		c.t.Fatalf("got %+v, %v; want %s", ev, ok, name)
 	}
@@ -97,9 +97,9 @@ func (c *streamClient) wantEvent(name string) sseEvent {
 func TestEventsPage(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.submit()
-	other := b.submit(func(s *job.Spec) { s.Queue, s.Type = "other", "mail" })
-	b.finishJob(id, b.dispatch(id), job.Completed)
+	id := b.submitJob()
+	other := b.submitJob(func(s *job.Spec) { s.Queue, s.Type = "other", "mail" })
+	b.finishJob(id, b.dispatchJob(id), job.Completed)
 	types := func(target string) (got []string, next string) {
 		t.Helper()
 		var list api.EventList
@@ -143,7 +143,7 @@ func TestEventsPage(t *testing.T) {
 	if text := string(r.body); strings.Count(text, "data: ") != 6 || !strings.HasSuffix(text, "event: end\ndata: {\"next\":\""+next+"\"}\n\n") {
 		t.Errorf("SSE: %s", text)
 	}
-	if r := b.send(http.MethodHead, "/v1/events", "", "Accept", "text/event-stream").wantStatus(200); len(r.body) != 0 {
+	if r := b.sendRequest(http.MethodHead, "/v1/events", "", "Accept", "text/event-stream").wantStatus(200); len(r.body) != 0 {
 		t.Errorf("HEAD answered with %s", r.body)
 	}
 	b.get("/v1/events", "Accept", "application/xml").wantProblem(406, "not_acceptable")
@@ -152,8 +152,8 @@ func TestEventsPage(t *testing.T) {
 func TestEventsTrimmed(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.submit()
-	index := uint64(b.dispatch(b.submit()))
+	b.submitJob()
+	index := uint64(b.dispatchJob(b.submitJob()))
 	b.propose(&command.TrimFeed{Through: index - 1})
 	p := b.get("/v1/events?after=1.0").wantProblem(404, "events_trimmed")
 	if p.Hint == "" {
@@ -173,14 +173,14 @@ func TestEventsTrimmed(t *testing.T) {
 func TestEventsFollowAndResume(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	b.submit() // before the stream: not shown
+	b.submitJob() // before the stream: not shown
 	url := b.startServer()
 	l := openStreamClient(t, url+"/v1/events", "Accept", "text/event-stream")
 	if got := l.resp.Header.Get("Content-Type"); got != "text/event-stream" {
 		t.Errorf("Content-Type %q", got)
 	}
 	b.waitForOpenStreams(1)
-	id := b.submit()
+	id := b.submitJob()
 	ev := l.wantEvent("job.submitted")
 	var e job.Event
 	if err := json.Unmarshal([]byte(ev.data), &e); err != nil || e.Job != id || e.ID.String() != ev.id {
@@ -188,16 +188,16 @@ func TestEventsFollowAndResume(t *testing.T) {
 	}
 	l.resp.Body.Close()
 	// While nobody listens, things happen.
-	fence := b.dispatch(id)
+	fence := b.dispatchJob(id)
 	b.finishJob(id, fence, job.Completed)
 	l = openStreamClient(t, url+"/v1/events?after=latest&types=job.*", "Accept", "text/event-stream", "Last-Event-ID", ev.id)
 	l.wantEvent("job.dispatched")
 	l.wantEvent("job.completed")
-	b.submit()
+	b.submitJob()
 	l.wantEvent("job.submitted")
 	// Closing the API ends the stream.
 	b.Close()
-	if ev, ok := l.next(); ok {
+	if ev, ok := l.nextEvent(); ok {
 		t.Errorf("after Close: %+v", ev)
 	}
 }
@@ -206,7 +206,7 @@ func TestEventsFollowNDJSON(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	l := openStreamClient(t, b.startServer()+"/v1/events?follow=true&after=oldest", "Accept", "application/x-ndjson")
-	b.submit()
+	b.submitJob()
 	line, err := l.r.ReadString('\n')
 	if err != nil || !strings.Contains(line, `"type":"job.submitted"`) {
 		t.Errorf("%q, %v", line, err)
@@ -216,19 +216,19 @@ func TestEventsFollowNDJSON(t *testing.T) {
 func TestJobEvents(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	id := b.submit()
-	b.submit()
+	id := b.submitJob()
+	b.submitJob()
 	url := b.startServer()
 	l := openStreamClient(t, fmt.Sprintf("%s/v1/jobs/%d/events", url, id), "Accept", "text/event-stream")
 	first := l.wantEvent("job.submitted")
-	fence := b.dispatch(id)
+	fence := b.dispatchJob(id)
 	l.wantEvent("job.dispatched")
 	b.finishJob(id, fence, job.Completed)
 	l.wantEvent("job.completed")
 	if ev := l.wantEvent("end"); ev.data != fmt.Sprintf(`{"job":%d,"state":"completed"}`, id) {
 		t.Errorf("%+v", ev)
 	}
-	if _, ok := l.next(); ok {
+	if _, ok := l.nextEvent(); ok {
 		t.Error("the stream goes on")
 	}
 	var list api.JobEvents
@@ -249,7 +249,7 @@ func TestStreamsEndWithClient(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	url := b.startServer()
-	id := b.submit()
+	id := b.submitJob()
 	for _, target := range []string{"/v1/events", fmt.Sprintf("/v1/jobs/%d/events", id), fmt.Sprintf("/v1/jobs/%d/logs", id)} {
 		l := openStreamClient(t, url+target, "Accept", "text/event-stream")
 		b.waitForOpenStreams(1)
@@ -290,7 +290,7 @@ func TestStreamsEndWhenTokenIsRevoked(t *testing.T) {
 		t.Fatal(err)
 	}
 	for ok := true; ok; {
-		_, ok = l.next()
+		_, ok = l.nextEvent()
 	}
 	b.waitForClosedStreams()
 }

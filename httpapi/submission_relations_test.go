@@ -92,7 +92,7 @@ func TestCollectPolicy(t *testing.T) {
 	}
 	b.waitForOpenStreams(cap(responses))
 	id := job.ID(1)
-	b.finishJob(id, b.dispatch(id), job.Completed)
+	b.finishJob(id, b.dispatchJob(id), job.Completed)
 	var codes []int
 	for range cap(responses) {
 		r := <-responses
@@ -110,7 +110,7 @@ func TestCollectPolicy(t *testing.T) {
 func TestDependsOn(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
-	first := b.submit()
+	first := b.submitJob()
 	second := b.post("/v1/jobs", fmt.Sprintf(`{"type":"echo","depends_on":[%d]}`, first)).wantStatus(http.StatusCreated).job()
 	if second.State != job.Scheduled || !slices.Equal(second.WaitingFor, []job.ID{first}) || second.ReadyAt != 0 {
 		t.Errorf("got %+v", second)
@@ -127,7 +127,7 @@ func TestDependsOn(t *testing.T) {
 	many := make([]string, job.MaxBatchJobs/job.MaxDependencies+1)
 	ids := make([]string, job.MaxDependencies)
 	for i := range ids {
-		ids[i] = b.submit().String()
+		ids[i] = b.submitJob().String()
 	}
 	for i := range many {
 		many[i] = `{"type":"a","depends_on":[` + strings.Join(ids, ",") + `]}`
@@ -150,13 +150,13 @@ func TestExplainJobRelations(t *testing.T) {
 			t.Errorf("got %+v, want %q and %q", x, reason, next)
 		}
 	}
-	first, dead := b.submit(), b.createDeadLetter()
+	first, dead := b.submitJob(), b.createDeadLetter()
 	check(explain(fmt.Sprintf(`{"type":"echo","depends_on":[%d]}`, first)), false, "it waits for the end of job 1, which is pending", "/v1/jobs/1/explain")
 	x := explain(fmt.Sprintf(`{"type":"echo","depends_on":{"jobs":[%d],"on_failure":"wait"}}`, dead))
 	check(x, true, "it waits for job 2, which has ended as failed and must complete", "POST /v1/jobs/2/retry")
 	// What it says helps.
 	b.post("/v1/jobs/2/retry", "").wantStatus(http.StatusOK)
-	b.finishJob(dead, b.dispatch(dead), job.Completed)
+	b.finishJob(dead, b.dispatchJob(dead), job.Completed)
 	if j := b.get("/v1/jobs/" + x.Job.String()).job(); j.State != job.Pending {
 		t.Errorf("afterwards it is %s", j.State)
 	}

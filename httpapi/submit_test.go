@@ -181,7 +181,7 @@ func TestSubmitWaits(t *testing.T) {
 					}
 				}
 			}
-			b.finishJob(id, b.dispatch(id), job.Completed)
+			b.finishJob(id, b.dispatchJob(id), job.Completed)
 			r := <-got
 			r.t = t
 			j := r.wantStatus(201).job()

@@ -27,7 +27,7 @@ func TestProblemDetailIsFirstFieldError(t *testing.T) {
 		{"an atomic batch", "POST", "/v1/jobs/batch?atomic=true", `[{"type":"x"},{"typ":"x"}]`, "1/typ is not a field here"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			p := decodeProblem(t, b.send(tc.method, tc.target, tc.body))
+			p := decodeProblem(t, b.sendRequest(tc.method, tc.target, tc.body))
 			if p.Status < 400 || !strings.HasPrefix(p.Detail, tc.want) {
 				t.Errorf("%d %q, want %q", p.Status, p.Detail, tc.want)
 			}
@@ -56,7 +56,7 @@ func TestGetNotModified(t *testing.T) {
 			t.Errorf("%s has no ETag", target)
 		}
 		for _, method := range []string{"GET", "HEAD"} {
-			r := b.send(method, target, "", "If-None-Match", `"other", W/`+tag).wantStatus(304)
+			r := b.sendRequest(method, target, "", "If-None-Match", `"other", W/`+tag).wantStatus(304)
 			if len(r.body) > 0 || r.header.Get("ETag") != tag || r.header.Get("Content-Type") != "" {
 				t.Errorf("%s %s: %q, %v", method, target, r.body, r.header)
 			}
@@ -80,7 +80,7 @@ func TestRootRedirectsToDocs(t *testing.T) {
 	if r := b.get("/").wantStatus(302); r.header.Get("Location") != "/docs" {
 		t.Errorf("Location %q", r.header.Get("Location"))
 	}
-	if r := b.send("POST", "/", "").wantStatus(405); r.header.Get("Allow") != "GET, HEAD" {
+	if r := b.sendRequest("POST", "/", "").wantStatus(405); r.header.Get("Allow") != "GET, HEAD" {
 		t.Errorf("Allow %q", r.header.Get("Allow"))
 	}
 }
@@ -126,7 +126,7 @@ func TestHeadRequests(t *testing.T) {
 		}
 		target := strings.NewReplacer("{id}", jobID, "{name}", name).Replace(rt.Path)
 		want := b.get(target)
-		if r := b.send("HEAD", target, ""); r.status != want.status || r.header.Get("Content-Type") != want.header.Get("Content-Type") {
+		if r := b.sendRequest("HEAD", target, ""); r.status != want.status || r.header.Get("Content-Type") != want.header.Get("Content-Type") {
 			t.Errorf("HEAD %s: %d %v, GET %d %v", target, r.status, r.header, want.status, want.header)
 		}
 	}

@@ -27,10 +27,10 @@ func TestWebhook(t *testing.T) {
 		}
 	})
 	source := "workflow: w\ninput: {ref: {type: string}}\ntriggers: [{webhook: {name: hook, secret: s}, input: {ref: \"${{ body.ref }}\"}}]\nsteps: [{id: a, job: one}]\n"
-	b.send(http.MethodPut, "/v1/workflows/w", source, "Content-Type", "application/yaml").wantStatus(http.StatusCreated)
+	b.sendRequest(http.MethodPut, "/v1/workflows/w", source, "Content-Type", "application/yaml").wantStatus(http.StatusCreated)
 	const body = `{"ref":"main"}`
 	post := func(headers ...string) *testResponse {
-		return b.send(http.MethodPost, "/v1/hooks/hook", body, append([]string{"Content-Type", "application/json"}, headers...)...)
+		return b.sendRequest(http.MethodPost, "/v1/hooks/hook", body, append([]string{"Content-Type", "application/json"}, headers...)...)
 	}
 	post().wantProblem(http.StatusUnauthorized, "bad_signature")
 	post("X-Hub-Signature-256", "sha256=00").wantProblem(http.StatusUnauthorized, "bad_signature")
@@ -45,7 +45,7 @@ func TestWebhook(t *testing.T) {
 	if again.Run != first.Run {
 		t.Errorf("a replay with another id has begun run %d", again.Run)
 	}
-	b.send(http.MethodPut, "/v1/workflows/a", "{workflow: a, triggers: [{webhook: {name: hook}}], steps: [{job: one}]}", "Content-Type", "application/yaml").
+	b.sendRequest(http.MethodPut, "/v1/workflows/a", "{workflow: a, triggers: [{webhook: {name: hook}}], steps: [{job: one}]}", "Content-Type", "application/yaml").
 		wantProblem(http.StatusConflict, "webhook_taken")
 	sign := func(at time.Time) []string {
 		seconds := strconv.FormatInt(at.Unix(), 10)
@@ -63,7 +63,7 @@ func TestWebhook(t *testing.T) {
 	if run.Cause != (job.RunCause{Kind: "webhook", Name: "hook", ID: "1"}) || string(run.RunSpec.Input) != body {
 		t.Errorf("run %+v", run)
 	}
-	b.send(http.MethodPost, "/v1/hooks/other", body, "Content-Type", "application/json").wantProblem(http.StatusNotFound, "webhook_not_found")
+	b.sendRequest(http.MethodPost, "/v1/hooks/other", body, "Content-Type", "application/json").wantProblem(http.StatusNotFound, "webhook_not_found")
 }
 
 // hmacSHA256 returns the HMAC-SHA256 of the concatenated parts.

@@ -51,7 +51,7 @@ func TestDiffWorkflow(t *testing.T) {
 	t.Parallel()
 	b := newTestAPI(t)
 	for _, step := range []string{"one", "two", "three"} {
-		b.send(http.MethodPut, "/v1/workflows/w", "workflow: w\nsteps:\n  - job: "+step+"\n", "Content-Type", "application/yaml")
+		b.sendRequest(http.MethodPut, "/v1/workflows/w", "workflow: w\nsteps:\n  - job: "+step+"\n", "Content-Type", "application/yaml")
 	}
 	for query, want := range map[string]api.WorkflowDiff{
 		"":             {From: 2, To: 3, Diff: "-  - job: two\n+  - job: three\n"},

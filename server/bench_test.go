@@ -89,7 +89,7 @@ func BenchmarkIdleLatency(b *testing.B) {
 // recorded results, with no-op handlers in an agent at the other end of a
 // WebSocket.
 //
-//	go test -run '^$' -bench EndToEnd -benchtime 200x ./server
+//	go test -run '^$' -bench ModeEndToEnd -benchtime 200x ./server
 func BenchmarkEndToEnd(b *testing.B) {
 	const batch = 500
 	var arrived atomic.Int64

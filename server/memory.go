@@ -100,11 +100,11 @@ func withClusterMemoryLimits(b *memory.Budget, cfg cluster.Config) cluster.Confi
 // largest size in.
 func newAPIMemoryBudget(b *memory.Budget) httpapi.MemoryBudget {
 	return httpapi.MemoryBudget{
-		Bodies:        b.NewPool("bodies", b.ClampedShare(8, 40*mib, 1024*mib)),
-		Responses:     b.NewPool("answers", b.ClampedShare(16, 8*mib, 512*mib)),
-		Streams:       b.NewPool("streams", b.ClampedShare(16, 8*mib, 1024*mib)),
-		HTTP2Requests: b.NewPool("http2_requests", b.ClampedShare(8, 16*mib, 2048*mib)),
-		Exhausted:     b.Full,
+		RequestBodies:       b.NewPool("bodies", b.ClampedShare(8, 40*mib, 1024*mib)),
+		Responses:           b.NewPool("answers", b.ClampedShare(16, 8*mib, 512*mib)),
+		Streams:             b.NewPool("streams", b.ClampedShare(16, 8*mib, 1024*mib)),
+		HTTP2Requests:       b.NewPool("http2_requests", b.ClampedShare(8, 16*mib, 2048*mib)),
+		NodeMemoryExhausted: b.Full,
 	}
 }
 

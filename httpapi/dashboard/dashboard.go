@@ -30,8 +30,8 @@ const AssetPrefix = "/dashboard/"
 
 // Site is the page with its files, as they are sent. It is safe for concurrent use.
 type Site struct {
-	indexPage *asset
-	files     map[string]*asset
+	indexPage    *asset
+	assetsByPath map[string]*asset
 	// contentHash names all of the files together. It stands in their addresses, so a browser may keep them for
 	// ever, and never mixes those of two versions of the program.
 	contentHash string
@@ -46,8 +46,8 @@ type asset struct {
 	etag    string
 }
 
-// contentTypes are those of the files, by how their names end.
-var contentTypes = map[string]string{
+// contentTypeByExtension are those of the files, by how their names end.
+var contentTypeByExtension = map[string]string{
 	".html": "text/html; charset=utf-8",
 	".css":  "text/css; charset=utf-8",
 	".js":   "text/javascript; charset=utf-8",
@@ -57,15 +57,15 @@ var contentTypes = map[string]string{
 
 // Load returns the dashboard that is in the binary. The work is done at the first call.
 var Load = sync.OnceValue(func() *Site {
-	s, err := load(webFiles)
+	s, err := loadSite(webFiles)
 	if err != nil {
 		panic(err) // the files are part of the program
 	}
 	return s
 })
 
-func load(from fs.FS) (*Site, error) {
-	s := &Site{files: map[string]*asset{}}
+func loadSite(from fs.FS) (*Site, error) {
+	s := &Site{assetsByPath: map[string]*asset{}}
 	sum := sha256.New()
 	err := fs.WalkDir(from, "web", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -77,21 +77,21 @@ func load(from fs.FS) (*Site, error) {
 		}
 		name = strings.TrimPrefix(name, "web/")
 		fmt.Fprintf(sum, "%s %d\n%s", name, len(content), content)
-		s.files[name], err = newAsset(name, content)
+		s.assetsByPath[name], err = newAsset(name, content)
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read the dashboard: %w", err)
 	}
 	s.contentHash = hex.EncodeToString(sum.Sum(nil))[:12]
-	index := s.files["index.html"]
-	delete(s.files, "index.html")
-	s.indexPage, err = newAsset("index.html", s.expandTemplate(index.uncompressed))
+	index := s.assetsByPath["index.html"]
+	delete(s.assetsByPath, "index.html")
+	s.indexPage, err = newAsset("index.html", s.expandIndexTemplate(index.uncompressed))
 	return s, err
 }
 
 func newAsset(name string, content []byte) (*asset, error) {
-	f := &asset{contentType: contentTypes[path.Ext(name)], uncompressed: content, etag: fmt.Sprintf("%x", sha256.Sum256(content))[:16]}
+	f := &asset{contentType: contentTypeByExtension[path.Ext(name)], uncompressed: content, etag: fmt.Sprintf("%x", sha256.Sum256(content))[:16]}
 	if f.contentType == "" {
 		return nil, fmt.Errorf("%s: files of this kind have no type", name)
 	}
@@ -105,11 +105,11 @@ func newAsset(name string, content []byte) (*asset, error) {
 	return f, nil
 }
 
-// expandTemplate puts into the page where its files are, and names those that every page needs, so that the browser asks
+// expandIndexTemplate puts into the page where its files are, and names those that every page needs, so that the browser asks
 // for them at once instead of one after the other.
-func (s *Site) expandTemplate(page []byte) []byte {
+func (s *Site) expandIndexTemplate(page []byte) []byte {
 	var first []string
-	for name := range s.files {
+	for name := range s.assetsByPath {
 		if dir := path.Dir(name); dir == "lib" || dir == "vendor" || name == "pages.js" {
 			first = append(first, name)
 		}
@@ -124,8 +124,8 @@ func (s *Site) expandTemplate(page []byte) []byte {
 	return bytes.ReplaceAll(page, []byte("{{files}}"), []byte(base))
 }
 
-// ServePage answers with the page.
-func (s *Site) ServePage(w http.ResponseWriter, r *http.Request) {
+// ServeIndexPage answers with the page.
+func (s *Site) ServeIndexPage(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", ContentSecurityPolicy)
 	h.Set("Referrer-Policy", "no-referrer")
@@ -134,10 +134,10 @@ func (s *Site) ServePage(w http.ResponseWriter, r *http.Request) {
 	s.indexPage.serve(w, r)
 }
 
-// ServeFile answers with one of the files, and reports whether there is one of that name. Another version than this
+// ServeAsset answers with one of the files, and reports whether there is one of that name. Another version than this
 // node's is asked for while nodes are upgraded one by one: that gets what there is, and doesn't keep it.
-func (s *Site) ServeFile(w http.ResponseWriter, r *http.Request, version, name string) bool {
-	f := s.files[name]
+func (s *Site) ServeAsset(w http.ResponseWriter, r *http.Request, version, name string) bool {
+	f := s.assetsByPath[name]
 	if f == nil {
 		return false
 	}

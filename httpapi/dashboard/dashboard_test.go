@@ -64,7 +64,7 @@ func TestVendoredFilesMatchReleases(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	for name := range Load().files {
+	for name := range Load().assetsByPath {
 		if file, ok := strings.CutPrefix(name, "vendor/"); ok && !known[file] {
 			t.Errorf("%s is not in vendor.json", name)
 		}
@@ -76,13 +76,13 @@ func TestImportsResolve(t *testing.T) {
 	s := Load()
 	imports := regexp.MustCompile(`(?:^|[^"\w.])(?:from|import)\s*\(?["']([\w@./-]+)["']`)
 	statements := regexp.MustCompile(`(?m)^(?:import|export) .* from ["'](.+)["']`)
-	for name, f := range s.files {
+	for name, f := range s.assetsByPath {
 		find := imports
 		if path.Dir(name) == "vendor/lazy" {
 			find = statements // their comments have examples
 		}
 		for _, m := range find.FindAllSubmatch(f.uncompressed, -1) {
-			if to := path.Join(path.Dir(name), string(m[1])); s.files[to] == nil || !strings.HasPrefix(string(m[1]), ".") {
+			if to := path.Join(path.Dir(name), string(m[1])); s.assetsByPath[to] == nil || !strings.HasPrefix(string(m[1]), ".") {
 				t.Errorf("%s imports %s, which is not there", name, m[1])
 			}
 		}
@@ -93,7 +93,7 @@ func TestImportsResolve(t *testing.T) {
 func TestBundleSizeLimit(t *testing.T) {
 	const maxBytes = 300 << 10
 	size := len(Load().indexPage.gzipped())
-	for name, f := range Load().files {
+	for name, f := range Load().assetsByPath {
 		if path.Dir(name) != "vendor/lazy" {
 			size += len(f.gzipped())
 		}
@@ -123,13 +123,13 @@ func readBody(t *testing.T, r io.Reader) string {
 	return string(b)
 }
 
-func TestServePage(t *testing.T) {
+func TestServeIndexPage(t *testing.T) {
 	s := Load()
-	r := get(s.ServePage)
+	r := get(s.ServeIndexPage)
 	page := readBody(t, r.Body)
 	for _, m := range regexp.MustCompile(`(?:href|src)="([^"]+)"`).FindAllStringSubmatch(page, -1) {
 		name, hasPrefix := strings.CutPrefix("/"+m[1], AssetPrefix+s.contentHash+"/")
-		if m[1] != "docs" && (!hasPrefix || s.files[name] == nil) {
+		if m[1] != "docs" && (!hasPrefix || s.assetsByPath[name] == nil) {
 			t.Errorf("the page wants %s, which is not there", m[1])
 		}
 	}
@@ -139,16 +139,16 @@ func TestServePage(t *testing.T) {
 	if policy := r.Header.Get("Content-Security-Policy"); !strings.Contains(policy, "script-src 'self';") || strings.Contains(policy, "unsafe") {
 		t.Errorf("the policy is %q", policy)
 	}
-	if again := get(s.ServePage, "If-None-Match", r.Header.Get("ETag")); again.StatusCode != http.StatusNotModified || readBody(t, again.Body) != "" {
+	if again := get(s.ServeIndexPage, "If-None-Match", r.Header.Get("ETag")); again.StatusCode != http.StatusNotModified || readBody(t, again.Body) != "" {
 		t.Errorf("who has the page gets it again: %d", again.StatusCode)
 	}
 }
 
-func TestServeFile(t *testing.T) {
+func TestServeAsset(t *testing.T) {
 	s := Load()
 	file := func(version, name string) func(w http.ResponseWriter, r *http.Request) {
 		return func(w http.ResponseWriter, r *http.Request) {
-			if !s.ServeFile(w, r, version, name) {
+			if !s.ServeAsset(w, r, version, name) {
 				t.Errorf("there is no %s", name)
 			}
 		}
@@ -169,7 +169,7 @@ func TestServeFile(t *testing.T) {
 		t.Errorf("a file of another version is answered with %v", other.Header)
 	}
 	for _, name := range []string{"", "index.html", "../dashboard.go", "lib", "vendor/vendor.json", "vendor/preact.d.mts"} {
-		if s.ServeFile(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", http.NoBody), s.contentHash, name) {
+		if s.ServeAsset(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", http.NoBody), s.contentHash, name) {
 			t.Errorf("%q is served", name)
 		}
 	}
@@ -179,7 +179,7 @@ func TestLoadRejectsUnknownFileType(t *testing.T) {
 	if _, err := newAsset("a.exe", nil); err == nil {
 		t.Error("a file without a type is taken")
 	}
-	if _, err := load(fs.FS(os.DirFS(t.TempDir()))); err == nil {
+	if _, err := loadSite(fs.FS(os.DirFS(t.TempDir()))); err == nil {
 		t.Error("a dashboard without files is taken")
 	}
 }

@@ -22,53 +22,53 @@ type agentPool struct {
 	connectedCount, lostConnections atomic.Int64
 	closing                         atomic.Bool
 	mu                              sync.Mutex
-	firstErr                        error
+	firstDisconnectErr              error
 
-	cancel     context.CancelFunc
+	stopAgents context.CancelFunc
 	wg         sync.WaitGroup
 	httpClient *http.Client
 }
 
 // agentPoolConfig says which agents to connect.
 type agentPoolConfig struct {
-	agentCount, slots int
-	queue             string
+	agentCount, slotsPerAgent int
+	queue                     string
 	// idPrefix begins the ids of the agents.
 	idPrefix string
 	// connectConcurrency is how many connect at the same time.
 	connectConcurrency int
 }
 
-// connectTimeout bounds the time in which no further agent gets connected.
-const connectTimeout = 30 * time.Second
+// agentConnectStallTimeout bounds the time in which no further agent gets connected.
+const agentConnectStallTimeout = 30 * time.Second
 
 // connectAgents connects agents, to the nodes in turn, and returns when all are connected.
 // After an error none is.
 func (b *benchmark) connectAgents(ctx context.Context, cfg agentPoolConfig) (*agentPool, error) {
 	agentCtx, end := context.WithCancel(context.WithoutCancel(ctx))
-	w := &agentPool{bench: b, cancel: end, httpClient: &http.Client{Transport: &http.Transport{MaxIdleConns: 1, TLSClientConfig: b.tlsConfig}}}
-	err := w.connect(ctx, agentCtx, cfg)
+	w := &agentPool{bench: b, stopAgents: end, httpClient: &http.Client{Transport: &http.Transport{MaxIdleConns: 1, TLSClientConfig: b.tlsConfig}}}
+	err := w.connectAll(ctx, agentCtx, cfg)
 	if err != nil {
-		w.disconnect()
+		w.disconnectAll()
 		return nil, err
 	}
 	return w, nil
 }
 
-func (p *agentPool) connect(ctx, agentCtx context.Context, cfg agentPoolConfig) error {
+func (p *agentPool) connectAll(ctx, agentCtx context.Context, cfg agentPoolConfig) error {
 	failed := make(chan error, cfg.agentCount)
 	semaphore := make(chan struct{}, cfg.connectConcurrency)
-	progress := time.NewTimer(connectTimeout)
+	progress := time.NewTimer(agentConnectStallTimeout)
 	defer progress.Stop()
 	wait := func(c chan<- struct{}) error {
-		progress.Reset(connectTimeout)
+		progress.Reset(agentConnectStallTimeout)
 		select {
 		case c <- struct{}{}:
 			return nil
 		case err := <-failed:
 			return err
 		case <-progress.C:
-			return fmt.Errorf("no further agent was connected for %s, with %d of %d connected", connectTimeout, p.connectedCount.Load(), cfg.agentCount)
+			return fmt.Errorf("no further agent was connected for %s, with %d of %d connected", agentConnectStallTimeout, p.connectedCount.Load(), cfg.agentCount)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -101,9 +101,9 @@ func (p *agentPool) connect(ctx, agentCtx context.Context, cfg agentPoolConfig) 
 func (p *agentPool) newAgent(i int, cfg agentPoolConfig, connected func()) (*agent.Agent, error) {
 	r := p.bench
 	a, err := agent.New(agent.Config{
-		Addrs: []string{r.targets[i%len(r.targets)].baseURL}, Token: r.cfg.Token, Insecure: r.cfg.Insecure,
+		Addrs: []string{r.targetNodes[i%len(r.targetNodes)].baseURL}, Token: r.cfg.Token, Insecure: r.cfg.Insecure,
 		ID: fmt.Sprintf("%s-%05d", cfg.idPrefix, i+1), Name: fmt.Sprintf("%s-%05d", cfg.idPrefix, i+1), Group: cfg.queue,
-		Queues: []string{cfg.queue}, Slots: cfg.slots, DrainTimeout: 5 * time.Second, HTTP: p.httpClient, Log: r.cfg.Log,
+		Queues: []string{cfg.queue}, Slots: cfg.slotsPerAgent, DrainTimeout: 5 * time.Second, HTTP: p.httpClient, Log: r.cfg.Log,
 		Hooks: agent.Hooks{
 			Connected:    func(string) { connected() },
 			Disconnected: func(_ string, err error) { p.onDisconnect(err) },
@@ -139,25 +139,25 @@ func (p *agentPool) onDisconnect(err error) {
 	p.lostConnections.Add(1)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.firstErr == nil {
-		p.firstErr = err
+	if p.firstDisconnectErr == nil {
+		p.firstDisconnectErr = err
 	}
 }
 
-// err is why connections were lost; nil when none was.
-func (p *agentPool) err() error {
+// lostConnectionsError is why connections were lost; nil when none was.
+func (p *agentPool) lostConnectionsError() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.firstErr == nil {
+	if p.firstDisconnectErr == nil {
 		return nil
 	}
-	return fmt.Errorf("%d connections of agents were lost: %w", p.lostConnections.Load(), p.firstErr)
+	return fmt.Errorf("%d connections of agents were lost: %w", p.lostConnections.Load(), p.firstDisconnectErr)
 }
 
-// disconnect ends all agents, and waits until they have left.
-func (p *agentPool) disconnect() {
+// disconnectAll ends all agents, and waits until they have left.
+func (p *agentPool) disconnectAll() {
 	p.closing.Store(true)
-	p.cancel()
+	p.stopAgents()
 	p.wg.Wait()
 	p.httpClient.CloseIdleConnections()
 }
@@ -170,8 +170,8 @@ func (b *benchmark) onJobStart(i int, j *agent.RawJob) {
 		c.repeatedAttempts.Add(1)
 		return
 	}
-	if due, ok := parseTimestamp(j.Payload); ok && b.measuredInterval.contains(due) {
-		b.startLatency.add(i, now-due)
+	if due, ok := parsePayloadTimestamp(j.Payload); ok && b.measuredInterval.contains(due) {
+		b.handlerStartLatency.add(i, now-due)
 	}
 }
 
@@ -179,21 +179,21 @@ func (b *benchmark) onJobStart(i int, j *agent.RawJob) {
 func (b *benchmark) onJobRecorded(i int, j *agent.RawJob) {
 	now := b.elapsed()
 	c := b.counters
-	c.lastResultTime.Store(int64(now))
+	c.lastResultOffsetNanos.Store(int64(now))
 	if b.measuredInterval.contains(now) {
-		c.measuredRecorded.Add(1)
+		c.measuredRecordedResults.Add(1)
 	}
-	if due, ok := parseTimestamp(j.Payload); ok && b.measuredInterval.contains(due) {
+	if due, ok := parsePayloadTimestamp(j.Payload); ok && b.measuredInterval.contains(due) {
 		b.resultLatency.add(i, now-due)
 	}
-	b.inflight.release(1)
+	b.inflightLimiter.release(1)
 }
 
-// errStalled means that jobs are not executed although somebody could.
-var errStalled = errors.New("the cluster has jobs of this measurement that are not executed")
+// errJobsStalled means that jobs are not executed although somebody could.
+var errJobsStalled = errors.New("the cluster has jobs of this measurement that are not executed")
 
-// stallTimeout is for how long nothing may be recorded.
-const stallTimeout = 30 * time.Second
+// jobStallTimeout is for how long nothing may be recorded.
+const jobStallTimeout = 30 * time.Second
 
 // waitForResults waits until everything that was acknowledged is recorded. When agents were not
 // told of every result, the cluster is asked.
@@ -214,8 +214,8 @@ func (b *benchmark) waitForResults(ctx context.Context) error {
 		switch {
 		case done != last:
 			last, since = done, time.Now()
-		case time.Since(since) > stallTimeout:
-			return fmt.Errorf("%w: %d of %d are recorded, and none in the last %s", errStalled, done, want, stallTimeout)
+		case time.Since(since) > jobStallTimeout:
+			return fmt.Errorf("%w: %d of %d are recorded, and none in the last %s", errJobsStalled, done, want, jobStallTimeout)
 		}
 		select {
 		case <-ctx.Done():

@@ -19,19 +19,19 @@ import (
 
 // benchmark is one measurement.
 type benchmark struct {
-	cfg     Config
-	client  *client.Client
-	targets []targetNode
-	// queue is that of all its jobs.
-	queue     string
+	cfg         Config
+	client      *client.Client
+	targetNodes []targetNode
+	// queueName is that of all its jobs.
+	queueName string
 	startTime time.Time
 
 	counters         *counters
 	measuredInterval timeRange
-	inflight         *inflightLimiter
+	inflightLimiter  *inflightLimiter
 	// The latencies run from the time a job is due until the submission is acknowledged, the handler
 	// starts, and the result is recorded.
-	requestLatency, startLatency, resultLatency *latencyHistogram
+	ackLatency, handlerStartLatency, resultLatency *latencyHistogram
 
 	sampler *metricsSampler
 	// dial and sleep are replaced by tests.
@@ -41,18 +41,18 @@ type benchmark struct {
 	// agents are those that are connected; nil when none are.
 	agents *agentPool
 	// The CPU time of this process at the start and end of the measured interval.
-	cpuAtStart, cpuAtEnd time.Duration
-	callConns            []*client.CallConn
-	idleAgentCost        *IdleAgentCost
-	initialState         clusterState
-	stage                atomic.Pointer[stage]
+	ownCPUTimeAtStart, ownCPUTimeAtEnd time.Duration
+	sharedCallConns                    []*client.CallConn
+	idleAgentCost                      *IdleAgentCost
+	initialClusterState                clusterState
+	currentStage                       atomic.Pointer[progressStage]
 }
 
-// stage is what is going on.
-type stage struct {
-	name     string
-	start    time.Duration
-	duration time.Duration
+// progressStage is what is going on.
+type progressStage struct {
+	name            string
+	startOffset     time.Duration
+	plannedDuration time.Duration
 	// completedCount counts what the stage is about.
 	completedCount func() int64
 }
@@ -74,10 +74,10 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.initialState, err = r.fetchClusterState(ctx); err != nil {
+	if r.initialClusterState, err = r.fetchClusterState(ctx); err != nil {
 		return nil, err
 	}
-	if err := r.checkFileLimits(); err != nil {
+	if err := r.checkConnectionLimits(); err != nil {
 		return nil, err
 	}
 	backgroundCtx, end := context.WithCancel(context.WithoutCancel(ctx))
@@ -86,7 +86,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	defer end()
 	background.Go(func() { r.reportProgress(backgroundCtx) })
 	background.Go(func() { r.sampler.run(backgroundCtx, r.sampleInterval(), r.elapsed) })
-	return r.measure(ctx)
+	return r.measureAndVerify(ctx)
 }
 
 func newBenchmark(cfg Config) (*benchmark, error) {
@@ -94,27 +94,27 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 	if err != nil {
 		return nil, err
 	}
-	tlsConfig, err := trust.Config{CAFile: cfg.CAFile, Pins: cfg.Pins}.TLS()
+	tlsConfig, err := trust.Config{CAFile: cfg.CAFile, Pins: cfg.TLSPins}.TLS()
 	if err != nil {
 		return nil, err
 	}
 	r := &benchmark{
-		cfg: cfg, startTime: time.Now(), queue: "bench-" + strings.ToLower(rand.Text()[:8]),
+		cfg: cfg, startTime: time.Now(), queueName: "bench-" + strings.ToLower(rand.Text()[:8]),
 		dial: newDialFunc(tlsConfig), sleep: sleepExactly,
-		tlsConfig: tlsConfig, counters: newCounters(), inflight: newInflightLimiter(cfg.MaxInFlight),
-		requestLatency: newLatencyHistogram("request"), startLatency: newLatencyHistogram("start"), resultLatency: newLatencyHistogram("recorded"),
+		tlsConfig: tlsConfig, counters: newCounters(), inflightLimiter: newInflightLimiter(cfg.MaxJobsInFlight),
+		ackLatency: newLatencyHistogram("request"), handlerStartLatency: newLatencyHistogram("start"), resultLatency: newLatencyHistogram("recorded"),
 	}
-	if r.client, err = client.New(client.Config{Addrs: cfg.Addrs, Token: cfg.Token, CAFile: cfg.CAFile, Pins: cfg.Pins, Insecure: cfg.Insecure, UserAgent: "orrery-bench"}); err != nil {
+	if r.client, err = client.New(client.Config{Addrs: cfg.Addrs, Token: cfg.Token, CAFile: cfg.CAFile, Pins: cfg.TLSPins, Insecure: cfg.Insecure, UserAgent: "orrery-bench"}); err != nil {
 		return nil, err
 	}
 	for _, addr := range r.client.Addrs() {
-		t, err := newTarget(addr)
+		t, err := newTargetNode(addr)
 		if err != nil {
 			return nil, err
 		}
-		r.targets = append(r.targets, t)
+		r.targetNodes = append(r.targetNodes, t)
 	}
-	r.sampler = newMetricsSampler(r.targets, cfg.Token)
+	r.sampler = newMetricsSampler(r.targetNodes, cfg.Token)
 	r.sampler.httpClient.Transport = &http.Transport{TLSClientConfig: tlsConfig, ForceAttemptHTTP2: true}
 	return r, nil
 }
@@ -126,25 +126,25 @@ func (b *benchmark) elapsed() time.Duration { return time.Since(b.startTime) }
 func (b *benchmark) sampleInterval() time.Duration {
 	// A sample costs a node with thousands of sockets as much as 100 heartbeats. And one of three nodes
 	// keeps two cores busy for 20 ms: once a second, that would be the p99 of an idle cluster.
-	if b.cfg.Mode == IdleAgents || b.cfg.Mode == Latency {
+	if b.cfg.Mode == ModeIdleAgents || b.cfg.Mode == ModeLatency {
 		return max(10*time.Second, b.cfg.Duration/300)
 	}
 	return max(time.Second, b.cfg.Duration/300)
 }
 
-// measure does what the mode is about, and all that follows.
-func (b *benchmark) measure(ctx context.Context) (*Report, error) {
+// measureAndVerify does what the mode is about, and all that follows.
+func (b *benchmark) measureAndVerify(ctx context.Context) (*Report, error) {
 	var err error
 	switch b.cfg.Mode {
-	case Submit:
+	case ModeSubmit:
 		err = b.measureSubmit(ctx)
-	case Process:
-		err = b.measureProcess(ctx)
-	case EndToEnd, Latency:
+	case ModeProcess:
+		err = b.measureBacklogProcessing(ctx)
+	case ModeEndToEnd, ModeLatency:
 		err = b.measureEndToEnd(ctx)
-	case Calls:
+	case ModeCalls:
 		err = b.measureCalls(ctx)
-	case IdleAgents:
+	case ModeIdleAgents:
 		err = b.measureIdleAgents(ctx)
 	}
 	measured := err == nil || b.measuredInterval.length() > 0 && b.measuredInterval.length() < unboundedDuration || b.idleAgentCost != nil
@@ -154,9 +154,9 @@ func (b *benchmark) measure(ctx context.Context) (*Report, error) {
 	defer cancel()
 	verifyErr := b.verifyCounts(cleanupCtx, rep, err == nil)
 	after, fetchErr := b.fetchClusterState(cleanupCtx)
-	cleanupErr := b.cleanup(cleanupCtx)
+	cleanupErr := b.drainQueueAndDisconnect(cleanupCtx)
 	if fetchErr == nil {
-		rep.Notes = append(rep.Notes, b.initialState.interferenceNotes(after, b.queue)...)
+		rep.Caveats = append(rep.Caveats, b.initialClusterState.interferenceNotes(after, b.queueName)...)
 	}
 	if ctx.Err() != nil {
 		// That what was interrupted is incomplete is not worth telling.
@@ -174,9 +174,9 @@ func (b *benchmark) measureSubmit(ctx context.Context) error {
 	return b.generateLoad(ctx)
 }
 
-// measureProcess measures how fast jobs are executed that wait already.
-func (b *benchmark) measureProcess(ctx context.Context) error {
-	if err := b.client.PauseQueue(ctx, b.queue, "a benchmark fills it"); err != nil {
+// measureBacklogProcessing measures how fast jobs are executed that wait already.
+func (b *benchmark) measureBacklogProcessing(ctx context.Context) error {
+	if err := b.client.PauseQueue(ctx, b.queueName, "a benchmark fills it"); err != nil {
 		return err
 	}
 	b.setStage("filling the queue", 0, b.counters.ackedJobs.Load)
@@ -189,11 +189,11 @@ func (b *benchmark) measureProcess(ctx context.Context) error {
 		return err
 	}
 	b.setStage("executing", 0, b.finishedJobCount)
-	b.counters.measuredRecorded.Store(0)
+	b.counters.measuredRecordedResults.Store(0)
 	start := b.elapsed()
 	b.measuredInterval.set(start, start+unboundedDuration)
-	b.sampleBoundary(ctx, true)
-	if err := b.client.ResumeQueue(ctx, b.queue); err != nil {
+	b.sampleAtIntervalBoundary(ctx, true)
+	if err := b.client.ResumeQueue(ctx, b.queueName); err != nil {
 		return err
 	}
 	err = b.waitForResults(ctx)
@@ -221,40 +221,40 @@ func (b *benchmark) measureEndToEnd(ctx context.Context) error {
 
 // lastResultTime is when the newest result was recorded.
 func (b *benchmark) lastResultTime() time.Duration {
-	return time.Duration(b.counters.lastResultTime.Load())
+	return time.Duration(b.counters.lastResultOffsetNanos.Load())
 }
 
 // connectConfiguredAgents connects the agents of the measurement.
 func (b *benchmark) connectConfiguredAgents(ctx context.Context) (err error) {
 	b.setStage("connecting agents", 0, func() int64 { return 0 })
-	b.agents, err = b.connectAgents(ctx, agentPoolConfig{agentCount: b.cfg.Agents, slots: b.cfg.Slots, queue: b.queue, idPrefix: b.queue, connectConcurrency: 16})
+	b.agents, err = b.connectAgents(ctx, agentPoolConfig{agentCount: b.cfg.AgentCount, slotsPerAgent: b.cfg.SlotsPerAgent, queue: b.queueName, idPrefix: b.queueName, connectConcurrency: 16})
 	return err
 }
 
 // loadDuration is how long load takes; zero when that is not known.
 func (b *benchmark) loadDuration() time.Duration {
-	if b.cfg.Jobs > 0 {
+	if b.cfg.TotalJobs > 0 {
 		return 0
 	}
 	return b.cfg.Warmup + b.cfg.Duration
 }
 
-// sampleBoundary notes where the nodes and this process stand at an end of the measured time.
-func (b *benchmark) sampleBoundary(ctx context.Context, isStart bool) {
+// sampleAtIntervalBoundary notes where the nodes and this process stand at an end of the measured time.
+func (b *benchmark) sampleAtIntervalBoundary(ctx context.Context, isStart bool) {
 	samples := b.sampler.sampleAll(context.WithoutCancel(ctx), b.elapsed)
 	for i, n := range b.sampler.nodes {
-		n.setBoundary(samples[i], isStart)
+		n.setBoundarySample(samples[i], isStart)
 	}
 	if isStart {
-		b.cpuAtStart = cpuTime()
+		b.ownCPUTimeAtStart = cpuTime()
 	} else {
-		b.cpuAtEnd = cpuTime()
+		b.ownCPUTimeAtEnd = cpuTime()
 	}
 }
 
 // setStage says what is going on.
 func (b *benchmark) setStage(name string, of time.Duration, done func() int64) {
-	b.stage.Store(&stage{name: name, start: b.elapsed(), duration: of, completedCount: done})
+	b.currentStage.Store(&progressStage{name: name, startOffset: b.elapsed(), plannedDuration: of, completedCount: done})
 }
 
 // reportProgress calls Config.OnProgress until ctx ends.
@@ -264,7 +264,7 @@ func (b *benchmark) reportProgress(ctx context.Context) {
 	}
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	var last *stage
+	var last *progressStage
 	var done int64
 	var at time.Duration
 	for {
@@ -273,24 +273,24 @@ func (b *benchmark) reportProgress(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		s := b.stage.Load()
+		s := b.currentStage.Load()
 		if s == nil {
 			continue
 		}
 		if s != last {
-			last, done, at = s, 0, s.start
+			last, done, at = s, 0, s.startOffset
 		}
 		now, n := b.elapsed(), s.completedCount()
-		p := Progress{Stage: s.name, Elapsed: now - s.start, Duration: s.duration, Done: n}
-		p.Rate = float64(n-done) / max(now-at, time.Millisecond).Seconds()
+		p := Progress{Stage: s.name, StageElapsed: now - s.startOffset, StageDuration: s.plannedDuration, CompletedCount: n}
+		p.CompletedPerSecond = float64(n-done) / max(now-at, time.Millisecond).Seconds()
 		done, at = n, now
-		_, p.Errors = b.counters.errorCounts()
-		main := b.requestLatency
+		_, p.ErrorCount = b.counters.errorCounts()
+		main := b.ackLatency
 		if b.cfg.executesJobs() {
-			main = b.startLatency
+			main = b.handlerStartLatency
 			p.OutstandingJobs = b.counters.ackedJobs.Load() - b.finishedJobCount()
 		}
-		p.P99 = main.summary().P99
+		p.P99Millis = main.summary().P99Millis
 		b.cfg.OnProgress(p)
 	}
 }

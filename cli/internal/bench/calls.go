@@ -16,10 +16,10 @@ func (b *benchmark) measureCalls(ctx context.Context) error {
 	if err := b.connectConfiguredAgents(ctx); err != nil {
 		return err
 	}
-	for range b.cfg.SharedConnections {
+	for range b.cfg.SharedCallConnections {
 		line := b.client.NewCallConn()
 		defer line.Close()
-		b.callConns = append(b.callConns, line)
+		b.sharedCallConns = append(b.sharedCallConns, line)
 	}
 	b.setStage("calling agents", b.loadDuration(), b.counters.ackedJobs.Load)
 	return b.generateLoad(ctx)
@@ -34,14 +34,14 @@ func (s *sender) callOverSharedConn(ctx context.Context, t requestTicket) error 
 		payload[i] = 'x'
 	}
 	payload[0], payload[len(payload)-1] = '"', '"'
-	putDigits(payload[1:1+timestampDigits], uint64(max(t.due, 0)))
-	reply, err := r.callConns[s.connIndex%len(r.callConns)].Ask(ctx, fmt.Sprintf("%s-%0*d", r.queue, agentIDDigits, s.nextAgent()), JobType, payload, 0)
+	putDigits(payload[1:1+timestampDigits], uint64(max(t.dueOffset, 0)))
+	reply, err := r.sharedCallConns[s.connIndex%len(r.sharedCallConns)].Ask(ctx, fmt.Sprintf("%s-%0*d", r.queueName, agentIDDigits, s.nextAgentNumber()), JobType, payload, 0)
 	switch {
 	case ctx.Err() != nil:
 		return nil //nolint:nilerr // the time is over
 	case err != nil:
 		r.counters.recordError(networkErrorKind(err), err.Error())
-		s.recordFailure(t, true)
+		s.recordUnackedJobs(t, true)
 		return nil
 	case reply.Outcome != job.Completed.String():
 		return fmt.Errorf("agent %s has answered: %s, %+v", reply.Agent, reply.Outcome, reply.Error)
@@ -49,9 +49,9 @@ func (s *sender) callOverSharedConn(ctx context.Context, t requestTicket) error 
 	return s.recordAck(t, response{}, r.elapsed())
 }
 
-// nextAgent is the number of the agent whose turn it is.
-func (s *sender) nextAgent() uint64 {
-	return (s.requestsSent*uint64(s.bench.cfg.Connections)+uint64(s.connIndex))%uint64(s.bench.cfg.Agents) + 1
+// nextAgentNumber is the number of the agent whose turn it is.
+func (s *sender) nextAgentNumber() uint64 {
+	return (s.requestsSent*uint64(s.bench.cfg.Connections)+uint64(s.connIndex))%uint64(s.bench.cfg.AgentCount) + 1
 }
 
 // agentIDDigits is the length of the part of an agent's id that says which one it is.
@@ -64,9 +64,9 @@ func newCallTemplate(c templateConfig, all bool) (f *requestTemplate, agent int)
 	for i := range payload {
 		payload[i] = 'x'
 	}
-	body := `"` + zeroTimestamp + string(payload) + `"`
+	body := `"` + timestampPlaceholder + string(payload) + `"`
 	var head bytes.Buffer
-	fmt.Fprintf(&head, "POST %s/v1/", c.path)
+	fmt.Fprintf(&head, "POST %s/v1/", c.basePath)
 	if all {
 		fmt.Fprintf(&head, "call/%s?target=all&selector=group=%s", JobType, c.queue)
 	} else {
@@ -84,12 +84,12 @@ func newCallTemplate(c templateConfig, all bool) (f *requestTemplate, agent int)
 	return f, agent
 }
 
-// fillCall writes which agent is called, each in its turn, and when the call is due.
-func (s *sender) fillCall(t requestTicket) {
+// fillCallTemplate writes which agent is called, each in its turn, and when the call is due.
+func (s *sender) fillCallTemplate(t requestTicket) {
 	if s.agentIDOffset > 0 {
-		putDigits(s.template.raw[s.agentIDOffset:s.agentIDOffset+agentIDDigits], s.nextAgent())
+		putDigits(s.template.raw[s.agentIDOffset:s.agentIDOffset+agentIDDigits], s.nextAgentNumber())
 	}
-	putDigits(s.template.raw[s.template.timestampOffsets[0]:s.template.timestampOffsets[0]+timestampDigits], uint64(max(t.due, 0)))
+	putDigits(s.template.raw[s.template.timestampOffsets[0]:s.template.timestampOffsets[0]+timestampDigits], uint64(max(t.dueOffset, 0)))
 }
 
 // checkCallResponse checks the answer of a call to all agents.
@@ -97,9 +97,9 @@ func (s *sender) checkCallResponse(rep response) error {
 	if rep.status != http.StatusOK {
 		return fmt.Errorf("%s answered %d", s.conn.target.baseURL, rep.status)
 	}
-	want := fmt.Appendf(nil, `"ended":"answered","asked":%d}`, s.bench.cfg.Agents)
+	want := fmt.Appendf(nil, `"ended":"answered","asked":%d}`, s.bench.cfg.AgentCount)
 	if s.bench.cfg.CallAllAgents && !bytes.Contains(rep.body, want) {
-		return fmt.Errorf("not all of %d agents have answered: …%s", s.bench.cfg.Agents, rep.body[max(0, len(rep.body)-300):])
+		return fmt.Errorf("not all of %d agents have answered: …%s", s.bench.cfg.AgentCount, rep.body[max(0, len(rep.body)-300):])
 	}
 	return nil
 }

@@ -9,30 +9,30 @@ import (
 func TestCalls(t *testing.T) {
 	c := startNode(t)
 	for name, cfg := range map[string]Config{
-		"one by one": {Agents: 5, Connections: 3},
-		"all":        {Agents: 20, CallAllAgents: true},
-		"at a rate":  {Agents: 2, Rate: 100},
-		"shared":     {Agents: 5, Connections: 8, SharedConnections: 2},
+		"one by one": {AgentCount: 5, Connections: 3},
+		"all":        {AgentCount: 20, CallAllAgents: true},
+		"at a rate":  {AgentCount: 2, OpenLoopJobsPerSecond: 100},
+		"shared":     {AgentCount: 5, Connections: 8, SharedCallConnections: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg.Mode, cfg.Addrs, cfg.Duration, cfg.Warmup = Calls, c.Addrs(), 200*time.Millisecond, -1
+			cfg.Mode, cfg.Addrs, cfg.Duration, cfg.Warmup = ModeCalls, c.Addrs(), 200*time.Millisecond, -1
 			rep, err := Run(t.Context(), cfg)
-			for err == nil && rep.Jobs == 0 && cfg.Duration < time.Minute { // a slow machine
+			for err == nil && rep.MeasuredJobs == 0 && cfg.Duration < time.Minute { // a slow machine
 				cfg.Duration *= 4
 				rep, err = Run(t.Context(), cfg)
 			}
 			if err != nil {
 				t.Fatalf("%v\n%+v", err, rep)
 			}
-			replies := rep.Jobs
+			replies := rep.MeasuredJobs
 			if cfg.CallAllAgents {
-				replies *= int64(cfg.Agents)
+				replies *= int64(cfg.AgentCount)
 			}
-			if len(rep.Latency) != 2 || rep.Latency[0].Count == 0 || rep.Latency[1].Count < replies || len(rep.Errors) > 0 {
+			if len(rep.Latency) != 2 || rep.Latency[0].Count == 0 || rep.Latency[1].Count < replies || len(rep.ErrorsByKind) > 0 {
 				t.Errorf("%+v", rep)
 			}
-			if len(rep.Nodes) != 1 || rep.Nodes[0].CPUs <= 0 {
-				t.Errorf("the nodes were not looked at: %+v", rep.Nodes)
+			if len(rep.NodeUsages) != 1 || rep.NodeUsages[0].CPUCoresUsed <= 0 {
+				t.Errorf("the nodes were not looked at: %+v", rep.NodeUsages)
 			}
 		})
 	}

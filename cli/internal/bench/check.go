@@ -16,20 +16,20 @@ import (
 func (b *benchmark) verifyCounts(ctx context.Context, rep *Report, complete bool) error {
 	c := &rep.CountCheck
 	n := b.counters
-	c.Acked, c.Unknown, c.Rejected = n.ackedJobs.Load(), n.unknownOutcomeJobs.Load(), n.rejectedJobs.Load()
-	c.Recorded, c.RejectedResults, c.RepeatedAttempts, c.DroppedResults = n.recordedResults.Load(), n.rejectedResults.Load(), n.repeatedAttempts.Load(), n.droppedResults.Load()
-	if !b.cfg.createsJobs() || c.Acked+c.Unknown == 0 {
+	c.AckedJobs, c.UnknownOutcomeJobs, c.RejectedJobs = n.ackedJobs.Load(), n.unknownOutcomeJobs.Load(), n.rejectedJobs.Load()
+	c.RecordedResults, c.RejectedResults, c.RepeatedAttempts, c.DroppedResults = n.recordedResults.Load(), n.rejectedResults.Load(), n.repeatedAttempts.Load(), n.droppedResults.Load()
+	if !b.cfg.createsJobs() || c.AckedJobs+c.UnknownOutcomeJobs == 0 {
 		c.Consistent = true
 		return nil
 	}
 	b.setStage("comparing the counts", 0, func() int64 { return 0 })
 	var err error
-	if c.ServerCounts, c.Deleted, err = b.countJobs(ctx); err != nil {
-		c.Problem = "the cluster could not be asked: " + err.Error()
-		return fmt.Errorf("%w: %s", ErrCountMismatch, c.Problem)
+	if c.ServerJobsByState, c.JobsDeletedByRetention, err = b.fetchServerJobCounts(ctx); err != nil {
+		c.MismatchDescription = "the cluster could not be asked: " + err.Error()
+		return fmt.Errorf("%w: %s", ErrCountMismatch, c.MismatchDescription)
 	}
-	if c.Problem = c.describeMismatch(complete && b.cfg.executesJobs()); c.Problem != "" {
-		return fmt.Errorf("%w: %s", ErrCountMismatch, c.Problem)
+	if c.MismatchDescription = c.describeMismatch(complete && b.cfg.executesJobs()); c.MismatchDescription != "" {
+		return fmt.Errorf("%w: %s", ErrCountMismatch, c.MismatchDescription)
 	}
 	c.Consistent = true
 	return nil
@@ -37,43 +37,43 @@ func (b *benchmark) verifyCounts(ctx context.Context, rep *Report, complete bool
 
 // describeMismatch says in a sentence what doesn't fit, or "".
 func (c *CountCheck) describeMismatch(complete bool) string {
-	total := c.Deleted
-	for _, n := range c.ServerCounts {
+	total := c.JobsDeletedByRetention
+	for _, n := range c.ServerJobsByState {
 		total += n
 	}
-	switch done := c.ServerCounts[job.Completed] + c.Deleted; {
-	case total < c.Acked:
-		return fmt.Sprintf("it acknowledged %d jobs and has %d", c.Acked, total)
-	case total > c.Acked+c.Unknown:
-		return fmt.Sprintf("it has %d jobs, and acknowledged %d (%d more without an answer)", total, c.Acked, c.Unknown)
-	case c.Recorded > done:
-		return fmt.Sprintf("it told the agents of %d recorded results, and has %d completed jobs", c.Recorded, done)
+	switch done := c.ServerJobsByState[job.Completed] + c.JobsDeletedByRetention; {
+	case total < c.AckedJobs:
+		return fmt.Sprintf("it acknowledged %d jobs and has %d", c.AckedJobs, total)
+	case total > c.AckedJobs+c.UnknownOutcomeJobs:
+		return fmt.Sprintf("it has %d jobs, and acknowledged %d (%d more without an answer)", total, c.AckedJobs, c.UnknownOutcomeJobs)
+	case c.RecordedResults > done:
+		return fmt.Sprintf("it told the agents of %d recorded results, and has %d completed jobs", c.RecordedResults, done)
 	case complete && done != total:
 		return fmt.Sprintf("it has %d jobs, of which only %d are completed", total, done)
-	case complete && c.Recorded+c.DroppedResults < done:
-		return fmt.Sprintf("it has %d completed jobs, and told the agents of %d recorded results, and %d to forget", done, c.Recorded, c.DroppedResults)
+	case complete && c.RecordedResults+c.DroppedResults < done:
+		return fmt.Sprintf("it has %d completed jobs, and told the agents of %d recorded results, and %d to forget", done, c.RecordedResults, c.DroppedResults)
 	}
 	return ""
 }
 
-// countJobs asks for the jobs of the queue by state, and how many were deleted since the
+// fetchServerJobCounts asks for the jobs of the queue by state, and how many were deleted since the
 // beginning. Deleted jobs are not counted by queue, so they are looked at only when
 // some of this queue can be among them.
-func (b *benchmark) countJobs(ctx context.Context) (byState map[job.State]int64, deleted int64, err error) {
+func (b *benchmark) fetchServerJobCounts(ctx context.Context) (byState map[job.State]int64, deleted int64, err error) {
 	for start := time.Now(); time.Since(start) < retentionSweepTimeout; {
 		before := b.countDeletedJobs(ctx)
-		q, err := b.client.Queue(ctx, b.queue, true)
+		q, err := b.client.Queue(ctx, b.queueName, true)
 		if err != nil {
 			return nil, 0, err
 		}
 		deleted = b.countDeletedJobs(ctx)
-		if b.cfg.Retention == 0 || b.elapsed() < b.cfg.Retention {
+		if b.cfg.JobRetention == 0 || b.elapsed() < b.cfg.JobRetention {
 			return q.Counts, 0, nil
 		}
 		if before == deleted {
-			return q.Counts, deleted - b.initialState.deletedJobs, nil
+			return q.Counts, deleted - b.initialClusterState.deletedJobCount, nil
 		}
-		if !ctxutil.Sleep(ctx, pollInterval) {
+		if !ctxutil.Sleep(ctx, jobCountPollInterval) {
 			return nil, 0, context.Cause(ctx)
 		}
 	}
@@ -87,25 +87,25 @@ const retentionSweepTimeout = 3 * time.Minute
 // countDeletedJobs is how many jobs were deleted at the end of their retention, on all nodes.
 func (b *benchmark) countDeletedJobs(ctx context.Context) (n int64) {
 	for _, s := range b.sampler.sampleAll(ctx, b.elapsed) {
-		n += s.DeletedJobs
+		n += s.JobsDeletedByRetention
 	}
 	return n
 }
 
 // The size of the agent pool that drains the queue after a benchmark.
 const (
-	cleanupAgentCount = 4
-	cleanupSlots      = 1000
+	cleanupAgentCount    = 4
+	cleanupSlotsPerAgent = 1000
 )
 
-// cleanup executes what is left in the queue, and lets the agents go. There is nothing
+// drainQueueAndDisconnect executes what is left in the queue, and lets the agents go. There is nothing
 // faster to get rid of many jobs, and it leaves them in order: completed, and deleted
 // at the end of their retention.
-func (b *benchmark) cleanup(ctx context.Context) error {
+func (b *benchmark) drainQueueAndDisconnect(ctx context.Context) error {
 	defer func() {
 		if b.agents != nil {
 			b.setStage("disconnecting agents", 0, b.agents.connectedCount.Load)
-			b.agents.disconnect()
+			b.agents.disconnectAll()
 		}
 	}()
 	if b.cfg.KeepJobs || !b.cfg.createsJobs() {
@@ -117,12 +117,12 @@ func (b *benchmark) cleanup(ctx context.Context) error {
 	}
 	b.setStage("executing what is left", 0, b.finishedJobCount)
 	if paused {
-		if err := b.client.ResumeQueue(ctx, b.queue); err != nil {
+		if err := b.client.ResumeQueue(ctx, b.queueName); err != nil {
 			return fmt.Errorf("clean up: %w", err)
 		}
 	}
 	if b.agents == nil {
-		b.agents, err = b.connectAgents(ctx, agentPoolConfig{agentCount: cleanupAgentCount, slots: cleanupSlots, queue: b.queue, idPrefix: b.queue + "-clean", connectConcurrency: cleanupAgentCount})
+		b.agents, err = b.connectAgents(ctx, agentPoolConfig{agentCount: cleanupAgentCount, slotsPerAgent: cleanupSlotsPerAgent, queue: b.queueName, idPrefix: b.queueName + "-clean", connectConcurrency: cleanupAgentCount})
 		if err != nil {
 			return fmt.Errorf("clean up: %w", err)
 		}
@@ -132,8 +132,8 @@ func (b *benchmark) cleanup(ctx context.Context) error {
 		if remaining < last {
 			last, since = remaining, time.Now()
 		}
-		if time.Since(since) > stallTimeout || !ctxutil.Sleep(ctx, pollInterval) {
-			return fmt.Errorf("clean up: %d jobs are left in the queue %s", remaining, b.queue)
+		if time.Since(since) > jobStallTimeout || !ctxutil.Sleep(ctx, jobCountPollInterval) {
+			return fmt.Errorf("clean up: %d jobs are left in the queue %s", remaining, b.queueName)
 		}
 		if remaining, _, err = b.countUnfinishedJobs(ctx); err != nil {
 			return fmt.Errorf("clean up: %w", err)
@@ -144,7 +144,7 @@ func (b *benchmark) cleanup(ctx context.Context) error {
 
 // countUnfinishedJobs is how many jobs of the queue have not ended.
 func (b *benchmark) countUnfinishedJobs(ctx context.Context) (n int64, paused bool, err error) {
-	q, err := b.client.Queue(ctx, b.queue, true)
+	q, err := b.client.Queue(ctx, b.queueName, true)
 	if errors.Is(err, job.ErrQueueNotFound) {
 		return 0, false, nil
 	}
@@ -161,10 +161,10 @@ func (b *benchmark) countUnfinishedJobs(ctx context.Context) (n int64, paused bo
 
 // clusterState is how the cluster stands apart from the measurement.
 type clusterState struct {
-	serverCount   int
-	version       string
-	countsByQueue map[string]map[job.State]int64
-	deletedJobs   int64
+	serverCount      int
+	version          string
+	jobCountsByQueue map[string]map[job.State]int64
+	deletedJobCount  int64
 }
 
 // fetchClusterState asks how the cluster stands.
@@ -177,14 +177,14 @@ func (b *benchmark) fetchClusterState(ctx context.Context) (clusterState, error)
 	if err != nil {
 		return clusterState{}, err
 	}
-	s := clusterState{serverCount: max(len(cl.Servers), 1), version: cl.Version, countsByQueue: map[string]map[job.State]int64{}}
+	s := clusterState{serverCount: max(len(cl.Servers), 1), version: cl.Version, jobCountsByQueue: map[string]map[job.State]int64{}}
 	for _, q := range queues {
-		s.countsByQueue[q.Name] = maps.Clone(q.Counts)
+		s.jobCountsByQueue[q.Name] = maps.Clone(q.Counts)
 	}
 	for _, x := range b.sampler.sampleAll(ctx, b.elapsed) {
-		s.deletedJobs += x.DeletedJobs
+		s.deletedJobCount += x.JobsDeletedByRetention
 	}
-	if err := b.sampler.err(); err != nil {
+	if err := b.sampler.scrapeError(); err != nil {
 		return clusterState{}, fmt.Errorf("look at the metrics: %w", err)
 	}
 	return s, nil
@@ -193,12 +193,12 @@ func (b *benchmark) fetchClusterState(ctx context.Context) (clusterState, error)
 // interferenceNotes returns sentences about what else the cluster had to do.
 func (s clusterState) interferenceNotes(after clusterState, own string) (notes []string) {
 	var active, moved int64
-	for name, before := range s.countsByQueue {
+	for name, before := range s.jobCountsByQueue {
 		active += before[job.Dispatched] + before[job.Running]
-		moved += countStateChanges(before, after.countsByQueue[name])
+		moved += countStateChanges(before, after.jobCountsByQueue[name])
 	}
-	for name, is := range after.countsByQueue {
-		if _, known := s.countsByQueue[name]; !known && name != own {
+	for name, is := range after.jobCountsByQueue {
+		if _, known := s.jobCountsByQueue[name]; !known && name != own {
 			moved += countStateChanges(nil, is)
 		}
 	}

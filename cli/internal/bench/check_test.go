@@ -24,18 +24,18 @@ func TestCountCheckMismatch(t *testing.T) {
 		complete bool
 		want     string // part of the problem
 	}{
-		{"all are there", CountCheck{Acked: 3, ServerCounts: counts{job.Pending: 3}}, false, ""},
-		{"one is missing", CountCheck{Acked: 3, ServerCounts: counts{job.Pending: 2}}, false, "acknowledged 3 jobs and has 2"},
-		{"one is too much", CountCheck{Acked: 3, ServerCounts: counts{job.Pending: 4}}, false, "has 4 jobs, and acknowledged 3"},
-		{"one more without an answer", CountCheck{Acked: 3, Unknown: 1, ServerCounts: counts{job.Pending: 4}}, false, ""},
-		{"deleted ones count", CountCheck{Acked: 3, Recorded: 3, Deleted: 2, ServerCounts: counts{job.Completed: 1}}, true, ""},
-		{"all are completed", CountCheck{Acked: 3, Recorded: 3, ServerCounts: counts{job.Completed: 3}}, true, ""},
-		{"one is not", CountCheck{Acked: 3, Recorded: 2, ServerCounts: counts{job.Completed: 2, job.Running: 1}}, true, "only 2 are completed"},
-		{"one is not, and need not be", CountCheck{Acked: 3, Recorded: 2, ServerCounts: counts{job.Completed: 2, job.Running: 1}}, false, ""},
-		{"a result that nobody has", CountCheck{Acked: 3, Recorded: 3, ServerCounts: counts{job.Completed: 2, job.Failed: 1}}, false, "3 recorded results, and has 2"},
-		{"a result of which the agent was told to forget it", CountCheck{Acked: 3, Recorded: 2, DroppedResults: 1, ServerCounts: counts{job.Completed: 3}}, true, ""},
-		{"a job that was executed again", CountCheck{Acked: 3, Recorded: 3, DroppedResults: 1, RepeatedAttempts: 1, ServerCounts: counts{job.Completed: 3}}, true, ""},
-		{"a result of which nobody was told", CountCheck{Acked: 3, Recorded: 2, ServerCounts: counts{job.Completed: 3}}, true, "told the agents of 2"},
+		{"all are there", CountCheck{AckedJobs: 3, ServerJobsByState: counts{job.Pending: 3}}, false, ""},
+		{"one is missing", CountCheck{AckedJobs: 3, ServerJobsByState: counts{job.Pending: 2}}, false, "acknowledged 3 jobs and has 2"},
+		{"one is too much", CountCheck{AckedJobs: 3, ServerJobsByState: counts{job.Pending: 4}}, false, "has 4 jobs, and acknowledged 3"},
+		{"one more without an answer", CountCheck{AckedJobs: 3, UnknownOutcomeJobs: 1, ServerJobsByState: counts{job.Pending: 4}}, false, ""},
+		{"deleted ones count", CountCheck{AckedJobs: 3, RecordedResults: 3, JobsDeletedByRetention: 2, ServerJobsByState: counts{job.Completed: 1}}, true, ""},
+		{"all are completed", CountCheck{AckedJobs: 3, RecordedResults: 3, ServerJobsByState: counts{job.Completed: 3}}, true, ""},
+		{"one is not", CountCheck{AckedJobs: 3, RecordedResults: 2, ServerJobsByState: counts{job.Completed: 2, job.Running: 1}}, true, "only 2 are completed"},
+		{"one is not, and need not be", CountCheck{AckedJobs: 3, RecordedResults: 2, ServerJobsByState: counts{job.Completed: 2, job.Running: 1}}, false, ""},
+		{"a result that nobody has", CountCheck{AckedJobs: 3, RecordedResults: 3, ServerJobsByState: counts{job.Completed: 2, job.Failed: 1}}, false, "3 recorded results, and has 2"},
+		{"a result of which the agent was told to forget it", CountCheck{AckedJobs: 3, RecordedResults: 2, DroppedResults: 1, ServerJobsByState: counts{job.Completed: 3}}, true, ""},
+		{"a job that was executed again", CountCheck{AckedJobs: 3, RecordedResults: 3, DroppedResults: 1, RepeatedAttempts: 1, ServerJobsByState: counts{job.Completed: 3}}, true, ""},
+		{"a result of which nobody was told", CountCheck{AckedJobs: 3, RecordedResults: 2, ServerJobsByState: counts{job.Completed: 3}}, true, "told the agents of 2"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			got := tt.check.describeMismatch(tt.complete)
@@ -48,11 +48,11 @@ func TestCountCheckMismatch(t *testing.T) {
 
 // scriptedNode is a node that takes every job, and says whatever the test wants of them.
 type scriptedNode struct {
-	counts       map[job.State]int64
-	acceptedJobs atomic.Int64
-	// deletedCounts are the deleted jobs that the metrics tell of, one time after the other;
+	jobCountsByState map[job.State]int64
+	acceptedJobs     atomic.Int64
+	// deletedJobsPerScrape are the deleted jobs that the metrics tell of, one time after the other;
 	// the last for ever.
-	deletedCounts        []int
+	deletedJobsPerScrape []int
 	mu                   sync.Mutex
 	requestsWithoutToken atomic.Int64
 }
@@ -66,15 +66,15 @@ func (n *scriptedNode) start(t *testing.T) string {
 	mux.HandleFunc("GET /v1/cluster", text(`{"cluster_id":"c","version":"v1.2.3","servers":[{"id":"a"},{"id":"b"}]}`))
 	mux.HandleFunc("GET /v1/queues", text(`{"queues":[{"name":"mail","counts":{"running":2}}]}`))
 	mux.HandleFunc("GET /v1/queues/{name}", func(w http.ResponseWriter, r *http.Request) {
-		_ = json.NewEncoder(w).Encode(map[string]any{"name": r.PathValue("name"), "counts": n.counts})
+		_ = json.NewEncoder(w).Encode(map[string]any{"name": r.PathValue("name"), "counts": n.jobCountsByState})
 	})
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, sampleMetrics)
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if len(n.deletedCounts) > 0 {
-			fmt.Fprintf(w, "# TYPE orrery_scheduler_deleted_jobs_total counter\norrery_scheduler_deleted_jobs_total %d\n", n.deletedCounts[0])
-			n.deletedCounts = n.deletedCounts[min(1, len(n.deletedCounts)-1):]
+		if len(n.deletedJobsPerScrape) > 0 {
+			fmt.Fprintf(w, "# TYPE orrery_scheduler_deleted_jobs_total counter\norrery_scheduler_deleted_jobs_total %d\n", n.deletedJobsPerScrape[0])
+			n.deletedJobsPerScrape = n.deletedJobsPerScrape[min(1, len(n.deletedJobsPerScrape)-1):]
 		}
 	})
 	mux.HandleFunc("POST /v1/jobs", func(w http.ResponseWriter, _ *http.Request) {
@@ -113,12 +113,12 @@ orrery_cluster_log_write_seconds_count 1
 // TestLostJobIsReported measures a node that has lost a job it acknowledged. The figures come,
 // and an error with them.
 func TestLostJobIsReported(t *testing.T) {
-	n := &scriptedNode{counts: map[job.State]int64{job.Completed: 9}}
-	rep, err := Run(t.Context(), Config{Mode: Submit, Addrs: []string{n.start(t)}, Token: "secret", Jobs: 10, Connections: 2})
+	n := &scriptedNode{jobCountsByState: map[job.State]int64{job.Completed: 9}}
+	rep, err := Run(t.Context(), Config{Mode: ModeSubmit, Addrs: []string{n.start(t)}, Token: "secret", TotalJobs: 10, Connections: 2})
 	if !errors.Is(err, ErrCountMismatch) || !strings.Contains(err.Error(), "acknowledged 10 jobs and has 9") {
 		t.Errorf("the error is %v", err)
 	}
-	if rep == nil || rep.CountCheck.Consistent || rep.CountCheck.Problem == "" || rep.Jobs != 10 || n.acceptedJobs.Load() != 10 {
+	if rep == nil || rep.CountCheck.Consistent || rep.CountCheck.MismatchDescription == "" || rep.MeasuredJobs != 10 || n.acceptedJobs.Load() != 10 {
 		t.Errorf("the node took %d jobs; report %+v", n.acceptedJobs.Load(), rep)
 	}
 	if n.requestsWithoutToken.Load() != 0 {
@@ -127,65 +127,65 @@ func TestLostJobIsReported(t *testing.T) {
 }
 
 func TestReportNotes(t *testing.T) {
-	n := &scriptedNode{counts: map[job.State]int64{job.Completed: 10}}
-	rep, err := Run(t.Context(), Config{Mode: Submit, Addrs: []string{n.start(t)}, Token: "secret", Jobs: 10, Connections: 2})
+	n := &scriptedNode{jobCountsByState: map[job.State]int64{job.Completed: 10}}
+	rep, err := Run(t.Context(), Config{Mode: ModeSubmit, Addrs: []string{n.start(t)}, Token: "secret", TotalJobs: 10, Connections: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, part := range []string{"has 2 servers, and 1 of them were named", "executing 2 other jobs"} {
-		if !slices.ContainsFunc(rep.Notes, func(note string) bool { return strings.Contains(note, part) }) {
-			t.Errorf("no note says %q: %q", part, rep.Notes)
+		if !slices.ContainsFunc(rep.Caveats, func(note string) bool { return strings.Contains(note, part) }) {
+			t.Errorf("no note says %q: %q", part, rep.Caveats)
 		}
 	}
-	if rep.Version != "v1.2.3" || rep.Servers != 2 {
-		t.Errorf("version %q, %d servers", rep.Version, rep.Servers)
+	if rep.NodeVersion != "v1.2.3" || rep.ClusterSize != 2 {
+		t.Errorf("version %q, %d servers", rep.NodeVersion, rep.ClusterSize)
 	}
 }
 
 // TestCountsDuringRetentionSweep counts while the cluster deletes jobs at the end of their retention: it
 // has to wait until the two counts are of one moment.
 func TestCountsDuringRetentionSweep(t *testing.T) {
-	n := &scriptedNode{counts: map[job.State]int64{job.Completed: 6}, deletedCounts: []int{6, 7, 9}}
-	to, err := newTarget(n.start(t))
+	n := &scriptedNode{jobCountsByState: map[job.State]int64{job.Completed: 6}, deletedJobsPerScrape: []int{6, 7, 9}}
+	to, err := newTargetNode(n.start(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := newBenchmark(Config{Mode: Submit, Addrs: []string{to.baseURL}, Token: "secret", Retention: time.Nanosecond})
+	r, err := newBenchmark(Config{Mode: ModeSubmit, Addrs: []string{to.baseURL}, Token: "secret", JobRetention: time.Nanosecond})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.initialState.deletedJobs = 5
+	r.initialClusterState.deletedJobCount = 5
 	r.counters.ackedJobs.Store(10)
 	rep := r.buildReport()
-	if err := r.verifyCounts(t.Context(), rep, true); err != nil || rep.CountCheck.Deleted != 4 || !rep.CountCheck.Consistent {
+	if err := r.verifyCounts(t.Context(), rep, true); err != nil || rep.CountCheck.JobsDeletedByRetention != 4 || !rep.CountCheck.Consistent {
 		t.Errorf("%+v, %v", rep.CountCheck, err)
 	}
 }
 
 func TestScrape(t *testing.T) {
-	to, err := newTarget((&scriptedNode{}).start(t))
+	to, err := newTargetNode((&scriptedNode{}).start(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	w := newMetricsSampler([]targetNode{to}, "secret")
 	got := w.sampleAll(t.Context(), func() time.Duration { return 3 * time.Second })[0]
-	want := timedSample{3 * time.Second, Sample{CPUSeconds: 12.5, RSS: 50331648, RaftLogBytes: 4096, isLeader: true, agentMessages: 7}}
-	if got != want || w.err() != nil {
-		t.Errorf("got %+v\nwant %+v; trouble %v", got, want, w.err())
+	want := timedSample{3 * time.Second, NodeSample{CPUSeconds: 12.5, RSS: 50331648, RaftLogBytes: 4096, isLeader: true, agentMessagesReceived: 7}}
+	if got != want || w.scrapeError() != nil {
+		t.Errorf("got %+v\nwant %+v; trouble %v", got, want, w.scrapeError())
 	}
 }
 
 func TestScrapeFails(t *testing.T) {
 	srv := httptest.NewServer(http.NotFoundHandler())
-	to, err := newTarget(srv.URL)
+	to, err := newTargetNode(srv.URL)
 	if err != nil {
 		t.Fatal(err)
 	}
 	w := newMetricsSampler([]targetNode{to}, "")
-	w.nodes[0].setBoundary(timedSample{time.Second, Sample{CPUSeconds: 1}}, true)
-	w.nodes[0].setBoundary(w.sampleAll(t.Context(), func() time.Duration { return 1 })[0], true)
-	if w.err() == nil || !strings.Contains(w.err().Error(), "404") || w.nodes[0].atStart.CPUSeconds != 1 {
-		t.Errorf("trouble %v, mark %+v", w.err(), w.nodes[0].atStart)
+	w.nodes[0].setBoundarySample(timedSample{time.Second, NodeSample{CPUSeconds: 1}}, true)
+	w.nodes[0].setBoundarySample(w.sampleAll(t.Context(), func() time.Duration { return 1 })[0], true)
+	if w.scrapeError() == nil || !strings.Contains(w.scrapeError().Error(), "404") || w.nodes[0].startSample.CPUSeconds != 1 {
+		t.Errorf("trouble %v, mark %+v", w.scrapeError(), w.nodes[0].startSample)
 	}
 	srv.Close()
 }
@@ -204,7 +204,7 @@ func TestInterferenceNotes(t *testing.T) {
 		{"a new queue", queues{}, queues{"b": {job.Pending: 7}}, []string{"at least 7 jobs"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			got := clusterState{countsByQueue: tt.before}.interferenceNotes(clusterState{countsByQueue: tt.after}, "own")
+			got := clusterState{jobCountsByQueue: tt.before}.interferenceNotes(clusterState{jobCountsByQueue: tt.after}, "own")
 			if len(got) != len(tt.want) {
 				t.Fatalf("notes %q", got)
 			}

@@ -17,22 +17,22 @@ type Mode string
 
 // The modes.
 const (
-	// Submit is submissions alone: nobody executes them.
-	Submit Mode = "submit"
-	// Process executes jobs that were submitted before.
-	Process Mode = "process"
-	// EndToEnd submits and executes at the same time, and counts recorded results.
-	EndToEnd Mode = "e2e"
-	// Latency is how long a job takes while nothing else is to do.
-	Latency Mode = "latency"
-	// Calls has agents answer at once, without jobs.
-	Calls Mode = "calls"
-	// IdleAgents connects agents and gives them nothing to do.
-	IdleAgents Mode = "idle-agents"
+	// ModeSubmit is submissions alone: nobody executes them.
+	ModeSubmit Mode = "submit"
+	// ModeProcess executes jobs that were submitted before.
+	ModeProcess Mode = "process"
+	// ModeEndToEnd submits and executes at the same time, and counts recorded results.
+	ModeEndToEnd Mode = "e2e"
+	// ModeLatency is how long a job takes while nothing else is to do.
+	ModeLatency Mode = "latency"
+	// ModeCalls has agents answer at once, without jobs.
+	ModeCalls Mode = "calls"
+	// ModeIdleAgents connects agents and gives them nothing to do.
+	ModeIdleAgents Mode = "idle-agents"
 )
 
-// Modes are all of them.
-var Modes = []Mode{Submit, Process, EndToEnd, Latency, Calls, IdleAgents}
+// AllModes are all of them.
+var AllModes = []Mode{ModeSubmit, ModeProcess, ModeEndToEnd, ModeLatency, ModeCalls, ModeIdleAgents}
 
 // Config says what to measure, and how. A zero field has the default of the mode.
 type Config struct {
@@ -44,7 +44,7 @@ type Config struct {
 	Token string
 	// CAFile, TLSPins and Insecure correspond to the TLS options of client.Config.
 	CAFile   string
-	Pins     []string
+	TLSPins  []string
 	Insecure bool
 
 	// Connections is the number of concurrent submitters. For ModeIdleAgents, it is the number of agents that
@@ -57,24 +57,24 @@ type Config struct {
 	// Duration is the length of the measured interval, and Warmup the length of the load before it. A negative
 	// Warmup means none. With TotalJobs, the interval ends with the last job and there is no warm-up.
 	Duration, Warmup time.Duration
-	// Rate is how many jobs per second are due, in an open loop; zero means a closed
+	// OpenLoopJobsPerSecond is how many jobs per second are due, in an open loop; zero means a closed
 	// loop.
-	Rate float64
-	// Jobs is how many are submitted in all; zero leaves that to Duration.
-	Jobs int64
+	OpenLoopJobsPerSecond float64
+	// TotalJobs is how many are submitted in all; zero leaves that to Duration.
+	TotalJobs int64
 	// AgentCount is the number of agents, and SlotsPerAgent the number of jobs that each runs concurrently.
-	Agents, Slots int
+	AgentCount, SlotsPerAgent int
 	// CallAllAgents has each call answered by all agents instead of one.
 	CallAllAgents bool
-	// SharedConnections is how many connections the callers share, each with a call on a line (client.MultiplexedCall);
+	// SharedCallConnections is how many connections the callers share, each with a call on a line (client.MultiplexedCall);
 	// zero has each caller send requests of its own.
-	SharedConnections int
-	// MaxInFlight bounds, in a closed loop, how many jobs may be submitted and not
+	SharedCallConnections int
+	// MaxJobsInFlight bounds, in a closed loop, how many jobs may be submitted and not
 	// recorded. Less than zero means no bound.
-	MaxInFlight int
-	// Retention is how long the cluster keeps a job after it has ended; zero means
+	MaxJobsInFlight int
+	// JobRetention is how long the cluster keeps a job after it has ended; zero means
 	// until the measurement is surely over.
-	Retention time.Duration
+	JobRetention time.Duration
 	// KeepJobs leaves what was made, as it is: waiting jobs wait on, and ended ones are
 	// kept as long as the cluster keeps them, unless JobRetention says otherwise.
 	KeepJobs bool
@@ -87,10 +87,10 @@ type Config struct {
 
 // Bounds of a configuration.
 const (
-	minPayloadBytes = timestampDigits + 2 // the quotes
-	maxConnections  = 10_000
-	maxAgents       = 1_000_000
-	maxRate         = 10_000_000
+	minPayloadBytes  = timestampDigits + 2 // the quotes
+	maxConnections   = 10_000
+	maxAgents        = 1_000_000
+	maxJobsPerSecond = 10_000_000
 )
 
 // UsageError is a configuration that makes no sense.
@@ -102,7 +102,7 @@ func (e *UsageError) Unwrap() error { return e.error }
 // validateWithDefaults returns the configuration as it will be used, and all that is wrong
 // with it.
 func (c Config) validateWithDefaults() (Config, error) {
-	if !slices.Contains(Modes, c.Mode) {
+	if !slices.Contains(AllModes, c.Mode) {
 		return c, &UsageError{fmt.Errorf("there is no mode %q", c.Mode)}
 	}
 	if len(c.Addrs) == 0 {
@@ -122,25 +122,25 @@ func (c Config) validateWithDefaults() (Config, error) {
 	between("the number of connections", c.Connections, 1, maxConnections)
 	between("the size of a batch", c.BatchSize, 1, job.MaxBatchJobs)
 	between("the size of the payload", c.PayloadBytes, minPayloadBytes, job.MaxPayloadBytes)
-	between("the number of agents", c.Agents, 0, maxAgents)
-	between("the number of slots", c.Slots, 1, 10_000)
+	between("the number of agents", c.AgentCount, 0, maxAgents)
+	between("the number of slots", c.SlotsPerAgent, 1, 10_000)
 	if c.BatchSize*c.PayloadBytes > maxRequestBytes {
 		bad("a batch of %d jobs with %d bytes each is larger than a request may be; the limit is %d bytes", c.BatchSize, c.PayloadBytes, maxRequestBytes)
 	}
-	if c.Rate < 0 || c.Rate > maxRate {
-		bad("the rate is %g; it must be at most %d jobs per second", c.Rate, maxRate)
+	if c.OpenLoopJobsPerSecond < 0 || c.OpenLoopJobsPerSecond > maxJobsPerSecond {
+		bad("the rate is %g; it must be at most %d jobs per second", c.OpenLoopJobsPerSecond, maxJobsPerSecond)
 	}
-	if c.Rate > 0 && (c.Mode == Process || c.Mode == IdleAgents) {
+	if c.OpenLoopJobsPerSecond > 0 && (c.Mode == ModeProcess || c.Mode == ModeIdleAgents) {
 		bad("%s has no rate", c.Mode)
 	}
-	if c.Mode == Calls {
-		between("the number of agents", c.Agents, 1, 99_999)
+	if c.Mode == ModeCalls {
+		between("the number of agents", c.AgentCount, 1, 99_999)
 	}
-	if c.Jobs < 0 || c.Mode == Process && c.Jobs < 1 {
-		bad("the number of jobs is %d", c.Jobs)
+	if c.TotalJobs < 0 || c.Mode == ModeProcess && c.TotalJobs < 1 {
+		bad("the number of jobs is %d", c.TotalJobs)
 	}
-	if c.MaxInFlight > 0 && c.MaxInFlight < c.BatchSize {
-		bad("with %d jobs in flight a batch of %d could never be sent", c.MaxInFlight, c.BatchSize)
+	if c.MaxJobsInFlight > 0 && c.MaxJobsInFlight < c.BatchSize {
+		bad("with %d jobs in flight a batch of %d could never be sent", c.MaxJobsInFlight, c.BatchSize)
 	}
 	if len(errs) > 0 {
 		return c, &UsageError{errors.Join(errs...)}
@@ -153,52 +153,52 @@ const maxRequestBytes = 32 << 20
 
 // WithModeDefaults returns the configuration with the defaults of its mode filled in.
 func (c Config) WithModeDefaults() Config {
-	d := Config{Connections: 64, BatchSize: 1, PayloadBytes: 200, Duration: 10 * time.Second, Warmup: time.Second, Agents: 0, Slots: 64, MaxInFlight: -1}
+	d := Config{Connections: 64, BatchSize: 1, PayloadBytes: 200, Duration: 10 * time.Second, Warmup: time.Second, AgentCount: 0, SlotsPerAgent: 64, MaxJobsInFlight: -1}
 	switch c.Mode {
-	case Submit:
-	case Process:
-		d.Connections, d.BatchSize, d.Jobs, d.Agents = 4, 500, 200_000, 4
-	case EndToEnd:
-		d.Connections, d.BatchSize, d.Agents, d.MaxInFlight = 4, 500, 4, 20_000
-	case Latency:
-		d.Connections, d.Agents, d.Slots, d.MaxInFlight = 1, 1, 4, 1
-		if c.Rate > 0 {
-			d.Connections, d.MaxInFlight = 16, -1
+	case ModeSubmit:
+	case ModeProcess:
+		d.Connections, d.BatchSize, d.TotalJobs, d.AgentCount = 4, 500, 200_000, 4
+	case ModeEndToEnd:
+		d.Connections, d.BatchSize, d.AgentCount, d.MaxJobsInFlight = 4, 500, 4, 20_000
+	case ModeLatency:
+		d.Connections, d.AgentCount, d.SlotsPerAgent, d.MaxJobsInFlight = 1, 1, 4, 1
+		if c.OpenLoopJobsPerSecond > 0 {
+			d.Connections, d.MaxJobsInFlight = 16, -1
 		}
-	case Calls:
-		d.Agents, d.Slots = 100, 1
+	case ModeCalls:
+		d.AgentCount, d.SlotsPerAgent = 100, 1
 		if c.CallAllAgents {
 			d.Connections = 1
 		}
-	case IdleAgents:
-		d.Agents, d.Slots, d.Duration = 1000, 1, 20*time.Second
+	case ModeIdleAgents:
+		d.AgentCount, d.SlotsPerAgent, d.Duration = 1000, 1, 20*time.Second
 	}
 	c.Connections = cmp.Or(c.Connections, d.Connections)
 	c.BatchSize = cmp.Or(c.BatchSize, d.BatchSize)
 	c.PayloadBytes = cmp.Or(c.PayloadBytes, d.PayloadBytes)
 	c.Duration = cmp.Or(c.Duration, d.Duration)
 	c.Warmup = max(cmp.Or(c.Warmup, d.Warmup), 0)
-	c.Jobs = cmp.Or(c.Jobs, d.Jobs)
-	if c.Jobs > 0 {
+	c.TotalJobs = cmp.Or(c.TotalJobs, d.TotalJobs)
+	if c.TotalJobs > 0 {
 		c.Warmup = 0
 	}
-	c.Agents = cmp.Or(c.Agents, d.Agents)
-	c.Slots = cmp.Or(c.Slots, d.Slots)
-	c.MaxInFlight = cmp.Or(c.MaxInFlight, d.MaxInFlight)
-	if c.Rate > 0 {
-		c.MaxInFlight = -1
+	c.AgentCount = cmp.Or(c.AgentCount, d.AgentCount)
+	c.SlotsPerAgent = cmp.Or(c.SlotsPerAgent, d.SlotsPerAgent)
+	c.MaxJobsInFlight = cmp.Or(c.MaxJobsInFlight, d.MaxJobsInFlight)
+	if c.OpenLoopJobsPerSecond > 0 {
+		c.MaxJobsInFlight = -1
 	}
-	if c.Retention == 0 && !c.KeepJobs {
-		c.Retention = 2*(c.Warmup+c.Duration) + time.Minute
-		if c.Jobs > 0 {
-			c.Retention = 10 * time.Minute
+	if c.JobRetention == 0 && !c.KeepJobs {
+		c.JobRetention = 2*(c.Warmup+c.Duration) + time.Minute
+		if c.TotalJobs > 0 {
+			c.JobRetention = 10 * time.Minute
 		}
 	}
 	return c
 }
 
 // executesJobs reports whether agents execute jobs.
-func (c Config) executesJobs() bool { return c.createsJobs() && c.Mode != Submit }
+func (c Config) executesJobs() bool { return c.createsJobs() && c.Mode != ModeSubmit }
 
 // createsJobs reports whether jobs are made.
-func (c Config) createsJobs() bool { return c.Mode != Calls && c.Mode != IdleAgents }
+func (c Config) createsJobs() bool { return c.Mode != ModeCalls && c.Mode != ModeIdleAgents }

@@ -20,16 +20,16 @@ func TestConfig(t *testing.T) {
 		cfg  Config
 		want string // part of the error; "" when it is fine
 	}{
-		{"submit", Config{Mode: Submit}, ""},
+		{"submit", Config{Mode: ModeSubmit}, ""},
 		{"no mode", Config{}, "there is no mode"},
-		{"a payload without room for the time", Config{Mode: Submit, PayloadBytes: 17}, "it must be 18 to"},
-		{"a payload that no node takes", Config{Mode: Submit, PayloadBytes: job.MaxPayloadBytes + 1}, "it must be 18 to"},
-		{"too large a batch", Config{Mode: Submit, BatchSize: job.MaxBatchJobs + 1}, "it must be 1 to"},
-		{"too large a request", Config{Mode: Submit, BatchSize: 1000, PayloadBytes: 100_000}, "larger than a request may be"},
-		{"a window that no batch fits into", Config{Mode: EndToEnd, MaxInFlight: 10}, "could never be sent"},
-		{"a rate that is none", Config{Mode: Submit, Rate: -1}, "the rate is"},
-		{"a rate where it means nothing", Config{Mode: Process, Rate: 1}, "has no rate"},
-		{"less than no jobs", Config{Mode: Submit, Jobs: -1}, "number of jobs"},
+		{"a payload without room for the time", Config{Mode: ModeSubmit, PayloadBytes: 17}, "it must be 18 to"},
+		{"a payload that no node takes", Config{Mode: ModeSubmit, PayloadBytes: job.MaxPayloadBytes + 1}, "it must be 18 to"},
+		{"too large a batch", Config{Mode: ModeSubmit, BatchSize: job.MaxBatchJobs + 1}, "it must be 1 to"},
+		{"too large a request", Config{Mode: ModeSubmit, BatchSize: 1000, PayloadBytes: 100_000}, "larger than a request may be"},
+		{"a window that no batch fits into", Config{Mode: ModeEndToEnd, MaxJobsInFlight: 10}, "could never be sent"},
+		{"a rate that is none", Config{Mode: ModeSubmit, OpenLoopJobsPerSecond: -1}, "the rate is"},
+		{"a rate where it means nothing", Config{Mode: ModeProcess, OpenLoopJobsPerSecond: 1}, "has no rate"},
+		{"less than no jobs", Config{Mode: ModeSubmit, TotalJobs: -1}, "number of jobs"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			_, err := tt.cfg.validateWithDefaults()
@@ -45,20 +45,20 @@ func TestConfig(t *testing.T) {
 
 // TestRetentionDefault: what is counted at the end must still be there.
 func TestRetentionDefault(t *testing.T) {
-	c := Config{Mode: EndToEnd, Duration: time.Hour}.WithModeDefaults()
-	if c.Retention < 2*time.Hour {
-		t.Errorf("jobs of an hour are kept for %s", c.Retention)
+	c := Config{Mode: ModeEndToEnd, Duration: time.Hour}.WithModeDefaults()
+	if c.JobRetention < 2*time.Hour {
+		t.Errorf("jobs of an hour are kept for %s", c.JobRetention)
 	}
-	if c := (Config{Mode: Submit, KeepJobs: true}).WithModeDefaults(); c.Retention != 0 {
-		t.Errorf("jobs that shall be kept are deleted after %s", c.Retention)
+	if c := (Config{Mode: ModeSubmit, KeepJobs: true}).WithModeDefaults(); c.JobRetention != 0 {
+		t.Errorf("jobs that shall be kept are deleted after %s", c.JobRetention)
 	}
 }
 
 // TestRequestTemplate reads a rendered request as a node does.
 func TestRequestTemplate(t *testing.T) {
 	f := newRequestTemplate(templateConfig{
-		host: "node:7700", path: "/prefix", token: "secret", idPrefix: "bench-x-3", queue: "bench-x",
-		retention: 90 * time.Second, jobCount: 3, payloadBytes: 100, useBatchEndpoint: true,
+		host: "node:7700", basePath: "/prefix", token: "secret", requestIDPrefix: "bench-x-3", queue: "bench-x",
+		jobRetention: 90 * time.Second, jobCount: 3, payloadBytes: 100, useBatchEndpoint: true,
 	})
 	for _, due := range []time.Duration{0, 1, 20 * time.Second, 100 * 24 * time.Hour} {
 		f.fill(42, due)
@@ -78,7 +78,7 @@ func TestRequestTemplate(t *testing.T) {
 			t.Fatalf("%d jobs, %v: %s", len(jobs), err, body)
 		}
 		for _, j := range jobs {
-			at, ok := parseTimestamp(j.Payload)
+			at, ok := parsePayloadTimestamp(j.Payload)
 			if !ok || at != due || len(j.Payload) != 100 || j.Type != JobType || j.Queue != "bench-x" || j.Retention != "1m30s" {
 				t.Errorf("job %+v; its time is %s, want %s", j, at, due)
 			}
@@ -94,7 +94,7 @@ func TestRequestTemplate(t *testing.T) {
 
 func TestParseTimestampRejectsForeignPayloads(t *testing.T) {
 	for _, payload := range []string{"", `""`, `"000000000000001`, `"00000000000000x1"`, `{"a":"0000000000000001"}`} {
-		if at, ok := parseTimestamp([]byte(payload)); ok {
+		if at, ok := parsePayloadTimestamp([]byte(payload)); ok {
 			t.Errorf("%s has the time %s", payload, at)
 		}
 	}
@@ -106,13 +106,13 @@ func TestTimeRange(t *testing.T) {
 		t.Error("a time that has not begun has a moment")
 	}
 	s.set(10, 20)
-	s.endAt(30)
+	s.endNoLaterThan(30)
 	for at, want := range map[time.Duration]bool{9: false, 10: true, 19: true, 20: false} {
 		if s.contains(at) != want {
 			t.Errorf("%d: %v", at, s.contains(at))
 		}
 	}
-	if s.endAt(5); s.length() != 0 {
+	if s.endNoLaterThan(5); s.length() != 0 {
 		t.Errorf("cut before it began, it is %d long", s.length())
 	}
 }

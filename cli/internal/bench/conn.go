@@ -21,7 +21,7 @@ type targetNode struct {
 	url     *url.URL
 }
 
-func newTarget(base string) (targetNode, error) {
+func newTargetNode(base string) (targetNode, error) {
 	u, err := url.Parse(base)
 	if err != nil {
 		return targetNode{}, fmt.Errorf("%q is not the address of a node: %w", base, err)
@@ -40,14 +40,14 @@ func (t targetNode) port() string {
 	return "80"
 }
 
-// conn is one HTTP/1.1 connection. One goroutine uses it: it writes a request and
+// rawHTTPConn is one HTTP/1.1 connection. One goroutine uses it: it writes a request and
 // reads the answer itself, without the goroutines and channels of an http.Transport.
-type conn struct {
-	target targetNode
-	dial   func(context.Context, targetNode) (net.Conn, error)
-	nc     net.Conn
-	r      *bufio.Reader
-	body   []byte
+type rawHTTPConn struct {
+	target          targetNode
+	dial            func(context.Context, targetNode) (net.Conn, error)
+	nc              net.Conn
+	r               *bufio.Reader
+	responseBodyBuf []byte
 }
 
 // response is the answer to a request. Its body is valid until the next one.
@@ -62,9 +62,9 @@ const (
 	responseTimeout = 30 * time.Second
 )
 
-// do sends a request and reads the answer. After an error the connection is closed,
+// sendRequest sends a request and reads the answer. After an error the connection is closed,
 // and the next request opens another.
-func (c *conn) do(ctx context.Context, raw []byte) (response, error) {
+func (c *rawHTTPConn) sendRequest(ctx context.Context, raw []byte) (response, error) {
 	if c.nc == nil {
 		if err := c.open(ctx); err != nil {
 			return response{}, err
@@ -77,7 +77,7 @@ func (c *conn) do(ctx context.Context, raw []byte) (response, error) {
 	return rep, err
 }
 
-func (c *conn) open(ctx context.Context) error {
+func (c *rawHTTPConn) open(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	nc, err := c.dial(ctx, c.target)
@@ -110,7 +110,7 @@ type dialError struct{ error }
 
 func (e *dialError) Unwrap() error { return e.error }
 
-func (c *conn) roundTrip(raw []byte) (rep response, keep bool, err error) {
+func (c *rawHTTPConn) roundTrip(raw []byte) (rep response, keep bool, err error) {
 	if err := c.nc.SetDeadline(time.Now().Add(responseTimeout)); err != nil {
 		return response{}, false, err
 	}
@@ -122,25 +122,25 @@ func (c *conn) roundTrip(raw []byte) (rep response, keep bool, err error) {
 		return response{}, false, err
 	}
 	defer resp.Body.Close()
-	if c.body, err = readAll(c.body[:0], resp.Body); err != nil {
+	if c.responseBodyBuf, err = appendUntilEOF(c.responseBodyBuf[:0], resp.Body); err != nil {
 		return response{}, false, err
 	}
-	rep = response{status: resp.StatusCode, body: c.body}
+	rep = response{status: resp.StatusCode, body: c.responseBodyBuf}
 	if s, err := strconv.Atoi(resp.Header.Get("Retry-After")); err == nil && s >= 0 {
 		rep.retryAfter = min(time.Duration(s)*time.Second, time.Minute)
 	}
 	return rep, !resp.Close, nil
 }
 
-func (c *conn) close() {
+func (c *rawHTTPConn) close() {
 	if c.nc != nil {
 		_ = c.nc.Close()
 		c.nc = nil
 	}
 }
 
-// readAll reads r to its end, into b.
-func readAll(b []byte, r io.Reader) ([]byte, error) {
+// appendUntilEOF reads r to its end, into b.
+func appendUntilEOF(b []byte, r io.Reader) ([]byte, error) {
 	for {
 		if len(b) == cap(b) {
 			b = append(b, 0)[:len(b)]

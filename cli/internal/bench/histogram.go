@@ -50,8 +50,8 @@ func (l *latencyHistogram) add(i int, d time.Duration) {
 	_ = s.h.RecordValue(int64(min(max(d, 0), maxLatency)))
 }
 
-// merged is everything recorded so far.
-func (l *latencyHistogram) merged() *hdrhistogram.Histogram {
+// mergeShards is everything recorded so far.
+func (l *latencyHistogram) mergeShards() *hdrhistogram.Histogram {
 	all := newHistogram()
 	for i := range l.shards {
 		s := &l.shards[i]
@@ -66,22 +66,22 @@ func (l *latencyHistogram) merged() *hdrhistogram.Histogram {
 type LatencySummary struct {
 	// Name is request, start or recorded: until the answer to the submission, until
 	// the handler was called, until the result was recorded.
-	Name  string  `json:"name"`
-	Count int64   `json:"count"`
-	Mean  float64 `json:"mean_ms"`
-	P50   float64 `json:"p50_ms"`
-	P90   float64 `json:"p90_ms"`
-	P99   float64 `json:"p99_ms"`
-	P999  float64 `json:"p99_9_ms"`
-	Max   float64 `json:"max_ms"`
+	Name       string  `json:"name"`
+	Count      int64   `json:"count"`
+	MeanMillis float64 `json:"mean_ms"`
+	P50Millis  float64 `json:"p50_ms"`
+	P90Millis  float64 `json:"p90_ms"`
+	P99Millis  float64 `json:"p99_ms"`
+	P999Millis float64 `json:"p99_9_ms"`
+	MaxMillis  float64 `json:"max_ms"`
 }
 
 func (l *latencyHistogram) summary() LatencySummary {
-	h := l.merged()
+	h := l.mergeShards()
 	ms := func(ns float64) float64 { return ns / float64(time.Millisecond) }
 	at := func(q float64) float64 { return ms(float64(h.ValueAtQuantile(q))) }
 	return LatencySummary{
-		Name: l.name, Count: h.TotalCount(), Mean: ms(h.Mean()),
-		P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), Max: ms(float64(h.Max())),
+		Name: l.name, Count: h.TotalCount(), MeanMillis: ms(h.Mean()),
+		P50Millis: at(50), P90Millis: at(90), P99Millis: at(99), P999Millis: at(99.9), MaxMillis: ms(float64(h.Max())),
 	}
 }

@@ -18,29 +18,29 @@ func (b *benchmark) generateLoad(ctx context.Context) error {
 	start := b.elapsed()
 	end := start + b.cfg.Warmup + b.cfg.Duration
 	b.measuredInterval.set(start+b.cfg.Warmup, end)
-	if b.cfg.Jobs > 0 && b.cfg.Rate == 0 {
+	if b.cfg.TotalJobs > 0 && b.cfg.OpenLoopJobsPerSecond == 0 {
 		end = start + unboundedDuration
 		b.measuredInterval.set(start, end)
 	}
 	// Nobody waits longer for a cluster that records nothing.
 	limited, cancel := context.WithTimeout(inner, end-start)
 	defer cancel()
-	defer b.inflight.closeWhenDone(limited)()
+	defer b.inflightLimiter.closeWhenDone(limited)()
 	next := b.closedLoopTickets(inner, end)
 	var pacerWG sync.WaitGroup
-	if b.cfg.Rate > 0 {
-		p := newPacer(b.cfg.Rate, b.cfg.BatchSize, b.elapsed, b.sleep)
+	if b.cfg.OpenLoopJobsPerSecond > 0 {
+		p := newPacer(b.cfg.OpenLoopJobsPerSecond, b.cfg.BatchSize, b.elapsed, b.sleep)
 		pacerWG.Go(func() { p.run(inner, start, end) })
 		next = b.openLoopTickets(p, end)
 	}
 	var all, samplerWG sync.WaitGroup
 	samplerWG.Go(func() {
-		if ctxutil.Sleep(inner, time.Duration(b.measuredInterval.start.Load())-b.elapsed()) {
-			b.sampleBoundary(inner, true)
+		if ctxutil.Sleep(inner, time.Duration(b.measuredInterval.startNanos.Load())-b.elapsed()) {
+			b.sampleAtIntervalBoundary(inner, true)
 		}
 	})
 	for i := range b.cfg.Connections {
-		s := &sender{bench: b, connIndex: i, targetIndex: i % len(b.targets), conn: conn{dial: b.dial}}
+		s := &sender{bench: b, connIndex: i, targetNodeIndex: i % len(b.targetNodes), conn: rawHTTPConn{dial: b.dial}}
 		all.Go(func() {
 			defer s.conn.close()
 			for inner.Err() == nil {
@@ -48,8 +48,8 @@ func (b *benchmark) generateLoad(ctx context.Context) error {
 				if !ok {
 					return
 				}
-				send := s.send
-				if len(b.callConns) > 0 {
+				send := s.sendWithRetries
+				if len(b.sharedCallConns) > 0 {
 					send = s.callOverSharedConn
 				}
 				if err := send(inner, t); err != nil {
@@ -75,13 +75,13 @@ func (b *benchmark) generateLoad(ctx context.Context) error {
 // measuresUntilLastResult reports whether the measured time goes on until the last result is
 // recorded.
 func (b *benchmark) measuresUntilLastResult() bool {
-	return b.cfg.executesJobs() && b.cfg.Jobs > 0 && b.cfg.Rate == 0
+	return b.cfg.executesJobs() && b.cfg.TotalJobs > 0 && b.cfg.OpenLoopJobsPerSecond == 0
 }
 
 // endMeasurement ends the measured time at t, or where it ended before.
 func (b *benchmark) endMeasurement(ctx context.Context, t time.Duration) {
-	b.measuredInterval.endAt(t)
-	b.sampleBoundary(ctx, false)
+	b.measuredInterval.endNoLaterThan(t)
+	b.sampleAtIntervalBoundary(ctx, false)
 }
 
 // unboundedDuration is longer than any measurement.
@@ -91,13 +91,13 @@ const unboundedDuration = 10000 * time.Hour
 func (b *benchmark) closedLoopTickets(ctx context.Context, end time.Duration) func() (requestTicket, bool) {
 	var remaining atomic.Int64
 	remaining.Store(unboundedDuration.Nanoseconds())
-	if b.cfg.Jobs > 0 {
-		remaining.Store(b.cfg.Jobs)
+	if b.cfg.TotalJobs > 0 {
+		remaining.Store(b.cfg.TotalJobs)
 	}
 	batch := int64(b.cfg.BatchSize)
 	return func() (requestTicket, bool) {
 		n := int(min(batch, remaining.Add(-batch)+batch))
-		if n <= 0 || !b.inflight.acquire(n) || ctx.Err() != nil {
+		if n <= 0 || !b.inflightLimiter.acquire(n) || ctx.Err() != nil {
 			return requestTicket{}, false
 		}
 		now := b.elapsed()
@@ -109,24 +109,24 @@ func (b *benchmark) closedLoopTickets(ctx context.Context, end time.Duration) fu
 // is over are not sent. They count with the time that they have waited, which is less
 // than they would have taken; to leave them out would make a cluster that can't
 // follow look better than it is.
-func (b *benchmark) openLoopTickets(p *pacer, end time.Duration) func() (requestTicket, bool) {
+func (b *benchmark) openLoopTickets(p *openLoopPacer, end time.Duration) func() (requestTicket, bool) {
 	var sent atomic.Int64
 	c := b.counters
 	return func() (requestTicket, bool) {
 		for t := range p.tickets {
-			if b.cfg.Jobs > 0 && sent.Add(int64(t.jobCount)) > b.cfg.Jobs {
+			if b.cfg.TotalJobs > 0 && sent.Add(int64(t.jobCount)) > b.cfg.TotalJobs {
 				return t, false
 			}
 			now := b.elapsed()
-			if now-t.due > lateThreshold && b.measuredInterval.contains(t.due) {
+			if now-t.dueOffset > lateRequestThreshold && b.measuredInterval.contains(t.dueOffset) {
 				c.lateRequests.Add(1)
 			}
-			if now < end || now-t.due <= lateThreshold {
+			if now < end || now-t.dueOffset <= lateRequestThreshold {
 				return t, true
 			}
-			if b.measuredInterval.contains(t.due) {
+			if b.measuredInterval.contains(t.dueOffset) {
 				c.unsentRequests.Add(1)
-				b.requestLatency.add(0, now-t.due)
+				b.ackLatency.add(0, now-t.dueOffset)
 			}
 		}
 		return requestTicket{}, false

@@ -26,10 +26,10 @@ type fakeNode struct {
 
 // receivedRequest is a request as it came.
 type receivedRequest struct {
-	at   time.Duration
-	path string
-	id   string
-	jobs int
+	receivedAt time.Duration
+	path       string
+	requestID  string
+	jobCount   int
 }
 
 const createdJobJSON = `{"id":1}`
@@ -102,19 +102,19 @@ func stallOnce(nth int, d time.Duration) func(int) (int, string, string, time.Du
 func TestOpenLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeNode{respond: stallOnce(200, time.Second)}
-		r, err := f.generateLoad(t, t.Context(), Config{Mode: Submit, Connections: 1, Rate: 200, Duration: 2 * time.Second, Warmup: -1})
+		r, err := f.generateLoad(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, OpenLoopJobsPerSecond: 200, Duration: 2 * time.Second, Warmup: -1})
 		if err != nil {
 			t.Fatal(err)
 		}
 		// 199 requests took 1 ms. One was due at 995 ms, and was answered at 1995. Those
 		// due at 1000 ms, 1005 ms... waited for it; as many are sent in the 5 ms that are
 		// left, and those of the last 10 ms, which are not late.
-		l := r.requestLatency.summary()
-		if l.Count != 400 || l.P50 != millisOf(time.Millisecond) && l.P50 < 1 || !approxEqual(l.Max, 1000) {
+		l := r.ackLatency.summary()
+		if l.Count != 400 || l.P50Millis != millisOf(time.Millisecond) && l.P50Millis < 1 || !approxEqual(l.MaxMillis, 1000) {
 			t.Errorf("latencies %+v", l)
 		}
-		if !approxEqual(l.P90, 800) || !approxEqual(l.P99, 980) {
-			t.Errorf("P90 is %.1f ms, want about 800; P99 is %.1f, want about 980", l.P90, l.P99)
+		if !approxEqual(l.P90Millis, 800) || !approxEqual(l.P99Millis, 980) {
+			t.Errorf("P90 is %.1f ms, want about 800; P99 is %.1f, want about 980", l.P90Millis, l.P99Millis)
 		}
 		sent := int64(len(f.requests))
 		if late := r.counters.lateRequests.Load(); late < 190 || late > 200 {
@@ -129,12 +129,12 @@ func TestOpenLoop(t *testing.T) {
 func TestClosedLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeNode{respond: stallOnce(200, time.Second)}
-		r, err := f.generateLoad(t, t.Context(), Config{Mode: Submit, Connections: 1, Duration: 2 * time.Second, Warmup: -1})
+		r, err := f.generateLoad(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, Duration: 2 * time.Second, Warmup: -1})
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := r.requestLatency.summary()
-		if !approxEqual(l.P99, 1) || !approxEqual(l.Max, 1000) {
+		l := r.ackLatency.summary()
+		if !approxEqual(l.P99Millis, 1) || !approxEqual(l.MaxMillis, 1000) {
 			t.Errorf("latencies %+v", l)
 		}
 		if n := int64(len(f.requests)); r.counters.ackedJobs.Load() != n || l.Count != n || n < 1000 {
@@ -148,7 +148,7 @@ func TestClosedLoop(t *testing.T) {
 func TestPacerDoesNotDrift(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeNode{respond: stallOnce(0, 0)}
-		_, err := f.generateLoad(t, t.Context(), Config{Mode: Submit, Connections: 4, Rate: 300, BatchSize: 3, Duration: time.Second, Warmup: time.Second})
+		_, err := f.generateLoad(t, t.Context(), Config{Mode: ModeSubmit, Connections: 4, OpenLoopJobsPerSecond: 300, BatchSize: 3, Duration: time.Second, Warmup: time.Second})
 		if err == nil || !strings.Contains(err.Error(), "answered for") {
 			t.Fatalf("an answer that isn't one to a batch: %v", err)
 		}
@@ -157,19 +157,19 @@ func TestPacerDoesNotDrift(t *testing.T) {
 		f := &fakeNode{respond: func(int) (int, string, string, time.Duration) {
 			return http.StatusOK, "", `{"items":[],"accepted":2,"refused":1}`, time.Millisecond
 		}}
-		r, err := f.generateLoad(t, t.Context(), Config{Mode: Submit, Connections: 4, Rate: 300, BatchSize: 3, Duration: time.Second, Warmup: time.Second})
+		r, err := f.generateLoad(t, t.Context(), Config{Mode: ModeSubmit, Connections: 4, OpenLoopJobsPerSecond: 300, BatchSize: 3, Duration: time.Second, Warmup: time.Second})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for i, s := range f.requests {
-			if want := time.Duration(i) * 10 * time.Millisecond; s.at != want || s.jobs != 3 || s.path != "/v1/jobs/batch" {
-				t.Fatalf("request %d of %d jobs came to %s at %s, want %s", i, s.jobs, s.path, s.at, want)
+			if want := time.Duration(i) * 10 * time.Millisecond; s.receivedAt != want || s.jobCount != 3 || s.path != "/v1/jobs/batch" {
+				t.Fatalf("request %d of %d jobs came to %s at %s, want %s", i, s.jobCount, s.path, s.receivedAt, want)
 			}
 		}
 		c := r.counters
-		if len(f.requests) != 200 || c.ackedJobs.Load() != 400 || c.measuredAcked.Load() != 200 || c.rejectedJobs.Load() != 200 || r.requestLatency.summary().Count != 100 {
+		if len(f.requests) != 200 || c.ackedJobs.Load() != 400 || c.measuredAckedJobs.Load() != 200 || c.rejectedJobs.Load() != 200 || r.ackLatency.summary().Count != 100 {
 			t.Errorf("%d requests, %d jobs acknowledged, %d of them after the warm-up, %d refused, %d latencies",
-				len(f.requests), c.ackedJobs.Load(), c.measuredAcked.Load(), c.rejectedJobs.Load(), r.requestLatency.summary().Count)
+				len(f.requests), c.ackedJobs.Load(), c.measuredAckedJobs.Load(), c.rejectedJobs.Load(), r.ackLatency.summary().Count)
 		}
 	})
 }
@@ -200,21 +200,21 @@ func TestRetries(t *testing.T) {
 					}
 					return http.StatusCreated, "", createdJobJSON, 0
 				}}
-				r, err := f.generateLoad(t, t.Context(), Config{Mode: Submit, Connections: 1, Jobs: 1})
+				r, err := f.generateLoad(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, TotalJobs: 1})
 				if err != nil || len(f.requests) != 2 {
 					t.Fatalf("%d requests, %v", len(f.requests), err)
 				}
-				if f.requests[0].id != f.requests[1].id || f.requests[0].id == "" {
-					t.Errorf("the tries have the ids %q and %q", f.requests[0].id, f.requests[1].id)
+				if f.requests[0].requestID != f.requests[1].requestID || f.requests[0].requestID == "" {
+					t.Errorf("the tries have the ids %q and %q", f.requests[0].requestID, f.requests[1].requestID)
 				}
-				if at := f.requests[1].at; at < tt.from || at > tt.to {
+				if at := f.requests[1].receivedAt; at < tt.from || at > tt.to {
 					t.Errorf("the second try came after %s", at)
 				}
 				kinds, total := r.counters.errorCounts()
 				if total != 1 || kinds[tt.kind].Count != 1 || (r.counters.throttledRequests.Load() == 1) != (tt.status == 429) {
 					t.Errorf("counted %v", kinds)
 				}
-				if l := r.requestLatency.summary(); l.Count != 1 || !approxEqual(l.Max, millisOf(f.requests[1].at)) {
+				if l := r.ackLatency.summary(); l.Count != 1 || !approxEqual(l.MaxMillis, millisOf(f.requests[1].receivedAt)) {
 					t.Errorf("the latency does not count from the first try: %+v", l)
 				}
 			})
@@ -231,12 +231,12 @@ func TestUnansweredJobsCountAsUnknown(t *testing.T) {
 	}{{0, 1, 0}, {504, 1, 0}, {503, 0, 1}, {429, 0, 1}} {
 		synctest.Test(t, func(t *testing.T) {
 			f := &fakeNode{respond: func(int) (int, string, string, time.Duration) { return tt.status, "", "{}", 0 }}
-			r, err := f.generateLoad(t, t.Context(), Config{Mode: Submit, Connections: 1, Jobs: 1})
+			r, err := f.generateLoad(t, t.Context(), Config{Mode: ModeSubmit, Connections: 1, TotalJobs: 1})
 			c := r.counters
 			if err != nil || c.ackedJobs.Load() != 0 || c.unknownOutcomeJobs.Load() != tt.unknown || c.rejectedJobs.Load() != tt.refused {
 				t.Errorf("status %d: %d unknown, %d refused, %d acknowledged, %v", tt.status, c.unknownOutcomeJobs.Load(), c.rejectedJobs.Load(), c.ackedJobs.Load(), err)
 			}
-			if last := f.requests[len(f.requests)-1].at; last > maxRetryDuration || last < maxRetryDuration/2 {
+			if last := f.requests[len(f.requests)-1].receivedAt; last > maxRetryDuration || last < maxRetryDuration/2 {
 				t.Errorf("status %d: the last try came after %s", tt.status, last)
 			}
 		})
@@ -248,8 +248,8 @@ func TestRejectedJobs(t *testing.T) {
 		f := &fakeNode{respond: func(int) (int, string, string, time.Duration) {
 			return http.StatusUnauthorized, "", `{"detail":"no token"}`, 0
 		}}
-		_, err := f.generateLoad(t, t.Context(), Config{Mode: Submit, Connections: 3, Duration: time.Hour})
-		if !errors.Is(err, errRejected) || !strings.Contains(err.Error(), "no token") {
+		_, err := f.generateLoad(t, t.Context(), Config{Mode: ModeSubmit, Connections: 3, Duration: time.Hour})
+		if !errors.Is(err, errPermanentlyRejected) || !strings.Contains(err.Error(), "no token") {
 			t.Errorf("the error is %v", err)
 		}
 	})
@@ -268,12 +268,12 @@ func TestLoadStopsOnCancel(t *testing.T) {
 		answer func(int) (int, string, string, time.Duration)
 		acked  int64
 	}{
-		{"an open loop that is slow", Config{Mode: Submit, Connections: 2, Rate: 0.001, Duration: time.Hour}, slow, 1},
-		{"a closed loop", Config{Mode: Submit, Connections: 2, Duration: time.Hour}, slow, 20},
-		{"an overloaded node", Config{Mode: Submit, Connections: 2, Duration: time.Hour}, func(int) (int, string, string, time.Duration) {
+		{"an open loop that is slow", Config{Mode: ModeSubmit, Connections: 2, OpenLoopJobsPerSecond: 0.001, Duration: time.Hour}, slow, 1},
+		{"a closed loop", Config{Mode: ModeSubmit, Connections: 2, Duration: time.Hour}, slow, 20},
+		{"an overloaded node", Config{Mode: ModeSubmit, Connections: 2, Duration: time.Hour}, func(int) (int, string, string, time.Duration) {
 			return 429, "Retry-After: 60\r\n", "", 0
 		}, 0},
-		{"nothing is recorded", Config{Mode: EndToEnd, Connections: 2, BatchSize: 1, MaxInFlight: 5, Duration: time.Hour}, slow, 5},
+		{"nothing is recorded", Config{Mode: ModeEndToEnd, Connections: 2, BatchSize: 1, MaxJobsInFlight: 5, Duration: time.Hour}, slow, 5},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

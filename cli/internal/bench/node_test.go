@@ -64,22 +64,22 @@ func TestModes(t *testing.T) {
 		// kinds are the latencies that are told.
 		kinds int
 	}{
-		{"submit, one by one", Config{Mode: Submit, Connections: 8, Jobs: 500}, 500, 1},
-		{"submit, in batches that don't fit", Config{Mode: Submit, Connections: 3, BatchSize: 64, Jobs: 1000}, 1000, 1},
-		{"submit, for a time", Config{Mode: Submit, Connections: 4, Duration: 200 * time.Millisecond, Warmup: -1}, 0, 1},
-		{"submit, at a rate", Config{Mode: Submit, Connections: 4, Rate: 500, Duration: 400 * time.Millisecond, Warmup: -1}, 0, 1},
-		{"process", Config{Mode: Process, Jobs: 2000, BatchSize: 200}, 2000, 0},
-		{"end to end", Config{Mode: EndToEnd, BatchSize: 50, MaxInFlight: 400, Duration: 300 * time.Millisecond, Warmup: 100 * time.Millisecond}, 0, 3},
-		{"end to end, at a rate", Config{Mode: EndToEnd, BatchSize: 1, Rate: 200, Duration: 300 * time.Millisecond, Warmup: -1}, 0, 3},
-		{"latency", Config{Mode: Latency, Duration: 200 * time.Millisecond, Warmup: -1}, 0, 3},
-		{"latency at a rate", Config{Mode: Latency, Rate: 100, Duration: 200 * time.Millisecond, Warmup: -1}, 0, 3},
-		{"a payload of 100 kB", Config{Mode: EndToEnd, BatchSize: 1, PayloadBytes: 100_000, Jobs: 50}, 50, 3},
+		{"submit, one by one", Config{Mode: ModeSubmit, Connections: 8, TotalJobs: 500}, 500, 1},
+		{"submit, in batches that don't fit", Config{Mode: ModeSubmit, Connections: 3, BatchSize: 64, TotalJobs: 1000}, 1000, 1},
+		{"submit, for a time", Config{Mode: ModeSubmit, Connections: 4, Duration: 200 * time.Millisecond, Warmup: -1}, 0, 1},
+		{"submit, at a rate", Config{Mode: ModeSubmit, Connections: 4, OpenLoopJobsPerSecond: 500, Duration: 400 * time.Millisecond, Warmup: -1}, 0, 1},
+		{"process", Config{Mode: ModeProcess, TotalJobs: 2000, BatchSize: 200}, 2000, 0},
+		{"end to end", Config{Mode: ModeEndToEnd, BatchSize: 50, MaxJobsInFlight: 400, Duration: 300 * time.Millisecond, Warmup: 100 * time.Millisecond}, 0, 3},
+		{"end to end, at a rate", Config{Mode: ModeEndToEnd, BatchSize: 1, OpenLoopJobsPerSecond: 200, Duration: 300 * time.Millisecond, Warmup: -1}, 0, 3},
+		{"latency", Config{Mode: ModeLatency, Duration: 200 * time.Millisecond, Warmup: -1}, 0, 3},
+		{"latency at a rate", Config{Mode: ModeLatency, OpenLoopJobsPerSecond: 100, Duration: 200 * time.Millisecond, Warmup: -1}, 0, 3},
+		{"a payload of 100 kB", Config{Mode: ModeEndToEnd, BatchSize: 1, PayloadBytes: 100_000, TotalJobs: 50}, 50, 3},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.cfg.Addrs = c.Addrs()
 			rep, err := Run(t.Context(), tt.cfg)
 			// A slow machine may end nothing in so short a time.
-			for tt.jobs == 0 && err == nil && rep.Jobs == 0 && tt.cfg.Duration < time.Minute {
+			for tt.jobs == 0 && err == nil && rep.MeasuredJobs == 0 && tt.cfg.Duration < time.Minute {
 				tt.cfg.Duration *= 4
 				rep, err = Run(t.Context(), tt.cfg)
 			}
@@ -87,32 +87,32 @@ func TestModes(t *testing.T) {
 				t.Fatalf("%v\n%+v", err, rep)
 			}
 			k := rep.CountCheck
-			if !k.Consistent || k.Acked == 0 || tt.jobs > 0 && k.Acked != tt.jobs || k.Unknown+k.Rejected != 0 {
+			if !k.Consistent || k.AckedJobs == 0 || tt.jobs > 0 && k.AckedJobs != tt.jobs || k.UnknownOutcomeJobs+k.RejectedJobs != 0 {
 				t.Errorf("counted %+v", k)
 			}
 			q := fetchQueue(t, c, rep.Queue)
-			if q.Counts[job.Completed] != k.Acked || len(q.Counts) != 1 || q.Paused {
-				t.Errorf("the node has %v of %d acknowledged jobs, paused %v", q.Counts, k.Acked, q.Paused)
+			if q.Counts[job.Completed] != k.AckedJobs || len(q.Counts) != 1 || q.Paused {
+				t.Errorf("the node has %v of %d acknowledged jobs, paused %v", q.Counts, k.AckedJobs, q.Paused)
 			}
-			if want := tt.cfg.Mode != Submit; want && k.Recorded != k.Acked {
-				t.Errorf("%d of %d results are recorded", k.Recorded, k.Acked)
+			if want := tt.cfg.Mode != ModeSubmit; want && k.RecordedResults != k.AckedJobs {
+				t.Errorf("%d of %d results are recorded", k.RecordedResults, k.AckedJobs)
 			}
-			if rep.Jobs == 0 || rep.Rate <= 0 || rep.Jobs > k.Acked || len(rep.Errors) != 0 || len(rep.Notes) != 0 {
+			if rep.MeasuredJobs == 0 || rep.JobsPerSecond <= 0 || rep.MeasuredJobs > k.AckedJobs || len(rep.ErrorsByKind) != 0 || len(rep.Caveats) != 0 {
 				t.Errorf("report %+v", rep)
 			}
-			if tt.jobs > 0 && rep.Jobs != tt.jobs {
-				t.Errorf("%d of %d jobs are in the measured time", rep.Jobs, tt.jobs)
+			if tt.jobs > 0 && rep.MeasuredJobs != tt.jobs {
+				t.Errorf("%d of %d jobs are in the measured time", rep.MeasuredJobs, tt.jobs)
 			}
 			if len(rep.Latency) != tt.kinds {
 				t.Fatalf("latencies %+v", rep.Latency)
 			}
 			for _, l := range rep.Latency {
-				if l.Count == 0 || l.P50 <= 0 || l.P50 > l.P90 || l.P90 > l.P99 || l.P99 > l.P999 || l.P999 > l.Max {
+				if l.Count == 0 || l.P50Millis <= 0 || l.P50Millis > l.P90Millis || l.P90Millis > l.P99Millis || l.P99Millis > l.P999Millis || l.P999Millis > l.MaxMillis {
 					t.Errorf("latency %+v", l)
 				}
 			}
-			n := rep.Nodes[0]
-			if n.CPUs <= 0 || n.After.RSS == 0 || n.After.DatabaseBytes == 0 || n.After.WALBytes == 0 || n.After.RaftLogBytes == 0 || n.After.Goroutines == 0 || !n.Leader || math.IsNaN(rep.BenchCPUs) {
+			n := rep.NodeUsages[0]
+			if n.CPUCoresUsed <= 0 || n.EndSample.RSS == 0 || n.EndSample.DatabaseBytes == 0 || n.EndSample.WALBytes == 0 || n.EndSample.RaftLogBytes == 0 || n.EndSample.Goroutines == 0 || !n.IsLeader || math.IsNaN(rep.OwnCPUCoresUsed) {
 				t.Errorf("node %+v", n)
 			}
 		})
@@ -121,11 +121,11 @@ func TestModes(t *testing.T) {
 
 func TestIdleAgents(t *testing.T) {
 	c := startNode(t)
-	rep, err := Run(t.Context(), Config{Mode: IdleAgents, Addrs: c.Addrs(), Agents: 30, Connections: 7, Duration: 200 * time.Millisecond})
+	rep, err := Run(t.Context(), Config{Mode: ModeIdleAgents, Addrs: c.Addrs(), AgentCount: 30, Connections: 7, Duration: 200 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if i := rep.Idle; i.Sessions != 30 || i.LostConnections != 0 || i.FDsPerAgent < 0.9 || i.ConnectRate <= 0 {
+	if i := rep.IdleAgentCost; i.SessionsAtEnd != 30 || i.LostConnections != 0 || i.FDsPerAgent < 0.9 || i.ConnectsPerSecond <= 0 {
 		t.Errorf("idle agents: %+v", i)
 	}
 	// Their leaving is recorded a moment later.
@@ -149,18 +149,18 @@ func TestIdleAgents(t *testing.T) {
 func TestInterrupt(t *testing.T) {
 	c := startNode(t)
 	cause := errors.New("Ctrl-C")
-	for _, mode := range []Mode{Submit, Process, EndToEnd} {
+	for _, mode := range []Mode{ModeSubmit, ModeProcess, ModeEndToEnd} {
 		t.Run(string(mode), func(t *testing.T) {
 			ctx, cancel := context.WithCancelCause(t.Context())
 			cfg := Config{Mode: mode, Addrs: c.Addrs(), BatchSize: 20, Connections: 2, Duration: time.Hour, Warmup: -1}
-			if mode == Process {
-				cfg.Jobs = 10_000_000
+			if mode == ModeProcess {
+				cfg.TotalJobs = 10_000_000
 			}
 			r, err := newBenchmark(cfg)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if r.initialState, err = r.fetchClusterState(ctx); err != nil {
+			if r.initialClusterState, err = r.fetchClusterState(ctx); err != nil {
 				t.Fatal(err)
 			}
 			go func() {
@@ -169,17 +169,17 @@ func TestInterrupt(t *testing.T) {
 				}
 				cancel(cause)
 			}()
-			rep, err := r.measure(ctx)
+			rep, err := r.measureAndVerify(ctx)
 			if !errors.Is(err, cause) || errors.Is(err, ErrCountMismatch) {
 				t.Errorf("the error is %v", err)
 			}
-			if (rep == nil) != (mode == Process) {
+			if (rep == nil) != (mode == ModeProcess) {
 				t.Errorf("report %+v", rep)
 			}
-			if rep != nil && (!rep.Interrupted || !rep.CountCheck.Consistent || rep.CountCheck.Acked < 100) {
+			if rep != nil && (!rep.Interrupted || !rep.CountCheck.Consistent || rep.CountCheck.AckedJobs < 100) {
 				t.Errorf("report %+v", rep)
 			}
-			if q := fetchQueue(t, c, r.queue); q.Paused || len(q.Counts) != 1 || q.Counts[job.Completed] != r.counters.ackedJobs.Load() {
+			if q := fetchQueue(t, c, r.queueName); q.Paused || len(q.Counts) != 1 || q.Counts[job.Completed] != r.counters.ackedJobs.Load() {
 				t.Errorf("left behind: %v, paused %v, of %d jobs", q.Counts, q.Paused, r.counters.ackedJobs.Load())
 			}
 		})
@@ -188,7 +188,7 @@ func TestInterrupt(t *testing.T) {
 
 func TestKeepJobs(t *testing.T) {
 	c := startNode(t)
-	rep, err := Run(t.Context(), Config{Mode: Submit, Addrs: c.Addrs(), Jobs: 50, BatchSize: 10, KeepJobs: true})
+	rep, err := Run(t.Context(), Config{Mode: ModeSubmit, Addrs: c.Addrs(), TotalJobs: 50, BatchSize: 10, KeepJobs: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,7 +198,7 @@ func TestKeepJobs(t *testing.T) {
 }
 
 func TestUnreachableNode(t *testing.T) {
-	_, err := Run(t.Context(), Config{Mode: Submit, Addrs: []string{"127.0.0.1:1"}})
+	_, err := Run(t.Context(), Config{Mode: ModeSubmit, Addrs: []string{"127.0.0.1:1"}})
 	e, ok := errors.AsType[*client.Error](err)
 	if !ok || e.Code != client.CodeUnreachable {
 		t.Errorf("the error is %v", err)

@@ -8,17 +8,17 @@ import (
 
 // requestTicket allows one request, and says when it is due.
 type requestTicket struct {
-	due time.Duration
+	dueOffset time.Duration
 	// jobCount is how many the request submits.
 	jobCount int
 }
 
-// pacer gives out tickets at times that are fixed beforehand: an open loop. It
+// openLoopPacer gives out tickets at times that are fixed beforehand: an open loop. It
 // never leaves one out; those that nobody takes in time stay due since then.
-type pacer struct {
-	// interval is the time between two requests.
-	interval       time.Duration
-	jobsPerRequest int
+type openLoopPacer struct {
+	// requestInterval is the time between two requests.
+	requestInterval time.Duration
+	jobsPerRequest  int
 	// now is the clock of the measurement; sleep may end early.
 	now     func() time.Duration
 	sleep   func(time.Duration)
@@ -32,19 +32,19 @@ const maxPacerSleep = 100 * time.Millisecond
 // their times don't change by that.
 const ticketBufferSize = 1 << 12
 
-func newPacer(rate float64, batch int, now func() time.Duration, sleep func(time.Duration)) *pacer {
-	return &pacer{
-		interval:       time.Duration(float64(time.Second) * float64(batch) / rate),
-		jobsPerRequest: batch, now: now, sleep: sleep, tickets: make(chan requestTicket, ticketBufferSize),
+func newPacer(rate float64, batch int, now func() time.Duration, sleep func(time.Duration)) *openLoopPacer {
+	return &openLoopPacer{
+		requestInterval: time.Duration(float64(time.Second) * float64(batch) / rate),
+		jobsPerRequest:  batch, now: now, sleep: sleep, tickets: make(chan requestTicket, ticketBufferSize),
 	}
 }
 
 // run gives out all tickets of [start, end), and closes the channel. It returns
 // early when ctx ends.
-func (p *pacer) run(ctx context.Context, start, end time.Duration) {
+func (p *openLoopPacer) run(ctx context.Context, start, end time.Duration) {
 	defer close(p.tickets)
 	for k := int64(0); ; k++ {
-		due := start + time.Duration(k)*p.interval
+		due := start + time.Duration(k)*p.requestInterval
 		if due >= end {
 			return
 		}
@@ -64,17 +64,17 @@ func (p *pacer) run(ctx context.Context, start, end time.Duration) {
 
 // inflightLimiter bounds how many jobs are on their way.
 type inflightLimiter struct {
-	mu        sync.Mutex
-	available sync.Cond
-	limit     int
-	used      int
-	closed    bool
+	mu            sync.Mutex
+	capacityFreed sync.Cond
+	maxJobs       int
+	jobsInFlight  int
+	closed        bool
 }
 
 // newInflightLimiter has no bound when limit is less than zero.
 func newInflightLimiter(limit int) *inflightLimiter {
-	w := &inflightLimiter{limit: limit}
-	w.available.L = &w.mu
+	w := &inflightLimiter{maxJobs: limit}
+	w.capacityFreed.L = &w.mu
 	return w
 }
 
@@ -84,34 +84,34 @@ func (l *inflightLimiter) closeWhenDone(ctx context.Context) (stop func() bool) 
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.closed = true
-		l.available.Broadcast()
+		l.capacityFreed.Broadcast()
 	})
 }
 
 // acquire waits for room for n jobs. It reports false when there will be none.
 func (l *inflightLimiter) acquire(n int) bool {
-	if l.limit < 0 {
+	if l.maxJobs < 0 {
 		return true
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for !l.closed && l.used+n > l.limit {
-		l.available.Wait()
+	for !l.closed && l.jobsInFlight+n > l.maxJobs {
+		l.capacityFreed.Wait()
 	}
 	if l.closed {
 		return false
 	}
-	l.used += n
+	l.jobsInFlight += n
 	return true
 }
 
 // release makes room for n jobs.
 func (l *inflightLimiter) release(n int) {
-	if l.limit < 0 {
+	if l.maxJobs < 0 {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.used -= n
-	l.available.Broadcast()
+	l.jobsInFlight -= n
+	l.capacityFreed.Broadcast()
 }

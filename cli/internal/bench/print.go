@@ -16,26 +16,26 @@ import (
 func PrintReport(out *output.Printer, r *Report) error {
 	out.Printf("%s\n\n", reportTitle(r))
 	var err error
-	if r.Idle != nil {
-		err = printIdleCost(out, r.Idle)
+	if r.IdleAgentCost != nil {
+		err = printIdleCost(out, r.IdleAgentCost)
 	} else {
 		err = printThroughput(out, r)
 	}
 	if err = cmp.Or(err, printNodeUsage(out, r)); err != nil {
 		return err
 	}
-	out.Printf("\nthe bench itself used %.2f processors\n", r.BenchCPUs)
-	for _, kind := range slices.Sorted(maps.Keys(r.Errors)) {
-		t := r.Errors[kind]
-		out.Printf("error: %s, %s: %s\n", kind, occurrencesText(t.Count), output.Sanitize(t.Example))
+	out.Printf("\nthe bench itself used %.2f processors\n", r.OwnCPUCoresUsed)
+	for _, kind := range slices.Sorted(maps.Keys(r.ErrorsByKind)) {
+		t := r.ErrorsByKind[kind]
+		out.Printf("error: %s, %s: %s\n", kind, occurrencesText(t.Count), output.Sanitize(t.FirstMessage))
 	}
-	for _, note := range r.Notes {
+	for _, note := range r.Caveats {
 		out.Printf("note: %s\n", output.Sanitize(note))
 	}
 	if r.Interrupted {
 		out.Printf("note: interrupted; the figures are about the time until then\n")
 	}
-	if r.Idle == nil && r.Mode != Calls && r.CountCheck.Consistent {
+	if r.IdleAgentCost == nil && r.Mode != ModeCalls && r.CountCheck.Consistent {
 		out.Printf("the cluster's counts agree: %s\n", countCheckText(&r.CountCheck))
 	}
 	return nil
@@ -43,19 +43,19 @@ func PrintReport(out *output.Printer, r *Report) error {
 
 // reportTitle says what was measured.
 func reportTitle(r *Report) string {
-	nodes := textutil.Plural(r.Servers, "node")
-	if r.Idle != nil {
-		return fmt.Sprintf("bench %s: %s, held for %s, %s", r.Mode, textutil.Plural(r.Agents, "agent"), formatSeconds(r.Seconds-r.Idle.ConnectSeconds), nodes)
+	nodes := textutil.Plural(r.ClusterSize, "node")
+	if r.IdleAgentCost != nil {
+		return fmt.Sprintf("bench %s: %s, held for %s, %s", r.Mode, textutil.Plural(r.AgentCount, "agent"), formatSeconds(r.MeasuredSeconds-r.IdleAgentCost.ConnectSeconds), nodes)
 	}
 	text := fmt.Sprintf("bench %s: %s, ", r.Mode, nodes)
 	if r.OpenLoop {
-		text += fmt.Sprintf("open loop of %s jobs/s, ", output.FormatThousands(int64(r.TargetRate)))
+		text += fmt.Sprintf("open loop of %s jobs/s, ", output.FormatThousands(int64(r.TargetJobsPerSecond)))
 	} else {
 		text += "closed loop, "
 	}
 	text += textutil.Plural(r.Connections, "connection") + ", "
-	if r.Mode == Calls {
-		return text + fmt.Sprintf("calls with %s, %s", textutil.FormatBytes(int64(r.PayloadBytes)), textutil.Plural(r.Agents, "agent"))
+	if r.Mode == ModeCalls {
+		return text + fmt.Sprintf("calls with %s, %s", textutil.FormatBytes(int64(r.PayloadBytes)), textutil.Plural(r.AgentCount, "agent"))
 	}
 	if r.BatchSize > 1 {
 		text += fmt.Sprintf("batches of %d jobs", r.BatchSize)
@@ -63,11 +63,11 @@ func reportTitle(r *Report) string {
 		text += "single jobs"
 	}
 	text += " with " + textutil.FormatBytes(int64(r.PayloadBytes))
-	if r.Mode != Submit {
-		text += fmt.Sprintf(", %s with %s", textutil.Plural(r.Agents, "agent"), textutil.Plural(r.Slots, "slot"))
+	if r.Mode != ModeSubmit {
+		text += fmt.Sprintf(", %s with %s", textutil.Plural(r.AgentCount, "agent"), textutil.Plural(r.SlotsPerAgent, "slot"))
 	}
-	if r.InFlight > 0 {
-		text += fmt.Sprintf(", at most %s in flight", output.FormatThousands(int64(r.InFlight)))
+	if r.MaxJobsInFlight > 0 {
+		text += fmt.Sprintf(", at most %s in flight", output.FormatThousands(int64(r.MaxJobsInFlight)))
 	}
 	return text
 }
@@ -75,13 +75,13 @@ func reportTitle(r *Report) string {
 func printThroughput(out *output.Printer, r *Report) error {
 	unit, verb := "jobs", "recorded"
 	switch r.Mode {
-	case Submit:
+	case ModeSubmit:
 		verb = "acknowledged"
-	case Calls:
+	case ModeCalls:
 		unit, verb = "calls", "answered"
-	case Process, EndToEnd, Latency, IdleAgents:
+	case ModeProcess, ModeEndToEnd, ModeLatency, ModeIdleAgents:
 	}
-	out.Printf("%s %s/s: %s %s in %s", output.FormatThousands(int64(r.Rate)), unit, output.FormatThousands(r.Jobs), verb, formatSeconds(r.Seconds))
+	out.Printf("%s %s/s: %s %s in %s", output.FormatThousands(int64(r.JobsPerSecond)), unit, output.FormatThousands(r.MeasuredJobs), verb, formatSeconds(r.MeasuredSeconds))
 	if r.WarmupSeconds > 0 {
 		out.Printf(", after %s of warm-up", formatSeconds(r.WarmupSeconds))
 	}
@@ -102,53 +102,53 @@ func printThroughput(out *output.Printer, r *Report) error {
 	out.Printf("\nmilliseconds since %s:\n", from)
 	t := out.NewTable("UNTIL", "COUNT", "P50", "P90", "P99", "P99.9", "MAX")
 	until := map[string]string{"request": "acknowledged", "start": "handler starts", "recorded": "result recorded"}
-	if r.Mode == Calls {
+	if r.Mode == ModeCalls {
 		until["request"] = "answered"
 	}
 	for _, l := range r.Latency {
-		t.AddRow(until[l.Name], output.FormatThousands(l.Count), formatMillis(l.P50), formatMillis(l.P90), formatMillis(l.P99), formatMillis(l.P999), formatMillis(l.Max))
+		t.AddRow(until[l.Name], output.FormatThousands(l.Count), formatMillis(l.P50Millis), formatMillis(l.P90Millis), formatMillis(l.P99Millis), formatMillis(l.P999Millis), formatMillis(l.MaxMillis))
 	}
 	return t.Flush()
 }
 
 func printIdleCost(out *output.Printer, i *IdleAgentCost) error {
 	return out.PrintFields(
-		"connected", fmt.Sprintf("in %s, %s per second", formatSeconds(i.ConnectSeconds), output.FormatThousands(int64(i.ConnectRate))),
-		"sessions at the end", output.FormatThousands(i.Sessions),
+		"connected", fmt.Sprintf("in %s, %s per second", formatSeconds(i.ConnectSeconds), output.FormatThousands(int64(i.ConnectsPerSecond))),
+		"sessions at the end", output.FormatThousands(i.SessionsAtEnd),
 		"connections lost", output.FormatThousands(i.LostConnections),
-		"memory per agent", textutil.FormatBytes(int64(i.BytesPerAgent))+", Go heap "+textutil.FormatBytes(int64(i.HeapPerAgent)),
+		"memory per agent", textutil.FormatBytes(int64(i.RSSBytesPerAgent))+", Go heap "+textutil.FormatBytes(int64(i.HeapBytesPerAgent)),
 		"per agent", fmt.Sprintf("%.2f descriptors, %.2f goroutines", i.FDsPerAgent, i.GoroutinesPerAgent),
-		"processors while held", fmt.Sprintf("%.2f", i.CPUs),
-		"messages", fmt.Sprintf("%s, %.2f per agent and second", output.FormatThousands(i.Messages), i.MessagesPerAgent))
+		"processors while held", fmt.Sprintf("%.2f", i.NodeCPUCoresUsed),
+		"messages", fmt.Sprintf("%s, %.2f per agent and second", output.FormatThousands(i.AgentMessageCount), i.MessagesPerAgentPerSecond))
 }
 
 func printNodeUsage(out *output.Printer, r *Report) error {
 	out.Printf("\n")
 	t := out.NewTable("NODE", "CPUS", "MEMORY", "MOST", "GOROUTINES", "FILES", "DATABASE", "LOG")
-	for _, n := range r.Nodes {
+	for _, n := range r.NodeUsages {
 		name := strings.TrimPrefix(n.Addr, "http://")
-		if n.Leader && r.Servers > 1 {
+		if n.IsLeader && r.ClusterSize > 1 {
 			name += " (leader)"
 		}
-		t.AddRow(name, fmt.Sprintf("%.2f", n.CPUs), textutil.FormatBytes(n.After.RSS), textutil.FormatBytes(n.MaxRSS), n.After.Goroutines, n.After.FDs,
-			textutil.FormatBytes(n.After.DatabaseBytes), textutil.FormatBytes(n.After.RaftLogBytes))
+		t.AddRow(name, fmt.Sprintf("%.2f", n.CPUCoresUsed), textutil.FormatBytes(n.EndSample.RSS), textutil.FormatBytes(n.MaxRSS), n.EndSample.Goroutines, n.EndSample.OpenFDs,
+			textutil.FormatBytes(n.EndSample.DatabaseBytes), textutil.FormatBytes(n.EndSample.RaftLogBytes))
 	}
 	return t.Flush()
 }
 
 func countCheckText(c *CountCheck) string {
-	parts := []string{output.FormatThousands(c.Acked) + " acknowledged"}
+	parts := []string{output.FormatThousands(c.AckedJobs) + " acknowledged"}
 	add := func(n int64, label string) {
 		if n > 0 {
 			parts = append(parts, output.FormatThousands(n)+" "+label)
 		}
 	}
-	add(c.Unknown, "without an answer")
-	for _, s := range slices.Sorted(maps.Keys(c.ServerCounts)) {
-		add(c.ServerCounts[s], s.String())
+	add(c.UnknownOutcomeJobs, "without an answer")
+	for _, s := range slices.Sorted(maps.Keys(c.ServerJobsByState)) {
+		add(c.ServerJobsByState[s], s.String())
 	}
 	add(c.DroppedResults, "of them without telling the agent")
-	add(c.Deleted, "deleted already")
+	add(c.JobsDeletedByRetention, "deleted already")
 	add(c.RepeatedAttempts, "executed again")
 	return strings.Join(parts, ", ")
 }
@@ -180,9 +180,9 @@ func occurrencesText(n int64) string {
 // ProgressLine shows the progress of a benchmark on one line of stderr. It prints nothing if stderr
 // is not a terminal.
 type ProgressLine struct {
-	out     *output.Printer
-	enabled bool
-	width   int
+	out           *output.Printer
+	enabled       bool
+	lastLineWidth int
 }
 
 // NewProgressLine returns a progress line that writes to out's stderr.
@@ -195,33 +195,33 @@ func (l *ProgressLine) Update(p Progress) {
 	if !l.enabled {
 		return
 	}
-	text := fmt.Sprintf("%s  %ds", p.Stage, int(p.Elapsed.Seconds()))
-	if p.Duration > 0 {
-		text += fmt.Sprintf(" of %ds", int(p.Duration.Seconds()))
+	text := fmt.Sprintf("%s  %ds", p.Stage, int(p.StageElapsed.Seconds()))
+	if p.StageDuration > 0 {
+		text += fmt.Sprintf(" of %ds", int(p.StageDuration.Seconds()))
 	}
-	text += fmt.Sprintf("  %s  %s/s", output.FormatThousands(p.Done), output.FormatThousands(int64(p.Rate)))
-	if p.P99 > 0 {
-		text += fmt.Sprintf("  p99 %s ms", formatMillis(p.P99))
+	text += fmt.Sprintf("  %s  %s/s", output.FormatThousands(p.CompletedCount), output.FormatThousands(int64(p.CompletedPerSecond)))
+	if p.P99Millis > 0 {
+		text += fmt.Sprintf("  p99 %s ms", formatMillis(p.P99Millis))
 	}
 	if p.OutstandingJobs > 0 {
 		text += fmt.Sprintf("  %s waiting", output.FormatThousands(p.OutstandingJobs))
 	}
-	if p.Errors > 0 {
-		text += fmt.Sprintf("  %s", textutil.Plural(p.Errors, "error"))
+	if p.ErrorCount > 0 {
+		text += fmt.Sprintf("  %s", textutil.Plural(p.ErrorCount, "error"))
 	}
-	l.write(text)
+	l.replaceLine(text)
 }
 
-// write replaces the line.
-func (l *ProgressLine) write(text string) {
-	l.out.Notef("\r%s%s", text, strings.Repeat(" ", max(l.width-len(text), 0)))
-	l.width = len(text)
+// replaceLine replaces the line.
+func (l *ProgressLine) replaceLine(text string) {
+	l.out.Notef("\r%s%s", text, strings.Repeat(" ", max(l.lastLineWidth-len(text), 0)))
+	l.lastLineWidth = len(text)
 }
 
 // Clear erases the line.
 func (l *ProgressLine) Clear() {
-	if l.width > 0 {
-		l.write("")
+	if l.lastLineWidth > 0 {
+		l.replaceLine("")
 		l.out.Notef("\r")
 	}
 }

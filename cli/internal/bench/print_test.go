@@ -28,13 +28,13 @@ func TestBenchNumberFormats(t *testing.T) {
 func TestPrintBenchReport(t *testing.T) {
 	var out bytes.Buffer
 	err := PrintReport(&output.Printer{Stdout: &out}, &Report{
-		Mode: EndToEnd, Servers: 3, OpenLoop: true, TargetRate: 5000, Connections: 16, BatchSize: 10, PayloadBytes: 200, Agents: 4, Slots: 64,
-		Seconds: 10, Jobs: 45_000, Rate: 4500, LateRequests: 1200, UnsentRequests: 300, ThrottledRequests: 2, Interrupted: true,
-		Latency:    []LatencySummary{{Name: "start", Count: 45_000, P50: 0.5, P90: 1.25, P99: 12.5, P999: 125, Max: 1250}},
-		Errors:     map[string]ErrorCount{"429 overloaded": {Count: 2, Example: "slower"}, "connection lost": {Count: 1, Example: "EOF\x1b"}},
-		Nodes:      []NodeUsage{{Addr: "http://10.0.0.1:7700", Leader: true, CPUs: 1.5}},
-		CountCheck: CountCheck{Acked: 46_000, Unknown: 1, RepeatedAttempts: 3, Consistent: true, ServerCounts: map[job.State]int64{job.Completed: 46_001}},
-		Notes:      []string{"something else ran"},
+		Mode: ModeEndToEnd, ClusterSize: 3, OpenLoop: true, TargetJobsPerSecond: 5000, Connections: 16, BatchSize: 10, PayloadBytes: 200, AgentCount: 4, SlotsPerAgent: 64,
+		MeasuredSeconds: 10, MeasuredJobs: 45_000, JobsPerSecond: 4500, LateRequests: 1200, UnsentRequests: 300, ThrottledRequests: 2, Interrupted: true,
+		Latency:      []LatencySummary{{Name: "start", Count: 45_000, P50Millis: 0.5, P90Millis: 1.25, P99Millis: 12.5, P999Millis: 125, MaxMillis: 1250}},
+		ErrorsByKind: map[string]ErrorCount{"429 overloaded": {Count: 2, FirstMessage: "slower"}, "connection lost": {Count: 1, FirstMessage: "EOF\x1b"}},
+		NodeUsages:   []NodeUsage{{Addr: "http://10.0.0.1:7700", IsLeader: true, CPUCoresUsed: 1.5}},
+		CountCheck:   CountCheck{AckedJobs: 46_000, UnknownOutcomeJobs: 1, RepeatedAttempts: 3, Consistent: true, ServerJobsByState: map[job.State]int64{job.Completed: 46_001}},
+		Caveats:      []string{"something else ran"},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +67,7 @@ func TestBenchProgress(t *testing.T) {
 		t.Errorf("a stream that is no terminal got %q", &out)
 	}
 	line.enabled = true
-	line.Update(Progress{Stage: "submitting", Elapsed: 3 * time.Second, Duration: 11 * time.Second, Done: 45678, Rate: 15226.4, P99: 4.321, Errors: 1, OutstandingJobs: 12})
+	line.Update(Progress{Stage: "submitting", StageElapsed: 3 * time.Second, StageDuration: 11 * time.Second, CompletedCount: 45678, CompletedPerSecond: 15226.4, P99Millis: 4.321, ErrorCount: 1, OutstandingJobs: 12})
 	line.Update(Progress{Stage: "short"})
 	line.Clear()
 	lines := strings.Split(out.String(), "\r")

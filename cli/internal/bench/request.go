@@ -22,7 +22,7 @@ type requestTemplate struct {
 	raw []byte
 	// Offsets in raw of the body, the digits of the request ID, and the timestamp of each job.
 	bodyOffset       int
-	idOffset         int
+	requestIDOffset  int
 	timestampOffsets []int
 }
 
@@ -31,11 +31,11 @@ const requestIDDigits = 16
 
 // templateConfig is the input for rendering a requestTemplate.
 type templateConfig struct {
-	host, path, token string
-	// idPrefix begins the ids of requests.
-	idPrefix         string
+	host, basePath, token string
+	// requestIDPrefix begins the ids of requests.
+	requestIDPrefix  string
 	queue            string
-	retention        time.Duration
+	jobRetention     time.Duration
 	jobCount         int
 	payloadBytes     int
 	useBatchEndpoint bool
@@ -52,10 +52,10 @@ func newRequestTemplate(c templateConfig) *requestTemplate {
 		if i > 0 {
 			body.WriteByte(',')
 		}
-		timestampOffsets = append(timestampOffsets, body.Len()+bytes.Index(item, []byte(zeroTimestamp)))
+		timestampOffsets = append(timestampOffsets, body.Len()+bytes.Index(item, []byte(timestampPlaceholder)))
 		body.Write(item)
 	}
-	path := c.path + "/v1/jobs"
+	path := c.basePath + "/v1/jobs"
 	if c.useBatchEndpoint {
 		body.WriteByte(']')
 		path += "/batch"
@@ -66,9 +66,9 @@ func newRequestTemplate(c templateConfig) *requestTemplate {
 	if c.token != "" {
 		fmt.Fprintf(&head, "Authorization: Bearer %s\r\n", c.token)
 	}
-	fmt.Fprintf(&head, "Orrery-Request-Id: %s-", c.idPrefix)
-	f := &requestTemplate{idOffset: head.Len()}
-	head.WriteString(zeroTimestamp + "\r\n\r\n")
+	fmt.Fprintf(&head, "Orrery-Request-Id: %s-", c.requestIDPrefix)
+	f := &requestTemplate{requestIDOffset: head.Len()}
+	head.WriteString(timestampPlaceholder + "\r\n\r\n")
 	f.bodyOffset = head.Len()
 	for _, at := range timestampOffsets {
 		f.timestampOffsets = append(f.timestampOffsets, f.bodyOffset+at)
@@ -77,7 +77,7 @@ func newRequestTemplate(c templateConfig) *requestTemplate {
 	return f
 }
 
-const zeroTimestamp = "0000000000000000"
+const timestampPlaceholder = "0000000000000000"
 
 // encodeJob is one job. Its payload is a string that begins with the time.
 func (c templateConfig) encodeJob() []byte {
@@ -90,7 +90,7 @@ func (c templateConfig) encodeJob() []byte {
 		Queue     string       `json:"queue"`
 		Payload   string       `json:"payload"`
 		Retention job.Duration `json:"retention,omitempty"`
-	}{JobType, c.queue, zeroTimestamp + string(payload), job.DurationOf(c.retention)}
+	}{JobType, c.queue, timestampPlaceholder + string(payload), job.DurationOf(c.jobRetention)}
 	b, err := json.Marshal(s)
 	if err != nil {
 		panic(err) // strings and numbers can be encoded
@@ -100,7 +100,7 @@ func (c templateConfig) encodeJob() []byte {
 
 // fill writes the id of the request, and the time at which its jobs are due.
 func (t *requestTemplate) fill(id uint64, due time.Duration) {
-	putDigits(t.raw[t.idOffset:t.idOffset+requestIDDigits], id)
+	putDigits(t.raw[t.requestIDOffset:t.requestIDOffset+requestIDDigits], id)
 	if len(t.timestampOffsets) == 0 {
 		return
 	}
@@ -119,8 +119,8 @@ func putDigits(b []byte, n uint64) {
 	}
 }
 
-// parseTimestamp reads the time from a payload; false when it isn't one of ours.
-func parseTimestamp(payload []byte) (time.Duration, bool) {
+// parsePayloadTimestamp reads the time from a payload; false when it isn't one of ours.
+func parsePayloadTimestamp(payload []byte) (time.Duration, bool) {
 	if len(payload) < 1+timestampDigits {
 		return 0, false
 	}

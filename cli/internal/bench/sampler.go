@@ -12,10 +12,10 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// Sample is how a node stood at a moment, from its /metrics.
-type Sample struct {
-	// At is when, in seconds since the measured time began; negative before that.
-	At float64 `json:"at_s"`
+// NodeSample is how a node stood at a moment, from its /metrics.
+type NodeSample struct {
+	// OffsetSeconds is when, in seconds since the measured time began; negative before that.
+	OffsetSeconds float64 `json:"at_s"`
 	// CPUSeconds is what the process has used since its start, in seconds of one processor.
 	CPUSeconds float64 `json:"cpu_s"`
 	// RSS is the resident memory in bytes. HeapBytes is the Go heap in use, and LiveHeapBytes the part that
@@ -24,22 +24,22 @@ type Sample struct {
 	HeapBytes     int64 `json:"heap_bytes"`
 	LiveHeapBytes int64 `json:"live_bytes"`
 	Goroutines    int64 `json:"goroutines"`
-	FDs           int64 `json:"fds"`
+	OpenFDs       int64 `json:"fds"`
 	// DatabaseBytes includes the write-ahead log, which WALBytes reports separately. RaftLogBytes is the size
 	// of the Raft log file.
 	DatabaseBytes int64 `json:"database_bytes"`
 	WALBytes      int64 `json:"wal_bytes"`
 	RaftLogBytes  int64 `json:"log_bytes"`
 	// AgentSessions counts agent connections, and ActiveAttempts the attempts that agents hold.
-	Sessions       int64 `json:"sessions"`
+	AgentSessions  int64 `json:"sessions"`
 	ActiveAttempts int64 `json:"active"`
 
-	// DeletedJobs counts jobs removed at the end of their retention since the node's start.
-	DeletedJobs int64 `json:"deleted_jobs"`
+	// JobsDeletedByRetention counts jobs removed at the end of their retention since the node's start.
+	JobsDeletedByRetention int64 `json:"deleted_jobs"`
 
 	isLeader bool
-	// agentMessages are those from agents since the node's start.
-	agentMessages int64
+	// agentMessagesReceived are those from agents since the node's start.
+	agentMessagesReceived int64
 	// maxFDs is how many descriptors the process may have.
 	maxFDs int64
 }
@@ -56,27 +56,27 @@ type nodeSamples struct {
 	mu     sync.Mutex
 	// samples holds all samples in order. startSample and endSample are those at the boundaries of the
 	// measured interval.
-	samples        []timedSample
-	atStart, atEnd timedSample
-	err            error
+	samples                []timedSample
+	startSample, endSample timedSample
+	lastScrapeErr          error
 }
 
 type timedSample struct {
-	at time.Duration
-	Sample
+	takenAt time.Duration
+	NodeSample
 }
 
-// setBoundary keeps a sample as that of an end of the measured time. One that could not be
+// setBoundarySample keeps a sample as that of an end of the measured time. One that could not be
 // taken changes nothing.
-func (n *nodeSamples) setBoundary(s timedSample, isStart bool) {
+func (n *nodeSamples) setBoundarySample(s timedSample, isStart bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
-	case s.at == 0:
+	case s.takenAt == 0:
 	case isStart:
-		n.atStart = s
+		n.startSample = s
 	default:
-		n.atEnd = s
+		n.endSample = s
 	}
 }
 
@@ -98,7 +98,7 @@ func (ms *metricsSampler) sampleAll(ctx context.Context, now func() time.Duratio
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			if err != nil {
-				n.err = err
+				n.lastScrapeErr = err
 				return
 			}
 			out[i] = timedSample{now(), s}
@@ -109,11 +109,11 @@ func (ms *metricsSampler) sampleAll(ctx context.Context, now func() time.Duratio
 	return out
 }
 
-// err is why a node could not be looked at; nil when all could.
-func (ms *metricsSampler) err() error {
+// scrapeError is why a node could not be looked at; nil when all could.
+func (ms *metricsSampler) scrapeError() error {
 	for _, n := range ms.nodes {
 		n.mu.Lock()
-		err := n.err
+		err := n.lastScrapeErr
 		n.mu.Unlock()
 		if err != nil {
 			return err
@@ -136,27 +136,27 @@ func (ms *metricsSampler) run(ctx context.Context, every time.Duration, now func
 	}
 }
 
-func (ms *metricsSampler) scrape(ctx context.Context, t targetNode) (Sample, error) {
+func (ms *metricsSampler) scrape(ctx context.Context, t targetNode) (NodeSample, error) {
 	url := t.baseURL + "/metrics"
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return Sample{}, err
+		return NodeSample{}, err
 	}
 	if ms.token != "" {
 		req.Header.Set("Authorization", "Bearer "+ms.token)
 	}
 	resp, err := ms.httpClient.Do(req)
 	if err != nil {
-		return Sample{}, err
+		return NodeSample{}, err
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return Sample{}, fmt.Errorf("%s answered %s", url, resp.Status)
+		return NodeSample{}, fmt.Errorf("%s answered %s", url, resp.Status)
 	}
 	parser := expfmt.NewTextParser(model.UTF8Validation)
 	families, err := parser.TextToMetricFamilies(resp.Body)
 	if err != nil {
-		return Sample{}, fmt.Errorf("%s: %w", url, err)
+		return NodeSample{}, fmt.Errorf("%s: %w", url, err)
 	}
 	// sum adds up the counters or gauges of a name; labels of the form name=value
 	// select some of them.
@@ -179,23 +179,23 @@ func (ms *metricsSampler) scrape(ctx context.Context, t targetNode) (Sample, err
 }
 
 // sampleFromMetrics reads what is of interest here.
-func sampleFromMetrics(sum func(name string, labels ...string) float64) Sample {
+func sampleFromMetrics(sum func(name string, labels ...string) float64) NodeSample {
 	whole := func(name string, labels ...string) int64 { return int64(sum(name, labels...)) }
-	return Sample{
-		CPUSeconds:     sum("process_cpu_seconds_total"),
-		RSS:            whole("process_resident_memory_bytes"),
-		HeapBytes:      whole("go_memstats_heap_inuse_bytes"),
-		LiveHeapBytes:  whole("go_gc_heap_live_bytes"),
-		Goroutines:     whole("go_goroutines"),
-		FDs:            whole("process_open_fds"),
-		DatabaseBytes:  whole("orrery_fsm_database_bytes"),
-		WALBytes:       whole("orrery_fsm_wal_bytes"),
-		RaftLogBytes:   whole("orrery_cluster_log_file_bytes"),
-		Sessions:       whole("orrery_agentconn_sessions"),
-		ActiveAttempts: whole("orrery_scheduler_active_attempts"),
-		isLeader:       sum("orrery_cluster_is_leader") > 0,
-		DeletedJobs:    whole("orrery_scheduler_deleted_jobs_total"),
-		agentMessages:  whole("orrery_agentconn_messages_total", "direction", "in"),
-		maxFDs:         whole("process_max_fds"),
+	return NodeSample{
+		CPUSeconds:             sum("process_cpu_seconds_total"),
+		RSS:                    whole("process_resident_memory_bytes"),
+		HeapBytes:              whole("go_memstats_heap_inuse_bytes"),
+		LiveHeapBytes:          whole("go_gc_heap_live_bytes"),
+		Goroutines:             whole("go_goroutines"),
+		OpenFDs:                whole("process_open_fds"),
+		DatabaseBytes:          whole("orrery_fsm_database_bytes"),
+		WALBytes:               whole("orrery_fsm_wal_bytes"),
+		RaftLogBytes:           whole("orrery_cluster_log_file_bytes"),
+		AgentSessions:          whole("orrery_agentconn_sessions"),
+		ActiveAttempts:         whole("orrery_scheduler_active_attempts"),
+		isLeader:               sum("orrery_cluster_is_leader") > 0,
+		JobsDeletedByRetention: whole("orrery_scheduler_deleted_jobs_total"),
+		agentMessagesReceived:  whole("orrery_agentconn_messages_total", "direction", "in"),
+		maxFDs:                 whole("process_max_fds"),
 	}
 }

@@ -17,17 +17,17 @@ import (
 type sender struct {
 	bench *benchmark
 	// connIndex is that of the connection, from 0.
-	connIndex     int
-	targetIndex   int
-	conn          conn
-	template      *requestTemplate
-	templateKey   templateKey
-	agentIDOffset int // offset of the agent's ID in a call template; 0 when calling all agents
-	requestsSent  uint64
+	connIndex       int
+	targetNodeIndex int
+	conn            rawHTTPConn
+	template        *requestTemplate
+	templateKey     templateKey
+	agentIDOffset   int // offset of the agent's ID in a call template; 0 when calling all agents
+	requestsSent    uint64
 }
 
 // templateKey identifies the node and job count that a requestTemplate was rendered for.
-type templateKey struct{ target, jobs int }
+type templateKey struct{ targetNodeIndex, jobCount int }
 
 const (
 	// maxRetryDuration is for how long one request is sent again.
@@ -36,16 +36,16 @@ const (
 	minThrottleDelay, maxThrottleDelay = 100 * time.Millisecond, 10 * time.Second
 	// retryDelay is the pause after a failure that may pass.
 	retryDelay = 200 * time.Millisecond
-	// lateThreshold is how long after its time a request of an open loop counts as late.
-	lateThreshold = 10 * time.Millisecond
+	// lateRequestThreshold is how long after its time a request of an open loop counts as late.
+	lateRequestThreshold = 10 * time.Millisecond
 )
 
-// errRejected means that the cluster will never take such a request.
-var errRejected = errors.New("the cluster refuses the jobs")
+// errPermanentlyRejected means that the cluster will never take such a request.
+var errPermanentlyRejected = errors.New("the cluster refuses the jobs")
 
-// send submits jobs that were due at a time, and sees to it that it is known what
+// sendWithRetries submits jobs that were due at a time, and sees to it that it is known what
 // became of them, as far as that is possible. The error ends the measurement.
-func (s *sender) send(ctx context.Context, t requestTicket) error {
+func (s *sender) sendWithRetries(ctx context.Context, t requestTicket) error {
 	c := s.bench.counters
 	s.requestsSent++
 	start := time.Now()
@@ -53,11 +53,11 @@ func (s *sender) send(ctx context.Context, t requestTicket) error {
 	outcomeUnknown := false
 	for {
 		s.prepareRequest(t)
-		rep, err := s.conn.do(context.WithoutCancel(ctx), s.template.raw)
+		rep, err := s.conn.sendRequest(context.WithoutCancel(ctx), s.template.raw)
 		now := s.bench.elapsed()
 		var pause time.Duration
 		switch {
-		case err == nil && s.bench.cfg.Mode == Calls && rep.status < http.StatusInternalServerError:
+		case err == nil && s.bench.cfg.Mode == ModeCalls && rep.status < http.StatusInternalServerError:
 			if err := s.checkCallResponse(rep); err != nil {
 				return err
 			}
@@ -70,22 +70,22 @@ func (s *sender) send(ctx context.Context, t requestTicket) error {
 			pause = min(max(rep.retryAfter, minThrottleDelay), maxThrottleDelay)
 			pause += rand.N(pause / 2) // not all at once
 		case err == nil && rep.status < http.StatusInternalServerError:
-			return fmt.Errorf("%w: %s answered %d: %s", errRejected, s.conn.target.baseURL, rep.status, truncate(string(rep.body), 500))
+			return fmt.Errorf("%w: %s answered %d: %s", errPermanentlyRejected, s.conn.target.baseURL, rep.status, truncate(string(rep.body), 500))
 		case err == nil:
 			outcomeUnknown = outcomeUnknown || rep.status != http.StatusServiceUnavailable
 			c.recordError(fmt.Sprintf("%d %s", rep.status, problemCode(rep.body)), string(rep.body))
 			pause = retryDelay
-			s.nextTarget()
+			s.switchToNextNode()
 		default:
 			if _, dialing := errors.AsType[*dialError](err); !dialing {
 				outcomeUnknown = true
 			}
 			c.recordError(networkErrorKind(err), err.Error())
 			pause = retryDelay
-			s.nextTarget()
+			s.switchToNextNode()
 		}
 		if time.Since(start)+pause > maxRetryDuration || !ctxutil.Sleep(ctx, pause) {
-			s.recordFailure(t, outcomeUnknown)
+			s.recordUnackedJobs(t, outcomeUnknown)
 			return nil
 		}
 	}
@@ -94,34 +94,36 @@ func (s *sender) send(ctx context.Context, t requestTicket) error {
 // prepareRequest makes the request ready. The same id in every try makes it happen once.
 func (s *sender) prepareRequest(t requestTicket) {
 	r := s.bench
-	key := templateKey{s.targetIndex, t.jobCount}
+	key := templateKey{s.targetNodeIndex, t.jobCount}
 	if s.template == nil || s.templateKey != key {
-		to := r.targets[s.targetIndex]
+		to := r.targetNodes[s.targetNodeIndex]
 		s.templateKey = key
 		c := templateConfig{
-			host: to.url.Host, path: to.url.EscapedPath(), token: r.cfg.Token,
-			idPrefix: fmt.Sprintf("%s-%d", r.queue, s.connIndex), queue: r.queue, retention: r.cfg.Retention,
+			host: to.url.Host, basePath: to.url.EscapedPath(), token: r.cfg.Token,
+			requestIDPrefix: fmt.Sprintf("%s-%d", r.queueName, s.connIndex), queue: r.queueName, jobRetention: r.cfg.JobRetention,
 			jobCount: t.jobCount, payloadBytes: r.cfg.PayloadBytes, useBatchEndpoint: r.cfg.BatchSize > 1,
 		}
-		if r.cfg.Mode == Calls {
+		if r.cfg.Mode == ModeCalls {
 			s.template, s.agentIDOffset = newCallTemplate(c, r.cfg.CallAllAgents)
 		} else {
 			s.template = newRequestTemplate(c)
 		}
 	}
-	if s.conn.target.baseURL != r.targets[s.targetIndex].baseURL {
+	if s.conn.target.baseURL != r.targetNodes[s.targetNodeIndex].baseURL {
 		s.conn.close()
-		s.conn.target = r.targets[s.targetIndex]
+		s.conn.target = r.targetNodes[s.targetNodeIndex]
 	}
-	if r.cfg.Mode == Calls {
-		s.fillCall(t)
+	if r.cfg.Mode == ModeCalls {
+		s.fillCallTemplate(t)
 		return
 	}
-	s.template.fill(s.requestsSent, t.due)
+	s.template.fill(s.requestsSent, t.dueOffset)
 }
 
-// nextTarget goes to the next node.
-func (s *sender) nextTarget() { s.targetIndex = (s.targetIndex + 1) % len(s.bench.targets) }
+// switchToNextNode goes to the next node.
+func (s *sender) switchToNextNode() {
+	s.targetNodeIndex = (s.targetNodeIndex + 1) % len(s.bench.targetNodes)
+}
 
 // recordAck counts an answer that the jobs are recorded.
 func (s *sender) recordAck(t requestTicket, rep response, now time.Duration) error {
@@ -138,27 +140,27 @@ func (s *sender) recordAck(t requestTicket, rep response, now time.Duration) err
 	if rejected := t.jobCount - accepted; rejected > 0 {
 		c.rejectedJobs.Add(int64(rejected))
 		c.recordError("refused in a batch", string(rep.body))
-		r.inflight.release(rejected)
+		r.inflightLimiter.release(rejected)
 	}
 	if r.measuredInterval.contains(now) {
-		c.measuredAcked.Add(int64(accepted))
+		c.measuredAckedJobs.Add(int64(accepted))
 		c.measuredRequests.Add(1)
 	}
-	if r.measuredInterval.contains(t.due) {
-		r.requestLatency.add(s.connIndex, now-t.due)
+	if r.measuredInterval.contains(t.dueOffset) {
+		r.ackLatency.add(s.connIndex, now-t.dueOffset)
 	}
 	return nil
 }
 
-// recordFailure counts jobs of which it is not known, or known that they are not recorded.
-func (s *sender) recordFailure(t requestTicket, outcomeUnknown bool) {
+// recordUnackedJobs counts jobs of which it is not known, or known that they are not recorded.
+func (s *sender) recordUnackedJobs(t requestTicket, outcomeUnknown bool) {
 	n := int64(t.jobCount)
 	if outcomeUnknown {
 		s.bench.counters.unknownOutcomeJobs.Add(n)
 	} else {
 		s.bench.counters.rejectedJobs.Add(n)
 	}
-	s.bench.inflight.release(t.jobCount)
+	s.bench.inflightLimiter.release(t.jobCount)
 }
 
 // problemCode is the word for programs in an answer that is not a success.

@@ -24,26 +24,26 @@ type WorkflowConfig struct {
 	// Client and Agent say where the cluster is.
 	Client client.Config
 	Agent  agent.Config
-	// Steps is how many steps a run has, one after the other, each a no-op job (3).
-	Steps int
+	// StepsPerRun is how many steps a run has, one after the other, each a no-op job (3).
+	StepsPerRun int
 	// TotalRuns runs (default 20,000) are started, RunsPerRequest at a time (100), over Connections
 	// connections (16). At most MaxRunsInFlight (2,500) are unfinished at any time.
-	Runs, BatchSize, Connections, MaxInFlight int
+	TotalRuns, RunsPerRequest, Connections, MaxRunsInFlight int
 	// AgentCount defaults to 2 and SlotsPerAgent to 500.
-	Agents, Slots int
-	// LatencyRuns is how many runs are measured one after the other while nothing else is to do (200).
-	LatencyRuns int
+	AgentCount, SlotsPerAgent int
+	// LatencySampleRuns is how many runs are measured one after the other while nothing else is to do (200).
+	LatencySampleRuns int
 }
 
 // WorkflowReport is what was measured.
 type WorkflowReport struct {
-	Steps int `json:"steps"`
-	Runs  int `json:"runs"`
-	// Rate is in runs per second, from the first request until the last run had ended.
-	Rate float64 `json:"runs_per_second"`
+	StepsPerRun int `json:"steps"`
+	TotalRuns   int `json:"runs"`
+	// RunsPerSecond is in runs per second, from the first request until the last run had ended.
+	RunsPerSecond float64 `json:"runs_per_second"`
 	// The latency of one run on an idle cluster, from the request until the client sees it finish.
-	P50 float64 `json:"alone_p50_ms"`
-	P99 float64 `json:"alone_p99_ms"`
+	SingleRunP50Millis float64 `json:"alone_p50_ms"`
+	SingleRunP99Millis float64 `json:"alone_p99_ms"`
 }
 
 // MeasureWorkflows measures how fast runs of workflows go through a cluster, and how long one takes alone. What it
@@ -52,15 +52,15 @@ func MeasureWorkflows(ctx context.Context, cfg WorkflowConfig) (rep *WorkflowRep
 	for _, x := range []struct {
 		to *int
 		or int
-	}{{&cfg.Steps, 3}, {&cfg.Runs, 20_000}, {&cfg.BatchSize, 100}, {&cfg.Connections, 16}, {&cfg.MaxInFlight, 2500}, {&cfg.Agents, 2}, {&cfg.Slots, 500}, {&cfg.LatencyRuns, 200}} {
+	}{{&cfg.StepsPerRun, 3}, {&cfg.TotalRuns, 20_000}, {&cfg.RunsPerRequest, 100}, {&cfg.Connections, 16}, {&cfg.MaxRunsInFlight, 2500}, {&cfg.AgentCount, 2}, {&cfg.SlotsPerAgent, 500}, {&cfg.LatencySampleRuns, 200}} {
 		*x.to = cmp.Or(*x.to, x.or)
 	}
-	w := &workflowBenchmark{cfg: cfg, name: "bench-" + strings.ToLower(rand.Text()[:8])}
+	w := &workflowBenchmark{cfg: cfg, workflowAndQueueName: "bench-" + strings.ToLower(rand.Text()[:8])}
 	if w.client, err = client.New(cfg.Client); err != nil {
 		return nil, err
 	}
-	definition := "workflow: " + w.name + "\nsteps:\n" + strings.Repeat(fmt.Sprintf("  - {job: %s, queue: %s}\n", w.name, w.name), cfg.Steps) + "retention: 1m\ndefaults: {retention: 1m}\n"
-	if _, err := w.client.PutWorkflow(ctx, w.name, []byte(definition), client.Precondition{}); err != nil {
+	definition := "workflow: " + w.workflowAndQueueName + "\nsteps:\n" + strings.Repeat(fmt.Sprintf("  - {job: %s, queue: %s}\n", w.workflowAndQueueName, w.workflowAndQueueName), cfg.StepsPerRun) + "retention: 1m\ndefaults: {retention: 1m}\n"
+	if _, err := w.client.PutWorkflow(ctx, w.workflowAndQueueName, []byte(definition), client.Precondition{}); err != nil {
 		return nil, err
 	}
 	agentCtx, end := context.WithCancel(ctx)
@@ -68,33 +68,33 @@ func MeasureWorkflows(ctx context.Context, cfg WorkflowConfig) (rep *WorkflowRep
 	if err := w.connectAgents(agentCtx); err != nil {
 		return nil, err
 	}
-	rep = &WorkflowReport{Steps: cfg.Steps, Runs: cfg.Runs}
-	if rep.P50, rep.P99, err = w.measureLatency(ctx); err == nil {
-		rep.Rate, err = w.measureThroughput(ctx)
+	rep = &WorkflowReport{StepsPerRun: cfg.StepsPerRun, TotalRuns: cfg.TotalRuns}
+	if rep.SingleRunP50Millis, rep.SingleRunP99Millis, err = w.measureLatency(ctx); err == nil {
+		rep.RunsPerSecond, err = w.measureThroughput(ctx)
 	}
-	if cleanupErr := w.client.DeleteWorkflow(context.WithoutCancel(ctx), w.name, client.Precondition{}); err == nil {
+	if cleanupErr := w.client.DeleteWorkflow(context.WithoutCancel(ctx), w.workflowAndQueueName, client.Precondition{}); err == nil {
 		err = cleanupErr
 	}
 	return rep, err
 }
 
 type workflowBenchmark struct {
-	cfg    WorkflowConfig
-	name   string
-	client *client.Client
+	cfg                  WorkflowConfig
+	workflowAndQueueName string
+	client               *client.Client
 }
 
 // connectAgents has agents do the jobs until ctx ends, and returns when the first run has ended.
 func (w *workflowBenchmark) connectAgents(ctx context.Context) error {
-	for i := range w.cfg.Agents {
+	for i := range w.cfg.AgentCount {
 		cfg := w.cfg.Agent
-		cfg.ID, cfg.Slots, cfg.Queues = fmt.Sprintf("%s-%d", w.name, i), w.cfg.Slots, []string{w.name}
+		cfg.ID, cfg.Slots, cfg.Queues = fmt.Sprintf("%s-%d", w.workflowAndQueueName, i), w.cfg.SlotsPerAgent, []string{w.workflowAndQueueName}
 		cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 		a, err := agent.New(cfg)
 		if err != nil {
 			return err
 		}
-		agent.Handle(a, w.name, func(context.Context, *agent.Job[any]) (any, error) { return nil, nil }) //nolint:nilnil // a no-op
+		agent.Handle(a, w.workflowAndQueueName, func(context.Context, *agent.Job[any]) (any, error) { return nil, nil }) //nolint:nilnil // a no-op
 		go func() { _ = a.Run(ctx) }()
 	}
 	return w.runOnce(ctx)
@@ -102,7 +102,7 @@ func (w *workflowBenchmark) connectAgents(ctx context.Context) error {
 
 // runOnce runs the workflow once.
 func (w *workflowBenchmark) runOnce(ctx context.Context) error {
-	r, err := w.client.StartRun(ctx, w.name, nil, client.RunOptions{})
+	r, err := w.client.StartRun(ctx, w.workflowAndQueueName, nil, client.RunOptions{})
 	if err == nil {
 		r, err = w.client.WaitRun(ctx, r.ID)
 	}
@@ -114,7 +114,7 @@ func (w *workflowBenchmark) runOnce(ctx context.Context) error {
 
 // measureLatency returns how long one run takes while there are no others, in milliseconds.
 func (w *workflowBenchmark) measureLatency(ctx context.Context) (p50, p99 float64, err error) {
-	list := make([]float64, w.cfg.LatencyRuns)
+	list := make([]float64, w.cfg.LatencySampleRuns)
 	for i := range list {
 		if !ctxutil.Sleep(ctx, 20*time.Millisecond) {
 			return 0, 0, context.Cause(ctx)
@@ -132,7 +132,7 @@ func (w *workflowBenchmark) measureLatency(ctx context.Context) (p50, p99 float6
 // measureThroughput returns how many runs end in a second.
 func (w *workflowBenchmark) measureThroughput(ctx context.Context) (rate float64, err error) {
 	ended := func() (int64, error) {
-		x, err := w.client.Workflow(ctx, w.name, 0)
+		x, err := w.client.Workflow(ctx, w.workflowAndQueueName, 0)
 		if err != nil {
 			return 0, err
 		}
@@ -145,20 +145,20 @@ func (w *workflowBenchmark) measureThroughput(ctx context.Context) (rate float64
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var started, done atomic.Int64
-	want := int64(w.cfg.Runs)
+	want := int64(w.cfg.TotalRuns)
 	start := time.Now()
 	var all sync.WaitGroup
 	for range w.cfg.Connections {
 		all.Go(func() {
 			for ctx.Err() == nil {
-				ahead := started.Add(int64(w.cfg.BatchSize)) - int64(w.cfg.BatchSize)
-				n := min(int64(w.cfg.BatchSize), want-ahead)
+				ahead := started.Add(int64(w.cfg.RunsPerRequest)) - int64(w.cfg.RunsPerRequest)
+				n := min(int64(w.cfg.RunsPerRequest), want-ahead)
 				if n <= 0 {
 					return
 				}
-				for ahead+n-done.Load() > max(int64(w.cfg.MaxInFlight), n) && ctxutil.Sleep(ctx, 5*time.Millisecond) {
+				for ahead+n-done.Load() > max(int64(w.cfg.MaxRunsInFlight), n) && ctxutil.Sleep(ctx, 5*time.Millisecond) {
 				}
-				if _, err := w.client.StartRuns(ctx, w.name, make([]api.RunRequest, n)); err != nil {
+				if _, err := w.client.StartRuns(ctx, w.workflowAndQueueName, make([]api.RunRequest, n)); err != nil {
 					fail(err)
 				}
 			}

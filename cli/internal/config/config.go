@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Source says where settings come from besides the command line.
-type Source struct {
-	// File is the path of a YAML file; "" means none.
-	File string
+// Sources says where settings come from besides the command line.
+type Sources struct {
+	// YAMLPath is the path of a YAML file; "" means none.
+	YAMLPath string
 	// Getenv looks into the environment; nil means that there is none. An empty
 	// variable is one that is not set.
 	Getenv func(string) string
@@ -23,26 +23,26 @@ type Source struct {
 	SuggestName func(name string, known []string) string
 }
 
-// EnvName is the environment variable of a setting.
-func EnvName(flag string) string {
+// EnvVarForFlag is the environment variable of a setting.
+func EnvVarForFlag(flag string) string {
 	return "ORRERY_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// FillFlags sets the flags that were not given on the command line. A flag that it has
+// FillUnsetFlags sets the flags that were not given on the command line. A flag that it has
 // set counts as changed. Its errors are sentences for the person who wrote the
 // setting, and say where it stands; a value that the flag refuses is a
 // *pflag.InvalidValueError in them.
-func FillFlags(flags *pflag.FlagSet, src Source) error {
+func FillUnsetFlags(flags *pflag.FlagSet, src Sources) error {
 	var names []string
 	flags.VisitAll(func(f *pflag.Flag) {
 		if !slices.Contains(src.ExcludedFlags, f.Name) {
 			names = append(names, f.Name)
 		}
 	})
-	var file map[string]setting
-	if src.File != "" {
+	var file map[string]fileSetting
+	if src.YAMLPath != "" {
 		var err error
-		if file, err = readFile(src.File, names, src.SuggestName); err != nil {
+		if file, err = readSettingsFile(src.YAMLPath, names, src.SuggestName); err != nil {
 			return err
 		}
 	}
@@ -52,16 +52,16 @@ func FillFlags(flags *pflag.FlagSet, src Source) error {
 			continue
 		}
 		if src.Getenv != nil {
-			if text := src.Getenv(EnvName(name)); text != "" {
+			if text := src.Getenv(EnvVarForFlag(name)); text != "" {
 				if err := flags.Set(name, text); err != nil {
-					return fmt.Errorf("%s=%s in the environment: %w", EnvName(name), textutil.TruncateRunes(text, 40), err)
+					return fmt.Errorf("%s=%s in the environment: %w", EnvVarForFlag(name), textutil.TruncateRunes(text, 40), err)
 				}
 				continue
 			}
 		}
 		if s, ok := file[name]; ok {
 			if err := s.applyToFlag(flags, f); err != nil {
-				return fmt.Errorf("%s:%d: %s: %w", src.File, s.line, name, err)
+				return fmt.Errorf("%s:%d: %s: %w", src.YAMLPath, s.lineNumber, name, err)
 			}
 		}
 	}

@@ -42,14 +42,14 @@ func parseAndFillFlags(t *testing.T, args []string, env map[string]string, file 
 	if err := f.Parse(args); err != nil {
 		t.Fatal(err)
 	}
-	src := config.Source{Getenv: func(k string) string { return env[k] }, ExcludedFlags: []string{"help"}, SuggestName: textutil.ClosestMatch}
+	src := config.Sources{Getenv: func(k string) string { return env[k] }, ExcludedFlags: []string{"help"}, SuggestName: textutil.ClosestMatch}
 	if file != "" {
-		src.File = filepath.Join(t.TempDir(), "orrery.yaml")
-		if err := os.WriteFile(src.File, []byte(file), 0o600); err != nil {
+		src.YAMLPath = filepath.Join(t.TempDir(), "orrery.yaml")
+		if err := os.WriteFile(src.YAMLPath, []byte(file), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return s, f, config.FillFlags(f, src)
+	return s, f, config.FillUnsetFlags(f, src)
 }
 
 func TestFill_precedence(t *testing.T) {
@@ -121,7 +121,7 @@ func TestFillErrorsNameTheSource(t *testing.T) {
 		t.Error(err)
 	}
 	f, _ := newTestFlags()
-	if err := config.FillFlags(f, config.Source{File: "no/such.yaml"}); err == nil || !strings.Contains(err.Error(), "no/such.yaml") {
+	if err := config.FillUnsetFlags(f, config.Sources{YAMLPath: "no/such.yaml"}); err == nil || !strings.Contains(err.Error(), "no/such.yaml") {
 		t.Error(err)
 	}
 }
@@ -138,6 +138,6 @@ func FuzzFill(f *testing.F) {
 			t.Fatal(err)
 		}
 		set, _ := newTestFlags()
-		_ = config.FillFlags(set, config.Source{File: path, SuggestName: textutil.ClosestMatch})
+		_ = config.FillUnsetFlags(set, config.Sources{YAMLPath: path, SuggestName: textutil.ClosestMatch})
 	})
 }

@@ -14,12 +14,12 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// maxFileSize bounds a file, in bytes.
-const maxFileSize = 1 << 20
+// maxConfigFileBytes bounds a file, in bytes.
+const maxConfigFileBytes = 1 << 20
 
-// setting is one entry of a file.
-type setting struct {
-	line int
+// fileSetting is one entry of a file.
+type fileSetting struct {
+	lineNumber int
 	// values are the elements of a list, or the one value. A setting without a value
 	// is not in the file.
 	values []string
@@ -27,7 +27,7 @@ type setting struct {
 }
 
 // applyToFlag sets the flag.
-func (s setting) applyToFlag(flags *pflag.FlagSet, f *pflag.Flag) error {
+func (s fileSetting) applyToFlag(flags *pflag.FlagSet, f *pflag.Flag) error {
 	list, isSlice := f.Value.(pflag.SliceValue)
 	switch {
 	case isSlice && s.isList:
@@ -39,20 +39,20 @@ func (s setting) applyToFlag(flags *pflag.FlagSet, f *pflag.Flag) error {
 	return flags.Set(f.Name, s.values[0])
 }
 
-// readFile reads a file: one YAML document, a mapping of names to values or lists of
+// readSettingsFile reads a file: one YAML document, a mapping of names to values or lists of
 // values.
-func readFile(path string, names []string, nearest func(string, []string) string) (map[string]setting, error) {
+func readSettingsFile(path string, names []string, nearest func(string, []string) string) (map[string]fileSetting, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
 	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, maxFileSize+1))
+	text, err := io.ReadAll(io.LimitReader(file, maxConfigFileBytes+1))
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("configuration: %w", err)
-	case len(text) > maxFileSize:
-		return nil, fmt.Errorf("%s: the file is longer than %d bytes, the limit", path, maxFileSize)
+	case len(text) > maxConfigFileBytes:
+		return nil, fmt.Errorf("%s: the file is longer than %d bytes, the limit", path, maxConfigFileBytes)
 	}
 	docs, err := yamldoc.Read(text, yamldoc.DefaultLimits())
 	switch {
@@ -70,7 +70,7 @@ func readFile(path string, names []string, nearest func(string, []string) string
 	if top.Kind != yaml.MappingNode {
 		return nil, fmt.Errorf("%s:%d: must be settings, one on each line, such as data: /var/lib/orrery", path, top.Line)
 	}
-	all := map[string]setting{}
+	all := map[string]fileSetting{}
 	for i := 0; i+1 < len(top.Content); i += 2 {
 		key, value := top.Content[i], top.Content[i+1]
 		if err := addSetting(all, key, value, names, nearest); err != nil {
@@ -81,7 +81,7 @@ func readFile(path string, names []string, nearest func(string, []string) string
 }
 
 // addSetting takes over one entry.
-func addSetting(all map[string]setting, key, value *yaml.Node, names []string, nearest func(string, []string) string) error {
+func addSetting(all map[string]fileSetting, key, value *yaml.Node, names []string, nearest func(string, []string) string) error {
 	name := key.Value
 	if key.Kind != yaml.ScalarNode || !slices.Contains(names, name) {
 		suggestion := ""
@@ -94,12 +94,12 @@ func addSetting(all map[string]setting, key, value *yaml.Node, names []string, n
 		return fmt.Errorf("%q is not a setting; they are %s", textutil.TruncateRunes(name, 40), strings.Join(names, ", "))
 	}
 	if before, duplicate := all[name]; duplicate {
-		return fmt.Errorf("%s is there twice, first in line %d", name, before.line)
+		return fmt.Errorf("%s is there twice, first in line %d", name, before.lineNumber)
 	}
 	if value.Kind == yaml.AliasNode {
 		value = value.Alias
 	}
-	s := setting{line: value.Line}
+	s := fileSetting{lineNumber: value.Line}
 	switch value.Kind {
 	case yaml.ScalarNode:
 		if value.Tag == "!!null" {

@@ -11,23 +11,23 @@ import (
 type Case struct {
 	// Name is that of its file, such as "results-are-kept".
 	Name string
-	// Rule says in a sentence or two what an agent has to do.
-	Rule  string
-	steps []step
+	// RuleDescription says in a sentence or two what an agent has to do.
+	RuleDescription string
+	steps           []scriptStep
 }
 
-// step is a line of a case, with the lines that continue it.
-type step struct {
-	line   int
-	marker string
-	text   string
+// scriptStep is a line of a case, with the lines that continue it.
+type scriptStep struct {
+	lineNumber int
+	linePrefix string
+	text       string
 }
 
 //go:embed cases/*.txt
 var caseFiles embed.FS
 
-// Cases returns all cases, in the order of their names.
-func Cases() ([]Case, error) {
+// LoadCases returns all cases, in the order of their names.
+func LoadCases() ([]Case, error) {
 	entries, err := caseFiles.ReadDir("cases")
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func parseCase(name, text string) (Case, error) {
 	for i, line := range strings.Split(strings.TrimRight(text, "\n"), "\n") {
 		switch mark, text, _ := strings.Cut(line, " "); mark {
 		case "<", ">", "!", "--":
-			c.steps = append(c.steps, step{i + 1, mark, text})
+			c.steps = append(c.steps, scriptStep{i + 1, mark, text})
 		case "#":
 			if len(c.steps) == 0 {
 				rule = append(rule, text)
@@ -67,21 +67,21 @@ func parseCase(name, text string) (Case, error) {
 			return c, fmt.Errorf("case %s, line %d: a line begins with %q", name, i+1, mark)
 		}
 	}
-	c.Rule = strings.Join(rule, " ")
-	if c.Rule == "" || len(c.steps) == 0 {
+	c.RuleDescription = strings.Join(rule, " ")
+	if c.RuleDescription == "" || len(c.steps) == 0 {
 		return c, fmt.Errorf("case %s: it has no rule or no steps", name)
 	}
 	for _, s := range c.steps {
 		if err := s.validate(); err != nil {
-			return c, fmt.Errorf("case %s, line %d: %w", name, s.line, err)
+			return c, fmt.Errorf("case %s, line %d: %w", name, s.lineNumber, err)
 		}
 	}
 	return c, nil
 }
 
 // validate finds mistakes of the script before an agent is blamed for them.
-func (s step) validate() error {
-	if s.marker == "--" {
+func (s scriptStep) validate() error {
+	if s.linePrefix == "--" {
 		_, _, err := findDirective(s.text)
 		return err
 	}

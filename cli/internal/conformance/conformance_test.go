@@ -20,7 +20,7 @@ func agentCommand(t *testing.T, kind string) []string {
 
 func allCases(t *testing.T) []Case {
 	t.Helper()
-	cases, err := Cases()
+	cases, err := LoadCases()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestGoAgent(t *testing.T) {
 
 func requireAllPass(t *testing.T, kind string, cases []Case) {
 	t.Helper()
-	if err := Run(t.Context(), Config{Command: agentCommand(t, kind), Parallel: 24, OnResult: func(r Result) { requirePass(t, r) }}, cases); err != nil {
+	if err := Run(t.Context(), Config{AgentCommand: agentCommand(t, kind), MaxParallelCases: 24, OnResult: func(r Result) { requirePass(t, r) }}, cases); err != nil {
 		t.Error(err)
 	}
 }
@@ -49,7 +49,7 @@ func requireAllPass(t *testing.T, kind string, cases []Case) {
 func requirePass(t *testing.T, r Result) {
 	t.Helper()
 	if !r.Passed {
-		t.Errorf("%s: %s: %v\n%s\n%s", r.Case, r.Rule, r.Violation, strings.Join(r.Transcript, "\n"), r.Output)
+		t.Errorf("%s: %s: %v\n%s\n%s", r.Case, r.Rule, r.Violation, strings.Join(r.Transcript, "\n"), r.AgentOutputTail)
 	}
 }
 

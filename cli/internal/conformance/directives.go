@@ -18,7 +18,7 @@ import (
 
 // directiveFunc implements a "--" line of a script. It returns a *Violation if the agent broke the
 // protocol.
-type directiveFunc func(ctx context.Context, s *session, args []string) error
+type directiveFunc func(ctx context.Context, s *caseRun, args []string) error
 
 // directives is the vocabulary of the "--" lines.
 var directives = []struct {
@@ -26,22 +26,22 @@ var directives = []struct {
 	do   directiveFunc
 }{
 	// The program is started; the script welcomes the agent.
-	{anchoredRegexp(`the agent starts(?: with (1 slot|one address|MessagePack))?`), startAgent},
+	{anchoredRegexp(`the agent starts(?: with (1 slot|one address|MessagePack))?`), startAgentWithVariant},
 	// The program is started and the agent welcomed, as at the beginning of most cases.
-	{anchoredRegexp(`the agent starts with 1 slot and is welcomed`), startAndWelcome},
+	{anchoredRegexp(`the agent starts with 1 slot and is welcomed`), startSingleSlotAndWelcome},
 	// Numbers of what the node sends go on from here, as with a later leader.
 	{anchoredRegexp(`the numbers go on from (\d+)`), setNextMessageNumber},
 	{anchoredRegexp(`(\S+) pass(?:es)?`), waitDuration},
 	// A conformance.sleep to which the script gives no payload runs until this.
-	{anchoredRegexp(`job (\d+) may end`), releaseJob},
+	{anchoredRegexp(`job (\d+) may end`), releaseSleepingJob},
 
 	// Nodes without a leader answer neither heartbeats nor hellos. When it is back they answer
 	// hellos too that no step asks for.
-	{anchoredRegexp(`the leader is lost`), func(_ context.Context, s *session, _ []string) error { s.leaderless = true; return nil }},
+	{anchoredRegexp(`the leader is lost`), func(_ context.Context, s *caseRun, _ []string) error { s.leaderless = true; return nil }},
 	{anchoredRegexp(`the leader is back`), restoreLeader},
 
-	{anchoredRegexp(`the connection breaks`), func(_ context.Context, s *session, _ []string) error { return s.conn.ws.CloseNow() }},
-	{anchoredRegexp(`the node closes the connection with (\d+)`), closeWithStatus},
+	{anchoredRegexp(`the connection breaks`), func(_ context.Context, s *caseRun, _ []string) error { return s.currentConn.ws.CloseNow() }},
+	{anchoredRegexp(`the node closes the connection with (\d+)`), closeConnWithStatus},
 	{anchoredRegexp(`the agent closes the connection`), expectAgentClose},
 	{anchoredRegexp(`the agent answers a ping`), expectPong},
 	{anchoredRegexp(`the agent connects to the other node`), expectOtherNodeConnection},
@@ -74,14 +74,14 @@ func findDirective(text string) (directiveFunc, []string, error) {
 	return nil, nil, fmt.Errorf("nobody knows how %q happens", text)
 }
 
-// defaultSlots are those of agents for which a script says nothing.
-const defaultSlots = 4
+// defaultAgentSlots are those of agents for which a script says nothing.
+const defaultAgentSlots = 4
 
-func (s *session) startAgentProcess(ctx context.Context, slots int, addrs string) error {
-	s.invariants = newInvariants(slots)
-	s.invariants.lastSentNumber = 1 << 40 // as in the first term of a leader
+func (s *caseRun) startAgentProcess(ctx context.Context, slots int, addrs string) error {
+	s.invariants = newInvariantChecker(slots)
+	s.invariants.lastSentMessageNumber = 1 << 40 // as in the first term of a leader
 	var err error
-	s.proc, err = startProcess(ctx, s.command, "ORRERY_ADDR="+addrs, "ORRERY_AGENT_ID="+s.agentID, "ORRERY_AGENT_SLOTS="+strconv.Itoa(slots))
+	s.agentProcess, err = startProcess(ctx, s.agentCommand, "ORRERY_ADDR="+addrs, "ORRERY_AGENT_ID="+s.agentID, "ORRERY_AGENT_SLOTS="+strconv.Itoa(slots))
 	return err
 }
 
@@ -90,61 +90,61 @@ type skipError string
 
 func (e skipError) Error() string { return string(e) }
 
-func startAgent(ctx context.Context, s *session, args []string) error {
-	both := s.nodes[0].addr + "," + s.nodes[1].addr
+func startAgentWithVariant(ctx context.Context, s *caseRun, args []string) error {
+	both := s.nodes[0].baseURL + "," + s.nodes[1].baseURL
 	switch args[0] {
 	case "":
-		return s.startAgentProcess(ctx, defaultSlots, both)
+		return s.startAgentProcess(ctx, defaultAgentSlots, both)
 	case "1 slot":
 		return s.startAgentProcess(ctx, 1, both)
 	case "one address":
-		return s.startAgentProcess(ctx, defaultSlots, s.nodes[0].addr)
+		return s.startAgentProcess(ctx, defaultAgentSlots, s.nodes[0].baseURL)
 	}
 	for _, n := range s.nodes {
 		n.preferMsgpack.Store(true)
 	}
-	if err := s.startAgentProcess(ctx, defaultSlots, both); err != nil {
+	if err := s.startAgentProcess(ctx, defaultAgentSlots, both); err != nil {
 		return err
 	}
-	if err := s.await(ctx, startTimeout, "a connection", func() (bool, error) { return len(s.conns) > 0, nil }); err != nil {
+	if err := s.awaitOrViolation(ctx, agentStartTimeout, "a connection", func() (bool, error) { return len(s.allConns) > 0, nil }); err != nil {
 		return err
 	}
-	if s.conns[0].format != wire.Msgpack {
+	if s.allConns[0].format != wire.Msgpack {
 		return skipError("the agent does not offer MessagePack")
 	}
 	return nil
 }
 
-func startAndWelcome(ctx context.Context, s *session, _ []string) error {
-	if err := s.startAgentProcess(ctx, 1, s.nodes[0].addr+","+s.nodes[1].addr); err != nil {
+func startSingleSlotAndWelcome(ctx context.Context, s *caseRun, _ []string) error {
+	if err := s.startAgentProcess(ctx, 1, s.nodes[0].baseURL+","+s.nodes[1].baseURL); err != nil {
 		return err
 	}
-	return s.connect(ctx)
+	return s.startAndWelcomeAgent(ctx)
 }
 
-// connect starts the agent, if it is not there, and welcomes it.
-func (s *session) connect(ctx context.Context) error {
-	if s.proc == nil {
-		if err := s.startAgentProcess(ctx, defaultSlots, s.nodes[0].addr+","+s.nodes[1].addr); err != nil {
+// startAndWelcomeAgent starts the agent, if it is not there, and welcomes it.
+func (s *caseRun) startAndWelcomeAgent(ctx context.Context) error {
+	if s.agentProcess == nil {
+		if err := s.startAgentProcess(ctx, defaultAgentSlots, s.nodes[0].baseURL+","+s.nodes[1].baseURL); err != nil {
 			return err
 		}
 	}
-	if err := s.expectMessage(ctx, scriptMessage{"hello", map[string]any{}}, startTimeout); err != nil {
+	if err := s.expectMessage(ctx, scriptMessage{"hello", map[string]any{}}, agentStartTimeout); err != nil {
 		return err
 	}
-	if err := s.send(ctx, []scriptMessage{{"welcome", nil}}); err != nil {
+	if err := s.sendScriptMessages(ctx, []scriptMessage{{"welcome", nil}}); err != nil {
 		return err
 	}
 	return s.expectMessage(ctx, scriptMessage{"heartbeat", map[string]any{}}, s.stepTimeout)
 }
 
-func setNextMessageNumber(_ context.Context, s *session, args []string) error {
+func setNextMessageNumber(_ context.Context, s *caseRun, args []string) error {
 	n, err := strconv.ParseUint(args[0], 10, 64)
-	s.invariants.lastSentNumber = n - 1
+	s.invariants.lastSentMessageNumber = n - 1
 	return err
 }
 
-func waitDuration(ctx context.Context, s *session, args []string) error {
+func waitDuration(ctx context.Context, s *caseRun, args []string) error {
 	d, err := time.ParseDuration(args[0])
 	if err != nil {
 		return err
@@ -153,39 +153,39 @@ func waitDuration(ctx context.Context, s *session, args []string) error {
 	return err
 }
 
-func releaseJob(_ context.Context, s *session, args []string) error {
-	return os.WriteFile(filepath.Join(s.releaseFileDir, args[0]), nil, 0o600)
+func releaseSleepingJob(_ context.Context, s *caseRun, args []string) error {
+	return os.WriteFile(filepath.Join(s.jobReleaseFileDir, args[0]), nil, 0o600)
 }
 
-func restoreLeader(ctx context.Context, s *session, _ []string) error {
+func restoreLeader(ctx context.Context, s *caseRun, _ []string) error {
 	s.leaderless, s.autoWelcome = false, true
-	if s.conn.closed || s.conn.welcomed {
+	if s.currentConn.closed || s.currentConn.welcomed {
 		return nil
 	}
-	s.inbox = slices.DeleteFunc(s.inbox, func(m *message) bool { return m.decoded.Hello != nil })
-	return s.send(ctx, []scriptMessage{{"welcome", nil}})
+	s.unmatchedMessages = slices.DeleteFunc(s.unmatchedMessages, func(m *agentMessage) bool { return m.decoded.Hello != nil })
+	return s.sendScriptMessages(ctx, []scriptMessage{{"welcome", nil}})
 }
 
-func closeWithStatus(_ context.Context, s *session, args []string) error {
+func closeConnWithStatus(_ context.Context, s *caseRun, args []string) error {
 	status, err := strconv.Atoi(args[0])
 	if err != nil {
 		return err
 	}
-	c := s.conn.ws
+	c := s.currentConn.ws
 	go func() { _ = c.Close(websocket.StatusCode(status), "") }()
 	return nil
 }
 
-func expectAgentClose(ctx context.Context, s *session, _ []string) error {
-	c := s.conn
-	return s.await(ctx, s.stepTimeout, "the agent to close the connection", func() (bool, error) { return c.closed, nil })
+func expectAgentClose(ctx context.Context, s *caseRun, _ []string) error {
+	c := s.currentConn
+	return s.awaitOrViolation(ctx, s.stepTimeout, "the agent to close the connection", func() (bool, error) { return c.closed, nil })
 }
 
-func expectPong(ctx context.Context, s *session, _ []string) error {
+func expectPong(ctx context.Context, s *caseRun, _ []string) error {
 	ctx, cancel := context.WithTimeout(ctx, s.stepTimeout)
 	defer cancel()
 	pong := make(chan error, 1)
-	go func() { pong <- s.conn.ws.Ping(ctx) }()
+	go func() { pong <- s.currentConn.ws.Ping(ctx) }()
 	var err error
 	ok, failed := s.processEvents(ctx, s.stepTimeout, func() (bool, error) {
 		select {
@@ -205,112 +205,112 @@ func expectPong(ctx context.Context, s *session, _ []string) error {
 }
 
 // expectOtherNodeConnection waits for a connection to the node that the agent was not connected to.
-func expectOtherNodeConnection(ctx context.Context, s *session, _ []string) error {
-	last := s.conn
-	return s.await(ctx, s.stepTimeout, "a connection to the other node", func() (bool, error) {
-		newest := s.conns[len(s.conns)-1]
+func expectOtherNodeConnection(ctx context.Context, s *caseRun, _ []string) error {
+	last := s.currentConn
+	return s.awaitOrViolation(ctx, s.stepTimeout, "a connection to the other node", func() (bool, error) {
+		newest := s.allConns[len(s.allConns)-1]
 		if newest != last && newest.node == last.node {
 			return false, newViolation("a connection to the other node first", "one to the same node")
 		}
-		return s.conn != last, nil
+		return s.currentConn != last, nil
 	})
 }
 
-func expectNoReconnect(ctx context.Context, s *session, args []string) error {
+func expectNoReconnect(ctx context.Context, s *caseRun, args []string) error {
 	d, err := time.ParseDuration(args[0])
 	if err != nil {
 		return err
 	}
 	s.exitAllowed = true
-	last := s.conns[len(s.conns)-1]
-	reconnected, err := s.processEvents(ctx, d, func() (bool, error) { return s.conns[len(s.conns)-1] != last, nil })
+	last := s.allConns[len(s.allConns)-1]
+	reconnected, err := s.processEvents(ctx, d, func() (bool, error) { return s.allConns[len(s.allConns)-1] != last, nil })
 	if reconnected && err == nil {
 		return newViolation("no connection after an error that is fatal", "another one")
 	}
 	return err
 }
 
-func (s *session) otherNode() *fakeNode {
-	if s.conn.node == s.nodes[0] {
+func (s *caseRun) otherNode() *fakeNode {
+	if s.currentConn.node == s.nodes[0] {
 		return s.nodes[1]
 	}
 	return s.nodes[0]
 }
 
 // restoreNodes waits until the agent has found a node: its pause may have grown to ten seconds.
-func restoreNodes(ctx context.Context, s *session, _ []string) error {
+func restoreNodes(ctx context.Context, s *caseRun, _ []string) error {
 	for _, n := range s.nodes {
-		n.down.Store(false)
+		n.rejectingAgents.Store(false)
 	}
 	s.autoWelcome = true
-	last := s.conn
-	return s.await(ctx, 2*s.stepTimeout, "a connection", func() (bool, error) { return s.conn != last, nil })
+	last := s.currentConn
+	return s.awaitOrViolation(ctx, 2*s.stepTimeout, "a connection", func() (bool, error) { return s.currentConn != last, nil })
 }
 
-func rejectAtOtherNode(_ context.Context, s *session, args []string) error {
+func rejectAtOtherNode(_ context.Context, s *caseRun, args []string) error {
 	status, err := strconv.ParseInt(args[0], 10, 64)
 	s.otherNode().rejectStatus.Store(status)
-	s.otherNode().down.Store(true)
+	s.otherNode().rejectingAgents.Store(true)
 	return err
 }
 
-func stopAllNodes(_ context.Context, s *session, _ []string) error {
-	s.rejectedConns = nil
+func stopAllNodes(_ context.Context, s *caseRun, _ []string) error {
+	s.rejectedConnEvents = nil
 	for _, n := range s.nodes {
 		n.rejectStatus.Store(0)
-		n.down.Store(true)
+		n.rejectingAgents.Store(true)
 	}
-	return s.conn.ws.CloseNow()
+	return s.currentConn.ws.CloseNow()
 }
 
-func stopCurrentNode(_ context.Context, s *session, _ []string) error {
-	s.conn.node.down.Store(true)
-	return s.conn.ws.CloseNow()
+func stopCurrentNode(_ context.Context, s *caseRun, _ []string) error {
+	s.currentConn.node.rejectingAgents.Store(true)
+	return s.currentConn.ws.CloseNow()
 }
 
 // suspendProcess stops the program. Its threads stop one after the other, a moment later.
-func suspendProcess(ctx context.Context, s *session, _ []string) error {
+func suspendProcess(ctx context.Context, s *caseRun, _ []string) error {
 	s.processSuspended = true
-	if err := s.proc.signalGroup(syscall.SIGSTOP); err != nil {
+	if err := s.agentProcess.signalGroup(syscall.SIGSTOP); err != nil {
 		return err
 	}
 	_, err := s.processEvents(ctx, 500*time.Millisecond, nil)
 	return err
 }
 
-func resumeProcess(_ context.Context, s *session, _ []string) error {
+func resumeProcess(_ context.Context, s *caseRun, _ []string) error {
 	s.processSuspended = false
-	s.invariants.resumedAt = time.Now()
-	return s.proc.signalGroup(syscall.SIGCONT)
+	s.invariants.processResumedAt = time.Now()
+	return s.agentProcess.signalGroup(syscall.SIGCONT)
 }
 
-func terminateProcess(_ context.Context, s *session, _ []string) error {
+func terminateProcess(_ context.Context, s *caseRun, _ []string) error {
 	s.exitAllowed = true
-	return s.proc.signal(syscall.SIGTERM)
+	return s.agentProcess.signal(syscall.SIGTERM)
 }
 
-func expectCleanExit(ctx context.Context, s *session, _ []string) error {
+func expectCleanExit(ctx context.Context, s *caseRun, _ []string) error {
 	ended := false
-	err := s.await(ctx, s.stepTimeout, "the program to end", func() (bool, error) {
+	err := s.awaitOrViolation(ctx, s.stepTimeout, "the program to end", func() (bool, error) {
 		select {
-		case <-s.proc.exited:
+		case <-s.agentProcess.exited:
 			ended = true
 		default:
 		}
 		return ended, nil
 	})
-	if err == nil && s.proc.err != nil {
-		return newViolation("a program that ends with 0", "%s", s.proc.exitDescription())
+	if err == nil && s.agentProcess.exitErr != nil {
+		return newViolation("a program that ends with 0", "%s", s.agentProcess.exitDescription())
 	}
 	return err
 }
 
 // expectBye waits for a bye, right before which a heartbeat says that nothing is left.
-func expectBye(ctx context.Context, s *session, _ []string) error {
+func expectBye(ctx context.Context, s *caseRun, _ []string) error {
 	s.exitAllowed = true
-	var last *message
-	return s.await(ctx, s.stepTimeout, "a bye", func() (bool, error) {
-		for _, m := range s.inbox {
+	var last *agentMessage
+	return s.awaitOrViolation(ctx, s.stepTimeout, "a bye", func() (bool, error) {
+		for _, m := range s.unmatchedMessages {
 			switch {
 			case m.decoded.Heartbeat != nil:
 				last = m
@@ -325,10 +325,10 @@ func expectBye(ctx context.Context, s *session, _ []string) error {
 	})
 }
 
-func expectJobRejected(ctx context.Context, s *session, args []string) error {
-	return s.await(ctx, s.stepTimeout, fmt.Sprintf("a reject of job %s", args[0]), func() (bool, error) {
-		for _, m := range s.inbox {
-			if m.decoded.Reject != nil && fmt.Sprint(m.body["job"]) == args[0] && fmt.Sprint(m.body["fence"]) == args[1] {
+func expectJobRejected(ctx context.Context, s *caseRun, args []string) error {
+	return s.awaitOrViolation(ctx, s.stepTimeout, fmt.Sprintf("a reject of job %s", args[0]), func() (bool, error) {
+		for _, m := range s.unmatchedMessages {
+			if m.decoded.Reject != nil && fmt.Sprint(m.jsonFields["job"]) == args[0] && fmt.Sprint(m.jsonFields["fence"]) == args[1] {
 				return true, nil
 			}
 		}

@@ -20,99 +20,99 @@ func newViolation(expected, got string, args ...any) *Violation {
 	return &Violation{Expected: expected, Got: fmt.Sprintf(got, args...)}
 }
 
-// ackTimeout is how long the leader waits for an acknowledgement.
-const ackTimeout = 5 * time.Second
+// dispatchAckTimeout is how long the leader waits for an acknowledgement.
+const dispatchAckTimeout = 5 * time.Second
 
 // invariantChecker are what holds in every case. They know what the agent was given and what it has
 // said of that, and judge each message as it comes.
 type invariantChecker struct {
-	slots    int
-	attempts map[wire.HeldAttempt]*attempt
-	calls    map[uint64]*call
+	agentSlots int
+	attempts   map[wire.HeldAttempt]*trackedAttempt
+	calls      map[uint64]*trackedCall
 	// lastSentMessageNumber is the highest message number sent, and sentMessageNumbers holds all of them.
 	// lastNumberSeenByAgent is the highest one that the agent has reported.
-	lastSentNumber uint64
-	sentNumbers    map[uint64]bool
-	lastSeenNumber uint64
+	lastSentMessageNumber uint64
+	sentMessageNumbers    map[uint64]bool
+	lastNumberSeenByAgent uint64
 
 	// leaseDuration and leaseMargin come from the welcome. A shorter lease waits in nextLeaseDuration until
 	// the next heartbeat is answered.
-	lease, leaseMargin, nextLease time.Duration
+	leaseDuration, leaseMargin, nextLeaseDuration time.Duration
 	// previousLeaseEnd is the end of a longer lease that was granted before.
 	previousLeaseEnd time.Time
 	// leaseGrantedAt is when the last answered heartbeat arrived. processResumedAt is when the process was
 	// continued after SIGSTOP.
-	leaseGrantedAt, resumedAt time.Time
+	leaseGrantedAt, processResumedAt time.Time
 }
 
-// attempt is one that was dispatched.
-type attempt struct {
-	dispatchNumber  uint64
-	dispatchedAt    time.Time
-	lease, timeout  time.Duration
-	acked, rejected bool
-	cancelled       bool
-	// lost means that its lease has ended, or that it may have been lost on its way: nobody
+// trackedAttempt is one that was dispatched.
+type trackedAttempt struct {
+	dispatchMessageNumber  uint64
+	dispatchedAt           time.Time
+	leaseDuration, timeout time.Duration
+	acked, rejectedByAgent bool
+	cancelSent             bool
+	// possiblyLost means that its lease has ended, or that it may have been lost on its way: nobody
 	// expects it in a list any more.
-	lost bool
+	possiblyLost bool
 	// closingMessageNumber is the number by which the agent has read that the attempt is not its own any more,
 	// or is recorded; 0 while it is neither. droppedAt is since when, if it was taken away.
 	closingMessageNumber uint64
 	droppedAt            time.Time
 	// lastLogSeq is the number of its last line.
-	lastLogSeq int64
-	logLines   map[int64]string
+	lastLogSeq   int64
+	logTextBySeq map[int64]string
 }
 
-// call is one that the agent was asked to answer.
-type call struct {
-	credit                 int64
+// trackedCall is one that the agent was asked to answer.
+type trackedCall struct {
+	creditBytes            int64
 	fireAndForget, replied bool
 }
 
-func newInvariants(slots int) *invariantChecker {
-	return &invariantChecker{slots: slots, attempts: map[wire.HeldAttempt]*attempt{}, calls: map[uint64]*call{}, sentNumbers: map[uint64]bool{}}
+func newInvariantChecker(slots int) *invariantChecker {
+	return &invariantChecker{agentSlots: slots, attempts: map[wire.HeldAttempt]*trackedAttempt{}, calls: map[uint64]*trackedCall{}, sentMessageNumbers: map[uint64]bool{}}
 }
 
 // nextMessageNumber numbers what the node sends.
 func (i *invariantChecker) nextMessageNumber() uint64 {
-	i.lastSentNumber++
-	i.sentNumbers[i.lastSentNumber] = true
-	return i.lastSentNumber
+	i.lastSentMessageNumber++
+	i.sentMessageNumbers[i.lastSentMessageNumber] = true
+	return i.lastSentMessageNumber
 }
 
-func attemptName(h wire.HeldAttempt) string {
+func describeAttempt(h wire.HeldAttempt) string {
 	return fmt.Sprintf("job %d with fence %d", h.Job, h.Fence)
 }
 
-// recordSent notes what the node is about to send.
-func (i *invariantChecker) recordSent(m *wire.Message, now time.Time) {
+// recordNodeMessage notes what the node is about to send.
+func (i *invariantChecker) recordNodeMessage(m *wire.Message, now time.Time) {
 	switch {
 	case m.Welcome != nil:
-		i.recordDrops(m.Welcome.Drop, now)
+		i.recordDroppedAttempts(m.Welcome.Drop, now)
 		lease := time.Duration(m.Welcome.Lease) * time.Millisecond
-		i.leaseMargin, i.nextLease = time.Duration(m.Welcome.Margin)*time.Millisecond, lease
-		i.lease = max(i.lease, lease)
+		i.leaseMargin, i.nextLeaseDuration = time.Duration(m.Welcome.Margin)*time.Millisecond, lease
+		i.leaseDuration = max(i.leaseDuration, lease)
 	case m.Dispatch != nil:
 		i.recordDispatch(m.Dispatch, now)
 	case m.Beat != nil:
-		i.recordDrops(m.Beat.Drop, now)
+		i.recordDroppedAttempts(m.Beat.Drop, now)
 	case m.ResultAck != nil:
 		if at := i.attempts[wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}]; at != nil {
-			at.closingMessageNumber = i.lastSentNumber + 1
+			at.closingMessageNumber = i.lastSentMessageNumber + 1
 		}
 	case m.Cancel != nil:
 		id := wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence}
 		if m.Cancel.Drop {
-			i.recordDrops([]wire.HeldAttempt{id}, now)
+			i.recordDroppedAttempts([]wire.HeldAttempt{id}, now)
 		} else if at := i.attempts[id]; at != nil {
-			at.cancelled = true
+			at.cancelSent = true
 		}
 	case m.Call != nil:
-		i.calls[m.Call.Call] = &call{credit: m.Call.Credit, fireAndForget: m.Call.Forget}
+		i.calls[m.Call.Call] = &trackedCall{creditBytes: m.Call.Credit, fireAndForget: m.Call.Forget}
 	case m.Credit != nil:
 		if c := i.calls[m.Credit.Call]; c != nil {
-			c.credit += m.Credit.Bytes
+			c.creditBytes += m.Credit.Bytes
 		}
 	}
 }
@@ -133,18 +133,18 @@ func (i *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 		}
 	}
 	if newest { // of an older one nothing is to come
-		i.attempts[id] = &attempt{
-			dispatchNumber: d.Number, dispatchedAt: now, logLines: map[int64]string{},
-			lease: time.Duration(d.Lease) * time.Millisecond, timeout: time.Duration(d.Timeout) * time.Millisecond,
+		i.attempts[id] = &trackedAttempt{
+			dispatchMessageNumber: d.Number, dispatchedAt: now, logTextBySeq: map[int64]string{},
+			leaseDuration: time.Duration(d.Lease) * time.Millisecond, timeout: time.Duration(d.Timeout) * time.Millisecond,
 		}
 	}
 }
 
-// recordDrops notes attempts that are the agent's no more.
-func (i *invariantChecker) recordDrops(drop []wire.HeldAttempt, now time.Time) {
+// recordDroppedAttempts notes attempts that are the agent's no more.
+func (i *invariantChecker) recordDroppedAttempts(drop []wire.HeldAttempt, now time.Time) {
 	for _, h := range drop {
 		if at := i.attempts[wire.HeldAttempt{Job: h.Job, Fence: h.Fence}]; at != nil && at.closingMessageNumber == 0 {
-			at.closingMessageNumber, at.droppedAt = i.lastSentNumber+1, now
+			at.closingMessageNumber, at.droppedAt = i.lastSentMessageNumber+1, now
 		}
 	}
 }
@@ -153,8 +153,8 @@ func (i *invariantChecker) recordDrops(drop []wire.HeldAttempt, now time.Time) {
 func (i *invariantChecker) renewLease(receivedAt, now time.Time) {
 	i.expireLeases(now)
 	if receivedAt.After(i.leaseGrantedAt) {
-		i.previousLeaseEnd = maxTime(i.previousLeaseEnd, i.leaseGrantedAt.Add(i.lease))
-		i.leaseGrantedAt, i.lease = receivedAt, i.nextLease
+		i.previousLeaseEnd = maxTime(i.previousLeaseEnd, i.leaseGrantedAt.Add(i.leaseDuration))
+		i.leaseGrantedAt, i.leaseDuration = receivedAt, i.nextLeaseDuration
 	}
 }
 
@@ -162,21 +162,21 @@ func (i *invariantChecker) renewLease(receivedAt, now time.Time) {
 func (i *invariantChecker) expireLeases(now time.Time) {
 	for _, at := range i.attempts {
 		if !i.leaseGrantedAt.IsZero() && now.After(i.leaseEnd(at)) {
-			at.lost = true
+			at.possiblyLost = true
 		}
 	}
 }
 
 // leaseEnd is when the attempt's lease does, by the clock of the node.
-func (i *invariantChecker) leaseEnd(at *attempt) time.Time {
-	return maxTime(i.previousLeaseEnd, i.leaseGrantedAt.Add(max(i.lease, at.lease)))
+func (i *invariantChecker) leaseEnd(at *trackedAttempt) time.Time {
+	return maxTime(i.previousLeaseEnd, i.leaseGrantedAt.Add(max(i.leaseDuration, at.leaseDuration)))
 }
 
 // recordDisconnect notes that the agent may not have got what was sent last.
 func (i *invariantChecker) recordDisconnect() {
 	for _, at := range i.attempts {
 		if !at.acked {
-			at.lost = true
+			at.possiblyLost = true
 		}
 	}
 }
@@ -184,8 +184,8 @@ func (i *invariantChecker) recordDisconnect() {
 // checkAckTimeouts finds an attempt that should have been acknowledged by now.
 func (i *invariantChecker) checkAckTimeouts(now time.Time) *Violation {
 	for id, at := range i.attempts {
-		if since := now.Sub(maxTime(at.dispatchedAt, i.resumedAt)); !at.acked && !at.rejected && !at.lost && at.closingMessageNumber == 0 && since > ackTimeout {
-			return newViolation("an ack of "+attemptName(id)+" at once, before its handler is called", "none for %s", ackTimeout)
+		if since := now.Sub(maxTime(at.dispatchedAt, i.processResumedAt)); !at.acked && !at.rejectedByAgent && !at.possiblyLost && at.closingMessageNumber == 0 && since > dispatchAckTimeout {
+			return newViolation("an ack of "+describeAttempt(id)+" at once, before its handler is called", "none for %s", dispatchAckTimeout)
 		}
 	}
 	return nil
@@ -198,8 +198,8 @@ func maxTime(a, b time.Time) time.Time {
 	return b
 }
 
-// check looks at what the agent has sent.
-func (i *invariantChecker) check(m *message, now time.Time) *Violation {
+// checkAgentMessage looks at what the agent has sent.
+func (i *invariantChecker) checkAgentMessage(m *agentMessage, now time.Time) *Violation {
 	w := &m.decoded
 	switch {
 	case w.Hello != nil:
@@ -230,27 +230,27 @@ func (i *invariantChecker) check(m *message, now time.Time) *Violation {
 	return nil
 }
 
-func (i *invariantChecker) checkHeartbeat(m *message, now time.Time) *Violation {
+func (i *invariantChecker) checkHeartbeat(m *agentMessage, now time.Time) *Violation {
 	h := m.decoded.Heartbeat
 	switch {
-	case m.conn.heartbeatSeqs[h.Seq]:
+	case m.conn.seenHeartbeatSeqs[h.Seq]:
 		return newViolation("a seq that grows with each heartbeat", "%d again: %s", h.Seq, m)
 	case h.Seen == 0:
 		return newViolation("the greatest number that the agent has seen, in each heartbeat as seen", "%s", m)
 	}
-	m.conn.heartbeatSeqs[h.Seq] = true
+	m.conn.seenHeartbeatSeqs[h.Seq] = true
 	return i.checkHeldList(m, h.Held, h.Outbox, h.Seen, now)
 }
 
 // checkHeldList checks what the agent says that it has.
-func (i *invariantChecker) checkHeldList(m *message, held, outbox []wire.HeldAttempt, seen uint64, now time.Time) *Violation {
+func (i *invariantChecker) checkHeldList(m *agentMessage, held, outbox []wire.HeldAttempt, seen uint64, now time.Time) *Violation {
 	switch {
-	case seen != 0 && !i.sentNumbers[seen]:
+	case seen != 0 && !i.sentMessageNumbers[seen]:
 		return newViolation("as seen a number that a node has sent", "%d: %s", seen, m)
-	case seen < i.lastSeenNumber:
-		return newViolation(fmt.Sprintf("as seen %d or more, because it never shrinks", i.lastSeenNumber), "%d: %s", seen, m)
+	case seen < i.lastNumberSeenByAgent:
+		return newViolation(fmt.Sprintf("as seen %d or more, because it never shrinks", i.lastNumberSeenByAgent), "%d: %s", seen, m)
 	}
-	i.lastSeenNumber = seen
+	i.lastNumberSeenByAgent = seen
 	i.expireLeases(now)
 	listed := map[wire.HeldAttempt]bool{}
 	running := 0
@@ -258,19 +258,19 @@ func (i *invariantChecker) checkHeldList(m *message, held, outbox []wire.HeldAtt
 		id := wire.HeldAttempt{Job: h.Job, Fence: h.Fence}
 		at := i.attempts[id]
 		if at == nil {
-			return newViolation("a list of attempts that the agent was given", "%s: %s", attemptName(id), m)
+			return newViolation("a list of attempts that the agent was given", "%s: %s", describeAttempt(id), m)
 		}
 		listed[id] = true
 		if h.Waiting {
 			continue
 		}
 		running++
-		if end := maxTime(i.leaseEnd(at), i.resumedAt.Add(i.leaseMargin)); at.lost && now.After(end) {
-			return newViolation(attemptName(id)+" stopped, because its lease has ended", "it still runs %s later: %s", now.Sub(end).Round(time.Millisecond), m)
+		if end := maxTime(i.leaseEnd(at), i.processResumedAt.Add(i.leaseMargin)); at.possiblyLost && now.After(end) {
+			return newViolation(describeAttempt(id)+" stopped, because its lease has ended", "it still runs %s later: %s", now.Sub(end).Round(time.Millisecond), m)
 		}
 	}
-	if running > i.slots {
-		return newViolation(fmt.Sprintf("at most %d attempts without waiting, one for each slot", i.slots), "%s", m)
+	if running > i.agentSlots {
+		return newViolation(fmt.Sprintf("at most %d attempts without waiting, one for each slot", i.agentSlots), "%s", m)
 	}
 	for _, h := range outbox {
 		listed[wire.HeldAttempt{Job: h.Job, Fence: h.Fence}] = true
@@ -279,23 +279,23 @@ func (i *invariantChecker) checkHeldList(m *message, held, outbox []wire.HeldAtt
 }
 
 // checkListComplete checks that nothing is missing in the lists, or too long there.
-func (i *invariantChecker) checkListComplete(m *message, listed map[wire.HeldAttempt]bool, seen uint64, now time.Time) *Violation {
+func (i *invariantChecker) checkListComplete(m *agentMessage, listed map[wire.HeldAttempt]bool, seen uint64, now time.Time) *Violation {
 	for id, at := range i.attempts {
 		switch {
 		case listed[id]:
 			at.acked = at.acked || m.decoded.Hello != nil // its ack may have been lost with a connection
-			if at.closingMessageNumber != 0 && at.closingMessageNumber <= seen && now.After(maxTime(at.droppedAt, i.resumedAt).Add(i.leaseMargin)) {
-				return newViolation(attemptName(id)+" gone from the lists, because the agent has seen that it is over", "%s", m)
+			if at.closingMessageNumber != 0 && at.closingMessageNumber <= seen && now.After(maxTime(at.droppedAt, i.processResumedAt).Add(i.leaseMargin)) {
+				return newViolation(describeAttempt(id)+" gone from the lists, because the agent has seen that it is over", "%s", m)
 			}
 		case now.After(i.leaseEnd(at).Add(-i.leaseMargin * 3 / 2)): // the agent stops by itself about now
-		case at.dispatchNumber <= seen && !at.rejected && !at.lost && at.closingMessageNumber == 0:
-			return newViolation(attemptName(id)+" in a list whose seen is not below its dispatch, number "+fmt.Sprint(at.dispatchNumber), "%s", m)
+		case at.dispatchMessageNumber <= seen && !at.rejectedByAgent && !at.possiblyLost && at.closingMessageNumber == 0:
+			return newViolation(describeAttempt(id)+" in a list whose seen is not below its dispatch, number "+fmt.Sprint(at.dispatchMessageNumber), "%s", m)
 		}
 	}
 	return nil
 }
 
-func (i *invariantChecker) checkAck(m *message, id wire.HeldAttempt) *Violation {
+func (i *invariantChecker) checkAck(m *agentMessage, id wire.HeldAttempt) *Violation {
 	at := i.attempts[id]
 	if at == nil {
 		return newViolation("acknowledgements of what the agent was given and doesn't have with a newer fence", "%s", m)
@@ -306,33 +306,33 @@ func (i *invariantChecker) checkAck(m *message, id wire.HeldAttempt) *Violation 
 
 func (i *invariantChecker) recordReject(id wire.HeldAttempt) *Violation {
 	if at := i.attempts[id]; at != nil {
-		at.rejected = true
+		at.rejectedByAgent = true
 	}
 	return nil
 }
 
 // checkHandlerMessage checks a message that only a handler causes.
-func (i *invariantChecker) checkHandlerMessage(m *message, id wire.HeldAttempt) *Violation {
+func (i *invariantChecker) checkHandlerMessage(m *agentMessage, id wire.HeldAttempt) *Violation {
 	at := i.attempts[id]
 	switch {
 	case at == nil:
 		return newViolation("messages about attempts that the agent was given", "%s", m)
-	case at.rejected:
-		return newViolation("nothing more of "+attemptName(id)+", which was handed back", "%s", m)
+	case at.rejectedByAgent:
+		return newViolation("nothing more of "+describeAttempt(id)+", which was handed back", "%s", m)
 	case !at.acked:
-		return newViolation("an ack of "+attemptName(id)+" before its handler is called", "%s", m)
+		return newViolation("an ack of "+describeAttempt(id)+" before its handler is called", "%s", m)
 	}
 	return nil
 }
 
-func (i *invariantChecker) checkLog(m *message, l *wire.Log) *Violation {
+func (i *invariantChecker) checkLog(m *agentMessage, l *wire.Log) *Violation {
 	id := wire.HeldAttempt{Job: l.Job, Fence: l.Fence}
 	if f := i.checkHandlerMessage(m, id); f != nil {
 		return f
 	}
 	at := i.attempts[id]
 	for _, line := range l.Lines {
-		if text, duplicate := at.logLines[line.Seq]; duplicate {
+		if text, duplicate := at.logTextBySeq[line.Seq]; duplicate {
 			if text != line.Text {
 				return newViolation(fmt.Sprintf("line %d as it was before, %q", line.Seq, text), "%s", m)
 			}
@@ -341,12 +341,12 @@ func (i *invariantChecker) checkLog(m *message, l *wire.Log) *Violation {
 		if want := at.lastLogSeq + 1 + line.Cut; line.Seq != want {
 			return newViolation(fmt.Sprintf("lines numbered without a gap: %d", want), "%s", m)
 		}
-		at.lastLogSeq, at.logLines[line.Seq] = line.Seq, line.Text
+		at.lastLogSeq, at.logTextBySeq[line.Seq] = line.Seq, line.Text
 	}
 	return nil
 }
 
-func (i *invariantChecker) checkResult(m *message, w *wire.Result) *Violation {
+func (i *invariantChecker) checkResult(m *agentMessage, w *wire.Result) *Violation {
 	id := wire.HeldAttempt{Job: w.Job, Fence: w.Fence}
 	if f := i.checkHandlerMessage(m, id); f != nil {
 		return f
@@ -359,7 +359,7 @@ func (i *invariantChecker) checkResult(m *message, w *wire.Result) *Violation {
 			return newViolation("timed_out only of jobs with a timeout", "%s", m)
 		}
 	case "cancelled":
-		if !at.cancelled {
+		if !at.cancelSent {
 			return newViolation("cancelled only after a cancel", "%s", m)
 		}
 	default:
@@ -370,25 +370,25 @@ func (i *invariantChecker) checkResult(m *message, w *wire.Result) *Violation {
 		return newViolation("result or result_bytes, not both", "%s", m)
 	case w.LogSeq != 0 && w.LogSeq != at.lastLogSeq:
 		return newViolation(fmt.Sprintf("as log_seq the number of the last line, %d, which came before", at.lastLogSeq), "%s", m)
-	case !at.droppedAt.IsZero() && at.closingMessageNumber <= i.lastSeenNumber:
-		return newViolation("no report of "+attemptName(id)+", which was taken from the agent", "%s", m)
+	case !at.droppedAt.IsZero() && at.closingMessageNumber <= i.lastNumberSeenByAgent:
+		return newViolation("no report of "+describeAttempt(id)+", which was taken from the agent", "%s", m)
 	}
 	return nil
 }
 
-func (i *invariantChecker) checkChunk(m *message, w *wire.Chunk) *Violation {
+func (i *invariantChecker) checkChunk(m *agentMessage, w *wire.Chunk) *Violation {
 	c := i.calls[w.Call]
 	switch {
 	case c == nil, c.replied, c.fireAndForget:
 		return newViolation("chunks of calls that somebody waits for, before their reply", "%s", m)
-	case c.credit <= 0:
+	case c.creditBytes <= 0:
 		return newViolation("a pause until there is new credit", "%s", m)
 	}
-	c.credit -= w.CreditCost()
+	c.creditBytes -= w.CreditCost()
 	return nil
 }
 
-func (i *invariantChecker) checkReply(m *message, w *wire.Reply) *Violation {
+func (i *invariantChecker) checkReply(m *agentMessage, w *wire.Reply) *Violation {
 	c := i.calls[w.Call]
 	if c == nil || c.replied || c.fireAndForget {
 		return newViolation("one reply to each call that somebody waits for", "%s", m)

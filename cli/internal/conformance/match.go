@@ -14,18 +14,20 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// message is one that the agent has sent, as it was written: numbers keep their digits.
-type message struct {
-	conn    *conn
-	kind    string
-	body    map[string]any
-	decoded wire.Message
+// agentMessage is one that the agent has sent, as it was written: numbers keep their digits.
+type agentMessage struct {
+	conn       *agentConn
+	kind       string
+	jsonFields map[string]any
+	decoded    wire.Message
 }
 
-func (m message) String() string { return formatJSON(map[string]any{m.kind: m.body}) }
+func (m agentMessage) String() string {
+	return formatTruncatedJSON(map[string]any{m.kind: m.jsonFields})
+}
 
-// formatJSON writes JSON for a person, shortened.
-func formatJSON(v any) string {
+// formatTruncatedJSON writes JSON for a person, shortened.
+func formatTruncatedJSON(v any) string {
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
@@ -53,23 +55,23 @@ func decodeJSON(b []byte) (any, error) {
 	return v, nil
 }
 
-// repeatPattern stands in a script for a long text: "900000 × a".
-var repeatPattern = regexp.MustCompile(`^(\d+) × (.+)$`)
+// repeatedStringPattern stands in a script for a long text: "900000 × a".
+var repeatedStringPattern = regexp.MustCompile(`^(\d+) × (.+)$`)
 
-func expandRepeats(v any) any {
+func expandRepeatedStrings(v any) any {
 	switch v := v.(type) {
 	case string:
-		if m := repeatPattern.FindStringSubmatch(v); m != nil {
+		if m := repeatedStringPattern.FindStringSubmatch(v); m != nil {
 			n, _ := strconv.Atoi(m[1])
 			return strings.Repeat(m[2], n)
 		}
 	case map[string]any:
 		for k := range v {
-			v[k] = expandRepeats(v[k])
+			v[k] = expandRepeatedStrings(v[k])
 		}
 	case []any:
 		for i := range v {
-			v[i] = expandRepeats(v[i])
+			v[i] = expandRepeatedStrings(v[i])
 		}
 	}
 	return v
@@ -81,7 +83,7 @@ type scriptMessage struct {
 	body map[string]any
 }
 
-func (s scriptMessage) String() string { return formatJSON(map[string]any{s.kind: s.body}) }
+func (s scriptMessage) String() string { return formatTruncatedJSON(map[string]any{s.kind: s.body}) }
 
 // parseScriptMessages reads one message, or an array of them, which is sent as one frame.
 func parseScriptMessages(text string) ([]scriptMessage, error) {
@@ -89,7 +91,7 @@ func parseScriptMessages(text string) ([]scriptMessage, error) {
 	if err != nil {
 		return nil, err
 	}
-	list, ok := expandRepeats(v).([]any)
+	list, ok := expandRepeatedStrings(v).([]any)
 	if !ok {
 		list = []any{v}
 	}
@@ -97,12 +99,12 @@ func parseScriptMessages(text string) ([]scriptMessage, error) {
 	for _, item := range list {
 		object, _ := item.(map[string]any)
 		if len(object) != 1 {
-			return nil, fmt.Errorf("%s is no message", formatJSON(item))
+			return nil, fmt.Errorf("%s is no message", formatTruncatedJSON(item))
 		}
 		for kind, body := range object {
 			fields, ok := body.(map[string]any)
 			if !ok {
-				return nil, fmt.Errorf("%s is no message", formatJSON(item))
+				return nil, fmt.Errorf("%s is no message", formatTruncatedJSON(item))
 			}
 			all = append(all, scriptMessage{kind, fields})
 		}
@@ -110,8 +112,8 @@ func parseScriptMessages(text string) ([]scriptMessage, error) {
 	return all, nil
 }
 
-// wildcard in a script stands for any value that is not empty.
-const wildcard = "*"
+// nonEmptyWildcard in a script stands for any value that is not empty.
+const nonEmptyWildcard = "*"
 
 // unorderedFields are the fields whose order says nothing.
 var unorderedFields = []string{"held", "outbox", "capabilities"}
@@ -128,7 +130,7 @@ func matchObject(pattern, got map[string]any) bool {
 }
 
 func matchValue(field string, pattern, got any) bool {
-	if pattern == wildcard {
+	if pattern == nonEmptyWildcard {
 		return !isEmptyValue(got)
 	}
 	if isEmptyValue(pattern) {
@@ -147,11 +149,11 @@ func matchValue(field string, pattern, got any) bool {
 		case !ok:
 			return false
 		case field == "capabilities": // there may be more
-			return matchSet(p, g)
+			return matchUnorderedSubset(p, g)
 		case len(g) != len(p):
 			return false
 		case slices.Contains(unorderedFields, field):
-			return matchSet(p, g)
+			return matchUnorderedSubset(p, g)
 		}
 		for i := range p {
 			if !matchValue("", p[i], g[i]) {
@@ -191,7 +193,7 @@ func equalJSON(a, b any) bool {
 	return a == b
 }
 
-func matchSet(pattern, got []any) bool {
+func matchUnorderedSubset(pattern, got []any) bool {
 	used := make([]bool, len(got))
 next:
 	for _, p := range pattern {

@@ -27,7 +27,7 @@ type mutant struct {
 	retriesAfterFatal bool
 	// mutateFromAgent changes the messages that the agent sends, and mutateToAgent those that it receives. The
 	// proxy forwards the first result and returns the second to the sender.
-	mutateUpstream, mutateDownstream func(p *proxyState, m wire.Message) (on, back []wire.Message)
+	mutateFromAgent, mutateToAgent func(p *proxyState, m wire.Message) (on, back []wire.Message)
 	// extraSlots is how many more slots the agent has than it reports.
 	extraSlots int
 }
@@ -36,7 +36,7 @@ type mutant struct {
 type proxyState struct {
 	mu               sync.Mutex
 	countsByAttempt  map[wire.HeldAttempt]int
-	acks             map[wire.HeldAttempt]wire.Message
+	withheldAcks     map[wire.HeldAttempt]wire.Message
 	rememberedNumber uint64
 }
 
@@ -44,7 +44,7 @@ func forwardUnchanged(m ...wire.Message) (on, back []wire.Message) { return m, n
 
 var mutants = map[string]*mutant{
 	"none": {}, // the good agent behind the proxy
-	"forgets results": {detectingCase: "results-are-kept", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"forgets results": {detectingCase: "results-are-kept", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if r := m.Result; r != nil {
 			if p.countsByAttempt[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}]++; p.countsByAttempt[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}] > 1 {
 				return nil, nil
@@ -52,86 +52,86 @@ var mutants = map[string]*mutant{
 		}
 		return forwardUnchanged(m)
 	}},
-	"acknowledges after execution": {detectingCase: "ack-before-execution", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"acknowledges after execution": {detectingCase: "ack-before-execution", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		switch {
 		case m.Ack != nil:
-			p.acks[wire.HeldAttempt{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
+			p.withheldAcks[wire.HeldAttempt{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
 			return nil, nil
 		case m.Start != nil:
 			return nil, nil
 		case m.Result != nil:
-			return forwardUnchanged(p.acks[wire.HeldAttempt{Job: m.Result.Job, Fence: m.Result.Fence}], m)
+			return forwardUnchanged(p.withheldAcks[wire.HeldAttempt{Job: m.Result.Job, Fence: m.Result.Fence}], m)
 		}
 		return forwardUnchanged(m)
 	}},
-	"executes before it acknowledges": {detectingCase: "progress", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"executes before it acknowledges": {detectingCase: "progress", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		switch {
 		case m.Ack != nil:
-			p.acks[wire.HeldAttempt{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
+			p.withheldAcks[wire.HeldAttempt{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
 			return nil, nil
 		case m.Progress != nil:
-			return forwardUnchanged(m, p.acks[wire.HeldAttempt{Job: m.Progress.Job, Fence: m.Progress.Fence}])
+			return forwardUnchanged(m, p.withheldAcks[wire.HeldAttempt{Job: m.Progress.Job, Fence: m.Progress.Fence}])
 		}
 		return forwardUnchanged(m)
 	}},
 	"has no lease": {
 		detectingCase: "lease-without-answers",
-		mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+		mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 			if m.Heartbeat != nil { // it believes that the leader has answered
 				return []wire.Message{m}, []wire.Message{{Beat: &wire.Beat{Seq: m.Heartbeat.Seq}}}
 			}
 			return forwardUnchanged(m)
 		},
 	},
-	"leaves out what waits": {detectingCase: "slots", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"leaves out what waits": {detectingCase: "slots", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
 			m.Heartbeat.Held = slices.DeleteFunc(m.Heartbeat.Held, func(h wire.HeldAttempt) bool { return h.Waiting })
 		}
 		return forwardUnchanged(m)
 	}},
-	"leaves out its outbox": {detectingCase: "lists", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"leaves out its outbox": {detectingCase: "lists", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
 			m.Heartbeat.Outbox = nil
 		}
 		return forwardUnchanged(m)
 	}},
-	"does not tell what it has seen": {detectingCase: "hello", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"does not tell what it has seen": {detectingCase: "hello", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
 			m.Heartbeat.Seen = 0
 		}
 		return forwardUnchanged(m)
 	}},
-	"tells a number too early": {detectingCase: "lists", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"tells a number too early": {detectingCase: "lists", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
 			m.Heartbeat.Seen = max(m.Heartbeat.Seen, p.rememberedNumber)
 			m.Heartbeat.Held, m.Heartbeat.Outbox = nil, nil
 		}
 		return forwardUnchanged(m)
-	}, mutateDownstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+	}, mutateToAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Dispatch != nil {
 			p.rememberedNumber = m.Dispatch.Number
 		}
 		return forwardUnchanged(m)
 	}},
-	"speaks before the welcome": {detectingCase: "hello", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"speaks before the welcome": {detectingCase: "hello", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Hello != nil {
 			return forwardUnchanged(m, wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1000, Seen: 1}})
 		}
 		return forwardUnchanged(m)
 	}},
-	"runs more than it has slots": {detectingCase: "slots", extraSlots: 1, mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"runs more than it has slots": {detectingCase: "slots", extraSlots: 1, mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Hello != nil {
 			m.Hello.Slots--
 		}
 		return forwardUnchanged(m)
 	}},
-	"reports what was taken from it": {detectingCase: "cancel-with-drop", mutateDownstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"reports what was taken from it": {detectingCase: "cancel-with-drop", mutateToAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if c := m.Cancel; c != nil && c.Drop {
 			return []wire.Message{m}, []wire.Message{{Result: &wire.Result{Job: c.Job, Fence: c.Fence, Outcome: "failed"}}}
 		}
 		return forwardUnchanged(m)
 	}},
-	"acknowledges an older attempt": {detectingCase: "older-fence", mutateDownstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"acknowledges an older attempt": {detectingCase: "older-fence", mutateToAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if d := m.Dispatch; d != nil {
 			if p.rememberedNumber > uint64(d.Fence) {
 				return nil, []wire.Message{{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}}
@@ -140,7 +140,7 @@ var mutants = map[string]*mutant{
 		}
 		return forwardUnchanged(m)
 	}},
-	"executes a second dispatch": {detectingCase: "dispatch-twice", mutateDownstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"executes a second dispatch": {detectingCase: "dispatch-twice", mutateToAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if d := m.Dispatch; d != nil {
 			id := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
 			if p.countsByAttempt[id]++; p.countsByAttempt[id] == 2 {
@@ -152,7 +152,7 @@ var mutants = map[string]*mutant{
 		}
 		return forwardUnchanged(m)
 	}},
-	"leaves a gap in the log": {detectingCase: "log", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"leaves a gap in the log": {detectingCase: "log", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Log != nil {
 			for i := range m.Log.Lines {
 				m.Log.Lines[i].Seq *= 2
@@ -160,7 +160,7 @@ var mutants = map[string]*mutant{
 		}
 		return forwardUnchanged(m)
 	}},
-	"keeps no lines": {detectingCase: "log", mutateUpstream: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"keeps no lines": {detectingCase: "log", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if l := m.Log; l != nil {
 			id := wire.HeldAttempt{Job: l.Job, Fence: l.Fence}
 			if p.countsByAttempt[id]++; p.countsByAttempt[id] > 1 {
@@ -169,19 +169,19 @@ var mutants = map[string]*mutant{
 		}
 		return forwardUnchanged(m)
 	}},
-	"counts with floats": {detectingCase: "large-numbers", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"counts with floats": {detectingCase: "large-numbers", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Ack != nil {
 			m.Ack.Job = job.ID(float64(m.Ack.Job))
 		}
 		return forwardUnchanged(m)
 	}},
-	"knows no credit": {detectingCase: "calls-credit", mutateDownstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"knows no credit": {detectingCase: "calls-credit", mutateToAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Call != nil {
 			m.Call.Credit = 1 << 30
 		}
 		return forwardUnchanged(m)
 	}},
-	"leaves without a word": {detectingCase: "sigterm", mutateUpstream: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+	"leaves without a word": {detectingCase: "sigterm", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Bye != nil {
 			return nil, nil
 		}
@@ -195,7 +195,7 @@ var mutants = map[string]*mutant{
 // installProxy puts the proxy before each node of the configuration.
 func (m *mutant) installProxy(cfg *agent.Config) error {
 	cfg.Slots += m.extraSlots
-	p := &proxyState{countsByAttempt: map[wire.HeldAttempt]int{}, acks: map[wire.HeldAttempt]wire.Message{}}
+	p := &proxyState{countsByAttempt: map[wire.HeldAttempt]int{}, withheldAcks: map[wire.HeldAttempt]wire.Message{}}
 	for i, addr := range cfg.Addrs {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -226,9 +226,9 @@ func (m *mutant) serveProxy(w http.ResponseWriter, r *http.Request, p *proxyStat
 	ag.SetReadLimit(wire.MaxFrameSize)
 	go func() {
 		defer cancel()
-		m.relayFrames(ctx, p, ag, node, m.mutateUpstream)
+		m.relayFrames(ctx, p, ag, node, m.mutateFromAgent)
 	}()
-	m.relayFrames(ctx, p, node, ag, m.mutateDownstream)
+	m.relayFrames(ctx, p, node, ag, m.mutateToAgent)
 }
 
 // relayFrames passes frames on, as change has them, until a connection ends.
@@ -298,7 +298,7 @@ func TestMutants(t *testing.T) {
 		wg.Go(func() {
 			free <- struct{}{}
 			defer func() { <-free }()
-			err := Run(t.Context(), Config{Command: agentCommand(t, name), StepTimeout: timeout, OnResult: func(r Result) {
+			err := Run(t.Context(), Config{AgentCommand: agentCommand(t, name), StepTimeout: timeout, OnResult: func(r Result) {
 				mu.Lock()
 				defer mu.Unlock()
 				found[name+": "+c.Name] = r

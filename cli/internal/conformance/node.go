@@ -19,27 +19,27 @@ import (
 
 // fakeNode is one that is played: it accepts agents and passes on what they send.
 type fakeNode struct {
-	name   string
-	addr   string
-	server *http.Server
+	name    string
+	baseURL string
+	server  *http.Server
 	// events is read by the caseRun.
 	events chan<- connEvent
 	// preferMsgpack has the node take MessagePack when an agent offers both formats.
 	preferMsgpack atomic.Bool
 	// While rejectingAgents is set, the node responds to new connections with rejectStatus, or closes them if
 	// that is 0.
-	down         atomic.Bool
-	rejectStatus atomic.Int64
+	rejectingAgents atomic.Bool
+	rejectStatus    atomic.Int64
 	// caseDone is closed when the case is over. serveWG tracks the goroutines that must then return.
-	done    <-chan struct{}
-	serveWG sync.WaitGroup
+	caseDone <-chan struct{}
+	serveWG  sync.WaitGroup
 }
 
 // connEvent is something that a connection has seen.
 type connEvent struct {
 	at   time.Time
 	node *fakeNode
-	conn *conn
+	conn *agentConn
 	// frame is what came; nil when the connection was opened or has ended.
 	frame  []byte
 	isText bool
@@ -49,18 +49,18 @@ type connEvent struct {
 	closeErr error
 }
 
-// conn is an agent's connection to a played node.
-type conn struct {
+// agentConn is an agent's connection to a played node.
+type agentConn struct {
 	node   *fakeNode
 	ws     *websocket.Conn
 	format wire.Format
 	// Only the caseRun's goroutine uses the remaining fields.
-	hello         *wire.Hello
-	helloAt       time.Time
-	welcomed      bool
-	closed        bool
-	byeReceived   bool
-	heartbeatSeqs map[uint64]bool
+	hello             *wire.Hello
+	helloReceivedAt   time.Time
+	welcomed          bool
+	closed            bool
+	byeReceived       bool
+	seenHeartbeatSeqs map[uint64]bool
 }
 
 // startNode has a node listen on loopback until ctx ends; close waits for its end.
@@ -69,7 +69,7 @@ func startNode(ctx context.Context, name string, events chan<- connEvent) (*fake
 	if err != nil {
 		return nil, err
 	}
-	n := &fakeNode{name: name, addr: "http://" + listener.Addr().String(), events: events, done: ctx.Done()}
+	n := &fakeNode{name: name, baseURL: "http://" + listener.Addr().String(), events: events, caseDone: ctx.Done()}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+wire.ConnectPath, n.serve)
 	n.server = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, BaseContext: func(net.Listener) context.Context { return ctx }}
@@ -82,23 +82,23 @@ func (n *fakeNode) close() {
 	n.serveWG.Wait()
 }
 
-// emit passes an event to the caseRun, or drops it if the case is over.
-func (n *fakeNode) emit(e connEvent) {
+// emitConnEvent passes an event to the caseRun, or drops it if the case is over.
+func (n *fakeNode) emitConnEvent(e connEvent) {
 	e.at, e.node = time.Now(), n
 	select {
 	case n.events <- e:
-	case <-n.done:
+	case <-n.caseDone:
 	}
 }
 
 func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 	n.serveWG.Add(1)
 	defer n.serveWG.Done()
-	if n.down.Load() {
-		n.reject(w)
+	if n.rejectingAgents.Load() {
+		n.rejectAgent(w)
 		return
 	}
-	offered := subprotocols(r)
+	offered := offeredSubprotocols(r)
 	supported := wire.Subprotocols()
 	if !n.preferMsgpack.Load() {
 		slices.Reverse(supported)
@@ -106,33 +106,33 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 	chosen := slices.IndexFunc(supported, func(p string) bool { return slices.Contains(offered, p) })
 	if chosen < 0 {
 		http.Error(w, "none of the subprotocols is offered", http.StatusBadRequest)
-		n.emit(connEvent{closeErr: fmt.Errorf("the agent offers the subprotocols %q; one of %q is needed", offered, supported)})
+		n.emitConnEvent(connEvent{closeErr: fmt.Errorf("the agent offers the subprotocols %q; one of %q is needed", offered, supported)})
 		return
 	}
 	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{
 		Subprotocols: supported[chosen : chosen+1], InsecureSkipVerify: true, CompressionMode: websocket.CompressionDisabled,
 	})
 	if err != nil {
-		n.emit(connEvent{closeErr: fmt.Errorf("the handshake fails: %w", err)})
+		n.emitConnEvent(connEvent{closeErr: fmt.Errorf("the handshake fails: %w", err)})
 		return
 	}
 	defer ws.CloseNow() //nolint:errcheck // it is closed already, or of no use any more
 	ws.SetReadLimit(wire.MaxFrameSize)
 	format, _ := wire.FormatForSubprotocol(supported[chosen])
-	c := &conn{node: n, ws: ws, format: format, heartbeatSeqs: map[uint64]bool{}}
-	n.emit(connEvent{conn: c})
+	c := &agentConn{node: n, ws: ws, format: format, seenHeartbeatSeqs: map[uint64]bool{}}
+	n.emitConnEvent(connEvent{conn: c})
 	for {
 		typ, frame, err := ws.Read(r.Context())
 		if err != nil {
-			n.emit(connEvent{conn: c, closeErr: err})
+			n.emitConnEvent(connEvent{conn: c, closeErr: err})
 			return
 		}
-		n.emit(connEvent{conn: c, frame: frame, isText: typ == websocket.MessageText})
+		n.emitConnEvent(connEvent{conn: c, frame: frame, isText: typ == websocket.MessageText})
 	}
 }
 
-func (n *fakeNode) reject(w http.ResponseWriter) {
-	n.emit(connEvent{rejected: true})
+func (n *fakeNode) rejectAgent(w http.ResponseWriter) {
+	n.emitConnEvent(connEvent{rejected: true})
 	if status := int(n.rejectStatus.Load()); status != 0 {
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(status)
@@ -144,7 +144,7 @@ func (n *fakeNode) reject(w http.ResponseWriter) {
 	}
 }
 
-func subprotocols(r *http.Request) (all []string) {
+func offeredSubprotocols(r *http.Request) (all []string) {
 	for _, line := range r.Header.Values("Sec-WebSocket-Protocol") {
 		for p := range strings.SplitSeq(line, ",") {
 			all = append(all, strings.TrimSpace(p))
@@ -154,7 +154,7 @@ func subprotocols(r *http.Request) (all []string) {
 }
 
 // write sends one frame.
-func (c *conn) write(ctx context.Context, frame []byte) error {
+func (c *agentConn) write(ctx context.Context, frame []byte) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, 10*time.Second, errors.New("the agent does not read"))
 	defer cancel()
 	typ := websocket.MessageText

@@ -12,13 +12,13 @@ import (
 const minReconnectSamples, maxReconnectSamples = 5, 8
 
 // expectReconnectBackoff watches how an agent looks for a node while there is none.
-func expectReconnectBackoff(ctx context.Context, s *session, _ []string) error {
-	return s.await(ctx, 2*time.Minute, "further attempts to connect", func() (bool, error) {
-		if len(s.rejectedConns) < minReconnectSamples {
+func expectReconnectBackoff(ctx context.Context, s *caseRun, _ []string) error {
+	return s.awaitOrViolation(ctx, 2*time.Minute, "further attempts to connect", func() (bool, error) {
+		if len(s.rejectedConnEvents) < minReconnectSamples {
 			return false, nil
 		}
-		err := checkReconnects(s.rejectedConns)
-		if len(s.rejectedConns) < maxReconnectSamples {
+		err := checkReconnects(s.rejectedConnEvents)
+		if len(s.rejectedConnEvents) < maxReconnectSamples {
 			return err == nil, nil
 		}
 		return true, err
@@ -59,14 +59,14 @@ func checkBackoff(pauses []time.Duration) error {
 		factors = append(factors, real[i]/real[i-1])
 		steps = append(steps, real[i]-real[i-1])
 	}
-	if nearlyEqual(real) || nearlyEqual(factors) || nearlyEqual(steps) {
+	if allNearlyEqual(real) || allNearlyEqual(factors) || allNearlyEqual(steps) {
 		return newViolation("pauses with a random part, lest all agents of a lost node come back together", "%v", pauses)
 	}
 	return nil
 }
 
-// nearlyEqual reports whether all values are within 3 % of each other.
-func nearlyEqual(values []float64) bool {
+// allNearlyEqual reports whether all values are within 3 % of each other.
+func allNearlyEqual(values []float64) bool {
 	if len(values) < 2 {
 		return false
 	}

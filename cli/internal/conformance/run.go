@@ -11,11 +11,11 @@ import (
 
 // Config says which program is checked, and how.
 type Config struct {
-	// Command is the agent's program with its arguments.
-	Command []string
-	// Parallel is how many cases are played at once, each with a process of its own. Zero
+	// AgentCommand is the agent's program with its arguments.
+	AgentCommand []string
+	// MaxParallelCases is how many cases are played at once, each with a process of its own. Zero
 	// means 8.
-	Parallel int
+	MaxParallelCases int
 	// StepTimeout is how long an agent has for what it is to do next; only one that fails needs
 	// it. Zero means 10 s.
 	StepTimeout time.Duration
@@ -28,32 +28,32 @@ type Result struct {
 	Case string `json:"case"`
 	Rule string `json:"rule"`
 	// Passed is also true of a case that was skipped, with the reason in SkipReason.
-	Passed  bool   `json:"passed"`
-	Skipped string `json:"skipped,omitempty"`
+	Passed     bool   `json:"passed"`
+	SkipReason string `json:"skipped,omitempty"`
 	*Violation
 	Elapsed time.Duration `json:"-"`
 	// ElapsedMillis is Elapsed for the JSON output.
-	Milliseconds int64 `json:"took_ms"`
+	ElapsedMillis int64 `json:"took_ms"`
 	// Transcript is all that was sent, with times.
 	Transcript []string `json:"transcript,omitempty"`
-	// Output is the end of what the program printed.
-	Output string `json:"output,omitempty"`
+	// AgentOutputTail is the end of what the program printed.
+	AgentOutputTail string `json:"output,omitempty"`
 }
 
 // Run plays the cases. The error says why they could not be played; an agent that fails is
 // told by the results.
 func Run(ctx context.Context, cfg Config, cases []Case) error {
-	if len(cfg.Command) == 0 {
+	if len(cfg.AgentCommand) == 0 {
 		return errors.New("there is no command to run")
 	}
-	cfg.Parallel = cmp.Or(max(cfg.Parallel, 0), 8)
+	cfg.MaxParallelCases = cmp.Or(max(cfg.MaxParallelCases, 0), 8)
 	cfg.StepTimeout = cmp.Or(cfg.StepTimeout, 10*time.Second)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var (
 		wg     sync.WaitGroup
 		report sync.Mutex
-		free   = make(chan struct{}, cfg.Parallel)
+		free   = make(chan struct{}, cfg.MaxParallelCases)
 	)
 	for i := range cases {
 		select {
@@ -81,7 +81,7 @@ func Run(ctx context.Context, cfg Config, cases []Case) error {
 
 // runCase plays one case. The error is not the agent's.
 func (cfg *Config) runCase(ctx context.Context, c *Case) (Result, error) {
-	r := Result{Case: c.Name, Rule: c.Rule}
+	r := Result{Case: c.Name, Rule: c.RuleDescription}
 	start := time.Now()
 	caseCtx, end := context.WithCancel(ctx)
 	defer end()
@@ -90,24 +90,24 @@ func (cfg *Config) runCase(ctx context.Context, c *Case) (Result, error) {
 		return r, err
 	}
 	defer func() { _ = os.RemoveAll(releaseDir) }()
-	s, err := newSession(caseCtx, cfg, "conformance-"+c.Name)
+	s, err := newCaseRun(caseCtx, cfg, "conformance-"+c.Name)
 	if err != nil {
 		return r, err
 	}
-	s.releaseFileDir = releaseDir
-	err = s.runCase(caseCtx, c)
-	if s.proc != nil {
-		s.proc.stop()
-		r.Output = s.proc.output.String()
+	s.jobReleaseFileDir = releaseDir
+	err = s.runScript(caseCtx, c)
+	if s.agentProcess != nil {
+		s.agentProcess.stop()
+		r.AgentOutputTail = s.agentProcess.outputTail.String()
 	}
 	end()
 	for _, n := range s.nodes {
 		n.close()
 	}
 	r.Elapsed = time.Since(start)
-	r.Milliseconds, r.Transcript = r.Elapsed.Milliseconds(), s.transcript
+	r.ElapsedMillis, r.Transcript = r.Elapsed.Milliseconds(), s.transcript
 	if skip, ok := errors.AsType[skipError](err); ok {
-		r.Passed, r.Skipped = true, string(skip)
+		r.Passed, r.SkipReason = true, string(skip)
 		return r, nil
 	}
 	if f, ok := errors.AsType[*Violation](err); ok {

@@ -13,13 +13,13 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// send sends messages of a script as one frame, with what the script leaves out.
-func (s *session) send(ctx context.Context, script []scriptMessage) error {
+// sendScriptMessages sends messages of a script as one frame, with what the script leaves out.
+func (s *caseRun) sendScriptMessages(ctx context.Context, script []scriptMessage) error {
 	if len(script) == 1 && script[0].kind == "beat" {
 		s.nextHeartbeatAckFields = script[0].body // it waits for a heartbeat to answer
 		return nil
 	}
-	c := s.conn
+	c := s.currentConn
 	if c == nil || c.closed {
 		return errNoConnection
 	}
@@ -28,24 +28,24 @@ func (s *session) send(ctx context.Context, script []scriptMessage) error {
 		body := map[string]any{}
 		maps.Copy(body, script[i].body)
 		script[i].body = body
-		s.fillDefaults(c, &script[i], now)
+		s.fillMessageDefaults(c, &script[i], now)
 	}
-	if err := s.write(ctx, c, script, now); err != nil {
+	if err := s.writeFrame(ctx, c, script, now); err != nil {
 		return newViolation("an open connection", "%s", err)
 	}
 	if !c.welcomed && slices.ContainsFunc(script, func(m scriptMessage) bool { return m.kind == "welcome" }) {
 		c.welcomed = true
-		s.invariants.renewLease(c.helloAt, now)
+		s.invariants.renewLease(c.helloReceivedAt, now)
 	}
 	return nil
 }
 
-// write encodes the messages as one frame, passes them to the invariantChecker and sends the frame.
-func (s *session) write(ctx context.Context, c *conn, script []scriptMessage, now time.Time) error {
+// writeFrame encodes the messages as one frame, passes them to the invariantChecker and sends the frame.
+func (s *caseRun) writeFrame(ctx context.Context, c *agentConn, script []scriptMessage, now time.Time) error {
 	objects := make([]any, len(script))
 	packed := msgp.AppendArrayHeader(nil, uint32(len(script)))
 	for i, m := range script {
-		s.logf("< %s", m)
+		s.appendTranscript("< %s", m)
 		objects[i] = map[string]any{m.kind: m.body}
 		b, err := json.Marshal([]any{objects[i]})
 		if err != nil {
@@ -58,7 +58,7 @@ func (s *session) write(ctx context.Context, c *conn, script []scriptMessage, no
 		if len(known) == 0 { // of no version that exists
 			packed, err = msgp.AppendIntf(packed, map[string]any{m.kind: map[string]any{"field": 1}})
 		} else {
-			s.invariants.recordSent(&known[0], now)
+			s.invariants.recordNodeMessage(&known[0], now)
 			packed, err = known[0].MarshalMsg(packed)
 		}
 		if err != nil {
@@ -75,8 +75,8 @@ func (s *session) write(ctx context.Context, c *conn, script []scriptMessage, no
 	return c.write(ctx, frame)
 }
 
-// fillDefaults sets the fields that the script leaves out.
-func (s *session) fillDefaults(c *conn, m *scriptMessage, now time.Time) {
+// fillMessageDefaults sets the fields that the script leaves out.
+func (s *caseRun) fillMessageDefaults(c *agentConn, m *scriptMessage, now time.Time) {
 	setDefault := func(field string, value any) {
 		if _, given := m.body[field]; !given {
 			m.body[field] = value
@@ -84,18 +84,18 @@ func (s *session) fillDefaults(c *conn, m *scriptMessage, now time.Time) {
 	}
 	switch m.kind {
 	case "welcome":
-		for field := range s.leaseSettings {
-			setDefault(field, s.leaseSettings[field])
-			s.leaseSettings[field] = m.body[field]
+		for field := range s.welcomeLeaseFields {
+			setDefault(field, s.welcomeLeaseFields[field])
+			s.welcomeLeaseFields[field] = m.body[field]
 		}
-		setDefault("session", fmt.Sprintf("s%d", len(s.conns)))
+		setDefault("session", fmt.Sprintf("s%d", len(s.allConns)))
 		setDefault("node", c.node.name)
 		setDefault("cluster", "conformance")
-		setDefault("nodes", []string{s.nodes[0].addr, s.nodes[1].addr})
+		setDefault("nodes", []string{s.nodes[0].baseURL, s.nodes[1].baseURL})
 		setDefault("number", s.invariants.nextMessageNumber())
 	case "dispatch":
 		if m.body["type"] == "conformance.sleep" {
-			setDefault("payload", map[string]any{"until": filepath.Join(s.releaseFileDir, fmt.Sprint(m.body["job"]))})
+			setDefault("payload", map[string]any{"until": filepath.Join(s.jobReleaseFileDir, fmt.Sprint(m.body["job"]))})
 		}
 		setDefault("queue", "default")
 		setDefault("attempt", 1)
@@ -111,7 +111,7 @@ func (s *session) fillDefaults(c *conn, m *scriptMessage, now time.Time) {
 }
 
 // ackHeartbeat answers a heartbeat, unless there is no leader.
-func (s *session) ackHeartbeat(ctx context.Context, c *conn, seq uint64, receivedAt time.Time) error {
+func (s *caseRun) ackHeartbeat(ctx context.Context, c *agentConn, seq uint64, receivedAt time.Time) error {
 	if s.leaderless || c.closed {
 		return nil
 	}
@@ -120,8 +120,8 @@ func (s *session) ackHeartbeat(ctx context.Context, c *conn, seq uint64, receive
 	maps.Copy(body, s.nextHeartbeatAckFields)
 	s.nextHeartbeatAckFields = nil
 	s.invariants.renewLease(receivedAt, now)
-	if err := s.write(ctx, c, []scriptMessage{{"beat", body}}, now); err != nil {
-		s.logf("the answer does not reach the agent: %v", err) // it may be about to leave
+	if err := s.writeFrame(ctx, c, []scriptMessage{{"beat", body}}, now); err != nil {
+		s.appendTranscript("the answer does not reach the agent: %v", err) // it may be about to leave
 	}
 	return nil
 }

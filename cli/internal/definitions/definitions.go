@@ -13,20 +13,20 @@ import (
 
 // Definition is one schedule or job type from a file. JSONBody is its JSON without the name.
 type Definition struct {
-	Name string
-	Body json.RawMessage
+	Name     string
+	JSONBody json.RawMessage
 }
 
-// PreviewBody returns the request body for previewing the schedule. It sets every field that only
+// SchedulePreviewBody returns the request body for previewing the schedule. It sets every field that only
 // previews have, so that a definition containing one of them is rejected as a duplicate.
-func (d *Definition) PreviewBody() json.RawMessage {
+func (d *Definition) SchedulePreviewBody() json.RawMessage {
 	var w yamlToJSON
 	w.WriteString(`{"n":1,"from":"2000-01-01T00:00:00Z","name":`)
 	w.writeString(d.Name)
-	if len(d.Body) > len("{}") {
+	if len(d.JSONBody) > len("{}") {
 		w.WriteByte(',')
 	}
-	w.Write(d.Body[1:])
+	w.Write(d.JSONBody[1:])
 	return w.Bytes()
 }
 
@@ -35,7 +35,7 @@ func (d *Definition) PreviewBody() json.RawMessage {
 func Parse(text []byte, kind string) ([]Definition, error) {
 	var list []Definition
 	lines := map[string]int{}
-	docs, err := yamldoc.Read(text, yamldoc.Limits{Values: max(yamldoc.DefaultLimits().Values, len(text)/2), Bytes: MaxFileSize})
+	docs, err := yamldoc.Read(text, yamldoc.Limits{Values: max(yamldoc.DefaultLimits().Values, len(text)/2), Bytes: MaxFileBytes})
 	if err != nil {
 		return nil, exit.Usagef("the file cannot be read: %s", err)
 	}
@@ -75,7 +75,7 @@ func parseDefinition(n *yaml.Node) (d Definition, err error) {
 	if err := w.writeMapping(n, &d.Name); err != nil {
 		return d, err
 	}
-	d.Body = w.Bytes()
+	d.JSONBody = w.Bytes()
 	return d, nil
 }
 
@@ -150,7 +150,7 @@ func (o *yamlToJSON) writeMapping(n *yaml.Node, name *string) error {
 			}
 		}
 		for _, m := range merges {
-			for _, source := range mergeSources(m) {
+			for _, source := range mergeKeyMappings(m) {
 				if source.Kind != yaml.MappingNode {
 					return fmt.Errorf("line %d: << takes a mapping, or a list of them", m.Line)
 				}
@@ -168,8 +168,8 @@ func (o *yamlToJSON) writeMapping(n *yaml.Node, name *string) error {
 	return nil
 }
 
-// mergeSources are the mappings that a merge key names.
-func mergeSources(n *yaml.Node) []*yaml.Node {
+// mergeKeyMappings are the mappings that a merge key names.
+func mergeKeyMappings(n *yaml.Node) []*yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}
@@ -205,5 +205,5 @@ func (o *yamlToJSON) writeString(s string) {
 	o.Write(b)
 }
 
-// MaxFileSize is the maximum size of a definition file, in bytes.
-const MaxFileSize = 16 << 20
+// MaxFileBytes is the maximum size of a definition file, in bytes.
+const MaxFileBytes = 16 << 20

@@ -27,8 +27,8 @@ type hashArgs struct {
 
 // hashResult is its result.
 type hashResult struct {
-	SHA256 string `json:"sha256"`
-	Bytes  int64  `json:"bytes"`
+	SHA256        string `json:"sha256"`
+	FileSizeBytes int64  `json:"bytes"`
 }
 
 // RunAgent runs the demo's agent. It returns when stdin is closed, so the agent never outlives the
@@ -72,10 +72,10 @@ func handleHash(ctx context.Context, j *agent.Job[hashArgs]) (hashResult, error)
 
 // agentProcess is the agent's process as the demonstration sees it.
 type agentProcess struct {
-	id    string
-	cmd   *exec.Cmd
-	stdin io.Closer
-	log   *os.File
+	id      string
+	cmd     *exec.Cmd
+	stdin   io.Closer
+	logFile *os.File
 	// exited is closed after the process has ended.
 	exited chan struct{}
 }
@@ -88,12 +88,12 @@ func (d *demo) startAgent() error {
 	}
 	d.agentsStarted++
 	g := &agentProcess{id: "demo-agent-" + strconv.Itoa(d.agentsStarted), exited: make(chan struct{})}
-	if g.log, err = os.Create(filepath.Join(d.tempDir, fmt.Sprintf("agent-%d.log", d.agentsStarted))); err != nil {
+	if g.logFile, err = os.Create(filepath.Join(d.tempDir, fmt.Sprintf("agent-%d.log", d.agentsStarted))); err != nil {
 		return exit.Failuref("", "%s", err)
 	}
 	// The process ends with its stdin; a context would only kill it.
-	g.cmd = exec.Command(self, "demo-agent", "--addr", d.url, "--id", g.id) //nolint:noctx // see above
-	g.cmd.Stdout, g.cmd.Stderr = g.log, g.log
+	g.cmd = exec.Command(self, "demo-agent", "--addr", d.nodeURL, "--id", g.id) //nolint:noctx // see above
+	g.cmd.Stdout, g.cmd.Stderr = g.logFile, g.logFile
 	g.cmd.Env = append(os.Environ(), "ORRERY_ADDR=", "ORRERY_TOKEN=", "ORRERY_TOKEN_FILE=")
 	if g.stdin, err = g.cmd.StdinPipe(); err != nil {
 		return exit.Failuref("", "%s", err)
@@ -103,10 +103,10 @@ func (d *demo) startAgent() error {
 	}
 	go func() {
 		_ = g.cmd.Wait()
-		_ = g.log.Close()
+		_ = g.logFile.Close()
 		close(g.exited)
 	}()
-	d.agent = g
+	d.currentAgent = g
 	d.printf("agent    %s started, process %d\n", g.id, g.pid())
 	return nil
 }

@@ -21,13 +21,13 @@ const leaseDuration = 2 * time.Second
 
 // Config configures Run.
 type Config struct {
-	// Dir is the directory whose files are hashed, up to MaxFiles of them.
-	Dir      string
+	// InputDir is the directory whose files are hashed, up to MaxFiles of them.
+	InputDir string
 	MaxFiles int
-	// ExcludeDir is the name of subdirectories to skip, in addition to .git.
-	ExcludeDir string
-	// Exit makes Run return when the demo is over, instead of waiting for Ctrl-C.
-	Exit bool
+	// ExcludedDirName is the name of subdirectories to skip, in addition to .git.
+	ExcludedDirName string
+	// ExitWhenDone makes Run return when the demo is over, instead of waiting for Ctrl-C.
+	ExitWhenDone bool
 	// WithNode starts a node on loopback, calls body with its URL, and stops the node afterward.
 	WithNode func(ctx context.Context, dataDir string, log *slog.Logger, body func(ctx context.Context, url string) error) error
 }
@@ -36,45 +36,45 @@ type Config struct {
 type demo struct {
 	cfg           Config
 	out           io.Writer // for people: stdout, or stderr when stdout gets JSON
-	tty           bool
+	isTerminal    bool
 	tempDir       string
-	url           string
+	nodeURL       string
 	client        *client.Client
 	tracker       *jobTracker
-	agent         *agentProcess
+	currentAgent  *agentProcess
 	agentsStarted int
-	files         []inputFile
+	inputFiles    []inputFile
 	// lastProgressQuarter is how far plain progress was shown.
 	lastProgressQuarter int
 }
 
 // report is what the demonstration found.
 type report struct {
-	Files       int          `json:"files"`
-	Skipped     int          `json:"skipped"`
-	Matching    int          `json:"agree"`
-	Mismatching int          `json:"disagree"`
-	Changed     int          `json:"changed"`
-	Rescued     []rescuedJob `json:"rescued"`
-	KilledPID   int          `json:"killed_pid"`
-	Elapsed     string       `json:"took"`
-	Mismatches  []mismatch   `json:"wrong,omitempty"`
+	FileCount         int            `json:"files"`
+	SkippedFileCount  int            `json:"skipped"`
+	MatchingHashCount int            `json:"agree"`
+	MismatchCount     int            `json:"disagree"`
+	ChangedFileCount  int            `json:"changed"`
+	RescuedJobs       []rescuedJob   `json:"rescued"`
+	KilledAgentPID    int            `json:"killed_pid"`
+	ElapsedText       string         `json:"took"`
+	Mismatches        []hashMismatch `json:"wrong,omitempty"`
 }
 
-// ok reports whether everything went as promised.
-func (r *report) ok() bool { return r.Mismatching == 0 && len(r.Rescued) > 0 }
+// succeeded reports whether everything went as promised.
+func (r *report) succeeded() bool { return r.MismatchCount == 0 && len(r.RescuedJobs) > 0 }
 
 // Run runs the demo. It returns an error unless every hash matches and at least one job was rescued.
 func Run(ctx context.Context, cfg Config, out *output.Printer) (err error) {
-	d := &demo{cfg: cfg, out: out.Stdout, tty: output.IsTerminal(out.Stdout)}
-	if out.JSON {
-		d.out, d.tty = out.Stderr, output.IsTerminal(out.Stderr)
+	d := &demo{cfg: cfg, out: out.Stdout, isTerminal: output.IsTerminal(out.Stdout)}
+	if out.JSONMode {
+		d.out, d.isTerminal = out.Stderr, output.IsTerminal(out.Stderr)
 	}
-	found, err := findFiles(cfg.Dir, cfg.ExcludeDir, cfg.MaxFiles)
+	found, err := findFiles(cfg.InputDir, cfg.ExcludedDirName, cfg.MaxFiles)
 	if err != nil {
 		return err
 	}
-	d.files = found.files
+	d.inputFiles = found.files
 	d.showFiles(found)
 
 	if d.tempDir, err = os.MkdirTemp("", "orrery-demo-"); err != nil {
@@ -93,66 +93,66 @@ func Run(ctx context.Context, cfg Config, out *output.Printer) (err error) {
 
 	log := slog.New(slog.NewTextHandler(logFile, nil))
 	return cfg.WithNode(ctx, filepath.Join(d.tempDir, "data"), log, func(ctx context.Context, url string) error {
-		d.url = url
+		d.nodeURL = url
 		return d.run(ctx, out, found)
 	})
 }
 
 // run does everything that needs the node.
-func (d *demo) run(ctx context.Context, out *output.Printer, found *fileSet) error {
+func (d *demo) run(ctx context.Context, out *output.Printer, found *fileScanResult) error {
 	start := time.Now()
 	var err error
-	if d.client, err = client.New(client.Config{Addr: d.url}); err != nil {
+	if d.client, err = client.New(client.Config{Addr: d.nodeURL}); err != nil {
 		return err
 	}
-	d.printf("node     %s, data in %s\n", d.url, d.tempDir)
+	d.printf("node     %s, data in %s\n", d.nodeURL, d.tempDir)
 	if _, err := d.client.ChangeSettings(ctx, client.SettingsChange{Values: map[string]string{"lease": leaseDuration.String()}}); err != nil {
 		return err
 	}
 	d.tracker = startJobTracker(ctx, d.client)
 	defer d.tracker.stop()
-	defer func() { d.agent.stop() }()
+	defer func() { d.currentAgent.stop() }()
 	if err := d.startAgent(); err != nil {
 		return err
 	}
-	rep := &report{Files: len(d.files), Skipped: found.skippedCount()}
-	if err := d.runScenario(ctx, rep); err != nil {
+	rep := &report{FileCount: len(d.inputFiles), SkippedFileCount: found.skippedCount()}
+	if err := d.runAgentKillScenario(ctx, rep); err != nil {
 		return d.printLogTails(err)
 	}
 	if err := d.verifyResults(ctx, rep); err != nil {
 		return d.printLogTails(err)
 	}
-	rep.Elapsed = output.FormatElapsed(time.Since(start))
+	rep.ElapsedText = output.FormatElapsed(time.Since(start))
 	d.showReport(rep)
-	if out.JSON {
+	if out.JSONMode {
 		if err := out.PrintJSON(rep); err != nil {
 			return err
 		}
 	}
-	if !d.cfg.Exit {
+	if !d.cfg.ExitWhenDone {
 		d.showNextSteps()
 		if err := exit.WaitForInterrupt(ctx); err != nil {
 			return err
 		}
 		d.printf("\nstopped\n")
 	}
-	if !rep.ok() {
-		return exit.Failuref("", "not everything agreed: %d of %d results differ, %d rescued", rep.Mismatching, rep.Files, len(rep.Rescued))
+	if !rep.succeeded() {
+		return exit.Failuref("", "not everything agreed: %d of %d results differ, %d rescued", rep.MismatchCount, rep.FileCount, len(rep.RescuedJobs))
 	}
 	return nil
 }
 
-// runScenario submits one job per file, kills the agent when half of them are done, and
+// runAgentKillScenario submits one job per file, kills the agent when half of them are done, and
 // waits for the end of all.
-func (d *demo) runScenario(ctx context.Context, rep *report) error {
+func (d *demo) runAgentKillScenario(ctx context.Context, rep *report) error {
 	// The first job takes its time in its first attempt, so there always is one in
 	// the agent's hands when it is killed.
-	slow, err := d.submitHashJobs(ctx, d.files[:1], longDelay)
+	slow, err := d.submitHashJobs(ctx, d.inputFiles[:1], slowJobDelay)
 	if err != nil {
 		return err
 	}
-	half := 1 + (len(d.files)-1)/2
-	early, err := d.submitHashJobs(ctx, d.files[1:half], noDelay)
+	half := 1 + (len(d.inputFiles)-1)/2
+	early, err := d.submitHashJobs(ctx, d.inputFiles[1:half], noDelay)
 	if err != nil {
 		return err
 	}
@@ -161,16 +161,16 @@ func (d *demo) runScenario(ctx context.Context, rep *report) error {
 	if err != nil {
 		return err
 	}
-	late, err := d.submitHashJobs(ctx, d.files[half:], noDelay)
+	late, err := d.submitHashJobs(ctx, d.inputFiles[half:], noDelay)
 	if err != nil {
 		return err
 	}
 	d.setStatusLine("")
 	d.printf("jobs     %s more submitted\n", textutil.Plural(len(late), "job"))
 
-	killed := d.agent
-	rep.KilledPID = killed.pid()
-	d.printf("kill -9  agent %s, process %d, in the middle of job %d\n", killed.id, rep.KilledPID, slow[0])
+	killed := d.currentAgent
+	rep.KilledAgentPID = killed.pid()
+	d.printf("kill -9  agent %s, process %d, in the middle of job %d\n", killed.id, rep.KilledAgentPID, slow[0])
 	if err := killed.kill(); err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (d *demo) runScenario(ctx context.Context, rep *report) error {
 	}
 	d.setStatusLine("")
 	d.tracker.stop() // nobody reads it any more
-	rep.Rescued = d.tracker.rescuedJobs()
+	rep.RescuedJobs = d.tracker.rescuedJobs()
 	return nil
 }
 

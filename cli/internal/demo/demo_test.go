@@ -32,10 +32,10 @@ func TestFindFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer big.Close()
-	if err := big.Truncate(maxFileSize + 1); err != nil {
+	if err := big.Truncate(maxHashedFileBytes + 1); err != nil {
 		t.Fatal(err)
 	}
-	names := func(f *fileSet) string {
+	names := func(f *fileScanResult) string {
 		var all []string
 		for _, x := range f.files {
 			all = append(all, x.relPath)
@@ -47,20 +47,20 @@ func TestFindFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := names(found); got != "a/.hidden a/1 a/2 b.txt" || found.truncated || found.tooLargeCount != 1 || len(found.unreadable) != 1 {
+	if got := names(found); got != "a/.hidden a/1 a/2 b.txt" || found.hitFileLimit || found.tooLargeCount != 1 || len(found.unreadableMessages) != 1 {
 		t.Errorf("found %s, %+v", got, found)
 	}
 	found, err = findFiles(dir, "orrery-data", 2)
-	if err != nil || names(found) != "a/.hidden a/1" || !found.truncated {
+	if err != nil || names(found) != "a/.hidden a/1" || !found.hitFileLimit {
 		t.Errorf("with a limit: %+v, %v", found, err)
 	}
-	if f := found.files[1]; f.changed() {
+	if f := found.files[1]; f.changedSinceScan() {
 		t.Error("a file counts as changed that did not")
 	}
 	if err := os.WriteFile(filepath.Join(dir, "a/1"), []byte("other"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if f := found.files[1]; !f.changed() {
+	if f := found.files[1]; !f.changedSinceScan() {
 		t.Error("a changed file is not noticed")
 	}
 }
@@ -100,7 +100,7 @@ func TestJobTracker(t *testing.T) {
 		{Type: job.JobDispatched, Job: 2, State: job.Dispatched, Attempt: 1, Agent: "one"},
 		{Type: job.JobCompleted, Job: 2, State: job.Completed},
 	} {
-		f.record(e)
+		f.recordEvent(e)
 	}
 	if !f.isRunning(1) || f.isRunning(2) || f.allFinished([]job.ID{1, 2}) || !f.allFinished([]job.ID{2}) || f.allFinished([]job.ID{3}) {
 		t.Errorf("jobs %+v %+v", f.jobs[1], f.jobs[2])
@@ -113,14 +113,14 @@ func TestJobTracker(t *testing.T) {
 		{Type: job.JobDispatched, Job: 1, State: job.Dispatched, Attempt: 2, Agent: "two"},
 		{Type: job.JobCompleted, Job: 1, State: job.Completed},
 	} {
-		f.record(e)
+		f.recordEvent(e)
 	}
 	r := f.rescuedJobs()
-	if len(r) != 1 || r[0].Attempt != 2 || r[0].Agent != "two" || r[0].Losses[0] != (lostAttempt{1, "one", "lost"}) || f.finishedJobs != 2 {
-		t.Errorf("rescues %+v, %d ended", r, f.finishedJobs)
+	if len(r) != 1 || r[0].FinalAttempt != 2 || r[0].FinalAgentID != "two" || r[0].LostAttempts[0] != (lostAttempt{1, "one", "lost"}) || f.finishedJobCount != 2 {
+		t.Errorf("rescues %+v, %d ended", r, f.finishedJobCount)
 	}
 	want := []string{"lost     attempt 1 on one; back in the queue: job 1", "rescue   attempt 2 on two: job 1"}
-	for i, n := range f.pendingNotices {
+	for i, n := range f.unprintedNotices {
 		if got := noticeText([]recoveryNotice{n}); i >= len(want) || got != want[i] {
 			t.Errorf("news %q", got)
 		}

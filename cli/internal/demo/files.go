@@ -15,9 +15,9 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 )
 
-// maxFileSize bounds the files that are hashed, in bytes: a demonstration should
+// maxHashedFileBytes bounds the files that are hashed, in bytes: a demonstration should
 // not read a disk image twice.
-const maxFileSize = 256 << 20
+const maxHashedFileBytes = 256 << 20
 
 // inputFile is a file to hash.
 type inputFile struct {
@@ -27,22 +27,22 @@ type inputFile struct {
 	modTime time.Time
 }
 
-// fileSet is what was found below a folder.
-type fileSet struct {
+// fileScanResult is what was found below a folder.
+type fileScanResult struct {
 	root  string
 	files []inputFile
-	// truncated means that there were more than the limit.
-	truncated     bool
+	// hitFileLimit means that there were more than the limit.
+	hitFileLimit  bool
 	tooLargeCount int
-	// unreadable holds what could not be read, with the reason.
-	unreadable []string
+	// unreadableMessages holds what could not be read, with the reason.
+	unreadableMessages []string
 }
 
-func (f *fileSet) skippedCount() int { return f.tooLargeCount + len(f.unreadable) }
+func (f *fileScanResult) skippedCount() int { return f.tooLargeCount + len(f.unreadableMessages) }
 
 // findFiles walks a folder in lexical order and takes regular files, up to limit.
 // It leaves out .git and the data of a node.
-func findFiles(dir, excludeDir string, limit int) (*fileSet, error) {
+func findFiles(dir, excludeDir string, limit int) (*fileScanResult, error) {
 	if limit < 1 {
 		return nil, exit.Usagef("--max-files is %d; it must be at least 1", limit)
 	}
@@ -55,19 +55,19 @@ func findFiles(dir, excludeDir string, limit int) (*fileSet, error) {
 	} else if !info.IsDir() {
 		return nil, exit.Failuref("", "%s is not a folder", root)
 	}
-	found := &fileSet{root: root}
+	found := &fileScanResult{root: root}
 	err = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
 		name, _ := filepath.Rel(root, path)
 		switch {
 		case err != nil:
-			found.unreadable = append(found.unreadable, name+": "+pathErrorText(err))
+			found.unreadableMessages = append(found.unreadableMessages, name+": "+pathErrorText(err))
 			return nil
 		case e.IsDir() && path != root && (e.Name() == ".git" || e.Name() == excludeDir):
 			return fs.SkipDir
 		case !e.Type().IsRegular():
 			return nil
 		case len(found.files) == limit:
-			found.truncated = true
+			found.hitFileLimit = true
 			return fs.SkipAll
 		}
 		info, err := e.Info()
@@ -75,18 +75,18 @@ func findFiles(dir, excludeDir string, limit int) (*fileSet, error) {
 		case errors.Is(err, fs.ErrNotExist):
 			return nil // gone in the meantime
 		case err != nil:
-			found.unreadable = append(found.unreadable, name+": "+pathErrorText(err))
+			found.unreadableMessages = append(found.unreadableMessages, name+": "+pathErrorText(err))
 			return nil
-		case info.Size() > maxFileSize:
+		case info.Size() > maxHashedFileBytes:
 			found.tooLargeCount++
 			return nil
 		case !utf8.ValidString(path):
-			found.unreadable = append(found.unreadable, name+": its name is not UTF-8")
+			found.unreadableMessages = append(found.unreadableMessages, name+": its name is not UTF-8")
 			return nil
 		}
 		f, err := os.Open(path)
 		if err != nil {
-			found.unreadable = append(found.unreadable, name+": "+pathErrorText(err))
+			found.unreadableMessages = append(found.unreadableMessages, name+": "+pathErrorText(err))
 			return nil
 		}
 		_ = f.Close()
@@ -110,8 +110,8 @@ func pathErrorText(err error) string {
 	return err.Error()
 }
 
-// changed reports whether the file is no longer as it was found.
-func (f inputFile) changed() bool {
+// changedSinceScan reports whether the file is no longer as it was found.
+func (f inputFile) changedSinceScan() bool {
 	info, err := os.Stat(f.path)
 	return err != nil || info.Size() != f.size || !info.ModTime().Equal(f.modTime)
 }

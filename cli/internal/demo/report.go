@@ -17,15 +17,15 @@ import (
 
 const (
 	noDelay         = job.Duration(0)
-	longDelay       = job.Minute
+	slowJobDelay    = job.Minute
 	submitBatchSize = 500
 	// rescuedJobsShown and recentJobsShown are how many of the rescued and of the last jobs the
 	// table at the end has.
 	rescuedJobsShown, recentJobsShown = 4, 8
 )
 
-// mismatch is a result that is not what it should be.
-type mismatch struct {
+// hashMismatch is a result that is not what it should be.
+type hashMismatch struct {
 	Job  job.ID `json:"job"`
 	File string `json:"file"`
 	Got  string `json:"got"`
@@ -61,7 +61,7 @@ func (d *demo) submitHashJobs(ctx context.Context, files []inputFile, delay job.
 
 // verifyResults fetches every job and compares its result with the file.
 func (d *demo) verifyResults(ctx context.Context, rep *report) error {
-	jobs := make([]*job.Job, 0, len(d.files))
+	jobs := make([]*job.Job, 0, len(d.inputFiles))
 	opts := client.ListOptions{Filter: client.Filter{Types: []string{hashJobType}}, PageSize: 500, Linearizable: true}
 	for j, err := range d.client.List(ctx, opts) {
 		if err != nil {
@@ -69,11 +69,11 @@ func (d *demo) verifyResults(ctx context.Context, rep *report) error {
 		}
 		jobs = append(jobs, j)
 	}
-	files := make(map[string]inputFile, len(d.files))
-	for _, f := range d.files {
+	files := make(map[string]inputFile, len(d.inputFiles))
+	for _, f := range d.inputFiles {
 		files[f.path] = f
 	}
-	seen := make(map[string]bool, len(d.files))
+	seen := make(map[string]bool, len(d.inputFiles))
 	for _, j := range jobs {
 		var args hashArgs
 		var got hashResult
@@ -81,8 +81,8 @@ func (d *demo) verifyResults(ctx context.Context, rep *report) error {
 		_ = json.Unmarshal(j.Result, &got)
 		f, known := files[args.Path]
 		if !known || seen[args.Path] {
-			rep.Mismatching++
-			rep.Mismatches = append(rep.Mismatches, mismatch{j.ID, args.Path, "a second job for one file", ""})
+			rep.MismatchCount++
+			rep.Mismatches = append(rep.Mismatches, hashMismatch{j.ID, args.Path, "a second job for one file", ""})
 			continue
 		}
 		seen[args.Path] = true
@@ -91,42 +91,42 @@ func (d *demo) verifyResults(ctx context.Context, rep *report) error {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case err == nil && j.State == job.Completed && got.SHA256 == want:
-			rep.Matching++
-		case f.changed():
-			rep.Changed++
+			rep.MatchingHashCount++
+		case f.changedSinceScan():
+			rep.ChangedFileCount++
 		default:
-			rep.Mismatching++
-			rep.Mismatches = append(rep.Mismatches, mismatch{j.ID, f.relPath, j.State.String() + " " + got.SHA256, want})
+			rep.MismatchCount++
+			rep.Mismatches = append(rep.Mismatches, hashMismatch{j.ID, f.relPath, j.State.String() + " " + got.SHA256, want})
 		}
 	}
-	if missing := len(d.files) - len(seen); missing > 0 {
-		rep.Mismatching += missing
-		rep.Mismatches = append(rep.Mismatches, mismatch{0, fmt.Sprintf("%d files", missing), "no job", ""})
+	if missing := len(d.inputFiles) - len(seen); missing > 0 {
+		rep.MismatchCount += missing
+		rep.Mismatches = append(rep.Mismatches, hashMismatch{0, fmt.Sprintf("%d files", missing), "no job", ""})
 	}
 	return d.showJobs(jobs, rep)
 }
 
 // printProgress shows what is new: losses and rescues, and how far it is.
 func (d *demo) printProgress() {
-	for notices := d.tracker.pendingNotices; len(notices) > 0; {
+	for notices := d.tracker.unprintedNotices; len(notices) > 0; {
 		n := 1
-		for n < len(notices) && notices[n].kind == notices[0].kind && notices[n].attempt == notices[0].attempt && notices[n].agent == notices[0].agent {
+		for n < len(notices) && notices[n].kind == notices[0].kind && notices[n].attempt == notices[0].attempt && notices[n].agentID == notices[0].agentID {
 			n++
 		}
 		d.setStatusLine("")
 		d.printf("%s\n", noticeText(notices[:n]))
 		notices = notices[n:]
 	}
-	d.tracker.pendingNotices = d.tracker.pendingNotices[:0]
-	total := len(d.files)
-	if d.tty {
-		d.setStatusLine(fmt.Sprintf("         %d of %d jobs done", d.tracker.finishedJobs, total))
+	d.tracker.unprintedNotices = d.tracker.unprintedNotices[:0]
+	total := len(d.inputFiles)
+	if d.isTerminal {
+		d.setStatusLine(fmt.Sprintf("         %d of %d jobs done", d.tracker.finishedJobCount, total))
 		return
 	}
 	// Four plain lines at most: at each quarter.
-	if quarter := d.tracker.finishedJobs * 4 / total; quarter > d.lastProgressQuarter {
+	if quarter := d.tracker.finishedJobCount * 4 / total; quarter > d.lastProgressQuarter {
 		d.lastProgressQuarter = quarter
-		d.printf("         %d of %d jobs done\n", d.tracker.finishedJobs, total)
+		d.printf("         %d of %d jobs done\n", d.tracker.finishedJobCount, total)
 	}
 }
 
@@ -134,13 +134,13 @@ func (d *demo) printProgress() {
 func noticeText(notices []recoveryNotice) string {
 	ids := make([]job.ID, len(notices))
 	for i, n := range notices {
-		ids[i] = n.job
+		ids[i] = n.jobID
 	}
 	first := notices[0]
 	if first.kind == "rescue" {
-		return fmt.Sprintf("rescue   attempt %d on %s: job %s", first.attempt, first.agent, formatIDRanges(ids))
+		return fmt.Sprintf("rescue   attempt %d on %s: job %s", first.attempt, first.agentID, formatIDRanges(ids))
 	}
-	return fmt.Sprintf("%-8s attempt %d on %s; back in the queue: job %s", first.kind, first.attempt, first.agent, formatIDRanges(ids))
+	return fmt.Sprintf("%-8s attempt %d on %s; back in the queue: job %s", first.kind, first.attempt, first.agentID, formatIDRanges(ids))
 }
 
 // formatIDRanges writes ids as "1, 5-9".
@@ -163,22 +163,22 @@ func formatIDRanges(ids []job.ID) string {
 
 // setStatusLine replaces the line that is updated on a terminal.
 func (d *demo) setStatusLine(text string) {
-	if d.tty {
+	if d.isTerminal {
 		d.printf("\r\x1b[K%s", text)
 	}
 }
 
-func (d *demo) showFiles(f *fileSet) {
+func (d *demo) showFiles(f *fileScanResult) {
 	d.printf("files    %s below %s\n", textutil.Plural(len(f.files), "file"), output.Sanitize(f.root))
-	if f.truncated {
+	if f.hitFileLimit {
 		d.printf("         there are more; --max-files takes more than %d\n", d.cfg.MaxFiles)
 	}
 	if f.tooLargeCount > 0 {
-		d.printf("         %s left out, each over %d MiB\n", textutil.Plural(f.tooLargeCount, "file"), maxFileSize>>20)
+		d.printf("         %s left out, each over %d MiB\n", textutil.Plural(f.tooLargeCount, "file"), maxHashedFileBytes>>20)
 	}
-	for i, u := range f.unreadable {
+	for i, u := range f.unreadableMessages {
 		if i == 5 {
-			d.printf("         and %d more\n", len(f.unreadable)-i)
+			d.printf("         and %d more\n", len(f.unreadableMessages)-i)
 			break
 		}
 		d.printf("         unreadable: %s\n", output.Sanitize(u))
@@ -187,8 +187,8 @@ func (d *demo) showFiles(f *fileSet) {
 
 // showJobs shows what the jobs gave: the first of those rescued, and the last ones.
 func (d *demo) showJobs(newestFirst []*job.Job, rep *report) error {
-	rescued := make(map[job.ID]bool, len(rep.Rescued))
-	for _, r := range rep.Rescued[:min(len(rep.Rescued), rescuedJobsShown)] {
+	rescued := make(map[job.ID]bool, len(rep.RescuedJobs))
+	for _, r := range rep.RescuedJobs[:min(len(rep.RescuedJobs), rescuedJobsShown)] {
 		rescued[r.Job] = true
 	}
 	d.printf("\n")
@@ -200,7 +200,7 @@ func (d *demo) showJobs(newestFirst []*job.Job, rep *report) error {
 		var res hashResult
 		_ = json.Unmarshal(j.Result, &res)
 		file, _ := j.Metadata.Get("file")
-		t.AddRow(j.ID, truncateLeft(file, 48), res.Bytes, textutil.Prefix(res.SHA256, 16), j.LatestAttemptNumber(), j.Agent)
+		t.AddRow(j.ID, truncateLeft(file, 48), res.FileSizeBytes, textutil.Prefix(res.SHA256, 16), j.LatestAttemptNumber(), j.Agent)
 	}
 	return t.Flush()
 }
@@ -215,15 +215,15 @@ func truncateLeft(s string, n int) string {
 }
 
 func (d *demo) showReport(rep *report) {
-	d.printf("\n%s in %s: %d results agree with the hashes computed directly, %d differ\n", textutil.Plural(rep.Files, "job"), rep.Elapsed, rep.Matching, rep.Mismatching)
-	if rep.Changed > 0 {
-		d.printf("%s changed in the meantime and cannot be compared\n", textutil.Plural(rep.Changed, "file"))
+	d.printf("\n%s in %s: %d results agree with the hashes computed directly, %d differ\n", textutil.Plural(rep.FileCount, "job"), rep.ElapsedText, rep.MatchingHashCount, rep.MismatchCount)
+	if rep.ChangedFileCount > 0 {
+		d.printf("%s changed in the meantime and cannot be compared\n", textutil.Plural(rep.ChangedFileCount, "file"))
 	}
 	lost := 0
-	for _, r := range rep.Rescued {
-		lost += len(r.Losses)
+	for _, r := range rep.RescuedJobs {
+		lost += len(r.LostAttempts)
 	}
-	d.printf("%s lost with the killed agent, %s run again by another one and recorded once\n", textutil.Plural(lost, "attempt"), textutil.Plural(len(rep.Rescued), "job"))
+	d.printf("%s lost with the killed agent, %s run again by another one and recorded once\n", textutil.Plural(lost, "attempt"), textutil.Plural(len(rep.RescuedJobs), "job"))
 	for i, w := range rep.Mismatches {
 		if i == 10 {
 			d.printf("and %d more\n", len(rep.Mismatches)-i)
@@ -245,7 +245,7 @@ The node is still up. Look around in another terminal:
 API    %[1]s/docs
 Data   %[2]s (removed at the end)
 Stop   Ctrl-C
-`, d.url, d.tempDir)
+`, d.nodeURL, d.tempDir)
 }
 
 // lastLines is the end of a file, "" when there is none.

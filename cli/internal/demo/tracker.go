@@ -14,36 +14,36 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// stallTimeout is how long the demonstration goes on without anything happening.
-const stallTimeout = time.Minute
+// eventStallTimeout is how long the demonstration goes on without anything happening.
+const eventStallTimeout = time.Minute
 
 // jobTracker follows the feed of the demonstration's node. All but the channel is
 // used by one goroutine.
 type jobTracker struct {
 	events chan job.Event
-	// err is set before events is closed.
-	err          error
-	stop         context.CancelFunc
-	jobs         map[job.ID]*trackedJob
-	finishedJobs int
-	// pendingNotices are losses and rescues that were not yet told.
-	pendingNotices []recoveryNotice
+	// eventStreamErr is set before events is closed.
+	eventStreamErr   error
+	stop             context.CancelFunc
+	jobs             map[job.ID]*trackedJob
+	finishedJobCount int
+	// unprintedNotices are losses and rescues that were not yet told.
+	unprintedNotices []recoveryNotice
 }
 
 // recoveryNotice is a loss or a rescue.
 type recoveryNotice struct {
 	kind    string // "lost", "revoked" or "rescue"
-	job     job.ID
+	jobID   job.ID
 	attempt int
-	agent   string
+	agentID string
 }
 
 // trackedJob is what the feed told of one job.
 type trackedJob struct {
-	state        job.State
-	attempt      int
-	agent        string
-	lostAttempts []lostAttempt
+	state         job.State
+	latestAttempt int
+	latestAgentID string
+	lostAttempts  []lostAttempt
 }
 
 // lostAttempt is an attempt that was lost with its agent.
@@ -56,12 +56,12 @@ type lostAttempt struct {
 
 // rescuedJob is a job that came through the loss of its agent.
 type rescuedJob struct {
-	Job    job.ID        `json:"job"`
-	Losses []lostAttempt `json:"losses"`
+	Job          job.ID        `json:"job"`
+	LostAttempts []lostAttempt `json:"losses"`
 	// FinalAttempt is the attempt that finished the job, on the agent FinalAgentID.
-	Attempt int       `json:"attempt"`
-	Agent   string    `json:"agent"`
-	State   job.State `json:"state"`
+	FinalAttempt int       `json:"attempt"`
+	FinalAgentID string    `json:"agent"`
+	State        job.State `json:"state"`
 }
 
 func startJobTracker(ctx context.Context, c *client.Client) *jobTracker {
@@ -77,7 +77,7 @@ func startJobTracker(ctx context.Context, c *client.Client) *jobTracker {
 		defer close(f.events)
 		for e, err := range c.Events(ctx, client.EventOptions{After: &job.EventID{}}) {
 			if err != nil {
-				f.err = err
+				f.eventStreamErr = err
 				return
 			}
 			select {
@@ -90,8 +90,8 @@ func startJobTracker(ctx context.Context, c *client.Client) *jobTracker {
 	return f
 }
 
-// record records one event.
-func (t *jobTracker) record(e job.Event) {
+// recordEvent records one event.
+func (t *jobTracker) recordEvent(e job.Event) {
 	if e.Job == 0 {
 		return
 	}
@@ -105,20 +105,20 @@ func (t *jobTracker) record(e job.Event) {
 	}
 	switch e.Type {
 	case job.JobDispatched:
-		j.attempt, j.agent = e.Attempt, e.Agent
+		j.latestAttempt, j.latestAgentID = e.Attempt, e.Agent
 		if len(j.lostAttempts) > 0 {
-			t.pendingNotices = append(t.pendingNotices, recoveryNotice{"rescue", e.Job, e.Attempt, e.Agent})
+			t.unprintedNotices = append(t.unprintedNotices, recoveryNotice{"rescue", e.Job, e.Attempt, e.Agent})
 		}
 	case job.JobLost, job.JobRevoked:
 		reason := "lost"
 		if e.Type == job.JobRevoked {
 			reason = "revoked"
 		}
-		l := lostAttempt{cmp.Or(e.Attempt, j.attempt), cmp.Or(e.Agent, j.agent), reason}
+		l := lostAttempt{cmp.Or(e.Attempt, j.latestAttempt), cmp.Or(e.Agent, j.latestAgentID), reason}
 		j.lostAttempts = append(j.lostAttempts, l)
-		t.pendingNotices = append(t.pendingNotices, recoveryNotice{reason, e.Job, l.Attempt, l.Agent})
+		t.unprintedNotices = append(t.unprintedNotices, recoveryNotice{reason, e.Job, l.Attempt, l.Agent})
 	case job.JobCompleted, job.JobFailed, job.JobTimedOut, job.JobCancelled, job.JobExpired:
-		t.finishedJobs++
+		t.finishedJobCount++
 	default:
 	}
 }
@@ -140,7 +140,7 @@ func (t *jobTracker) rescuedJobs() []rescuedJob {
 	var all []rescuedJob
 	for _, id := range slices.Sorted(maps.Keys(t.jobs)) {
 		if j := t.jobs[id]; len(j.lostAttempts) > 0 {
-			all = append(all, rescuedJob{id, j.lostAttempts, j.attempt, j.agent, j.state})
+			all = append(all, rescuedJob{id, j.lostAttempts, j.latestAttempt, j.latestAgentID, j.state})
 		}
 	}
 	return all
@@ -148,22 +148,22 @@ func (t *jobTracker) rescuedJobs() []rescuedJob {
 
 // waitUntil takes events, and shows progress, until cond holds.
 func (d *demo) waitUntil(ctx context.Context, description string, cond func() bool) error {
-	stalled := time.NewTimer(stallTimeout)
+	stalled := time.NewTimer(eventStallTimeout)
 	defer stalled.Stop()
 	for !cond() {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-d.agent.exited:
-			return exit.Failuref("", "agent %s ended by itself", d.agent.id)
+		case <-d.currentAgent.exited:
+			return exit.Failuref("", "agent %s ended by itself", d.currentAgent.id)
 		case <-stalled.C:
-			return exit.Failuref("", "nothing has happened for %s while waiting for %s; %d of %d jobs have ended", output.FormatElapsed(stallTimeout), description, d.tracker.finishedJobs, len(d.files))
+			return exit.Failuref("", "nothing has happened for %s while waiting for %s; %d of %d jobs have ended", output.FormatElapsed(eventStallTimeout), description, d.tracker.finishedJobCount, len(d.inputFiles))
 		case e, ok := <-d.tracker.events:
 			if !ok {
-				return fmt.Errorf("follow the events: %w", d.tracker.err)
+				return fmt.Errorf("follow the events: %w", d.tracker.eventStreamErr)
 			}
-			stalled.Reset(stallTimeout)
-			d.tracker.record(e)
+			stalled.Reset(eventStallTimeout)
+			d.tracker.recordEvent(e)
 			if len(d.tracker.events) == 0 {
 				d.printProgress() // what came together is told together
 			}

@@ -23,23 +23,23 @@ var ErrInterrupted = errors.New("interrupted")
 
 // Error makes the program exit with Code. Message and Hint are printed unless Message is empty.
 type Error struct {
-	Code int
-	Text string
-	Hint string
+	Code    int
+	Message string
+	Hint    string
 }
 
 // Error returns Message.
-func (e *Error) Error() string { return e.Text }
+func (e *Error) Error() string { return e.Message }
 
 // Usagef returns an error for an invalid command line.
 func Usagef(format string, args ...any) *Error {
-	return &Error{Code: Usage, Text: fmt.Sprintf(format, args...)}
+	return &Error{Code: Usage, Message: fmt.Sprintf(format, args...)}
 }
 
 // Failuref returns an error for a failed command. hint tells the user what to do next and may be
 // empty.
 func Failuref(hint, format string, args ...any) *Error {
-	return &Error{Code: Failure, Text: fmt.Sprintf(format, args...), Hint: hint}
+	return &Error{Code: Failure, Message: fmt.Sprintf(format, args...), Hint: hint}
 }
 
 // WithHint sets the hint and returns e.

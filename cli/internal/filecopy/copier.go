@@ -20,8 +20,8 @@ import (
 type Options struct {
 	// Recursive allows copying directories.
 	Recursive bool
-	// Delete removes files from the destination that the source does not have.
-	Delete bool
+	// DeleteExtraneous removes files from the destination that the source does not have.
+	DeleteExtraneous bool
 }
 
 // copier copies between this machine and an agent.
@@ -35,8 +35,8 @@ type copier struct {
 	bytesCopied                               int64
 }
 
-// checksumTimeout bounds calls in which the agent reads whole files.
-const checksumTimeout = 6 * time.Hour
+// wholeFileCallTimeout bounds calls in which the agent reads whole files.
+const wholeFileCallTimeout = 6 * time.Hour
 
 // splitRemotePath divides AGENT:PATH. A colon after a slash belongs to a local name.
 func splitRemotePath(name string) (agent, path string, ok bool) {
@@ -48,7 +48,7 @@ func splitRemotePath(name string) (agent, path string, ok bool) {
 // AGENT:PATH. It calls newClient after it has validated the arguments.
 func Copy(ctx context.Context, newClient func() (*client.Client, error), out *output.Printer, opts Options, sources []string, to string) error {
 	c := &copier{out: out, opts: opts}
-	if c.opts.Delete && (!c.opts.Recursive || len(sources) > 1) {
+	if c.opts.DeleteExtraneous && (!c.opts.Recursive || len(sources) > 1) {
 		return exit.Usagef("--delete goes with --recursive and one source")
 	}
 	agent, target, up := splitRemotePath(to)
@@ -128,11 +128,11 @@ func sleepBackoff(ctx context.Context, attempt int) error {
 	}
 }
 
-// listRemote is all that is in a folder of the agent, by the path below it.
-func (c *copier) listRemote(ctx context.Context, dir string) (map[string]*builtin.FileInfo, error) {
+// listRemoteTree is all that is in a folder of the agent, by the path below it.
+func (c *copier) listRemoteTree(ctx context.Context, dir string) (map[string]*builtin.FileInfo, error) {
 	all := make(map[string]*builtin.FileInfo)
 	for after := ""; ; {
-		l, err := callWithRetry[builtin.FileList](ctx, c, "file.list", map[string]any{"path": dir, "recursive": true, "sum": true, "after": after}, checksumTimeout)
+		l, err := callWithRetry[builtin.FileList](ctx, c, "file.list", map[string]any{"path": dir, "recursive": true, "sum": true, "after": after}, wholeFileCallTimeout)
 		if err != nil {
 			if e, ok := errors.AsType[*client.CallError](err); ok && e.Answer != nil && e.Answer.Error != nil && e.Answer.Error.Kind == "not_found" {
 				return all, nil

@@ -19,7 +19,7 @@ import (
 
 // download copies a file or a folder of the agent to this machine.
 func (c *copier) download(ctx context.Context, source, target string, multipleSources bool) error {
-	info, err := callWithRetry[builtin.FileInfo](ctx, c, "file.info", map[string]any{"path": source, "sum": true}, checksumTimeout)
+	info, err := callWithRetry[builtin.FileInfo](ctx, c, "file.info", map[string]any{"path": source, "sum": true}, wholeFileCallTimeout)
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (c *copier) download(ctx context.Context, source, target string, multipleSo
 
 // downloadDir fetches what is different.
 func (c *copier) downloadDir(ctx context.Context, source, target string) error {
-	remoteFiles, err := c.listRemote(ctx, source)
+	remoteFiles, err := c.listRemoteTree(ctx, source)
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (c *copier) downloadDir(ctx context.Context, source, target string) error {
 
 // pruneLocal removes the chosen files and folders below target, if --delete was given.
 func (c *copier) pruneLocal(target string, shouldRemove func(relPath string, isDirectory bool) bool) error {
-	if !c.opts.Delete {
+	if !c.opts.DeleteExtraneous {
 		return nil
 	}
 	return fs.WalkDir(os.DirFS(target), ".", func(relPath string, d fs.DirEntry, err error) error {
@@ -94,7 +94,7 @@ func (c *copier) downloadFile(ctx context.Context, info *builtin.FileInfo, targe
 		return fmt.Errorf("%s is no file", info.Path)
 	}
 	if old, err := os.Open(target); err == nil {
-		sum, err := fileChecksum(old)
+		sum, err := fileSHA256(old)
 		_ = old.Close()
 		if err == nil && sum == info.SHA256 {
 			c.filesUnchanged++
@@ -114,7 +114,7 @@ func (c *copier) downloadFile(ctx context.Context, info *builtin.FileInfo, targe
 	if err := c.resumeDownload(ctx, info, f); err != nil {
 		return err
 	}
-	sum, err := fileChecksum(f)
+	sum, err := fileSHA256(f)
 	if err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func (c *copier) resumeDownload(ctx context.Context, info *builtin.FileInfo, f *
 		if err != nil || at >= info.Size {
 			return err
 		}
-		for part, err := range c.client.Call(ctx, "file.get", map[string]any{"path": info.Path, "offset": at}, client.CallOptions{Agent: c.agentID, Timeout: checksumTimeout}) {
+		for part, err := range c.client.Call(ctx, "file.get", map[string]any{"path": info.Path, "offset": at}, client.CallOptions{Agent: c.agentID, Timeout: wholeFileCallTimeout}) {
 			if err == nil && part.Answer != nil && part.Answer.Outcome != "completed" {
 				err = &client.CallError{Answer: part.Answer}
 			}

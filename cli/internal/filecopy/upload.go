@@ -21,8 +21,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// uploadChunkSize is how much of a file goes with one call: as Base64 it has to fit into a payload.
-const uploadChunkSize = 704 << 10
+// uploadChunkBytes is how much of a file goes with one call: as Base64 it has to fit into a payload.
+const uploadChunkBytes = 704 << 10
 
 // upload copies a file or a folder to the agent.
 func (c *copier) upload(ctx context.Context, source, target string, multipleSources bool) error {
@@ -46,7 +46,7 @@ func (c *copier) upload(ctx context.Context, source, target string, multipleSour
 
 // uploadDir sends what is different, folder by folder.
 func (c *copier) uploadDir(ctx context.Context, source, target string) error {
-	remoteFiles, err := c.listRemote(ctx, target)
+	remoteFiles, err := c.listRemoteTree(ctx, target)
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (c *copier) uploadDir(ctx context.Context, source, target string) error {
 			c.out.Notef("%s is left out: it is neither a file nor a folder\n", name)
 			return nil
 		}
-		if c.opts.Delete && old != nil && d.IsDir() != (old.Type == "folder") {
+		if c.opts.DeleteExtraneous && old != nil && d.IsDir() != (old.Type == "folder") {
 			if err := c.removeRemote(ctx, remoteFiles, relPath, old); err != nil {
 				return err
 			}
@@ -82,7 +82,7 @@ func (c *copier) uploadDir(ctx context.Context, source, target string) error {
 		}
 		return err
 	})
-	if err != nil || !c.opts.Delete {
+	if err != nil || !c.opts.DeleteExtraneous {
 		return err
 	}
 	for _, relPath := range slices.Sorted(maps.Keys(remoteFiles)) {
@@ -105,8 +105,8 @@ func (c *copier) removeRemote(ctx context.Context, remoteFiles map[string]*built
 	return err
 }
 
-// fileChecksum is the checksum of a local file.
-func fileChecksum(f *os.File) (string, error) {
+// fileSHA256 is the checksum of a local file.
+func fileSHA256(f *os.File) (string, error) {
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return "", err
 	}
@@ -126,7 +126,7 @@ func (c *copier) uploadFile(ctx context.Context, source, target string, old *bui
 	if err != nil {
 		return err
 	}
-	sum, err := fileChecksum(f)
+	sum, err := fileSHA256(f)
 	if err != nil {
 		return err
 	}
@@ -137,9 +137,9 @@ func (c *copier) uploadFile(ctx context.Context, source, target string, old *bui
 	p := c.out.NewTransferProgress("sent")
 	defer p.Clear()
 	args := map[string]any{"path": target, "size": info.Size(), "sha256": sum, "mode": strconv.FormatUint(uint64(info.Mode().Perm()), 8)}
-	buf := make([]byte, uploadChunkSize)
+	buf := make([]byte, uploadChunkBytes)
 	for retried := false; ; {
-		r, err := callWithRetry[builtin.FilePutResult](ctx, c, "file.put", args, checksumTimeout)
+		r, err := callWithRetry[builtin.FilePutResult](ctx, c, "file.put", args, wholeFileCallTimeout)
 		if e, ok := errors.AsType[*client.CallError](err); ok && !retried && e.Answer != nil && e.Answer.Error != nil && e.Answer.Error.Kind == "checksum" {
 			retried = true // what an interrupted copy had left was damaged
 			delete(args, "data")

@@ -14,30 +14,30 @@ import (
 // value in *to, and text formats the bounds for the error. The default value is not checked.
 func RestrictRange[T cmp.Ordered](cmd *cobra.Command, name string, to *T, minimum, maximum T, text func(T) string) {
 	f := cmd.Flags().Lookup(name)
-	f.Value = boundedFlag{f.Value, func(s string) error {
+	f.Value = validatedFlag{f.Value, func(s string) error {
 		if *to >= minimum && *to <= maximum {
 			return nil
 		}
-		return fmt.Errorf("%q is out of range; it must be %s to %s", output.Truncate(s, 40), text(minimum), text(maximum))
+		return fmt.Errorf("%q is out of range; it must be %s to %s", output.CollapseAndTruncate(s, 40), text(minimum), text(maximum))
 	}}
 }
 
-// boundedFlag is a flag whose values are checked once they are understood.
-type boundedFlag struct {
+// validatedFlag is a flag whose values are checked once they are understood.
+type validatedFlag struct {
 	pflag.Value
 	check func(string) error
 }
 
-func (f boundedFlag) Set(s string) error {
+func (f validatedFlag) Set(s string) error {
 	if err := f.Value.Set(s); err != nil {
 		return err
 	}
 	return f.check(s)
 }
 
-// RejectZero returns a usage error if one of the named flags was explicitly set to zero, which
+// RejectExplicitZero returns a usage error if one of the named flags was explicitly set to zero, which
 // would silently select the default.
-func RejectZero(cmd *cobra.Command, names ...string) error {
+func RejectExplicitZero(cmd *cobra.Command, names ...string) error {
 	for _, name := range names {
 		if f := cmd.Flags().Lookup(name); f.Changed && f.Value.String() == "" {
 			return exit.Usagef("--%s can't be zero; leave it out for the default", name)

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// cutOptions reads the parts that follow on KEY=VALUE, such as ,units=2,when_full=drop, into what
+// cutTrailingOptions reads the parts that follow on KEY=VALUE, such as ,units=2,when_full=drop, into what
 // parts point to, and returns what stands before them. A key may have commas itself.
-func cutOptions(s string, parts map[string]any) (rest string, err error) {
+func cutTrailingOptions(s string, parts map[string]any) (rest string, err error) {
 	seen := map[string]string{}
 	for {
 		i := strings.LastIndexByte(s, ',')
@@ -44,10 +44,10 @@ func cutLimitKey(s string) (key, rest string, err error) {
 		key, rest = s[:i], s[i+1:]
 	}
 	if first, more, _ := strings.Cut(key, ","); strings.Contains(first, "=") && more != "" {
-		return "", "", fmt.Errorf("%q has more than one limit, or a part that there is not; repeat the flag for each limit", output.Truncate(s, 60))
+		return "", "", fmt.Errorf("%q has more than one limit, or a part that there is not; repeat the flag for each limit", output.CollapseAndTruncate(s, 60))
 	}
 	if problem := model.ValidateLimitKey(key); problem != "" {
-		return "", "", fmt.Errorf("the key of %q %s", output.Truncate(s, 60), problem)
+		return "", "", fmt.Errorf("the key of %q %s", output.CollapseAndTruncate(s, 60), problem)
 	}
 	return key, rest, nil
 }
@@ -63,7 +63,7 @@ func (f concurrencyFlag) Type() string   { return "KEY=N" }
 
 func (f concurrencyFlag) Set(s string) error {
 	var c job.Concurrency
-	s, err := cutOptions(s, map[string]any{"units": &c.Units, "when_full": &c.WhenFull})
+	s, err := cutTrailingOptions(s, map[string]any{"units": &c.Units, "when_full": &c.WhenFull})
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (f concurrencyFlag) Set(s string) error {
 	}
 	if n != "" {
 		if c.Limit, err = strconv.Atoi(n); err != nil || c.Limit < 1 {
-			return fmt.Errorf("%q is not KEY=N with a whole number above zero, such as tenant:acme=10", output.Truncate(s, 60))
+			return fmt.Errorf("%q is not KEY=N with a whole number above zero, such as tenant:acme=10", output.CollapseAndTruncate(s, 60))
 		}
 	}
 	*f.list = append(*f.list, c)
@@ -90,7 +90,7 @@ func parseRate(s string) (p job.RateLimit, err error) {
 		p.Per, err = job.ParseDuration(per)
 	}
 	if err != nil || !ok || p.N < 1 || p.Per < 1 {
-		return p, fmt.Errorf("%q is not N/DURATION, such as 100/1m", output.Truncate(s, 40))
+		return p, fmt.Errorf("%q is not N/DURATION, such as 100/1m", output.CollapseAndTruncate(s, 40))
 	}
 	return p, nil
 }
@@ -106,7 +106,7 @@ func (f rateFlag) Type() string   { return "KEY=N/DURATION" }
 
 func (f rateFlag) Set(s string) error {
 	var r job.Rate
-	s, err := cutOptions(s, map[string]any{"burst": &r.Burst, "units": &r.Units, "when_full": &r.WhenFull})
+	s, err := cutTrailingOptions(s, map[string]any{"burst": &r.Burst, "units": &r.Units, "when_full": &r.WhenFull})
 	if err != nil {
 		return err
 	}
@@ -125,8 +125,8 @@ func (f rateFlag) Set(s string) error {
 	return nil
 }
 
-// noLimit leaves to the jobs what a limit could say.
-const noLimit = "none"
+// noLimitKeyword leaves to the jobs what a limit could say.
+const noLimitKeyword = "none"
 
 // RateLimit returns a flag value that is the rate of a declared limit: N/DURATION[,burst=N], or
 // "none".
@@ -138,12 +138,12 @@ func (f rateLimitFlag) String() string { return "" }
 func (f rateLimitFlag) Type() string   { return "N/DURATION" }
 
 func (f rateLimitFlag) Set(s string) error {
-	if s == noLimit {
+	if s == noLimitKeyword {
 		*f.p = new(job.RateLimit)
 		return nil
 	}
 	var burst int
-	s, err := cutOptions(s, map[string]any{"burst": &burst})
+	s, err := cutTrailingOptions(s, map[string]any{"burst": &burst})
 	if err != nil {
 		return err
 	}
@@ -165,13 +165,13 @@ func (f positiveIntOrNoneFlag) String() string { return "" }
 func (f positiveIntOrNoneFlag) Type() string   { return "N" }
 
 func (f positiveIntOrNoneFlag) Set(s string) error {
-	if s == noLimit {
+	if s == noLimitKeyword {
 		*f.n = new(int)
 		return nil
 	}
 	n, err := strconv.Atoi(s)
 	if err != nil || n < 1 || n > f.maximum {
-		return fmt.Errorf("%q is neither a whole number from 1 to %d nor none", output.Truncate(s, 40), f.maximum)
+		return fmt.Errorf("%q is neither a whole number from 1 to %d nor none", output.CollapseAndTruncate(s, 40), f.maximum)
 	}
 	*f.n = &n
 	return nil

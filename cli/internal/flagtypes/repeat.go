@@ -15,7 +15,7 @@ type repeatable interface{ repeatable() }
 func (statesFlag[S, P]) repeatable() {}
 func (idsFlag) repeatable()          {}
 func (keyValueFlag) repeatable()     {}
-func (Struct) repeatable()           {}
+func (StructFlag) repeatable()       {}
 func (concurrencyFlag) repeatable()  {}
 func (rateFlag) repeatable()         {}
 
@@ -37,7 +37,7 @@ func (f *singleValueFlag) Set(s string) error {
 }
 
 func conflictingValuesError(first, second string) error {
-	return fmt.Errorf("given twice, as %q and %q; it takes one value", output.Truncate(first, 40), output.Truncate(second, 40))
+	return fmt.Errorf("given twice, as %q and %q; it takes one value", output.CollapseAndTruncate(first, 40), output.CollapseAndTruncate(second, 40))
 }
 
 // RejectRepeatedFlags makes every single-valued flag of cmd and its subcommands reject a second,

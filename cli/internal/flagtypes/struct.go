@@ -14,27 +14,27 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Struct is a flag value that sets the fields of a struct from comma-separated name=value pairs, as
+// StructFlag is a flag value that sets the fields of a struct from comma-separated name=value pairs, as
 // in key=search,wait=10s. Names are JSON field names. A value without a name goes to the first
 // field, and a slice field collects all of its values.
-type Struct struct {
+type StructFlag struct {
 	// target is a **T. The struct is allocated when the flag is first set.
 	target reflect.Value
 	// valuesByField holds the value of each single-valued part that was set.
 	valuesByField map[string]string
 }
 
-// NewStruct returns a StructFlag that stores into *to, which must be a pointer to a struct.
-func NewStruct(to any) Struct { return Struct{reflect.ValueOf(to), map[string]string{}} }
+// NewStructFlag returns a StructFlag that stores into *to, which must be a pointer to a struct.
+func NewStructFlag(to any) StructFlag { return StructFlag{reflect.ValueOf(to), map[string]string{}} }
 
 // String implements pflag.Value.
-func (st Struct) String() string { return "" }
+func (st StructFlag) String() string { return "" }
 
 // Type implements pflag.Value.
-func (st Struct) Type() string { return "parts" }
+func (st StructFlag) Type() string { return "parts" }
 
 // Set implements pflag.Value.
-func (st Struct) Set(s string) error {
+func (st StructFlag) Set(s string) error {
 	if st.target.Elem().IsNil() {
 		st.target.Elem().Set(reflect.New(st.target.Elem().Type().Elem()))
 	}
@@ -66,7 +66,7 @@ func (st Struct) Set(s string) error {
 }
 
 // fieldNames are those of the parts.
-func (st Struct) fieldNames() (names []string) {
+func (st StructFlag) fieldNames() (names []string) {
 	for part := range st.target.Type().Elem().Elem().Fields() {
 		name, _, _ := strings.Cut(part.Tag.Get("json"), ",")
 		names = append(names, name)
@@ -75,7 +75,7 @@ func (st Struct) fieldNames() (names []string) {
 }
 
 // Complete completes field names. It is a cobra.CompletionFunc.
-func (st Struct) Complete(_ *cobra.Command, _ []string, prefix string) (list []cobra.Completion, _ cobra.ShellCompDirective) {
+func (st StructFlag) Complete(_ *cobra.Command, _ []string, prefix string) (list []cobra.Completion, _ cobra.ShellCompDirective) {
 	before := prefix[:strings.LastIndexByte(prefix, ',')+1]
 	for _, name := range st.fieldNames() {
 		list = append(list, before+name+"=")
@@ -105,7 +105,7 @@ func parseField(to reflect.Value, text string) error {
 	case reflect.Int, reflect.Int64:
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
-			return fmt.Errorf("%q is not a whole number", output.Truncate(text, 40))
+			return fmt.Errorf("%q is not a whole number", output.CollapseAndTruncate(text, 40))
 		}
 		to.SetInt(n)
 		return nil

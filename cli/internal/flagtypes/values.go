@@ -50,7 +50,7 @@ func (f optionalIntFlag) String() string { return "" }
 func (f optionalIntFlag) Set(s string) error {
 	n, err := strconv.Atoi(s)
 	if err != nil {
-		return fmt.Errorf("%q is not a whole number", output.Truncate(s, 40))
+		return fmt.Errorf("%q is not a whole number", output.CollapseAndTruncate(s, 40))
 	}
 	*f.n = &n
 	return nil
@@ -120,9 +120,9 @@ func (f statesFlag[S, P]) Type() string { return "states" }
 // enumFlag is one of several words on the command line.
 type enumFlag struct {
 	target *string
-	// noun describes the value in errors and includes its article.
-	noun    string
-	choices []string
+	// nounWithArticle describes the value in errors and includes its article.
+	nounWithArticle string
+	choices         []string
 }
 
 func (f enumFlag) String() string {
@@ -134,7 +134,7 @@ func (f enumFlag) String() string {
 
 func (f enumFlag) Set(s string) error {
 	if !slices.Contains(f.choices, s) {
-		return &job.EnumError{Value: s, Description: f.noun, Known: f.choices}
+		return &job.EnumError{Value: s, Description: f.nounWithArticle, Known: f.choices}
 	}
 	*f.target = s
 	return nil
@@ -176,13 +176,13 @@ func (f keyValueFlag) String() string { return "" }
 func (f keyValueFlag) Set(s string) error {
 	key, value, ok := strings.Cut(s, "=")
 	if !ok || key == "" {
-		return fmt.Errorf("%q is not key=value", output.Truncate(s, 40))
+		return fmt.Errorf("%q is not key=value", output.CollapseAndTruncate(s, 40))
 	}
 	if *f.m == nil {
 		*f.m = map[string]string{}
 	}
 	if first, ok := (*f.m)[key]; ok && first != value {
-		return fmt.Errorf("%s: %w", output.Truncate(key, 40), conflictingValuesError(first, value))
+		return fmt.Errorf("%s: %w", output.CollapseAndTruncate(key, 40), conflictingValuesError(first, value))
 	}
 	(*f.m)[key] = value
 	return nil
@@ -193,14 +193,14 @@ func (f keyValueFlag) Type() string { return "key=value" }
 // FormatDuration formats d in the syntax that Duration accepts.
 func FormatDuration(d time.Duration) string { return job.DurationOf(d).String() }
 
-// Size returns a flag value that is a number of bytes, such as 67108864, 64MiB or 500MB. K, M, G
+// ByteSize returns a flag value that is a number of bytes, such as 67108864, 64MiB or 500MB. K, M, G
 // and T mean KiB, MiB, GiB and TiB, as in cgroups. A minimum of zero accepts any positive size.
-func Size(n *int64, minimum int64) pflag.Value { return sizeFlag{n, minimum} }
+func ByteSize(n *int64, minimum int64) pflag.Value { return sizeFlag{n, minimum} }
 
 type sizeFlag struct {
 	n *int64
-	// minimum is the smallest that is taken; zero is no bound.
-	minimum int64
+	// minBytes is the smallest that is taken; zero is no bound.
+	minBytes int64
 }
 
 func (f sizeFlag) String() string { return "" }
@@ -234,9 +234,9 @@ func (f sizeFlag) Set(s string) error {
 		if err != nil || n <= 0 || n > math.MaxInt64/u.bytes {
 			break
 		}
-		if n*u.bytes < f.minimum {
-			e := fmt.Sprintf("%q is %s, and the least is %s", s, textutil.Plural(n*u.bytes, "byte"), formatBinarySize(f.minimum))
-			if u.name == "" && n < 1<<20 && n*1_000_000 >= f.minimum {
+		if n*u.bytes < f.minBytes {
+			e := fmt.Sprintf("%q is %s, and the least is %s", s, textutil.Plural(n*u.bytes, "byte"), formatBinarySize(f.minBytes))
+			if u.name == "" && n < 1<<20 && n*1_000_000 >= f.minBytes {
 				e += fmt.Sprintf("; did you mean %dMB?", n)
 			}
 			return errors.New(e)
@@ -244,7 +244,7 @@ func (f sizeFlag) Set(s string) error {
 		*f.n = n * u.bytes
 		return nil
 	}
-	return fmt.Errorf("%q is not a size such as 64MiB or 500MB", output.Truncate(s, 40))
+	return fmt.Errorf("%q is not a size such as 64MiB or 500MB", output.CollapseAndTruncate(s, 40))
 }
 
 func (f sizeFlag) Type() string { return "size" }
@@ -281,10 +281,10 @@ func (f durationOrOffFlag) Set(s string) error {
 		return err
 	}
 	if d <= 0 {
-		return fmt.Errorf("%q is no time; off turns it off", output.Truncate(s, 40))
+		return fmt.Errorf("%q is no time; off turns it off", output.CollapseAndTruncate(s, 40))
 	}
 	if d.Duration() < f.minimum {
-		return fmt.Errorf("%q is too short; the least is %s", output.Truncate(s, 40), FormatDuration(f.minimum))
+		return fmt.Errorf("%q is too short; the least is %s", output.CollapseAndTruncate(s, 40), FormatDuration(f.minimum))
 	}
 	*f.d = d.Duration()
 	return nil
@@ -302,7 +302,7 @@ func (f idFlag) String() string { return "" }
 func (f idFlag) Set(s string) error {
 	n, err := strconv.ParseInt(s, 10, 64)
 	if err != nil || n < 1 {
-		return fmt.Errorf("%q is no id; ids are whole numbers", output.Truncate(s, 40))
+		return fmt.Errorf("%q is no id; ids are whole numbers", output.CollapseAndTruncate(s, 40))
 	}
 	*f.id = job.ID(n)
 	return nil

@@ -35,9 +35,9 @@ func Start(ctx context.Context, b *memory.Budget) {
 	}
 }
 
-// gcPercent returns the GOGC that keeps the heap near targetBytes, given the live bytes after the last
+// gcPercentForLiveHeap returns the GOGC that keeps the heap near targetBytes, given the live bytes after the last
 // collection.
-func gcPercent(live uint64, targetBytes float64) int {
+func gcPercentForLiveHeap(live uint64, targetBytes float64) int {
 	if live == 0 {
 		return MaxGCPercent
 	}
@@ -49,16 +49,16 @@ func gcPercent(live uint64, targetBytes float64) int {
 // last time, and hardly anything in the last interval. What is left of the work after that is
 // less, and given back when it has been quiet for longer.
 const (
-	shortIdleReleaseBytes = 512 << 20
-	longIdleReleaseBytes  = 64 << 20
-	maxIdleAllocBytes     = 8 << 20
-	longIdleIntervals     = 6
+	allocBytesForQuickRelease     = 512 << 20
+	allocBytesForDelayedRelease   = 64 << 20
+	maxAllocBytesPerIdleInterval  = 8 << 20
+	intervalsBeforeDelayedRelease = 6
 )
 
 // shouldReleaseMemory reports whether memory is to be given back, after so much was allocated since the
 // last time and so many quiet intervals.
 func shouldReleaseMemory(allocated uint64, idleIntervals int) bool {
-	return idleIntervals > 0 && allocated > shortIdleReleaseBytes || idleIntervals >= longIdleIntervals && allocated > longIdleReleaseBytes
+	return idleIntervals > 0 && allocated > allocBytesForQuickRelease || idleIntervals >= intervalsBeforeDelayedRelease && allocated > allocBytesForDelayedRelease
 }
 
 // tuneGC sets GOGC by what is live, until ctx ends.
@@ -71,12 +71,12 @@ func tuneGC(ctx context.Context, targetBytes float64) {
 	for {
 		metrics.Read(sample)
 		// Setting it stops the program for a moment, so small changes are left out.
-		if p := gcPercent(sample[0].Value.Uint64(), targetBytes); p > last+last/20 || p < last-last/20 {
+		if p := gcPercentForLiveHeap(sample[0].Value.Uint64(), targetBytes); p > last+last/20 || p < last-last/20 {
 			debug.SetGCPercent(p)
 			last = p
 		}
 		allocated := sample[1].Value.Uint64()
-		if idleIntervals++; allocated-before >= maxIdleAllocBytes {
+		if idleIntervals++; allocated-before >= maxAllocBytesPerIdleInterval {
 			idleIntervals = 0
 		}
 		if shouldReleaseMemory(allocated-freed, idleIntervals) {

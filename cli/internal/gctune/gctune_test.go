@@ -15,7 +15,7 @@ func TestGCPercent(t *testing.T) {
 		{"more than the aim", 3 * targetHeapBytes, minGCPercent},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := gcPercent(tt.live, targetHeapBytes); got != tt.want {
+			if got := gcPercentForLiveHeap(tt.live, targetHeapBytes); got != tt.want {
 				t.Errorf("got %d, want %d", got, tt.want)
 			}
 		})
@@ -29,11 +29,11 @@ func TestShouldReleaseMemory(t *testing.T) {
 		quiet     int
 		want      bool
 	}{
-		{"in the middle of work", 4 * shortIdleReleaseBytes, 0, false},
-		{"after much work", shortIdleReleaseBytes + 1, 1, true},
-		{"after little work", shortIdleReleaseBytes, 1, false},
-		{"after little work, long ago", shortIdleReleaseBytes, longIdleIntervals, true},
-		{"an idle node", longIdleReleaseBytes, 1000, false},
+		{"in the middle of work", 4 * allocBytesForQuickRelease, 0, false},
+		{"after much work", allocBytesForQuickRelease + 1, 1, true},
+		{"after little work", allocBytesForQuickRelease, 1, false},
+		{"after little work, long ago", allocBytesForQuickRelease, intervalsBeforeDelayedRelease, true},
+		{"an idle node", allocBytesForDelayedRelease, 1000, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if got := shouldReleaseMemory(tt.allocated, tt.quiet); got != tt.want {

@@ -23,8 +23,8 @@ func Sanitize(s string) string {
 	}, strings.ToValidUTF8(s, "·"))
 }
 
-// Truncate collapses whitespace in s and shortens it to n runes, for quoting in a message.
-func Truncate(s string, n int) string {
+// CollapseAndTruncate collapses whitespace in s and shortens it to n runes, for quoting in a message.
+func CollapseAndTruncate(s string, n int) string {
 	return textutil.TruncateRunes(strings.Join(strings.Fields(s), " "), n)
 }
 
@@ -49,8 +49,8 @@ func FormatTimeUntil(t job.Time, now time.Time) string {
 	return FormatAge(t, now)
 }
 
-// FormatTimestamp returns t followed by its age in parentheses, or "" for the zero time.
-func FormatTimestamp(t job.Time, now time.Time) string {
+// FormatTimestampWithAge returns t followed by its age in parentheses, or "" for the zero time.
+func FormatTimestampWithAge(t job.Time, now time.Time) string {
 	switch {
 	case t == 0:
 		return ""

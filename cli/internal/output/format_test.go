@@ -9,10 +9,10 @@ import (
 )
 
 func TestTruncate(t *testing.T) {
-	if got := Truncate("a  b\nc", 10); got != "a b c" {
+	if got := CollapseAndTruncate("a  b\nc", 10); got != "a b c" {
 		t.Errorf("%q", got)
 	}
-	if got := Truncate("äöüäöü", 4); got != "äöü…" {
+	if got := CollapseAndTruncate("äöüäöü", 4); got != "äöü…" {
 		t.Errorf("%q", got)
 	}
 }

@@ -2,38 +2,38 @@ package output
 
 import "iter"
 
-// List describes how a list command prints items of type T.
-type List[T any] struct {
+// ListFormat describes how a list command prints items of type T.
+type ListFormat[T any] struct {
 	Header []string
-	// Row returns the cells of an item, in the order of Header.
-	Row func(T) []any
+	// RowCells returns the cells of an item, in the order of Header.
+	RowCells func(T) []any
 	// EmptyMessage is the note to print instead of a table without rows. If it is "", the header is printed.
 	EmptyMessage string
-	// Limit is the maximum number of items to print, or 0 for all. If there are more, a note says so.
+	// MaxItems is the maximum number of items to print, or 0 for all. If there are more, a note says so.
 	// Fetch FetchLimit(MaxItems) items to find out.
-	Limit int
+	MaxItems int
 }
 
 // Print writes items as a table, or streams them as lines of JSON. It stops at the first error.
-func (l List[T]) Print(p *Printer, items iter.Seq2[T, error]) error {
+func (l ListFormat[T]) Print(p *Printer, items iter.Seq2[T, error]) error {
 	t := p.NewTable(l.Header...)
 	n, truncated := 0, false
 	for item, err := range items {
 		if err != nil {
 			return err
 		}
-		if truncated = l.Limit > 0 && n == l.Limit; truncated {
+		if truncated = l.MaxItems > 0 && n == l.MaxItems; truncated {
 			break
 		}
 		n++
-		if !p.JSON {
-			t.AddRow(l.Row(item)...)
+		if !p.JSONMode {
+			t.AddRow(l.RowCells(item)...)
 		} else if err := p.PrintJSONLine(item); err != nil {
 			return err
 		}
 	}
 	switch {
-	case p.JSON:
+	case p.JSONMode:
 		return nil
 	case n == 0 && l.EmptyMessage != "":
 		p.Notef("%s\n", l.EmptyMessage)

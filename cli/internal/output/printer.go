@@ -14,10 +14,10 @@ import (
 // finishes. Commands that stream without end must check Err themselves.
 type Printer struct {
 	Stdout, Stderr io.Writer
-	// JSON is set by --json.
-	JSON bool
-	// RewriteNote, if not nil, is applied to the text that Notef writes.
-	RewriteNote func(string) string
+	// JSONMode is set by --json.
+	JSONMode bool
+	// NoteRewriter, if not nil, is applied to the text that Notef writes.
+	NoteRewriter func(string) string
 
 	writeErr atomic.Pointer[error]
 }
@@ -50,7 +50,7 @@ func (p *Printer) Printf(format string, args ...any) { fmt.Fprintf(p, format, ar
 // Statusf writes a confirmation to stdout. It writes nothing in JSON mode, where the exit code
 // reports success.
 func (p *Printer) Statusf(format string, args ...any) {
-	if !p.JSON {
+	if !p.JSONMode {
 		p.Printf(format, args...)
 	}
 }
@@ -58,19 +58,19 @@ func (p *Printer) Statusf(format string, args ...any) {
 // Notef writes a warning, prompt or other remark to stderr.
 func (p *Printer) Notef(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	if p.RewriteNote != nil {
-		text = p.RewriteNote(text)
+	if p.NoteRewriter != nil {
+		text = p.NoteRewriter(text)
 	}
 	fmt.Fprint(p.Stderr, text)
 }
 
 // PrintJSON writes v as an indented JSON document.
-func (p *Printer) PrintJSON(v any) error { return p.encode(v, "  ") }
+func (p *Printer) PrintJSON(v any) error { return p.writeJSON(v, "  ") }
 
 // PrintJSONLine writes v as one line of JSON, for lists and streams.
-func (p *Printer) PrintJSONLine(v any) error { return p.encode(v, "") }
+func (p *Printer) PrintJSONLine(v any) error { return p.writeJSON(v, "") }
 
-func (p *Printer) encode(v any, indent string) error {
+func (p *Printer) writeJSON(v any, indent string) error {
 	enc := json.NewEncoder(p.Stdout)
 	enc.SetEscapeHTML(false)
 	enc.SetIndent("", indent)
@@ -89,7 +89,7 @@ func PrintJSONLines[T any](p *Printer, items []T) error {
 
 // PrintResult reports the result of a change: v in JSON mode, and the formatted text otherwise.
 func (p *Printer) PrintResult(v any, format string, args ...any) error {
-	if p.JSON {
+	if p.JSONMode {
 		return p.PrintJSON(v)
 	}
 	p.Printf(format, args...)

@@ -10,30 +10,30 @@ import (
 // TransferProgress shows the progress of a file transfer on one line of stderr. It prints nothing
 // if stderr is not a terminal, in JSON mode, or during the first second.
 type TransferProgress struct {
-	out        *Printer
-	verb       string
-	enabled    bool
-	nextUpdate time.Time
-	lineWidth  int
+	out           *Printer
+	verb          string
+	enabled       bool
+	nextRedrawAt  time.Time
+	lastLineWidth int
 }
 
 const (
-	progressDelay    = time.Second
-	progressInterval = 250 * time.Millisecond
+	progressInitialDelay   = time.Second
+	progressRedrawInterval = 250 * time.Millisecond
 )
 
 // NewTransferProgress starts a progress line. verb is "sent" or "received".
 func (p *Printer) NewTransferProgress(verb string) *TransferProgress {
-	return &TransferProgress{out: p, verb: verb, enabled: IsTerminal(p.Stderr) && !p.JSON, nextUpdate: time.Now().Add(progressDelay)}
+	return &TransferProgress{out: p, verb: verb, enabled: IsTerminal(p.Stderr) && !p.JSONMode, nextRedrawAt: time.Now().Add(progressInitialDelay)}
 }
 
 // Update redraws the line. It is a client.ProgressFunc; total is 0 if it is unknown.
 func (p *TransferProgress) Update(done, total int64) {
 	now := time.Now()
-	if !p.enabled || now.Before(p.nextUpdate) {
+	if !p.enabled || now.Before(p.nextRedrawAt) {
 		return
 	}
-	p.nextUpdate = now.Add(progressInterval)
+	p.nextRedrawAt = now.Add(progressRedrawInterval)
 	text := textutil.FormatBytes(done) + " " + p.verb
 	if total > 0 {
 		text = fmt.Sprintf("%d%%, %s of %s %s", 100*done/total, textutil.FormatBytes(done), textutil.FormatBytes(total), p.verb)
@@ -41,13 +41,13 @@ func (p *TransferProgress) Update(done, total int64) {
 			text += "; the cluster works on it"
 		}
 	}
-	p.out.Notef("\r%-*s", p.lineWidth, text)
-	p.lineWidth = len(text)
+	p.out.Notef("\r%-*s", p.lastLineWidth, text)
+	p.lastLineWidth = len(text)
 }
 
 // Clear erases the line.
 func (p *TransferProgress) Clear() {
-	if p.lineWidth > 0 {
-		p.out.Notef("\r%-*s\r", p.lineWidth, "")
+	if p.lastLineWidth > 0 {
+		p.out.Notef("\r%-*s\r", p.lastLineWidth, "")
 	}
 }

@@ -14,9 +14,9 @@ import (
 // which holds the IDs and names that commands accept.
 type Table struct {
 	w io.Writer
-	// Width is the maximum width of a row in cells, or 0 for no limit. NewTable sets it to the width of
+	// MaxWidth is the maximum width of a row in cells, or 0 for no limit. NewTable sets it to the width of
 	// the terminal.
-	Width int
+	MaxWidth int
 	// OptionalColumns are the headers of columns to drop, in order, before any column is truncated.
 	OptionalColumns []string
 	rows            [][]string
@@ -24,7 +24,7 @@ type Table struct {
 
 // NewTable returns a table that writes to w. The header is optional.
 func NewTable(w io.Writer, head ...string) *Table {
-	t := &Table{w: w, Width: TerminalWidth(w)}
+	t := &Table{w: w, MaxWidth: TerminalWidth(w)}
 	if len(head) > 0 {
 		t.rows = append(t.rows, head)
 	}
@@ -51,7 +51,7 @@ const ColumnGap = 2
 func (t *Table) Flush() error {
 	columns := t.columnWidths()
 	for _, head := range t.OptionalColumns {
-		if overflowWidth(columns, t.Width) <= 0 {
+		if overflowWidth(columns, t.MaxWidth) <= 0 {
 			break
 		}
 		i := slices.Index(t.rows[0], head)
@@ -60,7 +60,7 @@ func (t *Table) Flush() error {
 		}
 		columns = slices.Delete(columns, i, i+1)
 	}
-	shrinkColumns(columns, t.Width)
+	shrinkColumns(columns, t.MaxWidth)
 	var b strings.Builder
 	for _, row := range t.rows {
 		for i, text := range row {

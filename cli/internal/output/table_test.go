@@ -31,7 +31,7 @@ func TestTableFitsTheTerminal(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var b bytes.Buffer
 			tb := NewTable(&b, "ID", "TYPE", "NOTE")
-			tb.Width = tt.width
+			tb.MaxWidth = tt.width
 			tb.AddRow(1, "email.send", long)
 			tb.AddRow(100, "日本語", "e\u0301")
 			if err := tb.Flush(); err != nil {

@@ -25,10 +25,10 @@ func Run(ctx context.Context, c *client.Client, out *output.Printer, rewriteHint
 	}
 	v := &view{snapshot: data, rewriteHint: rewriteHint}
 	switch {
-	case out.JSON:
+	case out.JSONMode:
 		return out.PrintJSON(data)
 	case !output.IsTerminal(out.Stdout):
-		for _, line := range append(v.summaryLines(0, maxAttentionItems), v.typeLines(0)...) {
+		for _, line := range append(v.summaryLines(0, maxAttentionItems), v.typeTableLines(0)...) {
 			out.Printf("%s\n", line.text)
 		}
 		return out.Err()
@@ -46,14 +46,14 @@ func Run(ctx context.Context, c *client.Client, out *output.Printer, rewriteHint
 
 // snapshot is one reading of all that is shown.
 type snapshot struct {
-	At       time.Time        `json:"at"`
-	Overview *api.Overview    `json:"overview"`
-	Stats    *api.Stats       `json:"stats"`
-	Cluster  *api.ClusterInfo `json:"cluster"`
+	FetchedAt time.Time        `json:"at"`
+	Overview  *api.Overview    `json:"overview"`
+	Stats     *api.Stats       `json:"stats"`
+	Cluster   *api.ClusterInfo `json:"cluster"`
 }
 
 func fetchSnapshot(ctx context.Context, c *client.Client) (d snapshot, err error) {
-	d.At = time.Now()
+	d.FetchedAt = time.Now()
 	if d.Overview, err = c.Overview(ctx); err != nil {
 		return d, err
 	}
@@ -141,15 +141,15 @@ func (v *view) handleKey(e *tcell.EventKey) bool {
 	case text == "q", key == tcell.KeyEscape, key == tcell.KeyCtrlC:
 		return true
 	case text == "s":
-		v.sortIndex, v.scrollOffset = (v.sortIndex+1)%len(sortOrders), 0
+		v.sortOrderIndex, v.scrollOffset = (v.sortOrderIndex+1)%len(typeSortOrders), 0
 	case text == "j", key == tcell.KeyDown:
 		v.scrollOffset++
 	case text == "k", key == tcell.KeyUp:
 		v.scrollOffset--
 	case key == tcell.KeyPgDn:
-		v.scrollOffset += v.visibleRows
+		v.scrollOffset += v.visibleTypeRowCount
 	case key == tcell.KeyPgUp:
-		v.scrollOffset -= v.visibleRows
+		v.scrollOffset -= v.visibleTypeRowCount
 	}
 	return false
 }

@@ -77,7 +77,7 @@ func TestTopFitsAnyScreen(t *testing.T) {
 	_, _, v := setupTop(t)
 	for width := 1; width < 90; width += 4 {
 		for height := range 18 {
-			page := v.render(width, height, v.At)
+			page := v.render(width, height, v.FetchedAt)
 			for _, line := range page {
 				if len(page) != height || uniseg.StringWidth(line.text) > width {
 					t.Fatalf("%d×%d has %d lines, and %q", width, height, len(page), line.text)
@@ -91,7 +91,7 @@ func TestTopKeys(t *testing.T) {
 	_, _, v := setupTop(t)
 	for i, tt := range []struct{ key, want string }{{"k", "report"}, {"j", "scan"}, {"j", "mail"}, {"j", "mail"}, {"k", "scan"}, {"s", "mail"}} {
 		v.handleKey(tcell.NewEventKey(tcell.KeyRune, tt.key, tcell.ModNone))
-		if got := v.render(80, 13, v.At)[11].text; !strings.HasPrefix(got, tt.want) {
+		if got := v.render(80, 13, v.FetchedAt)[11].text; !strings.HasPrefix(got, tt.want) {
 			t.Errorf("after key %d, %s, the one row is %q, want %s", i, tt.key, got, tt.want)
 		}
 	}

@@ -19,8 +19,8 @@ import (
 const (
 	// maxAttentionItems is how many things that need a person a node names.
 	maxAttentionItems = 100
-	// staleAfter is the age from which a reading is marked as old.
-	staleAfter = 7 * time.Second
+	// snapshotStaleAfter is the age from which a reading is marked as old.
+	snapshotStaleAfter = 7 * time.Second
 )
 
 // view lays out a reading as lines of text.
@@ -32,7 +32,7 @@ type view struct {
 	rewriteHint func(string) string
 	// sortOrderIndex is an index into typeSortOrders. The screen shows visibleTypeRowCount job types, starting
 	// at scrollOffset.
-	sortIndex, scrollOffset, visibleRows int
+	sortOrderIndex, scrollOffset, visibleTypeRowCount int
 }
 
 type styledLine struct {
@@ -40,8 +40,8 @@ type styledLine struct {
 	style tcell.Style
 }
 
-// sortOrders are the ways to sort types, the largest first.
-var sortOrders = []struct {
+// typeSortOrders are the ways to sort types, the largest first.
+var typeSortOrders = []struct {
 	name string
 	of   func(api.TypeStats) int64
 }{
@@ -56,13 +56,13 @@ func (v *view) render(width, height int, now time.Time) []styledLine {
 	if height < 1 {
 		return nil
 	}
-	types := v.typeLines(width)
+	types := v.typeTableLines(width)
 	all := append(v.summaryLines(width, height/5), types[0])
 	rows := types[1:]
-	v.visibleRows = min(max(height-1-len(all), 0), len(rows))
-	v.scrollOffset = min(max(v.scrollOffset, 0), len(rows)-v.visibleRows)
+	v.visibleTypeRowCount = min(max(height-1-len(all), 0), len(rows))
+	v.scrollOffset = min(max(v.scrollOffset, 0), len(rows)-v.visibleTypeRowCount)
 	page := make([]styledLine, height)
-	copy(page, append(all, rows[v.scrollOffset:v.scrollOffset+v.visibleRows]...))
+	copy(page, append(all, rows[v.scrollOffset:v.scrollOffset+v.visibleTypeRowCount]...))
 	page[height-1] = v.statusLine(now)
 	for i := range page {
 		page[i].text = output.TruncateToWidth(page[i].text, width)
@@ -72,15 +72,15 @@ func (v *view) render(width, height int, now time.Time) []styledLine {
 
 // statusLine is the last line: the keys, or how old the reading is.
 func (v *view) statusLine(now time.Time) styledLine {
-	if v.fetchErr != nil || now.Sub(v.At) > staleAfter {
-		text := fmt.Sprintf("this is %s old, reconnecting", output.FormatAge(job.TimeOf(v.At), now))
+	if v.fetchErr != nil || now.Sub(v.FetchedAt) > snapshotStaleAfter {
+		text := fmt.Sprintf("this is %s old, reconnecting", output.FormatAge(job.TimeOf(v.FetchedAt), now))
 		if v.fetchErr != nil {
 			text += ": " + strings.Join(strings.Fields(output.Sanitize(v.fetchErr.Error())), " ")
 		}
 		return styledLine{text, tcell.StyleDefault.Foreground(color.Red).Reverse(true)}
 	}
 	text := fmt.Sprintf("q quit   s sort (%s)   ↑↓ scroll (%d of %s)   %s",
-		sortOrders[v.sortIndex].name, v.visibleRows, textutil.Plural(len(v.Stats.Types)+v.Stats.MoreTypes, "type"), v.At.Format(time.TimeOnly))
+		typeSortOrders[v.sortOrderIndex].name, v.visibleTypeRowCount, textutil.Plural(len(v.Stats.Types)+v.Stats.MoreTypes, "type"), v.FetchedAt.Format(time.TimeOnly))
 	return styledLine{text, tcell.StyleDefault.Dim(true)}
 }
 
@@ -91,7 +91,7 @@ func (v *view) summaryLines(width, maxItems int) (all []styledLine) {
 		all = append(all, styledLine{output.Sanitize(fmt.Sprintf(format, args...)), tcell.StyleDefault.Foreground(c)})
 	}
 	agents, jobs := v.Overview.Agents, v.Stats.Counts
-	nodes, textColor := nodesText(v.Cluster)
+	nodes, textColor := nodeSummaryText(v.Cluster)
 	add(textColor, "nodes      %s", nodes)
 	add(color.Default, "agents     %d ready with %s, %d cordoned, %d draining, %d away", agents.Ready, textutil.Plural(agents.Slots, "slot"), agents.Cordoned, agents.Draining, agents.Away)
 	add(color.Default, "jobs       %s active, %s pending, %s scheduled",
@@ -129,15 +129,15 @@ func (v *view) summaryLines(width, maxItems int) (all []styledLine) {
 	return all
 }
 
-// typeLines is the table of types, with its head.
-func (v *view) typeLines(width int) (all []styledLine) {
-	of := sortOrders[v.sortIndex].of
+// typeTableLines is the table of types, with its head.
+func (v *view) typeTableLines(width int) (all []styledLine) {
+	of := typeSortOrders[v.sortOrderIndex].of
 	sorted := slices.SortedFunc(slices.Values(v.Stats.Types), func(a, b api.TypeStats) int {
 		return cmp.Or(cmp.Compare(of(b), of(a)), cmp.Compare(a.Type, b.Type))
 	})
 	var text strings.Builder
-	t := TypeStatsTable(&text, sorted, v.At)
-	t.Width, t.OptionalColumns = width, []string{"SCHEDULED", "DEAD", "OLDEST", "FAILED/MIN"}
+	t := TypeStatsTable(&text, sorted, v.FetchedAt)
+	t.MaxWidth, t.OptionalColumns = width, []string{"SCHEDULED", "DEAD", "OLDEST", "FAILED/MIN"}
 	_ = t.Flush() // a Builder takes everything
 	for line := range strings.Lines(text.String()) {
 		all = append(all, styledLine{text: strings.TrimSuffix(line, "\n")})
@@ -146,8 +146,8 @@ func (v *view) typeLines(width int) (all []styledLine) {
 	return all
 }
 
-// nodesText says who leads, and which nodes are not ready; in red when something is amiss.
-func nodesText(c *api.ClusterInfo) (string, color.Color) {
+// nodeSummaryText says who leads, and which nodes are not ready; in red when something is amiss.
+func nodeSummaryText(c *api.ClusterInfo) (string, color.Color) {
 	if c.Leader == "" {
 		return fmt.Sprintf("%d, none leads", len(c.Servers)), color.Red
 	}

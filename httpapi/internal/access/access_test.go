@@ -6,8 +6,8 @@ import (
 )
 
 func TestPrincipalPermissions(t *testing.T) {
-	local, ci := Principal{Kind: Local}, Principal{Kind: Token, Name: "ci"}
-	for required := Public; required <= Connect; required++ {
+	local, ci := Principal{Kind: LocalWithoutToken}, Principal{Kind: TokenHolder, TokenName: "ci"}
+	for required := Public; required <= ConnectAgent; required++ {
 		if got, want := (Principal{}).HasPermission(required), required == Public; got != want {
 			t.Errorf("a stranger and %s: %v", required, got)
 		}
@@ -16,8 +16,8 @@ func TestPrincipalPermissions(t *testing.T) {
 		}
 	}
 	// What nobody has thought of is refused.
-	for _, principal := range []Principal{{}, local, ci, {Kind: Token + 1, Name: "new"}} {
-		if principal.HasPermission(0) || principal.Kind > Token && principal.HasPermission(View) {
+	for _, principal := range []Principal{{}, local, ci, {Kind: TokenHolder + 1, TokenName: "new"}} {
+		if principal.HasPermission(0) || principal.Kind > TokenHolder && principal.HasPermission(View) {
 			t.Errorf("%+v may do what nobody has allowed", principal)
 		}
 	}
@@ -25,7 +25,7 @@ func TestPrincipalPermissions(t *testing.T) {
 
 func TestEveryPermissionHasName(t *testing.T) {
 	seen := map[string]bool{}
-	for p := Public; p <= Connect; p++ {
+	for p := Public; p <= ConnectAgent; p++ {
 		if word := p.String(); seen[word] || strings.Contains(word, " ") {
 			t.Errorf("%d is called %q", p, word)
 		} else {

@@ -16,8 +16,8 @@ const (
 	Operate
 	// Admin is what concerns the cluster: its settings, its members, its backups.
 	Admin
-	// Connect is being an agent.
-	Connect
+	// ConnectAgent is being an agent.
+	ConnectAgent
 )
 
 // String returns the word for a permission.
@@ -33,7 +33,7 @@ func (p Permission) String() string {
 		return "operate"
 	case Admin:
 		return "admin"
-	case Connect:
+	case ConnectAgent:
 		return "connect"
 	}
 	return "permission " + strconv.Itoa(int(p))

@@ -1,23 +1,23 @@
 package access
 
-// Kind is how a principal is known.
-type Kind uint8
+// PrincipalKind is how a principal is known.
+type PrincipalKind uint8
 
 const (
 	// Anonymous is everybody who has not shown who they are.
-	Anonymous Kind = iota
-	// Local is whoever reaches a node without tokens, which answers to its own machine only.
-	Local
-	// Token has shown a token that is in force.
-	Token
+	Anonymous PrincipalKind = iota
+	// LocalWithoutToken is whoever reaches a node without tokens, which answers to its own machine only.
+	LocalWithoutToken
+	// TokenHolder has shown a token that is in force.
+	TokenHolder
 )
 
 // Principal is who asks. The zero Principal is anonymous.
 type Principal struct {
-	Kind Kind
-	// Name is that of the token. It is recorded as the actor of what the principal does;
+	Kind PrincipalKind
+	// TokenName is that of the token. It is recorded as the actor of what the principal does;
 	// "" is nobody in particular.
-	Name string
+	TokenName string
 }
 
 // HasPermission reports whether the principal has a permission.
@@ -26,7 +26,7 @@ func (p Principal) HasPermission(required Permission) bool {
 		return false
 	}
 	switch p.Kind {
-	case Local, Token:
+	case LocalWithoutToken, TokenHolder:
 		return true
 	case Anonymous:
 	}

@@ -42,37 +42,37 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 		if x.Method == "" {
 			x.Method = http.MethodPost
 		}
-		baseDoc, curl, id := x.Doc, x.CurlExample, x.OperationID
+		baseDoc, curl, id := x.Description, x.CurlExample, x.OperationID
 		x.Path, x.Summary, x.Params = "/v1/agents/{id}"+verb, singleSummary, []rest.Param{rest.RequestIDParam()}
-		x.Responses = []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agent as it is now.", Body: reflect.TypeFor[api.Agent]()}}
+		x.SuccessResponses = []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agent as it is now.", JSONBodyType: reflect.TypeFor[api.Agent]()}}
 		x.CurlExample, x.Handle = `$ORRERY/v1/agents/laptop`+verb+curl, h.singleAgentActionHandler(read)
 		if curl == "" {
 			x.CurlExample = `-X POST ` + x.CurlExample
 		}
 		all = append(all, x)
 		x.OperationID, x.Path, x.Summary = id+"s", "/v1/agents"+verb, bulkSummary
-		x.Doc = "All at once, or in steps of 1000. id=* takes every agent. " + baseDoc
+		x.Description = "All at once, or in steps of 1000. id=* takes every agent. " + baseDoc
 		x.Params = []rest.Param{SelectorParam, {Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Only say which agents it would be."}, rest.RequestIDParam()}
-		x.Responses = []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Which they were.", Body: reflect.TypeFor[api.AgentActionResult]()}}
-		x.CurlExample, x.Handle = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, h.bulkAgentActionHandler(read, agentsPerCommand)
+		x.SuccessResponses = []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Which they were.", JSONBodyType: reflect.TypeFor[api.AgentActionResult]()}}
+		x.CurlExample, x.Handle = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, h.bulkAgentActionHandler(read, maxAgentsPerCommand)
 		if curl == "" {
 			x.CurlExample = `-X POST ` + x.CurlExample
 		}
 		all = append(all, x)
 	}
 	add(rest.Route{
-		Method: http.MethodPatch, OperationID: "patchAgent", Body: reflect.TypeFor[agentPatchSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
-		Doc:         "Labels of the server win over those that an agent gives itself, and stay when it is away. Only this request changes them.",
+		Method: http.MethodPatch, OperationID: "patchAgent", RequestBodyType: reflect.TypeFor[agentPatchSchema](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
+		Description: "Labels of the server win over those that an agent gives itself, and stay when it is away. Only this request changes them.",
 		CurlExample: ` -X PATCH --json '{"server_labels":{"env":"prod"}}'`,
 	}, "", "Change the server's labels of an agent", "Change the server's labels of many agents", h.decodeLabelPatch)
 	add(rest.Route{
-		OperationID: "cordonAgent", Body: reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
-		Doc:         "It begins no more jobs, until it is uncordoned or until the time that is given; what runs goes on, and calls reach it. Of one that is cordoned already, reason and end are changed.",
+		OperationID: "cordonAgent", RequestBodyType: reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
+		Description: "It begins no more jobs, until it is uncordoned or until the time that is given; what runs goes on, and calls reach it. Of one that is cordoned already, reason and end are changed.",
 		CurlExample: ` --json '{"reason":"new disk","for":"2h"}'`,
 	}, "/cordon", "Give an agent no more jobs", "Give many agents no more jobs", h.cordonDecoder(true))
 	add(rest.Route{
 		OperationID: "uncordonAgent",
-		Doc:         "A shutdown or restart that has not been carried out is called off.",
+		Description: "A shutdown or restart that has not been carried out is called off.",
 	}, "/uncordon", "Give an agent jobs again", "Give many agents jobs again", h.cordonDecoder(false))
 	for _, to := range []job.OrderAction{job.OrderShutdown, job.OrderRestart, job.OrderDrain} {
 		outcome := map[job.OrderAction]string{job.OrderShutdown: "end", job.OrderRestart: "begin anew", job.OrderDrain: "end, and stay away from jobs"}[to]
@@ -81,16 +81,16 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 			doc += " It is cordoned as well, so a process that comes back gets no jobs until the agent is uncordoned. While its state is draining, load.held tells how many jobs are left."
 		}
 		add(rest.Route{
-			OperationID: to.String() + "Agent", Body: reflect.TypeFor[api.AgentStopRequest](), BodyOptional: true,
-			Doc: doc, CurlExample: ` --json '{"reason":"upgrade"}'`,
+			OperationID: to.String() + "Agent", RequestBodyType: reflect.TypeFor[api.AgentStopRequest](), BodyOptional: true,
+			Description: doc, CurlExample: ` --json '{"reason":"upgrade"}'`,
 		}, "/"+to.String(), "Have an agent finish and "+outcome, "The same for many agents: "+to.String(), h.stopRequestDecoder(to))
 	}
 	return append(all, rest.Route{
 		Method: http.MethodDelete, Path: "/v1/agents/{id}", OperationID: "deleteAgent", Tag: "agents", Permission: access.Operate,
-		Summary:   "Forget an agent that is gone",
-		Doc:       "With what operators have said of it. Agents of which they have said nothing are forgotten by themselves, by the setting agent_retention.",
-		Params:    []rest.Param{rest.RequestIDParam()},
-		Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is forgotten."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+		Summary:          "Forget an agent that is gone",
+		Description:      "With what operators have said of it. Agents of which they have said nothing are forgotten by themselves, by the setting agent_retention.",
+		Params:           []rest.Param{rest.RequestIDParam()},
+		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is forgotten."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 		CurlExample: `-X DELETE $ORRERY/v1/agents/laptop`,
 		Handle:      h.deleteAgent,
 	})
@@ -98,7 +98,7 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 
 // decodeLabelPatch reads a patch of the server's labels.
 func (h *Handler) decodeLabelPatch(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
-	b, err := w.ReadJSON(r, rest.MaxSmallBody, rest.MediaMergePatch, rest.MediaJSON)
+	b, err := w.ReadJSONBody(r, rest.MaxSmallBodyBytes, rest.MediaMergePatch, rest.MediaJSON)
 	if err != nil {
 		return nil, err
 	}
@@ -107,10 +107,10 @@ func (h *Handler) decodeLabelPatch(w *rest.Response, r *http.Request) (func(ids 
 	var c command.LabelAgents
 	set := make(map[string]string)
 	names := []string{"server_labels"}
-	d.Object(rest.FieldPath{}, b.Bytes(), names, func(_ int, value []byte) {
+	d.ForEachFieldIndex(rest.FieldPath{}, b.Bytes(), names, func(_ int, value []byte) {
 		at := rest.FieldAt("", names[0])
 		if len(value) == 0 || value[0] != '{' {
-			d.WrongType(at, "an object", value)
+			d.AddWrongTypeError(at, "an object", value)
 			return
 		}
 		for key, value := range jsonscan.Members(value) {
@@ -146,7 +146,7 @@ func (h *Handler) cordonDecoder(on bool) agentActionDecoder {
 func (h *Handler) stopRequestDecoder(to job.OrderAction) agentActionDecoder {
 	return func(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
 		c := command.OrderAgents{Action: to}
-		err := w.DecodeBody(r, rest.MaxSmallBody, true, []string{"reason", "now", "within"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+		err := w.DecodeBody(r, rest.MaxSmallBodyBytes, true, []string{"reason", "now", "within"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 			switch name {
 			case "now":
 				c.Immediate = d.Boolean(p, value)
@@ -175,26 +175,26 @@ func (h *Handler) singleAgentActionHandler(read agentActionDecoder) rest.Handler
 		if err != nil {
 			return err
 		}
-		if err := h.Backend.CatchUp(r.Context()); err != nil {
+		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return err
 		}
 		key := w.NamespacedKey(id)
 		if _, err := h.Machine.Agent(key); err != nil {
-			return WrapNotFound(id, err)
+			return WrapAgentNotFound(id, err)
 		}
 		if _, err := h.Backend.ProposeCommand(w, r, newCommand([]string{string(key)})); err != nil {
 			return err
 		}
 		agent, err := h.Machine.Agent(key)
 		if err != nil {
-			return WrapNotFound(id, err)
+			return WrapAgentNotFound(id, err)
 		}
 		return w.WriteJSON(http.StatusOK, h.agentView(agent))
 	}
 }
 
-// agentsPerCommand is how many agents one command is about.
-const agentsPerCommand = 1000
+// maxAgentsPerCommand is how many agents one command is about.
+const maxAgentsPerCommand = 1000
 
 // maxAgentCommandBytes limits the size of a change times the number of agents in one command.
 const maxAgentCommandBytes = 1 << 20
@@ -204,7 +204,7 @@ func (h *Handler) bulkAgentActionHandler(read agentActionDecoder, perCommand int
 	return func(w *rest.Response, r *http.Request, q *rest.Query) error {
 		s, dryRun := ParseSelector(q), q.Boolean("dry_run", false)
 		if s == nil && q.Err() == nil {
-			q.Fail("missing_parameter", "selector", "is required; id=* takes every agent")
+			q.AddErrorf("missing_parameter", "selector", "is required; id=* takes every agent")
 		}
 		if err := q.Err(); err != nil {
 			return err
@@ -213,7 +213,7 @@ func (h *Handler) bulkAgentActionHandler(read agentActionDecoder, perCommand int
 		if err != nil {
 			return err
 		}
-		if err := h.Backend.CatchUp(r.Context()); err != nil {
+		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return err
 		}
 		agents, err := h.SelectAgents(r.Context(), s, h.Backend.AgentsInNamespace(w.Namespace))
@@ -267,7 +267,7 @@ func (h *Handler) deleteAgent(w *rest.Response, r *http.Request, _ *rest.Query) 
 	}
 	if res.AffectedCount == 0 {
 		if _, err := h.Machine.Agent(w.NamespacedKey(id)); err != nil {
-			return WrapNotFound(id, err)
+			return WrapAgentNotFound(id, err)
 		}
 		return job.Errorf(job.Conflict, "agent_connected", "agent %s is connected", id).WithHint("POST /v1/agents/%s/shutdown ends it", id)
 	}

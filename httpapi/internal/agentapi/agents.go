@@ -24,10 +24,10 @@ type Scheduler interface {
 
 // Handler serves the routes for agents and their twins.
 type Handler struct {
-	Backend   *backend.Backend
-	Machine   *fsm.Machine
-	Scheduler Scheduler
-	Hub       http.Handler // accepts WebSocket connections
+	Backend          *backend.Backend
+	Machine          *fsm.Machine
+	Scheduler        Scheduler
+	WebSocketHandler http.Handler // accepts WebSocket connections
 }
 
 // Resource returns the routes and documentation for agents.
@@ -64,39 +64,39 @@ func (h *Handler) agentRoutes() []rest.Route {
 			Params: append(backend.ConsistencyParams(), SelectorParam,
 				rest.Param{Name: "limit", Kind: "integer", Doc: "How many a page has at most; without it, all agents are listed."},
 				rest.Param{Name: "cursor", Kind: "string", Doc: "The next_cursor of the page before."}),
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agents that are known, connected or not.", Body: reflect.TypeFor[api.AgentList]()}},
-			CurlExample: `"$ORRERY/v1/agents?selector=env=prod"`,
-			Handle:      h.listAgents,
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agents that are known, connected or not.", JSONBodyType: reflect.TypeFor[api.AgentList]()}},
+			CurlExample:      `"$ORRERY/v1/agents?selector=env=prod"`,
+			Handle:           h.listAgents,
 		},
 		h.agentGroupsRoute(),
 		{
 			Method: http.MethodGet, Path: "/v1/agents/{id}", OperationID: "getAgent", Tag: "agents", Permission: access.View,
-			Summary:   "Get an agent with its load",
-			Params:    backend.ConsistencyParams(),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agent.", Body: reflect.TypeFor[api.Agent]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			Summary:          "Get an agent with its load",
+			Params:           backend.ConsistencyParams(),
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agent.", JSONBodyType: reflect.TypeFor[api.Agent]()}}, ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `$ORRERY/v1/agents/laptop`,
 			Handle:      h.getAgent,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/agents/{id}/history", OperationID: "getAgentHistory", Tag: "agents", Permission: access.View,
-			Summary:   "See what has happened to an agent",
-			Params:    backend.ConsistencyParams(),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "When it came, went, moved, was upgraded, and what operators have said of it.", Body: reflect.TypeFor[api.AgentHistory]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			Summary:          "See what has happened to an agent",
+			Params:           backend.ConsistencyParams(),
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "When it came, went, moved, was upgraded, and what operators have said of it.", JSONBodyType: reflect.TypeFor[api.AgentHistory]()}}, ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `$ORRERY/v1/agents/laptop/history`,
 			Handle:      h.getAgentHistory,
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/agents/connect", OperationID: "connectAgent", Tag: "agents", Permission: access.Connect, ServedWithoutCluster: true,
-			Summary:   "Connect an agent",
-			Doc:       "A WebSocket upgrade with the subprotocol orrery.v1.json or orrery.v1.msgpack; docs/agent-protocol.md tells the rest.",
-			Responses: []rest.ResponseSpec{{Status: http.StatusSwitchingProtocols, Doc: "The connection is open."}},
-			Handle:    h.connectAgent,
+			Method: http.MethodGet, Path: "/v1/agents/connect", OperationID: "connectAgent", Tag: "agents", Permission: access.ConnectAgent, ServedWithoutCluster: true,
+			Summary:          "Connect an agent",
+			Description:      "A WebSocket upgrade with the subprotocol orrery.v1.json or orrery.v1.msgpack; docs/agent-protocol.md tells the rest.",
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusSwitchingProtocols, Doc: "The connection is open."}},
+			Handle:           h.connectAgent,
 		},
 	}
 }
 
 func (h *Handler) agentView(agent *job.Agent) api.Agent {
-	return h.agentViewWithVersions(agent, newestHandlerVersions(h.Backend.AgentsInNamespace(agent.Namespace)))
+	return h.agentViewWithOutdatedTypes(agent, newestHandlerVersions(h.Backend.AgentsInNamespace(agent.Namespace)))
 }
 
 // newestHandlerVersions are those in which connected agents handle each type.
@@ -115,8 +115,8 @@ func newestHandlerVersions(agents []*job.Agent) map[string]string {
 	return newest
 }
 
-// agentViewWithVersions shows an agent beside the newest version of each type.
-func (h *Handler) agentViewWithVersions(agent *job.Agent, newest map[string]string) api.Agent {
+// agentViewWithOutdatedTypes shows an agent beside the newest version of each type.
+func (h *Handler) agentViewWithOutdatedTypes(agent *job.Agent, newest map[string]string) api.Agent {
 	info := api.Agent{Agent: *agent, State: agent.State()}
 	// The API never returns null for a list.
 	if info.Capabilities == nil {
@@ -139,8 +139,8 @@ func (h *Handler) agentViewWithVersions(agent *job.Agent, newest map[string]stri
 func (h *Handler) listAgents(w *rest.Response, r *http.Request, q *rest.Query) error {
 	s := ParseSelector(q)
 	limit, scope := int(q.Integer("limit", 0, 1, rest.MaxPageItems)), q.CursorScope("agents")
-	after := q.NameCursor(scope)
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	after := q.ParseNameCursor(scope)
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return err
 	}
 	list, all := api.AgentList{Agents: []api.Agent{}}, h.Backend.AgentsInNamespace(w.Namespace)
@@ -166,7 +166,7 @@ func (h *Handler) listAgents(w *rest.Response, r *http.Request, q *rest.Query) e
 		return nil
 	}
 	for _, agent := range selected {
-		list.Agents = append(list.Agents, h.agentViewWithVersions(agent, newest))
+		list.Agents = append(list.Agents, h.agentViewWithOutdatedTypes(agent, newest))
 	}
 	return w.WriteJSON(http.StatusOK, &list)
 }
@@ -174,7 +174,7 @@ func (h *Handler) listAgents(w *rest.Response, r *http.Request, q *rest.Query) e
 // streamAgentList sends an AgentList one agent at a time. The list has no pages by default, and its JSON
 // can be several times the memory that all agents may use.
 func (h *Handler) streamAgentList(w *rest.Response, agents []*job.Agent, newest map[string]string, nextCursor string) {
-	w.ShrinkResponse(rest.MaxPageBytes)
+	w.ShrinkResponseMemory(rest.MaxPageBytes)
 	w.Header().Set("Content-Type", rest.MediaJSON)
 	w.WriteHeader(http.StatusOK)
 	rc := http.NewResponseController(w.ResponseWriter)
@@ -187,7 +187,7 @@ func (h *Handler) streamAgentList(w *rest.Response, agents []*job.Agent, newest 
 		if i > 0 {
 			b.WriteByte(',')
 		}
-		err := rest.EncodeJSON(b, h.agentViewWithVersions(agent, newest))
+		err := rest.EncodeJSON(b, h.agentViewWithOutdatedTypes(agent, newest))
 		if err == nil && b.Len() > rest.SocketBufferBytes {
 			_, err = b.WriteTo(w)
 		}
@@ -208,12 +208,12 @@ func (h *Handler) getAgent(w *rest.Response, r *http.Request, q *rest.Query) err
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
 	agent, err := h.Machine.Agent(w.NamespacedKey(id))
 	if err != nil {
-		return WrapNotFound(id, err)
+		return WrapAgentNotFound(id, err)
 	}
 	return w.WriteJSON(http.StatusOK, h.agentView(agent))
 }
@@ -223,18 +223,18 @@ func (h *Handler) getAgentHistory(w *rest.Response, r *http.Request, q *rest.Que
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
 	agent, err := h.Machine.Agent(w.NamespacedKey(id))
 	if err != nil {
-		return WrapNotFound(id, err)
+		return WrapAgentNotFound(id, err)
 	}
 	return w.WriteJSON(http.StatusOK, &api.AgentHistory{Changes: append([]job.AgentChange{}, agent.History...)})
 }
 
-// WrapNotFound adds the agent's ID to job.ErrAgentNotFound. It returns other errors unchanged.
-func WrapNotFound(id string, err error) error {
+// WrapAgentNotFound adds the agent's ID to job.ErrAgentNotFound. It returns other errors unchanged.
+func WrapAgentNotFound(id string, err error) error {
 	return rest.DescribeNotFound(err, job.ErrAgentNotFound, "there is no agent %q", id)
 }
 
@@ -242,6 +242,6 @@ func WrapNotFound(id string, err error) error {
 func (h *Handler) connectAgent(w *rest.Response, r *http.Request, _ *rest.Query) error {
 	w.Streaming = true
 	r.Header.Set(job.NamespaceHeader, w.Namespace)
-	h.Hub.ServeHTTP(w, r)
+	h.WebSocketHandler.ServeHTTP(w, r)
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 const (
 	MaxAgentGroups          = 50
 	maxAgentsListedInGroups = 1000
-	maxDistinctNames        = 500
+	maxNameSetSize          = 500
 )
 
 func (h *Handler) agentGroupsRoute() rest.Route {
@@ -28,15 +28,15 @@ func (h *Handler) agentGroupsRoute() rest.Route {
 		Params: append(backend.ConsistencyParams(), SelectorParam,
 			rest.Param{Name: "by", Kind: "string", DefaultValue: "group", Doc: "What a group has in common: group, node, version, status, or the key of a label."},
 			rest.Param{Name: "gauge", Kind: "string", Doc: "The gauge that is an agent's value; without it, how busy the agent is."}),
-		Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The groups.", Body: reflect.TypeFor[api.AgentGroups]()}},
-		CurlExample: `"$ORRERY/v1/agent-groups?by=region&gauge=cpu"`,
-		Handle:      h.groupAgents,
+		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The groups.", JSONBodyType: reflect.TypeFor[api.AgentGroups]()}},
+		CurlExample:      `"$ORRERY/v1/agent-groups?by=region&gauge=cpu"`,
+		Handle:           h.groupAgents,
 	}
 }
 
 func (h *Handler) groupAgents(w *rest.Response, r *http.Request, q *rest.Query) error {
 	s, by, gauge := ParseSelector(q), q.NonEmptyString("by", job.MaxNameBytes), q.NonEmptyString("gauge", job.MaxNameBytes)
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return err
 	}
 	agents, err := h.SelectAgents(r.Context(), s, h.Backend.AgentsInNamespace(w.Namespace))
@@ -73,7 +73,7 @@ func (h *Handler) buildAgentGroups(agents []*job.Agent, by, gauge string) *api.A
 			types.add(c.Type)
 		}
 	}
-	sum.Groups, sum.MoreGroups = largestGroups(groups), max(0, len(groups)-MaxAgentGroups)
+	sum.Groups, sum.MoreGroups = trimToLargestGroups(groups), max(0, len(groups)-MaxAgentGroups)
 	sum.Labels, sum.Gauges, sum.Types = labels.sorted(), gauges.sorted(), types.sorted()
 	return sum
 }
@@ -81,7 +81,7 @@ func (h *Handler) buildAgentGroups(agents []*job.Agent, by, gauge string) *api.A
 // agentGroupBuilder accumulates one group.
 type agentGroupBuilder struct {
 	api.AgentGroup
-	valueCount int
+	meanSampleCount int
 }
 
 func (g *agentGroupBuilder) addAgent(x *job.Agent, value *float64) {
@@ -90,17 +90,17 @@ func (g *agentGroupBuilder) addAgent(x *job.Agent, value *float64) {
 		g.Away++
 	}
 	if value != nil { // without a sum, which huge gauges would make infinite
-		g.valueCount++
-		g.Mean += *value/float64(g.valueCount) - g.Mean/float64(g.valueCount)
+		g.meanSampleCount++
+		g.Mean += *value/float64(g.meanSampleCount) - g.Mean/float64(g.meanSampleCount)
 	}
 	if len(g.Agents) < maxAgentsListedInGroups {
 		g.Agents = append(g.Agents, api.AgentValue{ID: x.ID, State: x.State(), Value: value})
 	}
 }
 
-// largestGroups returns the groups that are shown, by name. Each shows an equal share of agents, and what
+// trimToLargestGroups returns the groups that are shown, by name. Each shows an equal share of agents, and what
 // small ones leave of theirs goes to the larger ones.
-func largestGroups(groups map[string]*agentGroupBuilder) []*api.AgentGroup {
+func trimToLargestGroups(groups map[string]*agentGroupBuilder) []*api.AgentGroup {
 	list := []*api.AgentGroup{}
 	for _, g := range groups {
 		list = append(list, &g.AgentGroup)
@@ -144,7 +144,7 @@ func agentGaugeValue(x *job.Agent, load *api.AgentLoad, gauge string) (float64, 
 type boundedNameSet map[string]struct{}
 
 func (s boundedNameSet) add(name string) {
-	if len(s) < maxDistinctNames {
+	if len(s) < maxNameSetSize {
 		s[name] = struct{}{}
 	}
 }

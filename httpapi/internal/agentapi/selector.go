@@ -22,13 +22,13 @@ func ParseSelector(q *rest.Query) *selector.Selector {
 	text, _ := q.String(SelectorParam.Name)
 	s, err := selector.Parse(text)
 	if err != nil {
-		q.Fail("invalid_selector", SelectorParam.Name, "%v", err)
+		q.AddErrorf("invalid_selector", SelectorParam.Name, "%v", err)
 	}
 	return s
 }
 
-// agentForSelector is what is known of an agent, as far as a selector asks for it.
-func (h *Handler) agentForSelector(s *selector.Selector, agent *job.Agent) selector.Agent {
+// selectorInput is what is known of an agent, as far as a selector asks for it.
+func (h *Handler) selectorInput(s *selector.Selector, agent *job.Agent) selector.Agent {
 	k := selector.Agent{Agent: agent}
 	if s.NeedsGauges() {
 		load, _ := h.Scheduler.AgentLoad(agent.Key())
@@ -44,7 +44,7 @@ func (h *Handler) SelectAgents(ctx context.Context, s *selector.Selector, agents
 	}
 	known := make([]selector.Agent, len(agents))
 	for i, x := range agents {
-		known[i] = h.agentForSelector(s, x)
+		known[i] = h.selectorInput(s, x)
 	}
 	matches, err := s.Select(ctx, known)
 	selected := make([]*job.Agent, len(matches))
@@ -65,7 +65,7 @@ func (h *Handler) NoAgentError(ctx context.Context, typ string, s *selector.Sele
 		for _, c := range x.Capabilities {
 			types = append(types, c.Type)
 		}
-		connected = append(connected, h.agentForSelector(s, x))
+		connected = append(connected, h.selectorInput(s, x))
 	}
 	matches, err := s.Select(ctx, connected)
 	switch {

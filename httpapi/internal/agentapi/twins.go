@@ -62,40 +62,40 @@ func (h *Handler) twinRoutes() []rest.Route {
 			Params: slices.Concat([]rest.Param{
 				{Name: "differs", Kind: "boolean", Doc: "Only those whose agent has, or has not, reported all of its desired state."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page, by agent. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.TwinList]()}},
-			CurlExample: `"$ORRERY/v1/twins?differs=true"`,
-			Handle:      h.listTwins,
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page, by agent. The Link header with rel=next is where the next one is.", JSONBodyType: reflect.TypeFor[api.TwinList]()}},
+			CurlExample:      `"$ORRERY/v1/twins?differs=true"`,
+			Handle:           h.listTwins,
 		},
 		{
 			Method: http.MethodPatch, Path: "/v1/twins", OperationID: "patchTwins", Tag: "twins", Permission: access.Operate,
 			Summary: "Change parts of what many agents should be",
-			Doc: "For all agents that the selector takes at this moment, in steps of 100: those of a step change together. A JSON merge patch as for one agent. " +
+			Description: "For all agents that the selector takes at this moment, in steps of 100: those of a step change together. A JSON merge patch as for one agent. " +
 				"When an answer is missing the request can be repeated; what is as it should be stays. id=* takes every agent that is known.",
-			Params: []rest.Param{SelectorParam, {Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Only say which agents it would be."}, rest.RequestIDParam()},
-			Body:   reflect.TypeFor[twinStateSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
-			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Which they were.", Body: reflect.TypeFor[api.AgentActionResult]()}},
-			ErrorStatuses: []int{http.StatusUnsupportedMediaType},
-			CurlExample:   `-X PATCH "$ORRERY/v1/twins?selector=env=prod" --json '{"fan":{"speed":3}}'`,
-			Handle:        h.bulkAgentActionHandler(h.decodeDesiredPatch, TwinsPerCommand),
+			Params:          []rest.Param{SelectorParam, {Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Only say which agents it would be."}, rest.RequestIDParam()},
+			RequestBodyType: reflect.TypeFor[twinStateSchema](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Which they were.", JSONBodyType: reflect.TypeFor[api.AgentActionResult]()}},
+			ErrorStatuses:    []int{http.StatusUnsupportedMediaType},
+			CurlExample:      `-X PATCH "$ORRERY/v1/twins?selector=env=prod" --json '{"fan":{"speed":3}}'`,
+			Handle:           h.bulkAgentActionHandler(h.decodeDesiredStatePatch, MaxTwinsPerCommand),
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/agents/{id}/twin", OperationID: "getTwin", Tag: "twins", Permission: access.View,
-			Summary:       "See what an agent should be, and what it says it is",
-			Params:        append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
-			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The twin. ETag begins with the version of the desired state.", Body: reflect.TypeFor[api.Twin]()}, rest.NotModifiedResponse()},
-			ErrorStatuses: []int{http.StatusNotFound},
-			CurlExample:   `$ORRERY/v1/agents/pump-7/twin`,
-			Handle:        h.getTwin,
+			Summary:          "See what an agent should be, and what it says it is",
+			Params:           append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The twin. ETag begins with the version of the desired state.", JSONBodyType: reflect.TypeFor[api.Twin]()}, rest.NotModifiedResponse()},
+			ErrorStatuses:    []int{http.StatusNotFound},
+			CurlExample:      `$ORRERY/v1/agents/pump-7/twin`,
+			Handle:           h.getTwin,
 		},
 		{
 			Method: http.MethodDelete, Path: "/v1/agents/{id}/twin", OperationID: "deleteTwin", Tag: "twins", Permission: access.Operate,
-			Summary:       "Forget what an agent should be, and what it says it is",
-			Doc:           "The agent stays as it is. What it reports later makes a new twin.",
-			Params:        []rest.Param{rest.RequestIDParam()},
-			Responses:     []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}},
-			ErrorStatuses: []int{http.StatusNotFound},
-			CurlExample:   `-X DELETE $ORRERY/v1/agents/pump-7/twin`,
-			Handle:        h.deleteTwin,
+			Summary:          "Forget what an agent should be, and what it says it is",
+			Description:      "The agent stays as it is. What it reports later makes a new twin.",
+			Params:           []rest.Param{rest.RequestIDParam()},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}},
+			ErrorStatuses:    []int{http.StatusNotFound},
+			CurlExample:      `-X DELETE $ORRERY/v1/agents/pump-7/twin`,
+			Handle:           h.deleteTwin,
 		},
 	}
 	for _, side := range []job.TwinSide{job.TwinDesired, job.TwinReported} {
@@ -117,21 +117,21 @@ func (h *Handler) twinStateRoutes(side job.TwinSide) []rest.Route {
 		{Name: "If-None-Match", In: "header", Kind: "string", Doc: "* only when there is no such state yet.", Enum: []string{"*"}},
 		rest.RequestIDParam(),
 	}
-	responses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The twin as it is now. ETag begins with the version of the state that was changed.", Body: reflect.TypeFor[api.Twin]()}}
+	responses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The twin as it is now. ETag begins with the version of the state that was changed.", JSONBodyType: reflect.TypeFor[api.Twin]()}}
 	errorStatuses := []int{http.StatusPreconditionFailed, http.StatusUnsupportedMediaType}
 	return []rest.Route{
 		{
 			Method: http.MethodPatch, Path: path, OperationID: "patch" + name, Tag: "twins", Permission: access.Operate,
-			Summary: "Change parts of " + subject,
-			Doc:     "A JSON merge patch (RFC 7396): only what is named changes, and null takes a field away. Patches of different fields never undo each other. " + doc,
-			Params:  params, Body: reflect.TypeFor[twinStateSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON}, Responses: responses, ErrorStatuses: errorStatuses,
+			Summary:     "Change parts of " + subject,
+			Description: "A JSON merge patch (RFC 7396): only what is named changes, and null takes a field away. Patches of different fields never undo each other. " + doc,
+			Params:      params, RequestBodyType: reflect.TypeFor[twinStateSchema](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON}, SuccessResponses: responses, ErrorStatuses: errorStatuses,
 			CurlExample: `-X PATCH $ORRERY` + rest.FillPathParams(path, "/v1/agents/pump-7/twin/"+side.String()) + ` --json '{"fan":{"speed":3}}'`,
 			Handle:      h.twinUpdateHandler(side, false),
 		},
 		{
 			Method: http.MethodPut, Path: path, OperationID: "put" + name, Tag: "twins", Permission: access.Operate,
-			Summary: "Say anew " + subject, Doc: doc,
-			Params: params, Body: reflect.TypeFor[twinStateSchema](), Responses: responses, ErrorStatuses: errorStatuses,
+			Summary: "Say anew " + subject, Description: doc,
+			Params: params, RequestBodyType: reflect.TypeFor[twinStateSchema](), SuccessResponses: responses, ErrorStatuses: errorStatuses,
 			CurlExample: `-X PUT $ORRERY` + rest.FillPathParams(path, "/v1/agents/pump-7/twin/"+side.String()) + ` --json '{"fan":{"speed":3}}'`,
 			Handle:      h.twinUpdateHandler(side, true),
 		},
@@ -142,8 +142,8 @@ func (h *Handler) listTwins(w *rest.Response, r *http.Request, q *rest.Query) er
 	_, hasFilter := q.String("differs")
 	differs := q.Boolean("differs", false)
 	limit, scope := int(q.Integer("limit", 50, 1, rest.MaxPageItems)), q.CursorScope("twins")
-	after := q.NameCursor(scope)
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	after := q.ParseNameCursor(scope)
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return err
 	}
 	list := api.TwinList{Twins: []api.TwinSummary{}}
@@ -172,7 +172,7 @@ func (h *Handler) getTwin(w *rest.Response, r *http.Request, q *rest.Query) erro
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
 	return h.writeTwin(w, id, job.TwinDesired)
@@ -184,7 +184,7 @@ func (h *Handler) writeTwin(w *rest.Response, id string, side job.TwinSide) erro
 	if t == nil {
 		return fsm.ErrNoTwin(id)
 	}
-	w.SetRevision(t.Side(side).Version)
+	w.SetETagRevision(t.Side(side).Version)
 	return w.WriteJSON(http.StatusOK, &api.Twin{Twin: *t, Difference: t.Difference()})
 }
 
@@ -224,12 +224,12 @@ func (h *Handler) twinUpdateHandler(side job.TwinSide, replace bool) rest.Handle
 	}
 }
 
-// TwinsPerCommand limits the twins that one command patches. Apply merges the patch into each of
+// MaxTwinsPerCommand limits the twins that one command patches. Apply merges the patch into each of
 // them, which takes milliseconds for the largest documents.
-const TwinsPerCommand = 100
+const MaxTwinsPerCommand = 100
 
-// decodeDesiredPatch reads a patch of what many agents should be.
-func (h *Handler) decodeDesiredPatch(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
+// decodeDesiredStatePatch reads a patch of what many agents should be.
+func (h *Handler) decodeDesiredStatePatch(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
 	patch, err := h.readTwinState(w, r, []string{rest.MediaMergePatch, rest.MediaJSON})
 	return func(ids []string) command.Command {
 		c := &command.ChangeTwin{Side: job.TwinDesired, Patch: patch}
@@ -242,7 +242,7 @@ func (h *Handler) decodeDesiredPatch(w *rest.Response, r *http.Request) (func(id
 
 // readTwinState reads a body that is a state of a twin, or a patch of one.
 func (h *Handler) readTwinState(w *rest.Response, r *http.Request, types []string) (job.JSON, error) {
-	b, err := w.ReadJSON(r, rest.MaxSmallBody, types...)
+	b, err := w.ReadJSONBody(r, rest.MaxSmallBodyBytes, types...)
 	if err != nil {
 		return nil, err
 	}
@@ -255,13 +255,13 @@ func (h *Handler) readTwinState(w *rest.Response, r *http.Request, types []strin
 
 // twinPreconditionError refuses a change of a state that has not the version that a request wants.
 func twinPreconditionError(id string, t *job.Twin, side job.TwinSide) error {
-	f := &rest.HTTPError{Status: http.StatusPreconditionFailed}
+	f := &rest.HTTPError{StatusOverride: http.StatusPreconditionFailed}
 	if t == nil || t.Side(side).Version == 0 {
 		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "agent %s has no %s state", id, side).WithHint("leave If-Match out to make one")
 		return f
 	}
-	f.Revision = t.Side(side).Version
-	f.Cause = job.Errorf(job.Conflict, "precondition_failed", "the %s state of agent %s has version %d", side, id, f.Revision).
+	f.CurrentRevision = t.Side(side).Version
+	f.Cause = job.Errorf(job.Conflict, "precondition_failed", "the %s state of agent %s has version %d", side, id, f.CurrentRevision).
 		WithHint("read it again, and repeat your change on what it is now")
 	return f
 }
@@ -271,5 +271,5 @@ func (h *Handler) deleteTwin(w *rest.Response, r *http.Request, _ *rest.Query) e
 	if err != nil {
 		return err
 	}
-	return h.Backend.ServeDelete(w, r, &command.DeleteTwin{Agent: w.NamespacedKey(id)})
+	return h.Backend.ProposeAndWriteNoContent(w, r, &command.DeleteTwin{Agent: w.NamespacedKey(id)})
 }

@@ -21,8 +21,8 @@ import (
 type Authenticator struct {
 	tokens *token.Set // nil means none
 	// allowedHosts are names that a node without a token answers to besides loopback.
-	allowedHosts []string
-	crossOrigin  http.CrossOriginProtection
+	allowedHosts          []string
+	crossOriginProtection http.CrossOriginProtection
 }
 
 // New returns an Authenticator. If tokens is nil, it accepts only requests addressed to loopback or to
@@ -34,7 +34,7 @@ func New(tokens *token.Set, hosts []string) *Authenticator {
 // Authorize identifies the client, stores the result in w, and returns an error unless the client has the
 // required permission.
 func (a *Authenticator) Authorize(w *rest.Response, r *http.Request, required access.Permission) error {
-	if a.tokens == nil && !a.isTrustedHost(r.Host) {
+	if a.tokens == nil && !a.isLoopbackOrAllowedHost(r.Host) {
 		return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "foreign_host", "this node does not answer to the name %q", textutil.Excerpt(r.Host)).
 			WithHint("use 127.0.0.1 or localhost; for other names, start the node with a token")}
 	}
@@ -44,9 +44,9 @@ func (a *Authenticator) Authorize(w *rest.Response, r *http.Request, required ac
 	}
 	var tokenErr error
 	if a.tokens == nil {
-		w.Principal = access.Principal{Kind: access.Local}
+		w.Principal = access.Principal{Kind: access.LocalWithoutToken}
 	} else if w.TokenGrant, tokenErr = a.lookupRequestToken(r); tokenErr == nil {
-		w.Principal = access.Principal{Kind: access.Token, Name: w.TokenGrant.Name}
+		w.Principal = access.Principal{Kind: access.TokenHolder, TokenName: w.TokenGrant.Name}
 	}
 	switch {
 	case w.Principal.HasPermission(required):
@@ -57,11 +57,11 @@ func (a *Authenticator) Authorize(w *rest.Response, r *http.Request, required ac
 	return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "not_permitted", "this needs the permission %q", required)}
 }
 
-// Authenticated reports whether a request has a valid token or, on a node without tokens, comes from a
+// IsAuthenticated reports whether a request has a valid token or, on a node without tokens, comes from a
 // local client. Unlike Authorize, it does not depend on the route.
-func (a *Authenticator) Authenticated(r *http.Request) bool {
+func (a *Authenticator) IsAuthenticated(r *http.Request) bool {
 	if a.tokens == nil {
-		return a.isTrustedHost(r.Host) && a.checkOrigin(r) == nil
+		return a.isLoopbackOrAllowedHost(r.Host) && a.checkOrigin(r) == nil
 	}
 	_, err := a.lookupRequestToken(r)
 	return err == nil
@@ -75,9 +75,9 @@ func (a *Authenticator) checkOrigin(r *http.Request) error {
 	if needsCheck && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
 		c := *r
 		c.Method = http.MethodPost
-		return a.crossOrigin.Check(&c)
+		return a.crossOriginProtection.Check(&c)
 	}
-	return a.crossOrigin.Check(r)
+	return a.crossOriginProtection.Check(r)
 }
 
 // lookupRequestToken returns the token of a request, or why it has none that is in force. The header counts before the cookie of
@@ -103,9 +103,9 @@ func (a *Authenticator) lookupToken(secret string) (*token.Grant, error) {
 		WithHint("it is in the file that the node was started with")}
 }
 
-// isTrustedHost reports whether a Host header names this machine's loopback, or a host that
+// isLoopbackOrAllowedHost reports whether a Host header names this machine's loopback, or a host that
 // was allowed.
-func (a *Authenticator) isTrustedHost(hostport string) bool {
+func (a *Authenticator) isLoopbackOrAllowedHost(hostport string) bool {
 	host := stripPort(hostport)
 	return isLoopback(host) || a.isAllowedHost(host)
 }

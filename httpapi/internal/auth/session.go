@@ -13,8 +13,8 @@ import (
 
 // SessionHandler serves the dashboard's sign-in and sign-out requests.
 type SessionHandler struct {
-	Auth    *Authenticator
-	Version string
+	Auth        *Authenticator
+	NodeVersion string
 }
 
 // A browser that shows the dashboard has the token in a cookie, which no script can read. Every node understands it,
@@ -32,11 +32,11 @@ const (
 // Session describes the client and its permissions to the dashboard.
 type Session struct {
 	// SignedIn means that requests are answered: the node wants no token, or this one.
-	SignedIn bool   `json:"signed_in"`
-	Name     string `json:"name,omitempty"`
+	SignedIn  bool   `json:"signed_in"`
+	TokenName string `json:"name,omitempty"`
 	// Permissions are what x-permission says of routes in the OpenAPI document.
 	Permissions []string `json:"permissions"`
-	Version     string   `json:"version"`
+	NodeVersion string   `json:"version"`
 }
 
 // SessionPath is the path of the dashboard's session. It is not part of the API: programs send their
@@ -53,8 +53,8 @@ func SignOut(w *rest.Response) {
 
 // WriteSession responds with the client's Session.
 func (h *SessionHandler) WriteSession(w *rest.Response) error {
-	s := Session{SignedIn: w.Principal.Kind != access.Anonymous, Name: w.Principal.Name, Permissions: []string{}, Version: h.Version}
-	for p := access.Public; p <= access.Connect; p++ {
+	s := Session{SignedIn: w.Principal.Kind != access.Anonymous, TokenName: w.Principal.TokenName, Permissions: []string{}, NodeVersion: h.NodeVersion}
+	for p := access.Public; p <= access.ConnectAgent; p++ {
 		if w.Principal.HasPermission(p) {
 			s.Permissions = append(s.Permissions, p.String())
 		}
@@ -66,7 +66,7 @@ func (h *SessionHandler) WriteSession(w *rest.Response) error {
 // SignIn checks the token in the request body and stores it in a cookie.
 func (h *SessionHandler) SignIn(w *rest.Response, r *http.Request) error {
 	var secret string
-	err := w.DecodeBody(r, rest.MaxSmallBody, false, []string{"token"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
+	err := w.DecodeBody(r, rest.MaxSmallBodyBytes, false, []string{"token"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
 		secret = d.String(p, value)
 	})
 	if err != nil {
@@ -79,7 +79,7 @@ func (h *SessionHandler) SignIn(w *rest.Response, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	w.Principal = access.Principal{Kind: access.Token, Name: grant.Name}
+	w.Principal = access.Principal{Kind: access.TokenHolder, TokenName: grant.Name}
 	name := insecureCookieName
 	if isSecureContext(r) {
 		name = SecureCookieName

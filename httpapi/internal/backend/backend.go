@@ -18,8 +18,8 @@ type Backend struct {
 
 // New returns a Backend that reads from machine and proposes commands through node.
 func New(machine *fsm.Machine, node Node, log *slog.Logger) *Backend {
-	subscribe := func() Subscription { return machine.Feed().Subscribe(machine.Feed().LastEvent()) }
-	return &Backend{machine: machine, node: node, watchers: &watcherSet{subscribe: subscribe, log: log}}
+	subscribe := func() EventSubscription { return machine.Feed().Subscribe(machine.Feed().LastEvent()) }
+	return &Backend{machine: machine, node: node, watchers: &watcherSet{subscribeToFeed: subscribe, log: log}}
 }
 
 // Close stops the goroutine that notifies watchers. It is idempotent.

@@ -10,21 +10,21 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// FindJob returns a job in the request's namespace. Before it reports that the job does not exist, it
+// FindJobWithCatchUp returns a job in the request's namespace. Before it reports that the job does not exist, it
 // catches up with the leader, so it finds jobs that were just submitted to another node.
-func (b *Backend) FindJob(ctx context.Context, w *rest.Response, id job.ID) (*job.Job, error) {
-	j, err := b.localJob(ctx, w, id)
+func (b *Backend) FindJobWithCatchUp(ctx context.Context, w *rest.Response, id job.ID) (*job.Job, error) {
+	j, err := b.findJobLocally(ctx, w, id)
 	if !errors.Is(err, job.ErrJobNotFound) {
 		return j, err
 	}
-	if err := b.CatchUp(ctx); err != nil {
+	if err := b.CatchUpWithLeader(ctx); err != nil {
 		return nil, err
 	}
-	return b.localJob(ctx, w, id)
+	return b.findJobLocally(ctx, w, id)
 }
 
-// localJob is FindJobWithCatchUp without catching up.
-func (b *Backend) localJob(ctx context.Context, w *rest.Response, id job.ID) (*job.Job, error) {
+// findJobLocally is FindJobWithCatchUp without catching up.
+func (b *Backend) findJobLocally(ctx context.Context, w *rest.Response, id job.ID) (*job.Job, error) {
 	j, err := b.machine.Job(ctx, id)
 	if err == nil && j.Namespace != w.Namespace {
 		return nil, job.ErrJobNotFound
@@ -55,7 +55,7 @@ func (b *Backend) WriteJob(ctx context.Context, w *rest.Response, status int, j 
 	if err != nil {
 		return err
 	}
-	w.RaiseIndex(LastChangeIndex(j))
+	w.RaiseIndexHeader(LastChangeIndex(j))
 	return w.WriteJSON(status, j)
 }
 
@@ -63,12 +63,12 @@ func (b *Backend) WriteJob(ctx context.Context, w *rest.Response, status int, j 
 // the job again, so the result may be newer.
 func (b *Backend) ReserveJobResponseMemory(ctx context.Context, w *rest.Response, j *job.Job) (*job.Job, error) {
 	for {
-		n := rest.JobJSONSize(j)
+		n := rest.EstimateJobJSONSize(j)
 		if n <= rest.UnmeteredResponseBytes {
 			return j, nil
 		}
-		w.ReleaseBody()
-		if w.TryReserveResponse(3 * int64(n)) {
+		w.ReleaseBodyMemory()
+		if w.TryReserveResponseMemory(3 * int64(n)) {
 			return j, nil
 		}
 		id := j.ID

@@ -35,7 +35,7 @@ func (b *Backend) ReadPauseRequest(w *rest.Response, r *http.Request, paused boo
 	}
 	x.Paused = true
 	now, inPast := job.TimeOf(time.Now()), false
-	err = w.DecodeBody(r, rest.MaxSmallBody, true, []string{"reason", "until", "for"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+	err = w.DecodeBody(r, rest.MaxSmallBodyBytes, true, []string{"reason", "until", "for"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		before := x.Until
 		switch name {
 		case "reason":
@@ -48,7 +48,7 @@ func (b *Backend) ReadPauseRequest(w *rest.Response, r *http.Request, paused boo
 			x.Until = now.Add(d.Duration(p, value, false))
 		}
 		if before != 0 {
-			d.Fail("invalid_value", p, "can't stand beside the other: give until or for, not both")
+			d.AddErrorf("invalid_value", p, "can't stand beside the other: give until or for, not both")
 		}
 	})
 	if err == nil && inPast && !b.RequestAlreadyRecorded(w, r, 0, "") {

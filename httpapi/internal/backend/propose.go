@@ -43,7 +43,7 @@ func (b *Backend) ProposeOne(ctx context.Context, w *rest.Response, item command
 	if err := b.machine.WaitApplied(ctx, res.Index); err != nil {
 		return res, err
 	}
-	w.SetIndex(res.Index)
+	w.SetIndexHeader(res.Index)
 	return res, nil
 }
 
@@ -51,7 +51,7 @@ func (b *Backend) ProposeOne(ctx context.Context, w *rest.Response, item command
 // result for each. After ProposeTimeout it returns job.ErrOutcomeUnknown.
 func (b *Backend) Propose(ctx context.Context, w *rest.Response, items ...command.Item) ([]command.Result, error) {
 	for i := range items {
-		items[i].Actor, items[i].Namespace = w.Principal.Name, w.Namespace
+		items[i].Actor, items[i].Namespace = w.Principal.TokenName, w.Namespace
 		if err := b.CheckCommandSupported(ctx, items[i].Command); err != nil {
 			return nil, err
 		}
@@ -59,7 +59,7 @@ func (b *Backend) Propose(ctx context.Context, w *rest.Response, items ...comman
 	if err := b.CheckRelatedJobsSize(items...); err != nil {
 		return nil, err
 	}
-	if size := b.startedRunBytes(items); size > rest.UnmeteredBodyBytes && !w.ReserveBody(size) {
+	if size := b.startedRunAndJobBytes(items); size > rest.UnmeteredBodyBytes && !w.TryReserveBodyMemory(size) {
 		return nil, rest.ErrNoMemory
 	}
 	timeoutCtx, cancel := context.WithTimeout(ctx, ProposeTimeout)
@@ -101,9 +101,9 @@ func (b *Backend) CheckRelatedJobsSize(items ...command.Item) error {
 		WithHint("nothing was created, and only completed dependencies do not count; submit fewer jobs per request, or put the large jobs in a batch and use its callback instead of depends_on")
 }
 
-// startedRunBytes returns the size of the runs and scheduled jobs that items start. A request with an
+// startedRunAndJobBytes returns the size of the runs and scheduled jobs that items start. A request with an
 // empty body can start megabytes of them, so they are charged to the memory for request bodies.
-func (b *Backend) startedRunBytes(items []command.Item) (size int64) {
+func (b *Backend) startedRunAndJobBytes(items []command.Item) (size int64) {
 	for i := range items {
 		switch c := items[i].Command.(type) {
 		case *command.StartRun, *command.RunSchedule:
@@ -121,11 +121,11 @@ func (b *Backend) RequestAlreadyRecorded(w *rest.Response, r *http.Request, part
 	if err != nil || q == nil && key == "" {
 		return false
 	}
-	if !w.CaughtUp {
-		if b.CatchUp(r.Context()) != nil {
+	if !w.CaughtUpWithLeader {
+		if b.CatchUpWithLeader(r.Context()) != nil {
 			return false
 		}
-		w.CaughtUp = true
+		w.CaughtUpWithLeader = true
 	}
 	if q != nil {
 		// The error may be that the id belongs to another request: that is said then.
@@ -140,8 +140,8 @@ func (b *Backend) RequestAlreadyRecorded(w *rest.Response, r *http.Request, part
 	return found && err == nil
 }
 
-// ServeDelete serves a request without a body by proposing c and responding with status 204.
-func (b *Backend) ServeDelete(w *rest.Response, r *http.Request, c command.Command) error {
+// ProposeAndWriteNoContent serves a request without a body by proposing c and responding with status 204.
+func (b *Backend) ProposeAndWriteNoContent(w *rest.Response, r *http.Request, c command.Command) error {
 	if err := w.RequireEmptyBody(r); err != nil {
 		return err
 	}

@@ -23,23 +23,23 @@ func ConsistencyParams() []rest.Param {
 // catchUpTimeout limits how long a read waits for this node to catch up.
 const catchUpTimeout = 5 * time.Second
 
-// EnsureFresh waits until this node satisfies the request's consistency and min_index parameters,
+// EnsureReadConsistency waits until this node satisfies the request's consistency and min_index parameters,
 // and sets the Orrery-Index header. It first returns any errors that q has collected.
-func (b *Backend) EnsureFresh(ctx context.Context, w *rest.Response, q *rest.Query) error {
+func (b *Backend) EnsureReadConsistency(ctx context.Context, w *rest.Response, q *rest.Query) error {
 	return b.applyConsistency(ctx, w, q, false)
 }
 
-// PrepareRead checks that the client accepts JSON and then calls EnsureReadConsistency.
-func (b *Backend) PrepareRead(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
+// PrepareJSONRead checks that the client accepts JSON and then calls EnsureReadConsistency.
+func (b *Backend) PrepareJSONRead(w *rest.Response, r *http.Request, q *rest.Query) error {
+	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 		return err
 	}
 	return b.applyConsistency(r.Context(), w, q, false)
 }
 
-// PrepareList is PrepareJSONRead for lists that are queried from the database instead of memory.
-func (b *Backend) PrepareList(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
+// PrepareDatabaseRead is PrepareJSONRead for lists that are queried from the database instead of memory.
+func (b *Backend) PrepareDatabaseRead(w *rest.Response, r *http.Request, q *rest.Query) error {
+	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 		return err
 	}
 	return b.applyConsistency(r.Context(), w, q, true)
@@ -53,7 +53,7 @@ func (b *Backend) applyConsistency(ctx context.Context, w *rest.Response, q *res
 	switch consistency {
 	case "", "stale", "linearizable":
 	default:
-		q.Fail("invalid_value", "consistency", "is %q; it must be stale or linearizable", textutil.Excerpt(consistency))
+		q.AddErrorf("invalid_value", "consistency", "is %q; it must be stale or linearizable", textutil.Excerpt(consistency))
 	}
 	if err := q.Err(); err != nil {
 		return err
@@ -81,15 +81,15 @@ func (b *Backend) applyConsistency(ctx context.Context, w *rest.Response, q *res
 		caughtUp = true
 	}
 	applied, _ := b.machine.AppliedPosition()
-	w.SetIndex(applied)
+	w.SetIndexHeader(applied)
 	if flush && caughtUp {
 		return b.machine.Flush(ctx)
 	}
 	return nil
 }
 
-// CatchUp waits until this node has applied every write that any node has acknowledged.
-func (b *Backend) CatchUp(ctx context.Context) error {
+// CatchUpWithLeader waits until this node has applied every write that any node has acknowledged.
+func (b *Backend) CatchUpWithLeader(ctx context.Context) error {
 	timeoutCtx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	_, err := b.node.ReadIndex(timeoutCtx)

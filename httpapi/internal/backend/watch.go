@@ -12,60 +12,60 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// Subscription is the part of the event feed that watchers and streams use.
-type Subscription interface {
+// EventSubscription is the part of the event feed that watchers and streams use.
+type EventSubscription interface {
 	Next(ctx context.Context) ([]job.Event, error)
 }
 
 // watcherSet wakes the requests that wait for a job, batch or run. They share one subscription to the
 // feed, which starts with the first Watcher, so an event costs one map lookup.
 type watcherSet struct {
-	// subscribe opens the feed after what has happened so far.
-	subscribe func() Subscription
-	log       *slog.Logger
+	// subscribeToFeed opens the feed after what has happened so far.
+	subscribeToFeed func() EventSubscription
+	log             *slog.Logger
 
-	mu   sync.Mutex
-	byID map[job.ID][]*Watcher
+	mu           sync.Mutex
+	watchersByID map[job.ID][]*Watcher
 	// stopDispatchLoop cancels dispatchLoop and is nil until that has started. dispatchLoop closes
 	// dispatchLoopDone when it returns.
-	stop   context.CancelFunc
-	done   chan struct{}
-	closed bool
+	stopDispatchLoop context.CancelFunc
+	dispatchLoopDone chan struct{}
+	closed           bool
 }
 
 // Watcher waits for the events of one job, batch or run.
 type Watcher struct {
-	owner *watcherSet
-	id    job.ID
+	set       *watcherSet
+	watchedID job.ID
 	// Wake receives a value after one or more events. The receiver must then read the row.
 	Wake chan struct{}
 	// terminalOnly ignores all events except the end and the deletion.
 	terminalOnly bool
 }
 
-// watch implements Backend.WatchEvents.
-func (ws *watcherSet) watch(id job.ID, terminalOnly bool) *Watcher {
-	w := &Watcher{owner: ws, id: id, Wake: make(chan struct{}, 1), terminalOnly: terminalOnly}
+// addWatcher implements Backend.WatchEvents.
+func (ws *watcherSet) addWatcher(id job.ID, terminalOnly bool) *Watcher {
+	w := &Watcher{set: ws, watchedID: id, Wake: make(chan struct{}, 1), terminalOnly: terminalOnly}
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if ws.byID == nil {
-		ws.byID = map[job.ID][]*Watcher{}
+	if ws.watchersByID == nil {
+		ws.watchersByID = map[job.ID][]*Watcher{}
 	}
-	ws.byID[id] = append(ws.byID[id], w)
-	if ws.stop == nil && !ws.closed {
+	ws.watchersByID[id] = append(ws.watchersByID[id], w)
+	if ws.stopDispatchLoop == nil && !ws.closed {
 		ctx, stop := context.WithCancel(context.Background())
-		ws.stop, ws.done = stop, make(chan struct{})
-		go ws.run(ctx, ws.subscribe())
+		ws.stopDispatchLoop, ws.dispatchLoopDone = stop, make(chan struct{})
+		go ws.dispatchLoop(ctx, ws.subscribeToFeed())
 	}
 	return w
 }
 
 // Close unregisters the Watcher.
 func (w *Watcher) Close() {
-	ws := w.owner
+	ws := w.set
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	list := ws.byID[w.id]
+	list := ws.watchersByID[w.watchedID]
 	for i, x := range list {
 		if x == w {
 			list[i] = list[len(list)-1]
@@ -75,10 +75,10 @@ func (w *Watcher) Close() {
 		}
 	}
 	if len(list) == 0 {
-		delete(ws.byID, w.id)
+		delete(ws.watchersByID, w.watchedID)
 		return
 	}
-	ws.byID[w.id] = list
+	ws.watchersByID[w.watchedID] = list
 }
 
 func (w *Watcher) notify() {
@@ -88,9 +88,9 @@ func (w *Watcher) notify() {
 	}
 }
 
-// run dispatches events until ctx ends.
-func (ws *watcherSet) run(ctx context.Context, sub Subscription) {
-	defer close(ws.done)
+// dispatchLoop dispatches events until ctx ends.
+func (ws *watcherSet) dispatchLoop(ctx context.Context, sub EventSubscription) {
+	defer close(ws.dispatchLoopDone)
 	for {
 		events, err := sub.Next(ctx)
 		if ctx.Err() != nil {
@@ -100,7 +100,7 @@ func (ws *watcherSet) run(ctx context.Context, sub Subscription) {
 			// Nothing is lost: everybody looks for themselves, and the feed is
 			// taken up again where it is now.
 			ws.log.WarnContext(ctx, "feed for waiting requests broke off", obs.Err(err))
-			sub = ws.subscribe()
+			sub = ws.subscribeToFeed()
 			ws.wakeAll()
 			select {
 			case <-ctx.Done():
@@ -109,19 +109,19 @@ func (ws *watcherSet) run(ctx context.Context, sub Subscription) {
 			}
 			continue
 		}
-		ws.dispatch(events)
+		ws.notifyWatchers(events)
 	}
 }
 
-func (ws *watcherSet) dispatch(events []job.Event) {
+func (ws *watcherSet) notifyWatchers(events []job.Event) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if len(ws.byID) == 0 {
+	if len(ws.watchersByID) == 0 {
 		return
 	}
 	for i := range events {
 		e := &events[i]
-		list := ws.byID[cmp.Or(e.Job, e.Subject.ID)]
+		list := ws.watchersByID[cmp.Or(e.Job, e.Subject.ID)]
 		if len(list) == 0 {
 			continue
 		}
@@ -137,7 +137,7 @@ func (ws *watcherSet) dispatch(events []job.Event) {
 func (ws *watcherSet) wakeAll() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	for _, list := range ws.byID {
+	for _, list := range ws.watchersByID {
 		for _, w := range list {
 			w.notify()
 		}
@@ -148,7 +148,7 @@ func (ws *watcherSet) wakeAll() {
 func (ws *watcherSet) close() {
 	ws.mu.Lock()
 	ws.closed = true
-	stop, done := ws.stop, ws.done
+	stop, done := ws.stopDispatchLoop, ws.dispatchLoopDone
 	ws.mu.Unlock()
 	if stop != nil {
 		stop()
@@ -160,9 +160,9 @@ func (ws *watcherSet) close() {
 // API closes, it returns the current row. With terminalOnly, it rereads the row only when it finishes or
 // is deleted.
 func AwaitRow[T any](ctx context.Context, b *Backend, w *rest.Response, id job.ID, d time.Duration, terminalOnly bool, read func(context.Context, job.ID) (*T, error), isDone func(*T) (bool, error)) (*T, error) {
-	watch := b.watchers.watch(id, terminalOnly)
+	watch := b.watchers.addWatcher(id, terminalOnly)
 	defer watch.Close()
-	waiting, stop, err := w.RegisterLongRequest(ctx, rest.WaitMemoryBytes)
+	waiting, stop, err := w.RegisterLongRequest(ctx, rest.WaitingRequestMemoryBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -192,15 +192,15 @@ func AwaitRow[T any](ctx context.Context, b *Backend, w *rest.Response, id job.I
 	}
 }
 
-// Watch returns a watcher that is woken by every later event of a job, batch or run, or only by
+// WatchEvents returns a watcher that is woken by every later event of a job, batch or run, or only by
 // its end. Read the row after calling WatchEvents, and close the watcher when done.
-func (b *Backend) Watch(id job.ID, terminalOnly bool) *Watcher {
-	return b.watchers.watch(id, terminalOnly)
+func (b *Backend) WatchEvents(id job.ID, terminalOnly bool) *Watcher {
+	return b.watchers.addWatcher(id, terminalOnly)
 }
 
 // WatchedIDCount returns the number of jobs, batches and runs that have a watcher.
 func (b *Backend) WatchedIDCount() int {
 	b.watchers.mu.Lock()
 	defer b.watchers.mu.Unlock()
-	return len(b.watchers.byID)
+	return len(b.watchers.watchersByID)
 }

@@ -15,12 +15,12 @@ func TestWatchersShareSubscription(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		feed := make(chan []job.Event)
 		opened := 0
-		ws := &watcherSet{log: slog.New(slog.DiscardHandler), subscribe: func() Subscription { opened++; return resttest.FakeSubscription(feed) }}
+		ws := &watcherSet{log: slog.New(slog.DiscardHandler), subscribeToFeed: func() EventSubscription { opened++; return resttest.FakeSubscription(feed) }}
 		var waiters []*Watcher
 		for range 1000 {
-			waiters = append(waiters, ws.watch(1, true))
+			waiters = append(waiters, ws.addWatcher(1, true))
 		}
-		other, all := ws.watch(2, true), ws.watch(1, false)
+		other, all := ws.addWatcher(2, true), ws.addWatcher(1, false)
 		woken := func(w *Watcher) bool {
 			select {
 			case <-w.Wake:
@@ -52,15 +52,15 @@ func TestWatchersShareSubscription(t *testing.T) {
 			t.Error("nobody was woken when the feed broke off")
 		}
 		other.Close()
-		if len(ws.byID) != 0 {
-			t.Errorf("%d jobs are still watched", len(ws.byID))
+		if len(ws.watchersByID) != 0 {
+			t.Errorf("%d jobs are still watched", len(ws.watchersByID))
 		}
 		ws.close()
 		ws.close()
 		if opened < 2 {
 			t.Errorf("%d subscriptions", opened)
 		}
-		if w := ws.watch(1, true); w == nil {
+		if w := ws.addWatcher(1, true); w == nil {
 			t.Error("no watcher after close")
 		}
 	})

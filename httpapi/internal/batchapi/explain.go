@@ -20,7 +20,7 @@ func (h *Handler) explainBatch(w *rest.Response, r *http.Request, q *rest.Query)
 	}
 	x := &batchExplainer{Batch: b.ID, State: b.State, Reasons: []string{}, Next: []string{}}
 	if b.State.Ended() {
-		x.explainFinished(b)
+		x.explainFinishedBatch(b)
 	} else if err := h.explainUnfinishedBatch(r.Context(), x, b); err != nil {
 		return err
 	}
@@ -38,8 +38,8 @@ func (e *batchExplainer) addNextStep(format string, args ...any) {
 	e.Next = append(e.Next, fmt.Sprintf(format, args...))
 }
 
-// explainFinished explains the outcome of a finished batch.
-func (e *batchExplainer) explainFinished(b *job.Batch) {
+// explainFinishedBatch explains the outcome of a finished batch.
+func (e *batchExplainer) explainFinishedBatch(b *job.Batch) {
 	e.addReason("it has ended as %s, with %d of %d jobs completed", b.State, b.Jobs[job.Completed], b.Jobs.Total())
 	if n := b.Jobs.Unfinished(); n > 0 {
 		e.addReason("%d of its jobs were retried since, and have not ended", n)
@@ -87,7 +87,7 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, x *batchExplainer,
 		x.addNextStep("POST /v1/jobs/%d/cancel cancels the callback", j.ID)
 	}
 	one := &jobapi.Explainer{}
-	h.Jobs.ExplainJobState(ctx, one, jobs[0], job.TimeOf(time.Now()))
+	h.JobHandler.ExplainJobState(ctx, one, jobs[0], job.TimeOf(time.Now()))
 	for _, reason := range one.Reasons {
 		x.addReason("job %d of it waits: %s", jobs[0].ID, reason)
 	}

@@ -14,10 +14,10 @@ import (
 
 // Handler serves /v1/batches.
 type Handler struct {
-	Backend     *backend.Backend
-	Machine     *fsm.Machine
-	Jobs        *jobapi.Handler
-	Submissions *submitapi.Handler
+	Backend       *backend.Backend
+	Machine       *fsm.Machine
+	JobHandler    *jobapi.Handler
+	SubmitHandler *submitapi.Handler
 }
 
 // Resource returns the routes and documentation for batches.
@@ -29,8 +29,8 @@ func (h *Handler) Resource() rest.Resource {
 			reflect.TypeFor[job.StateCounts](): reflect.TypeFor[rest.StateCountsSchema](),
 		},
 		FieldDocs: rest.FieldDocs{
-			"Batch":        batchDocs(),
-			"CreatedBatch": batchDocs(),
+			"Batch":        batchFieldDocs(),
+			"CreatedBatch": batchFieldDocs(),
 			"NestedCounts": {
 				"unfinished": "Have not ended.",
 				"succeeded":  "Have ended well.",
@@ -45,8 +45,8 @@ func (h *Handler) Resource() rest.Resource {
 	}
 }
 
-// batchDocs documents the fields of a batch that is an answer.
-func batchDocs() map[string]string {
+// batchFieldDocs documents the fields of a batch that is an answer.
+func batchFieldDocs() map[string]string {
 	return map[string]string{
 		"id":            "Lower than the ids of its jobs.",
 		"namespace":     "Where it is, and its jobs with it; absent for the default one.",

@@ -35,26 +35,26 @@ func (h *Handler) batchReadRoutes() []rest.Route {
 				{Name: "tag", Kind: "list", Doc: "Only batches with all of these tags."},
 				{Name: "text", Kind: "string", Doc: "Only batches in whose description this text occurs."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.BatchList]()}},
-			CurlExample: `"$ORRERY/v1/batches?state=open,running"`,
-			Handle:      h.listBatches,
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", JSONBodyType: reflect.TypeFor[api.BatchList]()}},
+			CurlExample:      `"$ORRERY/v1/batches?state=open,running"`,
+			Handle:           h.listBatches,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/batches/{id}", OperationID: "getBatch", Tag: "batches", Permission: access.View,
-			Summary: "Get a batch with its counts, now or when it has ended",
-			Doc:     "Its jobs are listed by GET /v1/jobs?batch=ID.",
+			Summary:     "Get a batch with its counts, now or when it has ended",
+			Description: "Its jobs are listed by GET /v1/jobs?batch=ID.",
 			Params: slices.Concat([]rest.Param{
 				{Name: "wait", Kind: "duration", Doc: "Wait for the end of the batch for up to this long, at most 10m; then it comes as it is.", Example: "30s"},
 			}, backend.ConsistencyParams()),
-			Responses: batchResponses(), ErrorStatuses: []int{http.StatusNotFound},
+			SuccessResponses: batchResponses(), ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `"$ORRERY/v1/batches/42?wait=30s"`,
 			Handle:      h.getBatch,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/batches/{id}/explain", OperationID: "explainBatch", Tag: "batches", Permission: access.View,
-			Summary:   "Say why a batch has not ended",
-			Params:    backend.ConsistencyParams(),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In sentences.", Body: reflect.TypeFor[api.BatchExplanation]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			Summary:          "Say why a batch has not ended",
+			Params:           backend.ConsistencyParams(),
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In sentences.", JSONBodyType: reflect.TypeFor[api.BatchExplanation]()}}, ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `$ORRERY/v1/batches/42/explain`,
 			Handle:      h.explainBatch,
 		},
@@ -62,7 +62,7 @@ func (h *Handler) batchReadRoutes() []rest.Route {
 }
 
 func batchResponses() []rest.ResponseSpec {
-	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The batch as it is now.", Body: reflect.TypeFor[api.Batch]()}}
+	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The batch as it is now.", JSONBodyType: reflect.TypeFor[api.Batch]()}}
 }
 
 func (h *Handler) listBatches(w *rest.Response, r *http.Request, q *rest.Query) error {
@@ -70,11 +70,11 @@ func (h *Handler) listBatches(w *rest.Response, r *http.Request, q *rest.Query) 
 		Namespace: w.Namespace, Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"), Text: q.NonEmptyString("text", rest.MaxSearchTextBytes),
 	}
 	f.States = rest.EnumList[job.BatchState](q, "state")
-	p := q.Page("batches")
-	if err := h.Backend.PrepareList(w, r, q); err != nil {
+	p := q.ParsePage("batches")
+	if err := h.Backend.PrepareDatabaseRead(w, r, q); err != nil {
 		return err
 	}
-	rows, next, err := h.Machine.Query().Batches(r.Context(), f, p.After, p.Limit)
+	rows, next, err := h.Machine.Query().Batches(r.Context(), f, p.AfterID, p.Limit)
 	if err != nil {
 		return err
 	}
@@ -83,21 +83,21 @@ func (h *Handler) listBatches(w *rest.Response, r *http.Request, q *rest.Query) 
 		list.Batches[i] = batchView(b)
 	}
 	if next != 0 {
-		list.NextCursor = w.LinkNextPage(r, next, p.Scope)
+		list.NextCursor = w.LinkNextPage(r, next, p.CursorScope)
 	}
 	return w.WriteJSON(http.StatusOK, &list)
 }
 
 func (h *Handler) getBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
-	wait := q.Wait()
+	wait := q.WaitDuration()
 	b, err := h.batchFromRequest(w, r, q)
 	if err == nil && wait > 0 && !b.State.Ended() {
 		b, err = backend.AwaitRow(r.Context(), h.Backend, w, b.ID, wait, true, h.Machine.Batch, func(b *job.Batch) (bool, error) { return b.State.Ended(), nil })
 		applied, _ := h.Machine.AppliedPosition()
-		w.SetIndex(applied)
+		w.SetIndexHeader(applied)
 	}
 	if err == nil {
-		err = w.ReserveResponse(r, b.Msgsize())
+		err = w.ReserveEncodingMemory(r, b.Msgsize())
 	}
 	if err != nil {
 		return err
@@ -111,7 +111,7 @@ func (h *Handler) batchFromRequest(w *rest.Response, r *http.Request, q *rest.Qu
 	if err != nil {
 		return nil, err
 	}
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return nil, err
 	}
 	return h.findBatch(r.Context(), w, id)
@@ -136,7 +136,7 @@ func (h *Handler) findBatch(ctx context.Context, w *rest.Response, id job.ID) (*
 			e.Message = "there is no batch " + id.String()
 			return nil, &e
 		}
-		if err := h.Backend.CatchUp(ctx); err != nil {
+		if err := h.Backend.CatchUpWithLeader(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -149,7 +149,7 @@ func (h *Handler) writeBatch(w *rest.Response, r *http.Request, id job.ID) error
 		return err
 	}
 	applied, _ := h.Machine.AppliedPosition()
-	w.RaiseIndex(applied)
+	w.RaiseIndexHeader(applied)
 	return w.WriteJSON(http.StatusOK, batchView(b))
 }
 

@@ -18,8 +18,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// batchFields are the fields of a batch that a user gives.
-var batchFields = []string{"description", "tags", "metadata", "parent", "open", "jobs", "on_success", "on_failure", "on_complete"}
+// batchRequestFields are the fields of a batch that a user gives.
+var batchRequestFields = []string{"description", "tags", "metadata", "parent", "open", "jobs", "on_success", "on_failure", "on_complete"}
 
 // callerAttemptParams say which attempt adds to a batch.
 func callerAttemptParams() []rest.Param {
@@ -35,48 +35,48 @@ func (h *Handler) batchWriteRoutes() []rest.Route {
 	return []rest.Route{
 		{
 			Method: http.MethodPost, Path: "/v1/batches", OperationID: "createBatch", Tag: "batches", Permission: access.Submit,
-			Summary:   "Make a batch of jobs",
-			Doc:       "Up to 10,000 jobs and 4 MiB at once (8 MiB with type defaults applied); more are added while the batch is open. A batch that is neither open nor has jobs ends at once. Each callback is made once at most, whatever happens to nodes and jobs.",
-			Params:    append(callerAttemptParams(), rest.RequestIDParam()),
-			Body:      reflect.TypeFor[api.BatchDefinition](),
-			Responses: []rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The batch was recorded with its jobs. Location says where it is.", Body: reflect.TypeFor[api.CreatedBatch]()}}, ErrorStatuses: submitErrorStatuses,
+			Summary:          "Make a batch of jobs",
+			Description:      "Up to 10,000 jobs and 4 MiB at once (8 MiB with type defaults applied); more are added while the batch is open. A batch that is neither open nor has jobs ends at once. Each callback is made once at most, whatever happens to nodes and jobs.",
+			Params:           append(callerAttemptParams(), rest.RequestIDParam()),
+			RequestBodyType:  reflect.TypeFor[api.BatchDefinition](),
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The batch was recorded with its jobs. Location says where it is.", JSONBodyType: reflect.TypeFor[api.CreatedBatch]()}}, ErrorStatuses: submitErrorStatuses,
 			CurlExample: `$ORRERY/v1/batches --json '{"jobs":[{"type":"echo","payload":1},{"type":"echo","payload":2}],"on_success":{"type":"echo","payload":"done"}}'`,
 			Handle:      h.createBatch,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/batches/{id}/jobs", OperationID: "addToBatch", Tag: "batches", Permission: access.Submit,
-			Summary: "Add jobs to a batch",
-			Doc:     "While it is open, or from a running job of it. The body and the answer are those of POST /v1/jobs/batch.",
+			Summary:     "Add jobs to a batch",
+			Description: "While it is open, or from a running job of it. The body and the answer are those of POST /v1/jobs/batch.",
 			Params: append([]rest.Param{
 				{Name: "atomic", Kind: "boolean", DefaultValue: false, Doc: "All jobs or none."},
 				{Name: "Prefer", In: "header", Kind: "string", Doc: "return=representation has the jobs in the answer.", Example: "return=representation"},
 			}, append(callerAttemptParams(), rest.RequestIDParam())...),
-			Body: reflect.TypeFor[[]api.Submission](), BodyTypes: []string{rest.MediaJSON, rest.MediaNDJSON},
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What became of each job.", Body: reflect.TypeFor[api.BatchResult]()}}, ErrorStatuses: submitErrorStatuses,
+			RequestBodyType: reflect.TypeFor[[]api.Submission](), RequestMediaTypes: []string{rest.MediaJSON, rest.MediaNDJSON},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What became of each job.", JSONBodyType: reflect.TypeFor[api.BatchResult]()}}, ErrorStatuses: submitErrorStatuses,
 			CurlExample: `$ORRERY/v1/batches/42/jobs --json '[{"type":"echo","payload":3}]'`,
-			Handle:      h.addToBatch,
+			Handle:      h.addJobsToBatch,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/batches/{id}/close", OperationID: "closeBatch", Tag: "batches", Permission: access.Submit,
 			Summary: "Close a batch, so that it ends with the last of its jobs",
-			Params:  []rest.Param{rest.RequestIDParam()}, Responses: batchResponses(), ErrorStatuses: errorStatuses,
+			Params:  []rest.Param{rest.RequestIDParam()}, SuccessResponses: batchResponses(), ErrorStatuses: errorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/batches/42/close`,
 			Handle:      h.closeBatch,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/batches/{id}/cancel", OperationID: "cancelBatch", Tag: "batches", Permission: access.Submit,
-			Summary: "Cancel what has not ended of a batch, nested batches included",
-			Doc:     "The leader cancels the jobs, many at a time; when the last one has ended the batch is cancelled, and on_failure and on_complete are made.",
-			Params:  []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true, Responses: batchResponses(), ErrorStatuses: errorStatuses,
+			Summary:     "Cancel what has not ended of a batch, nested batches included",
+			Description: "The leader cancels the jobs, many at a time; when the last one has ended the batch is cancelled, and on_failure and on_complete are made.",
+			Params:      []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true, SuccessResponses: batchResponses(), ErrorStatuses: errorStatuses,
 			CurlExample: `$ORRERY/v1/batches/42/cancel --json '{"reason":"wrong file"}'`,
 			Handle:      h.cancelBatch,
 		},
 		{
 			Method: http.MethodDelete, Path: "/v1/batches/{id}", OperationID: "deleteBatch", Tag: "batches", Permission: access.Operate,
-			Summary:   "Forget a batch that has ended",
-			Doc:       "Its jobs stay for as long as they are kept. Batches are forgotten by themselves when the jobs that ended as theirs did would be.",
-			Params:    []rest.Param{rest.RequestIDParam()},
-			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: errorStatuses,
+			Summary:          "Forget a batch that has ended",
+			Description:      "Its jobs stay for as long as they are kept. Batches are forgotten by themselves when the jobs that ended as theirs did would be.",
+			Params:           []rest.Param{rest.RequestIDParam()},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: errorStatuses,
 			CurlExample: `-X DELETE $ORRERY/v1/batches/42`,
 			Handle:      h.deleteBatch,
 		},
@@ -90,7 +90,7 @@ func parseCallerAttempt(q *rest.Query) *command.Attempt {
 	case at.Job != 0:
 		return at
 	case at.Fence != 0:
-		q.Fail("invalid_value", "fence", "goes with from, the job that it belongs to")
+		q.AddErrorf("invalid_value", "fence", "goes with from, the job that it belongs to")
 	}
 	return nil
 }
@@ -100,13 +100,13 @@ func (h *Handler) createBatch(w *rest.Response, r *http.Request, q *rest.Query) 
 	if err := q.Err(); err != nil {
 		return err
 	}
-	if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
+	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 		return err
 	}
 	if r.Header.Get("Idempotency-Key") != "" {
 		return rest.InvalidHeader("Idempotency-Key", "is for one job; send Orrery-Request-Id to make a batch once")
 	}
-	b, err := w.ReadJSON(r, rest.MaxAtomicBody, rest.MediaJSON)
+	b, err := w.ReadJSONBody(r, rest.MaxAtomicBodyBytes, rest.MediaJSON)
 	if err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte,
 	var d rest.Decoder
 	c := &command.CreateBatch{}
 	var inner, deadlineErr error
-	d.Fields(rest.FieldPath{}, raw, batchFields, func(p rest.FieldPath, value []byte) {
+	d.ForEachField(rest.FieldPath{}, raw, batchRequestFields, func(p rest.FieldPath, value []byte) {
 		var err error
 		switch s := &c.Spec; p.Name {
 		case "description":
@@ -154,11 +154,11 @@ func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte,
 		case "jobs":
 			c.Jobs, deadlineErr, err = h.decodeBatchJobs(ctx, w, &d, p, value, now)
 		case "on_success":
-			s.OnSuccess, err = h.decodeCallback(w, p, value)
+			s.OnSuccess, err = h.decodeCallbackTemplate(w, p, value)
 		case "on_failure":
-			s.OnFailure, err = h.decodeCallback(w, p, value)
+			s.OnFailure, err = h.decodeCallbackTemplate(w, p, value)
 		case "on_complete":
-			s.OnComplete, err = h.decodeCallback(w, p, value)
+			s.OnComplete, err = h.decodeCallbackTemplate(w, p, value)
 		}
 		if err = rest.MergeFieldErrors(&d, err); err != nil && inner == nil {
 			inner = err
@@ -185,19 +185,19 @@ func (h *Handler) decodeBatch(ctx context.Context, w *rest.Response, raw []byte,
 	// Mark completed dependencies, which do not count toward related_jobs.
 	states := map[job.ID]job.State{}
 	for _, s := range submits {
-		if h.Submissions.ResolveDependencies(ctx, w, rest.FieldPath{}, s, states) != nil {
+		if h.SubmitHandler.ResolveDependencies(ctx, w, rest.FieldPath{}, s, states) != nil {
 			break // apply checks the rest, and reports a missing dependency
 		}
 	}
 	return c, deadlineErr
 }
 
-// decodeCallback reads a job that the end of a batch makes.
-func (h *Handler) decodeCallback(w *rest.Response, p rest.FieldPath, raw []byte) (*job.Template, error) {
+// decodeCallbackTemplate reads a job that the end of a batch makes.
+func (h *Handler) decodeCallbackTemplate(w *rest.Response, p rest.FieldPath, raw []byte) (*job.Template, error) {
 	t, err := submission.DecodeTemplate(p, raw)
 	model.NormalizeSpec(&t.Spec)
 	if err == nil {
-		err = h.Submissions.AdmitTemplate(w, &t, p)
+		err = h.SubmitHandler.AdmitTemplate(w, &t, p)
 	}
 	return &t, err
 }
@@ -205,9 +205,9 @@ func (h *Handler) decodeCallback(w *rest.Response, p rest.FieldPath, raw []byte)
 // decodeBatchJobs decodes and admits the jobs of a new batch. deadlineErr is set if a job is valid except
 // that its deadline has passed.
 func (h *Handler) decodeBatchJobs(ctx context.Context, w *rest.Response, d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) (jobs []command.Submit, deadlineErr, err error) {
-	budget := h.Submissions.NewExpansionBudget(ctx, w, "jobs", rest.MaxAtomicBody)
+	budget := h.SubmitHandler.NewExpansionBudget(ctx, w, "jobs", rest.MaxAtomicBodyBytes)
 	var stopErr error
-	d.Array(p, raw, "jobs", job.MaxBatchJobs, func(p rest.FieldPath, raw []byte) {
+	d.ForEachElement(p, raw, "jobs", job.MaxBatchJobs, func(p rest.FieldPath, raw []byte) {
 		// Each job may evaluate a schema and expressions.
 		if stopErr = cmp.Or(stopErr, ctx.Err()); stopErr != nil {
 			return
@@ -218,9 +218,9 @@ func (h *Handler) decodeBatchJobs(ctx context.Context, w *rest.Response, d *rest
 			itemErr = rest.InvalidField("invalid_value", rest.FieldAt(p.String(), "batch").String(), "has no place here: the job belongs to the batch that is made")
 		}
 		if itemErr == nil {
-			c, itemErr = h.Submissions.AdmitSubmission(w, s, p, now)
+			c, itemErr = h.SubmitHandler.AdmitSubmission(w, s, p, now)
 		}
-		if stopErr = budget.AddJob(c, itemErr); stopErr != nil {
+		if stopErr = budget.ChargeJob(c, itemErr); stopErr != nil {
 			return
 		}
 		switch {
@@ -238,12 +238,12 @@ func (h *Handler) decodeBatchJobs(ctx context.Context, w *rest.Response, d *rest
 	return jobs, deadlineErr, cmp.Or(stopErr, err)
 }
 
-func (h *Handler) addToBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) addJobsToBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
 	id, err := pathBatchID(r)
 	if err != nil {
 		return err
 	}
-	return h.Submissions.SubmitBulk(w, r, q, submitapi.BatchTarget{Batch: id, CallerAttempt: parseCallerAttempt(q)})
+	return h.SubmitHandler.SubmitBulk(w, r, q, submitapi.BatchTarget{BatchID: id, CallerAttempt: parseCallerAttempt(q)})
 }
 
 func (h *Handler) closeBatch(w *rest.Response, r *http.Request, _ *rest.Query) error {
@@ -262,7 +262,7 @@ func (h *Handler) cancelBatch(w *rest.Response, r *http.Request, _ *rest.Query) 
 	if err != nil {
 		return err
 	}
-	reason, err := w.ReadReason(r)
+	reason, err := w.ReadReasonBody(r)
 	if err != nil {
 		return err
 	}

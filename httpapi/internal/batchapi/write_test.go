@@ -18,14 +18,14 @@ func TestBatchAdmissionStopsWhenTheClientDisconnects(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	// The API has no admitter, so admitting a job would panic.
-	if _, err := (&Handler{Submissions: new(submitapi.Handler)}).decodeBatch(ctx, &rest.Response{}, []byte(`{"jobs":[{"type":"x"}]}`), 0); !errors.Is(err, context.Canceled) {
+	if _, err := (&Handler{SubmitHandler: new(submitapi.Handler)}).decodeBatch(ctx, &rest.Response{}, []byte(`{"jobs":[{"type":"x"}]}`), 0); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestBatchFieldsMatchAPIType(t *testing.T) {
 	t.Parallel()
-	if got := resttest.JSONFieldNames(reflect.TypeFor[api.BatchDefinition]()); !slices.Equal(got, batchFields) {
-		t.Errorf("BatchBody has %q, the decoder reads %q", got, batchFields)
+	if got := resttest.JSONFieldNames(reflect.TypeFor[api.BatchDefinition]()); !slices.Equal(got, batchRequestFields) {
+		t.Errorf("BatchBody has %q, the decoder reads %q", got, batchRequestFields)
 	}
 }

@@ -44,11 +44,11 @@ type Hub interface {
 
 // Handler serves direct calls and messages to agents.
 type Handler struct {
-	Backend  *backend.Backend
-	Machine  *fsm.Machine
-	Admitter *admission.Admitter
-	Agents   *agentapi.Handler
-	Hub      Hub
+	Backend      *backend.Backend
+	Machine      *fsm.Machine
+	Admitter     *admission.Admitter
+	AgentHandler *agentapi.Handler
+	Hub          Hub
 	// Caller may be nil, in which case calls are rejected.
 	Caller Caller
 }
@@ -57,12 +57,12 @@ type Handler struct {
 const (
 	// defaultCallTimeout is how long agents have to reply. The node waits callTimeoutGracePeriod longer, so
 	// that an agent can report its own timeout.
-	defaultCallTimeout = 30 * time.Second
-	callGracePeriod    = 500 * time.Millisecond
+	defaultCallTimeout     = 30 * time.Second
+	callTimeoutGracePeriod = 500 * time.Millisecond
 	// maxCollectedReplyBytes bounds the answers that are gathered for one document, in bytes.
 	maxCollectedReplyBytes = 16 << 20
-	// BaseMemoryPerCall is what a call counts among the streams, in bytes.
-	BaseMemoryPerCall = 64 << 10
+	// BaseCallMemoryBytes is what a call counts among the streams, in bytes.
+	BaseCallMemoryBytes = 64 << 10
 )
 
 // Resource returns the routes and documentation for calls and messages.
@@ -88,10 +88,10 @@ func (h *Handler) Resource() rest.Resource {
 		Routes: append(h.messageRoutes(), []rest.Route{
 			{
 				Method: http.MethodPost, Path: "/v1/agents/{id}/call/{type}", OperationID: "callAgent", Tag: "calls", Permission: access.Submit,
-				Summary: "Have an agent's handler answer at once",
-				Doc:     "The handler is the one for jobs of this type. The body is its payload: JSON or raw bytes, at most 1 MiB. It must match the schema of the type, if there is one. The answer is what it returns, as it is.",
-				Params:  commonParams, Body: reflect.TypeFor[job.JSON](), BodyTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON}, BodyOptional: true,
-				Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What the handler has returned.", Media: mergeMaps(streams, text{
+				Summary:     "Have an agent's handler answer at once",
+				Description: "The handler is the one for jobs of this type. The body is its payload: JSON or raw bytes, at most 1 MiB. It must match the schema of the type, if there is one. The answer is what it returns, as it is.",
+				Params:      commonParams, RequestBodyType: reflect.TypeFor[job.JSON](), RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON}, BodyOptional: true,
+				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What the handler has returned.", DocsByMediaType: mergeMaps(streams, text{
 					rest.MediaJSON: "JSON, as the handler returned it.", rest.MediaBinary: "Raw bytes.",
 				})}},
 				ErrorStatuses: errorStatuses,
@@ -100,18 +100,18 @@ func (h *Handler) Resource() rest.Resource {
 			},
 			{
 				Method: http.MethodPost, Path: "/v1/call/{type}", OperationID: "callAgents", Tag: "calls", Permission: access.Submit,
-				Summary: "Have one, some or all agents answer at once",
-				Doc:     "Of those that are connected, handle the type, and fit the selector. The answer says who has not answered.",
+				Summary:     "Have one, some or all agents answer at once",
+				Description: "Of those that are connected, handle the type, and fit the selector. The answer says who has not answered.",
 				Params: append([]rest.Param{
 					agentapi.SelectorParam,
 					{Name: "target", Kind: "string", DefaultValue: "1", Doc: "How many of them, taken at random: one, a number, a percentage such as 20%, or all.", Example: "all"},
 					{Name: "enough", Kind: "integer", Doc: "End the call when so many have answered."},
 				}, commonParams...),
-				Body: reflect.TypeFor[job.JSON](), BodyTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON}, BodyOptional: true,
-				Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What they have answered.", Body: reflect.TypeFor[api.CallResult](), Media: streams}},
-				ErrorStatuses: errorStatuses,
-				CurlExample:   `"$ORRERY/v1/call/echo?target=all&selector=env=prod" --json '{"hello":"world"}'`,
-				Handle:        h.callAgents,
+				RequestBodyType: reflect.TypeFor[job.JSON](), RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON}, BodyOptional: true,
+				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What they have answered.", JSONBodyType: reflect.TypeFor[api.CallResult](), DocsByMediaType: streams}},
+				ErrorStatuses:    errorStatuses,
+				CurlExample:      `"$ORRERY/v1/call/echo?target=all&selector=env=prod" --json '{"hello":"world"}'`,
+				Handle:           h.callAgents,
 			},
 			h.multiplexedCallsRoute(),
 		}...),
@@ -127,14 +127,14 @@ func mergeMaps(a, b map[string]string) map[string]string {
 
 // activeCall is a call that is being made.
 type activeCall struct {
-	message      wire.Call
-	targetAgents []*job.Agent
-	timeout      time.Duration
-	stallTimeout time.Duration
-	minReplies   int
-	sentinel     *sentinel
-	// input is what the caller sends meanwhile, nil for nothing: JSON values a line each, or bytes.
-	input         *agentconn.CallInput
+	callMessage         wire.Call
+	targetAgents        []*job.Agent
+	timeout             time.Duration
+	stallTimeout        time.Duration
+	stopAfterReplyCount int
+	stopSentinel        *sentinel
+	// streamedInput is what the caller sends meanwhile, nil for nothing: JSON values a line each, or bytes.
+	streamedInput *agentconn.CallInput
 	inputIsNDJSON bool
 	// fallbackAgents are tried in order if the single target agent does not accept the call.
 	fallbackAgents []*job.Agent
@@ -146,31 +146,31 @@ func (h *Handler) readCallRequest(w *rest.Response, r *http.Request, q *rest.Que
 	if err != nil {
 		return nil, err
 	}
-	c := &activeCall{message: wire.Call{Type: typ, Forget: parseFireAndForget(q), Traceparent: r.Header.Get("traceparent")}}
+	c := &activeCall{callMessage: wire.Call{Type: typ, Forget: parseFireAndForget(q), Traceparent: r.Header.Get("traceparent")}}
 	input := q.Boolean("input", false)
 	defaultTimeout := defaultCallTimeout
 	if input {
-		defaultTimeout = defaultInputTimeout
+		defaultTimeout = defaultInputCallTimeout
 	}
 	c.timeout = parseCallDuration(q, "timeout", defaultTimeout)
 	c.stallTimeout = parseCallDuration(q, "stall", 0)
-	c.sentinel = parseSentinel(q)
+	c.stopSentinel = parseSentinel(q)
 	if h.Caller == nil {
 		return nil, job.Errorf(job.Unavailable, "no_agents", "this node can't reach agents")
 	}
-	c.message.Timeout = c.timeout.Milliseconds()
+	c.callMessage.Timeout = c.timeout.Milliseconds()
 	if input {
-		if c.message.Forget {
-			q.Fail("invalid_value", "mode", "is forget, which does not go with input")
+		if c.callMessage.Forget {
+			q.AddErrorf("invalid_value", "mode", "is forget, which does not go with input")
 		}
 		err = c.prepareInput(r)
 	} else {
-		err = h.readCallPayload(w, r, &c.message)
+		err = h.readCallPayload(w, r, &c.callMessage)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return c, h.admitCall(w.Namespace, &c.message)
+	return c, h.admitCallPayload(w.Namespace, &c.callMessage)
 }
 
 // readCallPayload reads the request body, if there is one, into the payload of c.
@@ -204,7 +204,7 @@ func (h *Handler) callAgent(w *rest.Response, r *http.Request, q *rest.Query) er
 	if err != nil {
 		return err
 	}
-	format, err := rest.Negotiate(r, rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
+	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
 	if err != nil {
 		return err
 	}
@@ -217,17 +217,17 @@ func (h *Handler) callAgent(w *rest.Response, r *http.Request, q *rest.Query) er
 	}
 	agent, err := h.Machine.Agent(w.NamespacedKey(id))
 	if err != nil {
-		return agentapi.WrapNotFound(id, err)
+		return agentapi.WrapAgentNotFound(id, err)
 	}
 	c.targetAgents = []*job.Agent{agent}
 	if format == rest.MediaJSON || format == rest.MediaBinary {
-		return h.writeSingleReply(w, r, c)
+		return h.callAndWriteRawReply(w, r, c)
 	}
-	return h.streamCall(w, r, c, format)
+	return h.callAndStreamReplies(w, r, c, format)
 }
 
 func (h *Handler) callAgents(w *rest.Response, r *http.Request, q *rest.Query) error {
-	format, err := rest.Negotiate(r, rest.MediaJSON, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
+	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
 	if err != nil {
 		return err
 	}
@@ -236,11 +236,11 @@ func (h *Handler) callAgents(w *rest.Response, r *http.Request, q *rest.Query) e
 		return err
 	}
 	s := agentapi.ParseSelector(q)
-	c.minReplies = int(q.Integer("enough", 0, 1, 1<<20))
+	c.stopAfterReplyCount = int(q.Integer("enough", 0, 1, 1<<20))
 	target, _ := q.String("target")
 	all := h.Backend.AgentsInNamespace(w.Namespace)
-	candidates, err := h.Agents.SelectAgents(r.Context(), s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
-		handles := slices.ContainsFunc(x.Capabilities, func(has job.Capability) bool { return has.Type == c.message.Type })
+	candidates, err := h.AgentHandler.SelectAgents(r.Context(), s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
+		handles := slices.ContainsFunc(x.Capabilities, func(has job.Capability) bool { return has.Type == c.callMessage.Type })
 		return x.Status != job.AgentReady || !handles
 	}))
 	if err != nil {
@@ -251,7 +251,7 @@ func (h *Handler) callAgents(w *rest.Response, r *http.Request, q *rest.Query) e
 		return err
 	}
 	if len(candidates) == 0 {
-		return h.Agents.NoAgentError(r.Context(), c.message.Type, s, all)
+		return h.AgentHandler.NoAgentError(r.Context(), c.callMessage.Type, s, all)
 	}
 	if n < len(candidates) {
 		rand.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
@@ -260,12 +260,12 @@ func (h *Handler) callAgents(w *rest.Response, r *http.Request, q *rest.Query) e
 		c.fallbackAgents = candidates[1:]
 	}
 	if format != rest.MediaJSON {
-		return h.streamCall(w, r, c, format)
+		return h.callAndStreamReplies(w, r, c, format)
 	}
-	return h.collectReplies(w, r, c)
+	return h.callAndCollectReplies(w, r, c)
 }
 
-// admitCall admits the payload of a call. Calls run the same handlers as jobs.
-func (h *Handler) admitCall(namespace string, c *wire.Call) error {
+// admitCallPayload admits the payload of a call. Calls run the same handlers as jobs.
+func (h *Handler) admitCallPayload(namespace string, c *wire.Call) error {
 	return submission.RejectionError(rest.FieldPath{}, h.Admitter.AdmitPayload(namespace, c.Type, c.Payload, c.PayloadBytes))
 }

@@ -17,16 +17,16 @@ import (
 
 // What ends a call before all have answered.
 var (
-	errMinRepliesReached = errors.New("as many as were asked for have answered")
-	errSentinelSeen      = errors.New("an agent has said the sentinel")
-	errCallTimedOut      = errors.New("not all agents have answered in time")
-	errCallStalled       = errors.New("the agents have said nothing for too long")
+	errEnoughReplies = errors.New("as many as were asked for have answered")
+	errSentinelSeen  = errors.New("an agent has said the sentinel")
+	errCallTimedOut  = errors.New("not all agents have answered in time")
+	errCallStalled   = errors.New("the agents have said nothing for too long")
 )
 
 // executeCall makes a call and tells each what comes of it, but for the end. stop ends ctx.
 func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *activeCall, each func(p *api.CallPart) error) (api.CallEnd, error) {
 	start := time.Now()
-	total := time.AfterFunc(c.timeout+callGracePeriod, func() { stop(errCallTimedOut) })
+	total := time.AfterFunc(c.timeout+callTimeoutGracePeriod, func() { stop(errCallTimedOut) })
 	defer total.Stop()
 	resetStallTimer := func() {}
 	if c.stallTimeout > 0 {
@@ -38,7 +38,7 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 	var err error
 	for retry {
 		retry = false
-		err = h.Caller.CallAgents(ctx, &agentconn.CallRequest{Agents: c.targetAgents, Call: c.message, Input: c.input}, func(agent job.Key, m *wire.Message) error {
+		err = h.Caller.CallAgents(ctx, &agentconn.CallRequest{Agents: c.targetAgents, Call: c.callMessage, Input: c.streamedInput}, func(agent job.Key, m *wire.Message) error {
 			resetStallTimer()
 			if m.Reply != nil {
 				if retry = len(c.fallbackAgents) > 0 && canTryAnotherAgent(m.Reply); retry {
@@ -49,11 +49,11 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 			if err := each(callPartFromMessage(agent, m, start)); err != nil {
 				return err
 			}
-			if c.sentinel.matches(m) {
+			if c.stopSentinel.matches(m) {
 				return errSentinelSeen
 			}
-			if c.minReplies > 0 && len(answered) >= c.minReplies {
-				return errMinRepliesReached
+			if c.stopAfterReplyCount > 0 && len(answered) >= c.stopAfterReplyCount {
+				return errEnoughReplies
 			}
 			return nil
 		})
@@ -61,9 +61,9 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 			c.targetAgents, c.fallbackAgents = c.fallbackAgents[:1], c.fallbackAgents[1:]
 		}
 	}
-	end := api.CallEnd{Reason: "answered", Asked: len(c.targetAgents), Silent: unansweredAgents(c.targetAgents, answered)}
+	end := api.CallEnd{Reason: "answered", Asked: len(c.targetAgents), Silent: unansweredAgentIDs(c.targetAgents, answered)}
 	switch {
-	case errors.Is(err, errMinRepliesReached):
+	case errors.Is(err, errEnoughReplies):
 		end.Reason = "enough"
 	case errors.Is(err, errSentinelSeen):
 		end.Reason = "sentinel"
@@ -77,8 +77,8 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 	return end, nil
 }
 
-// unansweredAgents are the ids of those that have not answered.
-func unansweredAgents(targets []*job.Agent, answered []job.Key) (ids []string) {
+// unansweredAgentIDs are the ids of those that have not answered.
+func unansweredAgentIDs(targets []*job.Agent, answered []job.Key) (ids []string) {
 	if len(answered) == len(targets) {
 		return nil
 	}
@@ -121,10 +121,10 @@ func callPartFromMessage(agent job.Key, m *wire.Message, start time.Time) *api.C
 	return p
 }
 
-// callError returns why there is no answer, nil when there is one.
-func callError(x *api.CallAnswer, end api.CallEnd) error {
+// errorFromCallReply returns why there is no answer, nil when there is one.
+func errorFromCallReply(x *api.CallAnswer, end api.CallEnd) error {
 	if x == nil {
-		return &rest.HTTPError{Cause: job.Errorf(job.Unknown, "call_timed_out", "agent %s has not answered in time", strings.Join(end.Silent, ", ")), Status: http.StatusGatewayTimeout}
+		return &rest.HTTPError{Cause: job.Errorf(job.Unknown, "call_timed_out", "agent %s has not answered in time", strings.Join(end.Silent, ", ")), StatusOverride: http.StatusGatewayTimeout}
 	}
 	if x.Outcome == job.OutcomeCompleted.String() {
 		return nil
@@ -142,7 +142,7 @@ func callError(x *api.CallAnswer, end api.CallEnd) error {
 		return job.Errorf(job.NotFound, kind, "%s", message)
 	}
 	if x.Outcome == job.OutcomeTimedOut.String() {
-		return &rest.HTTPError{Cause: job.Errorf(job.Unknown, "call_timed_out", "%s", message), Status: http.StatusGatewayTimeout}
+		return &rest.HTTPError{Cause: job.Errorf(job.Unknown, "call_timed_out", "%s", message), StatusOverride: http.StatusGatewayTimeout}
 	}
-	return &rest.HTTPError{Cause: job.Errorf(job.Invalid, "handler_failed", "the handler has failed: %s: %s", kind, message), Status: http.StatusBadGateway}
+	return &rest.HTTPError{Cause: job.Errorf(job.Invalid, "handler_failed", "the handler has failed: %s: %s", kind, message), StatusOverride: http.StatusBadGateway}
 }

@@ -21,10 +21,10 @@ import (
 const (
 	// PayloadHeader has the payload of a call whose body is its input.
 	PayloadHeader = "Orrery-Payload"
-	// inputChunkSize is how much of a body is read at once, in bytes.
-	inputChunkSize = 64 << 10
-	// defaultInputTimeout is how long a call with input has when it names no time.
-	defaultInputTimeout = 24 * time.Hour
+	// inputChunkBytes is how much of a body is read at once, in bytes.
+	inputChunkBytes = 64 << 10
+	// defaultInputCallTimeout is how long a call with input has when it names no time.
+	defaultInputCallTimeout = 24 * time.Hour
 	// inputBufferBytes is the memory for a call's buffered input, in bytes.
 	inputBufferBytes = 448 << 10
 	// maxBufferedInputValues is how many long input values a call can hold: one being read, one buffered, and
@@ -36,18 +36,18 @@ const (
 var errNoInputMemory = job.Errorf(job.TooLarge, "too_large", "this node has no memory to buffer a long value of the input").
 	WithHint("send shorter values, make fewer calls at a time, or raise --memory")
 
-// memoryNeeded returns the bytes that the call takes from rest.MemoryBudget.Streams when it starts.
-func (c *activeCall) memoryNeeded() int64 {
-	if c.input != nil {
-		return BaseMemoryPerCall + inputBufferBytes
+// initialMemoryBytes returns the bytes that the call takes from rest.MemoryBudget.Streams when it starts.
+func (c *activeCall) initialMemoryBytes() int64 {
+	if c.streamedInput != nil {
+		return BaseCallMemoryBytes + inputBufferBytes
 	}
-	return BaseMemoryPerCall
+	return BaseCallMemoryBytes
 }
 
 // prepareInput prepares a call whose body is what the handler reads while it runs.
 func (c *activeCall) prepareInput(r *http.Request) error {
-	c.message.Input = true
-	c.input = agentconn.NewCallInput()
+	c.callMessage.Input = true
+	c.streamedInput = agentconn.NewCallInput()
 	if media, err := rest.CheckContentType(r, rest.MediaNDJSON); err == nil {
 		c.inputIsNDJSON = media == rest.MediaNDJSON
 	}
@@ -58,15 +58,15 @@ func (c *activeCall) prepareInput(r *http.Request) error {
 	if f := rest.CheckJSON("the header "+PayloadHeader, payload); f != nil {
 		return f
 	}
-	c.message.Payload = jsonscan.Trim(payload)
+	c.callMessage.Payload = jsonscan.Trim(payload)
 	return nil
 }
 
-// streamInput streams the request body to the agents once one of them reads it, and cancels the call if
+// startStreamingInput streams the request body to the agents once one of them reads it, and cancels the call if
 // that fails. Long JSON values are charged to the streams pool until stop is called, which ends the copy
 // and waits for it.
-func (c *activeCall) streamInput(ctx context.Context, w *rest.Response, r *http.Request, streams *memory.Pool) (_ context.Context, stop func()) {
-	if c.input == nil {
+func (c *activeCall) startStreamingInput(ctx context.Context, w *rest.Response, r *http.Request, streams *memory.Pool) (_ context.Context, stop func()) {
+	if c.streamedInput == nil {
 		return ctx, func() {}
 	}
 	rc := http.NewResponseController(w.ResponseWriter)
@@ -77,21 +77,21 @@ func (c *activeCall) streamInput(ctx context.Context, w *rest.Response, r *http.
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
-	long := &inputReservation{pool: streams}
+	long := &longInputReservation{pool: streams}
 	go func() {
 		defer close(done)
-		if c.input.WaitForReader(ctx) != nil {
+		if c.streamedInput.WaitForReader(ctx) != nil {
 			return
 		}
 		copyTo := copyRawInput
 		if c.inputIsNDJSON {
 			copyTo = long.copyJSONLines
 		}
-		if err := copyTo(ctx, c.input, r.Body); err != nil {
+		if err := copyTo(ctx, c.streamedInput, r.Body); err != nil {
 			cancel(err)
 			return
 		}
-		c.input.End()
+		c.streamedInput.End()
 	}()
 	return ctx, func() {
 		cancel(nil)
@@ -101,19 +101,19 @@ func (c *activeCall) streamInput(ctx context.Context, w *rest.Response, r *http.
 	}
 }
 
-var errTruncatedInput = &rest.HTTPError{Cause: job.Errorf(job.Invalid, "broken_body", "the body ended early"), Status: http.StatusBadRequest}
+var errTruncatedInput = &rest.HTTPError{Cause: job.Errorf(job.Invalid, "broken_body", "the body ended early"), StatusOverride: http.StatusBadRequest}
 
 // copyRawInput passes on raw bytes as they come.
 func copyRawInput(ctx context.Context, in *agentconn.CallInput, body io.Reader) error {
-	buf := make([]byte, inputChunkSize)
+	buf := make([]byte, inputChunkBytes)
 	for {
 		n, err := body.Read(buf)
 		if n > 0 {
 			part := buf[:n:n]
-			if n < inputChunkSize/2 {
+			if n < inputChunkBytes/2 {
 				part = bytes.Clone(part)
 			} else {
-				buf = make([]byte, inputChunkSize)
+				buf = make([]byte, inputChunkBytes)
 			}
 			if err := in.Put(ctx, wire.Chunk{Bytes: part}); err != nil {
 				return err
@@ -128,15 +128,15 @@ func copyRawInput(ctx context.Context, in *agentconn.CallInput, body io.Reader) 
 	}
 }
 
-// inputReservation is the memory that a call has reserved for input values longer than inputChunkBytes.
-type inputReservation struct {
+// longInputReservation is the memory that a call has reserved for input values longer than inputChunkBytes.
+type longInputReservation struct {
 	pool          *memory.Pool
 	reservedBytes int64
 }
 
 // reserve reports whether there is memory for values of size bytes.
-func (r *inputReservation) reserve(size int) bool {
-	more := max(maxBufferedInputValues*int64(size-inputChunkSize)-r.reservedBytes, 0)
+func (r *longInputReservation) reserve(size int) bool {
+	more := max(maxBufferedInputValues*int64(size-inputChunkBytes)-r.reservedBytes, 0)
 	if !r.pool.Acquire(more) {
 		return false
 	}
@@ -145,8 +145,8 @@ func (r *inputReservation) reserve(size int) bool {
 }
 
 // copyJSONLines copies JSON values, one per line, from body to in.
-func (r *inputReservation) copyJSONLines(ctx context.Context, in *agentconn.CallInput, body io.Reader) error {
-	lines := bufio.NewReaderSize(body, inputChunkSize)
+func (r *longInputReservation) copyJSONLines(ctx context.Context, in *agentconn.CallInput, body io.Reader) error {
+	lines := bufio.NewReaderSize(body, inputChunkBytes)
 	var line []byte
 	for {
 		part, err := lines.ReadSlice('\n')

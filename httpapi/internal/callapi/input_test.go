@@ -18,10 +18,10 @@ func TestLongInputValuesAreCharged(t *testing.T) {
 	const size = 512 << 10
 	pool := memory.NewPool("streams", 2<<20)
 	start := func() (context.Context, func(), error) {
-		c := &activeCall{input: agentconn.NewCallInput(), inputIsNDJSON: true}
+		c := &activeCall{streamedInput: agentconn.NewCallInput(), inputIsNDJSON: true}
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(`"`+strings.Repeat("x", size)+`"`))
-		ctx, stop := c.streamInput(t.Context(), &rest.Response{ResponseWriter: httptest.NewRecorder()}, r, pool)
-		_, err := c.input.NewReader().Next(ctx)
+		ctx, stop := c.startStreamingInput(t.Context(), &rest.Response{ResponseWriter: httptest.NewRecorder()}, r, pool)
+		_, err := c.streamedInput.NewReader().Next(ctx)
 		return ctx, stop, err
 	}
 	_, stopFirst, err := start()

@@ -21,20 +21,20 @@ func (h *Handler) messageRoutes() []rest.Route {
 	return []rest.Route{
 		{
 			Method: http.MethodPost, Path: "/v1/agents/{id}/messages", OperationID: "sendMessage", Tag: "calls", Permission: access.Submit,
-			Summary: "Send a message to an agent",
-			Doc:     "The body is JSON or raw bytes, at most 1 MiB. Nobody answers, and nothing is kept: 202 means that the message is on its way over the agent's connection. An agent that is not there, or takes no messages, is an error.",
-			Params:  []rest.Param{{Name: "topic", Kind: "string", Doc: "What it is about."}},
-			Body:    reflect.TypeFor[job.JSON](), BodyTypes: []string{rest.MediaJSON, rest.MediaBinary},
-			Responses:     []rest.ResponseSpec{{Status: http.StatusAccepted, Doc: "It is on its way."}},
-			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
-			CurlExample:   `"$ORRERY/v1/agents/laptop/messages?topic=reload" --json '{"config":7}'`,
-			Handle:        h.sendMessage,
+			Summary:         "Send a message to an agent",
+			Description:     "The body is JSON or raw bytes, at most 1 MiB. Nobody answers, and nothing is kept: 202 means that the message is on its way over the agent's connection. An agent that is not there, or takes no messages, is an error.",
+			Params:          []rest.Param{{Name: "topic", Kind: "string", Doc: "What it is about."}},
+			RequestBodyType: reflect.TypeFor[job.JSON](), RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusAccepted, Doc: "It is on its way."}},
+			ErrorStatuses:    []int{http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
+			CurlExample:      `"$ORRERY/v1/agents/laptop/messages?topic=reload" --json '{"config":7}'`,
+			Handle:           h.sendMessage,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/agents/{id}/messages", OperationID: "listenToAgent", Tag: "calls", Permission: access.View,
-			Summary: "Listen to the messages of an agent",
-			Doc:     "From now on, on whichever node the agent is and will be. What it sends while nobody listens is gone, and so is what it sends while it changes nodes.",
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What it sends.", Media: map[string]string{
+			Summary:     "Listen to the messages of an agent",
+			Description: "From now on, on whichever node the agent is and will be. What it sends while nobody listens is gone, and so is what it sends while it changes nodes.",
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What it sends.", DocsByMediaType: map[string]string{
 				rest.MediaNDJSON: "An AgentMessage on each line.",
 				rest.MediaSSE:    "Events: message.",
 				rest.MediaText:   "A line each.",
@@ -54,7 +54,7 @@ func (h *Handler) sendMessage(w *rest.Response, r *http.Request, q *rest.Query) 
 	p := &wire.Post{}
 	if topic, ok := q.String("topic"); ok {
 		if detail := job.ValidateName(topic); detail != "" {
-			q.Fail("invalid_value", "topic", "%s", detail)
+			q.AddErrorf("invalid_value", "topic", "%s", detail)
 		}
 		p.Topic = topic
 	}
@@ -80,7 +80,7 @@ func (h *Handler) sendMessage(w *rest.Response, r *http.Request, q *rest.Query) 
 	}
 	agent, err := h.Machine.Agent(w.NamespacedKey(id))
 	if err != nil {
-		return agentapi.WrapNotFound(id, err)
+		return agentapi.WrapAgentNotFound(id, err)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), backend.ProposeTimeout)
 	defer cancel()
@@ -96,7 +96,7 @@ func (h *Handler) streamAgentMessages(w *rest.Response, r *http.Request, q *rest
 	if err != nil {
 		return err
 	}
-	format, err := rest.Negotiate(r, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
+	format, err := rest.NegotiateMediaType(r, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
 	if err == nil {
 		err = q.Err()
 	}
@@ -105,7 +105,7 @@ func (h *Handler) streamAgentMessages(w *rest.Response, r *http.Request, q *rest
 	}
 	key := w.NamespacedKey(id)
 	if _, err := h.Machine.Agent(key); err != nil {
-		return agentapi.WrapNotFound(id, err)
+		return agentapi.WrapAgentNotFound(id, err)
 	}
 	ctx, stop, err := w.RegisterStream(r, rest.LogStreamMemoryBytes)
 	if err != nil {
@@ -126,7 +126,7 @@ func (h *Handler) streamAgentMessages(w *rest.Response, r *http.Request, q *rest
 	if s == nil {
 		return nil
 	}
-	s.SendRetryHint()
+	s.WriteReconnectDelay()
 	keepAlive := rest.NewKeepAliveTicker()
 	defer keepAlive.Stop()
 	for {
@@ -139,7 +139,7 @@ func (h *Handler) streamAgentMessages(w *rest.Response, r *http.Request, q *rest
 				err = s.Flush()
 			}
 		case <-keepAlive.C:
-			err = s.KeepAlive("")
+			err = s.SendKeepAlive("")
 		}
 		if err != nil {
 			return nil //nolint:nilerr // the client has gone

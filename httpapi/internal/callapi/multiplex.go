@@ -25,23 +25,23 @@ import (
 
 // Limits of POST /v1/calls.
 const (
-	// MaxConcurrentCalls is how many calls of one request are under way, or answered and not yet written, at
+	// MaxMultiplexedCalls is how many calls of one request are under way, or answered and not yet written, at
 	// most; the next lines wait in the connection.
-	MaxConcurrentCalls = 128
+	MaxMultiplexedCalls = 128
 	// MaxCallLineBytes bounds a line, and the result in an answer, in bytes. Whoever has more makes a request of
 	// its own for it.
 	MaxCallLineBytes = 32 << 10
-	// memoryPerCallSession is what all that can keep.
-	memoryPerCallSession = 2 * MaxConcurrentCalls * MaxCallLineBytes
+	// multiplexSessionMemoryBytes is what all that can keep.
+	multiplexSessionMemoryBytes = 2 * MaxMultiplexedCalls * MaxCallLineBytes
 )
 
 func (h *Handler) multiplexedCallsRoute() rest.Route {
 	return rest.Route{
 		Method: http.MethodPost, Path: "/v1/calls", OperationID: "callMany", Tag: "calls", Permission: access.Submit,
-		Summary: "Call agents again and again over one connection",
-		Doc:     "Each line of the body is a CallLine, which is called when it comes, beside the others. The answers come as soon as they are there, in any order. So a call costs much less than a request of its own. Lines, and results, have at most 32 KiB. The request may last as long as it likes; with its end, or when it breaks off, open calls are waited for, or ended.",
-		Body:    reflect.TypeFor[api.MultiplexedCall](), BodyTypes: []string{rest.MediaNDJSON},
-		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The answers.", Body: reflect.TypeFor[api.MultiplexedReply](), Media: map[string]string{
+		Summary:         "Call agents again and again over one connection",
+		Description:     "Each line of the body is a CallLine, which is called when it comes, beside the others. The answers come as soon as they are there, in any order. So a call costs much less than a request of its own. Lines, and results, have at most 32 KiB. The request may last as long as it likes; with its end, or when it breaks off, open calls are waited for, or ended.",
+		RequestBodyType: reflect.TypeFor[api.MultiplexedCall](), RequestMediaTypes: []string{rest.MediaNDJSON},
+		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The answers.", JSONBodyType: reflect.TypeFor[api.MultiplexedReply](), DocsByMediaType: map[string]string{
 			rest.MediaNDJSON: "A CallReply on each line.",
 		}}},
 		ErrorStatuses: []int{http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
@@ -50,18 +50,18 @@ func (h *Handler) multiplexedCallsRoute() rest.Route {
 	}
 }
 
-// callSession are the calls of one request.
-type callSession struct {
+// multiplexSession are the calls of one request.
+type multiplexSession struct {
 	h *Handler
 	w *rest.Response
 	// callSemaphore has a capacity of MaxMultiplexedCalls. repliesReady has a capacity of one and signals that
 	// unwrittenReplies is not empty.
-	slots, repliesReady chan struct{}
-	callsWG             sync.WaitGroup
+	callSemaphore, repliesReady chan struct{}
+	callsWG                     sync.WaitGroup
 
-	mu             sync.Mutex
-	pendingReplies []api.MultiplexedReply
-	cancelByCallID map[uint64]context.CancelCauseFunc
+	mu               sync.Mutex
+	unwrittenReplies []api.MultiplexedReply
+	cancelByCallID   map[uint64]context.CancelCauseFunc
 }
 
 func (h *Handler) serveMultiplexedCalls(w *rest.Response, r *http.Request, _ *rest.Query) error {
@@ -71,7 +71,7 @@ func (h *Handler) serveMultiplexedCalls(w *rest.Response, r *http.Request, _ *re
 	if h.Caller == nil {
 		return job.Errorf(job.Unavailable, "no_agents", "this node can't reach agents")
 	}
-	ctx, end, stop, err := w.RegisterCall(r, memoryPerCallSession)
+	ctx, end, stop, err := w.RegisterCall(r, multiplexSessionMemoryBytes)
 	if err != nil {
 		return err
 	}
@@ -83,12 +83,12 @@ func (h *Handler) serveMultiplexedCalls(w *rest.Response, r *http.Request, _ *re
 	if s == nil {
 		return nil
 	}
-	l := &callSession{h: h, w: w, slots: make(chan struct{}, MaxConcurrentCalls), repliesReady: make(chan struct{}, 1), cancelByCallID: make(map[uint64]context.CancelCauseFunc)}
+	l := &multiplexSession{h: h, w: w, callSemaphore: make(chan struct{}, MaxMultiplexedCalls), repliesReady: make(chan struct{}, 1), cancelByCallID: make(map[uint64]context.CancelCauseFunc)}
 	readDone := make(chan struct{})
 	go func() {
 		defer close(readDone)
 		if err := l.readCalls(ctx, r.Body); err != nil {
-			l.abort(ctx, err)
+			l.abortAllCalls(ctx, err)
 		}
 		l.callsWG.Wait()
 	}()
@@ -101,8 +101,8 @@ func (h *Handler) serveMultiplexedCalls(w *rest.Response, r *http.Request, _ *re
 	return nil
 }
 
-// abort ends all calls, and says why with an answer to none of them.
-func (cs *callSession) abort(ctx context.Context, err error) {
+// abortAllCalls ends all calls, and says why with an answer to none of them.
+func (cs *multiplexSession) abortAllCalls(ctx context.Context, err error) {
 	cs.mu.Lock()
 	for _, cancelCall := range cs.cancelByCallID {
 		cancelCall(err)
@@ -113,14 +113,14 @@ func (cs *callSession) abort(ctx context.Context, err error) {
 		return
 	}
 	select {
-	case cs.slots <- struct{}{}:
-		cs.replyError(&api.MultiplexedCall{}, p.Code, p.Detail)
+	case cs.callSemaphore <- struct{}{}:
+		cs.queueErrorReply(&api.MultiplexedCall{}, p.Code, p.Detail)
 	case <-ctx.Done():
 	}
 }
 
 // writeReplies writes the answers as they come, until there are no more.
-func (cs *callSession) writeReplies(ctx context.Context, s *rest.Stream, readDone <-chan struct{}) {
+func (cs *multiplexSession) writeReplies(ctx context.Context, s *rest.Stream, readDone <-chan struct{}) {
 	keepAlive := rest.NewKeepAliveTicker()
 	defer keepAlive.Stop()
 	var spare []api.MultiplexedReply
@@ -131,21 +131,21 @@ func (cs *callSession) writeReplies(ctx context.Context, s *rest.Stream, readDon
 		case <-readDone:
 			done = true
 		case <-keepAlive.C:
-			if s.KeepAlive("") != nil {
+			if s.SendKeepAlive("") != nil {
 				return
 			}
 		case <-ctx.Done():
 			return
 		}
 		cs.mu.Lock()
-		replies := cs.pendingReplies
-		cs.pendingReplies = spare[:0]
+		replies := cs.unwrittenReplies
+		cs.unwrittenReplies = spare[:0]
 		cs.mu.Unlock()
 		for i := range replies {
 			if s.WriteEvent("", "", &replies[i]) != nil {
 				return
 			}
-			<-cs.slots
+			<-cs.callSemaphore
 		}
 		if s.Flush() != nil {
 			return
@@ -156,7 +156,7 @@ func (cs *callSession) writeReplies(ctx context.Context, s *rest.Stream, readDon
 }
 
 // readCalls begins a call with each line, until the body ends.
-func (cs *callSession) readCalls(ctx context.Context, body io.Reader) error {
+func (cs *multiplexSession) readCalls(ctx context.Context, body io.Reader) error {
 	lines := bufio.NewReaderSize(body, MaxCallLineBytes)
 	for {
 		line, err := lines.ReadSlice('\n')
@@ -180,12 +180,12 @@ func (cs *callSession) readCalls(ctx context.Context, body io.Reader) error {
 var callLineFields = []string{"id", "agent", "type", "payload", "payload_bytes", "timeout", "hangup"}
 
 // startCall has the agent of a line called. The error is why the request can't go on.
-func (cs *callSession) startCall(ctx context.Context, line []byte) error {
+func (cs *multiplexSession) startCall(ctx context.Context, line []byte) error {
 	if f := rest.CheckJSON("a line", line); f != nil {
 		return f
 	}
 	c, d := api.MultiplexedCall{Timeout: job.DurationOf(defaultCallTimeout)}, rest.Decoder{}
-	d.Object(rest.FieldPath{}, line, callLineFields, func(n int, value []byte) {
+	d.ForEachFieldIndex(rest.FieldPath{}, line, callLineFields, func(n int, value []byte) {
 		switch p := rest.FieldAt("", callLineFields[n]); n {
 		case 0:
 			c.ID = uint64(d.Integer(p, value, 1, math.MaxInt64))
@@ -204,7 +204,7 @@ func (cs *callSession) startCall(ctx context.Context, line []byte) error {
 		}
 	})
 	if c.Timeout > 24*job.Hour {
-		d.Fail("invalid_value", rest.FieldAt("", "timeout"), "must be at most 24h")
+		d.AddErrorf("invalid_value", rest.FieldAt("", "timeout"), "must be at most 24h")
 	}
 	if c.Hangup {
 		cs.mu.Lock()
@@ -216,17 +216,17 @@ func (cs *callSession) startCall(ctx context.Context, line []byte) error {
 		return nil
 	}
 	select {
-	case cs.slots <- struct{}{}:
+	case cs.callSemaphore <- struct{}{}:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	if err := d.Err(); err != nil {
-		cs.replyError(&c, "invalid_call", err.Error())
+		cs.queueErrorReply(&c, "invalid_call", err.Error())
 		return nil
 	}
 	row, err := cs.h.Machine.Agent(cs.w.NamespacedKey(c.Agent))
 	if err != nil {
-		cs.replyError(&c, "agent_not_found", "there is no agent "+textutil.Excerpt(c.Agent))
+		cs.queueErrorReply(&c, "agent_not_found", "there is no agent "+textutil.Excerpt(c.Agent))
 		return nil //nolint:nilerr // it is in the answer
 	}
 	ctx, cancelCall := context.WithCancelCause(ctx)
@@ -245,13 +245,13 @@ func (cs *callSession) startCall(ctx context.Context, line []byte) error {
 }
 
 // runCall has an agent answer.
-func (cs *callSession) runCall(ctx context.Context, cancelCall context.CancelCauseFunc, c *api.MultiplexedCall, row *job.Agent) {
-	one := activeCall{targetAgents: []*job.Agent{row}, timeout: c.Timeout.Duration(), message: wire.Call{
+func (cs *multiplexSession) runCall(ctx context.Context, cancelCall context.CancelCauseFunc, c *api.MultiplexedCall, row *job.Agent) {
+	one := activeCall{targetAgents: []*job.Agent{row}, timeout: c.Timeout.Duration(), callMessage: wire.Call{
 		Type: c.Type, Payload: c.Payload, PayloadBytes: c.PayloadBytes, Timeout: c.Timeout.Duration().Milliseconds(),
 	}}
 	var last *api.CallAnswer
 	var err error
-	rejection := cs.h.admitCall(cs.w.Namespace, &one.message)
+	rejection := cs.h.admitCallPayload(cs.w.Namespace, &one.callMessage)
 	if rejection == nil {
 		_, err = cs.h.executeCall(ctx, cancelCall, &one, func(p *api.CallPart) error {
 			if p.Answer != nil {
@@ -267,30 +267,30 @@ func (cs *callSession) runCall(ctx context.Context, cancelCall context.CancelCau
 	switch {
 	case rejection != nil:
 		e := toRunError(rejection)
-		cs.replyError(c, e.Kind, e.Message)
+		cs.queueErrorReply(c, e.Kind, e.Message)
 	case last != nil && len(last.Result)+len(last.ResultBytes) > MaxCallLineBytes:
-		cs.replyError(c, "too_large", "the result has more than 32 KiB; make a request of its own for such a call")
+		cs.queueErrorReply(c, "too_large", "the result has more than 32 KiB; make a request of its own for such a call")
 	case last != nil:
 		if e := last.Error; e != nil && len(e.Message)+len(e.Stack) > MaxCallLineBytes {
 			e.Message, e.Stack = strings.Clone(strings.ToValidUTF8(e.Message[:min(len(e.Message), MaxCallLineBytes)], "")), ""
 		}
 		cs.queueReply(api.MultiplexedReply{ID: c.ID, CallAnswer: *last})
 	case err == nil:
-		cs.replyError(c, "call_timed_out", "the agent has not answered in time")
+		cs.queueErrorReply(c, "call_timed_out", "the agent has not answered in time")
 	default:
-		<-cs.slots // nobody waits for it
+		<-cs.callSemaphore // nobody waits for it
 	}
 }
 
-// replyError answers in the place of the agent.
-func (cs *callSession) replyError(c *api.MultiplexedCall, kind, message string) {
+// queueErrorReply answers in the place of the agent.
+func (cs *multiplexSession) queueErrorReply(c *api.MultiplexedCall, kind, message string) {
 	cs.queueReply(api.MultiplexedReply{ID: c.ID, CallAnswer: api.CallAnswer{Agent: c.Agent, Outcome: job.OutcomeFailed.String(), Error: &job.Failure{Kind: kind, Message: message}}})
 }
 
 // queueReply has an answer written, which makes room for another call.
-func (cs *callSession) queueReply(r api.MultiplexedReply) {
+func (cs *multiplexSession) queueReply(r api.MultiplexedReply) {
 	cs.mu.Lock()
-	cs.pendingReplies = append(cs.pendingReplies, r)
+	cs.unwrittenReplies = append(cs.unwrittenReplies, r)
 	cs.mu.Unlock()
 	select {
 	case cs.repliesReady <- struct{}{}:

@@ -22,7 +22,7 @@ func parseCallDuration(q *rest.Query, name string, fallback time.Duration) time.
 	}
 	d, err := job.ParseDuration(text)
 	if err != nil || d <= 0 || d > 24*job.Hour {
-		q.Fail("invalid_value", name, "is %q; it must be a duration such as 30s, at most 24h", textutil.Excerpt(text))
+		q.AddErrorf("invalid_value", name, "is %q; it must be a duration such as 30s, at most 24h", textutil.Excerpt(text))
 		return fallback
 	}
 	return d.Duration()
@@ -38,7 +38,7 @@ func parseTargetCount(q *rest.Query, text string, n int) int {
 	case text == "all":
 		return n
 	case err != nil || k < 1 || isPercent && k > 100:
-		q.Fail("invalid_value", "target", "is %q; it must be a number, a percentage such as 20%%, or all", textutil.Excerpt(text))
+		q.AddErrorf("invalid_value", "target", "is %q; it must be a number, a percentage such as 20%%, or all", textutil.Excerpt(text))
 		return 0
 	case isPercent:
 		return (n*k + 99) / 100
@@ -50,7 +50,7 @@ func parseTargetCount(q *rest.Query, text string, n int) int {
 func parseFireAndForget(q *rest.Query) bool {
 	mode, present := q.String("mode")
 	if present && mode != "wait" && mode != "forget" {
-		q.Fail("invalid_value", "mode", "is %q; it must be wait or forget", textutil.Excerpt(mode))
+		q.AddErrorf("invalid_value", "mode", "is %q; it must be wait or forget", textutil.Excerpt(mode))
 	}
 	return mode == "forget"
 }
@@ -59,7 +59,7 @@ func parseFireAndForget(q *rest.Query) bool {
 const maxSentinelBytes = 1 << 10
 
 // sentinel is a JSON value that ends a call when an agent says it. Nil is none.
-type sentinel struct{ value any }
+type sentinel struct{ decodedJSON any }
 
 func parseSentinel(q *rest.Query) *sentinel {
 	text, present := q.String("sentinel")
@@ -67,10 +67,10 @@ func parseSentinel(q *rest.Query) *sentinel {
 		return nil
 	}
 	if len(text) > maxSentinelBytes || !json.Valid([]byte(text)) {
-		q.Fail("invalid_value", "sentinel", `is %q; it must be JSON of at most 1 KiB, such as true or "done" with its quotes`, textutil.Excerpt(text))
+		q.AddErrorf("invalid_value", "sentinel", `is %q; it must be JSON of at most 1 KiB, such as true or "done" with its quotes`, textutil.Excerpt(text))
 		return nil
 	}
-	return &sentinel{decodeExactJSON([]byte(text))}
+	return &sentinel{decodeJSONKeepingNumbers([]byte(text))}
 }
 
 // matches reports whether a chunk or a reply is the sentinel, however its fields are ordered or spaced.
@@ -84,11 +84,11 @@ func (s *sentinel) matches(m *wire.Message) bool {
 		data = m.Chunk.Data
 	}
 	// An escape is up to six times as long as its character.
-	return len(data) > 0 && len(data) <= 6*maxSentinelBytes && reflect.DeepEqual(decodeExactJSON(data), s.value)
+	return len(data) > 0 && len(data) <= 6*maxSentinelBytes && reflect.DeepEqual(decodeJSONKeepingNumbers(data), s.decodedJSON)
 }
 
-// decodeExactJSON decodes valid JSON, with numbers as they are written.
-func decodeExactJSON(text []byte) (v any) {
+// decodeJSONKeepingNumbers decodes valid JSON, with numbers as they are written.
+func decodeJSONKeepingNumbers(text []byte) (v any) {
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.UseNumber()
 	_ = dec.Decode(&v)

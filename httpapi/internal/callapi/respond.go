@@ -11,15 +11,15 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// writeSingleReply answers with what the one agent returns, as it is. Parts of an answer are written
+// callAndWriteRawReply answers with what the one agent returns, as it is. Parts of an answer are written
 // as they come: JSON a line each.
-func (h *Handler) writeSingleReply(w *rest.Response, r *http.Request, c *activeCall) error {
-	ctx, end, stop, err := w.RegisterCall(r, c.memoryNeeded())
+func (h *Handler) callAndWriteRawReply(w *rest.Response, r *http.Request, c *activeCall) error {
+	ctx, end, stop, err := w.RegisterCall(r, c.initialMemoryBytes())
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, stopInput := c.streamInput(ctx, w, r, w.StreamMemoryPool())
+	ctx, stopInput := c.startStreamingInput(ctx, w, r, w.StreamMemoryPool())
 	defer stopInput()
 	var last *api.CallAnswer
 	rc := http.NewResponseController(w.ResponseWriter)
@@ -70,7 +70,7 @@ func (h *Handler) writeSingleReply(w *rest.Response, r *http.Request, c *activeC
 		return nil // it was the last part that was written
 	}
 	if err == nil {
-		err = callError(last, callEnd)
+		err = errorFromCallReply(last, callEnd)
 	}
 	switch {
 	case err != nil && w.Status != 0:
@@ -83,14 +83,14 @@ func (h *Handler) writeSingleReply(w *rest.Response, r *http.Request, c *activeC
 	return write(last.Result, last.ResultBytes, false)
 }
 
-// collectReplies answers with all that agents return.
-func (h *Handler) collectReplies(w *rest.Response, r *http.Request, c *activeCall) error {
-	ctx, end, stop, err := w.RegisterCall(r, c.memoryNeeded())
+// callAndCollectReplies answers with all that agents return.
+func (h *Handler) callAndCollectReplies(w *rest.Response, r *http.Request, c *activeCall) error {
+	ctx, end, stop, err := w.RegisterCall(r, c.initialMemoryBytes())
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, stopInput := c.streamInput(ctx, w, r, w.StreamMemoryPool())
+	ctx, stopInput := c.startStreamingInput(ctx, w, r, w.StreamMemoryPool())
 	defer stopInput()
 	res, size := api.CallResult{Answers: []api.CallAnswer{}}, 0
 	var held int64 // of Streams, in addition to BaseCallMemoryBytes
@@ -99,11 +99,11 @@ func (h *Handler) collectReplies(w *rest.Response, r *http.Request, c *activeCal
 		if p.Answer == nil {
 			return nil
 		}
-		size += rest.FailureJSONSize(p.Answer.Error)
+		size += rest.EstimateFailureJSONSize(p.Answer.Error)
 		if size += len(p.Answer.Result) + len(p.Answer.ResultBytes); size > maxCollectedReplyBytes {
 			return job.Errorf(job.TooLarge, "too_large", "the answers are more than %d bytes together", maxCollectedReplyBytes).WithHint("take them as they come, with Accept: %s", rest.MediaNDJSON)
 		}
-		if more := int64(size) - BaseMemoryPerCall - held; more > 0 {
+		if more := int64(size) - BaseCallMemoryBytes - held; more > 0 {
 			// Not a 429, which clients retry: the handlers have already run.
 			if !w.StreamMemoryPool().Acquire(more) {
 				return job.Errorf(job.TooLarge, "too_large", "the handlers ran, but this node has no memory to collect %d bytes of replies", size).WithHint("stream them with Accept: %s", rest.MediaNDJSON)
@@ -115,21 +115,21 @@ func (h *Handler) collectReplies(w *rest.Response, r *http.Request, c *activeCal
 	}); err != nil {
 		return err
 	}
-	if err := w.ReserveResponse(r, size); err != nil {
+	if err := w.ReserveEncodingMemory(r, size); err != nil {
 		return err
 	}
 	return w.WriteJSON(http.StatusOK, &res)
 }
 
-// streamCall answers with everything as it comes.
-func (h *Handler) streamCall(w *rest.Response, r *http.Request, c *activeCall, format string) error {
+// callAndStreamReplies answers with everything as it comes.
+func (h *Handler) callAndStreamReplies(w *rest.Response, r *http.Request, c *activeCall, format string) error {
 	// Starting the stream releases the memory for the body, but the call keeps its payload.
-	ctx, end, stop, err := w.RegisterCall(r, c.memoryNeeded()+int64(len(c.message.Payload)+len(c.message.PayloadBytes)))
+	ctx, end, stop, err := w.RegisterCall(r, c.initialMemoryBytes()+int64(len(c.callMessage.Payload)+len(c.callMessage.PayloadBytes)))
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, stopInput := c.streamInput(ctx, w, r, w.StreamMemoryPool())
+	ctx, stopInput := c.startStreamingInput(ctx, w, r, w.StreamMemoryPool())
 	defer stopInput()
 	s := rest.NewStream(w, r, format)
 	if s == nil {
@@ -142,7 +142,7 @@ func (h *Handler) streamCall(w *rest.Response, r *http.Request, c *activeCall, f
 		return s.Flush()
 	})
 	if err != nil {
-		s.Fail(ctx, err)
+		s.EndWithError(ctx, err)
 		return nil
 	}
 	if err := s.WriteEvent("", "end", &api.CallPart{End: &callEnd}); err != nil {

@@ -39,22 +39,22 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 		return nil, &job.RunError{Kind: "invalid", Message: err.Error()}
 	}
 	call := wire.Call{Type: step.Type, Payload: step.Payload, Timeout: int64(step.Timeout)}
-	if err := h.admitCall(namespace, &call); err != nil {
+	if err := h.admitCallPayload(namespace, &call); err != nil {
 		return nil, toRunError(err)
 	}
 	all := h.Backend.AgentsInNamespace(namespace)
-	candidates, err := h.Agents.SelectAgents(ctx, s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
+	candidates, err := h.AgentHandler.SelectAgents(ctx, s, slices.DeleteFunc(slices.Clone(all), func(x *job.Agent) bool {
 		return x.Status != job.AgentReady || !slices.ContainsFunc(x.Capabilities, func(has job.Capability) bool { return has.Type == step.Type })
 	}))
 	if err != nil {
 		return nil, toRunError(err)
 	}
 	if len(candidates) == 0 {
-		return nil, toRunError(h.Agents.NoAgentError(ctx, step.Type, s, all))
+		return nil, toRunError(h.AgentHandler.NoAgentError(ctx, step.Type, s, all))
 	}
 	rand.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
 	c := &activeCall{
-		message:      call,
+		callMessage:  call,
 		targetAgents: candidates[:1], fallbackAgents: candidates[1:], timeout: step.Timeout.Duration(),
 	}
 	ctx, stop := context.WithCancelCause(ctx)
@@ -71,7 +71,7 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 		return nil
 	})
 	if err == nil {
-		err = callError(last, end)
+		err = errorFromCallReply(last, end)
 	}
 	switch {
 	case err != nil:

@@ -37,8 +37,8 @@ const (
 	maxRestoreBytes = 1 << 40
 	// TransferChunkTimeout limits the time for each chunk of a file, and minTransferBytesPerSecond the time
 	// for the whole file, so that a slow client cannot hold disk space indefinitely.
-	ChunkTimeout              = time.Minute
-	chunkSize                 = 1 << 20
+	TransferChunkTimeout      = time.Minute
+	transferChunkBytes        = 1 << 20
 	minTransferBytesPerSecond = 1 << 20
 	// restoreTimeout bounds the replacement once the file is there.
 	restoreTimeout = time.Hour
@@ -52,27 +52,27 @@ func (h *Handler) backupRoutes() []rest.Route {
 	return []rest.Route{
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/backup", OperationID: "makeBackup", Tag: "cluster", Permission: access.Admin,
-			Summary:       "Make a backup of the whole cluster in one file",
-			Doc:           "A copy of the database that holds everything that was acknowledged before the request; the work goes on meanwhile. The header Repr-Digest has its SHA-256, and Content-Length its size: an answer that is shorter is none. The header Orrery-Anomalies has the number of intact rows that break a rule; POST /v1/cluster/verify lists them with repairs. A node makes one at a time, when its disk has room for it, and cuts off who takes less than 1 MiB/s for long.",
-			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The file.", Media: map[string]string{rest.MediaBinary: "An SQLite database."}}},
-			ErrorStatuses: []int{http.StatusConflict, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
-			CurlExample:   `-X POST -fOJ $ORRERY/v1/cluster/backup`,
-			Handle:        h.requireCluster(h.downloadBackup),
+			Summary:          "Make a backup of the whole cluster in one file",
+			Description:      "A copy of the database that holds everything that was acknowledged before the request; the work goes on meanwhile. The header Repr-Digest has its SHA-256, and Content-Length its size: an answer that is shorter is none. The header Orrery-Anomalies has the number of intact rows that break a rule; POST /v1/cluster/verify lists them with repairs. A node makes one at a time, when its disk has room for it, and cuts off who takes less than 1 MiB/s for long.",
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The file.", DocsByMediaType: map[string]string{rest.MediaBinary: "An SQLite database."}}},
+			ErrorStatuses:    []int{http.StatusConflict, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
+			CurlExample:      `-X POST -fOJ $ORRERY/v1/cluster/backup`,
+			Handle:           h.requireCluster(h.downloadBackup),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/restore", OperationID: "restoreBackup", Tag: "cluster", Permission: access.Admin,
-			Summary: "Replace everything in the cluster with a backup",
-			Doc:     "The file is checked before anything is replaced. Afterwards all nodes hold what it holds, and what was recorded since it was made is gone. Make a backup of the present first.",
+			Summary:     "Replace everything in the cluster with a backup",
+			Description: "The file is checked before anything is replaced. Afterwards all nodes hold what it holds, and what was recorded since it was made is gone. Make a backup of the present first.",
 			Params: []rest.Param{
 				{Name: "confirm", Kind: "boolean", Doc: "Must be true: everything is replaced."},
 				{Name: "pause_schedules", Kind: "boolean", Doc: "Pause all schedules of the backup, so that nothing fires which was planned since it was made. Resume each when you know that it may go on."},
 				digest,
 			},
-			Body: reflect.TypeFor[backupFileSchema](), BodyTypes: []string{rest.MediaBinary},
-			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The cluster holds what the file holds.", Body: reflect.TypeFor[api.ClusterInfo]()}},
-			ErrorStatuses: []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
-			CurlExample:   `-H 'Content-Type: application/octet-stream' -T backup.db -X POST "$ORRERY/v1/cluster/restore?confirm=true"`,
-			Handle:        h.requireCluster(h.restoreBackup),
+			RequestBodyType: reflect.TypeFor[backupFileSchema](), RequestMediaTypes: []string{rest.MediaBinary},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The cluster holds what the file holds.", JSONBodyType: reflect.TypeFor[api.ClusterInfo]()}},
+			ErrorStatuses:    []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
+			CurlExample:      `-H 'Content-Type: application/octet-stream' -T backup.db -X POST "$ORRERY/v1/cluster/restore?confirm=true"`,
+			Handle:           h.requireCluster(h.restoreBackup),
 		},
 	}
 }
@@ -80,7 +80,7 @@ func (h *Handler) backupRoutes() []rest.Route {
 // downloadBackup sends a copy of the database. When it breaks off in the middle the
 // connection is cut, so that nobody takes a part for the whole.
 func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	if _, err := rest.Negotiate(r, rest.MediaBinary); err != nil {
+	if _, err := rest.NegotiateMediaType(r, rest.MediaBinary); err != nil {
 		return err
 	}
 	if !h.backupMu.TryLock() {
@@ -94,11 +94,11 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 	w.Streaming = true
 	start := time.Now()
 	applied, _ := h.Machine.AppliedPosition()
-	ctx, stop := disk.CancelWhenLow(r.Context(), h.tempDirOrDefault(), h.DiskReserve)
+	ctx, stop := disk.CancelWhenLow(r.Context(), h.tempDirOrDefault(), h.DiskReserveBytes)
 	defer stop()
 	file, anomalies, err := h.Cluster.Backup(ctx)
 	if err != nil {
-		return backupError(ctx, err)
+		return diskFullOrBackupError(ctx, err)
 	}
 	defer os.Remove(file.Name()) // not earlier, because the disk budget looks for it
 	defer file.Close()
@@ -108,14 +108,14 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 		_, err = file.Seek(0, io.SeekStart)
 	}
 	if err != nil {
-		return backupError(ctx, fmt.Errorf("read the backup: %w", err))
+		return diskFullOrBackupError(ctx, fmt.Errorf("read the backup: %w", err))
 	}
-	w.SetIndex(applied)
+	w.SetIndexHeader(applied)
 	header := w.Header()
 	header.Set("Content-Type", rest.MediaBinary)
 	header.Set("Content-Length", strconv.FormatInt(size, 10))
 	header.Set("Content-Disposition", `attachment; filename="orrery-`+start.UTC().Format("20060102T150405Z")+`.db"`)
-	header.Set("Repr-Digest", formatDigest(sum))
+	header.Set("Repr-Digest", formatDigestHeader(sum))
 	header.Set("Orrery-Anomalies", strconv.Itoa(anomalies))
 	header.Set("Cache-Control", "no-store")
 	// The deadlines below stay on the connection, so it serves no other request.
@@ -133,15 +133,15 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 			<-interrupted
 		}
 	}()
-	chunk := make([]byte, chunkSize)
+	chunk := make([]byte, transferChunkBytes)
 	transferStart := time.Now()
 	for remaining := size; remaining > 0; {
-		n, err := io.ReadFull(file, chunk[:min(remaining, chunkSize)])
+		n, err := io.ReadFull(file, chunk[:min(remaining, transferChunkBytes)])
 		if err != nil {
 			h.Log.ErrorContext(r.Context(), "backup broke off", obs.Err(err))
 			panic(http.ErrAbortHandler)
 		}
-		_ = rc.SetWriteDeadline(ChunkDeadline(transferStart, size-remaining))
+		_ = rc.SetWriteDeadline(TransferChunkDeadline(transferStart, size-remaining))
 		if err = ctx.Err(); err == nil {
 			_, err = w.Write(chunk[:n])
 		}
@@ -158,18 +158,18 @@ func (h *Handler) downloadBackup(w *rest.Response, r *http.Request, _ *rest.Quer
 	return nil
 }
 
-// ChunkDeadline returns when a client must have transferred the next chunk of a file, given that it
+// TransferChunkDeadline returns when a client must have transferred the next chunk of a file, given that it
 // has transferred done bytes since start.
-func ChunkDeadline(start time.Time, done int64) time.Time {
-	overallDeadline := start.Add(ChunkTimeout + time.Duration(done/minTransferBytesPerSecond)*time.Second)
-	if next := time.Now().Add(ChunkTimeout); next.Before(overallDeadline) {
+func TransferChunkDeadline(start time.Time, done int64) time.Time {
+	overallDeadline := start.Add(TransferChunkTimeout + time.Duration(done/minTransferBytesPerSecond)*time.Second)
+	if next := time.Now().Add(TransferChunkTimeout); next.Before(overallDeadline) {
 		return next
 	}
 	return overallDeadline
 }
 
-// formatDigest is the value of a Repr-Digest header.
-func formatDigest(sum hash.Hash) string {
+// formatDigestHeader is the value of a Repr-Digest header.
+func formatDigestHeader(sum hash.Hash) string {
 	return "sha-256=:" + base64.StdEncoding.EncodeToString(sum.Sum(nil)) + ":"
 }
 
@@ -188,7 +188,7 @@ func (h *Handler) restoreBackup(w *rest.Response, r *http.Request, q *rest.Query
 			return err
 		}
 	}
-	want, err := expectedDigest(r)
+	want, err := parseDigestHeader(r)
 	if err != nil {
 		return err
 	}
@@ -220,9 +220,9 @@ func (h *Handler) restoreBackup(w *rest.Response, r *http.Request, q *rest.Query
 	return w.WriteJSON(http.StatusOK, info)
 }
 
-// expectedDigest reads which SHA-256 the client says that the body has; nil when it
+// parseDigestHeader reads which SHA-256 the client says that the body has; nil when it
 // says none.
-func expectedDigest(r *http.Request) ([]byte, error) {
+func parseDigestHeader(r *http.Request) ([]byte, error) {
 	for _, name := range []string{"Repr-Digest", "Content-Digest"} {
 		for part := range strings.SplitSeq(r.Header.Get(name), ",") {
 			text, ok := strings.CutPrefix(strings.TrimSpace(part), "sha-256=:")
@@ -275,10 +275,10 @@ func (h *Handler) receiveRestoreFile(w *rest.Response, r *http.Request, want []b
 // copyRestoreBody copies the body while the client goes on sending and the disk has room.
 func (h *Handler) copyRestoreBody(w *rest.Response, r *http.Request, to io.Writer) (size int64, err error) {
 	rc := http.NewResponseController(w.ResponseWriter)
-	chunk := make([]byte, chunkSize)
+	chunk := make([]byte, transferChunkBytes)
 	start := time.Now()
 	for {
-		_ = rc.SetReadDeadline(ChunkDeadline(start, size))
+		_ = rc.SetReadDeadline(TransferChunkDeadline(start, size))
 		n, err := r.Body.Read(chunk)
 		size += int64(n)
 		if n > 0 {
@@ -293,7 +293,7 @@ func (h *Handler) copyRestoreBody(w *rest.Response, r *http.Request, to io.Write
 		case errors.Is(err, io.EOF): // a body that breaks off ends with another error
 			return size, nil
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			return size, rest.Invalid("slow_body", "the body comes too slowly: nothing for %s, or less than %s a second", ChunkTimeout, textutil.FormatBytes(minTransferBytesPerSecond))
+			return size, rest.Invalid("slow_body", "the body comes too slowly: nothing for %s, or less than %s a second", TransferChunkTimeout, textutil.FormatBytes(minTransferBytesPerSecond))
 		case err != nil:
 			return size, rest.Invalid("broken_body", "the body ended early")
 		case size > maxRestoreBytes:
@@ -316,15 +316,15 @@ func (h *Handler) checkDiskSpace(more int64, hint string) error {
 		return err
 	}
 	more = max(more, 0)
-	if need := backupfile.SpaceNeeded(more, h.DiskReserve()); free < need {
+	if need := backupfile.SpaceNeeded(more, h.DiskReserveBytes()); free < need {
 		return errDiskFull(hint, "the disk of this node has %s free and needs %s: %s for the file, and %s that must remain free",
 			textutil.FormatBytes(free), textutil.FormatBytes(need), textutil.FormatBytes(more), textutil.FormatBytes(need-more))
 	}
 	return nil
 }
 
-// backupError returns err, or a disk_full error if disk.CancelWhenLow canceled ctx.
-func backupError(ctx context.Context, err error) error {
+// diskFullOrBackupError returns err, or a disk_full error if disk.CancelWhenLow canceled ctx.
+func diskFullOrBackupError(ctx context.Context, err error) error {
 	if spaceErr, ok := errors.AsType[*disk.SpaceError](context.Cause(ctx)); ok {
 		return errDiskFull(backupSpaceHint, "the backup was aborted, because the free disk space of this node fell to %s", textutil.FormatBytes(spaceErr.Free))
 	}
@@ -333,8 +333,8 @@ func backupError(ctx context.Context, err error) error {
 
 func errDiskFull(hint, format string, args ...any) error {
 	return &rest.HTTPError{
-		Cause:  job.Errorf(job.Unavailable, "disk_full", format, args...).WithHint("%s", hint),
-		Status: http.StatusInsufficientStorage,
+		Cause:          job.Errorf(job.Unavailable, "disk_full", format, args...).WithHint("%s", hint),
+		StatusOverride: http.StatusInsufficientStorage,
 	}
 }
 

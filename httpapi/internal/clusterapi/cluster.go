@@ -31,8 +31,8 @@ type Handler struct {
 	BootstrapStatus func() string
 	// TempDir holds uploaded backups. If it is empty, the system default is used.
 	TempDir string
-	// DiskReserve returns the number of bytes that must remain free on disk.
-	DiskReserve func() int64
+	// DiskReserveBytes returns the number of bytes that must remain free on disk.
+	DiskReserveBytes func() int64
 
 	// A node runs at most one restore and one backup at a time.
 	restoreMu, backupMu sync.Mutex
@@ -149,17 +149,17 @@ func (h *Handler) Resource() rest.Resource {
 
 func (h *Handler) clusterRoutes() []rest.Route {
 	info := func(doc string) []rest.ResponseSpec {
-		return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, Body: reflect.TypeFor[api.ClusterInfo]()}}
+		return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, JSONBodyType: reflect.TypeFor[api.ClusterInfo]()}}
 	}
 	return append([]rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/cluster", OperationID: "getCluster", Tag: "cluster", Permission: access.View, ServedWithoutCluster: true,
-			Summary:     "Get how the cluster looks from this node",
-			Doc:         "It answers without a leader too.",
-			Responses:   info("This node and the members of the cluster."),
-			CurlExample: `$ORRERY/v1/cluster`,
+			Summary:          "Get how the cluster looks from this node",
+			Description:      "It answers without a leader too.",
+			SuccessResponses: info("This node and the members of the cluster."),
+			CurlExample:      `$ORRERY/v1/cluster`,
 			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
-				if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
+				if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 					return err
 				}
 				return h.writeClusterInfo(w, r)
@@ -167,55 +167,55 @@ func (h *Handler) clusterRoutes() []rest.Route {
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/join", OperationID: "joinCluster", Tag: "cluster", Permission: access.Admin, ServedWithoutCluster: true,
-			Summary:   "Tell this node of another one",
-			Doc:       "The two find each other and all that either knows. One that has never been in a cluster joins that of the other: it gets a copy of the database first and its vote when it has caught up. Clusters are never merged.",
-			Body:      reflect.TypeFor[api.JoinRequest](),
-			Responses: info("The other node has answered."), ErrorStatuses: []int{http.StatusConflict, http.StatusServiceUnavailable},
+			Summary:          "Tell this node of another one",
+			Description:      "The two find each other and all that either knows. One that has never been in a cluster joins that of the other: it gets a copy of the database first and its vote when it has caught up. Clusters are never merged.",
+			RequestBodyType:  reflect.TypeFor[api.JoinRequest](),
+			SuccessResponses: info("The other node has answered."), ErrorStatuses: []int{http.StatusConflict, http.StatusServiceUnavailable},
 			CurlExample: `$ORRERY/v1/cluster/join --json '{"address":"10.0.0.2:7701"}'`,
 			Handle:      h.requireCluster(h.joinCluster),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/remove", OperationID: "removeMember", Tag: "cluster", Permission: access.Admin,
-			Summary:   "Take a server out of the cluster",
-			Doc:       "It stops for good, and can come back only as a new node: if the cluster is healthy, move its data directory aside and start it with --join. Jobs that its agents run go on elsewhere.",
-			Body:      reflect.TypeFor[api.RemoveRequest](),
-			Responses: info("The server is no member any more."), ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
+			Summary:          "Take a server out of the cluster",
+			Description:      "It stops for good, and can come back only as a new node: if the cluster is healthy, move its data directory aside and start it with --join. Jobs that its agents run go on elsewhere.",
+			RequestBodyType:  reflect.TypeFor[api.RemoveRequest](),
+			SuccessResponses: info("The server is no member any more."), ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
 			CurlExample: `$ORRERY/v1/cluster/remove --json '{"id":"n-k3xq7w2abc"}'`,
 			Handle:      h.requireCluster(h.removeMember),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/transfer", OperationID: "transferLeadership", Tag: "cluster", Permission: access.Admin,
-			Summary: "Make another server the leader",
-			Body:    reflect.TypeFor[api.TransferRequest](), BodyOptional: true,
-			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Another server leads.", Body: reflect.TypeFor[api.TransferResult]()}},
-			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
-			CurlExample:   `-X POST $ORRERY/v1/cluster/transfer`,
-			Handle:        h.requireCluster(h.transferLeadership),
+			Summary:         "Make another server the leader",
+			RequestBodyType: reflect.TypeFor[api.TransferRequest](), BodyOptional: true,
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Another server leads.", JSONBodyType: reflect.TypeFor[api.TransferResult]()}},
+			ErrorStatuses:    []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
+			CurlExample:      `-X POST $ORRERY/v1/cluster/transfer`,
+			Handle:           h.requireCluster(h.transferLeadership),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/drain", OperationID: "drainNode", Tag: "cluster", Permission: access.Admin,
-			Summary:   "Let a node give its agents away",
-			Doc:       "Its agents connect to other nodes and keep what they run; it takes no new ones and is not ready (/readyz) until the draining ends. It stays a member and keeps its vote.",
-			Body:      reflect.TypeFor[api.DrainRequest](),
-			Responses: info("The node is told."), ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
+			Summary:          "Let a node give its agents away",
+			Description:      "Its agents connect to other nodes and keep what they run; it takes no new ones and is not ready (/readyz) until the draining ends. It stays a member and keeps its vote.",
+			RequestBodyType:  reflect.TypeFor[api.DrainRequest](),
+			SuccessResponses: info("The node is told."), ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
 			CurlExample: `$ORRERY/v1/cluster/drain --json '{"id":"n-k3xq7w2abc","on":true}'`,
 			Handle:      h.requireCluster(h.drainNode),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/verify", OperationID: "verifyCluster", Tag: "cluster", Permission: access.Admin,
-			Summary:   "Compare the rows of all servers",
-			Doc:       "Every server hashes all its rows at the same place of the log. It takes a while in a large database, and goes on beside the work. A node that differs from a majority of the voters stops and resynchronizes.",
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What the comparison gave. Look at equal.", Body: reflect.TypeFor[api.Verification]()}}, ErrorStatuses: []int{http.StatusServiceUnavailable},
+			Summary:          "Compare the rows of all servers",
+			Description:      "Every server hashes all its rows at the same place of the log. It takes a while in a large database, and goes on beside the work. A node that differs from a majority of the voters stops and resynchronizes.",
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What the comparison gave. Look at equal.", JSONBodyType: reflect.TypeFor[api.Verification]()}}, ErrorStatuses: []int{http.StatusServiceUnavailable},
 			CurlExample: `-X POST $ORRERY/v1/cluster/verify`,
 			Handle:      h.requireCluster(h.verifyCluster),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/cluster/snapshot", OperationID: "takeSnapshot", Tag: "cluster", Permission: access.Admin,
-			Summary:     "Sync the database of this node and cut its log",
-			Doc:         "A node does this by itself; before it is stopped for long, it makes its log short.",
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The marker is set.", Body: reflect.TypeFor[api.SnapshotResult]()}},
-			CurlExample: `-X POST $ORRERY/v1/cluster/snapshot`,
-			Handle:      h.requireCluster(h.takeSnapshot),
+			Summary:          "Sync the database of this node and cut its log",
+			Description:      "A node does this by itself; before it is stopped for long, it makes its log short.",
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The marker is set.", JSONBodyType: reflect.TypeFor[api.SnapshotResult]()}},
+			CurlExample:      `-X POST $ORRERY/v1/cluster/snapshot`,
+			Handle:           h.requireCluster(h.takeSnapshot),
 		},
 	}, h.backupRoutes()...)
 }
@@ -255,13 +255,13 @@ func (h *Handler) describeCluster(w *rest.Response, r *http.Request) *api.Cluste
 	if info.ClusterID == "" && !info.Refetching && h.BootstrapStatus != nil {
 		info.Waiting = h.BootstrapStatus()
 	}
-	w.SetIndex(info.Applied)
+	w.SetIndexHeader(info.Applied)
 	return info
 }
 
 func (h *Handler) joinCluster(w *rest.Response, r *http.Request, _ *rest.Query) error {
 	addr := ""
-	err := w.DecodeBody(r, rest.MaxSmallBody, false, []string{"address"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
+	err := w.DecodeBody(r, rest.MaxSmallBodyBytes, false, []string{"address"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
 		addr = d.String(p, value)
 	})
 	if err != nil {
@@ -282,19 +282,19 @@ func (h *Handler) joinCluster(w *rest.Response, r *http.Request, _ *rest.Query) 
 func decodeNodeID(d *rest.Decoder, p rest.FieldPath, raw []byte) string {
 	id := d.String(p, raw)
 	if detail := job.ValidateName(id); detail != "" && raw[0] == '"' {
-		d.Fail("invalid_value", p, "is not the id of a node: it %s", detail)
+		d.AddErrorf("invalid_value", p, "is not the id of a node: it %s", detail)
 	}
 	return id
 }
 
-// errNoNodeID is the refusal of a body that doesn't say which node is meant.
-func errNoNodeID() error {
+// errMissingNodeID is the refusal of a body that doesn't say which node is meant.
+func errMissingNodeID() error {
 	return rest.InvalidField("missing_field", "/id", "is missing: the id of a node, as in GET /v1/cluster")
 }
 
 func (h *Handler) removeMember(w *rest.Response, r *http.Request, _ *rest.Query) error {
 	var req api.RemoveRequest
-	err := w.DecodeBody(r, rest.MaxSmallBody, false, []string{"id", "force"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+	err := w.DecodeBody(r, rest.MaxSmallBodyBytes, false, []string{"id", "force"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
 		case "id":
 			req.ID = decodeNodeID(d, p, value)
@@ -306,7 +306,7 @@ func (h *Handler) removeMember(w *rest.Response, r *http.Request, _ *rest.Query)
 	case err != nil:
 		return err
 	case req.ID == "":
-		return errNoNodeID()
+		return errMissingNodeID()
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), membershipChangeTimeout)
 	defer cancel()
@@ -318,7 +318,7 @@ func (h *Handler) removeMember(w *rest.Response, r *http.Request, _ *rest.Query)
 
 func (h *Handler) transferLeadership(w *rest.Response, r *http.Request, _ *rest.Query) error {
 	to := ""
-	err := w.DecodeBody(r, rest.MaxSmallBody, true, []string{"to"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
+	err := w.DecodeBody(r, rest.MaxSmallBodyBytes, true, []string{"to"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
 		to = decodeNodeID(d, p, value)
 	})
 	if err != nil {
@@ -331,13 +331,13 @@ func (h *Handler) transferLeadership(w *rest.Response, r *http.Request, _ *rest.
 		return err
 	}
 	applied, _ := h.Machine.AppliedPosition()
-	w.SetIndex(applied)
+	w.SetIndexHeader(applied)
 	return w.WriteJSON(http.StatusOK, &api.TransferResult{Leader: leader})
 }
 
 func (h *Handler) drainNode(w *rest.Response, r *http.Request, _ *rest.Query) error {
 	id, on := "", true
-	err := w.DecodeBody(r, rest.MaxSmallBody, false, []string{"id", "on"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+	err := w.DecodeBody(r, rest.MaxSmallBodyBytes, false, []string{"id", "on"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
 		case "id":
 			id = decodeNodeID(d, p, value)
@@ -349,7 +349,7 @@ func (h *Handler) drainNode(w *rest.Response, r *http.Request, _ *rest.Query) er
 	case err != nil:
 		return err
 	case id == "":
-		return errNoNodeID()
+		return errMissingNodeID()
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), membershipChangeTimeout)
 	defer cancel()
@@ -370,7 +370,7 @@ func (h *Handler) verifyCluster(w *rest.Response, r *http.Request, _ *rest.Query
 	if err != nil {
 		return err
 	}
-	w.SetIndex(v.Index)
+	w.SetIndexHeader(v.Index)
 	return w.WriteJSON(http.StatusOK, &v)
 }
 
@@ -384,6 +384,6 @@ func (h *Handler) takeSnapshot(w *rest.Response, r *http.Request, _ *rest.Query)
 	if err != nil {
 		return err
 	}
-	w.SetIndex(index)
+	w.SetIndexHeader(index)
 	return w.WriteJSON(http.StatusOK, &api.SnapshotResult{Index: index})
 }

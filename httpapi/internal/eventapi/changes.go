@@ -25,8 +25,8 @@ const (
 	maxChangedPerKind = 200
 	// changesPollInterval is between two looks at the feed while much happens: short enough for the events to be in memory.
 	changesPollInterval = 50 * time.Millisecond
-	// backlogBatchSize is how many events come at once when there are more behind them.
-	backlogBatchSize = 256
+	// backlogThresholdEvents is how many events come at once when there are more behind them.
+	backlogThresholdEvents = 256
 	// changesKeepAliveInterval is how often there is a message when nothing happens.
 	changesKeepAliveInterval = 5 * time.Second
 )
@@ -34,15 +34,15 @@ const (
 func (h *Handler) changesRoute() rest.Route {
 	return rest.Route{
 		Method: http.MethodGet, Path: "/v1/changes", OperationID: "followChanges", Tag: "events", Permission: access.View,
-		Summary: "Follow what changes, summed up",
-		Doc:     "For pages that show things: at most one message in each period, which names what has changed and counts the events. The first one comes at once, with nothing in it; then it tells what happens next, and comes every five seconds at least, so that a listener knows how old it is what it shows. After a reconnect everything may have changed. As JSON it is one message, without changes.",
+		Summary:     "Follow what changes, summed up",
+		Description: "For pages that show things: at most one message in each period, which names what has changed and counts the events. The first one comes at once, with nothing in it; then it tells what happens next, and comes every five seconds at least, so that a listener knows how old it is what it shows. After a reconnect everything may have changed. As JSON it is one message, without changes.",
 		Params: []rest.Param{
 			{Name: "namespace", Kind: "string", Doc: "Only what is of this namespace, or of the whole cluster."},
 			{Name: "every", Kind: "duration", DefaultValue: "1s", Doc: "The period, 100ms to 1m."},
 		},
-		Responses: []rest.ResponseSpec{{
-			Status: http.StatusOK, Doc: "The changes.", Body: reflect.TypeFor[api.Changes](),
-			Media: map[string]string{rest.MediaSSE: "One server-sent event for each message: event = changes.", rest.MediaNDJSON: "One message on each line."},
+		SuccessResponses: []rest.ResponseSpec{{
+			Status: http.StatusOK, Doc: "The changes.", JSONBodyType: reflect.TypeFor[api.Changes](),
+			DocsByMediaType: map[string]string{rest.MediaSSE: "One server-sent event for each message: event = changes.", rest.MediaNDJSON: "One message on each line."},
 		}},
 		CurlExample: `-N -H 'Accept: text/event-stream' "$ORRERY/v1/changes?every=2s"`,
 		Handle:      h.followChanges,
@@ -50,7 +50,7 @@ func (h *Handler) changesRoute() rest.Route {
 }
 
 func (h *Handler) followChanges(w *rest.Response, r *http.Request, q *rest.Query) error {
-	format, err := rest.Negotiate(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
+	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
 	if err != nil {
 		return err
 	}
@@ -59,16 +59,16 @@ func (h *Handler) followChanges(w *rest.Response, r *http.Request, q *rest.Query
 	if text, ok := q.String("every"); ok {
 		d, err := job.ParseDuration(text)
 		if interval = d.Duration(); err != nil || interval < 100*time.Millisecond || interval > time.Minute {
-			q.Fail("invalid_value", "every", "%q is no duration from 100ms to 1m", textutil.Excerpt(text))
+			q.AddErrorf("invalid_value", "every", "%q is no duration from 100ms to 1m", textutil.Excerpt(text))
 		}
 	}
 	if err := q.Err(); err != nil {
 		return err
 	}
 	// Before the answer begins: what happens after that is in it.
-	aggregator := &changeAggregator{namespace: namespace, sub: h.Machine.Feed().SubscribeWithoutRows(h.Machine.Feed().LastEvent())}
+	aggregator := &changeAggregator{namespaceFilter: namespace, sub: h.Machine.Feed().SubscribeWithoutRows(h.Machine.Feed().LastEvent())}
 	if format == rest.MediaJSON {
-		return w.WriteJSON(http.StatusOK, h.changesMessage(aggregator))
+		return w.WriteJSON(http.StatusOK, h.takeChangesMessage(aggregator))
 	}
 	ctx, stop, err := w.RegisterStream(r, rest.EventStreamMemoryBytes)
 	if err != nil {
@@ -83,9 +83,9 @@ func (h *Handler) followChanges(w *rest.Response, r *http.Request, q *rest.Query
 	if s == nil {
 		return nil
 	}
-	s.SendRetryHint()
+	s.WriteReconnectDelay()
 	if err := h.streamChanges(ctx, s, aggregator, interval); err != nil {
-		s.Fail(ctx, err)
+		s.EndWithError(ctx, err)
 	}
 	return nil
 }
@@ -120,14 +120,14 @@ func (h *Handler) streamChanges(ctx context.Context, s *rest.Stream, aggregator 
 }
 
 func (h *Handler) sendChanges(s *rest.Stream, aggregator *changeAggregator) error {
-	if err := s.WriteEvent("", "changes", h.changesMessage(aggregator)); err != nil {
+	if err := s.WriteEvent("", "changes", h.takeChangesMessage(aggregator)); err != nil {
 		return err
 	}
 	return s.Flush()
 }
 
-// changesMessage is the message for what was gathered.
-func (h *Handler) changesMessage(aggregator *changeAggregator) *api.Changes {
+// takeChangesMessage is the message for what was gathered.
+func (h *Handler) takeChangesMessage(aggregator *changeAggregator) *api.Changes {
 	m := aggregator.takeChanges()
 	m.At, m.Leader = job.TimeOf(time.Now()), h.Node.Status().Leader
 	m.Index, _ = h.Machine.AppliedPosition()
@@ -136,16 +136,16 @@ func (h *Handler) changesMessage(aggregator *changeAggregator) *api.Changes {
 
 // changeAggregator gathers what events are about.
 type changeAggregator struct {
-	namespace     string // "" for all
-	sub           *feed.Subscription
-	countsByType  [256]int64
-	changedByKind map[string]*changedSet
+	namespaceFilter   string // "" for all
+	sub               *feed.Subscription
+	eventCountsByType [256]int64
+	changedByKind     map[string]*changedResourceSet
 	// hasBacklog means that there are probably more events already.
 	hasBacklog bool
 }
 
-// changedSet are resources of one kind.
-type changedSet struct {
+// changedResourceSet are resources of one kind.
+type changedResourceSet struct {
 	keys        map[string]struct{}
 	orderedKeys []string
 	truncated   bool
@@ -173,23 +173,23 @@ func (c *changeAggregator) readEvents(ctx context.Context, until time.Time) erro
 		return err
 	}
 	for i := range events {
-		c.add(&events[i])
+		c.addEvent(&events[i])
 	}
-	c.hasBacklog = len(events) >= backlogBatchSize
+	c.hasBacklog = len(events) >= backlogThresholdEvents
 	return nil
 }
 
-func (c *changeAggregator) add(e *job.Event) {
-	if c.namespace != "" && e.Subject.Namespace != "" && e.Subject.Namespace != c.namespace {
+func (c *changeAggregator) addEvent(e *job.Event) {
+	if c.namespaceFilter != "" && e.Subject.Namespace != "" && e.Subject.Namespace != c.namespaceFilter {
 		return
 	}
-	c.countsByType[e.Type]++
+	c.eventCountsByType[e.Type]++
 	if c.changedByKind == nil {
-		c.changedByKind = map[string]*changedSet{}
+		c.changedByKind = map[string]*changedResourceSet{}
 	}
 	set := c.changedByKind[e.Subject.Kind]
 	if set == nil {
-		set = &changedSet{keys: map[string]struct{}{}}
+		set = &changedResourceSet{keys: map[string]struct{}{}}
 		c.changedByKind[e.Subject.Kind] = set
 	}
 	if set.truncated {
@@ -211,7 +211,7 @@ func (c *changeAggregator) add(e *job.Event) {
 // takeChanges returns what was gathered, and begins anew.
 func (c *changeAggregator) takeChanges() *api.Changes {
 	m := &api.Changes{Events: map[string]int64{}, Changed: map[string][]string{}}
-	for t, n := range c.countsByType {
+	for t, n := range c.eventCountsByType {
 		if n > 0 {
 			m.Events[job.EventType(t).String()] = n //nolint:gosec // an index of 256
 		}
@@ -223,6 +223,6 @@ func (c *changeAggregator) takeChanges() *api.Changes {
 		}
 	}
 	slices.Sort(m.Partial)
-	*c = changeAggregator{namespace: c.namespace, sub: c.sub, hasBacklog: c.hasBacklog}
+	*c = changeAggregator{namespaceFilter: c.namespaceFilter, sub: c.sub, hasBacklog: c.hasBacklog}
 	return m
 }

@@ -62,8 +62,8 @@ func (h *Handler) Resource() rest.Resource {
 func (h *Handler) eventRoutes() []rest.Route {
 	return []rest.Route{{
 		Method: http.MethodGet, Path: "/v1/events", OperationID: "listEvents", Tag: "events", Permission: access.View,
-		Summary: "Read or follow the feed of everything that happens",
-		Doc:     "The order and the ids are the same on every node, so a listener resumes on any of them. With Accept: text/event-stream or application/x-ndjson it is a stream. Without after, a stream that is followed begins with what happens next, and a page with the oldest event that is kept.",
+		Summary:     "Read or follow the feed of everything that happens",
+		Description: "The order and the ids are the same on every node, so a listener resumes on any of them. With Accept: text/event-stream or application/x-ndjson it is a stream. Without after, a stream that is followed begins with what happens next, and a page with the oldest event that is kept.",
 		Params: slices.Concat([]rest.Param{
 			{Name: "after", Kind: "string", Doc: "Begin after this event; oldest or latest.", Example: "1234.0"},
 			{Name: "types", Kind: "list", Doc: "Only these types; job.* stands for all that begin so.", Example: "job.completed,job.failed"},
@@ -78,9 +78,9 @@ func (h *Handler) eventRoutes() []rest.Route {
 			{Name: "follow", Kind: "boolean", Doc: "Go on with what happens. By default only as text/event-stream."},
 			{Name: "Last-Event-ID", In: "header", Kind: "string", Doc: "The same as after, as an EventSource sends it."},
 		}, backend.ConsistencyParams()),
-		Responses: []rest.ResponseSpec{{
-			Status: http.StatusOK, Doc: "The events.", Body: reflect.TypeFor[api.EventList](),
-			Media: map[string]string{rest.MediaSSE: "One server-sent event each: id, event = its type, data = the event.", rest.MediaNDJSON: "One event on each line; empty lines keep the connection alive."},
+		SuccessResponses: []rest.ResponseSpec{{
+			Status: http.StatusOK, Doc: "The events.", JSONBodyType: reflect.TypeFor[api.EventList](),
+			DocsByMediaType: map[string]string{rest.MediaSSE: "One server-sent event each: id, event = its type, data = the event.", rest.MediaNDJSON: "One event on each line; empty lines keep the connection alive."},
 		}},
 		ErrorStatuses: []int{http.StatusNotFound},
 		CurlExample:   `-N -H 'Accept: text/event-stream' "$ORRERY/v1/events?types=job.*"`,
@@ -111,27 +111,27 @@ func (h *Handler) parseStartEventID(r *http.Request, q *rest.Query, follow bool)
 	}
 	id, err := job.ParseEventID(text)
 	if err != nil {
-		q.Fail("invalid_value", "after", "%v", err)
+		q.AddErrorf("invalid_value", "after", "%v", err)
 	}
 	return id, nil
 }
 
 func (h *Handler) listEvents(w *rest.Response, r *http.Request, q *rest.Query) error {
-	format, err := rest.Negotiate(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
+	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
 	if err != nil {
 		return err
 	}
 	follow := q.Boolean("follow", format == rest.MediaSSE)
 	if follow && format == rest.MediaJSON {
-		q.Fail("invalid_value", "follow", "needs Accept: %s or %s", rest.MediaSSE, rest.MediaNDJSON)
+		q.AddErrorf("invalid_value", "follow", "needs Accept: %s or %s", rest.MediaSSE, rest.MediaNDJSON)
 	}
 	filter := parseEventFilter(q)
 	limit := int(q.Integer("limit", 100, 1, 5000))
 	_, limited := q.Values["limit"]
 	if follow && limited {
-		q.Fail("invalid_value", "limit", "is for pages; a stream that is followed has none")
+		q.AddErrorf("invalid_value", "limit", "is for pages; a stream that is followed has none")
 	}
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
 	after, err := h.parseStartEventID(r, q, follow)
@@ -149,7 +149,7 @@ func (h *Handler) listEvents(w *rest.Response, r *http.Request, q *rest.Query) e
 	}
 	if format == rest.MediaJSON {
 		list := api.EventList{Events: []job.Event{}}
-		list.Next, err = h.forEachEvent(r.Context(), after, filter, limit, func(e *job.Event) error {
+		list.Next, err = h.forEachStoredEvent(r.Context(), after, filter, limit, func(e *job.Event) error {
 			list.Events = append(list.Events, *e)
 			return nil
 		})
@@ -170,7 +170,7 @@ func (h *Handler) rejectFutureEventID(ctx context.Context, after job.EventID) er
 	if applied, _ := h.Machine.AppliedPosition(); after.Index <= applied {
 		return nil
 	}
-	if err := h.Backend.CatchUp(ctx); err != nil {
+	if err := h.Backend.CatchUpWithLeader(ctx); err != nil {
 		return err
 	}
 	if applied, _ := h.Machine.AppliedPosition(); after.Index > applied {
@@ -189,7 +189,7 @@ func (h *Handler) streamStoredEvents(w *rest.Response, r *http.Request, format s
 	defer stop()
 	// Until the first event, an error can still be a problem.
 	var s *rest.Stream
-	next, err := h.forEachEvent(ctx, after, filter, limit, func(e *job.Event) error {
+	next, err := h.forEachStoredEvent(ctx, after, filter, limit, func(e *job.Event) error {
 		if s == nil {
 			if s = rest.NewStream(w, r, format); s == nil {
 				return errHeadRequest
@@ -203,7 +203,7 @@ func (h *Handler) streamStoredEvents(w *rest.Response, r *http.Request, format s
 	case err != nil && s == nil:
 		return err
 	case err != nil:
-		s.Fail(ctx, err)
+		s.EndWithError(ctx, err)
 		return nil
 	case s == nil:
 		if s = rest.NewStream(w, r, format); s == nil {
@@ -234,7 +234,7 @@ func (h *Handler) followEvents(w *rest.Response, r *http.Request, format string,
 	if s == nil {
 		return nil
 	}
-	s.SendRetryHint()
+	s.WriteReconnectDelay()
 	err = streamSubscription(ctx, s, sub, func(e *job.Event) (bool, error) {
 		if !filter.matches(e) {
 			return true, nil
@@ -242,22 +242,22 @@ func (h *Handler) followEvents(w *rest.Response, r *http.Request, format string,
 		return true, s.WriteEvent(e.ID.String(), e.Type.String(), e)
 	})
 	if err != nil {
-		s.Fail(ctx, err)
+		s.EndWithError(ctx, err)
 	}
 	return nil
 }
 
-// pageWaitTimeout bounds how long a page waits for an event that its end promises:
+// storedEventWaitTimeout bounds how long a page waits for an event that its end promises:
 // between two ids there may be none.
-const pageWaitTimeout = 250 * time.Millisecond
+const storedEventWaitTimeout = 250 * time.Millisecond
 
-// forEachEvent calls each for up to limit events that there are now, and returns where
+// forEachStoredEvent calls each for up to limit events that there are now, and returns where
 // to go on.
-func (h *Handler) forEachEvent(ctx context.Context, after job.EventID, filter eventFilter, limit int, each func(*job.Event) error) (position string, err error) {
+func (h *Handler) forEachStoredEvent(ctx context.Context, after job.EventID, filter eventFilter, limit int, each func(*job.Event) error) (position string, err error) {
 	end := h.Machine.Feed().LastEvent()
 	sub := h.Machine.Feed().SubscribeWithoutRows(after)
 	for n := 0; after.Less(end); {
-		next, cancel := context.WithTimeout(ctx, pageWaitTimeout)
+		next, cancel := context.WithTimeout(ctx, storedEventWaitTimeout)
 		events, err := sub.Next(next)
 		cancel()
 		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
@@ -302,7 +302,7 @@ func (eventIDSchema) Schema(huma.Registry) *huma.Schema {
 // streamSubscription hands the events of sub to each, batch by batch, until ctx ends, each
 // has had enough, or the client is stuck. Between batches it flushes, and when
 // nothing comes it keeps the stream alive.
-func streamSubscription(ctx context.Context, s *rest.Stream, sub backend.Subscription, each func(e *job.Event) (more bool, err error)) error {
+func streamSubscription(ctx context.Context, s *rest.Stream, sub backend.EventSubscription, each func(e *job.Event) (more bool, err error)) error {
 	last := ""
 	for {
 		next, cancel := context.WithTimeout(ctx, rest.KeepAliveInterval)
@@ -313,7 +313,7 @@ func streamSubscription(ctx context.Context, s *rest.Stream, sub backend.Subscri
 		}
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
-			if err := s.KeepAlive(last); err != nil {
+			if err := s.SendKeepAlive(last); err != nil {
 				return err
 			}
 			continue

@@ -19,10 +19,10 @@ func TestChangesAreTruncated(t *testing.T) {
 	t.Parallel()
 	c := &changeAggregator{}
 	for id := range job.ID(3 * maxChangedPerKind) {
-		c.add(&job.Event{Type: job.JobSubmitted, Subject: job.Subject{Kind: job.KindJob, ID: id + 1}})
+		c.addEvent(&job.Event{Type: job.JobSubmitted, Subject: job.Subject{Kind: job.KindJob, ID: id + 1}})
 	}
-	c.add(&job.Event{Type: job.QueuePaused, Subject: job.Subject{Kind: job.KindQueue, Name: "mail"}})
-	c.add(&job.Event{Type: job.RunEnded, Subject: job.Subject{Kind: job.KindRun, Name: "nightly", ID: 7}})
+	c.addEvent(&job.Event{Type: job.QueuePaused, Subject: job.Subject{Kind: job.KindQueue, Name: "mail"}})
+	c.addEvent(&job.Event{Type: job.RunEnded, Subject: job.Subject{Kind: job.KindRun, Name: "nightly", ID: 7}})
 	m := c.takeChanges()
 	if !slices.Equal(m.Changed["queue"], []string{"mail"}) || !slices.Equal(m.Changed["run"], []string{"7"}) {
 		t.Errorf("changed are %v and %v", m.Changed["queue"], m.Changed["run"])

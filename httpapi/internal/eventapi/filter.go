@@ -12,21 +12,21 @@ import (
 
 // eventFilter selects events. The zero eventFilter selects all.
 type eventFilter struct {
-	eventTypes   []bool // by job.EventType, the kind of the subject included; nil is all
-	namespaces   []string
-	subjectNames []string
-	subjectIDs   []job.ID // of subjects that have no name
-	queues       []string
-	jobTypes     []string
-	schedules    []string
-	jobs         []job.ID
+	allowedByEventType []bool // by job.EventType, the kind of the subject included; nil is all
+	namespaces         []string
+	subjectNames       []string
+	subjectIDs         []job.ID // of subjects that have no name
+	queues             []string
+	jobTypes           []string
+	schedules          []string
+	jobIDs             []job.ID
 }
 
 func (f *eventFilter) matches(e *job.Event) bool {
-	if f.eventTypes != nil && (int(e.Type) >= len(f.eventTypes) || !f.eventTypes[e.Type]) {
+	if f.allowedByEventType != nil && (int(e.Type) >= len(f.allowedByEventType) || !f.allowedByEventType[e.Type]) {
 		return false
 	}
-	return (len(f.jobs) == 0 || slices.Contains(f.jobs, e.Job)) &&
+	return (len(f.jobIDs) == 0 || slices.Contains(f.jobIDs, e.Job)) &&
 		(len(f.jobTypes) == 0 || slices.Contains(f.jobTypes, e.JobType)) &&
 		(len(f.queues) == 0 || slices.Contains(f.queues, e.Queue) || subjectMatches(&e.Subject, job.KindQueue, f.queues)) &&
 		(len(f.schedules) == 0 || subjectMatches(&e.Subject, job.KindSchedule, f.schedules)) &&
@@ -41,8 +41,8 @@ func subjectMatches(s *job.Subject, kind string, names []string) bool {
 
 func parseEventFilter(q *rest.Query) eventFilter {
 	f := eventFilter{
-		queues: q.Names("queue"), jobTypes: q.Names("job_type"), schedules: q.Names("schedule"),
-		namespaces: q.Names("namespace"), subjectNames: q.Names("subject"),
+		queues: q.ValidatedNames("queue"), jobTypes: q.ValidatedNames("job_type"), schedules: q.ValidatedNames("schedule"),
+		namespaces: q.ValidatedNames("namespace"), subjectNames: q.ValidatedNames("subject"),
 	}
 	for _, text := range f.subjectNames {
 		if id, err := strconv.ParseInt(text, 10, 64); err == nil && id > 0 {
@@ -52,17 +52,17 @@ func parseEventFilter(q *rest.Query) eventFilter {
 	for _, text := range q.List("job") {
 		id, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || id <= 0 {
-			q.Fail("invalid_value", "job", "%q is not a job's id", textutil.Excerpt(text))
+			q.AddErrorf("invalid_value", "job", "%q is not a job's id", textutil.Excerpt(text))
 		}
-		f.jobs = append(f.jobs, job.ID(id))
+		f.jobIDs = append(f.jobIDs, job.ID(id))
 	}
-	f.eventTypes = parseEventTypes(q)
+	f.allowedByEventType = parseAllowedEventTypes(q)
 	return f
 }
 
-// parseEventTypes reads which types of events are wanted, by types and by the kind of their
+// parseAllowedEventTypes reads which types of events are wanted, by types and by the kind of their
 // subjects; nil is all.
-func parseEventTypes(q *rest.Query) []bool {
+func parseAllowedEventTypes(q *rest.Query) []bool {
 	names, kinds := job.EventTypes(), q.List("kind")
 	var types []bool
 	for _, text := range q.List("types") {
@@ -77,7 +77,7 @@ func parseEventTypes(q *rest.Query) []bool {
 			}
 		}
 		if !found {
-			q.Fail("invalid_value", "types", "%s", rest.ErrorWithSuggestion(&job.EnumError{Value: text, Description: "an event type", Known: names}))
+			q.AddErrorf("invalid_value", "types", "%s", rest.ErrorWithSuggestion(&job.EnumError{Value: text, Description: "an event type", Known: names}))
 		}
 	}
 	if len(kinds) == 0 {
@@ -85,7 +85,7 @@ func parseEventTypes(q *rest.Query) []bool {
 	}
 	for _, kind := range kinds {
 		if known := job.EventKinds(); !slices.Contains(known, kind) {
-			q.Fail("invalid_value", "kind", "%s", rest.ErrorWithSuggestion(&job.EnumError{Value: kind, Description: "a kind of resource", Known: known}))
+			q.AddErrorf("invalid_value", "kind", "%s", rest.ErrorWithSuggestion(&job.EnumError{Value: kind, Description: "a kind of resource", Known: known}))
 		}
 	}
 	all := types == nil

@@ -37,7 +37,7 @@ func (h *Handler) jobActionHandler(newCommand func(id job.ID, rev uint64) comman
 }
 
 func (h *Handler) cancelJob(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	reason, err := w.ReadReason(r)
+	reason, err := w.ReadReasonBody(r)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (h *Handler) proposeJobAction(w *rest.Response, r *http.Request, newCommand
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
-	w.SetRevision(j.Rev)
+	w.SetETagRevision(j.Rev)
 	return h.Backend.WriteJob(r.Context(), w, http.StatusOK, j)
 }
 
@@ -81,29 +81,29 @@ func (h *Handler) jobRevisionConflict(r *http.Request, id job.ID, rev, index uin
 	}
 	e := job.Errorf(job.Conflict, "precondition_failed", "job %d was changed meanwhile: its revision is %d, not %d", id, j.Rev, rev).
 		WithHint("read it again, and decide by what it is now")
-	return &rest.HTTPError{Cause: e, Status: http.StatusPreconditionFailed, Revision: j.Rev}
+	return &rest.HTTPError{Cause: e, StatusOverride: http.StatusPreconditionFailed, CurrentRevision: j.Rev}
 }
 
 func (h *Handler) jobPauseRoutes() []rest.Route {
 	errorStatuses := []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed}
-	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The job as it is now.", Body: reflect.TypeFor[job.Job]()}}
+	one := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The job as it is now.", JSONBodyType: reflect.TypeFor[job.Job]()}}
 	return []rest.Route{
 		{
 			Method: http.MethodPost, Path: "/v1/jobs/{id}/pause", OperationID: "pauseJob", Tag: "jobs", Permission: access.Submit,
 			Summary: "Keep a waiting job from being started",
-			Doc: "It is scheduled then, with paused, until it is resumed or until the time that is given, and gets its place in the queue back. " +
+			Description: "It is scheduled then, with paused, until it is resumed or until the time that is given, and gets its place in the queue back. " +
 				"Its deadline for the first start goes on. A running job is refused: cancel it, or pause its queue or its type.",
-			Params: []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
-			Body:   reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
-			Responses: one, ErrorStatuses: errorStatuses,
+			Params:          []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
+			RequestBodyType: reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
+			SuccessResponses: one, ErrorStatuses: errorStatuses,
 			CurlExample: `$ORRERY/v1/jobs/42/pause --json '{"reason":"the customer asked","for":"2h"}'`,
 			Handle:      h.Backend.PauseHandler(true, h.setJobPaused),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/jobs/{id}/resume", OperationID: "resumeJob", Tag: "jobs", Permission: access.Submit,
-			Summary:   "End the pause of a job",
-			Params:    []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
-			Responses: one, ErrorStatuses: errorStatuses,
+			Summary:          "End the pause of a job",
+			Params:           []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
+			SuccessResponses: one, ErrorStatuses: errorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/jobs/42/resume`,
 			Handle:      h.Backend.PauseHandler(false, h.setJobPaused),
 		},
@@ -119,14 +119,14 @@ func (h *Handler) setJobPaused(w *rest.Response, r *http.Request, p backend.Paus
 func (h *Handler) signalRoutes() []rest.Route {
 	return []rest.Route{{
 		Method: http.MethodPost, Path: "/v1/jobs/{id}/signals/{name}", OperationID: "signalJob", Tag: "jobs", Permission: access.Submit,
-		Summary: "Send a signal to a job",
-		Doc:     "The first step of the job that waits for a signal of this name gets the body, also when it begins to wait later.",
-		Params:  []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
-		Body:    reflect.TypeFor[rest.SignalPayloadSchema](), BodyOptional: true,
-		Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The job as it is now.", Body: reflect.TypeFor[job.Job]()}},
-		ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed, http.StatusUnsupportedMediaType},
-		CurlExample:   `-X POST $ORRERY/v1/jobs/42/signals/approved --json '{"by":"ann"}'`,
-		Handle:        h.signalJob,
+		Summary:         "Send a signal to a job",
+		Description:     "The first step of the job that waits for a signal of this name gets the body, also when it begins to wait later.",
+		Params:          []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
+		RequestBodyType: reflect.TypeFor[rest.SignalPayloadSchema](), BodyOptional: true,
+		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The job as it is now.", JSONBodyType: reflect.TypeFor[job.Job]()}},
+		ErrorStatuses:    []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed, http.StatusUnsupportedMediaType},
+		CurlExample:      `-X POST $ORRERY/v1/jobs/42/signals/approved --json '{"by":"ann"}'`,
+		Handle:           h.signalJob,
 	}}
 }
 

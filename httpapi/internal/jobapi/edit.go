@@ -22,46 +22,46 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 		{
 			Method: http.MethodPatch, Path: "/v1/jobs/{id}", OperationID: "patchJob", Tag: "jobs", Permission: access.Submit,
 			Summary: "Change a job that waits",
-			Doc: "What is named is changed, at once: priority, queue, time, payload. A job that an agent has, or that has ended, is refused (409, wrong_state); " +
+			Description: "What is named is changed, at once: priority, queue, time, payload. A job that an agent has, or that has ended, is refused (409, wrong_state); " +
 				"a dead letter gets another payload or queue when it is redriven. A job that was put into another queue keeps its age. " +
 				"A new payload must match the schema of the job's type (400, invalid_payload). " +
 				"An edit must not change a value by which the job is unique, or a key that was computed from an expression (400, key_changed).",
-			Params: []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
-			Body:   reflect.TypeFor[api.JobPatch](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
-			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The job as it is now.", Body: reflect.TypeFor[job.Job]()}},
-			ErrorStatuses: []int{http.StatusBadRequest, http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-			CurlExample:   `-X PATCH $ORRERY/v1/jobs/42 --json '{"priority":9,"run_at":null}'`,
-			Handle:        h.patchJob,
+			Params:          []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
+			RequestBodyType: reflect.TypeFor[api.JobPatch](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The job as it is now.", JSONBodyType: reflect.TypeFor[job.Job]()}},
+			ErrorStatuses:    []int{http.StatusBadRequest, http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+			CurlExample:      `-X PATCH $ORRERY/v1/jobs/42 --json '{"priority":9,"run_at":null}'`,
+			Handle:           h.patchJob,
 		},
 		{
 			Method: http.MethodDelete, Path: "/v1/jobs/{id}", OperationID: "deleteJob", Tag: "jobs", Permission: access.Operate,
-			Summary:   "Remove a job that has ended",
-			Doc:       "With its attempts, its log and its idempotency key.",
-			Params:    []rest.Param{rest.RequestIDParam()},
-			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			Summary:          "Remove a job that has ended",
+			Description:      "With its attempts, its log and its idempotency key.",
+			Params:           []rest.Param{rest.RequestIDParam()},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 			CurlExample: `-X DELETE $ORRERY/v1/jobs/42`,
 			Handle:      h.deleteJob,
 		},
 	}
 }
 
-// DecodePatch decodes a job edit. A null run_at or delay means "immediately"; other fields may not be
+// DecodeJobPatch decodes a job edit. A null run_at or delay means "immediately"; other fields may not be
 // null.
-func DecodePatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.Change) {
+func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.Change) {
 	errorsBefore := len(d.FieldErrors)
-	d.Fields(p, raw, jobPatchFields, func(at rest.FieldPath, value []byte) {
+	d.ForEachField(p, raw, jobPatchFields, func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "priority":
 			c.Priority = new(int(d.Integer(at, value, 0, job.MaxPriority)))
 		case "queue":
 			if c.Queue = d.String(at, value); c.Queue == "" && value[0] == '"' {
-				d.Fail("invalid_value", at, "is empty")
+				d.AddErrorf("invalid_value", at, "is empty")
 			}
 		case "run_at":
 			c.RunAt = d.Timestamp(at, value)
 		case "delay":
 			if c.Delay = d.Duration(at, value, true); c.Delay == 0 {
-				c.RunAt = distantPast
+				c.RunAt = runImmediatelyTime
 			}
 		case "payload":
 			c.Payload = append(job.JSON(nil), value...)
@@ -77,9 +77,9 @@ func DecodePatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.Change) {
 		switch {
 		case !rest.IsNull(value):
 		case name == "run_at" || name == "delay":
-			c.RunAt = distantPast
+			c.RunAt = runImmediatelyTime
 		default:
-			d.Fail("invalid_value", rest.FieldAt(p.String(), name), "can't be taken away: give another value")
+			d.AddErrorf("invalid_value", rest.FieldAt(p.String(), name), "can't be taken away: give another value")
 		}
 	}
 	for _, e := range model.ValidateChange(&c) {
@@ -88,17 +88,17 @@ func DecodePatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.Change) {
 	return c
 }
 
-// distantPast is a time that has passed by every clock.
-const distantPast job.Time = 1
+// runImmediatelyTime is a time that has passed by every clock.
+const runImmediatelyTime job.Time = 1
 
 func (h *Handler) patchJob(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	b, err := w.ReadJSON(r, rest.MaxSubmissionBody, rest.MediaMergePatch, rest.MediaJSON)
+	b, err := w.ReadJSONBody(r, rest.MaxSubmissionBodyBytes, rest.MediaMergePatch, rest.MediaJSON)
 	if err != nil {
 		return err
 	}
 	defer rest.PutBuffer(b)
 	var d rest.Decoder
-	c := DecodePatch(&d, rest.FieldPath{}, b.Bytes())
+	c := DecodeJobPatch(&d, rest.FieldPath{}, b.Bytes())
 	if err := d.Err(); err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (h *Handler) patchJob(w *rest.Response, r *http.Request, _ *rest.Query) err
 		return err
 	}
 	// A job's type never changes, so the result still holds when the command is applied.
-	j, err := h.Backend.FindJob(r.Context(), w, id)
+	j, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id)
 	if err == nil {
 		err = submission.AdmitEdit(h.Admitter.NewEdit(&c), j)
 	}
@@ -131,7 +131,7 @@ func (h *Handler) deleteJob(w *rest.Response, r *http.Request, _ *rest.Query) er
 	}
 	// The command itself is for jobs of all namespaces. Whoever repeats the request finds
 	// none any more, and gets the first answer.
-	if _, err := h.Backend.FindJob(r.Context(), w, id); err != nil && !h.Backend.RequestAlreadyRecorded(w, r, 0, "") {
+	if _, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id); err != nil && !h.Backend.RequestAlreadyRecorded(w, r, 0, "") {
 		return backend.WrapJobNotFound(id, err)
 	}
 	res, err := h.Backend.ProposeOne(r.Context(), w, item)

@@ -20,10 +20,10 @@ import (
 func (h *Handler) explainRoutes() []rest.Route {
 	return []rest.Route{{
 		Method: http.MethodGet, Path: "/v1/jobs/{id}/explain", OperationID: "explainJob", Tag: "jobs", Permission: access.View,
-		Summary:   "Say why a job is not running",
-		Doc:       "Any node answers. Why a job that is ready is not dispatched the leader says: what holds up its queue, and for each agent that could have it why it does not get it.",
-		Params:    backend.ConsistencyParams(),
-		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In sentences.", Body: reflect.TypeFor[api.Explanation]()}}, ErrorStatuses: []int{http.StatusNotFound},
+		Summary:          "Say why a job is not running",
+		Description:      "Any node answers. Why a job that is ready is not dispatched the leader says: what holds up its queue, and for each agent that could have it why it does not get it.",
+		Params:           backend.ConsistencyParams(),
+		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In sentences.", JSONBodyType: reflect.TypeFor[api.Explanation]()}}, ErrorStatuses: []int{http.StatusNotFound},
 		CurlExample: `$ORRERY/v1/jobs/42/explain`,
 		Handle:      h.explainJob,
 	}}
@@ -34,10 +34,10 @@ func (h *Handler) explainJob(w *rest.Response, r *http.Request, q *rest.Query) e
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return err
 	}
-	j, err := h.Backend.FindJob(r.Context(), w, id)
+	j, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id)
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
@@ -70,7 +70,7 @@ func (e *Explainer) explainStepWait(j *job.Job, now job.Time) {
 		e.AddReason("its handler waits for the signal %s%s", w.Signal, until)
 		e.addNextStep("POST /v1/jobs/%d/signals/%s sends it", j.ID, w.Signal)
 	}
-	e.suggestAction(j, "promote", "runs it now, without waiting")
+	e.suggestJobAction(j, "promote", "runs it now, without waiting")
 }
 
 // ExplainJobState adds the reasons for the state of j to x.
@@ -79,7 +79,7 @@ func (h *Handler) ExplainJobState(ctx context.Context, x *Explainer, j *job.Job,
 	case j.State.Terminal():
 		x.AddReason("it has ended as %s", j.State)
 		if j.State.DeadLetter() {
-			x.suggestAction(j, "retry", "runs it again")
+			x.suggestJobAction(j, "retry", "runs it again")
 		}
 	case j.State.Active() && j.CancelRequested:
 		x.AddReason("agent %s was asked to stop it", j.Agent)
@@ -92,7 +92,7 @@ func (h *Handler) ExplainJobState(ctx context.Context, x *Explainer, j *job.Job,
 			}
 		}
 	case j.Paused != nil:
-		x.explainPause(j)
+		x.explainPausedJob(j)
 	case j.State == job.Scheduled && j.Steps.Waiting():
 		x.explainStepWait(j, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
@@ -106,9 +106,9 @@ func (h *Handler) ExplainJobState(ctx context.Context, x *Explainer, j *job.Job,
 		}
 		x.AddReason("%s: it is ready at %s, in %s", reason, j.ReadyAt, j.ReadyAt.Sub(now).Short())
 		if j.LatestAttemptNumber() > 0 {
-			x.suggestAction(j, "retry", "runs it now")
+			x.suggestJobAction(j, "retry", "runs it now")
 		} else {
-			x.suggestAction(j, "promote", "runs it now")
+			x.suggestJobAction(j, "promote", "runs it now")
 		}
 	default:
 		// The leader knows why it is not dispatched.
@@ -117,8 +117,8 @@ func (h *Handler) ExplainJobState(ctx context.Context, x *Explainer, j *job.Job,
 	}
 }
 
-// suggestAction names what can be done to the job; that is nothing for one which is not there yet.
-func (e *Explainer) suggestAction(j *job.Job, verb, effect string) {
+// suggestJobAction names what can be done to the job; that is nothing for one which is not there yet.
+func (e *Explainer) suggestJobAction(j *job.Job, verb, effect string) {
 	if j.ID != 0 {
 		e.addNextStep("POST /v1/jobs/%d/%s %s", j.ID, verb, effect)
 	}
@@ -136,8 +136,8 @@ func describeLastAttempt(j *job.Job) string {
 	return fmt.Sprintf("attempt %d has failed", j.LatestAttemptNumber())
 }
 
-// explainPause is about a job that somebody keeps from being started.
-func (e *Explainer) explainPause(j *job.Job) {
+// explainPausedJob is about a job that somebody keeps from being started.
+func (e *Explainer) explainPausedJob(j *job.Job) {
 	text := fmt.Sprintf("it is paused since %s", j.Paused.At)
 	if j.Paused.By != "" {
 		text += " by " + j.Paused.By
@@ -149,7 +149,7 @@ func (e *Explainer) explainPause(j *job.Job) {
 		text += ": " + j.Paused.Reason
 	}
 	e.AddReason("%s", text)
-	e.suggestAction(j, "resume", "lets it go on")
+	e.suggestJobAction(j, "resume", "lets it go on")
 	e.Stuck = j.Paused.Until == 0
 }
 
@@ -193,7 +193,7 @@ func (e *Explainer) ExplainPending(j *job.Job, reasons []scheduler.Reason, err e
 			e.addNextStep("POST /v1/agents/%s/uncordon gives it jobs again", r.Agent)
 		case scheduler.InvalidSelector:
 			e.Stuck = true
-			e.suggestAction(j, "cancel", "cancels it; a job's selector can't be edited, so submit it again with a valid one")
+			e.suggestJobAction(j, "cancel", "cancels it; a job's selector can't be edited, so submit it again with a valid one")
 		case scheduler.NoAgent, scheduler.AgentDraining:
 			start = true
 		default:

@@ -43,7 +43,7 @@ func (h *Handler) explainDependencies(ctx context.Context, x *Explainer, j *job.
 	if !x.Stuck && len(j.WaitingFor) == 1 {
 		x.addNextStep("GET /v1/jobs/%d/explain says the same of that one", j.WaitingFor[0])
 	}
-	x.suggestAction(j, "promote", "runs it now, without waiting")
+	x.suggestJobAction(j, "promote", "runs it now, without waiting")
 }
 
 // explainDebounceOrCollect is about a job that waits for more submissions.
@@ -63,5 +63,5 @@ func explainDebounceOrCollect(x *Explainer, j *job.Job, now job.Time) {
 	if c := j.Collect; c != nil && j.Collected != nil {
 		x.AddReason("it collects submissions %s, and has %d of %d: it is ready at %s, in %s", key(c.Key), len(j.Collected.Payloads), c.Max, j.ReadyAt, j.ReadyAt.Sub(now).Short())
 	}
-	x.suggestAction(j, "promote", "runs it now")
+	x.suggestJobAction(j, "promote", "runs it now")
 }

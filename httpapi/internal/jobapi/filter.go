@@ -22,12 +22,12 @@ import (
 // different keys of meta. Times are RFC 3339, or a duration that is counted back
 // from now.
 
-// metaPrefix leads the names that select by metadata.
-const metaPrefix = model.MetaPrefix
+// metadataParamPrefix leads the names that select by metadata.
+const metadataParamPrefix = model.MetaPrefix
 
-// jobFilterNames are the names of the grammar; one that ends in * stands for all that
+// jobFilterParamNames are the names of the grammar; one that ends in * stands for all that
 // begin so.
-func jobFilterNames() []string {
+func jobFilterParamNames() []string {
 	names := make([]string, 0, len(FilterParams()))
 	for _, p := range FilterParams() {
 		names = append(names, p.Name)
@@ -50,7 +50,7 @@ func FilterParams() []rest.Param {
 		{Name: "batch", Kind: "list", Doc: "Only jobs that one of these batches counts."},
 		{Name: "error_kind", Kind: "list", Doc: "Only jobs whose last error is of one of these kinds." + unindexedFilterDoc},
 		{Name: "error_group", Kind: "string", Doc: "Only dead letters that failed alike: error_group of one of them, as GET /v1/dead-letters has it for each group."},
-		{Name: metaPrefix + "*", Kind: "string", Doc: "Only jobs whose metadata has this value under the key that follows the dot, as in meta.env=prod." + unindexedFilterDoc},
+		{Name: metadataParamPrefix + "*", Kind: "string", Doc: "Only jobs whose metadata has this value under the key that follows the dot, as in meta.env=prod." + unindexedFilterDoc},
 		{Name: "correlation_id", Kind: "string", Doc: "Only jobs with this correlation id."},
 		{Name: "text", Kind: "string", Doc: "Only jobs in which this text occurs: in type, queue, tags, metadata, correlation id, error or payload." + unindexedFilterDoc},
 		{Name: "created_after", Kind: "moment", Doc: "Only jobs submitted at or after this time; a duration such as 24h counts back from now."},
@@ -65,15 +65,15 @@ func ParseFilter(q *rest.Query, now job.Time) (f model.Filter) {
 	for _, s := range q.List("state") {
 		v, err := job.ParseState(s)
 		if err != nil {
-			q.Fail("invalid_value", "state", "%s", rest.ErrorWithSuggestion(err))
+			q.AddErrorf("invalid_value", "state", "%s", rest.ErrorWithSuggestion(err))
 			continue
 		}
 		f.States = append(f.States, v)
 	}
-	f.Queues = q.Names("queue")
-	f.Types = q.Names("type")
-	f.Agents = q.Names("agent")
-	f.Schedules = q.Names("schedule")
+	f.Queues = q.ValidatedNames("queue")
+	f.Types = q.ValidatedNames("type")
+	f.Agents = q.ValidatedNames("agent")
+	f.Schedules = q.ValidatedNames("schedule")
 	f.Batches = q.IDs("batch", "a batch")
 	f.Tags = q.List("tag")
 	f.ErrorKinds = q.List("error_kind")
@@ -91,7 +91,7 @@ func ParseFilter(q *rest.Query, now job.Time) (f model.Filter) {
 func parseMetadataFilter(q *rest.Query) job.Labels {
 	m := map[string]string{}
 	for name := range q.Values {
-		key, ok := strings.CutPrefix(name, metaPrefix)
+		key, ok := strings.CutPrefix(name, metadataParamPrefix)
 		if !ok || key == "" {
 			continue
 		}
@@ -101,7 +101,7 @@ func parseMetadataFilter(q *rest.Query) job.Labels {
 	}
 	labels := job.LabelsOf(m)
 	for _, e := range model.ValidateLabels("", labels) {
-		q.Fail("invalid_value", metaPrefix+"*", "%s", strings.TrimPrefix(e.Error(), ": "))
+		q.AddErrorf("invalid_value", metadataParamPrefix+"*", "%s", strings.TrimPrefix(e.Error(), ": "))
 	}
 	return labels
 }
@@ -114,11 +114,11 @@ func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) m
 	before := len(d.FieldErrors)
 	switch raw[0] {
 	case '"':
-		q, err = rest.ParseQuery(d.String(p, raw), jobFilterNames())
+		q, err = rest.ParseQuery(d.String(p, raw), jobFilterParamNames())
 	case '{':
 		q = filterObjectToQuery(d, p, raw)
 	default:
-		d.WrongType(p, "an object or text such as \"type=a&queue=b\"", raw)
+		d.AddWrongTypeError(p, "an object or text such as \"type=a&queue=b\"", raw)
 		return model.Filter{}
 	}
 	var f model.Filter
@@ -130,11 +130,11 @@ func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) m
 		err = q.Err()
 	}
 	if httpErr, ok := errors.AsType[*rest.HTTPError](err); ok {
-		if len(httpErr.Fields) == 0 {
-			d.Fail(httpErr.Cause.Code, p, "%s", httpErr.Cause.Message)
+		if len(httpErr.FieldErrors) == 0 {
+			d.AddErrorf(httpErr.Cause.Code, p, "%s", httpErr.Cause.Message)
 		}
-		for _, e := range httpErr.Fields {
-			d.Fail(httpErr.Cause.Code, rest.FieldAt(p.String(), e.Pointer[1:]), "%s", e.Detail)
+		for _, e := range httpErr.FieldErrors {
+			d.AddErrorf(httpErr.Cause.Code, rest.FieldAt(p.String(), e.Pointer[1:]), "%s", e.Detail)
 		}
 	}
 	return f
@@ -143,23 +143,23 @@ func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) m
 // filterObjectToQuery turns a filter that is an object into parameters.
 func filterObjectToQuery(d *rest.Decoder, p rest.FieldPath, raw []byte) *rest.Query {
 	values := url.Values{}
-	known := append(jobFilterNames(), "metadata")
+	known := append(jobFilterParamNames(), "metadata")
 	parent := p.String()
 	for key, value := range jsonscan.Members(raw) {
 		name, _ := jsonscan.Unquote(key)
 		at := rest.FieldAt(parent, name)
 		switch {
 		case !rest.IsKnownName(known, name):
-			d.Fail("unknown_field", at, "is not a field here%s", rest.SpellingHint(d.FieldErrors, name, known))
+			d.AddErrorf("unknown_field", at, "is not a field here%s", rest.SpellingHint(d.FieldErrors, name, known))
 		case values[name] != nil:
-			d.Fail("duplicate_field", at, "is there twice")
+			d.AddErrorf("duplicate_field", at, "is there twice")
 		case rest.IsNull(value):
 		case name == "metadata":
 			for _, l := range d.Labels(at, value) {
-				values[metaPrefix+l.Key] = []string{l.Value}
+				values[metadataParamPrefix+l.Key] = []string{l.Value}
 			}
 		case value[0] == '[':
-			d.Array(at, value, "texts", rest.MaxListValues, func(p rest.FieldPath, raw []byte) {
+			d.ForEachElement(at, value, "texts", rest.MaxValuesPerParam, func(p rest.FieldPath, raw []byte) {
 				values[name] = append(values[name], d.String(p, raw))
 			})
 		default:

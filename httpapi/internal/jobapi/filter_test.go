@@ -13,7 +13,7 @@ import (
 
 // parseFilter reads a filter that is a text of its own.
 func parseFilter(text string, now job.Time) (model.Filter, error) {
-	q, err := rest.ParseQuery(text, jobFilterNames())
+	q, err := rest.ParseQuery(text, jobFilterParamNames())
 	if err != nil {
 		return model.Filter{}, err
 	}
@@ -106,7 +106,7 @@ func FuzzParseFilter(f *testing.F) {
 
 func BenchmarkParseFilter(b *testing.B) {
 	const raw = "state=failed,timed_out&queue=mail&type=email.send&meta.env=prod&tag=a&created_after=24h&limit=50"
-	names := append(jobFilterNames(), "limit")
+	names := append(jobFilterParamNames(), "limit")
 	b.ReportAllocs()
 	for b.Loop() {
 		q, err := rest.ParseQuery(raw, names)

@@ -48,7 +48,7 @@ func (h *Handler) Resource() rest.Resource {
 			reflect.TypeFor[job.Collect]():   reflect.TypeFor[api.CollectPolicy](),
 			reflect.TypeFor[job.DependsOn](): reflect.TypeFor[submission.Dependencies](),
 		},
-		FieldDocs: jobDocs(),
+		FieldDocs: jobFieldDocs(),
 	}
 }
 
@@ -60,55 +60,55 @@ const builtinHandlersDoc = `Agents that come with Orrery handle the type "echo",
 
 func (h *Handler) jobRoutes() []rest.Route {
 	actionErrorStatuses := []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed}
-	oneJob := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The job as it is now.", Body: reflect.TypeFor[job.Job]()}}
+	oneJob := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The job as it is now.", JSONBodyType: reflect.TypeFor[job.Job]()}}
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/jobs", OperationID: "listJobs", Tag: "jobs", Permission: access.View,
-			Summary: "List jobs, newest first",
-			Doc:     "All parameters of the filter must fit; values of one parameter, divided by commas, are alternatives.",
+			Summary:     "List jobs, newest first",
+			Description: "All parameters of the filter must fit; values of one parameter, divided by commas, are alternatives.",
 			Params: slices.Concat(FilterParams(), []rest.Param{
 				{Name: "brief", Kind: "boolean", DefaultValue: false, Doc: "Leave out what is long: payloads, results, attempts, steps, and where errors happened."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.JobList]()}},
-			CurlExample: `"$ORRERY/v1/jobs?state=failed,timed_out&created_after=24h&limit=20"`,
-			Handle:      h.listJobs,
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", JSONBodyType: reflect.TypeFor[api.JobList]()}},
+			CurlExample:      `"$ORRERY/v1/jobs?state=failed,timed_out&created_after=24h&limit=20"`,
+			Handle:           h.listJobs,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/jobs/{id}", OperationID: "getJob", Tag: "jobs", Permission: access.View,
-			Summary: "Get a job, now or when something has happened to it",
-			Doc:     "With wait alone, the answer comes when the job has ended. With wait and min_index, it comes when the job has changed at that log index or later, or has ended. When the time passes, it comes with the job as it is.",
+			Summary:     "Get a job, now or when something has happened to it",
+			Description: "With wait alone, the answer comes when the job has ended. With wait and min_index, it comes when the job has changed at that log index or later, or has ended. When the time passes, it comes with the job as it is.",
 			Params: slices.Concat([]rest.Param{
 				{Name: "wait", Kind: "duration", Doc: "How long to wait, at most 10m.", Example: "30s"},
 				rest.IfNoneMatchParam(),
 			}, backend.ConsistencyParams()),
-			Responses: append(slices.Clone(oneJob), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
+			SuccessResponses: append(slices.Clone(oneJob), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `"$ORRERY/v1/jobs/42?wait=30s"`,
 			Handle:      h.getJob,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/jobs/{id}/cancel", OperationID: "cancelJob", Tag: "jobs", Permission: access.Submit,
-			Summary: "Cancel a job",
-			Doc:     "A waiting job is cancelled at once. For a running one the agent is asked to stop: cancel_requested is set, and the job ends as cancelled when the agent has stopped, or its time for that has passed.",
-			Params:  []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
-			Body:    reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
-			Responses: oneJob, ErrorStatuses: actionErrorStatuses,
+			Summary:         "Cancel a job",
+			Description:     "A waiting job is cancelled at once. For a running one the agent is asked to stop: cancel_requested is set, and the job ends as cancelled when the agent has stopped, or its time for that has passed.",
+			Params:          []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
+			RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
+			SuccessResponses: oneJob, ErrorStatuses: actionErrorStatuses,
 			CurlExample: `$ORRERY/v1/jobs/42/cancel --json '{"reason":"not needed any more"}'`,
 			Handle:      h.cancelJob,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/jobs/{id}/retry", OperationID: "retryJob", Tag: "jobs", Permission: access.Submit,
-			Summary:   "Run an ended job again, or the next attempt now",
-			Doc:       "A job that has exhausted its attempts gets a full set again. Returns 409 schedule_mismatch for a job of a local schedule whose type or payload differs from the schedule's template.",
-			Params:    []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
-			Responses: oneJob, ErrorStatuses: actionErrorStatuses,
+			Summary:          "Run an ended job again, or the next attempt now",
+			Description:      "A job that has exhausted its attempts gets a full set again. Returns 409 schedule_mismatch for a job of a local schedule whose type or payload differs from the schedule's template.",
+			Params:           []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
+			SuccessResponses: oneJob, ErrorStatuses: actionErrorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/jobs/42/retry`,
 			Handle:      h.jobActionHandler(func(id job.ID, rev uint64) command.Command { return &command.Retry{Job: id, Rev: rev} }),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/jobs/{id}/promote", OperationID: "promoteJob", Tag: "jobs", Permission: access.Submit,
-			Summary:   "Run a delayed job now",
-			Params:    []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
-			Responses: oneJob, ErrorStatuses: actionErrorStatuses,
+			Summary:          "Run a delayed job now",
+			Params:           []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
+			SuccessResponses: oneJob, ErrorStatuses: actionErrorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/jobs/42/promote`,
 			Handle:      h.jobActionHandler(func(id job.ID, rev uint64) command.Command { return &command.Promote{Job: id, Rev: rev} }),
 		},

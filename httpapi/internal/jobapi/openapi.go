@@ -7,8 +7,8 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 )
 
-// jobDocs documents the fields of a job.
-func jobDocs() rest.FieldDocs {
+// jobFieldDocs documents the fields of a job.
+func jobFieldDocs() rest.FieldDocs {
 	docs := rest.FieldDocs{
 		"Job": submission.FieldDocs(false, map[string]string{
 			"id":               "Ids grow in the order in which jobs were recorded.",
@@ -69,7 +69,7 @@ func jobDocs() rest.FieldDocs {
 			"at":    "When.",
 			"bytes": "How long the data is.",
 		},
-		"Paused": pauseDocs(),
+		"Paused": pauseFieldDocs(),
 		"Progress": {
 			"percent": "0 to 100.",
 			"step":    "Which step it is in.",
@@ -78,12 +78,12 @@ func jobDocs() rest.FieldDocs {
 			"at":      "When this was reported.",
 		},
 	}
-	maps.Copy(docs, stepDocs())
+	maps.Copy(docs, stepFieldDocs())
 	return docs
 }
 
-// stepDocs are those of what belongs to the steps of a job.
-func stepDocs() rest.FieldDocs {
+// stepFieldDocs are those of what belongs to the steps of a job.
+func stepFieldDocs() rest.FieldDocs {
 	return rest.FieldDocs{
 		"Steps": {
 			"done":    "Those that have ended, in this order.",
@@ -109,7 +109,7 @@ func stepDocs() rest.FieldDocs {
 	}
 }
 
-func pauseDocs() map[string]string {
+func pauseFieldDocs() map[string]string {
 	return map[string]string{
 		"at":     "Since when.",
 		"by":     "The name of the token with which it was paused; absent when there was none.",

@@ -15,10 +15,10 @@ func (h *Handler) getJob(w *rest.Response, r *http.Request, q *rest.Query) error
 	if err != nil {
 		return err
 	}
-	if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
+	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 		return err
 	}
-	wait := q.Wait()
+	wait := q.WaitDuration()
 	minIndex := uint64(q.Integer("min_index", 0, 0, 1<<62)) //nolint:gosec // not negative
 	if err := q.Err(); err != nil {
 		return err
@@ -27,10 +27,10 @@ func (h *Handler) getJob(w *rest.Response, r *http.Request, q *rest.Query) error
 		// The wait is for the job's change, not for the node to catch up.
 		delete(q.Values, "min_index")
 	}
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
-	j, err := h.Backend.FindJob(r.Context(), w, id)
+	j, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id)
 	switch {
 	case err != nil:
 	case wait > 0 && minIndex > 0:
@@ -47,9 +47,9 @@ func (h *Handler) getJob(w *rest.Response, r *http.Request, q *rest.Query) error
 		return backend.WrapJobNotFound(id, err)
 	}
 	if wait > 0 {
-		w.SetIndex(backend.LastChangeIndex(j))
+		w.SetIndexHeader(backend.LastChangeIndex(j))
 	}
-	w.SetRevision(j.Rev)
+	w.SetETagRevision(j.Rev)
 	return h.Backend.WriteJob(r.Context(), w, http.StatusOK, j)
 }
 
@@ -57,12 +57,12 @@ func (h *Handler) listJobs(w *rest.Response, r *http.Request, q *rest.Query) err
 	f := ParseFilter(q, job.TimeOf(time.Now()))
 	f.Namespace = w.Namespace
 	brief := q.Boolean("brief", false)
-	p := q.Page("jobs")
-	if err := h.Backend.PrepareList(w, r, q); err != nil {
+	p := q.ParsePage("jobs")
+	if err := h.Backend.PrepareDatabaseRead(w, r, q); err != nil {
 		return err
 	}
 	start := time.Now()
-	found, err := h.Machine.Query().ListJobs(r.Context(), f, p.After, p.Limit, rest.MaxScanTime)
+	found, err := h.Machine.Query().ListJobs(r.Context(), f, p.AfterID, p.Limit, rest.MaxUnindexedScanTime)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (h *Handler) listJobs(w *rest.Response, r *http.Request, q *rest.Query) err
 		}
 	}
 	if found.Next != 0 {
-		list.NextCursor = w.LinkNextPage(r, found.Next, p.Scope)
+		list.NextCursor = w.LinkNextPage(r, found.Next, p.CursorScope)
 	}
 	return w.WriteJSON(http.StatusOK, &list)
 }

@@ -97,56 +97,56 @@ func limitIfMatchParam() rest.Param {
 }
 
 func (h *Handler) limitRoutes() []rest.Route {
-	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The limit as it is now. ETag begins with the revision.", Body: reflect.TypeFor[api.Limit]()}}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The limit as it is now. ETag begins with the revision.", JSONBodyType: reflect.TypeFor[api.Limit]()}}
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/limits", OperationID: "listLimits", Tag: "limits", Permission: access.View,
-			Summary: "List limits, and the keys that jobs name",
-			Doc:     "All that are declared or paused, and of the other keys in use those for which most jobs wait.",
+			Summary:     "List limits, and the keys that jobs name",
+			Description: "All that are declared or paused, and of the other keys in use those for which most jobs wait.",
 			Params: append([]rest.Param{
 				{Name: "prefix", Kind: "string", Doc: "Only keys that begin with it.", Example: "tenant:"},
 				{Name: "keys", Kind: "integer", DefaultValue: 100, Doc: "How many keys that are not declared at most, 0 to 1000."},
 			}, backend.ConsistencyParams()...),
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "By key.", Body: reflect.TypeFor[api.LimitList]()}},
-			CurlExample: `"$ORRERY/v1/limits?prefix=tenant:"`,
-			Handle:      h.listLimits,
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "By key.", JSONBodyType: reflect.TypeFor[api.LimitList]()}},
+			CurlExample:      `"$ORRERY/v1/limits?prefix=tenant:"`,
+			Handle:           h.listLimits,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/limits/{key}", OperationID: "getLimit", Tag: "limits", Permission: access.View,
-			Summary:   "See a limit, and what is going on with its key",
-			Params:    append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
-			Responses: append(slices.Clone(okResponses), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
+			Summary:          "See a limit, and what is going on with its key",
+			Params:           append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
+			SuccessResponses: append(slices.Clone(okResponses), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `$ORRERY/v1/limits/tenant:acme`,
 			Handle:      h.getLimit,
 		},
 		{
 			Method: http.MethodPut, Path: "/v1/limits/{key}", OperationID: "putLimit", Tag: "limits", Permission: access.Operate,
-			Summary:       "Declare a limit, or change it",
-			Doc:           "It wins over what jobs carry, and is in force at once, for those that wait already too. A key that ends with * is a pattern: each key that begins so has the limit for itself.",
-			Params:        []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
-			Body:          reflect.TypeFor[api.LimitRequest](),
-			Responses:     append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "It was declared.", Body: reflect.TypeFor[api.Limit]()}}, okResponses...),
-			ErrorStatuses: []int{http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusUnsupportedMediaType},
-			CurlExample:   `-X PUT $ORRERY/v1/limits/tenant:acme --json '{"concurrency":10,"rate":{"n":100,"per":"1m"}}'`,
-			Handle:        h.putLimit,
+			Summary:          "Declare a limit, or change it",
+			Description:      "It wins over what jobs carry, and is in force at once, for those that wait already too. A key that ends with * is a pattern: each key that begins so has the limit for itself.",
+			Params:           []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
+			RequestBodyType:  reflect.TypeFor[api.LimitRequest](),
+			SuccessResponses: append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "It was declared.", JSONBodyType: reflect.TypeFor[api.Limit]()}}, okResponses...),
+			ErrorStatuses:    []int{http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusUnsupportedMediaType},
+			CurlExample:      `-X PUT $ORRERY/v1/limits/tenant:acme --json '{"concurrency":10,"rate":{"n":100,"per":"1m"}}'`,
+			Handle:           h.putLimit,
 		},
 		{
 			Method: http.MethodPatch, Path: "/v1/limits/{key}", OperationID: "patchLimit", Tag: "limits", Permission: access.Operate,
-			Summary: "Change parts of a limit",
-			Doc:     "What is named is declared, null leaves it to the jobs again, and the rest stays. A limit that is not declared yet begins with what is named.",
-			Params:  []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
-			Body:    reflect.TypeFor[limitPatchSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
-			Responses:     append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "It was declared.", Body: reflect.TypeFor[api.Limit]()}}, okResponses...),
-			ErrorStatuses: []int{http.StatusConflict, http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusUnsupportedMediaType},
-			CurlExample:   `-X PATCH $ORRERY/v1/limits/tenant:acme --json '{"weight":3}'`,
-			Handle:        h.patchLimit,
+			Summary:         "Change parts of a limit",
+			Description:     "What is named is declared, null leaves it to the jobs again, and the rest stays. A limit that is not declared yet begins with what is named.",
+			Params:          []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
+			RequestBodyType: reflect.TypeFor[limitPatchSchema](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
+			SuccessResponses: append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "It was declared.", JSONBodyType: reflect.TypeFor[api.Limit]()}}, okResponses...),
+			ErrorStatuses:    []int{http.StatusConflict, http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusUnsupportedMediaType},
+			CurlExample:      `-X PATCH $ORRERY/v1/limits/tenant:acme --json '{"weight":3}'`,
+			Handle:           h.patchLimit,
 		},
 		{
 			Method: http.MethodDelete, Path: "/v1/limits/{key}", OperationID: "deleteLimit", Tag: "limits", Permission: access.Operate,
-			Summary:   "Take back a declared limit",
-			Doc:       "What jobs carry themselves counts again. A pause stays.",
-			Params:    []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
-			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			Summary:          "Take back a declared limit",
+			Description:      "What jobs carry themselves counts again. A pause stays.",
+			Params:           []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
 			CurlExample: `-X DELETE $ORRERY/v1/limits/tenant:acme`,
 			Handle:      h.deleteLimit,
 		},
@@ -156,7 +156,7 @@ func (h *Handler) limitRoutes() []rest.Route {
 func (h *Handler) listLimits(w *rest.Response, r *http.Request, q *rest.Query) error {
 	prefix, _ := q.String("prefix")
 	maxKeys := int(q.Integer("keys", 100, 0, 1000))
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return err
 	}
 	list := api.LimitList{Limits: []api.Limit{}}
@@ -169,10 +169,10 @@ func (h *Handler) listLimits(w *rest.Response, r *http.Request, q *rest.Query) e
 	size := 0
 	for _, l := range h.Machine.Limits() {
 		if l.Namespace == w.Namespace && strings.HasPrefix(l.Key, prefix) {
-			declared, size = append(declared, l), size+l.Msgsize()+rest.JSONStringSize(l.Description)-len(l.Description)
+			declared, size = append(declared, l), size+l.Msgsize()+rest.EstimateJSONStringSize(l.Description)-len(l.Description)
 		}
 	}
-	if err := w.ReserveResponse(r, size); err != nil {
+	if err := w.ReserveEncodingMemory(r, size); err != nil {
 		return err
 	}
 	for _, l := range declared {
@@ -207,7 +207,7 @@ func (h *Handler) getLimit(w *rest.Response, r *http.Request, q *rest.Query) err
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
 	return h.writeLimit(r.Context(), w, http.StatusOK, key)
@@ -221,7 +221,7 @@ func (h *Handler) writeLimit(ctx context.Context, w *rest.Response, status int, 
 	if !view.Declared && view.Paused == nil && view.Use == nil {
 		return fsm.ErrNoLimit(key)
 	}
-	w.SetRevision(view.Rev)
+	w.SetETagRevision(view.Rev)
 	return w.WriteJSON(status, view)
 }
 
@@ -263,13 +263,13 @@ func (h *Handler) putLimit(w *rest.Response, r *http.Request, _ *rest.Query) err
 	if c.Rev, err = parseLimitIfMatch(r); err != nil {
 		return err
 	}
-	err = w.DecodeBody(r, rest.MaxSmallBody, false, limitFields, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+	err = w.DecodeBody(r, rest.MaxSmallBodyBytes, false, limitFields, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		decodeLimitField(d, p, name, value, &c.Limit)
 	})
 	if err != nil {
 		return err
 	}
-	return h.setLimit(w, r, c, c.Rev)
+	return h.proposeAndWriteLimit(w, r, c, c.Rev)
 }
 
 // limitFields are the names of what is declared.
@@ -288,13 +288,13 @@ func decodeLimitField(d *rest.Decoder, p rest.FieldPath, name string, value []by
 	}
 }
 
-// setLimit records what is declared, and answers with it. rev is the revision that the
+// proposeAndWriteLimit records what is declared, and answers with it. rev is the revision that the
 // request asked for, 0 for any.
-func (h *Handler) setLimit(w *rest.Response, r *http.Request, c *command.SetLimit, rev uint64) error {
+func (h *Handler) proposeAndWriteLimit(w *rest.Response, r *http.Request, c *command.SetLimit, rev uint64) error {
 	if fieldErrs := model.ValidateLimit(&c.Limit); len(fieldErrs) > 0 {
 		return rest.InvalidFields("invalid_value", fieldErrs)
 	}
-	res, err := h.proposeLimit(r, w, c, rev)
+	res, err := h.proposeLimitChange(r, w, c, rev)
 	if err != nil {
 		return err
 	}
@@ -317,20 +317,20 @@ func (h *Handler) deleteLimit(w *rest.Response, r *http.Request, _ *rest.Query) 
 	if c.Rev, err = parseLimitIfMatch(r); err != nil {
 		return err
 	}
-	if _, err := h.proposeLimit(r, w, c, c.Rev); err != nil {
+	if _, err := h.proposeLimitChange(r, w, c, c.Rev); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
-// proposeLimit records a change; a revision that was asked for and isn't there is a
+// proposeLimitChange records a change; a revision that was asked for and isn't there is a
 // precondition that failed.
-func (h *Handler) proposeLimit(r *http.Request, w *rest.Response, c command.Command, rev uint64) (command.Result, error) {
+func (h *Handler) proposeLimitChange(r *http.Request, w *rest.Response, c command.Command, rev uint64) (command.Result, error) {
 	res, err := h.Backend.ProposeCommand(w, r, c)
 	if rev != 0 && rest.IsRevisionConflict(err) {
 		e, _ := errors.AsType[*job.Error](err)
-		return res, &rest.HTTPError{Cause: e, Status: http.StatusPreconditionFailed}
+		return res, &rest.HTTPError{Cause: e, StatusOverride: http.StatusPreconditionFailed}
 	}
 	return res, err
 }

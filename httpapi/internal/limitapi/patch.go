@@ -39,7 +39,7 @@ func (h *Handler) patchLimit(w *rest.Response, r *http.Request, _ *rest.Query) e
 	if err != nil {
 		return err
 	}
-	b, err := w.ReadBody(r, rest.MaxSmallBody)
+	b, err := w.ReadBody(r, rest.MaxSmallBodyBytes)
 	if err != nil {
 		return err
 	}
@@ -48,24 +48,24 @@ func (h *Handler) patchLimit(w *rest.Response, r *http.Request, _ *rest.Query) e
 		return f
 	}
 	for attempt := 1; ; attempt++ {
-		if err := h.Backend.CatchUp(r.Context()); err != nil {
+		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return err
 		}
-		c, err := h.applyLimitPatch(w.NamespacedKey(key), key, b.Bytes())
+		c, err := h.commandFromLimitPatch(w.NamespacedKey(key), key, b.Bytes())
 		if err != nil {
 			return err
 		}
 		c.Rev = cmp.Or(rev, c.Rev)
-		if err := h.setLimit(w, r, c, rev); !rest.IsRevisionConflict(err) || rev != 0 || attempt == maxPatchAttempts {
+		if err := h.proposeAndWriteLimit(w, r, c, rev); !rest.IsRevisionConflict(err) || rev != 0 || attempt == maxPatchAttempts {
 			return err
 		}
 	}
 }
 
-// applyLimitPatch makes the command for what a limit becomes by a patch, in its revision.
-func (h *Handler) applyLimitPatch(id job.Key, key string, patch []byte) (*command.SetLimit, error) {
+// commandFromLimitPatch makes the command for what a limit becomes by a patch, in its revision.
+func (h *Handler) commandFromLimitPatch(id job.Key, key string, patch []byte) (*command.SetLimit, error) {
 	var d rest.Decoder
-	d.Object(rest.FieldPath{}, patch, limitFields, func(int, []byte) {}) // a null for what is no field would go unnoticed
+	d.ForEachFieldIndex(rest.FieldPath{}, patch, limitFields, func(int, []byte) {}) // a null for what is no field would go unnoticed
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (h *Handler) applyLimitPatch(id job.Key, key string, patch []byte) (*comman
 		}
 		c.Rev = l.Rev
 	}
-	d.Fields(rest.FieldPath{}, job.JSON(current).MergePatch(patch), limitFields, func(p rest.FieldPath, value []byte) {
+	d.ForEachField(rest.FieldPath{}, job.JSON(current).MergePatch(patch), limitFields, func(p rest.FieldPath, value []byte) {
 		decodeLimitField(&d, p, p.Name, value, &c.Limit)
 	})
 	return c, d.Err()

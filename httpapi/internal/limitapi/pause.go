@@ -12,25 +12,25 @@ import (
 )
 
 func (h *Handler) limitPauseRoutes() []rest.Route {
-	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The limit as it is now.", Body: reflect.TypeFor[api.Limit]()}}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The limit as it is now.", JSONBodyType: reflect.TypeFor[api.Limit]()}}
 	return []rest.Route{
 		{
 			Method: http.MethodPost, Path: "/v1/limits/{key}/pause", OperationID: "pauseLimit", Tag: "limits", Permission: access.Operate,
 			Summary: "Pause what names a key",
-			Doc: "No job that names the key, for a limit or as its fairness key, is given to an agent until it is resumed, or until the time that is given; what runs goes on. " +
+			Description: "No job that names the key, for a limit or as its fairness key, is given to an agent until it is resumed, or until the time that is given; what runs goes on. " +
 				"A pattern such as tenant:* pauses all keys that begin so. Nothing need be declared for the key. Of one that is paused already, reason and end are changed.",
-			Params: []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
-			Body:   reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
-			Responses: okResponses, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			Params:          []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
+			RequestBodyType: reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
+			SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
 			CurlExample: `$ORRERY/v1/limits/tenant:acme/pause --json '{"reason":"their API is down","for":"2h"}'`,
 			Handle:      h.Backend.PauseHandler(true, h.setLimitPaused),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/limits/{key}/resume", OperationID: "resumeLimit", Tag: "limits", Permission: access.Operate,
-			Summary:   "Resume what names a key",
-			Doc:       "A pattern that is paused as well, and fits the key, goes on holding it up.",
-			Params:    []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
-			Responses: okResponses, ErrorStatuses: []int{http.StatusPreconditionFailed},
+			Summary:          "Resume what names a key",
+			Description:      "A pattern that is paused as well, and fits the key, goes on holding it up.",
+			Params:           []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
+			SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusPreconditionFailed},
 			CurlExample: `-X POST $ORRERY/v1/limits/tenant:acme/resume`,
 			Handle:      h.Backend.PauseHandler(false, h.setLimitPaused),
 		},
@@ -45,13 +45,13 @@ func (h *Handler) setLimitPaused(w *rest.Response, r *http.Request, p backend.Pa
 	if c.Rev, err = parseLimitIfMatch(r); err != nil {
 		return err
 	}
-	if _, err := h.proposeLimit(r, w, c, c.Rev); err != nil {
+	if _, err := h.proposeLimitChange(r, w, c, c.Rev); err != nil {
 		return err
 	}
 	view, err := h.limitView(r.Context(), w, c.Key)
 	if err != nil {
 		return err
 	}
-	w.SetRevision(view.Rev)
+	w.SetETagRevision(view.Rev)
 	return w.WriteJSON(http.StatusOK, view)
 }

@@ -24,7 +24,7 @@ type Handler struct {
 
 // Resource returns the routes and documentation for namespaces.
 func (h *Handler) Resource() rest.Resource {
-	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The namespace as it is now.", Body: reflect.TypeFor[api.Namespace]()}}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The namespace as it is now.", JSONBodyType: reflect.TypeFor[api.Namespace]()}}
 	return rest.Resource{
 		Tag: "namespaces", Clusterwide: true,
 		Doc: "What jobs, queues, schedules and agents belong to. Nothing reaches from one into another.",
@@ -36,37 +36,37 @@ func (h *Handler) Resource() rest.Resource {
 		Routes: append([]rest.Route{
 			{
 				Method: http.MethodGet, Path: "/v1/namespaces", OperationID: "listNamespaces", Tag: "namespaces", Permission: access.View,
-				Summary:     "List namespaces with what they hold",
-				Params:      backend.ConsistencyParams(),
-				Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All of them.", Body: reflect.TypeFor[api.NamespaceList]()}},
-				CurlExample: `$ORRERY/v1/namespaces`,
-				Handle:      h.listNamespaces,
+				Summary:          "List namespaces with what they hold",
+				Params:           backend.ConsistencyParams(),
+				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All of them.", JSONBodyType: reflect.TypeFor[api.NamespaceList]()}},
+				CurlExample:      `$ORRERY/v1/namespaces`,
+				Handle:           h.listNamespaces,
 			},
 			{
 				Method: http.MethodGet, Path: "/v1/namespaces/{name}", OperationID: "getNamespace", Tag: "namespaces", Permission: access.View,
-				Summary:   "Get a namespace with what it holds",
-				Params:    backend.ConsistencyParams(),
-				Responses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
+				Summary:          "Get a namespace with what it holds",
+				Params:           backend.ConsistencyParams(),
+				SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
 				CurlExample: `$ORRERY/v1/namespaces/default`,
 				Handle:      h.getNamespace,
 			},
 			{
 				Method: http.MethodPut, Path: "/v1/namespaces/{name}", OperationID: "setNamespace", Tag: "namespaces", Permission: access.Admin,
-				Summary: "Make a namespace, or describe it anew",
-				Doc:     "Names are up to 63 lower case letters, digits and hyphens. A description that is left out stays as it is.",
-				Params:  []rest.Param{rest.RequestIDParam()},
-				Body:    reflect.TypeFor[api.NamespaceRequest](), BodyOptional: true,
-				Responses:     append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "It was made.", Body: reflect.TypeFor[api.Namespace]()}}, okResponses...),
-				ErrorStatuses: []int{http.StatusConflict},
-				CurlExample:   `-X PUT $ORRERY/v1/namespaces/team-a --json '{"description":"everything of team A"}'`,
-				Handle:        h.setNamespace,
+				Summary:         "Make a namespace, or describe it anew",
+				Description:     "Names are up to 63 lower case letters, digits and hyphens. A description that is left out stays as it is.",
+				Params:          []rest.Param{rest.RequestIDParam()},
+				RequestBodyType: reflect.TypeFor[api.NamespaceRequest](), BodyOptional: true,
+				SuccessResponses: append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "It was made.", JSONBodyType: reflect.TypeFor[api.Namespace]()}}, okResponses...),
+				ErrorStatuses:    []int{http.StatusConflict},
+				CurlExample:      `-X PUT $ORRERY/v1/namespaces/team-a --json '{"description":"everything of team A"}'`,
+				Handle:           h.setNamespace,
 			},
 			{
 				Method: http.MethodDelete, Path: "/v1/namespaces/{name}", OperationID: "deleteNamespace", Tag: "namespaces", Permission: access.Admin,
-				Summary:   "Remove an empty namespace",
-				Doc:       "It is refused, and says why, while the namespace holds jobs, also ended ones, schedules, workflows, types, or agents that are connected.",
-				Params:    []rest.Param{rest.RequestIDParam()},
-				Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+				Summary:          "Remove an empty namespace",
+				Description:      "It is refused, and says why, while the namespace holds jobs, also ended ones, schedules, workflows, types, or agents that are connected.",
+				Params:           []rest.Param{rest.RequestIDParam()},
+				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 				CurlExample: `-X DELETE $ORRERY/v1/namespaces/team-a`,
 				Handle:      h.deleteNamespace,
 			},
@@ -85,7 +85,7 @@ func namespaceView(n *fsm.NamespaceInfo) api.Namespace {
 }
 
 func (h *Handler) listNamespaces(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return err
 	}
 	list := api.NamespaceList{Namespaces: []api.Namespace{}}
@@ -100,7 +100,7 @@ func (h *Handler) getNamespace(w *rest.Response, r *http.Request, q *rest.Query)
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
 	return h.writeNamespace(w, http.StatusOK, name)
@@ -134,9 +134,9 @@ func (h *Handler) setNamespace(w *rest.Response, r *http.Request, _ *rest.Query)
 			c.Description = n.Description // unless another one is given
 		}
 	}
-	err = w.DecodeBody(r, rest.MaxSmallBody, true, []string{"description"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
+	err = w.DecodeBody(r, rest.MaxSmallBodyBytes, true, []string{"description"}, func(d *rest.Decoder, p rest.FieldPath, _ string, value []byte) {
 		if c.Description = d.String(p, value); len(c.Description) > job.MaxDescriptionBytes {
-			d.Fail("invalid_value", p, "is %d bytes long; the limit is %d", len(c.Description), job.MaxDescriptionBytes)
+			d.AddErrorf("invalid_value", p, "is %d bytes long; the limit is %d", len(c.Description), job.MaxDescriptionBytes)
 		}
 	})
 	if err != nil {
@@ -158,17 +158,17 @@ func (h *Handler) deleteNamespace(w *rest.Response, r *http.Request, _ *rest.Que
 	if err != nil {
 		return err
 	}
-	return h.Backend.ServeDelete(w, r, &command.DeleteNamespace{Name: name})
+	return h.Backend.ProposeAndWriteNoContent(w, r, &command.DeleteNamespace{Name: name})
 }
 
 func (h *Handler) namespaceRetentionRoutes() []rest.Route {
 	return []rest.Route{{
 		Method: http.MethodPut, Path: "/v1/namespaces/{name}/retention", OperationID: "setNamespaceRetention", Tag: "namespaces", Permission: access.Admin,
-		Summary:   "Say how long jobs of a namespace are kept after they ended",
-		Doc:       rest.RetentionDoc + " For the default namespace the settings say it.",
-		Params:    []rest.Param{rest.RequestIDParam()},
-		Body:      reflect.TypeFor[rest.RetentionSchema](),
-		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The namespace as it is now.", Body: reflect.TypeFor[api.Namespace]()}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+		Summary:          "Say how long jobs of a namespace are kept after they ended",
+		Description:      rest.RetentionDoc + " For the default namespace the settings say it.",
+		Params:           []rest.Param{rest.RequestIDParam()},
+		RequestBodyType:  reflect.TypeFor[rest.RetentionSchema](),
+		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The namespace as it is now.", JSONBodyType: reflect.TypeFor[api.Namespace]()}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 		CurlExample: `-X PUT $ORRERY/v1/namespaces/team-a/retention --json '{"completed":"1h"}'`,
 		Handle:      h.setNamespaceRetention,
 	}}

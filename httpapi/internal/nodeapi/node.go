@@ -24,11 +24,11 @@ import (
 
 // Handler serves health checks, metrics and the API documentation.
 type Handler struct {
-	Server   *rest.Server
-	Machine  *fsm.Machine
-	Node     backend.Node
-	Version  string
-	Gatherer prometheus.Gatherer
+	Server          *rest.Server
+	Machine         *fsm.Machine
+	Node            backend.Node
+	Version         string
+	MetricsGatherer prometheus.Gatherer
 	// OpenAPIDocument returns the body of /openapi.json.
 	OpenAPIDocument func() ([]byte, error)
 	// BootstrapStatus describes what a node without a cluster is waiting for. It may be nil.
@@ -39,10 +39,10 @@ type Handler struct {
 	CheckWritable func() error
 }
 
-// docsPage shows the OpenAPI document without anything from elsewhere.
+// docsPageHTML shows the OpenAPI document without anything from elsewhere.
 //
 //go:embed docs.html
-var docsPage []byte
+var docsPageHTML []byte
 
 // Resource returns the routes and documentation for the node itself.
 func (h *Handler) Resource() rest.Resource {
@@ -54,30 +54,30 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) nodeRoutes() []rest.Route {
-	metrics := promhttp.HandlerFor(h.Gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: maxConcurrentScrapes})
+	metrics := promhttp.HandlerFor(h.MetricsGatherer, promhttp.HandlerOpts{MaxRequestsInFlight: maxConcurrentScrapes})
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/healthz", OperationID: "health", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
-			Summary:     "Ask whether the process lives",
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "It does.", Body: reflect.TypeFor[api.Health]()}},
-			CurlExample: `$ORRERY/healthz`,
+			Summary:          "Ask whether the process lives",
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "It does.", JSONBodyType: reflect.TypeFor[api.Health]()}},
+			CurlExample:      `$ORRERY/healthz`,
 			Handle: func(w *rest.Response, _ *http.Request, _ *rest.Query) error {
 				return w.WriteJSON(http.StatusOK, &api.Health{Status: "ok", Version: h.Version})
 			},
 		},
 		{
 			Method: http.MethodGet, Path: "/readyz", OperationID: "readiness", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
-			Summary:   "Ask whether the node can do its work",
-			Doc:       "A node is ready when it is a voter, knows a leader that a majority follows, and can catch up with it within two seconds. It is not ready while it is being drained or its write path is stuck. A node that has just joined becomes ready only when it is safe to replace the next one. Use this for load balancers and rolling restarts; a node that is not ready still serves what it can.",
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "It can.", Body: reflect.TypeFor[api.Health]()}}, ErrorStatuses: []int{http.StatusServiceUnavailable},
+			Summary:          "Ask whether the node can do its work",
+			Description:      "A node is ready when it is a voter, knows a leader that a majority follows, and can catch up with it within two seconds. It is not ready while it is being drained or its write path is stuck. A node that has just joined becomes ready only when it is safe to replace the next one. Use this for load balancers and rolling restarts; a node that is not ready still serves what it can.",
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "It can.", JSONBodyType: reflect.TypeFor[api.Health]()}}, ErrorStatuses: []int{http.StatusServiceUnavailable},
 			CurlExample: `$ORRERY/readyz`,
 			Handle:      h.checkReadiness,
 		},
 		{
 			Method: http.MethodGet, Path: "/metrics", OperationID: "metrics", Tag: "node", Permission: access.View, ServedWithoutCluster: true,
-			Summary:     "Get metrics for Prometheus",
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All metrics of the node.", Media: map[string]string{rest.MediaText: "The text format of Prometheus."}}},
-			CurlExample: `$ORRERY/metrics`,
+			Summary:          "Get metrics for Prometheus",
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All metrics of the node.", DocsByMediaType: map[string]string{rest.MediaText: "The text format of Prometheus."}}},
+			CurlExample:      `$ORRERY/metrics`,
 			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
 				metrics.ServeHTTP(w, r)
 				return nil
@@ -85,9 +85,9 @@ func (h *Handler) nodeRoutes() []rest.Route {
 		},
 		{
 			Method: http.MethodGet, Path: "/openapi.json", OperationID: "openapi", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
-			Summary:     "Get this document",
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "OpenAPI 3.1.", Body: reflect.TypeFor[map[string]any]()}, rest.NotModifiedResponse()},
-			CurlExample: `$ORRERY/openapi.json`,
+			Summary:          "Get this document",
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "OpenAPI 3.1.", JSONBodyType: reflect.TypeFor[map[string]any]()}, rest.NotModifiedResponse()},
+			CurlExample:      `$ORRERY/openapi.json`,
 			Handle: func(w *rest.Response, _ *http.Request, _ *rest.Query) error {
 				b, err := h.OpenAPIDocument()
 				if err != nil {
@@ -102,25 +102,25 @@ func (h *Handler) nodeRoutes() []rest.Route {
 		},
 		{
 			Method: http.MethodGet, Path: "/docs", OperationID: "docs", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
-			Summary:   "Read this document in a browser",
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A page that needs no network.", Media: map[string]string{"text/html": "The page."}}, rest.NotModifiedResponse()},
+			Summary:          "Read this document in a browser",
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A page that needs no network.", DocsByMediaType: map[string]string{"text/html": "The page."}}, rest.NotModifiedResponse()},
 			Handle: func(w *rest.Response, _ *http.Request, _ *rest.Query) error {
 				header := w.Header()
-				if w.WriteIfNotModified(docsPage) {
+				if w.WriteIfNotModified(docsPageHTML) {
 					return nil
 				}
 				header.Set("Content-Type", "text/html; charset=utf-8")
 				header.Set("Content-Security-Policy", "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
-				_, _ = w.Write(docsPage)
+				_, _ = w.Write(docsPageHTML)
 				return nil
 			},
 		},
 	}
 }
 
-// readinessTimeout bounds how long this node may need to catch up with the leader when it
+// readinessCatchUpTimeout bounds how long this node may need to catch up with the leader when it
 // is asked whether it is ready.
-const readinessTimeout = 2 * time.Second
+const readinessCatchUpTimeout = 2 * time.Second
 
 // checkReadiness says whether requests should be sent here: whether this node knows a leader
 // that a majority follows, and is abreast of it.
@@ -146,11 +146,11 @@ func (h *Handler) checkReadiness(w *rest.Response, r *http.Request, _ *rest.Quer
 	if err := h.checkWritable(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readinessTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), readinessCatchUpTimeout)
 	defer cancel()
 	if _, err := h.Node.ReadIndex(ctx); err != nil {
 		if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {
-			return job.Errorf(job.Unavailable, "behind", "this node could not catch up with the leader within %s; it has applied %d", readinessTimeout, st.AppliedIndex).
+			return job.Errorf(job.Unavailable, "behind", "this node could not catch up with the leader within %s; it has applied %d", readinessCatchUpTimeout, st.AppliedIndex).
 				WithHint("use another node meanwhile")
 		}
 		return err

@@ -37,7 +37,7 @@ func Build(version string, resources []rest.Resource) ([]byte, error) {
 		Security: []map[string][]string{{"token": {}}, {}},
 	}
 	requests := map[string]bool{}
-	docs := problemDocs()
+	docs := problemFieldDocs()
 	for _, res := range resources {
 		doc.Tags = append(doc.Tags, &huma.Tag{Name: res.Tag, Description: res.Doc})
 		maps.Copy(docs, res.FieldDocs)
@@ -60,7 +60,7 @@ func Build(version string, resources []rest.Resource) ([]byte, error) {
 func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool) *huma.Operation {
 	op := &huma.Operation{
 		Method: rt.Method, Path: rt.Path, OperationID: rt.OperationID,
-		Summary: rt.Summary, Description: rt.Doc, Tags: []string{rt.Tag},
+		Summary: rt.Summary, Description: rt.Description, Tags: []string{rt.Tag},
 		Responses:  map[string]*huma.Response{},
 		Extensions: map[string]any{},
 	}
@@ -71,7 +71,7 @@ func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool)
 	if rt.Permission == access.Public {
 		op.Security = []map[string][]string{{}}
 	}
-	for _, name := range rt.PathParams() {
+	for _, name := range rt.PathParamNames() {
 		s := &huma.Schema{Type: huma.TypeString}
 		if name == "id" && (strings.HasPrefix(rt.Path, "/v1/jobs/") || strings.HasPrefix(rt.Path, "/v1/batches/")) {
 			s = &huma.Schema{Type: huma.TypeInteger, Format: "int64", Minimum: new(float64(1))}
@@ -81,13 +81,13 @@ func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool)
 	for _, p := range rt.Params {
 		op.Parameters = append(op.Parameters, buildParameter(&p))
 	}
-	if rt.Body != nil {
-		media := rt.BodyTypes
+	if rt.RequestBodyType != nil {
+		media := rt.RequestMediaTypes
 		if len(media) == 0 {
 			media = []string{rest.MediaJSON}
 		}
-		before := schemaNames(reg.Map())
-		s := reg.Schema(rt.Body, true, rt.OperationID+"Request")
+		before := schemaNameSet(reg.Map())
+		s := reg.Schema(rt.RequestBodyType, true, rt.OperationID+"Request")
 		for name := range reg.Map() {
 			if !before[name] {
 				requests[name] = true
@@ -103,7 +103,7 @@ func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool)
 		}
 	}
 	repeatable := slices.ContainsFunc(rt.Params, func(p rest.Param) bool { return p.Name == rest.RequestIDHeader })
-	for _, resp := range rt.Responses {
+	for _, resp := range rt.SuccessResponses {
 		r := &huma.Response{Description: resp.Doc}
 		if rt.Tag != "node" {
 			r.Headers = map[string]*huma.Header{"Orrery-Index": {Description: "A log index that the answer includes.", Schema: &huma.Schema{Type: huma.TypeInteger, Format: "int64"}}}
@@ -111,13 +111,13 @@ func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool)
 		if repeatable {
 			r.Headers[rest.RepeatedHeader] = &huma.Header{Description: "true when the request was recorded before with this Orrery-Request-Id: nothing happened now.", Schema: &huma.Schema{Type: huma.TypeBoolean}}
 		}
-		if resp.Body != nil || len(resp.Media) > 0 {
+		if resp.JSONBodyType != nil || len(resp.DocsByMediaType) > 0 {
 			r.Content = map[string]*huma.MediaType{}
 		}
-		if resp.Body != nil {
-			r.Content[rest.MediaJSON] = &huma.MediaType{Schema: reg.Schema(resp.Body, true, rt.OperationID+"Answer")}
+		if resp.JSONBodyType != nil {
+			r.Content[rest.MediaJSON] = &huma.MediaType{Schema: reg.Schema(resp.JSONBodyType, true, rt.OperationID+"Answer")}
 		}
-		for m, description := range resp.Media {
+		for m, description := range resp.DocsByMediaType {
 			s := &huma.Schema{Type: huma.TypeString, Description: description}
 			if m == rest.MediaJSON {
 				s.Type = "" // any JSON value, such as a payload
@@ -135,7 +135,7 @@ func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool)
 	}
 	addErrorResponse("default", "What went wrong.")
 	for _, status := range allErrorStatuses(rt) {
-		addErrorResponse(strconv.Itoa(status), errorDescription(status))
+		addErrorResponse(strconv.Itoa(status), errorStatusDescription(status))
 	}
 	return op
 }
@@ -153,15 +153,15 @@ func allErrorStatuses(rt *rest.Route) []int {
 	if slices.ContainsFunc(rt.Params, func(p rest.Param) bool { return p.Name == rest.RequestIDHeader }) {
 		all = append(all, http.StatusUnprocessableEntity, http.StatusTooManyRequests)
 	}
-	if slices.ContainsFunc(rt.Responses, func(a rest.ResponseSpec) bool { return a.Body != nil }) && rt.Method == http.MethodGet && rt.Permission != access.Public {
+	if slices.ContainsFunc(rt.SuccessResponses, func(a rest.ResponseSpec) bool { return a.JSONBodyType != nil }) && rt.Method == http.MethodGet && rt.Permission != access.Public {
 		all = append(all, http.StatusNotAcceptable)
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// errorDescription says when a status is the answer.
-func errorDescription(status int) string {
+// errorStatusDescription says when a status is the answer.
+func errorStatusDescription(status int) string {
 	switch status {
 	case http.StatusBadRequest:
 		return "The request is wrong; errors names each fault."
@@ -193,7 +193,7 @@ func errorDescription(status int) string {
 	return http.StatusText(status)
 }
 
-func schemaNames(m map[string]*huma.Schema) map[string]bool {
+func schemaNameSet(m map[string]*huma.Schema) map[string]bool {
 	names := make(map[string]bool, len(m))
 	for n := range m {
 		names[n] = true
@@ -249,7 +249,7 @@ func annotateSchemas(schemas map[string]*huma.Schema, requests map[string]bool, 
 				f.Description = text
 			}
 			if requests[name] {
-				f.Description, f.Default = describeDefault(f.Description, f.Default), nil
+				f.Description, f.Default = appendDefaultToDescription(f.Description, f.Default), nil
 			}
 			// Empty lists are [], never null.
 			if f.Type == huma.TypeArray {
@@ -260,9 +260,9 @@ func annotateSchemas(schemas map[string]*huma.Schema, requests map[string]bool, 
 	}
 }
 
-// describeDefault tells the default in words: generators of clients take a field with one for
+// appendDefaultToDescription tells the default in words: generators of clients take a field with one for
 // one that is always there, and want it in requests.
-func describeDefault(text string, def any) string {
+func appendDefaultToDescription(text string, def any) string {
 	if def == nil {
 		return text
 	}
@@ -273,8 +273,8 @@ func describeDefault(text string, def any) string {
 	return strings.TrimSpace(text + " " + formatted + " by default.")
 }
 
-// problemDocs documents what is part of a Problem.
-func problemDocs() rest.FieldDocs {
+// problemFieldDocs documents what is part of a Problem.
+func problemFieldDocs() rest.FieldDocs {
 	return rest.FieldDocs{
 		"FieldError": {
 			"pointer":  "A JSON pointer into the body, ?name for a query parameter, or the name of a header.",

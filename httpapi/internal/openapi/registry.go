@@ -27,7 +27,7 @@ func newSchemaRegistry(resources []rest.Resource) huma.Registry {
 	for from, to := range map[reflect.Type]reflect.Type{
 		reflect.TypeFor[api.ScheduleTemplate](): template,
 
-		reflect.TypeFor[job.JSON]():     reflect.TypeFor[rest.AnyJSON](),
+		reflect.TypeFor[job.JSON]():     reflect.TypeFor[rest.AnyJSONSchema](),
 		reflect.TypeFor[job.Time]():     reflect.TypeFor[rest.TimestampSchema](),
 		reflect.TypeFor[job.Duration](): reflect.TypeFor[rest.DurationSchema](),
 		reflect.TypeFor[job.Labels]():   reflect.TypeFor[rest.LabelsSchema](),

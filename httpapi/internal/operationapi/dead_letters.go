@@ -26,33 +26,33 @@ func (h *Handler) DeadLetterResource() rest.Resource {
 func (h *Handler) deadLetterRoutes() []rest.Route {
 	dryRunParams := []rest.Param{{Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Only count what would happen."}, rest.RequestIDParam()}
 	responses := []rest.ResponseSpec{
-		{Status: http.StatusOK, Doc: "How many were selected and changed.", Body: reflect.TypeFor[api.DeadLetterResult]()},
-		{Status: http.StatusAccepted, Doc: "The filter selects more than 2000: an operation has begun that does it.", Body: reflect.TypeFor[api.DeadLetterResult]()},
+		{Status: http.StatusOK, Doc: "How many were selected and changed.", JSONBodyType: reflect.TypeFor[api.DeadLetterResult]()},
+		{Status: http.StatusAccepted, Doc: "The filter selects more than 2000: an operation has begun that does it.", JSONBodyType: reflect.TypeFor[api.DeadLetterResult]()},
 	}
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/dead-letters", OperationID: "listDeadLetters", Tag: "dead-letters", Permission: access.View,
-			Summary:     "List dead letters, grouped and one by one",
-			Doc:         "Dead letters are jobs that failed or timed out with no attempts left.",
-			Params:      slices.Concat(jobapi.FilterParams(), rest.PageParams(), backend.ConsistencyParams()),
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The groups, and one page of jobs.", Body: reflect.TypeFor[api.DeadLetters]()}},
-			CurlExample: `"$ORRERY/v1/dead-letters?queue=default"`,
-			Handle:      h.listDeadLetters,
+			Summary:          "List dead letters, grouped and one by one",
+			Description:      "Dead letters are jobs that failed or timed out with no attempts left.",
+			Params:           slices.Concat(jobapi.FilterParams(), rest.PageParams(), backend.ConsistencyParams()),
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The groups, and one page of jobs.", JSONBodyType: reflect.TypeFor[api.DeadLetters]()}},
+			CurlExample:      `"$ORRERY/v1/dead-letters?queue=default"`,
+			Handle:           h.listDeadLetters,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/dead-letters/redrive", OperationID: "redriveDeadLetters", Tag: "dead-letters", Permission: access.Operate,
-			Summary: "Run dead letters again",
-			Doc:     "They become pending with a full set of attempts; payload and queue can be replaced on the way.",
-			Params:  dryRunParams, Body: reflect.TypeFor[api.RedriveRequest](), Responses: responses,
+			Summary:     "Run dead letters again",
+			Description: "They become pending with a full set of attempts; payload and queue can be replaced on the way.",
+			Params:      dryRunParams, RequestBodyType: reflect.TypeFor[api.RedriveRequest](), SuccessResponses: responses,
 			CurlExample: `"$ORRERY/v1/dead-letters/redrive?dry_run=true" --json '{"filter":{"type":"email.send"}}'`,
-			Handle:      h.redrive,
+			Handle:      h.redriveDeadLetters,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/dead-letters/purge", OperationID: "purgeDeadLetters", Tag: "dead-letters", Permission: access.Operate,
 			Summary: "Remove dead letters for good",
-			Params:  dryRunParams, Body: reflect.TypeFor[api.PurgeRequest](), Responses: responses,
+			Params:  dryRunParams, RequestBodyType: reflect.TypeFor[api.PurgeRequest](), SuccessResponses: responses,
 			CurlExample: `$ORRERY/v1/dead-letters/purge --json '{"ids":[42]}'`,
-			Handle:      h.purge,
+			Handle:      h.purgeDeadLetters,
 		},
 	}
 }
@@ -74,15 +74,15 @@ func restrictToDeadLetters(f *model.Filter) bool {
 func (h *Handler) listDeadLetters(w *rest.Response, r *http.Request, q *rest.Query) error {
 	f := jobapi.ParseFilter(q, job.TimeOf(time.Now()))
 	f.Namespace = w.Namespace
-	p := q.Page("dead-letters")
+	p := q.ParsePage("dead-letters")
 	if !restrictToDeadLetters(&f) {
-		q.Fail("invalid_value", "state", "must be failed or timed_out: others are no dead letters")
+		q.AddErrorf("invalid_value", "state", "must be failed or timed_out: others are no dead letters")
 	}
-	if err := h.Backend.PrepareList(w, r, q); err != nil {
+	if err := h.Backend.PrepareDatabaseRead(w, r, q); err != nil {
 		return err
 	}
 	start := time.Now()
-	groups, err := h.Machine.Query().DeadLetterGroups(r.Context(), f, rest.MaxScanTime)
+	groups, err := h.Machine.Query().DeadLetterGroups(r.Context(), f, rest.MaxUnindexedScanTime)
 	if err != nil {
 		return err
 	}
@@ -94,14 +94,14 @@ func (h *Handler) listDeadLetters(w *rest.Response, r *http.Request, q *rest.Que
 			ErrorGroup: g.ID, Type: g.Type, ErrorKind: g.ErrorKind, Message: g.Message, Count: g.Count, Oldest: g.Oldest, Newest: g.Newest,
 		})
 	}
-	found, err := h.Machine.Query().ListJobs(r.Context(), f, p.After, p.Limit, rest.MaxScanTime)
+	found, err := h.Machine.Query().ListJobs(r.Context(), f, p.AfterID, p.Limit, rest.MaxUnindexedScanTime)
 	if err != nil {
 		return err
 	}
 	rest.SetSearchTiming(w, start)
 	list.Jobs, list.Scanned = append([]*job.Job{}, found.Jobs...), max(list.Scanned, found.Scanned)
 	if found.Next != 0 {
-		list.NextCursor = w.LinkNextPage(r, found.Next, p.Scope)
+		list.NextCursor = w.LinkNextPage(r, found.Next, p.CursorScope)
 	}
 	return w.WriteJSON(http.StatusOK, &list)
 }

@@ -68,28 +68,28 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) operationRoutes() []rest.Route {
-	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The operation as it is now.", Body: reflect.TypeFor[api.Operation]()}}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The operation as it is now.", JSONBodyType: reflect.TypeFor[api.Operation]()}}
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/operations", OperationID: "listOperations", Tag: "operations", Permission: access.View,
-			Summary:     "List operations, newest first",
-			Doc:         "Those that have ended are kept for a week, the newest 1000 of them. The list omits `set.payload`.",
-			Params:      backend.ConsistencyParams(),
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All of them.", Body: reflect.TypeFor[api.OperationList]()}},
-			CurlExample: `$ORRERY/v1/operations`,
-			Handle:      h.listOperations,
+			Summary:          "List operations, newest first",
+			Description:      "Those that have ended are kept for a week, the newest 1000 of them. The list omits `set.payload`.",
+			Params:           backend.ConsistencyParams(),
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All of them.", JSONBodyType: reflect.TypeFor[api.OperationList]()}},
+			CurlExample:      `$ORRERY/v1/operations`,
+			Handle:           h.listOperations,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/operations", OperationID: "startOperation", Tag: "operations", Permission: access.Operate,
 			Summary: "Do something to all jobs that a filter selects",
-			Doc: "The answer comes at once, and the leader does the work, also through changes of the leader. It is about the jobs that there are now, " +
+			Description: "The answer comes at once, and the leader does the work, also through changes of the leader. It is about the jobs that there are now, " +
 				"and changes those that fit when it comes to them, each of them once. With dry_run the answer is how many fit now. " +
 				"A job whose type's schema rejects the new payload is left unchanged and counted as failed.",
-			Params: []rest.Param{{Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Only count."}, rest.RequestIDParam()},
-			Body:   reflect.TypeFor[api.OperationRequest](),
-			Responses: []rest.ResponseSpec{
-				{Status: http.StatusAccepted, Doc: "It has begun. Location says where it is.", Body: reflect.TypeFor[api.Operation]()},
-				{Status: http.StatusOK, Doc: "How many jobs fit, for dry_run.", Body: reflect.TypeFor[api.OperationPreview]()},
+			Params:          []rest.Param{{Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Only count."}, rest.RequestIDParam()},
+			RequestBodyType: reflect.TypeFor[api.OperationRequest](),
+			SuccessResponses: []rest.ResponseSpec{
+				{Status: http.StatusAccepted, Doc: "It has begun. Location says where it is.", JSONBodyType: reflect.TypeFor[api.Operation]()},
+				{Status: http.StatusOK, Doc: "How many jobs fit, for dry_run.", JSONBodyType: reflect.TypeFor[api.OperationPreview]()},
 			},
 			ErrorStatuses: []int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
 			CurlExample:   `"$ORRERY/v1/operations?dry_run=true" --json '{"action":"cancel","filter":{"type":"echo","state":"pending"}}'`,
@@ -97,18 +97,18 @@ func (h *Handler) operationRoutes() []rest.Route {
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/operations/{id}", OperationID: "getOperation", Tag: "operations", Permission: access.View,
-			Summary:   "Get an operation, now or when it has ended",
-			Params:    slices.Concat([]rest.Param{{Name: "wait", Kind: "duration", Doc: "Wait for its end for up to this long, at most 10m.", Example: "30s"}}, backend.ConsistencyParams()),
-			Responses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
+			Summary:          "Get an operation, now or when it has ended",
+			Params:           slices.Concat([]rest.Param{{Name: "wait", Kind: "duration", Doc: "Wait for its end for up to this long, at most 10m.", Example: "30s"}}, backend.ConsistencyParams()),
+			SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `"$ORRERY/v1/operations/42?wait=30s"`,
 			Handle:      h.getOperation,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/operations/{id}/cancel", OperationID: "cancelOperation", Tag: "operations", Permission: access.Operate,
-			Summary:   "Stop an operation",
-			Doc:       "What it has done stays done.",
-			Params:    []rest.Param{rest.RequestIDParam()},
-			Responses: okResponses, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			Summary:          "Stop an operation",
+			Description:      "What it has done stays done.",
+			Params:           []rest.Param{rest.RequestIDParam()},
+			SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 			CurlExample: `-X POST $ORRERY/v1/operations/42/cancel`,
 			Handle:      h.cancelOperation,
 		},
@@ -130,7 +130,7 @@ func operationView(o *job.Operation) api.Operation {
 }
 
 func (h *Handler) listOperations(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return err
 	}
 	list, size := api.OperationList{Operations: []api.Operation{}}, 0
@@ -141,7 +141,7 @@ func (h *Handler) listOperations(w *rest.Response, r *http.Request, q *rest.Quer
 			list.Operations, size = append(list.Operations, shown), size+shown.Msgsize()
 		}
 	}
-	if err := w.ReserveResponse(r, size); err != nil {
+	if err := w.ReserveEncodingMemory(r, size); err != nil {
 		return err
 	}
 	return w.WriteJSON(http.StatusOK, &list)
@@ -152,35 +152,35 @@ func (h *Handler) getOperation(w *rest.Response, r *http.Request, q *rest.Query)
 	if err != nil {
 		return err
 	}
-	wait := q.Wait()
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+	wait := q.WaitDuration()
+	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
 	o, err := h.Machine.Operation(job.OperationKey(w.Namespace, id))
 	if errors.Is(err, job.ErrOperationNotFound) {
 		// One that was just begun at another node is found here too.
-		if err := h.Backend.CatchUp(r.Context()); err != nil {
+		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return err
 		}
 		o, err = h.Machine.Operation(job.OperationKey(w.Namespace, id))
 	}
 	if err == nil && wait > 0 {
-		o, err = h.awaitOperation(r.Context(), w, o, wait)
+		o, err = h.awaitOperationFinished(r.Context(), w, o, wait)
 	}
 	if err != nil {
 		return wrapOperationNotFound(id, err)
 	}
-	if err := w.ReserveResponse(r, o.Msgsize()); err != nil {
+	if err := w.ReserveEncodingMemory(r, o.Msgsize()); err != nil {
 		return err
 	}
 	return w.WriteJSON(http.StatusOK, operationView(o))
 }
 
-// awaitOperation returns an operation once it has ended, or as it is when the time has
+// awaitOperationFinished returns an operation once it has ended, or as it is when the time has
 // passed or the node closes.
-func (h *Handler) awaitOperation(ctx context.Context, w *rest.Response, o *job.Operation, d time.Duration) (*job.Operation, error) {
+func (h *Handler) awaitOperationFinished(ctx context.Context, w *rest.Response, o *job.Operation, d time.Duration) (*job.Operation, error) {
 	ended := h.Machine.Feed().SubscribeTypes(h.Machine.Feed().LastEvent(), job.OperationEnded)
-	waiting, stop, err := w.RegisterLongRequest(ctx, rest.WaitMemoryBytes)
+	waiting, stop, err := w.RegisterLongRequest(ctx, rest.WaitingRequestMemoryBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -217,7 +217,7 @@ func wrapOperationNotFound(id job.ID, err error) error {
 
 func (h *Handler) startOperation(w *rest.Response, r *http.Request, q *rest.Query) error {
 	c := &command.StartOperation{}
-	f, dryRun, err := h.readOperation(w, r, q, c)
+	f, dryRun, err := h.readOperationRequest(w, r, q, c)
 	if err != nil {
 		return err
 	}
@@ -229,7 +229,7 @@ const countJobsTimeout = 2 * time.Second
 
 // countAndStartOperation counts the jobs that an operation is about, and records it unless it is only asked.
 func (h *Handler) countAndStartOperation(w *rest.Response, r *http.Request, c *command.StartOperation, f *model.Filter, dryRun bool) error {
-	if err := h.Backend.CatchUp(r.Context()); err != nil {
+	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 		return err
 	}
 	if err := h.Machine.Flush(r.Context()); err != nil {
@@ -264,17 +264,17 @@ func (h *Handler) proposeOperation(w *rest.Response, r *http.Request, c command.
 	return o, wrapOperationNotFound(res.Job, err)
 }
 
-// readOperation reads the body of POST into c, and returns the filter.
-func (h *Handler) readOperation(w *rest.Response, r *http.Request, q *rest.Query, c *command.StartOperation) (f *model.Filter, dryRun bool, err error) {
+// readOperationRequest reads the body of POST into c, and returns the filter.
+func (h *Handler) readOperationRequest(w *rest.Response, r *http.Request, q *rest.Query, c *command.StartOperation) (f *model.Filter, dryRun bool, err error) {
 	dryRun = q.Boolean("dry_run", false)
 	if err := q.Err(); err != nil {
 		return nil, false, err
 	}
 	now := job.TimeOf(time.Now())
 	// Bulk cancellations and deletions free memory, so a small body is read even when memory is full.
-	limit, full := int64(rest.MaxSubmissionBody), w.MemoryExhausted()
-	if full && r.ContentLength <= rest.MaxSmallBody {
-		limit = rest.MaxSmallBody
+	limit, full := int64(rest.MaxSubmissionBodyBytes), w.MemoryExhausted()
+	if full && r.ContentLength <= rest.MaxSmallBodyBytes {
+		limit = rest.MaxSmallBodyBytes
 	}
 	err = w.DecodeBody(r, limit, false, []string{"action", "filter", "set", "reason", "per_second", "dry_run"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
@@ -283,7 +283,7 @@ func (h *Handler) readOperation(w *rest.Response, r *http.Request, q *rest.Query
 		case "filter":
 			f = new(jobapi.DecodeFilter(d, p, value, now))
 		case "set":
-			c.Set = jobapi.DecodePatch(d, p, value)
+			c.Set = jobapi.DecodeJobPatch(d, p, value)
 		case "reason":
 			c.Reason = rest.DecodeReason(d, p, value)
 		case "per_second":
@@ -340,7 +340,7 @@ func (h *Handler) cancelOperation(w *rest.Response, r *http.Request, _ *rest.Que
 	if err != nil {
 		return wrapOperationNotFound(id, err)
 	}
-	if err := w.ReserveResponse(r, o.Msgsize()); err != nil {
+	if err := w.ReserveEncodingMemory(r, o.Msgsize()); err != nil {
 		return err
 	}
 	return w.WriteJSON(http.StatusOK, operationView(o))

@@ -20,44 +20,44 @@ import (
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
-// deadLetterSelection is which dead letters a request is about, and what to do to them.
-type deadLetterSelection struct {
-	ids        []job.ID
+// deadLetterRequest is which dead letters a request is about, and what to do to them.
+type deadLetterRequest struct {
+	jobIDs     []job.ID
 	filter     model.Filter
 	hasIDs     bool
 	hasFilter  bool
 	dryRun     bool
 	newPayload job.JSON
 	newQueue   string
-	// edit admits the new payload for each selected job. It is nil if the payload is unchanged.
-	edit *admission.Edit
+	// editAdmission admits the new payload for each selected job. It is nil if the payload is unchanged.
+	editAdmission *admission.Edit
 }
 
 // admitEdit returns an error if the request may not be applied to j.
-func (s *deadLetterSelection) admitEdit(j *job.Job) error {
-	if s.edit == nil || j.RunStep != nil || j.UnvalidatedInput { // these jobs are never redriven
+func (s *deadLetterRequest) admitEdit(j *job.Job) error {
+	if s.editAdmission == nil || j.RunStep != nil || j.UnvalidatedInput { // these jobs are never redriven
 		return nil
 	}
-	return submission.AdmitEdit(s.edit, j)
+	return submission.AdmitEdit(s.editAdmission, j)
 }
 
-// MaxSelectedIDs bounds ids in one request.
-const MaxSelectedIDs = 10_000
+// MaxDeadLetterIDsPerRequest bounds ids in one request.
+const MaxDeadLetterIDsPerRequest = 10_000
 
-// readDeadLetterSelection reads the body of redrive and purge.
-func (h *Handler) readDeadLetterSelection(w *rest.Response, r *http.Request, q *rest.Query, names ...string) (*deadLetterSelection, error) {
-	s := &deadLetterSelection{dryRun: q.Boolean("dry_run", false)}
+// readDeadLetterRequest reads the body of redrive and purge.
+func (h *Handler) readDeadLetterRequest(w *rest.Response, r *http.Request, q *rest.Query, names ...string) (*deadLetterRequest, error) {
+	s := &deadLetterRequest{dryRun: q.Boolean("dry_run", false)}
 	if err := q.Err(); err != nil {
 		return nil, err
 	}
 	now := job.TimeOf(time.Now())
 	payloadSize := 0
-	err := w.DecodeBody(r, rest.MaxSubmissionBody, false, names, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+	err := w.DecodeBody(r, rest.MaxSubmissionBodyBytes, false, names, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
 		case "ids":
 			s.hasIDs = true
-			d.Array(p, value, "ids", MaxSelectedIDs, func(p rest.FieldPath, raw []byte) {
-				s.ids = append(s.ids, job.ID(d.Integer(p, raw, 1, math.MaxInt64)))
+			d.ForEachElement(p, value, "ids", MaxDeadLetterIDsPerRequest, func(p rest.FieldPath, raw []byte) {
+				s.jobIDs = append(s.jobIDs, job.ID(d.Integer(p, raw, 1, math.MaxInt64)))
 			})
 		case "filter":
 			s.hasFilter = true
@@ -68,12 +68,12 @@ func (h *Handler) readDeadLetterSelection(w *rest.Response, r *http.Request, q *
 			}
 			check := job.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: s.newPayload}
 			for _, e := range model.ValidateSpec(&check) {
-				d.Fail("invalid_value", rest.FieldAt(e.Pointer, ""), "%s", e.Detail)
+				d.AddErrorf("invalid_value", rest.FieldAt(e.Pointer, ""), "%s", e.Detail)
 			}
 		case "queue":
 			if s.newQueue = d.String(p, value); s.newQueue != "" || value[0] == '"' {
 				if detail := job.ValidateName(s.newQueue); detail != "" {
-					d.Fail("invalid_value", p, "%s", detail)
+					d.AddErrorf("invalid_value", p, "%s", detail)
 				}
 			}
 		case "dry_run":
@@ -94,8 +94,8 @@ func (h *Handler) readDeadLetterSelection(w *rest.Response, r *http.Request, q *
 	return s, nil
 }
 
-func (h *Handler) redrive(w *rest.Response, r *http.Request, q *rest.Query) error {
-	s, err := h.readDeadLetterSelection(w, r, q, "ids", "filter", "payload", "queue", "dry_run")
+func (h *Handler) redriveDeadLetters(w *rest.Response, r *http.Request, q *rest.Query) error {
+	s, err := h.readDeadLetterRequest(w, r, q, "ids", "filter", "payload", "queue", "dry_run")
 	if err != nil {
 		return err
 	}
@@ -103,15 +103,15 @@ func (h *Handler) redrive(w *rest.Response, r *http.Request, q *rest.Query) erro
 		return err
 	}
 	if c := (&job.Change{Payload: s.newPayload, Queue: s.newQueue}); c.MayChangeKeys() {
-		s.edit = h.Admitter.NewEdit(c)
+		s.editAdmission = h.Admitter.NewEdit(c)
 	}
 	return h.updateDeadLetters(w, r, s, func(ids []job.ID) command.Command {
 		return &command.Redrive{Jobs: ids, Payload: s.newPayload, Queue: s.newQueue}
 	})
 }
 
-func (h *Handler) purge(w *rest.Response, r *http.Request, q *rest.Query) error {
-	s, err := h.readDeadLetterSelection(w, r, q, "ids", "filter", "dry_run")
+func (h *Handler) purgeDeadLetters(w *rest.Response, r *http.Request, q *rest.Query) error {
+	s, err := h.readDeadLetterRequest(w, r, q, "ids", "filter", "dry_run")
 	if err != nil {
 		return err
 	}
@@ -125,21 +125,21 @@ func (h *Handler) purge(w *rest.Response, r *http.Request, q *rest.Query) error 
 
 // Limits of a redrive or purge request.
 const (
-	// DeadLettersPerCommand is how many jobs one command changes.
-	DeadLettersPerCommand = 500
-	// MaxReportedIDs is how many ids an answer lists.
-	MaxReportedIDs = 100
+	// MaxDeadLettersPerCommand is how many jobs one command changes.
+	MaxDeadLettersPerCommand = 500
+	// MaxIDsInResponse is how many ids an answer lists.
+	MaxIDsInResponse = 100
 )
 
 // deadLetterUpdate is what a request does to dead letters, chunk by chunk.
 type deadLetterUpdate struct {
-	selection  *deadLetterSelection
-	newCommand func([]job.ID) command.Command
-	request    *command.Request
-	nextPart   uint32 // of the next command
-	// lastJobID is the last job that was looked at; zero at the beginning.
-	lastJobID job.ID
-	response  api.DeadLetterResult
+	selection       *deadLetterRequest
+	newCommand      func([]job.ID) command.Command
+	dedupKey        *command.Request
+	nextRequestPart uint32 // of the next command
+	// lastProcessedJobID is the last job that was looked at; zero at the beginning.
+	lastProcessedJobID job.ID
+	response           api.DeadLetterResult
 }
 
 // errConcurrentRetry says that another try of the same request was faster.
@@ -148,7 +148,7 @@ var errConcurrentRetry = errors.New("the same request is being carried out by an
 // updateDeadLetters proposes the command from newCommand for each chunk of the selected dead letters. Each
 // chunk is recorded as one part of the request, and an empty chunk marks the end, so a repeated request
 // resumes where the earlier one stopped.
-func (h *Handler) updateDeadLetters(w *rest.Response, r *http.Request, s *deadLetterSelection, newCommand func([]job.ID) command.Command) error {
+func (h *Handler) updateDeadLetters(w *rest.Response, r *http.Request, s *deadLetterRequest, newCommand func([]job.ID) command.Command) error {
 	q, err := w.DedupKey(r)
 	if err != nil {
 		return err
@@ -160,7 +160,7 @@ func (h *Handler) updateDeadLetters(w *rest.Response, r *http.Request, s *deadLe
 		return err
 	}
 	for {
-		c := &deadLetterUpdate{selection: s, newCommand: newCommand, request: q}
+		c := &deadLetterUpdate{selection: s, newCommand: newCommand, dedupKey: q}
 		c.response = api.DeadLetterResult{DryRun: s.dryRun, IDs: []job.ID{}}
 		done, err := h.resumeDeadLetterUpdate(c)
 		if done {
@@ -184,8 +184,8 @@ func (h *Handler) updateDeadLetters(w *rest.Response, r *http.Request, s *deadLe
 // resumeDeadLetterUpdate takes over what the same request has done before, and reports whether that
 // was everything.
 func (h *Handler) resumeDeadLetterUpdate(c *deadLetterUpdate) (done bool, err error) {
-	for c.request != nil && !c.selection.dryRun {
-		res, found, err := h.Machine.RecordedResult(c.request, c.nextPart)
+	for c.dedupKey != nil && !c.selection.dryRun {
+		res, found, err := h.Machine.RecordedResult(c.dedupKey, c.nextRequestPart)
 		if err == nil {
 			err = res.Error()
 		}
@@ -195,24 +195,24 @@ func (h *Handler) resumeDeadLetterUpdate(c *deadLetterUpdate) (done bool, err er
 		if len(res.Jobs) == 0 {
 			return true, nil
 		}
-		c.recordChunk(res.Jobs, res.AffectedCount)
+		c.countCompletedChunk(res.Jobs, res.AffectedCount)
 	}
 	return false, nil
 }
 
-// recordChunk counts a chunk that is done.
-func (u *deadLetterUpdate) recordChunk(ids []job.ID, changed int) {
+// countCompletedChunk counts a chunk that is done.
+func (u *deadLetterUpdate) countCompletedChunk(ids []job.ID, changed int) {
 	u.response.Matched += int64(len(ids))
-	u.response.IDs = append(u.response.IDs, ids[:min(len(ids), MaxReportedIDs-len(u.response.IDs))]...)
+	u.response.IDs = append(u.response.IDs, ids[:min(len(ids), MaxIDsInResponse-len(u.response.IDs))]...)
 	u.response.Changed += int64(changed)
-	u.nextPart++
-	u.lastJobID = ids[len(ids)-1]
+	u.nextRequestPart++
+	u.lastProcessedJobID = ids[len(ids)-1]
 }
 
 // applyDeadLetterUpdate does what is left.
 func (h *Handler) applyDeadLetterUpdate(ctx context.Context, w *rest.Response, c *deadLetterUpdate) error {
 	record := func(ids []job.ID) (command.Result, error) {
-		res, err := h.Backend.ProposeOne(ctx, w, command.Item{Request: c.request, RequestPart: c.nextPart, Command: c.newCommand(ids)})
+		res, err := h.Backend.ProposeOne(ctx, w, command.Item{Request: c.dedupKey, RequestPart: c.nextRequestPart, Command: c.newCommand(ids)})
 		if err == nil && res.Replayed {
 			err = errConcurrentRetry
 		}
@@ -229,7 +229,7 @@ func (h *Handler) applyDeadLetterUpdate(ctx context.Context, w *rest.Response, c
 				}
 				changed = res.AffectedCount
 			}
-			c.recordChunk(chunk, changed)
+			c.countCompletedChunk(chunk, changed)
 		}
 		return nil
 	}
@@ -237,14 +237,14 @@ func (h *Handler) applyDeadLetterUpdate(ctx context.Context, w *rest.Response, c
 	if c.selection.hasIDs {
 		each = h.forEachDeadLetterByID
 	}
-	if c.selection.edit != nil {
+	if c.selection.editAdmission != nil {
 		// Admit the edit for the whole selection first, so that a rejection changes nothing.
-		if err := each(ctx, c.selection, c.lastJobID, func([]job.ID) error { return nil }); err != nil {
+		if err := each(ctx, c.selection, c.lastProcessedJobID, func([]job.ID) error { return nil }); err != nil {
 			return err
 		}
 	}
-	err := each(ctx, c.selection, c.lastJobID, change)
-	if err == nil && c.request != nil && !c.selection.dryRun {
+	err := each(ctx, c.selection, c.lastProcessedJobID, change)
+	if err == nil && c.dedupKey != nil && !c.selection.dryRun {
 		_, err = record(nil)
 	}
 	return err
@@ -252,14 +252,14 @@ func (h *Handler) applyDeadLetterUpdate(ctx context.Context, w *rest.Response, c
 
 // forEachDeadLetterByID hands those of the ids behind after that are dead letters to change, once
 // each.
-func (h *Handler) forEachDeadLetterByID(ctx context.Context, s *deadLetterSelection, after job.ID, change func([]job.ID) error) error {
-	slices.Sort(s.ids)
-	ids := slices.Compact(s.ids)
+func (h *Handler) forEachDeadLetterByID(ctx context.Context, s *deadLetterRequest, after job.ID, change func([]job.ID) error) error {
+	slices.Sort(s.jobIDs)
+	ids := slices.Compact(s.jobIDs)
 	first, found := slices.BinarySearch(ids, after)
 	if found {
 		first++
 	}
-	for part := range slices.Chunk(ids[first:], DeadLettersPerCommand) {
+	for part := range slices.Chunk(ids[first:], MaxDeadLettersPerCommand) {
 		var dead []job.ID
 		size := 0
 		for _, id := range part {
@@ -275,7 +275,7 @@ func (h *Handler) forEachDeadLetterByID(ctx context.Context, s *deadLetterSelect
 					return err
 				}
 				dead = append(dead, id)
-				size += rest.JobJSONSize(j)
+				size += rest.EstimateJobJSONSize(j)
 			}
 			if size >= rest.MaxPageBytes {
 				if err := change(dead); err != nil {
@@ -293,12 +293,12 @@ func (h *Handler) forEachDeadLetterByID(ctx context.Context, s *deadLetterSelect
 
 // forEachDeadLetterByFilter hands everything that the filter selects behind after to change. Jobs that
 // die in the meantime are not in it.
-func (h *Handler) forEachDeadLetterByFilter(ctx context.Context, s *deadLetterSelection, after job.ID, change func([]job.ID) error) error {
+func (h *Handler) forEachDeadLetterByFilter(ctx context.Context, s *deadLetterRequest, after job.ID, change func([]job.ID) error) error {
 	if err := h.Machine.Flush(ctx); err != nil {
 		return err
 	}
 	for {
-		jobs, next, err := h.Machine.Query().Jobs(ctx, s.filter, after, DeadLettersPerCommand)
+		jobs, next, err := h.Machine.Query().Jobs(ctx, s.filter, after, MaxDeadLettersPerCommand)
 		if err != nil {
 			return err
 		}
@@ -325,7 +325,7 @@ const MaxInlineDeadLetters = 2000
 
 // startOperationIfLarge begins an operation when the filter selects many dead letters, or has been
 // begun by this request before, and reports whether that was the answer.
-func (h *Handler) startOperationIfLarge(w *rest.Response, r *http.Request, s *deadLetterSelection, action job.BulkAction) (done bool, err error) {
+func (h *Handler) startOperationIfLarge(w *rest.Response, r *http.Request, s *deadLetterRequest, action job.BulkAction) (done bool, err error) {
 	if !s.hasFilter || s.dryRun {
 		return false, nil
 	}
@@ -333,7 +333,7 @@ func (h *Handler) startOperationIfLarge(w *rest.Response, r *http.Request, s *de
 	if err != nil {
 		return false, err
 	}
-	if err := h.Backend.CatchUp(r.Context()); err != nil {
+	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 		return false, err
 	}
 	if err := h.Machine.Flush(r.Context()); err != nil {

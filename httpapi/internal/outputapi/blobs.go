@@ -13,14 +13,14 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// jobBlob is what can be read of a job alone, as the bytes that it is.
-type jobBlob struct {
-	name, operationID, doc string
-	// extract returns JSON or raw bytes; both are empty when the job has no such part.
-	extract func(j *job.Job) (job.JSON, []byte)
+// jobBlobRoute is what can be read of a job alone, as the bytes that it is.
+type jobBlobRoute struct {
+	pathSegment, operationID, doc string
+	// contentOf returns JSON or raw bytes; both are empty when the job has no such part.
+	contentOf func(j *job.Job) (job.JSON, []byte)
 }
 
-var jobBlobs = []jobBlob{
+var jobBlobRoutes = []jobBlobRoute{
 	{"payload", "getJobPayload", "what the handler gets", func(j *job.Job) (job.JSON, []byte) { return j.Payload, j.PayloadBytes }},
 	{"result", "getJobResult", "what the handler returned", func(j *job.Job) (job.JSON, []byte) { return j.Result, j.ResultBytes }},
 	{"checkpoint", "getJobCheckpoint", "what an attempt has stored for the next one", func(j *job.Job) (job.JSON, []byte) { return nil, j.CheckpointData() }},
@@ -28,88 +28,88 @@ var jobBlobs = []jobBlob{
 
 func (h *Handler) blobRoutes() []rest.Route {
 	var all []rest.Route
-	for _, p := range jobBlobs {
+	for _, p := range jobBlobRoutes {
 		all = append(all, rest.Route{
-			Method: http.MethodGet, Path: "/v1/jobs/{id}/" + p.name, OperationID: p.operationID, Tag: "jobs", Permission: access.View,
-			Summary: "Read the " + p.name + " of a job alone, all of it or a range",
-			Doc:     "The bytes are " + p.doc + ": JSON as it was written, or raw bytes without base64. Range has a part of them sent, with 206.",
+			Method: http.MethodGet, Path: "/v1/jobs/{id}/" + p.pathSegment, OperationID: p.operationID, Tag: "jobs", Permission: access.View,
+			Summary:     "Read the " + p.pathSegment + " of a job alone, all of it or a range",
+			Description: "The bytes are " + p.doc + ": JSON as it was written, or raw bytes without base64. Range has a part of them sent, with 206.",
 			Params: append([]rest.Param{
 				{Name: "Range", In: "header", Kind: "string", Doc: "Which bytes.", Example: "bytes=0-1023"},
 				rest.IfNoneMatchParam(),
 			}, backend.ConsistencyParams()...),
-			Responses: []rest.ResponseSpec{
-				{Status: http.StatusOK, Doc: "All of it.", Media: map[string]string{rest.MediaJSON: "JSON.", rest.MediaBinary: "Raw bytes."}},
-				{Status: http.StatusPartialContent, Doc: "What Range names.", Media: map[string]string{rest.MediaJSON: "A part of JSON.", rest.MediaBinary: "Raw bytes."}},
+			SuccessResponses: []rest.ResponseSpec{
+				{Status: http.StatusOK, Doc: "All of it.", DocsByMediaType: map[string]string{rest.MediaJSON: "JSON.", rest.MediaBinary: "Raw bytes."}},
+				{Status: http.StatusPartialContent, Doc: "What Range names.", DocsByMediaType: map[string]string{rest.MediaJSON: "A part of JSON.", rest.MediaBinary: "Raw bytes."}},
 				rest.NotModifiedResponse(),
 			},
 			ErrorStatuses: []int{http.StatusNotFound, http.StatusRequestedRangeNotSatisfiable},
-			CurlExample:   fmt.Sprintf("-r 0-1023 $ORRERY/v1/jobs/42/%s", p.name),
+			CurlExample:   fmt.Sprintf("-r 0-1023 $ORRERY/v1/jobs/42/%s", p.pathSegment),
 			Handle:        func(w *rest.Response, r *http.Request, q *rest.Query) error { return h.getBlob(w, r, q, &p) },
 		})
 	}
 	return all
 }
 
-func (h *Handler) getBlob(w *rest.Response, r *http.Request, q *rest.Query, p *jobBlob) error {
+func (h *Handler) getBlob(w *rest.Response, r *http.Request, q *rest.Query, p *jobBlobRoute) error {
 	id, err := rest.PathJobID(r)
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
-	j, err := h.Backend.FindJob(r.Context(), w, id)
+	j, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id)
 	if err == nil {
 		j, err = h.Backend.ReserveJobResponseMemory(r.Context(), w, j)
 	}
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
-	text, raw := p.extract(j)
+	text, raw := p.contentOf(j)
 	media, data := rest.MediaBinary, raw
 	if len(text) > 0 {
 		media, data = rest.MediaJSON, text
 	}
-	if _, err := rest.Negotiate(r, media); err != nil {
+	if _, err := rest.NegotiateMediaType(r, media); err != nil {
 		return err
 	}
 	if len(data) == 0 {
-		return job.Errorf(job.NotFound, "no_"+p.name, "job %d has no %s", id, p.name).WithHint("it is %s", j.State)
+		return job.Errorf(job.NotFound, "no_"+p.pathSegment, "job %d has no %s", id, p.pathSegment).WithHint("it is %s", j.State)
 	}
-	w.RaiseIndex(backend.LastChangeIndex(j))
+	w.RaiseIndexHeader(backend.LastChangeIndex(j))
 	header := w.Header()
 	header.Set("Content-Type", media)
-	header.Set("ETag", fmt.Sprintf(`"%08x"`, crc32.Checksum(data, rest.Castagnoli)))
+	header.Set("ETag", fmt.Sprintf(`"%08x"`, crc32.Checksum(data, rest.ETagCRCTable)))
 	rc := http.NewResponseController(w.ResponseWriter)
 	_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
 	defer func() { _ = rc.SetWriteDeadline(time.Time{}) }()
-	to := &rangeWriter{Response: w}
+	to := &rangeErrorInterceptor{Response: w}
 	http.ServeContent(to, r, "", time.Time{}, bytes.NewReader(data))
-	if to.unsatisfiable {
+	if to.rangeUnsatisfiable {
 		return &rest.HTTPError{
-			Cause:  job.Errorf(job.Invalid, "range_not_satisfiable", "the %s of job %d has %d bytes; Range names none of them", p.name, id, len(data)),
-			Status: http.StatusRequestedRangeNotSatisfiable,
+			Cause:          job.Errorf(job.Invalid, "range_not_satisfiable", "the %s of job %d has %d bytes; Range names none of them", p.pathSegment, id, len(data)),
+			StatusOverride: http.StatusRequestedRangeNotSatisfiable,
 		}
 	}
 	return nil
 }
 
-// rangeWriter keeps back the text with which a range is refused: it becomes a problem.
-type rangeWriter struct {
+// rangeErrorInterceptor keeps back the text with which a range is refused: it becomes a problem.
+type rangeErrorInterceptor struct {
 	*rest.Response
-	unsatisfiable bool
+	rangeUnsatisfiable bool
 }
 
 // WriteHeader implements http.ResponseWriter.
-func (w *rangeWriter) WriteHeader(status int) {
-	if w.unsatisfiable = status == http.StatusRequestedRangeNotSatisfiable; !w.unsatisfiable {
+func (w *rangeErrorInterceptor) WriteHeader(status int) {
+	if w.rangeUnsatisfiable = status == http.StatusRequestedRangeNotSatisfiable; !w.rangeUnsatisfiable {
 		w.Response.WriteHeader(status)
 	}
 }
 
 // Write implements http.ResponseWriter.
-func (w *rangeWriter) Write(b []byte) (int, error) {
-	if w.unsatisfiable {
+func (w *rangeErrorInterceptor) Write(b []byte) (int, error) {
+	if w.rangeUnsatisfiable {
 		return len(b), nil
 	}
 	return w.Response.Write(b)

@@ -18,13 +18,13 @@ func (h *Handler) getJobEvents(w *rest.Response, r *http.Request, q *rest.Query)
 	if err != nil {
 		return err
 	}
-	format, err := rest.Negotiate(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
+	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
 	if err != nil {
 		return err
 	}
 	follow := q.Boolean("follow", format == rest.MediaSSE)
 	if follow && format == rest.MediaJSON {
-		q.Fail("invalid_value", "follow", "needs Accept: %s or %s", rest.MediaSSE, rest.MediaNDJSON)
+		q.AddErrorf("invalid_value", "follow", "needs Accept: %s or %s", rest.MediaSSE, rest.MediaNDJSON)
 	}
 	if err := q.Err(); err != nil {
 		return err
@@ -35,10 +35,10 @@ func (h *Handler) getJobEvents(w *rest.Response, r *http.Request, q *rest.Query)
 			return rest.InvalidHeader("Last-Event-ID", err.Error())
 		}
 	}
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
-	if _, err := h.Backend.FindJob(r.Context(), w, id); err != nil {
+	if _, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id); err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
 	if last != (job.EventID{}) {
@@ -63,15 +63,15 @@ func (h *Handler) getJobEvents(w *rest.Response, r *http.Request, q *rest.Query)
 		return nil
 	}
 	h.Backend.AbortStreamOnRestore(s)
-	s.SendRetryHint()
+	s.WriteReconnectDelay()
 	if err := h.streamJobEvents(ctx, s, id, last, follow); err != nil {
-		s.Fail(ctx, err)
+		s.EndWithError(ctx, err)
 	}
 	return nil
 }
 
 func (h *Handler) streamJobEvents(ctx context.Context, s *rest.Stream, id job.ID, last job.EventID, follow bool) error {
-	watch := h.Backend.Watch(id, false)
+	watch := h.Backend.WatchEvents(id, false)
 	defer watch.Close()
 	keepAlive := rest.NewKeepAliveTicker()
 	defer keepAlive.Stop()
@@ -100,8 +100,8 @@ func (h *Handler) streamJobEvents(ctx context.Context, s *rest.Stream, id job.ID
 			}
 		}
 		if j.State.Terminal() || !follow {
-			if s.Format == rest.MediaSSE {
-				if err := s.WriteEvent("", "end", endEvent{id, j.State}); err != nil {
+			if s.MediaType == rest.MediaSSE {
+				if err := s.WriteEvent("", "end", jobEndEvent{id, j.State}); err != nil {
 					return err
 				}
 			}

@@ -27,21 +27,21 @@ const (
 	// often one that has too many streams is asked for the end of it.
 	outputRetryInterval = 500 * time.Millisecond
 	maxOutputRetries    = 20
-	// outputGracePeriod is how long a stream may go on without a part when the end of the attempt is recorded.
-	outputGracePeriod = 2 * time.Second
+	// outputIdleTimeoutAfterEnd is how long a stream may go on without a part when the end of the attempt is recorded.
+	outputIdleTimeoutAfterEnd = 2 * time.Second
 )
 
 func (h *Handler) jobStreamRoute() rest.Route {
 	return rest.Route{
 		Method: http.MethodGet, Path: "/v1/jobs/{id}/stream", OperationID: "streamJob", Tag: "jobs", Permission: access.View,
-		Summary: "Follow all that comes of a job, until it ends",
-		Doc:     "State, log, progress and output in one order: a part of the output comes after the lines that were logged before it. Logs are kept, output is not: the node of the agent has the newest MiB of it, for a minute after the end. A handler waits for those who follow, up to 10 s for one that reads nothing.",
+		Summary:     "Follow all that comes of a job, until it ends",
+		Description: "State, log, progress and output in one order: a part of the output comes after the lines that were logged before it. Logs are kept, output is not: the node of the agent has the newest MiB of it, for a minute after the end. A handler waits for those who follow, up to 10 s for one that reads nothing.",
 		Params: []rest.Param{
 			{Name: "attempt", Kind: "integer", Doc: "Which attempt to begin with; the newest by default."},
 			{Name: "skip", Kind: "boolean", Doc: "Have the handler not wait, and miss output that is read too slowly."},
 			{Name: "Last-Event-ID", In: "header", Kind: "string", Doc: "The id of the last part that was received, on whichever node. What is missing since is said."},
 		},
-		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What comes.", Media: map[string]string{
+		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What comes.", DocsByMediaType: map[string]string{
 			rest.MediaNDJSON: "A JobPart on each line.",
 			rest.MediaSSE:    "Events: state, line, progress, data, missing, and last end. Each has a JobPart.",
 			rest.MediaText:   "A line each.",
@@ -58,26 +58,26 @@ func (h *Handler) streamJob(w *rest.Response, r *http.Request, q *rest.Query) er
 	if err != nil {
 		return err
 	}
-	format, err := rest.Negotiate(r, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText, rest.MediaBinary)
+	format, err := rest.NegotiateMediaType(r, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText, rest.MediaBinary)
 	if err != nil {
 		return err
 	}
-	f := &jobStream{h: h, skipWhenSlow: q.Boolean("skip", false)}
-	f.logs = logTailer{h: h, jobID: id, attempt: int(q.Integer("attempt", 0, 1, 1<<30)), sink: f}
+	f := &jobStream{h: h, dropOutputWhenSlow: q.Boolean("skip", false)}
+	f.logTailer = logTailer{h: h, jobID: id, currentAttempt: int(q.Integer("attempt", 0, 1, 1<<30)), sink: f}
 	if text := r.Header.Get("Last-Event-ID"); text != "" {
-		if err := f.parseLastEventID(text); err != nil {
+		if err := f.resumeFromLastEventID(text); err != nil {
 			return err
 		}
 	}
 	if err := q.Err(); err != nil {
 		return err
 	}
-	j, err := h.Backend.FindJob(r.Context(), w, id)
+	j, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id)
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
-	if f.logs.attempt > j.LatestAttemptNumber() {
-		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; it had %d", id, f.logs.attempt, j.LatestAttemptNumber())
+	if f.logTailer.currentAttempt > j.LatestAttemptNumber() {
+		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; it had %d", id, f.logTailer.currentAttempt, j.LatestAttemptNumber())
 	}
 	ctx, stop, err := w.RegisterStream(r, rest.LogStreamMemoryBytes)
 	if err != nil {
@@ -86,32 +86,32 @@ func (h *Handler) streamJob(w *rest.Response, r *http.Request, q *rest.Query) er
 	defer stop()
 	f.liveLogs = h.Hub.SubscribeLog(id)
 	defer f.liveLogs.Close()
-	f.watcher = h.Backend.Watch(id, false)
-	defer f.watcher.Close()
+	f.jobWatcher = h.Backend.WatchEvents(id, false)
+	defer f.jobWatcher.Close()
 	if f.stream = rest.NewStream(w, r, format); f.stream == nil {
 		return nil
 	}
 	h.Backend.AbortStreamOnRestore(f.stream)
-	f.stream.SendRetryHint()
+	f.stream.WriteReconnectDelay()
 	err = f.run(ctx)
 	if format == rest.MediaBinary && (err != nil || ctx.Err() != nil) {
 		_ = f.stream.Flush()
 		panic(http.ErrAbortHandler) // raw bytes have no other way to show that they are incomplete
 	}
 	if err != nil {
-		f.stream.Fail(ctx, err)
+		f.stream.EndWithError(ctx, err)
 	}
 	return nil
 }
 
 // jobStream writes all that comes of a job. It belongs to the request's goroutine.
 type jobStream struct {
-	h            *Handler
-	stream       *rest.Stream
-	logs         logTailer
-	liveLogs     *agentconn.LogSubscriber
-	watcher      *backend.Watcher
-	skipWhenSlow bool
+	h                  *Handler
+	stream             *rest.Stream
+	logTailer          logTailer
+	liveLogs           *agentconn.LogSubscriber
+	jobWatcher         *backend.Watcher
+	dropOutputWhenSlow bool
 	// lastSentState is the job state that was sent last. outputOffset is the position in the attempt's output,
 	// in bytes. clientHasEarlierOutput is set once the client has received output or resumed the stream.
 	lastSentState          job.State
@@ -119,16 +119,16 @@ type jobStream struct {
 	clientHasEarlierOutput bool
 	// chunkAwaitingLogLines is an output chunk that is held until the log lines before it have been sent.
 	// logPollsWhileChunkWaits counts the polls of the stored log since it arrived.
-	pendingChunk      *wire.Chunk
-	pendingChunkPolls int
+	chunkAwaitingLogLines   *wire.Chunk
+	logPollsWhileChunkWaits int
 }
 
 // lastEventID is that of the last part: attempt, line and length of the output.
 func (s *jobStream) lastEventID() string {
-	return strconv.Itoa(s.logs.attempt) + "." + strconv.FormatInt(s.logs.lastSeq, 10) + "." + strconv.FormatInt(s.outputOffset, 10) + s.stream.EventIDSuffix
+	return strconv.Itoa(s.logTailer.currentAttempt) + "." + strconv.FormatInt(s.logTailer.lastSentSeq, 10) + "." + strconv.FormatInt(s.outputOffset, 10) + s.stream.EventIDSuffix
 }
 
-func (s *jobStream) parseLastEventID(text string) error {
+func (s *jobStream) resumeFromLastEventID(text string) error {
 	text, err := s.h.Backend.CutRestoreIndexSuffix(text)
 	if err != nil {
 		return err
@@ -141,7 +141,7 @@ func (s *jobStream) parseLastEventID(text string) error {
 	if errors.Join(err1, err2, err3) != nil || min(int64(n), after, length) < 0 {
 		return rest.InvalidHeader("Last-Event-ID", "is not an id of this stream, such as 1.42.4096")
 	}
-	s.logs.attempt, s.logs.lastSeq, s.outputOffset, s.clientHasEarlierOutput = n, after, length, true
+	s.logTailer.currentAttempt, s.logTailer.lastSentSeq, s.outputOffset, s.clientHasEarlierOutput = n, after, length, true
 	return nil
 }
 
@@ -150,27 +150,27 @@ func (s *jobStream) run(ctx context.Context) error {
 	keepAlive := rest.NewKeepAliveTicker()
 	defer keepAlive.Stop()
 	for {
-		j, err := s.h.Machine.Job(ctx, s.logs.jobID)
+		j, err := s.h.Machine.Job(ctx, s.logTailer.jobID)
 		if errors.Is(err, job.ErrJobNotFound) {
 			return s.stream.Flush() // deleted meanwhile
 		}
 		if err != nil {
 			return err
 		}
-		if s.logs.attempt == 0 {
-			s.logs.attempt = j.LatestAttemptNumber()
+		if s.logTailer.currentAttempt == 0 {
+			s.logTailer.currentAttempt = j.LatestAttemptNumber()
 		}
 		if err := s.sendState(j); err != nil {
 			return err
 		}
-		if s.logs.attempt > 0 && s.logs.onlyAttempt < s.logs.attempt {
-			if err := s.streamAttempt(ctx, j, keepAlive.C); err != nil || ctx.Err() != nil || s.stream.Format == rest.MediaBinary {
+		if s.logTailer.currentAttempt > 0 && s.logTailer.onlyAttempt < s.logTailer.currentAttempt {
+			if err := s.streamAttempt(ctx, j, keepAlive.C); err != nil || ctx.Err() != nil || s.stream.MediaType == rest.MediaBinary {
 				return errors.Join(err, s.stream.Flush())
 			}
 			continue
 		}
-		if s.logs.attempt < j.LatestAttemptNumber() {
-			s.logs.attempt, s.logs.lastSeq, s.outputOffset = s.logs.attempt+1, 0, 0
+		if s.logTailer.currentAttempt < j.LatestAttemptNumber() {
+			s.logTailer.currentAttempt, s.logTailer.lastSentSeq, s.outputOffset = s.logTailer.currentAttempt+1, 0, 0
 			continue
 		}
 		if j.State.Terminal() {
@@ -179,7 +179,7 @@ func (s *jobStream) run(ctx context.Context) error {
 		if err := s.stream.Flush(); err != nil {
 			return err
 		}
-		if more, err := rest.WaitWithKeepAlive(ctx, s.stream, s.watcher.Wake, keepAlive.C, ""); !more || err != nil {
+		if more, err := rest.WaitWithKeepAlive(ctx, s.stream, s.jobWatcher.Wake, keepAlive.C, ""); !more || err != nil {
 			return err
 		}
 	}
@@ -187,7 +187,7 @@ func (s *jobStream) run(ctx context.Context) error {
 
 // streamAttempt shows what comes of the present attempt until it is over.
 func (s *jobStream) streamAttempt(ctx context.Context, j *job.Job, keepAlive <-chan time.Time) error {
-	s.logs.onlyAttempt = s.logs.attempt
+	s.logTailer.onlyAttempt = s.logTailer.currentAttempt
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	recordedCtx, markRecorded := context.WithCancel(ctx)
@@ -195,33 +195,33 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *job.Job, keepAlive <-c
 	parts := make(chan *wire.Chunk)
 	go func(j *job.Job, attempt int, at int64) {
 		defer close(parts)
-		s.h.fetchOutput(ctx, recordedCtx, j, attempt, agentconn.OutputOptions{Job: j.ID, Offset: at, Lossy: s.skipWhenSlow}, parts)
-	}(j, s.logs.attempt, s.outputOffset)
-	pollTicker := time.NewTicker(logPollInterval)
+		s.h.fetchOutput(ctx, recordedCtx, j, attempt, agentconn.OutputOptions{Job: j.ID, Offset: at, Lossy: s.dropOutputWhenSlow}, parts)
+	}(j, s.logTailer.currentAttempt, s.outputOffset)
+	pollTicker := time.NewTicker(storedLogPollInterval)
 	defer pollTicker.Stop()
 	live := s.liveLogs.C
-	j, ended, err := s.logs.catchUp(ctx)
+	j, ended, err := s.logTailer.catchUpFromStoredLog(ctx)
 	for err == nil && ctx.Err() == nil {
 		if ended {
 			markRecorded()
-			if parts == nil && s.pendingChunk == nil {
-				return s.reportMissingTail(j)
+			if parts == nil && s.chunkAwaitingLogLines == nil {
+				return s.reportMissingOutputTail(j)
 			}
 		}
-		if s.pendingChunk != nil && (ended || s.pendingChunk.LogSeq <= s.logs.lastSeq || s.pendingChunkPolls > 1) {
-			err = s.sendChunk(s.pendingChunk)
-			s.pendingChunk, s.pendingChunkPolls = nil, 0
+		if s.chunkAwaitingLogLines != nil && (ended || s.chunkAwaitingLogLines.LogSeq <= s.logTailer.lastSentSeq || s.logPollsWhileChunkWaits > 1) {
+			err = s.sendChunk(s.chunkAwaitingLogLines)
+			s.chunkAwaitingLogLines, s.logPollsWhileChunkWaits = nil, 0
 			continue
 		}
 		from := parts
-		if s.pendingChunk != nil {
+		if s.chunkAwaitingLogLines != nil {
 			from = nil
 		}
-		if s.pendingChunk == nil && s.stream.Buf.Len() < rest.StreamBufferBytes/2 {
+		if s.chunkAwaitingLogLines == nil && s.stream.Buf.Len() < rest.StreamBufferBytes/2 {
 			runtime.Gosched() // fetchOutput offers the next part, if it has one
 			select {          // what is there already goes into the same write
 			case c, more := <-parts:
-				parts, err = s.receiveChunk(parts, c, more)
+				parts, err = s.sendOrHoldChunk(parts, c, more)
 				continue
 			default:
 			}
@@ -232,36 +232,36 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *job.Job, keepAlive <-c
 		select {
 		case <-ctx.Done():
 		case c, more := <-from:
-			parts, err = s.receiveChunk(parts, c, more)
+			parts, err = s.sendOrHoldChunk(parts, c, more)
 		case u, ok := <-live:
 			if !ok {
 				live = nil // the hub has ended; what is kept goes on
 				continue
 			}
-			j, ended, err = s.logs.handleLiveUpdate(ctx, j, u)
-		case <-s.watcher.Wake:
-			if j, ended, err = s.logs.catchUp(ctx); err == nil && !ended {
+			j, ended, err = s.logTailer.handleLiveUpdate(ctx, j, u)
+		case <-s.jobWatcher.Wake:
+			if j, ended, err = s.logTailer.catchUpFromStoredLog(ctx); err == nil && !ended {
 				err = s.sendState(j)
 			}
 		case <-pollTicker.C:
-			s.pendingChunkPolls++
-			j, ended, err = s.logs.catchUp(ctx)
+			s.logPollsWhileChunkWaits++
+			j, ended, err = s.logTailer.catchUpFromStoredLog(ctx)
 		case <-keepAlive:
-			err = s.stream.KeepAlive("")
+			err = s.stream.SendKeepAlive("")
 		}
 	}
 	return err
 }
 
-// receiveChunk holds a part, or notes that there are no more.
-func (s *jobStream) receiveChunk(parts chan *wire.Chunk, c *wire.Chunk, more bool) (chan *wire.Chunk, error) {
+// sendOrHoldChunk holds a part, or notes that there are no more.
+func (s *jobStream) sendOrHoldChunk(parts chan *wire.Chunk, c *wire.Chunk, more bool) (chan *wire.Chunk, error) {
 	if !more {
 		return nil, nil
 	}
-	if c.LogSeq <= s.logs.lastSeq {
+	if c.LogSeq <= s.logTailer.lastSentSeq {
 		return parts, s.sendChunk(c)
 	}
-	s.pendingChunk, s.pendingChunkPolls = c, 0
+	s.chunkAwaitingLogLines, s.logPollsWhileChunkWaits = c, 0
 	return parts, nil
 }
 
@@ -305,11 +305,11 @@ func (h *Handler) fetchOutput(ctx, recordedCtx context.Context, j *job.Job, numb
 func (h *Handler) fetchOutputFromNode(ctx, recordedCtx context.Context, node string, opts *agentconn.OutputOptions, parts chan<- *wire.Chunk) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	idleTimer := time.AfterFunc(outputGracePeriod, stop)
+	idleTimer := time.AfterFunc(outputIdleTimeoutAfterEnd, stop)
 	idleTimer.Stop()
 	defer idleTimer.Stop()
 	if !opts.AttemptEnded {
-		defer context.AfterFunc(recordedCtx, func() { idleTimer.Reset(outputGracePeriod) })()
+		defer context.AfterFunc(recordedCtx, func() { idleTimer.Reset(outputIdleTimeoutAfterEnd) })()
 	}
 	return h.Hub.StreamOutput(ctx, node, *opts, func(c *wire.Chunk) error {
 		select {
@@ -319,7 +319,7 @@ func (h *Handler) fetchOutputFromNode(ctx, recordedCtx context.Context, node str
 			return ctx.Err()
 		}
 		if recordedCtx.Err() != nil && !opts.AttemptEnded {
-			idleTimer.Reset(outputGracePeriod)
+			idleTimer.Reset(outputIdleTimeoutAfterEnd)
 		}
 		return nil
 	})
@@ -344,13 +344,13 @@ func (s *jobStream) sendProgress(p *job.Progress) error {
 	return s.sendEvent("progress", &api.JobPart{Progress: p})
 }
 
-// reportMissingTail says what is missing at the end of an attempt's output.
-func (s *jobStream) reportMissingTail(j *job.Job) error {
-	i := slices.IndexFunc(j.Attempts, func(at job.Attempt) bool { return at.Number == s.logs.attempt })
+// reportMissingOutputTail says what is missing at the end of an attempt's output.
+func (s *jobStream) reportMissingOutputTail(j *job.Job) error {
+	i := slices.IndexFunc(j.Attempts, func(at job.Attempt) bool { return at.Number == s.logTailer.currentAttempt })
 	if i < 0 || j.Attempts[i].OutputBytes <= s.outputOffset {
 		return nil
 	}
-	if s.stream.Format == rest.MediaBinary {
+	if s.stream.MediaType == rest.MediaBinary {
 		return errOutputGap
 	}
 	missing := j.Attempts[i].OutputBytes - s.outputOffset
@@ -363,7 +363,7 @@ func (s *jobStream) sendChunk(c *wire.Chunk) error {
 	missing := c.At - s.outputOffset
 	s.outputOffset = c.At
 	if missing > 0 {
-		if s.stream.Format == rest.MediaBinary && s.clientHasEarlierOutput {
+		if s.stream.MediaType == rest.MediaBinary && s.clientHasEarlierOutput {
 			return errOutputGap
 		}
 		if err := s.sendEvent("missing", &api.JobPart{Missing: missing}); err != nil {
@@ -372,16 +372,16 @@ func (s *jobStream) sendChunk(c *wire.Chunk) error {
 	}
 	s.clientHasEarlierOutput = true
 	s.outputOffset += c.OutputLength()
-	if s.stream.Format == rest.MediaBinary {
-		return s.stream.WriteChunk(c)
+	if s.stream.MediaType == rest.MediaBinary {
+		return s.stream.WriteOutputChunk(c)
 	}
 	return s.sendEvent("data", &api.JobPart{Data: c.Data, DataBytes: c.Bytes})
 }
 
 func (s *jobStream) sendEvent(name string, p *api.JobPart) error {
-	if s.stream.Format == rest.MediaBinary {
+	if s.stream.MediaType == rest.MediaBinary {
 		return nil
 	}
-	p.ID, p.Attempt = s.lastEventID(), s.logs.attempt
+	p.ID, p.Attempt = s.lastEventID(), s.logTailer.currentAttempt
 	return s.stream.WriteEvent(p.ID, name, p)
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// logPollInterval is how often the kept log is looked at for lines that did not come
+// storedLogPollInterval is how often the kept log is looked at for lines that did not come
 // live: those of an agent on another node, or dropped because the client was slow.
-const logPollInterval = time.Second
+const storedLogPollInterval = time.Second
 
 // maxOutOfOrderBytes bounds the live lines that wait for those in front of them, in bytes; those
 // beyond come from the kept log.
@@ -32,9 +32,9 @@ type logTailer struct {
 	onlyAttempt int
 	// currentAttempt is the attempt whose log is being sent, and lastSentSeq is the sequence number of its
 	// last line sent.
-	attempt   int
-	lastSeq   int64
-	tailLines int
+	currentAttempt       int
+	lastSentSeq          int64
+	initialTailLineCount int
 	// outOfOrderLines are live lines that came before those in front of them.
 	outOfOrderLines []api.LogLine
 	outOfOrderBytes int
@@ -56,29 +56,29 @@ func (h *Handler) followLog(w *rest.Response, r *http.Request, format string, re
 	// Live lines first, so that none is lost between the two.
 	live := h.Hub.SubscribeLog(req.jobID)
 	defer live.Close()
-	watch := h.Backend.Watch(req.jobID, false)
+	watch := h.Backend.WatchEvents(req.jobID, false)
 	defer watch.Close()
 	s := rest.NewStream(w, r, format)
 	if s == nil {
 		return nil
 	}
 	h.Backend.AbortStreamOnRestore(s)
-	s.SendRetryHint()
-	f := &logTailer{h: h, sink: logStream{s}, jobID: req.jobID, attempt: req.attempt, lastSeq: req.afterSeq, tailLines: req.tailLines}
+	s.WriteReconnectDelay()
+	f := &logTailer{h: h, sink: httpLogSink{s}, jobID: req.jobID, currentAttempt: req.attempt, lastSentSeq: req.afterSeq, initialTailLineCount: req.tailLineCount}
 	if req.singleAttempt {
 		f.onlyAttempt = req.attempt
 	}
 	if err := f.run(ctx, s, live.C, watch.Wake); err != nil && (!errors.Is(err, job.ErrJobNotFound) || s.ClusterRestored()) {
-		s.Fail(ctx, err)
+		s.EndWithError(ctx, err)
 	}
 	return nil
 }
 
 func (t *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentconn.LogUpdate, wake <-chan struct{}) error {
-	keepAlive, pollTicker := rest.NewKeepAliveTicker(), time.NewTicker(logPollInterval)
+	keepAlive, pollTicker := rest.NewKeepAliveTicker(), time.NewTicker(storedLogPollInterval)
 	defer keepAlive.Stop()
 	defer pollTicker.Stop()
-	j, finished, err := t.catchUp(ctx)
+	j, finished, err := t.catchUpFromStoredLog(ctx)
 	for err == nil && !finished {
 		if err = s.Flush(); err != nil {
 			return err
@@ -93,53 +93,53 @@ func (t *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentco
 			}
 			j, finished, err = t.handleLiveUpdate(ctx, j, u)
 		case <-wake:
-			j, finished, err = t.catchUp(ctx)
+			j, finished, err = t.catchUpFromStoredLog(ctx)
 		case <-pollTicker.C:
-			j, finished, err = t.catchUp(ctx)
+			j, finished, err = t.catchUpFromStoredLog(ctx)
 		case <-keepAlive.C:
-			err = s.KeepAlive("")
+			err = s.SendKeepAlive("")
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if s.Format == rest.MediaSSE {
-		if err := s.WriteEvent("", "end", endEvent{t.jobID, j.State}); err != nil {
+	if s.MediaType == rest.MediaSSE {
+		if err := s.WriteEvent("", "end", jobEndEvent{t.jobID, j.State}); err != nil {
 			return err
 		}
 	}
 	return s.Flush()
 }
 
-// catchUp shows what is kept and was not shown, and reports whether there can be
+// catchUpFromStoredLog shows what is kept and was not shown, and reports whether there can be
 // no more.
-func (t *logTailer) catchUp(ctx context.Context) (j *job.Job, finished bool, err error) {
+func (t *logTailer) catchUpFromStoredLog(ctx context.Context) (j *job.Job, finished bool, err error) {
 	// The job first: the lines of an attempt are recorded before its end is.
 	if j, err = t.h.Machine.Job(ctx, t.jobID); err != nil {
 		return nil, false, err
 	}
 	newest := j.LatestAttemptNumber()
-	if t.attempt == 0 {
-		t.attempt = newest
+	if t.currentAttempt == 0 {
+		t.currentAttempt = newest
 	}
-	for t.attempt > 0 {
+	for t.currentAttempt > 0 {
 		if err := t.sendStoredLines(ctx, j); err != nil {
 			return j, false, err
 		}
-		if t.onlyAttempt != 0 || t.attempt >= newest {
+		if t.onlyAttempt != 0 || t.currentAttempt >= newest {
 			break
 		}
-		t.attempt, t.lastSeq = t.attempt+1, 0
+		t.currentAttempt, t.lastSentSeq = t.currentAttempt+1, 0
 	}
-	if err := t.flushOutOfOrder(); err != nil {
+	if err := t.sendContiguousLines(); err != nil {
 		return j, false, err
 	}
 	finished = j.State.Terminal() || t.onlyAttempt != 0 && (t.onlyAttempt < newest || attemptFinished(j, t.onlyAttempt))
-	return jobSkeleton(j), finished, nil
+	return minimalJobCopy(j), finished, nil
 }
 
-// jobSkeleton is what a follower keeps of a job while it waits: not what may be large.
-func jobSkeleton(j *job.Job) *job.Job {
+// minimalJobCopy is what a follower keeps of a job while it waits: not what may be large.
+func minimalJobCopy(j *job.Job) *job.Job {
 	skeleton := &job.Job{ID: j.ID, State: j.State, Attempts: make([]job.Attempt, len(j.Attempts))}
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
@@ -160,11 +160,11 @@ func attemptFinished(j *job.Job, number int) bool {
 // sendStoredLines shows the kept lines of the current attempt, page by page.
 func (t *logTailer) sendStoredLines(ctx context.Context, j *job.Job) error {
 	for {
-		page, err := t.h.readLogPage(ctx, j, logRequest{jobID: t.jobID, attempt: t.attempt, afterSeq: t.lastSeq, tailLines: t.tailLines, limit: 1000}, streamPageBytes)
+		page, err := t.h.readLogPage(ctx, j, logRequest{jobID: t.jobID, attempt: t.currentAttempt, afterSeq: t.lastSentSeq, tailLineCount: t.initialTailLineCount, maxLines: 1000}, logStreamPageBytes)
 		if err != nil {
 			return err
 		}
-		t.tailLines = 0
+		t.initialTailLineCount = 0
 		for _, l := range page.Lines {
 			if err := t.sendLine(l); err != nil {
 				return err
@@ -179,15 +179,15 @@ func (t *logTailer) sendStoredLines(ctx context.Context, j *job.Job) error {
 // handleLiveUpdate takes a live update. Lines that do not follow what was shown wait until the
 // kept log has closed the gap.
 func (t *logTailer) handleLiveUpdate(ctx context.Context, j *job.Job, u agentconn.LogUpdate) (*job.Job, bool, error) {
-	number, finished := attemptForFence(j, u.Fence), false
-	if number == 0 || t.onlyAttempt == 0 && number > t.attempt {
+	number, finished := attemptNumberForFence(j, u.Fence), false
+	if number == 0 || t.onlyAttempt == 0 && number > t.currentAttempt {
 		var err error
-		if j, finished, err = t.catchUp(ctx); err != nil || finished {
+		if j, finished, err = t.catchUpFromStoredLog(ctx); err != nil || finished {
 			return j, finished, err
 		}
-		number = attemptForFence(j, u.Fence)
+		number = attemptNumberForFence(j, u.Fence)
 	}
-	if number == 0 || number != t.attempt {
+	if number == 0 || number != t.currentAttempt {
 		return j, finished, nil
 	}
 	if u.Progress != nil {
@@ -200,21 +200,21 @@ func (t *logTailer) handleLiveUpdate(ctx context.Context, j *job.Job, u agentcon
 	}
 	for _, l := range u.Lines {
 		t.outOfOrderLines = append(t.outOfOrderLines, api.LogLine{Attempt: number, Fence: u.Fence, LogLine: l})
-		t.outOfOrderBytes += logLineBytes(l)
+		t.outOfOrderBytes += logLineMemoryBytes(l)
 	}
-	return j, finished, t.flushOutOfOrder()
+	return j, finished, t.sendContiguousLines()
 }
 
-// flushOutOfOrder sends the buffered live lines that directly follow the last line sent, and drops the
+// sendContiguousLines sends the buffered live lines that directly follow the last line sent, and drops the
 // oldest of the rest if they exceed maxOutOfOrderBytes.
-func (t *logTailer) flushOutOfOrder() error {
+func (t *logTailer) sendContiguousLines() error {
 	n := 0
 	for _, l := range t.outOfOrderLines {
-		if l.Attempt == t.attempt && l.Seq-l.DroppedLines > t.lastSeq+1 {
+		if l.Attempt == t.currentAttempt && l.Seq-l.DroppedLines > t.lastSentSeq+1 {
 			break
 		}
 		n++
-		if l.Attempt != t.attempt {
+		if l.Attempt != t.currentAttempt {
 			continue
 		}
 		if err := t.sendLine(l); err != nil {
@@ -226,7 +226,7 @@ func (t *logTailer) flushOutOfOrder() error {
 			break
 		}
 		n = max(n, i+1)
-		t.outOfOrderBytes -= logLineBytes(t.outOfOrderLines[i].LogLine)
+		t.outOfOrderBytes -= logLineMemoryBytes(t.outOfOrderLines[i].LogLine)
 	}
 	if n > 0 {
 		t.outOfOrderLines = slices.Delete(t.outOfOrderLines, 0, n)
@@ -234,11 +234,11 @@ func (t *logTailer) flushOutOfOrder() error {
 	return nil
 }
 
-// logLineBytes is about what a line keeps in memory.
-func logLineBytes(l job.LogLine) int { return 64 + len(l.Text) }
+// logLineMemoryBytes is about what a line keeps in memory.
+func logLineMemoryBytes(l job.LogLine) int { return 64 + len(l.Text) }
 
-// attemptForFence is the number of the attempt with that fence, 0 when there is none.
-func attemptForFence(j *job.Job, fence job.Fence) int {
+// attemptNumberForFence is the number of the attempt with that fence, 0 when there is none.
+func attemptNumberForFence(j *job.Job, fence job.Fence) int {
 	for i := range j.Attempts {
 		if j.Attempts[i].Fence == fence {
 			return j.Attempts[i].Number
@@ -248,25 +248,25 @@ func attemptForFence(j *job.Job, fence job.Fence) int {
 }
 
 func (t *logTailer) sendLine(l api.LogLine) error {
-	if l.Seq <= t.lastSeq {
+	if l.Seq <= t.lastSentSeq {
 		return nil
 	}
-	if missing := l.Seq - t.lastSeq - 1; missing < l.DroppedLines {
+	if missing := l.Seq - t.lastSentSeq - 1; missing < l.DroppedLines {
 		l.DroppedLines = missing // the others were shown live
 		if missing == 0 {
 			l.DroppedBytes = 0
 		}
 	}
-	t.lastSeq = l.Seq
+	t.lastSentSeq = l.Seq
 	return t.sink.sendLine(l)
 }
 
-// logStream is a logSink that writes the format of GET /v1/jobs/{id}/logs.
-type logStream struct{ *rest.Stream }
+// httpLogSink is a logSink that writes the format of GET /v1/jobs/{id}/logs.
+type httpLogSink struct{ *rest.Stream }
 
 // sendLine adds a line of a job's log, and before it what is missing in front of it.
-func (s logStream) sendLine(l api.LogLine) error {
-	if gap := l.GapBefore(); gap != nil && s.Format == rest.MediaSSE {
+func (s httpLogSink) sendLine(l api.LogLine) error {
+	if gap := l.GapBefore(); gap != nil && s.MediaType == rest.MediaSSE {
 		if err := s.WriteEvent("", "cut", gap); err != nil {
 			return err
 		}
@@ -275,8 +275,8 @@ func (s logStream) sendLine(l api.LogLine) error {
 }
 
 // sendProgress adds how far a handler is, where the format has a place for it.
-func (s logStream) sendProgress(p *job.Progress) error {
-	if s.Format != rest.MediaSSE {
+func (s httpLogSink) sendProgress(p *job.Progress) error {
+	if s.MediaType != rest.MediaSSE {
 		return nil
 	}
 	return s.WriteEvent("", "progress", p)

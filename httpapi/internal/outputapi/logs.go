@@ -43,8 +43,8 @@ func (h *Handler) logRoutes() []rest.Route {
 		h.jobStreamRoute(),
 		{
 			Method: http.MethodGet, Path: "/v1/jobs/{id}/logs", OperationID: "getJobLogs", Tag: "jobs", Permission: access.View,
-			Summary: "Read or follow what a job logs",
-			Doc:     "Lines are shown live and kept, up to a bound for each attempt. Followed, the stream goes on through all attempts to come until the job ends.",
+			Summary:     "Read or follow what a job logs",
+			Description: "Lines are shown live and kept, up to a bound for each attempt. Followed, the stream goes on through all attempts to come until the job ends.",
 			Params: slices.Concat([]rest.Param{
 				{Name: "attempt", Kind: "integer", Doc: "Which attempt; the newest by default."},
 				{Name: "tail", Kind: "integer", Doc: "Begin so many lines before the end."},
@@ -53,9 +53,9 @@ func (h *Handler) logRoutes() []rest.Route {
 				{Name: "limit", Kind: "integer", DefaultValue: 1000, Doc: "The maximum number of lines, 1 to 10000. A JSON page also ends after about 1 MiB of text; continue with next_after."},
 				follow, resume,
 			}, backend.ConsistencyParams()),
-			Responses: []rest.ResponseSpec{{
-				Status: http.StatusOK, Doc: "The lines.", Body: reflect.TypeFor[api.JobLog](),
-				Media: map[string]string{
+			SuccessResponses: []rest.ResponseSpec{{
+				Status: http.StatusOK, Doc: "The lines.", JSONBodyType: reflect.TypeFor[api.JobLog](),
+				DocsByMediaType: map[string]string{
 					rest.MediaSSE:    "Events: log (data = a line), cut before the line after a gap, progress, and last end (data = job and state).",
 					rest.MediaNDJSON: "One line of the log on each line; the one after a gap has cut and cut_bytes.",
 					rest.MediaText:   "Time, level and text on each line; a gap is a line that begins with …, and … at the end means that the text goes on in the next line.",
@@ -69,9 +69,9 @@ func (h *Handler) logRoutes() []rest.Route {
 			Method: http.MethodGet, Path: "/v1/jobs/{id}/events", OperationID: "getJobEvents", Tag: "jobs", Permission: access.View,
 			Summary: "Read or follow what happens to a job",
 			Params:  slices.Concat([]rest.Param{follow, resume}, backend.ConsistencyParams()),
-			Responses: []rest.ResponseSpec{{
-				Status: http.StatusOK, Doc: "The events.", Body: reflect.TypeFor[api.JobEvents](),
-				Media: map[string]string{
+			SuccessResponses: []rest.ResponseSpec{{
+				Status: http.StatusOK, Doc: "The events.", JSONBodyType: reflect.TypeFor[api.JobEvents](),
+				DocsByMediaType: map[string]string{
 					rest.MediaSSE:    "One server-sent event each, and last end (data = job and state).",
 					rest.MediaNDJSON: "One event on each line.",
 				},
@@ -83,23 +83,23 @@ func (h *Handler) logRoutes() []rest.Route {
 	}
 }
 
-// endEvent is the last event of a stream that follows a job.
-type endEvent struct {
+// jobEndEvent is the last event of a stream that follows a job.
+type jobEndEvent struct {
 	Job   job.ID    `json:"job"`
 	State job.State `json:"state"`
 }
 
-// maxLogLines bounds the lines of one answer.
-const maxLogLines = 10_000
+// maxLogLinesPerResponse bounds the lines of one answer.
+const maxLogLinesPerResponse = 10_000
 
 // logRequest is which lines are asked for.
 type logRequest struct {
-	jobID     job.ID
-	attempt   int
-	afterSeq  int64
-	beforeSeq int64
-	tailLines int
-	limit     int
+	jobID         job.ID
+	attempt       int
+	afterSeq      int64
+	beforeSeq     int64
+	tailLineCount int
+	maxLines      int
 	// singleAttempt means that the attempts after it are not followed.
 	singleAttempt bool
 }
@@ -109,28 +109,28 @@ func (h *Handler) getLogs(w *rest.Response, r *http.Request, q *rest.Query) erro
 	if err != nil {
 		return err
 	}
-	format, err := rest.Negotiate(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON, rest.MediaText)
+	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON, rest.MediaText)
 	if err != nil {
 		return err
 	}
 	req := logRequest{
-		jobID:     id,
-		attempt:   int(q.Integer("attempt", 0, 1, math.MaxInt32)),
-		afterSeq:  q.Integer("after", 0, 0, math.MaxInt64),
-		beforeSeq: q.Integer("before", 0, 1, math.MaxInt64),
-		tailLines: int(q.Integer("tail", 0, 1, maxLogLines)),
-		limit:     int(q.Integer("limit", 1000, 1, maxLogLines)),
+		jobID:         id,
+		attempt:       int(q.Integer("attempt", 0, 1, math.MaxInt32)),
+		afterSeq:      q.Integer("after", 0, 0, math.MaxInt64),
+		beforeSeq:     q.Integer("before", 0, 1, math.MaxInt64),
+		tailLineCount: int(q.Integer("tail", 0, 1, maxLogLinesPerResponse)),
+		maxLines:      int(q.Integer("limit", 1000, 1, maxLogLinesPerResponse)),
 	}
 	req.singleAttempt = req.attempt != 0
 	follow := q.Boolean("follow", format == rest.MediaSSE)
 	if follow && format == rest.MediaJSON {
-		q.Fail("invalid_value", "follow", "needs Accept: %s, %s or %s", rest.MediaSSE, rest.MediaNDJSON, rest.MediaText)
+		q.AddErrorf("invalid_value", "follow", "needs Accept: %s, %s or %s", rest.MediaSSE, rest.MediaNDJSON, rest.MediaText)
 	}
 	if _, ok := q.Values["limit"]; ok && follow {
-		q.Fail("invalid_value", "limit", "is for pages; a stream that is followed has none")
+		q.AddErrorf("invalid_value", "limit", "is for pages; a stream that is followed has none")
 	}
 	if req.beforeSeq > 0 && follow {
-		q.Fail("invalid_value", "before", "is for pages; a stream that is followed has no end")
+		q.AddErrorf("invalid_value", "before", "is for pages; a stream that is followed has no end")
 	}
 	if text := r.Header.Get("Last-Event-ID"); text != "" {
 		text, err := h.Backend.CutRestoreIndexSuffix(text)
@@ -144,15 +144,15 @@ func (h *Handler) getLogs(w *rest.Response, r *http.Request, q *rest.Query) erro
 		if req.singleAttempt && attempt != req.attempt {
 			return rest.InvalidHeader("Last-Event-ID", "is of another attempt than the one asked for")
 		}
-		req.attempt, req.afterSeq, req.tailLines = attempt, after, 0
+		req.attempt, req.afterSeq, req.tailLineCount = attempt, after, 0
 	}
 	if err := q.Err(); err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
-	j, err := h.Backend.FindJob(r.Context(), w, id)
+	j, err := h.Backend.FindJobWithCatchUp(r.Context(), w, id)
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
@@ -163,7 +163,7 @@ func (h *Handler) getLogs(w *rest.Response, r *http.Request, q *rest.Query) erro
 		return h.followLog(w, r, format, req)
 	}
 	if format != rest.MediaJSON {
-		return h.streamLog(w, r, format, jobSkeleton(j), req)
+		return h.streamStoredLog(w, r, format, minimalJobCopy(j), req)
 	}
 	page, err := h.readLogPage(r.Context(), j, req, rest.MaxPageBytes)
 	if err != nil {
@@ -172,14 +172,14 @@ func (h *Handler) getLogs(w *rest.Response, r *http.Request, q *rest.Query) erro
 	return w.WriteJSON(http.StatusOK, page)
 }
 
-// streamLog sends up to req.maxLines stored lines, reading one small page at a time.
-func (h *Handler) streamLog(w *rest.Response, r *http.Request, format string, j *job.Job, req logRequest) error {
+// streamStoredLog sends up to req.maxLines stored lines, reading one small page at a time.
+func (h *Handler) streamStoredLog(w *rest.Response, r *http.Request, format string, j *job.Job, req logRequest) error {
 	ctx, stop, err := w.RegisterStream(r, rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	page, err := h.readLogPage(ctx, j, req, streamPageBytes)
+	page, err := h.readLogPage(ctx, j, req, logStreamPageBytes)
 	if err != nil {
 		return err
 	}
@@ -190,27 +190,27 @@ func (h *Handler) streamLog(w *rest.Response, r *http.Request, format string, j 
 	h.Backend.AbortStreamOnRestore(s)
 	for {
 		for _, l := range page.Lines {
-			if err := (logStream{s}).sendLine(l); err != nil {
-				s.Fail(ctx, err)
+			if err := (httpLogSink{s}).sendLine(l); err != nil {
+				s.EndWithError(ctx, err)
 				return nil
 			}
 		}
-		req.afterSeq, req.tailLines, req.limit = page.NextAfter, 0, req.limit-len(page.Lines)
-		if req.afterSeq == 0 || req.limit == 0 {
+		req.afterSeq, req.tailLineCount, req.maxLines = page.NextAfter, 0, req.maxLines-len(page.Lines)
+		if req.afterSeq == 0 || req.maxLines == 0 {
 			break
 		}
-		if page, err = h.readLogPage(ctx, j, req, streamPageBytes); err != nil {
-			s.Fail(ctx, err)
+		if page, err = h.readLogPage(ctx, j, req, logStreamPageBytes); err != nil {
+			s.EndWithError(ctx, err)
 			panic(http.ErrAbortHandler) // shows the client that the response is incomplete
 		}
 	}
 	if format == rest.MediaSSE {
-		if err := s.WriteEvent("", "end", endEvent{j.ID, j.State}); err != nil {
+		if err := s.WriteEvent("", "end", jobEndEvent{j.ID, j.State}); err != nil {
 			return err
 		}
 	}
 	if err := s.Flush(); err != nil {
-		s.Fail(ctx, err)
+		s.EndWithError(ctx, err)
 	}
 	return nil
 }
@@ -230,8 +230,8 @@ func parseLogLineEventID(text string) (attempt int, seq int64, err error) {
 	return attempt, seq, nil
 }
 
-// streamPageBytes is how much log text a stream reads at a time.
-const streamPageBytes = 128 << 10
+// logStreamPageBytes is how much log text a stream reads at a time.
+const logStreamPageBytes = 128 << 10
 
 // readLogPage reads stored lines of one attempt. The page ends early once their text exceeds maxBytes as JSON.
 func (h *Handler) readLogPage(ctx context.Context, j *job.Job, req logRequest, maxBytes int) (*api.JobLog, error) {
@@ -243,14 +243,14 @@ func (h *Handler) readLogPage(ctx context.Context, j *job.Job, req logRequest, m
 		return page, nil
 	}
 	rows, err := h.Machine.Query().JobLog(ctx, j.ID, query.LogQuery{
-		Attempt: page.Attempt, After: req.afterSeq, Before: req.beforeSeq, Tail: req.tailLines, Limit: req.limit + 1, MaxBytes: maxBytes,
+		Attempt: page.Attempt, After: req.afterSeq, Before: req.beforeSeq, Tail: req.tailLineCount, Limit: req.maxLines + 1, MaxBytes: maxBytes,
 	})
 	if err != nil {
 		return nil, err
 	}
 	n := 0
-	for size := 0; n < min(len(rows), req.limit) && size <= maxBytes; n++ {
-		size += rest.JSONStringSize(rows[n].Text)
+	for size := 0; n < min(len(rows), req.maxLines) && size <= maxBytes; n++ {
+		size += rest.EstimateJSONStringSize(rows[n].Text)
 	}
 	if n < len(rows) {
 		rows, page.NextAfter = rows[:n], rows[n-1].Seq

@@ -16,8 +16,8 @@ import (
 const (
 	// maxApprovalScanRuns is how many of them, newest first.
 	maxApprovalScanRuns = 2000
-	// approvalCacheTimePerRun is how long a result is used for each run that was read: 20 s after the longest scan.
-	approvalCacheTimePerRun = 10 * time.Millisecond
+	// approvalCacheTTLPerRun is how long a result is used for each run that was read: 20 s after the longest scan.
+	approvalCacheTTLPerRun = 10 * time.Millisecond
 )
 
 // approvalCache has the latest scan of each namespace until it expires or the state is replaced.
@@ -29,22 +29,22 @@ type approvalCache struct {
 }
 
 type approvalScan struct {
-	items   []api.AttentionItem
-	expires time.Time
+	attentionItems []api.AttentionItem
+	expiresAt      time.Time
 }
 
-// pendingApprovals returns an entry for each workflow with runs that wait for an approval. Callers don't change them.
-func (h *Handler) pendingApprovals(ctx context.Context, namespace string) ([]api.AttentionItem, error) {
-	c := &h.approvals
+// pendingApprovalItems returns an entry for each workflow with runs that wait for an approval. Callers don't change them.
+func (h *Handler) pendingApprovalItems(ctx context.Context, namespace string) ([]api.AttentionItem, error) {
+	c := &h.approvalCache
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if loads := h.Machine.StateLoadCount(); loads != c.stateLoadCount {
 		c.scansByNamespace, c.stateLoadCount = nil, loads
 	}
 	now := time.Now()
-	maps.DeleteFunc(c.scansByNamespace, func(_ string, s approvalScan) bool { return !now.Before(s.expires) })
+	maps.DeleteFunc(c.scansByNamespace, func(_ string, s approvalScan) bool { return !now.Before(s.expiresAt) })
 	if s, ok := c.scansByNamespace[namespace]; ok {
-		return s.items, nil
+		return s.attentionItems, nil
 	}
 	filter := query.RunFilter{Namespace: namespace, States: []job.RunState{job.RunRunning}}
 	running, next, err := h.Machine.Query().Runs(ctx, filter, 0, maxApprovalScanRuns)
@@ -65,7 +65,7 @@ func (h *Handler) pendingApprovals(ctx context.Context, namespace string) ([]api
 		c.scansByNamespace = map[string]approvalScan{}
 	}
 	found := slices.Collect(maps.Values(byWorkflow))
-	c.scansByNamespace[namespace] = approvalScan{items: found, expires: now.Add(time.Duration(read) * approvalCacheTimePerRun)}
+	c.scansByNamespace[namespace] = approvalScan{attentionItems: found, expiresAt: now.Add(time.Duration(read) * approvalCacheTTLPerRun)}
 	return found, nil
 }
 

@@ -19,7 +19,7 @@ func TestRestoreDropsCachedApprovals(t *testing.T) {
 	h := &Handler{Machine: m}
 	wantApprovals := func(when string, want int) {
 		t.Helper()
-		if found, err := h.pendingApprovals(ctx, job.DefaultNamespace); err != nil || len(found) != want {
+		if found, err := h.pendingApprovalItems(ctx, job.DefaultNamespace); err != nil || len(found) != want {
 			t.Fatalf("%s: got %v, %v; want %d entries", when, found, err, want)
 		}
 	}
@@ -28,7 +28,7 @@ func TestRestoreDropsCachedApprovals(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantApprovals("without runs", 0)
-	h.approvals.scansByNamespace[job.DefaultNamespace] = approvalScan{items: []api.AttentionItem{{Kind: "approvals"}}, expires: time.Now().Add(time.Hour)}
+	h.approvalCache.scansByNamespace[job.DefaultNamespace] = approvalScan{attentionItems: []api.AttentionItem{{Kind: "approvals"}}, expiresAt: time.Now().Add(time.Hour)}
 	wantApprovals("while cached", 1)
 
 	index, term := m.AppliedPosition()

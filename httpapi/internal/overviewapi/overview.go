@@ -24,7 +24,7 @@ type Handler struct {
 	// CertificateExpiry returns when the node's TLS certificate expires. It is nil without TLS.
 	CertificateExpiry func() time.Time
 
-	approvals approvalCache
+	approvalCache approvalCache
 }
 
 // maxAttentionItems bounds the list.
@@ -37,17 +37,17 @@ const CertificateWarningPeriod = 14 * 24 * time.Hour
 func (h *Handler) Route() rest.Route {
 	return rest.Route{
 		Method: http.MethodGet, Path: "/v1/overview", OperationID: "getOverview", Tag: "stats", Permission: access.View,
-		Summary:     "See the last hour, and what needs a person",
-		Doc:         "It costs the same however many jobs there are.",
-		Params:      backend.ConsistencyParams(),
-		Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "How things stand.", Body: reflect.TypeFor[api.Overview]()}},
-		CurlExample: `$ORRERY/v1/overview`,
-		Handle:      h.getOverview,
+		Summary:          "See the last hour, and what needs a person",
+		Description:      "It costs the same however many jobs there are.",
+		Params:           backend.ConsistencyParams(),
+		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "How things stand.", JSONBodyType: reflect.TypeFor[api.Overview]()}},
+		CurlExample:      `$ORRERY/v1/overview`,
+		Handle:           h.getOverview,
 	}
 }
 
 func (h *Handler) getOverview(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return err
 	}
 	o := api.Overview{Attention: []api.AttentionItem{}}
@@ -63,8 +63,8 @@ func (h *Handler) getOverview(w *rest.Response, r *http.Request, q *rest.Query) 
 	if o.Agents.Away > 0 {
 		o.Attention = append(o.Attention, api.AttentionItem{Kind: "agents_away", Count: int64(o.Agents.Away)})
 	}
-	o.Attention = append(o.Attention, h.blockedJobItems(w.Namespace, agents)...)
-	approvals, err := h.pendingApprovals(r.Context(), w.Namespace)
+	o.Attention = append(o.Attention, h.blockedJobAttentionItems(w.Namespace, agents)...)
+	approvals, err := h.pendingApprovalItems(r.Context(), w.Namespace)
 	if err != nil {
 		return err
 	}
@@ -99,8 +99,8 @@ func agentTotals(agents []*job.Agent) (t api.AgentTotals) {
 	return t
 }
 
-// blockedJobItems lists what keeps the jobs of a namespace from being done.
-func (h *Handler) blockedJobItems(namespace string, agents []*job.Agent) []api.AttentionItem {
+// blockedJobAttentionItems lists what keeps the jobs of a namespace from being done.
+func (h *Handler) blockedJobAttentionItems(namespace string, agents []*job.Agent) []api.AttentionItem {
 	var dead int64
 	var list []api.AttentionItem
 	paused := map[string]bool{}
@@ -128,7 +128,7 @@ func (h *Handler) blockedJobItems(namespace string, agents []*job.Agent) []api.A
 		}
 		var n int64
 		for w := range waiting {
-			if w.typ == t.Name {
+			if w.jobType == t.Name {
 				n += waiting[w]
 				delete(waiting, w)
 			}
@@ -137,17 +137,17 @@ func (h *Handler) blockedJobItems(namespace string, agents []*job.Agent) []api.A
 			list = append(list, api.AttentionItem{Kind: "type_paused", Type: t.Name, Count: n, Since: t.PausedAt})
 		}
 	}
-	for w, n := range filterUnhandled(waiting, agents) {
-		list = append(list, api.AttentionItem{Kind: "no_agent", Type: w.typ, Queue: w.queue, Count: n})
+	for w, n := range pendingWithoutAgent(waiting, agents) {
+		list = append(list, api.AttentionItem{Kind: "no_agent", Type: w.jobType, Queue: w.queue, Count: n})
 	}
 	return list
 }
 
 // queueAndType is what agents offer: to take jobs of a type from a queue.
-type queueAndType struct{ queue, typ string }
+type queueAndType struct{ queue, jobType string }
 
-// filterUnhandled leaves of what waits what no connected agent takes.
-func filterUnhandled(waiting map[queueAndType]int64, agents []*job.Agent) map[queueAndType]int64 {
+// pendingWithoutAgent leaves of what waits what no connected agent takes.
+func pendingWithoutAgent(waiting map[queueAndType]int64, agents []*job.Agent) map[queueAndType]int64 {
 	for _, x := range agents {
 		if len(waiting) == 0 {
 			break

@@ -33,8 +33,8 @@ type Handler struct {
 	Scheduler Scheduler
 }
 
-// maxTenants is how many tenants an answer has.
-const maxTenants = 100
+// maxTenantsInResponse is how many tenants an answer has.
+const maxTenantsInResponse = 100
 
 // Resource returns the routes and documentation for queues.
 func (h *Handler) Resource() rest.Resource {
@@ -52,49 +52,49 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) queueRoutes() []rest.Route {
-	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The queue as it is now.", Body: reflect.TypeFor[api.Queue]()}}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The queue as it is now.", JSONBodyType: reflect.TypeFor[api.Queue]()}}
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/queues", OperationID: "listQueues", Tag: "queues", Permission: access.View,
-			Summary:     "List queues with their counts",
-			Params:      backend.ConsistencyParams(),
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All queues, by name.", Body: reflect.TypeFor[api.QueueList]()}},
-			CurlExample: `$ORRERY/v1/queues`,
-			Handle:      h.listQueues,
+			Summary:          "List queues with their counts",
+			Params:           backend.ConsistencyParams(),
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All queues, by name.", JSONBodyType: reflect.TypeFor[api.QueueList]()}},
+			CurlExample:      `$ORRERY/v1/queues`,
+			Handle:           h.listQueues,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/queues/{name}", OperationID: "getQueue", Tag: "queues", Permission: access.View,
-			Summary:   "Get a queue with its counts, types and tenants",
-			Params:    backend.ConsistencyParams(),
-			Responses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
+			Summary:          "Get a queue with its counts, types and tenants",
+			Params:           backend.ConsistencyParams(),
+			SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `$ORRERY/v1/queues/default`,
 			Handle:      h.getQueue,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/queues/{name}/pause", OperationID: "pauseQueue", Tag: "queues", Permission: access.Operate,
-			Summary: "Pause a queue",
-			Doc:     "Nothing of the queue is given to agents until it is resumed, or until the time that is given; what runs goes on. The queue need not exist yet. Of one that is paused already, reason and end are changed.",
-			Params:  []rest.Param{rest.RequestIDParam()},
-			Body:    reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
-			Responses:   okResponses,
-			CurlExample: `$ORRERY/v1/queues/default/pause --json '{"reason":"maintenance","for":"2h"}'`,
-			Handle:      h.setQueuePaused(true),
+			Summary:         "Pause a queue",
+			Description:     "Nothing of the queue is given to agents until it is resumed, or until the time that is given; what runs goes on. The queue need not exist yet. Of one that is paused already, reason and end are changed.",
+			Params:          []rest.Param{rest.RequestIDParam()},
+			RequestBodyType: reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
+			SuccessResponses: okResponses,
+			CurlExample:      `$ORRERY/v1/queues/default/pause --json '{"reason":"maintenance","for":"2h"}'`,
+			Handle:           h.queuePauseHandler(true),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/queues/{name}/resume", OperationID: "resumeQueue", Tag: "queues", Permission: access.Operate,
-			Summary:   "Resume a queue",
-			Params:    []rest.Param{rest.RequestIDParam()},
-			Responses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
+			Summary:          "Resume a queue",
+			Params:           []rest.Param{rest.RequestIDParam()},
+			SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `-X POST $ORRERY/v1/queues/default/resume`,
-			Handle:      h.setQueuePaused(false),
+			Handle:      h.queuePauseHandler(false),
 		},
 		{
 			Method: http.MethodDelete, Path: "/v1/queues/{name}", OperationID: "deleteQueue", Tag: "queues", Permission: access.Operate,
 			Summary: "Remove an empty queue",
-			Doc: "A queue is empty when all of its jobs have ended and none is a dead letter. Those that completed, were cancelled or expired stay as long as they would have. " +
+			Description: "A queue is empty when all of its jobs have ended and none is a dead letter. Those that completed, were cancelled or expired stay as long as they would have. " +
 				"The queue leaves lists and metrics, and its pause ends. The next job makes it anew, also one of a schedule.",
-			Params:    []rest.Param{rest.RequestIDParam()},
-			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			Params:           []rest.Param{rest.RequestIDParam()},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 			CurlExample: `-X DELETE $ORRERY/v1/queues/default`,
 			Handle:      h.deleteQueue,
 		},
@@ -108,19 +108,19 @@ func queueView(info *record.QueueInfo) api.Queue {
 // queueDetailView shows a queue with its types, its tenants, and how much gets done.
 func (h *Handler) queueDetailView(ctx context.Context, info *record.QueueInfo) (api.Queue, error) {
 	q := queueView(info)
-	finder := &oldestJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
-	q.OldestWaitingAt = finder.inQueue(ctx, info)
+	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
+	q.OldestWaitingAt = finder.oldestReadyTimeInQueue(ctx, info)
 	types := slices.DeleteFunc(h.Machine.TypeCounts(info.Namespace), func(x record.TypeCounts) bool { return x.Queue != info.Name })
 	q.Types, q.MoreTypes, q.QueueActivity = h.typeStats(ctx, types, finder, q.QueueActivity)
 	// Without a leader nobody has a turn.
-	if tenants, all, err := h.Scheduler.Tenants(ctx, job.KeyOf(info.Namespace, info.Name), maxTenants); err == nil {
+	if tenants, all, err := h.Scheduler.Tenants(ctx, job.KeyOf(info.Namespace, info.Name), maxTenantsInResponse); err == nil {
 		q.Turns, q.MoreTurns = tenants, all-len(tenants)
 	}
-	return q, finder.err
+	return q, finder.firstErr
 }
 
 func (h *Handler) listQueues(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return err
 	}
 	activityByQueue, now := map[string]*api.QueueActivity{}, job.TimeOf(time.Now())
@@ -130,10 +130,10 @@ func (h *Handler) listQueues(w *rest.Response, r *http.Request, q *rest.Query) e
 		if activityByQueue[x.Queue] == nil {
 			activityByQueue[x.Queue] = new(api.QueueActivity)
 		}
-		addActivity(activityByQueue[x.Queue], x, now)
+		addLastMinuteActivity(activityByQueue[x.Queue], x, now)
 	}
 	list := api.QueueList{Queues: []api.Queue{}}
-	finder := &oldestJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
+	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	for _, info := range h.Machine.Queues() {
 		if info.Namespace != w.Namespace {
 			continue
@@ -142,11 +142,11 @@ func (h *Handler) listQueues(w *rest.Response, r *http.Request, q *rest.Query) e
 		if f := activityByQueue[info.Name]; f != nil {
 			one.QueueActivity = *f
 		}
-		one.OldestWaitingAt = finder.inQueue(r.Context(), &info)
+		one.OldestWaitingAt = finder.oldestReadyTimeInQueue(r.Context(), &info)
 		list.Queues = append(list.Queues, one)
 	}
-	if finder.err != nil {
-		return finder.err
+	if finder.firstErr != nil {
+		return finder.firstErr
 	}
 	return w.WriteJSON(http.StatusOK, &list)
 }
@@ -156,7 +156,7 @@ func (h *Handler) getQueue(w *rest.Response, r *http.Request, q *rest.Query) err
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
 	info, err := h.Machine.Queue(w.NamespacedKey(name))
@@ -173,7 +173,7 @@ func (h *Handler) getQueue(w *rest.Response, r *http.Request, q *rest.Query) err
 	return w.WriteJSON(http.StatusOK, &view)
 }
 
-func (h *Handler) setQueuePaused(paused bool) rest.HandlerFunc {
+func (h *Handler) queuePauseHandler(paused bool) rest.HandlerFunc {
 	return func(w *rest.Response, r *http.Request, _ *rest.Query) error {
 		name, err := rest.PathName(r, "name", "a queue")
 		if err != nil {
@@ -210,7 +210,7 @@ func (h *Handler) deleteQueue(w *rest.Response, r *http.Request, _ *rest.Query) 
 	if err != nil {
 		return err
 	}
-	return h.Backend.ServeDelete(w, r, &command.DeleteQueue{Queue: name})
+	return h.Backend.ProposeAndWriteNoContent(w, r, &command.DeleteQueue{Queue: name})
 }
 
 // errQueueNotFound is job.ErrQueueNotFound with another message.
@@ -223,11 +223,11 @@ func errQueueNotFound(format string, args ...any) error {
 func (h *Handler) queueRetentionRoutes() []rest.Route {
 	return []rest.Route{{
 		Method: http.MethodPut, Path: "/v1/queues/{name}/retention", OperationID: "setQueueRetention", Tag: "queues", Permission: access.Operate,
-		Summary:   "Say how long jobs of a queue are kept after they ended",
-		Doc:       rest.RetentionDoc,
-		Params:    []rest.Param{rest.RequestIDParam()},
-		Body:      reflect.TypeFor[rest.RetentionSchema](),
-		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The queue as it is now.", Body: reflect.TypeFor[api.Queue]()}}, ErrorStatuses: []int{http.StatusNotFound},
+		Summary:          "Say how long jobs of a queue are kept after they ended",
+		Description:      rest.RetentionDoc,
+		Params:           []rest.Param{rest.RequestIDParam()},
+		RequestBodyType:  reflect.TypeFor[rest.RetentionSchema](),
+		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The queue as it is now.", JSONBodyType: reflect.TypeFor[api.Queue]()}}, ErrorStatuses: []int{http.StatusNotFound},
 		CurlExample: `-X PUT $ORRERY/v1/queues/default/retention --json '{"completed":"1h","failed":"90d"}'`,
 		Handle:      h.setQueueRetention,
 	}}

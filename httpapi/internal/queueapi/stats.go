@@ -17,14 +17,14 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// addActivity adds the recently finished jobs of x to f.
-func addActivity(f *api.QueueActivity, x *record.TypeCounts, now job.Time) {
+// addLastMinuteActivity adds the recently finished jobs of x to f.
+func addLastMinuteActivity(f *api.QueueActivity, x *record.TypeCounts, now job.Time) {
 	f.CompletedLastMinute += record.RecentCounts(x.RecentCompleted).LastMinute(now)
 	f.FailedLastMinute += record.RecentCounts(x.RecentFailed).LastMinute(now)
 }
 
-// maxTypeStats is how many types an answer has.
-const maxTypeStats = 100
+// maxTypesInResponse is how many types an answer has.
+const maxTypesInResponse = 100
 
 // StatsResource returns the routes and documentation for job statistics.
 func (h *Handler) StatsResource() rest.Resource {
@@ -32,12 +32,12 @@ func (h *Handler) StatsResource() rest.Resource {
 		Tag: "stats", Doc: "How much waits, how long, and how much gets done.",
 		Routes: []rest.Route{{
 			Method: http.MethodGet, Path: "/v1/stats", OperationID: "getStats", Tag: "stats", Permission: access.View,
-			Summary:     "See how the jobs stand, by type",
-			Doc:         "From counters that are kept as jobs go their way: it costs the same however many jobs there are.",
-			Params:      backend.ConsistencyParams(),
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Counts, and what has ended in the last minute.", Body: reflect.TypeFor[api.Stats]()}},
-			CurlExample: `$ORRERY/v1/stats`,
-			Handle:      h.getStats,
+			Summary:          "See how the jobs stand, by type",
+			Description:      "From counters that are kept as jobs go their way: it costs the same however many jobs there are.",
+			Params:           backend.ConsistencyParams(),
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Counts, and what has ended in the last minute.", JSONBodyType: reflect.TypeFor[api.Stats]()}},
+			CurlExample:      `$ORRERY/v1/stats`,
+			Handle:           h.getStats,
 		}},
 	}
 }
@@ -54,12 +54,12 @@ func countsByState(counts *[10]int64) map[job.State]int64 {
 }
 
 func (h *Handler) getStats(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return err
 	}
 	var counts [10]int64
 	var s api.Stats
-	finder := &oldestJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
+	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	for _, info := range h.Machine.AllQueues() {
 		if info.Namespace != w.Namespace {
 			continue
@@ -71,7 +71,7 @@ func (h *Handler) getStats(w *rest.Response, r *http.Request, q *rest.Query) err
 			counts[state] += n
 			s.Uncounted += n
 		}
-		s.OldestWaitingAt = earliest(s.OldestWaitingAt, finder.inQueue(r.Context(), &info))
+		s.OldestWaitingAt = earliestNonZeroTime(s.OldestWaitingAt, finder.oldestReadyTimeInQueue(r.Context(), &info))
 	}
 	s.Counts = countsByState(&counts)
 	types := h.Machine.TypeCounts(w.Namespace)
@@ -83,14 +83,14 @@ func (h *Handler) getStats(w *rest.Response, r *http.Request, q *rest.Query) err
 	// Both were read one after the other, while jobs came and went.
 	s.Uncounted = max(0, s.Uncounted)
 	s.Types, s.MoreTypes, s.QueueActivity = h.typeStats(r.Context(), types, finder, s.QueueActivity)
-	if finder.err != nil {
-		return finder.err
+	if finder.firstErr != nil {
+		return finder.firstErr
 	}
 	return w.WriteJSON(http.StatusOK, &s)
 }
 
 // typeStats adds up the counters of types over their queues, and into a sum of all.
-func (h *Handler) typeStats(ctx context.Context, types []record.TypeCounts, finder *oldestJobFinder, sum api.QueueActivity) (list []api.TypeStats, more int, _ api.QueueActivity) {
+func (h *Handler) typeStats(ctx context.Context, types []record.TypeCounts, finder *oldestPendingJobFinder, sum api.QueueActivity) (list []api.TypeStats, more int, _ api.QueueActivity) {
 	now := job.TimeOf(time.Now())
 	slices.SortStableFunc(types, func(a, b record.TypeCounts) int { return cmp.Compare(a.Type, b.Type) })
 	type total struct {
@@ -101,7 +101,7 @@ func (h *Handler) typeStats(ctx context.Context, types []record.TypeCounts, find
 	var totals []total
 	for i := range types {
 		x := &types[i]
-		addActivity(&sum, x, now)
+		addLastMinuteActivity(&sum, x, now)
 		if i == 0 || types[i-1].Type != x.Type {
 			totals = append(totals, total{})
 		}
@@ -116,18 +116,18 @@ func (h *Handler) typeStats(ctx context.Context, types []record.TypeCounts, find
 	}
 	slices.SortStableFunc(totals, func(a, b total) int { return cmp.Compare(b.open, a.open) })
 	list = []api.TypeStats{}
-	for _, t := range totals[:min(len(totals), maxTypeStats)] {
+	for _, t := range totals[:min(len(totals), maxTypesInResponse)] {
 		one := api.TypeStats{Type: t.from[0].Type, Counts: countsByState(&t.counts)}
 		for i := range t.from {
-			addActivity(&one.QueueActivity, &t.from[i], now)
-			one.OldestWaitingAt = earliest(one.OldestWaitingAt, finder.ofType(ctx, &t.from[i]))
+			addLastMinuteActivity(&one.QueueActivity, &t.from[i], now)
+			one.OldestWaitingAt = earliestNonZeroTime(one.OldestWaitingAt, finder.oldestReadyTimeOfType(ctx, &t.from[i]))
 		}
 		list = append(list, one)
 	}
 	return list, len(totals) - len(list), sum
 }
 
-func earliest(a, b job.Time) job.Time {
+func earliestNonZeroTime(a, b job.Time) job.Time {
 	if a == 0 || b != 0 && b < a {
 		return b
 	}
@@ -137,22 +137,22 @@ func earliest(a, b job.Time) job.Time {
 // maxOldestJobLookups is how many queues, or types of queues, an answer finds the oldest job of.
 const maxOldestJobLookups = 200
 
-// oldestJobFinder finds the ready time of the oldest pending job of queues and types. It stops after
+// oldestPendingJobFinder finds the ready time of the oldest pending job of queues and types. It stops after
 // lookupsLeft lookups or the first error.
-type oldestJobFinder struct {
+type oldestPendingJobFinder struct {
 	h           *Handler
 	lookupsLeft int
-	err         error
+	firstErr    error
 }
 
-func (j *oldestJobFinder) lookup(waiting int64, f func() (job.Time, error)) job.Time {
-	if j.err != nil || j.lookupsLeft == 0 || waiting == 0 {
+func (j *oldestPendingJobFinder) lookupWithinBudget(waiting int64, f func() (job.Time, error)) job.Time {
+	if j.firstErr != nil || j.lookupsLeft == 0 || waiting == 0 {
 		return 0
 	}
 	j.lookupsLeft--
 	at, err := f()
 	if err != nil && !errors.Is(err, context.Canceled) {
-		j.err = err
+		j.firstErr = err
 	}
 	return at
 }
@@ -160,12 +160,12 @@ func (j *oldestJobFinder) lookup(waiting int64, f func() (job.Time, error)) job.
 // maxSeeksPerLookup bounds what the question costs how old the oldest job of a queue or a type is.
 const maxSeeksPerLookup = 100
 
-func (j *oldestJobFinder) inQueue(ctx context.Context, q *record.QueueInfo) job.Time {
-	return j.lookup(q.PendingCount(), func() (job.Time, error) { return j.h.Machine.Query().OldestReadyTime(ctx, q.Key(), maxSeeksPerLookup) })
+func (j *oldestPendingJobFinder) oldestReadyTimeInQueue(ctx context.Context, q *record.QueueInfo) job.Time {
+	return j.lookupWithinBudget(q.PendingCount(), func() (job.Time, error) { return j.h.Machine.Query().OldestReadyTime(ctx, q.Key(), maxSeeksPerLookup) })
 }
 
-func (j *oldestJobFinder) ofType(ctx context.Context, x *record.TypeCounts) job.Time {
-	return j.lookup(x.Counts[job.Pending], func() (job.Time, error) {
+func (j *oldestPendingJobFinder) oldestReadyTimeOfType(ctx context.Context, x *record.TypeCounts) job.Time {
+	return j.lookupWithinBudget(x.Counts[job.Pending], func() (job.Time, error) {
 		return j.h.Machine.Query().OldestReadyTimeOfType(ctx, job.KeyOf(x.Namespace, x.Queue), x.Type, maxSeeksPerLookup)
 	})
 }

@@ -15,15 +15,15 @@ import (
 
 // Size limits of request bodies, in bytes.
 const (
-	// MaxSmallBody is for bodies of a few fields.
-	MaxSmallBody = 64 << 10
-	// MaxSubmissionBody lets a payload of job.MaxPayloadBytes through, in base64 too, with
+	// MaxSmallBodyBytes is for bodies of a few fields.
+	MaxSmallBodyBytes = 64 << 10
+	// MaxSubmissionBodyBytes lets a payload of job.MaxPayloadBytes through, in base64 too, with
 	// everything around it.
-	MaxSubmissionBody = job.MaxPayloadBytes*4/3 + 256<<10
-	// MaxBatchBody is for many submissions.
-	MaxBatchBody = 16 << 20
-	// MaxAtomicBody is for those that become one command, and so one entry of the log.
-	MaxAtomicBody = 4 << 20
+	MaxSubmissionBodyBytes = job.MaxPayloadBytes*4/3 + 256<<10
+	// MaxBulkBodyBytes is for many submissions.
+	MaxBulkBodyBytes = 16 << 20
+	// MaxAtomicBodyBytes is for those that become one command, and so one entry of the log.
+	MaxAtomicBodyBytes = 4 << 20
 )
 
 // BodyTimeout is the time a client has to send a request. The server must use it as its
@@ -36,7 +36,7 @@ func (re *Response) ReadBody(r *http.Request, limit int64) (*bytes.Buffer, error
 	if r.ContentLength > limit {
 		return nil, TooLarge("", fmt.Sprintf("the body is %d bytes; the limit is %d", r.ContentLength, limit))
 	}
-	if limit > MaxSmallBody && re.MemoryExhausted() {
+	if limit > MaxSmallBodyBytes && re.MemoryExhausted() {
 		return nil, ErrNoMemory
 	}
 	b := GetBuffer()
@@ -64,8 +64,8 @@ func (re *Response) ReadBody(r *http.Request, limit int64) (*bytes.Buffer, error
 		PutBuffer(b)
 		return nil, err
 	}
-	re.BodyRead = true
-	re.hashBody(r, b.Bytes())
+	re.BodyFullyRead = true
+	re.storeRequestBodyDigest(r, b.Bytes())
 	return b, nil
 }
 
@@ -97,13 +97,13 @@ func (re *Response) DecodeBody(r *http.Request, limit int64, optional bool, name
 		return f
 	}
 	var d Decoder
-	d.Fields(FieldPath{}, b.Bytes(), names, func(p FieldPath, value []byte) { set(&d, p, p.Name, value) })
+	d.ForEachField(FieldPath{}, b.Bytes(), names, func(p FieldPath, value []byte) { set(&d, p, p.Name, value) })
 	return d.Err()
 }
 
-// ReadJSON reads a request body that has one of the given media types and at most limit bytes, and
+// ReadJSONBody reads a request body that has one of the given media types and at most limit bytes, and
 // checks that it is valid JSON. The caller passes the buffer to PutBuffer when it is done.
-func (re *Response) ReadJSON(r *http.Request, limit int64, mediaTypes ...string) (*bytes.Buffer, error) {
+func (re *Response) ReadJSONBody(r *http.Request, limit int64, mediaTypes ...string) (*bytes.Buffer, error) {
 	if _, err := CheckContentType(r, mediaTypes...); err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (re *Response) ReadJSON(r *http.Request, limit int64, mediaTypes ...string)
 
 // RequireEmptyBody accepts a missing body or an empty JSON object, and rejects anything else.
 func (re *Response) RequireEmptyBody(r *http.Request) error {
-	return re.DecodeBody(r, MaxSmallBody, true, nil, func(*Decoder, FieldPath, string, []byte) {})
+	return re.DecodeBody(r, MaxSmallBodyBytes, true, nil, func(*Decoder, FieldPath, string, []byte) {})
 }
 
 // AnonymousBodyTimeout replaces BodyTimeout for requests without valid credentials.

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// maxPooledBuffer is the capacity in bytes above which a buffer is dropped instead of reused.
-const maxPooledBuffer = 256 << 10
+// maxPooledBufferBytes is the capacity in bytes above which a buffer is dropped instead of reused.
+const maxPooledBufferBytes = 256 << 10
 
 // bufferPool holds buffers for request and response bodies.
 var bufferPool sync.Pool
@@ -21,7 +21,7 @@ func GetBuffer() *bytes.Buffer {
 
 // PutBuffer returns b to the pool. The caller must not use b or its contents afterward.
 func PutBuffer(b *bytes.Buffer) {
-	if b.Cap() <= maxPooledBuffer {
+	if b.Cap() <= maxPooledBufferBytes {
 		b.Reset()
 		bufferPool.Put(b)
 	}

@@ -13,9 +13,9 @@ import (
 // MaxReasonBytes limits the reason that a client gives for an action.
 const MaxReasonBytes = 500
 
-// ReadReason decodes an optional body of the form {"reason": "..."}.
-func (re *Response) ReadReason(r *http.Request) (reason string, err error) {
-	err = re.DecodeBody(r, MaxSmallBody, true, []string{"reason"}, func(d *Decoder, p FieldPath, _ string, value []byte) {
+// ReadReasonBody decodes an optional body of the form {"reason": "..."}.
+func (re *Response) ReadReasonBody(r *http.Request) (reason string, err error) {
+	err = re.DecodeBody(r, MaxSmallBodyBytes, true, []string{"reason"}, func(d *Decoder, p FieldPath, _ string, value []byte) {
 		reason = DecodeReason(d, p, value)
 	})
 	return reason, err
@@ -25,7 +25,7 @@ func (re *Response) ReadReason(r *http.Request) (reason string, err error) {
 func DecodeReason(d *Decoder, p FieldPath, value []byte) string {
 	text := d.String(p, value)
 	if len(text) > MaxReasonBytes {
-		d.Fail("out_of_range", p, "is %d bytes long; the limit is %d", len(text), MaxReasonBytes)
+		d.AddErrorf("out_of_range", p, "is %d bytes long; the limit is %d", len(text), MaxReasonBytes)
 	}
 	return text
 }
@@ -35,7 +35,7 @@ func (re *Response) ReadSignalPayload(r *http.Request) (job.JSON, error) {
 	if r.ContentLength == 0 {
 		return job.JSON("null"), nil
 	}
-	b, err := re.ReadJSON(r, job.MaxStepsSize, MediaJSON)
+	b, err := re.ReadJSONBody(r, job.MaxStepsSize, MediaJSON)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ var TerminalStates = []job.State{job.Completed, job.Failed, job.TimedOut, job.Ca
 
 // ReadRetention decodes and validates a body that is a retention policy.
 func (re *Response) ReadRetention(r *http.Request) (*job.Retention, error) {
-	b, err := re.ReadJSON(r, MaxSmallBody, MediaJSON)
+	b, err := re.ReadJSONBody(r, MaxSmallBodyBytes, MediaJSON)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func DecodeRetention(d *Decoder, p FieldPath, raw []byte) *job.Retention {
 		names[i] = s.String()
 	}
 	parent := p.String()
-	d.Object(p, raw, names, func(n int, value []byte) {
+	d.ForEachFieldIndex(p, raw, names, func(n int, value []byte) {
 		*r.FieldForState(TerminalStates[n]) = d.Duration(FieldAt(parent, names[n]), value, false)
 	})
 	return r.OrNil()

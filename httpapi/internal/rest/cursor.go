@@ -12,24 +12,24 @@ import (
 // byte, the id of the last job that was shown (8 bytes), and a checksum (4 bytes)
 // over both and the query that it belongs to.
 const (
-	cursorFormat = 1
-	cursorSize   = 1 + 8 + 4
+	idCursorFormatByte = 1
+	idCursorBytes      = 1 + 8 + 4
 )
 
-// encodeCursor returns the cursor that follows id in the list identified by scope.
-func encodeCursor(id job.ID, scope string) string {
-	b := make([]byte, 0, cursorSize)
-	b = append(b, cursorFormat)
+// encodeIDCursor returns the cursor that follows id in the list identified by scope.
+func encodeIDCursor(id job.ID, scope string) string {
+	b := make([]byte, 0, idCursorBytes)
+	b = append(b, idCursorFormatByte)
 	b = binary.BigEndian.AppendUint64(b, uint64(id)) //nolint:gosec // ids are positive
 	b = binary.BigEndian.AppendUint32(b, cursorChecksum(b, scope))
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-// decodeCursor reverses encodeIDCursor. It reports false if the cursor is malformed or belongs to
+// decodeIDCursor reverses encodeIDCursor. It reports false if the cursor is malformed or belongs to
 // another list.
-func decodeCursor(text, scope string) (job.ID, bool) {
+func decodeIDCursor(text, scope string) (job.ID, bool) {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
-	if err != nil || len(b) != cursorSize || b[0] != cursorFormat {
+	if err != nil || len(b) != idCursorBytes || b[0] != idCursorFormatByte {
 		return 0, false
 	}
 	if binary.BigEndian.Uint32(b[9:]) != cursorChecksum(b[:9], scope) {
@@ -46,14 +46,14 @@ func cursorChecksum(b []byte, scope string) uint32 {
 // A cursor in a list by name is the format byte, a checksum (4 bytes) and the name
 // that was shown last.
 const (
-	nameCursorFormat     = 2
+	nameCursorFormatByte = 2
 	nameCursorHeaderSize = 1 + 4
 )
 
 // EncodeNameCursor returns the cursor that follows name in the list identified by scope.
 func EncodeNameCursor(name, scope string) string {
 	b := make([]byte, 0, nameCursorHeaderSize+len(name))
-	b = append(b, nameCursorFormat)
+	b = append(b, nameCursorFormatByte)
 	b = binary.BigEndian.AppendUint32(b, cursorChecksum([]byte(name), scope))
 	return base64.RawURLEncoding.EncodeToString(append(b, name...))
 }
@@ -62,7 +62,7 @@ func EncodeNameCursor(name, scope string) string {
 // to another list.
 func decodeNameCursor(text, scope string) (string, bool) {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
-	if err != nil || len(b) <= nameCursorHeaderSize || b[0] != nameCursorFormat {
+	if err != nil || len(b) <= nameCursorHeaderSize || b[0] != nameCursorFormatByte {
 		return "", false
 	}
 	name := b[nameCursorHeaderSize:]

@@ -10,28 +10,28 @@ import (
 func TestCursor(t *testing.T) {
 	t.Parallel()
 	for _, id := range []job.ID{1, 42, 1<<63 - 1} {
-		text := encodeCursor(id, "jobs?state=failed")
-		if got, ok := decodeCursor(text, "jobs?state=failed"); !ok || got != id {
+		text := encodeIDCursor(id, "jobs?state=failed")
+		if got, ok := decodeIDCursor(text, "jobs?state=failed"); !ok || got != id {
 			t.Errorf("%d: %d, %v", id, got, ok)
 		}
 		if strings.ContainsAny(text, "+/=&?") {
 			t.Errorf("%q must be escaped in a URL", text)
 		}
 		for _, scope := range []string{"jobs", "jobs?state=failed&queue=x", "dead-letters?state=failed"} {
-			if _, ok := decodeCursor(text, scope); ok {
+			if _, ok := decodeIDCursor(text, scope); ok {
 				t.Errorf("a cursor of another list is taken for %q", scope)
 			}
 		}
 		for i := range text {
 			changed := []byte(text)
 			changed[i] ^= 1
-			if _, ok := decodeCursor(string(changed), "jobs?state=failed"); ok {
+			if _, ok := decodeIDCursor(string(changed), "jobs?state=failed"); ok {
 				t.Errorf("%q is taken", changed)
 			}
 		}
 	}
-	for _, text := range []string{"", "x", "AAAAAAAAAAAAAAAAAA", strings.Repeat("A", 1000), "AQ==", encodeCursor(0, ""), encodeCursor(-1, "")} {
-		if _, ok := decodeCursor(text, ""); ok {
+	for _, text := range []string{"", "x", "AAAAAAAAAAAAAAAAAA", strings.Repeat("A", 1000), "AQ==", encodeIDCursor(0, ""), encodeIDCursor(-1, "")} {
+		if _, ok := decodeIDCursor(text, ""); ok {
 			t.Errorf("%q is taken", text)
 		}
 	}
@@ -39,11 +39,11 @@ func TestCursor(t *testing.T) {
 
 func FuzzDecodeCursor(f *testing.F) {
 	f.Add("", "jobs")
-	f.Add(encodeCursor(42, "jobs"), "jobs")
+	f.Add(encodeIDCursor(42, "jobs"), "jobs")
 	f.Fuzz(func(t *testing.T, text, scope string) {
-		id, ok := decodeCursor(text, scope)
-		if ok && (id <= 0 || encodeCursor(id, scope) != text) {
-			t.Fatalf("%q: %d, written as %q", text, id, encodeCursor(id, scope))
+		id, ok := decodeIDCursor(text, scope)
+		if ok && (id <= 0 || encodeIDCursor(id, scope) != text) {
+			t.Fatalf("%q: %d, written as %q", text, id, encodeIDCursor(id, scope))
 		}
 	})
 }
@@ -66,12 +66,12 @@ func TestNameCursor(t *testing.T) {
 			}
 		}
 	}
-	for _, text := range []string{"", "x", strings.Repeat("A", 1000), "AgAAAAA", encodeCursor(7, "schedules?"), EncodeNameCursor("", "schedules?")} {
+	for _, text := range []string{"", "x", strings.Repeat("A", 1000), "AgAAAAA", encodeIDCursor(7, "schedules?"), EncodeNameCursor("", "schedules?")} {
 		if got, ok := decodeNameCursor(text, "schedules?"); ok {
 			t.Errorf("%q is %q", text, got)
 		}
 	}
-	if _, ok := decodeCursor(EncodeNameCursor("aaaaaaaa", "jobs?"), "jobs?"); ok {
+	if _, ok := decodeIDCursor(EncodeNameCursor("aaaaaaaa", "jobs?"), "jobs?"); ok {
 		t.Error("the cursor of a list by name is taken for one by id")
 	}
 }

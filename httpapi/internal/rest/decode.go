@@ -17,7 +17,7 @@ import (
 
 // FieldPath locates a field in a request body by its name and the JSON pointer of its parent. It is
 // only formatted when there is an error. The zero value is the whole body.
-type FieldPath struct{ Parent, Name string }
+type FieldPath struct{ ParentPointer, Name string }
 
 // FieldAt returns the path of the field name in the object at the JSON pointer parent.
 func FieldAt(parent, name string) FieldPath { return FieldPath{parent, name} }
@@ -25,13 +25,13 @@ func FieldAt(parent, name string) FieldPath { return FieldPath{parent, name} }
 // String returns the JSON pointer (RFC 6901).
 func (p FieldPath) String() string {
 	if p.Name == "" {
-		return p.Parent
+		return p.ParentPointer
 	}
 	name := p.Name
 	if strings.ContainsAny(name, "~/") {
 		name = strings.ReplaceAll(strings.ReplaceAll(name, "~", "~0"), "/", "~1")
 	}
-	return p.Parent + "/" + textutil.Excerpt(name)
+	return p.ParentPointer + "/" + textutil.Excerpt(name)
 }
 
 // Decoder decodes JSON that has passed CheckJSON and collects all validation errors, which Err
@@ -55,8 +55,8 @@ func SpellingHint(reported []job.FieldError, name string, known []string) string
 	return textutil.DidYouMean(name, known)
 }
 
-// Fail records a validation error for the field at p.
-func (d *Decoder) Fail(code string, p FieldPath, format string, args ...any) {
+// AddErrorf records a validation error for the field at p.
+func (d *Decoder) AddErrorf(code string, p FieldPath, format string, args ...any) {
 	d.AddError(code, job.FieldError{Pointer: p.String(), Detail: fmt.Sprintf(format, args...)})
 }
 
@@ -73,9 +73,9 @@ func (d *Decoder) AddError(code string, e job.FieldError) {
 	}
 }
 
-// WrongType records that raw is not of the JSON type that want describes.
-func (d *Decoder) WrongType(p FieldPath, want string, raw []byte) {
-	d.Fail("wrong_type", p, "must be %s, not %s", want, JSONTypeName(raw))
+// AddWrongTypeError records that raw is not of the JSON type that want describes.
+func (d *Decoder) AddWrongTypeError(p FieldPath, want string, raw []byte) {
+	d.AddErrorf("wrong_type", p, "must be %s, not %s", want, JSONTypeName(raw))
 }
 
 // Err returns the recorded errors as one error, or nil.
@@ -86,12 +86,12 @@ func (d *Decoder) Err() error {
 	return InvalidFields(d.errorCode, d.FieldErrors)
 }
 
-// Object calls set for each field of an object, with the field's index in names. It records an error
+// ForEachFieldIndex calls set for each field of an object, with the field's index in names. It records an error
 // for unknown and duplicate fields, and skips null values.
-func (d *Decoder) Object(p FieldPath, raw []byte, names []string, set func(name int, value []byte)) {
+func (d *Decoder) ForEachFieldIndex(p FieldPath, raw []byte, names []string, set func(name int, value []byte)) {
 	raw = jsonscan.Trim(raw)
 	if len(raw) == 0 || raw[0] != '{' {
-		d.WrongType(p, "an object", raw)
+		d.AddWrongTypeError(p, "an object", raw)
 		return
 	}
 	var seen uint64
@@ -104,12 +104,12 @@ func (d *Decoder) Object(p FieldPath, raw []byte, names []string, set func(name 
 				if parent == "" {
 					parent = p.String()
 				}
-				d.Fail("unknown_field", FieldAt(parent, name), "%s", d.unknownFieldMessage(name, names))
+				d.AddErrorf("unknown_field", FieldAt(parent, name), "%s", d.unknownFieldMessage(name, names))
 				continue
 			}
 		}
 		if seen&(1<<n) != 0 {
-			d.Fail("duplicate_field", FieldAt(p.String(), names[n]), "is there twice")
+			d.AddErrorf("duplicate_field", FieldAt(p.String(), names[n]), "is there twice")
 			continue
 		}
 		seen |= 1 << n
@@ -119,10 +119,10 @@ func (d *Decoder) Object(p FieldPath, raw []byte, names []string, set func(name 
 	}
 }
 
-// Fields is like ForEachFieldIndex, but passes the path of each field, which includes its name.
-func (d *Decoder) Fields(p FieldPath, raw []byte, names []string, set func(at FieldPath, value []byte)) {
+// ForEachField is like ForEachFieldIndex, but passes the path of each field, which includes its name.
+func (d *Decoder) ForEachField(p FieldPath, raw []byte, names []string, set func(at FieldPath, value []byte)) {
 	parent := p.String()
-	d.Object(p, raw, names, func(n int, value []byte) { set(FieldAt(parent, names[n]), value) })
+	d.ForEachFieldIndex(p, raw, names, func(n int, value []byte) { set(FieldAt(parent, names[n]), value) })
 }
 
 // unknownFieldMessage returns the error text for an unknown field. If FieldNoun is set and no name is
@@ -155,12 +155,12 @@ func indexOfQuoted(names []string, quoted []byte) int {
 // String reads a string.
 func (d *Decoder) String(p FieldPath, raw []byte) string {
 	if raw[0] != '"' {
-		d.WrongType(p, "a string", raw)
+		d.AddWrongTypeError(p, "a string", raw)
 		return ""
 	}
 	s, err := jsonscan.Unquote(raw)
 	if err != nil {
-		d.Fail("wrong_type", p, "is not a valid string")
+		d.AddErrorf("wrong_type", p, "is not a valid string")
 	}
 	return s
 }
@@ -168,7 +168,7 @@ func (d *Decoder) String(p FieldPath, raw []byte) string {
 // Integer decodes an integer between minimum and maximum, inclusive.
 func (d *Decoder) Integer(p FieldPath, raw []byte, minimum, maximum int64) int64 {
 	if JSONTypeName(raw) != "a number" {
-		d.WrongType(p, "a whole number", raw)
+		d.AddWrongTypeError(p, "a whole number", raw)
 		return minimum
 	}
 	n, err := strconv.ParseInt(string(raw), 10, 64)
@@ -176,16 +176,16 @@ func (d *Decoder) Integer(p FieldPath, raw []byte, minimum, maximum int64) int64
 		f, ferr := strconv.ParseFloat(string(raw), 64)
 		switch {
 		case ferr == nil && f != math.Trunc(f):
-			d.Fail("wrong_type", p, "is %s; it must be a whole number", textutil.Excerpt(string(raw)))
+			d.AddErrorf("wrong_type", p, "is %s; it must be a whole number", textutil.Excerpt(string(raw)))
 			return minimum
 		case ferr != nil || f < float64(minimum) || f > float64(maximum):
-			d.Fail("out_of_range", p, "is %s; it must be %d to %d", textutil.Excerpt(string(raw)), minimum, maximum)
+			d.AddErrorf("out_of_range", p, "is %s; it must be %d to %d", textutil.Excerpt(string(raw)), minimum, maximum)
 			return minimum
 		}
 		n = int64(f) // 1e2, 4.0
 	}
 	if n < minimum || n > maximum {
-		d.Fail("out_of_range", p, "is %d; it must be %d to %d", n, minimum, maximum)
+		d.AddErrorf("out_of_range", p, "is %d; it must be %d to %d", n, minimum, maximum)
 		return minimum
 	}
 	return n
@@ -194,12 +194,12 @@ func (d *Decoder) Integer(p FieldPath, raw []byte, minimum, maximum int64) int64
 // Float reads a number.
 func (d *Decoder) Float(p FieldPath, raw []byte) float64 {
 	if JSONTypeName(raw) != "a number" {
-		d.WrongType(p, "a number", raw)
+		d.AddWrongTypeError(p, "a number", raw)
 		return 0
 	}
 	f, err := strconv.ParseFloat(string(raw), 64)
 	if err != nil {
-		d.Fail("out_of_range", p, "is %s, which is too large", textutil.Excerpt(string(raw)))
+		d.AddErrorf("out_of_range", p, "is %s, which is too large", textutil.Excerpt(string(raw)))
 	}
 	return f
 }
@@ -207,7 +207,7 @@ func (d *Decoder) Float(p FieldPath, raw []byte) float64 {
 // Boolean reads true or false.
 func (d *Decoder) Boolean(p FieldPath, raw []byte) bool {
 	if JSONTypeName(raw) != "a boolean" {
-		d.WrongType(p, "true or false", raw)
+		d.AddWrongTypeError(p, "true or false", raw)
 		return false
 	}
 	return raw[0] == 't'
@@ -216,15 +216,15 @@ func (d *Decoder) Boolean(p FieldPath, raw []byte) bool {
 // Duration decodes a string such as "1h30m". It rejects a zero duration unless allowZero is true.
 func (d *Decoder) Duration(p FieldPath, raw []byte, allowZero bool) job.Duration {
 	if raw[0] != '"' {
-		d.WrongType(p, `a duration such as "250ms", "30s" or "1h30m"`, raw)
+		d.AddWrongTypeError(p, `a duration such as "250ms", "30s" or "1h30m"`, raw)
 		return 0
 	}
 	v, err := job.ParseDuration(d.String(p, raw))
 	switch {
 	case err != nil:
-		d.Fail("invalid_value", p, "%v", err)
+		d.AddErrorf("invalid_value", p, "%v", err)
 	case v == 0 && !allowZero:
-		d.Fail("out_of_range", p, "must be longer than zero")
+		d.AddErrorf("out_of_range", p, "must be longer than zero")
 	}
 	return v
 }
@@ -232,7 +232,7 @@ func (d *Decoder) Duration(p FieldPath, raw []byte, allowZero bool) job.Duration
 // Timestamp reads an RFC 3339 time.
 func (d *Decoder) Timestamp(p FieldPath, raw []byte) job.Time {
 	if raw[0] != '"' {
-		d.WrongType(p, `a time such as "2027-01-31T08:00:00Z"`, raw)
+		d.AddWrongTypeError(p, `a time such as "2027-01-31T08:00:00Z"`, raw)
 		return 0
 	}
 	var t job.Time
@@ -243,11 +243,11 @@ func (d *Decoder) Timestamp(p FieldPath, raw []byte) job.Time {
 // ParseText decodes a string into to.
 func (d *Decoder) ParseText(p FieldPath, raw []byte, to encoding.TextUnmarshaler) {
 	if raw[0] != '"' {
-		d.WrongType(p, "a string", raw)
+		d.AddWrongTypeError(p, "a string", raw)
 		return
 	}
 	if err := to.UnmarshalText([]byte(d.String(p, raw))); err != nil {
-		d.Fail("invalid_value", p, "%s", ErrorWithSuggestion(err))
+		d.AddErrorf("invalid_value", p, "%s", ErrorWithSuggestion(err))
 	}
 }
 
@@ -263,22 +263,22 @@ func ErrorWithSuggestion(err error) string {
 // Base64 reads base64.
 func (d *Decoder) Base64(p FieldPath, raw []byte) []byte {
 	if raw[0] != '"' {
-		d.WrongType(p, "a string of base64", raw)
+		d.AddWrongTypeError(p, "a string of base64", raw)
 		return nil
 	}
 	text := d.String(p, raw)
 	b, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
-		d.Fail("invalid_value", p, "is not base64 with padding (RFC 4648)")
+		d.AddErrorf("invalid_value", p, "is not base64 with padding (RFC 4648)")
 	}
 	return b
 }
 
-// Array calls each for every element of an array that has at most maxItems elements. noun names the
+// ForEachElement calls each for every element of an array that has at most maxItems elements. noun names the
 // elements in error messages.
-func (d *Decoder) Array(p FieldPath, raw []byte, noun string, maxItems int, each func(p FieldPath, raw []byte)) {
+func (d *Decoder) ForEachElement(p FieldPath, raw []byte, noun string, maxItems int, each func(p FieldPath, raw []byte)) {
 	if raw[0] != '[' {
-		d.WrongType(p, "an array of "+noun, raw)
+		d.AddWrongTypeError(p, "an array of "+noun, raw)
 		return
 	}
 	count := 0
@@ -286,14 +286,14 @@ func (d *Decoder) Array(p FieldPath, raw []byte, noun string, maxItems int, each
 		count++
 	}
 	if count > maxItems {
-		d.Fail("out_of_range", p, "has %d entries; the limit is %d", count, maxItems)
+		d.AddErrorf("out_of_range", p, "has %d entries; the limit is %d", count, maxItems)
 		return
 	}
 	parent := p.String()
 	for n, value := range jsonscan.Elements(raw) {
 		at := FieldAt(parent, strconv.Itoa(n))
 		if IsNull(value) {
-			d.WrongType(at, "one of the "+noun, value)
+			d.AddWrongTypeError(at, "one of the "+noun, value)
 			continue
 		}
 		each(at, value)
@@ -303,14 +303,14 @@ func (d *Decoder) Array(p FieldPath, raw []byte, noun string, maxItems int, each
 // Strings reads an array of strings.
 func (d *Decoder) Strings(p FieldPath, raw []byte, maxItems int) []string {
 	var out []string
-	d.Array(p, raw, "strings", maxItems, func(p FieldPath, raw []byte) { out = append(out, d.String(p, raw)) })
+	d.ForEachElement(p, raw, "strings", maxItems, func(p FieldPath, raw []byte) { out = append(out, d.String(p, raw)) })
 	return out
 }
 
 // Labels reads an object whose values are strings.
 func (d *Decoder) Labels(p FieldPath, raw []byte) job.Labels {
 	if raw[0] != '{' {
-		d.WrongType(p, "an object whose values are strings", raw)
+		d.AddWrongTypeError(p, "an object whose values are strings", raw)
 		return nil
 	}
 	count := 0
@@ -318,7 +318,7 @@ func (d *Decoder) Labels(p FieldPath, raw []byte) job.Labels {
 		count++
 	}
 	if count > job.MaxLabels {
-		d.Fail("out_of_range", p, "has %d entries; the limit is %d", count, job.MaxLabels)
+		d.AddErrorf("out_of_range", p, "has %d entries; the limit is %d", count, job.MaxLabels)
 		return nil
 	}
 	m := make(map[string]string, count)
@@ -326,12 +326,12 @@ func (d *Decoder) Labels(p FieldPath, raw []byte) job.Labels {
 	for key, value := range jsonscan.Members(raw) {
 		name, err := jsonscan.Unquote(key)
 		if err != nil {
-			d.Fail("wrong_type", p, "has a key that is not a valid string")
+			d.AddErrorf("wrong_type", p, "has a key that is not a valid string")
 			continue
 		}
 		at := FieldAt(parent, name)
 		if _, duplicate := m[name]; duplicate {
-			d.Fail("duplicate_field", at, "is there twice")
+			d.AddErrorf("duplicate_field", at, "is there twice")
 			continue
 		}
 		m[name] = d.String(at, value)

@@ -11,7 +11,7 @@ import (
 // sends the error and then discards the rest of the body, within these limits.
 const (
 	// maxDrainBytes lets the largest body through that a client sends in good faith.
-	maxDrainBytes = MaxBatchBody + 1<<20
+	maxDrainBytes = MaxBulkBodyBytes + 1<<20
 	// DefaultBodyDrainTimeout is also how long a client may hold its connection by announcing a body
 	// that does not come.
 	DefaultBodyDrainTimeout = 5 * time.Second
@@ -20,12 +20,12 @@ const (
 // drainBody discards the rest of the request body. The caller has written the response and set a read
 // deadline.
 func (re *Response) drainBody(r *http.Request) {
-	re.ReleaseBody()
+	re.ReleaseBodyMemory()
 	_ = http.NewResponseController(re.ResponseWriter).Flush()
 	_, _ = io.CopyN(io.Discard, r.Body, maxDrainBytes)
 }
 
 // hasUnreadBody reports whether the client may still be sending a body that has not been read.
 func (re *Response) hasUnreadBody(r *http.Request) bool {
-	return !re.BodyRead && r.Body != nil && r.Body != http.NoBody && r.Header.Get("Expect") == ""
+	return !re.BodyFullyRead && r.Body != nil && r.Body != http.NoBody && r.Header.Get("Expect") == ""
 }

@@ -21,13 +21,13 @@ import (
 // HTTPError adds HTTP details to a job.Error, such as the invalid fields or a specific status.
 type HTTPError struct {
 	Cause *job.Error
-	// Status, if not zero, overrides the status for the kind of Cause.
-	Status int
-	Fields []job.FieldError
+	// StatusOverride, if not zero, overrides the status for the kind of Cause.
+	StatusOverride int
+	FieldErrors    []job.FieldError
 	// allowedMethods is the value of the Allow header.
 	allowedMethods string
-	// Revision, if not zero, is sent as the ETag after a failed precondition.
-	Revision uint64
+	// CurrentRevision, if not zero, is sent as the ETag after a failed precondition.
+	CurrentRevision uint64
 }
 
 // Error returns the message.
@@ -64,8 +64,8 @@ func statusForKind(k job.ErrorKind) int {
 	return http.StatusInternalServerError
 }
 
-// defaultHint returns the hint for an error code from a lower layer, which cannot refer to routes.
-func defaultHint(code string) string {
+// defaultHintForCode returns the hint for an error code from a lower layer, which cannot refer to routes.
+func defaultHintForCode(code string) string {
 	switch code {
 	case job.ErrJobNotFound.Code:
 		return "jobs are deleted some time after they ended; GET /v1/jobs lists those that there are"
@@ -103,7 +103,7 @@ func InvalidFields(code string, fields []job.FieldError) *HTTPError {
 	case n > 1:
 		detail += fmt.Sprintf(" (and %d more faults)", n)
 	}
-	return &HTTPError{Cause: job.Errorf(job.Invalid, code, "%s", detail), Fields: fields}
+	return &HTTPError{Cause: job.Errorf(job.Invalid, code, "%s", detail), FieldErrors: fields}
 }
 
 // FormatFieldError prefixes a validation error with its field: "priority is 10; it must be 0 to 9".
@@ -120,8 +120,8 @@ func FormatFieldError(e job.FieldError) string {
 // TooLarge returns a 413 error for the field at pointer, or for the whole body if pointer is empty.
 func TooLarge(pointer, detail string) *HTTPError {
 	return &HTTPError{
-		Cause:  job.Errorf(job.TooLarge, "too_large", "%s", FormatFieldError(job.FieldError{Pointer: pointer, Detail: detail})),
-		Fields: []job.FieldError{{Pointer: pointer, Detail: detail}},
+		Cause:       job.Errorf(job.TooLarge, "too_large", "%s", FormatFieldError(job.FieldError{Pointer: pointer, Detail: detail})),
+		FieldErrors: []job.FieldError{{Pointer: pointer, Detail: detail}},
 	}
 }
 
@@ -140,33 +140,33 @@ func NoRoute(method, path, suggestion string) *HTTPError {
 func MethodNotAllowed(method, path, allow string) *HTTPError {
 	return &HTTPError{
 		Cause:          job.Errorf(job.Invalid, "method_not_allowed", "%s cannot be used with %s", textutil.Excerpt(method), textutil.Excerpt(path)).WithHint("allowed: %s", allow),
-		Status:         http.StatusMethodNotAllowed,
+		StatusOverride: http.StatusMethodNotAllowed,
 		allowedMethods: allow,
 	}
 }
 
 func errNotAcceptable(offers []string) *HTTPError {
 	return &HTTPError{
-		Cause:  job.Errorf(job.Invalid, "not_acceptable", "this is not available in any format of the Accept header").WithHint("available: %s", strings.Join(offers, ", ")),
-		Status: http.StatusNotAcceptable,
+		Cause:          job.Errorf(job.Invalid, "not_acceptable", "this is not available in any format of the Accept header").WithHint("available: %s", strings.Join(offers, ", ")),
+		StatusOverride: http.StatusNotAcceptable,
 	}
 }
 
-func errMediaType(got string, want []string) *HTTPError {
+func errUnsupportedMediaType(got string, want []string) *HTTPError {
 	detail := fmt.Sprintf("a body of type %s is not understood here", textutil.Excerpt(got))
 	if got == "" {
 		detail = "the request does not say what type its body has"
 	}
 	return &HTTPError{
-		Cause:  job.Errorf(job.Invalid, "unsupported_media_type", "%s", detail).WithHint("send Content-Type: %s; with curl, use --json instead of -d", strings.Join(want, " or ")),
-		Status: http.StatusUnsupportedMediaType,
+		Cause:          job.Errorf(job.Invalid, "unsupported_media_type", "%s", detail).WithHint("send Content-Type: %s; with curl, use --json instead of -d", strings.Join(want, " or ")),
+		StatusOverride: http.StatusUnsupportedMediaType,
 	}
 }
 
-func errEncoding(got string) *HTTPError {
+func errUnsupportedEncoding(got string) *HTTPError {
 	return &HTTPError{
-		Cause:  job.Errorf(job.Invalid, "unsupported_content_encoding", "a body in the encoding %s is not understood", textutil.Excerpt(got)).WithHint("send it without Content-Encoding"),
-		Status: http.StatusUnsupportedMediaType,
+		Cause:          job.Errorf(job.Invalid, "unsupported_content_encoding", "a body in the encoding %s is not understood", textutil.Excerpt(got)).WithHint("send it without Content-Encoding"),
+		StatusOverride: http.StatusUnsupportedMediaType,
 	}
 }
 
@@ -188,16 +188,16 @@ func PublicProblem(err error) (*api.Problem, bool) {
 	}
 	p.Status, p.Code, p.Detail, p.Hint, p.Job = statusForKind(e.Kind), e.Code, e.Message, e.Hint, e.Job
 	if isHTTPError {
-		p.Errors = f.Fields
-		if f.Status != 0 {
-			p.Status = f.Status
+		p.Errors = f.FieldErrors
+		if f.StatusOverride != 0 {
+			p.Status = f.StatusOverride
 		}
 	}
 	if p.Code == "" {
 		p.Code = "error"
 	}
 	if p.Hint == "" {
-		p.Hint = defaultHint(p.Code)
+		p.Hint = defaultHintForCode(p.Code)
 	}
 	setTypeAndTitle(p)
 	return p, true
@@ -208,9 +208,9 @@ func setTypeAndTitle(p *api.Problem) {
 	p.Title = http.StatusText(p.Status)
 }
 
-// internalProblem logs err with a random reference and returns a problem that contains only the
+// logAndHideInternalError logs err with a random reference and returns a problem that contains only the
 // reference.
-func (re *Response) internalProblem(ctx context.Context, err error, attrs ...any) *api.Problem {
+func (re *Response) logAndHideInternalError(ctx context.Context, err error, attrs ...any) *api.Problem {
 	p := &api.Problem{
 		Status:    http.StatusInternalServerError,
 		Code:      "internal",
@@ -227,7 +227,7 @@ func (re *Response) ToProblem(ctx context.Context, err error) *api.Problem {
 	if p, ok := PublicProblem(err); ok {
 		return p
 	}
-	return re.internalProblem(ctx, err)
+	return re.logAndHideInternalError(ctx, err)
 }
 
 // retryAfterSeconds is the Retry-After header of 429 and 503 responses.
@@ -248,7 +248,7 @@ func (re *Response) WriteError(r *http.Request, err error) {
 	}
 	p, ok := PublicProblem(err)
 	if !ok {
-		p = re.internalProblem(r.Context(), err, MethodAttr(r.Method), URLPathAttr(r.URL.Path))
+		p = re.logAndHideInternalError(r.Context(), err, MethodAttr(r.Method), URLPathAttr(r.URL.Path))
 	}
 	h := re.Header()
 	switch p.Status {
@@ -264,8 +264,8 @@ func (re *Response) WriteError(r *http.Request, err error) {
 		if f.allowedMethods != "" {
 			h.Set("Allow", f.allowedMethods)
 		}
-		if f.Revision != 0 {
-			h.Set("ETag", fmt.Sprintf(`"%d"`, f.Revision))
+		if f.CurrentRevision != 0 {
+			h.Set("ETag", fmt.Sprintf(`"%d"`, f.CurrentRevision))
 		}
 	}
 	h.Set("Content-Type", "application/problem+json")
@@ -297,8 +297,8 @@ func IsRevisionConflict(err error) bool {
 	return errors.Is(err, &job.Error{Kind: job.Conflict, Code: "revision_conflict"})
 }
 
-// PrefixPointers prepends p to the pointers of fields, in place, and returns fields.
-func PrefixPointers(p FieldPath, fields []job.FieldError) []job.FieldError {
+// PrefixFieldErrorPointers prepends p to the pointers of fields, in place, and returns fields.
+func PrefixFieldErrorPointers(p FieldPath, fields []job.FieldError) []job.FieldError {
 	if parent := p.String(); parent != "" {
 		for i := range fields {
 			fields[i].Pointer = parent + fields[i].Pointer
@@ -314,7 +314,7 @@ func MergeFieldErrors(d *Decoder, inner error) error {
 	if !ok || f.Cause.Kind != job.Invalid {
 		return inner
 	}
-	for _, e := range f.Fields {
+	for _, e := range f.FieldErrors {
 		d.AddError(f.Cause.Code, e)
 	}
 	return nil

@@ -10,17 +10,17 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
-// Castagnoli is the CRC table for ETags.
-var Castagnoli = crc32.MakeTable(crc32.Castagnoli)
+// ETagCRCTable is the CRC table for ETags.
+var ETagCRCTable = crc32.MakeTable(crc32.Castagnoli)
 
-// SetRevision makes WriteBody send an ETag. The ETag consists of rev, which If-Match compares, and a
+// SetETagRevision makes WriteBody send an ETag. The ETag consists of rev, which If-Match compares, and a
 // checksum of the body, which If-None-Match needs because a body can change without its revision.
-func (re *Response) SetRevision(rev uint64) { re.revision, re.hasRevision = rev, true }
+func (re *Response) SetETagRevision(rev uint64) { re.etagRevision, re.hasETagRevision = rev, true }
 
 // WriteIfNotModified sets the ETag for body. If that matches If-None-Match, it responds with 304 and
 // reports true.
 func (re *Response) WriteIfNotModified(body []byte) bool {
-	tag := fmt.Sprintf(`"%d-%08x"`, re.revision, crc32.Checksum(body, Castagnoli))
+	tag := fmt.Sprintf(`"%d-%08x"`, re.etagRevision, crc32.Checksum(body, ETagCRCTable))
 	re.Header().Set("ETag", tag)
 	for _, line := range re.IfNoneMatch {
 		for one := range strings.SplitSeq(line, ",") {

@@ -5,14 +5,14 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// JobJSONSize estimates the size of a job as JSON, in bytes.
-func JobJSONSize(j *job.Job) int {
-	n := 512 + model.SpecSize(j.Spec) + len(j.PayloadBytes)/3 + len(j.Result) + len(j.ResultBytes)*4/3 + FailureJSONSize(j.Error)
+// EstimateJobJSONSize estimates the size of a job as JSON, in bytes.
+func EstimateJobJSONSize(j *job.Job) int {
+	n := 512 + model.SpecSize(j.Spec) + len(j.PayloadBytes)/3 + len(j.Result) + len(j.ResultBytes)*4/3 + EstimateFailureJSONSize(j.Error)
 	for i := range j.Attempts {
-		n += 200 + FailureJSONSize(j.Attempts[i].Error)
+		n += 200 + EstimateFailureJSONSize(j.Attempts[i].Error)
 	}
 	for i := range j.Metadata {
-		n += JSONStringSize(j.Metadata[i].Value) - len(j.Metadata[i].Value) // only the escapes
+		n += EstimateJSONStringSize(j.Metadata[i].Value) - len(j.Metadata[i].Value) // only the escapes
 	}
 	if j.Checkpoint != nil {
 		n += len(j.Checkpoint.Data) * 4 / 3
@@ -26,16 +26,16 @@ func JobJSONSize(j *job.Job) int {
 	return n
 }
 
-// FailureJSONSize estimates the size of e, which may be nil, as JSON.
-func FailureJSONSize(e *job.Failure) int {
+// EstimateFailureJSONSize estimates the size of e, which may be nil, as JSON.
+func EstimateFailureJSONSize(e *job.Failure) int {
 	if e == nil {
 		return 0
 	}
-	return JSONStringSize(e.Message) + JSONStringSize(e.Stack)
+	return EstimateJSONStringSize(e.Message) + EstimateJSONStringSize(e.Stack)
 }
 
-// JSONStringSize estimates the size of s as a JSON string, in which a control character takes up to six bytes.
-func JSONStringSize(s string) int {
+// EstimateJSONStringSize estimates the size of s as a JSON string, in which a control character takes up to six bytes.
+func EstimateJSONStringSize(s string) int {
 	n := len(s)
 	for i := range len(s) {
 		if s[i] < ' ' {

@@ -12,7 +12,7 @@ import (
 // RegisterLongRequest reserves memoryBytes for a request that waits or streams. The returned context ends
 // with ctx or when the Server closes. The caller must call stop.
 func (re *Response) RegisterLongRequest(ctx context.Context, memoryBytes int64) (_ context.Context, stop func(), err error) {
-	if !re.server.Memory.Streams.Acquire(memoryBytes) {
+	if !re.server.MemoryBudget.Streams.Acquire(memoryBytes) {
 		return nil, nil, errTooManyStreams
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -20,7 +20,7 @@ func (re *Response) RegisterLongRequest(ctx context.Context, memoryBytes int64) 
 	return ctx, func() {
 		unregister()
 		cancel(nil)
-		re.server.Memory.Streams.Release(memoryBytes)
+		re.server.MemoryBudget.Streams.Release(memoryBytes)
 	}, nil
 }
 
@@ -43,7 +43,7 @@ func (re *Response) RegisterStream(r *http.Request, memoryBytes int64) (_ contex
 // RegisterCall is RegisterStream for a call to agents. It also returns a function that ends the context with a
 // cause.
 func (re *Response) RegisterCall(r *http.Request, memoryBytes int64) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
-	if !re.server.Memory.Streams.Acquire(memoryBytes) {
+	if !re.server.MemoryBudget.Streams.Acquire(memoryBytes) {
 		return nil, nil, nil, errTooManyStreams
 	}
 	ctx, end := context.WithCancelCause(r.Context())
@@ -55,57 +55,57 @@ func (re *Response) RegisterCall(r *http.Request, memoryBytes int64) (_ context.
 		stopRevokeWatch()
 		unregister()
 		end(nil)
-		re.server.Memory.Streams.Release(memoryBytes)
+		re.server.MemoryBudget.Streams.Release(memoryBytes)
 	}, nil
 }
 
-// longRequests tracks open streams and waiting requests so that Server.Close can cancel them. The zero
+// longRequestRegistry tracks open streams and waiting requests so that Server.Close can cancel them. The zero
 // value is ready to use, and it is safe for concurrent use.
-type longRequests struct {
-	mu      sync.Mutex
-	cancels map[int64]context.CancelCauseFunc
-	lastID  int64
-	closed  bool
+type longRequestRegistry struct {
+	mu          sync.Mutex
+	cancelsByID map[int64]context.CancelCauseFunc
+	lastID      int64
+	closed      bool
 }
 
 // add registers cancel until unregister is called. If the set is closed, it calls cancel immediately.
-func (l *longRequests) add(cancel context.CancelCauseFunc) (unregister func()) {
+func (l *longRequestRegistry) add(cancel context.CancelCauseFunc) (unregister func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
 		cancel(job.ErrClosed)
 		return func() {}
 	}
-	if l.cancels == nil {
-		l.cancels = map[int64]context.CancelCauseFunc{}
+	if l.cancelsByID == nil {
+		l.cancelsByID = map[int64]context.CancelCauseFunc{}
 	}
 	l.lastID++
 	n := l.lastID
-	l.cancels[n] = cancel
+	l.cancelsByID[n] = cancel
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		delete(l.cancels, n)
+		delete(l.cancelsByID, n)
 	}
 }
 
-func (l *longRequests) close() {
+func (l *longRequestRegistry) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
-	for _, cancel := range l.cancels {
+	for _, cancel := range l.cancelsByID {
 		cancel(job.ErrClosed)
 	}
 }
 
-func (l *longRequests) isClosed() bool {
+func (l *longRequestRegistry) isClosed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.closed
 }
 
-func (l *longRequests) count() int {
+func (l *longRequestRegistry) count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.cancels)
+	return len(l.cancelsByID)
 }

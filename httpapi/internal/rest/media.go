@@ -23,7 +23,7 @@ const (
 func CheckContentType(r *http.Request, want ...string) (string, error) {
 	got := r.Header.Get("Content-Type")
 	if e := r.Header.Get("Content-Encoding"); e != "" && e != "identity" {
-		return "", errEncoding(e)
+		return "", errUnsupportedEncoding(e)
 	}
 	for _, t := range want {
 		if got == t {
@@ -32,10 +32,10 @@ func CheckContentType(r *http.Request, want ...string) (string, error) {
 	}
 	media, params, err := mime.ParseMediaType(got)
 	if err != nil {
-		return "", errMediaType(got, want)
+		return "", errUnsupportedMediaType(got, want)
 	}
 	if c := params["charset"]; c != "" && !strings.EqualFold(c, "utf-8") {
-		return "", errMediaType(got, want)
+		return "", errUnsupportedMediaType(got, want)
 	}
 	for _, t := range want {
 		if media == t {
@@ -49,12 +49,12 @@ func CheckContentType(r *http.Request, want ...string) (string, error) {
 			}
 		}
 	}
-	return "", errMediaType(got, want)
+	return "", errUnsupportedMediaType(got, want)
 }
 
-// Negotiate returns the offered media type that the Accept header prefers, or a 406 error. The first
+// NegotiateMediaType returns the offered media type that the Accept header prefers, or a 406 error. The first
 // offer is the default.
-func Negotiate(r *http.Request, offers ...string) (string, error) {
+func NegotiateMediaType(r *http.Request, offers ...string) (string, error) {
 	lines := r.Header["Accept"]
 	if len(lines) == 0 {
 		return offers[0], nil

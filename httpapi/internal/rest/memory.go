@@ -15,9 +15,9 @@ import (
 
 // MemoryBudget limits the memory of requests in flight. The zero value has no limits.
 type MemoryBudget struct {
-	// Bodies covers request bodies, counted twice to include their decoded form. It is charged as data
+	// RequestBodies covers request bodies, counted twice to include their decoded form. It is charged as data
 	// arrives. When it is used up, requests are rejected.
-	Bodies *memory.Pool
+	RequestBodies *memory.Pool
 	// Responses covers lists and large rows until the client has read them. Requests wait for it
 	// briefly and are then rejected.
 	Responses *memory.Pool
@@ -26,8 +26,8 @@ type MemoryBudget struct {
 	// HTTP2Requests is for the headers and handlers of authenticated HTTP/2 requests, which the limit
 	// on connections does not bound. When it is used up, they are rejected.
 	HTTP2Requests *memory.Pool
-	// Exhausted reports whether the node is too low on memory to accept new work. It may be nil.
-	Exhausted func() bool
+	// NodeMemoryExhausted reports whether the node is too low on memory to accept new work. It may be nil.
+	NodeMemoryExhausted func() bool
 }
 
 // How much memory requests reserve, in bytes.
@@ -39,8 +39,8 @@ const (
 	ListMemoryBytes = 4 * MaxPageBytes
 	// EventStreamMemoryBytes covers the buffers of an event stream, and LogStreamMemoryBytes those of a log stream.
 	EventStreamMemoryBytes, LogStreamMemoryBytes = 256 << 10, 2 << 20
-	// WaitMemoryBytes covers a request that waits for a result.
-	WaitMemoryBytes = 16 << 10
+	// WaitingRequestMemoryBytes covers a request that waits for a result.
+	WaitingRequestMemoryBytes = 16 << 10
 	// responseMemoryTimeout limits how long a request waits for response memory.
 	responseMemoryTimeout = 5 * time.Second
 )
@@ -55,7 +55,7 @@ var (
 
 // MemoryExhausted reports whether the node is too low on memory to accept new work.
 func (re *Response) MemoryExhausted() bool {
-	return re.server.Memory.Exhausted != nil && re.server.Memory.Exhausted()
+	return re.server.MemoryBudget.NodeMemoryExhausted != nil && re.server.MemoryBudget.NodeMemoryExhausted()
 }
 
 // memoryReservation is one request's share of the MemoryBudget.
@@ -66,12 +66,12 @@ type memoryReservation struct {
 	AnonymousBudget *connlimit.RequestReservation
 }
 
-// ReserveBody raises the reservation for the request body to n bytes and reports whether it succeeded.
-func (m *memoryReservation) ReserveBody(n int64) bool {
+// TryReserveBodyMemory raises the reservation for the request body to n bytes and reports whether it succeeded.
+func (m *memoryReservation) TryReserveBodyMemory(n int64) bool {
 	if m.budget == nil || n <= m.bodyBytes {
 		return true
 	}
-	acquire := m.budget.Bodies.Acquire
+	acquire := m.budget.RequestBodies.Acquire
 	if m.AnonymousBudget != nil {
 		acquire = m.AnonymousBudget.Grow
 	}
@@ -82,16 +82,16 @@ func (m *memoryReservation) ReserveBody(n int64) bool {
 	return true
 }
 
-// ReleaseBody releases the reservation for the request body.
-func (m *memoryReservation) ReleaseBody() {
+// ReleaseBodyMemory releases the reservation for the request body.
+func (m *memoryReservation) ReleaseBodyMemory() {
 	if m.budget != nil && m.AnonymousBudget == nil {
-		m.budget.Bodies.Release(m.bodyBytes)
+		m.budget.RequestBodies.Release(m.bodyBytes)
 	}
 	m.bodyBytes = 0
 }
 
-// TryReserveResponse raises the reservation for the response to n bytes if they are available now.
-func (m *memoryReservation) TryReserveResponse(n int64) bool {
+// TryReserveResponseMemory raises the reservation for the response to n bytes if they are available now.
+func (m *memoryReservation) TryReserveResponseMemory(n int64) bool {
 	if m.budget == nil || n <= m.responseBytes {
 		return true
 	}
@@ -120,15 +120,15 @@ func (m *memoryReservation) WaitForResponseMemory(ctx context.Context, n int64) 
 	return nil
 }
 
-// ReserveResponse waits for the memory to encode a response of about the given size in bytes, in place
+// ReserveEncodingMemory waits for the memory to encode a response of about the given size in bytes, in place
 // of any that the request holds. A write has already been committed, so it waits without a limit
 // instead of being rejected.
-func (m *memoryReservation) ReserveResponse(r *http.Request, size int) error {
+func (m *memoryReservation) ReserveEncodingMemory(r *http.Request, size int) error {
 	n := 3 * int64(size)
 	if m.budget == nil || size <= UnmeteredResponseBytes || n <= m.responseBytes {
 		return nil
 	}
-	m.ReleaseAll() // two requests that wait while they hold memory could block each other
+	m.ReleaseAllMemory() // two requests that wait while they hold memory could block each other
 	if r.Method == http.MethodGet {
 		return m.WaitForResponseMemory(r.Context(), n)
 	}
@@ -139,18 +139,18 @@ func (m *memoryReservation) ReserveResponse(r *http.Request, size int) error {
 	return err
 }
 
-// ShrinkResponse lowers the reservation for the response to n bytes.
-func (m *memoryReservation) ShrinkResponse(n int64) {
+// ShrinkResponseMemory lowers the reservation for the response to n bytes.
+func (m *memoryReservation) ShrinkResponseMemory(n int64) {
 	if m.budget != nil && n < m.responseBytes {
 		m.budget.Responses.Release(m.responseBytes - n)
 		m.responseBytes = n
 	}
 }
 
-// ReleaseAll releases the reservations for the body and the response.
-func (m *memoryReservation) ReleaseAll() {
-	m.ReleaseBody()
-	m.ShrinkResponse(0)
+// ReleaseAllMemory releases the reservations for the body and the response.
+func (m *memoryReservation) ReleaseAllMemory() {
+	m.ReleaseBodyMemory()
+	m.ShrinkResponseMemory(0)
 }
 
 // readWithReservation reads src into b, or into a larger buffer that it returns instead. It reserves memory as
@@ -163,7 +163,7 @@ func (m *memoryReservation) readWithReservation(b *bytes.Buffer, src io.Reader, 
 				want = min(want, contentLength+bytes.MinRead)
 			}
 			want = max(want, int64(b.Len()+bytes.MinRead))
-			if want > UnmeteredBodyBytes && !m.ReserveBody(2*want) {
+			if want > UnmeteredBodyBytes && !m.TryReserveBodyMemory(2*want) {
 				return b, ErrNoMemory
 			}
 			larger := append(make([]byte, 0, want), b.Bytes()...)
@@ -182,4 +182,4 @@ func (m *memoryReservation) readWithReservation(b *bytes.Buffer, src io.Reader, 
 }
 
 // StreamMemoryPool returns the memory pool for streams, calls and waiting requests.
-func (re *Response) StreamMemoryPool() *memory.Pool { return re.server.Memory.Streams }
+func (re *Response) StreamMemoryPool() *memory.Pool { return re.server.MemoryBudget.Streams }

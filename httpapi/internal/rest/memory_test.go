@@ -17,7 +17,7 @@ import (
 func TestBodyMemoryIsReservedIncrementally(t *testing.T) {
 	t.Parallel()
 	pool := memory.NewPool("bodies", 4<<20)
-	h := memoryReservation{budget: &MemoryBudget{Bodies: pool}}
+	h := memoryReservation{budget: &MemoryBudget{RequestBodies: pool}}
 	src := io.MultiReader(strings.NewReader(strings.Repeat("x", 1000)), iotest.ErrReader(errors.New("broken")))
 	b, err := h.readWithReservation(bytes.NewBuffer(make([]byte, 0, 2048)), src, 1<<20, 1<<20)
 	if err == nil || b.Len() != 1000 || b.Cap() > 4096 || pool.Used() != 0 {
@@ -29,7 +29,7 @@ func TestBodyMemoryIsReservedIncrementally(t *testing.T) {
 		if err != nil || b.String() != text || h.bodyBytes < 2<<20 {
 			t.Errorf("%d bytes, %d held, %v", b.Len(), h.bodyBytes, err)
 		}
-		if h.ReleaseAll(); pool.Used() != 0 {
+		if h.ReleaseAllMemory(); pool.Used() != 0 {
 			t.Errorf("%d are taken", pool.Used())
 		}
 	}
@@ -44,7 +44,7 @@ func TestJobSizeCountsLargeFields(t *testing.T) {
 		"error":      {Error: &job.Failure{Stack: strings.Repeat("\x01", 20_000)}},
 	} {
 		j.Spec = new(job.Spec)
-		if size := JobJSONSize(j); size < len(value) {
+		if size := EstimateJobJSONSize(j); size < len(value) {
 			t.Errorf("a job with a large %s is estimated at %d bytes", name, size)
 		}
 	}

@@ -15,8 +15,8 @@ const MaxPageItems = 500
 // MaxPageBytes is the approximate size at which a page ends early.
 const MaxPageBytes = 1 << 20
 
-// MaxScanTime limits how long a list scans jobs without an index.
-const MaxScanTime = 500 * time.Millisecond
+// MaxUnindexedScanTime limits how long a list scans jobs without an index.
+const MaxUnindexedScanTime = 500 * time.Millisecond
 
 // PageParams documents the limit and cursor parameters.
 func PageParams() []Param {
@@ -28,20 +28,20 @@ func PageParams() []Param {
 
 // PageRequest identifies a page of a list that is sorted by ID.
 type PageRequest struct {
-	Limit int
-	After job.ID
-	Scope string
+	Limit       int
+	AfterID     job.ID
+	CursorScope string
 }
 
-// Page parses the limit and cursor parameters for the named list.
-func (q *Query) Page(list string) PageRequest {
-	p := PageRequest{Limit: int(q.Integer("limit", 50, 1, MaxPageItems)), Scope: q.CursorScope(list)}
+// ParsePage parses the limit and cursor parameters for the named list.
+func (q *Query) ParsePage(list string) PageRequest {
+	p := PageRequest{Limit: int(q.Integer("limit", 50, 1, MaxPageItems)), CursorScope: q.CursorScope(list)}
 	if text, ok := q.String("cursor"); ok {
-		id, valid := decodeCursor(text, p.Scope)
+		id, valid := decodeIDCursor(text, p.CursorScope)
 		if !valid {
 			q.failInvalidCursor()
 		}
-		p.After = id
+		p.AfterID = id
 	}
 	return p
 }
@@ -59,9 +59,9 @@ func (q *Query) CursorScope(list string) string {
 	return q.Namespace + "/" + list + "?" + v.Encode()
 }
 
-// NameCursor returns the name after which a page of a list sorted by name starts, or "" for the
+// ParseNameCursor returns the name after which a page of a list sorted by name starts, or "" for the
 // first page.
-func (q *Query) NameCursor(scope string) (after string) {
+func (q *Query) ParseNameCursor(scope string) (after string) {
 	if text, ok := q.String("cursor"); ok {
 		if after, ok = decodeNameCursor(text, scope); !ok {
 			q.failInvalidCursor()
@@ -72,12 +72,12 @@ func (q *Query) NameCursor(scope string) (after string) {
 
 // failInvalidCursor records that the cursor does not belong to this list.
 func (q *Query) failInvalidCursor() {
-	q.Fail("invalid_cursor", "cursor", "is not a cursor of this list with these parameters; leave it out to begin at the top")
+	q.AddErrorf("invalid_cursor", "cursor", "is not a cursor of this list with these parameters; leave it out to begin at the top")
 }
 
 // LinkNextPage sets the Link header to the page that follows the ID last, and returns its cursor.
 func (re *Response) LinkNextPage(r *http.Request, last job.ID, scope string) string {
-	cursor := encodeCursor(last, scope)
+	cursor := encodeIDCursor(last, scope)
 	re.setNextLink(r, cursor)
 	return cursor
 }

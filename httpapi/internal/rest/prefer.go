@@ -13,8 +13,8 @@ import (
 // MaxWait limits how long a request may wait for a result.
 const MaxWait = 10 * time.Minute
 
-// Wait returns the wait parameter, which is a duration or a number of seconds, capped at MaxWait.
-func (q *Query) Wait() time.Duration {
+// WaitDuration returns the wait parameter, which is a duration or a number of seconds, capped at MaxWait.
+func (q *Query) WaitDuration() time.Duration {
 	v, ok := q.String("wait")
 	if !ok {
 		return 0
@@ -24,7 +24,7 @@ func (q *Query) Wait() time.Duration {
 	}
 	d, err := job.ParseDuration(v)
 	if err != nil {
-		q.Fail("invalid_value", "wait", "%v", err)
+		q.AddErrorf("invalid_value", "wait", "%v", err)
 		return 0
 	}
 	return min(d.Duration(), MaxWait)
@@ -33,7 +33,7 @@ func (q *Query) Wait() time.Duration {
 // RequestedWait returns how long a request wants to wait for a result. The wait parameter overrides
 // the Prefer header; fromHeader reports whether the header was used.
 func RequestedWait(r *http.Request, q *Query) (wait time.Duration, fromHeader bool) {
-	if d := q.Wait(); d > 0 {
+	if d := q.WaitDuration(); d > 0 {
 		return d, false
 	}
 	return preferredWait(r)

@@ -16,9 +16,9 @@ import (
 // returns.
 type Query struct {
 	// Namespace is the one that the request is about, however it was named.
-	Namespace string
-	Values    url.Values
-	errs      Decoder
+	Namespace      string
+	Values         url.Values
+	errorCollector Decoder
 }
 
 // ParseQuery parses a query string and rejects parameters that are not in known.
@@ -33,7 +33,7 @@ func ParseQuery(raw string, known []string) (*Query, error) {
 	q := &Query{Values: normalizeDeepObjects(values, known)}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if !IsKnownName(known, name) {
-			q.Fail("unknown_parameter", name, "is not a parameter here%s", SpellingHint(q.errs.FieldErrors, name, known))
+			q.AddErrorf("unknown_parameter", name, "is not a parameter here%s", SpellingHint(q.errorCollector.FieldErrors, name, known))
 		}
 	}
 	return q, q.Err()
@@ -65,13 +65,13 @@ func IsKnownName(known []string, name string) bool {
 	return false
 }
 
-// Fail records a validation error for a parameter. Its pointer in the response is "?name".
-func (q *Query) Fail(code, name, format string, args ...any) {
-	q.errs.AddError(code, job.FieldError{Pointer: "?" + textutil.Excerpt(name), Detail: fmt.Sprintf(format, args...)})
+// AddErrorf records a validation error for a parameter. Its pointer in the response is "?name".
+func (q *Query) AddErrorf(code, name, format string, args ...any) {
+	q.errorCollector.AddError(code, job.FieldError{Pointer: "?" + textutil.Excerpt(name), Detail: fmt.Sprintf(format, args...)})
 }
 
 // Err returns the recorded errors as one error, or nil.
-func (q *Query) Err() error { return q.errs.Err() }
+func (q *Query) Err() error { return q.errorCollector.Err() }
 
 // String returns a parameter that may be given once.
 func (q *Query) String(name string) (string, bool) {
@@ -80,7 +80,7 @@ func (q *Query) String(name string) (string, bool) {
 		return "", false
 	}
 	if len(all) > 1 {
-		q.Fail("duplicate_parameter", name, "is there %d times", len(all))
+		q.AddErrorf("duplicate_parameter", name, "is there %d times", len(all))
 		return "", false
 	}
 	return all[0], true
@@ -95,19 +95,19 @@ func (q *Query) List(name string) []string {
 			if part = strings.TrimSpace(part); part != "" {
 				out = append(out, part)
 			} else {
-				q.Fail("invalid_value", name, "has an empty entry")
+				q.AddErrorf("invalid_value", name, "has an empty entry")
 			}
 		}
 	}
-	if len(out) > MaxListValues {
-		q.Fail("out_of_range", name, "has %d entries; the limit is %d", len(out), MaxListValues)
+	if len(out) > MaxValuesPerParam {
+		q.AddErrorf("out_of_range", name, "has %d entries; the limit is %d", len(out), MaxValuesPerParam)
 		return nil
 	}
 	return out
 }
 
-// MaxListValues limits the values of one parameter.
-const MaxListValues = 100
+// MaxValuesPerParam limits the values of one parameter.
+const MaxValuesPerParam = 100
 
 // Integer returns an integer between minimum and maximum, inclusive, or fallback if the parameter is
 // absent.
@@ -118,7 +118,7 @@ func (q *Query) Integer(name string, fallback, minimum, maximum int64) int64 {
 	}
 	n, err := strconv.ParseInt(v, 10, 64)
 	if err != nil || n < minimum || n > maximum {
-		q.Fail("out_of_range", name, "is %q; it must be a whole number from %d to %d", textutil.Excerpt(v), minimum, maximum)
+		q.AddErrorf("out_of_range", name, "is %q; it must be a whole number from %d to %d", textutil.Excerpt(v), minimum, maximum)
 		return fallback
 	}
 	return n
@@ -136,19 +136,19 @@ func (q *Query) Boolean(name string, fallback bool) bool {
 	case "false", "0":
 		return false
 	}
-	q.Fail("invalid_value", name, "is %q; it must be true or false", textutil.Excerpt(v))
+	q.AddErrorf("invalid_value", name, "is %q; it must be true or false", textutil.Excerpt(v))
 	return fallback
 }
 
 // MaxSearchTextBytes limits the length of a search string, in bytes.
 const MaxSearchTextBytes = 200
 
-// Names returns a list of names of queues, types or agents.
-func (q *Query) Names(name string) []string {
+// ValidatedNames returns a list of names of queues, types or agents.
+func (q *Query) ValidatedNames(name string) []string {
 	all := q.List(name)
 	for _, v := range all {
 		if detail := job.ValidateName(v); detail != "" {
-			q.Fail("invalid_value", name, "%q %s", textutil.Excerpt(v), detail)
+			q.AddErrorf("invalid_value", name, "%q %s", textutil.Excerpt(v), detail)
 			return nil
 		}
 	}
@@ -160,7 +160,7 @@ func (q *Query) IDs(name, description string) (ids []job.ID) {
 	for _, text := range q.List(name) {
 		id, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || id <= 0 {
-			q.Fail("invalid_value", name, "%q is not the id of %s", textutil.Excerpt(text), description)
+			q.AddErrorf("invalid_value", name, "%q is not the id of %s", textutil.Excerpt(text), description)
 			return nil
 		}
 		ids = append(ids, job.ID(id))
@@ -173,9 +173,9 @@ func (q *Query) NonEmptyString(name string, maxBytes int) string {
 	v, ok := q.String(name)
 	switch {
 	case ok && v == "":
-		q.Fail("invalid_value", name, "is empty")
+		q.AddErrorf("invalid_value", name, "is empty")
 	case len(v) > maxBytes:
-		q.Fail("out_of_range", name, "is %d bytes long; the limit is %d", len(v), maxBytes)
+		q.AddErrorf("out_of_range", name, "is %d bytes long; the limit is %d", len(v), maxBytes)
 		return ""
 	}
 	return v
@@ -193,7 +193,7 @@ func (q *Query) Timestamp(name string, now job.Time) job.Time {
 	var t job.Time
 	// A + in a query is a blank to the parser, and part of a time zone to people.
 	if err := t.UnmarshalText([]byte(strings.Replace(v, " ", "+", 1))); err != nil || t == 0 {
-		q.Fail("invalid_value", name, "%q is neither a time such as 2027-01-31T08:00:00Z nor a duration such as 24h", textutil.Excerpt(v))
+		q.AddErrorf("invalid_value", name, "%q is neither a time such as 2027-01-31T08:00:00Z nor a duration such as 24h", textutil.Excerpt(v))
 		return 0
 	}
 	return t
@@ -204,7 +204,7 @@ func EnumList[S any, P EnumPointer[S]](q *Query, name string) (list []S) {
 	for _, text := range q.List(name) {
 		var s S
 		if err := P(&s).UnmarshalText([]byte(text)); err != nil {
-			q.Fail("invalid_value", name, "%s", ErrorWithSuggestion(err))
+			q.AddErrorf("invalid_value", name, "%s", ErrorWithSuggestion(err))
 			continue
 		}
 		list = append(list, s)

@@ -53,7 +53,7 @@ func (re *Response) DedupKey(r *http.Request) (*command.Request, error) {
 		q.Del("namespace") // it belongs to the id
 		query = q.Encode() // sorted
 	}
-	parts := [][]byte{[]byte(r.Method), []byte(r.URL.Path), []byte(query), re.bodyDigest[:]}
+	parts := [][]byte{[]byte(r.Method), []byte(r.URL.Path), []byte(query), re.requestBodyDigest[:]}
 	for _, name := range [...]string{"Idempotency-Key", "If-Match", "If-None-Match"} {
 		if values := r.Header[name]; len(values) > 0 {
 			parts = append(parts, []byte(name), []byte(strings.Join(values, ",")))
@@ -62,8 +62,8 @@ func (re *Response) DedupKey(r *http.Request) (*command.Request, error) {
 	return command.NewRequest(string(re.NamespacedKey(id)), parts...), nil
 }
 
-// hashBody stores the digest of the body for DedupKey.
-func (re *Response) hashBody(r *http.Request, body []byte) {
+// storeRequestBodyDigest stores the digest of the body for DedupKey.
+func (re *Response) storeRequestBodyDigest(r *http.Request, body []byte) {
 	if r.Header.Get(RequestIDHeader) == "" {
 		return
 	}
@@ -80,7 +80,7 @@ func (re *Response) hashBody(r *http.Request, body []byte) {
 	} else {
 		text = jsonscan.AppendCanonical(text, body)
 	}
-	re.bodyDigest = sha256.Sum256(text)
+	re.requestBodyDigest = sha256.Sum256(text)
 }
 
 // SetRepeatedHeader tells the client that the response is the result of an earlier request with the same

@@ -28,27 +28,27 @@ type Response struct {
 	bytesWritten int64
 	// Streaming excludes the request from the duration metric.
 	Streaming bool
-	// appliedIndex is the value of the Orrery-Index header, or zero.
-	appliedIndex uint64
-	// bodyDigest is the digest of the request body, if the request has an ID.
-	bodyDigest [32]byte
+	// indexHeaderValue is the value of the Orrery-Index header, or zero.
+	indexHeaderValue uint64
+	// requestBodyDigest is the digest of the request body, if the request has an ID.
+	requestBodyDigest [32]byte
 	// Principal is the authenticated client.
 	Principal access.Principal
 	// Namespace is the request's namespace. It is "" for the default one.
 	Namespace string
 	// TokenGrant is the client's token, or nil.
 	TokenGrant *token.Grant
-	// revision is part of the ETag, which is sent only if hasETagRevision is set.
-	revision    uint64
-	hasRevision bool
+	// etagRevision is part of the ETag, which is sent only if hasETagRevision is set.
+	etagRevision    uint64
+	hasETagRevision bool
 	// IfNoneMatch is the If-None-Match header of a GET request.
 	IfNoneMatch []string
-	// BodyRead is set when the request body has been read completely.
-	BodyRead bool
-	// CaughtUp is set when this node has applied all writes acknowledged before the request.
-	CaughtUp bool
-	// WorkBudget limits the admission of a bulk request. It is nil for other requests.
-	WorkBudget *budget.Budget
+	// BodyFullyRead is set when the request body has been read completely.
+	BodyFullyRead bool
+	// CaughtUpWithLeader is set when this node has applied all writes acknowledged before the request.
+	CaughtUpWithLeader bool
+	// AdmissionBudget limits the admission of a bulk request. It is nil for other requests.
+	AdmissionBudget *budget.Budget
 }
 
 // statusClientGone is the status in metrics and logs if the client disconnected before the response.
@@ -82,7 +82,7 @@ func (re *Response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, rw, err := http.NewResponseController(re.ResponseWriter).Hijack()
 	if err == nil && re.TokenGrant != nil {
 		c := &revocableConn{Conn: conn, tokenCtx: re.TokenGrant.Lifetime}
-		c.stop = context.AfterFunc(re.TokenGrant.Lifetime, func() { _ = c.Conn.Close() })
+		c.stopRevocationWatch = context.AfterFunc(re.TokenGrant.Lifetime, func() { _ = c.Conn.Close() })
 		conn = c
 	}
 	return conn, rw, err
@@ -91,8 +91,8 @@ func (re *Response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 // revocableConn is a connection that is closed when its token is revoked.
 type revocableConn struct {
 	net.Conn
-	tokenCtx context.Context //nolint:containedctx // it is the life of the token
-	stop     func() bool
+	tokenCtx            context.Context //nolint:containedctx // it is the life of the token
+	stopRevocationWatch func() bool
 }
 
 // Read implements net.Conn. Its error is token.ErrRevoked when that is why nothing more
@@ -107,23 +107,23 @@ func (c *revocableConn) Read(b []byte) (int, error) {
 
 // Close implements net.Conn.
 func (c *revocableConn) Close() error {
-	c.stop()
+	c.stopRevocationWatch()
 	return c.Conn.Close()
 }
 
 // NetConn returns the connection below, for its options.
 func (c *revocableConn) NetConn() net.Conn { return c.Conn }
 
-// SetIndex sets the Orrery-Index header: the response reflects at least this log index.
-func (re *Response) SetIndex(i uint64) {
-	re.appliedIndex = i
+// SetIndexHeader sets the Orrery-Index header: the response reflects at least this log index.
+func (re *Response) SetIndexHeader(i uint64) {
+	re.indexHeaderValue = i
 	re.Header().Set("Orrery-Index", strconv.FormatUint(i, 10))
 }
 
-// RaiseIndex is SetIndexHeader, but never lowers the index.
-func (re *Response) RaiseIndex(i uint64) {
-	if i > re.appliedIndex {
-		re.SetIndex(i)
+// RaiseIndexHeader is SetIndexHeader, but never lowers the index.
+func (re *Response) RaiseIndexHeader(i uint64) {
+	if i > re.indexHeaderValue {
+		re.SetIndexHeader(i)
 	}
 }
 
@@ -140,10 +140,10 @@ func (re *Response) WriteJSON(status int, v any) error {
 
 // WriteBody responds with the contents of b, or with 304 if the client has them already.
 func (re *Response) WriteBody(status int, media string, b *bytes.Buffer) {
-	re.ReleaseBody()
-	re.ShrinkResponse(int64(b.Cap()))
+	re.ReleaseBodyMemory()
+	re.ShrinkResponseMemory(int64(b.Cap()))
 	h := re.Header()
-	if re.hasRevision && re.WriteIfNotModified(b.Bytes()) {
+	if re.hasETagRevision && re.WriteIfNotModified(b.Bytes()) {
 		return
 	}
 	h.Set("Content-Type", media)

@@ -14,7 +14,7 @@ import (
 type Route struct {
 	Method, Path string
 	// These fields name, describe and group the operation in the OpenAPI document.
-	OperationID, Summary, Doc, Tag string
+	OperationID, Summary, Description, Tag string
 	// Permission is required to use the route. The zero value denies everyone.
 	Permission access.Permission
 	// ServedWithoutCluster marks routes that work before the node has joined a cluster.
@@ -23,15 +23,15 @@ type Route struct {
 	Namespaced bool
 	// Params lists the query and header parameters. Other query parameters are rejected.
 	Params []Param
-	// Body is the type of the request body, or nil. RequestMediaTypes lists its media types and defaults to
+	// RequestBodyType is the type of the request body, or nil. RequestMediaTypes lists its media types and defaults to
 	// application/json.
-	Body         reflect.Type
-	BodyTypes    []string
-	BodyOptional bool
-	// Responses lists the successful responses. ErrorStatuses lists the error statuses beyond those
+	RequestBodyType   reflect.Type
+	RequestMediaTypes []string
+	BodyOptional      bool
+	// SuccessResponses lists the successful responses. ErrorStatuses lists the error statuses beyond those
 	// that any route can return.
-	Responses     []ResponseSpec
-	ErrorStatuses []int
+	SuccessResponses []ResponseSpec
+	ErrorStatuses    []int
 	// CurlExample holds the arguments of an example curl command, with $ORRERY for the node's address.
 	CurlExample string
 	Handle      HandlerFunc
@@ -69,16 +69,16 @@ type Param struct {
 type ResponseSpec struct {
 	Status int
 	Doc    string
-	// Body is the type of the JSON body, or nil. DocsByMediaType describes the other available media types.
-	Body  reflect.Type
-	Media map[string]string
+	// JSONBodyType is the type of the JSON body, or nil. DocsByMediaType describes the other available media types.
+	JSONBodyType    reflect.Type
+	DocsByMediaType map[string]string
 }
 
-// Pattern returns the route's http.ServeMux pattern.
-func (rt *Route) Pattern() string { return rt.Method + " " + rt.Path }
+// MuxPattern returns the route's http.ServeMux pattern.
+func (rt *Route) MuxPattern() string { return rt.Method + " " + rt.Path }
 
-// QueryNames returns the names of the route's query parameters.
-func (rt *Route) QueryNames() []string {
+// QueryParamNames returns the names of the route's query parameters.
+func (rt *Route) QueryParamNames() []string {
 	var names []string
 	for _, p := range rt.Params {
 		if p.In == "" {
@@ -92,18 +92,18 @@ func (rt *Route) QueryNames() []string {
 // for reads, so that a new route cannot forget it. A route that can wait or stream would hold the
 // memory for too long, so it must call ReserveEncodingMemory or TryReserveResponseMemory itself.
 func (rt *Route) ReservesListMemory() bool {
-	names := rt.QueryNames()
+	names := rt.QueryParamNames()
 	switch {
 	case rt.Method != http.MethodGet || rt.ServedWithoutCluster || slices.Contains(names, "wait"):
 		return false
 	case slices.Contains(names, "limit"):
 		return true
 	}
-	return len(rt.Responses) > 0 && rt.Responses[0].Body != nil && len(rt.Responses[0].Media) == 0
+	return len(rt.SuccessResponses) > 0 && rt.SuccessResponses[0].JSONBodyType != nil && len(rt.SuccessResponses[0].DocsByMediaType) == 0
 }
 
-// PathParams returns the names of the route's path parameters.
-func (rt *Route) PathParams() []string {
+// PathParamNames returns the names of the route's path parameters.
+func (rt *Route) PathParamNames() []string {
 	var names []string
 	for part := range strings.SplitSeq(rt.Path, "/") {
 		if name, ok := strings.CutPrefix(part, "{"); ok {

@@ -8,12 +8,12 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// AnyJSON documents an arbitrary JSON value. Like the other schema types, it stands in for a type with
+// AnyJSONSchema documents an arbitrary JSON value. Like the other schema types, it stands in for a type with
 // a custom JSON encoding, which huma cannot inspect.
-type AnyJSON struct{}
+type AnyJSONSchema struct{}
 
 // Schema implements huma.SchemaProvider.
-func (AnyJSON) Schema(huma.Registry) *huma.Schema {
+func (AnyJSONSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Description: "Any JSON value."}
 }
 

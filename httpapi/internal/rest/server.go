@@ -8,23 +8,23 @@ import (
 
 // Server holds the state that all requests share. It is safe for concurrent use.
 type Server struct {
-	// Memory limits the memory of requests in flight.
-	Memory MemoryBudget
+	// MemoryBudget limits the memory of requests in flight.
+	MemoryBudget MemoryBudget
 	// BodyDrainTimeout limits how long the unread body of a rejected request is discarded.
 	BodyDrainTimeout time.Duration
 
 	log          *slog.Logger
-	longRequests longRequests
+	longRequests longRequestRegistry
 }
 
 // NewServer returns a Server that logs internal errors to log.
 func NewServer(memory MemoryBudget, log *slog.Logger) *Server {
-	return &Server{Memory: memory, BodyDrainTimeout: DefaultBodyDrainTimeout, log: log}
+	return &Server{MemoryBudget: memory, BodyDrainTimeout: DefaultBodyDrainTimeout, log: log}
 }
 
 // NewResponse wraps the writer of one request. Call ReleaseAllMemory on the result when the request ends.
 func (s *Server) NewResponse(rw http.ResponseWriter) *Response {
-	return &Response{ResponseWriter: rw, memoryReservation: memoryReservation{budget: &s.Memory}, server: s}
+	return &Response{ResponseWriter: rw, memoryReservation: memoryReservation{budget: &s.MemoryBudget}, server: s}
 }
 
 // LongRequestCount returns the number of open streams, calls and waiting requests.

@@ -31,11 +31,11 @@ var ErrClientWriteFailed = errors.New("the client does not read")
 // Stream writes a response as server-sent events, NDJSON or lines of text. It buffers them until
 // Flush. Only the request's goroutine may use it.
 type Stream struct {
-	w      *Response
-	rc     *http.ResponseController
-	Format string
-	Buf    bytes.Buffer
-	enc    *json.Encoder
+	w         *Response
+	rc        *http.ResponseController
+	MediaType string
+	Buf       bytes.Buffer
+	enc       *json.Encoder
 	// EventIDSuffix ends the IDs of log lines and output: see RestoreIndexSuffix.
 	EventIDSuffix string
 	// ClusterRestored reports whether the cluster was restored since the stream began. It may be nil.
@@ -49,7 +49,7 @@ var errClusterRestored = job.Errorf(job.NotFound, "events_trimmed", "the cluster
 // NewStream sends the headers of a streamed response in the media type format. It returns nil for a
 // HEAD request.
 func NewStream(w *Response, r *http.Request, format string) *Stream {
-	s := &Stream{w: w, rc: http.NewResponseController(w.ResponseWriter), Format: format}
+	s := &Stream{w: w, rc: http.NewResponseController(w.ResponseWriter), MediaType: format}
 	s.enc = json.NewEncoder(&s.Buf)
 	s.enc.SetEscapeHTML(false)
 	h := w.Header()
@@ -65,7 +65,7 @@ func NewStream(w *Response, r *http.Request, format string) *Stream {
 	}
 	w.Streaming = true
 	w.WriteHeader(http.StatusOK)
-	w.ReleaseAll()
+	w.ReleaseAllMemory()
 	if r.Method == http.MethodHead {
 		return nil
 	}
@@ -76,7 +76,7 @@ func NewStream(w *Response, r *http.Request, format string) *Stream {
 // WriteEvent writes v as one event or line. Only server-sent events use id and name; an empty id keeps the
 // client's last one.
 func (s *Stream) WriteEvent(id, name string, v any) error {
-	switch s.Format {
+	switch s.MediaType {
 	case MediaSSE:
 		if id != "" {
 			s.Buf.WriteString("id: ")
@@ -86,7 +86,7 @@ func (s *Stream) WriteEvent(id, name string, v any) error {
 		s.Buf.WriteString("event: ")
 		s.Buf.WriteString(name)
 		s.Buf.WriteString("\ndata: ")
-		if err := s.encode(v); err != nil {
+		if err := s.appendJSONLine(v); err != nil {
 			return err
 		}
 		s.Buf.WriteByte('\n')
@@ -94,7 +94,7 @@ func (s *Stream) WriteEvent(id, name string, v any) error {
 		s.Buf.WriteString(fmt.Sprint(v))
 		s.Buf.WriteByte('\n')
 	default:
-		if err := s.encode(v); err != nil {
+		if err := s.appendJSONLine(v); err != nil {
 			return err
 		}
 	}
@@ -104,16 +104,16 @@ func (s *Stream) WriteEvent(id, name string, v any) error {
 	return nil
 }
 
-// encode adds a value as a line of JSON.
-func (s *Stream) encode(v any) error {
+// appendJSONLine adds a value as a line of JSON.
+func (s *Stream) appendJSONLine(v any) error {
 	if err := s.enc.Encode(v); err != nil {
 		return fmt.Errorf("encode event: %w", err)
 	}
 	return nil
 }
 
-// WriteChunk writes a chunk of job output unchanged. It does not copy large chunks.
-func (s *Stream) WriteChunk(c *wire.Chunk) error {
+// WriteOutputChunk writes a chunk of job output unchanged. It does not copy large chunks.
+func (s *Stream) WriteOutputChunk(c *wire.Chunk) error {
 	if len(c.Data) > 0 {
 		s.Buf.Write(c.Data)
 		s.Buf.WriteByte('\n')
@@ -123,7 +123,7 @@ func (s *Stream) WriteChunk(c *wire.Chunk) error {
 		if err := s.Flush(); err != nil {
 			return err
 		}
-		return s.write(c.Bytes)
+		return s.writeToClient(c.Bytes)
 	}
 	if s.Buf.Len() >= StreamBufferBytes {
 		return s.Flush()
@@ -131,10 +131,10 @@ func (s *Stream) WriteChunk(c *wire.Chunk) error {
 	return nil
 }
 
-// KeepAlive keeps an idle connection open. The id is that of the last event examined, sent or not, so
+// SendKeepAlive keeps an idle connection open. The id is that of the last event examined, sent or not, so
 // that a client with a selective filter resumes near the end of the feed.
-func (s *Stream) KeepAlive(id string) error {
-	switch s.Format {
+func (s *Stream) SendKeepAlive(id string) error {
+	switch s.MediaType {
 	case MediaSSE:
 		s.Buf.WriteString(": keep-alive\n")
 		if id != "" {
@@ -159,14 +159,14 @@ func (s *Stream) Flush() error {
 	if s.Buf.Len() == 0 {
 		return nil
 	}
-	err := s.write(s.Buf.Bytes())
+	err := s.writeToClient(s.Buf.Bytes())
 	if s.Buf.Reset(); s.Buf.Cap() > 4*StreamBufferBytes {
 		s.Buf = bytes.Buffer{}
 	}
 	return err
 }
 
-func (s *Stream) write(b []byte) error {
+func (s *Stream) writeToClient(b []byte) error {
 	_ = s.rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
 	_, err := s.w.Write(b)
 	if err == nil {
@@ -178,15 +178,15 @@ func (s *Stream) write(b []byte) error {
 	return nil
 }
 
-// SendRetryHint sets the reconnection delay of an EventSource client.
-func (s *Stream) SendRetryHint() {
-	if s.Format == MediaSSE {
+// WriteReconnectDelay sets the reconnection delay of an EventSource client.
+func (s *Stream) WriteReconnectDelay() {
+	if s.MediaType == MediaSSE {
 		s.Buf.WriteString("retry: 1000\n\n")
 	}
 }
 
-// Fail ends the stream, and sends err if the format can represent errors.
-func (s *Stream) Fail(ctx context.Context, err error) {
+// EndWithError ends the stream, and sends err if the format can represent errors.
+func (s *Stream) EndWithError(ctx context.Context, err error) {
 	if errors.Is(err, ErrClientWriteFailed) || ctx.Err() != nil {
 		s.w.server.log.DebugContext(ctx, "stream ended", obs.Err(err))
 		return
@@ -197,7 +197,7 @@ func (s *Stream) Fail(ctx context.Context, err error) {
 		s.Buf.Reset()
 	}
 	p := s.w.ToProblem(ctx, err)
-	if s.Format == MediaSSE {
+	if s.MediaType == MediaSSE {
 		_ = s.WriteEvent("", "error", p)
 		_ = s.Flush()
 	} else if restored {
@@ -217,7 +217,7 @@ func WaitWithKeepAlive(ctx context.Context, s *Stream, wake <-chan struct{}, kee
 		case <-wake:
 			return true, nil
 		case <-keepAlive:
-			if err := s.KeepAlive(id); err != nil {
+			if err := s.SendKeepAlive(id); err != nil {
 				return false, err
 			}
 		}

@@ -27,12 +27,12 @@ func TestStreamReleasesLargeBuffer(t *testing.T) {
 // stuckWriter is a client that does not read.
 type stuckWriter struct {
 	*httptest.ResponseRecorder
-	deadlines int
+	setDeadlineCalls int
 }
 
 func (w *stuckWriter) Write([]byte) (int, error) { return 0, context.DeadlineExceeded }
 
-func (w *stuckWriter) SetWriteDeadline(time.Time) error { w.deadlines++; return nil }
+func (w *stuckWriter) SetWriteDeadline(time.Time) error { w.setDeadlineCalls++; return nil }
 
 func (w *stuckWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return nil, nil, errors.ErrUnsupported
@@ -48,7 +48,7 @@ func TestStreamStuckClient(t *testing.T) {
 			t.Fatal("what is not read is gathered without bound")
 		}
 	}
-	if !errors.Is(err, ErrClientWriteFailed) || w.deadlines == 0 {
-		t.Errorf("%v, %d deadlines", err, w.deadlines)
+	if !errors.Is(err, ErrClientWriteFailed) || w.setDeadlineCalls == 0 {
+		t.Errorf("%v, %d deadlines", err, w.setDeadlineCalls)
 	}
 }

@@ -16,19 +16,19 @@ import (
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
-// runMessageTimeout is how long a request waits until the leader has decided what follows from what it told a
+// runMessageProcessingTimeout is how long a request waits until the leader has decided what follows from what it told a
 // run. That takes milliseconds; when nobody leads the answer is the run as it was.
-const runMessageTimeout = 2 * time.Second
+const runMessageProcessingTimeout = 2 * time.Second
 
 func (h *Handler) runControlRoutes() []rest.Route {
 	errorStatuses := []int{http.StatusNotFound, http.StatusConflict, http.StatusUnsupportedMediaType}
 	newRoute := func(kind job.RunMessageKind, path, id, summary, doc, curl string) rest.Route {
 		return rest.Route{
 			Method: http.MethodPost, Path: "/v1/runs/{id}/" + path, OperationID: id, Tag: "runs", Permission: access.Submit,
-			Summary: summary, Doc: doc, Params: []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
-			Responses: runResponses(), ErrorStatuses: errorStatuses, CurlExample: curl,
+			Summary: summary, Description: doc, Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
+			SuccessResponses: runResponses(), ErrorStatuses: errorStatuses, CurlExample: curl,
 			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
-				reason, err := w.ReadReason(r)
+				reason, err := w.ReadReasonBody(r)
 				if err != nil {
 					return err
 				}
@@ -44,19 +44,19 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			`$ORRERY/v1/runs/42/cancel --json '{"reason":"wrong version"}'`),
 		{
 			Method: http.MethodPost, Path: "/v1/runs/{id}/retry", OperationID: "retryRun", Tag: "runs", Permission: access.Submit,
-			Summary: "Have a run go on where it failed",
-			Doc:     "Steps and items that have completed keep their results; only the others are done again. A descendant of a deleted run returns 404 parent_deleted.",
-			Params:  []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[api.RetryRunRequest](), BodyOptional: true,
-			Responses: runResponses(), ErrorStatuses: errorStatuses,
+			Summary:     "Have a run go on where it failed",
+			Description: "Steps and items that have completed keep their results; only the others are done again. A descendant of a deleted run returns 404 parent_deleted.",
+			Params:      []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.RetryRunRequest](), BodyOptional: true,
+			SuccessResponses: runResponses(), ErrorStatuses: errorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/runs/42/retry`,
 			Handle:      h.retryRun,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/runs/{id}/signals/{name}", OperationID: "signalRun", Tag: "runs", Permission: access.Submit,
-			Summary: "Send a signal to a run",
-			Doc:     "The first step that waits for a signal of this name gets the body, also when it begins to wait later.",
-			Params:  []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[rest.SignalPayloadSchema](), BodyOptional: true,
-			Responses: runResponses(), ErrorStatuses: errorStatuses,
+			Summary:     "Send a signal to a run",
+			Description: "The first step that waits for a signal of this name gets the body, also when it begins to wait later.",
+			Params:      []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[rest.SignalPayloadSchema](), BodyOptional: true,
+			SuccessResponses: runResponses(), ErrorStatuses: errorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/runs/42/signals/ready --json '{"by":"ann"}'`,
 			Handle:      h.signalRun,
 		},
@@ -68,12 +68,12 @@ func (h *Handler) runControlRoutes() []rest.Route {
 func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.Route {
 	return rest.Route{
 		Method: http.MethodPost, Path: "/v1/runs/{id}/steps/{step}/" + verb, OperationID: verb + "Step", Tag: "runs", Permission: access.Submit,
-		Summary: summary, Params: []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[api.VoteRequest](), BodyOptional: true,
-		Responses: runResponses(), ErrorStatuses: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+		Summary: summary, Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.VoteRequest](), BodyOptional: true,
+		SuccessResponses: runResponses(), ErrorStatuses: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 		CurlExample: `$ORRERY/v1/runs/42/steps/verify/` + verb + ` --json '{"reason":"looks good"}'`,
 		Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
-			m := &job.RunMessage{Kind: job.RunVote, Step: r.PathValue("step"), Approve: approve, By: w.Principal.Name}
-			err := w.DecodeBody(r, rest.MaxSmallBody, true, []string{"reason", "form"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+			m := &job.RunMessage{Kind: job.RunVote, Step: r.PathValue("step"), Approve: approve, By: w.Principal.TokenName}
+			err := w.DecodeBody(r, rest.MaxSmallBodyBytes, true, []string{"reason", "form"}, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 				if name == "reason" {
 					m.Text = d.String(p, value)
 				} else {
@@ -93,7 +93,7 @@ func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.
 
 func (h *Handler) retryRun(w *rest.Response, r *http.Request, _ *rest.Query) error {
 	m := &job.RunMessage{Kind: job.RunRetry}
-	err := w.DecodeBody(r, rest.MaxSubmissionBody, true, []string{"input"}, func(_ *rest.Decoder, _ rest.FieldPath, _ string, value []byte) { m.Payload = bytes.Clone(value) })
+	err := w.DecodeBody(r, rest.MaxSubmissionBodyBytes, true, []string{"input"}, func(_ *rest.Decoder, _ rest.FieldPath, _ string, value []byte) { m.Payload = bytes.Clone(value) })
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (h *Handler) retryRun(w *rest.Response, r *http.Request, _ *rest.Query) err
 	}
 	err = h.sendRunMessage(w, r, m)
 	if inputErr, ok := errors.AsType[*runs.InputError](err); ok {
-		return rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt("", "input"), inputErr.Fields))
+		return rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), inputErr.Fields))
 	}
 	return err
 }
@@ -132,7 +132,7 @@ func (h *Handler) sendRunMessage(w *rest.Response, r *http.Request, m *job.RunMe
 	}
 	if h.Definitions.ValidateRunMessage(r.Context(), run, m) != nil {
 		// This node may know less than whoever asks.
-		if err := h.Backend.CatchUp(r.Context()); err != nil {
+		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return err
 		}
 		if run, err = h.findRun(r.Context(), w, id); err != nil {
@@ -145,11 +145,11 @@ func (h *Handler) sendRunMessage(w *rest.Response, r *http.Request, m *job.RunMe
 	if _, err := h.Backend.ProposeCommand(w, r, &command.TellRun{Run: id, Message: *m}); err != nil {
 		return err
 	}
-	run, err = backend.AwaitRow(r.Context(), h.Backend, w, id, runMessageTimeout, false, h.Machine.WorkflowRun, func(r *job.Run) (bool, error) { return len(r.Inbox) == 0, nil })
+	run, err = backend.AwaitRow(r.Context(), h.Backend, w, id, runMessageProcessingTimeout, false, h.Machine.WorkflowRun, func(r *job.Run) (bool, error) { return len(r.Inbox) == 0, nil })
 	if err != nil {
 		return err
 	}
 	applied, _ := h.Machine.AppliedPosition()
-	w.RaiseIndex(applied)
+	w.RaiseIndexHeader(applied)
 	return h.WriteRun(w, r, http.StatusOK, run, false)
 }

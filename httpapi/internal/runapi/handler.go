@@ -13,11 +13,11 @@ import (
 
 // Handler serves the routes that start, read and control workflow runs.
 type Handler struct {
-	Backend     *backend.Backend
-	Machine     *fsm.Machine
-	Definitions *runs.Definitions
-	Submissions *submitapi.Handler
-	Auth        *auth.Authenticator
+	Backend       *backend.Backend
+	Machine       *fsm.Machine
+	Definitions   *runs.Definitions
+	SubmitHandler *submitapi.Handler
+	Auth          *auth.Authenticator
 	// WebhookSecret returns the signing key with the given name.
 	WebhookSecret func(name string) ([]byte, error)
 	// DiskLow reports whether disk space is low. It may be nil.
@@ -29,12 +29,12 @@ func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "runs", Doc: "Executions of workflows.",
 		Routes:    slices.Concat(h.runReadRoutes(), h.runWriteRoutes(), h.runControlRoutes()),
-		FieldDocs: runDocs(),
+		FieldDocs: runFieldDocs(),
 	}
 }
 
-// runDocs documents the fields of runs.
-func runDocs() rest.FieldDocs {
+// runFieldDocs documents the fields of runs.
+func runFieldDocs() rest.FieldDocs {
 	return rest.FieldDocs{
 		"Run": {
 			"id":              "Lower than the ids of its jobs.",

@@ -29,17 +29,17 @@ func (h *Handler) runReadRoutes() []rest.Route {
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/runs", OperationID: "listRuns", Tag: "runs", Permission: access.View,
-			Summary: "List runs, newest first",
-			Doc:     "Runs that are a part of another one are only listed with parent.",
+			Summary:     "List runs, newest first",
+			Description: "Runs that are a part of another one are only listed with parent.",
 			Params: slices.Concat([]rest.Param{
 				{Name: "workflow", Kind: "string", Doc: "Only runs of this workflow."},
 				{Name: "state", Kind: "list", Doc: "Only runs in one of these states.", Enum: rest.EnumNames[job.RunState]()},
 				{Name: "tag", Kind: "list", Doc: "Only runs with all of these tags."},
 				{Name: "parent", Kind: "integer", Doc: "Only runs that this run has begun."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.RunList]()}},
-			CurlExample: `"$ORRERY/v1/runs?workflow=deploy-app&state=running,failed"`,
-			Handle:      h.listRuns,
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", JSONBodyType: reflect.TypeFor[api.RunList]()}},
+			CurlExample:      `"$ORRERY/v1/runs?workflow=deploy-app&state=running,failed"`,
+			Handle:           h.listRuns,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/runs/{id}", OperationID: "getRun", Tag: "runs", Permission: access.View,
@@ -48,7 +48,7 @@ func (h *Handler) runReadRoutes() []rest.Route {
 				{Name: "wait", Kind: "duration", Doc: "Wait for the end of the run for up to this long, at most 10m; then it comes as it is.", Example: "30s"},
 				{Name: "graph", Kind: "boolean", DefaultValue: false, Doc: "With all steps of the definition, also those that have not begun."},
 			}, backend.ConsistencyParams()),
-			Responses: runResponses(), ErrorStatuses: []int{http.StatusNotFound},
+			SuccessResponses: runResponses(), ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `"$ORRERY/v1/runs/42?wait=30s"`,
 			Handle:      h.getRun,
 		},
@@ -60,15 +60,15 @@ func (h *Handler) runReadRoutes() []rest.Route {
 				{Name: "after", Kind: "integer", Doc: "Begin after this item."},
 				{Name: "limit", Kind: "integer", Doc: "How many items a page has at most, 1 to 1000; 50 by default."},
 			}, backend.ConsistencyParams()),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page, in the order of the items.", Body: reflect.TypeFor[api.RunItems]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page, in the order of the items.", JSONBodyType: reflect.TypeFor[api.RunItems]()}}, ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `"$ORRERY/v1/runs/42/steps/install/items?state=failed"`,
 			Handle:      h.listRunItems,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/runs/{id}/explain", OperationID: "explainRun", Tag: "runs", Permission: access.View,
-			Summary:   "Say why a run has not ended",
-			Params:    backend.ConsistencyParams(),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In sentences.", Body: reflect.TypeFor[api.RunExplanation]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			Summary:          "Say why a run has not ended",
+			Params:           backend.ConsistencyParams(),
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In sentences.", JSONBodyType: reflect.TypeFor[api.RunExplanation]()}}, ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `$ORRERY/v1/runs/42/explain`,
 			Handle:      h.explainRun,
 		},
@@ -76,7 +76,7 @@ func (h *Handler) runReadRoutes() []rest.Route {
 }
 
 func runResponses() []rest.ResponseSpec {
-	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The run as it is now.", Body: reflect.TypeFor[api.Run]()}}
+	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The run as it is now.", JSONBodyType: reflect.TypeFor[api.Run]()}}
 }
 
 func (h *Handler) listRuns(w *rest.Response, r *http.Request, q *rest.Query) error {
@@ -84,11 +84,11 @@ func (h *Handler) listRuns(w *rest.Response, r *http.Request, q *rest.Query) err
 		Namespace: w.Namespace, Workflow: q.NonEmptyString("workflow", job.MaxNameBytes), Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"),
 	}
 	f.States = rest.EnumList[job.RunState](q, "state")
-	p := q.Page("runs")
-	if err := h.Backend.PrepareList(w, r, q); err != nil {
+	p := q.ParsePage("runs")
+	if err := h.Backend.PrepareDatabaseRead(w, r, q); err != nil {
 		return err
 	}
-	rows, next, err := h.Machine.Query().Runs(r.Context(), f, p.After, p.Limit)
+	rows, next, err := h.Machine.Query().Runs(r.Context(), f, p.AfterID, p.Limit)
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (h *Handler) listRuns(w *rest.Response, r *http.Request, q *rest.Query) err
 		list.Runs[i].Steps = StepsWithoutOutputs(row.Steps)
 	}
 	if next != 0 {
-		list.NextCursor = w.LinkNextPage(r, next, p.Scope)
+		list.NextCursor = w.LinkNextPage(r, next, p.CursorScope)
 	}
 	return w.WriteJSON(http.StatusOK, &list)
 }
@@ -129,7 +129,7 @@ func (h *Handler) findRun(ctx context.Context, w *rest.Response, id job.ID) (*jo
 		if job.KindOf(err) != job.NotFound || caughtUp {
 			return run, err
 		}
-		if err := h.Backend.CatchUp(ctx); err != nil {
+		if err := h.Backend.CatchUpWithLeader(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -141,17 +141,17 @@ func (h *Handler) runFromRequest(w *rest.Response, r *http.Request, q *rest.Quer
 	if err != nil {
 		return nil, err
 	}
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return nil, err
 	}
 	return h.findRun(r.Context(), w, id)
 }
 
 func (h *Handler) getRun(w *rest.Response, r *http.Request, q *rest.Query) error {
-	wait, graph := q.Wait(), q.Boolean("graph", false)
+	wait, graph := q.WaitDuration(), q.Boolean("graph", false)
 	run, err := h.runFromRequest(w, r, q)
 	if err == nil && wait > 0 {
-		run, err = h.AwaitRun(r.Context(), w, run.ID, wait)
+		run, err = h.AwaitRunFinished(r.Context(), w, run.ID, wait)
 	}
 	if err != nil {
 		return err
@@ -159,11 +159,11 @@ func (h *Handler) getRun(w *rest.Response, r *http.Request, q *rest.Query) error
 	return h.WriteRun(w, r, http.StatusOK, run, graph)
 }
 
-// AwaitRun returns the run when it finishes, or its current state after wait.
-func (h *Handler) AwaitRun(ctx context.Context, w *rest.Response, id job.ID, wait time.Duration) (*job.Run, error) {
+// AwaitRunFinished returns the run when it finishes, or its current state after wait.
+func (h *Handler) AwaitRunFinished(ctx context.Context, w *rest.Response, id job.ID, wait time.Duration) (*job.Run, error) {
 	run, err := backend.AwaitRow(ctx, h.Backend, w, id, wait, true, h.Machine.WorkflowRun, func(r *job.Run) (bool, error) { return r.State.Ended() && len(r.Inbox) == 0, nil })
 	applied, _ := h.Machine.AppliedPosition()
-	w.SetIndex(applied)
+	w.SetIndexHeader(applied)
 	return run, err
 }
 
@@ -171,10 +171,10 @@ func (h *Handler) AwaitRun(ctx context.Context, w *rest.Response, id job.ID, wai
 func (h *Handler) WriteRun(w *rest.Response, r *http.Request, status int, run *job.Run, graph bool) error {
 	x := RunView(run)
 	x.Steps = h.withDurableSteps(run.Steps)
-	if size := x.Msgsize(); size > rest.UnmeteredResponseBytes && !w.TryReserveResponse(3*int64(size)) {
+	if size := x.Msgsize(); size > rest.UnmeteredResponseBytes && !w.TryReserveResponseMemory(3*int64(size)) {
 		// Drop the run while waiting and read it again, because any number of requests can wait.
 		id := run.ID
-		if err := w.ReserveResponse(r, size); err != nil {
+		if err := w.ReserveEncodingMemory(r, size); err != nil {
 			return err
 		}
 		reloaded, err := h.Machine.WorkflowRun(r.Context(), id)
@@ -182,7 +182,7 @@ func (h *Handler) WriteRun(w *rest.Response, r *http.Request, status int, run *j
 			return err
 		}
 		applied, _ := h.Machine.AppliedPosition()
-		w.RaiseIndex(applied)
+		w.RaiseIndexHeader(applied)
 		return h.WriteRun(w, r, status, reloaded, graph)
 	}
 	if graph {
@@ -214,7 +214,7 @@ func (h *Handler) listRunItems(w *rest.Response, r *http.Request, q *rest.Query)
 		return err
 	}
 	if run.Step(step) == nil {
-		return errNoStep(run, step)
+		return errStepNotStarted(run, step)
 	}
 	if err := h.Machine.Flush(r.Context()); err != nil {
 		return err
@@ -230,7 +230,7 @@ func (h *Handler) listRunItems(w *rest.Response, r *http.Request, q *rest.Query)
 	return w.WriteJSON(http.StatusOK, &list)
 }
 
-func errNoStep(run *job.Run, step string) error {
+func errStepNotStarted(run *job.Run, step string) error {
 	return job.Errorf(job.NotFound, "step_not_found", "no step %q has begun in run %d", textutil.Excerpt(step), run.ID).
 		WithHint("GET /v1/runs/%d?graph=true has all steps of the definition", run.ID)
 }

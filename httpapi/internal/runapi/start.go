@@ -21,11 +21,11 @@ import (
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
-var runFields = []string{"input", "version", "tags", "idempotency_key"}
+var startRunRequestFields = []string{"input", "version", "tags", "idempotency_key"}
 
 func (h *Handler) runWriteRoutes() []rest.Route {
 	return []rest.Route{
-		h.runBatchRoute(), h.webhookRoute(),
+		h.bulkStartRoute(), h.webhookRoute(),
 		{
 			Method: http.MethodPost, Path: "/v1/workflows/{name}/runs", OperationID: "startRun", Tag: "runs", Permission: access.Submit,
 			Summary: "Begin a run of a workflow",
@@ -35,10 +35,10 @@ func (h *Handler) runWriteRoutes() []rest.Route {
 				{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "The same key with the same body returns the first run for as long as that is kept.", Example: "order-17"},
 				rest.RequestIDParam(),
 			},
-			Body: reflect.TypeFor[api.RunRequest](), BodyOptional: true,
-			Responses: []rest.ResponseSpec{
-				{Status: http.StatusCreated, Doc: "The run was recorded. Location says where it is.", Body: reflect.TypeFor[api.Run]()},
-				{Status: http.StatusOK, Doc: "The run that the idempotency key stands for.", Body: reflect.TypeFor[api.Run]()},
+			RequestBodyType: reflect.TypeFor[api.RunRequest](), BodyOptional: true,
+			SuccessResponses: []rest.ResponseSpec{
+				{Status: http.StatusCreated, Doc: "The run was recorded. Location says where it is.", JSONBodyType: reflect.TypeFor[api.Run]()},
+				{Status: http.StatusOK, Doc: "The run that the idempotency key stands for.", JSONBodyType: reflect.TypeFor[api.Run]()},
 			},
 			ErrorStatuses: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
 			CurlExample:   `$ORRERY/v1/workflows/deploy-app/runs --json '{"input":{"version":"1.4.2"}}'`,
@@ -46,10 +46,10 @@ func (h *Handler) runWriteRoutes() []rest.Route {
 		},
 		{
 			Method: http.MethodDelete, Path: "/v1/runs/{id}", OperationID: "deleteRun", Tag: "runs", Permission: access.Operate,
-			Summary:   "Delete a run that has ended",
-			Doc:       "Its child runs and their descendants are deleted in the background. Its jobs stay. A child run cannot be deleted while its parent exists.",
-			Params:    []rest.Param{rest.RequestIDParam()},
-			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is there no more."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			Summary:          "Delete a run that has ended",
+			Description:      "Its child runs and their descendants are deleted in the background. Its jobs stay. A child run cannot be deleted while its parent exists.",
+			Params:           []rest.Param{rest.RequestIDParam()},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is there no more."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 			CurlExample: `-X DELETE $ORRERY/v1/runs/42`,
 			Handle:      h.deleteRun,
 		},
@@ -63,7 +63,7 @@ func (h *Handler) decodeStartRun(ctx context.Context, w *rest.Response, name str
 	var tags []string
 	var d rest.Decoder
 	if len(raw) > 0 {
-		d.Fields(p, raw, runFields, func(at rest.FieldPath, value []byte) {
+		d.ForEachField(p, raw, startRunRequestFields, func(at rest.FieldPath, value []byte) {
 			switch at.Name {
 			case "input":
 				input = bytes.Clone(value)
@@ -82,9 +82,9 @@ func (h *Handler) decodeStartRun(ctx context.Context, w *rest.Response, name str
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	spec, err := h.Definitions.NewRunSpecWithin(ctx, w.Namespace, name, version, input, w.WorkBudget)
+	spec, err := h.Definitions.NewRunSpecWithin(ctx, w.Namespace, name, version, input, w.AdmissionBudget)
 	if inputErr, ok := errors.AsType[*runs.InputError](err); ok {
-		return nil, rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt(parent, "input"), inputErr.Fields))
+		return nil, rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt(parent, "input"), inputErr.Fields))
 	}
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func (h *Handler) ReadStartRunRequest(w *rest.Response, r *http.Request, name st
 		if _, err := rest.CheckContentType(r, rest.MediaJSON); err != nil {
 			return nil, err
 		}
-		b, err := w.ReadBody(r, rest.MaxSubmissionBody)
+		b, err := w.ReadBody(r, rest.MaxSubmissionBodyBytes)
 		if err != nil {
 			return nil, err
 		}
@@ -145,7 +145,7 @@ func prependJSONField(raw []byte, name string, value []byte) []byte {
 func (h *Handler) PathWorkflowName(w *rest.Response, r *http.Request) (string, error) {
 	name, err := rest.PathName(r, "name", "a workflow")
 	if err == nil && h.Machine.Workflow(w.NamespacedKey(name)) == nil {
-		err = h.Backend.CatchUp(r.Context())
+		err = h.Backend.CatchUpWithLeader(r.Context())
 	}
 	return name, err
 }
@@ -167,10 +167,10 @@ func (h *Handler) startRun(w *rest.Response, r *http.Request, q *rest.Query) err
 	if err != nil {
 		return err
 	}
-	w.ReleaseBody()
+	w.ReleaseBodyMemory()
 	var run *job.Run
 	if wait > 0 {
-		run, err = h.AwaitRun(r.Context(), w, res.Job, wait)
+		run, err = h.AwaitRunFinished(r.Context(), w, res.Job, wait)
 	} else {
 		run, err = h.Machine.WorkflowRun(r.Context(), res.Job)
 	}

@@ -13,20 +13,20 @@ import (
 
 // The bounds of one request with many runs.
 const (
-	MaxRunsPerRequest = 1000
-	maxRunBatchBody   = 4 << 20 // bytes
+	MaxRunsPerRequest     = 1000
+	maxBulkStartBodyBytes = 4 << 20 // bytes
 )
 
-func (h *Handler) runBatchRoute() rest.Route {
+func (h *Handler) bulkStartRoute() rest.Route {
 	return rest.Route{
 		Method: http.MethodPost, Path: "/v1/workflows/{name}/runs/batch", OperationID: "startRuns", Tag: "runs", Permission: access.Submit,
-		Summary: "Begin many runs of a workflow",
-		Doc:     "Up to 1000, each on its own: one that is refused leaves the others alone. The whole request is rejected with 413 if the runs exceed 8 MiB with input defaults applied, or if validating them exceeds the work limit of a request.",
-		Params:  []rest.Param{rest.RequestIDParam()}, Body: reflect.TypeFor[[]api.RunRequest](),
-		Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What became of each run.", Body: reflect.TypeFor[api.StartRunsResult]()}},
-		ErrorStatuses: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests, http.StatusGatewayTimeout},
-		CurlExample:   `$ORRERY/v1/workflows/deploy-app/runs/batch --json '[{"input":{"version":"1.4.2"}},{"input":{"version":"1.4.3"}}]'`,
-		Handle:        h.startRuns,
+		Summary:     "Begin many runs of a workflow",
+		Description: "Up to 1000, each on its own: one that is refused leaves the others alone. The whole request is rejected with 413 if the runs exceed 8 MiB with input defaults applied, or if validating them exceeds the work limit of a request.",
+		Params:      []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[[]api.RunRequest](),
+		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What became of each run.", JSONBodyType: reflect.TypeFor[api.StartRunsResult]()}},
+		ErrorStatuses:    []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests, http.StatusGatewayTimeout},
+		CurlExample:      `$ORRERY/v1/workflows/deploy-app/runs/batch --json '[{"input":{"version":"1.4.2"}},{"input":{"version":"1.4.3"}}]'`,
+		Handle:           h.startRuns,
 	}
 }
 
@@ -35,7 +35,7 @@ func (h *Handler) startRuns(w *rest.Response, r *http.Request, _ *rest.Query) er
 	if err != nil {
 		return err
 	}
-	b, err := w.ReadJSON(r, maxRunBatchBody, rest.MediaJSON)
+	b, err := w.ReadJSONBody(r, maxBulkStartBodyBytes, rest.MediaJSON)
 	if err != nil {
 		return err
 	}
@@ -47,16 +47,16 @@ func (h *Handler) startRuns(w *rest.Response, r *http.Request, _ *rest.Query) er
 	var d rest.Decoder
 	resp := api.StartRunsResult{Runs: []api.StartRunResult{}}
 	var items []command.Item
-	budget := h.Submissions.NewExpansionBudget(r.Context(), w, "runs", maxRunBatchBody)
+	budget := h.SubmitHandler.NewExpansionBudget(r.Context(), w, "runs", maxBulkStartBodyBytes)
 	var stopErr error
-	d.Array(rest.FieldPath{}, b.Bytes(), "runs", MaxRunsPerRequest, func(p rest.FieldPath, raw []byte) {
+	d.ForEachElement(rest.FieldPath{}, b.Bytes(), "runs", MaxRunsPerRequest, func(p rest.FieldPath, raw []byte) {
 		if stopErr = cmp.Or(stopErr, r.Context().Err()); stopErr != nil {
 			return
 		}
 		index := len(resp.Runs)
 		resp.Runs = append(resp.Runs, api.StartRunResult{})
 		c, err := h.decodeStartRun(r.Context(), w, name, p, raw)
-		if stopErr = budget.AddRun(c, err); stopErr != nil {
+		if stopErr = budget.ChargeRun(c, err); stopErr != nil {
 			return
 		}
 		if err != nil {
@@ -81,6 +81,6 @@ func (h *Handler) startRuns(w *rest.Response, r *http.Request, _ *rest.Query) er
 		x.ID, x.Existing = results[i].Job, results[i].Existing
 	}
 	applied, _ := h.Machine.AppliedPosition()
-	w.RaiseIndex(applied)
+	w.RaiseIndexHeader(applied)
 	return w.WriteJSON(http.StatusOK, &resp)
 }

@@ -33,7 +33,7 @@ func (h *Handler) webhookRoute() rest.Route {
 	return rest.Route{
 		Method: http.MethodPost, Path: "/v1/hooks/{name}", OperationID: "receiveWebhook", Tag: "runs", Permission: access.Public,
 		Summary: "Begin a run by a webhook",
-		Doc: "The workflow that has a trigger with this webhook gets the body. It must be signed with the webhook's secret, in webhook-signature with webhook-id and webhook-timestamp, or in X-Hub-Signature-256; " +
+		Description: "The workflow that has a trigger with this webhook gets the body. It must be signed with the webhook's secret, in webhook-signature with webhook-id and webhook-timestamp, or in X-Hub-Signature-256; " +
 			"without a secret a token is needed. A delivery that is repeated, by webhook-id, X-GitHub-Delivery or Idempotency-Key, begins one run; X-Hub-Signature-256 signs no id, so with it the same body is the same delivery.",
 		Params: []rest.Param{
 			{Name: "webhook-id", In: "header", Kind: "string", Doc: "That of the delivery."},
@@ -41,11 +41,11 @@ func (h *Handler) webhookRoute() rest.Route {
 			{Name: "webhook-signature", In: "header", Kind: "string", Doc: "v1, and the HMAC-SHA256 of id.timestamp.body in base64."},
 			{Name: "X-Hub-Signature-256", In: "header", Kind: "string", Doc: "sha256= and the HMAC-SHA256 of the body in hexadecimal."},
 		},
-		Body:          reflect.TypeFor[job.JSON](),
-		Responses:     []rest.ResponseSpec{{Status: http.StatusAccepted, Doc: "The run was recorded.", Body: reflect.TypeFor[api.WebhookResult]()}},
-		ErrorStatuses: []int{http.StatusUnauthorized, http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-		CurlExample:   `$ORRERY/v1/hooks/github --json '{"ref":"refs/heads/main"}'`,
-		Handle:        h.receiveWebhook,
+		RequestBodyType:  reflect.TypeFor[job.JSON](),
+		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusAccepted, Doc: "The run was recorded.", JSONBodyType: reflect.TypeFor[api.WebhookResult]()}},
+		ErrorStatuses:    []int{http.StatusUnauthorized, http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+		CurlExample:      `$ORRERY/v1/hooks/github --json '{"ref":"refs/heads/main"}'`,
+		Handle:           h.receiveWebhook,
 	}
 }
 
@@ -66,7 +66,7 @@ func (h *Handler) receiveWebhook(w *rest.Response, r *http.Request, _ *rest.Quer
 	if _, err := rest.CheckContentType(r, rest.MediaJSON); err != nil {
 		return err
 	}
-	b, err := w.ReadBody(r, rest.MaxSubmissionBody)
+	b, err := w.ReadBody(r, rest.MaxSubmissionBodyBytes)
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (h *Handler) receiveWebhook(w *rest.Response, r *http.Request, _ *rest.Quer
 	if err != nil {
 		return rest.Invalid("invalid_webhook", "workflow %s can't begin with this body: %s", owner, err)
 	}
-	delivery := deliveryID(r.Header)
+	delivery := webhookDeliveryID(r.Header)
 	spec.Cause = job.RunCause{Kind: "webhook", Name: name, ID: textutil.Excerpt(delivery)}
 	c := &command.StartRun{Spec: *spec}
 	if trigger.Webhook.Secret != "" && strings.HasPrefix(r.Header.Get("X-Hub-Signature-256"), "sha256=") {
@@ -133,8 +133,8 @@ func (h *Handler) CheckWebhooksUnique(ctx context.Context, namespace string, d *
 	return nil
 }
 
-// deliveryID is what tells a delivery from others, "" for nothing.
-func deliveryID(h http.Header) string {
+// webhookDeliveryID is what tells a delivery from others, "" for nothing.
+func webhookDeliveryID(h http.Header) string {
 	for _, name := range []string{"Webhook-Id", "X-Github-Delivery", "Idempotency-Key"} {
 		if id := h.Get(name); id != "" {
 			return id

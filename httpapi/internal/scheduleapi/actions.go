@@ -18,57 +18,57 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 	return []rest.Route{
 		{
 			Method: http.MethodPost, Path: "/v1/schedules/preview", OperationID: "previewSchedule", Tag: "schedules", Permission: access.View,
-			Summary:       "See what a schedule would do, without saving it",
-			Doc:           "Refuses what PUT refuses.",
-			Body:          reflect.TypeFor[api.SchedulePreviewRequest](),
-			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In words, with warnings, and the next planned times.", Body: reflect.TypeFor[api.SchedulePreview]()}},
-			ErrorStatuses: []int{http.StatusBadRequest, http.StatusUnprocessableEntity},
-			CurlExample:   `$ORRERY/v1/schedules/preview --json '{"expressions":"0 0 31 * *","n":3,"template":{"type":"report"}}'`,
-			Handle:        h.previewSchedule,
+			Summary:          "See what a schedule would do, without saving it",
+			Description:      "Refuses what PUT refuses.",
+			RequestBodyType:  reflect.TypeFor[api.SchedulePreviewRequest](),
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "In words, with warnings, and the next planned times.", JSONBodyType: reflect.TypeFor[api.SchedulePreview]()}},
+			ErrorStatuses:    []int{http.StatusBadRequest, http.StatusUnprocessableEntity},
+			CurlExample:      `$ORRERY/v1/schedules/preview --json '{"expressions":"0 0 31 * *","n":3,"template":{"type":"report"}}'`,
+			Handle:           h.previewSchedule,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/schedules/{name}/run", OperationID: "runSchedule", Tag: "schedules", Permission: access.Operate,
-			Summary: "Make a job of a schedule now",
-			Doc:     "Beside the planned ones, whatever the times and the overlap policy are, and also while it is paused. With Prefer: wait=30, or wait=30s, the answer comes when the job has ended.",
+			Summary:     "Make a job of a schedule now",
+			Description: "Beside the planned ones, whatever the times and the overlap policy are, and also while it is paused. With Prefer: wait=30, or wait=30s, the answer comes when the job has ended.",
 			Params: []rest.Param{
 				{Name: "wait", Kind: "duration", Doc: "Wait for the end of the job for up to this long, at most 10m.", Example: "30s"},
 				{Name: "Prefer", In: "header", Kind: "string", Doc: "wait=30 waits for the end of the job for up to 30 seconds.", Example: "wait=30"},
 				rest.RequestIDParam(),
 			},
-			Body: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
-			Responses:     []rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The job; the run, for a schedule that names a workflow. Location says where it is.", Body: reflect.TypeFor[job.Job]()}},
-			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
-			CurlExample:   `-X POST $ORRERY/v1/schedules/nightly/run`,
-			Handle:        h.runSchedule,
+			RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The job; the run, for a schedule that names a workflow. Location says where it is.", JSONBodyType: reflect.TypeFor[job.Job]()}},
+			ErrorStatuses:    []int{http.StatusNotFound, http.StatusConflict},
+			CurlExample:      `-X POST $ORRERY/v1/schedules/nightly/run`,
+			Handle:           h.runSchedule,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/schedules/{name}/pause", OperationID: "pauseSchedule", Tag: "schedules", Permission: access.Operate,
-			Summary: "Pause a schedule",
-			Doc:     "Nothing fires until it is resumed, or until the time that is given. What was planned meanwhile does not fire afterwards; the history says how much that was. Of one that is paused already, reason and end are changed.",
-			Params:  []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
-			Body:    reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
-			Responses: scheduleResponses("The schedule as it is now."), ErrorStatuses: errorStatuses,
+			Summary:         "Pause a schedule",
+			Description:     "Nothing fires until it is resumed, or until the time that is given. What was planned meanwhile does not fire afterwards; the history says how much that was. Of one that is paused already, reason and end are changed.",
+			Params:          []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
+			RequestBodyType: reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
+			SuccessResponses: scheduleResponses("The schedule as it is now."), ErrorStatuses: errorStatuses,
 			CurlExample: `$ORRERY/v1/schedules/nightly/pause --json '{"reason":"migration","for":"2h"}'`,
 			Handle:      h.Backend.PauseHandler(true, h.setSchedulePaused),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/schedules/{name}/resume", OperationID: "resumeSchedule", Tag: "schedules", Permission: access.Operate,
-			Summary:   "Resume a schedule",
-			Params:    []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
-			Responses: scheduleResponses("The schedule as it is now."), ErrorStatuses: errorStatuses,
+			Summary:          "Resume a schedule",
+			Params:           []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
+			SuccessResponses: scheduleResponses("The schedule as it is now."), ErrorStatuses: errorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/schedules/nightly/resume`,
 			Handle:      h.Backend.PauseHandler(false, h.setSchedulePaused),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/schedules/{name}/backfill", OperationID: "backfillSchedule", Tag: "schedules", Permission: access.Operate,
-			Summary:       "Make the jobs of a range of the past",
-			Doc:           fmt.Sprintf("Atomically creates one job for each planned time in the range, up to %d, including times that have already fired. The overlap policy is ignored. Returns 422 range_too_expensive if finding the planned times takes too long.", job.MaxBackfillJobs),
-			Params:        []rest.Param{rest.RequestIDParam()},
-			Body:          reflect.TypeFor[api.BackfillRequest](),
-			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "How many, and which jobs.", Body: reflect.TypeFor[api.BackfillResult]()}},
-			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusUnprocessableEntity},
-			CurlExample:   `$ORRERY/v1/schedules/nightly/backfill --json '{"from":"2026-01-01T00:00:00Z","to":"2026-01-08T00:00:00Z","dry_run":true}'`,
-			Handle:        h.backfill,
+			Summary:          "Make the jobs of a range of the past",
+			Description:      fmt.Sprintf("Atomically creates one job for each planned time in the range, up to %d, including times that have already fired. The overlap policy is ignored. Returns 422 range_too_expensive if finding the planned times takes too long.", job.MaxBackfillJobs),
+			Params:           []rest.Param{rest.RequestIDParam()},
+			RequestBodyType:  reflect.TypeFor[api.BackfillRequest](),
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "How many, and which jobs.", JSONBodyType: reflect.TypeFor[api.BackfillResult]()}},
+			ErrorStatuses:    []int{http.StatusNotFound, http.StatusConflict, http.StatusUnprocessableEntity},
+			CurlExample:      `$ORRERY/v1/schedules/nightly/backfill --json '{"from":"2026-01-01T00:00:00Z","to":"2026-01-08T00:00:00Z","dry_run":true}'`,
+			Handle:           h.backfillSchedule,
 		},
 	}
 }
@@ -82,12 +82,12 @@ func (h *Handler) runSchedule(w *rest.Response, r *http.Request, q *rest.Query) 
 	if err := q.Err(); err != nil {
 		return err
 	}
-	reason, err := w.ReadReason(r)
+	reason, err := w.ReadReasonBody(r)
 	if err != nil {
 		return err
 	}
 	// The command is tied to the revision that is read here, so it must be the current one.
-	if err := h.Backend.CatchUp(r.Context()); err != nil {
+	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 		return err
 	}
 	var c *command.RunSchedule

@@ -12,11 +12,11 @@ import (
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
-// admitSchedule validates the target of a schedule: its job template, or its workflow and input.
+// admitScheduleTarget validates the target of a schedule: its job template, or its workflow and input.
 // It returns the run that a tick would start now, or nil if the schedule creates jobs.
-func (h *Handler) admitSchedule(ctx context.Context, w *rest.Response, s *job.ScheduleSpec) (*job.RunSpec, error) {
+func (h *Handler) admitScheduleTarget(ctx context.Context, w *rest.Response, s *job.ScheduleSpec) (*job.RunSpec, error) {
 	if s.Workflow == "" {
-		return nil, h.Submissions.AdmitTemplate(w, &s.Template, rest.FieldPath{Parent: "/template"})
+		return nil, h.SubmitHandler.AdmitTemplate(w, &s.Template, rest.FieldPath{ParentPointer: "/template"})
 	}
 	return h.runSpecForSchedule(ctx, w.Namespace, s)
 }
@@ -25,7 +25,7 @@ func (h *Handler) admitSchedule(ctx context.Context, w *rest.Response, s *job.Sc
 // command that starts it.
 func (h *Handler) newRunScheduleCommand(ctx context.Context, w *rest.Response, row *job.Schedule, reason string) (*command.RunSchedule, error) {
 	spec := row.ScheduleSpec
-	run, err := h.admitSchedule(ctx, w, &spec)
+	run, err := h.admitScheduleTarget(ctx, w, &spec)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func (h *Handler) runSpecForSchedule(ctx context.Context, namespace string, s *j
 	}
 	spec, err := h.Definitions.NewRunSpec(ctx, namespace, s.Workflow, 0, s.Input)
 	if inputErr, ok := errors.AsType[*runs.InputError](err); ok {
-		return nil, rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt("", "input"), inputErr.Fields))
+		return nil, rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), inputErr.Fields))
 	}
 	if job.KindOf(err) == job.NotFound {
 		return nil, rest.InvalidField("invalid_value", "/workflow", "is "+s.Workflow+", and there is no such workflow")
@@ -51,11 +51,11 @@ func (h *Handler) runSpecForSchedule(ctx context.Context, namespace string, s *j
 func (h *Handler) writeStartedRun(w *rest.Response, r *http.Request, id job.ID, wait time.Duration) error {
 	run, err := h.Machine.WorkflowRun(r.Context(), id)
 	if err == nil && wait > 0 {
-		run, err = h.Runs.AwaitRun(r.Context(), w, id, wait)
+		run, err = h.RunHandler.AwaitRunFinished(r.Context(), w, id, wait)
 	}
 	if err != nil {
 		return err
 	}
 	w.Header().Set("Location", w.NamespacedURL("/v1/runs/"+id.String()))
-	return h.Runs.WriteRun(w, r, http.StatusCreated, run, false)
+	return h.RunHandler.WriteRun(w, r, http.StatusCreated, run, false)
 }

@@ -17,26 +17,26 @@ import (
 const (
 	// maxBackfillBytes bounds the jobs or runs that one backfill creates, with defaults applied.
 	maxBackfillBytes = 16 << 20
-	// maxTicksCounted is how far the ticks of a range that is too long are counted.
-	maxTicksCounted = 100_000
+	// maxTicksCountedForError is how far the ticks of a range that is too long are counted.
+	maxTicksCountedForError = 100_000
 	// backfillSearchTimeout bounds the time spent finding the ticks of one backfill.
 	backfillSearchTimeout = 2 * time.Second
 )
 
-func (h *Handler) backfill(w *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) backfillSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
 	name, err := rest.PathName(r, "name", "a schedule")
 	if err != nil {
 		return err
 	}
-	b, err := h.readBackfill(w, r)
+	b, err := h.readBackfillRequest(w, r)
 	if err != nil {
 		return err
 	}
 	// The times are those of the definition that everybody knows of.
-	if err := h.Backend.CatchUp(r.Context()); err != nil {
+	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 		return err
 	}
-	if done, err := h.replayBackfill(w, r, b); done || err != nil {
+	if done, err := h.replayRecordedBackfill(w, r, b); done || err != nil {
 		return err
 	}
 	row, err := h.Machine.Schedule(w.NamespacedKey(name))
@@ -76,9 +76,9 @@ func (h *Handler) backfill(w *rest.Response, r *http.Request, _ *rest.Query) err
 	return w.WriteJSON(http.StatusOK, &resp)
 }
 
-// replayBackfill answers a request that was recorded before: what is planned in its range
+// replayRecordedBackfill answers a request that was recorded before: what is planned in its range
 // may be more by now.
-func (h *Handler) replayBackfill(w *rest.Response, r *http.Request, b *backfillRequest) (bool, error) {
+func (h *Handler) replayRecordedBackfill(w *rest.Response, r *http.Request, b *backfillRequest) (bool, error) {
 	request, err := w.DedupKey(r)
 	if request == nil || err != nil || b.dryRun {
 		return false, err
@@ -115,17 +115,17 @@ type backfillRequest struct {
 	dryRun   bool
 }
 
-func (h *Handler) readBackfill(w *rest.Response, r *http.Request) (*backfillRequest, error) {
+func (h *Handler) readBackfillRequest(w *rest.Response, r *http.Request) (*backfillRequest, error) {
 	now := job.TimeOf(time.Now())
 	b := &backfillRequest{to: now}
 	names := []string{"from", "to", "reason", "dry_run"}
-	err := w.DecodeBody(r, rest.MaxSmallBody, false, names, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
+	err := w.DecodeBody(r, rest.MaxSmallBodyBytes, false, names, func(d *rest.Decoder, p rest.FieldPath, name string, value []byte) {
 		switch name {
 		case "from":
 			b.from = d.Timestamp(p, value)
 		case "to":
 			if b.to = d.Timestamp(p, value); b.to > now {
-				d.Fail("invalid_value", p, "is in the future; what is planned then fires by itself")
+				d.AddErrorf("invalid_value", p, "is in the future; what is planned then fires by itself")
 			}
 		case "reason":
 			b.reason = rest.DecodeReason(d, p, value)
@@ -160,10 +160,10 @@ func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTi
 			return nil, &rest.HTTPError{
 				Cause: job.Errorf(job.Invalid, "range_too_expensive", "finding the planned times in this range takes longer than %s", timeout).
 					WithHint("split the range at %q or earlier, or simplify the schedule's expressions and exclusions", t),
-				Status: http.StatusUnprocessableEntity,
+				StatusOverride: http.StatusUnprocessableEntity,
 			}
 		}
-		if partial = timedOut || n == maxTicksCounted; partial {
+		if partial = timedOut || n == maxTicksCountedForError; partial {
 			break
 		}
 		switch {
@@ -184,6 +184,6 @@ func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTi
 	return nil, &rest.HTTPError{
 		Cause: job.Errorf(job.Invalid, "too_many_ticks", "there are %s planned times in this range; one backfill makes at most %d jobs of this schedule", count, maxTicks).
 			WithHint("divide the range: with \"to\": %q it has %d, and the next one begins there", firstExcess, maxTicks),
-		Status: http.StatusUnprocessableEntity,
+		StatusOverride: http.StatusUnprocessableEntity,
 	}
 }

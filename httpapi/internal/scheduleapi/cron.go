@@ -70,7 +70,7 @@ func nextTicks(rule *cron.Rule, key job.Key, s *job.ScheduleSpec, after time.Tim
 			return nil, &rest.HTTPError{
 				Cause: job.Errorf(job.Invalid, "range_too_expensive", "finding %d planned times takes longer than %s", n, timeout).
 					WithHint("request at most %d, or simplify the schedule's expressions and exclusions", len(list)),
-				Status: http.StatusUnprocessableEntity,
+				StatusOverride: http.StatusUnprocessableEntity,
 			}
 		}
 		t, ok := rule.Next(after)

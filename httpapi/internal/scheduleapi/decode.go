@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// scheduleFields are the fields of a schedule that a user gives.
-func scheduleFields() []string {
+// writableScheduleFields are the fields of a schedule that a user gives.
+func writableScheduleFields() []string {
 	return []string{"description", "expressions", "timezone", "start", "end", "exclude", "jitter", "catch_up", "overlap", "template", "workflow", "input", "agent"}
 }
 
@@ -38,16 +38,16 @@ func decodeScheduleWithExtraFields(raw []byte, more []string, set func(d *rest.D
 	var d rest.Decoder
 	s := &job.ScheduleSpec{}
 	var inner error // what is wrong with the template
-	known := append(scheduleFields(), more...)
+	known := append(writableScheduleFields(), more...)
 	names := append(known, readOnlyScheduleFields()...)
 	hasTemplate := false
-	d.Object(rest.FieldPath{}, raw, names, func(n int, value []byte) {
+	d.ForEachFieldIndex(rest.FieldPath{}, raw, names, func(n int, value []byte) {
 		p := rest.FieldAt("", names[n])
 		switch {
 		case slices.Contains(more, names[n]):
 			set(&d, p, value)
 		case n >= len(known):
-			d.Fail("read_only_field", p, "is not for you to set; leave it out%s", rest.ReadOnlyFieldHint(names[n]))
+			d.AddErrorf("read_only_field", p, "is not for you to set; leave it out%s", rest.ReadOnlyFieldHint(names[n]))
 		case names[n] == "template":
 			hasTemplate = true
 			s.Template, inner = submission.DecodeTemplate(p, value)
@@ -56,7 +56,7 @@ func decodeScheduleWithExtraFields(raw []byte, more []string, set func(d *rest.D
 		}
 	})
 	if !hasTemplate && s.Workflow == "" && (len(d.FieldErrors) == 0 || d.FieldErrors[0].Pointer != "") {
-		d.Fail("missing_field", rest.FieldAt("", "template"), "is required: the job that each tick makes, such as {\"type\":\"report\"}")
+		d.AddErrorf("missing_field", rest.FieldAt("", "template"), "is required: the job that each tick makes, such as {\"type\":\"report\"}")
 	}
 	model.NormalizeScheduleSpec(s)
 	if err := rest.MergeFieldErrors(&d, inner); err != nil {
@@ -80,7 +80,7 @@ func checkScheduleTimes(d *rest.Decoder, s *job.ScheduleSpec) {
 		return
 	}
 	before := d.FieldErrors
-	for _, f := range httpErr.Fields {
+	for _, f := range httpErr.FieldErrors {
 		known := slices.ContainsFunc(before, func(b job.FieldError) bool {
 			return b.Pointer == f.Pointer || strings.HasPrefix(b.Pointer, f.Pointer+"/") || strings.HasPrefix(f.Pointer, b.Pointer+"/")
 		})
@@ -128,7 +128,7 @@ func decodeCatchUp(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.CatchUp
 		d.ParseText(p, raw, &c.Policy)
 		return c
 	}
-	d.Fields(p, raw, catchUpFields(), func(at rest.FieldPath, value []byte) {
+	d.ForEachField(p, raw, catchUpFields(), func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "policy":
 			d.ParseText(at, value, &c.Policy)
@@ -141,9 +141,9 @@ func decodeCatchUp(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.CatchUp
 	return c
 }
 
-// readSchedule reads a body of that kind.
-func (h *Handler) readSchedule(w *rest.Response, r *http.Request) (*job.ScheduleSpec, error) {
-	b, err := w.ReadJSON(r, rest.MaxSubmissionBody, rest.MediaJSON)
+// readScheduleSpec reads a body of that kind.
+func (h *Handler) readScheduleSpec(w *rest.Response, r *http.Request) (*job.ScheduleSpec, error) {
+	b, err := w.ReadJSONBody(r, rest.MaxSubmissionBodyBytes, rest.MediaJSON)
 	if err != nil {
 		return nil, err
 	}

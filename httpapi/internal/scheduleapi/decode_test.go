@@ -18,24 +18,24 @@ import (
 // says, and with what answers have.
 func TestScheduleFields(t *testing.T) {
 	t.Parallel()
-	if got := resttest.JSONFieldNames(reflect.TypeFor[api.ScheduleDefinition]()); !slices.Equal(got, scheduleFields()) {
-		t.Errorf("ScheduleBody has %q, the decoder reads %q", got, scheduleFields())
+	if got := resttest.JSONFieldNames(reflect.TypeFor[api.ScheduleDefinition]()); !slices.Equal(got, writableScheduleFields()) {
+		t.Errorf("ScheduleBody has %q, the decoder reads %q", got, writableScheduleFields())
 	}
 	if got := resttest.JSONFieldNames(reflect.TypeFor[api.CatchUpConfig]()); !slices.Equal(got, catchUpFields()) {
 		t.Errorf("CatchUpBody has %q, the decoder reads %q", got, catchUpFields())
 	}
 	view := resttest.JSONFieldNames(reflect.TypeFor[api.Schedule]())
-	for _, name := range append(scheduleFields(), readOnlyScheduleFields()...) {
+	for _, name := range append(writableScheduleFields(), readOnlyScheduleFields()...) {
 		if !slices.Contains(view, name) {
 			t.Errorf("no answer has %s", name)
 		}
 	}
 	for _, name := range view {
-		if !slices.Contains(append(scheduleFields(), readOnlyScheduleFields()...), name) {
+		if !slices.Contains(append(writableScheduleFields(), readOnlyScheduleFields()...), name) {
 			t.Errorf("the decoder does not know %s, which answers have", name)
 		}
 	}
-	body, fields := resttest.JSONFieldNames(reflect.TypeFor[api.SchedulePreviewRequest]()), append(scheduleFields(), previewFields()...)
+	body, fields := resttest.JSONFieldNames(reflect.TypeFor[api.SchedulePreviewRequest]()), append(writableScheduleFields(), previewOnlyFields()...)
 	if !slices.Equal(body, fields) {
 		t.Errorf("Preview has %q, the decoder reads %q", body, fields)
 	}

@@ -20,12 +20,12 @@ import (
 
 // Handler serves /v1/schedules.
 type Handler struct {
-	Backend     *backend.Backend
-	Machine     *fsm.Machine
-	Admitter    *admission.Admitter
-	Definitions *runs.Definitions
-	Submissions *submitapi.Handler
-	Runs        *runapi.Handler
+	Backend       *backend.Backend
+	Machine       *fsm.Machine
+	Admitter      *admission.Admitter
+	Definitions   *runs.Definitions
+	SubmitHandler *submitapi.Handler
+	RunHandler    *runapi.Handler
 }
 
 // Resource returns the routes and documentation for schedules.
@@ -111,7 +111,7 @@ func scheduleIfMatchParam() rest.Param {
 }
 
 func scheduleResponses(doc string) []rest.ResponseSpec {
-	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, Body: reflect.TypeFor[api.Schedule]()}}
+	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, JSONBodyType: reflect.TypeFor[api.Schedule]()}}
 }
 
 // expressionsSchema is one expression or several.

@@ -27,7 +27,7 @@ func (h *Handler) patchSchedule(w *rest.Response, r *http.Request, _ *rest.Query
 	if _, err := rest.CheckContentType(r, rest.MediaMergePatch, rest.MediaJSON); err != nil {
 		return err
 	}
-	b, err := w.ReadBody(r, rest.MaxSubmissionBody)
+	b, err := w.ReadBody(r, rest.MaxSubmissionBodyBytes)
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func (h *Handler) patchSchedule(w *rest.Response, r *http.Request, _ *rest.Query
 	name := r.PathValue("name")
 	return h.setSchedule(w, r, func(old *job.Schedule) (*job.ScheduleSpec, error) {
 		if old == nil {
-			if err := h.Backend.CatchUp(r.Context()); err != nil {
+			if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 				return nil, err
 			}
 			if old, err = h.Machine.Schedule(w.NamespacedKey(name)); err != nil {
@@ -50,7 +50,7 @@ func (h *Handler) patchSchedule(w *rest.Response, r *http.Request, _ *rest.Query
 			}
 		}
 		// Patching copies the whole schedule several times, however small the patch is.
-		if size := old.Msgsize(); size > rest.UnmeteredBodyBytes && !w.ReserveBody(int64(2*len(patch)+6*size)) {
+		if size := old.Msgsize(); size > rest.UnmeteredBodyBytes && !w.TryReserveBodyMemory(int64(2*len(patch)+6*size)) {
 			return nil, rest.ErrNoMemory
 		}
 		return applySchedulePatch(&old.ScheduleSpec, patch)
@@ -61,19 +61,19 @@ func (h *Handler) patchSchedule(w *rest.Response, r *http.Request, _ *rest.Query
 // unnoticed otherwise.
 func rejectUnknownPatchFields(patch []byte) error {
 	var d rest.Decoder
-	top := scheduleFields()
+	top := writableScheduleFields()
 	none := func(int, []byte) {}
-	d.Object(rest.FieldPath{}, patch, append(top, readOnlyScheduleFields()...), func(n int, value []byte) {
+	d.ForEachFieldIndex(rest.FieldPath{}, patch, append(top, readOnlyScheduleFields()...), func(n int, value []byte) {
 		if n >= len(top) || value[0] != '{' {
 			return // DecodeSchedule says what is wrong with it
 		}
 		switch top[n] {
 		case "catch_up":
-			d.Object(rest.FieldAt("", "catch_up"), value, catchUpFields(), none)
+			d.ForEachFieldIndex(rest.FieldAt("", "catch_up"), value, catchUpFields(), none)
 		case "template":
-			d.Object(rest.FieldAt("", "template"), value, submission.FieldNames, func(n int, value []byte) {
-				if names := submission.NestedFields(submission.FieldNames[n]); names != nil && value[0] == '{' {
-					d.Object(rest.FieldAt("/template", submission.FieldNames[n]), value, names, none)
+			d.ForEachFieldIndex(rest.FieldAt("", "template"), value, submission.FieldNames, func(n int, value []byte) {
+				if names := submission.NestedFieldNames(submission.FieldNames[n]); names != nil && value[0] == '{' {
+					d.ForEachFieldIndex(rest.FieldAt("/template", submission.FieldNames[n]), value, names, none)
 				}
 			})
 		}

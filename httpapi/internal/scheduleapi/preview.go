@@ -9,28 +9,28 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// previewFields are those of a preview that a schedule has not.
-func previewFields() []string { return []string{"name", "n", "from"} }
+// previewOnlyFields are those of a preview that a schedule has not.
+func previewOnlyFields() []string { return []string{"name", "n", "from"} }
 
 func (h *Handler) previewSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	b, err := w.ReadJSON(r, rest.MaxSubmissionBody, rest.MediaJSON)
+	b, err := w.ReadJSONBody(r, rest.MaxSubmissionBodyBytes, rest.MediaJSON)
 	if err != nil {
 		return err
 	}
 	defer rest.PutBuffer(b)
-	p, err := decodePreview(b.Bytes())
+	p, err := decodePreviewRequest(b.Bytes())
 	if err != nil {
 		return err
 	}
-	if _, err := h.admitSchedule(r.Context(), w, p.spec); err != nil {
+	if _, err := h.admitScheduleTarget(r.Context(), w, p.spec); err != nil {
 		return err
 	}
 	now := job.TimeOf(time.Now())
 	anchor := now - now%job.Time(job.Second)
-	if row, err := h.Machine.Schedule(w.NamespacedKey(p.name)); err == nil {
+	if row, err := h.Machine.Schedule(w.NamespacedKey(p.scheduleName)); err == nil {
 		anchor = row.IntervalAnchor // what PUT would keep
 	}
-	preview := &job.Schedule{Namespace: w.Namespace, Name: p.name, IntervalAnchor: anchor, ScheduleSpec: *p.spec}
+	preview := &job.Schedule{Namespace: w.Namespace, Name: p.scheduleName, IntervalAnchor: anchor, ScheduleSpec: *p.spec}
 	rule, err := compileCronRule(preview)
 	if err != nil {
 		return err
@@ -43,7 +43,7 @@ func (h *Handler) previewSchedule(w *rest.Response, r *http.Request, _ *rest.Que
 	if resp.Warnings == nil {
 		resp.Warnings = []string{}
 	}
-	if resp.Next, err = nextTicks(rule, preview.Key(), p.spec, after.Time(), p.count, nextTicksSearchTimeout); err != nil {
+	if resp.Next, err = nextTicks(rule, preview.Key(), p.spec, after.Time(), p.tickCount, nextTicksSearchTimeout); err != nil {
 		return err
 	}
 	return w.WriteJSON(http.StatusOK, &resp)
@@ -51,24 +51,24 @@ func (h *Handler) previewSchedule(w *rest.Response, r *http.Request, _ *rest.Que
 
 // previewRequest is a decoded body.
 type previewRequest struct {
-	spec  *job.ScheduleSpec
-	name  string
-	count int
-	from  job.Time
+	spec         *job.ScheduleSpec
+	scheduleName string
+	tickCount    int
+	from         job.Time
 }
 
-func decodePreview(raw []byte) (*previewRequest, error) {
-	p := &previewRequest{count: 10}
+func decodePreviewRequest(raw []byte) (*previewRequest, error) {
+	p := &previewRequest{tickCount: 10}
 	var err error
-	p.spec, err = decodeScheduleWithExtraFields(raw, previewFields(), func(d *rest.Decoder, at rest.FieldPath, value []byte) {
+	p.spec, err = decodeScheduleWithExtraFields(raw, previewOnlyFields(), func(d *rest.Decoder, at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "name":
-			p.name = d.String(at, value)
-			if detail := job.ValidateName(p.name); detail != "" && value[0] == '"' {
-				d.Fail("invalid_value", at, "%s", detail)
+			p.scheduleName = d.String(at, value)
+			if detail := job.ValidateName(p.scheduleName); detail != "" && value[0] == '"' {
+				d.AddErrorf("invalid_value", at, "%s", detail)
 			}
 		case "n":
-			p.count = int(d.Integer(at, value, 1, maxNextTicks))
+			p.tickCount = int(d.Integer(at, value, 1, maxNextTicks))
 		case "from":
 			p.from = d.Timestamp(at, value)
 		}

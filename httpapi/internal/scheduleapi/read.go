@@ -21,8 +21,8 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/schedules", OperationID: "listSchedules", Tag: "schedules", Permission: access.View,
-			Summary: "List schedules, by name",
-			Doc:     "All parameters of the filter must fit; values of one parameter, divided by commas, are alternatives.",
+			Summary:     "List schedules, by name",
+			Description: "All parameters of the filter must fit; values of one parameter, divided by commas, are alternatives.",
 			Params: slices.Concat([]rest.Param{
 				{Name: "state", Kind: "list", Doc: "Only schedules in one of these states.", Enum: scheduleStates(), Example: "active,paused"},
 				{Name: "prefix", Kind: "string", Doc: "Only schedules whose name begins so."},
@@ -31,15 +31,15 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 				{Name: "queue", Kind: "list", Doc: "Only schedules that make jobs in one of these queues."},
 				{Name: "tag", Kind: "list", Doc: "Only schedules whose jobs have all of these tags."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.ScheduleList]()}},
-			CurlExample: `"$ORRERY/v1/schedules?state=paused"`,
-			Handle:      h.listSchedules,
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", JSONBodyType: reflect.TypeFor[api.ScheduleList]()}},
+			CurlExample:      `"$ORRERY/v1/schedules?state=paused"`,
+			Handle:           h.listSchedules,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/schedules/{name}", OperationID: "getSchedule", Tag: "schedules", Permission: access.View,
-			Summary:   "Get a schedule",
-			Params:    append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
-			Responses: append(scheduleResponses("The schedule. ETag begins with its revision."), rest.NotModifiedResponse()), ErrorStatuses: notFound,
+			Summary:          "Get a schedule",
+			Params:           append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
+			SuccessResponses: append(scheduleResponses("The schedule. ETag begins with its revision."), rest.NotModifiedResponse()), ErrorStatuses: notFound,
 			CurlExample: `$ORRERY/v1/schedules/nightly`,
 			Handle:      h.getSchedule,
 		},
@@ -50,16 +50,16 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 				{Name: "n", Kind: "integer", DefaultValue: 10, Doc: "How many planned times at most, 1 to 1000."},
 				{Name: "from", Kind: "moment", Doc: "Begin at this time instead of now; a duration such as 24h counts from now on.", Example: "2027-03-27T00:00:00Z"},
 			}, backend.ConsistencyParams()),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The planned times.", Body: reflect.TypeFor[api.NextTicks]()}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusUnprocessableEntity},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The planned times.", JSONBodyType: reflect.TypeFor[api.NextTicks]()}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusUnprocessableEntity},
 			CurlExample: `"$ORRERY/v1/schedules/nightly/next?n=3"`,
 			Handle:      h.getNextTicks,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/schedules/{name}/ticks", OperationID: "listTicks", Tag: "schedules", Permission: access.View,
-			Summary:   "See what the ticks of a schedule did and why, newest first",
-			Doc:       "The newest 200 entries are kept. Ticks in a row that came to the same are one entry.",
-			Params:    slices.Concat(rest.PageParams(), backend.ConsistencyParams()),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.TickList]()}}, ErrorStatuses: notFound,
+			Summary:          "See what the ticks of a schedule did and why, newest first",
+			Description:      "The newest 200 entries are kept. Ticks in a row that came to the same are one entry.",
+			Params:           slices.Concat(rest.PageParams(), backend.ConsistencyParams()),
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", JSONBodyType: reflect.TypeFor[api.TickList]()}}, ErrorStatuses: notFound,
 			CurlExample: `"$ORRERY/v1/schedules/nightly/ticks?limit=10"`,
 			Handle:      h.listTicks,
 		},
@@ -71,7 +71,7 @@ func (h *Handler) getSchedule(w *rest.Response, r *http.Request, q *rest.Query) 
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return err
 	}
 	if _, err := h.findSchedule(r.Context(), w, name); err != nil {
@@ -82,21 +82,21 @@ func (h *Handler) getSchedule(w *rest.Response, r *http.Request, q *rest.Query) 
 
 // scheduleFilter selects schedules. The zero filter selects all.
 type scheduleFilter struct {
-	states              []string
-	prefix, text        string
-	types, queues, tags []string
+	states                 []string
+	namePrefix, searchText string
+	jobTypes, queues, tags []string
 }
 
 func parseScheduleFilter(q *rest.Query) (f scheduleFilter) {
 	for _, s := range q.List("state") {
 		if !slices.Contains(scheduleStates(), s) {
-			q.Fail("invalid_value", "state", "%s", rest.ErrorWithSuggestion(&job.EnumError{Value: s, Description: "a state of a schedule", Known: scheduleStates()}))
+			q.AddErrorf("invalid_value", "state", "%s", rest.ErrorWithSuggestion(&job.EnumError{Value: s, Description: "a state of a schedule", Known: scheduleStates()}))
 		}
 		f.states = append(f.states, s)
 	}
-	f.prefix = q.NonEmptyString("prefix", job.MaxNameBytes)
-	f.text = strings.ToLower(q.NonEmptyString("text", rest.MaxSearchTextBytes))
-	f.types, f.queues, f.tags = q.Names("type"), q.Names("queue"), q.List("tag")
+	f.namePrefix = q.NonEmptyString("prefix", job.MaxNameBytes)
+	f.searchText = strings.ToLower(q.NonEmptyString("text", rest.MaxSearchTextBytes))
+	f.jobTypes, f.queues, f.tags = q.ValidatedNames("type"), q.ValidatedNames("queue"), q.List("tag")
 	return f
 }
 
@@ -108,10 +108,10 @@ func (f *scheduleFilter) matches(s *job.Schedule) bool {
 			return false
 		}
 	}
-	in := func(s string) bool { return strings.Contains(strings.ToLower(s), f.text) }
-	return strings.HasPrefix(s.Name, f.prefix) && allows(f.types, t.Type) && allows(f.queues, t.Queue) &&
+	in := func(s string) bool { return strings.Contains(strings.ToLower(s), f.searchText) }
+	return strings.HasPrefix(s.Name, f.namePrefix) && allows(f.jobTypes, t.Type) && allows(f.queues, t.Queue) &&
 		(len(f.states) == 0 || slices.Contains(f.states, scheduleState(s))) &&
-		(f.text == "" || in(s.Name) || in(s.Description) || in(t.Type))
+		(f.searchText == "" || in(s.Name) || in(s.Description) || in(t.Type))
 }
 
 // emptyScheduleSize is the fixed part of Schedule.Msgsize. Most of it is omitted from the encoding.
@@ -120,8 +120,8 @@ var emptyScheduleSize = new(job.Schedule).Msgsize()
 func (h *Handler) listSchedules(w *rest.Response, r *http.Request, q *rest.Query) error {
 	f := parseScheduleFilter(q)
 	limit, scope := int(q.Integer("limit", 50, 1, rest.MaxPageItems)), q.CursorScope("schedules")
-	after := q.NameCursor(scope)
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	after := q.ParseNameCursor(scope)
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return err
 	}
 	list := api.ScheduleList{Schedules: []*api.Schedule{}}
@@ -154,7 +154,7 @@ func (h *Handler) getNextTicks(w *rest.Response, r *http.Request, q *rest.Query)
 	}
 	now := job.TimeOf(time.Now())
 	n, from := int(q.Integer("n", 10, 1, maxNextTicks)), parseFutureTimestamp(q, "from", now)
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
 	row, err := h.findSchedule(r.Context(), w, name)
@@ -194,21 +194,21 @@ func (h *Handler) listTicks(w *rest.Response, r *http.Request, q *rest.Query) er
 	if err != nil {
 		return err
 	}
-	p := q.Page("ticks/" + name + h.Backend.RestoreIndexSuffix()) // a restore reuses the sequence numbers of ticks
-	if err := h.Backend.PrepareList(w, r, q); err != nil {
+	p := q.ParsePage("ticks/" + name + h.Backend.RestoreIndexSuffix()) // a restore reuses the sequence numbers of ticks
+	if err := h.Backend.PrepareDatabaseRead(w, r, q); err != nil {
 		return err
 	}
 	if _, err := h.findSchedule(r.Context(), w, name); err != nil {
 		return err
 	}
-	ticks, err := h.Machine.Query().Ticks(r.Context(), w.NamespacedKey(name), int64(p.After), p.Limit+1)
+	ticks, err := h.Machine.Query().Ticks(r.Context(), w.NamespacedKey(name), int64(p.AfterID), p.Limit+1)
 	if err != nil {
 		return err
 	}
 	list := api.TickList{Ticks: []*api.Tick{}}
 	for i, t := range ticks {
 		if i == p.Limit {
-			list.NextCursor = w.LinkNextPage(r, job.ID(ticks[i-1].Seq), p.Scope)
+			list.NextCursor = w.LinkNextPage(r, job.ID(ticks[i-1].Seq), p.CursorScope)
 			break
 		}
 		entry := api.Tick{Tick: *t}
@@ -227,7 +227,7 @@ func (h *Handler) findSchedule(ctx context.Context, w *rest.Response, name strin
 	if !errors.Is(err, job.ErrScheduleNotFound) {
 		return row, err
 	}
-	if err := h.Backend.CatchUp(ctx); err != nil {
+	if err := h.Backend.CatchUpWithLeader(ctx); err != nil {
 		return nil, err
 	}
 	row, err = h.Machine.Schedule(w.NamespacedKey(name))

@@ -77,11 +77,11 @@ func (h *Handler) writeSchedule(w *rest.Response, r *http.Request, status int, n
 	}
 	// The row is not newer than what is applied now.
 	applied, _ := h.Machine.AppliedPosition()
-	w.RaiseIndex(applied)
-	if err := w.ReserveResponse(r, row.Msgsize()); err != nil {
+	w.RaiseIndexHeader(applied)
+	if err := w.ReserveEncodingMemory(r, row.Msgsize()); err != nil {
 		return err
 	}
-	w.SetRevision(row.Rev)
+	w.SetETagRevision(row.Rev)
 	return w.WriteJSON(status, h.scheduleView(row, job.TimeOf(time.Now()), true))
 }
 

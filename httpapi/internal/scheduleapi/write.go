@@ -19,63 +19,63 @@ import (
 
 func (h *Handler) scheduleWriteRoutes() []rest.Route {
 	put := []rest.ResponseSpec{
-		{Status: http.StatusOK, Doc: "It was there and is now as the body says. ETag begins with its revision.", Body: reflect.TypeFor[api.Schedule]()},
-		{Status: http.StatusCreated, Doc: "It was made.", Body: reflect.TypeFor[api.Schedule]()},
+		{Status: http.StatusOK, Doc: "It was there and is now as the body says. ETag begins with its revision.", JSONBodyType: reflect.TypeFor[api.Schedule]()},
+		{Status: http.StatusCreated, Doc: "It was made.", JSONBodyType: reflect.TypeFor[api.Schedule]()},
 	}
 	errorStatuses := []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
 	return []rest.Route{
 		{
 			Method: http.MethodPut, Path: "/v1/schedules/{name}", OperationID: "putSchedule", Tag: "schedules", Permission: access.Operate,
-			Summary: "Create or replace a schedule",
-			Doc:     "What the body leaves out gets its default. A pause and the history stay. When the times change, it starts counting from now on; a body that is what is there already changes nothing.",
+			Summary:     "Create or replace a schedule",
+			Description: "What the body leaves out gets its default. A pause and the history stay. When the times change, it starts counting from now on; a body that is what is there already changes nothing.",
 			Params: []rest.Param{
 				scheduleIfMatchParam(),
 				{Name: "If-None-Match", In: "header", Kind: "string", Doc: "* creates only: a schedule that is there already is left as it is.", Enum: []string{"*"}},
 				rest.RequestIDParam(),
 			},
-			Body: reflect.TypeFor[api.ScheduleDefinition](), Responses: put, ErrorStatuses: errorStatuses,
+			RequestBodyType: reflect.TypeFor[api.ScheduleDefinition](), SuccessResponses: put, ErrorStatuses: errorStatuses,
 			CurlExample: `-X PUT $ORRERY/v1/schedules/nightly --json '{"expressions":"0 3 * * *","timezone":"Europe/Berlin","template":{"type":"report"}}'`,
 			Handle:      h.putSchedule,
 		},
 		{
 			Method: http.MethodPatch, Path: "/v1/schedules/{name}", OperationID: "patchSchedule", Tag: "schedules", Permission: access.Operate,
-			Summary: "Change some fields of a schedule",
-			Doc:     "A JSON merge patch (RFC 7396) on the body of PUT: what is named changes, null takes it away.",
-			Params:  []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
-			Body:    reflect.TypeFor[schedulePatchSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
-			Responses: scheduleResponses("The schedule as it is now."), ErrorStatuses: append([]int{http.StatusNotFound}, errorStatuses...),
+			Summary:         "Change some fields of a schedule",
+			Description:     "A JSON merge patch (RFC 7396) on the body of PUT: what is named changes, null takes it away.",
+			Params:          []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
+			RequestBodyType: reflect.TypeFor[schedulePatchSchema](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
+			SuccessResponses: scheduleResponses("The schedule as it is now."), ErrorStatuses: append([]int{http.StatusNotFound}, errorStatuses...),
 			CurlExample: `-X PATCH $ORRERY/v1/schedules/nightly --json '{"overlap":"skip"}'`,
 			Handle:      h.patchSchedule,
 		},
 		{
 			Method: http.MethodDelete, Path: "/v1/schedules/{name}", OperationID: "deleteSchedule", Tag: "schedules", Permission: access.Operate,
-			Summary:   "Delete a schedule with its history",
-			Doc:       "Jobs that it made stay and go on.",
-			Params:    []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
-			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			Summary:          "Delete a schedule with its history",
+			Description:      "Jobs that it made stay and go on.",
+			Params:           []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is gone."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
 			CurlExample: `-X DELETE $ORRERY/v1/schedules/nightly`,
 			Handle:      h.deleteSchedule,
 		},
 	}
 }
 
-// scheduleSpecFunc makes the definition of a schedule from what it is, nil when there is
+// scheduleSpecBuilder makes the definition of a schedule from what it is, nil when there is
 // none.
-type scheduleSpecFunc func(old *job.Schedule) (*job.ScheduleSpec, error)
+type scheduleSpecBuilder func(old *job.Schedule) (*job.ScheduleSpec, error)
 
 func (h *Handler) putSchedule(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	spec, err := h.readSchedule(w, r)
+	spec, err := h.readScheduleSpec(w, r)
 	if err != nil {
 		return err
 	}
 	return h.setSchedule(w, r, func(*job.Schedule) (*job.ScheduleSpec, error) { return spec, nil })
 }
 
-// maxSetAttempts is how often a change is made anew because somebody else was faster.
-const maxSetAttempts = 10
+// maxSetScheduleAttempts is how often a change is made anew because somebody else was faster.
+const maxSetScheduleAttempts = 10
 
 // setSchedule records a definition and answers with it.
-func (h *Handler) setSchedule(w *rest.Response, r *http.Request, buildSpec scheduleSpecFunc) error {
+func (h *Handler) setSchedule(w *rest.Response, r *http.Request, buildSpec scheduleSpecBuilder) error {
 	name, err := rest.PathName(r, "name", "a schedule")
 	if err != nil {
 		return err
@@ -88,9 +88,9 @@ func (h *Handler) setSchedule(w *rest.Response, r *http.Request, buildSpec sched
 	if err != nil {
 		return err
 	}
-	for attempt := range uint32(maxSetAttempts) {
+	for attempt := range uint32(maxSetScheduleAttempts) {
 		part := command.Item{Request: request, RequestPart: attempt}
-		if known, done, err := h.replaySetSchedule(w, r, name, &part); done || err != nil {
+		if known, done, err := h.replayRecordedSetSchedule(w, r, name, &part); done || err != nil {
 			return err
 		} else if known {
 			continue
@@ -102,18 +102,18 @@ func (h *Handler) setSchedule(w *rest.Response, r *http.Request, buildSpec sched
 			spec, err = buildSpec(old)
 		}
 		if err == nil {
-			run, err = h.admitSchedule(r.Context(), w, spec)
+			run, err = h.admitScheduleTarget(r.Context(), w, spec)
 		}
 		if err != nil {
 			// The leader was asked: this node may know by now that it is a repetition.
-			if _, done, e := h.replaySetSchedule(w, r, name, &part); done {
+			if _, done, e := h.replayRecordedSetSchedule(w, r, name, &part); done {
 				return e
 			}
 			return err
 		}
 		if old != nil && request == nil && model.ScheduleSpecsEqual(&old.ScheduleSpec, spec) {
 			// What is there is asked of the leader: this node may be behind.
-			if err := h.Backend.CatchUp(r.Context()); err != nil {
+			if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 				return err
 			}
 			if row, err := h.Machine.Schedule(w.NamespacedKey(name)); err == nil && row.Rev == old.Rev {
@@ -144,22 +144,22 @@ func (h *Handler) trySetSchedule(w *rest.Response, r *http.Request, name string,
 	case err != nil:
 		return true, err
 	}
-	return true, h.writeSetResult(w, r, name, &res)
+	return true, h.writeSetScheduleResult(w, r, name, &res)
 }
 
-func (h *Handler) writeSetResult(w *rest.Response, r *http.Request, name string, res *command.Result) error {
+func (h *Handler) writeSetScheduleResult(w *rest.Response, r *http.Request, name string, res *command.Result) error {
 	status := http.StatusOK
 	if !res.Existing {
 		status = http.StatusCreated
-		w.Header().Set("Location", w.NamespacedURL(schedulePath(name)))
+		w.Header().Set("Location", w.NamespacedURL(scheduleURLPath(name)))
 	}
 	return h.writeSchedule(w, r, status, name)
 }
 
-// replaySetSchedule looks for the answer to a try of the same request, before anything is
+// replayRecordedSetSchedule looks for the answer to a try of the same request, before anything is
 // compared with what the schedule is now. It is known; and unless somebody else was
 // faster then, the request is answered.
-func (h *Handler) replaySetSchedule(w *rest.Response, r *http.Request, name string, part *command.Item) (known, done bool, _ error) {
+func (h *Handler) replayRecordedSetSchedule(w *rest.Response, r *http.Request, name string, part *command.Item) (known, done bool, _ error) {
 	if part.Request == nil {
 		return false, false, nil
 	}
@@ -174,14 +174,14 @@ func (h *Handler) replaySetSchedule(w *rest.Response, r *http.Request, name stri
 	w.SetRepeatedHeader()
 	if err == nil {
 		if err = h.Machine.WaitApplied(r.Context(), res.Index); err == nil {
-			w.SetIndex(res.Index)
-			err = h.writeSetResult(w, r, name, &res)
+			w.SetIndexHeader(res.Index)
+			err = h.writeSetScheduleResult(w, r, name, &res)
 		}
 	}
 	return true, true, err
 }
 
-func schedulePath(name string) string { return "/v1/schedules/" + url.PathEscape(name) }
+func scheduleURLPath(name string) string { return "/v1/schedules/" + url.PathEscape(name) }
 
 // NewSetScheduleCommand returns the command that creates or replaces a schedule. A new schedule, or
 // one whose times change, starts counting at now.
@@ -228,9 +228,9 @@ func preconditionError(precondition command.Condition, name string, row *job.Sch
 		e = job.Errorf(job.Conflict, "precondition_failed", "schedule %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, precondition.Rev).
 			WithHint("read it again, and repeat your change on what it is now")
 	}
-	f := &rest.HTTPError{Cause: e, Status: http.StatusPreconditionFailed}
+	f := &rest.HTTPError{Cause: e, StatusOverride: http.StatusPreconditionFailed}
 	if row != nil {
-		f.Revision = row.Rev
+		f.CurrentRevision = row.Rev
 	}
 	return f
 }
@@ -249,7 +249,7 @@ func (h *Handler) findScheduleWithPrecondition(ctx context.Context, w *rest.Resp
 		if caughtUp {
 			return nil, preconditionError(precondition, name, row)
 		}
-		if err := h.Backend.CatchUp(ctx); err != nil {
+		if err := h.Backend.CatchUpWithLeader(ctx); err != nil {
 			return nil, err
 		}
 	}

@@ -60,36 +60,36 @@ func (h *Handler) Resource() rest.Resource {
 
 func (h *Handler) settingsRoutes() []rest.Route {
 	okResponses := func(doc string) []rest.ResponseSpec {
-		return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, Body: reflect.TypeFor[api.Settings]()}}
+		return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, JSONBodyType: reflect.TypeFor[api.Settings]()}}
 	}
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/settings", OperationID: "getSettings", Tag: "settings", Permission: access.View,
-			Summary:     "See the settings of the cluster",
-			Params:      append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
-			Responses:   append(okResponses("All settings, with what they mean. ETag begins with the revision."), rest.NotModifiedResponse()),
-			CurlExample: `$ORRERY/v1/settings`,
-			Handle:      h.getSettings,
+			Summary:          "See the settings of the cluster",
+			Params:           append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
+			SuccessResponses: append(okResponses("All settings, with what they mean. ETag begins with the revision."), rest.NotModifiedResponse()),
+			CurlExample:      `$ORRERY/v1/settings`,
+			Handle:           h.getSettings,
 		},
 		{
 			Method: http.MethodPatch, Path: "/v1/settings", OperationID: "patchSettings", Tag: "settings", Permission: access.Admin,
-			Summary: "Change settings of the cluster",
-			Doc:     "A JSON merge patch (RFC 7396) on the values by name: what is named is set, null returns to the default. It takes effect at once, on all nodes.",
+			Summary:     "Change settings of the cluster",
+			Description: "A JSON merge patch (RFC 7396) on the values by name: what is named is set, null returns to the default. It takes effect at once, on all nodes.",
 			Params: []rest.Param{
 				{Name: "If-Match", In: "header", Kind: "string", Doc: "Only when the settings have this revision, as in the ETag of an answer; * means any. The ETag of a 412 tells the revision that they have.", Example: `"1234"`},
 				rest.RequestIDParam(),
 			},
-			Body: reflect.TypeFor[settingsPatchSchema](), BodyTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
-			Responses:     okResponses("The settings as they are now."),
-			ErrorStatuses: []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-			CurlExample:   `-X PATCH $ORRERY/v1/settings --json '{"retention_completed":"7d"}'`,
-			Handle:        h.patchSettings,
+			RequestBodyType: reflect.TypeFor[settingsPatchSchema](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
+			SuccessResponses: okResponses("The settings as they are now."),
+			ErrorStatuses:    []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+			CurlExample:      `-X PATCH $ORRERY/v1/settings --json '{"retention_completed":"7d"}'`,
+			Handle:           h.patchSettings,
 		},
 	}
 }
 
 func (h *Handler) getSettings(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return err
 	}
 	return h.writeSettings(w)
@@ -98,8 +98,8 @@ func (h *Handler) getSettings(w *rest.Response, r *http.Request, q *rest.Query) 
 func (h *Handler) writeSettings(w *rest.Response) error {
 	row := h.Machine.Settings()
 	applied, _ := h.Machine.AppliedPosition()
-	w.RaiseIndex(applied)
-	w.SetRevision(row.Rev)
+	w.RaiseIndexHeader(applied)
+	w.SetETagRevision(row.Rev)
 	s := &api.Settings{Revision: row.Rev, UpdatedAt: row.UpdatedAt, UpdatedBy: row.UpdatedBy}
 	for _, x := range model.AllSettings() {
 		v, set := row.Value(x.Name)
@@ -122,7 +122,7 @@ func (h *Handler) patchSettings(w *rest.Response, r *http.Request, _ *rest.Query
 	if err != nil {
 		return err
 	}
-	b, err := w.ReadBody(r, rest.MaxSmallBody)
+	b, err := w.ReadBody(r, rest.MaxSmallBodyBytes)
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (h *Handler) patchSettings(w *rest.Response, r *http.Request, _ *rest.Query
 	if rest.IsRevisionConflict(err) && c.CheckRev {
 		e := job.Errorf(job.Conflict, "precondition_failed", "the settings were changed meanwhile: their revision is not %d any more", c.Rev).
 			WithHint("read them again, and repeat your change on what they are now")
-		return &rest.HTTPError{Cause: e, Status: http.StatusPreconditionFailed, Revision: h.Machine.Settings().Rev}
+		return &rest.HTTPError{Cause: e, StatusOverride: http.StatusPreconditionFailed, CurrentRevision: h.Machine.Settings().Rev}
 	}
 	if err != nil {
 		return err
@@ -167,19 +167,19 @@ func newSetSettingsCommand(r *http.Request) (*command.SetSettings, error) {
 func decodeSettingsPatch(c *command.SetSettings, patch []byte) error {
 	d := rest.Decoder{FieldNoun: "setting"}
 	names, all := model.SettingNames(), model.AllSettings()
-	d.Object(rest.FieldPath{}, patch, names, func(n int, value []byte) {
+	d.ForEachFieldIndex(rest.FieldPath{}, patch, names, func(n int, value []byte) {
 		x, p := &all[n], rest.FieldAt("", names[n])
 		text := string(value)
 		switch {
 		case value[0] == '"':
 			text = d.String(p, value)
 		case rest.JSONTypeName(value) != "a number" || x.Unit == job.UnitDuration:
-			d.WrongType(p, "text such as "+strconv.Quote(x.Format(x.Default)), value)
+			d.AddWrongTypeError(p, "text such as "+strconv.Quote(x.Format(x.Default)), value)
 			return
 		}
 		v, err := x.Parse(text)
 		if err != nil {
-			d.Fail("invalid_value", p, "%v", err)
+			d.AddErrorf("invalid_value", p, "%v", err)
 			return
 		}
 		c.Set = append(c.Set, model.SettingValue{Name: x.Name, Value: v})

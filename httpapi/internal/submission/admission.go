@@ -13,7 +13,7 @@ func RejectionError(p rest.FieldPath, r *admission.Rejection) error {
 	if r == nil {
 		return nil
 	}
-	return rest.InvalidFields(r.Code, rest.PrefixPointers(p, r.Fields))
+	return rest.InvalidFields(r.Code, rest.PrefixFieldErrorPointers(p, r.Fields))
 }
 
 // AdmitEdit admits a change to the stored job j.

@@ -18,7 +18,7 @@ type submissionField struct {
 	api.SubmissionField
 	// minValue and maxValueOrLength bound a number or the length of a list. A duration may be zero if minValue
 	// is zero.
-	min, max int64
+	minValue, maxValueOrLength int64
 	// typeDefaultBit identifies the field in a job type's defaults. It is zero if there can be no default.
 	typeDefaultBit job.FieldSet
 	// fieldPointer returns a pointer to the field's destination, whose Go type selects the decoder.
@@ -36,10 +36,10 @@ var submissionFields = func() (fields []submissionField) {
 	for _, f := range api.SubmissionFields() {
 		field := submissionField{SubmissionField: f, typeDefaultBit: typeDefaults[f.Name], fieldPointer: fieldPointerFunc(f.Name)}
 		tag := f.Field.Tag
-		field.min, _ = strconv.ParseInt(tag.Get("minimum"), 10, 64) // zero without the tag
-		field.max, _ = strconv.ParseInt(cmp.Or(tag.Get("maximum"), tag.Get("maxItems"), tag.Get("maxLength")), 10, 64)
+		field.minValue, _ = strconv.ParseInt(tag.Get("minimum"), 10, 64) // zero without the tag
+		field.maxValueOrLength, _ = strconv.ParseInt(cmp.Or(tag.Get("maximum"), tag.Get("maxItems"), tag.Get("maxLength")), 10, 64)
 		if _, ok := field.fieldPointer(new(Submission)).(*job.Duration); ok && f.Name != "delay" {
-			field.min = 1
+			field.minValue = 1
 		}
 		fields = append(fields, field)
 	}
@@ -94,13 +94,13 @@ func (f *submissionField) decode(d *rest.Decoder, p rest.FieldPath, value []byte
 	case *string:
 		*to = d.String(p, value)
 	case *int:
-		*to = int(d.Integer(p, value, f.min, f.max))
+		*to = int(d.Integer(p, value, f.minValue, f.maxValueOrLength))
 	case *job.Duration:
-		*to = d.Duration(p, value, f.min == 0)
+		*to = d.Duration(p, value, f.minValue == 0)
 	case *job.Time:
 		*to = d.Timestamp(p, value)
 	case *[]string:
-		*to = d.Strings(p, value, int(f.max))
+		*to = d.Strings(p, value, int(f.maxValueOrLength))
 	case *job.Labels:
 		*to = d.Labels(p, value)
 	case *[]byte:

@@ -12,9 +12,9 @@ var (
 )
 
 func decodeConcurrency(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []job.Concurrency) {
-	d.Array(p, raw, "objects", job.MaxLimitKeysPerJob, func(p rest.FieldPath, raw []byte) {
+	d.ForEachElement(p, raw, "objects", job.MaxLimitKeysPerJob, func(p rest.FieldPath, raw []byte) {
 		var c job.Concurrency
-		d.Fields(p, raw, concurrencyFields, func(at rest.FieldPath, value []byte) {
+		d.ForEachField(p, raw, concurrencyFields, func(at rest.FieldPath, value []byte) {
 			switch at.Name {
 			case "key":
 				c.Key = d.String(at, value)
@@ -34,10 +34,10 @@ func decodeConcurrency(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []jo
 }
 
 func decodeRates(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []job.Rate) {
-	d.Array(p, raw, "objects", job.MaxLimitKeysPerJob, func(p rest.FieldPath, raw []byte) {
+	d.ForEachElement(p, raw, "objects", job.MaxLimitKeysPerJob, func(p rest.FieldPath, raw []byte) {
 		var r job.Rate
 		var rateLimit job.RateLimit
-		d.Fields(p, raw, rateFields, func(at rest.FieldPath, value []byte) {
+		d.ForEachField(p, raw, rateFields, func(at rest.FieldPath, value []byte) {
 			switch at.Name {
 			case "key":
 				r.Key = d.String(at, value)
@@ -59,7 +59,7 @@ func decodeRates(d *rest.Decoder, p rest.FieldPath, raw []byte) (list []job.Rate
 
 // DecodeRateLimit decodes a rate limit without a key.
 func DecodeRateLimit(d *rest.Decoder, p rest.FieldPath, raw []byte) (rateLimit job.RateLimit) {
-	d.Fields(p, raw, rateLimitFields, func(at rest.FieldPath, value []byte) { decodeRateLimitField(d, at, value, &rateLimit) })
+	d.ForEachField(p, raw, rateLimitFields, func(at rest.FieldPath, value []byte) { decodeRateLimitField(d, at, value, &rateLimit) })
 	return rateLimit
 }
 

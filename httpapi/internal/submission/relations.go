@@ -29,12 +29,12 @@ func decodeUnique(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Unique {
 	if string(raw) == "true" {
 		return u
 	}
-	d.Fields(p, raw, uniqueFields[:], func(at rest.FieldPath, value []byte) {
+	d.ForEachField(p, raw, uniqueFields[:], func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "by":
 			u.By = d.Strings(at, value, job.MaxUniqueByFields)
 		case "states":
-			d.Array(at, value, "states", len(job.States), func(p rest.FieldPath, raw []byte) {
+			d.ForEachElement(at, value, "states", len(job.States), func(p rest.FieldPath, raw []byte) {
 				var s job.State
 				d.ParseText(p, raw, &s)
 				u.States |= 1 << s
@@ -50,7 +50,7 @@ func decodeUnique(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Unique {
 
 func decodeDebounce(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Debounce {
 	x := &job.Debounce{}
-	d.Fields(p, raw, debounceFields[:], func(at rest.FieldPath, value []byte) {
+	d.ForEachField(p, raw, debounceFields[:], func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "key":
 			x.Key = d.String(at, value)
@@ -65,7 +65,7 @@ func decodeDebounce(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Debounce
 
 func decodeCollect(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Collect {
 	x := &job.Collect{Max: job.DefaultCollectedPayloads}
-	d.Fields(p, raw, collectFields[:], func(at rest.FieldPath, value []byte) {
+	d.ForEachField(p, raw, collectFields[:], func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "key":
 			x.Key = d.String(at, value)
@@ -82,7 +82,7 @@ func decodeCollect(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Collect {
 func decodeDependsOn(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.DependsOn {
 	x := &job.DependsOn{}
 	ids := func(p rest.FieldPath, raw []byte) {
-		d.Array(p, raw, "ids", job.MaxDependencies, func(p rest.FieldPath, raw []byte) {
+		d.ForEachElement(p, raw, "ids", job.MaxDependencies, func(p rest.FieldPath, raw []byte) {
 			x.Jobs = append(x.Jobs, job.ID(d.Integer(p, raw, 1, 1<<53)))
 		})
 	}
@@ -90,12 +90,12 @@ func decodeDependsOn(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Depends
 		ids(p, raw)
 		return x
 	}
-	d.Fields(p, raw, dependsOnFields[:], func(at rest.FieldPath, value []byte) {
+	d.ForEachField(p, raw, dependsOnFields[:], func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "jobs":
 			ids(at, value)
 		case "items":
-			d.Array(at, value, "places", job.MaxDependencies, func(p rest.FieldPath, raw []byte) {
+			d.ForEachElement(at, value, "places", job.MaxDependencies, func(p rest.FieldPath, raw []byte) {
 				x.Items = append(x.Items, int(d.Integer(p, raw, 0, job.MaxBatchJobs-1)))
 			})
 		case "on_failure":
@@ -105,8 +105,8 @@ func decodeDependsOn(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Depends
 	return x
 }
 
-// NestedFields returns the names of the fields inside the given submission field, or nil.
-func NestedFields(field string) []string {
+// NestedFieldNames returns the names of the fields inside the given submission field, or nil.
+func NestedFieldNames(field string) []string {
 	switch field {
 	case "retry":
 		return retryFields[:]

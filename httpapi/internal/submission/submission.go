@@ -17,17 +17,17 @@ var retryFields = [...]string{"backoff", "initial", "max", "multiplier", "delays
 type Submission struct {
 	Spec             job.Spec
 	delay, expiresIn job.Duration
-	// presentFields are the fields that it has, as bits by their places in the table.
-	presentFields uint64
+	// presentFieldMask are the fields that it has, as bits by their places in the table.
+	presentFieldMask uint64
 	// fairnessKeyFrom is an expression for the fairness key.
 	fairnessKeyFrom string
 }
 
-// inheritedFields are the fields that it leaves to its type.
-func (s *Submission) inheritedFields() job.FieldSet {
+// fieldsInheritedFromType are the fields that it leaves to its type.
+func (s *Submission) fieldsInheritedFromType() job.FieldSet {
 	var fields, specified job.FieldSet
 	for i := range submissionFields {
-		if s.presentFields&(1<<i) == 0 {
+		if s.presentFieldMask&(1<<i) == 0 {
 			fields |= submissionFields[i].typeDefaultBit
 		} else {
 			specified |= submissionFields[i].typeDefaultBit
@@ -54,8 +54,8 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 	s.Spec.MaxAttempts = job.DefaultMaxAttempts
 	payload := 0
 	parent := p.String()
-	d.Object(p, raw, FieldNames, func(n int, value []byte) {
-		s.presentFields |= 1 << n
+	d.ForEachFieldIndex(p, raw, FieldNames, func(n int, value []byte) {
+		s.presentFieldMask |= 1 << n
 		f := &submissionFields[n]
 		switch to := f.fieldPointer(s).(type) {
 		case *job.JSON:
@@ -69,17 +69,17 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 	if n := max(payload, len(s.Spec.PayloadBytes)); n > job.MaxPayloadBytes {
 		return rest.TooLarge(rest.FieldAt(parent, "payload").String(), fmt.Sprintf("is %d bytes; the limit is %d", n, job.MaxPayloadBytes))
 	}
-	if s.presentFields&runAtAndDelayMask == runAtAndDelayMask {
-		d.Fail("invalid_value", rest.FieldAt(parent, "delay"), "can't stand beside run_at: give one of them, not both")
+	if s.presentFieldMask&runAtAndDelayMask == runAtAndDelayMask {
+		d.AddErrorf("invalid_value", rest.FieldAt(parent, "delay"), "can't stand beside run_at: give one of them, not both")
 	}
-	if s.presentFields&startByAndExpiresInMask == startByAndExpiresInMask {
-		d.Fail("invalid_value", rest.FieldAt(parent, "expires_in"), "can't stand beside start_by: give one of them, not both")
+	if s.presentFieldMask&startByAndExpiresInMask == startByAndExpiresInMask {
+		d.AddErrorf("invalid_value", rest.FieldAt(parent, "expires_in"), "can't stand beside start_by: give one of them, not both")
 	}
 	return d.Err()
 }
 
 func decodeRetry(d *rest.Decoder, p rest.FieldPath, raw []byte) (r job.Retry) {
-	d.Fields(p, raw, retryFields[:], func(at rest.FieldPath, value []byte) {
+	d.ForEachField(p, raw, retryFields[:], func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "backoff":
 			d.ParseText(at, value, &r.Backoff)
@@ -90,7 +90,7 @@ func decodeRetry(d *rest.Decoder, p rest.FieldPath, raw []byte) (r job.Retry) {
 		case "multiplier":
 			r.Multiplier = d.Float(at, value)
 		case "delays":
-			d.Array(at, value, "durations", job.MaxAttempts, func(p rest.FieldPath, raw []byte) {
+			d.ForEachElement(at, value, "durations", job.MaxAttempts, func(p rest.FieldPath, raw []byte) {
 				r.Delays = append(r.Delays, d.Duration(p, raw, true))
 			})
 		case "no_jitter":
@@ -102,13 +102,13 @@ func decodeRetry(d *rest.Decoder, p rest.FieldPath, raw []byte) (r job.Retry) {
 
 // Template returns the submission in the form that admission takes.
 func (s *Submission) Template() job.Template {
-	return job.Template{Spec: s.Spec, Delay: s.delay, ExpiresIn: s.expiresIn, FairnessKeyFrom: s.fairnessKeyFrom, OmittedFields: s.inheritedFields()}
+	return job.Template{Spec: s.Spec, Delay: s.delay, ExpiresIn: s.expiresIn, FairnessKeyFrom: s.fairnessKeyFrom, OmittedFields: s.fieldsInheritedFromType()}
 }
 
-// Hash identifies the content of a submission, to detect a reused idempotency key. It ignores white
+// IdempotencyHash identifies the content of a submission, to detect a reused idempotency key. It ignores white
 // space and field order, including in the payload. It excludes the key, the trace context and the
 // absolute times that delays resolve to, since those may differ between retries.
-func (s *Submission) Hash() []byte {
+func (s *Submission) IdempotencyHash() []byte {
 	spec := s.Spec
 	spec.IdempotencyKey, spec.Traceparent = "", ""
 	spec.Batch = 0 // compared by itself

@@ -47,7 +47,7 @@ func FuzzDecodeSubmission(f *testing.F) {
 		if len(s.Spec.Payload) > 0 && !json.Valid(s.Spec.Payload) {
 			t.Fatalf("%q: payload %q", raw, s.Spec.Payload)
 		}
-		if len(s.Hash()) == 0 {
+		if len(s.IdempotencyHash()) == 0 {
 			t.Fatal("no hash")
 		}
 		if _, err := admitUntyped(s, 1); err != nil && job.KindOf(err) != job.Invalid {

@@ -53,8 +53,8 @@ func DecodeStepTemplate(raw []byte) (*job.Template, []job.FieldError) {
 
 // fieldErrorsOf are the fields that an error of this package is about.
 func fieldErrorsOf(err error) []job.FieldError {
-	if f, ok := errors.AsType[*rest.HTTPError](err); ok && len(f.Fields) > 0 {
-		return f.Fields
+	if f, ok := errors.AsType[*rest.HTTPError](err); ok && len(f.FieldErrors) > 0 {
+		return f.FieldErrors
 	}
 	return []job.FieldError{{Detail: err.Error()}}
 }

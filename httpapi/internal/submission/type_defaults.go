@@ -9,7 +9,7 @@ import (
 )
 
 // typeDefaultFields are the fields of a submission for which a type may have a default.
-var typeDefaultFields, TypeDefaultNames = func() (fields []*submissionField, names []string) {
+var typeDefaultFields, TypeDefaultFieldNames = func() (fields []*submissionField, names []string) {
 	for i := range submissionFields {
 		if f := &submissionFields[i]; f.typeDefaultBit != 0 {
 			fields, names = append(fields, f), append(names, f.Name)
@@ -23,7 +23,7 @@ func DecodeTypeDefaults(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Defa
 	var s Submission
 	var named job.FieldSet
 	parent := p.String()
-	d.Object(p, raw, TypeDefaultNames, func(n int, value []byte) {
+	d.ForEachFieldIndex(p, raw, TypeDefaultFieldNames, func(n int, value []byte) {
 		f := typeDefaultFields[n]
 		named |= f.typeDefaultBit
 		f.decode(d, rest.FieldAt(parent, f.Name), value, f.fieldPointer(&s))

@@ -24,12 +24,12 @@ type bulkSubmission struct {
 	response api.BatchResult
 	// admittedSubmits holds the commands of the valid items. responseIndexBySubmit maps each to its index in
 	// response.Items.
-	submits         []*command.Submit
-	responseIndexes []int
-	batchTarget     BatchTarget
-	decodeBuffer    submission.Submission // reused for each item
-	// needsJSONCheck means that the text of a job may not be JSON.
-	needsJSONCheck bool
+	admittedSubmits       []*command.Submit
+	responseIndexBySubmit []int
+	batchTarget           BatchTarget
+	scratchSubmission     submission.Submission // reused for each item
+	// itemsNeedJSONCheck means that the text of a job may not be JSON.
+	itemsNeedJSONCheck bool
 }
 
 func (b *bulkSubmission) rejectItem(index int, p *api.Problem) {
@@ -37,16 +37,16 @@ func (b *bulkSubmission) rejectItem(index int, p *api.Problem) {
 	b.response.Refused++
 }
 
-// submitBatch answers POST /v1/jobs/batch.
-func (h *Handler) submitBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
+// submitBulkWithoutBatch answers POST /v1/jobs/batch.
+func (h *Handler) submitBulkWithoutBatch(w *rest.Response, r *http.Request, q *rest.Query) error {
 	return h.SubmitBulk(w, r, q, BatchTarget{})
 }
 
-func batchBodyLimit(atomic bool) int64 {
+func maxBulkBodyBytes(atomic bool) int64 {
 	if atomic {
-		return rest.MaxAtomicBody
+		return rest.MaxAtomicBodyBytes
 	}
-	return rest.MaxBatchBody
+	return rest.MaxBulkBodyBytes
 }
 
 // SubmitBulk submits the jobs in the request body, optionally into a batch, and responds with the
@@ -56,7 +56,7 @@ func (h *Handler) SubmitBulk(w *rest.Response, r *http.Request, q *rest.Query, t
 	if err := q.Err(); err != nil {
 		return err
 	}
-	if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
+	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 		return err
 	}
 	if r.Header.Get("Idempotency-Key") != "" {
@@ -66,7 +66,7 @@ func (h *Handler) SubmitBulk(w *rest.Response, r *http.Request, q *rest.Query, t
 	if err != nil {
 		return err
 	}
-	body, err := w.ReadBody(r, batchBodyLimit(atomic))
+	body, err := w.ReadBody(r, maxBulkBodyBytes(atomic))
 	if err != nil {
 		return err
 	}
@@ -88,17 +88,17 @@ func (h *Handler) SubmitBulk(w *rest.Response, r *http.Request, q *rest.Query, t
 		return err
 	}
 	if rest.WantsRepresentation(r) {
-		h.attachJobs(r.Context(), w, &b.response)
-		if jobs := createdJobs(&b.response); jobs != nil && strings.HasPrefix(r.Header.Get("Accept"), job.RowsMediaType+",") {
+		h.attachJobsToResponse(r.Context(), w, &b.response)
+		if jobs := jobsIfAllCreated(&b.response); jobs != nil && strings.HasPrefix(r.Header.Get("Accept"), job.RowsMediaType+",") {
 			return h.writeJobRows(w, jobs)
 		}
 	}
 	return w.WriteJSON(http.StatusOK, &b.response)
 }
 
-// createdJobs returns the jobs when they are all that there is to say: each submission has made a
+// jobsIfAllCreated returns the jobs when they are all that there is to say: each submission has made a
 // new one. Otherwise it returns nil.
-func createdJobs(b *api.BatchResult) []*job.Job {
+func jobsIfAllCreated(b *api.BatchResult) []*job.Job {
 	jobs := make([]*job.Job, len(b.Items))
 	for i, item := range b.Items {
 		if item.Status != http.StatusCreated || item.Job == nil {
@@ -124,9 +124,9 @@ func (h *Handler) writeJobRows(w *rest.Response, jobs []*job.Job) error {
 
 // bulkBody is the body of a request with many jobs.
 type bulkBody struct {
-	raw    []byte
-	ndjson bool // otherwise a JSON array
-	atomic bool
+	raw      []byte
+	isNDJSON bool // otherwise a JSON array
+	atomic   bool
 }
 
 // decodeBulk makes the commands of a batch, which share no memory with its text.
@@ -138,13 +138,13 @@ func (h *Handler) decodeBulk(w *rest.Response, r *http.Request, body bulkBody, t
 	if len(raw) == 0 {
 		return nil, rest.Invalid("empty_batch", "the batch has no jobs")
 	}
-	b := &bulkSubmission{batchTarget: to, needsJSONCheck: body.ndjson, submits: make([]*command.Submit, 0, len(raw)), responseIndexes: make([]int, 0, len(raw))}
+	b := &bulkSubmission{batchTarget: to, itemsNeedJSONCheck: body.isNDJSON, admittedSubmits: make([]*command.Submit, 0, len(raw)), responseIndexBySubmit: make([]int, 0, len(raw))}
 	b.response.Items = make([]api.BatchItem, len(raw))
 	now := job.TimeOf(time.Now())
 	var fieldErrs []job.FieldError
 	var first error
 	states := map[job.ID]job.State{}
-	expansion := h.NewExpansionBudget(r.Context(), w, "jobs", batchBodyLimit(body.atomic))
+	expansion := h.NewExpansionBudget(r.Context(), w, "jobs", maxBulkBodyBytes(body.atomic))
 	for i := range raw {
 		// Each job may evaluate a schema and expressions.
 		if err := r.Context().Err(); err != nil {
@@ -156,9 +156,9 @@ func (h *Handler) decodeBulk(w *rest.Response, r *http.Request, body bulkBody, t
 			// its own pointers.
 			p = rest.FieldPath{}
 		}
-		submit, err := h.decodeBatchItem(w, b, p, raw[i], now)
+		submit, err := h.decodeBulkItem(w, b, p, raw[i], now)
 		if err == nil && !body.atomic {
-			err = rejectItemDependencies(p, submit)
+			err = rejectDependsOnItems(p, submit)
 		}
 		if err == nil {
 			err = h.ResolveDependencies(r.Context(), w, p, submit, states)
@@ -166,12 +166,12 @@ func (h *Handler) decodeBulk(w *rest.Response, r *http.Request, body bulkBody, t
 		if err != nil && submit != nil && h.Backend.RequestAlreadyRecorded(w, r, rest.DedupPartNumber(body.atomic, i), submit.Spec.IdempotencyKey) {
 			err = nil
 		}
-		if err := expansion.AddJob(submit, err); err != nil {
+		if err := expansion.ChargeJob(submit, err); err != nil {
 			return nil, err
 		}
 		switch {
 		case err == nil:
-			b.submits, b.responseIndexes = append(b.submits, submit), append(b.responseIndexes, i)
+			b.admittedSubmits, b.responseIndexBySubmit = append(b.admittedSubmits, submit), append(b.responseIndexBySubmit, i)
 		case body.atomic:
 			if first == nil {
 				first = err
@@ -182,18 +182,18 @@ func (h *Handler) decodeBulk(w *rest.Response, r *http.Request, body bulkBody, t
 		}
 	}
 	if first != nil {
-		return nil, atomicBatchError(first, fieldErrs)
+		return nil, atomicBulkError(first, fieldErrs)
 	}
-	if err := CheckDependencyCount(b.submits); err != nil {
+	if err := CheckDependencyCount(b.admittedSubmits); err != nil {
 		return nil, err
 	}
 	return b, nil
 }
 
-// attachJobs puts the jobs beside their ids, as far as there is room. Without a job the client
+// attachJobsToResponse puts the jobs beside their ids, as far as there is room. Without a job the client
 // has to ask for it.
-func (h *Handler) attachJobs(ctx context.Context, w *rest.Response, resp *api.BatchResult) {
-	w.ReleaseBody()
+func (h *Handler) attachJobsToResponse(ctx context.Context, w *rest.Response, resp *api.BatchResult) {
+	w.ReleaseBodyMemory()
 	size := 0
 	for i := range resp.Items {
 		item := &resp.Items[i]
@@ -204,26 +204,26 @@ func (h *Handler) attachJobs(ctx context.Context, w *rest.Response, resp *api.Ba
 		if err != nil {
 			continue // deleted since, or the client's next request hears why
 		}
-		if size += rest.JobJSONSize(j); size > rest.MaxPageBytes || size > rest.UnmeteredResponseBytes && !w.TryReserveResponse(3*int64(size)) {
+		if size += rest.EstimateJobJSONSize(j); size > rest.MaxPageBytes || size > rest.UnmeteredResponseBytes && !w.TryReserveResponseMemory(3*int64(size)) {
 			return
 		}
 		item.Job = j
-		w.RaiseIndex(backend.LastChangeIndex(j))
+		w.RaiseIndexHeader(backend.LastChangeIndex(j))
 	}
 	w.Header().Set("Preference-Applied", "return=representation")
 }
 
-// decodeBatchItem reads one job, which stands at p.
-func (h *Handler) decodeBatchItem(w *rest.Response, b *bulkSubmission, p rest.FieldPath, raw []byte, now job.Time) (*command.Submit, error) {
-	if b.needsJSONCheck {
+// decodeBulkItem reads one job, which stands at p.
+func (h *Handler) decodeBulkItem(w *rest.Response, b *bulkSubmission, p rest.FieldPath, raw []byte, now job.Time) (*command.Submit, error) {
+	if b.itemsNeedJSONCheck {
 		if f := rest.CheckJSON("the job", raw); f != nil {
 			return nil, f
 		}
 	}
-	s, to := &b.decodeBuffer, &b.batchTarget
+	s, to := &b.scratchSubmission, &b.batchTarget
 	err := s.Decode(p, raw)
 	if err == nil {
-		err = to.assign(p, s)
+		err = to.assignToBatch(p, s)
 	}
 	if err != nil {
 		return nil, err
@@ -238,7 +238,7 @@ func (h *Handler) decodeBatchItem(w *rest.Response, b *bulkSubmission, p rest.Fi
 // splitItems returns the text of each job. Those of an array are valid JSON.
 func (b bulkBody) splitItems() (items [][]byte, _ error) {
 	body := b.raw
-	if b.ndjson {
+	if b.isNDJSON {
 		for line := range bytes.Lines(body) {
 			if line = jsonscan.Trim(line); len(line) > 0 {
 				if items = append(items, line); len(items) > job.MaxBatchJobs {
@@ -280,8 +280,8 @@ func fieldErrorsOf(err error, p rest.FieldPath) []job.FieldError {
 	return problem.Errors
 }
 
-// atomicBatchError refuses a batch as a whole. Its kind is that of the first mistake.
-func atomicBatchError(first error, fieldErrs []job.FieldError) error {
+// atomicBulkError refuses a batch as a whole. Its kind is that of the first mistake.
+func atomicBulkError(first error, fieldErrs []job.FieldError) error {
 	problem, ok := rest.PublicProblem(first)
 	if !ok {
 		return first
@@ -289,21 +289,21 @@ func atomicBatchError(first error, fieldErrs []job.FieldError) error {
 	n := len(fieldErrs)
 	fieldErrs = fieldErrs[:min(n, rest.MaxFieldErrors)]
 	e := job.Errorf(job.KindOf(first), problem.Code, "%s; %d mistakes in the batch, of which nothing was recorded", rest.FormatFieldError(fieldErrs[0]), n)
-	return &rest.HTTPError{Cause: e, Fields: fieldErrs}
+	return &rest.HTTPError{Cause: e, FieldErrors: fieldErrs}
 }
 
 // proposeAtomic records all jobs in one command, or none.
 func (h *Handler) proposeAtomic(ctx context.Context, w *rest.Response, b *bulkSubmission, request *command.Request) error {
-	all := &command.SubmitAll{Jobs: make([]command.Submit, len(b.submits))}
-	for i, s := range b.submits {
+	all := &command.SubmitAll{Jobs: make([]command.Submit, len(b.admittedSubmits))}
+	for i, s := range b.admittedSubmits {
 		all.Jobs[i] = *s
 	}
 	res, err := h.Backend.ProposeOne(ctx, w, command.Item{Request: request, Command: all})
 	if err != nil {
 		return err
 	}
-	if len(res.Jobs) != len(b.submits) {
-		return fmt.Errorf("atomic batch of %d: %d ids", len(b.submits), len(res.Jobs))
+	if len(res.Jobs) != len(b.admittedSubmits) {
+		return fmt.Errorf("atomic batch of %d: %d ids", len(b.admittedSubmits), len(res.Jobs))
 	}
 	for i, jobID := range res.Jobs {
 		b.response.Items[i] = api.BatchItem{Index: i, Status: http.StatusCreated, ID: jobID}
@@ -314,12 +314,12 @@ func (h *Handler) proposeAtomic(ctx context.Context, w *rest.Response, b *bulkSu
 
 // proposeEach records each job on its own.
 func (h *Handler) proposeEach(ctx context.Context, w *rest.Response, b *bulkSubmission, request *command.Request) error {
-	if len(b.submits) == 0 {
+	if len(b.admittedSubmits) == 0 {
 		return nil
 	}
-	items := make([]command.Item, len(b.submits))
-	for i, s := range b.submits {
-		items[i] = command.Item{Request: request, RequestPart: rest.DedupPartNumber(false, b.responseIndexes[i]), Command: s}
+	items := make([]command.Item, len(b.admittedSubmits))
+	for i, s := range b.admittedSubmits {
+		items[i] = command.Item{Request: request, RequestPart: rest.DedupPartNumber(false, b.responseIndexBySubmit[i]), Command: s}
 	}
 	results, err := h.Backend.Propose(ctx, w, items...)
 	if err != nil {
@@ -328,7 +328,7 @@ func (h *Handler) proposeEach(ctx context.Context, w *rest.Response, b *bulkSubm
 	var last uint64
 	allReplayed := true
 	for i, res := range results {
-		index := b.responseIndexes[i]
+		index := b.responseIndexBySubmit[i]
 		allReplayed = allReplayed && res.Replayed
 		if err := res.Error(); err != nil {
 			if rest.IsRequestIDError(err) || b.response.Accepted == 0 && b.batchTarget.isRequestLevelError(err) {
@@ -352,7 +352,7 @@ func (h *Handler) proposeEach(ctx context.Context, w *rest.Response, b *bulkSubm
 		w.SetRepeatedHeader()
 	}
 	if last > 0 {
-		w.SetIndex(last)
+		w.SetIndexHeader(last)
 	}
 	return h.Machine.WaitApplied(ctx, last)
 }
@@ -373,21 +373,21 @@ func CheckDependencyCount(submits []*command.Submit) error {
 
 // BatchTarget is the batch that a bulk submission adds its jobs to. The zero value means no batch.
 type BatchTarget struct {
-	Batch         job.ID
+	BatchID       job.ID
 	CallerAttempt *command.Attempt
 }
 
-// assign puts a submission that stood at p into the batch.
-func (t *BatchTarget) assign(p rest.FieldPath, s *submission.Submission) error {
-	if t.Batch == 0 {
+// assignToBatch puts a submission that stood at p into the batch.
+func (t *BatchTarget) assignToBatch(p rest.FieldPath, s *submission.Submission) error {
+	if t.BatchID == 0 {
 		return nil
 	}
-	if s.Spec.Batch != 0 && s.Spec.Batch != t.Batch {
+	if s.Spec.Batch != 0 && s.Spec.Batch != t.BatchID {
 		return rest.InvalidFields("invalid_value", []job.FieldError{{
-			Pointer: rest.FieldAt(p.String(), "batch").String(), Detail: fmt.Sprintf("is %d, and the request is about batch %d: leave it out", s.Spec.Batch, t.Batch),
+			Pointer: rest.FieldAt(p.String(), "batch").String(), Detail: fmt.Sprintf("is %d, and the request is about batch %d: leave it out", s.Spec.Batch, t.BatchID),
 		}})
 	}
-	s.Spec.Batch = t.Batch
+	s.Spec.Batch = t.BatchID
 	return nil
 }
 
@@ -395,5 +395,5 @@ func (t *BatchTarget) assign(p rest.FieldPath, s *submission.Submission) error {
 func (t *BatchTarget) isRequestLevelError(err error) bool {
 	e, ok := rest.PublicProblem(err)
 	codes := []string{job.ErrBatchNotFound.Code, "batch_closed", "batch_cancelled", job.ErrJobNotFound.Code, job.ErrStaleFence.Code}
-	return ok && t.Batch != 0 && slices.Contains(codes, e.Code)
+	return ok && t.BatchID != 0 && slices.Contains(codes, e.Code)
 }

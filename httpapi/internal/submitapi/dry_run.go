@@ -14,7 +14,7 @@ import (
 )
 
 func (h *Handler) explainSubmission(w *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
 	b, err := h.readSubmissionBody(w, r)
@@ -43,7 +43,7 @@ func (h *Handler) dryRunSubmission(r *http.Request, w *rest.Response, body []byt
 	if err != nil {
 		return nil, err
 	}
-	c, err := h.admitSingle(r.Context(), w, s, now)
+	c, err := h.admitSingleSubmission(r.Context(), w, s, now)
 	if err == nil {
 		err = h.Backend.CheckCommandSupported(r.Context(), c)
 	}
@@ -59,7 +59,7 @@ func (h *Handler) dryRunSubmission(r *http.Request, w *rest.Response, body []byt
 	}
 	x := &api.SubmissionDryRun{Outcome: "joins", Reasons: []string{}, Next: []string{}, Job: p.ExistingJob}
 	if p.Job != nil {
-		h.dryRunNewJob(r.Context(), x, p.Job, now)
+		h.explainPredictedJob(r.Context(), x, p.Job, now)
 		return x, nil
 	}
 	if p.DedupOutcome != 0 {
@@ -86,9 +86,9 @@ func describeDeduplication(id job.ID, outcome job.DedupOutcome) string {
 	return "the idempotency key was used before, with the same body: " + it + " would be the answer"
 }
 
-// dryRunNewJob is about a submission that would make a job of its own. It is explained as that
+// explainPredictedJob is about a submission that would make a job of its own. It is explained as that
 // job would be.
-func (h *Handler) dryRunNewJob(ctx context.Context, x *api.SubmissionDryRun, j *job.Job, now job.Time) {
+func (h *Handler) explainPredictedJob(ctx context.Context, x *api.SubmissionDryRun, j *job.Job, now job.Time) {
 	spec := *j.Spec
 	spec.Payload, spec.PayloadBytes = nil, nil
 	x.Submission = &spec
@@ -109,7 +109,7 @@ func (h *Handler) dryRunNewJob(ctx context.Context, x *api.SubmissionDryRun, j *
 			}
 		}
 	} else {
-		h.Jobs.ExplainJobState(ctx, explainer, j, now)
+		h.JobHandler.ExplainJobState(ctx, explainer, j, now)
 		for _, r := range prediction.Reasons {
 			if r.IsPersistent() {
 				explainer.AddReason("as things are, it would not begin then either: %s", r.Text)

@@ -13,8 +13,8 @@ import (
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
-// expansionFactor is how many times its body limit a batch may measure with defaults applied.
-const expansionFactor = 2
+// maxBodyExpansionFactor is how many times its body limit a batch may measure with defaults applied.
+const maxBodyExpansionFactor = 2
 
 // emptySubmitSize is the fixed part of Submit.Msgsize. Most of it is omitted from the encoding.
 var emptySubmitSize = new(command.Submit).Msgsize()
@@ -32,8 +32,8 @@ type ExpansionBudget struct {
 
 	// seenSelectors holds the distinct selectors so far, and selectorMatchCount estimates the agents that they
 	// match.
-	selectors  map[selectorKey]bool
-	matchCount int
+	seenSelectors      map[selectorKey]bool
+	selectorMatchCount int
 	// agentCountByIndexKey counts the namespace's agents by selector index key. The zero key counts all of
 	// them.
 	agentCountByIndexKey map[selector.IndexKey]int
@@ -44,35 +44,35 @@ type ExpansionBudget struct {
 const MaxSelectorMatches = 500_000
 
 // selectorKey identifies the jobs for which the scheduler keeps one set of matching agents.
-type selectorKey struct{ queue, jobType, requires string }
+type selectorKey struct{ queue, jobType, selectorText string }
 
 // NewExpansionBudget returns the budget for one bulk request. It also sets w.AdmissionBudget, which ends
 // when ctx is canceled.
 func (h *Handler) NewExpansionBudget(ctx context.Context, w *rest.Response, noun string, bodyLimit int64) *ExpansionBudget {
-	w.WorkBudget = budget.New(ctx, admission.MaxRequestSteps)
-	return &ExpansionBudget{h: h, w: w, itemNoun: noun, maxBytes: expansionFactor * bodyLimit}
+	w.AdmissionBudget = budget.New(ctx, admission.MaxRequestSteps)
+	return &ExpansionBudget{h: h, w: w, itemNoun: noun, maxBytes: maxBodyExpansionFactor * bodyLimit}
 }
 
-// AddJob counts one job. Either c or rejection may be nil.
-func (e *ExpansionBudget) AddJob(c *command.Submit, rejection error) error {
+// ChargeJob counts one job. Either c or rejection may be nil.
+func (e *ExpansionBudget) ChargeJob(c *command.Submit, rejection error) error {
 	size := 0
 	if c != nil {
 		size = c.Msgsize() - emptySubmitSize
-		e.addSelector(&c.Spec)
+		e.countSelectorMatches(&c.Spec)
 	}
-	return e.add(size, rejection)
+	return e.chargeItem(size, rejection)
 }
 
-// addSelector counts the agents that a job's selector can match, judging by its equality tests.
-func (e *ExpansionBudget) addSelector(spec *job.Spec) {
+// countSelectorMatches counts the agents that a job's selector can match, judging by its equality tests.
+func (e *ExpansionBudget) countSelectorMatches(spec *job.Spec) {
 	key := selectorKey{spec.Queue, spec.Type, spec.Requires}
-	if spec.Requires == "" || e.selectors[key] {
+	if spec.Requires == "" || e.seenSelectors[key] {
 		return
 	}
-	if e.selectors == nil {
-		e.selectors = make(map[selectorKey]bool)
+	if e.seenSelectors == nil {
+		e.seenSelectors = make(map[selectorKey]bool)
 	}
-	if e.selectors[key] = true; len(e.selectors) == 1 {
+	if e.seenSelectors[key] = true; len(e.seenSelectors) == 1 {
 		return // the common case of one selector does not need the agents
 	}
 	if e.agentCountByIndexKey == nil {
@@ -82,7 +82,7 @@ func (e *ExpansionBudget) addSelector(spec *job.Spec) {
 			selector.EachIndexKey(agent, func(f selector.IndexKey) { e.agentCountByIndexKey[f]++ })
 		}
 	}
-	s, err := e.h.Admitter.WithBudget(e.w.WorkBudget).CompileSelector(spec.Requires)
+	s, err := e.h.Admitter.WithBudget(e.w.AdmissionBudget).CompileSelector(spec.Requires)
 	if err != nil {
 		return // the budget is exhausted, which chargeItem reports
 	}
@@ -90,39 +90,39 @@ func (e *ExpansionBudget) addSelector(spec *job.Spec) {
 	for _, f := range s.IndexKeys() {
 		matches = min(matches, e.agentCountByIndexKey[f])
 	}
-	e.matchCount += matches
+	e.selectorMatchCount += matches
 }
 
-// AddRun counts one run. Either c or rejection may be nil.
-func (e *ExpansionBudget) AddRun(c *command.StartRun, rejection error) error {
+// ChargeRun counts one run. Either c or rejection may be nil.
+func (e *ExpansionBudget) ChargeRun(c *command.StartRun, rejection error) error {
 	size := 0
 	if c != nil {
 		size = c.Msgsize()
 	}
-	return e.add(size, rejection)
+	return e.chargeItem(size, rejection)
 }
 
-// add counts one item and charges it to the node's memory for request bodies. An error rejects
+// chargeItem counts one item and charges it to the node's memory for request bodies. An error rejects
 // the whole request. Rejections count too, because they can quote a stored schema.
-func (e *ExpansionBudget) add(size int, rejection error) error {
+func (e *ExpansionBudget) chargeItem(size int, rejection error) error {
 	if f, ok := errors.AsType[*rest.HTTPError](rejection); ok {
 		size += len(f.Cause.Message)
-		for _, field := range f.Fields {
+		for _, field := range f.FieldErrors {
 			size += len(field.Pointer) + len(field.Detail)
 		}
 	}
 	e.itemCount++
 	e.usedBytes += int64(size)
-	switch err := e.w.WorkBudget.Err(); {
+	switch err := e.w.AdmissionBudget.Err(); {
 	case errors.Is(err, budget.ErrExceeded):
 		return e.tooLargeError(fmt.Sprintf("%d work units for one request", admission.MaxRequestSteps), "simplify their schemas, key expressions and selectors")
 	case err != nil:
 		return err
-	case e.matchCount > MaxSelectorMatches:
+	case e.selectorMatchCount > MaxSelectorMatches:
 		return e.tooLargeError(fmt.Sprintf("%d matches of agents and distinct selectors for one request", MaxSelectorMatches), "use fewer distinct selectors")
 	case e.usedBytes > e.maxBytes:
 		return e.tooLargeError(fmt.Sprintf("%d MiB for one request, including their defaults and validation errors", e.maxBytes>>20), "make the defaults smaller")
-	case e.usedBytes > rest.UnmeteredBodyBytes && !e.w.ReserveBody(e.usedBytes):
+	case e.usedBytes > rest.UnmeteredBodyBytes && !e.w.TryReserveBodyMemory(e.usedBytes):
 		return rest.ErrNoMemory
 	}
 	return nil

@@ -26,7 +26,7 @@ func (h *Handler) submitJob(w *rest.Response, r *http.Request, q *rest.Query) er
 	if err != nil {
 		return err
 	}
-	submit, err := h.admitSingle(r.Context(), w, s, job.TimeOf(time.Now()))
+	submit, err := h.admitSingleSubmission(r.Context(), w, s, job.TimeOf(time.Now()))
 	if err != nil && (submit == nil || !h.Backend.RequestAlreadyRecorded(w, r, 0, submit.Spec.IdempotencyKey)) {
 		return err
 	}
@@ -34,13 +34,13 @@ func (h *Handler) submitJob(w *rest.Response, r *http.Request, q *rest.Query) er
 	if err != nil {
 		return err
 	}
-	w.ReleaseBody()
-	return h.writeSubmitted(w, r, &res, wait, prefer)
+	w.ReleaseBodyMemory()
+	return h.writeSubmittedJob(w, r, &res, wait, prefer)
 }
 
-// writeSubmitted responds with the job that a submission created or joined, after waiting up to
+// writeSubmittedJob responds with the job that a submission created or joined, after waiting up to
 // wait for it to finish. prefer is set if the wait came from the Prefer header.
-func (h *Handler) writeSubmitted(w *rest.Response, r *http.Request, res *command.Result, wait time.Duration, prefer bool) error {
+func (h *Handler) writeSubmittedJob(w *rest.Response, r *http.Request, res *command.Result, wait time.Duration, prefer bool) error {
 	var j *job.Job
 	var err error
 	if wait > 0 {
@@ -81,21 +81,21 @@ func (h *Handler) readSubmission(w *rest.Response, r *http.Request) (*submission
 
 // readSubmissionBody reads the body of a submission. The caller passes it to rest.PutBuffer.
 func (h *Handler) readSubmissionBody(w *rest.Response, r *http.Request) (*bytes.Buffer, error) {
-	if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
+	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 		return nil, err
 	}
 	if _, err := rest.CheckContentType(r, rest.MediaJSON); err != nil {
 		return nil, err
 	}
-	return w.ReadBody(r, rest.MaxSubmissionBody)
+	return w.ReadBody(r, rest.MaxSubmissionBodyBytes)
 }
 
-// admitSingle admits a submission that is not part of a bulk request. Like AdmitSubmission, it may
+// admitSingleSubmission admits a submission that is not part of a bulk request. Like AdmitSubmission, it may
 // return a command together with an error.
-func (h *Handler) admitSingle(ctx context.Context, w *rest.Response, s *submission.Submission, now job.Time) (*command.Submit, error) {
+func (h *Handler) admitSingleSubmission(ctx context.Context, w *rest.Response, s *submission.Submission, now job.Time) (*command.Submit, error) {
 	c, err := h.AdmitSubmission(w, s, rest.FieldPath{}, now)
 	if err == nil {
-		err = rejectItemDependencies(rest.FieldPath{}, c)
+		err = rejectDependsOnItems(rest.FieldPath{}, c)
 	}
 	if err == nil {
 		err = h.ResolveDependencies(ctx, w, rest.FieldPath{}, c, nil)
@@ -108,9 +108,9 @@ func (h *Handler) admitSingle(ctx context.Context, w *rest.Response, s *submissi
 // still propose a repeated request; see backend.Backend.RequestAlreadyRecorded.
 func (h *Handler) AdmitSubmission(w *rest.Response, s *submission.Submission, p rest.FieldPath, now job.Time) (*command.Submit, error) {
 	t := s.Template()
-	c, rejection := h.Admitter.WithBudget(w.WorkBudget).AdmitJob(w.Namespace, &t, now)
+	c, rejection := h.Admitter.WithBudget(w.AdmissionBudget).AdmitJob(w.Namespace, &t, now)
 	if c != nil && s.Spec.IdempotencyKey != "" {
-		c.BodyHash = s.Hash()
+		c.BodyHash = s.IdempotencyHash()
 	}
 	return c, submission.RejectionError(p, rejection)
 }
@@ -125,7 +125,7 @@ func (h *Handler) ResolveDependencies(ctx context.Context, w *rest.Response, p r
 	for i, id := range c.Spec.DependsOn.Jobs {
 		state, ok := states[id]
 		if !ok {
-			j, err := h.Backend.FindJob(ctx, w, id)
+			j, err := h.Backend.FindJobWithCatchUp(ctx, w, id)
 			if errors.Is(err, job.ErrJobNotFound) {
 				pointer := p.String() + "/depends_on/jobs/" + strconv.Itoa(i)
 				fieldErrs = append(fieldErrs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf("is %d, and there is no such job", id)})
@@ -148,8 +148,8 @@ func (h *Handler) ResolveDependencies(ctx context.Context, w *rest.Response, p r
 	return nil
 }
 
-// rejectItemDependencies rejects depends_on.items, which only an atomic bulk request may use.
-func rejectItemDependencies(p rest.FieldPath, c *command.Submit) error {
+// rejectDependsOnItems rejects depends_on.items, which only an atomic bulk request may use.
+func rejectDependsOnItems(p rest.FieldPath, c *command.Submit) error {
 	if d := c.Spec.DependsOn; d == nil || len(d.Items) == 0 {
 		return nil
 	}

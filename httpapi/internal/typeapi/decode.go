@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/schema"
 )
 
-func errorPolicyDocs() map[string]string {
+func errorPolicyFieldDocs() map[string]string {
 	return map[string]string{
 		"match": "Which failures: by their kind, or by \"kind: message\"; * is any text.",
 		"do":    "What follows.",
@@ -22,16 +22,16 @@ func errorPolicyDocs() map[string]string {
 	}
 }
 
-// jsonSchemaSchema is a JSON Schema.
-type jsonSchemaSchema struct{}
+// payloadSchemaOpenAPIType is a JSON Schema.
+type payloadSchemaOpenAPIType struct{}
 
 // Schema implements huma.SchemaProvider.
-func (jsonSchemaSchema) Schema(huma.Registry) *huma.Schema {
+func (payloadSchemaOpenAPIType) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{OneOf: []*huma.Schema{{Type: huma.TypeObject}, {Type: huma.TypeBoolean}}}
 }
 
-// JobTypeFields returns the names of the fields that a client may set in a job type.
-func JobTypeFields() []string {
+// WritableJobTypeFields returns the names of the fields that a client may set in a job type.
+func WritableJobTypeFields() []string {
 	return []string{"description", "schema", "defaults", "errors", "retention"}
 }
 
@@ -42,31 +42,31 @@ func readOnlyTypeFields() []string {
 	}
 }
 
-// readType reads what is said of a type.
-func (h *Handler) readType(w *rest.Response, r *http.Request) (*job.TypeSpec, error) {
-	b, err := w.ReadJSON(r, 4*job.MaxSchemaBytes, rest.MediaJSON)
+// readTypeSpec reads what is said of a type.
+func (h *Handler) readTypeSpec(w *rest.Response, r *http.Request) (*job.TypeSpec, error) {
+	b, err := w.ReadJSONBody(r, 4*job.MaxSchemaBytes, rest.MediaJSON)
 	if err != nil {
 		return nil, err
 	}
 	defer rest.PutBuffer(b)
-	s, err := decodeType(b.Bytes())
+	s, err := decodeTypeSpec(b.Bytes())
 	if err != nil {
 		return nil, err
 	}
 	if fieldErrs := h.Admitter.CheckDefaults(s.Defaults); len(fieldErrs) > 0 {
-		return nil, rest.InvalidFields("invalid_value", rest.PrefixPointers(rest.FieldPath{Parent: "/defaults"}, fieldErrs))
+		return nil, rest.InvalidFields("invalid_value", rest.PrefixFieldErrorPointers(rest.FieldPath{ParentPointer: "/defaults"}, fieldErrs))
 	}
 	return s, nil
 }
 
-// decodeType reads a definition. What it returns is checked and shares no memory with raw,
+// decodeTypeSpec reads a definition. What it returns is checked and shares no memory with raw,
 // which must have passed rest.CheckJSON.
-func decodeType(raw []byte) (*job.TypeSpec, error) {
+func decodeTypeSpec(raw []byte) (*job.TypeSpec, error) {
 	var d rest.Decoder
 	s := new(job.TypeSpec)
-	known := JobTypeFields()
+	known := WritableJobTypeFields()
 	names := append(known, readOnlyTypeFields()...)
-	d.Fields(rest.FieldPath{}, raw, names, func(p rest.FieldPath, value []byte) {
+	d.ForEachField(rest.FieldPath{}, raw, names, func(p rest.FieldPath, value []byte) {
 		switch p.Name {
 		case "description":
 			s.Description = d.String(p, value)
@@ -75,11 +75,11 @@ func decodeType(raw []byte) (*job.TypeSpec, error) {
 		case "defaults":
 			s.Defaults = submission.DecodeTypeDefaults(&d, p, value)
 		case "errors":
-			d.Array(p, value, "policies", job.MaxErrorPolicies, func(p rest.FieldPath, raw []byte) { s.Errors = append(s.Errors, decodeErrorPolicy(&d, p, raw)) })
+			d.ForEachElement(p, value, "policies", job.MaxErrorPolicies, func(p rest.FieldPath, raw []byte) { s.Errors = append(s.Errors, decodeErrorPolicy(&d, p, raw)) })
 		case "retention":
 			s.Retention = rest.DecodeRetention(&d, p, value)
 		default:
-			d.Fail("read_only_field", p, "is not for you to set; leave it out%s", rest.ReadOnlyFieldHint(p.Name))
+			d.AddErrorf("read_only_field", p, "is not for you to set; leave it out%s", rest.ReadOnlyFieldHint(p.Name))
 		}
 	})
 	if len(d.FieldErrors) == 0 {
@@ -97,7 +97,7 @@ func decodeType(raw []byte) (*job.TypeSpec, error) {
 }
 
 func decodeErrorPolicy(d *rest.Decoder, p rest.FieldPath, raw []byte) (e job.ErrorPolicy) {
-	d.Fields(p, raw, []string{"match", "do", "delay"}, func(at rest.FieldPath, value []byte) {
+	d.ForEachField(p, raw, []string{"match", "do", "delay"}, func(at rest.FieldPath, value []byte) {
 		switch at.Name {
 		case "match":
 			e.Match = d.String(at, value)
@@ -110,7 +110,7 @@ func decodeErrorPolicy(d *rest.Decoder, p rest.FieldPath, raw []byte) (e job.Err
 	return e
 }
 
-func retentionDocs() map[string]string {
+func retentionFieldDocs() map[string]string {
 	docs := map[string]string{}
 	for _, s := range rest.TerminalStates {
 		docs[s.String()] = fmt.Sprintf("For jobs that ended as %s; absent for what is said less specifically.", s)

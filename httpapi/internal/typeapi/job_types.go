@@ -33,7 +33,7 @@ func (h *Handler) Resource() rest.Resource {
 		Doc:    "What can be said of a type of jobs: what its payload looks like, defaults, what follows its errors. A type of which nothing is said is as good as any.",
 		Routes: slices.Concat(h.typeRoutes(), h.typePauseRoutes()),
 		SchemaAliases: map[reflect.Type]reflect.Type{
-			reflect.TypeFor[api.PayloadSchema](): reflect.TypeFor[jsonSchemaSchema](),
+			reflect.TypeFor[api.PayloadSchema](): reflect.TypeFor[payloadSchemaOpenAPIType](),
 		},
 		FieldDocs: rest.FieldDocs{
 			"JobType": {
@@ -55,14 +55,14 @@ func (h *Handler) Resource() rest.Resource {
 				"paused_until": "When it goes on by itself; absent when it doesn't.",
 			},
 			"Defaults":    submission.FieldDocs(false, nil),
-			"ErrorPolicy": errorPolicyDocs(),
-			"Retention":   retentionDocs(),
+			"ErrorPolicy": errorPolicyFieldDocs(),
+			"Retention":   retentionFieldDocs(),
 		},
 	}
 }
 
 func (h *Handler) typeRoutes() []rest.Route {
-	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The type as it is now. ETag begins with its revision.", Body: reflect.TypeFor[api.JobType]()}}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The type as it is now. ETag begins with its revision.", JSONBodyType: reflect.TypeFor[api.JobType]()}}
 	errorStatuses := []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
 	return []rest.Route{
 		{
@@ -72,40 +72,40 @@ func (h *Handler) typeRoutes() []rest.Route {
 				{Name: "prefix", Kind: "string", Doc: "Only types whose name begins so."},
 				{Name: "paused", Kind: "boolean", Doc: "Only types that are paused, or only those that are not."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.JobTypeList]()}},
-			CurlExample: `$ORRERY/v1/types`,
-			Handle:      h.listTypes,
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", JSONBodyType: reflect.TypeFor[api.JobTypeList]()}},
+			CurlExample:      `$ORRERY/v1/types`,
+			Handle:           h.listTypes,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/types/{name}", OperationID: "getType", Tag: "types", Permission: access.View,
-			Summary:   "Get what is said of a type",
-			Params:    append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
-			Responses: append(slices.Clone(okResponses), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
+			Summary:          "Get what is said of a type",
+			Params:           append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
+			SuccessResponses: append(slices.Clone(okResponses), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `$ORRERY/v1/types/email.send`,
 			Handle:      h.getType,
 		},
 		{
 			Method: http.MethodPut, Path: "/v1/types/{name}", OperationID: "putType", Tag: "types", Permission: access.Operate,
 			Summary: "Describe a type, or describe it anew",
-			Doc: "What the body leaves out is said no longer; a pause stays. Schema and defaults count for jobs that are submitted from now on, and for the next ones of schedules; " +
+			Description: "What the body leaves out is said no longer; a pause stays. Schema and defaults count for jobs that are submitted from now on, and for the next ones of schedules; " +
 				"errors and retention for all that are there.",
 			Params: []rest.Param{
 				typeIfMatchParam(),
 				{Name: "If-None-Match", In: "header", Kind: "string", Doc: "* creates only: of a type of which something is said nothing is changed.", Enum: []string{"*"}},
 				rest.RequestIDParam(),
 			},
-			Body:          reflect.TypeFor[api.JobTypeDefinition](),
-			Responses:     append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "Nothing was said of it before.", Body: reflect.TypeFor[api.JobType]()}}, okResponses...),
-			ErrorStatuses: errorStatuses,
-			CurlExample:   `-X PUT $ORRERY/v1/types/email.send --json '{"schema":{"type":"object","required":["to"]},"defaults":{"timeout":"30s"},"errors":[{"match":"smtp: 4*","do":"snooze","delay":"5m"}]}'`,
-			Handle:        h.putType,
+			RequestBodyType:  reflect.TypeFor[api.JobTypeDefinition](),
+			SuccessResponses: append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "Nothing was said of it before.", JSONBodyType: reflect.TypeFor[api.JobType]()}}, okResponses...),
+			ErrorStatuses:    errorStatuses,
+			CurlExample:      `-X PUT $ORRERY/v1/types/email.send --json '{"schema":{"type":"object","required":["to"]},"defaults":{"timeout":"30s"},"errors":[{"match":"smtp: 4*","do":"snooze","delay":"5m"}]}'`,
+			Handle:           h.putType,
 		},
 		{
 			Method: http.MethodDelete, Path: "/v1/types/{name}", OperationID: "deleteType", Tag: "types", Permission: access.Operate,
-			Summary:   "Forget what is said of a type",
-			Doc:       "Its jobs stay, and there can be new ones. A pause of the type ends.",
-			Params:    []rest.Param{typeIfMatchParam(), rest.RequestIDParam()},
-			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "Nothing is said of it any more."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			Summary:          "Forget what is said of a type",
+			Description:      "Its jobs stay, and there can be new ones. A pause of the type ends.",
+			Params:           []rest.Param{typeIfMatchParam(), rest.RequestIDParam()},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "Nothing is said of it any more."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
 			CurlExample: `-X DELETE $ORRERY/v1/types/email.send`,
 			Handle:      h.deleteType,
 		},
@@ -113,23 +113,23 @@ func (h *Handler) typeRoutes() []rest.Route {
 }
 
 func (h *Handler) typePauseRoutes() []rest.Route {
-	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The type as it is now.", Body: reflect.TypeFor[api.JobType]()}}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The type as it is now.", JSONBodyType: reflect.TypeFor[api.JobType]()}}
 	return []rest.Route{
 		{
 			Method: http.MethodPost, Path: "/v1/types/{name}/pause", OperationID: "pauseType", Tag: "types", Permission: access.Operate,
-			Summary: "Pause a type",
-			Doc:     "No job of the type is given to an agent until it is resumed, or until the time that is given; what runs goes on. There need not be such jobs yet. Of one that is paused already, reason and end are changed.",
-			Params:  []rest.Param{typeIfMatchParam(), rest.RequestIDParam()},
-			Body:    reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
-			Responses: okResponses, ErrorStatuses: []int{http.StatusPreconditionFailed},
+			Summary:         "Pause a type",
+			Description:     "No job of the type is given to an agent until it is resumed, or until the time that is given; what runs goes on. There need not be such jobs yet. Of one that is paused already, reason and end are changed.",
+			Params:          []rest.Param{typeIfMatchParam(), rest.RequestIDParam()},
+			RequestBodyType: reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
+			SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusPreconditionFailed},
 			CurlExample: `$ORRERY/v1/types/email.send/pause --json '{"reason":"wrong template","for":"2h"}'`,
 			Handle:      h.Backend.PauseHandler(true, h.setTypePaused),
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/types/{name}/resume", OperationID: "resumeType", Tag: "types", Permission: access.Operate,
-			Summary:   "Resume a type",
-			Params:    []rest.Param{typeIfMatchParam(), rest.RequestIDParam()},
-			Responses: okResponses, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			Summary:          "Resume a type",
+			Params:           []rest.Param{typeIfMatchParam(), rest.RequestIDParam()},
+			SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
 			CurlExample: `-X POST $ORRERY/v1/types/email.send/resume`,
 			Handle:      h.Backend.PauseHandler(false, h.setTypePaused),
 		},
@@ -155,8 +155,8 @@ func (h *Handler) listTypes(w *rest.Response, r *http.Request, q *rest.Query) er
 	prefix, limit, scope := q.NonEmptyString("prefix", job.MaxNameBytes), int(q.Integer("limit", 50, 1, rest.MaxPageItems)), q.CursorScope("types")
 	_, filterByPaused := q.String("paused")
 	paused := q.Boolean("paused", false)
-	after := q.NameCursor(scope)
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	after := q.ParseNameCursor(scope)
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return err
 	}
 	list, size := api.JobTypeList{Types: []*api.JobType{}}, 0
@@ -179,11 +179,11 @@ func (h *Handler) getType(w *rest.Response, r *http.Request, q *rest.Query) erro
 	if err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureFresh(r.Context(), w, q); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), w, q); err != nil {
 		return err
 	}
 	if h.Machine.Type(w.NamespacedKey(name)) == nil {
-		if err := h.Backend.CatchUp(r.Context()); err != nil {
+		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return err
 		}
 	}
@@ -197,13 +197,13 @@ func (h *Handler) writeType(w *rest.Response, status int, name string) error {
 		return fsm.ErrNoType(name)
 	}
 	applied, _ := h.Machine.AppliedPosition()
-	w.RaiseIndex(applied)
-	w.SetRevision(row.Rev)
+	w.RaiseIndexHeader(applied)
+	w.SetETagRevision(row.Rev)
 	return w.WriteJSON(status, h.typeView(row))
 }
 
 func (h *Handler) putType(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	spec, err := h.readType(w, r)
+	spec, err := h.readTypeSpec(w, r)
 	if err != nil {
 		return err
 	}
@@ -266,7 +266,7 @@ func (h *Handler) proposeTypeChange(w *rest.Response, r *http.Request, newComman
 
 // typePreconditionError refuses a change of a type that is not as the request wants it.
 func typePreconditionError(name string, row *job.Type, precondition command.Condition) error {
-	f := &rest.HTTPError{Status: http.StatusPreconditionFailed}
+	f := &rest.HTTPError{StatusOverride: http.StatusPreconditionFailed}
 	switch {
 	case row == nil:
 		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "nothing is said of the type %q", name).WithHint("leave If-Match out to describe it")
@@ -277,6 +277,6 @@ func typePreconditionError(name string, row *job.Type, precondition command.Cond
 		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "type %s was changed meanwhile: its revision is %d, not %d", name, row.Rev, precondition.Rev).
 			WithHint("read it again, and repeat your change on what it is now")
 	}
-	f.Revision = row.Rev
+	f.CurrentRevision = row.Rev
 	return f
 }

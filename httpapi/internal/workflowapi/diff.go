@@ -24,7 +24,7 @@ func (h *Handler) workflowDiffRoute() rest.Route {
 			{Name: "from", Kind: "integer", Doc: "The older version; the one before by default."},
 			{Name: "to", Kind: "integer", Doc: "The newer version; the newest by default."},
 		}, backend.ConsistencyParams()...),
-		Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What changed.", Body: reflect.TypeFor[api.WorkflowDiff]()}}, ErrorStatuses: []int{http.StatusNotFound},
+		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What changed.", JSONBodyType: reflect.TypeFor[api.WorkflowDiff]()}}, ErrorStatuses: []int{http.StatusNotFound},
 		CurlExample: `"$ORRERY/v1/workflows/deploy-app/diff?from=1&to=3"`,
 		Handle:      h.diffWorkflow,
 	}

@@ -16,21 +16,21 @@ func (h *Handler) workflowPlanRoutes() []rest.Route {
 	return []rest.Route{
 		{
 			Method: http.MethodPost, Path: "/v1/workflows/{name}/plan", OperationID: "planRun", Tag: "workflows", Permission: access.View,
-			Summary: "Say which steps a run would do, without beginning one",
-			Doc:     "Taken that all of them succeed: what depends on what they give is told as such.",
-			Body:    reflect.TypeFor[api.RunRequest](), BodyOptional: true,
-			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What there is to say.", Body: reflect.TypeFor[api.WorkflowPlan]()}},
-			ErrorStatuses: []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-			CurlExample:   `$ORRERY/v1/workflows/deploy-app/plan --json '{"input":{"version":"1.4.2"}}'`,
-			Handle:        h.planRun,
+			Summary:         "Say which steps a run would do, without beginning one",
+			Description:     "Taken that all of them succeed: what depends on what they give is told as such.",
+			RequestBodyType: reflect.TypeFor[api.RunRequest](), BodyOptional: true,
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What there is to say.", JSONBodyType: reflect.TypeFor[api.WorkflowPlan]()}},
+			ErrorStatuses:    []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+			CurlExample:      `$ORRERY/v1/workflows/deploy-app/plan --json '{"input":{"version":"1.4.2"}}'`,
+			Handle:           h.planRun,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/schemas/workflow.json", OperationID: "getWorkflowSchema", Tag: "workflows", Permission: access.View,
-			Summary:     "Get the JSON Schema of definitions, for editors",
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The schema.", Body: reflect.TypeFor[api.JSONObject]()}},
-			CurlExample: `$ORRERY/v1/schemas/workflow.json`,
+			Summary:          "Get the JSON Schema of definitions, for editors",
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The schema.", JSONBodyType: reflect.TypeFor[api.JSONObject]()}},
+			CurlExample:      `$ORRERY/v1/schemas/workflow.json`,
 			Handle: func(w *rest.Response, r *http.Request, _ *rest.Query) error {
-				if _, err := rest.Negotiate(r, rest.MediaJSON); err != nil {
+				if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 					return err
 				}
 				return w.WriteJSON(http.StatusOK, api.JSONObject(workflow.Schema))
@@ -40,11 +40,11 @@ func (h *Handler) workflowPlanRoutes() []rest.Route {
 }
 
 func (h *Handler) planRun(w *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := h.Runs.PathWorkflowName(w, r)
+	name, err := h.RunHandler.PathWorkflowName(w, r)
 	if err != nil {
 		return err
 	}
-	c, err := h.Runs.ReadStartRunRequest(w, r, name)
+	c, err := h.RunHandler.ReadStartRunRequest(w, r, name)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func planForInput(ctx context.Context, d *workflow.Definition, rawInput []byte) 
 	}
 	input, fieldErrs := d.ValidateInput(job.JSON(rawInput))
 	if len(fieldErrs) > 0 {
-		return nil, rest.InvalidFields("invalid_input", rest.PrefixPointers(rest.FieldAt("", "input"), fieldErrs))
+		return nil, rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), fieldErrs))
 	}
 	return plannedSteps(ctx, d, input), nil
 }

@@ -29,7 +29,7 @@ type Handler struct {
 	Backend     *backend.Backend
 	Machine     *fsm.Machine
 	Definitions *runs.Definitions
-	Runs        *runapi.Handler
+	RunHandler  *runapi.Handler
 }
 
 func nonNilProblems(problems []api.WorkflowProblem) []api.WorkflowProblem {
@@ -95,7 +95,7 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) workflowReadRoutes() []rest.Route {
-	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The workflow. ETag begins with its revision.", Body: reflect.TypeFor[api.Workflow]()}}
+	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The workflow. ETag begins with its revision.", JSONBodyType: reflect.TypeFor[api.Workflow]()}}
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/v1/workflows", OperationID: "listWorkflows", Tag: "workflows", Permission: access.View,
@@ -103,9 +103,9 @@ func (h *Handler) workflowReadRoutes() []rest.Route {
 			Params: slices.Concat([]rest.Param{
 				{Name: "prefix", Kind: "string", Doc: "Only workflows whose name begins so."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
-			Responses:   []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", Body: reflect.TypeFor[api.WorkflowList]()}},
-			CurlExample: `$ORRERY/v1/workflows`,
-			Handle:      h.listWorkflows,
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "One page. The Link header with rel=next is where the next one is.", JSONBodyType: reflect.TypeFor[api.WorkflowList]()}},
+			CurlExample:      `$ORRERY/v1/workflows`,
+			Handle:           h.listWorkflows,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/workflows/{name}", OperationID: "getWorkflow", Tag: "workflows", Permission: access.View,
@@ -113,28 +113,28 @@ func (h *Handler) workflowReadRoutes() []rest.Route {
 			Params: slices.Concat([]rest.Param{
 				{Name: "version", Kind: "integer", Doc: "That of the definition; the newest by default."},
 			}, backend.ConsistencyParams(), []rest.Param{rest.IfNoneMatchParam()}),
-			Responses: append(okResponses, rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
+			SuccessResponses: append(okResponses, rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `$ORRERY/v1/workflows/deploy-app`,
 			Handle:      h.getWorkflow,
 		},
 		{
 			Method: http.MethodGet, Path: "/v1/workflows/{name}/versions", OperationID: "listWorkflowVersions", Tag: "workflows", Permission: access.View,
-			Summary:   "List the definitions that a workflow has had",
-			Params:    backend.ConsistencyParams(),
-			Responses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The newest hundred.", Body: reflect.TypeFor[api.WorkflowVersions]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			Summary:          "List the definitions that a workflow has had",
+			Params:           backend.ConsistencyParams(),
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The newest hundred.", JSONBodyType: reflect.TypeFor[api.WorkflowVersions]()}}, ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample: `$ORRERY/v1/workflows/deploy-app/versions`,
 			Handle:      h.listVersions,
 		},
 		{
 			Method: http.MethodPost, Path: "/v1/workflows/validate", OperationID: "validateWorkflow", Tag: "workflows", Permission: access.View,
-			Summary:       "Say what is wrong with a definition, without setting it",
-			Params:        []rest.Param{{Name: "input", Kind: "string", Doc: "The input of a run as JSON, for a dry run of the definition."}},
-			Body:          reflect.TypeFor[definitionSchema](),
-			BodyTypes:     definitionMediaTypes,
-			Responses:     []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What there is to say.", Body: reflect.TypeFor[api.WorkflowCheck]()}},
-			ErrorStatuses: []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-			CurlExample:   `$ORRERY/v1/workflows/validate -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
-			Handle:        h.validateWorkflow,
+			Summary:           "Say what is wrong with a definition, without setting it",
+			Params:            []rest.Param{{Name: "input", Kind: "string", Doc: "The input of a run as JSON, for a dry run of the definition."}},
+			RequestBodyType:   reflect.TypeFor[definitionSchema](),
+			RequestMediaTypes: definitionMediaTypes,
+			SuccessResponses:  []rest.ResponseSpec{{Status: http.StatusOK, Doc: "What there is to say.", JSONBodyType: reflect.TypeFor[api.WorkflowCheck]()}},
+			ErrorStatuses:     []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+			CurlExample:       `$ORRERY/v1/workflows/validate -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
+			Handle:            h.validateWorkflow,
 		},
 	}
 }
@@ -145,17 +145,17 @@ func (h *Handler) workflowWriteRoutes() []rest.Route {
 	return []rest.Route{
 		{
 			Method: http.MethodPut, Path: "/v1/workflows/{name}", OperationID: "putWorkflow", Tag: "workflows", Permission: access.Operate,
-			Summary: "Set the definition of a workflow",
-			Doc:     "It becomes the next version; the same text again changes nothing. Runs under way keep the version with which they began.",
+			Summary:     "Set the definition of a workflow",
+			Description: "It becomes the next version; the same text again changes nothing. Runs under way keep the version with which they began.",
 			Params: []rest.Param{
 				match,
 				{Name: "If-None-Match", In: "header", Kind: "string", Doc: "* creates only: a workflow that is there is not changed.", Enum: []string{"*"}},
 				rest.RequestIDParam(),
 			},
-			Body: reflect.TypeFor[definitionSchema](), BodyTypes: definitionMediaTypes,
-			Responses: []rest.ResponseSpec{
-				{Status: http.StatusCreated, Doc: "There was none of this name before.", Body: reflect.TypeFor[api.Workflow]()},
-				{Status: http.StatusOK, Doc: "The workflow as it is now.", Body: reflect.TypeFor[api.Workflow]()},
+			RequestBodyType: reflect.TypeFor[definitionSchema](), RequestMediaTypes: definitionMediaTypes,
+			SuccessResponses: []rest.ResponseSpec{
+				{Status: http.StatusCreated, Doc: "There was none of this name before.", JSONBodyType: reflect.TypeFor[api.Workflow]()},
+				{Status: http.StatusOK, Doc: "The workflow as it is now.", JSONBodyType: reflect.TypeFor[api.Workflow]()},
 			},
 			ErrorStatuses: errorStatuses,
 			CurlExample:   `-X PUT $ORRERY/v1/workflows/deploy-app -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
@@ -163,10 +163,10 @@ func (h *Handler) workflowWriteRoutes() []rest.Route {
 		},
 		{
 			Method: http.MethodDelete, Path: "/v1/workflows/{name}", OperationID: "deleteWorkflow", Tag: "workflows", Permission: access.Operate,
-			Summary:   "Remove a workflow with all versions",
-			Doc:       "It must have no open runs, including child runs of other runs. Finished runs are kept.",
-			Params:    []rest.Param{match, rest.RequestIDParam()},
-			Responses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is there no more."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed},
+			Summary:          "Remove a workflow with all versions",
+			Description:      "It must have no open runs, including child runs of other runs. Finished runs are kept.",
+			Params:           []rest.Param{match, rest.RequestIDParam()},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "It is there no more."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed},
 			CurlExample: `-X DELETE $ORRERY/v1/workflows/deploy-app`,
 			Handle:      h.deleteWorkflow,
 		},
@@ -175,8 +175,8 @@ func (h *Handler) workflowWriteRoutes() []rest.Route {
 
 func (h *Handler) listWorkflows(w *rest.Response, r *http.Request, q *rest.Query) error {
 	prefix, limit, scope := q.NonEmptyString("prefix", job.MaxNameBytes), int(q.Integer("limit", 50, 1, rest.MaxPageItems)), q.CursorScope("workflows")
-	after := q.NameCursor(scope)
-	if err := h.Backend.PrepareRead(w, r, q); err != nil {
+	after := q.ParseNameCursor(scope)
+	if err := h.Backend.PrepareJSONRead(w, r, q); err != nil {
 		return err
 	}
 	list := api.WorkflowList{Workflows: []*api.Workflow{}}
@@ -197,14 +197,14 @@ func (h *Handler) listWorkflows(w *rest.Response, r *http.Request, q *rest.Query
 func (h *Handler) workflowFromRequest(w *rest.Response, r *http.Request, q *rest.Query) (*job.Workflow, error) {
 	name, err := rest.PathName(r, "name", "a workflow")
 	if err == nil {
-		err = h.Backend.PrepareRead(w, r, q)
+		err = h.Backend.PrepareJSONRead(w, r, q)
 	}
 	if err != nil {
 		return nil, err
 	}
 	row := h.Machine.Workflow(w.NamespacedKey(name))
 	if row == nil {
-		if err := h.Backend.CatchUp(r.Context()); err != nil {
+		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
 			return nil, err
 		}
 		if row = h.Machine.Workflow(w.NamespacedKey(name)); row == nil {
@@ -238,8 +238,8 @@ func (h *Handler) writeWorkflow(w *rest.Response, r *http.Request, status int, r
 		x.Steps, x.Input = d.Graph(), api.JSONObject(d.InputSchema())
 	}
 	applied, _ := h.Machine.AppliedPosition()
-	w.RaiseIndex(applied)
-	w.SetRevision(row.Rev)
+	w.RaiseIndexHeader(applied)
+	w.SetETagRevision(row.Rev)
 	return w.WriteJSON(status, x)
 }
 
@@ -263,8 +263,8 @@ func (h *Handler) listVersions(w *rest.Response, r *http.Request, q *rest.Query)
 	return w.WriteJSON(http.StatusOK, &list)
 }
 
-// readDefinition reads a body that is a definition. What it returns shares no memory with buffers.
-func (h *Handler) readDefinition(w *rest.Response, r *http.Request) ([]byte, error) {
+// readDefinitionSource reads a body that is a definition. What it returns shares no memory with buffers.
+func (h *Handler) readDefinitionSource(w *rest.Response, r *http.Request) ([]byte, error) {
 	if _, err := rest.CheckContentType(r, definitionMediaTypes...); err != nil {
 		return nil, err
 	}
@@ -281,7 +281,7 @@ func (h *Handler) validateWorkflow(w *rest.Response, r *http.Request, q *rest.Qu
 	if err := q.Err(); err != nil {
 		return err
 	}
-	source, err := h.readDefinition(w, r)
+	source, err := h.readDefinitionSource(w, r)
 	if err != nil {
 		return err
 	}
@@ -325,7 +325,7 @@ func (h *Handler) putWorkflow(w *rest.Response, r *http.Request, _ *rest.Query) 
 	if err != nil {
 		return err
 	}
-	source, err := h.readDefinition(w, r)
+	source, err := h.readDefinitionSource(w, r)
 	if err != nil {
 		return err
 	}
@@ -336,7 +336,7 @@ func (h *Handler) putWorkflow(w *rest.Response, r *http.Request, _ *rest.Query) 
 	if d.Name != "" && d.Name != name {
 		return rest.InvalidField("invalid_workflow", "workflow", fmt.Sprintf("is %s, and the address names %s", d.Name, name))
 	}
-	if err := h.Runs.CheckWebhooksUnique(r.Context(), w.Namespace, d); err != nil {
+	if err := h.RunHandler.CheckWebhooksUnique(r.Context(), w.Namespace, d); err != nil {
 		return err
 	}
 	set := command.SetWorkflow{
@@ -424,13 +424,13 @@ func (h *Handler) proposeWorkflowChange(w *rest.Response, r *http.Request, name 
 	if err := h.Machine.WaitApplied(r.Context(), res.Index); err != nil {
 		return res, err
 	}
-	f := &rest.HTTPError{Status: http.StatusPreconditionFailed}
+	f := &rest.HTTPError{StatusOverride: http.StatusPreconditionFailed}
 	row := h.Machine.Workflow(w.NamespacedKey(name))
 	if row == nil {
 		f.Cause = job.Errorf(job.Conflict, "precondition_failed", "there is no workflow %q", name).WithHint("leave If-Match out to make it")
 		return res, f
 	}
-	f.Revision = row.Rev
+	f.CurrentRevision = row.Rev
 	f.Cause = job.Errorf(job.Conflict, "precondition_failed", "workflow %s is there with the revision %d", name, row.Rev).
 		WithHint("read it again, and repeat your change on what it is now")
 	return res, f
