@@ -37,11 +37,12 @@ const maxRecentlyReleased = 256
 // attemptTracker is what a node knows of the attempts that an agent has. session.mu guards it.
 type attemptTracker struct {
 	states map[attemptKey]attemptState
-	// unverified are those of state that only the agent has spoken of: they were neither given
-	// to it in this session, nor in its hello.
+	// unverified are the attempts in states that only the agent has mentioned. They were neither
+	// dispatched in this session nor listed in its hello.
 	unverified map[attemptKey]struct{}
-	// recentlyReleased are the last ones that the agent no longer has, as many as may be on their way once
-	// more; at is the place of the next one. strange counts claims that are not among them.
+	// recentlyReleased is a ring buffer of the last attempts that the agent released, whose results
+	// may still arrive again. nextReleasedRingIndex is the next slot to overwrite. unknownAttemptCount
+	// counts the unverified attempts that are not in the buffer.
 	recentlyReleased    []attemptKey
 	nextReleasedSlot    int
 	unknownAttemptCount int

@@ -26,7 +26,7 @@ func (hf *hubFixture) connectWelcomed(t *testing.T, id string) *fakeAgent {
 	return p
 }
 
-// startCall has an agent called, and returns the exchange and the call's number.
+// startCall calls an agent, and returns the ActiveCall and its number.
 func (hf *hubFixture) startCall(t *testing.T, p *fakeAgent, id job.Key) (*ActiveCall, uint64) {
 	t.Helper()
 	x, err := hf.hub.Call(t.Context(), id, wire.Call{Type: "echo"})

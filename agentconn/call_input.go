@@ -33,7 +33,7 @@ type CallInput struct {
 	changed chan struct{}
 }
 
-// NewCallInput returns an Input that is filled with Put and ended with End.
+// NewCallInput returns a CallInput that is filled with Put and ended with End.
 func NewCallInput() *CallInput {
 	return &CallInput{readerPositions: make(map[*CallInputReader]int), changed: make(chan struct{})}
 }
@@ -101,7 +101,7 @@ func (in *CallInput) NewReader() *CallInputReader {
 	return r
 }
 
-// CallInputReader reads an Input. It belongs to one goroutine, but for Close.
+// CallInputReader reads a CallInput. It belongs to one goroutine, but for Close.
 type CallInputReader struct{ in *CallInput }
 
 // Next returns the next chunk, io.EOF after the last, the cause of ctx's end, or
@@ -211,7 +211,7 @@ func (a *ActiveCall) waitForInputCredit(ctx context.Context) bool {
 	}
 }
 
-// addInputCredit takes credit that the agent gives for the caller's input; x.mu is held.
+// addInputCredit takes credit that the agent gives for the caller's input; a.mu is held.
 func (a *ActiveCall) addInputCredit(c *wire.Credit) {
 	a.inputCredit = min(a.inputCredit+min(max(c.Bytes, 0), callWindowBytes), callWindowBytes)
 	select {

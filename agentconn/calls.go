@@ -23,14 +23,15 @@ type ActiveCall struct {
 	session         *session
 	id              uint64
 	readable        chan struct{} // capacity 1
-	creditAvailable chan struct{} // capacity 1; there is new credit, or the exchange is over
+	creditAvailable chan struct{} // capacity 1; there is new credit, or the call has ended
 	// bytesReadSinceCredit is what was read since the agent was given credit.
 	bytesReadSinceCredit int64
 
 	mu             sync.Mutex
 	unreadMessages []wire.Message
 	chunkBytes     int64 // of the chunks among them
-	// unreadBytes is the size of parts and of the part that Next returned last, which is lent bytes.
+	// unreadBytes is the size of unreadMessages plus lastReturnedBytes, the size of the message that
+	// Next returned last.
 	unreadBytes, lastReturnedBytes int64
 	// inputCredit is how much of the caller's input the agent still takes, at most callWindowBytes.
 	inputCredit int64
@@ -47,10 +48,10 @@ type callTable struct {
 	open   map[uint64]*ActiveCall
 }
 
-// Call has an agent that is connected here answer a call, whose number and credit it fills in.
-// The caller closes the exchange, which is nil for a call that is to be forgotten. Errors are
-// of kind job.Unavailable or job.Overloaded, and mean that the agent has not got the call. A large
-// payload may wait for memory until ctx ends.
+// Call sends a call to an agent that is connected to this node, and fills in the call's number and
+// credit. The caller must close the ActiveCall, which is nil if c.Forget is set. Errors are of kind
+// job.Unavailable or job.Overloaded, and mean that the agent did not receive the call. A large payload
+// may wait for memory until ctx ends.
 func (h *Hub) Call(ctx context.Context, agent job.Key, c wire.Call) (_ *ActiveCall, err error) {
 	cancel, err := h.payloadBudget.reserveCopy(ctx, c.Payload, c.PayloadBytes)
 	if err != nil {
@@ -143,7 +144,7 @@ func (a *ActiveCall) grantCredit(m *wire.Message) {
 	}
 }
 
-// Close ends the exchange; a handler that has not answered is told to stop.
+// Close ends the call, and stops the handler if it has not replied.
 func (a *ActiveCall) Close(reason string) {
 	a.session.mu.Lock()
 	delete(a.session.calls.open, a.id)
@@ -212,7 +213,7 @@ func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 	return nil
 }
 
-// wakeWaiters wakes who reads and, when it is over, who sends input; x.mu is held.
+// wakeWaiters wakes who reads and, when it is over, who sends input; a.mu is held.
 func (a *ActiveCall) wakeWaiters() {
 	select {
 	case a.readable <- struct{}{}:
@@ -227,7 +228,7 @@ func (a *ActiveCall) wakeWaiters() {
 	}
 }
 
-// failOpenCalls ends all exchanges, because the agent has gone.
+// failOpenCalls fails all open calls after the agent has disconnected.
 func (s *session) failOpenCalls() {
 	s.mu.Lock()
 	all := s.calls.open

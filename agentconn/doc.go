@@ -48,10 +48,10 @@
 //	route.go           where each message goes; validate.go checks and truncates it
 //	attempts.go        the attempts that an agent holds
 //	undeliverable.go   dispatches that cannot be delivered; rejects.go repeats rejects
-//	log_batcher.go     batching and rate limiting of job logs; log_follower.go streams them live
+//	log_batcher.go     batching and rate limiting of job logs; log_subscriber.go streams them live
 //	job_output.go      streamed job output and its flow control
 //	calls.go           calls to agents; call_input.go streams their input
-//	posts.go           messages to and from agents
+//	user_messages.go           messages to and from agents
 //	throttle.go        slowing down agents that flood the node
 //	large_frames.go    memory limits, with payload_budget.go and reply_budget.go
 package agentconn

@@ -115,15 +115,15 @@ type Hub struct {
 	bufferPool       sync.Pool // *[]byte, shared by all sessions so that an idle one has none
 
 	closedSessions closedSessionCache
-	readLoops      sync.WaitGroup // their readers
+	readLoops      sync.WaitGroup // the sessions' readLoop goroutines
 
 	started chan struct{} // closed when Run has begun
 
 	mu        sync.RWMutex
 	runCalled bool
 	running   bool
-	// draining means that agents are sent to other nodes; announced are the addresses that
-	// NodesChanged has sent them last.
+	// draining is set while agents are sent to other nodes. announcedNodeURLs are the addresses that
+	// NodesChanged sent last.
 	draining          bool
 	announcedNodeURLs []string
 	sessions          map[*session]struct{} // also those before their hello

@@ -32,17 +32,17 @@ type outputRegistry struct {
 
 	mu         sync.Mutex
 	byAttempt  map[attemptKey]*attemptOutput
-	totalBytes int64 // bytes in all of them
+	totalBytes int64
 	// maxTotalBytes is Config.MaxRetainedOutputBytes. Above it, only unread output is kept.
 	maxTotalBytes int64
 }
 
-// attemptOutput is that of one attempt. outputs.mu guards it.
+// attemptOutput is that of one attempt. outputRegistry.mu guards it.
 type attemptOutput struct {
 	attemptKey
 
-	// session is the session that it came from last, nil when that has ended; owed is how much of the agent's credit there was
-	// taken and not given back, at most window.
+	// session is the session that sent the latest chunk, or nil if it has ended. creditUsedBytes is
+	// the credit that the agent has used and not been granted again, at most creditWindowBytes.
 	session                  *session
 	creditUsed, creditWindow int64
 	// chunks are those that are kept; before them there were so many.
@@ -59,7 +59,7 @@ type attemptOutput struct {
 	changed chan struct{}
 }
 
-// getOrCreate returns the output of an attempt, a new one when there is none; l.mu is held.
+// getOrCreate returns the output of an attempt, a new one when there is none; r.mu is held.
 func (r *outputRegistry) getOrCreate(a attemptKey) *attemptOutput {
 	o := r.byAttempt[a]
 	if o == nil {
@@ -121,8 +121,8 @@ func (o *attemptOutput) wakeReaders() {
 	o.changed = make(chan struct{})
 }
 
-// grantCreditAndTrim gives the agent credit for what all who follow have read, half the first window at a time, and more
-// when they wait for it; and forgets what need not be kept; l.mu is held.
+// grantCreditAndTrim gives the agent credit for what all who follow have read, half the first window
+// at a time, and more when they wait for it; and forgets what need not be kept; r.mu is held.
 func (r *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
 	if r.byAttempt[o.attemptKey] != o {
 		return // it was removed, and no longer counts
@@ -215,7 +215,7 @@ func (r *outputRegistry) expire(o *attemptOutput) {
 	r.remove(o)
 }
 
-// remove takes an output out; l.mu is held.
+// remove takes an output out; r.mu is held.
 func (r *outputRegistry) remove(o *attemptOutput) {
 	if r.byAttempt[o.attemptKey] == o {
 		delete(r.byAttempt, o.attemptKey)
@@ -241,7 +241,7 @@ type OutputOptions struct {
 type OutputReader struct {
 	registry       *outputRegistry
 	output         *attemptOutput
-	nextChunkIndex int // the number of the next part
+	nextChunkIndex int
 	offset         int64
 	lossy          bool
 	attemptEnded   bool
@@ -266,8 +266,8 @@ func (h *Hub) NewOutputReader(opts OutputOptions) *OutputReader {
 	return r
 }
 
-// adjustPositionCount adds the reader to those at its place, or takes it out, and reports whether it was the last one there;
-// outputs.mu is held.
+// adjustPositionCount adds the reader to those at its place, or takes it out, and reports whether it
+// was the last one there; outputRegistry.mu is held.
 func (r *OutputReader) adjustPositionCount(by int) (last bool) {
 	if r.lossy {
 		return false

@@ -24,11 +24,11 @@ const (
 	maxBufferedLogBytes = 1 << 20
 )
 
-// logBatcher holds log lines and progress that were not passed on yet. It is guarded
-// by session.up.
+// logBatcher holds log lines and progress that were not passed on yet. It is guarded by
+// session.upstreamMu.
 type logBatcher struct {
 	logBuffers       map[attemptKey]*logBuffer
-	bufferedLogBytes int // bytes in all of open
+	bufferedLogBytes int // total size of logBuffers
 	logTimer         *time.Timer
 }
 
@@ -164,7 +164,7 @@ func (s *session) flushAllLogs(out []wire.Message) []wire.Message {
 	return out
 }
 
-// sendBufferedLogs gives the leader all that waits; s.up is held.
+// sendBufferedLogs gives the leader all that waits; s.upstreamMu is held.
 func (s *session) sendBufferedLogs() {
 	if out := s.flushAllLogs(nil); len(out) > 0 {
 		s.sendToLeader(wire.Envelope{Messages: out})
@@ -192,7 +192,7 @@ func (s *session) onLogTimer() {
 	s.logTimer = time.AfterFunc(logFlushInterval, s.onLogTimer)
 }
 
-// stopLogTimer ends the timer; s.up is held.
+// stopLogTimer ends the timer; s.upstreamMu is held.
 func (s *session) stopLogTimer() {
 	if s.logTimer != nil {
 		s.logTimer.Stop()

@@ -46,7 +46,8 @@ func LogUpdateFromMessage(m *wire.Message) LogUpdate {
 	return u
 }
 
-// Message returns the message of which LogUpdateFromMessage makes the update again, but for Dropped.
+// Message returns the message of which LogUpdateFromMessage makes the update again, except for
+// DroppedLines.
 func (u LogUpdate) Message() wire.Message {
 	if p := u.Progress; p != nil {
 		return wire.Message{Progress: &wire.Progress{
@@ -65,8 +66,8 @@ func (u LogUpdate) Message() wire.Message {
 // LogSubscriber gets what a job logs, live.
 type LogSubscriber struct {
 	// C carries the updates; up to 16 of at most about 16 KiB, or one line, wait in it. When it is
-	// full the oldest is dropped and counted in a later Update.Dropped. It is closed
-	// by Close, and when the Hub ends.
+	// full the oldest is dropped and counted in a later LogUpdate.DroppedLines. It is closed by Close,
+	// and when the Hub ends.
 	C <-chan LogUpdate
 
 	registry *logSubscriberRegistry

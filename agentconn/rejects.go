@@ -11,7 +11,8 @@ import "github.com/orrery-io/orrery/internal/wire"
 // There are never more than an agent can have attempts.
 const maxRejectsWithReason = 4096
 
-// rejectTracker are guarded by session.up.
+// rejectTracker holds the rejects that the leader may not have received. It is guarded by
+// session.upstreamMu.
 type rejectTracker struct {
 	unacked []trackedReject
 }
@@ -22,8 +23,8 @@ type trackedReject struct {
 	heartbeatSeq uint64
 }
 
-// trackAndResend remembers the rejects of a frame, and returns the frame with older ones added that
-// the leader may not have got. answered is the last heartbeat that the leader has answered.
+// trackAndResend records the rejects in a frame, and returns the frame with the earlier rejects that
+// the leader may not have received. lastAcked is the last heartbeat that the leader has acknowledged.
 func (r *rejectTracker) trackAndResend(msgs []wire.Message, lastAcked uint64) []wire.Message {
 	done := 0
 	for done < len(r.unacked) && r.unacked[done].heartbeatSeq != 0 && r.unacked[done].heartbeatSeq <= lastAcked {

@@ -40,7 +40,8 @@ func (b *replyBudget) add(namespace string, n, limit int64) bool {
 	return true
 }
 
-// setUnreadBytes sets x.unread, and reports false if the hub's budget does not allow it. x.mu must be held.
+// setUnreadBytes sets a.unreadBytes, and returns false if the hub's budget does not allow it. a.mu
+// must be held.
 func (a *ActiveCall) setUnreadBytes(unread int64) bool {
 	n, h := max(unread, exemptReplyBytes)-max(a.unreadBytes, exemptReplyBytes), a.session.hub
 	if n != 0 && !h.replyBudget.add(a.session.namespace, n, int64(h.cfg.MaxUnreadReplyBytes)) {

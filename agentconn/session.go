@@ -48,7 +48,7 @@ type session struct {
 	mu        sync.Mutex
 	attempts  attemptTracker
 	sendQueue sendQueue
-	// queuedPayloads and writingPayloads are the session's references in Hub.payloads.
+	// queuedPayloads and writingPayloads are the session's references in Hub.payloadBudget.
 	queuedPayloads, writingPayloads []payloadKey
 	undeliverable                   undeliverableDispatches
 	heartbeats                      heartbeatState
@@ -60,11 +60,12 @@ type session struct {
 
 // throttleState is what the reader makes of what the agent says.
 type throttleState struct {
-	// penalty counts messages of no use since the last pause; restrained means that there was one.
+	// penalty counts the useless messages since the last pause. throttleWarningSent is set after the
+	// first pause.
 	penalty         int
 	throttled       bool
-	lastHeartbeatAt time.Time // the last heartbeat
-	droppedLogBytes int       // bytes of log lines that were left out since the last pause
+	lastHeartbeatAt time.Time
+	droppedLogBytes int // bytes of log lines that were left out since the last pause
 }
 
 // sessionIdentity is what a session is called and whose it is. The reader sets it when it has the hello,
@@ -77,7 +78,7 @@ type sessionIdentity struct {
 
 // sessionOrigin is where a session comes from.
 type sessionOrigin struct {
-	remoteAddr string // address
+	remoteAddr string
 	// namespace is that of the agent; "" is the default one.
 	namespace string
 }
@@ -106,7 +107,7 @@ type closeReason struct {
 	abrupt bool
 }
 
-// protocolViolation returns the ending for a violation of the protocol.
+// protocolViolation returns the closeReason for a violation of the protocol.
 func protocolViolation(code, reason string, status websocket.StatusCode, fatal bool) *closeReason {
 	return &closeReason{code: code, reason: reason, status: status, finalMessage: wire.Message{
 		Error: &wire.Error{Code: code, Message: reason, Fatal: fatal},
@@ -216,7 +217,7 @@ func (s *session) announceToLeader() {
 	s.sendToLeader(wire.Envelope{SessionUp: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.unackedRejects.all()})
 }
 
-// sendToLeader sends an envelope; s.up is held.
+// sendToLeader sends an envelope; s.upstreamMu is held.
 func (s *session) sendToLeader(env wire.Envelope) {
 	env.Session, env.Node, env.Agent = s.id, s.hub.cfg.NodeID, s.agent
 	s.hub.cfg.SendToLeader([]wire.Envelope{env})

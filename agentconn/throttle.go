@@ -93,7 +93,8 @@ func (s *session) throttle(ctx context.Context) {
 // may have the same address.
 const abusiveHostDelay = 250 * time.Millisecond
 
-// hostThrottleKey is the name in noise of where a connection comes from; no agent has such an id.
+// hostThrottleKey returns the key in abuseThrottle for the host of a remote address. It cannot collide
+// with an agent's ID.
 func hostThrottleKey(remote string) string {
 	host, _, _ := net.SplitHostPort(remote)
 	return " " + host

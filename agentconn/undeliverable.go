@@ -82,7 +82,7 @@ func (s *session) sendQueuedRejects() {
 }
 
 // collectQueuedRejects returns the queued rejects, and has them repeated like the agent's own;
-// s.up is held.
+// s.upstreamMu is held.
 func (s *session) collectQueuedRejects() []wire.Message {
 	out := s.takeQueuedRejects()
 	if len(out) > 0 {
@@ -104,7 +104,7 @@ func (s *session) takeQueuedRejects() []wire.Message {
 // session that no longer exists, and what it sends there would be lost.
 type closedSessionCache struct {
 	mu              sync.Mutex
-	list            []closedSession // in the order of at
+	list            []closedSession // ordered by closedAt
 	totalEntryCount int             // attempts and rejects in them
 }
 

@@ -110,8 +110,8 @@ type hijackRecorder struct {
 type socket struct {
 	net.Conn
 
-	// discarding means that the agent has broken a rule. While the library waits for its close it discards
-	// what comes, byte by byte; discarded counts that.
+	// discarding is set once the agent has violated the protocol. The WebSocket library then discards
+	// the input while it waits for the close frame, and discardedBytes counts that input.
 	discarding     atomic.Bool
 	discardedBytes atomic.Int64
 }

@@ -18,32 +18,34 @@ type agent struct {
 	// row is the latest committed or proposed registration.
 	row       job.Agent
 	classCost classCost
-	// session and node identify the latest session.
+	// sessionID and nodeID identify the latest session.
 	session     string
 	node        string
 	connectedAt time.Time
 
-	// connected is set while the session is open. welcomed is set once the welcome was sent, which
+	// connected is set while the session is open. welcomeSent is set once the welcome was sent, which
 	// precedes any dispatch.
 	connected bool
 	welcomed  bool
 	// registrationRejected is set if the row of the latest session was rejected.
 	registrationRejected bool
-	// leaseExpired is set once the expiry has been handled. left is set after a goodbye.
+	// leaseExpired is set once the expiry has been handled. byeReceived is set once the agent has sent
+	// a bye.
 	leaseExpired, byeReceived bool
 	// sentOrderIndex is the index of the stop or restart order that the session was sent.
 	sentOrderIndex uint64
 	// drainTimer expires when the order is executed even if jobs are still running.
 	drainTimer timerq.Timer
 
-	// class is nil while the agent is disabled. classEntry is its entry in that class, pools has its
-	// entries in pools, and facts its keys in placement.agentsByIndexKey.
+	// class is nil while the agent is disabled. classHeapEntry is its entry in that class,
+	// poolHeapEntries has its entries in pools, and selectorIndexKeys has its keys in
+	// placement.agentsByIndexKey.
 	class       *agentClass
 	classEntry  agentHeapEntry
 	poolEntries []*agentHeapEntry
 	indexKeys   []selector.IndexKey
-	// rowSnapshot is an immutable copy of row from when the agent was last enabled, for use without the
-	// mutex.
+	// rowSnapshot is an immutable copy of registration from when the agent was last enabled, for use
+	// without the mutex.
 	rowSnapshot *job.Agent
 	// lastDispatchSeq orders equally loaded agents: the one that has waited longest goes first.
 	lastDispatchSeq uint64
@@ -65,8 +67,9 @@ type agentWorkload struct {
 	attempts []*attempt
 	// finishingCount counts the attempts whose end is being committed. Their slots are already free.
 	finishingCount int
-	// reservedCount counts the dispatches that the feed has not reported yet, and proposing those of them
-	// that are not committed yet. lastDispatchIndex is the entry of the latest committed one.
+	// reservedCount counts the dispatches that the feed has not reported yet, and
+	// uncommittedDispatches those of them that are not committed yet. lastDispatchIndex is the entry
+	// of the latest committed one.
 	reservedCount, proposingCount int
 	lastDispatchIndex             uint64
 	// runningCount counts the attempts whose handler is known to have started.
@@ -96,7 +99,7 @@ const (
 	prefetchDuration = 25 * time.Millisecond
 )
 
-// noteLongJob notes that a job is not short: nothing more shall wait behind it.
+// noteLongJob stops prefetching for the agent, because one of its jobs is not short.
 func (a *agent) noteLongJob() { a.avgJobDuration = max(a.avgJobDuration, shortJobDuration) }
 
 // inflight is how many jobs the agent has, or is being given.

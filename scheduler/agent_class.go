@@ -15,14 +15,17 @@ type agentClass struct {
 	signature string
 	queues    map[job.Key]struct{}
 	types     map[string]struct{}
-	// agentCount counts the enabled agents. available has those with credit, and ready the groups with work.
+	// agentCount counts the enabled agents. availableAgents has those with credit, and readyGroupLinks
+	// has the groups with pending jobs.
 	agentCount      int
 	availableAgents agentHeap
 	readyLinks      groupHeap
-	// fairQueues has, for each queue with fair queuing, the one link that represents it in ready.
+	// fairQueues has, for each queue with fair queuing, the one link that represents it in
+	// readyGroupLinks.
 	fairQueues map[job.Key]*groupLink
-	// poolRequirement is the requirement of a pool, and nil for other classes. zones is set for spread placement.
-	// fact holds for every agent in the pool. No agent matches if invalidSelector is set.
+	// poolRequirement is the requirement of a pool, and nil for other classes. spreadZones is set for
+	// spread placement. selectorIndexKey applies to every agent in the pool. No agent matches if
+	// invalidSelector is set.
 	poolRequirement *agentRequirement
 	zones           *spreadZones
 	indexKey        selector.IndexKey

@@ -36,7 +36,7 @@ type attempt struct {
 	// session is the one that the dispatch was sent to, or that last listed the attempt.
 	session string
 	// seq is the sequence number of the dispatch, or of a later message if another leader sent it. A
-	// list from an agent that has not seen seq proves nothing. Zero means unknown.
+	// list from an agent that has not seen dispatchSeq proves nothing. Zero means unknown.
 	seq uint64
 	// resent is set if the dispatch was lost in transit and sent again.
 	resent bool
@@ -97,15 +97,15 @@ type retryPolicy struct {
 
 // reportState is what the agent has told of its work.
 type reportState struct {
-	// logSeq is the newest line of its log that was taken, committedLogSeq the newest known to
-	// be recorded. nextLogResendAt is from when on the agent may be asked again for lines that
-	// are missing, resends how often in a row a result had to wait for them.
+	// logSeq is the sequence number of the last accepted log line, and committedLogSeq that of the
+	// last line known to be committed.
 	logSeq, committedLogSeq int64
-	// savingCheckpoint is set while a checkpoint is on its way into the log.
+	// savingCheckpoint is set while a checkpoint is being committed.
 	savingCheckpoint bool
 	nextLogResendAt  time.Duration
 	logResendCount   int
-	// pendingProgress is the newest that is not recorded, progressed when one was recorded.
+	// pendingProgress is the latest progress that has not been proposed. progressRecordedAt is when
+	// progress was last proposed.
 	pendingProgress    *job.Progress
 	progressRecordedAt time.Duration
 }
@@ -267,8 +267,8 @@ func (t *term) sendDrop(att *attempt, reason string, fx *effects) {
 	}
 }
 
-// proposeFinish has the attempt's end recorded. answer, which may be nil, is told whether
-// it was; it is not called when that will never be known.
+// proposeFinish proposes the end of the attempt. onDone, which may be nil, receives whether the
+// command was accepted. It is not called if the outcome is unknown.
 func (t *term) proposeFinish(att *attempt, fin *command.Finish, fx *effects, onDone func(accepted bool, reason string, fx *effects)) {
 	before := att.phase
 	att.transition(onFinishProposed)

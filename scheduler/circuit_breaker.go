@@ -39,11 +39,12 @@ const (
 // circuitBreaker tracks whether an agent takes the jobs that it is sent.
 type circuitBreaker struct {
 	agent *agent
-	// failures counts those in a row, last is what the newest one was.
+	// failures counts the delivery failures since the last success, and lastFailure is the latest one.
 	failures    int
 	lastFailure deliveryFailure
-	// maxUnstartedJobs is how much it may have beside what runs, 0 is no bound; it gets nothing
-	// before until. rounds is how often it was held back in a row.
+	// maxUnstartedJobs limits the jobs that the agent may have besides the running ones; zero means no
+	// limit. The agent receives no jobs before pausedUntil. consecutiveTrips determines the length of
+	// the next pause.
 	maxUnstartedJobs int
 	pausedUntil      time.Duration
 	trips            int

@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// fakeQuorum are the other nodes: while they are deaf, nobody confirms the leader.
+// fakeQuorum simulates the other nodes. While unreachable is set, leadership is not confirmed.
 type fakeQuorum struct {
 	unreachable atomic.Bool
 	rounds      atomic.Int64

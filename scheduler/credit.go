@@ -80,7 +80,8 @@ func (cr *creditTracker) updateAvailability(a *agent) {
 	}
 }
 
-// reserve takes one credit for a dispatch of the given size. The caller must call settle once.
+// reserve takes one credit for a dispatch of the given size. The caller must call settleReservation
+// once.
 func (cr *creditTracker) reserve(a *agent, kib int) {
 	a.reservedCount++
 	a.proposingCount++

@@ -31,7 +31,7 @@ type wallAlarm struct {
 	kick chan struct{}
 }
 
-// wakeBy has the loop look at the database no later than at.
+// wakeBy makes the loop query the database no later than at.
 func (a *wallAlarm) wakeBy(at job.Time) {
 	if at == 0 {
 		return

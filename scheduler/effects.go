@@ -109,8 +109,8 @@ func (fx *effects) closeSession(to wire.Envelope, cause *wire.Error) {
 	fx.envelopes = append(fx.envelopes, wire.Envelope{Session: to.Session, Node: to.Node, Agent: to.Agent, SessionDown: cause})
 }
 
-// propose has c recorded. done, which may be nil, is told the outcome under the
-// mutex.
+// propose queues c to be proposed. done, which may be nil, is called with the outcome while the mutex
+// is held.
 func (fx *effects) propose(c command.Command, done func(r command.Result, err error, fx *effects)) {
 	fx.proposals = append(fx.proposals, pendingProposal{command.Item{Command: c}, done})
 }

@@ -102,8 +102,8 @@ func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]Reason, error) {
 	return t.explainer.explain(row, matches), nil
 }
 
-// explainer describes why a job waits, by querying the components that match does. The caller holds
-// the mutex.
+// explainer describes why a job waits, by querying the same components as the matcher. The caller
+// holds the mutex.
 type explainer struct {
 	store     interface{ Agents() []*job.Agent }
 	clock     termClock

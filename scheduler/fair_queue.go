@@ -21,8 +21,8 @@ type tenant struct {
 	refs        int
 }
 
-// before reports whether x is served before o: fewer jobs in flight relative to the weight, then
-// the lower virtual time. Nil comes first.
+// before reports whether t is served before o: fewer jobs in flight relative to the weight, then the
+// lower virtual time. Nil comes first.
 func (t *tenant) before(o *tenant) bool {
 	if t == nil || o == nil {
 		return t == nil && o != nil
@@ -53,7 +53,7 @@ const laneMapThreshold = 16
 
 // tenantLane holds one tenant's groups in a fairQueue.
 type tenantLane struct {
-	minheap.Position // in owner.lanes
+	minheap.Position // in fairQueue.lanes
 
 	owner *fairQueue
 	// tenant is nil for groups of queues without fair queuing.

@@ -211,8 +211,8 @@ func (t *term) addPendingJob(row *job.Job) {
 	t.ready.addJob(row)
 }
 
-// groupKeyOfEvent is that of the event's job. Without a row one with claims is not found; then
-// it stays in a window until its dispatch is refused.
+// groupKeyOfEvent returns the group key of the event's job. Without a row, the key lacks the job's
+// constraints. Such a job stays in its window until its dispatch is rejected.
 func groupKeyOfEvent(e *job.Event) groupKey {
 	if e.Row != nil {
 		return groupKeyOf(e.Row)

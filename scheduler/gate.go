@@ -21,8 +21,8 @@ type blocker struct {
 	explain func() Reason
 	// waiters holds the blocked groups.
 	waiters fairQueue
-	// limiter is set if the blocker belongs to a limit, whose waiters are unblocked one at a time.
-	// recheckQueued is set while it is in limiters.recheck.
+	// limiter is set if the blocker belongs to a limit, whose groups are unblocked one at a time.
+	// recheckQueued is set while the blocker is in limiters.limitsToRecheck.
 	limiter       limiter
 	recheckQueued bool
 }

@@ -46,8 +46,8 @@ type readyGroup struct {
 	waitForIndex        uint64
 	skippedBy           *entryAssignments
 
-	// chargedBytes is the group's charge to the groupBudget. arrivals counts the jobs that were offered to
-	// its window.
+	// chargedBytes is the group's charge to the groupBudget. arrivalCount counts the jobs that were
+	// offered to its window.
 	chargedBytes, evictionsSurvived int
 	arrivalCount                    uint64
 }

@@ -32,8 +32,8 @@ type harness struct {
 
 	allowLeadError bool // Lead may return an error
 	repairs        []string
-	// allowRepairs has differences that the leader finds in its own counts recorded in
-	// repairs; otherwise they fail the test.
+	// allowRepairs makes the harness record the leader's audit repairs in auditRepairs. Otherwise they
+	// fail the test.
 	allowRepairs bool
 	leadErr      error // what it returned
 
@@ -113,7 +113,7 @@ func (h *harness) startTerm() {
 	synctest.Wait()
 }
 
-// lead again ends the term and begins the next, on the same node.
+// restartTerm ends the term and starts the next one on the same node.
 func (h *harness) restartTerm() {
 	h.stop()
 	h.startTerm()
@@ -221,7 +221,7 @@ type fakeAgent struct {
 	// heartbeatMillis is what it was told last, in milliseconds.
 	heartbeatMillis int64
 
-	// Guarded by the bundle's mutex.
+	// These fields are guarded by harness.mu.
 	inbox []wire.Message
 	held  []wire.HeldAttempt
 	// outbox are results without an answer.
@@ -509,7 +509,7 @@ func (f *fakeAgent) sendHeartbeat() *wire.Beat {
 	return nil
 }
 
-// advance lets time go by; agents that are not silent send their heartbeats.
+// advance lets d pass. Agents send heartbeats meanwhile, unless skipHeartbeats is set.
 func (h *harness) advance(d time.Duration) {
 	for d > 0 {
 		step := min(d, time.Second)

@@ -24,9 +24,9 @@ func (h *agentHeap) fix(p *agentHeapEntry) { minheap.Put(&h.entries, p, h.order.
 
 func (h *agentHeap) remove(p *agentHeapEntry) { minheap.Remove(&h.entries, p, h.order.before) }
 
-// groupHeap has the groups with work, the one whose head comes first in front.
-// Places are exact when a head has become earlier (offer) and lag when it has
-// become later: class.best puts that right for the group in front.
+// groupHeap orders groups by their first job. A position is updated immediately when the first job
+// becomes earlier (insertOrPromote). When it becomes later, readyGroups.nextDispatchableGroup corrects
+// the position once the group reaches the top.
 type groupHeap []*groupLink
 
 // push inserts m, or moves it forward if its first job is now earlier.

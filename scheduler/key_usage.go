@@ -10,9 +10,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// KeyUsage returns the keys of a namespace that begin with prefix and that jobs name which
-// run or wait: up to most of them, those first for which most jobs wait and run. all is how
-// many there are. It returns job.ErrNotLeader on a node that does not lead.
+// KeyUsage returns up to limit keys of a namespace that start with prefix and that pending or running
+// jobs use. The keys with the most such jobs come first. all is the total number of keys. It returns
+// job.ErrNotLeader if this node is not the leader.
 func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.KeyUse, all int, err error) {
 	t := s.currentTerm()
 	if t == nil {

@@ -28,8 +28,8 @@ type agentLease struct {
 	renewedAtWall time.Time
 	// lastHeartbeatAckAt is when a heartbeat of the current session was last answered, or zero.
 	lastHeartbeatAckAt time.Duration
-	// grantedDuration is the longest duration that the agent may count from renewedAt, and end is when every
-	// lease that it may have had is over.
+	// grantedDuration is the longest duration that the agent may count from renewedAt, and expiresAt
+	// is when every lease that it may have had is over.
 	grantedDuration, expiresAt time.Duration
 	// offeredDuration is the duration in the latest welcome, whose sequence number is offerSeq.
 	offeredDuration time.Duration

@@ -17,8 +17,9 @@ import (
 type limiters struct {
 	semaphores map[job.Key]*semaphore
 	rates      map[job.Key]*rateLimiter
-	// idleRateNextStarts holds rateLimiter.next for keys that no job refers to, until that time has passed. The
-	// log has it too, but on a clock that can jump. Keys beyond maxIdleRates rely on the log.
+	// idleRateNextStarts holds rateLimiter.nextStartMicros for keys that no job refers to, until that
+	// time has passed. The log has it too, but on a clock that can jump. Keys beyond maxIdleRates rely
+	// on the log.
 	idleRateNextStarts map[job.Key]int64
 	tenants            map[tenantKey]*tenant
 	// virtualTime has the queues that use fair queuing, with the highest virtual time of their tenants.
@@ -95,12 +96,12 @@ type rateClaim struct {
 // semaphore counts the units held by the jobs that share a concurrency key.
 type semaphore struct {
 	key job.Key
-	// declaredLimit is the limit that an operator set for the key, or zero. requested is the limit in the
-	// jobs of the newest group.
+	// declaredLimit is the limit that an operator set for the key, or zero. requestedLimit is the
+	// limit in the jobs of the newest group.
 	declaredLimit  int
 	requestedLimit int
-	// runningUnits counts the units of attempts, and reserved those of dispatches that the feed has not
-	// reported yet.
+	// runningUnits counts the units of attempts, and reservedUnits those of dispatches that the feed
+	// has not reported yet.
 	runningUnits, reservedUnits int
 	refs                        int
 	blocker
@@ -109,8 +110,8 @@ type semaphore struct {
 // rateLimiter tracks the earliest time at which the next job with a rate key may start.
 type rateLimiter struct {
 	key job.Key
-	// declaredRate is the rate that an operator set for the key, or nil. requested is the rate in the jobs
-	// of the newest group.
+	// declaredRate is the rate that an operator set for the key, or nil. requestedRate is the rate in
+	// the jobs of the newest group.
 	declaredRate  *job.RateLimit
 	requestedRate job.RateLimit
 	// nextStartMicros is a time on limiters.rateClock.
@@ -155,7 +156,8 @@ func (li *limiters) updateLogClockSkew() int64 {
 	return li.logClockSkew
 }
 
-// retainConstraints returns the constraints for a group key, or nil if it has none. The caller must call unref.
+// retainConstraints returns the constraints for a group key, or nil if it has none. The caller must
+// call unrefConstraints.
 func (li *limiters) retainConstraints(d groupKey) *constraints {
 	_, fair := li.virtualTime[d.queue]
 	if d.constraintKey == "" && !fair {
@@ -229,8 +231,8 @@ func (li *limiters) retainRate(key job.Key) *rateLimiter {
 	return m
 }
 
-// setRate has a meter keep another pace from now on: nothing waits for longer than that gives
-// cause to.
+// setRate moves the next start earlier if necessary, so that no job waits longer than the new rate
+// requires.
 func (l *rateLimiter) setRate(rate job.RateLimit) {
 	if interval := rate.IntervalMicros(); interval > 0 {
 		l.nextStartMicros = min(l.nextStartMicros, l.owner.rateClock()+rate.EffectiveBurst()*interval)
@@ -289,8 +291,8 @@ func (li *limiters) unrefConstraints(s *constraints) {
 	}
 }
 
-// reserve counts a proposed dispatch to an agent, and returns the rate charges for the log. The
-// caller must call settle once.
+// reserve counts a proposed dispatch to an agent, and returns the rate charges for the log. The caller
+// must call settleReservation once.
 func (li *limiters) reserve(s *constraints, to *agent) (res reservation, charges []command.RateCharge) {
 	if s == nil {
 		return res, nil
@@ -363,7 +365,7 @@ func (c *constraints) addInflight(n int) {
 	}
 }
 
-// acquire counts an attempt on an agent, until release.
+// acquire counts an attempt on an agent, until releaseForAttempt.
 func (li *limiters) acquire(s *constraints, a *agent) *spreadZone {
 	if s.sticky != nil && s.sticky.agentID == "" {
 		s.sticky.agentID = a.id
@@ -375,7 +377,7 @@ func (li *limiters) acquire(s *constraints, a *agent) *spreadZone {
 	return s.zones.addJob(a)
 }
 
-// release reverses acquire. If freed is set, the tenant's count was already lowered when the
+// release reverses acquireForAttempt. If freed is set, the tenant's count was already lowered when the
 // attempt's slot was freed.
 func (li *limiters) release(s *constraints, freed bool, zone *spreadZone) {
 	zone.addJobs(-1)

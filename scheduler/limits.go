@@ -105,8 +105,8 @@ func (l *rateLimiter) armWakeup(s *constraints) {
 	}
 }
 
-// check implements gate: a group waits for the first of its limits that is full, behind those
-// that wait for it already.
+// check implements dispatchGate. A group waits for the first of its limits that is full, behind the
+// groups that already wait for it.
 func (li *limiters) check(g *readyGroup) *blocker {
 	s := g.constraints
 	if s == nil {

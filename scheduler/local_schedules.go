@@ -60,8 +60,9 @@ func (l *localSchedules) remove(key job.Key) {
 type localScheduleSync struct {
 	// version is that of the list that it has, or that is on its way.
 	version string
-	// subscribed means that its session has asked for them. sending is set while an answer waits for
-	// the confirmation of a majority, saving while a report is on its way into the log.
+	// subscribed is set once the session has requested its schedules. sendPending is set while the
+	// response waits for a majority to confirm the leadership, and savingTicks while a report of ticks
+	// is being committed.
 	subscribed, sending, savingTicks bool
 }
 

@@ -62,7 +62,7 @@ type pendingJobStore interface {
 	ExpiringJobs(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error)
 }
 
-// machineAdapter adapts *fsm.Machine, whose Subscribe returns a concrete type, to machine.
+// machineAdapter adapts *fsm.Machine, whose Subscribe returns a concrete type, to stateMachine.
 type machineAdapter struct {
 	machineState
 	subscribe func(after job.EventID) subscription
@@ -78,5 +78,5 @@ func newMachineAdapter(m *fsm.Machine) machineAdapter {
 	return machineAdapter{parts, func(after job.EventID) subscription { return parts.Subscribe(after) }}
 }
 
-// Subscribe implements machine.
+// Subscribe implements stateMachine.
 func (m machineAdapter) Subscribe(after job.EventID) subscription { return m.subscribe(after) }

@@ -33,10 +33,11 @@ func (m *mailbox[T]) take(spare []T) []T {
 	return taken
 }
 
-// newWakeChannel returns a channel for kick.
+// newWakeChannel returns a channel for notifyNonBlocking.
 func newWakeChannel() chan struct{} { return make(chan struct{}, 1) }
 
-// kick wakes the receiver of c without blocking. Kicks before it wakes up are merged into one.
+// kick wakes the receiver of c without blocking. Notifications that arrive before it wakes up are
+// merged into one.
 func kick(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -21,7 +21,7 @@ type matcher struct {
 	backoffs  *rejectBackoffs
 
 	clock termClock
-	// dispatchKick is signaled when match may have work.
+	// dispatchKick is signaled when matchJobsToAgents may have work.
 	dispatchKick chan struct{}
 }
 

@@ -32,7 +32,7 @@ type typeMetrics struct {
 	byName     map[string]*typeCounts
 	lastUsed   *typeCounts // most attempts are of the same type as the one before
 	otherTypes *typeCounts
-	overflowed bool // an attempt was counted for other
+	overflowed bool // an attempt was counted in overflowSeries
 }
 
 // typeCounts are the series of one type.
@@ -42,8 +42,8 @@ type typeCounts struct {
 	duration       prometheus.Observer
 	failuresByKind map[string]prometheus.Counter
 
-	// attemptCount counts the attempts, seen as many of them as the last look saw, and quiet is
-	// since when there have been no more.
+	// attemptCount counts the attempts, and attemptCountAtLastScrape is its value at the last scrape.
+	// idleSince is the last scrape at which it had changed.
 	attemptCount, attemptCountAtLastScrape uint64
 	idleSince                              time.Time
 }

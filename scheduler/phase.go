@@ -73,7 +73,7 @@ const (
 
 var phaseEventNames = [numPhaseEvents]string{"send", "stray", "reach", "miss", "return", "ack", "queue", "take", "start", "end", "forget"}
 
-// String returns the step's name.
+// String returns the event's name.
 func (e phaseEvent) String() string { return phaseEventNames[e] }
 
 // phaseTransitions has the phase that follows. What is not in it changes nothing.

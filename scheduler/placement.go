@@ -16,8 +16,8 @@ import (
 // (pool.go, selection.go, spread.go). Jobs with a sticky key get a pool of one agent (sticky.go).
 type placement struct {
 	pools map[agentRequirement]*agentClass
-	// poolsByIndexKey indexes each pool by a fact that holds for all of its agents, or by the zero fact.
-	// agentsByIndexKey indexes the agents by all of their facts.
+	// poolsByIndexKey indexes each pool by a key that all of its agents have, or by the zero key.
+	// agentsByIndexKey indexes the agents by all of their keys.
 	poolsByIndexKey  map[selector.IndexKey]map[*agentClass]struct{}
 	agentsByIndexKey map[selector.IndexKey]map[*agent]struct{}
 	// gaugePools has the pools whose members or order depend on heartbeats.
@@ -80,7 +80,7 @@ func (pl *placement) retain(s *constraints, d groupKey, p model.Placement) {
 	s.zones.refs++
 }
 
-// unref reverses retain.
+// unref reverses retainPlacement.
 func (pl *placement) unref(s *constraints) {
 	if s.sticky != nil {
 		if s.sticky.refs--; s.sticky.refs == 0 {
@@ -173,7 +173,8 @@ func (g *readyGroup) bestAgent() *agent {
 	return best.agent
 }
 
-// bestAgentWhere is next among those agents that are allowed. It looks at each.
+// bestAgentWhere is like bestAgent, but considers only the agents for which allowed returns true. It
+// examines every available agent.
 func (g *readyGroup) bestAgentWhere(allowed func(*agent) bool) *agent {
 	var best *agentHeapEntry
 	for _, m := range g.links {

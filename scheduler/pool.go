@@ -10,10 +10,10 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/minheap"
 )
 
-// A pool is the set of agents that meet one requirement: a queue, a type, and a selector or
-// placement. It is a class that agents belong to in addition to their own, and exists only while
-// such jobs are pending. Pools and agents find each other through facts (selector.IndexKey), so a
-// job for one of ten thousand agents examines only that agent.
+// A pool is the set of agents that meet one requirement: a queue, a type, and a selector or placement.
+// It is a class that agents belong to in addition to their own, and exists only while such jobs are
+// pending. Pools and agents find each other through index keys (selector.IndexKey), so a job for one
+// of ten thousand agents examines only that agent.
 
 // agentHeapEntry is an agent's position in the heap of a class or pool.
 type agentHeapEntry struct {
@@ -55,7 +55,8 @@ func removeFromSet[K, V comparable](from map[K]map[V]struct{}, key K, v V) {
 	}
 }
 
-// getOrAddPool returns the pool for an offer. A new pool may be empty until selectionLoop has filled it.
+// getOrAddPool returns the pool for a requirement. A new pool may be empty until selectionLoop has
+// filled it.
 func (pl *placement) getOrAddPool(o agentRequirement) *agentClass {
 	if c := pl.pools[o]; c != nil {
 		return c
@@ -159,7 +160,7 @@ func (c *agentClass) isCandidate(a *agent) bool {
 	return queue && typ && !c.invalidSelector && (c.poolRequirement.onlyAgentID == "" || c.poolRequirement.onlyAgentID == a.id)
 }
 
-// agentIDIndexKey is the fact that only one agent has.
+// agentIDIndexKey returns the index key that only the agent with the given ID has.
 func agentIDIndexKey(id string) selector.IndexKey { return selector.IndexKey{Field: "id", Value: id} }
 
 // selectorInput is what selectors look at.

@@ -167,8 +167,8 @@ func (e *entryAssignments) settle(results []command.Result, err error) {
 	}
 }
 
-// dispatchedByEntry reports whether the entry of index own, which was made after another one,
-// has dispatched what it submitted.
+// dispatchedByEntry reports whether the job was dispatched by the entry at entryIndex, which must be
+// later than the index after.
 func dispatchedByEntry(r *command.Result, entryIndex, after uint64) bool {
 	return r.Dispatched && !r.Replayed && r.Index == entryIndex && entryIndex > after
 }

@@ -9,8 +9,8 @@ import (
 )
 
 // pendingProposal is a command that waits for proposeLoop, which keeps their order. Their number is
-// limited indirectly: results by Scheduler.Backlog, reports by Config.MaxPendingLogBytes, and the rest by the
-// number of agents.
+// limited indirectly: results by Scheduler.ResultBacklogBytes, reports by Config.MaxPendingLogBytes,
+// and the rest by the number of agents.
 type pendingProposal struct {
 	item command.Item
 	done func(r command.Result, err error, fx *effects)
@@ -56,7 +56,7 @@ func (t *term) proposeLoop(ctx context.Context) error {
 	}
 }
 
-// completeProposals tells each record its outcome.
+// completeProposals calls the callback of each proposal with its outcome.
 func (t *term) completeProposals(ctx context.Context, part []pendingProposal, results []command.Result, err error) {
 	t.withLock(ctx, func(fx *effects) {
 		for i := range part {

@@ -15,8 +15,8 @@ import (
 
 // groupLoader reads pending jobs from the database into readyGroups. It refills windows (this file),
 // and loads and evicts spilled groups (spill.go). Its methods take the mutex themselves, and never
-// hold it while reading. The exceptions are evict, whose caller holds it, and loadGroups, which runs
-// before the term's goroutines start.
+// hold it while reading. The exceptions are evictGroups, whose caller holds it, and loadGroups, which
+// runs before the term's goroutines start.
 type groupLoader struct {
 	mu            *sync.Mutex
 	store         pendingJobStore

@@ -55,8 +55,8 @@ type rejectBackoff struct {
 	jobID        job.ID
 	untilByAgent map[string]time.Duration
 	rejections   int
-	// parkedGroup and entry are set while the job is parked: every agent that has credit for
-	// it has failed to take it.
+	// parkedGroup and parkedJob are set while the job is parked: every agent that has credit for it
+	// has failed to take it.
 	parkedGroup *readyGroup
 	parkedJob   window.Job
 	timer       timerq.Timer

@@ -31,9 +31,8 @@ func TestDebounce(t *testing.T) {
 	})
 }
 
-// TestDeduplicatedSubmitReleasesReservation has submissions for which an agent was reserved meet a job that is
-// there: the leader must get the reservation back, or the bundle says that it has counted
-// wrong.
+// TestDeduplicatedSubmitReleasesReservation checks that the leader releases an agent's reservation
+// when a submission is deduplicated. Otherwise the harness reports an audit repair.
 func TestDeduplicatedSubmitReleasesReservation(t *testing.T) {
 	t.Parallel()
 	runTest(t, Config{}, func(b *harness) {

@@ -36,7 +36,7 @@ func (t *term) handleResult(env wire.Envelope, res *wire.Result, now time.Durati
 	if a != nil {
 		att = t.attempts.findOwned(a, res.Job, res.Fence)
 	}
-	defer t.resultBytes.Add(-resultBytes(res)) // finish counts what it proposes
+	defer t.resultBytes.Add(-resultBytes(res)) // proposeFinish counts what it proposes
 	switch {
 	case att == nil:
 		t.ackFromStoredJob(duplicateResult{from, resultWithoutValue(res)}, fx)

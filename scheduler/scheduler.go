@@ -78,15 +78,15 @@ type Scheduler struct {
 	cfg     Config
 	machine machine
 	metrics *metrics
-	// propose is Config.Propose, patient.
+	// propose is Config.Propose with retries.
 	propose leader.Propose
 
 	term atomic.Pointer[term]
 	// lastSeq is the last that the term before gave. Only Lead uses it.
 	lastSeq uint64
 
-	// early has what agents said while there was no term: a session's Up may come
-	// before Lead is called.
+	// earlyMu guards preTermEnvelopes, which holds the envelopes that arrived while there was no term.
+	// A SessionUp may arrive before Lead is called.
 	earlyMu        sync.Mutex
 	earlyEnvelopes []earlyEnvelope
 }

@@ -15,7 +15,7 @@ import (
 // without the mutex. An agent joins or leaves such a pool a moment later.
 
 const (
-	// inlineSelectorSteps is the budget for selectors when a pool is created, an agent is enlisted or a
+	// inlineSelectorSteps is the budget for selectors when a pool is created, an agent is enabled or a
 	// heartbeat arrives.
 	inlineSelectorSteps = 2000
 	// selectorStepsPerSlice is the work that selectionLoop does for one namespace before it turns to the next.
@@ -32,7 +32,7 @@ type poolMembership struct {
 	allPending    bool
 	// simpleSelector is set if the selector may be evaluated under the mutex.
 	simpleSelector bool
-	// compiled is set once the selector is parsed and the pool is indexed by its fact.
+	// compiled is set once the selector is parsed and the pool is indexed by its index key.
 	compiled bool
 	// queued is set while the pool waits for selectionLoop or is being evaluated by it.
 	queued bool
@@ -183,7 +183,8 @@ func (pl *placement) finishRound(r *selectionRound) {
 		c.evaluated = true
 	}
 	for i, a := range r.agents {
-		// An agent that was enlisted again in the meantime has a new profile, and is pending again.
+		// An agent that was enabled again in the meantime has a new snapshot, and will be evaluated
+		// again.
 		if a.class != nil && a.rowSnapshot == r.snapshots[i].Agent {
 			pl.setMember(a, c, r.matches[i])
 			c.agentMismatched = !r.matches[i]

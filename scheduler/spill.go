@@ -12,13 +12,13 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-// Every pending job can have claims of its own, and therefore its own group, pool and limiters.
-// Groups with claims share a memory budget. A group that does not fit is spilled: its jobs stay in
-// the database, and spillLoop scans their queue to load them when there is space. If no space
+// Every pending job can have constraints of its own, and therefore its own group, pool and limiters.
+// Groups with constraints share a memory budget. A group that does not fit is spilled: its jobs stay
+// in the database, and spillLoop scans their queue to load them when there is space. If no space
 // becomes free, the loop evicts groups, so that blocked jobs cannot starve the others.
 //
-// Every pending job can also have its own queue or type. A group without claims is spilled only if
-// no agent serves it, and is never evicted. Such groups share one account in the budget, so that
+// Every pending job can also have its own queue or type. A group without constraints is spilled only
+// if no agent serves it, and is never evicted. Such groups share one account in the budget, so that
 // nothing is kept per queue. Once one has been spilled, the queues of each new class are scanned.
 
 const (
@@ -38,25 +38,26 @@ const (
 	blockedGraceEvictions, runnableGraceEvictions = 1, 10
 )
 
-// unservedAccount is the key in groupBudget.bytesByQueue for groups without claims that had no agent
-// when they were created.
+// unservedAccount is the key in groupBudget.bytesByQueue for groups without constraints that had no
+// agent when they were created.
 const unservedAccount job.Key = ""
 
-// groupBudget accounts for the memory of groups, except those that have an agent and no claims.
+// groupBudget accounts for the memory of groups, except those that have an agent and no constraints.
 type groupBudget struct {
 	maxBytes, usedBytes int
 	bytesByQueue        map[job.Key]int
 	// spilledQueues has the queues that may have pending jobs without a group.
 	spilledQueues map[job.Key]*spillScan
-	// unservedSpilled is set for the rest of the term once a group without claims has been spilled.
+	// unservedSpilled is set for the rest of the term once a group without constraints has been
+	// spilled.
 	unservedSpilled bool
 	// possiblyEmptyGroups has groups that may have no jobs left, but that no refill will read.
 	possiblyEmptyGroups map[*readyGroup]struct{}
 	kick                chan struct{}
 }
 
-// spillScan is a pass over the groups of a spilled queue. Only missed is shared; the other fields belong
-// to spillLoop.
+// spillScan is a pass over the groups of a spilled queue. Only needsRescan is shared; the other fields
+// belong to spillLoop.
 type spillScan struct {
 	// needsRescan is set if a group was spilled since the pass started.
 	needsRescan bool
@@ -120,7 +121,8 @@ func (b *groupBudget) markGroupSpilled(d groupKey) {
 	}
 }
 
-// exemptFromBudget reports whether d has no claims and an agent, so that its group is created in any case.
+// exemptFromBudget reports whether d has no constraints and an agent, so that its group is created in
+// any case.
 func (rg *readyGroups) exemptFromBudget(d groupKey) bool {
 	if d.constraintKey != "" {
 		return false
@@ -158,7 +160,7 @@ func (g *readyGroup) estimateBytes() int {
 		}
 		return groupOverheadBytes + 3*(len(g.key.queue)+len(g.key.typ))
 	}
-	// The claims are held encoded, decoded, and as keys of limiters or of a pool.
+	// The constraints are held encoded, decoded, and as keys of limiters or of a pool.
 	n := groupOverheadBytes + 3*(len(g.key.constraintKey)+len(g.key.queue)+len(g.key.typ)) + limitKeyOverheadBytes*(len(g.constraints.semaphores)+len(g.constraints.rates))
 	if g.requirement.needsPool() || g.constraints.sticky != nil {
 		n += poolOverheadBytes
@@ -257,7 +259,7 @@ func (gl *groupLoader) scanQueues(ctx context.Context) (more bool, err error) {
 	}
 	gl.mu.Unlock()
 	if flush {
-		// Jobs that were spilled before missed was reset must be visible to the pass.
+		// Jobs that were spilled before needsRescan was reset must be visible to the pass.
 		if err := gl.store.Flush(ctx); err != nil {
 			return false, err
 		}
@@ -361,7 +363,7 @@ func (gl *groupLoader) evict() {
 // isBlocked reports whether the group has no agent or is rejected by a gate.
 func (g *readyGroup) isBlocked() bool { return !g.hasAgents() || g.blockedBy != nil }
 
-// removeEmptyGroups removes the unverified groups that have no pending jobs in the database.
+// removeEmptyGroups removes the possibly empty groups that have no pending jobs in the database.
 func (gl *groupLoader) removeEmptyGroups(ctx context.Context) error {
 	arrivals := make(map[*readyGroup]uint64)
 	gl.mu.Lock()

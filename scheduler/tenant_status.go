@@ -9,10 +9,10 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// Tenants returns the tenants of a queue that have jobs which run or are ready: up to most of
-// them, in the order in which they have their turns, and those for which nothing waits last.
-// all is how many there are; it is 0 for a queue whose jobs name no tenants. It returns
-// job.ErrNotLeader on a node that does not lead.
+// Tenants returns up to limit tenants of a queue that have pending or running jobs, in the order in
+// which they are served. Tenants without pending jobs come last. all is the total number of tenants,
+// or 0 if no job in the queue has a fairness key. It returns job.ErrNotLeader if this node is not the
+// leader.
 func (s *Scheduler) Tenants(queue job.Key, limit int) (turns []api.Turn, all int, err error) {
 	t := s.currentTerm()
 	if t == nil {

@@ -25,7 +25,7 @@ type term struct {
 	log       *slog.Logger
 	raftTerm  uint64
 	clock     termClock
-	// loaded is set once load has finished. Until then only load may use the guarded fields.
+	// loaded is set once loadState has finished. Until then only loadState may use the guarded fields.
 	loaded atomic.Bool
 
 	// These fields are safe for concurrent use.
@@ -85,7 +85,7 @@ func newTerm(s *Scheduler, number uint64) *term {
 		agents: newAgentRegistry(), sequence: sequencer{last: number << seqBits}, confirms: newConfirmQueue(),
 		outcomePolicy: outcomePolicy{store: store},
 	}
-	t.setSettings(nil) // the defaults, until load
+	t.setSettings(nil) // the defaults, until loadState
 	t.dueJobs = dueJobProcessor{
 		machine: store, propose: s.propose, log: t.log,
 		dueAlarm: wallAlarm{kick: newWakeChannel()}, expiryAlarm: wallAlarm{kick: newWakeChannel()},

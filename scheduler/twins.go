@@ -8,11 +8,11 @@ import (
 
 // twinSync is what an agent knows of what it should be, and how its reports stand.
 type twinSync struct {
-	// subscribed means that it asks for its desired state. has is the version that it has
-	// acknowledged, sent the newest that is on its way or there.
+	// subscribed is set if the agent requests its desired state. ackedVersion is the version that it
+	// has acknowledged, and sentVersion the latest version that was sent.
 	subscribed                bool
 	ackedVersion, sentVersion uint64
-	// ackOverdue means that a heartbeat has come since sent was, without an acknowledgement.
+	// ackOverdue is set if a heartbeat has arrived since sentVersion was sent, but no acknowledgement.
 	ackOverdue bool
 	// savingReport is set while a report is on its way into the log.
 	savingReport bool

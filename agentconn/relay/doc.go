@@ -17,7 +17,7 @@
 //	resync.go      leader tracking and re-announcement of sessions
 //	heartbeats.go  batching of idle heartbeats
 //	call.go        calls to agents on any node; call_input.go streams their input
-//	follow_log.go  live job logs; output.go streams job output
-//	post.go        messages to and from agents
+//	log_stream.go  live job logs; output.go streams job output
+//	user_messages.go        messages to and from agents
 //	queries.go     queries to the leader's scheduler; agent_load.go caches agent loads
 package relay

@@ -145,7 +145,7 @@ func (s *simCluster) setDraining(id string, on bool) {
 	s.drainingNodes[id] = on
 }
 
-// lossyMesh drops what simNode.lossy tells it to.
+// lossyMesh drops messages according to simNode.lossyMessagesLeft.
 type lossyMesh struct {
 	*link.Mesh
 

@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// StreamOutput calls each for every output chunk of an attempt whose agent is connected to node, until
-// the attempt ends.
+// StreamOutput calls onItem for every output chunk of an attempt whose agent is connected to node,
+// until the attempt ends.
 func (r *Relay) StreamOutput(ctx context.Context, node string, opts agentconn.OutputOptions, onItem func(c *wire.Chunk) error) error {
 	if node == r.nodeID || node == "" || r.mesh == nil {
 		return r.streamLocalOutput(ctx, opts, onItem)

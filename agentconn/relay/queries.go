@@ -53,7 +53,7 @@ func (r *Relay) tenantsLocal(_ context.Context, q tenantsRequest) (a tenantsResp
 	return a, err
 }
 
-// queryLeader sends a query to the leader. It calls answer directly if this node leads or no leader
+// queryLeader sends a query to the leader. It calls handler directly if this node leads or no leader
 // is known.
 func queryLeader[Q, A any](ctx context.Context, r *Relay, method string, q Q, handler func(context.Context, Q) (A, error)) (a A, err error) {
 	leader := r.leadership.Load().leader

@@ -72,7 +72,7 @@ type Relay struct {
 	peerIDs func() []string
 	log     *slog.Logger
 
-	// hub and sched are set by Bind.
+	// hub and scheduler are set by Bind.
 	hub   Hub
 	sched Scheduler
 

@@ -30,7 +30,7 @@ func (r *Relay) handleAnnounceRequest(from string, body []byte) {
 	notifyNonBlocking(r.resyncNow)
 }
 
-// publishLeadership updates r.leadership. r.mu must be held.
+// publishLeadership updates r.leadershipSnapshot. r.mu must be held.
 func (r *Relay) publishLeadership() {
 	l := &leadership{leader: r.leader, term: r.term, isLocal: r.isLeader}
 	if r.isLeader {

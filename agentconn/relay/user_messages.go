@@ -30,8 +30,8 @@ func (r *Relay) serveSendUserMessage(ctx context.Context, _ string, body []byte)
 	return nil, r.hub.SendUserMessage(ctx, job.Key(envs[0].Agent), envs[0].Messages[0].Post)
 }
 
-// ListenForUserMessages calls each with the messages that an agent on the given node posts, until ctx ends.
-// dropped is the number of messages that were lost before them.
+// ListenForUserMessages calls onItem with the messages that an agent on the given node posts, until
+// ctx ends. dropped is the number of messages that were lost before them.
 func (r *Relay) ListenForUserMessages(ctx context.Context, node string, agent job.Key, onItem func(messages []*wire.Post, dropped int) error) error {
 	if node == r.nodeID || node == "" || r.mesh == nil {
 		return r.streamLocalUserMessages(ctx, agent, onItem)

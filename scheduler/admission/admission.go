@@ -105,15 +105,15 @@ func newRejection(code string, fields []job.FieldError) *Rejection {
 // AdmitJob admits the job that t describes and returns the command that submits it. It does not modify
 // t. The job's delay and deadline are checked against now.
 //
-// If the job is rejected only because of the current time or schema, Job returns the command as
+// If the job is rejected only because of the current time or schema, AdmitJob returns the command as
 // well as the rejection. The request may be a repetition of one that was accepted earlier, and the
 // caller may propose the command to look up that result.
 func (a *Admitter) AdmitJob(namespace string, t *job.Template, now job.Time) (*command.Submit, *Rejection) {
 	return a.admit(a.typeOf(namespace, t), t, now)
 }
 
-// AdmitSimpleJob is like Job, but never evaluates a schema, expression or selector, so the proposer may
-// call it. It returns nil if the job needs such an evaluation or would be rejected.
+// AdmitSimpleJob is like AdmitJob, but never evaluates a schema, expression or selector, so the
+// proposer may call it. It returns nil if the job needs such an evaluation or would be rejected.
 func (a *Admitter) AdmitSimpleJob(namespace string, t *job.Template, now job.Time) *command.Submit {
 	typ := a.typeOf(namespace, t)
 	spec, fairness := withDefaults(typ, t)
@@ -187,7 +187,7 @@ func withDefaults(typ *job.Type, t *job.Template) (spec job.Spec, fairness strin
 	return spec, fairness
 }
 
-// admit implements Job. Every exported method that admits something ends here.
+// admit implements AdmitJob. Every exported method that admits something ends here.
 func (a *Admitter) admit(typ *job.Type, t *job.Template, now job.Time) (*command.Submit, *Rejection) {
 	if a.budget.Err() != nil {
 		return nil, budgetRejection()

@@ -1,8 +1,8 @@
 // Package admission is the single path by which new and edited jobs enter the cluster.
 //
-// [Admitter.Job] applies the defaults of the job's type, computes limit keys and the uniqueness
-// digest, validates the result and checks the payload against the type's schema. Templates, edits
-// and calls go through the same function.
+// [Admitter.AdmitJob] applies the defaults of the job's type, computes limit keys and the uniqueness
+// digest, validates the result and checks the payload against the type's schema. Templates, edits and
+// calls go through the same function.
 //
 // Admission evaluates schemas, expressions and selectors that users wrote. It runs in request
 // handlers and leader services, never in apply, in the proposer or under the scheduler's lock. It

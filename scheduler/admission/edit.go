@@ -11,9 +11,9 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// Edit admits one change to any number of stored jobs. It validates only the new values, and
-// evaluates each job type's schema once. An Edit is not safe for concurrent use, and should be
-// short-lived because it does not notice changes to a type.
+// Edit admits one change to any number of stored jobs. It validates only the new values, and evaluates
+// each job type's schema once. It is not safe for concurrent use, and should be short-lived because it
+// does not notice changes to a type.
 type Edit struct {
 	admitter   *Admitter
 	change     *job.Change
@@ -26,7 +26,7 @@ type editCacheKey struct {
 	collectsPayloads bool
 }
 
-// NewEdit returns an Edit for the change c. All its validation shares MaxRequestSteps.
+// NewEdit returns an EditAdmitter for the change c. All its validation shares MaxRequestSteps.
 func (a *Admitter) NewEdit(c *job.Change) *Edit {
 	return &Edit{admitter: a.WithBudget(budget.WithLimit(MaxRequestSteps)), change: c, rejections: make(map[editCacheKey]*Rejection)}
 }

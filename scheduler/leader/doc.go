@@ -11,5 +11,5 @@
 //   - It logs and skips a row that it cannot process. An error from Lead stops all services, but
 //     not the node. Lead may then be called again, even for the same term.
 //
-// leader.go contains [Run] and the retrying wrappers for [Propose].
+// leader.go contains [Run] and the retrying wrappers for [ProposeFunc].
 package leader

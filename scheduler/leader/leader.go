@@ -63,10 +63,10 @@ func IsPermanent(err error) bool {
 	return kind == job.Invalid || kind == job.TooLarge
 }
 
-// WithRetry returns a Propose that retries while the log is unavailable or overloaded. If the log
-// rejects a call permanently, it is split and proposed in parts, so that a bad item fails alone:
-// its error is in its Result. An error for the whole call means that the outcome is unknown or
-// that ctx has ended.
+// WithRetry returns a ProposeFunc that retries while the log is unavailable or overloaded. If the log
+// rejects a call permanently, it is split and proposed in parts, so that a bad item fails alone: its
+// error is in its Result. An error for the whole call means that the outcome is unknown or that ctx
+// has ended.
 //
 // Items that are rejected for lack of disk space are retried with backoff until there is space, so
 // they may be applied after later items of the same call. A large call is split first, so that its
@@ -75,7 +75,7 @@ func WithRetry(propose Propose, log *slog.Logger) Propose {
 	return retrier{propose, log}.proposeWaitingForDisk
 }
 
-// WithRetryExceptDiskFull is like Retrying, but reports a lack of disk space in the Result of each
+// WithRetryExceptDiskFull is like WithRetry, but reports a lack of disk space in the Result of each
 // affected item: see IsDiskFull. It is for loops that also propose commands which free space.
 func WithRetryExceptDiskFull(propose Propose, log *slog.Logger) Propose {
 	return retrier{propose, log}.propose

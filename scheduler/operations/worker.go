@@ -44,7 +44,7 @@ type worker struct {
 	filter *model.Filter
 	// rev is the revision of the row for which the rest holds.
 	rev uint64
-	// selectedJobs are to be changed next; all up to reached were looked at.
+	// selectedJobs are the jobs to change next. All jobs up to scannedThroughJobID have been examined.
 	selectedJobs   []query.JobRevision
 	scannedThrough job.ID
 	checkpointedAt time.Time
@@ -84,8 +84,8 @@ func (w *worker) runOnce(ctx context.Context) time.Duration {
 // reset has the row read again.
 func (w *worker) reset() { w.selectedJobs, w.rev = nil, 0 }
 
-// step looks at the next jobs, or has some of them changed. pace is how long it is to take
-// at least.
+// step selects the next jobs, or proposes a change to some of them. minDuration is the least time that
+// the step must take to respect the operation's rate.
 func (w *worker) step(ctx context.Context) (minDuration time.Duration, err error) {
 	o, err := w.service.machine.Operation(w.key)
 	if err != nil || o.State != job.OperationRunning {

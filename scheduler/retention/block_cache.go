@@ -20,7 +20,7 @@ const (
 // sweep, more and more of them.
 type expiryBlockCache struct {
 	rules          *retentionRules
-	sweepNumber    uint64 // counts them
+	sweepNumber    uint64 // incremented for each sweep
 	sweepStartedAt job.Time
 	// finishedThrough is up to when jobs have ended of which all are read.
 	finishedThrough job.Time

@@ -22,7 +22,7 @@ type tableSweeper[T interface{ Msgsize() int }] struct {
 	deleteCommand func(ids []job.ID) command.Command
 
 	rules *retentionRules // that the pages were judged by
-	pages []pageSummary   // by after; they may overlap
+	pages []pageSummary   // ordered by afterID; they may overlap
 }
 
 type rowExpiry struct {

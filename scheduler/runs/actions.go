@@ -181,8 +181,8 @@ func (t *term) actionLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// uncountedPayloadBytes is the size up to which a payload does not count toward Config.Payloads, so that
-// large payloads cannot make ordinary steps fail.
+// uncountedPayloadBytes is the size up to which a payload does not count toward
+// Config.ActionPayloadPool, so that large payloads cannot make ordinary steps fail.
 const uncountedPayloadBytes = 4 << 10
 
 // payloadSize returns the size of what a call or request sends, in bytes.

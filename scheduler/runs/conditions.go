@@ -10,12 +10,12 @@ import (
 // loadedBytesPerStep converts the growth of the cache to the work of a matcher.
 const loadedBytesPerStep = 64
 
-// conditionCache has the definitions, rows and decoded values that the conditions of waits read.
-// Only the holder of waitRegistry.slot uses it.
+// conditionCache has the definitions, rows and decoded values that the conditions of waits read. Only
+// the holder of eventWaitRegistry.matchSemaphore uses it.
 type conditionCache struct {
 	conditions workflow.Conditions
 	byWait     map[*eventWait]*workflow.Condition
-	// errorSink collects the read errors of all worlds in data.
+	// errorSink collects the read errors of all runEnv values that the cached conditions use.
 	errorSink runEnv
 }
 

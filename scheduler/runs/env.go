@@ -22,9 +22,10 @@ type runEnv struct {
 	diskLevel disk.Level
 	// memoryOnly means that nothing may be read but what is in memory.
 	memoryOnly bool
-	// inlineBudget is the budget of a quick world.
+	// inlineBudget limits the work of a transition that Prepare computes.
 	inlineBudget *budget.Budget
-	// errorSink is the world that has asked for this one as its parent, and shares its faults; nil for none.
+	// errorSink also receives the errors of this runEnv, for example because it requested this one as
+	// its parent. It may be nil.
 	errorSink *runEnv
 	// hasUnregisteredWait is set if a step reached its deadline before the leader began to match its events.
 	hasUnregisteredWait bool

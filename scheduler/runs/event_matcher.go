@@ -38,8 +38,8 @@ type eventMatcher struct {
 	feedPosition   job.EventID
 	running, woken bool
 
-	// These fields belong to the goroutine.
-	// reached is the furthest position so far, and rounds counts the reads that ended there.
+	// These fields belong to the matcher's goroutine. furthestFeedPosition is the furthest position so
+	// far, and completedReadRounds counts the reads that ended there.
 	furthestPosition job.EventID
 	rounds           int
 	// caughtUp is set once the matcher has been at the end of the feed.

@@ -20,9 +20,9 @@ import (
 type waitRegistry struct {
 	// matchSlot is held by the one matcher that is working.
 	matchSlot chan struct{}
-	// kick signals that ready is not empty.
+	// kick signals that runnableMatchers is not empty.
 	kick chan struct{}
-	// conditions belongs to the holder of slot.
+	// conditions belongs to the holder of matchSemaphore.
 	conditions *conditionCache
 
 	mu       sync.Mutex
@@ -32,12 +32,14 @@ type waitRegistry struct {
 	namespaces map[string]*namespaceMatchers
 	// runnableMatchers has the matchers that need a goroutine.
 	runnableMatchers []*eventMatcher
-	// feedPosition is the position of follow. A matcher that is not running has no events to process up to it.
+	// feedPosition is the position of waitFeedLoop. A matcher that is not running has no events to
+	// process up to it.
 	feedPosition job.EventID
 }
 
-// namespaceMatchers are the matchers of one namespace. Only the holder of slot may queue for
-// waitRegistry.slot, so a namespace does not get a larger share by having more workflows.
+// namespaceMatchers are the matchers of one namespace. Only the holder of matchSemaphore may wait for
+// eventWaitRegistry.matchSemaphore, so a namespace does not get a larger share by having more
+// workflows.
 type namespaceMatchers struct {
 	slot     chan struct{}
 	matchers map[*eventMatcher]struct{}
@@ -62,7 +64,8 @@ type eventWait struct {
 
 	// lastEvent is the last event that was compared with the condition. Only the matcher uses it.
 	lastEvent job.EventID
-	// joinedRound is eventMatcher.rounds when the wait joined. After a later round, it has processed eventMatcher.reached.
+	// joinedRound is eventMatcher.completedReadRounds when the wait joined. After a later round, it
+	// has processed eventMatcher.furthestFeedPosition.
 	joinedRound int
 	// inherited is set if an earlier leader may have processed events for the step.
 	inherited bool
@@ -71,8 +74,8 @@ type eventWait struct {
 
 	// closed is set once the step has a result or no longer waits.
 	closed bool
-	// reachedDeadline is the latest deadline that the run has reached, and cleared the latest deadline before
-	// which no event matched.
+	// reachedDeadline is the latest deadline that the run has reached, and noMatchThrough the latest
+	// deadline before which no event matched.
 	reachedDeadline, noMatchThrough job.Time
 }
 
@@ -169,7 +172,7 @@ func (w *waitRegistry) removeIfIdle(m *eventMatcher) {
 		delete(w.namespaces, m.namespace)
 	}
 	if len(w.matchers) == 0 {
-		w.conditions = newConditionCache() // no matcher is left that could hold slot
+		w.conditions = newConditionCache() // no matcher is left that could hold matchSemaphore
 	}
 }
 
@@ -233,7 +236,7 @@ func (s *Service) EventWaitIndex() uint64 {
 // waitFeedLoop follows the feed and wakes the matchers that have new events, until ctx ends.
 func (t *term) waitFeedLoop(ctx context.Context, _ uint64) error {
 	w := t.waits
-	sub := t.Machine.Feed().SubscribeIncludingTrimmed(w.feedPosition) // only this goroutine changes w.at
+	sub := t.Machine.Feed().SubscribeIncludingTrimmed(w.feedPosition) // only this goroutine changes w.feedPosition
 	for {
 		events, err := sub.Next(ctx)
 		switch {

@@ -126,7 +126,6 @@ func (t *term) inlineTransition(r *job.Run, b *budget.Budget) *transition {
 	return x
 }
 
-// compile-time proof that a world is one.
 var (
 	_ workflow.InlineEnv = (*runEnv)(nil)
 	_ workflow.EventEnv  = (*runEnv)(nil)

@@ -93,7 +93,7 @@ type term struct {
 	loopLists      loopListCache
 	// lastSmallRunAt is the job.Time of the last turn for which steps with many items make way.
 	lastSmallRunAt atomic.Int64
-	// lastChainLimitMessage is the last message that chainLimited logged.
+	// lastChainLimitMessage is the last message that reportChainLimit logged.
 	lastChainLimitMessage atomic.Pointer[string]
 }
 
@@ -163,7 +163,7 @@ func (t *term) enqueue(id job.ID) {
 	t.enqueueInNamespace(namespace, id)
 }
 
-// enqueueInNamespace is like look for a caller that knows the run's namespace.
+// enqueueInNamespace is like enqueueRun for a caller that knows the run's namespace.
 func (t *term) enqueueInNamespace(namespace string, id job.ID) {
 	t.shardOf(id).add(namespace, id)
 }

@@ -27,7 +27,8 @@ type queuedRun struct {
 type shard struct {
 	mu        sync.Mutex
 	queuedIDs map[job.ID]struct{}
-	// queues holds the waiting runs by namespace, oldest first. namespaces holds its keys in round-robin order.
+	// queues holds the queued runs, oldest first. namespaceRoundRobin holds its keys in the order in
+	// which they are served.
 	queues     map[string][]job.ID
 	namespaces []string
 	kick       chan struct{}

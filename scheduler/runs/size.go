@@ -80,7 +80,7 @@ func (b *transitionBudget) checkWork(n int) error {
 	return nil
 }
 
-// overBudgetError reports that a transition exceeded its budget after fit jobs and runs.
+// overBudgetError reports that a transition exceeded its budget after admittedStarts jobs and runs.
 type overBudgetError struct{ admittedCount int }
 
 // Error implements error.

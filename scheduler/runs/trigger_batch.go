@@ -25,7 +25,7 @@ type triggerBatch struct {
 	starts        []command.Item
 	firings       []triggerFiring // of starts
 	triggerErrors []command.TriggerError
-	sizeBytes     int // of starts and faults, in bytes
+	sizeBytes     int // of startRunItems and triggerErrors
 	// dirty is set if there was output since the position in the feed was last recorded.
 	dirty bool
 	// lastChainLimitMessages has the last chain limit that was reported for each workflow.

@@ -29,7 +29,8 @@ type triggerBudget struct {
 	periodStart     job.Time
 	spentByWorkflow map[job.Key]int
 
-	// current is the budget of workflow for event, and refunded the part that is not charged.
+	// current is the budget of currentWorkflow for currentEventID, and refundedCost the part that is
+	// not charged.
 	current       *budget.Budget
 	workflow      job.Key
 	event         job.EventID

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// A round ends when it has maxSchedulesPerBatch schedules, maxCommandsPerBatch commands or maxBatchBytes, which
-	// include the rows that apply creates from templates. The memory and disk limits are checked
-	// for each round.
+	// A batch ends when it has maxSchedulesPerBatch schedules, maxCommandsPerBatch commands or
+	// maxBatchBytes, which include the rows that apply creates from templates. The memory and disk
+	// limits are checked for each batch.
 	maxSchedulesPerBatch = 1000
 	maxCommandsPerBatch  = 2000
 	maxBatchBytes        = 4 << 20
@@ -43,7 +43,7 @@ func (t *term) loadSchedules() {
 	t.queue.heapify()
 }
 
-// tickLoop decides ticks as they come due, one round at a time.
+// tickLoop decides ticks as they come due, one batch at a time.
 func (t *term) tickLoop(ctx context.Context, _ uint64) error {
 	tm := time.NewTimer(maxSleep)
 	defer tm.Stop()
@@ -71,7 +71,7 @@ type tickBatch struct {
 	bytes   int
 }
 
-// commandSource describes where a command of a round came from.
+// commandSource describes where a command of a batch came from.
 type commandSource struct {
 	entry *scheduleEntry
 	// scheduledAt is when the tick should have fired, or zero if the command is not a punctual tick.
@@ -82,8 +82,8 @@ func (b *tickBatch) full() bool {
 	return len(b.items) >= maxCommandsPerBatch || b.bytes >= maxBatchBytes
 }
 
-// nextBatch decides due schedules until the round is full. If none is due, it returns an empty
-// round and how long to wait.
+// nextBatch decides due schedules until the batch is full. If none is due, it returns an empty batch
+// and how long to wait.
 func (t *term) nextBatch(ctx context.Context, now job.Time) (*tickBatch, time.Duration) {
 	r := new(tickBatch)
 	for len(r.entries) < maxSchedulesPerBatch && !r.full() {
@@ -97,7 +97,7 @@ func (t *term) nextBatch(ctx context.Context, now job.Time) (*tickBatch, time.Du
 	return r, 0
 }
 
-// commit proposes a round, waits until it is applied, and puts its schedules back.
+// commit proposes a batch, waits until it is applied, and puts its schedules back.
 func (t *term) commit(ctx context.Context, r *tickBatch) {
 	t.queue.wake() // the other loop takes the schedules that are due meanwhile
 	if len(r.items) > 0 {
@@ -123,7 +123,7 @@ func (t *term) commit(ctx context.Context, r *tickBatch) {
 func (t *term) addScheduleCommands(ctx context.Context, x *scheduleEntry, now job.Time, r *tickBatch) {
 	row, err := t.machine.Schedule(x.key)
 	if err != nil {
-		return // replan sees it, too
+		return // updateDueTime handles the deleted schedule
 	}
 	rule, err := x.cachedRule(row)
 	if err != nil {
@@ -225,7 +225,7 @@ func (t *term) admitTarget(ctx context.Context, row *job.Schedule, now job.Time,
 
 var errNoWorkflows = errors.New("this node knows no workflows")
 
-// handleResults processes the results of a round. It reports whether a tick was rejected because the
+// handleResults processes the results of a batch. It reports whether a tick was rejected because the
 // cluster is overloaded.
 func (t *term) handleResults(ctx context.Context, r *tickBatch, results []command.Result) (overloaded bool) {
 	now := wallNow()
@@ -287,7 +287,7 @@ func (t *term) reschedule(x *scheduleEntry) {
 	}
 	rule, err := x.cachedRule(row)
 	if err != nil {
-		x.dueAt = maxTime // decide has said so
+		x.dueAt = maxTime // addScheduleCommands has logged the error
 		return
 	}
 	next := due.Next(rule, max(row.TickCursor, row.PausedThrough))

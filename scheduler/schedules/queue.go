@@ -15,20 +15,21 @@ type scheduleEntry struct {
 	key job.Key
 	// dueAt is wall time; 0 means at once, maxTime never.
 	dueAt job.Time
-	// heapIndex is the index in the heap plus one; 0 means that the plan is queued or a loop has it.
+	// heapIndex is the index in the heap plus one; 0 means that the entry is queued or a loop has it.
 	heapIndex int
-	// changed means that the schedule was changed while the plan was not in the heap.
+	// changed means that the schedule was changed while the entry was not in the heap.
 	changed bool
 	deleted bool
 	// diskFull means that a command of its latest turn was rejected for lack of disk space.
 	diskFull bool
 
-	// rule is that of revision rev; nil before it was needed, or if it is too large to cache.
+	// rule is the compiled rule of revision ruleRev. It is nil until it is needed, and if it is too
+	// large to cache.
 	rule    *cron.Rule
 	ruleRev uint64
 }
 
-// maxTime is later than every time, and never longer than every duration.
+// maxTime is later than every time, and maxDuration is longer than every duration.
 const (
 	maxTime     = job.Time(1<<63 - 1)
 	maxDuration = time.Duration(1<<63 - 1)
@@ -42,11 +43,11 @@ type scheduleQueue struct {
 	heap  entryHeap
 	kick  chan struct{} // capacity 1
 
-	// ready holds the due plans in the order of their turns. A plan that is still due after its
-	// turn goes to the end, so a long catch-up does not starve other schedules.
+	// ready holds the due entries in round-robin order. An entry that is still due after it was
+	// processed goes to the end, so a long catch-up does not starve other schedules.
 	ready []*scheduleEntry
-	// diskBlocked holds the plans that wait for disk space. From diskRetryAt on they alternate with the
-	// ready ones, until there is another rejection.
+	// diskBlocked holds the entries that wait for disk space. From diskRetryAt on they alternate with
+	// dueEntries, until there is another rejection.
 	diskBlocked   []*scheduleEntry
 	diskRetryAt   time.Time
 	blockedIsNext bool
@@ -113,7 +114,7 @@ func (q *scheduleQueue) markChanged(key job.Key) {
 	q.wake()
 }
 
-// popDue returns the plan whose turn it is. If none is due, it returns nil and how long to wait.
+// popDue returns the next due entry. If none is due, it returns nil and how long to wait.
 func (q *scheduleQueue) popDue(now job.Time) (x *scheduleEntry, wait time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -139,7 +140,7 @@ func (q *scheduleQueue) popDue(now job.Time) (x *scheduleEntry, wait time.Durati
 	return nil, wait
 }
 
-// requeue puts plans back after their turn.
+// requeue returns entries to the queue after they were processed.
 func (q *scheduleQueue) requeue(entries []*scheduleEntry) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -34,7 +34,8 @@ func (h *harness) restartAfter(d time.Duration, propose leader.Propose) {
 	h.startTerm()
 }
 
-// proposeWithDiskFull returns a Propose that rejects the ticks for which diskFull is true, and records the rest.
+// proposeWithDiskFull returns a Propose that rejects the ticks for which noSpace is true, and records
+// the rest.
 func (h *harness) proposeWithDiskFull(noSpace func(*command.Tick) bool) leader.Propose {
 	return func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 		var all []command.Result

@@ -27,11 +27,11 @@ type Queue struct {
 	wake       chan struct{}
 }
 
-// New returns an empty Queue. It signals Wake only after the first call to Rearm.
+// New returns an empty Queue. It signals Wake only after the first call to PrepareSleep.
 func New() *Queue { return &Queue{wake: make(chan struct{}, 1)} }
 
-// Wake returns a channel that is signaled when a timer is set earlier than the last call to Rearm
-// expected.
+// Wake returns a channel that is signaled when a timer is set earlier than the last call to
+// PrepareSleep expected.
 func (q *Queue) Wake() <-chan struct{} { return q.wake }
 
 // Set starts tm, or moves it if it is already set.
@@ -60,7 +60,7 @@ func (q *Queue) PopDue(now time.Duration) *Timer {
 	return tm
 }
 
-// Rearm returns how long the consumer may sleep, unless Wake is signaled.
+// PrepareSleep returns how long the consumer may sleep, unless Wake is signaled.
 func (q *Queue) Rearm(now time.Duration) time.Duration {
 	if len(q.heap) == 0 {
 		q.nextWakeAt = never

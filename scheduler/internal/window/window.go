@@ -21,7 +21,7 @@ const (
 
 // Usage counts the jobs in all windows that share MaxTotalJobs.
 type Usage struct {
-	Jobs int // jobs in all of them
+	Jobs int
 }
 
 // Job is a pending job, reduced to 32 bytes.
@@ -35,7 +35,7 @@ type Job struct {
 	SizeKiB uint32
 }
 
-// Before reports whether e is dispatched before o: higher priority first, then longer waiting.
+// Before reports whether j is dispatched before o: higher priority first, then longer waiting.
 func (j Job) Before(o Job) bool {
 	if j.Priority != o.Priority {
 		return j.Priority > o.Priority
@@ -67,11 +67,11 @@ func (j Job) position() sortPosition {
 	return sortPosition(j.ReadyAt)<<4 | sortPosition(j.Priority)
 }
 
-// BeforeFirst sorts before every job. A window through Start covers nothing.
+// BeforeFirst sorts before every job. A window whose CoveredThrough is BeforeFirst covers nothing.
 var BeforeFirst = Job{Priority: job.MaxPriority + 1}
 
-// Window holds exactly the pending jobs of a group that do not sort after Through, or all of them
-// if it is Complete. It is not safe for concurrent use.
+// Window holds exactly the pending jobs of a group that do not sort after CoveredThrough, or all of
+// them if HoldsAllJobs is set. It is not safe for concurrent use.
 type Window struct {
 	heap []Job
 	// positions has the position of every job in the window. A heap entry with another position is
